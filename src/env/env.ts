@@ -67,11 +67,11 @@ export interface Socket {
   readonly encryption?: Encryption | undefined;
   /** Bytes that were given to `write` and that the system has not taken yet. */
   readonly queued: number;
-  /** Whether `write` has copied the bytes when it returns, so that the caller may change them at once. */
-  readonly copies?: boolean;
   /** Queues bytes. The caller must not change them until `queued` is zero: then the system has copied all of them. */
   write(bytes: Uint8Array): void;
-  /** Queues a string in which each character code is one byte. Cheaper than `write` for short replies. */
+  /** Writes the bytes from `start` to `end`, and copies those that must wait: the caller may change them at once. */
+  writeCopy(bytes: Uint8Array, start: number, end: number): void;
+  /** Queues a string in which each character code is one byte. */
   writeLatin1(text: string): void;
   /** Pauses and resumes the delivery of data (TCP back-pressure). */
   pause(): void;
@@ -84,7 +84,9 @@ export interface Socket {
 }
 
 export interface SocketHandlers {
-  /** The receiver owns the bytes. */
+  /** `data` uses its bytes only until it returns, so the socket may read the next ones into the same memory. */
+  readonly borrows?: boolean;
+  /** The receiver owns the bytes, unless it `borrows` them. */
   data(bytes: Uint8Array): void;
   /** The other end has sent FIN. This end can still write. */
   end(): void;

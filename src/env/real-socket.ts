@@ -1,16 +1,11 @@
 /**
  * The interface `Socket` over node:net and node:tls.
  *
- * Every chunk that a client sends passes through this code, so the wrapper does little: it creates closures for each
- * socket but none for each chunk, and passes on the buffers of node:net without a copy.
+ * Every command and every reply passes through this code, and a Node.js stream costs more than a short chunk itself. So
  *
- * A Node.js stream does work that costs more than the chunk itself: it queues a tick for each chunk that it delivers
- * and for each write with a callback, and each round of ticks allocates a new table of promises. Therefore
- *
- * - if the stream would emit a chunk as a `data` event at once (it flows and holds nothing back), this code takes the
- *   chunk where the socket pushes it into the stream. Any other chunk goes through the stream;
- * - writes have no callback. The system takes nearly all of them at once. After one that it does not take at once, an
- *   empty write with a callback reports when all writes before it are complete.
+ * - reads and writes bypass the stream while it holds nothing back (socket-handle.ts);
+ * - writes through the stream have no callback, for which it would queue a tick. After a write that the system does not
+ *   take at once, an empty write with a callback reports when all writes before it are complete.
  *
  * node:tls encrypts a write at once, which copies the bytes, but reports it as done only in the next round of the event
  * loop. Until then it keeps references to what is written after it. So this code copies that, and a few bytes under way
@@ -18,6 +13,7 @@
  */
 import type { Socket as NetSocket } from 'node:net';
 import type { Encryption, Socket, SocketHandlers } from './env.js';
+import { descriptorOf, readDirectly, writeDirectly } from './socket-handle.js';
 
 const NOTHING = Buffer.alloc(0);
 /** Bytes that an encrypted socket may have under way without counting as queued. */
@@ -35,6 +31,8 @@ export class RealSocket implements Socket {
   /** Whether `end` or `destroy` was called: nothing more may be written. */
   #ended = false;
   #destroyed = false;
+  /** Known after the first read: by then the socket is connected, and its owner has decided about TLS. */
+  #descriptor: number | undefined;
   readonly #written = (): void => {
     if (this.#destroyed || !this.#awaitsDrain) return;
     const drained = this.queued === 0;
@@ -50,6 +48,12 @@ export class RealSocket implements Socket {
   };
   readonly #onData = (bytes: Buffer): void => {
     if (!this.#destroyed) this.#handlers?.data(bytes);
+    if (this.#descriptor !== undefined || !this.#handlers) return;
+    this.#descriptor = descriptorOf(this.#socket);
+    readDirectly(this.#socket, this.#onBorrowed);
+  };
+  readonly #onBorrowed = (bytes: Buffer): void => {
+    this.#handlers?.data(this.#handlers.borrows ? bytes : Buffer.from(bytes));
   };
 
   constructor(socket: NetSocket, remote: string, encryption?: Encryption) {
@@ -70,10 +74,6 @@ export class RealSocket implements Socket {
     return this.encryption && waiting <= UNDER_WAY ? 0 : waiting;
   }
 
-  get copies(): boolean {
-    return this.encryption !== undefined;
-  }
-
   write(bytes: Uint8Array): void {
     if (this.#ended) return;
     if (this.encryption) {
@@ -82,6 +82,18 @@ export class RealSocket implements Socket {
     }
     this.#socket.write(bytes);
     this.#awaitDrain();
+  }
+
+  writeCopy(bytes: Uint8Array, start: number, end: number): void {
+    const socket = this.#socket;
+    if (this.#ended || socket.destroyed) return;
+    if (this.encryption) {
+      this.#writeEncrypted(bytes.subarray(start, end));
+      return;
+    }
+    const descriptor = socket.writableLength === 0 ? (this.#descriptor ?? -1) : -1;
+    const rest = descriptor < 0 ? start : start + writeDirectly(descriptor, bytes, start, end);
+    if (rest < end) this.write(Buffer.from(bytes.subarray(rest, end)));
   }
 
   #writeEncrypted(bytes: Uint8Array): void {
@@ -96,9 +108,7 @@ export class RealSocket implements Socket {
   }
 
   writeLatin1(text: string): void {
-    if (this.#ended) return;
-    this.#socket.write(text, 'latin1');
-    this.#awaitDrain();
+    this.write(Buffer.from(text, 'latin1'));
   }
 
   /** If bytes are queued, arranges for a report when the system has taken them. */
@@ -134,7 +144,6 @@ export class RealSocket implements Socket {
     this.#handlers = handlers;
     if (!first) return;
     this.#socket.on('end', this.#onEnd);
-    this.#interceptPushes();
     // This must come last, because it starts the flow of data.
     this.#socket.on('data', this.#onData);
   }
@@ -146,21 +155,7 @@ export class RealSocket implements Socket {
     socket.pause();
     socket.off('data', this.#onData);
     socket.off('end', this.#onEnd);
-    // The method of the prototype takes the place of the interceptor.
-    Reflect.deleteProperty(socket, 'push');
     socket.unshift(first);
     return socket;
-  }
-
-  #interceptPushes(): void {
-    const socket = this.#socket;
-    const push = socket.push.bind(socket);
-    socket.push = (chunk: unknown, encoding?: BufferEncoding): boolean => {
-      const passesThrough =
-        socket.readableFlowing === true && socket.readableLength === 0 && chunk instanceof Uint8Array;
-      if (!passesThrough) return push(chunk, encoding);
-      if (!this.#destroyed) this.#handlers?.data(chunk);
-      return true;
-    };
   }
 }

@@ -97,6 +97,10 @@ export class SimSocket implements Socket {
     if (this.queued > 0) this.#needsDrain = true;
   }
 
+  writeCopy(bytes: Uint8Array, start: number, end: number): void {
+    this.write(Buffer.from(bytes.subarray(start, end)));
+  }
+
   writeLatin1(text: string): void {
     this.write(Buffer.from(text, 'latin1'));
   }
@@ -311,7 +315,7 @@ export class SimSocket implements Socket {
       this.#acknowledge(bytes.length);
       this.#read();
       if (this.#greet) this.#greet(bytes);
-      else this.#handlers.data(bytes);
+      else handOver(bytes, this.#handlers);
     } else if (this.#finArrived && !this.#finSeen) {
       this.#finSeen = true;
       if (this.#greet) this.destroy();
@@ -369,6 +373,12 @@ export class SimSocket implements Socket {
   #later(ms: number, what: string, callback: () => void): void {
     if (this.host.life === this.#life) this.#network.world.schedule(ms, this.host, what, callback);
   }
+}
+
+/** Spoils borrowed bytes afterwards, so that a receiver which keeps them fails in the simulation too. */
+function handOver(bytes: Uint8Array, handlers: SocketHandlers): void {
+  handlers.data(bytes);
+  if (handlers.borrows) bytes.fill(0xdb);
 }
 
 /** Removes the first `length` bytes from `pieces` and returns a copy: sender and receiver must not share memory. */

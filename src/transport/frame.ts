@@ -29,6 +29,7 @@
  * every version, so a node of any version can tell any other why it refuses the link.
  */
 
+import type { Socket } from '../env/env.js';
 import { getU32, putU32 } from '../log/bytes.js';
 import type { Crc32c } from '../log/types.js';
 import { PEER_MAGIC } from '../protocol/sniff.js';
@@ -94,32 +95,19 @@ export class FrameError extends Error {
 /** Initial size of a writer's buffer, which doubles when it is too small. */
 const SLAB_BYTES = 65_536;
 
-/**
- * Writes frames one after another into a buffer, so that all frames of a turn leave in one write.
- *
- * Invariant: bytes that `take` returned do not change until the next `reuse`. The caller promises with `reuse` that
- * nothing reads them any more.
- */
+/** Writes frames one after another into a buffer, so that all frames of a turn leave in one write. */
 export class FrameWriter {
   readonly #crc32c: Crc32c;
   #slab: Buffer = Buffer.alloc(0);
-  /** Bytes that are written but not taken lie between these positions. */
-  #from = 0;
   #to = 0;
 
   constructor(crc32c: Crc32c) {
     this.#crc32c = crc32c;
   }
 
-  /** Number of bytes that are written but not taken. */
+  /** Number of bytes that are written but not sent. */
   get pending(): number {
-    return this.#to - this.#from;
-  }
-
-  /** Overwrites the buffer from its beginning: nothing reads the taken bytes any more. No bytes may be pending. */
-  reuse(): void {
-    this.#from = 0;
-    this.#to = 0;
+    return this.#to;
   }
 
   /** Writes the bytes from `from` to `to` unchanged. */
@@ -158,11 +146,11 @@ export class FrameWriter {
     this.#to = at + head;
   }
 
-  /** Returns everything that was written since the last call. */
-  take(): Uint8Array {
-    const taken = this.#slab.subarray(this.#from, this.#to);
-    this.#from = this.#to;
-    return taken;
+  /** Sends everything that was written since the last call. */
+  sendTo(socket: Pick<Socket, 'writeCopy'>): void {
+    const end = this.#to;
+    this.#to = 0;
+    socket.writeCopy(this.#slab, 0, end);
   }
 
   /** Makes room for more bytes. If there is none, moves the pending bytes to a larger buffer. */
@@ -170,12 +158,10 @@ export class FrameWriter {
     if (this.#to + bytes <= this.#slab.length) return;
     let length = Math.max(SLAB_BYTES, this.#slab.length);
     while (length < this.pending + bytes) length *= 2;
-    // No need to zero the memory: every byte is written before it is taken.
+    // No need to zero the memory: every byte is written before it is sent.
     const slab = Buffer.allocUnsafeSlow(length);
-    slab.set(this.#slab.subarray(this.#from, this.#to));
+    slab.set(this.#slab.subarray(0, this.#to));
     this.#slab = slab;
-    this.#to = this.pending;
-    this.#from = 0;
   }
 }
 

@@ -7,8 +7,7 @@
  * The queue gives the socket at most about WINDOW_BYTES more than it has drained, because an urgent message can
  * overtake what waits here, but not what waits in the socket. Each pump is one write. The next one follows with the
  * next message, or when the socket has drained. If the system took the whole write at once, there is no drain event, so
- * the queue schedules the next pump itself. It reuses the memory of a write only when the socket has nothing queued,
- * for then the system has taken everything.
+ * the queue schedules the next pump itself.
  */
 import type { Socket } from '../env/env.js';
 import type { Crc32c } from '../log/types.js';
@@ -110,28 +109,21 @@ export class SendQueue {
    * Writes a frame of the link itself (hello, refusal, ping, pong). It leaves with the next `pump`, before any message.
    */
   control(kind: FrameKind, control: Uint8Array): void {
-    this.#reuse();
     this.#writer.frame(kind, WHOLE, 0, 0, control);
   }
 
   greet(bytes: Uint8Array): void {
-    this.#reuse();
     this.#writer.raw(bytes);
-  }
-
-  #reuse(): void {
-    if (this.#writer.pending === 0 && (this.#socket.copies || this.#socket.queued === 0)) this.#writer.reuse();
   }
 
   /** Gives the socket as much as the window allows, in one write. */
   pump(): void {
-    this.#reuse();
     const writer = this.#writer;
     const room = WINDOW_BYTES - this.#socket.queued;
     while (writer.pending < room && this.#step());
     if (writer.pending === 0) return;
     this.#bytesGiven += writer.pending;
-    this.#socket.write(writer.take());
+    writer.sendTo(this.#socket);
     const waiting = this.#urgent.head !== undefined || this.#bulk.head !== undefined;
     if (!waiting || this.#scheduled || this.#socket.queued > 0) return;
     this.#scheduled = true;

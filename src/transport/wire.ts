@@ -78,6 +78,7 @@ export class Wire {
     };
     this.#reader = new FrameReader(shared.crc32c, receiver, MAX_MESSAGE_BYTES);
     socket.on({
+      borrows: true,
       data: (bytes) => this.receive(bytes),
       end: () => this.#gone(whyClosed(undefined)),
       drain: () => this.#closed || this.queue.pump(),

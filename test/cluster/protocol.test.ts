@@ -8,6 +8,7 @@ import { dial, exchange } from '../support/line-client.js';
 import { netcat } from '../support/netcat.js';
 import { expectSpeed } from '../support/speed.js';
 import { transcript } from '../support/transcript.js';
+import { writtenBy } from '../transport/support.js';
 
 let cluster: Cluster;
 beforeAll(async () => {
@@ -161,7 +162,7 @@ describe('a peer that sends invalid data', () => {
   const frame = (kind: FrameKind, control: Uint8Array, total = 0): Uint8Array => {
     const writer = new FrameWriter(plainCrc32c);
     writer.frame(kind, FrameFlag.first | (total > 0 ? 0 : FrameFlag.last), total, 0, control);
-    return writer.take();
+    return writtenBy(writer);
   };
   const flipped = (bytes: Uint8Array): Uint8Array => bytes.with(-1, bytes.at(-1)! ^ 1);
   const hello = encodeHello({

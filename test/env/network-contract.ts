@@ -164,17 +164,46 @@ export function describeNetwork(name: string, make: () => NetworkHarness): void 
       expect([...client.bytes]).toEqual([...Array(256).keys()]);
     });
 
-    it('has copied a write once nothing is queued, or at once if it says so', async () => {
+    it('has copied a write once nothing is queued', async () => {
       const [client, server] = await pair();
       const sent = Array.from({ length: 40 }, (_, at) => latin1(String(at % 10).repeat(100_000)));
       const expected = Buffer.concat(sent);
       for (const bytes of sent) {
         client.socket.write(bytes);
-        if (!client.socket.copies) await harness.until(() => client.socket.queued === 0);
+        await harness.until(() => client.socket.queued === 0);
         bytes.fill(0);
       }
       await harness.until(() => server.bytes.length === expected.length);
       expect(server.bytes.equals(expected)).toBe(true);
+    });
+
+    it('has copied the bytes of `writeCopy` at once, and keeps their order while the other end pauses', async () => {
+      const [client, server] = await pair();
+      client.socket.writeLatin1('a');
+      server.socket.writeLatin1('b');
+      await harness.until(() => server.text === 'a' && client.text === 'b');
+      server.socket.pause();
+      const sent = [latin1('a')];
+      const memory = new Uint8Array(300_000);
+      const write = (length: number): void => {
+        for (let at = 0; at < length; at++) memory[5 + at] = (at % 251) + sent.length;
+        sent.push(memory.slice(5, 5 + length));
+        client.socket.writeCopy(memory, 5, 5 + length);
+        memory.fill(0);
+      };
+      for (let i = 0; i < 100; i++) write(i % 2 === 0 ? 3 : 299_001);
+      await harness.settle();
+      expect([server.text, client.socket.queued > 0]).toEqual(['a', true]);
+      // Now the system has room again while earlier bytes are still queued.
+      const data = (bytes: Uint8Array): void => {
+        server.chunks.push(Buffer.from(bytes));
+        if (sent.length < 300) write(7);
+      };
+      server.socket.on({ borrows: true, data, end: () => {}, drain: () => {}, close: () => {} });
+      server.socket.resume();
+      const total = (chunks: Uint8Array[]) => chunks.reduce((sum, { length }) => sum + length, 0);
+      await harness.until(() => total(server.chunks) === total(sent));
+      expect(server.bytes.equals(Buffer.concat(sent))).toBe(true);
     });
 
     it('reports `drain` once each time that something was queued, even after `end`', async () => {

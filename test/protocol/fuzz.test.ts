@@ -22,7 +22,7 @@ import { Dice } from '../store/dice.js';
 import { Harness, testOptions, textOf } from '../store/harness.js';
 import { dump } from '../store/snapshots.js';
 import { expectSpeed } from '../support/speed.js';
-import { allMessages, MemorySocket, Receiver } from '../transport/support.js';
+import { allMessages, MemorySocket, Receiver, writtenBy } from '../transport/support.js';
 
 const inputs = Number(process.env.FUZZ_INPUTS ?? 125_000);
 const firstSeed = Number(process.env.FUZZ_SEED ?? Date.now() % 1_000_000);
@@ -210,7 +210,6 @@ function grammatical(dice: Dice, writer: FrameWriter): Uint8Array {
     ...dice.many(0, 20, () => (dice.once(2) ? dice.of(...tokens) : dice.below(256))),
   ]);
   const raw = new Uint8Array(dice.once(4) ? dice.below(200) : 0);
-  writer.reuse();
   writer.frame(
     dice.below(33) as FrameKind,
     dice.below(5) & (FrameFlag.first | FrameFlag.last | 4),
@@ -219,7 +218,7 @@ function grammatical(dice: Dice, writer: FrameWriter): Uint8Array {
     control,
   );
   writer.raw(raw);
-  return Uint8Array.from(writer.take());
+  return Uint8Array.from(writtenBy(writer));
 }
 
 /** Valid messages with some bytes changed, removed or repeated. */

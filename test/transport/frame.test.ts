@@ -31,6 +31,7 @@ import {
   offer,
   Receiver,
   texts,
+  writtenBy,
 } from './support.js';
 
 const whole = FrameFlag.first | FrameFlag.last;
@@ -59,7 +60,7 @@ function frame(
   const writer = new FrameWriter(plainCrc32c);
   writer.frame(kind as FrameKind, flags, total, raw.length, control);
   writer.raw(raw);
-  return writer.take();
+  return writtenBy(writer);
 }
 
 function seal(bytes: Uint8Array): Uint8Array {

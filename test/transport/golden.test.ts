@@ -10,7 +10,7 @@ import { FrameFlag, FrameKind, FrameWriter, greeting } from '../../src/transport
 import { encodeRefusal, readRefusal, refuse, refuseForNow } from '../../src/transport/refusal.js';
 import type { PeerMessage } from '../../src/transport/types.js';
 import { plainCrc32c } from '../log/crc32c.js';
-import { allMessages, helloOf, identity, Receiver, texts } from './support.js';
+import { allMessages, helloOf, identity, Receiver, texts, writtenBy } from './support.js';
 
 const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString('hex');
 
@@ -24,7 +24,7 @@ function arrives(kind: FrameKind, fields: readonly Field[], raw: Uint8Array = ne
   const writer = new FrameWriter(plainCrc32c);
   writer.frame(kind, FrameFlag.first | FrameFlag.last, raw.length, raw.length, encodeControl(fields));
   writer.raw(raw);
-  return texts(new Receiver(greeting()).push(writer.take()).delivered);
+  return texts(new Receiver(greeting()).push(writtenBy(writer)).delivered);
 }
 
 describe('the bytes of a control part', () => {

@@ -9,7 +9,7 @@ import { type Refusal, refuse, refuseForNow } from '../../src/transport/refusal.
 import { createTransport } from '../../src/transport/transport.js';
 import type { Hello, PeerMessage, Transport, TransportHandlers } from '../../src/transport/types.js';
 import { plainCrc32c } from '../log/crc32c.js';
-import { append, forward, helloOf, texts } from './support.js';
+import { append, forward, helloOf, texts, writtenBy } from './support.js';
 
 /** A node that consists of a transport behind a port. */
 class Peer {
@@ -439,7 +439,7 @@ class Hand {
   frame(kind: number, control: Uint8Array, total = 0): this {
     const writer = new FrameWriter(plainCrc32c);
     writer.frame(kind as FrameKind, total > 0 ? FrameFlag.first : FrameFlag.first | FrameFlag.last, total, 0, control);
-    this.socket.write(writer.take());
+    this.socket.write(writtenBy(writer));
     return this;
   }
 

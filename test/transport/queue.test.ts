@@ -125,18 +125,14 @@ describe('the queue of a link', () => {
     expect(receiver.push(frames).delivered).toEqual([heartbeat(1)]);
   });
 
-  it('does not touch what a socket has not drained, and reuses the memory after that', () => {
+  it('does not touch what a socket has not drained', () => {
     const { socket, queue, receiver } = link();
-    const memory: unknown[] = [];
-    for (const drains of [false, false, true, true]) {
-      queue.push(heartbeat(memory.length));
+    for (const [number, drains] of [false, false, true, true].entries()) {
+      queue.push(heartbeat(number));
       queue.pump();
-      memory.push(socket.written.at(-1)!.byteOffset);
       if (drains) receiver.push(socket.take());
     }
     expect(receiver.delivered).toEqual([0, 1, 2, 3].map(heartbeat));
-    expect(new Set(memory.slice(0, 3)).size).toBe(3);
-    expect(memory[3]).toBe(memory[0]);
   });
 
   it('lets heartbeats and requests for chunks overtake the parts of a snapshot', () => {

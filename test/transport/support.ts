@@ -3,7 +3,7 @@ import type { Socket, SocketHandlers } from '../../src/env/env.js';
 import { RECORD_HEADER_BYTES, writeRecordHeader } from '../../src/log/record.js';
 import type { Entry } from '../../src/raft/types.js';
 import { MessageReader } from '../../src/transport/codec.js';
-import { FrameKind, FrameReader } from '../../src/transport/frame.js';
+import { FrameKind, FrameReader, type FrameWriter } from '../../src/transport/frame.js';
 import type { Hello, PeerMessage } from '../../src/transport/types.js';
 import { plainCrc32c } from '../log/crc32c.js';
 
@@ -122,6 +122,10 @@ export class MemorySocket implements Socket {
     this.written.push(bytes);
     this.queued += bytes.length;
   }
+  writeCopy(bytes: Uint8Array, start: number, end: number): void {
+    this.write(Buffer.from(bytes.subarray(start, end)));
+  }
+
   writeLatin1(): void {}
   pause(): void {}
   resume(): void {}
@@ -136,6 +140,13 @@ export class MemorySocket implements Socket {
     this.queued = 0;
     return Buffer.concat(this.written.splice(0));
   }
+}
+
+/** The bytes that a writer has not sent yet. */
+export function writtenBy(writer: FrameWriter): Uint8Array {
+  const socket = new MemorySocket();
+  writer.sendTo(socket);
+  return socket.take();
 }
 
 export type Delivered = PeerMessage | { readonly type: 'hello'; readonly hello: Hello } | { readonly type: string };

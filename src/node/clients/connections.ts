@@ -66,10 +66,6 @@ const jsKnowsNoUsers =
   'ERR unsupported this node runs with --store js, which knows no users; ask a node without that option';
 /** How long a client may take to close after the node has sent FIN. */
 const lingerMs = 10_000;
-/** Replies up to this length go through one buffer, which all connections share. */
-const shortReplyBytes = 4_096;
-/** Replies up to this length are cheaper to write as a string. */
-const stringBytes = 32;
 
 /** A command that the node answers: the words of the client in a slot. */
 interface Request {
@@ -123,9 +119,6 @@ export class Connections implements StoreSink {
   #stopping = false;
   /** The node reads nothing from clients. */
   #holding = false;
-  /** The shared buffer for short replies, and the view of it that was written last. */
-  #copies = Buffer.alloc(shortReplyBytes);
-  #copy = this.#copies.subarray(0, 0);
 
   constructor(host: ConnectionHost) {
     this.#store = host.store;
@@ -166,6 +159,7 @@ export class Connections implements StoreSink {
     const drain = (of: Connection): void => this.#drained(of);
     const close = (of: Connection): void => this.#closed(of);
     socket.on({
+      borrows: true,
       data: (bytes) => host.guardWith(data, bytes),
       end: () => host.guardWith(end, connection),
       drain: () => host.guardWith(drain, connection),
@@ -182,7 +176,7 @@ export class Connections implements StoreSink {
 
   #first(connection: Connection, bytes: Uint8Array): void {
     if (connection.ended) return;
-    const head = connection.head ? Buffer.concat([connection.head, bytes]) : bytes;
+    const head = Buffer.concat(connection.head ? [connection.head, bytes] : [bytes]);
     const what = sniff(head);
     connection.head = undefined;
     switch (what.kind) {
@@ -410,31 +404,8 @@ export class Connections implements StoreSink {
   output(slot: number, bytes: Uint8Array, start: number, end: number): void {
     const connection = this.#bySlot[slot];
     if (!connection || connection.ended) return;
-    const { socket } = connection;
-    // The store reuses this memory after the call, so the socket gets a copy unless it makes one itself.
-    if (end - start > shortReplyBytes) {
-      const reply = bytes.subarray(start, end);
-      socket.write(socket.copies ? reply : Buffer.from(reply));
-    } else this.#writeCopy(socket, bytes, start, end);
+    connection.socket.writeCopy(bytes, start, end);
     this.#limitUnread(connection);
-  }
-
-  /**
-   * Writes through the shared buffer. If the socket has not sent everything at once, it keeps the buffer, and the next
-   * reply gets a new one.
-   */
-  #writeCopy(socket: Socket, bytes: Uint8Array, start: number, end: number): void {
-    const length = end - start;
-    for (let i = 0; i < length; i++) this.#copies[i] = bytes[start + i]!;
-    if (length <= stringBytes) {
-      socket.writeLatin1(this.#copies.toString('latin1', 0, length));
-      return;
-    }
-    if (this.#copy.length !== length) this.#copy = this.#copies.subarray(0, length);
-    socket.write(this.#copy);
-    if (socket.queued === 0) return;
-    this.#copies = Buffer.alloc(shortReplyBytes);
-    this.#copy = this.#copies.subarray(0, 0);
   }
 
   #count(connection: Connection, bytes: number): void {

@@ -139,6 +139,10 @@ export class LocalClient implements Socket {
     this.#receive(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1'));
   }
 
+  writeCopy(bytes: Uint8Array, start: number, end: number): void {
+    this.write(Buffer.from(bytes.subarray(start, end)));
+  }
+
   writeLatin1(text: string): void {
     this.#receive(text);
   }

@@ -27,6 +27,10 @@ class CountingSocket implements Socket {
     if (!this.reads) this.queued += bytes.length;
   }
 
+  writeCopy(bytes: Uint8Array, start: number, end: number): void {
+    this.write(Buffer.from(bytes.subarray(start, end)));
+  }
+
   writeLatin1(text: string): void {
     this.write(Buffer.from(text, 'latin1'));
   }

@@ -1,0 +1,72 @@
+/**
+ * Reads and writes that bypass the stream of a node:net socket.
+ *
+ * For each read, Node.js allocates 64 KiB, a second buffer of the right size and two objects; for each write, a request
+ * object. With short commands that costs more than all of the store's work. The option `onread` avoids the first, but
+ * only on dialled sockets. So this file uses the handle below the socket, as that option does.
+ *
+ * The handle is no documented interface. Both functions check what they need of it, and leave the work to the stream
+ * where it is missing: Windows has no descriptors for sockets, and a stream between threads has no handle.
+ */
+import { writeSync } from 'node:fs';
+import type { Socket } from 'node:net';
+
+interface Handle {
+  readonly fd: number;
+  readonly bytesRead: number;
+  reading: boolean;
+  onread: (this: Handle) => void;
+  readStop(): number;
+  useUserBuffer(buffer: Uint8Array): void;
+}
+
+const handleOf = (socket: Socket) => (socket as { _handle?: Handle | null })._handle ?? undefined;
+
+/** All sockets of a thread read into this buffer, one after the other. */
+const input = Buffer.allocUnsafeSlow(65_536);
+/** Views of its first bytes by their length, so that a short read makes no object. */
+const views: (Buffer | undefined)[] = new Array(1_024).fill(undefined);
+
+function inputOf(length: number): Buffer {
+  if (length >= views.length) return input.subarray(0, length);
+  views[length] ??= input.subarray(0, length);
+  return views[length];
+}
+
+/**
+ * From now on passes what a connected socket reads to `take`, which may use the bytes until it returns. What arrives
+ * while the stream is paused or holds earlier bytes goes through the stream, and so do the end and errors.
+ */
+export function readDirectly(socket: Socket, take: (bytes: Buffer) => void): void {
+  const handle = handleOf(socket);
+  if (!handle?.useUserBuffer || !handle.onread || typeof handle.bytesRead !== 'number') return;
+  const readByStream = handle.onread;
+  let total = handle.bytesRead;
+  handle.useUserBuffer(input);
+  // It must return nothing: Node.js would take a result for the next buffer.
+  handle.onread = () => {
+    const length = handle.bytesRead - total;
+    total += length;
+    if (length === 0 || socket.destroyed) readByStream.call(handle);
+    else if (socket.readableFlowing === true && socket.readableLength === 0) take(inputOf(length));
+    else if (!socket.push(Buffer.from(inputOf(length)))) {
+      handle.reading = false;
+      handle.readStop();
+    }
+  };
+}
+
+/** The descriptor of a connected socket without TLS; -1: none. It is valid until the socket is destroyed. */
+export function descriptorOf(socket: Socket): number {
+  return 'encrypted' in socket ? -1 : Math.max(-1, handleOf(socket)?.fd ?? -1);
+}
+
+/** Gives the system what it takes at once, and returns the number of these bytes. The stream must have none queued. */
+export function writeDirectly(descriptor: number, bytes: Uint8Array, start: number, end: number): number {
+  try {
+    return writeSync(descriptor, bytes, start, end - start);
+  } catch {
+    // The system's buffer is full, or the connection is broken. The stream's own write waits, or reports the error.
+    return 0;
+  }
+}
