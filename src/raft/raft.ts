@@ -155,6 +155,10 @@ export class Raft {
   get lastIndex(): number {
     return this.#log.lastIndex;
   }
+  /** Index of the last entry that this node has on disk. */
+  get lastPersisted(): number {
+    return this.#log.persisted;
+  }
 
   /**
    * One tick of the host's clock has passed. A host that was stalled calls this once, not once per missed tick, and
@@ -418,7 +422,8 @@ export class Raft {
       out.push({ type: 'appended', from, to, term, ok: true, index, hintTerm: 0, refused: 0, abstains });
     }
     const due = this.#pendingReads.due(this.#config.heartbeatTicks);
-    for (let i = 0; i < due.length; i++) out.push({ type: 'read', from, to, term, id: due[i]! });
+    const confirms = !this.abstaining;
+    for (let i = 0; i < due.length; i++) out.push({ type: 'read', from, to, term, id: due[i]!, confirms });
   }
 
   /** Reads that wait for the old leader fail, so that the host asks again. That also holds if this node was it. */
@@ -597,8 +602,9 @@ export class Raft {
 
   // Reads (dissertation §6.4)
 
-  #addRead(leadership: Leadership, from: NodeId, id: number): void {
-    if (this.#hasCommittedInTerm && leadership.reads.hasLease && !leadership.transferring) {
+  #addRead(leadership: Leadership, from: NodeId, id: number, confirms = false): void {
+    const isConfirmed = confirms && this.#memberships.quorum.majority((of) => of === from || of === this.#config.id);
+    if (this.#hasCommittedInTerm && (isConfirmed || (leadership.reads.hasLease && !leadership.transferring))) {
       this.#answerRead(from, id, this.#commit, this.#outbox);
     } else {
       leadership.reads.add({ from, id }, this.#hasCommittedInTerm ? this.#commit : undefined);
@@ -617,8 +623,8 @@ export class Raft {
     else out.push({ type: 'readable', from: this.#config.id, to, term: this.term, id, index });
   }
 
-  #onRead({ from, id }: ReadRequest): void {
-    if (this.#leadership !== undefined) this.#addRead(this.#leadership, from, id);
+  #onRead({ from, id, confirms }: ReadRequest): void {
+    if (this.#leadership !== undefined) this.#addRead(this.#leadership, from, id, confirms);
     else this.#answerRead(from, id, -1, this.#outbox);
   }
 

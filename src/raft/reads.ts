@@ -7,6 +7,10 @@
  * of the leader's own term is committed, its commit index may lag behind that of an earlier leader, so requests wait
  * for that entry.
  *
+ * A follower sends its request after its reads have arrived, and in the leader's term. So the request confirms as much
+ * as the answer to a heartbeat would. Where leader and follower are a majority, as among three voters, no later leader
+ * was elected before those reads arrived, and the leader answers without a round.
+ *
  * With a lease (dissertation §6.4.1; `Lease` states the assumption on clocks), the heartbeats of every interval count
  * as a round, even without a request. A node that answers one votes for no other candidate during the shortest election
  * time-out. So for slightly less than that time after the round was *sent*, the leader answers requests at once. Voters

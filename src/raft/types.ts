@@ -148,6 +148,8 @@ export interface HeartbeatResponse extends Addressed {
 export interface ReadRequest extends Addressed {
   readonly type: 'read';
   readonly id: number;
+  /** The sender has forgotten no vote, so its term confirms the leader for this request (reads.ts). */
+  readonly confirms?: boolean | undefined;
 }
 /**
  * `index` -1: refused, because the receiver of the request does not lead. A leader without a committed entry in its

@@ -13,7 +13,7 @@
  * appended   term, ok, index, hintTerm, refused, abstains
  * heartbeat  term, commit, round, isNotice (default: false)
  * heartbeatResponse     term, round, abstains, overtook (default: false)
- * read       term, id
+ * read       term, id, confirms (default: false)
  * readable   term, id, index, logTime (default: undefined)
  * timeoutNow term
  * cleared    term, index, repair
@@ -147,7 +147,7 @@ function frequentFields(m: PeerMessage): Field[] | undefined {
     case 'heartbeatResponse':
       return m.overtook ? [m.term, m.round, m.abstains, true] : [m.term, m.round, m.abstains];
     case 'read':
-      return [m.term, m.id];
+      return m.confirms ? [m.term, m.id, true] : [m.term, m.id];
     case 'readable':
       return m.logTime === undefined ? [m.term, m.id, m.index] : [m.term, m.id, m.index, m.logTime];
     default:
@@ -324,9 +324,11 @@ export class MessageReader {
       case FrameKind.heartbeatResponse:
         return { type: 'heartbeatResponse', from, to, term, round: f.integer(), abstains: f.integer() };
       case FrameKind.read:
-        return { type: 'read', from, to, term, id: f.integer() };
-      case FrameKind.readable:
-        return { type: 'readable', from, to, term, id: f.integer(), index: f.integer(-1) };
+        return { type: 'read', from, to, term, id: f.integer(), confirms: f.more ? f.boolean() : undefined };
+      case FrameKind.readable: {
+        const [id, index] = [f.integer(), f.integer(-1)];
+        return { type: 'readable', from, to, term, id, index, logTime: f.more ? f.integer() : undefined };
+      }
       default:
         return undefined;
     }
@@ -368,7 +370,6 @@ export class MessageReader {
       };
     }
     if (!f.more) return message;
-    if (message.type === 'readable') return { ...message, logTime: f.integer() };
     return message.type === 'heartbeatResponse' && f.boolean() ? { ...message, overtook: true } : message;
   }
 }

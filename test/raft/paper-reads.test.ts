@@ -54,10 +54,34 @@ describe('ReadIndex', () => {
 
   test('dissertation §6.4 a learner asks the leader like any follower, and its own confirmation does not count', () => {
     const host = settledLeader(new Host({ membership: members([1, 2, 3], [], [4]) }));
-    host.step({ type: 'read', from: 4, to: 1, term: 1, id: 77 });
+    host.step({ type: 'read', from: 4, to: 1, term: 1, id: 77, confirms: true });
     host.step(heartbeatResponse(host, 4, 1));
     expect(only('readable', host.sent)).toEqual([]);
     expect(only('readable', host.step(heartbeatResponse(host, 3, 1)))).toMatchObject([{ to: 4, id: 77, index: 1 }]);
+  });
+
+  const confirming = { type: 'read', from: 2, to: 1, term: 1, id: 5, confirms: true } as const;
+
+  test("a follower's request confirms the leader where both are a majority", () => {
+    expect(settledLeader(new Host()).step(confirming)).toMatchObject([{ type: 'readable', to: 2, id: 5, index: 1 }]);
+  });
+
+  test('a request confirms nothing among five voters, in half of a joint membership, or before the first commit', () => {
+    const five = settledLeader(new Host({ membership: members([1, 2, 3, 4, 5]) }));
+    const joint = settledLeader(new Host());
+    joint.change(members([1, 4, 5], [1, 2, 3]));
+    const elected = new Host();
+    elect(elected);
+    for (const host of [five, joint, elected]) expect(only('readable', host.step(confirming))).toEqual([]);
+  });
+
+  test.each([false, true])('a request confirms unless its sender abstains (%s)', (abstains) => {
+    const follower = new Host({ id: 2, abstains });
+    follower.step({ type: 'heartbeat', from: 1, to: 2, term: 1, commit: 0, round: 0, isNotice: false });
+    follower.raft.readIndex(1);
+    const requests = only('read', follower.turn());
+    expect(requests).toHaveLength(1);
+    expect(only('readable', settledLeader(new Host()).step(...requests))).toHaveLength(abstains ? 0 : 1);
   });
 
   test('dissertation §6.4 a leader that was deposed without noticing answers no read', () => {

@@ -43,6 +43,7 @@ describe('the bytes of a control part', () => {
       'heartbeatResponse 9303cb433fffffffffffff07',
       'heartbeatResponse 94030100c3',
       'read 920301',
+      'read 930302c3',
       'readable 930301ff',
       'readable 9303cb4200000000000000cb433fffffffffffff',
       'readable 94030107cd012c',

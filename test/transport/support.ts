@@ -63,6 +63,7 @@ export function allMessages(): PeerMessage[] {
     { type: 'heartbeatResponse', ...link, term: 3, round: big, abstains: 7 },
     { type: 'heartbeatResponse', ...link, term: 3, round: 1, abstains: 0, overtook: true },
     { type: 'read', ...link, term: 3, id: 1 },
+    { type: 'read', ...link, term: 3, id: 2, confirms: true },
     { type: 'readable', ...link, term: 3, id: 1, index: -1 },
     { type: 'readable', ...link, term: 3, id: 2 ** 33, index: big },
     { type: 'readable', ...link, term: 3, id: 1, index: 7, logTime: 300 },
@@ -186,6 +187,9 @@ export function texts(messages: readonly Delivered[]): string[] {
   const plain = (_: string, value: unknown): unknown =>
     value instanceof Uint8Array ? Buffer.from(value).toString('base64') : value;
   // The fields in alphabetical order.
-  const byName = (message: Delivered) => Object.entries(message).sort(([a], [b]) => (a < b ? -1 : 1));
+  const byName = (message: Delivered) =>
+    Object.entries(message)
+      .filter(([, value]) => value !== undefined)
+      .sort(([a], [b]) => (a < b ? -1 : 1));
   return messages.map((message) => JSON.stringify(byName(message), plain));
 }
