@@ -6,7 +6,7 @@
  * The node only takes in what arrives: clients' bytes, members' messages, completed disk writes, ticks. One *turn* at
  * the end of the event loop's round then handles all of it: first Raft's messages, so that disk and network start
  * early; then parse, seal and propose; then apply and answer. Under load a turn handles everything that arrived in the
- * meantime. So batches grow by themselves (group commit), and no step handles a single command. While only heartbeats
+ * meantime. So batches grow by themselves (group-commit.ts), and no step handles one command. While only heartbeats
  * and their answers arrive, the node handles them immediately: an idle node wakes up rarely, and does little.
  *
  *     clients → store.ingest → outbox: seal → Raft or the leader
@@ -41,6 +41,7 @@ import { HEADER_BYTES, MOST_RECORD_BYTES, type SealedEntry, type Store } from '.
 import type { Forward, PeerMessage } from '../transport/types.js';
 import { Applier } from './applier.js';
 import { Connections } from './clients/connections.js';
+import { GroupCommit } from './clients/group-commit.js';
 import { type Dispatch, Outbox } from './clients/outbox.js';
 import { ReadBarrier } from './clients/read-barrier.js';
 import { controlReply, statusReply } from './clients/status.js';
@@ -116,6 +117,7 @@ export class Node {
   readonly selfCheck: SelfCheck;
   readonly room: ClusterRoom;
   readonly capacity: Capacity;
+  readonly #writes = new GroupCommit(this);
   readonly #expiry: ExpiryClock;
   readonly #certificateExpiry: CertificateExpiry;
   readonly #leaderless: Leaderless;
@@ -229,13 +231,14 @@ export class Node {
   /** Takes in what clients sent, replicates, applies and answers. Returns true if another round can follow at once. */
   #round(): boolean {
     const { store, outbox, reads, room, snapshots, connections } = this;
-    // What members sent comes first, so that disk and network start early.
-    this.settle();
+    // What members sent comes first, so that disk and network start early. But an append that follows at
+    // once tells the followers the commit index as well.
+    if (!this.#writes.hasForwarded) this.settle();
     // Then what clients sent: parses it, seals it into an entry, and asks for the index of the reads.
     const now = this.now();
     if (!snapshots.loading) store.ingest(now);
     if (room.refuses === 'all') outbox.refuseOpen();
-    outbox.send(now);
+    this.#writes.send(now);
     reads.start(now);
     this.settle();
     this.log.flush();
@@ -249,7 +252,7 @@ export class Node {
     const isSweeping = !this.applier.isBusy && store.sweep();
     if (unfinished || isSweeping) this.wake();
     const isReady = store.ready && !snapshots.loading;
-    return !unfinished && (isReady || outbox.canSeal(now) || reads.canStart);
+    return !unfinished && (isReady || this.#writes.canSend(now) || reads.canStart);
   }
 
   // What Raft asks for
@@ -402,7 +405,7 @@ export class Node {
   forwarded(entry: Forward): void {
     const { length } = entry.record;
     if (length === HEADER_BYTES) this.passingTime.wanted();
-    else if (length <= MOST_RECORD_BYTES && this.room.accepts(entry.record)) this.consensus.propose(entry);
+    else if (length <= MOST_RECORD_BYTES) this.#writes.add(entry);
   }
 
   /** Passes a message to Raft, with the membership that its entries set. */
@@ -431,7 +434,8 @@ export class Node {
   /** No client waits for an answer. */
   get #isIdle(): boolean {
     const { outbox, store, reads } = this;
-    return outbox.undecided === 0 && store.openCommands === 0 && reads.idle && !store.delaying;
+    const hasWrites = outbox.undecided > 0 || store.openCommands > 0 || this.#writes.hasForwarded;
+    return !hasWrites && reads.idle && !store.delaying;
   }
 
   link(peer: number, up: boolean): void {
