@@ -1,14 +1,27 @@
 /**
- * CRC32C (Castagnoli, reflected), sixteen bytes a step ("slicing by 8", Kounavis and Berry, with twice the tables: a
- * step has to wait only for the look-ups of the one before it). `initCrc` computes the tables at start, because the
- * module must have no data segment.
+ * CRC32C (Castagnoli, reflected). Tables do sixteen bytes a step ("slicing by 8", Kounavis and Berry, with twice the
+ * tables). `initCrc` computes them at start, because the module must have no data segment.
+ *
+ * Long input is first *folded* into a short one with the same CRC. The CRC's polynomial divides
+ * y^209 + y^144 + y^54 + y^39 + y^14 + 1 for y = x, and so for y = x^16 too: squaring only doubles the exponents. So
+ * the CRC stays the same when a byte becomes zero and is added (XOR) to the bytes 130, 310, 340, 390 and 418 places
+ * after it. Vectors do that for all bytes but the last 418, and zeros at the beginning add nothing to a CRC.
  *
  *     CRC + 1024 * k + 4 * b   u32  the CRC of byte b followed by k zero bytes, k = 0 … 15
+ *     CRC + 16384                   512 zeros, then the folded bytes: so only the state half may compute CRCs
  */
 import { CRC_BASE } from '../layout';
 
 export const CRC_TABLE: u32 = 1024;
 const POLYNOMIAL: u32 = 0x82f63b78;
+
+/** A fold leaves this many bytes: its longest distance, in whole vectors. */
+export const REST_BYTES: u32 = 432;
+/** The fewest and the most bytes that one fold takes. */
+const LEAST_FOLDED: u32 = 768;
+export const MOST_FOLDED: u32 = 32768;
+const FOLDED: u32 = CRC_BASE + 16 * CRC_TABLE + 512;
+export const FOLDED_REST: u32 = FOLDED + MOST_FOLDED;
 
 export function initCrc(): void {
   for (let b: u32 = 0; b < 256; b++) {
@@ -38,10 +51,41 @@ export function crc32c(ptr: u32, len: u32, seed: u32): u32 {
   let c = ~seed;
   let p = ptr;
   let n = len;
+  while (n >= LEAST_FOLDED) {
+    const piece = min(n & ~15, MOST_FOLDED);
+    fold(p, piece, c);
+    c = byTables(FOLDED_REST, REST_BYTES, 0);
+    p += piece;
+    n -= piece;
+  }
+  return ~byTables(p, n, c);
+}
+
+/** Folds `n` bytes, a multiple of 16, into those at FOLDED_REST. `c` is the remainder of the bytes before them. */
+function fold(p: u32, n: u32, c: u32): void {
+  const rest = n - REST_BYTES;
+  v128.store(FOLDED, v128.xor(v128.load(p), i32x4(c, 0, 0, 0)));
+  for (let i: u32 = 16; i < rest; i += 16) v128.store(i, withEarlier(v128.load(p + i), i), FOLDED);
+  for (let i = rest; i < n; i += 16) {
+    v128.store(i - rest, withEarlier(v128.load(p + i), i), FOLDED_REST);
+    // These bytes stay, so they add nothing to later ones.
+    v128.store(i, i32x4.splat(0), FOLDED);
+  }
+}
+
+/** Adds to the bytes at offset `i` those that were folded onto them. */
+function withEarlier(bytes: v128, i: u32): v128 {
+  const far = v128.xor(v128.load(i, FOLDED - 418), v128.load(i, FOLDED - 390));
+  const middle = v128.xor(v128.load(i, FOLDED - 340), v128.load(i, FOLDED - 310));
+  return v128.xor(v128.xor(far, middle), v128.xor(bytes, v128.load(i, FOLDED - 130)));
+}
+
+/** The remainder after `n` more bytes, if it was `c` before them. */
+function byTables(p: u32, n: u32, c: u32): u32 {
   for (; n >= 16; n -= 16, p += 16) {
     c = word(12, load<u32>(p) ^ c) ^ word(8, load<u32>(p, 4)) ^ word(4, load<u32>(p, 8)) ^ word(0, load<u32>(p, 12));
   }
   for (; n >= 4; n -= 4, p += 4) c = word(0, load<u32>(p) ^ c);
   for (; n > 0; n--, p++) c = entry(0, c ^ <u32>load<u8>(p)) ^ (c >> 8);
-  return ~c;
+  return c;
 }

@@ -100,6 +100,15 @@ export function equal(a: u32, b: u32, n: u32): bool {
   return true;
 }
 
+/**
+ * The 1 to 15 bytes from `p` to `end`, then zeros. It loads the 16 bytes before `end`, because memory may end
+ * there, while no data is at its very beginning.
+ */
+export function loadShort(p: usize, end: usize): v128 {
+  const places = i8x16(16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31);
+  return i8x16.swizzle(v128.load(end - 16), i8x16.sub(places, i8x16.splat(<i8>(end - p))));
+}
+
 /** n rounded up to a multiple of 4. */
 export function pad4(n: u32): u32 {
   return (n + 3) & ~3;

@@ -6,8 +6,9 @@
  *     lanes     v1           v2           v3           v4
  *     block     w1  4 bytes  w2  4 bytes  w3  4 bytes  w4  4 bytes       of key and value, then revision and deadline
  *
- * The four lanes are independent, so that the processor can overlap their multiplications.
+ * The four lanes are one vector.
  */
+import { loadShort } from '../memory/memory';
 
 const P1: u32 = 0x9e3779b1;
 const P2: u32 = 0x85ebca77;
@@ -15,8 +16,9 @@ const P3: u32 = 0xc2b2ae3d;
 const P4: u32 = 0x27d4eb2f;
 const P5: u32 = 0x165667b1;
 
-function mix(v: u32, w: u32): u32 {
-  return rotl<u32>(v + w * P2, 13) * P1;
+function mix(lanes: v128, block: v128, p1: v128, p2: v128): v128 {
+  const sum = i32x4.add(lanes, i32x4.mul(block, p2));
+  return i32x4.mul(v128.or(i32x4.shl(sum, 13), i32x4.shr_u(sum, 19)), p1);
 }
 
 function avalanche(x: u32): u32 {
@@ -28,43 +30,20 @@ function avalanche(x: u32): u32 {
   return h ^ (h >> 16);
 }
 
-/**
- * Word `i` of the last, incomplete block: its remaining bytes, then zeros. `rest` is the number of bytes in the block,
- * 1 … 15.
- */
-function partial(ptr: u32, rest: u32, i: u32): u32 {
-  if (rest >= i + 4) return load<u32>(ptr + i);
-  if (rest <= i) return 0;
-  let w: u32 = 0;
-  for (let k = rest; k > i; k--) w = (w << 8) | <u32>load<u8>(ptr + k - 1);
-  return w;
-}
-
 /** `data` is the address of the key, which the value must follow directly. `system` is 0 or 1. */
 export function stateHash(data: u32, keyLen: u32, valueLen: u32, system: u32, revision: u64, deadline: u64): u64 {
-  let v1 = P1 + P2 + keyLen;
-  let v2 = P2 ^ valueLen;
-  let v3 = P3 + system;
-  let v4 = P4;
+  const p1 = i32x4.splat(P1);
+  const p2 = i32x4.splat(P2);
+  let lanes = i32x4(P1 + P2 + keyLen, P2 ^ valueLen, P3 + system, P4);
   let p = data;
   const end = data + keyLen + valueLen;
-  for (; p + 16 <= end; p += 16) {
-    v1 = mix(v1, load<u32>(p));
-    v2 = mix(v2, load<u32>(p, 4));
-    v3 = mix(v3, load<u32>(p, 8));
-    v4 = mix(v4, load<u32>(p, 12));
-  }
-  const rest = end - p;
-  if (rest != 0) {
-    v1 = mix(v1, partial(p, rest, 0));
-    v2 = mix(v2, partial(p, rest, 4));
-    v3 = mix(v3, partial(p, rest, 8));
-    v4 = mix(v4, partial(p, rest, 12));
-  }
-  v1 = mix(v1, <u32>revision);
-  v2 = mix(v2, <u32>(revision >> 32));
-  v3 = mix(v3, <u32>deadline);
-  v4 = mix(v4, <u32>(deadline >> 32));
+  for (; p + 16 <= end; p += 16) lanes = mix(lanes, v128.load(p), p1, p2);
+  if (p != end) lanes = mix(lanes, loadShort(p, end), p1, p2);
+  lanes = mix(lanes, i64x2(revision, deadline), p1, p2);
+  const v1: u32 = i32x4.extract_lane(lanes, 0);
+  const v2: u32 = i32x4.extract_lane(lanes, 1);
+  const v3: u32 = i32x4.extract_lane(lanes, 2);
+  const v4: u32 = i32x4.extract_lane(lanes, 3);
   const lo = avalanche(rotl<u32>(v1, 1) + rotl<u32>(v2, 7) + rotl<u32>(v3, 12) + rotl<u32>(v4, 18));
   const hi = avalanche((v1 ^ rotl<u32>(v3, 17)) * P4 + (v2 ^ rotl<u32>(v4, 11)) * P5);
   return ((<u64>hi) << 32) | <u64>lo;

@@ -91,6 +91,18 @@ export function address(value: number): number {
   return value >>> 0;
 }
 
+/** From this many bytes on, a call into Node.js costs less than it saves. */
+const LONG_COPY = 512;
+
+/**
+ * Copies `bytes` into `target` at `at`, where one of the two is kernel memory. With shared memory, `set` copies word by
+ * word, and byte by byte unless both are aligned alike. Filling a range with a pattern of its own length is a `memcpy`.
+ */
+export function copyBytes(bytes: Uint8Array, target: Uint8Array, at: number): void {
+  if (bytes.length < LONG_COPY) target.set(bytes, at);
+  else Buffer.prototype.fill.call(target, bytes, at, at + bytes.length);
+}
+
 function fail(code: number): never {
   throw new KernelError(code);
 }

@@ -12,7 +12,7 @@
  *   makes fill other blocks.
  * - A closed connection gets no output: `drain` skips its replies, even those written before the client disconnected.
  */
-import { address, type Kernel, type KernelExports } from '../kernel/kernel.js';
+import { address, copyBytes, type Kernel, type KernelExports } from '../kernel/kernel.js';
 import { Refusal, type Rights, refusalOfLine, refusalOfResp, type Words } from '../protocol/rights.js';
 import { type GiveUp, type Speech, StoreEvent, type StoreLimits, type StoreSink } from './store.js';
 
@@ -103,7 +103,7 @@ export class WasmFront {
     for (let at = 0; at < checks.length; at += this.stagingMost) {
       const piece = checks.subarray(at, at + this.stagingMost);
       const room = this.inputRoom(piece.length);
-      this.u8.set(piece, room);
+      copyBytes(piece, this.u8, room);
       const isLast = at + piece.length === checks.length;
       if (this.exports.watchAgain!(slot, room, piece.length, isLast ? count : 0) === 0) return false;
     }
@@ -142,7 +142,7 @@ export class WasmFront {
 
   private feedPiece(slot: number, piece: Uint8Array): void {
     const room = this.inputRoom(piece.length);
-    this.u8.set(piece, room);
+    copyBytes(piece, this.u8, room);
     this.exports.addInput!(slot, piece.length);
   }
 

@@ -8,7 +8,7 @@
  * the regions at fixed addresses once. For memory beyond these regions it asks for a view after the call that returned
  * the address.
  */
-import { address, type Kernel, type KernelExports, loadKernel, Outcome } from '../kernel/kernel.js';
+import { address, copyBytes, type Kernel, type KernelExports, loadKernel, Outcome } from '../kernel/kernel.js';
 import type { Crc32c } from '../log/types.js';
 import { type Config, encodeConfig } from './config.js';
 import { crc32c as crc32cInScript } from './crc32c.js';
@@ -93,7 +93,7 @@ export class WasmState {
     let crc = seed;
     for (let at = from; at < to; at += CRC_PIECE) {
       const piece = bytes.subarray(at, Math.min(at + CRC_PIECE, to));
-      this.u8.set(piece, this.argsAt);
+      copyBytes(piece, this.u8, this.argsAt);
       crc = address(this.exports.crc32c!(this.argsAt, piece.length, crc));
     }
     return crc;
@@ -156,7 +156,7 @@ export class WasmState {
     for (let part = first, at = 0; part < end; part += 2) {
       const from = u32[part]!;
       const to = from + u32[part + 1]!;
-      record.set(this.kernel.bytesTo(to).subarray(from, to), at);
+      copyBytes(this.kernel.bytesTo(to).subarray(from, to), record, at);
       at += to - from;
     }
     return { sequence: f64[this.argsAt / 8]!, record, payloadCrc: u32[args + 2]! };
@@ -169,7 +169,7 @@ export class WasmState {
     }
     const room = address(this.exports.stageRoom!(record.length));
     if (room === 0) return false;
-    this.u8.set(record, room);
+    copyBytes(record, this.u8, room);
     this.exports.stageRecord!(record.length);
     return true;
   }
@@ -203,7 +203,7 @@ export class WasmState {
     this.guard.requireNoLoad('run');
     const room = address(this.exports.stageRoom!(Math.max(operations.length, HEADER_BYTES)));
     if (room === 0) throw new Error('run: committed records are staged; apply them first');
-    this.u8.set(operations, room);
+    copyBytes(operations, this.u8, room);
     const outcome = this.exports.run!(room, operations.length);
     if (outcome === Outcome.malformed) throw new Error('run: the operations are malformed; nothing was applied');
     if (outcome === Outcome.busy) throw new Error('run: an entry is being applied');
@@ -287,7 +287,7 @@ export class WasmState {
     const from = this.snapshotWindow;
     for (let at = 0; at < bytes; ) {
       const copied = this.exports.snapshotCopy!();
-      chunk.set(this.u8.subarray(from, from + copied), at);
+      copyBytes(this.u8.subarray(from, from + copied), chunk, at);
       at += copied;
     }
     return chunk;
@@ -315,7 +315,7 @@ export class WasmState {
     // No store writes a chunk of this size, because no record is that large.
     if (chunk.length > this.mostStaged) return 1;
     const room = address(this.exports.stageRoom!(Math.max(chunk.length, HEADER_BYTES)));
-    this.u8.set(chunk, room);
+    copyBytes(chunk, this.u8, room);
     return this.exports.loadChunk!(room, chunk.length);
   }
 

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { builds, bytesOf, stateHash, TestKernel } from './support.js';
+import { builds, bytesOf, Dice, stateHash, TestKernel } from './support.js';
 
 const MASK = (1n << 64n) - 1n;
 
@@ -87,6 +87,30 @@ describe.each(builds)('hashes of the %s kernel', (build) => {
         expect(kernel.call('crc32c', at + first, bytes.length - first, half) >>> 0).toBe(crc32c(bytes));
       }),
     );
+  });
+
+  test('crc32c equals the definition for input that is folded, once or several times', () => {
+    const dice = new Dice(1);
+    const most = kernel.kernel.constant('MOST_FOLDED');
+    const data = Uint8Array.from({ length: 3 * most }, () => dice.below(256));
+    // Long input comes first, so that short input finds what that has left behind.
+    for (const around of [2 * most + 768, most, 5000, 768]) {
+      for (let n = around - 17; n <= around + 17; n++) {
+        const bytes = data.subarray(n % 100, (n % 100) + n);
+        const before = dice.below(2 ** 31);
+        const got = kernel.call('crc32c', kernel.put(bytes, n % 7), n, before) >>> 0;
+        expect(got, `length ${n}`).toBe(crc32c(bytes, before));
+      }
+    }
+  });
+
+  test('the state hash reads nothing after data that ends where memory does', () => {
+    const { u8 } = kernel.kernel;
+    for (let n = 1; n <= 33; n++) {
+      u8.fill(0x6b, u8.length - n);
+      const got = kernel.call64('stateHash', u8.length - n, n, 0, 0, 1n, 0n);
+      expect(BigInt.asUintN(64, got)).toBe(stateHash('k'.repeat(n), '', 1n, false));
+    }
   });
 
   test('the state hash of a record equals the definition for any key, value, revision and deadline', () => {

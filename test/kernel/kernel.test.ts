@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, test, vi } from 'vitest';
-import { INITIAL_PAGES, KernelError, loadKernel, MAXIMUM_PAGES } from '../../src/kernel/kernel.js';
+import { copyBytes, INITIAL_PAGES, KernelError, loadKernel, MAXIMUM_PAGES } from '../../src/kernel/kernel.js';
 import { wasm } from '../../src/kernel/wasm.js';
 import { builds, set, TestKernel } from './support.js';
 
@@ -18,6 +18,19 @@ test.each([
   expect(wat).not.toMatch(/^\s*\(data\b/m);
   const imports = [...wat.matchAll(/^\s*\(import "(\w+)" "(\w+)"/gm)].map((match) => `${match[1]}.${match[2]}`);
   expect(imports.sort()).toEqual(['env.fail', 'env.judge', 'env.memory', 'env.own']);
+});
+
+test('copyBytes copies into and out of shared memory, also above 2 GiB, and touches nothing beside', () => {
+  const memory = new Uint8Array(new wasm.Memory({ initial: 40_000, maximum: 40_000, shared: true }).buffer);
+  for (const n of [0, 1, 511, 512, 5001]) {
+    const bytes = Uint8Array.from({ length: n + 3 }, (_, i) => 1 + (i % 251)).subarray(3);
+    for (const at of [8, 2 ** 31 + 5]) {
+      copyBytes(bytes, memory, at);
+      const back = new Uint8Array(n + 4);
+      copyBytes(memory.subarray(at - 1, at + n + 1), back, 1);
+      expect([...back]).toEqual([0, 0, ...bytes, 0, 0]);
+    }
+  }
 });
 
 test('no Wasm global holds state: all are constants', () => {
