@@ -94,8 +94,11 @@ export function wordFromFirst(node: u32, at: u32): u64 {
 function insertInto(list: u32, at: u32, n: u32, value: u32): void {
   const place = list + (at << 2);
   let i = list + (n << 2);
-  for (; i >= place + 16; i -= 16) v128.store(i - 12, v128.load(i - 16));
-  for (; i > place; i -= 4) store<u32>(i, load<u32>(i - 4));
+  if (i >= place + 16) {
+    const first = v128.load(place);
+    for (; i > place + 16; i -= 16) v128.store(i - 12, v128.load(i - 16));
+    v128.store(place + 4, first);
+  } else for (; i > place; i -= 4) store<u32>(i, load<u32>(i - 4));
   store<u32>(place, value);
 }
 
@@ -105,8 +108,11 @@ function insertInto(list: u32, at: u32, n: u32, value: u32): void {
 function removeFrom(list: u32, at: u32, n: u32): void {
   const end = list + (n << 2) - 4;
   let i = list + (at << 2);
-  for (; i + 16 <= end; i += 16) v128.store(i, v128.load(i + 4));
-  for (; i < end; i += 4) store<u32>(i, load<u32>(i + 4));
+  if (i + 16 <= end) {
+    const last = v128.load(end - 12);
+    for (; i + 16 < end; i += 16) v128.store(i, v128.load(i + 4));
+    v128.store(end - 16, last);
+  } else for (; i < end; i += 4) store<u32>(i, load<u32>(i + 4));
 }
 
 /** Adds an entry at a position other than the first, in a node with room. `child` is for inner nodes. */

@@ -47,7 +47,7 @@ import {
   tryNode,
   unlockNodes,
 } from './node';
-import { findChild, findIn, findKey, SAME_WORD } from './search';
+import { findChild, findIn, findKey, findLeaf, findName, SAME_WORD } from './search';
 import { mayJoin, removeEntry, splitNode } from './tree';
 import { EQUAL, wordOf } from './word';
 
@@ -117,7 +117,7 @@ function stepDown(end: u32): void {
   for (let entry = WAITING; entry < end; entry += 16) {
     const record = load<u32>(entry);
     const node = load<u32>(entry, K_NODE);
-    const at = findChild(node, recKey(record), recKeyLen(record), load<u32>(entry, K_DIFFERS));
+    const at = inline.always(findChild(node, recKey(record), recKeyLen(record), load<u32>(entry, K_DIFFERS)));
     store<u32>(entry, childAt(node, at), K_NODE);
     store<u32>(entry, get(OR_DIFFERS), K_DIFFERS);
   }
@@ -181,13 +181,13 @@ function addToLeaf(leaf: u32, at: u32, key: u32, length: u32, name: u32): void {
 }
 
 /** Removes the key of a record that is about to lose its slot. */
-export function keyLeaves(record: u32): void {
+export function keyLeaves(record: u32, name: u32): void {
   addWaiting();
   const length = recKeyLen(record);
-  findKey(recKey(record), length);
-  check(get(OR_DIFFERS) == EQUAL, FAIL_ORDER);
+  const leaf = findLeaf(recKey(record), length);
+  setPath(0, leaf, findName(leaf, name));
   lockNodes();
-  if (length == 0) setNameAt(pathNode(0), 0, 0);
+  if (length == 0) setNameAt(leaf, 0, 0);
   else removeEntry(0);
   unlockNodes();
 }
@@ -217,14 +217,13 @@ export function leavingRecord(i: u32): u32 {
 }
 
 /** Removes a noted key that is about to lose its slot. */
-export function notedKeyLeaves(i: u32): void {
+export function notedKeyLeaves(i: u32, name: u32): void {
   const entry = WAITING + (i << 4);
   const record = load<u32>(entry);
   const leaf = load<u32>(entry, K_NODE);
-  if (!isSame(leaf)) return keyLeaves(record);
-  setPath(0, leaf, findIn(leaf, recKey(record), recKeyLen(record), load<u32>(entry, K_DIFFERS)));
-  check(get(OR_DIFFERS) == EQUAL, FAIL_ORDER);
-  if (pathAt(0) == 0 || mayJoin(countOf(leaf) - 1)) return keyLeaves(record);
+  if (!isSame(leaf)) return keyLeaves(record, name);
+  setPath(0, leaf, findName(leaf, name));
+  if (pathAt(0) == 0 || mayJoin(countOf(leaf) - 1)) return keyLeaves(record, name);
   lockNodes();
   removeEntry(0);
   unlockNodes();

@@ -16,6 +16,7 @@
  * Inner nodes have heads besides (heads.ts), which mostly find the child in a few instructions.
  */
 import { ORDER_STATE } from '../layout';
+import { check, FAIL_ORDER } from '../memory/memory';
 import { recKey, recKeyLen } from '../table/record';
 import { namedRecord } from '../table/table';
 import { EXACT, exactWord, HIGH, LOW, setWordAt, storedOffset } from './entry';
@@ -26,7 +27,9 @@ import {
   countOf,
   get,
   levelOf,
+  MOST_ENTRIES,
   N_MORE,
+  N_NAMES,
   N_SKIP,
   N_WORDS,
   nameAt,
@@ -53,15 +56,40 @@ const BEFORE_ALL: i32 = -2;
  * key.
  */
 export function findKey(key: u32, length: u32): void {
+  const leaf = findLeaf(key, length);
+  setPath(0, leaf, findIn(leaf, key, length, get(OR_DIFFERS)));
+}
+
+/** The leaf where a key belongs. Leaves the path above it, and in OR_DIFFERS how the key differs from its first one. */
+export function findLeaf(key: u32, length: u32): u32 {
   let node = get(OR_ROOT);
-  let differs = length == 0 ? EQUAL : 0;
-  for (let level = levelOf(node); ; level--) {
-    const at = level == 0 ? findIn(node, key, length, differs) : findChild(node, key, length, differs);
+  set(OR_DIFFERS, length == 0 ? EQUAL : 0);
+  for (let level = levelOf(node); level != 0; level--) {
+    const at = findChild(node, key, length, get(OR_DIFFERS));
     setPath(level, node, at);
-    if (level == 0) return;
     node = childAt(node, at);
-    differs = get(OR_DIFFERS);
   }
+  return node;
+}
+
+/** The position of a key that must be in this leaf. No two keys have the same name, so this looks at no key. */
+export function findName(leaf: u32, name: u32): u32 {
+  const own = i32x4.splat(name);
+  // Few leaves have any of the last sixteen names, which would cost another cache miss.
+  const hits = sameNames(leaf, 0, own) | sameNames(leaf, 16, own) | sameNames(leaf, 30, own);
+  const at = <u32>ctz(hits != 0 ? hits : sameNames(leaf, MOST_ENTRIES - 16, own));
+  check(at < countOf(leaf), FAIL_ORDER);
+  return at;
+}
+
+/** Compares sixteen names. Returns the bits of the positions that have this one. */
+// @ts-ignore: decorator
+@inline
+function sameNames(leaf: u32, first: u32, own: v128): u64 {
+  const at = leaf + N_NAMES + (first << 2);
+  const low = i16x8.narrow_i32x4_s(i32x4.eq(v128.load(at), own), i32x4.eq(v128.load(at, 16), own));
+  const high = i16x8.narrow_i32x4_s(i32x4.eq(v128.load(at, 32), own), i32x4.eq(v128.load(at, 48), own));
+  return (<u64>i8x16.bitmask(i8x16.narrow_i16x8_s(low, high))) << first;
 }
 
 /** The same as `findIn` for an inner node, mostly by its heads alone. OR_NEXT means nothing after it. */

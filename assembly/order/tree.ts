@@ -135,8 +135,8 @@ export function removeEntry(level: u32): void {
     return removeEntry(level + 1);
   }
   if (at == 0) replaceKey(level + 1, wordAt(node, 1), nameAt(node, 1));
-  else if (at + 1 < n) setWordAt(node, at + 1, joinWords(wordAt(node, at), wordAt(node, at + 1)));
-  dropEntry(node, at);
+  else if (at + 1 < n) setWordAt(node, at + 1, inline.always(joinWords(wordAt(node, at), wordAt(node, at + 1))));
+  inline.always(dropEntry(node, at));
   if (at == 0) noteChange(node);
   join(level);
 }

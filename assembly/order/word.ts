@@ -110,7 +110,11 @@ export function firstDifference(a: u32, lengthA: u32, b: u32, lengthB: u32, from
     const same = i8x16.bitmask(i8x16.eq(v128.load(a + i), v128.load(b + i)));
     if (same != 0xffff) return i + <u32>ctz(~same);
   }
-  while (i < n && load<u8>(a + i) == load<u8>(b + i)) i++;
+  if (i < n) {
+    // The last vector ends where the shorter key does. What it has of earlier bytes is shifted out.
+    const same = i8x16.bitmask(i8x16.eq(v128.load(a + n - 16), v128.load(b + n - 16)));
+    i += <u32>ctz(~(same >> (i + 16 - n)));
+  }
   return i == lengthA && i == lengthB ? EQUAL : i;
 }
 

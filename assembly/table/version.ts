@@ -300,7 +300,7 @@ export function removeRecord(hash: u64, slot: u32, revision: u64): void {
   else setNewest(VS_KEYS, newest(VS_KEYS) - 1);
   if (recDeadline(old) != 0) expiryRemove(old);
   if (recRevision(old) > published() && recPrev(old) == 0) {
-    if (!recSystem(old)) keyLeaves(old);
+    if (!recSystem(old)) keyLeaves(old, slotName(slot));
     clearSlot(slot);
     markLoose(old);
     push(OPEN, old);
@@ -557,7 +557,7 @@ function removeDeletion(i: u32): void {
   const record = leavingRecord(i);
   const slot = locateRecord(recHash(record), record);
   check(slot != 0 && slotRecord(slot) == record, FAIL_VERSIONS);
-  if (!recSystem(record)) notedKeyLeaves(i);
+  if (!recSystem(record)) notedKeyLeaves(i, slotName(slot));
   clearSlot(slot);
   freeReplaced(record);
 }
