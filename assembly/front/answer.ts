@@ -178,7 +178,7 @@ export function draftOutcomes(outcomes: usize): void {
     const end = outcomesEnd(outcomes);
     while (at < end) {
       draftReply();
-      at = lineReply(at);
+      at = inline.always(lineReply(at));
     }
     outcomesRead(outcomes, at);
   }

@@ -168,7 +168,8 @@ export function runCommand(c: usize): u32 {
   if (code == CMD_COMMIT || code == CMD_ROLLBACK) {
     return constantWord(c, MSG_NO_TRANSACTION, commandName(command), commandNameLength(command));
   }
-  return dispatch(c, code);
+  // The most frequent write saves a call.
+  return code == CMD_SET ? setCommand(c) : dispatch(c, code);
 }
 
 function argumentsFit(command: usize): bool {
@@ -316,9 +317,9 @@ function setCommand(c: usize): u32 {
   if (inTransaction(c)) return txnSet(c, flags, ttl, key, value, old);
   if (old != 0 && !stepsInForce()) return constant(c, MSG_OLD_VERSION);
   if (deletionsOnly()) return constant(c, ERROR_DISK_FULL);
-  const cause = writeCause(c);
+  const cause = inline.always(writeCause(c));
   if (cause != CAUSE_NONE) return cause;
-  if (old == 0) encodeSet(c, flags, key, value, ttl);
+  if (old == 0) inline.always(encodeSet(c, flags, key, value, ttl));
   else {
     const effects = PUT | ((ttl == 0 ? CLEAR : LIFETIME) << 4);
     encodeStep(c, GIVE_STATUS, effects, key, old, wordStart(value), wordLength(value), ttl);
@@ -330,6 +331,8 @@ function setCommand(c: usize): u32 {
  * Parses the options of a SET, in any order and at most one of each kind. Returns 0 and leaves them in F_SET_FLAGS,
  * F_SET_TTL and F_SET_OLD. In case of an error it returns the word at fault, and leaves the message in F_SET_FLAGS.
  */
+// @ts-ignore: decorator
+@inline
 function setOptions(): usize {
   let flags: u32 = 0;
   let ttl: u64 = 0;

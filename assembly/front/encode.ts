@@ -101,6 +101,8 @@ export function sessionsFull(): bool {
 }
 
 /** Reserves room for the request of one more command. False when memory is exhausted. */
+// @ts-ignore: decorator
+@inline
 export function commandRoom(): bool {
   return listRoom(OWN + F_OPEN_REQUESTS, 4) != 0;
 }
@@ -130,7 +132,7 @@ export function encodeSet(c: usize, flags: u32, key: usize, value: usize, ttl: u
     store<u64>(at, ttl);
     at += 8;
   }
-  commandDone(c, at);
+  inline.always(commandDone(c, at));
 }
 
 /** PERSIST key. */

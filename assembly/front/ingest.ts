@@ -240,7 +240,7 @@ function parseRange(c: usize, p: usize, end: usize): usize {
   while (p < end) {
     const newline = findNewline(p, end);
     if (newline == end) return p;
-    let cause = blockedCause(c, before);
+    let cause = inline.always(blockedCause(c, before));
     if (cause == CAUSE_NONE) {
       const stop = newline > p && load<u8>(newline - 1) == 13 ? newline - 1 : newline;
       if (stop - p > load<u32>(OWN, F_MAX_LINE)) {
@@ -262,11 +262,13 @@ function parseRange(c: usize, p: usize, end: usize): usize {
 }
 
 /** Carries out the command in the line from `p` to `end`. Returns the cause for which it must wait. */
+// @ts-ignore: decorator
+@inline
 function parseLine(c: usize, p: usize, end: usize): u32 {
   if (connTxn(c) != 0) txnUsed(connTxn(c));
-  let bad = splitLine(p, end);
+  let bad = inline.always(splitLine(p, end));
   if (bad == 0 && wordCount() == 0) bad = MSG_EMPTY_LINE;
-  const cause = bad == 0 ? runCommand(c) : constant(c, bad);
+  const cause = bad == 0 ? inline.always(runCommand(c)) : constant(c, bad);
   endWords();
   return cause;
 }

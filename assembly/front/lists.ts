@@ -12,10 +12,18 @@ const SLACK: u32 = 16;
  * Returns the address for `n` more bytes in the list to which `holder` points; 0 when memory is exhausted. Creates the
  * list if there is none. Call `listTook` afterwards to add the bytes to the list.
  */
+// @ts-ignore: decorator
+@inline
 export function listRoom(holder: usize, n: u32): usize {
   const list: usize = load<u32>(holder);
-  const used = list == 0 ? LIST_HEADER : load<u32>(list, L_END);
-  if (list != 0 && used + n + SLACK <= load<u32>(list, L_ROOM)) return list + used;
+  if (list == 0) return growList(holder, LIST_HEADER, n);
+  const used = load<u32>(list, L_END);
+  return used + n + SLACK <= load<u32>(list, L_ROOM) ? list + used : growList(holder, used, n);
+}
+
+/** Makes a larger list, or the first one, with room for `n` bytes after the `used` ones. */
+function growList(holder: usize, used: u32, n: u32): usize {
+  const list: usize = load<u32>(holder);
   if (n > LARGEST_LIST - used - SLACK) return 0;
   const bytes = min(max(max((used + n + SLACK) * 2, FIRST_LIST), used + n + SLACK), LARGEST_LIST);
   const grown: usize = take(bytes);

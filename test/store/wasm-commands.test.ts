@@ -34,6 +34,18 @@ class Talk {
   }
 }
 
+test('a value is escaped wherever its special character is among the blocks and pieces of the encoder', () => {
+  const talk = new Talk();
+  for (const before of [0, 1, 15, 16, 17, 32, 4094, 4095, 4096, 8191]) {
+    for (const after of [0, 1, 15, 16, 17, 4096]) {
+      for (const special of ['', '"', '\0']) {
+        const value = JSON.stringify('a'.repeat(before) + special + 'b'.repeat(after));
+        expect(talk.send(`SET k ${value}`, 'GET k')).toEqual(['OK', value]);
+      }
+    }
+  }
+});
+
 describe('SET with IFEQ', () => {
   test('sets a key only if it has the value, with its other options beside it', () => {
     const talk = new Talk();

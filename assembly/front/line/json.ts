@@ -11,8 +11,10 @@
  * The encoder examines sixteen bytes at a time. As signed numbers, all bytes below 0x20 or above 0x7f are less than 32.
  * It stores each block as a whole, and keeps the part before the first byte that needs special treatment.
  */
-import { replyOver, reserve, wrote } from '../output';
+import { putByte, replyOver, reserve, wrote } from '../output';
+import { loadShort } from '../../memory/memory';
 
+const QUOTE: u32 = 34;
 /** Source bytes for which room is reserved at a time. They may become six times as long. */
 const PIECE: u32 = 4096;
 /** The beginnings of escapes of six bytes, `\u00` and `\udc`, as little-endian words. */
@@ -21,19 +23,48 @@ const HIGH: u32 = 0x6364755c;
 
 /** Writes the string with its quotes. Stops early when the line exceeds its limit. */
 export function putJsonString(p: usize, length: u32): void {
-  const end = p + length;
-  let at = reserve(1);
-  store<u8>(at, 34);
-  wrote(at + 1);
+  const first = min(length, PIECE);
+  const at = reserve(first + 2);
+  store<u8>(at, QUOTE);
+  const plain = copyPlain(at + 1, p, p + first);
+  if (plain == length) {
+    store<u8>(at + 1 + plain, QUOTE);
+    wrote(at + 2 + plain);
+  } else {
+    wrote(at + 1 + plain);
+    putRest(p + plain, p + length);
+  }
+}
+
+/** Writes the rest of a string that is long or has special bytes, and its closing quote. */
+function putRest(p: usize, end: usize): void {
   while (p < end) {
-    const stop = min(p + PIECE, end);
-    at = reserve(6 * PIECE + 32);
-    p = putPiece(at, p, stop, end);
+    const piece = min(<u32>(end - p), PIECE);
+    p = putPiece(reserve(6 * piece + 32), p, p + piece, end);
     if (replyOver()) return;
   }
-  at = reserve(1);
-  store<u8>(at, 34);
-  wrote(at + 1);
+  putByte(QUOTE);
+}
+
+/** Copies the bytes from `p` up to the first special one or to `stop`, and up to 16 more. Returns their number. */
+// @ts-ignore: decorator
+@inline
+function copyPlain(at: usize, p: usize, stop: usize): u32 {
+  let n: u32 = 0;
+  for (; p + n + 16 <= stop; n += 16) {
+    const special = copyBlock(at + n, v128.load(p + n));
+    if (special != 0) return n + ctz(special);
+  }
+  if (p + n == stop) return n;
+  // The zeros after the last byte count as special.
+  return n + ctz(copyBlock(at + n, loadShort(p + n, stop)));
+}
+
+/** Stores 16 bytes. Returns a bit for each special one. */
+function copyBlock(at: usize, bytes: v128): u32 {
+  v128.store(at, bytes);
+  const escaped = v128.or(i8x16.eq(bytes, i8x16.splat(34)), i8x16.eq(bytes, i8x16.splat(92)));
+  return i8x16.bitmask(v128.or(escaped, i8x16.lt_s(bytes, i8x16.splat(32))));
 }
 
 /**
@@ -41,40 +72,12 @@ export function putJsonString(p: usize, length: u32): void {
  * which it stopped.
  */
 function putPiece(at: usize, p: usize, stop: usize, end: usize): usize {
-  const limit = i8x16.splat(32);
-  const quote = i8x16.splat(34);
-  const backslash = i8x16.splat(92);
-  while (p + 16 <= stop) {
-    const bytes = v128.load(p);
-    v128.store(at, bytes);
-    const special = v128.or(i8x16.lt_s(bytes, limit), v128.or(i8x16.eq(bytes, quote), i8x16.eq(bytes, backslash)));
-    const hits = i8x16.bitmask(special);
-    if (hits == 0) {
-      p += 16;
-      at += 16;
-      continue;
-    }
-    const plain = ctz(hits);
-    p += plain;
-    at += plain;
-    // Special bytes often occur in groups.
-    do {
-      const byte: u32 = load<u8>(p);
-      if (byte < 0x80) {
-        at = putEscape(at, byte);
-        p++;
-      } else {
-        const read = sequenceAt(p, end);
-        at = putHigh(at, p, read);
-        p += max(read, 1);
-      }
-    } while (p < stop && isSpecial(load<u8>(p)));
-  }
   while (p < stop) {
     const byte: u32 = load<u8>(p);
     if (!isSpecial(byte)) {
-      store<u8>(at++, byte);
-      p++;
+      const plain = copyPlain(at, p, stop);
+      at += plain;
+      p += plain;
     } else if (byte < 0x80) {
       at = putEscape(at, byte);
       p++;

@@ -40,8 +40,8 @@ const CUT: u32 = 0x222e2e2e;
 
 /** Writes the line for an outcome. Returns the address after the outcome. */
 export function lineReply(at: usize): usize {
-  const next = lineText(at);
-  lineEnd();
+  const next = inline.always(lineText(at));
+  inline.always(lineEnd());
   return next;
 }
 
@@ -57,8 +57,11 @@ function lineEnd(): void {
 function lineText(at: usize): usize {
   switch (outcomeKind(at)) {
     case DONE:
-      putMessage(MSG_OK);
+      inline.always(putMessage(MSG_OK));
       return at + 4;
+    case BYTES_AT:
+      inline.always(putJsonString(load<u32>(at, 8), load<u32>(at, 4)));
+      return at + 12;
     case NIL:
       putMessage(MSG_NIL);
       return at + 4;
@@ -182,7 +185,7 @@ function putIntegerReply(n: i64): void {
 }
 
 function putMessage(id: u32): void {
-  putText(messageText(id), messageLength(id));
+  inline.always(putText(messageText(id), messageLength(id)));
 }
 
 /** Length of the part of a message before its parameter `mark` (1: word, 2: number). */

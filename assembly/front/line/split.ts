@@ -58,18 +58,19 @@ function isBlank(byte: u32): bool {
 /** Splits the line from `p` to `end`. Returns 0, or the message for the first bad word. */
 export function splitLine(p: usize, end: usize): u32 {
   clearWords();
-  while (true) {
-    while (p < end && isBlank(load<u8>(p))) p++;
-    if (p >= end) return 0;
+  // Each round ends at a blank or at the end of the line.
+  for (; p < end; p++) {
     if (load<u8>(p) == QUOTE) {
       p = quotedWord(p + 1, end);
       if (p <= BAD_LAST) return <u32>p;
     } else {
       const start = p;
       p = findBlank(p, end);
-      if (!addWord(start, <u32>(p - start))) return ERROR_REQUESTS_FULL;
+      if (p == start) continue;
+      if (!inline.always(addWord(start, <u32>(p - start)))) return ERROR_REQUESTS_FULL;
     }
   }
+  return 0;
 }
 
 /** Adds the word after an opening quote. Returns the address after its closing quote, or the message for a bad word. */
