@@ -27,6 +27,7 @@
  *     offset      bytes       part
  *     0x00000000  0x00010000  fixed state: alloc.ts, fronts.ts, front.ts
  *     0x00010000  0x00010000  F_ARGS      parameters and small results of host calls
+ *     0x00020000  0x00020000  F_LOOKUPS   keys that the next reads will look up
  *     0x00080000  0x00080000  F_RELEASED  revisions that the front no longer holds
  *     0x00100000  0x00800000  F_CONN      connection records
  *     0x00900000  0x00400000  F_STAGING   bytes fed by clients
@@ -71,6 +72,8 @@ export const HEAP_BASE: u32 = 0x02610000;
 export const F_CHANNEL: usize = 0x00000440;
 export const F_STATE: usize = 0x00000880;
 export const F_ARGS: usize = 0x00010000;
+export const F_LOOKUPS: usize = 0x00020000;
+export const F_LOOKUPS_SIZE: u32 = 0x00020000;
 export const F_RELEASED: usize = 0x00080000;
 export const F_RELEASED_SIZE: u32 = 0x00080000;
 export const F_CONN: usize = 0x00100000;
@@ -108,7 +111,6 @@ export const COMPACT_STATE: u32 = 0x00013fc0;
 export const EXPIRY_STATE: u32 = 0x00014400;
 export const SESSION_STATE: u32 = 0x00014840;
 export const COMMAND_STATE: u32 = 0x00014c80;
-export const WINDOW_STATE: u32 = 0x000150c0;
 export const RECORDS_STATE: u32 = 0x00015500;
 export const OUTCOMES_STATE: u32 = 0x00015940;
 export const UNDECIDED_STATE: u32 = 0x00015d80;

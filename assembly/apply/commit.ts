@@ -23,12 +23,21 @@ import { GOES_ON, LIST_DONE, listBegin, listPlace, listSome, putSteps } from './
 import { compareRange, isRange, RANGE_FAILS, RANGE_HOLDS } from './range';
 import { fits, liveIn, recordIn, sizeOf, writeOperation } from './records';
 import { CODE_SET, HEAD, HEAD_FLAGS, HEAD_KEY, HEAD_VALUE, operationBytes } from './validate';
-import { allocWindow, fillWindow, touchWindow, WINDOW, WINDOW_BLOCK, WINDOW_ENTRY, WINDOW_OPERATION } from './window';
+import {
+  allocWindow,
+  fillWindow,
+  touchWindow,
+  WINDOW,
+  WINDOW_BLOCK,
+  WINDOW_ENTRY,
+  WINDOW_OPERATION,
+  windowSlot,
+} from './window';
 import { COMMIT_STATE, SCRATCH_BASE } from '../layout';
 import { pad4 } from '../memory/memory';
 import { hashKey } from '../table/hash';
 import { logicalSize, recRevision } from '../table/record';
-import { growSome, locate } from '../table/table';
+import { growSome } from '../table/table';
 import { nextRevision, removeRecord } from '../table/version';
 
 export const CS_PASS: u32 = 0;
@@ -170,7 +179,7 @@ function checkWindow(at: u32): i32 {
     const entry = SCRATCH_BASE + i * WINDOW_ENTRY;
     const check = load<u32>(entry, WINDOW_OPERATION);
     const keyLen = load<u32>(check);
-    const record = liveIn(locate(load<u64>(entry), check + HEAD, keyLen));
+    const record = liveIn(windowSlot(entry, check + HEAD, keyLen));
     countChecks(1);
     if ((record == 0 ? 0 : recRevision(record)) != load<u64>(check, CHECK_REVISION)) {
       set(CS_PLACE, check);
@@ -193,7 +202,7 @@ function measureWindow(at: u32): i32 {
     p = load<u32>(entry, WINDOW_OPERATION);
     const keyLen = load<u32>(p, HEAD_KEY);
     const data = keyLen + load<u32>(p, HEAD_VALUE);
-    const slot = locate(load<u64>(entry), p + HEAD, keyLen);
+    const slot = windowSlot(entry, p + HEAD, keyLen);
     if (<u32>load<u8>(p) == CODE_SET) growth += <i64>logicalSize(data) - <i64>sizeOf(recordIn(slot));
     else growth -= <i64>sizeOf(liveIn(slot));
     p += operationBytes(p);
@@ -214,7 +223,7 @@ function writeWindow(at: u32): i32 {
     p = load<u32>(entry, WINDOW_OPERATION);
     const hash = load<u64>(entry);
     growSome();
-    const slot = locate(hash, p + HEAD, load<u32>(p, HEAD_KEY));
+    const slot = windowSlot(entry, p + HEAD, load<u32>(p, HEAD_KEY));
     if (<u32>load<u8>(p) == CODE_SET) writeOperation(p, hash, slot, load<u32>(entry, WINDOW_BLOCK), revision);
     else if (liveIn(slot) != 0) removeRecord(hash, slot, revision);
     p += operationBytes(p);

@@ -69,17 +69,18 @@ import {
   dropBlocks,
   fillWindow,
   standsAlone,
-  touchValues,
   touchWindow,
   WINDOW_BLOCK,
   WINDOW_ENTRY,
   WINDOW_OPERATION,
+  windowSlot,
 } from './window';
 import { OPERATE_STATE, SCRATCH_BASE, STEP_STATE } from '../layout';
 import { check, equal, FAIL_MEMORY } from '../memory/memory';
 import { expiryWork } from '../table/expiry';
 import { freeBlank, logicalSize, REC_KEY, recKey, recKeyLen, recValue, recValueLen } from '../table/record';
-import { growSome, locate } from '../table/table';
+import { growSome } from '../table/table';
+import { touchValues } from '../table/touch';
 import { allKeys, nextRevision, putRecord, removeRecord, wipe } from '../table/version';
 
 export const OS_DELETED: u32 = 0;
@@ -118,9 +119,9 @@ export function operateSome(budget: i32): u32 {
       }
     } else {
       const operations = fillWindow(before, placeEnd());
+      const sets = allocWindow(operations);
       touchWindow(operations);
-      allocWindow(operations);
-      if (isRun()) touchValues(operations);
+      if (isRun() && sets < operations) touchValues(SCRATCH_BASE, SCRATCH_BASE + operations * WINDOW_ENTRY);
       const done = workWindow(operations);
       left -= done + <i32>((place() - before) >> 10);
       if (done < <i32>operations) return OUTPUT_FULL;
@@ -134,22 +135,23 @@ export function operateSome(budget: i32): u32 {
 function workWindow(operations: u32): i32 {
   for (let i: u32 = 0; i < operations; i++) {
     const entry = SCRATCH_BASE + i * WINDOW_ENTRY;
-    if (!beginCommand()) {
+    if (!inline.always(beginCommand())) {
       dropBlocks(i, operations);
       return <i32>i;
     }
     const at = load<u32>(entry, WINDOW_OPERATION);
     growSome();
-    operation(at, load<u64>(entry), load<u32>(entry, WINDOW_BLOCK));
+    const slot = windowSlot(entry, at + HEAD, load<u32>(at, HEAD_KEY));
+    operation(at, load<u64>(entry), slot, load<u32>(entry, WINDOW_BLOCK));
     goTo(at + operationBytes(at));
   }
   return <i32>operations;
 }
 
-function operation(at: u32, hash: u64, block: u32): void {
+// @ts-ignore: decorator
+@inline
+function operation(at: u32, hash: u64, slot: u32, block: u32): void {
   const code = <u32>load<u8>(at);
-  const keyLen = load<u32>(at, HEAD_KEY);
-  const slot = locate(hash, at + HEAD, keyLen);
   if (code == CODE_SET) {
     const condition = <u32>load<u8>(at, HEAD_FLAGS) & (OP_NX | OP_XX);
     if (condition != 0 && (condition == OP_NX) == (liveIn(slot) != 0)) {
@@ -167,19 +169,25 @@ function operation(at: u32, hash: u64, block: u32): void {
   compareAndSet(at, hash, slot);
 }
 
+// @ts-ignore: decorator
+@inline
 function getKey(record: u32): void {
   if (record == 0) endNil();
   else endValue(recValue(record), recValueLen(record));
 }
 
+// @ts-ignore: decorator
+@inline
 function setKey(at: u32, hash: u64, slot: u32, block: u32): void {
   const data = load<u32>(at, HEAD_KEY) + load<u32>(at, HEAD_VALUE);
-  if (!fits(sizeOf(recordIn(slot)), logicalSize(data))) {
+  const size = logicalSize(data);
+  // The record that it replaces matters only near the limit.
+  if (!fits(0, size) && !fits(sizeOf(recordIn(slot)), size)) {
     freeBlank(block, mayExpire(at));
     return endError(ERROR_OUT_OF_MEMORY);
   }
-  writeOperation(at, hash, slot, block, nextRevision());
-  endDone();
+  inline.always(writeOperation(at, hash, slot, block, nextRevision()));
+  inline.always(endDone());
 }
 
 function deleteKey(at: u32, hash: u64, slot: u32): void {

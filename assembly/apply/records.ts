@@ -77,7 +77,7 @@ export function fits(before: u64, after: u64): bool {
 
 /** Allocates a record whose key and value have `data` bytes together. `makeRoom` has reserved the memory. */
 export function newBlock(data: u32, withDeadline: bool): u32 {
-  const block = newRecord(data, withDeadline);
+  const block = inline.always(newRecord(data, withDeadline));
   check(block != 0, FAIL_MEMORY);
   return block;
 }
@@ -98,7 +98,7 @@ export function finishRecord(
   store<u64>(block, revision, REC_REVISION);
   store<u32>(block, keyLen | (system << 31), REC_KEY_LENGTH);
   store<u32>(block, valueLen, REC_VALUE_LENGTH);
-  store<u64>(block, stateHash(data, keyLen, valueLen, system, revision, deadline), REC_STATE_HASH);
+  store<u64>(block, inline.always(stateHash(data, keyLen, valueLen, system, revision, deadline)), REC_STATE_HASH);
   store<u64>(block, deadline, REC_DEADLINE);
 }
 
@@ -132,9 +132,9 @@ export function writeOperation(at: u32, hash: u64, slot: u32, blank: u32, revisi
     freeBlank(blank, true);
     block = newBlock(keyLen + valueLen, false);
   }
-  copy(block + REC_KEY, at + HEAD, keyLen + valueLen);
-  finishRecord(block, at + HEAD, keyLen, valueLen, 0, revision, deadline);
-  putRecord(hash, slot, block);
+  inline.always(copy(block + REC_KEY, at + HEAD, keyLen + valueLen));
+  inline.always(finishRecord(block, at + HEAD, keyLen, valueLen, 0, revision, deadline));
+  inline.always(putRecord(hash, slot, block));
 }
 
 /** The deadline that a SET gives its key; 0: none. */

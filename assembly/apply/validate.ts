@@ -198,6 +198,8 @@ function carriedPages(): u64 {
 export function validateSome(most: u32): u32 {
   const end = get(VA_END);
   for (let left = most; get(VA_PLACE) != end; left--) {
+    if ((get(VA_BODY_END) | get(VA_MORE)) == 0) left -= validatePlain(left);
+    if (get(VA_PLACE) == end) break;
     if (left == 0) return UNFINISHED;
     if (!(get(VA_CHECKS) != 0 ? validateCheck() : validateOperation())) return MALFORMED;
     if (get(VA_PLACE) == get(VA_BODY_END) && get(VA_CHECKS) == 0) {
@@ -206,6 +208,31 @@ export function validateSome(most: u32): u32 {
     }
   }
   return get(VA_CHECKS) == 0 && get(VA_MORE) == 0 ? VALID : MALFORMED;
+}
+
+/**
+ * A short cut between two commands, for the usual ones: validates up to `most` SETs, DELs and GETs without flags.
+ * Returns their number. It stops before any other operation, and leaves a malformed one to `validateOperation` too.
+ */
+function validatePlain(most: u32): u32 {
+  const end = get(VA_END);
+  let at = get(VA_PLACE);
+  let n: u32 = 0;
+  for (; n < most; n++) {
+    if (end - at < HEAD) break;
+    // With the flags and the reserved bytes, which must be 0.
+    const code = load<u32>(at);
+    const key = load<u32>(at, HEAD_KEY);
+    const value = load<u32>(at, HEAD_VALUE);
+    const bytes = HEAD + padded(<u64>key + <u64>value);
+    if (bytes > end - at) break;
+    if (code == CODE_SET || (code == CODE_DEL && value == 0)) inline.always(addRecord(key + value));
+    else if (code != CODE_GET || value != 0 || get(VA_READS) == 0) break;
+    at += <u32>bytes;
+  }
+  set(VA_PLACE, at);
+  set(VA_COMMANDS, get(VA_COMMANDS) + n);
+  return n;
 }
 
 /** Size in bytes of a well-formed operation with its data; not for a COMMIT. */
@@ -475,7 +502,7 @@ export function inRange(number: u64): bool {
 /** Adds the memory for a record whose key and value have `data` bytes, and which may have a deadline. */
 function addRecord(data: u32): void {
   set(VA_LONGEST, max(get(VA_LONGEST), data));
-  addNeed(NODE_BYTES + REC_KEY + data);
+  inline.always(addNeed(NODE_BYTES + REC_KEY + data));
 }
 
 /**

@@ -43,10 +43,11 @@ import {
 } from '../apply/requests';
 import { give } from './heap';
 import { pad4 } from '../memory/memory';
-import { touch } from '../table/table';
-import { OWN } from '../layout';
+import { hashKey } from '../table/hash';
+import { LOOKUP, touchRecords, touchValues } from '../table/touch';
+import { F_LOOKUPS, OWN } from '../layout';
 
-const GROUP: u32 = 64;
+export const GROUP: u32 = 64;
 /** A read with a longer reply than this, in bytes, is set aside, so that short replies go first. */
 const SHORT: u32 = 16_384;
 
@@ -99,21 +100,35 @@ function endFlight(list: usize): void {
 
 /** Touches the data that the next requests will read. Returns the end of the group. */
 function touchGroup(from: usize, end: usize): usize {
+  const first = <u32>(OWN + F_LOOKUPS);
+  let lookup = first;
   let request = from;
   for (let i: u32 = 0; i < GROUP && request < end; i++) {
     const kind = requestKind(request);
-    if (kind == GET || kind == TTL || kind == PTTL || kind == EXPIRES) touch(<u32>request + 8, load<u32>(request, 4));
-    else if (kind == MGET || kind == EXISTS) touchKeys(request + 8, request + 8 + load<u32>(request, 4));
+    if (kind == GET || kind == TTL || kind == PTTL || kind == EXPIRES) lookup = addLookup(lookup, request + 4);
+    else if (kind == MGET || kind == EXISTS) lookup = addLookups(lookup, request);
     request += requestBytes(request);
   }
+  touchRecords(first, lookup);
+  touchValues(first, lookup);
   return request;
 }
 
-function touchKeys(key: usize, end: usize): void {
+/** Adds the first keys of a request that has several. Returns the address for the next lookup. */
+function addLookups(lookup: u32, request: usize): u32 {
+  const end = request + 8 + load<u32>(request, 4);
+  let key = request + 8;
   for (let i: u32 = 0; i < GROUP && key < end; i++) {
-    touch(<u32>key + 4, load<u32>(key));
+    lookup = addLookup(lookup, key);
     key += 4 + pad4(load<u32>(key));
   }
+  return lookup;
+}
+
+/** Adds the key that follows its length at `key`. Returns the address for the next lookup. */
+function addLookup(lookup: u32, key: usize): u32 {
+  store<u64>(lookup, hashKey(<u32>key + 4, load<u32>(key)));
+  return lookup + LOOKUP;
 }
 
 /** Answers the requests of a group. Returns the approximate number of keys looked up. */

@@ -119,12 +119,12 @@ export function allocRecord(bytes: u32): u32 {
     const block = allocBlock(bytes + GUARD_BEFORE + GUARD_AFTER, CLASSES);
     return block == 0 ? 0 : guard(block, bytes);
   }
-  return allocBlock(bytes, CLASSES);
+  return inline.always(allocBlock(bytes, CLASSES));
 }
 
 export function free(ptr: u32): void {
   if (CHECKS) freeBlock(unguard(ptr));
-  else freeBlock(ptr);
+  else inline.always(freeBlock(ptr));
 }
 
 /** The number of bytes that the owner of a block may use: at least what it asked for. */

@@ -46,6 +46,8 @@ export function renewHash(): void {
 }
 
 /** The last 0 to 7 bytes of `n` at `ptr`, as the low bytes of a word. */
+// @ts-ignore: decorator
+@inline
 function lastBytes(ptr: u32, n: u32): u64 {
   const rest = n & 7;
   if (rest == 0) return 0;

@@ -97,7 +97,7 @@ export function expired(r: u32, time: u64): bool {
 
 /** Allocates a record whose key and value have `data` bytes together; 0 when memory is exhausted. */
 export function newRecord(data: u32, withDeadline: bool): u32 {
-  if (!withDeadline) return allocRecord(REC_KEY + data);
+  if (!withDeadline) return inline.always(allocRecord(REC_KEY + data));
   const block = allocRecord(NODE_BYTES + REC_KEY + data);
   return block == 0 ? 0 : block + NODE_BYTES;
 }
@@ -109,7 +109,12 @@ export function freeBlank(r: u32, withDeadline: bool): void {
 
 /** Frees a record whose header is filled in. */
 export function freeRecord(r: u32): void {
-  freeBlank(r, !recDeleted(r) && recDeadline(r) != 0);
+  free(recBlock(r));
+}
+
+/** The block that holds a record whose header is filled in. */
+export function recBlock(r: u32): u32 {
+  return recDeadline(r) == 0 || recDeleted(r) ? r : r - NODE_BYTES;
 }
 
 /** Compares two keys byte by byte. A key sorts before every longer key that begins with it. */

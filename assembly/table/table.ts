@@ -42,7 +42,6 @@
  * size of the successor, so a table full of tombstones is rebuilt at the same size. A successor has at least a quarter
  * of the slots, otherwise keys inserted during the move would not fit.
  */
-import { hashKey } from './hash';
 import { TABLE_STATE } from '../layout';
 import { barrier, check, equal, FAIL_NAME, FAIL_TABLE_FULL } from '../memory/memory';
 import { freshPage, givePages, paidPages, takePages } from '../memory/pages';
@@ -180,10 +179,11 @@ function probe(slots: u32, log: u32, hash: u64, key: u32, identity: u32): u32 {
   return 0;
 }
 
+// @ts-ignore: decorator
+@inline
 function isKey(record: u32, key: u32, identity: u32): bool {
-  return (
-    (load<u32>(record, REC_KEY_LENGTH) & IDENTITY) == identity && equal(record + REC_KEY, key, identity & ~FLAG_SYSTEM)
-  );
+  if ((load<u32>(record, REC_KEY_LENGTH) & IDENTITY) != identity) return false;
+  return inline.always(equal(record + REC_KEY, key, identity & ~FLAG_SYSTEM));
 }
 
 /** The slot of a key, or 0. `identity` is the key's length, with FLAG_SYSTEM for a system record. */
@@ -326,6 +326,8 @@ export function growthPages(inserts: u32): u32 {
 }
 
 /** Does a share of the work of growing. Every write calls it once. */
+// @ts-ignore: decorator
+@inline
 export function growSome(): void {
   if (word(TS_OLD) != 0) moveSome();
   else if (word(TS_NEXT) != 0) clearSome();
@@ -423,27 +425,31 @@ export function tableBytes(): u64 {
   return bytes;
 }
 
-/**
- * The record that a key with this hash most likely has, found without touching any record. If there is none, the result
- * is still an address that is safe to read.
- */
-export function likelyRecord(hash: u64): u32 {
-  const slots = word(TS_SLOTS);
-  const log = <u64>word(TS_LOG);
-  const mask = ((<u32>1 << <u32>log) - 1) << 3;
-  let at = <u32>(hash >> (64 - log)) << 3;
-  let slot = load<u64>(slots + at);
-  while (slot != 0 && ((slot ^ hash) & HASH_BITS) != 0) {
-    at = (at + 8) & mask;
-    slot = load<u64>(slots + at);
+/** The slot that a key with this hash most likely has, found without touching any record; or an empty slot. */
+export function likelySlot(hash: u64): u32 {
+  let at = homeSlot(hash);
+  for (let slot = load<u64>(at); ((slot ^ hash) & HASH_BITS) != 0; slot = load<u64>(at)) {
+    if (slot == 0) break;
+    at += 8;
+    if (!inTable(at)) at = word(TS_SLOTS);
   }
-  return <u32>(slot << 4);
+  return at;
+}
+
+function inTable(slot: u32): bool {
+  return (slot - word(TS_SLOTS)) >> 3 < tableSlots();
 }
 
 /**
- * Hashes a key and touches its slot and its probable record, to bring them into the cache. The result is meaningless.
+ * The same as `locate`, but it first tries what `likelySlot` has returned. Anything may have happened to the table
+ * since: a slot of the current table that holds the key is the right one.
  */
-export function touch(key: u32, keyLen: u32): u32 {
-  const record = likelyRecord(hashKey(key, keyLen));
-  return load<u32>(record, REC_KEY_LENGTH) + load<u32>(record, REC_KEY);
+// @ts-ignore: decorator
+@inline
+export function locateFrom(likely: u32, hash: u64, key: u32, identity: u32): u32 {
+  if (inTable(likely)) {
+    const record = slotRecord(likely);
+    if (record > NO_RECORD && isKey(record, key, identity)) return likely;
+  }
+  return locate(hash, key, identity);
 }

@@ -56,6 +56,7 @@ import {
 } from '../order/keys';
 import { freeUnlinkedNodes } from '../order/node';
 import { VERSION_STATE } from '../layout';
+import { free } from '../memory/alloc';
 import { check, copy, FAIL_MEMORY, FAIL_REVISION, FAIL_VERSIONS } from '../memory/memory';
 import { addPin, dropPin, PIN_FIRST, PIN_LAST, PIN_REVISION, pinBelow, tidyPins } from './pins';
 import { anyReaders, beginEpoch, epochIsOver, oldestReader, outlastEpoch } from './readers';
@@ -77,6 +78,7 @@ import {
   REC_REVISION,
   REC_STATE_HASH,
   REC_VALUE_LENGTH,
+  recBlock,
   recDeadline,
   recDeleted,
   recHash,
@@ -337,6 +339,8 @@ export function dropRecord(record: u32): void {
 }
 
 /** Puts `record` in front of `old` in the chain, and retires `old`. */
+// @ts-ignore: decorator
+@inline
 function supersede(old: u32, record: u32): void {
   if (recRevision(old) > published()) {
     const older = recPrev(old);
@@ -520,13 +524,15 @@ function judge(queue: u32, most: u32): u32 {
 }
 
 /** Keeps a superseded version for the largest pin that sees it, or else unlinks and frees it. */
+// @ts-ignore: decorator
+@inline
 function keepOrFree(record: u32): void {
   const next = recNext(record);
   check(next != 0 && recPrev(next) == record, FAIL_VERSIONS);
   const superseded = recRevision(next);
   check(superseded <= published(), FAIL_VERSIONS);
   const older = recPrev(record);
-  let place = pinBelow(superseded);
+  let place = inline.always(pinBelow(superseded));
   if (place != 0 && snapshotHasPassed(place, record)) place = pinBelow(load<u64>(place, PIN_REVISION));
   const deletesNothing = older == 0 && recDeleted(record);
   if (place != 0 && load<u64>(place, PIN_REVISION) >= recRevision(record) && !deletesNothing) {
@@ -536,7 +542,7 @@ function keepOrFree(record: u32): void {
   atomic.store<u32>(next, older, REC_PREV);
   if (older != 0) store<u32>(older, next, REC_NEXT);
   else if (recDeleted(next) && recNext(next) == 0) removeLater(next);
-  freeRecord(record);
+  inline.always(free(recBlock(record)));
 }
 
 /**

@@ -297,6 +297,7 @@ const drawings: [string, string, (string | number)[]][] = [
       'CO_CLASSES',
     ],
   ],
+  ['table/touch.ts', 'lookup', [0, 'LOOKUP_SLOT', 'LOOKUP_RECORD', 'WINDOW_OPERATION']],
   ['apply/window.ts', 'window', [0, 'WINDOW_OPERATION', 'WINDOW_BLOCK']],
   [
     'apply/commit.ts',
@@ -437,6 +438,7 @@ describe('the address map', () => {
     expect(drawn.map(([, , , name]) => name)).toEqual([
       'fixed',
       'F_ARGS',
+      'F_LOOKUPS',
       'F_RELEASED',
       'F_CONN',
       'F_STAGING',
@@ -468,8 +470,11 @@ describe('the address map', () => {
 
   test('arrays fit in their regions', () => {
     expect(65_536 * constant('PAGE_ENTRY')).toBeLessThanOrEqual(constant('PAGES_SIZE'));
-    expect(constant('WINDOW') * constant('WINDOW_ENTRY')).toBeLessThanOrEqual(constant('SCRATCH_SIZE'));
-    expect(8 * constant('CRC_TABLE')).toBeLessThanOrEqual(constant('CRC_SIZE'));
+    expect(constant('WINDOW') * constant('WINDOW_ENTRY') + 4).toBeLessThanOrEqual(constant('SCRATCH_SIZE'));
+    expect(constant('GROUP') ** 2 * constant('LOOKUP') + 4).toBeLessThanOrEqual(constant('F_LOOKUPS_SIZE'));
+    expect(constant('FOLDED_REST') + constant('REST_BYTES') - constant('CRC_BASE')).toBeLessThanOrEqual(
+      constant('CRC_SIZE'),
+    );
     expect(65_535 * 128).toBeLessThanOrEqual(constant('F_CONN_SIZE'));
     expect(constant('AS_PAGES') + 4 * constant('LISTS')).toBeLessThanOrEqual(1024);
     expect(constant('CO_CLASSES') + 2 * constant('LISTS')).toBeLessThanOrEqual(1024);

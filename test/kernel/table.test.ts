@@ -55,6 +55,36 @@ describe.each(builds)('the table of the %s kernel', (build: Build) => {
     expect(new Set(kernel.scan(kernel.published).map(([key]) => key)).size).toBe(60_000);
   });
 
+  test('a likely slot counts only while it holds the key and belongs to the current table', () => {
+    const kernel = new TestKernel(build);
+    const hashOf = (key: string) => kernel.call64('hashKey', kernel.put(bytesOf(key)), key.length);
+    const likely = (key: string) => kernel.call64('likelySlot', hashOf(key));
+    const from = (slot: bigint, key: string) => kernel.call64('locateFrom', slot, hashOf(key), kernel.at, key.length);
+    const empty = likely('a');
+    kernel.run(set('a', '1'), set('b', '2'), set('', '3'));
+    const [a, b, deleted] = [likely('a'), likely('b'), likely('')];
+    kernel.run(del(''));
+    for (const slot of [empty, a, b, deleted, likely('absent')]) {
+      expect(from(slot, 'a')).toBe(a);
+      expect(from(slot, '')).toBe(0);
+    }
+    for (let n = 0; n < 7000; n += 100) kernel.run(...numbered(n, n + 100).map((key) => set(key, '')));
+    expect(likely('a')).not.toBe(a);
+    // The slot of the old table looks as if it still held the key.
+    kernel.kernel.u8.copyWithin(Number(a), Number(likely('a')), Number(likely('a')) + 8);
+    expect(from(a, 'a')).toBe(likely('a'));
+  });
+
+  test('touching a record in the last block of memory reads nothing after it', () => {
+    const kernel = new TestKernel(build);
+    const record = kernel.kernel.u8.length - 48;
+    kernel.call64('insertSlot', 0n, record);
+    const lookup = kernel.put(new Uint8Array(8));
+    for (const pass of ['touchRecords', 'touchValues'])
+      kernel.call(pass, lookup, lookup + kernel.kernel.constant('LOOKUP'));
+    expect(kernel.kernel.u32[(lookup + kernel.kernel.constant('LOOKUP_RECORD')) / 4]).toBe(record);
+  });
+
   test('it takes no more memory for tables than was made sure of, and asks for none that is not needed', () => {
     const kernel = new TestKernel(build);
     const pages = () => Number(kernel.call64('tableBytes')) / 65_536;

@@ -1,0 +1,60 @@
+/**
+ * Brings the slots and records of many keys into the processor's cache, so that their misses overlap instead of
+ * following one another. WebAssembly has no prefetch, so this loads words and adds them up. The processor looks only so
+ * far ahead, and not past a branch that it guesses wrong. So a loop that misses the cache does nothing else.
+ *
+ *     lookup, 24 bytes in a list of the caller
+ *      0  u64  hash of the key, which the caller sets
+ *      8  u32  the slot that the key most likely has
+ *     12  u32  the record in that slot; without one, an address in the region NULL, which holds zeros
+ *     16       8 bytes for the caller
+ *
+ * The sum goes to the word after the list, or else the compiler would leave out the loads.
+ */
+import { totalPages } from '../memory/pages';
+import { REC_KEY, recKeyLen, recValueLen } from './record';
+import { homeSlot, likelySlot, slotRecord } from './table';
+
+export const LOOKUP: u32 = 24;
+export const LOOKUP_SLOT: u32 = 8;
+export const LOOKUP_RECORD: u32 = 12;
+const CACHE_LINE: u32 = 64;
+/** Most keys are within this many bytes of their home slot, which may be in the next line. */
+const NEAR_SLOTS: u32 = 24;
+/** Bytes of a record that are touched before its length is known. Neighbouring lines cost little more than one. */
+const FIRST_BYTES: u32 = 3 * CACHE_LINE;
+/** The processor fetches the bytes after these by itself, when they are read in order. */
+const MOST_BYTES: u32 = 1024;
+
+/** Completes the lookups from `first` to `end`. Touches their slots, and the beginnings of their records. */
+export function touchRecords(first: u32, end: u32): void {
+  let sum: u32 = 0;
+  // Touches stay inside memory.
+  const highest = (totalPages() << 16) - FIRST_BYTES;
+  for (let at = first; at < end; at += LOOKUP) store<u32>(at, min(homeSlot(load<u64>(at)), highest), LOOKUP_SLOT);
+  for (let at = first; at < end; at += LOOKUP) {
+    const home = load<u32>(at, LOOKUP_SLOT);
+    sum += load<u32>(home) + load<u32>(home, NEAR_SLOTS);
+  }
+  for (let at = first; at < end; at += LOOKUP) {
+    const slot = likelySlot(load<u64>(at));
+    store<u32>(at, slot, LOOKUP_SLOT);
+    store<u32>(at, slotRecord(slot), LOOKUP_RECORD);
+  }
+  for (let at = first; at < end; at += LOOKUP) {
+    const record = min(load<u32>(at, LOOKUP_RECORD), highest);
+    sum += load<u32>(record) + load<u32>(record, CACHE_LINE) + load<u32>(record, 2 * CACHE_LINE);
+  }
+  store<u32>(end, sum);
+}
+
+/** Touches more of the records whose values will be read, after `touchRecords`. */
+export function touchValues(first: u32, end: u32): void {
+  let sum: u32 = 0;
+  for (let at = first; at < end; at += LOOKUP) {
+    const record = load<u32>(at, LOOKUP_RECORD);
+    const bytes = min(REC_KEY + recKeyLen(record) + recValueLen(record), MOST_BYTES);
+    for (let i = FIRST_BYTES - (record % CACHE_LINE); i < bytes; i += CACHE_LINE) sum += load<u32>(record + i);
+  }
+  store<u32>(end, sum);
+}
