@@ -1,14 +1,14 @@
-/** Lua 5.1 as scripts of Redis use it. The recorded cases of test/redis/cases/scripts.txt hold more of it. */
+/** Lua 5.1 as scripts of Redis use it. The recorded cases of test/redis/cases/lua.txt hold more of it. */
 import { describe, expect, it } from 'vitest';
 import { compile } from '../../src/node/lua/compiler.js';
 import { addLibraries } from '../../src/node/lua/library.js';
 import { Machine } from '../../src/node/lua/machine.js';
-import { LuaError, LuaTable, ScriptEnd, showNumber, type Value } from '../../src/node/lua/values.js';
+import { LuaError, ScriptEnd, showNumber, type Value } from '../../src/node/lua/values.js';
 
 function run(source: string): Value[] {
-  const machine = new Machine(new LuaTable(), 'test');
+  const machine = new Machine();
   addLibraries(machine, { float: () => 0.5 });
-  return compile(source, machine)();
+  return compile(source, machine, 'test')();
 }
 
 it.each<[string, Value[]]>([
@@ -21,7 +21,7 @@ it.each<[string, Value[]]>([
   ['local i, t = 1, {} i, t[i] = i + 1, 20 return i, t[1], t[2]', [2, 20, undefined]],
   ['local a a, a = 1, 2 return a', [1]],
   ["return tonumber(' -inf '), tonumber('0x10'), tonumber('1x')", [Number.NEGATIVE_INFINITY, 16, undefined]],
-  ['local t = {nil, 2, nil, 4, nil} return #t, table.maxn({1, [9] = 9}), unpack({nil, 2})', [4, 9, undefined, 2]],
+  ['local t = {nil, 2, nil, 4, nil} return #t, table.maxn({1, [9] = 9}), unpack({nil, 2})', [2, 9, undefined, 2]],
   [
     `local m = {__add = function(a, b) return 'sum' end, __eq = function() return true end}
      m.__unm, m.__concat, m.__lt = function() return 'minus' end, function() return 'both' end, function() return 1 end
@@ -84,6 +84,9 @@ describe('a script that', () => {
     ['turns a long string round', 'return ("x"):rep(16e6):reverse()'],
     ['calls itself for ever', 'local function f() return f() end return f()'],
     ['has a pattern that takes for ever', `return ("${'a'.repeat(60)}"):find("${'a*'.repeat(30)}b")`],
+    ['packs a table that holds itself many times', 'local t = {} for i = 1, 9 do t[i] = t end cmsgpack.pack(t)'],
+    ['inserts far before the first element', 'table.insert({}, -2e9, 1)'],
+    ['keeps a large table just full', 'local t = {} for i = 1, 1e5 do t[-i] = 1 t[16383 - i] = nil end'],
     ['sorts with a function that never ends', 'table.sort({1, 2}, function() while true do end end)'],
   ])('%s is ended', (_, source) => {
     expect(() => run(source)).toThrow(ScriptEnd);

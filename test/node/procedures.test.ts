@@ -1,8 +1,9 @@
 /** Commands of several steps, on a node whose answers the test decides. */
 import { expect, it } from 'vitest';
 import type { Socket } from '../../src/env/env.js';
+import type { Node } from '../../src/node/node.js';
 import { keys } from '../../src/node/redis/listing.js';
-import { type ProcedureHost, Procedures } from '../../src/node/redis/procedures.js';
+import { Procedures } from '../../src/node/redis/procedures.js';
 import { Failure } from '../../src/node/redis/reply.js';
 
 /** Answers each line that the node's own client sends with the next of these. */
@@ -15,7 +16,7 @@ function procedures(answers: string[]): Procedures {
       close: () => {},
     });
   const env = { random: { float: () => 0.5 }, clock: { wall: () => 0 }, timers: { defer: () => {} } };
-  return new Procedures({ env, connections: { accept } } as unknown as ProcedureHost);
+  return new Procedures({ env, connections: { accept } } as unknown as Node);
 }
 
 it('KEYS ends if the keys go while it lists them in smaller parts', async () => {

@@ -96,3 +96,30 @@ it('does nothing, and publishes nothing, when a watched key has changed', async 
     expect(await subscriber.reply()).toContain('done');
   }
 });
+
+it('gives the types of RESP3 to a client whose script the leader has run', async () => {
+  const clients = Array.from({ length: 6 }, (_, i) => new RespConnection(cluster.nodes[i % 3]!.port));
+  const typed = ['EVAL', "redis.call('incr', KEYS[1]) return {double = 1.5}", '1', 'typed'];
+  const work = clients.map(async (client) => {
+    await ask(client, ['HELLO', '3']);
+    for (let i = 0; i < 20; i++) expect(await ask(client, ['INCR', 'typed'], typed)).toBe(',1.5\r\n');
+    client.close();
+  });
+  await Promise.all(work);
+});
+
+it('tells a script how many clients on all nodes get its message, which leaves once', async () => {
+  const subscribers = cluster.nodes.map(({ port }) => new RespConnection(port));
+  for (const subscriber of subscribers) await ask(subscriber, ['SUBSCRIBE', 'count'], ['PSUBSCRIBE', 'cou*']);
+  expect(await ask(connections[0]!, ['EVAL', "return redis.call('publish', 'count', 'once')", '0'])).toBe(':6\r\n');
+  for (const subscriber of subscribers) {
+    expect((await subscriber.reply()) + (await subscriber.reply())).toMatch(/once.*once/s);
+    expect(await ask(subscriber, ['PING'])).toContain('pong');
+    subscriber.close();
+  }
+});
+
+it('ends a script whose reply has no end', async () => {
+  const endless = 'local t = {} t[1], t[2] = t, t return t';
+  expect(await ask(connections[0]!, ['EVAL', endless, '0'])).toMatch(/^-ERR the script took more than \d+ steps/);
+});

@@ -15,8 +15,11 @@ const frames = 2_000_000;
 const together = 500;
 /** Processor time of one turn, ms. It counts work, and hardly depends on what else the machine does. */
 const mostMs = 50;
-/** Rounds of a node's loop after which all of them have their replies and are closed. */
-const mostRounds = 8;
+/**
+ * Rounds of a node's loop after which all of them have their replies and are closed. Each word of a damaged request may
+ * become a command that takes a round.
+ */
+const mostRounds = 32;
 
 const requests = fixtureFiles().flatMap((file) =>
   readCases(file).flatMap(({ steps }) => steps.map(requestOf).filter(({ length }) => length > 0 && length < 300)),

@@ -6,62 +6,25 @@
  * variables that it has seen (its upvalues), as Lua wants it.
  */
 import { type Token, tokensOf } from './lexer.js';
-import type { Machine, Name } from './machine.js';
-import { isTrue, LuaError, type LuaFunction, LuaTable, toNumber, type Value } from './values.js';
-
-interface Box {
-  value: Value;
-}
-interface Frame {
-  readonly slots: Box[];
-  readonly upvalues: readonly Box[];
-  readonly rest: readonly Value[];
-}
-
-const BREAK = Symbol('break');
-/** How a block goes on: with the next statement, after the loop, or out of the function with these values. */
-type Signal = undefined | typeof BREAK | Value[];
-type Statement = (frame: Frame) => Signal;
-
-interface Expression {
-  readonly one: (frame: Frame) => Value;
-  /** All values, of a call or of `...`. */
-  readonly many?: (frame: Frame) => Value[];
-  readonly name?: Name;
-  /** Stores a value in the variable or field that this is. */
-  readonly assign?: (frame: Frame, value: Value) => void;
-  /** The same in two steps: finds the field now, and stores the value later. */
-  readonly target?: (frame: Frame) => (value: Value) => void;
-  readonly isConstant?: boolean;
-  /** Whether it may stand as a statement. */
-  readonly isCall?: boolean;
-}
-
-/** The variables of a function while it is compiled. */
-class Scope {
-  readonly outer: Scope | undefined;
-  readonly hasRest: boolean;
-  readonly locals: string[] = [];
-  readonly upvalues: { readonly name: string; readonly isLocal: boolean; readonly index: number }[] = [];
-
-  constructor(outer: Scope | undefined, hasRest: boolean) {
-    this.outer = outer;
-    this.hasRest = hasRest;
-  }
-
-  declare(name: string): number {
-    return this.locals.push(name) - 1;
-  }
-
-  /** The number of the upvalue with this name; -1: there is none. */
-  upvalue(name: string): number {
-    const known = this.upvalues.findIndex((one) => one.name === name);
-    if (known >= 0 || !this.outer) return known;
-    const local = this.outer.locals.lastIndexOf(name);
-    const index = local >= 0 ? local : this.outer.upvalue(name);
-    return index < 0 ? -1 : this.upvalues.push({ name, isLocal: local >= 0, index }) - 1;
-  }
-}
+import type { Machine } from './machine.js';
+import {
+  andValue,
+  assignment,
+  type Box,
+  BREAK,
+  calling,
+  constant,
+  type Expression,
+  type Field,
+  type Frame,
+  orValue,
+  resultOf,
+  Scope,
+  type Statement,
+  tableOf,
+  valuesOf,
+} from './parts.js';
+import { isTrue, LuaError, type LuaFunction, toNumber, type Value } from './values.js';
 
 const binary: Readonly<Record<string, readonly [left: number, right: number]>> = {
   or: [1, 1],
@@ -82,23 +45,25 @@ const binary: Readonly<Record<string, readonly [left: number, right: number]>> =
 };
 const unaryPriority = 8;
 const blockEnds: ReadonlySet<string> = new Set(['end', 'else', 'elseif', 'until', 'eof']);
-const mostNested = 150;
+const mostNested = 200;
 
 /** The function that a script is. Throws a LuaError for one that is not Lua. */
-export function compile(source: string, machine: Machine): LuaFunction {
-  return new Compiler(source, machine).run();
+export function compile(source: string, machine: Machine, chunk: string): LuaFunction {
+  return new Compiler(source, machine, chunk).run();
 }
 
 class Compiler {
   readonly #machine: Machine;
   readonly #tokens: readonly Token[];
+  readonly #firstPlace: number;
   #at = 0;
   #scope = new Scope(undefined, true);
   #nested = 0;
 
-  constructor(source: string, machine: Machine) {
+  constructor(source: string, machine: Machine, chunk: string) {
     this.#machine = machine;
-    this.#tokens = tokensOf(source, machine.chunk);
+    this.#firstPlace = machine.addChunk(chunk);
+    this.#tokens = tokensOf(source, chunk, this.#firstPlace);
   }
 
   run(): LuaFunction {
@@ -114,7 +79,7 @@ class Compiler {
   }
 
   #fail(what: string): never {
-    throw new LuaError(`${this.#machine.chunk}:${this.#token.line}: ${what} near '${this.#token.text}'`, true);
+    throw new LuaError(`${this.#machine.placeOf(this.#token.line)}${what} near '${this.#token.shown}'`, true);
   }
 
   #takes(kind: string): boolean {
@@ -127,9 +92,21 @@ class Compiler {
     if (!this.#takes(kind)) this.#fail(`'${kind}' expected`);
   }
 
+  /** Expects the end of what began with another token. */
+  #close(kind: string, opener: Token): void {
+    if (this.#token.line === opener.line) this.#expect(kind);
+    else if (!this.#takes(kind))
+      this.#fail(`'${kind}' expected (to close '${opener.kind}' at line ${opener.line - this.#firstPlace})`);
+  }
+
+  /** The token that was taken last. */
+  get #last(): Token {
+    return this.#tokens[this.#at - 1]!;
+  }
+
   #name(): string {
     const { kind, text } = this.#token;
-    if (kind !== 'name') this.#fail('<name> expected');
+    if (kind !== 'name') this.#fail("'<name>' expected");
     this.#at++;
     return text;
   }
@@ -138,8 +115,14 @@ class Compiler {
 
   /** The statements up to the end of a block, with variables of their own. */
   #block(): Statement {
-    if (++this.#nested > mostNested) this.#fail('chunk has too many syntax levels');
     const outside = this.#scope.locals.length;
+    const statements = this.#statements();
+    this.#scope.locals.length = outside;
+    return statements;
+  }
+
+  #statements(): Statement {
+    if (++this.#nested > mostNested) this.#fail('chunk has too many syntax levels');
     const statements: Statement[] = [];
     while (!blockEnds.has(this.#token.kind)) {
       const isLast = this.#token.kind === 'return' || this.#token.kind === 'break';
@@ -147,13 +130,12 @@ class Compiler {
       this.#takes(';');
       if (isLast) break;
     }
-    this.#scope.locals.length = outside;
     this.#nested--;
     const machine = this.#machine;
     return (frame) => {
-      for (const statement of statements) {
+      for (let i = 0; i < statements.length; i++) {
         machine.step();
-        const signal = statement(frame);
+        const signal = statements[i]!(frame);
         if (signal !== undefined) return signal;
       }
       return undefined;
@@ -164,24 +146,32 @@ class Compiler {
     const { kind } = this.#token;
     if (this.#takes('if')) return this.#if();
     if (this.#takes('while')) return this.#while();
-    if (this.#takes('do')) return this.#blockUntil('end');
+    if (this.#takes('do')) return this.#blockOf(this.#last);
     if (this.#takes('for')) return this.#for();
     if (this.#takes('repeat')) return this.#repeat();
     if (this.#takes('function')) return this.#functionStatement();
     if (this.#takes('local')) return this.#takes('function') ? this.#localFunction() : this.#local();
     if (this.#takes('return')) return this.#return();
-    if (this.#takes('break')) return () => BREAK;
+    if (this.#takes('break')) return this.#scope.loops > 0 ? () => BREAK : this.#fail('no loop to break');
     if (kind === ';') this.#fail('unexpected symbol');
     return this.#expressionStatement();
   }
 
-  #blockUntil(end: string): Statement {
+  #blockOf(opener: Token): Statement {
     const block = this.#block();
-    this.#expect(end);
+    this.#close('end', opener);
+    return block;
+  }
+
+  #loopOf(opener: Token): Statement {
+    this.#scope.loops++;
+    const block = this.#blockOf(opener);
+    this.#scope.loops--;
     return block;
   }
 
   #if(): Statement {
+    const opener = this.#last;
     const branches: { readonly condition: Expression; readonly block: Statement }[] = [];
     do {
       const condition = this.#expression();
@@ -189,7 +179,7 @@ class Compiler {
       branches.push({ condition, block: this.#block() });
     } while (this.#takes('elseif'));
     const otherwise = this.#takes('else') ? this.#block() : undefined;
-    this.#expect('end');
+    this.#close('end', opener);
     return (frame) => {
       for (const { condition, block } of branches) if (isTrue(condition.one(frame))) return block(frame);
       return otherwise?.(frame);
@@ -197,9 +187,10 @@ class Compiler {
   }
 
   #while(): Statement {
+    const opener = this.#last;
     const condition = this.#expression();
     this.#expect('do');
-    const block = this.#blockUntil('end');
+    const block = this.#loopOf(opener);
     const machine = this.#machine;
     return (frame) => {
       while (isTrue(condition.one(frame))) {
@@ -214,33 +205,31 @@ class Compiler {
 
   /** The condition sees the variables of the block. */
   #repeat(): Statement {
+    const opener = this.#last;
     const outside = this.#scope.locals.length;
-    const statements: Statement[] = [];
-    while (this.#token.kind !== 'until') {
-      if (blockEnds.has(this.#token.kind)) this.#fail("'until' expected");
-      statements.push(this.#statement());
-      this.#takes(';');
-    }
-    this.#expect('until');
+    this.#scope.loops++;
+    const block = this.#statements();
+    this.#scope.loops--;
+    this.#close('until', opener);
     const condition = this.#expression();
     this.#scope.locals.length = outside;
     const machine = this.#machine;
     return (frame) => {
       do {
         machine.step();
-        for (const statement of statements) {
-          const signal = statement(frame);
-          if (signal === BREAK) return undefined;
-          if (signal !== undefined) return signal;
-        }
+        const signal = block(frame);
+        if (signal === BREAK) return undefined;
+        if (signal !== undefined) return signal;
       } while (!isTrue(condition.one(frame)));
       return undefined;
     };
   }
 
   #for(): Statement {
+    const opener = this.#last;
     const names = [this.#name()];
-    if (this.#takes('=')) return this.#numericFor(names[0]!);
+    if (this.#takes('=')) return this.#numericFor(names[0]!, opener);
+    if (this.#token.kind !== ',' && this.#token.kind !== 'in') this.#fail("'=' or 'in' expected");
     while (this.#takes(',')) names.push(this.#name());
     this.#expect('in');
     const list = this.#expressions();
@@ -248,7 +237,7 @@ class Compiler {
     this.#expect('do');
     const outside = this.#scope.locals.length;
     const slots = names.map((name) => this.#scope.declare(name));
-    const block = this.#blockUntil('end');
+    const block = this.#loopOf(opener);
     this.#scope.locals.length = outside;
     const machine = this.#machine;
     return (frame) => {
@@ -267,7 +256,7 @@ class Compiler {
     };
   }
 
-  #numericFor(name: string): Statement {
+  #numericFor(name: string, opener: Token): Statement {
     const { line } = this.#token;
     const parts = [this.#expression()];
     this.#expect(',');
@@ -275,7 +264,7 @@ class Compiler {
     if (this.#takes(',')) parts.push(this.#expression());
     this.#expect('do');
     const slot = this.#scope.declare(name);
-    const block = this.#blockUntil('end');
+    const block = this.#loopOf(opener);
     this.#scope.locals.length = slot;
     const machine = this.#machine;
     return (frame) => {
@@ -331,14 +320,18 @@ class Compiler {
 
   #return(): Statement {
     const isEmpty = this.#token.kind === ';' || blockEnds.has(this.#token.kind);
-    return isEmpty ? () => [] : this.#expressions();
+    const list = isEmpty ? [] : this.#list();
+    // A chunk may be called without the machine.
+    const call = list.length === 1 && this.#scope.outer ? list[0]!.call : undefined;
+    return call ? (frame) => this.#machine.callLast(call(frame)) : valuesOf(list);
   }
 
   #expressionStatement(): Statement {
     const first = this.#suffixed();
-    if (first.isCall) {
+    if (first.call) {
       return (frame) => {
-        first.many!(frame);
+        const { callee, args, line, name } = first.call!(frame);
+        this.#machine.call(callee, args, line, name, false);
         return undefined;
       };
     }
@@ -349,9 +342,11 @@ class Compiler {
       if (!this.#takes(',')) break;
     }
     this.#expect('=');
-    const values = this.#expressions();
+    const list = this.#list();
+    if (targets.length === 1 && list.length === 1) return assignment(first, list[0]!);
+    const values = valuesOf(list);
     return (frame) => {
-      if (targets.length === 1) return first.assign!(frame, values(frame)[0]) as undefined;
+      this.#machine.step(2 * targets.length);
       // All expressions come before all assignments, also those that say where.
       const stores = targets.map(({ target, assign }) => target?.(frame) ?? ((value: Value) => assign!(frame, value)));
       const all = values(frame);
@@ -365,9 +360,13 @@ class Compiler {
 
   /** A list. The last expression gives all its values. */
   #expressions(): (frame: Frame) => Value[] {
+    return valuesOf(this.#list());
+  }
+
+  #list(): readonly Expression[] {
     const list = [this.#expression()];
     while (this.#takes(',')) list.push(this.#expression());
-    return valuesOf(list);
+    return list;
   }
 
   #expression(limit = 0): Expression {
@@ -441,16 +440,16 @@ class Compiler {
       return constant(constants[kind]);
     }
     if (this.#takes('function')) return this.#function(false);
-    if (!this.#takes('...')) return this.#suffixed();
+    if (kind !== '...') return this.#suffixed();
     if (!this.#scope.hasRest) this.#fail("cannot use '...' outside a vararg function");
+    this.#at++;
     return { one: (frame) => frame.rest[0], many: (frame) => [...frame.rest] };
   }
 
   #table(): Expression {
     this.#expect('{');
-    const fields: { readonly key: Expression; readonly value: Expression }[] = [];
-    const items: Expression[] = [];
-    const { line } = this.#token;
+    const fields: Field[] = [];
+    const opener = this.#last;
     while (this.#token.kind !== '}') {
       if (this.#takes('[')) {
         const key = this.#expression();
@@ -461,30 +460,23 @@ class Compiler {
         const key = constant(this.#name());
         this.#at++;
         fields.push({ key, value: this.#expression() });
-      } else items.push(this.#expression());
+      } else fields.push({ key: undefined, value: this.#expression() });
       if (!this.#takes(',') && !this.#takes(';')) break;
     }
-    this.#expect('}');
-    const values = valuesOf(items);
-    const machine = this.#machine;
-    return {
-      one: (frame) => {
-        const table = new LuaTable();
-        for (const { key, value } of fields) machine.setIndex(table, key.one(frame), value.one(frame), line);
-        table.fill(values(frame));
-        return table;
-      },
-    };
+    this.#close('}', opener);
+    return tableOf(fields, this.#machine, opener.line);
   }
 
   /** The parameters and the body of a function. */
   #function(isMethod: boolean): Expression {
+    const opener = { ...this.#token, kind: 'function' };
     const parameters = isMethod ? ['self'] : [];
     let hasRest = false;
     this.#expect('(');
     while (this.#token.kind !== ')') {
       hasRest = this.#takes('...');
       if (hasRest) break;
+      if (this.#token.kind !== 'name') this.#fail("<name> or '...' expected");
       parameters.push(this.#name());
       if (!this.#takes(',')) break;
     }
@@ -492,11 +484,12 @@ class Compiler {
     const scope = new Scope(this.#scope, hasRest);
     for (const name of parameters) scope.declare(name);
     this.#scope = scope;
-    const body = this.#blockUntil('end');
+    const body = this.#blockOf(opener);
     this.#scope = scope.outer!;
     const count = parameters.length;
     return {
       one: (outer) => {
+        this.#machine.step(6);
         const upvalues = scope.upvalues.map(({ isLocal, index }) =>
           isLocal ? outer.slots[index]! : outer.upvalues[index]!,
         );
@@ -514,8 +507,10 @@ class Compiler {
     let left: Expression;
     if (this.#takes('(')) {
       // Brackets leave one value, to which nothing can be assigned.
-      left = { one: this.#expression().one };
-      this.#expect(')');
+      const opener = this.#last;
+      const { one, name = '' } = this.#expression();
+      left = { one, name };
+      this.#close(')', opener);
     } else if (this.#token.kind === 'name') left = this.#variable(this.#name());
     else this.#fail('unexpected symbol');
     for (;;) {
@@ -548,10 +543,10 @@ class Compiler {
       };
       return { one: (frame) => frame.upvalues[upvalue]!.value, assign, name: `upvalue '${name}'` };
     }
-    const { line } = this.#token;
+    const { line } = this.#last;
     const machine = this.#machine;
     return {
-      one: () => machine.index(machine.globals, name, line),
+      one: () => machine.global(name, line),
       assign: (_, value) => machine.setIndex(machine.globals, name, value, line),
       name: `global '${name}'`,
     };
@@ -581,10 +576,11 @@ class Compiler {
     const { kind, text } = this.#token;
     if (this.#takes('string')) return () => [text];
     if (kind === '{') return valuesOf([this.#table()]);
-    this.#expect('(');
+    if (!this.#takes('(')) this.#fail('function arguments expected');
+    const opener = this.#last;
     if (this.#takes(')')) return () => [];
     const list = this.#expressions();
-    this.#expect(')');
+    this.#close(')', opener);
     return list;
   }
 
@@ -592,49 +588,17 @@ class Compiler {
     const list = this.#arguments();
     const machine = this.#machine;
     const { name = '' } = callee;
-    return calling((frame) => machine.call(callee.one(frame), list(frame), line, name));
+    return calling(machine, (frame) => ({ callee: callee.one(frame), args: list(frame), line, name }));
   }
 
   #method(of: Expression, method: string, line: number): Expression {
     const list = this.#arguments();
     const machine = this.#machine;
     const { name = '' } = of;
-    return calling((frame) => {
+    const called = `method '${method}'`;
+    return calling(machine, (frame) => {
       const self = of.one(frame);
-      return machine.call(machine.index(self, method, line, name), [self, ...list(frame)], line, `method '${method}'`);
+      return { callee: machine.index(self, method, line, name), args: [self, ...list(frame)], line, name: called };
     });
   }
-}
-
-function resultOf(signal: Signal): Value[] {
-  return Array.isArray(signal) ? signal : [];
-}
-
-function calling(many: (frame: Frame) => Value[]): Expression {
-  return { one: (frame) => many(frame)[0], many, isCall: true };
-}
-
-function constant(value: Value): Expression {
-  return { one: () => value, isConstant: true };
-}
-
-/** The values of a list of expressions: one of each, and all of the last. */
-function valuesOf(list: readonly Expression[]): (frame: Frame) => Value[] {
-  const last = list.at(-1)?.many;
-  const ones = (last ? list.slice(0, -1) : list).map(({ one }) => one);
-  return (frame) => {
-    const values = ones.map((one) => one(frame));
-    if (last) values.push(...last(frame));
-    return values;
-  };
-}
-
-function andValue(a: (frame: Frame) => Value, b: (frame: Frame) => Value, frame: Frame): Value {
-  const value = a(frame);
-  return isTrue(value) ? b(frame) : value;
-}
-
-function orValue(a: (frame: Frame) => Value, b: (frame: Frame) => Value, frame: Frame): Value {
-  const value = a(frame);
-  return isTrue(value) ? value : b(frame);
 }

@@ -1,13 +1,21 @@
 /** The library `cjson`, as scripts of Redis have it. */
+import { integerAt, textAt } from './arguments.js';
+import { JsonReader } from './json-reader.js';
 import type { Machine } from './machine.js';
-import { textAt } from './strings.js';
-import { LuaError, type LuaFunction, LuaTable, showNumber, typeOf, type Value } from './values.js';
+import { BadArgument, isText, LuaError, type LuaFunction, LuaTable, showNumber, typeOf, type Value } from './values.js';
 
-const mostDepth = 1_000;
-
-/** What `null` is in a script. */
-export const jsonNull = new LuaTable();
-jsonNull.isReadOnly = true;
+/** By the functions that show and change them. A change lasts until the script ends. */
+const newSettings = () => ({
+  /** Whether a sparse array becomes an object; the length for each element, and in all, above which it is sparse. */
+  encode_sparse_array: [false, 2, 10] as [boolean, number, number],
+  encode_max_depth: [1_000] as [number],
+  decode_max_depth: [1_000] as [number],
+  encode_number_precision: [14] as [number],
+  encode_keep_buffer: [true],
+  encode_invalid_numbers: [false] as [boolean | 'null'],
+  decode_invalid_numbers: [true],
+});
+type Settings = ReturnType<typeof newSettings>;
 
 const escapes: Readonly<Record<string, string>> = {
   '"': '\\"',
@@ -28,65 +36,90 @@ function quoted(text: string): string {
   return `"${inner}"`;
 }
 
-/** Bytes stay as they are: texts are UTF-8 already. */
-function encode(value: Value, machine: Machine, depth: number): string {
-  machine.step();
-  if (depth > mostDepth) throw new LuaError(`Cannot serialise, excessive depth (${depth})`);
-  if (value === undefined || value === jsonNull) return 'null';
-  if (typeof value === 'string') return quoted(value);
-  if (typeof value === 'boolean') return String(value);
-  if (typeof value === 'number') {
-    if (Number.isFinite(value)) return showNumber(value);
-    throw new LuaError('Cannot serialise number: must not be NaN or Inf');
-  }
-  if (!(value instanceof LuaTable)) throw new LuaError(`Cannot serialise ${typeOf(value)}: type not supported`);
-  const fields: [Value, Value][] = [];
-  for (let entry = value.next(undefined); entry; entry = value.next(entry[0])) fields.push([...entry]);
-  const keys = fields.map(([key]) => key);
-  const isArray = keys.length > 0 && keys.every((key) => typeof key === 'number' && Number.isInteger(key) && key > 0);
-  if (isArray) {
-    const length = Math.max(...(keys as number[]));
-    if (length > 10 && length > 2 * keys.length) throw new LuaError('Cannot serialise table: excessively sparse array');
-    return `[${Array.from({ length }, (_, i) => encode(value.get(i + 1), machine, depth + 1)).join(',')}]`;
-  }
-  const parts = fields.map(([key, one]) => {
-    if (typeof key !== 'string' && typeof key !== 'number')
-      throw new LuaError('Cannot serialise table: table key must be a number or string');
-    return `${quoted(typeof key === 'number' ? showNumber(key) : key)}:${encode(one, machine, depth + 1)}`;
-  });
-  return `{${parts.join(',')}}`;
+function numberText(n: number, settings: Settings): string {
+  const [invalid] = settings.encode_invalid_numbers;
+  if (Number.isFinite(n)) return showNumber(n, settings.encode_number_precision[0]);
+  if (!invalid) throw new LuaError('Cannot serialise number: must not be NaN or Inf');
+  return invalid === 'null' ? invalid : Number.isNaN(n) ? 'nan' : showNumber(n);
 }
 
-function fromJson(value: unknown): Value {
-  if (value === null) return jsonNull;
-  if (typeof value === 'string') return Buffer.from(value, 'utf8').toString('latin1');
-  if (Array.isArray(value)) return LuaTable.of(value.map(fromJson));
-  if (typeof value !== 'object') return value as Value;
-  const table = new LuaTable();
-  for (const [name, one] of Object.entries(value)) {
-    table.set(Buffer.from(name, 'utf8').toString('latin1'), fromJson(one));
+/** The length of the array that a table with these keys is; 0: it is an object. */
+function arrayLength(keys: readonly Value[], settings: Settings): number {
+  if (!keys.every((key): key is number => typeof key === 'number' && Number.isInteger(key) && key > 0)) return 0;
+  const length = keys.reduce((a, b) => Math.max(a, b), 0);
+  const [converts, ratio, safe] = settings.encode_sparse_array;
+  if (ratio === 0 || length <= safe || length <= ratio * keys.length) return length;
+  if (converts) return 0;
+  throw new LuaError('Cannot serialise table: excessively sparse array');
+}
+
+/** Bytes stay as they are: texts are UTF-8 already. */
+function encode(value: Value, machine: Machine, settings: Settings, depth: number): string {
+  machine.step(typeof value === 'string' ? 6 + (value.length >> 3) : 6);
+  machine.payDebt();
+  if (value === undefined || value === null) return 'null';
+  if (typeof value === 'string') return quoted(value);
+  if (typeof value === 'boolean') return String(value);
+  if (typeof value === 'number') return numberText(value, settings);
+  if (typeof value === 'function') throw new LuaError('Cannot serialise function: type not supported');
+  if (depth > settings.encode_max_depth[0]) throw new LuaError(`Cannot serialise, excessive nesting (${depth})`);
+  const keys = value.keys();
+  const length = arrayLength(keys, settings);
+  let text = '';
+  for (let i = 0; i < (length || keys.length); i++) {
+    if (i > 0) text += ',';
+    if (length === 0) text += `${encode(nameOf(keys[i], settings), machine, settings, depth)}:`;
+    text += encode(value.get(length > 0 ? i + 1 : keys[i]), machine, settings, depth + 1);
+    machine.room(text.length);
   }
-  return table;
+  return length > 0 ? `[${text}]` : `{${text}}`;
+}
+
+function nameOf(key: Value, settings: Settings): string {
+  if (!isText(key)) throw new LuaError(`Cannot serialise ${typeOf(key)}: table key must be a number or string`);
+  return typeof key === 'number' ? numberText(key, settings) : key;
+}
+
+function numberSetting(name: string, args: readonly Value[], at: number): number {
+  const [least, most] = [at > 1 ? 0 : 1, name === 'encode_number_precision' ? 14 : 2 ** 31 - 1];
+  const n = integerAt(args, at);
+  if (n < least || n > most) throw new BadArgument(1, `expected integer between ${least} and ${most}`);
+  return n;
+}
+
+function switchSetting(name: string, args: readonly Value[], at: number): Value {
+  if (typeof args[at - 1] === 'boolean') return args[at - 1];
+  const word = textAt(args, at);
+  if (word === 'null' && name === 'encode_invalid_numbers') return word;
+  if (word !== 'on' && word !== 'off') throw new BadArgument(at, `invalid option '${word}'`);
+  return word === 'on';
+}
+
+function setter(name: string, values: Value[]): LuaFunction {
+  return (...args) => {
+    if (args.length > values.length) throw new BadArgument(values.length + 1, 'found too many arguments');
+    for (const [i, old] of values.entries())
+      if (args[i] !== undefined)
+        values[i] = (typeof old === 'number' ? numberSetting : switchSetting)(name, args, i + 1);
+    return [...values];
+  };
+}
+
+function single(args: readonly Value[]): readonly Value[] {
+  if (args.length !== 1) throw new BadArgument(1, 'expected 1 argument');
+  return args;
 }
 
 export function jsonLibrary(machine: Machine): LuaTable {
-  const functions: Readonly<Record<string, LuaFunction>> = {
-    encode: (value) => {
-      const text = encode(value, machine, 1);
-      machine.room(text.length);
-      return [text];
-    },
-    decode: (...args) => {
-      const text = textAt(args, 1, 'decode');
-      machine.step(text.length >> 3);
-      try {
-        return [fromJson(JSON.parse(Buffer.from(text, 'latin1').toString('utf8')))];
-      } catch (error) {
-        throw new LuaError(`Expected value but found invalid token: ${(error as Error).message}`);
-      }
-    },
-  };
-  const library = LuaTable.from(functions);
-  library.set('null', jsonNull);
-  return library;
+  const settings = newSettings();
+  const { decode_max_depth: depth, decode_invalid_numbers: isLax } = settings;
+  return LuaTable.from({
+    ...Object.fromEntries(Object.entries(settings).map(([name, values]) => [name, setter(name, values)])),
+    encode: (...args) => [encode(single(args)[0], machine, settings, 1)],
+    decode: (...args) => [new JsonReader(textAt(single(args), 1), machine, depth[0], !isLax[0]).read()],
+    new: () => [jsonLibrary(machine)],
+    null: null,
+    _NAME: 'cjson',
+    _VERSION: '2.1.0',
+  });
 }

@@ -6,7 +6,10 @@ export interface Token {
   readonly kind: string;
   readonly text: string;
   readonly value: number;
+  /** As the machine counts places. */
   readonly line: number;
+  /** How an error shows it. */
+  readonly shown: string;
 }
 
 const keywords = new Set(
@@ -17,18 +20,20 @@ const keywords = new Set(
 const symbols = ['...', '..', '==', '~=', '<=', '>=', ...'+-*/%^#<>=(){}[];:,.'];
 const escapes: Readonly<Record<string, string>> = { a: '\x07', b: '\b', f: '\f', n: '\n', r: '\r', t: '\t', v: '\v' };
 
-export function tokensOf(source: string, chunk: string): readonly Token[] {
-  return new Lexer(source, chunk).run();
+export function tokensOf(source: string, chunk: string, firstPlace: number): readonly Token[] {
+  return new Lexer(source, chunk, firstPlace).run();
 }
 
 class Lexer {
   readonly #source: string;
   readonly #chunk: string;
+  readonly #firstPlace: number;
   readonly #tokens: Token[] = [];
   #at = 0;
   #line = 1;
 
-  constructor(source: string, chunk: string) {
+  constructor(source: string, chunk: string, firstPlace: number) {
+    this.#firstPlace = firstPlace;
     this.#source = source;
     this.#chunk = chunk;
   }
@@ -43,8 +48,8 @@ class Lexer {
     throw new LuaError(`${this.#chunk}:${this.#line}: ${what} near '${near}'`, true);
   }
 
-  #add(kind: string, text: string, value = 0): void {
-    this.#tokens.push({ kind, text, value, line: this.#line });
+  #add(kind: string, text: string, value = 0, shown = text): void {
+    this.#tokens.push({ kind, text, value, line: this.#firstPlace + this.#line, shown });
   }
 
   /** Takes what the expression matches here, as the first group. */
@@ -63,22 +68,22 @@ class Lexer {
       if (blanks !== undefined) this.#line += blanks.split('\n').length - 1;
       else if (this.#source.startsWith('--', this.#at)) {
         this.#at += 2;
-        if (this.#longString() === undefined) this.#match(/[^\n]*/y);
+        if (this.#longString('comment') === undefined) this.#match(/[^\n]*/y);
       } else return this.#at < this.#source.length;
     }
   }
 
   /** A string in long brackets, which may have any number of equals signs. */
-  #longString(): string | undefined {
+  #longString(what = 'string'): string | undefined {
     const start = this.#at;
     const open = this.#match(/\[(=*)\[/y);
     if (open === undefined) return undefined;
     const end = this.#source.indexOf(`]${open}]`, this.#at);
-    if (end < 0) this.#fail('unfinished long string', '<eof>');
+    this.#line += this.#source.slice(start, end < 0 ? undefined : end).split('\n').length - 1;
+    if (end < 0) this.#fail(`unfinished long ${what}`, '<eof>');
     const text = this.#source.slice(this.#at, end);
     this.#at = end + open.length + 2;
-    this.#line += this.#source.slice(start, this.#at).split('\n').length - 1;
-    return text.replace(/^\r?\n/, '');
+    return text.replace(/\r\n?|\n\r/g, '\n').replace(/^\n/, '');
   }
 
   #next(): void {
@@ -90,13 +95,12 @@ class Lexer {
     else {
       const long = this.#longString();
       if (long === undefined) this.#symbol(quote);
-      else this.#add('string', long);
+      else this.#add('string', long, 0, `[[${long}]]`);
     }
   }
 
   #symbol(first: string): void {
-    const symbol = symbols.find((one) => this.#source.startsWith(one, this.#at));
-    if (symbol === undefined) this.#fail('unexpected symbol', first);
+    const symbol = symbols.find((one) => this.#source.startsWith(one, this.#at)) ?? first;
     this.#at += symbol.length;
     this.#add(symbol, symbol);
   }
@@ -115,16 +119,16 @@ class Lexer {
       text += this.#match(quote === '"' ? /[^"\\\r\n]+/y : /[^'\\\r\n]+/y) ?? '';
       const char = this.#source[this.#at++];
       if (char === quote) break;
-      if (char !== '\\') this.#fail('unfinished string', quote + text);
-      text += this.#escape();
+      if (char !== '\\') this.#fail('unfinished string', char === undefined ? '<eof>' : quote + text);
+      text += this.#escape(quote + text);
     }
-    this.#add('string', text);
+    this.#add('string', text, 0, quote + text + quote);
   }
 
-  #escape(): string {
+  #escape(before: string): string {
     const digits = this.#match(/\d{1,3}/y);
     if (digits !== undefined) {
-      if (Number(digits) > 255) this.#fail('escape sequence too large', `\\${digits}`);
+      if (Number(digits) > 255) this.#fail('escape sequence too large', before);
       return String.fromCharCode(Number(digits));
     }
     const char = this.#source[this.#at++] ?? '';

@@ -2,7 +2,9 @@
  * What a running script may use up, and the operations of Lua that depend on the types of their values. A script cannot
  * stop the node: each of its steps counts, calls nest only so deep, and no string grows beyond a limit.
  */
+import { takeDebt } from './debt.js';
 import {
+  BadArgument,
   isText,
   isTrue,
   LuaError,
@@ -15,9 +17,17 @@ import {
   type Value,
 } from './values.js';
 
-/** Steps of a script: statements, calls, comparisons of a pattern. They take a few ten milliseconds. */
-export const mostSteps = 500_000;
-const mostDepth = 150;
+/**
+ * A step is about the time of a simple statement, and other work counts as several. The node does nothing else
+ * meanwhile, so all of them should take less time than followers wait for their leader.
+ */
+export const mostSteps = 5_000_000;
+/** Values that a function of a library can return, as in Redis. */
+export const mostResults = 8_000;
+/** The stack of JavaScript has room for little more. */
+const mostDepth = 1_000;
+/** Tables that an access may pass by `__index` or `__newindex`. */
+const mostHops = 100;
 const mostStringBytes = 16 * 1024 ** 2;
 
 /** The metamethods of the operators. */
@@ -35,6 +45,11 @@ function metamethod(value: Value, event: string): Value {
   return value instanceof LuaTable ? value.meta?.get(event) : undefined;
 }
 
+function sharedMetamethod(a: Value, b: Value, event: string): Value {
+  const handler = metamethod(a, event);
+  return handler === metamethod(b, event) ? handler : undefined;
+}
+
 /** How an error names the value that it is about: `local 'x'`; empty: it has no name. */
 export type Name = string;
 
@@ -42,19 +57,77 @@ function named(name: Name, value: Value): string {
   return name === '' ? `a ${typeOf(value)} value` : `${name} (a ${typeOf(value)} value)`;
 }
 
-export class Machine {
-  readonly globals: LuaTable;
-  readonly chunk: string;
-  /** The functions of strings, which `text:name()` finds. */
-  strings: LuaTable | undefined;
-  /** The line of the last call or error. */
-  line = 0;
-  steps = 0;
-  #depth = 0;
+/** The lines of the n-th chunk count from n times this, so that one number names a place. 0: in a library. */
+const linesPerChunk = 2 ** 24;
 
-  constructor(globals: LuaTable, chunk: string) {
-    this.globals = globals;
-    this.chunk = chunk;
+function refusalOf({ at, value }: BadArgument, name: Name): string {
+  const called = name.split("'")[1] ?? '?';
+  const isMethod = name.startsWith('method');
+  if (isMethod && at === 1) return `calling '${called}' on bad self (${toText(value)})`;
+  return `bad argument #${isMethod ? at - 1 : at} to '${called}' (${toText(value)})`;
+}
+
+export interface Call {
+  readonly callee: Value;
+  readonly args: Value[];
+  readonly line: number;
+  readonly name: Name;
+}
+
+export class Machine {
+  readonly globals = new LuaTable(0, 64);
+  /** Globals that are not made yet. Most scripts take less time than making all would. */
+  readonly libraries = new Map<string, () => LuaTable>();
+  steps = 0;
+  /** The function of the call that stands as a statement, while no other call has begun: its result is not used. */
+  unheard: Value;
+  readonly #chunks: string[] = [];
+  /** The place of the last call or error. */
+  #line = 0;
+  /** The places of the calls that are under way. */
+  readonly #calls: number[] = [];
+  /** What the function that has just returned wants called in its place. */
+  #tail: Call | undefined;
+
+  constructor() {
+    takeDebt();
+  }
+
+  /** The line of the last call or error. */
+  get line(): number {
+    return this.#line % linesPerChunk;
+  }
+
+  /** Returns the place before the first line of a new chunk. */
+  addChunk(name: string): number {
+    return (this.#chunks.push(name) - 1) * linesPerChunk;
+  }
+
+  /** How the text of an error at a place begins. */
+  placeOf(line: number): string {
+    return line === 0 ? '' : `${this.#chunks[Math.floor(line / linesPerChunk)]}:${line % linesPerChunk}: `;
+  }
+
+  /** Level 1: where the running function was called. */
+  placeOfCaller(level: number): string {
+    return this.placeOf(this.#calls.at(-level) ?? 0);
+  }
+
+  global(name: string, line = 0): Value {
+    if (name === '_G') for (const library of this.libraries.keys()) this.global(library);
+    return this.globals.get(name) ?? this.#library(name) ?? this.index(this.globals, name, line);
+  }
+
+  #library(name: string): LuaTable | undefined {
+    const library = this.libraries.get(name)?.();
+    if (!library) return undefined;
+    library.isReadOnly = true;
+    this.globals.set(name, library);
+    return library;
+  }
+
+  payDebt(): void {
+    this.step(takeDebt());
   }
 
   /** Counts steps. Ends the script that takes too many. */
@@ -65,8 +138,8 @@ export class Machine {
   }
 
   fail(line: number, what: string): never {
-    this.line = line;
-    throw new LuaError(`${this.chunk}:${line}: ${what}`, true);
+    if (line > 0) this.#line = line;
+    throw new LuaError(this.placeOf(line) + what, true);
   }
 
   /** Makes sure that a string of this length may exist. */
@@ -74,39 +147,50 @@ export class Machine {
     if (bytes > mostStringBytes) throw new LuaError('not enough memory');
   }
 
-  call(callee: Value, args: Value[], line: number, name: Name = ''): Value[] {
-    this.step();
-    const called = this.#callable(callee, args, line, name);
-    if (++this.#depth > mostDepth) {
-      this.#depth = 0;
-      throw new ScriptEnd('stack overflow');
-    }
-    if (line > 0) this.line = line;
-    try {
-      const result = called(...args);
-      this.#depth--;
-      return result;
-    } catch (error) {
-      if (error instanceof LuaError && !error.isPlaced && line > 0) this.#place(error, line);
-      throw error;
+  call(callee: Value, args: Value[], line: number, name: Name = '', isHeard = true): Value[] {
+    this.unheard = isHeard ? undefined : callee;
+    for (;;) {
+      const called = this.#callable(callee, args, line, name);
+      if (this.#calls.push(line) > mostDepth) throw new ScriptEnd('stack overflow');
+      if (line > 0) this.#line = line;
+      try {
+        const result = called(...args);
+        this.#calls.pop();
+        this.step(2 + args.length + result.length + takeDebt());
+        if (!this.#tail) return result;
+      } catch (error) {
+        this.steps += 100;
+        if (error instanceof LuaError && !error.isPlaced) this.#place(error, line, name);
+        throw error;
+      }
+      ({ callee, args, line, name } = this.#tail);
+      this.#tail = this.unheard = undefined;
     }
   }
 
+  /** `return f()`: the call begins when the running function has returned, so a chain of them needs no stack. */
+  callLast(call: Call): Value[] {
+    this.#tail = call;
+    return [];
+  }
+
   /** Puts the place of a call in front of the error that a library has thrown there. */
-  #place(error: LuaError, line: number): void {
+  #place(error: LuaError, line: number, name: Name): void {
     error.isPlaced = true;
-    this.line = line;
-    if (isText(error.value)) error.value = `${this.chunk}:${line}: ${toText(error.value)}`;
+    if (line > 0) this.#line = line;
+    if (error instanceof BadArgument) error.value = refusalOf(error, name);
+    if (isText(error.value)) error.value = this.placeOf(line) + toText(error.value);
   }
 
   /** After an error that was caught, calls nest as deep as before the function that has failed. */
   protect<T>(work: () => T, caught: (error: LuaError) => T): T {
-    const depth = this.#depth;
+    const depth = this.#calls.length;
     try {
       return work();
     } catch (error) {
       if (!(error instanceof LuaError)) throw error;
-      this.#depth = depth;
+      this.#calls.length = depth;
+      this.step(100);
       return caught(error);
     }
   }
@@ -119,18 +203,21 @@ export class Machine {
     return handler;
   }
 
-  index(of: Value, key: Value, line: number, name: Name = ''): Value {
-    if (typeof of === 'string') return this.strings?.get(key);
+  index(of: Value, key: Value, line: number, name: Name = '', hops = 1): Value {
+    if (typeof of === 'string') return this.index(this.global('string'), key, line);
     if (!(of instanceof LuaTable)) this.fail(line, `attempt to index ${named(name, of)}`);
     const value = of.get(key);
     if (value !== undefined || of.meta === undefined) return value;
     const handler = of.meta.get('__index');
     if (handler === undefined) return undefined;
     this.step();
-    return typeof handler === 'function' ? this.call(handler, [of, key], line)[0] : this.index(handler, key, line);
+    if (hops === mostHops) this.fail(line, 'loop in gettable');
+    return typeof handler === 'function'
+      ? this.call(handler, [of, key], line)[0]
+      : this.index(handler, key, line, '', hops + 1);
   }
 
-  setIndex(of: Value, key: Value, value: Value, line: number, name: Name = ''): void {
+  setIndex(of: Value, key: Value, value: Value, line: number, name: Name = '', hops = 1): void {
     if (!(of instanceof LuaTable)) this.fail(line, `attempt to index ${named(name, of)}`);
     if (of.isReadOnly) this.fail(line, 'Attempt to modify a readonly table');
     if (key === undefined) this.fail(line, 'table index is nil');
@@ -138,7 +225,9 @@ export class Machine {
     const handler = of.meta && of.get(key) === undefined ? of.meta.get('__newindex') : undefined;
     if (handler === undefined) of.set(key, value);
     else if (typeof handler === 'function') this.call(handler, [of, key, value], line);
-    else this.setIndex(handler, key, value, line);
+    else if (hops === mostHops) this.fail(line, 'loop in settable');
+    else this.setIndex(handler, key, value, line, '', hops + 1);
+    this.step(1 + takeDebt());
   }
 
   /** What a metamethod of one of the operands makes of them; undefined: neither has it. */
@@ -149,7 +238,9 @@ export class Machine {
 
   /** The operator `negative` has the same operand twice. */
   arithmetic(operator: string, a: Value, b: Value, line: number, names: readonly [Name, Name]): Value {
-    const [x, y] = [toNumber(a), toNumber(b)];
+    if (typeof a !== 'number' || typeof b !== 'number') this.step(8 + takeDebt());
+    const x = toNumber(a);
+    const y = toNumber(b);
     if (x === undefined || y === undefined) {
       const made = this.#byMetamethod(events[operator]!, a, b, line);
       if (made) return made[0];
@@ -182,23 +273,29 @@ export class Machine {
       this.fail(line, `attempt to concatenate ${named(name, value)}`);
     }
     const [x, y] = [toText(a), toText(b)];
+    this.step(4 + takeDebt());
     this.room(x.length + y.length);
     return x + y;
   }
 
   /** Tables with the same metamethod for it may be equal without being one. */
   isEqual(a: Value, b: Value, line: number): boolean {
+    if (typeof a === 'string' && typeof b === 'string' && a.length === b.length) this.step(a.length >> 8);
     if (a === b || !(a instanceof LuaTable && b instanceof LuaTable)) return a === b;
-    const handler = metamethod(a, '__eq');
-    return handler !== undefined && handler === metamethod(b, '__eq') && isTrue(this.call(handler, [a, b], line)[0]);
+    const handler = sharedMetamethod(a, b, '__eq');
+    return handler !== undefined && isTrue(this.call(handler, [a, b], line)[0]);
   }
 
   /** Whether a < b, or a <= b. */
   isLess(a: Value, b: Value, orEqual: boolean, line: number): boolean {
-    const areNumbers = typeof a === 'number' && typeof b === 'number';
-    if (areNumbers || (typeof a === 'string' && typeof b === 'string')) return orEqual ? a! <= b! : a! < b!;
-    const made = this.#byMetamethod(orEqual ? '__le' : '__lt', a, b, line);
-    if (made) return isTrue(made[0]);
+    if (typeof a === 'number' && typeof b === 'number') return orEqual ? a <= b : a < b;
+    if (typeof a === 'string' && typeof b === 'string') {
+      this.step(1 + (Math.min(a.length, b.length) >> 6));
+      return orEqual ? a <= b : a < b;
+    }
+    const handler = sharedMetamethod(a, b, orEqual ? '__le' : '__lt');
+    if (handler !== undefined) return isTrue(this.call(handler, [a, b], line)[0]);
+    if (sharedMetamethod(a, b, '__lt') !== undefined) return !this.isLess(b, a, false, line);
     const [x, y] = [typeOf(a), typeOf(b)];
     this.fail(line, x === y ? `attempt to compare two ${x} values` : `attempt to compare ${x} with ${y}`);
   }
@@ -206,6 +303,7 @@ export class Machine {
   lengthOf(value: Value, line: number, name: Name): number {
     if (typeof value === 'string') return value.length;
     if (!(value instanceof LuaTable)) this.fail(line, `attempt to get length of ${named(name, value)}`);
+    this.step(3);
     return value.length;
   }
 }

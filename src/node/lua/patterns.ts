@@ -54,7 +54,7 @@ class Matcher {
 
   /** Where the match of the pattern from `p` on ends in the text from `s` on; -1: there is none. */
   match(s: number, p: number): number {
-    this.#machine.step();
+    this.#machine.step(2);
     const pattern = this.#pattern;
     if (p >= pattern.length) return s;
     const char = pattern[p];
@@ -83,7 +83,7 @@ class Matcher {
   #most(s: number, p: number, end: number, least: number): number {
     let count = 0;
     while (this.#one(s + count, p, end)) count++;
-    this.#machine.step(count >> 3);
+    this.#machine.step(count);
     for (; count >= least; count--) {
       const found = this.match(s + count, end + 1);
       if (found >= 0) return found;
@@ -160,6 +160,7 @@ class Matcher {
     if (close === undefined) throw new LuaError('unbalanced pattern');
     if (this.#text[s] !== open) return -1;
     for (let at = s + 1, depth = 1; at < this.#text.length; at++) {
+      this.#machine.step();
       if (this.#text[at] === close && --depth === 0) return this.match(at + 1, p + 2);
       if (this.#text[at] === open) depth++;
     }
@@ -193,6 +194,7 @@ class Matcher {
 /** The first match in a text from an offset on. */
 export function findMatch(text: string, pattern: string, from: number, machine: Machine): Match | undefined {
   const isAnchored = pattern.startsWith('^');
+  machine.step(8);
   const matcher = new Matcher(text, pattern, machine);
   for (let s = from; s <= text.length; s++) {
     matcher.captures = [];

@@ -62,9 +62,12 @@ export function keepsSubscriptions({ subscriptions }: Client, rights: Rights | '
 }
 
 /** Whether only some commands are allowed. RESP3 tells messages from replies, so it allows all. */
-export function isSubscriber({ version, subscriptions }: Client): boolean {
-  const { channel, pattern, shard } = subscriptions;
-  return version === 2 && channel.size + pattern.size + shard.size > 0;
+export function isSubscriber(client: Client): boolean {
+  return client.version === 2 && typeOf(client) === 'pubsub';
+}
+
+function typeOf({ subscriptions: { channel, pattern, shard } }: Client): 'normal' | 'pubsub' {
+  return channel.size + pattern.size + shard.size > 0 ? 'pubsub' : 'normal';
 }
 
 const badName = new Failure('ERR Client names cannot contain spaces, newlines or special characters.');
@@ -125,9 +128,8 @@ function describe(client: Client, { node, words }: Request): string {
   const seconds = Math.floor((node.now() - client.since) / 1_000);
   const command = `client|${words[1]!.toLowerCase()}`;
   const { channel, pattern, shard } = client.subscriptions;
-  const isSubscribed = channel.size + pattern.size + shard.size > 0;
   return (
-    `id=${client.id} addr=${client.remote} laddr=${node.address} fd=0 name=${client.name} age=${seconds} idle=0 flags=${isSubscribed ? 'P' : 'N'} ` +
+    `id=${client.id} addr=${client.remote} laddr=${node.address} fd=0 name=${client.name} age=${seconds} idle=0 flags=${typeOf(client) === 'pubsub' ? 'P' : 'N'} ` +
     `db=0 sub=${channel.size} psub=${pattern.size} ssub=${shard.size} multi=-1 qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 ` +
     `tot-mem=0 events=r cmd=${command} user=${bytesOf(client.identity.user)} redir=-1 resp=${client.version}\n`
   );
@@ -144,7 +146,7 @@ function list(request: Request): Reply {
   if (option?.toUpperCase() === 'TYPE' && values.length === 1) {
     const type = values[0]!.toLowerCase();
     if (!types.includes(type)) return unknownType(values[0]!);
-    if (type !== 'normal') clients = [];
+    clients = clients.filter((client) => typeOf(client) === type);
   } else if (option?.toUpperCase() === 'ID' && values.length > 0) {
     const ids = values.map(integerIn);
     if (ids.includes(undefined)) return new Failure('ERR Invalid client ID');
@@ -166,7 +168,7 @@ function filterOf(option: string, value: string, { node }: Request): Filter | Fa
   }
   if (name === 'TYPE') {
     const type = value.toLowerCase();
-    return types.includes(type) ? () => type === 'normal' : unknownType(value);
+    return types.includes(type) ? (client) => typeOf(client) === type : unknownType(value);
   }
   if (name === 'ADDR') return (client) => client.remote === value;
   if (name === 'LADDR') return () => node.address === value;

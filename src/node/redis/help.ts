@@ -1,39 +1,67 @@
 /** COMMAND, from the command table. */
-import { type RedisCommand, redisCommands } from '../../protocol/commands.js';
+import { redisCommands } from '../../protocol/commands.js';
 import { redisHelp } from '../../protocol/redis-help.js';
-import { Elements, Failure, Fields, type Reply, Status } from './reply.js';
-import type { Request, Subcommands } from './subcommands.js';
+import { aclCommands } from './acl.js';
+import { clientCommands } from './clients.js';
+import { clusterCommands, sentinelCommands } from './discovery.js';
+import { configCommands } from './info.js';
+import { matches } from './listing.js';
+import { pubsubSubcommands } from './pubsub.js';
+import { Elements, Failure, Fields, type Reply } from './reply.js';
+import { scriptSubcommands } from './scripts/scripts.js';
+import {
+  type Arity,
+  commandNamed,
+  fitsArity,
+  type Handler,
+  keysOf,
+  type Request,
+  type Subcommands,
+  subcommand,
+} from './subcommands.js';
+import { categoriesOf, type Described, flagsOfSubcommand, hintsOf, keySpecsOf, marks } from './traits.js';
 
-const noElements = new Elements([]);
-
-/** Categories, hints, details of keys and subcommands are left out. */
-function describe({ name, arity, flags, keys }: RedisCommand): Reply {
-  const marks = new Elements(flags.map((flag) => new Status(flag)));
-  return [name, arity, marks, ...keys, noElements, noElements, noElements, noElements];
+function subcommandsOf({ name: parent }: Described): readonly Described[] {
+  if (!Object.hasOwn(tables, parent)) return [];
+  return Object.entries({ ...tables[parent], help: { arity: 2 } }).map(([sub, { arity }]) => {
+    const name = `${parent}|${sub}`;
+    return { name, arity, flags: flagsOfSubcommand(name), keys: [0, 0, 0] };
+  });
 }
 
-function find(name: string): RedisCommand | undefined {
-  return redisCommands.find((command) => command.name === name.toLowerCase());
+function describe(one: Described): Reply {
+  const { name, arity, flags, keys } = one;
+  const subs = subcommandsOf(one).map(describe);
+  const traits = [marks(categoriesOf(one)), new Elements(hintsOf(name)), new Elements(keySpecsOf(one))];
+  return [name, arity, marks(flags), ...keys, ...traits, subs.length > 0 ? subs : new Elements([])];
 }
 
-export function commandList(): Reply {
-  return redisCommands.map(describe);
+function infoOf(names: readonly string[]): Reply {
+  const found = names.length === 0 ? commands : names.map((name) => byName.get(name.toLowerCase()));
+  return found.map((one) => (one ? describe(one) : null));
 }
 
-/** The keys of a command, by their places in the command table. */
+const filters = new Map<string, (one: Described, word: string) => boolean>([
+  ['module', () => false],
+  ['aclcat', (one, word) => categoriesOf(one).includes(`@${word}`)],
+  ['pattern', ({ name }, word) => matches(word, name)],
+]);
+
+/** COMMAND LIST [FILTERBY kind word]. */
+function list({ words }: Request): Reply {
+  const [, , option, kind, word] = words.map((one) => one.toLowerCase());
+  const filter = words.length === 5 && option === 'filterby' ? filters.get(kind!) : undefined;
+  if (!filter && words.length > 2) return new Failure('ERR syntax error');
+  return withSubcommands.filter((one) => filter?.(one, word!) ?? true).map(({ name }) => name);
+}
+
 function getKeys({ words }: Request): Reply {
-  const command = find(words[2]!);
-  if (!command) return new Failure('ERR Invalid command specified');
-  const [first, last, step] = command.keys;
-  if (first === 0) return new Failure('ERR The command has no key arguments');
   const given = words.slice(2);
-  const { arity } = command;
-  if (arity >= 0 ? given.length !== arity : given.length < -arity)
-    return new Failure('ERR Invalid number of arguments specified for command');
-  const end = last < 0 ? given.length + last : last;
-  const keys: string[] = [];
-  for (let i = first; i <= end; i += step) keys.push(given[i]!);
-  return keys;
+  const known = commandNamed(given[0]!);
+  if (!known) return new Failure('ERR Invalid command specified');
+  if (keySpecsOf(known).length === 0 || known.flags.includes('pubsub'))
+    return new Failure('ERR The command has no key arguments');
+  return fitsArity(known, given) ? keysOf(given) : new Failure('ERR Invalid number of arguments specified for command');
 }
 
 /** What clients such as redis-cli show. All arguments are one text here. Unknown names are left out. */
@@ -54,22 +82,37 @@ function docs({ words }: Request): Reply {
   );
 }
 
-export const commandCommands: Subcommands = {
+const commandCommands: Subcommands = {
   count: { arity: 2, run: () => redisCommands.length },
-  list: { arity: -2, run: () => redisCommands.map(({ name }) => name) },
-  info: {
-    arity: -2,
-    run: ({ words }) => {
-      if (words.length === 2) return commandList();
-      return words.slice(2).map((name) => {
-        const command = find(name);
-        return command ? describe(command) : null;
-      });
-    },
-  },
+  list: { arity: -2, run: list },
+  info: { arity: -2, run: ({ words }) => infoOf(words.slice(2)) },
   docs: { arity: -2, run: docs },
-  getkeys: {
-    arity: -4,
-    run: getKeys,
-  },
+  getkeys: { arity: -4, run: getKeys },
 };
+
+export const command: Handler = (request) =>
+  request.words.length === 1 ? infoOf([]) : subcommand(commandCommands, request);
+
+/** Commands that do nothing but choose among their subcommands. */
+export const subcommands: Readonly<Record<string, Subcommands>> = {
+  acl: aclCommands,
+  client: clientCommands,
+  config: configCommands,
+  cluster: clusterCommands,
+  sentinel: sentinelCommands,
+};
+
+/** All commands that have subcommands. */
+export const tables: Readonly<Record<string, Readonly<Record<string, Arity>>>> = {
+  ...subcommands,
+  command: commandCommands,
+  pubsub: pubsubSubcommands,
+  script: scriptSubcommands,
+};
+
+/** A command that needs a subcommand shows no flags of its own. */
+const commands: readonly Described[] = redisCommands.map((one) =>
+  Object.hasOwn(tables, one.name) && one.arity < -1 ? { ...one, flags: [] } : one,
+);
+const withSubcommands = commands.flatMap((one) => [one, ...subcommandsOf(one)]);
+const byName = new Map(withSubcommands.map((one) => [one.name, one]));

@@ -17,6 +17,7 @@ import { callCommand } from './scripts/commands.js';
 import { runScript } from './scripts/run.js';
 import { findScripts, scriptOf } from './scripts/scripts.js';
 import type { View } from './scripts/view.js';
+import { keysOf } from './subcommands.js';
 
 type Command = readonly string[];
 /** The reply to each command; undefined: the node has to answer it. Or the reply to EXEC as a whole. */
@@ -113,14 +114,4 @@ async function onView(commands: readonly Command[], watched: Watched | undefined
   };
   const isDone = await tools.atomic.run({ keys: commands.flatMap(keysOf), watched, run });
   return isDone === undefined ? noReplies : replies;
-}
-
-/** The keys that a command names. */
-function keysOf(words: Command): readonly string[] {
-  const name = nameOf(words);
-  if (name.startsWith('eval')) return words.slice(3, 3 + Math.max(0, Number(words[2]) || 0));
-  const [first, last, step] = redisCommands.find((command) => command.name === name)!.keys;
-  if (first === 0) return [];
-  const end = last < 0 ? words.length + last : last;
-  return words.filter((_, i) => i >= first && i <= end && (i - first) % step === 0);
 }

@@ -3,16 +3,16 @@
  * node.
  */
 import type { Rights } from '../../protocol/rights.js';
-import type { Connections } from '../clients/connections.js';
+import type { Node } from '../node.js';
 import { Cursors, type Page, type Tools } from './listing.js';
 import { LocalClient } from './local-client.js';
-import { Failure, Ready, type Reply } from './reply.js';
+import { Failure, fromBoth, type Reply } from './reply.js';
+import { answerScript } from './scripts/answers.js';
 import { Atomic } from './scripts/atomic.js';
 import { bytesIn } from './scripts/bytes.js';
 import { callCommand } from './scripts/commands.js';
-import { Scripts, type ScriptsHost } from './scripts/scripts.js';
+import { Scripts } from './scripts/scripts.js';
 import type { View } from './scripts/view.js';
-import type { Turns } from './turns.js';
 
 /** Words are bytes as Latin-1 text. */
 export type Procedure = (words: readonly string[], tools: Tools) => Promise<Reply>;
@@ -20,13 +20,8 @@ export type Procedure = (words: readonly string[], tools: Tools) => Promise<Repl
 /** More clients than this end after their use. */
 const mostIdle = 16;
 
-export interface ProcedureHost extends ScriptsHost {
-  readonly turns: Pick<Turns, 'during'>;
-  readonly connections: Pick<Connections, 'accept'>;
-}
-
 export class Procedures {
-  readonly #host: ProcedureHost;
+  readonly #host: Node;
   readonly #idle: LocalClient[] = [];
   readonly scripts: Scripts;
   readonly #atomic = new Atomic({
@@ -38,7 +33,7 @@ export class Procedures {
   /** Lists keys, which only the line protocol can. */
   #lister: LocalClient | undefined;
 
-  constructor(host: ProcedureHost) {
+  constructor(host: Node) {
     this.#host = host;
     this.scripts = new Scripts(host);
   }
@@ -90,7 +85,8 @@ export class Procedures {
       now: () => env.clock.wall(),
       atomic: this.#atomic,
       scripts: this.scripts,
-      publish: (channel, text) => pubsub.publish('channel', channel, text),
+      publish: ({ kind, channel, text }) => pubsub.publish(kind, channel, text),
+      answer: (words) => answerScript(this.#host, words),
     };
     try {
       const result = await work(tools);
@@ -113,7 +109,7 @@ export class Procedures {
     if (leader === id || !pubsub.peers.takes(leader, question)) return undefined;
     const [reply] = await pubsub.peers.ask(question, leader);
     if (reply === 0) return undefined;
-    if (typeof reply === 'string') return new Ready(reply);
+    if (typeof reply === 'string') return fromBoth(reply);
     return new Failure('UNKNOWN the leader has not answered; the write may have happened, or may still happen');
   }
 

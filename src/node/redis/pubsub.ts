@@ -30,7 +30,7 @@ export interface PubSubHost extends PeersHost, AdministrationHost {
   /** Sends a client something that is no reply. */
   readonly connections: { push(client: Client, bytes: string): void };
   readonly turns: Pick<Turns, 'take' | 'end'>;
-  /** Carries out a command that depends on the state, and returns the reply in RESP2; 0: this node does not lead. */
+  /** Carries out a command that depends on the state, and returns the reply's bytes; 0: this node does not lead. */
   runForMember(command: readonly string[]): Promise<string | 0>;
 }
 
@@ -104,6 +104,19 @@ export class PubSub {
     return others.reduce<number>((sum, count) => sum + Number(count), own);
   }
 
+  /** How many clients on all nodes would get a message now. */
+  async audience(kind: 'channel' | 'shard', name: string): Promise<number> {
+    const others = await this.peers.ask(['audience', kind, name]);
+    return others.reduce<number>((sum, count) => sum + Number(count), this.#ownAudience(kind, name));
+  }
+
+  #ownAudience(kind: Kind, name: string): number {
+    let count = this.#subscribers[kind].get(name)?.size ?? 0;
+    if (kind === 'channel')
+      for (const [pattern, of] of this.#subscribers.pattern) if (matches(pattern, name)) count += of.size;
+    return count;
+  }
+
   /** Gives a message to the subscribers of this node. Returns how many it had. */
   #deliver(kind: 'channel' | 'shard', name: string, message: string): number {
     let count = 0;
@@ -127,6 +140,7 @@ export class PubSub {
   /** Answers a question of another member: a message, or what this node's clients have subscribed to. */
   #asked([what, kind, ...words]: readonly string[]): RespValue {
     if (what === 'publish') return this.#deliver(kind as 'channel' | 'shard', words[0]!, words[1]!);
+    if (what === 'audience') return this.#ownAudience(kind as Kind, words[0]!);
     const of = this.#subscribers[kind as Kind];
     if (what === 'names') return [...of.keys()];
     return words.map((name) => of.get(name)?.size ?? 0);

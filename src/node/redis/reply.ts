@@ -68,8 +68,11 @@ export class Several {
 /** A reply of the kernel as it is in RESP2, in Latin-1 text. */
 export class Ready {
   readonly text: string;
-  constructor(text: string) {
+  /** The same in RESP3; empty: only what is absent differs there. */
+  readonly three: string;
+  constructor(text: string, three = '') {
     this.text = text;
+    this.three = three;
   }
 }
 export type Reply =
@@ -109,11 +112,22 @@ export function encode(reply: Reply, isThree: boolean): string {
   if (reply instanceof Prose) return isThree ? bulk('=', `${reply.format}:${reply.text}`) : bulk('$', reply.text);
   if (reply instanceof Typed) return isThree ? line(reply.mark, reply.text) : encode(reply.plain, false);
   if (reply instanceof Fields) return fields(reply, isThree);
-  if (reply instanceof Ready) return isThree ? inThree(reply.text) : reply.text;
+  if (reply instanceof Ready) return isThree ? reply.three || inThree(reply.text) : reply.text;
   if (reply instanceof Several) return reply.replies.map((one) => encode(one, isThree)).join('');
   const values = reply instanceof Elements || reply instanceof Push ? reply.values : reply;
   const mark = !isThree || Array.isArray(reply) ? '*' : reply instanceof Push ? '>' : '~';
   return `${mark}${values.length}\r\n${values.map((value) => encode(value, isThree)).join('')}`;
+}
+
+/** A reply for a client of another node: in RESP2, and then in RESP3 if that does not follow from it. */
+export function inBoth(reply: Reply): string {
+  const [two, three] = [encode(reply, false), encode(reply, true)];
+  return two === three || inThree(two) === three ? two : two + three;
+}
+
+export function fromBoth(text: string): Ready {
+  const { end } = respValue(text)!;
+  return new Ready(text.slice(0, end), text.slice(end));
 }
 
 /** The same reply in RESP3, where only what is absent differs. */

@@ -6,36 +6,17 @@
  */
 import type { Node } from '../node.js';
 import { stranger } from '../users/users.js';
-import { aclCommands, auth } from './acl.js';
-import { type Client, clientCommands, hello, isSubscriber } from './clients.js';
-import { clusterCommands, sentinelCommands } from './discovery.js';
-import { commandCommands, commandList } from './help.js';
-import { configCommands, info } from './info.js';
+import { auth } from './acl.js';
+import { type Client, hello, isSubscriber } from './clients.js';
+import { command, subcommands, tables } from './help.js';
+import { info } from './info.js';
 import { dbsize, keys, randomKey, scan } from './listing.js';
 import { exec } from './multi.js';
 import { computed, type Procedure } from './procedures.js';
-import { pubsubCommands, pubsubSubcommands } from './pubsub.js';
-import { encode, Failure, ok, type Reply, Status } from './reply.js';
-import { scriptProcedures, scriptSubcommands } from './scripts/scripts.js';
-import {
-  type Arity,
-  type Handler,
-  integerIn,
-  type Request,
-  type Subcommands,
-  subcommand,
-  subcommandOf,
-  wrongNumber,
-} from './subcommands.js';
-
-const subcommands: Readonly<Record<string, Subcommands>> = {
-  acl: aclCommands,
-  command: commandCommands,
-  client: clientCommands,
-  config: configCommands,
-  cluster: clusterCommands,
-  sentinel: sentinelCommands,
-};
+import { pubsubCommands } from './pubsub.js';
+import { encode, Failure, inBoth, ok, type Reply, Status } from './reply.js';
+import { scriptProcedures } from './scripts/scripts.js';
+import { type Handler, integerIn, type Request, subcommand, subcommandOf, wrongNumber } from './subcommands.js';
 
 const handlers: Readonly<Record<string, Handler>> = {
   hello,
@@ -58,7 +39,7 @@ const handlers: Readonly<Record<string, Handler>> = {
   ...Object.fromEntries(
     Object.entries(subcommands).map(([name, table]) => [name, (request: Request) => subcommand(table, request)]),
   ),
-  command: (request) => (request.words.length === 1 ? commandList() : subcommand(commandCommands, request)),
+  command,
   // Every node serves every key, so there is nothing to allow.
   readonly: ({ client }) => readOnly(client, true),
   readwrite: ({ client }) => readOnly(client, false),
@@ -90,10 +71,10 @@ export function redisReply(node: Node, client: Client, words: readonly string[])
     : encode(reply, client.version === 3);
 }
 
-/** As the leader, carries out a command of several steps for another member. Returns the reply in RESP2. */
+/** As the leader, carries out a command of several steps for another member. Returns the reply as `inBoth` does. */
 export async function runForMember(node: Node, words: readonly string[]): Promise<string | 0> {
   if (node.consensus.leader !== node.id || node.store.kind === 'js') return 0;
-  return encode(await node.procedures.run(procedures[words[0]!.toLowerCase()]!, words, 'all'), false);
+  return inBoth(await node.procedures.run(procedures[words[0]!.toLowerCase()]!, words, 'all'));
 }
 
 function carryOut(request: Request): Reply | Promise<Reply> {
@@ -106,12 +87,6 @@ function carryOut(request: Request): Reply | Promise<Reply> {
   if (!handler) throw new Error(`no answer to ${name}, which the command table leaves to the node`);
   return handler(request);
 }
-
-const tables: Readonly<Record<string, Readonly<Record<string, Arity>>>> = {
-  ...subcommands,
-  pubsub: pubsubSubcommands,
-  script: scriptSubcommands,
-};
 
 const asksForHelp = (words: readonly string[]): boolean =>
   words.length === 2 && Object.hasOwn(tables, words[0]!.toLowerCase()) && words[1]!.toLowerCase() === 'help';

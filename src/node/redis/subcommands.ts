@@ -2,6 +2,7 @@
  * What commands that the node answers have in common. Each is a function from its words to a reply. Commands with
  * subcommands have a table of them, with the number of words that each takes, as Redis counts them.
  */
+import { type RedisCommand, redisCommands } from '../../protocol/commands.js';
 import { categories } from '../../protocol/needs.js';
 import type { Node } from '../node.js';
 import type { Client } from './clients.js';
@@ -26,6 +27,25 @@ export interface Subcommand extends Arity {
 }
 export type Subcommands = Readonly<Record<string, Subcommand>>;
 
+const byName = new Map(redisCommands.map((command) => [command.name, command]));
+
+export const commandNamed = (name: string): RedisCommand | undefined => byName.get(name.toLowerCase());
+
+export const fitsArity = ({ arity }: Arity, { length }: readonly string[]): boolean =>
+  arity >= 0 ? length === arity : length >= -arity;
+
+/** The keys that a known command names. */
+export function keysOf(words: readonly string[]): readonly string[] {
+  const { flags, keys } = commandNamed(words[0]!)!;
+  if (flags.includes('movablekeys')) {
+    const count = Number.parseInt(words[2]!, 10);
+    return count > 0 && 3 + count <= words.length ? words.slice(3, 3 + count) : [];
+  }
+  const [first, last, step] = keys;
+  const end = last < 0 ? words.length + last : last;
+  return first === 0 ? [] : words.filter((_, i) => i >= first && i <= end && (i - first) % step === 0);
+}
+
 export function subcommand(table: Subcommands, request: Request): Reply | Promise<Reply> {
   const found = subcommandOf(table, request.words);
   if (found instanceof Failure) return found;
@@ -42,8 +62,7 @@ export function subcommandOf<T extends Arity>(
   const [name, sub] = words;
   const found = Object.hasOwn(table, sub!.toLowerCase()) ? table[sub!.toLowerCase()] : undefined;
   if (!found) return new Failure(`ERR unknown subcommand '${shown(sub!)}'. Try ${name!.toUpperCase()} HELP.`);
-  const isRight = found.arity >= 0 ? words.length === found.arity : words.length >= -found.arity;
-  return isRight ? found : wrongNumber(`${name}|${sub}`);
+  return fitsArity(found, words) ? found : wrongNumber(`${name}|${sub}`);
 }
 
 /** What an error shows of a word: as much as C would of a text. */

@@ -11,17 +11,19 @@
  * Where that is not enough, because other nodes or plain writes change the same keys all the time, the leader does the
  * work of all nodes, in turns with all other writes (turns.ts).
  */
-import { mostSteps } from '../../lua/machine.js';
 import { Failure, type Reply } from '../reply.js';
 import { type Ask, KeyReads, RangeReads, type Reads } from './reads.js';
 import { Missing, View, type ViewTools } from './view.js';
 
 /** To begin with one piece of work costs as much as these steps. */
 const stepsToBegin = 2_000;
+/** Steps after which no further work joins. */
+const mostSteps = 500_000;
 /** Bytes of changes after which no further work joins. */
 const mostTogether = 1_048_576;
 
 export interface Message {
+  readonly kind: 'channel' | 'shard';
   readonly channel: string;
   readonly text: string;
 }
@@ -60,7 +62,13 @@ export interface AtomicTools extends ViewTools {
   inTurn<T>(work: () => Promise<T>): Promise<T>;
   /** The wall clock, ms. */
   now(): number;
-  publish(channel: string, text: string): Promise<number>;
+  publish(message: Message): Promise<number>;
+  /** Answers a command that is not about keys. */
+  answer(words: readonly string[]): Promise<Reply>;
+}
+
+interface AttemptTools extends AtomicTools {
+  readonly answers: Map<string, Reply>;
 }
 
 /** undefined: a watched key has changed. */
@@ -123,8 +131,8 @@ export class Atomic {
         await this.#host.use(async (tools) => {
           while (jobs.length > 0) await together(jobs, tools, past);
           if (past.conflicts >= mostConflicts) past.contendedAt = this.#host.time();
+          if (this.#groups.get(group) === jobs) this.#groups.delete(group);
         });
-        if (this.#groups.get(group) === jobs) this.#groups.delete(group);
       });
     });
   }
@@ -204,8 +212,14 @@ class Failed extends Error {
 
 /** Does jobs until what they have read is still true when their changes are written. */
 async function attempt(jobs: readonly Job[], tools: AtomicTools, past: Past): Promise<readonly Result[]> {
+  const answers = new Map<string, Reply>();
+  let present = jobs;
+  const once = () => {
+    // A job must see nothing that was looked up before it arrived. Answers outlast a conflict: they may be slow.
+    if (answers.size === 0) present = [...jobs];
+    return attemptOnce(present, { ...tools, answers }, past);
+  };
   for (;;) {
-    const once = () => attemptOnce(jobs, tools, past);
     const needsTurn = past.conflicts >= mostConflicts;
     // What was under way when the turn began may still be a conflict.
     const results = needsTurn ? await tools.inTurn(async () => (await once()) ?? once()) : await once();
@@ -225,7 +239,7 @@ function forget({ keys, deadlines }: Past): void {
 /** undefined: there was a conflict. */
 async function attemptOnce(
   jobs: readonly Job[],
-  tools: AtomicTools,
+  tools: AttemptTools,
   past: Past,
 ): Promise<readonly Result[] | undefined> {
   const { keys, watched } = jobs[0]!.work;
@@ -252,7 +266,7 @@ async function attemptOnce(
   const { view, outcomes } = done;
   try {
     if (!(await reads.write(view))) return watched && !(await holds(watched, tools)) ? [undefined] : undefined;
-    for (const { messages } of outcomes) for (const { channel, text } of messages) await tools.publish(channel, text);
+    for (const { messages } of outcomes) for (const message of messages) await tools.publish(message);
   } catch (error) {
     throw new Failed(outcomes.length, error);
   }
@@ -286,15 +300,45 @@ interface Done {
 
 /** After so many runs that ended at a key, the next ones explore. */
 const exactRuns = 2;
+/** After so many runs the clock stands still: the names of keys may depend on it. */
+const timedRuns = 4;
 const mostRuns = 500;
+
+/** Gives the numbers that earlier runs have drawn, and then new ones: the names of keys may depend on them. */
+function repeating(drawn: number[], random: ViewTools['random']): ViewTools['random'] {
+  let at = 0;
+  return {
+    float: () => {
+      if (at === drawn.length) drawn.push(random.float());
+      return drawn[at++]!;
+    },
+  };
+}
+
+/** Looks up the values, deadlines and answers that a run has missed. */
+async function supply({ wanted }: View, reads: Reads, tools: AttemptTools, past: Past): Promise<void> {
+  for (const key of wanted.values) past.keys.add(key);
+  for (const key of wanted.deadlines) past.deadlines.add(key);
+  const answer = async (question: string) =>
+    tools.answers.set(question, await tools.answer(JSON.parse(question) as string[]));
+  await Promise.all([...wanted.answers].map(answer));
+  await reads.read([...wanted.values], [...wanted.deadlines]);
+}
 
 /**
  * Does jobs one after the other, as many as may run without a pause. Begins again while one needs something that is not
  * read. undefined: one needs a range of keys, which these reads do not have.
  */
-async function complete(jobs: readonly Job[], reads: Reads, tools: AtomicTools, past: Past): Promise<Done | undefined> {
-  for (let run = 0; run < mostRuns; run++) {
-    const view = new View(reads, tools.now(), tools, run >= exactRuns);
+async function complete(
+  jobs: readonly Job[],
+  reads: Reads,
+  tools: AttemptTools,
+  past: Past,
+): Promise<Done | undefined> {
+  const drawn: number[] = [];
+  for (let run = 0, now = 0; run < mostRuns; run++) {
+    if (run < timedRuns) now = tools.now();
+    const view = new View(reads, now, { ...tools, random: repeating(drawn, tools.random) }, run >= exactRuns);
     const outcomes: Outcome[] = [];
     let missing: Missing | undefined;
     try {
@@ -309,12 +353,9 @@ async function complete(jobs: readonly Job[], reads: Reads, tools: AtomicTools, 
       if (!(error instanceof Missing)) throw error;
       missing = error;
     }
-    const { values, deadlines } = view.wanted;
-    if (missing?.what === 'value') values.add(missing.key);
-    else if (missing?.what === 'deadline') deadlines.add(missing.key);
-    for (const key of values) past.keys.add(key);
-    for (const key of deadlines) past.deadlines.add(key);
-    await reads.read([...values], [...deadlines]);
+    if (missing && missing.what !== 'keys' && missing.what !== 'count')
+      view.wanted[`${missing.what}s`].add(missing.key);
+    await supply(view, reads, tools, past);
     if (missing?.what !== 'keys' && missing?.what !== 'count') continue;
     if (!(reads instanceof RangeReads)) return undefined;
     if (missing.what === 'count') await reads.countAll();

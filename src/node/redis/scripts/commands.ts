@@ -6,15 +6,16 @@ import { redisCommands } from '../../../protocol/commands.js';
 import { Refusal, type Rights, refusalOfResp, wordsOf } from '../../../protocol/rights.js';
 import { flushProblem, matches, prefixOf, scanned, scanOf } from '../listing.js';
 import { add, format, isFiniteNumber, parse } from '../long-double.js';
-import { Failure, ok, Status } from '../reply.js';
-import { wrongNumber } from '../subcommands.js';
+import { Failure, ok, type Reply, Status } from '../reply.js';
+import { commandNamed, fitsArity, wrongNumber } from '../subcommands.js';
 import type { Deadline, View } from './view.js';
 
 /** Bytes are Latin-1 text. */
-export type Result = number | bigint | string | null | Status | Failure | readonly Result[];
-type Command = (view: View, words: readonly string[]) => Result;
+type Result = number | bigint | string | null | Status | Failure | readonly Result[];
+type Command = (view: View, words: readonly string[]) => Reply;
 
 const mostValueBytes = 1_048_576;
+export const readOnly = new Failure('ERR Write commands are not allowed from read-only scripts.');
 const notInteger = new Failure('ERR value is not an integer or out of range');
 const syntaxError = new Failure('ERR syntax error');
 const overflow = new Failure('ERR increment or decrement would overflow');
@@ -313,6 +314,8 @@ function flush(view: View, words: readonly string[]): Result {
   return problem ?? ok;
 }
 
+const asks: Command = (view, words) => view.answer(words);
+
 const commands: Readonly<Record<string, Command>> = {
   get: (view, [, key]) => view.get(key!),
   set,
@@ -366,6 +369,10 @@ const commands: Readonly<Record<string, Command>> = {
   select: (_, [, index]) => databaseProblem(index!) ?? ok,
   ping: (_, [, text, more]) => (more === undefined ? (text ?? new Status('PONG')) : wrongNumber('ping')),
   echo: (_, [, text]) => text!,
+  info: asks,
+  command: asks,
+  cluster: asks,
+  pubsub: asks,
   time: ({ now }) => [String(Math.floor(now / 1_000)), String((now % 1_000) * 1_000)],
 };
 
@@ -387,18 +394,15 @@ export function refusalInScript(rights: Rights | 'all' | 'none', words: readonly
 }
 
 /** Carries out a command that a script has called. */
-export function callCommand(view: View, words: readonly string[], isReadOnly: boolean): Result {
+export function callCommand(view: View, words: readonly string[], isReadOnly: boolean): Reply {
   const name = words[0]!.toLowerCase();
-  const known = redisCommands.find((command) => command.name === name);
+  const known = commandNamed(name);
   if (!known) return new Failure('ERR Unknown Redis command called from script');
-  const { arity } = known;
-  if (arity >= 0 ? words.length !== arity : words.length < -arity)
-    return new Failure('ERR Wrong number of args calling Redis command from script');
+  if (!fitsArity(known, words)) return new Failure('ERR Wrong number of args calling Redis command from script');
   const long = words.find(({ length }) => length > mostValueBytes);
   if (long !== undefined) return new Failure(`ERR value of ${long.length} bytes; the limit is ${mostValueBytes}`);
   const command = Object.hasOwn(commands, name) ? commands[name] : undefined;
   if (!command) return new Failure('ERR This Redis command is not allowed from script');
-  if (isReadOnly && known.flags.includes('write'))
-    return new Failure('ERR Write commands are not allowed from read-only scripts.');
+  if (isReadOnly && known.flags.includes('write')) return readOnly;
   return command(view, words);
 }

@@ -1,19 +1,49 @@
 /** How replies become values of Lua in scripts, and the other way round. */
+import type { Machine } from '../../lua/machine.js';
 import { LuaTable, showNumber, toInteger, type Value } from '../../lua/values.js';
 import { Elements, Failure, Fields, ok, Prose, type Reply, Status, Typed } from '../reply.js';
-import type { Result } from './commands.js';
+
+const tooDeep = new Failure('ERR reached lua stack limit');
 
 /** `resp`: the version that the script has chosen with redis.setresp. */
-export function toValue(result: Result, resp = 2): Value {
+export function toValue(result: Reply, resp = 2): Value {
   if (result === null) return resp === 3 ? undefined : false;
   if (result instanceof Status) return LuaTable.from({ ok: result.text });
   if (result instanceof Failure) return LuaTable.from({ err: result.text });
   if (typeof result === 'bigint') return Number(result);
-  return typeof result === 'object' ? LuaTable.of(result.map((one) => toValue(one, resp))) : result;
+  if (typeof result !== 'object') return result;
+  const inner = (one: Reply) => toValue(one, resp);
+  if (result instanceof Prose)
+    return resp === 3
+      ? LuaTable.from({ verbatim_string: LuaTable.from({ string: result.text, format: result.format }) })
+      : result.text;
+  if (result instanceof Fields)
+    return resp === 3
+      ? typedValue(
+          'map',
+          result.entries.map((entry) => entry.map(inner)),
+        )
+      : inner(result.entries.flat());
+  if (result instanceof Elements)
+    return resp === 3
+      ? typedValue(
+          'set',
+          result.values.map((one) => [inner(one), true]),
+        )
+      : inner(result.values);
+  return LuaTable.of((result as readonly Reply[]).map(inner));
 }
 
-export function toReply(value: Value, resp: number, depth = 0): Reply {
-  if (depth > 100) return new Failure('ERR reached lua stack limit');
+function typedValue(type: 'map' | 'set', entries: readonly (readonly Value[])[]): LuaTable {
+  const table = new LuaTable();
+  for (const [key, value] of entries) table.set(key, value);
+  return LuaTable.from({ [type]: table });
+}
+
+/** It takes steps: a table may hold itself, or the same long string many times. */
+export function toReply(value: Value, resp: number, machine: Machine, depth = 0): Reply {
+  machine.step(typeof value === 'string' ? 2 + (value.length >> 5) : value instanceof LuaTable ? 20 : 4);
+  if (depth > 100) return tooDeep;
   if (typeof value === 'string') return value;
   if (typeof value === 'number') return toInteger(value);
   if (typeof value === 'boolean' && resp === 3) return new Typed('#', value ? 't' : 'f', value ? 1 : 0);
@@ -22,7 +52,7 @@ export function toReply(value: Value, resp: number, depth = 0): Reply {
   const [status, failure] = [value.get('ok'), value.get('err')];
   if (typeof failure === 'string') return new Failure(failure);
   if (typeof status === 'string') return status === 'OK' ? ok : new Status(status);
-  const inner = (one: Value) => toReply(one, resp, depth + 1);
+  const inner = (one: Value) => toReply(one, resp, machine, depth + 1);
   const elements: Reply[] = [];
   for (let i = 1; value.get(i) !== undefined; i++) elements.push(inner(value.get(i)));
   return typedReply(value, inner) ?? elements;
@@ -33,11 +63,11 @@ function typedReply(table: LuaTable, inner: (value: Value) => Reply): Reply | un
   const [double, map, set] = [table.get('double'), table.get('map'), table.get('set')];
   const [large, verbatim] = [table.get('big_number'), table.get('verbatim_string')];
   if (typeof double === 'number') {
-    const text = Number.isNaN(double) ? '-nan' : showNumber(double, 17);
+    const text = showNumber(double, 17);
     return new Typed(',', text, text);
   }
-  if (map instanceof LuaTable) return new Fields([...map].map(([key, value]) => [inner(key), inner(value)]));
-  if (set instanceof LuaTable) return new Elements([...set].map(([key]) => inner(key)));
+  if (map instanceof LuaTable) return new Fields(map.keys().map((key) => [inner(key), inner(map.get(key))]));
+  if (set instanceof LuaTable) return new Elements(set.keys().map(inner));
   if (typeof large === 'string') {
     const text = large.replace(/[\r\n]/g, ' ');
     return new Typed('(', text, text);

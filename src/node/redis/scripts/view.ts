@@ -9,11 +9,15 @@
 import type { Random } from '../../../env/env.js';
 import type { Rights } from '../../../protocol/rights.js';
 import { type Cursors, maySee } from '../listing.js';
+import type { Reply } from '../reply.js';
 
-/** Thrown when something is needed that is not loaded: of a key, the keys that begin with `key`, or their number. */
+/**
+ * Thrown when something is needed that is not loaded: of a key, the keys that begin with `key`, their number, or an
+ * answer of the node.
+ */
 export class Missing extends Error {
   readonly key: string;
-  readonly what: 'value' | 'deadline' | 'keys' | 'count';
+  readonly what: 'value' | 'deadline' | 'keys' | 'count' | 'answer';
   constructor(key: string, what: Missing['what']) {
     super(`${key}: its ${what} is not loaded`);
     this.key = key;
@@ -60,6 +64,8 @@ export interface Change {
 export interface ViewTools {
   readonly random: Pick<Random, 'float'>;
   readonly cursors: Cursors;
+  /** What the node has answered (answers.ts), by the words of the question as JSON. */
+  readonly answers?: ReadonlyMap<string, Reply>;
 }
 
 /** An exploring run ends after so many keys: it may have gone astray. */
@@ -78,8 +84,8 @@ export class View {
   #bytes = 0;
   #rights: Rights | 'all' | 'none' = 'none';
   readonly #explores: boolean;
-  /** Keys whose values, or deadlines, were needed and not loaded. */
-  readonly wanted = { values: new Set<string>(), deadlines: new Set<string>() };
+  /** Keys whose values, or deadlines, were needed and not loaded; and questions without an answer. */
+  readonly wanted = { values: new Set<string>(), deadlines: new Set<string>(), answers: new Set<string>() };
 
   constructor(state: State, now: number, tools: ViewTools, explores = false) {
     this.#explores = explores;
@@ -120,15 +126,22 @@ export class View {
     return { value, deadline: 'kept' };
   }
 
-  #want<T>(key: string, what: 'value' | 'deadline', assumed: T): T {
-    if (!this.#explores || this.wanted.values.size >= mostWanted) throw new Missing(key, what);
+  #want<T>(key: string, what: 'value' | 'deadline' | 'answer', assumed: T): T {
+    if (!this.#explores || this.wanted.values.size + this.wanted.answers.size >= mostWanted)
+      throw new Missing(key, what);
     this.wanted[`${what}s`].add(key);
     return assumed;
   }
 
   /** Something was needed that is not loaded. */
   get isGuess(): boolean {
-    return this.wanted.values.size + this.wanted.deadlines.size > 0;
+    return this.wanted.values.size + this.wanted.deadlines.size + this.wanted.answers.size > 0;
+  }
+
+  /** The reply to a command that is not about keys. */
+  answer(words: readonly string[]): Reply {
+    const question = JSON.stringify(words);
+    return this.tools.answers?.get(question) ?? this.#want(question, 'answer', 0);
   }
 
   get(key: string): string | null {

@@ -1,0 +1,47 @@
+/** The arguments of the libraries' functions, which count from 1. */
+import { BadArgument, isText, type LuaFunction, LuaTable, toNumber, toText, typeOf, type Value } from './values.js';
+
+export type Functions = Readonly<Record<string, LuaFunction>>;
+type Arguments = readonly Value[];
+
+function expected(args: Arguments, at: number, type: string): never {
+  throw new BadArgument(at, `${type} expected, got ${at > args.length ? 'no value' : typeOf(args[at - 1])}`);
+}
+
+export function valueAt(args: Arguments, at: number): Value {
+  if (at > args.length) throw new BadArgument(at, 'value expected');
+  return args[at - 1];
+}
+
+export function textAt(args: Arguments, at: number, otherwise?: string): string {
+  const value = args[at - 1];
+  if (value === undefined && otherwise !== undefined) return otherwise;
+  return isText(value) ? toText(value) : expected(args, at, 'string');
+}
+
+export function numberAt(args: Arguments, at: number, otherwise?: number): number {
+  const value = args[at - 1];
+  if (value === undefined && otherwise !== undefined) return otherwise;
+  return toNumber(value) ?? expected(args, at, 'number');
+}
+
+/** Without the fraction. The lowest number of 64 bits stands for all that have no room there, as in C. */
+export function longAt(args: Arguments, at: number, otherwise?: number): number {
+  const n = numberAt(args, at, otherwise);
+  return Math.abs(n) < 2 ** 63 ? Math.trunc(n) : -(2 ** 63);
+}
+
+/** The lower 32 bits of that. */
+export function integerAt(args: Arguments, at: number, otherwise?: number): number {
+  return longAt(args, at, otherwise) | 0;
+}
+
+export function tableAt(args: Arguments, at: number): LuaTable {
+  const value = args[at - 1];
+  return value instanceof LuaTable ? value : expected(args, at, 'table');
+}
+
+export function functionAt(args: Arguments, at: number): LuaFunction {
+  const value = args[at - 1];
+  return typeof value === 'function' ? value : expected(args, at, 'function');
+}

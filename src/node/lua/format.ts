@@ -1,0 +1,96 @@
+/** `string.format`, which is `printf` of C. */
+import { integerAt, numberAt, textAt } from './arguments.js';
+import type { Machine } from './machine.js';
+import { BadArgument, digitsOf, LuaError, showNumber, toInteger, type Value } from './values.js';
+
+/** `%f`. JavaScript rounds halves up, not to the even digit, and shows large numbers with an exponent. */
+function fixed(n: number, places: number): string {
+  if (n >= 1e21) return BigInt(n) + (0).toFixed(places).slice(1);
+  const isHalf = (n * 2 ** (places + 1)) % 2 === 1;
+  const down = isHalf ? n.toFixed(places + 1).replace(/\.?5$/, '') : '';
+  return /[02468]$/.test(down) ? down : n.toFixed(places);
+}
+
+function exponential(n: number, places: number): string {
+  const [digits, power] = digitsOf(n, places + 1);
+  const exponent = `${power < 0 ? '-' : '+'}${String(Math.abs(power)).padStart(2, '0')}`;
+  return `${digits[0]}${places > 0 ? '.' : ''}${digits.slice(1)}e${exponent}`;
+}
+
+/** `isFull`: with a point, and with all zeros at the end. */
+function floatText(letter: string, n: number, places: number, isFull: boolean): string {
+  if (!Number.isFinite(n)) return Number.isNaN(n) ? 'nan' : 'inf';
+  if (letter !== 'g') {
+    const text = (letter === 'f' ? fixed : exponential)(n, places);
+    return isFull && places === 0 ? text.replace(/\d+/, '$&.') : text;
+  }
+  const count = places || 1;
+  if (!isFull) return showNumber(n, count);
+  const [, power] = digitsOf(n, count);
+  return power < -4 || power >= count ? floatText('e', n, count - 1, true) : floatText('f', n, count - 1 - power, true);
+}
+
+type Parts = readonly [prefix: string, rest: string];
+
+const signOf = (isNegative: boolean, flags: string): string =>
+  isNegative ? '-' : flags.includes('+') ? '+' : flags.includes(' ') ? ' ' : '';
+
+function integerParts(letter: string, n: number, flags: string, least = 1): Parts {
+  const digits = (value: bigint, base: number) => (value === 0n ? '' : value.toString(base)).padStart(least, '0');
+  if (letter === 'd' || letter === 'i') {
+    const value = toInteger(n);
+    return [signOf(value < 0n, flags), digits(value < 0n ? -value : value, 10)];
+  }
+  const value = BigInt.asUintN(64, toInteger(n >= 2 ** 63 ? n - 2 ** 64 : n));
+  const [prefix, base] = letter === 'x' ? ['0x', 16] : letter === 'o' ? ['0', 8] : ['', 10];
+  return [flags.includes('#') && value > 0n ? prefix : '', digits(value, base)];
+}
+
+function numberText(letter: string, n: number, flags: string, width: number, precision: number | undefined): string {
+  const small = letter.toLowerCase();
+  const isFloat = 'efg'.includes(small);
+  const [prefix, rest] = isFloat
+    ? [signOf(!(n >= 0) || Object.is(n, -0), flags), floatText(small, Math.abs(n), precision ?? 6, flags.includes('#'))]
+    : integerParts(small, n, flags, precision);
+  const isZeroed = /^[^-]*0[^-]*$/.test(flags) && (isFloat ? Number.isFinite(n) : precision === undefined);
+  const text = prefix + (isZeroed ? rest.padStart(width - prefix.length, '0') : rest);
+  return small === letter ? text : text.toUpperCase();
+}
+
+function quoted(text: string): string {
+  return `"${text
+    .replace(/["\\\n]/g, '\\$&')
+    .replace(/\r/g, '\\r')
+    .replace(/\0/g, '\\000')}"`;
+}
+
+/** A zero byte ends a text of C. Lua gives none to C that is long and shown whole. */
+function cut(text: string, most: number | undefined): string {
+  return most === undefined && text.length >= 100 ? text : text.slice(0, most).split('\0', 1)[0]!;
+}
+
+function converted(spec: string, args: readonly Value[], at: number): string {
+  const [, flags = '', width, places, letter = ''] = /^%([-+ #0]*)(\d{0,2})(?:\.(\d{0,2}))?(.?)/s.exec(spec)!;
+  if (at > args.length) throw new BadArgument(at, 'no value');
+  if (flags.length > 5) throw new LuaError('invalid format (repeated flags)');
+  if (/\d/.test(letter)) throw new LuaError('invalid format (width or precision too long)');
+  if (!/[cdiouxXeEfgGqs]/.test(letter)) throw new LuaError(`invalid option '%${letter}' to 'format'`);
+  if (letter === 'q') return quoted(textAt(args, at));
+  const precision = places === undefined ? undefined : Number(places);
+  let text: string;
+  if (letter === 's') text = cut(textAt(args, at), precision);
+  else if (letter === 'c') text = cut(String.fromCharCode(integerAt(args, at) & 0xff), 1);
+  else text = numberText(letter, numberAt(args, at), flags, Number(width), precision);
+  return flags.includes('-') ? text.padEnd(Number(width)) : text.padStart(Number(width));
+}
+
+export function format(args: readonly Value[], machine: Machine): string {
+  let at = 1;
+  const text = textAt(args, 1).replace(/%[-+ #0]*\d{0,2}(?:\.\d{0,2})?.?/gs, (spec) => {
+    const part = spec === '%%' ? '%' : converted(spec, args, ++at);
+    machine.step(30 + (part.length >> 3));
+    return part;
+  });
+  machine.room(text.length);
+  return text;
+}

@@ -1,0 +1,146 @@
+/** `cjson.decode`. Unlike JSON.parse it keeps bytes that are no UTF-8, and takes the numbers that C does. */
+import type { Machine } from './machine.js';
+import { LuaError, LuaTable, toNumber, type Value } from './values.js';
+
+/** Errors name the tokens so. */
+const marks: Readonly<Record<string, string>> = {
+  '{': 'T_OBJ_BEGIN',
+  '}': 'T_OBJ_END',
+  '[': 'T_ARR_BEGIN',
+  ']': 'T_ARR_END',
+  ':': 'T_COLON',
+  ',': 'T_COMMA',
+  '\0': 'T_END',
+};
+const escapes: Readonly<Record<string, string>> = {
+  '"': '"',
+  '\\': '\\',
+  '/': '/',
+  b: '\b',
+  f: '\f',
+  n: '\n',
+  r: '\r',
+  t: '\t',
+};
+const scalars: ReadonlySet<string> = new Set(['T_STRING', 'T_NUMBER', 'T_BOOLEAN', 'T_NULL']);
+const anyNumber = /[+-]?(?:0x[\da-f]+|inf(?:inity)?|nan|(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?)/iy;
+const codePoint = /\\u[dD][89abAB][\da-fA-F]{2}\\u[dD][c-fC-F][\da-fA-F]{2}|\\u(?![dD][89a-fA-F])[\da-fA-F]{4}/y;
+
+export class JsonReader {
+  readonly #text: string;
+  readonly #machine: Machine;
+  readonly #mostDepth: number;
+  /** Whether it takes only the numbers of JSON. */
+  readonly #isStrict: boolean;
+  #at = 0;
+  /** The last token: its name or what is wrong with it, where that is, and its value. */
+  #token = '';
+  #from = 0;
+  #value: Value;
+
+  constructor(text: string, machine: Machine, mostDepth: number, isStrict: boolean) {
+    this.#text = text;
+    this.#machine = machine;
+    this.#mostDepth = mostDepth;
+    this.#isStrict = isStrict;
+  }
+
+  read(): Value {
+    if (/^(\0.|.\0)/s.test(this.#text)) throw new LuaError('JSON parser does not support UTF-16 or UTF-32');
+    this.#machine.step(this.#text.length >> 4);
+    this.#next();
+    const value = this.#any(1);
+    if (this.#next() !== 'T_END') this.#fail('the end');
+    return value;
+  }
+
+  #fail(expected: string): never {
+    throw new LuaError(`Expected ${expected} but found ${this.#token} at character ${this.#from + 1}`);
+  }
+
+  /** The value that begins with the last token. */
+  #any(depth: number): Value {
+    if (scalars.has(this.#token)) return this.#value;
+    const isArray = this.#token === 'T_ARR_BEGIN';
+    if (!isArray && this.#token !== 'T_OBJ_BEGIN') this.#fail('value');
+    if (depth > this.#mostDepth)
+      throw new LuaError(`Found too many nested data structures (${depth}) at character ${this.#at}`);
+    const [table, end] = [new LuaTable(), isArray ? 'T_ARR_END' : 'T_OBJ_END'];
+    if (this.#next() === end) return table;
+    for (let index = 1; ; index++, this.#next()) {
+      table.set(isArray ? index : this.#key(), this.#any(depth + 1));
+      this.#machine.payDebt();
+      if (this.#next() === end) return table;
+      if (this.#token !== marks[',']) this.#fail(`comma or ${isArray ? 'array' : 'object'} end`);
+    }
+  }
+
+  #key(): Value {
+    if (this.#token !== 'T_STRING') this.#fail('object key string');
+    const key = this.#value;
+    if (this.#next() !== 'T_COLON') this.#fail('colon');
+    this.#next();
+    return key;
+  }
+
+  #take(expression: RegExp): string {
+    const from = this.#at;
+    expression.lastIndex = from;
+    if (expression.test(this.#text)) this.#at = expression.lastIndex;
+    return this.#text.slice(from, this.#at);
+  }
+
+  #next(): string {
+    this.#machine.step(2);
+    if (this.#text.charCodeAt(this.#at) <= 32) this.#take(/[ \t\r\n]+/y);
+    this.#from = this.#at;
+    const first = this.#text[this.#at] ?? '\0';
+    const mark = marks[first];
+    if (mark || first === '"') this.#at++;
+    this.#token = mark ?? (first === '"' ? this.#string() : this.#word(first));
+    return this.#token;
+  }
+
+  #word(first: string): string {
+    const word = this.#take(/true|false|null/y);
+    this.#value = word === 'null' ? null : word === 'true';
+    if (word !== '') return word === 'null' ? 'T_NULL' : 'T_BOOLEAN';
+    const number = first === '.' ? '' : this.#take(anyNumber);
+    if (number === '' || (this.#isStrict && /^(\+|-?(0[\dx]|[in]))/i.test(number)))
+      return /[-\d]/.test(first) || (first === '+' && !this.#isStrict) ? 'invalid number' : 'invalid token';
+    this.#value = toNumber(number);
+    return 'T_NUMBER';
+  }
+
+  #string(): string {
+    for (let text = ''; ; this.#machine.step(4)) {
+      text += this.#take(/[^"\\\0]+/y);
+      const char = this.#text[this.#at];
+      if (char === '"') {
+        this.#at++;
+        this.#value = text;
+        return 'T_STRING';
+      }
+      const escaped = char === '\\' ? this.#escaped() : undefined;
+      if (escaped === undefined) return this.#faultInString();
+      text += escaped;
+    }
+  }
+
+  #escaped(): string | undefined {
+    const plain = escapes[this.#text[this.#at + 1] ?? ''];
+    if (plain) {
+      this.#at += 2;
+      return plain;
+    }
+    this.#machine.step(16);
+    const code = this.#take(codePoint);
+    return code === '' ? undefined : Buffer.from(JSON.parse(`"${code}"`) as string).toString('latin1');
+  }
+
+  #faultInString(): string {
+    this.#from = this.#at;
+    if (this.#text[this.#at] !== '\\') return 'unexpected end of string';
+    return this.#text[this.#at + 1] === 'u' ? 'invalid unicode escape code' : 'invalid escape code';
+  }
+}

@@ -1,0 +1,133 @@
+/** What the compiler makes of a script, and the parts of that which need no tokens. */
+import type { Call, Machine, Name } from './machine.js';
+import { isTrue, LuaTable, type Value } from './values.js';
+
+export interface Box {
+  value: Value;
+}
+export interface Frame {
+  readonly slots: Box[];
+  readonly upvalues: readonly Box[];
+  readonly rest: readonly Value[];
+}
+
+export const BREAK = Symbol('break');
+/** How a block goes on: with the next statement, after the loop, or out of the function with these values. */
+export type Signal = undefined | typeof BREAK | Value[];
+export type Statement = (frame: Frame) => Signal;
+
+export interface Expression {
+  readonly one: (frame: Frame) => Value;
+  /** All values, of a call or of `...`. */
+  readonly many?: (frame: Frame) => Value[];
+  readonly name?: Name;
+  /** Stores a value in the variable or field that this is. */
+  readonly assign?: (frame: Frame, value: Value) => void;
+  /** The same in two steps: finds the field now, and stores the value later. */
+  readonly target?: (frame: Frame) => (value: Value) => void;
+  readonly isConstant?: boolean;
+  /** The function and the arguments of the call that this is. */
+  readonly call?: (frame: Frame) => Call;
+}
+
+/** The variables of a function while it is compiled. */
+export class Scope {
+  readonly outer: Scope | undefined;
+  readonly hasRest: boolean;
+  readonly locals: string[] = [];
+  readonly upvalues: { readonly name: string; readonly isLocal: boolean; readonly index: number }[] = [];
+  /** Loops around what is compiled now. */
+  loops = 0;
+
+  constructor(outer: Scope | undefined, hasRest: boolean) {
+    this.outer = outer;
+    this.hasRest = hasRest;
+  }
+
+  declare(name: string): number {
+    return this.locals.push(name) - 1;
+  }
+
+  /** The number of the upvalue with this name; -1: there is none. */
+  upvalue(name: string): number {
+    const known = this.upvalues.findIndex((one) => one.name === name);
+    if (known >= 0 || !this.outer) return known;
+    const local = this.outer.locals.lastIndexOf(name);
+    const index = local >= 0 ? local : this.outer.upvalue(name);
+    return index < 0 ? -1 : this.upvalues.push({ name, isLocal: local >= 0, index }) - 1;
+  }
+}
+
+export function resultOf(signal: Signal): Value[] {
+  return Array.isArray(signal) ? signal : [];
+}
+
+export function calling(machine: Machine, call: (frame: Frame) => Call): Expression {
+  const many = (frame: Frame): Value[] => {
+    const { callee, args, line, name } = call(frame);
+    return machine.call(callee, args, line, name);
+  };
+  return { one: (frame) => many(frame)[0], many, call };
+}
+
+/** What says where comes before the value. */
+export function assignment({ target, assign }: Expression, { one }: Expression): Statement {
+  return target ? (frame) => void target(frame)(one(frame)) : (frame) => void assign!(frame, one(frame));
+}
+
+/** A part of a table's constructor. An element has no key. */
+export interface Field {
+  readonly key: Expression | undefined;
+  readonly value: Expression;
+}
+
+/** Lua rounds the sizes in a constructor up to four binary digits. */
+function roundedUp(size: number): number {
+  return size < 16 ? size : 2 * roundedUp(Math.ceil(size / 2));
+}
+
+export function tableOf(fields: readonly Field[], machine: Machine, line: number): Expression {
+  const last = fields.at(-1);
+  const rest = last?.key ? undefined : last?.value.many;
+  const single = rest ? fields.slice(0, -1) : fields;
+  const named = single.filter(({ key }) => key).length;
+  const one = (frame: Frame): Value => {
+    const table = new LuaTable(roundedUp(single.length - named), roundedUp(named));
+    const elements: Value[] = [];
+    for (const { key, value } of single) {
+      if (key) machine.setIndex(table, key.one(frame), value.one(frame), line);
+      else elements.push(value.one(frame));
+    }
+    table.fill(rest ? elements.concat(rest(frame)) : elements);
+    machine.payDebt();
+    return table;
+  };
+  return { one };
+}
+
+export function constant(value: Value): Expression {
+  return { one: () => value, isConstant: true };
+}
+
+/** The values of a list of expressions: one of each, and all of the last. */
+export function valuesOf(list: readonly Expression[]): (frame: Frame) => Value[] {
+  const last = list.at(-1)?.many;
+  if (last && list.length === 1) return last;
+  const ones = (last ? list.slice(0, -1) : list).map(({ one }) => one);
+  return (frame) => {
+    const values: Value[] = new Array(ones.length);
+    for (let i = 0; i < ones.length; i++) values[i] = ones[i]!(frame);
+    if (last) values.push(...last(frame));
+    return values;
+  };
+}
+
+export function andValue(a: (frame: Frame) => Value, b: (frame: Frame) => Value, frame: Frame): Value {
+  const value = a(frame);
+  return isTrue(value) ? b(frame) : value;
+}
+
+export function orValue(a: (frame: Frame) => Value, b: (frame: Frame) => Value, frame: Frame): Value {
+  const value = a(frame);
+  return isTrue(value) ? value : b(frame);
+}

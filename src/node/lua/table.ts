@@ -1,0 +1,209 @@
+/**
+ * A table of Lua 5.1: elements from 1 on in an array, the other entries in slots, whose number is a power of two.
+ *
+ * Scripts see where an entry lies: in the order of `pairs`, so in the text of `cjson.encode`, and in the length of a
+ * table with holes. So entries lie where they do in Redis. They are found through a Map, which no choice of keys makes
+ * slow.
+ */
+import { owe } from './debt.js';
+
+export type LuaFunction = (...args: Value[]) => Value[];
+/** null is `cjson.null`, the only userdata. */
+export type Value = undefined | null | boolean | number | string | LuaTable | LuaFunction;
+export type Entry = readonly [key: Value, value: Value];
+
+/** A slot keeps its key when the value becomes nil, so that `next` can go on from there. */
+interface Slot {
+  readonly key: Value;
+  readonly hash: number;
+  value: Value;
+  at: number;
+}
+
+const double = new Float64Array(1);
+const halves = new Uint32Array(double.buffer);
+
+/** Tables and functions lie by their addresses in Redis, so anywhere. */
+function hashOf(key: Value): number {
+  if (typeof key === 'number' && key !== 0) {
+    double[0] = key;
+    return (halves[0]! + halves[1]!) >>> 0;
+  }
+  if (typeof key !== 'string') return key === true ? 1 : 0;
+  owe(key.length >> 3);
+  let hash = key.length;
+  for (let i = key.length - 1; i >= 0; i--) hash ^= (hash << 5) + (hash >>> 2) + key.charCodeAt(i);
+  return hash >>> 0;
+}
+
+const bitsFor = (count: number): number => 32 - Math.clz32(count - 1);
+const roomFor = (count: number): number => (count === 0 ? 0 : 1 << bitsFor(count));
+const isIndex = (key: Value, most: number): key is number =>
+  typeof key === 'number' && key >= 1 && key <= most && Number.isInteger(key);
+
+/** The longest array, of a power of two, that these keys fill by more than half; and how many of them it holds. */
+function arrayFor(keys: readonly Value[]): readonly [size: number, held: number] {
+  const counts: number[] = [];
+  for (const key of keys) if (isIndex(key, 2 ** 26)) counts[bitsFor(key)] = (counts[bitsFor(key)] ?? 0) + 1;
+  let best: readonly [number, number] = [0, 0];
+  for (let bits = 0, held = 0; bits < counts.length; bits++) {
+    held += counts[bits] ?? 0;
+    if (2 * held > 1 << bits) best = [1 << bits, held];
+  }
+  return best;
+}
+
+export class LuaTable {
+  readonly #array: Value[];
+  #slots: (Slot | undefined)[];
+  #byKey: Map<Value, Slot> | undefined;
+  /** No slot from this one on is free. */
+  #taken: number;
+  meta: LuaTable | undefined;
+  /** Scripts may not change it. */
+  isReadOnly = false;
+
+  /** With room for so many elements, and other entries. */
+  constructor(elements = 0, others = 0) {
+    this.#array = new Array(elements);
+    this.#taken = roomFor(others);
+    this.#slots = new Array(this.#taken);
+    owe(8 + elements);
+  }
+
+  /** As if the values were added one after the other. */
+  static of(values: readonly Value[]): LuaTable {
+    const table = new LuaTable(roomFor(values.length));
+    table.fill(values);
+    return table;
+  }
+
+  static from(fields: Readonly<Record<string, Value>>): LuaTable {
+    const entries = Object.entries(fields);
+    const table = new LuaTable(0, entries.length);
+    for (const [name, value] of entries) table.set(name, value);
+    return table;
+  }
+
+  /** A border: the element after it is nil. Of several, the one that halving finds. */
+  get length(): number {
+    let low = 0;
+    let high = this.#array.length;
+    if (high === 0 || this.#array[high - 1] !== undefined)
+      for (low = high++; high < 2 ** 31 && this.get(high) !== undefined; high *= 2) low = high;
+    while (high - low > 1) {
+      const middle = Math.floor((low + high) / 2);
+      if (this.get(middle) === undefined) high = middle;
+      else low = middle;
+    }
+    return low;
+  }
+
+  get(key: Value): Value {
+    return isIndex(key, this.#array.length) ? this.#array[key - 1] : this.#byKey?.get(key)?.value;
+  }
+
+  set(key: Value, value: Value): void {
+    if (isIndex(key, this.#array.length)) {
+      this.#array[key - 1] = value;
+      return;
+    }
+    const known = this.#byKey?.get(key);
+    if (known) known.value = value;
+    else this.#add({ key, hash: hashOf(key), value, at: 0 });
+  }
+
+  /** Sets the elements from 1 on. */
+  fill(values: readonly Value[]): void {
+    if (values.length > this.#array.length) this.#resize(values.length, this.#slots.length);
+    for (let i = 0; i < values.length; i++) this.#array[i] = values[i];
+  }
+
+  #add(slot: Slot): void {
+    // A large Map has no room in the processor's cache.
+    owe(this.#slots.length > 1_024 ? 20 : 6);
+    if (this.#place(slot)) {
+      this.#byKey ??= new Map();
+      this.#byKey.set(slot.key, slot);
+      return;
+    }
+    const keys = this.keys();
+    keys.push(slot.key);
+    const [size, held] = arrayFor(keys);
+    this.#resize(size, keys.length - held);
+    this.set(slot.key, slot.value);
+  }
+
+  #homeOf({ key, hash }: Slot): number {
+    const last = this.#slots.length - 1;
+    return typeof key === 'number' ? hash % (last | 1) : hash & last;
+  }
+
+  /** An entry gets its home, unless another one is at home there. The loser gets the last free slot. False: none. */
+  #place(slot: Slot): boolean {
+    if (this.#slots.length === 0) return false;
+    const home = this.#homeOf(slot);
+    const other = this.#slots[home];
+    if (other?.value === undefined) {
+      if (other) this.#byKey!.delete(other.key);
+      this.#put(slot, home);
+      return true;
+    }
+    while (this.#taken > 0 && this.#slots[this.#taken - 1]) this.#taken--;
+    if (this.#taken === 0) return false;
+    const stays = this.#homeOf(other) === home;
+    this.#put(stays ? slot : other, --this.#taken);
+    if (!stays) this.#put(slot, home);
+    return true;
+  }
+
+  #put(slot: Slot, at: number): void {
+    slot.at = at;
+    this.#slots[at] = slot;
+  }
+
+  #resize(elements: number, others: number): void {
+    const old = this.#slots;
+    const cut = this.#array.slice(elements);
+    owe(8 + 2 * old.length + (elements >> 1));
+    this.#array.length = elements;
+    this.#taken = roomFor(others);
+    this.#slots = new Array(this.#taken);
+    for (const [i, value] of cut.entries()) if (value !== undefined) this.set(elements + i + 1, value);
+    for (const slot of old.reverse()) if (slot) this.#move(slot);
+  }
+
+  #move(slot: Slot): void {
+    const isElement = isIndex(slot.key, this.#array.length);
+    if (isElement) this.set(slot.key, slot.value);
+    if (isElement || slot.value === undefined) this.#byKey!.delete(slot.key);
+    else this.#place(slot);
+  }
+
+  /** Whether `next` can go on from a key. */
+  knows(key: Value): boolean {
+    return key === undefined || isIndex(key, this.#array.length) || this.#byKey?.has(key) === true;
+  }
+
+  /** The entry after that of a key; undefined: the first one. The key may have been removed since `next` gave it. */
+  next(key: Value): Entry | undefined {
+    const size = this.#array.length;
+    const from = key === undefined ? 0 : isIndex(key, size) ? key : size + this.#byKey!.get(key)!.at + 1;
+    const end = size + this.#slots.length;
+    let at = from;
+    while (at < end && (at < size ? this.#array[at] : this.#slots[at - size]?.value) === undefined) at++;
+    owe((at - from) >> 3);
+    if (at < size) return [at + 1, this.#array[at]];
+    const slot = this.#slots[at - size];
+    return slot && [slot.key, slot.value];
+  }
+
+  /** In the order of `next`. */
+  keys(): Value[] {
+    const keys: Value[] = [];
+    owe(this.#array.length + this.#slots.length);
+    for (let i = 0; i < this.#array.length; i++) if (this.#array[i] !== undefined) keys.push(i + 1);
+    for (const slot of this.#slots) if (slot?.value !== undefined) keys.push(slot.key);
+    return keys;
+  }
+}
