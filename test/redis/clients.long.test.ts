@@ -4,7 +4,7 @@
  * the packages.
  */
 import { execFile, spawn } from 'node:child_process';
-import { once } from 'node:events';
+import { createInterface } from 'node:readline';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { Cluster } from '../support/cluster.js';
@@ -37,38 +37,62 @@ it.each([
   expect(stderr).toBe('');
 });
 
-/** What load.mjs prints at its end. */
-interface Told {
-  readonly acknowledged: number;
-  readonly unknown: number;
-  readonly count: number;
-  readonly lost: readonly number[];
-  readonly longestMs: number;
+async function printedBy(program: string): Promise<unknown> {
+  const args = [`test/redis/programs/${program}`, ...addresses];
+  return JSON.parse((await run(process.execPath, args, { cwd: root, timeout: 120_000 })).stdout);
 }
 
-/** A client that writes until `end`. */
+it("Keyv's own tests", async () => {
+  // The suite is written for Keyv 5. With Keyv 6 these fail against Redis too.
+  const failed = [
+    '.deleteMany([keys]) with nonexistent keys resolves to false',
+    'value can be BigInt using other serializer/deserializer',
+  ];
+  expect(await printedBy('keyv-suite.mjs')).toEqual({ count: 42, failed });
+});
+
+it('100 clients share one key of a limiter, with plain writes beside them', async () => {
+  expectSpeed('p99, ms', Number(await printedBy('limiter.mjs')), 250);
+});
+
+it.each(['1', '32'])('redis-benchmark -P %s, and redis-cli', async (depth) => {
+  const at = (id: number) => ['-h', '127.0.0.1', '-p', String(cluster.node(id).port)];
+  const load = ['-t', 'set,get,incr,mset', '-n', '640', '-c', '10', '-P', depth, '--csv'];
+  const { stdout, stderr } = await run('redis-benchmark', [...at(1), ...load]);
+  expect([stderr, stdout.match(/(?<=^")[A-Z]+/gm)]).toEqual(['', ['SET', 'GET', 'INCR', 'MSET']]);
+  expect((await run('redis-cli', [...at(2), 'GETDEL', 'counter:__rand_int__'])).stdout).toBe('640\n');
+});
+
+/** What load.mjs prints of a client at its end. */
+interface Told {
+  readonly title: string;
+  /** Additions that were acknowledged, that may have happened, and that the counter shows. */
+  readonly acknowledged: number;
+  readonly counted: number;
+  readonly count: number;
+  readonly lost: readonly number[];
+}
+
+/** A program whose clients write until `end`. */
 class Load {
-  readonly name: string;
   readonly #program;
-  #said = '';
+  readonly #lines;
 
-  constructor(name: string) {
-    this.name = name;
-    const args = ['test/redis/failover/load.mjs', ...name.split(' '), ...addresses];
+  constructor(titles: readonly string[]) {
+    const args = ['test/redis/failover/load.mjs', titles.join(','), ...addresses];
     this.#program = spawn(process.execPath, args, { cwd: root, stdio: ['pipe', 'pipe', 'inherit'] });
-    this.#program.stdout.setEncoding('utf8').on('data', (text: string) => {
-      this.#said += text;
-    });
+    this.#lines = createInterface({ input: this.#program.stdout })[Symbol.asyncIterator]();
   }
 
-  async ready(): Promise<void> {
-    while (!this.#said.includes('ready')) await once(this.#program.stdout, 'data');
+  /** Resolves when each client has made a new write. */
+  async wentOn(): Promise<readonly (readonly [title: string, ms: number])[]> {
+    this.#program.stdin.write('\n');
+    return JSON.parse((await this.#lines.next()).value!);
   }
 
-  async end(): Promise<Told> {
+  async end(): Promise<readonly Told[]> {
     this.#program.stdin.end();
-    await once(this.#program, 'close');
-    return JSON.parse(this.#said.trim().split('\n').at(-1)!) as Told;
+    return JSON.parse((await this.#lines.next()).value!);
   }
 
   kill(): void {
@@ -76,25 +100,33 @@ class Load {
   }
 }
 
-it('lose no acknowledged write, and make none twice, while the leader dies 20 times', async () => {
-  const names = ['ioredis sentinels', 'ioredis-5 cluster', 'redis cluster', 'redis-5 sentinels', 'redis-4 cluster'];
-  const loads = names.map((name) => new Load(name));
+const programs = [
+  [
+    ...['ioredis', 'ioredis-5'].flatMap((name) => [`${name} single`, `${name} sentinels`, `${name} cluster`]),
+    ...['redis cluster', 'redis sentinels', 'redis-5 cluster', 'redis-5 sentinels', 'redis-4 cluster'],
+    ...['redis cluster connect-redis', 'redis cluster @keyv/redis'],
+    ...['ioredis sentinels rate-limiter-flexible', 'ioredis sentinels redlock'],
+  ],
+  ['ioredis sentinels @socket.io/redis-adapter'],
+];
+
+it('go on without the leader, and lose no acknowledged write, while it dies 20 times', async () => {
+  const loads = programs.map((titles) => new Load(titles));
+  const wentOn = async () => (await Promise.all(loads.map((load) => load.wentOn()))).flat();
   try {
-    await Promise.all(loads.map((load) => load.ready()));
+    await wentOn();
     for (let deaths = 0; deaths < 20; deaths++) {
       const leader = await cluster.leader();
       await leader.kill();
-      await cluster.leader();
+      for (const [title, ms] of await wentOn()) expectSpeed(`${title}: time without a write, ms`, ms, 2_000);
       await leader.start();
     }
     const told = await Promise.all(loads.map((load) => load.end()));
-    told.forEach(({ acknowledged, unknown, count, lost, longestMs }, i) => {
-      const { name } = loads[i]!;
-      expect(lost, name).toEqual([]);
-      expect(count, name).toBeGreaterThanOrEqual(acknowledged);
-      expect(count, name).toBeLessThanOrEqual(acknowledged + unknown);
-      expectSpeed(`${name}: longest time without a write, ms`, longestMs, 2_000);
-    });
+    for (const { title, acknowledged, counted, count, lost } of told.flat()) {
+      expect(lost, title).toEqual([]);
+      expect(count, title).toBeGreaterThanOrEqual(acknowledged);
+      expect(count, title).toBeLessThanOrEqual(counted);
+    }
   } finally {
     for (const load of loads) load.kill();
   }

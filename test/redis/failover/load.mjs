@@ -1,86 +1,89 @@
 /**
- * Writes with a client for Redis while nodes die: `node load.mjs PACKAGE KIND ADDRESS…`. Prints `ready` after its first
- * write, and goes on until its input ends and it has made some. Then it prints what became of its writes, as JSON.
+ * Writes with clients for Redis while nodes die: `node load.mjs TITLE,TITLE… ADDRESS…` (writers.mjs). Answers each line
+ * of its input when a new write of every client is acknowledged, with the ms that each took. When the input ends, it
+ * prints what became of the writes. Both are JSON.
  */
-const leastWrites = 200;
-const [name, kind, ...addresses] = process.argv.slice(2);
-const library = await import(name);
-const { Redis, createCluster, createSentinel } = library.createCluster || library.Redis ? library : library.default;
+import { createInterface } from 'node:readline';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { writerOf } from './writers.mjs';
+
+const [titles, ...addresses] = process.argv.slice(2);
 const nodes = addresses.map((address) => {
   const [host, port] = address.split(':');
   return { host, port: Number(port) };
 });
-const retry = () => 50;
-// A command whose connection has ended may have happened, so no client may send it again.
-const never = { autoResendUnfulfilledCommands: false, commandTimeout: 5_000, retryStrategy: retry };
-const defaults = { disableOfflineQueue: true, socket: { reconnectStrategy: retry } };
 
-const clients = {
-  'ioredis sentinels': () =>
-    new Redis({ ...never, sentinels: nodes, name: 'mymaster', sentinelRetryStrategy: retry, connectTimeout: 500 }),
-  'ioredis cluster': () =>
-    new Redis.Cluster(nodes, { redisOptions: never, retryDelayOnFailover: 0, clusterRetryStrategy: retry }),
-  'redis cluster': () => createCluster({ rootNodes: nodes.map((socket) => ({ socket })), defaults }),
-  'redis sentinels': () =>
-    createSentinel({
-      name: 'mymaster',
-      sentinelRootNodes: nodes,
-      maxCommandRediscovers: 0,
-      nodeClientOptions: defaults,
-    }),
-};
+class Load {
+  kept = [];
+  begun = 0;
+  /** Of the additions to the counter. */
+  counted = 0;
+  acknowledged = 0;
+  /** The newest write that was acknowledged. */
+  newest = -1;
 
-const client = clients[`${name.split('-')[0]} ${kind}`]();
-client.on('error', () => {});
-if (name.startsWith('redis')) await client.connect();
-
-const [counter, prefix] = [`{${name} ${kind}}:counter`, `{${name} ${kind}}:`];
-const kept = [];
-let [written, acknowledged, unknown, longestMs, last] = [0, 0, 0, 0, performance.now()];
-let isOver = false;
-process.stdin.on('end', () => {
-  isOver = true;
-});
-process.stdin.resume();
-
-/** Each write is a new key, or one more for the counter. */
-async function write() {
-  const n = written++;
-  try {
-    if (n % 2 === 0) await client.incr(counter);
-    else await client.set(prefix + n, String(n));
-    if (n % 2 === 0) acknowledged++;
-    else kept.push(n);
-    if (acknowledged + kept.length === 1) console.log('ready');
-    longestMs = Math.max(longestMs, performance.now() - last);
-    last = performance.now();
-  } catch (error) {
-    // These say that nothing happened.
-    if (n % 2 === 0 && !/^(CLUSTERDOWN|TRYAGAIN) /.test(error.message)) unknown++;
-    await new Promise((resolve) => setTimeout(resolve, 10));
+  constructor(title, writer) {
+    this.title = title;
+    this.writer = writer;
+    // As in a server, a request does not wait for those before it.
+    this.timer = setInterval(() => this.write(this.begun++), 50);
   }
-}
-async function writeOn() {
-  while (!isOver || written < leastWrites) await write();
-}
-await Promise.all([writeOn(), writeOn()]);
 
-/** The client may have lost its last connection. */
-async function read(key) {
-  for (;;) {
+  /** Each write is a new key, or one more for the counter. */
+  async write(n) {
+    const { writer, title } = this;
+    const counts = !writer.set || (writer.incr && n % 2 === 0);
+    if (counts) this.counted++;
     try {
-      return Number(await client.get(key));
-    } catch {
-      await new Promise((resolve) => setTimeout(resolve, 50));
+      await (counts ? writer.incr(`${title}:counter`) : writer.set(`${title}:${n}`, String(n)));
+      if (counts) this.acknowledged++;
+      else this.kept.push(n);
+      this.newest = Math.max(this.newest, n);
+    } catch (error) {
+      // These say that nothing happened.
+      if (counts && /^(CLUSTERDOWN|TRYAGAIN) /.test(error.message)) this.counted--;
+    }
+  }
+
+  async wentOn() {
+    const [first, since] = [this.begun, performance.now()];
+    while (this.newest < first) {
+      if (performance.now() - since > 60_000) throw new Error(`${this.title} does not go on`);
+      await sleep(10);
+    }
+    return [this.title, Math.round(performance.now() - since)];
+  }
+
+  async end() {
+    await this.wentOn();
+    clearInterval(this.timer);
+    const { title, acknowledged, counted } = this;
+    const kept = [...this.kept];
+    const lost = [];
+    while (kept.length > 0) {
+      const some = kept.splice(0, 100);
+      const values = await Promise.all(some.map((n) => this.read(n)));
+      lost.push(...some.filter((n, i) => values[i] !== String(n)));
+    }
+    return { title, acknowledged, counted, lost, count: Number((await this.read('counter')) ?? 0) };
+  }
+
+  /** The client may have lost its last connection. */
+  async read(name) {
+    for (;;) {
+      try {
+        return await this.writer.get(`${this.title}:${name}`);
+      } catch {
+        await sleep(50);
+      }
     }
   }
 }
-const lost = [];
-while (kept.length > 0) {
-  const some = kept.splice(0, 500);
-  const values = await Promise.all(some.map((n) => read(prefix + n)));
-  lost.push(...some.filter((n, i) => values[i] !== n));
-}
-const count = await read(counter);
-console.log(JSON.stringify({ acknowledged, unknown, count, lost, longestMs: Math.round(longestMs) }));
+
+const loads = await Promise.all(titles.split(',').map(async (title) => new Load(title, await writerOf(title, nodes))));
+// A client of a single node waits until that is back.
+const searching = loads.filter(({ title }) => !title.includes('single'));
+for await (const _ of createInterface({ input: process.stdin }))
+  console.log(JSON.stringify(await Promise.all(searching.map((load) => load.wentOn()))));
+console.log(JSON.stringify(await Promise.all(loads.map((load) => load.end()))));
 process.exit(0);
