@@ -1,6 +1,7 @@
 /**
  * `npm run bench:readers`: how many values one and two threads read in the memory of an embedded node while a client
- * writes as fast as it can, and what that costs the writes.
+ * writes as fast as it can, and what that costs the writes. Beside them is what a program would do without readers: a
+ * thread with its own copy in a Map, to which the client sends each batch of writes.
  *
  * The threads need a core each, beside the node's and the client's. So there are two columns for each speed: by the
  * clock, and by the CPU time of the threads that do the work, which is the speed on a machine with cores to spare.
@@ -9,7 +10,7 @@ import { once } from 'node:events';
 import { mkdtempSync, readFileSync, readlinkSync, rmSync } from 'node:fs';
 import { availableParallelism, tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads';
+import { isMainThread, parentPort, receiveMessageOnPort, Worker, workerData } from 'node:worker_threads';
 import { microsOfStat } from '../dist/bench/compare/cpu.js';
 import { Reader, startNode } from '../dist/embed/embed.js';
 import { printTable } from './plant.mjs';
@@ -20,6 +21,12 @@ const keyOf = (n) => `key:${String(n).padStart(96, '0')}`;
 const value = Buffer.alloc(100, 'v');
 const seconds = 3;
 const rounds = 3;
+const setups = [
+  { name: 'none', readers: 0 },
+  { name: '1', readers: 1 },
+  { name: '2', readers: 2 },
+  { name: '1, from a Map', readers: 1, isMap: true },
+];
 
 const wait = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 const median = (numbers) => numbers.toSorted((a, b) => a - b)[numbers.length >> 1];
@@ -39,16 +46,24 @@ function threadMicros(thread = readlinkSync('/proc/thread-self').split('/').at(-
   return microsOfStat(readFileSync(`/proc/self/task/${thread}/stat`, 'latin1'));
 }
 
+function takeWrites(map) {
+  for (let next = receiveMessageOnPort(parentPort); next; next = receiveMessageOnPort(parentPort)) {
+    const { keys, values } = next.message;
+    for (const [i, key] of keys.entries()) map.set(key, Buffer.from(values.buffer, i * value.length, value.length));
+  }
+}
+
 /** A thread that reads until the time is over. */
 function read() {
   const { handle, keys } = workerData;
   parentPort.postMessage(readlinkSync('/proc/thread-self').split('/').at(-1));
-  const reader = new Reader(handle);
   const names = Array.from({ length: keys }, (_, n) => keyOf(n));
+  const reader = handle ? new Reader(handle) : new Map(names.map((_, n) => [keyOf(n), Buffer.from(value)]));
   const next = shuffled(keys);
   const run = (ms) => {
     let count = 0;
     for (const end = performance.now() + ms; performance.now() < end; count += 1_000) {
+      if (!handle) takeWrites(reader);
       for (let i = 0; i < 1_000; i++) {
         if (reader.get(names[next()])?.length !== value.length) throw new Error('a value is wrong');
       }
@@ -59,15 +74,17 @@ function read() {
   const [began, spent] = [performance.now(), threadMicros()];
   const count = run(seconds * 1_000);
   const [ms, micros] = [performance.now() - began, threadMicros() - spent];
-  reader.close();
   parentPort.postMessage({ byClock: (count * 1_000) / ms, byCpu: (count * 1e6) / micros });
 }
 
 /** Starts threads that read, and measures them and the client that writes. */
-async function measure(node, client, keys, readers) {
+async function measure(node, client, keys, { readers, isMap }) {
   const threads = [];
   for (let i = 0; i < readers; i++)
-    threads.push(new Worker(new URL(import.meta.url), { workerData: { handle: await node.reader(), keys } }));
+    threads.push(
+      new Worker(new URL(import.meta.url), { workerData: { handle: !isMap && (await node.reader()), keys } }),
+    );
+  client.copies = isMap ? threads : [];
   const ids = await Promise.all(threads.map((thread) => once(thread, 'message')));
   const results = threads.map((thread) => once(thread, 'message'));
   const micros = () => {
@@ -90,6 +107,8 @@ async function measure(node, client, keys, readers) {
 /** Writes as fast as it can until `stop`. */
 class WritingClient {
   writes = 0;
+  /** Threads that get each batch of writes as a message. */
+  copies = [];
   #isOver = false;
   #done;
 
@@ -97,7 +116,10 @@ class WritingClient {
     const next = shuffled(keys);
     this.#done = (async () => {
       while (!this.#isOver) {
-        await Promise.all(Array.from({ length: 500 }, () => client.set(keyOf(next()), value)));
+        const batch = Array.from({ length: 500 }, () => keyOf(next()));
+        await Promise.all(batch.map((key) => client.set(key, value)));
+        for (const thread of this.copies)
+          thread.postMessage({ keys: batch, values: Buffer.concat(batch.map(() => value)) });
         this.writes += 500;
       }
     })();
@@ -117,14 +139,14 @@ async function main(folder) {
     for (let n = 0; n < keys; n += 500)
       await Promise.all(Array.from({ length: 500 }, (_, i) => client.set(keyOf(n + i), value)));
     const writer = new WritingClient(client, keys);
-    const found = [[], [], []];
+    const found = new Map(setups.map((setup) => [setup, []]));
     for (let round = 0; round < rounds; round++)
-      for (const [readers, figures] of found.entries()) figures.push(await measure(node, writer, keys, readers));
+      for (const [setup, figures] of found) figures.push(await measure(node, writer, keys, setup));
     await writer.stop();
-    for (const [readers, figures] of found.entries()) {
+    for (const [setup, figures] of found) {
       const rate = (name) => perSecond(median(figures.map((one) => one[name])));
-      const reads = readers === 0 ? ['', ''] : [rate('reads'), rate('readsByCpu')];
-      rows.push([keys.toLocaleString('en'), readers, ...reads, rate('writes'), rate('writesByCpu')]);
+      const reads = setup.readers === 0 ? ['', ''] : [rate('reads'), rate('readsByCpu')];
+      rows.push([keys.toLocaleString('en'), setup.name, ...reads, rate('writes'), rate('writesByCpu')]);
     }
   }
   await node.stop();

@@ -66,7 +66,7 @@ export class Reader {
   readonly #values: number;
   /** The same memory, to copy short values from: a loop takes half the time of Buffer.copy. */
   readonly #ints: Int32Array;
-  #pool = Buffer.alloc(0);
+  #pool = new ArrayBuffer(0);
   #poolInts = new Int32Array(0);
   #poolUsed = 0;
   /** The thread that uses the desk. */
@@ -217,18 +217,18 @@ export class Reader {
   #takeShort(from: number, length: number): Buffer {
     const start = this.#poolUsed;
     const end = (start + length + 3) & ~3;
-    if (end > this.#pool.length) {
-      this.#pool = Buffer.allocUnsafeSlow(POOL_BYTES);
+    if (end >> 2 >= this.#poolInts.length) {
+      this.#pool = new ArrayBuffer(POOL_BYTES);
       // As with Node's own pool, moving one value to another thread must not take the others along.
-      markAsUntransferable(this.#pool.buffer);
-      this.#poolInts = new Int32Array(this.#pool.buffer);
+      markAsUntransferable(this.#pool);
+      this.#poolInts = new Int32Array(this.#pool);
       this.#poolUsed = 0;
       return this.#takeShort(from, length);
     }
     const [ints, pool] = [this.#ints, this.#poolInts];
     for (let to = start >> 2, at = from; to < end >> 2; ) pool[to++] = ints[at++]!;
     this.#poolUsed = end;
-    return this.#pool.subarray(start, start + length);
+    return Buffer.from(this.#pool, start, length);
   }
 
   /** Reads what the keys on the desk ask for. */
