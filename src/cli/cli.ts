@@ -1,7 +1,8 @@
 /** Runs `distributed cli`: a prompt on a terminal; on a pipe, a filter that turns commands into replies. */
+
+import type { ClusterClientOptions } from './cluster-client.js';
 import { historyPath } from './history.js';
 import { runPiped } from './pipe.js';
-import type { ClusterClientOptions } from './session.js';
 import { onSignals } from './signals.js';
 import { Terminal } from './terminal.js';
 

@@ -5,7 +5,7 @@
  *
  * program.ts defines the command line. Each command has a file of its own: node.ts runs a node; up.ts, with
  * supervisor.ts, runs a cluster on this machine; cli.ts talks to a cluster (terminal.ts or pipe.ts, over the cluster
- * client in session.ts); status.ts and cluster.ts show and change a cluster. The benchmarks are in src/bench.
+ * client in cluster-client.ts); status.ts and cluster.ts show and change a cluster. Benchmarks are in src/bench.
  *
  * ## Invariants
  *

@@ -7,9 +7,9 @@
  */
 import type { Readable, Writable } from 'node:stream';
 import { LineSplitter } from '../client/lines.js';
+import { ClusterClient, type ClusterClientOptions } from './cluster-client.js';
 import { tell } from './report.js';
 import { Script, Utf8 } from './script.js';
-import { ClusterClient, type ClusterClientOptions } from './session.js';
 
 /**
  * The default limit of the server, in bytes. For a longer line the server closes the connection, and the lines after it

@@ -183,79 +183,64 @@ Exit codes: 0 stopped on request, or removed from the cluster; 1 error, reported
 wrong usage.
 'distributed help COMMAND' explains a command.`;
 
+/** Which node this is, and where its cluster is. */
+const placeFlags = (defaults = defaultNodeOptions): Option[] => [
+  flag('--id <n>', 'number of this node in its cluster', values.integer(1, 65_535)).default(1),
+  flag('--host <host>', 'address to listen on', values.host).default(defaults.host),
+  flag('--port <n>', 'port for clients and peers; 0 takes any free one', values.integer(0, 65_535)).default(
+    defaults.port,
+  ),
+  flag('--data-dir <folder>', 'where the state is kept (default: data/node-<id>)', values.folder),
+  flag('--peers <list>', 'all members, including this one: 1=host:port,2=host:port,…', values.peers),
+  flag('--join <list>', 'members of a cluster to join, with an empty folder: host:port,…', values.joinList),
+  new Option('--first-node <address>', 'node to ask if --join is missing')
+    .env('DISTRIBUTED_FIRST_NODE')
+    .argParser((text) => formatAddress(values.address(text)))
+    .default(defaults.firstNode)
+    .hideHelp(),
+];
+
+/** How the node works. */
+const settingFlags = (defaults = defaultNodeOptions): Option[] => [
+  option('--memory-shares <n>', 'nodes that share the memory of this machine', values.integer(1, 1_000))
+    .default(1)
+    .hideHelp(),
+  storeFlag(),
+  flag('--request-timeout <time>', 'how long a command waits for a majority', values.duration(10, 3_600_000)).default(
+    defaults.requestTimeoutMs,
+    '5s',
+  ),
+  flag('--read <mode>', 'how reads are answered: quorum, lease or stale').choices(readModes).default(defaults.read),
+  flag(
+    '--transaction-timeout <time>',
+    'idle time after which a transaction is rolled back',
+    values.duration(10, 86_400_000),
+  ).default(defaults.transactionIdleMs, '30s'),
+  flag('--heartbeat <time>', "pause between a leader's heartbeats", values.duration(5, 60_000)).default(
+    defaults.heartbeatMs,
+    '100ms',
+  ),
+  flag(
+    '--election <range>',
+    'time without a leader after which a node starts an election, in ms',
+    values.durationRange(10, 600_000),
+  ).default(defaults.electionMs, '400-800'),
+  flag('--memory-limit <size>', 'most memory for the data, for a new cluster', memoryLimit).default(
+    defaults.memoryLimitBytes,
+    '2GiB',
+  ),
+  flag(
+    '--snapshot-log-bytes <size>',
+    'size of the log at which a node takes a snapshot and shortens it',
+    values.size(4_096, 1024 ** 4),
+  ).default(defaults.snapshotLogBytes, '64MiB'),
+  logFlag().default('info'),
+  flag('--insecure', 'allow an address that other machines can reach, without authentication'),
+];
+
 function addNode(program: Command, finish: (code: number) => void): void {
-  const defaults = defaultNodeOptions;
+  for (const option of [...placeFlags(), ...settingFlags(), ...nodeTlsFlags()]) program.addOption(option);
   program
-    .addOption(flag('--id <n>', 'number of this node in its cluster', values.integer(1, 65_535)).default(1))
-    .addOption(flag('--host <host>', 'address to listen on', values.host).default(defaults.host))
-    .addOption(
-      flag('--port <n>', 'port for clients and peers; 0 takes any free one', values.integer(0, 65_535)).default(
-        defaults.port,
-      ),
-    )
-    .addOption(flag('--data-dir <folder>', 'where the state is kept (default: data/node-<id>)', values.folder))
-    .addOption(flag('--peers <list>', 'all members, including this one: 1=host:port,2=host:port,…', values.peers))
-    .addOption(
-      flag('--join <list>', 'members of a cluster to join, with an empty folder: host:port,…', values.joinList),
-    )
-    .addOption(
-      new Option('--first-node <address>', 'node to ask if --join is missing')
-        .env('DISTRIBUTED_FIRST_NODE')
-        .argParser((text) => formatAddress(values.address(text)))
-        .default(defaults.firstNode)
-        .hideHelp(),
-    )
-    .addOption(
-      option('--memory-shares <n>', 'nodes that share the memory of this machine', values.integer(1, 1_000))
-        .default(1)
-        .hideHelp(),
-    )
-    .addOption(storeFlag())
-    .addOption(
-      flag(
-        '--request-timeout <time>',
-        'how long a command waits for a majority',
-        values.duration(10, 3_600_000),
-      ).default(defaults.requestTimeoutMs, '5s'),
-    )
-    .addOption(
-      flag('--read <mode>', 'how reads are answered: quorum, lease or stale').choices(readModes).default(defaults.read),
-    )
-    .addOption(
-      flag(
-        '--transaction-timeout <time>',
-        'idle time after which a transaction is rolled back',
-        values.duration(10, 86_400_000),
-      ).default(defaults.transactionIdleMs, '30s'),
-    )
-    .addOption(
-      flag('--heartbeat <time>', "pause between a leader's heartbeats", values.duration(5, 60_000)).default(
-        defaults.heartbeatMs,
-        '100ms',
-      ),
-    )
-    .addOption(
-      flag(
-        '--election <range>',
-        'time without a leader after which a node starts an election, in ms',
-        values.durationRange(10, 600_000),
-      ).default(defaults.electionMs, '400-800'),
-    )
-    .addOption(
-      flag('--memory-limit <size>', 'most memory for the data, for a new cluster', memoryLimit).default(
-        defaults.memoryLimitBytes,
-        '2GiB',
-      ),
-    )
-    .addOption(
-      flag(
-        '--snapshot-log-bytes <size>',
-        'size of the log at which a node takes a snapshot and shortens it',
-        values.size(4_096, 1024 ** 4),
-      ).default(defaults.snapshotLogBytes, '64MiB'),
-    )
-    .addOption(logFlag().default('info'))
-    .addOption(flag('--insecure', 'allow an address that other machines can reach, without authentication'))
     .addHelpText('after', nodeHelp)
     .allowExcessArguments()
     .action(async (flags: NodeFlags, command: Command) => {
@@ -268,7 +253,6 @@ function addNode(program: Command, finish: (code: number) => void): void {
       const { runNode } = await import('./node.js');
       finish(await runNode(options));
     });
-  for (const option of nodeTlsFlags()) program.addOption(option);
 }
 
 /** Resolves a conflict between --peers and --join: a flag takes precedence over the variable of the other. */

@@ -15,9 +15,9 @@
 import { createInterface, type Interface } from 'node:readline';
 import type { ReadStream, WriteStream } from 'node:tty';
 import { asCalled, noteCluster } from './call.js';
+import { ClusterClient, type ClusterClientHandlers, type ClusterClientOptions } from './cluster-client.js';
 import { complete, hint } from './completion.js';
 import { History } from './history.js';
-import { ClusterClient, type ClusterClientHandlers, type ClusterClientOptions } from './session.js';
 import { curlyDoubt, isNothing, Typed } from './typed.js';
 
 interface TerminalOptions extends ClusterClientOptions {

@@ -25,6 +25,38 @@ interface AddFlags {
   readonly admin?: boolean;
 }
 
+/** Sends a subcommand of ACL to the nodes that the flags of `command` name. */
+type Send = (command: Command, ...words: readonly string[]) => Promise<unknown>;
+
+const at = () =>
+  new Option('--at <list>', 'nodes to try (default: those in DISTRIBUTED_PEERS, else those of this machine)')
+    .argParser(values.addressList)
+    .env('DISTRIBUTED_AT');
+const prefixes = (flags: string, description: string) =>
+  new Option(flags, description).argParser((prefix: string, before: readonly string[] = []) => {
+    if (!prefix.includes('*')) return [...before, prefix];
+    const start = prefix.slice(0, prefix.indexOf('*'));
+    throw new InvalidArgumentError(`It should be how the names begin, without a star: ${start || "'' for all"}.`);
+  });
+const say = (text: string): void => void process.stdout.write(`${text}\n`);
+
+const expectUser = async (send: Send, command: Command, name: string): Promise<void> => {
+  if ((await send(command, 'GETUSER', name)) === null)
+    throw new CliError(`there is no user ${name}; add it with: distributed user add ${name}`);
+};
+
+/** Changes a user, and says so. The reply names members that still go by the old rights. */
+const change = async (
+  send: Send,
+  command: Command,
+  name: string,
+  rules: readonly string[],
+  done: string,
+): Promise<void> => {
+  const reply = String(await send(command, 'SETUSER', name, ...rules));
+  say(`${done}${reply.slice('OK'.length)}`);
+};
+
 export function addUser(
   program: Command,
   finish: (code: number) => void,
@@ -36,16 +68,6 @@ export function addUser(
     .enablePositionalOptions()
     .description('Shows and changes the users of a cluster, their passwords and their rights.')
     .addHelpText('after', userHelp);
-  const at = () =>
-    new Option('--at <list>', 'nodes to try (default: those in DISTRIBUTED_PEERS, else those of this machine)')
-      .argParser(values.addressList)
-      .env('DISTRIBUTED_AT');
-  const prefixes = (flags: string, description: string) =>
-    new Option(flags, description).argParser((prefix: string, before: readonly string[] = []) => {
-      if (!prefix.includes('*')) return [...before, prefix];
-      const start = prefix.slice(0, prefix.indexOf('*'));
-      throw new InvalidArgumentError(`It should be how the names begin, without a star: ${start || "'' for all"}.`);
-    });
   const send = async (command: Command, ...words: readonly string[]) => {
     const { sendAcl } = await import('./user.js');
     const { at: given } = command.opts<{ readonly at?: readonly Address[] }>();
@@ -53,17 +75,10 @@ export function addUser(
     finish(0);
     return reply;
   };
-  const expectUser = async (command: Command, name: string): Promise<void> => {
-    if ((await send(command, 'GETUSER', name)) === null)
-      throw new CliError(`there is no user ${name}; add it with: distributed user add ${name}`);
-  };
-  const say = (text: string): void => void process.stdout.write(`${text}\n`);
-  /** Changes a user, and says so. The reply names members that still go by the old rights. */
-  const change = async (command: Command, name: string, rules: readonly string[], done: string): Promise<void> => {
-    const reply = String(await send(command, 'SETUSER', name, ...rules));
-    say(`${done}${reply.slice('OK'.length)}`);
-  };
+  for (const add of [listAndAdd, passwordAndToken, rulesAndRemove]) add(user, send);
+}
 
+function listAndAdd(user: Command, send: Send): void {
   user
     .command('list')
     .description('Shows the users and their rights.')
@@ -89,8 +104,11 @@ export function addUser(
       const rules = rulesOf(flags);
       const isNew = (await send(command, 'GETUSER', name)) === null;
       const done = isNew ? `added ${name}` : `gave ${name} these rights and a new password, in place of the old ones`;
-      await change(command, name, ['reset', 'on', ...rules, await newPassword(name)], done);
+      await change(send, command, name, ['reset', 'on', ...rules, await newPassword(name)], done);
     });
+}
+
+function passwordAndToken(user: Command, send: Send): void {
   user
     .command('password')
     .description('Gives a user a new password. The old ones end, and its tokens.')
@@ -98,10 +116,10 @@ export function addUser(
     .option('--keep', 'the old ones stay valid, until this command is called again without --keep')
     .addOption(at())
     .action(async (name: string, { keep }: { readonly keep?: boolean }, command: Command) => {
-      await expectUser(command, name);
+      await expectUser(send, command, name);
       const password = await newPassword(name);
-      if (keep) await change(command, name, [password], `added a password of ${name}`);
-      else await change(command, name, ['resetpass', password], `changed the password of ${name}`);
+      if (keep) await change(send, command, name, [password], `added a password of ${name}`);
+      else await change(send, command, name, ['resetpass', password], `changed the password of ${name}`);
     });
   user
     .command('token')
@@ -109,11 +127,14 @@ export function addUser(
     .argument('<name>', 'name of the user')
     .addOption(at())
     .action(async (name: string, _: object, command: Command) => {
-      await expectUser(command, name);
+      await expectUser(send, command, name);
       const secret = String(await send(command, 'GENPASS'));
       await send(command, 'SETUSER', name, `>${secret}`);
       say(`${name}:${secret}`);
     });
+}
+
+function rulesAndRemove(user: Command, send: Send): void {
   user
     .command('rules')
     .description(
@@ -132,8 +153,8 @@ export function addUser(
           'other users of this machine see arguments; set a password with: distributed user password',
           2,
         );
-      await expectUser(command, name);
-      await change(command, name, rules, `changed ${name}`);
+      await expectUser(send, command, name);
+      await change(send, command, name, rules, `changed ${name}`);
     });
   user
     .command('remove')
