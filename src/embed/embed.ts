@@ -21,7 +21,7 @@ import { ADMIN_FILE, type AdminFile, adminProof, LOCAL_USER } from '../protocol/
 import type { ReaderHandle } from '../reader/reader.js';
 import { mostDesks } from './desks.js';
 import type { FromNode, ThreadOptions, ToNode } from './messages.js';
-import { checkEach, checkedOptions, type EmbeddedOptions } from './options.js';
+import { checkEach, checkedOptions, type EmbeddedOptions, withOptions } from './options.js';
 import { PortStream } from './port-stream.js';
 
 export { Client, ConnectionLost, ServerError } from '../client/client.js';
@@ -99,7 +99,7 @@ export class EmbeddedNode {
       this.#thread.on('error', end);
       this.#thread.on('message', (message: FromNode) => {
         if (message.type === 'log') log(message.level, message.text);
-        else if (message.type === 'ended') end(new NodeError(message.reason ?? 'the node was stopped'));
+        else if (message.type === 'ended') end(new NodeError(withOptions(message.reason ?? 'the node was stopped')));
         else if (message.type === 'desk') this.#answer(message.request, message.desk);
         else {
           this.#address = message.address;

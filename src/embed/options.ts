@@ -142,5 +142,13 @@ export function checkEach(options: EmbeddedOptions): void {
   }
 }
 
+/** A node names flags in its messages. This names the options of the same meaning in their place. */
+export const withOptions = (message: string): string =>
+  message.replace(/(?<=^|[ (])--([a-z-]+)/g, (flag, words: string) => {
+    const name = words.replace(/^tls-/, 'tls.').replace(/-(.)/g, (_, letter: string) => letter.toUpperCase());
+    const option = [name, `${name}Bytes`].find((one) => Object.hasOwn(checks, one.split('.')[0]!));
+    return option === undefined ? flag : `'${option}'`;
+  });
+
 const shown = (value: unknown): string =>
   typeof value === 'function' ? 'a function' : (JSON.stringify(value) ?? 'missing');

@@ -145,7 +145,7 @@ describe('an embedded node', () => {
   test('gives the reason when it cannot start', async () => {
     const node = await start();
     const port = Number(node.address.split(':')[1]);
-    await expect(start({ port })).rejects.toThrow(/port \d+ on 127.0.0.1 is in use by another process/);
+    await expect(start({ port })).rejects.toThrow(/port \d+ on 127.0.0.1 is in use by another process.* with 'port'$/);
     await expect(startNode({ port: 0 } as EmbeddedOptions)).rejects.toThrow(/dataDir/);
     const address = '127.0.0.1:8080';
     const wrong: Record<string, unknown> = {
