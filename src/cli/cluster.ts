@@ -78,12 +78,11 @@ async function invitation(id: number, address: string, asked: readonly Address[]
   const elsewhere = voters.find((voter) => !isLoopback(parseAddress(voter).host));
   if (elsewhere !== undefined && isLoopback(parseAddress(address).host))
     tell(`other machines cannot connect to ${address}; if ${elsewhere} is on one, add node ${id} at another address`);
+  const hasTls = asked.some((one) => tlsFor(one) !== undefined);
+  const files = hasTls ? ' --tls-cert FILE --tls-key FILE --tls-ca FILE' : '';
   return [
     `node ${id} may join at ${address}; start it there, with an empty data folder:`,
-    `  distributed --id ${id} ${flagsToListenAt(
-      address,
-      asked.some((one) => tlsFor(one) !== undefined),
-    )} --join ${list}`,
+    `  distributed --id ${id} ${flagsToListenAt(address, hasTls)}${files} --join ${list}`,
   ].join('\n');
 }
 

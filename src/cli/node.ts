@@ -5,7 +5,7 @@ import { resolve } from 'node:path';
 import { isLoopback, isWildcard, parseAddress } from '../client/address.js';
 import { realEnv } from '../env/real.js';
 import { NodeError, RemovedError, StrayError, startNode } from '../node/main.js';
-import type { LogLevel, NodeLog, NodeOptions } from '../node/options.js';
+import { hostFlags, type LogLevel, type NodeLog, type NodeOptions } from '../node/options.js';
 import type { NodeTls } from '../node/tls.js';
 import { noteCluster } from './call.js';
 import { companionsOf, folderOf, usualDataDir } from './folders.js';
@@ -47,7 +47,7 @@ async function serve(options: NodeCommandOptions): Promise<void> {
   // Until this node is ready, its messages are about the cluster that it wants to enter.
   noteCluster(options.join ?? othersIn(options));
   const warn = (text: string | undefined) => text && log('warn', text);
-  warn(hiddenFromPeers(options));
+  warn(hiddenFromPeers(options, tls?.policy.isRequired));
   // Not awaited, because a slow name server must not delay the start.
   void hiddenByName(options.host).then(warn);
   const found = foundCluster(options);
@@ -88,7 +88,10 @@ const othersIn = ({ id, peers, firstNode }: Pick<NodeOptions, 'id' | 'peers' | '
   peers?.filter((peer) => peer.id !== id).map((peer) => peer.address) ?? [firstNode];
 
 /** Returns a warning if --peers gives the other members an address at which they cannot reach this node. */
-export function hiddenFromPeers({ id, host, peers }: Pick<NodeOptions, 'id' | 'host' | 'peers'>): string | undefined {
+export function hiddenFromPeers(
+  { id, host, peers }: Pick<NodeOptions, 'id' | 'host' | 'peers'>,
+  requiresTls?: boolean,
+): string | undefined {
   const own = peers?.find((peer) => peer.id === id);
   if (!own) return undefined;
   const told = parseAddress(own.address).host;
@@ -96,7 +99,7 @@ export function hiddenFromPeers({ id, host, peers }: Pick<NodeOptions, 'id' | 'h
     return `--peers says that node ${id} is at ${own.address}, where other machines cannot reach it; name an address of its machine instead, in the --peers of all nodes`;
   if (!isLoopback(host)) return undefined;
   if (isLoopback(told)) return undefined;
-  return `--peers says that node ${id} is at ${own.address}, but it listens on ${host} alone, where the others cannot reach it; pass --host ${told} --insecure`;
+  return `--peers says that node ${id} is at ${own.address}, but it listens on ${host} alone, where the others cannot reach it; pass ${hostFlags(told, requiresTls)}`;
 }
 
 /**

@@ -13,7 +13,7 @@ import { describe, samePeers } from './membership/founding.js';
 import { takesPart } from './membership/members.js';
 import { hasNote, readNote } from './membership/notes.js';
 import type { Roster } from './membership/roster.js';
-import { flagsToBeAt, graceMs, isHostName, NodeError, type NodeOptions, WrongPortError } from './options.js';
+import { flagsToBeAt, graceMs, hostFlags, isHostName, NodeError, type NodeOptions, WrongPortError } from './options.js';
 
 /** A restarted process waits this long for the previous one to release the lock on the data folder. */
 const lockedMs = 2 * graceMs;
@@ -133,20 +133,20 @@ export function checkFlags(env: Env, options: NodeOptions, log: Log, roster: Ros
   if (peers && !samePeers(peers, here) && Math.max(peers.length, here.length) > 1)
     options.log('warn', `--peers is ignored: the data folder says ${describe(here)}`);
   if (join) options.log('warn', '--join is ignored: the data folder belongs to a cluster already');
-  if (here.length > 1 && roster.own) checkPlace(options, roster.own.address, port);
+  if (here.length > 1 && roster.own) checkPlace(options, roster.own.address, port, env.network.tls?.isRequired);
 }
 
 /** Throws NodeError if the node does not listen at `known`, where the other members expect it. */
-function checkPlace({ id, host, peers, log }: NodeOptions, known: string, port: number): void {
+function checkPlace({ id, host, peers, log }: NodeOptions, known: string, port: number, requiresTls?: boolean): void {
   // If `--peers` has the known address, the operator uses another one to listen on purpose, behind a proxy or a port
   // mapping. The program warns of it.
   const isMeant = peers?.some((peer) => peer.id === id && peer.address === known);
   const there = parseAddress(known);
   if (!isMeant && isLoopback(host) && isHostName(there.host)) {
-    const hint = `unless ${there.host} is this machine's own loopback, start it with --host ${there.host} --insecure`;
+    const hint = `unless ${there.host} is this machine's own loopback, start it with ${hostFlags(there.host, requiresTls)}`;
     log('warn', `the cluster knows node ${id} at ${known}, and it listens on ${host} alone: ${hint}`);
   }
-  const flags = flagsToBeAt(known, isMeant ? there.host : host, port);
+  const flags = flagsToBeAt(known, isMeant ? there.host : host, port, requiresTls);
   if (flags === undefined) return;
   const fact = `the cluster knows node ${id} at ${known}, not at ${formatAddress({ host, port })}`;
   const advice = `start it with ${flags}`;

@@ -143,12 +143,16 @@ export function isHostName(host: string): boolean {
   return /[^\d.]/.test(host) && !host.includes(':') && !isLoopback(host);
 }
 
-/** The flags that make a node listen at an address, and announce it as its own. `hasTls`: its cluster uses TLS. */
-export function flagsToListenAt(address: string, hasTls = false): string {
+/** The flags to listen on a host. A node that requires TLS is not told `--insecure`, which would let strangers in. */
+export function hostFlags(host: string, requiresTls: boolean | undefined): string {
+  return `--host ${host}${isLoopback(host) || requiresTls ? '' : ' --insecure'}`;
+}
+
+/** The flags that make a node listen at an address, and announce it as its own. */
+export function flagsToListenAt(address: string, requiresTls: boolean | undefined): string {
   const { host, port } = parseAddress(address);
-  const where = host === defaultNodeOptions.host ? '' : ` --host ${host}`;
-  const access = hasTls ? ' --tls-cert FILE --tls-key FILE --tls-ca FILE' : isLoopback(host) ? '' : ' --insecure';
-  return `--port ${port}${where}${access}`;
+  const where = host === defaultNodeOptions.host ? '' : ` ${hostFlags(host, requiresTls)}`;
+  return `--port ${port}${where}`;
 }
 
 /**
@@ -156,12 +160,11 @@ export function flagsToListenAt(address: string, hasTls = false): string {
  * seems to listen there already: a name may stand for any address, and a node that listens on more than the loopback
  * interface may have any.
  */
-export function flagsToBeAt(known: string, host: string, port: number): string | undefined {
+export function flagsToBeAt(known: string, host: string, port: number, requiresTls?: boolean): string | undefined {
   const there = parseAddress(known);
   const flags = there.port === port ? [] : [`--port ${there.port}`];
   const isName = there.host === 'localhost' || isHostName(there.host);
   const isSame = host === there.host || (isLoopback(there.host) && host === 'localhost');
-  if (isLoopback(host) && !isName && !isSame)
-    flags.push(`--host ${there.host}`, ...(isLoopback(there.host) ? [] : ['--insecure']));
+  if (isLoopback(host) && !isName && !isSame) flags.push(hostFlags(there.host, requiresTls));
   return flags.length > 0 ? flags.join(' ') : undefined;
 }

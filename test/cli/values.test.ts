@@ -3,7 +3,7 @@ import { describe, expect, it, vi } from 'vitest';
 import { hiddenByName, hiddenFromPeers } from '../../src/cli/node.js';
 import * as values from '../../src/cli/values.js';
 import { formatAddress, isLoopback, parseAddress } from '../../src/client/address.js';
-import { flagsToBeAt } from '../../src/node/options.js';
+import { flagsToBeAt, flagsToListenAt } from '../../src/node/options.js';
 
 describe('values of flags', () => {
   it('may be durations with a unit', () => {
@@ -131,4 +131,11 @@ describe('an address', () => {
   ])('of %s leads to a node on %s, port 8080, if that is started with %s', (known, host, flags) => {
     expect(flagsToBeAt(known, host, 8080)).toBe(flags);
   });
+});
+
+it('a node that requires TLS is never advised to pass --insecure', () => {
+  const address = '10.0.0.1:8080';
+  expect(hiddenFromPeers({ id: 1, host: '127.0.0.1', peers: [{ id: 1, address }] }, true)).toMatch(/--host 10.0.0.1$/);
+  expect(flagsToBeAt(address, '127.0.0.1', 8080, true)).toBe('--host 10.0.0.1');
+  expect(flagsToListenAt(address, true)).toBe('--port 8080 --host 10.0.0.1');
 });

@@ -153,7 +153,7 @@ function answerTo(host: AdminHost, request: Change): object {
   return { done: true, kind: kindNames[member && takesPart(member) ? member.kind : Kind.invited] };
 }
 
-function goalOf({ id: own, store, users, procedures }: AdminHost, raft: Raft, request: Change): Goal {
+function goalOf({ id: own, env, store, users, procedures }: AdminHost, raft: Raft, request: Change): Goal {
   if (request.request === 'limit') return limitGoal(() => store.stats().limitBytes, request.bytes);
   if (request.request === 'user') {
     const listNow = () => {
@@ -169,7 +169,8 @@ function goalOf({ id: own, store, users, procedures }: AdminHost, raft: Raft, re
   const { id } = request;
   if (request.request === 'remove') return removeGoal(raft, own, id);
   if (request.request === 'add') return addGoal(id, request.address);
-  return joinGoal(raft, own, id, request.address, Uint8Array.from(Buffer.from(request.identity, 'hex')));
+  const identity = Uint8Array.from(Buffer.from(request.identity, 'hex'));
+  return joinGoal(raft, own, id, request.address, identity, env.network.tls?.isRequired);
 }
 
 async function transfer(host: AdminHost, to: NodeId, reply: (value: object) => void): Promise<void> {

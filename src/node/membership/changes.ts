@@ -180,7 +180,14 @@ function lacksMajority(raft: Raft, own: NodeId, next: Members): string | undefin
 const name = ({ id, address }: Pick<Member, 'id' | 'address'>): string => `node ${id} at ${address}`;
 
 /** The node with this folder becomes a member, at first as a learner. It replaces a member whose folder was lost. */
-export function joinGoal(raft: Raft, own: NodeId, id: number, address: string, identity: Uint8Array): Goal {
+export function joinGoal(
+  raft: Raft,
+  own: NodeId,
+  id: number,
+  address: string,
+  identity: Uint8Array,
+  requiresTls?: boolean,
+): Goal {
   return (members) => {
     const other = atAddress(members, address);
     if (other && other.id !== id) return refused(`${address} is the address of node ${other.id}, which is a member`);
@@ -194,7 +201,7 @@ export function joinGoal(raft: Raft, own: NodeId, id: number, address: string, i
     if (member.address !== address)
       return refused(
         member.kind === Kind.invited
-          ? invitedElsewhere(member, address)
+          ? invitedElsewhere(member, address, requiresTls)
           : `node ${id} is a member at ${member.address}; choose another --id, or remove that one first`,
       );
     if (member.kind === Kind.invited) return learner;
@@ -204,10 +211,10 @@ export function joinGoal(raft: Raft, own: NodeId, id: number, address: string, i
 }
 
 /** A node on another machine cannot be invited at a loopback address, so the text does not advise it. */
-function invitedElsewhere({ id, address: invited }: Member, address: string): string {
+function invitedElsewhere({ id, address: invited }: Member, address: string, requiresTls?: boolean): string {
   const isHidden = isLoopback(parseAddress(address).host) && !isLoopback(parseAddress(invited).host);
   const other = isHidden ? '' : `, or invite it at ${address}: distributed cluster add ${id} ${address}`;
-  return `node ${id} is invited at ${invited}; start it with ${flagsToListenAt(invited)}${other}`;
+  return `node ${id} is invited at ${invited}; start it with ${flagsToListenAt(invited, requiresTls)}${other}`;
 }
 
 function replaceLost(raft: Raft, own: NodeId, members: Members, member: Member): Verdict {

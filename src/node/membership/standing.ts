@@ -26,11 +26,11 @@
  * - A node asks each address one question at a time, and repeats it after a pause until the answer decides.
  */
 import { equalBytes, toHex } from '../../log/bytes.js';
-import { isLoopback, parseAddress } from '../../protocol/address.js';
+import { parseAddress } from '../../protocol/address.js';
 import type { ClusterStatus } from '../../protocol/cluster.js';
 import type { Hello } from '../../transport/types.js';
 import type { Run } from '../main.js';
-import { NodeError } from '../options.js';
+import { hostFlags, NodeError } from '../options.js';
 import { askStatus } from './ask.js';
 import type { ClusterChoice } from './cluster-choice.js';
 import { findMember } from './members.js';
@@ -142,7 +142,7 @@ export class Standing {
     const { id, dataDir } = this.#host.options;
     const { host, port } = parseAddress(known);
     const ways = [
-      `to take its place, start this one with --host ${host} --port ${port}${isLoopback(host) ? '' : ' --insecure'}`,
+      `to take its place, start this one with --port ${port} ${hostFlags(host, this.#host.env.network.tls?.isRequired)}`,
       `if it is another node, start it with another --id`,
     ];
     const fact = `node ${id} is a member at ${known}, as the node at ${address} says, whose cluster has no member at ${this.#host.address}`;

@@ -183,7 +183,7 @@ describe('an empty node that members of a cluster dial', () => {
     cluster.start(one, { ...aloneOptions, publicHost: 'localhost' });
     await cluster.until(() => one.failure !== undefined, 3_000);
     expect(one.failure).toContain('node 1 is a member at node1:8080');
-    expect(one.failure).toContain('start this one with --host node1 --port 8080 --insecure; ');
+    expect(one.failure).toContain('start this one with --port 8080 --host node1 --insecure; ');
     expect(one.lines.slice(before).join()).not.toContain('member of cluster');
     cluster.kill(one);
     startAgain(cluster, one);
