@@ -39,8 +39,13 @@ describe('the real network', () => {
 
   it('listens on 127.0.0.1 for localhost, even where that stands for ::1 first', async () => {
     const lookup = vi.spyOn(dns, 'lookup');
-    lookup.mockImplementation(((host: string, found: (error: null, address: string, family: number) => void) =>
-      host === 'localhost' ? found(null, '::1', 6) : found(null, host, 4)) as typeof dns.lookup);
+    lookup.mockImplementation(((host: string, ...rest: unknown[]) => {
+      const found = rest.at(-1) as (error: null, ...result: unknown[]) => void;
+      const [address, family] = host === 'localhost' ? ['::1', 6] : [host, 4];
+      // From Node.js 22 on, a server asks for all addresses.
+      if ((rest[0] as dns.LookupOptions).all) found(null, [{ address, family }]);
+      else found(null, address, family);
+    }) as typeof dns.lookup);
     const network = realNetwork();
     const listener = await network.listen('localhost', 0, () => {});
     let connected = false;
