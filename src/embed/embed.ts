@@ -71,9 +71,11 @@ export class EmbeddedNode {
 
   constructor(workerData: ThreadOptions, log = printLog) {
     this.#dataDir = workerData.dataDir;
-    // As in the command line's own process, few but larger collections of young objects.
-    this.#thread = new Worker(new URL('./thread.js', import.meta.url), {
+    // A worker inherits the flags of its process, and with --input-type it refuses to begin with a file.
+    this.#thread = new Worker(`import(${JSON.stringify(new URL('./thread.js', import.meta.url))})`, {
+      eval: true,
       workerData,
+      // As in the command line's own process, few but larger collections of young objects.
       resourceLimits: { maxYoungGenerationSizeMb: 64 },
     });
     threadEnds.add(this.#threadEnded);

@@ -5,6 +5,7 @@
  */
 import { isIPv6 } from 'node:net';
 import { resolve } from 'node:path';
+import { inspect } from 'node:util';
 import { isLoopback, parseAddress } from '../client/address.js';
 import { defaultNodeOptions, type LogLevel, readModes } from '../node/options.js';
 import { policyOf, type TlsMode, tlsModes } from '../node/tls.js';
@@ -105,7 +106,7 @@ const checks: Readonly<Record<string, Check>> = {
   maxConnections: whole(1, 65_000),
   insecure: ['true or false', (value) => typeof value === 'boolean'],
   tls: [
-    "files such as { cert: 'node.pem', key: 'node.key', ca: 'ca.pem' }, with peerCa, or the mode 'accept', 'dial' or 'require'",
+    "the names of files, such as { cert: 'node.pem', key: 'node.key', ca: 'ca.pem' }, with peerCa, or the mode 'accept', 'dial' or 'require'",
     isTls,
   ],
   log: ['a function (level, text) => …', (value) => typeof value === 'function'],
@@ -138,7 +139,10 @@ export function checkEach(options: EmbeddedOptions): void {
     if (!check) throw new TypeError(`startNode has no option '${name}'; it has ${Object.keys(checks).join(', ')}`);
     const [form, fits] = check;
     if (value === undefined && name !== 'dataDir') continue;
-    if (!fits(value)) throw new TypeError(`the option '${name}' of startNode is ${form}, not ${shown(value)}`);
+    if (fits(value)) continue;
+    // `tls` may hold a private key, and errors end up in logs.
+    const found = name === 'tls' ? '' : `, not ${shown(value)}`;
+    throw new TypeError(`the option '${name}' of startNode is ${form}${found}`);
   }
 }
 
@@ -150,5 +154,7 @@ export const withOptions = (message: string): string =>
     return option === undefined ? flag : `'${option}'`;
   });
 
-const shown = (value: unknown): string =>
-  typeof value === 'function' ? 'a function' : (JSON.stringify(value) ?? 'missing');
+function shown(value: unknown): string {
+  if (typeof value === 'number' || typeof value === 'bigint') return inspect(value);
+  return typeof value === 'function' ? 'a function' : (JSON.stringify(value) ?? 'missing');
+}

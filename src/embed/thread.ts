@@ -69,5 +69,7 @@ parentPort!.on('message', (message: ToNode) => {
   }
 });
 
-const why = await serve().catch((error: Error) => error);
-end(why instanceof NodeError ? why.message : `internal error: ${why.message}`);
+// After `stop` this never settles. From version 22 on, Node.js would warn of that at a top-level await.
+void serve()
+  .catch((error: Error) => error)
+  .then((why) => end(why instanceof NodeError ? why.message : `internal error: ${why.message}`));

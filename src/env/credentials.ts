@@ -51,6 +51,7 @@ export class Credentials {
   constructor(files: CredentialFiles, warn: (text: string) => void) {
     this.#files = files;
     this.#warn = warn;
+    for (const path of Object.values(files)) checkName(path ?? '');
     this.#stamp = stampOf(files);
     this.#loaded = read(files);
   }
@@ -115,8 +116,15 @@ export function readAuthorities(path: string): string {
   return ca;
 }
 
+/** Messages name the files. So the content of one, perhaps a private key, must not pass for its name. */
+function checkName(path: string): void {
+  if (path.includes('-----BEGIN'))
+    throw new CredentialError('TLS needs the names of the files with certificates and key, not their contents');
+}
+
 /** Where files without a last newline were put together, OpenSSL would overlook the second certificate. */
 function readOne(path: string): string {
+  checkName(path);
   try {
     return readFileSync(path, 'latin1').replaceAll('----------', '-----\n-----');
   } catch (error) {

@@ -139,7 +139,28 @@ describe('an embedded node', () => {
     plain.close();
     const another = { cert, key: filesOf(authority, await certificateOf(authority, { names })).key, ca };
     await expect(start({ tls: another })).rejects.toThrow(/is not the key of the certificate/);
-    await expect(start({ tls: { cert, key } as EmbeddedTls })).rejects.toThrow(/'tls' of startNode is files such as/);
+    await expect(start({ tls: { cert, key } as EmbeddedTls })).rejects.toThrow(
+      /'tls' of startNode is the names of files/,
+    );
+  });
+
+  test('does not show a private key that it gets in place of the name of its file', async () => {
+    const files = filesOf(authority, await certificateOf(authority, { names: ['127.0.0.1'] }));
+    for (const key of [readFileSync(files.key), readFileSync(files.key, 'utf8')]) {
+      const starting = start({ tls: { ...files, key: key as string } });
+      await expect(starting).rejects.toThrow(/^[^\d]*the names of (the )?files[^\d]*$/);
+    }
+  });
+
+  test('starts in a program that is given on the command line', async () => {
+    const code = `import { startNode } from 'distributed';
+      await (await startNode({ dataDir: process.argv[1], port: 0 })).stop();
+      console.log('stopped');`;
+    const args = ['--input-type=module', '-e', code, newFolder()];
+    expect(await promisify(execFile)(process.execPath, args, { cwd: root })).toEqual({
+      stdout: 'stopped\n',
+      stderr: '',
+    });
   });
 
   test('gives the reason when it cannot start', async () => {
@@ -162,6 +183,7 @@ describe('an embedded node', () => {
     };
     for (const [name, value] of Object.entries(wrong))
       await expect(startNode({ dataDir: newFolder(), port: 0, [name]: value }), name).rejects.toThrow(TypeError);
+    await expect(start({ port: Number.NaN })).rejects.toThrow(/not NaN$/);
     const twice = [1, 1].map((id) => ({ id, address: `127.0.0.${id}:${port}` }));
     await expect(start({ peers: twice })).rejects.toThrow(/an id and an address of its own/);
     await expect(startNode({ dataDir: newFolder(), prot: 0 } as EmbeddedOptions)).rejects.toThrow(/no option 'prot'/);
