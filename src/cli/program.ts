@@ -208,23 +208,23 @@ const settingFlags = (defaults = defaultNodeOptions): Option[] => [
   storeFlag(),
   flag('--request-timeout <time>', 'how long a command waits for a majority', values.duration(10, 3_600_000)).default(
     defaults.requestTimeoutMs,
-    '5s',
+    `${defaults.requestTimeoutMs / 1000}s`,
   ),
   flag('--read <mode>', 'how reads are answered: quorum, lease or stale').choices(readModes).default(defaults.read),
   flag(
     '--transaction-timeout <time>',
     'idle time after which a transaction is rolled back',
     values.duration(10, 86_400_000),
-  ).default(defaults.transactionIdleMs, '30s'),
+  ).default(defaults.transactionIdleMs, `${defaults.transactionIdleMs / 1000}s`),
   flag('--heartbeat <time>', "pause between a leader's heartbeats", values.duration(5, 60_000)).default(
     defaults.heartbeatMs,
-    '100ms',
+    `${defaults.heartbeatMs}ms`,
   ),
   flag(
     '--election <range>',
     'time without a leader after which a node starts an election, in ms',
     values.durationRange(10, 600_000),
-  ).default(defaults.electionMs, '400-800'),
+  ).default(defaults.electionMs, defaults.electionMs.join('-')),
   flag('--memory-limit <size>', 'most memory for the data, for a new cluster', memoryLimit).default(
     defaults.memoryLimitBytes,
     '2GiB',
