@@ -55,6 +55,8 @@ describe('a cluster with TLS', () => {
       'ERR protocol the certificate of this client has expired',
       'ERR denied log in first: AUTH user password',
     ]);
+    expect(linesOf(cluster.node(3))).toMatch(/a client at clients was refused: .* with TLS only/);
+    expect(linesOf(cluster.node(3))).toMatch(/a client at clients was refused: .* has expired/);
     cluster.assertHealthy();
   });
 

@@ -199,6 +199,7 @@ export class Connections implements StoreSink {
     // Nothing is between the node and its own clients, or those of the program around it.
     const isInside = connection.isEmbedded || connection.socket.remote === localRemote;
     const fault = isInside ? undefined : this.#faultOf(connection.socket);
+    if (fault !== undefined) this.#host.journal.noteFault(hostOf(connection.socket.remote), fault);
     if (what.kind === 'resp') this.#beginResp(connection, head, fault);
     else if (fault !== undefined) this.#refuse(connection, fault);
     else if (what.kind === 'cluster') this.#exchange(connection, what.line);
@@ -218,6 +219,7 @@ export class Connections implements StoreSink {
     const { log } = this.#host.options;
     const fault = faultOfHello(socket, tls);
     if (fault !== undefined) {
+      this.#host.journal.noteFault(hostOf(socket.remote), fault);
       this.#refuse(connection, fault);
       return;
     }

@@ -6,7 +6,7 @@
  * times since the last one.
  */
 import type { Clock } from '../../env/env.js';
-import type { NodeLog } from '../options.js';
+import type { LogLevel, NodeLog } from '../options.js';
 
 const quietMs = 60_000;
 /** The oldest of more goes. */
@@ -32,9 +32,17 @@ export class Journal {
   }
 
   note(event: keyof typeof events, user: string, host: string): void {
-    const { env, options } = this.#host;
     const [level, what] = events[event];
-    const line = `user ${JSON.stringify(user.slice(0, 64))} at ${host} ${what}`;
+    this.#write(level, `user ${JSON.stringify(user.slice(0, 64))} at ${host} ${what}`);
+  }
+
+  /** A client is refused for its TLS, or the lack of it. Many clients of Redis show such a reply to no user. */
+  noteFault(host: string, reply: string): void {
+    this.#write('warn', `a client at ${host} was refused: ${reply}`);
+  }
+
+  #write(level: LogLevel, line: string): void {
+    const { env, options } = this.#host;
     const now = env.clock.monotonic();
     const last = this.#lines.get(line);
     if (last && now - last.at < quietMs) {

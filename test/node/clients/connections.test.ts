@@ -71,7 +71,7 @@ function setUp(tls?: Tls) {
         { env: { network: {} }, store, log: { founding: undefined }, connections: { judgeAll() {} } },
         undefined,
       ),
-      journal: { note() {} },
+      journal: { note() {}, noteFault() {} },
       answerClient() {},
       controlReply: () => ({ reply: '{}', quit: false }),
       redisReply: () => '',
