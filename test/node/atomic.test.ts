@@ -8,7 +8,12 @@ const get: Work = { keys: ['k'], run: (view) => ({ reply: view.get('k'), message
 function atomicWith(read: () => string, after = () => {}): Atomic {
   const ask: AtomicTools['ask'] = async (...commands) => commands.map(([name]) => (name === 'MGET' ? [read()] : 'OK'));
   const tools = { ask, now: () => 0 } as AtomicTools;
-  return new Atomic({ use: (work) => work(tools).then(after), atLeader: async () => undefined, time: () => 0 });
+  return new Atomic({
+    use: (work) => work(tools).then(after),
+    atLeader: async () => undefined,
+    time: () => 0,
+    sleep: async () => {},
+  });
 }
 
 it('work sees no value that was read before it arrived', async () => {

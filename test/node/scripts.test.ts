@@ -20,6 +20,7 @@ function reply(source: string, view = viewOf(null)): string {
 }
 
 it.each([
+  ['return (""):rep(1/0)', '$0\r\n\r\n'],
   ['return {1/0, 0/0, 1e30, 2^53 + 2}', `*4\r\n${':-9223372036854775808\r\n'.repeat(3)}:9007199254740994\r\n`],
   ["return redis.status_reply('a\\r\\n+b')", '+a  +b\r\n'],
   [
@@ -46,13 +47,9 @@ it('scripts and cursors are kept up to a number of bytes, the newest ones', () =
 describe('a script that the node ends', () => {
   it.each([
     ['takes too many steps', 'while true do end', /^-ERR the script took more than \d+ steps\r\n$/],
-    [
-      'looks for ever for a field',
-      'local t = {} t.__index = t return setmetatable(t, t).x',
-      /^-ERR Maximum call stack/,
-    ],
+    ['unpacks what is nested too deep', 'cmsgpack.unpack(string.char(145):rep(1e5))', /^-ERR Maximum call stack/],
     ['has a long pattern', 'local s = ("a"):rep(20000) return s:match(s)', /^-ERR Maximum call stack/],
-    ['repeats nothing for ever', 'return (""):rep(1/0)', /^-ERR Invalid count value/],
+    ['returns too much', 'return ("x"):rep(9e6)', /^-ERR reply of more than/],
   ])('because it %s gets an error, and has changed nothing', (_, end, error) => {
     const view = viewOf('old');
     expect(reply("return redis.call('set', 'k', 'first')", view)).toBe('+OK\r\n');
@@ -79,7 +76,12 @@ it('scripts whose changes are written do not run again, whatever fails after tha
   } as unknown as AtomicTools;
   const source = "redis.call('publish', 'c', 'm') return redis.call('incr', 'k')";
   const script = { source, keys: ['k'], args: [], isReadOnly: false, rights: 'all' } as const;
-  const atomic = new Atomic({ use: (work) => work(tools), atLeader: async () => undefined, time: () => 0 });
+  const atomic = new Atomic({
+    use: (work) => work(tools),
+    atLeader: async () => undefined,
+    time: () => 0,
+    sleep: async () => {},
+  });
   const run = (view: View) => runScript(script, view);
   const ends = await Promise.allSettled([1, 2].map(() => atomic.run({ keys: ['k'], run })));
   expect(ends.map(({ status }) => status)).toEqual(['rejected', 'rejected']);

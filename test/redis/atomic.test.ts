@@ -121,5 +121,5 @@ it('tells a script how many clients on all nodes get its message, which leaves o
 
 it('ends a script whose reply has no end', async () => {
   const endless = 'local t = {} t[1], t[2] = t, t return t';
-  expect(await ask(connections[0]!, ['EVAL', endless, '0'])).toMatch(/^-ERR the script took more than \d+ steps/);
+  expect(await ask(connections[0]!, ['EVAL', endless, '0'])).toMatch(/^-ERR the script took more than \d+ (steps|ms)/);
 });

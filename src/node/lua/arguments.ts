@@ -1,4 +1,5 @@
 /** The arguments of the libraries' functions, which count from 1. */
+import { read } from './debt.js';
 import { BadArgument, isText, type LuaFunction, LuaTable, toNumber, toText, typeOf, type Value } from './values.js';
 
 export type Functions = Readonly<Record<string, LuaFunction>>;
@@ -16,7 +17,7 @@ export function valueAt(args: Arguments, at: number): Value {
 export function textAt(args: Arguments, at: number, otherwise?: string): string {
   const value = args[at - 1];
   if (value === undefined && otherwise !== undefined) return otherwise;
-  return isText(value) ? toText(value) : expected(args, at, 'string');
+  return isText(value) ? read(toText(value)) : expected(args, at, 'string');
 }
 
 export function numberAt(args: Arguments, at: number, otherwise?: number): number {

@@ -63,7 +63,7 @@ class Compiler {
   constructor(source: string, machine: Machine, chunk: string) {
     this.#machine = machine;
     this.#firstPlace = machine.addChunk(chunk);
-    this.#tokens = tokensOf(source, chunk, this.#firstPlace);
+    this.#tokens = tokensOf(source, chunk, this.#firstPlace, machine);
   }
 
   run(): LuaFunction {
@@ -268,6 +268,7 @@ class Compiler {
     this.#scope.locals.length = slot;
     const machine = this.#machine;
     return (frame) => {
+      machine.step(4);
       const [from, to, by = 1] = parts.map((part, i) => {
         const number = toNumber(part.one(frame));
         return number ?? machine.fail(line, `'for' ${['initial value', 'limit', 'step'][i]} must be a number`);
@@ -312,6 +313,7 @@ class Compiler {
     const values = this.#takes('=') ? this.#expressions() : () => [];
     const slots = names.map((name) => this.#scope.declare(name));
     return (frame) => {
+      this.#machine.step(slots.length);
       const all = values(frame);
       for (let i = 0; i < slots.length; i++) frame.slots[slots[i]!] = { value: all[i] };
       return undefined;
@@ -489,7 +491,7 @@ class Compiler {
     const count = parameters.length;
     return {
       one: (outer) => {
-        this.#machine.step(6);
+        this.#machine.step(12 + scope.upvalues.length);
         const upvalues = scope.upvalues.map(({ isLocal, index }) =>
           isLocal ? outer.slots[index]! : outer.upvalues[index]!,
         );
@@ -529,6 +531,7 @@ class Compiler {
   }
 
   #variable(name: string): Expression {
+    this.#machine.step(this.#scope.locals.length + this.#scope.upvalues.length);
     const slot = this.#scope.locals.lastIndexOf(name);
     if (slot >= 0) {
       const assign = (frame: Frame, value: Value) => {

@@ -57,7 +57,8 @@ function numberText(letter: string, n: number, flags: string, width: number, pre
   return small === letter ? text : text.toUpperCase();
 }
 
-function quoted(text: string): string {
+function quoted(text: string, machine: Machine): string {
+  machine.step(2 * text.length);
   return `"${text
     .replace(/["\\\n]/g, '\\$&')
     .replace(/\r/g, '\\r')
@@ -69,13 +70,13 @@ function cut(text: string, most: number | undefined): string {
   return most === undefined && text.length >= 100 ? text : text.slice(0, most).split('\0', 1)[0]!;
 }
 
-function converted(spec: string, args: readonly Value[], at: number): string {
+function converted(spec: string, args: readonly Value[], at: number, machine: Machine): string {
   const [, flags = '', width, places, letter = ''] = /^%([-+ #0]*)(\d{0,2})(?:\.(\d{0,2}))?(.?)/s.exec(spec)!;
   if (at > args.length) throw new BadArgument(at, 'no value');
   if (flags.length > 5) throw new LuaError('invalid format (repeated flags)');
   if (/\d/.test(letter)) throw new LuaError('invalid format (width or precision too long)');
   if (!/[cdiouxXeEfgGqs]/.test(letter)) throw new LuaError(`invalid option '%${letter}' to 'format'`);
-  if (letter === 'q') return quoted(textAt(args, at));
+  if (letter === 'q') return quoted(textAt(args, at), machine);
   const precision = places === undefined ? undefined : Number(places);
   let text: string;
   if (letter === 's') text = cut(textAt(args, at), precision);
@@ -86,8 +87,9 @@ function converted(spec: string, args: readonly Value[], at: number): string {
 
 export function format(args: readonly Value[], machine: Machine): string {
   let at = 1;
+  machine.step(textAt(args, 1).length);
   const text = textAt(args, 1).replace(/%[-+ #0]*\d{0,2}(?:\.\d{0,2})?.?/gs, (spec) => {
-    const part = spec === '%%' ? '%' : converted(spec, args, ++at);
+    const part = spec === '%%' ? '%' : converted(spec, args, ++at, machine);
     machine.step(30 + (part.length >> 3));
     return part;
   });

@@ -27,13 +27,20 @@ const escapes: Readonly<Record<string, string>> = {
   '\r': '\\r',
   '\t': '\\t',
 };
+const special = /["\\/\x00-\x1f\x7f]/g;
 
-function quoted(text: string): string {
-  const inner = text.replace(
-    /["\\/\x00-\x1f\x7f]/g,
-    (char) => escapes[char] ?? `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`,
-  );
-  return `"${inner}"`;
+function quoted(text: string, machine: Machine): string {
+  let [inner, at] = ['', 0];
+  // One by one: `replace` would find them all before the first step is counted.
+  special.lastIndex = 0;
+  while (special.test(text)) {
+    machine.step(8);
+    const char = text[special.lastIndex - 1]!;
+    inner += text.slice(at, special.lastIndex - 1);
+    inner += escapes[char] ?? `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`;
+    at = special.lastIndex;
+  }
+  return `"${inner}${text.slice(at)}"`;
 }
 
 function numberText(n: number, settings: Settings): string {
@@ -56,9 +63,8 @@ function arrayLength(keys: readonly Value[], settings: Settings): number {
 /** Bytes stay as they are: texts are UTF-8 already. */
 function encode(value: Value, machine: Machine, settings: Settings, depth: number): string {
   machine.step(typeof value === 'string' ? 6 + (value.length >> 3) : 6);
-  machine.payDebt();
   if (value === undefined || value === null) return 'null';
-  if (typeof value === 'string') return quoted(value);
+  if (typeof value === 'string') return quoted(value, machine);
   if (typeof value === 'boolean') return String(value);
   if (typeof value === 'number') return numberText(value, settings);
   if (typeof value === 'function') throw new LuaError('Cannot serialise function: type not supported');
@@ -111,6 +117,7 @@ function single(args: readonly Value[]): readonly Value[] {
 }
 
 export function jsonLibrary(machine: Machine): LuaTable {
+  machine.step(400);
   const settings = newSettings();
   const { decode_max_depth: depth, decode_invalid_numbers: isLax } = settings;
   return LuaTable.from({

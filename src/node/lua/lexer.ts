@@ -1,4 +1,5 @@
 /** Splits a script of Lua 5.1 into tokens. Strings are bytes as Latin-1 text. */
+import type { Machine } from './machine.js';
 import { LuaError } from './values.js';
 
 export interface Token {
@@ -12,6 +13,8 @@ export interface Token {
   readonly shown: string;
 }
 
+/** To find a token, and to compile it. */
+const stepsPerToken = 60;
 const keywords = new Set(
   'and break do else elseif end false for function if in local nil not or repeat return then true until while'.split(
     ' ',
@@ -20,8 +23,8 @@ const keywords = new Set(
 const symbols = ['...', '..', '==', '~=', '<=', '>=', ...'+-*/%^#<>=(){}[];:,.'];
 const escapes: Readonly<Record<string, string>> = { a: '\x07', b: '\b', f: '\f', n: '\n', r: '\r', t: '\t', v: '\v' };
 
-export function tokensOf(source: string, chunk: string, firstPlace: number): readonly Token[] {
-  return new Lexer(source, chunk, firstPlace).run();
+export function tokensOf(source: string, chunk: string, firstPlace: number, machine: Machine): readonly Token[] {
+  return new Lexer(source, chunk, firstPlace).run(machine);
 }
 
 class Lexer {
@@ -38,8 +41,12 @@ class Lexer {
     this.#chunk = chunk;
   }
 
-  run(): readonly Token[] {
-    while (this.#skipBlanks()) this.#next();
+  run(machine: Machine): readonly Token[] {
+    machine.step(this.#source.length);
+    while (this.#skipBlanks()) {
+      machine.step(stepsPerToken);
+      this.#next();
+    }
     this.#add('eof', '<eof>');
     return this.#tokens;
   }

@@ -1,7 +1,9 @@
 /** The functions that every script has: those of Lua 5.1 without files, processes, coroutines and debugging. */
+
 import type { Random } from '../../env/env.js';
 import { type Functions, functionAt, integerAt, tableAt, textAt, valueAt } from './arguments.js';
 import { compile } from './compiler.js';
+import { owe } from './debt.js';
 import { jsonLibrary } from './json.js';
 import { changeableAt, tableFunctions } from './lists.js';
 import { type Machine, mostResults } from './machine.js';
@@ -65,7 +67,7 @@ function chunkOf(name: string): string {
 
 function loadFunctions(machine: Machine): Functions {
   const compiled = (source: string, name: string): Value[] => {
-    machine.step(100 + 10 * source.length);
+    machine.step(100);
     return machine.protect<Value[]>(
       () => [compile(source, machine, chunkOf(name))],
       ({ value }) => [undefined, value],
@@ -98,6 +100,7 @@ const nextElement: LuaFunction = (...args) => {
 
 function numberOfBase(text: string, base: number): Value {
   if (base < 2 || base > 36) throw new BadArgument(2, 'base out of range');
+  owe(30 + (text.length >> 2));
   const digits = '0123456789abcdefghijklmnopqrstuvwxyz'.slice(0, base);
   if (!new RegExp(`^[+-]?${base === 16 ? '(0x)?' : ''}[${digits}]+$`, 'i').test(text.trim())) return undefined;
   // C reads it as a number of 64 bits without a sign.
@@ -157,6 +160,7 @@ function metaFunctions(machine: Machine): Functions {
       if (typeof value !== 'object' && typeof value !== 'function') return [toText(value)];
       const handler = value instanceof LuaTable ? value.meta?.get('__tostring') : undefined;
       if (handler !== undefined) return [machine.call(handler, [value], 0)[0]];
+      machine.step(30);
       if (!addresses.has(value)) addresses.set(value, `0x${addresses.size.toString(16).padStart(12, '0')}`);
       return [`${typeOf(value)}: ${addresses.get(value)}`];
     },

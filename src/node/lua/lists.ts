@@ -73,7 +73,7 @@ function concat(machine: Machine, args: readonly Value[]): string {
     bytes += parts.at(-1)!.length + between.length;
   }
   machine.room(bytes);
-  machine.step(2 * parts.length + (bytes >> 5));
+  machine.step(2 * parts.length + (bytes >> 4));
   return parts.join(between);
 }
 

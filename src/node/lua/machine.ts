@@ -2,7 +2,8 @@
  * What a running script may use up, and the operations of Lua that depend on the types of their values. A script cannot
  * stop the node: each of its steps counts, calls nest only so deep, and no string grows beyond a limit.
  */
-import { takeDebt } from './debt.js';
+import { Budget } from './budget.js';
+import { forgetDebt, noteJoined, read, takeDebt } from './debt.js';
 import {
   BadArgument,
   isText,
@@ -17,11 +18,6 @@ import {
   type Value,
 } from './values.js';
 
-/**
- * A step is about the time of a simple statement, and other work counts as several. The node does nothing else
- * meanwhile, so all of them should take less time than followers wait for their leader.
- */
-export const mostSteps = 5_000_000;
 /** Values that a function of a library can return, as in Redis. */
 export const mostResults = 8_000;
 /** The stack of JavaScript has room for little more. */
@@ -78,7 +74,7 @@ export class Machine {
   readonly globals = new LuaTable(0, 64);
   /** Globals that are not made yet. Most scripts take less time than making all would. */
   readonly libraries = new Map<string, () => LuaTable>();
-  steps = 0;
+  readonly #budget: Budget;
   /** The function of the call that stands as a statement, while no other call has begun: its result is not used. */
   unheard: Value;
   readonly #chunks: string[] = [];
@@ -89,8 +85,9 @@ export class Machine {
   /** What the function that has just returned wants called in its place. */
   #tail: Call | undefined;
 
-  constructor() {
-    takeDebt();
+  constructor(budget = new Budget()) {
+    this.#budget = budget;
+    forgetDebt();
   }
 
   /** The line of the last call or error. */
@@ -127,14 +124,12 @@ export class Machine {
   }
 
   payDebt(): void {
-    this.step(takeDebt());
+    this.step(0);
   }
 
-  /** Counts steps. Ends the script that takes too many. */
+  /** Counts steps, and those that are owed. Ends the script that takes too many. */
   step(steps = 1): void {
-    this.steps += steps;
-    // No comparison with NaN is true.
-    if (!(this.steps <= mostSteps)) throw new ScriptEnd(`the script took more than ${mostSteps} steps`);
+    this.#budget.spend(steps + takeDebt());
   }
 
   fail(line: number, what: string): never {
@@ -156,10 +151,10 @@ export class Machine {
       try {
         const result = called(...args);
         this.#calls.pop();
-        this.step(2 + args.length + result.length + takeDebt());
+        this.step(2 + args.length + result.length);
         if (!this.#tail) return result;
       } catch (error) {
-        this.steps += 100;
+        this.#budget.steps += 200;
         if (error instanceof LuaError && !error.isPlaced) this.#place(error, line, name);
         throw error;
       }
@@ -190,7 +185,7 @@ export class Machine {
     } catch (error) {
       if (!(error instanceof LuaError)) throw error;
       this.#calls.length = depth;
-      this.step(100);
+      this.step(200);
       return caught(error);
     }
   }
@@ -206,6 +201,7 @@ export class Machine {
   index(of: Value, key: Value, line: number, name: Name = '', hops = 1): Value {
     if (typeof of === 'string') return this.index(this.global('string'), key, line);
     if (!(of instanceof LuaTable)) this.fail(line, `attempt to index ${named(name, of)}`);
+    this.step();
     const value = of.get(key);
     if (value !== undefined || of.meta === undefined) return value;
     const handler = of.meta.get('__index');
@@ -227,7 +223,7 @@ export class Machine {
     else if (typeof handler === 'function') this.call(handler, [of, key, value], line);
     else if (hops === mostHops) this.fail(line, 'loop in settable');
     else this.setIndex(handler, key, value, line, '', hops + 1);
-    this.step(1 + takeDebt());
+    this.step(1);
   }
 
   /** What a metamethod of one of the operands makes of them; undefined: neither has it. */
@@ -238,7 +234,7 @@ export class Machine {
 
   /** The operator `negative` has the same operand twice. */
   arithmetic(operator: string, a: Value, b: Value, line: number, names: readonly [Name, Name]): Value {
-    if (typeof a !== 'number' || typeof b !== 'number') this.step(8 + takeDebt());
+    this.step(typeof a === 'number' && typeof b === 'number' ? 1 : 8);
     const x = toNumber(a);
     const y = toNumber(b);
     if (x === undefined || y === undefined) {
@@ -273,14 +269,16 @@ export class Machine {
       this.fail(line, `attempt to concatenate ${named(name, value)}`);
     }
     const [x, y] = [toText(a), toText(b)];
-    this.step(4 + takeDebt());
+    this.step(4);
     this.room(x.length + y.length);
+    noteJoined(x.length + y.length);
     return x + y;
   }
 
   /** Tables with the same metamethod for it may be equal without being one. */
   isEqual(a: Value, b: Value, line: number): boolean {
-    if (typeof a === 'string' && typeof b === 'string' && a.length === b.length) this.step(a.length >> 8);
+    if (typeof a === 'string' && typeof b === 'string' && a.length === b.length)
+      this.step((read(a).length + read(b).length) >> 9);
     if (a === b || !(a instanceof LuaTable && b instanceof LuaTable)) return a === b;
     const handler = sharedMetamethod(a, b, '__eq');
     return handler !== undefined && isTrue(this.call(handler, [a, b], line)[0]);
@@ -290,7 +288,7 @@ export class Machine {
   isLess(a: Value, b: Value, orEqual: boolean, line: number): boolean {
     if (typeof a === 'number' && typeof b === 'number') return orEqual ? a <= b : a < b;
     if (typeof a === 'string' && typeof b === 'string') {
-      this.step(1 + (Math.min(a.length, b.length) >> 6));
+      this.step(1 + (Math.min(read(a).length, read(b).length) >> 6));
       return orEqual ? a <= b : a < b;
     }
     const handler = sharedMetamethod(a, b, orEqual ? '__le' : '__lt');

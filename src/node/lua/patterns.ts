@@ -82,8 +82,7 @@ class Matcher {
 
   #most(s: number, p: number, end: number, least: number): number {
     let count = 0;
-    while (this.#one(s + count, p, end)) count++;
-    this.#machine.step(count);
+    for (; this.#one(s + count, p, end); count++) this.#machine.step();
     for (; count >= least; count--) {
       const found = this.match(s + count, end + 1);
       if (found >= 0) return found;
@@ -126,6 +125,7 @@ class Matcher {
 
   #inSet(char: string, p: number, end: number): boolean {
     const pattern = this.#pattern;
+    this.#machine.step(end - p);
     const isNegated = pattern[p + 1] === '^';
     for (let at = isNegated ? p + 2 : p + 1; at < end; at++) {
       if (pattern[at] === '%') {
@@ -179,6 +179,7 @@ class Matcher {
     const capture = this.captures[Number(this.#pattern[p + 1]) - 1];
     if (!capture || capture.length === -1) throw new LuaError('invalid capture index');
     const text = this.#text.slice(capture.from, capture.from + capture.length);
+    this.#machine.step(text.length >> 4);
     return this.#text.startsWith(text, s) ? this.match(s + text.length, p + 2) : -1;
   }
 

@@ -1,6 +1,7 @@
 /** The library `string` of Lua 5.1. */
 
 import { integerAt, longAt, textAt } from './arguments.js';
+import { noteJoined } from './debt.js';
 import { format } from './format.js';
 import { type Machine, mostResults } from './machine.js';
 import { findMatch, hasSpecials, type Match } from './patterns.js';
@@ -33,7 +34,9 @@ function replacement(by: Value, { captures }: Match, whole: string, machine: Mac
   if (by instanceof LuaTable) value = machine.index(by, captures[0], 0);
   else if (typeof by === 'function') value = machine.call(by, [...captures], 0)[0];
   else {
+    machine.step(8 + (toText(by).length >> 4));
     return toText(by).replace(/%(.?)/gs, (_, char: string) => {
+      machine.step(8 + (whole.length >> 4));
       if (char === '0') return whole;
       if (!/\d/.test(char)) return char || '\0';
       const capture = captures[Number(char) - 1];
@@ -53,26 +56,26 @@ export function stringLibrary(machine: Machine): LuaTable {
     if (name !== 'find' || (!isTrue(args[3]) && hasSpecials(pattern)))
       return findMatch(text, pattern, Math.max(from, 0), machine);
     const at = text.indexOf(pattern, from);
-    machine.step(((at < 0 ? text.length : at) - from) >> 6);
+    machine.step(((at < 0 ? text.length : at) - from + pattern.length) >> 4);
     return at < 0 ? undefined : { from: at, to: at + pattern.length, captures: [pattern], hasCaptures: false };
   };
 
   /** The argument of a function that looks at every character. */
   const whole = (args: readonly Value[]): string => {
     const text = textAt(args, 1);
-    machine.step(text.length >> 1);
+    machine.step(2 * text.length);
     return text;
   };
 
   const functions: Readonly<Record<string, LuaFunction>> = {
-    len: (...args) => [textAt(args, 1).length],
+    len: (...args) => [(typeof args[0] === 'string' ? args[0] : textAt(args, 1)).length],
     lower: (...args) => [whole(args).replace(/[A-Z]+/g, (part) => part.toLowerCase())],
     upper: (...args) => [whole(args).replace(/[a-z]+/g, (part) => part.toUpperCase())],
     reverse: (...args) => [whole(args).split('').reverse().join('')],
     rep: (...args) => {
       const [text, count] = [textAt(args, 1), Math.max(0, integerAt(args, 2))];
       machine.room(text.length * count);
-      machine.step((text.length * count) >> 5);
+      machine.step((text.length * count) >> 4);
       return [text.repeat(count)];
     },
     sub: (...args) => {
@@ -126,7 +129,9 @@ export function stringLibrary(machine: Machine): LuaTable {
         if (found.to === found.from) result += text[at++] ?? '';
         if (pattern.startsWith('^')) break;
       }
-      return [result + text.slice(at), count];
+      result += text.slice(at);
+      noteJoined(result.length);
+      return [result, count];
     },
   };
   return LuaTable.from({ ...functions, gfind: functions.gmatch });

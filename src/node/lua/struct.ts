@@ -1,5 +1,7 @@
 /** The library `struct`: numbers and strings as bytes, by a format, with the sizes of C on a machine of 64 bits. */
+
 import { type Functions, longAt, numberAt, textAt } from './arguments.js';
+import { noteJoined, owe } from './debt.js';
 import type { Machine } from './machine.js';
 import { BadArgument, LuaError, toInteger, toNumber, type Value } from './values.js';
 
@@ -100,6 +102,7 @@ function pack(args: readonly Value[], machine: Machine): string {
     bytes += '\0'.repeat(gapBefore(field, bytes.length)) + (field.letter === 'x' ? '\0' : packed(field, given, at++));
     machine.room(bytes.length);
   }
+  noteJoined(bytes.length);
   return bytes;
 }
 
@@ -107,8 +110,9 @@ function pack(args: readonly Value[], machine: Machine): string {
 function lengthAt({ letter, size }: Field, bytes: string, at: number, values: Value[]): number {
   if (letter === 's' && at <= bytes.length) {
     const end = bytes.indexOf('\0', at);
-    if (end < 0) throw new LuaError('unfinished string in data');
-    return end + 1 - at;
+    if (end >= 0) return end + 1 - at;
+    owe((bytes.length - at) >> 6);
+    throw new LuaError('unfinished string in data');
   }
   const length = letter === 'c' && size === 0 ? toNumber(values.pop()) : size;
   if (length === undefined) throw new LuaError("format 'c0' needs a previous size");

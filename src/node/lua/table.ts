@@ -5,7 +5,7 @@
  * table with holes. So entries lie where they do in Redis. They are found through a Map, which no choice of keys makes
  * slow.
  */
-import { owe } from './debt.js';
+import { owe, read } from './debt.js';
 
 export type LuaFunction = (...args: Value[]) => Value[];
 /** null is `cjson.null`, the only userdata. */
@@ -68,7 +68,7 @@ export class LuaTable {
     this.#array = new Array(elements);
     this.#taken = roomFor(others);
     this.#slots = new Array(this.#taken);
-    owe(8 + elements);
+    owe(16 + elements);
   }
 
   /** As if the values were added one after the other. */
@@ -100,6 +100,7 @@ export class LuaTable {
   }
 
   get(key: Value): Value {
+    if (typeof key === 'string') owe(read(key).length >> 7);
     return isIndex(key, this.#array.length) ? this.#array[key - 1] : this.#byKey?.get(key)?.value;
   }
 

@@ -51,7 +51,7 @@ export const isTrue = (value: Value): boolean => value !== undefined && value !=
  * them up.
  */
 export function digitsOf(n: number, count: number): readonly [digits: string, power: number] {
-  owe(30);
+  owe(50);
   const shown = (places: number) => n.toExponential(places).replace('.', '').split('e') as [string, string];
   const isHalf = /[02468]5$/.test(shown(count)[0]) && /^50*$/.test(shown(100)[0].slice(count));
   const [digits, power] = shown(isHalf ? count : count - 1);
@@ -87,6 +87,7 @@ export function toNumber(value: Value): number | undefined {
   if (typeof value !== 'string') return undefined;
   owe(value.length >> 4);
   if (/^-?\d+$/.test(value)) return Number(value);
+  owe(10);
   const text = value.replace(/^[ \t-\r]+|(?<![ \t-\r])[ \t-\r]+$/g, '');
   if (/^[+-]?(\d+(\.\d*)?|\.\d+)(e[+-]?\d+)?$/i.test(text)) return Number(text);
   // So does the C library with which Redis is built.

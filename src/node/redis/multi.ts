@@ -8,10 +8,12 @@
  *
  * So messages leave once, after the commit, and none leaves when a watched key has changed.
  */
+
 import { redisCommands } from '../../protocol/commands.js';
+import { Budget } from '../lua/budget.js';
 import type { Client } from './clients.js';
 import type { Tools } from './listing.js';
-import { elementsIn, encode, Failure, ok, Ready, type Reply } from './reply.js';
+import { elementsIn, encode, Failure, mostReplyBytes, ok, Ready, type Reply, sizeOf } from './reply.js';
 import type { Message, Watched } from './scripts/atomic.js';
 import { callCommand } from './scripts/commands.js';
 import { runScript } from './scripts/run.js';
@@ -24,6 +26,7 @@ type Command = readonly string[];
 type Replies = readonly (Reply | undefined)[] | Ready | Failure;
 
 const noReplies = new Ready('*-1\r\n');
+const tooLong = new Failure(`UNKNOWN EXEC took effect, but its reply has more than ${mostReplyBytes} bytes`);
 
 const nameOf = ([name]: Command): string => name!.toLowerCase();
 const inKernel = new Set(
@@ -46,6 +49,7 @@ export async function exec(
     throw error;
   });
   if (replies instanceof Ready || replies instanceof Failure) return encode(replies, client.version === 3);
+  if (sizeOf(replies.map((reply) => reply ?? null)) > mostReplyBytes) return encode(tooLong, false);
   let text = `*${commands.length}\r\n`;
   for (const [i, command] of commands.entries()) {
     const known = replies[i];
@@ -93,25 +97,42 @@ async function asSteps(commands: readonly Command[], watched: Watched | undefine
 
 async function onView(commands: readonly Command[], watched: Watched | undefined, tools: Tools): Promise<Replies> {
   await findScripts(commands, tools);
-  let replies: readonly (Reply | undefined)[] = [];
+  let replies: Replies = [];
   const run = (view: View) => {
-    const messages: Message[] = [];
-    let steps = 0;
-    replies = commands.map((words) => {
-      view.begin(tools.rights);
-      const name = nameOf(words);
-      if (name === 'unwatch') return ok;
-      if (!name.startsWith('eval'))
-        return inKernel.has(name) || ofState.test(name) ? callCommand(view, words, false) : undefined;
-      const script = scriptOf(words, tools);
-      if (script instanceof Failure) return script;
-      const outcome = runScript(script, view);
-      messages.push(...outcome.messages);
-      steps += outcome.steps;
-      return outcome.reply;
-    });
-    return { reply: ok, messages, steps };
+    const budget = new Budget(view.tools.time);
+    const done = runAll(commands, view, budget, tools);
+    replies = done.replies;
+    return { reply: ok, messages: done.messages, steps: budget.steps };
   };
   const isDone = await tools.atomic.run({ keys: commands.flatMap(keysOf), watched, run });
   return isDone === undefined ? noReplies : replies;
+}
+
+/** The scripts share one budget. Which of them passes it may be chance, so then no command takes effect. */
+function runAll(
+  commands: readonly Command[],
+  view: View,
+  budget: Budget,
+  tools: Tools,
+): { readonly replies: Replies; readonly messages: readonly Message[] } {
+  const mark = view.begin(tools.rights);
+  const messages: (readonly Message[])[] = [];
+  const replies = commands.map((words) => {
+    const name = nameOf(words);
+    if (budget.passed) return undefined;
+    if (name === 'unwatch') return ok;
+    if (!name.startsWith('eval'))
+      return inKernel.has(name) || ofState.test(name) ? callCommand(view, words, false) : undefined;
+    const script = scriptOf(words, tools);
+    if (script instanceof Failure) return script;
+    const outcome = runScript(script, view, budget);
+    messages.push(outcome.messages);
+    return outcome.reply;
+  });
+  if (!budget.passed) return { replies, messages: messages.flat() };
+  view.undo(mark);
+  return {
+    replies: new Failure(`EXECABORT the scripts took more than ${budget.passed}; nothing was done`),
+    messages: [],
+  };
 }

@@ -28,6 +28,7 @@ export class Procedures {
     use: (work) => this.use(work, 'all'),
     atLeader: (command) => this.#atLeader(command),
     time: () => this.#host.env.clock.monotonic(),
+    sleep: (ms) => new Promise((wake) => this.#host.env.timers.after(ms, wake)),
   });
   readonly #cursors = new Cursors();
   /** Lists keys, which only the line protocol can. */
@@ -83,6 +84,7 @@ export class Procedures {
       cursors: this.#cursors,
       random: env.random,
       now: () => env.clock.wall(),
+      time: () => env.clock.monotonic(),
       atomic: this.#atomic,
       scripts: this.scripts,
       publish: ({ kind, channel, text }) => pubsub.publish(kind, channel, text),

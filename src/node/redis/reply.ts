@@ -93,6 +93,20 @@ export type Reply =
 
 export const ok = new Status('OK');
 
+/** As for the replies of the kernel. */
+export const mostReplyBytes = 8 * 1024 ** 2;
+
+/** About the bytes of a reply, found without making it: it may hold one long text very many times. */
+export function sizeOf(reply: Reply): number {
+  if (typeof reply === 'string') return 6 + reply.length;
+  if (reply === null || typeof reply !== 'object') return 3;
+  if ('text' in reply) return 3 + reply.text.length;
+  if (reply instanceof Fields) return sizeOf(reply.entries);
+  if (reply instanceof Several) return sizeOf(reply.replies);
+  if (reply instanceof Elements || reply instanceof Push) return sizeOf(reply.values);
+  return reply.reduce<number>((sum, one) => sum + sizeOf(one), 4);
+}
+
 function bulk(mark: string, bytes: string): string {
   return `${mark}${bytes.length}\r\n${bytes}\r\n`;
 }

@@ -11,7 +11,9 @@
  * Where that is not enough, because other nodes or plain writes change the same keys all the time, the leader does the
  * work of all nodes, in turns with all other writes (turns.ts).
  */
+
 import { Failure, type Reply } from '../reply.js';
+import { Pace, type PaceHost } from './pace.js';
 import { type Ask, KeyReads, RangeReads, type Reads } from './reads.js';
 import { Missing, View, type ViewTools } from './view.js';
 
@@ -67,7 +69,11 @@ export interface AtomicTools extends ViewTools {
   answer(words: readonly string[]): Promise<Reply>;
 }
 
-interface AttemptTools extends AtomicTools {
+interface PacedTools extends AtomicTools {
+  readonly pace: Pace;
+}
+
+interface AttemptTools extends PacedTools {
   readonly answers: Map<string, Reply>;
 }
 
@@ -80,13 +86,11 @@ interface Job {
   readonly reject: (error: unknown) => void;
 }
 
-export interface AtomicHost {
+export interface AtomicHost extends PaceHost {
   /** Lets work use connections that are its own until it is over. */
   use(work: (tools: AtomicTools) => Promise<void>): Promise<void>;
   /** Has the leader carry out a command; undefined: this node leads, or there is no leader that can. */
   atLeader(command: readonly string[]): Promise<Reply | undefined>;
-  /** The monotonic clock, ms. */
-  time(): number;
 }
 
 /** For so long after conflicts, work on the same keys is the leader's. */
@@ -96,6 +100,7 @@ const mostPasts = 10_000;
 
 export class Atomic {
   readonly #host: AtomicHost;
+  readonly #pace: Pace;
   readonly #pasts = new Map<string, Past>();
   /** Work that waits, by the keys that it names. */
   readonly #groups = new Map<string, Job[]>();
@@ -104,6 +109,7 @@ export class Atomic {
 
   constructor(host: AtomicHost) {
     this.#host = host;
+    this.#pace = new Pace(host);
   }
 
   /**
@@ -129,7 +135,7 @@ export class Atomic {
       if (!work.watched) this.#groups.set(group, jobs);
       void this.#queue(keys, async () => {
         await this.#host.use(async (tools) => {
-          while (jobs.length > 0) await together(jobs, tools, past);
+          while (jobs.length > 0) await together(jobs, { ...tools, pace: this.#pace }, past);
           if (past.conflicts >= mostConflicts) past.contendedAt = this.#host.time();
           if (this.#groups.get(group) === jobs) this.#groups.delete(group);
         });
@@ -176,7 +182,7 @@ const mostConflicts = 2;
 const turnsInRow = 8;
 
 /** Does some of the jobs, from the first on, and takes them off the list. */
-async function together(jobs: Job[], tools: AtomicTools, past: Past): Promise<void> {
+async function together(jobs: Job[], tools: PacedTools, past: Past): Promise<void> {
   let some: readonly Job[] = [];
   try {
     await tools.ask(['UNWATCH']);
@@ -211,7 +217,7 @@ class Failed extends Error {
 }
 
 /** Does jobs until what they have read is still true when their changes are written. */
-async function attempt(jobs: readonly Job[], tools: AtomicTools, past: Past): Promise<readonly Result[]> {
+async function attempt(jobs: readonly Job[], tools: PacedTools, past: Past): Promise<readonly Result[]> {
   const answers = new Map<string, Reply>();
   let present = jobs;
   const once = () => {
@@ -325,9 +331,22 @@ async function supply({ wanted }: View, reads: Reads, tools: AttemptTools, past:
   await reads.read([...wanted.values], [...wanted.deadlines]);
 }
 
+/** Does jobs one after the other, as many as may run without a pause. */
+function runSome(jobs: readonly Job[], view: View, isPauseDue: () => boolean): readonly Outcome[] {
+  const outcomes: Outcome[] = [];
+  let steps = 0;
+  for (const { work } of jobs) {
+    const outcome = work.run(view);
+    outcomes.push(outcome);
+    steps += outcome.steps + stepsToBegin;
+    if (view.isGuess || steps >= mostSteps || view.size >= mostTogether || isPauseDue()) break;
+  }
+  return outcomes;
+}
+
 /**
- * Does jobs one after the other, as many as may run without a pause. Begins again while one needs something that is not
- * read. undefined: one needs a range of keys, which these reads do not have.
+ * Does some jobs, and begins again while one needs something that is not read. undefined: one needs a range of keys,
+ * which these reads do not have.
  */
 async function complete(
   jobs: readonly Job[],
@@ -339,15 +358,9 @@ async function complete(
   for (let run = 0, now = 0; run < mostRuns; run++) {
     if (run < timedRuns) now = tools.now();
     const view = new View(reads, now, { ...tools, random: repeating(drawn, tools.random) }, run >= exactRuns);
-    const outcomes: Outcome[] = [];
     let missing: Missing | undefined;
     try {
-      for (let steps = 0; outcomes.length < jobs.length && steps < mostSteps && view.size < mostTogether; ) {
-        const outcome = jobs[outcomes.length]!.work.run(view);
-        if (view.isGuess) break;
-        outcomes.push(outcome);
-        steps += outcome.steps + stepsToBegin;
-      }
+      const outcomes = await tools.pace.run((isDue) => runSome(jobs, view, isDue));
       if (!view.isGuess) return { view, outcomes };
     } catch (error) {
       if (!(error instanceof Missing)) throw error;

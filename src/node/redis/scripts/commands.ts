@@ -2,8 +2,10 @@
  * The commands that scripts can call, on a View. Replies and errors are those of the kernel (assembly/front/redis/):
  * the recorded cases hold both to the same.
  */
+
 import { redisCommands } from '../../../protocol/commands.js';
 import { Refusal, type Rights, refusalOfResp, wordsOf } from '../../../protocol/rights.js';
+import { owe, read } from '../../lua/debt.js';
 import { flushProblem, matches, prefixOf, scanned, scanOf } from '../listing.js';
 import { add, format, isFiniteNumber, parse } from '../long-double.js';
 import { Failure, ok, type Reply, Status } from '../reply.js';
@@ -141,6 +143,7 @@ function adds(sign: bigint, hasBy: boolean): Command {
 }
 
 function incrByFloat(view: View, [, key, by]: readonly string[]): Result {
+  owe(400);
   const [old, number] = [parse(view.get(key!) ?? '0'), parse(by!)];
   if (!old || !number) return new Failure('ERR value is not a valid float');
   const sum = isFiniteNumber(old) && isFiniteNumber(number) ? add(old, number) : undefined;
@@ -155,7 +158,7 @@ function getrange(view: View, [, key, first, last]: readonly string[]): Result {
   const value = view.get(key!) ?? '';
   if (a < 0n && b < 0n && a > b) return '';
   const at = (n: bigint) => Number(n < 0n ? n + BigInt(value.length) : n);
-  return value.slice(Math.max(at(a), 0), Math.max(at(b), 0) + 1);
+  return read(value).slice(Math.max(at(a), 0), Math.max(at(b), 0) + 1);
 }
 
 function setrange(view: View, [, key, offset, bytes]: readonly string[]): Result {
@@ -167,6 +170,7 @@ function setrange(view: View, [, key, offset, bytes]: readonly string[]): Result
   if (from + BigInt(bytes!.length) > BigInt(mostValueBytes)) return tooLong;
   const at = Number(from);
   const value = old.slice(0, at).padEnd(at, '\0') + bytes + old.slice(at + bytes!.length);
+  owe(value.length >> 4);
   view.set(key!, value, 'kept');
   return value.length;
 }

@@ -1,6 +1,8 @@
 /** The library `redis` of scripts. */
+
 import type { Rights } from '../../../protocol/rights.js';
 import type { Functions } from '../../lua/arguments.js';
+import { noteJoined, owe } from '../../lua/debt.js';
 import type { Machine } from '../../lua/machine.js';
 import {
   isText,
@@ -48,6 +50,7 @@ function ofText(make: (text: string) => Value): LuaFunction {
 
 /** The first of several words is the code of the error. */
 function errorReply(given: string): LuaTable {
+  owe(given.length >> 2);
   const [, code = 'ERR ', rest] = /^-?([^ ]* )?[\r\n]*(.*)$/s.exec(given)!;
   return errorOf(code + rest!.replace(/(?<![\r\n])[\r\n]+$/, ''));
 }
@@ -88,9 +91,10 @@ const constants = {
 /** `redis.call`, which throws errors, or `redis.pcall`. */
 function calls(machine: Machine, caller: Caller, throws: boolean): LuaFunction {
   const call: LuaFunction = (...args) => {
-    machine.step(20 + 3 * args.length);
+    machine.step(args.reduce<number>((sum, word) => sum + 10 + (typeof word === 'string' ? word.length >> 3 : 0), 30));
     const words = wordsOf(args);
     const reply = words instanceof Failure ? words : caller.call(words, machine.unheard !== call);
+    if (typeof reply === 'number' && /^append$/i.test(args[0] as string)) noteJoined(reply);
     if (throws && reply instanceof Failure) throw new LuaError(toValue(reply));
     return [toValue(reply, caller.resp)];
   };
@@ -106,7 +110,7 @@ export function redisLibrary(machine: Machine, caller: Caller): LuaTable {
     sha1hex: (...args) => {
       if (args.length !== 1) refuse('wrong number of arguments');
       const text = isText(args[0]) ? toText(args[0]) : '';
-      machine.step(100 + text.length);
+      machine.step(200 + text.length);
       return [sha1(text)];
     },
     setresp: (...args) => {

@@ -1,10 +1,12 @@
 /** Runs a script on a View: what it can see, and how its values become replies and the other way round. */
+
 import type { Rights } from '../../../protocol/rights.js';
+import { Budget } from '../../lua/budget.js';
 import { compile } from '../../lua/compiler.js';
 import { addLibraries } from '../../lua/library.js';
 import { Machine } from '../../lua/machine.js';
-import { isText, LuaError, LuaTable, toText } from '../../lua/values.js';
-import { Failure } from '../reply.js';
+import { isText, LuaError, LuaTable, ScriptEnd, toText } from '../../lua/values.js';
+import { Failure, mostReplyBytes, sizeOf } from '../reply.js';
 import type { Message, Outcome } from './atomic.js';
 import { callCommand, readOnly, refusalInScript } from './commands.js';
 import { headOf } from './head.js';
@@ -36,6 +38,7 @@ export function problemOf(source: string): Failure | undefined {
   } catch (error) {
     if (error instanceof LuaError)
       return new Failure(`ERR Error compiling script (new function): ${String(error.value)}`);
+    if (error instanceof ScriptEnd) return new Failure('ERR Error compiling script (new function): it is too long');
     throw error;
   }
 }
@@ -63,8 +66,8 @@ function callerOf(view: View, rights: Script['rights'], isReadOnly: boolean, mes
   return { resp: 2, rights, call };
 }
 
-function machineFor({ keys, args }: Script, view: View, caller: Caller): Machine {
-  const machine = new Machine();
+function machineFor({ keys, args }: Script, view: View, caller: Caller, budget: Budget): Machine {
+  const machine = new Machine(budget);
   addLibraries(machine, view.tools.random);
   machine.libraries.set('redis', () => redisLibrary(machine, caller));
   const { globals } = machine;
@@ -83,24 +86,27 @@ function machineFor({ keys, args }: Script, view: View, caller: Caller): Machine
  * Runs a script up to its end. What it has changed before an error stays, as in Redis. If it is ended because it takes
  * too much, it has changed nothing.
  */
-export function runScript(script: Script, view: View): Outcome {
+export function runScript(script: Script, view: View, budget = new Budget(view.tools.time)): Outcome {
   const { source, isReadOnly, rights } = script;
   const head = headOf(source);
   if (head instanceof Failure) return { reply: head, messages: [], steps: 0 };
   if (isReadOnly && head.isReadOnly === false) return { reply: mayWrite, messages: [], steps: 0 };
   const messages: Message[] = [];
   const caller = callerOf(view, rights, isReadOnly || head.isReadOnly === true, messages);
-  const machine = machineFor(script, view, caller);
-  view.begin(rights);
+  const machine = machineFor(script, view, caller, budget);
+  const mark = view.begin(rights);
   try {
     const [result] = compile(head.code, machine, chunk)();
-    return { reply: toReply(result, caller.resp, machine), messages, steps: machine.steps };
+    const reply = toReply(result, caller.resp, machine);
+    if (sizeOf(reply) > mostReplyBytes)
+      throw new ScriptEnd(`reply of more than ${mostReplyBytes} bytes; nothing was done`);
+    return { reply, messages, steps: budget.steps };
   } catch (error) {
     if (error instanceof Missing) throw error;
     if (error instanceof LuaError)
-      return { reply: failureOf(error, source, machine.line), messages, steps: machine.steps };
+      return { reply: failureOf(error, source, machine.line), messages, steps: budget.steps };
     // A ScriptEnd, or what JavaScript refuses: too many nested calls, for example.
-    view.undo();
-    return { reply: new Failure(`ERR ${(error as Error).message}`), messages: [], steps: machine.steps };
+    view.undo(mark);
+    return { reply: new Failure(`ERR ${(error as Error).message}`), messages: [], steps: budget.steps };
   }
 }

@@ -40,9 +40,20 @@ function typedValue(type: 'map' | 'set', entries: readonly (readonly Value[])[])
   return LuaTable.from({ [type]: table });
 }
 
+const textFields = ['ok', 'err', 'big_number'];
+const lengthOf = (value: Value): number => (typeof value === 'string' ? value.length : 0);
+
+/** The length of a text, or of the texts that a table may stand for. */
+function bytesOf(value: Value): number {
+  if (!(value instanceof LuaTable)) return lengthOf(value);
+  const verbatim = value.get('verbatim_string');
+  const inner = verbatim instanceof LuaTable ? lengthOf(verbatim.get('string')) : 0;
+  return textFields.reduce((sum, name) => sum + lengthOf(value.get(name)), inner);
+}
+
 /** It takes steps: a table may hold itself, or the same long string many times. */
 export function toReply(value: Value, resp: number, machine: Machine, depth = 0): Reply {
-  machine.step(typeof value === 'string' ? 2 + (value.length >> 5) : value instanceof LuaTable ? 20 : 4);
+  machine.step((value instanceof LuaTable ? 30 : 10) + (bytesOf(value) >> 2));
   if (depth > 100) return tooDeep;
   if (typeof value === 'string') return value;
   if (typeof value === 'number') return toInteger(value);

@@ -6,8 +6,10 @@
  * A View that explores does not stop for a value: it notes the key, and goes on as if there were none. So one run finds
  * most of the keys that a long script needs. What comes of that run counts for nothing.
  */
+
 import type { Random } from '../../../env/env.js';
 import type { Rights } from '../../../protocol/rights.js';
+import { owe } from '../../lua/debt.js';
 import { type Cursors, maySee } from '../listing.js';
 import type { Reply } from '../reply.js';
 
@@ -64,6 +66,8 @@ export interface Change {
 export interface ViewTools {
   readonly random: Pick<Random, 'float'>;
   readonly cursors: Cursors;
+  /** The monotonic clock, ms. */
+  readonly time?: () => number;
   /** What the node has answered (answers.ts), by the words of the question as JSON. */
   readonly answers?: ReadonlyMap<string, Reply>;
 }
@@ -79,8 +83,8 @@ export class View {
   #changed = new Map<string, Entry>();
   /** All keys were deleted. What has changed since then is in `#changed`. */
   #isCleared = false;
-  /** Takes back what the script that runs now has changed, the last change first. */
-  #undo: (() => void)[] = [];
+  /** Takes back each change. */
+  readonly #undo: (() => void)[] = [];
   #bytes = 0;
   #rights: Rights | 'all' | 'none' = 'none';
   readonly #explores: boolean;
@@ -94,18 +98,19 @@ export class View {
     this.tools = tools;
   }
 
-  /** Begins with the next script, or what else runs for one client with these rights. */
-  begin(rights: Rights | 'all' | 'none'): void {
-    this.#undo = [];
+  /** Begins with the next script, or what else runs for one client with these rights. Returns a mark for `undo`. */
+  begin(rights: Rights | 'all' | 'none'): number {
     this.#rights = rights;
+    return this.#undo.length;
   }
 
-  /** Takes back what the script has changed. */
-  undo(): void {
-    for (const undo of this.#undo.reverse()) undo();
+  /** Takes back what has changed since a mark. */
+  undo(mark: number): void {
+    for (const undo of this.#undo.splice(mark).reverse()) undo();
   }
 
   #change(key: string, entry: Entry): void {
+    owe(40);
     const before = this.#changed.get(key);
     this.#undo.push(() => this.#put(key, before));
     this.#put(key, entry);
@@ -187,6 +192,7 @@ export class View {
     if (this.#rights !== 'all') return this.keys('').length;
     const { count } = this.#state;
     if (count === undefined && !this.#isCleared) throw new Missing('', 'count');
+    owe(8 * this.#changed.size);
     const isThere = (value: string | null) => (value === null ? 0 : 1);
     return this.changes.reduce(
       (sum, { value, before }) => sum + isThere(value) - isThere(before),
@@ -195,17 +201,16 @@ export class View {
   }
 
   #keys(prefix: string): readonly string[] {
-    const found = new Set(this.#isCleared ? [] : this.#loadedKeys(prefix));
-    for (const [key, { value }] of this.#changed) {
-      if (value === null) found.delete(key);
-      else if (key.startsWith(prefix)) found.add(key);
-    }
-    return [...found].sort();
+    const found = this.#isCleared ? [] : this.#loadedKeys(prefix).filter((key) => !this.#changed.has(key));
+    for (const [key, { value }] of this.#changed) if (value !== null && key.startsWith(prefix)) found.push(key);
+    owe(3 * found.length + 8 * this.#changed.size);
+    return this.#changed.size > 0 ? found.sort() : found;
   }
 
   #loadedKeys(prefix: string): readonly string[] {
     const loaded = [...this.#state.ranges].find(([wider]) => prefix.startsWith(wider));
     if (!loaded) throw new Missing(prefix, 'keys');
+    owe(loaded[1].length);
     return loaded[1].filter((key) => key.startsWith(prefix));
   }
 

@@ -1,0 +1,161 @@
+/** Mistaken scripts end after little work, alone or many at once. Clocks here are the test's own. */
+import { expect, it } from 'vitest';
+import type { Client } from '../../src/node/redis/clients.js';
+import { Cursors, type Tools } from '../../src/node/redis/listing.js';
+import { exec } from '../../src/node/redis/multi.js';
+import { encode } from '../../src/node/redis/reply.js';
+import { Atomic, type AtomicTools, type Work } from '../../src/node/redis/scripts/atomic.js';
+import { problemOf, runScript } from '../../src/node/redis/scripts/run.js';
+import { View } from '../../src/node/redis/scripts/view.js';
+
+const keys = Array.from({ length: 1_000 }, (_, i) => `key:${i}`).sort();
+
+function viewOf(time = () => 0): View {
+  const state = { values: new Map([['k', null]]), deadlines: new Map(), count: 0, ranges: new Map([['', keys]]) };
+  return new View(state, 0, { random: { float: () => 0.5 }, cursors: new Cursors(), time });
+}
+
+const run = (source: string, view = viewOf()) =>
+  runScript({ source, keys: [], args: [], isReadOnly: false, rights: 'all' }, view);
+const reply = (source: string, view = viewOf()) => encode(run(source, view).reply, false).slice(0, 200);
+
+/** The steps of one more round of a loop. */
+function stepsOf(body: string): number {
+  const loop = (rounds: number) => run(`local s, t = ('x'):rep(16000), {} for i = 1, ${rounds} do ${body} end`).steps;
+  return loop(2) - loop(1);
+}
+
+it.each([
+  [`i = i${' + i'.repeat(50)}`, 50],
+  ["s = s .. 'x' s:sub(-1)", 1_000],
+  ['i = t[s .. i]', 1_000],
+  ["i = s .. i < 'a'", 1_000],
+  ['tonumber(s, 16)', 1_000],
+  ['s:upper()', 16_000],
+  ['s:format()', 16_000],
+  ["s:find('[%d%p%c]')", 100_000],
+  ["string.gsub('a', '.', s)", 1_000],
+  ["cjson.encode(('/'):rep(1000))", 5_000],
+  ["pcall(struct.unpack, 's', s)", 650],
+  ['redis.error_reply(s)', 1_000],
+  ["redis.call('publish', 'c', s)", 1_000],
+  ["redis.call('setrange', 'k', 16000, 'x')", 1_000],
+  ["redis.call('incrbyfloat', 'k', '0.1')", 400],
+  ["redis.call('scan', 0)", 1_000],
+])('%s counts as more than %i steps', (body, least) => {
+  expect(stepsOf(body)).toBeGreaterThan(least);
+});
+
+it.each(["s = s .. 'x'", 's:sub(i, i)'])('%s copies nothing, and is cheap', (body) => {
+  expect(stepsOf(body)).toBeLessThan(20);
+});
+
+// Replies of Redis. They are not among the recorded cases: on a busy machine a node's clock would end the scripts.
+it.each([
+  ['local n=0 for i=1,1000000 do n=n+i end return n', ':500000500000\r\n'],
+  ['local function f(n,s) if n==0 then return s end return f(n-1,s+n) end return f(50000,0)', ':1250025000\r\n'],
+  [
+    `return #cjson.decode('['..('{"id":12345,"name":"some name","tags":["a","b"],"ok":true,"n":1.5},'):rep(15000)..'1]')`,
+    ':15001\r\n',
+  ],
+  [
+    `math.randomseed(1) local r={} for n=1,150 do local t={}
+     for i=1,n do local k=math.random(-3,n) if math.random(4)==1 then k='k'..k end
+     t[k]=math.random(4)>1 and i or nil end
+     r[#r+1]=#t for k in pairs(t) do r[#r+1]=k end end
+     return redis.sha1hex(table.concat(r,','))`,
+    '$40\r\ned33334734fd667f3846d498348fa045476d336c\r\n',
+  ],
+  [
+    `math.randomseed(2) local r={} for n=0,60 do local t={}
+     for i=1,n do t[i]={math.random(5),i} end
+     table.sort(t,function(a,b) return a[1]<b[1] end)
+     for i=1,n do r[#r+1]=t[i][2] end end
+     return redis.sha1hex(table.concat(r,','))`,
+    '$40\r\n4ec34416343994af8755988705dced4607ec0bc2\r\n',
+  ],
+  [
+    `local t,m={},{} for i=1,300 do t[i]=i m['k'..i]=-i end
+     local p=cmsgpack.pack(t,m,('x'):rep(300),('y'):rep(70000))
+     return {redis.sha1hex(p),redis.sha1hex(cmsgpack.pack(cmsgpack.unpack(p)))}`,
+    '*2\r\n$40\r\n75f500bd7bd8c32a8ecacb933f43815e2d2a6ddf\r\n$40\r\n73df6740138d588eb1c60b0a75c2761e13d623ee\r\n',
+  ],
+])('the steps are enough for %s', (source, result) => {
+  expect(reply(source)).toBe(result);
+});
+
+it('a slow machine ends a script before its steps are used up, and nothing has changed', () => {
+  let now = 0;
+  const view = viewOf(() => (now += 10));
+  const source = "redis.call('set', 'k', 1) while true do pcall(function() while true do end end) end";
+  expect(reply(source, view)).toBe('-ERR the script took more than 150 ms\r\n');
+  expect(view.changes).toEqual([]);
+});
+
+it('one pause of the process ends no script', () => {
+  let looks = 0;
+  expect(
+    reply(
+      'for i = 1, 1e5 do end return 1',
+      viewOf(() => (++looks > 3 ? 5_000 : 0)),
+    ),
+  ).toBe(':1\r\n');
+});
+
+it('a script of too many tokens is not compiled', () => {
+  expect(problemOf(`return {${'1,'.repeat(100_000)}}`)?.text).toMatch(/too long/);
+});
+
+it.each([
+  's',
+  '{ok = s}',
+  '{err = s}',
+  '{big_number = s}',
+  "{verbatim_string = {format = 'txt', string = s}}",
+])('a reply of many times %s is refused', (element) => {
+  const of = (count: number) => `local s, t = ('x'):rep(1e6), {} for i = 1, ${count} do t[i] = ${element} end return t`;
+  expect(reply(of(9))).toMatch(/^-ERR reply of more than/);
+  expect(reply(of(600))).toMatch(/^-ERR the script took more than/);
+});
+
+/** The start of the reply to an EXEC of these commands. */
+async function execOn(view: View, ...commands: readonly (readonly string[])[]): Promise<string> {
+  const atomic = { run: async (work: Work) => work.run(view).reply };
+  const tools = { rights: 'all', scripts: { source: () => '' }, atomic } as unknown as Tools;
+  const words = commands.flatMap((command) => [String.fromCharCode(command.length, 0, 0, 0), ...command]);
+  return (
+    await exec(
+      ['exec', '', ...words],
+      { version: 2 } as Client,
+      (work) => work(tools),
+      () => null,
+    )
+  ).slice(0, 200);
+}
+
+it('the scripts of an EXEC share their steps, and take back that EXEC alone', async () => {
+  const view = viewOf();
+  const long = ['eval', "redis.call('incr', 'k') for i = 1, 3e6 do end", '0'];
+  expect(await execOn(view, long)).toBe('*1\r\n$-1\r\n');
+  expect(await execOn(view, ['incr', 'k'], long, long, ['incr', 'k'])).toMatch(/^-EXECABORT/);
+  expect(view.get('k')).toBe('1');
+});
+
+it('an EXEC makes no reply that is longer than a string can be', async () => {
+  const gets = Array.from({ length: 600 }, () => ['get', 'k']);
+  expect(await execOn(viewOf(), ['set', 'k', 'x'.repeat(1e6)], ['dbsize'], ...gets)).toMatch(/^-UNKNOWN/);
+});
+
+it.each(['abcd', 'aaaa'])('the node pauses between long scripts on the keys %s', async (names) => {
+  const events: string[] = [];
+  const ask: AtomicTools['ask'] = async (...commands) => commands.map(([name]) => (name === 'MGET' ? [null] : 'OK'));
+  const atomic = new Atomic({
+    use: (work) => work({ ask, now: () => 0 } as AtomicTools),
+    atLeader: async () => undefined,
+    time: () => 100 * events.length,
+    sleep: () => new Promise(setImmediate).then(() => void events.push('pause')),
+  });
+  const work = () => ({ reply: events.push('run'), messages: [], steps: 0 });
+  await Promise.all([...names].map((key) => atomic.run({ keys: [key], run: work })));
+  expect(events.join(' ')).toBe('run pause run pause run pause run');
+});
