@@ -550,6 +550,7 @@ export function run(operations: u32, bytes: u32): u32 {
   compactStop();
   serveHolders();
   tidyStream(FOR_CALLER);
+  if (refersToValues()) reclaimAfterRun();
   validateStart(operations, bytes, u64.MAX_VALUE, true);
   if (validateSome(u32.MAX_VALUE) != VALID) return RUN_MALFORMED;
   for (let room = makeRoom(false); room != DONE; room = makeRoom(false)) {
@@ -564,8 +565,13 @@ export function run(operations: u32, bytes: u32): u32 {
   publishAll();
   release(FOR_CALLER);
   // Values that outcomes refer to must last until these are read. The next call frees what this one has superseded.
-  if (!refersToValues()) reclaim(VERSIONS_AFTER + 2 * validOperations());
+  if (!refersToValues()) reclaimAfterRun();
   return DONE;
+}
+
+/** Frees the versions that the last batch has superseded. */
+function reclaimAfterRun(): void {
+  reclaim(VERSIONS_AFTER + 2 * validOperations());
 }
 
 // ---- a loaded snapshot

@@ -227,6 +227,12 @@ describe.each(builds)('apply in the %s kernel', (build) => {
     expect(kernel.stats().logical).toBeLessThanOrEqual(600);
   });
 
+  test('batches of run that read and write free what the batches before them have superseded', () => {
+    const kernel = new TestKernel(build);
+    for (let i = 0; i < 20; i++) kernel.run(get('k'), set('k', `${i}`));
+    expect(kernel.records).toBe(2);
+  });
+
   test('malformed entries are no-ops, each for its own reason', () => {
     const { kernel, stage, last } = start();
     const with_ = (bytes: Buffer, at: number, value: number) => {
