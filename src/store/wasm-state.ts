@@ -36,6 +36,8 @@ import { giveUpReasons, WasmFront } from './wasm-front.js';
 /** For fewer bytes than this, computing the CRC in JavaScript is faster than copying them to the kernel. */
 const SHORT_BYTES = 256;
 const CRC_PIECE = 65_536;
+/** For fewer bytes than this, zeros in a new buffer cost less than the call that avoids them. */
+const CHEAP_ZEROS = 1024;
 
 /** What the state half knows of the store's statistics. */
 export interface StateStats extends Omit<StoreStats, 'transactions' | 'counters'> {
@@ -151,8 +153,7 @@ export class WasmState {
     const end = first + 2 * u32[args + 3]!;
     let bytes = 0;
     for (let part = first; part < end; part += 2) bytes += u32[part + 1]!;
-    // Avoids filling the buffer with zeros. The result is a plain Uint8Array with a buffer of its own.
-    const record = new Uint8Array(Buffer.allocUnsafeSlow(bytes).buffer);
+    const record = newBytes(bytes);
     for (let part = first, at = 0; part < end; part += 2) {
       const from = u32[part]!;
       const to = from + u32[part + 1]!;
@@ -283,7 +284,7 @@ export class WasmState {
     const most = Math.max(1, Math.min(maxBytes, LARGEST_CHUNK));
     const bytes = address(this.exports.snapshotPick!(most));
     if (bytes === this.snapshotDone) return undefined;
-    const chunk = new Uint8Array(Buffer.allocUnsafeSlow(bytes).buffer);
+    const chunk = newBytes(bytes);
     const from = this.snapshotWindow;
     for (let at = 0; at < bytes; ) {
       const copied = this.exports.snapshotCopy!();
@@ -330,6 +331,11 @@ export class WasmState {
     const outcome = this.exports.loadEnd!();
     return this.guard.endLoad(outcome === 0 ? 'ok' : loadFailures[outcome - 1]!);
   }
+}
+
+/** A plain Uint8Array with a buffer of its own, for the caller to fill. */
+function newBytes(length: number): Uint8Array {
+  return length < CHEAP_ZEROS ? new Uint8Array(length) : new Uint8Array(Buffer.allocUnsafeSlow(length).buffer);
 }
 
 /** Splits 16 hexadecimal digits into two 32-bit halves, the low one first. */
