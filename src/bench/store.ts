@@ -31,7 +31,7 @@ import { median, progress, short, spread, table } from './statistics.js';
 import type { Checked, Loaded, Measured, Request, StoreKind } from './store-child.js';
 import { type BenchOperation, benchOperations } from './workload.js';
 
-const batches = [1, 16, 128] as const;
+export const batches = [1, 16, 128] as const;
 const kinds: readonly StoreKind[] = ['wasm', 'js', 'map'];
 const REPEATS = 3;
 
@@ -68,13 +68,13 @@ export interface StoreReport {
 }
 
 /** A child process that handles requests one at a time. */
-class Worker {
+export class Worker {
   readonly kind: StoreKind;
   readonly #child: ChildProcess;
 
-  constructor(kind: StoreKind) {
+  constructor(kind: StoreKind, program = fileURLToPath(new URL('./store-child.js', import.meta.url))) {
     this.kind = kind;
-    this.#child = fork(fileURLToPath(new URL('./store-child.js', import.meta.url)), {
+    this.#child = fork(program, {
       execArgv: ['--expose-gc', '--max-old-space-size=8192'],
       stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
     });

@@ -1,0 +1,59 @@
+/**
+ * `node dist/bench/store-builds.js FOLDER`: compares the kernel with that of another checkout, which is built, on the
+ * rows of `distributed bench store --keys 1000000`. Replies and state hashes must be the same.
+ *
+ * The speed of a shared machine changes from second to second. So the two take short turns, and a row's ratio is the
+ * median of the ratios of neighbouring turns.
+ */
+import { resolve } from 'node:path';
+import { median, short, table } from './statistics.js';
+import { batches, Worker } from './store.js';
+import type { Checked, Measured, Request } from './store-child.js';
+import { type BenchOperation, benchOperations } from './workload.js';
+
+const TURNS = 21;
+const TURN_SECONDS = 0.04;
+const WARM_UP_SECONDS = 0.3;
+
+const [folder] = process.argv.slice(2);
+if (folder === undefined) throw new Error('name the folder of the other build');
+const other = new Worker('wasm', resolve(folder, 'dist/bench/store-child.js'));
+const own = new Worker('wasm');
+
+async function inTurn<T>(request: Request): Promise<{ other: T; own: T }> {
+  return { other: await other.ask<T>(request), own: await own.ask<T>(request) };
+}
+
+async function check(operation: BenchOperation): Promise<void> {
+  const checked = await inTurn<Checked>({ type: 'check', operation, batch: 128 });
+  if (checked.own.results !== checked.other.results) throw new Error(`${operation}: the results differ`);
+  if (checked.own.state !== checked.other.state) throw new Error(`${operation}: the state hashes differ`);
+}
+
+async function measureRow(operation: BenchOperation, batch: number): Promise<string[]> {
+  await inTurn({ type: 'prepare', operation, batch });
+  await inTurn({ type: 'measure', seconds: WARM_UP_SECONDS });
+  const turns = [];
+  for (let i = 0; i < TURNS; i++) turns.push(await inTurn<Measured>({ type: 'measure', seconds: TURN_SECONDS }));
+  return [
+    operation,
+    String(batch),
+    short(median(turns.map((turn) => turn.other.opsPerSecond))),
+    short(median(turns.map((turn) => turn.own.opsPerSecond))),
+    median(turns.map((turn) => turn.own.opsPerSecond / turn.other.opsPerSecond)).toFixed(2),
+  ];
+}
+
+try {
+  await inTurn({ type: 'load', kind: 'wasm', shape: { keys: 1_000_000, valueSize: 100 } });
+  // Each build makes its own input, and 62ac82d draws the lines of `encode` from other seeds.
+  for (const operation of benchOperations) if (operation !== 'encode') await check(operation);
+  const rows = [['op', 'batch', 'other/s', 'own/s', 'ratio']];
+  for (const operation of benchOperations) {
+    for (const batch of batches) rows.push(await measureRow(operation, batch));
+  }
+  process.stdout.write(table(rows));
+} finally {
+  other.stop();
+  own.stop();
+}
