@@ -53,7 +53,7 @@ describe('imports', () => {
     expect(wrong).toEqual([]);
   });
 
-  it.each(['src'])('go in no circle between files of %s', (folder) => {
+  it.each(['src', 'assembly'])('go in no circle between files of %s', (folder) => {
     expect(importCircles(filesUnder(folder, '.ts'))).toEqual([]);
   });
 

@@ -50,7 +50,7 @@ import {
   REC_STATE_HASH,
   REC_VALUE_LENGTH,
 } from '../table/record';
-import { SE_DEADLINE, SE_HEAD, SE_KEY_LENGTH, SE_REVISION, SE_VALUE_LENGTH, snapshotRunning } from '../table/snapshot';
+import { SE_DEADLINE, SE_HEAD, SE_KEY_LENGTH, SE_REVISION, SE_VALUE_LENGTH } from '../table/snapshot';
 import { stateHash } from '../table/statehash';
 import { growSome, growthPages, homeSlot, locate, resetTable, tableFull } from '../table/table';
 import {
@@ -62,6 +62,7 @@ import {
   setMoment,
   userKeys,
 } from '../table/version';
+import { snapshotRunning } from '../table/snapshot-state';
 
 export const LO_UNDER_WAY: u32 = 0;
 export const LO_WRONG: u32 = 4;

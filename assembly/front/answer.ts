@@ -1,6 +1,6 @@
 /**
  * Answers clients: the only place where outcomes become replies. An outcome comes from an applied entry, from a read of
- * the published state, or from the front itself (`ownOutcome`). The encoder of the connection's protocol makes bytes of
+ * the published state, or from the front itself (said.ts). The encoder of the connection's protocol makes bytes of
  * it: line/reply.ts or resp/reply.ts.
  *
  * Replies are counted here, one for each request. So a connection becomes idle when all its requests have theirs.
@@ -18,7 +18,7 @@ import {
   IS_RESP,
   IS_RESP3,
 } from './conn';
-import { count, F_READS, F_SAY, F_SAY_BYTES, SAY_ROOM } from './front';
+import { count, F_READS, F_SAY_BYTES } from './front';
 import { noteApplied, noteLoss } from './gates';
 import { lineReply, listBegin, listElement, listEnd, pageBegin, pageEnd } from './line/reply';
 import { redisReply } from './redis/shapes';
@@ -38,22 +38,10 @@ import {
   SESSION,
   UNDONE,
 } from '../apply/outcomes';
-import { chainAt, chainOver } from '../memory/chain';
 import { F_CHANNEL, OWN } from '../layout';
 import { CH_OUTCOMES } from '../memory/fronts';
 
 // ---- what the front says itself
-
-/** Where to write one short outcome of the front's own. The next call overwrites it. */
-export function ownOutcome(): usize {
-  chainOver(OWN + F_SAY, OWN + F_SAY_BYTES, OWN + F_SAY_BYTES + SAY_ROOM);
-  return OWN + F_SAY;
-}
-
-/** Size in bytes of the outcome written last. */
-export function saidBytes(): u32 {
-  return <u32>(chainAt(OWN + F_SAY) - (OWN + F_SAY_BYTES));
-}
 
 /** Writes the reply that the connection's protocol makes of the outcome at `at`. Returns the address after that. */
 function putReply(c: usize, at: usize): usize {

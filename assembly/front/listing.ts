@@ -8,7 +8,7 @@
  *
  * In a transaction all see the state of its BEGIN, and its own writes. They take the same turns there.
  */
-import { beginList, beginPage, countReply, dropList, endList, endPage, ownOutcome, replySaid } from './answer';
+import { beginList, beginPage, countReply, dropList, endList, endPage, replySaid } from './answer';
 import { C_ASIDE, C_ASIDE_AT, conn, connFlags, connTxn, IS_ASIDE, IS_BROKEN, IS_REVOKED } from './conn';
 import { count, F_EXAMINED, F_MAX_REPLY, F_READS, F_SLOTS } from './front';
 import { give, take } from './heap';
@@ -45,6 +45,7 @@ import { putBytesAt, putError, putInteger, putNil } from '../apply/outcomes';
 import { KEYS, listEnd, requestKind, requestSlot } from '../apply/requests';
 import { F_CHANNEL, OWN } from '../layout';
 import { CH_LISTING } from '../memory/fronts';
+import { ownOutcome } from './said';
 
 /** The most keys that one slice of KEYS or COUNT examines. */
 const SLICE: u32 = 1_000;

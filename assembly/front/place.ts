@@ -3,7 +3,7 @@
  * entry (src/store/store.ts, "Connections"). The functions that return a cause return CAUSE_NONE when that is done, and
  * otherwise the cause for which the command must wait. In the second case nothing has changed.
  */
-import { replyNow, ownOutcome, saidBytes } from './answer';
+import { replyNow } from './answer';
 import {
   CAUSE_AGAIN,
   CAUSE_ENTRY,
@@ -40,10 +40,11 @@ import {
 import { pad4 } from '../memory/memory';
 import { BYTES, putBytesAt, putDone, putError, putErrorNumber, putErrorWord, putTextAt } from '../apply/outcomes';
 import { listBytes, listRoom, listTook } from './lists';
-import { isQueueing, queueSaid } from './redis/multi';
 import { shapeFits, shapeNext } from './redis/shapes';
 import { ANSWERED, BEGIN, MOST_REQUESTS, showsTime } from '../apply/requests';
 import { OWN } from '../layout';
+import { ownOutcome, saidBytes } from './said';
+import { isQueueing, queueSaid } from './redis/queue';
 
 /**
  * Replies to reads inside an entry are all made when the entry is applied, and delay everything else meanwhile. So when

@@ -1,19 +1,8 @@
 /** Answers reads from the published state. */
-import {
-  addElement,
-  beginList,
-  countReply,
-  dropList,
-  endList,
-  ownOutcome,
-  replyNow,
-  replySaid,
-  replyTo,
-} from './answer';
+import { addElement, beginList, countReply, dropList, endList, replyNow, replySaid, replyTo } from './answer';
 import { C_WROTE, conn, connFlags, IS_WRITING } from './conn';
 import { count, F_OPEN_REPLIES, F_READS } from './front';
 import { replyBytes, replyOver } from './output';
-import { failWatch, noteWatched } from './redis/multi';
 import { txnBegin } from './txn';
 import { ERROR_READ_LOST, ERROR_REQUESTS_FULL } from '../apply/errors';
 import { putBytesAt, putDone, putError, putInteger, putNil, putNote, REVISION } from '../apply/outcomes';
@@ -23,6 +12,8 @@ import { pad4 } from '../memory/memory';
 import { recValue, recValueLen } from '../table/record';
 import { published } from '../table/version';
 import { OWN } from '../layout';
+import { ownOutcome } from './said';
+import { failWatch, noteWatched } from './redis/watch';
 
 /** Says the value of a record that may be 0. */
 function sayValue(o: usize, record: u32): void {

@@ -6,7 +6,6 @@
  * a client that does not accept replies at present, and all listings are set aside (aside.ts), so that no client waits
  * while another one lists many keys.
  */
-import { saidBytes, ownOutcome } from './answer';
 import { ALL, ASK, LOOKUPS, setAside, SOME } from './aside';
 import { conn, connAnswered, connFlags, connWakeWaiting, IS_ASIDE, IS_CLOSED, IS_PAUSED } from './conn';
 import {
@@ -46,6 +45,7 @@ import { pad4 } from '../memory/memory';
 import { hashKey } from '../table/hash';
 import { LOOKUP, touchRecords, touchValues } from '../table/touch';
 import { F_LOOKUPS, OWN } from '../layout';
+import { saidBytes, ownOutcome } from './said';
 
 export const GROUP: u32 = 64;
 /** A read with a longer reply than this, in bytes, is set aside, so that short replies go first. */

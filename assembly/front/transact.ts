@@ -2,7 +2,7 @@
  * The commands of an open transaction. All except COMMIT get their reply at once, from the transaction's own writes and
  * the pinned revision.
  */
-import { addElement, beginList, endList, replyNow, ownOutcome } from './answer';
+import { addElement, beginList, endList, replyNow } from './answer';
 import { give, take } from './heap';
 import { CAUSE_ENTRY, CAUSE_NONE, connTxn } from './conn';
 import { commandDone, entryFits, operationsAt, sequenceBytes } from './encode';
@@ -57,6 +57,7 @@ import {
 } from './txn';
 import { word, wordCount, wordLength, wordStart } from './words';
 import { OWN } from '../layout';
+import { ownOutcome } from './said';
 
 export function inTransaction(c: usize): bool {
   return connTxn(c) != 0;

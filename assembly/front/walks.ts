@@ -22,7 +22,7 @@
  * The digest is for COMMIT, which fails if the range has changed by then. It covers the keys up to where the listing
  * has stopped, and not those that the transaction has only written itself.
  */
-import { addElement, ownOutcome } from './answer';
+import { addElement } from './answer';
 import { conn, connTxn } from './conn';
 import { F_CHANNEL, OWN, SCAN_BASE } from '../layout';
 import { F_EXAMINED } from './front';
@@ -58,6 +58,7 @@ import { AFTER, BEFORE, FROM, LAST_KEY, lastExamined, listKeys } from '../order/
 import { EQUAL, firstDifference, isBefore } from '../order/word';
 import { recKey, recKeyLen, recValue, recValueLen } from '../table/record';
 import { published, publishedTime } from '../table/version';
+import { ownOutcome } from './said';
 
 export const R_LIMIT: usize = 8;
 export const R_WHAT: usize = 12;

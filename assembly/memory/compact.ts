@@ -69,10 +69,11 @@ import {
 import { anyReaders } from '../table/readers';
 import { askBack, askPending } from '../table/holders';
 import { NODE_BYTES, recHash, recLoose, recNext } from '../table/record';
-import { snapshotGivesBack, snapshotRunning } from '../table/snapshot';
+import { snapshotGivesBack } from '../table/snapshot';
 import { sweep } from '../table/sweep';
 import { locateRecord, slotRecord } from '../table/table';
 import { allJudged, moveKept, moveRecord, nextEpoch, openGate, reclaim } from '../table/version';
+import { snapshotRunning } from '../table/snapshot-state';
 
 export const CO_FIRST: u32 = 0;
 export const CO_END: u32 = 4;

@@ -1,18 +1,6 @@
 /**
  * A snapshot: all records that are visible at one pinned revision, as bytes, while writes continue.
  *
- *     state, at SNAPSHOT_STATE
- *      0  u64  pinned revision
- *      8  u64  cursor: the tag (36 bits) at which to continue; SCAN_END after the last
- *     16  u32  1: a snapshot is in progress
- *     20  u32  index in the list of the next record to write
- *     24  u32  number of records in the list
- *     28  u32  index in the list after the last record of the current chunk
- *     32  u32  bytes already written of the next record, if it is larger than the window
- *     40  u64  tag below which all records are written
- *     48  u64  the same at the time when versions were last released
- *     56  u64  number of tags in one range
- *
  *     at SNAPSHOT
  *          0  u32  list of up to 8,192 addresses of records
  *     0x8000       window of 224 KiB: bytes of the chunk on their way to the host
@@ -36,33 +24,34 @@
  */
 import { SNAPSHOT_BASE, SNAPSHOT_SIZE, SNAPSHOT_STATE, TABLE_STATE } from '../layout';
 import { check, copy, FAIL_SNAPSHOT, pad4 } from '../memory/memory';
-import { PIN_COUNT } from './pins';
 import {
   FLAG_SYSTEM,
   LENGTH_MASK,
   REC_DEADLINE,
   REC_KEY,
   REC_KEY_LENGTH,
-  recHash,
   recKeyLen,
   recRevision,
   recValueLen,
 } from './record';
 import { granule, keepVisible, listRange, SCAN_END, TAG_BITS } from './scan';
-import { SLOT_ADDRESS_BITS, TS_LOG, TS_OLD, TS_OLD_LOG } from './table';
+import { TS_LOG, TS_OLD, TS_OLD_LOG } from './table';
 import { judgeAgain, pin, unpin } from './version';
-
-export const SN_REVISION: u32 = 0;
-export const SN_CURSOR: u32 = 8;
-export const SN_RUNNING: u32 = 16;
-export const SN_NEXT: u32 = 20;
-export const SN_END: u32 = 24;
-export const SN_CHUNK: u32 = 28;
-export const SN_PART: u32 = 32;
-export const SN_PASSED: u32 = 40;
-export const SN_GIVEN_BACK: u32 = 48;
-export const SN_STEP: u32 = 56;
-const SN_BYTES: u32 = 64;
+import {
+  SN_REVISION,
+  SN_CURSOR,
+  SN_RUNNING,
+  SN_NEXT,
+  SN_END,
+  SN_CHUNK,
+  SN_PART,
+  SN_PASSED,
+  SN_GIVEN_BACK,
+  SN_STEP,
+  SN_BYTES,
+  snapshotRunning,
+  tagOf,
+} from './snapshot-state';
 
 export const SNAPSHOT_LIST: u32 = 8192;
 export const SNAPSHOT_WINDOW: u32 = SNAPSHOT_BASE + SNAPSHOT_LIST * 4;
@@ -98,10 +87,6 @@ function listed(i: u32): u32 {
   return load<u32>(SNAPSHOT_BASE + (i << 2));
 }
 
-export function snapshotRunning(): bool {
-  return get(SN_RUNNING) != 0;
-}
-
 /** Begins a snapshot of the published revision, and pins it. */
 export function snapshotBegin(): void {
   check(!snapshotRunning(), FAIL_SNAPSHOT);
@@ -114,22 +99,6 @@ export function snapshotEnd(): void {
   check(snapshotRunning(), FAIL_SNAPSHOT);
   set(SN_RUNNING, 0);
   unpin(load<u64>(SNAPSHOT_STATE, SN_REVISION));
-}
-
-/** The tag up to which the snapshot is written, if the only pin in the entry `pinned` is its own; otherwise 0. */
-export function snapshotPassed(pinned: u32): u64 {
-  if (!snapshotRunning() || load<u64>(pinned) != load<u64>(SNAPSHOT_STATE, SN_REVISION)) return 0;
-  return load<u32>(pinned, PIN_COUNT) == 1 ? load<u64>(SNAPSHOT_STATE, SN_PASSED) : 0;
-}
-
-/** Whether the snapshot no longer needs this version, because it is written already. */
-export function snapshotHasPassed(pinned: u32, record: u32): bool {
-  const passed = snapshotPassed(pinned);
-  return passed != 0 && tagOf(record) < passed;
-}
-
-function tagOf(record: u32): u64 {
-  return recHash(record) >> SLOT_ADDRESS_BITS;
 }
 
 /** Notes that all ranges before that of the next record are written. */
@@ -145,18 +114,6 @@ export function snapshotGivesBack(): bool {
   store<u64>(SNAPSHOT_STATE, passed, SN_GIVEN_BACK);
   judgeAgain(load<u64>(SNAPSHOT_STATE, SN_REVISION));
   return true;
-}
-
-/** Updates the list after a record has moved. */
-export function snapshotMoved(from: u32, to: u32): void {
-  if (!snapshotRunning()) return;
-  const old = i32x4.splat(from);
-  const end = SNAPSHOT_BASE + (get(SN_END) << 2);
-  // The last four words may extend beyond the list, where contents do not matter.
-  for (let at = SNAPSHOT_BASE + (get(SN_NEXT) << 2); at < end; at += 16) {
-    const hits = i32x4.bitmask(i32x4.eq(v128.load(at), old));
-    if (hits != 0) return store<u32>(at + (ctz(hits) << 2), to);
-  }
 }
 
 /**

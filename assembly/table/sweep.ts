@@ -11,9 +11,9 @@ import { PIN_REVISION, pinBelow } from './pins';
 import { anyReaders, oldestReader } from './readers';
 import { recDeleted, recPrev } from './record';
 import { granule, listRange, SCAN_END } from './scan';
-import { snapshotPassed } from './snapshot';
 import { nextEpoch, published, removeDeletions, removeLater } from './version';
 import { isWiped, wipeMark, WS_AGAIN, WS_CURSOR, WS_LEFT } from './wipe';
+import { snapshotPassed } from './snapshot-state';
 
 /** Most keys that one step can list: a range, and keys that the table has put behind it. */
 const MOST_LISTED: u32 = SCAN_SIZE / 4;

@@ -91,7 +91,6 @@ import {
   recSystem,
   recValueLen,
 } from './record';
-import { snapshotHasPassed, snapshotMoved } from './snapshot';
 import { clearSlot, insertSlot, locate, locateRecord, setSlot, slotName, slotRecord } from './table';
 import {
   countSystem,
@@ -104,6 +103,7 @@ import {
   systemHash,
   systemLogical,
 } from './wipe';
+import { snapshotHasPassed, snapshotMoved } from './snapshot-state';
 
 export const VS_PUBLISHED: u32 = 0;
 export const VS_APPLIED: u32 = 8;

@@ -187,7 +187,7 @@ const drawings: [string, string, (string | number)[]][] = [
     ],
   ],
   [
-    'table/snapshot.ts',
+    'table/snapshot-state.ts',
     'state',
     [
       'SN_REVISION',

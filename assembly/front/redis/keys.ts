@@ -13,10 +13,9 @@ import {
   MSG_SYNTAX_ERROR,
 } from '../resp/messages';
 import { word, wordCount, wordLength, wordStart } from '../words';
-import { isQueueing, queuePart, queueStep } from './multi';
 import { currentName, currentNameLength, shortWord } from './names';
 import { addCurrent, PRESENT, SECONDS, shapeAs, TYPE } from './shapes';
-import { sendStep, step, stepIfDeadline, stepTime } from './step';
+import { queuePart, queueStep, sendStep, step, stepIfDeadline, stepTime } from './step';
 import { versionInForce } from '../../apply/apply';
 import { ERROR_NOT_INTEGER } from '../../apply/errors';
 import { EXISTS, EXPIRES, PTTL } from '../../apply/requests';
@@ -39,6 +38,7 @@ import {
   WIPE,
 } from '../../apply/step-format';
 import { WIPE_VERSION } from '../../apply/validate';
+import { isQueueing } from './queue';
 
 /** Options in lower case, as little-endian words. */
 const NX: u64 = 0x786e;

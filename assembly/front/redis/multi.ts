@@ -2,11 +2,6 @@
  * MULTI, EXEC and WATCH. Between MULTI and EXEC a connection's commands are checked and queued: their steps in one list
  * (C_QUEUED), encoded already, and the shapes of their replies in another (C_QUEUED_SHAPES). EXEC makes one COMMIT of
  * them, so they take effect at one place in one entry, and their replies are those of that place.
- *
- * WATCH notes the revision of each key, in the format in which a COMMIT checks it (C_WATCHED). So a change of the value
- * or of the deadline is a conflict, and the steps have no effect. The check is part of the entry, and holds on
- * whichever node the other client wrote. After a WATCH that failed, EXEC carries out nothing until UNWATCH: a client
- * that has sent both together relies on the check.
  */
 import { keyError, tooLong } from '../arguments';
 import {
@@ -21,7 +16,6 @@ import {
   CAUSE_GATE,
   CAUSE_IDLE,
   CAUSE_NONE,
-  conn,
   connClear,
   connFlags,
   connIdle,
@@ -32,12 +26,12 @@ import {
   IS_SPOILED,
 } from '../conn';
 import { commandDone, entryCanHold, entryFits, operationsAt } from '../encode';
-import { F_MAX_REPLY, F_MAX_TRANSACTION, F_QUEUEING, F_SAY_BYTES, maxKey } from '../front';
+import { F_MAX_REPLY, F_MAX_TRANSACTION, F_QUEUEING, maxKey } from '../front';
 import { mustWait } from '../gates';
 import { give } from '../heap';
-import { listBytes, listRoom, listTook } from '../lists';
+import { listBytes } from '../lists';
 import { MSG_OLD_VERSION, MSG_TRANSACTION_TOO_LARGE } from '../messages';
-import { OP_COMMIT, putOperation, putPadding } from '../operation';
+import { OP_COMMIT, putOperation } from '../operation';
 import { constant, constantDone, deletionsOnly, joinRequest, readCause, writeCause } from '../place';
 import { publishedLength } from '../published';
 import {
@@ -51,67 +45,22 @@ import {
 import { carryRoom, stepsInForce } from '../steps';
 import { putWord, word, wordCount, wordLength } from '../words';
 import { execHosted, keepWords } from './hosted';
-import { addCurrent, addShape, EXEC, giveShape, SAID, shapeRoom } from './shapes';
-import { carries, putStep, stepBytes, storesData } from './step';
+import { EXEC, giveShape, shapeRoom } from './shapes';
+import { carries, storesData } from './step';
 import { ERROR_DISK_FULL, ERROR_REPLY_TOO_LONG, ERROR_REQUESTS_FULL } from '../../apply/errors';
-import { BYTES } from '../../apply/outcomes';
-import { lookUp } from '../../apply/reads';
-import { L_END, LIST_HEADER, requestSlot, WATCH } from '../../apply/requests';
+import { L_END, LIST_HEADER, WATCH } from '../../apply/requests';
 import { GIVE_VALUE, outcomeOf, STEP_DATA, STEP_EFFECTS, STEP_KEY } from '../../apply/step-format';
 import { OP_LIST, operationBytes } from '../../apply/validate';
 import { OWN } from '../../layout';
-import { equal, pad4 } from '../../memory/memory';
-import { recRevision } from '../../table/record';
-
-/** Bytes of a check before its key: u32 key length, u64 revision. */
-const CHECK_HEAD: u32 = 12;
-/** Among more keys than these, one that is watched twice takes room twice: the search would take too long. */
-const MOST_SEARCHED: u32 = 1_000;
-
-// @ts-ignore: decorator
-@inline
-export function isQueueing(): bool {
-  return load<u32>(OWN, F_QUEUEING) != 0;
-}
+import { pad4 } from '../../memory/memory';
+import { isQueueing } from './queue';
+import { failWatch } from './watch';
 
 export function inMulti(c: usize): bool {
   return (connFlags(c) & IS_MULTI) != 0;
 }
 
 // ---- queueing
-
-/** Queues the step that is described (step.ts), which is the whole command. */
-export function queueStep(c: usize): u32 {
-  return queuePart(c, false) && addCurrent(c + C_QUEUED_SHAPES) ? CAUSE_NONE : CAUSE_AGAIN;
-}
-
-/** Queues a step of a command with several. `more`: it is one step with the next. False when memory is exhausted. */
-export function queuePart(c: usize, more: bool): bool {
-  const bytes = stepBytes();
-  const at = listRoom(c + C_QUEUED, bytes);
-  if (at == 0) return false;
-  putStep(at, more);
-  listTook(c + C_QUEUED, bytes);
-  return true;
-}
-
-/** Queues a command whose reply is known: the outcome of `bytes` bytes that the front has just written. */
-export function queueSaid(c: usize, bytes: u32): u32 {
-  const data = addShape(c + C_QUEUED_SHAPES, SAID, 0, bytes);
-  if (data == 0) return CAUSE_AGAIN;
-  memory.copy(data, OWN + F_SAY_BYTES, bytes);
-  return CAUSE_NONE;
-}
-
-/** Queues a command whose reply is this word. */
-export function queueWord(c: usize, w: usize): u32 {
-  const data = addShape(c + C_QUEUED_SHAPES, SAID, 0, 8 + pad4(wordLength(w)));
-  if (data == 0) return CAUSE_AGAIN;
-  store<u32>(data, BYTES << 16);
-  store<u32>(data, wordLength(w), 4);
-  memory.copy(data + 8, load<u32>(w), wordLength(w));
-  return CAUSE_NONE;
-}
 
 function shorten(holder: usize, bytes: u32): void {
   if (load<u32>(holder) != 0) store<u32>(load<u32>(holder), LIST_HEADER + bytes, L_END);
@@ -194,11 +143,6 @@ export function unwatchCommand(c: usize): u32 {
   return cause;
 }
 
-/** Refuses the next EXEC, because a WATCH has failed. */
-export function failWatch(c: usize): void {
-  connSet(c, IS_SPOILED);
-}
-
 /**
  * WATCH reads the revisions of its keys. It waits until its connection is idle, and holds back the next command,
  * because EXEC depends on what it finds.
@@ -229,38 +173,6 @@ export function watchCommand(c: usize): u32 {
   }
   connSet(c, IS_BARRIER);
   return CAUSE_NONE;
-}
-
-/** Whether the connection watches a key already. The revision that it saw first is the one that counts. */
-function isWatched(c: usize, key: usize, length: u32): bool {
-  if (load<u32>(c, C_WATCHED_COUNT) > MOST_SEARCHED) return false;
-  const end = listBytes(c + C_WATCHED);
-  const checks: usize = load<u32>(c, C_WATCHED) + LIST_HEADER;
-  for (let at: u32 = 0; at < end; at += CHECK_HEAD + pad4(load<u32>(checks + at))) {
-    if (load<u32>(checks + at) == length && equal(<u32>(checks + at + CHECK_HEAD), <u32>key, length)) return true;
-  }
-  return false;
-}
-
-/** Notes the published revisions of the keys of a WATCH. Returns 0, or an error. */
-export function noteWatched(request: usize): u32 {
-  const c = conn(requestSlot(request));
-  const end = request + 8 + load<u32>(request, 4);
-  for (let key = request + 8; key < end; key += 4 + pad4(load<u32>(key))) {
-    const length = load<u32>(key);
-    if (isWatched(c, key + 4, length)) continue;
-    const bytes = CHECK_HEAD + pad4(length);
-    const at = listRoom(c + C_WATCHED, bytes);
-    if (at == 0) return ERROR_REQUESTS_FULL;
-    const record = lookUp(key + 4, length, false);
-    store<u32>(at, length);
-    store<u64>(at, record == 0 ? 0 : recRevision(record), 4);
-    memory.copy(at + CHECK_HEAD, key + 4, length);
-    putPadding(at + CHECK_HEAD + length);
-    listTook(c + C_WATCHED, bytes);
-    store<u32>(c, load<u32>(c, C_WATCHED_COUNT) + 1, C_WATCHED_COUNT);
-  }
-  return 0;
 }
 
 // ---- EXEC

@@ -108,7 +108,6 @@ import {
   endMulti,
   endQueueing,
   execCommand,
-  failWatch,
   multiCommand,
   unwatchCommand,
   watchCommand,
@@ -144,6 +143,7 @@ import {
 } from './strings';
 import { ERROR_NOT_INTEGER } from '../../apply/errors';
 import { OWN } from '../../layout';
+import { failWatch } from './watch';
 
 /** `post` and `host:` in lower case, as little-endian words. */
 const POST: u64 = 0x74736f70;

@@ -31,7 +31,6 @@ import {
   IS_RESP3,
   IS_SHAPED,
 } from '../conn';
-import { ownOutcome, saidBytes } from '../answer';
 import { F_SAY_BYTES, F_SHAPE, FAIL_TEXTS } from '../front';
 import { give } from '../heap';
 import { listRoom, listTook } from '../lists';
@@ -55,6 +54,7 @@ import {
 import { L_END, L_ROOM, LIST_HEADER, listEnd } from '../../apply/requests';
 import { OWN } from '../../layout';
 import { check } from '../../memory/memory';
+import { ownOutcome, saidBytes } from '../said';
 
 export const SHAPE_HEAD: u32 = 16;
 const S_KIND: usize = 4;

@@ -12,7 +12,7 @@
  * ```
  */
 import { keyError, tooLong } from '../arguments';
-import { CAUSE_AGAIN, CAUSE_ENTRY, CAUSE_NONE } from '../conn';
+import { CAUSE_AGAIN, CAUSE_ENTRY, CAUSE_NONE, C_QUEUED, C_QUEUED_SHAPES } from '../conn';
 import { commandDone, operationsAt } from '../encode';
 import { F_QUEUEING, F_STEP, maxKey } from '../front';
 import { MSG_OLD_VERSION } from '../messages';
@@ -21,8 +21,7 @@ import { constant, deletionsOnly, writeCause } from '../place';
 import { publishedLength } from '../published';
 import { carryRoom, stepsInForce } from '../steps';
 import { wordLength, wordStart } from '../words';
-import { queueStep } from './multi';
-import { shapeFits, shapeNext } from './shapes';
+import { shapeFits, shapeNext, addCurrent } from './shapes';
 import { ERROR_DISK_FULL } from '../../apply/errors';
 import {
   CLEAR,
@@ -41,6 +40,7 @@ import {
 import { CODE_STEP, HEAD } from '../../apply/validate';
 import { OWN } from '../../layout';
 import { pad4 } from '../../memory/memory';
+import { listRoom, listTook } from '../lists';
 
 const GIVES: usize = F_STEP;
 const CONDITIONS: usize = F_STEP + 4;
@@ -167,4 +167,19 @@ export function sendStep(c: usize): u32 {
   shapeNext(c);
   commandDone(c, putStep(operationsAt(c), false));
   return CAUSE_NONE;
+}
+
+/** Queues the step, which is the whole command. */
+export function queueStep(c: usize): u32 {
+  return queuePart(c, false) && addCurrent(c + C_QUEUED_SHAPES) ? CAUSE_NONE : CAUSE_AGAIN;
+}
+
+/** Queues a step of a command with several. `more`: it is one step with the next. False when memory is exhausted. */
+export function queuePart(c: usize, more: bool): bool {
+  const bytes = stepBytes();
+  const at = listRoom(c + C_QUEUED, bytes);
+  if (at == 0) return false;
+  putStep(at, more);
+  listTook(c + C_QUEUED, bytes);
+  return true;
 }

@@ -2,14 +2,7 @@
 import { isNumber, keyError, numberIn, tooLong } from '../arguments';
 import { C_QUEUED_SHAPES, CAUSE_AGAIN, CAUSE_ENTRY, CAUSE_NONE } from '../conn';
 import { keyRead, keysRead } from '../commands';
-import {
-  commandDone,
-  encodeIncr,
-  encodeSet,
-  entryCanHold,
-  entryFits,
-  operationsAt,
-} from '../encode';
+import { commandDone, encodeIncr, encodeSet, entryCanHold, entryFits, operationsAt } from '../encode';
 import { F_OPTIONS, maxKey, maxValue } from '../front';
 import { CMD_MGET, MSG_OLD_VERSION, MSG_TRANSACTION_TOO_LARGE } from '../messages';
 import { OP_COMMIT, putOperation } from '../operation';
@@ -18,7 +11,6 @@ import { MSG_DECREMENT, MSG_EXPIRE_TIME, MSG_OFFSET_RANGE, MSG_SYNTAX_ERROR, MSG
 import { stepsInForce } from '../steps';
 import { word, wordCount, wordLength, wordStart } from '../words';
 import { expireError, WALL } from './keys';
-import { isQueueing, queuePart, queueStep, queueWord } from './multi';
 import { currentName, currentNameLength, shortWord } from './names';
 import {
   addCurrent,
@@ -33,7 +25,7 @@ import {
   shapeRange,
   shapeRefusal,
 } from './shapes';
-import { putStep, sendStep, step, stepBytes, stepData, stepHead, stepIf, stepTime } from './step';
+import { queuePart, queueStep, putStep, sendStep, step, stepBytes, stepData, stepHead, stepIf, stepTime } from './step';
 import { ERROR_DISK_FULL, ERROR_NOT_INTEGER, ERROR_VALUE_GROWN } from '../../apply/errors';
 import { GET, MGET } from '../../apply/requests';
 import {
@@ -59,6 +51,7 @@ import {
 } from '../../apply/step-format';
 import { OP_LIST } from '../../apply/validate';
 import { OWN } from '../../layout';
+import { isQueueing, queueWord } from './queue';
 
 /** Options in lower case, as little-endian words. */
 const NX: u64 = 0x786e;

@@ -10,11 +10,11 @@
  * A word without quotes stays where it is. Others are put together in a buffer (`textRoom`).
  */
 import { MSG_BAD_INLINE_LENGTH, MSG_BAD_QUOTES } from './messages';
-import { LONGEST_LINE, MORE, RQ_REST, skip } from './split';
 import { copyLoose } from '../front';
 import { findNewline } from '../line/split';
 import { addWord, textRoom, textTook } from '../words';
 import { ERROR_REQUESTS_FULL } from '../../apply/errors';
+import { LONGEST_LINE, MORE, RQ_REST, skip } from './request';
 
 const DOUBLE: u32 = 34;
 const SINGLE: u32 = 39;

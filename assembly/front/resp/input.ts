@@ -11,9 +11,10 @@ import { refuseRequest, runRequest, spoil } from '../redis/run';
 import { blockedCause } from '../turn';
 import { endWords, wordCount } from '../words';
 import { MSG_BAD_MARK } from './messages';
-import { LAST_MESSAGE, MORE, RQ_REST, RQ_SHOWN, RQ_SKIPPED, splitRequest } from './split';
+import { splitRequest } from './split';
 import { MSG_VALUE_TOO_LONG } from '../messages';
 import { OWN } from '../../layout';
+import { LAST_MESSAGE, MORE, RQ_REST, RQ_SHOWN, RQ_SKIPPED } from './request';
 
 /**
  * Carries out requests from `p` on, until one is not complete or must wait. In the second case it records the cause.

@@ -7,15 +7,7 @@
  * ```
  *
  * A request may arrive in pieces. Its bytes stay where they are until all of it is there, and what is known of it is in
- * 16 bytes of its connection, so that no byte is examined twice, however small the pieces are:
- *
- * ```
- * request under way; zeros between requests
- *  0  u32  offset, from the first byte that is kept, at which the rest begins. It may be beyond the last byte.
- *  4  u32  words in the rest
- *  8  u32  why the request is skipped: the number of a message, 0: it is not
- * 12  u32  what that message shows: the length of the value
- * ```
+ * 16 bytes of its connection (request.ts), so that no byte is examined twice, however small the pieces are.
  *
  * Only when the end is there, the words are made, for their addresses would not last. A request that arrives in one
  * piece, as most do, is read only once.
@@ -41,19 +33,8 @@ import { addWord, clearWords } from '../words';
 import { isInteger, parseInteger } from '../../apply/integer';
 import { ERROR_REQUESTS_FULL } from '../../apply/errors';
 import { OWN } from '../../layout';
+import { RQ_REST, RQ_WORDS, RQ_SKIPPED, MORE, LAST_MESSAGE, LONGEST_LINE, skip } from './request';
 
-export const RQ_REST: usize = 0;
-export const RQ_WORDS: usize = 4;
-export const RQ_SKIPPED: usize = 8;
-export const RQ_SHOWN: usize = 12;
-export const RQ_BYTES: u32 = 16;
-
-/** What `splitRequest` returns when the request is not complete. No address is so low, nor that of a message. */
-export const MORE: usize = 0;
-export const LAST_MESSAGE: usize = 255;
-
-/** Most bytes of a line: a count, a length or an inline command. */
-export const LONGEST_LINE: u32 = 64 << 10;
 const MOST_WORDS: i64 = i32.MAX_VALUE;
 const LONGEST_WORD: i64 = 512 << 20;
 const NO_NUMBER: i64 = i64.MAX_VALUE;
@@ -131,12 +112,6 @@ function keepWord(r: usize, at: usize, bytes: u32, whole: u32): void {
   if (bytes > maxValue()) skip(r, MSG_VALUE_TOO_LONG, bytes);
   else if (whole > load<u32>(OWN, F_MAX_LINE)) skip(r, MSG_REQUEST_TOO_LONG, 0);
   else if (!addWord(at, bytes)) skip(r, ERROR_REQUESTS_FULL, 0);
-}
-
-/** Begins to skip the request, because of which the client gets this message. */
-export function skip(r: usize, message: u32, shown: u32): void {
-  store<u32>(r, message, RQ_SKIPPED);
-  store<u32>(r, shown, RQ_SHOWN);
 }
 
 /** The address of the \r that ends the line from `p` on; 0 when it and one more byte are not there. */

@@ -1,0 +1,58 @@
+/**
+ * The keys that a connection watches.
+ *
+ * WATCH notes the revision of each key, in the format in which a COMMIT checks it (C_WATCHED). So a change of the value
+ * or of the deadline is a conflict, and the steps have no effect. The check is part of the entry, and holds on
+ * whichever node the other client wrote. After a WATCH that failed, EXEC carries out nothing until UNWATCH: a client
+ * that has sent both together relies on the check.
+ */
+import { C_WATCHED, C_WATCHED_COUNT, conn, connSet, IS_SPOILED } from '../conn';
+import { listBytes, listRoom, listTook } from '../lists';
+import { putPadding } from '../operation';
+import { ERROR_REQUESTS_FULL } from '../../apply/errors';
+import { lookUp } from '../../apply/reads';
+import { LIST_HEADER, requestSlot } from '../../apply/requests';
+import { equal, pad4 } from '../../memory/memory';
+import { recRevision } from '../../table/record';
+
+/** Bytes of a check before its key: u32 key length, u64 revision. */
+const CHECK_HEAD: u32 = 12;
+/** Among more keys than these, one that is watched twice takes room twice: the search would take too long. */
+const MOST_SEARCHED: u32 = 1_000;
+
+/** Refuses the next EXEC, because a WATCH has failed. */
+export function failWatch(c: usize): void {
+  connSet(c, IS_SPOILED);
+}
+
+/** Whether the connection watches a key already. The revision that it saw first is the one that counts. */
+function isWatched(c: usize, key: usize, length: u32): bool {
+  if (load<u32>(c, C_WATCHED_COUNT) > MOST_SEARCHED) return false;
+  const end = listBytes(c + C_WATCHED);
+  const checks: usize = load<u32>(c, C_WATCHED) + LIST_HEADER;
+  for (let at: u32 = 0; at < end; at += CHECK_HEAD + pad4(load<u32>(checks + at))) {
+    if (load<u32>(checks + at) == length && equal(<u32>(checks + at + CHECK_HEAD), <u32>key, length)) return true;
+  }
+  return false;
+}
+
+/** Notes the published revisions of the keys of a WATCH. Returns 0, or an error. */
+export function noteWatched(request: usize): u32 {
+  const c = conn(requestSlot(request));
+  const end = request + 8 + load<u32>(request, 4);
+  for (let key = request + 8; key < end; key += 4 + pad4(load<u32>(key))) {
+    const length = load<u32>(key);
+    if (isWatched(c, key + 4, length)) continue;
+    const bytes = CHECK_HEAD + pad4(length);
+    const at = listRoom(c + C_WATCHED, bytes);
+    if (at == 0) return ERROR_REQUESTS_FULL;
+    const record = lookUp(key + 4, length, false);
+    store<u32>(at, length);
+    store<u64>(at, record == 0 ? 0 : recRevision(record), 4);
+    memory.copy(at + CHECK_HEAD, key + 4, length);
+    putPadding(at + CHECK_HEAD + length);
+    listTook(c + C_WATCHED, bytes);
+    store<u32>(c, load<u32>(c, C_WATCHED_COUNT) + 1, C_WATCHED_COUNT);
+  }
+  return 0;
+}
