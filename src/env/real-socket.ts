@@ -97,6 +97,8 @@ export class RealSocket implements Socket {
   }
 
   #writeEncrypted(bytes: Uint8Array): void {
+    // The stream would be busy with a length of 0, and the next write would wait there without a copy.
+    if (bytes.length === 0) return;
     const waiting = this.#socket.writableLength;
     const given = waiting > 0 || this.#awaitsDrain ? Buffer.from(bytes) : bytes;
     if (this.#awaitsDrain || waiting + bytes.length <= UNDER_WAY) {

@@ -191,6 +191,7 @@ export function describeNetwork(name: string, make: () => NetworkHarness): void 
         client.socket.writeCopy(memory, 5, 5 + length);
         memory.fill(0);
       };
+      write(0);
       for (let i = 0; i < 100; i++) write(i % 2 === 0 ? 3 : 299_001);
       await harness.settle();
       expect([server.text, client.socket.queued > 0]).toEqual(['a', true]);
