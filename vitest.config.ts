@@ -32,7 +32,7 @@ const loads = [
 /** These files run a second time, with TLS between the nodes and for their clients. */
 const encrypted = [
   ...named('cluster', 'bank', 'durability', 'exactly-once', 'first-start', 'linearizable', 'membership'),
-  ...named('cluster', 'protocol', 'repair', 'snapshots'),
+  ...named('cluster', 'protocol', 'repair', 'snapshots', 'contention', 'listing.long', 'overload.long'),
 ];
 
 export default defineConfig({
