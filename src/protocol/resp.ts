@@ -70,6 +70,7 @@ export const respMessages = {
   typeNone: '+none',
   execReplyTooLong: '-UNKNOWN EXEC took effect, but its reply has more than {maxReply} bytes',
   mayNotUseChannel: '-NOPERM this user has no permissions to access one of the channels used as arguments',
+  badCondition: '-ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE',
 } as const;
 export type RespMessageName = keyof typeof respMessages;
 export const respMessageNames = Object.keys(respMessages) as RespMessageName[];

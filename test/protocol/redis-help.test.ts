@@ -1,13 +1,44 @@
-/** `COMMAND DOCS` says something of every command of RESP, and of no other. */
+/** What the recorded replies of `COMMAND DOCS` in test/redis/cases do not hold. */
 import { expect, it } from 'vitest';
+import { docsOf, helpOf } from '../../src/node/redis/docs.js';
+import { tables } from '../../src/node/redis/help.js';
+import { encode } from '../../src/node/redis/reply.js';
 import { redisCommands } from '../../src/protocol/commands.js';
 import { redisHelp } from '../../src/protocol/redis-help.js';
+import { argumentsIn } from '../../src/protocol/redis-usage.js';
+import { readCases } from '../redis/fixtures.js';
+import { elementsOf, withoutSentences } from '../redis/replies.js';
 
-it('has arguments for the commands that take some', () => {
-  const takes = redisCommands.map(({ name, arity }) => [name, arity !== 1]);
-  const described = [...redisHelp].map(([name, { usage }]) => [name, usage !== '']);
-  // These take words that they ignore.
-  const ignoring = ['quit'];
-  const listed = (all: readonly unknown[][]) => all.filter(([name]) => !ignoring.includes(name as string)).toSorted();
-  expect(listed(described)).toEqual(listed(takes));
+it('tells of every command and subcommand and of no other, with arguments for those that take some', () => {
+  // QUIT ignores its words, and Redis 7.0 names none for GETKEYS.
+  const takes = redisCommands.map(({ name, arity }) => [name, arity !== 1 && !(name in tables) && name !== 'quit']);
+  for (const [name, table] of Object.entries(tables)) {
+    for (const [sub, { arity }] of Object.entries({ ...table, help: { arity: 2 } }))
+      takes.push([`${name}|${sub}`, arity !== 2 && sub !== 'getkeys']);
+  }
+  const described = [...redisHelp].map(([name, { usage }]) => [name, argumentsIn(usage).length > 0]);
+  expect(described.toSorted()).toEqual(takes.toSorted());
+});
+
+/** A reply as nested arrays, without those that name the version 8.4.0. */
+function withoutNewer(reply: string): unknown {
+  const kept = elementsOf(reply).filter((element) => !elementsOf(element).includes('$5\r\n8.4.0\r\n'));
+  return kept.length > 0 ? kept.map(withoutNewer) : reply;
+}
+
+it('says of SET what Redis 7.0 says, and what came with 8.4', () => {
+  const steps = readCases('server.txt').flatMap((one) => one.steps);
+  const recorded = steps.find(({ text }) => text === 'COMMAND DOCS set')!.replies[0]![2];
+  const reply = withoutSentences(encode(docsOf(['set']), false));
+  expect(withoutNewer(reply)).toEqual(withoutNewer(recorded));
+  expect(reply).toMatch(/IFEQ.*IFNE/s);
+});
+
+it('HELP shows each subcommand with its arguments and what it does', () => {
+  expect(encode(helpOf('script'), false)).toContain('+FLUSH [ASYNC|SYNC]\r\n+    Makes all nodes forget');
+  expect(encode(helpOf('client'), false)).toContain('+LIST [TYPE NORMAL|MASTER|REPLICA|PUBSUB] [ID client-id ...]\r\n');
+});
+
+it.each(['[key', 'choice(A|B', 'A|B'])('the usage %s is refused', (usage) => {
+  expect(() => argumentsIn(usage)).toThrow('not understood');
 });

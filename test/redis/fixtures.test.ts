@@ -3,12 +3,12 @@
  * `differences.txt` lists the cases in which they are not, and why. The list only shrinks: a listed case whose replies
  * are equal fails the test too.
  */
-import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { Cluster } from '../support/cluster.js';
 import type { LineClient } from '../support/line-client.js';
-import { type Case, fixtureFiles, isRight, type Protocol, readCases } from './fixtures.js';
+import { type Case, fixtureFiles, isRight, listed, type Protocol, readCases, titleOf } from './fixtures.js';
 import { play, type Server } from './play.js';
+import { settings } from './redis-server.js';
 import { allCommands } from './server.js';
 
 let cluster: Cluster;
@@ -16,7 +16,7 @@ let client: LineClient;
 let server: Server;
 
 beforeAll(async () => {
-  cluster = await Cluster.start({ size: 1 });
+  cluster = await Cluster.start({ size: 1, args: ['--memory-limit', `${settings.maxmemory / 1024 ** 2}MiB`] });
   await allCommands(cluster.nodes[0]!);
   client = await cluster.nodes[0]!.connect();
   server = { port: cluster.nodes[0]!.port, empty };
@@ -29,13 +29,6 @@ afterAll(async () => {
 async function empty(): Promise<void> {
   const keys = await client.ask('KEYS');
   if (keys !== '[]') await client.ask(`DEL ${keys.slice(1, -1).replace(/","/g, '" "')}`);
-}
-
-/** A case is known by its requests. */
-function titleOf({ steps }: Case): string {
-  return steps
-    .map(({ connection, isRaw, text }) => `${connection === 'a' ? '' : connection}${isRaw ? '>>' : '>'} ${text}`)
-    .join(' ');
 }
 
 /** The first reply of a case that is not that of Redis. */
@@ -54,12 +47,6 @@ async function differenceOf(one: Case, protocol: Protocol): Promise<string | und
     return (error as Error).message;
   }
 }
-
-const listed = new Set(
-  readFileSync(new URL('./differences.txt', import.meta.url), 'utf8')
-    .split('\n')
-    .filter((line) => line !== '' && !line.startsWith('#')),
-);
 
 it.each(fixtureFiles())('%s: replies as Redis does', async (file) => {
   const wrong: string[] = [];

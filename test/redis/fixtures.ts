@@ -1,5 +1,5 @@
 /**
- * What a real Redis 7.0 replies, byte for byte, in RESP2 and in RESP3.
+ * What a real Redis 7.0 replies, byte for byte, in RESP2 and in RESP3. newer.txt has what 7.0 lacks, from Redis 8.
  *
  * The files in cases/ hold cases, with a blank line between them. Each case begins with an empty database and with new
  * connections. Bytes are written as in a C string.
@@ -22,12 +22,14 @@
  * closed                     the server has closed the connection
  * ```
  *
- * `~ any order` admits the elements of an array in any order. To add a case, write its requests and run
- * `npm run redis:record`, which writes the replies. A request that gets no reply, or more than one, needs as many lines
- * that hold only `<`, and `none` for no reply.
+ * `~ any order` admits the elements of an array in any order. With `~ own sentences`, sentences for people are recorded
+ * as `...`, where any text is right; all else is compared.
+ *
+ * To add a case, write its requests and run `npm run redis:record`, which writes the replies. A request that gets no
+ * reply, or more than one, needs as many lines that hold only `<`, and `none` for no reply.
  */
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { inAnyOrder } from './replies.js';
+import { hasOwnSentences, inAnyOrder } from './replies.js';
 
 export type Protocol = 2 | 3;
 
@@ -35,7 +37,7 @@ export interface Reply {
   /** The bytes as Latin-1 text, for each protocol. */
   readonly 2: string;
   readonly 3: string;
-  /** What other replies are right too: a regular expression, or `any order`. */
+  /** What other replies are right too: a regular expression, `any order` or `own sentences`. */
   readonly like: string | undefined;
 }
 
@@ -79,6 +81,20 @@ export function writeCases(file: string, cases: readonly Case[]): void {
   writeFileSync(new URL(file, folder), `${cases.map(textOf).join('\n\n')}\n`);
 }
 
+/** A case is known by its requests. */
+export function titleOf({ steps }: Case): string {
+  return steps
+    .map(({ connection, isRaw, text }) => `${connection === 'a' ? '' : connection}${isRaw ? '>>' : '>'} ${text}`)
+    .join(' ');
+}
+
+/** The cases in which a node differs, as `file: title`. */
+export const listed = new Set(
+  readFileSync(new URL('./differences.txt', import.meta.url), 'utf8')
+    .split('\n')
+    .filter((line) => line !== '' && !line.startsWith('#')),
+);
+
 /** The bytes that a step sends. */
 export function requestOf(step: Step): Buffer {
   if (step.isRaw) return Buffer.from(unescaped(step.text), 'latin1');
@@ -95,6 +111,7 @@ export function request(...words: readonly string[]): Buffer {
 export function isRight(reply: string, recorded: Reply, protocol: Protocol): boolean {
   if (recorded.like === undefined) return reply === recorded[protocol];
   if (recorded.like === 'any order') return inAnyOrder(reply) === inAnyOrder(recorded[protocol]);
+  if (recorded.like === 'own sentences') return hasOwnSentences(reply, recorded[protocol]);
   return new RegExp(`^(?:${recorded.like})$`, 's').test(reply);
 }
 

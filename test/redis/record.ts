@@ -1,24 +1,33 @@
 /**
  * `npm run redis:record`: plays all cases to a `redis-server` that it starts itself, and writes the replies into the
  * fixtures. A reply that differs from run to run stays as it was recorded first, so that a second recording changes
- * nothing.
+ * nothing. newer.txt needs Redis 8.4 or later as the first `redis-server` on the PATH, all other files need 7.0.
  *
- *     npm run redis:record                  all files
+ *     npm run redis:record                  all files that are for this server
  *     npm run redis:record -- strings.txt   some
  */
 import { type Case, fixtureFiles, isRight, type Reply, readCases, writeCases } from './fixtures.js';
 import { type Played, play, type Server } from './play.js';
 import { withRedis } from './redis-server.js';
+import { withoutSentences } from './replies.js';
 
 const port = 23_379;
 
 export async function main(names: readonly string[]): Promise<void> {
-  const count = await withRedis(port, async (redis) => {
+  const count = await withRedis(port, async (redis, version) => {
+    const fitting = fixtureFiles().filter((file) => isFor(file, version));
+    const files = names.length > 0 ? names : fitting;
+    if (files.length === 0 || files.some((file) => !fitting.includes(file)))
+      throw new Error(`Redis ${version} records ${fitting.join(', ') || 'no file; install 7.0'}`);
     let cases = 0;
-    for (const file of names.length > 0 ? names : fixtureFiles()) cases += await recordFile(file, redis);
+    for (const file of files) cases += await recordFile(file, redis);
     return cases;
   });
   console.log(`${count} cases recorded, each in RESP2 and RESP3`);
+}
+
+function isFor(file: string, version: string): boolean {
+  return file === 'newer.txt' ? version.localeCompare('8.4', 'en', { numeric: true }) >= 0 : version.startsWith('7.0.');
 }
 
 async function recordFile(file: string, redis: Server): Promise<number> {
@@ -42,6 +51,7 @@ async function recordCase(one: Case, redis: Server): Promise<Case> {
 function renewed(one: Case, old: Reply, resp2: Played, resp3: Played, j: number): Reply {
   const fresh: Reply = { 2: resp2[j]!, 3: resp3[j]!, like: old.like };
   if (old.like === undefined) return fresh;
+  if (old.like === 'own sentences') return { ...fresh, 2: withoutSentences(fresh[2]), 3: withoutSentences(fresh[3]) };
   for (const protocol of [2, 3] as const) {
     if (!isRight(fresh[protocol], fresh, protocol))
       throw new Error(`${one.place}: "${old.like}" does not match ${JSON.stringify(fresh[protocol])}`);

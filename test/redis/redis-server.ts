@@ -1,4 +1,4 @@
-/** A real `redis-server` that this process starts, without files. */
+/** A real `redis-server` that this process starts, with the settings that a node has. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -9,10 +9,12 @@ import { RespConnection, type Server } from './play.js';
 
 const missing = 'redis-server was not found. Install Redis 7.0; on Debian: apt-get install redis-server';
 
+export const settings = { save: '', appendonly: 'yes', databases: 1, maxmemory: 256 * 1024 ** 2 };
+
 /** Does something with a server that accepts connections on this port. */
-export async function withRedis<T>(port: number, use: (server: Server) => Promise<T>): Promise<T> {
+export async function withRedis<T>(port: number, use: (server: Server, version: string) => Promise<T>): Promise<T> {
   const folder = mkdtempSync(join(tmpdir(), 'redis-server-'));
-  const options = { port, bind: '127.0.0.1', save: '', appendonly: 'no', dir: folder };
+  const options = { port, bind: '127.0.0.1', dir: folder, ...settings };
   const args = Object.entries(options).flatMap(([name, value]) => [`--${name}`, String(value)]);
   const server = spawn('redis-server', args, { cwd: folder, stdio: ['ignore', 'pipe', 'inherit'] });
   const ended = once(server, 'close').catch(() => {});
@@ -26,7 +28,7 @@ export async function withRedis<T>(port: number, use: (server: Server) => Promis
         if (said.includes('Ready to accept connections')) resolve();
       });
     });
-    return await use({ port, empty: () => flush(port) });
+    return await use({ port, empty: () => flush(port) }, /version=([\d.]+)/.exec(said)![1]!);
   } finally {
     server.kill();
     await ended;

@@ -1,6 +1,6 @@
 /**
- * Where replies end in RESP2 and RESP3, and which are equal but for the order of their elements. Bytes are Latin-1
- * text.
+ * Where replies end in RESP2 and RESP3, and which are equal but for the order of their elements or for their
+ * sentences. Bytes are Latin-1 text.
  */
 
 /** How many replies are inside an aggregate of `count`. */
@@ -58,5 +58,28 @@ export function elementsOf(reply: string): readonly string[] {
 export function inAnyOrder(reply: string): string {
   const elements = elementsOf(reply);
   if (elements.length === 0) return reply;
-  return reply.slice(0, reply.indexOf('\n') + 1) + elements.map(inAnyOrder).sort().join('');
+  return headOf(reply) + elements.map(inAnyOrder).sort().join('');
+}
+
+// ---- sentences for people, in the replies of COMMAND
+
+const bulk = (text: string): string => `$${text.length}\r\n${text}\r\n`;
+const headOf = (reply: string): string => reply.slice(0, reply.indexOf('\n') + 1);
+const anySentence = bulk('...');
+const sentenceFields = ['summary', 'complexity', 'history', 'notes', 'replaced_by'].map(bulk);
+
+/** The reply with `...` for each sentence. A text without a blank, such as `O(1)`, is no sentence. */
+export function withoutSentences(reply: string, holdsSentences = false): string {
+  const elements = elementsOf(reply);
+  if (elements.length === 0) return holdsSentences && reply.includes(' ') ? anySentence : reply;
+  const holds = (i: number) => holdsSentences || sentenceFields.includes(elements[i - 1] ?? '');
+  return headOf(reply) + elements.map((element, i) => withoutSentences(element, holds(i))).join('');
+}
+
+/** Whether a reply is the recorded one, with some text for each `...`. */
+export function hasOwnSentences(reply: string, recorded: string): boolean {
+  if (recorded === anySentence) return /^\$[1-9]/.test(reply);
+  const [got, wanted] = [elementsOf(reply), elementsOf(recorded)];
+  if (wanted.length === 0) return reply === recorded;
+  return headOf(reply) === headOf(recorded) && wanted.every((element, i) => hasOwnSentences(got[i] ?? '', element));
 }

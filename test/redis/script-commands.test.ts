@@ -6,7 +6,7 @@ import { Cursors } from '../../src/node/redis/listing.js';
 import { encode, Failure } from '../../src/node/redis/reply.js';
 import { callCommand } from '../../src/node/redis/scripts/commands.js';
 import { View } from '../../src/node/redis/scripts/view.js';
-import { type Case, fixtureFiles, isRight, readCases, wordsOf } from './fixtures.js';
+import { type Case, fixtureFiles, isRight, listed, readCases, titleOf, wordsOf } from './fixtures.js';
 
 /** Knows every key: there is none. */
 class NoKeys extends Map<string, null> {
@@ -18,7 +18,9 @@ class NoKeys extends Map<string, null> {
 const notInScripts = /not allowed from script|Unknown Redis command|Wrong number of args/;
 
 /** The steps whose replies differ. The case ends at a command that scripts do not have. */
-function wrongIn({ steps }: Case, seen: { count: number }): string[] {
+function wrongIn(file: string, one: Case, seen: { count: number }): string[] {
+  // A case in differences.txt ends with the step that differs.
+  const steps = listed.has(`${file}: ${titleOf(one)}`) ? one.steps.slice(0, -1) : one.steps;
   const view = new View(
     { values: new NoKeys(), deadlines: new Map(), count: 0, ranges: new Map([['', []]]) },
     Date.now(),
@@ -32,20 +34,27 @@ function wrongIn({ steps }: Case, seen: { count: number }): string[] {
   for (const { text, isRaw, connection, replies } of steps) {
     const words = wordsOf(text);
     if (isRaw || connection !== 'a' || words.length === 0 || replies.length !== 1) break;
+    // Only a node answers this one.
+    if (words[0] === 'COMMAND') break;
     const result = callCommand(view, words, false);
     if (result instanceof Failure && notInScripts.test(result.text)) break;
     const reply = encode(result, false);
     seen.count++;
-    // No deadline is later than 2^53 ms (differences.txt).
-    if (reply === `:${Number.MAX_SAFE_INTEGER}\r\n`) continue;
     if (!isRight(reply, replies[0]!, 2)) wrong.push(`${text}: ${reply}, not ${replies[0]![2]}`);
   }
   return wrong;
 }
 
-it.each(['expiry.txt', 'keys.txt', 'strings-change.txt', 'strings-get.txt', 'strings-set.txt'])('%s', (file) => {
+it.each([
+  'expiry.txt',
+  'keys.txt',
+  'newer.txt',
+  'strings-change.txt',
+  'strings-get.txt',
+  'strings-set.txt',
+])('%s', (file) => {
   expect(fixtureFiles()).toContain(file);
   const seen = { count: 0 };
-  expect(readCases(file).flatMap((one) => wrongIn(one, seen))).toEqual([]);
+  expect(readCases(file).flatMap((one) => wrongIn(file, one, seen))).toEqual([]);
   expect(seen.count).toBeGreaterThan(40);
 });

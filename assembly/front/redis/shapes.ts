@@ -34,7 +34,7 @@ import {
 import { F_SAY_BYTES, F_SHAPE, FAIL_TEXTS } from '../front';
 import { give } from '../heap';
 import { listRoom, listTook } from '../lists';
-import { MSG_EXEC_REPLY_TOO_LONG, MSG_TYPE_NONE, MSG_TYPE_STRING } from '../resp/messages';
+import { MSG_BAD_CONDITION, MSG_EXEC_REPLY_TOO_LONG, MSG_TYPE_NONE, MSG_TYPE_STRING } from '../resp/messages';
 import { COLON, putBulk, putHead, putMessage, putNoList, respElement, respEnd, respReply, STAR } from '../resp/reply';
 import { ERROR_CONFLICT, ERROR_REPLY_TOO_LONG } from '../../apply/errors';
 import {
@@ -82,6 +82,8 @@ export const ARRAY: u32 = 8;
 export const PRESENT: u32 = 9;
 /** An error, unless the key is absent: data holds the outcome of the error. */
 export const REFUSAL: u32 = 10;
+/** The error of DELEX for an unknown condition, or 0 if the key is absent. */
+export const BAD_CONDITION: u32 = 11;
 /** Added to a kind: the outcome is a list of one element. */
 export const IN_LIST: u32 = 256;
 
@@ -260,10 +262,16 @@ function putShaped(shape: usize, at: usize, isThree: bool): usize {
   kind &= ~IN_LIST;
   if (kind == PLAIN || isError(at)) return respElement(at, isThree);
   if (kind == REFUSAL) respElement(outcomeKind(at) == NIL ? at : shape + SHAPE_HEAD, isThree);
+  else if (kind == BAD_CONDITION) putBadCondition(at);
   else if (kind == LENGTH) putHead(COLON, valueLength(at));
   else if (kind == RANGE) putRange(at, load<i64>(shape, SHAPE_HEAD), load<i64>(shape, SHAPE_HEAD + 8));
   else putNumber(kind, load<i64>(at, 4));
   return afterOutcome(at);
+}
+
+function putBadCondition(at: usize): void {
+  if (outcomeKind(at) == NIL) putHead(COLON, 0);
+  else putMessage(MSG_BAD_CONDITION);
 }
 
 /** Writes what a shape makes of a number. */

@@ -16,6 +16,7 @@ import {
   addCurrent,
   ANY,
   ARRAY,
+  BAD_CONDITION,
   IN_LIST,
   LENGTH,
   PLAIN,
@@ -65,6 +66,8 @@ const KEEPTTL: u64 = 0x6c74747065656b;
 const PERSIST: u64 = 0x74736973726570;
 const IFEQ: u64 = 0x71656669;
 const IFNE: u64 = 0x656e6669;
+const IFDEQ: u64 = 0x7165646669;
+const IFDNE: u64 = 0x656e646669;
 
 const HAS_NX: u32 = 1;
 const HAS_XX: u32 = 2;
@@ -262,11 +265,16 @@ export function getexCommand(c: usize): u32 {
 /** DELEX key, DELEX key IFEQ value, DELEX key IFNE value. */
 export function delexCommand(c: usize): u32 {
   step(word(1), GIVE_COUNT, DELETE, KEEP_DEADLINE);
-  if (wordCount() > 2) {
-    const option = shortWord(word(2));
-    if (wordCount() != 4 || (option != IFEQ && option != IFNE)) return constant(c, MSG_SYNTAX_ERROR);
-    stepIf(option == IFEQ ? IF_EQUAL : IF_DIFFERENT, word(3));
+  if (wordCount() == 2) return sendStep(c);
+  if (wordCount() != 4) return constantWord(c, MSG_WRONG_ARITY, currentName(), currentNameLength());
+  const option = shortWord(word(2));
+  // There are no digests here, and Redis' error for other words would recommend these two.
+  if (option == IFDEQ || option == IFDNE) return constant(c, MSG_SYNTAX_ERROR);
+  if (option != IFEQ && option != IFNE) {
+    shapeAs(BAD_CONDITION);
+    return getCommand(c);
   }
+  stepIf(option == IFEQ ? IF_EQUAL : IF_DIFFERENT, word(3));
   return sendStep(c);
 }
 

@@ -33,6 +33,7 @@ export const MSG_TYPE_STRING: u32 = 154;
 export const MSG_TYPE_NONE: u32 = 155;
 export const MSG_EXEC_REPLY_TOO_LONG: u32 = 156;
 export const MSG_MAY_NOT_USE_CHANNEL: u32 = 157;
+export const MSG_BAD_CONDITION: u32 = 158;
 
 export const DO_PING: u32 = 1;
 export const DO_ECHO: u32 = 2;

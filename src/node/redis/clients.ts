@@ -20,6 +20,9 @@ export interface Client {
   readonly speech: Speech;
   identity: Identity;
   name: string;
+  /** What it has said of itself with CLIENT SETINFO. */
+  libraryName: string;
+  libraryVersion: string;
   /** The version of RESP that it has chosen. */
   version: 2 | 3;
   /** A command that was to be queued since MULTI is refused, so its EXEC will carry out nothing. */
@@ -47,6 +50,8 @@ export function newClient(id: number, remote: string, since: number, speech: Spe
     speech,
     identity,
     name: '',
+    libraryName: '',
+    libraryVersion: '',
     version: 2,
     spoilsExec: false,
     isReadOnly: false,
@@ -123,15 +128,16 @@ export async function hello(request: Request): Promise<Reply> {
 
 // CLIENT
 
-/** A line of `CLIENT LIST`. What this node has no figure for is 0. */
-function describe(client: Client, { node, words }: Request): string {
+/** A line of `CLIENT LIST`. What this node has no figure for is 0, and the last command of others is NULL. */
+function describe(client: Client, { node, words, client: asking }: Request): string {
   const seconds = Math.floor((node.now() - client.since) / 1_000);
-  const command = `client|${words[1]!.toLowerCase()}`;
+  const command = client === asking ? `client|${words[1]!.toLowerCase()}` : 'NULL';
   const { channel, pattern, shard } = client.subscriptions;
   return (
     `id=${client.id} addr=${client.remote} laddr=${node.address} fd=0 name=${client.name} age=${seconds} idle=0 flags=${typeOf(client) === 'pubsub' ? 'P' : 'N'} ` +
     `db=0 sub=${channel.size} psub=${pattern.size} ssub=${shard.size} multi=-1 qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 ` +
-    `tot-mem=0 events=r cmd=${command} user=${bytesOf(client.identity.user)} redir=-1 resp=${client.version}\n`
+    `tot-mem=0 events=r cmd=${command} user=${bytesOf(client.identity.user)} redir=-1 resp=${client.version} ` +
+    `lib-name=${client.libraryName} lib-ver=${client.libraryVersion}\n`
   );
 }
 
@@ -211,6 +217,13 @@ function kill(request: Request): Reply {
   return killed;
 }
 
+function setInfo({ client, words: [, , field, value] }: Request): Reply {
+  if (!/^lib-(name|ver)$/i.test(field!)) return new Failure(`ERR Unrecognized option '${field}'`);
+  if (!isName(value!)) return new Failure(`ERR ${field} cannot contain spaces, newlines or special characters.`);
+  client[field!.toLowerCase() === 'lib-name' ? 'libraryName' : 'libraryVersion'] = value!;
+  return ok;
+}
+
 /** An option that has no effect here, with the words that it takes. */
 function switches(...words: readonly string[]): (request: Request) => Reply {
   return (request) => (words.includes(request.words[2]!.toLowerCase()) ? ok : syntaxError);
@@ -227,15 +240,7 @@ export const clientCommands: Subcommands = {
       return ok;
     },
   },
-  setinfo: {
-    arity: 4,
-    run: ({ words }) => {
-      if (!/^lib-(name|ver)$/i.test(words[2]!)) return new Failure(`ERR Unrecognized option '${words[2]}'`);
-      return isName(words[3]!)
-        ? ok
-        : new Failure(`ERR ${words[2]} cannot contain spaces, newlines or special characters.`);
-    },
-  },
+  setinfo: { arity: 4, run: setInfo },
   info: { arity: 2, run: (request) => new Prose(describe(request.client, request)) },
   list: { arity: -2, needsAdmin: true, run: list },
   kill: { arity: -3, needsAdmin: true, run: kill },

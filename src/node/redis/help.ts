@@ -1,13 +1,13 @@
 /** COMMAND, from the command table. */
 import { redisCommands } from '../../protocol/commands.js';
-import { redisHelp } from '../../protocol/redis-help.js';
 import { aclCommands } from './acl.js';
 import { clientCommands } from './clients.js';
 import { clusterCommands, sentinelCommands } from './discovery.js';
+import { docsOf } from './docs.js';
 import { configCommands } from './info.js';
 import { matches } from './listing.js';
 import { pubsubSubcommands } from './pubsub.js';
-import { Elements, Failure, Fields, type Reply } from './reply.js';
+import { Elements, Failure, type Reply } from './reply.js';
 import { scriptSubcommands } from './scripts/scripts.js';
 import {
   type Arity,
@@ -64,22 +64,8 @@ function getKeys({ words }: Request): Reply {
   return fitsArity(known, given) ? keysOf(given) : new Failure('ERR Invalid number of arguments specified for command');
 }
 
-/** What clients such as redis-cli show. All arguments are one text here. Unknown names are left out. */
 function docs({ words }: Request): Reply {
-  const names = words.length > 2 ? words.slice(2).map((name) => name.toLowerCase()) : [...redisHelp.keys()];
-  return new Fields(
-    names.flatMap((name) => {
-      const help = redisHelp.get(name);
-      if (!help) return [];
-      const { group, usage, summary } = help;
-      const argument = new Fields([
-        ['name', usage],
-        ['type', 'string'],
-      ]);
-      const texts = Object.entries({ summary, group });
-      return [[name, new Fields(usage === '' ? texts : [...texts, ['arguments', [argument]]])] as const];
-    }),
-  );
+  return docsOf(words.length > 2 ? words.slice(2).map((name) => name.toLowerCase()) : commands.map(({ name }) => name));
 }
 
 const commandCommands: Subcommands = {

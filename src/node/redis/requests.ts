@@ -8,6 +8,7 @@ import type { Node } from '../node.js';
 import { stranger } from '../users/users.js';
 import { auth } from './acl.js';
 import { type Client, hello, isSubscriber } from './clients.js';
+import { helpOf } from './docs.js';
 import { command, subcommands, tables } from './help.js';
 import { info } from './info.js';
 import { dbsize, keys, randomKey, scan } from './listing.js';
@@ -90,12 +91,6 @@ function carryOut(request: Request): Reply | Promise<Reply> {
 
 const asksForHelp = (words: readonly string[]): boolean =>
   words.length === 2 && Object.hasOwn(tables, words[0]!.toLowerCase()) && words[1]!.toLowerCase() === 'help';
-
-function helpOf(name: string): Reply {
-  const names = [...Object.keys(tables[name]!), 'help'].map((one) => one.toUpperCase());
-  const head = `${name.toUpperCase()} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:`;
-  return [head, ...names].map((text) => new Status(text));
-}
 
 /** The reply to a command that follows the word MULTI: it is queued, unless it has a subcommand that does not exist. */
 function queued({ client, words }: Request): Reply {

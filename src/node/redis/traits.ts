@@ -16,12 +16,12 @@ export const marks = (texts: readonly string[]): Reply => new Elements(texts.map
 
 const hints: Traits = {
   nondeterministic_output: /^(p?ttl|scan|info|time|client.(list|info)|cluster.(info|nodes|shards|slots))$/,
-  'request_policy:all_nodes': /^script.(flush|load)$/,
+  'request_policy:all_nodes': /^(script.(flush|load)|client.setinfo)$/,
   'request_policy:all_shards': /^(ping|dbsize|flush.*|keys|info|wait|script.(exists|kill))$/,
   'request_policy:all_shards nondeterministic_output': /^randomkey$/,
   'request_policy:multi_shard': /^(mget|mset|msetnx|del|unlink|exists|touch)$/,
   'request_policy:special': /^scan$/,
-  'response_policy:all_succeeded': /^(ping|mset|flush.*|script.(flush|load))$/,
+  'response_policy:all_succeeded': /^(ping|mset|flush.*|script.(flush|load)|client.setinfo)$/,
   'response_policy:one_succeeded': /^script.kill$/,
   'response_policy:agg_logical_and': /^script.exists$/,
   'response_policy:agg_min': /^(msetnx|wait)$/,
@@ -71,7 +71,8 @@ const uses: Traits = {
   'RO access': /^(m?get|getrange|substr|p?ttl|p?expiretime|copy|eval(sha)?_ro)$/,
   'RW access update': /^(getset|getex|(in|de)cr.*|eval(sha)?)$/,
   'RW access update variable_flags': /^set$/,
-  'RW access delete': /^(getdel|delex|rename(nx)?)$/,
+  'RW access delete': /^(getdel|rename(nx)?)$/,
+  'RW delete variable_flags': /^delex$/,
   'RW insert': /^append$/,
   'RW update': /^(setrange|persist|p?expire(at)?)$/,
   'OW update': /^(p?setex|mset|rename|copy)$/,
@@ -80,13 +81,22 @@ const uses: Traits = {
   not_key: /^s((un)?subscribe|publish)$/,
 };
 
+const notes: Traits = {
+  'With GET it reads the key too': /^set$/,
+  'It may change when the key expires': /^getex$/,
+  'A script may read and write each key': /^eval$/,
+  'A script may read each key': /^eval_ro$/,
+};
+
 const fields = (values: Readonly<Record<string, Reply>>): Reply => new Fields(Object.entries(values));
 const search = (type: string, spec: Readonly<Record<string, number>>): Reply => fields({ type, spec: fields(spec) });
 
 export function keySpecsOf({ name, flags, keys: [first, last, keystep] }: Described): readonly Reply[] {
   const isCounted = flags.includes('movablekeys');
+  const [note] = traitsOf(notes, name);
   return traitsOf(uses, name).map((use, i) =>
     fields({
+      ...(note && { notes: note }),
       flags: marks(use.split(' ')),
       begin_search: search('index', { index: isCounted ? 2 : first + i }),
       find_keys: isCounted

@@ -4,6 +4,7 @@
  */
 
 import { redisCommands } from '../../../protocol/commands.js';
+import { respMessages } from '../../../protocol/resp.js';
 import { Refusal, type Rights, refusalOfResp, wordsOf } from '../../../protocol/rights.js';
 import { owe, read } from '../../lua/debt.js';
 import { flushProblem, matches, prefixOf, scanned, scanOf } from '../listing.js';
@@ -286,9 +287,13 @@ function databaseProblem(word: string): Failure | undefined {
   return number === 0n ? undefined : new Failure('ERR DB index is out of range');
 }
 
-function delex(view: View, [, key, option, value]: readonly string[]): Result {
+function delex(view: View, words: readonly string[]): Result {
+  if (words.length !== 2 && words.length !== 4) return wrongNumber('delex');
+  const [, key, option, value] = words;
   const condition = option?.toUpperCase();
-  if (condition !== undefined && (value === undefined || !/^(IFEQ|IFNE)$/.test(condition))) return syntaxError;
+  if (condition === 'IFDEQ' || condition === 'IFDNE') return syntaxError;
+  if (condition !== undefined && !/^(IFEQ|IFNE)$/.test(condition))
+    return view.get(key!) === null ? 0 : new Failure(respMessages.badCondition.slice(1));
   return holds(condition, value ?? '', view.get(key!)) && view.delete(key!) ? 1 : 0;
 }
 
