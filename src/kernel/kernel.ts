@@ -127,6 +127,7 @@ export function attachKernel({ module, memory }: SharedKernel, own: number): Ker
 }
 
 function newMemory(): WasmMemory {
+  if (wasm === undefined) throw new RangeError('the store needs WebAssembly: run Node.js without --jitless');
   try {
     return new wasm.Memory({ initial: INITIAL_PAGES, maximum: MAXIMUM_PAGES, shared: true });
   } catch (error) {

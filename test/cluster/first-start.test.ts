@@ -252,6 +252,12 @@ describe('a node that cannot start says why in one line, and exits', () => {
     expectOneLine(run.stderr, new RegExp(String(port)));
   });
 
+  it('with 1 and the flag, if Node.js runs without WebAssembly', async () => {
+    const run = await runProgram(['--port', String(await freePort())], { cwd: folder(), nodeArgs: ['--jitless'] });
+    expect(run.code).toBe(1);
+    expect(run.stderr).toMatch(/the store needs WebAssembly: run Node.js without --jitless\n$/);
+  });
+
   it.each([
     ['an unknown flag', ['--nope'], /--nope/],
     ['a port that is none', ['--port', 'x'], /--port/],
