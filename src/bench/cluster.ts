@@ -16,12 +16,13 @@
  * Other clients of the cluster make the numbers differ.
  */
 import type { Address } from '../client/address.js';
-import { loginFor } from '../client/login.js';
-import { usualTls } from '../client/tls.js';
+import { loginFor, useLogin } from '../client/login.js';
+import { useTls, usualTls } from '../client/tls.js';
 import type { LoadOptions, LoadResult } from './load.js';
 import { runLoadProcesses } from './load-process.js';
 import { freePorts, type NodeCounters, startBare, startCluster, statusOf } from './local-cluster.js';
 import { type Machine, machine, machineLine } from './machine.js';
+import type { Service } from './program.js';
 import { median, progress, short, table } from './statistics.js';
 
 export interface BenchClusterOptions
@@ -75,8 +76,7 @@ export async function benchCluster(given: readonly Address[], options: BenchClus
   const load = { ...settings, seconds, warmupSeconds: WARMUP_SECONDS };
   // The servers end with this process.
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(130));
-  if (given.length === 0) progress('starting three local nodes');
-  const local = given.length === 0 ? await startCluster() : undefined;
+  const local = given.length === 0 ? await startPlainCluster() : undefined;
   if (secure) progress('starting three local nodes with TLS');
   const secured = secure ? await startCluster({ tls: true, user: true }) : undefined;
   const bare = baseline ? await startBare(await freePorts(1)) : undefined;
@@ -102,6 +102,14 @@ export async function benchCluster(given: readonly Address[], options: BenchClus
     await secured?.stop();
     await local?.stop();
   }
+}
+
+/** The certificates and the user that this process was given are for another cluster. */
+function startPlainCluster(): Promise<Service> {
+  useTls(undefined);
+  useLogin(() => undefined);
+  progress('starting three local nodes');
+  return startCluster();
 }
 
 async function measure(target: ClusterRun['target'], options: LoadOptions): Promise<ClusterRun> {

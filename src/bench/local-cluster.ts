@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { Address } from '../client/address.js';
 import { ask } from '../client/connection.js';
-import { Program, type Service, serve } from './program.js';
+import { ownEnvironment, Program, type Service, serve } from './program.js';
 
 const program = fileURLToPath(new URL('../cli/main.js', import.meta.url));
 const ANSWER_MS = 5_000;
@@ -101,7 +101,7 @@ function run(args: readonly string[], input = '', env: Readonly<Record<string, s
   const { status, stderr } = spawnSync(process.execPath, [program, ...args], {
     input,
     encoding: 'utf8',
-    env: { ...process.env, ...env },
+    env: { ...ownEnvironment(), ...env },
   });
   if (status !== 0) throw new Error(`bench cluster: ${args.slice(0, 2).join(' ')} failed: ${stderr.trim()}`);
 }

@@ -24,6 +24,14 @@ process.once('exit', () => {
   for (const folder of folders) remove(folder);
 });
 
+/** Variables that tell where the user's own cluster is, and how to get into it. */
+const ofOtherCluster = /^DISTRIBUTED_(HOST|JOIN|PEERS|USER|PASSWORD|TOKEN|TLS|TLS_.*)$/;
+
+/** The environment of the programs that a benchmark starts. Settings such as DISTRIBUTED_STORE pass. */
+export function ownEnvironment(): NodeJS.ProcessEnv {
+  return Object.fromEntries(Object.entries(process.env).filter(([name]) => !ofOtherCluster.test(name)));
+}
+
 export class Program {
   readonly #name: string;
   readonly #child: ChildProcess;
@@ -33,7 +41,11 @@ export class Program {
   private constructor(command: string, args: readonly string[], folder: string) {
     this.#name = basename(command);
     // The channel ends programs of this project even if this process is killed.
-    this.#child = spawn(command, args, { cwd: folder, stdio: ['ignore', 'pipe', 'pipe', 'ipc'] });
+    this.#child = spawn(command, args, {
+      cwd: folder,
+      env: ownEnvironment(),
+      stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
+    });
     this.#child.on('error', () => {});
     running.add(this.#child);
   }

@@ -592,8 +592,8 @@ function addBenchStore(bench: Command): void {
 
 const benchClusterHelp = `
 Each client sends its next request when it has the reply to the last one (closed loop). The clients
-run in a separate process. Without addresses, the benchmark starts three nodes, and stops them
-afterwards.
+run in a separate process. Without addresses, the benchmark starts three nodes without TLS or users,
+and stops them afterwards.
 
 Examples:
   distributed bench cluster --baseline

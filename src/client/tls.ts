@@ -24,7 +24,7 @@ export interface TlsOptions {
 let usual: TlsOptions | undefined;
 
 /** Encrypts all connections of this process whose address has no options of its own. */
-export function useTls(options: TlsOptions): void {
+export function useTls(options: TlsOptions | undefined): void {
   usual = options;
 }
 

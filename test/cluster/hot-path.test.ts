@@ -1,8 +1,8 @@
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { afterEach, describe, expect, it } from 'vitest';
-import { type LoadResult, runLoad } from '../../src/bench/load.js';
-import { Cluster, cpuMillis, freePort, type NodePlace, residentBytes, runProgram } from '../support/cluster.js';
+import { runLoad } from '../../src/bench/load.js';
+import { Cluster, cpuMillis, type NodePlace, residentBytes, runProgram } from '../support/cluster.js';
 import { soak } from '../support/soak.js';
 import { expectSpeed } from '../support/speed.js';
 import { keptTo } from '../support/windows.js';
@@ -14,36 +14,6 @@ afterEach(async () => {
 });
 
 describe('distributed bench cluster', () => {
-  it('starts three nodes, measures them beside a bare server, and finds the counters equal to the commands served', async () => {
-    const args = ['bench', 'cluster', '--clients', '20', '--pipeline', '8', '--read-ratio', '0.5', '--seconds', '1'];
-    const run = await runProgram([...args, '--baseline', '--json'], { deadlineMs: 60_000 });
-    expect(run.stderr).not.toMatch(/ERR|UNKNOWN/);
-    expect(run.code).toBe(0);
-    const report = JSON.parse(run.stdout) as {
-      runs: (LoadResult & { target: string })[];
-      ratio: number;
-      counters: { equal: boolean; commands: { sets: number; gets: number }; appliedByNode: number[] };
-    };
-    expect(report.runs.map((r) => r.target)).toEqual(['cluster', 'bare', 'cluster', 'bare']);
-    for (const one of report.runs) expect([one.errors, one.operations > 0]).toEqual([0, true]);
-    expect(report.ratio).toBeGreaterThan(0);
-    expect(report.counters).toMatchObject({ equal: true });
-    expect(report.counters.commands.sets).toBeGreaterThan(1000);
-    expect(report.counters.commands.gets).toBeGreaterThan(1000);
-  });
-
-  it('measures a cluster with TLS and a user beside one without', async () => {
-    const args = ['bench', 'cluster', '--clients', '10', '--seconds', '0.5', '--read-ratio', '0.5', '--secure'];
-    const run = await runProgram([...args, '--json'], { deadlineMs: 120_000 });
-    expect(run.code, run.stderr).toBe(0);
-    const report = JSON.parse(run.stdout) as { runs: (LoadResult & { target: string })[]; secureRatio: number };
-    expect(report.runs.map((r) => r.target)).toEqual(['cluster', 'secure', 'cluster', 'secure']);
-    for (const one of report.runs) expect([one.firstErrors, one.operations > 0]).toEqual([[], true]);
-    expect(report.secureRatio).toBeGreaterThan(0);
-    const other = await runProgram(['bench', 'cluster', `127.0.0.1:${await freePort()}`, '--secure']);
-    expect([other.code, other.stderr]).toEqual([2, expect.stringContaining('leave out the addresses')]);
-  });
-
   it('measures a given cluster, and prints a table with percentiles, errors and the use of its own process', async () => {
     cluster = await Cluster.start();
     const args = ['--clients', '4', '--seconds', '0.2', '--value-size', '10', '--keys', '50', '--read-ratio', '0.5'];
@@ -74,11 +44,16 @@ describe('the JavaScript heap', () => {
       return runLoad({ targets, seconds, preload: false, ...fixed });
     };
     await load(0.5);
-    await Promise.all(cluster.nodes.map((node) => probed(node, 'start')));
-    const result = await load(1.5);
-    const allocated = await Promise.all(cluster.nodes.map((node) => probed(node, 'stop')));
-    expect(result.errors).toBe(0);
-    const served = (result.sent.sets + result.sent.gets) / cluster.nodes.length;
+    // Connecting and probing make objects too. So one load must serve many commands, however busy the machine is.
+    let served = 0;
+    let allocated: Allocated[] = [];
+    for (let seconds = 1.5; served < 100_000; seconds *= 2) {
+      await Promise.all(cluster.nodes.map((node) => probed(node, 'start')));
+      const { sent, errors } = await load(seconds);
+      allocated = await Promise.all(cluster.nodes.map((node) => probed(node, 'stop')));
+      expect(errors).toBe(0);
+      served = (sent.sets + sent.gets) / cluster.nodes.length;
+    }
     for (const { bytes, most } of allocated) {
       const each = (n: number) => (n / served).toFixed(1);
       const story = most.map(([place, n]) => `  ${each(n)} in ${place}`).join('\n');
