@@ -22,18 +22,31 @@ const slow = [
   ...named('raft', 'simulation'),
   ...named('store', 'wasm-memory', 'wasm-room'),
 ];
+/** These files load the machine for most of their time. Two at once use the time in which one waits for an election. */
+const loads = named(
+  'cluster',
+  'bank',
+  'durability',
+  'exactly-once',
+  'full-disk',
+  'hot-path',
+  'linearizable',
+  'membership',
+);
 /** Each of these files takes the whole machine. */
-const loads = [
-  ...named('cluster', 'bank', 'durability', 'endurance', 'exactly-once', 'full-disk', 'hot-path'),
-  ...named('cluster', 'linearizable', 'membership'),
-  ...named('sim', 'simulation.long'),
-];
+const endurance = named('cluster', 'endurance');
+const alone = [...endurance, ...named('sim', 'simulation.long')];
 
-/** These files run a second time, with TLS between the nodes and for their clients. */
-const encrypted = [
-  ...named('cluster', 'bank', 'durability', 'exactly-once', 'first-start', 'linearizable', 'membership'),
-  ...named('cluster', 'protocol', 'repair', 'snapshots', 'contention', 'listing.long', 'overload.long'),
-];
+/**
+ * The tests of clusters run a second time, with TLS between the nodes and for their clients. Not so these: the first
+ * two always have TLS, and the last one starts a released program, which has none.
+ */
+const once = named('cluster', 'exchange.long', 'return.long', 'upgrade.long');
+const setupFiles = ['test/support/encrypted.ts'];
+
+/** Groups run one after the other, and the projects of a group share its workers. */
+const group = (groupOrder: number, maxWorkers: number) => ({ maxWorkers, sequence: { groupOrder } });
+const except = (...lists: readonly string[][]): string[] => [...configDefaults.exclude, ...lists.flat()];
 
 export default defineConfig({
   test: {
@@ -44,44 +57,20 @@ export default defineConfig({
     experimental: { fsModuleCache: true, fsModuleCachePath: '.cache/vitest' },
     projects: [
       {
-        extends: true,
-        test: {
-          name: 'first',
-          include: ['test/**/*.test.ts'],
-          exclude: [...configDefaults.exclude, ...slow, ...loads],
-          // One more than a small machine has processors, because tests of terminals and sockets wait more than they
-          // work.
-          maxWorkers: 3,
-          // The files of a worker share their modules, so that it loads them once.
-          isolate: false,
-          sequence: { groupOrder: 0 },
-        },
+        name: 'first',
+        include: ['test/**/*.test.ts'],
+        exclude: except(slow, loads, alone),
+        // One worker more than a small machine has processors, because tests of terminals and sockets wait more than
+        // they work.
+        ...group(0, 3),
+        // The files of a worker share their modules, so that it loads them once.
+        isolate: false,
       },
-      {
-        extends: true,
-        test: {
-          name: 'slow',
-          include: slow,
-          exclude: [...configDefaults.exclude, ...loads],
-          maxWorkers: 3,
-          sequence: { groupOrder: 1 },
-        },
-      },
-      {
-        extends: true,
-        test: { name: 'loads', include: loads, maxWorkers: 1, fileParallelism: false, sequence: { groupOrder: 2 } },
-      },
-      {
-        extends: true,
-        test: {
-          name: 'encrypted',
-          include: encrypted,
-          setupFiles: ['test/support/encrypted.ts'],
-          maxWorkers: 1,
-          fileParallelism: false,
-          sequence: { groupOrder: 3 },
-        },
-      },
-    ],
+      { name: 'slow', include: slow, exclude: except(loads, alone), ...group(1, 3) },
+      { name: 'loads', include: loads, ...group(2, 2) },
+      { name: 'encrypted', include: named('cluster', '*'), exclude: except(once, alone), setupFiles, ...group(2, 2) },
+      { name: 'alone', include: alone, ...group(3, 1) },
+      { name: 'encrypted-alone', include: endurance, setupFiles, ...group(3, 1) },
+    ].map((test) => ({ extends: true, test })),
   },
 });

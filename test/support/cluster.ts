@@ -150,7 +150,8 @@ export class Program {
     this.child = spawn(command!, [...rest, ...(options.nodeArgs ?? []), options.program ?? program, ...args], {
       stdio: ['pipe', 'pipe', 'pipe', ...(options.ipc ? (['ipc'] as const) : [])],
       cwd: options.cwd ?? tmpdir(),
-      env: { ...process.env, ...options.env },
+      // The machine's own authorities play no part, and reading them slows down each start.
+      env: { ...process.env, NODE_EXTRA_CA_CERTS: undefined, ...options.env },
     });
     watchOver(this.child);
     this.child.stdout!.setEncoding('utf8').on('data', (text: string) => {
