@@ -135,7 +135,8 @@ import {
   usageText,
 } from './text';
 import { goneMessage } from './listing';
-import { answerStale, expectValue } from './published';
+import { answerStale, expectedBytes, expectReply } from './published';
+import { FRAME, isLong } from './redis/long-values';
 import { barrierCause, countCommand, keysCommand, rangeCommand } from './ranges';
 import { refusalOf, refuseFor } from './rights';
 import { delexCommand, encodeStep, expireCommand, stepsInForce } from './steps';
@@ -531,7 +532,7 @@ export function keyRead(c: usize, kind: u32): u32 {
   if (request == 0) return CAUSE_AGAIN;
   store<u32>(request, wordLength(key), 4);
   putWord(request + 8, key);
-  if (kind == GET) expectValue(c, request + 8, wordLength(key));
+  if (kind == GET) expectReply(expectedBytes(c, request + 8, wordLength(key)));
   return CAUSE_NONE;
 }
 
@@ -560,6 +561,9 @@ export function keysRead(c: usize, code: u32, kind: u32): u32 {
   if (inTransaction(c)) return txnKeys(c, code);
   const cause = readCause(c);
   if (cause != CAUSE_NONE) return cause;
+  const expected = kind == MGET ? expectedOfKeys(c) : 0;
+  // An entry has no room for a long reply, so the read waits for the writes before it.
+  if (expected != 0 && isLong(c, expected + FRAME * wordCount())) return CAUSE_IDLE;
   const bytes = <u32>keysBytes(4);
   const request = joinRequest(c, kind, 8 + bytes);
   if (request == 0) return CAUSE_AGAIN;
@@ -569,10 +573,17 @@ export function keysRead(c: usize, code: u32, kind: u32): u32 {
     const key = word(i);
     store<u32>(to, wordLength(key));
     putWord(to + 4, key);
-    if (kind == MGET) expectValue(c, to + 4, wordLength(key));
     to += 4 + pad4(wordLength(key));
   }
+  expectReply(<u32>expected);
   return CAUSE_NONE;
+}
+
+/** `expectedBytes` of all keys of the command. */
+function expectedOfKeys(c: usize): u64 {
+  let bytes: u64 = 0;
+  for (let i: u32 = 1, n = wordCount(); i < n; i++) bytes += expectedBytes(c, wordStart(word(i)), wordLength(word(i)));
+  return bytes;
 }
 
 function beginCommand(c: usize): u32 {

@@ -4,7 +4,7 @@ import { C_WROTE, conn, connFlags, IS_WRITING } from './conn';
 import { count, F_OPEN_REPLIES, F_READS } from './front';
 import { replyBytes, replyOver } from './output';
 import { txnBegin } from './txn';
-import { ERROR_READ_LOST, ERROR_REQUESTS_FULL } from '../apply/errors';
+import { ERROR_READ_LOST, ERROR_REPLY_TOO_LONG, ERROR_REQUESTS_FULL } from '../apply/errors';
 import { putBytesAt, putDone, putError, putInteger, putNil, putNote, REVISION } from '../apply/outcomes';
 import { lookUp, readInteger, wallKnown } from '../apply/reads';
 import { ANSWERED, BEGIN, EXPIRES, GET, KEYS, MGET, requestKind, requestSlot, WATCH } from '../apply/requests';
@@ -13,6 +13,7 @@ import { recValue, recValueLen } from '../table/record';
 import { published } from '../table/version';
 import { OWN } from '../layout';
 import { ownOutcome } from './said';
+import { answerLong, isLong } from './redis/long-values';
 import { failWatch, noteWatched } from './redis/watch';
 
 /** Says the value of a record that may be 0. */
@@ -75,8 +76,13 @@ function answerMany(slot: u32, request: usize, most: u32): bool {
     sayValue(ownOutcome(), record);
     addElement(c, i++);
   }
-  endList(c, i);
-  countReply(c, true);
+  if (isLong(c, replyBytes())) {
+    dropList();
+    if (!answerLong(c, request + 8, end)) refuseRead(request, ERROR_REPLY_TOO_LONG, true);
+  } else {
+    endList(c, i);
+    countReply(c, true);
+  }
   count(OWN + F_READS);
   return true;
 }
@@ -101,14 +107,15 @@ export function answerStale(c: usize, key: usize, length: u32): u32 {
   return replyNow(c);
 }
 
-/**
- * Adds the expected size of the reply to those of the open entry, if a read of this value will join the entry because
- * the connection is writing.
- */
-export function expectValue(c: usize, key: usize, length: u32): void {
-  if ((connFlags(c) & IS_WRITING) == 0) return;
+/** The expected bytes of a value, if its read will join the open entry because the connection is writing; else 0. */
+export function expectedBytes(c: usize, key: usize, length: u32): u32 {
+  if ((connFlags(c) & IS_WRITING) == 0) return 0;
   // The connection may have just written the value itself.
-  const bytes = max(load<u32>(c, C_WROTE), publishedLength(key, length));
+  return max(load<u32>(c, C_WROTE), publishedLength(key, length));
+}
+
+/** Adds to the expected size of the open entry's replies. */
+export function expectReply(bytes: u32): void {
   store<u32>(OWN, load<u32>(OWN, F_OPEN_REPLIES) + bytes, F_OPEN_REPLIES);
 }
 

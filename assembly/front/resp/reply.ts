@@ -47,7 +47,7 @@ const NULL_2: u64 = 0x0a0d312d24;
 const NO_LIST_2: u64 = 0x0a0d312d2a;
 const NULL_3: u32 = 0x0a0d5f;
 /** The longest head: a mark, an integer, \r\n. */
-const HEAD: u32 = 23;
+export const HEAD: u32 = 23;
 
 /** Writes the reply for an outcome. Returns the address after the outcome. */
 export function respReply(at: usize, isThree: bool): usize {
@@ -162,7 +162,7 @@ export function putBulk(p: usize, length: u32): void {
   wrote(at + length + 2);
 }
 
-function putNull(isThree: bool): void {
+export function putNull(isThree: bool): void {
   const at = reserve(8);
   store<u64>(at, isThree ? NULL_3 : NULL_2);
   wrote(at + (isThree ? 3 : 5));
