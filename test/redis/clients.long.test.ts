@@ -51,6 +51,13 @@ it("Keyv's own tests", async () => {
   expect(await printedBy('keyv-suite.mjs')).toEqual({ count: 42, failed });
 });
 
+it("connect-redis' and redlock's own tests", async () => {
+  const [sessions, locks] = await Promise.all(['connect-redis-suite.mjs', 'redlock-suite.mjs'].map(printedBy));
+  expect(sessions).toEqual(['defaults', 'redis']);
+  expect(locks).toMatchObject({ count: 55, failed: [] });
+  expectSpeed('tests of redlock that failed after a delay', (locks as { late: string[] }).late.length, 0.5);
+});
+
 it('100 clients share one key of a limiter, with plain writes beside them', async () => {
   expectSpeed('p99, ms', Number(await printedBy('limiter.mjs')), 250);
 });

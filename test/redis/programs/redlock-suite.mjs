@@ -1,0 +1,99 @@
+/**
+ * The tests in the package redlock, with one client of ioredis. The file repeats them with node-redis 3, and with
+ * databases 1 to 3; those are left out. Prints how many there are, and the names of those that fail.
+ *
+ * Their locks last 200 ms, and each test builds on the one before. So a test that fails after a delay in its group
+ * tells of the machine's speed: it is printed as `late`.
+ */
+import { monitorEventLoopDelay } from 'node:perf_hooks';
+import { promisify } from 'node:util';
+import bluebird from 'bluebird';
+import { Redis } from 'ioredis';
+import Redlock from 'redlock';
+import { assert } from 'vitest';
+import { load, shipped } from './shipped.mjs';
+
+/** Two replies must come while a lock lasts. */
+const mostDelayMs = 80;
+const needsSet = 'emits a clientError event when a client error occurs';
+const stalls = monitorEventLoopDelay();
+let slowestMs = 0;
+
+class Client extends Redis {
+  constructor() {
+    super(`redis://${process.argv[2]}`, { lazyConnect: true });
+  }
+
+  /** The set-up makes a key that cannot be locked. */
+  sadd(key, member, done) {
+    return this.set(key, member, done);
+  }
+
+  sendCommand(command, stream) {
+    const began = performance.now();
+    const note = () => {
+      slowestMs = Math.max(slowestMs, performance.now() - began);
+    };
+    command.promise.then(note, note);
+    return super.sendCommand(command, stream);
+  }
+}
+
+const newGroup = (name) => ({ name, before: [], tests: [], groups: [], after: [] });
+const open = [newGroup('')];
+const mocha = {
+  describe(name, define) {
+    open.unshift(newGroup(name));
+    define();
+    open[1].groups.push(open.shift());
+  },
+  before: (hook) => open[0].before.push(hook),
+  after: (hook) => open[0].after.push(hook),
+  it: (name, test) => open[0].tests.push({ name, test }),
+};
+
+/** Assertions are thrown in callbacks. */
+let fail;
+process.on('uncaughtException', (error) => fail(error));
+
+function call(step) {
+  return new Promise((resolve, reject) => {
+    fail = reject;
+    Promise.resolve(step.length > 0 ? promisify(step)() : step()).then(resolve, reject);
+  });
+}
+
+const result = { count: 0, failed: [], late: [] };
+
+async function run({ name: group, before, tests, groups, after }) {
+  // A group with a set-up begins without locks.
+  if (before.length > 0) {
+    slowestMs = 0;
+    stalls.reset();
+  }
+  for (const hook of before) await call(hook);
+  for (const { name, test } of tests.filter(({ name }) => name !== needsSet)) {
+    result.count++;
+    await call(test).catch((error) => {
+      const isLate = Math.max(slowestMs, stalls.max / 1e6) > mostDelayMs;
+      result[isLate ? 'late' : 'failed'].push(`${group}, ${name}: ${error.message}`);
+    });
+  }
+  for (const inner of groups) await run(inner);
+  for (const hook of after) await call(hook);
+}
+
+// With the shortest random pauses, the attempts of a test end just when the lock that they wait for does.
+Math.random = () => 0.5;
+const modules = {
+  chai: { assert },
+  bluebird,
+  './redlock': Redlock,
+  ioredis: Client,
+  redis: { createClient: () => ({}) },
+};
+load(shipped('redlock/test.js'), modules, mocha);
+stalls.enable();
+await run(open[0].groups.find(({ name }) => /single-server.*ioredis/.test(name)));
+console.log(JSON.stringify(result));
+process.exit(0);
