@@ -68,10 +68,7 @@ export async function startCluster({ ports, tls, user }: ClusterOptions = {}): P
   let access: Partial<Address> = {};
   let leader = 1;
   const service = await serve(own, async (folder) => {
-    if (tls) {
-      makeCertificates(folder, own.length);
-      access = { tls: { ca: readFileSync(join(folder, 'certs', 'ca.pem'), 'utf8') } };
-    }
+    if (tls) access = makeCertificates(folder, own.length);
     const nodes = await Promise.all(
       own.map((port, i) => {
         const place = ['--id', `${i + 1}`, '--port', `${port}`, '--data-dir', join(folder, `node-${i + 1}`)];
@@ -89,11 +86,28 @@ export async function startCluster({ ports, tls, user }: ClusterOptions = {}): P
 }
 
 /** Starts a bare Node.js server (bare-server.ts). */
-export function startBare(ports: readonly number[]): Promise<Service> {
+export async function startBare(ports: readonly number[], { tls = false } = {}): Promise<Service> {
   const server = fileURLToPath(new URL('./bare-server.js', import.meta.url));
-  return serve(ports, async (folder) => [
-    await Program.start(process.execPath, [server, `${ports[0]}`], folder, 'ready'),
-  ]);
+  let access: Partial<Address> = {};
+  const service = await serve(ports, async (folder) => {
+    if (tls) access = makeCertificates(folder, 1);
+    const files = tls ? ['certs/node-1.pem', 'certs/node-1.key'] : [];
+    return [await Program.start(process.execPath, [server, `${ports[0]}`, ...files], folder, 'ready')];
+  });
+  return { ...service, targets: service.targets.map((target) => ({ ...target, ...access })) };
+}
+
+/** Starts three bare replicas (bare-replica.ts), which need four ports. */
+export function startBareReplicas([peerPort, ...ports]: readonly number[]): Promise<Service> {
+  const replica = fileURLToPath(new URL('./bare-replica.js', import.meta.url));
+  return serve(ports, async (folder) => {
+    const programs: Program[] = [];
+    for (const [i, port] of ports.entries()) {
+      const args = [replica, `${port}`, `${peerPort}`, i === 0 ? 'leader' : 'follower'];
+      programs.push(await Program.start(process.execPath, args, folder, 'ready'));
+    }
+    return programs;
+  });
 }
 
 /** Runs a command of this program. Throws what it says if it fails. */
@@ -106,10 +120,12 @@ function run(args: readonly string[], input = '', env: Readonly<Record<string, s
   if (status !== 0) throw new Error(`bench cluster: ${args.slice(0, 2).join(' ')} failed: ${stderr.trim()}`);
 }
 
-function makeCertificates(folder: string, nodes: number): void {
+/** Returns what a client needs to trust them. */
+function makeCertificates(folder: string, nodes: number): Partial<Address> {
   const dir = ['--dir', join(folder, 'certs')];
   run(['cert', 'ca', ...dir]);
   for (let id = 1; id <= nodes; id++) run(['cert', 'node', `${id}`, '127.0.0.1', ...dir]);
+  return { tls: { ca: readFileSync(join(folder, 'certs', 'ca.pem'), 'utf8') } };
 }
 
 function tlsFlags(folder: string, name: string): string[] {

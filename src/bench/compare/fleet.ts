@@ -3,7 +3,7 @@
  * that it is warm: compiled code makes Node.js several times as fast as new processes are.
  */
 import { join } from 'node:path';
-import { freePorts, startBare, startCluster } from '../local-cluster.js';
+import { freePorts, startBare, startBareReplicas, startCluster } from '../local-cluster.js';
 import { Program, type Service, serve } from '../program.js';
 import type { LoadProtocol } from '../protocols/protocol.js';
 import { howToInstall, type ProgramName, versionOf } from './programs.js';
@@ -18,6 +18,8 @@ export const serviceNames = {
   redisDisk: 'Redis, appendfsync always',
   redisMemory: 'Redis, in memory',
   bare: 'a bare Node.js server',
+  bareEncrypted: 'a bare Node.js server, TLS',
+  bareReplicas: '3 bare replicas',
 } as const;
 export type ServiceName = keyof typeof serviceNames;
 
@@ -116,4 +118,6 @@ const starters: Record<ServiceName, (ports: (count: number) => Promise<readonly 
   redisDisk: async (ports) => startRedis(await ports(1), ['--appendonly', 'yes', '--appendfsync', 'always']),
   redisMemory: async (ports) => startRedis(await ports(1), ['--appendonly', 'no']),
   bare: async (ports) => startBare(await ports(1)),
+  bareEncrypted: async (ports) => startBare(await ports(1), { tls: true }),
+  bareReplicas: async (ports) => startBareReplicas(await ports(4)),
 };
