@@ -1,5 +1,5 @@
 /**
- * Interfaces to the outside world: clock, timers, randomness, network and disk.
+ * Interfaces to the outside world: clock, timers, randomness, network, disk and threads.
  *
  * Raft, log, store, protocol, transport and node reach the outside only through an `Env`. So the same code runs on real
  * sockets and files (`src/env/real-*.ts`) and on simulated ones (`src/sim/`), where one seed determines every event.
@@ -230,6 +230,41 @@ export interface Secrets {
   stretch(password: Uint8Array, salt: Uint8Array, done: (key: Uint8Array) => void): void;
 }
 
+/** What a task knows of the thread on which it runs. */
+export interface ThreadContext {
+  /** The size of the stack, which may be less than the task has asked for. */
+  readonly stackMb: number;
+  /**
+   * The task calls this every few milliseconds, with an estimate of its time so far that is the same on every machine.
+   * False: it must return, and its output is dropped.
+   */
+  mayGoOn(workedMs: number): boolean;
+}
+
+/** A function that only computes. Its input and output are copied, as by `structuredClone`. */
+export interface ThreadTask<Input, Output> {
+  /** The URL of a module that exports `run` under the function's own name. */
+  readonly module: string;
+  readonly run: (input: Input, context: ThreadContext) => Output;
+  readonly heapMb: number;
+  readonly stackMb: number;
+}
+
+export type ThreadEnd = { readonly end: 'time' | 'memory' } | { readonly end: 'error'; readonly message: string };
+export type ThreadResult<Output> = { readonly output: Output } | ThreadEnd;
+
+export interface Thread<Input, Output> {
+  /** Runs the task, and ends it after `mostMs`. Starts the thread if needed. Only one call may be under way. */
+  call(input: Input, mostMs: number, done: (result: ThreadResult<Output>) => void): void;
+  /** Ends the thread until the next call. A call that is under way calls nothing back. */
+  stop(): void;
+}
+
+export interface Threads {
+  /** Costs nothing before the first call. */
+  open<Input, Output>(task: ThreadTask<Input, Output>): Thread<Input, Output>;
+}
+
 export interface Env {
   readonly clock: Clock;
   readonly timers: Timers;
@@ -237,4 +272,5 @@ export interface Env {
   readonly secrets: Secrets;
   readonly network: Network;
   readonly disk: Disk;
+  readonly threads: Threads;
 }

@@ -4,6 +4,7 @@ import { systemNames } from './names.js';
 import { realDisk } from './real-disk.js';
 import { realNetwork } from './real-network.js';
 import { realSecrets } from './real-secrets.js';
+import { realThreads } from './real-threads.js';
 import { realClock, realRandom, realTimers } from './real-time.js';
 import type { RealTls } from './real-tls.js';
 
@@ -12,5 +13,13 @@ import type { RealTls } from './real-tls.js';
  */
 export function realEnv(tls?: RealTls): Env {
   const network = realNetwork(systemNames, tls);
-  return { clock: realClock, timers: realTimers, random: realRandom, secrets: realSecrets, network, disk: realDisk() };
+  return {
+    clock: realClock,
+    timers: realTimers,
+    random: realRandom,
+    secrets: realSecrets,
+    network,
+    disk: realDisk(),
+    threads: realThreads,
+  };
 }

@@ -542,6 +542,7 @@ export class Node {
     this.#everySecond.cancel();
     this.#expiry.stop();
     this.snapshots.stop();
+    this.procedures.threads.stop();
   }
 
   /** Hands over, accepts no new work, and finishes the rest within `graceMs`, or answers it without an outcome. */
@@ -550,6 +551,7 @@ export class Node {
     const { raft, connections } = this;
     if (raft?.role === 'leader' && raft.chooseSuccessor() !== 0) await handOver(this, 0, handOverMs);
     if (this.#stopped) return;
+    this.procedures.threads.stop();
     connections.stop();
     const deadline = this.now() + graceMs;
     this.wake();

@@ -29,6 +29,7 @@ import { EventQueue, type SimEvent } from './event-queue.js';
 import { diskOfProcess } from './host-disk.js';
 import { SimNetwork } from './network.js';
 import { SeededRandom } from './random.js';
+import { simThreads } from './threads.js';
 import { Trace } from './trace.js';
 
 /** The wall-clock time at which the world begins: 2025-01-01. */
@@ -277,7 +278,15 @@ export class SimHost {
     const alive = (): boolean => this.life === life;
     const timers = this.#timersOf(alive);
     const secrets = secretsWith((call) => void timers.after(passwordMs, call));
-    return { clock: this.clock, timers, random, secrets, network, disk: diskOfProcess(disk, alive) };
+    return {
+      clock: this.clock,
+      timers,
+      random,
+      secrets,
+      network,
+      disk: diskOfProcess(disk, alive),
+      threads: simThreads(timers),
+    };
   }
 
   /** From now on, the clock gains `drift` ms in each ms; 0.01 is one per cent fast. Active timers do not change. */

@@ -5,6 +5,8 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { afterEach, describe, expect, it } from 'vitest';
+import { request } from '../redis/fixtures.js';
+import { RespConnection } from '../redis/play.js';
 import { freePort, removeFolder, temporaryFolder, until } from '../support/cluster.js';
 import { exchange } from '../support/line-client.js';
 
@@ -167,6 +169,10 @@ describe('the package', () => {
     expect(
       execFileSync(process.execPath, ['--input-type=module', '-e', program], { cwd: there, encoding: 'utf8' }),
     ).toBe('b\n');
+    const redis = new RespConnection(port);
+    redis.send(request('EVAL', "for i = 1, 3e5 do end return 'on a thread'", '0'));
+    expect(await redis.reply()).toContain('on a thread');
+    redis.close();
     node.signal('SIGTERM');
     expect(await node.exited).toBe(0);
 

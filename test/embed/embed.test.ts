@@ -72,6 +72,17 @@ describe('an embedded node', () => {
     client.close();
   });
 
+  test('runs long scripts, and stops while one has no end', async () => {
+    const node = await start();
+    const port = Number(node.address.split(':')[1]);
+    const [endless, other] = [new RespConnection(port), new RespConnection(port)];
+    endless.send(request('EVAL', 'while true do end', '0'));
+    other.send(request('EVAL', 'for i = 1, 3e5 do end return 7', '0'));
+    expect(await other.reply()).toBe(':7\r\n');
+    await node.stop();
+    expect(await endless.reply()).toMatch(/^-.*; nothing was done/);
+  });
+
   test('goes on while the program is busy, and loses nothing when it starts again', async () => {
     const dataDir = newFolder();
     const first = await start({ dataDir });

@@ -7,9 +7,9 @@ const get: Work = { keys: ['k'], run: (view) => ({ reply: view.get('k'), message
 /** `read` gives the value of the key. `after` is called when the connections are given back. */
 function atomicWith(read: () => string, after = () => {}): Atomic {
   const ask: AtomicTools['ask'] = async (...commands) => commands.map(([name]) => (name === 'MGET' ? [read()] : 'OK'));
-  const tools = { ask, now: () => 0 } as AtomicTools;
+  const tools = { ask, now: () => 0, random: { float: () => 0.5 } } as AtomicTools;
   return new Atomic({
-    use: (work) => work(tools).then(after),
+    use: (work) => work(tools).finally(after),
     atLeader: async () => undefined,
     time: () => 0,
     sleep: async () => {},

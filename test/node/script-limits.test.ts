@@ -1,22 +1,23 @@
-/** Mistaken scripts end after little work, alone or many at once. Clocks here are the test's own. */
+/** All work of a script counts as steps, so that it leaves the node's thread in time. */
 import { expect, it } from 'vitest';
+import { Budget } from '../../src/node/lua/budget.js';
 import type { Client } from '../../src/node/redis/clients.js';
 import { Cursors, type Tools } from '../../src/node/redis/listing.js';
 import { exec } from '../../src/node/redis/multi.js';
 import { encode } from '../../src/node/redis/reply.js';
 import { Atomic, type AtomicTools, type Work } from '../../src/node/redis/scripts/atomic.js';
-import { problemOf, runScript } from '../../src/node/redis/scripts/run.js';
+import { overrun, runScript } from '../../src/node/redis/scripts/run.js';
 import { View } from '../../src/node/redis/scripts/view.js';
 
 const keys = Array.from({ length: 1_000 }, (_, i) => `key:${i}`).sort();
 
-function viewOf(time = () => 0): View {
+function viewOf(): View {
   const state = { values: new Map([['k', null]]), deadlines: new Map(), count: 0, ranges: new Map([['', keys]]) };
-  return new View(state, 0, { random: { float: () => 0.5 }, cursors: new Cursors(), time });
+  return new View(state, 0, { random: { float: () => 0.5 }, cursors: new Cursors() });
 }
 
 const run = (source: string, view = viewOf()) =>
-  runScript({ source, keys: [], args: [], isReadOnly: false, rights: 'all' }, view);
+  runScript({ source, keys: [], args: [], isReadOnly: false, rights: 'all' }, view, new Budget(5_000_000));
 const reply = (source: string, view = viewOf()) => encode(run(source, view).reply, false).slice(0, 200);
 
 /** The steps of one more round of a loop. */
@@ -50,7 +51,7 @@ it.each(["s = s .. 'x'", 's:sub(i, i)'])('%s copies nothing, and is cheap', (bod
   expect(stepsOf(body)).toBeLessThan(20);
 });
 
-// Replies of Redis. They are not among the recorded cases: on a busy machine a node's clock would end the scripts.
+// Replies of Redis.
 it.each([
   ['local n=0 for i=1,1000000 do n=n+i end return n', ':500000500000\r\n'],
   ['local function f(n,s) if n==0 then return s end return f(n-1,s+n) end return f(50000,0)', ':1250025000\r\n'],
@@ -80,30 +81,8 @@ it.each([
      return {redis.sha1hex(p),redis.sha1hex(cmsgpack.pack(cmsgpack.unpack(p)))}`,
     '*2\r\n$40\r\n75f500bd7bd8c32a8ecacb933f43815e2d2a6ddf\r\n$40\r\n73df6740138d588eb1c60b0a75c2761e13d623ee\r\n',
   ],
-])('the steps are enough for %s', (source, result) => {
+])('the steps of a medium script are enough for %s', (source, result) => {
   expect(reply(source)).toBe(result);
-});
-
-it('a slow machine ends a script before its steps are used up, and nothing has changed', () => {
-  let now = 0;
-  const view = viewOf(() => (now += 10));
-  const source = "redis.call('set', 'k', 1) while true do pcall(function() while true do end end) end";
-  expect(reply(source, view)).toBe('-ERR the script took more than 150 ms\r\n');
-  expect(view.changes).toEqual([]);
-});
-
-it('one pause of the process ends no script', () => {
-  let looks = 0;
-  expect(
-    reply(
-      'for i = 1, 1e5 do end return 1',
-      viewOf(() => (++looks > 3 ? 5_000 : 0)),
-    ),
-  ).toBe(':1\r\n');
-});
-
-it('a script of too many tokens is not compiled', () => {
-  expect(problemOf(`return {${'1,'.repeat(100_000)}}`)?.text).toMatch(/too long/);
 });
 
 it.each([
@@ -115,7 +94,7 @@ it.each([
 ])('a reply of many times %s is refused', (element) => {
   const of = (count: number) => `local s, t = ('x'):rep(1e6), {} for i = 1, ${count} do t[i] = ${element} end return t`;
   expect(reply(of(9))).toMatch(/^-ERR reply of more than/);
-  expect(reply(of(600))).toMatch(/^-ERR the script took more than/);
+  expect(reply(of(600))).toMatch(/^-ERR reply of more than/);
 });
 
 /** The start of the reply to an EXEC of these commands. */
@@ -135,9 +114,9 @@ async function execOn(view: View, ...commands: readonly (readonly string[])[]): 
 
 it('the scripts of an EXEC share their steps, and take back that EXEC alone', async () => {
   const view = viewOf();
-  const long = ['eval', "redis.call('incr', 'k') for i = 1, 3e6 do end", '0'];
+  const long = ['eval', "redis.call('incr', 'k') for i = 1, 15e4 do end", '0'];
   expect(await execOn(view, long)).toBe('*1\r\n$-1\r\n');
-  expect(await execOn(view, ['incr', 'k'], long, long, ['incr', 'k'])).toMatch(/^-EXECABORT/);
+  expect(await execOn(view, ['incr', 'k'], long, long, ['incr', 'k'])).toBe(encode(overrun, false));
   expect(view.get('k')).toBe('1');
 });
 
@@ -150,7 +129,7 @@ it.each(['abcd', 'aaaa'])('the node pauses between long scripts on the keys %s',
   const events: string[] = [];
   const ask: AtomicTools['ask'] = async (...commands) => commands.map(([name]) => (name === 'MGET' ? [null] : 'OK'));
   const atomic = new Atomic({
-    use: (work) => work({ ask, now: () => 0 } as AtomicTools),
+    use: (work) => work({ ask, now: () => 0, random: { float: () => 0.5 } } as AtomicTools),
     atLeader: async () => undefined,
     time: () => 100 * events.length,
     sleep: () => new Promise(setImmediate).then(() => void events.push('pause')),

@@ -1,5 +1,6 @@
 /** What one script makes of its keys, and what its values become as a reply. */
 import { describe, expect, it } from 'vitest';
+import { Budget } from '../../src/node/lua/budget.js';
 import { Cursors } from '../../src/node/redis/listing.js';
 import { Recent } from '../../src/node/redis/recent.js';
 import { encode } from '../../src/node/redis/reply.js';
@@ -8,6 +9,8 @@ import { runScript } from '../../src/node/redis/scripts/run.js';
 import { View } from '../../src/node/redis/scripts/view.js';
 import type { RespValue } from '../../src/protocol/resp-client.js';
 
+const budget = () => new Budget(5_000_000, { depth: 1_000, mayGoOn: () => true });
+
 /** A View of one key. */
 function viewOf(value: string | null): View {
   const state = { values: new Map([['k', value]]), deadlines: new Map(), count: undefined, ranges: new Map() };
@@ -15,7 +18,7 @@ function viewOf(value: string | null): View {
 }
 
 function reply(source: string, view = viewOf(null)): string {
-  const { reply } = runScript({ source, keys: [], args: [], isReadOnly: false, rights: 'all' }, view);
+  const { reply } = runScript({ source, keys: [], args: [], isReadOnly: false, rights: 'all' }, view, budget());
   return Buffer.from(encode(reply, false), 'latin1').toString('utf8');
 }
 
@@ -46,7 +49,7 @@ it('scripts and cursors are kept up to a number of bytes, the newest ones', () =
 
 describe('a script that the node ends', () => {
   it.each([
-    ['takes too many steps', 'while true do end', /^-ERR the script took more than \d+ steps\r\n$/],
+    ['takes too many steps', 'while true do end', /^-ERR the script took too many steps/],
     ['unpacks what is nested too deep', 'cmsgpack.unpack(string.char(145):rep(1e5))', /^-ERR Maximum call stack/],
     ['has a long pattern', 'local s = ("a"):rep(20000) return s:match(s)', /^-ERR Maximum call stack/],
     ['returns too much', 'return ("x"):rep(9e6)', /^-ERR reply of more than/],
@@ -66,6 +69,7 @@ it('scripts whose changes are written do not run again, whatever fails after tha
   const tools = {
     random: { float: () => 0.5 },
     now: () => 0,
+    afterSoleTurn: async () => {},
     ask: async (...all: readonly (readonly string[])[]) => {
       written += all.filter(([name]) => name === 'EXEC').length;
       return all.map(([name]) => answers[name!] ?? 'OK');
@@ -82,7 +86,7 @@ it('scripts whose changes are written do not run again, whatever fails after tha
     time: () => 0,
     sleep: async () => {},
   });
-  const run = (view: View) => runScript(script, view);
+  const run = (view: View) => runScript(script, view, budget());
   const ends = await Promise.allSettled([1, 2].map(() => atomic.run({ keys: ['k'], run })));
   expect(ends.map(({ status }) => status)).toEqual(['rejected', 'rejected']);
   expect(written).toBe(1);

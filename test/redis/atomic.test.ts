@@ -121,5 +121,14 @@ it('tells a script how many clients on all nodes get its message, which leaves o
 
 it('ends a script whose reply has no end', async () => {
   const endless = 'local t = {} t[1], t[2] = t, t return t';
-  expect(await ask(connections[0]!, ['EVAL', endless, '0'])).toMatch(/^-ERR the script took more than \d+ (steps|ms)/);
+  expect(await ask(connections[0]!, ['EVAL', endless, '0'])).toMatch(/^-ERR (reply of more|the script took)/);
+});
+
+// Replies of Redis.
+it.each([
+  ["local n = 0 for i = 1, 20 do n = n + #('x'):rep(1e7) end return n", /^:200000000\r/],
+  ['local function f(n) return n == 0 and 0 or 1 + f(n - 1) end return f(15000)', /^:15000\r/],
+  ['local function f() return 1 + f() end return select(2, pcall(f))', /\nuser_script:1: stack overflow\r/],
+])('has the steps and the stack for %s', async (source, reply) => {
+  expect(await ask(connections[0]!, ['EVAL', source, '0'])).toMatch(reply);
 });

@@ -10,7 +10,7 @@ import type { Machine } from './machine.js';
 import {
   andValue,
   assignment,
-  type Box,
+  Box,
   BREAK,
   calling,
   constant,
@@ -247,7 +247,7 @@ class Compiler {
         if (values[0] === undefined) return undefined;
         control = values[0];
         slots.forEach((slot, i) => {
-          frame.slots[slot] = { value: values[i] };
+          frame.slots[slot] = new Box(values[i]);
         });
         const signal = block(frame);
         if (signal === BREAK) return undefined;
@@ -275,7 +275,7 @@ class Compiler {
       }) as [number, number, number?];
       for (let i = from; by > 0 ? i <= to : i >= to; i += by) {
         machine.step();
-        frame.slots[slot] = { value: i };
+        frame.slots[slot] = new Box(i);
         const signal = block(frame);
         if (signal === BREAK) return undefined;
         if (signal !== undefined) return signal;
@@ -300,7 +300,7 @@ class Compiler {
     const slot = this.#scope.declare(this.#name());
     const made = this.#function(false);
     return (frame) => {
-      const box: Box = { value: undefined };
+      const box = new Box(undefined);
       frame.slots[slot] = box;
       box.value = made.one(frame);
       return undefined;
@@ -315,7 +315,7 @@ class Compiler {
     return (frame) => {
       this.#machine.step(slots.length);
       const all = values(frame);
-      for (let i = 0; i < slots.length; i++) frame.slots[slots[i]!] = { value: all[i] };
+      for (let i = 0; i < slots.length; i++) frame.slots[slots[i]!] = new Box(all[i]);
       return undefined;
     };
   }
@@ -497,7 +497,7 @@ class Compiler {
         );
         return (...args) => {
           const slots: Box[] = [];
-          for (let i = 0; i < count; i++) slots.push({ value: args[i] });
+          for (let i = 0; i < count; i++) slots.push(new Box(args[i]));
           return resultOf(body({ slots, upvalues, rest: hasRest ? args.slice(count) : [] }));
         };
       },

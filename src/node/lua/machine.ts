@@ -2,7 +2,7 @@
  * What a running script may use up, and the operations of Lua that depend on the types of their values. A script cannot
  * stop the node: each of its steps counts, calls nest only so deep, and no string grows beyond a limit.
  */
-import { Budget } from './budget.js';
+import { type Budget, Overrun } from './budget.js';
 import { forgetDebt, noteJoined, read, takeDebt } from './debt.js';
 import {
   BadArgument,
@@ -11,7 +11,6 @@ import {
   LuaError,
   type LuaFunction,
   LuaTable,
-  ScriptEnd,
   toNumber,
   toText,
   typeOf,
@@ -20,8 +19,8 @@ import {
 
 /** Values that a function of a library can return, as in Redis. */
 export const mostResults = 8_000;
-/** The stack of JavaScript has room for little more. */
-const mostDepth = 1_000;
+/** Nested calls for which the stack of any thread has room. */
+const safeDepth = 200;
 /** Tables that an access may pass by `__index` or `__newindex`. */
 const mostHops = 100;
 const mostStringBytes = 16 * 1024 ** 2;
@@ -85,7 +84,7 @@ export class Machine {
   /** What the function that has just returned wants called in its place. */
   #tail: Call | undefined;
 
-  constructor(budget = new Budget()) {
+  constructor(budget: Budget) {
     this.#budget = budget;
     forgetDebt();
   }
@@ -146,7 +145,7 @@ export class Machine {
     this.unheard = isHeard ? undefined : callee;
     for (;;) {
       const called = this.#callable(callee, args, line, name);
-      if (this.#calls.push(line) > mostDepth) throw new ScriptEnd('stack overflow');
+      if (this.#calls.push(line) > safeDepth) this.#checkDepth(line);
       if (line > 0) this.#line = line;
       try {
         const result = called(...args);
@@ -161,6 +160,12 @@ export class Machine {
       ({ callee, args, line, name } = this.#tail);
       this.#tail = this.unheard = undefined;
     }
+  }
+
+  #checkDepth(line: number): void {
+    const { thread } = this.#budget;
+    if (!thread) throw new Overrun();
+    if (this.#calls.length > thread.depth) this.fail(line, 'stack overflow');
   }
 
   /** `return f()`: the call begins when the running function has returned, so a chain of them needs no stack. */

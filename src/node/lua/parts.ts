@@ -2,8 +2,12 @@
 import type { Call, Machine, Name } from './machine.js';
 import { isTrue, LuaTable, type Value } from './values.js';
 
-export interface Box {
-  value: Value;
+/** A class, so that V8 takes the field for any value. Literals became slow once a sum outgrew the small integers. */
+export class Box {
+  value: Value = undefined;
+  constructor(value: Value) {
+    this.value = value;
+  }
 }
 export interface Frame {
   readonly slots: Box[];

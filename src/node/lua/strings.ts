@@ -28,6 +28,13 @@ function offsetOf(position: number, length: number): number {
   return position < 0 ? Math.max(length + position, 0) : position - 1;
 }
 
+/** Changes the 26 letters from a code on. A regular expression would hold all its matches in memory at once. */
+function inOtherCase(text: string, first: number): string {
+  const bytes = Buffer.from(text, 'latin1');
+  for (let i = 0; i < bytes.length; i++) if (bytes[i]! >= first && bytes[i]! < first + 26) bytes[i]! ^= 0x20;
+  return bytes.toString('latin1');
+}
+
 /** What takes the place of a match in `gsub`. */
 function replacement(by: Value, { captures }: Match, whole: string, machine: Machine): string {
   let value: Value;
@@ -69,9 +76,9 @@ export function stringLibrary(machine: Machine): LuaTable {
 
   const functions: Readonly<Record<string, LuaFunction>> = {
     len: (...args) => [(typeof args[0] === 'string' ? args[0] : textAt(args, 1)).length],
-    lower: (...args) => [whole(args).replace(/[A-Z]+/g, (part) => part.toLowerCase())],
-    upper: (...args) => [whole(args).replace(/[a-z]+/g, (part) => part.toUpperCase())],
-    reverse: (...args) => [whole(args).split('').reverse().join('')],
+    lower: (...args) => [inOtherCase(whole(args), 0x41)],
+    upper: (...args) => [inOtherCase(whole(args), 0x61)],
+    reverse: (...args) => [Buffer.from(whole(args), 'latin1').reverse().toString('latin1')],
     rep: (...args) => {
       const [text, count] = [textAt(args, 1), Math.max(0, integerAt(args, 2))];
       machine.room(text.length * count);

@@ -12,6 +12,7 @@ import { Recent } from './recent.js';
 import { Failure, type Reply } from './reply.js';
 import type { Atomic, AtomicTools } from './scripts/atomic.js';
 import type { Scripts } from './scripts/scripts.js';
+import type { ScriptThreads } from './scripts/threads.js';
 import { integerIn } from './subcommands.js';
 
 /** Keys are bytes as Latin-1 text. */
@@ -28,6 +29,8 @@ export interface Tools extends AtomicTools {
   /** Any key; undefined when it found none, though there may be some. */
   randomKey(): string | undefined;
   readonly atomic: Atomic;
+  /** undefined: this runs for another member, which has threads of its own. */
+  readonly threads: ScriptThreads | undefined;
   /** What the client may do for which this runs. */
   readonly rights: Rights | 'all' | 'none';
   readonly scripts: Scripts;
@@ -160,6 +163,15 @@ export class Cursors {
 
   get(cursor: string): string | undefined {
     return this.#keys.get(cursor);
+  }
+
+  get all(): readonly (readonly [cursor: string, key: string])[] {
+    return this.#keys.all;
+  }
+
+  /** Takes over cursors from another thread. */
+  addAll(cursors: Iterable<readonly [cursor: string, key: string]>): void {
+    for (const [cursor, key] of cursors) this.#keys.add(cursor, key);
   }
 
   /** A cursor for the keys after this one. Clients take it as a number, which must be exact in JavaScript. */

@@ -10,15 +10,13 @@
  */
 
 import { redisCommands } from '../../protocol/commands.js';
-import { Budget } from '../lua/budget.js';
 import type { Client } from './clients.js';
 import type { Tools } from './listing.js';
-import { elementsIn, encode, Failure, mostReplyBytes, ok, Ready, type Reply, sizeOf } from './reply.js';
-import type { Message, Watched } from './scripts/atomic.js';
-import { callCommand } from './scripts/commands.js';
-import { runScript } from './scripts/run.js';
-import { findScripts, scriptOf } from './scripts/scripts.js';
-import type { View } from './scripts/view.js';
+import { elementsIn, encode, Failure, mostReplyBytes, ok, Ready, type Reply, type Status, sizeOf } from './reply.js';
+import type { Watched } from './scripts/atomic.js';
+import { Ended } from './scripts/lane.js';
+import { execTooLong, type Part } from './scripts/program.js';
+import { findScripts, scriptOf, transact } from './scripts/scripts.js';
 import { keysOf } from './subcommands.js';
 
 type Command = readonly string[];
@@ -26,7 +24,6 @@ type Command = readonly string[];
 type Replies = readonly (Reply | undefined)[] | Ready | Failure;
 
 const noReplies = new Ready('*-1\r\n');
-const tooLong = new Failure(`UNKNOWN EXEC took effect, but its reply has more than ${mostReplyBytes} bytes`);
 
 const nameOf = ([name]: Command): string => name!.toLowerCase();
 const inKernel = new Set(
@@ -45,11 +42,12 @@ export async function exec(
   const watched = watchedIn(words[1]!);
   const carryOut = commands.some((command) => ofState.test(nameOf(command))) ? onView : asSteps;
   const replies = await use((tools) => carryOut(commands, watched, tools)).catch((error) => {
+    if (error instanceof Ended) return new Failure(error.text.replace('ERR', 'EXECABORT'));
     if (error instanceof Failure) return error;
     throw error;
   });
   if (replies instanceof Ready || replies instanceof Failure) return encode(replies, client.version === 3);
-  if (sizeOf(replies.map((reply) => reply ?? null)) > mostReplyBytes) return encode(tooLong, false);
+  if (sizeOf(replies.map((reply) => reply ?? null)) > mostReplyBytes) return encode(execTooLong, false);
   let text = `*${commands.length}\r\n`;
   for (const [i, command] of commands.entries()) {
     const known = replies[i];
@@ -97,42 +95,18 @@ async function asSteps(commands: readonly Command[], watched: Watched | undefine
 
 async function onView(commands: readonly Command[], watched: Watched | undefined, tools: Tools): Promise<Replies> {
   await findScripts(commands, tools);
-  let replies: Replies = [];
-  const run = (view: View) => {
-    const budget = new Budget(view.tools.time);
-    const done = runAll(commands, view, budget, tools);
-    replies = done.replies;
-    return { reply: ok, messages: done.messages, steps: budget.steps };
-  };
-  const isDone = await tools.atomic.run({ keys: commands.flatMap(keysOf), watched, run });
-  return isDone === undefined ? noReplies : replies;
-}
-
-/** The scripts share one budget. Which of them passes it may be chance, so then no command takes effect. */
-function runAll(
-  commands: readonly Command[],
-  view: View,
-  budget: Budget,
-  tools: Tools,
-): { readonly replies: Replies; readonly messages: readonly Message[] } {
-  const mark = view.begin(tools.rights);
-  const messages: (readonly Message[])[] = [];
-  const replies = commands.map((words) => {
+  const parts: Part[] = [];
+  /** For each command its reply, or the number of its part. */
+  const places: (Failure | Status | number | undefined)[] = [];
+  for (const words of commands) {
     const name = nameOf(words);
-    if (budget.passed) return undefined;
-    if (name === 'unwatch') return ok;
-    if (!name.startsWith('eval'))
-      return inKernel.has(name) || ofState.test(name) ? callCommand(view, words, false) : undefined;
-    const script = scriptOf(words, tools);
-    if (script instanceof Failure) return script;
-    const outcome = runScript(script, view, budget);
-    messages.push(outcome.messages);
-    return outcome.reply;
-  });
-  if (!budget.passed) return { replies, messages: messages.flat() };
-  view.undo(mark);
-  return {
-    replies: new Failure(`EXECABORT the scripts took more than ${budget.passed}; nothing was done`),
-    messages: [],
-  };
+    const part = name.startsWith('eval') ? await scriptOf(words, tools) : words;
+    if (part instanceof Failure) places.push(part);
+    else if (name === 'unwatch') places.push(ok);
+    else places.push(inKernel.has(name) || ofState.test(name) ? parts.push(part) - 1 : undefined);
+  }
+  const result = await transact({ parts, rights: tools.rights }, { keys: commands.flatMap(keysOf), watched }, tools);
+  if (result === undefined) return noReplies;
+  if (result instanceof Failure || result instanceof Ready) return result;
+  return places.map((place) => (typeof place === 'number' ? (result as readonly Reply[])[place] : place));
 }

@@ -12,6 +12,7 @@ import { Atomic } from './scripts/atomic.js';
 import { bytesIn } from './scripts/bytes.js';
 import { callCommand } from './scripts/commands.js';
 import { Scripts } from './scripts/scripts.js';
+import { ScriptThreads } from './scripts/threads.js';
 import type { View } from './scripts/view.js';
 
 /** Words are bytes as Latin-1 text. */
@@ -24,6 +25,7 @@ export class Procedures {
   readonly #host: Node;
   readonly #idle: LocalClient[] = [];
   readonly scripts: Scripts;
+  readonly threads: ScriptThreads;
   readonly #atomic = new Atomic({
     use: (work) => this.use(work, 'all'),
     atLeader: (command) => this.#atLeader(command),
@@ -37,6 +39,7 @@ export class Procedures {
   constructor(host: Node) {
     this.#host = host;
     this.scripts = new Scripts(host);
+    this.threads = new ScriptThreads(host.env, (work) => this.use(work, 'all'));
   }
 
   /** `rights`: those of the client for which it runs. */
@@ -77,14 +80,15 @@ export class Procedures {
         if (!store.watchAgain(client().place!.slot, checks, keys.length))
           throw new Failure('TRYAGAIN this node has no memory for more requests now; nothing was done');
       },
-      inTurn: (piece) => this.#host.turns.during(piece),
+      inTurn: (piece, isSole) => this.#host.turns.during(piece, isSole),
+      afterSoleTurn: () => this.#host.turns.afterSole(),
       keys: (...page) => this.#keys(...page),
       randomKey: () => store.randomKey(env.random.float()),
       rights,
       cursors: this.#cursors,
       random: env.random,
       now: () => env.clock.wall(),
-      time: () => env.clock.monotonic(),
+      threads: this.threads,
       atomic: this.#atomic,
       scripts: this.scripts,
       publish: ({ kind, channel, text }) => pubsub.publish(kind, channel, text),

@@ -147,9 +147,9 @@ export class PubSub {
   }
 
   /** Another member wants its turn to write, or has had it. */
-  #turn([, what]: readonly string[], from: number): number | Promise<number> {
+  #turn([, what, kind]: readonly string[], from: number): number | Promise<number> {
     const { turns } = this.#host;
-    if (what === 'take') return turns.take(from).then(() => 1);
+    if (what === 'take') return turns.take(from, kind === 'sole').then(() => 1);
     turns.end(from);
     return 1;
   }

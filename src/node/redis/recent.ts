@@ -14,6 +14,11 @@ export class Recent {
     return this.#texts.get(name);
   }
 
+  /** The oldest first. */
+  get all(): readonly (readonly [name: string, text: string])[] {
+    return [...this.#texts];
+  }
+
   /** Adds a text, or makes it the newest one again. */
   add(name: string, text: string): void {
     this.#remove(name);

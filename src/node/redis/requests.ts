@@ -16,6 +16,7 @@ import { exec } from './multi.js';
 import { computed, type Procedure } from './procedures.js';
 import { pubsubCommands } from './pubsub.js';
 import { encode, Failure, inBoth, ok, type Reply, Status } from './reply.js';
+import { overrun } from './scripts/run.js';
 import { scriptProcedures } from './scripts/scripts.js';
 import { type Handler, integerIn, type Request, subcommand, subcommandOf, wrongNumber } from './subcommands.js';
 
@@ -72,10 +73,15 @@ export function redisReply(node: Node, client: Client, words: readonly string[])
     : encode(reply, client.version === 3);
 }
 
-/** As the leader, carries out a command of several steps for another member. Returns the reply as `inBoth` does. */
+/**
+ * As the leader, carries out a command of several steps for another member. Returns the reply as `inBoth` does; 0:
+ * nothing was done, and the member has to do it. So it is with a long script, for which the member would not wait.
+ */
 export async function runForMember(node: Node, words: readonly string[]): Promise<string | 0> {
   if (node.consensus.leader !== node.id || node.store.kind === 'js') return 0;
-  return inBoth(await node.procedures.run(procedures[words[0]!.toLowerCase()]!, words, 'all'));
+  const short: Procedure = (_, tools) => procedures[words[0]!.toLowerCase()]!(words, { ...tools, threads: undefined });
+  const reply = await node.procedures.run(short, words, 'all');
+  return reply === overrun ? 0 : inBoth(reply);
 }
 
 function carryOut(request: Request): Reply | Promise<Reply> {

@@ -3,6 +3,8 @@
  * clients write one key, that could go on for ever. So after some conflicts a node asks the leader for a turn. Until it
  * is over, the leader appends no entry of other nodes, and only this node's own clients write on it and on the leader.
  *
+ * A script on another thread is not in the queue of its keys. It takes a sole turn, in which other scripts wait too.
+ *
  * Invariant: turns save repetition, and nothing depends on them. What was read is compared in the log all the same, so
  * a turn may end early, or be granted by a node that leads no more.
  *
@@ -35,6 +37,7 @@ export interface TurnsHost {
 
 interface Turn {
   readonly node: number;
+  readonly isSole: boolean;
   readonly since: number;
   readonly timer: Timer;
 }
@@ -43,35 +46,56 @@ export class Turns {
   readonly #host: TurnsHost;
   /** As leader: the turn that it has granted, the nodes that wait for theirs, and entries of others meanwhile. */
   #turn: Turn | undefined;
-  readonly #waiting: { readonly node: number; readonly grant: () => void }[] = [];
+  readonly #waiting: { readonly node: number; readonly isSole: boolean; readonly grant: () => void }[] = [];
   #kept: Forward[] = [];
   /** A turn may begin when this one is over. */
   #pause: Timer | undefined;
   /** For how many reasons only own clients may write here. */
   #reasons = 0;
+  /** How many of them are sole turns, and the scripts that wait for their end. */
+  #soleReasons = 0;
+  readonly #held: (() => void)[] = [];
 
   constructor(host: TurnsHost) {
     this.#host = host;
   }
 
   /** Does something in a turn of this node, if there is a leader to grant one. */
-  async during<T>(work: () => Promise<T>): Promise<T> {
-    const { id, consensus, pubsub } = this.#host;
+  async during<T>(work: () => Promise<T>, isSole = false): Promise<T> {
+    const { id, consensus, pubsub, env } = this.#host;
     const { leader } = consensus;
-    if (leader === id) await this.take(id);
-    else if (leader !== 0) await pubsub.peers.ask(['turn', 'take'], leader);
-    this.#hush(1);
+    if (leader === id) await this.take(id, isSole);
+    else if (leader !== 0) await pubsub.peers.ask(['turn', 'take', ...(isSole ? ['sole'] : [])], leader);
+    this.#hush(1, isSole);
+    let isOver = false;
+    const expire = (): void => {
+      isOver = true;
+      this.#hush(-1, isSole);
+    };
+    // A thread may take seconds. The leader has ended the turn by then, and writers on this node go on too.
+    const timer = isSole ? env.timers.after(mostMs, () => this.#host.guard(expire)) : undefined;
     try {
-      if (leader === id) await this.#settled();
+      if (leader === id || isSole) await this.#settled();
       return await work();
     } finally {
-      this.#hush(-1);
-      if (leader === id) this.end(id);
-      else if (leader !== 0) void pubsub.peers.ask(['turn', 'end'], leader);
+      timer?.cancel();
+      if (!isOver) this.#leave(leader, isSole);
     }
   }
 
-  /** Waits until this leader has applied what clients wrote before the turn, which would only be a conflict. */
+  #leave(leader: number, isSole: boolean): void {
+    const { id, pubsub } = this.#host;
+    this.#hush(-1, isSole);
+    if (leader === id) this.end(id);
+    else if (leader !== 0) void pubsub.peers.ask(['turn', 'end'], leader);
+  }
+
+  /** Resolves when no sole turn is under way. */
+  async afterSole(): Promise<void> {
+    if (this.#soleReasons > 0) await new Promise<void>((resolve) => this.#held.push(resolve));
+  }
+
+  /** Waits until this node has applied what clients wrote before the turn, which would only be a conflict. */
   async #settled(): Promise<void> {
     const { raft, store, outbox, env } = this.#host;
     const isOpen = () => store.openCommands + outbox.undecided > 0 || store.applied < (raft?.lastIndex ?? 0);
@@ -79,7 +103,9 @@ export class Turns {
       await new Promise<void>((resolve) => env.timers.after(1, resolve));
   }
 
-  #hush(by: 1 | -1): void {
+  #hush(by: 1 | -1, isSole: boolean): void {
+    if (isSole) this.#soleReasons += by;
+    if (this.#soleReasons === 0) for (const resolve of this.#held.splice(0)) resolve();
     this.#reasons += by;
     this.#host.store.hush(this.#reasons > 0);
     if (this.#reasons === 0) this.#host.wake();
@@ -88,9 +114,9 @@ export class Turns {
   // the leader
 
   /** Resolves when it is the turn of this node. */
-  take(node: number): Promise<void> {
+  take(node: number, isSole: boolean): Promise<void> {
     return new Promise((grant) => {
-      this.#waiting.push({ node, grant });
+      this.#waiting.push({ node, isSole, grant });
       this.#next();
     });
   }
@@ -100,13 +126,14 @@ export class Turns {
     const next = this.#waiting.shift();
     if (!next) return;
     const { clock, timers } = this.#host.env;
-    const { node } = next;
+    const { node, isSole } = next;
     this.#turn = {
       node,
+      isSole,
       since: clock.monotonic(),
       timer: timers.after(mostMs, () => this.#host.guard(() => this.end(node))),
     };
-    this.#hush(1);
+    this.#hush(1, isSole);
     next.grant();
   }
 
@@ -128,7 +155,7 @@ export class Turns {
     const kept = this.#kept;
     this.#kept = [];
     for (const entry of kept) this.#host.forwarded(entry);
-    this.#hush(-1);
+    this.#hush(-1, turn.isSole);
   }
 
   /** Whether an entry of another node waits for the end of a turn. */

@@ -11,12 +11,16 @@ import { outcomeOf, tally, textOf, type Works, work } from './worker.js';
 const keysAtOnce = 4;
 /** Clients that use MULTI and scripts. */
 const execClients = 2;
-/** Appends a value to each list, and returns the lists before and after that. Has no space, so it is one word. */
+/**
+ * Appends a value to each list, and returns the lists before and after that. Has no space, so it is one word. For some
+ * values it counts enough steps for a medium or a long script, which run on threads.
+ */
 const script = `
 local\tlists={}
 local\tfunction\tread(key)lists[#lists+1]=redis.call('GET',key)or''end
 for\ti,key\tin\tipairs(KEYS)do\tread(key)redis.call('APPEND',key,','..ARGV[i])end
 for\t_,key\tin\tipairs(KEYS)do\tread(key)end
+if\tARGV[1]%8==0\tthen\tfor\t_=1,ARGV[1]%64==0\tand\t17\tor\t1\tdo\tstring.rep('x',5e6)end\tend
 return\tlists`;
 const digest = sha1(script);
 /** The approximate length at which another list takes the place of a list. */

@@ -10,12 +10,16 @@
  *
  * Where that is not enough, because other nodes or plain writes change the same keys all the time, the leader does the
  * work of all nodes, in turns with all other writes (turns.ts).
+ *
+ * All of this is on the node's own thread. A script that is too long for it gets the reply `overrun` (threads.ts).
  */
 
-import { Failure, type Reply } from '../reply.js';
+import type { Reply } from '../reply.js';
+import { attemptOnce, Failed, type Needs, type Ran, type Run, runOn } from './attempt.js';
 import { Pace, type PaceHost } from './pace.js';
-import { type Ask, KeyReads, RangeReads, type Reads } from './reads.js';
-import { Missing, View, type ViewTools } from './view.js';
+import type { Ask } from './reads.js';
+import { seeded } from './seeded.js';
+import { View, type ViewTools } from './view.js';
 
 /** To begin with one piece of work costs as much as these steps. */
 const stepsToBegin = 2_000;
@@ -61,7 +65,9 @@ export interface AtomicTools extends ViewTools {
   /** Makes the connection of `ask` watch what a client does. */
   watch(watched: Watched): void;
   /** Does something while the other nodes, and other clients of this one, write nothing (turns.ts). */
-  inTurn<T>(work: () => Promise<T>): Promise<T>;
+  inTurn<T>(work: () => Promise<T>, isSole?: boolean): Promise<T>;
+  /** Resolves when no turn holds back the writes of scripts. */
+  afterSoleTurn(): Promise<void>;
   /** The wall clock, ms. */
   now(): number;
   publish(message: Message): Promise<number>;
@@ -73,12 +79,8 @@ interface PacedTools extends AtomicTools {
   readonly pace: Pace;
 }
 
-interface AttemptTools extends PacedTools {
-  readonly answers: Map<string, Reply>;
-}
-
 /** undefined: a watched key has changed. */
-type Result = Reply | undefined;
+export type Result = Reply | undefined;
 
 interface Job {
   readonly work: Work;
@@ -88,7 +90,7 @@ interface Job {
 
 export interface AtomicHost extends PaceHost {
   /** Lets work use connections that are its own until it is over. */
-  use(work: (tools: AtomicTools) => Promise<void>): Promise<void>;
+  use<T>(work: (tools: AtomicTools) => Promise<T>): Promise<T>;
   /** Has the leader carry out a command; undefined: this node leads, or there is no leader that can. */
   atLeader(command: readonly string[]): Promise<Reply | undefined>;
 }
@@ -100,7 +102,7 @@ const mostPasts = 10_000;
 
 export class Atomic {
   readonly #host: AtomicHost;
-  readonly #pace: Pace;
+  readonly pace: Pace;
   readonly #pasts = new Map<string, Past>();
   /** Work that waits, by the keys that it names. */
   readonly #groups = new Map<string, Job[]>();
@@ -109,7 +111,7 @@ export class Atomic {
 
   constructor(host: AtomicHost) {
     this.#host = host;
-    this.#pace = new Pace(host);
+    this.pace = new Pace(host);
   }
 
   /**
@@ -135,7 +137,7 @@ export class Atomic {
       if (!work.watched) this.#groups.set(group, jobs);
       void this.#queue(keys, async () => {
         await this.#host.use(async (tools) => {
-          while (jobs.length > 0) await together(jobs, { ...tools, pace: this.#pace }, past);
+          while (jobs.length > 0) await together(jobs, { ...tools, pace: this.pace }, past);
           if (past.conflicts >= mostConflicts) past.contendedAt = this.#host.time();
           if (this.#groups.get(group) === jobs) this.#groups.delete(group);
         });
@@ -163,10 +165,7 @@ export class Atomic {
 }
 
 /** What jobs with the same keys have learned from those before them. */
-interface Past {
-  /** What was needed besides the keys that are named. */
-  readonly keys: Set<string>;
-  readonly deadlines: Set<string>;
+interface Past extends Needs {
   /** Conflicts since the last time that there was none. */
   conflicts: number;
   turns: number;
@@ -205,30 +204,22 @@ async function together(jobs: Job[], tools: PacedTools, past: Past): Promise<voi
   }
 }
 
-/** This many jobs have failed together. Their changes may be written, so none of them runs again. */
-class Failed extends Error {
-  readonly count: number;
-  readonly failure: unknown;
-  constructor(count: number, failure: unknown) {
-    super('failed');
-    this.count = count;
-    this.failure = failure;
-  }
-}
-
 /** Does jobs until what they have read is still true when their changes are written. */
 async function attempt(jobs: readonly Job[], tools: PacedTools, past: Past): Promise<readonly Result[]> {
   const answers = new Map<string, Reply>();
   let present = jobs;
-  const once = () => {
+  const once = (hasTurn: boolean) => {
     // A job must see nothing that was looked up before it arrived. Answers outlast a conflict: they may be slow.
     if (answers.size === 0) present = [...jobs];
-    return attemptOnce(present, { ...tools, answers }, past);
+    if (Math.max(past.keys.size, past.deadlines.size) > mostRemembered) forget(past);
+    const { keys, watched } = present[0]!.work;
+    const run = (one: Run) => runHere(present, one, tools);
+    return attemptOnce({ keys, watched, needs: past, answers, hasTurn, run }, tools);
   };
   for (;;) {
     const needsTurn = past.conflicts >= mostConflicts;
     // What was under way when the turn began may still be a conflict.
-    const results = needsTurn ? await tools.inTurn(async () => (await once()) ?? once()) : await once();
+    const results = needsTurn ? await tools.inTurn(async () => (await once(true)) ?? once(true)) : await once(false);
     if (!results) past.conflicts++;
     else if (!needsTurn) past.conflicts = 0;
     else if (++past.turns % turnsInRow === 0) past.conflicts = mostConflicts - 1;
@@ -242,93 +233,19 @@ function forget({ keys, deadlines }: Past): void {
   deadlines.clear();
 }
 
-/** undefined: there was a conflict. */
-async function attemptOnce(
-  jobs: readonly Job[],
-  tools: AttemptTools,
-  past: Past,
-): Promise<readonly Result[] | undefined> {
-  const { keys, watched } = jobs[0]!.work;
-  if (Math.max(past.keys.size, past.deadlines.size) > mostRemembered) forget(past);
-  if (watched) tools.watch(watched);
-  let reads: Reads = new KeyReads(tools.ask, watched !== undefined);
-  await reads.read([...new Set([...keys, ...past.keys])], [...past.deadlines]);
-  let done = await complete(jobs, reads, tools, past);
-  if (!done) {
-    await tools.ask(['UNWATCH']);
-    if (watched) tools.watch(watched);
-    const ranges = await beginRanges(watched, tools);
-    if (!ranges) return [undefined];
-    reads = ranges;
-    try {
-      done = (await complete(jobs, reads, tools, past))!;
-      await ranges.prepare(done.view);
-    } catch (error) {
-      // The transaction must not stay open for the next jobs.
-      await tools.askLine(['ROLLBACK']).catch(() => {});
-      throw error;
-    }
-  }
-  const { view, outcomes } = done;
-  try {
-    if (!(await reads.write(view))) return watched && !(await holds(watched, tools)) ? [undefined] : undefined;
-    for (const { messages } of outcomes) for (const message of messages) await tools.publish(message);
-  } catch (error) {
-    throw new Failed(outcomes.length, error);
-  }
-  return outcomes.map(({ reply }) => reply);
-}
-
-/** Whether no watched key has changed. */
-async function holds(watched: Watched, { ask, watch }: AtomicTools): Promise<boolean> {
-  watch(watched);
-  return (await ask(['MULTI'], ['EXEC'])).at(-1) !== null;
-}
-
-/**
- * Begins a transaction. It depends on the watched keys too: they have not changed up to a moment after its BEGIN, and
- * its COMMIT finds whether they have since. undefined: one of them has changed.
- */
-async function beginRanges(watched: Watched | undefined, tools: AtomicTools): Promise<RangeReads | undefined> {
-  await tools.askLine(['BEGIN']);
-  const reads = new RangeReads(tools.askLine, tools.now());
-  if (!watched) return reads;
-  await reads.read(watched.keys, []);
-  if ((await tools.ask(['MULTI'], ['EXEC'])).at(-1) !== null) return reads;
-  await tools.askLine(['ROLLBACK']);
-  return undefined;
-}
-
-interface Done {
-  readonly view: View;
-  readonly outcomes: readonly Outcome[];
-}
-
-/** After so many runs that ended at a key, the next ones explore. */
+/** After so many runs that ended at a key, the next ones explore, up to so many keys. */
 const exactRuns = 2;
-/** After so many runs the clock stands still: the names of keys may depend on it. */
-const timedRuns = 4;
-const mostRuns = 500;
+const mostGuesses = 1_000;
 
-/** Gives the numbers that earlier runs have drawn, and then new ones: the names of keys may depend on them. */
-function repeating(drawn: number[], random: ViewTools['random']): ViewTools['random'] {
-  let at = 0;
-  return {
-    float: () => {
-      if (at === drawn.length) drawn.push(random.float());
-      return drawn[at++]!;
-    },
-  };
-}
-
-/** Looks up the values, deadlines and answers that a run has missed. */
-async function supply({ wanted }: View, reads: Reads, tools: AttemptTools, past: Past): Promise<void> {
-  for (const key of wanted.values) past.keys.add(key);
-  for (const key of wanted.deadlines) past.deadlines.add(key);
-  const answer = async (question: string) =>
-    tools.answers.set(question, await tools.answer(JSON.parse(question) as string[]));
-  await Promise.all([...wanted.answers].map(answer));
-  await reads.read([...wanted.values], [...wanted.deadlines]);
+function runHere(jobs: readonly Job[], run: Run, { cursors, pace }: PacedTools): Promise<Ran> {
+  const { state, now, seed, answers, earlier, guess } = run;
+  const view = new View(
+    state,
+    now,
+    { random: seeded(seed), cursors, answers, guess },
+    earlier < exactRuns ? 0 : mostGuesses,
+  );
+  return pace.run((isDue) => runOn(view, () => runSome(jobs, view, isDue)));
 }
 
 /** Does jobs one after the other, as many as may run without a pause. */
@@ -339,40 +256,7 @@ function runSome(jobs: readonly Job[], view: View, isPauseDue: () => boolean): r
     const outcome = work.run(view);
     outcomes.push(outcome);
     steps += outcome.steps + stepsToBegin;
-    if (view.isGuess || steps >= mostSteps || view.size >= mostTogether || isPauseDue()) break;
+    if (view.guesses > 0 || steps >= mostSteps || view.size >= mostTogether || isPauseDue()) break;
   }
   return outcomes;
-}
-
-/**
- * Does some jobs, and begins again while one needs something that is not read. undefined: one needs a range of keys,
- * which these reads do not have.
- */
-async function complete(
-  jobs: readonly Job[],
-  reads: Reads,
-  tools: AttemptTools,
-  past: Past,
-): Promise<Done | undefined> {
-  const drawn: number[] = [];
-  for (let run = 0, now = 0; run < mostRuns; run++) {
-    if (run < timedRuns) now = tools.now();
-    const view = new View(reads, now, { ...tools, random: repeating(drawn, tools.random) }, run >= exactRuns);
-    let missing: Missing | undefined;
-    try {
-      const outcomes = await tools.pace.run((isDue) => runSome(jobs, view, isDue));
-      if (!view.isGuess) return { view, outcomes };
-    } catch (error) {
-      if (!(error instanceof Missing)) throw error;
-      missing = error;
-    }
-    if (missing && missing.what !== 'keys' && missing.what !== 'count')
-      view.wanted[`${missing.what}s`].add(missing.key);
-    await supply(view, reads, tools, past);
-    if (missing?.what !== 'keys' && missing?.what !== 'count') continue;
-    if (!(reads instanceof RangeReads)) return undefined;
-    if (missing.what === 'count') await reads.countAll();
-    else await reads.range(missing.key);
-  }
-  throw new Failure(`ERR a script may read ${mostRuns} keys whose names depend on each other; nothing was done`);
 }

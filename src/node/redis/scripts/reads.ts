@@ -20,6 +20,8 @@ export interface Reads extends State {
   read(keys: readonly string[], deadlines: readonly string[]): Promise<void>;
   /** Writes what has changed. False: something that was read has changed, and nothing was written. */
   write(changes: Changes): Promise<boolean>;
+  /** Ends without a write or a check. */
+  drop(): Promise<unknown>;
 }
 
 const mostValueBytes = 64 * 1024 ** 2;
@@ -43,9 +45,11 @@ abstract class Loading {
 
 /** Keys that are read together. */
 const readTogether = 100;
+/** Commands that are queued together. The node serves others between such parts. */
+const writtenTogether = 2_000;
 
-function* partsOf(keys: readonly string[]): Generator<readonly string[]> {
-  for (let at = 0; at < keys.length; at += readTogether) yield keys.slice(at, at + readTogether);
+function* partsOf<T>(all: readonly T[], size = readTogether): Generator<readonly T[]> {
+  for (let at = 0; at < all.length; at += size) yield all.slice(at, at + size);
 }
 
 export class KeyReads extends Loading implements Reads {
@@ -100,11 +104,30 @@ export class KeyReads extends Loading implements Reads {
   }
 
   async write({ changes, isCleared }: Changes): Promise<boolean> {
+    if (changes.length > writtenTogether) return this.#writeMany({ changes, isCleared });
     const writes = [...(isCleared ? [['FLUSHALL']] : []), ...changes.flatMap(commandFor)];
     if (writes.length > 0 || this.#readings > 1 || this.#isWatching)
       return (await this.#ask(['MULTI'], ...writes, ['EXEC'])).at(-1) !== null;
-    await this.#ask(['UNWATCH']);
+    await this.drop();
     return true;
+  }
+
+  async #writeMany({ changes, isCleared }: Changes): Promise<boolean> {
+    try {
+      await this.#ask(['MULTI'], ...(isCleared ? [['FLUSHALL']] : []));
+      for (const part of partsOf(changes, writtenTogether)) {
+        const writes = part.flatMap(commandFor);
+        if (writes.length > 0) await this.#ask(...writes);
+      }
+    } catch (error) {
+      await this.#ask(['DISCARD']).catch(() => {});
+      throw error;
+    }
+    return (await this.#ask(['EXEC']))[0] !== null;
+  }
+
+  drop(): Promise<unknown> {
+    return this.#ask(['UNWATCH']);
   }
 }
 
@@ -197,13 +220,17 @@ export class RangeReads extends Loading implements Reads {
     for (let i = 0; i < deleted.length; i += 100) writes.push(['DEL', ...deleted.slice(i, i + 100)]);
     try {
       // A COMMIT writes the rest, if a node without memory has refused a command before it.
-      if (writes.length > 0) await this.#ask(...writes);
+      for (const part of partsOf(writes, writtenTogether)) await this.#ask(...part);
       await this.#ask(['COMMIT']);
       return true;
     } catch (error) {
       if (error instanceof Failure && again.test(error.text)) return false;
       throw error;
     }
+  }
+
+  drop(): Promise<unknown> {
+    return this.#ask(['ROLLBACK']);
   }
 
   #lineFor({ key, value, deadline, before }: Change): readonly (readonly string[])[] {

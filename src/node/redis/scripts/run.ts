@@ -1,12 +1,12 @@
 /** Runs a script on a View: what it can see, and how its values become replies and the other way round. */
 
 import type { Rights } from '../../../protocol/rights.js';
-import { Budget } from '../../lua/budget.js';
+import { type Budget, Overrun } from '../../lua/budget.js';
 import { compile } from '../../lua/compiler.js';
 import { addLibraries } from '../../lua/library.js';
 import { Machine } from '../../lua/machine.js';
-import { isText, LuaError, LuaTable, ScriptEnd, toText } from '../../lua/values.js';
-import { Failure, mostReplyBytes, sizeOf } from '../reply.js';
+import { isText, LuaError, LuaTable, toText } from '../../lua/values.js';
+import { Failure } from '../reply.js';
 import type { Message, Outcome } from './atomic.js';
 import { callCommand, readOnly, refusalInScript } from './commands.js';
 import { headOf } from './head.js';
@@ -18,6 +18,14 @@ import { Missing, type View } from './view.js';
 const chunk = 'user_script';
 const mayWrite = new Failure('ERR Can not execute a script with write flag using *_ro command.');
 
+/** In place of a reply: the budget was too small, and nothing has changed. */
+export const overrun = new Failure('ERR the script took too many steps; nothing was done');
+
+/** JavaScript throws a RangeError when its stack is full, and a thread for scripts has a larger one. */
+function isOverrun(error: unknown, budget: Budget): boolean {
+  return error instanceof Overrun || (error instanceof RangeError && !budget.thread);
+}
+
 export interface Script {
   readonly source: string;
   readonly keys: readonly string[];
@@ -28,17 +36,17 @@ export interface Script {
   readonly rights: Rights | 'all' | 'none';
 }
 
-/** Why a source is no script; undefined: it is one. */
-export function problemOf(source: string): Failure | undefined {
+/** Why a source is no script, or `overrun`; undefined: it is one. */
+export function problemOf(source: string, budget: Budget): Failure | undefined {
   const head = headOf(source);
   if (head instanceof Failure) return head;
   try {
-    compile(head.code, new Machine(), chunk);
+    compile(head.code, new Machine(budget), chunk);
     return undefined;
   } catch (error) {
     if (error instanceof LuaError)
       return new Failure(`ERR Error compiling script (new function): ${String(error.value)}`);
-    if (error instanceof ScriptEnd) return new Failure('ERR Error compiling script (new function): it is too long');
+    if (isOverrun(error, budget)) return overrun;
     throw error;
   }
 }
@@ -86,7 +94,7 @@ function machineFor({ keys, args }: Script, view: View, caller: Caller, budget: 
  * Runs a script up to its end. What it has changed before an error stays, as in Redis. If it is ended because it takes
  * too much, it has changed nothing.
  */
-export function runScript(script: Script, view: View, budget = new Budget(view.tools.time)): Outcome {
+export function runScript(script: Script, view: View, budget: Budget): Outcome {
   const { source, isReadOnly, rights } = script;
   const head = headOf(source);
   if (head instanceof Failure) return { reply: head, messages: [], steps: 0 };
@@ -97,16 +105,14 @@ export function runScript(script: Script, view: View, budget = new Budget(view.t
   const mark = view.begin(rights);
   try {
     const [result] = compile(head.code, machine, chunk)();
-    const reply = toReply(result, caller.resp, machine);
-    if (sizeOf(reply) > mostReplyBytes)
-      throw new ScriptEnd(`reply of more than ${mostReplyBytes} bytes; nothing was done`);
-    return { reply, messages, steps: budget.steps };
+    return { reply: toReply(result, caller.resp, machine), messages, steps: budget.steps };
   } catch (error) {
     if (error instanceof Missing) throw error;
     if (error instanceof LuaError)
       return { reply: failureOf(error, source, machine.line), messages, steps: budget.steps };
     // A ScriptEnd, or what JavaScript refuses: too many nested calls, for example.
     view.undo(mark);
-    return { reply: new Failure(`ERR ${(error as Error).message}`), messages: [], steps: budget.steps };
+    const reply = isOverrun(error, budget) ? overrun : new Failure(`ERR ${(error as Error).message}`);
+    return { reply, messages: [], steps: budget.steps };
   }
 }

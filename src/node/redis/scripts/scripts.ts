@@ -5,6 +5,8 @@
  * first waits until it has applied what the leader had committed, so NOSCRIPT means that no node has kept it. Besides,
  * a node remembers the scripts that it was sent whole.
  */
+
+import { Budget } from '../../lua/budget.js';
 import type { Node } from '../../node.js';
 import { askLeader } from '../../users/administer.js';
 import type { Tools } from '../listing.js';
@@ -12,8 +14,10 @@ import type { Procedure } from '../procedures.js';
 import { Recent } from '../recent.js';
 import { Failure, ok } from '../reply.js';
 import { integerIn, subcommandOf } from '../subcommands.js';
+import type { Result, Work } from './atomic.js';
 import { KeptScripts } from './kept.js';
-import { problemOf, runScript, type Script } from './run.js';
+import { type Program, runProgram, shortSteps } from './program.js';
+import { overrun, problemOf, type Script } from './run.js';
 import { sha1 } from './sha1.js';
 
 export type ScriptsHost = Pick<
@@ -92,11 +96,18 @@ export class Scripts {
 
 const noScript = new Failure('NOSCRIPT No matching script. Please use EVAL.');
 
+/** Why a source is no script; undefined: it is one. */
+async function check(source: string, { atomic, threads }: Tools): Promise<Failure | undefined> {
+  const problem = await atomic.pace.run(() => problemOf(source, new Budget(shortSteps)));
+  return problem === overrun && threads ? threads.problemOf(source) : problem;
+}
+
 /** The script that a command runs: EVAL, or EVALSHA with its digest, or one of these that may not write. */
-export function scriptOf(
+export async function scriptOf(
   [command, text, count, ...words]: readonly string[],
-  { scripts, rights }: Pick<Tools, 'scripts' | 'rights'>,
-): Script | Failure {
+  tools: Tools,
+): Promise<Script | Failure> {
+  const { scripts, rights } = tools;
   const keys = integerIn(count!);
   if (keys === undefined) return new Failure('ERR value is not an integer or out of range');
   if (keys > words.length) return new Failure("ERR Number of keys can't be greater than number of args");
@@ -106,7 +117,7 @@ export function scriptOf(
   const source = byName ? scripts.source(text!) : text!;
   if (source === undefined) return noScript;
   if (!byName && scripts.source(sha1(source)) === undefined) {
-    const problem = problemOf(source);
+    const problem = await check(source, tools);
     if (problem) return problem;
     scripts.add(source);
   }
@@ -126,9 +137,15 @@ export async function findScripts(
 /** Waits until this node has applied what is committed now, as any read does. */
 const catchUp = (ask: Tools['ask']) => ask(['EXISTS', '']);
 
+/** Runs a program on the node's thread, or on another one if it is too long for that. */
+export async function transact(program: Program, work: Omit<Work, 'run'>, { atomic, threads }: Tools): Promise<Result> {
+  const result = await atomic.run({ ...work, run: (view) => runProgram(program, view) });
+  return result === overrun && threads ? threads.run({ ...work, program }) : result;
+}
+
 const evaluate: Procedure = async (words, tools) => {
   await findScripts([words], tools);
-  const script = scriptOf(words, tools);
+  const script = await scriptOf(words, tools);
   if (script instanceof Failure) return script;
   const { source, keys, args, isReadOnly } = script;
   // The leader does not know the rights of this client.
@@ -136,7 +153,7 @@ const evaluate: Procedure = async (words, tools) => {
     tools.rights !== 'all'
       ? undefined
       : [isReadOnly ? 'eval_ro' : 'eval', source, String(keys.length), ...keys, ...args];
-  return (await tools.atomic.run({ keys, command, run: (view) => runScript(script, view) }))!;
+  return (await transact(script, { keys, command }, tools))!;
 };
 
 export const scriptSubcommands = {
@@ -146,7 +163,8 @@ export const scriptSubcommands = {
   kill: { arity: 2 },
 } as const;
 
-const script: Procedure = async (words, { scripts, ask }) => {
+const script: Procedure = async (words, tools) => {
+  const { scripts, ask, threads } = tools;
   const found = subcommandOf(scriptSubcommands, words);
   if (found instanceof Failure) return found;
   const [, , ...rest] = words;
@@ -154,9 +172,10 @@ const script: Procedure = async (words, { scripts, ask }) => {
     await catchUp(ask);
     return rest.map((one) => (scripts.source(one) === undefined ? 0 : 1));
   }
-  if (found === scriptSubcommands.kill) return new Failure('NOTBUSY No scripts in execution right now.');
+  if (found === scriptSubcommands.kill)
+    return threads?.kill() ? ok : new Failure('NOTBUSY No scripts in execution right now.');
   if (found === scriptSubcommands.load) {
-    const problem = problemOf(rest[0]!);
+    const problem = await check(rest[0]!, tools);
     if (problem) return problem;
     await scripts.keep(rest[0]!);
     return sha1(rest[0]!);

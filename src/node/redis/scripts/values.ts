@@ -1,7 +1,7 @@
 /** How replies become values of Lua in scripts, and the other way round. */
 import type { Machine } from '../../lua/machine.js';
-import { LuaTable, showNumber, toInteger, type Value } from '../../lua/values.js';
-import { Elements, Failure, Fields, ok, Prose, type Reply, Status, Typed } from '../reply.js';
+import { LuaTable, ScriptEnd, showNumber, toInteger, type Value } from '../../lua/values.js';
+import { Elements, Failure, Fields, mostReplyBytes, ok, Prose, type Reply, Status, sizeOf, Typed } from '../reply.js';
 
 const tooDeep = new Failure('ERR reached lua stack limit');
 
@@ -51,9 +51,25 @@ function bytesOf(value: Value): number {
   return textFields.reduce((sum, name) => sum + lengthOf(value.get(name)), inner);
 }
 
-/** It takes steps: a table may hold itself, or the same long string many times. */
-export function toReply(value: Value, resp: number, machine: Machine, depth = 0): Reply {
-  machine.step((value instanceof LuaTable ? 30 : 10) + (bytesOf(value) >> 2));
+/** It counts as it goes: a table may hold itself, or the same long string many times. */
+export function toReply(result: Value, resp: number, machine: Machine): Reply {
+  let leastBytes = 0;
+  const reply = replyOf(result, resp, 0, (value) => {
+    const bytes = bytesOf(value);
+    machine.step((value instanceof LuaTable ? 30 : 10) + (bytes >> 2));
+    leastBytes += 4 + bytes;
+    checkSize(leastBytes);
+  });
+  checkSize(sizeOf(reply));
+  return reply;
+}
+
+function checkSize(bytes: number): void {
+  if (bytes > mostReplyBytes) throw new ScriptEnd(`reply of more than ${mostReplyBytes} bytes; nothing was done`);
+}
+
+function replyOf(value: Value, resp: number, depth: number, count: (value: Value) => void): Reply {
+  count(depth > 100 ? tooDeep.text : value);
   if (depth > 100) return tooDeep;
   if (typeof value === 'string') return value;
   if (typeof value === 'number') return toInteger(value);
@@ -63,7 +79,7 @@ export function toReply(value: Value, resp: number, machine: Machine, depth = 0)
   const [status, failure] = [value.get('ok'), value.get('err')];
   if (typeof failure === 'string') return new Failure(failure);
   if (typeof status === 'string') return status === 'OK' ? ok : new Status(status);
-  const inner = (one: Value) => toReply(one, resp, machine, depth + 1);
+  const inner = (one: Value) => replyOf(one, resp, depth + 1, count);
   const elements: Reply[] = [];
   for (let i = 1; value.get(i) !== undefined; i++) elements.push(inner(value.get(i)));
   return typedReply(value, inner) ?? elements;

@@ -3,7 +3,7 @@
  * before; what was not makes it stop, and it begins again when that is there. What it changes is written when it is
  * over, in one step.
  *
- * A View that explores does not stop for a value: it notes the key, and goes on as if there were none. So one run finds
+ * A View that explores does not stop for a value: it notes the key, and goes on with a guess. So one run finds
  * most of the keys that a long script needs. What comes of that run counts for nothing.
  */
 
@@ -66,14 +66,14 @@ export interface Change {
 export interface ViewTools {
   readonly random: Pick<Random, 'float'>;
   readonly cursors: Cursors;
-  /** The monotonic clock, ms. */
-  readonly time?: () => number;
+  /** The value that an exploring run assumes for a key that is not loaded; undefined: there is no such key. */
+  readonly guess?: string | undefined;
   /** What the node has answered (answers.ts), by the words of the question as JSON. */
   readonly answers?: ReadonlyMap<string, Reply>;
 }
 
-/** An exploring run ends after so many keys: it may have gone astray. */
-const mostWanted = 1_000;
+/** An exploring run ends after so many questions: some go to every node. */
+const mostQuestions = 1_000;
 
 export class View {
   /** The wall clock, ms. */
@@ -85,14 +85,17 @@ export class View {
   #isCleared = false;
   /** Takes back each change. */
   readonly #undo: (() => void)[] = [];
+  /** Keys that `#undo` restores since the last mark. A loop over one key must not fill the memory. */
+  readonly #saved = new Set<string>();
   #bytes = 0;
   #rights: Rights | 'all' | 'none' = 'none';
-  readonly #explores: boolean;
+  readonly #mostGuesses: number;
   /** Keys whose values, or deadlines, were needed and not loaded; and questions without an answer. */
   readonly wanted = { values: new Set<string>(), deadlines: new Set<string>(), answers: new Set<string>() };
 
-  constructor(state: State, now: number, tools: ViewTools, explores = false) {
-    this.#explores = explores;
+  /** `mostGuesses`: it explores up to so many keys, and then stops, because it may have gone astray. */
+  constructor(state: State, now: number, tools: ViewTools, mostGuesses = 0) {
+    this.#mostGuesses = mostGuesses;
     this.#state = state;
     this.now = now;
     this.tools = tools;
@@ -101,18 +104,21 @@ export class View {
   /** Begins with the next script, or what else runs for one client with these rights. Returns a mark for `undo`. */
   begin(rights: Rights | 'all' | 'none'): number {
     this.#rights = rights;
+    this.#saved.clear();
     return this.#undo.length;
   }
 
   /** Takes back what has changed since a mark. */
   undo(mark: number): void {
     for (const undo of this.#undo.splice(mark).reverse()) undo();
+    this.#saved.clear();
   }
 
   #change(key: string, entry: Entry): void {
     owe(40);
     const before = this.#changed.get(key);
-    this.#undo.push(() => this.#put(key, before));
+    if (!this.#saved.has(key)) this.#undo.push(() => this.#put(key, before));
+    this.#saved.add(key);
     this.#put(key, entry);
   }
 
@@ -127,20 +133,20 @@ export class View {
     if (changed) return changed;
     if (this.#isCleared) return { value: null, deadline: 'none' };
     const value = this.#state.values.get(key);
-    if (value === undefined) return this.#want(key, 'value', { value: null, deadline: 'none' });
+    if (value === undefined) return this.#want(key, 'value', { value: this.tools.guess ?? null, deadline: 'none' });
     return { value, deadline: 'kept' };
   }
 
   #want<T>(key: string, what: 'value' | 'deadline' | 'answer', assumed: T): T {
-    if (!this.#explores || this.wanted.values.size + this.wanted.answers.size >= mostWanted)
+    if (this.wanted.values.size >= this.#mostGuesses || this.wanted.answers.size >= mostQuestions)
       throw new Missing(key, what);
     this.wanted[`${what}s`].add(key);
     return assumed;
   }
 
-  /** Something was needed that is not loaded. */
-  get isGuess(): boolean {
-    return this.wanted.values.size + this.wanted.deadlines.size + this.wanted.answers.size > 0;
+  /** How much was needed that is not loaded. */
+  get guesses(): number {
+    return this.wanted.values.size + this.wanted.deadlines.size + this.wanted.answers.size;
   }
 
   /** The reply to a command that is not about keys. */

@@ -1,0 +1,72 @@
+/** Worker threads for the interface in env.ts. What runs on them is in real-thread-main.ts. */
+import { Worker } from 'node:worker_threads';
+import type { Thread, ThreadEnd, ThreadResult, Threads, ThreadTask } from './env.js';
+
+export interface ThreadData {
+  readonly module: string;
+  readonly name: string;
+  readonly heapMb: number;
+  readonly stackMb: number;
+}
+
+/**
+ * When a large allocation passes V8's limit for a thread's heap, the whole process aborts. So that limit is this many
+ * times higher than the one which the thread checks itself.
+ */
+const headroom = 16;
+
+class RealThread<Input, Output> implements Thread<Input, Output> {
+  readonly #data: ThreadData;
+  #worker: Worker | undefined;
+  #done: ((result: ThreadResult<Output>) => void) | undefined;
+  #timer: NodeJS.Timeout | undefined;
+
+  constructor({ module, run, heapMb, stackMb }: ThreadTask<Input, Output>) {
+    this.#data = { module, name: run.name, heapMb, stackMb };
+  }
+
+  call(input: Input, mostMs: number, done: (result: ThreadResult<Output>) => void): void {
+    this.#done = done;
+    try {
+      this.#worker ??= this.#start();
+      this.#worker.postMessage(input);
+      this.#timer = setTimeout(() => this.#finish({ end: 'time' }), mostMs);
+    } catch (error) {
+      this.#timer = setTimeout(() => this.#finish(endOf(error)), 0);
+    }
+  }
+
+  #start(): Worker {
+    const { heapMb, stackMb } = this.#data;
+    const worker = new Worker(new URL('./real-thread-main.js', import.meta.url), {
+      workerData: this.#data,
+      // The flags of a program that embeds a node, such as --import and --input-type, are not meant for this thread.
+      execArgv: [],
+      resourceLimits: { maxOldGenerationSizeMb: headroom * heapMb, stackSizeMb: stackMb },
+    });
+    worker.on('message', (result: ThreadResult<Output>) => worker === this.#worker && this.#finish(result));
+    worker.on('error', (error) => worker === this.#worker && this.#finish(endOf(error)));
+    return worker;
+  }
+
+  #finish(result: ThreadResult<Output>): void {
+    const done = this.#done;
+    this.#done = undefined;
+    clearTimeout(this.#timer);
+    if ('end' in result) this.stop();
+    done?.(result);
+  }
+
+  stop(): void {
+    clearTimeout(this.#timer);
+    void this.#worker?.terminate();
+    this.#worker = this.#done = undefined;
+  }
+}
+
+function endOf(error: unknown): ThreadEnd {
+  const isFull = (error as NodeJS.ErrnoException).code === 'ERR_WORKER_OUT_OF_MEMORY';
+  return isFull ? { end: 'memory' } : { end: 'error', message: String(error) };
+}
+
+export const realThreads: Threads = { open: (task) => new RealThread(task) };

@@ -1,0 +1,25 @@
+/** Replies on their way between threads, where objects lose their classes. */
+import { Elements, Failure, Fields, Prose, Push, Ready, type Reply, Several, Status, Typed } from '../reply.js';
+
+const classes = [Elements, Failure, Fields, Prose, Push, Ready, Several, Status, Typed];
+
+interface PackedObject {
+  readonly kind: number;
+  readonly fields: readonly (readonly [name: string, value: Packed])[];
+}
+
+export type Packed = null | number | bigint | string | PackedObject | readonly Packed[];
+
+export function pack(reply: Reply): Packed {
+  if (reply === null || typeof reply !== 'object') return reply;
+  if (Array.isArray(reply)) return reply.map(pack);
+  const kind = classes.findIndex((one) => reply instanceof one);
+  return { kind, fields: Object.entries(reply).map(([name, value]) => [name, pack(value as Reply)]) };
+}
+
+export function unpack(packed: Packed): Reply {
+  if (packed === null || typeof packed !== 'object') return packed;
+  if (!('kind' in packed)) return packed.map(unpack);
+  const fields = Object.fromEntries(packed.fields.map(([name, value]) => [name, unpack(value)]));
+  return Object.setPrototypeOf(fields, classes[packed.kind]!.prototype) as Reply;
+}

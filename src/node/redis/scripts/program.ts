@@ -1,0 +1,45 @@
+/** A script, or the commands of an EXEC, as plain data: it runs in the same way on any thread. */
+import { Budget } from '../../lua/budget.js';
+import { Failure, mostReplyBytes, type Reply, sizeOf } from '../reply.js';
+import type { Message, Outcome } from './atomic.js';
+import { callCommand } from './commands.js';
+import { overrun, runScript, type Script } from './run.js';
+import type { View } from './view.js';
+
+export type Part = Script | readonly string[];
+
+/** Its reply is an array, with that of each part. */
+interface Queued {
+  readonly parts: readonly Part[];
+  readonly rights: Script['rights'];
+}
+
+export type Program = Script | Queued;
+
+/** Some milliseconds, in which the node's own thread does nothing else. */
+export const shortSteps = 250_000;
+
+export const execTooLong = new Failure(`UNKNOWN EXEC took effect, but its reply has more than ${mostReplyBytes} bytes`);
+
+/** The scripts of an EXEC share the budget. If the reply is `overrun`, nothing has changed. */
+export function runProgram(program: Program, view: View, budget = new Budget(shortSteps)): Outcome {
+  if ('source' in program) return runScript(program, view, budget);
+  const mark = view.begin(program.rights);
+  const replies: Reply[] = [];
+  const messages: (readonly Message[])[] = [];
+  for (const part of program.parts) {
+    if (!('source' in part)) {
+      replies.push(callCommand(view, part, false));
+      continue;
+    }
+    const outcome = runScript(part, view, budget);
+    if (outcome.reply === overrun) {
+      view.undo(mark);
+      return outcome;
+    }
+    replies.push(outcome.reply);
+    messages.push(outcome.messages);
+  }
+  const reply = sizeOf(replies) > mostReplyBytes ? execTooLong : replies;
+  return { reply, messages: messages.flat(), steps: budget.steps };
+}

@@ -1,0 +1,43 @@
+/**
+ * Simulated threads. A task runs at once, on copies of its data, and its result arrives after the time that it has
+ * reported. Its memory is not limited, because the size of a heap differs from run to run.
+ */
+import type { Thread, ThreadResult, Threads, ThreadTask, Timer, Timers } from '../env/env.js';
+
+/** The way to a thread and back. */
+const messageMs = 0.2;
+/** Tasks share the stack of the simulation. */
+const stackMb = 1;
+
+function resultOf<Input, Output>(
+  { run }: ThreadTask<Input, Output>,
+  input: Input,
+  mostMs: number,
+): readonly [ms: number, result: ThreadResult<Output>] {
+  let ms = 0;
+  const mayGoOn = (workedMs: number): boolean => {
+    ms = workedMs;
+    return ms < mostMs;
+  };
+  try {
+    const output = structuredClone(run(structuredClone(input), { stackMb, mayGoOn }));
+    return ms < mostMs ? [ms, { output }] : [mostMs, { end: 'time' }];
+  } catch (error) {
+    return [ms, { end: 'error', message: String(error) }];
+  }
+}
+
+export function simThreads(timers: Pick<Timers, 'after'>): Threads {
+  return {
+    open<Input, Output>(task: ThreadTask<Input, Output>): Thread<Input, Output> {
+      let timer: Timer | undefined;
+      return {
+        call: (input, mostMs, done) => {
+          const [ms, result] = resultOf(task, input, mostMs);
+          timer = timers.after(ms + messageMs, () => done(result));
+        },
+        stop: () => timer?.cancel(),
+      };
+    },
+  };
+}

@@ -1,0 +1,19 @@
+/** Real threads. They start from the built files. */
+import { expect, it, onTestFinished } from 'vitest';
+import { realThreads } from '../../dist/env/real-threads.js';
+
+const module = new URL('./thread-task.mjs', import.meta.url).href;
+const { misbehave } = (await import(module)) as { readonly misbehave: (how: string) => string };
+
+it.each([
+  ['hangs', 100, { end: 'time' }],
+  ['hoards', 60_000, { end: 'memory' }],
+  ['litters', 60_000, { output: 'litters' }],
+  ['throws', 60_000, { end: 'error', message: 'Error: on purpose' }],
+])('a thread tells of a task that %s, and takes the next call', async (how, mostMs, result) => {
+  const thread = realThreads.open({ module, run: misbehave, heapMb: 32, stackMb: 4 });
+  onTestFinished(() => thread.stop());
+  const call = (input: string, ms: number) => new Promise((done) => thread.call(input, ms, done));
+  expect(await call(how, mostMs)).toEqual(result);
+  expect(await call('returns', 60_000)).toEqual({ output: 'returns' });
+});

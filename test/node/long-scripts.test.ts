@@ -1,0 +1,165 @@
+/** Scripts that run on threads, in simulated clusters. */
+import { expect, it } from 'vitest';
+import { sha1 } from '../../src/node/redis/scripts/sha1.js';
+import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
+
+async function started(seed: string) {
+  const cluster = new SimCluster(seed, ['wasm', 'wasm', 'wasm']);
+  cluster.startAll();
+  while ((await cluster.ask(cluster.node(1), 'PEXPIRE nothing 1')) !== '(integer) 0') await cluster.sleep(50);
+  const leader = await cluster.leader();
+  const follower = cluster.nodes.find((node) => node !== leader)!;
+  /** The last reply to these commands on a new connection to the follower. */
+  const ask = async (...lines: readonly string[]) => {
+    const client = cluster.client(follower, 'resp');
+    return (await Promise.all(lines.map((line) => client.ask(line)))).at(-1);
+  };
+  return { cluster, leader, follower, ask };
+}
+
+/** Counts as so much simulated time, and takes next to no real one. */
+const busy = (ms: number) => `for _ = 1, ${ms / 50} do string.rep('x', 16e6) end`;
+const endless = busy(1e9);
+const script = (source: string, ...keys: readonly string[]) =>
+  ['EVAL', source.replaceAll(' ', '\t'), keys.length, ...keys].join(' ');
+const incr = (ms: number) => script(`local n = redis.call('incr', 'k') ${busy(ms)} return n`, 'k');
+
+/** Sends a command again and again, until the function that this returns is called. */
+function repeat(cluster: SimCluster, node: SimNode, line: string) {
+  const client = cluster.client(node, 'resp');
+  let isOver = false;
+  const loop = async () => {
+    let [count, longestMs] = [0, 0];
+    for (; !isOver; count++) {
+      const since = cluster.now;
+      expect(await client.ask(line)).toMatch(/^\(integer\)/);
+      longestMs = Math.max(longestMs, cluster.now - since);
+      await cluster.sleep(40);
+    }
+    return { count, longestMs };
+  };
+  const done = loop();
+  return () => {
+    isOver = true;
+    return done;
+  };
+}
+
+it('a script may take seconds, also in an EXEC and with keys that it does not name', async () => {
+  const { ask } = await started('seconds');
+  expect(await ask(incr(4_500))).toBe('(integer) 1');
+  const unnamed = script(`${busy(1_000)} return redis.call('incr', 'k')`);
+  const replies = await ask('MULTI', 'INCR k', unnamed, 'EVALSHA 0 0', 'PUBLISH c m', 'GET none', 'EXEC');
+  expect(JSON.parse(replies!).join()).toMatch(/^\(integer\) 2,\(integer\) 3,ERR NOSCRIPT.*,\(integer\) 0,\(nil\)$/);
+});
+
+it('scripts without an end change nothing, and hold up neither short nor medium ones', async () => {
+  const { cluster, follower, ask } = await started('endless');
+  const source = `redis.call('set', 'k', 'lost') ${endless}`;
+  const stop = repeat(cluster, follower, incr(0));
+  const ends = Promise.all([ask(script(source, 'k')), ask('MULTI', 'SET j lost', script(source), 'EXEC')]);
+  await cluster.sleep(500);
+  expect(await Promise.race([ends, ask(script(`${busy(100)} return 1`))])).toBe('(integer) 1');
+  const { count, longestMs } = await stop();
+  const why = 'the script took more than 5000 ms; nothing was done';
+  expect(await ends).toEqual([`ERR ${why}`, `ERR EXECABORT ${why}`]);
+  expect(longestMs).toBeLessThan(100);
+  expect(await ask('GET k')).toBe(`"${count}"`);
+  expect(await ask('GET j')).toBe('(nil)');
+});
+
+it.each([
+  ['commands', 'INCR k'],
+  ['scripts', incr(0)],
+])('beside %s that write its key, a medium script gets through, and a long one is refused', async (name, line) => {
+  const { cluster, leader, ask } = await started(name);
+  const stops = cluster.nodes.map((node) => repeat(cluster, node, line));
+  expect(await ask(incr(200))).toMatch(/^\(integer\)/);
+  expect(await cluster.client(leader, 'resp').ask(incr(200))).toMatch(/^\(integer\)/);
+  expect(await ask(incr(300))).toMatch(/TRYAGAIN keys of the script changed/);
+  const writers = await Promise.all(stops.map((stop) => stop()));
+  expect(await ask('GET k')).toBe(`"${writers.reduce((sum, { count }) => sum + count, 2)}"`);
+  for (const { longestMs } of writers) expect(longestMs).toBeLessThan(400);
+});
+
+it('a long script that only reads sees one moment beside writers', async () => {
+  const { cluster, leader, ask } = await started('reader');
+  await ask('MSET a 0 b 0');
+  const stop = repeat(cluster, leader, script("redis.call('incr', 'a') return redis.call('incr', 'b')", 'a', 'b'));
+  // With a deadline it is more than one reading.
+  const source = `local a = redis.call('get', 'a') redis.call('pttl', 'a') ${busy(300)} return a - redis.call('get', 'b')`;
+  expect(await ask(script(source, 'a'))).toBe('(integer) 0');
+  await stop();
+});
+
+it('a write during a run makes the script run again and publish once, and fails a WATCH', async () => {
+  const { cluster, leader, ask } = await started('conflict');
+  const subscriber = cluster.client(leader, 'resp');
+  await subscriber.ask('SUBSCRIBE c');
+  const replies = Promise.all([
+    ask(script(`redis.call('publish', 'c', redis.call('incr', 'k')) ${busy(1_000)}`, 'k')),
+    ask('WATCH k', 'MULTI', script(`redis.call('publish', 'c', 'never') ${busy(1_000)} return 1`), 'EXEC'),
+  ]);
+  await cluster.sleep(700);
+  await ask('SET k 41');
+  subscriber.pause();
+  expect(await replies).toEqual(['(nil)', '(nil)']);
+  subscriber.resume();
+  const heard = await Promise.all([subscriber.ask('PING'), subscriber.ask('PING')]);
+  expect(heard).toEqual([expect.stringContaining('42'), expect.stringContaining('pong')]);
+});
+
+it('a script on a thread has the rights of its client, answers of the node, and cursors', async () => {
+  const { ask } = await started('tools');
+  const late = (source: string) => script(`${busy(50)} return ${source}`);
+  await ask('MSET a 1 b 2 c 3', 'ACL SETUSER app on nopass ~a* +@all');
+  expect(await ask('AUTH app x', late("{redis.call('get', 'a'), redis.pcall('get', 'b')}"))).toMatch(/1.*can't access/);
+  expect(await ask(late("redis.call('info')"))).toContain('redis_version');
+  const cursorIn = (reply: string | undefined) => /\d+/.exec(reply!)![0];
+  const first = cursorIn(await ask('SCAN 0 COUNT 1'));
+  const second = cursorIn(await ask(late(`redis.call('scan', '${first}', 'count', 1)`)));
+  expect((await ask(`SCAN ${second}`))!.replace(/\W/g, '')).toBe('0c');
+  expect(await ask(late("redis.call('incr', math.random())"))).toBe('(integer) 1');
+});
+
+it('a script writes thousands of keys that it does not name, and computes with them', async () => {
+  const { ask } = await started('many');
+  const sum = (loop: string, term: string) => ask(script(`local n = 0 for ${loop} do n = n + ${term} end return n`));
+  await ask(script("for i = 1, 1200 do redis.call('mset', 'n' .. i, 2, 'j' .. i, '[3]') end"));
+  expect(await sum('i = 1, 1200', "redis.call('get', 'n' .. i)")).toBe('(integer) 2400');
+  const listed = "_, key in ipairs(redis.call('keys', 'j*'))";
+  expect(await sum(listed, "cjson.decode(redis.call('get', key))[1]")).toBe('(integer) 3600');
+  const large = "for i = 1, 40 do redis.call('set', 'n' .. i, string.rep('x', 1e6)) end";
+  expect(await ask(script(large))).toMatch(/^ERR the script made more than \d+ bytes/);
+});
+
+it('a wrong guess at a value makes no script endless', async () => {
+  const { ask } = await started('astray');
+  const source = `${busy(300)} if not redis.call('get', 'k') then ${endless} end return 1`;
+  expect(await ask('SET k 1', script(source))).toBe('(integer) 1');
+});
+
+it('a long source is compiled on a thread', async () => {
+  const { ask } = await started('source');
+  const source = `return#{${'1,'.repeat(5_000)}}`;
+  expect(await ask(`SCRIPT LOAD ${source}`, `EVALSHA ${sha1(source)} 0`)).toBe('(integer) 5000');
+  expect(await ask(`SCRIPT LOAD ${source}}`)).toMatch(/^ERR Error compiling script .*near '}'/);
+});
+
+it('SCRIPT KILL ends a long script, also one that has written', async () => {
+  const { cluster, ask } = await started('kill');
+  const reply = ask(incr(1e9));
+  await cluster.sleep(1_000);
+  expect(await ask('SCRIPT KILL')).toBe('OK');
+  expect(await reply).toBe('ERR the script was ended by SCRIPT KILL; nothing was done');
+  expect(await ask('SCRIPT KILL')).toMatch(/NOTBUSY/);
+  expect(await ask(incr(300))).toBe('(integer) 1');
+});
+
+it('a node that stops answers the scripts on its threads', async () => {
+  const { cluster, follower, ask } = await started('stop');
+  const replies = [ask(incr(1e9)), ask(script(`redis.call('dbsize') ${endless}`))];
+  await cluster.sleep(1_000);
+  void follower.running!.stop();
+  for (const reply of replies) expect(await reply).toBe('ERR TRYAGAIN this node is stopping; nothing was done');
+});
