@@ -122,7 +122,7 @@ const groups: Readonly<Record<string, readonly Row[]>> = {
     ['script|load', '2.6.0', bytes, 'script', 'Tells all nodes of a script'],
     ['script|exists', '2.6.0', names, 'sha1...', 'Answers which of the scripts the cluster knows'],
     ['script|flush', '2.6.0', names, '[async(ASYNC|SYNC)@6.2.0]', 'Makes all nodes forget their scripts'],
-    ['script|kill', '2.6.0', fixed, '', 'Finds nothing to end: limits end a script'],
+    ['script|kill', '2.6.0', fixed, '', 'Ends the long scripts that run on this node'],
     ['script|help', '5.0.0', fixed, '', 'Lists the subcommands'],
   ],
   pubsub: [
