@@ -148,6 +148,7 @@ export class Kernel {
   private readonly module: object;
   private readonly memory: WasmMemory;
   private readonly raw: Readonly<Record<string, unknown>>;
+  private buffer: ArrayBuffer;
   private bytes: Uint8Array;
   private words: Uint32Array;
   private doubles: Float64Array;
@@ -159,6 +160,7 @@ export class Kernel {
     const judge: Judge = (slot, command, words, count) => this.judge(slot, command, address(words), count);
     this.raw = new wasm.Instance(module, { env: { memory, fail, own, judge } }).exports;
     this.exports = this.raw as KernelExports;
+    this.buffer = memory.buffer;
     this.bytes = new Uint8Array(memory.buffer);
     this.words = new Uint32Array(memory.buffer);
     this.doubles = new Float64Array(memory.buffer);
@@ -196,6 +198,12 @@ export class Kernel {
     return this.words;
   }
 
+  /** The bytes between two addresses. This takes less time than `subarray`, which has to look for the buffer. */
+  view(from: number, to: number): Uint8Array {
+    if (to > this.bytes.length) this.refresh();
+    return new Uint8Array(this.buffer, from, to - from);
+  }
+
   /** The value of an exported constant. Throws if there is no constant of that name. */
   constant(name: string): number {
     const value = this.raw[name];
@@ -211,7 +219,8 @@ export class Kernel {
   }
 
   private refresh(): void {
-    this.bytes = new Uint8Array(this.memory.buffer);
+    this.buffer = this.memory.buffer;
+    this.bytes = new Uint8Array(this.buffer);
     this.words = new Uint32Array(this.memory.buffer);
     this.doubles = new Float64Array(this.memory.buffer);
   }

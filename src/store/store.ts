@@ -200,7 +200,7 @@ export type Speech = 'line' | 'resp';
 export interface SealedEntry {
   /** The entry's number within this incarnation, from 1. */
   readonly sequence: number;
-  /** HEADER_BYTES of zeros, then the payload. The caller owns this copy. */
+  /** HEADER_BYTES of zeros, then the payload. The caller owns this copy, but not the rest of its buffer. */
   readonly record: Uint8Array;
   /** CRC32C of the payload. */
   readonly payloadCrc: number;

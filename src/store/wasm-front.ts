@@ -210,7 +210,7 @@ export class WasmFront {
     this.exports.draft!();
     const from = this.u32[this.argsAt / 4]!;
     const to = from + this.u32[this.argsAt / 4 + 1]!;
-    return this.kernel.bytesTo(to).subarray(from, to);
+    return this.kernel.view(from, to);
   }
 
   drain(sink: StoreSink): void {

@@ -36,8 +36,9 @@ import { giveUpReasons, WasmFront } from './wasm-front.js';
 /** For fewer bytes than this, computing the CRC in JavaScript is faster than copying them to the kernel. */
 const SHORT_BYTES = 256;
 const CRC_PIECE = 65_536;
-/** For fewer bytes than this, zeros in a new buffer cost less than the call that avoids them. */
-const CHEAP_ZEROS = 1024;
+/** Records of fewer bytes than this share a buffer, because a new one costs more than encoding a command. */
+const SMALL_RECORD = 1024;
+const SHARED_BYTES = 8192;
 
 /** What the state half knows of the store's statistics. */
 export interface StateStats extends Omit<StoreStats, 'transactions' | 'counters'> {
@@ -60,6 +61,9 @@ export class WasmState {
   private readonly snapshotDone: number;
   private readonly guard = new SnapshotGuard();
   private readonly fronts = new Set<WasmFront>();
+  /** The buffer for small records, and how much of it is handed out. No part of it is used twice. */
+  private smallRecords = new ArrayBuffer(SHARED_BYTES);
+  private smallBytes = 0;
 
   /** For `maximumPages`, see `KernelOptions`. Throws RangeError when there is no address space for another kernel. */
   constructor(options: StoreOptions, limits: StoreLimits, build: 'release' | 'debug', maximumPages: number) {
@@ -153,14 +157,25 @@ export class WasmState {
     const end = first + 2 * u32[args + 3]!;
     let bytes = 0;
     for (let part = first; part < end; part += 2) bytes += u32[part + 1]!;
-    const record = newBytes(bytes);
+    const record = bytes < SMALL_RECORD ? this.smallRecord(bytes) : newBytes(bytes);
     for (let part = first, at = 0; part < end; part += 2) {
       const from = u32[part]!;
       const to = from + u32[part + 1]!;
-      copyBytes(this.kernel.bytesTo(to).subarray(from, to), record, at);
+      copyBytes(this.kernel.view(from, to), record, at);
       at += to - from;
     }
     return { sequence: f64[this.argsAt / 8]!, record, payloadCrc: u32[args + 2]! };
+  }
+
+  private smallRecord(bytes: number): Uint8Array {
+    if (this.smallBytes + bytes > SHARED_BYTES) {
+      this.smallRecords = new ArrayBuffer(SHARED_BYTES);
+      this.smallBytes = 0;
+    }
+    const record = new Uint8Array(this.smallRecords, this.smallBytes, bytes);
+    // Aligned like the kernel's memory, for `copyBytes`.
+    this.smallBytes += (bytes + 7) & ~7;
+    return record;
   }
 
   stage(record: Uint8Array): boolean {
@@ -335,7 +350,7 @@ export class WasmState {
 
 /** A plain Uint8Array with a buffer of its own, for the caller to fill. */
 function newBytes(length: number): Uint8Array {
-  return length < CHEAP_ZEROS ? new Uint8Array(length) : new Uint8Array(Buffer.allocUnsafeSlow(length).buffer);
+  return new Uint8Array(Buffer.allocUnsafeSlow(length).buffer);
 }
 
 /** Splits 16 hexadecimal digits into two 32-bit halves, the low one first. */
