@@ -27,6 +27,10 @@ export function parseInteger(p: u32, n: u32): i64 {
 
 /** Writes `value` in decimal to `p`, at most INTEGER_BYTES bytes. Returns the number of bytes. */
 export function formatInteger(value: i64, p: u32): u32 {
+  if (<u64>value < 10) {
+    store<u8>(p, 0x30 + <u32>value);
+    return 1;
+  }
   let rest = value < 0 ? -(<u64>value) : <u64>value;
   let digits: u32 = 1;
   for (let r = rest; r >= 10; r /= 10) digits++;

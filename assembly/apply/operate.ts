@@ -68,6 +68,7 @@ import {
   allocWindow,
   dropBlocks,
   fillWindow,
+  onlyDeletes,
   standsAlone,
   touchWindow,
   WINDOW_BLOCK,
@@ -80,7 +81,7 @@ import { check, equal, FAIL_MEMORY } from '../memory/memory';
 import { expiryWork } from '../table/expiry';
 import { freeBlank, logicalSize, REC_KEY, recKey, recKeyLen, recValue, recValueLen } from '../table/record';
 import { growSome } from '../table/table';
-import { touchValues } from '../table/touch';
+import { touchKeys, touchValues } from '../table/touch';
 import { allKeys, nextRevision, putRecord, removeRecord, wipe } from '../table/version';
 
 export const OS_DELETED: u32 = 0;
@@ -119,10 +120,7 @@ export function operateSome(budget: i32): u32 {
       }
     } else {
       const operations = fillWindow(before, placeEnd());
-      const sets = allocWindow(operations);
-      touchWindow(operations);
-      if (isRun() && sets < operations) touchValues(SCRATCH_BASE, SCRATCH_BASE + operations * WINDOW_ENTRY);
-      const done = workWindow(operations);
+      const done = onlyDeletes(operations) ? deleteWindow(operations) : workWindow(operations);
       left -= done + <i32>((place() - before) >> 10);
       if (done < <i32>operations) return OUTPUT_FULL;
     }
@@ -133,6 +131,9 @@ export function operateSome(budget: i32): u32 {
 
 /** Applies the operations of the window until the slice has enough outcomes. Returns the number applied. */
 function workWindow(operations: u32): i32 {
+  const sets = allocWindow(operations);
+  touchWindow(operations);
+  if (isRun() && sets < operations) touchValues(SCRATCH_BASE, SCRATCH_BASE + operations * WINDOW_ENTRY);
   for (let i: u32 = 0; i < operations; i++) {
     const entry = SCRATCH_BASE + i * WINDOW_ENTRY;
     if (!inline.always(beginCommand())) {
@@ -143,6 +144,20 @@ function workWindow(operations: u32): i32 {
     growSome();
     const slot = windowSlot(entry, at + HEAD, load<u32>(at, HEAD_KEY));
     operation(at, load<u64>(entry), slot, load<u32>(entry, WINDOW_BLOCK));
+    goTo(at + operationBytes(at));
+  }
+  return <i32>operations;
+}
+
+/** The same for a window of DELs, which need no new records and less of the old ones. */
+function deleteWindow(operations: u32): i32 {
+  touchKeys(SCRATCH_BASE, SCRATCH_BASE + operations * WINDOW_ENTRY);
+  for (let i: u32 = 0; i < operations; i++) {
+    if (!inline.always(beginCommand())) return <i32>i;
+    const entry = SCRATCH_BASE + i * WINDOW_ENTRY;
+    const at = load<u32>(entry, WINDOW_OPERATION);
+    growSome();
+    inline.always(deleteKey(at, load<u64>(entry), windowSlot(entry, at + HEAD, load<u32>(at, HEAD_KEY))));
     goTo(at + operationBytes(at));
   }
   return <i32>operations;
@@ -195,11 +210,11 @@ function deleteKey(at: u32, hash: u64, slot: u32): void {
   const live: u32 = liveIn(slot) != 0 ? 1 : 0;
   if (live != 0) {
     if (deleted == 0) store<u64>(OPERATE_STATE, nextRevision(), OS_DEL_REVISION);
-    removeRecord(hash, slot, load<u64>(OPERATE_STATE, OS_DEL_REVISION));
+    inline.always(removeRecord(hash, slot, load<u64>(OPERATE_STATE, OS_DEL_REVISION)));
   }
   const more = (<u32>load<u8>(at, HEAD_FLAGS) & OP_MORE) != 0;
   store<u32>(OPERATE_STATE, more ? deleted + live : 0, OS_DELETED);
-  if (!more) endInteger(deleted + live);
+  if (!more) inline.always(endInteger(deleted + live));
 }
 
 /**

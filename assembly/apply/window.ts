@@ -11,6 +11,7 @@
 import { newBlock } from './records';
 import {
   CODE_COMMIT,
+  CODE_DEL,
   CODE_FENCE,
   CODE_RANGE,
   CODE_SEQ,
@@ -65,6 +66,14 @@ export function fillWindow(at: u32, last: u32): u32 {
 /** Touches the slots and the records of the window's keys. */
 export function touchWindow(operations: u32): void {
   touchRecords(SCRATCH_BASE, SCRATCH_BASE + operations * WINDOW_ENTRY);
+}
+
+/** Whether all operations of the window are DELs. */
+export function onlyDeletes(operations: u32): bool {
+  for (let i: u32 = 0; i < operations; i++) {
+    if (<u32>load<u8>(load<u32>(SCRATCH_BASE + i * WINDOW_ENTRY, WINDOW_OPERATION)) != CODE_DEL) return false;
+  }
+  return true;
 }
 
 /** The slot that the key of an entry has now, or 0. `touchWindow` comes first. */

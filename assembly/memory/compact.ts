@@ -72,7 +72,7 @@ import { NODE_BYTES, recHash, recLoose, recNext } from '../table/record';
 import { snapshotGivesBack } from '../table/snapshot';
 import { sweep } from '../table/sweep';
 import { locateRecord, slotRecord } from '../table/table';
-import { allJudged, moveKept, moveRecord, nextEpoch, openGate, reclaim } from '../table/version';
+import { allJudged, moveKept, moveRecord, nextEpoch, openGate, reclaim, removeDeletions } from '../table/version';
 import { snapshotRunning } from '../table/snapshot-state';
 
 export const CO_FIRST: u32 = 0;
@@ -128,6 +128,7 @@ export function compacting(): bool {
 export function makeFreeRun(need: u32): u32 {
   openGate();
   if (reclaim(VERSIONS) || sweep()) return MORE;
+  removeDeletions();
   if (!compacting() && reserve(need)) return endSearch(DONE);
   if (anyReaders()) nextEpoch();
   if (!allJudged()) return MORE;

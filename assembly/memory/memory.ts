@@ -43,7 +43,10 @@ export const FAIL_ORDER: u32 = 24;
 
 /** Throws an error in the host unless `condition` holds. For invariants only: bad input gets an error reply instead. */
 export function check(condition: bool, code: u32): void {
-  if (!condition) fail(code);
+  if (condition) return;
+  fail(code);
+  // Tells V8 that the call does not return, so that it saves no registers for it.
+  unreachable();
 }
 
 /**

@@ -48,6 +48,13 @@ export function storedOffset(offset: u32, base: u32): u32 {
   return offset < base ? LOW : EXACT - min(offset - base, EXACT);
 }
 
+/** Whether a stored offset is neither LOW nor HIGH. */
+// @ts-ignore: decorator
+@inline
+export function isExact(stored: u32): bool {
+  return stored - 1 < EXACT;
+}
+
 /** The word of an entry whose offset is stored exactly, and is this one. */
 // @ts-ignore: decorator
 @inline
@@ -59,13 +66,13 @@ export function exactWord(node: u32, i: u32, offset: u32): u64 {
 /** The word of an entry other than the first. Looks at the keys if its offset is not stored. */
 export function wordAt(node: u32, i: u32): u64 {
   const stored = load<u32>(node + (i << 2), N_WORDS) >> 24;
-  if (stored != LOW && stored != HIGH) return exactWord(node, i, baseOf(node) + EXACT - stored);
+  if (isExact(stored)) return exactWord(node, i, baseOf(node) + EXACT - stored);
   return wordBetween(nameAt(node, i - 1), nameAt(node, i), stored == LOW ? 0 : baseOf(node) + EXACT);
 }
 
 export function setWordAt(node: u32, i: u32, word: u64): void {
   const offset = storedOffset(offsetOf(word), baseOf(node));
-  const exact = offset != LOW && offset != HIGH;
+  const exact = isExact(offset);
   store<u32>(node + (i << 2), (offset << 24) | (exact ? <u32>(word >> 24) & 0xffffff : 0), N_WORDS);
   if (levelOf(node) != 0) store<u32>(node + (i << 2), <u32>word << 8, N_MORE);
 }
@@ -83,8 +90,17 @@ function wordBetween(before: u32, name: u32, from: u32): u64 {
 
 /** The word of an entry after the first entry of its node. */
 export function wordFromFirst(node: u32, at: u32): u64 {
-  let word = wordAt(node, 1);
-  for (let i: u32 = 2; i <= at; i++) word = joinWords(word, wordAt(node, i));
+  // An entry that differs no later than all before it has the same word after each of them.
+  let from: u32 = 1;
+  let earliest = HIGH + 1;
+  for (let i: u32 = 1; i <= at; i++) {
+    const stored = load<u32>(node + (i << 2), N_WORDS) >> 24;
+    if (stored == LOW) break;
+    from = select<u32>(i, from, stored >= earliest);
+    earliest = max(earliest, stored);
+  }
+  let word = wordAt(node, from);
+  for (let i = from + 1; i <= at; i++) word = joinWords(word, wordAt(node, i));
   return word;
 }
 
@@ -168,7 +184,7 @@ export function chooseBase(node: u32): void {
   let exact = true;
   for (let i: u32 = 1; i < n; i++) {
     const stored = load<u32>(node + (i << 2), N_WORDS) >> 24;
-    if (stored == LOW || stored == HIGH) exact = false;
+    if (!isExact(stored)) exact = false;
   }
   if (exact) return;
   const words = ORDER_STATE + OR_WORDS;

@@ -13,8 +13,8 @@
  */
 import { recKey, recKeyLen } from '../table/record';
 import { namedRecord } from '../table/table';
-import { countOf, MOST_ENTRIES, N_HEADS, N_SKIP, nameAt, NO_HEADS } from './node';
-import { firstDifference } from './word';
+import { childAt, countOf, MOST_ENTRIES, N_HEADS, N_SKIP, N_SKIPPED, nameAt, NO_HEADS } from './node';
+import { FAR, firstDifference, offsetOf, UNKNOWN } from './word';
 
 const LEAST: i32 = i32.MIN_VALUE;
 const GREATEST: i32 = i32.MAX_VALUE;
@@ -34,25 +34,41 @@ function setHeadAt(node: u32, i: u32, head: i32): void {
 // @ts-ignore: decorator
 @inline
 export function headOf(key: u32, length: u32, skip: u32): i32 {
-  return <i32>((length >= skip + 4 ? bswap<u32>(load<u32>(key + skip)) : lastBytes(key, length, skip)) ^ 0x80000000);
+  // The load ends within the key. What it has of earlier bytes is shifted out.
+  const end = min(length, skip + 4);
+  const bytes = <u64>bswap<u32>(load<u32>(key + end - 4)) << <u64>((skip + 4 - end) << 3);
+  return <i32>bytes ^ LEAST;
 }
 
-function lastBytes(key: u32, length: u32, from: u32): u32 {
-  let bytes: u32 = 0;
-  for (let i: u32 = 0; i < 4; i++) bytes = (bytes << 8) | (from + i < length ? <u32>load<u8>(key + from + i) : 0);
-  return bytes;
+/**
+ * Whether a key is sure to begin with the bytes that a node skips, if its first `equal` bytes are right. The node has
+ * only the last sixteen of them.
+ */
+// @ts-ignore: decorator
+@inline
+export function hasSkipped(node: u32, key: u32, length: u32, skip: u32, equal: u32): bool {
+  if (length < skip) return false;
+  const same = i8x16.bitmask(i8x16.eq(v128.load(key + skip - 16), v128.load(node, N_SKIPPED)));
+  return equal + <u32>clz(~(same << 16)) >= skip;
 }
 
 /** Makes the heads of a node that has none. Returns how many bytes it skips. */
 export function makeHeads(node: u32): u32 {
   const n = countOf(node);
   const first: u32 = nameAt(node, 0) == 0 ? 1 : 0;
-  const skip = first < n ? sharedBytes(nameAt(node, first), nameAt(node, n - 1)) : 0;
+  // A single key shares all its bytes with itself, but few keys that are searched would have them.
+  const last = lastName(first + 1 == n ? childAt(node, first) : node);
+  const skip = first < n ? sharedBytes(nameAt(node, first), last) : 0;
+  if (skip != 0) v128.store(node, v128.load(recKey(namedRecord(last)) + skip - 16), N_SKIPPED);
   setHeadAt(node, 0, LEAST);
   for (let i: u32 = 1; i < n; i++) setHeadAt(node, i, namedHead(nameAt(node, i), skip));
   for (let i = n; i < MOST_ENTRIES; i++) setHeadAt(node, i, GREATEST);
   store<u32>(node, skip, N_SKIP);
   return skip;
+}
+
+function lastName(node: u32): u32 {
+  return nameAt(node, countOf(node) - 1);
 }
 
 function namedHead(name: u32, skip: u32): i32 {
@@ -79,6 +95,26 @@ export function renewHead(node: u32, at: u32): void {
   else setHeadAt(node, at, namedHead(name, skip));
 }
 
+/**
+ * The same for an entry whose new key has this word after its old one. The word mostly tells the head, which saves the
+ * two cache misses on the way to the key.
+ */
+export function advanceHead(node: u32, at: u32, word: u64): void {
+  const skip = load<u32>(node, N_SKIP);
+  const offset = offsetOf(word);
+  // With no other key in the node, the new one need not begin with the skipped bytes.
+  if (countOf(node) == 1) return clearHeads(node);
+  if (at == 0 || offset < skip || offset == FAR) return renewHead(node, at);
+  if (offset >= skip + 4) return;
+  let shift = (skip + 3 - offset) << 3;
+  let bytes = ((<u32>(headAt(node, at) ^ LEAST) >> shift) & ~0xff) | (<u32>(word >> 40) & 0xff);
+  for (let symbols = <u32>(word >> 8); shift != 0 && symbols >> 24 != 0; symbols <<= 8, shift -= 8) {
+    if (symbols >> 24 == UNKNOWN) return renewHead(node, at);
+    bytes = (bytes << 8) | ((symbols >> 24) - 1);
+  }
+  setHeadAt(node, at, <i32>(bytes << shift) ^ LEAST);
+}
+
 export function clearHeads(node: u32): void {
   store<u32>(node, NO_HEADS, N_SKIP);
 }
@@ -94,25 +130,23 @@ export function trimHeads(node: u32): void {
 // @ts-ignore: decorator
 @inline
 export function lastNotGreater(node: u32, head: i32): u32 {
+  // Three heads tell among which sixteen it is.
+  const quarter = u32(headAt(node, 15) <= head) + u32(headAt(node, 30) <= head) + u32(headAt(node, 45) <= head);
+  const first = 15 * quarter;
+  const at = node + (first << 2);
   const own = i32x4.splat(head);
-  // Each head that is greater counts as -1. The last vector has two entries of the one before.
-  const end = v128.and(v128.gt<i32>(v128.load(node, N_HEADS + 232), own), i64x2(0, -1));
-  const some = i32x4.add(
-    v128.gt<i32>(v128.load(node, N_HEADS + 192), own),
-    i32x4.add(v128.gt<i32>(v128.load(node, N_HEADS + 208), own), v128.gt<i32>(v128.load(node, N_HEADS + 224), own)),
+  const greater = laneBits(
+    v128.gt<i32>(v128.load(at, N_HEADS + 4), own),
+    v128.gt<i32>(v128.load(at, N_HEADS + 20), own),
+    v128.gt<i32>(v128.load(at, N_HEADS + 36), own),
+    v128.gt<i32>(v128.load(at, N_HEADS + 52), own),
   );
-  const most = i32x4.add(i32x4.add(greater(node, own), greater(node + 64, own)), greater(node + 128, own));
-  const sum = i32x4.neg(i32x4.add(most, i32x4.add(some, end)));
-  const pairs = i64x2.extract_lane(sum, 0) + i64x2.extract_lane(sum, 1);
-  return MOST_ENTRIES - 1 - (<u32>pairs + <u32>(pairs >> 32));
+  return first + ctz(greater | 0x10000);
 }
 
-/** Compares sixteen heads. */
+/** The results of sixteen comparisons, a bit for each. */
 // @ts-ignore: decorator
 @inline
-function greater(at: u32, own: v128): v128 {
-  return i32x4.add(
-    i32x4.add(v128.gt<i32>(v128.load(at, N_HEADS), own), v128.gt<i32>(v128.load(at, N_HEADS + 16), own)),
-    i32x4.add(v128.gt<i32>(v128.load(at, N_HEADS + 32), own), v128.gt<i32>(v128.load(at, N_HEADS + 48), own)),
-  );
+export function laneBits(a: v128, b: v128, c: v128, d: v128): u32 {
+  return i8x16.bitmask(i8x16.narrow_i16x8_s(i16x8.narrow_i32x4_s(a, b), i16x8.narrow_i32x4_s(c, d)));
 }

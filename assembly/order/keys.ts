@@ -6,15 +6,21 @@
  *      0  u32  its record
  *      4  u32  its name
  *      8  u32  the node to which it has come, at last the leaf where it belongs
- *     12  u32  offset at which it first differs from the first key there
+ *     12  u32  offset at which it first differs from the first key there;  at last, if it leaves: its position
  *
  * The batch is empty whenever a revision is published, and before a key leaves. So a read at a published or pinned
  * revision misses no key.
+ *
+ * Keys that leave wait in a list of their own, and then go down as such a batch. No read sees them any more, so they
+ * may wait beyond a publication.
  */
 import { ORDER_STATE } from '../layout';
 import { check, FAIL_ORDER } from '../memory/memory';
-import { recKey, recKeyLen } from '../table/record';
-import { addEntry, setWordAt } from './entry';
+import { REC_NAME, recDeleted, recKey, recKeyLen, recSystem } from '../table/record';
+import { slotName, slotOf } from '../table/table';
+import { setWordAt } from './entry';
+import { hasSkipped } from './heads';
+import { addLeafEntry, dropLeafEntry } from './leaf';
 import {
   childAt,
   countOf,
@@ -26,12 +32,13 @@ import {
   N_BATCH,
   N_HEADS,
   N_KIND,
-  N_NAMES,
   N_SKIP,
+  nameAt,
   NODE_OF_ORDER,
   OR_BATCH,
   OR_DIFFERS,
   OR_KEYS,
+  OR_LEAVERS,
   OR_LEAVING,
   OR_NEXT,
   OR_ROOT,
@@ -47,16 +54,18 @@ import {
   tryNode,
   unlockNodes,
 } from './node';
-import { findChild, findIn, findKey, findLeaf, findName, SAME_WORD } from './search';
+import { childByHeads, findChild, findIn, findKey, findLeaf, findName, SAME_WORD, UNDECIDED } from './search';
 import { mayJoin, removeEntry, splitNode } from './tree';
-import { EQUAL, wordOf } from './word';
+import { EQUAL } from './word';
 
 export const BATCH: u32 = 128;
 const K_NAME: u32 = 4;
 const K_NODE: u32 = 8;
 const K_DIFFERS: u32 = 12;
+const K_AT: u32 = 12;
 const CACHE_LINE: u32 = 64;
 const WAITING: u32 = ORDER_STATE + OR_KEYS;
+const LEAVERS: u32 = ORDER_STATE + OR_LEAVERS;
 
 /**
  * Creates the index without keys. False when memory is exhausted. The nodes of an earlier one must be freed already.
@@ -92,7 +101,7 @@ export function addWaiting(): void {
   if (end == WAITING) return;
   goDown(end);
   lockNodes();
-  for (let entry = WAITING; entry < end; entry += 16) addKey(entry);
+  for (let entry = WAITING; entry < end; entry += 16) inline.always(addKey(entry));
   unlockNodes();
   set(OR_WAITING, 0);
 }
@@ -108,53 +117,69 @@ function goDown(end: u32): void {
   for (let level = levelOf(root); level != 0; level--) {
     stepDown(end);
     if (level == 1) touchLeaves(end);
-    else touchHeads(end);
+    else if (level == 2) touchHeads(end);
   }
 }
 
 /** Finds the child in which each key belongs. */
 function stepDown(end: u32): void {
-  for (let entry = WAITING; entry < end; entry += 16) {
+  for (let entry = stepByHeads(WAITING, end); entry < end; entry = stepByHeads(entry + 16, end)) {
     const record = load<u32>(entry);
     const node = load<u32>(entry, K_NODE);
-    const at = inline.always(findChild(node, recKey(record), recKeyLen(record), load<u32>(entry, K_DIFFERS)));
+    const at = findChild(node, recKey(record), recKeyLen(record), load<u32>(entry, K_DIFFERS));
     store<u32>(entry, childAt(node, at), K_NODE);
     store<u32>(entry, get(OR_DIFFERS), K_DIFFERS);
   }
 }
 
 /**
- * Touches the leaves to which the keys have come, without the last third of their words and names: few leaves are that
- * full. These loops are short and have no loop within, so that many cache misses overlap.
+ * Does that up to the first key for which heads are not enough, and returns its entry. The loop has no call, so that
+ * its values stay in registers.
+ */
+function stepByHeads(first: u32, end: u32): u32 {
+  for (let entry = first; entry < end; entry += 16) {
+    const key = recKey(load<u32>(entry));
+    const length = recKeyLen(load<u32>(entry));
+    const node = load<u32>(entry, K_NODE);
+    const differs = load<u32>(entry, K_DIFFERS);
+    // No key has as many bytes as NO_HEADS.
+    const skip = load<u32>(node, N_SKIP);
+    if (differs == EQUAL) return entry;
+    if (!hasSkipped(node, key, length, skip, differs)) return entry;
+    const at = childByHeads(node, key, length, skip, differs, entry + K_DIFFERS);
+    if (at == UNDECIDED) return entry;
+    store<u32>(entry, childAt(node, at), K_NODE);
+  }
+  return end;
+}
+
+/**
+ * Touches the leaves to which the keys have come. These loops are short and have no loop within, so that many cache
+ * misses overlap.
  */
 function touchLeaves(end: u32): void {
   let sum: u32 = 0;
   for (let entry = WAITING; entry < end; entry += 16) {
     const node = load<u32>(entry, K_NODE);
-    sum += load<u32>(node) + load<u32>(node, CACHE_LINE) + load<u32>(node, 2 * CACHE_LINE);
-    sum += load<u32>(node, N_NAMES) + load<u32>(node, N_NAMES + CACHE_LINE) + load<u32>(node, N_NAMES + 2 * CACHE_LINE);
+    sum += touchFourLines(node) + touchFourLines(node + 4 * CACHE_LINE);
   }
   set(OR_TOUCHED, sum);
 }
 
-/** Touches the heads of the inner nodes to which the keys have come. */
+// @ts-ignore: decorator
+@inline
+function touchFourLines(at: u32): u32 {
+  return load<u32>(at) + load<u32>(at, CACHE_LINE) + load<u32>(at, 2 * CACHE_LINE) + load<u32>(at, 3 * CACHE_LINE);
+}
+
+/** Touches the heads of the nodes above the leaves. Higher nodes are few, and mostly in the cache. */
 function touchHeads(end: u32): void {
   let sum: u32 = 0;
   for (let entry = WAITING; entry < end; entry += 16) {
     const node = load<u32>(entry, K_NODE);
-    sum += load<u32>(node, N_HEADS) + load<u32>(node, N_HEADS + CACHE_LINE) + load<u32>(node, N_HEADS + 2 * CACHE_LINE);
-    sum += load<u32>(node, N_HEADS + 3 * CACHE_LINE) + load<u32>(node, N_SKIP);
+    sum += touchFourLines(node + N_HEADS) + load<u32>(node, N_SKIP);
   }
   set(OR_TOUCHED, sum);
-}
-
-/**
- * Whether a leaf that `goDown` found is still there, and still begins with the same key and ends before the same one.
- */
-// @ts-ignore: decorator
-@inline
-function isSame(leaf: u32): bool {
-  return load<u32>(leaf, N_KIND) == NODE_OF_ORDER && <u32>load<u16>(leaf, N_BATCH) != get(OR_BATCH);
 }
 
 function addKey(entry: u32): void {
@@ -162,11 +187,12 @@ function addKey(entry: u32): void {
   const key = recKey(record);
   const length = recKeyLen(record);
   const leaf = load<u32>(entry, K_NODE);
-  if (!isSame(leaf) || countOf(leaf) == MOST_ENTRIES) {
+  const wasSplit = <u32>load<u16>(leaf, N_BATCH) == get(OR_BATCH);
+  if (wasSplit || countOf(leaf) == MOST_ENTRIES) {
     findKey(key, length);
     if (countOf(pathNode(0)) == MOST_ENTRIES) splitNode(0);
   } else setPath(0, leaf, findIn(leaf, key, length, load<u32>(entry, K_DIFFERS)));
-  addToLeaf(pathNode(0), pathAt(0) + 1, key, length, load<u32>(entry, K_NAME));
+  inline.always(addToLeaf(pathNode(0), pathAt(0) + 1, key, length, load<u32>(entry, K_NAME)));
 }
 
 function addToLeaf(leaf: u32, at: u32, key: u32, length: u32, name: u32): void {
@@ -175,7 +201,7 @@ function addToLeaf(leaf: u32, at: u32, key: u32, length: u32, name: u32): void {
   check(differs != EQUAL, FAIL_ORDER);
   const isLast = at == countOf(leaf);
   const next = load<u64>(ORDER_STATE, OR_NEXT);
-  addEntry(leaf, at, wordOf(key, length, differs), name, 0);
+  addLeafEntry(leaf, at, key, length, differs, name);
   if (!isLast && next != SAME_WORD) setWordAt(leaf, at + 1, next);
   store<u32>(leaf, isLast ? load<u32>(leaf, N_APPENDED) + 1 : 0, N_APPENDED);
 }
@@ -183,48 +209,76 @@ function addToLeaf(leaf: u32, at: u32, key: u32, length: u32, name: u32): void {
 /** Removes the key of a record that is about to lose its slot. */
 export function keyLeaves(record: u32, name: u32): void {
   addWaiting();
-  const length = recKeyLen(record);
-  const leaf = findLeaf(recKey(record), length);
-  setPath(0, leaf, findName(leaf, name));
   lockNodes();
-  if (length == 0) setNameAt(leaf, 0, 0);
-  else removeEntry(0);
+  removeKey(record, name);
   unlockNodes();
 }
 
-/**
- * Notes a key that will leave soon: the batch serves for these too, so that their cache misses overlap. No key may
- * enter before they have left. True when the batch is full.
- */
+function removeKey(record: u32, name: u32): void {
+  const length = recKeyLen(record);
+  const leaf = findLeaf(recKey(record), length);
+  setPath(0, leaf, findName(leaf, name));
+  if (length == 0) setNameAt(leaf, 0, 0);
+  else removeEntry(0);
+}
+
+/** Notes the newest record of a key that will leave. It must not move until then. True when the list is full. */
 export function keyWillLeave(record: u32): bool {
-  addWaiting();
-  const n = get(OR_LEAVING);
-  store<u32>(WAITING + (n << 4), record);
+  const n = leavingKeys();
+  store<u32>(n << 2, record, LEAVERS);
   set(OR_LEAVING, n + 1);
   return n + 1 == BATCH;
 }
 
-/** Touches the leaves of the noted keys, which must leave now. Returns their number. */
-export function touchLeaving(): u32 {
-  const n = get(OR_LEAVING);
-  set(OR_LEAVING, 0);
-  if (n != 0) goDown(WAITING + (n << 4));
-  return n;
+/** Takes a record off that list, because its key is written again. */
+export function keyStays(record: u32): void {
+  let after = leavingKeys();
+  while (after != 0 && leavingRecord(after - 1) != record) after--;
+  check(after != 0, FAIL_ORDER);
+  const last = leavingKeys() - 1;
+  store<u32>((after - 1) << 2, leavingRecord(last), LEAVERS);
+  set(OR_LEAVING, last);
+}
+
+export function leavingKeys(): u32 {
+  return get(OR_LEAVING);
 }
 
 export function leavingRecord(i: u32): u32 {
-  return load<u32>(WAITING + (i << 4));
+  return load<u32>(i << 2, LEAVERS);
 }
 
-/** Removes a noted key that is about to lose its slot. */
-export function notedKeyLeaves(i: u32, name: u32): void {
-  const entry = WAITING + (i << 4);
-  const record = load<u32>(entry);
-  const leaf = load<u32>(entry, K_NODE);
-  if (!isSame(leaf)) return keyLeaves(record, name);
-  setPath(0, leaf, findName(leaf, name));
-  if (pathAt(0) == 0 || mayJoin(countOf(leaf) - 1)) return keyLeaves(record, name);
+/** Removes the noted keys, which are about to lose their slots. Their records stay listed until the next is noted. */
+export function removeLeaving(): void {
+  addWaiting();
+  let end = WAITING;
+  for (let i: u32 = 0; i < leavingKeys(); i++) {
+    const record = leavingRecord(i);
+    if (recSystem(record)) continue;
+    store<u32>(end, record);
+    store<u32>(end, recDeleted(record) ? load<u32>(record, REC_NAME) : slotName(slotOf(record)), K_NAME);
+    end += 16;
+  }
+  set(OR_LEAVING, 0);
+  goDown(end);
+  // A loop of its own, in which no search has to wait for the change before it.
+  for (let entry = WAITING; entry < end; entry += 16) {
+    store<u32>(entry, inline.always(findName(load<u32>(entry, K_NODE), load<u32>(entry, K_NAME))), K_AT);
+  }
   lockNodes();
-  removeEntry(0);
+  for (let entry = WAITING; entry < end; entry += 16) {
+    const name = load<u32>(entry, K_NAME);
+    if (!removeWithin(load<u32>(entry, K_NODE), load<u32>(entry, K_AT), name)) removeKey(load<u32>(entry), name);
+  }
   unlockNodes();
+}
+
+/** Removes a key from the leaf that `goDown` found. False, with nothing changed, if other nodes may be concerned. */
+// @ts-ignore: decorator
+@inline
+function removeWithin(leaf: u32, wasAt: u32, name: u32): bool {
+  // The leaf may have joined the one before it. Its block has no other use yet, because removing allocates nothing.
+  if (load<u32>(leaf, N_KIND) != NODE_OF_ORDER || mayJoin(countOf(leaf) - 1)) return false;
+  const at = wasAt < countOf(leaf) && nameAt(leaf, wasAt) == name ? wasAt : findName(leaf, name);
+  return at != 0 && dropLeafEntry(leaf, at);
 }

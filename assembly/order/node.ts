@@ -1,11 +1,11 @@
 /**
  * Nodes of the index of keys: their layout, and their memory.
  *
- *     node, in a block of its own: 512 bytes for a leaf, 1,260 for an inner node
+ *     node, in a block of its own: 512 bytes for a leaf, 1,276 for an inner node
  *      0  u16  number of entries
  *      2  u16  base of the offsets in its words (entry.ts)
  *      4  u16  level: 0 in a leaf, 1 above it, …
- *      6  u16  leaf: number of the last batch (keys.ts) that changed its first key or its end
+ *      6  u16  leaf: number of the last batch (keys.ts) that split it
  *      8  u32  leaf: keys added at its end in a row;  unlinked node: the next one that waits to be freed, or 0
  *     12  u32  NODE_OF_ORDER, or UNLINKED_NODE when the index holds it no longer
  *     16       62 words, u32 each (entry.ts)
@@ -14,6 +14,7 @@
  *    760       inner node: more of each word, u32
  *   1008       inner node: heads of the keys, i32 (heads.ts)
  *   1256  u32  inner node: bytes that the heads skip, or NO_HEADS
+ *   1260       inner node: 16 bytes that end with the last of these
  *
  *     state, at ORDER_STATE
  *      0  u32  root
@@ -25,13 +26,14 @@
  *     24  u64  result of a search: word of the key after it
  *     32       path of the last search, 8 bytes for each level from the leaf on: 0 u32 node, 4 u32 position in it
  *    160  u32  keys in the batch that enter (keys.ts)
- *    164  u32  keys in the batch that leave
+ *    164  u32  keys that wait to leave
  *    168  u32  number of the batch
  *    172  u32  sum of the words touched in advance; never read
  *    176  u32  record of the last key that a walk examined, or 0 (walk.ts)
  *    180  u32  sequence lock of the nodes, if there are readers on other threads: odd while they change
  *    192       the batch: up to 128 keys, 16 bytes each
  *   2240       62 words of a node that gets another base, u64 each
+ *   2752       records of up to 128 keys that wait to leave, u32 each
  *
  * Nodes are in the pages of records, so that compaction can move them and a load frees them all at once.
  */
@@ -52,9 +54,10 @@ export const N_CHILDREN: u32 = 512;
 export const N_MORE: u32 = 760;
 export const N_HEADS: u32 = 1008;
 export const N_SKIP: u32 = 1256;
+export const N_SKIPPED: u32 = 1260;
 export const MOST_ENTRIES: u32 = 62;
 const LEAF_BYTES: u32 = 512;
-const INNER_BYTES: u32 = 1260;
+const INNER_BYTES: u32 = 1276;
 
 /**
  * A record without a node of the index of deadlines has its key's length at this offset, and a block with such a node
@@ -81,6 +84,7 @@ export const OR_LAST: u32 = 176;
 export const OR_LOCK: u32 = 180;
 export const OR_KEYS: u32 = 192;
 export const OR_WORDS: u32 = 2240;
+export const OR_LEAVERS: u32 = 2752;
 /** Far more levels than the keys that fit into memory can fill. */
 const MOST_LEVELS: u32 = 16;
 

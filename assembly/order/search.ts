@@ -19,8 +19,8 @@ import { ORDER_STATE } from '../layout';
 import { check, FAIL_ORDER } from '../memory/memory';
 import { recKey, recKeyLen } from '../table/record';
 import { namedRecord } from '../table/table';
-import { EXACT, exactWord, HIGH, LOW, setWordAt, storedOffset } from './entry';
-import { headAt, headOf, lastNotGreater, makeHeads } from './heads';
+import { EXACT, exactWord, isExact, LOW, setWordAt, storedOffset } from './entry';
+import { hasSkipped, headAt, headOf, laneBits, lastNotGreater, makeHeads } from './heads';
 import {
   baseOf,
   childAt,
@@ -47,6 +47,8 @@ import { EQUAL, firstDifference, laterWord, symbolAt, UNKNOWN, wordOf } from './
 const LESS: u32 = EQUAL - 1;
 /** OR_NEXT if the entry after the key keeps its word. No word that changes becomes this one. */
 export const SAME_WORD: u64 = 0;
+/** The heads of a node do not tell the child. */
+export const UNDECIDED: u32 = u32.MAX_VALUE;
 const BETWEEN: i32 = -1;
 const BEFORE_ALL: i32 = -2;
 
@@ -75,9 +77,8 @@ export function findLeaf(key: u32, length: u32): u32 {
 /** The position of a key that must be in this leaf. No two keys have the same name, so this looks at no key. */
 export function findName(leaf: u32, name: u32): u32 {
   const own = i32x4.splat(name);
-  // Few leaves have any of the last sixteen names, which would cost another cache miss.
-  const hits = sameNames(leaf, 0, own) | sameNames(leaf, 16, own) | sameNames(leaf, 30, own);
-  const at = <u32>ctz(hits != 0 ? hits : sameNames(leaf, MOST_ENTRIES - 16, own));
+  const hits = sameNames(leaf, 0, own) | sameNames(leaf, 16, own) | sameNames(leaf, 32, own);
+  const at = <u32>ctz(hits | sameNames(leaf, MOST_ENTRIES - 16, own));
   check(at < countOf(leaf), FAIL_ORDER);
   return at;
 }
@@ -87,9 +88,13 @@ export function findName(leaf: u32, name: u32): u32 {
 @inline
 function sameNames(leaf: u32, first: u32, own: v128): u64 {
   const at = leaf + N_NAMES + (first << 2);
-  const low = i16x8.narrow_i32x4_s(i32x4.eq(v128.load(at), own), i32x4.eq(v128.load(at, 16), own));
-  const high = i16x8.narrow_i32x4_s(i32x4.eq(v128.load(at, 32), own), i32x4.eq(v128.load(at, 48), own));
-  return (<u64>i8x16.bitmask(i8x16.narrow_i16x8_s(low, high))) << first;
+  const same = laneBits(
+    i32x4.eq(v128.load(at), own),
+    i32x4.eq(v128.load(at, 16), own),
+    i32x4.eq(v128.load(at, 32), own),
+    i32x4.eq(v128.load(at, 48), own),
+  );
+  return (<u64>same) << first;
 }
 
 /** The same as `findIn` for an inner node, mostly by its heads alone. OR_NEXT means nothing after it. */
@@ -97,20 +102,32 @@ export function findChild(node: u32, key: u32, length: u32, differs: u32): u32 {
   if (differs == EQUAL) return found(0, EQUAL, SAME_WORD);
   let skip = load<u32>(node, N_SKIP);
   if (skip == NO_HEADS) skip = makeHeads(node);
-  if (differs < skip) {
+  if (!hasSkipped(node, key, length, skip, differs)) {
     const at = nameAt(node, 0) == 0 ? apartFrom(nameAt(node, 1), key, length, skip) : <i32>differs;
     if (at == BEFORE_ALL) return found(0, differs, SAME_WORD);
     if (at != BETWEEN) return found(countOf(node) - 1, at, SAME_WORD);
   }
+  const at = childByHeads(node, key, length, skip, differs, ORDER_STATE + OR_DIFFERS);
+  return at == UNDECIDED ? findIn(node, key, length, differs) : at;
+}
+
+/**
+ * The position of the child for a key that has the bytes which the node skips, or UNDECIDED. With a position, it writes
+ * the offset at which the key first differs from that entry to the address `result`.
+ */
+// @ts-ignore: decorator
+@inline
+export function childByHeads(node: u32, key: u32, length: u32, skip: u32, differs: u32, result: u32): u32 {
   const own = headOf(key, length, skip);
   const at = lastNotGreater(node, own);
-  if (at == 0) return found(0, differs, SAME_WORD);
   const apart = <u32>(headAt(node, at) ^ own);
   const equal = <u32>clz(apart) >> 3;
-  // Where the heads are equal, a byte 0 may stand for the end of a key.
-  const bytes = (<u32>own ^ 0x80000000) | (u32.MAX_VALUE >> (equal << 3));
-  if (apart == 0 || ((bytes - 0x01010101) & ~bytes & 0x80808080) != 0) return findIn(node, key, length, differs);
-  return found(at, skip + equal, SAME_WORD);
+  if (apart == 0) return UNDECIDED;
+  // Where the heads are equal, a byte 0 may stand for the end of a key. Then the last of the equal bytes is 0 too.
+  const bytes = 0x1_0000_0000 | <u64>(<u32>own ^ 0x80000000);
+  if (((bytes >> <u64>(32 - (equal << 3))) & 0xff) == 0) return UNDECIDED;
+  store<u32>(result, select<u32>(differs, skip + equal, at == 0));
+  return at;
 }
 
 /**
@@ -139,7 +156,7 @@ export function findIn(node: u32, key: u32, length: u32, differs: u32): u32 {
     // The entry differs earlier from the one before it, or in the same byte but has a greater one.
     if (word >> 16 != own >> 16) return found(i - 1, d, SAME_WORD);
     const offset = word >> 24;
-    const exact = offset != LOW && offset != HIGH;
+    const exact = isExact(offset);
     const symbol = exact ? symbolApart(node, i, key, length, d) : 0;
     if (symbol > 0) d += symbol;
     else if (symbol < 0) return found(i - 1, d, laterWord(exactWord(node, i, d), -symbol));
@@ -170,7 +187,7 @@ function found(at: u32, differs: u32, next: u64): u32 {
 @inline
 function ownBytes(key: u32, at: u32, base: u32): u32 {
   const offset = storedOffset(at, base);
-  return (offset << 24) | (offset == LOW || offset == HIGH ? 0 : (<u32>load<u8>(key + at)) << 16);
+  return (offset << 24) | (isExact(offset) ? (<u32>load<u8>(key + at)) << 16 : 0);
 }
 
 /** The first entry from position `from` on whose word is not less than `own`; `n` if there is none. */
@@ -178,9 +195,15 @@ function ownBytes(key: u32, at: u32, base: u32): u32 {
 @inline
 function firstNotLess(node: u32, from: u32, n: u32, own: u32): u32 {
   const least = i32x4.splat(own);
-  for (let i = from; i < n; i += 4) {
-    // The last four words may extend into the names, where contents do not matter.
-    const hits = i32x4.bitmask(v128.ge<u32>(v128.load(node + (i << 2), N_WORDS), least));
+  for (let i = from; i < n; i += 16) {
+    // The last words may extend into the names, where contents do not matter.
+    const at = node + (i << 2);
+    const hits = laneBits(
+      v128.ge<u32>(v128.load(at, N_WORDS), least),
+      v128.ge<u32>(v128.load(at, N_WORDS + 16), least),
+      v128.ge<u32>(v128.load(at, N_WORDS + 32), least),
+      v128.ge<u32>(v128.load(at, N_WORDS + 48), least),
+    );
     if (hits != 0) return min(i + <u32>ctz(hits), n);
   }
   return n;

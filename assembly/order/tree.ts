@@ -58,7 +58,7 @@ import {
   tryNode,
   unlockNodes,
 } from './node';
-import { clearHeads, renewHead } from './heads';
+import { advanceHead, clearHeads } from './heads';
 import { findKey } from './search';
 import { joinWords, offsetOf, splitWords, wordOf } from './word';
 
@@ -68,7 +68,7 @@ const MANY_APPENDED: u32 = 16;
 const FEW_ENTRIES: u32 = 48;
 /** Nodes that a page holds at least, in either build. */
 const LEAVES_IN_PAGE: u32 = 113;
-const INNER_IN_PAGE: u32 = 51;
+const INNER_IN_PAGE: u32 = 46;
 
 // ---- adding
 
@@ -98,7 +98,7 @@ export function splitNode(level: u32): void {
   }
 }
 
-/** Tells the batch that this leaf has another first key or another end (keys.ts). */
+/** Tells the batch that this leaf has another end (keys.ts). */
 function noteChange(leaf: u32): void {
   store<u16>(leaf, <u16>get(OR_BATCH), N_BATCH);
 }
@@ -135,9 +135,8 @@ export function removeEntry(level: u32): void {
     return removeEntry(level + 1);
   }
   if (at == 0) replaceKey(level + 1, wordAt(node, 1), nameAt(node, 1));
-  else if (at + 1 < n) setWordAt(node, at + 1, inline.always(joinWords(wordAt(node, at), wordAt(node, at + 1))));
-  inline.always(dropEntry(node, at));
-  if (at == 0) noteChange(node);
+  else if (at + 1 < n) setWordAt(node, at + 1, joinWords(wordAt(node, at), wordAt(node, at + 1)));
+  dropEntry(node, at);
   join(level);
 }
 
@@ -153,13 +152,13 @@ function replaceKey(level: u32, word: u64, name: u32): void {
   }
   if (at != 0) setWordAt(node, at, joinWords(wordAt(node, at), word));
   setNameAt(node, at, name);
-  renewHead(node, at);
+  advanceHead(node, at, word);
   if (at == 0) replaceKey(level + 1, word, name);
 }
 
 /** Whether a leaf with `n` entries looks at its neighbours. Most keys that leave need not. */
 export function mayJoin(n: u32): bool {
-  return n <= MOST_ENTRIES / 2 && (n & 3) == 0;
+  return (n & 7) == 0 && n <= FEW_ENTRIES / 2;
 }
 
 /** Joins the node on the path at this level with a neighbour if both have few entries. */
@@ -191,7 +190,6 @@ function joinNext(level: u32, at: u32): void {
   copyEntries(left, right, 0);
   setWordAt(left, n, word);
   store<u32>(left, 0, N_APPENDED);
-  noteChange(left);
   freeNode(right);
   setPath(level + 1, parent, at + 1);
   removeEntry(level + 1);

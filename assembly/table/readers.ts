@@ -36,6 +36,19 @@ export function anyReaders(): bool {
   return load<u32>(READERS_STATE, RS_EPOCH) != 0;
 }
 
+/**
+ * Stores a word that readers load. An atomic store waits for all stores before it, cache misses included, so a state
+ * without readers does without.
+ */
+export function storeShared64(at: u32, value: u64): void {
+  if (anyReaders()) atomic.store<u64>(at, value);
+  else store<u64>(at, value);
+}
+export function storeShared32(at: u32, value: u32): void {
+  if (anyReaders()) atomic.store<u32>(at, value);
+  else store<u32>(at, value);
+}
+
 /** Lets other threads read from the next publication on. The host calls this once, before the first entry. */
 export function allowReaders(): void {
   check(!anyReaders(), FAIL_READER);

@@ -8,7 +8,8 @@
  *     16  u32  value length
  *     20  u32  next: the version whose prev is this one, or 0; set when a newer version supersedes this one
  *     24  u64  state hash of the record;  once superseded: u32 next record in its queue,
- *              u32 previous record, if the queue is a pin's
+ *              u32 previous record, if the queue is a pin's;  in a newest deleted record: u32 the slot that
+ *              it was put in, u32 the name of its key
  *     32  u64  deadline in log time, ms, 0: none;  in a deleted record: hash of the key
  *     40  key, then value
  *
@@ -18,8 +19,9 @@
  * A published record never changes, except for prev, next and the fields that retire it (loose, queue). Readers on
  * other threads use only prev of these.
  *
- * A *deleted* record says that the key is absent from its revision on. It has no value, and exists only as long as a
- * reader can see an older version. A *loose* record is in no chain of versions and waits to be freed.
+ * A *deleted* record says that the key is absent from its revision on. It has no value, and exists as long as a
+ * reader can see an older version, and a little longer (version.ts). A *loose* record is in no chain of versions and
+ * waits to be freed.
  */
 import { hashKey } from './hash';
 import { allocRecord, free, roundUp } from '../memory/alloc';
@@ -32,6 +34,8 @@ export const REC_NEXT: u32 = 20;
 export const REC_STATE_HASH: u32 = 24;
 export const REC_QUEUE: u32 = 24;
 export const REC_BEFORE: u32 = 28;
+export const REC_SLOT: u32 = 24;
+export const REC_NAME: u32 = 28;
 export const REC_DEADLINE: u32 = 32;
 export const REC_KEY_HASH: u32 = 32;
 export const REC_KEY: u32 = 40;

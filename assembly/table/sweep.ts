@@ -41,6 +41,8 @@ function unseenTo(): u64 {
 /** Frees some wiped records. True if there are more that can be freed now. */
 export function sweep(): bool {
   if (!sweeping() || load<u64>(WIPE_STATE, WS_AGAIN) == published()) return false;
+  // Deletions that wait must not be freed while they are in the list below.
+  removeDeletions();
   const last = unseenTo();
   const step = RANGE * granule();
   let tag = load<u64>(WIPE_STATE, WS_CURSOR);

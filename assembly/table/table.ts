@@ -1,7 +1,7 @@
 /**
  * The hash table: open addressing with linear probing. It grows incrementally while it is in use.
  *
- *     slot, u64 (read and written atomically)
+ *     slot, u64 (read and written atomically, if there are readers on other threads)
  *      0 … 27   address of the newest record, divided by 16;  0: empty (the whole word), 1: deleted (tombstone)
  *     28 … 31   bits 28 … 31 of the key's hash
  *     32 … 35   number of the key, 1 … 15
@@ -43,10 +43,19 @@
  * of the slots, otherwise keys inserted during the move would not fit.
  */
 import { TABLE_STATE } from '../layout';
-import { barrier, check, equal, FAIL_NAME, FAIL_TABLE_FULL } from '../memory/memory';
+import { barrier, check, equal, FAIL_NAME, FAIL_TABLE_FULL, FAIL_VERSIONS } from '../memory/memory';
 import { freshPage, givePages, paidPages, takePages } from '../memory/pages';
-import { interruptReaders } from './readers';
-import { FLAG_DELETED, FLAG_LOOSE, FLAG_SYSTEM, REC_KEY, REC_KEY_LENGTH } from './record';
+import { interruptReaders, storeShared64 } from './readers';
+import {
+  FLAG_DELETED,
+  FLAG_LOOSE,
+  FLAG_SYSTEM,
+  REC_KEY,
+  REC_KEY_LENGTH,
+  REC_SLOT,
+  recDeleted,
+  recHash,
+} from './record';
 
 export const TS_SLOTS: u32 = 0;
 export const TS_LOG: u32 = 4;
@@ -150,12 +159,12 @@ export function slotName(slot: u32): u32 {
 
 /** Makes a slot that `locate` found point to another record of the same key. */
 export function setSlot(slot: u32, record: u32): void {
-  atomic.store<u64>(slot, (load<u64>(slot) & ~SLOT_ADDRESS_MASK) | <u64>(record >> 4));
+  storeShared64(slot, (load<u64>(slot) & ~SLOT_ADDRESS_MASK) | <u64>(record >> 4));
 }
 
 /** Turns a slot that `locate` found into a tombstone. */
 export function clearSlot(slot: u32): void {
-  atomic.store<u64>(slot, SLOT_TOMBSTONE);
+  storeShared64(slot, SLOT_TOMBSTONE);
   setWord(TS_KEYS, word(TS_KEYS) - 1);
 }
 
@@ -205,6 +214,20 @@ function locateMoving(old: u32, hash: u64, key: u32, identity: u32): u32 {
 export function locateRecord(hash: u64, record: u32): u32 {
   const identity = load<u32>(record, REC_KEY_LENGTH) & IDENTITY;
   return locate(hash, record + REC_KEY, identity);
+}
+
+/** The same without the hash. A deletion knows its slot, unless that has moved to another table. */
+// @ts-ignore: decorator
+@inline
+export function slotOf(record: u32): u32 {
+  const known = load<u32>(record, REC_SLOT);
+  return recDeleted(record) && inTable(known) && slotRecord(known) == record ? known : searchSlot(record);
+}
+
+function searchSlot(record: u32): u32 {
+  const slot = locateRecord(recHash(record), record);
+  check(slot != 0 && slotRecord(slot) == record, FAIL_VERSIONS);
+  return slot;
 }
 
 /** The newest record of the key with this name, which must be in the table. */
@@ -281,7 +304,7 @@ export function insertSlot(hash: u64, record: u32): u32 {
     setWord(TS_USED, used);
     check(used <= mask >> 3, FAIL_TABLE_FULL);
   }
-  atomic.store<u64>(slots + at, (hash & HASH_BITS) | ((<u64>number) << 32) | <u64>(record >> 4));
+  storeShared64(slots + at, (hash & HASH_BITS) | ((<u64>number) << 32) | <u64>(record >> 4));
   return slots + at;
 }
 

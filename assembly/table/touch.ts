@@ -28,6 +28,16 @@ const MOST_BYTES: u32 = 1024;
 
 /** Completes the lookups from `first` to `end`. Touches their slots, and the beginnings of their records. */
 export function touchRecords(first: u32, end: u32): void {
+  touch(first, end, CACHE_LINE, 2 * CACHE_LINE);
+}
+
+/** The same for keys whose values will be neither read nor replaced. */
+export function touchKeys(first: u32, end: u32): void {
+  touch(first, end, REC_KEY, CACHE_LINE - 4);
+}
+
+/** Touches each record at its beginning and at two more offsets. */
+function touch(first: u32, end: u32, second: u32, third: u32): void {
   let sum: u32 = 0;
   // Touches stay inside memory.
   const highest = (totalPages() << 16) - FIRST_BYTES;
@@ -43,7 +53,7 @@ export function touchRecords(first: u32, end: u32): void {
   }
   for (let at = first; at < end; at += LOOKUP) {
     const record = min(load<u32>(at, LOOKUP_RECORD), highest);
-    sum += load<u32>(record) + load<u32>(record, CACHE_LINE) + load<u32>(record, 2 * CACHE_LINE);
+    sum += load<u32>(record) + load<u32>(record + second) + load<u32>(record + third);
   }
   store<u32>(end, sum);
 }

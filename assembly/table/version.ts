@@ -40,8 +40,8 @@
  * A version finds its successor through `next`, so unlinking takes constant time. `reclaim` judges a bounded number of
  * versions; the code that publishes or releases a pin calls it. A version that waits costs memory, never correctness.
  *
- * A deletion is a record too (`record.ts`), as long as an older version exists. It is freed with the last of these, and
- * leaves a tombstone in the slot.
+ * A deletion is a record too (`record.ts`), as long as an older version exists. Then it waits for a batch of others
+ * (order/keys.ts), with which it is freed, and leaves a tombstone in the slot.
  */
 import { expiredUsers, expiringUsers, expiryAdd, expiryRemove, expiryReset, expiryWipe, markNode } from './expiry';
 import { hashKey } from './hash';
@@ -49,17 +49,26 @@ import {
   addWaiting,
   keyEnters,
   keyLeaves,
+  keyStays,
   keyWillLeave,
+  leavingKeys,
   leavingRecord,
-  notedKeyLeaves,
-  touchLeaving,
+  removeLeaving,
 } from '../order/keys';
 import { freeUnlinkedNodes } from '../order/node';
 import { VERSION_STATE } from '../layout';
 import { free } from '../memory/alloc';
 import { check, copy, FAIL_MEMORY, FAIL_REVISION, FAIL_VERSIONS } from '../memory/memory';
-import { addPin, dropPin, PIN_FIRST, PIN_LAST, PIN_REVISION, pinBelow, tidyPins } from './pins';
-import { anyReaders, beginEpoch, epochIsOver, oldestReader, outlastEpoch } from './readers';
+import { addPin, dropPin, PIN_FIRST, PIN_LAST, PIN_REVISION, pinBelow, pinCount, tidyPins } from './pins';
+import {
+  anyReaders,
+  beginEpoch,
+  epochIsOver,
+  oldestReader,
+  outlastEpoch,
+  storeShared32,
+  storeShared64,
+} from './readers';
 import {
   expired,
   FLAG_DELETED,
@@ -72,16 +81,16 @@ import {
   REC_KEY,
   REC_KEY_HASH,
   REC_KEY_LENGTH,
+  REC_NAME,
   REC_NEXT,
   REC_PREV,
   REC_QUEUE,
   REC_REVISION,
-  REC_STATE_HASH,
+  REC_SLOT,
   REC_VALUE_LENGTH,
   recBlock,
   recDeadline,
   recDeleted,
-  recHash,
   recKeyLen,
   recLoose,
   recNext,
@@ -91,7 +100,7 @@ import {
   recSystem,
   recValueLen,
 } from './record';
-import { clearSlot, insertSlot, locate, locateRecord, setSlot, slotName, slotRecord } from './table';
+import { clearSlot, insertSlot, locate, setSlot, slotName, slotOf, slotRecord, tableKeys } from './table';
 import {
   countSystem,
   isWiped,
@@ -128,6 +137,8 @@ const MOVED: u32 = VERSION_STATE + VS_QUEUES + 48;
 
 /** Versions that releasing a pin judges at once. */
 const UNPIN_SHARE: u32 = 512;
+/** Deletions wait for a full batch only while they are less than one in so many keys of the table. */
+const KEYS_PER_WAITING: u32 = 16;
 
 function newest(word: u32): u64 {
   return load<u64>(VERSION_STATE + VS_NEWEST + word);
@@ -277,6 +288,7 @@ export function putRecord(hash: u64, slot: u32, record: u32): void {
   } else {
     const old = slotRecord(slot);
     if (recDeleted(old) || isWiped(old)) {
+      if (recDeleted(old) && recPrev(old) == 0) keyStays(old);
       setNewest(VS_KEYS, newest(VS_KEYS) + user);
     } else {
       logical -= logicalSize(recKeyLen(old) + recValueLen(old));
@@ -301,25 +313,30 @@ export function removeRecord(hash: u64, slot: u32, revision: u64): void {
   if (recSystem(old)) countSystem(-logical, -recStateHash(old));
   else setNewest(VS_KEYS, newest(VS_KEYS) - 1);
   if (recDeadline(old) != 0) expiryRemove(old);
-  if (recRevision(old) > published() && recPrev(old) == 0) {
-    if (!recSystem(old)) keyLeaves(old, slotName(slot));
-    clearSlot(slot);
-    markLoose(old);
-    push(OPEN, old);
-    return;
-  }
+  if (recRevision(old) > published() && recPrev(old) == 0) return removeUnseen(slot, old);
+  const keyWord = load<u32>(old, REC_KEY_LENGTH);
   const keyLen = recKeyLen(old);
-  const record = newRecord(keyLen, false);
+  const name = slotName(slot);
+  const record = inline.always(newRecord(keyLen, false));
   check(record != 0, FAIL_MEMORY);
+  inline.always(copy(record + REC_KEY, old + REC_KEY, keyLen));
   store<u64>(record, revision, REC_REVISION);
-  store<u32>(record, load<u32>(old, REC_KEY_LENGTH) | FLAG_DELETED, REC_KEY_LENGTH);
+  store<u32>(record, keyWord | FLAG_DELETED, REC_KEY_LENGTH);
   store<u32>(record, 0, REC_VALUE_LENGTH);
   store<u32>(record, 0, REC_NEXT);
-  store<u64>(record, 0, REC_STATE_HASH);
+  store<u32>(record, slot, REC_SLOT);
+  store<u32>(record, name, REC_NAME);
   store<u64>(record, hash, REC_KEY_HASH);
-  copy(record + REC_KEY, old + REC_KEY, keyLen);
   supersede(old, record);
   setSlot(slot, record);
+}
+
+/** Removes a key of which no version was published. */
+function removeUnseen(slot: u32, record: u32): void {
+  if (!recSystem(record)) keyLeaves(record, slotName(slot));
+  clearSlot(slot);
+  markLoose(record);
+  push(OPEN, record);
 }
 
 /** Deletes all users' keys at `revision` (wipe.ts). Records of that revision itself stay. */
@@ -441,16 +458,21 @@ export function allJudged(): bool {
  */
 export function publish(): void {
   addWaiting();
-  atomic.add<u32>(VERSION_STATE, 1, VS_LOCK);
+  advanceLock();
   for (let word = VS_APPLIED; word <= VS_LIMIT; word += 8) store<u64>(VERSION_STATE + word, newest(word));
   store<u64>(VERSION_STATE, userKeys(), VS_KEYS);
   store<u64>(VERSION_STATE, expiringUsers(newestTime()), VS_EXPIRING);
   store<u64>(VERSION_STATE, newestTime(), VS_TIME);
   publishMark();
-  atomic.store<u64>(VERSION_STATE, newest(VS_PUBLISHED), VS_PUBLISHED);
-  atomic.add<u32>(VERSION_STATE, 1, VS_LOCK);
+  storeShared64(VERSION_STATE + VS_PUBLISHED, newest(VS_PUBLISHED));
+  advanceLock();
   openGate();
   if (anyReaders() && epochIsOver(published())) nextEpoch();
+}
+
+function advanceLock(): void {
+  if (anyReaders()) atomic.add<u32>(VERSION_STATE, 1, VS_LOCK);
+  else store<u32>(VERSION_STATE, load<u32>(VERSION_STATE, VS_LOCK) + 1, VS_LOCK);
 }
 
 /** Begins a new epoch, and frees what no reader of this one can find. */
@@ -506,7 +528,7 @@ export function reclaim(most: u32): bool {
   let left = most;
   if (oldest >= load<u64>(WAITING, QUEUE_GATE)) left = judge(WAITING, left);
   if (oldest >= load<u64>(DROPPED, QUEUE_GATE)) left = judge(DROPPED, left);
-  removeDeletions();
+  if (leavingKeys() * KEYS_PER_WAITING >= tableKeys()) removeDeletions();
   return left == 0;
 }
 
@@ -528,26 +550,32 @@ function judge(queue: u32, most: u32): u32 {
 @inline
 function keepOrFree(record: u32): void {
   const next = recNext(record);
-  check(next != 0 && recPrev(next) == record, FAIL_VERSIONS);
-  const superseded = recRevision(next);
-  check(superseded <= published(), FAIL_VERSIONS);
-  const older = recPrev(record);
-  let place = inline.always(pinBelow(superseded));
-  if (place != 0 && snapshotHasPassed(place, record)) place = pinBelow(load<u64>(place, PIN_REVISION));
-  const deletesNothing = older == 0 && recDeleted(record);
-  if (place != 0 && load<u64>(place, PIN_REVISION) >= recRevision(record) && !deletesNothing) {
-    keepFor(place, record);
-    return;
+  check(next != 0, FAIL_VERSIONS);
+  check(recPrev(next) == record, FAIL_VERSIONS);
+  check(recRevision(next) <= published(), FAIL_VERSIONS);
+  if (pinCount() != 0) {
+    const place = pinThatSees(record);
+    if (place != 0) return keepFor(place, record);
   }
-  atomic.store<u32>(next, older, REC_PREV);
+  const older = recPrev(record);
+  const block = recBlock(record);
+  storeShared32(next + REC_PREV, older);
+  inline.always(free(block));
   if (older != 0) store<u32>(older, next, REC_NEXT);
   else if (recDeleted(next) && recNext(next) == 0) removeLater(next);
-  inline.always(free(recBlock(record)));
+}
+
+/** The largest pin that needs a superseded version, or 0. */
+function pinThatSees(record: u32): u32 {
+  let place = pinBelow(recRevision(recNext(record)));
+  if (place != 0 && snapshotHasPassed(place, record)) place = pinBelow(load<u64>(place, PIN_REVISION));
+  const deletesNothing = recPrev(record) == 0 && recDeleted(record);
+  return place != 0 && load<u64>(place, PIN_REVISION) >= recRevision(record) && !deletesNothing ? place : 0;
 }
 
 /**
  * Notes a deletion whose older versions are all gone, because a tombstone in the slot says the same; or a wiped record
- * that no reader sees. `removeDeletions` must follow before the next write.
+ * that no reader sees. `removeDeletions` must follow before records move, and for a wiped one before the next write.
  */
 export function removeLater(record: u32): void {
   if (keyWillLeave(record)) removeDeletions();
@@ -555,17 +583,11 @@ export function removeLater(record: u32): void {
 
 /** Removes the records that `removeLater` has noted. */
 export function removeDeletions(): void {
-  const n = touchLeaving();
-  for (let i: u32 = 0; i < n; i++) removeDeletion(i);
-}
-
-function removeDeletion(i: u32): void {
-  const record = leavingRecord(i);
-  const slot = locateRecord(recHash(record), record);
-  check(slot != 0 && slotRecord(slot) == record, FAIL_VERSIONS);
-  if (!recSystem(record)) notedKeyLeaves(i, slotName(slot));
-  clearSlot(slot);
-  freeReplaced(record);
+  const n = leavingKeys();
+  if (n == 0) return;
+  removeLeaving();
+  for (let i: u32 = 0; i < n; i++) clearSlot(slotOf(leavingRecord(i)));
+  for (let i: u32 = 0; i < n; i++) inline.always(freeReplaced(leavingRecord(i)));
 }
 
 // ---- queues linked through the records

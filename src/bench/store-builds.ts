@@ -1,6 +1,6 @@
 /**
- * `node dist/bench/store-builds.js FOLDER`: compares the kernel with that of another checkout, which is built, on the
- * rows of `distributed bench store --keys 1000000`. Replies and state hashes must be the same.
+ * `node dist/bench/store-builds.js FOLDER [KEYS]`: compares the kernel with that of another checkout, which is built,
+ * on the rows of `distributed bench store`, by default with a million keys. Replies and state hashes must be the same.
  *
  * The speed of a shared machine changes from second to second. So the two take short turns, and a row's ratio is the
  * median of the ratios of neighbouring turns.
@@ -15,8 +15,9 @@ const TURNS = 21;
 const TURN_SECONDS = 0.04;
 const WARM_UP_SECONDS = 0.3;
 
-const [folder] = process.argv.slice(2);
+const [folder, keys = '1000000'] = process.argv.slice(2);
 if (folder === undefined) throw new Error('name the folder of the other build');
+if (!/^[1-9]\d*$/.test(keys)) throw new Error(`the number of keys must be a positive integer, not ${keys}`);
 const other = new Worker('wasm', resolve(folder, 'dist/bench/store-child.js'));
 const own = new Worker('wasm');
 
@@ -45,7 +46,7 @@ async function measureRow(operation: BenchOperation, batch: number): Promise<str
 }
 
 try {
-  await inTurn({ type: 'load', kind: 'wasm', shape: { keys: 1_000_000, valueSize: 100 } });
+  await inTurn({ type: 'load', kind: 'wasm', shape: { keys: Number(keys), valueSize: 100 } });
   // Each build makes its own input, and 62ac82d draws the lines of `encode` from other seeds.
   for (const operation of benchOperations) if (operation !== 'encode') await check(operation);
   const rows = [['op', 'batch', 'other/s', 'own/s', 'ratio']];

@@ -224,9 +224,19 @@ describe.each(builds)('a %s kernel with little memory', (build) => {
     expect(both.moved).toBeGreaterThan(5);
   });
 
+  test('frees the deletions that wait for a batch before it moves a record', () => {
+    const both = new Both(build);
+    sparse(both);
+    expect(both.small.call('leavingKeys')).toBeGreaterThan(0);
+    both.stageData(set('next', 'entry'));
+    while (!both.small.call('compacting')) expect(both.slice()).toBe(Outcome.more);
+    expect(both.small.call('leavingKeys')).toBe(0);
+  });
+
   test('does it in slices, tells the bytes in use, and gives pages back to the pool', () => {
     const both = new Both(build);
     sparse(both);
+    both.small.call('removeDeletions');
     const before = both.small.stats().used;
     const records = both.small.call('usedRecords');
     both.stageData(set('next', 'entry'));

@@ -162,6 +162,7 @@ const drawings: [string, string, (string | number)[]][] = [
       'N_MORE',
       'N_HEADS',
       'N_SKIP',
+      'N_SKIPPED',
     ],
   ],
   [
@@ -184,6 +185,7 @@ const drawings: [string, string, (string | number)[]][] = [
       'OR_LOCK',
       'OR_KEYS',
       'OR_WORDS',
+      'OR_LEAVERS',
     ],
   ],
   [

@@ -49,6 +49,7 @@ export class OrderCheck {
 
   /** All keys in the order in which the leaves have them; fails if anything in the tree is not as it should be. */
   keys(): string[] {
+    this.kernel.call('removeDeletions');
     const root = this.kernel.word('ORDER_STATE', 'OR_ROOT');
     const entries = this.node(root, this.at(root, 'N_LEVEL') & 0xffff, { key: '', name: 0 });
     expect(this.leaves).toBe(this.kernel.word('ORDER_STATE', 'OR_LEAVES'));
@@ -91,6 +92,9 @@ export class OrderCheck {
     if (skip === this.kernel.kernel.constant('NO_HEADS')) return;
     this.withHeads++;
     const shared = entries.at(-1)!.key.slice(0, skip);
+    const end = node + this.kernel.kernel.constant('N_SKIPPED') + 16;
+    const kept = Buffer.from(this.kernel.kernel.u8.slice(end - Math.min(skip, 16), end));
+    expect(kept.toString('latin1')).toBe(shared.slice(-16));
     const most = this.kernel.kernel.constant('MOST_ENTRIES');
     for (let i = 0; i < most; i++) {
       const key = entries[i]?.key ?? '';

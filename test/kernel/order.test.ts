@@ -127,6 +127,44 @@ describe.each(builds)('the index of keys in the %s kernel', (build) => {
     expect(share(splits)).toBeGreaterThan(0.3);
   });
 
+  test('lets deleted keys wait for a batch, unseen, and keeps those that are written again', () => {
+    const kernel = new TestKernel(build);
+    const dice = new Dice(9);
+    const live = new Set(Array.from({ length: 4_000 }, (_, i) => number(i)));
+    kernel.run(...[...live].map((key) => set(key, '')));
+    const deleted: string[] = [];
+    let mostWaiting = 0;
+    for (let i = 0; i < 1_500; i++) {
+      const isBack = i % 4 === 3;
+      const key = isBack ? deleted.at(-1 - dice.below(Math.min(deleted.length, 50)))! : number(dice.below(4_000));
+      kernel.run(isBack ? set(key, '') : del(key));
+      if (isBack) live.add(key);
+      else if (live.delete(key)) deleted.push(key);
+      mostWaiting = Math.max(mostWaiting, kernel.records - live.size);
+    }
+    expect(mostWaiting).toBe(kernel.kernel.constant('BATCH') - 1);
+    expect(walk(kernel, kernel.published, 50)).toEqual(sorted(live));
+    expect(new OrderCheck(kernel).keys()).toEqual(sorted(live));
+    expect(kernel.records).toBe(live.size);
+  });
+
+  test('renews the heads of an inner node whose only key is replaced', () => {
+    const kernel = new TestKernel(build);
+    const range = (from: number, to: number) => Array.from({ length: to - from }, (_, i) => number(from + i));
+    const remove = (keys: string[]): void => {
+      kernel.run(del(...keys));
+      kernel.call('removeDeletions');
+    };
+    // The second of three inner nodes gets the keys from 1,890 to 3,780. The others become too full to join it.
+    kernel.run(...range(0, 6_000).map((key) => set(key, '')));
+    const between = [...range(0, 1_300), ...range(4_000, 5_300)].filter((_, i) => i % 10 === 0);
+    kernel.run(...between.map((key) => set(`${key}+`, '')));
+    remove(range(1_900, 3_781).reverse());
+    kernel.run(set(number(3_000), ''));
+    remove(range(1_890, 1_900));
+    expect(new OrderCheck(kernel).keys()).toContain(number(3_000));
+  });
+
   test('keeps a deleted key for those who see it, and shows them no newer one', () => {
     const kernel = new TestKernel(build);
     const dice = new Dice(5);

@@ -88,6 +88,7 @@ describe.each(builds)('snapshots of the %s kernel', (build: Build) => {
           });
           expect(contents(chunks)).toEqual(before);
           while (kernel.call('reclaim', 4_096) !== 0);
+          kernel.call('removeDeletions');
           expect(kernel.records).toBe(kernel.stats().keys);
         },
       ),

@@ -32,8 +32,10 @@ test('a slot that readers look at is written by one atomic store', () => {
   for (const name of ['setSlot', 'clearSlot', 'insertSlot']) {
     const body = new RegExp(`function ${name}\\([\\s\\S]*?\\n}\\n`).exec(source)![0];
     expect(body.match(/(?<!atomic\.)store<u64>\(/g), name).toBe(null);
-    expect(body.match(/atomic\.store<u64>\(slot/g), name).toHaveLength(1);
+    expect(body.match(/storeShared64\(slot/g), name).toHaveLength(1);
   }
+  const readers = readFileSync(new URL('../../assembly/table/readers.ts', import.meta.url), 'utf8');
+  expect(readers).toContain('if (anyReaders()) atomic.store<u64>(at, value);');
 });
 
 describe.each(builds)('the table of the %s kernel', (build: Build) => {
@@ -179,6 +181,7 @@ describe.each(builds)('the table of the %s kernel', (build: Build) => {
     }
     expect(new Map(kernel.scan(kernel.published))).toEqual(model);
     for (const [key, value] of model) expect(kernel.getCurrent(key)).toBe(value);
+    kernel.call('removeDeletions');
     expect(kernel.records).toBe(model.size);
   });
 

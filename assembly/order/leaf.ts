@@ -1,0 +1,70 @@
+/**
+ * The usual ways in which a leaf gains and loses an entry. They do the same as entry.ts and tree.ts, but work on words
+ * as a leaf stores them, and move words and names in one loop: the processor guesses the end of each loop wrong.
+ */
+import { addEntry, dropEntry, isExact, storedOffset } from './entry';
+import { baseOf, countOf, MOST_ENTRIES, N_NAMES, N_WORDS, setCount, setNameAt } from './node';
+import { symbolAt, UNKNOWN, wordOf } from './word';
+
+/** Entries move four at a time, and so beyond the last one. A leaf with no more than these has room for that. */
+const ROOMY: u32 = MOST_ENTRIES - 5;
+
+/** Adds a key at a position other than the first. It first differs from the key before it at offset `differs`. */
+// @ts-ignore: decorator
+@inline
+export function addLeafEntry(leaf: u32, at: u32, key: u32, length: u32, differs: u32, name: u32): void {
+  const n = countOf(leaf);
+  const offset = storedOffset(differs, baseOf(leaf));
+  if (n > ROOMY || !isExact(offset)) return addEntry(leaf, at, wordOf(key, length, differs), name, 0);
+  const symbols = (symbolAt(key, length, differs + 1) << 8) | symbolAt(key, length, differs + 2);
+  openGap(leaf + (at << 2), leaf + (n << 2));
+  store<u32>(leaf + (at << 2), (offset << 24) | ((<u32>load<u8>(key + differs)) << 16) | symbols, N_WORDS);
+  setNameAt(leaf, at, name);
+  setCount(leaf, n + 1);
+}
+
+// @ts-ignore: decorator
+@inline
+function openGap(place: u32, end: u32): void {
+  for (let from = place + ((end - place) & ~15); from >= place; from -= 16) {
+    v128.store(from, v128.load(from, N_WORDS), N_WORDS + 4);
+    v128.store(from, v128.load(from, N_NAMES), N_NAMES + 4);
+  }
+}
+
+/** Removes an entry other than the first. False, with nothing changed, if that would take a look at keys. */
+// @ts-ignore: decorator
+@inline
+export function dropLeafEntry(leaf: u32, at: u32): bool {
+  const n = countOf(leaf);
+  const place = leaf + (at << 2);
+  const word = load<u32>(place, N_WORDS);
+  // The last entry stands in for the one after it. The word that results is beyond the end.
+  const next = load<u32>(leaf + (min(at + 1, n - 1) << 2), N_WORDS);
+  if (!isExact(word >> 24) || !isExact(next >> 24)) return false;
+  if (n > ROOMY) dropEntry(leaf, at);
+  else closeGap(place, leaf + (n << 2));
+  store<u32>(place, joinStored(word, next), N_WORDS);
+  setCount(leaf, n - 1);
+  return true;
+}
+
+// @ts-ignore: decorator
+@inline
+function closeGap(place: u32, end: u32): void {
+  for (let to = place; to < end; to += 16) {
+    v128.store(to, v128.load(to, N_WORDS + 4), N_WORDS);
+    v128.store(to, v128.load(to, N_NAMES + 4), N_NAMES);
+  }
+}
+
+/** `joinWords` for two words of a leaf whose offsets are stored exactly. */
+// @ts-ignore: decorator
+@inline
+function joinStored(b: u32, c: u32): u32 {
+  const shared = <i32>(b >> 24) - <i32>(c >> 24);
+  // c has the first `shared` bytes that b has there, and then its own.
+  const own = (min(((c >> 16) & 0xff) + 1, UNKNOWN) << 8) | ((c >> 8) & 0xff);
+  const shift = <u32>min(shared - 1, 2) << 3;
+  return select<u32>(c, (b & ~(0xffff >> shift)) | (own >> shift), shared <= 0);
+}
