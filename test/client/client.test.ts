@@ -64,6 +64,7 @@ describe.each(ways)('a client $way', ({ connect }) => {
     expect(await answered).toBe(true);
     for (const call of others) await expect(call).rejects.toBeInstanceOf(ConnectionLost);
     await expect(client.get('b')).rejects.toBeInstanceOf(ConnectionLost);
+    await expect(client.get('b')).rejects.toMatchObject({ name: 'ConnectionLost' });
   });
 
   it('refuses a reply whose form does not fit the command, and goes on', async () => {

@@ -213,6 +213,25 @@ describe('the log on a full disk', () => {
     expect(disk.exists(SECOND_SEGMENT)).toBe(true);
   });
 
+  it('reports by itself that there is more room when it has dropped segments', async () => {
+    const disk = simDisk();
+    disk.capacity = 1_000_000;
+    const log = await open(disk, SMALL);
+    for (let index = 1; index <= 12; index++) await persist(log, [entry(index, 1, 6000)]);
+    await settle();
+    await take(log, snapshotOf(log, 12), randomBytes(100));
+    leave(disk, 0);
+    log.checkRoom();
+    let reported = log.room;
+    expect(reported.deletionBytes).toBeLessThan(16_384);
+    log.onRoom = () => {
+      reported = log.room;
+    };
+    log.compact(12);
+    await settle();
+    expect(reported.deletionBytes).toBeGreaterThan(32_768);
+  });
+
   it('continues by itself when a snapshot has made room, and accepts entries meanwhile', async () => {
     const disk = simDisk();
     const log = await open(disk, SMALL);
