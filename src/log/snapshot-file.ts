@@ -41,9 +41,9 @@
  * 512 end
  * ```
  *
- * "Seeded with the snapshot" means: with folder identity, index, term, state hash and the host's bytes. So a block of
- * another snapshot is never valid here, not even if both snapshots hold the same state, whose records may be in another
- * order. Every byte of the file is covered by a CRC.
+ * "Seeded with the snapshot" means: with the CRC32C of folder identity, u64 index, u64 term, u64 state hash and the u32
+ * CRC32C of the host's bytes. So a block of another snapshot is never valid here, not even if both snapshots hold the
+ * same state, whose records may be in another order. Every byte of the file is covered by a CRC.
  */
 import { DiskError, type DiskFile } from '../env/env.js';
 import { equalBytes, getHash, getU32, getU64, putHash, putU32, putU64 } from './bytes.js';

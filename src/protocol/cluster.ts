@@ -1,6 +1,6 @@
 /**
  * The cluster exchange: how a joining node and `distributed cluster` talk to a node, on the same port as everything
- * else.
+ * else. A joining node cannot use a link between peers: its folder belongs to no cluster that a hello could name.
  *
  * The caller sends one line `@cluster {json}`. The node answers with one line of JSON and closes the connection. No
  * command begins with `@`. Only the leader makes changes; any other node answers with the leader's address, and the

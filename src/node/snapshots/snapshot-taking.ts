@@ -26,7 +26,7 @@
  *
  * The size of a snapshot is known only when it is written. It lies between `leastShare` of the logical bytes and all of
  * them. With less free space, no snapshot begins. In between the node has to try, because only a newer snapshot lets it
- * shorten its log, and so free space.
+ * shorten its log, and so free space. When space becomes free, the node tries again soon, before the log takes it.
  */
 import { LogError, type NewSnapshot, type SnapshotWriter } from '../../log/types.js';
 import { versionIn } from '../membership/versions.js';
