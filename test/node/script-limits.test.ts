@@ -16,8 +16,8 @@ function viewOf(): View {
   return new View(state, 0, { random: { float: () => 0.5 }, cursors: new Cursors() });
 }
 
-const run = (source: string, view = viewOf()) =>
-  runScript({ source, keys: [], args: [], isReadOnly: false, rights: 'all' }, view, new Budget(5_000_000));
+const run = (source: string, view = viewOf(), budget = new Budget(5_000_000)) =>
+  runScript({ source, keys: [], args: [], isReadOnly: false, rights: 'all' }, view, budget);
 const reply = (source: string, view = viewOf()) => encode(run(source, view).reply, false).slice(0, 200);
 
 /** The steps of one more round of a loop. */
@@ -35,6 +35,8 @@ it.each([
   ['s:upper()', 16_000],
   ['s:format()', 16_000],
   ["s:find('[%d%p%c]')", 100_000],
+  ["s:find(s:sub(1, 4000) .. 'y' .. s:sub(1, 4000), 1, true)", 100_000],
+  ["redis.acl_check_cmd('get', s)", 1_000],
   ["string.gsub('a', '.', s)", 1_000],
   ["cjson.encode(('/'):rep(1000))", 5_000],
   ["pcall(struct.unpack, 's', s)", 650],
@@ -49,6 +51,39 @@ it.each([
 
 it.each(["s = s .. 'x'", 's:sub(i, i)'])('%s copies nothing, and is cheap', (body) => {
   expect(stepsOf(body)).toBeLessThan(20);
+});
+
+/** 100 strings of 1 MB, which take no memory until they are read. */
+const unread = "local s, t = ('0'):rep(1e6), {} for i = 1, 100 do t[i] = s .. i end";
+
+it.each([
+  'math.max(unpack(t))',
+  "struct.pack(('c1'):rep(100), unpack(t))",
+])('%s ends amid its arguments when the steps are used up', (call) => {
+  expect(run(`${unread} ${call}`, viewOf(), new Budget(250_000)).steps).toBeLessThan(500_000);
+});
+
+it.each([
+  "redis.call('mget', unpack(t))",
+  "redis.acl_check_cmd('mget', unpack(t))",
+  'cmsgpack.pack(unpack(t))',
+])('%s does not copy more than a string can hold', (call) => {
+  expect(reply(`${unread} ${call}`)).toMatch(/^-ERR .*not enough memory/);
+});
+
+it('a thread checks its memory while strings are read whose steps were counted long before', () => {
+  const looksOf = (source: string): number => {
+    let looks = 0;
+    run(source, viewOf(), new Budget(5_000_000, { depth: 200, mayGoOn: () => ++looks > 0 }));
+    return looks;
+  };
+  const made = "local t = {} for i = 1, 8 do t[i] = ('x'):rep(5e6) end";
+  expect(looksOf(`${made} for i = 1, 8 do t[i]:byte() end`) - looksOf(made)).toBe(8);
+});
+
+it('a long text is found behind places where it nearly is', () => {
+  const source = "local a = ('a'):rep(300) return {(a .. 'c' .. a .. 'ab'):find(a .. 'b', 2, true)}";
+  expect(reply(source)).toBe('*2\r\n:303\r\n:603\r\n');
 });
 
 // Replies of Redis.

@@ -34,6 +34,12 @@ export class Budget {
     if (!(this.steps <= this.#nextLook)) this.#look();
   }
 
+  /** Spends steps, and checks the limits however few they are. */
+  settle(steps: number): void {
+    this.steps += steps;
+    this.#look();
+  }
+
   #look(): void {
     if (!(this.steps <= this.#mostSteps) || this.thread?.mayGoOn(this.steps) === false) throw new Overrun();
     this.#nextLook = Math.min(this.steps + stepsPerLook, this.#mostSteps);

@@ -1,9 +1,36 @@
 /** Steps of work that knows no machine, such as a table's growth. The script that runs pays them soon after. */
 
+interface Payer {
+  /** Counts steps, and ends a script that has passed a limit of steps or of memory. */
+  settle(steps: number): void;
+}
+
+/** One call of a library may have thousands of long arguments. So beyond these, the script pays at once. */
+const mostDebt = 50_000;
+const mostBytesRead = 4 * 1024 ** 2;
+
 let debt = 0;
+let bytesRead = 0;
+let payer: Payer | undefined;
+
+/** Runs a script. Meanwhile `owe` and `read` may end it. */
+export function paidBy<T>(budget: Payer, script: () => T): T {
+  payer = budget;
+  try {
+    return script();
+  } finally {
+    payer = undefined;
+  }
+}
+
+function settle(): void {
+  bytesRead = 0;
+  payer?.settle(takeDebt());
+}
 
 export function owe(steps: number): void {
   debt += steps;
+  if (debt > mostDebt) settle();
 }
 
 export function takeDebt(): number {
@@ -28,7 +55,11 @@ export function noteJoined(length: number): void {
 
 /** Returns a text whose characters are about to be read. */
 export function read(text: string): string {
-  const count = text.length < long ? 0 : unread.get(text.length);
+  if (text.length < long) return text;
+  // Even a text whose steps are paid may take its memory only now.
+  bytesRead += text.length;
+  if (bytesRead > mostBytesRead) settle();
+  const count = unread.get(text.length);
   if (!count) return text;
   unread.set(text.length, count - 1);
   owe(text.length >> 4);
@@ -37,6 +68,6 @@ export function read(text: string): string {
 
 /** A script pays nothing for those before it. */
 export function forgetDebt(): void {
-  debt = 0;
+  debt = bytesRead = 0;
   if (unread.size > 0) unread.clear();
 }

@@ -103,8 +103,11 @@ export function messagePackFunctions(machine: Machine): Functions {
   return {
     pack: (...args) => {
       if (args.length === 0) throw new BadArgument(0, 'MessagePack pack needs input.');
-      const bytes = args.map((value) => packed(value, machine, 0)).join('');
-      machine.room(bytes.length);
+      let bytes = '';
+      for (const value of args) {
+        bytes += packed(value, machine, 0);
+        machine.room(bytes.length);
+      }
       return [bytes];
     },
     unpack: (...args) => unpacked(textAt(args, 1), 0, 0, machine),

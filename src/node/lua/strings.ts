@@ -35,6 +35,19 @@ function inOtherCase(text: string, first: number): string {
   return bytes.toString('latin1');
 }
 
+/** With a longer pattern, `indexOf` can take the product of both lengths, and nothing interrupts it. */
+const mostSearched = 200;
+
+function findPlain(text: string, pattern: string, from: number, machine: Machine): number {
+  if (pattern.length <= mostSearched) return text.indexOf(pattern, from);
+  const head = pattern.slice(0, mostSearched);
+  for (let at = text.indexOf(head, from); at >= 0; at = text.indexOf(head, at + 1)) {
+    machine.step(20 + (pattern.length >> 8));
+    if (text.slice(at, at + pattern.length) === pattern) return at;
+  }
+  return -1;
+}
+
 /** What takes the place of a match in `gsub`. */
 function replacement(by: Value, { captures }: Match, whole: string, machine: Machine): string {
   let value: Value;
@@ -62,7 +75,7 @@ export function stringLibrary(machine: Machine): LuaTable {
     const from = Math.min(offsetOf(longAt(args, 3, 1), text.length), text.length);
     if (name !== 'find' || (!isTrue(args[3]) && hasSpecials(pattern)))
       return findMatch(text, pattern, Math.max(from, 0), machine);
-    const at = text.indexOf(pattern, from);
+    const at = findPlain(text, pattern, from, machine);
     machine.step(((at < 0 ? text.length : at) - from + pattern.length) >> 4);
     return at < 0 ? undefined : { from: at, to: at + pattern.length, captures: [pattern], hasCaptures: false };
   };

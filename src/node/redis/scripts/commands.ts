@@ -25,7 +25,7 @@ const overflow = new Failure('ERR increment or decrement would overflow');
 const tooLong = new Failure('ERR string exceeds maximum allowed size (proto-max-bulk-len)');
 
 function integer(text: string): bigint | undefined {
-  if (!/^(0|-?[1-9]\d{0,18})$/.test(text)) return undefined;
+  if (!/^(0|-?[1-9]\d{0,18})$/.test(read(text))) return undefined;
   const value = BigInt(text);
   return BigInt.asIntN(64, value) === value ? value : undefined;
 }
@@ -145,7 +145,7 @@ function adds(sign: bigint, hasBy: boolean): Command {
 
 function incrByFloat(view: View, [, key, by]: readonly string[]): Result {
   owe(400);
-  const [old, number] = [parse(view.get(key!) ?? '0'), parse(by!)];
+  const [old, number] = [parse(read(view.get(key!) ?? '0')), parse(by!)];
   if (!old || !number) return new Failure('ERR value is not a valid float');
   const sum = isFiniteNumber(old) && isFiniteNumber(number) ? add(old, number) : undefined;
   if (!sum || !isFiniteNumber(sum)) return new Failure('ERR increment would produce NaN or Infinity');

@@ -30,7 +30,11 @@ export interface Caller {
 }
 
 /** The words of a command that a script calls. */
-function wordsOf(args: readonly Value[]): readonly string[] | Failure {
+function wordsOf(args: readonly Value[], machine: Machine): readonly string[] | Failure {
+  const bytes = args.reduce<number>((sum, word) => sum + (typeof word === 'string' ? word.length : 0), 0);
+  // The command may copy all of them before memory is checked again.
+  machine.room(bytes);
+  machine.step(30 + 10 * args.length + (bytes >> 3));
   if (args.length === 0) return new Failure('ERR Please specify at least one argument for this redis lib call');
   if (!args.every(isText)) return new Failure('ERR Lua redis lib command arguments must be strings or integers');
   return args.map((value) => (typeof value === 'number' ? showNumber(value, 17) : value));
@@ -91,8 +95,7 @@ const constants = {
 /** `redis.call`, which throws errors, or `redis.pcall`. */
 function calls(machine: Machine, caller: Caller, throws: boolean): LuaFunction {
   const call: LuaFunction = (...args) => {
-    machine.step(args.reduce<number>((sum, word) => sum + 10 + (typeof word === 'string' ? word.length >> 3 : 0), 30));
-    const words = wordsOf(args);
+    const words = wordsOf(args, machine);
     const reply = words instanceof Failure ? words : caller.call(words, machine.unheard !== call);
     if (typeof reply === 'number' && /^append$/i.test(args[0] as string)) noteJoined(reply);
     if (throws && reply instanceof Failure) throw new LuaError(toValue(reply));
@@ -120,7 +123,7 @@ export function redisLibrary(machine: Machine, caller: Caller): LuaTable {
       return [];
     },
     acl_check_cmd: (...args) => {
-      const words = wordsOf(args);
+      const words = wordsOf(args, machine);
       if (words instanceof Failure) throw new LuaError(toValue(words));
       if (!commandNamed(words[0]!)) refuse('Invalid command passed to redis.acl_check_cmd()');
       return [refusalInScript(caller.rights, words) === undefined];

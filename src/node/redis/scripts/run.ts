@@ -3,6 +3,7 @@
 import type { Rights } from '../../../protocol/rights.js';
 import { type Budget, Overrun } from '../../lua/budget.js';
 import { compile } from '../../lua/compiler.js';
+import { paidBy } from '../../lua/debt.js';
 import { addLibraries } from '../../lua/library.js';
 import { Machine } from '../../lua/machine.js';
 import { isText, LuaError, LuaTable, toText } from '../../lua/values.js';
@@ -104,7 +105,7 @@ export function runScript(script: Script, view: View, budget: Budget): Outcome {
   const machine = machineFor(script, view, caller, budget);
   const mark = view.begin(rights);
   try {
-    const [result] = compile(head.code, machine, chunk)();
+    const [result] = paidBy(budget, compile(head.code, machine, chunk));
     return { reply: toReply(result, caller.resp, machine), messages, steps: budget.steps };
   } catch (error) {
     if (error instanceof Missing) throw error;
