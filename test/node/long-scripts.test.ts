@@ -163,3 +163,24 @@ it('a node that stops answers the scripts on its threads', async () => {
   void follower.running!.stop();
   for (const reply of replies) expect(await reply).toBe('ERR TRYAGAIN this node is stopping; nothing was done');
 });
+
+it.each(["'dbsize'", "'ping'"])('the time that a script takes after %s moves no date of expiry', async (first) => {
+  const { ask } = await started('dates');
+  const date = 4e12;
+  const writes = `redis.call('set', 'a', 1, 'pxat', ${date}) redis.call('rename', 'old', 'b')`;
+  await ask(`SET old 1 PXAT ${date}`, script(`redis.call(${first}) ${writes} ${busy(3_000)}`, 'a', 'b', 'old'));
+  for (const key of ['a', 'b']) {
+    const found = Number((await ask(`PEXPIRETIME ${key}`))!.split(' ')[1]);
+    expect(Math.abs(found - date)).toBeLessThan(200);
+  }
+});
+
+it('the node keeps only so many answers for a script', async () => {
+  const { ask } = await started('answers');
+  const asks = (times: number, bytes: number) =>
+    ask(
+      script(`for i = 1, ${times} do redis.call('info', i .. ('x'):rep(${bytes})) end return redis.call('incr', 'k')`),
+    );
+  expect(await asks(30, 1e5)).toMatch(/^ERR a script may use \d+ bytes of questions/);
+  expect(await asks(120, 1)).toBe('(integer) 1');
+});

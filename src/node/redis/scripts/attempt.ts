@@ -2,7 +2,7 @@
  * One try of a transaction on a View: reads, runs until nothing is missing, writes if all that was read is still true,
  * and then publishes. The caller decides on which thread the runs are, and what follows a conflict.
  */
-import { Failure, type Reply } from '../reply.js';
+import { Failure, type Reply, sizeOf } from '../reply.js';
 import type { AtomicTools, Outcome, Result, Watched, Work } from './atomic.js';
 import { type Changes, KeyReads, RangeReads, type Reads } from './reads.js';
 import { overrun } from './run.js';
@@ -146,7 +146,7 @@ async function holds(watched: Watched, { ask, watch }: AtomicTools): Promise<boo
  */
 async function beginRanges(watched: Watched | undefined, tools: AtomicTools): Promise<RangeReads | undefined> {
   await tools.askLine(['BEGIN']);
-  const reads = new RangeReads(tools.askLine, tools.now());
+  const reads = new RangeReads(tools.askLine, tools.now);
   if (!watched) return reads;
   await reads.read(watched.keys, []);
   if ((await tools.ask(['MULTI'], ['EXEC'])).at(-1) !== null) return reads;
@@ -170,13 +170,40 @@ function readAhead({ wanted }: Lack, { ranges, values }: State): void {
   }
 }
 
+/** The node's own thread makes all answers, keeps them, and copies them for each run. */
+const mostAnswerBytes = 2 * 1024 ** 2;
+const tooManyAnswers = new Failure(
+  `ERR a script may use ${mostAnswerBytes} bytes of questions to the node and their answers; nothing was done`,
+);
+/** Bytes of questions that are asked together. The node serves others between such parts. */
+const askedTogether = 1_000;
+
+async function answerAll(questions: Iterable<string>, answers: Attempt['answers'], tools: AtomicTools): Promise<void> {
+  let bytes = sizeOf([...answers]);
+  const answer = async (question: string): Promise<void> => {
+    const reply = await tools.answer(JSON.parse(question) as string[]);
+    bytes += sizeOf([question, reply]);
+    if (bytes > mostAnswerBytes) throw tooManyAnswers;
+    answers.set(question, reply);
+  };
+  const open: Promise<void>[] = [];
+  let openBytes = 0;
+  for (const question of questions) {
+    if (openBytes >= askedTogether) {
+      await Promise.all([...open.splice(0), tools.ask(['PING'])]);
+      openBytes = 0;
+    }
+    open.push(answer(question));
+    openBytes += question.length;
+  }
+  await Promise.all(open);
+}
+
 /** Looks up the values, deadlines and answers that a run has missed. */
 async function supply({ needs, answers }: Attempt, { wanted }: Lack, reads: Reads, tools: AtomicTools): Promise<void> {
   for (const key of wanted.values) needs.keys.add(key);
   for (const key of wanted.deadlines) needs.deadlines.add(key);
-  const answer = async (question: string) =>
-    answers.set(question, await tools.answer(JSON.parse(question) as string[]));
-  await Promise.all([...wanted.answers].map(answer));
+  if (wanted.answers.size > 0) await answerAll(wanted.answers, answers, tools);
   await reads.read([...wanted.values], [...wanted.deadlines]);
 }
 

@@ -155,15 +155,18 @@ const again = /^ERR (conflict|aborted) /;
 export class RangeReads extends Loading implements Reads {
   /** Asks on a connection that has begun a transaction. */
   readonly #ask: Ask;
-  readonly #now: number;
+  readonly #now: () => number;
+  /** PTTL tells the time that was left then. */
+  readonly #begunAt: number;
   #keys = 0;
   #bytes = 0;
 
   /** `now`: the wall clock, ms. */
-  constructor(ask: Ask, now: number) {
+  constructor(ask: Ask, now: () => number) {
     super();
     this.#ask = ask;
     this.#now = now;
+    this.#begunAt = now();
   }
 
   async read(keys: readonly string[], deadlines: readonly string[]): Promise<void> {
@@ -176,7 +179,7 @@ export class RangeReads extends Loading implements Reads {
     }
     for (const key of deadlines) {
       const left = Number(/-?\d+/.exec((await this.#ask(['PTTL', key]))[0] as string)![0]);
-      this.deadlines.set(key, { left, date: left < 0 ? left : this.#now + left });
+      this.deadlines.set(key, { left, date: left < 0 ? left : this.#begunAt + left });
     }
   }
 
@@ -238,7 +241,8 @@ export class RangeReads extends Loading implements Reads {
     if (deadline === 'none') return [['SET', key, value]];
     // Both keep the deadline, and the value is known to be the old one.
     if (deadline === 'kept') return value === before ? [] : [['CAS', key, before!, value]];
-    const ms = 'date' in deadline ? deadline.date - this.#now : deadline.lifetime;
+    // A time to live begins at COMMIT, which may be seconds after BEGIN.
+    const ms = 'date' in deadline ? deadline.date - this.#now() : deadline.lifetime;
     return [['SET', key, value, 'PX', String(Math.min(Math.max(Math.round(ms), 1), longestMs))]];
   }
 }
