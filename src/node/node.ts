@@ -442,8 +442,10 @@ export class Node {
     this.guard(() => {
       const raft = this.consensus.raftForInput();
       if (!raft) return;
-      if (up) raft.reachable(peer);
-      else {
+      if (up) {
+        raft.reachable(peer);
+        this.pubsub.peers.linked(peer);
+      } else {
         raft.unreachable(peer);
         this.pubsub.peers.lost(peer);
         this.snapshots.lost(peer);

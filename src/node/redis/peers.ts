@@ -2,7 +2,13 @@
  * Asks the other members what a client's command needs of them. Questions to a node arrive in the order in which they
  * were asked. A node gives no answer if its link is down, or breaks, if it takes longer than the request time-out, or
  * if the answer is too long for a message, after which the receiver would close the link.
+ *
+ * Each direction has a link of its own. After a restart one is up before the other, so an answer may wait for its link.
+ *
+ * Invariant: an answer reaches only the question that caused it. Numbers begin at random, because an answer may
+ * outlive the process that asked.
  */
+import type { Timer } from '../../env/env.js';
 import { type RespValue, respRequest, respValue } from '../../protocol/resp-client.js';
 import type { NodeId } from '../../raft/types.js';
 import { type Answer, MAX_QUESTION_BYTES, type Question } from '../../transport/types.js';
@@ -17,6 +23,13 @@ interface Open {
   readonly answered: (answer: RespValue | undefined) => void;
 }
 
+interface Held {
+  readonly to: NodeId;
+  readonly id: number;
+  readonly answer: RespValue;
+  readonly timer: Timer;
+}
+
 /** Answers a question of another member, now or later. Words and values are bytes as Latin-1 text. */
 export type Answering = (words: readonly string[], from: number) => RespValue | Promise<RespValue>;
 
@@ -28,11 +41,14 @@ export class Peers {
   readonly #host: PeersHost;
   readonly #answer: Answering;
   readonly #open = new Map<number, Open>();
-  #lastId = 0;
+  /** Answers that wait for their link, until the request time-out. */
+  readonly #held = new Set<Held>();
+  #lastId: number;
 
   constructor(host: PeersHost, answer: Answering) {
     this.#host = host;
     this.#answer = answer;
+    this.#lastId = Math.floor(host.env.random.float() * 2 ** 52);
   }
 
   /** Whether a question can be asked of another member now. */
@@ -96,9 +112,26 @@ export class Peers {
   }
 
   #reply(to: NodeId, id: number, answer: RespValue): void {
+    const { env, links, options } = this.#host;
+    if (!links.isUp(to)) {
+      const timer = env.timers.after(options.requestTimeoutMs, () => this.#held.delete(held));
+      const held: Held = { to, id, answer, timer };
+      this.#held.add(held);
+      return;
+    }
     const text = encoded(answer);
     this.#send('answer', to, id, text.length > MAX_QUESTION_BYTES ? noAnswer : text);
-    this.#host.links.flush();
+    links.flush();
+  }
+
+  /** The link to a member is up. */
+  linked(peer: NodeId): void {
+    for (const held of [...this.#held]) {
+      if (held.to !== peer) continue;
+      this.#held.delete(held);
+      held.timer.cancel();
+      this.#reply(peer, held.id, held.answer);
+    }
   }
 
   /** The link to a member is down: its answers do not come. */
