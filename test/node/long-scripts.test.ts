@@ -129,6 +129,7 @@ it('a script writes thousands of keys that it does not name, and computes with t
   expect(await sum('i = 1, 1200', "redis.call('get', 'n' .. i)")).toBe('(integer) 2400');
   const listed = "_, key in ipairs(redis.call('keys', 'j*'))";
   expect(await sum(listed, "cjson.decode(redis.call('get', key))[1]")).toBe('(integer) 3600');
+  expect(await sum('i = 1, 1200', "cjson.decode(redis.call('get', 'j' .. i))[1]")).toBe('(integer) 3600');
   const large = "for i = 1, 40 do redis.call('set', 'n' .. i, string.rep('x', 1e6)) end";
   expect(await ask(script(large))).toMatch(/^ERR the script made more than \d+ bytes/);
 });

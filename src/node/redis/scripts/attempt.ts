@@ -199,6 +199,14 @@ async function answerAll(questions: Iterable<string>, answers: Attempt['answers'
   await Promise.all(open);
 }
 
+/**
+ * A script that computes with its values fails at an absent one, and would find one key in each run. The value at which
+ * it failed last is probably like the next ones.
+ */
+function guessAfter(failures: number, last: string | null | undefined): string | undefined {
+  return failures < patientRuns ? undefined : [undefined, last ?? '1', '1'][failures % 3];
+}
+
 /** Looks up the values, deadlines and answers that a run has missed. */
 async function supply({ needs, answers }: Attempt, { wanted }: Lack, reads: Reads, tools: AtomicTools): Promise<void> {
   for (const key of wanted.values) needs.keys.add(key);
@@ -210,12 +218,12 @@ async function supply({ needs, answers }: Attempt, { wanted }: Lack, reads: Read
 /** Runs again while something is missing. undefined: that is a range of keys, which these reads do not have. */
 async function complete(attempt: Attempt, reads: Reads, tools: AtomicTools): Promise<Done | undefined> {
   const seed = tools.random.float();
-  for (let earlier = 0, now = 0, failures = 0; earlier < mostRuns; earlier++) {
+  for (let earlier = 0, now = 0, failures = 0, failedAt = ''; earlier < mostRuns; earlier++) {
     if (earlier < timedRuns) now = tools.now();
-    // A script that computes with its values fails at an absent one, and would find one key in each run.
-    const guess = failures < patientRuns || failures % 2 === 1 ? undefined : '1';
+    const guess = guessAfter(failures, reads.values.get(failedAt));
     const ran = await attempt.run({ earlier, state: reads, answers: attempt.answers, now, seed, guess });
     if ('outcomes' in ran) return ran;
+    if (ran.hasFailed) [failedAt = ''] = ran.wanted.values;
     if (ran.hasFailed && ++failures > patientRuns) readAhead(ran, reads);
     await supply(attempt, ran, reads, tools);
     if (!ran.listing) continue;
@@ -223,5 +231,7 @@ async function complete(attempt: Attempt, reads: Reads, tools: AtomicTools): Pro
     if (ran.listing.what === 'count') await reads.countAll();
     else await reads.range(ran.listing.prefix);
   }
-  throw new Failure(`ERR a script may read ${mostRuns} keys whose names depend on each other; nothing was done`);
+  throw new Failure(
+    `ERR a script may read ${mostRuns} keys whose names depend on each other; nothing was done. Pass them in KEYS`,
+  );
 }
