@@ -148,6 +148,16 @@ describe.each(builds)('the index of keys in the %s kernel', (build) => {
     expect(kernel.records).toBe(live.size);
   });
 
+  test('renews the heads of an inner node that gets a key without the bytes that they skip', () => {
+    // Before all other keys, and after them.
+    for (const first of ['!', '~']) {
+      const kernel = new TestKernel(build);
+      const keys = Array.from({ length: 400 }, (_, i) => (i < 300 ? number(i) : first + number(i)));
+      for (const key of keys) kernel.run(set(key, ''));
+      expect(new OrderCheck(kernel).keys()).toEqual(sorted(keys));
+    }
+  });
+
   test('renews the heads of an inner node whose only key is replaced', () => {
     const kernel = new TestKernel(build);
     const range = (from: number, to: number) => Array.from({ length: to - from }, (_, i) => number(from + i));
