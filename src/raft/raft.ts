@@ -285,6 +285,11 @@ export class Raft {
     else this.#reads.push({ id, index: -1 });
   }
 
+  /** The host no longer waits for this read index, so a follower stops asking for it. An answer may still come. */
+  cancelRead(id: number): void {
+    this.#pendingReads.cancel(id);
+  }
+
   /** Hint: the link to `id` broke, and messages in flight are lost. */
   unreachable(id: NodeId): void {
     this.#leadership?.peer(id)?.lost();

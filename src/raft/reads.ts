@@ -33,8 +33,11 @@ interface ReadAnswer extends ReadRequestor {
 const noAnswers: readonly ReadAnswer[] = [];
 
 export class ReadRounds {
-  /** Requests that arrived before an entry of this term was committed. */
-  #beforeFirstCommit: ReadRequestor[] = [];
+  /**
+   * Requests that arrived before an entry of this term was committed. With stuck disks that takes any time, and
+   * followers repeat their requests meanwhile. So each is kept once, by its sender and id.
+   */
+  readonly #beforeFirstCommit = new Map<string, ReadRequestor>();
   /** Requests that arrived after the last round was sent. That round proves nothing for them. */
   #nextRound: ReadAnswer[] = [];
   /** Requests that the round in flight confirms. */
@@ -68,14 +71,15 @@ export class ReadRounds {
 
   /** `commit` is undefined until an entry of this term is committed. */
   add(request: ReadRequestor, commit: number | undefined): void {
-    if (commit === undefined) this.#beforeFirstCommit.push(request);
+    if (commit === undefined) this.#beforeFirstCommit.set(`${request.from} ${request.id}`, request);
     else this.#nextRound.push({ from: request.from, id: request.id, index: commit });
   }
 
   /** The first entry of this term is committed. */
   open(commit: number): void {
-    for (const request of this.#beforeFirstCommit) this.add(request, commit);
-    this.#beforeFirstCommit = [];
+    if (this.#beforeFirstCommit.size === 0) return;
+    for (const request of this.#beforeFirstCommit.values()) this.add(request, commit);
+    this.#beforeFirstCommit.clear();
   }
 
   /**
@@ -112,11 +116,11 @@ export class ReadRounds {
 
   /** Returns all pending requests and forgets them: leadership is lost. */
   drain(): readonly ReadRequestor[] {
-    const all = [...this.#thisRound, ...this.#nextRound, ...this.#beforeFirstCommit];
+    const all = [...this.#thisRound, ...this.#nextRound, ...this.#beforeFirstCommit.values()];
     this.#inFlight = false;
     this.#thisRound = [];
     this.#nextRound = [];
-    this.#beforeFirstCommit = [];
+    this.#beforeFirstCommit.clear();
     return all;
   }
 }
@@ -145,6 +149,11 @@ export class PendingReads {
   /** Adds a request; the next call of `due` returns it for sending. */
   add(id: number): void {
     this.#pendingReads.set(this.#next++, { id, age: Number.POSITIVE_INFINITY });
+  }
+
+  /** Stops sending the request with this id of the host. */
+  cancel(id: number): void {
+    for (const [number, ask] of this.#pendingReads) if (ask.id === id) this.#pendingReads.delete(number);
   }
 
   tick(): void {

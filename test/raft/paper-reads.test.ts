@@ -75,6 +75,15 @@ describe('ReadIndex', () => {
     for (const host of [five, joint, elected]) expect(only('readable', host.step(confirming))).toEqual([]);
   });
 
+  test('a leader keeps a request once, however often it comes before the first commit', () => {
+    const host = new Host();
+    elect(host);
+    host.step(confirming, confirming, { ...confirming, from: 3 }, confirming);
+    host.sync();
+    host.step(ack(host, 2, 1));
+    expect(only('readable', host.step(heartbeatResponse(host, 2, 1)))).toMatchObject([{ to: 2 }, { to: 3 }]);
+  });
+
   test.each([false, true])('a request confirms unless its sender abstains (%s)', (abstains) => {
     const follower = new Host({ id: 2, abstains });
     follower.step({ type: 'heartbeat', from: 1, to: 2, term: 1, commit: 0, round: 0, isNotice: false });

@@ -190,6 +190,7 @@ export class ReadBarrier {
       if (batch.awaitsTime) this.#oldTimeAt = this.#store.applied;
       return;
     }
+    this.#host.consensus.raft?.cancelRead(batch.id);
     this.#store.failReads(hasLeader ? 'timeout' : 'no-leader');
     this.#inFlight = undefined;
   }

@@ -1,6 +1,8 @@
 /** `--read`: what a read waits for. */
 import { describe, expect, it } from 'vitest';
+import type { NodeObserver } from '../../../src/node/observer.js';
 import type { ReadMode } from '../../../src/node/options.js';
+import type { Message } from '../../../src/raft/types.js';
 import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
 
 async function three(
@@ -125,4 +127,38 @@ describe('an event loop that stalls', () => {
     }
     expect(JSON.parse((await cluster.ask(leader, 'STATUS'))!)).toMatchObject({ term, role: 'leader' });
   });
+});
+
+it('a follower stops asking for reads that have timed out, while its leader can commit nothing', async () => {
+  const sent: Message[] = [];
+  const ignore = (): void => {};
+  const rest = {
+    began: ignore,
+    received: ignore,
+    saved: ignore,
+    persisted: ignore,
+    installed: ignore,
+    applied: ignore,
+  };
+  const observer: NodeObserver = { ...rest, ready: (_, { messages }) => void sent.push(...messages) };
+  const cluster = new SimCluster('stuck disks', ['js', 'js', 'js'], { observer, requestTimeoutMs: 1_000 });
+  cluster.startAll();
+  expect(await cluster.ask(cluster.node(1), 'SET a 1')).toBe('OK');
+  const first = await cluster.leader();
+  const others = cluster.nodes.filter((node) => node !== first);
+  for (const { disk } of others) disk.hold();
+  cluster.kill(first);
+  await cluster.sleep(3_000);
+  const leader = await cluster.leader();
+  const client = cluster.client(others.find((node) => node !== leader)!);
+  const requestsOfARead = async (): Promise<number> => {
+    sent.length = 0;
+    expect(await client.ask('GET a')).toMatch(/^ERR timeout/);
+    return sent.filter(({ type }) => type === 'read').length;
+  };
+  const atFirst = await requestsOfARead();
+  expect(atFirst).toBeGreaterThan(1);
+  for (let i = 0; i < 10; i++) expect(await requestsOfARead()).toBeLessThan(2 * atFirst);
+  for (const { disk } of others) disk.letGo();
+  expect(await client.ask('GET a')).toBe('"1"');
 });
