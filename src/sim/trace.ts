@@ -1,19 +1,21 @@
 /** A running hash of all events in a world. Two runs with the same seed must end with the same hash. */
-import { getU32 } from '../log/bytes.js';
-
 const PRIME = 0x01000193;
 /** The hash of each name. */
 const names = new Map<string, number>();
 const scratch = new Float64Array(1);
 const scratchWords = new Uint32Array(scratch.buffer);
 
+const nextLow = (low: number, word: number): number => Math.imul(low ^ word, PRIME);
+const nextHigh = (high: number, low: number, word: number): number =>
+  (Math.imul(high ^ (word >>> 15) ^ low, PRIME) + 1) | 0;
+
 export class Trace {
   #low = 0x811c9dc5;
   #high = 0x6c62272e;
 
   word(word: number): void {
-    this.#low = Math.imul(this.#low ^ word, PRIME);
-    this.#high = Math.imul(this.#high ^ (word >>> 15) ^ this.#low, PRIME) + 1;
+    this.#low = nextLow(this.#low, word);
+    this.#high = nextHigh(this.#high, this.#low, word);
   }
 
   number(value: number): void {
@@ -42,7 +44,14 @@ export class Trace {
   bytes(bytes: Uint8Array): void {
     this.word(bytes.length);
     const wordsEnd = bytes.length & ~3;
-    for (let at = 0; at < wordsEnd; at += 4) this.word(getU32(bytes, at));
+    // Every byte of the network passes here. Local variables stay in registers, and fields do not.
+    let [low, high] = [this.#low | 0, this.#high | 0];
+    for (let at = 0; at < wordsEnd; at += 4) {
+      const word = bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24);
+      low = nextLow(low, word);
+      high = nextHigh(high, low, word);
+    }
+    [this.#low, this.#high] = [low, high];
     for (let at = wordsEnd; at < bytes.length; at++) this.word(bytes[at]!);
   }
 

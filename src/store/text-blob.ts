@@ -73,8 +73,17 @@ function helpReply(command?: Command): string {
   return JSON.stringify(helpLines(command));
 }
 
-/** Builds the blob for a kernel with these limits. */
+/** The blob that was built last. A simulation starts thousands of kernels with the same limits. */
+let last: { readonly limits: string; readonly blob: Uint8Array } | undefined;
+
+/** The blob for a kernel with these limits. The caller must not change it. */
 export function textBlob(limits: StoreLimits): Uint8Array {
+  const key = JSON.stringify(limits);
+  if (last?.limits !== key) last = { limits: key, blob: buildBlob(limits) };
+  return last.blob;
+}
+
+function buildBlob(limits: StoreLimits): Uint8Array {
   const messagesAt = BlobOffset.table + commands.length * COMMAND_BYTES;
   const respAt = messagesAt + messageNames.length * MESSAGE_BYTES;
   const respAll = respTexts();

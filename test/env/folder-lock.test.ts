@@ -18,7 +18,7 @@ import ts from 'typescript6';
 import { afterAll, afterEach, describe, expect, it } from 'vitest';
 import type { FolderLock } from '../../src/env/env.js';
 import { LOCK_FILE, lockByProcessId, lockFolder } from '../../src/env/folder-lock.js';
-import { removeFolder, temporaryFolder, until, watchOver } from '../support/cluster.js';
+import { quickStart, removeFolder, temporaryFolder, until, watchOver } from '../support/cluster.js';
 import { ownNetwork, ownProcessIds, withoutFlock } from '../support/containers.js';
 
 const root = temporaryFolder();
@@ -108,6 +108,7 @@ function locker(folder: string, { within = [], attempts = 1, start = root, stay 
   const [command, ...args] = [...within, process.execPath, lockerProgram()];
   const child = spawn(command!, [...args, folder, `${attempts}`, start, stay ? 'stay' : ''], {
     stdio: ['ignore', 'pipe', 'inherit'],
+    env: quickStart(),
   });
   watchOver(child);
   children.push(child);

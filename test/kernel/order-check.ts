@@ -42,9 +42,7 @@ export class OrderCheck {
   private keyOf(name: number): string {
     if (name === 0) return '';
     const record = this.kernel.call('namedRecord', name | 0) >>> 0;
-    const start = this.kernel.call('recKey', record) >>> 0;
-    const bytes = this.kernel.kernel.u8.slice(start, start + this.kernel.call('recKeyLen', record));
-    return Buffer.from(bytes).toString('latin1');
+    return this.kernel.text(this.kernel.call('recKey', record) >>> 0, this.kernel.call('recKeyLen', record));
   }
 
   /** All keys in the order in which the leaves have them; fails if anything in the tree is not as it should be. */
@@ -119,9 +117,10 @@ export class OrderCheck {
     const told = [word >>> 24, (word >>> 16) & 0xff, ...symbols];
     const known = symbols.map((one, j) => (one === UNKNOWN ? UNKNOWN : symbol(key, at + 1 + j)));
     const wanted = exact ? [offset, key.charCodeAt(at), ...known] : [offset, 0, 0, 0, ...symbols.slice(2)];
-    const what = `word ${i} of a node on level ${level}, ${JSON.stringify(key.slice(0, 99))}`;
-    if (!(before < key)) expect.fail(`${what}: is not greater than the key before it`);
-    if (told.join() !== wanted.join()) expect.fail(`${what}: is ${told.join()}, not ${wanted.join()}`);
+    const fail = (why: string) =>
+      expect.fail(`word ${i} of a node on level ${level}, ${JSON.stringify(key.slice(0, 99))}: ${why}`);
+    if (!(before < key)) fail('is not greater than the key before it');
+    if (told.some((one, j) => one !== wanted[j])) fail(`is ${told.join()}, not ${wanted.join()}`);
   }
 }
 

@@ -2,6 +2,7 @@
  * The codec of RESP. Every request of the fixtures is split whole, byte by byte and at every place, with the same words
  * each time; and what is no request gets the error that Redis gives.
  */
+import { isDeepStrictEqual } from 'node:util';
 import { describe, expect, test } from 'vitest';
 import type { Kernel } from '../../src/kernel/kernel.js';
 import { respMessageNames, respTexts } from '../../src/protocol/resp.js';
@@ -16,7 +17,7 @@ const texts = respTexts().map((text) => fillIn(text, defaultLimits));
 /** A front with its limits and texts. */
 class TestFront {
   readonly kernel: Kernel;
-  private readonly state: TestKernel;
+  readonly state: TestKernel;
 
   constructor(build: (typeof builds)[number], limits: Partial<StoreLimits> = {}) {
     this.state = new TestKernel(build);
@@ -73,10 +74,10 @@ class Input {
   }
 
   private words(): string[] {
-    const { u8, u32 } = this.kernel.kernel;
     return Array.from({ length: this.kernel.call('wordCount') }, (_, i) => {
-      const at = this.kernel.call('word', i) >>> 2;
-      return Buffer.from(u8.slice(u32[at]!, u32[at]! + u32[at + 1]!)).toString('latin1');
+      const at = this.kernel.call('word', i) >>> 0;
+      const u32 = this.kernel.kernel.wordsTo(at + 8);
+      return this.kernel.state.text(u32[at >>> 2]!, u32[(at >>> 2) + 1]!);
     });
   }
 
@@ -105,7 +106,8 @@ class Input {
   }
 
   private state(field: string): number {
-    return this.kernel.kernel.u32[(this.request + this.kernel.kernel.constant(field)) >>> 2]!;
+    const at = this.request + this.kernel.kernel.constant(field);
+    return this.kernel.kernel.wordsTo(at + 4)[at >>> 2]!;
   }
 }
 
@@ -141,8 +143,9 @@ describe.each(builds)('the splitter of the %s kernel', (build) => {
       const { found } = split(kernel, bytes);
       const single = Array.from(bytes, (_, i) => bytes.subarray(i, i + 1));
       expect(split(kernel, ...single).found, text).toEqual(found);
-      for (let cut = 1; cut < bytes.length; cut++)
-        expect(split(kernel, bytes.subarray(0, cut), bytes.subarray(cut)).found, text).toEqual(found);
+      const cuts = single.map((_, cut) => split(kernel, bytes.subarray(0, cut), bytes.subarray(cut)).found);
+      const differs = cuts.find((other) => !isDeepStrictEqual(other, found));
+      expect(differs ?? found, text).toEqual(found);
     }
   });
 

@@ -1,5 +1,8 @@
 /** A kernel's inside for tests: the test builds, operations as bytes, `run` and `apply`, and a state hash written a second time. */
 import { type Kernel, loadKernel } from '../../src/kernel/kernel.js';
+import { operation } from '../store/payloads.js';
+
+export { operation };
 
 export const builds = ['test-debug', 'test-release'] as const;
 export type Build = (typeof builds)[number];
@@ -26,16 +29,6 @@ export function bytesOf(text: string): Buffer {
 function padded(...parts: Uint8Array[]): Buffer {
   const bytes = Buffer.concat(parts);
   return Buffer.concat([bytes, Buffer.alloc((4 - (bytes.length & 3)) & 3)]);
-}
-
-export function operation(code: number, key: string, value: string | Uint8Array = '', flags = 0): Buffer {
-  const data = typeof value === 'string' ? bytesOf(value) : value;
-  const head = Buffer.alloc(12);
-  head[0] = code;
-  head[1] = flags;
-  head.writeUInt32LE(key.length, 4);
-  head.writeUInt32LE(data.length, 8);
-  return padded(head, bytesOf(key), data);
 }
 
 export function set(key: string, value: string, flags = 0): Buffer {
@@ -202,12 +195,13 @@ export class TestKernel {
   }
 
   word(constant: string, offset: string): number {
-    return this.kernel.u32[(this.kernel.constant(constant) + this.kernel.constant(offset)) >>> 2]!;
+    const at = this.kernel.constant(constant) + this.kernel.constant(offset);
+    return this.kernel.wordsTo(at + 4)[at >>> 2]!;
   }
 
   put(bytes: Uint8Array, offset = 0): number {
     if (this.word('APPLY_STATE', 'AP_NEXT') > this.at) throw new Error('staged records are there');
-    this.kernel.u8.set(bytes, this.at + offset);
+    this.kernel.bytesTo(this.at + offset + bytes.length).set(bytes, this.at + offset);
     return this.at + offset;
   }
 
@@ -227,13 +221,18 @@ export class TestKernel {
 
   /** Shows the outcome at this address (assembly/apply/outcomes.ts). */
   private show(at: number): string {
-    const { u8, u32 } = this.kernel;
+    const [u8, u32] = [this.kernel.bytesTo(at + 12), this.kernel.wordsTo(at + 12)];
     const kind = u8[at + 2];
     const [low, high] = [u32[(at >>> 2) + 1]!, u32[(at >>> 2) + 2]!];
     if (kind === this.kernel.constant('INTEGER'))
       return `(integer) ${BigInt.asIntN(64, (BigInt(high) << 32n) | BigInt(low))}`;
     if (kind !== this.kernel.constant('BYTES_AT')) return '';
-    return `"${Buffer.from(u8.slice(high, high + low)).toString('latin1')}"`;
+    return `"${this.text(high, low)}"`;
+  }
+
+  /** Bytes of the memory as characters. */
+  text(at: number, length: number): string {
+    return Buffer.from(this.kernel.bytesTo(at + length).buffer, at, length).toString('latin1');
   }
 
   /** Stages a record; false when there is no room. */
@@ -280,9 +279,7 @@ export class TestKernel {
   private valueOf(found: number): string | undefined {
     const at = found >>> 0;
     if (at === 0) return undefined;
-    const start = this.call('recValue', at) >>> 0;
-    const length = this.call('recValueLen', at);
-    return Buffer.from(this.kernel.u8.slice(start, start + length)).toString('latin1');
+    return this.text(this.call('recValue', at) >>> 0, this.call('recValueLen', at));
   }
 
   /** All records at a revision, listed in pages; between two of them `between` is called. */
@@ -298,9 +295,7 @@ export class TestKernel {
       const listed = this.call64('listRange', tag, to, base, 0, most);
       const n = this.call64('keepVisible', base, listed, revision, 0n, 0);
       for (const at of this.kernel.u32.slice(base >>> 2, (base >>> 2) + Number(n))) {
-        const key = this.call('recKey', at) >>> 0;
-        const bytes = this.kernel.u8.slice(key, key + this.call('recKeyLen', at));
-        found.push([Buffer.from(bytes).toString('latin1'), this.valueOf(at)!]);
+        found.push([this.text(this.call('recKey', at) >>> 0, this.call('recKeyLen', at)), this.valueOf(at)!]);
       }
       tag = to;
     }

@@ -100,6 +100,7 @@ export class Cluster implements Watcher {
   readonly #random: () => number;
   #now = 0;
   #flying: Flying[] = [];
+  readonly #lastArrivals = new Map<number, number>();
   #shipments: Shipment[] = [];
   /** The side of the partition on which each node is. */
   #side = new Map<number, number>();
@@ -247,7 +248,7 @@ export class Cluster implements Watcher {
     if (this.#cuts.has(`${message.from} ${message.to}`)) return;
     if (member.asleep > this.#now) {
       // A paused process finds the messages of the meantime in its sockets; a crashed one does not.
-      if (!member.crashed) this.#flying.push({ at: member.asleep, message });
+      if (!member.crashed) this.#fly(message, member.asleep);
       return;
     }
     member.host.raft.step(message);
@@ -353,10 +354,17 @@ export class Cluster implements Watcher {
     if (times === 2) this.faults.doubled++;
     for (let i = 0; i < times; i++) {
       const at = this.#now + 1 + this.#int(this.#weather.delay);
-      const isSameWay = (other: Message): boolean => other.from === message.from && other.to === message.to;
-      if (this.#flying.some((other) => other.at > at && isSameWay(other.message))) this.faults.overtaken++;
-      this.#flying.push({ at, message });
+      if (this.#fly(message, at) > at) this.faults.overtaken++;
     }
+  }
+
+  /** Lets a message arrive at a tick. Returns the tick at which the last one on the same way arrives. */
+  #fly(message: Message, at: number): number {
+    const way = message.from * this.members.length + message.to;
+    const last = Math.max(at, this.#lastArrivals.get(way) ?? 0);
+    this.#lastArrivals.set(way, last);
+    this.#flying.push({ at, message });
+    return last;
   }
 
   /** The leader of the latest term. */

@@ -1,6 +1,6 @@
 /**
- * Payloads of entries as any peer could send them, and a second, slow reading of docs/formats.md, that shares
- * nothing with the stores: logical sizes and the state hash, in big integers.
+ * Payloads of entries as any peer could send them, and a second reading of docs/formats.md, that shares
+ * nothing with the stores: logical sizes and the state hash.
  */
 import { bytesOf } from './harness.js';
 
@@ -13,9 +13,9 @@ export interface TestOrigin {
 export const peer: TestOrigin = { identity: 99, starts: 1, nonce: 5 };
 
 export function u32(...values: number[]): Uint8Array {
+  // A DataView would move these few bytes out of V8's heap, which takes a microsecond.
   const bytes = new Uint8Array(4 * values.length);
-  const view = new DataView(bytes.buffer);
-  for (const [i, value] of values.entries()) view.setUint32(4 * i, value, true);
+  for (let at = 0; at < bytes.length; at++) bytes[at] = values[at >> 2]! >>> (8 * (at & 3));
   return bytes;
 }
 
@@ -39,8 +39,8 @@ function padded(bytes: Uint8Array): Uint8Array {
 }
 
 /** One operation; `value` as bytes or as text. */
-export function operation(code: number, key: string, value: string | Uint8Array = '', flags = 0): Uint8Array {
-  const bytes = Buffer.from(new ArrayBuffer(12 + ((key.length + value.length + 3) & -4)));
+export function operation(code: number, key: string, value: string | Uint8Array = '', flags = 0): Buffer {
+  const bytes = Buffer.allocUnsafe(12 + ((key.length + value.length + 3) & -4)).fill(0);
   bytes.writeUInt32LE(code | (flags << 8), 0);
   bytes.writeUInt32LE(key.length, 4);
   bytes.writeUInt32LE(value.length, 8);
@@ -161,21 +161,15 @@ export function referenceSize(keyLength: number, valueLength: number): number {
   return Math.ceil(n / step) * step + 16;
 }
 
-const [P1, P2, P3, P4, P5] = [0x9e3779b1n, 0x85ebca77n, 0xc2b2ae3dn, 0x27d4eb2fn, 0x165667b1n] as const;
-const MASK = 0xffff_ffffn;
+const [P1, P2, P3, P4, P5] = [0x9e3779b1, 0x85ebca77, 0xc2b2ae3d, 0x27d4eb2f, 0x165667b1] as const;
 
-function rotl(x: bigint, by: bigint): bigint {
-  const low = x & MASK;
-  return ((low << by) | (low >> (32n - by))) & MASK;
-}
+/** This function and the next two compute modulo 2^32. */
+const rotl = (x: number, by: number): number => (x << by) | (x >>> (32 - by));
 
-function avalanche(x: bigint): bigint {
-  let h = x & MASK;
-  h ^= h >> 15n;
-  h = (h * P2) & MASK;
-  h ^= h >> 13n;
-  h = (h * P3) & MASK;
-  return h ^ (h >> 16n);
+function avalanche(x: number): bigint {
+  let h = Math.imul(x ^ (x >>> 15), P2);
+  h = Math.imul(h ^ (h >>> 13), P3);
+  return BigInt((h ^ (h >>> 16)) >>> 0);
 }
 
 export interface ReferenceRecord {
@@ -188,18 +182,18 @@ export interface ReferenceRecord {
 
 /** docs/formats.md, "State hash": of one record. */
 export function referenceHash({ key, value, revision, system = false, deadline = 0 }: ReferenceRecord): bigint {
-  const text = join(key, value);
-  const filled = join(text, new Uint8Array(-text.length & 15), u64(BigInt(revision)), u64(BigInt(deadline)));
-  const words = new DataView(filled.buffer);
-  const v = [P1 + P2 + BigInt(key.length), P2 ^ BigInt(value.length), P3 + (system ? 1n : 0n), P4];
-  for (let at = 0; at < filled.length; at += 16) {
-    for (let i = 0; i < 4; i++) {
-      const word = BigInt(words.getUint32(at + 4 * i, true));
-      v[i] = (rotl(v[i]! + word * P2, 13n) * P1) & MASK;
-    }
+  const filled = Buffer.allocUnsafe(Math.ceil((key.length + value.length) / 16) * 16 + 16).fill(0);
+  filled.set(key);
+  filled.set(value, key.length);
+  filled.writeBigUInt64LE(BigInt(revision), filled.length - 16);
+  filled.writeBigUInt64LE(BigInt(deadline), filled.length - 8);
+  const v = [P1 + P2 + key.length, P2 ^ value.length, P3 + (system ? 1 : 0), P4];
+  for (let at = 0; at < filled.length; at += 4) {
+    const i = (at / 4) % 4;
+    v[i] = Math.imul(rotl(v[i]! + Math.imul(filled.readInt32LE(at), P2), 13), P1);
   }
-  const lo = avalanche(rotl(v[0]!, 1n) + rotl(v[1]!, 7n) + rotl(v[2]!, 12n) + rotl(v[3]!, 18n));
-  const hi = avalanche((v[0]! ^ rotl(v[2]!, 17n)) * P4 + (v[1]! ^ rotl(v[3]!, 11n)) * P5);
+  const lo = avalanche(rotl(v[0]!, 1) + rotl(v[1]!, 7) + rotl(v[2]!, 12) + rotl(v[3]!, 18));
+  const hi = avalanche(Math.imul(v[0]! ^ rotl(v[2]!, 17), P4) + Math.imul(v[1]! ^ rotl(v[3]!, 11), P5));
   return (hi << 32n) | lo;
 }
 

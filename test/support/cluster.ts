@@ -117,6 +117,9 @@ export async function until<T>(
   }
 }
 
+/** The environment without the machine's own authorities. They play no part, and reading them slows down each start. */
+export const quickStart = (): NodeJS.ProcessEnv => ({ ...process.env, NODE_EXTRA_CA_CERTS: undefined });
+
 export interface Exit {
   readonly code: number | null;
   readonly signal: NodeJS.Signals | null;
@@ -150,8 +153,7 @@ export class Program {
     this.child = spawn(command!, [...rest, ...(options.nodeArgs ?? []), options.program ?? program, ...args], {
       stdio: ['pipe', 'pipe', 'pipe', ...(options.ipc ? (['ipc'] as const) : [])],
       cwd: options.cwd ?? tmpdir(),
-      // The machine's own authorities play no part, and reading them slows down each start.
-      env: { ...process.env, NODE_EXTRA_CA_CERTS: undefined, ...options.env },
+      env: { ...quickStart(), ...options.env },
     });
     watchOver(this.child);
     this.child.stdout!.setEncoding('utf8').on('data', (text: string) => {

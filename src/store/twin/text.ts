@@ -153,12 +153,12 @@ function utf8(point: number): string {
   return String.fromCharCode(0xf0 | (point >> 18), 0x80 | ((point >> 12) & 0x3f), third, last);
 }
 
-/** Text that needs no escape between quotes. */
-const plainText = /^[ !#-[\]-\x7f]*$/;
+/** A byte that may need an escape between quotes. */
+const special = /[^ !#-[\]-\x7f]/;
 
 /** Returns the bytes as a JSON string, with quotes. */
 export function quote(bytes: string): string {
-  return plainText.test(bytes) ? `"${bytes}"` : `"${escaped(bytes)}"`;
+  return special.test(bytes) ? `"${escaped(bytes)}"` : `"${bytes}"`;
 }
 
 const shortEscapes: Readonly<Record<number, string>> = {
@@ -260,11 +260,15 @@ export function commandNamed(word: string): Command | undefined {
   return byName.get(word.toUpperCase());
 }
 
+/** The replies to HELP that were made so far. The key undefined stands for all commands. */
+const helpReplies = new Map<Command | undefined, string>();
+
 /** Returns the reply to HELP; undefined when there is no such command. */
 export function helpReply(word?: string): string | undefined {
   const command = word === undefined ? undefined : commandNamed(word);
   if (word !== undefined && !command) return undefined;
-  return `[${helpLines(command).map(quote).join(',')}]`;
+  if (!helpReplies.has(command)) helpReplies.set(command, `[${helpLines(command).map(quote).join(',')}]`);
+  return helpReplies.get(command);
 }
 
 const canonical = /^(?:0|-?[1-9][0-9]{0,18})$/;
