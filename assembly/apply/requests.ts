@@ -8,7 +8,7 @@
  *  0  u32  next sealed list
  *  4  u32  bytes used, including this header
  *  8  u32  capacity of the buffer, bytes
- * 12  u32  state, see undecided.ts
+ * 12  u32  state, see undecided.ts; in a list of watched keys, see front/redis/watch.ts
  * 16  u64  sequence of the entry (0: given up before it had one)
  * 24  u32  error for reads, if the list is given up
  * 28  u32  error for writes, if the list is given up

@@ -38,6 +38,7 @@ import { mayHold, releaseUnused } from './holding';
 import { listingTurn, walkLeave } from './listing';
 import { outputBytes, sliceBegin, sliceFull } from './output';
 import { answerRead, refuseRead } from './published';
+import { noticeArrivals } from './redis/watch';
 import { holdsSoon } from './walks';
 import { OWN } from '../layout';
 
@@ -150,6 +151,8 @@ function needsRevision(c: usize): bool {
 /** Answers reads of one connection until its turn is over. Returns the approximate number of keys looked up. */
 function takeTurn(c: usize): i32 {
   const before = outputBytes();
+  // This counts for the slice and not for the turn, which must answer at least one read.
+  const watched = noticeArrivals(c);
   let lookups: u32 = 0;
   while (lookups < LOOKUPS_ASIDE && outputBytes() - before < TURN_BYTES) {
     const list: usize = load<u32>(c, C_ASIDE);
@@ -166,10 +169,10 @@ function takeTurn(c: usize): i32 {
     store<u32>(c, <u32>(next - list), C_ASIDE_AT);
     if (next < listEnd(list)) continue;
     give(<u32>detach(c));
-    return <i32>lookups;
+    return <i32>(watched + lookups);
   }
   joinQueue(c);
-  return <i32>lookups;
+  return <i32>(watched + lookups);
 }
 
 /** Answers all reads that are set aside for a connection with an error. */

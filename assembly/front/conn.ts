@@ -152,6 +152,8 @@ export const IS_OWN: u32 = 33554432;
 export const IS_GUARDED: u32 = 67108864;
 /** The transaction was rolled back because the rights of the user have changed. IS_EXPIRED is set too. */
 export const IS_REVOKED: u32 = 134217728;
+/** The connection has sent WATCH, so its reads need `noticeArrivals` (redis/watch.ts). */
+export const IS_WATCHING: u32 = 268435456;
 
 /** Also the result of a function that has finished a command: the connection need not wait for anything. */
 export const CAUSE_NONE: u32 = 0;

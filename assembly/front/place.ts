@@ -20,6 +20,7 @@ import {
   IS_OWN,
   IS_READING,
   IS_RESP,
+  IS_WATCHING,
   IS_WRITING,
 } from './conn';
 import { commandRoom, entryFull, sessionsFull } from './encode';
@@ -60,6 +61,7 @@ export function readCause(c: usize): u32 {
 /** The cause for which a read or a constant reply cannot become a request now. */
 function requestCause(c: usize): u32 {
   if ((connFlags(c) & IS_WRITING) == 0) return listBytes(OWN + F_GATHERING) >= MOST_REQUESTS ? CAUSE_READS : CAUSE_NONE;
+  if ((connFlags(c) & IS_WATCHING) != 0) return CAUSE_IDLE;
   if (load<u32>(OWN, F_OPEN_COMMANDS) == 0 || load<u32>(OWN, F_OPEN_REPLIES) >= MOST_REPLIES) return CAUSE_IDLE;
   return listBytes(OWN + F_OPEN_REQUESTS) >= MOST_REQUESTS ? CAUSE_ENTRY : CAUSE_NONE;
 }

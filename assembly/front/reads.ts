@@ -7,7 +7,7 @@
  * while another one lists many keys.
  */
 import { ALL, ASK, LOOKUPS, setAside, SOME } from './aside';
-import { conn, connAnswered, connFlags, connWakeWaiting, IS_ASIDE, IS_CLOSED, IS_PAUSED } from './conn';
+import { conn, connAnswered, connFlags, connWakeWaiting, IS_ASIDE, IS_CLOSED, IS_PAUSED, IS_WATCHING } from './conn';
 import {
   F_FLIGHT,
   F_FLIGHT_AT,
@@ -23,6 +23,7 @@ import {
 import { mayHold, releaseUnused } from './holding';
 import { sliceBegin, sliceFull } from './output';
 import { answerRead, refuseRead } from './published';
+import { noticeArrivals } from './redis/watch';
 import { putError } from '../apply/outcomes';
 import { listBytes } from './lists';
 import {
@@ -134,11 +135,17 @@ function addLookup(lookup: u32, key: usize): u32 {
 /** Answers the requests of a group. Returns the approximate number of keys looked up. */
 function answerGroup(from: usize, to: usize): u32 {
   let lookups: u32 = 0;
+  let watcher: usize = 0;
   for (let request = from; request < to && !sliceFull(); ) {
     const bytes = requestBytes(request);
     lookups += 1 + (bytes >> 4);
     const c = conn(requestSlot(request));
     const flags = connFlags(c);
+    // Once is enough for the reads of a pipeline: nothing is published between them.
+    if ((flags & IS_WATCHING) != 0 && c != watcher) {
+      watcher = c;
+      lookups += noticeArrivals(c);
+    }
     if ((flags & IS_CLOSED) != 0) connAnswered(c);
     else if ((flags & (IS_PAUSED | IS_ASIDE)) != 0 || !answerRead(request, SHORT)) setAside(request);
     request += bytes;

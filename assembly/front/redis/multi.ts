@@ -24,6 +24,7 @@ import {
   IS_HOSTED,
   IS_MULTI,
   IS_SPOILED,
+  IS_WATCHING,
 } from '../conn';
 import { commandDone, entryCanHold, entryFits, operationsAt } from '../encode';
 import { F_MAX_REPLY, F_MAX_TRANSACTION, F_QUEUEING, maxKey } from '../front';
@@ -132,6 +133,7 @@ function drop(holder: usize): void {
 function unwatch(c: usize): void {
   drop(c + C_WATCHED);
   store<u32>(c, 0, C_WATCHED_COUNT);
+  connClear(c, IS_WATCHING);
 }
 
 export function unwatchCommand(c: usize): u32 {

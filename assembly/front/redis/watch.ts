@@ -5,8 +5,15 @@
  * or of the deadline is a conflict, and the steps have no effect. The check is part of the entry, and holds on
  * whichever node the other client wrote. After a WATCH that failed, EXEC carries out nothing until UNWATCH: a client
  * that has sent both together relies on the check.
+ *
+ * An absent key has revision 0, so one that comes and goes again would pass its check. That is harmless only if the
+ * client has not seen it in between: two clients would both take an item that one has deleted. So before the front
+ * answers a read of a watching connection, it spoils the checks of absent keys that are there now. Such reads never
+ * join an entry (place.ts), where they could see a key that is never published.
+ *
+ * The cost of that is bounded: beyond MOST_SEARCHED watched keys, it covers those of the last WATCH.
  */
-import { C_WATCHED, C_WATCHED_COUNT, conn, connSet, IS_SPOILED } from '../conn';
+import { C_WATCHED, C_WATCHED_COUNT, conn, connSet, IS_SPOILED, IS_WATCHING } from '../conn';
 import { listBytes, listRoom, listTook } from '../lists';
 import { putPadding } from '../operation';
 import { ERROR_REQUESTS_FULL } from '../../apply/errors';
@@ -19,6 +26,10 @@ import { recRevision } from '../../table/record';
 const CHECK_HEAD: u32 = 12;
 /** Among more keys than these, one that is watched twice takes room twice: the search would take too long. */
 const MOST_SEARCHED: u32 = 1_000;
+/** No key gets this revision, 2^53 - 1, so a check for it fails. */
+const SPOILED_REVISION: u64 = 0x1f_ffff_ffff_ffff;
+/** In the header of the list of checks: the offset of the first one that `noticeArrivals` covers. */
+const L_COVERED: usize = 12;
 
 /** Refuses the next EXEC, because a WATCH has failed. */
 export function failWatch(c: usize): void {
@@ -40,6 +51,9 @@ function isWatched(c: usize, key: usize, length: u32): bool {
 export function noteWatched(request: usize): u32 {
   const c = conn(requestSlot(request));
   const end = request + 8 + load<u32>(request, 4);
+  connSet(c, IS_WATCHING);
+  if (load<u32>(c, C_WATCHED_COUNT) > MOST_SEARCHED)
+    store<u32>(load<u32>(c, C_WATCHED), listBytes(c + C_WATCHED), L_COVERED);
   for (let key = request + 8; key < end; key += 4 + pad4(load<u32>(key))) {
     const length = load<u32>(key);
     if (isWatched(c, key + 4, length)) continue;
@@ -55,4 +69,18 @@ export function noteWatched(request: usize): u32 {
     store<u32>(c, load<u32>(c, C_WATCHED_COUNT) + 1, C_WATCHED_COUNT);
   }
   return 0;
+}
+
+/** Spoils the checks of absent keys that are in the published state now. Returns the number of checks that it saw. */
+export function noticeArrivals(c: usize): u32 {
+  const list: usize = load<u32>(c, C_WATCHED);
+  if (list == 0) return 0;
+  const end = list + LIST_HEADER + listBytes(c + C_WATCHED);
+  let checks: u32 = 0;
+  for (let at = list + LIST_HEADER + load<u32>(list, L_COVERED); at < end; at += CHECK_HEAD + pad4(load<u32>(at))) {
+    const hasCome = load<u64>(at, 4) == 0 && lookUp(at + CHECK_HEAD, load<u32>(at), false) != 0;
+    if (hasCome) store<u64>(at, SPOILED_REVISION, 4);
+    checks++;
+  }
+  return checks;
 }
