@@ -6,6 +6,7 @@ import { Cursors, type Tools } from '../../src/node/redis/listing.js';
 import { exec } from '../../src/node/redis/multi.js';
 import { encode } from '../../src/node/redis/reply.js';
 import { Atomic, type AtomicTools, type Work } from '../../src/node/redis/scripts/atomic.js';
+import { shortBudget } from '../../src/node/redis/scripts/program.js';
 import { overrun, runScript } from '../../src/node/redis/scripts/run.js';
 import { View } from '../../src/node/redis/scripts/view.js';
 
@@ -45,12 +46,26 @@ it.each([
   ["redis.call('setrange', 'k', 16000, 'x')", 1_000],
   ["redis.call('incrbyfloat', 'k', '0.1')", 400],
   ["redis.call('scan', 0)", 1_000],
+  ["redis.call('flushall') redis.call('set', s, 1) redis.call('keys', '*xxxxxxxxxy')", 40_000],
 ])('%s counts as more than %i steps', (body, least) => {
   expect(stepsOf(body)).toBeGreaterThan(least);
 });
 
 it.each(["s = s .. 'x'", 's:sub(i, i)'])('%s copies nothing, and is cheap', (body) => {
   expect(stepsOf(body)).toBeLessThan(20);
+});
+
+it.each([
+  "for i = 1, 100 do redis.call('incr', 'k') end",
+  "redis.call('incr', 'k') for i = 1, 2e5 do end",
+])("%s leaves the node's thread if its few steps take long, and has changed nothing", (source) => {
+  const replyAt = (msALook: number, view = viewOf()) => {
+    let now = 0;
+    const time = () => (now += msALook);
+    return [run(source, view, shortBudget(time)).reply, view.get('k') !== null];
+  };
+  expect(replyAt(1)).toEqual([null, true]);
+  expect(replyAt(40)).toEqual([overrun, false]);
 });
 
 /** 100 strings of 1 MB, which take no memory until they are read. */
@@ -134,7 +149,7 @@ it.each([
 
 /** The start of the reply to an EXEC of these commands. */
 async function execOn(view: View, ...commands: readonly (readonly string[])[]): Promise<string> {
-  const atomic = { run: async (work: Work) => work.run(view).reply };
+  const atomic = { time: () => 0, run: async (work: Work) => work.run(view).reply };
   const tools = { rights: 'all', scripts: { source: () => '' }, atomic } as unknown as Tools;
   const words = commands.flatMap((command) => [String.fromCharCode(command.length, 0, 0, 0), ...command]);
   return (

@@ -21,10 +21,13 @@ export class Budget {
   steps = 0;
   readonly thread: OwnThread | undefined;
   readonly #mostSteps: number;
+  readonly #isLate: (() => boolean) | undefined;
   #nextLook = 0;
 
-  constructor(mostSteps: number, thread?: OwnThread) {
+  /** `isLate` ends a run whose steps take too long. */
+  constructor(mostSteps: number, thread?: OwnThread, isLate?: () => boolean) {
     this.#mostSteps = mostSteps;
+    this.#isLate = isLate;
     this.thread = thread;
   }
 
@@ -40,7 +43,13 @@ export class Budget {
     this.#look();
   }
 
+  /** Follows work whose time depends on the data more than its steps do. */
+  checkClock(): void {
+    if (this.#isLate?.()) throw new Overrun();
+  }
+
   #look(): void {
+    this.checkClock();
     if (!(this.steps <= this.#mostSteps) || this.thread?.mayGoOn(this.steps) === false) throw new Overrun();
     this.#nextLook = Math.min(this.steps + stepsPerLook, this.#mostSteps);
   }

@@ -8,6 +8,7 @@
 import type { Random } from '../../env/env.js';
 import { Access } from '../../protocol/needs.js';
 import { mayUse, type Rights } from '../../protocol/rights.js';
+import { owe } from '../lua/debt.js';
 import { Recent } from './recent.js';
 import { Failure, type Reply } from './reply.js';
 import type { Atomic, AtomicTools } from './scripts/atomic.js';
@@ -80,6 +81,8 @@ export function matches(pattern: string, key: string): boolean {
       continue;
     }
     const { has, end } = p < pattern.length ? takes(pattern, p, key[k]!) : { has: false, end: p };
+    // Each star can make this loop go through the key again and again. A script pays for that.
+    owe((end - p) / 4);
     if (has) [p, k] = [end, k + 1];
     else if (starP < 0) return false;
     else [p, k] = [starP, ++starK];

@@ -32,13 +32,9 @@ const line: Speech = {
   },
 };
 
-/** A word of the line protocol for any bytes (docs/protocol.md): ASCII as itself, a higher byte as \udc80 to \udcff. */
+/** A word of the line protocol for any bytes. Between quotes only three need an escape (docs/protocol.md). */
 function quoted(word: string): string {
-  const escaped = word.replace(/[^ !#-[\]-~]/g, (byte) => {
-    const code = byte.charCodeAt(0);
-    return `\\u${(code < 0x80 ? code : 0xdc00 + code).toString(16).padStart(4, '0')}`;
-  });
-  return `"${escaped}"`;
+  return `"${word.replace(/["\\]/g, '\\$&').replaceAll('\n', '\\n')}"`;
 }
 
 interface Received {

@@ -103,6 +103,8 @@ const mostPasts = 10_000;
 export class Atomic {
   readonly #host: AtomicHost;
   readonly pace: Pace;
+  /** The monotonic clock, ms. */
+  readonly time = (): number => this.#host.time();
   readonly #pasts = new Map<string, Past>();
   /** Work that waits, by the keys that it names. */
   readonly #groups = new Map<string, Job[]>();

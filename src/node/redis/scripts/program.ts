@@ -17,20 +17,34 @@ interface Queued {
 export type Program = Script | Queued;
 
 /** Some milliseconds, in which the node's own thread does nothing else. */
-export const shortSteps = 250_000;
+const shortSteps = 250_000;
+/** Some work takes longer than its steps say. Then the clock sends the script to a thread, long before an election. */
+const shortMs = 150;
+/** Twice what a transaction can write. Commands such as SETRANGE make much of few bytes. */
+export const mostChangedBytes = 32 * 1024 ** 2;
 
+/** The budget of a run on the node's thread that begins now. `time`: the monotonic clock, ms. */
+export function shortBudget(time: () => number): Budget {
+  const until = time() + shortMs;
+  return new Budget(shortSteps, undefined, () => time() > until);
+}
+
+const execTooLarge = new Failure(`EXECABORT the commands made more than ${mostChangedBytes} bytes; nothing was done`);
 export const execTooLong = new Failure(`UNKNOWN EXEC took effect, but its reply has more than ${mostReplyBytes} bytes`);
 
 /** The scripts of an EXEC share the budget. If the reply is `overrun`, nothing has changed. */
-export function runProgram(program: Program, view: View, budget = new Budget(shortSteps)): Outcome {
+export function runProgram(program: Program, view: View, budget: Budget): Outcome {
   if ('source' in program) return runScript(program, view, budget);
   const mark = view.begin(program.rights);
+  const mostSize = view.size + mostChangedBytes;
   const replies: Reply[] = [];
   const messages: (readonly Message[])[] = [];
   for (const part of program.parts) {
     if (!('source' in part)) {
       replies.push(callCommand(view, part, false));
-      continue;
+      if (view.size <= mostSize) continue;
+      view.undo(mark);
+      return { reply: execTooLarge, messages: [], steps: budget.steps };
     }
     const outcome = runScript(part, view, budget);
     if (outcome.reply === overrun) {

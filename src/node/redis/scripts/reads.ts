@@ -45,11 +45,31 @@ abstract class Loading {
 
 /** Keys that are read together. */
 const readTogether = 100;
-/** Commands that are queued together. The node serves others between such parts. */
+/**
+ * Commands that are queued together, and their bytes. The node serves others between such parts. Many changes can
+ * share one value, so all together may be more than a string holds; the kernel refuses them long before.
+ */
 const writtenTogether = 2_000;
+const bytesTogether = 1024 ** 2;
 
-function* partsOf<T>(all: readonly T[], size = readTogether): Generator<readonly T[]> {
-  for (let at = 0; at < all.length; at += size) yield all.slice(at, at + size);
+type Command = readonly string[];
+
+function* partsOf(keys: readonly string[]): Generator<readonly string[]> {
+  for (let at = 0; at < keys.length; at += readTogether) yield keys.slice(at, at + readTogether);
+}
+
+function batchesOf(writes: readonly Command[]): readonly (readonly Command[])[] {
+  const batches: Command[][] = [];
+  let bytes = bytesTogether;
+  for (const write of writes) {
+    if (bytes >= bytesTogether || batches.at(-1)!.length === writtenTogether) {
+      batches.push([]);
+      bytes = 0;
+    }
+    batches.at(-1)!.push(write);
+    for (const word of write) bytes += word.length;
+  }
+  return batches;
 }
 
 export class KeyReads extends Loading implements Reads {
@@ -86,9 +106,11 @@ export class KeyReads extends Loading implements Reads {
       },
     );
     if (values) return this.note(keys, values);
-    // Too long for one reply, so they may be of several moments.
+    // Too long for one reply, so they may be of several moments. Of very many watched keys, the kernel guards those of
+    // the last WATCH against coming and going (assembly/front/redis/watch.ts).
     this.#readings++;
-    this.note(keys, (await this.#ask(...keys.map((key) => ['GET', key]))) as readonly (string | null)[]);
+    const [, ...found] = await this.#ask(['WATCH', ...keys], ...keys.map((key) => ['GET', key]));
+    this.note(keys, found as readonly (string | null)[]);
   }
 
   async #readDeadlines(keys: readonly string[]): Promise<void> {
@@ -104,21 +126,19 @@ export class KeyReads extends Loading implements Reads {
   }
 
   async write({ changes, isCleared }: Changes): Promise<boolean> {
-    if (changes.length > writtenTogether) return this.#writeMany({ changes, isCleared });
     const writes = [...(isCleared ? [['FLUSHALL']] : []), ...changes.flatMap(commandFor)];
+    const batches = batchesOf(writes);
+    if (batches.length > 1) return this.#writeMany(batches);
     if (writes.length > 0 || this.#readings > 1 || this.#isWatching)
       return (await this.#ask(['MULTI'], ...writes, ['EXEC'])).at(-1) !== null;
     await this.drop();
     return true;
   }
 
-  async #writeMany({ changes, isCleared }: Changes): Promise<boolean> {
+  async #writeMany(batches: readonly (readonly Command[])[]): Promise<boolean> {
     try {
-      await this.#ask(['MULTI'], ...(isCleared ? [['FLUSHALL']] : []));
-      for (const part of partsOf(changes, writtenTogether)) {
-        const writes = part.flatMap(commandFor);
-        if (writes.length > 0) await this.#ask(...writes);
-      }
+      await this.#ask(['MULTI']);
+      for (const batch of batches) await this.#ask(...batch);
     } catch (error) {
       await this.#ask(['DISCARD']).catch(() => {});
       throw error;
@@ -132,7 +152,7 @@ export class KeyReads extends Loading implements Reads {
 }
 
 /** The command that makes a change, if there is something to do. */
-function commandFor({ key, value, deadline, before }: Change): readonly (readonly string[])[] {
+function commandFor({ key, value, deadline, before }: Change): readonly Command[] {
   if (value === null) return before === null ? [] : [['DEL', key]];
   if (deadline === 'none') return [['SET', key, value]];
   if (deadline === 'kept') return [['SET', key, value, 'KEEPTTL']];
@@ -223,7 +243,7 @@ export class RangeReads extends Loading implements Reads {
     for (let i = 0; i < deleted.length; i += 100) writes.push(['DEL', ...deleted.slice(i, i + 100)]);
     try {
       // A COMMIT writes the rest, if a node without memory has refused a command before it.
-      for (const part of partsOf(writes, writtenTogether)) await this.#ask(...part);
+      for (const batch of batchesOf(writes)) await this.#ask(...batch);
       await this.#ask(['COMMIT']);
       return true;
     } catch (error) {
@@ -236,7 +256,7 @@ export class RangeReads extends Loading implements Reads {
     return this.#ask(['ROLLBACK']);
   }
 
-  #lineFor({ key, value, deadline, before }: Change): readonly (readonly string[])[] {
+  #lineFor({ key, value, deadline, before }: Change): readonly Command[] {
     if (value === null) return [];
     if (deadline === 'none') return [['SET', key, value]];
     // Both keep the deadline, and the value is known to be the old one.

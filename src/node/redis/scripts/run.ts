@@ -62,8 +62,9 @@ function failureOf(error: LuaError, source: string, line: number): Failure {
   return new Failure(`${text} script: ${sha1(source)}, on @${chunk}:${line}.`);
 }
 
-function callerOf(view: View, rights: Script['rights'], isReadOnly: boolean, messages: Message[]): Caller {
+function callerOf(view: View, { rights, isReadOnly }: Script, messages: Message[], budget: Budget): Caller {
   const call: Caller['call'] = (words, isHeard) => {
+    budget.checkClock();
     const refusal = refusalInScript(rights, words);
     if (refusal) return refusal;
     if (words.length !== 3 || !/^s?publish$/i.test(words[0]!)) return callCommand(view, words, isReadOnly);
@@ -101,7 +102,7 @@ export function runScript(script: Script, view: View, budget: Budget): Outcome {
   if (head instanceof Failure) return { reply: head, messages: [], steps: 0 };
   if (isReadOnly && head.isReadOnly === false) return { reply: mayWrite, messages: [], steps: 0 };
   const messages: Message[] = [];
-  const caller = callerOf(view, rights, isReadOnly || head.isReadOnly === true, messages);
+  const caller = callerOf(view, { ...script, isReadOnly: isReadOnly || head.isReadOnly === true }, messages, budget);
   const machine = machineFor(script, view, caller, budget);
   const mark = view.begin(rights);
   try {

@@ -6,7 +6,6 @@
  * a node remembers the scripts that it was sent whole.
  */
 
-import { Budget } from '../../lua/budget.js';
 import type { Node } from '../../node.js';
 import { askLeader } from '../../users/administer.js';
 import type { Tools } from '../listing.js';
@@ -16,7 +15,7 @@ import { Failure, ok } from '../reply.js';
 import { integerIn, subcommandOf } from '../subcommands.js';
 import type { Result, Work } from './atomic.js';
 import { KeptScripts } from './kept.js';
-import { type Program, runProgram, shortSteps } from './program.js';
+import { type Program, runProgram, shortBudget } from './program.js';
 import { overrun, problemOf, type Script } from './run.js';
 import { sha1 } from './sha1.js';
 
@@ -98,7 +97,7 @@ const noScript = new Failure('NOSCRIPT No matching script. Please use EVAL.');
 
 /** Why a source is no script; undefined: it is one. */
 async function check(source: string, { atomic, threads }: Tools): Promise<Failure | undefined> {
-  const problem = await atomic.pace.run(() => problemOf(source, new Budget(shortSteps)));
+  const problem = await atomic.pace.run(() => problemOf(source, shortBudget(atomic.time)));
   return problem === overrun && threads ? threads.problemOf(source) : problem;
 }
 
@@ -139,7 +138,7 @@ const catchUp = (ask: Tools['ask']) => ask(['EXISTS', '']);
 
 /** Runs a program on the node's thread, or on another one if it is too long for that. */
 export async function transact(program: Program, work: Omit<Work, 'run'>, { atomic, threads }: Tools): Promise<Result> {
-  const result = await atomic.run({ ...work, run: (view) => runProgram(program, view) });
+  const result = await atomic.run({ ...work, run: (view) => runProgram(program, view, shortBudget(atomic.time)) });
   return result === overrun && threads ? threads.run({ ...work, program }) : result;
 }
 

@@ -9,7 +9,7 @@ import { encode, Ready, type Reply } from '../reply.js';
 import type { Message } from './atomic.js';
 import { type Done, type Lack, type Run, runOn } from './attempt.js';
 import { type Packed, pack, unpack } from './packed.js';
-import { type Program, runProgram } from './program.js';
+import { mostChangedBytes, type Program, runProgram } from './program.js';
 import type { Changes } from './reads.js';
 import { overrun, problemOf } from './run.js';
 import { seeded } from './seeded.js';
@@ -48,7 +48,6 @@ const strayingSteps = 5_000_000;
 const mostKeys = 200_000;
 const mostChanges = 100_000;
 const mostMessages = 100_000;
-const mostBytes = 32 * 1024 ** 2;
 
 const nothing = { changes: [], isCleared: false, messages: [], cursors: [] };
 
@@ -69,7 +68,8 @@ function readied(reply: Reply): Ready {
 
 function excessOf(texts: readonly string[]): Output | undefined {
   const bytes = texts.reduce((sum, text) => sum + text.length, 0);
-  return bytes > mostBytes ? { excess: `made more than ${mostBytes} bytes of keys, values and messages` } : undefined;
+  if (bytes <= mostChangedBytes) return undefined;
+  return { excess: `made more than ${mostChangedBytes} bytes of keys, values and messages` };
 }
 
 function lacking(lack: Lack, loadedKeys: number): Output {
