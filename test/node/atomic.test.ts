@@ -39,3 +39,21 @@ it('work is done that arrives just when the last one with its keys is over', asy
   });
   expect(reply).toBe('value');
 }, 10_000);
+
+it('work that has a conflict in every turn fails at last, and the next one is done', async () => {
+  let turns = 0;
+  const ask: AtomicTools['ask'] = async (...commands) =>
+    commands.map(([name]) => (name === 'MGET' ? ['old'] : name === 'EXEC' ? null : 'OK'));
+  const inTurn: AtomicTools['inTurn'] = (work) => (++turns < 1_000 ? work() : Promise.reject(new Error('no end')));
+  const tools = { ask, inTurn, afterSoleTurn: async () => {}, now: () => 0, random: { float: () => 0.5 } };
+  const atomic = new Atomic({
+    use: (work) => work(tools as AtomicTools),
+    atLeader: async () => undefined,
+    time: () => 100 * turns,
+    sleep: async () => {},
+  });
+  const set: Work = { keys: ['k'], run: (view) => ({ reply: view.delete('k') ? 1 : 0, messages: [], steps: 0 }) };
+  await expect(atomic.run(set)).rejects.toMatchObject({ text: expect.stringMatching(/^TRYAGAIN /) });
+  expect(turns).toBe(50);
+  expect(await atomic.run(get)).toBe('old');
+});

@@ -1,5 +1,6 @@
 /** What scripts have read and changed, on its way to one commit. */
 import { beforeAll, expect, it } from 'vitest';
+import { sha1 } from '../../src/node/redis/scripts/sha1.js';
 import { SimCluster } from '../../src/sim/cluster.js';
 
 const cluster = new SimCluster('script commits', ['wasm', 'wasm', 'wasm']);
@@ -56,4 +57,77 @@ it('a script on a snapshot changes a long value of any bytes, and keeps its dead
   expect(await client.ask(script(change))).toBe('(integer) 1048576');
   const check = "return {redis.call('get', 'binary') == 'x' .. all:sub(2), redis.call('ttl', 'binary') > 0}";
   expect(await client.ask(script(`${bytes} ${check}`))).toBe('["(integer) 1","(integer) 1"]');
+});
+
+/** The reply to EXEC, after these commands on a new connection. */
+async function execOf(lines: readonly string[]): Promise<string | undefined> {
+  const client = connect(1);
+  client.send('MULTI', () => {});
+  for (const line of lines) client.send(line, () => {});
+  return client.ask('EXEC', 60_000);
+}
+const times = (count: number, line: string): string[] => Array<string>(count).fill(line);
+
+it('an EXEC whose answers of the node are too long takes effect, and says so', async () => {
+  expect(await execOf(['INCR docs', ...times(400, 'COMMAND DOCS')])).toMatch(/^UNKNOWN EXEC took effect/);
+  expect(await connect(1).ask('GET docs')).toBe('"1"');
+});
+
+it('an EXEC runs a script that it has loaded', async () => {
+  const source = 'return(7)';
+  expect(await execOf([`SCRIPT LOAD ${source}`, `EVALSHA ${sha1(source)} 0`])).toMatch(/,"\(integer\) 7"\]$/);
+});
+
+it('RENAME, COPY and EXPIRE GT go by the time that a key has left, also on a node whose clock is ahead', async () => {
+  const leader = await cluster.leader();
+  const ahead = cluster.nodes.find((node) => node !== leader)!;
+  const client = connect(ahead.id);
+  ahead.host.jump(60_000);
+  await client.ask('SET first v EX 30');
+  expect([await client.ask('RENAME first second'), await client.ask('COPY second third')]).toEqual([
+    'OK',
+    '(integer) 1',
+  ]);
+  expect(await client.ask('TTL third')).toMatch(/^\(integer\) (29|30)$/);
+  const shorten = script("return {redis.call('expire', 'third', 20, 'GT'), redis.call('expire', 'third', 20, 'LT')}");
+  expect(await client.ask(shorten)).toBe('["(integer) 0","(integer) 1"]');
+  ahead.host.jump(-60_000);
+});
+
+it('an EXEC that counts keys shows no watched key that was absent', async () => {
+  const leader = await cluster.leader();
+  const producer = connect(leader.id);
+  let rounds = 0;
+  const produce = async () => {
+    for (; rounds < 150; rounds++) {
+      await producer.ask('SET watched 1');
+      await producer.ask('DEL watched');
+      await cluster.sleep(rounds % 7);
+    }
+  };
+  const look = async (id: number) => {
+    const client = connect(id);
+    while (rounds < 150) {
+      const lines = ['WATCH watched', 'GET watched', 'MULTI', 'DBSIZE', 'GET watched', 'EXEC'];
+      const [, before, , , , replies] = await Promise.all(lines.map((line) => client.ask(line)));
+      if (replies !== '(nil)') expect(JSON.parse(replies!)[1]).toBe(before);
+    }
+  };
+  await Promise.all([produce(), ...[1, 2, 3].map(look)]);
+});
+
+it('at the memory limit, a script that deletes is not refused with those beside it that store', async () => {
+  const full = new SimCluster('full', ['wasm'], { memoryLimitBytes: 1024 ** 2 });
+  full.startAll();
+  while ((await full.ask(full.node(1), 'PEXPIRE nothing 1')) !== '(integer) 0') await full.sleep(50);
+  const ask = (line: string) => full.client(full.node(1), 'resp').ask(line);
+  await ask('MSET a 1 b 1 c 1');
+  // Scripts with the same keys wait for the first one, and then run together.
+  full.node(1).slowDisk(50, 50);
+  const call = (words: string) => ask(script(`return redis.call(${words})`, 'a', 'b', 'c', 'long'));
+  const first = call("'del', 'a'");
+  await full.sleep(20);
+  const others = ["'del', 'b'", "'setrange', 'long', 1048000, 'x'", "'del', 'c'"].map(call);
+  const replies = await Promise.all([first, ...others]);
+  expect(replies).toEqual(['(integer) 1', '(integer) 1', expect.stringMatching(/^ERR OOM/), '(integer) 1']);
 });

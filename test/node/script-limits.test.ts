@@ -147,9 +147,11 @@ it.each([
   expect(reply(of(600))).toMatch(/^-ERR reply of more than/);
 });
 
+let clock = (): number => 0;
+
 /** The start of the reply to an EXEC of these commands. */
 async function execOn(view: View, ...commands: readonly (readonly string[])[]): Promise<string> {
-  const atomic = { time: () => 0, run: async (work: Work) => work.run(view).reply };
+  const atomic = { time: () => clock(), run: async (work: Work) => work.run(view).reply };
   const tools = { rights: 'all', scripts: { source: () => '' }, atomic } as unknown as Tools;
   const words = commands.flatMap((command) => [String.fromCharCode(command.length, 0, 0, 0), ...command]);
   return (
@@ -168,6 +170,51 @@ it('the scripts of an EXEC share their steps, and take back that EXEC alone', as
   expect(await execOn(view, long)).toBe('*1\r\n$-1\r\n');
   expect(await execOn(view, ['incr', 'k'], long, long, ['incr', 'k'])).toBe(encode(overrun, false));
   expect(view.get('k')).toBe('1');
+});
+
+it("an EXEC that lists keys again and again leaves the node's thread, and has changed nothing", async () => {
+  const view = viewOf();
+  let now = 0;
+  clock = () => (now += 10);
+  const reply = await execOn(view, ['incr', 'k'], ...Array.from({ length: 100 }, () => ['randomkey']));
+  clock = () => 0;
+  expect([reply, view.get('k')]).toEqual([encode(overrun, false), null]);
+});
+
+it('a View lists its keys once while nothing changes', () => {
+  const view = viewOf();
+  view.begin('all');
+  expect(view.keys('')).toBe(view.keys(''));
+  const mark = view.begin('all');
+  view.set('k', '1', 'none');
+  expect(view.keys('')).toContain('k');
+  view.undo(mark);
+  expect(view.keys('')).toEqual(keys);
+  view.clear();
+  expect(view.keys('')).toEqual([]);
+  view.undo(mark);
+  expect([view.keys(''), view.keys('key:99')]).toEqual([keys, keys.filter((key) => key.startsWith('key:99'))]);
+  view.begin('none');
+  expect(view.keys('key:99')).toEqual([]);
+});
+
+it('an EXEC of very many commands and one of the node sends them to the kernel in parts', async () => {
+  const sizes: number[] = [];
+  const exchange: Tools['exchange'] = async (...commands) => {
+    sizes.push(commands.length);
+    return ['*-1\r\n'];
+  };
+  const tools = { ask: async () => [], exchange } as unknown as Tools;
+  const command = (...words: readonly string[]) => [String.fromCharCode(words.length, 0, 0, 0), ...words];
+  const words = Array.from({ length: 200_000 }, () => command('incr', 'n')).flat();
+  const all = ['exec', '', ...words, ...command('publish', 'c', 'done')];
+  await exec(
+    all,
+    { version: 2 } as Client,
+    (work) => work(tools),
+    () => null,
+  );
+  expect(sizes.reduce((sum, size) => sum + size)).toBe(200_002);
 });
 
 it('an EXEC makes no reply that is longer than a string can be', async () => {

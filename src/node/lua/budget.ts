@@ -20,14 +20,14 @@ const stepsPerLook = 50_000;
 export class Budget {
   steps = 0;
   readonly thread: OwnThread | undefined;
+  /** Ends a run whose steps take too long. */
+  readonly isLate: () => boolean;
   readonly #mostSteps: number;
-  readonly #isLate: (() => boolean) | undefined;
   #nextLook = 0;
 
-  /** `isLate` ends a run whose steps take too long. */
-  constructor(mostSteps: number, thread?: OwnThread, isLate?: () => boolean) {
+  constructor(mostSteps: number, thread?: OwnThread, isLate = () => false) {
     this.#mostSteps = mostSteps;
-    this.#isLate = isLate;
+    this.isLate = isLate;
     this.thread = thread;
   }
 
@@ -45,7 +45,7 @@ export class Budget {
 
   /** Follows work whose time depends on the data more than its steps do. */
   checkClock(): void {
-    if (this.#isLate?.()) throw new Overrun();
+    if (this.isLate()) throw new Overrun();
   }
 
   #look(): void {

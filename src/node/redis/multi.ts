@@ -10,6 +10,7 @@
  */
 
 import { redisCommands } from '../../protocol/commands.js';
+import { batchesOf, type Command } from './batches.js';
 import type { Client } from './clients.js';
 import type { Tools } from './listing.js';
 import { elementsIn, encode, Failure, mostReplyBytes, ok, Ready, type Reply, type Status, sizeOf } from './reply.js';
@@ -19,11 +20,13 @@ import { execTooLong, type Part } from './scripts/program.js';
 import { findScripts, scriptOf, transact } from './scripts/scripts.js';
 import { keysOf } from './subcommands.js';
 
-type Command = readonly string[];
 /** The reply to each command; undefined: the node has to answer it. Or the reply to EXEC as a whole. */
 type Replies = readonly (Reply | undefined)[] | Ready | Failure;
 
 const noReplies = new Ready('*-1\r\n');
+
+/** After so many bytes of its own answers, the node serves other clients. */
+const bytesInRow = 256 * 1024;
 
 const nameOf = ([name]: Command): string => name!.toLowerCase();
 const inKernel = new Set(
@@ -47,15 +50,21 @@ export async function exec(
     throw error;
   });
   if (replies instanceof Ready || replies instanceof Failure) return encode(replies, client.version === 3);
-  if (sizeOf(replies.map((reply) => reply ?? null)) > mostReplyBytes) return encode(execTooLong, false);
+  let bytes = sizeOf(replies.map((reply) => reply ?? null));
+  let pauseAt = bytes + bytesInRow;
   let text = `*${commands.length}\r\n`;
   for (const [i, command] of commands.entries()) {
     const known = replies[i];
+    // Even if the reply is too long already: the EXEC has taken effect, and so must its PUBLISH.
     const reply = known === undefined ? await answer(command) : known;
+    if (known === undefined) bytes += sizeOf(reply);
     // HELLO among them changes the version.
-    text += encode(reply, client.version === 3);
+    if (bytes <= mostReplyBytes) text += encode(reply, client.version === 3);
+    if (bytes < pauseAt) continue;
+    await use(({ ask }) => ask(['PING'])).catch(() => {});
+    pauseAt = bytes + bytesInRow;
   }
-  return text;
+  return bytes > mostReplyBytes ? encode(execTooLong, false) : text;
 }
 
 function commandsIn(words: readonly string[]): readonly Command[] {
@@ -72,12 +81,14 @@ function commandsIn(words: readonly string[]): readonly Command[] {
 function watchedIn(checks: string): Watched | undefined {
   const bytes = Buffer.from(checks, 'latin1');
   const keys: string[] = [];
+  const absent: string[] = [];
   for (let at = 0; at < bytes.length; ) {
     const length = bytes.readUInt32LE(at);
     keys.push(bytes.toString('latin1', at + 12, at + 12 + length));
+    if (bytes.readBigUInt64LE(at + 4) === 0n) absent.push(keys.at(-1)!);
     at += 12 + ((length + 3) & ~3);
   }
-  return keys.length > 0 ? { keys, checks: bytes } : undefined;
+  return keys.length > 0 ? { keys, absent, checks: bytes } : undefined;
 }
 
 /** The kernel carries out what it can. */
@@ -86,7 +97,8 @@ async function asSteps(commands: readonly Command[], watched: Watched | undefine
   if (steps.length === 0 && !watched) return commands.map(() => undefined);
   await tools.ask(['UNWATCH']);
   if (watched) tools.watch(watched);
-  const reply = (await tools.exchange(['MULTI'], ...steps, ['EXEC'])).at(-1)!;
+  let reply = '';
+  for (const batch of batchesOf([['MULTI'], ...steps, ['EXEC']])) reply = (await tools.exchange(...batch)).at(-1)!;
   // A conflict, or an error.
   if (!reply.startsWith('*') || reply.startsWith('*-')) return new Ready(reply);
   const elements = elementsIn(reply).values();
@@ -100,6 +112,8 @@ async function onView(commands: readonly Command[], watched: Watched | undefined
   const places: (Failure | Status | number | undefined)[] = [];
   for (const words of commands) {
     const name = nameOf(words);
+    // The node answers SCRIPT LOAD after the commit, but a later EVALSHA needs the script now.
+    if (name === 'script' && /^load$/i.test(words[1]!)) await scriptOf(['eval', words[2]!, '0'], tools);
     const part = name.startsWith('eval') ? await scriptOf(words, tools) : words;
     if (part instanceof Failure) places.push(part);
     else if (name === 'unwatch') places.push(ok);

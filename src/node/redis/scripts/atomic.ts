@@ -15,7 +15,7 @@
  */
 
 import type { Reply } from '../reply.js';
-import { attemptOnce, Failed, type Needs, type Ran, type Run, runOn } from './attempt.js';
+import { attemptOnce, contended, Failed, type Needs, type Ran, type Run, runOn } from './attempt.js';
 import { Pace, type PaceHost } from './pace.js';
 import type { Ask } from './reads.js';
 import { seeded } from './seeded.js';
@@ -45,6 +45,8 @@ export interface Outcome {
 /** What a client watches, as its EXEC says it. */
 export interface Watched {
   readonly keys: readonly string[];
+  /** Those of them that were absent at WATCH. */
+  readonly absent: readonly string[];
   readonly checks: Uint8Array;
 }
 
@@ -77,6 +79,7 @@ export interface AtomicTools extends ViewTools {
 
 interface PacedTools extends AtomicTools {
   readonly pace: Pace;
+  readonly time: PaceHost['time'];
 }
 
 /** undefined: a watched key has changed. */
@@ -86,6 +89,8 @@ interface Job {
   readonly work: Work;
   readonly resolve: (result: Result) => void;
   readonly reject: (error: unknown) => void;
+  /** It was refused together with others, so it runs without them. */
+  isAlone?: boolean;
 }
 
 export interface AtomicHost extends PaceHost {
@@ -139,7 +144,7 @@ export class Atomic {
       if (!work.watched) this.#groups.set(group, jobs);
       void this.#queue(keys, async () => {
         await this.#host.use(async (tools) => {
-          while (jobs.length > 0) await together(jobs, { ...tools, pace: this.pace }, past);
+          while (jobs.length > 0) await together(jobs, { ...tools, pace: this.pace, time: this.time }, past);
           if (past.conflicts >= mostConflicts) past.contendedAt = this.#host.time();
           if (this.#groups.get(group) === jobs) this.#groups.delete(group);
         });
@@ -181,6 +186,12 @@ const mostRemembered = 100;
 const mostConflicts = 2;
 /** One in so many tries without a turn whether there are conflicts still: a turn delays all other writes. */
 const turnsInRow = 8;
+/**
+ * Turns hold back writes, but not the expiry of keys in a range, and they end. So a job fails when it has had conflicts
+ * in so many turns, and for so long.
+ */
+const mostTurns = 20;
+const patienceMs = 5_000;
 
 /** Does some of the jobs, from the first on, and takes them off the list. */
 async function together(jobs: Job[], tools: PacedTools, past: Past): Promise<void> {
@@ -188,7 +199,7 @@ async function together(jobs: Job[], tools: PacedTools, past: Past): Promise<voi
   try {
     await tools.ask(['UNWATCH']);
     const remembered = past.keys.size + past.deadlines.size;
-    const results = await attempt(jobs, tools, past).catch(async (error) => {
+    const results = await attempt(jobs[0]!.isAlone ? jobs.slice(0, 1) : jobs, tools, past).catch(async (error) => {
       if (error instanceof Failed || jobs.length + remembered === 1) throw error;
       // Perhaps only others, now or before, need so much.
       forget(past);
@@ -200,6 +211,11 @@ async function together(jobs: Job[], tools: PacedTools, past: Past): Promise<voi
       resolve(results[i]);
     });
   } catch (error) {
+    if (error instanceof Failed && error.wasRefused && error.count > 1) {
+      // Those among them that only read or delete are not to blame.
+      for (const job of jobs.slice(0, error.count)) job.isAlone = true;
+      return;
+    }
     // What was written together has failed together.
     some = jobs.splice(0, Math.max(1, (error as Failed).count ?? 1));
     for (const { reject } of some) reject((error as Failed).failure ?? error);
@@ -218,8 +234,9 @@ async function attempt(jobs: readonly Job[], tools: PacedTools, past: Past): Pro
     const run = (one: Run) => runHere(present, one, tools);
     return attemptOnce({ keys, watched, needs: past, answers, hasTurn, run }, tools);
   };
-  for (;;) {
+  for (let turns = 0, until = tools.time() + patienceMs; turns < mostTurns || tools.time() < until; ) {
     const needsTurn = past.conflicts >= mostConflicts;
+    if (needsTurn) turns++;
     // What was under way when the turn began may still be a conflict.
     const results = needsTurn ? await tools.inTurn(async () => (await once(true)) ?? once(true)) : await once(false);
     if (!results) past.conflicts++;
@@ -227,6 +244,7 @@ async function attempt(jobs: readonly Job[], tools: PacedTools, past: Past): Pro
     else if (++past.turns % turnsInRow === 0) past.conflicts = mostConflicts - 1;
     if (results) return results;
   }
+  throw contended;
 }
 
 /** A deadline is read only with the value of its key, so both are forgotten together. */

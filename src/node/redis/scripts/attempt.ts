@@ -50,7 +50,10 @@ export interface Attempt extends Pick<Work, 'keys' | 'watched'> {
   run(run: Run): Promise<Ran>;
 }
 
-/** This many jobs have failed together. Their changes may be written, so none of them runs again. */
+/** Errors of a commit that has written nothing, because of what it would have written. */
+const refusals = /^(OOM|MISCONF|ERR (too-large|disk-full)) /;
+
+/** This many jobs have failed together. Unless they were refused, their changes may be written. */
 export class Failed extends Error {
   readonly count: number;
   readonly failure: unknown;
@@ -58,6 +61,10 @@ export class Failed extends Error {
     super('failed');
     this.count = count;
     this.failure = failure;
+  }
+
+  get wasRefused(): boolean {
+    return this.failure instanceof Failure && refusals.test(this.failure.text);
   }
 }
 
@@ -76,6 +83,8 @@ export function runOn(view: View, work: () => readonly Outcome[]): Ran {
     return { wanted };
   }
 }
+
+export const contended = new Failure('TRYAGAIN keys of the script changed each time while it ran; nothing was done');
 
 /** undefined: there was a conflict. */
 type Results = readonly Result[] | undefined;
@@ -149,7 +158,9 @@ async function beginRanges(watched: Watched | undefined, tools: AtomicTools): Pr
   const reads = new RangeReads(tools.askLine, tools.now);
   if (!watched) return reads;
   await reads.read(watched.keys, []);
-  if ((await tools.ask(['MULTI'], ['EXEC'])).at(-1) !== null) return reads;
+  // A key that was absent and is so again would pass the check, although the snapshot has it.
+  const isSame = watched.absent.every((key) => reads.values.get(key) === null);
+  if (isSame && (await tools.ask(['MULTI'], ['EXEC'])).at(-1) !== null) return reads;
   await reads.drop();
   return undefined;
 }

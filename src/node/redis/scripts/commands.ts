@@ -215,11 +215,10 @@ function expires(unit: bigint, isMoment: boolean): Command {
     if (ms instanceof Failure) return ms;
     const value = view.get(key!);
     if (value === null) return 0;
-    const date = isMoment ? ms : view.now + ms;
-    const old = options.length > 0 ? view.deadline(key!)?.date : undefined;
+    const old = options.length > 0 ? view.deadline(key!)?.[isMoment ? 'date' : 'left'] : undefined;
     if ((has('NX') && old !== undefined) || (has('XX') && old === undefined)) return 0;
-    if (has('GT') && (old === undefined || date <= old)) return 0;
-    if (has('LT') && old !== undefined && date >= old) return 0;
+    if (has('GT') && (old === undefined || ms <= old)) return 0;
+    if (has('LT') && old !== undefined && ms >= old) return 0;
     view.set(key!, value, isMoment ? { date: ms } : { lifetime: ms });
     return 1;
   };
@@ -245,8 +244,7 @@ function persist(view: View, [, key]: readonly string[]): Result {
 /** Gives a key the value and the deadline of another one. */
 function copyTo(view: View, from: string, to: string): void {
   const value = view.get(from)!;
-  const deadline = view.deadline(from);
-  view.set(to, value, deadline ? { date: deadline.date } : 'none');
+  view.set(to, value, view.deadline(from) ?? 'none');
 }
 
 function renames(ifFree: boolean): Command {

@@ -40,20 +40,23 @@ export function runProgram(program: Program, view: View, budget: Budget): Outcom
   const replies: Reply[] = [];
   const messages: (readonly Message[])[] = [];
   for (const part of program.parts) {
-    if (!('source' in part)) {
-      replies.push(callCommand(view, part, false));
-      if (view.size <= mostSize) continue;
+    const outcome = 'source' in part ? runScript(part, view, budget) : runCommand(part, view, budget);
+    const isTooLarge = !('source' in part) && view.size > mostSize;
+    if (outcome.reply === overrun || isTooLarge) {
       view.undo(mark);
-      return { reply: execTooLarge, messages: [], steps: budget.steps };
-    }
-    const outcome = runScript(part, view, budget);
-    if (outcome.reply === overrun) {
-      view.undo(mark);
-      return outcome;
+      return { reply: isTooLarge ? execTooLarge : overrun, messages: [], steps: budget.steps };
     }
     replies.push(outcome.reply);
     messages.push(outcome.messages);
   }
   const reply = sizeOf(replies) > mostReplyBytes ? execTooLong : replies;
   return { reply, messages: messages.flat(), steps: budget.steps };
+}
+
+/** Commands whose time grows with the number of keys. The others are bounded by the size of the EXEC. */
+const listings = /^(keys|scan|randomkey|dbsize)$/i;
+
+function runCommand(words: readonly string[], view: View, budget: Budget): Omit<Outcome, 'steps'> {
+  const isLate = listings.test(words[0]!) && budget.isLate();
+  return { reply: isLate ? overrun : callCommand(view, words, false), messages: [] };
 }

@@ -5,6 +5,7 @@
  * - `RangeReads` is a transaction of the line protocol, which can also depend on which keys there are.
  */
 import type { RespValue } from '../../../protocol/resp-client.js';
+import { batchesOf, type Command } from '../batches.js';
 import { mostFoundBytes } from '../listing.js';
 import { Failure } from '../reply.js';
 import { bytesIn } from './bytes.js';
@@ -45,31 +46,9 @@ abstract class Loading {
 
 /** Keys that are read together. */
 const readTogether = 100;
-/**
- * Commands that are queued together, and their bytes. The node serves others between such parts. Many changes can
- * share one value, so all together may be more than a string holds; the kernel refuses them long before.
- */
-const writtenTogether = 2_000;
-const bytesTogether = 1024 ** 2;
-
-type Command = readonly string[];
 
 function* partsOf(keys: readonly string[]): Generator<readonly string[]> {
   for (let at = 0; at < keys.length; at += readTogether) yield keys.slice(at, at + readTogether);
-}
-
-function batchesOf(writes: readonly Command[]): readonly (readonly Command[])[] {
-  const batches: Command[][] = [];
-  let bytes = bytesTogether;
-  for (const write of writes) {
-    if (bytes >= bytesTogether || batches.at(-1)!.length === writtenTogether) {
-      batches.push([]);
-      bytes = 0;
-    }
-    batches.at(-1)!.push(write);
-    for (const word of write) bytes += word.length;
-  }
-  return batches;
 }
 
 export class KeyReads extends Loading implements Reads {

@@ -9,7 +9,7 @@
 import type { Env } from '../../../env/env.js';
 import { Failure } from '../reply.js';
 import type { AtomicHost, AtomicTools, Result, Work } from './atomic.js';
-import { type Attempt, attemptOnce, Failed, type Needs, type Ran, type Run } from './attempt.js';
+import { type Attempt, attemptOnce, contended, Failed, type Needs, type Ran, type Run } from './attempt.js';
 import { type Call, Ended, Lane } from './lane.js';
 import { pack, unpack } from './packed.js';
 import type { Program } from './program.js';
@@ -22,7 +22,6 @@ const long = { mostSteps: Number.POSITIVE_INFINITY, mostTries: 3, takesTurns: fa
 const mostWaitMs = 10_000;
 const mostMs = 20_000;
 
-const contended = new Failure('TRYAGAIN keys of the script changed each time while it ran; nothing was done');
 const tooSlow = new Ended(`took more than ${mostMs} ms in all of its runs`);
 
 type Job = Pick<Work, 'keys' | 'watched'> & { readonly program: Program };

@@ -27,8 +27,11 @@ export class Missing extends Error {
   }
 }
 
-/** When a key expires: as before the script; not at all; so many ms after its end; or at a date, ms. */
-export type Deadline = 'kept' | 'none' | { readonly lifetime: number } | { readonly date: number };
+/**
+ * When a key expires: as before the script; not at all; so many ms after its end; at a date, ms; or when another key
+ * does.
+ */
+export type Deadline = 'kept' | 'none' | { readonly lifetime: number } | { readonly date: number } | Loaded;
 
 interface Entry {
   /** Bytes as Latin-1 text; null: there is no such key. */
@@ -36,7 +39,10 @@ interface Entry {
   readonly deadline: Deadline;
 }
 
-/** A deadline as it was loaded: the time that was left, and the date, ms; -1: none. */
+/**
+ * A deadline as it was loaded: the time that was left, and the date, ms; -1: none. The date may go by the leader's
+ * clock, so it must not be compared with that of this node.
+ */
 export interface Loaded {
   readonly left: number;
   readonly date: number;
@@ -88,6 +94,8 @@ export class View {
   /** Keys that `#undo` restores since the last mark. A loop over one key must not fill the memory. */
   readonly #saved = new Set<string>();
   #bytes = 0;
+  /** The last listing, while no key and no right has changed. */
+  #listed: { readonly prefix: string; readonly keys: readonly string[] } | undefined;
   #rights: Rights | 'all' | 'none' = 'none';
   readonly #mostGuesses: number;
   /** Keys whose values, or deadlines, were needed and not loaded; and questions without an answer. */
@@ -104,6 +112,7 @@ export class View {
   /** Begins with the next script, or what else runs for one client with these rights. Returns a mark for `undo`. */
   begin(rights: Rights | 'all' | 'none'): number {
     this.#rights = rights;
+    this.#listed = undefined;
     this.#saved.clear();
     return this.#undo.length;
   }
@@ -111,6 +120,7 @@ export class View {
   /** Takes back what has changed since a mark. */
   undo(mark: number): void {
     for (const undo of this.#undo.splice(mark).reverse()) undo();
+    this.#listed = undefined;
     this.#saved.clear();
   }
 
@@ -119,6 +129,7 @@ export class View {
     const before = this.#changed.get(key);
     if (!this.#saved.has(key)) this.#undo.push(() => this.#put(key, before));
     this.#saved.add(key);
+    this.#listed = undefined;
     this.#put(key, entry);
   }
 
@@ -168,14 +179,18 @@ export class View {
       if (!loaded) return this.#want(key, 'deadline', undefined);
       return loaded.date < 0 ? undefined : loaded;
     }
+    return this.#timed(deadline);
+  }
+
+  #timed(deadline: Exclude<Deadline, string>): Loaded {
+    if ('left' in deadline) return deadline;
     if ('date' in deadline) return { left: deadline.date - this.now, date: deadline.date };
     return { left: deadline.lifetime, date: this.now + deadline.lifetime };
   }
 
   /** Sets a key. A deadline that has passed deletes it. */
   set(key: string, value: string, deadline: Deadline): void {
-    const isPast =
-      typeof deadline === 'object' && ('date' in deadline ? deadline.date <= this.now : deadline.lifetime <= 0);
+    const isPast = typeof deadline === 'object' && this.#timed(deadline).left <= 0;
     const before = this.#entry(key);
     // A new key has no deadline to keep. One that the script has set already is not the one from before.
     const kept = before.value === null ? 'none' : before.deadline;
@@ -190,7 +205,9 @@ export class View {
 
   /** The keys with a prefix that the client may see, sorted. */
   keys(prefix: string): readonly string[] {
-    return this.#keys(prefix).filter((key) => maySee(this.#rights, key));
+    if (this.#listed?.prefix === prefix) owe(4 * this.#listed.keys.length);
+    else this.#listed = { prefix, keys: this.#keys(prefix).filter((key) => maySee(this.#rights, key)) };
+    return this.#listed.keys;
   }
 
   /** The number of keys that the client may see. */
@@ -227,6 +244,7 @@ export class View {
       [this.#changed, this.#isCleared, this.#bytes] = [changed, isCleared, bytes];
     });
     [this.#changed, this.#isCleared, this.#bytes] = [new Map(), true, 0];
+    this.#listed = undefined;
   }
 
   get isCleared(): boolean {
