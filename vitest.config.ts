@@ -10,17 +10,25 @@ import { configDefaults, defineConfig } from 'vitest/config';
 const named = (folder: string, ...names: readonly string[]): string[] =>
   names.map((name) => `test/${folder}/**/${name}.test.ts`);
 
-/** These files may run side by side. */
+/** These files start processes or threads, or take much memory. They may run side by side. */
 const slow = [
   // Slow files by their name.
   'test/**/*.long.test.ts',
+  ...named('cli', 'user'),
   ...named('cluster', 'first-start', 'repair', 'snapshots'),
-  ...named('kernel', 'compact'),
+  ...named('embed', 'embed'),
+  ...named('env', 'folder-lock'),
+];
+/** These files go through very many states in their own process. They run beside the last of those above. */
+const states = [
+  ...named('kernel', 'compact', 'order', 'table'),
   ...named('log', 'crash', 'crash-states', 'flips', 'repair', 'rot'),
   ...named('node', 'exactly-once', 'room', 'self-check', 'snapshot-transfer', 'standing', 'versions'),
+  ...named('node', 'redis-commands', 'request-timeout'),
   ...named('protocol', 'fuzz'),
   ...named('raft', 'simulation'),
-  ...named('store', 'wasm-memory', 'wasm-room'),
+  ...named('redis', 'input'),
+  ...named('store', 'steps', 'wasm-memory', 'wasm-room'),
 ];
 /** These files load the machine for most of their time. Two at once use the time in which one waits for an election. */
 const loads = named(
@@ -59,7 +67,7 @@ export default defineConfig({
       {
         name: 'first',
         include: ['test/**/*.test.ts'],
-        exclude: except(slow, loads, alone),
+        exclude: except(slow, states, loads, alone),
         // One worker more than a small machine has processors, because tests of terminals and sockets wait more than
         // they work.
         ...group(0, 3),
@@ -67,6 +75,7 @@ export default defineConfig({
         isolate: false,
       },
       { name: 'slow', include: slow, exclude: except(loads, alone), ...group(1, 3) },
+      { name: 'states', include: states, isolate: false, ...group(1, 3) },
       { name: 'loads', include: loads, ...group(2, 2) },
       { name: 'encrypted', include: named('cluster', '*'), exclude: except(once, alone), setupFiles, ...group(2, 2) },
       { name: 'alone', include: alone, ...group(3, 1) },

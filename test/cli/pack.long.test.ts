@@ -9,6 +9,7 @@ import { request } from '../redis/fixtures.js';
 import { RespConnection } from '../redis/play.js';
 import { freePort, removeFolder, temporaryFolder, until } from '../support/cluster.js';
 import { exchange } from '../support/line-client.js';
+import { expectSpeed } from '../support/speed.js';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const folders: string[] = [];
@@ -212,6 +213,6 @@ describe('a fresh clone', () => {
       times.push(performance.now() - started);
       expect(stdout + stderr).toBe('');
     }
-    expect(Math.min(...times)).toBeLessThan(500);
+    expectSpeed('ms to find that nothing has to be prepared', Math.min(...times), 500);
   });
 });

@@ -7,14 +7,13 @@ import { StoreEvent, type StoreSink } from '../../src/store/store.js';
 import { WasmStore } from '../../src/store/wasm-store.js';
 import { Dice } from '../store/dice.js';
 import { testOptions, textOf } from '../store/harness.js';
+import { expectSpeed } from '../support/speed.js';
 import { escaped, fixtureFiles, readCases, requestOf } from './fixtures.js';
 import { replyEnd } from './replies.js';
 
 const frames = 2_000_000;
 /** As many connections send one frame each, and then FIN. */
 const together = 500;
-/** Processor time of one turn, ms. It counts work, and hardly depends on what else the machine does. */
-const mostMs = 50;
 /**
  * Rounds of a node's loop after which all of them have their replies and are closed. Each word of a damaged request may
  * become a command that takes a round.
@@ -112,6 +111,15 @@ class Crowd implements StoreSink {
   }
 }
 
+/**
+ * A turn may take 50 ms of processor time. That time also has V8's own threads in it, and grows on a shared machine. So
+ * an ordinary run only finds work of another order.
+ */
+function expectShort(ms: number, what: string): void {
+  expectSpeed(what, ms, 50);
+  expect(ms, what).toBeLessThan(500);
+}
+
 it('get a protocol error or a reply each, and leave nothing behind', () => {
   const crowd = new Crowd();
   const dice = new Dice(22);
@@ -141,7 +149,7 @@ it('get a protocol error or a reply each, and leave nothing behind', () => {
   }
   expect(refused).toBeGreaterThan(frames / 10);
   expect(answered).toBeGreaterThan(frames / 10);
-  expect(crowd.longestMs).toBeLessThan(mostMs);
+  expectShort(crowd.longestMs, 'the longest turn');
 });
 
 const word = (text: string): string => `$${text.length}\r\n${text}\r\n`;
@@ -168,6 +176,6 @@ it.each(Object.keys(long))('a request with %s holds up no turn, in pieces of any
       crowd.store.feed(slot, request.subarray(at, at + piece));
       crowd.turn();
     }
-    expect(crowd.longestMs, `pieces of ${piece} bytes`).toBeLessThan(mostMs);
+    expectShort(crowd.longestMs, `pieces of ${piece} bytes`);
   }
 });

@@ -17,6 +17,8 @@ it('every test file is in exactly one part, and in the first unless it is listed
   expect(filesOf(/^(?!encrypted)/).sort()).toEqual(files.sort());
   expect(filesOf(/^first$/)).toContain('scripts/parts.test.ts');
   expect(filesOf(/^first$/)).not.toContain('sim/simulation.long.test.ts');
+  // .ci/run names the projects.
+  expect(filesOf(/^(?!(first|slow|states|loads|alone|encrypted.*)$)/)).toEqual([]);
   // These run a second time.
   expect(filesOf(/^encrypted/)).toContain('cluster/durability.test.ts');
   expect(filesOf(/^encrypted/)).toContain('cluster/endurance.test.ts');
