@@ -7,6 +7,7 @@ import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { connect } from 'node:tls';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { MessageChannel, Worker } from 'node:worker_threads';
@@ -153,6 +154,23 @@ describe('an embedded node', () => {
     await expect(start({ tls: { cert, key } as EmbeddedTls })).rejects.toThrow(
       /'tls' of startNode is the names of files/,
     );
+  });
+
+  test('serves its own program where it has TLS and `default` is off', async () => {
+    const node = await start({ tls: filesOf(authority, await certificateOf(authority, { names: ['127.0.0.1'] })) });
+    const early = node.client();
+    await early.set('a', 'one');
+    const redis = connect({ ...parseAddress(node.address), ca: authority.cert }).setEncoding('latin1');
+    for (const rules of ['app on >secret ~* +@all', 'default off']) {
+      redis.write(request('ACL', 'SETUSER', ...rules.split(' ')));
+      expect(await once(redis, 'data')).toEqual(['+OK\r\n']);
+    }
+    redis.destroy();
+    for (const client of [early, node.client()]) {
+      await client.command('AUTH', 'app', 'secret');
+      expect(String(await client.get('a'))).toBe('one');
+    }
+    expect(await node.revision()).toBeGreaterThan(0);
   });
 
   test('does not show a private key that it gets in place of the name of its file', async () => {

@@ -196,9 +196,7 @@ export class Connections implements StoreSink {
         this.#refuse(connection, what.reply);
         return;
     }
-    // Nothing is between the node and its own clients, or those of the program around it.
-    const isInside = connection.isEmbedded || connection.socket.remote === localRemote;
-    const fault = isInside ? undefined : this.#faultOf(connection.socket);
+    const fault = this.#faultOf(connection);
     if (fault !== undefined) this.#host.journal.noteFault(hostOf(connection.socket.remote), fault);
     if (what.kind === 'resp') this.#beginResp(connection, head, fault);
     else if (fault !== undefined) this.#refuse(connection, fault);
@@ -258,7 +256,9 @@ export class Connections implements StoreSink {
   }
 
   /** Why the node does not serve a client that has not logged in. */
-  #faultOf(socket: Socket): string | undefined {
+  #faultOf({ socket, isEmbedded }: Connection): string | undefined {
+    // Nothing is between the node and its own clients, or those of the program around it.
+    if (isEmbedded || socket.remote === localRemote) return undefined;
     const { env, users } = this.#host;
     return faultOfClient(socket, env.network.tls, users.isOpen);
   }
@@ -271,7 +271,7 @@ export class Connections implements StoreSink {
     const rights = users.rightsOf(client.identity);
     if (rights === connection.rights) return;
     const { isProved } = client.identity;
-    const isOut = isProved ? rights === 'none' : this.#faultOf(connection.socket) !== undefined;
+    const isOut = isProved ? rights === 'none' : this.#faultOf(connection) !== undefined;
     if (isOut || !keepsSubscriptions(client, rights)) {
       this.#end(connection);
       return;
