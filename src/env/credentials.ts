@@ -75,12 +75,17 @@ export class Credentials {
 
 /** The time of the last change counts, because a file may have become readable since. */
 function stampOf(files: CredentialFiles): string {
-  return [files.cert, files.key, files.ca, files.peerCa ?? files.ca]
-    .map((path) => {
-      const found = statSync(path, { throwIfNoEntry: false });
-      return found ? `${found.ino}:${found.size}:${found.ctimeMs}` : '-';
-    })
-    .join(' ');
+  return [files.cert, files.key, files.ca, files.peerCa ?? files.ca].map(stampOfOne).join(' ');
+}
+
+/** A file that cannot be reached is a change like any other: reading it then tells what is wrong, once. */
+function stampOfOne(path: string): string {
+  try {
+    const { ino, size, ctimeMs } = statSync(path);
+    return `${ino}:${size}:${ctimeMs}`;
+  } catch (error) {
+    return String((error as NodeJS.ErrnoException).code);
+  }
 }
 
 const certificates = /-----BEGIN CERTIFICATE-----[\s\S]+?-----END CERTIFICATE-----/g;

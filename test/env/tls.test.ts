@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process';
-import { renameSync, utimesSync, writeFileSync } from 'node:fs';
+import { renameSync, rmSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs';
 import { connect as connectPlain, createServer, type Socket as NetSocket } from 'node:net';
 import { Duplex } from 'node:stream';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -313,6 +313,25 @@ describe('the files of a certificate', () => {
     expect(credentials.current.cert).toBe(own.cert);
     expect(credentials.version).toBe(2);
     vi.restoreAllMocks();
+  });
+
+  it('stay in use while the way to them is barred, with one warning', () => {
+    const files = filesOf(authority, own);
+    const warnings: string[] = [];
+    const credentials = new Credentials(files, (text) => warnings.push(text));
+    const now = vi.spyOn(performance, 'now');
+    closing.push(() => now.mockRestore());
+    rmSync(files.cert);
+    symlinkSync(files.cert, files.cert);
+    for (const ms of [1e9, 2e9]) {
+      now.mockReturnValue(ms);
+      expect(credentials.current.cert).toBe(own.cert);
+    }
+    expect(warnings).toEqual([`cannot read ${files.cert}: ELOOP; the certificate read before stays in use`]);
+    expect(() => new Credentials(files, () => {})).toThrow(CredentialError);
+    replace(files.cert, own.cert);
+    now.mockReturnValue(3e9);
+    expect([credentials.current.cert, credentials.version]).toEqual([own.cert, 2]);
   });
 
   it('may hold several authorities without a newline between them', async () => {
