@@ -2,7 +2,7 @@
  * The files of a certificate. They are read again when they change, so that a certificate, its key or the authorities
  * can be exchanged while the program runs. While the files do not fit together, the ones read before stay in use.
  */
-import { X509Certificate } from 'node:crypto';
+import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFileSync, statSync } from 'node:fs';
 import { createSecureContext, type SecureContext } from 'node:tls';
 
@@ -101,21 +101,28 @@ function read(paths: CredentialFiles): Loaded {
 /** Reads a certificate and its key. Throws a CredentialError if they are not right. */
 export function readOwn(paths: Pick<CredentialFiles, 'cert' | 'key'>): Pick<Loaded, 'cert' | 'key'> {
   const [cert, key] = [readOne(paths.cert), readOne(paths.key)];
-  checkPart(paths.cert, 'a certificate', () => createSecureContext({ cert }));
-  checkPart(paths.key, 'a private key without a passphrase', () => createSecureContext({ key }));
-  try {
-    createSecureContext({ cert, key });
-  } catch {
+  // A context alone proves too little: it takes an empty text for none, and keeps a key of another type beside the
+  // certificate. Every handshake would fail then.
+  const certificate = checkPart(paths.cert, 'a certificate', () => {
+    createSecureContext({ cert });
+    return new X509Certificate(cert);
+  });
+  const privateKey = checkPart(paths.key, 'a private key without a passphrase', () => {
+    createSecureContext({ key });
+    return createPrivateKey(key);
+  });
+  if (!certificate.checkPrivateKey(privateKey))
     throw new CredentialError(`${paths.key} is not the key of the certificate in ${paths.cert}`);
-  }
   return { cert, key };
 }
 
-/** Reads the certificates of authorities. Throws a CredentialError if there are none. */
+/** Reads the certificates of authorities. Throws a CredentialError if there are none, or one is damaged. */
 export function readAuthorities(path: string): string {
   const ca = readOne(path);
   checkPart(path, 'certificates of authorities', () => {
-    if (!ca.includes('-----BEGIN CERTIFICATE-----')) throw new Error('no certificate');
+    // A context stops at a damaged certificate without a word, as in a file that is half written.
+    const whole = ca.match(certificates)?.map((text) => new X509Certificate(text)) ?? [];
+    if (whole.length !== ca.match(/-----BEGIN CERTIFICATE-----/g)?.length) throw new Error('none, or one is cut off');
     createSecureContext({ ca });
   });
   return ca;
@@ -138,9 +145,9 @@ function readOne(path: string): string {
   }
 }
 
-function checkPart(path: string, what: string, use: () => void): void {
+function checkPart<T>(path: string, what: string, use: () => T): T {
   try {
-    use();
+    return use();
   } catch {
     throw new CredentialError(`${path} does not hold ${what} in PEM format`);
   }

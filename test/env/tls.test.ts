@@ -1,4 +1,5 @@
 import { spawnSync } from 'node:child_process';
+import { generateKeyPairSync } from 'node:crypto';
 import { renameSync, rmSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs';
 import { connect as connectPlain, createServer, type Socket as NetSocket } from 'node:net';
 import { Duplex } from 'node:stream';
@@ -332,6 +333,29 @@ describe('the files of a certificate', () => {
     replace(files.cert, own.cert);
     now.mockReturnValue(3e9);
     expect([credentials.current.cert, credentials.version]).toEqual([own.cert, 2]);
+  });
+
+  const otherType = generateKeyPairSync('ed25519').privateKey.export({ type: 'pkcs8', format: 'pem' }).toString();
+
+  it.each([
+    ['key', 'empty', '', 'does not hold a private key'],
+    ['key', 'of another type', otherType, 'is not the key of the certificate'],
+    ['cert', 'empty', '', 'does not hold a certificate'],
+    ['cert', 'cut off in its chain', own.cert + authority.cert.slice(0, 200), 'does not hold a certificate'],
+    ['ca', 'empty', '', 'does not hold certificates of authorities'],
+    ['ca', 'cut off', authority.cert.slice(0, 200), 'does not hold certificates of authorities'],
+    ['ca', 'cut off in its second', own.cert + authority.cert.slice(0, 200), 'does not hold certificates'],
+  ] as const)('are not taken if the %s file is %s', (kind, _, text, message) => {
+    const files = filesOf(authority, own);
+    const warnings: string[] = [];
+    const credentials = new Credentials(files, (warning) => warnings.push(warning));
+    const before = credentials.current;
+    replace(files[kind], text);
+    const now = vi.spyOn(performance, 'now').mockReturnValue(1e9);
+    closing.push(() => now.mockRestore());
+    expect(credentials.current === before).toBe(true);
+    expect(warnings).toEqual([expect.stringContaining(`${files[kind]} ${message}`)]);
+    expect(() => new Credentials(files, () => {})).toThrow(CredentialError);
   });
 
   it('may hold several authorities without a newline between them', async () => {
