@@ -14,6 +14,8 @@ import { faultOfCertificate } from './reasons.js';
 
 /** A client that takes longer than this for the handshake is disconnected. */
 const HANDSHAKE_MS = 10_000;
+/** Of the certificates that follow that of the other end, only so many count: each costs checks of signatures. */
+const MOST_SENT = 10;
 /** A client may not resume a session: its certificate would not be checked again, and may have expired since. */
 const secureOptions = constants.SSL_OP_NO_TICKET;
 
@@ -148,13 +150,22 @@ function encryptionOf(socket: TLSSocket, ofNodes: readonly X509Certificate[] | u
   return { certificate, fault: undefined };
 }
 
-/** Whether one of the authorities has signed a certificate, or one between it and the root. */
+/**
+ * Whether one of the authorities has signed a certificate, or one between it and the root. `issuerCertificate` is only
+ * the next one that the other end has sent, which may be any. So each step needs a signature of an authority.
+ */
 function isSignedBy(authorities: readonly X509Certificate[], certificate: X509Certificate): boolean {
-  const signs = (authority: X509Certificate) =>
-    certificate.checkIssued(authority) && certificate.verify(authority.publicKey);
-  if (authorities.some(signs)) return true;
-  const { issuerCertificate: next } = certificate;
-  return next !== undefined && next.fingerprint256 !== certificate.fingerprint256 && isSignedBy(authorities, next);
+  const sent: X509Certificate[] = [];
+  for (let next = certificate.issuerCertificate; next && sent.length < MOST_SENT; next = next.issuerCertificate)
+    sent.push(next);
+  // The loop also visits what it adds.
+  const reached = new Set([certificate]);
+  for (const signed of reached) {
+    const signs = (signer: X509Certificate) => signed.checkIssued(signer) && signed.verify(signer.publicKey);
+    if (authorities.some(signs)) return true;
+    for (const signer of sent) if (signer.ca && signs(signer)) reached.add(signer);
+  }
+  return false;
 }
 
 /**

@@ -16,7 +16,7 @@ import { realNetwork } from '../../src/env/real-network.js';
 import { RealSocket } from '../../src/env/real-socket.js';
 import { RealTls, urisIn } from '../../src/env/real-tls.js';
 import { whyClosed } from '../../src/env/reasons.js';
-import { authority, certificateOf, everything, filesOf, tlsOf } from '../support/certificates.js';
+import { authority, authorityBelow, certificateOf, everything, filesOf, tlsOf } from '../support/certificates.js';
 
 const own = await certificateOf(authority, { name: 'server', names: ['127.0.0.1', 'distributed://node/1'] });
 const closing: (() => void)[] = [];
@@ -85,6 +85,25 @@ describe('the certificate of a client', () => {
       [undefined, false],
       [undefined, true],
     ]);
+  });
+
+  it('is that of a node only if each certificate on the way to their authority has signed the one before', async () => {
+    const nodes = await authorityBelow(undefined, 'nodes');
+    const upper = await authorityBelow(nodes, 'upper');
+    const lower = await authorityBelow(upper, 'lower');
+    const files = { ...filesOf(authority, own), peerCa: filesOf(nodes, own).ca };
+    const { port, ready } = await listen(new RealTls(new Credentials(files, () => {}), everything));
+    const isOfNodes = async (signer: Issued, ...chain: readonly Issued[]) => {
+      const { cert, key } = await certificateOf(signer, {});
+      dial(port, { cert: cert + chain.map((one) => one.cert).join(''), key });
+      return (await until(() => ready.shift())).encryption!.certificate!.isOfNodes;
+    };
+    expect(await isOfNodes(upper, upper)).toBe(true);
+    expect(await isOfNodes(lower, lower, upper, nodes)).toBe(true);
+    expect(await isOfNodes(lower, upper, lower)).toBe(true);
+    expect(await isOfNodes(authority, nodes)).toBe(false);
+    expect(await isOfNodes(authority, await certificateOf(nodes, {}))).toBe(false);
+    expect(await isOfNodes(authority, authority, lower, upper)).toBe(false);
   });
 
   it('may be missing', async () => {

@@ -1,7 +1,15 @@
 /** Certificates for tests. All files of a test run share one authority. */
+import { webcrypto } from 'node:crypto';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import {
+  BasicConstraintsExtension,
+  PemConverter,
+  SubjectKeyIdentifierExtension,
+  X509Certificate,
+  X509CertificateGenerator,
+} from '@peculiar/x509';
 import { type Holder, type Issued, issue, makeAuthority } from '../../src/cli/certificates.js';
 import { type CredentialFiles, Credentials } from '../../src/env/credentials.js';
 import { RealTls, type TlsPolicy } from '../../src/env/real-tls.js';
@@ -16,6 +24,29 @@ export const certificateOf = (
   signer: Issued,
   { name = 'test', names = [], days = 1 }: Partial<Holder>,
 ): Promise<Issued> => issue(signer, { name, names, days });
+
+/** An authority that may sign others, as the ones of companies do. `signer`: undefined for a root. */
+export async function authorityBelow(signer: Issued | undefined, name: string): Promise<Issued> {
+  const { subtle } = webcrypto;
+  const algorithm = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };
+  const { publicKey, privateKey } = await subtle.generateKey(algorithm, true, ['sign', 'verify']);
+  const key = `${PemConverter.encode(await subtle.exportKey('pkcs8', privateKey), 'PRIVATE KEY')}\n`;
+  const certificate = await X509CertificateGenerator.create({
+    subject: `CN=${name}`,
+    issuer: signer ? new X509Certificate(signer.cert).subject : `CN=${name}`,
+    signingKey: await subtle.importKey('pkcs8', PemConverter.decodeFirst(signer?.key ?? key), algorithm, false, [
+      'sign',
+    ]),
+    publicKey,
+    signingAlgorithm: algorithm,
+    notBefore: new Date(Date.now() - 300_000),
+    extensions: [
+      new BasicConstraintsExtension(true, undefined, true),
+      await SubjectKeyIdentifierExtension.create(publicKey),
+    ],
+  });
+  return { cert: `${certificate.toString('pem')}\n`, key };
+}
 
 /** Writes a certificate, its key and the trusted authorities to files. */
 export function filesOf(trusted: Issued, { cert, key }: Issued): CredentialFiles {
