@@ -1,9 +1,11 @@
 /** Users, their passwords and rights, on the nodes of a simulated cluster. */
 import { beforeAll, describe, expect, it } from 'vitest';
+import type { NodeOptions } from '../../src/node/options.js';
 import type { SimClient } from '../../src/sim/client.js';
 import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
 import type { StoreOptions } from '../../src/store/store.js';
 import { WasmStore } from '../../src/store/wasm-store.js';
+import { overwrite, told } from '../support/snapshots.js';
 
 /** Sends lines on one connection, one after the other. */
 async function talk(client: SimClient, ...lines: readonly string[]): Promise<(string | undefined)[]> {
@@ -12,8 +14,8 @@ async function talk(client: SimClient, ...lines: readonly string[]): Promise<(st
   return replies;
 }
 
-async function started(seed: string): Promise<SimCluster> {
-  const cluster = new SimCluster(seed, ['wasm', 'wasm', 'wasm']);
+async function started(seed: string, options: Partial<NodeOptions> = {}): Promise<SimCluster> {
+  const cluster = new SimCluster(seed, ['wasm', 'wasm', 'wasm'], options);
   cluster.startAll();
   while (!(await cluster.ask(cluster.node(1), 'STATUS'))?.includes('"version":{"active":5')) await cluster.sleep(50);
   return cluster;
@@ -189,6 +191,33 @@ describe('a cluster with users', () => {
     ]);
     cluster.assertHealthy();
   });
+});
+
+it.each([
+  0, 5,
+])('forgets a user whose entry a new leader has replaced, with %i lost writes before it', async (writes) => {
+  const cluster = await started(`ghost ${writes}`, { snapshotLogBytes: 65_536, segmentBytes: 16_384 });
+  const old = await cluster.leader();
+  await overwrite(cluster, old, 300);
+  await cluster.until(() => told(old, 'took a snapshot').length > 0);
+  cluster.partition(old);
+  for (let i = 0; i < writes; i++) {
+    cluster.client(old).send(`SET lost ${i}`, () => {});
+    await cluster.sleep(10);
+  }
+  cluster.client(old, 'resp').send('ACL SETUSER ghost on nopass ~* +@all', () => {});
+  await cluster.sleep(50);
+  cluster.kill(old);
+  await cluster.leader();
+  cluster.restart(old);
+  await cluster.until(() => old.running !== undefined);
+  const ghost = cluster.client(old);
+  expect(await ghost.ask('AUTH ghost any')).toBe('OK');
+  cluster.heal();
+  while ((await cluster.ask(old, 'GET lost')) !== '(nil)') await cluster.sleep(50);
+  expect(await cluster.ask(old, 'AUTH ghost any')).toMatch(/^ERR denied/);
+  expect(await ghost.ask('PING')).toBeUndefined();
+  cluster.assertHealthy();
 });
 
 /** The store of a program that knows no users. */

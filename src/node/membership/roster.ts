@@ -80,7 +80,7 @@ export interface Scan {
   /** All entries that set the members, in order. */
   readonly settings: readonly Setting[];
   /** The newest one that sets the users. */
-  readonly users: { readonly index: number; readonly value: Uint8Array } | undefined;
+  readonly users: { readonly index: number; readonly term: number; readonly value: Uint8Array } | undefined;
 }
 
 /** Looks through the log. It yields to the event loop between steps. */
@@ -93,7 +93,7 @@ export async function scanMembers(log: Log, timers: Timers): Promise<Scan> {
       const members = membersOf(entry);
       if (members) settings.push({ index: entry.index, members });
       const value = usersOf(entry);
-      if (value) users = { index: entry.index, value: value.slice() };
+      if (value) users = { index: entry.index, term: entry.term, value: value.slice() };
     }
     next += entries.length;
     await new Promise<void>((resolve) => timers.defer(resolve));

@@ -5,7 +5,8 @@
  * connection again. So a change holds on each node that is linked to the leader as soon as the entry is there, and also
  * for connections that are open. A connection whose user may not log in any more ends.
  *
- * A node that starts knows the newest record from its log before it has applied it, and goes by that.
+ * A node that starts knows the newest record from its log before it has applied it, and goes by that. Its entry
+ * may never be committed, so that ends as soon as the store has reached the entry, or one of a later leader.
  */
 import type { Env } from '../../env/env.js';
 import { RecordOffset } from '../../log/record.js';
@@ -38,6 +39,7 @@ export const stranger: Identity = { user: DEFAULT_USER, isProved: false };
 /** The newest record in the log when the node started, and its entry. */
 export interface LoggedUsers {
   readonly index: number;
+  readonly term: number;
   readonly value: Uint8Array;
 }
 
@@ -46,14 +48,14 @@ const textOf = ({ categories, rules }: User): string => JSON.stringify([categori
 interface UsersHost {
   readonly env: { readonly network: Pick<Env['network'], 'tls'> };
   readonly store: Pick<Store, 'system' | 'applied'>;
-  readonly log: Pick<Log, 'founding'>;
+  readonly log: Pick<Log, 'founding' | 'firstIndex' | 'lastIndex' | 'term'>;
   /** The rights of connections may have changed. */
   readonly connections: { judgeAll(): void };
 }
 
 export class Users {
   readonly #host: UsersHost;
-  /** Undefined once the store is as new as the log was at the start. */
+  /** Undefined once the store has passed it. */
   #logged: LoggedUsers | undefined;
   #isStale = false;
   #wasUnknown: boolean;
@@ -82,7 +84,7 @@ export class Users {
 
   /** The store has applied every entry that it received. */
   applied(): void {
-    if (this.#isStale) this.refresh();
+    if (this.#isStale || this.#hasPassedLogged) this.refresh();
     if (this.#wasUnknown && !this.#isUnknown) {
       this.#wasUnknown = false;
       this.#host.connections.judgeAll();
@@ -106,10 +108,20 @@ export class Users {
     if (this.#read()) this.#host.connections.judgeAll();
   }
 
+  /** The logged entry is applied, or never will be: terms do not go down along a log. */
+  get #hasPassedLogged(): boolean {
+    if (!this.#logged) return false;
+    const { store, log } = this.#host;
+    const { applied } = store;
+    // A snapshot replaces the log before the store has loaded it.
+    const isInLog = applied >= log.firstIndex() - 1 && applied <= log.lastIndex();
+    return applied >= this.#logged.index || (isInLog && log.term(applied) > this.#logged.term);
+  }
+
   /** Returns false if nothing has changed. */
   #read(): boolean {
     const { store } = this.#host;
-    if (this.#logged && store.applied >= this.#logged.index) this.#logged = undefined;
+    if (this.#hasPassedLogged) this.#logged = undefined;
     const value = this.#logged?.value ?? store.system(USERS_KEY);
     const isSame = this.#value === undefined ? value === undefined : value && Buffer.compare(value, this.#value) === 0;
     this.#value = value;

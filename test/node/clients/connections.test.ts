@@ -68,7 +68,12 @@ function setUp(tls?: Tls) {
       guardWith: (action, argument) => action(argument),
       wake() {},
       users: new Users(
-        { env: { network: {} }, store, log: { founding: undefined }, connections: { judgeAll() {} } },
+        {
+          env: { network: {} },
+          store,
+          log: { founding: undefined, firstIndex: () => 1, lastIndex: () => 0, term: () => 0 },
+          connections: { judgeAll() {} },
+        },
         undefined,
       ),
       journal: { note() {}, noteFault() {} },
