@@ -117,6 +117,21 @@ describe('a cluster with users', () => {
     expect(await talk(admin, 'ACL SETUSER app resetpass >secret')).toEqual(['OK']);
   });
 
+  it('keeps a password once, and removes it wholly', async () => {
+    const secrets = async () => (await admin.ask('ACL GETUSER twice'))!.match(/scrypt:[\w:-]+/g) ?? [];
+    const logIn = () => cluster.ask(two, 'AUTH twice pw');
+    expect(await talk(admin, 'ACL SETUSER twice on >pw >pw', 'ACL SETUSER twice >pw')).toEqual(['OK', 'OK']);
+    const [first, ...more] = await secrets();
+    expect(more).toEqual([]);
+    // Two nodes that are asked at the same time each make a secret of their own.
+    const both = ['ACL SETUSER twice resetpass >pw', `ACL SETUSER twice #${first}`];
+    expect(await talk(admin, ...both)).toEqual(['OK', 'OK']);
+    expect([(await secrets()).length, await logIn()]).toEqual([2, 'OK']);
+    expect(await talk(admin, 'ACL SETUSER twice <pw', 'ACL SETUSER twice >other <other')).toEqual(['OK', 'OK']);
+    expect([await secrets(), await logIn()]).toEqual([[], expect.stringMatching(/^ERR denied/)]);
+    expect(await admin.ask('ACL SETUSER twice <pw')).toMatch(/does not exist$/);
+  });
+
   it('asks the same of scripts, messages and what MULTI queues', async () => {
     const client = cluster.client(one, 'resp');
     expect(await talk(admin, 'ACL SETUSER app resetchannels &news:*')).toEqual(['OK']);

@@ -5,8 +5,8 @@ import { needCategory } from '../../protocol/rights.js';
 import type { Node } from '../node.js';
 import { changeUser } from '../users/administer.js';
 import { hostOf } from '../users/gate.js';
-import { DEFAULT_USER, findUser, isUserName, type User } from '../users/record.js';
-import { categoryBits, describeCommands, describeRules, describeUser } from '../users/rules.js';
+import { DEFAULT_USER, findUser, isUserName, newUser, type User } from '../users/record.js';
+import { applyRules, categoryBits, describeCommands, describeRules, describeUser } from '../users/rules.js';
 import { digestOf, isOf, isSlow, secretOf } from '../users/secrets.js';
 import type { Client } from './clients.js';
 import { Failure, Fields, ok, type Reply, Status } from './reply.js';
@@ -51,15 +51,22 @@ export async function lineLogin(node: Node, client: Client, [, name, password]: 
 
 // ACL
 
-/** A rule with a password becomes one with what is kept of it. */
-async function withoutPassword(node: Node, user: User | undefined, rule: string): Promise<string> {
+/** The secrets of a user that are of this password. There can be several, each with a salt of its own. */
+async function secretsOf({ env }: Node, user: User, password: Uint8Array): Promise<string[]> {
+  const digest = digestOf(env.secrets, password);
+  const found: string[] = [];
+  for (const secret of user.secrets)
+    if (secret === digest || (isSlow(secret) && (await isOf(env.secrets, secret, password)))) found.push(secret);
+  return found;
+}
+
+/** A rule with a password becomes rules with what is kept of it. */
+async function withoutPassword(node: Node, user: User, rule: string): Promise<string[]> {
+  if (rule[0] !== '>' && rule[0] !== '<') return [rule];
   const password = toBytes(rule.slice(1));
-  if (rule[0] === '>') return `#${await secretOf(node.env, password)}`;
-  if (rule[0] !== '<') return rule;
-  const digest = digestOf(node.env.secrets, password);
-  for (const secret of user?.secrets ?? [])
-    if (secret === digest || (isSlow(secret) && (await isOf(node.env.secrets, secret, password)))) return `!${secret}`;
-  return `!${digest}`;
+  const kept = await secretsOf(node, user, password);
+  if (rule[0] === '>') return [`#${kept[0] ?? (await secretOf(node.env, password))}`];
+  return (kept.length > 0 ? kept : [digestOf(node.env.secrets, password)]).map((secret) => `!${secret}`);
 }
 
 /** What an administrator hears: also which members may still go by the old rights. */
@@ -72,9 +79,15 @@ async function setUser({ node, client, words }: Request): Promise<Reply> {
   const name = textIn(words[2]!);
   if (!isUserName(name))
     return new Failure('ERR a name of a user has 1 to 128 printable characters, no blanks, and no @ at its beginning');
-  const user = findUser(node.users.list, name);
+  let user = findUser(node.users.list, name) ?? newUser(name);
   const rules: string[] = [];
-  for (const rule of words.slice(3)) rules.push(await withoutPassword(node, user, rule));
+  for (const word of words.slice(3)) {
+    const plain = await withoutPassword(node, user, word);
+    rules.push(...plain);
+    // A rule meets the passwords that those before it have left. The leader tells which rule is wrong.
+    const next = applyRules(user, plain);
+    if (typeof next !== 'string') user = next;
+  }
   return done(await changeUser(node, client.identity.user, name, rules), ok);
 }
 
