@@ -543,6 +543,7 @@ export class Node {
     this.#ticker.stop();
     this.#everySecond.cancel();
     this.#expiry.stop();
+    this.logins.stop();
     this.snapshots.stop();
     this.procedures.threads.stop();
   }

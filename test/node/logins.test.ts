@@ -4,7 +4,7 @@ import type { Secrets } from '../../src/env/env.js';
 import { realSecrets } from '../../src/env/real-secrets.js';
 import { Logins } from '../../src/node/users/logins.js';
 import { newUser, type User } from '../../src/node/users/record.js';
-import { secretOf } from '../../src/node/users/secrets.js';
+import { digestOf, secretOf } from '../../src/node/users/secrets.js';
 
 const bytes = (text: string): Uint8Array => Buffer.from(text);
 const random = { bytes: (n: number) => new Uint8Array(n).fill(7), float: () => 0 };
@@ -24,8 +24,8 @@ function setUp(users: readonly User[]) {
   const pauses: number[] = [];
   const after = (ms: number, done: () => void) => {
     pauses.push(ms);
-    setImmediate(done);
-    return { cancel() {} };
+    const immediate = setImmediate(done);
+    return { cancel: () => clearImmediate(immediate) };
   };
   const kept = [...users];
   const logins = new Logins({
@@ -75,7 +75,7 @@ it('a user tries one password at a time from one address, and waits longer after
   }
   expect(await Promise.all([...wrong, right])).toEqual([false, false, false, false, true]);
   // The queue of checks rests too, for as long as this clock says: not at all.
-  expect(pauses.filter((ms) => ms > 0)).toEqual([250, 750, 1_750, 3_750]);
+  expect(pauses.filter((ms) => ms > 0)).toEqual([250, 500, 1_000, 2_000]);
 });
 
 it('users that try passwords delay others by one round of checks', async () => {
@@ -134,4 +134,46 @@ it('a password that ACL GENPASS has made needs no slow check', async () => {
   const { logins, checks } = setUp([await userWith('app', token)]);
   expect(await logins.check('app', bytes(token), '10.0.0.1')).toBe(true);
   expect(checks).toEqual([]);
+});
+
+it.each([
+  ['has only a token', { isOn: true }],
+  ['is off', { isOn: false }],
+])('no pause is longer than 8 s for a user that %s', async (_, state) => {
+  const { logins, pauses } = setUp([{ ...(await userWith('app', 'ab'.repeat(32))), ...state }]);
+  const all = Array.from({ length: 50 }, (_, i) => logins.check('app', bytes(`wrong ${i}`), '10.0.0.1'));
+  expect(new Set(await Promise.all(all))).toEqual(new Set([false]));
+  await logins.check('app', bytes('ab'.repeat(32)), '10.0.0.1');
+  expect([pauses.length, Math.max(...pauses)]).toEqual([50, 8_000]);
+});
+
+it('a chosen password waits for its turn also if only its SHA-256 is kept', async () => {
+  const secret = digestOf(realSecrets, bytes('secret'));
+  const { logins, pauses } = setUp([{ ...newUser('app'), isOn: true, secrets: [secret] }]);
+  const all = ['a', 'b', 'c', 'secret'].map((password) => logins.check('app', bytes(password), '10.0.0.1'));
+  expect([await all[3], pauses]).toEqual([true, [250, 500, 1_000]]);
+});
+
+it('an attempt is checked as long as one of its clients is there', async () => {
+  const { logins, checks } = setUp([await userWith('app', 'secret')]);
+  const check = (password: string, isGone: boolean) => logins.check('app', bytes(password), '10.0.0.1', () => isGone);
+  const all = [check('first', false), check('second', true), check('secret', true), check('secret', false)];
+  for (let at = 0; at < 2; at++) {
+    await begun(checks, at);
+    checks[at]!.end();
+  }
+  expect(await Promise.all(all)).toEqual([false, undefined, true, true]);
+});
+
+it('no pause goes on or begins after the stop', async () => {
+  const { logins, pauses } = setUp([]);
+  let decided = 0;
+  for (const password of ['a', 'b', 'c']) void logins.check('app', bytes(password), '10.0.0.1').then(() => decided++);
+  for (let step = 0; step < 100; step++) await Promise.resolve();
+  expect([decided, pauses]).toEqual([1, [250]]);
+  logins.stop();
+  void logins.check('app', bytes('a'), '10.0.0.2');
+  void logins.check('app', bytes('b'), '10.0.0.2');
+  for (let round = 0; round < 5; round++) await settle();
+  expect([decided, pauses]).toEqual([1, [250]]);
 });

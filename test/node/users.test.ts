@@ -330,3 +330,46 @@ describe('a client that has not logged in', () => {
     expect(passed.at(-1)).toBeLessThan(0.2);
   });
 });
+
+describe('wrong tokens', () => {
+  const token = (n: number): string => n.toString(16).padStart(64, 'a');
+
+  async function withToken(seed: string) {
+    const cluster = new SimCluster(seed, ['wasm']);
+    const node = cluster.node(1);
+    cluster.startAll();
+    await cluster.leader();
+    const changes = [`ACL SETUSER app on >${token(0)} ~* +@all`, 'ACL SETUSER default off'];
+    expect(await talk(cluster.client(node, 'resp'), ...changes)).toEqual(['OK', 'OK']);
+    /** Each logs in on a connection of its own. Returns the times of the replies, which fill in as they come. */
+    const send = (tokens: readonly string[]): number[] => {
+      const times: number[] = [];
+      for (const one of tokens)
+        cluster.client(node).send(`AUTH app ${one}`, (reply) => reply && times.push(cluster.now));
+      return times;
+    };
+    return { cluster, node, send };
+  }
+
+  it('of a pool of connections do not keep the right one out', async () => {
+    const { cluster, node, send } = await withToken('pool');
+    for (let round = 0; round < 3; round++) {
+      const times = send(Array(50).fill(token(1)));
+      await cluster.until(() => times.length === 50);
+    }
+    expect(await cluster.ask(node, `AUTH app ${token(0)}`)).toBe('OK');
+  });
+
+  it('are answered one by one, and count no more when their connections have ended', async () => {
+    const { cluster, node, send } = await withToken('guesses');
+    const times = send(Array.from({ length: 50 }, (_, i) => token(i + 1)));
+    await cluster.sleep(1_000);
+    expect(await cluster.ask(node, `AUTH app ${token(0)}`)).toBe('OK');
+    // The node ends the connections after 10 s, and the last pause takes 8 s at most.
+    await cluster.sleep(18_000);
+    expect(times.length).toBeLessThan(10);
+    const began = cluster.now;
+    expect(await cluster.ask(node, `AUTH app ${token(99)}`)).toMatch(/^ERR denied/);
+    expect(cluster.now - began).toBeLessThan(100);
+  });
+});

@@ -25,6 +25,7 @@ import type { Node } from '../node.js';
 import { type Client, isSubscriber, keepsSubscriptions, newClient } from '../redis/clients.js';
 import { localRemote } from '../redis/local-client.js';
 import { hostOf, identityOf } from '../users/gate.js';
+import { loginMs } from '../users/logins.js';
 import { type Connection, newConnection } from './connection.js';
 import { Crowd } from './crowd.js';
 import { faultOfClient, faultOfHello } from './encryption.js';
@@ -59,9 +60,8 @@ const busy = 'ERR busy this node serves as many connections as it can; try anoth
 const respBusy = '-ERR max number of clients reached\r';
 /** The node stops reading from a connection with a held slot after this many bytes, plus the rest of the last chunk. */
 const aheadBytes = 16_384;
-/** A client that has to log in first may send this much until then, in this time. */
+/** A client that has to log in first may send this much until then. */
 const mostUnknownBytes = 65_536;
-const loginMs = 10_000;
 const jsKnowsNoUsers =
   'ERR unsupported this node runs with --store js, which knows no users; ask a node without that option';
 /** How long a client may take to close after the node has sent FIN. */
@@ -309,6 +309,11 @@ export class Connections implements StoreSink {
   *clients(): IterableIterator<Client> {
     for (const { client, ended } of this.#all)
       if (client?.speech === 'resp' && !ended && client.remote !== localRemote) yield client;
+  }
+
+  /** Whether the connection of a client has ended. */
+  isGone(client: Client): boolean {
+    return !this.#byClient.has(client);
   }
 
   #turnAway(connection: Connection, reply = busy): void {

@@ -24,7 +24,8 @@ const noPassword = new Failure(
 
 /** Logs a client in. Returns false if user or password are wrong; then nothing changes. */
 export async function logIn(node: Node, client: Client, name: string, password: Uint8Array): Promise<boolean> {
-  const isRight = await node.logins.check(name, password, hostOf(client.remote));
+  const isRight = await node.logins.check(name, password, hostOf(client.remote), () => node.connections.isGone(client));
+  if (isRight === undefined) return false;
   if (isRight) client.identity = { user: name, isProved: true };
   node.journal.note(isRight ? 'in' : 'wrong', name, hostOf(client.remote));
   return isRight;

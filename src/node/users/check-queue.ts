@@ -6,7 +6,7 @@
  * from an address that has sent several wrong passwords and no right one. The first right one ends that, also for what
  * waits already.
  */
-import type { Clock, Timers } from '../../env/env.js';
+import type { Clock, Timer, Timers } from '../../env/env.js';
 
 const mostAtOnce = 2;
 /** After a check that was probably in vain, the next one waits this many times as long as it took. */
@@ -58,6 +58,8 @@ export class CheckQueue {
   #running = 0;
   /** A check that is probably in vain is under way, or was just now. */
   #isResting = false;
+  #rest: Timer | undefined;
+  #isStopped = false;
 
   constructor(host: QueueHost) {
     this.#host = host;
@@ -83,9 +85,15 @@ export class CheckQueue {
     });
   }
 
+  /** Begins no more checks, and leaves no timer behind. */
+  stop(): void {
+    this.#isStopped = true;
+    this.#rest?.cancel();
+  }
+
   /** Begins as many checks as may run. */
   #begin(): void {
-    while (this.#running < mostAtOnce) {
+    while (!this.#isStopped && this.#running < mostAtOnce) {
       const check = next(this.#waiting, (address) => !(this.#wrong.get(address)! >= manyWrong));
       if (check) {
         void this.#do(check);
@@ -110,7 +118,8 @@ export class CheckQueue {
     this.#isResting = true;
     const began = clock.monotonic();
     await this.#do(check);
-    timers.after(restFactor * (clock.monotonic() - began), () => {
+    if (this.#isStopped) return;
+    this.#rest = timers.after(restFactor * (clock.monotonic() - began), () => {
       this.#isResting = false;
       this.#begin();
     });

@@ -15,6 +15,7 @@ import type { Rights } from '../../protocol/rights.js';
 import type { Node } from '../node.js';
 import { localRemote } from '../redis/local-client.js';
 import { askLeader } from './administer.js';
+import { loginMs } from './logins.js';
 import { type Identity, stranger, type Users } from './users.js';
 
 /** The host in `host:port`. */
@@ -48,10 +49,15 @@ function mayBeNode(node: Node, encryption: Encryption | undefined, { request }: 
   );
 }
 
-async function identify(node: Node, socket: Socket, login: Login | undefined): Promise<Identity | undefined> {
+/** The user of a request, or why its log-in has failed. */
+async function identify(node: Node, socket: Socket, login: Login | undefined): Promise<Identity | string> {
   if (!login) return identityOf(socket, node.users);
-  const isRight = await node.logins.check(login.user, Buffer.from(login.password), hostOf(socket.remote));
-  return isRight ? { user: login.user, isProved: true } : undefined;
+  // The node reads no more from this connection, so it would not notice its end.
+  const deadline = node.now() + loginMs;
+  const isLate = () => node.now() > deadline;
+  const isRight = await node.logins.check(login.user, Buffer.from(login.password), hostOf(socket.remote), isLate);
+  if (isRight === undefined) return 'too many wrong passwords have come from this address; try again later';
+  return isRight ? { user: login.user, isProved: true } : 'user or password are wrong';
 }
 
 /** Answers a request of the cluster exchange that came in on a connection of its own. */
@@ -70,13 +76,16 @@ export async function answerClient(node: Node, line: string, socket: Socket, ans
     return;
   }
   const identity = await identify(node, socket, login);
-  const refusal = identity ? refusalOf(node.users, identity, plain) : 'user or password are wrong';
-  if (refusal !== undefined) {
+  const refuse = (refusal: string): void => {
     node.options.log('warn', `refused ${plain.request} from ${socket.remote}: ${refusal}`);
     answer(JSON.stringify({ error: refusal, leader: null, again: false }));
-  } else if (isQuestion(plain)) node.answerRequest(line, answer);
+  };
+  if (typeof identity === 'string') return refuse(identity);
+  const refusal = refusalOf(node.users, identity, plain);
+  if (refusal !== undefined) refuse(refusal);
+  else if (isQuestion(plain)) node.answerRequest(line, answer);
   else {
-    node.options.log('info', `${identity!.user} at ${socket.remote} asks for: ${plain.request}`);
+    node.options.log('info', `${identity.user} at ${socket.remote} asks for: ${plain.request}`);
     answer(await askLeader(node, plain));
   }
 }

@@ -4,19 +4,23 @@
  * back at once after a restart, also while others try passwords.
  *
  * One user from one address can try one password at a time. After a wrong one the next has to wait, longer each time.
- * Others do not.
+ * Others do not. That is so for every user, whatever is kept of its passwords. An attempt whose clients have all gone
+ * before its turn is dropped: it tells them nothing, and costs no pause.
  *
  * Invariants: what is kept of a right password can only be compared within this process. It opens nothing before the
- * attempts of that user from that address are decided, or it would tell quickly which of many guesses is right. A
- * password that was taken from its user in the meantime is wrong.
+ * attempts of that user from that address are decided, or it would tell quickly which of many guesses is right. Only a
+ * token, which is too long for that, waits just for the pause under way: programs with an old one must not keep out
+ * those with the new one. A password that was taken from its user in the meantime is wrong.
  */
-import type { Clock, Random, Secrets, Timers } from '../../env/env.js';
+import type { Clock, Random, Secrets, Timer, Timers } from '../../env/env.js';
 import { LOCAL_USER } from '../../protocol/local-admin.js';
 import { CheckQueue, keep } from './check-queue.js';
 import type { LocalAdmin } from './local-admin.js';
-import { digestOf, isOf, isSlow } from './secrets.js';
+import { digestOf, isOf, isSlow, isToken } from './secrets.js';
 import type { Users } from './users.js';
 
+/** A client that has to log in first has this long for it. */
+export const loginMs = 10_000;
 const firstPauseMs = 250;
 const longestPauseMs = 8_000;
 /** A wrong password is forgotten after this time without another. */
@@ -48,7 +52,12 @@ interface Attempt {
   readonly address: string;
   /** User and address. */
   readonly pair: string;
+  /** For each client that waits for the outcome, whether it has gone. */
+  readonly clients: (() => boolean)[];
 }
+
+/** Whether a password is right; undefined: it was not checked, because its clients had gone. */
+type Outcome = Promise<boolean | undefined>;
 
 export class Logins {
   readonly #host: LoginsHost;
@@ -58,12 +67,14 @@ export class Logins {
   readonly #known = new Map<string, true>();
   /** Checks under way, by mark. */
   readonly #checks = new Map<string, Promise<boolean>>();
-  /** Undecided attempts, by pair and password, and the last one of each pair. */
-  readonly #attempts = new Map<string, Promise<boolean>>();
-  readonly #last = new Map<string, Promise<boolean>>();
+  /** Undecided attempts, by user, address and password, and the last one of each pair. */
+  readonly #attempts = new Map<string, Pick<Attempt, 'clients'> & { readonly outcome: Outcome }>();
+  readonly #last = new Map<string, Outcome>();
   readonly #undecided = new Map<string, number>();
   readonly #failures = new Map<string, Failures>();
   readonly #queue: CheckQueue;
+  readonly #pauses = new Set<Timer>();
+  #isStopped = false;
 
   constructor(host: LoginsHost) {
     this.#host = host;
@@ -72,14 +83,29 @@ export class Logins {
   }
 
   /** Whether this is a password of the user. `address`: the host of the client. */
-  async check(name: string, password: Uint8Array, address: string): Promise<boolean> {
+  async check(name: string, password: Uint8Array, address: string, isGone = () => false): Outcome {
     if (name === LOCAL_USER) return this.#host.localAdmin.isRight(Buffer.from(password).toString('latin1'));
     const pair = JSON.stringify([this.#host.users.find(name)?.name ?? '', address]);
-    await this.#pause(pair);
+    if (this.#pauseLeft(pair) <= 0 && this.#goesFirst(name, password)) return this.#decided(pair, true);
+    return this.#try({ name, password, address, pair, clients: [isGone] });
+  }
+
+  /** Leaves no timer behind. Attempts that wait are never decided. */
+  stop(): void {
+    this.#isStopped = true;
+    for (const timer of this.#pauses) timer.cancel();
+    this.#queue.stop();
+  }
+
+  /** Whether the password is right, as far as that shows without scrypt. */
+  #isPlainlyRight(name: string, password: Uint8Array): boolean {
     const user = this.#host.users.find(name);
-    const isFast = user?.isOn && (user.isOpen || user.secrets.includes(digestOf(this.#host.env.secrets, password)));
-    if (isFast || !user?.isOn || !user.secrets.some(isSlow)) return this.#decided(pair, isFast === true);
-    return this.#try({ name, password, address, pair });
+    return user?.isOn === true && (user.isOpen || user.secrets.includes(digestOf(this.#host.env.secrets, password)));
+  }
+
+  /** Whether the password is right, and no guess can have found it: it is a token, or any password does. */
+  #goesFirst(name: string, password: Uint8Array): boolean {
+    return (isToken(password) || this.#host.users.find(name)?.isOpen === true) && this.#isPlainlyRight(name, password);
   }
 
   #decided(pair: string, isRight: boolean): boolean {
@@ -89,15 +115,18 @@ export class Logins {
   }
 
   /** Equal attempts of a pair are one. Others follow each other. */
-  #try(attempt: Attempt): Promise<boolean> {
-    const { address, pair, password } = attempt;
-    const id = this.#mark(pair, password);
+  #try(attempt: Attempt): Outcome {
+    const { name, address, pair, password, clients } = attempt;
+    const id = this.#mark(JSON.stringify([name, address]), password);
     const same = this.#attempts.get(id);
-    if (same) return same;
+    same?.clients.push(...clients);
+    if (same) return same.outcome;
     const undecided = this.#undecided.get(address) ?? 0;
-    if (undecided >= mostWaiting) return Promise.resolve(false);
+    // The refusal begins a pause, or wrong tokens would be told from the right one at full speed.
+    if (undecided >= mostWaiting) return Promise.resolve(this.#decided(pair, false));
     this.#undecided.set(address, undecided + 1);
-    const outcome = this.#decide(attempt, this.#last.get(pair)).then((isRight) => {
+    const goesFirst = this.#goesFirst(name, password);
+    const outcome: Outcome = this.#decide(attempt, goesFirst ? undefined : this.#last.get(pair)).then((isRight) => {
       this.#attempts.delete(id);
       if (this.#last.get(pair) === outcome) this.#last.delete(pair);
       const left = this.#undecided.get(address)! - 1;
@@ -105,17 +134,18 @@ export class Logins {
       else this.#undecided.delete(address);
       return isRight;
     });
-    this.#attempts.set(id, outcome);
-    this.#last.set(pair, outcome);
+    this.#attempts.set(id, { clients, outcome });
+    if (!goesFirst) this.#last.set(pair, outcome);
     return outcome;
   }
 
-  async #decide({ name, password, address, pair }: Attempt, before: Promise<boolean> | undefined): Promise<boolean> {
-    if (before) {
-      await before;
-      await this.#pause(pair);
-    }
+  async #decide({ name, password, address, pair, clients }: Attempt, before: Outcome | undefined): Outcome {
+    await before;
+    await this.#pause(pair);
+    if (clients.every((isGone) => isGone())) return undefined;
+    if (this.#isPlainlyRight(name, password)) return this.#decided(pair, true);
     const slow = this.#slowSecrets(name);
+    if (slow.length === 0) return this.#decided(pair, false);
     const known = slow.find((secret) => this.#known.has(this.#mark(secret, password)));
     if (known) this.#queue.trust(address);
     const found = known ?? (await this.#queue.run(address, this.#failures.has(pair), () => this.#find(slow, password)));
@@ -153,11 +183,22 @@ export class Logins {
     return check;
   }
 
+  #pauseLeft(pair: string): number {
+    return (this.#failures.get(pair)?.untilMs ?? 0) - this.#host.env.clock.monotonic();
+  }
+
   /** Waits as long as the last wrong password of this user from this address asks for. */
   #pause(pair: string): Promise<void> {
-    const { clock, timers } = this.#host.env;
-    const left = (this.#failures.get(pair)?.untilMs ?? 0) - clock.monotonic();
-    return left <= 0 ? Promise.resolve() : new Promise((resolve) => void timers.after(left, resolve));
+    const left = this.#pauseLeft(pair);
+    if (left <= 0) return Promise.resolve();
+    return new Promise((resolve) => {
+      if (this.#isStopped) return;
+      const timer = this.#host.env.timers.after(left, () => {
+        this.#pauses.delete(timer);
+        resolve();
+      });
+      this.#pauses.add(timer);
+    });
   }
 
   #fail(pair: string): void {
@@ -165,6 +206,6 @@ export class Logins {
     const before = this.#failures.get(pair);
     const count = before && now - before.lastMs < forgetMs ? before.count + 1 : 1;
     const pauseMs = Math.min(firstPauseMs * 2 ** (count - 1), longestPauseMs);
-    keep(this.#failures, pair, { count, lastMs: now, untilMs: Math.max(now, before?.untilMs ?? 0) + pauseMs });
+    keep(this.#failures, pair, { count, lastMs: now, untilMs: now + pauseMs });
   }
 }

@@ -14,6 +14,9 @@ const stretched = /^scrypt:([\w-]{22}):([\w-]{43})$/;
 
 export const isSecret = (text: string): boolean => generated.test(text) || stretched.test(text);
 
+/** Whether a password has the form of those that ACL GENPASS makes. */
+export const isToken = (password: Uint8Array): boolean => generated.test(Buffer.from(password).toString('latin1'));
+
 export const digestOf = (secrets: Pick<Secrets, 'digest'>, password: Uint8Array): string =>
   Buffer.from(secrets.digest(password)).toString('hex');
 
@@ -22,7 +25,7 @@ const stretch = (secrets: Pick<Secrets, 'stretch'>, password: Uint8Array, salt: 
 
 /** What is kept of a new password. */
 export async function secretOf({ secrets, random }: Pick<Env, 'secrets' | 'random'>, password: Uint8Array) {
-  if (generated.test(Buffer.from(password).toString('latin1'))) return digestOf(secrets, password);
+  if (isToken(password)) return digestOf(secrets, password);
   const salt = Buffer.from(random.bytes(SALT_BYTES));
   const key = Buffer.from(await stretch(secrets, password, salt));
   return `scrypt:${salt.toString('base64url')}:${key.toString('base64url')}`;
