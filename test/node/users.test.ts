@@ -1,6 +1,8 @@
 /** Users, their passwords and rights, on the nodes of a simulated cluster. */
-import { beforeAll, describe, expect, it } from 'vitest';
+import { beforeAll, describe, expect, it, vi } from 'vitest';
+import type { Run } from '../../src/node/main.js';
 import type { NodeOptions } from '../../src/node/options.js';
+import { respRequest } from '../../src/protocol/resp-client.js';
 import type { SimClient } from '../../src/sim/client.js';
 import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
 import type { StoreOptions } from '../../src/store/store.js';
@@ -160,6 +162,37 @@ describe('a cluster with users', () => {
       'ERR NOPERM this user has no permissions to access one of the keys used as arguments',
       'ERR EXECABORT Transaction discarded because of previous errors.',
     ]);
+  });
+
+  it('ends a subscriber that loses the commands of channels', async () => {
+    expect(await admin.ask('ACL SETUSER hears on nopass &news:* +@all')).toBe('OK');
+    const client = cluster.client(one, 'resp');
+    expect(await talk(client, 'AUTH hears any', 'SUBSCRIBE news:a')).toEqual(['OK', expect.stringContaining('news:a')]);
+    expect(await talk(admin, 'ACL SETUSER hears -@write', 'PUBLISH news:a 1')).toEqual(['OK', '(integer) 1']);
+    expect(await talk(admin, 'ACL SETUSER hears -@all', 'PUBLISH news:a 2')).toEqual(['OK', '(integer) 0']);
+    await cluster.until(() => client.closed);
+  });
+
+  it('keeps no subscription that arrives together with the loss of its right', async () => {
+    expect(await admin.ask('ACL SETUSER late on nopass &late:* +@all')).toBe('OK');
+    const client = cluster.client(one, 'resp');
+    expect(await client.ask('AUTH late any')).toBe('OK');
+    // The command enters the store just before the round that applies the change.
+    const { store, log, consensus } = (one.running as Run).node;
+    const [feed, ingest, last] = [vi.spyOn(store, 'feed'), store.ingest.bind(store), log.lastIndex()];
+    await client.ask('PING');
+    const [slot] = feed.mock.lastCall!;
+    let isFed = false;
+    vi.spyOn(store, 'ingest').mockImplementation((now) => {
+      if (!isFed && consensus.raft!.commit > last) {
+        isFed = true;
+        store.feed(slot, Buffer.from(respRequest(['SUBSCRIBE', 'late:a'])));
+      }
+      return ingest(now);
+    });
+    expect(await admin.ask('ACL SETUSER late resetchannels')).toBe('OK');
+    vi.restoreAllMocks();
+    expect([isFed, await admin.ask('PUBLISH late:a 1')]).toEqual([true, '(integer) 0']);
   });
 
   it('shows no key that the user may not read, in scripts and between MULTI and EXEC either', async () => {

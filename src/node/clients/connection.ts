@@ -28,6 +28,8 @@ export interface Connection {
   client: Client | undefined;
   /** What the store has been told that the client may do. */
   rights: Rights | 'all' | 'none';
+  /** They have changed since the node's last reply, so the command under way may have passed by the old ones. */
+  hasNewRights: boolean;
   /** Bytes from a client that has to log in first. */
   unknownBytes: number;
 }
@@ -50,6 +52,7 @@ export function newConnection(socket: Socket, excess: boolean, isEmbedded = fals
     isEmbedded,
     client: undefined,
     rights: 'all',
+    hasNewRights: false,
     unknownBytes: 0,
   };
 }

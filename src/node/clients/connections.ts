@@ -281,6 +281,7 @@ export class Connections implements StoreSink {
       return;
     }
     connection.rights = rights;
+    connection.hasNewRights = true;
     this.#store.allow(slot, rights);
     connection.linger?.cancel();
     connection.unknownBytes = 0;
@@ -599,6 +600,11 @@ export class Connections implements StoreSink {
     client.spoilsExec = false;
     this.#judge(connection);
     if (connection.ended) return;
+    if (connection.hasNewRights && !keepsSubscriptions(client, connection.rights)) {
+      this.#end(connection);
+      return;
+    }
+    connection.hasNewRights = false;
     connection.socket.write(Buffer.from(reply, 'latin1'));
     this.#limitUnread(connection);
     this.#store.release(connection.slot);

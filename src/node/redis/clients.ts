@@ -1,4 +1,5 @@
 /** What the node knows of the clients that speak RESP, and the commands about them: HELLO and CLIENT. */
+import { categories } from '../../protocol/needs.js';
 import { mayHear, type Rights } from '../../protocol/rights.js';
 import type { Speech } from '../../store/store.js';
 import type { Identity } from '../users/users.js';
@@ -63,7 +64,8 @@ export function newClient(id: number, remote: string, since: number, speech: Spe
 export function keepsSubscriptions({ subscriptions }: Client, rights: Rights | 'all' | 'none'): boolean {
   if (rights === 'all') return true;
   const names = Object.values(subscriptions).flatMap((some) => [...some]);
-  return names.every((name) => rights !== 'none' && mayHear(rights, name));
+  if (rights === 'none' || (rights.categories & categories.pubsub) === 0) return names.length === 0;
+  return names.every((name) => mayHear(rights, name));
 }
 
 /** Whether only some commands are allowed. RESP3 tells messages from replies, so it allows all. */
