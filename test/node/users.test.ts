@@ -341,6 +341,14 @@ describe('a client that has not logged in', () => {
     expect(await stranger.ask(`GET ${'a'.repeat(10_000)}`)).toBeUndefined();
   });
 
+  it('does not get a password into the log by sending it as the name', async () => {
+    expect(await cluster.ask(node, 'AUTH s3cret app')).toMatch(/^ERR denied/);
+    const replies = await talk(cluster.client(node, 'resp'), 'AUTH s3cret app', 'HELLO 2 AUTH s3cret app');
+    expect(replies).toEqual(Array(2).fill(expect.stringContaining('WRONGPASS')));
+    expect(told(node, 's3cret')).toEqual([]);
+    expect(told(node, 'warn a client at clients was refused: no such user')).toHaveLength(1);
+  });
+
   it('waits longer after each wrong password, and others do not', async () => {
     const passed: number[] = [];
     const log = async (user: string, password: string) => {
@@ -356,7 +364,7 @@ describe('a client that has not logged in', () => {
     expect(node.lines.filter((line) => /secret|wrong/.test(line.replace('wrong password', '')))).toEqual([]);
     expect(node.lines.filter((line) => line.includes('user "app"')).map((line) => line.replace(/^\S+ /, ''))).toEqual([
       'info user "app" at clients has logged in',
-      'warn user "app" at clients was refused: wrong password, or no such user',
+      'warn user "app" at clients was refused: wrong password, or the user is turned off',
     ]);
     expect(await log('app', 'secret')).toBe('OK');
     expect(await log('app', 'secret')).toBe('OK');

@@ -1,5 +1,6 @@
 /** Log-ins, and the commands about users: AUTH and ACL. */
 import { redisCommands } from '../../protocol/commands.js';
+import { LOCAL_USER } from '../../protocol/local-admin.js';
 import { categories } from '../../protocol/needs.js';
 import { needCategory } from '../../protocol/rights.js';
 import type { Node } from '../node.js';
@@ -24,10 +25,12 @@ const noPassword = new Failure(
 
 /** Logs a client in. Returns false if user or password are wrong; then nothing changes. */
 export async function logIn(node: Node, client: Client, name: string, password: Uint8Array): Promise<boolean> {
-  const isRight = await node.logins.check(name, password, hostOf(client.remote), () => node.connections.isGone(client));
+  const host = hostOf(client.remote);
+  const isRight = await node.logins.check(name, password, host, () => node.connections.isGone(client));
   if (isRight === undefined) return false;
   if (isRight) client.identity = { user: name, isProved: true };
-  node.journal.note(isRight ? 'in' : 'wrong', name, hostOf(client.remote));
+  if (name === LOCAL_USER || node.users.find(name)) node.journal.note(isRight ? 'in' : 'wrong', name, host);
+  else node.journal.noteUnknown(host);
   return isRight;
 }
 

@@ -14,7 +14,7 @@ const mostLines = 1_000;
 
 const events = {
   in: ['info', 'has logged in'],
-  wrong: ['warn', 'was refused: wrong password, or no such user'],
+  wrong: ['warn', 'was refused: wrong password, or the user is turned off'],
   refused: ['warn', 'has sent commands to which it has no right'],
 } as const;
 
@@ -34,6 +34,11 @@ export class Journal {
   note(event: keyof typeof events, user: string, host: string): void {
     const [level, what] = events[event];
     this.#write(level, `user ${JSON.stringify(user.slice(0, 64))} at ${host} ${what}`);
+  }
+
+  /** A log-in names no user of the cluster. The name stays out: with swapped arguments, it is the password. */
+  noteUnknown(host: string): void {
+    this.#write('warn', `a client at ${host} was refused: no such user`);
   }
 
   /** A client is refused for its TLS, or the lack of it. Many clients of Redis show such a reply to no user. */
