@@ -1,6 +1,7 @@
 /** The commands `distributed user …` and their flags. */
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import type { Address } from '../client/address.js';
+import { TELL_UNCONFIRMED } from '../protocol/resp-client.js';
 import { askSecrets } from './login.js';
 import { CliError, table } from './report.js';
 import * as values from './values.js';
@@ -45,7 +46,10 @@ const expectUser = async (send: Send, command: Command, name: string): Promise<v
     throw new CliError(`there is no user ${name}; add it with: distributed user add ${name}`);
 };
 
-/** Changes a user, and says so. The reply names members that still go by the old rights. */
+/** What the reply to a change says of members that still go by the old rights; empty: there are none. */
+const noteIn = (reply: unknown): string => (typeof reply === 'string' ? reply.slice('OK'.length) : '');
+
+/** Changes a user, and says so. */
 const change = async (
   send: Send,
   command: Command,
@@ -53,8 +57,7 @@ const change = async (
   rules: readonly string[],
   done: string,
 ): Promise<void> => {
-  const reply = String(await send(command, 'SETUSER', name, ...rules));
-  say(`${done}${reply.slice('OK'.length)}`);
+  say(`${done}${noteIn(await send(command, 'SETUSER', name, ...rules))}`);
 };
 
 export function addUser(
@@ -129,7 +132,9 @@ function passwordAndToken(user: Command, send: Send): void {
     .action(async (name: string, _: object, command: Command) => {
       await expectUser(send, command, name);
       const secret = String(await send(command, 'GENPASS'));
-      await send(command, 'SETUSER', name, `>${secret}`);
+      const note = noteIn(await send(command, 'SETUSER', name, `>${secret}`));
+      // Programs take all of standard output for the token.
+      if (note !== '') process.stderr.write(`made a token of ${name}${note}\n`);
       say(`${name}:${secret}`);
     });
 }
@@ -162,8 +167,9 @@ function rulesAndRemove(user: Command, send: Send): void {
     .argument('<name>', 'name of the user')
     .addOption(at())
     .action(async (name: string, _: object, command: Command) => {
-      if ((await send(command, 'DELUSER', name)) === 0) throw new CliError(`there is no user ${name}`);
-      say(`removed ${name}`);
+      const reply = await send(command, 'DELUSER', name, TELL_UNCONFIRMED);
+      if (reply === 0) throw new CliError(`there is no user ${name}`);
+      say(`removed ${name}${noteIn(reply)}`);
     });
 }
 

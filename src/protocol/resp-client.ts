@@ -8,6 +8,12 @@ export class Failure {
   }
 }
 
+/**
+ * Among the names of ACL DELUSER, asks for the reply of ACL SETUSER if a member has not confirmed. Clients of Redis
+ * expect a number there. No user can have this name, so older nodes overlook it.
+ */
+export const TELL_UNCONFIRMED = '@unconfirmed';
+
 /** A status is text too. */
 export type RespValue = string | number | null | Failure | readonly RespValue[];
 

@@ -174,3 +174,17 @@ it('are found by the data folder also after a certificate was exchanged', async 
   const list = async () => (await here(['user', 'list', '--at', first])).code === 0;
   await until('the folder names the new certificate', 20_000, list);
 });
+
+it('are changed and removed with a word on the nodes that have not confirmed', async () => {
+  expect(await here(['user', 'add', 'gone', '--admin', '--at', first], 'secret\n')).toMatchObject({ code: 0 });
+  await cluster.nodes[2]!.kill();
+  const note = 'but node 3 has not confirmed this yet\n';
+  expect(await here(['user', 'token', 'gone', '--at', first])).toMatchObject({
+    code: 0,
+    stdout: expect.stringMatching(/^gone:[0-9a-f]{64}\n$/),
+    stderr: `made a token of gone, ${note}`,
+  });
+  const remove = () => here(['user', 'remove', 'gone', '--at', first]);
+  expect(await remove()).toMatchObject({ code: 0, stdout: `removed gone, ${note}` });
+  expect(await remove()).toMatchObject({ code: 1, stderr: expect.stringContaining('there is no user gone') });
+});

@@ -268,6 +268,23 @@ it.each([
   cluster.assertHealthy();
 });
 
+it('ACL DELUSER tells of members that have not confirmed: in the log, and in its reply if it is asked to', async () => {
+  const cluster = await started('unconfirmed');
+  const leader = await cluster.leader();
+  const admin = cluster.client(leader, 'resp');
+  for (const name of ['a', 'b', 'c']) expect(await admin.ask(`ACL SETUSER ${name} on`)).toBe('OK');
+  expect(await admin.ask('ACL DELUSER a @unconfirmed')).toBe('(integer) 1');
+  const other = cluster.nodes.find((node) => node !== leader)!;
+  cluster.kill(other);
+  const note = `but node ${other.id} has not confirmed this yet`;
+  expect(await talk(admin, 'ACL DELUSER b', 'ACL DELUSER c @unconfirmed', 'ACL DELUSER c @unconfirmed')).toEqual([
+    '(integer) 1',
+    `"OK, ${note}"`,
+    '(integer) 0',
+  ]);
+  expect(told(leader, `warn user b was removed, ${note}`)).toHaveLength(1);
+});
+
 /** The store of a program that knows no users. */
 class OlderStore extends WasmStore {
   override readonly versions = { oldest: 1, newest: 3 };

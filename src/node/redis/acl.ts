@@ -2,9 +2,10 @@
 import { redisCommands } from '../../protocol/commands.js';
 import { LOCAL_USER } from '../../protocol/local-admin.js';
 import { categories } from '../../protocol/needs.js';
+import { TELL_UNCONFIRMED } from '../../protocol/resp-client.js';
 import { needCategory } from '../../protocol/rights.js';
 import type { Node } from '../node.js';
-import { changeUser } from '../users/administer.js';
+import { changeUser, unconfirmed } from '../users/administer.js';
 import { hostOf } from '../users/gate.js';
 import { DEFAULT_USER, findUser, isUserName, newUser, type User } from '../users/record.js';
 import { applyRules, categoryBits, describeCommands, describeRules, describeUser } from '../users/rules.js';
@@ -76,7 +77,7 @@ async function withoutPassword(node: Node, user: User, rule: string): Promise<st
 /** What an administrator hears: also which members may still go by the old rights. */
 function done(outcome: Failure | readonly number[], reply: Reply): Reply {
   if (outcome instanceof Failure || outcome.length === 0) return outcome instanceof Failure ? outcome : reply;
-  return new Status(`OK, but node ${outcome.join(' and ')} has not confirmed this yet`);
+  return new Status(`OK, ${unconfirmed(outcome)}`);
 }
 
 async function setUser({ node, client, words }: Request): Promise<Reply> {
@@ -99,11 +100,13 @@ async function deleteUsers({ node, client, words }: Request): Promise<Reply> {
   const names = [...new Set(words.slice(2).map(textIn))];
   if (names.includes(DEFAULT_USER)) return new Failure("ERR The 'default' user cannot be removed");
   const known = names.filter((name) => node.users.list.some((user) => user.name === name));
+  // A member that has confirmed the last removal has all before it.
+  let outcome: Failure | readonly number[] = [];
   for (const name of known) {
-    const outcome = await changeUser(node, client.identity.user, name, undefined);
+    outcome = await changeUser(node, client.identity.user, name, undefined);
     if (outcome instanceof Failure) return outcome;
   }
-  return known.length;
+  return names.includes(TELL_UNCONFIRMED) ? done(outcome, known.length) : known.length;
 }
 
 function getUser({ node, words }: Request): Reply {

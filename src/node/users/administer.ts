@@ -87,9 +87,15 @@ export async function changeUser(
   const answer = await askLeader(node, { request: 'user', name, ...(rules && { rules }) });
   const { error, index = 0 } = JSON.parse(answer) as Answer;
   if (error !== undefined) return new Failure(error.startsWith('ERR ') ? error : `ERR ${error}`);
-  node.options.log('info', `user ${name} was ${rules ? 'changed' : 'removed'} by ${by}`);
+  const what = `user ${name} was ${rules ? 'changed' : 'removed'}`;
+  node.options.log('info', `${what} by ${by}`);
   await node.users.until(index);
   const others = node.roster.peers.map(({ id }) => id);
   const confirmed = await Promise.all(others.map((id) => node.pubsub.peers.askOne(id, ['users', String(index)])));
-  return others.filter((_, i) => confirmed[i] === undefined);
+  const late = others.filter((_, i) => confirmed[i] === undefined);
+  if (late.length > 0) node.options.log('warn', `${what}, ${unconfirmed(late)}`);
+  return late;
 }
+
+export const unconfirmed = (ids: readonly number[]): string =>
+  `but node ${ids.join(' and ')} has not confirmed this yet`;
