@@ -88,7 +88,9 @@ function stampOfOne(path: string): string {
   }
 }
 
-const certificates = /-----BEGIN CERTIFICATE-----[\s\S]+?-----END CERTIFICATE-----/g;
+/** As for OpenSSL, a certificate begins at the start of a line, or after a byte order mark. The rest is comment. */
+const beginnings = /(?<=^|^\xef\xbb\xbf)-----BEGIN CERTIFICATE-----/gm;
+const certificates = new RegExp(`${beginnings.source}[\\s\\S]+?-----END CERTIFICATE-----`, 'gm');
 
 function read(paths: CredentialFiles): Loaded {
   const peerCa = paths.peerCa === undefined ? undefined : readAuthorities(paths.peerCa);
@@ -122,7 +124,7 @@ export function readAuthorities(path: string): string {
   checkPart(path, 'certificates of authorities', () => {
     // A context stops at a damaged certificate without a word, as in a file that is half written.
     const whole = ca.match(certificates)?.map((text) => new X509Certificate(text)) ?? [];
-    if (whole.length !== ca.match(/-----BEGIN CERTIFICATE-----/g)?.length) throw new Error('none, or one is cut off');
+    if (whole.length !== ca.match(beginnings)?.length) throw new Error('none, or one is cut off');
     createSecureContext({ ca });
   });
   return ca;

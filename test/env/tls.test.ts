@@ -377,6 +377,14 @@ describe('the files of a certificate', () => {
     expect(() => new Credentials(files, () => {})).toThrow(CredentialError);
   });
 
+  it('may hold a byte order mark, CRLF, and an authority that is commented out', async () => {
+    const old = await makeAuthority('an old authority', 1);
+    const ca = `\ufeff${authority.cert}${old.cert.replace(/^(?=.)/gm, '# ')}`.replaceAll('\n', '\r\n');
+    const files = filesOf({ ...authority, cert: ca }, own);
+    const { ofNodes } = new Credentials({ ...files, peerCa: files.ca }, () => {}).current;
+    expect(ofNodes!.map((one) => one.toString().trim())).toEqual([authority.cert.trim()]);
+  });
+
   it('may hold several authorities without a newline between them', async () => {
     const other = await makeAuthority('another authority', 1);
     const both = { ...other, cert: other.cert.trimEnd() + authority.cert.trimEnd() };
