@@ -154,15 +154,39 @@ it('a chosen password waits for its turn also if only its SHA-256 is kept', asyn
   expect([await all[3], pauses]).toEqual([true, [250, 500, 1_000]]);
 });
 
-it('an attempt is checked as long as one of its clients is there', async () => {
-  const { logins, checks } = setUp([await userWith('app', 'secret')]);
+it('among many attempts, one is checked as long as one of its clients is there', async () => {
+  const { logins, checks, pauses } = setUp([await userWith('app', 'secret')]);
   const check = (password: string, isGone: boolean) => logins.check('app', bytes(password), '10.0.0.1', () => isGone);
   const all = [check('first', false), check('second', true), check('secret', true), check('secret', false)];
+  for (let i = 0; i < 20; i++) void check(`later ${i}`, false);
   for (let at = 0; at < 2; at++) {
     await begun(checks, at);
     checks[at]!.end();
   }
   expect(await Promise.all(all)).toEqual([false, undefined, true, true]);
+  expect(pauses.filter((ms) => ms > 0)).toEqual([250]);
+  logins.stop();
+});
+
+it('among few attempts, a right password ends the pauses even if its client has not waited', async () => {
+  const { logins, checks, pauses } = setUp([await userWith('app', 'secret')]);
+  const check = (password: string, isGone: boolean) => logins.check('app', bytes(password), '10.0.0.1', () => isGone);
+  const all = Promise.all([check('old', false), check('secret', true)]);
+  await begun(checks, 0);
+  checks[0]!.end();
+  await Promise.race([all, begun(checks, 1).then(() => checks[1]!.end())]);
+  expect(await all).toEqual([false, true]);
+  pauses.length = 0;
+  expect([await check('secret', false), pauses]).toEqual([true, []]);
+});
+
+it('a right token gets in while more attempts of its address wait than there is room for', async () => {
+  const token = 'ab'.repeat(32);
+  const { logins } = setUp([await userWith('app', token)]);
+  const check = (password: string) => logins.check('app', bytes(password), '10.0.0.1');
+  for (let i = 0; i < 1_100; i++) void check(`wrong ${i}`);
+  expect(await check(token)).toBe(true);
+  logins.stop();
 });
 
 it('no pause goes on or begins after the stop', async () => {

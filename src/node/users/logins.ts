@@ -4,8 +4,9 @@
  * back at once after a restart, also while others try passwords.
  *
  * One user from one address can try one password at a time. After a wrong one the next has to wait, longer each time.
- * Others do not. That is so for every user, whatever is kept of its passwords. An attempt whose clients have all gone
- * before its turn is dropped: it tells them nothing, and costs no pause.
+ * Others do not. That is so for every user, whatever is kept of its passwords. Where many wait, an attempt whose
+ * clients have all gone is dropped: it tells them nothing, and costs no pause. Among few it is still checked, because a
+ * right password ends the pauses for the next try of its client.
  *
  * Invariants: what is kept of a right password can only be compared within this process. It opens nothing before the
  * attempts of that user from that address are decided, or it would tell quickly which of many guesses is right. Only a
@@ -27,6 +28,8 @@ const longestPauseMs = 8_000;
 const forgetMs = 60_000;
 /** Most undecided attempts of an address. More are refused. */
 const mostWaiting = 1_000;
+/** Programs with old passwords cause no more undecided attempts than these. */
+const fewWaiting = 8;
 
 interface Failures {
   readonly count: number;
@@ -122,10 +125,9 @@ export class Logins {
     same?.clients.push(...clients);
     if (same) return same.outcome;
     const undecided = this.#undecided.get(address) ?? 0;
-    // The refusal begins a pause, or wrong tokens would be told from the right one at full speed.
-    if (undecided >= mostWaiting) return Promise.resolve(this.#decided(pair, false));
-    this.#undecided.set(address, undecided + 1);
     const goesFirst = this.#goesFirst(name, password);
+    if (undecided >= mostWaiting && !goesFirst) return Promise.resolve(this.#decided(pair, false));
+    this.#undecided.set(address, undecided + 1);
     const outcome: Outcome = this.#decide(attempt, goesFirst ? undefined : this.#last.get(pair)).then((isRight) => {
       this.#attempts.delete(id);
       if (this.#last.get(pair) === outcome) this.#last.delete(pair);
@@ -140,9 +142,12 @@ export class Logins {
   }
 
   async #decide({ name, password, address, pair, clients }: Attempt, before: Outcome | undefined): Outcome {
+    const isAmongMany = () => this.#undecided.get(address)! > fewWaiting;
+    const cameAmongMany = isAmongMany();
+    const isDropped = () => (cameAmongMany || isAmongMany()) && clients.every((isGone) => isGone());
     await before;
-    await this.#pause(pair);
-    if (clients.every((isGone) => isGone())) return undefined;
+    if (!isDropped()) await this.#pause(pair);
+    if (isDropped()) return undefined;
     if (this.#isPlainlyRight(name, password)) return this.#decided(pair, true);
     const slow = this.#slowSecrets(name);
     if (slow.length === 0) return this.#decided(pair, false);
