@@ -181,6 +181,14 @@ it("an EXEC that lists keys again and again leaves the node's thread, and has ch
   expect([reply, view.get('k')]).toEqual([encode(overrun, false), null]);
 });
 
+it("an EXEC that lists keys once stays on the node's thread, however long its other commands take", async () => {
+  let now = 0;
+  clock = () => (now += 1_000);
+  const reply = await execOn(viewOf(), ['incr', 'k'], ['dbsize']);
+  clock = () => 0;
+  expect(reply).toBe('*2\r\n:1\r\n:1\r\n');
+});
+
 it('a View lists its keys once while nothing changes', () => {
   const view = viewOf();
   view.begin('all');

@@ -39,8 +39,9 @@ export function runProgram(program: Program, view: View, budget: Budget): Outcom
   const mostSize = view.size + mostChangedBytes;
   const replies: Reply[] = [];
   const messages: (readonly Message[])[] = [];
+  const runCommand = commandsOn(view, budget);
   for (const part of program.parts) {
-    const outcome = 'source' in part ? runScript(part, view, budget) : runCommand(part, view, budget);
+    const outcome = 'source' in part ? runScript(part, view, budget) : runCommand(part);
     const isTooLarge = !('source' in part) && view.size > mostSize;
     if (outcome.reply === overrun || isTooLarge) {
       view.undo(mark);
@@ -56,7 +57,11 @@ export function runProgram(program: Program, view: View, budget: Budget): Outcom
 /** Commands whose time grows with the number of keys. The others are bounded by the size of the EXEC. */
 const listings = /^(keys|scan|randomkey|dbsize)$/i;
 
-function runCommand(words: readonly string[], view: View, budget: Budget): Omit<Outcome, 'steps'> {
-  const isLate = listings.test(words[0]!) && budget.isLate();
-  return { reply: isLate ? overrun : callCommand(view, words, false), messages: [] };
+/** Runs the commands of one EXEC. Its first listing is never too late, because threads take fewer changes. */
+function commandsOn(view: View, budget: Budget): (words: readonly string[]) => Omit<Outcome, 'steps'> {
+  let listed = 0;
+  return (words) => {
+    const isLate = listings.test(words[0]!) && ++listed > 1 && budget.isLate();
+    return { reply: isLate ? overrun : callCommand(view, words, false), messages: [] };
+  };
 }
