@@ -431,3 +431,16 @@ describe('wrong tokens', () => {
     expect(cluster.now - began).toBeLessThan(100);
   });
 });
+
+it('tokens are added without slow checks against the passwords of their user', async () => {
+  const cluster = new SimCluster('tokens beside a password', ['wasm']);
+  cluster.startAll();
+  await cluster.leader();
+  const client = cluster.client(cluster.node(1), 'resp');
+  expect(await talk(client, 'ACL SETUSER app on >secret')).toEqual(['OK']);
+  const tokens = Array.from({ length: 20 }, (_, i) => `>${i.toString(16).padStart(64, 'a')}`);
+  const began = cluster.now;
+  expect(await client.ask(`ACL SETUSER app ${tokens.join(' ')}`)).toBe('OK');
+  // A slow check takes 50 ms of simulated time.
+  expect(cluster.now - began).toBeLessThan(500);
+});

@@ -9,7 +9,7 @@ import { changeUser, unconfirmed } from '../users/administer.js';
 import { hostOf } from '../users/gate.js';
 import { DEFAULT_USER, findUser, isUserName, newUser, type User } from '../users/record.js';
 import { applyRules, categoryBits, describeCommands, describeRules, describeUser } from '../users/rules.js';
-import { digestOf, isOf, isSlow, secretOf } from '../users/secrets.js';
+import { digestOf, isOf, isSlow, isToken, secretOf } from '../users/secrets.js';
 import type { Client } from './clients.js';
 import { Failure, Fields, ok, type Reply, Status } from './reply.js';
 import { integerIn, type Request, type Subcommands } from './subcommands.js';
@@ -59,6 +59,8 @@ export async function lineLogin(node: Node, client: Client, [, name, password]: 
 /** The secrets of a user that are of this password. There can be several, each with a salt of its own. */
 async function secretsOf({ env }: Node, user: User, password: Uint8Array): Promise<string[]> {
   const digest = digestOf(env.secrets, password);
+  // Of a token only the digest is ever kept, and one command may bring hundreds.
+  if (isToken(password)) return user.secrets.filter((secret) => secret === digest);
   const found: string[] = [];
   for (const secret of user.secrets)
     if (secret === digest || (isSlow(secret) && (await isOf(env.secrets, secret, password)))) found.push(secret);
