@@ -1,6 +1,7 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
 import { JsStore } from '../../src/store/twin/js-store.js';
+import { idleObserver } from '../support/observer.js';
 
 afterEach(() => vi.restoreAllMocks());
 
@@ -131,16 +132,7 @@ describe('a cluster of three in a simulated world', () => {
     const unreadable = (): never => {
       throw new Error('the log cannot be read');
     };
-    const nothing = (): void => {};
-    const others = {
-      received: nothing,
-      ready: nothing,
-      saved: nothing,
-      persisted: nothing,
-      installed: nothing,
-      applied: nothing,
-    };
-    cluster.observe = ({ id }) => ({ ...others, began: id === 2 ? unreadable : nothing });
+    cluster.observe = ({ id }) => (id === 2 ? { ...idleObserver, began: unreadable } : idleObserver);
     cluster.startAll();
     const [first, second] = cluster.nodes as [SimNode, SimNode];
     expect(await cluster.world.play(() => second.failure !== undefined, 5_000)).toBe(true);

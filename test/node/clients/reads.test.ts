@@ -4,6 +4,7 @@ import type { NodeObserver } from '../../../src/node/observer.js';
 import type { ReadMode } from '../../../src/node/options.js';
 import type { Message } from '../../../src/raft/types.js';
 import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
+import { idleObserver } from '../../support/observer.js';
 
 async function three(
   seed: string,
@@ -131,16 +132,7 @@ describe('an event loop that stalls', () => {
 
 it('a follower stops asking for reads that have timed out, while its leader can commit nothing', async () => {
   const sent: Message[] = [];
-  const ignore = (): void => {};
-  const rest = {
-    began: ignore,
-    received: ignore,
-    saved: ignore,
-    persisted: ignore,
-    installed: ignore,
-    applied: ignore,
-  };
-  const observer: NodeObserver = { ...rest, ready: (_, { messages }) => void sent.push(...messages) };
+  const observer: NodeObserver = { ...idleObserver, ready: (_, { messages }) => void sent.push(...messages) };
   const cluster = new SimCluster('stuck disks', ['js', 'js', 'js'], { observer, requestTimeoutMs: 1_000 });
   cluster.startAll();
   expect(await cluster.ask(cluster.node(1), 'SET a 1')).toBe('OK');
