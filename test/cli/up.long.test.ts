@@ -508,6 +508,8 @@ describe('a single node', () => {
     });
     await until('its child is ready', 20_000, () => stdout.includes('ready'));
     parent.kill('SIGKILL');
-    await until('the port is free', 15_000, async () => !(await listens(port)));
+    // The child holds the other end of this pipe until it ends.
+    await until('its child has ended', 20_000, () => parent.stdout!.closed);
+    expect(await listens(port)).toBe(false);
   });
 });

@@ -5,7 +5,8 @@
  * A small process, the reaper, ends every node and removes every folder, even if the test process dies (reaper.mjs).
  */
 import { type ChildProcess, spawn } from 'node:child_process';
-import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { createSocket } from 'node:dgram';
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -70,21 +71,40 @@ export function temporaryFolder(): string {
   return folder;
 }
 
+/**
+ * Removes a folder, also while a process that is about to end still makes files in it. `maxRetries` of rmSync does not
+ * cover that: it repeats the last step, and never lists the folder again.
+ */
 export function removeFolder(folder: string): void {
-  rmSync(folder, { recursive: true, force: true, maxRetries: 5 });
+  const deadline = performance.now() + 20_000;
+  while (existsSync(folder)) {
+    try {
+      rmSync(folder, { recursive: true, force: true });
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== 'ENOTEMPTY' || performance.now() > deadline) throw error;
+    }
+  }
   tellReaper(`gone ${folder}`);
 }
-
-const handedOut = new Set<number>();
 
 /** A free port, below the range that the system uses for outgoing connections. */
 export async function freePort(): Promise<number> {
   for (;;) {
     const port = 10_000 + Math.floor(Math.random() * 20_000);
-    if (handedOut.has(port) || !(await isFree(port))) continue;
-    handedOut.add(port);
-    return port;
+    if ((await claim(port)) && (await isFree(port))) return port;
   }
+}
+
+/**
+ * Holds the UDP port of this number until the process ends. A TCP port looks free while its node is down, so the
+ * processes of the tests would otherwise take each other's ports.
+ */
+function claim(port: number): Promise<boolean> {
+  return new Promise((resolve) => {
+    const socket = createSocket('udp4').unref();
+    socket.once('error', () => socket.close(() => resolve(false)));
+    socket.bind({ port, address: '127.0.0.1', exclusive: true }, () => resolve(true));
+  });
 }
 
 function isFree(port: number): Promise<boolean> {
