@@ -118,12 +118,8 @@ export class SegmentSupply {
     this.#taker = taken;
     this.#takerBytes = needed;
     if (!this.#creation) this.#createForTaker();
-    else if (this.#creationBytes < needed) {
-      this.#creation.stop(() => {
-        this.#creation = undefined;
-        this.#createForTaker();
-      });
-    } else this.#creation.hurry();
+    else if (this.#creationBytes < needed) this.#stopCreation(this.#creation, () => this.#createForTaker());
+    else this.#creation.hurry();
   }
 
   #createForTaker(): void {
@@ -150,8 +146,15 @@ export class SegmentSupply {
   close(done: () => void): void {
     this.closed = true;
     this.#taker = undefined;
-    if (this.#creation) this.#creation.stop(done);
+    if (this.#creation) this.#stopCreation(this.#creation, done);
     else done();
+  }
+
+  #stopCreation(creation: SegmentCreation, then: () => void): void {
+    creation.stop(() => {
+      this.#creation = undefined;
+      then();
+    });
   }
 
   #create(size: number): void {

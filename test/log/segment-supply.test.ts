@@ -3,11 +3,10 @@ import { type OpenSegment, SegmentSupply } from '../../src/log/segment-supply.js
 import { crc32c } from '../../src/store/crc32c.js';
 import { FOLDER, settle, simDisk } from './helper.js';
 
-it('gives a batch that waited for room a segment of its size, although a spare was asked for meanwhile', async () => {
+function newSupply(hasSegment: () => boolean): SegmentSupply {
   const disk = simDisk();
   disk.mkdir(FOLDER);
-  let hasRoom = false;
-  const supply = new SegmentSupply({
+  return new SegmentSupply({
     disk,
     directory: FOLDER,
     identity: new Uint8Array(16),
@@ -17,13 +16,29 @@ it('gives a batch that waited for room a segment of its size, although a spare w
     segmentBytes: () => 8192,
     leastBytes: 8192,
     roomForSpare: () => 8192,
-    hasSegment: () => hasRoom,
+    hasSegment,
     onChange: () => {},
     onWait: () => {},
     onError: (error) => {
       throw error;
     },
   });
+}
+
+it('can be closed again after it has stopped the creation of a spare', async () => {
+  const supply = newSupply(() => true);
+  let closed = 0;
+  supply.prepare();
+  for (let i = 1; i <= 2; i++) {
+    supply.close(() => closed++);
+    await settle();
+    expect(closed).toBe(i);
+  }
+});
+
+it('gives a batch that waited for room a segment of its size, although a spare was asked for meanwhile', async () => {
+  let hasRoom = false;
+  const supply = newSupply(() => hasRoom);
   let taken: OpenSegment | undefined;
   supply.take(60_000, (_, segment) => {
     taken = segment;
