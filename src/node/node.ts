@@ -277,7 +277,8 @@ export class Node {
       log.flush();
     }
     if (ready.membershipChanged)
-      for (const change of this.roster.renew(raft.membership.index)) options.log('info', change);
+      for (const change of this.roster.renew(raft.membership.index, raft.settledMembershipIndex))
+        options.log('info', change);
     if (ready.leaveJoint) this.changes.leaveJoint();
     this.#sendMessages(ready);
     this.snapshots.carryOut(raft, ready);

@@ -94,6 +94,10 @@ export class Memberships {
   get committed(): boolean {
     return this.standing.committed;
   }
+  /** The entry of a committed membership: the one before the newest, unless the newest is known to be committed. */
+  get settledIndex(): number {
+    return (this.#list.at(-2) ?? this.newest).index;
+  }
   get joint(): boolean {
     return isJoint(this.newest.membership);
   }

@@ -138,6 +138,10 @@ export class Raft {
   get membership(): MembershipAt & { readonly committed: boolean } {
     return this.#memberships.standing;
   }
+  /** The entry that set the newest membership which no leader can take back. */
+  get settledMembershipIndex(): number {
+    return this.#memberships.settledIndex;
+  }
   get term(): number {
     return this.#election.term;
   }

@@ -6,8 +6,8 @@
  * an id: it judges each link, and refuses a pair of id and folder identity that the record does not list. There are two
  * exceptions:
  *
- * - *Strangers* are members of this cluster whose log has a newer membership than this node's. If a node that was away
- *   while the members changed accepted only those it knows, no leader could ever send it the log. It takes only
+ * - *Strangers* are members of this cluster whose log may have a newer membership than this node's. If a node that was
+ *   away while the members changed accepted only those it knows, no leader could ever send it the log. It takes only
  *   requests from a stranger: votes, appends, heartbeats (dissertation §4.2.2) and snapshots. It ignores a stranger's
  *   answers, so they decide nothing.
  * - *Leavers* are members that were removed a moment ago, and still have to receive the entry that says so.
@@ -116,6 +116,8 @@ export class Roster {
   members: Members;
   /** Index of the entry that set the record in force, as in Raft; 0 if no entry in the log did. */
   index = 0;
+  /** Index of the entry that set the newest record which no leader can take back. */
+  #settledIndex: number;
   hasLearners = false;
   /** The snapshot that was installed last. The store may not have loaded it yet. */
   #snapshot: Setting | undefined;
@@ -123,7 +125,7 @@ export class Roster {
   #wasMember = false;
   /** Members that were removed a moment ago, each with the timer that ends its link. */
   readonly #leavers = new Map<Member, Timer>();
-  readonly #strangers = new Map<NodeId, Pick<Hello, 'address' | 'members'>>();
+  readonly #strangers = new Map<NodeId, Hello>();
   /** Members that have moved: their address comes from a newer record than this node has. */
   readonly #moved = new Map<NodeId, Pick<Hello, 'address' | 'members'>>();
 
@@ -133,6 +135,7 @@ export class Roster {
     this.#settings = settings;
     this.members = settings.at(-1)?.members ?? this.applied;
     this.index = settings.at(-1)?.index ?? 0;
+    this.#settledIndex = settings.at(-2)?.index ?? 0;
     this.#wasMember = [this.applied, ...settings.map(({ members }) => members)].some((members) => this.#lists(members));
   }
 
@@ -207,15 +210,19 @@ export class Roster {
     });
   }
 
-  /** Raft now uses the membership of entry `index`, which is in the log, or was before a snapshot replaced it. */
-  refresh(index: number): void {
+  /**
+   * Raft now uses the membership of entry `index`, which is in the log, or was before a snapshot replaced it. That of
+   * entry `settledIndex` is committed.
+   */
+  refresh(index: number, settledIndex = index): void {
+    this.#settledIndex = settledIndex;
     this.#take(index, this.#read(index));
   }
 
   /** Like `refresh`, after the newest record in the log has changed. Returns messages for the operator. */
-  renew(index: number): string[] {
+  renew(index: number, settledIndex: number): string[] {
     const before = { own: this.own, list: describeMembers(this.members) };
-    this.refresh(index);
+    this.refresh(index, settledIndex);
     const after = { own: this.own, list: describeMembers(this.members) };
     const changes = before.list === after.list ? [] : [`members: ${after.list}`];
     if (!before.own && after.own?.kind === Kind.learner)
@@ -244,8 +251,8 @@ export class Roster {
     this.#wasMember ||= this.#lists(members);
     for (const member of gone) this.#keepLinkedForAWhile(member);
     this.#host.links.review();
-    for (const peers of [this.#strangers, this.#moved])
-      for (const [id, { members }] of [...peers]) if (members <= this.asOf) peers.delete(id);
+    for (const [id, hello] of this.#strangers) if (!this.#mayKnowMore(hello)) this.#strangers.delete(id);
+    for (const [id, { members }] of this.#moved) if (members <= this.asOf) this.#moved.delete(id);
     this.#host.links.connectSoon();
   }
 
@@ -284,7 +291,7 @@ export class Roster {
       return undefined;
     }
     if (this.#isLeaving(hello)) return undefined;
-    if (founding && hello.members > this.asOf) {
+    if (founding && this.#mayKnowMore(hello)) {
       // This folder seems to be an old copy, and Raft would take the newer log for a corrupt one. standing.ts checks
       // it.
       if (this.isSoleVoter && !this.#host.log.damaged)
@@ -296,6 +303,18 @@ export class Roster {
     }
     const why = this.#whyRefused(hello);
     return this.#mayBeNew(hello) ? refuseForNow(why) : refuse(why);
+  }
+
+  /**
+   * Whether the peer's record may be newer than the one in force. A lower index does not rule that out while the record
+   * in force may be one that a deposed leader appended: other entries may have taken its place and those before it.
+   */
+  #mayKnowMore({ identity, members }: Hello): boolean {
+    if (members > this.asOf) return true;
+    const { store, log } = this.#host;
+    if (this.isSoleVoter || store.applied >= this.index) return false;
+    if (members <= Math.max(this.#settledIndex, log.snapshot?.index ?? 0)) return false;
+    return !this.members.some((member) => equalBytes(member.identity, identity));
   }
 
   /**
@@ -325,9 +344,9 @@ export class Roster {
     this.#host.links.connectSoon();
   }
 
-  #addStranger({ id, address, members }: Hello): void {
-    const known = this.#strangers.get(id)?.address === address;
-    this.#strangers.set(id, { address, members });
+  #addStranger(hello: Hello): void {
+    const known = this.#strangers.get(hello.id)?.address === hello.address;
+    this.#strangers.set(hello.id, hello);
     if (!known) this.#host.links.connectSoon();
   }
 

@@ -1,7 +1,7 @@
 /** Members leave, lose their folders, stay away and hand over the leadership. */
 import { describe, expect, it } from 'vitest';
 import type { SimCluster, SimNode } from '../../../src/sim/cluster.js';
-import { alone, aloneOptions, change, founders, joining, Load, three, voters, wipe } from '../clusters.js';
+import { alone, aloneOptions, change, founders, joining, Load, statusOf, three, voters, wipe } from '../clusters.js';
 
 describe('removal', () => {
   it('makes a follower stop and say why; it may come back only after an invitation', async () => {
@@ -207,6 +207,32 @@ describe('a member that was away', () => {
     cluster.start(away, founders(cluster));
     await voters(cluster, [2, 3, 4], 20_000);
     expect(await cluster.ask(away, 'GET while')).toBe('"away"');
+  });
+
+  it('gets the log from a leader that it does not know, although its own log has a later change', async () => {
+    const cluster = await three('later change');
+    const away = await cluster.leader();
+    const others = [1, 2, 3].filter((id) => id !== away.id);
+    await cluster.sleep(2_500);
+    const clients = Array.from({ length: 13 }, () => cluster.client(away));
+    await cluster.sleep(20);
+    cluster.partition(away);
+    // None of these is ever committed.
+    for (const [i, client] of clients.entries()) {
+      client.send(i < 12 ? 'SET a b' : `@cluster {"request":"script","source":"${btoa('return 1')}"}`, () => {});
+      await cluster.sleep(8);
+    }
+    const stale = (await statusOf(cluster, away)).asOf;
+    await cluster.sleep(2_000);
+    cluster.kill(away);
+    cluster.heal();
+    cluster.start(cluster.node(4), joining(...others));
+    await cluster.sleep(5_000);
+    expect(await change(cluster, { request: 'transfer', to: 4 })).toEqual({ leader: 4 });
+    expect((await statusOf(cluster, cluster.node(4))).asOf).toBeLessThanOrEqual(stale);
+    away.host.restart();
+    cluster.start(away, founders(cluster));
+    await voters(cluster, [1, 2, 3, 4]);
   });
 });
 

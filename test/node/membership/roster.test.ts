@@ -41,6 +41,7 @@ class Fixture {
   readonly timers: (() => void)[] = [];
   first = 1;
   applied: Members | undefined;
+  appliedIndex = 0;
   snapshotIndex: number | undefined;
   readonly id: number;
   readonly folder: number;
@@ -79,7 +80,11 @@ class Fixture {
       every: () => ({ cancel() {} }),
       defer: (action: () => void) => queueMicrotask(action),
     };
+    const appliedIndex = (): number => this.appliedIndex;
     const store = {
+      get applied() {
+        return appliedIndex();
+      },
       system: () => (this.applied ? formatMembers(this.applied) : undefined),
     } as unknown as Store;
     const links = { connectSoon: () => this.events.push('changed'), review: () => this.events.push('review') };
@@ -270,6 +275,19 @@ describe('the node accepts', () => {
     expect([2, 4].filter((id) => fixture.roster.isStranger(id))).toEqual([]);
     expect(fixture.judge(2, { members: 8 })).toContain('data folder');
     expect(fixture.judge(2, { folder: 1, members: 8 })).toBeUndefined();
+  });
+
+  it('requests from members with an earlier record, while a leader may take back the record in force', async () => {
+    const fixture = new Fixture(1).append(three).append().append(without2).append().append().append(without2);
+    await fixture.start();
+    expect(fixture.judge(4, { members: 4 })).toBeUndefined();
+    fixture.roster.refresh(6, 3);
+    expect(fixture.roster.isStranger(4)).toBe(true);
+    // But no node that has at most the committed record, and no folder that the record knows.
+    expect(fixture.judge(5, { members: 3 })).toContain('no member 5');
+    expect(fixture.judge(2, { members: 4 })).toContain('was removed');
+    fixture.appliedIndex = 6;
+    expect(fixture.judge(5, { members: 4 })).toContain('no member 5');
   });
 
   it('no node that is only invited', async () => {
