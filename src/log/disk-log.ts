@@ -102,6 +102,8 @@ export class DiskLog implements LogReader {
   #warnedFull = false;
   /** The log may drop entries up to this index. */
   #droppable = 0;
+  /** What `noteApplied` has reported for this generation; Infinity before that. */
+  #applied = Number.POSITIVE_INFINITY;
   readonly #times: WriteTimes;
 
   constructor(options: OpenSettings, found: Found, end: LogEnd, votes: VoteFiles, release: () => void) {
@@ -287,6 +289,12 @@ export class DiskLog implements LogReader {
     return await this.#snapshots.receive(info);
   }
 
+  /** The host reports regularly which entry it has applied last, except while it loads a snapshot. */
+  noteApplied(index: number): void {
+    this.#applied = index;
+    this.#snapshots.dropPartial(index);
+  }
+
   /**
    * Drops segments whose entries are all in the snapshot and not after `upTo`, except for the tail. The files are
    * removed in the background.
@@ -322,6 +330,14 @@ export class DiskLog implements LogReader {
    */
   get hasRoom(): boolean {
     return this.#room.entryBytes > 0;
+  }
+
+  /**
+   * The last entry that the host may apply. A snapshot waits until the log is durable up to its last entry, and on a
+   * small disk the log waits for a snapshot. So there the state must not get ahead of the disk.
+   */
+  get lastApplicable(): number {
+    return this.#room.isTight ? this.#queue.lastDurable : this.#table.last;
   }
 
   /**
@@ -421,6 +437,7 @@ export class DiskLog implements LogReader {
         removalBytes: () => this.#removal.bytes,
         snapshotWritten: () => this.#snapshots.written,
         canShorten: () => this.#files.ledger.rows.length > 1,
+        hasNewerState: () => this.#applied > (this.snapshot?.index ?? 0),
         batchWaits: () => this.#files.writer.stalled,
         lacksSpare: () => this.#files.supply.lacksSpare,
         reclaim: () => this.#snapshots.reclaim(),
@@ -567,6 +584,7 @@ export class DiskLog implements LogReader {
     old.reader.close();
     this.#table.reset(index, term);
     this.#durableSegment = 1;
+    this.#applied = Number.POSITIVE_INFINITY;
     this.#files = this.#open(end, 1, new SegmentLedger([rowOf(end)]));
     this.#snapshotEnd = this.#files.ledger.start;
     this.#generationEnded = false;

@@ -55,6 +55,8 @@ interface RoomHost {
   snapshotWritten(): number;
   /** Whether a newer snapshot would make segments obsolete. */
   canShorten(): boolean;
+  /** Whether the node has applied entries that the newest snapshot lacks, or is about to. */
+  hasNewerState(): boolean;
   /** Whether a batch waits for disk space. */
   batchWaits(): boolean;
   /** Whether the disk had no room for a spare segment. */
@@ -115,6 +117,11 @@ export class DiskRoom {
     return this.#lacksSpace && this.#host.canShorten();
   }
 
+  /** Whether the data fits on the disk, but the entries that are not written yet may fit only after a snapshot. */
+  get isTight(): boolean {
+    return this.space.entryBytes > 0 && this.space.logBytes < MAX_ENTRY_BYTES;
+  }
+
   get #lacksSpace(): boolean {
     const { batchWaits, lacksSpare } = this.#host;
     return this.#lastWrite === 'full' || batchWaits() || lacksSpare() || this.#expectedBytes > this.#free;
@@ -158,13 +165,16 @@ export class DiskRoom {
 
   /**
    * Whether a waiting batch may get a new segment of this size now. The batch leaves the reserve alone while a new
-   * snapshot could free space, and uses it if none can.
+   * snapshot could free space, and uses it if none can. After a start, the node may have nothing to take a snapshot of
+   * until this batch is committed.
    */
   hasSegment(bytes: number): boolean {
     this.space = this.#measure();
     this.#segmentWanted = bytes;
     this.#isTrial = false;
-    return this.#free >= bytes + this.#remainingReserve || this.space.entryBytes === 0 || !this.#host.canShorten();
+    if (this.#free >= bytes + this.#remainingReserve) return true;
+    const waitsInVain = this.#checksWithWaitingBatch >= MAX_WAITING_CHECKS && !this.#host.hasNewerState();
+    return waitsInVain || this.space.entryBytes === 0 || !this.#host.canShorten();
   }
 
   /** Reports the creation of a segment like `reportWrite`. */

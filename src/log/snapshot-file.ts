@@ -264,6 +264,12 @@ export function partialName({ index, term, stateHash, size, meta }: SnapshotInfo
   return `incoming-${index}-${term}-${stateHash}-${size}-${crc}${PARTIAL}`;
 }
 
+/** The index in a name that `partialName` has made; undefined for any other name. */
+export function partialIndex(name: string): number | undefined {
+  const digits = name.endsWith(PARTIAL) ? /^incoming-(\d+)-/.exec(name)?.[1] : undefined;
+  return digits === undefined ? undefined : Number(digits);
+}
+
 // Writing
 
 /**

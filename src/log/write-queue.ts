@@ -118,7 +118,7 @@ export class WriteQueue {
       this.#isFirst = false;
       this.#files.cache.evict(this.#host.options.cacheBytes, this.#pinned);
       this.#host.persisted(last.index, last.term);
-      this.#wake(this.#pinned - 1);
+      this.#wake(this.lastDurable);
     }
     if (!this.#inFlight) this.#onIdle?.();
   };
@@ -128,6 +128,10 @@ export class WriteQueue {
     return this.#inFlight ? Math.min(this.#inFlightFirst, this.#unwritten) : this.#unwritten;
   }
 
+  get lastDurable(): number {
+    return this.#pinned - 1;
+  }
+
   /**
    * Resolves when all entries up to `index` are durable, or after `release`. The caller then checks whether the log
    * still holds its entry.
@@ -135,7 +139,7 @@ export class WriteQueue {
   durable(index: number): Promise<void> {
     return new Promise((resolve) => {
       this.#waiters.push({ index, resolve });
-      this.#wake(this.#pinned - 1);
+      this.#wake(this.lastDurable);
     });
   }
 

@@ -244,7 +244,7 @@ export class Node {
     this.log.flush();
     this.links.flush();
     // Last what is committed by now: applies it, reads, and answers.
-    const commit = snapshots.loading ? 0 : (this.raft?.commit ?? 0);
+    const commit = snapshots.loading ? 0 : Math.min(this.raft?.commit ?? 0, this.log.lastApplicable);
     const unfinished = this.applier.apply(commit) || (!snapshots.loading && reads.evaluate(now));
     if (room.cutOff) reads.refuseBehind();
     snapshots.proceed(now);

@@ -136,7 +136,10 @@ export class Snapshots {
    * every second, and after enough applied entries.
    */
   look(): void {
-    if (!this.loading && !this.#host.applier.isBusy) this.#taking.look();
+    const { applier, log, store } = this.#host;
+    if (this.loading || applier.isBusy) return;
+    log.noteApplied(store.applied);
+    this.#taking.look();
   }
 
   /** The store receives this many bytes of entries. */

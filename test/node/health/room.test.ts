@@ -3,7 +3,9 @@
  * cluster recovers by itself.
  */
 import { describe, expect, it } from 'vitest';
+import { SECTOR } from '../../../src/log/sector.js';
 import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
+import { files } from '../../support/snapshots.js';
 import { change } from '../clusters.js';
 
 const value = 'v'.repeat(900);
@@ -27,6 +29,14 @@ function leave(node: SimNode, bytes: number): void {
   const much = 2 ** 40;
   node.disk.capacity = much;
   node.disk.capacity = much - node.disk.free('/data') + bytes;
+}
+
+/** Bytes at the end of the last segment that still hold the pattern with which the log fills a new one. */
+function unusedBytes(node: SimNode): number {
+  const bytes = Buffer.from(node.disk.content(`/data/${files(node, '.seg').at(-1)}`));
+  let end = bytes.length;
+  while (bytes.toString('latin1', end - SECTOR, end - SECTOR + 4) === 'DLFP') end -= SECTOR;
+  return bytes.length - end;
 }
 
 /** Writes until the node refuses. Returns the number of writes that it accepted. */
@@ -54,6 +64,22 @@ describe('a small disk', () => {
       for (const node of cluster.nodes) expect(await cluster.ask(node, 'GET key9')).toBe(`"1499${large}"`);
       cluster.assertHealthy();
     }
+  });
+
+  it('lets a follower catch up on more entries than the disk holds', async () => {
+    const { cluster, nodes } = three('backlog', { segmentBytes: 16 * 1024 ** 2 });
+    const leader = await cluster.leader();
+    const small = nodes.find((node) => node !== leader)!;
+    cluster.kill(small);
+    const client = cluster.client(leader);
+    for (let i = 0; i < 200; i++) expect(await client.ask(`SET key${i % 8} ${'v'.repeat(60_000)}`)).toBe('OK');
+    small.disk.capacity = 6 * 1024 ** 2;
+    cluster.restart(small);
+    await cluster.sleep(5_000);
+    // Now a majority needs its disk.
+    cluster.kill(nodes.find((node) => node !== leader && node !== small)!);
+    expect(await cluster.ask(small, 'SET after 1', 20_000)).toBe('OK');
+    cluster.assertHealthy();
   });
 });
 
@@ -148,6 +174,25 @@ describe('a quota that the system does not report', () => {
 });
 
 describe('a full disk', () => {
+  it('lets a node start and serve although its last segment is used up', async () => {
+    const cluster = new SimCluster('used up', ['wasm'], { segmentBytes: 16 * 1024 ** 2 });
+    const node = cluster.node(1);
+    node.disk.capacity = 16 * 1024 ** 2;
+    cluster.startAll();
+    const client = cluster.client(await cluster.leader());
+    for (let i = 0; i < 250; i++) expect(await client.ask(`SET key${i} ${'v'.repeat(20_000)}`)).toBe('OK');
+    await cluster.sleep(1_500);
+    leave(node, 300_000);
+    await cluster.sleep(2_500);
+    for (let left = unusedBytes(node); left >= 2 * SECTOR; left = unusedBytes(node))
+      for (let i = 0; i < left / (4 * SECTOR); i++) expect(await client.ask('DEL absent')).toBe('(integer) 0');
+    cluster.kill(node);
+    cluster.restart(node);
+    await cluster.sleep(10_000);
+    expect(await cluster.ask(node, 'DEL key1')).toBe('(integer) 1');
+    cluster.assertHealthy();
+  });
+
   it('that another program filled for a moment: writes go on afterwards', async () => {
     const cluster = new SimCluster('a moment', ['wasm']);
     const [node] = cluster.nodes as [SimNode];

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { SimCluster, SimNode } from '../../../src/sim/cluster.js';
 import { agreed, all, files, folder, overwrite, started, told } from '../../support/snapshots.js';
+import { change } from '../clusters.js';
 
 const stores = ['wasm', 'js', 'wasm'] as const;
 /** Slow enough for much to happen while a snapshot is under way. */
@@ -175,6 +176,29 @@ describe('a follower that needs entries which the log no longer has', () => {
     cluster.kill(leader);
     await cluster.until(() => told(far, 'loaded the snapshot').length === 1);
     expect(told(third, `node ${far.id} gets the snapshot`).length).toBeGreaterThan(0);
+    cluster.restart(leader);
+    await allIsWell(cluster);
+  });
+
+  it.each([false, true])('removes what it got if the next leader sends entries (restart: %s)', async (restarts) => {
+    const cluster = await started('entries', stores, { snapshotLogBytes: 64 * 1024 ** 2, segmentBytes: 262_144 });
+    const [leader, far] = [cluster.node(1), cluster.node(2)];
+    cluster.kill(leader);
+    leader.host.restart();
+    cluster.start(leader, { snapshotLogBytes: 1_048_576 });
+    await cluster.sleep(2_000);
+    expect(await change(cluster, { request: 'transfer', to: 1 })).toEqual({ leader: 1 });
+    cluster.partition(far);
+    await fill(cluster, leader, true);
+    await cluster.sleep(2_500);
+    cluster.world.network.conditions = { ...cluster.world.network.conditions, bytesPerMs };
+    cluster.heal();
+    await cluster.until(() => arrived(far) > 500_000);
+    cluster.kill(leader);
+    if (restarts) cluster.kill(far);
+    if (restarts) cluster.restart(far);
+    await cluster.sleep(10_000);
+    expect(told(far, 'loaded the snapshot')).toEqual([]);
     cluster.restart(leader);
     await allIsWell(cluster);
   });
