@@ -131,3 +131,17 @@ it('at the memory limit, a script that deletes is not refused with those beside 
   const replies = await Promise.all([first, ...others]);
   expect(replies).toEqual(['(integer) 1', '(integer) 1', expect.stringMatching(/^ERR OOM/), '(integer) 1']);
 });
+
+it('work that lists keys gets the errors of other commands: for full memory, a full disk and no majority', async () => {
+  const full = new SimCluster('listing', ['wasm', 'wasm'], { memoryLimitBytes: 1024 ** 2 });
+  full.startAll();
+  while ((await full.ask(full.node(1), 'PEXPIRE nothing 1')) !== '(integer) 0') await full.sleep(50);
+  const ask = (line: string) => full.client(full.node(1), 'resp').ask(line, 20_000);
+  const stores = (bytes: number) => script(`redis.call('keys', '*') redis.call('set', 'a', ('x'):rep(${bytes}))`);
+  expect(await ask(stores(1024 ** 2))).toMatch(/^ERR OOM /);
+  for (const node of full.nodes) node.disk.capacity = 0;
+  await full.sleep(2_000);
+  expect(await ask(stores(1))).toMatch(/^ERR MISCONF /);
+  full.kill(full.node(2));
+  expect(await ask('KEYS *')).toMatch(/^ERR CLUSTERDOWN /);
+});

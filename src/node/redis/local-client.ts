@@ -6,6 +6,7 @@
  * line protocol for the listings that only that has.
  */
 import type { Socket, SocketHandlers, Timers } from '../../env/env.js';
+import { respErrorFor } from '../../protocol/resp.js';
 import { Failure, type RespValue, respRequest, respValue } from '../../protocol/resp-client.js';
 
 /** What the address of such a client is. */
@@ -18,9 +19,6 @@ interface Speech {
 
 const resp: Speech = { encode: respRequest, decode: respValue };
 
-/** Errors of the line protocol after which clients may send again. */
-const again = /^ERR (no-leader|timeout|stopping|lost|out-of-memory) /;
-
 const line: Speech = {
   encode: (words) => `${words.map(quoted).join(' ')}\n`,
   decode: (text) => {
@@ -28,7 +26,7 @@ const line: Speech = {
     if (end < 0) return undefined;
     const reply = text.slice(0, end);
     const isError = /^(ERR|UNKNOWN) /.test(reply);
-    return { value: isError ? new Failure(reply.replace(again, 'TRYAGAIN ')) : reply, end: end + 1 };
+    return { value: isError ? new Failure(respErrorFor(reply)) : reply, end: end + 1 };
   },
 };
 

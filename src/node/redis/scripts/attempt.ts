@@ -51,7 +51,7 @@ export interface Attempt extends Pick<Work, 'keys' | 'watched'> {
 }
 
 /** Errors of a commit that has written nothing, because of what it would have written. */
-const refusals = /^(OOM|MISCONF|ERR (too-large|disk-full)) /;
+const refusals = /^(OOM|MISCONF|ERR too-large) /;
 
 /** This many jobs have failed together. Unless they were refused, their changes may be written. */
 export class Failed extends Error {
