@@ -19,16 +19,17 @@ const slow = [
   ...named('embed', 'embed'),
   ...named('env', 'folder-lock'),
 ];
-/** These files go through very many states in their own process. They run beside the last of those above. */
+/** These files go through very many states or bytes in their own process. They run beside the last of those above. */
 const states = [
-  ...named('kernel', 'compact', 'order', 'table'),
+  ...named('kernel', 'apply', 'compact', 'order', 'readers', 'table'),
   ...named('log', 'crash', 'crash-states', 'flips', 'repair', 'rot'),
   ...named('node', 'exactly-once', 'room', 'self-check', 'snapshot-transfer', 'standing', 'versions'),
-  ...named('node', 'redis-commands', 'request-timeout'),
+  ...named('node', 'connections', 'membership', 'redis-commands', 'request-timeout'),
   ...named('protocol', 'fuzz'),
   ...named('raft', 'simulation'),
   ...named('redis', 'input'),
-  ...named('store', 'steps', 'wasm-memory', 'wasm-room'),
+  ...named('store', 'js-store', 'steps', 'wasm-memory', 'wasm-room'),
+  ...named('transport', 'frame'),
 ];
 /** These files load the machine for most of their time. Two at once use the time in which one waits for an election. */
 const loads = named(
