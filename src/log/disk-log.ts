@@ -102,8 +102,10 @@ export class DiskLog implements LogReader {
   #warnedFull = false;
   /** The log may drop entries up to this index. */
   #droppable = 0;
-  /** What `noteApplied` has reported for this generation; Infinity before that. */
-  #applied = Number.POSITIVE_INFINITY;
+  /** The last entry of the snapshot that the folder had when it was opened; 0 if it had none. */
+  readonly #openedAfter: number;
+  /** The host has reported that it has applied nothing after that entry. */
+  #hasAppliedNothing = false;
   readonly #times: WriteTimes;
 
   constructor(options: OpenSettings, found: Found, end: LogEnd, votes: VoteFiles, release: () => void) {
@@ -121,7 +123,8 @@ export class DiskLog implements LogReader {
     this.#queue = new WriteQueue(this.#queueHost(), this.#files);
     this.#durableSegment = end.place.segment;
     const { newest } = found.snapshots;
-    this.#snapshotEnd = this.#positionOf(newest?.info.index ?? 0);
+    this.#openedAfter = newest?.info.index ?? 0;
+    this.#snapshotEnd = this.#positionOf(this.#openedAfter);
     this.#snapshots = new Snapshots(options, this.#host(), newest);
     this.#room = this.#createRoom(newest?.info.size ?? 0);
   }
@@ -291,7 +294,7 @@ export class DiskLog implements LogReader {
 
   /** The host reports regularly which entry it has applied last, except while it loads a snapshot. */
   noteApplied(index: number): void {
-    this.#applied = index;
+    this.#hasAppliedNothing = index <= this.#openedAfter;
     this.#snapshots.dropPartial(index);
   }
 
@@ -334,10 +337,10 @@ export class DiskLog implements LogReader {
 
   /**
    * The last entry that the host may apply. A snapshot waits until the log is durable up to its last entry, and on a
-   * small disk the log waits for a snapshot. So there the state must not get ahead of the disk.
+   * small disk the log waits for a snapshot. So the state may get ahead of the disk only by what is sure to fit.
    */
   get lastApplicable(): number {
-    return this.#room.isTight ? this.#queue.lastDurable : this.#table.last;
+    return this.#room.isTightFor(this.#queue.pendingBytes) ? this.#queue.lastDurable : this.#table.last;
   }
 
   /**
@@ -437,7 +440,7 @@ export class DiskLog implements LogReader {
         removalBytes: () => this.#removal.bytes,
         snapshotWritten: () => this.#snapshots.written,
         canShorten: () => this.#files.ledger.rows.length > 1,
-        hasNewerState: () => this.#applied > (this.snapshot?.index ?? 0),
+        hasAppliedNothing: () => this.#hasAppliedNothing,
         batchWaits: () => this.#files.writer.stalled,
         lacksSpare: () => this.#files.supply.lacksSpare,
         reclaim: () => this.#snapshots.reclaim(),
@@ -584,7 +587,7 @@ export class DiskLog implements LogReader {
     old.reader.close();
     this.#table.reset(index, term);
     this.#durableSegment = 1;
-    this.#applied = Number.POSITIVE_INFINITY;
+    this.#hasAppliedNothing = false;
     this.#files = this.#open(end, 1, new SegmentLedger([rowOf(end)]));
     this.#snapshotEnd = this.#files.ledger.start;
     this.#generationEnded = false;

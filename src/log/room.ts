@@ -55,8 +55,8 @@ interface RoomHost {
   snapshotWritten(): number;
   /** Whether a newer snapshot would make segments obsolete. */
   canShorten(): boolean;
-  /** Whether the node has applied entries that the newest snapshot lacks, or is about to. */
-  hasNewerState(): boolean;
+  /** Whether the node has applied no entry since its start. */
+  hasAppliedNothing(): boolean;
   /** Whether a batch waits for disk space. */
   batchWaits(): boolean;
   /** Whether the disk had no room for a spare segment. */
@@ -117,9 +117,13 @@ export class DiskRoom {
     return this.#lacksSpace && this.#host.canShorten();
   }
 
-  /** Whether the data fits on the disk, but the entries that are not written yet may fit only after a snapshot. */
-  get isTight(): boolean {
-    return this.space.entryBytes > 0 && this.space.logBytes < MAX_ENTRY_BYTES;
+  /**
+   * Whether the data fits on the disk, but so many bytes of entries may fit only after a snapshot. They count three
+   * times: in the log, as the unused ends of its segments, and in the reserve once they are applied.
+   */
+  isTightFor(bytes: number): boolean {
+    const room = this.#host.unusedSegmentBytes() + this.#free - this.#remainingReserve - this.space.segmentBytes;
+    return this.space.entryBytes > 0 && 3 * bytes > room;
   }
 
   get #lacksSpace(): boolean {
@@ -173,7 +177,7 @@ export class DiskRoom {
     this.#segmentWanted = bytes;
     this.#isTrial = false;
     if (this.#free >= bytes + this.#remainingReserve) return true;
-    const waitsInVain = this.#checksWithWaitingBatch >= MAX_WAITING_CHECKS && !this.#host.hasNewerState();
+    const waitsInVain = this.#checksWithWaitingBatch >= MAX_WAITING_CHECKS && this.#host.hasAppliedNothing();
     return waitsInVain || this.space.entryBytes === 0 || !this.#host.canShorten();
   }
 

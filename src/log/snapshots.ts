@@ -282,7 +282,8 @@ export class Snapshots {
     this.#leastPartial = Number.POSITIVE_INFINITY;
     diskFailure(() => {
       for (const name of disk.list(directory)) {
-        const last = partialIndex(name) ?? Number.POSITIVE_INFINITY;
+        const last = partialIndex(name);
+        if (last === undefined) continue;
         if (last <= index) this.#discard(join(directory, name));
         else this.#leastPartial = Math.min(this.#leastPartial, last);
       }

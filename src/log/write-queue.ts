@@ -45,6 +45,9 @@ export class WriteQueue {
   /** First index and last entry of the write in flight. `#inFlight` is undefined if there is none. */
   #inFlightFirst = 0;
   #inFlight: Entry | undefined;
+  #inFlightBytes = 0;
+  /** Bytes of the entries that are not durable. Those that were replaced count until all are durable. */
+  pendingBytes = 0;
   /** `flush` was called for entries that the write in flight does not contain. */
   #flushRequested = false;
   /** No write of this generation has ended yet. */
@@ -63,6 +66,7 @@ export class WriteQueue {
   /** The entry at `index` is a new one. */
   add(index: number): void {
     this.#unwritten = Math.min(this.#unwritten, index);
+    this.pendingBytes += this.#host.table.length(index);
   }
 
   /** Whether the entry at `index` is not part of any write. */
@@ -84,6 +88,8 @@ export class WriteQueue {
     const last = batch[batch.length - 1]!;
     this.#inFlightFirst = batch[0]!.index;
     this.#inFlight = last;
+    this.#inFlightBytes = 0;
+    for (let i = 0; i < batch.length; i++) this.#inFlightBytes += batch[i]!.bytes.length;
     this.#unwritten = last.index + 1;
     this.#flushRequested = this.#unwritten <= this.#host.table.last;
     const { writer, supply } = this.#files;
@@ -112,6 +118,7 @@ export class WriteQueue {
   readonly #ended = (error: DiskError | undefined): void => {
     const last = this.#inFlight!;
     this.#inFlight = undefined;
+    this.pendingBytes = this.#unwritten > this.#host.table.last ? 0 : this.pendingBytes - this.#inFlightBytes;
     this.#host.written(error);
     this.#start();
     if (!this.#host.hasFailed()) {
@@ -176,6 +183,7 @@ export class WriteQueue {
   restart(files: WriteFiles, first: number): void {
     this.#files = files;
     this.#unwritten = first;
+    this.pendingBytes = 0;
     this.#isFirst = true;
     this.release();
   }

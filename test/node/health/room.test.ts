@@ -83,6 +83,19 @@ describe('a small disk', () => {
   });
 });
 
+describe('a small disk that hangs', () => {
+  it('does not keep its node from serving what the others have stored', async () => {
+    const { cluster, nodes } = three('hangs', { segmentBytes: 16 * 1024 ** 2 });
+    const leader = await cluster.leader();
+    const small = nodes.find((node) => node !== leader)!;
+    leave(small, 16 * 1024 ** 2);
+    await cluster.sleep(2_000);
+    small.slowDisk(60_000, 60_000);
+    expect(await cluster.ask(small, 'SET k v')).toBe('OK');
+    expect(await cluster.ask(small, 'GET k')).toBe('"v"');
+  });
+});
+
 describe('a member that receives a snapshot', () => {
   it('makes room for it by shortening its own log', async () => {
     const { cluster, nodes } = three('brought', { segmentBytes: 1_048_576 });
