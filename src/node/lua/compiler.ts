@@ -9,10 +9,12 @@ import { type Token, tokensOf } from './lexer.js';
 import type { Machine } from './machine.js';
 import {
   andValue,
+  argTable,
   assignment,
   Box,
   BREAK,
   calling,
+  combining,
   constant,
   type Expression,
   type Field,
@@ -59,6 +61,8 @@ class Compiler {
   #at = 0;
   #scope = new Scope(undefined, true);
   #nested = 0;
+  /** How often the name `arg` has occurred. */
+  #args = 0;
 
   constructor(source: string, machine: Machine, chunk: string) {
     this.#machine = machine;
@@ -396,24 +400,19 @@ class Compiler {
       case 'or':
         return { one: (frame) => orValue(a, b, frame) };
       case '==':
-        return { one: (frame) => machine.isEqual(a(frame), b(frame), line) };
+        return combining(left, right, (x, y) => machine.isEqual(x, y, line));
       case '~=':
-        return { one: (frame) => !machine.isEqual(a(frame), b(frame), line) };
+        return combining(left, right, (x, y) => !machine.isEqual(x, y, line));
       case '<':
       case '<=':
-        return { one: (frame) => machine.isLess(a(frame), b(frame), operator === '<=', line) };
+        return combining(left, right, (x, y) => machine.isLess(x, y, operator === '<=', line));
       case '>':
       case '>=':
-        return {
-          one: (frame) => {
-            const first = a(frame);
-            return machine.isLess(b(frame), first, operator === '>=', line);
-          },
-        };
+        return combining(left, right, (x, y) => machine.isLess(y, x, operator === '>=', line));
       case '..':
         return { one: (frame) => machine.concat(a(frame), b(frame), line, names) };
       default:
-        return { one: (frame) => machine.arithmetic(operator, a(frame), b(frame), line, names) };
+        return combining(left, right, (x, y) => machine.arithmetic(operator, x, y, line, names));
     }
   }
 
@@ -445,6 +444,7 @@ class Compiler {
     if (kind !== '...') return this.#suffixed();
     if (!this.#scope.hasRest) this.#fail("cannot use '...' outside a vararg function");
     this.#at++;
+    this.#scope.usesRest = true;
     return { one: (frame) => frame.rest[0], many: (frame) => [...frame.rest] };
   }
 
@@ -485,8 +485,11 @@ class Compiler {
     this.#expect(')');
     const scope = new Scope(this.#scope, hasRest);
     for (const name of parameters) scope.declare(name);
+    if (hasRest) scope.declare('arg');
     this.#scope = scope;
+    const argsBefore = this.#args;
     const body = this.#blockOf(opener);
+    const needsArg = this.#args > argsBefore && !scope.usesRest;
     this.#scope = scope.outer!;
     const count = parameters.length;
     return {
@@ -498,7 +501,9 @@ class Compiler {
         return (...args) => {
           const slots: Box[] = [];
           for (let i = 0; i < count; i++) slots.push(new Box(args[i]));
-          return resultOf(body({ slots, upvalues, rest: hasRest ? args.slice(count) : [] }));
+          const rest = hasRest ? args.slice(count) : [];
+          if (hasRest) slots.push(new Box(needsArg ? argTable(rest) : undefined));
+          return resultOf(body({ slots, upvalues, rest }));
         };
       },
     };
@@ -510,8 +515,8 @@ class Compiler {
     if (this.#takes('(')) {
       // Brackets leave one value, to which nothing can be assigned.
       const opener = this.#last;
-      const { one, name = '' } = this.#expression();
-      left = { one, name };
+      const { one, name = '', isLocal = false } = this.#expression();
+      left = { one, name, isLocal };
       this.#close(')', opener);
     } else if (this.#token.kind === 'name') left = this.#variable(this.#name());
     else this.#fail('unexpected symbol');
@@ -532,12 +537,13 @@ class Compiler {
 
   #variable(name: string): Expression {
     this.#machine.step(this.#scope.locals.length + this.#scope.upvalues.length);
+    if (name === 'arg') this.#args++;
     const slot = this.#scope.locals.lastIndexOf(name);
     if (slot >= 0) {
       const assign = (frame: Frame, value: Value) => {
         frame.slots[slot]!.value = value;
       };
-      return { one: (frame) => frame.slots[slot]!.value, assign, name: `local '${name}'` };
+      return { one: (frame) => frame.slots[slot]!.value, assign, name: `local '${name}'`, isLocal: true };
     }
     const upvalue = this.#scope.upvalue(name);
     if (upvalue >= 0) {
@@ -566,7 +572,13 @@ class Compiler {
     const machine = this.#machine;
     const { name = '' } = of;
     return {
-      one: (frame) => machine.index(of.one(frame), key.one(frame), line, name),
+      one: combining(of, key, (table, field) => machine.index(table, field, line, name)).one,
+      assignAlone: (frame, one) => {
+        const table = of.one(frame);
+        const field = key.one(frame);
+        const value = one(frame);
+        machine.setIndex(of.isLocal ? of.one(frame) : table, key.isLocal ? key.one(frame) : field, value, line, name);
+      },
       assign: (frame, value) => machine.setIndex(of.one(frame), key.one(frame), value, line, name),
       target: (frame) => {
         const [table, field] = [of.one(frame), key.one(frame)];

@@ -75,7 +75,7 @@ class Lexer {
       if (blanks !== undefined) this.#line += blanks.split('\n').length - 1;
       else if (this.#source.startsWith('--', this.#at)) {
         this.#at += 2;
-        if (this.#longString('comment') === undefined) this.#match(/[^\n]*/y);
+        if (this.#longString('comment') === undefined) this.#match(/[^\r\n]*/y);
       } else return this.#at < this.#source.length;
     }
   }
@@ -138,8 +138,11 @@ class Lexer {
       if (Number(digits) > 255) this.#fail('escape sequence too large', before);
       return String.fromCharCode(Number(digits));
     }
+    if (this.#match(/\r\n?|\n\r?/y) !== undefined) {
+      this.#line++;
+      return '\n';
+    }
     const char = this.#source[this.#at++] ?? '';
-    if (char === '\n') this.#line++;
     return escapes[char] ?? char;
   }
 }

@@ -11,6 +11,7 @@ import {
   LuaError,
   type LuaFunction,
   LuaTable,
+  raise,
   toNumber,
   toText,
   typeOf,
@@ -262,7 +263,7 @@ export class Machine {
       case '%':
         return x - Math.floor(x / y) * y;
       default:
-        return x ** y;
+        return raise(x, y);
     }
   }
 

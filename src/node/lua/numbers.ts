@@ -1,7 +1,7 @@
 /** The libraries `math` and `bit`. */
 import { type Functions, integerAt, numberAt } from './arguments.js';
 import type { Machine } from './machine.js';
-import { BadArgument, LuaError, type LuaFunction, LuaTable, type Value } from './values.js';
+import { BadArgument, LuaError, type LuaFunction, LuaTable, raise, type Value } from './values.js';
 
 const largest = 2 ** 31 - 1;
 
@@ -71,7 +71,7 @@ const mathFunctions: Functions = {
   rad: ofOne((n) => n * (Math.PI / 180)),
   fmod: ofTwo((a, b) => a % b),
   mod: ofTwo((a, b) => a % b),
-  pow: ofTwo((a, b) => a ** b),
+  pow: ofTwo(raise),
   ldexp: ofTwo((n, power) => scaled(n, power | 0)),
   max: ofAll((a, b) => (b > a ? b : a)),
   min: ofAll((a, b) => (b < a ? b : a)),

@@ -29,7 +29,11 @@ export interface Expression {
   readonly assign?: (frame: Frame, value: Value) => void;
   /** The same in two steps: finds the field now, and stores the value later. */
   readonly target?: (frame: Frame) => (value: Value) => void;
+  /** The same for a statement that assigns nothing else. */
+  readonly assignAlone?: (frame: Frame, value: (frame: Frame) => Value) => void;
   readonly isConstant?: boolean;
+  /** A local of the running function. Lua reads it only when it uses it, so after a call beside it that changes it. */
+  readonly isLocal?: boolean;
   /** The function and the arguments of the call that this is. */
   readonly call?: (frame: Frame) => Call;
 }
@@ -42,6 +46,7 @@ export class Scope {
   readonly upvalues: { readonly name: string; readonly isLocal: boolean; readonly index: number }[] = [];
   /** Loops around what is compiled now. */
   loops = 0;
+  usesRest = false;
 
   constructor(outer: Scope | undefined, hasRest: boolean) {
     this.outer = outer;
@@ -75,8 +80,27 @@ export function calling(machine: Machine, call: (frame: Frame) => Call): Express
 }
 
 /** What says where comes before the value. */
-export function assignment({ target, assign }: Expression, { one }: Expression): Statement {
-  return target ? (frame) => void target(frame)(one(frame)) : (frame) => void assign!(frame, one(frame));
+export function assignment({ assignAlone, assign }: Expression, { one }: Expression): Statement {
+  return assignAlone ? (frame) => void assignAlone(frame, one) : (frame) => void assign!(frame, one(frame));
+}
+
+/** Combines the values of two expressions. */
+export function combining(left: Expression, right: Expression, combine: (a: Value, b: Value) => Value): Expression {
+  const [a, b] = [left.one, right.one];
+  if (!left.isLocal) return { one: (frame) => combine(a(frame), b(frame)) };
+  return {
+    one: (frame) => {
+      const second = b(frame);
+      return combine(a(frame), second);
+    },
+  };
+}
+
+/** The table `arg` of a function that takes `...` and does not use it. */
+export function argTable(rest: readonly Value[]): LuaTable {
+  const table = LuaTable.of(rest);
+  table.set('n', rest.length);
+  return table;
 }
 
 /** A part of a table's constructor. An element has no key. */

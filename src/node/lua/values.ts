@@ -81,6 +81,13 @@ export function toInteger(n: number): bigint {
   return Math.abs(n) < 2 ** 63 ? BigInt(Math.trunc(n)) : -(2n ** 63n);
 }
 
+/** As `pow` of C, where JavaScript differs: a base of 1 or -1, and the rounding of 10^-4 and the like. */
+export function raise(base: number, exponent: number): number {
+  if (base === 1 || (base === -1 && Math.abs(exponent) === Number.POSITIVE_INFINITY)) return 1;
+  const isReciprocal = exponent < 0 && Number.isInteger(base) && Number.isSafeInteger(base ** -exponent);
+  return isReciprocal && Number.isInteger(exponent) ? 1 / base ** -exponent : base ** exponent;
+}
+
 /** The number that a text shows in Lua; undefined: none. */
 export function toNumber(value: Value): number | undefined {
   if (typeof value === 'number') return value;
