@@ -87,15 +87,17 @@ function benchmark(at, pipeline) {
 
 // One load in two protocols
 
+const value = 'v'.repeat(valueBytes);
 const protocols = {
-  line: { encode: (...words) => `${words.join(' ')}\n`, linesOf: { SET: 1, GET: 1 } },
+  line: { encode: (...words) => `${words.join(' ')}\n`, replies: { SET: 'OK\n', GET: `"${value}"\n` } },
   RESP: {
     encode: (...words) => `*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`,
-    linesOf: { SET: 1, GET: 2 },
+    replies: { SET: '+OK\r\n', GET: `$${valueBytes}\r\n${value}\r\n` },
   },
 };
-
-const value = 'v'.repeat(valueBytes);
+/** The speed of a shared machine changes from second to second, so the protocols take many short turns. */
+const turnsInRound = 7;
+const warmUpMs = 100;
 const keyOf = (n) => `load:${n}`;
 
 /** Sets all keys of the load: a GET of a key that does not exist would have a shorter reply. */
@@ -113,38 +115,60 @@ function preload(at) {
 
 /**
  * Requests a second, and what the processes `pids` spend on one in µs of CPU time: each client sends the next ones when
- * it has all replies.
+ * it has all replies. Clients count bytes, which costs them the same in both protocols.
  */
-async function load(at, pids, name, command, pipeline) {
-  const { encode, linesOf } = protocols[name];
-  const key = () => keyOf(Math.floor(Math.random() * loadKeys));
-  const one = () => (command === 'SET' ? encode('SET', key(), value) : encode('GET', key()));
-  const batches = Array.from({ length: 1_000 }, () => Buffer.from(Array.from({ length: pipeline }, one).join('')));
-  let [done, next] = [0, 0];
+async function load(at, pids, { batches, replyBytes, pipeline }) {
+  let [done, next, isWrong] = [0, 0, false];
   const sockets = Array.from({ length: clients }, () => {
     const socket = connect({ port: at, host: '127.0.0.1', noDelay: true });
-    const send = () => socket.write(batches[next++ % batches.length]);
     let left = 0;
     const begin = () => {
-      left = pipeline * linesOf[command];
-      send();
+      left = pipeline * replyBytes;
+      socket.write(batches[next++ % batches.length]);
     };
     socket.once('connect', begin).on('data', (bytes) => {
-      for (let i = bytes.indexOf(10); i >= 0; i = bytes.indexOf(10, i + 1)) left--;
-      if (left > 0) return;
+      left -= bytes.length;
+      isWrong ||= left < 0;
+      if (left !== 0) return;
       done += pipeline;
       begin();
     });
     return socket;
   });
-  await wait(500);
+  await wait(warmUpMs);
   const [before, began, spent] = [done, performance.now(), cpuMicros(pids)];
-  await wait(seconds * 1_000);
+  await wait((seconds * 1_000) / 3);
   const requests = done - before;
   const rate = (requests * 1_000) / (performance.now() - began);
   const micros = (cpuMicros(pids) - spent) / requests;
   for (const socket of sockets) socket.destroy();
+  if (isWrong) throw new Error('a node answered the load with an error');
   return { rate, micros };
+}
+
+function workOf({ encode, replies }, command, pipeline) {
+  const key = () => keyOf(Math.floor(Math.random() * loadKeys));
+  const one = () => (command === 'SET' ? encode('SET', key(), value) : encode('GET', key()));
+  const batches = Array.from({ length: 1_000 }, () => Buffer.from(Array.from({ length: pipeline }, one).join('')));
+  return { batches, replyBytes: replies[command].length, pipeline };
+}
+
+/** One row of the table of protocols. The ratio is that of neighbouring turns: their median, and their middle half. */
+async function protocolRow(at, pids, command, pipeline) {
+  const sides = Object.values(protocols).map((each) => ({ work: workOf(each, command, pipeline), turns: [] }));
+  for (let turn = 0; turn < rounds * turnsInRound; turn++)
+    for (const { work, turns } of turn % 2 === 0 ? sides : sides.toReversed()) turns.push(await load(at, pids, work));
+  const [line, resp] = sides;
+  const ratios = resp.turns.map(({ rate }, i) => rate / line.turns[i].rate).toSorted((a, b) => a - b);
+  const [low, middle, high] = [1, 2, 3].map((quarter) => ratios[(quarter * ratios.length) >> 2].toFixed(2));
+  const name = `${command}, -P ${pipeline}`;
+  say(`${name}: both protocols`);
+  return [
+    name,
+    ...sides.map(({ turns }) => aSecond(median(turns.map(({ rate }) => rate)))),
+    `${middle} (${low} to ${high})`,
+    ...sides.map(({ turns }) => (pids.length > 0 ? `${median(turns.map(({ micros }) => micros)).toFixed(1)} µs` : '')),
+  ];
 }
 
 /** Measures in turn, and returns medians by the names of what was measured. */
@@ -198,31 +222,11 @@ async function main(folder, children) {
   ]);
   printTable([['', ...columns], ...rows]);
   await preload(servers.Distributed);
-  const kinds = ['SET', 'GET'].flatMap((command) => pipelines.map((pipeline) => [command, pipeline]));
-  const speed = await inTurn(
-    kinds.flatMap(([command, pipeline]) =>
-      Object.keys(protocols).map((name) => [
-        name,
-        async () => {
-          const { rate, micros } = await load(servers.Distributed, pids, name, command, pipeline);
-          const what = `${command}, -P ${pipeline}`;
-          return [
-            [what, rate],
-            [`${what}, CPU`, micros],
-          ];
-        },
-      ]),
-    ),
-  );
+  const table = [['', 'line', 'RESP', 'RESP : line', 'CPU, line', 'CPU, RESP']];
+  for (const command of ['SET', 'GET'])
+    for (const pipeline of pipelines) table.push(await protocolRow(servers.Distributed, pids, command, pipeline));
   process.stdout.write('\n');
-  const names = Object.keys(protocols);
-  const rowOf = (what) => [
-    what,
-    ...names.map((name) => aSecond(speed(what, name))),
-    ...names.map((name) => (pids.length > 0 ? `${speed(`${what}, CPU`, name).toFixed(1)} µs` : '')),
-  ];
-  const rowNames = kinds.map(([command, pipeline]) => `${command}, -P ${pipeline}`);
-  printTable([['', ...names, ...names.map((name) => `CPU, ${name}`)], ...rowNames.map(rowOf)]);
+  printTable(table);
 }
 
 const folder = mkdtempSync(join(tmpdir(), 'distributed-redis-'));

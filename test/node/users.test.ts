@@ -7,7 +7,7 @@ import type { SimClient } from '../../src/sim/client.js';
 import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
 import type { StoreOptions } from '../../src/store/store.js';
 import { WasmStore } from '../../src/store/wasm-store.js';
-import { overwrite, told } from '../support/snapshots.js';
+import { all, overwrite, told } from '../support/snapshots.js';
 
 /** Sends lines on one connection, one after the other. */
 async function talk(client: SimClient, ...lines: readonly string[]): Promise<(string | undefined)[]> {
@@ -162,6 +162,9 @@ describe('a cluster with users', () => {
       'ERR NOPERM this user has no permissions to access one of the keys used as arguments',
       'ERR EXECABORT Transaction discarded because of previous errors.',
     ]);
+    const pipeline = ['news:a', 'news:b', 'news:c', 'other', 'news:d'].map((channel) => `PUBLISH ${channel} 1`);
+    const isRefused = (await all(cluster, client, pipeline)).map((reply) => reply!.includes('NOPERM'));
+    expect(isRefused).toEqual([false, false, false, true, false]);
   });
 
   it('ends a subscriber that loses the commands of channels', async () => {

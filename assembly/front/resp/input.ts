@@ -3,7 +3,7 @@
  * lines (ingest.ts), a chunk is parsed in place, and only the rest is copied into the connection's own buffer. Of a
  * request that is skipped nothing is kept.
  */
-import { C_REQUEST, CAUSE_LATE, CAUSE_NONE, connFlags, connHold, connSet, IS_OVER } from '../conn';
+import { C_REQUEST, CAUSE_LATE, CAUSE_NONE, connFlags, connHold, connSet, IS_CONTROL, IS_OVER } from '../conn';
 import { count, F_INGESTED, F_PARSED } from '../front';
 import { outputBytes } from '../output';
 import { constant, constantNumber, constantWord } from '../place';
@@ -11,6 +11,7 @@ import { refuseRequest, runRequest, spoil } from '../redis/run';
 import { blockedCause } from '../turn';
 import { endWords, wordCount } from '../words';
 import { MSG_BAD_MARK } from './messages';
+import { morePublishes } from './publishes';
 import { splitRequest } from './split';
 import { MSG_VALUE_TOO_LONG } from '../messages';
 import { OWN } from '../../layout';
@@ -40,7 +41,7 @@ export function parseRequests(c: usize, p: usize, end: usize): usize {
         else {
           if (wordCount() > 0) cause = runRequest(c);
           if (cause == CAUSE_LATE) cause = refuseRequest(c);
-          if (cause == CAUSE_NONE) p = after;
+          if (cause == CAUSE_NONE) p = (connFlags(c) & IS_CONTROL) == 0 ? after : morePublishes(c, r, after, end);
         }
       }
       endWords();

@@ -26,6 +26,8 @@ export interface Connection {
   /** The client is in the program around this node. */
   readonly isEmbedded: boolean;
   client: Client | undefined;
+  /** Replies that the node is making. There are several for PUBLISH commands that arrived together. */
+  coming: (string | Promise<string>)[] | undefined;
   /** What the store has been told that the client may do. */
   rights: Rights | 'all' | 'none';
   /** They have changed since the node's last reply, so the command under way may have passed by the old ones. */
@@ -51,6 +53,7 @@ export function newConnection(socket: Socket, excess: boolean, isEmbedded = fals
     excess,
     isEmbedded,
     client: undefined,
+    coming: undefined,
     rights: 'all',
     hasNewRights: false,
     unknownBytes: 0,

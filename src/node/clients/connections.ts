@@ -561,7 +561,8 @@ export class Connections implements StoreSink {
 
   #answer(connection: Connection, { client, words }: Request): void {
     const reply = this.#host.redisReply(client, words);
-    if (typeof reply === 'string') this.#reply(connection, client, reply);
+    if (connection.coming) connection.coming.push(reply);
+    else if (typeof reply === 'string') this.#reply(connection, client, reply);
     else void this.#replyLater(connection, client, reply);
     for (const killed of this.#killed) {
       const other = this.#byClient.get(killed);
@@ -584,12 +585,16 @@ export class Connections implements StoreSink {
     if (connection.waiting > mostPushedBytes) this.#closeUnread(connection);
   }
 
-  async #replyLater(connection: Connection, client: Client, coming: Promise<string>): Promise<void> {
-    const reply = await coming.catch((error: Error) => error);
+  async #replyLater(connection: Connection, client: Client, first: Promise<string>): Promise<void> {
+    const coming = [first];
+    connection.coming = coming;
+    // The store hands out the commands that arrived together in one drain, which is over before `first` settles.
+    const replies = await first.then(() => Promise.all(coming)).catch((error: Error) => error);
+    connection.coming = undefined;
     this.#host.guardWith((of) => {
-      if (typeof reply !== 'string') throw reply;
+      if (!Array.isArray(replies)) throw replies;
       if (of.slot < 0 || of.ended) return;
-      this.#reply(of, client, reply);
+      this.#reply(of, client, replies.join(''));
       this.#host.wake();
     }, connection);
   }

@@ -15,6 +15,7 @@ import type { Client } from './clients.js';
 import type { Tools } from './listing.js';
 import { elementsIn, encode, Failure, mostReplyBytes, ok, Ready, type Reply, type Status, sizeOf } from './reply.js';
 import type { Watched } from './scripts/atomic.js';
+import { publishedTogether } from './scripts/attempt.js';
 import { Ended } from './scripts/lane.js';
 import { execTooLong, type Part } from './scripts/program.js';
 import { findScripts, scriptOf, transact } from './scripts/scripts.js';
@@ -53,10 +54,13 @@ export async function exec(
   let bytes = sizeOf(replies.map((reply) => reply ?? null));
   let pauseAt = bytes + bytesInRow;
   let text = `*${commands.length}\r\n`;
-  for (const [i, command] of commands.entries()) {
+  const ahead: Reply[] = [];
+  for (let i = 0; i < commands.length; i++) {
     const known = replies[i];
     // Even if the reply is too long already: the EXEC has taken effect, and so must its PUBLISH.
-    const reply = known === undefined ? await answer(command) : known;
+    if (known === undefined && ahead.length === 0)
+      ahead.push(...(await Promise.all(together(commands, i).map(answer))));
+    const reply = known === undefined ? ahead.shift()! : known;
     if (known === undefined) bytes += sizeOf(reply);
     // HELLO among them changes the version.
     if (bytes <= mostReplyBytes) text += encode(reply, client.version === 3);
@@ -65,6 +69,14 @@ export async function exec(
     pauseAt = bytes + bytesInRow;
   }
   return bytes > mostReplyBytes ? encode(execTooLong, false) : text;
+}
+
+/** The command at `first`; after a PUBLISH also those that follow it directly. */
+function together(commands: readonly Command[], first: number): readonly Command[] {
+  const isPublish = (at: number): boolean => at < commands.length && /^s?publish$/.test(nameOf(commands[at]!));
+  let end = first + 1;
+  while (end - first < publishedTogether && isPublish(end - 1) && isPublish(end)) end++;
+  return commands.slice(first, end);
 }
 
 function commandsIn(words: readonly string[]): readonly Command[] {

@@ -14,6 +14,7 @@ import { Peers, type PeersHost } from './peers.js';
 import { encode, Failure, Push, type Reply, Several } from './reply.js';
 import { type Handler, type Request, subcommandOf } from './subcommands.js';
 import type { Turns } from './turns.js';
+import { Window } from './window.js';
 
 /** Names are bytes as Latin-1 text. */
 type Subscribers = Map<string, Set<Client>>;
@@ -34,8 +35,17 @@ export interface PubSubHost extends PeersHost, AdministrationHost {
   runForMember(command: readonly string[]): Promise<string | 0>;
 }
 
+/**
+ * Most bytes of messages that are on their way to the other members. A link drops what does not fit in its queue
+ * (src/transport/queue.ts), where the log needs room too.
+ */
+const windowBytes = 4 * 1024 ** 2;
+/** What a message counts beside its channel and text. */
+const messageBytes = 1_024;
+
 export class PubSub {
   readonly peers: Peers;
+  readonly #window = new Window(windowBytes);
   readonly #host: PubSubHost;
   readonly #subscribers: Readonly<Record<Kind, Subscribers>> = {
     channel: new Map(),
@@ -98,10 +108,13 @@ export class PubSub {
 
   // Messages
 
-  async publish(kind: 'channel' | 'shard', name: string, message: string): Promise<number> {
-    const own = this.#deliver(kind, name, message);
-    const others = await this.peers.ask(['publish', kind, name, message]);
-    return others.reduce<number>((sum, count) => sum + Number(count), own);
+  /** Messages leave in the order of these calls. */
+  publish(kind: 'channel' | 'shard', name: string, message: string): Promise<number> {
+    return this.#window.run(messageBytes + name.length + message.length, async () => {
+      const own = this.#deliver(kind, name, message);
+      const others = await this.peers.ask(['publish', kind, name, message]);
+      return others.reduce<number>((sum, count) => sum + Number(count), own);
+    });
   }
 
   /** How many clients on all nodes would get a message now. */

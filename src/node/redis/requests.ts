@@ -2,7 +2,7 @@
  * The commands of RESP that the node answers, not the kernel: those about connections, the node and the cluster, and
  * some that read, compute and write (procedures.ts). The kernel has checked name and number of words against the
  * command table, and holds the connection until the answer is there. So these commands are answered in order, one at a
- * time, and may be slow.
+ * time, and may be slow. Only PUBLISH commands that follow each other come together.
  */
 import type { Node } from '../node.js';
 import { stranger } from '../users/users.js';

@@ -135,11 +135,15 @@ async function commit({ watched, hasTurn }: Attempt, done: Done, reads: Reads, t
   return outcomes.map(({ reply }) => reply);
 }
 
+/** So many messages share a round trip to the other members. */
+export const publishedTogether = 256;
+
 async function publishAll({ outcomes }: Done, tools: AtomicTools): Promise<void> {
-  for (const [i, message] of outcomes.flatMap(({ messages }) => messages).entries()) {
-    await tools.publish(message);
+  const all = outcomes.flatMap(({ messages }) => messages);
+  for (let at = 0; at < all.length; at += publishedTogether) {
     // A node without peers waits for nothing here, and would serve no other client meanwhile.
-    if (i % 1_000 === 999) await tools.ask(['PING']).catch(() => {});
+    if (at > 0) await tools.ask(['PING']).catch(() => {});
+    await Promise.all(all.slice(at, at + publishedTogether).map(tools.publish));
   }
 }
 
