@@ -90,8 +90,10 @@ export class Reader {
     this.#words = new DataView(buffer, desk, end);
     this.#ints = new Int32Array(buffer, desk, end >> 2);
     this.#user = new Int32Array(buffer, desk + this.#kernel.constant('D_THREAD'), 1);
-    if (Atomics.compareExchange(this.#user, 0, Desk.given, threadId + 1) !== Desk.given)
+    if (Atomics.compareExchange(this.#user, 0, Desk.given, threadId + 1) !== Desk.given) {
+      this.#checkRunning();
       throw new Error('this handle was used before; each reader needs a handle of its own from node.reader()');
+    }
   }
 
   /** Gives the handle back. The reader must not be used after that. */

@@ -340,6 +340,14 @@ describe('a reader of an embedded node', () => {
     expect(performance.now() - before).toBeLessThan(4_000);
   });
 
+  test('says that the node has stopped if that happened before its handle was used', async () => {
+    const node = await start();
+    const handle = await node.reader();
+    await node.stop();
+    expect(() => new Reader(handle)).toThrow(NotReadyError);
+    expect(() => new Reader(handle)).toThrow('the node has stopped');
+  });
+
   test('is refused beyond a number of them, and with what it cannot take', async () => {
     const node = await start();
     const reader = new Reader(await node.reader());

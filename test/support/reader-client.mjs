@@ -64,11 +64,11 @@ for (;;) {
   parentPort.postMessage('next');
   const [{ handle, revision, ends }] = await once(parentPort, 'message');
   if (ends) break;
-  if (handle) {
-    reader = new Reader(handle, { timeoutMs: 200 });
-    readers++;
-  }
   try {
+    if (handle) {
+      reader = new Reader(handle, { timeoutMs: 200 });
+      readers++;
+    }
     if (reader && revision !== undefined) await step({ revision, invoked });
   } catch (error) {
     // The node has ended: there is nothing to read, or it gets no new writes.
