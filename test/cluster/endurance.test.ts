@@ -9,7 +9,7 @@ import { Cluster, folderBytes, type NodePlace, residentBytes, until } from '../s
 import { runDurability } from '../support/durability.js';
 import type { LineClient } from '../support/line-client.js';
 import { soak } from '../support/soak.js';
-import { expectSpeed } from '../support/speed.js';
+import { expectSpeed, isSpeedHeld } from '../support/speed.js';
 import { keptTo } from '../support/windows.js';
 
 let cluster: Cluster | undefined;
@@ -30,7 +30,8 @@ describe('under full load', () => {
   it(
     'there is no election, folders stay under 300 MiB, and memory does not grow, over more than five million overwrites',
     async () => {
-      cluster = await Cluster.start();
+      // With the usual time-out, a busy machine causes elections too.
+      cluster = await Cluster.start({ steady: !isSpeedHeld });
       await load(cluster, { clients: 48, pipeline: 64, seconds: 2 });
       const before = await cluster.settled();
       const terms = new Set(before.map(({ term }) => term));

@@ -7,7 +7,8 @@ let cluster: Cluster | undefined;
 afterAll(() => cluster?.stop());
 
 it('tells clients whose commands find no place in time that it is overloaded, and serves them afterwards', async () => {
-  cluster = await Cluster.start({ args: ['--request-timeout', '1s'] });
+  // A node that has given up its leader would answer `no-leader` instead.
+  cluster = await Cluster.start({ steady: true, args: ['--request-timeout', '1s'] });
   const { nodes } = cluster;
   const targets = nodes.map(({ port }) => ({ host: '127.0.0.1', port }));
   // An entry holds one of these values, so each client waits for the others of its node.

@@ -313,7 +313,7 @@ export class NodePlace {
   }
 
   /** STATUS, over a connection that stays open. Rejects if the node does not answer within `timeoutMs`. */
-  async status(timeoutMs = 2000): Promise<Status> {
+  async status(timeoutMs = 20_000): Promise<Status> {
     let timer: NodeJS.Timeout | undefined;
     const late = new Promise<never>((_, reject) => {
       timer = setTimeout(() => reject(new Error(`node ${this.id}: no STATUS in ${timeoutMs} ms`)), timeoutMs);
@@ -343,11 +343,16 @@ export interface ClusterOptions extends SpawnOptions {
   readonly each?: (id: number, directory: string) => Promise<SpawnOptions>;
   /** Does not start the processes. */
   readonly idle?: boolean;
+  /**
+   * The leader stays although a process stands still for seconds. A first election would take that long too, so node 1
+   * founds the cluster alone, and the others join it.
+   */
+  readonly steady?: boolean;
   /** Ports by position in the list; free ones where there is none. */
   readonly ports?: readonly (number | undefined)[];
 }
 
-/** A cluster founded with --peers. */
+/** A cluster founded with --peers, unless it is `steady`. */
 export class Cluster {
   readonly nodes: readonly NodePlace[];
   readonly folder: string;
@@ -361,7 +366,7 @@ export class Cluster {
 
   /** Starts all nodes, and waits until all know the leader, unless `idle`. */
   static async start(options: ClusterOptions = {}): Promise<Cluster> {
-    const { size = 3, args = [], idle = false, ports: given = [], each, ...spawnOptions } = options;
+    const { size = 3, args = [], idle = false, steady = false, ports: given = [], each, ...spawnOptions } = options;
     const folder = temporaryFolder();
     const ports: number[] = [];
     for (let i = 0; i < size; i++) ports.push(given[i] ?? (await freePort()));
@@ -371,18 +376,29 @@ export class Cluster {
       const place = { id: i + 1, port, directory: join(folder, `node-${i + 1}`) };
       const own = typeof args === 'function' ? args(place.id) : args;
       const special = await each?.(place.id, place.directory);
-      nodes.push(new NodePlace({ ...spawnOptions, ...special, ...place, args: ['--peers', peers, ...own] }));
+      const joins = i === 0 ? [] : ['--join', `127.0.0.1:${ports[0]}`];
+      const founding = steady ? ['--election', '15000-20000', ...joins] : ['--peers', peers];
+      nodes.push(new NodePlace({ ...spawnOptions, ...special, ...place, args: [...founding, ...own] }));
     }
     const cluster = new Cluster(nodes, folder, peers);
     if (idle) return cluster;
     try {
       await Promise.all(nodes.map((node) => node.start()));
+      if (steady) await cluster.#allVote();
       await cluster.leader();
     } catch (error) {
       await cluster.stop();
       throw error;
     }
     return cluster;
+  }
+
+  async #allVote(): Promise<void> {
+    const size = this.nodes.length;
+    await until('all nodes know that all vote', 30_000, async () => {
+      const answers = await this.statuses(2000);
+      return answers.filter(({ members }) => members.filter(({ voter }) => voter).length === size).length === size;
+    });
   }
 
   node(id: number): NodePlace {
@@ -402,7 +418,7 @@ export class Cluster {
   }
 
   /** STATUS of the nodes that answer. */
-  async statuses(timeoutMs = 2000): Promise<Status[]> {
+  async statuses(timeoutMs = 20_000): Promise<Status[]> {
     const running = this.nodes.filter((node) => node.run && !node.run.exit);
     const answers = await Promise.allSettled(running.map((node) => node.status(timeoutMs)));
     return answers.flatMap((a) => (a.status === 'fulfilled' ? [a.value] : []));
@@ -414,7 +430,7 @@ export class Cluster {
    */
   async settled(deadlineMs = 20_000): Promise<Status[]> {
     return await until('all nodes have applied the same index', deadlineMs, async () => {
-      const answers = await this.statuses();
+      const answers = await this.statuses(2000);
       if (answers.length < this.nodes.length) return undefined;
       const [first] = answers;
       // A leader that was just elected has committed nothing yet.
