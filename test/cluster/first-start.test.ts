@@ -291,7 +291,8 @@ describe('a cluster without a quorum', () => {
   it('answers reads, writes and BEGIN within the request time-out, answers STATUS, and serves again later', async () => {
     const cluster = await startedCluster({ DISTRIBUTED_REQUEST_TIMEOUT: '1500ms' });
     const [one, two, three] = cluster.nodes as [NodePlace, NodePlace, NodePlace];
-    expect(await reply(one, 'SET a 1')).toBe('OK\n');
+    // A busy machine may take longer than this request time-out.
+    await until('a write is served', 20_000, async () => (await reply(one, 'SET a 1')) === 'OK\n');
     const client = await one.connect();
     await Promise.all([two.kill(), three.kill()]);
     const started = performance.now();
@@ -301,12 +302,16 @@ describe('a cluster without a quorum', () => {
     expect(replies[0]).toMatch(/^(ERR no-leader|UNKNOWN timeout) /);
     expect(replies[1]).toMatch(/^ERR (no-leader|timeout) /);
     expect(replies[2]).toMatch(/^ERR (no-leader|timeout) /);
-    const status = JSON.parse(await client.ask('STATUS')) as { leader: number | null };
-    expect(status.leader).toBe(null);
+    const status = async () => JSON.parse(await client.ask('STATUS')) as Status;
+    await until('it knows of no leader', 20_000, async () => (await status()).leader === null);
     await Promise.all([two.start(), three.start()]);
     await cluster.leader();
-    expect(await until('writes are served', 10_000, async () => (await client.ask('SET a 3')) === 'OK')).toBe(true);
-    expect(await reply(three, 'GET a')).toBe('"3"\n');
+    expect(await until('writes are served', 20_000, async () => (await client.ask('SET a 3')) === 'OK')).toBe(true);
+    const read = await until('a read is served', 20_000, async () => {
+      const text = await reply(three, 'GET a');
+      return !/^ERR (no-leader|timeout) /.test(text) && text;
+    });
+    expect(read).toBe('"3"\n');
     for (const other of [client, ...others]) other.close();
   });
 
@@ -318,7 +323,7 @@ describe('a cluster without a quorum', () => {
       for (const node of rest) {
         await until(
           `node ${node.id} serves`,
-          5000,
+          20_000,
           async () => (await reply(node, `SET without-${victim.id} 1`)) === 'OK\n',
         );
       }

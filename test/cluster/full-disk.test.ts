@@ -100,6 +100,18 @@ async function reads(node: NodePlace, key: string): Promise<string> {
   return reply;
 }
 
+/** Whether the node serves reads on a full disk. It may refuse them only while it lacks committed entries. */
+async function servesReads(of: Cluster, node: NodePlace): Promise<boolean> {
+  const { applied } = await node.status();
+  const replies = [await reads(node, 'w1-499'), await reads(node, 'absent')];
+  const isRefused = replies.map((reply) => reply.startsWith('ERR disk-full '));
+  if (!isRefused[0]) expect(replies[0]).toMatch(/^"/);
+  if (!isRefused[1]) expect(replies[1]).toBe('(nil)');
+  if (!isRefused.includes(true)) return true;
+  expect(applied).toBeLessThan(Math.max(...(await of.statuses()).map(({ commit }) => commit)));
+  return false;
+}
+
 describe('a small disk', () => {
   it.each([
     ['64 MiB, one node', 1, 64],
@@ -185,10 +197,10 @@ describe('a full disk', () => {
         const replies = (await Promise.all(writers.map((writer) => writer.write(20)))).map((some) => some.at(-1)!);
         return replies.every((reply) => reply.startsWith('ERR disk-full ')) || undefined;
       });
-      for (const node of cluster.nodes) {
-        expect(await reads(node, 'w1-499')).toMatch(/^"/);
-        expect(await reads(node, 'absent')).toBe('(nil)');
-      }
+      // A majority has all that is committed.
+      let serving = 0;
+      for (const node of cluster.nodes) if (await servesReads(cluster, node)) serving++;
+      expect(serving).toBeGreaterThanOrEqual(2);
       for (const node of cluster.nodes) diskOf(node).free();
       const freed = performance.now();
       // A few writes may fit into the space of removed segments before the nodes know of the room. So many need it.

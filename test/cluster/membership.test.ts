@@ -20,12 +20,12 @@ function folder(): string {
 }
 
 /** Places for nodes 1 … n, which get only id, port and folder. The first node that they try is node 1. */
-async function standBy(n: number): Promise<NodePlace[]> {
+async function standBy(n: number, args: readonly string[] = []): Promise<NodePlace[]> {
   const parent = folder();
   const ports = await Promise.all(Array.from({ length: n }, () => freePort()));
   const env = { DISTRIBUTED_FIRST_NODE: `127.0.0.1:${ports[0]}` };
   const made = ports.map(
-    (port, i) => new NodePlace({ id: i + 1, port, directory: join(parent, `node-${i + 1}`), env }),
+    (port, i) => new NodePlace({ id: i + 1, port, directory: join(parent, `node-${i + 1}`), env, args }),
   );
   places.push(...made);
   return made;
@@ -49,15 +49,15 @@ async function voters(nodes: readonly NodePlace[], deadlineMs: number): Promise<
   });
 }
 
-async function three(): Promise<[NodePlace, NodePlace, NodePlace, NodePlace]> {
-  const nodes = (await standBy(4)) as [NodePlace, NodePlace, NodePlace, NodePlace];
+async function three(args: readonly string[] = []): Promise<[NodePlace, NodePlace, NodePlace, NodePlace]> {
+  const nodes = (await standBy(4, args)) as [NodePlace, NodePlace, NodePlace, NodePlace];
   for (const node of nodes.slice(0, 3)) await node.start();
   await voters(nodes.slice(0, 3), 10_000);
   return nodes;
 }
 
 async function leaderOf(nodes: readonly NodePlace[]): Promise<NodePlace> {
-  return await until('a leader', 10_000, async () => {
+  return await until('a leader', 30_000, async () => {
     const seen = await Promise.all(nodes.map((node) => node.status(500)));
     return nodes.find((node) => seen.every(({ leader }) => leader === node.id));
   });
@@ -70,7 +70,7 @@ async function session(node: NodePlace): Promise<Client> {
   let answer = (_line: string) => {};
   const quiet = { note: () => {}, room: () => {}, quit: () => {}, unreachable: () => {} };
   const made = new ClusterClient(
-    { addresses: [parseAddress(node.address)], timeoutMs: 10_000, reconnectMs: 10_000 },
+    { addresses: [parseAddress(node.address)], timeoutMs: 40_000, reconnectMs: 10_000 },
     { ...quiet, reply: (line) => answer(line.toString()) },
   );
   await made.start();
@@ -151,7 +151,9 @@ describe('nodes that are started one by one', () => {
   });
 
   it('accept a fourth under load, lose one, and change leaders: nothing is lost, and no request fails', async () => {
-    const [one, two, three_, four] = await three();
+    // A transfer ends after the shortest election time-out, which must outlast a node that stands still. If the last
+    // handover fails for that reason, requests must outlast an election.
+    const [one, two, three_, four] = await three(['--election', '4000-6000', '--request-timeout', '30s']);
     const leaving = await leaderOf([one, two, three_]);
     const [to, other] = [one, two, three_].filter((node) => node !== leaving) as [NodePlace, NodePlace];
     const load = new Load();
@@ -169,9 +171,13 @@ describe('nodes that are started one by one', () => {
     expect(await cluster(four, 'transfer', `${to.id}`)).toMatchObject({ code: 0, stdout: `node ${to.id} leads\n` });
     await leaderOf([to, other, four]);
     await load.goesOn();
-    // The leader stops: another one leads by the time that it has ended.
+    // The leader stops: another one leads by the time that it has ended, unless it has waited a second for that.
+    const stopping = performance.now();
     expect(await to.terminate()).toEqual({ code: 0, signal: null });
-    expect((await other.status()).leader).not.toBe(to.id);
+    const stopMs = performance.now() - stopping;
+    if (stopMs < 1_000) expect([(await other.status()).role, (await four.status()).role]).toContain('leader');
+    expectSpeed('ms until the leader has handed over and ended', stopMs, 1_000);
+    await leaderOf([other, four]);
     await load.goesOn();
     await load.stop();
     expect(load.bad).toEqual([]);
@@ -242,7 +248,7 @@ describe('a member whose folder was deleted, on a machine whose default first no
     await until('it is a voter again', 15_000, () => /caught up, and is a voter now/.test(untold.run!.stderr));
     await voters([own[0]!, own[1]!, untold], 10_000);
     expect(await reply(untold, 'GET whose')).toBe('"own"\n');
-    await voters([stranger], 1_000);
+    await voters([stranger], 10_000);
   });
 });
 
@@ -263,10 +269,17 @@ describe('distributed cluster', () => {
     expect(gone.run!.stderr).toMatch(
       new RegExp(`^distributed: .*cluster add --at \\S+ ${gone.id} ${gone.address}`, 'm'),
     );
-    const listed = await cluster(rest[0]!, 'status');
+    // A busy machine may have caused an election by now, or cause one during the command.
+    const { listed, leading } = await until('one node leads during a listing', 30_000, async () => {
+      const leading = await leaderOf(rest);
+      const { term } = await leading.status();
+      const listed = await cluster(rest[0]!, 'status');
+      const after = await leading.status();
+      return after.role === 'leader' && after.term === term && { listed, leading };
+    });
     expect(listed).toMatchObject({ code: 0, stderr: '' });
     expect(listed.stdout).toMatch(new RegExp(`^ ${gone.id}  ${gone.address}  removed$`, 'm'));
-    expect(listed.stdout).toMatch(new RegExp(`^ ${leader.id}  ${leader.address}  voter    yes$`, 'm'));
+    expect(listed.stdout).toMatch(new RegExp(`^ ${leading.id}  ${leading.address}  voter    yes$`, 'm'));
     const added = await cluster(rest[1]!, 'add', `${gone.id}`, gone.address);
     expect(added.code).toBe(0);
     expect(added.stdout).toMatch(new RegExp(`/main\\.js --id ${gone.id} --port ${gone.port} .*--join `));

@@ -1,11 +1,12 @@
 /** After a restart of their node, all clients log in at the same moment, while others try passwords. */
 import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
 import { connect, createSecureContext, type TLSSocket } from 'node:tls';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import '../support/encrypted.js';
 import { sendAcl } from '../../src/cli/user.js';
 import { Cluster, type NodePlace } from '../support/cluster.js';
-import { expectSpeed } from '../support/speed.js';
+import { expectSpeed, isSpeedHeld } from '../support/speed.js';
 
 const users = Array.from({ length: 20 }, (_, i) => ({ name: `user${i}`, password: `password ${i}` }));
 const crowd = 1_000;
@@ -36,20 +37,36 @@ afterAll(async () => {
   await cluster?.stop();
 });
 
-/** Connects, sends lines, and passes each reply on. */
-function open(line: string, localAddress: string, answered: (reply: string, socket: TLSSocket) => void): void {
-  const to = { host: '127.0.0.1', port: node.port, localAddress, ...options };
-  const socket = connect(to, () => socket.write(line));
-  sockets.push(socket);
-  socket.setEncoding('utf8').on('data', (reply: string) => answered(reply, socket));
-  socket.on('error', (error) => answered(error.message, socket));
+/**
+ * Opens a connection from each address. On a busy machine, all handshakes at once may take longer than the node allows
+ * for one. So unless speed is held, it completes them a hundred at a time, and only the log-ins come at once.
+ */
+async function open(localAddresses: readonly string[]): Promise<TLSSocket[]> {
+  const opened: TLSSocket[] = [];
+  for (let at = 0; at < localAddresses.length; at += 100) {
+    const some = localAddresses.slice(at, at + 100).map((localAddress) => {
+      const to = { host: '127.0.0.1', port: node.port, localAddress, ...options };
+      return connect(to);
+    });
+    opened.push(...some);
+    sockets.push(...some);
+    if (!isSpeedHeld) await Promise.all(some.map((socket) => once(socket, 'secureConnect')));
+  }
+  return opened;
+}
+
+/** Sends a line, and passes each reply on. */
+function send(socket: TLSSocket, line: string, answered: (reply: string) => void): void {
+  socket.setEncoding('utf8').on('data', answered);
+  socket.on('error', (error) => answered(error.message));
+  socket.write(line);
 }
 
 /** Tries one password after the other. */
-function steal(name: string, from: string): void {
+function steal(socket: TLSSocket, name: string): void {
   let tries = 0;
   const next = (): string => `AUTH ${name} "wrong ${++tries}"\n`;
-  open(next(), from, (_, socket) => void (socket.writable && socket.write(next())));
+  send(socket, next(), () => void (socket.writable && socket.write(next())));
 }
 
 it.each([
@@ -61,15 +78,18 @@ it.each([
   await node.start();
   await cluster.settled();
   // Half of them come from the address of the clients, the others try the passwords of the clients.
-  for (let i = 0; i < thieves; i++) {
-    steal('other', '127.0.0.1');
-    steal(users[i % users.length]!.name, '127.0.0.2');
-  }
+  const near = await open(Array(thieves).fill('127.0.0.1'));
+  const far = await open(Array(thieves).fill('127.0.0.2'));
   const began = performance.now();
+  const clients = await open(Array(crowd).fill('127.0.0.1'));
+  for (let i = 0; i < thieves; i++) {
+    steal(near[i]!, 'other');
+    steal(far[i]!, users[i % users.length]!.name);
+  }
   const replies = await Promise.all(
-    Array.from({ length: crowd }, (_, i) => {
+    clients.map((socket, i) => {
       const line = `AUTH ${users[i % users.length]!.name} "${secretOf(i)}"\n`;
-      return new Promise<string>((resolve) => open(line, '127.0.0.1', resolve));
+      return new Promise<string>((resolve) => send(socket, line, resolve));
     }),
   );
   const ms = Math.round(performance.now() - began);

@@ -1,13 +1,13 @@
 /**
- * `nc -q1`: sends its input, then FIN, prints what it receives, and ends when the other side has closed or a second
- * after the end of the input. Uses the system's own program if that knows `-q`, otherwise a socket.
+ * `nc -N`: sends its input, then FIN, prints what it receives, and ends when the other side has closed. Uses the
+ * system's own program if that knows `-N`, otherwise a socket.
  */
 import { spawn, spawnSync } from 'node:child_process';
-import { dial } from './line-client.js';
+import { exchange } from './line-client.js';
 
 const isInstalled = (): boolean => {
   const { stdout, stderr } = spawnSync('nc', ['-h'], { encoding: 'utf8', input: '' });
-  return /^\s+-q\b/m.test(`${stdout ?? ''}${stderr ?? ''}`);
+  return /^\s+-N\s+Shutdown/m.test(`${stdout ?? ''}${stderr ?? ''}`);
 };
 
 export function netcat(port: number, input: string): Promise<string> {
@@ -16,7 +16,7 @@ export function netcat(port: number, input: string): Promise<string> {
 
 function bySystem(port: number, input: string): Promise<string> {
   return new Promise((resolve, reject) => {
-    const child = spawn('nc', ['-q1', '127.0.0.1', String(port)], { stdio: ['pipe', 'pipe', 'inherit'] });
+    const child = spawn('nc', ['-N', '127.0.0.1', String(port)], { stdio: ['pipe', 'pipe', 'inherit'] });
     let text = '';
     child.stdout.setEncoding('utf8').on('data', (chunk: string) => {
       text += chunk;
@@ -27,16 +27,8 @@ function bySystem(port: number, input: string): Promise<string> {
   });
 }
 
-function bySocket(port: number, input: string): Promise<string> {
-  return new Promise((resolve, reject) => {
-    const { socket } = dial(port, true);
-    let text = '';
-    socket.setEncoding('utf8').on('data', (chunk: string) => {
-      text += chunk;
-    });
-    socket.once('error', reject);
-    socket.once('end', () => socket.destroy());
-    socket.once('close', () => resolve(text));
-    socket.end(input, () => setTimeout(() => socket.destroy(), 1000).unref());
-  });
+async function bySocket(port: number, input: string): Promise<string> {
+  const { text, endedByServer } = await exchange(port, [input]);
+  if (!endedByServer) throw new Error(`the node has not closed the connection after ${JSON.stringify(text)}`);
+  return text;
 }
