@@ -48,7 +48,9 @@ it("Keyv's own tests", async () => {
     '.deleteMany([keys]) with nonexistent keys resolves to false',
     'value can be BigInt using other serializer/deserializer',
   ];
-  expect(await printedBy('keyv-suite.mjs')).toEqual({ count: 42, failed });
+  const { late, ...result } = (await printedBy('keyv-suite.mjs')) as { late: string[] };
+  expect(result).toEqual({ count: 42, failed });
+  expectSpeed('tests of Keyv that failed after a delay', late.length, 0.5);
 });
 
 it("connect-redis' and redlock's own tests", async () => {
@@ -59,7 +61,9 @@ it("connect-redis' and redlock's own tests", async () => {
 });
 
 it('100 clients share one key of a limiter, with plain writes beside them', async () => {
-  expectSpeed('p99, ms', Number(await printedBy('limiter.mjs')), 250);
+  const { p99Ms, unknown } = (await printedBy('limiter.mjs')) as { p99Ms: number; unknown: number };
+  expectSpeed('p99, ms', p99Ms, 250);
+  expectSpeed('additions with an unknown outcome', unknown, 0.5);
 });
 
 it.each(['1', '32'])('redis-benchmark -P %s, and redis-cli', async (depth) => {

@@ -3,6 +3,7 @@
  * `differences.txt` lists the cases in which they are not, and why. The list only shrinks: a listed case whose replies
  * are equal fails the test too.
  */
+import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { Cluster } from '../support/cluster.js';
 import type { LineClient } from '../support/line-client.js';
@@ -16,7 +17,13 @@ let client: LineClient;
 let server: Server;
 
 beforeAll(async () => {
-  cluster = await Cluster.start({ size: 1, args: ['--memory-limit', `${settings.maxmemory / 1024 ** 2}MiB`] });
+  // Some recorded times to live are right for less than half a second.
+  const nodeArgs = ['--import', fileURLToPath(new URL('../support/slow-clock.mjs', import.meta.url))];
+  cluster = await Cluster.start({
+    size: 1,
+    nodeArgs,
+    args: ['--memory-limit', `${settings.maxmemory / 1024 ** 2}MiB`],
+  });
   await allCommands(cluster.nodes[0]!);
   client = await cluster.nodes[0]!.connect();
   server = { port: cluster.nodes[0]!.port, empty };
