@@ -35,10 +35,18 @@ describe('the name by which messages call the program', () => {
 });
 
 describe('commands in messages', () => {
-  const { argv } = process;
+  const { argv, channel } = process;
+  const setChannel = (value: unknown) => Object.defineProperty(process, 'channel', { value, configurable: true });
+  // Later files of this worker share the module, and expect the plain name.
   afterEach(() => {
+    process.argv = ['node', 'distributed'];
+    setChannel(undefined);
+    noteCall();
+    noteCluster([]);
+    setChannel(channel);
     process.argv = argv;
     vi.restoreAllMocks();
+    expect(asCalled('distributed cluster status')).toBe('distributed cluster status');
   });
 
   it('name a node of the cluster, unless one is at a usual address', () => {
@@ -54,13 +62,12 @@ describe('commands in messages', () => {
   it('are written as the user calls the program, except under a supervisor', () => {
     const text = 'invite it with: distributed cluster add 4 10.0.0.4:8080';
     process.argv = ['node', '/srv/node_modules/.bin/distributed'];
-    const { channel } = process;
-    Object.defineProperty(process, 'channel', { value: {}, configurable: true });
+    setChannel({});
     noteCall();
     expect(asCalled(text)).toBe(text);
-    Object.defineProperty(process, 'channel', { value: undefined, configurable: true });
+    setChannel(undefined);
     noteCall();
-    Object.defineProperty(process, 'channel', { value: channel, configurable: true });
+    setChannel(channel);
     expect(asCalled(text)).toBe('invite it with: npx distributed cluster add 4 10.0.0.4:8080');
     expect(asCalled('make one with: distributed cert ca')).toBe('make one with: npx distributed cert ca');
     for (const other of [

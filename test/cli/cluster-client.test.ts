@@ -8,6 +8,7 @@ import { FakeNode, type FakeState } from './fake-node.js';
 const nodes: FakeNode[] = [];
 const sessions: ClusterClient[] = [];
 afterEach(() => {
+  vi.useRealTimers();
   for (const session of sessions.splice(0)) session.close();
   for (const node of nodes.splice(0)) node.kill();
 });
@@ -252,6 +253,8 @@ describe('the CLI’s connection to a cluster', () => {
   });
 
   it('does not wait for ever for a silent node', async () => {
+    // Only the silence takes time, so that a busy machine makes no other node look silent.
+    vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval', 'performance'] });
     const { members } = await fakes(2);
     const { send, answered, session, replies } = await talk([members[0]!.address], 300);
     send('SET z 0');
@@ -259,6 +262,8 @@ describe('the CLI’s connection to a cluster', () => {
     replies.length = 0;
     members[0]!.script = () => 'silent';
     send('GET a', 'SET a 1');
+    await until('the node has the read', 10_000, () => members[0]!.received.some((line) => line.endsWith('GET a')));
+    vi.advanceTimersByTime(450);
     await answered();
     expect(replies[0]).toBe('(nil)');
     expect(replies[1]).toMatch(/^UNKNOWN disconnected /);

@@ -4,6 +4,7 @@
  */
 import { createServer, type Server, Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
+import { freePort } from '../support/cluster.js';
 
 export interface FakeState {
   readonly map: Map<string, string>;
@@ -48,14 +49,13 @@ export class FakeNode {
   }
 
   /** Listens, on the same port as before if there was one. */
-  start(): Promise<this> {
+  async start(): Promise<this> {
+    // A port that the system chooses could go to another process while this node is down.
+    this.port ||= await freePort();
     this.#server = createServer({ allowHalfOpen: true }, (socket) => this.serve(socket));
     return new Promise((resolve, reject) => {
       this.#server!.once('error', reject);
-      this.#server!.listen(this.port, '127.0.0.1', () => {
-        this.port = (this.#server!.address() as { port: number }).port;
-        resolve(this);
-      });
+      this.#server!.listen(this.port, '127.0.0.1', () => resolve(this));
     });
   }
 

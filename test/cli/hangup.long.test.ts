@@ -49,9 +49,16 @@ function background(args: readonly string[], here: string, how: (command: string
   return terminal;
 }
 
+/** The shell may write these after the job is ready. Until then they would read as 0, which means all of this group. */
+const pidsIn = (here: string): Promise<{ job: number; shell: number }> =>
+  until('the shell has written the pids', 20_000, () => {
+    const found = /^(\d+) (\d+)\n$/.exec(read(join(here, 'pids')));
+    return found !== null && { job: Number(found[1]), shell: Number(found[2]) };
+  });
+
 /** Closes the terminal. Resolves when its shell has ended, and has thereby sent the last SIGHUP. */
 async function close(terminal: PseudoTerminal, here: string): Promise<void> {
-  const shell = Number(read(join(here, 'pids')).split(' ')[1]);
+  const { shell } = await pidsIn(here);
   await terminal.kill();
   await until('the shell has gone', 10_000, () => !isAlive(shell));
 }
@@ -67,9 +74,9 @@ describe('when the terminal closes', () => {
     await close(terminal, here);
     // By the second of these a program that stops would have closed its port.
     for (let i = 0; i < 3; i++) expect((await exchange(port, ['PING\n'])).text).toBe('PONG\n');
-    const pid = Number(read(join(here, 'pids')).split(' ')[0]);
-    process.kill(pid, 'SIGTERM');
-    await until('it has stopped', 15_000, () => !isAlive(pid));
+    const { job } = await pidsIn(here);
+    process.kill(job, 'SIGTERM');
+    await until('it has stopped', 15_000, () => !isAlive(job));
   });
 
   it('a CLI that nohup started continues its work', async () => {
@@ -92,8 +99,8 @@ describe('when the terminal closes', () => {
     const port = await freePort();
     const terminal = background(['--port', `${port}`, '--data-dir', join(here, 'data')], here, (job) => job);
     await until('it is ready', 20_000, () => terminal.screen.includes(` ready on 127.0.0.1:${port}`));
-    const pid = Number(read(join(here, 'pids')).split(' ')[0]);
+    const { job } = await pidsIn(here);
     await close(terminal, here);
-    await until('it has ended', 15_000, () => !isAlive(pid));
+    await until('it has ended', 15_000, () => !isAlive(job));
   });
 });

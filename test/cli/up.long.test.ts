@@ -194,7 +194,8 @@ describe('distributed up', () => {
       until('it serves', 15_000, async () => (await ask(at, `SET a ${value}\n`)) === 'OK\n');
     const first = start(here.args);
     await ready(first, here.ports);
-    await serves(port, 'old');
+    // A node that has not served yet may have no record of the founding.
+    for (const at of here.ports) await serves(at, 'old');
     await stop(first);
     renameSync(folder, `${folder}-lost`);
     const alone = start(['--port', `${port}`, '--data-dir', folder]);
@@ -226,6 +227,8 @@ describe('distributed up', () => {
     const first = start(here.args);
     await ready(first, here.ports);
     await until('it takes writes', 15_000, async () => (await ask(here.ports[0]!, 'SET a old\n')) === 'OK\n');
+    // A node that has not served yet may have no record of the founding.
+    for (const port of here.ports) await serves(port, '"old"');
     await stop(first);
     removeFolder(folder);
     const apart = start(['--port', `${here.ports[0]}`, '--data-dir', folder]);
@@ -422,8 +425,10 @@ describe('distributed up', () => {
     const terminal = new PseudoTerminal(here.args, { DISTRIBUTED_HISTORY: '' });
     ended.push(() => terminal.kill());
     await until('it says so', 30_000, () => terminal.output.includes('no leader: 1 of 3 voters are here, and 2 are'));
-    for (const id of [2, 3])
-      expect(terminal.output).toMatch(new RegExp(`node ${id}: \\S+ warn  the data folder is new, but`));
+    for (const id of [2, 3]) {
+      const warning = new RegExp(`node ${id}: \\S+ warn  the data folder is new, but`);
+      await until(`node ${id} says that its folder is new`, 30_000, () => warning.test(terminal.output));
+    }
     expect(terminal.output).not.toMatch(/refused by|is ignored/);
     terminal.type('\x04');
     expect(await terminal.exited).toBe(0);

@@ -1,8 +1,9 @@
 /** Users as an operator meets them: the commands, on a real cluster with TLS. */
-import { copyFileSync, mkdirSync, renameSync, utimesSync, writeFileSync } from 'node:fs';
+import { copyFileSync, mkdirSync, readFileSync, renameSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { Client } from '../../src/client/client.js';
+import { askCluster } from '../../src/client/cluster.js';
 import { Cluster, removeFolder, runProgram, temporaryFolder, until } from '../support/cluster.js';
 import { PseudoTerminal } from './pseudo-terminal.js';
 
@@ -22,6 +23,12 @@ beforeAll(async () => {
   cluster = await Cluster.start({ idle: true, args: (id) => flagsOf(`node-${id}`) });
   await Promise.all(cluster.nodes.map((node) => node.start()));
   [first, second] = cluster.nodes.map(({ address }) => address) as [string, string];
+  // Node 1 gets the changes of users, and needs a leader and its links to both others for them.
+  const via = { host: '127.0.0.1', port: cluster.node(1).port, tls: { ca: readFileSync(at('ca.pem')) } };
+  for (const { id } of cluster.nodes)
+    await until(`node 1 hears that node ${id} has a leader`, 30_000, async () => {
+      return !(await askCluster([via], { request: 'report', id }, 0)).isNull('leader');
+    });
 });
 afterAll(async () => {
   await cluster?.stop();
@@ -90,7 +97,6 @@ it('are made on the machine of a node, and log in from elsewhere', async () => {
 });
 
 it('log in from programs', async () => {
-  const { readFileSync } = await import('node:fs');
   const port = Number(second.split(':')[1]);
   const address = { host: '127.0.0.1', port, tls: { ca: readFileSync(at('ca.pem')) }, user: 'app' };
   const client = await Client.connect({ ...address, password: 'secret' });
@@ -135,9 +141,13 @@ it('get a password on a terminal when it was typed twice', async () => {
 });
 
 it('are not needed for status and cluster on the machine of a node', async () => {
-  const status = await here(['status', first]);
-  expect(status).toMatchObject({ code: 0, stderr: '' });
-  expect(status.stdout.match(/leader|follower/g)).toHaveLength(4);
+  // On a busy machine a member may answer too late for the command, or an election may be under way.
+  await until('status shows a leader and two followers', 30_000, async () => {
+    const status = await here(['status', first]);
+    expect(status).toMatchObject({ code: 0, stderr: '' });
+    expect(status.stdout.match(/leader|follower/g)).toHaveLength(4);
+    return true;
+  });
   expect(await here(['cluster', 'memory-limit', '1GiB', '--at', first])).toMatchObject({ code: 0 });
   const elsewhere = await runProgram(['cluster', 'memory-limit', '2GiB', '--at', first, '--tls-ca', at('ca.pem')]);
   expect(elsewhere).toMatchObject({ code: 1, stderr: expect.stringContaining('log in first') });

@@ -153,7 +153,8 @@ class SlowNode extends FakeNode {
       owed += String(data).split('\n').length - 1;
     });
     const timer = setInterval(() => {
-      if (owed > 0) stream.write('PONG\n');
+      if (owed === 0) return;
+      stream.write('PONG\n');
       owed--;
     }, 50);
     stream.once('close', () => clearInterval(timer));

@@ -57,6 +57,9 @@ async function blocked(node: EmbeddedNode, revision: number, isInside: boolean, 
 const write = (client: Client, key: string, value: Buffer | string): Promise<boolean> =>
   until(`${key} is written`, 60_000, () => client.set(key, value));
 
+const revisionOf = (node: EmbeddedNode): Promise<number> =>
+  until('a leader tells the revision', 60_000, () => node.revision());
+
 /** Overwrites more bytes than the nodes may hold, which needs the memory of what the threads have read. */
 async function overwrite(client: Client): Promise<void> {
   const value = Buffer.alloc(256 * 1024, 'v');
@@ -79,8 +82,8 @@ test('blocked threads hold up neither writes, elections nor the reuse of memory,
   cluster = await LocalCluster.start({ memoryLimitBytes });
   const node = await follower(cluster.places);
   const client = node.client();
-  await client.set('k', before);
-  const revision = await node.revision();
+  await write(client, 'k', before);
+  const revision = await revisionOf(node);
   const gate = new Int32Array(new SharedArrayBuffer(4));
   const between = await blocked(node, revision, false, gate);
   const inside = await blocked(node, revision, true, gate);
@@ -88,7 +91,7 @@ test('blocked threads hold up neither writes, elections nor the reuse of memory,
   await overwrite(client);
   await cluster.replaceLeader(false, node);
   await overwrite(client);
-  const newest = await node.revision();
+  const newest = await revisionOf(node);
   Atomics.store(gate, 0, 1);
   Atomics.notify(gate, 0);
   const seen = async (thread: Worker): Promise<unknown> => {
