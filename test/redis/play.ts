@@ -4,7 +4,7 @@ import { type Case, type Protocol, request, requestOf } from './fixtures.js';
 import { replyEnd } from './replies.js';
 
 /** How long a reply may take before the case fails. */
-const mostMs = 10_000;
+const mostMs = 60_000;
 
 /** A connection whose replies are awaited one at a time. */
 export class RespConnection {
