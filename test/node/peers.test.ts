@@ -30,7 +30,7 @@ function member(id: number) {
   const sent: (Question | Answer)[] = [];
   const host = {
     id,
-    env: { random: realRandom, timers: { after: () => ({ cancel() {} }) } },
+    env: { random: realRandom, timers: { after: () => ({ cancel() {} }), defer() {} } },
     options: {},
     store: { crc32c: () => 0 },
     roster: { peers: [{ id: 3 - id }] },

@@ -44,6 +44,7 @@ export class Peers {
   /** Answers that wait for their link, until the request time-out. */
   readonly #held = new Set<Held>();
   #lastId: number;
+  #willFlush = false;
 
   constructor(host: PeersHost, answer: Answering) {
     this.#host = host;
@@ -72,7 +73,6 @@ export class Peers {
           this.#send('question', peer.id, this.#lastId, question);
         }),
     );
-    links.flush();
     const last = this.#lastId;
     const timer = env.timers.after(options.requestTimeoutMs, () => {
       for (let late = first; late <= last; late++) this.#close(late, undefined);
@@ -94,9 +94,16 @@ export class Peers {
   }
 
   #send(type: 'question' | 'answer', to: number, id: number, text: string): void {
-    const { links, store, raft, id: from } = this.#host;
+    const { env, links, store, raft, id: from } = this.#host;
     const bytes = Buffer.from(text, 'latin1');
     links.send({ type, from, to, term: raft?.term ?? 0, id, crc: store.crc32c(bytes) >>> 0, bytes });
+    if (this.#willFlush) return;
+    // What is sent in one round of the event loop leaves in one write.
+    this.#willFlush = true;
+    env.timers.defer(() => {
+      this.#willFlush = false;
+      links.flush();
+    });
   }
 
   receive({ type, from, id, bytes }: Question | Answer): void {
@@ -121,7 +128,6 @@ export class Peers {
     }
     const text = encoded(answer);
     this.#send('answer', to, id, text.length > MAX_QUESTION_BYTES ? noAnswer : text);
-    links.flush();
   }
 
   /** The link to a member is up. */

@@ -1,8 +1,13 @@
+interface Waiting {
+  readonly begin: () => void;
+  next: Waiting | undefined;
+}
+
 /** Bounds the bytes of work that is under way. Work begins in the order in which it came. */
 export class Window {
   #free: number;
-  /** A set keeps its order, and gives up its first member without moving the others. */
-  readonly #waiting = new Set<() => void>();
+  #first: Waiting | undefined;
+  #last: Waiting | undefined;
 
   /** The work that begins last may exceed this size. */
   constructor(bytes: number) {
@@ -11,21 +16,25 @@ export class Window {
 
   run<T>(bytes: number, work: () => Promise<T>): Promise<T> {
     return new Promise((resolve) => {
-      this.#waiting.add(() => {
+      const begin = (): void => {
         this.#free -= bytes;
         resolve(work().finally(() => this.#proceed(bytes)));
-      });
+      };
+      const waiting = { begin, next: undefined };
+      if (this.#last) this.#last.next = waiting;
+      else this.#first = waiting;
+      this.#last = waiting;
       this.#proceed(0);
     });
   }
 
   #proceed(freed: number): void {
     this.#free += freed;
-    if (this.#free <= 0) return;
-    for (const begin of this.#waiting) {
-      this.#waiting.delete(begin);
+    while (this.#first && this.#free > 0) {
+      const { begin, next } = this.#first;
+      this.#first = next;
+      if (!next) this.#last = undefined;
       begin();
-      if (this.#free <= 0) return;
     }
   }
 }
