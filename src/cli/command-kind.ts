@@ -34,24 +34,49 @@ const sequenced: ReadonlySet<string> = new Set(
   commands.filter(({ name, takesSequence }) => takesSequence && name !== 'COMMIT').map(({ name }) => name),
 );
 
-/** No command name is longer. The limit keeps the check cheap for lines of several megabytes. */
-const headBytes = 64;
-const firstWord = /^[ \t]*(?:"([a-z]+)"|([a-z]+))(?=[ \t\r]|$)[ \t\r]*(.?)/is;
+/** No command name is longer, even with escapes. The limit keeps the check cheap for words of several megabytes. */
+const longestWord = 64;
 
-const sequencedCommit = /^[ \t]*seq[ \t]+\S+[ \t]+(?:from[ \t]+\S+[ \t]+)?commit[ \t\r]*$/i;
+const isBlank = (byte: number | undefined): boolean => byte === 0x20 || byte === 0x09;
 
-function headOf(line: Uint8Array): string {
-  return Buffer.from(line.buffer, line.byteOffset, Math.min(line.length, headBytes)).toString('latin1');
+/**
+ * The first `count` words of a line, in upper case. It serves to find names and numbers, so a blank ends a word between
+ * quotes too, and a word that is too long for a name is cut and is the last one.
+ */
+function firstWords(line: Uint8Array, count: number): string[] {
+  const end = line.at(-1) === 0x0d ? line.length - 1 : line.length;
+  const words: string[] = [];
+  for (let at = 0; words.length < count; ) {
+    while (at < end && isBlank(line[at])) at++;
+    if (at === end) break;
+    let word = '';
+    while (at < end && !isBlank(line[at]) && word.length < longestWord) word += String.fromCharCode(line[at++]!);
+    words.push(unquoted(word).toUpperCase());
+    if (word.length === longestWord) break;
+  }
+  return words;
 }
 
-function nameOf(head: string): string {
-  const match = firstWord.exec(head);
-  return (match?.[1] ?? match?.[2] ?? '').toUpperCase();
+function unquoted(word: string): string {
+  if (!word.startsWith('"') || !word.endsWith('"')) return word;
+  try {
+    return JSON.parse(word) as string;
+  } catch {
+    return word;
+  }
+}
+
+const nameOf = (line: Uint8Array): string | undefined => firstWords(line, 1)[0];
+
+/** Whether a line that begins with SEQ is `SEQ n [FROM m] COMMIT`. */
+function isSequencedCommit(line: Uint8Array): boolean {
+  const words = firstWords(line, 6);
+  return words.at(-1) === 'COMMIT' && words.length === (words[2] === 'FROM' ? 5 : 3);
 }
 
 /** Whether the user manages a session with this line, and by which command. */
 export function isOfSessions(line: Uint8Array): 'SESSION' | 'SEQ' | undefined {
-  const name = nameOf(headOf(line));
+  const name = nameOf(line);
   return name === 'SESSION' || name === 'SEQ' ? name : undefined;
 }
 
@@ -63,17 +88,15 @@ export function isStale(line: Uint8Array): boolean {
 
 /** Whether the line is a write that can have a sequence outside a transaction. */
 export function takesSequence(line: Uint8Array): boolean {
-  return sequenced.has(nameOf(headOf(line)));
+  return sequenced.has(nameOf(line) ?? '');
 }
 
 /** The kind of a line. `line` has no newline. */
 export function kindOf(line: Uint8Array): CommandKind {
-  const head = headOf(line);
-  if (/^[ \t\r]*$/.test(head)) return 'constant';
-  if (sequencedCommit.test(head)) return 'commit';
-  const match = firstWord.exec(head);
-  const kind = kinds.get((match?.[1] ?? match?.[2] ?? '').toUpperCase());
-  if (kind === undefined) return 'write';
+  const name = nameOf(line);
+  if (name === undefined) return 'constant';
+  if (name === 'SEQ' && isSequencedCommit(line)) return 'commit';
+  const kind = kinds.get(name) ?? 'write';
   // With an argument, BEGIN, COMMIT, ROLLBACK and QUIT are usage errors and change nothing.
-  return Object.values(commandsWithOwnKind).includes(kind) && match?.[3] !== '' ? 'constant' : kind;
+  return Object.hasOwn(commandsWithOwnKind, name) && firstWords(line, 2).length > 1 ? 'constant' : kind;
 }

@@ -1,0 +1,36 @@
+import { describe, expect, it } from 'vitest';
+import { isOfSessions, kindOf, takesSequence } from '../../src/cli/command-kind.js';
+
+describe('the kind of a line', () => {
+  it.each([
+    ['INCR a', 'write'],
+    ['GETX a', 'write'],
+    ['GET a', 'read'],
+    ['PING', 'constant'],
+    ['', 'constant'],
+    ['BEGIN', 'begin'],
+    ['COMMIT now', 'constant'],
+    ['QUIT now', 'constant'],
+    ['SEQ 1 FROM 1 COMMIT', 'commit'],
+    ['seq 1 commit', 'commit'],
+    ['SEQ 1 COMMIT now', 'write'],
+    ['SEQ 1 DEL COMMIT', 'write'],
+  ])('of "%s" is %s, however many blanks it has', (line, kind) => {
+    for (let count = 1; count < 140; count++) {
+      const blanks = ' '.repeat(count);
+      for (const text of [blanks + line, line.replaceAll(' ', blanks), `\t${line}${blanks}\r`])
+        expect(kindOf(Buffer.from(text)), JSON.stringify(text)).toBe(kind);
+    }
+  });
+
+  it('follows from quoted words as from bare ones', () => {
+    const lines = ['"ROLLBACK"', String.raw`"\u0042EGIN"`, '"SEQ" 1 "FROM" 1 "COMMIT"', '"GET', '"" a'];
+    expect(lines.map((line) => kindOf(Buffer.from(line)))).toEqual(['rollback', 'begin', 'commit', 'write', 'write']);
+  });
+
+  it('lets an indented write have a sequence, and finds an indented SESSION', () => {
+    const indented = (line: string) => Buffer.from(' '.repeat(64) + line);
+    expect(takesSequence(indented('INCR a'))).toBe(true);
+    expect(isOfSessions(indented('SESSION'))).toBe('SESSION');
+  });
+});
