@@ -13,6 +13,12 @@
  *   sent the COMMIT, it sends it again, and the reply tells whether the transaction was committed. The writes before
  *   such a COMMIT that had no reply yet get UNKNOWN.
  *
+ * ## A BEGIN that the node refuses
+ *
+ * The node would run the commands after it on their own. So the client sends nothing after a BEGIN until it has the
+ * reply. If that is a refusal, and the sender has gone on without seeing it, reads and writes get `ERR aborted` until a
+ * COMMIT, a ROLLBACK or the next BEGIN. A sender that has waited for the refusal knows that it has no transaction.
+ *
  * ## Refusals of a node without a leader
  *
  * A member that is cut off from the others refuses every command that needs a leader, after a time-out. The client
@@ -26,15 +32,16 @@
  * - `#items` holds the lines without a reply, in order, from `#head` on. Those before `#next` were sent, or the client
  *   answers them itself. The item at `#head` never has an `answer`: the client delivers such an answer at once.
  * - `inTransaction` describes the transaction after the last delivered reply. `#abortReply` describes the transaction
- *   that the next line to be sent belongs to: if set, that transaction was lost, and its commands get this reply.
+ *   that the next line to be sent belongs to: if set, that transaction was lost or refused, and its commands get this
+ *   reply.
  * - The items include the client's own SESSION commands, whose replies are not delivered. While one of them has no
  *   reply, the client sends nothing after it.
  * - The window bounds the bytes in memory: the caller stops sending while the client is `full`, until `room`.
  */
 import { type Address, formatAddress } from '../client/address.js';
+import { type CommandKind, kindOf, leavesNoTransaction, notBegun } from '../client/command-kind.js';
 import type { Connection } from '../client/connection.js';
 import { messages } from '../protocol/commands.js';
-import { type CommandKind, kindOf } from './command-kind.js';
 import { type Found, locate } from './locate.js';
 import { Sequencer, saysNothingOfEarlier } from './sequencer.js';
 
@@ -55,6 +62,8 @@ export interface ClusterClientHandlers {
   reply(line: Buffer): void;
   /** A message for the user that is not a reply. */
   note(text: string): void;
+  /** Whether the sender has further lines that it has not passed to `send` yet, and that no reply can change. */
+  isAhead?(): boolean;
   /** The client is no longer full. */
   room(): void;
   /** QUIT was answered, and the client is closed. */
@@ -94,9 +103,10 @@ const newline = Buffer.from('\n');
 /** After a search that found no leader, the client delivers refusals at once for this time. */
 const noLeaderMs = 1_000;
 const mayBeOld = 'this node may know less than was read before: GET key STALE reads what it has';
+const beginRefused = `${notBegun}; that holds until COMMIT, ROLLBACK or the next BEGIN`;
 const ok = Buffer.from('OK');
 /** The kind of a reply shows within its first bytes. */
-const headBytes = 16;
+const headBytes = 24;
 const nothing = Buffer.alloc(0);
 
 export class ClusterClient {
@@ -251,13 +261,14 @@ export class ClusterClient {
     delete item.sequence;
   }
 
-  /** The reply to a line of a transaction that was lost; undefined if the line can be sent. */
+  /** The reply to a line of a transaction that was lost or refused; undefined if the line can be sent. */
   #replyIfAborted(item: Item): string | undefined {
     const reply = this.#abortReply;
     if (reply === undefined || item.kind === 'constant' || item.kind === 'quit') return undefined;
     if (item.kind === 'read' || item.kind === 'write') return reply;
     this.#abortReply = undefined;
-    if (item.kind === 'begin') return undefined;
+    // After a refused BEGIN, the node itself tells COMMIT and ROLLBACK that there is no transaction.
+    if (item.kind === 'begin' || reply === beginRefused) return undefined;
     return item.kind === 'rollback' ? 'OK' : reply;
   }
 
@@ -292,13 +303,19 @@ export class ClusterClient {
       return;
     }
     this.#hasReplied = true;
-    if (item.kind === 'begin' && line.equals(ok)) this.inTransaction = true;
+    if (item.kind === 'begin' && item.answer === undefined) this.#onBeginReply(line.toString('latin1', 0, headBytes));
     if (item.kind === 'commit' || item.kind === 'rollback') this.inTransaction = false;
     this.#handlers.reply(outcomeOf(item, line));
     if (item.kind === 'quit' && line.equals(ok)) this.#quit();
     if (!this.full || this.unanswered > maxLines / 2 || this.#bytes > maxBytes / 2) return;
     this.full = false;
     this.#handlers.room();
+  }
+
+  #onBeginReply(reply: string): void {
+    if (reply === 'OK') this.inTransaction = true;
+    if (this.inTransaction || !leavesNoTransaction(reply)) return;
+    if (this.unanswered > 0 || this.#handlers.isAhead?.()) this.#abortReply = beginRefused;
   }
 
   #deliverAnswers(): void {

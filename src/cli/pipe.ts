@@ -5,6 +5,7 @@
  * Memory is bounded: the CLI stops reading its input while the client is full, and stops reading replies while the
  * reader of its output is slow.
  */
+import { fstatSync, type Stats } from 'node:fs';
 import type { Readable, Writable } from 'node:stream';
 import { LineSplitter } from '../client/lines.js';
 import { ClusterClient, type ClusterClientOptions } from './cluster-client.js';
@@ -36,6 +37,8 @@ class Piped {
   #replies: Buffer[] = [];
   #failed = false;
   #ended = false;
+  /** Whether the input so far ends within a line. */
+  #isInLine = false;
 
   constructor(options: ClusterClientOptions, input: Readable, output: Writable) {
     this.#input = input;
@@ -46,6 +49,7 @@ class Piped {
     this.#client = new ClusterClient(options, {
       reply: (line) => this.#replied(line),
       note: tell,
+      isAhead: () => this.#isAhead(),
       room: () => this.#input.resume(),
       quit: () => this.#end(),
       unreachable: (reason) => {
@@ -72,7 +76,9 @@ class Piped {
       },
     });
     this.#input.on('data', (chunk: Buffer) => {
-      lines.push(text.push(chunk));
+      const bytes = text.push(chunk);
+      if (bytes.length > 0) this.#isInLine = bytes.at(-1) !== newline[0];
+      lines.push(bytes);
       if (this.#client.full) this.#input.pause();
     });
     this.#input.once('error', (error) => {
@@ -93,6 +99,13 @@ class Piped {
       this.#endIfAnswered();
     });
     return await this.#done;
+  }
+
+  /** Only a program between two pipes can read a reply before it writes its next line. */
+  #isAhead(): boolean {
+    if (this.#isInLine || this.#input.readableLength > 0 || statsOf(this.#input)?.isFile()) return true;
+    const output = statsOf(this.#output);
+    return output !== undefined && (output.isFile() || output.isCharacterDevice());
   }
 
   #replied(line: Buffer): void {
@@ -128,6 +141,11 @@ class Piped {
     // The callback runs when all earlier output is written.
     this.#output.write('', () => this.#finish(this.#failed ? 1 : 0));
   }
+}
+
+/** What a standard stream leads to; undefined for a stream without a descriptor. */
+function statsOf(stream: Readable | Writable): Stats | undefined {
+  return 'fd' in stream && typeof stream.fd === 'number' ? fstatSync(stream.fd) : undefined;
 }
 
 const failures = [Buffer.from('ERR '), Buffer.from('UNKNOWN ')];

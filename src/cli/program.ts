@@ -439,8 +439,8 @@ line looks like a mistake, the CLI sends it unchanged and prints a warning on st
 If its node dies, the CLI continues with another member. It sends an unfinished write or COMMIT
 again, which still takes effect only once. (The reply is 'UNKNOWN disconnected …' if the result
 cannot be learned.) An open transaction is rolled back, and its commands get 'ERR aborted …' until
-COMMIT, ROLLBACK or the next BEGIN. If a node refuses commands because it has no leader, the CLI
-sends them to a member that has one.
+COMMIT, ROLLBACK or the next BEGIN. So do the commands of a script after a BEGIN that was refused.
+If a node refuses commands because it has no leader, the CLI sends them to a member that has one.
 
 Exit codes: 0 success; 1 no node could be reached or, from a pipe, a reply was ERR or UNKNOWN; 2
 wrong usage.`;

@@ -11,8 +11,8 @@
  * after a move to such a node, the first read needs the session, too: the node confirms it only after it has applied
  * all earlier entries. `GET key STALE` accepts old state and needs no session.
  */
+import { isOfSessions, isStale, takesSequence } from '../client/command-kind.js';
 import { messages } from '../protocol/commands.js';
-import { isOfSessions, isStale, takesSequence } from './command-kind.js';
 
 /**
  * The state of the session on the present connection: not requested; requested, and all later lines wait for the reply;
@@ -87,9 +87,9 @@ export class Sequencer {
     this.#now = now;
   }
 
-  /** Whether a SESSION command has no reply yet. Its reply decides how the next lines are sent. */
+  /** Whether a SESSION or BEGIN has no reply yet. Its reply decides whether and how the next lines are sent. */
   get asked(): boolean {
-    return this.#state === 'asked';
+    return this.#state === 'asked' || (this.#begin !== undefined && !this.#open);
   }
 
   /** Whether lines that were sent with a sequence can be sent again. */
@@ -123,7 +123,6 @@ export class Sequencer {
     if (item.kind === 'commit' && item.sequence === undefined) {
       // The server refuses SESSION in a transaction. Without a session from before BEGIN, the COMMIT gets no sequence.
       if (this.#state !== 'has') return 'nothing';
-      if (!this.#open) return 'replies';
     } else if (this.#state !== 'has' || this.#idle) return 'session';
     return item.sequence !== undefined || item.kind === 'begin' || this.#numbered(item) ? 'nothing' : 'replies';
   }

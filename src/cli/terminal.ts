@@ -67,6 +67,7 @@ export class Terminal {
     const handlers: ClusterClientHandlers = {
       reply: (line) => this.#onReply(line),
       note: (text) => this.note(text),
+      isAhead: () => this.#queue.some((line) => !isNothing(line)),
       room: () => {},
       quit: () => this.close(),
       unreachable: (reason) => this.note(`${reason}; the next command tries again`),

@@ -2,8 +2,8 @@
  * A client for the line protocol: one connection, and a promise for each request.
  *
  * Concept: the caller may send any number of requests without waiting for replies. They leave in the order of the
- * calls, and the replies arrive in the same order. Keys and values are bytes. A string argument stands for its UTF-8,
- * and values are returned as Buffers.
+ * calls, and the replies arrive in the same order. Those after a BEGIN leave when it has succeeded (requests.ts). Keys
+ * and values are bytes. A string argument stands for its UTF-8, and values are returned as Buffers.
  *
  * Invariants: a request is sent at most once. A request that is rejected with a ServerError had no effect if `definite`
  * is true. If `definite` is false, or after a ConnectionLost, the effect is unknown, and the caller must find out.
@@ -18,6 +18,7 @@
 import type { Duplex } from 'node:stream';
 import { type Address, toAddress } from './address.js';
 import { Connection } from './connection.js';
+import { Requests } from './requests.js';
 import { watchSilence } from './silence.js';
 import type { Page } from './strings.js';
 import { encodeLine, parseReply, type Reply, type Word } from './words.js';
@@ -54,15 +55,10 @@ export interface RangeOptions {
   readonly values?: boolean;
 }
 
-interface Pending {
-  readonly resolve: (line: Buffer) => void;
-  readonly reject: (error: Error) => void;
-}
-
 export class Client {
   readonly address: Address;
   readonly #connection: Connection;
-  readonly #pending: Pending[] = [];
+  readonly #requests = new Requests((line) => this.#connection.send(line));
   readonly #watch: NodeJS.Timeout;
   #lost: ConnectionLost | undefined;
 
@@ -87,14 +83,14 @@ export class Client {
   private constructor(connection: Connection, replyTimeoutMs: number | undefined) {
     this.address = connection.address;
     this.#connection = connection;
-    const isWaiting = () => this.#pending.length > 0;
+    const isWaiting = () => this.#requests.isWaiting;
     const giveUp = (reason: string) => {
       connection.close();
       this.#fail(reason);
     };
     this.#watch = watchSilence({ connection, isWaiting, giveUp }, replyTimeoutMs);
     connection.on({
-      reply: (line) => this.#pending.shift()?.resolve(line),
+      reply: (line) => this.#requests.replied(line),
       closed: (reason) => this.#fail(reason),
     });
   }
@@ -111,7 +107,8 @@ export class Client {
 
   /** Sends a command and resolves with its result. Rejects with ServerError or ConnectionLost. */
   async command(...words: Word[]): Promise<Reply> {
-    return parseReply(await this.#send(encodeLine(words)));
+    const isBegin = typeof words[0] === 'string' && /^begin$/i.test(words[0]);
+    return parseReply(await this.#send(encodeLine(words), isBegin));
   }
 
   /** Sets a key. Resolves with false if the condition `only` or `ifEqual` did not hold. */
@@ -216,6 +213,10 @@ export class Client {
     return expect(await this.command('RANGE', ...words), 'page').page;
   }
 
+  /**
+   * Begins a transaction. If the node refuses, the reads and writes that were called meanwhile, up to `commit` or
+   * `rollback`, reject with a ServerError of code `aborted`.
+   */
   async begin(): Promise<void> {
     await this.command('BEGIN');
   }
@@ -269,18 +270,15 @@ export class Client {
     this.#fail('the client was closed');
   }
 
-  #send(line: Buffer): Promise<Buffer> {
+  #send(line: Buffer, isBegin = false): Promise<Buffer> {
     if (this.#lost) return Promise.reject(this.#lost);
-    return new Promise((resolve, reject) => {
-      this.#pending.push({ resolve, reject });
-      this.#connection.send(line);
-    });
+    return new Promise((resolve, reject) => this.#requests.add({ line, isBegin, resolve, reject }));
   }
 
   #fail(reason: string): void {
     clearInterval(this.#watch);
     this.#lost ??= new ConnectionLost(reason);
-    for (const request of this.#pending.splice(0)) request.reject(this.#lost);
+    this.#requests.rejectAll(this.#lost);
   }
 }
 

@@ -219,13 +219,13 @@ describe('the CLI’s connection to a cluster', () => {
     expect(replies[3]).toBe('(nil)');
     send('SET z 0');
     await answered();
-    members[1]!.script = (line) => (line === 'BEGIN' ? 'die' : undefined);
+    members[1]!.script = (line) => (line === 'SET a 1' ? 'die' : undefined);
     await members[0]!.start();
     members[0]!.script = () => undefined;
     send('BEGIN', 'SET a 1', 'GET a', 'COMMIT', 'GET a');
     await answered();
     expect(replies.slice(5)).toEqual([
-      expect.stringMatching(/^ERR aborted /),
+      'OK',
       expect.stringMatching(/^UNKNOWN disconnected /),
       expect.stringMatching(/^ERR aborted /),
       expect.stringMatching(/^UNKNOWN disconnected /),

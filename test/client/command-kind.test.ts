@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { isOfSessions, kindOf, takesSequence } from '../../src/cli/command-kind.js';
+import { isOfSessions, kindOf, takesSequence } from '../../src/client/command-kind.js';
 
 describe('the kind of a line', () => {
   it.each([

@@ -1,4 +1,4 @@
-/** Classifies a line before it is sent: whether the CLI may send it twice, and what it does to a transaction. */
+/** Classifies a line before it is sent: whether a client may send it twice, and what it does to a transaction. */
 import { CommandClass, commands } from '../protocol/commands.js';
 
 /**
@@ -6,6 +6,8 @@ import { CommandClass, commands } from '../protocol/commands.js';
  *   writes.
  * - `read`: reads the data, so it belongs to the open transaction, if there is one.
  * - `constant`: the node answers by itself, without the data.
+ * - `begin`: BEGIN, also a mistyped one such as `BEGIN TRANSACTION` or `BEGIN;`. The node refuses that, but the lines
+ *   after it are still meant for a transaction.
  * - The other kinds are the commands of the same name.
  */
 export type CommandKind = 'write' | 'read' | 'constant' | 'begin' | 'commit' | 'rollback' | 'quit';
@@ -95,8 +97,16 @@ export function takesSequence(line: Uint8Array): boolean {
 export function kindOf(line: Uint8Array): CommandKind {
   const name = nameOf(line);
   if (name === undefined) return 'constant';
+  if (name === 'BEGIN' || name === 'BEGIN;') return 'begin';
   if (name === 'SEQ' && isSequencedCommit(line)) return 'commit';
   const kind = kinds.get(name) ?? 'write';
-  // With an argument, BEGIN, COMMIT, ROLLBACK and QUIT are usage errors and change nothing.
+  // With an argument, COMMIT, ROLLBACK and QUIT are usage errors and change nothing.
   return Object.hasOwn(commandsWithOwnKind, name) && firstWords(line, 2).length > 1 ? 'constant' : kind;
 }
+
+/** The reply to a command that a client does not send, because it would run outside its transaction. */
+export const notBegun = 'ERR aborted BEGIN was refused, so this command of the transaction was not sent';
+
+/** Whether no transaction is open after this reply to BEGIN. */
+export const leavesNoTransaction = (reply: string): boolean =>
+  reply !== 'OK' && !reply.startsWith('ERR in-transaction');

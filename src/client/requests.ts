@@ -1,0 +1,80 @@
+/**
+ * The requests of a client that have no reply yet, in the order of the calls.
+ *
+ * A request leaves at once, unless a BEGIN before it has no reply: if the node refused that BEGIN, it would run the
+ * commands of the transaction on their own. So they wait here, and after a refusal they get an error and never leave.
+ */
+import { kindOf, leavesNoTransaction, notBegun } from './command-kind.js';
+
+export interface Request {
+  /** With its newline. */
+  readonly line: Buffer;
+  /** Later requests wait for the reply to this one. */
+  readonly isBegin: boolean;
+  readonly resolve: (reply: Buffer) => void;
+  readonly reject: (error: Error) => void;
+}
+
+/** A request whose turn has come. It keeps no line, which may be large. */
+interface Pending extends Omit<Request, 'line'> {
+  /** It was not sent, and gets its error when all requests before it have their replies. */
+  readonly isRefused: boolean;
+}
+
+export class Requests {
+  readonly #send: (line: Buffer) => void;
+  readonly #pending: Pending[] = [];
+  /** The requests from `#firstHeld` on wait for the reply to a BEGIN. */
+  #held: Request[] = [];
+  #firstHeld = 0;
+  #isBeginning = false;
+
+  constructor(send: (line: Buffer) => void) {
+    this.#send = send;
+  }
+
+  /** Whether the node owes a reply. */
+  get isWaiting(): boolean {
+    return this.#pending.length > 0;
+  }
+
+  add(request: Request): void {
+    if (this.#isBeginning) this.#held.push(request);
+    else this.#start(request, false);
+  }
+
+  /** To be called for each line from the node. */
+  replied(reply: Buffer): void {
+    const request = this.#pending.shift();
+    request?.resolve(reply);
+    if (request?.isBegin) this.#release(leavesNoTransaction(reply.toString()));
+    while (this.#pending[0]?.isRefused) this.#pending.shift()!.resolve(Buffer.from(notBegun));
+  }
+
+  rejectAll(error: Error): void {
+    for (const request of [...this.#pending.splice(0), ...this.#held.splice(0).slice(this.#firstHeld)])
+      request.reject(error);
+  }
+
+  #start({ line, isBegin, resolve, reject }: Request, isRefused: boolean): void {
+    this.#pending.push({ isBegin, resolve, reject, isRefused });
+    this.#isBeginning = isBegin;
+    if (!isRefused) this.#send(line);
+  }
+
+  /** Starts the requests that have waited, up to the next BEGIN. */
+  #release(isBeginRefused: boolean): void {
+    this.#isBeginning = false;
+    let isAborted = isBeginRefused;
+    while (!this.#isBeginning && this.#firstHeld < this.#held.length) {
+      const request = this.#held[this.#firstHeld++]!;
+      const kind = isAborted ? kindOf(request.line.subarray(0, -1)) : undefined;
+      if (kind === 'begin' || kind === 'commit' || kind === 'rollback') isAborted = false;
+      this.#start(request, kind === 'read' || kind === 'write');
+    }
+    // To copy the rest after each of many transactions would take quadratic time.
+    if (this.#firstHeld * 2 < this.#held.length) return;
+    this.#held = this.#held.slice(this.#firstHeld);
+    this.#firstHeld = 0;
+  }
+}
