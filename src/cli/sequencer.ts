@@ -72,6 +72,10 @@ export class Sequencer {
   #usedMs = 0;
   #state: State = 'none';
   #manual = false;
+  /** Whether the connection may have the CLI's session. A SESSION that the node refuses can leave it there. */
+  #isAttached = false;
+  /** The user's SESSION that is to replace it, until its reply comes. */
+  #replacement: Buffer | undefined;
   #number: string | undefined;
   #next = 1;
   #lowest = 1;
@@ -89,7 +93,8 @@ export class Sequencer {
 
   /** Whether a SESSION or BEGIN has no reply yet. Its reply decides whether and how the next lines are sent. */
   get asked(): boolean {
-    return this.#state === 'asked' || (this.#begin !== undefined && !this.#open);
+    if (this.#state === 'asked' || this.#replacement !== undefined) return true;
+    return this.#begin !== undefined && !this.#open;
   }
 
   /** Whether lines that were sent with a sequence can be sent again. */
@@ -100,6 +105,8 @@ export class Sequencer {
   /** Starts anew on another connection. `behind`: the state of its node may be older than earlier replies. */
   connected(behind = false): void {
     this.#state = 'none';
+    this.#isAttached = false;
+    this.#replacement = undefined;
     this.#behind = behind;
     this.#begin = undefined;
     this.#open = false;
@@ -107,13 +114,16 @@ export class Sequencer {
   }
 
   /**
-   * Checks a line for session commands of the user. A SESSION ends the CLI's own session. A SEQ without a SESSION
-   * before it gets the returned error: otherwise it would use the CLI's session.
+   * Checks a line for session commands of the user. A SESSION ends the CLI's own session. A SEQ without a
+   * successful SESSION before it gets the returned error: otherwise it would use the CLI's session.
    */
   refuses(line: Buffer): string | undefined {
-    const name = this.#manual ? undefined : isOfSessions(line);
-    if (name === 'SESSION') this.#manual = true;
-    return name === 'SEQ' && this.#state === 'has' ? messages.noSession : undefined;
+    const name = this.#manual && !this.#isAttached ? undefined : isOfSessions(line);
+    if (name === 'SESSION') {
+      this.#manual = true;
+      if (this.#isAttached) this.#replacement = line;
+    }
+    return name === 'SEQ' && this.#isAttached ? messages.noSession : undefined;
   }
 
   /** What a line needs before it is sent. If it is `nothing`, the line now has its sequence, if it takes one. */
@@ -172,6 +182,7 @@ export class Sequencer {
     }
     if (number !== undefined || reply === 'OK') {
       this.#state = 'has';
+      this.#isAttached = true;
       this.#behind = false;
       this.#usedMs = this.#now();
       return 'has';
@@ -208,6 +219,10 @@ export class Sequencer {
       this.#lowest = item.sequence + 1;
       this.#usedMs = this.#now();
       if (this.#state === 'has' && reply.startsWith('ERR session ')) this.#state = 'none';
+    }
+    if (item.line === this.#replacement) {
+      this.#replacement = undefined;
+      this.#isAttached = reply !== 'OK' && !reply.startsWith('(integer) ');
     }
     if (item !== this.#begin) return;
     this.#open = reply === 'OK';
