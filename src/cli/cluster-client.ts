@@ -169,6 +169,11 @@ export class ClusterClient {
     return this.#items.length - this.#head;
   }
 
+  /** Whether a BEGIN has had no COMMIT or ROLLBACK yet. Its transaction is open, or was lost or refused. */
+  get lacksCommit(): boolean {
+    return this.inTransaction || this.#abortReply !== undefined;
+  }
+
   /** Stops and starts the delivery of replies. */
   pause(): void {
     this.#paused = true;

@@ -18,6 +18,7 @@ import { Script, Utf8 } from './script.js';
  */
 const maxLine = 8_388_608;
 const newline = Buffer.from('\n');
+const rolledBack = 'it was rolled back; end it with COMMIT to keep what it wrote';
 
 /**
  * Runs until the input ends, a QUIT is answered, or no node can be reached. Resolves with the exit code. Rejects if no
@@ -37,6 +38,7 @@ class Piped {
   #replies: Buffer[] = [];
   #failed = false;
   #ended = false;
+  #isOver = false;
   /** Whether the input so far ends within a line. */
   #isInLine = false;
 
@@ -51,7 +53,7 @@ class Piped {
       note: tell,
       isAhead: () => this.#isAhead(),
       room: () => this.#input.resume(),
-      quit: () => this.#end(),
+      quit: () => this.#quit(),
       unreachable: (reason) => {
         tell(reason);
         this.#failed = true;
@@ -112,7 +114,8 @@ class Piped {
     if (isFailure(line)) this.#failed = true;
     if (this.#replies.length === 0) setImmediate(() => this.#write());
     this.#replies.push(line, newline);
-    this.#endIfAnswered();
+    // Deferred, because this may be the reply to a QUIT, which the client reports next.
+    if (this.#ended && this.#client.unanswered === 0) queueMicrotask(() => this.#endIfAnswered());
   }
 
   /** Writes all replies of one turn of the event loop at once. */
@@ -125,15 +128,23 @@ class Piped {
   }
 
   #endIfAnswered(): void {
-    if (!this.#ended || this.#client.unanswered > 0) return;
-    if (this.#client.inTransaction) {
-      tell('the input ended in a transaction: it was rolled back; end it with COMMIT to keep what it wrote');
+    if (this.#isOver || this.#client.unanswered > 0) return;
+    if (this.#client.lacksCommit) {
+      tell(`the input ended in a transaction: ${rolledBack}`);
       this.#failed = true;
     }
     this.#end();
   }
 
+  /** QUIT asks for the end, so it is no failure. */
+  #quit(): void {
+    if (this.#client.lacksCommit) tell(`QUIT came in a transaction: ${rolledBack}`);
+    this.#end();
+  }
+
   #end(): void {
+    if (this.#isOver) return;
+    this.#isOver = true;
     this.#client.close();
     this.#input.removeAllListeners('data');
     this.#input.destroy();
