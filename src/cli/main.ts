@@ -23,12 +23,12 @@ import '../../scripts/node-version.mjs';
 async function main(): Promise<void> {
   const { run } = await import('./program.js');
   const { noteCall } = await import('./call.js');
-  const { ignoreClosedOutputs } = await import('./report.js');
+  const { watchOutputs, withOutput } = await import('./report.js');
   const { ignoreHangup } = await import('./signals.js');
   noteCall();
-  ignoreClosedOutputs();
+  watchOutputs();
   ignoreHangup();
-  process.exit(await run(process.argv));
+  process.exit(await withOutput(await run(process.argv)));
 }
 
 void main();

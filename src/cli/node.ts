@@ -11,7 +11,7 @@ import { noteCluster } from './call.js';
 import { companionsOf, folderOf, usualDataDir } from './folders.js';
 import { collectSeldom, collectWhenQuiet } from './heap.js';
 import { endReport, lastLine, report } from './node-report.js';
-import { logLine, logToStderr, tell } from './report.js';
+import { announce, logLine, logToStderr, tell } from './report.js';
 import { onSignals } from './signals.js';
 import { makeTls } from './tls.js';
 
@@ -63,7 +63,7 @@ async function serve(options: NodeCommandOptions): Promise<void> {
   let node = await start();
   let reason = await Promise.race([stopRequested, node.failed, node.settled]);
   if (reason === undefined) {
-    process.stdout.write(`node ${options.id} ready on ${node.listens}\n`);
+    announce(`node ${options.id} ready on ${node.listens}`);
     noteCluster([node.listens]);
     reason = await Promise.race([stopRequested, node.failed]);
   }

@@ -9,7 +9,7 @@ import { fstatSync, type Stats } from 'node:fs';
 import type { Readable, Writable } from 'node:stream';
 import { LineSplitter } from '../client/lines.js';
 import { ClusterClient, type ClusterClientOptions } from './cluster-client.js';
-import { tell } from './report.js';
+import { cannotWrite, isReaderGone, tell } from './report.js';
 import { Script, Utf8 } from './script.js';
 
 /**
@@ -21,8 +21,8 @@ const newline = Buffer.from('\n');
 const rolledBack = 'it was rolled back; end it with COMMIT to keep what it wrote';
 
 /**
- * Runs until the input ends, a QUIT is answered, or no node can be reached. Resolves with the exit code. Rejects if no
- * node answers at the start.
+ * Runs until the input ends, a QUIT is answered, no node can be reached, or the output fails. Resolves with the exit
+ * code. Rejects if no node answers at the start.
  */
 export async function runPiped(options: ClusterClientOptions, input: Readable, output: Writable): Promise<number> {
   const piped = new Piped(options, input, output);
@@ -32,6 +32,8 @@ export async function runPiped(options: ClusterClientOptions, input: Readable, o
 class Piped {
   readonly #input: Readable;
   readonly #output: Writable;
+  /** Whether the input is a file. */
+  readonly #isFile: boolean;
   readonly #client: ClusterClient;
   readonly #done: Promise<number>;
   #finish: (code: number) => void = () => {};
@@ -39,12 +41,14 @@ class Piped {
   #failed = false;
   #ended = false;
   #isOver = false;
+  #hasOutput = true;
   /** Whether the input so far ends within a line. */
   #isInLine = false;
 
   constructor(options: ClusterClientOptions, input: Readable, output: Writable) {
     this.#input = input;
     this.#output = output;
+    this.#isFile = statsOf(input)?.isFile() === true;
     this.#done = new Promise((resolve) => {
       this.#finish = resolve;
     });
@@ -88,8 +92,7 @@ class Piped {
       this.#failed = true;
       this.#end();
     });
-    // The reader of the output has ended, so no reply is needed any more.
-    this.#output.once('error', () => this.#end());
+    this.#output.on('error', (error) => this.#outputFailed(error));
     this.#input.once('end', () => {
       // A node ignores a last line without a newline, because a broken connection may have cut it. Here the input is
       // complete, so the CLI sends the line.
@@ -105,7 +108,7 @@ class Piped {
 
   /** Only a program between two pipes can read a reply before it writes its next line. */
   #isAhead(): boolean {
-    if (this.#isInLine || this.#input.readableLength > 0 || statsOf(this.#input)?.isFile()) return true;
+    if (this.#isInLine || this.#input.readableLength > 0 || this.#isFile) return true;
     const output = statsOf(this.#output);
     return output !== undefined && (output.isFile() || output.isCharacterDevice());
   }
@@ -122,9 +125,25 @@ class Piped {
   #write(): void {
     const replies = Buffer.concat(this.#replies);
     this.#replies = [];
-    if (replies.length === 0 || this.#output.write(replies)) return;
+    if (replies.length === 0 || !this.#hasOutput || this.#output.write(replies)) return;
     this.#client.pause();
     this.#output.once('drain', () => this.#client.resume());
+  }
+
+  /**
+   * A reader such as `head` may leave early, and the script still runs to its end. But the input from another program
+   * may have no end, so the CLI stops then, as it does if the replies are lost for another reason.
+   */
+  #outputFailed(error: Error): void {
+    if (!this.#hasOutput) return;
+    this.#hasOutput = false;
+    if (isReaderGone(error) && (this.#isOver || this.#ended || this.#isFile)) {
+      this.#client.resume();
+      return;
+    }
+    tell(`${cannotWrite(error)}${this.#isOver ? '' : '; the rest of the input may not have run'}`);
+    this.#failed = true;
+    this.#end();
   }
 
   #endIfAnswered(): void {
@@ -149,8 +168,10 @@ class Piped {
     this.#input.removeAllListeners('data');
     this.#input.destroy();
     this.#write();
-    // The callback runs when all earlier output is written.
-    this.#output.write('', () => this.#finish(this.#failed ? 1 : 0));
+    // The callback runs when all earlier output is written, but before the stream reports an error.
+    const finish = () => setImmediate(() => this.#finish(this.#failed ? 1 : 0));
+    if (this.#hasOutput) this.#output.write('', finish);
+    else finish();
   }
 }
 

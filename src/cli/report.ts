@@ -56,9 +56,37 @@ export function logToStderr(least: LogLevel): (level: LogLevel, text: string) =>
   };
 }
 
-/** The program goes on when the reader of its output has ended, such as `head` or a killed supervisor. */
-export function ignoreClosedOutputs(): void {
-  for (const output of [process.stdout, process.stderr]) output.on('error', () => {});
+/** Whether an output has failed only because its reader has ended, such as `head` or a killed supervisor. */
+export const isReaderGone = ({ code }: NodeJS.ErrnoException): boolean => code === 'EPIPE' || code === 'ECONNRESET';
+
+export const cannotWrite = (error: Error): string => `cannot write the output: ${error.message}`;
+
+let outputError: Error | undefined;
+let printsResult = true;
+
+/** The program goes on when an output fails. `withOutput` reports that at the end. */
+export function watchOutputs(): void {
+  process.stderr.on('error', () => {});
+  process.stdout.on('error', (error) => {
+    if (!isReaderGone(error) && !process.stdout.isTTY) outputError ??= error;
+  });
+}
+
+/** Prints that a node is ready. That line is no result, so the exit code of a server does not depend on it. */
+export function announce(line: string): void {
+  printsResult = false;
+  process.stdout.write(`${line}\n`);
+}
+
+/** Waits until the result of a command is written. Resolves with its exit code, or with 1 if the result was lost. */
+export async function withOutput(exitCode: number): Promise<number> {
+  if (!printsResult) return exitCode;
+  if (process.stdout.writableLength > 0) await new Promise((resolve) => process.stdout.write('', resolve));
+  // A stream reports its error some ticks after the write.
+  await new Promise((resolve) => setImmediate(resolve));
+  if (exitCode !== 0 || outputError === undefined) return exitCode;
+  tell(cannotWrite(outputError));
+  return 1;
 }
 
 /** Formats a table whose first row has the headings. `isText`: the columns aligned to the left, not to the right. */

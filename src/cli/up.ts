@@ -3,6 +3,7 @@ import { parseAddress } from '../client/address.js';
 import type { LogLevel } from '../node/options.js';
 import { asCalled, noteCluster } from './call.js';
 import { historyPath } from './history.js';
+import { announce } from './report.js';
 import { onOrphaned, onSignals } from './signals.js';
 import { Supervisor, type SupervisorOptions } from './supervisor.js';
 import { Terminal } from './terminal.js';
@@ -27,7 +28,7 @@ export async function runUp(options: UpOptions): Promise<number> {
     ...options,
     logLevel: options.logLevel ?? (interactive ? 'error' : 'warn'),
     stopsSilently: isUsual,
-    ready: (line) => process.stdout.write(`${line}\n`),
+    ready: announce,
     log,
     // Without a terminal, the log has this line already.
     unavailable: (line) => isUsual && interactive && log(line),
