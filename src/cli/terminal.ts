@@ -34,7 +34,10 @@ interface TerminalOptions extends ClusterClientOptions {
 const prompt = '> ';
 const outOfMemory = 'ERR out-of-memory ';
 /** Words that users know from other programs, and the commands that they stand for. */
-const habits: Readonly<Record<string, string>> = { '?': 'HELP', exit: 'QUIT' };
+const habits: ReadonlyMap<string, string> = new Map([
+  ['?', 'HELP'],
+  ['exit', 'QUIT'],
+]);
 const dim = '\x1b[2m';
 const plain = '\x1b[0m';
 const eraseBehind = '\x1b[K';
@@ -155,7 +158,7 @@ export class Terminal {
         return;
       }
       if (isNothing(line)) continue;
-      const command = habits[line.trim().toLowerCase()] ?? line;
+      const command = habits.get(line.trim().toLowerCase()) ?? line;
       this.#busy = true;
       this.#command = command;
       this.#client.send(Buffer.from(command));

@@ -1,0 +1,13 @@
+import { expect, it, onTestFinished } from 'vitest';
+import { PseudoTerminal } from './pseudo-terminal.js';
+import { fakeNode } from './script-run.js';
+
+it('the prompt sends words that every JavaScript object knows like any other', async () => {
+  const { node } = await fakeNode();
+  const terminal = new PseudoTerminal(['cli', node.address], { DISTRIBUTED_HISTORY: '' });
+  onTestFinished(() => terminal.kill());
+  await terminal.shows('>');
+  terminal.type('constructor\r__proto__\rexit\r');
+  expect(await terminal.exited).toBe(0);
+  expect(node.received).toEqual(['constructor', '__proto__', 'QUIT']);
+});
