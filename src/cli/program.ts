@@ -496,7 +496,7 @@ Examples:
 
 A node joins with 'distributed --id 4 --port 8083 --join 127.0.0.1:8080'. It becomes a voter once it
 has caught up.
-Exit codes: 0 done; 1 refused, or no node could be reached; 2 wrong usage.`;
+Exit codes: 0 done; 1 refused, no node could be reached, or the outcome is unknown; 2 wrong usage.`;
 
 interface ClusterFlags {
   readonly at?: readonly Address[];

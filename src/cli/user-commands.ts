@@ -17,7 +17,7 @@ Examples:
   distributed user rules default off
 
 A password is asked for, or read from standard input.
-Exit codes: 0 done; 1 refused, or no node could be reached; 2 wrong usage.`;
+Exit codes: 0 done; 1 refused, no node could be reached, or the outcome is unknown; 2 wrong usage.`;
 
 interface AddFlags {
   readonly keys?: readonly string[];

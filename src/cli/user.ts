@@ -1,5 +1,7 @@
 /** Runs `distributed user …`, which shows and changes the users of a cluster, by the command ACL of Redis. */
 import { type Address, formatAddress } from '../client/address.js';
+import { unknownOutcome } from '../client/cluster.js';
+import { NoReply } from '../client/connection.js';
 import { loginFor } from '../client/login.js';
 import { dial } from '../client/tls.js';
 import { Failure, type RespValue, respRequest, respValue } from '../protocol/resp-client.js';
@@ -16,18 +18,29 @@ function refusal(reply: string): string {
   return `${why}: pass --user with an administrator, or call this in the folder where you started a node`;
 }
 
-/** Sends a command to the first of the nodes that answers. Rejects with a CliError that says what is wrong. */
+/**
+ * Sends a command to the first of the nodes that answers. Rejects with a CliError that says what is wrong.
+ *
+ * A change does no harm if it is sent twice. But if its first reply is lost, only a success of the second sending tells
+ * the outcome: the first one may be the reason why the user is gone, or why the log-in fails.
+ */
 export async function sendAcl(addresses: readonly Address[], ...words: readonly string[]): Promise<RespValue> {
+  const isChange = words[0] === 'SETUSER' || words[0] === 'DELUSER';
   const reasons: string[] = [];
+  let isUnknown = false;
   for (const address of addresses) {
     try {
-      return await ask(address, ['ACL', ...words]);
+      const reply = await ask(address, ['ACL', ...words]);
+      if (isUnknown && reply === 0) throw new CliError(`there is no user ${words[1]} now`);
+      return reply;
     } catch (error) {
-      if (error instanceof CliError) throw error;
+      if (error instanceof CliError && !isUnknown) throw error;
       reasons.push(`${formatAddress(address)}: ${(error as Error).message}`);
+      if (error instanceof CliError) break;
+      isUnknown ||= isChange && error instanceof NoReply;
     }
   }
-  throw new CliError(`no node answers: ${reasons.join('; ')}`);
+  throw new CliError(isUnknown ? unknownOutcome(reasons.join('; ')) : `no node answers: ${reasons.join('; ')}`);
 }
 
 async function ask(address: Address, words: readonly string[]): Promise<RespValue> {
@@ -46,8 +59,11 @@ function exchange(address: Address, requests: readonly (readonly string[])[]): P
   return new Promise((resolve, reject) => {
     const { socket, opens } = dial(address);
     let received = '';
+    let isSent = false;
+    const fail = (reason: string) => reject(isSent ? new NoReply(reason) : new Error(reason));
     socket.setTimeout(answerMs, () => socket.destroy(new Error(`no answer within ${answerMs / 1_000} s`)));
     socket.once(opens, () => {
+      isSent = true;
       socket.write(requests.map((words) => respRequest(words.map(latin1))).join(''), 'latin1');
     });
     socket.on('data', (bytes: Buffer) => {
@@ -64,7 +80,7 @@ function exchange(address: Address, requests: readonly (readonly string[])[]): P
       if (values.length < requests.length) reject(new Error(received.trim()));
       else resolve(values);
     });
-    socket.once('error', reject);
-    socket.once('close', () => reject(new Error(received.trim() || 'the node closed the connection')));
+    socket.once('error', (error: Error) => fail(error.message));
+    socket.once('close', () => fail(received.trim() || 'the node closed the connection'));
   });
 }

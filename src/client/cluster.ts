@@ -7,7 +7,7 @@ import {
   parseReply,
 } from '../protocol/cluster.js';
 import { type Address, formatAddress, parseAddress } from './address.js';
-import { ask } from './connection.js';
+import { ask, NoReply } from './connection.js';
 import { loginFor } from './login.js';
 
 const connectMs = 2_000;
@@ -20,7 +20,7 @@ const pauseMs = 200;
  *
  * It asks the given addresses in turn, and follows what the nodes say about the leader. For `patienceMs`, it repeats
  * requests that failed for a reason that may pass, such as an election. Rejects with an Error that says why the leader
- * refused, or why no node answered.
+ * refused, or why no node answered. After a change that got no reply, the Error says that the outcome is unknown.
  */
 export async function askCluster(
   addresses: readonly Address[],
@@ -28,13 +28,21 @@ export async function askCluster(
   patienceMs: number,
 ): Promise<Fields> {
   const deadline = performance.now() + patienceMs;
+  let isUnknown = false;
+  const onNoReply = () => {
+    isUnknown = request.request !== 'status';
+  };
   for (;;) {
-    const { fields, error, final } = await askAll(addresses, request);
+    const { fields, error, final } = await askAll(addresses, request, onNoReply);
     if (fields) return fields;
-    if (final || performance.now() >= deadline) throw new Error(error);
+    if (final || performance.now() >= deadline) throw new Error(isUnknown ? unknownOutcome(error) : error);
     await new Promise((resolve) => setTimeout(resolve, pauseMs));
   }
 }
+
+/** The message for a change that got no reply. `reason` tells what happened, also when it was sent again. */
+export const unknownOutcome = (reason: string): string =>
+  `the outcome is unknown: a node did not reply to the change, which may have taken effect (${reason})`;
 
 interface Round {
   readonly fields?: Fields;
@@ -43,7 +51,7 @@ interface Round {
   readonly final: boolean;
 }
 
-async function askAll(addresses: readonly Address[], request: ClusterRequest): Promise<Round> {
+async function askAll(addresses: readonly Address[], request: ClusterRequest, onNoReply: () => void): Promise<Round> {
   const queue = [...addresses];
   const asked = new Set<string>();
   const reasons: string[] = [];
@@ -60,6 +68,7 @@ async function askAll(addresses: readonly Address[], request: ClusterRequest): P
       reasons.push(reply.error);
       again = true;
     } catch (error) {
+      if (error instanceof NoReply) onNoReply();
       reasons.push((error as Error).message);
     }
   }

@@ -183,12 +183,20 @@ export class Connection {
   }
 }
 
-/** Sends one line on a new connection and returns the reply. Rejects with an Error that begins with the address. */
+/** A request was sent, and no reply came. So the node may have carried it out. */
+export class NoReply extends Error {}
+
+/**
+ * Sends one line on a new connection and returns the reply. Rejects with an Error that begins with the address: a
+ * NoReply if the line was sent.
+ */
 export async function ask(address: Address, line: string, connectMs: number, answerMs: number): Promise<string> {
   const connection = await Connection.dial(address, connectMs);
   try {
     const [reply] = await connection.exchange(Buffer.from(line), answerMs);
     return reply!;
+  } catch (error) {
+    throw new NoReply((error as Error).message);
   } finally {
     connection.close();
   }

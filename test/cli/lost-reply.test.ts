@@ -1,0 +1,42 @@
+import { once } from 'node:events';
+import { type AddressInfo, createServer } from 'node:net';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { sendAcl } from '../../src/cli/user.js';
+import type { Address } from '../../src/client/address.js';
+import { askCluster } from '../../src/client/cluster.js';
+
+/** A server that takes a request, sends this text, and closes the connection. */
+async function replying(text: string): Promise<Address> {
+  const server = createServer((socket) => socket.on('error', () => {}).once('data', () => socket.end(text)));
+  onTestFinished(() => void server.close());
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  return { host: '127.0.0.1', port: (server.address() as AddressInfo).port };
+}
+
+const unknown = /^the outcome is unknown: /;
+
+describe('a change whose reply is lost', () => {
+  it.each([
+    ['no other node answers', 'DELUSER', []],
+    ['the next node does not have the user', 'DELUSER', [':0\r\n']],
+    ['the next node refuses', 'SETUSER', ['-CLUSTERDOWN no leader; nothing was done\r\n']],
+  ])('has an unknown outcome if %s', async (_, command, others) => {
+    const addresses = await Promise.all(['', ...others].map(replying));
+    await expect(sendAcl(addresses, command, 'bob')).rejects.toThrow(unknown);
+  });
+
+  it('is done if the next node does it', async () => {
+    expect(await sendAcl([await replying(''), await replying(':1\r\n')], 'DELUSER', 'bob')).toBe(1);
+  });
+
+  it('differs from a question, and from a change that a node did not take', async () => {
+    await expect(sendAcl([await replying('')], 'LIST')).rejects.toThrow(/^no node answers: /);
+    expect(await sendAcl([await replying('ERR busy no slot\n'), await replying(':0\r\n')], 'DELUSER', 'bob')).toBe(0);
+  });
+
+  it('has an unknown outcome for the members too', async () => {
+    const addresses = [await replying('')];
+    await expect(askCluster(addresses, { request: 'remove', id: 3 }, 0)).rejects.toThrow(unknown);
+    await expect(askCluster(addresses, { request: 'status' }, 0)).rejects.toThrow(/^no node answers: /);
+  });
+});
