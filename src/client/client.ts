@@ -35,7 +35,10 @@ export class ConnectionLost extends Error {
 export interface SetOptions {
   /** Sets the key only if it is absent, or only if it exists. */
   readonly only?: 'absent' | 'existing';
-  /** Sets the key only if it has this value. Not together with `only`. */
+  /**
+   * Sets the key only if it has this value. Not together with `only`. Undefined, which `get` gives for no such key, is
+   * a TypeError unless `only` is 'absent'.
+   */
   readonly ifEqual?: Word;
   /** Milliseconds after which the key expires, a whole number. Without it, the key never expires. */
   readonly ttlMs?: number;
@@ -300,6 +303,11 @@ function checkSetOptions(options: SetOptions): void {
   const { only, ifEqual } = options;
   if (only !== undefined && only !== 'absent' && only !== 'existing')
     throw new TypeError(`the option 'only' of set is 'absent' or 'existing', not '${String(only)}'`);
+  // `ifEqual: await get(key)` must not turn into a write without a condition when the key does not exist.
+  if (ifEqual === null || ('ifEqual' in options && ifEqual === undefined && only !== 'absent'))
+    throw new TypeError(
+      `the option 'ifEqual' of set is ${ifEqual}; for a key that does not exist, pass only: 'absent'`,
+    );
   if (only !== undefined && ifEqual !== undefined)
     throw new TypeError("set takes one of the options 'only' and 'ifEqual', not both");
 }
