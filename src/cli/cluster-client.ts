@@ -41,9 +41,10 @@
 import { type Address, formatAddress } from '../client/address.js';
 import { type CommandKind, kindOf, leavesNoTransaction, notBegun } from '../client/command-kind.js';
 import type { Connection } from '../client/connection.js';
+import { saysNothingOfEarlier } from '../client/sequences.js';
 import { messages } from '../protocol/commands.js';
 import { type Found, locate } from './locate.js';
-import { Sequencer, saysNothingOfEarlier } from './sequencer.js';
+import { Sequencer } from './sequencer.js';
 
 export interface ClusterClientOptions {
   /** The nodes to try, in this order. The client adds the members that a node lists. */

@@ -12,6 +12,7 @@
  * all earlier entries. `GET key STALE` accepts old state and needs no session.
  */
 import { isOfSessions, isStale, takesSequence } from '../client/command-kind.js';
+import { window } from '../client/sequences.js';
 import { messages } from '../protocol/commands.js';
 
 /**
@@ -34,8 +35,6 @@ type Answered =
   /** The node knows no sessions, or has no room for one. The CLI then sends lines without sequences. */
   | 'cannot';
 
-/** The number of sequences, from the lowest one without a reply on, for which the server keeps the replies. */
-const window = 256;
 /** When the window is full, the CLI waits for this many replies, and then sends the next lines together. */
 const batch = 128;
 /**
@@ -44,20 +43,6 @@ const batch = 128;
 const idleMs = 600_000;
 /** In bytes. With a sequence in front, a longer line would exceed the limit of the server. */
 const longestLine = 8_388_608 - 64;
-
-/**
- * Errors that every sending of a line gets: the server has stored them as the outcome of the line, or the line itself
- * is wrong.
- */
-const sameEachTime = /^ERR (syntax|not-an-integer|overflow|conflict|aborted) /;
-
-/**
- * Whether the reply to a repeated line says nothing about the first sending. For example, a node without a leader
- * refuses the line, even if another node has carried it out before.
- */
-export function saysNothingOfEarlier(reply: string): boolean {
-  return reply.startsWith('ERR ') && !sameEachTime.test(reply);
-}
 
 /** What the sequencer needs to know about a line. */
 export interface Line {

@@ -19,6 +19,7 @@ import type { Duplex } from 'node:stream';
 import { type Address, toAddress } from './address.js';
 import { Connection } from './connection.js';
 import { Requests } from './requests.js';
+import { Unanswered } from './sequences.js';
 import { watchSilence } from './silence.js';
 import type { Page } from './strings.js';
 import { encodeLine, parseReply, type Reply, type Word } from './words.js';
@@ -62,6 +63,7 @@ export class Client {
   readonly address: Address;
   readonly #connection: Connection;
   readonly #requests = new Requests((line) => this.#connection.send(line));
+  readonly #unanswered = new Unanswered();
   readonly #watch: NodeJS.Timeout;
   #lost: ConnectionLost | undefined;
 
@@ -250,11 +252,17 @@ export class Client {
   /**
    * Sends a write or COMMIT with a sequence number of the connection's session. The command takes effect once, however
    * often and on whichever connection it is sent, and every reply is that of the first time. So after a ConnectionLost
-   * or an indefinite ServerError, send it again with the same number. `lowest` is the lowest sequence number that is
-   * still unanswered, if that is not `sequence`.
+   * or an indefinite ServerError, send it again with the same number.
+   *
+   * The node forgets the answers below `lowest`. The default is the lowest sequence that this client has sent and whose
+   * outcome it does not know, at most 255 below `sequence`. A new client knows nothing of an earlier one, so repeat the
+   * open sequences in ascending order, or pass `lowest`.
    */
-  async once(sequence: number, words: readonly Word[], lowest = sequence): Promise<Reply> {
-    return await this.command('SEQ', String(sequence), 'FROM', String(lowest), ...words);
+  async once(sequence: number, words: readonly Word[], lowest?: number): Promise<Reply> {
+    const open = this.#unanswered.add(sequence);
+    const reply = await this.#send(encodeLine(['SEQ', String(sequence), 'FROM', String(lowest ?? open), ...words]));
+    this.#unanswered.replied(sequence, reply.toString('latin1'));
+    return parseReply(reply);
   }
 
   /** The reply of STATUS, parsed from JSON. */

@@ -1,0 +1,43 @@
+/** What a client must know about the sequences of a retry session, to send a write again safely. */
+
+/** The number of sequences, from the lowest one without a reply on, for which the server keeps the replies. */
+export const window = 256;
+
+/**
+ * Errors that every sending of a line gets: the server has stored them as the outcome of the line, or the line itself
+ * is wrong.
+ */
+const sameEachTime = /^ERR (syntax|not-an-integer|overflow|conflict|aborted) /;
+
+/**
+ * Whether the reply to a repeated line says nothing about the first sending. For example, a node without a leader
+ * refuses the line, even if another node has carried it out before.
+ */
+export function saysNothingOfEarlier(reply: string): boolean {
+  return reply.startsWith('ERR ') && !sameEachTime.test(reply);
+}
+
+/** The sequences that a client has sent and may send again, because it does not know their outcome. */
+export class Unanswered {
+  readonly #sequences = new Set<number>();
+
+  /**
+   * Notes a sequence, and returns the lowest one whose answer the server must keep. That is never a whole window below
+   * it: the server would refuse the command, and a sequence that the caller has given up would block the session.
+   */
+  add(sequence: number): number {
+    // The server refuses a wrong number, which must not spoil the next commands.
+    if (!Number.isSafeInteger(sequence) || sequence < 1) return sequence;
+    let lowest = sequence;
+    for (const other of this.#sequences) {
+      if (Math.abs(sequence - other) >= window) this.#sequences.delete(other);
+      else lowest = Math.min(lowest, other);
+    }
+    this.#sequences.add(sequence);
+    return lowest;
+  }
+
+  replied(sequence: number, reply: string): void {
+    if (!reply.startsWith('UNKNOWN ') && !saysNothingOfEarlier(reply)) this.#sequences.delete(sequence);
+  }
+}
