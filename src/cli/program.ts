@@ -12,7 +12,7 @@ import { Command, CommanderError, InvalidArgumentError, Option } from 'commander
 import type { BenchClusterOptions } from '../bench/cluster.js';
 import type { BenchStoreOptions } from '../bench/store.js';
 import { benchOperations } from '../bench/workload.js';
-import { type Address, formatAddress, isLoopback, isWildcard, parseAddress } from '../client/address.js';
+import { type Address, formatAddress, isLoopback, isWildcard, parseAddress, withoutLogin } from '../client/address.js';
 import { defaultNodeOptions, type LogLevel, type NodeOptions, type PeerAddress, readModes } from '../node/options.js';
 import { type ClusterRequest, MOST_LIMIT_BYTES } from '../protocol/cluster.js';
 import { helpAsCalled, noteCluster, usualNodes } from './call.js';
@@ -97,10 +97,11 @@ function version(): string {
   return String(version);
 }
 
-/** Shortens the error messages of commander. */
+/** Shortens the error messages of commander, and hides a password in the value that they repeat. */
 function plainly(text: string): string {
   return text
     .replace(/^error: /, '')
+    .replace(/(?<=(?:argument|value) ').*(?=' (?:is invalid|from env ))/s, withoutLogin)
     .replace(/^command-argument value ('.*') is invalid for argument '\w+'\./, '$1 is invalid.');
 }
 

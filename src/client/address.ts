@@ -27,7 +27,20 @@ export class AddressError extends Error {
 export function parseAddress(text: string): Address {
   const address = readAddress(text);
   if (address) return address;
-  throw new AddressError(`"${text}" is not an address; it should be host:port, such as ${nearest(text)}`);
+  const meant = nearest(text.slice(text.lastIndexOf('@') + 1));
+  throw new AddressError(`"${withoutLogin(text)}" is not an address; it should be host:port, such as ${meant}`);
+}
+
+/** Hides the user and the password in a text such as `redis://app:secret@host`, because errors end up in logs. */
+export const withoutLogin = (text: string): string => text.replace(/^([a-z]+:\/\/)?.*@/is, '$1***@');
+
+/** Shows the host and the port of a wrong address. Its other fields may be a password or a private key. */
+function shown(given: unknown): string {
+  if (typeof given !== 'object' || given === null) return inspect(given);
+  if (Array.isArray(given)) return 'a list';
+  const { host, port } = given as Partial<Record<string, unknown>>;
+  const field = (value: unknown) => inspect(typeof value === 'string' ? withoutLogin(value) : value, { depth: -1 });
+  return `{ host: ${field(host)}, port: ${field(port)} }`;
 }
 
 /** Checks an address from a caller without types, such as a variable that is not set; throws AddressError. */
@@ -35,7 +48,7 @@ export function toAddress(given: string | Address): Address {
   if (typeof given === 'string') return parseAddress(given);
   const port = Number((given as Address | undefined)?.port);
   if (port >= 1 && port <= 65_535) return given;
-  throw new AddressError(`${inspect(given)} is not an address; it should be host:port, such as '127.0.0.1:8080'`);
+  throw new AddressError(`${shown(given)} is not an address; it should be host:port, such as '127.0.0.1:8080'`);
 }
 
 /** The address that the user probably meant: with the brackets of IPv6, with a port, without `http://`. */
