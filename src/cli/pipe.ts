@@ -155,9 +155,10 @@ class Piped {
     this.#end();
   }
 
-  /** QUIT asks for the end, so it is no failure. */
+  /** A script that has ended lacks its COMMIT. A program that keeps its pipe open leaves on purpose. */
   #quit(): void {
     if (this.#client.lacksCommit) tell(`QUIT came in a transaction: ${rolledBack}`);
+    this.#failed ||= this.#client.lacksCommit && this.#ended;
     this.#end();
   }
 

@@ -3,11 +3,14 @@ import { until } from '../support/cluster.js';
 import { fakeNode, ScriptRun } from './script-run.js';
 
 describe('a script that ends in a transaction', () => {
-  it.each(['before', 'after'])('exits with 0 and a warning on QUIT, if the input ends %s its reply', async (when) => {
+  it.each([
+    ['before', 1],
+    ['after', 0],
+  ])('warns on QUIT; if the input ends %s its reply, the code is %i', async (when, code) => {
     const run = new ScriptRun((await fakeNode()).node);
     run.input.write('BEGIN\nSET a 1\nQUIT\n');
     if (when === 'before') run.input.end();
-    expect(await run.code).toBe(0);
+    expect(await run.code).toBe(code);
     expect(run.stderr).toMatch(/^distributed: QUIT came in a transaction: it was rolled back.*\n$/);
   });
 
