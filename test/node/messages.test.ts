@@ -64,6 +64,16 @@ it('a burst of long messages loses no other message', async () => {
   const long = `PUBLISH long ${'m'.repeat(1_000_000)}`;
   let left = publishers.length;
   for (const publisher of publishers) publisher.send(long, () => left--);
+  // A subscriber on the publisher's node does not wait for the other nodes.
+  const near = connect(1);
+  await near.ask('SUBSCRIBE near');
+  await cluster.sleep(200);
+  near.pause();
+  connect(1).send('PUBLISH near m', () => {});
+  await cluster.sleep(100);
+  const heard = near.ask('PING');
+  near.resume();
+  expect(await heard).toContain('message');
   const replies = new Set<string | undefined>();
   while (left > 0) {
     short.send('PUBLISH short m', (reply) => replies.add(reply));

@@ -110,8 +110,8 @@ export class PubSub {
 
   /** Messages leave in the order of these calls. */
   publish(kind: 'channel' | 'shard', name: string, message: string): Promise<number> {
+    const own = this.#deliver(kind, name, message);
     return this.#window.run(messageBytes + name.length + message.length, async () => {
-      const own = this.#deliver(kind, name, message);
       const others = await this.peers.ask(['publish', kind, name, message]);
       return others.reduce<number>((sum, count) => sum + Number(count), own);
     });
