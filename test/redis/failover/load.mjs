@@ -13,7 +13,16 @@ const nodes = addresses.map((address) => {
   return { host, port: Number(port) };
 });
 
+/**
+ * The scripts of one connection run one after the other. If a slow disk takes fewer than a client sends, all of them
+ * time out in the end, and redlock sends one more for each that does. So a client has a bounded number under way.
+ */
+const mostOpen = 20;
+const timeoutMs = 5_000;
+
 class Load {
+  open = 0;
+  lastError = 'none';
   kept = [];
   begun = 0;
   /** Of the additions to the counter. */
@@ -26,7 +35,14 @@ class Load {
     this.title = title;
     this.writer = writer;
     // As in a server, a request does not wait for those before it.
-    this.timer = setInterval(() => this.write(this.begun++), 50);
+    this.timer = setInterval(() => this.begin(), 50);
+  }
+
+  async begin() {
+    if (this.open === mostOpen) return;
+    this.open++;
+    await Promise.race([this.write(this.begun++), sleep(timeoutMs)]);
+    this.open--;
   }
 
   /** Each write is a new key, or one more for the counter. */
@@ -40,6 +56,7 @@ class Load {
       else this.kept.push(n);
       this.newest = Math.max(this.newest, n);
     } catch (error) {
+      this.lastError = error.message;
       // These say that nothing happened.
       if (counts && /^(CLUSTERDOWN|TRYAGAIN) /.test(error.message)) this.counted--;
     }
@@ -48,7 +65,8 @@ class Load {
   async wentOn() {
     const [first, since] = [this.begun, performance.now()];
     while (this.newest < first) {
-      if (performance.now() - since > 60_000) throw new Error(`${this.title} does not go on`);
+      if (performance.now() - since > 60_000)
+        throw new Error(`${this.title} does not go on; last error: ${this.lastError}`);
       await sleep(10);
     }
     return [this.title, Math.round(performance.now() - since)];
