@@ -63,6 +63,22 @@ function project(): string {
   return folder;
 }
 
+const ofMsgpackr = ['msgpackr', 'msgpackr-extract', 'node-gyp-build-optional-packages', 'detect-libc'];
+
+/** Leaves only these packages in the project, with their builds for each system. All of them take long to install. */
+function keepPackages(folder: string, names: readonly string[]): void {
+  const only = (all: object, isKept: (name: string) => boolean) =>
+    Object.fromEntries(Object.entries(all).filter(([name]) => isKept(name)));
+  const read = (path: string) => JSON.parse(readFileSync(join(folder, path), 'utf8'));
+  const [manifest, lock] = [read('package.json'), read('package-lock.json')];
+  for (const lists of [manifest, lock.packages['']])
+    for (const list of ['dependencies', 'devDependencies', 'peerDependencies'])
+      lists[list] = only(lists[list], (name) => names.includes(name));
+  const isKept = (path: string) => path === '' || names.includes(/^node_modules\/@?([^/]+)/.exec(path)![1]!);
+  writeFileSync(join(folder, 'package.json'), JSON.stringify(manifest));
+  writeFileSync(join(folder, 'package-lock.json'), JSON.stringify({ ...lock, packages: only(lock.packages, isKept) }));
+}
+
 interface Run {
   readonly code: number | null;
   readonly text: string;
@@ -242,6 +258,7 @@ describe('prepare', () => {
 
   it('installs what package-lock.json lists if node_modules is missing or different', async () => {
     const folder = project();
+    keepPackages(folder, ['commander', 'typescript', ...ofMsgpackr]);
     rmSync(join(folder, 'node_modules'));
     // The build needs packages that npm leaves out for production.
     vi.stubEnv('NODE_ENV', 'production');
