@@ -153,7 +153,7 @@ const SHOWN: u32 = 128;
 
 /** Carries out the command whose words are there, at least one. */
 export function runRequest(c: usize): u32 {
-  const command = redisCommand(word(0));
+  const command = inline.always(redisCommand(word(0)));
   if (command == 0) return unknownCommand(c);
   if (!arityFits(command)) return wrongArity(c, command);
   shapePlain();
@@ -162,7 +162,7 @@ export function runRequest(c: usize): u32 {
   if (refusal != 0) return spoil(c, refuseFor(c, refusal, nameOf(command), nameLength(command)));
   const code = codeOf(command);
   if ((connFlags(c) & IS_SUBSCRIBER) != 0 && code != DO_QUIT) return hostCommand(c, code == DO_RESET);
-  if ((connFlags(c) & IS_MULTI) == 0 || runsInMulti(code)) return dispatch(c, code);
+  if ((connFlags(c) & IS_MULTI) == 0 || runsInMulti(code)) return inline.always(dispatch(c, code));
   if (code == 0 || code == DO_DBSIZE) return queueHosted(c);
   const steps = listBytes(c + C_QUEUED);
   const shapes = listBytes(c + C_QUEUED_SHAPES);

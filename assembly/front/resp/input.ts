@@ -25,9 +25,9 @@ export function parseRequests(c: usize, p: usize, end: usize): usize {
   const r = c + C_REQUEST;
   const before = outputBytes();
   while (p < end || isSkipOver(r)) {
-    let cause = blockedCause(c, before);
+    let cause = inline.always(blockedCause(c, before));
     if (cause == CAUSE_NONE && !isSkipOver(r)) {
-      const after = splitRequest(r, p, end);
+      const after = inline.always(splitRequest(r, p, end));
       if (after == MORE) {
         endWords();
         return load<u32>(r, RQ_SKIPPED) == 0 ? p : dropSkipped(r, p, end);
@@ -39,7 +39,7 @@ export function parseRequests(c: usize, p: usize, end: usize): usize {
         store<u32>(OWN, load<u32>(OWN, F_INGESTED) + <u32>(after - p), F_INGESTED);
         if (load<u32>(r, RQ_SKIPPED) != 0) p = after;
         else {
-          if (wordCount() > 0) cause = runRequest(c);
+          if (wordCount() > 0) cause = inline.always(runRequest(c));
           if (cause == CAUSE_LATE) cause = refuseRequest(c);
           if (cause == CAUSE_NONE) p = (connFlags(c) & IS_CONTROL) == 0 ? after : morePublishes(c, r, after, end);
         }

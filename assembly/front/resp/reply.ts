@@ -147,17 +147,29 @@ export function putHead(mark: u32, n: i64): void {
   store<u8>(at, mark);
   let end = at + 1;
   if (<u64>n < 10) store<u8>(end++, 48 + <u32>n);
+  else if (<u64>n < 1000) end = putSmall(end, <u32>n);
   else end += formatInteger(n, <u32>end);
   store<u16>(end, CRLF);
   wrote(end + 2);
 }
 
+/** Writes a number from 10 to 999, as most lengths are, without a loop. Returns the address after it. */
+// @ts-ignore: decorator
+@inline
+function putSmall(at: usize, n: u32): usize {
+  store<u8>(at, 48 + n / 100);
+  const tens = at + u32(n >= 100);
+  store<u8>(tens, 48 + ((n / 10) % 10));
+  store<u8>(tens, 48 + (n % 10), 1);
+  return tens + 2;
+}
+
 /** Writes a string, unless the reply is too long already. */
 export function putBulk(p: usize, length: u32): void {
   if (replyOver()) return;
-  putHead(DOLLAR, length);
-  const at = reserve(length + 2);
-  copy(<u32>at, <u32>p, length);
+  inline.always(putHead(DOLLAR, length));
+  const at = inline.always(reserve(length + 2));
+  inline.always(copy(<u32>at, <u32>p, length));
   store<u16>(at + length, CRLF);
   wrote(at + length + 2);
 }

@@ -55,7 +55,7 @@ export function splitRequest(r: usize, p: usize, end: usize): usize {
   const rest = load<u32>(r, RQ_REST);
   const skipped = load<u32>(r, RQ_SKIPPED) != 0;
   if (!skipped && load<u8>(p) != STAR) return splitInline(r, p, end);
-  if (rest == 0 && !skipped) return splitArray(r, p, end);
+  if (rest == 0 && !skipped) return inline.always(splitArray(r, p, end));
   if (rest > <u32>(end - p)) return MORE;
   const after = splitWords(r, p, p + rest, end, load<u32>(r, RQ_WORDS));
   return after <= LAST_MESSAGE || load<u32>(r, RQ_SKIPPED) != 0 ? after : splitAgain(r, p, after);
@@ -68,6 +68,8 @@ function splitAgain(r: usize, p: usize, end: usize): usize {
 }
 
 function splitArray(r: usize, p: usize, end: usize): usize {
+  const few = end - p >= 4 && load<u8>(p, 2) == CR ? <u32>load<u8>(p, 1) - 48 : 0;
+  if (few >= 1 && few <= 9) return splitWords(r, p, p + 4, end, few);
   const cr = lineEnd(p, end);
   if (cr == 0) return end - p > LONGEST_LINE ? MSG_BAD_COUNT_LENGTH : <u32>MORE;
   const count = numberIn(p + 1, cr);
@@ -78,26 +80,45 @@ function splitArray(r: usize, p: usize, end: usize): usize {
 /** Adds the last `left` words of the request at `p`. They begin at `at`. */
 function splitWords(r: usize, p: usize, at: usize, end: usize, left: u32): usize {
   for (; left > 0; left--) {
-    const cr = lineEnd(at, end);
-    if (cr == 0) {
-      pause(r, at - p, left);
-      return end - at > LONGEST_LINE ? MSG_BAD_LENGTH_LENGTH : <u32>MORE;
+    const usual = end - at >= 6 ? usualLine(at) : 0;
+    let bytes = usual >> 8;
+    if (usual != 0) at += usual & 0xff;
+    else {
+      const cr = lineEnd(at, end);
+      if (cr == 0 || load<u8>(at) != DOLLAR) {
+        pause(r, at - p, left);
+        if (cr != 0) return MSG_BAD_MARK;
+        return end - at > LONGEST_LINE ? MSG_BAD_LENGTH_LENGTH : <u32>MORE;
+      }
+      const length = numberIn(at + 1, cr);
+      if (length < 0 || length > LONGEST_WORD) return MSG_BAD_LENGTH;
+      at = cr + 2;
+      bytes = <u32>length;
     }
-    if (load<u8>(at) != DOLLAR) {
-      pause(r, at - p, left);
-      return MSG_BAD_MARK;
-    }
-    const length = numberIn(at + 1, cr);
-    if (length < 0 || length > LONGEST_WORD) return MSG_BAD_LENGTH;
-    at = cr + 2;
-    const bytes = <u32>length;
-    if (load<u32>(r, RQ_SKIPPED) == 0) keepWord(r, at, bytes, <u32>(at - p) + bytes);
+    if (load<u32>(r, RQ_SKIPPED) == 0) inline.always(keepWord(r, at, bytes, <u32>(at - p) + bytes));
     // The sum of addresses may exceed 32 bits, that of offsets does not.
     if (bytes + 2 > <u32>(end - at)) return pause(r, at - p + bytes + 2, left - 1);
     at += bytes + 2;
   }
   store<u64>(r, 0, RQ_REST);
   return at;
+}
+
+/**
+ * Reads a line from `$0` to `$999` without a loop; six bytes must be there. Returns the number times 256, plus the
+ * bytes of the line; 0 for any other line.
+ */
+// @ts-ignore: decorator
+@inline
+function usualLine(at: usize): u32 {
+  const first = <u32>load<u8>(at, 1) - 48;
+  if (load<u8>(at) != DOLLAR || first > 9) return 0;
+  if (load<u8>(at, 2) == CR) return (first << 8) | 4;
+  const second = <u32>load<u8>(at, 2) - 48;
+  if (first == 0 || second > 9) return 0;
+  if (load<u8>(at, 3) == CR) return ((10 * first + second) << 8) | 5;
+  const third = <u32>load<u8>(at, 3) - 48;
+  return third <= 9 && load<u8>(at, 4) == CR ? ((100 * first + 10 * second + third) << 8) | 6 : 0;
 }
 
 /** Notes where the rest begins. */
@@ -111,7 +132,7 @@ function pause(r: usize, rest: usize, words: u32): usize {
 function keepWord(r: usize, at: usize, bytes: u32, whole: u32): void {
   if (bytes > maxValue()) skip(r, MSG_VALUE_TOO_LONG, bytes);
   else if (whole > load<u32>(OWN, F_MAX_LINE)) skip(r, MSG_REQUEST_TOO_LONG, 0);
-  else if (!addWord(at, bytes)) skip(r, ERROR_REQUESTS_FULL, 0);
+  else if (!inline.always(addWord(at, bytes))) skip(r, ERROR_REQUESTS_FULL, 0);
 }
 
 /** The address of the \r that ends the line from `p` on; 0 when it and one more byte are not there. */
