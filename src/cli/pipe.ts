@@ -155,7 +155,7 @@ class Piped {
     this.#end();
   }
 
-  /** A script that has ended lacks its COMMIT. A program that keeps its pipe open leaves on purpose. */
+  /** QUIT in a transaction is a failure only if the input has ended. Programs rely on both exit codes. */
   #quit(): void {
     if (this.#client.lacksCommit) tell(`QUIT came in a transaction: ${rolledBack}`);
     this.#failed ||= this.#client.lacksCommit && this.#ended;

@@ -443,8 +443,8 @@ cannot be learned.) An open transaction is rolled back, and its commands get 'ER
 COMMIT, ROLLBACK or the next BEGIN. So do the commands of a script after a BEGIN that was refused.
 If a node refuses commands because it has no leader, the CLI sends them to a member that has one.
 
-Exit codes: 0 success; 1 no node could be reached or, from a pipe, a reply was ERR or UNKNOWN, or
-the output failed; 2 wrong usage.`;
+Exit codes: 0 success; 1 no node could be reached or, from a pipe, a reply was ERR or UNKNOWN, the
+input ended in a transaction, or the output failed; 2 wrong usage.`;
 
 function addCli(program: Command, finish: (code: number) => void): void {
   program

@@ -169,8 +169,8 @@ export class DiskRoom {
 
   /**
    * Whether a waiting batch may get a new segment of this size now. The batch leaves the reserve alone while a new
-   * snapshot could free space, and uses it if none can. After a start, the node may have nothing to take a snapshot of
-   * until this batch is committed.
+   * snapshot could free space, and uses it if none can. It also uses it after a long wait if the node has applied
+   * nothing since its start: that node can take no snapshot until this batch is committed.
    */
   hasSegment(bytes: number): boolean {
     this.space = this.#measure();

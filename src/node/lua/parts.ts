@@ -32,7 +32,7 @@ export interface Expression {
   /** The same for a statement that assigns nothing else. */
   readonly assignAlone?: (frame: Frame, value: (frame: Frame) => Value) => void;
   readonly isConstant?: boolean;
-  /** A local of the running function. Lua reads it only when it uses it, so after a call beside it that changes it. */
+  /** A local of the running function. Lua reads it last: in `n + f()`, it sees what `f` has assigned to `n`. */
   readonly isLocal?: boolean;
   /** The function and the arguments of the call that this is. */
   readonly call?: (frame: Frame) => Call;
