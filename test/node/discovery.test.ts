@@ -4,13 +4,15 @@ import type { Node } from '../../src/node/node.js';
 import { clusterCommands } from '../../src/node/redis/discovery.js';
 import type { Request } from '../../src/node/redis/subcommands.js';
 import { SimCluster } from '../../src/sim/cluster.js';
+import { versions } from '../../src/store/store.js';
 
 it('after the death of the leader, clients are told of the next one, and of no dead member as if it lived', async () => {
   const cluster = new SimCluster('discovery', ['wasm', 'wasm', 'wasm']);
   cluster.startAll();
   const dead = await cluster.leader();
   const others = cluster.nodes.filter((node) => node !== dead);
-  while (!(await cluster.ask(others[0]!, 'STATUS'))?.includes('"version":{"active":5')) await cluster.sleep(50);
+  while (!(await cluster.ask(others[0]!, 'STATUS'))?.includes(`"version":{"active":${versions.newest}`))
+    await cluster.sleep(50);
   const clients = others.map((node) => cluster.client(node, 'resp'));
   const [, slots] = await Promise.all(clients.map((client) => client.ask('CLUSTER SLOTS')));
   expect(slots).toContain(dead.host.name);

@@ -5,11 +5,13 @@ import { sha1 } from '../../src/node/redis/scripts/sha1.js';
 import type { SimClient } from '../../src/sim/client.js';
 import { SimCluster } from '../../src/sim/cluster.js';
 import { type ScriptRecord, scriptKey } from '../../src/store/config.js';
+import { versions } from '../../src/store/store.js';
 
 async function started(seed: string): Promise<SimCluster> {
   const cluster = new SimCluster(seed, ['wasm', 'wasm', 'wasm']);
   cluster.startAll();
-  while (!(await cluster.ask(cluster.node(1), 'STATUS'))?.includes('"version":{"active":5')) await cluster.sleep(50);
+  while (!(await cluster.ask(cluster.node(1), 'STATUS'))?.includes(`"version":{"active":${versions.newest}`))
+    await cluster.sleep(50);
   return cluster;
 }
 

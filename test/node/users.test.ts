@@ -6,6 +6,7 @@ import { respRequest } from '../../src/protocol/resp-client.js';
 import type { SimClient } from '../../src/sim/client.js';
 import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
 import type { StoreOptions } from '../../src/store/store.js';
+import { versions } from '../../src/store/store.js';
 import { WasmStore } from '../../src/store/wasm-store.js';
 import { all, overwrite, told } from '../support/snapshots.js';
 
@@ -19,7 +20,8 @@ async function talk(client: SimClient, ...lines: readonly string[]): Promise<(st
 async function started(seed: string, options: Partial<NodeOptions> = {}): Promise<SimCluster> {
   const cluster = new SimCluster(seed, ['wasm', 'wasm', 'wasm'], options);
   cluster.startAll();
-  while (!(await cluster.ask(cluster.node(1), 'STATUS'))?.includes('"version":{"active":5')) await cluster.sleep(50);
+  while (!(await cluster.ask(cluster.node(1), 'STATUS'))?.includes(`"version":{"active":${versions.newest}`))
+    await cluster.sleep(50);
   return cluster;
 }
 
@@ -308,7 +310,9 @@ it('a cluster has no users while one of its members runs an older program', asyn
   isOld = false;
   cluster.kill(cluster.node(3));
   cluster.restart(cluster.node(3));
-  await cluster.until(() => cluster.nodes.every(({ lines }) => lines.at(-1)?.includes('version 5 is in force')));
+  await cluster.until(() =>
+    cluster.nodes.every(({ lines }) => lines.at(-1)?.includes(`version ${versions.newest} is in force`)),
+  );
   expect(await admin.ask('ACL SETUSER app on >secret ~* +@all')).toBe('OK');
   cluster.assertHealthy();
 });
