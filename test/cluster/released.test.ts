@@ -4,17 +4,23 @@
  * Each folder under test/released is named after the commit of the program that wrote it. `folder.tar.br` is the data
  * folder of a cluster of one, as that program left it when it was killed. `expected.json` says what is in it: the
  * number of keys, the state hash, the SHA-1 of values by their key in base64, and a session whose command 1, `INCR
- * once`, had the answer `counted`.
+ * once`, had the answer `counted`. Later ones also have a user that `reads` one prefix, and the digest of a stored
+ * script that returns the value of its key.
  */
 import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { Client } from '../../src/client/client.js';
+import { request } from '../redis/fixtures.js';
+import { RespConnection } from '../redis/play.js';
 import { freePort, NodePlace, removeFolder, type Status, temporaryFolder } from '../support/cluster.js';
 import { released, unpack } from '../support/released.js';
 
 interface Expected {
+  readonly version: number;
+  readonly user?: { readonly name: string; readonly password: string; readonly reads: string };
+  readonly script?: string;
   readonly keys: number;
   readonly stateHash: string;
   readonly session: number;
@@ -28,7 +34,7 @@ const sha1 = (value: Uint8Array | null): string => createHash('sha1').update(val
  * Starts a node on the folder, and asks for its state as it was written. A node soon raises the version of the log,
  * which is part of the state. On a busy machine that can come first, and then this begins again.
  */
-async function open(commit: string, store: string): Promise<{ node: NodePlace; status: Status }> {
+async function open(commit: string, store: string, version: number): Promise<{ node: NodePlace; status: Status }> {
   for (;;) {
     const directory = join(temporaryFolder(), 'node');
     unpack(commit, 'folder', directory);
@@ -39,17 +45,36 @@ async function open(commit: string, store: string): Promise<{ node: NodePlace; s
     await client.get('');
     client.close();
     const status = await node.status();
-    if (status.version.active === 1) return { node, status };
+    if (status.version.active === version) return { node, status };
     await node.kill();
     removeFolder(directory);
   }
+}
+
+async function expectUserAndScript({ port }: NodePlace, { user, script }: Expected): Promise<void> {
+  if (!user || !script) return;
+  const redis = new RespConnection(port);
+  const key = `${user.reads}a`;
+  const commands = [
+    ['EVALSHA', script, '1', key],
+    ['AUTH', user.name, user.password],
+    ['GET', key],
+    ['GET', 'count'],
+  ];
+  const replies: string[] = [];
+  for (const words of commands) {
+    redis.send(request(...words));
+    replies.push(await redis.reply());
+  }
+  redis.close();
+  expect(replies).toEqual(['$1\r\n1\r\n', '+OK\r\n', '$1\r\n1\r\n', expect.stringMatching(/^-NOPERM /)]);
 }
 
 it.each(
   readdirSync(released).flatMap((commit) => ['wasm', 'js'].map((store) => [commit, store] as const)),
 )('a node opens the data folder that %s wrote, finds everything in it, and writes on (store: %s)', async (commit, store) => {
   const expected = JSON.parse(readFileSync(join(released, commit, 'expected.json'), 'utf8')) as Expected;
-  const { node, status } = await open(commit, store);
+  const { node, status } = await open(commit, store, expected.version);
   try {
     expect(status).toMatchObject({ keys: expected.keys, stateHash: expected.stateHash });
     const client = await Client.connect(node.address);
@@ -57,6 +82,7 @@ it.each(
     const values = await client.mget(...keys.map((key) => Buffer.from(key, 'base64')));
     expect(Object.fromEntries(keys.map((key, i) => [key, sha1(values[i]!)]))).toEqual(expected.values);
 
+    if (store === 'wasm') await expectUserAndScript(node, expected);
     expect(await client.session(expected.session)).toBe(expected.session);
     const count = BigInt(expected.counted);
     const answer = (integer: bigint) => ({ kind: 'integer', integer });

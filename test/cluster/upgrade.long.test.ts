@@ -2,24 +2,33 @@
  * Rolling upgrades from released programs. `program.tar.br` under test/released is such a program: what its build made.
  * It finds the packages that it needs in this project.
  */
-import { readdirSync, symlinkSync } from 'node:fs';
+import { readdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { afterEach, expect, it } from 'vitest';
+import { afterEach, beforeEach, expect, it } from 'vitest';
 import { versions } from '../../src/store/store.js';
 import { Cluster, removeFolder, type Status, temporaryFolder, until } from '../support/cluster.js';
 import { Writer } from '../support/durability.js';
 import { released, unpack } from '../support/released.js';
 import { Gate } from '../support/roaming-client.js';
 
-const folder = temporaryFolder();
+let folder: string;
 let cluster: Cluster | undefined;
+beforeEach(() => {
+  folder = temporaryFolder();
+});
 afterEach(async () => {
   await cluster?.stop();
   removeFolder(folder);
 });
 
 const versionOf = (status: Status) => (status as unknown as { version: { active: number } }).version.active;
+
+const reach = (members: Cluster, version: number) =>
+  until(`version ${version} is in force`, 20_000, async () => {
+    const statuses = await members.statuses();
+    return statuses.length === 3 && statuses.every((status) => versionOf(status) === version);
+  });
 
 it.each(
   readdirSync(released),
@@ -29,6 +38,8 @@ it.each(
   symlinkSync(fileURLToPath(new URL('../../node_modules', import.meta.url)), join(directory, 'node_modules'));
   const started = await Cluster.start({ program: join(directory, 'dist/cli/main.js') });
   cluster = started;
+  const { version } = JSON.parse(readFileSync(join(released, commit, 'expected.json'), 'utf8')) as { version: number };
+  await reach(started, version);
   const writers = Array.from({ length: 12 }, (_, i) => new Writer(`c${i}`, started, started.nodes[i % 3]!));
   const gate = new Gate();
   const work = Promise.all(writers.map((writer) => gate.loop(() => writer.step())));
@@ -38,7 +49,7 @@ it.each(
   for (const node of started.nodes) {
     const before = acknowledged();
     await until('the clients write', 20_000, () => gate.stopped || acknowledged() > before + 100);
-    expect(versionOf(await node.status())).toBe(1);
+    expect(versionOf(await node.status())).toBe(version);
     if (node.id === 2) await node.kill();
     else await node.terminate();
     node.program = undefined;
@@ -46,10 +57,7 @@ it.each(
     const { commit: reached } = await (await started.leader()).status();
     await until(`node ${node.id} has caught up`, 20_000, async () => (await node.status()).applied >= reached);
   }
-  await until('the newest version is in force', 20_000, async () => {
-    const statuses = await started.statuses();
-    return statuses.length === 3 && statuses.every((status) => versionOf(status) === versions.newest);
-  });
+  await reach(started, versions.newest);
   const before = acknowledged();
   await until('the clients write', 20_000, () => gate.stopped || acknowledged() > before + 100);
   gate.stop();
