@@ -51,6 +51,7 @@ export { ALL, ASK, aside, resumeReads } from './front/aside';
 export { connOpen, connRelease } from './front/conn';
 export {
   answer,
+  catchingUp,
   CONN_ALIVE,
   CONN_ALIVE_MASK,
   connClose,

@@ -10,8 +10,8 @@
  *     32  9 B  that key: 's', the session's number
  *
  *     value of a session's record
- *      0  u64  lowest sequence that the client may still ask for
- *      8       answers, in the order of their sequences
+ *      0  u64  lowest sequence that the client may still ask for; bit 63: HAS_OWNER
+ *      8       with HAS_OWNER, a u64: the owner. Then the answers, in the order of their sequences
  *
  *     answer
  *      0  u8   its sequence minus the lowest one
@@ -35,7 +35,7 @@ import {
 } from './errors';
 import { putDone, putError, putErrorWord, putInteger, putNil, SHOWN } from './outcomes';
 import { finishRecord, newBlock, recordIn } from './records';
-import { inRange, LAST_DEADLINE, SESSION_PREFIX } from './validate';
+import { inRange, LAST_DEADLINE, OWNER_BYTES, SESSION_PREFIX } from './validate';
 import { SESSION_STATE } from '../layout';
 import { check, copy, FAIL_SESSION } from '../memory/memory';
 import { hashKey } from '../table/hash';
@@ -51,6 +51,7 @@ export const SS_KEY: u32 = 32;
 
 export const S_LOWEST: u32 = 0;
 export const S_ANSWERS: u32 = 8;
+const HAS_OWNER: u64 = (<u64>1) << 63;
 export const A_ABOVE: u32 = 0;
 export const A_CODE: u32 = 1;
 export const A_DATA: u32 = 2;
@@ -117,10 +118,35 @@ function dataBytes(code: u32, length: u32): u32 {
   return code == ANSWER_CONFLICT ? 1 + length : code == ANSWER_CONFLICT_LONG ? SHOWN : 0;
 }
 
+export function lowestOf(value: u32): u64 {
+  return load<u64>(value, S_LOWEST) & ~HAS_OWNER;
+}
+
+/** The owner of the session whose record has this value; 0: it has none. */
+export function ownerOf(value: u32): u64 {
+  return (load<u64>(value, S_LOWEST) & HAS_OWNER) == 0 ? 0 : load<u64>(value, S_ANSWERS);
+}
+
+/** Size in bytes of a record's value before its answers. */
+export function headBytes(owner: u64): u32 {
+  return owner == 0 ? S_ANSWERS : S_ANSWERS + OWNER_BYTES;
+}
+
+/** Writes the start of a record's value. Returns the address of the first answer. */
+export function putHead(value: u32, lowest: u64, owner: u64): u32 {
+  store<u64>(value, owner == 0 ? lowest : lowest | HAS_OWNER, S_LOWEST);
+  if (owner != 0) store<u64>(value, owner, S_ANSWERS);
+  return value + headBytes(owner);
+}
+
+function firstAnswer(value: u32): u32 {
+  return value + headBytes(ownerOf(value));
+}
+
 /** The answer to the sequence `own` in the record's value from `value` to `end`, or 0. */
 export function findAnswer(value: u32, end: u32, own: u64): u32 {
-  const lowest = load<u64>(value, S_LOWEST);
-  for (let answer = value + S_ANSWERS; answer < end; answer += answerBytes(answer)) {
+  const lowest = lowestOf(value);
+  for (let answer = firstAnswer(value); answer < end; answer += answerBytes(answer)) {
     if (lowest + <u64>load<u8>(answer, A_ABOVE) == own) return answer;
   }
   return 0;
@@ -128,16 +154,16 @@ export function findAnswer(value: u32, end: u32, own: u64): u32 {
 
 /** The first answer whose sequence is `lowest` or higher, or `end`. */
 function firstKept(value: u32, end: u32, lowest: u64): u32 {
-  let answer = value + S_ANSWERS;
-  while (answer < end && load<u64>(value, S_LOWEST) + <u64>load<u8>(answer, A_ABOVE) < lowest) {
+  let answer = firstAnswer(value);
+  while (answer < end && lowestOf(value) + <u64>load<u8>(answer, A_ABOVE) < lowest) {
     answer += answerBytes(answer);
   }
   return answer;
 }
 
-/** Size in bytes of the answers that a record keeps when its lowest sequence becomes `lowest`. */
+/** Size in bytes of the part of a record's value that stays when its lowest sequence becomes `lowest`. */
 export function keptBytes(value: u32, end: u32, lowest: u64): u32 {
-  return end - firstKept(value, end, lowest);
+  return headBytes(ownerOf(value)) + end - firstKept(value, end, lowest);
 }
 
 /** Notes the command whose answer `recordAnswer` will record. */
@@ -155,12 +181,11 @@ export function recordAnswer(code: u32, integer: i64, word: u32, length: u32): v
   const value = recValue(record);
   const end = value + recValueLen(record);
   const lowest = load<u64>(SESSION_STATE, SS_LOWEST);
-  const bytes = S_ANSWERS + keptBytes(value, end, lowest) + A_DATA + dataBytes(code, length);
+  const bytes = keptBytes(value, end, lowest) + A_DATA + dataBytes(code, length);
   const block = newSessionRecord(bytes);
-  store<u64>(valueOf(block), lowest, S_LOWEST);
-  let to = valueOf(block) + S_ANSWERS;
+  let to = putHead(valueOf(block), lowest, ownerOf(value));
   const above = <u32>(load<u64>(SESSION_STATE, SS_SEQUENCE) - lowest);
-  const moved = <u32>(lowest - load<u64>(value, S_LOWEST));
+  const moved = <u32>(lowest - lowestOf(value));
   let answer = firstKept(value, end, lowest);
   for (; answer < end && <u32>load<u8>(answer, A_ABOVE) - moved < above; answer += answerBytes(answer)) {
     to = putKept(to, answer, moved);
@@ -228,10 +253,12 @@ export function isSessionKey(key: u32, keyLen: u32): bool {
  * without checking lengths.
  */
 export function goodSession(key: u32, value: u32, bytes: u32): bool {
-  if (bytes < S_ANSWERS || !inRange(load<u64>(key, 1)) || !inRange(load<u64>(value, S_LOWEST))) return false;
+  if (bytes < S_ANSWERS || !inRange(load<u64>(key, 1)) || !inRange(lowestOf(value))) return false;
+  const hasOwner = (load<u64>(value, S_LOWEST) & HAS_OWNER) != 0;
+  if (hasOwner && (bytes < S_ANSWERS + OWNER_BYTES || !inRange(ownerOf(value)))) return false;
   const end = value + bytes;
   let least: u32 = 0;
-  for (let answer = value + S_ANSWERS; answer < end; answer += answerBytes(answer)) {
+  for (let answer = firstAnswer(value); answer < end; answer += answerBytes(answer)) {
     if (end - answer < A_DATA) return false;
     const above = <u32>load<u8>(answer, A_ABOVE);
     const code = <u32>load<u8>(answer, A_CODE);

@@ -27,8 +27,7 @@ import {
   putErrorWord,
   putInteger,
   putNil,
-  putNote,
-  SESSION,
+  putSessionNote,
 } from './outcomes';
 import { reserveLogical } from './records';
 import { currentStream, nextCommandSlot, YIELD } from './undecided';
@@ -199,7 +198,7 @@ export function endRepeated(answer: u32): void {
   if (endCommand()) putAnswer(commandStream(), commandSlot(), answer);
 }
 
-/** Gives the connection that sent the current command this session. */
-export function giveSession(number: u64): void {
-  if (get(CM_TO) == FOR_REQUESTS && commandStream() != 0) putNote(commandStream(), commandSlot(), SESSION, number);
+/** Offers this session to the connection that sent the current command. The command's outcome must follow. */
+export function giveSession(number: u64, owner: u64): void {
+  if (get(CM_TO) == FOR_REQUESTS && commandStream() != 0) putSessionNote(commandStream(), commandSlot(), number, owner);
 }

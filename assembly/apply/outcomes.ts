@@ -15,7 +15,7 @@
  *              ERROR_WORD           u32 length of the word, its first 64 bytes or all of it, pad4
  *              ERROR_NUMBER         u64
  *              TEXT_AT              u32 length, u32 address of a whole reply
- *              SESSION              u64 number
+ *              SESSION              u64 number, u64 owner (0: none); DONE or INTEGER follows, in the same block
  *              APPLIED, GAP         u64 sequence of an own entry
  *
  * VALUES are the values of several keys, LIST the outcomes of several steps. REVISION says at which revision the
@@ -78,6 +78,8 @@ export const IS_READ: u32 = 128 << 16;
 export const NO_SLOT: u32 = 0xffff;
 /** The number of bytes of a word that an error shows. */
 export const SHOWN: u32 = 64;
+
+export const SESSION_NOTE_BYTES: u32 = 20;
 
 export const OU_BLOCK: usize = 24;
 export const OU_READ: usize = 28;
@@ -152,7 +154,14 @@ export function putTextAt(o: usize, to: u32, text: usize, length: u32): void {
   store<u32>(at, <u32>text, 4);
 }
 
-/** REVISION, SESSION, APPLIED or GAP. */
+export function putSessionNote(o: usize, to: u32, number: u64, owner: u64): void {
+  chainRoom(o, SESSION_NOTE_BYTES + 12);
+  const at = put(o, to, SESSION, 16);
+  store<u64>(at, number);
+  store<u64>(at, owner, 8);
+}
+
+/** REVISION, APPLIED or GAP. */
 export function putNote(o: usize, to: u32, kind: u32, n: u64): void {
   store<u64>(put(o, to, kind, 8), n);
 }
@@ -198,6 +207,8 @@ export function afterOutcome(at: usize): usize {
     }
     case REVISION:
       return afterOutcome(at + 12);
+    case SESSION:
+      return at + SESSION_NOTE_BYTES;
     default:
       return at + 12;
   }

@@ -11,6 +11,9 @@
  * A FENCE replaces a COMMIT whose transaction no longer exists. It changes nothing and its reply says so, but it uses
  * up the sequence. If the COMMIT itself arrives later, it gets the same reply.
  *
+ * A session that a user has registered names that user as its owner. The front compares the owner with the user of a
+ * connection that resumes the session (front/answer.ts), so the log needs it only at the registration.
+ *
  * Invariant: the session's record is checked against the memory limit before the command begins, with room for the
  * longest possible answer. Until the answer is recorded, `fits` counts that room as used.
  */
@@ -18,11 +21,13 @@ import {
   expectAnswer,
   findAnswer,
   findSession,
+  headBytes,
   keptBytes,
+  lowestOf,
   newSessionRecord,
+  ownerOf,
+  putHead,
   putSession,
-  S_ANSWERS,
-  S_LOWEST,
   SESSION_KEY_BYTES,
   valueOf,
 } from './answers';
@@ -63,20 +68,21 @@ export function sessionOperation(at: u32): void {
   if (code == CODE_SEQ) return beginSequenced(at);
   goTo(at + operationBytes(at));
   if (code != CODE_SESSION) return endError(ERROR_FENCED);
-  if (load<u32>(at, HEAD_KEY) == 0) createSession();
+  if (load<u32>(at, HEAD_KEY) == 0) createSession(load<u32>(at, HEAD_VALUE) == 0 ? 0 : load<u64>(at, HEAD));
   else continueSession(load<u64>(at, HEAD));
 }
 
 /** Creates a session. Its number is the revision of its record. */
-function createSession(): void {
-  if (!fits(0, logicalSize(SESSION_KEY_BYTES + S_ANSWERS))) return endError(ERROR_OUT_OF_MEMORY);
+function createSession(owner: u64): void {
+  const bytes = headBytes(owner);
+  if (!fits(0, logicalSize(SESSION_KEY_BYTES + bytes))) return endError(ERROR_OUT_OF_MEMORY);
   const number = nextRevision();
   growSome();
   const slot = findSession(number);
-  const block = newSessionRecord(S_ANSWERS);
-  store<u64>(valueOf(block), 1, S_LOWEST);
-  putSession(block, slot, S_ANSWERS, number);
-  giveSession(number);
+  const block = newSessionRecord(bytes);
+  putHead(valueOf(block), 1, owner);
+  putSession(block, slot, bytes, number);
+  giveSession(number, owner);
   endInteger(<i64>number);
 }
 
@@ -87,10 +93,11 @@ function continueSession(number: u64): void {
   const record = liveIn(slot);
   if (record == 0) return endRefused(ERROR_SESSION_UNKNOWN, number);
   const bytes = recValueLen(record);
+  const owner = ownerOf(recValue(record));
   const block = newSessionRecord(bytes);
   copy(valueOf(block), recValue(record), bytes);
   putSession(block, slot, bytes, nextRevision());
-  giveSession(number);
+  giveSession(number, owner);
   endDone();
 }
 
@@ -103,7 +110,7 @@ function beginSequenced(at: u32): void {
   const record = liveIn(findSession(number));
   if (record == 0) return skipCommand(command, ERROR_SESSION_UNKNOWN, number);
   const value = recValue(record);
-  const lowest = max(load<u64>(value, S_LOWEST), load<u64>(at, HEAD + 16));
+  const lowest = max(lowestOf(value), load<u64>(at, HEAD + 16));
   if (own < lowest) return skipCommand(command, ERROR_SESSION_ANSWERED, own);
   if (own - lowest >= <u64>SESSION_WINDOW) return skipCommand(command, ERROR_SESSION_WINDOW, own);
   const end = value + recValueLen(record);
@@ -113,9 +120,7 @@ function beginSequenced(at: u32): void {
     return endRepeated(answer);
   }
   const before = sizeOf(record);
-  const after = <u64>(
-    logicalSize(SESSION_KEY_BYTES + S_ANSWERS + keptBytes(value, end, lowest) + mostAnswer(load<u8>(command)))
-  );
+  const after = <u64>logicalSize(SESSION_KEY_BYTES + keptBytes(value, end, lowest) + mostAnswer(load<u8>(command)));
   const judged = mayBeRefused(command);
   if (judged && !fits(before, after)) return skipCommand(command, ERROR_OUT_OF_MEMORY, 0);
   expectAnswer(number, own, lowest);

@@ -110,6 +110,9 @@ export const STEP_VERSION: u64 = 2;
 export const RANGE_VERSION: u64 = 3;
 /** The first version in which a STEP can delete all users' keys, and RANGEs can have more of them. */
 export const WIPE_VERSION: u64 = 5;
+/** The first version in which a session can have an owner. */
+export const OWNER_VERSION: u64 = 6;
+export const OWNER_BYTES: u32 = 8;
 /** The value of a RANGE: u64 seed, u64 sum of hashes, u32 number of keys, u32 1: with revisions, and the key `to`. */
 export const RANGE_NUMBER: u32 = 16;
 export const RANGE_REVISIONS: u32 = 20;
@@ -132,7 +135,7 @@ export const SESSION_PREFIX: u8 = 0x73;
  * Bytes of key and value in the largest record of a session: SESSION_WINDOW answers, each of them a conflict on a long
  * key.
  */
-const LARGEST_SESSION: u32 = 9 + 8 + SESSION_WINDOW * 67;
+const LARGEST_SESSION: u32 = 9 + 8 + OWNER_BYTES + SESSION_WINDOW * 67;
 /** Limit for the SESSIONs and SEQs in an entry. Each writes a record that is not part of the entry. */
 export const MOST_SESSIONS: u32 = 1024;
 const AFTER_SEQ: u32 = 8;
@@ -457,13 +460,15 @@ function addCarried(bytes: u64): void {
 }
 
 /**
- * Validates the three operations of sessions. SESSION has no key, or a session's number. SEQ has the session's number,
- * its own sequence, and the lowest unanswered sequence or 0. FENCE has no data.
+ * Validates the three operations of sessions. SESSION has no data, a session's number as its key, or an owner as its
+ * value. SEQ has the session's number, its own sequence, and the lowest unanswered sequence or 0. FENCE has no data.
  */
 function validateSession(at: u32, code: u32, room: u32, key: u32, value: u32): bool {
   const isSeq = code == CODE_SEQ;
-  if (value != (isSeq ? 16 : 0) || (key != 8 && (key != 0 || isSeq)) || (code == CODE_FENCE && key != 0)) return false;
-  if (HEAD + key + value > room || (key != 0 && !inRange(load<u64>(at, HEAD)))) return false;
+  const hasOwner = code == CODE_SESSION && key == 0 && value == OWNER_BYTES && get(VA_VERSION) >= <u32>OWNER_VERSION;
+  if (!hasOwner && value != (isSeq ? 16 : 0)) return false;
+  if ((key != 8 && (key != 0 || isSeq)) || (code == CODE_FENCE && key != 0)) return false;
+  if (HEAD + key + value > room || (key + value != 0 && !inRange(load<u64>(at, HEAD)))) return false;
   if (isSeq && (!inRange(load<u64>(at, HEAD + 8)) || load<u64>(at, HEAD + 16) > load<u64>(at, HEAD + 8))) return false;
   set(VA_PLACE, at + HEAD + key + value);
   set(VA_MORE, isSeq ? AFTER_SEQ : 0);
@@ -473,7 +478,7 @@ function validateSession(at: u32, code: u32, room: u32, key: u32, value: u32): b
   if (get(VA_SESSIONS) > MOST_SESSIONS) return false;
   if (isSeq) set(VA_ANSWERS, get(VA_ANSWERS) + mostAnswer(room > HEAD + 24 ? load<u8>(at, HEAD + 24) : CODE_COMMIT));
   const before = key == 0 ? 0 : sessionBytes(load<u64>(at, HEAD));
-  addNeed(NODE_BYTES + REC_KEY + min(LARGEST_SESSION, 9 + 8 + before + get(VA_ANSWERS)));
+  addNeed(NODE_BYTES + REC_KEY + min(LARGEST_SESSION, 9 + 8 + OWNER_BYTES + before + get(VA_ANSWERS)));
   return true;
 }
 

@@ -12,6 +12,7 @@ import {
   connAnswered,
   connClosed,
   connFlags,
+  connOwner,
   connReplied,
   connSetSession,
   connSlot,
@@ -24,7 +25,8 @@ import { lineReply, listBegin, listElement, listEnd, pageBegin, pageEnd } from '
 import { redisReply } from './redis/shapes';
 import { respElement, respListEnd } from './resp/reply';
 import { draftBegin, draftReply, replyBegin, replyBytes, replyDrop, replyEnd, sliceBegin, sliceFull } from './output';
-import { ERROR_CONFLICT } from '../apply/errors';
+import { ownOutcome } from './said';
+import { ERROR_CONFLICT, ERROR_SESSION_UNKNOWN } from '../apply/errors';
 import {
   afterOutcome,
   ERROR_WORD,
@@ -35,7 +37,9 @@ import {
   outcomesEnd,
   outcomesRead,
   outcomeSlot,
+  putErrorNumber,
   SESSION,
+  SESSION_NOTE_BYTES,
   UNDONE,
 } from '../apply/outcomes';
 import { F_CHANNEL, OWN } from '../layout';
@@ -145,10 +149,7 @@ export function answerApplied(): bool {
 /** Hands on an outcome to its connection. Returns the address after it. */
 function takeOutcome(at: usize): usize {
   const slot = outcomeSlot(at);
-  if (outcomeKind(at) == SESSION) {
-    connSetSession(conn(slot), load<u64>(at, 4));
-    return at + 12;
-  }
+  if (outcomeKind(at) == SESSION) return takeSession(slot, at);
   const flags = (<u32>load<u8>(at, 2)) << 16;
   const c = conn(slot);
   if ((flags & IS_READ) != 0 && !connClosed(c)) count(OWN + F_READS);
@@ -157,6 +158,19 @@ function takeOutcome(at: usize): usize {
   const next = replyTo(slot, at, (flags & UNDONE) == 0);
   if (load<u16>(c, C_GATE) != 0) noteApplied(c);
   return next;
+}
+
+/** Gives the connection a session. The session of another user gets the same reply as one that does not exist. */
+function takeSession(slot: u32, at: usize): usize {
+  const number = load<u64>(at, 4);
+  const owner = load<u64>(at, 12);
+  if (owner == 0 || owner == connOwner(conn(slot))) {
+    connSetSession(conn(slot), number);
+    return at + SESSION_NOTE_BYTES;
+  }
+  putErrorNumber(ownOutcome(), 0, ERROR_SESSION_UNKNOWN, number);
+  replySaid(slot, true);
+  return afterOutcome(at + SESSION_NOTE_BYTES);
 }
 
 /** Writes the replies to all outcomes of a stream as a draft. */

@@ -29,6 +29,7 @@ import {
   connClear,
   connFlags,
   connIdle,
+  connOwner,
   connSession,
   connSet,
   connSetSession,
@@ -96,7 +97,6 @@ import {
   MSG_NO_SESSION,
   MSG_NO_TRANSACTION,
   MSG_NOT_IN_TRANSACTION,
-  MSG_OLD_VERSION,
   MSG_PONG,
   MSG_SEQ_COMMAND,
   MSG_SEQ_IN_TRANSACTION,
@@ -117,6 +117,8 @@ import {
   deletionsOnly,
   joinRequest,
   readCause,
+  refuseOldVersion,
+  versionCause,
   writeCause,
 } from './place';
 import {
@@ -143,7 +145,8 @@ import { delexCommand, encodeStep, expireCommand, stepsInForce } from './steps';
 import { inTransaction, txnCas, txnCommit, txnGet, txnIncr, txnKeys, txnPersist, txnSet, txnTtl } from './transact';
 import { T_READ_ONLY, txnDrop } from './txn';
 import { ADD, CLEAR, FIRST_LIFETIME, GIVE_INTEGER, GIVE_STATUS, LIFETIME, PUT } from '../apply/step-format';
-import { inRange } from '../apply/validate';
+import { versionInForce } from '../apply/apply';
+import { inRange, OWNER_VERSION } from '../apply/validate';
 import { putWord, skipWords, word, wordCount, wordLength, wordStart } from './words';
 import { OWN } from '../layout';
 
@@ -316,7 +319,7 @@ function setCommand(c: usize): u32 {
   const old: usize = load<u32>(OWN, F_SET_OLD);
   if (old != 0 && tooLong(old, maxValue())) return valueError(c, old);
   if (inTransaction(c)) return txnSet(c, flags, ttl, key, value, old);
-  if (old != 0 && !stepsInForce()) return constant(c, MSG_OLD_VERSION);
+  if (old != 0 && !stepsInForce()) return refuseOldVersion(c);
   if (deletionsOnly()) return constant(c, ERROR_DISK_FULL);
   const cause = inline.always(writeCause(c));
   if (cause != CAUSE_NONE) return cause;
@@ -401,7 +404,7 @@ function incrCommand(c: usize): u32 {
   }
   if (tooLong(key, maxKey())) return keyError(c, key);
   if (inTransaction(c)) return txnIncr(c, key, by, ttl);
-  if (ttl != 0 && !stepsInForce()) return constant(c, MSG_OLD_VERSION);
+  if (ttl != 0 && !stepsInForce()) return refuseOldVersion(c);
   if (deletionsOnly()) return constant(c, ERROR_DISK_FULL);
   const cause = writeCause(c);
   if (cause != CAUSE_NONE) return cause;
@@ -452,11 +455,14 @@ function sessionCommand(c: usize): u32 {
   const number = wordCount() == 2 ? numberAt(word(1)) : 0;
   if (wordCount() == 2 && number == 0) return errorWord(c, MSG_SESSION_NUMBER, word(1));
   if (!connIdle(c)) return CAUSE_IDLE;
+  const owner = number == 0 ? connOwner(c) : 0;
+  const hasOwners = versionInForce() >= OWNER_VERSION;
+  if (owner != 0 && !hasOwners && versionCause(c) != CAUSE_NONE) return versionCause(c);
   const cause = writeCause(c);
   if (cause != CAUSE_NONE) return cause;
   if (sessionsFull()) return CAUSE_ENTRY;
   connSetSession(c, 0);
-  encodeSession(c, number);
+  encodeSession(c, number, hasOwners ? owner : 0);
   connSet(c, IS_BARRIER);
   return CAUSE_NONE;
 }

@@ -218,6 +218,15 @@ export function connSetTxn(c: usize, txn: usize): void {
   store<u32>(c, <u32>txn, C_TXN);
 }
 
+// @ts-ignore: decorator
+@external("env", "owner")
+declare function owner(slot: u32): f64;
+
+/** The number that stands for the connection's user in the sessions that it owns; 0: its sessions have no owner. */
+export function connOwner(c: usize): u64 {
+  return <u64>owner(connSlot(c));
+}
+
 export function connSession(c: usize): u64 {
   return load<u64>(c, C_SESSION);
 }

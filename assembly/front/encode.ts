@@ -163,11 +163,11 @@ export function encodeCas(c: usize, key: usize, expected: usize, value: usize): 
   commandDone(c, putPadding(at));
 }
 
-/** SESSION (`number` is 0), or SESSION number. */
-export function encodeSession(c: usize, number: u64): void {
-  let at = putOperation(entryAt(), OP_SESSION, 0, number == 0 ? 0 : 8, 0);
-  if (number != 0) {
-    store<u64>(at, number);
+/** Resumes the session `number`, or registers one (0) for `owner` (0: none). At least one of them is 0. */
+export function encodeSession(c: usize, number: u64, owner: u64): void {
+  let at = putOperation(entryAt(), OP_SESSION, 0, number == 0 ? 0 : 8, owner == 0 ? 0 : 8);
+  if ((number | owner) != 0) {
+    store<u64>(at, number | owner);
     at += 8;
   }
   store<u32>(OWN, load<u32>(OWN, F_OPEN_SESSIONS) + 1, F_OPEN_SESSIONS);

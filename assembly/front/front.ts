@@ -62,6 +62,7 @@
  * 7296  12 B   options of a SET or GETEX: see redis/strings.ts
  * 7308  u32    1: only the node's own clients may write (`hush`)
  * 7312  u32    size at which the open entry is full for the connection whose input is parsed
+ * 7316  u32    1: the node has not caught up since its start, so a later version may be in force (`catchingUp`)
  * 8192  1536 B gates for contested keys: see gates.ts
  * 9728  u32    gates that have admitted a connection
  * ```
@@ -130,6 +131,7 @@ export const F_COMMAND: usize = F_STATE + 7292;
 export const F_OPTIONS: usize = F_STATE + 7296;
 export const F_HUSHED: usize = F_STATE + 7308;
 export const F_FULL: usize = F_STATE + 7312;
+export const F_CATCHING_UP: usize = F_STATE + 7316;
 export const F_GATES: usize = F_STATE + 8192;
 export const F_ADMITTED: usize = F_STATE + 9728;
 

@@ -41,6 +41,7 @@ import {
   IS_SUBSCRIBER,
 } from './conn';
 import {
+  F_CATCHING_UP,
   F_DELETIONS_ONLY,
   F_ENCODED,
   F_GATHERED,
@@ -145,6 +146,12 @@ export function connPause(slot: u32, on: bool): void {
 /** Lets only the node's own clients write (`on`), or all again. The others wait as if the entry were full. */
 export function hush(on: u32): void {
   store<u32>(OWN, on, F_HUSHED);
+  if (on == 0) connWakeWaiting();
+}
+
+/** While `on`, a command that needs a later version than the one in force waits instead of being refused. */
+export function catchingUp(on: u32): void {
+  store<u32>(OWN, on, F_CATCHING_UP);
   if (on == 0) connWakeWaiting();
 }
 

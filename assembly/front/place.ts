@@ -25,6 +25,7 @@ import {
 } from './conn';
 import { commandRoom, entryFull, sessionsFull } from './encode';
 import {
+  F_CATCHING_UP,
   F_DELETIONS_ONLY,
   F_GATHERED,
   F_GATHERED_SINCE,
@@ -41,6 +42,7 @@ import {
 import { pad4 } from '../memory/memory';
 import { BYTES, putBytesAt, putDone, putError, putErrorNumber, putErrorWord, putTextAt } from '../apply/outcomes';
 import { listBytes, listRoom, listTook } from './lists';
+import { MSG_OLD_VERSION } from './messages';
 import { shapeFits, shapeNext } from './redis/shapes';
 import { ANSWERED, BEGIN, MOST_REQUESTS, showsTime } from '../apply/requests';
 import { OWN } from '../layout';
@@ -73,6 +75,18 @@ export function writeCause(c: usize): u32 {
   if (entryFull() || (load<u64>(OWN, F_SEQ) != 0 && sessionsFull())) return CAUSE_ENTRY;
   if (load<u32>(OWN, F_HUSHED) != 0 && (connFlags(c) & IS_OWN) == 0) return CAUSE_ENTRY;
   return commandRoom() ? CAUSE_NONE : CAUSE_AGAIN;
+}
+
+/** The cause for which a command must wait that depends on the version: a node that starts has applied an old one. */
+export function versionCause(c: usize): u32 {
+  if (load<u32>(OWN, F_CATCHING_UP) == 0) return CAUSE_NONE;
+  return connLate(c) ? CAUSE_LATE : CAUSE_ENTRY;
+}
+
+/** Refuses a command that needs a later version than the one in force, or lets it wait. Returns a cause. */
+export function refuseOldVersion(c: usize): u32 {
+  const cause = versionCause(c);
+  return cause != CAUSE_NONE ? cause : constant(c, MSG_OLD_VERSION);
 }
 
 /** Whether the store accepts only writes that delete, and refuses all others with ERROR_DISK_FULL. */

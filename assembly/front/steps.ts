@@ -6,9 +6,9 @@ import { errorWord, isIfeq, isNumber, keyError, numberIn, tooLong, valueError } 
 import { C_WROTE, CAUSE_ENTRY, CAUSE_NONE } from './conn';
 import { commandDone, operationsAt } from './encode';
 import { F_OPEN_CARRIED, maxKey, maxValue } from './front';
-import { MSG_DELEX_OPTION, MSG_EXPIRE_TIME, MSG_OLD_VERSION } from './messages';
+import { MSG_DELEX_OPTION, MSG_EXPIRE_TIME } from './messages';
 import { putPadding } from './operation';
-import { constant, deletionsOnly, writeCause } from './place';
+import { constant, deletionsOnly, refuseOldVersion, writeCause } from './place';
 import { publishedLength } from './published';
 import { inTransaction, txnDeleteIf, txnExpire } from './transact';
 import { word, wordCount, wordLength, wordStart } from './words';
@@ -88,7 +88,7 @@ export function expireCommand(c: usize, unit: i64): u32 {
   const ms = max(numberIn(time), 0) * unit;
   if (ms == 0) return deleteIf(c, key, 0);
   if (inTransaction(c)) return txnExpire(c, key, ms);
-  if (!stepsInForce()) return constant(c, MSG_OLD_VERSION);
+  if (!stepsInForce()) return refuseOldVersion(c);
   if (deletionsOnly()) return constant(c, ERROR_DISK_FULL);
   const cause = writeCause(c);
   if (cause != CAUSE_NONE) return cause;
@@ -110,7 +110,7 @@ export function delexCommand(c: usize): u32 {
 /** Deletes a key if it has the value `old`, a word; 0: in any case. */
 function deleteIf(c: usize, key: usize, old: usize): u32 {
   if (inTransaction(c)) return txnDeleteIf(c, key, old);
-  if (!stepsInForce()) return constant(c, MSG_OLD_VERSION);
+  if (!stepsInForce()) return refuseOldVersion(c);
   const cause = writeCause(c);
   if (cause == CAUSE_NONE) encodeStep(c, GIVE_COUNT, DELETE, key, old, 0, 0, 0);
   return cause;

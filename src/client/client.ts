@@ -239,7 +239,7 @@ export class Client {
   }
 
   /**
-   * Registers a session, or attaches this connection to an existing one, which any connection may have registered.
+   * Registers a session, or attaches this connection to an existing one, which the same user has registered.
    * Resolves with the number of the session. Rejects with a ServerError of code `session` if that session does not
    * exist or has expired.
    */

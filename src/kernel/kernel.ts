@@ -145,6 +145,8 @@ export class Kernel {
   readonly own: number;
   /** A front asks this for connections that are guarded. */
   judge: Judge = () => 0;
+  /** A front asks this for the owner of a connection's sessions. */
+  owner: (slot: number) => number = () => 0;
   private readonly module: object;
   private readonly memory: WasmMemory;
   private readonly raw: Readonly<Record<string, unknown>>;
@@ -158,7 +160,8 @@ export class Kernel {
     this.memory = memory;
     this.own = own;
     const judge: Judge = (slot, command, words, count) => this.judge(slot, command, address(words), count);
-    this.raw = new wasm.Instance(module, { env: { memory, fail, own, judge } }).exports;
+    const owner = (slot: number): number => this.owner(slot);
+    this.raw = new wasm.Instance(module, { env: { memory, fail, own, judge, owner } }).exports;
     this.exports = this.raw as KernelExports;
     this.buffer = memory.buffer;
     this.bytes = new Uint8Array(memory.buffer);

@@ -248,6 +248,11 @@ export interface Store extends Snapshots {
   /** Lets only the node's own clients write (`on`), or all again. Writes of others wait meanwhile. */
   hush(on: boolean): void;
   /**
+   * While `on`, the version in force may be older than the cluster's. A command that needs a later one waits, instead
+   * of being refused.
+   */
+  catchingUp(on: boolean): void;
+  /**
    * What the node knows of the client of a RESP connection: the version that it has chosen with HELLO, and whether it
    * has subscriptions. With these and version 2, the node answers every command.
    */
@@ -269,6 +274,12 @@ export interface Store extends Snapshots {
    * transaction ends, because it began with other rights. Only the kernel can do this.
    */
   allow(slot: number, rights: Rights | 'all' | 'none'): void;
+  /**
+   * Sets how to find the number that stands for the connection's user, 1 to 2^53 - 1; 0: none. A session that the
+   * connection registers belongs to that owner, and only connections of that owner can resume it. Only the kernel
+   * knows users: the TypeScript store registers sessions without an owner, and resumes any.
+   */
+  identify(slot: number, owner: () => number): void;
   /**
    * The client has disconnected. The store drops the connection's transaction, still carries out the commands under
    * way, and discards their replies. It reuses the slot once no command of the connection is left.

@@ -57,6 +57,7 @@ export class WasmFront {
   private readonly words: Writable<Words> = { bytes: new Uint8Array(0), table: new Uint32Array(0), at: 0, count: 0 };
   /** The rights of guarded connections; undefined: not logged in. */
   private readonly rights: (Rights | undefined)[] = [];
+  private readonly owners: ((() => number) | undefined)[] = [];
 
   /** `kernel` is the instance of this front. For `now`, see `StoreOptions`. */
   constructor(kernel: Kernel, limits: StoreLimits, now?: () => number) {
@@ -77,6 +78,7 @@ export class WasmFront {
     const { maxKey, maxValue, maxLine, maxReply, maxTransaction, maxEntry } = limits;
     this.u32.set([maxKey, maxValue, maxLine, maxReply, maxTransaction, maxEntry], this.argsAt / 4);
     kernel.judge = (slot, command, words, count) => this.judge(slot, command, words, count);
+    kernel.owner = (slot) => this.owners[slot]?.() ?? 0;
     this.exports.frontInit!();
     this.stagingMost = this.exports.stagingMost!();
   }
@@ -89,6 +91,10 @@ export class WasmFront {
 
   hush(on: boolean): void {
     this.exports.hush!(on ? 1 : 0);
+  }
+
+  catchingUp(on: boolean): void {
+    this.exports.catchingUp!(on ? 1 : 0);
   }
 
   speak(slot: number, version: 2 | 3, subscribes: boolean): void {
@@ -115,6 +121,10 @@ export class WasmFront {
     this.exports.guard!(slot, rights === 'all' ? 0 : 1);
   }
 
+  identify(slot: number, owner: () => number): void {
+    this.owners[slot] = owner;
+  }
+
   private judge(slot: number, command: number, at: number, count: number): number {
     const { u8, u32 } = this.kernel;
     this.words.bytes = u8;
@@ -131,6 +141,7 @@ export class WasmFront {
   }
 
   close(slot: number): void {
+    this.owners[slot] = undefined;
     this.exports.connClose!(slot);
   }
 

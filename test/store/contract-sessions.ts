@@ -7,6 +7,7 @@ import type { MakeHarness } from './contract.js';
 import { Harness, testOptions, textOf } from './harness.js';
 import {
   commit,
+  configPayload,
   dataPayload,
   del,
   fence,
@@ -629,9 +630,25 @@ function recordTests(make: MakeHarness): void {
     }
   });
 
+  test.each([5, 6])('has an owner from version 6 on, and keeps it beside its answers: version %i', (version) => {
+    const h = make();
+    const versionRecord = { key: 'version', value: u64(BigInt(version)) };
+    h.commitPayload(configPayload(versionRecord), EntryType.config);
+    h.commitPayload(dataPayload(peer, 1, 1, operation(7, '', u64(77n))));
+    h.commitPayload(dataPayload(peer, 2, 2, seq(3, 1), set('a', '1'), seq(3, 2, 2), set('a', '2')));
+    h.applyAll();
+    const values = recordsIn(take(h.store).chunks).flatMap(({ key, value }) =>
+      key.length === 9 ? [textOf(value)] : [],
+    );
+    expect(values).toEqual(version === 5 ? [] : [`${textOf(join(u64(2n + 2n ** 63n), u64(77n)))}\x00\x00`]);
+  });
+
   test('from a snapshot is refused when it is not as drawn', () => {
     const n = (value: number) => textOf(u64(BigInt(value)));
+    const owned = (lowest: number) => `${n(lowest).slice(0, 7)}\x80`;
     const good: [string, string, number][] = [
+      [`s${n(3)}`, owned(1) + n(77), 9],
+      [`s${n(3)}`, `${owned(5)}${n(77)}\x00\x00\x7f\x01`, 9],
       [`s${n(3)}`, n(1), 9],
       [`s${n(3)}`, `${n(5)}\x00\x00\x7f\x01`, 9],
       [
@@ -641,6 +658,11 @@ function recordTests(make: MakeHarness): void {
       ],
     ];
     const bad: [string, string, number][] = [
+      [`s${n(3)}`, owned(1), 9],
+      [`s${n(3)}`, owned(1) + n(0), 9],
+      [`s${n(3)}`, owned(0) + n(77), 9],
+      [`s${n(3)}`, owned(1) + n(77).slice(1), 9],
+      [`s${n(3)}`, `${owned(5)}${n(77)}\x00`, 9],
       [`s${n(3)}`, n(1), 0],
       [`s${n(0)}`, n(1), 9],
       [`s${n(2 ** 53)}`, n(1), 9],

@@ -3,8 +3,8 @@ import { isNumber, keyError, numberIn, tooLong } from '../arguments';
 import { C_QUEUED_SHAPES, CAUSE_AGAIN, CAUSE_NONE, connSet, IS_SPOILED } from '../conn';
 import { delCommand, keyRead, keysRead } from '../commands';
 import { maxKey } from '../front';
-import { CMD_EXISTS, MSG_OLD_VERSION } from '../messages';
-import { constant, constantWord } from '../place';
+import { CMD_EXISTS } from '../messages';
+import { constant, constantWord, refuseOldVersion, versionCause } from '../place';
 import {
   MSG_EXPIRE_BOTH,
   MSG_EXPIRE_EXCLUSIVE,
@@ -83,8 +83,8 @@ export function flushCommand(c: usize): u32 {
   if (wordCount() > 2 || (mode != SYNC && mode != ASYNC)) return constant(c, MSG_SYNTAX_ERROR);
   if (versionInForce() < WIPE_VERSION) {
     // EXEC must not carry out the other commands without this one.
-    if (isQueueing()) connSet(c, IS_SPOILED);
-    return constant(c, MSG_OLD_VERSION);
+    if (isQueueing() && versionCause(c) == CAUSE_NONE) connSet(c, IS_SPOILED);
+    return refuseOldVersion(c);
   }
   step(0, GIVE_STATUS, WIPE, KEEP_DEADLINE);
   return sendStep(c);

@@ -31,9 +31,9 @@ import { F_MAX_REPLY, F_MAX_TRANSACTION, F_QUEUEING, maxKey } from '../front';
 import { mustWait } from '../gates';
 import { give } from '../heap';
 import { listBytes } from '../lists';
-import { MSG_OLD_VERSION, MSG_TRANSACTION_TOO_LARGE } from '../messages';
+import { MSG_TRANSACTION_TOO_LARGE } from '../messages';
 import { OP_COMMIT, putOperation } from '../operation';
-import { constant, constantDone, deletionsOnly, joinRequest, readCause, writeCause } from '../place';
+import { constant, constantDone, deletionsOnly, joinRequest, readCause, refuseOldVersion, writeCause } from '../place';
 import { publishedLength } from '../published';
 import {
   MSG_DISCARD_WITHOUT_MULTI,
@@ -194,7 +194,7 @@ function execute(c: usize): u32 {
   if (!shapeRoom(c, listBytes(c + C_QUEUED_SHAPES))) return constant(c, ERROR_REQUESTS_FULL);
   // Nothing depends on the state: the replies are known.
   if (steps + checks == 0) return answerKnown(c);
-  if (!stepsInForce()) return constant(c, MSG_OLD_VERSION);
+  if (!stepsInForce()) return refuseOldVersion(c);
   const bytes = 12 + checks + steps;
   if (!entryCanHold(bytes)) return constant(c, MSG_TRANSACTION_TOO_LARGE);
   const carried = measure(c, steps);

@@ -4,9 +4,9 @@ import { C_QUEUED_SHAPES, CAUSE_AGAIN, CAUSE_ENTRY, CAUSE_NONE } from '../conn';
 import { keyRead, keysRead } from '../commands';
 import { commandDone, encodeIncr, encodeSet, entryCanHold, entryFits, operationsAt } from '../encode';
 import { F_OPTIONS, maxKey, maxValue } from '../front';
-import { CMD_MGET, MSG_OLD_VERSION, MSG_TRANSACTION_TOO_LARGE } from '../messages';
+import { CMD_MGET, MSG_TRANSACTION_TOO_LARGE } from '../messages';
 import { OP_COMMIT, putOperation } from '../operation';
-import { constant, constantBytes, constantWord, deletionsOnly, writeCause } from '../place';
+import { constant, constantBytes, constantWord, deletionsOnly, refuseOldVersion, writeCause } from '../place';
 import { MSG_DECREMENT, MSG_EXPIRE_TIME, MSG_OFFSET_RANGE, MSG_SYNTAX_ERROR, MSG_WRONG_ARITY } from '../resp/messages';
 import { stepsInForce } from '../steps';
 import { word, wordCount, wordLength, wordStart } from '../words';
@@ -291,7 +291,7 @@ export function msetCommand(c: usize, ifAbsent: bool): u32 {
     bytes += stepBytes();
   }
   if (isQueueing()) return queueMset(c, ifAbsent);
-  if (!stepsInForce()) return constant(c, MSG_OLD_VERSION);
+  if (!stepsInForce()) return refuseOldVersion(c);
   if (deletionsOnly()) return constant(c, ERROR_DISK_FULL);
   if (!entryCanHold(bytes)) return constant(c, MSG_TRANSACTION_TOO_LARGE);
   shapeAs(IN_LIST | (ifAbsent ? ANY : PLAIN));

@@ -246,6 +246,7 @@ export class Connections implements StoreSink {
     const identity = identityOf(socket, users);
     const client = newClient(++this.#lastClient, socket.remote, env.clock.monotonic(), speech, identity);
     connection.client = client;
+    this.#store.identify(connection.slot, () => users.sessionOwner(client.identity));
     this.#byClient.set(client, connection);
     connection.linger?.cancel();
     this.#bySlot[connection.slot] = connection;

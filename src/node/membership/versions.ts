@@ -17,6 +17,7 @@
  *
  * - The store gets an entry only if it supports the version that is active at that entry; the same holds for a
  *   snapshot. Otherwise the node stops before anything has changed, and a newer program can continue from there.
+ * - A node that starts has applied an old version. Until it has caught up, commands that need a later one wait.
  * - The active version never goes down. Before it is raised, an operator can go back to the older program; after that,
  *   no more.
  *
@@ -55,7 +56,7 @@ export function checkVersion(version: number, { oldest, newest }: VersionRange):
   );
 }
 
-type VersionsHost = Pick<Node, 'id' | 'options' | 'store' | 'roster' | 'consensus' | 'links'>;
+type VersionsHost = Pick<Node, 'id' | 'options' | 'store' | 'roster' | 'consensus' | 'links' | 'log'>;
 
 export class Versions {
   readonly #host: VersionsHost;
@@ -65,12 +66,16 @@ export class Versions {
   #stale = false;
   /** That entry is the first one: the cluster has not had another version. */
   #isFounding = false;
+  /** Since its start, the node has applied neither the newest version nor all that a leader has committed. */
+  #isCatchingUp: boolean;
   /** The versions that each peer supports, from its last accepted hello. */
   readonly #supported = new Map<NodeId, VersionRange>();
 
   constructor(host: VersionsHost) {
     this.#host = host;
     this.active = versionIn(host.store);
+    this.#isCatchingUp = this.active < this.known.newest;
+    host.store.catchingUp(this.#isCatchingUp);
   }
 
   get known(): VersionRange {
@@ -111,6 +116,19 @@ export class Versions {
   /** The store has applied every entry that it received. */
   applied(): void {
     if (this.#stale) this.refresh();
+    this.#checkCatchUp();
+  }
+
+  #checkCatchUp(): void {
+    if (!this.#isCatchingUp || (this.active < this.known.newest && !this.#hasCaughtUp)) return;
+    this.#isCatchingUp = false;
+    this.#host.store.catchingUp(false);
+  }
+
+  get #hasCaughtUp(): boolean {
+    const { consensus, store, log } = this.#host;
+    const { raft } = consensus;
+    return raft !== undefined && store.applied === raft.commit && log.term(store.applied) === raft.term;
   }
 
   /** The store's state may have been replaced. */
@@ -124,6 +142,7 @@ export class Versions {
 
   /** Every second: the leader raises the version as far as all members support it. */
   look(): void {
+    this.#checkCatchUp();
     const { consensus, roster, store } = this.#host;
     const { role, membership } = consensus.raft ?? { role: 'follower' };
     // The entry counts as a change of the members, to the same ones, and only one may be under way. This node learns

@@ -46,7 +46,7 @@ export interface LoggedUsers {
 const textOf = ({ categories, rules }: User): string => JSON.stringify([categories, rules]);
 
 interface UsersHost {
-  readonly env: { readonly network: Pick<Env['network'], 'tls'> };
+  readonly env: { readonly network: Pick<Env['network'], 'tls'>; readonly secrets: Pick<Env['secrets'], 'digest'> };
   readonly store: Pick<Store, 'system' | 'applied'>;
   readonly log: Pick<Log, 'founding' | 'firstIndex' | 'lastIndex' | 'term'>;
   /** The rights of connections may have changed. */
@@ -156,6 +156,16 @@ export class Users {
     const user = this.find(name);
     if (!user?.isOn || !(isProved || user.isOpen)) return 'none';
     return this.#rights.get(textOf(user)) ?? rightsOf(user);
+  }
+
+  /**
+   * The number that stands for a user in the sessions that it owns (docs/formats.md, "Sessions"). 0: the sessions have
+   * no owner, because any client can act as this user.
+   */
+  sessionOwner({ user }: Identity): number {
+    if (user === DEFAULT_USER ? this.find(user)?.isOpen : user === LOCAL_USER && this.isOpen) return 0;
+    const digest = Buffer.from(this.#host.env.secrets.digest(Buffer.from(user)));
+    return Number(digest.readBigUInt64LE() % 2n ** 52n) + 1;
   }
 
   /** Whether a connection without a log-in may do everything, as on a cluster without users. */

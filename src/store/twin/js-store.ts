@@ -93,6 +93,10 @@ export class JsStore extends Front implements Store {
   /** Its clients go on to write. Others then repeat work that theirs would have to wait for. */
   hush(): void {}
 
+  catchingUp(): void {}
+
+  identify(): void {}
+
   speak(): void {
     throw new Error('JsStore speaks the line protocol alone');
   }

@@ -168,7 +168,8 @@ export class Operations {
       return;
     }
     if (code === Op.session) {
-      this.reply(keyLength === 0 ? this.register() : this.resume(readU64(this.view, at + HEAD_BYTES)));
+      const owner = valueLength === 0 ? 0 : readU64(this.view, at + HEAD_BYTES);
+      this.reply(keyLength === 0 ? this.register(owner) : this.resume(readU64(this.view, at + HEAD_BYTES)));
       return;
     }
     if (code === Op.fence) {
@@ -194,10 +195,10 @@ export class Operations {
     return live === undefined ? NIL : this.cas(key, record, live, keyAt + keyLength, valueLength);
   }
 
-  private register(): string {
-    if (!this.fits(newSessionSize)) return this.texts.fixed.outOfMemory;
+  private register(owner: number): string {
+    if (!this.fits(newSessionSize(owner))) return this.texts.fixed.outOfMemory;
     this.table.revision++;
-    const number = this.sessions.register();
+    const number = this.sessions.register(owner);
     this.sink.session(number);
     return `(integer) ${number}`;
   }

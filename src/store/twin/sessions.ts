@@ -8,7 +8,10 @@ import { quote, type Texts } from './text.js';
 
 const PREFIX = 's';
 const KEY_BYTES = 9;
-const EMPTY_BYTES = 8;
+/** Bytes of the lowest sequence, and of the owner. */
+const NUMBER_BYTES = 8;
+/** In the last byte of the lowest sequence: the owner follows. */
+const HAS_OWNER = 0x80;
 /** A session's lifetime after its last write, in ms of log time. */
 const SESSION_MS = 3_600_000;
 /**
@@ -48,7 +51,7 @@ interface Answer {
 }
 
 /** The logical size of a newly registered session. */
-export const newSessionSize = logicalSize(KEY_BYTES, EMPTY_BYTES);
+export const newSessionSize = (owner: number): number => logicalSize(KEY_BYTES, head(1, owner).length);
 
 /** How to process a command with a sequence. */
 export type Verdict =
@@ -73,9 +76,9 @@ export class Sessions {
   }
 
   /** Registers a session and returns its number: the revision that the caller has taken for it. */
-  register(): number {
+  register(owner: number): number {
     const number = this.users.revision;
-    this.write(number, u64(1));
+    this.write(number, head(1, owner));
     return number;
   }
 
@@ -110,13 +113,13 @@ export class Sessions {
     const { texts } = this;
     const value = this.value(number);
     if (value === undefined) return { reply: this.unknown(number) };
-    const lowest = Math.max(readU64(value, 0), from);
+    const lowest = Math.max(lowestOf(value), from);
     if (sequence < lowest) return { reply: texts.number('sessionAnswered', sequence) };
     if (sequence - lowest >= WINDOW) return { reply: texts.number('sessionWindow', sequence) };
     const answers = answersIn(value);
     const answer = answers.find((one) => one.sequence === sequence);
     if (answer !== undefined) return { reply: this.line(answer) };
-    let bytes = EMPTY_BYTES + ANSWER_BYTES + mostData;
+    let bytes = headBytes(value) + ANSWER_BYTES + mostData;
     for (const { sequence: other, data } of answers) if (other >= lowest) bytes += ANSWER_BYTES + data.length;
     this.number = number;
     this.sequence = sequence;
@@ -131,10 +134,11 @@ export class Sessions {
   note(reply: string, key: string | undefined): void {
     const { sequence } = this;
     const lowest = this.lowest;
-    const answers = answersIn(this.value(this.number)!).filter((one) => one.sequence >= lowest);
+    const old = this.value(this.number)!;
+    const answers = answersIn(old).filter((one) => one.sequence >= lowest);
     const place = answers.findIndex((one) => one.sequence > sequence);
     answers.splice(place < 0 ? answers.length : place, 0, { sequence, ...this.outcomeOf(reply, key) });
-    let value = u64(lowest);
+    let value = head(lowest, ownerOf(old));
     for (const answer of answers) {
       value += String.fromCharCode(answer.sequence - lowest, answer.outcome) + answer.data;
     }
@@ -174,9 +178,10 @@ export function isSessionKey(key: string): boolean {
 
 /** Whether a session's key and value, read from a snapshot, are well-formed. */
 export function isGoodSession(key: string, value: string): boolean {
-  if (value.length < EMPTY_BYTES || !isNumber(readU64(key, 1)) || !isNumber(readU64(value, 0))) return false;
+  if (value.length < headBytes(value) || !isNumber(readU64(key, 1)) || !isNumber(lowestOf(value))) return false;
+  if (hasOwner(value) && !isNumber(ownerOf(value))) return false;
   let least = 0;
-  for (let at = EMPTY_BYTES; at < value.length; ) {
+  for (let at = headBytes(value); at < value.length; ) {
     if (value.length - at < ANSWER_BYTES) return false;
     const above = value.charCodeAt(at);
     const outcome = value.charCodeAt(at + 1);
@@ -195,6 +200,17 @@ export function isNumber(number: number): boolean {
   return number >= 1 && number <= Number.MAX_SAFE_INTEGER;
 }
 
+const hasOwner = (value: string): boolean => (value.charCodeAt(7) & HAS_OWNER) !== 0;
+const headBytes = (value: string): number => (hasOwner(value) ? 2 * NUMBER_BYTES : NUMBER_BYTES);
+const ownerOf = (value: string): number => (hasOwner(value) ? readU64(value, NUMBER_BYTES) : 0);
+const lowestOf = (value: string): number =>
+  readU64(value.slice(0, 7) + String.fromCharCode(value.charCodeAt(7) & ~HAS_OWNER), 0);
+
+/** A record's value before its answers. `owner`: 0 for none. */
+function head(lowest: number, owner: number): string {
+  return owner === 0 ? u64(lowest) : u64(lowest).slice(0, 7) + String.fromCharCode(HAS_OWNER) + u64(owner);
+}
+
 function dataBytes(value: string, at: number, outcome: number): number {
   if (outcome === Outcome.integer) return INTEGER_DATA;
   if (outcome === Outcome.conflict) return 1 + value.charCodeAt(at);
@@ -202,9 +218,9 @@ function dataBytes(value: string, at: number, outcome: number): number {
 }
 
 function answersIn(value: string): Answer[] {
-  const lowest = readU64(value, 0);
+  const lowest = lowestOf(value);
   const answers: Answer[] = [];
-  for (let at = EMPTY_BYTES; at < value.length; ) {
+  for (let at = headBytes(value); at < value.length; ) {
     const outcome = value.charCodeAt(at + 1);
     const end = at + ANSWER_BYTES + dataBytes(value, at + ANSWER_BYTES, outcome);
     answers.push({ sequence: lowest + value.charCodeAt(at), outcome, data: value.slice(at + ANSWER_BYTES, end) });

@@ -159,8 +159,10 @@ export class Validation {
     const data = this.at + HEAD_BYTES;
     const isSeq = code === Op.seq;
     const keyFits = keyLength === 8 ? code !== Op.fence : keyLength === 0 && !isSeq;
-    if (!keyFits || valueLength !== (isSeq ? 16 : 0) || data + keyLength + valueLength > limit) return false;
-    if (keyLength > 0 && !isNumber(readU64(view, data))) return false;
+    const hasOwner = code === Op.session && keyLength === 0 && valueLength === 8 && this.version >= 6;
+    const valueFits = hasOwner || valueLength === (isSeq ? 16 : 0);
+    if (!keyFits || !valueFits || data + keyLength + valueLength > limit) return false;
+    if (keyLength + valueLength > 0 && !isNumber(readU64(view, data))) return false;
     if (isSeq && !(isNumber(readU64(view, data + 8)) && readU64(view, data + 16) <= readU64(view, data + 8)))
       return false;
     this.at = data + keyLength + valueLength;

@@ -1,6 +1,7 @@
 /** The bound on replies that clients do not read. The sockets only count the bytes that they get. */
 import { describe, expect, it } from 'vitest';
 import type { Socket, SocketHandlers, Tls } from '../../../src/env/env.js';
+import { realSecrets } from '../../../src/env/real-secrets.js';
 import { Connections } from '../../../src/node/clients/connections.js';
 import { ReadBarrier } from '../../../src/node/clients/read-barrier.js';
 import { Users } from '../../../src/node/users/users.js';
@@ -69,7 +70,7 @@ function setUp(tls?: Tls) {
       wake() {},
       users: new Users(
         {
-          env: { network: {} },
+          env: { network: {}, secrets: realSecrets },
           store,
           log: { founding: undefined, firstIndex: () => 1, lastIndex: () => 0, term: () => 0 },
           connections: { judgeAll() {} },

@@ -201,7 +201,7 @@ describe('a program with another version', () => {
 
 /** The versions of node 1, whose program knows some and which has links to the peers in `up`. */
 function versionsOf(known: VersionRange, up: ReadonlySet<number>) {
-  const store = { versions: known, system: () => undefined, applied: 9 };
+  const store = { versions: known, system: () => undefined, applied: 9, catchingUp() {} };
   const proposed: number[] = [];
   const members = { voters: [1, 2, 3], outgoing: [], learners: [] };
   const raft = { role: 'leader', membership: { index: 10, membership: members, committed: true } };
