@@ -61,7 +61,7 @@ export interface Encryption {
  * own, which replace them.
  */
 export interface Socket {
-  /** `host:port` of the other end, for messages only. */
+  /** `host:port` of the other end. */
   readonly remote: string;
   /** Undefined: the connection is not encrypted. */
   readonly encryption?: Encryption | undefined;
@@ -121,6 +121,8 @@ export interface Network {
    * calls `connected`, or the socket's `close`. The caller checks which node the other end's certificate names.
    */
   dial(host: string, port: number, connected: () => void): Socket;
+  /** Whether the host of a socket's `remote` is an address of this machine. */
+  isOwnAddress(host: string): boolean;
   /** Undefined if this node has no certificate. */
   readonly tls?: Tls | undefined;
 }
@@ -223,11 +225,20 @@ export interface Secrets {
   digest(bytes: Uint8Array): Uint8Array;
   /** HMAC-SHA-256, 32 bytes. */
   sign(key: Uint8Array, bytes: Uint8Array): Uint8Array;
+  /** Compares in a time that depends only on the lengths. */
+  equal(a: Uint8Array, b: Uint8Array): boolean;
   /**
-   * scrypt (RFC 7914) with N = 2^14, r = 8, p = 1: 32 bytes. It takes a thread that also writes files for some tens of
-   * milliseconds, so the caller bounds how many run at once.
+   * scrypt (RFC 7914): 32 bytes. It occupies a thread that also writes files for up to a second, so the caller bounds
+   * how many run at once.
    */
-  stretch(password: Uint8Array, salt: Uint8Array, done: (key: Uint8Array) => void): void;
+  stretch(password: Uint8Array, salt: Uint8Array, cost: ScryptCost, done: (key: Uint8Array) => void): void;
+}
+
+/** The parameters of scrypt. One run takes 128 · N · r bytes, and time in proportion to N · r · p. */
+export interface ScryptCost {
+  readonly N: number;
+  readonly r: number;
+  readonly p: number;
 }
 
 /** What a task knows of the thread on which it runs. */

@@ -1,5 +1,6 @@
 /** The interface `Network` over node:net. */
 import { connect, createServer } from 'node:net';
+import { networkInterfaces } from 'node:os';
 import { ListenError, type Listener, type Network, type Socket } from './env.js';
 import { type Names, systemNames } from './names.js';
 import { RealSocket } from './real-socket.js';
@@ -63,7 +64,19 @@ function hostPort(host: string, port: number): string {
   return plain.includes(':') ? `[${plain}]:${port}` : `${plain}:${port}`;
 }
 
+function isOwnAddress(host: string): boolean {
+  // An IPv6 address has brackets, and a link-local one names its interface.
+  const address = host.replace(/^\[|(%.*)?\]$/g, '');
+  if (address.startsWith('127.') || address === '::1') return true;
+  try {
+    return Object.values(networkInterfaces()).some((list) => list?.some((own) => own.address === address));
+  } catch {
+    // A sandbox may forbid the question. Loopback still works there.
+    return false;
+  }
+}
+
 /** The network of this machine. */
 export function realNetwork(names = systemNames, tls?: RealTls): Network {
-  return { listen, dial: (host, port, connected) => dial(names, tls, host, port, connected), tls };
+  return { listen, dial: (host, port, connected) => dial(names, tls, host, port, connected), isOwnAddress, tls };
 }

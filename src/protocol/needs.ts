@@ -50,6 +50,8 @@ export const demands = {
   pubsub: of('pubsub'),
   transaction: of('transaction'),
   scripting: of('scripting'),
+  /** It runs a script, and counts the keys that it declares. The user needs one of these accesses to each. */
+  script: of('scripting', read | write),
   connection: of('connection'),
   admin: of('admin'),
   /** It deletes all keys. */

@@ -65,6 +65,7 @@ function refusal(
   if (need === 'flush') return rights.rules.some(writesAll) ? Refusal.none : Refusal.key;
   if (need === 'list') return mayList(rights, words) ? Refusal.none : Refusal.listing;
   if (need === 'range') return mayRange(rights, words) ? Refusal.none : Refusal.listing;
+  if (need === 'script') return mayDeclare(rights, words) ? Refusal.none : Refusal.key;
   const more = isSet && tellsOld(words) ? read : 0;
   const isChannel = need === 'publish' || need === 'subscribe';
   const [first, last, step] = isChannel ? (need === 'publish' ? oneWord : allWords) : keys;
@@ -120,6 +121,23 @@ function tellsOld(words: Words): boolean {
     if (letter === 0x67 || letter === 0x69) return true;
   }
   return false;
+}
+
+/**
+ * EVAL script count key …: the user may read or write each key. Redis asks for both, but here a script may get a key
+ * that its user only reads. The command itself refuses a wrong count.
+ */
+function mayDeclare(rights: Rights, words: Words): boolean {
+  let count = 0;
+  for (let at = 0; at < lengthOf(words, 2) && count < words.count; at++) {
+    const digit = words.bytes[startOf(words, 2) + at]! - 0x30;
+    if (digit < 0 || digit > 9) return true;
+    count = count * 10 + digit;
+  }
+  if (3 + count > words.count) return true;
+  for (let i = 3; i < 3 + count; i++)
+    if (!covers(rights, read, words, i) && !covers(rights, Access.write, words, i)) return false;
+  return true;
 }
 
 const readsAll = ({ access, prefix }: Rule): boolean => (access & read) !== 0 && prefix.length === 0;

@@ -265,10 +265,15 @@ export class SimCluster {
     return this.connect(node.host.name, speech);
   }
 
-  /** Opens a client connection to a host by its name. */
-  connect(host: string, speech?: Speech): SimClient {
+  /** Opens a client connection from the node's own machine. */
+  localClient({ host, disk }: SimNode, speech?: Speech): SimClient {
+    return this.connect(host.name, speech, host.env(disk));
+  }
+
+  /** Opens a client connection to a host by its name. `from`: the machine of the client. */
+  connect(host: string, speech?: Speech, from = this.#clientEnv): SimClient {
     return new SimClient(
-      encrypted(this.#clientEnv, this.clientTls),
+      encrypted(from, this.clientTls),
       (condition, deadlineMs) => this.world.play(condition, deadlineMs),
       host,
       port,

@@ -229,6 +229,7 @@ export class SimNetwork {
       listen: (_address, port, accept) =>
         alive() ? this.#listen(host, port, accept) : new Promise<never>(() => undefined),
       dial: (address, port, connected) => this.#dial(host, address, port, connected, alive()),
+      isOwnAddress: (address) => address === host.name,
     };
   }
 

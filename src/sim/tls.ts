@@ -72,5 +72,5 @@ export function withTls(network: Network, { certificate, ...policy }: SimTls): N
     socket.greet(helloOf(certificate), greeting(socket, connected));
     return socket;
   };
-  return { listen: network.listen, dial, tls: { ...policy, fingerprint: '', accept } };
+  return { ...network, dial, tls: { ...policy, fingerprint: '', accept } };
 }

@@ -18,7 +18,7 @@ export function localLogin({ disk, host }: SimNode): string {
 /** A client that may do everything. */
 export async function administrator(cluster: SimCluster, node: SimNode): Promise<SimClient> {
   await cluster.until(() => node.running !== undefined);
-  const client = cluster.client(node, 'resp');
+  const client = cluster.localClient(node, 'resp');
   const reply = await client.ask(localLogin(node));
   if (reply !== 'OK') throw new Error(`the administrator of node ${node.id} was refused: ${reply}`);
   return client;

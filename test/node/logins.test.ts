@@ -14,7 +14,7 @@ function setUp(users: readonly User[]) {
   const checks: { readonly password: string; readonly end: () => void }[] = [];
   const secrets: Secrets = {
     ...realSecrets,
-    stretch: (password, salt, done) =>
+    stretch: (password, salt, _cost, done) =>
       void checks.push({
         password: Buffer.from(password).toString(),
         end: () => done(realSecrets.digest(Buffer.concat([password, salt]))),
@@ -39,9 +39,9 @@ function setUp(users: readonly User[]) {
 async function userWith(name: string, password: string): Promise<User> {
   const secrets: Secrets = {
     ...realSecrets,
-    stretch: (text, salt, done) => done(realSecrets.digest(Buffer.concat([text, salt]))),
+    stretch: (text, salt, _cost, done) => done(realSecrets.digest(Buffer.concat([text, salt]))),
   };
-  return { ...newUser(name), isOn: true, secrets: [await secretOf({ secrets, random }, bytes(password))] };
+  return { ...newUser(name), isOn: true, secrets: [await secretOf({ secrets, random }, bytes(password), 5)] };
 }
 
 const settle = () => new Promise((resolve) => setImmediate(resolve));

@@ -145,7 +145,7 @@ describe('a cluster with users', () => {
         client,
         'AUTH app secret',
         "EVAL return(redis.call('get',KEYS[1])) 1 app:a",
-        "EVAL return(redis.pcall('get',KEYS[1])) 1 a",
+        "EVAL return(redis.pcall('get',ARGV[1])) 0 a",
         "EVAL return(redis.pcall('publish','other','1')) 0",
         'PUBLISH news:a 1',
         'PUBLISH other 1',

@@ -20,6 +20,7 @@ import type { NodeId } from '../../raft/types.js';
 import { USERS_VERSION } from '../../store/config.js';
 import { handOver } from '../health/handover.js';
 import type { Node } from '../node.js';
+import { hasParameters, PARAMETERS_VERSION } from '../users/secrets.js';
 import { askStatus } from './ask.js';
 import { addGoal, type Goal, joinGoal, limitGoal, removeGoal, scriptGoal, userGoal } from './changes.js';
 import { findMember, Kind, type Member, takesPart } from './members.js';
@@ -68,9 +69,19 @@ export function answerRequest(host: AdminHost, line: string, answer: (line: stri
   else if (raft?.role !== 'leader') reply(elsewhere(host));
   else if (request.request === 'join') join(host, raft, request, reply);
   else if (/^(user|script)$/.test(request.request) && host.versions.active < USERS_VERSION) reply(withoutUsers(host));
+  else if (hasNewHash(request) && host.versions.active < PARAMETERS_VERSION) reply(withoutParameters);
   else if (request.request === 'transfer') void transfer(host, request.to ?? 0, reply);
   else change(host, raft, request, reply);
 }
+
+const hasNewHash = (request: ClusterRequest): boolean =>
+  request.request === 'user' && request.rules?.some((rule) => rule[0] === '#' && hasParameters(rule.slice(1))) === true;
+
+const withoutParameters = failure(
+  `a password hash with parameters needs data version ${PARAMETERS_VERSION}; upgrade all members first`,
+  null,
+  false,
+);
 
 /** A new cluster has its version within a second after all nodes are linked, so the request is worth repeating. */
 function withoutUsers({ versions }: AdminHost): ClusterError {

@@ -1,7 +1,7 @@
 /** Log-ins, and the commands about users: AUTH and ACL. */
 import { redisCommands } from '../../protocol/commands.js';
 import { LOCAL_USER } from '../../protocol/local-admin.js';
-import { categories } from '../../protocol/needs.js';
+import { categories, type Need } from '../../protocol/needs.js';
 import { TELL_UNCONFIRMED } from '../../protocol/resp-client.js';
 import { needCategory } from '../../protocol/rights.js';
 import type { Node } from '../node.js';
@@ -72,7 +72,7 @@ async function withoutPassword(node: Node, user: User, rule: string): Promise<st
   if (rule[0] !== '>' && rule[0] !== '<') return [rule];
   const password = toBytes(rule.slice(1));
   const kept = await secretsOf(node, user, password);
-  if (rule[0] === '>') return [`#${kept[0] ?? (await secretOf(node.env, password))}`];
+  if (rule[0] === '>') return [`#${kept[0] ?? (await secretOf(node.env, password, node.versions.active))}`];
   return (kept.length > 0 ? kept : [digestOf(node.env.secrets, password)]).map((secret) => `!${secret}`);
 }
 
@@ -128,7 +128,8 @@ function category({ words }: Request): Reply {
   if (words.length === 2) return Object.keys(categories);
   const bits = categoryBits(words[2]!.toLowerCase());
   if (bits === undefined) return new Failure(`ERR Unknown category '${words[2]}'`);
-  return redisCommands.filter(({ needs }) => (needCategory(needs) & bits) !== 0).map(({ name }) => name);
+  const categoriesOf = (need: Need) => needCategory(need) | (need === 'flush' ? categories.write : 0);
+  return redisCommands.filter(({ needs }) => (categoriesOf(needs) & bits) !== 0).map(({ name }) => name);
 }
 
 /** Random hexadecimal digits. With 256 bits, the usual number, a password needs no slow hash (secrets.ts). */

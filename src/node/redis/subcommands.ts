@@ -61,6 +61,7 @@ export function subcommandOf<T extends Arity>(
 ): T | Failure {
   const [name, sub] = words;
   const found = Object.hasOwn(table, sub!.toLowerCase()) ? table[sub!.toLowerCase()] : undefined;
+  if (!found && sub!.toLowerCase() === 'help' && words.length > 2) return wrongNumber(`${name}|help`);
   if (!found) return new Failure(`ERR unknown subcommand '${shown(sub!)}'. Try ${name!.toUpperCase()} HELP.`);
   return fitsArity(found, words) ? found : wrongNumber(`${name}|${sub}`);
 }

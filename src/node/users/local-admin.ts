@@ -3,11 +3,10 @@
  * machine itself need no log-in, a new cluster gets its first users, and a lost password can be replaced.
  *
  * The file has a secret of this start, which is never sent. A command proves that it knows it (`proofOf`), and the node
- * takes each proof once, for a short time.
+ * takes each proof once, for a short time, and only from an address of this machine.
  */
 import { diskFailure } from '../../env/disk-errors.js';
 import type { Clock, Env, Secrets } from '../../env/env.js';
-import { equalBytes } from '../../log/bytes.js';
 import { writeWhole } from '../../log/files.js';
 import { ADMIN_FILE, type AdminFile, adminProof } from '../../protocol/local-admin.js';
 
@@ -18,8 +17,8 @@ const SECRET_BYTES = 32;
 interface LocalAdminHost {
   readonly env: Pick<Env, 'disk' | 'random'> & {
     readonly clock: Pick<Clock, 'wall'>;
-    readonly secrets: Pick<Secrets, 'sign'>;
-    readonly network: Pick<Env['network'], 'tls'>;
+    readonly secrets: Pick<Secrets, 'sign' | 'equal'>;
+    readonly network: Pick<Env['network'], 'tls' | 'isOwnAddress'>;
   };
   readonly options: { readonly dataDir: string };
   /** host:port at which commands on this machine reach the node. */
@@ -60,13 +59,15 @@ export class LocalAdmin {
     diskFailure(() => env.disk.unlink(`${options.dataDir}/${ADMIN_FILE}`));
   }
 
-  isRight(proof: string): boolean {
-    const { clock, secrets } = this.#host.env;
+  /** `address`: the host of the client. */
+  isRight(proof: string, address: string): boolean {
+    const { clock, secrets, network } = this.#host.env;
     const now = clock.wall();
     const [time = '', nonce = ''] = proof.split('.');
     const isFresh = Math.abs(now - Number(time)) <= validMs && !this.#used.has(nonce);
     const right = adminProof((text) => secrets.sign(this.#secret, Buffer.from(text)), time, nonce);
-    if (!isFresh || !equalBytes(Buffer.from(right), Buffer.from(proof))) return false;
+    if (!isFresh || !secrets.equal(Buffer.from(right), Buffer.from(proof))) return false;
+    if (!network.isOwnAddress(address)) return false;
     for (const [old, at] of this.#used) if (now - at > 2 * validMs) this.#used.delete(old);
     this.#used.set(nonce, now);
     return true;

@@ -1,5 +1,5 @@
 /**
- * Checks passwords. A chosen password takes scrypt, some tens of milliseconds on one of the few threads that also write
+ * Checks passwords. A chosen password takes scrypt, some tenths of a second on one of the few threads that also write
  * the log. So checks have an order (check-queue.ts), and equal log-ins share one: a thousand clients of a few users are
  * back at once after a restart, also while others try passwords.
  *
@@ -87,7 +87,7 @@ export class Logins {
 
   /** Whether this is a password of the user. `address`: the host of the client. */
   async check(name: string, password: Uint8Array, address: string, isGone = () => false): Outcome {
-    if (name === LOCAL_USER) return this.#host.localAdmin.isRight(Buffer.from(password).toString('latin1'));
+    if (name === LOCAL_USER) return this.#host.localAdmin.isRight(Buffer.from(password).toString('latin1'), address);
     const pair = JSON.stringify([this.#host.users.find(name)?.name ?? '', address]);
     if (this.#pauseLeft(pair) <= 0 && this.#goesFirst(name, password)) return this.#decided(pair, true);
     return this.#try({ name, password, address, pair, clients: [isGone] });

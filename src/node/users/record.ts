@@ -103,7 +103,9 @@ export function rightsOf(user: User): Rights | 'all' {
   const most = user.rules.reduce((access, [bits, prefix]) => (prefix === '' ? access | bits : access), 0);
   if (user.categories === EVERY_CATEGORY && most === EVERY_ACCESS) return 'all';
   const rules = user.rules.map(([access, prefix]) => ({ access, prefix: Buffer.from(prefix, 'latin1') }));
-  return { categories: user.categories, rules };
+  // In older records `-@write` has left `dangerous` set. An administrator could give itself `write` anyway.
+  const mayFlush = (user.categories & (categories.write | categories.admin)) !== 0;
+  return { categories: user.categories & ~(mayFlush ? 0 : categories.dangerous), rules };
 }
 
 export function isAdministrator({ categories: has }: Pick<User, 'categories'>): boolean {

@@ -75,7 +75,9 @@ function secretChange({ secrets }: User, mark: string, secret: string): Change |
 function commandChange({ categories: has }: User, mark: string, name: string): Change | string {
   const bits = name.startsWith('@') ? categoryBits(name.slice(1)) : undefined;
   if (bits === undefined) return 'commands are allowed by category here, see ACL CAT';
-  return { categories: mark === '+' ? has | bits : has & ~bits };
+  if (mark === '+') return { categories: has | bits };
+  // The commands of `dangerous` write. As in Redis, a command is removed with any category that it is in.
+  return { categories: has & ~bits & ~(name === '@write' ? categories.dangerous : 0) };
 }
 
 /** Applies rules in their order. Returns the error of Redis for the first that is wrong. */

@@ -3,16 +3,28 @@
  *
  * - of one that ACL GENPASS has made, and of any other of 64 hexadecimal digits, its SHA-256, as Redis does. Such a
  *   password has 256 random bits, so nothing slower is needed, and a node can check thousands in a second.
- * - of any other, `scrypt:salt:key`: the hash of scrypt, which takes some tens of milliseconds.
+ * - of any other, `scrypt:N:r:p:salt:key`: scrypt of the password's HMAC-SHA-256, keyed with the salt. scrypt
+ *   alone would take a password as a key of HMAC, which ignores zero bytes at its end and hashes a long one.
+ *
+ * Before data version 6 the second form is `scrypt:salt:key`: scrypt of the password itself, with N = 2^14, r = 8 and
+ * p = 1. Such hashes stay valid.
  */
-import type { Env, Secrets } from '../../env/env.js';
-import { equalBytes } from '../../log/bytes.js';
+import type { Env, ScryptCost, Secrets } from '../../env/env.js';
+
+/** The first data version whose members all read hashes with parameters. */
+export const PARAMETERS_VERSION = 6;
 
 const SALT_BYTES = 16;
+/** Of the sets in OWASP's Password Storage Cheat Sheet, one that takes 16 MiB. */
+const newCost: ScryptCost = { N: 16_384, r: 8, p: 5 };
+const impliedCost: ScryptCost = { N: 16_384, r: 8, p: 1 };
 const generated = /^[0-9a-f]{64}$/;
-const stretched = /^scrypt:([\w-]{22}):([\w-]{43})$/;
+/** The parameters cover all of OWASP's sets, and bound a check to 128 MiB. */
+const stretched = /^scrypt:(?:(8192|16384|32768|65536|131072):(8):([1-9]|10):)?([\w-]{22}):([\w-]{43})$/;
 
 export const isSecret = (text: string): boolean => generated.test(text) || stretched.test(text);
+
+export const hasParameters = (secret: string): boolean => stretched.exec(secret)?.[1] !== undefined;
 
 /** Whether a password has the form of those that ACL GENPASS makes. */
 export const isToken = (password: Uint8Array): boolean => generated.test(Buffer.from(password).toString('latin1'));
@@ -20,23 +32,29 @@ export const isToken = (password: Uint8Array): boolean => generated.test(Buffer.
 export const digestOf = (secrets: Pick<Secrets, 'digest'>, password: Uint8Array): string =>
   Buffer.from(secrets.digest(password)).toString('hex');
 
-const stretch = (secrets: Pick<Secrets, 'stretch'>, password: Uint8Array, salt: Uint8Array): Promise<Uint8Array> =>
-  new Promise((resolve) => secrets.stretch(password, salt, resolve));
+/** `cost`: undefined for the form without parameters. */
+function stretch(secrets: Secrets, password: Uint8Array, salt: Uint8Array, cost?: ScryptCost): Promise<Uint8Array> {
+  const input = cost ? secrets.sign(salt, password) : password;
+  return new Promise((resolve) => secrets.stretch(input, salt, cost ?? impliedCost, resolve));
+}
 
-/** What is kept of a new password. */
-export async function secretOf({ secrets, random }: Pick<Env, 'secrets' | 'random'>, password: Uint8Array) {
-  if (isToken(password)) return digestOf(secrets, password);
-  const salt = Buffer.from(random.bytes(SALT_BYTES));
-  const key = Buffer.from(await stretch(secrets, password, salt));
-  return `scrypt:${salt.toString('base64url')}:${key.toString('base64url')}`;
+/** What is kept of a new password while this data version is in force. */
+export async function secretOf(env: Pick<Env, 'secrets' | 'random'>, password: Uint8Array, version: number) {
+  if (isToken(password)) return digestOf(env.secrets, password);
+  const salt = Buffer.from(env.random.bytes(SALT_BYTES));
+  const cost = version >= PARAMETERS_VERSION ? newCost : undefined;
+  const key = Buffer.from(await stretch(env.secrets, password, salt, cost));
+  const parameters = cost ? `${cost.N}:${cost.r}:${cost.p}:` : '';
+  return `scrypt:${parameters}${salt.toString('base64url')}:${key.toString('base64url')}`;
 }
 
 /** Whether this needs scrypt to be compared. */
 export const isSlow = (secret: string): boolean => secret.startsWith('scrypt:');
 
 /** Whether a slow secret is of this password. */
-export async function isOf(secrets: Pick<Secrets, 'stretch'>, secret: string, password: Uint8Array): Promise<boolean> {
-  const [, salt, key] = stretched.exec(secret)!;
-  const found = await stretch(secrets, password, Buffer.from(salt!, 'base64url'));
-  return equalBytes(found, Buffer.from(key!, 'base64url'));
+export async function isOf(secrets: Secrets, secret: string, password: Uint8Array): Promise<boolean> {
+  const [, N, r, p, salt, key] = stretched.exec(secret)!;
+  const cost = N === undefined ? undefined : { N: Number(N), r: Number(r), p: Number(p) };
+  const found = await stretch(secrets, password, Buffer.from(salt!, 'base64url'), cost);
+  return secrets.equal(found, Buffer.from(key!, 'base64url'));
 }

@@ -383,13 +383,14 @@ const commands: Readonly<Record<string, Command>> = {
   time: ({ now }) => [String(Math.floor(now / 1_000)), String((now % 1_000) * 1_000)],
 };
 
-const noKey = "can't access at least one of the keys mentioned in the command arguments";
+const denied = (what: string): Failure => new Failure(`ERR The user executing the script can't ${what}`);
+export const keyRefusal = denied('access at least one of the keys mentioned in the command arguments');
 const refusals = {
-  [Refusal.login]: "can't run this command or subcommand",
-  [Refusal.command]: "can't run this command or subcommand",
-  [Refusal.key]: noKey,
-  [Refusal.listing]: noKey,
-  [Refusal.channel]: "can't publish to the channel mentioned in the command",
+  [Refusal.login]: denied('run this command or subcommand'),
+  [Refusal.command]: denied('run this command or subcommand'),
+  [Refusal.key]: keyRefusal,
+  [Refusal.listing]: keyRefusal,
+  [Refusal.channel]: denied('publish to the channel mentioned in the command'),
 };
 
 /** Why the client that has sent a script may not carry out a command; undefined: it may. */
@@ -397,7 +398,7 @@ export function refusalInScript(rights: Rights | 'all' | 'none', words: readonly
   const place = rights === 'all' ? -1 : redisCommands.findIndex(({ name }) => name === words[0]!.toLowerCase());
   if (place < 0) return undefined;
   const refusal = refusalOfResp(typeof rights === 'string' ? undefined : rights, place, wordsOf(words));
-  return refusal === Refusal.none ? undefined : new Failure(`ERR The user executing the script ${refusals[refusal]}`);
+  return refusal === Refusal.none ? undefined : refusals[refusal];
 }
 
 /** Carries out a command that a script has called. */

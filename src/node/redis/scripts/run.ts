@@ -6,10 +6,11 @@ import { compile } from '../../lua/compiler.js';
 import { paidBy } from '../../lua/debt.js';
 import { addLibraries } from '../../lua/library.js';
 import { Machine } from '../../lua/machine.js';
-import { isText, LuaError, LuaTable, toText } from '../../lua/values.js';
+import { isText, LuaError, LuaTable, ScriptEnd, toText } from '../../lua/values.js';
 import { Failure } from '../reply.js';
+import { keysOf } from '../subcommands.js';
 import type { Message, Outcome } from './atomic.js';
-import { callCommand, readOnly, refusalInScript } from './commands.js';
+import { callCommand, keyRefusal, readOnly, refusalInScript } from './commands.js';
 import { headOf } from './head.js';
 import { type Caller, redisLibrary } from './library.js';
 import { sha1 } from './sha1.js';
@@ -62,10 +63,16 @@ function failureOf(error: LuaError, source: string, line: number): Failure {
   return new Failure(`${text} script: ${sha1(source)}, on @${chunk}:${line}.`);
 }
 
-function callerOf(view: View, { rights, isReadOnly }: Script, messages: Message[], budget: Budget): Caller {
+/** Ends a script that was refused a key which it has declared. Redis would not have started it. */
+class DeclaredKeyRefused extends ScriptEnd {}
+const noPermission = new Failure('NOPERM this user has no permissions to access one of the keys used as arguments');
+
+function callerOf(view: View, { rights, isReadOnly, keys }: Script, messages: Message[], budget: Budget): Caller {
+  const declared = new Set(rights === 'all' ? [] : keys);
   const call: Caller['call'] = (words, isHeard) => {
     budget.checkClock();
     const refusal = refusalInScript(rights, words);
+    if (refusal === keyRefusal && keysOf(words).some((key) => declared.has(key))) throw new DeclaredKeyRefused();
     if (refusal) return refusal;
     if (words.length !== 3 || !/^s?publish$/i.test(words[0]!)) return callCommand(view, words, isReadOnly);
     if (isReadOnly) return readOnly;
@@ -94,7 +101,7 @@ function machineFor({ keys, args }: Script, view: View, caller: Caller, budget: 
 
 /**
  * Runs a script up to its end. What it has changed before an error stays, as in Redis. If it is ended because it takes
- * too much, it has changed nothing.
+ * too much, or is refused a declared key, it has changed nothing.
  */
 export function runScript(script: Script, view: View, budget: Budget): Outcome {
   const { source, isReadOnly, rights } = script;
@@ -114,6 +121,7 @@ export function runScript(script: Script, view: View, budget: Budget): Outcome {
       return { reply: failureOf(error, source, machine.line), messages, steps: budget.steps };
     // A ScriptEnd, or what JavaScript refuses: too many nested calls, for example.
     view.undo(mark);
+    if (error instanceof DeclaredKeyRefused) return { reply: noPermission, messages: [], steps: budget.steps };
     const reply = isOverrun(error, budget) ? overrun : new Failure(`ERR ${(error as Error).message}`);
     return { reply, messages: [], steps: budget.steps };
   }

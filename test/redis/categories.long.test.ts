@@ -1,0 +1,88 @@
+/**
+ * The categories of every command and subcommand, against those of a real `redis-server`. For each category, one user
+ * has only that category and one has all others. Redis tells by ACL DRYRUN what they may run. A node is sent
+ * the command.
+ */
+import { expect, it } from 'vitest';
+import { categories } from '../../src/protocol/needs.js';
+import { type RespValue, respValue } from '../../src/protocol/resp-client.js';
+import { Cluster, freePort } from '../support/cluster.js';
+import { request } from './fixtures.js';
+import { RespConnection } from './play.js';
+import { withRedis } from './redis-server.js';
+
+const rules = Object.keys(categories).flatMap((name) => [`+@${name}`, `+@all -@${name}`]);
+
+const aboutUsers = 'acl|users acl|list acl|getuser acl|setuser acl|deluser';
+const harmlessAcl = 'acl|whoami acl|cat acl|genpass';
+const aboutNodes = 'info time cluster|info cluster|slots cluster|shards cluster|nodes cluster|myid cluster|keyslot';
+
+/** Users of released programs rely on these. */
+const documented = {
+  '+@read also allows': 'watch',
+  '+@all -@read does not allow': 'watch',
+  '+@transaction does not allow': 'watch',
+  '+@all -@transaction also allows': 'watch',
+  '+@write does not allow': 'flushdb flushall',
+  '+@connection also allows': `${harmlessAcl} ${aboutNodes}`,
+  '+@connection does not allow': 'client|list client|kill',
+  '+@all -@connection does not allow': `${harmlessAcl} ${aboutUsers} ${aboutNodes}`,
+  '+@admin does not allow': `${aboutUsers} client|list client|kill client|no-evict`,
+  '+@all -@admin also allows': 'client|no-evict',
+  '+@dangerous does not allow': `keys ${aboutUsers} client|list client|kill client|no-evict info`,
+  '+@all -@dangerous also allows': 'keys client|no-evict info',
+};
+
+/** Sends commands on a new connection. Returns the last reply. */
+async function ask(port: number, ...commands: readonly (readonly string[])[]): Promise<string> {
+  const connection = new RespConnection(port);
+  let reply = '';
+  for (const words of commands) {
+    connection.send(request(...words));
+    reply = await connection.reply();
+  }
+  connection.close();
+  return reply;
+}
+
+/** The commands and subcommands of a server, by name, each with as few arguments as it takes. */
+async function commandsOf(port: number): Promise<Map<string, readonly string[]>> {
+  type Info = readonly [name: string, arity: number, ...RespValue[]];
+  const all = respValue(await ask(port, ['COMMAND']))!.value as readonly Info[];
+  const leaves = all.flatMap((info) => {
+    const subcommands = info[9] as readonly Info[];
+    return subcommands.length === 0 || info[1] === -1 ? [info, ...subcommands] : subcommands;
+  });
+  return new Map(
+    leaves.map(([name, arity]) => {
+      const words = name.split('|');
+      return [name, [...words, ...Array<string>(Math.abs(arity) - words.length).fill('0')]];
+    }),
+  );
+}
+
+it('a user may run the commands that Redis allows it, but for the differences in docs/security.md', async () => {
+  const cluster = await Cluster.start({ size: 1 });
+  const { port } = cluster.node(1);
+  const differences: Record<string, string> = {};
+  try {
+    await withRedis(await freePort(), async (redis) => {
+      const theirs = await commandsOf(redis.port);
+      const common = [...(await commandsOf(port))].filter(([name]) => theirs.has(name) && !name.endsWith('|help'));
+      expect(common.length).toBeGreaterThan(100);
+      for (const rule of rules) {
+        const user = ['ACL', 'SETUSER', 'u', 'reset', 'on', 'nopass', '~*', '&*', ...rule.split(' ')];
+        expect([await ask(port, user), await ask(redis.port, user)]).toEqual(['+OK\r\n', '+OK\r\n']);
+        for (const [name, words] of common) {
+          const there = (await ask(redis.port, ['ACL', 'DRYRUN', 'u', ...theirs.get(name)!])) === '+OK\r\n';
+          const here = !(await ask(port, ['AUTH', 'u', 'any'], words)).startsWith('-NOPERM');
+          const key = `${rule} ${here ? 'also allows' : 'does not allow'}`;
+          if (here !== there) differences[key] = `${differences[key] ?? ''} ${name}`.trim();
+        }
+      }
+    });
+  } finally {
+    await cluster.stop();
+  }
+  expect(differences).toEqual(documented);
+});
