@@ -100,6 +100,8 @@ export class Connection {
     });
     socket.on('error', (error) => {
       reason = explain(error);
+      // node:tls reports a damaged record without closing the socket.
+      socket.destroy();
     });
     socket.once('close', () => this.#handlers?.closed(reason));
   }
@@ -215,7 +217,9 @@ const reasons: Readonly<Record<string, string>> = {
   ERR_SSL_PACKET_LENGTH_TOO_LONG: noTls,
   SELF_SIGNED_CERT_IN_CHAIN: foreign,
   DEPTH_ZERO_SELF_SIGNED_CERT: foreign,
-  UNABLE_TO_GET_ISSUER_CERT: foreign,
+  UNABLE_TO_GET_ISSUER_CERT:
+    "the server's certificate comes from an intermediate authority whose root is not trusted here; " +
+    'add the root to --tls-ca, or to the option tls.ca',
   UNABLE_TO_GET_ISSUER_CERT_LOCALLY: foreign,
   UNABLE_TO_VERIFY_LEAF_SIGNATURE: foreign,
   CERT_SIGNATURE_FAILURE: foreign,

@@ -1,10 +1,16 @@
 /**
  * The files of a certificate. They are read again when they change, so that a certificate, its key or the authorities
  * can be exchanged while the program runs. While the files do not fit together, the ones read before stay in use.
+ *
+ * New files must also pass a handshake with themselves, at each end where the files in use pass it. So a renewal cannot
+ * break the next links, and a single node whose certificate never served for links can still renew it.
  */
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFileSync, statSync } from 'node:fs';
 import { createSecureContext, type SecureContext } from 'node:tls';
+import { dateText } from './date-text.js';
+import type { PeerJudge } from './env.js';
+import { holderOf, isIssuedBy, secureOptions, seenByPeers } from './peer-certificate.js';
 
 export interface CredentialFiles {
   /** The certificate, followed by those of the authorities between it and a root. */
@@ -27,8 +33,11 @@ export interface Loaded {
   readonly context: SecureContext;
   /** SHA-256 of the certificate, as `AB:CD:…`. */
   readonly fingerprint: string;
-  /** When the certificate expires, in milliseconds since the Unix epoch. */
+  /** From when until when the whole chain is valid, in milliseconds since the Unix epoch. */
+  readonly begins: number;
   readonly expires: number;
+  /** The authority whose certificate expires then; undefined: the node's own does. */
+  readonly expiringAuthority: string | undefined;
 }
 
 /** A file is missing, or is not what it should be. The message names it. */
@@ -40,15 +49,24 @@ const LOOK_MS = 1_000;
 export class Credentials {
   readonly #files: CredentialFiles;
   readonly #warn: (text: string) => void;
+  readonly #inform: (text: string) => void;
+  #judge: PeerJudge = ({ fault }) => fault && `the certificate ${fault}`;
   #loaded: Loaded;
   /** What told the present files from earlier ones. */
   #stamp: string;
   #lookedMs = performance.now();
+  /** When the verdict on refused files may change, because a certificate begins or expires. By the wall clock. */
+  #retryMs = Number.POSITIVE_INFINITY;
+  #isChecking = false;
   /** Grows with each change. */
   version = 1;
 
-  /** Throws a CredentialError if the files are not right. `warn` receives what is wrong with files that came later. */
-  constructor(files: CredentialFiles, warn: (text: string) => void) {
+  /**
+   * Throws a CredentialError if the files are not right. `warn` receives what is wrong with files that came later, and
+   * `inform` a line for each reload.
+   */
+  constructor(files: CredentialFiles, warn: (text: string) => void, inform: (text: string) => void = () => {}) {
+    this.#inform = inform;
     this.#files = files;
     this.#warn = warn;
     for (const path of Object.values(files)) checkName(path ?? '');
@@ -56,20 +74,60 @@ export class Credentials {
     this.#loaded = read(files);
   }
 
+  /** The files in use. Changed ones replace them some milliseconds after the call that notices the change. */
   get current(): Loaded {
     const now = performance.now();
-    if (now - this.#lookedMs < LOOK_MS) return this.#loaded;
+    if (this.#isChecking || now - this.#lookedMs < LOOK_MS) return this.#loaded;
     this.#lookedMs = now;
     const stamp = stampOf(this.#files);
-    if (stamp === this.#stamp) return this.#loaded;
+    if (stamp === this.#stamp && Date.now() < this.#retryMs) return this.#loaded;
     this.#stamp = stamp;
+    this.#retryMs = Number.POSITIVE_INFINITY;
+    void this.#reload();
+    return this.#loaded;
+  }
+
+  /** Sets the rule by which peers judge this node, and warns if the files in use fail it. */
+  async checkWith(judge: PeerJudge): Promise<void> {
+    this.#judge = judge;
+    this.#warnOf(await this.#faultsOf(this.#loaded));
+  }
+
+  async #reload(): Promise<void> {
+    this.#isChecking = true;
     try {
-      this.#loaded = read(this.#files);
+      const next = read(this.#files);
+      const began = Date.now();
+      const [before, faults] = await Promise.all([this.#faultsOf(this.#loaded), this.#faultsOf(next)]);
+      const worse = faults.find((fault, end) => fault !== undefined && before[end] === undefined);
+      if (worse !== undefined) {
+        const changes = [next.begins, this.#loaded.expires].map((ms) => ms + LOOK_MS);
+        this.#retryMs = Math.min(...changes.filter((ms) => ms > began));
+        throw new CredentialError(this.#refusal(worse));
+      }
+      this.#loaded = next;
       this.version++;
+      this.#inform(`reloaded the certificate in ${this.#files.cert}; it expires on ${dateText(next.expires)}`);
+      this.#warnOf(faults);
     } catch (error) {
       this.#warn(`${(error as Error).message}; the certificate read before stays in use`);
+    } finally {
+      this.#isChecking = false;
     }
-    return this.#loaded;
+  }
+
+  /** Why a peer would refuse these files, for each end of a connection. */
+  async #faultsOf(loaded: Loaded): Promise<(string | undefined)[]> {
+    return (await seenByPeers(loaded)).map(this.#judge);
+  }
+
+  #warnOf(faults: readonly (string | undefined)[]): void {
+    const fault = faults.find((one) => one !== undefined);
+    if (fault !== undefined) this.#warn(this.#refusal(fault));
+  }
+
+  #refusal(fault: string): string {
+    return `other nodes would refuse ${this.#files.cert}: ${fault}`;
   }
 }
 
@@ -95,9 +153,38 @@ const certificates = new RegExp(`${beginnings.source}[\\s\\S]+?-----END CERTIFIC
 function read(paths: CredentialFiles): Loaded {
   const peerCa = paths.peerCa === undefined ? undefined : readAuthorities(paths.peerCa);
   const files = { ...readOwn(paths), ca: `${readAuthorities(paths.ca)}\n${peerCa ?? ''}` };
-  const { validTo, fingerprint256: fingerprint } = new X509Certificate(files.cert);
-  const ofNodes = peerCa?.match(certificates)?.map((text) => new X509Certificate(text));
-  return { ...files, ofNodes, context: createSecureContext(files), fingerprint, expires: Date.parse(validTo) };
+  const own = new X509Certificate(files.cert);
+  const chain = chainOf(own, certificatesIn(files.ca), certificatesIn(files.cert));
+  const first = chain.reduce((a, b) => (expiryOf(b) < expiryOf(a) ? b : a));
+  return {
+    ...files,
+    ofNodes: peerCa === undefined ? undefined : certificatesIn(peerCa),
+    context: createSecureContext({ ...files, secureOptions }),
+    fingerprint: own.fingerprint256,
+    begins: Math.max(...chain.map(({ validFrom }) => Date.parse(validFrom))),
+    expires: expiryOf(first),
+    expiringAuthority: first === own ? undefined : holderOf(first),
+  };
+}
+
+const certificatesIn = (pem: string): X509Certificate[] =>
+  pem.match(certificates)?.map((text) => new X509Certificate(text)) ?? [];
+
+const expiryOf = ({ validTo }: X509Certificate): number => Date.parse(validTo);
+
+/**
+ * The path from a certificate to its root. Like OpenSSL, it prefers a trusted issuer to one that is sent. Of an
+ * authority that was renewed with the same key, the certificate that lasts longest counts.
+ */
+function chainOf(own: X509Certificate, trusted: X509Certificate[], sent: X509Certificate[]): X509Certificate[] {
+  const issuers = [trusted, sent].flatMap((some) => some.sort((a, b) => expiryOf(b) - expiryOf(a)));
+  // The loop also visits what it adds.
+  const chain = new Set([own]);
+  for (const signed of chain) {
+    const issuer = issuers.find((one) => isIssuedBy(signed, one));
+    if (issuer && !isIssuedBy(signed, signed)) chain.add(issuer);
+  }
+  return [...chain];
 }
 
 /** Reads a certificate and its key. Throws a CredentialError if they are not right. */
@@ -123,8 +210,7 @@ export function readAuthorities(path: string): string {
   const ca = readOne(path);
   checkPart(path, 'certificates of authorities', () => {
     // A context stops at a damaged certificate without a word, as in a file that is half written.
-    const whole = ca.match(certificates)?.map((text) => new X509Certificate(text)) ?? [];
-    if (whole.length !== ca.match(beginnings)?.length) throw new Error('none, or one is cut off');
+    if (certificatesIn(ca).length !== ca.match(beginnings)?.length) throw new Error('none, or one is cut off');
     createSecureContext({ ca });
   });
   return ca;

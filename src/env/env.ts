@@ -67,6 +67,8 @@ export interface Socket {
   readonly encryption?: Encryption | undefined;
   /** Bytes that were given to `write` and that the system has not taken yet. */
   readonly queued: number;
+  /** Bytes left of the write under way, if known. They fall while `queued` still counts that write in full. */
+  readonly inFlight?: number | undefined;
   /** Queues bytes. The caller must not change them until `queued` is zero: then the system has copied all of them. */
   write(bytes: Uint8Array): void;
   /** Writes the bytes from `start` to `end`, and copies those that must wait: the caller may change them at once. */
@@ -127,6 +129,9 @@ export interface Network {
   readonly tls?: Tls | undefined;
 }
 
+/** Returns why a peer that has learnt this of the node would refuse it; undefined: it would not. */
+export type PeerJudge = (seen: Encryption) => string | undefined;
+
 export interface Tls {
   /** Whether this node dials others with TLS. */
   readonly dials: boolean;
@@ -136,8 +141,12 @@ export interface Tls {
   readonly asksClients: boolean;
   /** SHA-256 of this node's certificate, as `AB:CD:…`. */
   readonly fingerprint: string;
-  /** When this node's certificate expires, in milliseconds since the Unix epoch. */
+  /** When the first certificate of this node's chain expires, in milliseconds since the Unix epoch. */
   readonly expires: number;
+  /** The holder of that certificate, if it is an authority's and not the node's own. */
+  readonly expiringAuthority?: string | undefined;
+  /** Checks this node's certificate as a peer would, now and whenever its files change, and logs what is wrong. */
+  checkOwn?(judge: PeerJudge): void;
   /**
    * Goes on with TLS on an accepted connection, from which `first` was read. Calls `ready` with the encrypted
    * connection, or `failed` with the reason why there is none. From now on the caller may only

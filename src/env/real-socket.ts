@@ -13,7 +13,7 @@
  */
 import type { Socket as NetSocket } from 'node:net';
 import type { Encryption, Socket, SocketHandlers } from './env.js';
-import { descriptorOf, readDirectly, writeDirectly } from './socket-handle.js';
+import { descriptorOf, inFlightOf, readDirectly, writeDirectly } from './socket-handle.js';
 
 const NOTHING = Buffer.alloc(0);
 /** Bytes that an encrypted socket may have under way without counting as queued. */
@@ -61,7 +61,9 @@ export class RealSocket implements Socket {
     this.remote = remote;
     this.encryption = encryption;
     socket.on('error', (error) => {
-      this.#error = error;
+      this.#error ??= error;
+      // node:tls reports an error after the handshake, such as a damaged record, without closing the socket.
+      socket.destroy();
     });
     socket.on('close', () => {
       this.#destroyed = true;
@@ -72,6 +74,10 @@ export class RealSocket implements Socket {
   get queued(): number {
     const waiting = this.#socket.writableLength;
     return this.encryption && waiting <= UNDER_WAY ? 0 : waiting;
+  }
+
+  get inFlight(): number | undefined {
+    return inFlightOf(this.#socket);
   }
 
   write(bytes: Uint8Array): void {

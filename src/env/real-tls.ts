@@ -4,20 +4,15 @@
  * This file always checks the certificate of the other end: a trusted authority must have signed it, and it must be in
  * force. The caller checks the names in it.
  */
-import { constants, X509Certificate } from 'node:crypto';
 import { isIP, type Socket as NetSocket, type TcpNetConnectOpts } from 'node:net';
 import { connect, createServer, type Server, type TLSSocket } from 'node:tls';
 import type { Credentials } from './credentials.js';
-import type { Certificate, Encryption, Socket, Tls } from './env.js';
+import type { Encryption, PeerJudge, Socket, Tls } from './env.js';
+import { encryptionOf, secureOptions, serverOptions } from './peer-certificate.js';
 import { RealSocket } from './real-socket.js';
-import { faultOfCertificate } from './reasons.js';
 
 /** A client that takes longer than this for the handshake is disconnected. */
 const HANDSHAKE_MS = 10_000;
-/** Of the certificates that follow that of the other end, only so many count: each costs checks of signatures. */
-const MOST_SENT = 10;
-/** A client may not resume a session: its certificate would not be checked again, and may have expired since. */
-const secureOptions = constants.SSL_OP_NO_TICKET;
 
 interface Handshake {
   readonly remote: string;
@@ -47,8 +42,14 @@ export class RealTls implements Tls {
     this.#credentials = credentials;
     this.#version = credentials.version;
     const { cert, key, ca } = credentials.current;
-    const options = { cert, key, ca, secureOptions, requestCert: true, rejectUnauthorized: false };
-    this.#server = createServer({ ...options, allowHalfOpen: true, handshakeTimeout: handshakeMs });
+    this.#server = createServer({
+      cert,
+      key,
+      ca,
+      ...serverOptions,
+      allowHalfOpen: true,
+      handshakeTimeout: handshakeMs,
+    });
     this.#server.on('secureConnection', (socket) => this.#secured(socket));
     this.#server.on('tlsClientError', (error, socket) => {
       const handshake = this.#handshakes.get(nameOf(socket));
@@ -63,6 +64,14 @@ export class RealTls implements Tls {
 
   get expires(): number {
     return this.#credentials.current.expires;
+  }
+
+  get expiringAuthority(): string | undefined {
+    return this.#credentials.current.expiringAuthority;
+  }
+
+  checkOwn(judge: PeerJudge): void {
+    void this.#credentials.checkWith(judge);
   }
 
   accept(socket: Socket, first: Uint8Array, ready: (socket: Socket) => void, failed: (why: string) => void): void {
@@ -134,54 +143,4 @@ export class RealTls implements Tls {
 /** Tells apart the connections that exist at the same time, except those whose client is gone already. */
 function nameOf({ remoteAddress, remotePort, localAddress }: NetSocket): string {
   return `${remoteAddress} ${remotePort} ${localAddress}`;
-}
-
-/** `ofNodes`: the authorities that sign the certificates of nodes; undefined: all do. */
-function encryptionOf(socket: TLSSocket, ofNodes: readonly X509Certificate[] | undefined): Encryption {
-  const found = socket.getPeerX509Certificate();
-  if (!found) return { certificate: undefined, fault: undefined };
-  if (!socket.authorized) return { certificate: undefined, fault: faultOfCode(socket.authorizationError) };
-  const certificate: Certificate = {
-    holder: /^CN=(.*)$/m.exec(found.subject ?? '')?.[1] ?? found.subjectAltName ?? 'without a name',
-    uris: urisIn(found.subjectAltName ?? ''),
-    isOfNodes: ofNodes === undefined || isSignedBy(ofNodes, found),
-    isFor: (host) => (isIP(host) ? found.checkIP(host) : found.checkHost(host, { subject: 'never' })) !== undefined,
-  };
-  return { certificate, fault: undefined };
-}
-
-/**
- * Whether one of the authorities has signed a certificate, or one between it and the root. `issuerCertificate` is only
- * the next one that the other end has sent, which may be any. So each step needs a signature of an authority.
- */
-function isSignedBy(authorities: readonly X509Certificate[], certificate: X509Certificate): boolean {
-  const sent: X509Certificate[] = [];
-  for (let next = certificate.issuerCertificate; next && sent.length < MOST_SENT; next = next.issuerCertificate)
-    sent.push(next);
-  // The loop also visits what it adds.
-  const reached = new Set([certificate]);
-  for (const signed of reached) {
-    const signs = (signer: X509Certificate) => signed.checkIssued(signer) && signed.verify(signer.publicKey);
-    if (authorities.some(signs)) return true;
-    for (const signer of sent) if (signer.ca && signs(signer)) reached.add(signer);
-  }
-  return false;
-}
-
-/**
- * The URIs in a list of names such as `DNS:a, URI:b`. Node.js writes a name that holds a comma or a quote as a JSON
- * string, so such a name cannot pass for two.
- */
-export function urisIn(names: string): string[] {
-  const found = names.match(/(?:[^,"]|"(?:[^"\\]|\\.)*")+/g) ?? [];
-  return found.map((name) => name.trim()).flatMap((name) => (name.startsWith('URI:') ? [name.slice(4)] : []));
-}
-
-/** The URIs that a certificate in PEM format names. */
-export const urisOf = (cert: string): string[] => urisIn(new X509Certificate(cert).subjectAltName ?? '');
-
-/** What is wrong with a certificate, to follow its name in a sentence. `code` is the one of OpenSSL. */
-function faultOfCode(code: Error | string | undefined): string {
-  const text = code instanceof Error ? code.message : String(code);
-  return faultOfCertificate(text) ?? `is not accepted (${text})`;
 }

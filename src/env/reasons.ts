@@ -21,11 +21,12 @@ const faults: Readonly<Record<string, string>> = {
   CERT_NOT_YET_VALID: 'is not valid yet',
   DEPTH_ZERO_SELF_SIGNED_CERT: 'is signed by itself alone',
   SELF_SIGNED_CERT_IN_CHAIN: foreign,
-  UNABLE_TO_GET_ISSUER_CERT: foreign,
+  UNABLE_TO_GET_ISSUER_CERT: 'comes from an intermediate authority whose root is missing from --tls-ca',
   UNABLE_TO_GET_ISSUER_CERT_LOCALLY: foreign,
   UNABLE_TO_VERIFY_LEAF_SIGNATURE: foreign,
   CERT_SIGNATURE_FAILURE: foreign,
-  INVALID_PURPOSE: 'does not serve for this end of a connection (extended key usage)',
+  INVALID_PURPOSE:
+    'does not serve for this end of a connection (extended key usage); clients need clientAuth, nodes also serverAuth',
 };
 
 /** What is wrong with a certificate, to follow its name in a sentence. `code`: the one of OpenSSL. */

@@ -5,7 +5,7 @@
  * object. With short commands that costs more than all of the store's work. The option `onread` avoids the first, but
  * only on dialled sockets. So this file uses the handle below the socket, as that option does.
  *
- * The handle is no documented interface. Both functions check what they need of it, and leave the work to the stream
+ * The handle is no documented interface. The functions check what they need of it, and leave the work to the stream
  * where it is missing: Windows has no descriptors for sockets, and a stream between threads has no handle.
  */
 import { writeSync } from 'node:fs';
@@ -14,6 +14,9 @@ import type { Socket } from 'node:net';
 interface Handle {
   readonly fd: number;
   readonly bytesRead: number;
+  readonly writeQueueSize?: number;
+  /** The TCP handle below that of TLS. */
+  readonly _parent?: Handle | null;
   reading: boolean;
   onread: (this: Handle) => void;
   readStop(): number;
@@ -59,6 +62,12 @@ export function readDirectly(socket: Socket, take: (bytes: Buffer) => void): voi
 /** The descriptor of a connected socket without TLS; -1: none. It is valid until the socket is destroyed. */
 export function descriptorOf(socket: Socket): number {
   return 'encrypted' in socket ? -1 : Math.max(-1, handleOf(socket)?.fd ?? -1);
+}
+
+/** The bytes of the write under way that the system has not taken yet; undefined: not known. */
+export function inFlightOf(socket: Socket): number | undefined {
+  const handle = handleOf(socket);
+  return (handle?._parent ?? handle)?.writeQueueSize;
 }
 
 /** Gives the system what it takes at once, and returns the number of these bytes. The stream must have none queued. */

@@ -17,6 +17,7 @@ import type { Store, StoreOptions } from '../store/store.js';
 import { checkFlags, openFolder, ownAddress } from './folder.js';
 import { heapBytes } from './health/capacity.js';
 import { Links } from './links.js';
+import { judgeCertificate } from './membership/certificates.js';
 import { ClusterChoice } from './membership/cluster-choice.js';
 import { describe } from './membership/founding.js';
 import { isOutgoing, isVoter } from './membership/members.js';
@@ -147,6 +148,8 @@ export class Run {
       this.#reportFailure = resolve;
     });
     checkFlags(env, options, log, this.roster, listener.port);
+    const { tls } = env.network;
+    tls?.checkOwn?.((seen) => judgeCertificate(tls, seen, options.id, this.address)?.reason);
     this.choice = new ClusterChoice(this);
     this.links = new Links(this);
     this.loggedUsers = users;

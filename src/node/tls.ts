@@ -1,6 +1,7 @@
 /** The TLS of a node, from the files of its certificate and from how far its cluster has come on the way to TLS. */
 import { CredentialError, type CredentialFiles, Credentials } from '../env/credentials.js';
-import { RealTls, type TlsPolicy, urisOf } from '../env/real-tls.js';
+import { urisOf } from '../env/peer-certificate.js';
+import { RealTls, type TlsPolicy } from '../env/real-tls.js';
 import { nodeUri, OWN_PREFIX } from '../protocol/certificate-names.js';
 import { NodeError, type NodeLog } from './options.js';
 
@@ -25,7 +26,11 @@ export function policyOf(mode: TlsMode, isOpen: boolean): TlsPolicy {
 /** Throws a NodeError if the files are not right. */
 export function makeTls({ files, policy }: NodeTls, id: number, log: NodeLog): RealTls {
   try {
-    const credentials = new Credentials(files, (text) => log('warn', text));
+    const credentials = new Credentials(
+      files,
+      (text) => log('warn', text),
+      (text) => log('info', text),
+    );
     checkHolder(files.cert, credentials.current.cert, id);
     return new RealTls(credentials, policy);
   } catch (error) {

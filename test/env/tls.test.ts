@@ -1,20 +1,23 @@
 import { spawnSync } from 'node:child_process';
 import { generateKeyPairSync } from 'node:crypto';
+import { once } from 'node:events';
 import { renameSync, rmSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs';
 import { connect as connectPlain, createServer, type Socket as NetSocket } from 'node:net';
 import { Duplex } from 'node:stream';
 import { setTimeout as delay } from 'node:timers/promises';
-import { connect } from 'node:tls';
+import { connect, createServer as createTlsServer, TLSSocket } from 'node:tls';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { type Issued, makeAuthority } from '../../src/cli/certificates.js';
 import { Client } from '../../src/client/client.js';
+import { Connection } from '../../src/client/connection.js';
 import { dial as dialAsClient } from '../../src/client/tls.js';
 import { CredentialError, type CredentialFiles, Credentials } from '../../src/env/credentials.js';
 import type { Encryption, Socket } from '../../src/env/env.js';
 import { Names, systemNames } from '../../src/env/names.js';
+import { urisIn } from '../../src/env/peer-certificate.js';
 import { realNetwork } from '../../src/env/real-network.js';
 import { RealSocket } from '../../src/env/real-socket.js';
-import { RealTls, urisIn } from '../../src/env/real-tls.js';
+import { RealTls } from '../../src/env/real-tls.js';
 import { whyClosed } from '../../src/env/reasons.js';
 import { authority, authorityBelow, certificateOf, everything, filesOf, tlsOf } from '../support/certificates.js';
 
@@ -104,6 +107,27 @@ describe('the certificate of a client', () => {
     expect(await isOfNodes(authority, nodes)).toBe(false);
     expect(await isOfNodes(authority, await certificateOf(nodes, {}))).toBe(false);
     expect(await isOfNodes(authority, authority, lower, upper)).toBe(false);
+  });
+
+  it('is read without the call that leaks its chain in Node.js 20 and 22', async () => {
+    const leaking = vi.spyOn(TLSSocket.prototype, 'getPeerX509Certificate');
+    closing.push(() => leaking.mockRestore());
+    await seenOf(own);
+    const root = await authorityBelow(undefined, 'root');
+    const upper = await authorityBelow(root, 'upper');
+    const lower = await authorityBelow(upper, 'lower');
+    const { cert, key } = await certificateOf(lower, {});
+    expect((await seenOf({ key, cert: cert + lower.cert + upper.cert })).fault).toContain('not trusted');
+    const files = { ...filesOf(root, own), peerCa: filesOf(authority, own).ca };
+    const { port, ready } = await listen(new RealTls(new Credentials(files, () => {}), everything));
+    dial(port, { key, cert: cert + lower.cert + upper.cert });
+    await until(() => ready[0]);
+    expect(leaking).not.toHaveBeenCalled();
+    // A chain that is out of order needs the call, but only once.
+    for (let i = 0; i < 3; i++) dial(port, { key, cert: cert + upper.cert + lower.cert });
+    await until(() => ready[3]);
+    expect(leaking.mock.calls.length).toBeLessThanOrEqual(1);
+    expect(ready.map(({ encryption }) => encryption!.certificate!.isOfNodes)).toEqual(Array(4).fill(false));
   });
 
   it('may be missing', async () => {
@@ -201,6 +225,61 @@ describe('a handshake', () => {
     await until(() => failures[8]);
     await delay(50);
     expect(failures).toHaveLength(9);
+  });
+});
+
+describe('after the handshake', () => {
+  /** A record of application data that no key decrypts. */
+  const damaged = Buffer.concat([Buffer.from([0x17, 3, 3, 0, 32]), Buffer.alloc(32)]);
+  const ignore = (): void => {};
+
+  it('a damaged record closes the connection at a node', async () => {
+    const { port, ready } = await listen(tlsOf(authority, own));
+    const raw = connectPlain({ port, host: '127.0.0.1', allowHalfOpen: true });
+    const client = connect({ socket: raw, host: '127.0.0.1', ca: authority.cert }).on('error', ignore);
+    closing.push(() => client.destroy());
+    let reason: Error | undefined;
+    const close = (error?: Error): void => {
+      reason = error;
+    };
+    (await until(() => ready[0])).on({ data: ignore, end: ignore, drain: ignore, close });
+    raw.write(damaged);
+    expect(await until(() => reason)).toMatchObject({ code: expect.stringMatching(/^ERR_SSL_/) });
+  });
+
+  it('a damaged record closes the connection of the client library', async () => {
+    const server = createTlsServer(own);
+    server.on('connection', (raw: NetSocket) => {
+      closing.push(() => raw.destroy());
+      server.once('secureConnection', (socket) => socket.on('error', ignore).once('data', () => raw.write(damaged)));
+    });
+    await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+    closing.push(() => server.close());
+    const { port } = server.address() as { port: number };
+    const connection = await Connection.open({ host: '127.0.0.1', port, tls: { ca: authority.cert } }, 20_000);
+    await expect(connection.exchange(Buffer.from('PING\n'), 20_000)).rejects.toThrow(/bad record mac/);
+  });
+
+  it('a client cannot renegotiate', async () => {
+    const { port, ready } = await listen(tlsOf(authority, own));
+    const client = connect({ port, host: '127.0.0.1', ca: authority.cert, maxVersion: 'TLSv1.2' }).resume();
+    closing.push(() => client.destroy());
+    await once(client, 'secureConnect');
+    (await until(() => ready[0])).on({ data: ignore, end: ignore, drain: ignore, close: ignore });
+    const outcome = await new Promise((resolve) => client.on('error', resolve).renegotiate({}, resolve));
+    expect(outcome).toMatchObject({ code: 'ERR_SSL_NO_RENEGOTIATION' });
+  });
+
+  it('a socket shows that its client reads, also in the middle of one long write', async () => {
+    const { port, ready } = await listen(tlsOf(authority, own));
+    const client = dial(port);
+    const socket = await until(() => ready[0]);
+    closing.push(() => socket.destroy());
+    socket.write(Buffer.alloc(48 << 20));
+    const before = await until(() => socket.inFlight || undefined);
+    client.on('data', () => socket.inFlight! < before && client.pause());
+    await until(() => socket.inFlight! < before || undefined);
+    expect(socket.queued).toBe(48 << 20);
   });
 });
 
@@ -303,7 +382,8 @@ describe('the files of a certificate', () => {
   it('are read again when they change, and stay in use while the new ones are wrong', async () => {
     const files = filesOf(authority, own);
     const warnings: string[] = [];
-    const { port } = await listen(new RealTls(new Credentials(files, (text) => warnings.push(text)), everything));
+    const credentials = new Credentials(files, (text) => warnings.push(text));
+    const { port } = await listen(new RealTls(credentials, everything));
     expect(await shownAt(port)).toBe('server');
     const next = await certificateOf(authority, { name: 'next' });
     const now = vi.spyOn(performance, 'now');
@@ -317,6 +397,8 @@ describe('the files of a certificate', () => {
     expect(await look()).toBe('server');
     expect(warnings).toEqual([expect.stringMatching(/is not the key of the certificate in .*stays in use$/)]);
     replace(files.key, next.key);
+    await look();
+    await vi.waitUntil(() => credentials.version === 2, 20_000);
     expect(await look()).toBe('next');
     expect(warnings).toHaveLength(1);
     now.mockRestore();
@@ -331,11 +413,11 @@ describe('the files of a certificate', () => {
     utimesSync(files.cert, 1, 1);
     vi.spyOn(performance, 'now').mockReturnValue(1e9);
     expect(credentials.current.cert).toBe(own.cert);
-    expect(credentials.version).toBe(2);
+    await vi.waitUntil(() => credentials.version === 2, 20_000);
     vi.restoreAllMocks();
   });
 
-  it('stay in use while the way to them is barred, with one warning', () => {
+  it('stay in use while the way to them is barred, with one warning', async () => {
     const files = filesOf(authority, own);
     const warnings: string[] = [];
     const credentials = new Credentials(files, (text) => warnings.push(text));
@@ -351,7 +433,8 @@ describe('the files of a certificate', () => {
     expect(() => new Credentials(files, () => {})).toThrow(CredentialError);
     replace(files.cert, own.cert);
     now.mockReturnValue(3e9);
-    expect([credentials.current.cert, credentials.version]).toEqual([own.cert, 2]);
+    expect(credentials.current.cert).toBe(own.cert);
+    await vi.waitUntil(() => credentials.version === 2, 20_000);
   });
 
   const otherType = generateKeyPairSync('ed25519').privateKey.export({ type: 'pkcs8', format: 'pem' }).toString();

@@ -151,6 +151,14 @@ describe('the certificate of a node', () => {
     );
     expect(lines[29]).toContain('expired on 1970-04-11');
   });
+
+  it('makes the node name the authority that expires before it', () => {
+    const network = { tls: { expires: 1_000, expiringAuthority: 'company' } } as unknown as Network;
+    const lines: string[] = [];
+    const clock = { monotonic: () => 0, wall: () => 0 };
+    new CertificateExpiry({ clock, network }, (_, text) => lines.push(text)).look();
+    expect(lines).toEqual([expect.stringMatching(/^the certificate of company, an authority of this node, expires/)]);
+  });
 });
 
 /** Adds 1 to a counter again and again, each time exactly once, through whichever node answers. */

@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import {
   BasicConstraintsExtension,
+  type Extension,
   PemConverter,
   SubjectKeyIdentifierExtension,
   X509Certificate,
@@ -25,8 +26,20 @@ export const certificateOf = (
   { name = 'test', names = [], days = 1 }: Partial<Holder>,
 ): Promise<Issued> => issue(signer, { name, names, days });
 
+interface Custom {
+  readonly notBefore?: Date;
+  readonly notAfter?: Date;
+  readonly extensions?: readonly Extension[];
+}
+
 /** An authority that may sign others, as the ones of companies do. `signer`: undefined for a root. */
-export async function authorityBelow(signer: Issued | undefined, name: string): Promise<Issued> {
+export function authorityBelow(signer: Issued | undefined, name: string, custom: Custom = {}): Promise<Issued> {
+  const extensions = [new BasicConstraintsExtension(true, undefined, true), ...(custom.extensions ?? [])];
+  return customCertificate(signer, name, { ...custom, extensions });
+}
+
+/** A certificate that `distributed cert` would not make. */
+export async function customCertificate(signer: Issued | undefined, name: string, custom: Custom): Promise<Issued> {
   const { subtle } = webcrypto;
   const algorithm = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };
   const { publicKey, privateKey } = await subtle.generateKey(algorithm, true, ['sign', 'verify']);
@@ -40,10 +53,8 @@ export async function authorityBelow(signer: Issued | undefined, name: string): 
     publicKey,
     signingAlgorithm: algorithm,
     notBefore: new Date(Date.now() - 300_000),
-    extensions: [
-      new BasicConstraintsExtension(true, undefined, true),
-      await SubjectKeyIdentifierExtension.create(publicKey),
-    ],
+    ...custom,
+    extensions: [...(custom.extensions ?? []), await SubjectKeyIdentifierExtension.create(publicKey)],
   });
   return { cert: `${certificate.toString('pem')}\n`, key };
 }

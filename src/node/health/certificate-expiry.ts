@@ -1,4 +1,4 @@
-/** Warns before the node's certificate expires: once a day in the last four weeks. */
+/** Warns before the node's certificate, or one above it, expires: once a day in the last four weeks. */
 import { dateText } from '../../env/date-text.js';
 import type { Env } from '../../env/env.js';
 import type { NodeLog } from '../options.js';
@@ -21,11 +21,12 @@ export class CertificateExpiry {
   look(): void {
     const { clock, network } = this.#env;
     if (!network.tls) return;
-    const { expires } = network.tls;
+    const { expires, expiringAuthority } = network.tls;
     const left = expires - clock.wall();
     if (left > earlyMs || clock.monotonic() - this.#warnedMs < dayMs) return;
     this.#warnedMs = clock.monotonic();
     const when = `${left > 0 ? 'expires' : 'expired'} on ${dateText(expires)}`;
-    this.#log('warn', `the certificate of this node ${when}; replace its files, which the node reads again by itself`);
+    const holder = expiringAuthority === undefined ? 'this node' : `${expiringAuthority}, an authority of this node,`;
+    this.#log('warn', `the certificate of ${holder} ${when}; replace its files, which the node reads again by itself`);
   }
 }
