@@ -500,7 +500,7 @@ export class Node {
     log.checkRoom();
     this.#checkDiskSpeed(now);
     this.room.repeat(now);
-    this.connections.crowd.look(now);
+    this.connections.look(now);
     this.#certificateExpiry.look();
     this.localAdmin.look();
     this.#leaderless.look(now, this.raft, this.id, (peer) => links.isUp(peer));

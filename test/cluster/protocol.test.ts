@@ -356,6 +356,20 @@ it('clients that ask for large values and do not read cost little memory, and de
   expect(most).toBeLessThan(300 * 1024 * 1024);
 });
 
+it('a client that writes a pipeline of 40 MB before it reads gets all replies', async () => {
+  const value = 'x'.repeat(100_000);
+  const { socket } = dial((await follower()).port);
+  socket.pause();
+  await new Promise((written) => socket.write(`SET piped ${value}\nGET piped\n`.repeat(400), written));
+  const expected = `OK\n"${value}"\n`.repeat(400);
+  let received = '';
+  for await (const chunk of socket) {
+    received += chunk;
+    if (received.length >= expected.length) break;
+  }
+  expect(received === expected).toBe(true);
+});
+
 it('a node slows down a client that sends without reading, and does not buffer its replies', async () => {
   const node = await follower();
   const value = 'x'.repeat(65_536);

@@ -2,6 +2,7 @@
 import type { Socket, Timer } from '../../env/env.js';
 import type { Rights } from '../../protocol/rights.js';
 import type { Client } from '../redis/clients.js';
+import type { Backlog } from './backlog.js';
 
 export interface Connection {
   readonly socket: Socket;
@@ -12,6 +13,8 @@ export interface Connection {
   /** Bytes read since the store began to hold the slot. */
   ahead: number;
   clogged: boolean;
+  /** Input that the store has not got yet. Never empty. */
+  backlog: Backlog | undefined;
   /** Bytes of unsent output at the last count. */
   waiting: number;
   /** When the client last took some of that output, or when it began to wait; undefined: not known yet. */
@@ -21,6 +24,8 @@ export interface Connection {
   isSecuring: boolean;
   /** Closes a client that does not close after FIN, and a connection beyond the bound that sends nothing. */
   linger: Timer | undefined;
+  /** Closes a client that has to log in and does not. */
+  loginDeadline: Timer | undefined;
   /** The connection came when the bound was already reached. */
   readonly excess: boolean;
   /** The client is in the program around this node. */
@@ -45,11 +50,13 @@ export function newConnection(socket: Socket, excess: boolean, isEmbedded = fals
     held: false,
     ahead: 0,
     clogged: false,
+    backlog: undefined,
     waiting: 0,
     takenMs: undefined,
     ended: false,
     isSecuring: false,
     linger: undefined,
+    loginDeadline: undefined,
     excess,
     isEmbedded,
     client: undefined,

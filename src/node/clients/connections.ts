@@ -9,15 +9,14 @@
  * While the store holds a connection's slot, the node still reads a little from it, so that it knows when a command
  * arrived. The command's time-out counts from then.
  *
- * All clients together have one bound on replies that they do not read. The store produces no more replies for a paused
- * connection, so each has little in its socket. If the total is still too much, the node closes the connections that
- * have not read everything for the longest time.
+ * A connection with too much unsent output (unsent.ts) is *clogged*: the store executes none of its commands. The node
+ * keeps reading its requests into a backlog (backlog.ts), and feeds them to the store when the output has drained.
  *
- * Invariants: the node reads from a socket only while that socket's own output is not clogged, and only a little while
- * the store holds its slot. Replies leave in the order in which the store produces them. After `close`, nothing is
+ * Invariants: the store gets a connection's input in order, none while the connection is clogged, and only a little
+ * while it holds the slot. Replies leave in the order in which the store produces them. After `close`, nothing is
  * written to the slot's socket.
  */
-import type { Socket, Timer } from '../../env/env.js';
+import type { Socket } from '../../env/env.js';
 import { respOnlyKernel } from '../../protocol/resp.js';
 import { sniff } from '../../protocol/sniff.js';
 import { type Speech, type Store, StoreEvent, type StoreSink } from '../../store/store.js';
@@ -26,32 +25,14 @@ import { type Client, isSubscriber, keepsSubscriptions, newClient } from '../red
 import { localRemote } from '../redis/local-client.js';
 import { hostOf, identityOf } from '../users/gate.js';
 import { loginMs } from '../users/logins.js';
+import { Backlog, BacklogBudget, maxStallSeconds } from './backlog.js';
 import { type Connection, newConnection } from './connection.js';
 import { Crowd } from './crowd.js';
 import { faultOfClient, faultOfHello } from './encryption.js';
+import { mostWaitingBytes, Unsent } from './unsent.js';
 
-/**
- * With more unsent output than this, the node reads and parses no more input of a connection, until the output has
- * drained.
- */
-const cloggedBytes = 1_048_576;
-/**
- * Most unsent output of all clients together. Beyond half of it, the node pauses every connection that has unsent
- * output.
- */
-const mostWaitingBytes = 268_435_456;
-/**
- * With more unsent output than this, the node answers no reads that the store has set aside. If a client takes nothing
- * for `goneMs` meanwhile, the node closes its connection.
- */
-const busyBytes = (mostWaitingBytes * 3) / 4;
-const goneMs = 10_000;
-/** The node does not wait for a client that has taken nothing for this long. */
-const idleMs = 1_000;
 /** A subscriber with more unsent output than this loses its connection, as in Redis. */
 const mostPushedBytes = 33_554_432;
-/** Pause before the node looks again whether clients have taken their replies. */
-const lookAgainMs = 100;
 /** Most connections beyond the bound at the same time. The node closes others at once. */
 const mostExtra = 16;
 /** The node refuses a connection beyond the bound that sends nothing for this long. */
@@ -101,9 +82,11 @@ export class Connections implements StoreSink {
   /** How many are clients of the program around an embedded node, which take no file descriptor. */
   #embedded = 0;
   readonly #byClient = new Map<Client, Connection>();
-  /** Connections with unsent output, longest waiting first, and the total of that output in bytes. */
-  readonly #withUnsent = new Set<Connection>();
-  #waiting = 0;
+  readonly #unsent: Unsent;
+  readonly #budget: BacklogBudget;
+  readonly #withBacklog = new Set<Connection>();
+  /** Connections from whose backlog the store may get the next block. */
+  readonly #toReplay = new Set<Connection>();
   /**
    * Events of the drain under way, three numbers each. They wait until the drain is over, because handling them may
    * call the store.
@@ -115,7 +98,6 @@ export class Connections implements StoreSink {
   #requests: Request[] = [];
   readonly #killed = new Set<Client>();
   #lastClient = 0;
-  #lookAgain: Timer | undefined;
   #stopping = false;
   /** The node reads nothing from clients. */
   #holding = false;
@@ -124,11 +106,27 @@ export class Connections implements StoreSink {
     this.#store = host.store;
     this.#host = host;
     this.crowd = new Crowd(host.options);
+    this.#unsent = new Unsent(host, (connection) => {
+      this.crowd.cutOff();
+      this.#closeUnread(connection);
+    });
+    this.#budget = new BacklogBudget(mostWaitingBytes, host.options.memoryBytes);
   }
 
   /** The number of connections, without those of the node itself, which take no file descriptor. */
   get size(): number {
     return this.#all.size - this.#own;
+  }
+
+  /** The number that INFO and STATUS show: without the connections that the node has ended, or is about to. */
+  get connected(): number {
+    let count = 0;
+    for (const connection of this.#all) if (this.#isServed(connection)) count++;
+    return count;
+  }
+
+  #isServed({ socket, client, ended }: Connection): boolean {
+    return !ended && socket.remote !== localRemote && !(client && this.#killed.has(client));
   }
 
   /** The connections that count for the bound. */
@@ -151,10 +149,11 @@ export class Connections implements StoreSink {
     if (isOwn) this.#own++;
     if (isEmbedded) this.#embedded++;
     if (connection.excess) connection.linger = this.#host.env.timers.after(extraMs, () => this.#turnAway(connection));
+    this.#judge(connection);
     const host = this.#host;
     // Created once for each connection, so that a chunk needs no new closure.
     const data = (bytes: Uint8Array): void =>
-      connection.slot >= 0 ? this.#feed(connection, bytes) : this.#first(connection, bytes);
+      connection.slot >= 0 ? this.#receive(connection, bytes) : this.#first(connection, bytes);
     const end = (of: Connection): void => this.#finish(of);
     const drain = (of: Connection): void => this.#drained(of);
     const close = (of: Connection): void => this.#closed(of);
@@ -168,6 +167,7 @@ export class Connections implements StoreSink {
         if (wasHere && isOwn) this.#own--;
         if (wasHere && isEmbedded) this.#embedded--;
         connection.linger?.cancel();
+        connection.loginDeadline?.cancel();
         host.guardWith(close, connection);
       },
     });
@@ -189,6 +189,7 @@ export class Connections implements StoreSink {
       // The links decide about a member's certificate.
       case 'peer':
         connection.linger?.cancel();
+        connection.loginDeadline?.cancel();
         this.#all.delete(connection);
         this.#host.links.accept(connection.socket, head);
         return;
@@ -222,6 +223,7 @@ export class Connections implements StoreSink {
       return;
     }
     connection.linger?.cancel();
+    connection.loginDeadline?.cancel();
     connection.ended = true;
     connection.isSecuring = true;
     const ready = (encrypted: Socket): void => {
@@ -253,7 +255,7 @@ export class Connections implements StoreSink {
     this.#judge(connection);
     if (connection.ended) return;
     if (this.#holding) connection.socket.pause();
-    this.#feed(connection, head);
+    this.#receive(connection, head);
   }
 
   /** Why the node does not serve a client that has not logged in. */
@@ -267,10 +269,11 @@ export class Connections implements StoreSink {
   /** Lets the store know what the client may do now. Ends a connection whose user may not log in any more. */
   #judge(connection: Connection): void {
     const { client, slot } = connection;
-    if (!client || slot < 0 || connection.ended) return;
-    const { users, env } = this.#host;
-    const rights = users.rightsOf(client.identity);
-    if (rights === connection.rights) return;
+    if (connection.ended) return;
+    const { users } = this.#host;
+    const rights = users.rightsOf(client?.identity ?? identityOf(connection.socket, users));
+    this.#awaitLogin(connection, rights === 'none' || (!client && this.#faultOf(connection) !== undefined));
+    if (!client || rights === connection.rights) return;
     const { isProved } = client.identity;
     const isOut = isProved ? rights === 'none' : this.#faultOf(connection) !== undefined;
     if (isOut || !keepsSubscriptions(client, rights)) {
@@ -284,9 +287,19 @@ export class Connections implements StoreSink {
     connection.rights = rights;
     connection.hasNewRights = true;
     this.#store.allow(slot, rights);
-    connection.linger?.cancel();
     connection.unknownBytes = 0;
-    if (rights === 'none') connection.linger = env.timers.after(loginMs, () => this.#end(connection));
+  }
+
+  /** Starts or cancels the time for a log-in. It runs from the connection's start, whether or not the client sends. */
+  #awaitLogin(connection: Connection, isNeeded: boolean): void {
+    if (!isNeeded) {
+      connection.loginDeadline?.cancel();
+      connection.loginDeadline = undefined;
+      return;
+    }
+    connection.loginDeadline ??= this.#host.env.timers.after(loginMs, () => {
+      if (!connection.ended) this.#end(connection);
+    });
   }
 
   /** The users have changed. */
@@ -309,8 +322,8 @@ export class Connections implements StoreSink {
 
   /** The clients that speak RESP, without those of the node itself. */
   *clients(): IterableIterator<Client> {
-    for (const { client, ended } of this.#all)
-      if (client?.speech === 'resp' && !ended && client.remote !== localRemote) yield client;
+    for (const connection of this.#all)
+      if (connection.client?.speech === 'resp' && this.#isServed(connection)) yield connection.client;
   }
 
   /** Whether the connection of a client has ended. */
@@ -331,6 +344,7 @@ export class Connections implements StoreSink {
   #sendFin(connection: Connection): void {
     connection.ended = true;
     connection.linger?.cancel();
+    this.#dropBacklog(connection);
     connection.socket.resume();
     connection.socket.end();
     connection.linger = this.#host.env.timers.after(connection.excess ? extraMs : lingerMs, () =>
@@ -338,7 +352,7 @@ export class Connections implements StoreSink {
     );
   }
 
-  #feed(connection: Connection, bytes: Uint8Array): void {
+  #receive(connection: Connection, bytes: Uint8Array): void {
     if (connection.ended) return;
     if (connection.rights === 'none') {
       connection.unknownBytes += bytes.length;
@@ -347,6 +361,18 @@ export class Connections implements StoreSink {
         return;
       }
     }
+    if (!connection.clogged && !connection.backlog) {
+      this.#feed(connection, bytes);
+      return;
+    }
+    if (bytes.length === 0) return;
+    connection.backlog ??= new Backlog(this.#budget);
+    connection.backlog.push(bytes);
+    this.#withBacklog.add(connection);
+    this.#read(connection);
+  }
+
+  #feed(connection: Connection, bytes: Uint8Array): void {
     this.#store.feed(connection.slot, bytes);
     if (connection.held) {
       connection.ahead += bytes.length;
@@ -355,8 +381,48 @@ export class Connections implements StoreSink {
     this.#host.wake();
   }
 
+  /** Feeds the store one block of each backlog. The next round shows whether the store can take more. */
+  #replay(): void {
+    const connections = [...this.#toReplay];
+    this.#toReplay.clear();
+    for (const connection of connections) {
+      const { backlog } = connection;
+      if (!backlog || !this.#wantsInput(connection)) continue;
+      this.#feed(connection, backlog.shift());
+      if (backlog.bytes === 0) {
+        this.#dropBacklog(connection);
+        if (backlog.hasFin) this.#finish(connection);
+      }
+      this.#read(connection);
+    }
+  }
+
+  #dropBacklog(connection: Connection): void {
+    connection.backlog?.clear();
+    connection.backlog = undefined;
+    this.#withBacklog.delete(connection);
+  }
+
+  /** Ends deadlocks, reads on where the budget has space again, and logs. To be called every second. */
+  look(now: number): void {
+    // The largest backlog comes first: the space that it frees may be enough for the others.
+    for (const connection of [...this.#withBacklog].sort((a, b) => b.backlog!.bytes - a.backlog!.bytes)) {
+      const backlog = connection.backlog!;
+      backlog.watch(connection.socket);
+      if (backlog.stallSeconds > maxStallSeconds && backlog.isFull(this.#unsent.bytes)) {
+        this.crowd.logStalled(connection.socket.remote, backlog.bytes, this.#budget.bytes);
+        this.#closeUnread(connection);
+      } else this.#read(connection);
+    }
+    this.crowd.look(now);
+  }
+
   #finish(connection: Connection): void {
     if (connection.ended) return;
+    if (connection.backlog) {
+      connection.backlog.hasFin = true;
+      return;
+    }
     // An incomplete first line is still a client's input, which the store refuses.
     if (connection.slot < 0 && connection.head) this.#begin(connection, connection.head, 'line');
     if (connection.slot < 0) {
@@ -368,7 +434,8 @@ export class Connections implements StoreSink {
   }
 
   #drained(connection: Connection): void {
-    this.#count(connection, connection.socket.queued);
+    this.#unsent.count(connection, connection.socket.queued);
+    if (connection.backlog) connection.backlog.stallSeconds = 0;
     if (!connection.clogged) return;
     connection.clogged = false;
     if (connection.slot < 0) return;
@@ -377,10 +444,22 @@ export class Connections implements StoreSink {
     this.#host.wake();
   }
 
-  /** Reads from the socket again, unless there is another reason not to. */
+  /** Whether the store may get more input of this connection now. */
+  #wantsInput({ clogged, held, ahead }: Connection): boolean {
+    return !clogged && !(held && ahead >= aheadBytes) && !this.#stopping && !this.#holding;
+  }
+
+  /** Decides where the connection's next input comes from: the socket, the backlog, or neither. */
   #read(connection: Connection): void {
-    const enough = connection.held && connection.ahead >= aheadBytes;
-    if (!enough && !connection.clogged && !this.#stopping && !this.#holding) connection.socket.resume();
+    const { socket, backlog, clogged, ended } = connection;
+    if (ended) return;
+    const wantsInput = this.#wantsInput(connection);
+    const readsAhead = clogged && !this.#stopping && !this.#holding && !backlog?.isFull(this.#unsent.bytes);
+    if (readsAhead || (wantsInput && !backlog)) socket.resume();
+    else socket.pause();
+    if (!wantsInput || !backlog) return;
+    this.#toReplay.add(connection);
+    this.#host.wake();
   }
 
   /**
@@ -388,11 +467,7 @@ export class Connections implements StoreSink {
    */
   hold(on: boolean): void {
     this.#holding = on;
-    for (const connection of this.#bySlot) {
-      if (!connection || connection.ended) continue;
-      if (on) connection.socket.pause();
-      else this.#read(connection);
-    }
+    for (const connection of this.#bySlot) if (connection) this.#read(connection);
   }
 
   #forget({ client }: Connection): void {
@@ -402,11 +477,10 @@ export class Connections implements StoreSink {
   #closed(connection: Connection): void {
     connection.ended = true;
     this.#forget(connection);
-    this.#count(connection, 0);
+    this.#unsent.count(connection, 0);
+    this.#dropBacklog(connection);
     if (connection.slot < 0) return;
-    this.#bySlot[connection.slot] = undefined;
-    this.#store.close(connection.slot);
-    connection.slot = -1;
+    this.#freeSlot(connection);
     this.#host.wake();
   }
 
@@ -417,78 +491,24 @@ export class Connections implements StoreSink {
     this.#limitUnread(connection);
   }
 
-  #count(connection: Connection, bytes: number): void {
-    if (bytes === connection.waiting) return;
-    this.#waiting += bytes - connection.waiting;
-    connection.waiting = bytes;
-    if (bytes > 0) {
-      this.#withUnsent.add(connection);
-      return;
-    }
-    this.#withUnsent.delete(connection);
-    connection.takenMs = undefined;
-  }
-
   /** Stops executing commands of a client that does not read its replies. */
   #limitUnread(connection: Connection): void {
-    this.#count(connection, connection.socket.queued);
-    if (connection.waiting === 0) return;
-    if (this.#waiting > mostWaitingBytes) this.#closeSlowest();
-    if (connection.clogged || connection.ended) return;
-    if (connection.waiting <= cloggedBytes && this.#waiting <= mostWaitingBytes / 2) return;
+    if (!this.#unsent.limit(connection) || connection.clogged || connection.ended) return;
     connection.clogged = true;
     this.#store.pause(connection.slot, true);
-    connection.socket.pause();
+    this.#read(connection);
   }
 
-  /**
-   * Whether the node may answer reads that the store has set aside. Many clients can ask for long replies at the same
-   * time. The next replies wait while clients take what is there, so no client that reads loses its connection.
-   */
+  /** Whether the node may answer reads that the store has set aside. */
   hasRoom(now: number): boolean {
-    if (this.#waiting <= mostWaitingBytes / 2) return true;
-    if (this.#countTaken(now) <= mostWaitingBytes / 2) {
-      for (const connection of this.#withUnsent) {
-        if (this.#waiting <= busyBytes) return true;
-        if (now - connection.takenMs! >= goneMs) this.#closeUnread(connection);
-      }
-      if (this.#waiting <= busyBytes) return true;
-    }
-    this.#lookAgain ??= this.#host.env.timers.after(lookAgainMs, () => {
-      this.#lookAgain = undefined;
-      this.#host.wake();
-    });
-    return false;
-  }
-
-  /** Notes which clients have taken output since the last call. Returns the unsent bytes of those that did lately. */
-  #countTaken(now: number): number {
-    let bytes = 0;
-    for (const connection of this.#withUnsent) {
-      const { queued } = connection.socket;
-      const took = queued < connection.waiting;
-      this.#count(connection, queued);
-      if (queued === 0) continue;
-      if (took || connection.takenMs === undefined) connection.takenMs = now;
-      if (now - connection.takenMs < idleMs) bytes += queued;
-    }
-    return bytes;
-  }
-
-  /** Closes the connections that have had unsent output for the longest time, until the total is within the bound. */
-  #closeSlowest(): void {
-    for (const connection of this.#withUnsent) this.#count(connection, connection.socket.queued);
-    for (const connection of this.#withUnsent) {
-      if (this.#waiting <= mostWaitingBytes) return;
-      this.#closeUnread(connection);
-    }
+    return this.#unsent.hasRoom(now);
   }
 
   #closeUnread(connection: Connection): void {
-    this.crowd.cutOff();
     connection.ended = true;
     connection.socket.destroy();
-    this.#count(connection, 0);
+    this.#unsent.count(connection, 0);
+    this.#dropBacklog(connection);
   }
 
   event(kind: StoreEvent, slot: number, arg: number): void {
@@ -514,6 +534,7 @@ export class Connections implements StoreSink {
     for (let i = 0; i < this.#eventNumbers; i += 3) this.#act(events[i] as StoreEvent, events[i + 1]!, events[i + 2]!);
     this.#eventNumbers = 0;
     if (this.#requests.length > 0) this.#requests = [];
+    if (this.#toReplay.size > 0) this.#replay();
   }
 
   #act(kind: StoreEvent, slot: number, arg: number): void {
@@ -565,6 +586,10 @@ export class Connections implements StoreSink {
     if (connection.coming) connection.coming.push(reply);
     else if (typeof reply === 'string') this.#reply(connection, client, reply);
     else void this.#replyLater(connection, client, reply);
+    this.#endKilled();
+  }
+
+  #endKilled(): void {
     for (const killed of this.#killed) {
       const other = this.#byClient.get(killed);
       if (other && !other.ended) this.#end(other);
@@ -583,7 +608,9 @@ export class Connections implements StoreSink {
     if (!connection || connection.ended) return;
     connection.socket.write(Buffer.from(bytes, 'latin1'));
     this.#limitUnread(connection);
-    if (connection.waiting > mostPushedBytes) this.#closeUnread(connection);
+    if (connection.waiting <= mostPushedBytes) return;
+    this.crowd.cutOffSubscriber();
+    this.#closeUnread(connection);
   }
 
   async #replyLater(connection: Connection, client: Client, first: Promise<string>): Promise<void> {
@@ -594,8 +621,8 @@ export class Connections implements StoreSink {
     connection.coming = undefined;
     this.#host.guardWith((of) => {
       if (!Array.isArray(replies)) throw replies;
-      if (of.slot < 0 || of.ended) return;
-      this.#reply(of, client, replies.join(''));
+      if (of.slot >= 0 && !of.ended) this.#reply(of, client, replies.join(''));
+      this.#endKilled();
       this.#host.wake();
     }, connection);
   }
@@ -619,10 +646,15 @@ export class Connections implements StoreSink {
   /** Accepts no more input, sends what was written, and then FIN. */
   #end(connection: Connection): void {
     this.#forget(connection);
+    this.#freeSlot(connection);
+    this.#sendFin(connection);
+  }
+
+  #freeSlot(connection: Connection): void {
+    if (connection.slot < 0) return;
     this.#bySlot[connection.slot] = undefined;
     this.#store.close(connection.slot);
     connection.slot = -1;
-    this.#sendFin(connection);
   }
 
   /** Accepts no new input or connections. Commands under way continue. */
@@ -641,7 +673,7 @@ export class Connections implements StoreSink {
 
   destroy(): void {
     this.#stopping = true;
-    this.#lookAgain?.cancel();
+    this.#unsent.stop();
     for (const connection of this.#all) connection.socket.destroy();
   }
 }

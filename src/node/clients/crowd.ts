@@ -4,8 +4,11 @@
  * most every ten minutes, however many clients there are.
  */
 import type { NodeOptions } from '../options.js';
+import { maxStallSeconds } from './backlog.js';
 
 const againMs = 600_000;
+
+const inMiB = (bytes: number): string => `${Math.ceil(bytes / 1_048_576)} MiB`;
 
 /** Counts clients with the same problem. */
 class Tally {
@@ -32,6 +35,7 @@ export class Crowd {
   readonly #options: Pick<NodeOptions, 'maxFiles' | 'log'>;
   readonly #turnedAway = new Tally();
   readonly #cutOff = new Tally();
+  readonly #subscribersCutOff = new Tally();
 
   constructor(options: Pick<NodeOptions, 'maxConnections' | 'maxFiles' | 'log'>) {
     this.most = options.maxConnections;
@@ -51,6 +55,21 @@ export class Crowd {
     this.#cutOff.add();
   }
 
+  /** The node has closed the connection of a subscriber that did not read its messages. */
+  cutOffSubscriber(): void {
+    this.#subscribersCutOff.add();
+  }
+
+  /** Logs the end of a deadlocked connection. Each has lasted `maxStallSeconds`, so each gets a line of its own. */
+  logStalled(remote: string, backlogBytes: number, budgetBytes: number): void {
+    this.#options.log(
+      'warn',
+      `closed the connection of ${remote}: the client has read no reply for ${maxStallSeconds} s, and its ` +
+        `${inMiB(backlogBytes)} of waiting requests fill its share of the ${inMiB(budgetBytes)} for all clients; ` +
+        'send shorter pipelines, or read while sending',
+    );
+  }
+
   /** Logs what is due. To be called every second. */
   look(now: number): void {
     const { maxFiles, log } = this.#options;
@@ -62,6 +81,9 @@ export class Crowd {
           : `the system lets it open ${maxFiles} files, which a higher 'ulimit -n' changes (systemd: LimitNOFILE=)`;
       log('warn', `clients turned away: ${turnedAway}; this node serves ${this.most} at once; ${advice}`);
     }
+    const subscribers = this.#subscribersCutOff.due(now);
+    if (subscribers > 0)
+      log('warn', `subscribers closed: ${subscribers}; they did not read their messages; each may leave 32 MiB unread`);
     const cutOff = this.#cutOff.due(now);
     if (cutOff === 0) return;
     log(

@@ -72,7 +72,7 @@ function status(node: Node) {
       capacity: Math.floor(store.capacity()),
     },
     transactions: stats.transactions,
-    connections: node.connections.size,
+    connections: node.connections.connected,
     ...(tls ? { certificateExpires: dateText(tls.expires) } : {}),
     counters: stats.counters,
     members: members(node),

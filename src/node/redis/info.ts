@@ -13,7 +13,7 @@ const sections: Readonly<Record<string, Section>> = {
     ['tcp_port', node.address.slice(node.address.lastIndexOf(':') + 1)],
   ],
   clients: ({ node }) => [
-    ['connected_clients', node.connections.size],
+    ['connected_clients', node.connections.connected],
     ['maxclients', node.connections.crowd.most],
   ],
   memory: ({ node }) => {

@@ -1,0 +1,89 @@
+/**
+ * Requests that the node has read from clients whose replies wait unread. A blocking client writes its whole pipeline
+ * before it reads the first reply, so a node that stopped reading too would deadlock with it.
+ *
+ * A backlog stays outside the store, whose memory belongs to the data. It may grow while it is smaller than the part of
+ * the budget that replies and backlogs leave free. So one client takes at most half, and leaves space for the next
+ * (dynamic thresholds, as in the shared buffers of switches). Replies never wait for that space.
+ */
+import type { Socket } from '../../env/env.js';
+
+/** Chunks are joined into blocks, so that very short ones cost no more memory than the budget counts. */
+const blockBytes = 65_536;
+/** The part of the process' memory that the budget may take. */
+const memoryShare = 1 / 8;
+/** The node closes a connection whose backlog is full, and whose client has read nothing for this long. */
+export const maxStallSeconds = 30;
+
+export class Backlog {
+  /** The client has sent FIN after these requests. */
+  hasFin = false;
+  /** Counted in calls of `watch`, so that a pause of the node's own process is not blamed on the client. */
+  stallSeconds = 0;
+  readonly #budget: BacklogBudget;
+  #blocks: Buffer[] = [];
+  /** Bytes in use of the last block. */
+  #used = blockBytes;
+  #queued = 0;
+  #inFlight: number | undefined;
+
+  constructor(budget: BacklogBudget) {
+    this.#budget = budget;
+  }
+
+  get bytes(): number {
+    return this.#blocks.length * blockBytes;
+  }
+
+  /** Whether the node has to stop reading. `replyBytes`: the unsent output of all clients. */
+  isFull(replyBytes: number): boolean {
+    return !this.hasFin && this.bytes >= this.#budget.freeBytes - replyBytes;
+  }
+
+  /** Copies a chunk to the end. */
+  push(chunk: Uint8Array): void {
+    for (let at = 0; at < chunk.length; ) {
+      if (this.#used === blockBytes) {
+        this.#blocks.push(Buffer.allocUnsafeSlow(blockBytes));
+        this.#budget.freeBytes -= blockBytes;
+        this.#used = 0;
+      }
+      const piece = chunk.subarray(at, at + blockBytes - this.#used);
+      this.#blocks.at(-1)!.set(piece, this.#used);
+      this.#used += piece.length;
+      at += piece.length;
+    }
+  }
+
+  /** Removes and returns the oldest block. The owner discards a backlog once it is empty. */
+  shift(): Uint8Array {
+    const block = this.#blocks.shift()!;
+    this.#budget.freeBytes += blockBytes;
+    return this.#blocks.length > 0 ? block : block.subarray(0, this.#used);
+  }
+
+  clear(): void {
+    this.#budget.freeBytes += this.bytes;
+    this.#blocks = [];
+  }
+
+  /** Notes whether the client has read any output. To be called every second. */
+  watch({ queued, inFlight }: Socket): void {
+    const isStalled = queued > 0 && queued >= this.#queued && inFlight === this.#inFlight;
+    this.stallSeconds = isStalled ? this.stallSeconds + 1 : 0;
+    this.#queued = queued;
+    this.#inFlight = inFlight;
+  }
+}
+
+/** The memory that the backlogs of all clients share. */
+export class BacklogBudget {
+  readonly bytes: number;
+  freeBytes: number;
+
+  /** `memoryBytes`: the memory that the process may use, if that is known. */
+  constructor(maxBytes: number, memoryBytes = Number.POSITIVE_INFINITY) {
+    this.bytes = Math.min(maxBytes, memoryBytes * memoryShare);
+    this.freeBytes = this.bytes;
+  }
+}

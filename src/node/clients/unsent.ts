@@ -1,0 +1,109 @@
+/**
+ * The replies that clients have not read, and the one bound on them. The store produces no more replies for a paused
+ * connection, so each has little in its socket. If the total is still too much, the node closes the connections that
+ * have not read everything for the longest time.
+ */
+import type { Timer } from '../../env/env.js';
+import type { Node } from '../node.js';
+import type { Connection } from './connection.js';
+
+/** With more unsent output than this, the node parses no more input of a connection, until the output has drained. */
+const cloggedBytes = 1_048_576;
+/**
+ * Most unsent output of all clients together. Beyond half of it, the node pauses every connection that has unsent
+ * output.
+ */
+export const mostWaitingBytes = 268_435_456;
+/**
+ * With more unsent output than this, the node answers no reads that the store has set aside. If a client takes nothing
+ * for `goneMs` meanwhile, the node closes its connection.
+ */
+const busyBytes = (mostWaitingBytes * 3) / 4;
+const goneMs = 10_000;
+/** The node does not wait for a client that has taken nothing for this long. */
+const idleMs = 1_000;
+/** Pause before the node looks again whether clients have taken their replies. */
+const lookAgainMs = 100;
+
+export class Unsent {
+  /** The unsent output of all clients. */
+  bytes = 0;
+  /** Connections with unsent output, longest waiting first. */
+  readonly #withUnsent = new Set<Connection>();
+  readonly #host: Pick<Node, 'env' | 'wake'>;
+  readonly #close: (connection: Connection) => void;
+  #lookAgain: Timer | undefined;
+
+  /** `close` has to destroy the connection, and to count 0 bytes for it. */
+  constructor(host: Pick<Node, 'env' | 'wake'>, close: (connection: Connection) => void) {
+    this.#host = host;
+    this.#close = close;
+  }
+
+  /** Counts a connection's output after a write, and enforces the bound. Returns whether to pause the connection. */
+  limit(connection: Connection): boolean {
+    this.count(connection, connection.socket.queued);
+    if (connection.waiting === 0) return false;
+    if (this.bytes > mostWaitingBytes) this.#closeSlowest();
+    return connection.waiting > cloggedBytes || this.bytes > mostWaitingBytes / 2;
+  }
+
+  count(connection: Connection, bytes: number): void {
+    if (bytes === connection.waiting) return;
+    this.bytes += bytes - connection.waiting;
+    connection.waiting = bytes;
+    if (bytes > 0) {
+      this.#withUnsent.add(connection);
+      return;
+    }
+    this.#withUnsent.delete(connection);
+    connection.takenMs = undefined;
+  }
+
+  /**
+   * Whether the node may answer reads that the store has set aside. Many clients can ask for long replies at the same
+   * time. The next replies wait while clients take what is there, so no client that reads loses its connection.
+   */
+  hasRoom(now: number): boolean {
+    if (this.bytes <= mostWaitingBytes / 2) return true;
+    if (this.#countTaken(now) <= mostWaitingBytes / 2) {
+      for (const connection of this.#withUnsent) {
+        if (this.bytes <= busyBytes) return true;
+        if (now - connection.takenMs! >= goneMs) this.#close(connection);
+      }
+      if (this.bytes <= busyBytes) return true;
+    }
+    this.#lookAgain ??= this.#host.env.timers.after(lookAgainMs, () => {
+      this.#lookAgain = undefined;
+      this.#host.wake();
+    });
+    return false;
+  }
+
+  /** Notes which clients have taken output since the last call. Returns the unsent bytes of those that did lately. */
+  #countTaken(now: number): number {
+    let bytes = 0;
+    for (const connection of this.#withUnsent) {
+      const { queued } = connection.socket;
+      const took = queued < connection.waiting;
+      this.count(connection, queued);
+      if (queued === 0) continue;
+      if (took || connection.takenMs === undefined) connection.takenMs = now;
+      if (now - connection.takenMs < idleMs) bytes += queued;
+    }
+    return bytes;
+  }
+
+  /** Closes the connections that have had unsent output for the longest time, until the total is within the bound. */
+  #closeSlowest(): void {
+    for (const connection of this.#withUnsent) this.count(connection, connection.socket.queued);
+    for (const connection of this.#withUnsent) {
+      if (this.bytes <= mostWaitingBytes) return;
+      this.#close(connection);
+    }
+  }
+
+  stop(): void {
+    this.#lookAgain?.cancel();
+  }
+}

@@ -1,0 +1,95 @@
+/** Connections that the node ends: those that do not log in, and those that another client kills. */
+import { describe, expect, it } from 'vitest';
+import { respRequest } from '../../../src/protocol/resp-client.js';
+import type { SimClient } from '../../../src/sim/client.js';
+import { SimCluster } from '../../../src/sim/cluster.js';
+
+async function started(cluster: SimCluster): Promise<SimClient> {
+  cluster.startAll();
+  await cluster.leader();
+  const admin = cluster.client(cluster.node(1), 'resp');
+  expect(await admin.ask('ACL SETUSER app on >secret ~* +@all')).toBe('OK');
+  expect(await admin.ask('AUTH app secret')).toBe('OK');
+  return admin;
+}
+
+async function expectClosedIn(ms: number, cluster: SimCluster, client: SimClient): Promise<void> {
+  await cluster.sleep(ms - 500);
+  expect(client.closed).toBe(false);
+  await cluster.sleep(1_000);
+  expect(client.closed).toBe(true);
+}
+
+describe('a connection that has to log in', () => {
+  it.each([
+    ['nothing', ''],
+    ['half a word', 'GE'],
+    ['half a request of the cluster exchange', '@cluster {'],
+    ['the first byte of a TLS hello', '\x16'],
+    ['a command', 'PING\n'],
+  ])('is closed 10 s after its start if it sends %s', async (_, text) => {
+    const cluster = new SimCluster('silent', ['wasm']);
+    expect(await (await started(cluster)).ask('ACL SETUSER default off')).toBe('OK');
+    const client = cluster.client(cluster.node(1));
+    await cluster.sleep(5_000);
+    client.sendRaw(Buffer.from(text));
+    await expectClosedIn(5_000, cluster, client);
+  });
+
+  it('may stay silent for as long as no log-in is needed', async () => {
+    const cluster = new SimCluster('open', ['wasm']);
+    const admin = await started(cluster);
+    const client = cluster.client(cluster.node(1));
+    for (const rule of ['on', 'off', 'on']) {
+      await cluster.sleep(5_000);
+      expect(await admin.ask(`ACL SETUSER default ${rule}`)).toBe('OK');
+    }
+    await cluster.sleep(60_000);
+    expect(await admin.ask('ACL SETUSER default off')).toBe('OK');
+    await expectClosedIn(10_000, cluster, client);
+  });
+
+  it('is closed if it is silent before or after the TLS handshake, unless its certificate names a user', async () => {
+    const cluster = new SimCluster('encrypted', ['wasm']);
+    const node = cluster.node(1);
+    const tls = {
+      dials: true,
+      isRequired: true,
+      asksClients: false,
+      expires: Date.UTC(2100, 0),
+      certificate: undefined,
+    };
+    node.tls = { ...tls, certificate: { holder: 'node 1', uris: ['distributed://node/1'], hosts: [] } };
+    cluster.clientTls = tls;
+    const admin = await started(cluster);
+    cluster.clientTls = undefined;
+    await expectClosedIn(10_000, cluster, cluster.client(node));
+    expect(await admin.ask('ACL SETUSER default off')).toBe('OK');
+    cluster.clientTls = { ...tls, certificate: { holder: 'app', uris: ['distributed://client/app'], hosts: [] } };
+    const user = cluster.client(node);
+    cluster.clientTls = tls;
+    await expectClosedIn(10_000, cluster, cluster.client(node));
+    expect(await user.ask('SET a 1')).toBe('OK');
+  });
+});
+
+it.each([
+  ['alone', ['CLIENT KILL TYPE normal']],
+  ['in a transaction', ['MULTI', 'SET a 1', 'CLIENT KILL TYPE normal', 'EXEC']],
+])('a client that is killed %s no longer counts, although it keeps its end open', async (_, commands) => {
+  const cluster = new SimCluster('killed', ['wasm']);
+  const admin = await started(cluster);
+  let hasFin = false;
+  const victim = cluster.world.network.on(cluster.clients).dial('node1', 8080, () => {});
+  const end = (): void => {
+    hasFin = true;
+  };
+  victim.on({ data() {}, drain() {}, close() {}, end });
+  victim.writeLatin1(respRequest(['PING']));
+  await cluster.sleep(100);
+  expect(await admin.ask('INFO clients')).toContain('connected_clients:2');
+  for (const command of commands) await admin.ask(command);
+  await cluster.until(() => hasFin, 1_000);
+  expect(await admin.ask('INFO clients')).toContain('connected_clients:1');
+  expect(await cluster.status(cluster.node(1))).toMatchObject({ connections: 2 });
+});
