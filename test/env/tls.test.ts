@@ -350,6 +350,14 @@ describe('a name with several addresses', () => {
 });
 
 describe('a client', () => {
+  it('that trusts an intermediate without its root is told so', async () => {
+    const root = await authorityBelow(undefined, 'root');
+    const between = await authorityBelow(root, 'between');
+    const { port } = await listen(tlsOf(root, await certificateOf(between, { names: ['127.0.0.1'] })));
+    const connecting = Client.connect({ host: '127.0.0.1', port, tls: { ca: between.cert } });
+    await expect(connecting).rejects.toThrow('add the root to --tls-ca');
+  });
+
   it('opens no connection if its certificate and key do not fit together', async () => {
     let connections = 0;
     const server = createServer(() => connections++);
