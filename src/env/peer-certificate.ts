@@ -13,7 +13,7 @@ const MOST_SENT = 10;
  * end may renegotiate (TLS 1.2): that costs a whole handshake, and no limit on connections would count it.
  */
 export const secureOptions = constants.SSL_OP_NO_TICKET | constants.SSL_OP_NO_RENEGOTIATION;
-/** A server asks for a certificate, but completes the handshake with any, so that it can tell a client what is wrong. */
+/** A server completes the handshake with any certificate, so that it can tell a client what is wrong with it. */
 export const serverOptions = { secureOptions, requestCert: true, rejectUnauthorized: false } as const;
 
 /**
