@@ -144,6 +144,7 @@ interface NodeFlags extends NodeTlsFlags, SameOptions {
   readonly election: readonly [number, number];
   readonly transactionTimeout: number;
   readonly memoryLimit: number;
+  readonly masterName: string;
   readonly logLevel: LogLevel;
   readonly insecure?: boolean;
 }
@@ -235,6 +236,9 @@ const settingFlags = (defaults = defaultNodeOptions): Option[] => [
     'size of the log at which a node takes a snapshot and shortens it',
     values.size(4_096, 1024 ** 4),
   ).default(defaults.snapshotLogBytes, '64MiB'),
+  flag('--master-name <name>', 'name of the master for clients of Redis Sentinel', values.masterName).default(
+    defaults.masterName,
+  ),
   logFlag().default('info'),
   flag('--insecure', 'allow an address that other machines can reach, without authentication'),
 ];
@@ -308,6 +312,7 @@ function nodeOptions(flags: NodeFlags) {
     electionMs: election,
     transactionIdleMs: flags.transactionTimeout,
     read: flags.read,
+    masterName: flags.masterName,
     memoryLimitBytes: flags.memoryLimit,
     snapshotLogBytes: flags.snapshotLogBytes,
     ...connectionLimit(),

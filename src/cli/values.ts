@@ -6,6 +6,7 @@ import { isIPv6 } from 'node:net';
 import { InvalidArgumentError } from 'commander';
 import { type Address, AddressError, formatAddress, isGroup, isWildcard, parseAddress } from '../client/address.js';
 import type { PeerAddress } from '../node/options.js';
+import { isMasterName, masterNameForm } from '../protocol/sentinel.js';
 
 /** A whole number in a range. */
 export function integer(min: number, max: number): (text: string) => number {
@@ -113,6 +114,11 @@ export function hosts(text: string, previous: readonly string[] | undefined): re
 export function fileName(text: string): string {
   if (/^[A-Za-z0-9][\w.-]{0,63}$/.test(text) && !/^(?:ca|node-\d+)$/i.test(text)) return text;
   throw new InvalidArgumentError('It should be letters, digits, dots and dashes, such as app-1, and not ca or node-1.');
+}
+
+export function masterName(text: string): string {
+  if (isMasterName(text)) return text;
+  throw new InvalidArgumentError(`It should be ${masterNameForm}.`);
 }
 
 /** One host:port. */

@@ -9,6 +9,7 @@ import { inspect } from 'node:util';
 import { isLoopback, parseAddress } from '../client/address.js';
 import { defaultNodeOptions, type LogLevel, readModes } from '../node/options.js';
 import { policyOf, type TlsMode, tlsModes } from '../node/tls.js';
+import { isMasterName, masterNameForm } from '../protocol/sentinel.js';
 import type { PlainOptions, ThreadOptions } from './messages.js';
 
 /** The files are read again when they change. */
@@ -96,6 +97,7 @@ const checks: Readonly<Record<string, Check>> = {
   firstNode: ["an address such as '10.0.0.1:8080'", isAddress],
   store: oneOf('wasm', 'js'),
   read: oneOf(...readModes),
+  masterName: [masterNameForm, isMasterName],
   requestTimeoutMs: whole(10, 3_600_000),
   transactionIdleMs: whole(10, 86_400_000),
   heartbeatMs: whole(5, 60_000),

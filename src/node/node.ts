@@ -62,6 +62,7 @@ import { Versions } from './membership/versions.js';
 import { graceMs, type NodeOptions, outError } from './options.js';
 import { lineLogin } from './redis/acl.js';
 import type { Client } from './redis/clients.js';
+import { LeaderAnnouncer } from './redis/discovery.js';
 import { Procedures } from './redis/procedures.js';
 import { PubSub } from './redis/pubsub.js';
 import { redisReply, runForMember } from './redis/requests.js';
@@ -121,6 +122,7 @@ export class Node {
   readonly #expiry: ExpiryClock;
   readonly #certificateExpiry: CertificateExpiry;
   readonly #leaderless: Leaderless;
+  readonly #announcer = new LeaderAnnouncer(this);
   readonly #slowDisk = new SlowDisk();
   readonly #ticker: Ticker;
   readonly #everySecond: Timer;
@@ -314,6 +316,7 @@ export class Node {
     this.#ticker.pace(raft.role);
     if (raft.role === 'leader') log('info', `leader of term ${raft.term}`);
     else if (raft.leader !== 0) log('info', `follows node ${raft.leader} in term ${raft.term}`);
+    this.#announcer.look();
     this.#sendAgain();
   }
 
@@ -446,6 +449,7 @@ export class Node {
       if (up) {
         raft.reachable(peer);
         this.pubsub.peers.linked(peer);
+        this.pubsub.relay.resume(peer);
       } else {
         raft.unreachable(peer);
         this.pubsub.peers.lost(peer);
@@ -503,6 +507,8 @@ export class Node {
     this.connections.look(now);
     this.#certificateExpiry.look();
     this.localAdmin.look();
+    this.#announcer.look();
+    this.pubsub.relay.look();
     this.#leaderless.look(now, this.raft, this.id, (peer) => links.isUp(peer));
     if (snapshots.loading) return;
     this.versions.look();

@@ -50,6 +50,8 @@ export interface NodeOptions {
   readonly electionMs: readonly [number, number];
   readonly transactionIdleMs: number;
   readonly read: ReadMode;
+  /** The name under which clients for Redis Sentinel know the leader. */
+  readonly masterName: string;
   /** The replicated memory limit, in logical bytes, of a new cluster. It starts lower if this node has less memory. */
   readonly memoryLimitBytes: number;
   /** Bytes of memory that the process may use; undefined: as many as the store can address. */
@@ -88,6 +90,7 @@ export const defaultNodeOptions = {
   electionMs: [400, 800],
   transactionIdleMs: 30_000,
   read: 'quorum',
+  masterName: 'mymaster',
   memoryLimitBytes: 2 * 1024 ** 3,
   maxConnections: 10_000,
   snapshotLogBytes: 64 * 1024 ** 2,

@@ -394,6 +394,7 @@ const ofNode = [
   redis('readwrite', 1, 'loading stale fast', 'connection'),
   redis('asking', 1, 'fast', 'connection'),
   redis('sentinel', -2, 'admin stale', 'connection'),
+  redis('role', 1, 'noscript loading stale fast', 'connection'),
 ];
 
 export const redisCommands: readonly RedisCommand[] = [

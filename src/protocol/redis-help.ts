@@ -167,6 +167,7 @@ const groups: Readonly<Record<string, readonly Row[]>> = {
     ['config', '2.0.0', varies, '', 'Answers settings'],
     ['config|get', '2.0.0', names, 'parameter(parameter)...', 'Answers the settings that match'],
     ['config|help', '5.0.0', fixed, '', 'Lists the subcommands'],
+    ['role', '2.8.12', fixed, '', 'Tells whether this node leads, and of the other members'],
     ['time', '2.6.0', fixed, '', 'Answers the time of day'],
   ],
   cluster: [

@@ -9,6 +9,7 @@
  */
 import { type Command, commands, type RedisCommand, redisCommands } from './commands.js';
 import { Access, demands, type Need } from './needs.js';
+import { sentinelChannels } from './sentinel.js';
 
 export interface Rule {
   readonly access: number;
@@ -72,7 +73,7 @@ function refusal(
   const end = last < 0 ? words.count + last : Math.min(last, words.count - 1);
   for (let i = first, n = 0; i <= end; i += step, n++) {
     const wanted = access[Math.min(n, access.length - 1)]! | more;
-    if (covers(rights, wanted, words, i) || (need === 'subscribe' && isOfSentinel(words, i))) continue;
+    if (covers(rights, wanted, words, i) || (need === 'subscribe' && isForSentinel(words, i))) continue;
     return isChannel ? Refusal.channel : Refusal.key;
   }
   return Refusal.none;
@@ -80,17 +81,18 @@ function refusal(
 
 const { read } = Access;
 
-/**
- * What clients of Redis subscribe to when they look for the leader as with Sentinel. Every user that may subscribe at
- * all may do so, because no node says anything there.
- */
-const sentinelChannels = [
-  ...['switch-master', '+switch-master', '[-+]sdown', '[-+]odown'],
-  ...['+slave', '+sentinel', '+slave-reconf-done'],
-].map((name) => Buffer.from(name));
+/** Every user that may subscribe at all may hear these channels, because no client can publish there. */
+const sentinelNames = [...sentinelChannels].map((name) => Buffer.from(name));
+const wildcard = Buffer.from('*');
 
-const isOfSentinel = (words: Words, i: number): boolean =>
-  sentinelChannels.some((name) => name.length === lengthOf(words, i) && hasPrefix(words, i, name));
+const isWord = (words: Words, i: number, word: Uint8Array): boolean =>
+  word.length === lengthOf(words, i) && hasPrefix(words, i, word);
+
+const isOfSentinel = (words: Words, i: number): boolean => sentinelNames.some((name) => isWord(words, i, name));
+
+/** Lettuce listens to Sentinel with `PSUBSCRIBE *`. The node sends it only the channels that its user may hear. */
+const isForSentinel = (words: Words, i: number): boolean =>
+  isOfSentinel(words, i) || (isWord(words, i, wildcard) && (words.bytes[startOf(words, 0)]! | 0x20) === 0x70);
 
 const startOf = ({ table, at }: Words, i: number): number => table[at + 2 * i]! >>> 0;
 const lengthOf = ({ table, at }: Words, i: number): number => table[at + 2 * i + 1]!;

@@ -204,6 +204,7 @@ describe('an embedded node', () => {
       memoryLimitBytes: '1GiB',
       heartbeatMs: 5_000,
       read: 'fast',
+      masterName: 'my master',
       log: 'info',
       peers: `1=${node.address}`,
       host: '0.0.0.0',

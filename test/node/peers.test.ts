@@ -1,7 +1,10 @@
 /** Questions between members, around the restart of one of them. */
 import { expect, it } from 'vitest';
 import { realRandom } from '../../src/env/real-time.js';
+import { newClient } from '../../src/node/redis/clients.js';
 import { Peers, type PeersHost } from '../../src/node/redis/peers.js';
+import { PubSub, type PubSubHost } from '../../src/node/redis/pubsub.js';
+import { stranger } from '../../src/node/users/users.js';
 import { SimCluster } from '../../src/sim/cluster.js';
 import type { Answer, Question } from '../../src/transport/types.js';
 
@@ -28,16 +31,21 @@ it('PUBLISH does not wait for the time-out while a node that is back has its lin
 /** One of two members, which answers with the first word of the question. Its messages stay in `sent`. */
 function member(id: number) {
   const sent: (Question | Answer)[] = [];
+  const timers: (() => void)[] = [];
+  const after = (_: number, callback: () => void) => {
+    timers.push(callback);
+    return { cancel() {} };
+  };
   const host = {
     id,
-    env: { random: realRandom, timers: { after: () => ({ cancel() {} }), defer() {} } },
+    env: { random: realRandom, clock: { wall: () => 0, monotonic: () => 0 }, timers: { after, defer() {} } },
     options: {},
     store: { crc32c: () => 0 },
     roster: { peers: [{ id: 3 - id }] },
     versions: { active: 2 },
     links: { send: (message: Question | Answer) => sent.push(message), isUp: () => true, flush() {} },
   };
-  return { sent, peers: new Peers(host as unknown as PeersHost, ([word]) => word!) };
+  return { sent, timers, host, peers: new Peers(host as unknown as PeersHost, ([word]) => word!) };
 }
 
 it('a node does not take the answer to a question from before its restart', async () => {
@@ -47,4 +55,25 @@ it('a node does not take the answer to a question from before its restart', asyn
   for (const question of [...before.sent, ...after.sent]) asked.peers.receive(question);
   for (const reply of asked.sent) after.peers.receive(reply);
   expect(await answer).toBe('new');
+});
+
+it('a question that is lost on a link that stays up is repeated', async () => {
+  const [asking, asked] = [member(1), member(2)];
+  const answer = asking.peers.askUntilAnswered(2, ['again']);
+  asking.timers[0]!();
+  asked.peers.receive(asking.sent[1]!);
+  asking.peers.receive(asked.sent[0]!);
+  expect(await answer).toBe('again');
+});
+
+it("a message on one of Sentinel's channels is not taken from a member with an older program", () => {
+  const older = member(1);
+  const pushed: string[] = [];
+  const connections = { push: (_: unknown, bytes: string) => pushed.push(bytes) };
+  const pubsub = new PubSub({ ...member(2).host, connections } as unknown as PubSubHost);
+  const channels = ['+switch-master', 'news'];
+  pubsub.subscribe('channel', newClient(1, '', 0, 'resp', stranger), channels);
+  for (const channel of channels) void older.peers.ask(['publish', 'channel', channel, 'text']);
+  for (const question of older.sent) pubsub.peers.receive(question);
+  expect(pushed).toEqual([expect.stringContaining('news')]);
 });

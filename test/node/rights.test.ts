@@ -85,10 +85,14 @@ SPUBLISH a:c 1                O
 SUBSCRIBE a:c                 O
 SUBSCRIBE a:c b:c             -
 PSUBSCRIBE a:*                O
-PSUBSCRIBE *                  -
+PSUBSCRIBE b*                 -
+PSUBSCRIBE *                  RWO
+PSUBSCRIBE **                 -
+SUBSCRIBE *                   -
+SSUBSCRIBE *                  -
 SUBSCRIBE +switch-master      RWO
 PSUBSCRIBE [-+]sdown +slave   RWO
-PSUBSCRIBE [-+]sdown *        -
+PSUBSCRIBE [-+]sdown +*       -
 PUBLISH +slave 1              -
 SSUBSCRIBE a:c                O
 UNSUBSCRIBE                   RWO
@@ -119,6 +123,7 @@ READONLY                      RWO
 READWRITE                     RWO
 ASKING                        RWO
 SENTINEL MASTERS              RWO
+ROLE                          RWO
 CONFIG GET maxmemory          -
 ACL WHOAMI                    RWO
 ACL CAT                       RWO

@@ -602,6 +602,12 @@ export class Connections implements StoreSink {
     this.#killed.add(client);
   }
 
+  /** Closes a client's connection now, after what was written to it. */
+  disconnect(client: Client): void {
+    const connection = this.#byClient.get(client);
+    if (connection && !connection.ended) this.#end(connection);
+  }
+
   /** Sends a client something that is no reply. One that does not read it loses its connection. */
   push(client: Client, bytes: string): void {
     const connection = this.#byClient.get(client);

@@ -30,6 +30,10 @@ export interface Client {
   spoilsExec: boolean;
   /** READONLY was its last word on that: it treats this node as a replica. */
   isReadOnly: boolean;
+  /** Its pattern `*` stands only for the channels that its user may hear. */
+  hasFilteredWildcard: boolean;
+  /** The name by which it has last asked for the master with SENTINEL. */
+  masterName: string | undefined;
   /** The names of what it has subscribed to (pubsub.ts), by their kind. */
   readonly subscriptions: Readonly<Record<'channel' | 'pattern' | 'shard', Set<string>>>;
 }
@@ -56,16 +60,19 @@ export function newClient(id: number, remote: string, since: number, speech: Spe
     version: 2,
     spoilsExec: false,
     isReadOnly: false,
+    hasFilteredWildcard: false,
+    masterName: undefined,
     subscriptions,
   };
 }
 
 /** Whether a client may still hear what it has subscribed to. */
-export function keepsSubscriptions({ subscriptions }: Client, rights: Rights | 'all' | 'none'): boolean {
+export function keepsSubscriptions(client: Client, rights: Rights | 'all' | 'none'): boolean {
   if (rights === 'all') return true;
-  const names = Object.values(subscriptions).flatMap((some) => [...some]);
-  if (rights === 'none' || (rights.categories & categories.pubsub) === 0) return names.length === 0;
-  return names.every((name) => mayHear(rights, name));
+  const { channel, pattern, shard } = client.subscriptions;
+  if (rights === 'none' || (rights.categories & categories.pubsub) === 0) return typeOf(client) === 'normal';
+  const patterns = [...pattern].filter((name) => name !== '*' || !client.hasFilteredWildcard);
+  return [...channel, ...shard, ...patterns].every((name) => mayHear(rights, name));
 }
 
 /** Whether only some commands are allowed. RESP3 tells messages from replies, so it allows all. */

@@ -7,7 +7,11 @@
  *
  * A client asks when it has lost its node, which may have led. If it were told of the dead leader, it would try for a
  * long time to reach that, and after an error it would pause. So the answer waits until a leader can be reached.
+ *
+ * A client whose node is frozen loses no connection, and some never ask twice. They listen to `+switch-master`.
  */
+import type { Timer } from '../../env/env.js';
+import { isMasterName } from '../../protocol/sentinel.js';
 import { members } from '../clients/status.js';
 import type { Node } from '../node.js';
 import { Failure, Fields, ok, Prose, type Reply } from './reply.js';
@@ -72,11 +76,11 @@ async function lookForLeader(node: Node): Promise<void> {
 }
 
 /** Answers from the members, if there is a leader. */
-function told(tell: (all: readonly Place[], request: Request) => Reply): Handler {
+function told(tell: (all: readonly Place[], request: Request) => Reply, leaderless: Reply = noLeader): Handler {
   return async (request) => {
     await leaderFound(request.node);
     const all = places(request.node);
-    return all ? tell(all, request) : noLeader;
+    return all ? tell(all, request) : leaderless;
   };
 }
 
@@ -143,9 +147,12 @@ export const clusterCommands: Subcommands = {
   keyslot: { arity: 3, run: ({ words }) => keySlot(words[2]!) },
 };
 
-// SENTINEL. There is one master, and it has whatever name the client asks for.
+// SENTINEL. There is one master, and it has whatever name the client asks for. If a client names none, it has
+// that of the option `masterName`.
 
-function described({ host, port, id, isMaster, isUp }: Place, name: string, kind: string): Reply {
+type Field = readonly [name: string, value: string];
+
+function described({ host, port, id, isUp }: Place, name: string, kind: string, more: readonly Field[] = []): Reply {
   return new Fields([
     ['name', name],
     ['ip', host],
@@ -154,8 +161,23 @@ function described({ host, port, id, isMaster, isUp }: Place, name: string, kind
     ['flags', isUp ? kind : `${kind},s_down,disconnected`],
     ['link-pending-commands', '0'],
     ['link-refcount', '1'],
-    ...(isMaster && kind === 'master' ? ([['quorum', '1']] as const) : []),
+    ...more,
   ]);
+}
+
+function master(all: readonly Place[], name: string): Reply {
+  const others = String(all.length - 1);
+  return described(all[0]!, name, 'master', [
+    ['quorum', '1'],
+    ['num-slaves', others],
+    ['num-other-sentinels', others],
+  ]);
+}
+
+/** Jedis asks on the connection on which it then subscribes, and ignores a switch of a master with another name. */
+function masterAddress([leader]: readonly Place[], { client, words }: Request): Reply {
+  client.masterName = isMasterName(words[2]) ? words[2] : undefined;
+  return [leader!.host, String(leader!.port)];
 }
 
 function replicas(all: readonly Place[]): Reply {
@@ -169,11 +191,54 @@ function sentinels(all: readonly Place[]): Reply {
 }
 
 export const sentinelCommands: Subcommands = {
-  'get-master-addr-by-name': { arity: 3, run: told(([master]) => [master!.host, String(master!.port)]) },
-  master: { arity: 3, run: told(([master], { words }) => described(master!, words[2]!, 'master')) },
-  masters: { arity: 2, run: told(([master]) => [described(master!, 'mymaster', 'master')]) },
+  'get-master-addr-by-name': { arity: 3, run: told(masterAddress) },
+  master: { arity: 3, run: told((all, { words }) => master(all, words[2]!)) },
+  // redis-py asks the next sentinel after an empty list, but not after an error.
+  masters: { arity: 2, run: told((all, { node }) => [master(all, node.options.masterName)], []) },
   replicas: { arity: 3, run: told(replicas) },
   slaves: { arity: 3, run: told(replicas) },
   sentinels: { arity: 3, run: told(sentinels) },
   ping: { arity: 2, run: () => ok },
 };
+
+/**
+ * How long a node waits before it announces a new leader. Clients that have lost their connection are asking for the
+ * leader meanwhile, and ioredis 5 ends for good if the announcement interrupts that.
+ */
+const announceAfterMs = 500;
+
+/** Publishes `+switch-master` to the subscribers of this node when it learns of another leader. */
+export class LeaderAnnouncer {
+  readonly #node: Node;
+  /** `host port` of the last leader that this node has known. */
+  #leader: string | undefined;
+  #timer: Timer | undefined;
+
+  constructor(node: Node) {
+    this.#node = node;
+  }
+
+  /** After a change of the leader, and every second: a node may follow a member before it knows the address. */
+  look(): void {
+    const node = this.#node;
+    const place = places(node)?.[0];
+    if (!place) return;
+    const [old, leader] = [this.#leader, `${place.host} ${place.port}`];
+    this.#leader = leader;
+    if (old === undefined || old === leader) return;
+    const announce = () =>
+      node.pubsub.announce(({ masterName }) => `${masterName ?? node.options.masterName} ${old} ${leader}`);
+    this.#timer?.cancel();
+    this.#timer = node.env.timers.after(announceAfterMs, () => node.guard(announce));
+  }
+}
+
+// ROLE. The offset of this node is its applied index; those of the others are 0, as in CLUSTER SHARDS.
+
+export function role({ node }: Request): Reply {
+  const [leader, ...others] = places(node) ?? [];
+  const offset = node.store.applied;
+  if (!leader) return ['slave', '?', 0, 'connect', -1];
+  if (!leader.isSelf) return ['slave', leader.host, leader.port, leader.isUp ? 'connected' : 'connect', offset];
+  return ['master', offset, others.filter(({ isUp }) => isUp).map(({ host, port }) => [host, String(port), '0'])];
+}

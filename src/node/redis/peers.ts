@@ -17,6 +17,9 @@ import type { Node } from '../node.js';
 
 /** Programs that know this version of the log know questions. */
 const firstVersion = 2;
+/** The first and the longest pause before `askUntilAnswered` repeats its question. */
+const minRepeatMs = 1_000;
+const maxRepeatMs = 16_000;
 
 interface Open {
   readonly to: number;
@@ -85,6 +88,27 @@ export class Peers {
   /** The answer of one member; undefined: there is none. */
   async askOne(id: NodeId, words: readonly string[]): Promise<RespValue | undefined> {
     return (await this.ask(words, id))[0];
+  }
+
+  /**
+   * Asks one member without a time-out; undefined: the link is down. The question is repeated, because a full queue, a
+   * member that is not ready, or a broken link in the other direction loses it without a sign. So it has to be
+   * idempotent.
+   */
+  async askUntilAnswered(peer: NodeId, words: readonly string[]): Promise<RespValue | undefined> {
+    const { env, links } = this.#host;
+    const id = ++this.#lastId;
+    const question = respRequest(words);
+    const answer = new Promise<RespValue | undefined>((answered) => this.#open.set(id, { to: peer, answered }));
+    let timer: Timer | undefined;
+    const attempt = (pauseMs: number): void => {
+      if (links.isUp(peer)) {
+        this.#send('question', peer, id, question);
+        timer = env.timers.after(pauseMs, () => attempt(Math.min(2 * pauseMs, maxRepeatMs)));
+      } else this.#close(id, undefined);
+    };
+    attempt(minRepeatMs);
+    return answer.finally(() => timer?.cancel());
   }
 
   #close(id: number, answer: RespValue | undefined): void {

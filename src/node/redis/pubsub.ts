@@ -2,16 +2,22 @@
  * Publish and subscribe across the members, without the disk.
  *
  * A message goes to every member, and each gives it to its own subscribers. So a subscription is in force on all nodes
- * when it is answered. The messages of a publisher arrive in its order, because they travel on one link. While a link
- * is down, they are lost, as in Redis. PUBLISH is answered when all members that can be reached have the message, with
- * the number of clients that got it.
+ * when it is answered. The messages of a publisher arrive in its order, also after a link was down (relay.ts). PUBLISH
+ * is answered when all members that can be reached have the message, with the number of clients that got it.
+ *
+ * Invariant: only `announce` sends on Sentinel's channels (src/protocol/sentinel.ts).
  */
 import type { RespValue } from '../../protocol/resp-client.js';
+import { mayHear } from '../../protocol/rights.js';
+import { reservedChannelError, SWITCH_MASTER, sentinelChannels } from '../../protocol/sentinel.js';
+import type { Node } from '../node.js';
 import { type AdministrationHost, answerMember } from '../users/administer.js';
 import type { Client } from './clients.js';
 import { matches } from './listing.js';
 import { Peers, type PeersHost } from './peers.js';
+import { maxBacklogBytes, Relay } from './relay.js';
 import { encode, Failure, Push, type Reply, Several } from './reply.js';
+import type { Message } from './scripts/atomic.js';
 import { type Handler, type Request, subcommandOf } from './subcommands.js';
 import type { Turns } from './turns.js';
 import { Window } from './window.js';
@@ -28,8 +34,8 @@ const kinds = {
 type Kind = keyof typeof kinds;
 
 export interface PubSubHost extends PeersHost, AdministrationHost {
-  /** Sends a client something that is no reply. */
-  readonly connections: { push(client: Client, bytes: string): void };
+  readonly connections: Pick<Node['connections'], 'push' | 'disconnect'>;
+  readonly users: Node['users'];
   readonly turns: Pick<Turns, 'take' | 'end'>;
   /** Carries out a command that depends on the state, and returns the reply's bytes; 0: this node does not lead. */
   runForMember(command: readonly string[]): Promise<string | 0>;
@@ -45,6 +51,7 @@ const messageBytes = 1_024;
 
 export class PubSub {
   readonly peers: Peers;
+  readonly relay: Relay;
   readonly #window = new Window(windowBytes);
   readonly #host: PubSubHost;
   readonly #subscribers: Readonly<Record<Kind, Subscribers>> = {
@@ -58,7 +65,12 @@ export class PubSub {
     this.peers = new Peers(host, (words, from) => {
       if (words[0] === 'run') return host.runForMember(words.slice(1));
       if (words[0] === 'turn') return this.#turn(words, from);
+      if (words[0] === 'messages') return this.relay.receive(words, from);
       return answerMember(host, words) ?? this.#asked(words);
+    });
+    this.relay = new Relay(host, this.peers, {
+      deliver: (message) => this.#deliver(message),
+      missed: (from) => this.#disconnectSubscribers(from),
     });
   }
 
@@ -76,6 +88,7 @@ export class PubSub {
         const of = all.get(name) ?? new Set();
         all.set(name, of.add(client));
         client.subscriptions[kind].add(name);
+        if (kind === 'pattern' && name === '*') client.hasFilteredWildcard = !this.#mayHear(client, name);
         return new Push([kinds[kind].subscribe, name, this.#count(client, kind)]);
       }),
     );
@@ -106,15 +119,37 @@ export class PubSub {
       for (const name of [...names]) this.#end(kind as Kind, client, name);
   }
 
+  /** Tells the subscribers of this node that they have missed messages. Those of Sentinel's channels have not. */
+  #disconnectSubscribers(from: number): void {
+    const clients = new Set<Client>();
+    for (const byName of Object.values(this.#subscribers))
+      for (const [name, of] of byName) if (!sentinelChannels.has(name)) for (const client of of) clients.add(client);
+    if (clients.size === 0) return;
+    const cause = `node ${from} had more than ${maxBacklogBytes / 1024 ** 2} MiB of messages for this node, and dropped some`;
+    this.#host.options.log('warn', `${cause}: disconnects all subscribers (${clients.size})`);
+    for (const client of clients) this.#host.connections.disconnect(client);
+  }
+
   // Messages
 
   /** Messages leave in the order of these calls. */
-  publish(kind: 'channel' | 'shard', name: string, message: string): Promise<number> {
-    const own = this.#deliver(kind, name, message);
-    return this.#window.run(messageBytes + name.length + message.length, async () => {
-      const others = await this.peers.ask(['publish', kind, name, message]);
+  publish(kind: 'channel' | 'shard', channel: string, text: string): Promise<number> {
+    const message = { kind, channel, text };
+    const own = this.#deliver(message);
+    return this.#window.run(messageBytes + channel.length + text.length, async () => {
+      // Older programs get each message by itself, and miss it while their link is down.
+      const others = await (this.relay.isActive
+        ? this.relay.send(message)
+        : this.peers.ask(['publish', kind, channel, text]));
       return others.reduce<number>((sum, count) => sum + Number(count), own);
     });
+  }
+
+  /** Tells the subscribers of this node of another leader. `textFor` makes the message for one of them. */
+  announce(textFor: (client: Client) => string): void {
+    for (const [head, clients] of this.#recipients('channel', SWITCH_MASTER))
+      for (const client of clients)
+        this.#host.connections.push(client, encode(new Push([...head, textFor(client)]), client.version === 3));
   }
 
   /** How many clients on all nodes would get a message now. */
@@ -123,28 +158,41 @@ export class PubSub {
     return others.reduce<number>((sum, count) => sum + Number(count), this.#ownAudience(kind, name));
   }
 
-  #ownAudience(kind: Kind, name: string): number {
-    let count = this.#subscribers[kind].get(name)?.size ?? 0;
-    if (kind === 'channel')
-      for (const [pattern, of] of this.#subscribers.pattern) if (matches(pattern, name)) count += of.size;
-    return count;
+  #ownAudience(kind: Message['kind'], name: string): number {
+    return this.#recipients(kind, name).reduce((sum, [, clients]) => sum + clients.size, 0);
   }
 
-  /** Gives a message to the subscribers of this node. Returns how many it had. */
-  #deliver(kind: 'channel' | 'shard', name: string, message: string): number {
+  /** The subscribers of a channel on this node, grouped by the words that precede the text of their message. */
+  #recipients(kind: Message['kind'], name: string): (readonly [head: readonly string[], ReadonlySet<Client>])[] {
+    const found: (readonly [readonly string[], ReadonlySet<Client>])[] = [];
+    const direct = this.#subscribers[kind].get(name);
+    if (direct) found.push([[kinds[kind].message, name], direct]);
+    if (kind === 'shard') return found;
+    const hears = (client: Client): boolean => !client.hasFilteredWildcard || this.#mayHear(client, name);
+    for (const [pattern, of] of this.#subscribers.pattern)
+      if (matches(pattern, name))
+        found.push([[kinds.pattern.message, pattern, name], pattern === '*' ? new Set([...of].filter(hears)) : of]);
+    return found;
+  }
+
+  #mayHear({ identity }: Client, name: string): boolean {
+    const rights = this.#host.users.rightsOf(identity);
+    return rights === 'all' || (rights !== 'none' && mayHear(rights, name));
+  }
+
+  /** Gives a client's message to the subscribers of this node. Returns how many it had. */
+  #deliver({ kind, channel, text }: Message): number {
+    // A member with an older program accepts any channel from its clients.
+    if (sentinelChannels.has(channel)) return 0;
     let count = 0;
-    const send = (of: Iterable<Client>, parts: readonly Reply[]): void => {
+    for (const [head, clients] of this.#recipients(kind, channel)) {
       const texts = { 2: '', 3: '' };
-      for (const client of of) {
-        texts[client.version] ||= encode(new Push(parts), client.version === 3);
+      for (const client of clients) {
+        texts[client.version] ||= encode(new Push([...head, text]), client.version === 3);
         this.#host.connections.push(client, texts[client.version]);
         count++;
       }
-    };
-    send(this.#subscribers[kind].get(name) ?? [], [kinds[kind].message, name, message]);
-    if (kind === 'shard') return count;
-    for (const [pattern, of] of this.#subscribers.pattern)
-      if (matches(pattern, name)) send(of, [kinds.pattern.message, pattern, name, message]);
+    }
     return count;
   }
 
@@ -152,8 +200,9 @@ export class PubSub {
 
   /** Answers a question of another member: a message, or what this node's clients have subscribed to. */
   #asked([what, kind, ...words]: readonly string[]): RespValue {
-    if (what === 'publish') return this.#deliver(kind as 'channel' | 'shard', words[0]!, words[1]!);
-    if (what === 'audience') return this.#ownAudience(kind as Kind, words[0]!);
+    if (what === 'publish')
+      return this.#deliver({ kind: kind as Message['kind'], channel: words[0]!, text: words[1]! });
+    if (what === 'audience') return this.#ownAudience(kind as Message['kind'], words[0]!);
     const of = this.#subscribers[kind as Kind];
     if (what === 'names') return [...of.keys()];
     return words.map((name) => of.get(name)?.size ?? 0);
@@ -193,7 +242,8 @@ function unsubscribes(kind: Kind): Handler {
 function publishes(kind: 'channel' | 'shard'): Handler {
   return ({ node, words }) => {
     const [, name, message] = words;
-    return node.pubsub.publish(kind, name!, message!);
+    const error = reservedChannelError(name!);
+    return error ? new Failure(error) : node.pubsub.publish(kind, name!, message!);
   };
 }
 

@@ -8,6 +8,7 @@ import type { Node } from '../node.js';
 import { stranger } from '../users/users.js';
 import { auth } from './acl.js';
 import { type Client, hello, isSubscriber } from './clients.js';
+import { role } from './discovery.js';
 import { helpOf } from './docs.js';
 import { command, subcommands, tables } from './help.js';
 import { info } from './info.js';
@@ -33,6 +34,7 @@ const handlers: Readonly<Record<string, Handler>> = {
     return new Status('RESET');
   },
   info,
+  role,
   time: ({ node }) => {
     const now = node.env.clock.wall();
     return [String(Math.floor(now / 1_000)), String((now % 1_000) * 1_000)];

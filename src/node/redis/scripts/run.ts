@@ -1,6 +1,7 @@
 /** Runs a script on a View: what it can see, and how its values become replies and the other way round. */
 
 import type { Rights } from '../../../protocol/rights.js';
+import { reservedChannelError } from '../../../protocol/sentinel.js';
 import { type Budget, Overrun } from '../../lua/budget.js';
 import { compile } from '../../lua/compiler.js';
 import { paidBy } from '../../lua/debt.js';
@@ -76,6 +77,8 @@ function callerOf(view: View, { rights, isReadOnly, keys }: Script, messages: Me
     if (refusal) return refusal;
     if (words.length !== 3 || !/^s?publish$/i.test(words[0]!)) return callCommand(view, words, isReadOnly);
     if (isReadOnly) return readOnly;
+    const reserved = reservedChannelError(words[1]!);
+    if (reserved) return new Failure(reserved);
     messages.push({ kind: /^s/i.test(words[0]!) ? 'shard' : 'channel', channel: words[1]!, text: words[2]! });
     // To count the subscribers takes a question to every node, and one more run.
     return isHeard ? view.answer(words.slice(0, 2)) : 0;
