@@ -24,7 +24,7 @@ async function started(seed: string, options: Partial<NodeOptions> = {}) {
 }
 
 const place = (node: SimNode): string => `${node.host.name} 8080`;
-const fields = (reply: RespValue): Record<string, string> =>
+const fields = (reply: RespValue) =>
   Object.fromEntries((reply as string[]).flatMap((name, i, words) => (i % 2 ? [] : [[name, words[i + 1]]])));
 
 /** The commands on the connection on which each client listens, and the words before the text of a message. */

@@ -15,9 +15,10 @@ const rules = Object.keys(categories).flatMap((name) => [`+@${name}`, `+@all -@$
 
 const aboutUsers = 'acl|users acl|list acl|getuser acl|setuser acl|deluser';
 const harmlessAcl = 'acl|whoami acl|cat acl|genpass';
-const aboutNodes = 'info time cluster|info cluster|slots cluster|shards cluster|nodes cluster|myid cluster|keyslot';
+const aboutNodes =
+  'info time cluster|info cluster|slots cluster|shards cluster|nodes cluster|myid cluster|keyslot role';
 
-/** Users of released programs rely on these. */
+/** Users of released programs rely on these, and clients for Sentinel on ROLE. */
 const documented = {
   '+@read also allows': 'watch',
   '+@all -@read does not allow': 'watch',
@@ -27,10 +28,10 @@ const documented = {
   '+@connection also allows': `${harmlessAcl} ${aboutNodes}`,
   '+@connection does not allow': 'client|list client|kill',
   '+@all -@connection does not allow': `${harmlessAcl} ${aboutUsers} ${aboutNodes}`,
-  '+@admin does not allow': `${aboutUsers} client|list client|kill client|no-evict`,
-  '+@all -@admin also allows': 'client|no-evict',
-  '+@dangerous does not allow': `keys ${aboutUsers} client|list client|kill client|no-evict info`,
-  '+@all -@dangerous also allows': 'keys client|no-evict info',
+  '+@admin does not allow': `${aboutUsers} client|list client|kill client|no-evict role`,
+  '+@all -@admin also allows': 'client|no-evict role',
+  '+@dangerous does not allow': `keys ${aboutUsers} client|list client|kill client|no-evict info role`,
+  '+@all -@dangerous also allows': 'keys client|no-evict info role',
 };
 
 /** Sends commands on a new connection. Returns the last reply. */
