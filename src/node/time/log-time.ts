@@ -12,7 +12,7 @@ import type { Clock } from '../../env/env.js';
 import { readHeader } from '../../log/record.js';
 import type { Log } from '../../log/types.js';
 
-/** The wall clock may be off by this many ms before entries take it again. */
+/** The wall clock of entries may be ahead by this many ms before they take it again. */
 const wallJitterMs = 10;
 
 /** The part of the log that log time needs. */
@@ -49,17 +49,21 @@ export class LogTime {
 
   /** The stamp for a new entry of `term`, ms. */
   stamp(term: number): number {
+    // The wall clock is read first, so a pause between the two readings cannot make it seem ahead.
+    const wall = this.#clock.wall();
     this.#stamped = this.now(term);
+    const aheadMs = this.#stamped + this.#gap - wall;
+    // The two clocks tick at different moments, so the next reading may show a gap that is 1 ms larger.
+    if (aheadMs < 0 || aheadMs > wallJitterMs) this.#gap = wall - this.#stamped + 1;
     return this.#stamped;
   }
 
   /**
    * The wall clock for the entry that was stamped last, ms. Its distance to log time stays the same while both clocks
-   * run equally fast, so a deadline that was given as a date is shown as the same date.
+   * run equally fast, so a deadline that was given as a date is shown as the same date. It is never behind the
+   * real one, so a date never becomes a longer time to live than the client has computed.
    */
   wall(): number {
-    const wall = this.#clock.wall();
-    if (Math.abs(wall - this.#stamped - this.#gap) > wallJitterMs) this.#gap = wall - this.#stamped;
     return this.#stamped + this.#gap;
   }
 

@@ -27,6 +27,21 @@ function setUp() {
   return { state, time, hears };
 }
 
+it("the wall clock of entries keeps one distance to log time, and is never behind the leader's", () => {
+  for (let phase = 0; phase < 1; phase += 0.1) {
+    let now = 1_000;
+    const wall = () => Math.floor(1e12 + now + phase);
+    const log = { firstIndex: () => 1, lastIndex: () => 0, term: () => 0, entries: () => [], snapshot: undefined };
+    const time = new LogTime({ monotonic: () => now, wall }, log);
+    const gaps = new Set<number>();
+    for (; now < 1_020; now += 0.13) {
+      gaps.add(time.stamp(1) - time.wall());
+      expect([0, 1, 2]).toContain(time.wall() - wall());
+    }
+    expect(gaps.size).toBe(1);
+  }
+});
+
 describe('the log time of a new leader', () => {
   it('continues the time of the previous leader, up to the last contact with it', () => {
     const { state, time, hears } = setUp();

@@ -118,3 +118,24 @@ describe('empty entries that let log time pass', () => {
     expect(cluster.now - asked).toBeLessThan(50);
   });
 });
+
+describe('a deadline that is given as a date', () => {
+  it('never shows a longer time to live than the client has computed, and stays the same date', async () => {
+    const cluster = new SimCluster('dates', ['wasm']);
+    const node = cluster.node(1);
+    cluster.startAll();
+    while ((await cluster.ask(node, 'PEXPIRE nothing 1')) !== '(integer) 0') await cluster.sleep(50);
+    const client = cluster.client(node, 'resp');
+    const commands = ['SET k v PXAT', 'PEXPIREAT k', 'GETEX k PXAT'];
+    for (let i = 0; i < 90; i++) {
+      // The gap between the two clocks changes by a few ms, as after a handover of leadership.
+      if (i % 10 === 9) node.host.jump(i % 20 === 9 ? 7 : -3);
+      await cluster.sleep(1.37);
+      const date = node.host.clock.wall() + 10_000;
+      await client.ask(`${commands[i % 3]} ${date}`);
+      expect(number(await client.ask('PTTL k'))).toSatisfy((ms: number) => ms <= 10_000 && ms > 9_980);
+      await client.ask('SET other 1');
+      expect(number(await client.ask('PEXPIRETIME k'))).toBe(date);
+    }
+  });
+});
