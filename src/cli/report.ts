@@ -22,7 +22,7 @@ export function noNode(reasons: readonly string[]): string {
 }
 
 /** Puts a text on one line, so that no text can pass for two lines of the log. Its commands begin as the user's do. */
-const oneLine = (text: string): string => asCalled(text.replace(/\s*\n\s*/g, ' ').trim());
+const oneLine = (text: string): string => asCalled(text.replace(/(?<!\s)\s*\n\s*/g, ' ').trim());
 
 /** Begins each line that is meant for the user, in contrast to the log. */
 const userPrefix = 'distributed: ';

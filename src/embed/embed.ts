@@ -48,7 +48,8 @@ export async function startNode(options: EmbeddedOptions): Promise<EmbeddedNode>
 }
 
 const printLog = (level: LogLevel, text: string): void => {
-  if (level === 'warn' || level === 'error') process.stderr.write(`distributed: ${text.replace(/\s*\n\s*/g, ' ')}\n`);
+  if (level === 'warn' || level === 'error')
+    process.stderr.write(`distributed: ${text.replace(/(?<!\s)\s*\n\s*/g, ' ')}\n`);
 };
 
 export class EmbeddedNode {
