@@ -2,6 +2,7 @@
 import { expect, it } from 'vitest';
 import { realRandom } from '../../src/env/real-time.js';
 import { newClient } from '../../src/node/redis/clients.js';
+import { Matcher } from '../../src/node/redis/matcher.js';
 import { Peers, type PeersHost } from '../../src/node/redis/peers.js';
 import { PubSub, type PubSubHost } from '../../src/node/redis/pubsub.js';
 import { stranger } from '../../src/node/users/users.js';
@@ -70,7 +71,8 @@ it("a message on one of Sentinel's channels is not taken from a member with an o
   const older = member(1);
   const pushed: string[] = [];
   const connections = { push: (_: unknown, bytes: string) => pushed.push(bytes) };
-  const pubsub = new PubSub({ ...member(2).host, connections } as unknown as PubSubHost);
+  const procedures = { matcher: new Matcher({ defer: () => {} }) };
+  const pubsub = new PubSub({ ...member(2).host, connections, procedures } as unknown as PubSubHost);
   const channels = ['+switch-master', 'news'];
   pubsub.subscribe('channel', newClient(1, '', 0, 'resp', stranger), channels);
   for (const channel of channels) void older.peers.ask(['publish', 'channel', channel, 'text']);

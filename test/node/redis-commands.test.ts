@@ -1,6 +1,5 @@
 /** Commands of Redis that the node makes of several steps: each is one atomic step, on whichever node it is asked. */
 import { beforeAll, describe, expect, it } from 'vitest';
-import { matches } from '../../src/node/redis/listing.js';
 import { SimCluster } from '../../src/sim/cluster.js';
 
 const cluster = new SimCluster('redis commands', ['wasm', 'wasm', 'wasm']);
@@ -157,10 +156,6 @@ it('a script that lists too many keys fails alone', async () => {
   expect([replies[2], replies[5]]).toEqual(integers(11, 1));
   expect(await client.ask('FLUSHALL')).toBe('OK');
   for (const one of [client, ...all]) one.close();
-});
-
-it('a pattern with many stars takes no time', () => {
-  expect(matches(`${'a*'.repeat(1_000)}b`, 'a'.repeat(10_000))).toBe(false);
 });
 
 it('all keys are counted and deleted in one step, however many there are', async () => {

@@ -2,15 +2,17 @@
 import { expect, it } from 'vitest';
 import { Budget } from '../../src/node/lua/budget.js';
 import type { Client } from '../../src/node/redis/clients.js';
-import { Cursors, type Tools } from '../../src/node/redis/listing.js';
+import { Cursors } from '../../src/node/redis/cursors.js';
+import type { Tools } from '../../src/node/redis/listing.js';
 import { exec } from '../../src/node/redis/multi.js';
 import { encode } from '../../src/node/redis/reply.js';
 import { Atomic, type AtomicTools, type Work } from '../../src/node/redis/scripts/atomic.js';
-import { shortBudget } from '../../src/node/redis/scripts/program.js';
+import { runProgram, shortBudget } from '../../src/node/redis/scripts/program.js';
 import { overrun, runScript } from '../../src/node/redis/scripts/run.js';
 import { View } from '../../src/node/redis/scripts/view.js';
 
 const keys = Array.from({ length: 1_000 }, (_, i) => `key:${i}`).sort();
+const longKeys = keys.slice(0, 50).map((key) => key + 'k'.repeat(60_000));
 
 function viewOf(): View {
   const state = { values: new Map([['k', null]]), deadlines: new Map(), count: 0, ranges: new Map([['', keys]]) };
@@ -46,7 +48,10 @@ it.each([
   ["redis.call('setrange', 'k', 16000, 'x')", 1_000],
   ["redis.call('incrbyfloat', 'k', '0.1')", 400],
   ["redis.call('scan', 0)", 1_000],
-  ["redis.call('flushall') redis.call('set', s, 1) redis.call('keys', '*xxxxxxxxxy')", 40_000],
+  ["redis.call('flushall') redis.call('set', s, 1) redis.call('keys', '*' .. ('x?'):rep(100) .. 'y*')", 40_000],
+  ["redis.call('keys', ('[]'):rep(8000))", 40_000],
+  ["redis.call('incrbyfloat', 'k', '1e4900')", 40_000],
+  ["(''):find('[' .. s .. ']')", 4_000],
 ])('%s counts as more than %i steps', (body, least) => {
   expect(stepsOf(body)).toBeGreaterThan(least);
 });
@@ -66,6 +71,22 @@ it.each([
   };
   expect(replyAt(1)).toEqual([null, true]);
   expect(replyAt(40)).toEqual([overrun, false]);
+});
+
+it.each([
+  ['a costly pattern', [['KEYS', `*${'k?'.repeat(127)}y*`]]],
+  ['writes into a long value', new Array(300).fill(['SETRANGE', 'k', '1000000', 'x'])],
+  ['very large numbers', new Array(300).fill(['INCRBYFLOAT', 'k', '1e4900'])],
+])("an EXEC with %s leaves the node's thread when it is late", (_, parts: readonly (readonly string[])[]) => {
+  const late = new Budget(250_000, undefined, () => true);
+  const view = new View(
+    { values: new Map([['k', null]]), deadlines: new Map(), count: 0, ranges: new Map([['', longKeys]]) },
+    0,
+    viewOf().tools,
+  );
+  expect(runProgram({ parts, rights: 'all' }, view, late).reply).toBe(overrun);
+  expect(view.changes).toEqual([]);
+  expect(runProgram({ parts: [['KEYS', 'k*y']], rights: 'all' }, view, late).reply).toEqual([[]]);
 });
 
 /** 100 strings of 1 MB, which take no memory until they are read. */

@@ -1,7 +1,7 @@
 /** What one script makes of its keys, and what its values become as a reply. */
 import { createRequire } from 'node:module';
 import { describe, expect, it } from 'vitest';
-import { Cursors } from '../../src/node/redis/listing.js';
+import { Cursors } from '../../src/node/redis/cursors.js';
 import { Recent } from '../../src/node/redis/recent.js';
 import { Atomic, type AtomicTools } from '../../src/node/redis/scripts/atomic.js';
 import { View } from '../../src/node/redis/scripts/view.js';

@@ -2,11 +2,18 @@
  * The commands that scripts call reply as the same commands do on a connection: every recorded case, as far as it goes.
  */
 import { expect, it } from 'vitest';
-import { Cursors } from '../../src/node/redis/listing.js';
+import { Cursors } from '../../src/node/redis/cursors.js';
 import { encode, Failure } from '../../src/node/redis/reply.js';
 import { callCommand } from '../../src/node/redis/scripts/commands.js';
 import { View } from '../../src/node/redis/scripts/view.js';
 import { type Case, fixtureFiles, isRight, listed, readCases, titleOf, wordsOf } from './fixtures.js';
+
+/** The answers of a cluster in which no node knows any cursor. */
+class NoCursors extends Map<string, number> {
+  override get(question: string): number | undefined {
+    return question.startsWith('["scan"') ? 0 : undefined;
+  }
+}
 
 /** Knows every key: there is none. */
 class NoKeys extends Map<string, null> {
@@ -27,6 +34,7 @@ function wrongIn(file: string, one: Case, seen: { count: number }): string[] {
     {
       random: { float: Math.random },
       cursors: new Cursors(),
+      answers: new NoCursors(),
     },
   );
   view.begin('all');

@@ -111,6 +111,8 @@ class Matcher {
       if (end >= pattern.length) throw new LuaError("malformed pattern (missing ']')");
       end += pattern[end] === '%' ? 2 : 1;
     } while (pattern[end] !== ']');
+    // At the end of the text no character is compared with the set.
+    this.#machine.step((end - p) >> 2);
     return end + 1;
   }
 

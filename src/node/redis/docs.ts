@@ -13,7 +13,7 @@ const subcommandsOf = (parent: string): string[] =>
 
 /** Unknown names are left out, and so are repeated ones, with which a short request would get a huge reply. */
 export function docsOf(names: readonly string[]): Reply {
-  const known = [...new Set(names)].filter((name) => redisHelp.has(name));
+  const known = [...new Set(names.filter((name) => redisHelp.has(name)))];
   return new Fields(known.map((name) => [name, commandDocs(name, redisHelp.get(name)!)]));
 }
 

@@ -4,8 +4,8 @@ import { aclCommands } from './acl.js';
 import { clientCommands } from './clients.js';
 import { clusterCommands, sentinelCommands } from './discovery.js';
 import { docsOf } from './docs.js';
+import { globOf } from './glob.js';
 import { configCommands } from './info.js';
-import { matches } from './listing.js';
 import { pubsubSubcommands } from './pubsub.js';
 import { Elements, Failure, type Reply } from './reply.js';
 import { scriptSubcommands } from './scripts/scripts.js';
@@ -36,15 +36,29 @@ function describe(one: Described): Reply {
   return [name, arity, marks(flags), ...keys, ...traits, subs.length > 0 ? subs : new Elements([])];
 }
 
+/** Several times all that there are. A request may name one command very often, and each gets a long reply. */
+const maxDescriptions = 2_000;
+const tooMany = new Failure(`ERR reply of more than ${maxDescriptions} commands and subcommands; ask for fewer`);
+
 function infoOf(names: readonly string[]): Reply {
   const found = names.length === 0 ? commands : names.map((name) => byName.get(name.toLowerCase()));
-  return found.map((one) => (one ? describe(one) : null));
+  let count = 0;
+  const isTooLong = found.some((one) => {
+    if (one) count += 1 + subcommandsOf(one).length;
+    return count > maxDescriptions;
+  });
+  return isTooLong ? tooMany : found.map((one) => (one ? describe(one) : null));
 }
 
-const filters = new Map<string, (one: Described, word: string) => boolean>([
-  ['module', () => false],
-  ['aclcat', (one, word) => categoriesOf(one).includes(`@${word}`)],
-  ['pattern', ({ name }, word) => matches(word, name)],
+function named(pattern: string): readonly Described[] | Failure {
+  const glob = globOf(pattern);
+  return glob instanceof Failure ? glob : withSubcommands.filter(({ name }) => glob.matches(name));
+}
+
+const filters = new Map<string, (word: string) => readonly Described[] | Failure>([
+  ['module', () => []],
+  ['aclcat', (word) => withSubcommands.filter((one) => categoriesOf(one).includes(`@${word}`))],
+  ['pattern', named],
 ]);
 
 /** COMMAND LIST [FILTERBY kind word]. */
@@ -52,7 +66,8 @@ function list({ words }: Request): Reply {
   const [, , option, kind, word] = words.map((one) => one.toLowerCase());
   const filter = words.length === 5 && option === 'filterby' ? filters.get(kind!) : undefined;
   if (!filter && words.length > 2) return new Failure('ERR syntax error');
-  return withSubcommands.filter((one) => filter?.(one, word!) ?? true).map(({ name }) => name);
+  const found = filter?.(word!) ?? withSubcommands;
+  return found instanceof Failure ? found : found.map(({ name }) => name);
 }
 
 function getKeys({ words }: Request): Reply {

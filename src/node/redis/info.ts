@@ -1,7 +1,7 @@
 /** INFO and CONFIG GET: what clients and tools look at when they connect. */
 import { redisVersion, roleOf } from './clients.js';
-import { matches } from './listing.js';
-import { Fields, Prose, type Reply } from './reply.js';
+import { globOf } from './glob.js';
+import { Failure, Fields, Prose, type Reply } from './reply.js';
 import type { Request, Subcommands } from './subcommands.js';
 
 type Section = (request: Request) => readonly (readonly [name: string, value: string | number])[];
@@ -68,14 +68,19 @@ function settings({ node }: Request): Readonly<Record<string, string>> {
 }
 
 /** A setting that is asked for by its name is shown with the name that was given. */
-function configGet(request: Request): Reply {
+async function configGet(request: Request): Promise<Reply> {
+  const { matcher } = request.node.procedures;
   const found = new Map<string, string>();
-  for (const pattern of request.words.slice(2)) {
-    for (const [name, value] of Object.entries(settings(request))) {
-      if (matches(pattern.toLowerCase(), name)) found.set(/[*?[]/.test(pattern) ? name : pattern, value);
-    }
-  }
-  return new Fields([...found]);
+  const all = Object.entries(settings(request));
+  let refused: Failure | undefined;
+  await matcher.each(request.words.slice(2), (pattern) => {
+    const glob = globOf(pattern.toLowerCase(), matcher);
+    if (glob instanceof Failure) refused = glob;
+    else
+      for (const [name, value] of all)
+        if (glob.matches(name, matcher)) found.set(/[*?[]/.test(pattern) ? name : pattern, value);
+  });
+  return refused ?? new Fields([...found]);
 }
 
 export const configCommands: Subcommands = { get: { arity: -3, run: configGet } };

@@ -1,19 +1,19 @@
 /**
  * KEYS, SCAN and RANDOMKEY, on the node's own listing of keys.
  *
- * A cursor of SCAN stands for the last key that the client got. The node keeps the newest ones. Any other node, and
- * this one later, begins again at a cursor that it does not know: the client gets keys twice, but misses none. Cursors
- * are random, so no node takes that of another for its own.
+ * Invariant: only keys that the client may read are ever listed, not filtered out afterwards. So no other key affects a
+ * reply, be it through a cursor, the size of a page or a limit.
  */
-import type { Random } from '../../env/env.js';
 import { Access } from '../../protocol/needs.js';
-import { mayUse, type Rights } from '../../protocol/rights.js';
-import { owe } from '../lua/debt.js';
-import { Recent } from './recent.js';
+import type { Rights } from '../../protocol/rights.js';
+import type { ClusterCursors } from './cursors.js';
+import { type Glob, globOf, type Meter } from './glob.js';
+import type { Matcher } from './matcher.js';
 import { Failure, type Reply } from './reply.js';
 import type { Atomic, AtomicTools } from './scripts/atomic.js';
 import type { Scripts } from './scripts/scripts.js';
 import type { ScriptThreads } from './scripts/threads.js';
+import type { ViewTools } from './scripts/view.js';
 import { integerIn } from './subcommands.js';
 
 /** Keys are bytes as Latin-1 text. */
@@ -35,6 +35,8 @@ export interface Tools extends AtomicTools {
   /** What the client may do for which this runs. */
   readonly rights: Rights | 'all' | 'none';
   readonly scripts: Scripts;
+  readonly cursors: ClusterCursors;
+  readonly matcher: Matcher;
 }
 
 const syntaxError = new Failure('ERR syntax error');
@@ -43,58 +45,8 @@ export const mostFoundBytes = 32 * 1024 ** 2;
 const foundTooMuch = new Failure(`ERR reply of more than ${mostFoundBytes} bytes; use SCAN`);
 /** Keys that one listing examines. */
 const pageKeys = 1_000;
-
-// patterns
-
-/** Whether a character is in the set that begins at `at`, behind its bracket, and where the set ends. */
-function inSet(pattern: string, at: number, char: string): { readonly has: boolean; readonly end: number } {
-  const isNegated = pattern[at] === '^';
-  let i = isNegated ? at + 1 : at;
-  let has = false;
-  for (; i < pattern.length && pattern[i] !== ']'; i++) {
-    if (pattern[i] === '\\' && i + 1 < pattern.length) has ||= pattern[++i] === char;
-    else if (pattern[i + 1] === '-' && i + 2 < pattern.length) {
-      const [from, to] = [pattern[i]!, pattern[i + 2]!].sort();
-      has ||= char >= from! && char <= to!;
-      i += 2;
-    } else has ||= pattern[i] === char;
-  }
-  return { has: has !== isNegated, end: i + 1 };
-}
-
-/** Whether the pattern at `at` takes a character, and where it goes on. */
-function takes(pattern: string, at: number, char: string): { readonly has: boolean; readonly end: number } {
-  if (pattern[at] === '?') return { has: true, end: at + 1 };
-  if (pattern[at] === '[') return inSet(pattern, at + 1, char);
-  const isEscaped = pattern[at] === '\\' && at + 1 < pattern.length;
-  return { has: pattern[isEscaped ? at + 1 : at] === char, end: at + (isEscaped ? 2 : 1) };
-}
-
-/** Whether a key matches a pattern of Redis: `*`, `?`, `[abc]`, `[a-c]`, `[^a]`, and `\` before a character itself. */
-export function matches(pattern: string, key: string): boolean {
-  let [p, k] = [0, 0];
-  /** Where to go on if the last star takes one more character. */
-  let [starP, starK] = [-1, 0];
-  while (k < key.length) {
-    if (pattern[p] === '*') {
-      [starP, starK] = [++p, k];
-      continue;
-    }
-    const { has, end } = p < pattern.length ? takes(pattern, p, key[k]!) : { has: false, end: p };
-    // Each star can make this loop go through the key again and again. A script pays for that.
-    owe((end - p) / 4);
-    if (has) [p, k] = [end, k + 1];
-    else if (starP < 0) return false;
-    else [p, k] = [starP, ++starK];
-  }
-  while (pattern[p] === '*') p++;
-  return p >= pattern.length;
-}
-
-/** What all matching keys begin with. */
-export function prefixOf(pattern: string): string {
-  return /^[^*?[\\]*/.exec(pattern)![0];
-}
+/** A page of SCAN that has more bytes of keys does not go on into the client's next prefix. */
+const maxPageBytes = 1024 ** 2;
 
 /** All keys with a prefix, page by page. */
 async function* allKeys({ keys }: Tools, prefix: string): AsyncGenerator<readonly string[]> {
@@ -107,32 +59,50 @@ async function* allKeys({ keys }: Tools, prefix: string): AsyncGenerator<readonl
   }
 }
 
-/** Whether a listing shows a key. */
-export function maySee(rights: Tools['rights'], key: string): boolean {
-  return rights === 'all' || (rights !== 'none' && mayUse(rights, Access.read, key));
+/** The keys that a client may read. */
+export interface Scope {
+  /** Sorted. None of them begins with another, so their ranges are disjoint and in order. */
+  readonly prefixes: readonly string[];
+  /** Equal for equal scopes, on every node. */
+  readonly name: string;
 }
 
-/** Prefixes of the keys with `prefix` that the client may read. None of them is part of another. */
-function visible(rights: Tools['rights'], prefix: string): readonly string[] {
-  if (rights === 'all') return [prefix];
-  const rules = rights === 'none' ? [] : rights.rules.filter(({ access }) => (access & Access.read) !== 0);
-  const readable = rules.map((rule) => Buffer.from(rule.prefix).toString('latin1'));
-  if (readable.some((one) => prefix.startsWith(one))) return [prefix];
-  const inside = [...new Set(readable)].filter((one) => one.startsWith(prefix));
-  return inside.filter((one) => !inside.some((other) => other !== one && one.startsWith(other))).sort();
+function scopeFor(readable: readonly string[]): Scope {
+  const prefixes: string[] = [];
+  for (const prefix of readable.toSorted())
+    if (prefixes.length === 0 || !prefix.startsWith(prefixes.at(-1)!)) prefixes.push(prefix);
+  return { prefixes, name: prefixes.map((prefix) => `${prefix.length}:${prefix}`).join('') };
+}
+
+const fixedScopes = { all: scopeFor(['']), none: scopeFor([]) };
+const scopes = new WeakMap<Rights, Scope>();
+
+export function scopeOf(rights: Tools['rights']): Scope {
+  if (typeof rights === 'string') return fixedScopes[rights];
+  if (!scopes.has(rights)) {
+    const rules = rights.rules.filter(({ access }) => (access & Access.read) !== 0);
+    scopes.set(rights, scopeFor(rules.map(({ prefix }) => Buffer.from(prefix).toString('latin1'))));
+  }
+  return scopes.get(rights)!;
+}
+
+/** The prefixes of the keys in a scope that begin with `prefix`, sorted and disjoint. */
+export function visible({ prefixes }: Scope, prefix: string): readonly string[] {
+  return prefixes.some((one) => prefix.startsWith(one)) ? [prefix] : prefixes.filter((one) => one.startsWith(prefix));
 }
 
 /** All keys with a prefix that the client may read, page by page. */
 async function* visibleKeys(tools: Tools, prefix: string): AsyncGenerator<readonly string[]> {
-  for (const part of visible(tools.rights, prefix)) yield* allKeys(tools, part);
+  for (const part of visible(scopeOf(tools.rights), prefix)) yield* allKeys(tools, part);
 }
 
 export async function keys([, pattern]: readonly string[], tools: Tools): Promise<Reply> {
+  const glob = globOf(pattern!, tools.matcher);
+  if (glob instanceof Failure) return glob;
   const found: string[] = [];
   let bytes = 0;
-  for await (const page of visibleKeys(tools, prefixOf(pattern!))) {
-    for (const key of page) {
-      if (!matches(pattern!, key)) continue;
+  for await (const page of visibleKeys(tools, glob.prefix)) {
+    for (const key of await tools.matcher.names(glob, page)) {
       bytes += key.length;
       found.push(key);
     }
@@ -161,43 +131,20 @@ export async function randomKey(_: readonly string[], tools: Tools): Promise<Rep
 
 // SCAN
 
-export class Cursors {
-  readonly #keys = new Recent(10_000, 16 * 1024 ** 2);
-
-  get(cursor: string): string | undefined {
-    return this.#keys.get(cursor);
-  }
-
-  get all(): readonly (readonly [cursor: string, key: string])[] {
-    return this.#keys.all;
-  }
-
-  /** Takes over cursors from another thread. */
-  addAll(cursors: Iterable<readonly [cursor: string, key: string]>): void {
-    for (const [cursor, key] of cursors) this.#keys.add(cursor, key);
-  }
-
-  /** A cursor for the keys after this one. Clients take it as a number, which must be exact in JavaScript. */
-  add(key: string, random: Pick<Random, 'float'>): string {
-    const cursor = String(1 + Math.floor(random.float() * 2 ** 52));
-    this.#keys.add(cursor, key);
-    return cursor;
-  }
-}
-
-/** What a SCAN looks for: keys with a prefix, after this one. */
+/** What a SCAN looks for. */
 export interface Scan {
-  readonly prefix: string;
-  readonly after: string | undefined;
+  /** undefined: the scan begins. */
+  readonly cursor: string | undefined;
   readonly count: number;
-  readonly pattern: string;
-  /** The only type of values is `string`. */
-  readonly type: string;
+  readonly glob: Glob;
+  /** False for a TYPE other than `string`, the only type of values. */
+  readonly wantsStrings: boolean;
 }
 
-export function scanOf([, cursor, ...words]: readonly string[], cursors: Cursors): Scan | Failure {
-  if (!/^-?\d*$/.test(cursor!) || BigInt(cursor!.replace('-', '') || 0) >= 2n ** 64n)
-    return new Failure('ERR invalid cursor');
+export function scanOf([, cursor, ...words]: readonly string[], meter: Meter): Scan | Failure {
+  // BigInt takes more than linear time, so it gets no more digits than a cursor can have.
+  const digits = /^-?0*([1-9]\d{0,19})?$/.exec(cursor!);
+  if (!digits || BigInt(digits[1] ?? 0) >= 2n ** 64n) return new Failure('ERR invalid cursor');
   const options = { pattern: '*', count: 10, type: 'string' };
   for (let i = 0; i < words.length; i += 2) {
     const value = words[i + 1];
@@ -212,24 +159,40 @@ export function scanOf([, cursor, ...words]: readonly string[], cursors: Cursors
       options.count = Math.min(count, 100 * pageKeys);
     }
   }
-  return { ...options, prefix: prefixOf(options.pattern), after: cursors.get(cursor!) };
+  const glob = globOf(options.pattern, meter);
+  if (glob instanceof Failure) return glob;
+  return { cursor: digits[1], count: options.count, glob, wantsStrings: options.type === 'string' };
 }
 
-/** The next cursor, and the keys of a page that a SCAN has found. */
-export function scanned(
-  { pattern, type }: Scan,
-  { keys, isLast }: Page,
-  { cursors, random }: Pick<Tools, 'cursors' | 'random'>,
-): readonly [cursor: string, keys: readonly string[]] {
-  const found = type === 'string' ? keys.filter((key) => matches(pattern, key)) : [];
-  return [isLast ? '0' : cursors.add(keys.at(-1)!, random), found];
+/** The cursor for the keys after a page. */
+export function cursorAfter({ keys, isLast }: Page, scope: Scope, { cursors, random }: ViewTools): string {
+  return isLast ? '0' : cursors.add(scope.name, keys.at(-1)!, random);
+}
+
+/** Up to `count` keys that have one of these prefixes and follow `after`. */
+async function pageOf(tools: Tools, parts: readonly string[], after: string | undefined, count: number): Promise<Page> {
+  let keys: readonly string[] = [];
+  let bytes = 0;
+  for (const part of parts) {
+    if (after !== undefined && part < after && !after.startsWith(part)) continue;
+    if (bytes > maxPageBytes) return { keys, isLast: false };
+    const page = await tools.keys(part, after, count - keys.length);
+    keys = keys.concat(page.keys);
+    if (!page.isLast) return { keys, isLast: false };
+    for (const key of page.keys) bytes += key.length;
+  }
+  return { keys, isLast: true };
 }
 
 export async function scan(words: readonly string[], tools: Tools): Promise<Reply> {
-  const what = scanOf(words, tools.cursors);
+  const what = scanOf(words, tools.matcher);
   if (what instanceof Failure) return what;
-  const [cursor, keys] = scanned(what, await tools.keys(what.prefix, what.after, what.count), tools);
-  return [cursor, keys.filter((key) => maySee(tools.rights, key))];
+  const { cursor, count, glob, wantsStrings } = what;
+  const scope = scopeOf(tools.rights);
+  const after = cursor === undefined ? undefined : await tools.cursors.find(scope.name, cursor);
+  const page = await pageOf(tools, visible(scope, glob.prefix), after, count);
+  const found = wantsStrings ? await tools.matcher.names(glob, page.keys) : [];
+  return [cursorAfter(page, scope, tools), found];
 }
 
 export function flushProblem([, mode, more]: readonly string[]): Failure | undefined {

@@ -3,6 +3,8 @@
  * with up to 17 decimals. JavaScript's numbers have 53 bits, so sums would show other digits.
  */
 
+import { owe } from '../lua/debt.js';
+
 /** The number `mantissa * 2 ** exponent`. An infinite one has an infinite exponent. */
 export interface LongDouble {
   readonly mantissa: bigint;
@@ -27,7 +29,10 @@ export function isFiniteNumber({ exponent }: LongDouble): boolean {
 }
 
 function bitsOf(n: bigint): number {
-  return n === 0n ? 0 : (n < 0n ? -n : n).toString(2).length;
+  const bits = n === 0n ? 0 : (n < 0n ? -n : n).toString(2).length;
+  // A short text such as 1e4900 makes numbers of thousands of bits, and each of them is measured here.
+  owe(2 * bits);
+  return bits;
 }
 
 /** `n / d`, rounded to the nearest integer, and to the even one of two. Neither is negative. */
@@ -52,8 +57,9 @@ function nearest(sign: bigint, n: bigint, d: bigint, exponent: number): LongDoub
 
 /** The number that a text shows; undefined: it is none. */
 export function parse(text: string): LongDouble | undefined {
+  if (text.length > longestText) return undefined;
   const [, minus, rest] = /^(?:\+|(-))?(.+)$/s.exec(text) ?? [];
-  if (rest === undefined || text.length > longestText) return undefined;
+  if (rest === undefined) return undefined;
   const sign = minus === undefined ? 1n : -1n;
   if (/^inf(inity)?$/i.test(rest)) return infinite(sign);
   const hex = /^0x([\da-f]*)(?:\.([\da-f]*))?(?:p([+-]?\d+))?$/i.exec(rest);
@@ -92,6 +98,6 @@ export function format({ mantissa, exponent }: LongDouble): string {
   const scaled = (mantissa < 0n ? -mantissa : mantissa) * 10n ** BigInt(decimals);
   const rounded = exponent >= 0 ? scaled << BigInt(exponent) : divide(scaled, 1n << BigInt(-exponent));
   const digits = rounded.toString().padStart(decimals + 1, '0');
-  const text = `${digits.slice(0, -decimals)}.${digits.slice(-decimals)}`.replace(/\.?0+$/, '');
+  const text = digits.slice(0, -decimals) + `.${digits.slice(-decimals)}`.replace(/\.?0+$/, '');
   return mantissa < 0n && text !== '0' ? `-${text}` : text;
 }

@@ -4,8 +4,10 @@
  */
 import type { Rights } from '../../protocol/rights.js';
 import type { Node } from '../node.js';
-import { Cursors, type Page, type Tools } from './listing.js';
+import { ClusterCursors } from './cursors.js';
+import type { Page, Tools } from './listing.js';
 import { LocalClient } from './local-client.js';
+import { Matcher } from './matcher.js';
 import { Failure, fromBoth, type Reply } from './reply.js';
 import { answerScript } from './scripts/answers.js';
 import { Atomic } from './scripts/atomic.js';
@@ -32,12 +34,15 @@ export class Procedures {
     time: () => this.#host.env.clock.monotonic(),
     sleep: (ms) => new Promise((wake) => this.#host.env.timers.after(ms, wake)),
   });
-  readonly #cursors = new Cursors();
+  readonly cursors: ClusterCursors;
+  readonly matcher: Matcher;
   /** Lists keys, which only the line protocol can. */
   #lister: LocalClient | undefined;
 
   constructor(host: Node) {
     this.#host = host;
+    this.cursors = new ClusterCursors(host);
+    this.matcher = new Matcher(host.env.timers);
     this.scripts = new Scripts(host);
     this.threads = new ScriptThreads(host.env, (work) => this.use(work, 'all'));
   }
@@ -85,7 +90,8 @@ export class Procedures {
       keys: (...page) => this.#keys(...page),
       randomKey: () => store.randomKey(env.random.float()),
       rights,
-      cursors: this.#cursors,
+      cursors: this.cursors,
+      matcher: this.matcher,
       random: env.random,
       now: () => env.clock.wall(),
       threads: this.threads,

@@ -13,8 +13,11 @@ import { reservedChannelError, SWITCH_MASTER, sentinelChannels } from '../../pro
 import type { Node } from '../node.js';
 import { type AdministrationHost, answerMember } from '../users/administer.js';
 import type { Client } from './clients.js';
-import { matches } from './listing.js';
+import { globOf } from './glob.js';
+import { tooManyLong } from './long-names.js';
+import { type Count, Patterns } from './matcher.js';
 import { Peers, type PeersHost } from './peers.js';
+import type { Procedures } from './procedures.js';
 import { maxBacklogBytes, Relay } from './relay.js';
 import { encode, Failure, Push, type Reply, Several } from './reply.js';
 import type { Message } from './scripts/atomic.js';
@@ -36,6 +39,7 @@ type Kind = keyof typeof kinds;
 export interface PubSubHost extends PeersHost, AdministrationHost {
   readonly connections: Pick<Node['connections'], 'push' | 'disconnect'>;
   readonly users: Node['users'];
+  readonly procedures: Pick<Procedures, 'cursors' | 'matcher'>;
   readonly turns: Pick<Turns, 'take' | 'end'>;
   /** Carries out a command that depends on the state, and returns the reply's bytes; 0: this node does not lead. */
   runForMember(command: readonly string[]): Promise<string | 0>;
@@ -54,6 +58,7 @@ export class PubSub {
   readonly relay: Relay;
   readonly #window = new Window(windowBytes);
   readonly #host: PubSubHost;
+  readonly #patterns: Patterns;
   readonly #subscribers: Readonly<Record<Kind, Subscribers>> = {
     channel: new Map(),
     pattern: new Map(),
@@ -62,8 +67,10 @@ export class PubSub {
 
   constructor(host: PubSubHost) {
     this.#host = host;
+    this.#patterns = new Patterns(host.procedures.matcher);
     this.peers = new Peers(host, (words, from) => {
       if (words[0] === 'run') return host.runForMember(words.slice(1));
+      if (words[0] === 'cursor') return host.procedures.cursors.answer(words);
       if (words[0] === 'turn') return this.#turn(words, from);
       if (words[0] === 'messages') return this.relay.receive(words, from);
       return answerMember(host, words) ?? this.#asked(words);
@@ -82,6 +89,10 @@ export class PubSub {
   }
 
   subscribe(kind: Kind, client: Client, names: readonly string[]): Reply {
+    const refused =
+      tooManyLong(`${kind} subscriptions of a node`, 16, names, this.#subscribers[kind].keys()) ??
+      (kind === 'pattern' && this.#patterns.add(names));
+    if (refused) return refused;
     return new Several(
       names.map((name) => {
         const all = this.#subscribers[kind];
@@ -110,6 +121,7 @@ export class PubSub {
   #end(kind: Kind, client: Client, name: string): void {
     const of = this.#subscribers[kind].get(name);
     if (of?.delete(client) && of.size === 0) this.#subscribers[kind].delete(name);
+    if (kind === 'pattern' && of?.size === 0) this.#patterns.delete(name);
     client.subscriptions[kind].delete(name);
   }
 
@@ -141,38 +153,50 @@ export class PubSub {
       const others = await (this.relay.isActive
         ? this.relay.send(message)
         : this.peers.ask(['publish', kind, channel, text]));
-      return others.reduce<number>((sum, count) => sum + Number(count), own);
+      return others.reduce<number>((sum, count) => sum + Number(count), await own);
     });
   }
 
   /** Tells the subscribers of this node of another leader. `textFor` makes the message for one of them. */
   announce(textFor: (client: Client) => string): void {
-    for (const [head, clients] of this.#recipients('channel', SWITCH_MASTER))
+    // It does not wait for earlier messages, so costly patterns cannot delay a fail-over.
+    void this.#visit('channel', SWITCH_MASTER, (head, clients) => {
       for (const client of clients)
         this.#host.connections.push(client, encode(new Push([...head, textFor(client)]), client.version === 3));
+    });
   }
 
   /** How many clients on all nodes would get a message now. */
   async audience(kind: 'channel' | 'shard', name: string): Promise<number> {
     const others = await this.peers.ask(['audience', kind, name]);
-    return others.reduce<number>((sum, count) => sum + Number(count), this.#ownAudience(kind, name));
+    return others.reduce<number>((sum, count) => sum + Number(count), await this.#ownAudience(kind, name));
   }
 
-  #ownAudience(kind: Message['kind'], name: string): number {
-    return this.#recipients(kind, name).reduce((sum, [, clients]) => sum + clients.size, 0);
+  #ownAudience(kind: Message['kind'], name: string): Count {
+    return this.#visit(kind, name, () => {});
   }
 
-  /** The subscribers of a channel on this node, grouped by the words that precede the text of their message. */
-  #recipients(kind: Message['kind'], name: string): (readonly [head: readonly string[], ReadonlySet<Client>])[] {
-    const found: (readonly [readonly string[], ReadonlySet<Client>])[] = [];
-    const direct = this.#subscribers[kind].get(name);
-    if (direct) found.push([[kinds[kind].message, name], direct]);
-    if (kind === 'shard') return found;
+  /**
+   * Calls `use` with the subscribers of a channel on this node, grouped by the words that precede the text of their
+   * message. Returns their number.
+   */
+  #visit(
+    kind: Message['kind'],
+    name: string,
+    use: (head: readonly string[], clients: Iterable<Client>) => void,
+  ): Count {
+    const visit = (head: readonly string[], clients: ReadonlySet<Client> | undefined): number => {
+      const count = clients?.size ?? 0;
+      if (clients) use(head, clients);
+      return count;
+    };
+    const direct = visit([kinds[kind].message, name], this.#subscribers[kind].get(name));
+    if (kind === 'shard') return direct;
     const hears = (client: Client): boolean => !client.hasFilteredWildcard || this.#mayHear(client, name);
-    for (const [pattern, of] of this.#subscribers.pattern)
-      if (matches(pattern, name))
-        found.push([[kinds.pattern.message, pattern, name], pattern === '*' ? new Set([...of].filter(hears)) : of]);
-    return found;
+    return this.#patterns.sum(name, direct, (pattern) => {
+      const of = this.#subscribers.pattern.get(pattern);
+      return visit([kinds.pattern.message, pattern, name], of && pattern === '*' ? new Set([...of].filter(hears)) : of);
+    });
   }
 
   #mayHear({ identity }: Client, name: string): boolean {
@@ -181,25 +205,23 @@ export class PubSub {
   }
 
   /** Gives a client's message to the subscribers of this node. Returns how many it had. */
-  #deliver({ kind, channel, text }: Message): number {
+  #deliver({ kind, channel, text }: Message): Count {
     // A member with an older program accepts any channel from its clients.
     if (sentinelChannels.has(channel)) return 0;
-    let count = 0;
-    for (const [head, clients] of this.#recipients(kind, channel)) {
+    const send = (head: readonly string[], clients: Iterable<Client>): void => {
       const texts = { 2: '', 3: '' };
       for (const client of clients) {
         texts[client.version] ||= encode(new Push([...head, text]), client.version === 3);
         this.#host.connections.push(client, texts[client.version]);
-        count++;
       }
-    }
-    return count;
+    };
+    return this.#patterns.inOrder(() => this.#visit(kind, channel, send));
   }
 
   // PUBSUB
 
   /** Answers a question of another member: a message, or what this node's clients have subscribed to. */
-  #asked([what, kind, ...words]: readonly string[]): RespValue {
+  #asked([what, kind, ...words]: readonly string[]): RespValue | Promise<RespValue> {
     if (what === 'publish')
       return this.#deliver({ kind: kind as Message['kind'], channel: words[0]!, text: words[1]! });
     if (what === 'audience') return this.#ownAudience(kind as Message['kind'], words[0]!);
@@ -248,8 +270,8 @@ function publishes(kind: 'channel' | 'shard'): Handler {
 }
 
 async function names({ node, words }: Request, kind: Kind): Promise<Reply> {
-  const pattern = words[2] ?? '*';
-  return (await node.pubsub.names(kind)).filter((name) => matches(pattern, name));
+  const glob = globOf(words[2] ?? '*');
+  return glob instanceof Failure ? glob : node.procedures.matcher.names(glob, await node.pubsub.names(kind));
 }
 
 /**

@@ -16,6 +16,7 @@
 import type { RespValue } from '../../protocol/resp-client.js';
 import type { NodeId } from '../../raft/types.js';
 import { leaseClock } from '../time/lease-clock.js';
+import type { Count } from './matcher.js';
 import type { Peers, PeersHost } from './peers.js';
 import type { Message } from './scripts/atomic.js';
 
@@ -100,7 +101,7 @@ class Backlog {
 /** The subscribers of this node. */
 export interface LocalSubscribers {
   /** Returns how many subscribers got the message. */
-  deliver(message: Message): number;
+  deliver(message: Message): Count;
   /** Messages of this member are lost. */
   missed(from: NodeId): void;
 }
@@ -190,7 +191,7 @@ export class Relay {
   // Receiving
 
   /** Answers a batch with the number of subscribers for each message. */
-  receive(words: readonly string[], from: NodeId): RespValue {
+  receive(words: readonly string[], from: NodeId): Promise<RespValue> {
     const [stream, first, droppedAge] = [words[1]!, Number(words[2]), Number(words[3])];
     const now = this.#clock();
     const known = this.#expected.get(from);
@@ -199,13 +200,13 @@ export class Relay {
       this.#horizon = now;
       this.#subscribers.missed(from);
     }
-    const counts: number[] = [];
+    const counts: Count[] = [];
     for (let at = 4; at < words.length; at += 4) {
       const isDue = first + counts.length >= next && now - Number(words[at + 3]) >= this.#horizon;
       const message = { kind: words[at] as Message['kind'], channel: words[at + 1]!, text: words[at + 2]! };
       counts.push(isDue ? this.#subscribers.deliver(message) : 0);
     }
     this.#expected.set(from, { stream, next: Math.max(next, first + counts.length) });
-    return counts;
+    return Promise.all(counts);
   }
 }

@@ -1,4 +1,4 @@
-/** What scripts can ask about the node and about subscribers. It is looked up between two runs, as keys are. */
+/** What scripts can ask about the node, subscribers and cursors. It is looked up between two runs, as keys are. */
 import type { Node } from '../../node.js';
 import { stranger } from '../../users/users.js';
 import { newClient } from '../clients.js';
@@ -16,6 +16,7 @@ const handlers: Readonly<Record<string, Handler>> = {
   pubsub: pubsubCommands.pubsub!,
   cluster: (request) => subcommand(clusterCommands, request),
   command,
+  scan: async ({ node, words }) => (await node.procedures.cursors.find(words[1]!, words[2]!)) ?? 0,
   info,
 };
 

@@ -14,6 +14,7 @@
  * All of this is on the node's own thread. A script that is too long for it gets the reply `overrun` (threads.ts).
  */
 
+import { tooManyLong } from '../long-names.js';
 import type { Reply } from '../reply.js';
 import { attemptOnce, contended, Failed, type Needs, type Ran, type Run, runOn } from './attempt.js';
 import { Pace, type PaceHost } from './pace.js';
@@ -126,6 +127,8 @@ export class Atomic {
    * a Failure if the changes could not be written.
    */
   async run(work: Work): Promise<Result> {
+    const refused = tooManyLong('keys of a script or EXEC', 128, work.keys);
+    if (refused) return refused;
     const keys = [...new Set(work.keys)];
     const group = JSON.stringify(keys);
     const past = this.#past(group);

@@ -34,7 +34,7 @@ export interface Done extends Changes {
 export interface Lack extends Pick<View, 'wanted'> {
   /** It has guessed, and ended with an error. */
   readonly hasFailed?: boolean;
-  readonly listing?: { readonly what: 'keys' | 'count'; readonly prefix: string };
+  readonly listing?: { readonly what: 'keys' | 'count'; readonly prefixes: readonly string[] };
 }
 
 export type Ran = Done | Lack;
@@ -77,8 +77,8 @@ export function runOn(view: View, work: () => readonly Outcome[]): Ran {
     return { wanted, hasFailed: replies.some((reply) => reply instanceof Failure && reply !== overrun) };
   } catch (error) {
     if (!(error instanceof Missing)) throw error;
-    const { what, key } = error;
-    if (what === 'keys' || what === 'count') return { wanted, listing: { what, prefix: key } };
+    const { what, key, prefixes } = error;
+    if (what === 'keys' || what === 'count') return { wanted, listing: { what, prefixes } };
     wanted[`${what}s`].add(key);
     return { wanted };
   }
@@ -244,7 +244,7 @@ async function complete(attempt: Attempt, reads: Reads, tools: AtomicTools): Pro
     if (!ran.listing) continue;
     if (!(reads instanceof RangeReads)) return undefined;
     if (ran.listing.what === 'count') await reads.countAll();
-    else await reads.range(ran.listing.prefix);
+    for (const prefix of ran.listing.prefixes) await reads.range(prefix);
   }
   throw new Failure(
     `ERR a script may read ${mostRuns} keys whose names depend on each other; nothing was done. Pass them in KEYS`,

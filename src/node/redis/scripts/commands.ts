@@ -6,8 +6,9 @@
 import { redisCommands } from '../../../protocol/commands.js';
 import { respMessages } from '../../../protocol/resp.js';
 import { Refusal, type Rights, refusalOfResp, wordsOf } from '../../../protocol/rights.js';
-import { owe, read } from '../../lua/debt.js';
-import { flushProblem, matches, prefixOf, scanned, scanOf } from '../listing.js';
+import { noteJoined, owe, read } from '../../lua/debt.js';
+import { type Glob, globOf, type Meter } from '../glob.js';
+import { cursorAfter, flushProblem, scanOf } from '../listing.js';
 import { add, format, isFiniteNumber, parse } from '../long-double.js';
 import { Failure, ok, type Reply, Status } from '../reply.js';
 import { commandNamed, fitsArity, wrongNumber } from '../subcommands.js';
@@ -179,6 +180,7 @@ function setrange(view: View, [, key, offset, bytes]: readonly string[]): Result
 function append(view: View, [, key, bytes]: readonly string[]): Result {
   const value = (view.get(key!) ?? '') + bytes;
   if (value.length > mostValueBytes) return tooLong;
+  noteJoined(value.length);
   view.set(key!, value, 'kept');
   return value.length;
 }
@@ -303,11 +305,22 @@ const exists: Command = (view, [, ...keys]) => count(keys, (key) => view.get(key
 
 // all keys
 
+const meter: Meter = { spend: (work) => owe(work / 4) };
+const matching = (glob: Glob, keys: readonly string[]) => keys.filter((key) => glob.matches(key, meter));
+
+function keys(view: View, [, pattern]: readonly string[]): Result {
+  const glob = globOf(pattern!, meter);
+  return glob instanceof Failure ? glob : matching(glob, view.keys(glob.prefix));
+}
+
 function scan(view: View, words: readonly string[]): Result {
-  const what = scanOf(words, view.tools.cursors);
+  const what = scanOf(words, meter);
   if (what instanceof Failure) return what;
-  const left = view.keys(what.prefix).filter((key) => what.after === undefined || key > what.after);
-  return scanned(what, { keys: left.slice(0, what.count), isLast: left.length <= what.count }, view.tools);
+  const { cursor, count, glob, wantsStrings } = what;
+  const after = cursor === undefined ? undefined : view.keyOfCursor(cursor);
+  const left = view.keys(glob.prefix).filter((key) => after === undefined || key > after);
+  const page = { keys: left.slice(0, count), isLast: left.length <= count };
+  return [cursorAfter(page, view.scope, view.tools), wantsStrings ? matching(glob, page.keys) : []];
 }
 
 function randomKey(view: View): Result {
@@ -367,7 +380,7 @@ const commands: Readonly<Record<string, Command>> = {
   rename: renames(false),
   renamenx: renames(true),
   copy,
-  keys: (view, [, pattern]) => view.keys(prefixOf(pattern!)).filter((key) => matches(pattern!, key)),
+  keys,
   scan,
   randomkey: randomKey,
   dbsize: (view) => view.countKeys(),

@@ -2,7 +2,7 @@
 
 import type { Rights } from '../../../protocol/rights.js';
 import type { Functions } from '../../lua/arguments.js';
-import { noteJoined, owe } from '../../lua/debt.js';
+import { owe } from '../../lua/debt.js';
 import type { Machine } from '../../lua/machine.js';
 import {
   isText,
@@ -97,7 +97,6 @@ function calls(machine: Machine, caller: Caller, throws: boolean): LuaFunction {
   const call: LuaFunction = (...args) => {
     const words = wordsOf(args, machine);
     const reply = words instanceof Failure ? words : caller.call(words, machine.unheard !== call);
-    if (typeof reply === 'number' && /^append$/i.test(args[0] as string)) noteJoined(reply);
     if (throws && reply instanceof Failure) throw new LuaError(toValue(reply));
     return [toValue(reply, caller.resp)];
   };

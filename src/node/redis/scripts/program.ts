@@ -1,5 +1,6 @@
 /** A script, or the commands of an EXEC, as plain data: it runs in the same way on any thread. */
-import { Budget } from '../../lua/budget.js';
+import { Budget, Overrun } from '../../lua/budget.js';
+import { forgetDebt, paidBy } from '../../lua/debt.js';
 import { Failure, mostReplyBytes, type Reply, sizeOf } from '../reply.js';
 import type { Message, Outcome } from './atomic.js';
 import { callCommand } from './commands.js';
@@ -54,14 +55,31 @@ export function runProgram(program: Program, view: View, budget: Budget): Outcom
   return { reply, messages: messages.flat(), steps: budget.steps };
 }
 
-/** Commands whose time grows with the number of keys. The others are bounded by the size of the EXEC. */
+/** Commands whose time grows with the number of keys. */
 const listings = /^(keys|scan|randomkey|dbsize)$/i;
+/** More steps than an ordinary listing of the most keys takes, and than a plain write does. */
+const freeSteps = 10_000_000;
+const freeStepsPerCommand = 50;
 
-/** Runs the commands of one EXEC. Its first listing is never too late, because threads take fewer changes. */
+/**
+ * Runs the commands of one EXEC. Threads take fewer changes, so the clock sends an EXEC there only at a second listing,
+ * or when its commands do far more work than their size suggests.
+ */
 function commandsOn(view: View, budget: Budget): (words: readonly string[]) => Omit<Outcome, 'steps'> {
-  let listed = 0;
+  let [listed, credit] = [0, freeSteps];
+  const settle = (steps: number): void => {
+    credit -= steps;
+    if (credit < 0) budget.checkClock();
+  };
+  forgetDebt();
   return (words) => {
-    const isLate = listings.test(words[0]!) && ++listed > 1 && budget.isLate();
-    return { reply: isLate ? overrun : callCommand(view, words, false), messages: [] };
+    credit += freeStepsPerCommand;
+    try {
+      if (listings.test(words[0]!) && ++listed > 1) budget.checkClock();
+      return { reply: paidBy({ settle }, () => callCommand(view, words, false)), messages: [] };
+    } catch (error) {
+      if (error instanceof Overrun) return { reply: overrun, messages: [] };
+      throw error;
+    }
   };
 }

@@ -252,6 +252,7 @@ function parsed(reply: RespValue): unknown {
 
 /** The first key after those with a prefix; empty: there is none. */
 function endOf(prefix: string): string {
-  const rest = prefix.replace(/\xff+$/, '');
-  return rest === '' ? '' : rest.slice(0, -1) + String.fromCharCode(rest.charCodeAt(rest.length - 1) + 1);
+  let last = prefix.length - 1;
+  while (prefix[last] === '\xff') last--;
+  return last < 0 ? '' : prefix.slice(0, last) + String.fromCharCode(prefix.charCodeAt(last) + 1);
 }

@@ -4,7 +4,7 @@
  */
 import type { ThreadContext, ThreadTask } from '../../../env/env.js';
 import { Budget } from '../../lua/budget.js';
-import { Cursors } from '../listing.js';
+import { type CursorList, Cursors } from '../cursors.js';
 import { encode, Ready, type Reply } from '../reply.js';
 import type { Message } from './atomic.js';
 import { type Done, type Lack, type Run, runOn } from './attempt.js';
@@ -15,12 +15,9 @@ import { overrun, problemOf } from './run.js';
 import { seeded } from './seeded.js';
 import { View } from './view.js';
 
-type CursorList = readonly (readonly [cursor: string, key: string])[];
-
 interface Order extends Pick<Run, 'state' | 'now' | 'seed' | 'guess'> {
   readonly program: Program;
   readonly answers: readonly (readonly [question: string, answer: Packed])[];
-  readonly cursors: CursorList;
 }
 
 /** A source alone is only compiled: the reply is its problem, or null. */
@@ -97,9 +94,7 @@ export function runTask(input: Input, context: ThreadContext): Output {
     return { ...nothing, reply: problem === overrun ? undefined : pack(problem ?? null) };
   }
   const { program, state, now, seed, guess } = input;
-  const given = new Map(input.cursors);
   const cursors = new Cursors();
-  cursors.addAll(given);
   const answers = new Map(input.answers.map(([question, answer]) => [question, unpack(answer)]));
   // Runs are dear here, so each finds many times as many keys as those before it.
   const loaded = state.values.size;
@@ -107,8 +102,7 @@ export function runTask(input: Input, context: ThreadContext): Output {
   const view = new View(state, now, { random: seeded(seed), cursors, answers, guess }, mostGuesses);
   const ran = runOn(view, () => [runProgram(program, view, budgetFor(input.mostSteps, context, view))]);
   if ('wanted' in ran) return lacking(ran, loaded);
-  const added = cursors.all.filter(([cursor]) => !given.has(cursor));
-  return finished(program, ran, added);
+  return finished(program, ran, cursors.all);
 }
 
 export const scriptTask: ThreadTask<Input, Output> = {

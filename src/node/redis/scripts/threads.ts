@@ -115,8 +115,6 @@ async function runOnThread(program: Program, run: Run, { call, mostSteps }: Stay
     seed: run.seed,
     guess: run.guess,
     answers: [...run.answers].map(([question, answer]) => [question, pack(answer)]),
-    // SCAN needs a range first.
-    cursors: ranges.size > 0 ? tools.cursors.all : [],
   });
   if ('wanted' in output) return output;
   const { changes, isCleared, messages, cursors } = output;

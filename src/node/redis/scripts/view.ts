@@ -10,20 +10,23 @@
 import type { Random } from '../../../env/env.js';
 import type { Rights } from '../../../protocol/rights.js';
 import { owe } from '../../lua/debt.js';
-import { type Cursors, maySee } from '../listing.js';
+import type { Cursors } from '../cursors.js';
+import { type Scope, scopeOf, visible } from '../listing.js';
 import type { Reply } from '../reply.js';
 
 /**
- * Thrown when something is needed that is not loaded: of a key, the keys that begin with `key`, their number, or an
- * answer of the node.
+ * Thrown when something is needed that is not loaded: of a key, the keys that begin with `prefixes`, the number of all
+ * keys, or an answer of the node.
  */
 export class Missing extends Error {
   readonly key: string;
   readonly what: 'value' | 'deadline' | 'keys' | 'count' | 'answer';
-  constructor(key: string, what: Missing['what']) {
+  readonly prefixes: readonly string[];
+  constructor(key: string, what: Missing['what'], prefixes: readonly string[] = []) {
     super(`${key}: its ${what} is not loaded`);
     this.key = key;
     this.what = what;
+    this.prefixes = prefixes;
   }
 }
 
@@ -81,6 +84,30 @@ export interface ViewTools {
 /** An exploring run ends after so many questions: some go to every node. */
 const mostQuestions = 1_000;
 
+/** The number of leading strings that pass a test, which no later one passes. */
+function leading(sorted: readonly string[], test: (text: string) => boolean): number {
+  let [low, high] = [0, sorted.length];
+  while (low < high) {
+    const middle = (low + high) >> 1;
+    if (test(sorted[middle]!)) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}
+
+/** A wider range may have been loaded for another user's script. Its other keys must cost this script no steps. */
+function withPrefix(sorted: readonly string[], prefix: string): readonly string[] {
+  const start = leading(sorted, (key) => key < prefix);
+  const end = leading(sorted, (key) => key < prefix || key.startsWith(prefix));
+  return sorted.slice(start, end);
+}
+
+/** `prefixes` are sorted and disjoint. */
+function hasPrefixIn(prefixes: readonly string[], key: string): boolean {
+  const before = leading(prefixes, (prefix) => prefix <= key);
+  return before > 0 && key.startsWith(prefixes[before - 1]!);
+}
+
 export class View {
   /** The wall clock, ms. */
   readonly now: number;
@@ -96,7 +123,7 @@ export class View {
   #bytes = 0;
   /** The last listing, while no key and no right has changed. */
   #listed: { readonly prefix: string; readonly keys: readonly string[] } | undefined;
-  #rights: Rights | 'all' | 'none' = 'none';
+  #scope = scopeOf('none');
   readonly #mostGuesses: number;
   /** Keys whose values, or deadlines, were needed and not loaded; and questions without an answer. */
   readonly wanted = { values: new Set<string>(), deadlines: new Set<string>(), answers: new Set<string>() };
@@ -111,7 +138,7 @@ export class View {
 
   /** Begins with the next script, or what else runs for one client with these rights. Returns a mark for `undo`. */
   begin(rights: Rights | 'all' | 'none'): number {
-    this.#rights = rights;
+    this.#scope = scopeOf(rights);
     this.#listed = undefined;
     this.#saved.clear();
     return this.#undo.length;
@@ -203,16 +230,28 @@ export class View {
     return true;
   }
 
+  /** The keys that the client may read. */
+  get scope(): Scope {
+    return this.#scope;
+  }
+
+  /** The key that a cursor of SCAN stands for; undefined: no node knows the cursor. */
+  keyOfCursor(cursor: string): string | undefined {
+    const { name } = this.#scope;
+    const key = this.tools.cursors.get(name, cursor) ?? this.answer(['scan', name, cursor]);
+    return typeof key === 'string' ? key : undefined;
+  }
+
   /** The keys with a prefix that the client may see, sorted. */
   keys(prefix: string): readonly string[] {
     if (this.#listed?.prefix === prefix) owe(4 * this.#listed.keys.length);
-    else this.#listed = { prefix, keys: this.#keys(prefix).filter((key) => maySee(this.#rights, key)) };
+    else this.#listed = { prefix, keys: this.#keys(visible(this.#scope, prefix)) };
     return this.#listed.keys;
   }
 
   /** The number of keys that the client may see. */
   countKeys(): number {
-    if (this.#rights !== 'all') return this.keys('').length;
+    if (this.#scope.prefixes[0] !== '') return this.keys('').length;
     const { count } = this.#state;
     if (count === undefined && !this.#isCleared) throw new Missing('', 'count');
     owe(8 * this.#changed.size);
@@ -223,18 +262,27 @@ export class View {
     );
   }
 
-  #keys(prefix: string): readonly string[] {
-    const found = this.#isCleared ? [] : this.#loadedKeys(prefix).filter((key) => !this.#changed.has(key));
-    for (const [key, { value }] of this.#changed) if (value !== null && key.startsWith(prefix)) found.push(key);
-    owe(3 * found.length + 8 * this.#changed.size);
+  #keys(prefixes: readonly string[]): readonly string[] {
+    const found = this.#isCleared ? [] : this.#loadedKeys(prefixes).filter((key) => !this.#changed.has(key));
+    for (const [key, { value }] of this.#changed) if (value !== null && hasPrefixIn(prefixes, key)) found.push(key);
+    owe(3 * found.length + 8 * this.#changed.size + this.#scope.prefixes.length);
     return this.#changed.size > 0 ? found.sort() : found;
   }
 
-  #loadedKeys(prefix: string): readonly string[] {
-    const loaded = [...this.#state.ranges].find(([wider]) => prefix.startsWith(wider));
-    if (!loaded) throw new Missing(prefix, 'keys');
-    owe(loaded[1].length);
-    return loaded[1].filter((key) => key.startsWith(prefix));
+  #loadedKeys(prefixes: readonly string[]): readonly string[] {
+    const { ranges } = this.#state;
+    const rangeOf = (prefix: string) => {
+      if (ranges.has(prefix)) return ranges.get(prefix);
+      owe(ranges.size);
+      for (const [wider, keys] of ranges) if (prefix.startsWith(wider)) return withPrefix(keys, prefix);
+      return undefined;
+    };
+    const parts = prefixes.map(rangeOf);
+    const missing = prefixes.filter((_, i) => !parts[i]);
+    if (missing.length > 0) throw new Missing('', 'keys', missing);
+    const keys = ([] as string[]).concat(...(parts as (readonly string[])[]));
+    owe(keys.length);
+    return keys;
   }
 
   /** Deletes all keys. */
