@@ -235,3 +235,19 @@ describe('a running cluster', () => {
     cluster.assertHealthy();
   });
 });
+
+it("a certificate's user resumes its session at a node that did not know the user when the client connected", async () => {
+  const cluster = new SimCluster('late user', ['wasm']);
+  const node = cluster.node(1);
+  node.tls = { ...require, asksClients: false, certificate: ofNode(1) };
+  cluster.clientTls = client;
+  cluster.startAll();
+  await cluster.leader();
+  const early = cluster.client(node);
+  expect(await early.ask('SET a 1')).toBe('OK');
+  await admit(cluster, node, 'app');
+  const session = /\d+/.exec((await cluster.ask(node, 'SESSION'))!)![0];
+  expect(await early.ask(`SESSION ${session}`)).toBe('OK');
+  cluster.clientTls = { ...client, certificate: undefined };
+  expect(await cluster.ask(node, `SESSION ${session}`)).toMatch(/^ERR session /);
+});

@@ -248,7 +248,9 @@ export class Connections implements StoreSink {
     const identity = identityOf(socket, users);
     const client = newClient(++this.#lastClient, socket.remote, env.clock.monotonic(), speech, identity);
     connection.client = client;
-    this.#store.identify(connection.slot, () => users.sessionOwner(client.identity));
+    // A node that is behind may not have known the user of a certificate when the client connected.
+    const owner = () => users.sessionOwner(client.identity.isProved ? client.identity : identityOf(socket, users));
+    this.#store.identify(connection.slot, owner);
     this.#byClient.set(client, connection);
     connection.linger?.cancel();
     this.#bySlot[connection.slot] = connection;
