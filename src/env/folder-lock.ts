@@ -110,6 +110,9 @@ export async function lockFolder(
 }
 
 function isStill(file: string, fd: number): boolean {
+  // On Windows no process can remove or replace a file that is open exclusively. Also, some versions of libuv report
+  // the volume's number with 64 bits for a name and with 32 bits for an open file (libuv pull request 4698).
+  if (process.platform === 'win32') return true;
   const named = statSync(file, { bigint: true, throwIfNoEntry: false });
   const open = fstatSync(fd, { bigint: true });
   return named?.ino === open.ino && named.dev === open.dev;

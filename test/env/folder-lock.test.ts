@@ -322,6 +322,20 @@ describe('the lock on a folder', () => {
   });
 });
 
+it('locks a folder on Windows, where stat and fstat may differ in the number of the volume', async () => {
+  const code = `import fs from 'node:fs';
+    import { syncBuiltinESMExports } from 'node:module';
+    const { statSync, openSync } = fs;
+    Object.defineProperty(process, 'platform', { value: 'win32' });
+    fs.statSync = (...args) => ({ ...statSync(...args), dev: 0x1234_5678_9abc_def0n });
+    fs.openSync = (path, flags, mode) => openSync(path, typeof flags === 'number' ? flags & ~0x10000000 : flags, mode);
+    syncBuiltinESMExports();
+    const { lockFolder } = await import(process.argv[1]);
+    console.log(typeof (await lockFolder(process.argv[2]))?.release);`;
+  const args = ['--input-type=module', '-e', code, join(lockerProgram(), '../folder-lock.js'), newFolder()];
+  expect((await promisify(execFile)(process.execPath, args)).stdout).toBe('function\n');
+});
+
 describe('the lock of the first release', () => {
   it('excludes this program, and the other way round', async () => {
     const folder = newFolder();
