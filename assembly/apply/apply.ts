@@ -205,6 +205,11 @@ export function setOrigin(identity: u32, starts: u32, nonce: u32): void {
   store<u32>(APPLY_STATE, nonce, AP_ORIGIN + ORIGIN_STARTS + 4);
 }
 
+/** The node has restarted, and has loaded neither a snapshot nor an entry: its disk may hold any key. */
+export function isUnloaded(): bool {
+  return load<u32>(APPLY_STATE, AP_ORIGIN + ORIGIN_STARTS) > 1 && appliedIndex() == 0;
+}
+
 /** The address of the index of the last published checkpoint, and of the state hash after it, u64 each. */
 export function publishedCheckpoint(): usize {
   return APPLY_STATE + AP_PUBLISHED_CHECKPOINT;

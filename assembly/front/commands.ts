@@ -59,6 +59,7 @@ import { FLAG_NX, FLAG_TTL, FLAG_XX } from './operation';
 import { F_SCRATCH, F_SEQ, F_SEQ_FROM, F_SET_FLAGS, F_SET_OLD, F_SET_TTL, maxKey, maxValue } from './front';
 import { leaveGate, mustWait } from './gates';
 import { pad4 } from '../memory/memory';
+import { isUnloaded } from '../apply/apply';
 import { ERROR_DISK_FULL } from '../apply/errors';
 import { BEGIN, EXISTS, GET, MGET, PTTL, TTL } from '../apply/requests';
 import {
@@ -97,6 +98,7 @@ import {
   MSG_NO_SESSION,
   MSG_NO_TRANSACTION,
   MSG_NOT_IN_TRANSACTION,
+  MSG_NOT_LOADED,
   MSG_PONG,
   MSG_SEQ_COMMAND,
   MSG_SEQ_IN_TRANSACTION,
@@ -553,6 +555,7 @@ function staleRead(c: usize): u32 {
   if (tooLong(key, maxKey())) return keyError(c, key);
   if (inTransaction(c)) return errorWord(c, MSG_NOT_IN_TRANSACTION, option);
   if (!connIdle(c)) return CAUSE_IDLE;
+  if (isUnloaded()) return constant(c, MSG_NOT_LOADED);
   return answerStale(c, wordStart(key), wordLength(key));
 }
 

@@ -48,6 +48,7 @@ export const MSG_MAY_NOT_RUN: u32 = 61;
 export const MSG_MAY_NOT_USE_KEY: u32 = 62;
 export const MSG_RIGHTS_CHANGED: u32 = 63;
 export const MSG_MAY_NOT_LIST: u32 = 64;
+export const MSG_NOT_LOADED: u32 = 66;
 
 /** Codes of the commands, as in the table of src/protocol/commands.ts. */
 export const CMD_PING: u32 = 1;

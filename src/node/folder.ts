@@ -17,7 +17,7 @@ import { flagsToBeAt, graceMs, hostFlags, isHostName, NodeError, type NodeOption
 
 /** A restarted process waits this long for the previous one to release the lock on the data folder. */
 const lockedMs = 2 * graceMs;
-const lockedAgainMs = 50;
+const retryMs = 50;
 /** After a snapshot, this share of the log stays for followers that are a little behind. */
 const tailShare = 1 / 4;
 /** The log may have this many segments; a segment's size stays within `segmentSizes`, bytes. */
@@ -55,15 +55,36 @@ export async function openFolder(env: Env, options: NodeOptions, checksum: Crc32
   }
 }
 
-async function openWhenFree(env: Env, options: LogOptions): Promise<Log> {
+function openWhenFree(env: Env, options: LogOptions): Promise<Log> {
+  const isLocked = (error: unknown) => error instanceof LogError && error.code === 'locked';
+  return whenFree(env, lockedMs, () => openLog(options), isLocked);
+}
+
+/** Whether another process holds the lock on the folder. False if the folder cannot be locked at all. */
+export async function isInUse({ disk }: Env, dataDir: string): Promise<boolean> {
+  try {
+    const lock = await disk.lock(dataDir);
+    lock?.release();
+    return lock === undefined;
+  } catch {
+    return false;
+  }
+}
+
+/** Acquires something that the node's previous process may still hold: tries again for `maxMs` while it `isHeld`. */
+export async function whenFree<T>(
+  env: Env,
+  maxMs: number,
+  acquire: () => Promise<T>,
+  isHeld: (error: unknown) => boolean,
+): Promise<T> {
   const since = env.clock.monotonic();
   for (;;) {
     try {
-      return await openLog(options);
+      return await acquire();
     } catch (error) {
-      const isLocked = error instanceof LogError && error.code === 'locked';
-      if (!isLocked || env.clock.monotonic() - since > lockedMs) throw error;
-      await new Promise<void>((resolve) => void env.timers.after(lockedAgainMs, resolve));
+      if (!isHeld(error) || env.clock.monotonic() - since > maxMs) throw error;
+      await new Promise<void>((resolve) => void env.timers.after(retryMs, resolve));
     }
   }
 }

@@ -14,7 +14,7 @@ import { formatAddress, parseAddress } from '../protocol/address.js';
 import { ForgottenError } from '../raft/invariant.js';
 import { crc32c } from '../store/crc32c.js';
 import type { Store, StoreOptions } from '../store/store.js';
-import { checkFlags, openFolder, ownAddress } from './folder.js';
+import { checkFlags, isInUse, openFolder, ownAddress, whenFree } from './folder.js';
 import { heapBytes } from './health/capacity.js';
 import { Links } from './links.js';
 import { judgeCertificate } from './membership/certificates.js';
@@ -92,11 +92,23 @@ function checkPeers(options: NodeOptions): void {
     throw new NodeError(`--peers says that node ${options.id} is at ${own.address}, but --port is ${options.port}`);
 }
 
+/**
+ * How long a node waits for its port if another process has its data folder too, and so is its predecessor. `pm2 reload`
+ * signals that process 3 s after it has started the new one, and kills it 1.6 s later.
+ */
+const portWaitMs = 6_000;
+
 async function listen(env: Env, options: NodeOptions, accept: (socket: Socket) => void): Promise<Listener> {
+  const isTaken = (error: unknown) => error instanceof ListenError && error.code === 'taken';
+  const open = () => env.network.listen(options.host, options.port, accept);
   try {
-    return await env.network.listen(options.host, options.port, accept);
+    return await open().catch(async (error: unknown) => {
+      if (!isTaken(error)) throw error;
+      // A free folder gets one more attempt, because the predecessor may have ended just now.
+      return (await isInUse(env, options.dataDir)) ? whenFree(env, portWaitMs, open, isTaken) : open();
+    });
   } catch (error) {
-    if (error instanceof ListenError && error.code === 'taken')
+    if (isTaken(error))
       throw new NodeError(
         `port ${options.port} on ${options.host} is in use by another process; choose another with --port`,
       );

@@ -490,6 +490,8 @@ export const messages = {
   mayNotList:
     'ERR denied this user may not read all of these keys; list those of a prefix that it may read, such as KEYS app:',
   overloaded: 'ERR timeout this node has more to do than it can do in time; nothing was done, try again later',
+  notLoaded:
+    'ERR no-leader this node has restarted, and loads its data once a leader says what is committed; ask another node, or try again later',
 } as const;
 export type MessageName = keyof typeof messages;
 export const messageNames = Object.keys(messages) as MessageName[];

@@ -22,7 +22,7 @@ import type { Node } from '../node.js';
 /** How long a batch waits for a recent entry: longer than most elections take. */
 const patienceMs = 2_000;
 
-export type ReadBarrierHost = Pick<Node, 'options' | 'store' | 'consensus' | 'passingTime' | 'connections'>;
+export type ReadBarrierHost = Pick<Node, 'options' | 'store' | 'log' | 'consensus' | 'passingTime' | 'connections'>;
 
 interface Batch {
   readonly id: number;
@@ -109,9 +109,14 @@ export class ReadBarrier {
     else this.answer(batch.id, -1, undefined);
   }
 
-  /** With `--read stale` the node asks the leader only for the time, which stands still without a leader. */
+  /**
+   * With `--read stale` the node asks the leader only for the time, which stands still without a leader. But a restarted
+   * node that has loaded nothing yet needs a read index, or it would deny keys that are on its disk.
+   */
   #isStale({ wantsTime }: Batch, leader: NodeId): boolean {
-    return this.#host.options.read === 'stale' && (!wantsTime || leader === 0);
+    const { options, log } = this.#host;
+    if (options.read !== 'stale' || (this.#store.applied === 0 && log.vote.starts > 1)) return false;
+    return !wantsTime || leader === 0;
   }
 
   /**

@@ -43,6 +43,8 @@ export interface FrontParts {
   readonly reads: Reads;
   readonly entries: Entries;
   readonly transactions: TransactionRunner;
+  /** The node has restarted, and has loaded neither a snapshot nor an entry: its disk may hold any key. */
+  readonly isUnloaded: () => boolean;
   /** See `StoreOptions.now`. */
   readonly now: (() => number) | undefined;
 }
@@ -408,8 +410,8 @@ export class Front {
    */
   private stale(connection: Connection): boolean {
     if (connection.mode !== Mode.idle) return this.waitUntilIdle(connection);
-    const { reads, replies } = this.parts;
-    replies.send(connection, reads.stale(this.words[1]!));
+    const { reads, replies, texts, isUnloaded } = this.parts;
+    replies.send(connection, isUnloaded() ? texts.fixed.notLoaded : reads.stale(this.words[1]!));
     return true;
   }
 

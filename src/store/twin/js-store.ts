@@ -81,7 +81,8 @@ export class JsStore extends Front implements Store {
     const newest: View = { find: (key) => table.current(key), count: () => table.liveKeys(), time: () => table.time };
     const entries = new Entries(options, texts, replies, reads, newest);
     const transactions = new TransactionRunner(table, texts, limits);
-    super({ table, texts, limits, replies, reads, entries, transactions, now: options.now });
+    const isUnloaded = () => options.starts > 1 && this.applied === 0;
+    super({ table, texts, limits, replies, reads, entries, transactions, isUnloaded, now: options.now });
     this.applier = new Applier(table, texts, options, entries, this.heapLimitBytes);
   }
 
