@@ -7,10 +7,19 @@
  * so that a program that starts meanwhile finds them, and removes outputs without a source at the end.
  */
 import { spawn } from 'node:child_process';
-import { cpSync, existsSync, rmSync } from 'node:fs';
+import { cpSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { allBuilds, clearStamp, copiedFiles, filesUnder, hashInputs, outputsOf, writeStamp } from './stamp.mjs';
+import {
+  allBuilds,
+  clearStamp,
+  copiedFiles,
+  filesUnder,
+  hashInputs,
+  libraryModules,
+  outputsOf,
+  writeStamp,
+} from './stamp.mjs';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 
@@ -49,7 +58,26 @@ function removeOrphans() {
  * the program does not use, and npm would warn every user of its install script.
  */
 function copyPackages() {
-  for (const path of copiedFiles) cpSync(join(root, path), join(root, 'dist', path));
+  for (const [source, copy] of copiedFiles) cpSync(join(root, source), join(root, copy));
+}
+
+const tsc = (...flags) => run('tsc', 'node_modules/typescript/lib/tsc.js', '-p', '.', ...flags);
+
+/**
+ * Compiles the library a second time, into dist/cjs/, for a `require` that cannot load ES modules: that of Jest, and of
+ * Node.js before 20.19. `import.meta.url` becomes the URL of the ES module, so both find the same kernel and threads.
+ */
+async function compileCommonJs() {
+  const format = ['--module', 'commonjs', '--moduleResolution', 'bundler', '--verbatimModuleSyntax', 'false'];
+  await tsc(...format, '--noCheck', '--declaration', 'false', '--removeComments', '--outDir', 'dist/cjs');
+  writeFileSync(join(root, 'dist/cjs/package.json'), '{ "type": "commonjs" }\n');
+  for (const name of libraryModules(root)) {
+    const path = join(root, `dist/cjs/${name}.js`);
+    const original = JSON.stringify(`${name.replace(/[^/\\]+.?/g, '../')}${name}.js`);
+    const url = `new URL(${original}, require("node:url").pathToFileURL(__filename)).href`;
+    const code = readFileSync(path, 'utf8');
+    if (code.includes('import.meta.url')) writeFileSync(path, code.replaceAll('import.meta.url', url));
+  }
 }
 
 /** Runs a compiler for some of the builds, checks that it made its outputs, and notes that. */
@@ -77,7 +105,8 @@ const kernels = names.filter((name) => name !== 'program');
 await Promise.all([
   make(`the kernel (${kernels.join(', ')})`, kernels, () => run('the kernel', 'scripts/build-kernel.mjs', ...kernels)),
   make('TypeScript', program, async () => {
-    await run('tsc', 'node_modules/typescript/lib/tsc.js', '-p', '.');
+    await tsc();
+    await compileCommonJs();
     copyPackages();
     removeOrphans();
   }),

@@ -65,8 +65,8 @@ export function install(folder, isNeeded = needsAll) {
   // No dependency needs its install script, because the program does not use msgpackr's native addon.
   // Some packages for Redis name a newer Node.js than they need.
   const quietly = ['--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error', '--engine-strict=false'];
-  // npm may run this while it installs this folder into another one. Its settings there do not apply here.
-  const args = [...whatToInstall(folder, isNeeded), '--no-global', ...quietly];
+  // npm may run this while it packs this folder, or installs it into another one. Its settings there do not apply here.
+  const args = [...whatToInstall(folder, isNeeded), '--no-global', '--no-dry-run', ...quietly];
   const npm = process.env.npm_execpath;
   if (npm?.endsWith('.js')) run('installing dependencies', process.execPath, [npm, ...args], folder);
   else run('installing dependencies', 'npm', args, folder);

@@ -56,10 +56,24 @@ export function hashInputs(root, build) {
   );
 }
 
-/** The files of msgpackr that dist/ needs beside those of tsc: see scripts/build.mjs. */
-export const copiedFiles = ['LICENSE', 'package.json', 'index.js', 'pack.js', 'unpack.js', 'iterators.js'].map(
-  (name) => `node_modules/msgpackr/${name}`,
-);
+/** The files of msgpackr that dist/ needs beside those of tsc, as source and copy: see scripts/build.mjs. */
+export const copiedFiles = [
+  ...['LICENSE', 'package.json', 'index.js', 'pack.js', 'unpack.js', 'iterators.js'].map((name) => [
+    name,
+    'dist',
+    name,
+  ]),
+  ['dist/index.js', 'dist/cjs', 'pack.js'],
+].map(([from, folder, to]) => [`node_modules/msgpackr/${from}`, `${folder}/node_modules/msgpackr/${to}`]);
+
+/** The modules of src/, by their paths from there without the ending. */
+const modulesOf = (root) =>
+  filesUnder(root, 'src')
+    .filter((path) => path.endsWith('.ts') && !path.endsWith('.d.ts'))
+    .map((path) => path.slice('src/'.length, -'.ts'.length));
+
+/** The modules that exist as CommonJS too: all but the programs, which no export of the package leads to. */
+export const libraryModules = (root) => modulesOf(root).filter((name) => !/^(cli|bench|sim.run)\b/.test(name));
 
 /** The files that a build makes, whether or not they exist. */
 export function outputsOf(root, build) {
@@ -67,11 +81,12 @@ export function outputsOf(root, build) {
     const { outFile, textFile } = targetsOf(root)[build];
     return [outFile, textFile];
   }
-  const compiled = filesUnder(root, 'src')
-    .filter((path) => path.endsWith('.ts') && !path.endsWith('.d.ts'))
-    .map((path) => path.slice('src/'.length, -'.ts'.length))
-    .flatMap((name) => [`dist/${name}.js`, `dist/${name}.d.ts`]);
-  return [...compiled, ...copiedFiles.map((path) => `dist/${path}`)];
+  return [
+    ...modulesOf(root).flatMap((name) => [`dist/${name}.js`, `dist/${name}.d.ts`]),
+    ...libraryModules(root).map((name) => `dist/cjs/${name}.js`),
+    'dist/cjs/package.json',
+    ...copiedFiles.map(([, copy]) => copy),
+  ];
 }
 
 /** Whether the last build finished, and neither its sources nor its outputs have changed since. */

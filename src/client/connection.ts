@@ -3,6 +3,7 @@
  * order. This class does not know the commands and does not reconnect.
  */
 import type { Duplex } from 'node:stream';
+import { setImmediate } from 'node:timers';
 import { type Address, formatAddress } from './address.js';
 import { LineSplitter } from './lines.js';
 import { type Login, loginFor } from './login.js';

@@ -9,6 +9,7 @@
  * client asks the silent node on a second connection how long that is. A node that is frozen does not answer there, and
  * one of an earlier version does not tell it.
  */
+import { setImmediate } from 'node:timers';
 import type { Address } from './address.js';
 import { ask, type Connection, longestTimerMs } from './connection.js';
 
@@ -48,7 +49,10 @@ export function watchSilence({ connection, isWaiting, giveUp }: Watched, chosenM
     if ((silentChecks - 1) * checkMs >= limitMs) giveUp(`no answer within ${limitMs} ms`);
   };
   // Check only after the event loop has delivered what has arrived.
-  return setInterval(() => setImmediate(check), checkMs).unref();
+  const timer = setInterval(() => setImmediate(check), checkMs);
+  // Under jsdom a timer is a number, and there is no global setImmediate.
+  timer.unref?.();
+  return timer;
 }
 
 /** Asks a node for its request time-out, in milliseconds; 0 if it does not tell. */

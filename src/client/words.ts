@@ -1,6 +1,7 @@
 /**
  * Encodes commands and parses replies of the line protocol (docs/protocol.md). Keys and values are bytes (strings.ts).
  */
+import { isUint8Array } from 'node:util/types';
 import { decodeList, decodePage, decodeString, encodeBytes, type Page } from './strings.js';
 
 /** Bytes, or a string that stands for its UTF-8. */
@@ -20,7 +21,8 @@ export function encodeLine(words: readonly Word[]): Buffer {
   for (const word of words) {
     if (parts.length > 0) parts.push(blank);
     if (typeof word === 'string') parts.push(Buffer.from(encodeString(word)));
-    else if (word instanceof Uint8Array) parts.push(encodeBytes(word));
+    // Not `instanceof`: under jsdom and Jest the global Uint8Array is another class than the one that Buffer extends.
+    else if (isUint8Array(word)) parts.push(encodeBytes(word));
     else throw new TypeError(`a key or value is a string or a Uint8Array, not ${kindOf(word)}`);
   }
   parts.push(lineEnd);

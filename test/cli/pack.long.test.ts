@@ -1,6 +1,6 @@
 /** What a user gets: the package, installed in each way that npm offers, and `npm start` on a new clone. */
 import { execFile, execFileSync, spawn, spawnSync } from 'node:child_process';
-import { cpSync, existsSync, mkdirSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
@@ -94,7 +94,7 @@ function makeRepository(): string {
 
 async function makeTarball(): Promise<string> {
   const there = folder();
-  const packed = JSON.parse(await npm(root, 'pack', '--json', '--pack-destination', there)) as {
+  const packed = JSON.parse(await npm(makeClone(), 'pack', '--json', '--pack-destination', there)) as {
     filename: string;
     files: { path: string }[];
   }[];
@@ -104,12 +104,22 @@ async function makeTarball(): Promise<string> {
   expect(
     paths.filter(
       (path) =>
-        !/^(dist\/|build\/release\.wasm$|scripts\/(distributed|node-version)\.mjs$|README\.md$|LICENSE$|package\.json$)/.test(
+        !/^(dist\/|docs\/|ARCHITECTURE\.md$|build\/release\.wasm$|scripts\/(distributed|node-version)\.mjs$|README\.md$|LICENSE$|package\.json$)/.test(
           path,
         ),
     ),
   ).toEqual([]);
   return join(there, packed[0]!.filename);
+}
+
+/** The links in the pages of an installed package that lead to no file. */
+function brokenLinks(installed: string): string[] {
+  const docs = readdirSync(join(installed, 'docs')).map((name) => join('docs', name));
+  return ['README.md', 'ARCHITECTURE.md', ...docs].flatMap((page) =>
+    [...readFileSync(join(installed, page), 'utf8').matchAll(/\]\(([^)#:]+)(?:#[^)]*)?\)/g)]
+      .map(([, path]) => join(dirname(page), path!))
+      .filter((path) => !existsSync(join(installed, path))),
+  );
 }
 
 /** A program in TypeScript that uses the exports of the package. */
@@ -140,7 +150,7 @@ function typeErrors(there: string, compiler: string, types: readonly string[]): 
 
 describe('the package', () => {
   it.each([
-    ['tarball', makeTarball, [[], ['node']]],
+    ['tarball of a fresh clone', makeTarball, [[], ['node']]],
     ['git repository', makeRepository, [[], ['node']]],
     // npm only links a folder. So a program that lists the types of Node.js has to install them itself.
     ['folder of a fresh clone', makeClone, [[]]],
@@ -152,6 +162,7 @@ describe('the package', () => {
     expect(said).not.toContain('msgpackr');
     expect(existsSync(join(there, 'node_modules/typescript'))).toBe(false);
     expect(existsSync(join(there, 'node_modules/msgpackr-extract'))).toBe(false);
+    expect(brokenLinks(join(there, 'node_modules/distributed'))).toEqual([]);
 
     const port = await freePort();
     const node = run(join(there, 'node_modules/.bin/distributed'), ['--port', `${port}`], there);
@@ -170,6 +181,10 @@ describe('the package', () => {
     expect(
       execFileSync(process.execPath, ['--input-type=module', '-e', program], { cwd: there, encoding: 'utf8' }),
     ).toBe('b\n');
+    // The CommonJS build, as Jest and older versions of Node.js load it.
+    const common = `require('distributed/sim');
+      require('distributed').startNode({ dataDir: 'embedded', port: 0, log() {} }).then((node) => node.stop());`;
+    execFileSync(process.execPath, ['--no-experimental-require-module', '-e', common], { cwd: there });
     const redis = new RespConnection(port);
     redis.send(request('EVAL', "for i = 1, 3e5 do end return 'on a thread'", '0'));
     expect(await redis.reply()).toContain('on a thread');

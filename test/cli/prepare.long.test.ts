@@ -2,7 +2,7 @@
  * scripts/prepare.mjs on a small project of its own, with the real lock, stamps, npm and tsc, and a kernel build that
  * only writes files.
  */
-import { spawn } from 'node:child_process';
+import { execFile, spawn } from 'node:child_process';
 import {
   appendFileSync,
   copyFileSync,
@@ -16,6 +16,7 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { removeFolder, temporaryFolder, until } from '../support/cluster.js';
 import { expectSpeed } from '../support/speed.js';
@@ -283,6 +284,16 @@ describe('prepare', () => {
     expect((await prepare(folder)).text).toMatch(/^prepare: installing dependencies\n/);
     expect(['commander', 'assemblyscript', 'vitest', 'vite'].map(has)).toEqual([true, true, true, true]);
     expect(readFileSync(join(folder, 'package-lock.json'), 'utf8')).toBe(lockfile);
+  });
+
+  it('installs and builds for npm pack, also in a dry run, which npm passes on to its scripts', async () => {
+    const folder = project();
+    keepPackages(folder, ['commander', 'typescript', ...ofMsgpackr]);
+    rmSync(join(folder, 'node_modules'));
+    // Into an existing folder it installs what the lockfile lists, which is little here.
+    mkdirSync(join(folder, 'node_modules'));
+    const { stdout } = await promisify(execFile)('npm', ['pack', '--dry-run', '--json'], { cwd: folder });
+    expect(stdout).toContain('"dist/cli/main.js"');
   });
 
   it('installs nothing if npm itself has just installed this folder without the compilers', async () => {
