@@ -41,7 +41,7 @@ export {
 export { sweep } from './table/sweep';
 
 // ---- readers on other threads
-export { allowReaders, stopReaders } from './table/readers';
+export { allowReaders, awaitsFirstEntry, stopReaders } from './table/readers';
 export { D_ENTRIES, D_MORE, D_REVISION, D_THREAD, DESK_KEYS, DESK_RESULTS, DESK_SIZE, newDesk } from './reader/desk';
 export { AGAIN, NO_VALUE, read, READ, READ_TOO_LARGE, readRange } from './reader/read';
 

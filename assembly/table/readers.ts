@@ -56,6 +56,11 @@ export function allowReaders(): void {
   returnReaders();
 }
 
+/** Whether the state has never been published, and no snapshot is being loaded. Any thread may ask. */
+export function awaitsFirstEntry(): bool {
+  return atomic.load<u32>(READERS_STATE, RS_EPOCH) == 1 && atomic.load<u32>(READERS_STATE, RS_RETURN) == 1;
+}
+
 /** Ends all reading, because the whole state is about to be replaced. */
 export function stopReaders(): void {
   const epoch = load<u32>(READERS_STATE, RS_EPOCH);

@@ -6,7 +6,7 @@
  * (src/node/users/local-admin.ts).
  */
 import { createHmac, randomBytes } from 'node:crypto';
-import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
+import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { Writable } from 'node:stream';
@@ -15,16 +15,25 @@ import { type Address, defaultAddress, isLoopback, isWildcard, parseAddress } fr
 import { type Login, useLogin } from '../client/login.js';
 import { knowTls, type TlsOptions } from '../client/tls.js';
 import { ADMIN_FILE, type AdminFile, adminProof, LOCAL_USER } from '../protocol/local-admin.js';
-import { flag } from './flag.js';
+import { flag, option } from './flag.js';
 import { usualDataDir } from './folders.js';
 import { CliError } from './report.js';
+import * as values from './values.js';
 
-/** Gives each of these commands the flag `--user`. `isLocal`: they may be the administrator of this machine. */
+const dataDirHelp = 'data folder of a node on this machine, or of `up`: finds the node, and needs no log-in';
+
+/**
+ * Gives each of these commands the flag `--user`. `isLocal`: they may be the administrator of this machine, and get
+ * `--data-dir` too.
+ */
 export function addLogin(commands: readonly Command[], isLocal: boolean): void {
   for (const command of commands) {
     command.addOption(flag('--user <name>', 'log in as this user; the password is asked for'));
+    // Not `flag`: DISTRIBUTED_DATA_DIR adds a place to the usual ones, and this flag replaces them.
+    if (isLocal) command.addOption(option('--data-dir <folder>', dataDirHelp, values.folder));
     command.hook('preAction', async (_, { opts }) => {
-      const { user } = opts.call(command) as { readonly user?: string };
+      const { user, dataDir } = opts.call(command) as { readonly user?: string; readonly dataDir?: string };
+      if (dataDir !== undefined) chooseFolder(dataDir);
       await logInAs(user, isLocal);
     });
   }
@@ -90,14 +99,29 @@ export function logInToOwn(dataDir: string): void {
   useLogin(localLogin);
 }
 
+/** The folder of `--data-dir`. No other folder counts then, because its nodes may belong to another cluster. */
+export let chosenFolder: string | undefined;
+
+function chooseFolder(dataDir: string): void {
+  chosenFolder = dataDir;
+  if (localNodes().length > 0) return;
+  throw new CliError(
+    `no node runs on ${dataDir}, or this user may not read its file '${ADMIN_FILE}'; pass the --data-dir of a running node`,
+  );
+}
+
 /** Folders of nodes, and those below the usual places for them. */
 function nodeFolders(): string[] {
-  const places = [process.env.DISTRIBUTED_DATA_DIR, folderOfUp, usualDataDir, join(usualDataDir, 'up')];
-  return places.flatMap((place) => {
-    if (!place || !existsSync(place)) return [];
-    const nodes = readdirSync(place).filter((name) => name.startsWith('node-'));
-    return [place, ...nodes.map((name) => join(place, name))];
-  });
+  const usual = [process.env.DISTRIBUTED_DATA_DIR, folderOfUp, usualDataDir, join(usualDataDir, 'up')];
+  return (chosenFolder ? [chosenFolder] : usual).flatMap((place) => (place ? [place, ...nodesBelow(place)] : []));
+}
+
+function nodesBelow(place: string): string[] {
+  try {
+    return readdirSync(place).flatMap((name) => (name.startsWith('node-') ? join(place, name) : []));
+  } catch {
+    return [];
+  }
 }
 
 function readAdmin(folder: string): (AdminFile & { readonly writtenMs: number })[] {

@@ -13,15 +13,15 @@ import type { BenchClusterOptions } from '../bench/cluster.js';
 import type { BenchStoreOptions } from '../bench/store.js';
 import { benchOperations } from '../bench/workload.js';
 import { type Address, formatAddress, isLoopback, isWildcard, parseAddress, withoutLogin } from '../client/address.js';
+import { connectionLimit } from '../env/descriptors.js';
+import { memoryOfProcess } from '../env/memory.js';
 import { defaultNodeOptions, type LogLevel, type NodeOptions, type PeerAddress, readModes } from '../node/options.js';
 import { type ClusterRequest, MOST_LIMIT_BYTES } from '../protocol/cluster.js';
 import { helpAsCalled, noteCluster, usualNodes } from './call.js';
 import { addCert } from './cert.js';
 import { commandOf } from './completion.js';
-import { connectionLimit } from './descriptors.js';
 import { flag, option } from './flag.js';
-import { localNodes, logInToOwn } from './login.js';
-import { memoryOfProcess } from './memory.js';
+import { chosenFolder, localNodes, logInToOwn } from './login.js';
 import { CliError, logLevels, tell } from './report.js';
 import { addClientTls, type NodeTlsFlags, nodeTlsFlags, tlsOfNode } from './tls.js';
 import { addUser } from './user-commands.js';
@@ -315,7 +315,7 @@ function nodeOptions(flags: NodeFlags) {
     masterName: flags.masterName,
     memoryLimitBytes: flags.memoryLimit,
     snapshotLogBytes: flags.snapshotLogBytes,
-    ...connectionLimit(),
+    ...connectionLimit(defaultNodeOptions.maxConnections),
     memoryBytes: Math.floor(memoryOfProcess() / flags.memoryShares),
     logLevel: flags.logLevel,
     tls,
@@ -403,7 +403,7 @@ function defaultAddresses(): readonly Address[] {
  */
 function administrationAddresses(): readonly Address[] {
   const local = localNodes();
-  if (!process.env.DISTRIBUTED_PEERS) return local.length > 0 ? local : usualNodes;
+  if (chosenFolder || !process.env.DISTRIBUTED_PEERS) return local.length > 0 ? local : usualNodes;
   const usual = defaultAddresses();
   const isNew = ({ host, port }: Address) => !usual.some((one) => one.host === host && one.port === port);
   return [...usual, ...local.filter(isNew)];

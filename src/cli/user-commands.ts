@@ -7,8 +7,8 @@ import { CliError, table } from './report.js';
 import * as values from './values.js';
 
 const userHelp = `
-On the machine of a node, these commands need no log-in if they may read its data folder. Elsewhere,
-pass --user with an administrator.
+On the machine of a node, these commands need no log-in if they may read its data folder
+(--data-dir, if it is not in ./data). Elsewhere, pass --user with an administrator.
 
 Examples:
   distributed user add app --keys app: --read shared:

@@ -12,9 +12,11 @@
 import { createHmac, randomBytes } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { MessageChannel, type MessagePort, Worker } from 'node:worker_threads';
 import { parseAddress } from '../client/address.js';
-import { Client, ServerError } from '../client/client.js';
+import { Client, ConnectionLost, ServerError } from '../client/client.js';
+import { packageFile } from '../env/package-files.js';
 import type { SharedKernel } from '../kernel/kernel.js';
 import { type LogLevel, NodeError } from '../node/options.js';
 import { ADMIN_FILE, type AdminFile, adminProof, LOCAL_USER } from '../protocol/local-admin.js';
@@ -42,7 +44,8 @@ process.on('worker', (worker: Worker) => {
 /** Starts a node. Resolves when it serves clients; rejects with the reason why it cannot. */
 export async function startNode(options: EmbeddedOptions): Promise<EmbeddedNode> {
   checkEach(options);
-  const node = new EmbeddedNode(checkedOptions(options), options.log);
+  const { log = printLog, ...others } = options;
+  const node = new EmbeddedNode(checkedOptions(others, log), log);
   await node.ready;
   return node;
 }
@@ -52,9 +55,25 @@ const printLog = (level: LogLevel, text: string): void => {
     process.stderr.write(`distributed: ${text.replace(/(?<!\s)\s*\n\s*/g, ' ')}\n`);
 };
 
+/** Makes a function that also stands for a promise. */
+const withPromise = <Call extends object>(call: Call, promise: Promise<void>): Call & Promise<void> =>
+  Object.assign(
+    call,
+    ...(['then', 'catch', 'finally'] as const).map((name) => ({ [name]: promise[name].bind(promise) })),
+  );
+
+/** Whether a read that failed with this error may succeed once the node has a leader. */
+const isTransient = (error: unknown): boolean =>
+  error instanceof ConnectionLost ||
+  (error instanceof ServerError && ['no-leader', 'timeout', 'lost', 'stopping'].includes(error.code));
+
 export class EmbeddedNode {
-  /** Resolves when the node serves clients for the first time. */
-  readonly ready: Promise<void>;
+  /**
+   * `ready()` resolves when the node has a leader and its readers see every write that was acknowledged before the call.
+   * It waits as long as that takes, and rejects if the node stops. Without a call, `ready` is a promise that resolves
+   * when the node accepts clients for the first time.
+   */
+  readonly ready: (() => Promise<void>) & Promise<void>;
   /** Resolves with the reason when the node has stopped by itself. */
   readonly failed: Promise<Error>;
   readonly #thread: Worker;
@@ -73,7 +92,7 @@ export class EmbeddedNode {
   constructor(workerData: ThreadOptions, log = printLog) {
     this.#dataDir = workerData.dataDir;
     // A worker inherits the flags of its process, and with --input-type it refuses to begin with a file.
-    this.#thread = new Worker(`import(${JSON.stringify(new URL('./thread.js', import.meta.url))})`, {
+    this.#thread = new Worker(`import(${JSON.stringify(packageFile('dist/embed/thread.js'))})`, {
       eval: true,
       workerData,
       // As in the command line's own process, few but larger collections of young objects.
@@ -92,7 +111,7 @@ export class EmbeddedNode {
     this.failed = new Promise((resolve) => {
       fail = resolve;
     });
-    this.ready = new Promise((resolve, reject) => {
+    const started = new Promise<void>((resolve, reject) => {
       const end = (reason: Error): void => {
         reject(reason);
         if (this.#stopping) return;
@@ -112,7 +131,8 @@ export class EmbeddedNode {
       });
     });
     // Callers without interest in the end of the node need not handle it.
-    this.ready.catch(() => {});
+    started.catch(() => {});
+    this.ready = withPromise(() => started.then(() => this.#catchUp()), started);
   }
 
   /** host:port at which other programs reach the node. */
@@ -130,7 +150,7 @@ export class EmbeddedNode {
 
   /**
    * What a thread needs to read the node's data: `new Reader(handle)`. Send it to a worker with `workerData` or
-   * `postMessage`. Each reader needs a handle of its own.
+   * `postMessage`. Each reader needs a handle of its own. In the first 5 s of a node this waits until the node has data.
    */
   async reader(): Promise<ReaderHandle> {
     this.#checkRunning();
@@ -158,6 +178,19 @@ export class EmbeddedNode {
       // A connection that was lost must not fail the next call too.
       if (!(error instanceof ServerError) && this.#asker === asker) this.#asker = undefined;
       throw error;
+    }
+  }
+
+  /** The node answers a linearizable read only when it has applied all that was committed before. */
+  async #catchUp(): Promise<void> {
+    for (; ; await sleep(20)) {
+      this.#checkRunning();
+      try {
+        // With `read: 'stale'` a new node answers before it has any data.
+        if ((await this.revision()) > 0) return;
+      } catch (error) {
+        if (!isTransient(error)) throw error;
+      }
     }
   }
 

@@ -4,11 +4,15 @@
  * the flags.
  */
 import { isIPv6 } from 'node:net';
+import { hostname } from 'node:os';
 import { resolve } from 'node:path';
 import { inspect } from 'node:util';
-import { isLoopback, parseAddress } from '../client/address.js';
-import { defaultNodeOptions, type LogLevel, readModes } from '../node/options.js';
+import { isLoopback, isWildcard, parseAddress } from '../client/address.js';
+import { connectionLimit } from '../env/descriptors.js';
+import { memoryOfProcess } from '../env/memory.js';
+import { defaultNodeOptions, type LogLevel, type NodeLog, readModes } from '../node/options.js';
 import { policyOf, type TlsMode, tlsModes } from '../node/tls.js';
+import { MOST_LIMIT_BYTES } from '../protocol/cluster.js';
 import { isMasterName, masterNameForm } from '../protocol/sentinel.js';
 import type { PlainOptions, ThreadOptions } from './messages.js';
 
@@ -115,7 +119,10 @@ const checks: Readonly<Record<string, Check>> = {
 };
 
 /** Returns all options of the node. Throws TypeError for one that is unknown, missing or wrong. */
-export function checkedOptions({ log: _, insecure = false, tls, ...given }: EmbeddedOptions): ThreadOptions {
+export function checkedOptions(
+  { insecure = false, tls, ...given }: Omit<EmbeddedOptions, 'log'>,
+  log: NodeLog,
+): ThreadOptions {
   // An option that is undefined is one that is not there.
   const chosen = Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined));
   const options = { ...defaultNodeOptions, ...(chosen as typeof given) };
@@ -131,7 +138,24 @@ export function checkedOptions({ log: _, insecure = false, tls, ...given }: Embe
     );
   if (peers && join) throw new TypeError('peers begin a cluster, join enters one; pass one of them');
   const policy = policyOf(mode, !isLoopback(host) && !insecure);
-  return { ...options, dataDir: resolve(dataDir), tls: tls && { files: files as EmbeddedTls, policy } };
+  return {
+    ...(isWildcard(host) && { publicHost: hostname() }),
+    ...options,
+    ...resourceLimits(options, log),
+    dataDir: resolve(dataDir),
+    tls: tls && { files: files as EmbeddedTls, policy },
+  };
+}
+
+/** Lowers the limits to what the store, the machine or container, and the system allow, as the command line does. */
+function resourceLimits({ memoryLimitBytes, memoryBytes, maxConnections }: PlainOptions, log: NodeLog) {
+  if (memoryLimitBytes > MOST_LIMIT_BYTES)
+    log('warn', `memoryLimitBytes is lowered from ${memoryLimitBytes} to its maximum, ${MOST_LIMIT_BYTES} (3GiB)`);
+  return {
+    memoryLimitBytes: Math.min(memoryLimitBytes, MOST_LIMIT_BYTES),
+    memoryBytes: Math.min(memoryBytes ?? Number.POSITIVE_INFINITY, memoryOfProcess()),
+    ...connectionLimit(maxConnections),
+  };
 }
 
 /** Checks each option by itself. */

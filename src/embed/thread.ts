@@ -15,6 +15,10 @@ import { PortStream } from './port-stream.js';
 const { tls, ...options } = workerData as ThreadOptions;
 const tell = (message: FromNode): void => parentPort!.postMessage(message);
 
+/** For this long after its start, a node without data holds back the handles of readers: it may be about to get some. */
+const startupMs = 5_000;
+let startupEnd = 0;
+
 let store: WasmStore | undefined;
 let desks: Desks | undefined;
 let node: RunningNode | undefined;
@@ -27,6 +31,7 @@ async function serve(): Promise<Error> {
     node = await startNode(env, { ...options, ...(options.store === 'wasm' && { makeStore: shareStore }), log });
     let reason = await Promise.race([node.failed, node.settled]);
     if (reason === undefined) {
+      startupEnd = performance.now() + startupMs;
       tell({ type: 'ready', address: node.listens, kernel: store?.shared });
       reason = await node.failed;
     }
@@ -41,6 +46,12 @@ function shareStore(storeOptions: StoreOptions): Store {
   store.allowReaders();
   desks = new Desks(store);
   return store;
+}
+
+/** A program may read right after `startNode`. It waits for the first election here, where no thread is blocked. */
+function giveDesk(request: number): void {
+  if (store?.applied === 0 && performance.now() < startupEnd) setTimeout(giveDesk, 5, request).unref();
+  else tell({ type: 'desk', request, desk: desks?.give() ?? 0 });
 }
 
 function endReaders(): void {
@@ -61,7 +72,7 @@ function end(reason: string | undefined): void {
 
 parentPort!.on('message', (message: ToNode) => {
   if (message.type === 'stop') void stop();
-  else if (message.type === 'desk') tell({ type: 'desk', request: message.request, desk: desks?.give() ?? 0 });
+  else if (message.type === 'desk') giveDesk(message.request);
   else if (message.type === 'gone') desks?.takeBack(message.thread);
   else {
     const stream = new PortStream(message.port, { allowHalfOpen: true });

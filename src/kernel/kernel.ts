@@ -23,6 +23,7 @@
  * were written. The memory is released when the kernel is garbage-collected.
  */
 import { readFileSync } from 'node:fs';
+import { packageFile } from '../env/package-files.js';
 import { KernelError } from './failures.js';
 import { type WasmMemory, wasm } from './wasm.js';
 
@@ -80,7 +81,7 @@ const modules = new Map<string, object>();
 function compiled(build: string): object {
   let module = modules.get(build);
   if (module === undefined) {
-    module = new wasm.Module(readFileSync(new URL(`../../build/${build}.wasm`, import.meta.url)));
+    module = new wasm.Module(readFileSync(packageFile(`build/${build}.wasm`)));
     modules.set(build, module);
   }
   return module;

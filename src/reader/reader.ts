@@ -9,6 +9,7 @@
  * back. What a reader sees is committed, but the node may lag behind its cluster: `atLeast` waits for a revision.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { isUint8Array } from 'node:util/types';
 import { markAsUntransferable, threadId } from 'node:worker_threads';
 import { attachKernel, type Kernel, type SharedKernel } from '../kernel/kernel.js';
 
@@ -19,7 +20,7 @@ export interface ReaderHandle {
   readonly desk: number;
 }
 
-/** The node has no state to read: it is loading a snapshot, or has stopped. */
+/** The node has no state to read: it has had no leader since its start, is loading a snapshot, or has stopped. */
 export class NotReadyError extends Error {
   override readonly name = 'NotReadyError';
 }
@@ -37,7 +38,10 @@ export interface ReaderPage {
 }
 
 export interface ReaderOptions {
-  /** How long a read waits while the node loads a snapshot, ms. The default is 5,000. */
+  /**
+   * How long a read blocks its thread while the node has no state to read, ms. Without this option a read waits 5,000 ms
+   * for a snapshot that is being loaded, and does not wait for a leader.
+   */
   readonly timeoutMs?: number;
 }
 
@@ -55,11 +59,15 @@ const mostEntries = 2 ** 20;
 /** What `read` returns (assembly/reader/read.ts). */
 const Outcome = { read: 0, again: 1, tooLarge: 2 } as const;
 
+const defaultTimeoutMs = 5_000;
+const noData =
+  'the node has no data yet, because no leader has told it what is committed; start a majority of its cluster, and await node.ready()';
+
 export class Reader {
   readonly #kernel: Kernel;
   readonly #read: (desk: number, count: number) => number;
   readonly #desk: number;
-  readonly #timeoutMs: number;
+  readonly #timeoutMs: number | undefined;
   readonly #bytes: Buffer;
   readonly #words: DataView;
   readonly #keys: number;
@@ -75,7 +83,7 @@ export class Reader {
   readonly #sleep = new Int32Array(new SharedArrayBuffer(4));
   #isOpen = true;
 
-  constructor(handle: ReaderHandle, { timeoutMs = 5_000 }: ReaderOptions = {}) {
+  constructor(handle: ReaderHandle, { timeoutMs }: ReaderOptions = {}) {
     if (typeof handle?.desk !== 'number') throw new TypeError('a reader needs a handle from node.reader()');
     const { kernel, desk } = handle;
     this.#kernel = attachKernel(kernel, desk);
@@ -168,13 +176,15 @@ export class Reader {
    * Waits until the node has published `revision`, so that the reads after it see every write up to there. Rejects with
    * NotReadyError if that takes longer than `timeoutMs`.
    */
-  async atLeast(revision: number, timeoutMs = this.#timeoutMs): Promise<void> {
+  async atLeast(revision: number, timeoutMs = this.#timeoutMs ?? defaultTimeoutMs): Promise<void> {
     if (typeof revision !== 'number')
       throw new TypeError(`atLeast takes a number, such as that of await node.revision(), not ${String(revision)}`);
     const until = performance.now() + timeoutMs;
     while (this.#published() < revision) {
-      if (performance.now() >= until)
-        throw new NotReadyError(`the node has not reached revision ${revision} within ${timeoutMs} ms`);
+      if (performance.now() >= until) {
+        const reason = this.#awaitsLeader ? `: ${noData}` : '';
+        throw new NotReadyError(`the node has not reached revision ${revision} within ${timeoutMs} ms${reason}`);
+      }
       await sleep(1);
     }
   }
@@ -185,6 +195,10 @@ export class Reader {
     if (this.#read(this.#desk, 0) === Outcome.read) return this.revision;
     this.#checkRunning();
     return 0;
+  }
+
+  get #awaitsLeader(): boolean {
+    return this.#kernel.exports.awaitsFirstEntry!() === 1;
   }
 
   #checkRunning(): void {
@@ -198,7 +212,7 @@ export class Reader {
 
   /** Writes a key to the desk. Returns the end. */
   #put(key: Bytes, at: number): number {
-    if (typeof key !== 'string' && !(key instanceof Uint8Array))
+    if (typeof key !== 'string' && !isUint8Array(key))
       throw new TypeError(`a key is a string or bytes, not ${String(key)}`);
     this.#checkOpen();
     const start = at + 4;
@@ -243,14 +257,18 @@ export class Reader {
   }
 
   #runLater(count: number, read: (desk: number, count: number) => number): number {
-    const until = performance.now() + this.#timeoutMs;
+    // Decided once: at the end of its first snapshot the node looks for a moment as if it awaited a leader.
+    const timeoutMs = this.#timeoutMs ?? (this.#awaitsLeader ? 0 : defaultTimeoutMs);
+    const until = performance.now() + timeoutMs;
     for (;;) {
+      // Asked before the read, because the first publication may come between the two.
+      const awaitsLeader = this.#awaitsLeader;
       const outcome = read(this.#desk, count);
       if (outcome !== Outcome.again) return outcome;
       this.#checkRunning();
       if (performance.now() >= until)
         throw new NotReadyError(
-          `for ${this.#timeoutMs} ms there was no state to read, because the node loads a snapshot`,
+          awaitsLeader ? noData : `for ${timeoutMs} ms there was no state to read, because the node loads a snapshot`,
         );
       Atomics.wait(this.#sleep, 0, 0, 1);
     }

@@ -36,7 +36,8 @@
  * tests the product itself (`npm run sim`).
  */
 /// <reference types="node" preserve="true" />
-import type { NodeOptions } from '../node/options.js';
+import { packageFile } from '../env/package-files.js';
+import { defaultNodeOptions, type NodeOptions } from '../node/options.js';
 import { SimCluster, type StoreKind } from './cluster.js';
 
 export { SimClient } from './client.js';
@@ -51,9 +52,7 @@ export interface SimulateOptions {
   readonly seed?: number | string;
   /** The number of members. Default: 3. */
   readonly nodes?: number;
-  /**
-   * The store: the WebAssembly kernel (`wasm`) or the same in TypeScript (`js`), which starts faster. Default: `js`.
-   */
+  /** Default: `wasm`, as in production. The store in TypeScript (`js`) starts faster, but has fewer commands. */
   readonly store?: StoreKind;
   /** Options of all nodes that differ from the defaults. */
   readonly options?: Partial<NodeOptions>;
@@ -77,7 +76,9 @@ export async function simulate(
   options: SimulateOptions,
   program: (cluster: SimCluster) => Promise<void>,
 ): Promise<Simulated> {
-  const { seed = 1, nodes = 3, store = 'js', limitMs = 3_600_000, log } = options;
+  const { seed = 1, nodes = 3, store = defaultNodeOptions.store, limitMs = 3_600_000, log } = options;
+  // Throws in a bundle. Otherwise every node would fail, and the program would see only broken connections.
+  if (store === 'wasm') packageFile('build/release.wasm');
   const stores = Array.from({ length: nodes }, () => store);
   const cluster = new SimCluster(seed, stores, { segmentBytes: 65_536, ...options.options });
   if (log) cluster.onLine = (node, level, text) => log(cluster.now, node.id, level, text);

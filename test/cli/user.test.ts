@@ -178,6 +178,22 @@ it.each([
   expect(list).toMatchObject({ code: 0, stderr: '', stdout: expect.stringContaining('default') });
 });
 
+it('are found by --data-dir, which takes precedence over the environment', async () => {
+  const dataDir = ['--data-dir', cluster.nodes[0]!.directory];
+  const env = { DISTRIBUTED_DATA_DIR: at('ca.pem'), DISTRIBUTED_PEERS: `1=${second}` };
+  for (const command of [['user', 'list'], ['cluster', 'status'], ['status']])
+    await until(`${command.join(' ')} succeeds`, 30_000, async () => {
+      const { code, stderr } = await runProgram([...command, ...dataDir], { env });
+      expect(stderr).not.toMatch(/unknown option|log in first|TLS/);
+      return code === 0;
+    });
+  // A mistyped folder must not lead to the nodes of another cluster.
+  expect(await here(['user', 'list', '--data-dir', at('nowhere')])).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining(`no node runs on ${at('nowhere')}`),
+  });
+});
+
 it('are found by the data folder also after a certificate was exchanged', async () => {
   for (const kind of ['pem', 'key']) renameSync(at(`node-1.${kind}`), at(`old-1.${kind}`));
   expect(await runProgram(['cert', 'node', '1', '127.0.0.1', '--dir', folder])).toMatchObject({ code: 0 });

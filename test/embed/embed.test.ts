@@ -183,7 +183,7 @@ describe('an embedded node', () => {
 
   test('starts in a program that is given on the command line', async () => {
     const code = `import { startNode } from 'distributed';
-      await (await startNode({ dataDir: process.argv[1], port: 0 })).stop();
+      await (await startNode({ dataDir: process.argv[1], port: 0, memoryLimitBytes: 2 ** 20 })).stop();
       console.log('stopped');`;
     const args = ['--input-type=module', '-e', code, newFolder()];
     expect(await promisify(execFile)(process.execPath, args, { cwd: root })).toEqual({
@@ -227,7 +227,8 @@ test('the example in docs/embedding.md runs as it is, and prints the rate of eac
   mkdirSync(join(folder, 'node_modules'));
   symlinkSync(root, join(folder, 'node_modules/distributed'));
   const { stdout, stderr } = await promisify(execFile)(process.execPath, ['app.mjs'], { cwd: folder });
-  expect(stderr).toBe('');
+  // A small machine gets one warning.
+  expect(stderr).toMatch(/^(distributed: the memory limit of the new cluster is .*\n)?$/);
   expect(stdout).toMatch(/^(\d+ reads a second\n){2}$/);
 });
 

@@ -70,6 +70,15 @@ it('a run is the same for the same seed, and another one for another seed', asyn
   expect(other.traceHash).not.toBe(one.traceHash);
 });
 
+it('the nodes have the commands of production, such as those of a lock', async () => {
+  await simulate({}, async (cluster) => {
+    const client = cluster.client(cluster.node(1));
+    expect(await client.ask('SET lock mine NX PX 30000')).toBe('OK');
+    expect(await client.ask('EXPIRE lock 60')).toBe('(integer) 1');
+    expect(await client.ask('DELEX lock IFEQ mine')).toBe('(integer) 1');
+  });
+});
+
 it('the simulation reports what the application does wrong', async () => {
   const wrong = simulate({ seed: 1 }, async (cluster) => {
     await cluster.ask(cluster.node(1), 'SET a 1');

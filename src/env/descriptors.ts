@@ -1,14 +1,18 @@
 /** Limits the number of clients of a node, so that it always has file descriptors for its own files. */
 import { readFileSync } from 'node:fs';
-import { defaultNodeOptions, type NodeOptions } from '../node/options.js';
 
 /** Descriptors that a node reserves for its log, its peers, and the clients that it refuses because it is busy. */
 const ownDescriptors = 64;
 
-/** The default limit; or a lower one, with its reason, if the system allows this process fewer descriptors. */
-export function connectionLimit(limits = readLimits()): Pick<NodeOptions, 'maxConnections' | 'maxFiles'> {
+interface ConnectionLimit {
+  readonly maxConnections: number;
+  /** The system's limit of open files, if it has lowered `maxConnections`. */
+  readonly maxFiles?: number;
+}
+
+/** The given limit; or a lower one, with its reason, if the system allows this process fewer descriptors. */
+export function connectionLimit(maxConnections: number, limits = readLimits()): ConnectionLimit {
   const soft = Number(/^Max open files\s+(\d+)/m.exec(limits)?.[1] ?? Number.POSITIVE_INFINITY);
-  const { maxConnections } = defaultNodeOptions;
   if (soft - ownDescriptors >= maxConnections) return { maxConnections };
   return { maxConnections: Math.max(1, soft - ownDescriptors), maxFiles: soft };
 }

@@ -1,0 +1,13 @@
+/** Finds the files that the package loads at run time. A bundler does not follow these, and leaves them behind. */
+import { existsSync } from 'node:fs';
+
+/** The URL of a file, by its path from the root of the package. Throws if this code was moved out of the package. */
+export function packageFile(path: string): URL {
+  // In a bundle this is the URL of the bundle, or undefined if the bundle is CommonJS.
+  const own: string | undefined = import.meta.url;
+  const url = /\/env\/package-files\.[jt]s\b/.test(own ?? '') ? new URL(path, new URL('../..', own)) : undefined;
+  if (url && existsSync(url)) return url;
+  throw new Error(
+    `cannot find ${path} of the package 'distributed', which does not run from a bundle: keep it external (esbuild: --external:distributed), and install it beside the bundle`,
+  );
+}
