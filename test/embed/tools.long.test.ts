@@ -44,7 +44,7 @@ it.each(['es', 'cjs'] as const)('a bundle (%s) says to keep the package external
 
 /**
  * A `require` like that of Jest. It knows only CommonJS and these conditions of `exports`. Modules run in a context
- * with its own Uint8Array. Without other `globals` it is like jsdom's: no setImmediate, and timers that are numbers.
+ * that is like that of jsdom unless `globals` add to it: another Uint8Array, no setImmediate, and numbers as timers.
  */
 function requireOfJest(globals = {}): (name: string) => unknown {
   const { exports } = JSON.parse(read('package.json')) as { exports: Record<string, Record<string, string>> };
@@ -91,7 +91,7 @@ describe('Jest', () => {
   });
 
   it('runs a simulated cluster', async () => {
-    const require = requireOfJest({ setImmediate, TextDecoder, TextEncoder });
+    const require = requireOfJest({ setImmediate, TextDecoder, TextEncoder, Uint8Array });
     const { simulate } = require('distributed/sim') as typeof import('../../dist/sim/sim.js');
     await simulate({}, async (cluster) => expect(await cluster.ask(cluster.node(1), 'SET a 1')).toBe('OK'));
   });
