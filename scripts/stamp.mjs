@@ -58,13 +58,10 @@ export function hashInputs(root, build) {
 
 /** The files of msgpackr that dist/ needs beside those of tsc, as source and copy: see scripts/build.mjs. */
 export const copiedFiles = [
-  ...['LICENSE', 'package.json', 'index.js', 'pack.js', 'unpack.js', 'iterators.js'].map((name) => [
-    name,
-    'dist',
-    name,
-  ]),
-  ['dist/index.js', 'dist/cjs', 'pack.js'],
-].map(([from, folder, to]) => [`node_modules/msgpackr/${from}`, `${folder}/node_modules/msgpackr/${to}`]);
+  ...['LICENSE', 'package.json', 'index.js', 'pack.js', 'unpack.js', 'iterators.js'].map((name) => [name, name]),
+  // `require` looks for dist/node.cjs. The original of that name would load the native addon, and this build does not.
+  ['dist/index.js', 'dist/node.cjs'],
+].map(([source, copy]) => [`node_modules/msgpackr/${source}`, `dist/node_modules/msgpackr/${copy}`]);
 
 /** The modules of src/, by their paths from there without the ending. */
 const modulesOf = (root) =>
