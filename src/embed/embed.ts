@@ -69,9 +69,9 @@ const isTransient = (error: unknown): boolean =>
 
 export class EmbeddedNode {
   /**
-   * `ready()` resolves when the node has a leader and its readers see every write that was acknowledged before the call.
-   * It waits as long as that takes, and rejects if the node stops. Without a call, `ready` is a promise that resolves
-   * when the node accepts clients for the first time.
+   * `ready()` resolves when the node has a leader and its readers see every write that was acknowledged before the
+   * call. It waits as long as that takes, and rejects if the node stops. Without a call, `ready` is a promise that
+   * resolves when the node accepts clients for the first time.
    */
   readonly ready: (() => Promise<void>) & Promise<void>;
   /** Resolves with the reason when the node has stopped by itself. */
@@ -150,7 +150,7 @@ export class EmbeddedNode {
 
   /**
    * What a thread needs to read the node's data: `new Reader(handle)`. Send it to a worker with `workerData` or
-   * `postMessage`. Each reader needs a handle of its own. In the first 5 s of a node this waits until the node has data.
+   * `postMessage`. Each reader needs a handle of its own. In the node's first 5 s this waits until it has data.
    */
   async reader(): Promise<ReaderHandle> {
     this.#checkRunning();

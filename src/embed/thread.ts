@@ -15,7 +15,7 @@ import { PortStream } from './port-stream.js';
 const { tls, ...options } = workerData as ThreadOptions;
 const tell = (message: FromNode): void => parentPort!.postMessage(message);
 
-/** For this long after its start, a node without data holds back the handles of readers: it may be about to get some. */
+/** For this long after its start, a node without data holds back the handles of readers. */
 const startupMs = 5_000;
 let startupEnd = 0;
 

@@ -93,8 +93,8 @@ function checkPeers(options: NodeOptions): void {
 }
 
 /**
- * How long a node waits for its port if another process has its data folder too, and so is its predecessor. `pm2 reload`
- * signals that process 3 s after it has started the new one, and kills it 1.6 s later.
+ * How long a node waits for its port if another process has its data folder too, and so is its predecessor.
+ * `pm2 reload` signals that process 3 s after it has started the new one, and kills it 1.6 s later.
  */
 const portWaitMs = 6_000;
 

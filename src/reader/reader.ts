@@ -39,8 +39,8 @@ export interface ReaderPage {
 
 export interface ReaderOptions {
   /**
-   * How long a read blocks its thread while the node has no state to read, ms. Without this option a read waits 5,000 ms
-   * for a snapshot that is being loaded, and does not wait for a leader.
+   * How long a read blocks its thread while the node has no state to read, ms. Without this option a read waits
+   * 5,000 ms for a snapshot that is being loaded, and does not wait for a leader.
    */
   readonly timeoutMs?: number;
 }

@@ -110,8 +110,8 @@ export class ReadBarrier {
   }
 
   /**
-   * With `--read stale` the node asks the leader only for the time, which stands still without a leader. But a restarted
-   * node that has loaded nothing yet needs a read index, or it would deny keys that are on its disk.
+   * With `--read stale` the node asks the leader only for the time, which stands still without a leader. But a
+   * restarted node that has loaded nothing yet needs a read index, or it would deny keys that are on its disk.
    */
   #isStale({ wantsTime }: Batch, leader: NodeId): boolean {
     const { options, log } = this.#host;
