@@ -1,4 +1,5 @@
 /** Users as an operator meets them: the commands, on a real cluster with TLS. */
+import { X509Certificate } from 'node:crypto';
 import { copyFileSync, mkdirSync, readFileSync, renameSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
@@ -197,8 +198,12 @@ it('are found by --data-dir, which takes precedence over the environment', async
 it('are found by the data folder also after a certificate was exchanged', async () => {
   for (const kind of ['pem', 'key']) renameSync(at(`node-1.${kind}`), at(`old-1.${kind}`));
   expect(await runProgram(['cert', 'node', '1', '127.0.0.1', '--dir', folder])).toMatchObject({ code: 0 });
-  const list = async () => (await here(['user', 'list', '--at', first])).code === 0;
-  await until('the folder names the new certificate', 20_000, list);
+  const { fingerprint256 } = new X509Certificate(readFileSync(at('node-1.pem')));
+  const file = join(cluster.nodes[0]!.directory, 'administrator');
+  await until('the folder names the new certificate', 20_000, () =>
+    readFileSync(file, 'utf8').includes(fingerprint256),
+  );
+  expect(await here(['user', 'list', '--at', first])).toMatchObject({ code: 0 });
 });
 
 it('are changed and removed with a word on the nodes that have not confirmed', async () => {
