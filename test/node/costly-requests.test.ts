@@ -107,3 +107,12 @@ it('messages keep their order while their patterns are matched over several loop
   expect((await heard).map((message) => /(\d+)\W*$/.exec(message!)![1])).toEqual(times(6, String));
   for (const client of [idle, subscriber]) client.close();
 });
+
+it('PSUBSCRIBE refuses more than 1 MiB of patterns with sets, and keeps long patterns uncompiled', async () => {
+  const patterns = (count: number) => times(count, (i) => `${i}${'[a]'.repeat(5_000)}`).join(' ');
+  expect((await replies(`PSUBSCRIBE ${patterns(500)}`))[0]).toMatch(/^ERR the patterns with \[ .* several commands$/);
+  const subscriber = connect();
+  await subscriber.ask(`PSUBSCRIBE ${patterns(1)}`);
+  expect(await replies(`PUBLISH 0${a(5_000)} m`, `PUBLISH 0${a(4_999)}b m`)).toEqual(['(integer) 1', '(integer) 0']);
+  subscriber.close();
+});

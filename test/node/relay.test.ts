@@ -176,3 +176,14 @@ it('below version 6 a message travels by itself, as older programs expect, and n
   await cluster.sleep(100);
   expect(listener.texts()).toEqual(['a', 'b']);
 });
+
+it("a script's message that is too long for a link stays on its node, and harms no link or later message", async () => {
+  const { cluster, one, three, publish } = await started('too long');
+  const listener = await listen(cluster, three, 'SUBSCRIBE news');
+  const script = (bytes: number) => `redis.call('publish','other',string.rep('a',${bytes}));`;
+  const publisher = cluster.client(one, 'resp');
+  for (const source of [script(9_000_000), script(400_000) + script(8_300_000)])
+    expect(await publisher.ask(`EVAL ${source}return(1) 0`)).toBe('(integer) 1');
+  expect(await publish(one, 'later')).toEqual(['(integer) 1']);
+  expect([listener.closed, listener.texts()]).toEqual([false, ['later']]);
+});

@@ -12,6 +12,14 @@ const workPerIteration = 2_000_000;
 /** The work of sending a message to one subscriber. */
 const workPerSubscriber = 2_000;
 
+/** A compiled set takes some 100 bytes. So a longer pattern is kept as text, and compiled for each match. */
+const maxCompiledBytes = 64;
+/** Sets are slow to compile, and one command compiles its patterns without a pause. */
+const maxSetPatternBytes = 1024 ** 2;
+const tooManySets = new Failure(
+  `ERR the patterns with [ of one command may have ${maxSetPatternBytes} bytes in all; subscribe in several commands`,
+);
+
 export class Matcher implements Meter {
   readonly #timers: Pick<Timers, 'defer'>;
   #work = 0;
@@ -69,7 +77,7 @@ export type Count = number | Promise<number>;
 /** The patterns to which clients of this node have subscribed. */
 export class Patterns {
   readonly #matcher: Matcher;
-  readonly #globs = new Map<string, Glob>();
+  readonly #globs = new Map<string, Glob | string>();
   /** The last call of `inOrder`, while it is unfinished. */
   #last: Promise<unknown> | undefined;
 
@@ -79,13 +87,15 @@ export class Patterns {
 
   /** Adds all of these patterns, or none if one is refused. */
   add(patterns: readonly string[]): Failure | undefined {
-    const globs: Glob[] = [];
+    const setBytes = patterns.reduce((sum, pattern) => sum + (pattern.includes('[') ? pattern.length : 0), 0);
+    if (setBytes > maxSetPatternBytes) return tooManySets;
+    const globs: (Glob | string)[] = [];
     for (const pattern of patterns) {
       const glob = globOf(pattern);
       if (glob instanceof Failure) return glob;
-      globs.push(glob);
+      globs.push(pattern.length > maxCompiledBytes ? pattern : glob);
     }
-    for (const glob of globs) this.#globs.set(glob.pattern, glob);
+    for (const [i, glob] of globs.entries()) this.#globs.set(patterns[i]!, glob);
     return undefined;
   }
 
@@ -96,7 +106,8 @@ export class Patterns {
   /** Calls `each` with every pattern that matches a channel, and adds the subscribers that it counts to `initial`. */
   sum(channel: string, initial: number, each: (pattern: string) => number): Count {
     let sum = initial;
-    const done = this.#matcher.each([...this.#globs.values()], (glob) => {
+    const done = this.#matcher.each([...this.#globs.values()], (kept) => {
+      const glob = typeof kept === 'string' ? (globOf(kept, this.#matcher) as Glob) : kept;
       const count = glob.matches(channel, this.#matcher) ? each(glob.pattern) : 0;
       this.#matcher.spend(count * workPerSubscriber);
       sum += count;

@@ -15,6 +15,7 @@
  */
 import type { RespValue } from '../../protocol/resp-client.js';
 import type { NodeId } from '../../raft/types.js';
+import { MAX_QUESTION_BYTES } from '../../transport/types.js';
 import { leaseClock } from '../time/lease-clock.js';
 import type { Count } from './matcher.js';
 import type { Peers, PeersHost } from './peers.js';
@@ -25,7 +26,7 @@ const firstVersion = 6;
 export const maxBacklogBytes = 16 * 1024 ** 2;
 /** What a message counts in a backlog beside its channel and text. */
 const overheadBytes = 256;
-/** A batch ends with the message that reaches this size, so it has at most 2,048 messages. */
+/** The largest batch, unless it has only one message. So a batch has at most 2,048 messages. */
 const batchBytes = 512 * 1024;
 
 const sizeOf = ({ channel, text }: Message): number => overheadBytes + channel.length + text.length;
@@ -76,10 +77,11 @@ class Backlog {
     const first = this.#first;
     const age = (at: number | undefined): string => String(at === undefined ? -1 : Math.floor(now - at));
     const words = ['messages', this.stream, String(first), age(this.#droppedAt)];
-    for (let i = 0, bytes = 0; i < this.#entries.size && bytes < batchBytes; i++) {
+    for (let i = 0, bytes = 0; i < this.#entries.size; i++) {
       const { message, at } = this.#entries.get(first + i)!;
-      words.push(message.kind, message.channel, message.text, age(at));
       bytes += sizeOf(message);
+      if (i > 0 && bytes > batchBytes) break;
+      words.push(message.kind, message.channel, message.text, age(at));
     }
     return { first, words };
   }
@@ -140,6 +142,8 @@ export class Relay {
   /** Resolves with the number of subscribers on each member that has answered within the request time-out. */
   async send(message: Message): Promise<readonly number[]> {
     const { env, options, roster } = this.#host;
+    // Only a script can make such a message. A peer would close the link each time that it was sent.
+    if (sizeOf(message) > MAX_QUESTION_BYTES) return [];
     const at = env.clock.monotonic();
     const entries: Entry[] = [];
     const counts: Promise<number>[] = [];
