@@ -24,7 +24,9 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   log: ['kernel', 'env'],
   store: ['kernel', 'env', 'protocol'],
   transport: ['kernel', 'env', 'protocol', 'log'],
-  node: ['protocol', 'transport', 'raft', 'log', 'store', 'kernel', 'env'],
+  lua: [],
+  redis: ['lua', 'node', 'protocol', 'transport', 'raft', 'store', 'env'],
+  node: ['redis', 'protocol', 'transport', 'raft', 'log', 'store', 'kernel', 'env'],
   client: ['protocol'],
   reader: ['kernel'],
   embed: ['reader', 'client', 'node', 'protocol', 'store', 'kernel', 'env'],
@@ -71,7 +73,8 @@ describe('imports', () => {
 describe('a folder', () => {
   /** The main file, where it has another name than the folder. */
   const mains: Readonly<Record<string, string>> = {
-    node: 'node',
+    lua: 'compiler',
+    redis: 'requests',
     protocol: 'commands',
     bench: 'bench',
     cli: 'main',
@@ -93,7 +96,7 @@ describe('the checkers of the simulation', () => {
 });
 
 describe('the deterministic parts', () => {
-  const parts = ['raft', 'log', 'store', 'protocol', 'transport', 'node'];
+  const parts = ['raft', 'log', 'store', 'protocol', 'transport', 'node', 'redis', 'lua'];
   const files = sources.filter((path) => parts.includes(folderOf(path)));
 
   it('import no module of Node.js', () => {

@@ -20,7 +20,7 @@
  *
  * Invariants: a connection that waits has CAUSE_GATE and is in the list of one gate, linked by C_NEXT. The connection
  * that a gate has admitted has its number in C_GATE. The node's own clients never wait: they stand in queues of their
- * own, and take turns with other nodes (src/node/redis/turns.ts).
+ * own, and take turns with other nodes (src/redis/turns.ts).
  */
 import { C_GATE, C_NEXT, C_SINCE, conn, connClear, connFlags, connRetire, connSet, connSlot, connTxn } from './conn';
 import { connWake, IS_CLOSED, IS_LISTED, IS_OWN } from './conn';

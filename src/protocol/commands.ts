@@ -283,7 +283,7 @@ export const commands: readonly Command[] = rows.map((row, at) => {
 const afterSeq = commands.filter(({ takesSequence }) => takesSequence).map(({ name }) => name);
 /** A command of RESP, as `COMMAND INFO` describes it. */
 export interface RedisCommand {
-  /** Number in the kernel. 0: the node answers the command (src/node/redis/), not the kernel. */
+  /** Number in the kernel. 0: the node answers the command (src/redis/), not the kernel. */
   readonly code: number;
   readonly name: string;
   /** Words with the name; negative: at least so many. */

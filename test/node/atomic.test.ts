@@ -1,6 +1,6 @@
 /** Work on a View, on a node whose answers the test decides. */
 import { expect, it } from 'vitest';
-import { Atomic, type AtomicTools, type Work } from '../../src/node/redis/scripts/atomic.js';
+import { Atomic, type AtomicTools, type Work } from '../../src/redis/scripts/atomic.js';
 
 const get: Work = { keys: ['k'], run: (view) => ({ reply: view.get('k'), messages: [], steps: 0 }) };
 

@@ -1,9 +1,9 @@
 /** Glob patterns: what they match, and that the work is linear. */
 import { expect, it } from 'vitest';
-import { type Glob, globOf } from '../../src/node/redis/glob.js';
-import { Matcher } from '../../src/node/redis/matcher.js';
-import { Failure } from '../../src/node/redis/reply.js';
-import { bytesIn } from '../../src/node/redis/scripts/bytes.js';
+import { type Glob, globOf } from '../../src/redis/glob.js';
+import { Matcher } from '../../src/redis/matcher.js';
+import { Failure } from '../../src/redis/reply.js';
+import { bytesIn } from '../../src/redis/scripts/bytes.js';
 import { SeededRandom } from '../../src/sim/random.js';
 
 const compiled = (pattern: string) => globOf(pattern) as Glob;

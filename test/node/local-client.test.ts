@@ -1,7 +1,7 @@
 /** The node's own client. */
 import { expect, it } from 'vitest';
-import { LocalClient } from '../../src/node/redis/local-client.js';
 import { Failure } from '../../src/protocol/resp-client.js';
+import { LocalClient } from '../../src/redis/local-client.js';
 
 it('takes a COMMIT without a known outcome for a failure', async () => {
   const client = new LocalClient({ defer: (run) => run() }, 'line');

@@ -1,10 +1,10 @@
 /** Lua 5.1 as scripts of Redis use it. The recorded cases of test/redis/cases/lua.txt hold more of it. */
 import { describe, expect, it } from 'vitest';
-import { Budget } from '../../src/node/lua/budget.js';
-import { compile } from '../../src/node/lua/compiler.js';
-import { addLibraries } from '../../src/node/lua/library.js';
-import { Machine } from '../../src/node/lua/machine.js';
-import { LuaError, ScriptEnd, showNumber, type Value } from '../../src/node/lua/values.js';
+import { Budget } from '../../src/lua/budget.js';
+import { compile } from '../../src/lua/compiler.js';
+import { addLibraries } from '../../src/lua/library.js';
+import { Machine } from '../../src/lua/machine.js';
+import { LuaError, ScriptEnd, showNumber, type Value } from '../../src/lua/values.js';
 
 function run(source: string): Value[] {
   const machine = new Machine(new Budget(5_000_000));

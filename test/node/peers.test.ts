@@ -1,11 +1,11 @@
 /** Questions between members, around the restart of one of them. */
 import { expect, it } from 'vitest';
 import { realRandom } from '../../src/env/real-time.js';
-import { newClient } from '../../src/node/redis/clients.js';
-import { Matcher } from '../../src/node/redis/matcher.js';
-import { Peers, type PeersHost } from '../../src/node/redis/peers.js';
-import { PubSub, type PubSubHost } from '../../src/node/redis/pubsub.js';
+import { Peers, type PeersHost } from '../../src/node/peers/peer-requests.js';
 import { stranger } from '../../src/node/users/users.js';
+import { newClient } from '../../src/redis/clients.js';
+import { Matcher } from '../../src/redis/matcher.js';
+import { PubSub, type PubSubHost } from '../../src/redis/pubsub.js';
 import { SimCluster } from '../../src/sim/cluster.js';
 import type { Answer, Question } from '../../src/transport/types.js';
 

@@ -2,9 +2,9 @@
 import { expect, it } from 'vitest';
 import type { Socket } from '../../src/env/env.js';
 import type { Node } from '../../src/node/node.js';
-import { keys } from '../../src/node/redis/listing.js';
-import { Procedures } from '../../src/node/redis/procedures.js';
-import { Failure } from '../../src/node/redis/reply.js';
+import { keys } from '../../src/redis/listing.js';
+import { Procedures } from '../../src/redis/procedures.js';
+import { Failure } from '../../src/redis/reply.js';
 
 /** Answers each line that the node's own client sends with the next of these. */
 function procedures(answers: string[]): Procedures {

@@ -1,7 +1,7 @@
 /** The queue in front of the threads for scripts. */
 import { expect, it } from 'vitest';
-import type { Failure } from '../../src/node/redis/reply.js';
-import { Lane } from '../../src/node/redis/scripts/lane.js';
+import type { Failure } from '../../src/redis/reply.js';
+import { Lane } from '../../src/redis/scripts/lane.js';
 import { simThreads } from '../../src/sim/threads.js';
 import { World } from '../../src/sim/world.js';
 

@@ -1,17 +1,17 @@
 /** What one script makes of its keys, and what its values become as a reply. */
 import { createRequire } from 'node:module';
 import { describe, expect, it } from 'vitest';
-import { Cursors } from '../../src/node/redis/cursors.js';
-import { Recent } from '../../src/node/redis/recent.js';
-import { Atomic, type AtomicTools } from '../../src/node/redis/scripts/atomic.js';
-import { View } from '../../src/node/redis/scripts/view.js';
 import type { RespValue } from '../../src/protocol/resp-client.js';
+import { Cursors } from '../../src/redis/cursors.js';
+import { Recent } from '../../src/redis/recent.js';
+import { Atomic, type AtomicTools } from '../../src/redis/scripts/atomic.js';
+import { View } from '../../src/redis/scripts/view.js';
 
 // Node.js loads these itself. Under Vitest an import is undefined if the stack overflows while it is read.
 const built = createRequire(new URL('../../dist/node/', import.meta.url));
-const { Budget } = built('./lua/budget.js') as typeof import('../../src/node/lua/budget.js');
-const { encode } = built('./redis/reply.js') as typeof import('../../src/node/redis/reply.js');
-const { runScript } = built('./redis/scripts/run.js') as typeof import('../../src/node/redis/scripts/run.js');
+const { Budget } = built('./lua/budget.js') as typeof import('../../src/lua/budget.js');
+const { encode } = built('./redis/reply.js') as typeof import('../../src/redis/reply.js');
+const { runScript } = built('./redis/scripts/run.js') as typeof import('../../src/redis/scripts/run.js');
 
 const budget = () => new Budget(5_000_000, { depth: 1_000, mayGoOn: () => true });
 

@@ -1,6 +1,6 @@
 /** Turns to write, on a follower whose leader grants them at once. */
 import { expect, it } from 'vitest';
-import { Turns, type TurnsHost } from '../../src/node/redis/turns.js';
+import { Turns, type TurnsHost } from '../../src/redis/turns.js';
 import { World } from '../../src/sim/world.js';
 
 it('writes and scripts wait for a sole turn, but not for a thread that outlasts it', async () => {

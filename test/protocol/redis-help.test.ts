@@ -1,11 +1,11 @@
 /** What the recorded replies of `COMMAND DOCS` in test/redis/cases do not hold. */
 import { expect, it } from 'vitest';
-import { docsOf, helpOf } from '../../src/node/redis/docs.js';
-import { tables } from '../../src/node/redis/help.js';
-import { encode } from '../../src/node/redis/reply.js';
 import { redisCommands } from '../../src/protocol/commands.js';
 import { redisHelp } from '../../src/protocol/redis-help.js';
 import { argumentsIn } from '../../src/protocol/redis-usage.js';
+import { docsOf, helpOf } from '../../src/redis/docs.js';
+import { tables } from '../../src/redis/help.js';
+import { encode } from '../../src/redis/reply.js';
 import { readCases } from '../redis/fixtures.js';
 import { elementsOf, withoutSentences } from '../redis/replies.js';
 

@@ -2,10 +2,10 @@
  * The commands that scripts call reply as the same commands do on a connection: every recorded case, as far as it goes.
  */
 import { expect, it } from 'vitest';
-import { Cursors } from '../../src/node/redis/cursors.js';
-import { encode, Failure } from '../../src/node/redis/reply.js';
-import { callCommand } from '../../src/node/redis/scripts/commands.js';
-import { View } from '../../src/node/redis/scripts/view.js';
+import { Cursors } from '../../src/redis/cursors.js';
+import { encode, Failure } from '../../src/redis/reply.js';
+import { callCommand } from '../../src/redis/scripts/commands.js';
+import { View } from '../../src/redis/scripts/view.js';
 import { type Case, fixtureFiles, isRight, listed, readCases, titleOf, wordsOf } from './fixtures.js';
 
 /** The answers of a cluster in which no node knows any cursor. */

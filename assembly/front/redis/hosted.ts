@@ -1,5 +1,5 @@
 /**
- * Commands between MULTI and EXEC that the host answers (src/node/redis/multi.ts). The host also checks each of them
+ * Commands between MULTI and EXEC that the host answers (src/redis/multi.ts). The host also checks each of them
  * when it is queued: it gets the command with the word MULTI before it, and says whether it refuses it (`spoilExec`).
  *
  * No step does what such a command does. So that its place among the others counts, the host then carries out EXEC as a

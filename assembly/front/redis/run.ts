@@ -6,7 +6,7 @@
  * for which it must wait. In the second case nothing has changed, and the request will be split again later.
  *
  * What programs send all day is carried out here. Commands about connections and the node have no code: the host
- * answers them (src/node/redis/), alone and in order.
+ * answers them (src/redis/), alone and in order.
  */
 import { isNumber, numberIn } from '../arguments';
 import {

@@ -14,11 +14,11 @@ import { equalBytes } from '../../log/bytes.js';
 import { isLoopback, parseAddress } from '../../protocol/address.js';
 import type { Raft } from '../../raft/raft.js';
 import type { NodeId } from '../../raft/types.js';
+import type { KeptScripts } from '../../redis/scripts/kept.js';
+import { sha1 } from '../../redis/scripts/sha1.js';
 import type { Config } from '../../store/config.js';
 import type { Node } from '../node.js';
 import { flagsToListenAt } from '../options.js';
-import type { KeptScripts } from '../redis/scripts/kept.js';
-import { sha1 } from '../redis/scripts/sha1.js';
 import { findUser, formatUsers, newUser, type UserList, withUser } from '../users/record.js';
 import { applyRules } from '../users/rules.js';
 import {

@@ -2,8 +2,8 @@
 import { type ClusterRequest, encodeRequest } from '../../protocol/cluster.js';
 import type { RespValue } from '../../protocol/resp-client.js';
 import type { NodeId } from '../../raft/types.js';
+import { Failure } from '../../redis/reply.js';
 import type { Node } from '../node.js';
-import { Failure } from '../redis/reply.js';
 import type { Users } from './users.js';
 
 /** How long a node looks for a leader that answers. */

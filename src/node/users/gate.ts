@@ -12,8 +12,8 @@ import { ClusterFormatError, type ClusterRequest, type Login, parseRequest } fro
 import { LOCAL_USER } from '../../protocol/local-admin.js';
 import { categories } from '../../protocol/needs.js';
 import type { Rights } from '../../protocol/rights.js';
+import { localRemote } from '../../redis/local-client.js';
 import type { Node } from '../node.js';
-import { localRemote } from '../redis/local-client.js';
 import { askLeader } from './administer.js';
 import { loginMs } from './logins.js';
 import { type Identity, stranger, type Users } from './users.js';

@@ -1,0 +1,137 @@
+/**
+ * The commands of RESP that the node answers, not the kernel: those about connections, the node and the cluster, and
+ * some that read, compute and write (procedures.ts). The kernel has checked name and number of words against the
+ * command table, and holds the connection until the answer is there. So these commands are answered in order, one at a
+ * time, and may be slow. Only PUBLISH commands that follow each other come together.
+ */
+import type { Node } from '../node/node.js';
+import { stranger } from '../node/users/users.js';
+import { auth } from './acl.js';
+import { type Client, hello, isSubscriber } from './clients.js';
+import { role } from './discovery.js';
+import { helpOf } from './docs.js';
+import { command, subcommands, tables } from './help.js';
+import { info } from './info.js';
+import { dbsize, keys, randomKey, scan } from './listing.js';
+import { exec } from './multi.js';
+import { computed, type Procedure } from './procedures.js';
+import { pubsubCommands } from './pubsub.js';
+import { encode, Failure, inBoth, ok, type Reply, Status } from './reply.js';
+import { overrun } from './scripts/run.js';
+import { scriptProcedures } from './scripts/scripts.js';
+import { type Handler, integerIn, type Request, subcommand, subcommandOf, wrongNumber } from './subcommands.js';
+
+const handlers: Readonly<Record<string, Handler>> = {
+  hello,
+  auth,
+  ...pubsubCommands,
+  reset: ({ client, node }) => {
+    client.name = '';
+    client.identity = stranger;
+    client.version = 2;
+    client.isReadOnly = false;
+    node.pubsub.forget(client);
+    return new Status('RESET');
+  },
+  info,
+  role,
+  time: ({ node }) => {
+    const now = node.env.clock.wall();
+    return [String(Math.floor(now / 1_000)), String((now % 1_000) * 1_000)];
+  },
+  wait,
+  ...Object.fromEntries(
+    Object.entries(subcommands).map(([name, table]) => [name, (request: Request) => subcommand(table, request)]),
+  ),
+  command,
+  // Every node serves every key, so there is nothing to allow.
+  readonly: ({ client }) => readOnly(client, true),
+  readwrite: ({ client }) => readOnly(client, false),
+  asking: () => ok,
+};
+
+const procedures: Readonly<Record<string, Procedure>> = {
+  ...computed,
+  keys,
+  scan,
+  dbsize,
+  randomkey: randomKey,
+  ...scriptProcedures,
+};
+
+/** The bytes of the reply to a command, as Latin-1 text: at once, or later if the command depends on the state. */
+export function redisReply(node: Node, client: Client, words: readonly string[]): string | Promise<string> {
+  const request = { node, client, words };
+  const name = words[0]!.toLowerCase();
+  if (name === 'exec') {
+    const rights = node.users.rightsOf(client.identity);
+    const answer = (command: readonly string[]) => carryOut({ node, client, words: command });
+    return exec(words, client, (work) => node.procedures.use(work, rights), answer);
+  }
+  const refused = name === 'multi' ? queued(request) : isSubscriber(client) ? toSubscriber(request) : undefined;
+  const reply = refused ?? carryOut(request);
+  return reply instanceof Promise
+    ? reply.then((later) => encode(later, client.version === 3))
+    : encode(reply, client.version === 3);
+}
+
+/**
+ * As the leader, carries out a command of several steps for another member. Returns the reply as `inBoth` does; 0:
+ * nothing was done, and the member has to do it. So it is with a long script, for which the member would not wait.
+ */
+export async function runForMember(node: Node, words: readonly string[]): Promise<string | 0> {
+  if (node.consensus.leader !== node.id || node.store.kind === 'js') return 0;
+  const short: Procedure = (_, tools) => procedures[words[0]!.toLowerCase()]!(words, { ...tools, threads: undefined });
+  const reply = await node.procedures.run(short, words, 'all');
+  return reply === overrun ? 0 : inBoth(reply);
+}
+
+function carryOut(request: Request): Reply | Promise<Reply> {
+  const { node, client, words } = request;
+  const name = words[0]!.toLowerCase();
+  if (asksForHelp(words)) return helpOf(name);
+  if (Object.hasOwn(procedures, name))
+    return node.procedures.run(procedures[name]!, words, node.users.rightsOf(client.identity));
+  const handler = handlers[name];
+  if (!handler) throw new Error(`no answer to ${name}, which the command table leaves to the node`);
+  return handler(request);
+}
+
+const asksForHelp = (words: readonly string[]): boolean =>
+  words.length === 2 && Object.hasOwn(tables, words[0]!.toLowerCase()) && words[1]!.toLowerCase() === 'help';
+
+/** The reply to a command that follows the word MULTI: it is queued, unless it has a subcommand that does not exist. */
+function queued({ client, words }: Request): Reply {
+  const [, ...command] = words;
+  const table = tables[command[0]!.toLowerCase()];
+  const found = table && command.length > 1 && !asksForHelp(command) && subcommandOf(table, command);
+  client.spoilsExec = found instanceof Failure;
+  return found instanceof Failure ? found : new Status('QUEUED');
+}
+
+/** What a client with subscriptions gets for a command that is not about them. */
+function toSubscriber({ words }: Request): Reply | undefined {
+  const name = words[0]!.toLowerCase();
+  if (ofSubscribers.test(name)) return undefined;
+  if (name === 'ping') return words.length <= 2 ? ['pong', words[1] ?? ''] : wrongNumber(name);
+  return new Failure(
+    `ERR Can't execute '${name}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context`,
+  );
+}
+
+/** What a client of RESP2 may send while it has subscriptions, because it could not tell replies from messages. */
+const ofSubscribers = /^([ps]?(un)?subscribe|reset)$/;
+
+function readOnly(client: Client, is: boolean): Reply {
+  client.isReadOnly = is;
+  return ok;
+}
+
+/** Every acknowledged write is on a majority, so there is nothing to wait for. */
+function wait({ node, words }: Request): Reply {
+  const [, replicas, timeout] = words.map(integerIn);
+  if (replicas === undefined) return new Failure('ERR value is not an integer or out of range');
+  if (timeout === undefined) return new Failure('ERR timeout is not an integer or out of range');
+  if (timeout < 0) return new Failure('ERR timeout is negative');
+  return Math.floor((node.raft?.membership.membership.voters.length ?? 1) / 2);
+}

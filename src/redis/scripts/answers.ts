@@ -1,0 +1,26 @@
+/** What scripts can ask about the node, subscribers and cursors. It is looked up between two runs, as keys are. */
+import type { Node } from '../../node/node.js';
+import { stranger } from '../../node/users/users.js';
+import { newClient } from '../clients.js';
+import { clusterCommands } from '../discovery.js';
+import { command } from '../help.js';
+import { info } from '../info.js';
+import { pubsubCommands } from '../pubsub.js';
+import type { Reply } from '../reply.js';
+import { type Handler, subcommand } from '../subcommands.js';
+
+/** A message leaves after the commit. Here it is only counted how many clients would get it. */
+const handlers: Readonly<Record<string, Handler>> = {
+  publish: ({ node, words }) => node.pubsub.audience('channel', words[1]!),
+  spublish: ({ node, words }) => node.pubsub.audience('shard', words[1]!),
+  pubsub: pubsubCommands.pubsub!,
+  cluster: (request) => subcommand(clusterCommands, request),
+  command,
+  scan: async ({ node, words }) => (await node.procedures.cursors.find(words[1]!, words[2]!)) ?? 0,
+  info,
+};
+
+/** The script has checked the rights of its client. */
+export async function answerScript(node: Node, words: readonly string[]): Promise<Reply> {
+  return handlers[words[0]!.toLowerCase()]!({ node, words, client: newClient(0, '', 0, 'resp', stranger) });
+}

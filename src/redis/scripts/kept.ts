@@ -1,0 +1,89 @@
+/**
+ * The scripts that every node knows, also after a restart: replicated records (src/store/config.ts), in a ring. A new
+ * script goes into the newest record. When that has no room, another becomes the newest, in the place of the oldest. So
+ * the scripts that were kept last have some 900 KiB, and a new one costs an entry of at most 64 KiB.
+ *
+ * A record is JSON, in which scripts are bytes, a character each:
+ *
+ *     {"number":18,"first":5,"scripts":["return 1"]}
+ *
+ * Invariants: records are numbered in their order, and `number` modulo 16 is a record's place. `first` is the number of
+ * the first one after the last SCRIPT FLUSH. Those before it do not count.
+ */
+import { MOST_MEMBERS_BYTES, type ScriptRecord, scriptKey } from '../../store/config.js';
+import { sha1 } from './sha1.js';
+
+const places = 16;
+
+interface Scripts {
+  readonly number: number;
+  readonly first: number;
+  readonly scripts: readonly string[];
+}
+
+const none: Scripts = { number: 0, first: 0, scripts: [] };
+
+interface Found {
+  readonly value: Uint8Array;
+  readonly content: Scripts;
+  /** By their digests. */
+  readonly sources: ReadonlyMap<string, string>;
+}
+
+export class KeptScripts {
+  readonly #found: (Found | undefined)[] = Array.from({ length: places }, () => undefined);
+
+  /** Takes over what the replicated records say now. */
+  read(system: (key: string) => Uint8Array | undefined): void {
+    for (let place = 0; place < places; place++) {
+      const value = system(scriptKey(place));
+      const before = this.#found[place];
+      if (!value) this.#found[place] = undefined;
+      else if (!before || Buffer.compare(before.value, value) !== 0) this.#found[place] = foundIn(value);
+    }
+  }
+
+  get #newest(): Scripts {
+    return this.#found.reduce(
+      (newest, found) => (found && found.content.number >= newest.number ? found.content : newest),
+      none,
+    );
+  }
+
+  /** Changes with each SCRIPT FLUSH. */
+  get first(): number {
+    return this.#newest.first;
+  }
+
+  source(digest: string): string | undefined {
+    const { first } = this;
+    return this.#found
+      .find((found) => found && found.content.number >= first && found.sources.has(digest))
+      ?.sources.get(digest);
+  }
+
+  /** The record that holds one more script; undefined: the script is too long for any. */
+  with(source: string): ScriptRecord | undefined {
+    const { number, first, scripts } = this.#newest;
+    return (
+      recordOf({ number, first, scripts: [...scripts, source] }) ??
+      recordOf({ number: number + 1, first, scripts: [source] })
+    );
+  }
+
+  /** The record that makes all present scripts unknown. */
+  without(): ScriptRecord {
+    const number = this.#newest.number + 1;
+    return recordOf({ number, first: number, scripts: [] })!;
+  }
+}
+
+function foundIn(value: Uint8Array): Found {
+  const content = JSON.parse(Buffer.from(value).toString()) as Scripts;
+  return { value, content, sources: new Map(content.scripts.map((source) => [sha1(source), source])) };
+}
+
+function recordOf(content: Scripts): ScriptRecord | undefined {
+  const value = Buffer.from(JSON.stringify(content));
+  return value.length <= MOST_MEMBERS_BYTES ? { place: content.number % places, value } : undefined;
+}

@@ -1,0 +1,16 @@
+/** Random numbers that each run of a script draws again, on any thread: the names of keys may depend on them. */
+import type { Random } from '../../env/env.js';
+
+function mixed(word: number): number {
+  const once = Math.imul(word ^ (word >>> 16), 0x85ebca6b);
+  const twice = Math.imul(once ^ (once >>> 13), 0xc2b2ae35);
+  return (twice ^ (twice >>> 16)) >>> 0;
+}
+
+/** `seed`: a number in [0, 1). Each number is a hash of it and of a counter. */
+export function seeded(seed: number): Pick<Random, 'float'> {
+  const [high, low] = [(seed * 2 ** 32) >>> 0, (seed * 2 ** 53) >>> 0];
+  let count = 0;
+  const word = () => mixed(mixed(high + ++count) ^ low);
+  return { float: () => (word() * 2 ** 21 + (word() >>> 11)) / 2 ** 53 };
+}

@@ -1,0 +1,89 @@
+/**
+ * What commands that the node answers have in common. Each is a function from its words to a reply. Commands with
+ * subcommands have a table of them, with the number of words that each takes, as Redis counts them.
+ */
+
+import type { Node } from '../node/node.js';
+import { type RedisCommand, redisCommands } from '../protocol/commands.js';
+import { categories } from '../protocol/needs.js';
+import type { Client } from './clients.js';
+import { Failure, type Reply } from './reply.js';
+
+/** What a command can use. */
+export interface Request {
+  readonly node: Node;
+  readonly client: Client;
+  readonly words: readonly string[];
+}
+export type Handler = (request: Request) => Reply | Promise<Reply>;
+
+export interface Arity {
+  /** Words with the names of command and subcommand; negative: at least so many. */
+  readonly arity: number;
+}
+export interface Subcommand extends Arity {
+  readonly run: Handler;
+  /** Only an administrator may use it. */
+  readonly needsAdmin?: true;
+}
+export type Subcommands = Readonly<Record<string, Subcommand>>;
+
+const byName = new Map(redisCommands.map((command) => [command.name, command]));
+
+export const commandNamed = (name: string): RedisCommand | undefined => byName.get(name.toLowerCase());
+
+export const fitsArity = ({ arity }: Arity, { length }: readonly string[]): boolean =>
+  arity >= 0 ? length === arity : length >= -arity;
+
+/** The keys that a known command names. */
+export function keysOf(words: readonly string[]): readonly string[] {
+  const { flags, keys } = commandNamed(words[0]!)!;
+  if (flags.includes('movablekeys')) {
+    const count = Number.parseInt(words[2]!, 10);
+    return count > 0 && 3 + count <= words.length ? words.slice(3, 3 + count) : [];
+  }
+  const [first, last, step] = keys;
+  const end = last < 0 ? words.length + last : last;
+  return first === 0 ? [] : words.filter((_, i) => i >= first && i <= end && (i - first) % step === 0);
+}
+
+export function subcommand(table: Subcommands, request: Request): Reply | Promise<Reply> {
+  const found = subcommandOf(table, request.words);
+  if (found instanceof Failure) return found;
+  if (!found.needsAdmin || isAdministrator(request)) return found.run(request);
+  const [name, sub] = request.words.map((word) => word.toLowerCase());
+  return new Failure(`NOPERM this user has no permissions to run the '${name}|${sub}' command`);
+}
+
+/** The subcommand that a request names. */
+export function subcommandOf<T extends Arity>(
+  table: Readonly<Record<string, T>>,
+  words: readonly string[],
+): T | Failure {
+  const [name, sub] = words;
+  const found = Object.hasOwn(table, sub!.toLowerCase()) ? table[sub!.toLowerCase()] : undefined;
+  if (!found && sub!.toLowerCase() === 'help' && words.length > 2) return wrongNumber(`${name}|help`);
+  if (!found) return new Failure(`ERR unknown subcommand '${shown(sub!)}'. Try ${name!.toUpperCase()} HELP.`);
+  return fitsArity(found, words) ? found : wrongNumber(`${name}|${sub}`);
+}
+
+/** What an error shows of a word: as much as C would of a text. */
+function shown(word: string): string {
+  return word.split('\0', 1)[0]!.slice(0, 128);
+}
+
+function isAdministrator({ node, client }: Request): boolean {
+  const rights = node.users.rightsOf(client.identity);
+  return rights === 'all' || (rights !== 'none' && (rights.categories & categories.admin) !== 0);
+}
+
+export function wrongNumber(name: string): Failure {
+  return new Failure(`ERR wrong number of arguments for '${name.toLowerCase()}' command`);
+}
+
+/** A 64-bit integer in canonical form; undefined: the word is none. */
+export function integerIn(word: string): number | undefined {
+  if (!/^(0|-?[1-9]\d{0,18})$/.test(word)) return undefined;
+  const value = BigInt(word);
+  return BigInt.asIntN(64, value) === value ? Number(value) : undefined;
+}
