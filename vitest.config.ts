@@ -23,12 +23,12 @@ const slow = [
 const states = [
   ...named('kernel', 'apply', 'compact', 'order', 'readers', 'table'),
   ...named('log', 'crash', 'crash-states', 'flips', 'repair', 'rot'),
-  ...named('node', 'exactly-once', 'room', 'self-check', 'snapshot-transfer', 'standing', 'versions'),
+  ...named('node', 'exactly-once', 'free-space', 'self-check', 'snapshot-transfer', 'cluster-discovery', 'versions'),
   ...named('node', 'connections', 'membership', 'redis-commands', 'request-timeout'),
   ...named('protocol', 'fuzz'),
   ...named('raft', 'simulation'),
   ...named('redis', 'input'),
-  ...named('store', 'js-store', 'steps', 'wasm-memory', 'wasm-room'),
+  ...named('store', 'js-store', 'steps', 'wasm-memory', 'wasm-reserve'),
   ...named('transport', 'frame'),
 ];
 /** These files load the machine for most of their time. Two at once use the time in which one waits for an election. */
@@ -50,7 +50,7 @@ const alone = [...endurance, ...named('sim', 'simulation.long')];
  * The tests of clusters run a second time, with TLS between the nodes and for their clients. Not so these: the first
  * two always have TLS, and the last one starts a released program, which has none.
  */
-const once = named('cluster', 'exchange.long', 'return.long', 'upgrade.long');
+const once = named('cluster', 'rotation.long', 'return.long', 'upgrade.long');
 const setupFiles = ['test/support/encrypted.ts'];
 
 /** Groups run one after the other, and the projects of a group share its workers. */

@@ -42,12 +42,12 @@ export { sweep } from './table/sweep';
 
 // ---- readers on other threads
 export { allowReaders, awaitsFirstEntry, stopReaders } from './table/readers';
-export { D_ENTRIES, D_MORE, D_REVISION, D_THREAD, DESK_KEYS, DESK_RESULTS, DESK_SIZE, newDesk } from './reader/desk';
+export { D_ENTRIES, D_MORE, D_REVISION, D_THREAD, DESK_KEYS, DESK_RESULTS, DESK_SIZE, newDesk } from './reader/slot';
 export { AGAIN, NO_VALUE, read, READ, READ_TOO_LARGE, readRange } from './reader/read';
 
 // ---- a front
 export { F_ARGS, F_CHANNEL, F_CONN } from './layout';
-export { ALL, ASK, aside, resumeReads } from './front/aside';
+export { ALL, ASK, aside, resumeReads } from './front/reads/deferred';
 export { connOpen, connRelease } from './front/conn';
 export {
   answer,
@@ -74,9 +74,9 @@ export {
   speak,
 } from './front/host';
 export { readChannel } from './front/channel';
-export { gatesHold } from './front/gates';
+export { gatesHold } from './front/txn/gates';
 export { spoilExec, watchAgain } from './front/redis/hosted';
-export { ingest, addInput, stagedFin, stagingMost, inputRoom } from './front/ingest';
-export { evalReads, readsShowTime, sealReads } from './front/reads';
-export { guard } from './front/rights';
-export { rollBackIdle } from './front/txn';
+export { ingest, addInput, stagedFin, stagingMost, inputRoom } from './front/input/ingest';
+export { evalReads, readsShowTime, sealReads } from './front/reads/reads';
+export { guard } from './front/permissions';
+export { rollBackIdle } from './front/txn/txn';

@@ -2,26 +2,26 @@
  * Exports all of these files for tests of the state half: functions, and the constants with which a test compares the
  * drawings. Only the test builds include this file.
  */
-export * from './apply/answers';
+export * from './apply/operations/answers';
 export * from './apply/apply';
-export * from './apply/command';
-export * from './apply/commit';
-export * from './apply/list';
+export * from './apply/operations/command';
+export * from './apply/operations/commit';
+export * from './apply/operations/list';
 export * from './apply/load';
-export * from './apply/operate';
+export * from './apply/operations/operate';
 export * from './apply/outcomes';
 export * from './apply/seal';
-export * from './apply/step';
-export * from './apply/step-format';
+export * from './apply/operations/step';
+export * from './apply/operations/step-format';
 export * from './apply/undecided';
 export * from './apply/validate';
-export * from './apply/window';
+export * from './apply/operations/window';
 export { draftBegin, draftDrop, draftStart, outputAt } from './front/output';
-export { GROUP } from './front/reads';
+export { GROUP } from './front/reads/reads';
 export { respListEnd, respReply } from './front/resp/reply';
 export { RQ_BYTES, RQ_REST, RQ_SHOWN, RQ_SKIPPED, RQ_WORDS } from './front/resp/request';
 export { splitRequest } from './front/resp/split';
-export { word, wordCount } from './front/words';
+export { word, wordCount } from './front/input/words';
 export * from './layout';
 export * from './memory/alloc';
 export * from './memory/compact';
@@ -35,7 +35,7 @@ export * from './order/keys';
 export * from './order/node';
 export * from './order/tree';
 export * from './order/walk';
-export * from './reader/desk';
+export * from './reader/slot';
 export { begin, find, unchanged } from './reader/find';
 export * from './table/expiry';
 export * from './table/hash';

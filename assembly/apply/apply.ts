@@ -34,13 +34,13 @@
  * All this happens in slices of a bounded number of work units. The results become visible at the end of the last slice
  * or between two entries, never in the middle of an entry.
  */
-import { goodSession, isSessionKey } from './answers';
-import { FOR_NONE, FOR_REQUESTS, FOR_RUN, refersToValues } from './command';
-import { FINISHED, OUTPUT_FULL, OVER_BUDGET, operateSome, operateStart } from './operate';
+import { goodSession, isSessionKey } from './operations/answers';
+import { FOR_NONE, FOR_REQUESTS, FOR_RUN, refersToValues } from './operations/command';
+import { FINISHED, OUTPUT_FULL, OVER_BUDGET, operateSome, operateStart } from './operations/operate';
 import { allRead, beginSlice, FOR_CALLER, outcomesFull, release, releaseOutcomes, tidyStream } from './outcomes';
 import { noteWall } from './reads';
-import { liveIn, putValue } from './records';
-import { stepsBegin } from './step';
+import { liveIn, putValue } from './operations/records';
+import { stepsBegin } from './operations/step';
 import { beginRequests, endRequests, noteGap } from './undecided';
 import {
   recordPages,

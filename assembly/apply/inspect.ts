@@ -5,7 +5,7 @@
  *     ARGS after `randomKey`    0  u32  address of the key
  */
 import { publishedCheckpoint } from './apply';
-import { commandsApplied, keysChecked } from './command';
+import { commandsApplied, keysChecked } from './operations/command';
 import { ARGS_BASE, STATS_STATE } from '../layout';
 import { usedBytes } from '../memory/alloc';
 import { frontBytes } from '../memory/fronts';

@@ -20,7 +20,7 @@
  *           ANSWERED                u32 bytes, the outcome that the front has made already
  *           GET, TTL, PTTL, EXPIRES u32 bytes, the key, pad4
  *           EXISTS, MGET, WATCH     u32 bytes that follow, then for each key u32 bytes, the key, pad4
- *           KEYS                    u32 bytes that follow, see front/walks.ts
+ *           KEYS                    u32 bytes that follow, see front/listing/walks.ts
  * ```
  *
  * A COMMAND stands for one command of the entry. All other requests have their place between the commands: their

@@ -50,7 +50,7 @@ import {
   valueEffect,
   valueEnd,
   WIPE,
-} from './step-format';
+} from './operations/step-format';
 import { FLAG_SYSTEM, NODE_BYTES, REC_KEY, recDeadline, recDeleted, recKeyLen, recValueLen } from '../table/record';
 import { locate, slotRecord } from '../table/table';
 

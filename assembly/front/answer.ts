@@ -1,6 +1,6 @@
 /**
  * Answers clients: the only place where outcomes become replies. An outcome comes from an applied entry, from a read of
- * the published state, or from the front itself (said.ts). The encoder of the connection's protocol makes bytes of
+ * the published state, or from the front itself (local-reply.ts). The encoder of the connection's protocol makes bytes of
  * it: line/reply.ts or resp/reply.ts.
  *
  * Replies are counted here, one for each request. So a connection becomes idle when all its requests have theirs.
@@ -20,12 +20,12 @@ import {
   IS_RESP3,
 } from './conn';
 import { count, F_READS, F_SAY_BYTES } from './front';
-import { noteApplied, noteLoss } from './gates';
+import { noteApplied, noteLoss } from './txn/gates';
 import { lineReply, listBegin, listElement, listEnd, pageBegin, pageEnd } from './line/reply';
 import { redisReply } from './redis/shapes';
 import { respElement, respListEnd } from './resp/reply';
 import { draftBegin, draftReply, replyBegin, replyBytes, replyDrop, replyEnd, sliceBegin, sliceFull } from './output';
-import { ownOutcome } from './said';
+import { ownOutcome } from './local-reply';
 import { ERROR_CONFLICT, ERROR_SESSION_UNKNOWN } from '../apply/errors';
 import {
   afterOutcome,

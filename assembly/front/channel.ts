@@ -2,8 +2,8 @@
 import { connWakeWaiting } from './conn';
 import { F_OPEN_REPLIES } from './front';
 import { give } from './heap';
-import { leaveAll } from './listing';
-import { txnBreak } from './txn';
+import { leaveAll } from './listing/listing';
+import { txnBreak } from './txn/txn';
 import { L_NEXT } from '../apply/requests';
 import { F_CHANNEL, OWN } from '../layout';
 import { CH_ASKED, CH_RETURNED, CH_TAKEN } from '../memory/fronts';

@@ -19,7 +19,7 @@ import {
   tooLong,
   twoLetters,
   valueError,
-} from './arguments';
+} from './input/arguments';
 import {
   CAUSE_AGAIN,
   CAUSE_ENTRY,
@@ -57,7 +57,7 @@ import {
 } from './encode';
 import { FLAG_NX, FLAG_TTL, FLAG_XX } from './operation';
 import { F_SCRATCH, F_SEQ, F_SEQ_FROM, F_SET_FLAGS, F_SET_OLD, F_SET_TTL, maxKey, maxValue } from './front';
-import { leaveGate, mustWait } from './gates';
+import { leaveGate, mustWait } from './txn/gates';
 import { pad4 } from '../memory/memory';
 import { isUnloaded } from '../apply/apply';
 import { ERROR_DISK_FULL } from '../apply/errors';
@@ -138,18 +138,18 @@ import {
   usageLength,
   usageText,
 } from './text';
-import { goneMessage } from './listing';
-import { answerStale, expectedBytes, expectReply } from './published';
+import { goneMessage } from './listing/listing';
+import { answerStale, expectedBytes, expectReply } from './reads/published';
 import { FRAME, isLong } from './redis/long-values';
-import { barrierCause, countCommand, keysCommand, rangeCommand } from './ranges';
-import { refusalOf, refuseFor } from './rights';
+import { barrierCause, countCommand, keysCommand, rangeCommand } from './listing/ranges';
+import { refusalOf, refuseFor } from './permissions';
 import { delexCommand, encodeStep, expireCommand, stepsInForce } from './steps';
-import { inTransaction, txnCas, txnCommit, txnGet, txnIncr, txnKeys, txnPersist, txnSet, txnTtl } from './transact';
-import { T_READ_ONLY, txnDrop } from './txn';
-import { ADD, CLEAR, FIRST_LIFETIME, GIVE_INTEGER, GIVE_STATUS, LIFETIME, PUT } from '../apply/step-format';
+import { inTransaction, txnCas, txnCommit, txnGet, txnIncr, txnKeys, txnPersist, txnSet, txnTtl } from './txn/transact';
+import { T_READ_ONLY, txnDrop } from './txn/txn';
+import { ADD, CLEAR, FIRST_LIFETIME, GIVE_INTEGER, GIVE_STATUS, LIFETIME, PUT } from '../apply/operations/step-format';
 import { versionInForce } from '../apply/apply';
 import { inRange, OWNER_VERSION } from '../apply/validate';
-import { putWord, skipWords, word, wordCount, wordLength, wordStart } from './words';
+import { putWord, skipWords, word, wordCount, wordLength, wordStart } from './input/words';
 import { OWN } from '../layout';
 
 const ANY: u32 = 0xffff;

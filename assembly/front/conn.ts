@@ -128,7 +128,7 @@ export const IS_EXPIRED: u32 = 8192;
 export const IS_BROKEN: u32 = 16384;
 /** Input was lost because there was no memory for it. IS_OVERLONG is set too. */
 export const IS_STARVED: u32 = 32768;
-/** The connection has reads set aside (aside.ts). */
+/** The connection has reads set aside (deferred.ts). */
 export const IS_ASIDE: u32 = 65536;
 /** The connection is in the queue of those with reads set aside. */
 export const IS_IN_TURN: u32 = 131072;
@@ -148,7 +148,7 @@ export const IS_SPOILED: u32 = 4194304;
 export const IS_HOSTED: u32 = 16777216;
 /** The client is the node itself. */
 export const IS_OWN: u32 = 33554432;
-/** The host judges each command, because the user does not have all rights (rights.ts). */
+/** The host judges each command, because the user does not have all rights (permissions.ts). */
 export const IS_GUARDED: u32 = 67108864;
 /** The transaction was rolled back because the rights of the user have changed. IS_EXPIRED is set too. */
 export const IS_REVOKED: u32 = 134217728;

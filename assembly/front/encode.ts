@@ -49,7 +49,7 @@ import {
   putPadding,
 } from './operation';
 import { MOST_PERSISTS, MOST_SESSIONS } from '../apply/validate';
-import { putWord, wordLength } from './words';
+import { putWord, wordLength } from './input/words';
 
 /** Size in bytes of a SEQ operation. */
 const SEQ_BYTES: u32 = 36;

@@ -9,7 +9,7 @@
  * ```
  */
 import { answerApplied, draftOutcomes } from './answer';
-import { dropAside, failAllAside, joinQueue } from './aside';
+import { dropAside, failAllAside, joinQueue } from './reads/deferred';
 import {
   C_CAUSE,
   C_SINCE,
@@ -61,17 +61,17 @@ import {
   F_STAGED,
   FAIL_CONNECTION,
 } from './front';
-import { leaveGate } from './gates';
+import { leaveGate } from './txn/gates';
 import { readChannel } from './channel';
-import { releaseUnused } from './holding';
-import { leaveAll } from './listing';
+import { releaseUnused } from './txn/holding';
+import { leaveAll } from './listing/listing';
 import { draftDrop, draftStart, outputAt, takeBlock } from './output';
-import { failReads } from './reads';
+import { failReads } from './reads/reads';
 import { endMulti } from './redis/multi';
 import { redisNamesInit } from './redis/names';
 import { dropShapes } from './redis/shapes';
 import { textsInit } from './text';
-import { txnCount, txnDrop, rollBackIdle } from './txn';
+import { txnCount, txnDrop, rollBackIdle } from './txn/txn';
 import { ERROR_STOPPING } from '../apply/errors';
 import { FOR_CALLER } from '../apply/outcomes';
 import { PAYLOAD_HEADER } from '../apply/apply';

@@ -24,7 +24,7 @@
  * Invariant: a reply never extends over two blocks. When a block is full, the current reply moves to the next one.
  */
 import { copyLoose, F_MAX_REPLY, F_OUT } from './front';
-import { formatInteger } from '../apply/integer';
+import { formatInteger } from '../apply/operations/integer';
 import {
   BLOCK_HEADER,
   chainAdd,
@@ -38,7 +38,7 @@ import {
   freeBlock,
 } from '../memory/chain';
 import { OWN } from '../layout';
-import { allWordsBytes, putAllWords, wordCount } from './words';
+import { allWordsBytes, putAllWords, wordCount } from './input/words';
 
 export const EVENT_CONTROL: u32 = 1;
 export const EVENT_CLOSE: u32 = 2;

@@ -46,7 +46,7 @@ import { MSG_OLD_VERSION } from './messages';
 import { shapeFits, shapeNext } from './redis/shapes';
 import { ANSWERED, BEGIN, MOST_REQUESTS, showsTime } from '../apply/requests';
 import { OWN } from '../layout';
-import { ownOutcome, saidBytes } from './said';
+import { ownOutcome, saidBytes } from './local-reply';
 import { isQueueing, queueSaid } from './redis/queue';
 
 /**

@@ -2,19 +2,19 @@
  * Encodes commands as STEPs, the general write operation (docs/formats.md, "Steps"). A cluster has STEPs once all its
  * members know them, that is from a version of the log on.
  */
-import { errorWord, isIfeq, isNumber, keyError, numberIn, tooLong, valueError } from './arguments';
+import { errorWord, isIfeq, isNumber, keyError, numberIn, tooLong, valueError } from './input/arguments';
 import { C_WROTE, CAUSE_ENTRY, CAUSE_NONE } from './conn';
 import { commandDone, operationsAt } from './encode';
 import { F_OPEN_CARRIED, maxKey, maxValue } from './front';
 import { MSG_DELEX_OPTION, MSG_EXPIRE_TIME } from './messages';
 import { putPadding } from './operation';
 import { constant, deletionsOnly, refuseOldVersion, writeCause } from './place';
-import { publishedLength } from './published';
-import { inTransaction, txnDeleteIf, txnExpire } from './transact';
-import { word, wordCount, wordLength, wordStart } from './words';
+import { publishedLength } from './reads/published';
+import { inTransaction, txnDeleteIf, txnExpire } from './txn/transact';
+import { word, wordCount, wordLength, wordStart } from './input/words';
 import { versionInForce } from '../apply/apply';
 import { ERROR_DISK_FULL } from '../apply/errors';
-import { DELETE, GIVE_COUNT, IF_EQUAL, LIFETIME, STEP_TIME } from '../apply/step-format';
+import { DELETE, GIVE_COUNT, IF_EQUAL, LIFETIME, STEP_TIME } from '../apply/operations/step-format';
 import { MOST_EXPECTED } from '../apply/seal';
 import { CODE_STEP, HEAD, LARGEST_TTL, STEP_VERSION } from '../apply/validate';
 import { OWN } from '../layout';

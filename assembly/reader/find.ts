@@ -35,7 +35,7 @@ import {
   D_SLOTS,
   D_TIME,
   D_WATERMARK,
-} from './desk';
+} from './slot';
 
 /** After this many steps a loop checks the epoch, because it may follow memory that was reused. */
 const STEPS: u32 = 256;

@@ -8,7 +8,7 @@
 import { ORDER_STATE } from '../layout';
 import { childAt, countOf, levelOf, MOST_ENTRIES, N_CHILDREN, nameAt, OR_LOCK, OR_ROOT } from '../order/node';
 import { REC_KEY, recKey, recKeyLen } from '../table/record';
-import { DESK_RECORDS } from './desk';
+import { DESK_RECORDS } from './slot';
 import { isInside, named, noteTables, unchanged } from './find';
 
 /** `nextRecords` returns this when the epoch has ended. */

@@ -6,7 +6,7 @@
  */
 import { copy } from '../memory/memory';
 import { REC_KEY, recKeyLen, recValueLen } from '../table/record';
-import { D_ENTRIES, D_MORE, DESK_KEYS, DESK_RECORDS, DESK_RESULTS, DESK_SIZE } from './desk';
+import { D_ENTRIES, D_MORE, DESK_KEYS, DESK_RECORDS, DESK_RESULTS, DESK_SIZE } from './slot';
 import { begin, find, isInside, unchanged, version } from './find';
 import { compare, INTERRUPTED, nextRecords } from './range';
 

@@ -16,8 +16,8 @@ import { type Login, useLogin } from '../client/login.js';
 import { knowTls, type TlsOptions } from '../client/tls.js';
 import { ADMIN_FILE, type AdminFile, adminProof, LOCAL_USER } from '../protocol/local-admin.js';
 import { flag, option } from './flag.js';
-import { usualDataDir } from './folders.js';
 import { CliError } from './report.js';
+import { usualDataDir } from './serve/folders.js';
 import * as values from './values.js';
 
 const dataDirHelp = 'data folder of a node on this machine, or of `up`: finds the node, and needs no log-in';

@@ -17,14 +17,14 @@ import { connectionLimit } from '../env/descriptors.js';
 import { memoryOfProcess } from '../env/memory.js';
 import { defaultNodeOptions, type LogLevel, type NodeOptions, type PeerAddress, readModes } from '../node/options.js';
 import { type ClusterRequest, MOST_LIMIT_BYTES } from '../protocol/cluster.js';
+import { addCert } from './admin/cert.js';
+import { addUser } from './admin/user-commands.js';
 import { helpAsCalled, noteCluster, usualNodes } from './call.js';
-import { addCert } from './cert.js';
-import { commandOf } from './completion.js';
 import { flag, option } from './flag.js';
 import { chosenFolder, localNodes, logInToOwn } from './login.js';
 import { CliError, logLevels, tell } from './report.js';
+import { commandOf } from './shell/completion.js';
 import { addClientTls, type NodeTlsFlags, nodeTlsFlags, tlsOfNode } from './tls.js';
-import { addUser } from './user-commands.js';
 import * as values from './values.js';
 
 const storeFlag = () =>
@@ -255,7 +255,7 @@ function addNode(program: Command, finish: (code: number) => void): void {
         throw new CliError(`unknown command '${extra}'; ${hint}`, 2);
       }
       const options = nodeOptions({ ...withoutOverruled(flags, command), insecure: isOn(command, 'insecure') });
-      const { runNode } = await import('./node.js');
+      const { runNode } = await import('./serve/node.js');
       finish(await runNode(options));
     });
 }
@@ -371,8 +371,8 @@ function addUp(program: Command, finish: (code: number) => void): void {
     .addOption(reconnectFlag())
     .addHelpText('after', upHelp)
     .action(async (flags: UpFlags) => {
-      const { runUp } = await import('./up.js');
-      const { dataDirOfUp } = await import('./folders.js');
+      const { runUp } = await import('./serve/up.js');
+      const { dataDirOfUp } = await import('./serve/folders.js');
       const { ports, dataDir = dataDirOfUp(), store, logLevel, timeout, reconnect } = flags;
       logInToOwn(dataDir);
       finish(await runUp({ ports, dataDir, store, logLevel, timeoutMs: timeout, reconnectMs: reconnect }));
@@ -461,7 +461,7 @@ function addCli(program: Command, finish: (code: number) => void): void {
     .addOption(reconnectFlag())
     .addHelpText('after', cliHelp)
     .action(async (given: readonly Address[], flags: CliFlags) => {
-      const { runCli } = await import('./cli.js');
+      const { runCli } = await import('./shell/cli.js');
       const addresses = given.length > 0 ? given : defaultAddresses();
       finish(await runCli({ addresses, timeoutMs: flags.timeout, reconnectMs: flags.reconnect }));
     });
@@ -483,7 +483,7 @@ function addStatus(program: Command, finish: (code: number) => void): void {
     .option('--json', 'print JSON')
     .addHelpText('after', statusHelp)
     .action(async (given: readonly Address[], flags: { readonly json?: boolean }) => {
-      const { runStatus } = await import('./status.js');
+      const { runStatus } = await import('./admin/status.js');
       const addresses = given.length > 0 ? given : administrationAddresses();
       finish(await runStatus(addresses, flags.json === true, (text) => process.stdout.write(text), tell));
     });
@@ -518,7 +518,7 @@ function addCluster(program: Command, finish: (code: number) => void): void {
   const at = () => option('--at <list>', nodesToAsk, values.addressList).env('DISTRIBUTED_AT');
   const id = values.integer(1, 65_535);
   const act = async (flags: ClusterFlags, request: ClusterRequest): Promise<void> => {
-    const { runCluster } = await import('./cluster.js');
+    const { runCluster } = await import('./admin/cluster.js');
     const addresses = flags.at ?? administrationAddresses();
     noteCluster(addresses.map(formatAddress));
     finish(await runCluster(addresses, request, flags.json === true));

@@ -2,8 +2,8 @@
 import type { Command, Option } from 'commander';
 import { isLoopback } from '../client/address.js';
 import { useTls } from '../client/tls.js';
-import { CredentialError, readAuthorities, readOwn } from '../env/credentials.js';
-import type { RealTls } from '../env/real-tls.js';
+import { CredentialError, readAuthorities, readOwn } from '../env/tls/credentials.js';
+import type { RealTls } from '../env/tls/real-tls.js';
 import { NodeError, type NodeLog } from '../node/options.js';
 import { makeTls as makeNodeTls, type NodeTls, policyOf, type TlsMode, tlsModes } from '../node/tls.js';
 import { flag } from './flag.js';

@@ -21,10 +21,10 @@ import type { SharedKernel } from '../kernel/kernel.js';
 import { type LogLevel, NodeError } from '../node/options.js';
 import { ADMIN_FILE, type AdminFile, adminProof, LOCAL_USER } from '../protocol/local-admin.js';
 import type { ReaderHandle } from '../reader/reader.js';
-import { mostDesks } from './desks.js';
 import type { FromNode, ThreadOptions, ToNode } from './messages.js';
 import { checkEach, checkedOptions, type EmbeddedOptions, withOptions } from './options.js';
 import { PortStream } from './port-stream.js';
+import { mostDesks } from './reader-slots.js';
 
 export { Client, ConnectionLost, ServerError } from '../client/client.js';
 export { NodeError } from '../node/options.js';

@@ -8,9 +8,9 @@ import type { NodeLog } from '../node/options.js';
 import { makeTls } from '../node/tls.js';
 import type { Store, StoreOptions } from '../store/store.js';
 import { WasmStore } from '../store/wasm-store.js';
-import { Desks } from './desks.js';
 import type { FromNode, ThreadOptions, ToNode } from './messages.js';
 import { PortStream } from './port-stream.js';
+import { Desks } from './reader-slots.js';
 
 const { tls, ...options } = workerData as ThreadOptions;
 const tell = (message: FromNode): void => parentPort!.postMessage(message);

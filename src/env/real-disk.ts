@@ -35,7 +35,7 @@ import {
 import { dirname, resolve } from 'node:path';
 import { attempt, diskError, errno } from './disk-errors.js';
 import { type Disk, DiskError, type DiskFile, type OpenOptions } from './env.js';
-import { lockFolder } from './folder-lock.js';
+import { lockFolder } from './locks/folder-lock.js';
 
 const LINUX = process.platform === 'linux';
 const WINDOWS = process.platform === 'win32';

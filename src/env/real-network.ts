@@ -4,7 +4,7 @@ import { networkInterfaces } from 'node:os';
 import { ListenError, type Listener, type Network, type Socket } from './env.js';
 import { type Names, systemNames } from './names.js';
 import { RealSocket } from './real-socket.js';
-import type { RealTls } from './real-tls.js';
+import type { RealTls } from './tls/real-tls.js';
 
 /** The most connections that the system accepts before the node takes them over. */
 const BACKLOG = 1024;

@@ -6,7 +6,7 @@ import { realNetwork } from './real-network.js';
 import { realSecrets } from './real-secrets.js';
 import { realThreads } from './real-threads.js';
 import { realClock, realRandom, realTimers } from './real-time.js';
-import type { RealTls } from './real-tls.js';
+import type { RealTls } from './tls/real-tls.js';
 
 /**
  * The clock, timers, randomness, sockets and files of this process. It has no state, so several instances may exist.

@@ -1,24 +1,26 @@
 /** The open log. log.ts explains the concept and the invariants. */
 import { DiskError } from '../env/env.js';
 import type { Entry, LogReader } from '../raft/types.js';
-import { describeKeptFiles } from './aside.js';
-import { BatchWriter } from './batch-writer.js';
-import { EntryCache } from './entry-cache.js';
-import { EntryReader } from './entry-reader.js';
-import type { EntryTable } from './entry-table.js';
 import { asLogError, join } from './files.js';
 import { writeFounding } from './founding.js';
-import { type LedgerRow, type Position, SegmentLedger } from './ledger.js';
 import { isRecordOf, readHeader } from './record.js';
-import type { LogEnd, ScanResult } from './recovery.js';
-import { Removal } from './removal.js';
-import { DiskRoom } from './room.js';
-import { hasForgotten, LOST_STARTS, markForgotten, unmark } from './salvage.js';
-import type { Place } from './sector.js';
-import { FIRST_SEGMENT_BYTES, makeSegment, SEGMENT_HEADER_BYTES, segmentName } from './segment.js';
-import { SegmentSupply } from './segment-supply.js';
-import { type FoundSnapshots, type SnapshotHost, Snapshots } from './snapshots.js';
-import { LEAST_SEGMENT } from './space.js';
+import { describeKeptFiles } from './recovery/quarantine.js';
+import type { LogEnd, ScanResult } from './recovery/recovery.js';
+import { hasForgotten, LOST_STARTS, markForgotten, unmark } from './recovery/salvage.js';
+import { BatchWriter } from './segments/batch-writer.js';
+import { EntryCache } from './segments/entry-cache.js';
+import { EntryReader } from './segments/entry-reader.js';
+import type { EntryTable } from './segments/entry-table.js';
+import type { Place } from './segments/sector.js';
+import { FIRST_SEGMENT_BYTES, makeSegment, SEGMENT_HEADER_BYTES, segmentName } from './segments/segment.js';
+import { SegmentSupply } from './segments/segment-supply.js';
+import { type WriteFiles, WriteQueue, type WriteQueueHost } from './segments/write-queue.js';
+import { WriteTimes } from './segments/write-times.js';
+import { type FoundSnapshots, type SnapshotHost, Snapshots } from './snapshots/snapshots.js';
+import { DiskRoom } from './space/free-space.js';
+import { type LedgerRow, type Position, SegmentLedger } from './space/ledger.js';
+import { Removal } from './space/removal.js';
+import { LEAST_SEGMENT } from './space/space.js';
 import {
   type FolderIdentity,
   type Founding,
@@ -34,8 +36,6 @@ import {
   type WriteLatency,
 } from './types.js';
 import type { FoundVote, VoteFiles } from './vote.js';
-import { type WriteFiles, WriteQueue, type WriteQueueHost } from './write-queue.js';
-import { WriteTimes } from './write-times.js';
 
 export type Settings = Required<LogOptions>;
 /** The settings of a log whose folder is known. */

@@ -51,19 +51,25 @@
  *   client data.
  */
 import type { Disk } from '../env/env.js';
-import { belongsToIdentity, setAside } from './abandon.js';
-import { describeKeptFiles, readable } from './aside.js';
 import { DiskLog, type Found, type OpenSettings, type Settings } from './disk-log.js';
-import { EntryTable } from './entry-table.js';
 import { asLogError, corrupt, join, TEMPORARY } from './files.js';
 import { readFounding } from './founding.js';
 import { createMeta, META_FILE, readMeta } from './meta.js';
-import { type LogEnd, scan, settle } from './recovery.js';
-import { DAMAGED_FILE, Evidence, isMarked, markDamaged, Salvage } from './salvage.js';
-import { SECTOR } from './sector.js';
-import { FIRST_GENERATION, FIRST_SEGMENT_BYTES, makeSegment, SEGMENT_HEADER_BYTES, segmentName } from './segment.js';
-import { type FoundSnapshots, readSnapshots } from './snapshots.js';
-import { leastFree, spaceOf } from './space.js';
+import { belongsToIdentity, setAside } from './recovery/abandon.js';
+import { describeKeptFiles, readable } from './recovery/quarantine.js';
+import { type LogEnd, scan, settle } from './recovery/recovery.js';
+import { DAMAGED_FILE, Evidence, isMarked, markDamaged, Salvage } from './recovery/salvage.js';
+import { EntryTable } from './segments/entry-table.js';
+import { SECTOR } from './segments/sector.js';
+import {
+  FIRST_GENERATION,
+  FIRST_SEGMENT_BYTES,
+  makeSegment,
+  SEGMENT_HEADER_BYTES,
+  segmentName,
+} from './segments/segment.js';
+import { type FoundSnapshots, readSnapshots } from './snapshots/snapshots.js';
+import { leastFree, spaceOf } from './space/space.js';
 import { type FolderIdentity, type Log, LogError, type LogOptions } from './types.js';
 import { readVotes, VoteFiles } from './vote.js';
 

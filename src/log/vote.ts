@@ -30,7 +30,7 @@ import { type Disk, DiskError, type DiskFile, type Random } from '../env/env.js'
 import { equalBytes, getU32, getU64, putU32, putU64 } from './bytes.js';
 import { corrupt, type Folder, join, readWhole, writeWhole } from './files.js';
 import { IDENTITY_BYTES } from './meta.js';
-import { SECTOR } from './sector.js';
+import { SECTOR } from './segments/sector.js';
 import { type Crc32c, LogError, type VoteState } from './types.js';
 
 export const VOTE_FILES = ['vote-1', 'vote-2'] as const;

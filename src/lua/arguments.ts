@@ -1,5 +1,5 @@
 /** The arguments of the libraries' functions, which count from 1. */
-import { read } from './debt.js';
+import { read } from './deferred-cost.js';
 import { BadArgument, isText, type LuaFunction, LuaTable, toNumber, toText, typeOf, type Value } from './values.js';
 
 export type Functions = Readonly<Record<string, LuaFunction>>;

@@ -3,7 +3,7 @@
 import type { Random } from '../env/env.js';
 import { type Functions, functionAt, integerAt, tableAt, textAt, valueAt } from './arguments.js';
 import { compile } from './compiler.js';
-import { owe } from './debt.js';
+import { owe } from './deferred-cost.js';
 import { jsonLibrary } from './json.js';
 import { changeableAt, tableFunctions } from './lists.js';
 import { type Machine, mostResults } from './machine.js';

@@ -3,7 +3,7 @@
  * stop the node: each of its steps counts, calls nest only so deep, and no string grows beyond a limit.
  */
 import { type Budget, Overrun } from './budget.js';
-import { forgetDebt, noteJoined, read, takeDebt } from './debt.js';
+import { forgetDebt, noteJoined, read, takeDebt } from './deferred-cost.js';
 import {
   BadArgument,
   isText,

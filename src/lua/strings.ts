@@ -1,7 +1,7 @@
 /** The library `string` of Lua 5.1. */
 
 import { integerAt, longAt, textAt } from './arguments.js';
-import { noteJoined } from './debt.js';
+import { noteJoined } from './deferred-cost.js';
 import { format } from './format.js';
 import { type Machine, mostResults } from './machine.js';
 import { findMatch, hasSpecials, type Match } from './patterns.js';

@@ -5,7 +5,7 @@
  * table with holes. So entries lie where they do in Redis. They are found through a Map, which no choice of keys makes
  * slow.
  */
-import { owe, read } from './debt.js';
+import { owe, read } from './deferred-cost.js';
 
 export type LuaFunction = (...args: Value[]) => Value[];
 /** null is `cjson.null`, the only userdata. */

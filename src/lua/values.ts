@@ -2,7 +2,7 @@
  * Values of Lua 5.1 as JavaScript has them: nil is undefined, a string is bytes as Latin-1 text, a number is a double,
  * as in Lua 5.1 itself.
  */
-import { owe } from './debt.js';
+import { owe } from './deferred-cost.js';
 import { LuaTable, type Value } from './table.js';
 
 export { type LuaFunction, LuaTable, type Value } from './table.js';

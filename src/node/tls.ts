@@ -1,7 +1,7 @@
 /** The TLS of a node, from the files of its certificate and from how far its cluster has come on the way to TLS. */
-import { CredentialError, type CredentialFiles, Credentials } from '../env/credentials.js';
-import { urisOf } from '../env/peer-certificate.js';
-import { RealTls, type TlsPolicy } from '../env/real-tls.js';
+import { CredentialError, type CredentialFiles, Credentials } from '../env/tls/credentials.js';
+import { urisOf } from '../env/tls/peer-certificate.js';
+import { RealTls, type TlsPolicy } from '../env/tls/real-tls.js';
 import { nodeUri, OWN_PREFIX } from '../protocol/certificate-names.js';
 import { NodeError, type NodeLog } from './options.js';
 

@@ -1,5 +1,5 @@
 /**
- * What commands can need of their user: the column `needs` of the command table. rights.ts compares it with the rights
+ * What commands can need of their user: the column `needs` of the command table. permissions.ts compares it with the rights
  * of a user.
  */
 

@@ -3,7 +3,7 @@
  * with up to 17 decimals. JavaScript's numbers have 53 bits, so sums would show other digits.
  */
 
-import { owe } from '../lua/debt.js';
+import { owe } from '../lua/deferred-cost.js';
 
 /** The number `mantissa * 2 ** exponent`. An infinite one has an infinite exponent. */
 export interface LongDouble {

@@ -11,14 +11,14 @@
 
 import { redisCommands } from '../protocol/commands.js';
 import { batchesOf, type Command } from './batches.js';
-import type { Client } from './clients.js';
-import type { Tools } from './listing.js';
+import type { Tools } from './listing/listing.js';
 import { elementsIn, encode, Failure, mostReplyBytes, ok, Ready, type Reply, type Status, sizeOf } from './reply.js';
 import type { Watched } from './scripts/atomic.js';
 import { publishedTogether } from './scripts/attempt.js';
 import { Ended } from './scripts/lane.js';
 import { execTooLong, type Part } from './scripts/program.js';
 import { findScripts, scriptOf, transact } from './scripts/scripts.js';
+import type { Client } from './server/clients.js';
 import { keysOf } from './subcommands.js';
 
 /** The reply to each command; undefined: the node has to answer it. Or the reply to EXEC as a whole. */

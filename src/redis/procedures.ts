@@ -4,11 +4,11 @@
  */
 
 import type { Node } from '../node/node.js';
-import type { Rights } from '../protocol/rights.js';
-import { ClusterCursors } from './cursors.js';
-import type { Page, Tools } from './listing.js';
+import type { Rights } from '../protocol/permissions.js';
+import { ClusterCursors } from './listing/cursors.js';
+import type { Page, Tools } from './listing/listing.js';
+import { Matcher } from './listing/matcher.js';
 import { LocalClient } from './local-client.js';
-import { Matcher } from './matcher.js';
 import { Failure, fromBoth, type Reply } from './reply.js';
 import { answerScript } from './scripts/answers.js';
 import { Atomic } from './scripts/atomic.js';

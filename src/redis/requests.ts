@@ -6,19 +6,19 @@
  */
 import type { Node } from '../node/node.js';
 import { stranger } from '../node/users/users.js';
-import { auth } from './acl.js';
-import { type Client, hello, isSubscriber } from './clients.js';
-import { role } from './discovery.js';
-import { helpOf } from './docs.js';
-import { command, subcommands, tables } from './help.js';
-import { info } from './info.js';
-import { dbsize, keys, randomKey, scan } from './listing.js';
+import { dbsize, keys, randomKey, scan } from './listing/listing.js';
 import { exec } from './multi.js';
 import { computed, type Procedure } from './procedures.js';
-import { pubsubCommands } from './pubsub.js';
+import { pubsubCommands } from './pubsub/pubsub.js';
 import { encode, Failure, inBoth, ok, type Reply, Status } from './reply.js';
 import { overrun } from './scripts/run.js';
 import { scriptProcedures } from './scripts/scripts.js';
+import { auth } from './server/acl.js';
+import { type Client, hello, isSubscriber } from './server/clients.js';
+import { role } from './server/discovery.js';
+import { helpOf } from './server/docs.js';
+import { command, subcommands, tables } from './server/help.js';
+import { info } from './server/info.js';
 import { type Handler, integerIn, type Request, subcommand, subcommandOf, wrongNumber } from './subcommands.js';
 
 const handlers: Readonly<Record<string, Handler>> = {

@@ -6,8 +6,8 @@
 import type { Node } from '../node/node.js';
 import { type RedisCommand, redisCommands } from '../protocol/commands.js';
 import { categories } from '../protocol/needs.js';
-import type { Client } from './clients.js';
 import { Failure, type Reply } from './reply.js';
+import type { Client } from './server/clients.js';
 
 /** What a command can use. */
 export interface Request {

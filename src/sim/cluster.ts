@@ -162,7 +162,7 @@ export class SimCluster {
     const failed = async (error: unknown): Promise<void> => {
       started();
       if (node.host.life !== life) return;
-      // src/cli/node.ts does the same: the node has left a cluster that it began by mistake, and starts again.
+      // src/cli/serve/node.ts does the same: the node has left a cluster that it began by mistake, and starts again.
       if (error instanceof StrayError) {
         this.#line(node, life, 'warn', error.message);
         await node.running?.stop();

@@ -88,7 +88,7 @@
  * docs/formats.md defines the layouts of entries, logical sizes and the state hash.
  */
 import type { Crc32c } from '../log/types.js';
-import type { Rights } from '../protocol/rights.js';
+import type { Rights } from '../protocol/permissions.js';
 import type { Config } from './config.js';
 import type { SnapshotState, Snapshots } from './snapshot.js';
 

@@ -13,13 +13,13 @@
  * - A closed connection gets no output: `drain` skips its replies, even those written before the client disconnected.
  */
 import { address, copyBytes, type Kernel, type KernelExports } from '../kernel/kernel.js';
-import { Refusal, type Rights, refusalOfLine, refusalOfResp, type Words } from '../protocol/rights.js';
+import { Refusal, type Rights, refusalOfLine, refusalOfResp, type Words } from '../protocol/permissions.js';
 import { type GiveUp, type Speech, StoreEvent, type StoreLimits, type StoreSink } from './store.js';
 
 const TWO_32 = 4_294_967_296;
 const CONN_BYTES = 128;
 const BLOCK_HEADER = 16;
-/** As in assembly/front/rights.ts. */
+/** As in assembly/front/permissions.ts. */
 const FIRST_PLACE = 256;
 export const giveUpReasons: readonly GiveUp[] = ['no-leader', 'timeout', 'stopping', 'disk-full', 'overloaded'];
 

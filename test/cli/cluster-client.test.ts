@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { ClusterClient, type ClusterClientHandlers } from '../../src/cli/cluster-client.js';
+import { ClusterClient, type ClusterClientHandlers } from '../../src/cli/shell/cluster-client.js';
 import { parseAddress } from '../../src/client/address.js';
 import { seeded } from '../sim/seeded.js';
 import { until } from '../support/cluster.js';

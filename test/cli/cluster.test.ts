@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
+import { runCluster } from '../../src/cli/admin/cluster.js';
 import { asCalled } from '../../src/cli/call.js';
-import { runCluster } from '../../src/cli/cluster.js';
 import { parseAddress } from '../../src/client/address.js';
 import type { ClusterRequest, ClusterStatus, ListedMember, MemberKind } from '../../src/protocol/cluster.js';
 import { FakeNode } from './fake-node.js';

@@ -5,7 +5,7 @@ import { expect, it } from 'vitest';
 /** Creates buffers of 24 MiB, drops them, does nothing for up to 10 s, and prints how many MiB are left. */
 const program = `
   import { setTimeout } from 'node:timers/promises';
-  import { collectSeldom, collectWhenQuiet } from './dist/cli/heap.js';
+  import { collectSeldom, collectWhenQuiet } from './dist/cli/serve/heap.js';
   collectSeldom();
   if (process.argv[1] === 'quiet') collectWhenQuiet(50);
   let buffers = Array.from({ length: 24 }, () => Buffer.alloc(2 ** 20, 1));

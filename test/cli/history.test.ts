@@ -2,8 +2,8 @@ import { mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:f
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
-import { complete, hint } from '../../src/cli/completion.js';
-import { History, historyPath } from '../../src/cli/history.js';
+import { complete, hint } from '../../src/cli/shell/completion.js';
+import { History, historyPath } from '../../src/cli/shell/history.js';
 import { temporaryFolder } from '../support/cluster.js';
 
 const folders: string[] = [];

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { sendAcl } from '../../src/cli/user.js';
+import { sendAcl } from '../../src/cli/admin/user.js';
 import type { Address } from '../../src/client/address.js';
 import { askCluster } from '../../src/client/cluster.js';
 

@@ -1,6 +1,6 @@
 import { PassThrough, Readable, Writable } from 'node:stream';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { runPiped } from '../../src/cli/pipe.js';
+import { runPiped } from '../../src/cli/shell/pipe.js';
 import { parseAddress } from '../../src/client/address.js';
 import { runProgram, until } from '../support/cluster.js';
 import { transcript } from '../support/transcript.js';

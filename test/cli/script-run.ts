@@ -1,7 +1,7 @@
 /** Runs the piped CLI in this process against a fake node, for tests that feed it step by step. */
 import { PassThrough, type Readable, type Writable } from 'node:stream';
 import { onTestFinished, vi } from 'vitest';
-import { runPiped } from '../../src/cli/pipe.js';
+import { runPiped } from '../../src/cli/shell/pipe.js';
 import { parseAddress } from '../../src/client/address.js';
 import { until } from '../support/cluster.js';
 import { FakeNode } from './fake-node.js';

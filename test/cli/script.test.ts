@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
-import { Script } from '../../src/cli/script.js';
+import { Script } from '../../src/cli/shell/script.js';
 import { quote } from '../../src/store/twin/text.js';
 import { cpuMs, leastRatio } from '../support/windows.js';
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { type Line, Sequencer } from '../../src/cli/sequencer.js';
+import { type Line, Sequencer } from '../../src/cli/shell/sequencer.js';
 
 const write = (line = 'SET a 1'): Line => ({ line: Buffer.from(line), kind: 'write' });
 

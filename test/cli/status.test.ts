@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, it } from 'vitest';
-import { runStatus } from '../../src/cli/status.js';
+import { runStatus } from '../../src/cli/admin/status.js';
 import { parseAddress } from '../../src/client/address.js';
 import { FakeNode } from './fake-node.js';
 

@@ -6,8 +6,8 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
-import { endReport, lastLine, readReport } from '../../src/cli/node-report.js';
-import { Supervisor } from '../../src/cli/supervisor.js';
+import { endReport, lastLine, readReport } from '../../src/cli/serve/node-report.js';
+import { Supervisor } from '../../src/cli/serve/supervisor.js';
 import { NodeError, outError, WrongPortError } from '../../src/node/options.js';
 import { freePort, removeFolder, temporaryFolder, until } from '../support/cluster.js';
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { Typed } from '../../src/cli/typed.js';
+import { Typed } from '../../src/cli/shell/typed.js';
 import { expectSpeed } from '../support/speed.js';
 
 /** What the CLI sends for these lines, and what was open after each line but the last. */

@@ -1,6 +1,6 @@
 import dns from 'node:dns';
 import { describe, expect, it, vi } from 'vitest';
-import { hiddenByName, hiddenFromPeers } from '../../src/cli/node.js';
+import { hiddenByName, hiddenFromPeers } from '../../src/cli/serve/node.js';
 import * as values from '../../src/cli/values.js';
 import { formatAddress, isLoopback, parseAddress } from '../../src/client/address.js';
 import { flagsToBeAt, flagsToListenAt } from '../../src/node/options.js';

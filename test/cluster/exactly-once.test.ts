@@ -1,5 +1,5 @@
 import { afterEach, expect, it } from 'vitest';
-import { ClusterClient } from '../../src/cli/cluster-client.js';
+import { ClusterClient } from '../../src/cli/shell/cluster-client.js';
 import { parseAddress } from '../../src/client/address.js';
 import { Cluster, until } from '../support/cluster.js';
 import { soak } from '../support/soak.js';

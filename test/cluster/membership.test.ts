@@ -1,7 +1,7 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
-import { ClusterClient } from '../../src/cli/cluster-client.js';
+import { ClusterClient } from '../../src/cli/shell/cluster-client.js';
 import { parseAddress } from '../../src/client/address.js';
 import { freePort, NodePlace, removeFolder, runProgram, temporaryFolder, until } from '../support/cluster.js';
 import { exchange, type LineClient } from '../support/line-client.js';

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { connect, createSecureContext, type TLSSocket } from 'node:tls';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import '../support/encrypted.js';
-import { sendAcl } from '../../src/cli/user.js';
+import { sendAcl } from '../../src/cli/admin/user.js';
 import { Cluster, type NodePlace } from '../support/cluster.js';
 import { expectSpeed, isSpeedHeld } from '../support/speed.js';
 

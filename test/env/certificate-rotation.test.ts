@@ -8,8 +8,8 @@ import {
   X509Certificate,
 } from '@peculiar/x509';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import type { Issued } from '../../src/cli/certificates.js';
-import { Credentials } from '../../src/env/credentials.js';
+import type { Issued } from '../../src/cli/admin/certificates.js';
+import { Credentials } from '../../src/env/tls/credentials.js';
 import { authority, authorityBelow, certificateOf, customCertificate, filesOf } from '../support/certificates.js';
 import { Cluster, until } from '../support/cluster.js';
 

@@ -17,7 +17,7 @@ import { promisify } from 'node:util';
 import ts from 'typescript6';
 import { afterAll, afterEach, describe, expect, it } from 'vitest';
 import type { FolderLock } from '../../src/env/env.js';
-import { LOCK_FILE, lockByProcessId, lockFolder } from '../../src/env/folder-lock.js';
+import { LOCK_FILE, lockByProcessId, lockFolder } from '../../src/env/locks/folder-lock.js';
 import { quickStart, removeFolder, temporaryFolder, until, watchOver } from '../support/cluster.js';
 import { ownNetwork, ownProcessIds, withoutFlock } from '../support/containers.js';
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { fillPattern } from '../../src/log/sector.js';
+import { fillPattern } from '../../src/log/segments/sector.js';
 import type { DiskStep, SimDisk } from '../../src/sim/disk.js';
 import { type CrashPoint, crashed, crashPoints, named } from './crash.js';
 import { contents, entry, FOLDER, open, persist, SECOND_SEGMENT, settle, simDisk, simOptions, told } from './helper.js';

@@ -1,5 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
+import { encodeFounding, FOUNDING_MAGIC, FoundingOffset } from '../../src/log/founding.js';
+import { META_BYTES, META_FILE, META_MAGIC, MetaOffset } from '../../src/log/meta.js';
 import {
   BATCH_HEADER_BYTES,
   BATCH_MAGIC,
@@ -7,9 +9,7 @@ import {
   batchBytes,
   readBatchHeader,
   writeBatchHeader,
-} from '../../src/log/batch.js';
-import { encodeFounding, FOUNDING_MAGIC, FoundingOffset } from '../../src/log/founding.js';
-import { META_BYTES, META_FILE, META_MAGIC, MetaOffset } from '../../src/log/meta.js';
+} from '../../src/log/segments/batch.js';
 import {
   fillPattern,
   isPattern,
@@ -17,7 +17,7 @@ import {
   PATTERN_MAGIC,
   PatternOffset,
   SECTOR,
-} from '../../src/log/sector.js';
+} from '../../src/log/segments/sector.js';
 import {
   encodeSegmentHeader,
   parseSegmentName,
@@ -26,7 +26,7 @@ import {
   SegmentOffset,
   segmentFault,
   segmentName,
-} from '../../src/log/segment.js';
+} from '../../src/log/segments/segment.js';
 import {
   BLOCK_HEADER_BYTES,
   BLOCK_MAGIC,
@@ -47,7 +47,7 @@ import {
   TRAILER_MAGIC,
   TrailerOffset,
   verifyBlock,
-} from '../../src/log/snapshot-file.js';
+} from '../../src/log/snapshots/snapshot-file.js';
 import { decodeVote, encodeVote, VOTE_BYTES, VOTE_MAGIC, VoteOffset } from '../../src/log/vote.js';
 import { crc32c } from '../../src/store/crc32c.js';
 import { type DrawnRow, drawing } from './drawing.js';

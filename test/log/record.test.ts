@@ -1,7 +1,6 @@
 import { readFileSync } from 'node:fs';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { joinedCrc } from '../../src/log/joined-crc.js';
 import {
   RECORD_FORMAT,
   RECORD_HEADER_BYTES,
@@ -11,6 +10,7 @@ import {
   verifyRecord,
   writeRecordHeader,
 } from '../../src/log/record.js';
+import { joinedCrc } from '../../src/log/segments/joined-crc.js';
 import { plainCrc32c } from './crc32c.js';
 import { drawing } from './drawing.js';
 

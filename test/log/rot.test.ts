@@ -1,9 +1,9 @@
 import { beforeAll, describe, expect, it } from 'vitest';
-import { batchBytes, readBatchHeader, writeBatchHeader } from '../../src/log/batch.js';
 import { FOUNDING_FILE } from '../../src/log/founding.js';
 import { META_FILE } from '../../src/log/meta.js';
-import { fillPattern, SECTOR } from '../../src/log/sector.js';
-import { encodeSegmentHeader } from '../../src/log/segment.js';
+import { batchBytes, readBatchHeader, writeBatchHeader } from '../../src/log/segments/batch.js';
+import { fillPattern, SECTOR } from '../../src/log/segments/sector.js';
+import { encodeSegmentHeader } from '../../src/log/segments/segment.js';
 import { LogError } from '../../src/log/types.js';
 import type { SimDisk } from '../../src/sim/disk.js';
 import { crc32c } from '../../src/store/crc32c.js';

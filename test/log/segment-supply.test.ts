@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { type OpenSegment, SegmentSupply } from '../../src/log/segment-supply.js';
+import { type OpenSegment, SegmentSupply } from '../../src/log/segments/segment-supply.js';
 import { crc32c } from '../../src/store/crc32c.js';
 import { FOLDER, settle, simDisk } from './helper.js';
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { fillPattern } from '../../src/log/sector.js';
-import { BLOCK_BYTES, BLOCK_CONTENT } from '../../src/log/snapshot-file.js';
+import { fillPattern } from '../../src/log/segments/sector.js';
+import { BLOCK_BYTES, BLOCK_CONTENT } from '../../src/log/snapshots/snapshot-file.js';
 import { type Log, LogError, type NewSnapshot, type SnapshotInfo } from '../../src/log/types.js';
 import type { SimDisk } from '../../src/sim/disk.js';
 import {

@@ -1,7 +1,7 @@
 /** How clients of Redis find the leader when the one that they used has died. */
 import { expect, it } from 'vitest';
 import type { Node } from '../../src/node/node.js';
-import { clusterCommands } from '../../src/redis/discovery.js';
+import { clusterCommands } from '../../src/redis/server/discovery.js';
 import type { Request } from '../../src/redis/subcommands.js';
 import { SimCluster } from '../../src/sim/cluster.js';
 import { versions } from '../../src/store/store.js';

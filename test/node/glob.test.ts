@@ -1,7 +1,7 @@
 /** Glob patterns: what they match, and that the work is linear. */
 import { expect, it } from 'vitest';
-import { type Glob, globOf } from '../../src/redis/glob.js';
-import { Matcher } from '../../src/redis/matcher.js';
+import { type Glob, globOf } from '../../src/redis/listing/glob.js';
+import { Matcher } from '../../src/redis/listing/matcher.js';
 import { Failure } from '../../src/redis/reply.js';
 import { bytesIn } from '../../src/redis/scripts/bytes.js';
 import { SeededRandom } from '../../src/sim/random.js';

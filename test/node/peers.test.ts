@@ -3,9 +3,9 @@ import { expect, it } from 'vitest';
 import { realRandom } from '../../src/env/real-time.js';
 import { Peers, type PeersHost } from '../../src/node/peers/peer-requests.js';
 import { stranger } from '../../src/node/users/users.js';
-import { newClient } from '../../src/redis/clients.js';
-import { Matcher } from '../../src/redis/matcher.js';
-import { PubSub, type PubSubHost } from '../../src/redis/pubsub.js';
+import { Matcher } from '../../src/redis/listing/matcher.js';
+import { PubSub, type PubSubHost } from '../../src/redis/pubsub/pubsub.js';
+import { newClient } from '../../src/redis/server/clients.js';
 import { SimCluster } from '../../src/sim/cluster.js';
 import type { Answer, Question } from '../../src/transport/types.js';
 

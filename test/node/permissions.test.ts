@@ -4,7 +4,7 @@ import { realNetwork } from '../../src/env/real-network.js';
 import { newUser, rightsOf } from '../../src/node/users/record.js';
 import { redisCommands } from '../../src/protocol/commands.js';
 import { categories, EVERY_CATEGORY } from '../../src/protocol/needs.js';
-import { Refusal, type Rights, refusalOfResp, wordsOf } from '../../src/protocol/rights.js';
+import { Refusal, type Rights, refusalOfResp, wordsOf } from '../../src/protocol/permissions.js';
 import type { SimClient } from '../../src/sim/client.js';
 import { SimCluster } from '../../src/sim/cluster.js';
 import { type Speech, type StoreOptions, versions } from '../../src/store/store.js';

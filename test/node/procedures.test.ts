@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import type { Socket } from '../../src/env/env.js';
 import type { Node } from '../../src/node/node.js';
-import { keys } from '../../src/redis/listing.js';
+import { keys } from '../../src/redis/listing/listing.js';
 import { Procedures } from '../../src/redis/procedures.js';
 import { Failure } from '../../src/redis/reply.js';
 

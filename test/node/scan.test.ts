@@ -1,7 +1,7 @@
 /** SCAN across nodes, and listings of users that may read only some keys. */
 import { describe, expect, it } from 'vitest';
 import type { Node } from '../../src/node/node.js';
-import { ClusterCursors, Cursors } from '../../src/redis/cursors.js';
+import { ClusterCursors, Cursors } from '../../src/redis/listing/cursors.js';
 import type { SimClient } from '../../src/sim/client.js';
 import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
 import { all } from '../support/snapshots.js';

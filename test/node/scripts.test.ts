@@ -2,7 +2,7 @@
 import { createRequire } from 'node:module';
 import { describe, expect, it } from 'vitest';
 import type { RespValue } from '../../src/protocol/resp-client.js';
-import { Cursors } from '../../src/redis/cursors.js';
+import { Cursors } from '../../src/redis/listing/cursors.js';
 import { Recent } from '../../src/redis/recent.js';
 import { Atomic, type AtomicTools } from '../../src/redis/scripts/atomic.js';
 import { View } from '../../src/redis/scripts/view.js';

@@ -3,9 +3,9 @@ import { expect, it } from 'vitest';
 import { redisCommands } from '../../src/protocol/commands.js';
 import { redisHelp } from '../../src/protocol/redis-help.js';
 import { argumentsIn } from '../../src/protocol/redis-usage.js';
-import { docsOf, helpOf } from '../../src/redis/docs.js';
-import { tables } from '../../src/redis/help.js';
 import { encode } from '../../src/redis/reply.js';
+import { docsOf, helpOf } from '../../src/redis/server/docs.js';
+import { tables } from '../../src/redis/server/help.js';
 import { readCases } from '../redis/fixtures.js';
 import { elementsOf, withoutSentences } from '../redis/replies.js';
 

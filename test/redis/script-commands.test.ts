@@ -2,7 +2,7 @@
  * The commands that scripts call reply as the same commands do on a connection: every recorded case, as far as it goes.
  */
 import { expect, it } from 'vitest';
-import { Cursors } from '../../src/redis/cursors.js';
+import { Cursors } from '../../src/redis/listing/cursors.js';
 import { encode, Failure } from '../../src/redis/reply.js';
 import { callCommand } from '../../src/redis/scripts/commands.js';
 import { View } from '../../src/redis/scripts/view.js';

@@ -6,7 +6,7 @@ import { execFile, spawn } from 'node:child_process';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import '../support/encrypted.js';
-import { sendAcl } from '../../src/cli/user.js';
+import { sendAcl } from '../../src/cli/admin/user.js';
 import { Cluster } from '../support/cluster.js';
 import { root } from '../support/sources.js';
 

@@ -5,10 +5,10 @@
 import { describe } from 'vitest';
 import type { Store, StoreOptions } from '../../src/store/store.js';
 import { applyContract } from './contract-apply.js';
-import { asideContract } from './contract-aside.js';
 import { commandContract } from './contract-commands.js';
 import { configContract } from './contract-config.js';
 import { connectionContract } from './contract-connections.js';
+import { asideContract } from './contract-deferred-reads.js';
 import { expiryContract } from './contract-expiry.js';
 import { limitContract } from './contract-limits.js';
 import { outcomeContract } from './contract-outcomes.js';

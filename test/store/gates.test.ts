@@ -1,4 +1,4 @@
-/** Clients whose transactions fail again and again on one key get their turn (assembly/front/gates.ts). */
+/** Clients whose transactions fail again and again on one key get their turn (assembly/front/txn/gates.ts). */
 import { describe, expect, test } from 'vitest';
 import { EntryType, type Speech } from '../../src/store/store.js';
 import { WasmStore } from '../../src/store/wasm-store.js';

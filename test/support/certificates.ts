@@ -11,9 +11,9 @@ import {
   X509Certificate,
   X509CertificateGenerator,
 } from '@peculiar/x509';
-import { type Holder, type Issued, issue, makeAuthority } from '../../src/cli/certificates.js';
-import { type CredentialFiles, Credentials } from '../../src/env/credentials.js';
-import { RealTls, type TlsPolicy } from '../../src/env/real-tls.js';
+import { type Holder, type Issued, issue, makeAuthority } from '../../src/cli/admin/certificates.js';
+import { type CredentialFiles, Credentials } from '../../src/env/tls/credentials.js';
+import { RealTls, type TlsPolicy } from '../../src/env/tls/real-tls.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'distributed-certificates-'));
 process.once('exit', () => rmSync(folder, { recursive: true, force: true }));

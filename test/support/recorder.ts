@@ -5,7 +5,7 @@
  * incr, del).
  */
 import type { Call, Operation } from '../../src/sim/check/linearizability.js';
-import { answerOf } from '../../src/sim/run/registers.js';
+import { answerOf } from '../../src/sim/run/workloads/registers.js';
 import { type Reply, think } from './roaming-client.js';
 
 const names = (kind: string, count: number): string[] => Array.from({ length: count }, (_, i) => `${kind}-${i}`);

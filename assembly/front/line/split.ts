@@ -8,7 +8,7 @@
  */
 import { copyLoose } from '../front';
 import { MSG_AFTER_QUOTE, MSG_BAD_ESCAPE, MSG_UNTERMINATED_QUOTE } from '../messages';
-import { addWord, clearWords, textRoom, textTook } from '../words';
+import { addWord, clearWords, textRoom, textTook } from '../input/words';
 import { ERROR_REQUESTS_FULL } from '../../apply/errors';
 
 const QUOTE: u32 = 34;

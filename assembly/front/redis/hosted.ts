@@ -31,7 +31,7 @@ import { listBytes, listRoom, listTook } from '../lists';
 import { MSG_TRANSACTION_TOO_LARGE } from '../messages';
 import { requestRoom } from '../output';
 import { constant } from '../place';
-import { allWordsBytes, putAllWords, wordCount } from '../words';
+import { allWordsBytes, putAllWords, wordCount } from '../input/words';
 import { LIST_HEADER } from '../../apply/requests';
 import { OWN } from '../../layout';
 import { pad4 } from '../../memory/memory';

@@ -1,5 +1,5 @@
 /** RESP commands on keys of any type: deletion, existence, and deadlines. */
-import { isNumber, keyError, numberIn, tooLong } from '../arguments';
+import { isNumber, keyError, numberIn, tooLong } from '../input/arguments';
 import { C_QUEUED_SHAPES, CAUSE_AGAIN, CAUSE_NONE, connSet, IS_SPOILED } from '../conn';
 import { delCommand, keyRead, keysRead } from '../commands';
 import { maxKey } from '../front';
@@ -12,7 +12,7 @@ import {
   MSG_EXPIRE_TIME,
   MSG_SYNTAX_ERROR,
 } from '../resp/messages';
-import { word, wordCount, wordLength, wordStart } from '../words';
+import { word, wordCount, wordLength, wordStart } from '../input/words';
 import { currentName, currentNameLength, shortWord } from './names';
 import { addCurrent, PRESENT, SECONDS, shapeAs, TYPE } from './shapes';
 import { queuePart, queueStep, sendStep, step, stepIfDeadline, stepTime } from './step';
@@ -36,7 +36,7 @@ import {
   LIFETIME,
   MOMENT,
   WIPE,
-} from '../../apply/step-format';
+} from '../../apply/operations/step-format';
 import { WIPE_VERSION } from '../../apply/validate';
 import { isQueueing } from './queue';
 

@@ -3,7 +3,7 @@
  * (C_QUEUED), encoded already, and the shapes of their replies in another (C_QUEUED_SHAPES). EXEC makes one COMMIT of
  * them, so they take effect at one place in one entry, and their replies are those of that place.
  */
-import { keyError, tooLong } from '../arguments';
+import { keyError, tooLong } from '../input/arguments';
 import {
   C_QUEUED,
   C_QUEUED_COUNT,
@@ -28,13 +28,13 @@ import {
 } from '../conn';
 import { commandDone, entryCanHold, entryFits, operationsAt } from '../encode';
 import { F_MAX_REPLY, F_MAX_TRANSACTION, F_QUEUEING, maxKey } from '../front';
-import { mustWait } from '../gates';
+import { mustWait } from '../txn/gates';
 import { give } from '../heap';
 import { listBytes } from '../lists';
 import { MSG_TRANSACTION_TOO_LARGE } from '../messages';
 import { OP_COMMIT, putOperation } from '../operation';
 import { constant, constantDone, deletionsOnly, joinRequest, readCause, refuseOldVersion, writeCause } from '../place';
-import { publishedLength } from '../published';
+import { publishedLength } from '../reads/published';
 import {
   MSG_DISCARD_WITHOUT_MULTI,
   MSG_EXEC_ABORTED,
@@ -44,13 +44,13 @@ import {
   MSG_WATCH_IN_MULTI,
 } from '../resp/messages';
 import { carryRoom, stepsInForce } from '../steps';
-import { putWord, word, wordCount, wordLength } from '../words';
+import { putWord, word, wordCount, wordLength } from '../input/words';
 import { execHosted, keepWords } from './hosted';
 import { EXEC, giveShape, shapeRoom } from './shapes';
 import { carries, storesData } from './step';
 import { ERROR_DISK_FULL, ERROR_REPLY_TOO_LONG, ERROR_REQUESTS_FULL } from '../../apply/errors';
 import { L_END, LIST_HEADER, WATCH } from '../../apply/requests';
-import { GIVE_VALUE, outcomeOf, STEP_DATA, STEP_EFFECTS, STEP_KEY } from '../../apply/step-format';
+import { GIVE_VALUE, outcomeOf, STEP_DATA, STEP_EFFECTS, STEP_KEY } from '../../apply/operations/step-format';
 import { OP_LIST, operationBytes } from '../../apply/validate';
 import { OWN } from '../../layout';
 import { pad4 } from '../../memory/memory';

@@ -16,7 +16,7 @@
  * names to commands.
  */
 import { F_COMMAND, F_REDIS_NAMES, FAIL_TEXTS } from '../front';
-import { wordCount, wordLength, wordStart } from '../words';
+import { wordCount, wordLength, wordStart } from '../input/words';
 import { OWN, TEXT_BASE } from '../../layout';
 import { check } from '../../memory/memory';
 

@@ -1,7 +1,7 @@
 /** Queues commands between MULTI and EXEC whose replies are known already (multi.ts). */
 import { C_QUEUED_SHAPES, CAUSE_AGAIN, CAUSE_NONE } from '../conn';
 import { F_QUEUEING, F_SAY_BYTES } from '../front';
-import { wordLength } from '../words';
+import { wordLength } from '../input/words';
 import { addShape, SAID } from './shapes';
 import { BYTES } from '../../apply/outcomes';
 import { OWN } from '../../layout';

@@ -8,7 +8,7 @@
  * What programs send all day is carried out here. Commands about connections and the node have no code: the host
  * answers them (src/redis/), alone and in order.
  */
-import { isNumber, numberIn } from '../arguments';
+import { isNumber, numberIn } from '../input/arguments';
 import {
   C_QUEUED,
   C_QUEUED_SHAPES,
@@ -27,7 +27,7 @@ import {
   IS_SPOILED,
   IS_SUBSCRIBER,
 } from '../conn';
-import { countCommand } from '../ranges';
+import { countCommand } from '../listing/ranges';
 import { F_COMMAND } from '../front';
 import { listBytes } from '../lists';
 import { MSG_PONG } from '../messages';
@@ -89,9 +89,9 @@ import {
   MSG_WRONG_ARITY,
 } from '../resp/messages';
 import { respText, respTextLength } from '../resp/texts';
-import { FIRST_PLACE, refusalOf, refuseFor } from '../rights';
-import { refuseLate } from '../turn';
-import { word, wordCount, wordLength, wordStart } from '../words';
+import { FIRST_PLACE, refusalOf, refuseFor } from '../permissions';
+import { refuseLate } from '../input/admission';
+import { word, wordCount, wordLength, wordStart } from '../input/words';
 import {
   dateCommand,
   expireCommand,

@@ -54,7 +54,7 @@ import {
 import { L_END, L_ROOM, LIST_HEADER, listEnd } from '../../apply/requests';
 import { OWN } from '../../layout';
 import { check } from '../../memory/memory';
-import { ownOutcome, saidBytes } from '../said';
+import { ownOutcome, saidBytes } from '../local-reply';
 
 export const SHAPE_HEAD: u32 = 16;
 const S_KIND: usize = 4;

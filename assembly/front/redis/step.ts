@@ -11,15 +11,15 @@
  *   32  u64  data: the head            40  i64  time, ms
  * ```
  */
-import { keyError, tooLong } from '../arguments';
+import { keyError, tooLong } from '../input/arguments';
 import { CAUSE_AGAIN, CAUSE_ENTRY, CAUSE_NONE, C_QUEUED, C_QUEUED_SHAPES } from '../conn';
 import { commandDone, operationsAt } from '../encode';
 import { F_QUEUEING, F_STEP, maxKey } from '../front';
 import { putPadding } from '../operation';
 import { constant, deletionsOnly, refuseOldVersion, writeCause } from '../place';
-import { publishedLength } from '../published';
+import { publishedLength } from '../reads/published';
 import { carryRoom, stepsInForce } from '../steps';
-import { wordLength, wordStart } from '../words';
+import { wordLength, wordStart } from '../input/words';
 import { shapeFits, shapeNext, addCurrent } from './shapes';
 import { ERROR_DISK_FULL } from '../../apply/errors';
 import {
@@ -35,7 +35,7 @@ import {
   STEP_MORE,
   STEP_TIME,
   WIPE,
-} from '../../apply/step-format';
+} from '../../apply/operations/step-format';
 import { CODE_STEP, HEAD } from '../../apply/validate';
 import { OWN } from '../../layout';
 import { pad4 } from '../../memory/memory';

@@ -1,5 +1,5 @@
 /** RESP commands on strings: each is a read with a shape for its reply (shapes.ts), or a step (step.ts). */
-import { isNumber, keyError, numberIn, tooLong } from '../arguments';
+import { isNumber, keyError, numberIn, tooLong } from '../input/arguments';
 import { C_QUEUED_SHAPES, CAUSE_AGAIN, CAUSE_ENTRY, CAUSE_NONE } from '../conn';
 import { keyRead, keysRead } from '../commands';
 import { commandDone, encodeIncr, encodeSet, entryCanHold, entryFits, operationsAt } from '../encode';
@@ -9,7 +9,7 @@ import { OP_COMMIT, putOperation } from '../operation';
 import { constant, constantBytes, constantWord, deletionsOnly, refuseOldVersion, writeCause } from '../place';
 import { MSG_DECREMENT, MSG_EXPIRE_TIME, MSG_OFFSET_RANGE, MSG_SYNTAX_ERROR, MSG_WRONG_ARITY } from '../resp/messages';
 import { stepsInForce } from '../steps';
-import { word, wordCount, wordLength, wordStart } from '../words';
+import { word, wordCount, wordLength, wordStart } from '../input/words';
 import { expireError, WALL } from './keys';
 import { currentName, currentNameLength, shortWord } from './names';
 import {
@@ -49,7 +49,7 @@ import {
   MOMENT,
   PUT,
   SPLICE,
-} from '../../apply/step-format';
+} from '../../apply/operations/step-format';
 import { OP_LIST } from '../../apply/validate';
 import { OWN } from '../../layout';
 import { isQueueing, queueWord } from './queue';

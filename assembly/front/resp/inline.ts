@@ -12,7 +12,7 @@
 import { MSG_BAD_INLINE_LENGTH, MSG_BAD_QUOTES } from './messages';
 import { copyLoose } from '../front';
 import { findNewline } from '../line/split';
-import { addWord, textRoom, textTook } from '../words';
+import { addWord, textRoom, textTook } from '../input/words';
 import { ERROR_REQUESTS_FULL } from '../../apply/errors';
 import { LONGEST_LINE, MORE, RQ_REST, skip } from './request';
 

@@ -5,10 +5,10 @@
 import { connFlags, connSlot, IS_MULTI, IS_SUBSCRIBER } from '../conn';
 import { count, F_COMMAND, F_INGESTED, F_PARSED } from '../front';
 import { emitWords } from '../output';
-import { TURN_BYTES } from '../aside';
+import { TURN_BYTES } from '../reads/deferred';
 import { placeOf, redisCommand } from '../redis/names';
-import { FIRST_PLACE, refusalOf } from '../rights';
-import { endWords, word, wordCount } from '../words';
+import { FIRST_PLACE, refusalOf } from '../permissions';
+import { endWords, word, wordCount } from '../input/words';
 import { LAST_MESSAGE, RQ_BYTES, RQ_SKIPPED } from './request';
 import { splitRequest } from './split';
 import { OWN } from '../../layout';

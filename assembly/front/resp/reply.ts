@@ -34,7 +34,7 @@ import {
   SHOWN,
   VALUES,
 } from '../../apply/outcomes';
-import { formatInteger } from '../../apply/integer';
+import { formatInteger } from '../../apply/operations/integer';
 import { copy, pad4 } from '../../memory/memory';
 
 const CRLF: u16 = 0x0a0d;

@@ -29,8 +29,8 @@ import {
 import { splitInline } from './inline';
 import { F_MAX_LINE, maxValue } from '../front';
 import { MSG_VALUE_TOO_LONG } from '../messages';
-import { addWord, clearWords } from '../words';
-import { isInteger, parseInteger } from '../../apply/integer';
+import { addWord, clearWords } from '../input/words';
+import { isInteger, parseInteger } from '../../apply/operations/integer';
 import { ERROR_REQUESTS_FULL } from '../../apply/errors';
 import { OWN } from '../../layout';
 import { RQ_REST, RQ_WORDS, RQ_SKIPPED, MORE, LAST_MESSAGE, LONGEST_LINE, skip } from './request';

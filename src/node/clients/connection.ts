@@ -1,7 +1,7 @@
 /** A connection as `Connections` keeps it (connections.ts). */
 import type { Socket, Timer } from '../../env/env.js';
-import type { Rights } from '../../protocol/rights.js';
-import type { Client } from '../../redis/clients.js';
+import type { Rights } from '../../protocol/permissions.js';
+import type { Client } from '../../redis/server/clients.js';
 import type { Backlog } from './backlog.js';
 
 export interface Connection {

@@ -19,15 +19,15 @@
 import type { Socket } from '../../env/env.js';
 import { respOnlyKernel } from '../../protocol/resp.js';
 import { sniff } from '../../protocol/sniff.js';
-import { type Client, isSubscriber, keepsSubscriptions, newClient } from '../../redis/clients.js';
 import { localRemote } from '../../redis/local-client.js';
+import { type Client, isSubscriber, keepsSubscriptions, newClient } from '../../redis/server/clients.js';
 import { type Speech, type Store, StoreEvent, type StoreSink } from '../../store/store.js';
 import type { Node } from '../node.js';
 import { hostOf, identityOf } from '../users/gate.js';
 import { loginMs } from '../users/logins.js';
 import { Backlog, BacklogBudget, maxStallSeconds } from './backlog.js';
 import { type Connection, newConnection } from './connection.js';
-import { Crowd } from './crowd.js';
+import { Crowd } from './connection-limiter.js';
 import { faultOfClient, faultOfHello } from './encryption.js';
 import { mostWaitingBytes, Unsent } from './unsent.js';
 

@@ -9,12 +9,12 @@
  *     any other id                      it asks the default first node, as with --join
  *
  * A node that founds a cluster of one, or asks by default, first waits a moment: a member that knows this node's
- * address may dial it and claim it (standing.ts). If another cluster lists the node only after that, the node gives up
+ * address may dial it and claim it (cluster-discovery.ts). If another cluster lists the node only after that, the node gives up
  * its own cluster of one, as long as nothing was written to it. Otherwise it keeps the data, and an operator decides.
  */
 import type { Timer } from '../../env/env.js';
-import { abandon } from '../../log/abandon.js';
 import { toHex } from '../../log/bytes.js';
+import { abandon } from '../../log/recovery/abandon.js';
 import type { Founding } from '../../log/types.js';
 import { isAddress } from '../../protocol/address.js';
 import type { Refusal } from '../../transport/refusal.js';
@@ -22,11 +22,11 @@ import type { Hello } from '../../transport/types.js';
 import { addressesToAsk } from '../folder.js';
 import type { Run } from '../main.js';
 import { NodeError, type NodeErrorCode, outError, type PeerAddress, StrayError } from '../options.js';
+import { Standing } from './cluster-discovery.js';
 import { describe, FirstStart } from './founding.js';
 import { Incarnations, originIn } from './incarnations.js';
 import { Joining } from './joining.js';
 import { decided, readNote, writeNote, writeStray } from './notes.js';
-import { Standing } from './standing.js';
 
 /** How long a new node waits for members that know its address before it founds a cluster of one. */
 const foundAloneAfterMs = 1_000;

@@ -19,8 +19,8 @@ import type { Hello } from '../../transport/types.js';
 import type { Run } from '../main.js';
 import type { PeerAddress } from '../options.js';
 import type { ClusterChoice } from './cluster-choice.js';
+import type { Standing } from './cluster-discovery.js';
 import { type Incarnation, type Incarnations, originIn } from './incarnations.js';
-import type { Standing } from './standing.js';
 
 type FoundingHost = Pick<Run, 'env' | 'options' | 'address' | 'log' | 'store' | 'roster'>;
 

@@ -292,7 +292,7 @@ export class Roster {
     }
     if (this.#isLeaving(hello)) return undefined;
     if (founding && this.#mayKnowMore(hello)) {
-      // This folder seems to be an old copy, and Raft would take the newer log for a corrupt one. standing.ts checks
+      // This folder seems to be an old copy, and Raft would take the newer log for a corrupt one. cluster-discovery.ts checks
       // it.
       if (this.isSoleVoter && !this.#host.log.damaged)
         return refuseForNow(

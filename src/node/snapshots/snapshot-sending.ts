@@ -20,7 +20,7 @@
  *   way. The old file keeps its disk space meanwhile. When the log needs that space, it closes the reader. The transfer
  *   then fails, and the member gets the newer snapshot: clients come first.
  */
-import { BLOCK_CONTENT } from '../../log/snapshot-file.js';
+import { BLOCK_CONTENT } from '../../log/snapshots/snapshot-file.js';
 import { LogError, type SnapshotInfo, type SnapshotReader } from '../../log/types.js';
 import type { NodeId, SnapshotOrder } from '../../raft/types.js';
 import type { SnapshotDone, SnapshotWant } from '../../transport/types.js';

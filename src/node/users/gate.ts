@@ -11,7 +11,7 @@ import { CLIENT_PREFIX, NODE_PREFIX, OWN_PREFIX } from '../../protocol/certifica
 import { ClusterFormatError, type ClusterRequest, type Login, parseRequest } from '../../protocol/cluster.js';
 import { LOCAL_USER } from '../../protocol/local-admin.js';
 import { categories } from '../../protocol/needs.js';
-import type { Rights } from '../../protocol/rights.js';
+import type { Rights } from '../../protocol/permissions.js';
 import { localRemote } from '../../redis/local-client.js';
 import type { Node } from '../node.js';
 import { askLeader } from './administer.js';

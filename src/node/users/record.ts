@@ -11,7 +11,7 @@
  * has no password, as on clusters from before there were users.
  */
 import { categories, EVERY_CATEGORY } from '../../protocol/needs.js';
-import type { Rights } from '../../protocol/rights.js';
+import type { Rights } from '../../protocol/permissions.js';
 
 /** The user of connections that have not logged in. */
 export const DEFAULT_USER = 'default';

@@ -12,7 +12,7 @@ import type { Env } from '../../env/env.js';
 import { RecordOffset } from '../../log/record.js';
 import type { Log } from '../../log/types.js';
 import { LOCAL_USER } from '../../protocol/local-admin.js';
-import type { Rights } from '../../protocol/rights.js';
+import type { Rights } from '../../protocol/permissions.js';
 import type { Entry } from '../../raft/types.js';
 import { USERS_KEY } from '../../store/config.js';
 import { EntryType, type Store } from '../../store/store.js';

@@ -1,12 +1,12 @@
 /** What scripts can ask about the node, subscribers and cursors. It is looked up between two runs, as keys are. */
 import type { Node } from '../../node/node.js';
 import { stranger } from '../../node/users/users.js';
-import { newClient } from '../clients.js';
-import { clusterCommands } from '../discovery.js';
-import { command } from '../help.js';
-import { info } from '../info.js';
-import { pubsubCommands } from '../pubsub.js';
+import { pubsubCommands } from '../pubsub/pubsub.js';
 import type { Reply } from '../reply.js';
+import { newClient } from '../server/clients.js';
+import { clusterCommands } from '../server/discovery.js';
+import { command } from '../server/help.js';
+import { info } from '../server/info.js';
 import { type Handler, subcommand } from '../subcommands.js';
 
 /** A message leaves after the commit. Here it is only counted how many clients would get it. */

@@ -14,7 +14,7 @@
  * All of this is on the node's own thread. A script that is too long for it gets the reply `overrun` (threads.ts).
  */
 
-import { tooManyLong } from '../long-names.js';
+import { tooManyLong } from '../pubsub/long-names.js';
 import type { Reply } from '../reply.js';
 import { attemptOnce, contended, Failed, type Needs, type Ran, type Run, runOn } from './attempt.js';
 import { Pace, type PaceHost } from './pace.js';

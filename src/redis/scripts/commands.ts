@@ -3,12 +3,12 @@
  * the recorded cases hold both to the same.
  */
 
-import { noteJoined, owe, read } from '../../lua/debt.js';
+import { noteJoined, owe, read } from '../../lua/deferred-cost.js';
 import { redisCommands } from '../../protocol/commands.js';
+import { Refusal, type Rights, refusalOfResp, wordsOf } from '../../protocol/permissions.js';
 import { respMessages } from '../../protocol/resp.js';
-import { Refusal, type Rights, refusalOfResp, wordsOf } from '../../protocol/rights.js';
-import { type Glob, globOf, type Meter } from '../glob.js';
-import { cursorAfter, flushProblem, scanOf } from '../listing.js';
+import { type Glob, globOf, type Meter } from '../listing/glob.js';
+import { cursorAfter, flushProblem, scanOf } from '../listing/listing.js';
 import { add, format, isFiniteNumber, parse } from '../long-double.js';
 import { Failure, ok, type Reply, Status } from '../reply.js';
 import { commandNamed, fitsArity, wrongNumber } from '../subcommands.js';

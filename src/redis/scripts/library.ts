@@ -1,7 +1,7 @@
 /** The library `redis` of scripts. */
 
 import type { Functions } from '../../lua/arguments.js';
-import { owe } from '../../lua/debt.js';
+import { owe } from '../../lua/deferred-cost.js';
 import type { Machine } from '../../lua/machine.js';
 import {
   isText,
@@ -13,9 +13,9 @@ import {
   toText,
   type Value,
 } from '../../lua/values.js';
-import type { Rights } from '../../protocol/rights.js';
-import { redisVersion } from '../clients.js';
+import type { Rights } from '../../protocol/permissions.js';
 import { Failure, type Reply } from '../reply.js';
+import { redisVersion } from '../server/clients.js';
 import { commandNamed } from '../subcommands.js';
 import { refusalInScript } from './commands.js';
 import { sha1 } from './sha1.js';

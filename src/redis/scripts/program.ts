@@ -1,6 +1,6 @@
 /** A script, or the commands of an EXEC, as plain data: it runs in the same way on any thread. */
 import { Budget, Overrun } from '../../lua/budget.js';
-import { forgetDebt, paidBy } from '../../lua/debt.js';
+import { forgetDebt, paidBy } from '../../lua/deferred-cost.js';
 import { Failure, mostReplyBytes, type Reply, sizeOf } from '../reply.js';
 import type { Message, Outcome } from './atomic.js';
 import { callCommand } from './commands.js';

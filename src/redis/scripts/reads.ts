@@ -6,7 +6,7 @@
  */
 import type { RespValue } from '../../protocol/resp-client.js';
 import { batchesOf, type Command } from '../batches.js';
-import { mostFoundBytes } from '../listing.js';
+import { mostFoundBytes } from '../listing/listing.js';
 import { Failure } from '../reply.js';
 import { bytesIn } from './bytes.js';
 import type { Change, Loaded, State, View } from './view.js';

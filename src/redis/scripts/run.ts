@@ -2,11 +2,11 @@
 
 import { type Budget, Overrun } from '../../lua/budget.js';
 import { compile } from '../../lua/compiler.js';
-import { paidBy } from '../../lua/debt.js';
+import { paidBy } from '../../lua/deferred-cost.js';
 import { addLibraries } from '../../lua/library.js';
 import { Machine } from '../../lua/machine.js';
 import { isText, LuaError, LuaTable, ScriptEnd, toText } from '../../lua/values.js';
-import type { Rights } from '../../protocol/rights.js';
+import type { Rights } from '../../protocol/permissions.js';
 import { reservedChannelError } from '../../protocol/sentinel.js';
 import { Failure } from '../reply.js';
 import { keysOf } from '../subcommands.js';

@@ -8,7 +8,7 @@
 
 import type { Node } from '../../node/node.js';
 import { askLeader } from '../../node/users/administer.js';
-import type { Tools } from '../listing.js';
+import type { Tools } from '../listing/listing.js';
 import type { Procedure } from '../procedures.js';
 import { Recent } from '../recent.js';
 import { Failure, ok } from '../reply.js';

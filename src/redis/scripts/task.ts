@@ -4,7 +4,7 @@
  */
 import type { ThreadContext, ThreadTask } from '../../env/env.js';
 import { Budget } from '../../lua/budget.js';
-import { type CursorList, Cursors } from '../cursors.js';
+import { type CursorList, Cursors } from '../listing/cursors.js';
 import { encode, Ready, type Reply } from '../reply.js';
 import type { Message } from './atomic.js';
 import { type Done, type Lack, type Run, runOn } from './attempt.js';

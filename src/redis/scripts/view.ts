@@ -8,10 +8,10 @@
  */
 
 import type { Random } from '../../env/env.js';
-import { owe } from '../../lua/debt.js';
-import type { Rights } from '../../protocol/rights.js';
-import type { Cursors } from '../cursors.js';
-import { type Scope, scopeOf, visible } from '../listing.js';
+import { owe } from '../../lua/deferred-cost.js';
+import type { Rights } from '../../protocol/permissions.js';
+import type { Cursors } from '../listing/cursors.js';
+import { type Scope, scopeOf, visible } from '../listing/listing.js';
 import type { Reply } from '../reply.js';
 
 /**

@@ -6,7 +6,7 @@
  */
 import { parseArgs } from 'node:util';
 import { Violation } from '../check/violation.js';
-import { faultKinds } from './faults.js';
+import { faultKinds } from './faults/faults.js';
 import { type Plan, planOf } from './plan.js';
 import { type RunReport, runPlan } from './run.js';
 import { shrink } from './shrink.js';

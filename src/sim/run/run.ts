@@ -12,17 +12,17 @@ import { Violation } from '../check/violation.js';
 import { SimCluster, type SimNode } from '../cluster.js';
 import { SeededRandom } from '../random.js';
 import type { SimTls } from '../tls.js';
-import { Deadlines } from './deadlines.js';
-import { faultKind } from './faults.js';
-import { Freshness } from './freshness.js';
-import { Lists } from './lists.js';
+import { faultKind } from './faults/faults.js';
 import { observerFor } from './observe.js';
 import type { Plan, PlannedFault } from './plan.js';
-import { Registers } from './registers.js';
-import { Retries } from './retries.js';
-import { Singles } from './singles.js';
 import { folderNumbers, Stage } from './stage.js';
-import { textOf, type Works } from './worker.js';
+import { Deadlines } from './workloads/deadlines.js';
+import { Freshness } from './workloads/freshness.js';
+import { Lists } from './workloads/lists.js';
+import { Registers } from './workloads/registers.js';
+import { Retries } from './workloads/retries.js';
+import { Singles } from './workloads/singles.js';
+import { textOf, type Works } from './workloads/worker.js';
 
 /** After the faults, all requests must have a reply, and all replicas must agree, within this time. */
 const calmMs = 30_000;

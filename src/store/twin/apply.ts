@@ -10,7 +10,7 @@ import { decodeConfig, isOfNode, LIMIT_KEY, MOST_MEMBERS_BYTES, VERSION_KEY } fr
 import type { SnapshotState } from '../snapshot.js';
 import type { Origin } from '../store.js';
 import { EntryType, HEADER_BYTES } from '../store.js';
-import { ORIGIN_BYTES } from './encode.js';
+import { ORIGIN_BYTES } from './front/encode.js';
 import { HashSum, type StateHasher } from './hash.js';
 import { type CommandSink, HEAD_BYTES, ignoreReplies, Operations } from './operations.js';
 import { isGoodSession, isSessionKey, Sessions } from './sessions.js';

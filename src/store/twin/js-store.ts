@@ -49,14 +49,14 @@ import {
 } from '../store.js';
 import { Applier } from './apply.js';
 import { allocate } from './bytes.js';
-import { Entries } from './entries.js';
-import { Front } from './front.js';
-import { Reads, type View } from './reads.js';
-import { Replies } from './replies.js';
+import { Entries } from './front/entries.js';
+import { Front } from './front/front.js';
+import { Reads, type View } from './front/reads.js';
+import { Replies } from './front/replies.js';
+import { TransactionRunner } from './front/transaction.js';
 import { SnapshotLoader, SnapshotWriter } from './snapshot.js';
 import { Table } from './table.js';
 import { Texts } from './text.js';
-import { TransactionRunner } from './transaction.js';
 
 /** The share of V8's heap that records may take, by the table's estimate. */
 const HEAP_SHARE = 0.85;

@@ -1,6 +1,6 @@
 /**
  * Session records: which sequences have been answered, and how (docs/formats.md, "System records").
- * assembly/apply/sessions.ts explains the reasons for the rules.
+ * assembly/apply/operations/sessions.ts explains the reasons for the rules.
  */
 import type { SystemRecords } from './system.js';
 import { logicalSize, type Table } from './table.js';

@@ -1,0 +1,271 @@
+/**
+ * The record of a session: the answers to its commands, so that a client that asks again gets the same one. sessions.ts
+ * has the rules by which commands use it.
+ *
+ *     state, at SESSION_STATE: the command with a sequence that is being applied
+ *      0  u64  number of its session
+ *      8  u64  its sequence
+ *     16  u64  lowest sequence of the session after recording its answer
+ *     24  u64  hash of the key of the session's record
+ *     32  9 B  that key: 's', the session's number
+ *
+ *     value of a session's record
+ *      0  u64  lowest sequence that the client may still ask for; bit 63: HAS_OWNER
+ *      8       with HAS_OWNER, a u64: the owner. Then the answers, in the order of their sequences
+ *
+ *     answer
+ *      0  u8   its sequence minus the lowest one
+ *      1  u8   code
+ *      2       integer: i64;  conflict: u8 length of the key, the key;  conflict on a longer key: its first 64 bytes
+ *
+ * Invariants:
+ *
+ * - The sequence of an answer is between the lowest one and SESSION_WINDOW - 1 above it, which bounds the size of a
+ *   record.
+ * - The record of a session always has a deadline, SESSION_MS of log time after its last write.
+ */
+import {
+  ERROR_CONFLICT,
+  ERROR_FENCED,
+  ERROR_NOT_INTEGER,
+  ERROR_OUT_OF_MEMORY,
+  ERROR_OVERFLOW,
+  ERROR_VALUE_GROWN,
+  ERROR_VALUES_CARRIED,
+} from '../errors';
+import { putDone, putError, putErrorWord, putInteger, putNil, SHOWN } from '../outcomes';
+import { finishRecord, newBlock, recordIn } from './records';
+import { inRange, LAST_DEADLINE, OWNER_BYTES, SESSION_PREFIX } from '../validate';
+import { SESSION_STATE } from '../../layout';
+import { check, copy, FAIL_SESSION } from '../../memory/memory';
+import { hashKey } from '../../table/hash';
+import { FLAG_SYSTEM, REC_KEY, recValue, recValueLen } from '../../table/record';
+import { locate } from '../../table/table';
+import { newestTime, nextRevision, putRecord } from '../../table/version';
+
+export const SS_NUMBER: u32 = 0;
+export const SS_SEQUENCE: u32 = 8;
+export const SS_LOWEST: u32 = 16;
+export const SS_HASH: u32 = 24;
+export const SS_KEY: u32 = 32;
+
+export const S_LOWEST: u32 = 0;
+export const S_ANSWERS: u32 = 8;
+const HAS_OWNER: u64 = (<u64>1) << 63;
+export const A_ABOVE: u32 = 0;
+export const A_CODE: u32 = 1;
+export const A_DATA: u32 = 2;
+
+const KEY: u32 = SESSION_STATE + SS_KEY;
+export const SESSION_KEY_BYTES: u32 = 9;
+/** Lifetime of a session after its last write, in ms of log time. */
+const SESSION_MS: u64 = 3_600_000;
+
+/** Codes of answers. */
+export const ANSWER_DONE: u32 = 0;
+export const ANSWER_NIL: u32 = 1;
+export const ANSWER_INTEGER: u32 = 2;
+const ANSWER_NOT_INTEGER: u32 = 3;
+const ANSWER_OVERFLOW: u32 = 4;
+const ANSWER_OUT_OF_MEMORY: u32 = 5;
+const ANSWER_CONFLICT: u32 = 6;
+const ANSWER_CONFLICT_LONG: u32 = 7;
+const ANSWER_FENCED: u32 = 8;
+const ANSWER_VALUE_GROWN: u32 = 9;
+const ANSWER_VALUES_CARRIED: u32 = 10;
+
+/** The code for an error; `length` is that of the key in a conflict. */
+export function errorAnswer(error: u32, length: u32): u32 {
+  if (error == ERROR_NOT_INTEGER) return ANSWER_NOT_INTEGER;
+  if (error == ERROR_OVERFLOW) return ANSWER_OVERFLOW;
+  if (error == ERROR_OUT_OF_MEMORY) return ANSWER_OUT_OF_MEMORY;
+  if (error == ERROR_FENCED) return ANSWER_FENCED;
+  if (error == ERROR_VALUE_GROWN) return ANSWER_VALUE_GROWN;
+  if (error == ERROR_VALUES_CARRIED) return ANSWER_VALUES_CARRIED;
+  check(error == ERROR_CONFLICT, FAIL_SESSION);
+  return length > SHOWN ? ANSWER_CONFLICT_LONG : ANSWER_CONFLICT;
+}
+
+/** Writes the outcome that an answer stands for. */
+export function putAnswer(o: usize, to: u32, answer: u32): void {
+  const code = <u32>load<u8>(answer, A_CODE);
+  const data = answer + A_DATA;
+  if (code == ANSWER_DONE) putDone(o, to);
+  else if (code == ANSWER_NIL) putNil(o, to);
+  else if (code == ANSWER_INTEGER) putInteger(o, to, load<i64>(data));
+  else if (code == ANSWER_CONFLICT) putErrorWord(o, to, ERROR_CONFLICT, data + 1, load<u8>(data));
+  else if (code == ANSWER_CONFLICT_LONG) putErrorWord(o, to, ERROR_CONFLICT, data, SHOWN + 1);
+  else putError(o, to, errorOf(code));
+}
+
+/** The error that a code stands for, if it has no word. */
+function errorOf(code: u32): u32 {
+  if (code == ANSWER_NOT_INTEGER) return ERROR_NOT_INTEGER;
+  if (code == ANSWER_OVERFLOW) return ERROR_OVERFLOW;
+  if (code == ANSWER_OUT_OF_MEMORY) return ERROR_OUT_OF_MEMORY;
+  if (code == ANSWER_VALUE_GROWN) return ERROR_VALUE_GROWN;
+  return code == ANSWER_VALUES_CARRIED ? ERROR_VALUES_CARRIED : ERROR_FENCED;
+}
+
+function answerBytes(answer: u32): u32 {
+  const code = <u32>load<u8>(answer, A_CODE);
+  return A_DATA + dataBytes(code, code == ANSWER_CONFLICT ? load<u8>(answer, A_DATA) : 0);
+}
+
+/** Size in bytes of the data after an answer's code. `length` is that of a conflict's key. */
+function dataBytes(code: u32, length: u32): u32 {
+  if (code == ANSWER_INTEGER) return 8;
+  return code == ANSWER_CONFLICT ? 1 + length : code == ANSWER_CONFLICT_LONG ? SHOWN : 0;
+}
+
+export function lowestOf(value: u32): u64 {
+  return load<u64>(value, S_LOWEST) & ~HAS_OWNER;
+}
+
+/** The owner of the session whose record has this value; 0: it has none. */
+export function ownerOf(value: u32): u64 {
+  return (load<u64>(value, S_LOWEST) & HAS_OWNER) == 0 ? 0 : load<u64>(value, S_ANSWERS);
+}
+
+/** Size in bytes of a record's value before its answers. */
+export function headBytes(owner: u64): u32 {
+  return owner == 0 ? S_ANSWERS : S_ANSWERS + OWNER_BYTES;
+}
+
+/** Writes the start of a record's value. Returns the address of the first answer. */
+export function putHead(value: u32, lowest: u64, owner: u64): u32 {
+  store<u64>(value, owner == 0 ? lowest : lowest | HAS_OWNER, S_LOWEST);
+  if (owner != 0) store<u64>(value, owner, S_ANSWERS);
+  return value + headBytes(owner);
+}
+
+function firstAnswer(value: u32): u32 {
+  return value + headBytes(ownerOf(value));
+}
+
+/** The answer to the sequence `own` in the record's value from `value` to `end`, or 0. */
+export function findAnswer(value: u32, end: u32, own: u64): u32 {
+  const lowest = lowestOf(value);
+  for (let answer = firstAnswer(value); answer < end; answer += answerBytes(answer)) {
+    if (lowest + <u64>load<u8>(answer, A_ABOVE) == own) return answer;
+  }
+  return 0;
+}
+
+/** The first answer whose sequence is `lowest` or higher, or `end`. */
+function firstKept(value: u32, end: u32, lowest: u64): u32 {
+  let answer = firstAnswer(value);
+  while (answer < end && lowestOf(value) + <u64>load<u8>(answer, A_ABOVE) < lowest) {
+    answer += answerBytes(answer);
+  }
+  return answer;
+}
+
+/** Size in bytes of the part of a record's value that stays when its lowest sequence becomes `lowest`. */
+export function keptBytes(value: u32, end: u32, lowest: u64): u32 {
+  return headBytes(ownerOf(value)) + end - firstKept(value, end, lowest);
+}
+
+/** Notes the command whose answer `recordAnswer` will record. */
+export function expectAnswer(number: u64, sequence: u64, lowest: u64): void {
+  store<u64>(SESSION_STATE, number, SS_NUMBER);
+  store<u64>(SESSION_STATE, sequence, SS_SEQUENCE);
+  store<u64>(SESSION_STATE, lowest, SS_LOWEST);
+}
+
+/** Adds the answer to the expected command to its session's record. `word` and `length` are the key of a conflict. */
+export function recordAnswer(code: u32, integer: i64, word: u32, length: u32): void {
+  const slot = findSession(load<u64>(SESSION_STATE, SS_NUMBER));
+  const record = recordIn(slot);
+  check(record != 0, FAIL_SESSION);
+  const value = recValue(record);
+  const end = value + recValueLen(record);
+  const lowest = load<u64>(SESSION_STATE, SS_LOWEST);
+  const bytes = keptBytes(value, end, lowest) + A_DATA + dataBytes(code, length);
+  const block = newSessionRecord(bytes);
+  let to = putHead(valueOf(block), lowest, ownerOf(value));
+  const above = <u32>(load<u64>(SESSION_STATE, SS_SEQUENCE) - lowest);
+  const moved = <u32>(lowest - lowestOf(value));
+  let answer = firstKept(value, end, lowest);
+  for (; answer < end && <u32>load<u8>(answer, A_ABOVE) - moved < above; answer += answerBytes(answer)) {
+    to = putKept(to, answer, moved);
+  }
+  store<u8>(to, <u8>above, A_ABOVE);
+  store<u8>(to, <u8>code, A_CODE);
+  to += A_DATA;
+  if (code == ANSWER_INTEGER) store<i64>(to, integer);
+  else if (code == ANSWER_CONFLICT) {
+    store<u8>(to, <u8>length);
+    copy(to + 1, word, length);
+  } else if (code == ANSWER_CONFLICT_LONG) copy(to, word, SHOWN);
+  to += dataBytes(code, length);
+  for (; answer < end; answer += answerBytes(answer)) to = putKept(to, answer, moved);
+  check(to == valueOf(block) + bytes, FAIL_SESSION);
+  putSession(block, slot, bytes, nextRevision());
+}
+
+/** Copies an answer to a record whose lowest sequence is higher by `moved`. */
+function putKept(to: u32, answer: u32, moved: u32): u32 {
+  const bytes = answerBytes(answer);
+  copy(to, answer, bytes);
+  store<u8>(to, <u8>(<u32>load<u8>(answer, A_ABOVE) - moved), A_ABOVE);
+  return to + bytes;
+}
+
+// ---- records
+
+/** The slot of a session's record, or 0. Leaves the record's key and its hash in SESSION_STATE. */
+export function findSession(number: u64): u32 {
+  store<u8>(KEY, SESSION_PREFIX);
+  store<u64>(KEY + 1, number);
+  const hash = hashKey(KEY, SESSION_KEY_BYTES);
+  store<u64>(SESSION_STATE, hash, SS_HASH);
+  return locate(hash, KEY, SESSION_KEY_BYTES | FLAG_SYSTEM);
+}
+
+/** Allocates a session's record for a value of `bytes`. */
+export function newSessionRecord(bytes: u32): u32 {
+  return newBlock(SESSION_KEY_BYTES + bytes, true);
+}
+
+export function valueOf(block: u32): u32 {
+  return block + REC_KEY + SESSION_KEY_BYTES;
+}
+
+/**
+ * Fills in the header and key of a record that has its value already, and makes it the newest one of the session.
+ * `findSession` must have returned `slot`. The deadline starts anew.
+ */
+export function putSession(block: u32, slot: u32, bytes: u32, revision: u64): void {
+  copy(block + REC_KEY, KEY, SESSION_KEY_BYTES);
+  const deadline = min(newestTime() + SESSION_MS, LAST_DEADLINE);
+  finishRecord(block, block + REC_KEY, SESSION_KEY_BYTES, bytes, 1, revision, deadline);
+  putRecord(load<u64>(SESSION_STATE, SS_HASH), slot, block);
+}
+
+/** Whether this is the key of a session's record. The key must be that of a system record. */
+export function isSessionKey(key: u32, keyLen: u32): bool {
+  return keyLen == SESSION_KEY_BYTES && load<u8>(key) == SESSION_PREFIX;
+}
+
+/**
+ * Whether a session's record from a snapshot has the format that this version writes. Other code reads these records
+ * without checking lengths.
+ */
+export function goodSession(key: u32, value: u32, bytes: u32): bool {
+  if (bytes < S_ANSWERS || !inRange(load<u64>(key, 1)) || !inRange(lowestOf(value))) return false;
+  const hasOwner = (load<u64>(value, S_LOWEST) & HAS_OWNER) != 0;
+  if (hasOwner && (bytes < S_ANSWERS + OWNER_BYTES || !inRange(ownerOf(value)))) return false;
+  const end = value + bytes;
+  let least: u32 = 0;
+  for (let answer = firstAnswer(value); answer < end; answer += answerBytes(answer)) {
+    if (end - answer < A_DATA) return false;
+    const above = <u32>load<u8>(answer, A_ABOVE);
+    const code = <u32>load<u8>(answer, A_CODE);
+    if (above < least || code > ANSWER_VALUES_CARRIED) return false;
+    if (code == ANSWER_CONFLICT && (end - answer == A_DATA || <u32>load<u8>(answer, A_DATA) > SHOWN)) return false;
+    if (answerBytes(answer) > end - answer) return false;
+    least = above + 1;
+  }
+  return true;
+}

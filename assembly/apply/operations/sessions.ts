@@ -1,0 +1,154 @@
+/**
+ * Sessions: SESSION, SEQ and FENCE. They make a command take effect exactly once, however often a client sends it (Raft
+ * dissertation, §6.3).
+ *
+ * A SEQ operation is in front of the command to which it belongs. The kernel looks up its sequence before it applies
+ * anything of that command. If the session's record (answers.ts) has an answer for the sequence, the client gets that
+ * answer again. If the sequence is not allowed, the client gets an error. In both cases the kernel skips the command's
+ * operations. Otherwise it applies the command like any other, and then adds its answer to the session's record. No
+ * publication comes between the command's writes and that record.
+ *
+ * A FENCE replaces a COMMIT whose transaction no longer exists. It changes nothing and its reply says so, but it uses
+ * up the sequence. If the COMMIT itself arrives later, it gets the same reply.
+ *
+ * A session that a user has registered names that user as its owner. The front compares the owner with the user of a
+ * connection that resumes the session (front/answer.ts), so the log needs it only at the registration.
+ *
+ * Invariant: the session's record is checked against the memory limit before the command begins, with room for the
+ * longest possible answer. Until the answer is recorded, `fits` counts that room as used.
+ */
+import {
+  expectAnswer,
+  findAnswer,
+  findSession,
+  headBytes,
+  keptBytes,
+  lowestOf,
+  newSessionRecord,
+  ownerOf,
+  putHead,
+  putSession,
+  SESSION_KEY_BYTES,
+  valueOf,
+} from './answers';
+import { endDone, endError, endInteger, endRefused, endRepeated, giveSession, goTo, setSequenced } from './command';
+import {
+  ERROR_FENCED,
+  ERROR_OUT_OF_MEMORY,
+  ERROR_SESSION_ANSWERED,
+  ERROR_SESSION_UNKNOWN,
+  ERROR_SESSION_WINDOW,
+} from '../errors';
+import { fits, liveIn, sizeOf } from './records';
+import { DELETE, valueEffect } from './step-format';
+import {
+  CODE_COMMIT,
+  CODE_DEL,
+  CODE_FENCE,
+  CODE_SEQ,
+  CODE_SESSION,
+  CODE_STEP,
+  HEAD,
+  HEAD_FLAGS,
+  HEAD_KEY,
+  HEAD_VALUE,
+  mostAnswer,
+  OP_MORE,
+  operationBytes,
+  SESSION_WINDOW,
+} from '../validate';
+import { copy } from '../../memory/memory';
+import { logicalSize, recValue, recValueLen } from '../../table/record';
+import { growSome } from '../../table/table';
+import { nextRevision } from '../../table/version';
+
+/** Applies the SESSION, SEQ or FENCE at `at`. The command has begun already. */
+export function sessionOperation(at: u32): void {
+  const code = <u32>load<u8>(at);
+  if (code == CODE_SEQ) return beginSequenced(at);
+  goTo(at + operationBytes(at));
+  if (code != CODE_SESSION) return endError(ERROR_FENCED);
+  if (load<u32>(at, HEAD_KEY) == 0) createSession(load<u32>(at, HEAD_VALUE) == 0 ? 0 : load<u64>(at, HEAD));
+  else continueSession(load<u64>(at, HEAD));
+}
+
+/** Creates a session. Its number is the revision of its record. */
+function createSession(owner: u64): void {
+  const bytes = headBytes(owner);
+  if (!fits(0, logicalSize(SESSION_KEY_BYTES + bytes))) return endError(ERROR_OUT_OF_MEMORY);
+  const number = nextRevision();
+  growSome();
+  const slot = findSession(number);
+  const block = newSessionRecord(bytes);
+  putHead(valueOf(block), 1, owner);
+  putSession(block, slot, bytes, number);
+  giveSession(number, owner);
+  endInteger(<i64>number);
+}
+
+/** Continues a session on this connection, and renews its deadline. */
+function continueSession(number: u64): void {
+  growSome();
+  const slot = findSession(number);
+  const record = liveIn(slot);
+  if (record == 0) return endRefused(ERROR_SESSION_UNKNOWN, number);
+  const bytes = recValueLen(record);
+  const owner = ownerOf(recValue(record));
+  const block = newSessionRecord(bytes);
+  copy(valueOf(block), recValue(record), bytes);
+  putSession(block, slot, bytes, nextRevision());
+  giveSession(number, owner);
+  endDone();
+}
+
+/** Decides whether to apply the command after the SEQ at `at`. If not, sends its reply and skips its operations. */
+function beginSequenced(at: u32): void {
+  const number = load<u64>(at, HEAD);
+  const own = load<u64>(at, HEAD + 8);
+  const command = at + operationBytes(at);
+  growSome();
+  const record = liveIn(findSession(number));
+  if (record == 0) return skipCommand(command, ERROR_SESSION_UNKNOWN, number);
+  const value = recValue(record);
+  const lowest = max(lowestOf(value), load<u64>(at, HEAD + 16));
+  if (own < lowest) return skipCommand(command, ERROR_SESSION_ANSWERED, own);
+  if (own - lowest >= <u64>SESSION_WINDOW) return skipCommand(command, ERROR_SESSION_WINDOW, own);
+  const end = value + recValueLen(record);
+  const answer = findAnswer(value, end, own);
+  if (answer != 0) {
+    goTo(afterCommand(command));
+    return endRepeated(answer);
+  }
+  const before = sizeOf(record);
+  const after = <u64>logicalSize(SESSION_KEY_BYTES + keptBytes(value, end, lowest) + mostAnswer(load<u8>(command)));
+  const judged = mayBeRefused(command);
+  if (judged && !fits(before, after)) return skipCommand(command, ERROR_OUT_OF_MEMORY, 0);
+  expectAnswer(number, own, lowest);
+  setSequenced(judged && after > before ? after - before : 0);
+  goTo(at + operationBytes(at));
+}
+
+/**
+ * Whether a full memory may refuse the command at `at` for lack of room for its outcome. Not one that deletes, which
+ * frees memory. Not a FENCE either: its reply is definite, but without the record the COMMIT could still take effect.
+ */
+function mayBeRefused(at: u32): bool {
+  const code = <u32>load<u8>(at);
+  if (code == CODE_STEP) return valueEffect(at) != DELETE;
+  return code != CODE_DEL && code != CODE_FENCE;
+}
+
+/** Ends the command at `command` with an error, without applying any of its operations. */
+function skipCommand(command: u32, error: u32, number: u64): void {
+  goTo(afterCommand(command));
+  if (error == ERROR_OUT_OF_MEMORY) endError(error);
+  else endRefused(error, number);
+}
+
+/** The address after all operations of the command at `p`. */
+function afterCommand(p: u32): u32 {
+  if (<u32>load<u8>(p) == CODE_COMMIT) return p + HEAD + load<u32>(p, HEAD_VALUE);
+  let at = p;
+  while ((<u32>load<u8>(at, HEAD_FLAGS) & OP_MORE) != 0) at += operationBytes(at);
+  return at + operationBytes(at);
+}

@@ -1,0 +1,299 @@
+/**
+ * Decides what a STEP makes of its key (docs/formats.md, "Steps"), and builds the new record. It writes nothing to the
+ * table: `operate.ts` does that for a single STEP, and `list.ts` for the steps of a COMMIT.
+ *
+ *     state, at STEP_STATE
+ *      0  u64  the leader's wall clock in the header of the current entry, ms
+ *      8  u64  carried bytes of the entry's commands so far
+ *     16  u64  carried bytes of the current command
+ *     24  i64  sum of the last add
+ *     32  u32  length of the new value
+ *     40  u64  deadline of the new value, 0: none
+ *     48       the sum as text, 20 bytes
+ *     68  u32  outcome of the last step: its kind (outcomes.ts); of an ERROR, also its number << 8
+ *     72  i64  the integer, or the record that holds the value
+ *
+ * Carried bytes are those of new values that the entry does not contain, and those of values that outcomes hold. An
+ * entry may carry MOST_CARRIED, which bounds the memory that it needs (validate.ts).
+ */
+import { formatInteger, isInteger, parseInteger } from './integer';
+import { STEP_STATE } from '../../layout';
+import { check, copy, equal, FAIL_MEMORY } from '../../memory/memory';
+import { newRecord, REC_KEY, recDeadline, recRevision, recValue, recValueLen } from '../../table/record';
+import {
+  ADD,
+  AT_END,
+  CLEAR,
+  DELETE,
+  dataOf,
+  deadlineCondition,
+  deadlineEffect,
+  FIRST_LIFETIME,
+  GIVE_COUNT,
+  GIVE_DATE,
+  GIVE_LENGTH,
+  GIVE_STATUS,
+  GIVE_TIME_LEFT,
+  GIVE_VALUE,
+  IF_ABSENT,
+  IF_DIFFERENT,
+  IF_EARLIER,
+  IF_EQUAL,
+  IF_LATER,
+  IF_PRESENT,
+  IF_SET,
+  IF_UNSET,
+  KEEP_DEADLINE,
+  keepsValue,
+  LOG_TIME,
+  MOMENT,
+  operandOf,
+  outcomeOf,
+  PUT,
+  SPLICE,
+  SPLICE_BYTES,
+  SPLICE_LONGEST,
+  STEP_DATA,
+  STEP_KEY,
+  timeOf,
+  valueCondition,
+  valueEffect,
+  valueEnd,
+} from './step-format';
+import { ERROR_NOT_INTEGER, ERROR_OVERFLOW, ERROR_VALUE_GROWN, ERROR_VALUES_CARRIED } from '../errors';
+import { BYTES, DONE, INTEGER, NIL } from '../outcomes';
+import { dateOf, timeLeft } from '../reads';
+import { LAST_DEADLINE, MOST_CARRIED } from '../validate';
+import { newestTime } from '../../table/version';
+
+export const ST_WALL: u32 = 0;
+export const ST_CARRIED: u32 = 8;
+export const ST_COMMAND: u32 = 16;
+export const ST_SUM: u32 = 24;
+export const ST_LENGTH: u32 = 32;
+export const ST_DEADLINE: u32 = 40;
+export const ST_TEXT: u32 = 48;
+export const ST_OUTCOME: u32 = 68;
+export const ST_PAYLOAD: u32 = 72;
+
+/** What a step makes of its key. */
+export const UNCHANGED: u32 = 0;
+export const DELETED: u32 = 1;
+export const WRITTEN: u32 = 2;
+/** Added to the number of an error: the step fails with it. */
+export const FAILED: u32 = 256;
+
+/** Size in bytes of an outcome in this form. */
+export const OUTCOME_BYTES: u32 = 12;
+
+/** A new deadline that is not after log time. */
+const PAST: i64 = -1;
+
+/** Begins with an entry whose header has this wall clock. */
+export function stepsBegin(wall: u64): void {
+  store<u64>(STEP_STATE, wall, ST_WALL);
+  store<u64>(STEP_STATE, 0, ST_CARRIED);
+}
+
+/** Begins with a command that holds steps. */
+export function stepCommand(): void {
+  store<u64>(STEP_STATE, 0, ST_COMMAND);
+}
+
+/** The current command takes effect, so its carried bytes count. */
+export function acceptCarried(): void {
+  store<u64>(STEP_STATE, load<u64>(STEP_STATE, ST_CARRIED) + load<u64>(STEP_STATE, ST_COMMAND), ST_CARRIED);
+}
+
+/** The length of the value that the last `decideStep` decided to write. */
+export function newLength(): u32 {
+  return load<u32>(STEP_STATE, ST_LENGTH);
+}
+
+/** The deadline that the last `decideStep` decided to set; 0: none. */
+export function newStepDeadline(): u64 {
+  return load<u64>(STEP_STATE, ST_DEADLINE);
+}
+
+// ---- conditions
+
+/** Whether the conditions of the STEP at `at` hold. `record` is the live record of its key, or 0. */
+export function stepHolds(at: u32, record: u32): bool {
+  return valueHolds(at, record) && deadlineHolds(at, record);
+}
+
+function valueHolds(at: u32, record: u32): bool {
+  const condition = valueCondition(at);
+  if (condition == 0) return true;
+  if (condition == IF_ABSENT) return record == 0;
+  if (condition == IF_PRESENT) return record != 0;
+  const operand = operandOf(at);
+  if (condition == IF_EQUAL || condition == IF_DIFFERENT) {
+    const length = load<u32>(operand);
+    const same = record != 0 && recValueLen(record) == length && equal(recValue(record), operand + 4, length);
+    return same == (condition == IF_EQUAL);
+  }
+  return (record == 0 ? 0 : recRevision(record)) == load<u64>(operand);
+}
+
+function deadlineHolds(at: u32, record: u32): bool {
+  const condition = deadlineCondition(at);
+  if (condition == 0) return true;
+  if (record == 0) return false;
+  const deadline = <i64>recDeadline(record);
+  if (condition == IF_UNSET) return deadline == 0;
+  if (condition == IF_EARLIER && deadline == 0) return true;
+  if (condition == IF_SET || deadline == 0) return deadline != 0;
+  const fresh = deadlineAfter(at, record);
+  return condition == IF_LATER ? fresh > deadline : fresh < deadline;
+}
+
+// ---- effects
+
+function keepsDeadline(at: u32, record: u32): bool {
+  const effect = deadlineEffect(at);
+  if (effect == KEEP_DEADLINE) return true;
+  if (record == 0) return false;
+  return effect == FIRST_LIFETIME || (effect == CLEAR && recDeadline(record) == 0);
+}
+
+/** The deadline that the step gives its key. 0: none; PAST: one that is not after log time. */
+function deadlineAfter(at: u32, record: u32): i64 {
+  if (keepsDeadline(at, record)) return record == 0 ? 0 : <i64>recDeadline(record);
+  const effect = deadlineEffect(at);
+  if (effect == CLEAR) return 0;
+  const now = <i64>newestTime();
+  let deadline = timeOf(at);
+  if (effect == MOMENT) deadline -= load<i64>(STEP_STATE, ST_WALL);
+  if (effect != LOG_TIME) deadline += now;
+  return deadline <= now ? PAST : min(deadline, <i64>LAST_DEADLINE);
+}
+
+/**
+ * Decides what the STEP at `at`, whose conditions hold, makes of its key. `record` is the key's live record, or 0.
+ * After WRITTEN, `newStepRecord` can build the new one.
+ */
+export function decideStep(at: u32, record: u32): u32 {
+  const effect = valueEffect(at);
+  if (effect == DELETE) return record == 0 ? UNCHANGED : DELETED;
+  const keeps = keepsValue(at);
+  if (keeps && (record == 0 || keepsDeadline(at, record))) return UNCHANGED;
+  const problem = keeps ? keepLength(record) : measure(at, record, effect);
+  if (problem != 0) return problem;
+  const deadline = deadlineAfter(at, record);
+  if (deadline == PAST) return record == 0 ? UNCHANGED : DELETED;
+  store<u64>(STEP_STATE, <u64>deadline, ST_DEADLINE);
+  const brought = effect == SPLICE ? valueEnd(at) - dataOf(at) - SPLICE_BYTES : newLength();
+  return carry(newLength() - (keeps ? 0 : brought)) ? WRITTEN : FAILED | ERROR_VALUES_CARRIED;
+}
+
+function keepLength(record: u32): u32 {
+  store<u32>(STEP_STATE, recValueLen(record), ST_LENGTH);
+  return 0;
+}
+
+/** Leaves the length of the new value in ST_LENGTH. Returns 0, or why there can be no new value. */
+function measure(at: u32, record: u32, effect: u32): u32 {
+  const data = dataOf(at);
+  const bytes = valueEnd(at) - data;
+  let length = <u64>bytes;
+  if (effect == ADD) {
+    if (record != 0 && !isInteger(recValue(record), recValueLen(record))) return FAILED | ERROR_NOT_INTEGER;
+    const old = record == 0 ? 0 : parseInteger(recValue(record), recValueLen(record));
+    const by = load<i64>(data);
+    const sum = old + by;
+    if (((old ^ sum) & (by ^ sum)) < 0) return FAILED | ERROR_OVERFLOW;
+    store<i64>(STEP_STATE, sum, ST_SUM);
+    length = formatInteger(sum, STEP_STATE + ST_TEXT);
+  } else if (effect == SPLICE) {
+    const before: u32 = record == 0 ? 0 : recValueLen(record);
+    length = max(<u64>before, <u64>spliceOffset(data, before) + <u64>(bytes - SPLICE_BYTES));
+    if (length > <u64>load<u32>(data, SPLICE_LONGEST)) return FAILED | ERROR_VALUE_GROWN;
+  }
+  store<u32>(STEP_STATE, <u32>length, ST_LENGTH);
+  return 0;
+}
+
+/** The offset of a splice in a value of `before` bytes. */
+function spliceOffset(data: u32, before: u32): u32 {
+  const offset = load<u32>(data);
+  return offset == AT_END ? before : offset;
+}
+
+/** Counts `bytes` carried bytes. False if there are too many. */
+function carry(bytes: u32): bool {
+  const carried = load<u64>(STEP_STATE, ST_COMMAND) + <u64>bytes;
+  store<u64>(STEP_STATE, carried, ST_COMMAND);
+  return load<u64>(STEP_STATE, ST_CARRIED) + carried <= MOST_CARRIED;
+}
+
+/**
+ * Counts the value that the outcome of a step will hold. `seen` is the live record of its key before the step, or 0.
+ * False if there are too many carried bytes.
+ */
+export function carryOutcome(at: u32, seen: u32): bool {
+  return outcomeOf(at) != GIVE_VALUE || seen == 0 || carry(recValueLen(seen));
+}
+
+/**
+ * Builds the record that `decideStep` has just decided to write: key and value, without a header. `record` is the key's
+ * live record, or 0. `makeRoom` has reserved the memory.
+ */
+export function newStepRecord(at: u32, record: u32): u32 {
+  const keyLen = load<u32>(at, STEP_KEY);
+  const length = newLength();
+  const block = newRecord(keyLen + length, newStepDeadline() != 0);
+  check(block != 0, FAIL_MEMORY);
+  copy(block + REC_KEY, at + STEP_DATA, keyLen);
+  const to = block + REC_KEY + keyLen;
+  const effect = valueEffect(at);
+  if (keepsValue(at)) copy(to, recValue(record), length);
+  else if (effect == PUT) copy(to, dataOf(at), length);
+  else if (effect == ADD) copy(to, STEP_STATE + ST_TEXT, length);
+  else splice(at, record, to);
+  return block;
+}
+
+/** Writes the new value of a splice at `to`. */
+function splice(at: u32, record: u32, to: u32): void {
+  const data = dataOf(at);
+  const bytes = valueEnd(at) - data - SPLICE_BYTES;
+  const before: u32 = record == 0 ? 0 : recValueLen(record);
+  const offset = spliceOffset(data, before);
+  if (record != 0) copy(to, recValue(record), before);
+  if (offset > before) memory.fill(to + before, 0, offset - before);
+  copy(to + offset, data + SPLICE_BYTES, bytes);
+}
+
+// ---- outcomes
+
+/** The length of the value after a step. `record` is what it saw, and `change` what it made of that. */
+export function lengthAfter(change: u32, record: u32): u32 {
+  if (change == WRITTEN) return newLength();
+  return change == DELETED || record == 0 ? 0 : recValueLen(record);
+}
+
+export function setOutcome(kind: u32, payload: i64): void {
+  store<u32>(STEP_STATE, kind, ST_OUTCOME);
+  store<i64>(STEP_STATE, payload, ST_PAYLOAD);
+}
+
+/**
+ * Leaves the outcome of a step at ST_OUTCOME. `seen` is the live record of its key before the step, and `length` the
+ * length of the value after it.
+ */
+export function stepOutcome(at: u32, seen: u32, length: u32, holds: bool, changed: u32): void {
+  const gives = outcomeOf(at);
+  if (gives == GIVE_STATUS) return setOutcome(holds ? DONE : NIL, 0);
+  if (gives == GIVE_COUNT) return setOutcome(INTEGER, changed);
+  if (gives == GIVE_LENGTH) return setOutcome(INTEGER, length);
+  if (gives == GIVE_TIME_LEFT)
+    return setOutcome(INTEGER, timeLeft(seen != 0, seen == 0 ? 0 : recDeadline(seen), newestTime(), true));
+  if (gives == GIVE_DATE) {
+    const gap = load<i64>(STEP_STATE, ST_WALL) - <i64>newestTime();
+    return setOutcome(INTEGER, dateOf(seen != 0, seen == 0 ? 0 : recDeadline(seen), gap));
+  }
+  if (gives == GIVE_VALUE && seen != 0) return setOutcome(BYTES, seen);
+  if (gives == GIVE_VALUE || !holds) return setOutcome(NIL, 0);
+  setOutcome(INTEGER, load<i64>(STEP_STATE, ST_SUM));
+}

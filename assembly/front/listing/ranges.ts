@@ -1,0 +1,171 @@
+/**
+ * The commands that list keys: KEYS, COUNT and RANGE. They become requests of the gathering reads (listing.ts). In a
+ * transaction, the state that they see is there already, so they take their turns at once.
+ */
+import { errorWord, isNumber, isOption, keyError, numberIn, tooLong } from '../input/arguments';
+import { setAside } from '../reads/deferred';
+import {
+  CAUSE_AGAIN,
+  CAUSE_IDLE,
+  CAUSE_NONE,
+  connIdle,
+  connJoined,
+  connSet,
+  connSlot,
+  connTxn,
+  IS_BARRIER,
+  IS_READING,
+} from '../conn';
+import { maxKey } from '../front';
+import { give, take } from '../heap';
+import { MSG_KEYS_LIMIT, MSG_RANGE_OPTION } from '../messages';
+import { constant, joinRequest, readCause } from '../place';
+import {
+  COUNTS,
+  IN_TRANSACTION,
+  PAGE,
+  R_FIRST,
+  R_KEYS,
+  R_LIMIT,
+  R_SECOND,
+  R_WALK,
+  R_WHAT,
+  REVERSE,
+  WITH_VALUES,
+} from './walks';
+import { putWord, word, wordCount, wordLength, wordStart } from '../input/words';
+import { ERROR_REQUESTS_FULL } from '../../apply/errors';
+import { COUNT, KEYS } from '../../apply/requests';
+import { pad4 } from '../../memory/memory';
+import { isBefore } from '../../order/word';
+
+const DEFAULT_LIMIT: u32 = 1000;
+const LARGEST_LIMIT: i64 = 1_000_000;
+/** Words are copied 16 bytes at a time. */
+const SLACK: u32 = 16;
+/** Options, as little-endian words. */
+const LIMIT: u64 = 0x54494d494c;
+const AFTER: u64 = 0x5245544641;
+const REVERSED: u64 = 0x45535245564552;
+const VALUES: u64 = 0x5345554c4156;
+
+/** The cause for which a BEGIN or a listing, before which the connection must be idle, has to wait. */
+export function barrierCause(c: usize): u32 {
+  return connIdle(c) ? readCause(c) : CAUSE_IDLE;
+}
+
+/** KEYS [prefix] [AFTER key] [LIMIT n]. */
+export function keysCommand(c: usize): u32 {
+  const n = wordCount();
+  // Options have two words each, so a prefix makes their number odd.
+  const prefix: usize = (n & 1) == 0 ? word(1) : 0;
+  let after: usize = 0;
+  let limit: u32 = 0;
+  for (let i: u32 = prefix == 0 ? 1 : 2; i < n; i += 2) {
+    if (after == 0 && isOption(word(i), AFTER)) after = word(i + 1);
+    else if (limit == 0 && isOption(word(i), LIMIT)) {
+      limit = limitIn(word(i + 1));
+      if (limit == 0) return errorWord(c, MSG_KEYS_LIMIT, word(i + 1));
+      // The first word that is no option is the prefix.
+    } else return errorWord(c, MSG_KEYS_LIMIT, word(i == 1 ? 2 : i));
+  }
+  if (prefix != 0 && tooLong(prefix, maxKey())) return keyError(c, prefix);
+  if (after != 0 && tooLong(after, maxKey())) return keyError(c, after);
+  if (limit == 0) limit = DEFAULT_LIMIT;
+  const isBeyond = after != 0 && (prefix == 0 || !isLess(after, prefix));
+  return listing(c, 0, limit, isBeyond ? after : prefix, isBeyond, prefix, true);
+}
+
+/** COUNT [prefix]. */
+export function countCommand(c: usize): u32 {
+  const prefix: usize = wordCount() == 1 ? 0 : word(1);
+  if (prefix != 0 && tooLong(prefix, maxKey())) return keyError(c, prefix);
+  if (connTxn(c) != 0 || (prefix != 0 && wordLength(prefix) != 0)) {
+    return listing(c, COUNTS, u32.MAX_VALUE, prefix, false, prefix, true);
+  }
+  const cause = readCause(c);
+  if (cause != CAUSE_NONE) return cause;
+  return joinRequest(c, COUNT, 4) == 0 ? CAUSE_AGAIN : CAUSE_NONE;
+}
+
+/** RANGE from to [LIMIT n] [REVERSE] [VALUES]. */
+export function rangeCommand(c: usize): u32 {
+  let what = PAGE;
+  let limit: u32 = 0;
+  for (let i: u32 = 3, n = wordCount(); i < n; i++) {
+    const option = word(i);
+    if ((what & REVERSE) == 0 && isOption(option, REVERSED)) what |= REVERSE;
+    else if ((what & WITH_VALUES) == 0 && isOption(option, VALUES)) what |= WITH_VALUES;
+    else if (limit == 0 && i + 1 < n && isOption(option, LIMIT)) {
+      limit = limitIn(word(++i));
+      if (limit == 0) return errorWord(c, MSG_RANGE_OPTION, word(i));
+    } else return errorWord(c, MSG_RANGE_OPTION, option);
+  }
+  if (tooLong(word(1), maxKey())) return keyError(c, word(1));
+  if (tooLong(word(2), maxKey())) return keyError(c, word(2));
+  if (limit == 0) limit = DEFAULT_LIMIT;
+  return listing(c, what, limit, word(1), false, word(2), false);
+}
+
+/** The number of a LIMIT; 0 when it is none within the bounds. */
+function limitIn(w: usize): u32 {
+  const number = isNumber(w) ? numberIn(w) : 0;
+  return number < 1 || number > LARGEST_LIMIT ? 0 : <u32>number;
+}
+
+function isLess(a: usize, b: usize): bool {
+  return isBefore(<u32>wordStart(a), wordLength(a), <u32>wordStart(b), wordLength(b));
+}
+
+/**
+ * Adds the request of a listing (walks.ts). Its range begins with the key `from`, or after it, and ends before the key
+ * `to`, or with the last key that has this prefix. Both are words, or 0 for the empty key.
+ */
+function listing(c: usize, what: u32, limit: u32, from: usize, after: bool, to: usize, isPrefix: bool): u32 {
+  const bytes = <u32>R_KEYS + pad4(lengthOf(from) + (after ? 1 : 0)) + pad4(lengthOf(to));
+  const t = connTxn(c);
+  let request: usize;
+  if (t == 0) {
+    const cause = barrierCause(c);
+    if (cause != CAUSE_NONE) return cause;
+    request = joinRequest(c, KEYS, bytes);
+    if (request == 0) return CAUSE_AGAIN;
+  } else {
+    request = take(bytes + SLACK);
+    if (request == 0) return constant(c, ERROR_REQUESTS_FULL);
+    store<u32>(request, connSlot(c) | (KEYS << 16));
+    connJoined(c, IS_READING);
+  }
+  store<u32>(request, bytes - 8, 4);
+  store<u32>(request, limit, R_LIMIT);
+  store<u32>(request, t == 0 ? what : what | IN_TRANSACTION, R_WHAT);
+  store<u32>(request, 0, R_WALK);
+  putRange(request, from, after, to, isPrefix);
+  connSet(c, IS_BARRIER);
+  if (t == 0) return CAUSE_NONE;
+  setAside(request);
+  give(<u32>request);
+  return CAUSE_NONE;
+}
+
+function lengthOf(w: usize): u32 {
+  return w == 0 ? 0 : wordLength(w);
+}
+
+/** Writes the range of a listing. It needs 16 bytes of slack. */
+function putRange(request: usize, from: usize, after: bool, to: usize, isPrefix: bool): void {
+  let length = lengthOf(from);
+  if (from != 0) putWord(request + R_KEYS, from);
+  // The first key after another one has a zero behind it.
+  if (after) store<u8>(request + R_KEYS + length++, 0);
+  store<u32>(request, length, R_FIRST);
+  const end = request + R_KEYS + pad4(length);
+  let endLength = lengthOf(to);
+  if (to != 0) putWord(end, to);
+  if (isPrefix) {
+    // The first key after all with a prefix is the prefix with a greater last byte. There is none after a byte of 255.
+    while (endLength != 0 && load<u8>(end + endLength - 1) == 0xff) endLength--;
+    if (endLength != 0) store<u8>(end + endLength - 1, load<u8>(end + endLength - 1) + 1);
+  }
+  store<u32>(request, endLength, R_SECOND);
+}

@@ -1,0 +1,51 @@
+/**
+ * Asks the host whether the user of a connection may carry out a command (src/protocol/permissions.ts). Only connections
+ * with IS_GUARDED ask. Those of users with all rights do not, and lose no time.
+ */
+import { conn, connClear, connFlags, connSet, connSlot, IS_GUARDED, IS_MULTI, IS_SPOILED } from './conn';
+import { MSG_MAY_NOT_LIST, MSG_MAY_NOT_RUN, MSG_MAY_NOT_USE_KEY, MSG_NOT_LOGGED_IN } from './messages';
+import { constant, constantWord } from './place';
+import { MSG_MAY_NOT_USE_CHANNEL } from './resp/messages';
+import { txnRevoke } from './txn/txn';
+import { word, wordCount } from './input/words';
+
+/** The host tells commands of RESP by their place in the table, from this number on. */
+export const FIRST_PLACE: u32 = 256;
+
+/** The host returns one of the `Refusal`s of src/protocol/permissions.ts; 0: the user may. */
+// @ts-ignore: decorator
+@external("env", "judge")
+declare function judge(slot: u32, command: u32, words: usize, count: u32): u32;
+
+const NOT_LOGGED_IN: u32 = 1;
+const NOT_COMMAND: u32 = 2;
+const NOT_KEY: u32 = 3;
+const NOT_LISTING: u32 = 5;
+
+/**
+ * Whether the user lacks a right for the command whose words are there. `command`: its code, or FIRST_PLACE and its
+ * place for RESP.
+ */
+export function refusalOf(c: usize, command: u32): u32 {
+  return (connFlags(c) & IS_GUARDED) == 0 ? 0 : judge(connSlot(c), command, word(0), wordCount());
+}
+
+/** Replies why the command is refused. Returns a cause, as the functions of commands.ts do. */
+export function refuseFor(c: usize, refusal: u32, name: usize, length: u32): u32 {
+  if (refusal == NOT_COMMAND) return constantWord(c, MSG_MAY_NOT_RUN, name, length);
+  if (refusal == NOT_LOGGED_IN) return constant(c, MSG_NOT_LOGGED_IN);
+  if (refusal == NOT_LISTING) return constant(c, MSG_MAY_NOT_LIST);
+  return constant(c, refusal == NOT_KEY ? MSG_MAY_NOT_USE_KEY : MSG_MAY_NOT_USE_CHANNEL);
+}
+
+/**
+ * The rights of a connection have changed. From now on the host judges each of its commands (`isGuarded`), or none. A
+ * transaction that has begun with other rights ends.
+ */
+export function guard(slot: u32, isGuarded: u32): void {
+  const c = conn(slot);
+  connClear(c, IS_GUARDED);
+  if (isGuarded != 0) connSet(c, IS_GUARDED);
+  if ((connFlags(c) & IS_MULTI) != 0) connSet(c, IS_SPOILED);
+  txnRevoke(c);
+}

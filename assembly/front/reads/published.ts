@@ -1,0 +1,126 @@
+/** Answers reads from the published state. */
+import { addElement, beginList, countReply, dropList, endList, replyNow, replySaid, replyTo } from '../answer';
+import { C_WROTE, conn, connFlags, IS_WRITING } from '../conn';
+import { count, F_OPEN_REPLIES, F_READS } from '../front';
+import { replyBytes, replyOver } from '../output';
+import { txnBegin } from '../txn/txn';
+import { ERROR_READ_LOST, ERROR_REPLY_TOO_LONG, ERROR_REQUESTS_FULL } from '../../apply/errors';
+import { putBytesAt, putDone, putError, putInteger, putNil, putNote, REVISION } from '../../apply/outcomes';
+import { lookUp, readInteger, wallKnown } from '../../apply/reads';
+import { ANSWERED, BEGIN, EXPIRES, GET, KEYS, MGET, requestKind, requestSlot, WATCH } from '../../apply/requests';
+import { pad4 } from '../../memory/memory';
+import { recValue, recValueLen } from '../../table/record';
+import { published } from '../../table/version';
+import { OWN } from '../../layout';
+import { ownOutcome } from '../local-reply';
+import { answerLong, isLong } from '../redis/long-values';
+import { failWatch, noteWatched } from '../redis/watch';
+
+/** Says the value of a record that may be 0. */
+function sayValue(o: usize, record: u32): void {
+  if (record == 0) putNil(o, 0);
+  else putBytesAt(o, 0, recValue(record), recValueLen(record));
+}
+
+/**
+ * Answers a request of a batch. False when the reply has more than about `most` bytes, or when the request is a
+ * listing; then it is not answered.
+ */
+export function answerRead(request: usize, most: u32): bool {
+  const kind = requestKind(request);
+  const slot = requestSlot(request);
+  if (kind == GET) {
+    const record = lookUp(request + 8, load<u32>(request, 4), false);
+    if (record != 0 && recValueLen(record) > most) return false;
+    sayValue(ownOutcome(), record);
+  } else if (kind == KEYS) return false;
+  else if (kind == MGET) return answerMany(slot, request, most);
+  else if (kind == ANSWERED) {
+    replyTo(slot, request + 8, true);
+    return true;
+  } else if (kind == WATCH) {
+    const problem = noteWatched(request);
+    if (problem == 0) {
+      putDone(ownOutcome(), 0);
+      replySaid(slot, true);
+    } else refuseRead(request, problem, true);
+    return true;
+  } else if (kind == BEGIN) {
+    sayBegun(slot);
+    replySaid(slot, true);
+    return true;
+  } else if (kind == EXPIRES && !wallKnown()) putError(ownOutcome(), 0, ERROR_READ_LOST);
+  else putInteger(ownOutcome(), 0, readInteger(request, false));
+  count(OWN + F_READS);
+  replySaid(slot, true);
+  return true;
+}
+
+function sayBegun(slot: u32): void {
+  if (txnBegin(conn(slot))) putDone(ownOutcome(), 0);
+  else putError(ownOutcome(), 0, ERROR_REQUESTS_FULL);
+}
+
+/** MGET. The connection must not be closed. */
+function answerMany(slot: u32, request: usize, most: u32): bool {
+  const end = request + 8 + load<u32>(request, 4);
+  const c = conn(slot);
+  let i: u32 = 0;
+  beginList(c);
+  for (let key = request + 8; key < end && !replyOver(); key += 4 + pad4(load<u32>(key))) {
+    const record = lookUp(key + 4, load<u32>(key), false);
+    if (replyBytes() + (record == 0 ? 0 : recValueLen(record)) > most) {
+      dropList();
+      return false;
+    }
+    sayValue(ownOutcome(), record);
+    addElement(c, i++);
+  }
+  if (isLong(c, replyBytes())) {
+    dropList();
+    if (!answerLong(c, request + 8, end)) refuseRead(request, ERROR_REPLY_TOO_LONG, true);
+  } else {
+    endList(c, i);
+    countReply(c, true);
+  }
+  count(OWN + F_READS);
+  return true;
+}
+
+/** Answers a read with an error. A request that the front has answered already keeps that answer. */
+export function refuseRead(request: usize, error: u32, done: bool): void {
+  if (requestKind(request) == ANSWERED) {
+    replyTo(requestSlot(request), request + 8, done);
+    return;
+  }
+  if (requestKind(request) == WATCH) failWatch(conn(requestSlot(request)));
+  putError(ownOutcome(), 0, error);
+  replySaid(requestSlot(request), done);
+}
+
+/** GET key STALE: replies at once with the published value and the published revision. */
+export function answerStale(c: usize, key: usize, length: u32): u32 {
+  const said = ownOutcome();
+  putNote(said, 0, REVISION, published());
+  sayValue(said, lookUp(key, length, false));
+  count(OWN + F_READS);
+  return replyNow(c);
+}
+
+/** The expected bytes of a value, if its read will join the open entry because the connection is writing; else 0. */
+export function expectedBytes(c: usize, key: usize, length: u32): u32 {
+  if ((connFlags(c) & IS_WRITING) == 0) return 0;
+  // The connection may have just written the value itself.
+  return max(load<u32>(c, C_WROTE), publishedLength(key, length));
+}
+
+/** Adds to the expected size of the open entry's replies. */
+export function expectReply(bytes: u32): void {
+  store<u32>(OWN, load<u32>(OWN, F_OPEN_REPLIES) + bytes, F_OPEN_REPLIES);
+}
+
+/** The length of the published value of a key; 0 when there is none. */
+export function publishedLength(key: usize, length: u32): u32 {
+  const record = lookUp(key, length, false);
+  return record == 0 ? 0 : recValueLen(record);
+}

@@ -1,0 +1,177 @@
+/**
+ * Reads. One batch of reads gathers while another is in flight, until its read index is applied.
+ *
+ * A batch is answered from the published state, in passes over 64 requests. Each pass first touches the slots and
+ * records of all keys, so that the cache misses overlap, and then writes the replies. Reads with a long reply, reads of
+ * a client that does not accept replies at present, and all listings are set aside (deferred.ts), so that no client waits
+ * while another one lists many keys.
+ */
+import { ALL, ASK, LOOKUPS, setAside, SOME } from './deferred';
+import { conn, connAnswered, connFlags, connWakeWaiting, IS_ASIDE, IS_CLOSED, IS_PAUSED, IS_WATCHING } from '../conn';
+import {
+  F_FLIGHT,
+  F_FLIGHT_AT,
+  F_FLIGHT_BEGINS,
+  F_FLIGHT_TIME,
+  F_GATHERED,
+  F_GATHERING,
+  F_GATHERING_BEGINS,
+  F_GATHERING_TIME,
+  F_SAY_BYTES,
+  F_SCRATCH,
+} from '../front';
+import { mayHold, releaseUnused } from '../txn/holding';
+import { sliceBegin, sliceFull } from '../output';
+import { answerRead, refuseRead } from './published';
+import { noticeArrivals } from '../redis/watch';
+import { putError } from '../../apply/outcomes';
+import { listBytes } from '../lists';
+import {
+  ANSWERED,
+  EXISTS,
+  EXPIRES,
+  GET,
+  LIST_HEADER,
+  listEnd,
+  MGET,
+  MOST_REQUESTS,
+  PTTL,
+  requestBytes,
+  requestKind,
+  requestSlot,
+  TTL,
+} from '../../apply/requests';
+import { give } from '../heap';
+import { pad4 } from '../../memory/memory';
+import { hashKey } from '../../table/hash';
+import { LOOKUP, touchRecords, touchValues } from '../../table/touch';
+import { F_LOOKUPS, OWN } from '../../layout';
+import { saidBytes, ownOutcome } from '../local-reply';
+
+export const GROUP: u32 = 64;
+/** A read with a longer reply than this, in bytes, is set aside, so that short replies go first. */
+const SHORT: u32 = 16_384;
+
+/** Moves the gathering reads into flight. False when there are none, or when other reads are in flight. */
+export function sealReads(): bool {
+  const list = load<u32>(OWN, F_GATHERING);
+  if (list == 0 || load<u32>(OWN, F_FLIGHT) != 0) return false;
+  // Connections wait for room only when the batch is full.
+  if (listBytes(OWN + F_GATHERING) >= MOST_REQUESTS) connWakeWaiting();
+  store<u32>(OWN, list, F_FLIGHT);
+  store<u32>(OWN, list + LIST_HEADER, F_FLIGHT_AT);
+  store<u32>(OWN, load<u32>(OWN, F_GATHERING_TIME), F_FLIGHT_TIME);
+  store<u32>(OWN, load<u32>(OWN, F_GATHERING_BEGINS), F_FLIGHT_BEGINS);
+  store<u32>(OWN, 0, F_GATHERING);
+  store<u32>(OWN, 0, F_GATHERED);
+  store<u32>(OWN, 0, F_GATHERING_TIME);
+  store<u32>(OWN, 0, F_GATHERING_BEGINS);
+  return true;
+}
+
+/** Whether any read in flight depends on log time. */
+export function readsShowTime(): u32 {
+  return load<u32>(OWN, F_FLIGHT_TIME);
+}
+
+/** Answers one slice of the reads in flight, or sets them aside. */
+export function evalReads(): u32 {
+  const list: usize = load<u32>(OWN, F_FLIGHT);
+  if (list == 0) return ALL;
+  const begins = load<u32>(OWN, F_FLIGHT_BEGINS);
+  if (begins != 0 && !mayHold(begins)) return ASK;
+  sliceBegin();
+  const end = listEnd(list);
+  let lookups: u32 = 0;
+  while (load<u32>(OWN, F_FLIGHT_AT) < <u32>end) {
+    const from: usize = load<u32>(OWN, F_FLIGHT_AT);
+    const to = touchGroup(from, end);
+    lookups += answerGroup(from, to);
+    if (lookups >= LOOKUPS || sliceFull()) return SOME;
+  }
+  endFlight(list);
+  return ALL;
+}
+
+function endFlight(list: usize): void {
+  store<u32>(OWN, 0, F_FLIGHT);
+  releaseUnused();
+  give(<u32>list);
+}
+
+/** Touches the data that the next requests will read. Returns the end of the group. */
+function touchGroup(from: usize, end: usize): usize {
+  const first = <u32>(OWN + F_LOOKUPS);
+  let lookup = first;
+  let request = from;
+  for (let i: u32 = 0; i < GROUP && request < end; i++) {
+    const kind = requestKind(request);
+    if (kind == GET || kind == TTL || kind == PTTL || kind == EXPIRES) lookup = addLookup(lookup, request + 4);
+    else if (kind == MGET || kind == EXISTS) lookup = addLookups(lookup, request);
+    request += requestBytes(request);
+  }
+  touchRecords(first, lookup);
+  touchValues(first, lookup);
+  return request;
+}
+
+/** Adds the first keys of a request that has several. Returns the address for the next lookup. */
+function addLookups(lookup: u32, request: usize): u32 {
+  const end = request + 8 + load<u32>(request, 4);
+  let key = request + 8;
+  for (let i: u32 = 0; i < GROUP && key < end; i++) {
+    lookup = addLookup(lookup, key);
+    key += 4 + pad4(load<u32>(key));
+  }
+  return lookup;
+}
+
+/** Adds the key that follows its length at `key`. Returns the address for the next lookup. */
+function addLookup(lookup: u32, key: usize): u32 {
+  store<u64>(lookup, hashKey(<u32>key + 4, load<u32>(key)));
+  return lookup + LOOKUP;
+}
+
+/** Answers the requests of a group. Returns the approximate number of keys looked up. */
+function answerGroup(from: usize, to: usize): u32 {
+  let lookups: u32 = 0;
+  let watcher: usize = 0;
+  for (let request = from; request < to && !sliceFull(); ) {
+    const bytes = requestBytes(request);
+    lookups += 1 + (bytes >> 4);
+    const c = conn(requestSlot(request));
+    const flags = connFlags(c);
+    // Once is enough for the reads of a pipeline: nothing is published between them.
+    if ((flags & IS_WATCHING) != 0 && c != watcher) {
+      watcher = c;
+      lookups += noticeArrivals(c);
+    }
+    if ((flags & IS_CLOSED) != 0) connAnswered(c);
+    else if ((flags & (IS_PAUSED | IS_ASIDE)) != 0 || !answerRead(request, SHORT)) setAside(request);
+    request += bytes;
+    store<u32>(OWN, <u32>request, F_FLIGHT_AT);
+  }
+  return lookups;
+}
+
+/** Answers the remaining reads in flight with an error. */
+export function failReads(error: u32): void {
+  const list: usize = load<u32>(OWN, F_FLIGHT);
+  if (list == 0) return;
+  const end = listEnd(list);
+  for (let read: usize = load<u32>(OWN, F_FLIGHT_AT); read < end; read += requestBytes(read)) failRead(read, error);
+  endFlight(list);
+}
+
+/** Answers a read with an error, after the connection's reads that are set aside. */
+function failRead(request: usize, error: u32): void {
+  const slot = requestSlot(request);
+  if ((connFlags(conn(slot)) & IS_ASIDE) == 0) return refuseRead(request, error, false);
+  if (requestKind(request) == ANSWERED) return setAside(request);
+  putError(ownOutcome(), 0, error);
+  const bytes = saidBytes();
+  store<u32>(OWN, slot | (ANSWERED << 16), F_SCRATCH);
+  store<u32>(OWN, bytes, F_SCRATCH + 4);
+  memory.copy(OWN + F_SCRATCH + 8, OWN + F_SAY_BYTES, bytes);
+  setAside(OWN + F_SCRATCH);
+}

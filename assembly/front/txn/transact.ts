@@ -1,0 +1,390 @@
+/**
+ * The commands of an open transaction. All except COMMIT get their reply at once, from the transaction's own writes and
+ * the pinned revision.
+ */
+import { addElement, beginList, endList, replyNow } from '../answer';
+import { give, take } from '../heap';
+import { CAUSE_ENTRY, CAUSE_NONE, connTxn } from '../conn';
+import { commandDone, entryFits, operationsAt, sequenceBytes } from '../encode';
+import { FLAG_NX, FLAG_TTL, FLAG_XX, OP_COMMIT, putOperation } from '../operation';
+import { F_SCRATCH } from '../front';
+import { leaveGate } from './gates';
+import { equal, pad4 } from '../../memory/memory';
+import { CMD_DEL, CMD_EXISTS, MSG_TRANSACTION_TOO_LARGE } from '../messages';
+import { replyOver } from '../output';
+import { constant, constantDone, deletionsOnly, writeCause } from '../place';
+import { ERROR_DISK_FULL, ERROR_NOT_INTEGER, ERROR_OVERFLOW, ERROR_REQUESTS_FULL } from '../../apply/errors';
+import { formatInteger, isInteger, parseInteger } from '../../apply/operations/integer';
+import { putBytesAt, putDone, putError, putInteger, putNil } from '../../apply/outcomes';
+import { timeLeft } from '../../apply/reads';
+import { TTL_BYTES } from '../../apply/validate';
+import {
+  addBytes,
+  bytesOf,
+  E_FLAGS,
+  E_KEY_BYTES,
+  E_TTL,
+  HAS_TTL,
+  HAS_WRITE,
+  KEEPS,
+  T_TIME,
+  checkCost,
+  commandBegin,
+  commitBytes,
+  dropEntries,
+  entry,
+  entryCount,
+  entryFlags,
+  countOnce,
+  keptExpiry,
+  noteCheck,
+  noteDel,
+  noteSet,
+  putCommit,
+  lookUpKey,
+  seenDeadline,
+  seenLength,
+  seenLive,
+  seenValue,
+  takeEntry,
+  ttlBytes,
+  txnDrop,
+  txnOnlyDeletes,
+  txnWrites,
+  valueRoom,
+  staysWithinLimit,
+  writeCost,
+} from './txn';
+import { word, wordCount, wordLength, wordStart } from '../input/words';
+import { OWN } from '../../layout';
+import { ownOutcome } from '../local-reply';
+
+export function inTransaction(c: usize): bool {
+  return connTxn(c) != 0;
+}
+
+function answerError(c: usize, error: u32): u32 {
+  putError(ownOutcome(), 0, error);
+  return replyNow(c);
+}
+
+function answerInteger(c: usize, n: i64): u32 {
+  putInteger(ownOutcome(), 0, n);
+  return replyNow(c);
+}
+
+/** Answers a write: it was done, or its condition did not hold. */
+function answerWrite(c: usize, does: bool): u32 {
+  if (does) putDone(ownOutcome(), 0);
+  else putNil(ownOutcome(), 0);
+  return replyNow(c);
+}
+
+/** Says the value that the transaction sees. */
+function sayValue(t: usize, e: usize): void {
+  if (seenLive(e)) putBytesAt(ownOutcome(), 0, seenValue(t, e), seenLength(e));
+  else putNil(ownOutcome(), 0);
+}
+
+/** Refuses a command as a whole, and removes the entries that it has created. */
+function refuse(c: usize, t: usize, kept: u32, message: u32): u32 {
+  dropEntries(t, kept);
+  return answerError(c, message);
+}
+
+/** The entry for the only key of a command, after looking the key up; -1 when memory is exhausted. */
+function keyEntry(t: usize, key: usize): i32 {
+  const i = takeEntry(t, wordStart(key), wordLength(key));
+  if (i >= 0) lookUpKey(t, entry(t, i));
+  return i;
+}
+
+export function txnGet(c: usize, key: usize): u32 {
+  const t = connTxn(c);
+  const kept = entryCount(t);
+  const i = keyEntry(t, key);
+  if (i < 0) return refuse(c, t, kept, ERROR_REQUESTS_FULL);
+  const e = entry(t, i);
+  const added = checkCost(e);
+  if (!staysWithinLimit(t, added, 0)) return refuse(c, t, kept, MSG_TRANSACTION_TOO_LARGE);
+  noteCheck(t, i);
+  addBytes(t, added, 0);
+  sayValue(t, e);
+  return replyNow(c);
+}
+
+/**
+ * Ends a command on one key. `depends`: its result depends on the old value. `does`: it writes `length` bytes from
+ * `value`, with `expiry` and `ttl` as for `noteSet`. False when the transaction refuses the command; then the reply is
+ * written.
+ */
+function finish(
+  c: usize,
+  i: u32,
+  kept: u32,
+  depends: bool,
+  does: bool,
+  value: usize,
+  length: u32,
+  expiry: u32,
+  ttl: u64,
+): bool {
+  const t = connTxn(c);
+  const e = entry(t, i);
+  let added = depends ? checkCost(e) : 0;
+  let removed: u32 = 0;
+  if (does) {
+    added += 12 + pad4(load<u32>(e, E_KEY_BYTES) + length) + ttlBytes(expiry);
+    removed = writeCost(e);
+  }
+  if (!staysWithinLimit(t, added, removed)) {
+    refuse(c, t, kept, MSG_TRANSACTION_TOO_LARGE);
+    return false;
+  }
+  if (does && !valueRoom(t, i, length)) {
+    refuse(c, t, kept, ERROR_REQUESTS_FULL);
+    return false;
+  }
+  if (depends) noteCheck(t, i);
+  if (does) memory.copy(noteSet(t, i, length, expiry, ttl), value, length);
+  addBytes(t, added, removed);
+  return true;
+}
+
+/** Whether the transaction sees this value, a word. */
+function seesValue(t: usize, e: usize, value: usize): bool {
+  const length = wordLength(value);
+  return seenLive(e) && seenLength(e) == length && equal(<u32>seenValue(t, e), <u32>wordStart(value), length);
+}
+
+/** SET. With a word `old`, it sets the key only if this is its value. */
+export function txnSet(c: usize, flags: u32, ttl: u64, key: usize, value: usize, old: usize): u32 {
+  const t = connTxn(c);
+  const kept = entryCount(t);
+  const i = keyEntry(t, key);
+  if (i < 0) return refuse(c, t, kept, ERROR_REQUESTS_FULL);
+  const e = entry(t, i);
+  const condition = flags & (FLAG_NX | FLAG_XX);
+  const does = old != 0 ? seesValue(t, e, old) : condition == 0 || seenLive(e) == (condition == FLAG_XX);
+  const depends = condition != 0 || old != 0;
+  const expiry = flags & FLAG_TTL;
+  if (!finish(c, i, kept, depends, does, wordStart(value), wordLength(value), expiry, ttl)) return CAUSE_NONE;
+  return answerWrite(c, does);
+}
+
+export function txnCas(c: usize, key: usize, expected: usize, value: usize): u32 {
+  const t = connTxn(c);
+  const kept = entryCount(t);
+  const i = keyEntry(t, key);
+  if (i < 0) return refuse(c, t, kept, ERROR_REQUESTS_FULL);
+  const e = entry(t, i);
+  const does = seesValue(t, e, expected);
+  if (!finish(c, i, kept, true, does, wordStart(value), wordLength(value), keptExpiry(e), keptTtl(e))) {
+    return CAUSE_NONE;
+  }
+  return answerWrite(c, does);
+}
+
+/** Deletes a key if it has the value `old`, a word; 0: in any case. */
+export function txnDeleteIf(c: usize, key: usize, old: usize): u32 {
+  const t = connTxn(c);
+  const kept = entryCount(t);
+  const i = keyEntry(t, key);
+  if (i < 0) return refuse(c, t, kept, ERROR_REQUESTS_FULL);
+  const e = entry(t, i);
+  const does = old == 0 ? seenLive(e) : seesValue(t, e, old);
+  const added = checkCost(e) + (does ? 12 + pad4(load<u32>(e, E_KEY_BYTES)) : 0);
+  const removed = does ? writeCost(e) : 0;
+  if (!staysWithinLimit(t, added, removed)) return refuse(c, t, kept, MSG_TRANSACTION_TOO_LARGE);
+  noteCheck(t, i);
+  if (does) noteDel(t, i);
+  addBytes(t, added, removed);
+  return answerInteger(c, does ? 1 : 0);
+}
+
+/** INCR. `ttl` is the time to live that the key gets if it is absent, in ms; 0: none. */
+export function txnIncr(c: usize, key: usize, by: i64, ttl: u64): u32 {
+  const t = connTxn(c);
+  const kept = entryCount(t);
+  const i = keyEntry(t, key);
+  if (i < 0) return refuse(c, t, kept, ERROR_REQUESTS_FULL);
+  const e = entry(t, i);
+  let problem: u32 = 0;
+  let sum: i64 = by;
+  if (seenLive(e)) {
+    if (!isInteger(<u32>seenValue(t, e), seenLength(e))) problem = ERROR_NOT_INTEGER;
+    else {
+      const old = parseInteger(<u32>seenValue(t, e), seenLength(e));
+      sum = old + by;
+      if (((old ^ sum) & (by ^ sum)) < 0) problem = ERROR_OVERFLOW;
+    }
+  }
+  const length = formatInteger(sum, <u32>(OWN + F_SCRATCH));
+  const begins = ttl != 0 && !seenLive(e);
+  const expiry = begins ? HAS_TTL : keptExpiry(e);
+  const deadline = begins ? ttl : keptTtl(e);
+  if (!finish(c, i, kept, true, problem == 0, OWN + F_SCRATCH, length, expiry, deadline)) return CAUSE_NONE;
+  return problem != 0 ? answerError(c, problem) : answerInteger(c, sum);
+}
+
+/** The `ttl` that belongs to `keptExpiry`: the time to live of the transaction's own write, or the deadline to keep. */
+function keptTtl(e: usize): u64 {
+  return (entryFlags(e) & HAS_WRITE) != 0 ? load<u64>(e, E_TTL) : seenLive(e) ? seenDeadline(e) : 0;
+}
+
+/**
+ * TTL and PTTL. After an own write with a time to live, the reply is that whole time, which begins at COMMIT. Otherwise
+ * it is the time left at BEGIN.
+ */
+export function txnTtl(c: usize, key: usize, inMs: bool): u32 {
+  const t = connTxn(c);
+  const kept = entryCount(t);
+  const i = keyEntry(t, key);
+  if (i < 0) return refuse(c, t, kept, ERROR_REQUESTS_FULL);
+  const e = entry(t, i);
+  if (!finish(c, i, kept, true, false, 0, 0, 0, 0)) return CAUSE_NONE;
+  const live = seenLive(e);
+  const own = (entryFlags(e) & HAS_TTL) != 0;
+  const time = own ? 0 : load<u64>(t, T_TIME);
+  return answerInteger(c, timeLeft(live, own ? load<u64>(e, E_TTL) : live ? seenDeadline(e) : 0, time, inMs));
+}
+
+/** PERSIST: writes the same value again, without a deadline. */
+export function txnPersist(c: usize, key: usize): u32 {
+  const t = connTxn(c);
+  const kept = entryCount(t);
+  const i = keyEntry(t, key);
+  if (i < 0) return refuse(c, t, kept, ERROR_REQUESTS_FULL);
+  const e = entry(t, i);
+  const does = seenLive(e) && keptExpiry(e) != 0;
+  if ((entryFlags(e) & HAS_WRITE) != 0) {
+    if (does) {
+      addBytes(t, 0, ttlBytes(entryFlags(e)));
+      store<u32>(e, entryFlags(e) & ~(HAS_TTL | KEEPS), E_FLAGS);
+    }
+  } else {
+    const value = does ? seenValue(t, e) : 0;
+    if (!finish(c, i, kept, true, does, value, does ? seenLength(e) : 0, 0, 0)) return CAUSE_NONE;
+  }
+  return answerInteger(c, does ? 1 : 0);
+}
+
+/** EXPIRE: writes the same value again, with a time to live of `ms`, above 0. */
+export function txnExpire(c: usize, key: usize, ms: u64): u32 {
+  const t = connTxn(c);
+  const kept = entryCount(t);
+  const i = keyEntry(t, key);
+  if (i < 0) return refuse(c, t, kept, ERROR_REQUESTS_FULL);
+  const e = entry(t, i);
+  const does = seenLive(e);
+  if (does && (entryFlags(e) & HAS_WRITE) != 0) {
+    const removed = ttlBytes(entryFlags(e));
+    if (!staysWithinLimit(t, TTL_BYTES, removed)) return refuse(c, t, kept, MSG_TRANSACTION_TOO_LARGE);
+    addBytes(t, TTL_BYTES, removed);
+    store<u32>(e, (entryFlags(e) & ~KEEPS) | HAS_TTL, E_FLAGS);
+    store<u64>(e, ms, E_TTL);
+  } else if (!finish(c, i, kept, true, does, does ? seenValue(t, e) : 0, does ? seenLength(e) : 0, HAS_TTL, ms)) {
+    return CAUSE_NONE;
+  }
+  return answerInteger(c, does ? 1 : 0);
+}
+
+/** EXISTS, MGET and DEL, with all their keys. */
+export function txnKeys(c: usize, code: u32): u32 {
+  const t = connTxn(c);
+  const n = wordCount() - 1;
+  const kept = entryCount(t);
+  const entries = take(n * 4);
+  if (entries == 0) return answerError(c, ERROR_REQUESTS_FULL);
+  const problem = planKeys(t, code, entries, n);
+  if (problem != 0) refuse(c, t, kept, problem);
+  else if (code == CMD_DEL) delKeys(c, t, entries, n);
+  else readKeys(c, t, code, entries, n);
+  give(entries);
+  return CAUSE_NONE;
+}
+
+/**
+ * Looks up all keys and adds up the cost of the command. Returns 0, or the message with which to refuse the command.
+ */
+function planKeys(t: usize, code: u32, entries: u32, n: u32): u32 {
+  let added: u64 = 0;
+  let removed: u64 = 0;
+  commandBegin(t);
+  for (let k: u32 = 0; k < n; k++) {
+    const i = keyEntry(t, word(k + 1));
+    if (i < 0) return ERROR_REQUESTS_FULL;
+    store<u32>(entries + k * 4, i);
+    const e = entry(t, i);
+    if (!countOnce(t, e)) continue;
+    added += checkCost(e);
+    if (code == CMD_DEL && seenLive(e)) {
+      added += 12 + pad4(load<u32>(e, E_KEY_BYTES));
+      removed += writeCost(e);
+    }
+    // A DEL can still free all bytes of the transaction, so allow for that. Later keys never reduce the cost of earlier
+    // ones.
+    if (!staysWithinLimit(t, added, code == CMD_DEL ? bytesOf(t) : 0)) return MSG_TRANSACTION_TOO_LARGE;
+  }
+  if (!staysWithinLimit(t, added, removed)) return MSG_TRANSACTION_TOO_LARGE;
+  addBytes(t, <u32>added, <u32>removed);
+  return 0;
+}
+
+function delKeys(c: usize, t: usize, entries: u32, n: u32): void {
+  let deleted = 0;
+  for (let k: u32 = 0; k < n; k++) {
+    const i = load<u32>(entries + k * 4);
+    // A repeated key is absent the second time: either its write is now a DEL, or it was absent before.
+    const live = seenLive(entry(t, i));
+    noteCheck(t, i);
+    if (!live) continue;
+    noteDel(t, i);
+    deleted++;
+  }
+  answerInteger(c, deleted);
+}
+
+function readKeys(c: usize, t: usize, code: u32, entries: u32, n: u32): void {
+  let live = 0;
+  for (let k: u32 = 0; k < n; k++) {
+    const i = load<u32>(entries + k * 4);
+    noteCheck(t, i);
+    if (seenLive(entry(t, i))) live++;
+  }
+  if (code == CMD_EXISTS) {
+    answerInteger(c, live);
+    return;
+  }
+  beginList(c);
+  for (let k: u32 = 0; k < n && !replyOver(); k++) {
+    sayValue(t, entry(t, load<u32>(entries + k * 4)));
+    addElement(c, k);
+  }
+  endList(c, n);
+}
+
+/** COMMIT: adds one command to the open entry. Without any writes and without SEQ, it adds nothing. */
+export function txnCommit(c: usize): u32 {
+  const t = connTxn(c);
+  const writes = txnWrites(t) != 0;
+  if (!writes && sequenceBytes() == 0) {
+    txnDrop(c);
+    leaveGate(c);
+    return constantDone(c);
+  }
+  if (deletionsOnly() && !txnOnlyDeletes(t)) {
+    const refused = constant(c, ERROR_DISK_FULL);
+    if (refused == CAUSE_NONE) txnDrop(c);
+    return refused;
+  }
+  const cause = writeCause(c);
+  if (cause != CAUSE_NONE) return cause;
+  if (!entryFits(sequenceBytes() + (writes ? commitBytes(t) : 12))) return CAUSE_ENTRY;
+  const at = operationsAt(c);
+  // With a sequence, even a COMMIT without writes goes to the log, as an empty one, so that a repetition gets the same
+  // reply.
+  commandDone(c, writes ? putCommit(at, t) : putOperation(at, OP_COMMIT, 0, 0, 0));
+  txnDrop(c);
+  return CAUSE_NONE;
+}

@@ -1,0 +1,99 @@
+/** The command `distributed cert`: keeps a cluster's authority in a folder, and certificates beside it. */
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import type { Command } from 'commander';
+import { clientUri, nodeUri } from '../../protocol/certificate-names.js';
+import { option } from '../flag.js';
+import { CliError } from '../report.js';
+import * as values from '../values.js';
+import type { Issued } from './certificates.js';
+
+const certHelp = `
+Examples:
+  distributed cert ca
+  distributed cert node 1 10.0.0.1 db1.example.com
+  distributed cert client app
+
+Copy ca.pem and a node's own two files to its machine, and never ca.key, which signs. A company's
+own certificates serve as well: each names the host of the node.`;
+
+interface CertFlags {
+  readonly dir: string;
+  readonly days: number;
+}
+
+export function addCert(program: Command): void {
+  const cert = program
+    .command('cert')
+    .summary('make certificates for a cluster')
+    .description('Makes an authority of its own for a cluster, and certificates that it signs.')
+    .addHelpText('after', certHelp);
+  const dir = () => option('--dir <folder>', 'where the certificates are', values.folder).default('certs');
+  const days = () => option('--days <n>', 'how long the certificate is valid', values.integer(1, 3_650)).default(365);
+  const make = async ({ dir, days }: CertFlags, request: CertRequest): Promise<void> => {
+    process.stdout.write(`${await makeCertificate(dir, days, request)}\n`);
+  };
+  cert
+    .command('ca')
+    .description('Makes the authority: ca.pem, and ca.key, which signs.')
+    .addOption(dir())
+    .action((flags: Omit<CertFlags, 'days'>) => make({ ...flags, days: 0 }, { kind: 'ca' }));
+  cert
+    .command('node')
+    .description('Makes the certificate of a node.')
+    .argument('<id>', 'number of the node (its --id)', values.integer(1, 65_535))
+    .argument('<hosts...>', 'names and addresses at which clients and members reach the node', values.hosts)
+    .addOption(dir())
+    .addOption(days())
+    .action((id: number, hosts: readonly string[], flags: CertFlags) => make(flags, { kind: 'node', id, hosts }));
+  cert
+    .command('client')
+    .description('Makes the certificate of a client.')
+    .argument('<name>', 'name of the client, and of its files', values.fileName)
+    .addOption(dir())
+    .addOption(days())
+    .action((name: string, flags: CertFlags) => make(flags, { kind: 'client', name }));
+}
+
+type CertRequest =
+  | { readonly kind: 'ca' }
+  | { readonly kind: 'node'; readonly id: number; readonly hosts: readonly string[] }
+  | { readonly kind: 'client'; readonly name: string };
+
+/** The authority outlives what it signs. */
+const authorityDays = 3_650;
+
+/** Makes a certificate and its key. Returns a line for the user. */
+async function makeCertificate(folder: string, days: number, request: CertRequest): Promise<string> {
+  const { issue, makeAuthority } = await import('./certificates.js');
+  if (request.kind === 'ca') {
+    save(folder, 'ca', await makeAuthority('Distributed', authorityDays));
+    return `wrote ${join(folder, 'ca.pem')}, which every node and client needs, and ca.key, which signs: keep it safe`;
+  }
+  const authority = open(folder);
+  const [name, holder, names] =
+    request.kind === 'node'
+      ? [`node-${request.id}`, `node ${request.id}`, [nodeUri(request.id), ...request.hosts]]
+      : [request.name, request.name, [clientUri(request.name)]];
+  save(folder, name, await issue(authority, { name: holder, names, days }));
+  const [ca, cert, key] = ['ca.pem', `${name}.pem`, `${name}.key`].map((file) => join(folder, file));
+  return `wrote ${cert} and ${key}; use them with: --tls-ca ${ca} --tls-cert ${cert} --tls-key ${key}`;
+}
+
+function open(folder: string): Issued {
+  const [cert, key] = [join(folder, 'ca.pem'), join(folder, 'ca.key')];
+  if (existsSync(cert) && existsSync(key)) return { cert: readFileSync(cert, 'utf8'), key: readFileSync(key, 'utf8') };
+  throw new CliError(`${folder} has no authority yet; make one with: distributed cert ca --dir ${folder}`);
+}
+
+/** Never replaces a file: a certificate may be in use, and nothing brings back the key of an authority. */
+function save(folder: string, name: string, { cert, key }: Issued): void {
+  const files = [join(folder, `${name}.key`), join(folder, `${name}.pem`)] as const;
+  const found = files.find((file) => existsSync(file));
+  // In another folder there is no authority that could sign.
+  const otherwise = name === 'ca' ? ', or name another folder with --dir' : '';
+  if (found) throw new CliError(`${found} exists already; move it away first${otherwise}`);
+  mkdirSync(folder, { recursive: true, mode: 0o700 });
+  writeFileSync(files[0], key, { flag: 'wx', mode: 0o600 });
+  writeFileSync(files[1], cert, { flag: 'wx' });
+}

@@ -1,0 +1,116 @@
+/** Runs `distributed cluster …`, which shows and changes the members of a cluster and its memory limit. */
+import { type Address, formatAddress, isLoopback, parseAddress } from '../../client/address.js';
+import { askCluster } from '../../client/cluster.js';
+import { tlsFor } from '../../client/tls.js';
+import { flagsToListenAt } from '../../node/options.js';
+import { type ClusterRequest, type ClusterStatus, type Fields, readStatus } from '../../protocol/cluster.js';
+import { asCalled } from '../call.js';
+import { table, tell } from '../report.js';
+import { inUnits } from '../values.js';
+
+/** How long to retry while the cluster cannot answer, for example during an election. */
+const patienceMs = 10_000;
+
+/** Sends the request and prints the result. Resolves with the exit code. */
+export async function runCluster(
+  addresses: readonly Address[],
+  request: ClusterRequest,
+  json: boolean,
+): Promise<number> {
+  try {
+    if (request.request === 'status') {
+      const status = await leadersStatus(addresses);
+      process.stdout.write(json ? `${JSON.stringify(status)}\n` : describeStatus(status));
+      return status.leader === null ? 1 : 0;
+    }
+    const fields = await askCluster(addresses, request, patienceMs);
+    process.stdout.write(`${asCalled(await describeResult(request, fields, addresses))}\n`);
+    return 0;
+  } catch (error) {
+    tell((error as Error).message);
+    return 1;
+  }
+}
+
+/** The cluster status from the leader; if no member knows a leader, from the first member that answers. */
+async function leadersStatus(addresses: readonly Address[]): Promise<ClusterStatus> {
+  const first = await firstStatus(addresses);
+  const informed = first.leader === null ? await informedStatus(addresses, first) : first;
+  const leader = informed.members.find(({ id }) => id === informed.leader);
+  if (informed.leader === informed.id || !leader) return informed;
+  return statusAt(parseAddress(leader.address)).catch(() => informed);
+}
+
+const statusAt = (address: Address): Promise<ClusterStatus> =>
+  askCluster([address], { request: 'status' }, 0).then(readStatus);
+
+/** Asks the other members, because the member that answered `first` knows no leader and may be cut off. */
+async function informedStatus(addresses: readonly Address[], first: ClusterStatus): Promise<ClusterStatus> {
+  const others = first.members.filter(({ id, kind }) => id !== first.id && kind !== 'removed');
+  const asked = [...addresses, ...others.map(({ address }) => parseAddress(address))].map(async (address) => {
+    const status = await statusAt(address);
+    if (status.leader === null) throw new Error(`node ${status.id} knows of no leader`);
+    return status;
+  });
+  return Promise.any(asked).catch(() => first);
+}
+
+/**
+ * The status from the first address whose node belongs to a cluster. If there is none, the status from the first node:
+ * a node with an empty folder, which knows no members.
+ */
+async function firstStatus(addresses: readonly Address[]): Promise<ClusterStatus> {
+  const first = readStatus(await askCluster(addresses, { request: 'status' }, 0));
+  const rest = addresses.slice(1);
+  if (first.cluster !== null || rest.length === 0) return first;
+  const next = await firstStatus(rest).catch(() => first);
+  return next.cluster === null ? first : next;
+}
+
+/** Tells how to start a node that was invited. */
+async function invitation(id: number, address: string, asked: readonly Address[]): Promise<string> {
+  const status = await leadersStatus(asked).catch(() => undefined);
+  const voters = status?.members.filter(({ kind }) => kind === 'voter').map((voter) => voter.address) ?? [];
+  // If no member lists the voters, the user's addresses must do, which may belong to removed members.
+  const join = (voters.length > 0 ? voters : asked.map(formatAddress)).join(',');
+  // Some shells read the brackets of an IPv6 address as a pattern.
+  const list = join.includes('[') ? `"${join}"` : join;
+  const elsewhere = voters.find((voter) => !isLoopback(parseAddress(voter).host));
+  if (elsewhere !== undefined && isLoopback(parseAddress(address).host))
+    tell(`other machines cannot connect to ${address}; if ${elsewhere} is on one, add node ${id} at another address`);
+  const hasTls = asked.some((one) => tlsFor(one) !== undefined);
+  const files = hasTls ? ' --tls-cert FILE --tls-key FILE --tls-ca FILE' : '';
+  return [
+    `node ${id} may join at ${address}; start it there, with an empty data folder:`,
+    `  distributed --id ${id} ${flagsToListenAt(address, hasTls)}${files} --join ${list}`,
+  ].join('\n');
+}
+
+async function describeResult(request: ClusterRequest, fields: Fields, asked: readonly Address[]): Promise<string> {
+  switch (request.request) {
+    case 'add':
+      if (fields.kind('kind') !== 'invited')
+        return `node ${request.id} is a member at ${request.address} already; if its data folder is lost, start it there as before`;
+      return await invitation(request.id, request.address, asked);
+    case 'remove':
+      return `node ${request.id} is no member any more`;
+    case 'limit':
+      return request.bytes === 0
+        ? 'there is no memory limit any more'
+        : `the memory limit is ${inUnits(request.bytes)}`;
+    default:
+      return `node ${fields.id('leader')} leads`;
+  }
+}
+
+const headings = ['id', 'address', 'kind', 'leader'];
+
+function describeStatus({ id, members, leader, version, newestVersion }: ClusterStatus): string {
+  const rows = [
+    headings,
+    ...members.map(({ id, address, kind }) => [`${id}`, address, kind, id === leader ? 'yes' : '']),
+  ];
+  const waiting = newestVersion > version ? `, ${newestVersion} once the programs of all members know it` : '';
+  const alone = leader === null ? `no leader: these are the members as node ${id} knows them\n` : '';
+  return `${table(rows, (heading) => heading !== 'id')}\n${alone}version ${version} is in force${waiting}\n`;
+}

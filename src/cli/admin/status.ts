@@ -1,0 +1,196 @@
+/**
+ * Runs `distributed status`: gets the list of members from one node, and then the status of each member.
+ *
+ * The exit code is for scripts: 0 while the cluster serves. A cluster serves although some members are dead, so these
+ * only get a line on standard error. Without a leader it does not serve, however many members answer.
+ */
+import { type Address, Client, formatAddress, parseAddress } from '../../client/client.js';
+import { ask as askLine } from '../../client/connection.js';
+import { loginFor } from '../../client/login.js';
+import type { MemberHere, NodeStatus } from '../../node/clients/status.js';
+import { encodeRequest } from '../../protocol/cluster.js';
+import { noNode, refusal, table } from '../report.js';
+
+interface MemberReport extends MemberHere {
+  readonly reachable: boolean;
+  /** Why the member is not reachable. */
+  readonly reason?: string;
+  readonly status?: NodeStatus;
+}
+
+/** A member without an answer after this time is unreachable. */
+const timeoutMs = 2_000;
+/** A capacity is an estimate, so it counts as too small only if it is below this share of the limit. */
+const minCapacityShare = 0.95;
+
+/**
+ * Prints the members. Resolves with the exit code: 1 if no node answers, if there is no leader, or if two members
+ * differ in a state that must be equal.
+ */
+export async function runStatus(
+  addresses: readonly Address[],
+  json: boolean,
+  out: (text: string) => void,
+  tell: (text: string) => void,
+): Promise<number> {
+  const { members, reasons, via } = await findMembers(addresses);
+  if (!members || !via) {
+    tell(noNode(reasons));
+    return 1;
+  }
+  const reports = await Promise.all(members.map((member) => reportOf(member, via)));
+  const rows = [headings, ...reports.map(cells)];
+  out(json ? `${JSON.stringify({ members: reports })}\n` : table(rows, (heading) => textColumns.has(heading)));
+  for (const { id, reason } of reports) if (reason) tell(`node ${id} does not answer: ${reason}`);
+  for (const text of [...oldLeaders(reports), ...tooSmall(reports)]) tell(text);
+  const faults = [findDivergence(reports), lackOfLeader(reports)].filter((fault) => fault !== undefined);
+  for (const fault of faults) tell(fault);
+  return faults.length === 0 ? 0 : 1;
+}
+
+async function findMembers(
+  addresses: readonly Address[],
+): Promise<{ members?: readonly MemberHere[]; via?: Address; reasons: string[] }> {
+  const reasons: string[] = [];
+  let alone: { members: readonly MemberHere[]; via: Address } | undefined;
+  for (const address of addresses) {
+    try {
+      const members = (await ask(address, 'MEMBERS')) as readonly MemberHere[];
+      if (!Array.isArray(members)) reasons.push(`${formatAddress(address)}: not a node of Distributed`);
+      // A node with an empty folder lists only itself, without a vote.
+      else if (members.some((member) => member.voter)) return { members, via: address, reasons };
+      else alone ??= { members, via: address };
+    } catch (error) {
+      reasons.push((error as Error).message);
+    }
+  }
+  return { ...alone, reasons };
+}
+
+/** A member that does not know the user, or is not known by its certificate, is asked through the node `via`. */
+async function reportOf({ id, address, voter }: MemberHere, via: Address): Promise<MemberReport> {
+  try {
+    const status = (await ask(parseAddress(address), 'STATUS')) as NodeStatus;
+    return { id, address, voter, reachable: true, status };
+  } catch (error) {
+    const status = await askThrough(via, id);
+    if (status) return { id, address, voter, reachable: true, status };
+    return { id, address, voter, reachable: false, reason: (error as Error).message };
+  }
+}
+
+async function askThrough(via: Address, id: number): Promise<NodeStatus | undefined> {
+  try {
+    const line = await askLine(via, encodeRequest({ request: 'report', id }, loginFor(via)), timeoutMs, timeoutMs);
+    const report = JSON.parse(line) as Partial<NodeStatus>;
+    return report.role === undefined ? undefined : (report as NodeStatus);
+  } catch {
+    return undefined;
+  }
+}
+
+/** Sends a command to a node and returns its JSON reply. Rejects with an Error that begins with the address. */
+async function ask(address: Address, command: string): Promise<unknown> {
+  const client = await Client.connect(address, timeoutMs, timeoutMs);
+  try {
+    return parse(await client.line(command));
+  } catch (error) {
+    throw new Error(`${formatAddress(address)}: ${(error as Error).message}`);
+  } finally {
+    client.close();
+  }
+}
+
+function parse(line: string): unknown {
+  try {
+    return JSON.parse(line) as unknown;
+  } catch {
+    // If a node cannot serve this connection, its reply is an error.
+    if (line.startsWith('ERR ')) throw new Error(refusal(line));
+    throw new Error(`not a node of Distributed (it answered ${JSON.stringify(line.slice(0, 60))})`);
+  }
+}
+
+const headings = [
+  'id',
+  'address',
+  'role',
+  'term',
+  'leader',
+  'commit',
+  'applied',
+  'keys',
+  'state hash',
+  'store',
+  'data',
+  'memory',
+];
+/** Columns with text. All others have numbers and are aligned to the right. */
+const textColumns = new Set(['address', 'role', 'state hash', 'store']);
+
+function cells({ id, address, status }: MemberReport): string[] {
+  if (!status) return [String(id), address, 'unreachable'];
+  const { role, term, leader, commit, applied, keys, stateHash, store, memory } = status;
+  const numbers = [term, leader ?? '-', commit, applied, keys].map(String);
+  return [String(id), address, role, ...numbers, stateHash, store, dataOf(memory), formatBytes(memory.used)];
+}
+
+/**
+ * Warns of members whose memory runs out before the data reaches the memory limit. The capacity is reliable only once
+ * the data takes half of it.
+ */
+function tooSmall(reports: readonly MemberReport[]): string[] {
+  return reports.flatMap(({ id, status }) => {
+    const { logical = 0, limit = 0, capacity = 0 } = status?.memory ?? {};
+    if (logical < capacity / 2 || capacity === 0 || limit * minCapacityShare < capacity) return [];
+    return [
+      `node ${id} has memory for ${formatBytes(capacity)} of such data, less than the limit of ${formatBytes(limit)}`,
+    ];
+  });
+}
+
+/** The bytes that count towards the memory limit, and the limit. */
+function dataOf({ logical, limit }: NodeStatus['memory']): string {
+  return `${formatBytes(logical)} of ${formatBytes(limit)}`;
+}
+
+function formatBytes(bytes: number): string {
+  const units = ['B', 'KiB', 'MiB', 'GiB'];
+  const power = Math.min(units.length - 1, Math.floor(Math.log2(Math.max(bytes, 1)) / 10));
+  return `${(bytes / 1024 ** power).toFixed(power === 0 ? 0 : 1)} ${units[power]}`;
+}
+
+/** A leader that was cut off or paused still reports that it leads, until it learns of a later term. */
+function oldLeaders(reports: readonly MemberReport[]): string[] {
+  const leaders = reports.flatMap(({ id, status }) => (status?.role === 'leader' ? [{ id, term: status.term }] : []));
+  const newest = leaders.toSorted((a, b) => b.term - a.term)[0];
+  const since = `node ${newest?.id} leads since term ${newest?.term}`;
+  return leaders
+    .filter(({ term }) => term < newest!.term)
+    .map(({ id, term }) => `node ${id} is an old leader, of term ${term}, and steps down soon: ${since}`);
+}
+
+/** A leader without a connection to a majority steps down. So if a member knows a leader, the cluster serves. */
+function lackOfLeader(reports: readonly MemberReport[]): string | undefined {
+  if (reports.some((report) => report.status?.leader)) return undefined;
+  const voters = reports.filter((report) => report.voter);
+  const majority = Math.floor(voters.length / 2) + 1;
+  const answering = voters.filter((report) => report.reachable).length;
+  return answering < majority
+    ? `no leader: ${answering} of ${voters.length} members reachable, and a majority is ${majority}`
+    : 'no leader at present: none of the members that answer knows of one';
+}
+
+/** Two nodes that have applied the same entries must have the same state. */
+function findDivergence(reports: readonly MemberReport[]): string | undefined {
+  const first = new Map<number, MemberReport>();
+  for (const report of reports) {
+    if (!report.status) continue;
+    const { applied, stateHash } = report.status;
+    const other = first.get(applied) ?? report;
+    if (other.status!.stateHash !== stateHash)
+      return `nodes ${other.id} and ${report.id} have applied the same entries (${applied}) and differ in their state`;
+    first.set(applied, other);
+  }
+  return undefined;
+}

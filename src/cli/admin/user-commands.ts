@@ -1,0 +1,197 @@
+/** The commands `distributed user …` and their flags. */
+import { type Command, InvalidArgumentError, Option } from 'commander';
+import type { Address } from '../../client/address.js';
+import { TELL_UNCONFIRMED } from '../../protocol/resp-client.js';
+import { askSecrets } from '../login.js';
+import { CliError, table } from '../report.js';
+import * as values from '../values.js';
+
+const userHelp = `
+On the machine of a node, these commands need no log-in if they may read its data folder
+(--data-dir, if it is not in ./data). Elsewhere, pass --user with an administrator.
+
+Examples:
+  distributed user add app --keys app: --read shared:
+  distributed user add root --admin
+  distributed user token app
+  distributed user rules default off
+
+A password is asked for, or read from standard input.
+Exit codes: 0 done; 1 refused, no node could be reached, or the outcome is unknown; 2 wrong usage.`;
+
+interface AddFlags {
+  readonly keys?: readonly string[];
+  readonly read?: readonly string[];
+  readonly channels?: readonly string[];
+  readonly admin?: boolean;
+}
+
+/** Sends a subcommand of ACL to the nodes that the flags of `command` name. */
+type Send = (command: Command, ...words: readonly string[]) => Promise<unknown>;
+
+const at = () =>
+  new Option('--at <list>', 'nodes to try (default: those in DISTRIBUTED_PEERS, else those of this machine)')
+    .argParser(values.addressList)
+    .env('DISTRIBUTED_AT');
+const prefixes = (flags: string, description: string) =>
+  new Option(flags, description).argParser((prefix: string, before: readonly string[] = []) => {
+    if (!prefix.includes('*')) return [...before, prefix];
+    const start = prefix.slice(0, prefix.indexOf('*'));
+    throw new InvalidArgumentError(`It should be how the names begin, without a star: ${start || "'' for all"}.`);
+  });
+const say = (text: string): void => void process.stdout.write(`${text}\n`);
+
+const expectUser = async (send: Send, command: Command, name: string): Promise<void> => {
+  if ((await send(command, 'GETUSER', name)) === null)
+    throw new CliError(`there is no user ${name}; add it with: distributed user add ${name}`);
+};
+
+/** What the reply to a change says of members that still go by the old rights; empty: there are none. */
+const noteIn = (reply: unknown): string => (typeof reply === 'string' ? reply.slice('OK'.length) : '');
+
+/** Changes a user, and says so. */
+const change = async (
+  send: Send,
+  command: Command,
+  name: string,
+  rules: readonly string[],
+  done: string,
+): Promise<void> => {
+  say(`${done}${noteIn(await send(command, 'SETUSER', name, ...rules))}`);
+};
+
+export function addUser(
+  program: Command,
+  finish: (code: number) => void,
+  usualAddresses: () => readonly Address[],
+): void {
+  const user = program
+    .command('user')
+    .summary('add, change and remove users')
+    .enablePositionalOptions()
+    .description('Shows and changes the users of a cluster, their passwords and their rights.')
+    .addHelpText('after', userHelp);
+  const send = async (command: Command, ...words: readonly string[]) => {
+    const { sendAcl } = await import('./user.js');
+    const { at: given } = command.opts<{ readonly at?: readonly Address[] }>();
+    const reply = await sendAcl(given ?? usualAddresses(), ...words);
+    finish(0);
+    return reply;
+  };
+  for (const add of [listAndAdd, passwordAndToken, rulesAndRemove]) add(user, send);
+}
+
+function listAndAdd(user: Command, send: Send): void {
+  user
+    .command('list')
+    .description('Shows the users and their rights.')
+    .addOption(at())
+    .action(async (_: object, command: Command) => {
+      const lines = (await send(command, 'LIST')) as readonly string[];
+      const rows = lines.map((line) => {
+        const [, name = '', state = '', ...rules] = Buffer.from(line, 'latin1').toString().split(' ');
+        return [name, state, rules.filter((rule) => !rule.startsWith('#')).join(' ')];
+      });
+      process.stdout.write(table([['user', 'state', 'rights'], ...rows], () => true));
+    });
+  user
+    .command('add')
+    .description('Adds a user, or gives one other rights, and a new password.')
+    .argument('<name>', 'name of the user')
+    .addOption(prefixes('--keys <prefix>', 'it may read and write keys that begin so; may be repeated'))
+    .addOption(prefixes('--read <prefix>', 'it may read keys that begin so; may be repeated'))
+    .addOption(prefixes('--channels <prefix>', 'it may use channels that begin so; may be repeated'))
+    .option('--admin', 'it may do everything')
+    .addOption(at())
+    .action(async (name: string, flags: AddFlags, command: Command) => {
+      const rules = rulesOf(flags);
+      const isNew = (await send(command, 'GETUSER', name)) === null;
+      const done = isNew ? `added ${name}` : `gave ${name} these rights and a new password, in place of the old ones`;
+      await change(send, command, name, ['reset', 'on', ...rules, await newPassword(name)], done);
+    });
+}
+
+function passwordAndToken(user: Command, send: Send): void {
+  user
+    .command('password')
+    .description('Gives a user a new password. The old ones end, and its tokens.')
+    .argument('<name>', 'name of the user')
+    .option('--keep', 'the old ones stay valid, until this command is called again without --keep')
+    .addOption(at())
+    .action(async (name: string, { keep }: { readonly keep?: boolean }, command: Command) => {
+      await expectUser(send, command, name);
+      const password = await newPassword(name);
+      if (keep) await change(send, command, name, [password], `added a password of ${name}`);
+      else await change(send, command, name, ['resetpass', password], `changed the password of ${name}`);
+    });
+  user
+    .command('token')
+    .description('Makes a token for programs of this user, beside its passwords, and prints it.')
+    .argument('<name>', 'name of the user')
+    .addOption(at())
+    .action(async (name: string, _: object, command: Command) => {
+      await expectUser(send, command, name);
+      const secret = String(await send(command, 'GENPASS'));
+      const note = noteIn(await send(command, 'SETUSER', name, `>${secret}`));
+      // Programs take all of standard output for the token.
+      if (note !== '') process.stderr.write(`made a token of ${name}${note}\n`);
+      say(`${name}:${secret}`);
+    });
+}
+
+function rulesAndRemove(user: Command, send: Send): void {
+  user
+    .command('rules')
+    .description(
+      'Applies rules of ACL SETUSER, such as on, off, ~app:*, %R~shared:*, +@all and -@admin. Flags stand first.',
+    )
+    .passThroughOptions()
+    .argument('<name>', 'name of the user')
+    .argument('<rules...>', 'rules, applied in this order')
+    .addOption(at())
+    .action(async (name: string, rules: readonly string[], _: object, command: Command) => {
+      const late = rules.find((rule) => rule.startsWith('--'));
+      if (late !== undefined)
+        throw new CliError(`${late} stands behind the rules; flags stand first: distributed user rules ${late} …`, 2);
+      if (rules.some((rule) => /^[<>]/.test(rule)))
+        throw new CliError(
+          'other users of this machine see arguments; set a password with: distributed user password',
+          2,
+        );
+      await expectUser(send, command, name);
+      await change(send, command, name, rules, `changed ${name}`);
+    });
+  user
+    .command('remove')
+    .description('Removes a user. Its connections end.')
+    .argument('<name>', 'name of the user')
+    .addOption(at())
+    .action(async (name: string, _: object, command: Command) => {
+      const reply = await send(command, 'DELUSER', name, TELL_UNCONFIRMED);
+      if (reply === 0) throw new CliError(`there is no user ${name}`);
+      say(`removed ${name}${noteIn(reply)}`);
+    });
+}
+
+function rulesOf({ keys = [], read = [], channels = [], admin }: AddFlags): string[] {
+  if (admin) return ['allkeys', 'allchannels', '+@all'];
+  if (keys.length + read.length + channels.length === 0)
+    throw new CliError("say what the user may do: --keys, --read, --channels or --admin; --keys '' is all keys", 2);
+  const rules = [
+    ...keys.map((prefix) => `~${prefix}*`),
+    ...read.map((prefix) => `%R~${prefix}*`),
+    ...channels.map((prefix) => `&${prefix}*`),
+  ];
+  return [...rules, '+@all', '-@dangerous'];
+}
+
+/** On a terminal, which does not show the password, the user types it twice. */
+async function newPassword(name: string): Promise<string> {
+  const question = `new password of ${name}: `;
+  const [password, again = password] = await askSecrets(
+    process.stdin.isTTY ? [question, 'the same again: '] : [question],
+  );
+  if (password === '') throw new CliError('the password is empty', 2);
+  if (password !== again) throw new CliError('these were two different passwords; nothing has changed', 2);
+  return `>${password}`;
+}

@@ -1,0 +1,86 @@
+/** Runs `distributed user …`, which shows and changes the users of a cluster, by the command ACL of Redis. */
+import { type Address, formatAddress } from '../../client/address.js';
+import { unknownOutcome } from '../../client/cluster.js';
+import { NoReply } from '../../client/connection.js';
+import { loginFor } from '../../client/login.js';
+import { dial } from '../../client/tls.js';
+import { Failure, type RespValue, respRequest, respValue } from '../../protocol/resp-client.js';
+import { CliError } from '../report.js';
+
+/** Longer than a node looks for a leader. */
+const answerMs = 20_000;
+
+/** Why a node refuses a command on users, as it concerns the caller. */
+function refusal(reply: string): string {
+  const [code] = reply.split(' ', 1);
+  if (code !== 'NOAUTH' && code !== 'NOPERM') return reply.replace(/^ERR /, '');
+  const why = code === 'NOAUTH' ? 'log in first' : 'only an administrator sees and changes users';
+  return `${why}: pass --user with an administrator, or call this in the folder where you started a node`;
+}
+
+/**
+ * Sends a command to the first of the nodes that answers. Rejects with a CliError that says what is wrong.
+ *
+ * A change does no harm if it is sent twice. But if its first reply is lost, only a success of the second sending tells
+ * the outcome: the first one may be the reason why the user is gone, or why the log-in fails.
+ */
+export async function sendAcl(addresses: readonly Address[], ...words: readonly string[]): Promise<RespValue> {
+  const isChange = words[0] === 'SETUSER' || words[0] === 'DELUSER';
+  const reasons: string[] = [];
+  let isUnknown = false;
+  for (const address of addresses) {
+    try {
+      const reply = await ask(address, ['ACL', ...words]);
+      if (isUnknown && reply === 0) throw new CliError(`there is no user ${words[1]} now`);
+      return reply;
+    } catch (error) {
+      if (error instanceof CliError && !isUnknown) throw error;
+      reasons.push(`${formatAddress(address)}: ${(error as Error).message}`);
+      if (error instanceof CliError) break;
+      isUnknown ||= isChange && error instanceof NoReply;
+    }
+  }
+  throw new CliError(isUnknown ? unknownOutcome(reasons.join('; ')) : `no node answers: ${reasons.join('; ')}`);
+}
+
+async function ask(address: Address, words: readonly string[]): Promise<RespValue> {
+  const login = loginFor(address);
+  const requests = login ? [['AUTH', login.user, login.password], words] : [words];
+  const replies = await exchange(address, requests);
+  const [loggedIn, reply] = login ? replies : [undefined, ...replies];
+  if (loggedIn instanceof Failure && !login?.isOptional) throw new CliError(loggedIn.text);
+  if (reply instanceof Failure) throw new CliError(refusal(reply.text));
+  return reply!;
+}
+
+/** Sends all requests, and resolves with their replies. Texts are sent as UTF-8. */
+function exchange(address: Address, requests: readonly (readonly string[])[]): Promise<RespValue[]> {
+  const latin1 = (text: string): string => Buffer.from(text).toString('latin1');
+  return new Promise((resolve, reject) => {
+    const { socket, opens } = dial(address);
+    let received = '';
+    let isSent = false;
+    const fail = (reason: string) => reject(isSent ? new NoReply(reason) : new Error(reason));
+    socket.setTimeout(answerMs, () => socket.destroy(new Error(`no answer within ${answerMs / 1_000} s`)));
+    socket.once(opens, () => {
+      isSent = true;
+      socket.write(requests.map((words) => respRequest(words.map(latin1))).join(''), 'latin1');
+    });
+    socket.on('data', (bytes: Buffer) => {
+      received += bytes.toString('latin1');
+      const values: RespValue[] = [];
+      for (let at = 0; ; ) {
+        const found = respValue(received, at);
+        if (!found) break;
+        values.push(found.value);
+        at = found.end;
+      }
+      if (values.length < requests.length && !received.startsWith('ERR ')) return;
+      socket.destroy();
+      if (values.length < requests.length) reject(new Error(received.trim()));
+      else resolve(values);
+    });
+    socket.once('error', (error: Error) => fail(error.message));
+    socket.once('close', () => fail(received.trim() || 'the node closed the connection'));
+  });
+}

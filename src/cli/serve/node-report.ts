@@ -1,0 +1,55 @@
+/**
+ * What a node reports to the supervisor that started it, over the channel between the two processes.
+ *
+ * The lines that a node prints are for people, and may change with any version. The supervisor passes them on, but
+ * decides by these reports:
+ *
+ * - `unavailable`: why the node cannot serve now, as a line of its log. The supervisor can show it even if the log
+ *   level hides it.
+ * - `ended`: the node ends because of this error. It is the node's last report.
+ *
+ * Nodes and supervisors of different versions meet when the program is updated while `distributed up` runs: the old
+ * supervisor starts new nodes. So a supervisor ignores reports that it does not understand.
+ */
+import { type NodeError, type NodeErrorCode, WrongPortError } from '../../node/options.js';
+
+export type NodeReport =
+  | { readonly type: 'unavailable'; readonly line: string }
+  /** `reason`: the error text, without advice that is wrong for a node under a supervisor. */
+  | { readonly type: 'ended'; readonly code: NodeErrorCode; readonly reason: string };
+
+/** Sends a report, and resolves when the system has it. Does nothing if this process has no supervisor. */
+export function report(message: NodeReport): Promise<void> {
+  return new Promise((resolve) => {
+    // The callback also gets the error if the supervisor has died, and nothing else is to be done about that.
+    if (process.send) process.send(message, undefined, undefined, () => resolve());
+    else resolve();
+  });
+}
+
+export function endReport(error: NodeError): NodeReport {
+  const reason = error instanceof WrongPortError ? error.fact : error.message;
+  return { type: 'ended', code: error.code, reason };
+}
+
+/** Reads a message from a node; undefined if it is not a report that this version knows. */
+export function readReport(message: unknown): NodeReport | undefined {
+  if (typeof message !== 'object' || message === null || !('type' in message)) return undefined;
+  if (message.type === 'unavailable' && 'line' in message) return { type: 'unavailable', line: String(message.line) };
+  if (message.type !== 'ended' || !('code' in message) || !('reason' in message)) return undefined;
+  const code = message.code === 'no-place' || message.code === 'wrong-port' ? message.code : 'other';
+  return { type: 'ended', code, reason: String(message.reason) };
+}
+
+/** With these first words, an error tells a supervisor up to 62ac82d that the cluster has no place for the node. */
+const oldNoPlace = /^(node \d+ stops: |node \d+ at \S+ was not let into the cluster)/;
+
+/**
+ * The line that tells the user why node `id` ends. Supervisors up to 62ac82d get no reports and go by the first words
+ * of this line, so an error with the code `no-place` begins with words that they know. This can go, with `oldNoPlace`,
+ * once no `distributed up` of such a version runs any more.
+ */
+export function lastLine(id: number, error: NodeError): string {
+  const isUnderstood = error.code !== 'no-place' || oldNoPlace.test(error.message);
+  return isUnderstood ? error.message : `node ${id} stops: ${error.message}`;
+}

@@ -1,0 +1,155 @@
+/** Runs one node: the command `distributed` without a subcommand. */
+import dns from 'node:dns';
+import { isIP } from 'node:net';
+import { resolve } from 'node:path';
+import { isLoopback, isWildcard, parseAddress } from '../../client/address.js';
+import { realEnv } from '../../env/real.js';
+import { NodeError, RemovedError, StrayError, startNode } from '../../node/main.js';
+import { hostFlags, type LogLevel, type NodeLog, type NodeOptions } from '../../node/options.js';
+import type { NodeTls } from '../../node/tls.js';
+import { noteCluster } from '../call.js';
+import { announce, logLine, logToStderr, tell } from '../report.js';
+import { onSignals } from '../signals.js';
+import { makeTls } from '../tls.js';
+import { companionsOf, folderOf, usualDataDir } from './folders.js';
+import { collectSeldom, collectWhenQuiet } from './heap.js';
+import { endReport, lastLine, report } from './node-report.js';
+
+interface NodeCommandOptions extends Omit<NodeOptions, 'log'> {
+  readonly logLevel: LogLevel;
+  readonly tls: NodeTls | undefined;
+}
+
+/** The process exits if the node has not stopped this long after a request to stop. */
+const maxStopMs = 15_000;
+
+/** Runs a node until it stops, on request or because of an error. Resolves with the exit code. */
+export async function runNode(options: NodeCommandOptions): Promise<number> {
+  try {
+    await serve(options);
+    return 0;
+  } catch (error) {
+    if (!(error instanceof NodeError)) throw error;
+    tell(lastLine(options.id, error));
+    await report(endReport(error));
+    return error instanceof RemovedError ? 0 : 1;
+  }
+}
+
+/** Resolves when the node has stopped on request; rejects with the error that ended it. */
+async function serve(options: NodeCommandOptions): Promise<void> {
+  const { logLevel, tls, ...nodeOptions } = options;
+  const print = logToStderr(logLevel);
+  const log: NodeLog = (level, text, mark) => {
+    print(level, text);
+    if (mark === 'unavailable') void report({ type: 'unavailable', line: logLine(level, text) });
+  };
+  // Until this node is ready, its messages are about the cluster that it wants to enter.
+  noteCluster(options.join ?? othersIn(options));
+  const warn = (text: string | undefined) => text && log('warn', text);
+  warn(hiddenFromPeers(options, tls?.policy.isRequired));
+  // Not awaited, because a slow name server must not delay the start.
+  void hiddenByName(options.host).then(warn);
+  const found = foundCluster(options);
+  if (found) log('info', found);
+  exitOnBugs(logLevel);
+  if (options.store !== 'js') {
+    collectSeldom();
+    collectWhenQuiet();
+  }
+  const stopRequested = untilStopRequested();
+  const env = realEnv(tls && makeTls(tls, nodeOptions.id, log));
+  const start = () => startNode(env, { ...nodeOptions, log });
+  let node = await start();
+  let reason = await Promise.race([stopRequested, node.failed, node.settled]);
+  if (reason === undefined) {
+    announce(`node ${options.id} ready on ${node.listens}`);
+    noteCluster([node.listens]);
+    reason = await Promise.race([stopRequested, node.failed]);
+  }
+  while (reason instanceof StrayError) {
+    log('warn', reason.message);
+    await node.stop();
+    node = await start();
+    reason = await Promise.race([stopRequested, node.failed]);
+  }
+  if (reason instanceof Error) throw reason;
+  log('info', `stopping: ${reason}`);
+  const timer = setTimeout(() => {
+    tell(`node ${options.id} did not stop within ${maxStopMs / 1000} s; ended`);
+    process.exit(1);
+  }, maxStopMs);
+  await node.stop();
+  clearTimeout(timer);
+}
+
+/** The other members in --peers. A node that was told of none asks the first node to let it in. */
+const othersIn = ({ id, peers, firstNode }: Pick<NodeOptions, 'id' | 'peers' | 'firstNode'>): readonly string[] =>
+  peers?.filter((peer) => peer.id !== id).map((peer) => peer.address) ?? [firstNode];
+
+/** Returns a warning if --peers gives the other members an address at which they cannot reach this node. */
+export function hiddenFromPeers(
+  { id, host, peers }: Pick<NodeOptions, 'id' | 'host' | 'peers'>,
+  requiresTls?: boolean,
+): string | undefined {
+  const own = peers?.find((peer) => peer.id === id);
+  if (!own) return undefined;
+  const told = parseAddress(own.address).host;
+  if (isWildcard(told))
+    return `--peers says that node ${id} is at ${own.address}, where other machines cannot reach it; name an address of its machine instead, in the --peers of all nodes`;
+  if (!isLoopback(host)) return undefined;
+  if (isLoopback(told)) return undefined;
+  return `--peers says that node ${id} is at ${own.address}, but it listens on ${host} alone, where the others cannot reach it; pass ${hostFlags(told, requiresTls)}`;
+}
+
+/**
+ * Returns a warning if the host name stands for loopback on this machine, as in Debian's /etc/hosts. Other machines
+ * cannot reach the node then.
+ */
+export async function hiddenByName(host: string): Promise<string | undefined> {
+  if (isLoopback(host) || isIP(host) !== 0) return undefined;
+  const found = await dns.promises.lookup(host).catch(() => undefined);
+  if (!found || !isLoopback(found.address)) return undefined;
+  const what = `${host} is ${found.address} on this machine, where no other machine reaches the node`;
+  return `${what}; correct that in /etc/hosts, or use an address instead of the name`;
+}
+
+/**
+ * A hint for a user who wants a new cluster, started node 1 without --data-dir, and opened the folder of an older
+ * cluster: the node then waits for members that do not run.
+ */
+function foundCluster({ id, dataDir }: Pick<NodeOptions, 'id' | 'dataDir'>): string | undefined {
+  if (dataDir !== resolve(folderOf(usualDataDir, id))) return undefined;
+  const others = companionsOf(usualDataDir, id).join(', ');
+  if (others === '') return undefined;
+  const what = `${dataDir} belongs to a cluster with node ${others}`;
+  return `${what}; it serves when a majority of its members runs; for a new cluster pass another --data-dir`;
+}
+
+/** Resolves with the reason on the first signal, or when the supervisor at the other end of the channel has ended. */
+function untilStopRequested(): Promise<string> {
+  return new Promise((resolve) => {
+    onSignals(
+      () => resolve('told to'),
+      () => process.exit(1),
+    );
+    const gone = 'the supervisor is gone';
+    // False if the supervisor ended while this program was loading; undefined if there is no supervisor.
+    if (process.connected === false) resolve(gone);
+    else if (process.channel) process.once('disconnect', () => resolve(gone));
+  });
+}
+
+/**
+ * Ends the process on an unexpected error. The node's state may be wrong then, so it must not serve any more. At the
+ * next start it recovers from its log.
+ */
+function exitOnBugs(logLevel: LogLevel): void {
+  const end = (error: unknown) => {
+    tell(`internal error: ${error instanceof Error ? error.message : String(error)}`);
+    if (logLevel === 'debug' && error instanceof Error) process.stderr.write(`${error.stack}\n`);
+    process.exit(1);
+  };
+  process.on('uncaughtException', end);
+  process.on('unhandledRejection', end);
+}

@@ -1,0 +1,265 @@
+/**
+ * Runs several nodes on this machine, each as a process of its own.
+ *
+ * ## What it guarantees
+ *
+ * - If a node dies, the supervisor tells the user and starts it again. The pause before the restart grows each time.
+ * - When the supervisor stops, it stops all nodes, and kills those that do not stop in time.
+ * - No node outlives the supervisor, however the supervisor ends: a node stops when its channel to it closes.
+ * - If a node cannot start the first time, the supervisor prints the reason once and stops all nodes.
+ * - If the cluster has no place for a node, or its data folder holds writes that the cluster does not know, the
+ *   supervisor does not start that node again. The other nodes continue.
+ *
+ * The supervisor decides by the reports of the nodes (node-report.ts) and by their exits, never by their texts. Each
+ * node leads a process group of its own, so a Ctrl-C in the terminal reaches only the supervisor, which then stops the
+ * nodes.
+ */
+import { type ChildProcess, spawn } from 'node:child_process';
+import { createServer } from 'node:net';
+import { createInterface } from 'node:readline';
+import { fileURLToPath } from 'node:url';
+import { toHex } from '../../log/bytes.js';
+import type { LogLevel } from '../../node/options.js';
+import { CliError, isWarning, toldIn } from '../report.js';
+import { folderOf, foundingOf, hasStrayed, membersBeyond } from './folders.js';
+import { type NodeReport, readReport } from './node-report.js';
+
+export interface SupervisorOptions {
+  /** The port of each node. The ids of the nodes are 1, 2, 3 and so on. */
+  readonly ports: readonly number[];
+  /** Node i keeps its state in the folder `node-<i>` in this one. */
+  readonly dataDir: string;
+  readonly store: 'wasm' | 'js';
+  readonly logLevel: LogLevel;
+  /** Drops the warnings of nodes that stop: each of them loses its links to the others. */
+  readonly stopsSilently?: boolean;
+  /** Gets the line that each node prints when it is ready for the first time. */
+  readonly ready: (line: string) => void;
+  /** Gets the log lines of the nodes, and the messages of the supervisor itself. */
+  readonly log: (line: string) => void;
+  /** Gets the reason why a node cannot serve. `log` gets the same line if `logLevel` admits it. */
+  readonly unavailable: (line: string) => void;
+  /** The program that runs a node; default: this one. */
+  readonly program?: string;
+}
+
+const host = '127.0.0.1';
+/** The pause before the first restart. It doubles with each restart, up to `maxPauseMs`. */
+const firstPauseMs = 100;
+const maxPauseMs = 10_000;
+/** After a run of this length, the pause before a restart is `firstPauseMs` again. */
+const stableMs = 30_000;
+/** The supervisor kills a node that has not stopped within this time. */
+const maxStopMs = 20_000;
+const ownProgram = fileURLToPath(new URL('../main.js', import.meta.url));
+
+const portsAdvice = 'pass the ports from before with --ports, or another --data-dir for a new cluster';
+
+class SupervisedNode {
+  readonly id: number;
+  readonly port: number;
+  process: ChildProcess | undefined;
+  /** Whether it was ready at least once, in any of its processes. */
+  wasReady = false;
+  /** The supervisor does not start it again, because the cluster has no place for it. */
+  isExcluded = false;
+  startedMs = 0;
+  pauseMs = firstPauseMs;
+  restartTimer: NodeJS.Timeout | undefined;
+  /** The last line for the user that the present process printed. */
+  lastTold = '';
+  /** The report with which the present process ended. */
+  ending: Extract<NodeReport, { type: 'ended' }> | undefined;
+
+  constructor(id: number, port: number) {
+    this.id = id;
+    this.port = port;
+  }
+}
+
+export class Supervisor {
+  readonly addresses: readonly string[];
+  /** Rejects with a CliError when a node cannot start, or when every node is excluded. */
+  readonly failed: Promise<never>;
+  readonly #options: SupervisorOptions;
+  readonly #nodes: readonly SupervisedNode[];
+  #stopping = false;
+  #started: () => void = () => {};
+  #fail: (error: Error) => void = () => {};
+
+  constructor(options: SupervisorOptions) {
+    this.#options = options;
+    this.failed = new Promise((_, reject) => {
+      this.#fail = reject;
+    });
+    // Callers need not listen to `failed`. Without this handler, an unheard rejection would end the process.
+    this.failed.catch(() => {});
+    this.#nodes = options.ports.map((port, i) => new SupervisedNode(i + 1, port));
+    this.addresses = options.ports.map((port) => `${host}:${port}`);
+  }
+
+  /** Resolves when all nodes are ready; rejects with a CliError when a port is taken or a node cannot start. */
+  async start(): Promise<void> {
+    await this.#checkPorts();
+    this.#warnOfMissingPorts();
+    const allReady = new Promise<void>((resolve) => {
+      this.#started = resolve;
+    });
+    for (const node of this.#nodes) this.#spawn(node);
+    await Promise.race([allReady, this.failed]);
+  }
+
+  /** Stops all nodes. Resolves when their processes have ended. */
+  async stop(): Promise<void> {
+    this.#stopping = true;
+    for (const node of this.#nodes) clearTimeout(node.restartTimer);
+    const timer = setTimeout(() => {
+      for (const { id, process } of this.#running()) {
+        this.#options.log(`node ${id} did not stop within ${maxStopMs / 1000} s; killed`);
+        process.kill('SIGKILL');
+      }
+    }, maxStopMs);
+    const ended = this.#running().map(({ process }) => new Promise((resolve) => process.once('close', resolve)));
+    for (const { process } of this.#running()) process.kill('SIGTERM');
+    await Promise.all(ended);
+    clearTimeout(timer);
+  }
+
+  /** Kills all nodes that still run. */
+  kill(): void {
+    this.#stopping = true;
+    for (const node of this.#nodes) clearTimeout(node.restartTimer);
+    for (const { process } of this.#running()) process.kill('SIGKILL');
+  }
+
+  #running(): { id: number; process: ChildProcess }[] {
+    return this.#nodes.flatMap(({ id, process }) => (process ? [{ id, process }] : []));
+  }
+
+  /** Reports all taken ports in one error. Otherwise each node would print an error of its own. */
+  async #checkPorts(): Promise<void> {
+    const free = await Promise.all(this.#options.ports.map(isFree));
+    const taken = this.#options.ports.filter((_, i) => !free[i]);
+    if (taken.length === 0) return;
+    const which = taken.length === 1 ? `port ${taken[0]} is` : `ports ${taken.join(', ')} are`;
+    throw new CliError(`${which} in use on ${host}; stop what listens there, or choose others with --ports`);
+  }
+
+  #spawn(node: SupervisedNode): void {
+    const { dataDir, store, logLevel, program = ownProgram } = this.#options;
+    const { id, port } = node;
+    const place = ['--id', `${id}`, '--host', host, '--port', `${port}`, '--data-dir', folderOf(dataDir, id)];
+    const memory = ['--memory-shares', `${this.#nodes.length}`];
+    const rest = [...this.#clusterFlags(id), ...memory, '--store', store, '--log-level', logLevel];
+    const child = spawn(process.execPath, [...process.execArgv, program, ...place, ...rest], {
+      stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
+      detached: true,
+    });
+    node.process = child;
+    node.startedMs = performance.now();
+    node.lastTold = '';
+    node.ending = undefined;
+    // If this process has no descriptor left, the child has neither a process nor streams. It then counts as dead.
+    const { stdout, stderr } = child;
+    if (stdout) createInterface({ input: stdout }).on('line', (line) => this.#onReady(node, line));
+    if (stderr) createInterface({ input: stderr }).on('line', (line) => this.#onErrorLine(node, line));
+    child.on('message', (message) => this.#onReport(node, readReport(message)));
+    // `exit` could come before the last lines and reports of the node; `close` comes after them.
+    child.once('close', (code, signal) => this.#onDeath(node, signal ?? `exit code ${code}`, signal !== null));
+    child.once('error', (error) => {
+      if (!node.wasReady) this.#fail(new CliError(`cannot run node ${id}: ${error.message}`));
+    });
+  }
+
+  /**
+   * The flags that tell node `id` its cluster. A node asks to join if the cluster has begun without it: because its
+   * port was added to `--ports` later, or because other nodes have run alone. All other nodes get the full list of
+   * peers. A founding member whose folder was lost finds its cluster by that list, too.
+   */
+  #clusterFlags(id: number): string[] {
+    const { ports, dataDir } = this.#options;
+    const foundings = ports.map((_, i) => foundingOf(dataDir, i + 1));
+    const isListed = foundings.some((founding) => founding?.members.some((member) => member.id === id));
+    // A node that once ran alone has a cluster of its own. The cluster that most folders belong to is the right one.
+    const clusters = foundings.map((founding) => founding && toHex(founding.clusterId));
+    const share = (cluster: string | undefined) => clusters.filter((other) => other === cluster).length;
+    const known = clusters.filter((cluster) => cluster !== undefined);
+    const largest = known.reduce((best, one) => (share(one) > share(best) ? one : best), known[0]);
+    const members = this.addresses.filter((_, i) => clusters[i] !== undefined && clusters[i] === largest);
+    if (members.length > 0 && !foundings[id - 1] && !isListed) return ['--join', members.join(',')];
+    return ['--peers', ports.map((port, i) => `${i + 1}=${host}:${port}`).join(',')];
+  }
+
+  /** Warns if --ports has fewer ports than the cluster has members: that does not remove the other members. */
+  #warnOfMissingPorts(): void {
+    const { ports, dataDir, log } = this.#options;
+    const absent = membersBeyond(dataDir, ports.length);
+    if (absent.length === 0) return;
+    const which = absent.length === 1 ? `node ${absent[0]} has` : `nodes ${absent.join(', ')} have`;
+    log(
+      `${which} a data folder in ${dataDir}, but no port in --ports: not started, and counted when a majority is needed unless removed from the cluster; name all ports, or take them out with: distributed cluster remove ID`,
+    );
+  }
+
+  /** A node prints a single line on standard output: that it is ready. */
+  #onReady(node: SupervisedNode, line: string): void {
+    if (node.wasReady) {
+      this.#options.log(`node ${node.id} is back`);
+      return;
+    }
+    node.wasReady = true;
+    this.#options.ready(line);
+    this.#checkStarted();
+  }
+
+  #checkStarted(): void {
+    if (this.#nodes.every((node) => node.wasReady || node.isExcluded)) this.#started();
+  }
+
+  #onErrorLine(node: SupervisedNode, line: string): void {
+    const told = toldIn(line);
+    if (told !== undefined) node.lastTold = told;
+    if (this.#stopping && this.#options.stopsSilently && isWarning(line)) return;
+    // Before the node is ready, `#onDeath` prints its error.
+    if (told === undefined || node.wasReady) this.#options.log(`node ${node.id}: ${told ?? line}`);
+  }
+
+  #onReport(node: SupervisedNode, report: NodeReport | undefined): void {
+    if (report?.type === 'unavailable') this.#options.unavailable(`node ${node.id}: ${report.line}`);
+    else if (report?.type === 'ended') node.ending = report;
+  }
+
+  #onDeath(node: SupervisedNode, how: string, bySignal: boolean): void {
+    node.process = undefined;
+    if (this.#stopping) return;
+    const { id, wasReady, ending, lastTold } = node;
+    const { dataDir, log } = this.#options;
+    const isStray = hasStrayed(dataDir, id);
+    const reason = ending?.code === 'wrong-port' ? `${ending.reason}; ${portsAdvice}` : lastTold || how;
+    const failure = `node ${id} cannot start: ${reason}`;
+    if (isStray || ending?.code === 'no-place') {
+      if (!wasReady) log(failure);
+      const hint = `: to bring it back to the others, stop all, move ${folderOf(dataDir, id)} away, and start all again`;
+      log(`node ${id} is not started again${isStray ? hint : ''}`);
+      node.isExcluded = true;
+      if (this.#nodes.every((other) => other.isExcluded)) this.#fail(new CliError('no node is left to be started'));
+      else this.#checkStarted();
+    } else if (wasReady || bySignal) this.#restart(node, how);
+    else this.#fail(new CliError(failure));
+  }
+
+  #restart(node: SupervisedNode, how: string): void {
+    if (performance.now() - node.startedMs > stableMs) node.pauseMs = firstPauseMs;
+    this.#options.log(`node ${node.id} died (${how}); starting it again in ${node.pauseMs / 1000} s`);
+    node.restartTimer = setTimeout(() => this.#spawn(node), node.pauseMs);
+    node.pauseMs = Math.min(maxPauseMs, node.pauseMs * 2);
+  }
+}
+
+function isFree(port: number): Promise<boolean> {
+  return new Promise((resolve) => {
+    const server = createServer();
+    server.once('error', () => resolve(false));
+    server.listen({ port, host, exclusive: true }, () => server.close(() => resolve(true)));
+  });
+}

@@ -1,0 +1,74 @@
+/** Runs `distributed up` (`npm start`): a cluster on this machine, and on a terminal also the CLI. */
+import { parseAddress } from '../../client/address.js';
+import type { LogLevel } from '../../node/options.js';
+import { asCalled, noteCluster } from '../call.js';
+import { announce } from '../report.js';
+import { historyPath } from '../shell/history.js';
+import { Terminal } from '../shell/terminal.js';
+import { onOrphaned, onSignals } from '../signals.js';
+import { Supervisor, type SupervisorOptions } from './supervisor.js';
+
+interface UpOptions extends Pick<SupervisorOptions, 'ports' | 'dataDir' | 'store'> {
+  /** Undefined: `warn`; on a terminal only errors, and the reasons why a node cannot serve. */
+  readonly logLevel: LogLevel | undefined;
+  readonly timeoutMs: number | undefined;
+  readonly reconnectMs: number;
+}
+
+/** Runs until the user leaves the CLI or a signal arrives. Resolves with the exit code when all nodes have ended. */
+export async function runUp(options: UpOptions): Promise<number> {
+  const interactive = process.stdin.isTTY === true && process.stdout.isTTY === true;
+  let terminal: Terminal | undefined;
+  const isUsual = options.logLevel === undefined;
+  const log = (line: string) => {
+    if (terminal) terminal.note(asCalled(line));
+    else process.stderr.write(`${asCalled(line)}\n`);
+  };
+  const supervisor = new Supervisor({
+    ...options,
+    logLevel: options.logLevel ?? (interactive ? 'error' : 'warn'),
+    stopsSilently: isUsual,
+    ready: announce,
+    log,
+    // Without a terminal, the log has this line already.
+    unavailable: (line) => isUsual && interactive && log(line),
+  });
+  noteCluster(supervisor.addresses);
+  let stop: () => void = () => {};
+  const stopRequested = new Promise<void>((resolve) => {
+    stop = resolve;
+  });
+  onSignals(stop, () => {
+    supervisor.kill();
+    process.exit(1);
+  });
+  onOrphaned(stop);
+  try {
+    await Promise.race([supervisor.start(), stopRequested]);
+    if (interactive) {
+      terminal = makeTerminal(options, supervisor.addresses);
+      process.stderr.write('HELP lists the commands; Ctrl-D leaves and stops the nodes.\n');
+      await Promise.race([terminal.start(), stopRequested, supervisor.failed]);
+      await Promise.race([terminal.left, stopRequested, supervisor.failed]);
+      terminal.close();
+      terminal = undefined;
+    } else await Promise.race([stopRequested, supervisor.failed]);
+  } finally {
+    terminal?.close();
+    terminal = undefined;
+    await supervisor.stop();
+  }
+  return 0;
+}
+
+function makeTerminal(options: UpOptions, addresses: readonly string[]): Terminal {
+  return new Terminal({
+    addresses: addresses.map(parseAddress),
+    timeoutMs: options.timeoutMs,
+    reconnectMs: options.reconnectMs,
+    input: process.stdin,
+    output: process.stdout,
+    historyPath: historyPath(),
+    wholeCluster: true,
+  });
+}

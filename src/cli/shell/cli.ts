@@ -1,0 +1,21 @@
+/** Runs `distributed cli`: a prompt on a terminal; on a pipe, a filter that turns commands into replies. */
+
+import { onSignals } from '../signals.js';
+import type { ClusterClientOptions } from './cluster-client.js';
+import { historyPath } from './history.js';
+import { runPiped } from './pipe.js';
+import { Terminal } from './terminal.js';
+
+/** Resolves with the exit code; rejects if no node answers. */
+export async function runCli(options: ClusterClientOptions): Promise<number> {
+  const { stdin: input, stdout: output } = process;
+  if (!input.isTTY || !output.isTTY) return await runPiped(options, input, output);
+  const terminal = new Terminal({ ...options, input, output, historyPath: historyPath() });
+  // Readline handles Ctrl-C as a key, so a signal comes from another process.
+  onSignals(
+    () => terminal.close(),
+    () => process.exit(1),
+  );
+  await terminal.start();
+  return await terminal.left;
+}

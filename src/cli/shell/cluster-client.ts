@@ -1,0 +1,604 @@
+/**
+ * The CLI's client for a cluster. It takes lines, and gives exactly one reply for each, in order. If the node that it
+ * is connected to dies, it continues with another member.
+ *
+ * ## Commands without a reply when the connection is lost
+ *
+ * - The client sends a command that cannot change anything again, to the next node.
+ * - It also sends a write again, with the same sequence in its retry session (sequencer.ts). The cluster then carries
+ *   the write out once and returns its first reply. The reply is `UNKNOWN disconnected` only if the write has no
+ *   sequence, if the retry session is gone, or if no node answers.
+ * - A transaction ends with its connection. Each of its commands gets `ERR aborted` until a COMMIT, a ROLLBACK or the
+ *   next BEGIN, because a SET that was meant for the transaction must not run on its own. If the client had already
+ *   sent the COMMIT, it sends it again, and the reply tells whether the transaction was committed. The writes before
+ *   such a COMMIT that had no reply yet get UNKNOWN.
+ *
+ * ## A BEGIN that the node refuses
+ *
+ * The node would run the commands after it on their own. So the client sends nothing after a BEGIN until it has the
+ * reply. If that is a refusal, and the sender has gone on without seeing it, reads and writes get `ERR aborted` until a
+ * COMMIT, a ROLLBACK or the next BEGIN. A sender that has waited for the refusal knows that it has no transaction.
+ *
+ * ## Refusals of a node without a leader
+ *
+ * A member that is cut off from the others refuses every command that needs a leader, after a time-out. The client
+ * holds such a refusal back until the node has answered all lines that were sent. If the node carried out none of them,
+ * and another member knows a leader, the client sends them all there again, in their order. Otherwise it gives the
+ * replies as they came. It never sends a refused write again after a later write that was, or may have been, carried
+ * out: that would change their order.
+ *
+ * ## Invariants
+ *
+ * - `#items` holds the lines without a reply, in order, from `#head` on. Those before `#next` were sent, or the client
+ *   answers them itself. The item at `#head` never has an `answer`: the client delivers such an answer at once.
+ * - `inTransaction` describes the transaction after the last delivered reply. `#abortReply` describes the transaction
+ *   that the next line to be sent belongs to: if set, that transaction was lost or refused, and its commands get this
+ *   reply.
+ * - The items include the client's own SESSION commands, whose replies are not delivered. While one of them has no
+ *   reply, the client sends nothing after it.
+ * - The window bounds the bytes in memory: the caller stops sending while the client is `full`, until `room`.
+ */
+import { type Address, formatAddress } from '../../client/address.js';
+import { type CommandKind, kindOf, leavesNoTransaction, notBegun } from '../../client/command-kind.js';
+import type { Connection } from '../../client/connection.js';
+import { saysNothingOfEarlier } from '../../client/sequences.js';
+import { messages } from '../../protocol/commands.js';
+import { type Found, locate } from './locate.js';
+import { Sequencer } from './sequencer.js';
+
+export interface ClusterClientOptions {
+  /** The nodes to try, in this order. The client adds the members that a node lists. */
+  readonly addresses: readonly Address[];
+  /**
+   * The client leaves a node that owes a reply and sends nothing for this long. Undefined: 15 s, or more if the node's
+   * own time-out of requests is longer.
+   */
+  readonly timeoutMs: number | undefined;
+  /** How long to look for another member before giving up. */
+  readonly reconnectMs: number;
+}
+
+export interface ClusterClientHandlers {
+  /** The reply to the oldest unanswered line, without a newline. */
+  reply(line: Buffer): void;
+  /** A message for the user that is not a reply. */
+  note(text: string): void;
+  /** Whether the sender has further lines that it has not passed to `send` yet, and that no reply can change. */
+  isAhead?(): boolean;
+  /** The client is no longer full. */
+  room(): void;
+  /** QUIT was answered, and the client is closed. */
+  quit(): void;
+  /** No node could be reached, and every line without a reply got an error. The next `send` tries again. */
+  unreachable(reason: string): void;
+}
+
+interface Item {
+  readonly line: Buffer;
+  readonly kind: CommandKind;
+  /** A SESSION command of the client itself. */
+  readonly isInternal?: true;
+  /** Its number in the retry session. */
+  sequence?: number;
+  /** The line must be sent without a sequence. */
+  plain?: true;
+  /** The line can be sent again: it has a sequence, or it changes nothing and was outside any transaction. */
+  canResend?: true;
+  /** The reply if the outcome of the line can no longer be learned. Set once the line was sent with a sequence. */
+  unknownReply?: string;
+  /** A reply from the client itself. It is delivered when all lines before this one have their replies. */
+  answer?: string;
+  /** The node's reply, held back because another member may still carry the line out. */
+  refusal?: Buffer;
+}
+
+/** The window: the most lines without a reply, and the most bytes in them. A single line may exceed it. */
+const maxLines = 4_096;
+const maxBytes = 1_048_576;
+const usualTimeoutMs = 15_000;
+/** Added to the time-out of requests that the node has, for the way of its reply. */
+const marginMs = 5_000;
+/** The pause between two searches for a member. */
+const searchPauseMs = 100;
+const newline = Buffer.from('\n');
+/** After a search that found no leader, the client delivers refusals at once for this time. */
+const noLeaderMs = 1_000;
+const mayBeOld = 'this node may know less than was read before: GET key STALE reads what it has';
+const beginRefused = `${notBegun}; that holds until COMMIT, ROLLBACK or the next BEGIN`;
+const ok = Buffer.from('OK');
+/** The kind of a reply shows within its first bytes. */
+const headBytes = 24;
+const nothing = Buffer.alloc(0);
+
+export class ClusterClient {
+  readonly #options: ClusterClientOptions;
+  readonly #handlers: ClusterClientHandlers;
+  readonly #addresses: Address[];
+  #connection: Connection | undefined;
+  #reconnecting = false;
+  #closed = false;
+  #items: Item[] = [];
+  #head = 0;
+  #next = 0;
+  #bytes = 0;
+  full = false;
+  /** Whether a transaction is open after the last delivered reply. */
+  inTransaction = false;
+  #abortReply: string | undefined;
+  #paused = false;
+  /** Whether any line got a reply, on this connection or an earlier one. */
+  #hasReplied = false;
+  #silenceTimer: NodeJS.Timeout | undefined;
+  readonly #sequencer = new Sequencer();
+  /** The time of the last search that found no leader. */
+  #noLeaderSinceMs = Number.NEGATIVE_INFINITY;
+  /** The number of nodes in a row that the client left because they had no leader. */
+  #leaderlessNodes = 0;
+
+  constructor(options: ClusterClientOptions, handlers: ClusterClientHandlers) {
+    this.#options = options;
+    this.#handlers = handlers;
+    this.#addresses = [...options.addresses];
+  }
+
+  /** Connects to the first node that answers. Rejects with an Error that gives the reason for each node. */
+  async start(): Promise<void> {
+    this.#adopt(await locate(this.#addresses));
+  }
+
+  /** Sends a line, without its newline, now or as soon as there is a connection. */
+  send(line: Buffer): void {
+    this.#items.push({ line, kind: kindOf(line) });
+    this.#bytes += line.length;
+    this.full = this.unanswered >= maxLines || this.#bytes >= maxBytes;
+    if (this.#connection) this.#transmit();
+    else void this.#reconnect(undefined);
+  }
+
+  /** Takes the place of a line that must not be sent: delivers `answer` as its reply when its turn comes. */
+  refuse(answer: string): void {
+    this.#items.push({ line: Buffer.alloc(0), kind: 'constant', answer });
+    this.#deliverAnswers();
+  }
+
+  /** The host:port of the connected node. */
+  get address(): string | undefined {
+    return this.#connection && formatAddress(this.#connection.address);
+  }
+
+  get unanswered(): number {
+    return this.#items.length - this.#head;
+  }
+
+  /** Whether a BEGIN has had no COMMIT or ROLLBACK yet. Its transaction is open, or was lost or refused. */
+  get lacksCommit(): boolean {
+    return this.inTransaction || this.#abortReply !== undefined;
+  }
+
+  /** Stops and starts the delivery of replies. */
+  pause(): void {
+    this.#paused = true;
+    this.#connection?.pause();
+  }
+
+  resume(): void {
+    this.#paused = false;
+    if (!this.#connection) return;
+    this.#connection.heardMs = performance.now();
+    this.#connection.resume();
+  }
+
+  /** Stops waiting: gives every open line an error, sends nothing again, and opens a new connection. */
+  interrupt(): void {
+    if (this.unanswered === 0) return;
+    const dropped = this.#connection?.address;
+    const where = dropped ? `the connection to ${formatAddress(dropped)} was dropped` : 'no node was reached yet';
+    this.#release();
+    this.#drop();
+    if (dropped) this.#tryLast(dropped);
+    this.#resolveSent(where);
+    this.#answerRest(`ERR interrupted ${where}; nothing was done`);
+    void this.#reconnect(undefined);
+  }
+
+  close(): void {
+    this.#closed = true;
+    this.#drop();
+  }
+
+  // ── Sending and answering ──────────────────────────────────────────────────────────────────────────────────────────
+
+  #transmit(): void {
+    if (this.#isHolding) return;
+    const connection = this.#connection!;
+    if (this.#next === this.#head) connection.heardMs = performance.now();
+    const out: Buffer[] = [];
+    for (; this.#next < this.#items.length; this.#next++) {
+      let item = this.#items[this.#next]!;
+      item.answer ??= item.canResend ? undefined : this.#replyIfAborted(item);
+      if (item.answer !== undefined) continue;
+      if (this.#sequencer.asked) break;
+      const refusal = this.#sequencer.refuses(item.line);
+      if (refusal !== undefined) {
+        this.#items[this.#next] = { line: item.line, kind: 'constant', answer: refusal };
+        continue;
+      }
+      const first = this.#prerequisite(item);
+      if (first === 'wait') break;
+      if (first !== undefined) {
+        this.#items.splice(this.#next, 0, first);
+        this.#bytes += first.line.length;
+        item = first;
+      }
+      out.push(this.#sequencer.prefix(item) ?? nothing, item.line, newline);
+      this.#sequencer.sent(item);
+    }
+    if (out.length > 0) connection.send(Buffer.concat(out));
+    this.#deliverAnswers();
+  }
+
+  /** What must happen before the line is sent: an internal command, or a `wait` for replies. Undefined: nothing. */
+  #prerequisite(item: Item): Item | 'wait' | undefined {
+    const need = this.#sequencer.needs(item);
+    if (need === 'nothing') return undefined;
+    if (need === 'replies') return 'wait';
+    return { line: Buffer.from(this.#sequencer.ask()), kind: 'constant', isInternal: true };
+  }
+
+  /** Handles the reply to a SESSION command of the client. */
+  #onSessionReply(reply: string): void {
+    const outcome = this.#sequencer.answered(reply);
+    if (outcome === 'has') return;
+    for (const item of this.#items.slice(this.#next)) this.#dropSequence(item);
+    if (outcome !== 'unavailable') return;
+    const text = reply.startsWith('ERR ') ? reply : messages.readTimeout;
+    for (const item of this.#items.slice(this.#next)) {
+      if (item.kind === 'begin') item.plain = true;
+      if (item.kind === 'begin' || item.kind === 'commit') break;
+      if (item.kind === 'write') item.answer ??= text;
+      else if (this.#sequencer.waits(item)) item.answer ??= `${text}; ${mayBeOld}`;
+    }
+  }
+
+  /** The retry session is gone, so the outcome of a line that was sent in it can no longer be learned. */
+  #dropSequence(item: Item): void {
+    if (item.sequence === undefined) return;
+    item.answer ??= item.unknownReply;
+    delete item.sequence;
+  }
+
+  /** The reply to a line of a transaction that was lost or refused; undefined if the line can be sent. */
+  #replyIfAborted(item: Item): string | undefined {
+    const reply = this.#abortReply;
+    if (reply === undefined || item.kind === 'constant' || item.kind === 'quit') return undefined;
+    if (item.kind === 'read' || item.kind === 'write') return reply;
+    this.#abortReply = undefined;
+    // After a refused BEGIN, the node itself tells COMMIT and ROLLBACK that there is no transaction.
+    if (item.kind === 'begin' || reply === beginRefused) return undefined;
+    return item.kind === 'rollback' ? 'OK' : reply;
+  }
+
+  #onReply(line: Buffer): void {
+    // A line that is no reply: the server explains why it is about to close the connection.
+    if (this.#head === this.#next || this.#isRefused) {
+      this.#handlers.note(line.toString());
+      return;
+    }
+    if (this.#hold(line)) return;
+    this.#leaderlessNodes = 0;
+    const { sequence } = this.#items[this.#head]!;
+    // This node cannot say what became of the write. Another member can, because the write has a sequence.
+    if (sequence !== undefined && line[0] === 0x55 && /^UNKNOWN (?:lost|stopping) /.test(line.toString())) {
+      this.#lost(this.#connection!, line.toString());
+      return;
+    }
+    this.#deliver(line);
+    this.#deliverAnswers();
+    if (this.#connection && this.#next < this.#items.length) this.#transmit();
+  }
+
+  /** Delivers the reply to the line at the head. */
+  #deliver(line: Buffer): void {
+    const item = this.#items[this.#head++]!;
+    this.#sequencer.replied(item, line.toString('latin1', 0, headBytes));
+    this.#next = Math.max(this.#next, this.#head);
+    this.#bytes -= item.line.length;
+    if (this.#head >= maxLines || this.#head === this.#items.length) this.#compact();
+    if (item.isInternal) {
+      if (item.answer === undefined) this.#onSessionReply(line.toString());
+      return;
+    }
+    this.#hasReplied = true;
+    if (item.kind === 'begin' && item.answer === undefined) this.#onBeginReply(line.toString('latin1', 0, headBytes));
+    if (item.kind === 'commit' || item.kind === 'rollback') this.inTransaction = false;
+    this.#handlers.reply(outcomeOf(item, line));
+    if (item.kind === 'quit' && line.equals(ok)) this.#quit();
+    if (!this.full || this.unanswered > maxLines / 2 || this.#bytes > maxBytes / 2) return;
+    this.full = false;
+    this.#handlers.room();
+  }
+
+  #onBeginReply(reply: string): void {
+    if (reply === 'OK') this.inTransaction = true;
+    if (this.inTransaction || !leavesNoTransaction(reply)) return;
+    if (this.unanswered > 0 || this.#handlers.isAhead?.()) this.#abortReply = beginRefused;
+  }
+
+  #deliverAnswers(): void {
+    for (;;) {
+      const answer = this.#items[this.#head]?.answer;
+      if (answer === undefined) return;
+      this.#deliver(Buffer.from(answer));
+    }
+  }
+
+  #compact(): void {
+    this.#items = this.#items.slice(this.#head);
+    this.#next -= this.#head;
+    this.#head = 0;
+  }
+
+  /** Lines after a QUIT are not sent. */
+  #quit(): void {
+    this.close();
+    this.#items = [];
+    this.#head = 0;
+    this.#next = 0;
+    this.#handlers.quit();
+  }
+
+  // ── A node without a leader ────────────────────────────────────────────────────────────────────────────────────────
+
+  get #isHolding(): boolean {
+    return this.#items[this.#head]?.refusal !== undefined;
+  }
+
+  /** Whether the node has answered all lines that were sent, and carried out none of them. */
+  get #isRefused(): boolean {
+    return this.#isHolding && this.#awaited === undefined;
+  }
+
+  /** The line that the next reply belongs to. */
+  get #awaited(): Item | undefined {
+    for (let i = this.#head; i < this.#next; i++) {
+      const item = this.#items[i]!;
+      if (item.answer === undefined && item.refusal === undefined) return item;
+    }
+    return undefined;
+  }
+
+  /** Holds the reply back and returns true, or delivers all replies held so far and returns false. */
+  #hold(line: Buffer): boolean {
+    const start = line.toString('latin1', 0, headBytes);
+    if (!this.#isHolding && !(lacksLeader.test(start) && this.#mayMove)) return false;
+    const item = this.#awaited!;
+    if (!this.#canRepeat(item, start)) {
+      this.#release();
+      return false;
+    }
+    item.refusal = line;
+    if (this.#isRefused) void this.#seekLeader(this.#connection!);
+    return true;
+  }
+
+  get #mayMove(): boolean {
+    if (this.inTransaction || !this.#sequencer.repeats) return false;
+    const maySearch = performance.now() - this.#noLeaderSinceMs > noLeaderMs;
+    return maySearch && this.#leaderlessNodes < this.#addresses.length - 1;
+  }
+
+  /** Whether the line may be sent again, together with those held before it, if it got this reply. */
+  #canRepeat({ kind, sequence }: Item, reply: string): boolean {
+    if (reply.startsWith('ERR ') || kind === 'constant') return true;
+    if (sequence === undefined || !lacksLeader.test(reply)) return false;
+    // This write may have been carried out. If an earlier one was not, sending both again would change their order.
+    return !this.#items
+      .slice(this.#head, this.#next)
+      .some((item) => item.kind === 'write' && item.refusal !== undefined);
+  }
+
+  /** Delivers the replies that were held back. */
+  #release(): void {
+    for (let item = this.#items[this.#head]; item?.refusal !== undefined; item = this.#items[this.#head]) {
+      const { refusal } = item;
+      delete item.refusal;
+      this.#deliver(refusal);
+      this.#deliverAnswers();
+    }
+  }
+
+  /** Drops the refusals, and treats their lines as not sent. */
+  #unsend(): void {
+    this.#leaderlessNodes++;
+    for (const item of this.#items.slice(this.#head, this.#next)) {
+      if (item.isInternal) item.answer = 'no reply needed';
+      if (item.sequence !== undefined && !isDefinite(item.refusal)) item.unknownReply ??= String(item.refusal);
+      delete item.refusal;
+    }
+    this.#next = this.#head;
+    this.#deliverAnswers();
+  }
+
+  /** Moves to another member if one knows a leader; else delivers the refusals. */
+  async #seekLeader(connection: Connection): Promise<void> {
+    const name = formatAddress(connection.address);
+    const others = this.#addresses.filter((address) => formatAddress(address) !== name);
+    const found = await locate(others).catch(() => undefined);
+    const isLost = this.#connection !== connection;
+    if (found && !found.leaderless && !isLost) {
+      this.#drop();
+      this.#tryLast(connection.address);
+      this.#unsend();
+      this.#adopt(found);
+      this.#handlers.note(`${name} has no leader; connected to ${this.address}`);
+    } else {
+      found?.connection.close();
+      if (isLost) return;
+      this.#noLeaderSinceMs = performance.now();
+      this.#release();
+    }
+    // If a QUIT was among the refused lines, its reply has closed this client.
+    if (this.#connection) this.#transmit();
+  }
+
+  // ── Losing a connection, and finding another ───────────────────────────────────────────────────────────────────────
+
+  #adopt({ connection, members, stale, requestTimeoutMs }: Found): void {
+    const known = new Set(this.#addresses.map(formatAddress));
+    this.#addresses.push(...members.filter((member) => !known.has(formatAddress(member))));
+    this.#connection = connection;
+    this.#sequencer.connected(stale && this.#hasReplied);
+    if (this.#paused) connection.pause();
+    connection.on({
+      reply: (line) => this.#onReply(line),
+      closed: (reason) => this.#lost(connection, reason),
+    });
+    const timeoutMs = this.#options.timeoutMs ?? Math.max(usualTimeoutMs, requestTimeoutMs + marginMs);
+    const checkMs = Math.min(timeoutMs / 2, 500);
+    this.#silenceTimer = setInterval(() => {
+      const silentMs = performance.now() - connection.heardMs;
+      if (this.#next === this.#head || this.#paused || silentMs < timeoutMs) return;
+      this.#lost(connection, `no answer for ${timeoutMs} ms`);
+    }, checkMs);
+    this.#silenceTimer.unref();
+  }
+
+  #drop(): void {
+    clearInterval(this.#silenceTimer);
+    this.#connection?.close();
+    this.#connection = undefined;
+  }
+
+  #lost(connection: Connection, reason: string): void {
+    this.#drop();
+    this.#tryLast(connection.address);
+    if (this.#isRefused) this.#unsend();
+    else this.#release();
+    const lost = `the connection to ${formatAddress(connection.address)} was lost`;
+    const before = this.#abortReply;
+    this.#resolveSent(lost);
+    const rolledBack = this.#abortReply !== before ? '; the open transaction was rolled back' : '';
+    const again = this.#items.some(({ sequence }) => sequence !== undefined)
+      ? '; what it had under way is sent again'
+      : '';
+    if (!this.#closed) void this.#reconnect(`${lost} (${reason})${rolledBack}${again}`);
+  }
+
+  /** After a loss of the connection: decides for each sent line whether to send it again or which reply it gets. */
+  #resolveSent(lost: string): void {
+    const sent = this.#items.slice(this.#head, this.#next);
+    let inside: Inside = this.inTransaction ? fateOf(sent, 0) : 'none';
+    for (const [i, item] of sent.entries()) {
+      if (item.answer !== undefined) continue;
+      if (inside === 'none' && item.kind === 'begin') inside = fateOf(sent, i + 1);
+      item.answer = item.isInternal ? 'no reply needed' : this.#answerOf(item, inside, lost);
+      if (item.answer === undefined) item.canResend = true;
+      if (item.kind === 'commit' || item.kind === 'rollback') inside = 'none';
+    }
+    if (inside !== 'none') this.#abortReply = abortedText(lost);
+    this.inTransaction = false;
+    this.#next = this.#head;
+    this.#deliverAnswers();
+  }
+
+  /** The reply to a line that was sent before the connection was lost; undefined if it can be sent again. */
+  #answerOf(item: Item, inside: Inside, lost: string): string | undefined {
+    if (item.sequence === undefined) return answerOf(item.kind, inside, lost);
+    item.unknownReply = unknownText(lost);
+    if (this.#sequencer.repeats) return undefined;
+    delete item.sequence;
+    return item.unknownReply;
+  }
+
+  /** Gives all open lines an error. The lines after a BEGIN among them get it too, until their transaction ends. */
+  #answerRest(text: string): void {
+    this.#sequencer.abandoned();
+    for (const item of this.#items.slice(this.#head)) {
+      this.#dropSequence(item);
+      item.answer ??= (item.canResend ? undefined : this.#replyIfAborted(item)) ?? text;
+      if (item.kind === 'begin') this.#abortReply = text;
+      if (item.kind === 'commit' || item.kind === 'rollback') this.#abortReply = undefined;
+    }
+    this.#deliverAnswers();
+  }
+
+  async #reconnect(loss: string | undefined): Promise<void> {
+    if (this.#reconnecting || this.#closed) return;
+    this.#reconnecting = true;
+    const found = await this.#search();
+    this.#reconnecting = false;
+    if (this.#closed) {
+      if (typeof found !== 'string') found.connection.close();
+      return;
+    }
+    if (typeof found === 'string') {
+      this.#answerRest(`ERR unreachable ${found}; nothing was done`);
+      this.#handlers.unreachable(loss ? `${loss}; ${found}` : found);
+      return;
+    }
+    this.#adopt(found);
+    if (loss) this.#handlers.note(`${loss}; connected to ${this.address}`);
+    this.#transmit();
+  }
+
+  /** Rotates the list of addresses so that the lost one is last. */
+  #tryLast(lost: Address): void {
+    const index = this.#addresses.findIndex((address) => formatAddress(address) === formatAddress(lost));
+    this.#addresses.push(...this.#addresses.splice(0, index + 1));
+  }
+
+  /** Tries all members again and again until `reconnectMs` have passed. Returns a text if none answers: the reason. */
+  async #search(): Promise<Found | string> {
+    const deadlineMs = performance.now() + this.#options.reconnectMs;
+    for (;;) {
+      try {
+        return await locate(this.#addresses);
+      } catch (error) {
+        if (this.#closed || performance.now() > deadlineMs) return (error as Error).message;
+      }
+      await new Promise((resolve) => setTimeout(resolve, searchPauseMs));
+    }
+  }
+}
+
+/** Replies of a node that has no leader or no connection to a majority, or that is about to stop. */
+const lacksLeader = /^(?:ERR (?:no-leader|timeout|stopping|lost)|UNKNOWN timeout) /;
+
+const isDefinite = (reply: Buffer | undefined): boolean => reply?.toString('latin1', 0, 4) === 'ERR ';
+
+/**
+ * The transaction that a sent line belonged to when the connection was lost: `none`; one that is `gone`, because its
+ * COMMIT was not sent; or one that is `undecided`, because its COMMIT was sent.
+ */
+type Inside = 'none' | 'gone' | 'undecided';
+
+function fateOf(items: readonly Item[], from: number): Inside {
+  const end = items.slice(from).find((item) => item.kind === 'commit' || item.kind === 'rollback');
+  return end?.kind === 'commit' ? 'undecided' : 'gone';
+}
+
+/** Like `ClusterClient.#answerOf`, for a line without a sequence. */
+function answerOf(kind: CommandKind, inside: Inside, lost: string): string | undefined {
+  if (kind === 'quit') return 'OK';
+  if (kind === 'constant') return undefined;
+  if (inside === 'none') return kind === 'write' ? unknownText(lost) : undefined;
+  if (inside === 'undecided' && (kind === 'write' || kind === 'commit')) return unknownText(lost);
+  return kind === 'rollback' ? 'OK' : abortedText(lost);
+}
+
+/**
+ * The reply for the user. If a line was sent twice and the second reply says nothing about the first sending, the
+ * outcome is still unknown.
+ */
+function outcomeOf(item: Item, reply: Buffer): Buffer {
+  if (item.unknownReply === undefined || item.sequence === undefined) return reply;
+  return saysNothingOfEarlier(reply.toString('latin1', 0, headBytes)) ? Buffer.from(item.unknownReply) : reply;
+}
+
+function unknownText(lost: string): string {
+  return `UNKNOWN disconnected ${lost}; the write may still take effect`;
+}
+
+function abortedText(lost: string): string {
+  return `ERR aborted ${lost} and the transaction with it; begin it again`;
+}

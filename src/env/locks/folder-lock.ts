@@ -1,0 +1,245 @@
+/**
+ * The lock on a data folder. It lets one process at a time use the folder, whichever container that process runs in.
+ *
+ * ## Concept
+ *
+ * The lock is flock(2) on the file `lock` in the folder. The operating system ties such a lock to the open file, not to
+ * a name, a process id or a namespace. Therefore
+ *
+ * - it works between containers that share nothing but the folder, and between machines if the file system passes locks
+ *   on to its server (NFS 4, SMB);
+ * - it is free as soon as its owner is dead, however that happened, and a frozen owner keeps it;
+ * - nothing on disk can be stale. The file's content means nothing, the file stays in place, and it may be copied.
+ *
+ * Node does not offer flock(2). macOS, the BSDs and Windows can lock a file when they open it, through a flag that Node
+ * passes on. Linux has no such flag. There this code runs the program `flock` (util-linux, BusyBox) and passes it the
+ * open file as descriptor 3. Parent and child share the open file and with it the lock, so the parent still holds the
+ * lock when the child has ended.
+ *
+ * ## The first release
+ *
+ * The first release locked folders differently, and during an upgrade an operator may start it beside this one. So this
+ * code takes the old lock as well:
+ *
+ * - On Linux, the old lock is a listening unix socket with an abstract name that contains the folder's device and
+ *   inode. Abstract names belong to a network namespace, so neither release sees the other one in another container.
+ *   The old lock does not work at all on Node.js before 20.8, which does not support such names properly.
+ * - Elsewhere, the old lock is the process id in the file `lock`. This release writes its own id there as well,
+ *   followed by a line feed; the first release reads the id and skips the line feed. An id with a line feed means
+ *   nothing once this process has locked the file, for its owner must be dead.
+ *
+ * ## Without the program `flock`
+ *
+ * On Linux, a process without that program, or on a file system without locks, has only a lock that uses sockets in the
+ * folder: socket-lock.ts. It cannot see an flock lock. So every process on Linux takes the lock by sockets too, after
+ * flock: whichever of the two locks another process can use, it meets this one there.
+ *
+ * ## Caveats
+ *
+ * - If sockets do not work either, only the lock of the first release is left, and `gap` says so.
+ * - Between machines only flock works, and only if both machines have the program. There the start counter limits the
+ *   damage: `VoteFiles` in src/log/vote.ts.
+ */
+import { spawn } from 'node:child_process';
+import { closeSync, constants, fstatSync, ftruncateSync, openSync, readFileSync, statSync, writeSync } from 'node:fs';
+import { createServer } from 'node:net';
+import { join } from 'node:path';
+import { diskError, errno } from '../disk-errors.js';
+import type { FolderLock } from '../env.js';
+import { lockBySocket } from './socket-lock.js';
+
+const LINUX = process.platform === 'linux';
+export const LOCK_FILE = 'lock';
+/**
+ * Flags of open(2) that lock the file: O_EXLOCK on BSD and macOS; on Windows, libuv's flag for a file that no other
+ * process may open.
+ */
+const exclusiveFlags: Partial<Record<NodeJS.Platform, number>> = {
+  darwin: 0x20,
+  freebsd: 0x20,
+  openbsd: 0x20,
+  win32: 0x10000000,
+};
+/**
+ * Errors that do not mean that a file system has no sockets. Another process may be able to make one there: when the
+ * disk has room, or where /proc is mounted (libuv reports a missing folder as EACCES).
+ */
+const PASSING_ERRORS = ['ENOSPC', 'EDQUOT', 'EACCES'];
+/** Length of an abstract socket name without its leading zero byte. It fills sun_path, so that no runtime pads it. */
+const ABSTRACT_NAME = 107;
+
+/**
+ * The open and locked file `lock`. `gap`: which processes the lock does not exclude. `release`: releases the lock by
+ * sockets, if any.
+ */
+interface LockFile {
+  readonly fd: number;
+  readonly gap?: string;
+  release?(): void;
+}
+/** Takes the lock of the first release; undefined: another process holds it. */
+type FirstLock = (path: string, fd: number) => Promise<{ release(): void } | undefined>;
+
+/** Locks the folder; undefined: another process holds the lock. Rejects with a DiskError. */
+export async function lockFolder(
+  path: string,
+  firstLock: FirstLock = LINUX ? lockByName : lockByProcessId,
+): Promise<FolderLock | undefined> {
+  const file = join(path, LOCK_FILE);
+  try {
+    const locked = LINUX ? await openAndLock(path, file) : openLocked(file);
+    if (!locked) return undefined;
+    const { fd, gap } = locked;
+    const first = await firstLock(path, fd).catch((error: unknown) => {
+      locked.release?.();
+      closeSync(fd);
+      throw error;
+    });
+    const release = (): void => {
+      first?.release();
+      locked.release?.();
+      closeSync(fd);
+    };
+    // If the file was removed or replaced before it was locked, the lock excludes no other process.
+    if (first && isStill(file, fd)) return gap === undefined ? { release } : { release, gap: `${path} ${gap}` };
+    release();
+    return undefined;
+  } catch (error) {
+    throw diskError('lock', path, error);
+  }
+}
+
+function isStill(file: string, fd: number): boolean {
+  // On Windows no process can remove or replace a file that is open exclusively. Also, some versions of libuv report
+  // the volume's number with 64 bits for a name and with 32 bits for an open file (libuv pull request 4698).
+  if (process.platform === 'win32') return true;
+  const named = statSync(file, { bigint: true, throwIfNoEntry: false });
+  const open = fstatSync(fd, { bigint: true });
+  return named?.ino === open.ino && named.dev === open.dev;
+}
+
+/** For systems on which open(2) can lock. */
+function openLocked(file: string): LockFile | undefined {
+  const flags = constants.O_RDWR | constants.O_CREAT;
+  // Without O_NONBLOCK, open(2) would wait for the lock. Windows does not have the flag, and does not wait.
+  const exclusive = (exclusiveFlags[process.platform] ?? 0) | (constants.O_NONBLOCK ?? 0);
+  try {
+    return { fd: openSync(file, flags | exclusive, 0o600) };
+  } catch (error) {
+    if (['EAGAIN', 'EBUSY'].includes(errno(error) ?? '')) return undefined;
+    if (errno(error) !== 'ENOTSUP') throw error;
+    return { fd: openSync(file, flags, 0o600), gap: gapBecause('its file system does not lock files') };
+  }
+}
+
+/** For Linux: locks the file with the program `flock`, then the folder by sockets. */
+async function openAndLock(path: string, file: string): Promise<LockFile | undefined> {
+  const fd = openSync(file, constants.O_RDWR | constants.O_CREAT, 0o600);
+  try {
+    const locked = await flock(fd);
+    const beside = locked === false ? undefined : await lockBeside(path, locked);
+    if (beside) return { fd, ...beside };
+  } catch (error) {
+    closeSync(fd);
+    throw error;
+  }
+  closeSync(fd);
+  return undefined;
+}
+
+/** Locks the folder by sockets, if they work there. `locked`: whether the file is locked, or why it is not. */
+async function lockBeside(path: string, locked: true | string): Promise<Omit<LockFile, 'fd'> | undefined> {
+  try {
+    return await lockBySocket(path);
+  } catch (error) {
+    const why = errno(error) ?? String(error);
+    if (locked !== true) return { gap: gapBecause(`${locked}, and sockets in it fail (${why})`) };
+    // Where no process can make a socket, one without the program flock warns of that itself.
+    if (!PASSING_ERRORS.includes(why)) return {};
+    return { gap: `is not locked against processes in containers without the program flock: a socket fails (${why})` };
+  }
+}
+
+function gapBecause(why: string): string {
+  return `is locked against other processes here, but not against those in other containers: ${why}`;
+}
+
+/**
+ * Locks an open file with the program `flock`. Returns false if another process holds the lock, and the reason if the
+ * file cannot be locked.
+ */
+async function flock(fd: number): Promise<boolean | string> {
+  try {
+    const { code, output } = await run('flock', ['-x', '-n', '3'], fd);
+    if (code === 0) return true;
+    // Exit code 1 means that the file is locked. BusyBox also exits with 1 after an error, but then prints a message.
+    return code === 1 && !/^flock: /m.test(output) ? false : `the program flock failed (${output.trim() || code})`;
+  } catch (error) {
+    const code = errno(error) ?? '';
+    if (code === 'ENOENT') return 'there is no program flock here; install the package util-linux';
+    if (['EACCES', 'EPERM', 'ERR_ACCESS_DENIED'].includes(code)) return `the program flock may not be run (${code})`;
+    throw error;
+  }
+}
+
+/**
+ * Runs a program with an open file as its descriptor 3. Rejects if the program cannot be started or a signal ends it.
+ */
+function run(program: string, args: readonly string[], fd: number): Promise<{ code: number; output: string }> {
+  return new Promise((resolve, reject) => {
+    const child = spawn(program, args, { stdio: ['ignore', 'ignore', 'pipe', fd] });
+    let output = '';
+    child.stderr!.setEncoding('utf8').on('data', (text: string) => (output += text));
+    child.once('error', reject);
+    child.once('close', (code, signal) => {
+      if (code === null) reject(new Error(`the program ${program} was ended by ${signal}`));
+      else resolve({ code, output });
+    });
+  });
+}
+
+/**
+ * Before version 20.8, Node.js either truncates abstract names, so that all folders have the same one, or refuses them.
+ */
+function hasAbstractNames(): boolean {
+  const [major, minor] = process.versions.node.split('.').map(Number);
+  return major! > 20 || (major === 20 && minor! >= 8);
+}
+
+/** The lock of the first release on Linux: listens on the abstract name of the folder. */
+async function lockByName(path: string): Promise<{ release(): void } | undefined> {
+  if (!hasAbstractNames()) return { release: () => {} };
+  const { dev, ino } = statSync(path, { bigint: true });
+  const name = `\0${`distributed-lock-${dev}-${ino}-`.padEnd(ABSTRACT_NAME, '.')}`;
+  return new Promise((resolve, reject) => {
+    const server = createServer((socket) => socket.destroy());
+    server.once('error', (error) => {
+      if (errno(error) === 'EADDRINUSE') resolve(undefined);
+      else reject(error);
+    });
+    server.listen({ path: name, exclusive: true }, () => {
+      server.unref();
+      resolve({ release: () => server.close() });
+    });
+  });
+}
+
+/** The lock of the first release elsewhere: the file contains the owner's process id. Exported for its test. */
+export async function lockByProcessId(_path: string, fd: number): Promise<{ release(): void } | undefined> {
+  const content = readFileSync(fd, 'latin1');
+  const pid = content.endsWith('\n') ? 0 : Number(content);
+  if (pid > 0 && pid !== process.pid && isAlive(pid)) return undefined;
+  const own = `${process.pid}\n`;
+  writeSync(fd, own, 0);
+  ftruncateSync(fd, own.length);
+  return { release: () => ftruncateSync(fd, 0) };
+}
+
+function isAlive(pid: number): boolean {
+  try {
+    process.kill(pid, 0);
+    return true;
+  } catch (error) {
+    return errno(error) !== 'ESRCH';
+  }
+}

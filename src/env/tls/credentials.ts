@@ -1,0 +1,242 @@
+/**
+ * The files of a certificate. They are read again when they change, so that a certificate, its key or the authorities
+ * can be exchanged while the program runs. While the files do not fit together, the ones read before stay in use.
+ *
+ * New files must also pass a handshake with themselves, at each end where the files in use pass it. So a renewal cannot
+ * break the next links, and a single node whose certificate never served for links can still renew it.
+ */
+import { createPrivateKey, X509Certificate } from 'node:crypto';
+import { readFileSync, statSync } from 'node:fs';
+import { createSecureContext, type SecureContext } from 'node:tls';
+import { dateText } from '../date-text.js';
+import type { PeerJudge } from '../env.js';
+import { holderOf, isIssuedBy, secureOptions, seenByPeers } from './peer-certificate.js';
+
+export interface CredentialFiles {
+  /** The certificate, followed by those of the authorities between it and a root. */
+  readonly cert: string;
+  readonly key: string;
+  /** The certificates of the authorities that are trusted. */
+  readonly ca: string;
+  /** The authorities that sign the certificates of nodes, if those in `ca` may not. */
+  readonly peerCa?: string | undefined;
+}
+
+/** Contents of the files, and the context that Node.js made of them. */
+export interface Loaded {
+  readonly cert: string;
+  readonly key: string;
+  /** Those of clients and nodes. */
+  readonly ca: string;
+  /** Undefined: all authorities. */
+  readonly ofNodes: readonly X509Certificate[] | undefined;
+  readonly context: SecureContext;
+  /** SHA-256 of the certificate, as `AB:CD:…`. */
+  readonly fingerprint: string;
+  /** From when until when the whole chain is valid, in milliseconds since the Unix epoch. */
+  readonly begins: number;
+  readonly expires: number;
+  /** The authority whose certificate expires then; undefined: the node's own does. */
+  readonly expiringAuthority: string | undefined;
+}
+
+/** A file is missing, or is not what it should be. The message names it. */
+export class CredentialError extends Error {}
+
+/** The files are looked at no more often than this. */
+const LOOK_MS = 1_000;
+
+export class Credentials {
+  readonly #files: CredentialFiles;
+  readonly #warn: (text: string) => void;
+  readonly #inform: (text: string) => void;
+  #judge: PeerJudge = ({ fault }) => fault && `the certificate ${fault}`;
+  #loaded: Loaded;
+  /** What told the present files from earlier ones. */
+  #stamp: string;
+  #lookedMs = performance.now();
+  /** When the verdict on refused files may change, because a certificate begins or expires. By the wall clock. */
+  #retryMs = Number.POSITIVE_INFINITY;
+  #isChecking = false;
+  /** Grows with each change. */
+  version = 1;
+
+  /**
+   * Throws a CredentialError if the files are not right. `warn` receives what is wrong with files that came later, and
+   * `inform` a line for each reload.
+   */
+  constructor(files: CredentialFiles, warn: (text: string) => void, inform: (text: string) => void = () => {}) {
+    this.#inform = inform;
+    this.#files = files;
+    this.#warn = warn;
+    for (const path of Object.values(files)) checkName(path ?? '');
+    this.#stamp = stampOf(files);
+    this.#loaded = read(files);
+  }
+
+  /** The files in use. Changed ones replace them some milliseconds after the call that notices the change. */
+  get current(): Loaded {
+    const now = performance.now();
+    if (this.#isChecking || now - this.#lookedMs < LOOK_MS) return this.#loaded;
+    this.#lookedMs = now;
+    const stamp = stampOf(this.#files);
+    if (stamp === this.#stamp && Date.now() < this.#retryMs) return this.#loaded;
+    this.#stamp = stamp;
+    this.#retryMs = Number.POSITIVE_INFINITY;
+    void this.#reload();
+    return this.#loaded;
+  }
+
+  /** Sets the rule by which peers judge this node, and warns if the files in use fail it. */
+  async checkWith(judge: PeerJudge): Promise<void> {
+    this.#judge = judge;
+    this.#warnOf(await this.#faultsOf(this.#loaded));
+  }
+
+  async #reload(): Promise<void> {
+    this.#isChecking = true;
+    try {
+      const next = read(this.#files);
+      const began = Date.now();
+      const [before, faults] = await Promise.all([this.#faultsOf(this.#loaded), this.#faultsOf(next)]);
+      const worse = faults.find((fault, end) => fault !== undefined && before[end] === undefined);
+      if (worse !== undefined) {
+        const changes = [next.begins, this.#loaded.expires].map((ms) => ms + LOOK_MS);
+        this.#retryMs = Math.min(...changes.filter((ms) => ms > began));
+        throw new CredentialError(this.#refusal(worse));
+      }
+      this.#loaded = next;
+      this.version++;
+      this.#inform(`reloaded the certificate in ${this.#files.cert}; it expires on ${dateText(next.expires)}`);
+      this.#warnOf(faults);
+    } catch (error) {
+      this.#warn(`${(error as Error).message}; the certificate read before stays in use`);
+    } finally {
+      this.#isChecking = false;
+    }
+  }
+
+  /** Why a peer would refuse these files, for each end of a connection. */
+  async #faultsOf(loaded: Loaded): Promise<(string | undefined)[]> {
+    return (await seenByPeers(loaded)).map(this.#judge);
+  }
+
+  #warnOf(faults: readonly (string | undefined)[]): void {
+    const fault = faults.find((one) => one !== undefined);
+    if (fault !== undefined) this.#warn(this.#refusal(fault));
+  }
+
+  #refusal(fault: string): string {
+    return `other nodes would refuse ${this.#files.cert}: ${fault}`;
+  }
+}
+
+/** The time of the last change counts, because a file may have become readable since. */
+function stampOf(files: CredentialFiles): string {
+  return [files.cert, files.key, files.ca, files.peerCa ?? files.ca].map(stampOfOne).join(' ');
+}
+
+/** A file that cannot be reached is a change like any other: reading it then tells what is wrong, once. */
+function stampOfOne(path: string): string {
+  try {
+    const { ino, size, ctimeMs } = statSync(path);
+    return `${ino}:${size}:${ctimeMs}`;
+  } catch (error) {
+    return String((error as NodeJS.ErrnoException).code);
+  }
+}
+
+/** As for OpenSSL, a certificate begins at the start of a line, or after a byte order mark. The rest is comment. */
+const beginnings = /(?<=^|^\xef\xbb\xbf)-----BEGIN CERTIFICATE-----/gm;
+const certificates = new RegExp(`${beginnings.source}[\\s\\S]+?-----END CERTIFICATE-----`, 'gm');
+
+function read(paths: CredentialFiles): Loaded {
+  const peerCa = paths.peerCa === undefined ? undefined : readAuthorities(paths.peerCa);
+  const files = { ...readOwn(paths), ca: `${readAuthorities(paths.ca)}\n${peerCa ?? ''}` };
+  const own = new X509Certificate(files.cert);
+  const chain = chainOf(own, certificatesIn(files.ca), certificatesIn(files.cert));
+  const first = chain.reduce((a, b) => (expiryOf(b) < expiryOf(a) ? b : a));
+  return {
+    ...files,
+    ofNodes: peerCa === undefined ? undefined : certificatesIn(peerCa),
+    context: createSecureContext({ ...files, secureOptions }),
+    fingerprint: own.fingerprint256,
+    begins: Math.max(...chain.map(({ validFrom }) => Date.parse(validFrom))),
+    expires: expiryOf(first),
+    expiringAuthority: first === own ? undefined : holderOf(first),
+  };
+}
+
+const certificatesIn = (pem: string): X509Certificate[] =>
+  pem.match(certificates)?.map((text) => new X509Certificate(text)) ?? [];
+
+const expiryOf = ({ validTo }: X509Certificate): number => Date.parse(validTo);
+
+/**
+ * The path from a certificate to its root. Like OpenSSL, it prefers a trusted issuer to one that is sent. Of an
+ * authority that was renewed with the same key, the certificate that lasts longest counts.
+ */
+function chainOf(own: X509Certificate, trusted: X509Certificate[], sent: X509Certificate[]): X509Certificate[] {
+  const issuers = [trusted, sent].flatMap((some) => some.sort((a, b) => expiryOf(b) - expiryOf(a)));
+  // The loop also visits what it adds.
+  const chain = new Set([own]);
+  for (const signed of chain) {
+    const issuer = issuers.find((one) => isIssuedBy(signed, one));
+    if (issuer && !isIssuedBy(signed, signed)) chain.add(issuer);
+  }
+  return [...chain];
+}
+
+/** Reads a certificate and its key. Throws a CredentialError if they are not right. */
+export function readOwn(paths: Pick<CredentialFiles, 'cert' | 'key'>): Pick<Loaded, 'cert' | 'key'> {
+  const [cert, key] = [readOne(paths.cert), readOne(paths.key)];
+  // A context alone proves too little: it takes an empty text for none, and keeps a key of another type beside the
+  // certificate. Every handshake would fail then.
+  const certificate = checkPart(paths.cert, 'a certificate', () => {
+    createSecureContext({ cert });
+    return new X509Certificate(cert);
+  });
+  const privateKey = checkPart(paths.key, 'a private key without a passphrase', () => {
+    createSecureContext({ key });
+    return createPrivateKey(key);
+  });
+  if (!certificate.checkPrivateKey(privateKey))
+    throw new CredentialError(`${paths.key} is not the key of the certificate in ${paths.cert}`);
+  return { cert, key };
+}
+
+/** Reads the certificates of authorities. Throws a CredentialError if there are none, or one is damaged. */
+export function readAuthorities(path: string): string {
+  const ca = readOne(path);
+  checkPart(path, 'certificates of authorities', () => {
+    // A context stops at a damaged certificate without a word, as in a file that is half written.
+    if (certificatesIn(ca).length !== ca.match(beginnings)?.length) throw new Error('none, or one is cut off');
+    createSecureContext({ ca });
+  });
+  return ca;
+}
+
+/** Messages name the files. So the content of one, perhaps a private key, must not pass for its name. */
+function checkName(path: string): void {
+  if (path.includes('-----BEGIN'))
+    throw new CredentialError('TLS needs the names of the files with certificates and key, not their contents');
+}
+
+/** Where files without a last newline were put together, OpenSSL would overlook the second certificate. */
+function readOne(path: string): string {
+  checkName(path);
+  try {
+    return readFileSync(path, 'latin1').replaceAll('----------', '-----\n-----');
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException;
+    throw new CredentialError(`cannot read ${path}: ${code === 'ENOENT' ? 'there is no such file' : code}`);
+  }
+}
+
+function checkPart<T>(path: string, what: string, use: () => T): T {
+  try {
+    return use();
+  } catch {
+    throw new CredentialError(`${path} does not hold ${what} in PEM format`);
+  }
+}

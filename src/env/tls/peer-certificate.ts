@@ -1,0 +1,166 @@
+/** What the other end of a TLS connection learns from a certificate, also from this node's own. */
+import { constants, X509Certificate } from 'node:crypto';
+import { isIP } from 'node:net';
+import { Duplex } from 'node:stream';
+import { connect, createServer, type DetailedPeerCertificate, type TLSSocket } from 'node:tls';
+import type { Certificate, Encryption } from '../env.js';
+import { faultOfCertificate } from '../reasons.js';
+
+/** Of the certificates that follow that of the other end, only so many count: each costs checks of signatures. */
+const MOST_SENT = 10;
+/**
+ * A client may not resume a session: its certificate would not be checked again, and may have expired since. Neither
+ * end may renegotiate (TLS 1.2): that costs a whole handshake, and no limit on connections would count it.
+ */
+export const secureOptions = constants.SSL_OP_NO_TICKET | constants.SSL_OP_NO_RENEGOTIATION;
+/** A server completes the handshake with any certificate, so that it can tell a client what is wrong with it. */
+export const serverOptions = { secureOptions, requestCert: true, rejectUnauthorized: false } as const;
+
+/**
+ * `ofNodes`: the authorities that sign the certificates of nodes; undefined: all do.
+ *
+ * This avoids `getPeerX509Certificate()`: in Node.js 20 and 22 it leaks each further certificate that was sent.
+ */
+export function encryptionOf(socket: TLSSocket, ofNodes: readonly X509Certificate[] | undefined): Encryption {
+  const shown = socket.getPeerCertificate(socket.authorized && ofNodes !== undefined);
+  if (!shown?.raw) return { certificate: undefined, fault: undefined };
+  if (!socket.authorized) return { certificate: undefined, fault: faultOfCode(socket.authorizationError) };
+  const found = new X509Certificate(shown.raw);
+  const certificate: Certificate = {
+    holder: holderOf(found),
+    uris: urisIn(found.subjectAltName ?? ''),
+    isOfNodes: ofNodes === undefined || comesFrom(ofNodes, found, issuersOf(shown as DetailedPeerCertificate), socket),
+    isFor: (host) => (isIP(host) ? found.checkIP(host) : found.checkHost(host, { subject: 'never' })) !== undefined,
+  };
+  return { certificate, fault: undefined };
+}
+
+/** A root is listed as its own issuer. Node.js goes by names here, and checks no signature. */
+function issuersOf<T extends { readonly issuerCertificate?: T | undefined }>(certificate: T | undefined): T[] {
+  const issuers = new Set<T>();
+  for (let next = certificate?.issuerCertificate; next && !issuers.has(next); next = next.issuerCertificate)
+    issuers.add(next);
+  return [...issuers];
+}
+
+/** For each list of authorities, the verdicts on certificates whose chain was sent out of order, by fingerprint. */
+const outOfOrder = new WeakMap<readonly X509Certificate[], Map<string, boolean>>();
+
+/**
+ * Whether a verified certificate comes from these authorities. If its chain was sent out of order, Node.js may list it
+ * only in part. Only the leaking call shows the rest, so that call is made once for each such certificate.
+ */
+function comesFrom(
+  authorities: readonly X509Certificate[],
+  found: X509Certificate,
+  listed: readonly DetailedPeerCertificate[],
+  socket: TLSSocket,
+): boolean {
+  const parsed = listed.slice(0, MOST_SENT).map(({ raw }) => new X509Certificate(raw));
+  if (isSignedBy(authorities, found, parsed)) return true;
+  if (listed.at(-1)?.issuerCertificate) return false;
+  const verdicts = outOfOrder.get(authorities) ?? new Map<string, boolean>();
+  const verdict =
+    verdicts.get(found.fingerprint256) ??
+    isSignedBy(authorities, found, issuersOf(socket.getPeerX509Certificate()).slice(0, MOST_SENT));
+  outOfOrder.set(authorities, verdicts.set(found.fingerprint256, verdict));
+  return verdict;
+}
+
+export const isIssuedBy = (signed: X509Certificate, signer: X509Certificate): boolean =>
+  signed.checkIssued(signer) && signed.verify(signer.publicKey);
+
+/** The name of a certificate's holder, for messages. */
+export const holderOf = ({ subject, subjectAltName }: X509Certificate): string =>
+  /^CN=(.*)$/m.exec(subject ?? '')?.[1] ?? subjectAltName ?? 'without a name';
+
+/**
+ * Whether one of the authorities has signed a certificate, or one between it and the root. The other end may have
+ * `sent` any certificates, so each step needs a signature of an authority.
+ */
+function isSignedBy(
+  authorities: readonly X509Certificate[],
+  certificate: X509Certificate,
+  sent: readonly X509Certificate[],
+): boolean {
+  // The loop also visits what it adds.
+  const reached = new Set([certificate]);
+  for (const signed of reached) {
+    const signs = (signer: X509Certificate) => isIssuedBy(signed, signer);
+    if (authorities.some(signs)) return true;
+    for (const signer of sent) if (signer.ca && signs(signer)) reached.add(signer);
+  }
+  return false;
+}
+
+/**
+ * The URIs in a list of names such as `DNS:a, URI:b`. Node.js writes a name that holds a comma or a quote as a JSON
+ * string, so such a name cannot pass for two.
+ */
+export function urisIn(names: string): string[] {
+  const found = names.match(/(?:[^,"]|"(?:[^"\\]|\\.)*")+/g) ?? [];
+  return found.map((name) => name.trim()).flatMap((name) => (name.startsWith('URI:') ? [name.slice(4)] : []));
+}
+
+/** The URIs that a certificate in PEM format names. */
+export const urisOf = (cert: string): string[] => urisIn(new X509Certificate(cert).subjectAltName ?? '');
+
+/** What is wrong with a certificate, to follow its name in a sentence. `code` is the one of OpenSSL. */
+function faultOfCode(code: Error | string | undefined): string {
+  const text = code instanceof Error ? code.message : String(code);
+  return faultOfCertificate(text) ?? `is not accepted (${text})`;
+}
+
+/** The PEM texts of a node, and the authorities of nodes as for `encryptionOf`. */
+interface Own {
+  readonly cert: string;
+  readonly key: string;
+  readonly ca: string;
+  readonly ofNodes: readonly X509Certificate[] | undefined;
+}
+
+/**
+ * Runs a handshake in memory between two ends with these files, so that OpenSSL applies every rule that it applies at
+ * a peer. Returns what a peer learns when it dials this node, and when it accepts a connection from this node.
+ */
+export async function seenByPeers({ cert, key, ca, ofNodes }: Own): Promise<readonly Encryption[]> {
+  const pipeTo = (other: () => Duplex): Duplex =>
+    new Duplex({
+      read() {},
+      write(bytes: Buffer, _, done) {
+        other().push(bytes);
+        done();
+      },
+    });
+  const dialling: Duplex = pipeTo(() => accepting);
+  const accepting: Duplex = pipeTo(() => dialling);
+  try {
+    const server = createServer({ cert, key, ca, ...serverOptions });
+    const client = connect({
+      cert,
+      key,
+      ca,
+      socket: dialling,
+      rejectUnauthorized: false,
+      checkServerIdentity: () => undefined,
+    });
+    return await Promise.all([
+      new Promise<Encryption>((resolve, reject) => {
+        client.on('error', reject).once('secureConnect', () => resolve(encryptionOf(client, ofNodes)));
+      }),
+      new Promise<Encryption>((resolve, reject) => {
+        server.on('tlsClientError', reject).once('secureConnection', (socket) => {
+          resolve(encryptionOf(socket.on('error', reject), ofNodes));
+        });
+        server.emit('connection', accepting);
+      }),
+    ]);
+  } catch (error) {
+    const { code, message } = error as NodeJS.ErrnoException;
+    const failed = { certificate: undefined, fault: `fails in a TLS handshake (${code ?? message})` };
+    return [failed, failed];
+  } finally {
+    dialling.destroy();
+    accepting.destroy();
+  }
+}

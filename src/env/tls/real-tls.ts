@@ -1,0 +1,146 @@
+/**
+ * TLS over node:tls, on connections that are accepted and dialled without it.
+ *
+ * This file always checks the certificate of the other end: a trusted authority must have signed it, and it must be in
+ * force. The caller checks the names in it.
+ */
+import { isIP, type Socket as NetSocket, type TcpNetConnectOpts } from 'node:net';
+import { connect, createServer, type Server, type TLSSocket } from 'node:tls';
+import type { Encryption, PeerJudge, Socket, Tls } from '../env.js';
+import { RealSocket } from '../real-socket.js';
+import type { Credentials } from './credentials.js';
+import { encryptionOf, secureOptions, serverOptions } from './peer-certificate.js';
+
+/** A client that takes longer than this for the handshake is disconnected. */
+const HANDSHAKE_MS = 10_000;
+
+interface Handshake {
+  readonly remote: string;
+  readonly ready: (socket: Socket) => void;
+  isOver: boolean;
+  fault: string;
+}
+
+export type TlsPolicy = Pick<Tls, 'dials' | 'isRequired' | 'asksClients'>;
+
+export class RealTls implements Tls {
+  readonly dials: boolean;
+  readonly isRequired: boolean;
+  readonly asksClients: boolean;
+  readonly #credentials: Credentials;
+  readonly #handshakeMs: number;
+  /** It listens nowhere, but runs the handshakes of the connections that it is given. */
+  readonly #server: Server;
+  #version: number;
+  readonly #handshakes = new Map<string, Handshake>();
+
+  constructor(credentials: Credentials, { dials, isRequired, asksClients }: TlsPolicy, handshakeMs = HANDSHAKE_MS) {
+    this.#handshakeMs = handshakeMs;
+    this.dials = dials;
+    this.isRequired = isRequired;
+    this.asksClients = asksClients;
+    this.#credentials = credentials;
+    this.#version = credentials.version;
+    const { cert, key, ca } = credentials.current;
+    this.#server = createServer({
+      cert,
+      key,
+      ca,
+      ...serverOptions,
+      allowHalfOpen: true,
+      handshakeTimeout: handshakeMs,
+    });
+    this.#server.on('secureConnection', (socket) => this.#secured(socket));
+    this.#server.on('tlsClientError', (error, socket) => {
+      const handshake = this.#handshakes.get(nameOf(socket));
+      if (handshake) handshake.fault = this.#explain(error);
+      socket.destroy();
+    });
+  }
+
+  get fingerprint(): string {
+    return this.#credentials.current.fingerprint;
+  }
+
+  get expires(): number {
+    return this.#credentials.current.expires;
+  }
+
+  get expiringAuthority(): string | undefined {
+    return this.#credentials.current.expiringAuthority;
+  }
+
+  checkOwn(judge: PeerJudge): void {
+    void this.#credentials.checkWith(judge);
+  }
+
+  accept(socket: Socket, first: Uint8Array, ready: (socket: Socket) => void, failed: (why: string) => void): void {
+    if (!(socket instanceof RealSocket)) throw new Error('TLS needs a socket of this network');
+    const { cert, key, ca } = this.#credentials.current;
+    if (this.#version !== this.#credentials.version) {
+      this.#version = this.#credentials.version;
+      this.#server.setSecureContext({ cert, key, ca, secureOptions });
+    }
+    const raw = socket.release(first);
+    // A client that ends its side before the handshake is over has gone. `#secured` allows it again.
+    raw.allowHalfOpen = false;
+    const name = nameOf(raw);
+    const handshake = { remote: socket.remote, ready, isOver: false, fault: 'the client closed the connection' };
+    this.#handshakes.set(name, handshake);
+    raw.once('close', () => {
+      if (this.#handshakes.get(name) === handshake) this.#handshakes.delete(name);
+      if (!handshake.isOver) failed(handshake.fault);
+    });
+    this.#server.emit('connection', raw);
+  }
+
+  #secured(socket: TLSSocket): void {
+    const name = nameOf(socket);
+    const handshake = this.#handshakes.get(name);
+    this.#handshakes.delete(name);
+    if (!handshake) {
+      socket.destroy();
+      return;
+    }
+    handshake.isOver = true;
+    socket.allowHalfOpen = true;
+    handshake.ready(new RealSocket(socket, handshake.remote, this.#encryptionOf(socket)));
+  }
+
+  #encryptionOf(socket: TLSSocket): Encryption {
+    return encryptionOf(socket, this.#credentials.current.ofNodes);
+  }
+
+  #explain(error: Error & { readonly code?: string }): string {
+    if (error.code === 'ERR_TLS_HANDSHAKE_TIMEOUT') return `no TLS handshake within ${this.#handshakeMs / 1000} s`;
+    if (error.code === 'ECONNRESET') return 'the client closed the connection during the TLS handshake';
+    return `the TLS handshake failed: ${error.code ?? error.message}`;
+  }
+
+  /**
+   * Dials with TLS. It passes no socket to node:tls: if a name has several addresses, node:net takes a new handle for
+   * each, and node:tls would go on with the first one, which ends the process.
+   */
+  connect(options: TcpNetConnectOpts & { readonly host: string }, remote: string, connected: () => void): Socket {
+    const { host } = options;
+    const socket = connect({
+      ...options,
+      secureContext: this.#credentials.current.context,
+      // A name tells a server with several certificates which one is wanted. An address must not be sent (RFC 6066).
+      ...(isIP(host) ? {} : { servername: host }),
+      checkServerIdentity: () => undefined,
+    });
+    socket.once('connect', () => socket.setNoDelay(true).setKeepAlive(true, options.keepAliveInitialDelay));
+    const dialled = new RealSocket(socket, remote);
+    socket.once('secureConnect', () => {
+      dialled.encryption = this.#encryptionOf(socket);
+      connected();
+    });
+    return dialled;
+  }
+}
+
+/** Tells apart the connections that exist at the same time, except those whose client is gone already. */
+function nameOf({ remoteAddress, remotePort, localAddress }: NetSocket): string {
+  return `${remoteAddress} ${remotePort} ${localAddress}`;
+}

@@ -1,0 +1,51 @@
+/**
+ * Gives a data folder a new identity. This happens when its node founded a cluster by mistake and nothing was written
+ * there.
+ *
+ * `abandon` durably renames the file `meta` to `abandoned`. The next start moves all files of the old identity to a
+ * folder `abandoned-<n>` before it creates a new one. Nothing is deleted: a node can still be started on the moved
+ * folder. After a crash at any point, the folder is either unchanged or marked as abandoned.
+ */
+import type { Disk } from '../../env/env.js';
+import { join } from '../files.js';
+import { META_FILE } from '../meta.js';
+import { parseSegmentName } from '../segments/segment.js';
+import { parseSnapshotName } from '../snapshots/snapshot-file.js';
+
+const ABANDONED_FILE = 'abandoned';
+
+/** Whether a file with this name belongs to the folder's identity. */
+export function belongsToIdentity(name: string): boolean {
+  return (
+    /^(vote-|(founding|began|alone)$)/.test(name) ||
+    parseSegmentName(name) !== undefined ||
+    parseSnapshotName(name) !== undefined
+  );
+}
+
+/** Marks the folder, so that the next start gives it a new identity. The caller must not need the folder any more. */
+export function abandon(disk: Disk, directory: string): void {
+  disk.rename(join(directory, META_FILE), join(directory, ABANDONED_FILE));
+  disk.syncDir(directory);
+}
+
+/**
+ * Moves the files of an abandoned folder to `abandoned-<n>` and returns that path. Returns undefined if the folder is
+ * not abandoned.
+ */
+export function setAside(disk: Disk, directory: string): string | undefined {
+  if (!disk.exists(join(directory, ABANDONED_FILE))) return undefined;
+  let number = 1;
+  while (disk.exists(join(directory, `abandoned-${number}/${META_FILE}`))) number++;
+  const aside = join(directory, `abandoned-${number}`);
+  disk.mkdir(aside);
+  const move = (name: string, to = name): void => {
+    disk.rename(join(directory, name), join(aside, to));
+    disk.syncDir(aside);
+    disk.syncDir(directory);
+  };
+  for (const name of disk.list(directory)) if (belongsToIdentity(name)) move(name);
+  // The mark goes last: as long as it is here, the next start continues to move the rest.
+  move(ABANDONED_FILE, META_FILE);
+  return aside;
+}

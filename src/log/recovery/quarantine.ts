@@ -1,0 +1,54 @@
+/**
+ * Files and folders that a node keeps for the operator and never reads: `abandoned-<n>`, `damaged-<n>`,
+ * `diverged-<index>.state`. No program deletes them to free space, so messages about a full disk list them.
+ */
+import { type Disk, DiskError } from '../../env/env.js';
+import { join } from '../files.js';
+
+const ASIDE = /^(abandoned|damaged|diverged)-\d+(\.state)?$/;
+const UNITS = ['bytes', 'KiB', 'MiB', 'GiB', 'TiB'] as const;
+
+/**
+ * The size of a file in bytes; 0 if it does not exist or cannot be read. Rethrows every error that is not a DiskError.
+ */
+export function sizeOf(disk: Disk, path: string): number {
+  try {
+    const file = disk.open(path);
+    const size = file.size();
+    file.close();
+    return size;
+  } catch (error) {
+    if (error instanceof DiskError) return 0;
+    throw error;
+  }
+}
+
+/** Formats a number of bytes for messages: `3.2 MiB`. */
+export function readable(bytes: number): string {
+  const unit = bytes < 1 ? 0 : Math.min(Math.floor(Math.log2(bytes) / 10), UNITS.length - 1);
+  const number = bytes / 1024 ** unit;
+  return `${number < 10 ? Number(number.toFixed(1)) : Math.round(number)} ${UNITS[unit]}`;
+}
+
+function sizeOfAll(disk: Disk, path: string): number {
+  const isFolder = !path.endsWith('.state');
+  if (!isFolder) return sizeOf(disk, path);
+  return disk.list(path).reduce((sum, name) => sum + sizeOf(disk, join(path, name)), 0);
+}
+
+/**
+ * A sentence to append to a message: it lists the kept files that the operator could move away. Empty if there are
+ * none.
+ */
+export function describeKeptFiles(disk: Disk, directory: string): string {
+  try {
+    const found = disk.list(directory).filter((name) => ASIDE.test(name));
+    if (found.length === 0) return '';
+    const each = found.map((name) => `${name} (${readable(sizeOfAll(disk, join(directory, name)))})`);
+    const what = `what was put aside in ${directory}: ${each.join(', ')}`;
+    return `. No node reads ${what}. Look at it, then move it to another disk or delete it`;
+  } catch (error) {
+    if (error instanceof DiskError) return '';
+    throw error;
+  }
+}

@@ -1,0 +1,297 @@
+/**
+ * Makes a damaged folder valid again, so that the host can restore the rest from the other members.
+ *
+ * ## What is kept
+ *
+ * Salvage keeps everything that is verifiably valid and of use:
+ *
+ * - the log up to the first invalid batch, if it continues the newest valid snapshot; otherwise that snapshot alone
+ *   with an empty log; otherwise nothing;
+ * - of term and vote, the valid copy. If there is none, it writes the highest term of log and snapshot, no vote, and a
+ *   start counter that no real node reaches;
+ * - the founding record, if it is valid. Every other member has it too.
+ *
+ * Salvage never sees a folder without a valid `meta`: openLog rejects it, because nothing proves which node it belongs
+ * to.
+ *
+ * ## Rules
+ *
+ * - *The mark comes first.* The file `damaged` is durable before salvage changes anything. It stays until the host
+ *   reports that the folder again holds everything that it may have acknowledged (`Log.repaired`). After a crash at any
+ *   point, the next start finishes the work.
+ * - *No damaged data is deleted at once.* Files that are damaged or of no use any more move to `damaged-<n>/`. If the
+ *   start of a segment stays in the log, a copy of the whole segment goes there. The newest three of these folders are
+ *   kept, and the operator is told.
+ * - The next step reads the result from the start like any other folder, and it must be valid.
+ */
+import type { Disk } from '../../env/env.js';
+import { type Folder, join, readWhole, writeWhole } from '../files.js';
+import { FOUNDING_FILE, readFounding } from '../founding.js';
+import { EntryTable } from '../segments/entry-table.js';
+import {
+  FIRST_GENERATION,
+  FIRST_SEGMENT_BYTES,
+  makeSegment,
+  parseSegmentName,
+  refill,
+  segmentName,
+} from '../segments/segment.js';
+import { encodeSnapshotHeader, parseSnapshotName, snapshotName } from '../snapshots/snapshot-file.js';
+import { type FoundSnapshots, readSnapshots, type StoredSnapshot } from '../snapshots/snapshots.js';
+import { LogError } from '../types.js';
+import { encodeVote, readVotes, VOTE_FILES, type VoteCopy } from '../vote.js';
+import { Scan, type Stop } from './recovery.js';
+
+/** The mark is the existence of this file. Its text is for the operator, except for the prefix `FORGOTTEN`. */
+export const DAMAGED_FILE = 'damaged';
+const KEPT_FOLDERS = 3;
+const FOLDER = /^damaged-(\d+)$/;
+/**
+ * A start counter that no real node reaches. It marks a counter that was lost, and leaves room above for later losses.
+ */
+export const LOST_STARTS = 0x4000_0000;
+const STARTS_PER_LOSS = 0x1_0000;
+const COPY_BYTES = 1024 * 1024;
+
+interface SalvageOptions extends Folder {
+  readonly segmentBytes: number;
+  readonly onWarning: (message: string) => void;
+}
+
+export function isMarked(disk: Disk, directory: string): boolean {
+  return disk.exists(join(directory, DAMAGED_FILE));
+}
+
+/** Marks the folder as damaged, durably. */
+export function markDamaged(disk: Disk, directory: string, why: string): void {
+  if (!isMarked(disk, directory)) writeWhole(disk, directory, DAMAGED_FILE, new TextEncoder().encode(`${why}\n`));
+}
+
+/** Prefix of the mark's text if the votes were lost too. */
+const FORGOTTEN = 'forgotten: ';
+
+/** Marks a folder that is valid but older than what its node has promised since, as after a restore from a backup. */
+export function markForgotten(disk: Disk, directory: string, why: string): void {
+  writeWhole(disk, directory, DAMAGED_FILE, new TextEncoder().encode(`${FORGOTTEN}${why}\n`));
+}
+
+export function hasForgotten(disk: Disk, directory: string): boolean {
+  const mark = readWhole(disk, join(directory, DAMAGED_FILE));
+  return mark !== undefined && new TextDecoder().decode(mark).startsWith(FORGOTTEN);
+}
+
+/** Removes the mark, durably. Throws DiskError. */
+export function unmark(disk: Disk, directory: string): void {
+  if (!isMarked(disk, directory)) return;
+  disk.unlink(join(directory, DAMAGED_FILE));
+  disk.syncDir(directory);
+}
+
+function folderNumbers(disk: Disk, directory: string): number[] {
+  const numbers = disk.list(directory).flatMap((name) => Number(FOLDER.exec(name)?.[1] ?? Number.NaN));
+  return numbers.filter((number) => !Number.isNaN(number)).sort((a, b) => a - b);
+}
+
+/** The folder for damaged files. It is created when the first file goes there. */
+export class Evidence {
+  readonly #options: Pick<SalvageOptions, 'disk' | 'directory' | 'onWarning'>;
+  #folder: string | undefined;
+
+  constructor(options: Pick<SalvageOptions, 'disk' | 'directory' | 'onWarning'>) {
+    this.#options = options;
+  }
+
+  /** Number of the folder, which may not exist yet. */
+  get number(): number {
+    return (folderNumbers(this.#options.disk, this.#options.directory).at(-1) ?? 0) + (this.#folder ? 0 : 1);
+  }
+
+  /** Moves a file there, durably. Ignores a file that does not exist. */
+  move(name: string): void {
+    const { disk, directory } = this.#options;
+    if (!disk.exists(join(directory, name))) return;
+    const folder = this.#createFolder();
+    disk.rename(join(directory, name), join(folder, name));
+    disk.syncDir(folder);
+    disk.syncDir(directory);
+  }
+
+  /** Copies a file there, durably. */
+  copy(name: string): void {
+    const { disk, directory } = this.#options;
+    const bytes = readWhole(disk, join(directory, name));
+    if (bytes) writeWhole(disk, this.#createFolder(), name, bytes);
+  }
+
+  #createFolder(): string {
+    if (this.#folder !== undefined) return this.#folder;
+    const { disk, directory, onWarning } = this.#options;
+    const numbers = folderNumbers(disk, directory);
+    const number = (numbers.at(-1) ?? 0) + 1;
+    for (const old of numbers.slice(0, Math.max(0, numbers.length - KEPT_FOLDERS + 1))) {
+      const folder = join(directory, `damaged-${old}`);
+      onWarning(`removing ${folder}: only the newest ${KEPT_FOLDERS} folders of damaged files are kept`);
+      for (const name of disk.list(folder)) disk.unlink(join(folder, name));
+      disk.rmdir(folder);
+    }
+    this.#folder = join(directory, `damaged-${number}`);
+    disk.mkdir(this.#folder);
+    onWarning(`keeping damaged files in ${this.#folder}`);
+    return this.#folder;
+  }
+}
+
+/** Runs `work`. Returns undefined if it finds corruption. */
+function unlessCorrupt<T>(work: () => T): T | undefined {
+  try {
+    return work();
+  } catch (error) {
+    if (error instanceof LogError && error.code === 'corrupt') return undefined;
+    throw error;
+  }
+}
+
+export class Salvage {
+  readonly #options: SalvageOptions;
+  readonly #evidence: Evidence;
+
+  constructor(options: SalvageOptions) {
+    this.#options = options;
+    this.#evidence = new Evidence(options);
+  }
+
+  /** Makes the folder valid. The caller has already marked it. Rejects with DiskError. */
+  async run(): Promise<void> {
+    const snapshots = readSnapshots(this.#options);
+    for (const { path } of snapshots.bad) this.#evidence.move(nameOf(path));
+    const table = new EntryTable();
+    const term = await this.#salvageLog(snapshots, table);
+    const founding = unlessCorrupt(() => readFounding(this.#options));
+    if (!founding) this.#evidence.move(FOUNDING_FILE);
+    this.#salvageVotes(term, founding !== undefined);
+  }
+
+  /** Makes the log valid, and returns the highest term in log and snapshot. */
+  async #salvageLog({ newest }: FoundSnapshots, table: EntryTable): Promise<number> {
+    const generation = newest?.generation ?? FIRST_GENERATION;
+    const stop = this.#firstBad(generation, newest, table);
+    if (stop === 'nothing') {
+      await this.#replaceLog(newest);
+      return newest?.info.term ?? 0;
+    }
+    for (const { name, generation: of, segment } of this.#segments()) {
+      const behind =
+        stop && of === generation && (segment > stop.segment || (segment === stop.segment && stop.offset === 0));
+      if (of > generation || behind) this.#evidence.move(name);
+    }
+    if (stop && stop.offset > 0) await this.#cut(generation, stop);
+    return table.term(table.last);
+  }
+
+  /**
+   * Finds the first invalid place in the log. Returns undefined if there is none, and `nothing` if no part of the log
+   * is of use. Fills the table with the valid entries.
+   */
+  #firstBad(generation: number, newest: StoredSnapshot | undefined, table: EntryTable): Stop | 'nothing' | undefined {
+    const snapshot = newest && { index: newest.info.index, term: newest.info.term, begins: newest.begins };
+    let stop: Stop | undefined;
+    for (;;) {
+      table.reset(0, 0);
+      // The stop excludes higher generations, which are of no use without their snapshot.
+      const scan = new Scan({
+        ...this.#options,
+        generation,
+        snapshot,
+        table,
+        stop: stop ?? { segment: Number.MAX_SAFE_INTEGER, offset: 0 },
+      });
+      const result = unlessCorrupt(() => scan.run());
+      if (result) return result.end ? stop : 'nothing';
+      const at = scan.at;
+      const earlier =
+        at && (!stop || at.segment < stop.segment || (at.segment === stop.segment && at.offset < stop.offset));
+      if (!earlier) return 'nothing';
+      stop = at;
+    }
+  }
+
+  /** Keeps a copy of the segment, then fills everything from `stop` on with the pattern. */
+  async #cut(generation: number, { segment, offset }: Stop): Promise<void> {
+    const { disk, directory, identity } = this.#options;
+    const name = segmentName(generation, segment);
+    this.#evidence.copy(name);
+    const file = disk.open(join(directory, name));
+    const size = file.size();
+    file.close();
+    await refill(disk, join(directory, name), { identity, generation, segment }, offset, size);
+  }
+
+  /**
+   * Moves the whole log to the damaged files and creates an empty one. With a snapshot, the empty log is a new
+   * generation.
+   */
+  async #replaceLog(newest: StoredSnapshot | undefined): Promise<void> {
+    const { identity, segmentBytes } = this.#options;
+    const all = this.#segments();
+    for (const { name } of all) this.#evidence.move(name);
+    const highest = Math.max(0, newest?.generation ?? 0, ...all.map((each) => each.generation));
+    const generation = newest ? highest + 1 : FIRST_GENERATION;
+    const size = Math.min(segmentBytes, FIRST_SEGMENT_BYTES);
+    const place = { identity, generation, segment: 1 };
+    await makeSegment({ ...this.#options, place, size, background: false });
+    if (newest) this.#beginGeneration(newest, generation);
+  }
+
+  /** Writes the snapshot again under a new generation, which begins after it. */
+  #beginGeneration({ path, info }: StoredSnapshot, generation: number): void {
+    const { disk, directory, identity, crc32c } = this.#options;
+    const name = snapshotName(generation, info.index);
+    const from = disk.open(path);
+    const to = disk.open(join(directory, `${name}.tmp`), { create: true });
+    const header = encodeSnapshotHeader({ info, generation, begins: true }, identity, crc32c);
+    to.writeSync(header, 0);
+    const bytes = new Uint8Array(COPY_BYTES);
+    for (let at = header.length, read = 1; read > 0; at += read) {
+      read = from.readSync(bytes, at);
+      to.writeSync(bytes.subarray(0, read), at);
+    }
+    to.syncSync();
+    to.close();
+    from.close();
+    disk.rename(join(directory, `${name}.tmp`), join(directory, name));
+    disk.syncDir(directory);
+    for (const other of disk.list(directory))
+      if (parseSnapshotName(other) && other !== name) disk.unlink(join(directory, other));
+  }
+
+  /** Writes valid copies of term and vote, which also say whether there is a founding record. */
+  #salvageVotes(term: number, founded: boolean): void {
+    const { disk, directory, identity, crc32c, onWarning } = this.#options;
+    const found = unlessCorrupt(() => readVotes(this.#options));
+    if (found && found.newest.founded === founded) return;
+    let copy: VoteCopy;
+    if (found) copy = { ...found.newest, generation: found.newest.generation + 1, founded };
+    else {
+      const starts = LOST_STARTS + this.#evidence.number * STARTS_PER_LOSS;
+      copy = { generation: 1, term, vote: 0, starts, founded, nonce: 0 };
+      onWarning(`term and vote are lost; continuing in term ${term}`);
+    }
+    const bytes = encodeVote(copy, identity, crc32c);
+    for (const name of VOTE_FILES) {
+      if (!found) this.#evidence.move(name);
+      writeWhole(disk, directory, name, bytes);
+    }
+  }
+
+  #segments(): { name: string; generation: number; segment: number }[] {
+    const { disk, directory } = this.#options;
+    return disk.list(directory).flatMap((name) => {
+      const parsed = parseSegmentName(name);
+      return parsed ? [{ name, ...parsed }] : [];
+    });
+  }
+}
+
+function nameOf(path: string): string {
+  return path.slice(path.lastIndexOf('/') + 1);
+}

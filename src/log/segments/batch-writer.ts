@@ -1,0 +1,169 @@
+/**
+ * Writes batches, one at a time. The writer assigns each batch a place in a segment, stages it in one contiguous
+ * buffer, and writes that buffer through an O_DSYNC descriptor. It reuses the buffer only after the write has
+ * completed.
+ *
+ * A copy-on-write file system (btrfs, ZFS) may run out of space even when the log writes into a segment that was filled
+ * before. It is then unknown how much of the batch reached the disk. So the writer writes the same bytes to the same
+ * place again, as often as necessary, and writes nothing else until all of them are durable. This leaves no gap, and
+ * recovery cannot mistake another batch for this one.
+ */
+import type { DiskError } from '../../env/env.js';
+import type { Entry } from '../../raft/types.js';
+import type { Crc32c } from '../types.js';
+import { BATCH_HEADER_BYTES, batchBytes, writeBatchHeader } from './batch.js';
+import { SEGMENT_HEADER_BYTES } from './segment.js';
+import type { OpenSegment, SegmentSupply } from './segment-supply.js';
+
+/** Larger staging buffers are released after the write. Bytes. */
+const KEEP_STAGING = 8 * 1024 * 1024;
+const FIRST_STAGING = 64 * 1024;
+
+interface WriterOptions {
+  readonly supply: SegmentSupply;
+  readonly current: OpenSegment;
+  /** Where the next batch begins in the current segment. */
+  readonly offset: number;
+  /** Number of the next batch. */
+  readonly number: number;
+  readonly crc32c: Crc32c;
+  /** Measures how long writes take. */
+  readonly times: { begin(): void; end(): void };
+  /** Receives the place of each record in the current batch, before the write begins. */
+  readonly placed: (entry: Entry, segment: number, offset: number) => void;
+  /**
+   * Receives the error when the disk had no room for the current batch; the owner must then call `retry`. Receives
+   * undefined when a later attempt succeeds.
+   */
+  readonly onDiskFull: (full: DiskError | undefined) => void;
+}
+
+export class BatchWriter {
+  readonly #options: WriterOptions;
+  #current: OpenSegment;
+  #offset: number;
+  #number: number;
+  #staging = new Uint8Array(FIRST_STAGING);
+  /** The callback of the current write; undefined when there is none. */
+  #done: ((error?: DiskError) => void) | undefined;
+  readonly #finish = (error?: DiskError): void => {
+    const done = this.#done!;
+    this.#done = undefined;
+    if (this.#staging.length > KEEP_STAGING) this.#staging = new Uint8Array(FIRST_STAGING);
+    done(error);
+  };
+  readonly #wrote = (error?: DiskError): void => {
+    this.#options.times.end();
+    this.#writing = false;
+    const full = error?.code === 'full' ? error : undefined;
+    const changed = this.#diskWasFull || full !== undefined;
+    this.#diskWasFull = full !== undefined;
+    if (changed) this.#options.onDiskFull(full);
+    if (!full) this.#finish(error);
+  };
+  #waitingForSegment = false;
+  /** The current batch as it is written, and its offset in the current segment. */
+  #bytes: Uint8Array = this.#staging;
+  #at = 0;
+  #writing = false;
+  #diskWasFull = false;
+
+  constructor(options: WriterOptions) {
+    this.#options = options;
+    this.#current = options.current;
+    this.#offset = options.offset;
+    this.#number = options.number;
+  }
+
+  get segment(): number {
+    return this.#current.place.segment;
+  }
+
+  /** Unused bytes at the end of the current segment. */
+  get left(): number {
+    return this.#current.size - this.#offset;
+  }
+
+  get segmentBytes(): number {
+    return this.#current.size;
+  }
+
+  /**
+   * Whether the current batch waits for disk space, either in its segment or for a new one, and no write is in
+   * progress.
+   */
+  get stalled(): boolean {
+    if (this.#waitingForSegment) return this.#options.supply.stalled || this.#options.supply.closed;
+    return this.#diskWasFull && !this.#writing;
+  }
+
+  /** Repeats the write that the disk had no room for. */
+  retry(): void {
+    if (this.#diskWasFull && !this.#writing) this.#submit();
+  }
+
+  /** Writes `entries` (at least one) as one batch. `done` means that the batch is durable. Only one call at a time. */
+  write(entries: readonly Entry[], done: (error?: DiskError) => void): void {
+    if (this.#done) throw new Error('log: two writes in flight');
+    this.#done = done;
+    let length = 0;
+    for (let i = 0; i < entries.length; i++) length += entries[i]!.bytes.length;
+    if (this.#offset + batchBytes(length) <= this.#current.size) this.#writeHere(entries, length);
+    else this.#writeToNext(entries, length);
+  }
+
+  #writeToNext(entries: readonly Entry[], length: number): void {
+    this.#waitingForSegment = true;
+    this.#options.supply.take(length, (error, segment) => {
+      this.#waitingForSegment = false;
+      if (segment) {
+        this.#moveTo(segment);
+        this.#writeHere(entries, length);
+        this.#options.supply.prepare();
+      } else this.#finish(error);
+    });
+  }
+
+  close(): void {
+    this.#current.file.close();
+  }
+
+  #moveTo(segment: OpenSegment): void {
+    this.#current.file.close();
+    this.#current = segment;
+    this.#offset = SEGMENT_HEADER_BYTES;
+  }
+
+  #writeHere(entries: readonly Entry[], length: number): void {
+    const { place } = this.#current;
+    const offset = this.#offset;
+    const bytes = this.#stage(entries, length, place.segment, offset);
+    if (offset + bytes.length > this.#current.size) throw new Error('log: a batch does not fit in its segment');
+    const fields = { number: this.#number, length, count: entries.length, firstIndex: entries[0]!.index };
+    writeBatchHeader(bytes, fields, place, offset, this.#options.crc32c);
+    this.#number++;
+    this.#offset += bytes.length;
+    this.#bytes = bytes;
+    this.#at = offset;
+    this.#submit();
+  }
+
+  #submit(): void {
+    this.#writing = true;
+    this.#options.times.begin();
+    this.#current.file.write(this.#bytes, this.#at, this.#wrote);
+  }
+
+  #stage(entries: readonly Entry[], length: number, segment: number, offset: number): Uint8Array {
+    const total = batchBytes(length);
+    if (this.#staging.length < total) this.#staging = new Uint8Array(Math.max(total, this.#staging.length * 2));
+    let at = BATCH_HEADER_BYTES;
+    for (let i = 0; i < entries.length; i++) {
+      const entry = entries[i]!;
+      this.#staging.set(entry.bytes, at);
+      this.#options.placed(entry, segment, offset + at);
+      at += entry.bytes.length;
+    }
+    return this.#staging.subarray(0, total);
+  }
+}

@@ -1,0 +1,44 @@
+/** Keeps the newest entries in memory: a run without gaps that ends with the last entry of the log. */
+import type { Entry } from '../../raft/types.js';
+
+export class EntryCache {
+  readonly #entries = new Map<number, Entry>();
+  /** Index of the oldest entry in the cache; one past the last entry of the log if the cache is empty. */
+  first: number;
+  #bytes = 0;
+
+  /** Creates an empty cache for a log whose last entry is `last`. */
+  constructor(last: number) {
+    this.first = last + 1;
+  }
+
+  get(index: number): Entry | undefined {
+    return this.#entries.get(index);
+  }
+
+  /** Adds an entry and removes all entries from its index on. */
+  put(entry: Entry): void {
+    const { index, bytes } = entry;
+    let later = Math.max(index, this.first);
+    while (this.#remove(later)) later++;
+    this.first = Math.min(this.first, index);
+    this.#entries.set(index, entry);
+    this.#bytes += bytes.length;
+  }
+
+  /** Removes the entries up to and including `index`. */
+  forget(index: number): void {
+    while (this.first <= index && this.#remove(this.first)) this.first++;
+  }
+
+  /** Removes the oldest entries until at most `bytes` are left, but keeps all entries from index `pinned` on. */
+  evict(bytes: number, pinned: number): void {
+    while (this.#bytes > bytes && this.first < pinned && this.#remove(this.first)) this.first++;
+  }
+
+  /** Returns false if the cache does not have the entry. */
+  #remove(index: number): boolean {
+    this.#bytes -= this.#entries.get(index)?.bytes.length ?? 0;
+    return this.#entries.delete(index);
+  }
+}

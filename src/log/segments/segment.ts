@@ -1,0 +1,225 @@
+/**
+ * A segment: one file of the write-ahead log. It has a fixed size, is created in advance, and is filled with the
+ * pattern.
+ *
+ * ```
+ *  0  u32   magic 0x31534c44 ("DLS1")
+ *  4  u32   CRC32C of bytes 8 … 511
+ *  8  u32   format: 1
+ * 12  u32   generation
+ * 16  u32   number of the segment
+ * 20  u32   reserved: 0
+ * 24  u64   size of the file, bytes
+ * 32  16 B  folder identity
+ * 48  zeros
+ * 512 batches
+ * ```
+ *
+ * A new segment gets a temporary name until it is durable; then it is renamed and the folder synced. So a file with the
+ * name of a segment is complete. The header contains the file size, which reveals a truncated file.
+ */
+import { diskFailure } from '../../env/disk-errors.js';
+import type { Disk, DiskError, DiskFile } from '../../env/env.js';
+import { equalBytes, getU32, getU64, putU32, putU64 } from '../bytes.js';
+import { type Folder, join, TEMPORARY } from '../files.js';
+import type { Crc32c } from '../types.js';
+import { fillPattern, type Place, SECTOR } from './sector.js';
+
+export const SEGMENT_HEADER_BYTES = SECTOR;
+export const SEGMENT_MAGIC = 0x31534c44;
+const SEGMENT_FORMAT = 1;
+/** The generation of a log that no installed snapshot has replaced yet. */
+export const FIRST_GENERATION = 1;
+
+/** Offsets of the drawing above. */
+export const SegmentOffset = {
+  magic: 0,
+  crc: 4,
+  format: 8,
+  generation: 12,
+  segment: 16,
+  reserved: 20,
+  size: 24,
+  identity: 32,
+  zeros: 48,
+} as const;
+
+/**
+ * The largest first segment of a generation in bytes. The log waits for it, so it must be created fast; all others are
+ * created in the background.
+ */
+export const FIRST_SEGMENT_BYTES = 4 * 1024 * 1024;
+/** Bytes that one write fills: few enough not to delay a batch for long. */
+const CHUNK = 256 * 1024;
+/** The same while a batch waits for the segment: on a slow disk each write takes long, however small it is. */
+const URGENT_CHUNK = 4 * 1024 * 1024;
+const NAME = /^wal-(\d{10})-(\d{10})\.seg$/;
+
+export function segmentName(generation: number, segment: number): string {
+  return `wal-${String(generation).padStart(10, '0')}-${String(segment).padStart(10, '0')}.seg`;
+}
+
+/** Reads generation and number from the name of a segment. Returns undefined for every other name. */
+export function parseSegmentName(name: string): { generation: number; segment: number } | undefined {
+  const match = NAME.exec(name);
+  return match ? { generation: Number(match[1]), segment: Number(match[2]) } : undefined;
+}
+
+export function encodeSegmentHeader(place: Place, size: number, crc32c: Crc32c): Uint8Array {
+  const bytes = new Uint8Array(SEGMENT_HEADER_BYTES);
+  putU32(bytes, SegmentOffset.magic, SEGMENT_MAGIC);
+  putU32(bytes, SegmentOffset.format, SEGMENT_FORMAT);
+  putU32(bytes, SegmentOffset.generation, place.generation);
+  putU32(bytes, SegmentOffset.segment, place.segment);
+  putU64(bytes, SegmentOffset.size, 'log: size of the segment', size);
+  bytes.set(place.identity, SegmentOffset.identity);
+  putU32(bytes, SegmentOffset.crc, crc32c(bytes.subarray(8)));
+  return bytes;
+}
+
+/**
+ * Checks the header of a segment, of which `file` is the whole content. Returns what is wrong with it, or undefined if
+ * it is the header of `place`.
+ */
+export function segmentFault(file: Uint8Array, place: Place, crc32c: Crc32c): string | undefined {
+  if (file.length < SEGMENT_HEADER_BYTES) return 'the segment is cut short';
+  if (getU32(file, SegmentOffset.magic) !== SEGMENT_MAGIC) return 'the segment does not begin with DLS1';
+  const crc = crc32c(file.subarray(8, SEGMENT_HEADER_BYTES)) >>> 0;
+  if (crc !== getU32(file, SegmentOffset.crc)) return 'wrong CRC of the segment header';
+  if (getU32(file, SegmentOffset.format) !== SEGMENT_FORMAT) return 'unknown format of the segment';
+  const identity = file.subarray(SegmentOffset.identity, SegmentOffset.identity + place.identity.length);
+  if (!equalBytes(identity, place.identity)) return 'the segment belongs to another folder';
+  const generation = getU32(file, SegmentOffset.generation);
+  const segment = getU32(file, SegmentOffset.segment);
+  if (generation !== place.generation || segment !== place.segment) {
+    return `the segment is number ${segment} of generation ${generation}, but its name says otherwise`;
+  }
+  const size = getU64(file, SegmentOffset.size);
+  if (size !== file.length) return `the segment has ${file.length} bytes, but its header says ${size}`;
+  return undefined;
+}
+
+interface Filling {
+  readonly place: Place;
+  readonly from: number;
+  readonly to: number;
+  /** Called after each chunk, which ends at `end`. True stops the filling. */
+  readonly stopped: (end: number) => boolean;
+  /** Whether a batch waits for the file. */
+  readonly isUrgent: () => boolean;
+}
+
+/** Fills part of a file (at least one sector) with its pattern, chunk by chunk. Chunks are aligned to their size. */
+function fillFile(file: DiskFile, filling: Filling, done: (error?: DiskError) => void): void {
+  const { place, to } = filling;
+  let chunk = new Uint8Array(0);
+  const next = (at: number): void => {
+    const size = filling.isUrgent() ? URGENT_CHUNK : CHUNK;
+    const length = Math.min(size - (at % size), to - at);
+    if (chunk.length < length) chunk = new Uint8Array(length);
+    const part = chunk.subarray(0, length);
+    fillPattern(place, at, part);
+    file.write(part, at, (error) => {
+      const end = at + part.length;
+      if (error || filling.stopped(end) || end >= to) done(error);
+      else next(end);
+    });
+  };
+  next(filling.from);
+}
+
+/**
+ * Durably overwrites the file between `from` and `to` with the pattern, so that no old data can come back. Rejects with
+ * DiskError.
+ */
+export async function refill(disk: Disk, path: string, place: Place, from: number, to: number): Promise<void> {
+  if (from >= to) return;
+  const file = disk.open(path);
+  try {
+    await new Promise<void>((resolve, reject) => {
+      fillFile(file, { place, from, to, stopped: () => false, isUrgent: () => false }, (error) =>
+        error ? reject(error) : resolve(),
+      );
+    });
+    file.syncSync();
+  } finally {
+    file.close();
+  }
+}
+
+/** Describes a segment to create. */
+interface SegmentSpec extends Folder {
+  readonly place: Place;
+  readonly size: number;
+  /** True: many small durable writes, which never block the event loop for long. False: one sync at the end. */
+  readonly background: boolean;
+}
+
+/** Creates a segment. It replaces an existing one of the same name that was never written to. */
+export class SegmentCreation {
+  readonly #spec: SegmentSpec;
+  readonly #path: string;
+  #ended: (error?: DiskError) => void;
+  #stopped = false;
+  #isUrgent = false;
+  /** Bytes that are not written yet. */
+  left: number;
+
+  /** Begins. Calls `done` once, later. Throws DiskError if the file cannot be created. */
+  constructor(spec: SegmentSpec, done: (error?: DiskError) => void) {
+    this.#spec = spec;
+    this.left = spec.size;
+    this.#path = join(spec.directory, segmentName(spec.place.generation, spec.place.segment));
+    this.#ended = done;
+    this.#begin();
+  }
+
+  /** A batch waits for the segment. */
+  hurry(): void {
+    this.#isUrgent = true;
+  }
+
+  /** Stops. Calls `ended` instead of `done`, after the current write has ended and the unfinished file is removed. */
+  stop(ended: () => void): void {
+    this.#stopped = true;
+    this.#ended = ended;
+  }
+
+  #begin(): void {
+    const { disk, place, size, crc32c, background } = this.#spec;
+    const temporary = this.#path + TEMPORARY;
+    if (disk.exists(temporary)) disk.unlink(temporary);
+    const file = disk.open(temporary, { create: true, exclusive: true, dsync: background });
+    file.write(encodeSegmentHeader(place, size, crc32c), 0, (failed) => {
+      const stopped = (end: number): boolean => {
+        this.left = size - end;
+        return this.#stopped;
+      };
+      const filling = { place, from: SEGMENT_HEADER_BYTES, to: size, stopped, isUrgent: () => this.#isUrgent };
+      if (failed || this.#stopped) this.#end(file, failed);
+      else fillFile(file, filling, (error) => this.#end(file, error));
+    });
+  }
+
+  #end(file: DiskFile, failed: DiskError | undefined): void {
+    const failedNow = diskFailure(() => {
+      if (!failed && !this.#stopped && !this.#spec.background) file.syncSync();
+      file.close();
+      if (failed || this.#stopped) this.#spec.disk.unlink(this.#path + TEMPORARY);
+      else this.#publish();
+    });
+    this.#ended(failed ?? failedNow);
+  }
+
+  #publish(): void {
+    this.#spec.disk.rename(this.#path + TEMPORARY, this.#path);
+    this.#spec.disk.syncDir(this.#spec.directory);
+  }
+}
+
+/** Creates a segment and waits until it is durable. Rejects with DiskError. */
+export function makeSegment(spec: SegmentSpec): Promise<void> {
+  return new Promise((resolve, reject) => {
+    new SegmentCreation(spec, (error) => (error ? reject(error) : resolve()));
+  });
+}

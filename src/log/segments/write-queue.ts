@@ -1,0 +1,190 @@
+/**
+ * Which entries of the log are durable, and which are written next. One write is in flight at a time. All that is
+ * appended meanwhile goes into the next one, so a slow disk gets fewer and larger writes.
+ *
+ *     base … durable │ in flight │ unwritten … last
+ *
+ * An entry may be replaced while it is in flight. The new one is unwritten, and everything from there on is written
+ * again.
+ */
+import type { DiskError } from '../../env/env.js';
+import type { Entry } from '../../raft/types.js';
+import type { BatchWriter } from './batch-writer.js';
+import type { EntryCache } from './entry-cache.js';
+import type { EntryTable } from './entry-table.js';
+import { SECTOR } from './sector.js';
+import { SEGMENT_HEADER_BYTES } from './segment.js';
+import type { SegmentSupply } from './segment-supply.js';
+
+export interface WriteQueueHost {
+  readonly table: EntryTable;
+  /** Most bytes of entries in one write, and in the cache. */
+  readonly options: { readonly batchBytes: number; readonly cacheBytes: number };
+  /** Size of the next segment. */
+  segmentBytes(): number;
+  /** The log has failed, and writes nothing more. */
+  hasFailed(): boolean;
+  /** A write has ended. The next one begins after this call. */
+  written(error: DiskError | undefined): void;
+  /** The disk holds everything up to this entry. */
+  persisted(index: number, term: number): void;
+}
+
+/** What writes one generation of the log. */
+export interface WriteFiles {
+  readonly cache: EntryCache;
+  readonly supply: SegmentSupply;
+  readonly writer: BatchWriter;
+}
+
+export class WriteQueue {
+  readonly #host: WriteQueueHost;
+  #files: WriteFiles;
+  /** First entry that is not part of any write yet; the one after the last if there is none. */
+  #unwritten: number;
+  /** First index and last entry of the write in flight. `#inFlight` is undefined if there is none. */
+  #inFlightFirst = 0;
+  #inFlight: Entry | undefined;
+  #inFlightBytes = 0;
+  /** Bytes of the entries that are not durable. Those that were replaced count until all are durable. */
+  pendingBytes = 0;
+  /** `flush` was called for entries that the write in flight does not contain. */
+  #flushRequested = false;
+  /** No write of this generation has ended yet. */
+  #isFirst = true;
+  /** Callers that wait until all entries up to `index` are durable. */
+  #waiters: { readonly index: number; readonly resolve: () => void }[] = [];
+  /** Called when the last write in flight has ended. */
+  #onIdle: (() => void) | undefined;
+
+  constructor(host: WriteQueueHost, files: WriteFiles) {
+    this.#host = host;
+    this.#files = files;
+    this.#unwritten = host.table.last + 1;
+  }
+
+  /** The entry at `index` is a new one. */
+  add(index: number): void {
+    this.#unwritten = Math.min(this.#unwritten, index);
+    this.pendingBytes += this.#host.table.length(index);
+  }
+
+  /** Whether the entry at `index` is not part of any write. */
+  isUnwritten(index: number): boolean {
+    return index >= this.#unwritten;
+  }
+
+  /** Writes all entries, now or after the write in flight. */
+  flush(): void {
+    if (this.#unwritten > this.#host.table.last) return;
+    this.#flushRequested = true;
+    if (!this.#inFlight) this.#start();
+  }
+
+  /** Starts the next write if one was requested. The caller makes sure that no write is in flight. */
+  #start(): void {
+    if (!this.#flushRequested || this.#host.hasFailed()) return;
+    const batch = this.#nextBatch();
+    const last = batch[batch.length - 1]!;
+    this.#inFlightFirst = batch[0]!.index;
+    this.#inFlight = last;
+    this.#inFlightBytes = 0;
+    for (let i = 0; i < batch.length; i++) this.#inFlightBytes += batch[i]!.bytes.length;
+    this.#unwritten = last.index + 1;
+    this.#flushRequested = this.#unwritten <= this.#host.table.last;
+    const { writer, supply } = this.#files;
+    writer.write(batch, this.#ended);
+    // Prepares the spare segment at the first write rather than in `openLog`: only then has the host set `onFailed`.
+    if (this.#isFirst && !this.#host.hasFailed()) supply.prepare();
+  }
+
+  /** The entries of the next write. All of them are in the cache, which never evicts an entry before it is durable. */
+  #nextBatch(): Entry[] {
+    const { table, options } = this.#host;
+    const { cache } = this.#files;
+    const first = cache.get(this.#unwritten)!;
+    const batch = [first];
+    let bytes = first.bytes.length;
+    // On a small disk, segments are small; a batch should fit in one.
+    const most = Math.min(options.batchBytes, this.#host.segmentBytes() - SEGMENT_HEADER_BYTES - 2 * SECTOR);
+    for (let index = this.#unwritten + 1; index <= table.last; index++) {
+      bytes += table.length(index);
+      if (bytes > most) break;
+      batch.push(cache.get(index)!);
+    }
+    return batch;
+  }
+
+  readonly #ended = (error: DiskError | undefined): void => {
+    const last = this.#inFlight!;
+    this.#inFlight = undefined;
+    this.pendingBytes = this.#unwritten > this.#host.table.last ? 0 : this.pendingBytes - this.#inFlightBytes;
+    this.#host.written(error);
+    this.#start();
+    if (!this.#host.hasFailed()) {
+      this.#isFirst = false;
+      this.#files.cache.evict(this.#host.options.cacheBytes, this.#pinned);
+      this.#host.persisted(last.index, last.term);
+      this.#wake(this.lastDurable);
+    }
+    if (!this.#inFlight) this.#onIdle?.();
+  };
+
+  /** First entry that must stay in memory. All entries before it are durable. */
+  get #pinned(): number {
+    return this.#inFlight ? Math.min(this.#inFlightFirst, this.#unwritten) : this.#unwritten;
+  }
+
+  get lastDurable(): number {
+    return this.#pinned - 1;
+  }
+
+  /**
+   * Resolves when all entries up to `index` are durable, or after `release`. The caller then checks whether the log
+   * still holds its entry.
+   */
+  durable(index: number): Promise<void> {
+    return new Promise((resolve) => {
+      this.#waiters.push({ index, resolve });
+      this.#wake(this.lastDurable);
+    });
+  }
+
+  /** The log has failed, was replaced or closed: nothing more becomes durable. */
+  release(): void {
+    this.#wake(Number.POSITIVE_INFINITY);
+  }
+
+  #wake(durable: number): void {
+    if (this.#waiters.length === 0) return;
+    const ready = this.#waiters.filter(({ index }) => index <= durable);
+    this.#waiters = this.#waiters.filter(({ index }) => index > durable);
+    for (const { resolve } of ready) resolve();
+  }
+
+  /** The write in flight waits for disk space. */
+  stalled(): void {
+    this.#onIdle?.();
+  }
+
+  /** Begins no more writes in this generation. */
+  cancel(): void {
+    this.#flushRequested = false;
+  }
+
+  /** Resolves when no write is in flight. Abandons a write that waits for disk space. */
+  async idle(): Promise<void> {
+    while (this.#inFlight && !this.#files.writer.stalled)
+      await new Promise<void>((resolve) => (this.#onIdle = resolve));
+    this.#inFlight = undefined;
+  }
+
+  /** A new generation begins, with the entry `first`. */
+  restart(files: WriteFiles, first: number): void {
+    this.#files = files;
+    this.#unwritten = first;
+    this.pendingBytes = 0;
+    this.#isFirst = true;
+    this.release();
+  }
+}

@@ -1,0 +1,513 @@
+/**
+ * The file format of a snapshot: a header, the content in blocks, and a trailer. Each of them fills whole sectors.
+ *
+ * The header:
+ *
+ * ```
+ *  0  u32   magic 0x314e4c44 ("DLN1")
+ *  4  u32   CRC32C of everything from 8 to the first block
+ *  8  u32   format: 1
+ * 12  u32   generation of the log that continues the snapshot
+ * 16  u64   index of the last entry in the snapshot
+ * 24  u64   its term
+ * 32  u64   its log time, ms
+ * 40  u64   state hash
+ * 48  u32   flags: 1 the generation begins after this snapshot
+ * 52  u32   length of the host's bytes
+ * 56  16 B  folder identity
+ * 72  the host's bytes, then zeros up to a whole sector
+ * ```
+ *
+ * A block has 262,144 bytes. Only the last one is shorter, and ends with zeros up to a whole sector:
+ *
+ * ```
+ *  0  u32  magic 0x314b4c44 ("DLK1")
+ *  4  u32  CRC32C of everything from 8 to the next block, seeded with the snapshot
+ *  8  u32  number of the block, from 0
+ * 12  u32  length of its content
+ * 16  content
+ * ```
+ *
+ * The trailer is one sector and ends the file:
+ *
+ * ```
+ *  0  u32  magic 0x31544c44 ("DLT1")
+ *  4  u32  CRC32C of bytes 8 … 511, seeded with the snapshot
+ *  8  u64  length of the content
+ * 16  u64  number of records, as the host counts them
+ * 24  u64  state hash
+ * 32  u32  number of blocks
+ * 36  zeros
+ * 512 end
+ * ```
+ *
+ * "Seeded with the snapshot" means: with the CRC32C of folder identity, u64 index, u64 term, u64 state hash and the u32
+ * CRC32C of the host's bytes. So a block of another snapshot is never valid here, not even if both snapshots hold the
+ * same state, whose records may be in another order. Every byte of the file is covered by a CRC.
+ */
+import { DiskError, type DiskFile } from '../../env/env.js';
+import { equalBytes, getHash, getU32, getU64, putHash, putU32, putU64 } from '../bytes.js';
+import { asLogError, corrupt, type Folder, write } from '../files.js';
+import { padToSector, SECTOR } from '../segments/sector.js';
+import {
+  type Crc32c,
+  LogError,
+  type NewSnapshot,
+  type SnapshotInfo,
+  type SnapshotReader,
+  type SnapshotTrailer,
+} from '../types.js';
+
+export const SNAPSHOT_MAGIC = 0x314e4c44;
+export const BLOCK_MAGIC = 0x314b4c44;
+export const TRAILER_MAGIC = 0x31544c44;
+const SNAPSHOT_FORMAT = 1;
+/** Size of a block on disk in bytes. One write makes a block durable, and one read verifies it. */
+export const BLOCK_BYTES = 256 * 1024;
+export const BLOCK_HEADER_BYTES = 16;
+/** Bytes of content in every block except the last. */
+export const BLOCK_CONTENT = BLOCK_BYTES - BLOCK_HEADER_BYTES;
+export const TRAILER_BYTES = SECTOR;
+const FLAG_BEGINS = 1;
+const MAX_META_BYTES = 16 * 1024 * 1024;
+
+/** Offsets of the drawings above. */
+export const SnapshotOffset = {
+  magic: 0,
+  crc: 4,
+  format: 8,
+  generation: 12,
+  index: 16,
+  term: 24,
+  logTime: 32,
+  stateHash: 40,
+  flags: 48,
+  metaLength: 52,
+  identity: 56,
+  meta: 72,
+} as const;
+export const BlockOffset = { magic: 0, crc: 4, number: 8, length: 12, content: 16 } as const;
+export const TrailerOffset = {
+  magic: 0,
+  crc: 4,
+  size: 8,
+  count: 16,
+  stateHash: 24,
+  blocks: 32,
+  zeros: 36,
+} as const;
+
+/** Identifies a snapshot within a cluster before its size is known. No two snapshots have the same `meta`. */
+type SnapshotKey = Pick<SnapshotInfo, 'index' | 'term' | 'stateHash' | 'meta'>;
+
+/** The content of the header. */
+interface SnapshotHeader {
+  readonly info: Omit<SnapshotInfo, 'size' | 'count'>;
+  readonly generation: number;
+  /** The generation begins after this snapshot: it holds no earlier entry. */
+  readonly begins: boolean;
+}
+
+interface Trailer extends SnapshotTrailer {
+  /** Bytes of content. */
+  readonly size: number;
+}
+
+/** Size of the header in bytes, which is the offset of the first block. */
+export function headerBytes(meta: Uint8Array): number {
+  if (meta.length > MAX_META_BYTES)
+    throw new Error(`log: the host may add ${MAX_META_BYTES} bytes to a snapshot, not ${meta.length}`);
+  return padToSector(SnapshotOffset.meta + meta.length);
+}
+
+/** Computes the seed for the CRCs of blocks and trailer. */
+export function snapshotSeed(identity: Uint8Array, key: SnapshotKey, crc32c: Crc32c): number {
+  const bytes = new Uint8Array(44);
+  bytes.set(identity);
+  putU64(bytes, 16, 'log: index of the snapshot', key.index);
+  putU64(bytes, 24, 'log: term of the snapshot', key.term);
+  putHash(bytes, 32, key.stateHash);
+  putU32(bytes, 40, crc32c(key.meta));
+  return crc32c(bytes) >>> 0;
+}
+
+export function encodeSnapshotHeader(header: SnapshotHeader, identity: Uint8Array, crc32c: Crc32c): Uint8Array {
+  const { info, generation, begins } = header;
+  const bytes = new Uint8Array(headerBytes(info.meta));
+  putU32(bytes, SnapshotOffset.magic, SNAPSHOT_MAGIC);
+  putU32(bytes, SnapshotOffset.format, SNAPSHOT_FORMAT);
+  putU32(bytes, SnapshotOffset.generation, generation);
+  putU64(bytes, SnapshotOffset.index, 'log: index of the snapshot', info.index);
+  putU64(bytes, SnapshotOffset.term, 'log: term of the snapshot', info.term);
+  putU64(bytes, SnapshotOffset.logTime, 'log: log time of the snapshot', info.logTime);
+  putHash(bytes, SnapshotOffset.stateHash, info.stateHash);
+  putU32(bytes, SnapshotOffset.flags, begins ? FLAG_BEGINS : 0);
+  putU32(bytes, SnapshotOffset.metaLength, info.meta.length);
+  bytes.set(identity, SnapshotOffset.identity);
+  bytes.set(info.meta, SnapshotOffset.meta);
+  putU32(bytes, SnapshotOffset.crc, crc32c(bytes.subarray(SnapshotOffset.format)));
+  return bytes;
+}
+
+/** Reads the size of the header from its first sector. Returns undefined if that is not the start of a snapshot. */
+function headerLength(first: Uint8Array): number | undefined {
+  if (first.length < SECTOR) return undefined;
+  const length = getU32(first, SnapshotOffset.metaLength);
+  if (getU32(first, SnapshotOffset.magic) !== SNAPSHOT_MAGIC || length > MAX_META_BYTES) return undefined;
+  return padToSector(SnapshotOffset.meta + length);
+}
+
+/** Decodes the whole header. Returns a string that says what is wrong if it is not a valid header of this folder. */
+export function decodeSnapshotHeader(bytes: Uint8Array, identity: Uint8Array, crc32c: Crc32c): SnapshotHeader | string {
+  if (getU32(bytes, SnapshotOffset.magic) !== SNAPSHOT_MAGIC) return 'it does not begin with DLN1';
+  const crc = crc32c(bytes.subarray(SnapshotOffset.format)) >>> 0;
+  if (crc !== getU32(bytes, SnapshotOffset.crc)) return 'wrong CRC of the header';
+  if (getU32(bytes, SnapshotOffset.format) !== SNAPSHOT_FORMAT) return 'unknown format of the snapshot';
+  if (!equalBytes(bytes.subarray(SnapshotOffset.identity, SnapshotOffset.meta), identity))
+    return 'the snapshot belongs to another folder';
+  const length = getU32(bytes, SnapshotOffset.metaLength);
+  return {
+    info: {
+      index: getU64(bytes, SnapshotOffset.index),
+      term: getU64(bytes, SnapshotOffset.term),
+      logTime: getU64(bytes, SnapshotOffset.logTime),
+      stateHash: getHash(bytes, SnapshotOffset.stateHash),
+      meta: bytes.slice(SnapshotOffset.meta, SnapshotOffset.meta + length),
+    },
+    generation: getU32(bytes, SnapshotOffset.generation),
+    begins: (getU32(bytes, SnapshotOffset.flags) & FLAG_BEGINS) !== 0,
+  };
+}
+
+/** Size on disk of a block with `length` bytes of content. */
+export function blockBytes(length: number): number {
+  return padToSector(BLOCK_HEADER_BYTES + length);
+}
+
+/** Fills in the header and the padding of a block. `block` is the whole block, with the content from byte 16 on. */
+export function sealBlock(block: Uint8Array, number: number, length: number, seed: number, crc32c: Crc32c): void {
+  block.fill(0, BLOCK_HEADER_BYTES + length);
+  putU32(block, BlockOffset.magic, BLOCK_MAGIC);
+  putU32(block, BlockOffset.number, number);
+  putU32(block, BlockOffset.length, length);
+  putU32(block, BlockOffset.crc, crc32c(block.subarray(BlockOffset.number), seed));
+}
+
+/** Whether `block` is valid, and is block `number` of the snapshot with `length` bytes of content. */
+export function verifyBlock(block: Uint8Array, number: number, length: number, seed: number, crc32c: Crc32c): boolean {
+  if (block.length !== blockBytes(length)) return false;
+  return (
+    getU32(block, BlockOffset.magic) === BLOCK_MAGIC &&
+    getU32(block, BlockOffset.number) === number &&
+    getU32(block, BlockOffset.length) === length &&
+    getU32(block, BlockOffset.crc) === crc32c(block.subarray(BlockOffset.number), seed) >>> 0
+  );
+}
+
+function blockCount(size: number): number {
+  return Math.ceil(size / BLOCK_CONTENT);
+}
+
+/** Bytes of content in block `number` of a snapshot with `size` bytes of content. */
+export function contentOf(size: number, number: number): number {
+  return Math.min(BLOCK_CONTENT, size - number * BLOCK_CONTENT);
+}
+
+/** Size on disk of all blocks that hold `size` bytes of content. */
+export function bodyBytes(size: number): number {
+  const last = blockCount(size) - 1;
+  return last < 0 ? 0 : last * BLOCK_BYTES + blockBytes(contentOf(size, last));
+}
+
+export function encodeTrailer(trailer: Trailer, seed: number, crc32c: Crc32c): Uint8Array {
+  const bytes = new Uint8Array(TRAILER_BYTES);
+  putU32(bytes, TrailerOffset.magic, TRAILER_MAGIC);
+  putU64(bytes, TrailerOffset.size, 'log: size of the snapshot', trailer.size);
+  putU64(bytes, TrailerOffset.count, 'log: records of the snapshot', trailer.count);
+  putHash(bytes, TrailerOffset.stateHash, trailer.stateHash);
+  putU32(bytes, TrailerOffset.blocks, blockCount(trailer.size));
+  putU32(bytes, TrailerOffset.crc, crc32c(bytes.subarray(TrailerOffset.size), seed));
+  return bytes;
+}
+
+/** Decodes the last sector of the file. Returns undefined if it is not a valid trailer of this snapshot. */
+export function decodeTrailer(bytes: Uint8Array, seed: number, crc32c: Crc32c): Trailer | undefined {
+  if (bytes.length !== TRAILER_BYTES) return undefined;
+  if (getU32(bytes, TrailerOffset.magic) !== TRAILER_MAGIC) return undefined;
+  const crc = crc32c(bytes.subarray(TrailerOffset.size), seed) >>> 0;
+  if (crc !== getU32(bytes, TrailerOffset.crc)) return undefined;
+  return {
+    size: getU64(bytes, TrailerOffset.size),
+    count: getU64(bytes, TrailerOffset.count),
+    stateHash: getHash(bytes, TrailerOffset.stateHash),
+  };
+}
+
+const NAME = /^snapshot-(\d{10})-(\d{16})\.snap$/;
+
+export function snapshotName(generation: number, index: number): string {
+  return `snapshot-${String(generation).padStart(10, '0')}-${String(index).padStart(16, '0')}.snap`;
+}
+
+/** Reads generation and index from the name of a snapshot. Returns undefined for every other name. */
+export function parseSnapshotName(name: string): { generation: number; index: number } | undefined {
+  const match = NAME.exec(name);
+  return match ? { generation: Number(match[1]), index: Number(match[2]) } : undefined;
+}
+
+/** Suffix of a snapshot that the node is receiving. Such a file survives a restart. */
+export const PARTIAL = '.part';
+
+/** The name contains everything that identifies the snapshot, so that the node can resume the transfer. */
+export function partialName({ index, term, stateHash, size, meta }: SnapshotInfo, crc32c: Crc32c): string {
+  const crc = (crc32c(meta) >>> 0).toString(16).padStart(8, '0');
+  return `incoming-${index}-${term}-${stateHash}-${size}-${crc}${PARTIAL}`;
+}
+
+/** The index in a name that `partialName` has made; undefined for any other name. */
+export function partialIndex(name: string): number | undefined {
+  const digits = name.endsWith(PARTIAL) ? /^incoming-(\d+)-/.exec(name)?.[1] : undefined;
+  return digits === undefined ? undefined : Number(digits);
+}
+
+// Writing
+
+/**
+ * Writes the content of a snapshot in blocks, one write at a time, through an O_DSYNC descriptor. Each block is durable
+ * when its write ends. So no long fsync is left for the end, and the event loop is never blocked.
+ */
+export class SnapshotBody {
+  readonly #file: DiskFile;
+  readonly #folder: Folder;
+  readonly #seed: number;
+  /** Offset of the first block. */
+  readonly #firstBlock: number;
+  readonly #block = new Uint8Array(BLOCK_BYTES);
+  /** Bytes of content in `#block`, which will be block `#number`. */
+  #filled = 0;
+  #number: number;
+  /** Bytes of content so far. */
+  size: number;
+  #busy = false;
+
+  /** `file` is open with O_DSYNC and already holds `done` bytes of content: whole blocks, or all of the content. */
+  constructor(folder: Folder, file: DiskFile, info: NewSnapshot, done = 0) {
+    this.#file = file;
+    this.#folder = folder;
+    this.#seed = snapshotSeed(folder.identity, info, folder.crc32c);
+    this.#firstBlock = headerBytes(info.meta);
+    this.#number = Math.ceil(done / BLOCK_CONTENT);
+    this.size = done;
+  }
+
+  /** Appends content. The caller must not change `bytes` before the promise resolves. Rejects with DiskError. */
+  append(bytes: Uint8Array): Promise<void> {
+    return this.#exclusively(async () => {
+      for (let at = 0; at < bytes.length; ) {
+        const part = bytes.subarray(at, at + BLOCK_CONTENT - this.#filled);
+        this.#block.set(part, BLOCK_HEADER_BYTES + this.#filled);
+        this.#filled += part.length;
+        this.size += part.length;
+        at += part.length;
+        if (this.#filled === BLOCK_CONTENT) await this.#flush();
+      }
+    });
+  }
+
+  /** Writes the last block and the trailer. Rejects with DiskError. */
+  end({ count, stateHash }: SnapshotTrailer): Promise<void> {
+    return this.#exclusively(async () => {
+      if (this.#filled > 0) await this.#flush();
+      const trailer = encodeTrailer({ size: this.size, count, stateHash }, this.#seed, this.#folder.crc32c);
+      await write(this.#file, trailer, this.#firstBlock + bodyBytes(this.size));
+    });
+  }
+
+  /**
+   * Writes the header. This is the last write, because only now is it known which generation of the log continues the
+   * snapshot. Rejects with DiskError.
+   */
+  async head(header: SnapshotHeader): Promise<void> {
+    await write(this.#file, encodeSnapshotHeader(header, this.#folder.identity, this.#folder.crc32c), 0);
+  }
+
+  close(): void {
+    this.#file.close();
+  }
+
+  async #flush(): Promise<void> {
+    const block = this.#block.subarray(0, blockBytes(this.#filled));
+    sealBlock(block, this.#number, this.#filled, this.#seed, this.#folder.crc32c);
+    await write(this.#file, block, this.#firstBlock + this.#number * BLOCK_BYTES);
+    this.#number++;
+    this.#filled = 0;
+  }
+
+  async #exclusively(work: () => Promise<void>): Promise<void> {
+    if (this.#busy) throw new Error('log: two writes to a snapshot at once');
+    this.#busy = true;
+    await work();
+    this.#busy = false;
+  }
+}
+
+// Reading: each block is verified before any of its content is returned.
+
+export function superseded(path: string): LogError {
+  return new LogError('superseded', `${path}: a newer snapshot or another log has replaced it`);
+}
+
+/** Reads `length` bytes, or fewer at the end of the file. */
+function readAt(file: DiskFile, position: number, length: number): Uint8Array {
+  const bytes = new Uint8Array(length);
+  return bytes.subarray(0, file.readSync(bytes, position));
+}
+
+/** A finished snapshot of this folder. `open` verifies header and trailer; `read` verifies each block that it needs. */
+export class SnapshotFile implements SnapshotReader {
+  readonly info: SnapshotInfo;
+  readonly generation: number;
+  readonly begins: boolean;
+  readonly #file: DiskFile;
+  readonly #crc32c: Crc32c;
+  readonly #seed: number;
+  /** Offset of the first block. */
+  readonly #body: number;
+  #block: Uint8Array = new Uint8Array(0);
+  /** Number of the block in `#block`; -1 if there is none. */
+  #number = -1;
+  closed = false;
+
+  private constructor(file: DiskFile, header: SnapshotHeader, body: number, identity: Uint8Array, crc32c: Crc32c) {
+    this.#file = file;
+    this.#crc32c = crc32c;
+    this.#body = body;
+    this.#seed = snapshotSeed(identity, header.info, crc32c);
+    this.generation = header.generation;
+    this.begins = header.begins;
+    const { size, count } = this.#trailer(header);
+    this.info = { ...header.info, size, count };
+  }
+
+  /** Opens a snapshot. Throws LogError `corrupt` (header or trailer) or DiskError. */
+  static open({ disk, identity, crc32c }: Folder, path: string): SnapshotFile {
+    const file = disk.open(path);
+    try {
+      const body = headerLength(readAt(file, 0, SECTOR));
+      if (body === undefined) throw corrupt(path, 0, 'it does not begin like a snapshot');
+      const bytes = readAt(file, 0, body);
+      if (bytes.length < body) throw corrupt(path, bytes.length, 'it is cut short');
+      const header = decodeSnapshotHeader(bytes, identity, crc32c);
+      if (typeof header === 'string') throw corrupt(path, 0, header);
+      return new SnapshotFile(file, header, body, identity, crc32c);
+    } catch (error) {
+      file.close();
+      throw error;
+    }
+  }
+
+  get path(): string {
+    return this.#file.path;
+  }
+
+  get size(): number {
+    return this.info.size;
+  }
+
+  read(offset: number, into: Uint8Array): number {
+    if (this.closed) throw superseded(this.path);
+    const end = Math.min(offset + into.length, this.size);
+    for (let at = offset; at < end; ) {
+      const number = Math.floor(at / BLOCK_CONTENT);
+      const from = at - number * BLOCK_CONTENT;
+      const part = this.#contentOrLogError(number).subarray(from, from + end - at);
+      into.set(part, at - offset);
+      at += part.length;
+    }
+    return Math.max(0, end - offset);
+  }
+
+  /** Verifies every block. Throws LogError `corrupt` or DiskError. */
+  verify(): void {
+    for (let number = 0; number < blockCount(this.size); number++) this.#content(number);
+  }
+
+  close(): void {
+    this.closed = true;
+    this.#file.close();
+  }
+
+  #contentOrLogError(number: number): Uint8Array {
+    try {
+      return this.#content(number);
+    } catch (error) {
+      throw asLogError(error);
+    }
+  }
+
+  #content(number: number): Uint8Array {
+    const length = contentOf(this.size, number);
+    if (this.#number !== number) {
+      const position = this.#body + number * BLOCK_BYTES;
+      this.#number = -1;
+      this.#block = readAt(this.#file, position, blockBytes(length));
+      if (!verifyBlock(this.#block, number, length, this.#seed, this.#crc32c))
+        throw corrupt(this.path, position, `block ${number} of the snapshot has changed`);
+      this.#number = number;
+    }
+    return this.#block.subarray(BLOCK_HEADER_BYTES, BLOCK_HEADER_BYTES + length);
+  }
+
+  #trailer({ info }: SnapshotHeader): { size: number; count: number } {
+    const end = this.#file.size();
+    const at = Math.max(0, end - TRAILER_BYTES);
+    const trailer = decodeTrailer(readAt(this.#file, at, TRAILER_BYTES), this.#seed, this.#crc32c);
+    if (!trailer) throw corrupt(this.path, at, 'it does not end with the trailer of a snapshot');
+    if (this.#body + bodyBytes(trailer.size) + TRAILER_BYTES !== end)
+      throw corrupt(this.path, at, `the snapshot has ${end} bytes, but its trailer says otherwise`);
+    if (trailer.stateHash !== info.stateHash) throw corrupt(this.path, at, 'header and trailer disagree');
+    return trailer;
+  }
+}
+
+/** Like `readAt`, but returns undefined if the disk cannot read there. */
+function tryReadAt(file: DiskFile, position: number, length: number): Uint8Array | undefined {
+  try {
+    return readAt(file, position, length);
+  } catch (error) {
+    if (!(error instanceof DiskError)) throw error;
+    return undefined;
+  }
+}
+
+/**
+ * Counts the bytes of content that an unfinished snapshot already holds in complete, valid blocks from the first one
+ * on.
+ *
+ * The first `durable` bytes of content are known to be durable. The others may exist only in the page cache, where a
+ * failed write has left them. So each of these blocks is written again through O_DSYNC before it counts.
+ *
+ * After each block the function awaits `pause`, so that a large file does not block the event loop, and ends early with
+ * 0 if `stopped` returns true. Rejects with DiskError.
+ */
+export async function verifiedBytes(
+  file: DiskFile,
+  { meta, size }: SnapshotInfo,
+  seed: number,
+  crc32c: Crc32c,
+  durable: number,
+  pause: () => Promise<void>,
+  stopped: () => boolean,
+): Promise<number> {
+  const body = headerBytes(meta);
+  for (let number = 0; number < blockCount(size); number++) {
+    const length = contentOf(size, number);
+    const position = body + number * BLOCK_BYTES;
+    const good = tryReadAt(file, position, blockBytes(length));
+    if (!good || !verifyBlock(good, number, length, seed, crc32c)) return number * BLOCK_CONTENT;
+    if (number * BLOCK_CONTENT + length > durable) await write(file, good, position);
+    await pause();
+    if (stopped()) return 0;
+  }
+  return size;
+}

@@ -1,0 +1,480 @@
+/**
+ * The snapshots of a data folder: finds the newest one, replaces it, and receives snapshots from other nodes.
+ *
+ *     snapshot-<generation>-<index>.snap   finished: complete, durable, verified by recovery
+ *     snapshot-….snap.tmp                  being written; the next start removes it
+ *     incoming-<index>-<term>-<hash>-<size>-<CRC of meta>.part
+ *                                          being received; a later transfer of the same snapshot resumes it
+ *
+ * ## Invariants
+ *
+ * - A snapshot gets its name when all of it is durable. The log is then durable up to the snapshot's last entry, or a
+ *   new, empty generation of the log is. The rename is the only commit point. Only after it is durable does the log
+ *   remove older snapshots, and then segments.
+ * - Content is written block by block through O_DSYNC. No call blocks for longer than one block or one sync of the
+ *   folder takes.
+ * - Blocks that were received before a restart are written again before the transfer resumes, because the page cache is
+ *   not trusted.
+ * - A full disk is not a failure. The unfinished snapshot is removed, except one that was received completely, and the
+ *   host tries again.
+ */
+import { diskFailure } from '../../env/disk-errors.js';
+import type { Timers } from '../../env/env.js';
+import { DiskError } from '../../env/env.js';
+import { equalBytes } from '../bytes.js';
+import { asLogError, type Folder, join, TEMPORARY } from '../files.js';
+import { readable, sizeOf } from '../recovery/quarantine.js';
+import { SECTOR } from '../segments/sector.js';
+import {
+  type Done,
+  LogError,
+  type NewSnapshot,
+  type SnapshotInfo,
+  type SnapshotReader,
+  type SnapshotReceiver,
+  type SnapshotTrailer,
+  type SnapshotWriter,
+} from '../types.js';
+import {
+  BLOCK_CONTENT,
+  bodyBytes,
+  headerBytes,
+  PARTIAL,
+  parseSnapshotName,
+  partialIndex,
+  partialName,
+  SnapshotBody,
+  SnapshotFile,
+  snapshotName,
+  snapshotSeed,
+  superseded,
+  verifiedBytes,
+} from './snapshot-file.js';
+
+/** A finished snapshot in the folder. */
+export interface StoredSnapshot {
+  readonly info: SnapshotInfo;
+  readonly path: string;
+  readonly generation: number;
+  readonly begins: boolean;
+}
+
+/** A file that has the name of a snapshot but is not a valid one. */
+interface BadSnapshot {
+  readonly path: string;
+  readonly generation: number;
+  readonly index: number;
+  readonly error: LogError;
+}
+
+export interface FoundSnapshots {
+  /** The newest valid snapshot. All of it was verified. */
+  readonly newest: StoredSnapshot | undefined;
+  /** Invalid snapshots that would be newer. */
+  readonly bad: readonly BadSnapshot[];
+  /** Paths of older snapshots. */
+  readonly older: readonly string[];
+}
+
+/** Finds the newest valid snapshot and verifies all of it. Changes nothing. Throws DiskError. */
+export function readSnapshots(folder: Folder): FoundSnapshots {
+  const { disk, directory } = folder;
+  const named = disk.list(directory).flatMap((name) => {
+    const parsed = parseSnapshotName(name);
+    return parsed ? [{ path: join(directory, name), ...parsed }] : [];
+  });
+  // `disk.list` sorts the names, so they are in order of generation, then index.
+  named.reverse();
+  const bad: BadSnapshot[] = [];
+  for (const [i, { path, generation, index }] of named.entries()) {
+    try {
+      const file = SnapshotFile.open(folder, path);
+      try {
+        file.verify();
+      } finally {
+        file.close();
+      }
+      if (file.generation !== generation || file.info.index !== index)
+        throw new LogError('corrupt', `${path} is corrupt at offset 0: its name says otherwise`);
+      const newest = { info: file.info, path, generation, begins: file.begins };
+      return { newest, bad, older: named.slice(i + 1).map((each) => each.path) };
+    } catch (error) {
+      if (!(error instanceof LogError)) throw error;
+      bad.push({ path, generation, index, error });
+    }
+  }
+  return { newest: undefined, bad, older: [] };
+}
+
+/** What `Snapshots` needs from the log. */
+export interface SnapshotHost {
+  readonly generation: number;
+  /** Whether the log has this entry. */
+  holds(index: number, term: number): boolean;
+  /** Resolves when all entries up to this one are durable. */
+  durable(index: number): Promise<void>;
+  /**
+   * Replaces the log by a new, empty generation after `info`. `prepare` completes the snapshot file. It calls `begin`,
+   * which creates the first segment of that generation and returns the generation's number. `commit` gives the file its
+   * name.
+   */
+  replace(
+    info: SnapshotInfo,
+    prepare: (begin: () => Promise<number>) => Promise<void>,
+    commit: () => void,
+  ): Promise<void>;
+  /** Called when there is a new newest snapshot, which is durable. */
+  adopted(info: SnapshotInfo): void;
+  /** Called before the node receives a snapshot, which needs this many bytes of disk space. */
+  expects(bytes: number): void;
+  /** Removes files in the background. */
+  remove(paths: readonly string[]): void;
+  /** Called when the disk has failed, which is fatal. */
+  fail(error: LogError): void;
+}
+
+interface SnapshotsOptions extends Folder {
+  readonly defer: Timers['defer'];
+}
+
+/** A snapshot that is being written or received. `stop` ends it. */
+interface Work {
+  /** The last step has begun, after which it is the newest snapshot. */
+  readonly finishing: boolean;
+  /** Bytes of content on disk. */
+  readonly written: number;
+  stop(): void;
+}
+
+export class Snapshots {
+  readonly #options: SnapshotsOptions;
+  readonly #host: SnapshotHost;
+  #newest: StoredSnapshot | undefined;
+  #writer: Work | undefined;
+  #receiver: Work | undefined;
+  /** The file that was received last, and how many bytes of its content this process has made durable. */
+  #received: { readonly path: string; readonly bytes: number } | undefined;
+  /** The folder has no partly received snapshot of an earlier entry than this. */
+  #leastPartial = 0;
+  /** The readers that a host has opened. Some may be closed. */
+  #readers: readonly SnapshotFile[] = [];
+  #closed = false;
+
+  constructor(options: SnapshotsOptions, host: SnapshotHost, newest: StoredSnapshot | undefined) {
+    this.#options = options;
+    this.#host = host;
+    this.#newest = newest;
+  }
+
+  /** Bytes on disk of the unfinished snapshot; of the larger one if there are two. */
+  get written(): number {
+    return Math.max(this.#writer?.written ?? 0, this.#receiver?.written ?? 0);
+  }
+
+  get newest(): SnapshotInfo | undefined {
+    return this.#newest?.info;
+  }
+
+  begin(info: NewSnapshot): SnapshotWriter {
+    if (this.#writer) throw new Error('log: two snapshots at once');
+    if (!this.#host.holds(info.index, info.term) || info.index < 1)
+      throw new Error(`log: a snapshot ends with entry ${info.index} of term ${info.term}, which is not in the log`);
+    if (!this.#isNotOlder(info)) throw new Error(`log: there is a newer snapshot than ${info.index}`);
+    const { disk, directory } = this.#options;
+    const path = join(directory, snapshotName(this.#host.generation, info.index)) + TEMPORARY;
+    const body = this.#attempt(() => {
+      if (disk.exists(path)) disk.unlink(path);
+      const file = disk.open(path, { create: true, exclusive: true, dsync: true });
+      return new SnapshotBody(this.#options, file, info);
+    });
+    const task = new Task(body, (error) => {
+      this.#writer = undefined;
+      if (error !== undefined) this.#discard(path);
+      return error === undefined ? undefined : this.#toLogError(error);
+    });
+    this.#writer = task;
+    return {
+      write: (bytes, done) => task.run(() => body.append(bytes), done),
+      finish: (trailer, done) => task.run(() => this.#finish(task, path, info, trailer), done, true),
+      abort: () => task.abort(() => this.#discard(path)),
+    };
+  }
+
+  open(): SnapshotReader | undefined {
+    const { path } = this.#newest ?? {};
+    if (path === undefined) return undefined;
+    try {
+      const reader = SnapshotFile.open(this.#options, path);
+      this.#readers = [...this.#readers.filter(({ closed }) => !closed), reader];
+      return reader;
+    } catch (error) {
+      throw asLogError(error);
+    }
+  }
+
+  /**
+   * Frees the disk space of snapshots that a newer one has replaced and that a host still reads: their readers fail
+   * from now on. Returns false if there are none.
+   */
+  reclaim(): boolean {
+    const newest = this.#newest?.info.meta;
+    const replaced = this.#readers.filter(({ closed, info }) => !closed && !(newest && equalBytes(info.meta, newest)));
+    for (const reader of replaced) reader.close();
+    return replaced.length > 0;
+  }
+
+  async receive(info: SnapshotInfo): Promise<SnapshotReceiver> {
+    const { disk, directory, identity, crc32c, defer } = this.#options;
+    if (this.#receiver?.finishing) throw new Error('log: a snapshot is being installed');
+    this.#receiver?.stop();
+    const path = join(directory, partialName(info, crc32c));
+    this.#leastPartial = 0;
+    const file = this.#attempt(() => {
+      for (const name of disk.list(directory)) {
+        if (name.endsWith(PARTIAL) && join(directory, name) !== path) disk.unlink(join(directory, name));
+      }
+      this.#checkFree(path, info);
+      const opened = disk.open(path, { create: true, dsync: true });
+      disk.syncDir(directory);
+      return opened;
+    });
+    let stopped = false;
+    const durable = this.#received?.path === path ? this.#received.bytes : 0;
+    this.#receiver = {
+      finishing: false,
+      written: durable,
+      stop: () => {
+        stopped = true;
+        file.close();
+      },
+    };
+    const seed = snapshotSeed(identity, info, crc32c);
+    const pause = (): Promise<void> => new Promise((resolve) => defer(resolve));
+    const isStopped = (): boolean => stopped;
+    const verified = await verifiedBytes(file, info, seed, crc32c, durable, pause, isStopped).catch(
+      (error: unknown) => {
+        file.close();
+        throw stopped ? error : this.#toLogError(error);
+      },
+    );
+    if (stopped) throw new LogError('superseded', `${path}: another snapshot is being received`);
+    return this.#receiving(new SnapshotBody(this.#options, file, info, verified), path, info, verified);
+  }
+
+  /**
+   * Rejects a snapshot that does not fit on the disk. Part of it would only take the space that the log needs until
+   * compaction. Throws DiskError.
+   */
+  #checkFree(path: string, { meta, size }: SnapshotInfo): void {
+    const { disk, directory } = this.#options;
+    const free = disk.free(directory) + sizeOf(disk, path);
+    const needed = headerBytes(meta) + bodyBytes(size) + SECTOR;
+    this.#host.expects(needed);
+    if (free >= needed) return;
+    if (disk.exists(path)) disk.unlink(path);
+    throw new DiskError('full', `it needs ${readable(needed)}, and ${directory} has ${readable(free)} free`);
+  }
+
+  /** Removes a partly received snapshot that the node no longer needs, because it has applied entries up to `index`. */
+  dropPartial(index: number): void {
+    if (this.#receiver || index < this.#leastPartial) return;
+    const { disk, directory } = this.#options;
+    this.#leastPartial = Number.POSITIVE_INFINITY;
+    diskFailure(() => {
+      for (const name of disk.list(directory)) {
+        const last = partialIndex(name);
+        if (last === undefined) continue;
+        if (last <= index) this.#discard(join(directory, name));
+        else this.#leastPartial = Math.min(this.#leastPartial, last);
+      }
+    });
+  }
+
+  close(): void {
+    this.#closed = true;
+    this.#writer?.stop();
+    this.#receiver?.stop();
+  }
+
+  #receiving(body: SnapshotBody, path: string, info: SnapshotInfo, verified: number): SnapshotReceiver {
+    const setDurable = (bytes: number): void => {
+      this.#received = { path, bytes };
+    };
+    setDurable(verified);
+    const task = new Task(body, (error) => {
+      if (this.#receiver === task) this.#receiver = undefined;
+      return error === undefined ? undefined : this.#toLogError(error);
+    });
+    this.#receiver = task;
+    return {
+      verified,
+      write: (bytes, done) => {
+        if (body.size + bytes.length > info.size) throw new Error('log: more content than the snapshot has');
+        const failed = (error?: LogError): void => {
+          if (error?.code === 'full') this.#discard(path);
+          done(error);
+        };
+        task.run(() => body.append(bytes).then(() => setDurable(wholeBlocks(body.size))), failed);
+      },
+      install: (done) => {
+        if (body.size !== info.size) throw new Error(`log: ${body.size} bytes of a snapshot of ${info.size}`);
+        task.run(() => this.#install(task, path, info), done, true);
+      },
+      close: () => {
+        if (!task.finishing) task.abort(() => {});
+      },
+    };
+  }
+
+  async #finish(task: Task, path: string, info: NewSnapshot, trailer: SnapshotTrailer): Promise<void> {
+    if (trailer.stateHash !== info.stateHash)
+      throw new Error(`log: the snapshot was announced with state hash ${info.stateHash}, not ${trailer.stateHash}`);
+    await task.body.end(trailer);
+    const whole = { ...info, size: task.body.size, count: trailer.count };
+    await this.#publishBehindLog(task, path, whole);
+  }
+
+  async #install(task: Task, path: string, info: SnapshotInfo): Promise<void> {
+    const { count, stateHash } = info;
+    if (!this.#isNotOlder(info)) throw superseded(path);
+    if (this.#host.holds(info.index, info.term)) {
+      await task.body.end({ count, stateHash });
+      await this.#publishBehindLog(task, path, info);
+      return;
+    }
+    let begun = 0;
+    const prepare = async (begin: () => Promise<number>): Promise<void> => {
+      await task.body.end({ count, stateHash });
+      begun = await begin();
+      await task.body.head({ info, generation: begun, begins: true });
+    };
+    await this.#host.replace(info, prepare, () => this.#publish(task, path, { info, generation: begun, begins: true }));
+  }
+
+  /**
+   * Waits until the log is durable up to the snapshot's last entry, then publishes the snapshot without a new
+   * generation.
+   */
+  async #publishBehindLog(task: Task, path: string, info: SnapshotInfo): Promise<void> {
+    await this.#host.durable(info.index);
+    const { generation } = this.#host;
+    // After an installed snapshot, the log may still be empty. If the new snapshot ends with the same entry, the
+    // generation begins after the new one as well.
+    const begins = this.#newest?.begins === true && this.#newest.info.index === info.index;
+    await task.body.head({ info, generation, begins });
+    const stale = generation !== this.#host.generation || !this.#host.holds(info.index, info.term);
+    if (stale || !this.#isNotOlder(info)) throw superseded(path);
+    if (task.stopped) return;
+    this.#publish(task, path, { info, generation, begins });
+  }
+
+  #publish(task: Task, from: string, stored: Omit<StoredSnapshot, 'path'>): void {
+    const { disk, directory } = this.#options;
+    const path = join(directory, snapshotName(stored.generation, stored.info.index));
+    task.body.close();
+    try {
+      disk.rename(from, path);
+      disk.syncDir(directory);
+    } catch (error) {
+      // It is now unknown under which name the disk holds the file.
+      throw error instanceof DiskError ? this.#reportFailure(error) : error;
+    }
+    this.#newest = { ...stored, path };
+    const older = disk.list(directory).filter((name) => parseSnapshotName(name) && join(directory, name) !== path);
+    this.#host.adopted(stored.info);
+    this.#host.remove(older.map((name) => join(directory, name)));
+  }
+
+  #isNotOlder({ index }: NewSnapshot): boolean {
+    return index >= (this.#newest?.info.index ?? 0);
+  }
+
+  #discard(path: string): void {
+    const { disk } = this.#options;
+    if (this.#closed) return;
+    diskFailure(() => {
+      if (disk.exists(path)) disk.unlink(path);
+    });
+  }
+
+  #attempt<T>(work: () => T): T {
+    try {
+      return work();
+    } catch (error) {
+      throw this.#toLogError(error);
+    }
+  }
+
+  /** Converts an error for the host. A failure of the disk is fatal. Rethrows errors of any other kind. */
+  #toLogError(error: unknown): LogError {
+    if (error instanceof LogError) return error;
+    if (!(error instanceof DiskError)) throw error;
+    return error.code === 'full' ? new LogError('full', error.message) : this.#reportFailure(error);
+  }
+
+  #reportFailure(error: DiskError): LogError {
+    const logError = new LogError('disk', error.message);
+    this.#host.fail(logError);
+    return logError;
+  }
+}
+
+function wholeBlocks(bytes: number): number {
+  return bytes - (bytes % BLOCK_CONTENT);
+}
+
+/** Writes one snapshot, one step at a time. Calls nothing back after its end. */
+class Task implements Work {
+  readonly body: SnapshotBody;
+  /** Called once, at the end. Converts an error into the one that the caller gets. */
+  readonly #onEnd: (error: unknown) => LogError | undefined;
+  /** The last step is in progress. It checks `stopped` before it commits, and the file is closed after it. */
+  finishing = false;
+  stopped = false;
+
+  constructor(body: SnapshotBody, ended: (error: unknown) => LogError | undefined) {
+    this.body = body;
+    this.#onEnd = ended;
+  }
+
+  get written(): number {
+    return wholeBlocks(this.body.size);
+  }
+
+  /** Runs one step. The task ends after the step if `last` is true, and after an error. */
+  run(step: () => Promise<void>, done: Done, last = false): void {
+    if (this.stopped) return;
+    this.finishing = last;
+    step().then(
+      () => this.#endStep(done, last, undefined),
+      (error: unknown) => this.#endStep(done, true, error),
+    );
+  }
+
+  /** Ends the task on behalf of its owner. */
+  abort(then: () => void): void {
+    if (this.stopped) return;
+    this.stop();
+    this.#onEnd(undefined);
+    then();
+  }
+
+  stop(): void {
+    this.stopped = true;
+    if (!this.finishing) this.body.close();
+  }
+
+  #endStep(done: Done, last: boolean, error: unknown): void {
+    this.finishing = false;
+    if (this.stopped) {
+      this.body.close();
+      return;
+    }
+    if (!last) {
+      done();
+      return;
+    }
+    this.stop();
+    done(this.#onEnd(error));
+  }
+}

@@ -1,0 +1,275 @@
+/**
+ * Decides whether the disk has room for the log, from measurements and from the results of writes.
+ *
+ * ## Concept
+ *
+ * `space.ts` derives limits from the free space that the system reports. That number may be wrong: there may be a
+ * quota, the file system may not know, or other programs may write to the same disk. So the result of writes counts as
+ * well: after a write that found the disk full, the disk counts as full until a write succeeds or files are removed.
+ *
+ * If the disk reported plenty of space at that moment, another program may have filled it for an instant, so the next
+ * attempt decides. If that one finds the same, the size of the folder becomes its *limit*, which rises as far as more
+ * data turns out to fit. A limit may be wrong nevertheless, or become wrong, because other files under the same quota
+ * are removed. So if nothing but the limit prevents the log from accepting client data, the log creates a spare segment
+ * beyond the limit once a minute. If there is room for it, the limit is gone.
+ *
+ * A log that needs space may still get it without help, because a new snapshot makes its older segments obsolete. As
+ * long as that is possible, the node accepts writes from clients; they wait in the log, unacknowledged. The node
+ * refuses them when the space has not come after a few checks in a row, or when a snapshot would free nothing.
+ *
+ * ## Invariants
+ *
+ * - The space for one more snapshot stays free, except for writes that cannot wait for a snapshot.
+ * - This class only measures. It removes neither segments nor files that were kept as evidence.
+ */
+import { diskFailure } from '../../env/disk-errors.js';
+import type { Disk, DiskError } from '../../env/env.js';
+import { readable } from '../recovery/quarantine.js';
+import { LEAST_SEGMENT, type Space, spaceOf } from './space.js';
+
+/** The largest entry in bytes. A higher limit would say nothing more. */
+const MAX_ENTRY_BYTES = 32 * 1024 ** 2;
+/** So many calls of `check` lie between two attempts to create a segment beyond the limit. */
+const CHECKS_BETWEEN_TRIALS = 60;
+/** A batch that has waited during this many calls of `check` in a row counts as having no room. */
+const MAX_WAITING_CHECKS = 3;
+/**
+ * A folder may try to grow to this multiple of its limit. The excess is smaller than the least space of a log, so the
+ * space for a snapshot stays free nevertheless.
+ */
+const GROWTH = 1.02;
+
+interface RoomHost {
+  readonly disk: Disk;
+  readonly directory: string;
+  readonly segmentBytes: number;
+  /** Total size of the log's segments in bytes. */
+  logFileBytes(): number;
+  /** Bytes of snapshots: the newest one, and the part of the next one that is written. */
+  snapshotBytes(): number;
+  /** Unused bytes in existing segments. */
+  unusedSegmentBytes(): number;
+  /** Bytes of the files that are being removed. */
+  removalBytes(): number;
+  /** Bytes of the next snapshot that are already written. */
+  snapshotWritten(): number;
+  /** Whether a newer snapshot would make segments obsolete. */
+  canShorten(): boolean;
+  /** Whether the node has applied no entry since its start. */
+  hasAppliedNothing(): boolean;
+  /** Whether a batch waits for disk space. */
+  batchWaits(): boolean;
+  /** Whether the disk had no room for a spare segment. */
+  lacksSpare(): boolean;
+  /** Frees the space of snapshots that were replaced, but are still being read. Returns false if there are none. */
+  reclaim(): boolean;
+  /** Called when the free space of the data folder cannot be determined. */
+  onFolderLost(error: DiskError): void;
+  /** Called when `entryBytes`, `deletionBytes` or `pressed` has changed. */
+  onChange(): void;
+}
+
+export class DiskRoom {
+  readonly #host: RoomHost;
+  #reserve: number;
+  /** Free bytes as the disk reports them. */
+  #reported = 0;
+  /** Free bytes as far as the limit allows. */
+  #free = 0;
+  /** The result of the last measurement. */
+  space: Space;
+  /** The most bytes that the folder can hold, as far as writes have shown. */
+  #limit = Number.POSITIVE_INFINITY;
+  /** Size in bytes of an announced file that does not fit on the disk; 0 if there is none. */
+  #expectedBytes = 0;
+  /**
+   * The result of the last write that needed new disk space. `doubtful`: it found the disk full, although the disk
+   * reported plenty of space, and the write before it had not found that.
+   */
+  #lastWrite: 'stored' | 'doubtful' | 'full' = 'stored';
+  /** Number of checks since the limit was set, or since the last attempt to go beyond it. */
+  #checksWithLimit = 0;
+  /** A spare segment is being created that goes beyond the limit. */
+  #isTrial = false;
+  /** Size in bytes of the last segment that a batch asked for. */
+  #segmentWanted = 0;
+  /** Number of checks in a row that found a batch waiting. */
+  #checksWithWaitingBatch = 0;
+  /** The largest entry with client data that may be appended now, in bytes: a power of two, or 0 if none may. */
+  entryBytes = 0;
+  /**
+   * The same for an entry that only deletes. Such an entry may use the space that is reserved for a snapshot, because
+   * it makes the snapshot smaller.
+   */
+  deletionBytes = 0;
+  #wasPressed = false;
+
+  /** `reserve` is the size in bytes of one more snapshot. */
+  constructor(host: RoomHost, reserve: number) {
+    this.#host = host;
+    this.#reserve = reserve;
+    this.space = this.#measure();
+    this.#setLimits();
+  }
+
+  /** Whether the log needs space that a new snapshot would free. */
+  get pressed(): boolean {
+    return this.#lacksSpace && this.#host.canShorten();
+  }
+
+  /**
+   * Whether the data fits on the disk, but so many bytes of entries may fit only after a snapshot. They count three
+   * times: in the log, as the unused ends of its segments, and in the reserve once they are applied.
+   */
+  isTightFor(bytes: number): boolean {
+    const room = this.#host.unusedSegmentBytes() + this.#free - this.#remainingReserve - this.space.segmentBytes;
+    return this.space.entryBytes > 0 && 3 * bytes > room;
+  }
+
+  get #lacksSpace(): boolean {
+    const { batchWaits, lacksSpare } = this.#host;
+    return this.#lastWrite === 'full' || batchWaits() || lacksSpare() || this.#expectedBytes > this.#free;
+  }
+
+  /** Describes for the operator why there is no room for client data. */
+  describe(): string {
+    const reserve = this.#remainingReserve;
+    const waiting = this.#host.batchWaits() ? this.#segmentWanted : 0;
+    const forLog = Math.max(this.space.neededBytes - reserve, waiting);
+    const missing = reserve + forLog - this.#free;
+    if (missing <= 0 || this.#free < this.#reported)
+      return `a write found no room, although the disk reports ${readable(this.#reported)} free`;
+    const snapshot = reserve > 0 ? [`${readable(reserve)} for the next snapshot`] : [];
+    const uses = forLog > 0 ? [...snapshot, `${readable(forLog)} for the log`] : snapshot;
+    return `${readable(this.#free)} are free, and ${readable(missing)} more are needed: ${uses.join(' and ')}`;
+  }
+
+  reserve(bytes: number): void {
+    this.#reserve = bytes;
+    this.update();
+  }
+
+  /** Announces a file of this size. If the disk has no room for it, `pressed` asks for a shorter log. */
+  expectFile(bytes: number): void {
+    this.#expectedBytes = bytes;
+    this.update();
+    if (bytes <= this.#free) this.#expectedBytes = 0;
+  }
+
+  /** Size in bytes of the spare segment that there is room for now; 0 if there is none. */
+  roomForSpare(): number {
+    this.space = this.#measure();
+    if (this.#free >= this.space.spareBytes) return this.space.segmentBytes;
+    if (this.space.entryBytes > 0 || this.#checksWithLimit < CHECKS_BETWEEN_TRIALS) return 0;
+    this.#checksWithLimit = 0;
+    const { spareBytes, segmentBytes } = this.#spaceWith(this.#reported);
+    this.#isTrial = this.#reported >= spareBytes;
+    return this.#isTrial ? segmentBytes : 0;
+  }
+
+  /**
+   * Whether a waiting batch may get a new segment of this size now. The batch leaves the reserve alone while a new
+   * snapshot could free space, and uses it if none can. It also uses it after a long wait if the node has applied
+   * nothing since its start: that node can take no snapshot until this batch is committed.
+   */
+  hasSegment(bytes: number): boolean {
+    this.space = this.#measure();
+    this.#segmentWanted = bytes;
+    this.#isTrial = false;
+    if (this.#free >= bytes + this.#remainingReserve) return true;
+    const waitsInVain = this.#checksWithWaitingBatch >= MAX_WAITING_CHECKS && this.#host.hasAppliedNothing();
+    return waitsInVain || this.space.entryBytes === 0 || !this.#host.canShorten();
+  }
+
+  /** Reports the creation of a segment like `reportWrite`. */
+  reportSegment(hadRoom: boolean, written: number): void {
+    const isTrial = this.#isTrial;
+    this.#isTrial = false;
+    if (isTrial && hadRoom) this.#limit = Number.POSITIVE_INFINITY;
+    if (isTrial && !hadRoom) this.update();
+    else this.reportWrite(hadRoom, written);
+  }
+
+  /**
+   * Reports a write that needed new disk space: whether the disk had room for it. If not, `written` bytes of it were
+   * written and are free again.
+   */
+  reportWrite(hadRoom: boolean, written = 0): void {
+    this.space = this.#measure();
+    const isContradictory = !hadRoom && this.#free >= this.space.spareBytes;
+    if (hadRoom) this.#checksWithWaitingBatch = 0;
+    if (isContradictory && this.#lastWrite === 'doubtful') {
+      this.#limit = this.#usedBytes + written;
+      this.#checksWithLimit = 0;
+      this.#lastWrite = 'full';
+    } else this.#lastWrite = hadRoom ? 'stored' : isContradictory ? 'doubtful' : 'full';
+    this.update();
+  }
+
+  /** Reports that files are being removed, so that a write that found the disk full may succeed now. */
+  reportRemoval(): void {
+    this.reportWrite(true);
+  }
+
+  /** The owner calls this about once a second. */
+  check(): void {
+    const waits = this.#lastWrite !== 'stored' || this.#host.batchWaits();
+    this.#checksWithWaitingBatch = waits ? this.#checksWithWaitingBatch + 1 : 0;
+    if (this.#limit !== Number.POSITIVE_INFINITY) this.#checksWithLimit++;
+    this.update();
+  }
+
+  /** Measures again, and calls `onChange` if that changes a result. */
+  update(): void {
+    const [entryBytes, deletionBytes, pressed] = [this.entryBytes, this.deletionBytes, this.#wasPressed];
+    this.space = this.#measure();
+    if ((this.#host.batchWaits() || this.#lastWrite === 'full') && this.#host.reclaim()) this.space = this.#measure();
+    this.#setLimits();
+    const isSame = entryBytes === this.entryBytes && deletionBytes === this.deletionBytes;
+    if (!isSame || pressed !== this.#wasPressed) this.#host.onChange();
+  }
+
+  get #usedBytes(): number {
+    return this.#host.logFileBytes() + this.#host.snapshotBytes();
+  }
+
+  get #remainingReserve(): number {
+    return Math.max(0, this.#reserve - this.#host.snapshotWritten());
+  }
+
+  #setLimits(): void {
+    const { canShorten, unusedSegmentBytes, segmentBytes } = this.#host;
+    const isFull = this.#checksWithWaitingBatch >= MAX_WAITING_CHECKS || (this.#lastWrite === 'full' && !canShorten());
+    this.entryBytes = isFull ? 0 : levelOf(this.space.entryBytes);
+    // Keep the last bytes for entries without commands: a new leader must append one before it can commit anything.
+    const kept = Math.min(LEAST_SEGMENT, segmentBytes);
+    this.deletionBytes = levelOf(unusedSegmentBytes() + (this.#lastWrite === 'full' ? 0 : this.#free) - kept);
+    this.#wasPressed = this.pressed;
+  }
+
+  #measure(): Space {
+    const { disk, directory, removalBytes } = this.#host;
+    const error = diskFailure(() => {
+      const own = this.#usedBytes;
+      if (this.#limit !== Number.POSITIVE_INFINITY) this.#limit = Math.max(this.#limit, own);
+      this.#reported = disk.free(directory) + removalBytes();
+      this.#free = Math.max(0, Math.min(this.#reported, this.#limit * GROWTH - own));
+    });
+    if (error) {
+      this.#reported = 0;
+      this.#free = 0;
+      this.#host.onFolderLost(error);
+    }
+    return this.#spaceWith(this.#free);
+  }
+
+  #spaceWith(free: number): Space {
+    const { logFileBytes, segmentBytes } = this.#host;
+    return spaceOf({ free, held: logFileBytes(), reserve: this.#remainingReserve, segmentBytes });
+  }
+}
+
+/** Rounds down to a power of two, so that small changes are not reported to other nodes. */
+function levelOf(bytes: number): number {
+  return bytes < 1 ? 0 : Math.min(2 ** Math.floor(Math.log2(bytes)), MAX_ENTRY_BYTES);
+}

@@ -1,0 +1,59 @@
+import type { Disk, DiskError, Timers } from '../../env/env.js';
+import { sizeOf } from '../recovery/quarantine.js';
+
+interface RemovalOptions {
+  readonly disk: Disk;
+  readonly defer: Timers['defer'];
+  readonly onWarning: (message: string) => void;
+}
+
+/**
+ * Removes files one by one, and lets other work run in between. Files that a crash leaves behind do no harm: the next
+ * start removes them.
+ */
+export class Removal {
+  readonly #options: RemovalOptions;
+  readonly #paths: string[] = [];
+  #running = false;
+  readonly #removed: () => void;
+  /** Sizes in bytes of the files that still exist, by path. */
+  readonly #sizes = new Map<string, number>();
+  closed = false;
+
+  /** Calls `removed` after each file, because there is free space again. */
+  constructor(options: RemovalOptions, removed: () => void) {
+    this.#options = options;
+    this.#removed = removed;
+  }
+
+  /** Bytes that the pending removals will free. */
+  get bytes(): number {
+    let bytes = 0;
+    for (const size of this.#sizes.values()) bytes += size;
+    return bytes;
+  }
+
+  add(paths: readonly string[]): void {
+    this.#paths.push(...paths);
+    for (const path of paths) this.#sizes.set(path, sizeOf(this.#options.disk, path));
+    if (!this.#running && this.#paths.length > 0) this.#next();
+  }
+
+  #next(): void {
+    this.#running = true;
+    this.#options.defer(() => {
+      const path = this.#paths.shift();
+      if (!this.closed && path !== undefined) this.#options.disk.remove(path, (error) => this.#done(path, error));
+    });
+  }
+
+  #done(path: string, error: DiskError | undefined): void {
+    this.#running = false;
+    this.#sizes.delete(path);
+    if (this.closed) return;
+    if (error && error.code !== 'missing')
+      this.#options.onWarning(`cannot remove the obsolete file ${path}: ${error.message}`);
+    this.#removed();
+    if (this.#paths.length > 0) this.#next();
+  }
+}

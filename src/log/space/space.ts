@@ -1,0 +1,75 @@
+/**
+ * Decides how much disk space the log may use, depending on the free space.
+ *
+ *     | newest snapshot | segments of the log | free …               |
+ *                       |───────── space ─────────────|── reserve ──|
+ *
+ * The *reserve* is the size of one more snapshot. It stays free, because only a newer snapshot lets the log drop
+ * segments. The *space* of the log is all other free space plus the log's own files. A snapshot is due when the log
+ * fills half of its space. The other half takes the entries that arrive while the node writes the snapshot. So a small
+ * disk serves as well as a large one, as long as the data fits.
+ *
+ * The data fits as long as the space has a minimum size: a few segments, and an eighth of the snapshot. With less, the
+ * node would write a large state again and again for a few new entries.
+ */
+import { SECTOR } from '../segments/sector.js';
+
+/** The smallest segment in bytes, unless the configured size is smaller. */
+export const LEAST_SEGMENT = 65_536;
+/** A segment takes at most 1 / SEGMENTS of the space, so that the log shrinks in small steps. */
+const SEGMENTS = 16;
+/** So many segments of space stay free beside a spare segment, because the state may grow in the meantime. */
+const SEGMENTS_FREE = 4;
+/**
+ * The least space that is of use to a log, in bytes and in segments (the smaller counts), and as a share of the
+ * reserve.
+ */
+const LEAST_SPACE = 2 * 1024 ** 2;
+const LEAST_SEGMENTS = 8;
+const LEAST_SHARE = 1 / 8;
+
+/** Bytes that must be free for a new folder: enough for a log and for a state of useful size. */
+export function leastFree(segmentBytes: number): number {
+  return 4 * leastSpace(segmentBytes);
+}
+
+function leastSpace(segmentBytes: number): number {
+  return Math.min(LEAST_SPACE, LEAST_SEGMENTS * segmentBytes);
+}
+
+interface Measured {
+  /** Free bytes on the disk, including files that are being removed; Infinity if unknown. */
+  readonly free: number;
+  /** Total size of all segments in bytes. */
+  readonly held: number;
+  /** Bytes that one more snapshot takes, without the part that is already written. */
+  readonly reserve: number;
+  /** The configured size of a segment: the most that it may have, in bytes. */
+  readonly segmentBytes: number;
+}
+
+export interface Space {
+  /** Size of the next segment in bytes. */
+  readonly segmentBytes: number;
+  /** Size of the log in bytes at which a snapshot is due. */
+  readonly logBytes: number;
+  /** The largest entry with client data that may be appended, in bytes; 0 if none may. */
+  readonly entryBytes: number;
+  /** Free bytes that are necessary to accept client data: for one more snapshot, and for the log. */
+  readonly neededBytes: number;
+  /** Free bytes that are necessary to create a spare segment. */
+  readonly spareBytes: number;
+}
+
+export function spaceOf({ free, held, reserve, segmentBytes: most }: Measured): Space {
+  const total = Math.max(0, free + held - reserve);
+  const share = Math.min(total / SEGMENTS, most);
+  const segmentBytes = Math.max(Math.floor(share / SECTOR) * SECTOR, Math.min(LEAST_SEGMENT, most));
+  const least = Math.max(leastSpace(most), reserve * LEAST_SHARE);
+  // Without space for a snapshot, the log can never drop any of its segments.
+  const neededBytes = reserve + Math.max(0, least - held);
+  const entryBytes = free < neededBytes ? 0 : Math.min(total / 2, total - least);
+  const spareBytes = reserve + (1 + SEGMENTS_FREE) * segmentBytes;
+  // The log accepts deletions even when it has no space. The lower bound avoids a snapshot after each of them.
+  return { segmentBytes, logBytes: Math.max(total / 2, leastSpace(most) / 16), entryBytes, neededBytes, spareBytes };
+}

@@ -1,0 +1,196 @@
+/**
+ * What a user may do, and whether that is enough for a command. Every edge asks `refusal`: commands alone and in
+ * transactions, on both protocols (assembly/front/permissions.ts), and those that scripts call.
+ *
+ * The command table says what each command needs (`Need`). A user has rights by category, and by prefix of keys and
+ * channels.
+ *
+ * The function reads words where they are, in the memory of the kernel, and makes no object.
+ */
+import { type Command, commands, type RedisCommand, redisCommands } from './commands.js';
+import { Access, demands, type Need } from './needs.js';
+import { sentinelChannels } from './sentinel.js';
+
+export interface Rule {
+  readonly access: number;
+  readonly prefix: Uint8Array;
+}
+
+export interface Rights {
+  readonly categories: number;
+  readonly rules: readonly Rule[];
+}
+
+/** Why a command is refused; 0: it is not. */
+export const Refusal = { none: 0, login: 1, command: 2, key: 3, channel: 4, listing: 5 } as const;
+export type Refusal = (typeof Refusal)[keyof typeof Refusal];
+
+/** Words of a command: `table` has an address and a length for each, from `at` on, and `bytes` has their bytes. */
+export interface Words {
+  readonly bytes: Uint8Array;
+  readonly table: Uint32Array;
+  readonly at: number;
+  readonly count: number;
+}
+
+const MANY = 0xffff;
+const oneWord = [1, 1, 1] as const;
+const allWords = [1, -1, 1] as const;
+/** Commands of the line protocol that take any number of words take keys. */
+const lineKeys = ({ max }: Command): RedisCommand['keys'] => (max === MANY ? allWords : oneWord);
+
+/** Whether the user may carry out a command of the line protocol, by its code. `rights`: undefined before a log-in. */
+export function refusalOfLine(rights: Rights | undefined, code: number, words: Words): Refusal {
+  const command = commands[code - 1]!;
+  return refusal(rights, command.needs, command.name === 'SET', lineKeys(command), words);
+}
+
+/** Whether the user may carry out a command of RESP, by its place in the table. */
+export function refusalOfResp(rights: Rights | undefined, place: number, words: Words): Refusal {
+  const command = redisCommands[place]!;
+  return refusal(rights, command.needs, command.name === 'set', command.keys, words);
+}
+
+function refusal(
+  rights: Rights | undefined,
+  need: Need,
+  isSet: boolean,
+  keys: RedisCommand['keys'],
+  words: Words,
+): Refusal {
+  const { category, access } = demands[need];
+  if (category === 0) return Refusal.none;
+  if (rights === undefined) return Refusal.login;
+  if ((rights.categories & category) === 0) return Refusal.command;
+  if (access.length === 0) return Refusal.none;
+  if (need === 'flush') return rights.rules.some(writesAll) ? Refusal.none : Refusal.key;
+  if (need === 'list') return mayList(rights, words) ? Refusal.none : Refusal.listing;
+  if (need === 'range') return mayRange(rights, words) ? Refusal.none : Refusal.listing;
+  if (need === 'script') return mayDeclare(rights, words) ? Refusal.none : Refusal.key;
+  const more = isSet && tellsOld(words) ? read : 0;
+  const isChannel = need === 'publish' || need === 'subscribe';
+  const [first, last, step] = isChannel ? (need === 'publish' ? oneWord : allWords) : keys;
+  const end = last < 0 ? words.count + last : Math.min(last, words.count - 1);
+  for (let i = first, n = 0; i <= end; i += step, n++) {
+    const wanted = access[Math.min(n, access.length - 1)]! | more;
+    if (covers(rights, wanted, words, i) || (need === 'subscribe' && isForSentinel(words, i))) continue;
+    return isChannel ? Refusal.channel : Refusal.key;
+  }
+  return Refusal.none;
+}
+
+const { read } = Access;
+
+/** Every user that may subscribe at all may hear these channels, because no client can publish there. */
+const sentinelNames = [...sentinelChannels].map((name) => Buffer.from(name));
+const wildcard = Buffer.from('*');
+
+const isWord = (words: Words, i: number, word: Uint8Array): boolean =>
+  word.length === lengthOf(words, i) && hasPrefix(words, i, word);
+
+const isOfSentinel = (words: Words, i: number): boolean => sentinelNames.some((name) => isWord(words, i, name));
+
+/** Lettuce listens to Sentinel with `PSUBSCRIBE *`. The node sends it only the channels that its user may hear. */
+const isForSentinel = (words: Words, i: number): boolean =>
+  isOfSentinel(words, i) || (isWord(words, i, wildcard) && (words.bytes[startOf(words, 0)]! | 0x20) === 0x70);
+
+const startOf = ({ table, at }: Words, i: number): number => table[at + 2 * i]! >>> 0;
+const lengthOf = ({ table, at }: Words, i: number): number => table[at + 2 * i + 1]!;
+
+function hasPrefix(words: Words, i: number, prefix: Uint8Array): boolean {
+  const { length } = prefix;
+  if (lengthOf(words, i) < length) return false;
+  const { bytes } = words;
+  const start = startOf(words, i);
+  for (let at = 0; at < length; at++) if (bytes[start + at] !== prefix[at]) return false;
+  return true;
+}
+
+/** Whether rules give all of this access to the name in word `i`. */
+function covers({ rules }: Rights, access: number, words: Words, i: number): boolean {
+  let missing = access;
+  for (let r = 0; r < rules.length && missing !== 0; r++) {
+    const rule = rules[r]!;
+    if ((rule.access & missing) !== 0 && hasPrefix(words, i, rule.prefix)) missing &= ~rule.access;
+  }
+  return missing === 0;
+}
+
+/** SET with GET, IFEQ or IFNE: the reply depends on the old value. No other option begins with these letters. */
+function tellsOld(words: Words): boolean {
+  for (let i = 3; i < words.count; i++) {
+    const letter = lengthOf(words, i) === 0 ? 0 : words.bytes[startOf(words, i)]! | 0x20;
+    if (letter === 0x67 || letter === 0x69) return true;
+  }
+  return false;
+}
+
+/**
+ * EVAL script count key …: the user may read or write each key. Redis asks for both, but here a script may get a key
+ * that its user only reads. The command itself refuses a wrong count.
+ */
+function mayDeclare(rights: Rights, words: Words): boolean {
+  let count = 0;
+  for (let at = 0; at < lengthOf(words, 2) && count < words.count; at++) {
+    const digit = words.bytes[startOf(words, 2) + at]! - 0x30;
+    if (digit < 0 || digit > 9) return true;
+    count = count * 10 + digit;
+  }
+  if (3 + count > words.count) return true;
+  for (let i = 3; i < 3 + count; i++)
+    if (!covers(rights, read, words, i) && !covers(rights, Access.write, words, i)) return false;
+  return true;
+}
+
+const readsAll = ({ access, prefix }: Rule): boolean => (access & read) !== 0 && prefix.length === 0;
+
+const writesAll = ({ access, prefix }: Rule): boolean => (access & Access.write) !== 0 && prefix.length === 0;
+
+/** KEYS and COUNT. A prefix stands before the options of KEYS, which have two words each. */
+function mayList(rights: Rights, words: Words): boolean {
+  return words.count % 2 === 0 ? covers(rights, read, words, 1) : rights.rules.some(readsAll);
+}
+
+/** RANGE from to. Both ends are in the range of one prefix, of which the second is the end at most. */
+function mayRange({ rules }: Rights, words: Words): boolean {
+  return rules.some((rule) => {
+    if (readsAll(rule)) return true;
+    if ((rule.access & read) === 0 || !hasPrefix(words, 1, rule.prefix)) return false;
+    return hasPrefix(words, 2, rule.prefix) || isEnd(words, 2, rule.prefix);
+  });
+}
+
+/** Whether word `i` is the prefix with its last byte one higher: the first key after all that have the prefix. */
+function isEnd(words: Words, i: number, prefix: Uint8Array): boolean {
+  const last = prefix.length - 1;
+  if (lengthOf(words, i) !== prefix.length) return false;
+  const start = startOf(words, i);
+  for (let at = 0; at < last; at++) if (words.bytes[start + at] !== prefix[at]) return false;
+  return words.bytes[start + last] === prefix[last]! + 1;
+}
+
+/** The category of commands that need this, a bit; 0: all may run them. */
+export const needCategory = (need: Need): number => demands[need].category;
+
+/** Puts words of text together as `refusal` reads them. Their characters are bytes. */
+export function wordsOf(words: readonly string[]): Words {
+  const table = new Uint32Array(2 * words.length);
+  let end = 0;
+  for (const [i, word] of words.entries()) {
+    table[2 * i] = end;
+    table[2 * i + 1] = word.length;
+    end += word.length;
+  }
+  return { bytes: Buffer.from(words.join(''), 'latin1'), table, at: 0, count: words.length };
+}
+
+/** Whether a name, whose characters are bytes, may be used so. */
+export function mayUse(rights: Rights, access: number, name: string): boolean {
+  return covers(rights, access, wordsOf([name]), 0);
+}
+
+/** Whether a client may hear what is published to this channel, or to those of this pattern. */
+export function mayHear(rights: Rights, name: string): boolean {
+  const words = wordsOf([name]);
+  return covers(rights, Access.channel, words, 0) || isOfSentinel(words, 0);
+}

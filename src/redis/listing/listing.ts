@@ -1,0 +1,200 @@
+/**
+ * KEYS, SCAN and RANDOMKEY, on the node's own listing of keys.
+ *
+ * Invariant: only keys that the client may read are ever listed, not filtered out afterwards. So no other key affects a
+ * reply, be it through a cursor, the size of a page or a limit.
+ */
+import { Access } from '../../protocol/needs.js';
+import type { Rights } from '../../protocol/permissions.js';
+import { Failure, type Reply } from '../reply.js';
+import type { Atomic, AtomicTools } from '../scripts/atomic.js';
+import type { Scripts } from '../scripts/scripts.js';
+import type { ScriptThreads } from '../scripts/threads.js';
+import type { ViewTools } from '../scripts/view.js';
+import { integerIn } from '../subcommands.js';
+import type { ClusterCursors } from './cursors.js';
+import { type Glob, globOf, type Meter } from './glob.js';
+import type { Matcher } from './matcher.js';
+
+/** Keys are bytes as Latin-1 text. */
+export interface Page {
+  readonly keys: readonly string[];
+  readonly isLast: boolean;
+}
+
+export interface Tools extends AtomicTools {
+  /** As `ask`, but for the bytes of the replies, errors among them. */
+  exchange(...commands: readonly (readonly string[])[]): Promise<readonly string[]>;
+  /** The next keys with a prefix, sorted, after this one; undefined: from the first one on. */
+  keys(prefix: string, after: string | undefined, limit: number): Promise<Page>;
+  /** Any key; undefined when it found none, though there may be some. */
+  randomKey(): string | undefined;
+  readonly atomic: Atomic;
+  /** undefined: this runs for another member, which has threads of its own. */
+  readonly threads: ScriptThreads | undefined;
+  /** What the client may do for which this runs. */
+  readonly rights: Rights | 'all' | 'none';
+  readonly scripts: Scripts;
+  readonly cursors: ClusterCursors;
+  readonly matcher: Matcher;
+}
+
+const syntaxError = new Failure('ERR syntax error');
+/** Bytes of keys that KEYS, or a script, lists at most: the node holds them all at once. */
+export const mostFoundBytes = 32 * 1024 ** 2;
+const foundTooMuch = new Failure(`ERR reply of more than ${mostFoundBytes} bytes; use SCAN`);
+/** Keys that one listing examines. */
+const pageKeys = 1_000;
+/** A page of SCAN that has more bytes of keys does not go on into the client's next prefix. */
+const maxPageBytes = 1024 ** 2;
+
+/** All keys with a prefix, page by page. */
+async function* allKeys({ keys }: Tools, prefix: string): AsyncGenerator<readonly string[]> {
+  let after: string | undefined;
+  for (;;) {
+    const page = await keys(prefix, after, pageKeys);
+    yield page.keys;
+    if (page.isLast) return;
+    after = page.keys.at(-1);
+  }
+}
+
+/** The keys that a client may read. */
+export interface Scope {
+  /** Sorted. None of them begins with another, so their ranges are disjoint and in order. */
+  readonly prefixes: readonly string[];
+  /** Equal for equal scopes, on every node. */
+  readonly name: string;
+}
+
+function scopeFor(readable: readonly string[]): Scope {
+  const prefixes: string[] = [];
+  for (const prefix of readable.toSorted())
+    if (prefixes.length === 0 || !prefix.startsWith(prefixes.at(-1)!)) prefixes.push(prefix);
+  return { prefixes, name: prefixes.map((prefix) => `${prefix.length}:${prefix}`).join('') };
+}
+
+const fixedScopes = { all: scopeFor(['']), none: scopeFor([]) };
+const scopes = new WeakMap<Rights, Scope>();
+
+export function scopeOf(rights: Tools['rights']): Scope {
+  if (typeof rights === 'string') return fixedScopes[rights];
+  if (!scopes.has(rights)) {
+    const rules = rights.rules.filter(({ access }) => (access & Access.read) !== 0);
+    scopes.set(rights, scopeFor(rules.map(({ prefix }) => Buffer.from(prefix).toString('latin1'))));
+  }
+  return scopes.get(rights)!;
+}
+
+/** The prefixes of the keys in a scope that begin with `prefix`, sorted and disjoint. */
+export function visible({ prefixes }: Scope, prefix: string): readonly string[] {
+  return prefixes.some((one) => prefix.startsWith(one)) ? [prefix] : prefixes.filter((one) => one.startsWith(prefix));
+}
+
+/** All keys with a prefix that the client may read, page by page. */
+async function* visibleKeys(tools: Tools, prefix: string): AsyncGenerator<readonly string[]> {
+  for (const part of visible(scopeOf(tools.rights), prefix)) yield* allKeys(tools, part);
+}
+
+export async function keys([, pattern]: readonly string[], tools: Tools): Promise<Reply> {
+  const glob = globOf(pattern!, tools.matcher);
+  if (glob instanceof Failure) return glob;
+  const found: string[] = [];
+  let bytes = 0;
+  for await (const page of visibleKeys(tools, glob.prefix)) {
+    for (const key of await tools.matcher.names(glob, page)) {
+      bytes += key.length;
+      found.push(key);
+    }
+    if (bytes > mostFoundBytes) return foundTooMuch;
+  }
+  return found;
+}
+
+/** DBSIZE of a client that may not read all keys. The kernel answers the others. */
+export async function dbsize(_: readonly string[], tools: Tools): Promise<Reply> {
+  let count = 0;
+  for await (const page of visibleKeys(tools, '')) count += page.length;
+  return count;
+}
+
+/** Any key. A client that may not read all keys gets one of the first thousand that it may read. */
+export async function randomKey(_: readonly string[], tools: Tools): Promise<Reply> {
+  // No key that was deleted before this command: a read waits until the node knows all earlier writes.
+  await tools.ask(['DBSIZE']);
+  const key = tools.rights === 'all' ? tools.randomKey() : undefined;
+  if (key !== undefined) return key;
+  for await (const page of visibleKeys(tools, ''))
+    if (page.length > 0) return page[Math.floor(tools.random.float() * page.length)]!;
+  return null;
+}
+
+// SCAN
+
+/** What a SCAN looks for. */
+export interface Scan {
+  /** undefined: the scan begins. */
+  readonly cursor: string | undefined;
+  readonly count: number;
+  readonly glob: Glob;
+  /** False for a TYPE other than `string`, the only type of values. */
+  readonly wantsStrings: boolean;
+}
+
+export function scanOf([, cursor, ...words]: readonly string[], meter: Meter): Scan | Failure {
+  // BigInt takes more than linear time, so it gets no more digits than a cursor can have.
+  const digits = /^-?0*([1-9]\d{0,19})?$/.exec(cursor!);
+  if (!digits || BigInt(digits[1] ?? 0) >= 2n ** 64n) return new Failure('ERR invalid cursor');
+  const options = { pattern: '*', count: 10, type: 'string' };
+  for (let i = 0; i < words.length; i += 2) {
+    const value = words[i + 1];
+    const name = words[i]!.toUpperCase();
+    if (value === undefined || !['MATCH', 'COUNT', 'TYPE'].includes(name)) return syntaxError;
+    if (name === 'MATCH') options.pattern = value;
+    else if (name === 'TYPE') options.type = value.toLowerCase();
+    else {
+      const count = integerIn(value);
+      if (count === undefined) return new Failure('ERR value is not an integer or out of range');
+      if (count < 1) return syntaxError;
+      options.count = Math.min(count, 100 * pageKeys);
+    }
+  }
+  const glob = globOf(options.pattern, meter);
+  if (glob instanceof Failure) return glob;
+  return { cursor: digits[1], count: options.count, glob, wantsStrings: options.type === 'string' };
+}
+
+/** The cursor for the keys after a page. */
+export function cursorAfter({ keys, isLast }: Page, scope: Scope, { cursors, random }: ViewTools): string {
+  return isLast ? '0' : cursors.add(scope.name, keys.at(-1)!, random);
+}
+
+/** Up to `count` keys that have one of these prefixes and follow `after`. */
+async function pageOf(tools: Tools, parts: readonly string[], after: string | undefined, count: number): Promise<Page> {
+  let keys: readonly string[] = [];
+  let bytes = 0;
+  for (const part of parts) {
+    if (after !== undefined && part < after && !after.startsWith(part)) continue;
+    if (bytes > maxPageBytes) return { keys, isLast: false };
+    const page = await tools.keys(part, after, count - keys.length);
+    keys = keys.concat(page.keys);
+    if (!page.isLast) return { keys, isLast: false };
+    for (const key of page.keys) bytes += key.length;
+  }
+  return { keys, isLast: true };
+}
+
+export async function scan(words: readonly string[], tools: Tools): Promise<Reply> {
+  const what = scanOf(words, tools.matcher);
+  if (what instanceof Failure) return what;
+  const { cursor, count, glob, wantsStrings } = what;
+  const scope = scopeOf(tools.rights);
+  const after = cursor === undefined ? undefined : await tools.cursors.find(scope.name, cursor);
+  const page = await pageOf(tools, visible(scope, glob.prefix), after, count);
+  const found = wantsStrings ? await tools.matcher.names(glob, page.keys) : [];
+  return [cursorAfter(page, scope, tools), found];
+}
+
+export function flushProblem([, mode, more]: readonly string[]): Failure | undefined {
+  return more !== undefined || !/^(sync|async)?$/i.test(mode ?? '') ? syntaxError : undefined;
+}

@@ -1,0 +1,261 @@
+/** What the node knows of the clients that speak RESP, and the commands about them: HELLO and CLIENT. */
+
+import type { Identity } from '../../node/users/users.js';
+import { categories } from '../../protocol/needs.js';
+import { mayHear, type Rights } from '../../protocol/permissions.js';
+import type { Speech } from '../../store/store.js';
+import { Failure, Fields, ok, Prose, type Reply } from '../reply.js';
+import { integerIn, type Request, type Subcommands } from '../subcommands.js';
+import { authenticate, bytesOf, textIn } from './acl.js';
+
+/** The version of Redis whose replies and errors RESP connections get. */
+export const redisVersion = '7.0.15';
+
+export interface Client {
+  /** Unique among all connections since the node began. */
+  readonly id: number;
+  /** `host:port` of the client. */
+  readonly remote: string;
+  /** When it connected, ms of the monotonic clock. */
+  readonly since: number;
+  /** What it speaks. */
+  readonly speech: Speech;
+  identity: Identity;
+  name: string;
+  /** What it has said of itself with CLIENT SETINFO. */
+  libraryName: string;
+  libraryVersion: string;
+  /** The version of RESP that it has chosen. */
+  version: 2 | 3;
+  /** A command that was to be queued since MULTI is refused, so its EXEC will carry out nothing. */
+  spoilsExec: boolean;
+  /** READONLY was its last word on that: it treats this node as a replica. */
+  isReadOnly: boolean;
+  /** Its pattern `*` stands only for the channels that its user may hear. */
+  hasFilteredWildcard: boolean;
+  /** The name by which it has last asked for the master with SENTINEL. */
+  masterName: string | undefined;
+  /** The names of what it has subscribed to (pubsub.ts), by their kind. */
+  readonly subscriptions: Readonly<Record<'channel' | 'pattern' | 'shard', Set<string>>>;
+}
+
+const newSubscriptions = () => ({
+  channel: new Set<string>(),
+  pattern: new Set<string>(),
+  shard: new Set<string>(),
+});
+/** Clients of the line protocol have none, and share these. */
+const none = newSubscriptions();
+
+export function newClient(id: number, remote: string, since: number, speech: Speech, identity: Identity): Client {
+  const subscriptions = speech === 'line' ? none : newSubscriptions();
+  return {
+    id,
+    remote,
+    since,
+    speech,
+    identity,
+    name: '',
+    libraryName: '',
+    libraryVersion: '',
+    version: 2,
+    spoilsExec: false,
+    isReadOnly: false,
+    hasFilteredWildcard: false,
+    masterName: undefined,
+    subscriptions,
+  };
+}
+
+/** Whether a client may still hear what it has subscribed to. */
+export function keepsSubscriptions(client: Client, rights: Rights | 'all' | 'none'): boolean {
+  if (rights === 'all') return true;
+  const { channel, pattern, shard } = client.subscriptions;
+  if (rights === 'none' || (rights.categories & categories.pubsub) === 0) return typeOf(client) === 'normal';
+  const patterns = [...pattern].filter((name) => name !== '*' || !client.hasFilteredWildcard);
+  return [...channel, ...shard, ...patterns].every((name) => mayHear(rights, name));
+}
+
+/** Whether only some commands are allowed. RESP3 tells messages from replies, so it allows all. */
+export function isSubscriber(client: Client): boolean {
+  return client.version === 2 && typeOf(client) === 'pubsub';
+}
+
+function typeOf({ subscriptions: { channel, pattern, shard } }: Client): 'normal' | 'pubsub' {
+  return channel.size + pattern.size + shard.size > 0 ? 'pubsub' : 'normal';
+}
+
+const badName = new Failure('ERR Client names cannot contain spaces, newlines or special characters.');
+const logInFirst = new Failure(
+  'NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time',
+);
+const syntaxError = new Failure('ERR syntax error');
+
+function isName(name: string): boolean {
+  return /^[!-~]*$/.test(name);
+}
+
+export function roleOf({ node }: Pick<Request, 'node'>): 'master' | 'slave' {
+  return node.raft?.role === 'leader' ? 'master' : 'slave';
+}
+
+// HELLO
+
+export async function hello(request: Request): Promise<Reply> {
+  const { client, words } = request;
+  let version: number | undefined = client.version;
+  if (words.length > 1) version = integerIn(words[1]!);
+  if (version === undefined) return new Failure('ERR Protocol version is not an integer or out of range');
+  if (version !== 2 && version !== 3) return new Failure('NOPROTO unsupported protocol version');
+  let { name } = client;
+  let login: readonly string[] | undefined;
+  for (let i = 2; i < words.length; i++) {
+    const option = words[i]!.toUpperCase();
+    const left = words.length - i - 1;
+    if (option === 'AUTH' && left >= 2) {
+      login = words.slice(i + 1, i + 3);
+      i += 2;
+    } else if (option === 'SETNAME' && left >= 1) {
+      name = words[++i]!;
+      if (!isName(name)) return badName;
+    } else return new Failure(`ERR Syntax error in HELLO option '${words[i]}'`);
+  }
+  const refused = login && (await authenticate(request, login));
+  if (refused) return refused;
+  if (!login && request.node.users.rightsOf(client.identity) === 'none') return logInFirst;
+  client.version = version;
+  client.name = name;
+  return new Fields([
+    ['server', 'redis'],
+    ['version', redisVersion],
+    ['proto', version],
+    ['id', client.id],
+    ['mode', 'standalone'],
+    ['role', roleOf(request) === 'master' ? 'master' : 'replica'],
+    ['modules', []],
+  ]);
+}
+
+// CLIENT
+
+/** A line of `CLIENT LIST`. What this node has no figure for is 0, and the last command of others is NULL. */
+function describe(client: Client, { node, words, client: asking }: Request): string {
+  const seconds = Math.floor((node.now() - client.since) / 1_000);
+  const command = client === asking ? `client|${words[1]!.toLowerCase()}` : 'NULL';
+  const { channel, pattern, shard } = client.subscriptions;
+  return (
+    `id=${client.id} addr=${client.remote} laddr=${node.address} fd=0 name=${client.name} age=${seconds} idle=0 flags=${typeOf(client) === 'pubsub' ? 'P' : 'N'} ` +
+    `db=0 sub=${channel.size} psub=${pattern.size} ssub=${shard.size} multi=-1 qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 ` +
+    `tot-mem=0 events=r cmd=${command} user=${bytesOf(client.identity.user)} redir=-1 resp=${client.version} ` +
+    `lib-name=${client.libraryName} lib-ver=${client.libraryVersion}\n`
+  );
+}
+
+function unknownType(type: string): Failure {
+  return new Failure(`ERR Unknown client type '${type}'`);
+}
+const types = ['normal', 'master', 'replica', 'slave', 'pubsub'];
+
+function list(request: Request): Reply {
+  const [, , option, ...values] = request.words;
+  let clients = [...request.node.connections.clients()];
+  if (option?.toUpperCase() === 'TYPE' && values.length === 1) {
+    const type = values[0]!.toLowerCase();
+    if (!types.includes(type)) return unknownType(values[0]!);
+    clients = clients.filter((client) => typeOf(client) === type);
+  } else if (option?.toUpperCase() === 'ID' && values.length > 0) {
+    const ids = values.map(integerIn);
+    if (ids.includes(undefined)) return new Failure('ERR Invalid client ID');
+    clients = clients.filter(({ id }) => ids.includes(id));
+  } else if (option !== undefined) return syntaxError;
+  return new Prose(clients.map((client) => describe(client, request)).join(''));
+}
+
+type Filter = (client: Client) => boolean;
+
+/** The filter for an option of CLIENT KILL, or what is wrong with it. */
+function filterOf(option: string, value: string, { node }: Request): Filter | Failure {
+  const name = option.toUpperCase();
+  if (name === 'ID') {
+    const id = integerIn(value);
+    return id === undefined || id <= 0
+      ? new Failure('ERR client-id should be greater than 0')
+      : (client) => client.id === id;
+  }
+  if (name === 'TYPE') {
+    const type = value.toLowerCase();
+    return types.includes(type) ? (client) => typeOf(client) === type : unknownType(value);
+  }
+  if (name === 'ADDR') return (client) => client.remote === value;
+  if (name === 'LADDR') return () => node.address === value;
+  if (name === 'USER')
+    return node.users.find(textIn(value))
+      ? (client) => client.identity.user === textIn(value)
+      : new Failure(`ERR No such user '${value}'`);
+  return syntaxError;
+}
+
+/** CLIENT KILL address, or CLIENT KILL with options, which answers how many it has ended. */
+function kill(request: Request): Reply {
+  const { client, words, node } = request;
+  const options = words.slice(2);
+  if (options.length === 1) {
+    const found = [...node.connections.clients()].find(({ remote }) => remote === options[0]);
+    if (!found) return new Failure('ERR No such client');
+    node.connections.kill(found);
+    return ok;
+  }
+  if (options.length % 2 !== 0) return syntaxError;
+  let skipsItself = true;
+  const filters: Filter[] = [];
+  for (let i = 0; i < options.length; i += 2) {
+    const [option, value] = [options[i]!, options[i + 1]!];
+    if (option.toUpperCase() === 'SKIPME' && /^(yes|no)$/i.test(value)) {
+      skipsItself = value.toLowerCase() === 'yes';
+      continue;
+    }
+    const filter = filterOf(option, value, request);
+    if (filter instanceof Failure) return filter;
+    filters.push(filter);
+  }
+  let killed = 0;
+  for (const other of node.connections.clients()) {
+    if ((skipsItself && other === client) || !filters.every((filter) => filter(other))) continue;
+    node.connections.kill(other);
+    killed++;
+  }
+  return killed;
+}
+
+function setInfo({ client, words: [, , field, value] }: Request): Reply {
+  if (!/^lib-(name|ver)$/i.test(field!)) return new Failure(`ERR Unrecognized option '${field}'`);
+  if (!isName(value!)) return new Failure(`ERR ${field} cannot contain spaces, newlines or special characters.`);
+  client[field!.toLowerCase() === 'lib-name' ? 'libraryName' : 'libraryVersion'] = value!;
+  return ok;
+}
+
+/** An option that has no effect here, with the words that it takes. */
+function switches(...words: readonly string[]): (request: Request) => Reply {
+  return (request) => (words.includes(request.words[2]!.toLowerCase()) ? ok : syntaxError);
+}
+
+export const clientCommands: Subcommands = {
+  id: { arity: 2, run: ({ client }) => client.id },
+  getname: { arity: 2, run: ({ client }) => client.name || null },
+  setname: {
+    arity: 3,
+    run: ({ client, words }) => {
+      if (!isName(words[2]!)) return badName;
+      client.name = words[2]!;
+      return ok;
+    },
+  },
+  setinfo: { arity: 4, run: setInfo },
+  info: { arity: 2, run: (request) => new Prose(describe(request.client, request)) },
+  list: { arity: -2, needsAdmin: true, run: list },
+  kill: { arity: -3, needsAdmin: true, run: kill },
+  'no-evict': { arity: 3, run: switches('on', 'off') },
+  'no-touch': { arity: 3, run: switches('on', 'off') },
+  tracking: { arity: -3, run: (request) => (request.words.length === 3 ? switches('off')(request) : syntaxError) },
+  reply: { arity: 3, run: switches('on') },
+};

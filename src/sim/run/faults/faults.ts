@@ -1,0 +1,26 @@
+/** All kinds of faults. */
+
+import { clientFaults } from './clients.js';
+import { diskFaults } from './disk.js';
+import type { FaultKind } from './fault.js';
+import { identityFaults } from './identity.js';
+import { memberFaults } from './members.js';
+import { networkFaults } from './network.js';
+import { processFaults } from './process.js';
+import { snapshotFaults } from './snapshots.js';
+
+export const faultKinds: readonly FaultKind[] = [
+  ...networkFaults,
+  ...processFaults,
+  ...diskFaults,
+  ...identityFaults,
+  ...clientFaults,
+  ...snapshotFaults,
+  ...memberFaults,
+];
+
+export function faultKind(name: string): FaultKind {
+  const kind = faultKinds.find((each) => each.name === name);
+  if (kind === undefined) throw new Error(`there is no fault ${name}`);
+  return kind;
+}

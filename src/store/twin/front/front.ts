@@ -1,0 +1,681 @@
+/**
+ * Parses the input of connections and dispatches each command. store.ts, "Connections", has the rules. `JsStore` adds
+ * the state behind it.
+ *
+ * A line leaves the input only when its command has been dispatched. A command that must wait is parsed again later.
+ * The connection notes the reason, so that the command is not parsed again too early.
+ */
+import { type Command, usageError } from '../../../protocol/commands.js';
+import { type GiveUp, StoreEvent, type StoreLimits } from '../../store.js';
+import { latin1View, pad4 } from '../bytes.js';
+import { HEAD_BYTES, MAX_PERSISTS, MAX_SESSIONS, OpFlag } from '../operations.js';
+import { isNumber } from '../sessions.js';
+import type { Table } from '../table.js';
+import { commandNamed, helpReply, parseInteger, splitWords, type Texts } from '../text.js';
+import { Connection, Mode, Wait } from './connection.js';
+import { type OpenEntry, SEQUENCE_BYTES, type Sequence } from './encode.js';
+import type { Entries } from './entries.js';
+import { type ItemArgs, ItemKind } from './items.js';
+import { countFault, type Fault, incrFault, keysFault, setOptions } from './options.js';
+import { type Reads, TURN_BYTES } from './reads.js';
+import type { Replies } from './replies.js';
+import { Transaction, type TransactionRunner } from './transaction.js';
+
+const MAX_CONNECTIONS = 65_535;
+/** `feed` parses at once when this many unparsed bytes are staged. */
+const STAGING_BYTES = 4_194_304;
+/**
+ * Once the replies to the reads in the open entry are expected to have this many bytes, further reads wait until their
+ * connection is idle.
+ */
+const MOST_REPLIES = 4_194_304;
+const KEYS_LIMIT = 1_000;
+/** Commands that still work in an expired transaction. */
+const allowedWhenExpired: ReadonlySet<string> = new Set(['PING', 'HELP', 'STATUS', 'MEMBERS', 'QUIT', 'ROLLBACK']);
+const controls: ReadonlySet<string> = new Set(['STATUS', 'MEMBERS', 'QUIT']);
+
+/** The parts of the store to which a command may go. */
+export interface FrontParts {
+  readonly table: Table;
+  readonly texts: Texts;
+  readonly limits: StoreLimits;
+  readonly replies: Replies;
+  readonly reads: Reads;
+  readonly entries: Entries;
+  readonly transactions: TransactionRunner;
+  /** The node has restarted, and has loaded neither a snapshot nor an entry: its disk may hold any key. */
+  readonly isUnloaded: () => boolean;
+  /** See `StoreOptions.now`. */
+  readonly now: (() => number) | undefined;
+}
+
+export class Front {
+  /** Number of parsed lines, and of encoded commands. */
+  parsed = 0;
+  encoded = 0;
+  /** Number of open transactions, without expired ones. */
+  transactions = 0;
+  private deletionsOnly = false;
+  protected readonly parts: FrontParts;
+  private readonly connections: (Connection | undefined)[] = [];
+  private readonly freeSlots: number[] = [];
+  /** Connections with a transaction, expired or not. */
+  private readonly inTransactions = new Set<Connection>();
+  private nowMs = 0;
+  /** New input that is not parsed yet. `text` is undefined for FIN. */
+  private staged: { readonly connection: Connection; readonly text: string | undefined }[] = [];
+  private stagedBytes = 0;
+  /** Held connections whose reason to wait is gone. */
+  private readyList: Connection[] = [];
+  /** Connections whose next write waits for room in the open entry. */
+  private entryWaiters: Connection[] = [];
+  private words: string[] = [];
+  /** Held input that has waited since `since` (ms) or earlier is refused with this line. */
+  private refusal = { since: Number.NEGATIVE_INFINITY, line: '' };
+  /** The current line has waited too long. */
+  private waitedTooLong = false;
+  /** The SEQ at the beginning of the current line. */
+  private sequence: Sequence | undefined;
+  /** Bytes of the open entry before the current command. */
+  private bytesBefore = 0;
+
+  constructor(parts: FrontParts) {
+    this.parts = parts;
+    parts.replies.onAnswered = (connection) => this.afterAnswer(connection);
+    parts.reads.onBegin = (connection) => this.begin(connection);
+  }
+
+  open(): number {
+    const slot = this.freeSlots.pop() ?? this.connections.length;
+    if (slot >= MAX_CONNECTIONS) return -1;
+    this.connections[slot] = new Connection(slot);
+    return slot;
+  }
+
+  /** Returns the connection of a slot. Undefined after `close`: late calls for the slot are ignored. */
+  private connection(slot: number): Connection | undefined {
+    const connection = this.connections[slot];
+    return connection?.closed ? undefined : connection;
+  }
+
+  close(slot: number): void {
+    const connection = this.connection(slot);
+    if (connection === undefined) throw new Error(`store: connection ${slot} is not open; it cannot be closed`);
+    connection.closed = true;
+    connection.dropInput();
+    this.endTransaction(connection);
+    this.parts.reads.drop(connection);
+    if (connection.unanswered === 0) this.free(connection);
+  }
+
+  private free(connection: Connection): void {
+    this.connections[connection.slot] = undefined;
+    this.freeSlots.push(connection.slot);
+  }
+
+  feed(slot: number, chunk: Uint8Array): void {
+    const connection = this.connection(slot);
+    if (connection === undefined || chunk.length === 0) return;
+    this.staged.push({ connection, text: latin1View(chunk).latin1Slice() });
+    this.stagedBytes += chunk.length;
+    if (this.stagedBytes >= STAGING_BYTES) this.ingest(this.parts.now?.() ?? this.nowMs);
+  }
+
+  finish(slot: number): void {
+    const connection = this.connection(slot);
+    if (connection !== undefined) this.staged.push({ connection, text: undefined });
+  }
+
+  pause(slot: number, on: boolean): void {
+    const connection = this.connection(slot);
+    if (connection === undefined) return;
+    connection.paused = on;
+    this.parts.reads.paused(connection);
+    if (on) return;
+    // The input waited because the client did not read its replies. That time does not count.
+    connection.waitsSinceMs = 0;
+    this.wake(connection);
+  }
+
+  release(slot: number): void {
+    const connection = this.connection(slot);
+    if (connection === undefined || connection.unanswered > 0) return;
+    connection.barrier = false;
+    this.wake(connection);
+  }
+
+  get ready(): boolean {
+    return this.readyList.length > 0 || this.staged.length > 0;
+  }
+
+  ingest(nowMs: number): void {
+    this.nowMs = nowMs;
+    const { readyList, staged } = this;
+    this.readyList = [];
+    this.staged = [];
+    this.stagedBytes = 0;
+    for (const connection of readyList) {
+      connection.queued = false;
+      this.advance(connection);
+    }
+    for (const { connection, text } of staged) {
+      if (connection.closed || connection.ended) continue;
+      if (text === undefined) connection.finished = true;
+      else connection.feed(text);
+      this.advance(connection);
+    }
+  }
+
+  refuseHeld(since: number, why: GiveUp): void {
+    this.refusal = { since, line: this.parts.reads.failure(why) };
+    this.entryClosed();
+  }
+
+  acceptOnlyDeletions(on: boolean): void {
+    this.deletionsOnly = on;
+  }
+
+  private enqueue(connection: Connection): void {
+    if (connection.queued) return;
+    connection.queued = true;
+    this.readyList.push(connection);
+  }
+
+  /** Called when a reason to hold the connection may be gone. */
+  private wake(connection: Connection): void {
+    if (connection.closed) return;
+    const waiting = connection.held || (connection.finished && connection.pending > 0);
+    if (waiting && !connection.blocked) this.enqueue(connection);
+    else this.closeIfDone(connection);
+  }
+
+  private afterAnswer(connection: Connection): void {
+    if (connection.waitsSinceMs !== 0 && !this.parts.replies.failing) connection.waitsSinceMs = this.nowMs;
+    if (!connection.closed) this.wake(connection);
+    else if (connection.unanswered === 0) this.free(connection);
+  }
+
+  /** Called when the open entry is empty again. */
+  entryClosed(): void {
+    const waiters = this.entryWaiters;
+    this.entryWaiters = [];
+    for (const connection of waiters) {
+      connection.wait = Wait.nothing;
+      // A paused connection is queued too, because the pause may be over when `ingest` visits it.
+      if (!connection.closed) this.enqueue(connection);
+    }
+  }
+
+  /**
+   * Parses input until the connection is blocked or has used up its turn, and emits `hold` or `unhold` when that
+   * changes.
+   */
+  private advance(connection: Connection): void {
+    if (connection.closed) return;
+    const { output } = this.parts.replies;
+    const before = output.waiting;
+    const enough = () => output.full || output.waiting - before >= TURN_BYTES;
+    while (!connection.ended && !connection.blocked && !enough() && this.nextLine(connection));
+    if (enough() && !connection.ended && connection.pending > 0) this.enqueue(connection);
+    const held = connection.blocked && !connection.ended && connection.pending > 0;
+    connection.waitsSinceMs = held ? connection.waitsSinceMs || this.nowMs : 0;
+    if (held !== connection.held) {
+      connection.held = held;
+      output.event(held ? StoreEvent.hold : StoreEvent.unhold, connection);
+    }
+    this.closeIfDone(connection);
+  }
+
+  private closeIfDone(connection: Connection): void {
+    const { ended, finished, pending, unanswered, barrier, closeEmitted } = connection;
+    if (closeEmitted || !(ended || (finished && pending === 0)) || unanswered > 0 || barrier) return;
+    connection.closeEmitted = true;
+    this.parts.replies.output.event(StoreEvent.close, connection);
+  }
+
+  /** Dispatches the next line. False when there is no complete line, or the line has to wait. */
+  private nextLine(connection: Connection): boolean {
+    const line = connection.peekLine();
+    if (line === undefined) return this.noLine(connection);
+    if (line.length > this.parts.limits.maxLine) return this.lineTooLong(connection);
+    if (!this.place(connection, line) && !this.refuseLate(connection)) return false;
+    this.parsed++;
+    connection.consume();
+    return true;
+  }
+
+  /**
+   * Refuses a line that has waited too long. Inside a transaction only COMMIT waits, so the refusal ends the
+   * transaction, and nothing was written.
+   */
+  private refuseLate(connection: Connection): boolean {
+    if (!this.waitedTooLong) return false;
+    this.waitedTooLong = false;
+    if (!this.constant(connection, this.refusal.line)) return false;
+    this.endTransaction(connection);
+    return true;
+  }
+
+  /** Returns whether the current line has waited too long, and records it in `waitedTooLong`. */
+  private isLate({ waitsSinceMs }: Connection): boolean {
+    this.waitedTooLong = waitsSinceMs !== 0 && waitsSinceMs <= this.refusal.since;
+    return this.waitedTooLong;
+  }
+
+  private noLine(connection: Connection): boolean {
+    // One byte more than the limit, because the last byte may be the \r of the line end.
+    if (connection.pending > this.parts.limits.maxLine + 1) return this.lineTooLong(connection);
+    if (!connection.finished || connection.pending === 0) return false;
+    if (!this.constant(connection, this.parts.texts.fixed.cutLine)) return false;
+    this.parsed++;
+    connection.dropInput();
+    return false;
+  }
+
+  private lineTooLong(connection: Connection): boolean {
+    if (!this.constant(connection, this.parts.texts.fixed.lineTooLong)) return false;
+    this.parsed++;
+    connection.ended = true;
+    connection.dropInput();
+    return false;
+  }
+
+  /** Parses and dispatches a line. False when the line has to wait; the connection notes the reason. */
+  private place(connection: Connection, line: string): boolean {
+    const { words } = this;
+    const { texts } = this.parts;
+    // Any input counts as activity, even an invalid line.
+    if (connection.transaction !== undefined) connection.transaction.lastMs = this.nowMs;
+    const bad = splitWords(line, words);
+    if (bad !== undefined) return this.constant(connection, texts.fixed[bad]);
+    if (words.length === 0) return this.constant(connection, texts.fixed.emptyLine);
+    const command = commandNamed(words[0]!);
+    if (command === undefined) return this.constant(connection, texts.word('unknownCommand', words[0]!));
+    if (!argumentsFit(command, words)) return this.constant(connection, usageError(command));
+    if (command.name === 'SEQ') return this.placeSequenced(connection, command);
+    if (command.kernelOnly) return this.constant(connection, texts.word('kernelOnly', command.name));
+    const { transaction } = connection;
+    if (transaction !== undefined) return this.placeInTransaction(connection, transaction, command);
+    if (command.name === 'COMMIT' || command.name === 'ROLLBACK') {
+      return this.constant(connection, texts.word('noTransaction', command.name));
+    }
+    const error = this.argumentError(command);
+    if (error !== undefined) return this.constant(connection, error);
+    return this.placeCommand(connection, command);
+  }
+
+  /** Dispatches a line of the form SEQ n [FROM m] command. */
+  private placeSequenced(connection: Connection, seq: Command): boolean {
+    const { words } = this;
+    const { texts } = this.parts;
+    const number = sessionNumber(words[1]!);
+    if (number === 0) return this.constant(connection, texts.word('seqNumber', words[1]!));
+    const hasFrom = /^from$/i.test(words[2]!);
+    if (hasFrom && words.length < 5) return this.constant(connection, usageError(seq));
+    const from = hasFrom ? sessionNumber(words[3]!) : 0;
+    if (hasFrom && (from === 0 || from > number)) return this.constant(connection, texts.word('seqNumber', words[3]!));
+    words.splice(0, hasFrom ? 4 : 2);
+    this.sequence = { session: connection.session, number, from };
+    const placed = this.sequencedCommand(connection);
+    this.sequence = undefined;
+    return placed;
+  }
+
+  private sequencedCommand(connection: Connection): boolean {
+    const { words } = this;
+    const { texts } = this.parts;
+    const { transaction } = connection;
+    const command = commandNamed(words[0]!);
+    if (command === undefined) return this.constant(connection, texts.word('unknownCommand', words[0]!));
+    if (!argumentsFit(command, words)) return this.constant(connection, usageError(command));
+    if (command.kernelOnly) return this.constant(connection, texts.word('kernelOnly', command.name));
+    if (!command.takesSequence) return this.constant(connection, texts.word('seqCommand', command.name));
+    const isCommit = command.name === 'COMMIT';
+    if (transaction !== undefined && !isCommit) {
+      return this.constant(
+        connection,
+        transaction.expired ? texts.fixed.transactionExpired : texts.fixed.seqInTransaction,
+      );
+    }
+    if (connection.session === 0) return this.constant(connection, texts.fixed.noSession);
+    if (isCommit) {
+      const open = transaction !== undefined && !transaction.expired;
+      return open ? this.commit(connection, transaction) : this.fence(connection);
+    }
+    const error = this.argumentError(command);
+    return error === undefined ? this.write(connection, command) : this.constant(connection, error);
+  }
+
+  /**
+   * Encodes a FENCE in place of a COMMIT whose transaction is gone. The COMMIT has either taken effect already, or
+   * never will.
+   */
+  private fence(connection: Connection): boolean {
+    if (!this.entryOpen(connection)) return false;
+    this.endTransaction(connection);
+    this.encode().fence();
+    return this.encodedFor(connection);
+  }
+
+  /** SESSION runs alone, because later commands depend on its result. */
+  private session(connection: Connection): boolean {
+    if (connection.unanswered > 0) return this.waitUntilIdle(connection);
+    if (!this.entryOpen(connection)) return false;
+    const { open } = this.parts.entries;
+    if (open.sessions >= MAX_SESSIONS) return this.waitUntilSealed(connection);
+    connection.session = 0;
+    connection.barrier = true;
+    open.session(this.words.length === 1 ? 0 : sessionNumber(this.words[1]!));
+    return this.encodedFor(connection);
+  }
+
+  private placeCommand(connection: Connection, command: Command): boolean {
+    const { words } = this;
+    switch (command.name) {
+      case 'PING':
+        return this.constant(connection, this.parts.texts.fixed.pong);
+      case 'HELP':
+        return this.help(connection);
+      case 'GET':
+        return words.length > 2 ? this.stale(connection) : this.read(connection, ItemKind.get, words[1]);
+      case 'TTL':
+        return this.read(connection, ItemKind.ttl, words[1]);
+      case 'PTTL':
+        return this.read(connection, ItemKind.pttl, words[1]);
+      case 'MGET':
+        return this.read(connection, ItemKind.mget, words.slice(1));
+      case 'EXISTS':
+        return this.read(connection, ItemKind.exists, words.slice(1));
+      case 'COUNT':
+        return this.read(connection, ItemKind.count, undefined);
+      case 'SESSION':
+        return this.session(connection);
+      case 'BEGIN':
+        return this.barrierRead(connection, ItemKind.begin, undefined);
+      case 'KEYS':
+        return this.barrierRead(connection, ItemKind.keys, { prefix: this.keysPrefix(), limit: this.keysLimit() });
+      default:
+        return controls.has(command.name) ? this.control(connection, command) : this.write(connection, command);
+    }
+  }
+
+  private help(connection: Connection): boolean {
+    const word = this.words[1];
+    return this.constant(connection, helpReply(word) ?? this.parts.texts.word('unknownCommand', word!));
+  }
+
+  /**
+   * Answers GET STALE from this node's published state, once the connection is idle. So a connection never reads a
+   * state older than its own writes.
+   */
+  private stale(connection: Connection): boolean {
+    if (connection.mode !== Mode.idle) return this.waitUntilIdle(connection);
+    const { reads, replies, texts, isUnloaded } = this.parts;
+    replies.send(connection, isUnloaded() ? texts.fixed.notLoaded : reads.stale(this.words[1]!));
+    return true;
+  }
+
+  /** Answers a command whose reply is already known: at once if the connection is idle, otherwise in order. */
+  private constant(connection: Connection, line: string): boolean {
+    if (connection.mode !== Mode.idle) return this.read(connection, ItemKind.constant, line);
+    this.parts.replies.send(connection, line);
+    return true;
+  }
+
+  private read(connection: Connection, kind: ItemKind, args: ItemArgs): boolean {
+    const { open } = this.parts.entries;
+    if (kind !== ItemKind.constant && this.isLate(connection)) return false;
+    const since = connection.waitsSinceMs || this.nowMs;
+    if (connection.mode !== Mode.writing) {
+      this.parts.reads.gathering.push(connection, kind, args, since);
+      connection.mode = Mode.reading;
+    } else {
+      if (open.commands === 0 || open.replies >= MOST_REPLIES) return this.waitUntilIdle(connection);
+      open.items.push(connection, kind, args, since);
+      if (kind === ItemKind.get) this.expectValue(connection, args as string);
+      else if (kind === ItemKind.mget) for (const key of args as readonly string[]) this.expectValue(connection, key);
+    }
+    connection.unanswered++;
+    return true;
+  }
+
+  /**
+   * Adds the expected length of this value to the estimate for the open entry. The connection itself may just have
+   * written the value.
+   */
+  private expectValue(connection: Connection, key: string): void {
+    this.parts.entries.open.replies += Math.max(connection.longestWriteBytes, this.parts.reads.lengthOf(key));
+  }
+
+  private waitUntilIdle(connection: Connection): boolean {
+    connection.wait = Wait.idle;
+    return false;
+  }
+
+  private barrierRead(connection: Connection, kind: ItemKind, args: ItemArgs): boolean {
+    if (connection.unanswered > 0) return this.waitUntilIdle(connection);
+    connection.barrier = this.read(connection, kind, args);
+    return connection.barrier;
+  }
+
+  private control(connection: Connection, command: Command): boolean {
+    if (connection.unanswered > 0) return this.waitUntilIdle(connection);
+    connection.barrier = true;
+    this.parts.replies.output.event(StoreEvent.control, connection, command.code);
+    return true;
+  }
+
+  /** Whether the open entry accepts a command of this connection now. If not, the connection waits. */
+  private entryOpen(connection: Connection, persists = false): boolean {
+    if (this.isLate(connection)) return false;
+    if (connection.mode === Mode.reading) return this.waitUntilIdle(connection);
+    const { open } = this.parts.entries;
+    const full = open.bytes >= this.parts.limits.maxEntry || (persists && open.persists >= MAX_PERSISTS);
+    const sequencesFull = this.sequence !== undefined && open.sessions >= MAX_SESSIONS;
+    return !(full || sequencesFull) || this.waitUntilSealed(connection);
+  }
+
+  /**
+   * Returns the open entry for the next command, after its SEQ if it has one. The command must have passed all checks.
+   */
+  private encode(): OpenEntry {
+    const { open } = this.parts.entries;
+    this.bytesBefore = open.bytes;
+    if (this.sequence !== undefined) open.sequence(this.sequence);
+    return open;
+  }
+
+  /** Bytes of the current command's SEQ. */
+  private get sequenceBytes(): number {
+    return this.sequence === undefined ? 0 : SEQUENCE_BYTES;
+  }
+
+  private waitUntilSealed(connection: Connection): false {
+    connection.wait = Wait.entry;
+    this.entryWaiters.push(connection);
+    return false;
+  }
+
+  private encodedFor(connection: Connection): true {
+    this.parts.entries.open.items.push(connection, ItemKind.command, undefined, connection.waitsSinceMs || this.nowMs);
+    connection.mode = Mode.writing;
+    connection.longestWriteBytes = Math.max(
+      connection.longestWriteBytes,
+      this.parts.entries.open.bytes - this.bytesBefore,
+    );
+    connection.unanswered++;
+    this.encoded++;
+    return true;
+  }
+
+  private write(connection: Connection, command: Command): boolean {
+    if (command.name === 'DEL') return this.del(connection);
+    if (this.deletionsOnly) return this.constant(connection, this.parts.texts.fixed.diskFull);
+    if (!this.entryOpen(connection, command.name === 'PERSIST')) return false;
+    const { words } = this;
+    const open = this.encode();
+    const key = words[1]!;
+    if (command.name === 'SET') {
+      const { condition, ttlMs } = setOptions(words);
+      open.set(key, words[2]!, ttlMs === 0 ? condition : condition | OpFlag.ttl, ttlMs);
+    } else if (command.name === 'PERSIST') open.persist(key);
+    else if (command.name === 'INCR') open.incr(key, BigInt(words[2] ?? '1'));
+    else open.cas(key, words[2]!, words[3]!);
+    return this.encodedFor(connection);
+  }
+
+  /** DEL takes as many keys as fit into a line, so it is the only command that may not fit into the entry. */
+  private del(connection: Connection): boolean {
+    const { open } = this.parts.entries;
+    let bytes = this.sequenceBytes;
+    for (let at = 1; at < this.words.length; at++) bytes += HEAD_BYTES + pad4(this.words[at]!.length);
+    if (!open.canHold(bytes)) return this.constant(connection, this.parts.texts.fixed.transactionTooLarge);
+    if (!this.entryOpen(connection)) return false;
+    if (!open.fits(bytes)) return this.waitUntilSealed(connection);
+    this.encode().del(this.words.slice(1));
+    return this.encodedFor(connection);
+  }
+
+  private placeInTransaction(connection: Connection, transaction: Transaction, command: Command): boolean {
+    const { fixed } = this.parts.texts;
+    if (transaction.expired && !allowedWhenExpired.has(command.name)) {
+      if (command.name === 'COMMIT') this.endTransaction(connection);
+      return this.constant(connection, fixed.transactionExpired);
+    }
+    if (command.name === 'BEGIN') return this.constant(connection, fixed.inTransaction);
+    if (!command.inTransaction) {
+      return this.constant(connection, this.parts.texts.word('notInTransaction', command.name));
+    }
+    if (command.name === 'KEYS' || command.name === 'COUNT') {
+      return this.constant(connection, this.parts.texts.word('kernelOnly', `${command.name} in a transaction`));
+    }
+    if (command.name === 'COMMIT') return this.commit(connection, transaction);
+    if (command.name === 'ROLLBACK') {
+      this.endTransaction(connection);
+      return this.constant(connection, fixed.ok);
+    }
+    if (command.name === 'PING' || command.name === 'HELP' || controls.has(command.name)) {
+      return this.placeCommand(connection, command);
+    }
+    const refused = this.argumentError(command) ?? this.staleError(command);
+    return this.constant(connection, refused ?? this.parts.transactions.run(transaction, command, this.words));
+  }
+
+  private commit(connection: Connection, transaction: Transaction): boolean {
+    const writes = transaction.writes.size > 0;
+    if (!writes && this.sequence === undefined) {
+      this.endTransaction(connection);
+      return this.constant(connection, this.parts.texts.fixed.ok);
+    }
+    if (this.deletionsOnly && [...transaction.writes.values()].some((write) => write !== undefined)) {
+      const refused = this.constant(connection, this.parts.texts.fixed.diskFull);
+      if (refused) this.endTransaction(connection);
+      return refused;
+    }
+    if (!this.entryOpen(connection)) return false;
+    // A COMMIT with a sequence enters the log even without writes, so that a retry gets the same reply.
+    if (writes) this.encode().commit(transaction);
+    else this.encode().emptyCommit();
+    this.endTransaction(connection);
+    return this.encodedFor(connection);
+  }
+
+  private begin(connection: Connection): void {
+    connection.transaction = new Transaction(this.parts.table.pin(), this.parts.table.publishedTime, this.nowMs);
+    this.inTransactions.add(connection);
+    this.transactions++;
+  }
+
+  private endTransaction(connection: Connection): void {
+    const { transaction } = connection;
+    if (transaction === undefined) return;
+    if (!transaction.expired) this.dropPin(transaction);
+    connection.transaction = undefined;
+    this.inTransactions.delete(connection);
+  }
+
+  private dropPin(transaction: Transaction): void {
+    this.parts.table.unpin(transaction.revision);
+    this.transactions--;
+  }
+
+  rollBackIdle(idleSinceMs: number): void {
+    for (const { transaction } of this.inTransactions) {
+      if (transaction === undefined || transaction.expired || transaction.lastMs >= idleSinceMs) continue;
+      transaction.expired = true;
+      transaction.checks.clear();
+      transaction.writes.clear();
+      this.dropPin(transaction);
+    }
+  }
+
+  /** Returns the first error in the arguments: options first, then lengths in order. */
+  private argumentError(command: Command): string | undefined {
+    const { words } = this;
+    const { texts } = this.parts;
+    const keyError = (at: number) => this.tooLong('keyTooLong', this.parts.limits.maxKey, at);
+    const valueError = (at: number) => this.tooLong('valueTooLong', this.parts.limits.maxValue, at);
+    switch (command.name) {
+      case 'SET':
+        return this.faultIn(setOptions(words).fault) ?? keyError(1) ?? valueError(2);
+      case 'INCR':
+        return this.faultIn(incrFault(words)) ?? keyError(1);
+      case 'SESSION':
+        if (words.length > 1 && sessionNumber(words[1]!) === 0) return texts.word('sessionNumber', words[1]!);
+        return undefined;
+      case 'CAS':
+        return keyError(1) ?? valueError(2) ?? valueError(3);
+      case 'KEYS':
+        return this.faultIn(keysFault(words)) ?? (this.keysPrefix() === '' ? undefined : keyError(1));
+      case 'COUNT':
+        return this.faultIn(countFault(words));
+      case 'GET':
+        if (words.length > 2 && !/^stale$/i.test(words[2]!)) return texts.word('getOption', words[2]!);
+        return keyError(1);
+      case 'TTL':
+      case 'PTTL':
+      case 'PERSIST':
+      case 'MGET':
+      case 'EXISTS':
+      case 'DEL':
+        for (let at = 1; at < words.length; at++) if (words[at]!.length > this.parts.limits.maxKey) return keyError(at);
+        return undefined;
+      default:
+        return undefined;
+    }
+  }
+
+  /** A transaction reads at a pinned revision, so a stale read has no meaning in it. */
+  private staleError(command: Command): string | undefined {
+    if (command.name !== 'GET' || this.words.length < 3) return undefined;
+    return this.parts.texts.word('notInTransaction', this.words[2]!);
+  }
+
+  private faultIn(fault: Fault | undefined): string | undefined {
+    return fault && this.parts.texts.word(fault.message, fault.word);
+  }
+
+  private tooLong(name: 'keyTooLong' | 'valueTooLong', limit: number, at: number): string | undefined {
+    const { length } = this.words[at]!;
+    return length > limit ? this.parts.texts.number(name, length) : undefined;
+  }
+
+  private keysPrefix(): string {
+    return this.words.length === 2 || this.words.length === 4 ? this.words[1]! : '';
+  }
+
+  private keysLimit(): number {
+    return this.words.length < 3 ? KEYS_LIMIT : Number(this.words[this.words.length - 1]);
+  }
+}
+
+function argumentsFit(command: Command, words: readonly string[]): boolean {
+  const given = words.length - 1;
+  return given >= command.min && (given <= command.max || command.max === 0xffff);
+}
+
+/** Parses the number of a session or of a sequence; 0 when the word is not one. */
+function sessionNumber(word: string): number {
+  const number = Number(parseInteger(word) ?? 0n);
+  return isNumber(number) ? number : 0;
+}

@@ -1,0 +1,301 @@
+/**
+ * Reads: the gathering batch, the batch in flight, and the reads set aside. Also evaluates each kind of read, including
+ * the reads that joined an entry.
+ */
+
+import type { GiveUp } from '../../store.js';
+import type { Found, Table } from '../table.js';
+import { quote, type Texts } from '../text.js';
+import type { Connection } from './connection.js';
+import { Aside, lineOf } from './deferred-reads.js';
+import { type ItemArgs, ItemKind, ItemList, type KeysQuery } from './items.js';
+import { KeysScan } from './keys.js';
+import { ENOUGH_BYTES } from './output.js';
+import type { Replies } from './replies.js';
+
+/** Keys that one slice looks up, and keys that KEYS processes in one slice. */
+const SLICE_KEYS = 2_048;
+const SLICE_LISTED = 4_096;
+/** A read whose reply has more bytes is set aside, so that short replies go first. */
+const SHORT_REPLY_BYTES = 16_384;
+/** A connection's turn ends once its replies have this many bytes. */
+export const TURN_BYTES = 65_536;
+
+/** The state on which a read is evaluated. */
+export interface View {
+  find(key: string): Found | undefined;
+  count(): number;
+  /** Log time. */
+  time(): number;
+}
+
+export class Reads {
+  /** Reads answered outside transactions. */
+  answered = 0;
+  gathering = new ItemList();
+  /** Called when a BEGIN is carried out. */
+  onBegin: (connection: Connection) => void = () => {};
+  private readonly table: Table;
+  private readonly texts: Texts;
+  private readonly replies: Replies;
+  private readonly maxReply: number;
+  private readonly published: View;
+  /** The batch sealed last has a read that depends on the current log time: TTL, PTTL or BEGIN. */
+  showTime = false;
+  private flight: ItemList | undefined;
+  private at = 0;
+  private readonly aside = new Aside();
+  /** The KEYS scan under way, and its connection. */
+  private scan: KeysScan | undefined;
+  private scanner: Connection | undefined;
+
+  constructor(table: Table, texts: Texts, replies: Replies, maxReply: number) {
+    this.table = table;
+    this.texts = texts;
+    this.replies = replies;
+    this.maxReply = maxReply;
+    this.published = {
+      find: (key) => table.at(key, table.published, table.publishedTime),
+      count: () => table.publishedKeys,
+      time: () => table.publishedTime,
+    };
+  }
+
+  /** See `Store.sealReads`. */
+  seal(): boolean {
+    if (this.flight !== undefined || this.gathering.length === 0) return false;
+    this.flight = this.gathering;
+    this.gathering = new ItemList();
+    this.showTime = this.flight.showsTime;
+    this.at = 0;
+    return true;
+  }
+
+  /** See `Store.evalReads`. */
+  evaluate(): boolean {
+    const { flight } = this;
+    if (flight === undefined) return true;
+    let left = SLICE_KEYS;
+    const { output } = this.replies;
+    const enough = output.waiting + ENOUGH_BYTES;
+    while (this.at < flight.length) {
+      if (left <= 0 || output.waiting >= enough) return false;
+      left -= this.step(flight, this.at);
+    }
+    this.flight = undefined;
+    return true;
+  }
+
+  /** See `Store.resumeReads`. */
+  resume(): boolean {
+    const { output } = this.replies;
+    const enough = output.waiting + ENOUGH_BYTES;
+    let left = SLICE_KEYS;
+    for (;;) {
+      if (left <= 0 || output.waiting >= enough) return false;
+      const connection = this.aside.next();
+      if (connection === undefined) return true;
+      left -= this.takeTurn(connection);
+      this.aside.lineUp(connection);
+    }
+  }
+
+  /** Number of connections that have reads set aside. */
+  get waiting(): number {
+    return this.aside.connections.size;
+  }
+
+  /** Answers reads of one connection until its turn is over. Returns the number of keys that this took. */
+  private takeTurn(connection: Connection): number {
+    const { output } = this.replies;
+    const before = output.waiting;
+    let keys = 0;
+    while (connection.aside !== undefined && keys < SLICE_KEYS && output.waiting - before < TURN_BYTES) {
+      const { aside, asideAt } = connection;
+      const args = aside.args[asideAt];
+      keys += Array.isArray(args) ? args.length : 1;
+      if (aside.kinds[asideAt] === ItemKind.keys) {
+        if (this.scanner !== undefined && this.scanner !== connection) return keys;
+        if (!this.stepKeys(connection, args as KeysQuery)) return SLICE_KEYS;
+      } else {
+        const line = this.reply(connection, aside.kinds[asideAt]!, args);
+        this.aside.answered(connection);
+        this.replies.answer(connection, line);
+      }
+    }
+    return keys;
+  }
+
+  /** Called when a pause of the connection begins or ends. */
+  paused(connection: Connection): void {
+    if (!connection.paused) this.aside.lineUp(connection);
+    // Ends the scan so that the KEYS of other connections need not wait for it. It will start again from the beginning.
+    else if (this.scanner === connection) this.endScan();
+  }
+
+  /** Drops the reads that were set aside for a client that has disconnected. */
+  drop(connection: Connection): void {
+    if (this.scanner === connection) this.endScan();
+    connection.unanswered -= this.aside.take(connection).length;
+  }
+
+  /** See `Store.failReads`. */
+  fail(why: GiveUp): void {
+    if (why === 'stopping') for (const connection of this.aside.connections) this.failAside(connection);
+    const { flight } = this;
+    if (flight === undefined) return;
+    this.replies.failing = true;
+    for (; this.at < flight.length; this.at++) {
+      const connection = flight.connections[this.at]!;
+      const line = lineOf(flight, this.at, this.failure(why));
+      // The error must follow the replies to the reads that were set aside.
+      if (connection.aside !== undefined) this.aside.push(connection, ItemKind.constant, line);
+      else this.replies.answer(connection, line);
+    }
+    this.replies.failing = false;
+    this.flight = undefined;
+  }
+
+  private failAside(connection: Connection): void {
+    if (this.scanner === connection) this.endScan();
+    const items = this.aside.take(connection);
+    for (let at = 0; at < items.length; at++) {
+      this.replies.answer(connection, lineOf(items, at, this.failure('stopping')));
+    }
+  }
+
+  /** The reply to a command that was given up and had no effect. */
+  failure(why: GiveUp): string {
+    const { noLeader, readTimeout, stopping, diskFull, overloaded } = this.texts.fixed;
+    if (why === 'overloaded') return overloaded;
+    if (why === 'disk-full') return diskFull;
+    return why === 'no-leader' ? noLeader : why === 'timeout' ? readTimeout : stopping;
+  }
+
+  /** Answers the item at `at`, or sets it aside. Returns the number of keys that this took. */
+  private step(flight: ItemList, at: number): number {
+    this.at++;
+    const connection = flight.connections[at]!;
+    const kind = flight.kinds[at]!;
+    const args = flight.args[at];
+    if (connection.closed) this.replies.answer(connection, '');
+    else if (connection.paused || connection.aside !== undefined) this.aside.push(connection, kind, args);
+    else {
+      const line = this.shortReply(connection, kind, args);
+      if (line === undefined) this.aside.push(connection, kind, args);
+      else this.replies.answer(connection, line);
+    }
+    return Array.isArray(args) ? args.length : 1;
+  }
+
+  /** Returns the reply; undefined when it is long or takes long to produce. */
+  private shortReply(connection: Connection, kind: ItemKind, args: ItemArgs): string | undefined {
+    if (kind === ItemKind.keys) return undefined;
+    if (kind === ItemKind.get) {
+      const found = this.published.find(args as string);
+      if (found !== undefined && found.value.length > SHORT_REPLY_BYTES) return undefined;
+      this.answered++;
+      return found === undefined ? this.texts.fixed.nil : quote(found.value);
+    }
+    if (kind !== ItemKind.mget) return this.reply(connection, kind, args);
+    const line = valueList(args as readonly string[], (key) => this.published.find(key)?.value, SHORT_REPLY_BYTES);
+    if (line.length > SHORT_REPLY_BYTES) return undefined;
+    this.answered++;
+    return line;
+  }
+
+  private reply(connection: Connection, kind: ItemKind, args: ItemArgs): string {
+    if (kind !== ItemKind.begin) return this.line(kind, args, this.published);
+    this.onBegin(connection);
+    return this.texts.fixed.ok;
+  }
+
+  /** Returns the reply to a constant, GET, TTL, PTTL, MGET, EXISTS or COUNT. */
+  line(kind: ItemKind, args: ItemArgs, view: View): string {
+    if (kind === ItemKind.constant) return args as string;
+    this.answered++;
+    if (kind === ItemKind.count) return `(integer) ${view.count()}`;
+    if (kind === ItemKind.get) {
+      const found = view.find(args as string);
+      return found === undefined ? this.texts.fixed.nil : quote(found.value);
+    }
+    if (kind === ItemKind.ttl || kind === ItemKind.pttl) {
+      return timeLeft(view.find(args as string)?.deadline, view.time(), kind === ItemKind.pttl);
+    }
+    const keys = args as readonly string[];
+    if (kind === ItemKind.exists) return `(integer) ${countExisting(keys, view)}`;
+    return valueList(keys, (key) => view.find(key)?.value, this.maxReply);
+  }
+
+  /** Returns the reply to GET key STALE. */
+  stale(key: string): string {
+    this.answered++;
+    const found = this.published.find(key);
+    const value = found === undefined ? 'null' : quote(found.value);
+    return `${this.texts.number('staleReply', this.table.published)}${value}}`;
+  }
+
+  /** Runs a slice of KEYS. True when the command is answered. */
+  private stepKeys(connection: Connection, { prefix, limit }: KeysQuery): boolean {
+    this.scan ??= new KeysScan(this.table, prefix, limit, this.maxReply);
+    this.scanner = connection;
+    const { scan } = this;
+    if (!scan.step(SLICE_LISTED)) return false;
+    this.answered++;
+    this.endScan();
+    this.aside.answered(connection);
+    this.replies.answer(connection, scan.text);
+    return true;
+  }
+
+  /** Returns the length of the published value; 0 if there is none. */
+  lengthOf(key: string): number {
+    return this.published.find(key)?.value.length ?? 0;
+  }
+
+  /** Ends the current KEYS scan. If its command is still unanswered, it will start again from the beginning. */
+  endScan(): void {
+    this.scan?.end();
+    this.scan = undefined;
+    this.scanner = undefined;
+  }
+}
+
+/**
+ * Returns the reply to TTL or PTTL for a key with that deadline (0: no deadline; undefined: no such key). TTL rounds up
+ * to whole seconds.
+ */
+export function timeLeft(deadline: number | undefined, time: number, inMs: boolean): string {
+  if (deadline === undefined) return '(integer) -2';
+  if (deadline === 0) return '(integer) -1';
+  return `(integer) ${inMs ? deadline - time : Math.ceil((deadline - time) / 1_000)}`;
+}
+
+function countExisting(keys: readonly string[], view: Pick<View, 'find'>): number {
+  let count = 0;
+  for (const key of keys) if (view.find(key) !== undefined) count++;
+  return count;
+}
+
+/** Returns the reply to MGET. */
+export function valueList(
+  keys: readonly string[],
+  lookUp: (key: string) => string | undefined,
+  maxReply: number,
+): string {
+  const element = (key: string) => {
+    const value = lookUp(key);
+    return value === undefined ? 'null' : quote(value);
+  };
+  return list(keys, element, maxReply);
+}
+
+/** Returns a JSON list. Stops when the list exceeds `maxReply`, because an error will replace it. */
+function list(keys: readonly string[], element: (key: string) => string, maxReply: number): string {
+  let text = '';
+  for (const key of keys) {
+    text += (text === '' ? '[' : ',') + element(key);
+    if (text.length > maxReply) return text;
+  }
+  return text === '' ? '[]' : `${text}]`;
+}

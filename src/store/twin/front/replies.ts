@@ -1,0 +1,40 @@
+/**
+ * Every reply passes through here. A reply that exceeds the limit is replaced by an error, and a reply to a closed
+ * connection is dropped.
+ */
+
+import type { Texts } from '../text.js';
+import type { Connection } from './connection.js';
+import { Output } from './output.js';
+
+export class Replies {
+  readonly output = new Output();
+  /** True while commands are answered without being carried out. */
+  failing = false;
+  /** Called after each reply to an unanswered command. */
+  onAnswered: (connection: Connection) => void = () => {};
+  private readonly texts: Texts;
+  private readonly maxReply: number;
+
+  constructor(texts: Texts, maxReply: number) {
+    this.texts = texts;
+    this.maxReply = maxReply;
+  }
+
+  limited(line: string): string {
+    return line.length > this.maxReply ? this.texts.fixed.replyTooLong : line;
+  }
+
+  /** Replies to a command that was never counted as unanswered, because it was answered as soon as it was parsed. */
+  send(connection: Connection, line: string): void {
+    this.output.reply(connection, this.limited(line));
+  }
+
+  /** Replies to an unanswered command, and counts it as answered. */
+  answer(connection: Connection, line: string): void {
+    const reply = this.limited(line);
+    if (!connection.closed) this.output.reply(connection, reply);
+    connection.answered(reply.length);
+    this.onAnswered(connection);
+  }
+}

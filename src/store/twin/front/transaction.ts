@@ -1,0 +1,232 @@
+/**
+ * Transactions: each has its own writes, and the revision of each key that it depends on.
+ *
+ * A transaction has a size limit. So the runner first works out what a command would add, and records that only if the
+ * transaction stays within the limit. A command is recorded completely or refused.
+ */
+import type { Command } from '../../../protocol/commands.js';
+import type { StoreLimits } from '../../store.js';
+import { allocate, pad4 } from '../bytes.js';
+import { HEAD_BYTES, OpFlag, ttlBytes } from '../operations.js';
+import type { Found, Table } from '../table.js';
+import { parseInteger, quote, type Texts } from '../text.js';
+import { type SetOptions, setOptions } from './options.js';
+import { timeLeft, valueList } from './reads.js';
+
+const OK = 'OK';
+const NIL = '(nil)';
+
+/**
+ * How a write gets its deadline. `keeps` false: it lives for `ms` from COMMIT on. `keeps` true: it keeps the deadline
+ * `ms` of the record that it replaces.
+ */
+export interface Expiry {
+  readonly keeps: boolean;
+  readonly ms: number;
+}
+
+interface Value {
+  readonly value: string;
+  readonly expiry: Expiry | undefined;
+}
+
+/** The new value; undefined deletes the key. */
+type Write = Value | undefined;
+
+export function expiryFlag(expiry: Expiry | undefined): number {
+  return expiry === undefined ? 0 : expiry.keeps ? OpFlag.keep : OpFlag.ttl;
+}
+
+export class Transaction {
+  /** The pinned revision. */
+  readonly revision: number;
+  /** The log time of the pinned revision. */
+  readonly time: number;
+  /**
+   * The revision that the transaction saw for each key (0: absent), in the order in which it first depended on the
+   * keys.
+   */
+  readonly checks = new Map<string, number>();
+  /** In the order in which the transaction first wrote the keys. */
+  readonly writes = new Map<string, Write>();
+  /** Size of the COMMIT's body, in bytes. */
+  size = 0;
+  /** Monotonic time of the last command, in ms. */
+  lastMs: number;
+  /** The transaction was idle too long and was rolled back. Its pin is released. */
+  expired = false;
+
+  constructor(revision: number, time: number, nowMs: number) {
+    this.revision = revision;
+    this.time = time;
+    this.lastMs = nowMs;
+  }
+}
+
+/** The reply to a command, and the writes that it would add. */
+interface Plan {
+  readonly line: string;
+  readonly writes?: ReadonlyMap<string, Write>;
+}
+
+export class TransactionRunner {
+  private readonly table: Table;
+  private readonly texts: Texts;
+  private readonly limits: Pick<StoreLimits, 'maxTransaction' | 'maxReply'>;
+
+  constructor(table: Table, texts: Texts, limits: Pick<StoreLimits, 'maxTransaction' | 'maxReply'>) {
+    this.table = table;
+    this.texts = texts;
+    this.limits = limits;
+  }
+
+  /**
+   * Carries out GET, TTL, PTTL, MGET, EXISTS, SET, PERSIST, DEL, INCR or CAS, and returns the reply. The arguments must
+   * be valid.
+   */
+  run(transaction: Transaction, command: Command, words: readonly string[]): string {
+    const checks = this.newChecks(transaction, dependsOn(command, words));
+    const plan = this.plan(transaction, command, words);
+    let size = transaction.size;
+    for (const key of checks.keys()) size += HEAD_BYTES + pad4(key.length);
+    for (const [key, value] of plan.writes ?? []) {
+      size += writeSize(key, value);
+      if (transaction.writes.has(key)) size -= writeSize(key, transaction.writes.get(key));
+    }
+    if (size > this.limits.maxTransaction) return this.texts.fixed.transactionTooLarge;
+    for (const [key, revision] of checks) transaction.checks.set(compact(key), revision);
+    for (const [key, value] of plan.writes ?? []) {
+      transaction.writes.set(compact(key), value && { value: compact(value.value), expiry: value.expiry });
+    }
+    transaction.size = size;
+    return plan.line;
+  }
+
+  private newChecks(transaction: Transaction, keys: readonly string[]): ReadonlyMap<string, number> {
+    const checks = new Map<string, number>();
+    for (const key of keys) {
+      if (transaction.writes.has(key) || transaction.checks.has(key)) continue;
+      checks.set(key, this.recordAtBegin(transaction, key)?.revision ?? 0);
+    }
+    return checks;
+  }
+
+  /** Returns the record of a key as of BEGIN. */
+  private recordAtBegin(transaction: Transaction, key: string): Found | undefined {
+    return this.table.at(key, transaction.revision, transaction.time);
+  }
+
+  /** Returns the state of a key as the transaction sees it. */
+  private state(transaction: Transaction, key: string): Write {
+    if (transaction.writes.has(key)) return transaction.writes.get(key);
+    const found = this.recordAtBegin(transaction, key);
+    if (found === undefined) return undefined;
+    const { value, deadline } = found;
+    return { value, expiry: deadline === 0 ? undefined : { keeps: true, ms: deadline } };
+  }
+
+  /** Returns the value of a key as the transaction sees it. */
+  private view(transaction: Transaction, key: string): string | undefined {
+    return this.state(transaction, key)?.value;
+  }
+
+  private plan(transaction: Transaction, command: Command, words: readonly string[]): Plan {
+    const key = words[1]!;
+    const keys = words.slice(1);
+    switch (command.name) {
+      case 'GET':
+        return { line: this.planGet(transaction, key) };
+      case 'MGET':
+        return { line: valueList(keys, (k) => this.view(transaction, k), this.limits.maxReply) };
+      case 'EXISTS':
+        return { line: `(integer) ${keys.filter((k) => this.view(transaction, k) !== undefined).length}` };
+      case 'SET':
+        return this.planSet(transaction, key, words[2]!, setOptions(words));
+      case 'TTL':
+      case 'PTTL':
+        return { line: this.planTtl(transaction, key, command.name === 'PTTL') };
+      case 'PERSIST':
+        return this.planPersist(transaction, key);
+      case 'DEL':
+        return this.planDel(transaction, keys);
+      case 'INCR':
+        return this.planIncr(transaction, key, words[2]);
+      case 'CAS':
+        return this.planCas(transaction, key, words[2]!, words[3]!);
+      default:
+        throw new Error(`transaction: ${command.name} is not a command that a transaction runs`);
+    }
+  }
+
+  private planGet(transaction: Transaction, key: string): string {
+    const value = this.view(transaction, key);
+    return value === undefined ? NIL : quote(value);
+  }
+
+  private planSet(transaction: Transaction, key: string, value: string, options: SetOptions): Plan {
+    const { condition, ttlMs } = options;
+    if (condition !== 0) {
+      const exists = this.view(transaction, key) !== undefined;
+      if (exists !== (condition === OpFlag.xx)) return { line: NIL };
+    }
+    const expiry = ttlMs === 0 ? undefined : { keeps: false, ms: ttlMs };
+    return { line: OK, writes: new Map([[key, { value, expiry }]]) };
+  }
+
+  /** Returns the full time to live for the transaction's own write, and otherwise the time left at BEGIN. */
+  private planTtl(transaction: Transaction, key: string, inMs: boolean): string {
+    const state = this.state(transaction, key);
+    if (state === undefined) return timeLeft(undefined, 0, inMs);
+    const { expiry } = state;
+    return timeLeft(expiry?.ms ?? 0, expiry?.keeps ? transaction.time : 0, inMs);
+  }
+
+  private planPersist(transaction: Transaction, key: string): Plan {
+    const state = this.state(transaction, key);
+    if (state?.expiry === undefined) return { line: '(integer) 0' };
+    return { line: '(integer) 1', writes: new Map([[key, { value: state.value, expiry: undefined }]]) };
+  }
+
+  private planDel(transaction: Transaction, keys: readonly string[]): Plan {
+    const writes = new Map<string, Write>();
+    for (const key of keys) {
+      if (!writes.has(key) && this.view(transaction, key) !== undefined) writes.set(key, undefined);
+    }
+    return { line: `(integer) ${writes.size}`, writes };
+  }
+
+  private planIncr(transaction: Transaction, key: string, by: string | undefined): Plan {
+    const state = this.state(transaction, key);
+    const current = parseInteger(state?.value ?? '0');
+    if (current === undefined) return { line: this.texts.fixed.notInteger };
+    const sum = current + BigInt(by ?? '1');
+    if (sum !== BigInt.asIntN(64, sum)) return { line: this.texts.fixed.overflow };
+    return { line: `(integer) ${sum}`, writes: new Map([[key, { value: String(sum), expiry: state?.expiry }]]) };
+  }
+
+  private planCas(transaction: Transaction, key: string, expected: string, value: string): Plan {
+    const state = this.state(transaction, key);
+    if (state?.value !== expected) return { line: NIL };
+    return { line: OK, writes: new Map([[key, { value, expiry: state.expiry }]]) };
+  }
+}
+
+/** Returns the keys whose state determines the command's reply or effect. */
+function dependsOn(command: Command, words: readonly string[]): readonly string[] {
+  if (command.name === 'SET') return setOptions(words).condition === 0 ? [] : [words[1]!];
+  if (command.name === 'CAS' || command.name === 'INCR') return [words[1]!];
+  return words.slice(1);
+}
+
+function writeSize(key: string, write: Write): number {
+  return HEAD_BYTES + pad4(key.length + (write?.value.length ?? 0)) + ttlBytes(expiryFlag(write?.expiry));
+}
+
+const KEPT_BYTES = 65_536;
+const scratch = allocate(KEPT_BYTES);
+
+/** Copies the text. A slice would keep the whole input string in memory. */
+function compact(text: string): string {
+  const buffer = text.length <= KEPT_BYTES ? scratch : allocate(text.length);
+  return buffer.latin1Slice(0, buffer.latin1Write(text, 0));
+}
