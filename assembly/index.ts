@@ -76,7 +76,7 @@ export {
 export { readChannel } from './front/channel';
 export { gatesHold } from './front/txn/gates';
 export { spoilExec, watchAgain } from './front/redis/hosted';
-export { ingest, addInput, stagedFin, stagingMost, inputRoom } from './front/input/ingest';
+export { ingest, addInput, stagedFin, maxStaging, inputRoom } from './front/input/ingest';
 export { evalReads, readsShowTime, sealReads } from './front/reads/reads';
 export { guard } from './front/permissions';
 export { rollBackIdle } from './front/txn/txn';

@@ -14,13 +14,13 @@ import { resetOrder } from './order/keys';
 import { initTable } from './table/table';
 
 /**
- * The owner of the memory calls this once. `mostPages` limits the size of memory in pages of 64 KiB; 0 allows as many
+ * The owner of the memory calls this once. `maxPages` limits the size of memory in pages of 64 KiB; 0 allows as many
  * as there can be.
  */
-export function init(mostPages: u32): void {
+export function init(maxPages: u32): void {
   initHash(ARGS_BASE);
   initCrc();
-  initPages(mostPages);
+  initPages(maxPages);
   check(initTable() && resetOrder(), FAIL_MEMORY);
   initApply();
 }

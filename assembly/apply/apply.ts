@@ -124,12 +124,12 @@ const ORIGIN_VALUE_BYTES: u32 = 16;
  * `users` are compared as numbers, and so is what the keys of scripts begin with.
  */
 const CONFIG_HEAD: u32 = 8;
-const MOST_CONFIG_RECORDS: u32 = 16;
+const MAX_CONFIG_RECORDS: u32 = 16;
 const LIMIT_KEY: u64 = 0x74696d696c;
 const LIMIT_KEY_BYTES: u32 = 5;
 const MEMBERS_KEY: u64 = 0x737265626d656d;
 const MEMBERS_KEY_BYTES: u32 = 7;
-const MOST_MEMBERS_BYTES: u32 = 65536;
+const MAX_MEMBERS_BYTES: u32 = 65536;
 const VERSION_KEY: u64 = 0x6e6f6973726576;
 const VERSION_KEY_BYTES: u32 = 7;
 const USERS_KEY: u64 = 0x7372657375;
@@ -163,8 +163,8 @@ const CHECKPOINT_ENTRIES: u64 = 1024;
  * An entry stops removing expired records after this many, or when their keys add up to this many bytes
  * (docs/formats.md, "Expiry").
  */
-const MOST_REMOVED: u32 = 1024;
-const MOST_REMOVED_BYTES: u32 = 1 << 20;
+const MAX_REMOVED: u32 = 1024;
+const MAX_REMOVED_BYTES: u32 = 1 << 20;
 /** Work units for one removal. */
 const REMOVAL_UNITS: i32 = 2;
 /**
@@ -177,7 +177,7 @@ const REMOVAL_PAGES: u64 = 192;
  */
 const SYSTEM_CLASSES: u64 = 2;
 /** Pages for the records of a config entry, each of the largest size. */
-const CONFIG_PAGES: u64 = 2 * MOST_CONFIG_RECORDS;
+const CONFIG_PAGES: u64 = 2 * MAX_CONFIG_RECORDS;
 
 function get(offset: u32): u32 {
   return load<u32>(APPLY_STATE + offset);
@@ -334,7 +334,7 @@ function validateEntry(left: i32): i32 {
 /** Approximate work units to apply the validated entry. */
 function unitsAhead(): i32 {
   const operations = <i32>validOperations();
-  return anyExpired(entryTime()) ? operations + REMOVAL_UNITS * MOST_REMOVED : operations;
+  return anyExpired(entryTime()) ? operations + REMOVAL_UNITS * MAX_REMOVED : operations;
 }
 
 function endEntry(): void {
@@ -383,7 +383,7 @@ function anyExpired(time: u64): bool {
  */
 function expire(budget: i32): i32 {
   let left = budget;
-  while (get(AP_REMOVED) < MOST_REMOVED && get(AP_REMOVED_BYTES) < MOST_REMOVED_BYTES) {
+  while (get(AP_REMOVED) < MAX_REMOVED && get(AP_REMOVED_BYTES) < MAX_REMOVED_BYTES) {
     const record = expiryFirst();
     if (record == 0 || !expired(record, newestTime())) break;
     if (left <= 0) return 0;
@@ -491,7 +491,7 @@ function putSystem(hash: u64, key: u32, keyLen: u32, value: u32, valueLen: u32, 
  * right size.
  */
 function validConfig(payload: u32, bytes: u32): bool {
-  if (bytes < 4 || load<u32>(payload) > MOST_CONFIG_RECORDS) return false;
+  if (bytes < 4 || load<u32>(payload) > MAX_CONFIG_RECORDS) return false;
   const end = payload + bytes;
   let at = payload + 4;
   for (let left = load<u32>(payload); left > 0; left--) {
@@ -511,7 +511,7 @@ function validConfig(payload: u32, bytes: u32): bool {
 function goodSetting(key: u32, keyLen: u32, valueLen: u32): bool {
   if (isKey(key, keyLen, LIMIT_KEY, LIMIT_KEY_BYTES)) return valueLen == 8;
   if (isKey(key, keyLen, VERSION_KEY, VERSION_KEY_BYTES)) return valueLen == 8;
-  return valueLen <= MOST_MEMBERS_BYTES && isOfNode(key, keyLen);
+  return valueLen <= MAX_MEMBERS_BYTES && isOfNode(key, keyLen);
 }
 
 /** Whether only the node interprets the value of this key. At least 7 bytes must be readable at `key`. */
@@ -633,5 +633,5 @@ export function goodSystemRecord(key: u32, keyLen: u32, valueLen: u32, deadline:
   if (keyLen == ORIGIN_KEY_BYTES && load<u8>(key) == ORIGIN_PREFIX) return valueLen == ORIGIN_VALUE_BYTES;
   if (isKey(key, keyLen, LIMIT_KEY, LIMIT_KEY_BYTES)) return valueLen == 8;
   if (isKey(key, keyLen, VERSION_KEY, VERSION_KEY_BYTES)) return valueLen == 8;
-  return valueLen <= MOST_MEMBERS_BYTES || !isOfNode(key, keyLen);
+  return valueLen <= MAX_MEMBERS_BYTES || !isOfNode(key, keyLen);
 }

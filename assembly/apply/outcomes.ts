@@ -89,7 +89,7 @@ export const FOR_CALLER: usize = OUTCOMES_STATE + 40;
 export const OU_MARK: u32 = 80;
 
 /** A slice that has produced this many bytes ends, so that clients get their replies. */
-export const MOST_OUTCOME_BYTES: u32 = 4 << 20;
+export const MAX_OUTCOME_BYTES: u32 = 4 << 20;
 
 // ---- writing to the stream or chain `o`: `to` is the slot and its flags
 
@@ -325,5 +325,5 @@ export function outcomesWaiting(): u32 {
 
 /** Whether the slice has produced enough outcomes. */
 export function outcomesFull(): bool {
-  return outcomesWaiting() - load<u32>(OUTCOMES_STATE, OU_MARK) >= MOST_OUTCOME_BYTES;
+  return outcomesWaiting() - load<u32>(OUTCOMES_STATE, OU_MARK) >= MAX_OUTCOME_BYTES;
 }

@@ -20,7 +20,7 @@ export function limitReads(bytes: u32): void {
   store<u32>(READS_STATE, bytes);
 }
 
-function mostRead(): u32 {
+function maxRead(): u32 {
   return load<u32>(READS_STATE);
 }
 
@@ -106,7 +106,7 @@ function readMany(o: usize, to: u32, request: usize): void {
     const record = lookUp(key + 4, load<u32>(key), true);
     elements++;
     bytes += record == 0 ? 1 : recValueLen(record) + 1;
-    if (bytes > mostRead()) return putError(o, to, ERROR_REPLY_TOO_LONG);
+    if (bytes > maxRead()) return putError(o, to, ERROR_REPLY_TOO_LONG);
   }
   putElements(o, to, VALUES, elements, bytes + 12 * elements);
   for (let key = request + 8; key < end; key += 4 + pad4(load<u32>(key))) {

@@ -43,7 +43,7 @@ export const WATCH: u32 = 10;
 export const EXPIRES: u32 = 11;
 
 /** Limit in bytes for the requests of one batch of reads or of one entry. */
-export const MOST_REQUESTS: u32 = 4 << 20;
+export const MAX_REQUESTS: u32 = 4 << 20;
 export const LIST_HEADER: u32 = 40;
 export const L_NEXT: usize = 0;
 export const L_END: usize = 4;

@@ -25,7 +25,7 @@ import {
   ERROR_WRITE_TIMEOUT,
 } from './errors';
 import { enqueue, giveUpSealed, giveUpUnsealed, lastSequence, nextSequence } from './undecided';
-import { MOST_CARRIED, MOST_PERSISTS, MOST_SESSIONS } from './validate';
+import { MAX_CARRIED, MAX_PERSISTS, MAX_SESSIONS } from './validate';
 import { ARGS_BASE, F_CHANNEL, F_ENTRY, SEAL_STATE, STAGE_SIZE } from '../layout';
 import { crc32c } from '../memory/crc';
 import {
@@ -48,13 +48,13 @@ export const SL_EMPTY: u32 = 8;
 export const ROOM: u32 = 64;
 export const OPERATIONS: u32 = ROOM + PAYLOAD_HEADER;
 /** Limit in bytes for the operations of an entry, which must fit into the region STAGE. */
-export const MOST_OPERATIONS: u32 = STAGE_SIZE - OPERATIONS - 4096;
+export const MAX_OPERATIONS: u32 = STAGE_SIZE - OPERATIONS - 4096;
 
 /**
  * An entry takes values that it does not contain up to this many bytes, by the lengths that they have now. They may be
  * longer when the entry is applied, and then it may carry twice as many.
  */
-export const MOST_EXPECTED: u32 = <u32>MOST_CARRIED / 2;
+export const MAX_EXPECTED: u32 = <u32>MAX_CARRIED / 2;
 
 const PARTS: usize = ARGS_BASE + 16;
 
@@ -78,8 +78,8 @@ export function seal(): u32 {
     sessions += load<u32>(channel, CH_SESSIONS);
     const carriedHere = load<u32>(channel, CH_CARRIED);
     carried += carriedHere;
-    const isFull = bytes > MOST_OPERATIONS || persists > MOST_PERSISTS || sessions > MOST_SESSIONS;
-    if (parts != 0 && (isFull || (carriedHere != 0 && carried > MOST_EXPECTED))) {
+    const isFull = bytes > MAX_OPERATIONS || persists > MAX_PERSISTS || sessions > MAX_SESSIONS;
+    if (parts != 0 && (isFull || (carriedHere != 0 && carried > MAX_EXPECTED))) {
       // The rest waits for the next entry, and comes first there.
       store<u32>(SEAL_STATE, place);
       break;

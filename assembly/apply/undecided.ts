@@ -20,7 +20,7 @@ import {
   allReleased,
   APPLIED,
   dropStream,
-  MOST_OUTCOME_BYTES,
+  MAX_OUTCOME_BYTES,
   FOR_HOST,
   GAP,
   IS_READ,
@@ -74,7 +74,7 @@ export const YIELD: u32 = 0xfffffffb;
  * can take them before. They are also refused when outcomes, and the first replies that fronts will make of them, would
  * use more than half of the spare pages.
  */
-const MOST_WAITING: u32 = 256 << 20;
+const MAX_WAITING: u32 = 256 << 20;
 
 function get(offset: u32): u32 {
   return load<u32>(UNDECIDED_STATE + offset);
@@ -260,7 +260,7 @@ function answerBetween(): bool {
 /** Answers a request between two commands. The blocks of the replies may be half empty. */
 function answerHere(o: usize, request: usize): void {
   const waiting = outcomesWaiting();
-  const full = waiting > MOST_WAITING || !leavesOwed(min(waiting, MOST_OUTCOME_BYTES) >> 15, SPARE_PAGES / 2);
+  const full = waiting > MAX_WAITING || !leavesOwed(min(waiting, MAX_OUTCOME_BYTES) >> 15, SPARE_PAGES / 2);
   if (requestKind(request) == ANSWERED) refuse(o, request, 0, 0, 0);
   else if (full) refuse(o, request, ERROR_REQUESTS_FULL, 0, IS_READ);
   else readCurrent(o, requestSlot(request) | IS_READ, request);

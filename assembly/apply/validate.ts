@@ -117,8 +117,8 @@ export const OWNER_BYTES: u32 = 8;
 export const RANGE_NUMBER: u32 = 16;
 export const RANGE_REVISIONS: u32 = 20;
 export const RANGE_HEAD: u32 = 24;
-const MOST_RANGED: u32 = 1_000_000;
-const MOST_RANGED_BEFORE: u32 = 10_000;
+const MAX_RANGED: u32 = 1_000_000;
+const MAX_RANGED_BEFORE: u32 = 10_000;
 /** Size in bytes of the time to live after a SET: u64, ms. */
 export const TTL_BYTES: u32 = 8;
 export const LARGEST_TTL: u64 = 10_000_000_000_000;
@@ -137,15 +137,15 @@ export const SESSION_PREFIX: u8 = 0x73;
  */
 const LARGEST_SESSION: u32 = 9 + 8 + OWNER_BYTES + SESSION_WINDOW * 67;
 /** Limit for the SESSIONs and SEQs in an entry. Each writes a record that is not part of the entry. */
-export const MOST_SESSIONS: u32 = 1024;
+export const MAX_SESSIONS: u32 = 1024;
 const AFTER_SEQ: u32 = 8;
 /** The next operation must be another part of the same step. `AFTER_EFFECT`: and an earlier part has an effect. */
 const AFTER_PART: u32 = 16;
 const AFTER_EFFECT: u32 = 32;
 /** Limit for the carried bytes of an entry. A command that would exceed it is refused. */
-export const MOST_CARRIED: u64 = 16 << 20;
+export const MAX_CARRIED: u64 = 16 << 20;
 /** Limit for the PERSISTs in an entry. Each needs memory for a value that is not part of the entry. */
-export const MOST_PERSISTS: u32 = 64;
+export const MAX_PERSISTS: u32 = 64;
 
 export const VALID: u32 = 0;
 export const MALFORMED: u32 = 1;
@@ -193,14 +193,14 @@ export function recordPages(): u64 {
  * twice as well. The first block of each class may need a new page.
  */
 function carriedPages(): u64 {
-  const bytes = min(load<u64>(VALIDATE_STATE, VA_CARRIED), MOST_CARRIED);
+  const bytes = min(load<u64>(VALIDATE_STATE, VA_CARRIED), MAX_CARRIED);
   return (bytes >> 15) + <u64>min(get(VA_CARRIERS), CLASSES);
 }
 
-/** Validates up to `most` operations and checks. VALID, MALFORMED or UNFINISHED. */
-export function validateSome(most: u32): u32 {
+/** Validates up to `maximum` operations and checks. VALID, MALFORMED or UNFINISHED. */
+export function validateSome(maximum: u32): u32 {
   const end = get(VA_END);
-  for (let left = most; get(VA_PLACE) != end; left--) {
+  for (let left = maximum; get(VA_PLACE) != end; left--) {
     if ((get(VA_BODY_END) | get(VA_MORE)) == 0) left -= validatePlain(left);
     if (get(VA_PLACE) == end) break;
     if (left == 0) return UNFINISHED;
@@ -214,14 +214,14 @@ export function validateSome(most: u32): u32 {
 }
 
 /**
- * A short cut between two commands, for the usual ones: validates up to `most` SETs, DELs and GETs without flags.
+ * A short cut between two commands, for the usual ones: validates up to `maximum` SETs, DELs and GETs without flags.
  * Returns their number. It stops before any other operation, and leaves a malformed one to `validateOperation` too.
  */
-function validatePlain(most: u32): u32 {
+function validatePlain(maximum: u32): u32 {
   const end = get(VA_END);
   let at = get(VA_PLACE);
   let n: u32 = 0;
-  for (; n < most; n++) {
+  for (; n < maximum; n++) {
     if (end - at < HEAD) break;
     // With the flags and the reserved bytes, which must be 0.
     const code = load<u32>(at);
@@ -306,7 +306,7 @@ function validateOperation(): bool {
  */
 function validatePersist(key: u32, keyLen: u32): bool {
   set(VA_PERSISTS, get(VA_PERSISTS) + 1);
-  if (get(VA_PERSISTS) > MOST_PERSISTS) return false;
+  if (get(VA_PERSISTS) > MAX_PERSISTS) return false;
   const slot = locate(hashKey(key, keyLen), key, keyLen);
   const record = slot == 0 ? 0 : slotRecord(slot);
   let data = keyLen + get(VA_LONGEST);
@@ -349,14 +349,14 @@ function valueFits(code: u32, at: u32, value: u32): bool {
 }
 
 /** Limit for the keys in the RANGEs of a COMMIT. */
-export function mostRanged(version: u64): u32 {
-  return version < WIPE_VERSION ? MOST_RANGED_BEFORE : MOST_RANGED;
+export function maxRanged(version: u64): u32 {
+  return version < WIPE_VERSION ? MAX_RANGED_BEFORE : MAX_RANGED;
 }
 
 function validateRange(at: u32, bytes: u32): bool {
   const data = at + HEAD + load<u32>(at, HEAD_KEY);
   const number = load<u32>(data, RANGE_NUMBER);
-  if (load<u32>(data, RANGE_REVISIONS) > 1 || number > mostRanged(get(VA_VERSION)) - get(VA_RANGED)) return false;
+  if (load<u32>(data, RANGE_REVISIONS) > 1 || number > maxRanged(get(VA_VERSION)) - get(VA_RANGED)) return false;
   if (load<u64>(data) > LAST_DEADLINE) return false;
   set(VA_RANGED, get(VA_RANGED) + number);
   set(VA_OPERATIONS, get(VA_OPERATIONS) + 1);
@@ -440,8 +440,8 @@ function carriedBySplice(at: u32, longest: u32, brought: u32): u64 {
   const data = dataOf(at);
   const offset = <u64>load<u32>(data);
   const length = offset == AT_END ? <u64>longest + brought : max(<u64>longest, offset + brought);
-  const most = min(length, <u64>load<u32>(data, SPLICE_LONGEST));
-  return min(most - min(most, <u64>brought), MOST_CARRIED);
+  const maximum = min(length, <u64>load<u32>(data, SPLICE_LONGEST));
+  return min(maximum - min(maximum, <u64>brought), MAX_CARRIED);
 }
 
 /**
@@ -475,15 +475,15 @@ function validateSession(at: u32, code: u32, room: u32, key: u32, value: u32): b
   if (!isSeq) set(VA_COMMANDS, get(VA_COMMANDS) + 1);
   if (code == CODE_FENCE) return true;
   set(VA_SESSIONS, get(VA_SESSIONS) + 1);
-  if (get(VA_SESSIONS) > MOST_SESSIONS) return false;
-  if (isSeq) set(VA_ANSWERS, get(VA_ANSWERS) + mostAnswer(room > HEAD + 24 ? load<u8>(at, HEAD + 24) : CODE_COMMIT));
+  if (get(VA_SESSIONS) > MAX_SESSIONS) return false;
+  if (isSeq) set(VA_ANSWERS, get(VA_ANSWERS) + maxAnswer(room > HEAD + 24 ? load<u8>(at, HEAD + 24) : CODE_COMMIT));
   const before = key == 0 ? 0 : sessionBytes(load<u64>(at, HEAD));
   addNeed(NODE_BYTES + REC_KEY + min(LARGEST_SESSION, 9 + 8 + OWNER_BYTES + before + get(VA_ANSWERS)));
   return true;
 }
 
 /** Upper bound for the size of an answer to a command with this code, in its session's record. */
-export function mostAnswer(code: u32): u32 {
+export function maxAnswer(code: u32): u32 {
   if (code == CODE_COMMIT) return 67;
   return code == CODE_DEL || code == CODE_INCR || code == CODE_PERSIST || code == CODE_STEP ? 10 : 2;
 }

@@ -180,8 +180,8 @@ export function runCommand(c: usize): u32 {
 
 function argumentsFit(command: usize): bool {
   const given = wordCount() - 1;
-  const most = commandMax(command);
-  return given >= commandMin(command) && (given <= most || most == ANY);
+  const maximum = commandMax(command);
+  return given >= commandMin(command) && (given <= maximum || maximum == ANY);
 }
 
 /** The command that a word names, or 0. */

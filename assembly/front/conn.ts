@@ -176,7 +176,7 @@ export const CAUSE_AGAIN: u32 = 7;
 
 const FIRST_WINDOW: u32 = 128;
 const WINDOW_BYTES: u32 = 8 << 20;
-const LEAST_WINDOW: u32 = 16;
+const MIN_WINDOW: u32 = 16;
 const LARGEST_WINDOW: u32 = 4096;
 /** Lines are read 16 bytes at a time. */
 const SLACK: u32 = 16;
@@ -448,7 +448,7 @@ export function connReplied(c: usize, bytes: u32, done: bool): void {
   if (load<f64>(c, C_SINCE) != 0 && done) store<f64>(c, load<f64>(OWN, F_NOW), C_SINCE);
   if (bytes > load<u32>(c, C_LONGEST)) store<u32>(c, bytes, C_LONGEST);
   if (connUnanswered(c) == 1) {
-    store<u32>(c, min(max(WINDOW_BYTES / max(load<u32>(c, C_LONGEST), 1), LEAST_WINDOW), LARGEST_WINDOW), C_WINDOW);
+    store<u32>(c, min(max(WINDOW_BYTES / max(load<u32>(c, C_LONGEST), 1), MIN_WINDOW), LARGEST_WINDOW), C_WINDOW);
     store<u32>(c, 0, C_LONGEST);
   }
   connAnswered(c);

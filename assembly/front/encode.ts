@@ -31,7 +31,7 @@ import {
 import { listRoom, listTook } from './lists';
 import { COMMAND } from '../apply/requests';
 import { PAYLOAD_HEADER } from '../apply/apply';
-import { MOST_OPERATIONS, OPERATIONS } from '../apply/seal';
+import { MAX_OPERATIONS, OPERATIONS } from '../apply/seal';
 import { F_ENTRY, F_ENTRY_SIZE, OWN } from '../layout';
 import { check } from '../memory/memory';
 import {
@@ -48,7 +48,7 @@ import {
   putOperation,
   putPadding,
 } from './operation';
-import { MOST_PERSISTS, MOST_SESSIONS } from '../apply/validate';
+import { MAX_PERSISTS, MAX_SESSIONS } from '../apply/validate';
 import { putWord, wordLength } from './input/words';
 
 /** Size in bytes of a SEQ operation. */
@@ -61,12 +61,12 @@ export function entryFull(): bool {
 
 /** Whether operations of `bytes` bytes fit into the open entry. */
 export function entryFits(bytes: u64): bool {
-  return bytes <= MOST_OPERATIONS - load<u32>(OWN, F_OPEN_BYTES);
+  return bytes <= MAX_OPERATIONS - load<u32>(OWN, F_OPEN_BYTES);
 }
 
 /** Whether operations of `bytes` bytes fit into an empty entry. */
 export function entryCanHold(bytes: u64): bool {
-  return bytes <= MOST_OPERATIONS;
+  return bytes <= MAX_OPERATIONS;
 }
 
 export function entryAt(): usize {
@@ -97,7 +97,7 @@ function putSequence(c: usize): usize {
 
 /** Whether the open entry holds as many SESSIONs and SEQs as an entry may. */
 export function sessionsFull(): bool {
-  return load<u32>(OWN, F_OPEN_SESSIONS) >= MOST_SESSIONS;
+  return load<u32>(OWN, F_OPEN_SESSIONS) >= MAX_SESSIONS;
 }
 
 /** Reserves room for the request of one more command. False when memory is exhausted. */
@@ -143,7 +143,7 @@ export function encodePersist(c: usize, key: usize): void {
 
 /** Whether the open entry holds as many PERSISTs as an entry may. */
 export function persistsFull(): bool {
-  return load<u32>(OWN, F_OPEN_PERSISTS) >= MOST_PERSISTS;
+  return load<u32>(OWN, F_OPEN_PERSISTS) >= MAX_PERSISTS;
 }
 
 /** INCR key by. */

@@ -55,7 +55,7 @@ const LITTLE: u32 = 64;
  * A call that has produced this many bytes ends its slice, so that the host can send them. `ingest` also ends after
  * lines of this many bytes. So even when many clients send long lines, one call takes no longer than for one of them.
  */
-export const MOST_OUTPUT_BYTES: u32 = 4 << 20;
+export const MAX_OUTPUT_BYTES: u32 = 4 << 20;
 
 const OUT: usize = F_OUT;
 const O_RECORD: usize = F_OUT + 24;
@@ -237,7 +237,7 @@ export function sliceBegin(): void {
 
 /** Whether the slice has produced enough output. If so, end the call and make it again. */
 export function sliceFull(): bool {
-  return outputBytes() - load<u32>(OWN, O_MARK) >= MOST_OUTPUT_BYTES;
+  return outputBytes() - load<u32>(OWN, O_MARK) >= MAX_OUTPUT_BYTES;
 }
 
 /** Whether no output waits and the host has no block. */

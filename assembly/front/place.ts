@@ -44,7 +44,7 @@ import { BYTES, putBytesAt, putDone, putError, putErrorNumber, putErrorWord, put
 import { listBytes, listRoom, listTook } from './lists';
 import { MSG_OLD_VERSION } from './messages';
 import { shapeFits, shapeNext } from './redis/shapes';
-import { ANSWERED, BEGIN, MOST_REQUESTS, showsTime } from '../apply/requests';
+import { ANSWERED, BEGIN, MAX_REQUESTS, showsTime } from '../apply/requests';
 import { OWN } from '../layout';
 import { ownOutcome, saidBytes } from './local-reply';
 import { isQueueing, queueSaid } from './redis/queue';
@@ -53,7 +53,7 @@ import { isQueueing, queueSaid } from './redis/queue';
  * Replies to reads inside an entry are all made when the entry is applied, and delay everything else meanwhile. So when
  * the expected replies of the open entry reach this many bytes, further reads wait until their connection is idle.
  */
-const MOST_REPLIES: u32 = 4 << 20;
+const MAX_REPLIES: u32 = 4 << 20;
 
 /** The cause for which a read cannot become a request now. */
 export function readCause(c: usize): u32 {
@@ -62,10 +62,10 @@ export function readCause(c: usize): u32 {
 
 /** The cause for which a read or a constant reply cannot become a request now. */
 function requestCause(c: usize): u32 {
-  if ((connFlags(c) & IS_WRITING) == 0) return listBytes(OWN + F_GATHERING) >= MOST_REQUESTS ? CAUSE_READS : CAUSE_NONE;
+  if ((connFlags(c) & IS_WRITING) == 0) return listBytes(OWN + F_GATHERING) >= MAX_REQUESTS ? CAUSE_READS : CAUSE_NONE;
   if ((connFlags(c) & IS_WATCHING) != 0) return CAUSE_IDLE;
-  if (load<u32>(OWN, F_OPEN_COMMANDS) == 0 || load<u32>(OWN, F_OPEN_REPLIES) >= MOST_REPLIES) return CAUSE_IDLE;
-  return listBytes(OWN + F_OPEN_REQUESTS) >= MOST_REQUESTS ? CAUSE_ENTRY : CAUSE_NONE;
+  if (load<u32>(OWN, F_OPEN_COMMANDS) == 0 || load<u32>(OWN, F_OPEN_REPLIES) >= MAX_REPLIES) return CAUSE_IDLE;
+  return listBytes(OWN + F_OPEN_REQUESTS) >= MAX_REQUESTS ? CAUSE_ENTRY : CAUSE_NONE;
 }
 
 /** The cause for which a write cannot join the open entry now. */

@@ -15,7 +15,7 @@ import { word, wordCount, wordLength, wordStart } from './input/words';
 import { versionInForce } from '../apply/apply';
 import { ERROR_DISK_FULL } from '../apply/errors';
 import { DELETE, GIVE_COUNT, IF_EQUAL, LIFETIME, STEP_TIME } from '../apply/operations/step-format';
-import { MOST_EXPECTED } from '../apply/seal';
+import { MAX_EXPECTED } from '../apply/seal';
 import { CODE_STEP, HEAD, LARGEST_TTL, STEP_VERSION } from '../apply/validate';
 import { OWN } from '../layout';
 
@@ -32,7 +32,7 @@ export function stepsInForce(): bool {
 export function carryRoom(c: usize, published: u32): bool {
   const carried = load<u32>(OWN, F_OPEN_CARRIED);
   const bytes = max(load<u32>(c, C_WROTE), published);
-  if (carried != 0 && carried + bytes > MOST_EXPECTED) return false;
+  if (carried != 0 && carried + bytes > MAX_EXPECTED) return false;
   store<u32>(OWN, carried + bytes, F_OPEN_CARRIED);
   return true;
 }

@@ -16,7 +16,7 @@ import {
   KIND_FENCED,
   KIND_FENCED_RUN,
   KIND_RUN,
-  mostPages,
+  maxPages,
   PAGE_BYTES,
   PAGE_CLASS,
   PAGE_KIND,
@@ -33,7 +33,7 @@ import { publishedLogical } from '../table/version';
 
 /** One part in this many of memory is reserved for other things than live records, but no more than so many pages. */
 const SPARE_SHARE: u32 = 8;
-const MOST_SPARE: u32 = 4_096;
+const MAX_SPARE: u32 = 4_096;
 /**
  * Upper bound for the bytes of tables per key. While a table grows there are two, and the new one is at least half
  * empty.
@@ -76,8 +76,8 @@ export function capacity(): f64 {
   if (live <= 0 || bytes == 0) return 0;
   const order = <u64>get(OR_LEAVES) * classBytes(leafClass()) + <u64>get(OR_INNER) * classBytes(innerClass());
   const needed = <f64>(pages << 16) * min(1, live / <f64>bytes) + <f64>max(order, keys * ORDER_BYTES);
-  const most = mostPages() - firstHeapPage() - regionPages();
-  const room = <f64>((<u64>(most - min(most / SPARE_SHARE, MOST_SPARE))) << 16);
+  const maximum = maxPages() - firstHeapPage() - regionPages();
+  const room = <f64>((<u64>(maximum - min(maximum / SPARE_SHARE, MAX_SPARE))) << 16);
   // Tables grow with the number of keys, but not beyond the large ones.
   const growing = room / (needed + <f64>max(tableBytes(), keys * TABLE_BYTES));
   return <f64>logical * max(growing, (room - <f64>LARGE_TABLES) / needed);

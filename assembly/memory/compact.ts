@@ -101,7 +101,7 @@ const VERSIONS: u32 = 4096;
 /** Extra pages to empty beyond the request, so that not every entry needs a new window. */
 const AHEAD: u32 = 64;
 /** After this many failed attempts, compaction reports that there is no room. */
-const MOST_FAILED: u32 = 64;
+const MAX_FAILED: u32 = 64;
 
 function get(offset: u32): u32 {
   return load<u32>(COMPACT_STATE + offset);
@@ -169,7 +169,7 @@ export function compactStop(): void {
 function beginWindow(need: u32): bool {
   growWhole();
   if (get(CO_FAILED) == 0) set(CO_LONGEST, u32.MAX_VALUE);
-  if (get(CO_FAILED) == MOST_FAILED) return false;
+  if (get(CO_FAILED) == MAX_FAILED) return false;
   if (!choose(need + AHEAD, u32.MAX_VALUE) && !choose(need, u32.MAX_VALUE) && !chooseShorter(need)) return false;
   for (let page = get(CO_FIRST); page < get(CO_END); ) {
     const pages = segmentPages(page);
@@ -192,10 +192,10 @@ function chooseShorter(need: u32): bool {
 
 /**
  * Chooses the cheapest window of at least `need` pages, among those that are no longer than necessary. It leaves out
- * runs of `most` pages or more, free or not.
+ * runs of `maximum` pages or more, free or not.
  */
-function choose(need: u32, most: u32): bool {
-  const free = countRoom(most);
+function choose(need: u32, maximum: u32): bool {
+  const free = countRoom(maximum);
   const total = totalPages();
   let best: u32 = u32.MAX_VALUE;
   let chosen: u32 = 0;
@@ -204,7 +204,7 @@ function choose(need: u32, most: u32): bool {
   let end = first;
   while (end < total) {
     const pages = segmentPages(end);
-    if (pages >= most || !canBeEmptied(end, get(CO_LONGEST))) {
+    if (pages >= maximum || !canBeEmptied(end, get(CO_LONGEST))) {
       while (first < end) first = countSegment(first, -1);
       first = end + pages;
       end = first;
@@ -229,16 +229,16 @@ function classAt(c: u32): u32 {
 
 /**
  * Counts, for each class, the free blocks in all of memory, as whole pages. A window can include that many pages of the
- * class, because their blocks fit into the rest. Returns the number of free pages in runs shorter than `most`.
+ * class, because their blocks fit into the rest. Returns the number of free pages in runs shorter than `maximum`.
  */
-function countRoom(most: u32): u32 {
+function countRoom(maximum: u32): u32 {
   let free: u32 = 0;
   memory.fill(COMPACT_STATE + CO_FREE, 0, CO_CLASSES - CO_FREE + 4 * CLASSES);
   for (let page = firstHeapPage(), pages: u32 = 0; page < totalPages(); page += pages) {
     const entry = pageEntry(page);
     const kind = load<u8>(entry, PAGE_KIND);
     pages = segmentPages(page);
-    if (kind == KIND_FREE && pages < most) free += pages;
+    if (kind == KIND_FREE && pages < maximum) free += pages;
     if (kind != KIND_BLOCKS || !isRecordPage(entry)) continue;
     const c = listClass(<u32>load<u8>(entry, PAGE_CLASS));
     store<u32>(classAt(c), load<u32>(classAt(c)) + PAGE_BYTES / classBytes(c) - <u32>load<u16>(entry, PAGE_USED));

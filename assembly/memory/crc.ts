@@ -18,10 +18,10 @@ const POLYNOMIAL: u32 = 0x82f63b78;
 /** A fold leaves this many bytes: its longest distance, in whole vectors. */
 export const REST_BYTES: u32 = 432;
 /** The fewest and the most bytes that one fold takes. */
-const LEAST_FOLDED: u32 = 768;
-export const MOST_FOLDED: u32 = 32768;
+const MIN_FOLDED: u32 = 768;
+export const MAX_FOLDED: u32 = 32768;
 const FOLDED: u32 = CRC_BASE + 16 * CRC_TABLE + 512;
-export const FOLDED_REST: u32 = FOLDED + MOST_FOLDED;
+export const FOLDED_REST: u32 = FOLDED + MAX_FOLDED;
 
 export function initCrc(): void {
   for (let b: u32 = 0; b < 256; b++) {
@@ -51,8 +51,8 @@ export function crc32c(ptr: u32, len: u32, seed: u32): u32 {
   let c = ~seed;
   let p = ptr;
   let n = len;
-  while (n >= LEAST_FOLDED) {
-    const piece = min(n & ~15, MOST_FOLDED);
+  while (n >= MIN_FOLDED) {
+    const piece = min(n & ~15, MAX_FOLDED);
     fold(p, piece, c);
     c = byTables(FOLDED_REST, REST_BYTES, 0);
     p += piece;

@@ -41,7 +41,7 @@ import { F_BLOCKS, F_BLOCKS_SIZE, F_CHANNEL, FRONT_FIXED, FRONT_SIZE, FRONTS_STA
 export const FR_PLACES: u32 = 0;
 export const FR_CLIENTS: u32 = 8;
 export const FR_REGIONS: u32 = 16;
-export const MOST_FRONTS: u32 = 64;
+export const MAX_FRONTS: u32 = 64;
 
 export const CH_OUTCOMES: usize = 0;
 export const CH_REQUESTS: usize = 40;
@@ -97,7 +97,7 @@ export function frontBytes(): u64 {
 export function beginFront(): u32 {
   let i: u32 = 0;
   while (i < frontPlaces() && load<u32>(placeOf(i)) != 0) i++;
-  if (i == MOST_FRONTS) return 0;
+  if (i == MAX_FRONTS) return 0;
   const region = takeRegion(REGION_PAGES) << 16;
   if (region == 0) return 0;
   memory.fill(region, 0, FRONT_FIXED);

@@ -81,7 +81,7 @@ export const KIND_HELD: u8 = 8;
  */
 export const SPARE_PAGES: u32 = 128;
 /** The last page of the address space stays unused, so that no address in a block can wrap round. */
-const MOST_PAGES: u32 = 65535;
+const MAX_PAGES: u32 = 65535;
 /**
  * Least growth of memory at a time, in pages (4 MiB). Untouched pages cost nothing, but each growth invalidates the
  * host's views.
@@ -100,7 +100,7 @@ export function totalPages(): u32 {
   return load<u32>(PAGES_STATE, PS_TOTAL);
 }
 /** The limit to which memory may grow, in pages. */
-export function mostPages(): u32 {
+export function maxPages(): u32 {
   return load<u32>(PAGES_STATE, PS_MAX);
 }
 export function freePages(): u32 {
@@ -111,23 +111,23 @@ export function firstHeapPage(): u32 {
 }
 
 /**
- * The owner of the memory calls this once. `most` limits the size of memory in pages; 0 allows as many as the format
+ * The owner of the memory calls this once. `maximum` limits the size of memory in pages; 0 allows as many as the format
  * does.
  */
-export function initPages(most: u32): void {
+export function initPages(maximum: u32): void {
   const first = firstHeapPage();
-  const total = min<u32>(<u32>memory.size(), MOST_PAGES);
+  const total = min<u32>(<u32>memory.size(), MAX_PAGES);
   check(total > first, FAIL_PAGES);
   store<u32>(PAGES_STATE, total, PS_TOTAL);
-  store<u32>(PAGES_STATE, most == 0 || most > MOST_PAGES ? MOST_PAGES : max(most, total), PS_MAX);
+  store<u32>(PAGES_STATE, maximum == 0 || maximum > MAX_PAGES ? MAX_PAGES : max(maximum, total), PS_MAX);
   store<u32>(PAGES_STATE, first, PS_FRESH);
   freeRun(first, total - first);
 }
 
-/** Sets the soft limit to `most` pages. The host calls this once. */
-export function shouldHave(most: u32): void {
-  store<u32>(PAGES_STATE, mostPages(), PS_LAST);
-  store<u32>(PAGES_STATE, most, PS_SHOULD);
+/** Sets the soft limit to `maximum` pages. The host calls this once. */
+export function shouldHave(maximum: u32): void {
+  store<u32>(PAGES_STATE, maxPages(), PS_LAST);
+  store<u32>(PAGES_STATE, maximum, PS_SHOULD);
   restoreSoftLimit();
 }
 
@@ -144,10 +144,10 @@ export function restoreSoftLimit(): void {
 
 /** Raises the limit by `n` pages, beyond the soft limit. False when the hard limit is reached. */
 export function raiseLimit(n: u32): bool {
-  const most = mostPages();
+  const maximum = maxPages();
   const last = load<u32>(PAGES_STATE, PS_LAST);
-  if (most >= last) return false;
-  store<u32>(PAGES_STATE, n < last - most ? most + n : last, PS_MAX);
+  if (maximum >= last) return false;
+  store<u32>(PAGES_STATE, n < last - maximum ? maximum + n : last, PS_MAX);
   return true;
 }
 
@@ -175,8 +175,8 @@ export function regionPages(): u32 {
 function moveLimits(n: i32): void {
   for (let limit = PAGES_STATE + PS_MAX; limit <= PAGES_STATE + PS_LAST; limit += 4) {
     const isLimit = limit == PAGES_STATE + PS_MAX || limit >= PAGES_STATE + PS_SHOULD;
-    const most = load<u32>(limit);
-    if (isLimit && most != 0 && most < MOST_PAGES) store<u32>(limit, min(<u32>(<i32>most + n), MOST_PAGES - 1));
+    const maximum = load<u32>(limit);
+    if (isLimit && maximum != 0 && maximum < MAX_PAGES) store<u32>(limit, min(<u32>(<i32>maximum + n), MAX_PAGES - 1));
   }
 }
 

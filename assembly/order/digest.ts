@@ -14,7 +14,7 @@ import { lastExamined, listKeys } from './walk';
 export const DIGEST_NUMBER: usize = 8;
 
 /**
- * Adds up to `most` keys to the digest at `digest`: from the given one on, or after it (`start`, see walk.ts), and
+ * Adds up to `maximum` keys to the digest at `digest`: from the given one on, or after it (`start`, see walk.ts), and
  * before the key at `to` if that has a length. With `revisions`, each counts with the revision of its value. Returns
  * the record of the last key examined, from which the caller goes on; 0 at the end of the range.
  */
@@ -25,13 +25,13 @@ export function digestKeys(
   start: u32,
   to: u32,
   toLength: u32,
-  most: u32,
+  maximum: u32,
   revision: u64,
   time: u64,
   seed: u64,
   revisions: bool,
 ): u32 {
-  const n = listKeys(key, length, start, most, revision, time);
+  const n = listKeys(key, length, start, maximum, revision, time);
   const last = lastExamined();
   let sum = load<u64>(digest);
   let i: u32 = 0;

@@ -13,10 +13,10 @@
  */
 import { recKey, recKeyLen } from '../table/record';
 import { namedRecord } from '../table/table';
-import { childAt, countOf, MOST_ENTRIES, N_HEADS, N_SKIP, N_SKIPPED, nameAt, NO_HEADS } from './node';
+import { childAt, countOf, MAX_ENTRIES, N_HEADS, N_SKIP, N_SKIPPED, nameAt, NO_HEADS } from './node';
 import { FAR, firstDifference, offsetOf, UNKNOWN } from './word';
 
-const LEAST: i32 = i32.MIN_VALUE;
+const MINIMUM: i32 = i32.MIN_VALUE;
 const GREATEST: i32 = i32.MAX_VALUE;
 
 // @ts-ignore: decorator
@@ -37,7 +37,7 @@ export function headOf(key: u32, length: u32, skip: u32): i32 {
   // The load ends within the key. What it has of earlier bytes is shifted out.
   const end = min(length, skip + 4);
   const bytes = <u64>bswap<u32>(load<u32>(key + end - 4)) << <u64>((skip + 4 - end) << 3);
-  return <i32>bytes ^ LEAST;
+  return <i32>bytes ^ MINIMUM;
 }
 
 /**
@@ -60,9 +60,9 @@ export function makeHeads(node: u32): u32 {
   const last = lastName(first + 1 == n ? childAt(node, first) : node);
   const skip = first < n ? sharedBytes(nameAt(node, first), last) : 0;
   if (skip != 0) v128.store(node, v128.load(recKey(namedRecord(last)) + skip - 16), N_SKIPPED);
-  setHeadAt(node, 0, LEAST);
+  setHeadAt(node, 0, MINIMUM);
   for (let i: u32 = 1; i < n; i++) setHeadAt(node, i, namedHead(nameAt(node, i), skip));
-  for (let i = n; i < MOST_ENTRIES; i++) setHeadAt(node, i, GREATEST);
+  for (let i = n; i < MAX_ENTRIES; i++) setHeadAt(node, i, GREATEST);
   store<u32>(node, skip, N_SKIP);
   return skip;
 }
@@ -107,12 +107,12 @@ export function advanceHead(node: u32, at: u32, word: u64): void {
   if (at == 0 || offset < skip || offset == FAR) return renewHead(node, at);
   if (offset >= skip + 4) return;
   let shift = (skip + 3 - offset) << 3;
-  let bytes = ((<u32>(headAt(node, at) ^ LEAST) >> shift) & ~0xff) | (<u32>(word >> 40) & 0xff);
+  let bytes = ((<u32>(headAt(node, at) ^ MINIMUM) >> shift) & ~0xff) | (<u32>(word >> 40) & 0xff);
   for (let symbols = <u32>(word >> 8); shift != 0 && symbols >> 24 != 0; symbols <<= 8, shift -= 8) {
     if (symbols >> 24 == UNKNOWN) return renewHead(node, at);
     bytes = (bytes << 8) | ((symbols >> 24) - 1);
   }
-  setHeadAt(node, at, <i32>(bytes << shift) ^ LEAST);
+  setHeadAt(node, at, <i32>(bytes << shift) ^ MINIMUM);
 }
 
 export function clearHeads(node: u32): void {
@@ -122,7 +122,7 @@ export function clearHeads(node: u32): void {
 /** Sets the heads at the ends of the list after an entry was removed. */
 export function trimHeads(node: u32): void {
   if (countOf(node) == 1) return clearHeads(node);
-  setHeadAt(node, 0, LEAST);
+  setHeadAt(node, 0, MINIMUM);
   setHeadAt(node, countOf(node), GREATEST);
 }
 

@@ -27,7 +27,7 @@ import {
   get,
   levelOf,
   lockNodes,
-  MOST_ENTRIES,
+  MAX_ENTRIES,
   N_APPENDED,
   N_BATCH,
   N_HEADS,
@@ -188,9 +188,9 @@ function addKey(entry: u32): void {
   const length = recKeyLen(record);
   const leaf = load<u32>(entry, K_NODE);
   const wasSplit = <u32>load<u16>(leaf, N_BATCH) == get(OR_BATCH);
-  if (wasSplit || countOf(leaf) == MOST_ENTRIES) {
+  if (wasSplit || countOf(leaf) == MAX_ENTRIES) {
     findKey(key, length);
-    if (countOf(pathNode(0)) == MOST_ENTRIES) splitNode(0);
+    if (countOf(pathNode(0)) == MAX_ENTRIES) splitNode(0);
   } else setPath(0, leaf, findIn(leaf, key, length, load<u32>(entry, K_DIFFERS)));
   inline.always(addToLeaf(pathNode(0), pathAt(0) + 1, key, length, load<u32>(entry, K_NAME)));
 }

@@ -3,11 +3,11 @@
  * as a leaf stores them, and move words and names in one loop: the processor guesses the end of each loop wrong.
  */
 import { addEntry, dropEntry, isExact, storedOffset } from './entry';
-import { baseOf, countOf, MOST_ENTRIES, N_NAMES, N_WORDS, setCount, setNameAt } from './node';
+import { baseOf, countOf, MAX_ENTRIES, N_NAMES, N_WORDS, setCount, setNameAt } from './node';
 import { symbolAt, UNKNOWN, wordOf } from './word';
 
 /** Entries move four at a time, and so beyond the last one. A leaf with no more than these has room for that. */
-const ROOMY: u32 = MOST_ENTRIES - 5;
+const ROOMY: u32 = MAX_ENTRIES - 5;
 
 /** Adds a key at a position other than the first. It first differs from the key before it at offset `differs`. */
 // @ts-ignore: decorator

@@ -55,7 +55,7 @@ export const N_MORE: u32 = 760;
 export const N_HEADS: u32 = 1008;
 export const N_SKIP: u32 = 1256;
 export const N_SKIPPED: u32 = 1260;
-export const MOST_ENTRIES: u32 = 62;
+export const MAX_ENTRIES: u32 = 62;
 const LEAF_BYTES: u32 = 512;
 const INNER_BYTES: u32 = 1276;
 
@@ -86,7 +86,7 @@ export const OR_KEYS: u32 = 192;
 export const OR_WORDS: u32 = 2240;
 export const OR_LEAVERS: u32 = 2752;
 /** Far more levels than the keys that fit into memory can fill. */
-const MOST_LEVELS: u32 = 16;
+const MAX_LEVELS: u32 = 16;
 
 // @ts-ignore: decorator
 @inline
@@ -184,7 +184,7 @@ function countNode(level: u32, by: i32): void {
 
 /** An empty node; 0 when memory is exhausted. */
 export function tryNode(level: u32): u32 {
-  check(level < MOST_LEVELS, FAIL_ORDER);
+  check(level < MAX_LEVELS, FAIL_ORDER);
   const node = allocRecord(level == 0 ? LEAF_BYTES : INNER_BYTES);
   if (node == 0) return 0;
   // With the base and the batch, which are 0.

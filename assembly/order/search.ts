@@ -27,7 +27,7 @@ import {
   countOf,
   get,
   levelOf,
-  MOST_ENTRIES,
+  MAX_ENTRIES,
   N_MORE,
   N_NAMES,
   N_SKIP,
@@ -78,7 +78,7 @@ export function findLeaf(key: u32, length: u32): u32 {
 export function findName(leaf: u32, name: u32): u32 {
   const own = i32x4.splat(name);
   const hits = sameNames(leaf, 0, own) | sameNames(leaf, 16, own) | sameNames(leaf, 32, own);
-  const at = <u32>ctz(hits | sameNames(leaf, MOST_ENTRIES - 16, own));
+  const at = <u32>ctz(hits | sameNames(leaf, MAX_ENTRIES - 16, own));
   check(at < countOf(leaf), FAIL_ORDER);
   return at;
 }
@@ -194,15 +194,15 @@ function ownBytes(key: u32, at: u32, base: u32): u32 {
 // @ts-ignore: decorator
 @inline
 function firstNotLess(node: u32, from: u32, n: u32, own: u32): u32 {
-  const least = i32x4.splat(own);
+  const minimum = i32x4.splat(own);
   for (let i = from; i < n; i += 16) {
     // The last words may extend into the names, where contents do not matter.
     const at = node + (i << 2);
     const hits = laneBits(
-      v128.ge<u32>(v128.load(at, N_WORDS), least),
-      v128.ge<u32>(v128.load(at, N_WORDS + 16), least),
-      v128.ge<u32>(v128.load(at, N_WORDS + 32), least),
-      v128.ge<u32>(v128.load(at, N_WORDS + 48), least),
+      v128.ge<u32>(v128.load(at, N_WORDS), minimum),
+      v128.ge<u32>(v128.load(at, N_WORDS + 16), minimum),
+      v128.ge<u32>(v128.load(at, N_WORDS + 32), minimum),
+      v128.ge<u32>(v128.load(at, N_WORDS + 48), minimum),
     );
     if (hits != 0) return min(i + <u32>ctz(hits), n);
   }

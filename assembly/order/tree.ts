@@ -38,7 +38,7 @@ import {
   get,
   levelOf,
   lockNodes,
-  MOST_ENTRIES,
+  MAX_ENTRIES,
   N_APPENDED,
   N_BATCH,
   nameAt,
@@ -76,10 +76,10 @@ const INNER_IN_PAGE: u32 = 46;
 export function splitNode(level: u32): void {
   const node = pathNode(level);
   if (node == get(OR_ROOT)) growRoot(level);
-  else if (countOf(pathNode(level + 1)) == MOST_ENTRIES) splitNode(level + 1);
+  else if (countOf(pathNode(level + 1)) == MAX_ENTRIES) splitNode(level + 1);
   const at = pathAt(level);
-  const atEnd = at == MOST_ENTRIES - 1 && load<u32>(node, N_APPENDED) >= MANY_APPENDED;
-  const cut = atEnd ? at : MOST_ENTRIES / 2;
+  const atEnd = at == MAX_ENTRIES - 1 && load<u32>(node, N_APPENDED) >= MANY_APPENDED;
+  const cut = atEnd ? at : MAX_ENTRIES / 2;
   // A leaf stores less of a word than the node above it has room for.
   const record = namedRecord(nameAt(node, cut));
   const word = wordOf(recKey(record), recKeyLen(record), offsetOf(wordFromFirst(node, cut)));

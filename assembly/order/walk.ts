@@ -38,16 +38,16 @@ export const BEFORE: u32 = 3;
 export const LAST_KEY: u32 = u32.MAX_VALUE;
 
 /** Most keys that one step can examine. */
-const MOST_LISTED: u32 = SCAN_SIZE / 4;
+const MAX_LISTED: u32 = SCAN_SIZE / 4;
 
 /**
- * Examines up to `most` users' keys from the given one on, in order. Writes the addresses of the records that are live
+ * Examines up to `maximum` users' keys from the given one on, in order. Writes the addresses of the records that are live
  * at `revision`, which must be pinned or published, and at log time `time` to SCAN_BASE, and returns their number.
  * `lastExamined` then tells where to go on.
  */
-export function listKeys(key: u32, length: u32, start: u32, most: u32, revision: u64, time: u64): u32 {
+export function listKeys(key: u32, length: u32, start: u32, maximum: u32, revision: u64, time: u64): u32 {
   const down = start >= DOWN_FROM;
-  const bound = min(most, MOST_LISTED);
+  const bound = min(maximum, MAX_LISTED);
   const n = down ? namesDown(key, length, start, bound) : namesUp(key, length, start, bound);
   const end = SCAN_BASE + (n << 2);
   // Short loops, so that cache misses overlap.
@@ -74,12 +74,12 @@ export function lastExamined(): u32 {
   return get(OR_LAST);
 }
 
-function namesUp(key: u32, length: u32, start: u32, most: u32): u32 {
+function namesUp(key: u32, length: u32, start: u32, maximum: u32): u32 {
   findKey(key, length);
   let leaf = pathNode(0);
   let at = start == FROM && get(OR_DIFFERS) == EQUAL ? pathAt(0) : pathAt(0) + 1;
   let n: u32 = 0;
-  while (n < most) {
+  while (n < maximum) {
     if (at == countOf(leaf)) {
       leaf = nextLeaf();
       if (leaf == 0) break;
@@ -93,14 +93,14 @@ function namesUp(key: u32, length: u32, start: u32, most: u32): u32 {
   return n;
 }
 
-function namesDown(key: u32, length: u32, start: u32, most: u32): u32 {
+function namesDown(key: u32, length: u32, start: u32, maximum: u32): u32 {
   if (length == LAST_KEY) findLast(levelOf(get(OR_ROOT)), get(OR_ROOT));
   else findKey(key, length);
   let leaf = pathNode(0);
   // One more than the position of the next entry.
   let at = start == BEFORE && length != LAST_KEY && get(OR_DIFFERS) == EQUAL ? pathAt(0) : pathAt(0) + 1;
   let n: u32 = 0;
-  while (n < most) {
+  while (n < maximum) {
     if (at == 0) {
       leaf = previousLeaf();
       if (leaf == 0) break;

@@ -6,7 +6,7 @@
  * walk goes on from a key, and all keys that the noted revision sees stay in the index until the next epoch.
  */
 import { ORDER_STATE } from '../layout';
-import { childAt, countOf, levelOf, MOST_ENTRIES, N_CHILDREN, nameAt, OR_LOCK, OR_ROOT } from '../order/node';
+import { childAt, countOf, levelOf, MAX_ENTRIES, N_CHILDREN, nameAt, OR_LOCK, OR_ROOT } from '../order/node';
 import { REC_KEY, recKey, recKeyLen } from '../table/record';
 import { DESK_RECORDS } from './slot';
 import { isInside, named, noteTables, unchanged } from './find';
@@ -15,7 +15,7 @@ import { isInside, named, noteTables, unchanged } from './find';
 export const INTERRUPTED: u32 = 0xffffffff;
 /** The index, or the table, changes at the moment: the search begins again. */
 const TORN: u32 = 0xffffffff;
-const NODE_BYTES: u32 = N_CHILDREN + 4 * MOST_ENTRIES;
+const NODE_BYTES: u32 = N_CHILDREN + 4 * MAX_ENTRIES;
 
 /**
  * Notes the newest records of some keys that follow the given one on the desk, in order; with `isIncluded`, beginning
@@ -58,7 +58,7 @@ function noteRecords(desk: usize, key: u32, keyLen: u32, isIncluded: bool): u32 
 
 /** Notes the records of a leaf from the entry `first` on. The name 0 stands for no key. */
 function noteLeaf(desk: usize, leaf: u32, first: u32): u32 {
-  const end = min(countOf(leaf), MOST_ENTRIES);
+  const end = min(countOf(leaf), MAX_ENTRIES);
   let n: u32 = 0;
   for (let at = first; at < end; at++) {
     const name = nameAt(leaf, at);
@@ -78,7 +78,7 @@ function isEqual(desk: usize, name: u32, key: u32, keyLen: u32): bool {
 /** The position of the last entry in a node that is not after the key. The first entry never is. */
 function lastNotAfter(desk: usize, node: u32, key: u32, keyLen: u32): u32 {
   let low: u32 = 0;
-  let high = min(countOf(node), MOST_ENTRIES);
+  let high = min(countOf(node), MAX_ENTRIES);
   while (high - low > 1) {
     const middle = (low + high) >> 1;
     const record = named(desk, nameAt(node, middle));

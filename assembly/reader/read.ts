@@ -18,7 +18,7 @@ export const NO_VALUE: u32 = 0xffffffff;
 
 const ATTEMPTS: u32 = 64;
 /** A page ends after so many keys, even if most of them are absent at its revision. */
-const MOST_EXAMINED: u32 = 8192;
+const MAX_EXAMINED: u32 = 8192;
 const LONGEST_KEY: u32 = 65536;
 
 /** Reads the values of the `n` keys on the desk. */
@@ -33,18 +33,18 @@ export function read(desk: u32, n: u32): u32 {
 }
 
 /**
- * Reads a page of up to `most` keys with their values. The desk has the first key and the one before which the range
+ * Reads a page of up to `maximum` keys with their values. The desk has the first key and the one before which the range
  * ends; a length of 0 there means the end of all keys.
  */
-export function readRange(desk: u32, most: u32): u32 {
+export function readRange(desk: u32, maximum: u32): u32 {
   for (let attempt: u32 = 0; attempt < ATTEMPTS; attempt++) {
-    if (begin(desk) && readPage(desk, most) && unchanged(desk)) return READ;
+    if (begin(desk) && readPage(desk, maximum) && unchanged(desk)) return READ;
   }
   return AGAIN;
 }
 
 /** False when the epoch ended meanwhile. */
-function readPage(desk: u32, most: u32): bool {
+function readPage(desk: u32, maximum: u32): bool {
   const from = desk + DESK_KEYS;
   const to = from + 4 + load<u32>(from);
   const toLen = load<u32>(to);
@@ -69,7 +69,7 @@ function readPage(desk: u32, most: u32): bool {
       if (!isInside(newest, REC_KEY + length) || !isInside(record, REC_KEY + length + bytes)) return false;
       // There is always room for the key after which the next page begins.
       const end = at + 8 + length + bytes;
-      if (entries == most || examined >= MOST_EXAMINED || end > desk + DESK_SIZE - LONGEST_KEY - 4) {
+      if (entries == maximum || examined >= MAX_EXAMINED || end > desk + DESK_SIZE - LONGEST_KEY - 4) {
         store<u32>(desk, 1, D_MORE);
         putBytes(at, key, keyLen);
         return endPage(desk, entries);

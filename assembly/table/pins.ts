@@ -31,7 +31,7 @@ export const PIN_MARK: u32 = 24;
 export const PI_PLACES: u32 = 0;
 export const PI_DEAD: u32 = 4;
 
-const MOST_PLACES: u32 = PINS_SIZE / PIN_BYTES;
+const MAX_PLACES: u32 = PINS_SIZE / PIN_BYTES;
 /** Up to this many dead entries more than live ones are not worth a removal. */
 const FEW: u32 = 64;
 
@@ -51,7 +51,7 @@ export function addPin(revision: u64, mark: u64): void {
     store<u32>(place(n - 1), load<u32>(place(n - 1), PIN_COUNT) + 1, PIN_COUNT);
     return;
   }
-  check(n < MOST_PLACES, FAIL_PINS_FULL);
+  check(n < MAX_PLACES, FAIL_PINS_FULL);
   const pin = place(n);
   store<u64>(pin, revision);
   store<u32>(pin, 1, PIN_COUNT);

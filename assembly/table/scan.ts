@@ -36,17 +36,17 @@ export function granule(): u64 {
 
 /**
  * Lists the newest records of all keys whose tags are in [from, end), which are whole granules. The list at `to` has
- * `count` records already and room for `most`. Returns their new number.
+ * `count` records already and room for `maximum`. Returns their new number.
  */
-export function listRange(from: u64, end: u64, to: u32, count: u32, most: u32): u32 {
-  const n = listIn(load<u32>(TABLE_STATE, TS_SLOTS), load<u32>(TABLE_STATE, TS_LOG), 0, from, end, to, count, most);
+export function listRange(from: u64, end: u64, to: u32, count: u32, maximum: u32): u32 {
+  const n = listIn(load<u32>(TABLE_STATE, TS_SLOTS), load<u32>(TABLE_STATE, TS_LOG), 0, from, end, to, count, maximum);
   const old = load<u32>(TABLE_STATE, TS_OLD);
   if (old == 0) return n;
-  return listIn(old, load<u32>(TABLE_STATE, TS_OLD_LOG), load<u32>(TABLE_STATE, TS_WATERMARK), from, end, to, n, most);
+  return listIn(old, load<u32>(TABLE_STATE, TS_OLD_LOG), load<u32>(TABLE_STATE, TS_WATERMARK), from, end, to, n, maximum);
 }
 
 /** Like `listRange`, for one table, whose slots below `watermark` do not count. */
-function listIn(slots: u32, log: u32, watermark: u32, from: u64, end: u64, to: u32, count: u32, most: u32): u32 {
+function listIn(slots: u32, log: u32, watermark: u32, from: u64, end: u64, to: u32, count: u32, maximum: u32): u32 {
   const mask = ((<u32>1) << log) - 1;
   const shift = TAG_BITS - <u64>log;
   const lastHome = <u32>((end - 1) >> shift);
@@ -58,7 +58,7 @@ function listIn(slots: u32, log: u32, watermark: u32, from: u64, end: u64, to: u
   while (slot != 0 || past < lastHome) {
     const tag = slot >> SLOT_ADDRESS_BITS;
     if ((slot & SLOT_ADDRESS_MASK) > SLOT_TOMBSTONE && i >= watermark && tag >= from && tag < end) {
-      check(n < most, FAIL_SCAN);
+      check(n < maximum, FAIL_SCAN);
       store<u32>(to + (n << 2), <u32>(slot << 4));
       n++;
     }
@@ -85,7 +85,7 @@ export function keepVisible(list: u32, count: u32, revision: u64, time: u64, wit
 
 /** `randomRecord` looks at this many granules at once, and at most so many times. */
 const SOME: u64 = 64;
-const MOST_LOOKS: u32 = 4096;
+const MAX_LOOKS: u32 = 4096;
 
 /**
  * The record of a user's key that is live at `revision` and log time `time`, chosen by a number below 2^32. 0 when it
@@ -94,7 +94,7 @@ const MOST_LOOKS: u32 = 4096;
 export function randomRecord(random: u32, revision: u64, time: u64): u32 {
   const step = SOME * granule();
   let tag = ((<u64>random << 4) % SCAN_END) & ~(step - 1);
-  for (let looks: u32 = 0; looks < MOST_LOOKS; looks++) {
+  for (let looks: u32 = 0; looks < MAX_LOOKS; looks++) {
     const listed = listRange(tag, tag + step, SCAN_BASE, 0, SCAN_SIZE / 4);
     const n = keepVisible(SCAN_BASE, listed, revision, time, false);
     if (n != 0) return load<u32>(SCAN_BASE + ((random % n) << 2));

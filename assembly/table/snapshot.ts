@@ -65,9 +65,9 @@ export const SE_HEAD: u32 = 24;
 
 /** Size of a range, in slots of the smaller table. */
 const RANGE: u64 = 64;
-/** One call stops searching after this many records, or after MOST_SLOTS slots. */
+/** One call stops searching after this many records, or after MAX_SLOTS slots. */
 const ENOUGH: u32 = 3072;
-const MOST_SLOTS: u32 = 65536;
+const MAX_SLOTS: u32 = 65536;
 /** Upper bound for the bytes of a chunk, unless it is a single larger record. */
 const LARGEST_CHUNK: u32 = 1 << 20;
 /** The snapshot releases old versions after each such part of all tags. */
@@ -117,17 +117,17 @@ export function snapshotGivesBack(): bool {
 }
 
 /**
- * Chooses the records of the next chunk and returns its size in bytes, at most `most` unless it is a single larger
+ * Chooses the records of the next chunk and returns its size in bytes, at most `maximum` unless it is a single larger
  * record. 0 means that this call found none, but there may be more. SNAPSHOT_DONE means that all are written. Before
  * the next call, the caller must fetch the whole chunk with `snapshotCopy`.
  */
-export function snapshotPick(most: u32): u32 {
+export function snapshotPick(maximum: u32): u32 {
   check(snapshotRunning() && get(SN_NEXT) == get(SN_CHUNK), FAIL_SNAPSHOT);
   if (get(SN_NEXT) == get(SN_END)) {
     if (load<u64>(SNAPSHOT_STATE, SN_CURSOR) == SCAN_END) return SNAPSHOT_DONE;
     findMore();
   } else notePassed();
-  const limit = min(most, LARGEST_CHUNK);
+  const limit = min(maximum, LARGEST_CHUNK);
   const end = get(SN_END);
   let bytes: u32 = 0;
   let i = get(SN_NEXT);
@@ -214,7 +214,7 @@ function findMore(): void {
   store<u64>(SNAPSHOT_STATE, tag, SN_PASSED);
   store<u64>(SNAPSHOT_STATE, step, SN_STEP);
   let n: u32 = 0;
-  for (let looked: u32 = 0; tag < SCAN_END && n < ENOUGH && looked < MOST_SLOTS; looked += slots) {
+  for (let looked: u32 = 0; tag < SCAN_END && n < ENOUGH && looked < MAX_SLOTS; looked += slots) {
     const end = (tag & ~(step - 1)) + step;
     n = listRange(tag, end, SNAPSHOT_BASE, n, SNAPSHOT_LIST);
     tag = end;

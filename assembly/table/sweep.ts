@@ -16,12 +16,12 @@ import { isWiped, wipeMark, WS_AGAIN, WS_CURSOR, WS_LEFT } from './wipe';
 import { snapshotPassed } from './snapshot-state';
 
 /** Most keys that one step can list: a range, and keys that the table has put behind it. */
-const MOST_LISTED: u32 = SCAN_SIZE / 4;
+const MAX_LISTED: u32 = SCAN_SIZE / 4;
 /** Size of a range, in slots of the smaller table. */
 const RANGE: u64 = 64;
 /** One call frees about this many records, or looks at this many ranges. */
 const ENOUGH: u32 = 2048;
-const MOST_RANGES: u32 = 512;
+const MAX_RANGES: u32 = 512;
 
 /** Whether a wipe has left records behind. */
 export function sweeping(): bool {
@@ -48,8 +48,8 @@ export function sweep(): bool {
   let tag = load<u64>(WIPE_STATE, WS_CURSOR);
   let end = (tag & ~(step - 1)) + step;
   let freed: u32 = 0;
-  for (let ranges: u32 = 0; end <= last && freed < ENOUGH && ranges < MOST_RANGES; ranges++) {
-    const n = listRange(tag, end, SCAN_BASE, 0, MOST_LISTED);
+  for (let ranges: u32 = 0; end <= last && freed < ENOUGH && ranges < MAX_RANGES; ranges++) {
+    const n = listRange(tag, end, SCAN_BASE, 0, MAX_LISTED);
     for (let i: u32 = 0; i < n; i++) freed += sweepRecord(load<u32>(SCAN_BASE + (i << 2)));
     tag = end;
     end += step;

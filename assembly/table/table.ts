@@ -80,7 +80,7 @@ export const HASH_BITS: u64 = 0xfffffff0f0000000;
 const NO_RECORD: u32 = 16;
 
 /** Size of the smallest table, log2 of its slots: one page. */
-export const LEAST_LOG: u32 = 13;
+export const MIN_LOG: u32 = 13;
 /**
  * A table of this size (log2) may get fuller than others: it has room for the smallest records in as many bytes as a
  * memory limit allows (3 GiB), and memory would not hold one of twice the size beside them.
@@ -107,10 +107,10 @@ function setWord(offset: u32, value: u32): void {
 
 /** Creates the first table. False when memory is exhausted. */
 export function initTable(): bool {
-  if (!prepare(LEAST_LOG)) return false;
+  if (!prepare(MIN_LOG)) return false;
   while (word(TS_ZERO) < word(TS_ZERO_END)) clearSome();
   setWord(TS_SLOTS, word(TS_NEXT));
-  setWord(TS_LOG, LEAST_LOG);
+  setWord(TS_LOG, MIN_LOG);
   setWord(TS_NEXT, 0);
   return true;
 }
@@ -319,11 +319,11 @@ function growAt(log: u32): u32 {
 /** log2 of the slots that a new table for `keys` keys gets: it is at most half full, unless it is a large one. */
 export function sizeFor(keys: u32): u32 {
   if (keys > (<u32>1) << (LARGE_LOG - 1) && keys <= LARGE_KEYS) return LARGE_LOG;
-  return keys < 2 ? LEAST_LOG : max(LEAST_LOG, 33 - <u32>clz(keys - 1));
+  return keys < 2 ? MIN_LOG : max(MIN_LOG, 33 - <u32>clz(keys - 1));
 }
 
 function pagesFor(log: u32): u32 {
-  return (<u32>1) << (log - LEAST_LOG);
+  return (<u32>1) << (log - MIN_LOG);
 }
 
 /**

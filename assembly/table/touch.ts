@@ -24,7 +24,7 @@ const NEAR_SLOTS: u32 = 24;
 /** Bytes of a record that are touched before its length is known. Neighbouring lines cost little more than one. */
 const FIRST_BYTES: u32 = 3 * CACHE_LINE;
 /** The processor fetches the bytes after these by itself, when they are read in order. */
-const MOST_BYTES: u32 = 1024;
+const MAX_BYTES: u32 = 1024;
 
 /** Completes the lookups from `first` to `end`. Touches their slots, and the beginnings of their records. */
 export function touchRecords(first: u32, end: u32): void {
@@ -63,7 +63,7 @@ export function touchValues(first: u32, end: u32): void {
   let sum: u32 = 0;
   for (let at = first; at < end; at += LOOKUP) {
     const record = load<u32>(at, LOOKUP_RECORD);
-    const bytes = min(REC_KEY + recKeyLen(record) + recValueLen(record), MOST_BYTES);
+    const bytes = min(REC_KEY + recKeyLen(record) + recValueLen(record), MAX_BYTES);
     for (let i = FIRST_BYTES - (record % CACHE_LINE); i < bytes; i += CACHE_LINE) sum += load<u32>(record + i);
   }
   store<u32>(end, sum);

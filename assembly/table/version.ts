@@ -522,18 +522,18 @@ export function openGate(): void {
   if (anyReaders()) outlastEpoch(published());
 }
 
-/** Judges up to `most` retired versions. True when there may be more to judge now. */
-export function reclaim(most: u32): bool {
+/** Judges up to `maximum` retired versions. True when there may be more to judge now. */
+export function reclaim(maximum: u32): bool {
   const oldest = oldestReader();
-  let left = most;
+  let left = maximum;
   if (oldest >= load<u64>(WAITING, QUEUE_GATE)) left = judge(WAITING, left);
   if (oldest >= load<u64>(DROPPED, QUEUE_GATE)) left = judge(DROPPED, left);
   if (leavingKeys() * KEYS_PER_WAITING >= tableKeys()) removeDeletions();
   return left == 0;
 }
 
-function judge(queue: u32, most: u32): u32 {
-  let left = most;
+function judge(queue: u32, maximum: u32): u32 {
+  let left = maximum;
   let record = load<u32>(queue, QUEUE_FIRST);
   for (; record != 0 && left > 0; left--) {
     const following = load<u32>(record, REC_QUEUE);

@@ -16,7 +16,7 @@ import { type Address, formatAddress, isLoopback, isWildcard, parseAddress, with
 import { connectionLimit } from '../env/descriptors.js';
 import { memoryOfProcess } from '../env/memory.js';
 import { defaultNodeOptions, type LogLevel, type NodeOptions, type PeerAddress, readModes } from '../node/options.js';
-import { type ClusterRequest, MOST_LIMIT_BYTES } from '../protocol/cluster.js';
+import { type ClusterRequest, MAX_LIMIT_BYTES } from '../protocol/cluster.js';
 import { addCert } from './admin/cert.js';
 import { addUser } from './admin/user-commands.js';
 import { helpAsCalled, noteCluster, usualNodes } from './call.js';
@@ -32,7 +32,7 @@ const storeFlag = () =>
     .choices(['wasm', 'js'])
     .default('wasm');
 const logFlag = (usual = '') => flag('--log-level <level>', `least severe level to log${usual}`).choices(logLevels);
-const memoryLimit = values.size(1024 ** 2, MOST_LIMIT_BYTES);
+const memoryLimit = values.size(1024 ** 2, MAX_LIMIT_BYTES);
 const timeoutFlag = () =>
   flag(
     '--timeout <time>',

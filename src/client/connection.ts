@@ -17,7 +17,7 @@ const maxReplyBytes = 64 * 1024 * 1024;
  * the end of the callback, and leave in one system call.
  */
 const largeBytes = 16_384;
-const mostHeld = 256;
+const maxHeld = 256;
 /** The longest delay of a Node.js timer. A timer with a longer delay would fire at once. */
 export const longestTimerMs = 2 ** 31 - 1;
 /** TCP keep-alive: after this silence, the operating system probes whether the other machine still exists. */
@@ -155,7 +155,7 @@ export class Connection {
   /** Sends complete lines, each with its newline. */
   send(lines: Uint8Array): void {
     if (this.#held && lines.length < largeBytes) {
-      if (this.#held.push(lines) === mostHeld) this.#writeHeld();
+      if (this.#held.push(lines) === maxHeld) this.#writeHeld();
       return;
     }
     this.#writeHeld();

@@ -12,7 +12,7 @@ import { connectionLimit } from '../env/descriptors.js';
 import { memoryOfProcess } from '../env/memory.js';
 import { defaultNodeOptions, type LogLevel, type NodeLog, readModes } from '../node/options.js';
 import { policyOf, type TlsMode, tlsModes } from '../node/tls.js';
-import { MOST_LIMIT_BYTES } from '../protocol/cluster.js';
+import { MAX_LIMIT_BYTES } from '../protocol/cluster.js';
 import { isMasterName, masterNameForm } from '../protocol/sentinel.js';
 import type { PlainOptions, ThreadOptions } from './messages.js';
 
@@ -42,11 +42,11 @@ export interface EmbeddedOptions extends Partial<PlainOptions> {
 /** What an option may be, for the error, and whether a value is that. */
 type Check = readonly [form: string, fits: (value: unknown) => boolean];
 
-const isWhole = (value: unknown, least: number, most: number): boolean =>
-  Number.isInteger(value) && (value as number) >= least && (value as number) <= most;
-const whole = (least: number, most: number): Check => [
-  `a whole number from ${least} to ${most}`,
-  (value) => isWhole(value, least, most),
+const isWhole = (value: unknown, least: number, maximum: number): boolean =>
+  Number.isInteger(value) && (value as number) >= least && (value as number) <= maximum;
+const whole = (least: number, maximum: number): Check => [
+  `a whole number from ${least} to ${maximum}`,
+  (value) => isWhole(value, least, maximum),
 ];
 const oneOf = (...all: readonly string[]): Check => [
   all.map((one) => `'${one}'`).join(' or '),
@@ -149,10 +149,10 @@ export function checkedOptions(
 
 /** Lowers the limits to what the store, the machine or container, and the system allow, as the command line does. */
 function resourceLimits({ memoryLimitBytes, memoryBytes, maxConnections }: PlainOptions, log: NodeLog) {
-  if (memoryLimitBytes > MOST_LIMIT_BYTES)
-    log('warn', `memoryLimitBytes is lowered from ${memoryLimitBytes} to its maximum, ${MOST_LIMIT_BYTES} (3GiB)`);
+  if (memoryLimitBytes > MAX_LIMIT_BYTES)
+    log('warn', `memoryLimitBytes is lowered from ${memoryLimitBytes} to its maximum, ${MAX_LIMIT_BYTES} (3GiB)`);
   return {
-    memoryLimitBytes: Math.min(memoryLimitBytes, MOST_LIMIT_BYTES),
+    memoryLimitBytes: Math.min(memoryLimitBytes, MAX_LIMIT_BYTES),
     memoryBytes: Math.min(memoryBytes ?? Number.POSITIVE_INFINITY, memoryOfProcess()),
     ...connectionLimit(maxConnections),
   };

@@ -1,5 +1,5 @@
 /**
- * A byte stream between two threads, over a MessagePort. Each end may have `most` bytes under way that the other end
+ * A byte stream between two threads, over a MessagePort. Each end may have `maximum` bytes under way that the other end
  * has not taken yet, so that a reader that is slow holds back the writer, as with a socket.
  */
 import { Duplex } from 'node:stream';
@@ -8,7 +8,7 @@ import type { MessagePort } from 'node:worker_threads';
 /** A message: bytes, the number of bytes that were taken, or the end of the stream. */
 type Message = Uint8Array | number | 'end';
 
-const most = 1 << 20;
+const maximum = 1 << 20;
 
 export class PortStream extends Duplex {
   readonly #port: MessagePort;
@@ -30,7 +30,7 @@ export class PortStream extends Duplex {
     if (message === 'end') this.push(null);
     else if (typeof message === 'number') {
       this.#underWay -= message;
-      const go = this.#underWay < most ? this.#whenTaken : undefined;
+      const go = this.#underWay < maximum ? this.#whenTaken : undefined;
       if (go) {
         this.#whenTaken = undefined;
         go();
@@ -51,7 +51,7 @@ export class PortStream extends Duplex {
     this.#underWay += chunk.length;
     // A message carries the whole memory behind its bytes, and that of a short Buffer is shared with others.
     this.#port.postMessage(chunk.length === chunk.buffer.byteLength ? chunk : new Uint8Array(chunk));
-    if (this.#underWay < most) taken();
+    if (this.#underWay < maximum) taken();
     else this.#whenTaken = taken;
   }
 

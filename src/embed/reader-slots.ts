@@ -6,7 +6,7 @@ import { Desk } from '../reader/reader.js';
 import type { WasmStore } from '../store/wasm-store.js';
 
 /** Each takes 3.1 MiB of what the node's data may have. */
-export const mostDesks = 100;
+export const maxDesks = 100;
 
 export class Desks {
   readonly #store: WasmStore;
@@ -21,7 +21,7 @@ export class Desks {
   give(): number {
     for (const [desk, user] of this.#users)
       if (Atomics.compareExchange(user, 0, Desk.free, Desk.given) === Desk.free) return desk;
-    if (this.#users.size === mostDesks) return 0;
+    if (this.#users.size === maxDesks) return 0;
     const desk = this.#store.newDesk();
     if (desk !== 0) this.#users.set(desk, this.#store.userOfDesk(desk));
     return desk;

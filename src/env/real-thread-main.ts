@@ -9,7 +9,7 @@ const { module, name, heapMb, stackMb } = workerData as ThreadData;
 const run = ((await import(module)) as Record<string, ThreadTask<unknown, unknown>['run']>)[name]!;
 
 /** Less than the task asks for in a small container, and with a low --max-old-space-size, which binds all threads. */
-const mostBytes = Math.min(
+const maxBytes = Math.min(
   heapMb * 1024 ** 2,
   (process.constrainedMemory() || Number.POSITIVE_INFINITY) / 16,
   getHeapStatistics().heap_size_limit / 8,
@@ -22,10 +22,10 @@ const usedBytes = (): number => {
 
 /** Garbage does not count. The margin keeps a task that is just within the limit from collecting all the time. */
 function isHeapFull(): boolean {
-  if (usedBytes() < 1.5 * mostBytes) return false;
+  if (usedBytes() < 1.5 * maxBytes) return false;
   setFlagsFromString('--expose-gc');
   runInNewContext('globalThis.gc?.()');
-  return usedBytes() > mostBytes;
+  return usedBytes() > maxBytes;
 }
 
 parentPort!.on('message', (input: unknown) => {

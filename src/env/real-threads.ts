@@ -25,12 +25,12 @@ class RealThread<Input, Output> implements Thread<Input, Output> {
     this.#data = { module, name: run.name, heapMb, stackMb };
   }
 
-  call(input: Input, mostMs: number, done: (result: ThreadResult<Output>) => void): void {
+  call(input: Input, maxMs: number, done: (result: ThreadResult<Output>) => void): void {
     this.#done = done;
     try {
       this.#worker ??= this.#start();
       this.#worker.postMessage(input);
-      this.#timer = setTimeout(() => this.#finish({ end: 'time' }), mostMs);
+      this.#timer = setTimeout(() => this.#finish({ end: 'time' }), maxMs);
     } catch (error) {
       this.#timer = setTimeout(() => this.#finish(endOf(error)), 0);
     }

@@ -20,7 +20,7 @@ import { type FoundSnapshots, type SnapshotHost, Snapshots } from './snapshots/s
 import { DiskRoom } from './space/free-space.js';
 import { type LedgerRow, type Position, SegmentLedger } from './space/ledger.js';
 import { Removal } from './space/removal.js';
-import { LEAST_SEGMENT } from './space/space.js';
+import { MIN_SEGMENT } from './space/space.js';
 import {
   type FolderIdentity,
   type Founding,
@@ -406,7 +406,7 @@ export class DiskLog implements LogReader {
       generation,
       current: segment,
       segmentBytes: () => this.#room.space.segmentBytes,
-      leastBytes: Math.min(segmentBytes, LEAST_SEGMENT),
+      minBytes: Math.min(segmentBytes, MIN_SEGMENT),
       roomForSpare: () => this.#room.roomForSpare(),
       hasSegment: (bytes) => this.#room.hasSegment(bytes),
       onChange: (full, written) => this.#onDiskSpace(() => this.#room.reportSegment(full === undefined, written)),

@@ -69,7 +69,7 @@ import {
   segmentName,
 } from './segments/segment.js';
 import { type FoundSnapshots, readSnapshots } from './snapshots/snapshots.js';
-import { leastFree, spaceOf } from './space/space.js';
+import { minFree, spaceOf } from './space/space.js';
 import { type FolderIdentity, type Log, LogError, type LogOptions } from './types.js';
 import { readVotes, VoteFiles } from './vote.js';
 
@@ -102,7 +102,7 @@ function settings(options: LogOptions): Settings {
  * has.
  */
 function checkFree(disk: Disk, directory: string, segmentBytes: number): void {
-  const [free, needed] = [disk.free(directory), leastFree(segmentBytes)];
+  const [free, needed] = [disk.free(directory), minFree(segmentBytes)];
   if (free >= needed) return;
   const has = `the disk of ${directory} has ${readable(free)} free`;
   throw new LogError(

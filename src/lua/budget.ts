@@ -22,11 +22,11 @@ export class Budget {
   readonly thread: OwnThread | undefined;
   /** Ends a run whose steps take too long. */
   readonly isLate: () => boolean;
-  readonly #mostSteps: number;
+  readonly #maxSteps: number;
   #nextLook = 0;
 
-  constructor(mostSteps: number, thread?: OwnThread, isLate = () => false) {
-    this.#mostSteps = mostSteps;
+  constructor(maxSteps: number, thread?: OwnThread, isLate = () => false) {
+    this.#maxSteps = maxSteps;
     this.isLate = isLate;
     this.thread = thread;
   }
@@ -50,7 +50,7 @@ export class Budget {
 
   #look(): void {
     this.checkClock();
-    if (!(this.steps <= this.#mostSteps) || this.thread?.mayGoOn(this.steps) === false) throw new Overrun();
-    this.#nextLook = Math.min(this.steps + stepsPerLook, this.#mostSteps);
+    if (!(this.steps <= this.#maxSteps) || this.thread?.mayGoOn(this.steps) === false) throw new Overrun();
+    this.#nextLook = Math.min(this.steps + stepsPerLook, this.#maxSteps);
   }
 }

@@ -47,7 +47,7 @@ const binary: Readonly<Record<string, readonly [left: number, right: number]>> =
 };
 const unaryPriority = 8;
 const blockEnds: ReadonlySet<string> = new Set(['end', 'else', 'elseif', 'until', 'eof']);
-const mostNested = 200;
+const maxNested = 200;
 
 /** The function that a script is. Throws a LuaError for one that is not Lua. */
 export function compile(source: string, machine: Machine, chunk: string): LuaFunction {
@@ -126,7 +126,7 @@ class Compiler {
   }
 
   #statements(): Statement {
-    if (++this.#nested > mostNested) this.#fail('chunk has too many syntax levels');
+    if (++this.#nested > maxNested) this.#fail('chunk has too many syntax levels');
     const statements: Statement[] = [];
     while (!blockEnds.has(this.#token.kind)) {
       const isLast = this.#token.kind === 'return' || this.#token.kind === 'break';
@@ -376,7 +376,7 @@ class Compiler {
   }
 
   #expression(limit = 0): Expression {
-    if (++this.#nested > mostNested) this.#fail('chunk has too many syntax levels');
+    if (++this.#nested > maxNested) this.#fail('chunk has too many syntax levels');
     let left = this.#operand();
     for (;;) {
       const operator = this.#token.kind;

@@ -6,8 +6,8 @@ interface Payer {
 }
 
 /** One call of a library may have thousands of long arguments. So beyond these, the script pays at once. */
-const mostDebt = 50_000;
-const mostBytesRead = 4 * 1024 ** 2;
+const maxDebt = 50_000;
+const maxBytesRead = 4 * 1024 ** 2;
 
 let debt = 0;
 let bytesRead = 0;
@@ -30,7 +30,7 @@ function settle(): void {
 
 export function owe(steps: number): void {
   debt += steps;
-  if (debt > mostDebt) settle();
+  if (debt > maxDebt) settle();
 }
 
 export function takeDebt(): number {
@@ -58,7 +58,7 @@ export function read(text: string): string {
   if (text.length < long) return text;
   // Even a text whose steps are paid may take its memory only now.
   bytesRead += text.length;
-  if (bytesRead > mostBytesRead) settle();
+  if (bytesRead > maxBytesRead) settle();
   const count = unread.get(text.length);
   if (!count) return text;
   unread.set(text.length, count - 1);

@@ -66,8 +66,8 @@ function quoted(text: string, machine: Machine): string {
 }
 
 /** A zero byte ends a text of C. Lua gives none to C that is long and shown whole. */
-function cut(text: string, most: number | undefined): string {
-  return most === undefined && text.length >= 100 ? text : text.slice(0, most).split('\0', 1)[0]!;
+function cut(text: string, maximum: number | undefined): string {
+  return maximum === undefined && text.length >= 100 ? text : text.slice(0, maximum).split('\0', 1)[0]!;
 }
 
 function converted(spec: string, args: readonly Value[], at: number, machine: Machine): string {

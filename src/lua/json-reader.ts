@@ -29,7 +29,7 @@ const codePoint = /\\u[dD][89abAB][\da-fA-F]{2}\\u[dD][c-fC-F][\da-fA-F]{2}|\\u(
 export class JsonReader {
   readonly #text: string;
   readonly #machine: Machine;
-  readonly #mostDepth: number;
+  readonly #maxDepth: number;
   /** Whether it takes only the numbers of JSON. */
   readonly #isStrict: boolean;
   #at = 0;
@@ -38,10 +38,10 @@ export class JsonReader {
   #from = 0;
   #value: Value;
 
-  constructor(text: string, machine: Machine, mostDepth: number, isStrict: boolean) {
+  constructor(text: string, machine: Machine, maxDepth: number, isStrict: boolean) {
     this.#text = text;
     this.#machine = machine;
-    this.#mostDepth = mostDepth;
+    this.#maxDepth = maxDepth;
     this.#isStrict = isStrict;
   }
 
@@ -63,7 +63,7 @@ export class JsonReader {
     if (scalars.has(this.#token)) return this.#value;
     const isArray = this.#token === 'T_ARR_BEGIN';
     if (!isArray && this.#token !== 'T_OBJ_BEGIN') this.#fail('value');
-    if (depth > this.#mostDepth)
+    if (depth > this.#maxDepth)
       throw new LuaError(`Found too many nested data structures (${depth}) at character ${this.#at}`);
     const [table, end] = [new LuaTable(), isArray ? 'T_ARR_END' : 'T_OBJ_END'];
     if (this.#next() === end) return table;

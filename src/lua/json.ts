@@ -87,9 +87,9 @@ function nameOf(key: Value, settings: Settings): string {
 }
 
 function numberSetting(name: string, args: readonly Value[], at: number): number {
-  const [least, most] = [at > 1 ? 0 : 1, name === 'encode_number_precision' ? 14 : 2 ** 31 - 1];
+  const [least, maximum] = [at > 1 ? 0 : 1, name === 'encode_number_precision' ? 14 : 2 ** 31 - 1];
   const n = integerAt(args, at);
-  if (n < least || n > most) throw new BadArgument(1, `expected integer between ${least} and ${most}`);
+  if (n < least || n > maximum) throw new BadArgument(1, `expected integer between ${least} and ${maximum}`);
   return n;
 }
 

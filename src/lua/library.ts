@@ -6,7 +6,7 @@ import { compile } from './compiler.js';
 import { owe } from './deferred-cost.js';
 import { jsonLibrary } from './json.js';
 import { changeableAt, tableFunctions } from './lists.js';
-import { type Machine, mostResults } from './machine.js';
+import { type Machine, maxResults } from './machine.js';
 import { messagePackFunctions } from './message-pack.js';
 import { bitFunctions, mathLibrary } from './numbers.js';
 import { stringLibrary } from './strings.js';
@@ -126,7 +126,7 @@ const plainFunctions: Functions = {
   unpack: (...args) => {
     const table = tableAt(args, 1);
     const [from, to] = [integerAt(args, 2, 1), integerAt(args, 3, table.length)];
-    if (to - from + args.length >= mostResults) throw new LuaError('too many results to unpack');
+    if (to - from + args.length >= maxResults) throw new LuaError('too many results to unpack');
     const values: Value[] = [];
     for (let at = from; at <= to; at++) values.push(table.get(at));
     return values;

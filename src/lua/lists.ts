@@ -124,7 +124,7 @@ function* upTo(last: number): Generator<number> {
   for (let i = 1; i <= last; i++) yield i;
 }
 
-const larger = (most: number, key: Value): number => (typeof key === 'number' && key > most ? key : most);
+const larger = (maximum: number, key: Value): number => (typeof key === 'number' && key > maximum ? key : maximum);
 
 export function tableFunctions(machine: Machine): Functions {
   return {

@@ -19,12 +19,12 @@ import {
 } from './values.js';
 
 /** Values that a function of a library can return, as in Redis. */
-export const mostResults = 8_000;
+export const maxResults = 8_000;
 /** Nested calls for which the stack of any thread has room. */
 const safeDepth = 200;
 /** Tables that an access may pass by `__index` or `__newindex`. */
-const mostHops = 100;
-const mostStringBytes = 16 * 1024 ** 2;
+const maxHops = 100;
+const maxStringBytes = 16 * 1024 ** 2;
 
 /** The metamethods of the operators. */
 const events: Readonly<Record<string, string>> = {
@@ -139,7 +139,7 @@ export class Machine {
 
   /** Makes sure that a string of this length may exist. */
   room(bytes: number): void {
-    if (bytes > mostStringBytes) throw new LuaError('not enough memory');
+    if (bytes > maxStringBytes) throw new LuaError('not enough memory');
   }
 
   call(callee: Value, args: Value[], line: number, name: Name = '', isHeard = true): Value[] {
@@ -213,7 +213,7 @@ export class Machine {
     const handler = of.meta.get('__index');
     if (handler === undefined) return undefined;
     this.step();
-    if (hops === mostHops) this.fail(line, 'loop in gettable');
+    if (hops === maxHops) this.fail(line, 'loop in gettable');
     return typeof handler === 'function'
       ? this.call(handler, [of, key], line)[0]
       : this.index(handler, key, line, '', hops + 1);
@@ -227,7 +227,7 @@ export class Machine {
     const handler = of.meta && of.get(key) === undefined ? of.meta.get('__newindex') : undefined;
     if (handler === undefined) of.set(key, value);
     else if (typeof handler === 'function') this.call(handler, [of, key, value], line);
-    else if (hops === mostHops) this.fail(line, 'loop in settable');
+    else if (hops === maxHops) this.fail(line, 'loop in settable');
     else this.setIndex(handler, key, value, line, '', hops + 1);
     this.step(1);
   }

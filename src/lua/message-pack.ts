@@ -1,11 +1,11 @@
 /** The library `cmsgpack`: MessagePack without its types for bytes and extensions, as scripts of Redis have it. */
 import { type Functions, longAt, textAt } from './arguments.js';
-import { type Machine, mostResults } from './machine.js';
+import { type Machine, maxResults } from './machine.js';
 import { floatBytes, floatIn, integerBytes, integerIn } from './struct.js';
 import { BadArgument, LuaError, LuaTable, type Value } from './values.js';
 
 /** A table that is nested deeper becomes nil. So one that holds itself has an end. */
-const mostDepth = 16;
+const maxDepth = 16;
 const byte = String.fromCharCode;
 
 function packedNumber(n: number): string {
@@ -24,7 +24,7 @@ function packed(value: Value, machine: Machine, depth: number): string {
   machine.step(12);
   if (typeof value === 'number') return packedNumber(value);
   if (typeof value === 'boolean') return value ? '\xc3' : '\xc2';
-  if (value instanceof LuaTable && depth < mostDepth) return packedTable(value, machine, depth + 1);
+  if (value instanceof LuaTable && depth < maxDepth) return packedTable(value, machine, depth + 1);
   if (typeof value !== 'string') return '\xc0';
   const { length } = value;
   machine.step(length >> 4);
@@ -94,7 +94,7 @@ function unpacked(bytes: string, limit: number, offset: number, machine: Machine
   const unpacker = new Unpacker(bytes, offset, machine);
   const values: Value[] = [];
   while (unpacker.at < bytes.length && (isAll || values.length < limit))
-    if (values.push(unpacker.value()) >= mostResults)
+    if (values.push(unpacker.value()) >= maxResults)
       throw new LuaError('stack overflow (too many return values at once; use unpack_one or unpack_limit instead.)');
   return isAll ? values : [unpacker.at < bytes.length ? unpacker.at : -1, ...values];
 }

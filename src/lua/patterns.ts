@@ -74,13 +74,13 @@ class Matcher {
       const found = this.#one(s, p, end) ? this.match(s + 1, end + 1) : -1;
       return found >= 0 ? found : this.match(s, end + 1);
     }
-    if (mark === '*') return this.#most(s, p, end, 0);
-    if (mark === '+') return this.#most(s, p, end, 1);
+    if (mark === '*') return this.#maximum(s, p, end, 0);
+    if (mark === '+') return this.#maximum(s, p, end, 1);
     if (mark === '-') return this.#fewest(s, p, end);
     return this.#one(s, p, end) ? this.match(s + 1, end) : -1;
   }
 
-  #most(s: number, p: number, end: number, least: number): number {
+  #maximum(s: number, p: number, end: number, least: number): number {
     let count = 0;
     for (; this.#one(s + count, p, end); count++) this.#machine.step();
     for (; count >= least; count--) {

@@ -3,7 +3,7 @@
 import { integerAt, longAt, textAt } from './arguments.js';
 import { noteJoined } from './deferred-cost.js';
 import { format } from './format.js';
-import { type Machine, mostResults } from './machine.js';
+import { type Machine, maxResults } from './machine.js';
 import { findMatch, hasSpecials, type Match } from './patterns.js';
 import {
   BadArgument,
@@ -36,11 +36,11 @@ function inOtherCase(text: string, first: number): string {
 }
 
 /** With a longer pattern, `indexOf` can take the product of both lengths, and nothing interrupts it. */
-const mostSearched = 200;
+const maxSearched = 200;
 
 function findPlain(text: string, pattern: string, from: number, machine: Machine): number {
-  if (pattern.length <= mostSearched) return text.indexOf(pattern, from);
-  const head = pattern.slice(0, mostSearched);
+  if (pattern.length <= maxSearched) return text.indexOf(pattern, from);
+  const head = pattern.slice(0, maxSearched);
   for (let at = text.indexOf(head, from); at >= 0; at = text.indexOf(head, at + 1)) {
     machine.step(20 + (pattern.length >> 8));
     if (text.slice(at, at + pattern.length) === pattern) return at;
@@ -110,7 +110,7 @@ export function stringLibrary(machine: Machine): LuaTable {
       const from = Math.max(0, offsetOf(first, text.length));
       const last = longAt(args, 3, first);
       const part = text.slice(from, last < 0 ? Math.max(0, text.length + last + 1) : last);
-      if (part.length + args.length > mostResults) throw new LuaError('stack overflow (string slice too long)');
+      if (part.length + args.length > maxResults) throw new LuaError('stack overflow (string slice too long)');
       return part.split('').map((char) => char.charCodeAt(0));
     },
     char: (...args) => [args.map((_, i) => charAt(args, i + 1)).join('')],
@@ -135,11 +135,11 @@ export function stringLibrary(machine: Machine): LuaTable {
     },
     gsub: (...args) => {
       const [text, pattern, by] = [textAt(args, 1), textAt(args, 2), args[2]];
-      const most = integerAt(args, 4, text.length + 1);
+      const maximum = integerAt(args, 4, text.length + 1);
       if (!isText(by) && typeof by !== 'function' && !(by instanceof LuaTable))
         throw new BadArgument(3, 'string/function/table expected');
       let [result, at, count] = ['', 0, 0];
-      while (count < most && at <= text.length) {
+      while (count < maximum && at <= text.length) {
         const found = findMatch(text, pattern, at, machine);
         if (!found) break;
         count++;

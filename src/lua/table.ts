@@ -38,8 +38,8 @@ function hashOf(key: Value): number {
 
 const bitsFor = (count: number): number => 32 - Math.clz32(count - 1);
 const roomFor = (count: number): number => (count === 0 ? 0 : 1 << bitsFor(count));
-const isIndex = (key: Value, most: number): key is number =>
-  typeof key === 'number' && key >= 1 && key <= most && Number.isInteger(key);
+const isIndex = (key: Value, maximum: number): key is number =>
+  typeof key === 'number' && key >= 1 && key <= maximum && Number.isInteger(key);
 
 /** The longest array, of a power of two, that these keys fill by more than half; and how many of them it holds. */
 function arrayFor(keys: readonly Value[]): readonly [size: number, held: number] {

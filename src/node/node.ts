@@ -44,7 +44,7 @@ import { lineLogin } from '../redis/server/acl.js';
 import type { Client } from '../redis/server/clients.js';
 import { LeaderAnnouncer } from '../redis/server/discovery.js';
 import { Turns } from '../redis/turns.js';
-import { HEADER_BYTES, MOST_RECORD_BYTES, type SealedEntry, type Store } from '../store/store.js';
+import { HEADER_BYTES, MAX_RECORD_BYTES, type SealedEntry, type Store } from '../store/store.js';
 import type { Forward, PeerMessage } from '../transport/types.js';
 import { Applier } from './applier.js';
 import { Connections } from './clients/connections.js';
@@ -409,7 +409,7 @@ export class Node {
   forwarded(entry: Forward): void {
     const { length } = entry.record;
     if (length === HEADER_BYTES) this.passingTime.wanted();
-    else if (length <= MOST_RECORD_BYTES) this.#writes.add(entry);
+    else if (length <= MAX_RECORD_BYTES) this.#writes.add(entry);
   }
 
   /** Passes a message to Raft, with the membership that its entries set. */

@@ -39,7 +39,7 @@ const MAX_PASSWORD_CHARS = 1_024;
 /** More than the replicated record of a script has room for. */
 const MAX_SCRIPT_CHARS = 90_000;
 /** The highest memory limit. A node's store has 4 GiB, and needs the rest for tables, old versions and clients. */
-export const MOST_LIMIT_BYTES = 3 * 1024 ** 3;
+export const MAX_LIMIT_BYTES = 3 * 1024 ** 3;
 
 export interface JoinRequest {
   readonly request: 'join';
@@ -112,7 +112,7 @@ function readRequest(fields: Fields): ClusterRequest {
     case 'transfer':
       return fields.has('to') ? { request, to: fields.id('to') } : { request };
     case 'limit':
-      return { request, bytes: fields.integer('bytes', 1, MOST_LIMIT_BYTES) };
+      return { request, bytes: fields.integer('bytes', 1, MAX_LIMIT_BYTES) };
     case 'user': {
       const name = fields.text('name', MAX_NAME_CHARS);
       return fields.has('rules') ? { request, name, rules: fields.texts('rules') } : { request, name };
@@ -235,12 +235,12 @@ export class Fields {
     throw new ClusterFormatError(`${name} is neither true nor false`);
   }
 
-  /** Printable text of 1 to `most` characters. */
-  text(name: string, most: number): string {
+  /** Printable text of 1 to `maximum` characters. */
+  text(name: string, maximum: number): string {
     const value = this.#get(name);
-    if (typeof value === 'string' && value.length > 0 && value.length <= most && !/[\x00-\x1f\x7f]/.test(value))
+    if (typeof value === 'string' && value.length > 0 && value.length <= maximum && !/[\x00-\x1f\x7f]/.test(value))
       return value;
-    throw new ClusterFormatError(`${name} is not printable text of 1 to ${most} characters`);
+    throw new ClusterFormatError(`${name} is not printable text of 1 to ${maximum} characters`);
   }
 
   /** An address `host:port`. */

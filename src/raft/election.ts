@@ -217,9 +217,9 @@ class ElectionTimer {
 
   /** Starts a new wait of a new random length. */
   restart(): void {
-    const [least, most] = this.#config.electionTicks;
+    const [least, maximum] = this.#config.electionTicks;
     this.#elapsed = 0;
-    this.#timeout = least + Math.floor(this.#config.random() * (most - least + 1));
+    this.#timeout = least + Math.floor(this.#config.random() * (maximum - least + 1));
   }
 
   /** Starts the wait again, with the same length. */

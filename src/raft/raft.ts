@@ -650,12 +650,14 @@ function isPreVote(message: Message): boolean {
 
 function checkConfig({
   heartbeatTicks,
-  electionTicks: [least, most],
+  electionTicks: [least, maximum],
   maxAppendBytes,
   maxInflightBytes,
 }: RaftConfig): void {
-  if (heartbeatTicks < 1 || least <= heartbeatTicks || most < least) {
-    broken(`heartbeat ${heartbeatTicks}, election ${least} to ${most} ticks; it must be 1 ≤ heartbeat < least ≤ most`);
+  if (heartbeatTicks < 1 || least <= heartbeatTicks || maximum < least) {
+    broken(
+      `heartbeat ${heartbeatTicks}, election ${least} to ${maximum} ticks; it must be 1 ≤ heartbeat < least ≤ most`,
+    );
   }
   if (maxAppendBytes < 1 || maxInflightBytes < 1) broken('maxAppendBytes and maxInflightBytes must be at least 1');
 }

@@ -55,7 +55,7 @@ const NO_VALUE = 0xffff_ffff;
 const SHORT_BYTES = 256;
 const POOL_BYTES = 16_384;
 /** More entries than a page has room for. */
-const mostEntries = 2 ** 20;
+const maxEntries = 2 ** 20;
 /** What `read` returns (assembly/reader/read.ts). */
 const Outcome = { read: 0, again: 1, tooLarge: 2 } as const;
 
@@ -159,7 +159,7 @@ export class Reader {
       throw new TypeError(`the limit is a whole number above 0, not ${limit}`);
     if (from?.length + to?.length > 4 * LONGEST_KEY) throw new RangeError('a key has at most 65,536 bytes');
     this.#put(to, this.#put(from, this.#keys));
-    this.#run(Math.min(limit, mostEntries), this.#kernel.exports.readRange!);
+    this.#run(Math.min(limit, maxEntries), this.#kernel.exports.readRange!);
     let at = this.#values;
     const take = (): Buffer => {
       const length = this.#words.getUint32(at, true);

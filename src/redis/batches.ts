@@ -7,7 +7,7 @@
 
 export type Command = readonly string[];
 
-const mostCommands = 2_000;
+const maxCommands = 2_000;
 /** A batch ends with the command that reaches this many bytes. */
 const enoughBytes = 1024 ** 2;
 
@@ -15,7 +15,7 @@ export function batchesOf(commands: readonly Command[]): readonly (readonly Comm
   const batches: Command[][] = [];
   let bytes = enoughBytes;
   for (const command of commands) {
-    if (bytes >= enoughBytes || batches.at(-1)!.length === mostCommands) {
+    if (bytes >= enoughBytes || batches.at(-1)!.length === maxCommands) {
       batches.push([]);
       bytes = 0;
     }

@@ -20,7 +20,7 @@ const decimals = 17;
 /** Longer texts are no numbers. */
 const longestText = 5_119;
 /** Powers of ten beyond this make every number infinite or 0, and are not computed. */
-const mostTens = 10_000;
+const maxTens = 10_000;
 
 const infinite = (sign: bigint): LongDouble => ({ mantissa: sign, exponent: Number.POSITIVE_INFINITY });
 
@@ -79,7 +79,7 @@ function inRange(number: LongDouble): LongDouble | undefined {
 }
 
 function bounded(power: number): number {
-  return Math.max(-mostTens, Math.min(mostTens, power));
+  return Math.max(-maxTens, Math.min(maxTens, power));
 }
 
 /** The nearest number to the sum of two finite ones. */

@@ -12,7 +12,7 @@
 import { redisCommands } from '../protocol/commands.js';
 import { batchesOf, type Command } from './batches.js';
 import type { Tools } from './listing/listing.js';
-import { elementsIn, encode, Failure, mostReplyBytes, ok, Ready, type Reply, type Status, sizeOf } from './reply.js';
+import { elementsIn, encode, Failure, maxReplyBytes, ok, Ready, type Reply, type Status, sizeOf } from './reply.js';
 import type { Watched } from './scripts/atomic.js';
 import { publishedTogether } from './scripts/attempt.js';
 import { Ended } from './scripts/lane.js';
@@ -63,12 +63,12 @@ export async function exec(
     const reply = known === undefined ? ahead.shift()! : known;
     if (known === undefined) bytes += sizeOf(reply);
     // HELLO among them changes the version.
-    if (bytes <= mostReplyBytes) text += encode(reply, client.version === 3);
+    if (bytes <= maxReplyBytes) text += encode(reply, client.version === 3);
     if (bytes < pauseAt) continue;
     await use(({ ask }) => ask(['PING'])).catch(() => {});
     pauseAt = bytes + bytesInRow;
   }
-  return bytes > mostReplyBytes ? encode(execTooLong, false) : text;
+  return bytes > maxReplyBytes ? encode(execTooLong, false) : text;
 }
 
 /** The command at `first`; after a PUBLISH also those that follow it directly. */

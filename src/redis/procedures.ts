@@ -22,7 +22,7 @@ import type { View } from './scripts/view.js';
 export type Procedure = (words: readonly string[], tools: Tools) => Promise<Reply>;
 
 /** More clients than this end after their use. */
-const mostIdle = 16;
+const maxIdle = 16;
 
 export class Procedures {
   readonly #host: Node;
@@ -103,7 +103,7 @@ export class Procedures {
     };
     try {
       const result = await work(tools);
-      if (resp && this.#idle.length < mostIdle) this.#idle.push(resp);
+      if (resp && this.#idle.length < maxIdle) this.#idle.push(resp);
       else resp?.end();
       return result;
     } catch (error) {

@@ -1,13 +1,13 @@
-/** Texts by name, of which the newest are kept: as many as `most`, with up to `mostBytes` bytes together. */
+/** Texts by name, of which the newest are kept: as many as `maximum`, with up to `maxBytes` bytes together. */
 export class Recent {
-  readonly #most: number;
-  readonly #mostBytes: number;
+  readonly #maximum: number;
+  readonly #maxBytes: number;
   readonly #texts = new Map<string, string>();
   #bytes = 0;
 
-  constructor(most: number, mostBytes: number) {
-    this.#most = most;
-    this.#mostBytes = mostBytes;
+  constructor(maximum: number, maxBytes: number) {
+    this.#maximum = maximum;
+    this.#maxBytes = maxBytes;
   }
 
   get(name: string): string | undefined {
@@ -25,7 +25,7 @@ export class Recent {
     this.#texts.set(name, text);
     this.#bytes += text.length;
     for (const oldest of this.#texts.keys()) {
-      if (this.#texts.size <= this.#most && this.#bytes <= this.#mostBytes) return;
+      if (this.#texts.size <= this.#maximum && this.#bytes <= this.#maxBytes) return;
       this.#remove(oldest);
     }
   }

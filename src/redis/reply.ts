@@ -94,7 +94,7 @@ export type Reply =
 export const ok = new Status('OK');
 
 /** As for the replies of the kernel. */
-export const mostReplyBytes = 8 * 1024 ** 2;
+export const maxReplyBytes = 8 * 1024 ** 2;
 
 /** About the bytes of a reply, found without making it: it may hold one long text very many times. */
 export function sizeOf(reply: Reply): number {

@@ -16,9 +16,9 @@ import type { Store } from '../store/store.js';
 import type { Forward } from '../transport/types.js';
 
 /** The leader ends a turn that takes longer. */
-const mostMs = 300;
+const maxMs = 300;
 /** So many times, at least 1 ms apart, the leader looks whether all earlier writes are applied. */
-const mostTries = 50;
+const maxTries = 50;
 
 export interface TurnsHost {
   readonly id: number;
@@ -73,7 +73,7 @@ export class Turns {
       this.#hush(-1, isSole);
     };
     // A thread may take seconds. The leader has ended the turn by then, and writers on this node go on too.
-    const timer = isSole ? env.timers.after(mostMs, () => this.#host.guard(expire)) : undefined;
+    const timer = isSole ? env.timers.after(maxMs, () => this.#host.guard(expire)) : undefined;
     try {
       if (leader === id || isSole) await this.#settled();
       return await work();
@@ -99,7 +99,7 @@ export class Turns {
   async #settled(): Promise<void> {
     const { raft, store, outbox, env } = this.#host;
     const isOpen = () => store.openCommands + outbox.undecided > 0 || store.applied < (raft?.lastIndex ?? 0);
-    for (let tries = 0; tries < mostTries && isOpen(); tries++)
+    for (let tries = 0; tries < maxTries && isOpen(); tries++)
       await new Promise<void>((resolve) => env.timers.after(1, resolve));
   }
 
@@ -131,7 +131,7 @@ export class Turns {
       node,
       isSole,
       since: clock.monotonic(),
-      timer: timers.after(mostMs, () => this.#host.guard(() => this.end(node))),
+      timer: timers.after(maxMs, () => this.#host.guard(() => this.end(node))),
     };
     this.#hush(1, isSole);
     next.grant();

@@ -12,16 +12,16 @@ const stackMb = 1;
 function resultOf<Input, Output>(
   { run }: ThreadTask<Input, Output>,
   input: Input,
-  mostMs: number,
+  maxMs: number,
 ): readonly [ms: number, result: ThreadResult<Output>] {
   let ms = 0;
   const mayGoOn = (workedMs: number): boolean => {
     ms = workedMs;
-    return ms < mostMs;
+    return ms < maxMs;
   };
   try {
     const output = structuredClone(run(structuredClone(input), { stackMb, mayGoOn }));
-    return ms < mostMs ? [ms, { output }] : [mostMs, { end: 'time' }];
+    return ms < maxMs ? [ms, { output }] : [maxMs, { end: 'time' }];
   } catch (error) {
     return [ms, { end: 'error', message: String(error) }];
   }
@@ -32,8 +32,8 @@ export function simThreads(timers: Pick<Timers, 'after'>): Threads {
     open<Input, Output>(task: ThreadTask<Input, Output>): Thread<Input, Output> {
       let timer: Timer | undefined;
       return {
-        call: (input, mostMs, done) => {
-          const [ms, result] = resultOf(task, input, mostMs);
+        call: (input, maxMs, done) => {
+          const [ms, result] = resultOf(task, input, maxMs);
           timer = timers.after(ms + messageMs, () => done(result));
         },
         stop: () => timer?.cancel(),

@@ -28,9 +28,9 @@ const SCRIPT_PREFIX = 'script';
 /** The first version with users and scripts. */
 export const USERS_VERSION = 4;
 /** Largest value of a record that only the node interprets, in bytes. */
-export const MOST_MEMBERS_BYTES = 65_536;
+export const MAX_MEMBERS_BYTES = 65_536;
 /** Largest number of records in a config entry. */
-const MOST_CONFIG_RECORDS = 16;
+const MAX_CONFIG_RECORDS = 16;
 
 const TWO_32 = 4_294_967_296;
 
@@ -80,8 +80,8 @@ export function encodeConfig({ limitBytes, members, version, users, scripts }: C
 }
 
 function fitting(what: string, value: Uint8Array): Uint8Array {
-  if (value.length <= MOST_MEMBERS_BYTES) return value;
-  throw new RangeError(`${what} take ${value.length} bytes; at most ${MOST_MEMBERS_BYTES} are allowed`);
+  if (value.length <= MAX_MEMBERS_BYTES) return value;
+  throw new RangeError(`${what} take ${value.length} bytes; at most ${MAX_MEMBERS_BYTES} are allowed`);
 }
 
 function numberValue(what: string, number: number, least: number): Uint8Array {
@@ -138,7 +138,7 @@ export function decodeConfig(payload: Uint8Array): { readonly key: string; reado
   if (payload.length < 4) return undefined;
   const view = new DataView(payload.buffer, payload.byteOffset, payload.length);
   const count = view.getUint32(0, true);
-  if (count > MOST_CONFIG_RECORDS) return undefined;
+  if (count > MAX_CONFIG_RECORDS) return undefined;
   const records = [];
   let at = 4;
   for (let i = 0; i < count; i++) {
@@ -158,7 +158,7 @@ export function decodeConfig(payload: Uint8Array): { readonly key: string; reado
 /** Whether a config entry may give this key a value of `valueLength` bytes. */
 function isKnown(key: string, valueLength: number): boolean {
   if (key === LIMIT_KEY || key === VERSION_KEY) return valueLength === 8;
-  return isOfNode(key) && valueLength <= MOST_MEMBERS_BYTES;
+  return isOfNode(key) && valueLength <= MAX_MEMBERS_BYTES;
 }
 
 /** Whether only the node interprets the value of this key. */

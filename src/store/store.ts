@@ -96,7 +96,7 @@ import type { SnapshotState, Snapshots } from './snapshot.js';
 export const HEADER_BYTES = 64;
 
 /** Largest record, header and payload, in bytes: every store can stage it, so no store seals a larger one. */
-export const MOST_RECORD_BYTES = 33_554_432 - 4_096;
+export const MAX_RECORD_BYTES = 33_554_432 - 4_096;
 
 /** Whether a sealed data entry holds any command (docs/formats.md, "Payload of a data entry"). */
 export function hasCommands(record: Uint8Array): boolean {

@@ -48,7 +48,7 @@ export class WasmFront {
   private readonly aliveMask: number;
   private readonly all: number;
   private readonly ask: number;
-  private readonly stagingMost: number;
+  private readonly maxStaging: number;
   private readonly now: () => number;
   private nowMs = 0;
   /** Slots of which a command was refused since the last `drain`. */
@@ -80,7 +80,7 @@ export class WasmFront {
     kernel.judge = (slot, command, words, count) => this.judge(slot, command, words, count);
     kernel.owner = (slot) => this.owners[slot]?.() ?? 0;
     this.exports.frontInit!();
-    this.stagingMost = this.exports.stagingMost!();
+    this.maxStaging = this.exports.maxStaging!();
   }
 
   // ---- connections
@@ -106,8 +106,8 @@ export class WasmFront {
   }
 
   watchAgain(slot: number, checks: Uint8Array, count: number): boolean {
-    for (let at = 0; at < checks.length; at += this.stagingMost) {
-      const piece = checks.subarray(at, at + this.stagingMost);
+    for (let at = 0; at < checks.length; at += this.maxStaging) {
+      const piece = checks.subarray(at, at + this.maxStaging);
       const room = this.inputRoom(piece.length);
       copyBytes(piece, this.u8, room);
       const isLast = at + piece.length === checks.length;
@@ -146,8 +146,8 @@ export class WasmFront {
   }
 
   feed(slot: number, chunk: Uint8Array): void {
-    for (let at = 0; at < chunk.length; at += this.stagingMost) {
-      this.feedPiece(slot, chunk.length <= this.stagingMost ? chunk : chunk.subarray(at, at + this.stagingMost));
+    for (let at = 0; at < chunk.length; at += this.maxStaging) {
+      this.feedPiece(slot, chunk.length <= this.maxStaging ? chunk : chunk.subarray(at, at + this.maxStaging));
     }
   }
 

@@ -56,7 +56,7 @@ export class WasmState {
   private readonly u32: Uint32Array;
   private readonly f64: Float64Array;
   private readonly argsAt: number;
-  private readonly mostStaged: number;
+  private readonly maxStaged: number;
   private readonly snapshotWindow: number;
   private readonly snapshotDone: number;
   private readonly guard = new SnapshotGuard();
@@ -74,7 +74,7 @@ export class WasmState {
     this.u32 = this.kernel.u32;
     this.f64 = this.kernel.f64;
     this.argsAt = this.kernel.constant('ARGS_BASE');
-    this.mostStaged = this.kernel.constant('STAGE_SIZE');
+    this.maxStaged = this.kernel.constant('STAGE_SIZE');
     this.snapshotWindow = this.kernel.constant('SNAPSHOT_WINDOW');
     this.snapshotDone = this.kernel.constant('SNAPSHOT_DONE');
     this.crc32c = (bytes, seed = 0, from = 0, to = bytes.length) => this.crc(bytes, seed, from, to);
@@ -180,8 +180,8 @@ export class WasmState {
 
   stage(record: Uint8Array): boolean {
     this.guard.requireNoLoad('stage');
-    if (record.length > this.mostStaged) {
-      throw new RangeError(`a record has at most ${this.mostStaged} bytes, not ${record.length}`);
+    if (record.length > this.maxStaged) {
+      throw new RangeError(`a record has at most ${this.maxStaged} bytes, not ${record.length}`);
     }
     const room = address(this.exports.stageRoom!(record.length));
     if (room === 0) return false;
@@ -296,8 +296,8 @@ export class WasmState {
 
   snapshotNext(maxBytes: number): Uint8Array | undefined {
     this.guard.requireSnapshot('snapshotNext');
-    const most = Math.max(1, Math.min(maxBytes, LARGEST_CHUNK));
-    const bytes = address(this.exports.snapshotPick!(most));
+    const maximum = Math.max(1, Math.min(maxBytes, LARGEST_CHUNK));
+    const bytes = address(this.exports.snapshotPick!(maximum));
     if (bytes === this.snapshotDone) return undefined;
     const chunk = newBytes(bytes);
     const from = this.snapshotWindow;
@@ -329,7 +329,7 @@ export class WasmState {
 
   private takeChunk(chunk: Uint8Array): number {
     // No store writes a chunk of this size, because no record is that large.
-    if (chunk.length > this.mostStaged) return 1;
+    if (chunk.length > this.maxStaged) return 1;
     const room = address(this.exports.stageRoom!(Math.max(chunk.length, HEADER_BYTES)));
     copyBytes(chunk, this.u8, room);
     return this.exports.loadChunk!(room, chunk.length);

@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
 import { Script } from '../../src/cli/shell/script.js';
 import { quote } from '../../src/store/twin/text.js';
-import { cpuMs, leastRatio } from '../support/windows.js';
+import { cpuMs, minRatio } from '../support/windows.js';
 
 /** The warnings about a line. */
 function toldOf(line: string): string[] {
@@ -45,6 +45,6 @@ describe('a line of a script', () => {
     const line = Buffer.from(`SET a ${quoted}`, 'latin1');
     const script = new Script(() => {});
     const json = () => cpuMs(() => void JSON.parse(quoted));
-    expect(leastRatio(0.5, () => cpuMs(() => void script.command(line)), json)).toBeLessThan(0.5);
+    expect(minRatio(0.5, () => cpuMs(() => void script.command(line)), json)).toBeLessThan(0.5);
   });
 });

@@ -7,7 +7,7 @@ import { JsStore } from '../../src/store/twin/js-store.js';
 import { quote } from '../../src/store/twin/text.js';
 import { WasmStore } from '../../src/store/wasm-store.js';
 import { Harness, testOptions } from '../store/harness.js';
-import { cpuMs, leastRatio } from '../support/windows.js';
+import { cpuMs, minRatio } from '../support/windows.js';
 
 /** Sends a command to a store like a node, and returns its reply. */
 function ask(harness: Harness, slot: number, ...words: Word[]) {
@@ -64,7 +64,7 @@ describe('a value of 1 MiB', () => {
         encodeLine(['SET', 'key', value]);
         parseReply(reply);
       });
-    expect(leastRatio(3, own, json)).toBeLessThan(3);
+    expect(minRatio(3, own, json)).toBeLessThan(3);
   });
 
   it('costs the same for random and for regular bytes', () => {
@@ -72,7 +72,7 @@ describe('a value of 1 MiB', () => {
     const [random, zeros] = [quoted(randomBytes(size)), quoted(Buffer.alloc(size))];
     const read = (line: Buffer) => () =>
       Math.min(...Array.from({ length: 10 }, () => cpuMs(() => void parseReply(line))));
-    expect(leastRatio(1.4, read(random), read(zeros))).toBeLessThan(1.4);
+    expect(minRatio(1.4, read(random), read(zeros))).toBeLessThan(1.4);
   });
 });
 

@@ -60,8 +60,8 @@ describe('under full load', () => {
       expect(new Set(after.map(({ stateHash }) => stateHash)).size).toBe(1);
       expect(Math.max(...samples.map(({ folder }) => folder))).toBeLessThan(300 * 1024 ** 2);
       const half = samples.length >> 1;
-      const most = (some: typeof samples) => Math.max(...some.map(({ memory }) => memory));
-      expect(most(samples.slice(half)), curve('memory')).toBeLessThan(1.15 * most(samples.slice(0, half)));
+      const maximum = (some: typeof samples) => Math.max(...some.map(({ memory }) => memory));
+      expect(maximum(samples.slice(half)), curve('memory')).toBeLessThan(1.15 * maximum(samples.slice(0, half)));
     },
     soak.timeoutMs,
   );

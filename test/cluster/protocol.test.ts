@@ -343,17 +343,17 @@ it('clients that ask for large values and do not read cost little memory, and de
     socket.write(`${i % 2 === 0 ? 'SET other 1\n' : ''}${'GET big\n'.repeat(120)}`);
     return socket;
   });
-  let most = 0;
+  let maximum = 0;
   let samples = 0;
   await until('a hundred looks at the memory, while others are served', 20_000, async () => {
     expect(await other.ask('GET nothing')).toBe('(nil)');
-    most = Math.max(most, residentBytes(node.pid) - before);
+    maximum = Math.max(maximum, residentBytes(node.pid) - before);
     return ++samples >= 100;
   });
   for (const socket of crowd) socket.destroy();
   other.close();
   // Of almost 3 GiB.
-  expect(most).toBeLessThan(300 * 1024 * 1024);
+  expect(maximum).toBeLessThan(300 * 1024 * 1024);
 });
 
 it('a client that writes a pipeline of 40 MB before it reads gets all replies', async () => {
@@ -379,16 +379,16 @@ it('a node slows down a client that sends without reading, and does not buffer i
   const { socket } = dial(node.port);
   socket.pause();
   socket.write('GET slow\n'.repeat(count));
-  let most = 0;
+  let maximum = 0;
   let samples = 0;
   const other = await node.connect();
   await until('thirty looks at the memory, while others are served', 20_000, async () => {
     expect(await other.ask('GET slow')).toBe(`"${value}"`);
-    most = Math.max(most, residentBytes(node.pid) - before);
+    maximum = Math.max(maximum, residentBytes(node.pid) - before);
     return ++samples >= 30;
   });
   other.close();
-  expect(most).toBeLessThan(120 * 1024 * 1024);
+  expect(maximum).toBeLessThan(120 * 1024 * 1024);
   let received = 0;
   await new Promise<void>((resolve) => {
     socket.on('data', (chunk) => {

@@ -17,7 +17,7 @@ import { soak } from '../support/soak.js';
 const faults = 4 * soak.factor;
 const clientsOfNode = 8;
 /** Each thread asks for a revision so often, and reads at it. */
-const leastSteps = 150 * soak.factor;
+const minSteps = 150 * soak.factor;
 /** Both are written together, so they are equal at each revision. */
 const pairKeys = ['pair-0', 'pair-1'];
 /** Their values are unique. */
@@ -169,7 +169,7 @@ async function record(cluster: LocalCluster): Promise<{ ofClients: readonly Oper
     await until(
       'enough reads',
       soak.timeoutMs / 2,
-      () => gate.stopped || readers.every(({ steps }) => steps >= leastSteps),
+      () => gate.stopped || readers.every(({ steps }) => steps >= minSteps),
     );
   } finally {
     gate.stop();

@@ -10,10 +10,10 @@ it.each([
   ['hoards', 60_000, { end: 'memory' }],
   ['litters', 60_000, { output: 'litters' }],
   ['throws', 60_000, { end: 'error', message: 'Error: on purpose' }],
-])('a thread tells of a task that %s, and takes the next call', async (how, mostMs, result) => {
+])('a thread tells of a task that %s, and takes the next call', async (how, maxMs, result) => {
   const thread = realThreads.open({ module, run: misbehave, heapMb: 32, stackMb: 4 });
   onTestFinished(() => thread.stop());
   const call = (input: string, ms: number) => new Promise((done) => thread.call(input, ms, done));
-  expect(await call(how, mostMs)).toEqual(result);
+  expect(await call(how, maxMs)).toEqual(result);
   expect(await call('returns', 60_000)).toEqual({ output: 'returns' });
 });

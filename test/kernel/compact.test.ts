@@ -41,7 +41,7 @@ class Both {
   private index = 0;
   private sequence = 0;
   /** Most records moved by one slice. */
-  mostMoved = 0;
+  maxMoved = 0;
   /** Called after each slice of the small kernel. */
   between = (): void => {};
 
@@ -66,7 +66,7 @@ class Both {
   slice(): number {
     const before = this.moved;
     const outcome = this.small.call('apply');
-    this.mostMoved = Math.max(this.mostMoved, this.moved - before);
+    this.maxMoved = Math.max(this.maxMoved, this.moved - before);
     this.between();
     return outcome;
   }
@@ -252,7 +252,7 @@ describe.each(builds)('a %s kernel with little memory', (build) => {
     }
     expect(slices).toBeGreaterThan(1);
     expect(both.small.applyAll().outcome).toBe(Outcome.done);
-    expect(both.mostMoved).toBeLessThan(2_000 + PAGE / 48);
+    expect(both.maxMoved).toBeLessThan(2_000 + PAGE / 48);
     both.compareContents();
     expect(both.small.stats().reserved).toBeLessThanOrEqual(HEAP * PAGE);
   });

@@ -91,10 +91,10 @@ describe.each(builds)('hashes of the %s kernel', (build) => {
 
   test('crc32c equals the definition for input that is folded, once or several times', () => {
     const dice = new Dice(1);
-    const most = kernel.kernel.constant('MOST_FOLDED');
-    const data = Uint8Array.from({ length: 3 * most }, () => dice.below(256));
+    const maximum = kernel.kernel.constant('MAX_FOLDED');
+    const data = Uint8Array.from({ length: 3 * maximum }, () => dice.below(256));
     // Long input comes first, so that short input finds what that has left behind.
-    for (const around of [2 * most + 768, most, 5000, 768]) {
+    for (const around of [2 * maximum + 768, maximum, 5000, 768]) {
       for (let n = around - 17; n <= around + 17; n++) {
         const bytes = data.subarray(n % 100, (n % 100) + n);
         const before = dice.below(2 ** 31);

@@ -482,7 +482,7 @@ describe('the address map', () => {
     expect(constant('CO_CLASSES') + 2 * constant('LISTS')).toBeLessThanOrEqual(1024);
     expect(constant('SNAPSHOT_WINDOW')).toBe(constant('SNAPSHOT_BASE') + 4 * constant('SNAPSHOT_LIST'));
     expect((constant('LOAD_WINDOW') + 1) * constant('LOAD_ENTRY')).toBeLessThanOrEqual(constant('SCRATCH_SIZE'));
-    const entries = 4 * constant('MOST_ENTRIES');
+    const entries = 4 * constant('MAX_ENTRIES');
     expect(constant('N_WORDS') + entries).toBeLessThanOrEqual(constant('N_NAMES'));
     expect(constant('N_NAMES') + entries).toBeLessThanOrEqual(constant('N_CHILDREN'));
     expect(constant('N_CHILDREN') + entries).toBeLessThanOrEqual(constant('N_MORE'));

@@ -68,7 +68,7 @@ export class OrderCheck {
     const count = this.at(node, 'N_COUNT') & 0xffff;
     expect(this.at(node, 'N_KIND')).toBe(this.kernel.kernel.constant('NODE_OF_ORDER'));
     expect(this.at(node, 'N_LEVEL') & 0xffff).toBe(level);
-    if (count < 1 || count > this.kernel.kernel.constant('MOST_ENTRIES')) expect.fail(`a node with ${count} entries`);
+    if (count < 1 || count > this.kernel.kernel.constant('MAX_ENTRIES')) expect.fail(`a node with ${count} entries`);
     const entries = Array.from({ length: count }, (_, i) => {
       const name = this.at(node, 'N_NAMES', i);
       return { name, key: this.keyOf(name) };
@@ -93,8 +93,8 @@ export class OrderCheck {
     const end = node + this.kernel.kernel.constant('N_SKIPPED') + 16;
     const kept = Buffer.from(this.kernel.kernel.u8.slice(end - Math.min(skip, 16), end));
     expect(kept.toString('latin1')).toBe(shared.slice(-16));
-    const most = this.kernel.kernel.constant('MOST_ENTRIES');
-    for (let i = 0; i < most; i++) {
+    const maximum = this.kernel.kernel.constant('MAX_ENTRIES');
+    for (let i = 0; i < maximum; i++) {
       const key = entries[i]?.key ?? '';
       const bytes = Buffer.from(key.slice(skip, skip + 4).padEnd(4, '\0'), 'latin1').readUInt32BE();
       const wanted = i === 0 ? 0 : i < entries.length ? bytes : 0xffffffff;
@@ -125,7 +125,7 @@ export class OrderCheck {
 }
 
 /** All keys by a walk through the index, a few at a time. Each step begins at the last key examined before. */
-export function walk(kernel: TestKernel, revision: bigint, most: number, down = false, time = 0n): string[] {
+export function walk(kernel: TestKernel, revision: bigint, maximum: number, down = false, time = 0n): string[] {
   const found: string[] = [];
   const scan = kernel.kernel.constant('SCAN_BASE') >>> 2;
   const [from, after, downFrom, before] = [0, 1, 2, 3] as const;
@@ -133,7 +133,7 @@ export function walk(kernel: TestKernel, revision: bigint, most: number, down = 
   let start: number = down ? downFrom : from;
   for (let length = down ? -1 : 0; ; length = key.length) {
     const at = kernel.put(key);
-    const n = Number(kernel.call64('listKeys', at, length, start, most, revision, time));
+    const n = Number(kernel.call64('listKeys', at, length, start, maximum, revision, time));
     for (let i = 0; i < n; i++) found.push(keyAt(kernel, kernel.kernel.u32[scan + i]!).toString('latin1'));
     const last = kernel.call('lastExamined') >>> 0;
     if (last === 0) return found;

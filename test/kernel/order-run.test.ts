@@ -28,7 +28,7 @@ const firstSeed = Number(process.env.ORDER_SEED ?? Date.now() % 1_000_000);
 const origin: Origin = { identity: 'someone', starts: 1, nonce: 7 };
 const PAGE = 65_536;
 const HEAP_PAGES = 900;
-const MOST_BYTES = 8_000_000;
+const MAX_BYTES = 8_000_000;
 const ENTRY_BYTES = 200_000;
 const LARGEST_KEY = 900;
 
@@ -115,8 +115,8 @@ class Run {
   }
 
   private squeeze(): void {
-    const most = this.heapStart + HEAP_PAGES;
-    const left = most - this.kernel.call('totalPages') + this.kernel.call('freePages');
+    const maximum = this.heapStart + HEAP_PAGES;
+    const left = maximum - this.kernel.call('totalPages') + this.kernel.call('freePages');
     let pages = left - 150 - this.dice.below(250);
     for (; pages > 0; pages >>= 1) {
       const filler = this.kernel.call('alloc', pages * PAGE - 64) >>> 0;
@@ -171,9 +171,9 @@ function runAll(build: Build, seed: number): void {
     if (run.operations > whole + 500_000) expect.fail('no snapshot was loaded, or no record was moved');
     // More keys come than go until there is much data, then more go than come. Values have another size each time.
     const size = Math.floor(50 * 2 ** (dice.below(1_000) / 120));
-    for (let left = 120; left > 0 && run.bytes < MOST_BYTES; left--) run.entry(7 + dice.below(3), size);
+    for (let left = 120; left > 0 && run.bytes < MAX_BYTES; left--) run.entry(7 + dice.below(3), size);
     run.check();
-    for (let left = dice.below(60); left > 0 && run.bytes > MOST_BYTES / 8; left--) run.entry(1, size);
+    for (let left = dice.below(60); left > 0 && run.bytes > MAX_BYTES / 8; left--) run.entry(1, size);
     run.check();
   }
 }

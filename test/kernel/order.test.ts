@@ -73,7 +73,7 @@ describe.each(builds)('the index of keys in the %s kernel', (build) => {
     ['in no order', (i: number) => number((i * 7_919) % 100_003), 14],
     ['upwards in many places', (i: number) => `${number((i * 7_919) % 500)}/${number(i)}`, 14],
     ['with long beginnings', (i: number) => 'x'.repeat(2_000) + number((i * 7_919) % 100_003), 14],
-  ] as const)('takes no more memory for keys that come %s than a bound', (_, name, most) => {
+  ] as const)('takes no more memory for keys that come %s than a bound', (_, name, maximum) => {
     const kernel = new TestKernel(build);
     const count = name(0).length > 1_000 ? 4_000 : 40_000;
     const keys = Array.from({ length: count }, (_, i) => name(i));
@@ -85,7 +85,7 @@ describe.each(builds)('the index of keys in the %s kernel', (build) => {
     const check = new OrderCheck(kernel);
     expect(check.keys()).toEqual(sorted(keys));
     expect(check.withHeads).toBeGreaterThan(0);
-    expect(bytesPerKey(kernel, count)).toBeLessThan(most);
+    expect(bytesPerKey(kernel, count)).toBeLessThan(maximum);
     // What is left when most keys have gone does not stand alone in its nodes.
     inBatches(
       kernel,
@@ -133,16 +133,16 @@ describe.each(builds)('the index of keys in the %s kernel', (build) => {
     const live = new Set(Array.from({ length: 4_000 }, (_, i) => number(i)));
     kernel.run(...[...live].map((key) => set(key, '')));
     const deleted: string[] = [];
-    let mostWaiting = 0;
+    let maxWaiting = 0;
     for (let i = 0; i < 1_500; i++) {
       const isBack = i % 4 === 3;
       const key = isBack ? deleted.at(-1 - dice.below(Math.min(deleted.length, 50)))! : number(dice.below(4_000));
       kernel.run(isBack ? set(key, '') : del(key));
       if (isBack) live.add(key);
       else if (live.delete(key)) deleted.push(key);
-      mostWaiting = Math.max(mostWaiting, kernel.records - live.size);
+      maxWaiting = Math.max(maxWaiting, kernel.records - live.size);
     }
-    expect(mostWaiting).toBe(kernel.kernel.constant('BATCH') - 1);
+    expect(maxWaiting).toBe(kernel.kernel.constant('BATCH') - 1);
     expect(walk(kernel, kernel.published, 50)).toEqual(sorted(live));
     expect(new OrderCheck(kernel).keys()).toEqual(sorted(live));
     expect(kernel.records).toBe(live.size);

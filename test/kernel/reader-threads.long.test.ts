@@ -20,7 +20,7 @@ class PairWriter {
   readonly kernel: TestKernel;
   readonly #dice = new Dice(7);
   #number = 0;
-  #most = 500;
+  #maximum = 500;
   #grows = true;
 
   constructor(build: (typeof builds)[number]) {
@@ -31,7 +31,7 @@ class PairWriter {
 
   step(): void {
     const dice = this.#dice;
-    const pair = dice.below(dice.below(2) === 0 ? 20 : this.#most);
+    const pair = dice.below(dice.below(2) === 0 ? 20 : this.#maximum);
     const keys = [`a${pair}`, `b${pair}`] as const;
     this.#number++;
     // In waves, most pairs come, and most go.
@@ -44,7 +44,7 @@ class PairWriter {
     if (dice.below(20_000) === 0) this.kernel.run(wipe());
     if (dice.below(10) === 0) this.kernel.call('sweep');
     if (this.#number % 4_000 !== 0) return;
-    this.#most = Math.min(PAIRS, this.#most * 2);
+    this.#maximum = Math.min(PAIRS, this.#maximum * 2);
     if (this.#number % 40_000 === 0) this.#grows = !this.#grows;
   }
 

@@ -51,9 +51,9 @@ class Writer {
   }
 
   /** Writes one entry. The kernel may apply a large one in parts, and calls `between` between them. */
-  #write(most: number, between: () => void): void {
+  #write(maximum: number, between: () => void): void {
     const values = new Map<string, string>();
-    for (let i = 0; i < most; i++) values.set(this.key(), `${++this.#count};`.repeat(1 + this.#dice.below(150)));
+    for (let i = 0; i < maximum; i++) values.set(this.key(), `${++this.#count};`.repeat(1 + this.#dice.below(150)));
     const operations = [...values].map(([key, value]) => set(key, value));
     this.#index++;
     const body = payload({ identity: 'a', starts: 1, nonce: 1 }, this.#index, values.size, ...operations);
@@ -179,7 +179,13 @@ function found(kernel: TestKernel, desk: number, key: string): number {
 }
 
 /** Reads a page of a range; its entries, and the key after which the next page begins. */
-function page(kernel: TestKernel, desk: number, from: string, to: string, most: number): [[string, string][], string?] {
+function page(
+  kernel: TestKernel,
+  desk: number,
+  from: string,
+  to: string,
+  maximum: number,
+): [[string, string][], string?] {
   const { kernel: view } = kernel;
   const bytes = Buffer.alloc(8 + from.length + to.length);
   bytes.writeUInt32LE(from.length);
@@ -187,7 +193,7 @@ function page(kernel: TestKernel, desk: number, from: string, to: string, most: 
   bytes.writeUInt32LE(to.length, 4 + from.length);
   bytes.write(to, 8 + from.length, 'latin1');
   view.u8.set(bytes, desk + view.constant('DESK_KEYS'));
-  expect(kernel.call('readRange', desk, most)).toBe(view.constant('READ'));
+  expect(kernel.call('readRange', desk, maximum)).toBe(view.constant('READ'));
   let at = desk + view.constant('DESK_RESULTS');
   const take = () => {
     const length = Buffer.from(view.u8.slice(at, at + 4)).readUInt32LE();
@@ -246,10 +252,10 @@ describe.each(builds)('readers on other threads, %s', (build) => {
     for (let i = 0; i < 150; i++) {
       writer.step(() => {});
       const [from, to] = [writer.key(), writer.key()].sort() as [string, string];
-      const most = 1 + dice.below(200);
+      const maximum = 1 + dice.below(200);
       const revision = Number(kernel.published);
       const wanted = writer.all(revision).filter(([key]) => key >= from && key < to);
-      const [entries, next] = page(kernel, desk, from, to, most);
+      const [entries, next] = page(kernel, desk, from, to, maximum);
       expect(entries).toEqual(wanted.slice(0, entries.length));
       if (next === undefined) expect(entries.length).toBe(wanted.length);
       else expect((wanted[entries.length]?.[0] ?? '~') > next).toBe(true);

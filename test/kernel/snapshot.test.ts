@@ -6,8 +6,8 @@ import { type Build, builds, bytesOf, del, EntryType, payload, record, set, setF
 const DONE = 0xffff_ffff;
 
 /** Takes the next chunk; undefined: that was all. */
-function next(kernel: TestKernel, most: number): Buffer | undefined {
-  const bytes = kernel.call('snapshotPick', most) >>> 0;
+function next(kernel: TestKernel, maximum: number): Buffer | undefined {
+  const bytes = kernel.call('snapshotPick', maximum) >>> 0;
   if (bytes === DONE) return undefined;
   const window = kernel.kernel.constant('SNAPSHOT_WINDOW');
   const parts: Uint8Array[] = [];
@@ -21,12 +21,12 @@ function next(kernel: TestKernel, most: number): Buffer | undefined {
 }
 
 /** All chunks of a snapshot at the published revision; `between` is called before each. */
-function snapshot(kernel: TestKernel, most: number, between = () => {}): Buffer[] {
+function snapshot(kernel: TestKernel, maximum: number, between = () => {}): Buffer[] {
   kernel.call('snapshotBegin');
   const chunks: Buffer[] = [];
   for (;;) {
     between();
-    const chunk = next(kernel, most);
+    const chunk = next(kernel, maximum);
     if (chunk === undefined) break;
     chunks.push(chunk);
   }
@@ -71,12 +71,12 @@ describe.each(builds)('snapshots of the %s kernel', (build: Build) => {
         fc.nat(),
         (count, least, salt) => {
           // At most some two hundred chunks, with writes between each two.
-          const most = Math.max(least, Math.ceil((count * 40) / 200));
+          const maximum = Math.max(least, Math.ceil((count * 40) / 200));
           const kernel = new TestKernel(build, 1 + (salt & 63));
           fill(kernel, count, (i) => `${i}`);
           const before = new Map(kernel.scan(kernel.published));
           let round = 0;
-          const chunks = snapshot(kernel, most, () => {
+          const chunks = snapshot(kernel, maximum, () => {
             round++;
             const at = (salt + round * 613) % count;
             kernel.run(

@@ -285,14 +285,14 @@ export class TestKernel {
   /** All records at a revision, listed in pages; between two of them `between` is called. */
   scan(revision: bigint, between = () => {}): [string, string][] {
     const base = this.kernel.constant('SCAN_BASE');
-    const most = this.kernel.constant('SCAN_SIZE') / 4;
+    const maximum = this.kernel.constant('SCAN_SIZE') / 4;
     const end = 1n << 36n;
     const found: [string, string][] = [];
     for (let tag = 0n; tag < end; between()) {
       const granule = this.call64('granule');
       const next = tag - (tag % granule) + 4_096n * granule;
       const to = next < end ? next : end;
-      const listed = this.call64('listRange', tag, to, base, 0, most);
+      const listed = this.call64('listRange', tag, to, base, 0, maximum);
       const n = this.call64('keepVisible', base, listed, revision, 0n, 0);
       for (const at of this.kernel.u32.slice(base >>> 2, (base >>> 2) + Number(n))) {
         found.push([this.text(this.call('recKey', at) >>> 0, this.call('recKeyLen', at)), this.valueOf(at)!]);
@@ -348,9 +348,9 @@ export class Snapshot {
   }
 
   /** The next chunk, of about so many bytes; ends with the last. */
-  step(most: number): void {
+  step(maximum: number): void {
     if (!this.running) return;
-    const bytes = this.kernel.call('snapshotPick', most) >>> 0;
+    const bytes = this.kernel.call('snapshotPick', maximum) >>> 0;
     if (bytes === 0xffff_ffff) {
       this.running = false;
       this.kernel.call('snapshotEnd');

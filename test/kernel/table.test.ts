@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { MOST_LIMIT_BYTES } from '../../src/protocol/cluster.js';
+import { MAX_LIMIT_BYTES } from '../../src/protocol/cluster.js';
 import { type Build, builds, bytesOf, del, set, TestKernel } from './support.js';
 
 /** Keys whose hashes under this kernel's seed begin with the same bits: they all want the same slot of a small table. */
@@ -121,7 +121,7 @@ describe.each(builds)('the table of the %s kernel', (build: Build) => {
       [1_500, 250],
       [10, 1_000],
     ]).flat();
-    for (const [most, size] of [
+    for (const [maximum, size] of [
       [30_000, 100],
       [10, 1_000],
       ...comeAndGo,
@@ -129,9 +129,9 @@ describe.each(builds)('the table of the %s kernel', (build: Build) => {
       [40_000, 7_000],
       [41_000, 1],
     ] as [number, number][]) {
-      const grows = keys.length < most;
-      while (keys.length !== most) {
-        const { sure, taken } = entry(Math.min(size, Math.abs(most - keys.length)), grows);
+      const grows = keys.length < maximum;
+      while (keys.length !== maximum) {
+        const { sure, taken } = entry(Math.min(size, Math.abs(maximum - keys.length)), grows);
         if (size <= 256 && grows) wasted.push(sure - taken);
         const slots = kernel.call('tableSlots');
         if (slots !== sizes.at(-1)) sizes.push(slots);
@@ -145,7 +145,7 @@ describe.each(builds)('the table of the %s kernel', (build: Build) => {
 
   test('the most keys that a memory limit allows have room in a table of half a gigabyte', () => {
     const kernel = new TestKernel(build);
-    const most = MOST_LIMIT_BYTES / 64;
+    const maximum = MAX_LIMIT_BYTES / 64;
     const state = kernel.kernel.constant('TABLE_STATE');
     /** Pages for a new table when the present one has these keys, in so many slots that are in use or were. */
     const pages = (keys: number, used: number) => {
@@ -153,9 +153,9 @@ describe.each(builds)('the table of the %s kernel', (build: Build) => {
         kernel.kernel.u32[(state + kernel.kernel.constant(name)) >>> 2] = value;
       return kernel.call('growthPages', 100_000);
     };
-    expect(pages(most, most)).toBe(0);
-    expect(pages(most, 0.9 * 2 ** 26)).toBe(0);
-    expect(pages(most, 0.91 * 2 ** 26)).toBe(8_192);
+    expect(pages(maximum, maximum)).toBe(0);
+    expect(pages(maximum, 0.9 * 2 ** 26)).toBe(0);
+    expect(pages(maximum, 0.91 * 2 ** 26)).toBe(8_192);
     expect(pages(0.9 * 2 ** 26, 0.91 * 2 ** 26)).toBe(16_384);
   });
 

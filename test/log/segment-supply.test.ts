@@ -14,7 +14,7 @@ function newSupply(hasSegment: () => boolean): SegmentSupply {
     generation: 1,
     current: 1,
     segmentBytes: () => 8192,
-    leastBytes: 8192,
+    minBytes: 8192,
     roomForSpare: () => 8192,
     hasSegment,
     onChange: () => {},

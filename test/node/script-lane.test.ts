@@ -36,7 +36,7 @@ it('lets a script pass one that waits for a key', async () => {
 
 it('refuses scripts that run, wait or arrive when the node stops', async () => {
   const { lane, enter } = newLane();
-  const running = lane.use(['a'], 0, (call) => call({ source: '', mostSteps: 100 }));
+  const running = lane.use(['a'], 0, (call) => call({ source: '', maxSteps: 100 }));
   const waiting = enter('a');
   lane.stop();
   await expect(running).rejects.toEqual({ text: 'TRYAGAIN this node is stopping; nothing was done' });

@@ -27,8 +27,8 @@ import { allMessages, MemorySocket, Receiver, writtenBy } from '../transport/sup
 const inputs = Number(process.env.FUZZ_INPUTS ?? 125_000);
 const firstSeed = Number(process.env.FUZZ_SEED ?? Date.now() % 1_000_000);
 const timeout = 600_000 + inputs / 5;
-const mostStallMs = 50;
-const mostGrowthBytes = 8 * 1024 ** 2;
+const maxStallMs = 50;
+const maxGrowthBytes = 8 * 1024 ** 2;
 const linesAtOnce = 32;
 const chunkBytes = 65_536;
 /** The store is emptied after this many lines, because mutated lines keep adding keys. */
@@ -105,7 +105,7 @@ function feedLines(harness: Harness, count: number, dice: Dice): number {
     const text = `${dice.many(linesAtOnce, linesAtOnce, () => line(dice)).join(dice.once(3) ? '\r\n' : '\n')}\n`;
     const cut = dice.below(chunkBytes);
     let stall = feed(harness, slot, text, cut);
-    if (stall >= mostStallMs) {
+    if (stall >= maxStallMs) {
       // If these lines are slow, they are slow again. A garbage collection or another process is not.
       harness.take(slot);
       stall = Math.min(stall, feed(harness, slot, text, cut));
@@ -268,7 +268,7 @@ describe('malformed input', () => {
     const before = held(harness);
     const longest = run(new Dice(firstSeed), inputs);
     const grown = held(harness) - before;
-    expectSpeed(`${what}, FUZZ_SEED=${firstSeed}: longest stall, ms`, longest, mostStallMs);
-    expect(grown, `${what}, FUZZ_SEED=${firstSeed}: bytes more than before`).toBeLessThan(mostGrowthBytes);
+    expectSpeed(`${what}, FUZZ_SEED=${firstSeed}: longest stall, ms`, longest, maxStallMs);
+    expect(grown, `${what}, FUZZ_SEED=${firstSeed}: bytes more than before`).toBeLessThan(maxGrowthBytes);
   });
 });

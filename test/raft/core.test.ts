@@ -243,17 +243,17 @@ describe('flow control', () => {
     host.propose(sized(1000), sized(10));
     const toSecond = (sent: readonly Message[]): AppendRequest[] => only('append', sent).filter(({ to }) => to === 2);
     let acked = 1;
-    let most = 0;
+    let maximum = 0;
     let flying = toSecond(host.turn());
     while (flying.length > 0) {
       const bytes = flying.flatMap(({ entries }) => entries).reduce((sum, { bytes }) => sum + bytes.length, 0);
       expect(bytes <= 250 || (flying.length === 1 && flying[0]!.entries.length === 1)).toBe(true);
-      most = Math.max(most, bytes);
+      maximum = Math.max(maximum, bytes);
       const [oldest, ...rest] = flying;
       acked = oldest!.prevIndex + oldest!.entries.length;
       flying = [...rest, ...toSecond(host.step(ack(host, 2, acked)))];
     }
-    expect([acked, most]).toEqual([23, 1000]);
+    expect([acked, maximum]).toEqual([23, 1000]);
   });
 
   test('an append has as many entries as fit, and at least one', () => {

@@ -139,8 +139,8 @@ export class Cluster implements Watcher {
     return this.#random() < probability;
   }
 
-  #int(most: number): number {
-    return Math.floor(this.#random() * most);
+  #int(maximum: number): number {
+    return Math.floor(this.#random() * maximum);
   }
 
   /** Ends all faults: all nodes run, and every message arrives with the next tick. */

@@ -15,7 +15,7 @@ import { elementsOf, inAnyOrder } from './replies.js';
 import { allCommands } from './server.js';
 
 /** The run ends after so many differences. */
-const mostShown = 20;
+const maxShown = 20;
 
 interface Difference {
   readonly step: number;
@@ -135,14 +135,15 @@ function shown(steps: readonly RandomStep[], { step, expected, got }: Difference
 export async function main(args: readonly string[]): Promise<number> {
   const options = { commands: { type: 'string', default: '100000' }, seed: { type: 'string', default: '1' } } as const;
   const { values } = parseArgs({ args: [...args], options });
-  const [most, seed] = [Number(values.commands), Number(values.seed)];
-  if (!(most > 0) || !Number.isInteger(seed)) throw new Error('--commands takes a number above 0, --seed an integer');
+  const [maximum, seed] = [Number(values.commands), Number(values.seed)];
+  if (!(maximum > 0) || !Number.isInteger(seed))
+    throw new Error('--commands takes a number above 0, --seed an integer');
   const cluster = await Cluster.start({ size: 1 });
   try {
     await allCommands(cluster.nodes[0]!);
     return await withRedis(await freePort(), async ({ port }) => {
       const players = [new Player(port), new Player(cluster.nodes[0]!.port)] as const;
-      const found = await compare(players, most, seed);
+      const found = await compare(players, maximum, seed);
       for (const player of players) player.close();
       return found;
     });
@@ -152,10 +153,10 @@ export async function main(args: readonly string[]): Promise<number> {
 }
 
 /** Plays cases until there were so many commands. Returns how many had a difference. */
-async function compare(players: readonly [Player, Player], most: number, seed: number): Promise<number> {
+async function compare(players: readonly [Player, Player], maximum: number, seed: number): Promise<number> {
   const known = new Set<string>();
   let commands = 0;
-  for (let i = 0; commands < most && known.size < mostShown; i++) {
+  for (let i = 0; commands < maximum && known.size < maxShown; i++) {
     const steps = randomCase(new Dice(seed * 1_000_003 + i));
     const protocol: Protocol = i % 2 === 0 ? 2 : 3;
     commands += steps.length;

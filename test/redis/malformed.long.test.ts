@@ -18,7 +18,7 @@ const together = 500;
  * Rounds of a node's loop after which all of them have their replies and are closed. Each word of a damaged request may
  * become a command that takes a round.
  */
-const mostRounds = 32;
+const maxRounds = 32;
 
 const requests = fixtureFiles().flatMap((file) =>
   readCases(file).flatMap(({ steps }) => steps.map(requestOf).filter(({ length }) => length > 0 && length < 300)),
@@ -94,7 +94,7 @@ class Crowd implements StoreSink {
       this.store.finish(slot);
       return slot;
     });
-    for (let round = 0; round < mostRounds && this.closed.size < all.length; round++) this.turn();
+    for (let round = 0; round < maxRounds && this.closed.size < all.length; round++) this.turn();
     return slots;
   }
 
@@ -130,7 +130,7 @@ it('get a protocol error or a reply each, and leave nothing behind', () => {
     slots.forEach((slot, i) => {
       const reply = crowd.replies.get(slot)!;
       const place = () => `${escaped(textOf(all[i]!))} got ${escaped(reply)}`;
-      if (!crowd.closed.has(slot)) expect.fail(`no end after ${mostRounds} rounds: ${place()}`);
+      if (!crowd.closed.has(slot)) expect.fail(`no end after ${maxRounds} rounds: ${place()}`);
       for (let at = 0; at < reply.length; ) {
         const end = replyEnd(reply, at);
         if (end < 0) expect.fail(`half a reply: ${place()}`);

@@ -4,7 +4,7 @@ import { type Case, type Protocol, request, requestOf } from './fixtures.js';
 import { replyEnd } from './replies.js';
 
 /** How long a reply may take before the case fails. */
-const mostMs = 60_000;
+const maxMs = 60_000;
 
 /** A connection whose replies are awaited one at a time. */
 export class RespConnection {
@@ -52,7 +52,7 @@ export class RespConnection {
   }
 
   private async until(condition: () => boolean, what: string): Promise<void> {
-    const timer = setTimeout(() => this.socket.destroy(new Error(what)), mostMs);
+    const timer = setTimeout(() => this.socket.destroy(new Error(what)), maxMs);
     while (!condition()) {
       await new Promise<void>((resolve) => {
         this.wake = resolve;

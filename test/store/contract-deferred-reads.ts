@@ -66,16 +66,16 @@ function crowdTests(make: MakeHarness): void {
     const crowd = Array.from({ length: 16 }, () => h.open());
     for (const slot of crowd) h.feed(slot, input);
     const made = new Map<number, number>();
-    let most = 0;
+    let maximum = 0;
     for (let round = 0; round < 30; round++) {
       made.delete(other);
       const before = sum(made.values());
       h.feed(other, 'GET x\n');
       for (let turns = 0; !made.has(other) && turns < 100; turns++) turn(h, length, made);
-      most = Math.max(most, sum(made.values()) - before);
+      maximum = Math.max(maximum, sum(made.values()) - before);
     }
     // Of 16 * 60 replies.
-    expect(most / length).toBeLessThan(3 * 16);
+    expect(maximum / length).toBeLessThan(3 * 16);
     expect(sum(made.values()) / length).toBeLessThan(10 * 16);
     // They come back, and nothing is missing.
     for (const slot of crowd) h.store.pause(slot, false);

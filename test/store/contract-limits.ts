@@ -1,6 +1,6 @@
 /** Limits: lengths of keys, values, lines and replies, and the replicated limit of memory. */
 import { describe, expect, test } from 'vitest';
-import { MOST_RECORD_BYTES, StoreEvent } from '../../src/store/store.js';
+import { MAX_RECORD_BYTES, StoreEvent } from '../../src/store/store.js';
 import type { MakeHarness } from './contract.js';
 import type { Harness } from './harness.js';
 import { cas, commit, dataPayload, del, incr, peer, referenceSize, set } from './payloads.js';
@@ -64,7 +64,7 @@ function lineTests(make: MakeHarness): void {
     const c = h.open();
     expect(h.send(c, `SET a 1\nDEL ${'a '.repeat(2_500_000)}\nGET a\n`)).toMatch(/^OK\nERR too-large .*\n"1"\n$/);
     expect(h.send(c, `DEL ${'a '.repeat(1_500_000)}\nGET a\n`)).toBe('(integer) 1\n(nil)\n');
-    expect(h.records.every((record) => record.length <= MOST_RECORD_BYTES)).toBe(true);
+    expect(h.records.every((record) => record.length <= MAX_RECORD_BYTES)).toBe(true);
   });
 
   const tooLong = 'ERR too-large line of more than 100 bytes; closing the connection\n';

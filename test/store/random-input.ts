@@ -44,17 +44,17 @@ export class RandomInput {
     );
   }
 
-  private bytes(most: number): string {
+  private bytes(maximum: number): string {
     const { dice } = this;
     const byte = () => {
       if (dice.once(6)) return dice.of(...sequences);
       return String.fromCharCode(dice.once(3) ? dice.below(256) : 97 + dice.below(26));
     };
-    return dice.many(0, most, byte).join('').slice(0, most);
+    return dice.many(0, maximum, byte).join('').slice(0, maximum);
   }
 
-  private plain(most: number): string {
-    return 'abcdefgh'.repeat(most).slice(0, this.dice.below(most + 1));
+  private plain(maximum: number): string {
+    return 'abcdefgh'.repeat(maximum).slice(0, this.dice.below(maximum + 1));
   }
 
   key(): string {

@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { WasmStore } from '../../src/store/wasm-store.js';
-import { cpuMs, leastRatio } from '../support/windows.js';
+import { cpuMs, minRatio } from '../support/windows.js';
 import { bytesOf, Harness, testOptions } from './harness.js';
 
 const builds = ['debug', 'release'] as const;
@@ -160,7 +160,7 @@ describe.each(builds)('input to the %s kernel', (build) => {
     // Work that grew with the square would cost 256 times as much.
     const limit = 16 * 4;
     const long = () => cost(960_000);
-    expect(leastRatio(limit, long, () => cost(60_000))).toBeLessThan(limit);
+    expect(minRatio(limit, long, () => cost(60_000))).toBeLessThan(limit);
   });
 
   test('that is fed beyond the staging region is parsed at once', () => {

@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { StoreEvent, type StoreSink } from '../../src/store/store.js';
 import { WasmStore } from '../../src/store/wasm-store.js';
-import { cpuMs, leastRatio } from '../support/windows.js';
+import { cpuMs, minRatio } from '../support/windows.js';
 import { bytesOf, evalAll, Harness, testOptions, textOf } from './harness.js';
 
 const builds = ['debug', 'release'] as const;
@@ -293,7 +293,7 @@ describe.each(builds)('calls of the %s kernel', (build) => {
     };
     // The least of several: a busy machine makes the same work cost more, now of the one, now of the other.
     expect(
-      leastRatio(
+      minRatio(
         8,
         () => cost(100_000),
         () => cost(5_000),

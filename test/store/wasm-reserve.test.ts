@@ -180,7 +180,7 @@ describe.each(builds)('a %s store with little memory', (build) => {
     [100_000, 0.85, 0.9],
   ])(
     'tells how much data of %i bytes each it can hold, and holds it',
-    (size, least, most) => {
+    (size, least, maximum) => {
       const heap = 1_600;
       const store = new WasmStore({ ...testOptions(), heapBytes: heap * PAGE }, build);
       const h = new Harness(store);
@@ -195,7 +195,7 @@ describe.each(builds)('a %s store with little memory', (build) => {
         h.send(c, Array.from({ length: many }, (_, n) => `SET key${i + n} ${value}\n`).join(''));
       }
       expect(capacity / (heap * PAGE)).toBeGreaterThan(least);
-      expect(capacity / (heap * PAGE)).toBeLessThan(most);
+      expect(capacity / (heap * PAGE)).toBeLessThan(maximum);
     },
     60_000,
   );

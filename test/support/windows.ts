@@ -9,13 +9,13 @@ const enough = 2;
 
 /**
  * The limit that each node kept in two windows. `measure` returns a figure for each node. It is called until all
- * figures are below the limit, at most `most` times; once if no speed is checked.
+ * figures are below the limit, at most `maximum` times; once if no speed is checked.
  */
-export async function keptTo(limit: number, most: number, measure: () => Promise<number[]>): Promise<number[]> {
+export async function keptTo(limit: number, maximum: number, measure: () => Promise<number[]>): Promise<number[]> {
   if (!isSpeedHeld) return await measure();
   let seen: number[][] = [];
   const kept = () => seen.map((of) => of[enough - 1] ?? Number.POSITIVE_INFINITY);
-  for (let window = 0; window < most && !(window >= enough && kept().every((figure) => figure < limit)); window++) {
+  for (let window = 0; window < maximum && !(window >= enough && kept().every((figure) => figure < limit)); window++) {
     const figures = await measure();
     seen = figures.map((figure, node) => [...(seen[node] ?? []), figure].sort((a, b) => a - b));
   }
@@ -27,7 +27,7 @@ export async function keptTo(limit: number, most: number, measure: () => Promise
  * the limit, at most 20 times. If the cost grows too fast, that never happens; a machine that is busy for a moment does
  * no harm.
  */
-export function leastRatio(limit: number, one: () => number, other: () => number): number {
+export function minRatio(limit: number, one: () => number, other: () => number): number {
   let [least, unit] = [Number.POSITIVE_INFINITY, Number.POSITIVE_INFINITY];
   for (let round = 0; round < 3 || (round < 20 && least / unit >= limit); round++) {
     least = Math.min(least, one());

@@ -257,15 +257,15 @@ export function goodSession(key: u32, value: u32, bytes: u32): bool {
   const hasOwner = (load<u64>(value, S_LOWEST) & HAS_OWNER) != 0;
   if (hasOwner && (bytes < S_ANSWERS + OWNER_BYTES || !inRange(ownerOf(value)))) return false;
   const end = value + bytes;
-  let least: u32 = 0;
+  let minimum: u32 = 0;
   for (let answer = firstAnswer(value); answer < end; answer += answerBytes(answer)) {
     if (end - answer < A_DATA) return false;
     const above = <u32>load<u8>(answer, A_ABOVE);
     const code = <u32>load<u8>(answer, A_CODE);
-    if (above < least || code > ANSWER_VALUES_CARRIED) return false;
+    if (above < minimum || code > ANSWER_VALUES_CARRIED) return false;
     if (code == ANSWER_CONFLICT && (end - answer == A_DATA || <u32>load<u8>(answer, A_DATA) > SHOWN)) return false;
     if (answerBytes(answer) > end - answer) return false;
-    least = above + 1;
+    minimum = above + 1;
   }
   return true;
 }

@@ -381,9 +381,9 @@ function writeFirst(): void {
 // ---- the outcome
 
 /** The most that the outcome of a step takes besides its value, in bytes. */
-const MOST_HEAD: u32 = 12;
+const MAX_HEAD: u32 = 12;
 
-/** Writes the outcomes of all steps as a LIST. MOST_CARRIED bounds the values in it. */
+/** Writes the outcomes of all steps as a LIST. MAX_CARRIED bounds the values in it. */
 export function putSteps(o: usize, to: u32): void {
   const end = get(LI_OUTCOME);
   const steps = (end - get(LI_OUTCOMES)) / OUTCOME_BYTES;
@@ -391,7 +391,7 @@ export function putSteps(o: usize, to: u32): void {
   for (let at = get(LI_OUTCOMES); at < end; at += OUTCOME_BYTES) {
     if (load<u32>(at) == BYTES) values += recValueLen(load<u32>(at, 4));
   }
-  putElements(o, to, LIST, steps, values + steps * MOST_HEAD);
+  putElements(o, to, LIST, steps, values + steps * MAX_HEAD);
   for (let at = get(LI_OUTCOMES); at < end; at += OUTCOME_BYTES) putStep(o, load<u32>(at), load<i64>(at, 4));
 }
 

@@ -52,7 +52,7 @@ import {
   HEAD_FLAGS,
   HEAD_KEY,
   HEAD_VALUE,
-  mostAnswer,
+  maxAnswer,
   OP_MORE,
   operationBytes,
   SESSION_WINDOW,
@@ -120,7 +120,7 @@ function beginSequenced(at: u32): void {
     return endRepeated(answer);
   }
   const before = sizeOf(record);
-  const after = <u64>logicalSize(SESSION_KEY_BYTES + keptBytes(value, end, lowest) + mostAnswer(load<u8>(command)));
+  const after = <u64>logicalSize(SESSION_KEY_BYTES + keptBytes(value, end, lowest) + maxAnswer(load<u8>(command)));
   const judged = mayBeRefused(command);
   if (judged && !fits(before, after)) return skipCommand(command, ERROR_OUT_OF_MEMORY, 0);
   expectAnswer(number, own, lowest);

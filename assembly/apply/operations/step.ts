@@ -14,7 +14,7 @@
  *     72  i64  the integer, or the record that holds the value
  *
  * Carried bytes are those of new values that the entry does not contain, and those of values that outcomes hold. An
- * entry may carry MOST_CARRIED, which bounds the memory that it needs (validate.ts).
+ * entry may carry MAX_CARRIED, which bounds the memory that it needs (validate.ts).
  */
 import { formatInteger, isInteger, parseInteger } from './integer';
 import { STEP_STATE } from '../../layout';
@@ -63,7 +63,7 @@ import {
 import { ERROR_NOT_INTEGER, ERROR_OVERFLOW, ERROR_VALUE_GROWN, ERROR_VALUES_CARRIED } from '../errors';
 import { BYTES, DONE, INTEGER, NIL } from '../outcomes';
 import { dateOf, timeLeft } from '../reads';
-import { LAST_DEADLINE, MOST_CARRIED } from '../validate';
+import { LAST_DEADLINE, MAX_CARRIED } from '../validate';
 import { newestTime } from '../../table/version';
 
 export const ST_WALL: u32 = 0;
@@ -224,7 +224,7 @@ function spliceOffset(data: u32, before: u32): u32 {
 function carry(bytes: u32): bool {
   const carried = load<u64>(STEP_STATE, ST_COMMAND) + <u64>bytes;
   store<u64>(STEP_STATE, carried, ST_COMMAND);
-  return load<u64>(STEP_STATE, ST_CARRIED) + carried <= MOST_CARRIED;
+  return load<u64>(STEP_STATE, ST_CARRIED) + carried <= MAX_CARRIED;
 }
 
 /**

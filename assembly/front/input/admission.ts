@@ -17,7 +17,7 @@ import {
 } from '../conn';
 import { TURN_BYTES } from '../reads/deferred';
 import { F_INGESTED, F_REFUSED_WHY } from '../front';
-import { MOST_OUTPUT_BYTES, outputBytes } from '../output';
+import { MAX_OUTPUT_BYTES, outputBytes } from '../output';
 import { constant } from '../place';
 import { endMulti, inMulti } from '../redis/multi';
 import { txnDrop } from '../txn/txn';
@@ -34,7 +34,7 @@ export function blockedCause(c: usize, before: u32): u32 {
   }
   if (connOverWindow(c)) return CAUSE_WINDOW;
   const made = outputBytes();
-  const isFull = max(made, load<u32>(OWN, F_INGESTED)) >= MOST_OUTPUT_BYTES;
+  const isFull = max(made, load<u32>(OWN, F_INGESTED)) >= MAX_OUTPUT_BYTES;
   return isFull || made - before >= TURN_BYTES ? CAUSE_AGAIN : CAUSE_NONE;
 }
 

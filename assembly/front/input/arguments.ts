@@ -16,8 +16,8 @@ export function errorWord(c: usize, message: u32, w: usize): u32 {
   return constantWord(c, message, wordStart(w), wordLength(w));
 }
 
-export function tooLong(w: usize, most: u32): bool {
-  return wordLength(w) > most;
+export function tooLong(w: usize, maximum: u32): bool {
+  return wordLength(w) > maximum;
 }
 
 export function keyError(c: usize, w: usize): u32 {

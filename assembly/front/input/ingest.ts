@@ -48,7 +48,7 @@ import {
 import { entryFull } from '../encode';
 import { PAYLOAD_HEADER } from '../../apply/apply';
 import { listBytes } from '../lists';
-import { MOST_REQUESTS } from '../../apply/requests';
+import { MAX_REQUESTS } from '../../apply/requests';
 import {
   count,
   F_GATHERING,
@@ -110,7 +110,7 @@ export function stagedFin(slot: u32): void {
 }
 
 /** The largest chunk, in bytes. */
-export function stagingMost(): u32 {
+export function maxStaging(): u32 {
   return F_STAGING_SIZE - 32;
 }
 
@@ -151,13 +151,13 @@ function resumeInput(c: usize): void {
   // Other connections have taken the room. Continue to wait, without parsing the line again.
   if (!connLate(c)) {
     if (cause == CAUSE_ENTRY && entryFull()) return connHold(c, CAUSE_ENTRY);
-    if (cause == CAUSE_READS && listBytes(OWN + F_GATHERING) >= MOST_REQUESTS) return connHold(c, CAUSE_READS);
+    if (cause == CAUSE_READS && listBytes(OWN + F_GATHERING) >= MAX_REQUESTS) return connHold(c, CAUSE_READS);
   }
   connHold(c, CAUSE_NONE);
-  const most = load<u32>(OWN, F_MAX_ENTRY);
-  if (cause == CAUSE_ENTRY) store<u32>(OWN, min(most, load<u32>(OWN, F_OPEN_BYTES) + PAYLOAD_HEADER + SHARE), F_FULL);
+  const maximum = load<u32>(OWN, F_MAX_ENTRY);
+  if (cause == CAUSE_ENTRY) store<u32>(OWN, min(maximum, load<u32>(OWN, F_OPEN_BYTES) + PAYLOAD_HEADER + SHARE), F_FULL);
   parseHeld(c);
-  store<u32>(OWN, most, F_FULL);
+  store<u32>(OWN, maximum, F_FULL);
   endTurn(c);
 }
 

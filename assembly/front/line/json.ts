@@ -103,14 +103,14 @@ function sequenceAt(p: usize, end: usize): u32 {
   const second: u32 = load<u8>(p + 1);
   if (first < 0xf0) {
     if (p + 2 >= end || !follows(p + 2)) return 0;
-    const least: u32 = first == 0xe0 ? 0xa0 : 0x80;
-    const most: u32 = first == 0xed ? 0x9f : 0xbf;
-    return second >= least && second <= most ? 3 : 0;
+    const minimum: u32 = first == 0xe0 ? 0xa0 : 0x80;
+    const maximum: u32 = first == 0xed ? 0x9f : 0xbf;
+    return second >= minimum && second <= maximum ? 3 : 0;
   }
   if (p + 3 >= end || !follows(p + 2) || !follows(p + 3)) return 0;
-  const least: u32 = first == 0xf0 ? 0x90 : 0x80;
-  const most: u32 = first == 0xf4 ? 0x8f : 0xbf;
-  return second >= least && second <= most ? 4 : 0;
+  const minimum: u32 = first == 0xf0 ? 0x90 : 0x80;
+  const maximum: u32 = first == 0xf4 ? 0x8f : 0xbf;
+  return second >= minimum && second <= maximum ? 4 : 0;
 }
 
 function isSpecial(byte: u32): bool {

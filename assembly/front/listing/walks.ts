@@ -50,7 +50,7 @@ import { versionInForce } from '../../apply/apply';
 import { ERROR_REQUESTS_FULL } from '../../apply/errors';
 import { putBytesAt, putElements, VALUES } from '../../apply/outcomes';
 import { requestSlot } from '../../apply/requests';
-import { mostRanged, RANGE_VERSION } from '../../apply/validate';
+import { maxRanged, RANGE_VERSION } from '../../apply/validate';
 import { CH_LISTING } from '../../memory/fronts';
 import { pad4 } from '../../memory/memory';
 import { rangeHash } from '../../order/digest';
@@ -160,8 +160,8 @@ export function walkDrop(request: usize): void {
 
 // ---- walking
 
-/** Goes through about `most` keys, and writes those that the listing finds to the current reply. */
-export function walkKeys(request: usize, walk: usize, most: u32): u32 {
+/** Goes through about `maximum` keys, and writes those that the listing finds to the current reply. */
+export function walkKeys(request: usize, walk: usize, maximum: u32): u32 {
   const down = (load<u32>(request, R_WHAT) & REVERSE) != 0;
   const t = transactionOf(request);
   let key = load<u32>(walk, WALK_AT);
@@ -173,7 +173,7 @@ export function walkKeys(request: usize, walk: usize, most: u32): u32 {
     if (!down) start = FROM;
     else if (length == 0) length = LAST_KEY;
   }
-  let left = most;
+  let left = maximum;
   let many = FIRST;
   while (true) {
     const some = min(min(many, left), max(load<u32>(request, R_LIMIT) - load<u32>(walk, WALK_FOUND), FIRST));
@@ -181,7 +181,7 @@ export function walkKeys(request: usize, walk: usize, most: u32): u32 {
     const n = listKeys(key, length, start, some, load<u64>(walk, WALK_REVISION), load<u64>(walk, WALK_TIME));
     const last = lastExamined();
     countExamined(some);
-    const outcome = takeSome(request, walk, n, last, own, most);
+    const outcome = takeSome(request, walk, n, last, own, maximum);
     if (outcome != ALL_TAKEN) return outcome;
     if (last == 0 || !isWithin(request, recKey(last), recKeyLen(last))) return ENDED;
     left -= some;
@@ -189,7 +189,7 @@ export function walkKeys(request: usize, walk: usize, most: u32): u32 {
     length = recKeyLen(last);
     start = down ? BEFORE : AFTER;
     if (left == 0) return stopAt(walk, key, length, GOES_ON);
-    many = min(many * 4, most);
+    many = min(many * 4, maximum);
   }
 }
 
@@ -197,7 +197,7 @@ export function walkKeys(request: usize, walk: usize, most: u32): u32 {
  * Takes the `n` records that `listKeys` has found, up to `last`, the last one that it has examined, and the own writes
  * among them from `first` on.
  */
-function takeSome(request: usize, walk: usize, n: u32, last: u32, first: usize, most: u32): u32 {
+function takeSome(request: usize, walk: usize, n: u32, last: u32, first: usize, maximum: u32): u32 {
   const down = (load<u32>(request, R_WHAT) & REVERSE) != 0;
   const t = transactionOf(request);
   let own = first;
@@ -220,7 +220,7 @@ function takeSome(request: usize, walk: usize, n: u32, last: u32, first: usize, 
     }
     if (isFull(request, walk)) return stopAt(walk, key, length, STOPPED);
     if (order == LATER) continue;
-    if (++passed == most) return stopAt(walk, key, length, GOES_ON);
+    if (++passed == maximum) return stopAt(walk, key, length, GOES_ON);
     own = nextWrite(t, key, length, down ? BEFORE : AFTER);
   }
 }
@@ -330,7 +330,7 @@ function digest(request: usize, walk: usize, record: u32): void {
 export function boundDigest(request: usize, walk: usize): u32 {
   const t = transactionOf(request);
   const number = load<u32>(t, T_RANGED) + load<u32>(walk, WALK_NUMBER);
-  if (load<u64>(walk, WALK_SEED) == 0 || number <= mostRanged(versionInForce())) return 0;
+  if (load<u64>(walk, WALK_SEED) == 0 || number <= maxRanged(versionInForce())) return 0;
   store<u64>(walk, 0, WALK_SEED);
   return barWrites(t, MSG_RANGES_TOO_LARGE);
 }

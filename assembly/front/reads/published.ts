@@ -23,18 +23,18 @@ function sayValue(o: usize, record: u32): void {
 }
 
 /**
- * Answers a request of a batch. False when the reply has more than about `most` bytes, or when the request is a
+ * Answers a request of a batch. False when the reply has more than about `maximum` bytes, or when the request is a
  * listing; then it is not answered.
  */
-export function answerRead(request: usize, most: u32): bool {
+export function answerRead(request: usize, maximum: u32): bool {
   const kind = requestKind(request);
   const slot = requestSlot(request);
   if (kind == GET) {
     const record = lookUp(request + 8, load<u32>(request, 4), false);
-    if (record != 0 && recValueLen(record) > most) return false;
+    if (record != 0 && recValueLen(record) > maximum) return false;
     sayValue(ownOutcome(), record);
   } else if (kind == KEYS) return false;
-  else if (kind == MGET) return answerMany(slot, request, most);
+  else if (kind == MGET) return answerMany(slot, request, maximum);
   else if (kind == ANSWERED) {
     replyTo(slot, request + 8, true);
     return true;
@@ -62,14 +62,14 @@ function sayBegun(slot: u32): void {
 }
 
 /** MGET. The connection must not be closed. */
-function answerMany(slot: u32, request: usize, most: u32): bool {
+function answerMany(slot: u32, request: usize, maximum: u32): bool {
   const end = request + 8 + load<u32>(request, 4);
   const c = conn(slot);
   let i: u32 = 0;
   beginList(c);
   for (let key = request + 8; key < end && !replyOver(); key += 4 + pad4(load<u32>(key))) {
     const record = lookUp(key + 4, load<u32>(key), false);
-    if (replyBytes() + (record == 0 ? 0 : recValueLen(record)) > most) {
+    if (replyBytes() + (record == 0 ? 0 : recValueLen(record)) > maximum) {
       dropList();
       return false;
     }

@@ -34,7 +34,7 @@ import {
   LIST_HEADER,
   listEnd,
   MGET,
-  MOST_REQUESTS,
+  MAX_REQUESTS,
   PTTL,
   requestBytes,
   requestKind,
@@ -57,7 +57,7 @@ export function sealReads(): bool {
   const list = load<u32>(OWN, F_GATHERING);
   if (list == 0 || load<u32>(OWN, F_FLIGHT) != 0) return false;
   // Connections wait for room only when the batch is full.
-  if (listBytes(OWN + F_GATHERING) >= MOST_REQUESTS) connWakeWaiting();
+  if (listBytes(OWN + F_GATHERING) >= MAX_REQUESTS) connWakeWaiting();
   store<u32>(OWN, list, F_FLIGHT);
   store<u32>(OWN, list + LIST_HEADER, F_FLIGHT_AT);
   store<u32>(OWN, load<u32>(OWN, F_GATHERING_TIME), F_FLIGHT_TIME);

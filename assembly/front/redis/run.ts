@@ -349,9 +349,9 @@ function putMark(mark: u32, bytes: u32): void {
 }
 
 /** Writes the first bytes of a word, up to a zero byte, with blanks for line ends. Returns their number. */
-function putShown(w: usize, most: u32): u32 {
+function putShown(w: usize, maximum: u32): u32 {
   let length: u32 = 0;
-  while (length < min(wordLength(w), most) && load<u8>(wordStart(w) + length) != 0) length++;
+  while (length < min(wordLength(w), maximum) && load<u8>(wordStart(w) + length) != 0) length++;
   const at = reserve(length);
   for (let i: u32 = 0; i < length; i++) {
     const byte: u32 = load<u8>(wordStart(w) + i);

@@ -11,7 +11,7 @@
  * answers a read of a watching connection, it spoils the checks of absent keys that are there now. Such reads never
  * join an entry (place.ts), where they could see a key that is never published.
  *
- * The cost of that is bounded: beyond MOST_SEARCHED watched keys, it covers those of the last WATCH.
+ * The cost of that is bounded: beyond MAX_SEARCHED watched keys, it covers those of the last WATCH.
  */
 import { C_WATCHED, C_WATCHED_COUNT, conn, connSet, IS_SPOILED, IS_WATCHING } from '../conn';
 import { listBytes, listRoom, listTook } from '../lists';
@@ -25,7 +25,7 @@ import { recRevision } from '../../table/record';
 /** Bytes of a check before its key: u32 key length, u64 revision. */
 const CHECK_HEAD: u32 = 12;
 /** Among more keys than these, one that is watched twice takes room twice: the search would take too long. */
-const MOST_SEARCHED: u32 = 1_000;
+const MAX_SEARCHED: u32 = 1_000;
 /** No key gets this revision, 2^53 - 1, so a check for it fails. */
 const SPOILED_REVISION: u64 = 0x1f_ffff_ffff_ffff;
 /** In the header of the list of checks: the offset of the first one that `noticeArrivals` covers. */
@@ -38,7 +38,7 @@ export function failWatch(c: usize): void {
 
 /** Whether the connection watches a key already. The revision that it saw first is the one that counts. */
 function isWatched(c: usize, key: usize, length: u32): bool {
-  if (load<u32>(c, C_WATCHED_COUNT) > MOST_SEARCHED) return false;
+  if (load<u32>(c, C_WATCHED_COUNT) > MAX_SEARCHED) return false;
   const end = listBytes(c + C_WATCHED);
   const checks: usize = load<u32>(c, C_WATCHED) + LIST_HEADER;
   for (let at: u32 = 0; at < end; at += CHECK_HEAD + pad4(load<u32>(checks + at))) {
@@ -52,7 +52,7 @@ export function noteWatched(request: usize): u32 {
   const c = conn(requestSlot(request));
   const end = request + 8 + load<u32>(request, 4);
   connSet(c, IS_WATCHING);
-  if (load<u32>(c, C_WATCHED_COUNT) > MOST_SEARCHED)
+  if (load<u32>(c, C_WATCHED_COUNT) > MAX_SEARCHED)
     store<u32>(load<u32>(c, C_WATCHED), listBytes(c + C_WATCHED), L_COVERED);
   for (let key = request + 8; key < end; key += 4 + pad4(load<u32>(key))) {
     const length = load<u32>(key);

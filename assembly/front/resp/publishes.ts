@@ -16,7 +16,7 @@ import { OWN } from '../../layout';
 /** `publish` and `spublish` as little-endian words. A row of the command table begins with its name. */
 const PUBLISH: u64 = 0x6873696c627570;
 const SPUBLISH: u64 = 0x6873696c62757073;
-const MOST_TOGETHER: u32 = 256;
+const MAX_TOGETHER: u32 = 256;
 
 function isPublish(command: usize): bool {
   return command != 0 && (load<u64>(command) == PUBLISH || load<u64>(command) == SPUBLISH);
@@ -29,7 +29,7 @@ function isPublish(command: usize): bool {
 export function morePublishes(c: usize, r: usize, first: usize, end: usize): usize {
   if ((connFlags(c) & (IS_MULTI | IS_SUBSCRIBER)) != 0 || !isPublish(load<u32>(OWN, F_COMMAND))) return first;
   let p = first;
-  for (let n: u32 = 1; n < MOST_TOGETHER && p < end; n++) {
+  for (let n: u32 = 1; n < MAX_TOGETHER && p < end; n++) {
     const after = splitRequest(r, p, min(end, first + TURN_BYTES));
     const isNext = after > LAST_MESSAGE && load<u32>(r, RQ_SKIPPED) == 0 && mayPublish(c);
     if (isNext) emitWords(connSlot(c));

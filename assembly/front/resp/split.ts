@@ -35,7 +35,7 @@ import { ERROR_REQUESTS_FULL } from '../../apply/errors';
 import { OWN } from '../../layout';
 import { RQ_REST, RQ_WORDS, RQ_SKIPPED, MORE, LAST_MESSAGE, LONGEST_LINE, skip } from './request';
 
-const MOST_WORDS: i64 = i32.MAX_VALUE;
+const MAX_WORDS: i64 = i32.MAX_VALUE;
 const LONGEST_WORD: i64 = 512 << 20;
 const NO_NUMBER: i64 = i64.MAX_VALUE;
 
@@ -73,7 +73,7 @@ function splitArray(r: usize, p: usize, end: usize): usize {
   const cr = lineEnd(p, end);
   if (cr == 0) return end - p > LONGEST_LINE ? MSG_BAD_COUNT_LENGTH : <u32>MORE;
   const count = numberIn(p + 1, cr);
-  if (count > MOST_WORDS) return MSG_BAD_COUNT;
+  if (count > MAX_WORDS) return MSG_BAD_COUNT;
   return count <= 0 ? cr + 2 : splitWords(r, p, cr + 2, end, <u32>count);
 }
 

@@ -37,7 +37,7 @@ const G_LAST: usize = 8;
 const G_SINCE: usize = 16;
 
 const LOSSES: u32 = 3;
-const MOST_LOSSES: u32 = 63;
+const MAX_LOSSES: u32 = 63;
 const IDLE_MS: f64 = 100;
 const LONGEST_MS: f64 = 1_000;
 /** A BEGIN that has waited for longer goes on without being admitted. */
@@ -55,7 +55,7 @@ function gate(number: u32): usize {
 /** Whether a BEGIN or WATCH of the connection must wait. If so, the connection has joined the list of the gate. */
 export function mustWait(c: usize): bool {
   const mark = load<u16>(c, C_GATE);
-  if (((mark >> 8) & MOST_LOSSES) < LOSSES || (connFlags(c) & IS_OWN) != 0) return false;
+  if (((mark >> 8) & MAX_LOSSES) < LOSSES || (connFlags(c) & IS_OWN) != 0) return false;
   if ((mark & PASSES) != 0) {
     store<u16>(c, mark & ~PASSES, C_GATE);
     return false;
@@ -118,7 +118,7 @@ export function noteLoss(c: usize, key: usize, length: u32): void {
   const mark = load<u16>(c, C_GATE);
   const number = 1 + (<u32>hashKey(<u32>key, min(length, SHOWN)) & (GATES - 1));
   if (number != (mark & 0xff)) leaveGate(c);
-  store<u16>(c, number | (min(((mark >> 8) & MOST_LOSSES) + 1, MOST_LOSSES) << 8) | HAS_LOST, C_GATE);
+  store<u16>(c, number | (min(((mark >> 8) & MAX_LOSSES) + 1, MAX_LOSSES) << 8) | HAS_LOST, C_GATE);
 }
 
 /** An entry with commands of the connection was applied, and it has its reply. */

@@ -20,13 +20,13 @@ import {
 import { AFTER, BEFORE, LAST_KEY } from '../../order/walk';
 import { isBefore } from '../../order/word';
 
-/** Puts up to `most` more writes in order. False when there are more. */
-export function orderWrites(t: usize, most: u32): bool {
+/** Puts up to `maximum` more writes in order. False when there are more. */
+export function orderWrites(t: usize, maximum: u32): bool {
   let last = load<u32>(t, T_ORDERED_LAST);
-  for (let i: u32 = 0; i <= most; i++) {
+  for (let i: u32 = 0; i <= maximum; i++) {
     const next = last == 0 ? load<u32>(t, T_WRITES) : load<u32>(entry(t, last - 1), E_NEXT_WRITE);
     if (next == 0) return true;
-    if (i == most) return false;
+    if (i == maximum) return false;
     insert(t, next);
     store<u32>(t, next, T_ORDERED_LAST);
     last = next;

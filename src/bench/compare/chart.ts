@@ -98,10 +98,10 @@ const [BAR, GAP, NAME, TEXT] = [18, 8, 180, 146];
 
 /** Horizontal bars from 0. */
 export function barChart(title: string, bars: readonly Bar[]): string {
-  const most = Math.max(...bars.map(({ value }) => value), 1);
+  const maximum = Math.max(...bars.map(({ value }) => value), 1);
   const drawn = bars.map(({ name, style, value, text }, i) => {
     const y = GAP + i * (BAR + GAP);
-    const width = (value / most) * (WIDTH - NAME - TEXT);
+    const width = (value / maximum) * (WIDTH - NAME - TEXT);
     return (
       `<text class="end" x="${NAME - 8}" y="${y + 13}">${escapeHtml(name)}</text>` +
       `<rect class="${style}" x="${NAME}" y="${y}" width="${at(width)}" height="${BAR}" rx="2"/>` +

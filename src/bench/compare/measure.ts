@@ -19,9 +19,9 @@ interface MeasureOptions {
   readonly loadProcesses: number;
 }
 
-const MOST_KEYS = 10_000;
+const MAX_KEYS = 10_000;
 /** All values together stay far below the memory that a node allows. */
-const MOST_DATA = 128 * 2 ** 20;
+const MAX_DATA = 128 * 2 ** 20;
 const WARM_UP_SECONDS = 0.5;
 /** A server that has just started first gets each command for this many times the length of a measurement. */
 const FIRST_MEASUREMENTS = 2;
@@ -127,7 +127,7 @@ function loadOf(server: ServiceName, { targets }: Service, work: Work, options: 
     valueSize,
     ...(rate === undefined ? {} : { rate }),
     readRatio: command === 'GET' ? 1 : 0,
-    keys: Math.max(1, Math.min(MOST_KEYS, Math.floor(MOST_DATA / valueSize))),
+    keys: Math.max(1, Math.min(MAX_KEYS, Math.floor(MAX_DATA / valueSize))),
     seconds: options.seconds,
     warmupSeconds: WARM_UP_SECONDS,
     preload: false,

@@ -57,7 +57,7 @@ function isEscaped(text: string, at: number, from: number): boolean {
 }
 
 /** A value is at most the seventh word: SEQ n FROM m SET key value. */
-const mostWords = 6;
+const maxWords = 6;
 
 /** Escapes a text for use between double quotes. */
 const escaped = (text: string): string => JSON.stringify(text).slice(1, -1);
@@ -103,7 +103,7 @@ export class Typed {
     this.#line += this.#take(blanks);
     const first = this.#text[this.#at] ?? '';
     const isValue = this.#isValue;
-    if (this.#words.length < mostWords) this.#noteWord();
+    if (this.#words.length < maxWords) this.#noteWord();
     if (first === "'") {
       this.odd ??= first;
       this.#line += '"';

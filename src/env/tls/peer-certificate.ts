@@ -7,7 +7,7 @@ import type { Certificate, Encryption } from '../env.js';
 import { faultOfCertificate } from '../reasons.js';
 
 /** Of the certificates that follow that of the other end, only so many count: each costs checks of signatures. */
-const MOST_SENT = 10;
+const MAX_SENT = 10;
 /**
  * A client may not resume a session: its certificate would not be checked again, and may have expired since. Neither
  * end may renegotiate (TLS 1.2): that costs a whole handshake, and no limit on connections would count it.
@@ -56,13 +56,13 @@ function comesFrom(
   listed: readonly DetailedPeerCertificate[],
   socket: TLSSocket,
 ): boolean {
-  const parsed = listed.slice(0, MOST_SENT).map(({ raw }) => new X509Certificate(raw));
+  const parsed = listed.slice(0, MAX_SENT).map(({ raw }) => new X509Certificate(raw));
   if (isSignedBy(authorities, found, parsed)) return true;
   if (listed.at(-1)?.issuerCertificate) return false;
   const verdicts = outOfOrder.get(authorities) ?? new Map<string, boolean>();
   const verdict =
     verdicts.get(found.fingerprint256) ??
-    isSignedBy(authorities, found, issuersOf(socket.getPeerX509Certificate()).slice(0, MOST_SENT));
+    isSignedBy(authorities, found, issuersOf(socket.getPeerX509Certificate()).slice(0, MAX_SENT));
   outOfOrder.set(authorities, verdicts.set(found.fingerprint256, verdict));
   return verdict;
 }

@@ -25,7 +25,7 @@ interface SupplyOptions extends Folder {
   readonly current: number;
   /** Size in bytes of a segment for a batch that waits, unless the batch needs more. */
   readonly segmentBytes: () => number;
-  readonly leastBytes: number;
+  readonly minBytes: number;
   /** Size in bytes of the spare segment that the disk has room for. If it is 0, the owner must call `retry` later. */
   readonly roomForSpare: () => number;
   /**
@@ -123,8 +123,8 @@ export class SegmentSupply {
   }
 
   #createForTaker(): void {
-    const { segmentBytes, leastBytes, hasSegment, onWait } = this.#options;
-    const bytes = Math.max(this.#takerBytes, Math.min(segmentBytes(), Math.max(this.#maxBytes, leastBytes)));
+    const { segmentBytes, minBytes, hasSegment, onWait } = this.#options;
+    const bytes = Math.max(this.#takerBytes, Math.min(segmentBytes(), Math.max(this.#maxBytes, minBytes)));
     if (hasSegment(bytes)) this.#create(bytes);
     else onWait();
   }

@@ -106,10 +106,10 @@ export class WriteQueue {
     const batch = [first];
     let bytes = first.bytes.length;
     // On a small disk, segments are small; a batch should fit in one.
-    const most = Math.min(options.batchBytes, this.#host.segmentBytes() - SEGMENT_HEADER_BYTES - 2 * SECTOR);
+    const maximum = Math.min(options.batchBytes, this.#host.segmentBytes() - SEGMENT_HEADER_BYTES - 2 * SECTOR);
     for (let index = this.#unwritten + 1; index <= table.last; index++) {
       bytes += table.length(index);
-      if (bytes > most) break;
+      if (bytes > maximum) break;
       batch.push(cache.get(index)!);
     }
     return batch;

@@ -155,7 +155,7 @@ export class Snapshots {
   /** The file that was received last, and how many bytes of its content this process has made durable. */
   #received: { readonly path: string; readonly bytes: number } | undefined;
   /** The folder has no partly received snapshot of an earlier entry than this. */
-  #leastPartial = 0;
+  #minPartial = 0;
   /** The readers that a host has opened. Some may be closed. */
   #readers: readonly SnapshotFile[] = [];
   #closed = false;
@@ -228,7 +228,7 @@ export class Snapshots {
     if (this.#receiver?.finishing) throw new Error('log: a snapshot is being installed');
     this.#receiver?.stop();
     const path = join(directory, partialName(info, crc32c));
-    this.#leastPartial = 0;
+    this.#minPartial = 0;
     const file = this.#attempt(() => {
       for (const name of disk.list(directory)) {
         if (name.endsWith(PARTIAL) && join(directory, name) !== path) disk.unlink(join(directory, name));
@@ -277,15 +277,15 @@ export class Snapshots {
 
   /** Removes a partly received snapshot that the node no longer needs, because it has applied entries up to `index`. */
   dropPartial(index: number): void {
-    if (this.#receiver || index < this.#leastPartial) return;
+    if (this.#receiver || index < this.#minPartial) return;
     const { disk, directory } = this.#options;
-    this.#leastPartial = Number.POSITIVE_INFINITY;
+    this.#minPartial = Number.POSITIVE_INFINITY;
     diskFailure(() => {
       for (const name of disk.list(directory)) {
         const last = partialIndex(name);
         if (last === undefined) continue;
         if (last <= index) this.#discard(join(directory, name));
-        else this.#leastPartial = Math.min(this.#leastPartial, last);
+        else this.#minPartial = Math.min(this.#minPartial, last);
       }
     });
   }

@@ -25,7 +25,7 @@
 import { diskFailure } from '../../env/disk-errors.js';
 import type { Disk, DiskError } from '../../env/env.js';
 import { readable } from '../recovery/quarantine.js';
-import { LEAST_SEGMENT, type Space, spaceOf } from './space.js';
+import { MIN_SEGMENT, type Space, spaceOf } from './space.js';
 
 /** The largest entry in bytes. A higher limit would say nothing more. */
 const MAX_ENTRY_BYTES = 32 * 1024 ** 2;
@@ -242,7 +242,7 @@ export class DiskRoom {
     const isFull = this.#checksWithWaitingBatch >= MAX_WAITING_CHECKS || (this.#lastWrite === 'full' && !canShorten());
     this.entryBytes = isFull ? 0 : levelOf(this.space.entryBytes);
     // Keep the last bytes for entries without commands: a new leader must append one before it can commit anything.
-    const kept = Math.min(LEAST_SEGMENT, segmentBytes);
+    const kept = Math.min(MIN_SEGMENT, segmentBytes);
     this.deletionBytes = levelOf(unusedSegmentBytes() + (this.#lastWrite === 'full' ? 0 : this.#free) - kept);
     this.#wasPressed = this.pressed;
   }

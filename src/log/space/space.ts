@@ -15,7 +15,7 @@
 import { SECTOR } from '../segments/sector.js';
 
 /** The smallest segment in bytes, unless the configured size is smaller. */
-export const LEAST_SEGMENT = 65_536;
+export const MIN_SEGMENT = 65_536;
 /** A segment takes at most 1 / SEGMENTS of the space, so that the log shrinks in small steps. */
 const SEGMENTS = 16;
 /** So many segments of space stay free beside a spare segment, because the state may grow in the meantime. */
@@ -24,17 +24,17 @@ const SEGMENTS_FREE = 4;
  * The least space that is of use to a log, in bytes and in segments (the smaller counts), and as a share of the
  * reserve.
  */
-const LEAST_SPACE = 2 * 1024 ** 2;
-const LEAST_SEGMENTS = 8;
-const LEAST_SHARE = 1 / 8;
+const MIN_SPACE = 2 * 1024 ** 2;
+const MIN_SEGMENTS = 8;
+const MIN_SHARE = 1 / 8;
 
 /** Bytes that must be free for a new folder: enough for a log and for a state of useful size. */
-export function leastFree(segmentBytes: number): number {
-  return 4 * leastSpace(segmentBytes);
+export function minFree(segmentBytes: number): number {
+  return 4 * minSpace(segmentBytes);
 }
 
-function leastSpace(segmentBytes: number): number {
-  return Math.min(LEAST_SPACE, LEAST_SEGMENTS * segmentBytes);
+function minSpace(segmentBytes: number): number {
+  return Math.min(MIN_SPACE, MIN_SEGMENTS * segmentBytes);
 }
 
 interface Measured {
@@ -61,15 +61,15 @@ export interface Space {
   readonly spareBytes: number;
 }
 
-export function spaceOf({ free, held, reserve, segmentBytes: most }: Measured): Space {
+export function spaceOf({ free, held, reserve, segmentBytes: maximum }: Measured): Space {
   const total = Math.max(0, free + held - reserve);
-  const share = Math.min(total / SEGMENTS, most);
-  const segmentBytes = Math.max(Math.floor(share / SECTOR) * SECTOR, Math.min(LEAST_SEGMENT, most));
-  const least = Math.max(leastSpace(most), reserve * LEAST_SHARE);
+  const share = Math.min(total / SEGMENTS, maximum);
+  const segmentBytes = Math.max(Math.floor(share / SECTOR) * SECTOR, Math.min(MIN_SEGMENT, maximum));
+  const least = Math.max(minSpace(maximum), reserve * MIN_SHARE);
   // Without space for a snapshot, the log can never drop any of its segments.
   const neededBytes = reserve + Math.max(0, least - held);
   const entryBytes = free < neededBytes ? 0 : Math.min(total / 2, total - least);
   const spareBytes = reserve + (1 + SEGMENTS_FREE) * segmentBytes;
   // The log accepts deletions even when it has no space. The lower bound avoids a snapshot after each of them.
-  return { segmentBytes, logBytes: Math.max(total / 2, leastSpace(most) / 16), entryBytes, neededBytes, spareBytes };
+  return { segmentBytes, logBytes: Math.max(total / 2, minSpace(maximum) / 16), entryBytes, neededBytes, spareBytes };
 }

@@ -31,14 +31,14 @@ class Tally {
 
 export class Crowd {
   /** Most clients that may be connected at once. */
-  readonly most: number;
+  readonly maximum: number;
   readonly #options: Pick<NodeOptions, 'maxFiles' | 'log'>;
   readonly #turnedAway = new Tally();
   readonly #cutOff = new Tally();
   readonly #subscribersCutOff = new Tally();
 
   constructor(options: Pick<NodeOptions, 'maxConnections' | 'maxFiles' | 'log'>) {
-    this.most = options.maxConnections;
+    this.maximum = options.maxConnections;
     this.#options = options;
   }
 
@@ -79,7 +79,7 @@ export class Crowd {
         maxFiles === undefined
           ? 'use the other nodes too'
           : `the system lets it open ${maxFiles} files, which a higher 'ulimit -n' changes (systemd: LimitNOFILE=)`;
-      log('warn', `clients turned away: ${turnedAway}; this node serves ${this.most} at once; ${advice}`);
+      log('warn', `clients turned away: ${turnedAway}; this node serves ${this.maximum} at once; ${advice}`);
     }
     const subscribers = this.#subscribersCutOff.due(now);
     if (subscribers > 0)

@@ -29,12 +29,12 @@ import { Backlog, BacklogBudget, maxStallSeconds } from './backlog.js';
 import { type Connection, newConnection } from './connection.js';
 import { Crowd } from './connection-limiter.js';
 import { faultOfClient, faultOfHello } from './encryption.js';
-import { mostWaitingBytes, Unsent } from './unsent.js';
+import { maxWaitingBytes, Unsent } from './unsent.js';
 
 /** A subscriber with more unsent output than this loses its connection, as in Redis. */
-const mostPushedBytes = 33_554_432;
+const maxPushedBytes = 33_554_432;
 /** Most connections beyond the bound at the same time. The node closes others at once. */
-const mostExtra = 16;
+const maxExtra = 16;
 /** The node refuses a connection beyond the bound that sends nothing for this long. */
 const extraMs = 1_000;
 const busy = 'ERR busy this node serves as many connections as it can; try another';
@@ -42,7 +42,7 @@ const respBusy = '-ERR max number of clients reached\r';
 /** The node stops reading from a connection with a held slot after this many bytes, plus the rest of the last chunk. */
 const aheadBytes = 16_384;
 /** A client that has to log in first may send this much until then. */
-const mostUnknownBytes = 65_536;
+const maxUnknownBytes = 65_536;
 const jsKnowsNoUsers =
   'ERR unsupported this node runs with --store js, which knows no users; ask a node without that option';
 /** How long a client may take to close after the node has sent FIN. */
@@ -110,7 +110,7 @@ export class Connections implements StoreSink {
       this.crowd.cutOff();
       this.#closeUnread(connection);
     });
-    this.#budget = new BacklogBudget(mostWaitingBytes, host.options.memoryBytes);
+    this.#budget = new BacklogBudget(maxWaitingBytes, host.options.memoryBytes);
   }
 
   /** The number of connections, without those of the node itself, which take no file descriptor. */
@@ -138,13 +138,13 @@ export class Connections implements StoreSink {
   accept(socket: Socket, isEmbedded = false): { readonly slot: number } | undefined {
     const isOwn = socket.remote === localRemote;
     const isBounded = !isOwn && !isEmbedded;
-    const isFull = isBounded && this.#bounded >= this.crowd.most + mostExtra;
+    const isFull = isBounded && this.#bounded >= this.crowd.maximum + maxExtra;
     if (this.#stopping || isFull) {
       if (isFull) this.crowd.turnAway();
       socket.destroy();
       return undefined;
     }
-    const connection = newConnection(socket, isBounded && this.#bounded >= this.crowd.most, isEmbedded);
+    const connection = newConnection(socket, isBounded && this.#bounded >= this.crowd.maximum, isEmbedded);
     this.#all.add(connection);
     if (isOwn) this.#own++;
     if (isEmbedded) this.#embedded++;
@@ -237,7 +237,7 @@ export class Connections implements StoreSink {
   }
 
   #begin(connection: Connection, head: Uint8Array, speech: Speech): void {
-    const refused = connection.excess && this.#bounded > this.crowd.most;
+    const refused = connection.excess && this.#bounded > this.crowd.maximum;
     if (!refused) connection.slot = this.#store.open(speech, connection.socket.remote === localRemote);
     if (connection.slot < 0) {
       this.#turnAway(connection, speech === 'resp' ? respBusy : busy);
@@ -358,7 +358,7 @@ export class Connections implements StoreSink {
     if (connection.ended) return;
     if (connection.rights === 'none') {
       connection.unknownBytes += bytes.length;
-      if (connection.unknownBytes > mostUnknownBytes) {
+      if (connection.unknownBytes > maxUnknownBytes) {
         this.#end(connection);
         return;
       }
@@ -616,7 +616,7 @@ export class Connections implements StoreSink {
     if (!connection || connection.ended) return;
     connection.socket.write(Buffer.from(bytes, 'latin1'));
     this.#limitUnread(connection);
-    if (connection.waiting <= mostPushedBytes) return;
+    if (connection.waiting <= maxPushedBytes) return;
     this.crowd.cutOffSubscriber();
     this.#closeUnread(connection);
   }

@@ -30,7 +30,7 @@ const maxInFlight = 2;
 const patienceMs = 20;
 const smallBytes = 262_144;
 /** Never more than this many, so that sending all of them again stays cheap. */
-const mostInFlight = 128;
+const maxSmallInFlight = 128;
 /** After this time without progress the node sends all undecided entries again; then after twice as long, and so on. */
 const firstNudgeMs = 1_000;
 
@@ -86,7 +86,7 @@ export class Outbox {
     const { openCommands, openSince, openBytes } = this.#store;
     if (openCommands === 0) return false;
     if (this.#undecided.length < maxInFlight) return true;
-    if (this.#undecided.length >= mostInFlight) return false;
+    if (this.#undecided.length >= maxSmallInFlight) return false;
     if (now - openSince < patienceMs) return false;
     return this.#undecided.reduce((bytes, { record }) => bytes + record.length, openBytes) < smallBytes;
   }

@@ -180,9 +180,9 @@ export class ReadBarrier {
 
   /** Whether the applied state is recent enough to show its log time. */
   #isRecent(batch: Batch, now: number): boolean {
-    const { mostAgeMs } = this.#host.passingTime;
-    if (batch.leaderTime !== undefined) return this.#store.logTime >= batch.leaderTime - mostAgeMs;
-    if (this.#store.applied > batch.index!) this.#recentUntil = batch.asked + mostAgeMs;
+    const { maxAgeMs } = this.#host.passingTime;
+    if (batch.leaderTime !== undefined) return this.#store.logTime >= batch.leaderTime - maxAgeMs;
+    if (this.#store.applied > batch.index!) this.#recentUntil = batch.asked + maxAgeMs;
     return this.#store.applied > batch.index! || now < this.#recentUntil;
   }
 

@@ -13,12 +13,12 @@ const cloggedBytes = 1_048_576;
  * Most unsent output of all clients together. Beyond half of it, the node pauses every connection that has unsent
  * output.
  */
-export const mostWaitingBytes = 268_435_456;
+export const maxWaitingBytes = 268_435_456;
 /**
  * With more unsent output than this, the node answers no reads that the store has set aside. If a client takes nothing
  * for `goneMs` meanwhile, the node closes its connection.
  */
-const busyBytes = (mostWaitingBytes * 3) / 4;
+const busyBytes = (maxWaitingBytes * 3) / 4;
 const goneMs = 10_000;
 /** The node does not wait for a client that has taken nothing for this long. */
 const idleMs = 1_000;
@@ -44,8 +44,8 @@ export class Unsent {
   limit(connection: Connection): boolean {
     this.count(connection, connection.socket.queued);
     if (connection.waiting === 0) return false;
-    if (this.bytes > mostWaitingBytes) this.#closeSlowest();
-    return connection.waiting > cloggedBytes || this.bytes > mostWaitingBytes / 2;
+    if (this.bytes > maxWaitingBytes) this.#closeSlowest();
+    return connection.waiting > cloggedBytes || this.bytes > maxWaitingBytes / 2;
   }
 
   count(connection: Connection, bytes: number): void {
@@ -65,8 +65,8 @@ export class Unsent {
    * time. The next replies wait while clients take what is there, so no client that reads loses its connection.
    */
   hasRoom(now: number): boolean {
-    if (this.bytes <= mostWaitingBytes / 2) return true;
-    if (this.#countTaken(now) <= mostWaitingBytes / 2) {
+    if (this.bytes <= maxWaitingBytes / 2) return true;
+    if (this.#countTaken(now) <= maxWaitingBytes / 2) {
       for (const connection of this.#withUnsent) {
         if (this.bytes <= busyBytes) return true;
         if (now - connection.takenMs! >= goneMs) this.#close(connection);
@@ -98,7 +98,7 @@ export class Unsent {
   #closeSlowest(): void {
     for (const connection of this.#withUnsent) this.count(connection, connection.socket.queued);
     for (const connection of this.#withUnsent) {
-      if (this.bytes <= mostWaitingBytes) return;
+      if (this.bytes <= maxWaitingBytes) return;
       this.#close(connection);
     }
   }

@@ -37,7 +37,7 @@ const MIB = 1024 ** 2;
  */
 const ownBytes = 192 * MIB;
 const ownShare = 1 / 16;
-const leastHeapBytes = 64 * MIB;
+const minHeapBytes = 64 * MIB;
 /** The largest store, and a memory limit that fits into it whatever the data is. */
 const largestHeapBytes = 3_998 * MIB;
 const safeLimitBytes = 2_048 * MIB;
@@ -53,7 +53,7 @@ const saidMs = 5_000;
 /** Most bytes for the store, of those that the process may use; undefined: as many as the store can address. */
 export function heapBytes(memoryBytes: number | undefined): number | undefined {
   if (memoryBytes === undefined) return undefined;
-  const bytes = Math.floor(Math.max(leastHeapBytes, memoryBytes * (1 - ownShare) - ownBytes));
+  const bytes = Math.floor(Math.max(minHeapBytes, memoryBytes * (1 - ownShare) - ownBytes));
   return bytes < largestHeapBytes ? bytes : undefined;
 }
 

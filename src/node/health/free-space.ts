@@ -32,8 +32,8 @@ import type { Node } from '../node.js';
 import type { LogLevel } from '../options.js';
 
 /** Size of the largest possible entry. */
-const mostBytes = 32 * 1024 ** 2;
-const unlimited: RoomFor = { entryBytes: mostBytes, deletionBytes: mostBytes };
+const maxBytes = 32 * 1024 ** 2;
+const unlimited: RoomFor = { entryBytes: maxBytes, deletionBytes: maxBytes };
 const none: RoomFor = { entryBytes: 0, deletionBytes: 0 };
 
 /** A leader hands over to a member with room after its own disk has been full for this long. */
@@ -141,7 +141,7 @@ export class ClusterRoom {
   repeat(now: number): void {
     const { id, consensus, log } = this.#host;
     const hasOwn = this.#hasOwnRoom;
-    const isShort = Math.min(this.#room.entryBytes, log.room.entryBytes) < mostBytes;
+    const isShort = Math.min(this.#room.entryBytes, log.room.entryBytes) < maxBytes;
     if (isShort) for (const peer of memberIds(consensus.membership)) this.#say(peer);
     this.#checkCutOff(now);
     this.#ownFullSince = this.#leader === id && !hasOwn ? (this.#ownFullSince ?? now) : undefined;
@@ -224,9 +224,9 @@ export class ClusterRoom {
 
   #majority(): RoomFor {
     const { voters = [], outgoing = [] } = this.#host.consensus.membership ?? {};
-    const most = (of: (room: RoomFor) => number): number =>
+    const maximum = (of: (room: RoomFor) => number): number =>
       Math.min(this.#ofMajority(voters, of), this.#ofMajority(outgoing, of));
-    return { entryBytes: most((room) => room.entryBytes), deletionBytes: most((room) => room.deletionBytes) };
+    return { entryBytes: maximum((room) => room.entryBytes), deletionBytes: maximum((room) => room.deletionBytes) };
   }
 
   /**
@@ -234,7 +234,7 @@ export class ClusterRoom {
    * unless every voter's last report says that it has room.
    */
   #ofMajority(voters: readonly NodeId[], of: (room: RoomFor) => number): number {
-    const all = Math.min(mostBytes, ...voters.map((voter) => of(this.#roomOf(voter))));
+    const all = Math.min(maxBytes, ...voters.map((voter) => of(this.#roomOf(voter))));
     const up = voters.filter((voter) => !this.#down.has(voter)).map((voter) => of(this.#roomOf(voter)));
     return Math.max(all, up.sort((a, b) => b - a)[Math.floor(voters.length / 2)] ?? 0);
   }

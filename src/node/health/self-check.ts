@@ -16,7 +16,7 @@ import type { Node } from '../node.js';
 /** Entries between two comparisons. */
 const interval = 1_024;
 /** Comparisons that a node remembers, for itself or members that are far behind. */
-const mostIndexes = 64;
+const maxIndexes = 64;
 
 type SelfCheckHost = Pick<Node, 'id' | 'options' | 'consensus' | 'snapshots'>;
 
@@ -53,7 +53,7 @@ export class SelfCheck {
     if (said === undefined) {
       said = new Map();
       this.#hashes.set(index, said);
-      if (this.#hashes.size > mostIndexes) this.#forget(Math.min(...this.#hashes.keys()));
+      if (this.#hashes.size > maxIndexes) this.#forget(Math.min(...this.#hashes.keys()));
     }
     said.set(from, hash);
     this.#judge(index, said);

@@ -32,7 +32,7 @@ const transferMs = 3_000;
 /** How long a node that asks to join may take to answer the leader. */
 const findMs = 2_000;
 /** Most joining nodes that the leader dials at once. Any program can ask to join, and name any address. */
-const mostPendingJoins = 16;
+const maxPendingJoins = 16;
 
 type AdminHost = Pick<
   Node,
@@ -108,7 +108,7 @@ function join(host: AdminHost, raft: Raft, request: JoinRequest, reply: (value: 
     return;
   }
   const { pendingJoins } = host.changes;
-  if (pendingJoins.has(address) || pendingJoins.size >= mostPendingJoins) {
+  if (pendingJoins.has(address) || pendingJoins.size >= maxPendingJoins) {
     const busy = pendingJoins.has(address)
       ? `is looking for node ${id} at ${address} already`
       : 'is looking for others';

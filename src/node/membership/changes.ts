@@ -42,7 +42,7 @@ import {
 const patienceMs = 12_000;
 
 /** Most bytes of the members' record, which must also fit into the metadata of a snapshot. */
-const mostRecordBytes = 60_000;
+const maxRecordBytes = 60_000;
 
 /** What a goal says about the present members. `again`: the obstacle may pass, so the caller may retry. */
 type Verdict =
@@ -148,7 +148,7 @@ export class Changes {
   #propose(members: Members, log: string | undefined, settings?: Settings): boolean {
     const next = this.#withOwnAddress(members);
     const record = formatMembers(next);
-    if (record.length > mostRecordBytes) return false;
+    if (record.length > maxRecordBytes) return false;
     const index = this.#host.consensus.proposeMembers(membershipOf(next), { members: record, ...settings });
     if (index === 'not-a-step') throw new Error('a change of the members is no step from what is now');
     if (typeof index === 'number' && log) this.#host.options.log('info', log);
@@ -281,7 +281,7 @@ export function userGoal(listNow: () => UserList, name: string, rules: readonly 
     if (text === wanted) return reached;
     const next = changed ? withUser(list, changed) : list.filter((one) => one.name !== name);
     const users = formatUsers(next);
-    if (users.length > mostRecordBytes) return refused('there is no room for more users');
+    if (users.length > maxRecordBytes) return refused('there is no room for more users');
     return { kind: 'step', next: members, log: '', settings: { users } };
   };
 }

@@ -17,7 +17,7 @@ import type { Run } from '../main.js';
 
 const FILE = 'seen-incarnations';
 /** Most folders in the list; the one that was added first is dropped first. */
-const most = 1_024;
+const maximum = 1_024;
 
 export type Incarnation = Omit<Origin, 'identity'>;
 
@@ -49,7 +49,7 @@ export class Incarnations {
   set(identity: string, incarnation: Incarnation): void {
     this.#seen.set(identity, incarnation);
     for (const first of this.#seen.keys()) {
-      if (this.#seen.size <= most) break;
+      if (this.#seen.size <= maximum) break;
       this.#seen.delete(first);
     }
     this.#try(() => this.#write());

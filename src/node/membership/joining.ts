@@ -24,8 +24,8 @@ const answerMs = 15_000;
 /** How long a node may take to name its cluster. */
 const whichMs = 5_000;
 /** Most redirects to a leader that this node follows in one round. */
-const mostRedirects = 3;
-const mostAddresses = 32;
+const maxRedirects = 3;
+const maxAddresses = 32;
 
 type JoinHost = Pick<Run, 'env' | 'options' | 'address' | 'log'>;
 
@@ -70,7 +70,7 @@ export class Joining {
 
   /** Adds the address of another node to ask. */
   also(address: string): void {
-    if (this.#addresses.includes(address) || address === this.#host.address || this.#addresses.length >= mostAddresses)
+    if (this.#addresses.includes(address) || address === this.#host.address || this.#addresses.length >= maxAddresses)
       return;
     this.#addresses.push(address);
     this.#round.push(address);
@@ -161,7 +161,7 @@ export class Joining {
       return;
     }
     const { error, leader, again } = answer.error;
-    if (leader !== null && this.#redirects++ < mostRedirects) this.#ask(leader);
+    if (leader !== null && this.#redirects++ < maxRedirects) this.#ask(leader);
     else if (leader !== null || again) {
       this.#say(error);
       this.#next();

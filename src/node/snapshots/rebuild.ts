@@ -23,7 +23,7 @@ import type { SnapshotsHost } from './snapshots.js';
 /** Pause between two requests. */
 const askAgainMs = 1_000;
 /** If a node diverges more often than this within an hour, its hardware may be broken, and it stops. */
-const mostRebuilds = 3;
+const maxRebuilds = 3;
 const hourMs = 3_600_000;
 /**
  * The file with the mark: a line of JSON with the index of the entry after which the state was wrong, and the ids of
@@ -82,7 +82,7 @@ export class Rebuild {
     while (this.#times[0] !== undefined && now - this.#times[0] > hourMs) this.#times.shift();
     this.#times.push(now);
     const what = `the state after entry ${index} is not that of nodes ${majority.join(', ')}`;
-    if (this.#times.length > mostRebuilds)
+    if (this.#times.length > maxRebuilds)
       throw new Error(`${what}, for the ${this.#times.length}th time in an hour: memory or processor may be broken`);
     this.#host.options.log(
       'error',

@@ -24,7 +24,7 @@
  *
  * ## Room on the disk
  *
- * The size of a snapshot is known only when it is written. It lies between `leastShare` of the logical bytes and all of
+ * The size of a snapshot is known only when it is written. It lies between `minShare` of the logical bytes and all of
  * them. With less free space, no snapshot begins. In between the node has to try, because only a newer snapshot lets it
  * shorten its log, and so free space. When space becomes free, the node tries again soon, before the log takes it.
  */
@@ -44,7 +44,7 @@ const checkShare = 1 / 4;
 /** The log may grow to this share of the newest snapshot. */
 const logShare = 1 / 4;
 /** A snapshot has at least this share of the logical bytes. Exported for its test. */
-export const leastShare = 0.43;
+export const minShare = 0.43;
 /**
  * After a snapshot found no room, the node waits at least this long, and up to twice as long, and then until there is
  * more room. The random part is for other nodes that use the same disk.
@@ -144,7 +144,7 @@ export class SnapshotTaking {
   /** Whether a snapshot may find room on the disk, and has not just found none. */
   #mayFit(now: number): boolean {
     const share = this.#freeShare;
-    if (share < leastShare) return false;
+    if (share < minShare) return false;
     if (this.#failures === 0) return true;
     // Another program may have filled the disk for a moment, so a single failure says little.
     const hasMoreRoom = share > this.#failedShare * growth || (this.#failures === 1 && share >= 1);

@@ -4,19 +4,19 @@
  * Log time moves only with entries, so `TTL`, `PTTL` and `BEGIN` would show the time of the last write. The time that
  * clients see must never go back either, even under a new leader, so it must be a time that is in the log. A read that
  * shows time gets the leader's present log time together with its read index (read-barrier.ts). If the last applied
- * entry is older than `mostAgeMs`, the read waits for an empty entry. This node asks its leader for one, by forwarding
+ * entry is older than `maxAgeMs`, the read waits for an empty entry. This node asks its leader for one, by forwarding
  * an entry without a payload.
  *
  * Invariants: the leader appends an empty entry only on request. It appends none while its last entry is younger than
- * `mostAgeMs` or not committed, however many requests come. That entry then serves the request too, or the node that
+ * `maxAgeMs` or not committed, however many requests come. That entry then serves the request too, or the node that
  * asked asks again.
  */
 import { emptyEntry } from '../consensus.js';
 import type { Node } from '../node.js';
 
-const mostAgeMs = 100;
+const maxAgeMs = 100;
 /** While the disks are full, the log keeps its remaining room for more important entries. */
-const mostAgeOnFullDisksMs = 10_000;
+const maxAgeOnFullDisksMs = 10_000;
 
 export type PassingTimeHost = Pick<Node, 'consensus' | 'room'>;
 
@@ -28,8 +28,8 @@ export class PassingTime {
   }
 
   /** How far the time that a client sees may lag behind the leader's log time, ms. */
-  get mostAgeMs(): number {
-    return this.#host.room.refuses === undefined ? mostAgeMs : mostAgeOnFullDisksMs;
+  get maxAgeMs(): number {
+    return this.#host.room.refuses === undefined ? maxAgeMs : maxAgeOnFullDisksMs;
   }
 
   /** The leader's present log time, if this node leads. */
@@ -37,12 +37,12 @@ export class PassingTime {
     return this.#host.consensus.leading()?.logTime;
   }
 
-  /** A read on this node, or on one that has asked this node, waits for an entry younger than `mostAgeMs`. */
+  /** A read on this node, or on one that has asked this node, waits for an entry younger than `maxAgeMs`. */
   wanted(): void {
     const { consensus } = this.#host;
     const { raft, logTime } = consensus;
     if (raft === undefined || raft.leader === 0) return;
     if (raft.role !== 'leader') consensus.tell(raft.leader, { type: 'forward', sequence: 1, ...emptyEntry() });
-    else if (raft.commit === raft.lastIndex && logTime.age(raft.term) > this.mostAgeMs) consensus.proposeEmpty();
+    else if (raft.commit === raft.lastIndex && logTime.age(raft.term) > this.maxAgeMs) consensus.proposeEmpty();
   }
 }

@@ -8,13 +8,13 @@
  */
 import type { Clock, Timer, Timers } from '../../env/env.js';
 
-const mostAtOnce = 2;
+const maxAtOnce = 2;
 /** After a check that was probably in vain, the next one waits this many times as long as it took. */
 const restFactor = 4;
 /** An address is doubted from this many wrong passwords on, until it sends a right one. */
 const manyWrong = 3;
 /** Most entries of a table of log-ins. The oldest goes first. */
-const mostKept = 10_000;
+const maxKept = 10_000;
 
 type Check = () => Promise<void>;
 /** Checks that wait, by address. The first address has the next turn. */
@@ -46,7 +46,7 @@ function next(waiting: Waiting, mayHaveTurn: (address: string) => boolean): Chec
 export function keep<V>(map: Map<string, V>, key: string, value: V): void {
   map.delete(key);
   map.set(key, value);
-  if (map.size > mostKept) map.delete(map.keys().next().value!);
+  if (map.size > maxKept) map.delete(map.keys().next().value!);
 }
 
 export class CheckQueue {
@@ -93,7 +93,7 @@ export class CheckQueue {
 
   /** Begins as many checks as may run. */
   #begin(): void {
-    while (!this.#isStopped && this.#running < mostAtOnce) {
+    while (!this.#isStopped && this.#running < maxAtOnce) {
       const check = next(this.#waiting, (address) => !(this.#wrong.get(address)! >= manyWrong));
       if (check) {
         void this.#do(check);

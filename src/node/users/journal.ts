@@ -10,7 +10,7 @@ import type { LogLevel, NodeLog } from '../options.js';
 
 const quietMs = 60_000;
 /** The oldest of more goes. */
-const mostLines = 1_000;
+const maxLines = 1_000;
 
 const events = {
   in: ['info', 'has logged in'],
@@ -56,7 +56,7 @@ export class Journal {
     }
     this.#lines.delete(line);
     this.#lines.set(line, { at: now, more: 0 });
-    if (this.#lines.size > mostLines) this.#lines.delete(this.#lines.keys().next().value!);
+    if (this.#lines.size > maxLines) this.#lines.delete(this.#lines.keys().next().value!);
     options.log(level, last && last.more > 0 ? `${line} (and ${last.more} times since the last such line)` : line);
   }
 }

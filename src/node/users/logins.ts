@@ -27,7 +27,7 @@ const longestPauseMs = 8_000;
 /** A wrong password is forgotten after this time without another. */
 const forgetMs = 60_000;
 /** Most undecided attempts of an address. More are refused. */
-const mostWaiting = 1_000;
+const maxWaiting = 1_000;
 /** Programs with old passwords cause no more undecided attempts than these. */
 const fewWaiting = 8;
 
@@ -126,7 +126,7 @@ export class Logins {
     if (same) return same.outcome;
     const undecided = this.#undecided.get(address) ?? 0;
     const goesFirst = this.#goesFirst(name, password);
-    if (undecided >= mostWaiting && !goesFirst) return Promise.resolve(this.#decided(pair, false));
+    if (undecided >= maxWaiting && !goesFirst) return Promise.resolve(this.#decided(pair, false));
     this.#undecided.set(address, undecided + 1);
     const outcome: Outcome = this.#decide(attempt, goesFirst ? undefined : this.#last.get(pair)).then((isRight) => {
       this.#attempts.delete(id);

@@ -100,8 +100,8 @@ export function withUser(users: UserList, user: User): UserList {
 
 /** What the user may do; `all`: everything, so nothing need be asked. */
 export function rightsOf(user: User): Rights | 'all' {
-  const most = user.rules.reduce((access, [bits, prefix]) => (prefix === '' ? access | bits : access), 0);
-  if (user.categories === EVERY_CATEGORY && most === EVERY_ACCESS) return 'all';
+  const maximum = user.rules.reduce((access, [bits, prefix]) => (prefix === '' ? access | bits : access), 0);
+  if (user.categories === EVERY_CATEGORY && maximum === EVERY_ACCESS) return 'all';
   const rules = user.rules.map(([access, prefix]) => ({ access, prefix: Buffer.from(prefix, 'latin1') }));
   // In older records `-@write` has left `dangerous` set. An administrator could give itself `write` anyway.
   const mayFlush = (user.categories & (categories.write | categories.admin)) !== 0;

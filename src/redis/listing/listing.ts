@@ -41,8 +41,8 @@ export interface Tools extends AtomicTools {
 
 const syntaxError = new Failure('ERR syntax error');
 /** Bytes of keys that KEYS, or a script, lists at most: the node holds them all at once. */
-export const mostFoundBytes = 32 * 1024 ** 2;
-const foundTooMuch = new Failure(`ERR reply of more than ${mostFoundBytes} bytes; use SCAN`);
+export const maxFoundBytes = 32 * 1024 ** 2;
+const foundTooMuch = new Failure(`ERR reply of more than ${maxFoundBytes} bytes; use SCAN`);
 /** Keys that one listing examines. */
 const pageKeys = 1_000;
 /** A page of SCAN that has more bytes of keys does not go on into the client's next prefix. */
@@ -106,7 +106,7 @@ export async function keys([, pattern]: readonly string[], tools: Tools): Promis
       bytes += key.length;
       found.push(key);
     }
-    if (bytes > mostFoundBytes) return foundTooMuch;
+    if (bytes > maxFoundBytes) return foundTooMuch;
   }
   return found;
 }

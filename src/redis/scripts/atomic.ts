@@ -25,9 +25,9 @@ import { View, type ViewTools } from './view.js';
 /** To begin with one piece of work costs as much as these steps. */
 const stepsToBegin = 2_000;
 /** Steps after which no further work joins. */
-const mostSteps = 500_000;
+const maxSteps = 500_000;
 /** Bytes of changes after which no further work joins. */
-const mostTogether = 1_048_576;
+const maxTogether = 1_048_576;
 
 export interface Message {
   readonly kind: 'channel' | 'shard';
@@ -104,7 +104,7 @@ export interface AtomicHost extends PaceHost {
 /** For so long after conflicts, work on the same keys is the leader's. */
 const contendedMs = 5_000;
 /** The pasts of more groups than this are forgotten. */
-const mostPasts = 10_000;
+const maxPasts = 10_000;
 
 export class Atomic {
   readonly #host: AtomicHost;
@@ -148,7 +148,7 @@ export class Atomic {
       void this.#queue(keys, async () => {
         await this.#host.use(async (tools) => {
           while (jobs.length > 0) await together(jobs, { ...tools, pace: this.pace, time: this.time }, past);
-          if (past.conflicts >= mostConflicts) past.contendedAt = this.#host.time();
+          if (past.conflicts >= maxConflicts) past.contendedAt = this.#host.time();
           if (this.#groups.get(group) === jobs) this.#groups.delete(group);
         });
       });
@@ -158,7 +158,7 @@ export class Atomic {
   #past(group: string): Past {
     const known = this.#pasts.get(group);
     if (known) return known;
-    if (this.#pasts.size >= mostPasts) this.#pasts.clear();
+    if (this.#pasts.size >= maxPasts) this.#pasts.clear();
     const past: Past = { keys: new Set(), deadlines: new Set(), conflicts: 0, turns: 0, contendedAt: undefined };
     this.#pasts.set(group, past);
     return past;
@@ -184,16 +184,16 @@ interface Past extends Needs {
 }
 
 /** More keys than this are not remembered. */
-const mostRemembered = 100;
+const maxRemembered = 100;
 /** After so many conflicts, jobs take turns with other nodes and clients. */
-const mostConflicts = 2;
+const maxConflicts = 2;
 /** One in so many tries without a turn whether there are conflicts still: a turn delays all other writes. */
 const turnsInRow = 8;
 /**
  * Turns hold back writes, but not the expiry of keys in a range, and they end. So a job fails when it has had conflicts
  * in so many turns, and for so long.
  */
-const mostTurns = 20;
+const maxTurns = 20;
 const patienceMs = 5_000;
 
 /** Does some of the jobs, from the first on, and takes them off the list. */
@@ -232,19 +232,19 @@ async function attempt(jobs: readonly Job[], tools: PacedTools, past: Past): Pro
   const once = (hasTurn: boolean) => {
     // A job must see nothing that was looked up before it arrived. Answers outlast a conflict: they may be slow.
     if (answers.size === 0) present = [...jobs];
-    if (Math.max(past.keys.size, past.deadlines.size) > mostRemembered) forget(past);
+    if (Math.max(past.keys.size, past.deadlines.size) > maxRemembered) forget(past);
     const { keys, watched } = present[0]!.work;
     const run = (one: Run) => runHere(present, one, tools);
     return attemptOnce({ keys, watched, needs: past, answers, hasTurn, run }, tools);
   };
-  for (let turns = 0, until = tools.time() + patienceMs; turns < mostTurns || tools.time() < until; ) {
-    const needsTurn = past.conflicts >= mostConflicts;
+  for (let turns = 0, until = tools.time() + patienceMs; turns < maxTurns || tools.time() < until; ) {
+    const needsTurn = past.conflicts >= maxConflicts;
     if (needsTurn) turns++;
     // What was under way when the turn began may still be a conflict.
     const results = needsTurn ? await tools.inTurn(async () => (await once(true)) ?? once(true)) : await once(false);
     if (!results) past.conflicts++;
     else if (!needsTurn) past.conflicts = 0;
-    else if (++past.turns % turnsInRow === 0) past.conflicts = mostConflicts - 1;
+    else if (++past.turns % turnsInRow === 0) past.conflicts = maxConflicts - 1;
     if (results) return results;
   }
   throw contended;
@@ -258,7 +258,7 @@ function forget({ keys, deadlines }: Past): void {
 
 /** After so many runs that ended at a key, the next ones explore, up to so many keys. */
 const exactRuns = 2;
-const mostGuesses = 1_000;
+const maxGuesses = 1_000;
 
 function runHere(jobs: readonly Job[], run: Run, { cursors, pace }: PacedTools): Promise<Ran> {
   const { state, now, seed, answers, earlier, guess } = run;
@@ -266,7 +266,7 @@ function runHere(jobs: readonly Job[], run: Run, { cursors, pace }: PacedTools):
     state,
     now,
     { random: seeded(seed), cursors, answers, guess },
-    earlier < exactRuns ? 0 : mostGuesses,
+    earlier < exactRuns ? 0 : maxGuesses,
   );
   return pace.run((isDue) => runOn(view, () => runSome(jobs, view, isDue)));
 }
@@ -279,7 +279,7 @@ function runSome(jobs: readonly Job[], view: View, isPauseDue: () => boolean): r
     const outcome = work.run(view);
     outcomes.push(outcome);
     steps += outcome.steps + stepsToBegin;
-    if (view.guesses > 0 || steps >= mostSteps || view.size >= mostTogether || isPauseDue()) break;
+    if (view.guesses > 0 || steps >= maxSteps || view.size >= maxTogether || isPauseDue()) break;
   }
   return outcomes;
 }

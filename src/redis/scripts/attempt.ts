@@ -171,7 +171,7 @@ async function beginRanges(watched: Watched | undefined, tools: AtomicTools): Pr
 
 /** After so many runs the clock stands still: the names of keys may depend on it. */
 const timedRuns = 4;
-const mostRuns = 500;
+const maxRuns = 500;
 /** After so many runs that failed at a guess, keys are read that the script may never use. */
 const patientRuns = 16;
 
@@ -186,9 +186,9 @@ function readAhead({ wanted }: Lack, { ranges, values }: State): void {
 }
 
 /** The node's own thread makes all answers, keeps them, and copies them for each run. */
-const mostAnswerBytes = 2 * 1024 ** 2;
+const maxAnswerBytes = 2 * 1024 ** 2;
 const tooManyAnswers = new Failure(
-  `ERR a script may use ${mostAnswerBytes} bytes of questions to the node and their answers; nothing was done`,
+  `ERR a script may use ${maxAnswerBytes} bytes of questions to the node and their answers; nothing was done`,
 );
 /** Bytes of questions that are asked together. The node serves others between such parts. */
 const askedTogether = 1_000;
@@ -198,7 +198,7 @@ async function answerAll(questions: Iterable<string>, answers: Attempt['answers'
   const answer = async (question: string): Promise<void> => {
     const reply = await tools.answer(JSON.parse(question) as string[]);
     bytes += sizeOf([question, reply]);
-    if (bytes > mostAnswerBytes) throw tooManyAnswers;
+    if (bytes > maxAnswerBytes) throw tooManyAnswers;
     answers.set(question, reply);
   };
   const open: Promise<void>[] = [];
@@ -233,7 +233,7 @@ async function supply({ needs, answers }: Attempt, { wanted }: Lack, reads: Read
 /** Runs again while something is missing. undefined: that is a range of keys, which these reads do not have. */
 async function complete(attempt: Attempt, reads: Reads, tools: AtomicTools): Promise<Done | undefined> {
   const seed = tools.random.float();
-  for (let earlier = 0, now = 0, failures = 0, failedAt = ''; earlier < mostRuns; earlier++) {
+  for (let earlier = 0, now = 0, failures = 0, failedAt = ''; earlier < maxRuns; earlier++) {
     if (earlier < timedRuns) now = tools.now();
     const guess = guessAfter(failures, reads.values.get(failedAt));
     const ran = await attempt.run({ earlier, state: reads, answers: attempt.answers, now, seed, guess });
@@ -247,6 +247,6 @@ async function complete(attempt: Attempt, reads: Reads, tools: AtomicTools): Pro
     for (const prefix of ran.listing.prefixes) await reads.range(prefix);
   }
   throw new Failure(
-    `ERR a script may read ${mostRuns} keys whose names depend on each other; nothing was done. Pass them in KEYS`,
+    `ERR a script may read ${maxRuns} keys whose names depend on each other; nothing was done. Pass them in KEYS`,
   );
 }

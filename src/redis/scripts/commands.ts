@@ -18,7 +18,7 @@ import type { Deadline, View } from './view.js';
 type Result = number | bigint | string | null | Status | Failure | readonly Result[];
 type Command = (view: View, words: readonly string[]) => Reply;
 
-const mostValueBytes = 1_048_576;
+const maxValueBytes = 1_048_576;
 export const readOnly = new Failure('ERR Write commands are not allowed from read-only scripts.');
 const notInteger = new Failure('ERR value is not an integer or out of range');
 const syntaxError = new Failure('ERR syntax error');
@@ -31,15 +31,15 @@ function integer(text: string): bigint | undefined {
   return BigInt.asIntN(64, value) === value ? value : undefined;
 }
 
-const most = 2n ** 63n - 1n;
+const maximum = 2n ** 63n - 1n;
 
 /** A time in ms; a Failure: the text is none. `isMoment`: it is a date. */
 function timeOf(text: string, unit: bigint, isMoment: boolean, name: string, isPositive: boolean): number | Failure {
   const time = integer(text);
   if (time === undefined) return notInteger;
-  const room = isMoment ? most : most - 1_700_000_000_000n;
+  const room = isMoment ? maximum : maximum - 1_700_000_000_000n;
   const ms = time * unit;
-  if ((isPositive && time <= 0n) || ms > room || ms < -most - 1n)
+  if ((isPositive && time <= 0n) || ms > room || ms < -maximum - 1n)
     return new Failure(`ERR invalid expire time in '${name}' command`);
   // No deadline can be later.
   return Math.min(Number(ms), Number.MAX_SAFE_INTEGER);
@@ -134,7 +134,7 @@ function adds(sign: bigint, hasBy: boolean): Command {
   return (view, [, key, by]) => {
     const number = hasBy ? integer(by!) : 1n;
     if (number === undefined) return notInteger;
-    if (sign < 0n && number === -most - 1n) return new Failure('ERR decrement would overflow');
+    if (sign < 0n && number === -maximum - 1n) return new Failure('ERR decrement would overflow');
     const old = integer(view.get(key!) ?? '0');
     if (old === undefined) return notInteger;
     const sum = old + sign * number;
@@ -169,7 +169,7 @@ function setrange(view: View, [, key, offset, bytes]: readonly string[]): Result
   if (from < 0n) return new Failure('ERR offset is out of range');
   const old = view.get(key!) ?? '';
   if (bytes === '') return old.length;
-  if (from + BigInt(bytes!.length) > BigInt(mostValueBytes)) return tooLong;
+  if (from + BigInt(bytes!.length) > BigInt(maxValueBytes)) return tooLong;
   const at = Number(from);
   const value = old.slice(0, at).padEnd(at, '\0') + bytes + old.slice(at + bytes!.length);
   owe(value.length >> 4);
@@ -179,7 +179,7 @@ function setrange(view: View, [, key, offset, bytes]: readonly string[]): Result
 
 function append(view: View, [, key, bytes]: readonly string[]): Result {
   const value = (view.get(key!) ?? '') + bytes;
-  if (value.length > mostValueBytes) return tooLong;
+  if (value.length > maxValueBytes) return tooLong;
   noteJoined(value.length);
   view.set(key!, value, 'kept');
   return value.length;
@@ -420,8 +420,8 @@ export function callCommand(view: View, words: readonly string[], isReadOnly: bo
   const known = commandNamed(name);
   if (!known) return new Failure('ERR Unknown Redis command called from script');
   if (!fitsArity(known, words)) return new Failure('ERR Wrong number of args calling Redis command from script');
-  const long = words.find(({ length }) => length > mostValueBytes);
-  if (long !== undefined) return new Failure(`ERR value of ${long.length} bytes; the limit is ${mostValueBytes}`);
+  const long = words.find(({ length }) => length > maxValueBytes);
+  if (long !== undefined) return new Failure(`ERR value of ${long.length} bytes; the limit is ${maxValueBytes}`);
   const command = Object.hasOwn(commands, name) ? commands[name] : undefined;
   if (!command) return new Failure('ERR This Redis command is not allowed from script');
   if (isReadOnly && known.flags.includes('write')) return readOnly;

@@ -10,7 +10,7 @@
  * Invariants: records are numbered in their order, and `number` modulo 16 is a record's place. `first` is the number of
  * the first one after the last SCRIPT FLUSH. Those before it do not count.
  */
-import { MOST_MEMBERS_BYTES, type ScriptRecord, scriptKey } from '../../store/config.js';
+import { MAX_MEMBERS_BYTES, type ScriptRecord, scriptKey } from '../../store/config.js';
 import { sha1 } from './sha1.js';
 
 const places = 16;
@@ -85,5 +85,5 @@ function foundIn(value: Uint8Array): Found {
 
 function recordOf(content: Scripts): ScriptRecord | undefined {
   const value = Buffer.from(JSON.stringify(content));
-  return value.length <= MOST_MEMBERS_BYTES ? { place: content.number % places, value } : undefined;
+  return value.length <= MAX_MEMBERS_BYTES ? { place: content.number % places, value } : undefined;
 }

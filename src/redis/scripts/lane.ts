@@ -5,9 +5,9 @@ import type { Lack } from './attempt.js';
 import { type Finished, type Input, type Output, scriptTask } from './task.js';
 
 const threadCount = 2;
-const mostWaiting = 1_000;
+const maxWaiting = 1_000;
 /** After this time Redis calls itself busy. */
-const mostRunMs = 5_000;
+const maxRunMs = 5_000;
 /** An unused thread ends, and gives its memory back. */
 const idleMs = 10_000;
 
@@ -23,7 +23,7 @@ const stopping = new Failure('TRYAGAIN this node is stopping; nothing was done')
 
 function failureOf(result: ThreadEnd): Failure {
   if (result.end === 'error') return new Ended(`failed on its thread (${result.message})`);
-  return new Ended(result.end === 'time' ? `took more than ${mostRunMs} ms` : 'took too much memory');
+  return new Ended(result.end === 'time' ? `took more than ${maxRunMs} ms` : 'took too much memory');
 }
 
 /** One run on a thread. Rejects with a Failure. */
@@ -55,9 +55,9 @@ export class Lane {
   }
 
   /** Gives work a thread until it is over. Scripts that name the same key would conflict, so one of them waits. */
-  async use<T>(keys: readonly string[], mostWaitMs: number, work: (call: Call) => Promise<T>): Promise<T> {
+  async use<T>(keys: readonly string[], maxWaitMs: number, work: (call: Call) => Promise<T>): Promise<T> {
     if (this.#isStopped) throw stopping;
-    const place = this.#take(keys) ?? (await this.#wait(keys, mostWaitMs));
+    const place = this.#take(keys) ?? (await this.#wait(keys, maxWaitMs));
     if (place instanceof Failure) throw place;
     try {
       return await work((input) => this.#call(place, input));
@@ -74,8 +74,8 @@ export class Lane {
     return free;
   }
 
-  async #wait(keys: readonly string[], mostMs: number): Promise<Place | Failure> {
-    if (this.#waiting.size >= mostWaiting || mostMs <= 0) return crowded;
+  async #wait(keys: readonly string[], maxMs: number): Promise<Place | Failure> {
+    if (this.#waiting.size >= maxWaiting || maxMs <= 0) return crowded;
     return new Promise((resolve) => {
       const leave = (to: Place | Failure): void => {
         timer.cancel();
@@ -83,7 +83,7 @@ export class Lane {
         resolve(to);
       };
       const waiter = { keys, leave };
-      const timer = this.#timers.after(mostMs, () => leave(crowded));
+      const timer = this.#timers.after(maxMs, () => leave(crowded));
       this.#waiting.add(waiter);
     });
   }
@@ -101,7 +101,7 @@ export class Lane {
     if (this.#isStopped) throw stopping;
     return new Promise((resolve, reject) => {
       place.fail = reject;
-      place.thread.call(input, mostRunMs, (result) => {
+      place.thread.call(input, maxRunMs, (result) => {
         place.fail = undefined;
         if ('end' in result) reject(failureOf(result));
         else if ('excess' in result.output) reject(new Ended(result.output.excess));

@@ -1,7 +1,7 @@
 /** A script, or the commands of an EXEC, as plain data: it runs in the same way on any thread. */
 import { Budget, Overrun } from '../../lua/budget.js';
 import { forgetDebt, paidBy } from '../../lua/deferred-cost.js';
-import { Failure, mostReplyBytes, type Reply, sizeOf } from '../reply.js';
+import { Failure, maxReplyBytes, type Reply, sizeOf } from '../reply.js';
 import type { Message, Outcome } from './atomic.js';
 import { callCommand } from './commands.js';
 import { overrun, runScript, type Script } from './run.js';
@@ -22,7 +22,7 @@ const shortSteps = 250_000;
 /** Some work takes longer than its steps say. Then the clock sends the script to a thread, long before an election. */
 const shortMs = 150;
 /** Twice what a transaction can write. Commands such as SETRANGE make much of few bytes. */
-export const mostChangedBytes = 32 * 1024 ** 2;
+export const maxChangedBytes = 32 * 1024 ** 2;
 
 /** The budget of a run on the node's thread that begins now. `time`: the monotonic clock, ms. */
 export function shortBudget(time: () => number): Budget {
@@ -30,20 +30,20 @@ export function shortBudget(time: () => number): Budget {
   return new Budget(shortSteps, undefined, () => time() > until);
 }
 
-const execTooLarge = new Failure(`EXECABORT the commands made more than ${mostChangedBytes} bytes; nothing was done`);
-export const execTooLong = new Failure(`UNKNOWN EXEC took effect, but its reply has more than ${mostReplyBytes} bytes`);
+const execTooLarge = new Failure(`EXECABORT the commands made more than ${maxChangedBytes} bytes; nothing was done`);
+export const execTooLong = new Failure(`UNKNOWN EXEC took effect, but its reply has more than ${maxReplyBytes} bytes`);
 
 /** The scripts of an EXEC share the budget. If the reply is `overrun`, nothing has changed. */
 export function runProgram(program: Program, view: View, budget: Budget): Outcome {
   if ('source' in program) return runScript(program, view, budget);
   const mark = view.begin(program.rights);
-  const mostSize = view.size + mostChangedBytes;
+  const maxSize = view.size + maxChangedBytes;
   const replies: Reply[] = [];
   const messages: (readonly Message[])[] = [];
   const runCommand = commandsOn(view, budget);
   for (const part of program.parts) {
     const outcome = 'source' in part ? runScript(part, view, budget) : runCommand(part);
-    const isTooLarge = !('source' in part) && view.size > mostSize;
+    const isTooLarge = !('source' in part) && view.size > maxSize;
     if (outcome.reply === overrun || isTooLarge) {
       view.undo(mark);
       return { reply: isTooLarge ? execTooLarge : overrun, messages: [], steps: budget.steps };
@@ -51,7 +51,7 @@ export function runProgram(program: Program, view: View, budget: Budget): Outcom
     replies.push(outcome.reply);
     messages.push(outcome.messages);
   }
-  const reply = sizeOf(replies) > mostReplyBytes ? execTooLong : replies;
+  const reply = sizeOf(replies) > maxReplyBytes ? execTooLong : replies;
   return { reply, messages: messages.flat(), steps: budget.steps };
 }
 

@@ -6,7 +6,7 @@
  */
 import type { RespValue } from '../../protocol/resp-client.js';
 import { batchesOf, type Command } from '../batches.js';
-import { mostFoundBytes } from '../listing/listing.js';
+import { maxFoundBytes } from '../listing/listing.js';
 import { Failure } from '../reply.js';
 import { bytesIn } from './bytes.js';
 import type { Change, Loaded, State, View } from './view.js';
@@ -25,8 +25,8 @@ export interface Reads extends State {
   drop(): Promise<unknown>;
 }
 
-const mostValueBytes = 64 * 1024 ** 2;
-const tooLong = new Failure(`ERR a script may read ${mostValueBytes} bytes of values; nothing was done`);
+const maxValueBytes = 64 * 1024 ** 2;
+const tooLong = new Failure(`ERR a script may read ${maxValueBytes} bytes of values; nothing was done`);
 
 abstract class Loading {
   readonly values = new Map<string, string | null>();
@@ -40,7 +40,7 @@ abstract class Loading {
       this.values.set(key, values[i]!);
       this.#valueBytes += values[i]?.length ?? 0;
     });
-    if (this.#valueBytes > mostValueBytes) throw tooLong;
+    if (this.#valueBytes > maxValueBytes) throw tooLong;
   }
 }
 
@@ -140,13 +140,13 @@ function commandFor({ key, value, deadline, before }: Change): readonly Command[
 }
 
 /** As many keys of ranges can a transaction depend on that writes (docs/commands.md). */
-const mostKeys = 1_000_000;
+const maxKeys = 1_000_000;
 /** Keys that one RANGE lists. */
 const pageKeys = 10_000;
 /** The longest time to live of the line protocol, ms. */
 const longestMs = 1e13;
 const tooMany = new Failure(
-  `ERR scripts, and commands between MULTI and EXEC, can list ${mostKeys} keys of ${mostFoundBytes} bytes in all, and here are more; nothing was done`,
+  `ERR scripts, and commands between MULTI and EXEC, can list ${maxKeys} keys of ${maxFoundBytes} bytes in all, and here are more; nothing was done`,
 );
 /** Errors after which nothing was written, and the work can begin again. */
 const again = /^ERR (conflict|aborted) /;
@@ -193,7 +193,7 @@ export class RangeReads extends Loading implements Reads {
         found.push(key);
         bytes += key.length;
       }
-      if (this.#keys + found.length > mostKeys || this.#bytes + bytes > mostFoundBytes) throw tooMany;
+      if (this.#keys + found.length > maxKeys || this.#bytes + bytes > maxFoundBytes) throw tooMany;
       from = page.next === null ? null : bytesIn(page.next);
     }
     this.#keys += found.length;

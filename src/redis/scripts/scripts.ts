@@ -26,7 +26,7 @@ export type ScriptsHost = Pick<
 
 const notKept = new Failure('CLUSTERDOWN no leader has kept the script within the time-out; send it again');
 
-const mostShared = 10_000;
+const maxShared = 10_000;
 
 export class Scripts {
   readonly #host: ScriptsHost;
@@ -72,7 +72,7 @@ export class Scripts {
     const name = digest.toLowerCase();
     const source = this.#sent.get(name);
     if (source === undefined || this.#shared.has(name) || this.kept.source(name) !== undefined) return;
-    if (this.#shared.size >= mostShared) this.#shared.clear();
+    if (this.#shared.size >= maxShared) this.#shared.clear();
     this.#shared.add(name);
     this.keep(source).catch(() => this.#shared.delete(name));
   }

@@ -9,7 +9,7 @@ import { encode, Ready, type Reply } from '../reply.js';
 import type { Message } from './atomic.js';
 import { type Done, type Lack, type Run, runOn } from './attempt.js';
 import { type Packed, pack, unpack } from './packed.js';
-import { mostChangedBytes, type Program, runProgram } from './program.js';
+import { maxChangedBytes, type Program, runProgram } from './program.js';
 import type { Changes } from './reads.js';
 import { overrun, problemOf } from './run.js';
 import { seeded } from './seeded.js';
@@ -21,7 +21,7 @@ interface Order extends Pick<Run, 'state' | 'now' | 'seed' | 'guess'> {
 }
 
 /** A source alone is only compiled: the reply is its problem, or null. */
-export type Input = (Order | { readonly source: string }) & { readonly mostSteps: number };
+export type Input = (Order | { readonly source: string }) & { readonly maxSteps: number };
 
 export interface Finished extends Changes {
   /** undefined: the steps were too few. */
@@ -37,25 +37,25 @@ export type Output = Finished | Lack | { readonly excess: string };
 /** The speed of the simulation's threads, which is that of a slow machine. */
 const stepsPerMs = 20_000;
 /** As in Redis. */
-const mostDepth = 20_000;
+const maxDepth = 20_000;
 const depthPerMb = 1_000;
 /** A run that guesses may have gone astray. It ends when it finds no new key in so many steps, or a third of all. */
 const strayingSteps = 5_000_000;
 /** The node's own thread reads and writes these keys, and sends these messages. */
-const mostKeys = 200_000;
-const mostChanges = 100_000;
-const mostMessages = 100_000;
+const maxKeys = 200_000;
+const maxChanges = 100_000;
+const maxMessages = 100_000;
 
 const nothing = { changes: [], isCleared: false, messages: [], cursors: [] };
 
-function budgetFor(mostSteps: number, context: ThreadContext, view?: View): Budget {
+function budgetFor(maxSteps: number, context: ThreadContext, view?: View): Budget {
   let [guesses, guessedAt] = [0, 0];
   const mayGoOn = (steps: number): boolean => {
     if (view && view.guesses > guesses) [guesses, guessedAt] = [view.guesses, steps];
     const isAstray = guesses > 0 && steps - guessedAt > Math.max(strayingSteps, steps / 3);
     return context.mayGoOn(steps / stepsPerMs) && !isAstray;
   };
-  return new Budget(mostSteps, { depth: Math.min(mostDepth, depthPerMb * context.stackMb), mayGoOn });
+  return new Budget(maxSteps, { depth: Math.min(maxDepth, depthPerMb * context.stackMb), mayGoOn });
 }
 
 /** Encoded here, because a reply of very many elements would hold up the node. */
@@ -65,21 +65,21 @@ function readied(reply: Reply): Ready {
 
 function excessOf(texts: readonly string[]): Output | undefined {
   const bytes = texts.reduce((sum, text) => sum + text.length, 0);
-  if (bytes <= mostChangedBytes) return undefined;
-  return { excess: `made more than ${mostChangedBytes} bytes of keys, values and messages` };
+  if (bytes <= maxChangedBytes) return undefined;
+  return { excess: `made more than ${maxChangedBytes} bytes of keys, values and messages` };
 }
 
 function lacking(lack: Lack, loadedKeys: number): Output {
   const { values, answers } = lack.wanted;
-  if (values.size > 0 && loadedKeys >= mostKeys) return { excess: `used more than ${mostKeys} keys` };
+  if (values.size > 0 && loadedKeys >= maxKeys) return { excess: `used more than ${maxKeys} keys` };
   return excessOf([...values, ...answers]) ?? lack;
 }
 
 function finished(program: Program, { outcomes, changes, isCleared }: Done, cursors: CursorList): Output {
   const { reply, messages } = outcomes[0]!;
   if (reply === overrun) return { ...nothing, reply: undefined };
-  if (changes.length > mostChanges) return { excess: `changed more than ${mostChanges} keys` };
-  if (messages.length > mostMessages) return { excess: `published more than ${mostMessages} messages` };
+  if (changes.length > maxChanges) return { excess: `changed more than ${maxChanges} keys` };
+  if (messages.length > maxMessages) return { excess: `published more than ${maxMessages} messages` };
   const texts = [
     ...changes.flatMap(({ key, value }) => [key, value ?? '']),
     ...messages.flatMap(({ channel, text }) => [channel, text]),
@@ -90,7 +90,7 @@ function finished(program: Program, { outcomes, changes, isCleared }: Done, curs
 
 export function runTask(input: Input, context: ThreadContext): Output {
   if ('source' in input) {
-    const problem = problemOf(input.source, budgetFor(input.mostSteps, context));
+    const problem = problemOf(input.source, budgetFor(input.maxSteps, context));
     return { ...nothing, reply: problem === overrun ? undefined : pack(problem ?? null) };
   }
   const { program, state, now, seed, guess } = input;
@@ -98,9 +98,9 @@ export function runTask(input: Input, context: ThreadContext): Output {
   const answers = new Map(input.answers.map(([question, answer]) => [question, unpack(answer)]));
   // Runs are dear here, so each finds many times as many keys as those before it.
   const loaded = state.values.size;
-  const mostGuesses = Math.min(2_000 + 20 * loaded, mostKeys - loaded - 1);
-  const view = new View(state, now, { random: seeded(seed), cursors, answers, guess }, mostGuesses);
-  const ran = runOn(view, () => [runProgram(program, view, budgetFor(input.mostSteps, context, view))]);
+  const maxGuesses = Math.min(2_000 + 20 * loaded, maxKeys - loaded - 1);
+  const view = new View(state, now, { random: seeded(seed), cursors, answers, guess }, maxGuesses);
+  const ran = runOn(view, () => [runProgram(program, view, budgetFor(input.maxSteps, context, view))]);
   if ('wanted' in ran) return lacking(ran, loaded);
   return finished(program, ran, cursors.all);
 }

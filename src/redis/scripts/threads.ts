@@ -16,13 +16,13 @@ import type { Program } from './program.js';
 import { overrun } from './run.js';
 import type { Finished } from './task.js';
 
-const medium = { mostSteps: 5_000_000, mostTries: 10, takesTurns: true };
-const long = { mostSteps: Number.POSITIVE_INFINITY, mostTries: 3, takesTurns: false };
+const medium = { maxSteps: 5_000_000, maxTries: 10, takesTurns: true };
+const long = { maxSteps: Number.POSITIVE_INFINITY, maxTries: 3, takesTurns: false };
 /** So long after a script has left the node's thread, it waits no more for a thread; and no run begins. */
-const mostWaitMs = 10_000;
-const mostMs = 20_000;
+const maxWaitMs = 10_000;
+const maxMs = 20_000;
 
-const tooSlow = new Ended(`took more than ${mostMs} ms in all of its runs`);
+const tooSlow = new Ended(`took more than ${maxMs} ms in all of its runs`);
 
 type Job = Pick<Work, 'keys' | 'watched'> & { readonly program: Program };
 
@@ -52,7 +52,7 @@ export class ScriptThreads {
 
   /** Why a long source is no script; undefined: it is one. */
   async problemOf(source: string): Promise<Failure | undefined> {
-    const compile = async ({ call, mostSteps }: Stay) => replyOf((await call({ source, mostSteps })) as Finished);
+    const compile = async ({ call, maxSteps }: Stay) => replyOf((await call({ source, maxSteps })) as Finished);
     const reply = await this.#inLanes([], compile);
     return reply instanceof Failure ? reply : undefined;
   }
@@ -61,8 +61,8 @@ export class ScriptThreads {
     const since = this.#clock.monotonic();
     const ms = () => this.#clock.monotonic() - since;
     const stay = (lane: Lane, limits: typeof medium) =>
-      lane.use(keys, mostWaitMs - ms(), (call) =>
-        work({ ...limits, call: (input) => (ms() < mostMs ? call(input) : Promise.reject(tooSlow)) }),
+      lane.use(keys, maxWaitMs - ms(), (call) =>
+        work({ ...limits, call: (input) => (ms() < maxMs ? call(input) : Promise.reject(tooSlow)) }),
       );
     const result = await stay(this.#medium, medium);
     return result === overrun ? stay(this.#long, long) : result;
@@ -97,7 +97,7 @@ async function transact(job: Job, needs: Needs, stay: Stay, tools: AtomicTools):
       },
     );
   await tools.ask(['UNWATCH']);
-  for (let tries = 0; tries < stay.mostTries; tries++) {
+  for (let tries = 0; tries < stay.maxTries; tries++) {
     const needsTurn = stay.takesTurns && tries > 0 && !onlyReads;
     const results = await (needsTurn ? tools.inTurn(() => once(true), true) : once(false));
     if (results) return results[0];
@@ -105,11 +105,11 @@ async function transact(job: Job, needs: Needs, stay: Stay, tools: AtomicTools):
   throw contended;
 }
 
-async function runOnThread(program: Program, run: Run, { call, mostSteps }: Stay, tools: AtomicTools): Promise<Ran> {
+async function runOnThread(program: Program, run: Run, { call, maxSteps }: Stay, tools: AtomicTools): Promise<Ran> {
   const { values, deadlines, ranges, count } = run.state;
   const output = await call({
     program,
-    mostSteps,
+    maxSteps,
     state: { values, deadlines, ranges, count },
     now: run.now,
     seed: run.seed,

@@ -1,7 +1,7 @@
 /** How replies become values of Lua in scripts, and the other way round. */
 import type { Machine } from '../../lua/machine.js';
 import { LuaTable, ScriptEnd, showNumber, toInteger, type Value } from '../../lua/values.js';
-import { Elements, Failure, Fields, mostReplyBytes, ok, Prose, type Reply, Status, sizeOf, Typed } from '../reply.js';
+import { Elements, Failure, Fields, maxReplyBytes, ok, Prose, type Reply, Status, sizeOf, Typed } from '../reply.js';
 
 const tooDeep = new Failure('ERR reached lua stack limit');
 
@@ -53,19 +53,19 @@ function bytesOf(value: Value): number {
 
 /** It counts as it goes: a table may hold itself, or the same long string many times. */
 export function toReply(result: Value, resp: number, machine: Machine): Reply {
-  let leastBytes = 0;
+  let minBytes = 0;
   const reply = replyOf(result, resp, 0, (value) => {
     const bytes = bytesOf(value);
     machine.step((value instanceof LuaTable ? 30 : 10) + (bytes >> 2));
-    leastBytes += 4 + bytes;
-    checkSize(leastBytes);
+    minBytes += 4 + bytes;
+    checkSize(minBytes);
   });
   checkSize(sizeOf(reply));
   return reply;
 }
 
 function checkSize(bytes: number): void {
-  if (bytes > mostReplyBytes) throw new ScriptEnd(`reply of more than ${mostReplyBytes} bytes; nothing was done`);
+  if (bytes > maxReplyBytes) throw new ScriptEnd(`reply of more than ${maxReplyBytes} bytes; nothing was done`);
 }
 
 function replyOf(value: Value, resp: number, depth: number, count: (value: Value) => void): Reply {

@@ -82,7 +82,7 @@ export interface ViewTools {
 }
 
 /** An exploring run ends after so many questions: some go to every node. */
-const mostQuestions = 1_000;
+const maxQuestions = 1_000;
 
 /** The number of leading strings that pass a test, which no later one passes. */
 function leading(sorted: readonly string[], test: (text: string) => boolean): number {
@@ -124,13 +124,13 @@ export class View {
   /** The last listing, while no key and no right has changed. */
   #listed: { readonly prefix: string; readonly keys: readonly string[] } | undefined;
   #scope = scopeOf('none');
-  readonly #mostGuesses: number;
+  readonly #maxGuesses: number;
   /** Keys whose values, or deadlines, were needed and not loaded; and questions without an answer. */
   readonly wanted = { values: new Set<string>(), deadlines: new Set<string>(), answers: new Set<string>() };
 
-  /** `mostGuesses`: it explores up to so many keys, and then stops, because it may have gone astray. */
-  constructor(state: State, now: number, tools: ViewTools, mostGuesses = 0) {
-    this.#mostGuesses = mostGuesses;
+  /** `maxGuesses`: it explores up to so many keys, and then stops, because it may have gone astray. */
+  constructor(state: State, now: number, tools: ViewTools, maxGuesses = 0) {
+    this.#maxGuesses = maxGuesses;
     this.#state = state;
     this.now = now;
     this.tools = tools;
@@ -176,7 +176,7 @@ export class View {
   }
 
   #want<T>(key: string, what: 'value' | 'deadline' | 'answer', assumed: T): T {
-    if (this.wanted.values.size >= this.#mostGuesses || this.wanted.answers.size >= mostQuestions)
+    if (this.wanted.values.size >= this.#maxGuesses || this.wanted.answers.size >= maxQuestions)
       throw new Missing(key, what);
     this.wanted[`${what}s`].add(key);
     return assumed;

@@ -55,7 +55,7 @@ function places(node: Node): readonly Place[] | undefined {
 const lookMs = 10;
 
 /** A node that hears of no leader for so many elections is cut off, and its clients go on to another. */
-const mostElections = 3;
+const maxElections = 3;
 
 /** The look for a leader that is under way on a node. Thousands of clients may wait for it, during an election. */
 const looks = new WeakMap<Node, Promise<void>>();
@@ -69,7 +69,7 @@ function leaderFound(node: Node): Promise<void> {
 
 async function lookForLeader(node: Node): Promise<void> {
   const { consensus, links, env, options } = node;
-  const deadline = node.now() + mostElections * options.electionMs[1];
+  const deadline = node.now() + maxElections * options.electionMs[1];
   const isThere = () => consensus.leader === node.id || links.isUp(consensus.leader);
   while (!isThere() && node.now() < deadline)
     await new Promise((resolve) => void env.timers.after(lookMs, () => resolve(undefined)));

@@ -97,7 +97,7 @@ class Run {
       cluster: this.#cluster,
       random: new SeededRandom(`${plan.seed}/stage`),
       // Leases assume that two clocks differ by less than a tenth.
-      mostDrift: plan.options.read === 'lease' ? 0.04 : 0.2,
+      maxDrift: plan.options.read === 'lease' ? 0.04 : 0.2,
       tell: this.#tell,
       fail: (error) => {
         this.#failure ??= error instanceof Violation ? error : new Violation('node', error.message);

@@ -24,7 +24,7 @@ interface StageOptions {
   readonly cluster: SimCluster;
   readonly random: SeededRandom;
   /** The largest drift of a clock, as a part of its time. */
-  readonly mostDrift: number;
+  readonly maxDrift: number;
   /** Gets each line of the story: the part of the simulation that it is about, and the event. */
   readonly tell: (subject: string, what: string) => void;
   /** Called when the run has failed. */
@@ -35,7 +35,7 @@ export class Stage {
   readonly cluster: SimCluster;
   readonly tell: StageOptions['tell'];
   readonly fail: StageOptions['fail'];
-  readonly mostDrift: number;
+  readonly maxDrift: number;
   /** The number of faults that took effect, by kind. */
   readonly counts: Record<string, number> = {};
   /** The probabilities that clients misbehave. Faults set them. */
@@ -67,9 +67,9 @@ export class Stage {
   #lastForeignId = folderNumbers;
   #over = false;
 
-  constructor({ cluster, random, mostDrift, tell, fail }: StageOptions) {
+  constructor({ cluster, random, maxDrift, tell, fail }: StageOptions) {
     this.cluster = cluster;
-    this.mostDrift = mostDrift;
+    this.maxDrift = maxDrift;
     this.#random = random;
     this.tell = tell;
     this.fail = fail;
@@ -162,7 +162,7 @@ export class Stage {
 
   // Damage
 
-  get #mostDamaged(): number {
+  get #maxDamaged(): number {
     return Math.floor((this.nodes.length - 1) / 2);
   }
 
@@ -174,7 +174,7 @@ export class Stage {
   /** Whether the disk of this node may be damaged now. */
   mayDamage(node: SimNode): boolean {
     const hurt = new Set([...this.#damaged, ...this.#lost, node]);
-    return !this.#over && !this.#damaged.has(node) && !this.#lost.has(node) && hurt.size <= this.#mostDamaged;
+    return !this.#over && !this.#damaged.has(node) && !this.#lost.has(node) && hurt.size <= this.#maxDamaged;
   }
 
   damage(node: SimNode): void {

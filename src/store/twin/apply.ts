@@ -6,7 +6,7 @@
  * are removed. Then the entry's origin is checked, and its operations are carried out. `apply` publishes nothing while
  * the operations of an entry are partly carried out.
  */
-import { decodeConfig, isOfNode, LIMIT_KEY, MOST_MEMBERS_BYTES, VERSION_KEY } from '../config.js';
+import { decodeConfig, isOfNode, LIMIT_KEY, MAX_MEMBERS_BYTES, VERSION_KEY } from '../config.js';
 import type { SnapshotState } from '../snapshot.js';
 import type { Origin } from '../store.js';
 import { EntryType, HEADER_BYTES } from '../store.js';
@@ -42,8 +42,8 @@ const CHECKPOINT_ENTRIES = 1_024;
  * An entry stops removing expired records after this many records, or once their keys have this many bytes
  * (docs/formats.md, "Expiry").
  */
-const MOST_REMOVED = 1_024;
-const MOST_REMOVED_BYTES = 1_048_576;
+const MAX_REMOVED = 1_024;
+const MAX_REMOVED_BYTES = 1_048_576;
 const TWO_32 = 4_294_967_296;
 /** Offsets in a record's header (src/log/record.ts). */
 const INDEX_AT = 8;
@@ -195,7 +195,7 @@ export class Applier {
   /** Units of work that the validated entry takes. */
   private get unitsAhead(): number {
     const due = this.table.firstDue;
-    const removals = due !== undefined && due.deadline <= this.entryTime ? MOST_REMOVED : 0;
+    const removals = due !== undefined && due.deadline <= this.entryTime ? MAX_REMOVED : 0;
     return removals + (this.effectType === EntryType.data ? this.validation.units : 0);
   }
 
@@ -266,7 +266,7 @@ export class Applier {
   private expire(): void {
     const { table } = this;
     let bytes = 0;
-    for (let removed = 0; removed < MOST_REMOVED && bytes < MOST_REMOVED_BYTES; removed++) {
+    for (let removed = 0; removed < MAX_REMOVED && bytes < MAX_REMOVED_BYTES; removed++) {
       const due = table.firstDue;
       if (due === undefined || due.deadline > table.time) return;
       if (removed === 0) table.revision++;
@@ -424,7 +424,7 @@ function isGoodSystemRecord(key: string, { value, deadline }: Found): boolean {
   if (isSessionKey(key)) return deadline !== 0 && isGoodSession(key, value);
   if (deadline !== 0) return false;
   if (key === LIMIT_KEY || key === VERSION_KEY) return value.length === 8;
-  if (isOfNode(key)) return value.length <= MOST_MEMBERS_BYTES;
+  if (isOfNode(key)) return value.length <= MAX_MEMBERS_BYTES;
   return key[0] !== ORIGIN_PREFIX || key.length !== 17 || value.length === ORIGIN_VALUE_BYTES;
 }
 

@@ -9,7 +9,7 @@
 import { EntryView } from './bytes.js';
 import { StateHasher } from './hash.js';
 import { RangeCheck } from './ranges.js';
-import { INTEGER_DATA, MOST_COMMIT_DATA, newSessionSize, type Sessions } from './sessions.js';
+import { INTEGER_DATA, MAX_COMMIT_DATA, newSessionSize, type Sessions } from './sessions.js';
 import { Effect, Steps } from './steps.js';
 import { type Found, logicalSize, type Table, type TableRecord } from './table.js';
 import { parseInteger, quote, type Texts } from './text.js';
@@ -220,8 +220,8 @@ export class Operations {
     const head = view.words[this.at >>> 2]!;
     const code = head & 0xff;
     const [number, sequence, from] = [readU64(view, at), readU64(view, at + 8), readU64(view, at + 16)];
-    const mostData = code === Op.commit ? MOST_COMMIT_DATA : withInteger.has(code) ? INTEGER_DATA : 0;
-    const verdict = this.sessions.judge(number, sequence, from, mostData);
+    const maxData = code === Op.commit ? MAX_COMMIT_DATA : withInteger.has(code) ? INTEGER_DATA : 0;
+    const verdict = this.sessions.judge(number, sequence, from, maxData);
     if ('reply' in verdict) {
       this.skipCommand(verdict.reply);
     } else if (mayBeRefused(head) && !this.fits(verdict.growth)) {

@@ -106,10 +106,10 @@ export class Sessions {
   }
 
   /**
-   * Judges a command with a sequence. Its answer will have at most `mostData` bytes after the outcome. `from` is the
+   * Judges a command with a sequence. Its answer will have at most `maxData` bytes after the outcome. `from` is the
    * lowest sequence still unanswered; 0: not stated.
    */
-  judge(number: number, sequence: number, from: number, mostData: number): Verdict {
+  judge(number: number, sequence: number, from: number, maxData: number): Verdict {
     const { texts } = this;
     const value = this.value(number);
     if (value === undefined) return { reply: this.unknown(number) };
@@ -119,7 +119,7 @@ export class Sessions {
     const answers = answersIn(value);
     const answer = answers.find((one) => one.sequence === sequence);
     if (answer !== undefined) return { reply: this.line(answer) };
-    let bytes = headBytes(value) + ANSWER_BYTES + mostData;
+    let bytes = headBytes(value) + ANSWER_BYTES + maxData;
     for (const { sequence: other, data } of answers) if (other >= lowest) bytes += ANSWER_BYTES + data.length;
     this.number = number;
     this.sequence = sequence;
@@ -168,7 +168,7 @@ export class Sessions {
 }
 
 /** Most bytes after the outcome in the answer to a COMMIT, and in an answer that may be an integer. */
-export const MOST_COMMIT_DATA = 1 + QUOTED_KEY_BYTES;
+export const MAX_COMMIT_DATA = 1 + QUOTED_KEY_BYTES;
 export const INTEGER_DATA = 8;
 
 /** Whether a system record's key is the key of a session. */

@@ -17,7 +17,7 @@ import type { Found, Table } from './table.js';
 
 const TWO_32 = 4_294_967_296;
 /** Most keys that one call visits. */
-const MOST_KEYS = 2_048;
+const MAX_KEYS = 2_048;
 
 interface Picked {
   readonly key: string;
@@ -58,18 +58,18 @@ export class SnapshotWriter {
 
   /** See `Snapshots.snapshotNext`. */
   next(maxBytes: number): Uint8Array | undefined {
-    const most = Math.min(maxBytes, LARGEST_CHUNK);
+    const maximum = Math.min(maxBytes, LARGEST_CHUNK);
     const picked: Picked[] = [];
     let bytes = 0;
     if (this.done && this.leftOver === undefined) return undefined;
-    for (let looked = 0; looked < MOST_KEYS; looked++) {
+    for (let looked = 0; looked < MAX_KEYS; looked++) {
       const one = this.leftOver ?? this.pick();
       this.leftOver = undefined;
       if (one === undefined) {
         if (this.done) break;
         continue;
       }
-      if (bytes > 0 && bytes + entryBytes(one) > most) {
+      if (bytes > 0 && bytes + entryBytes(one) > maximum) {
         this.leftOver = one;
         break;
       }

@@ -15,7 +15,7 @@ export const DeadlineEffect = { keep: 0, clear: 1, lifetime: 2, moment: 3, logTi
 export const Outcome = { status: 0, count: 1, integer: 2, length: 3, value: 4, timeLeft: 5, date: 6 } as const;
 
 /** Carried bytes that an entry may have. */
-export const MOST_CARRIED = 16_777_216;
+export const MAX_CARRIED = 16_777_216;
 /** The offset of a splice at the end of the value. */
 const AT_END = 4_294_967_295;
 /** A new deadline that is not after log time. */
@@ -212,7 +212,7 @@ export class Steps {
 
   private carry(bytes: number): void {
     this.carried += bytes;
-    if (this.carriedBefore + this.carried > MOST_CARRIED) this.tooManyBytes = true;
+    if (this.carriedBefore + this.carried > MAX_CARRIED) this.tooManyBytes = true;
   }
 
   private newValue(step: Step, found: Found | undefined): NewValue | Failure {

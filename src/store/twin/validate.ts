@@ -11,7 +11,7 @@ import {
   ttlBytes,
   unitsOf,
 } from './operations.js';
-import { mostRanged, RANGE_HEAD } from './ranges.js';
+import { maxRanged, RANGE_HEAD } from './ranges.js';
 import { isNumber } from './sessions.js';
 import { Condition, DeadlineCondition, DeadlineEffect, Effect, Outcome } from './steps.js';
 
@@ -149,7 +149,7 @@ export class Validation {
     this.ranged += bytes.readUInt32LE(data + 16);
     return (
       bytes.readUInt32LE(data + 4) < 2 ** 21 &&
-      this.ranged <= mostRanged(this.version) &&
+      this.ranged <= maxRanged(this.version) &&
       bytes.readUInt32LE(data + 20) <= 1
     );
   }

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { LogError } from '../../../src/log/types.js';
-import { leastShare, SnapshotTaking } from '../../../src/node/snapshots/snapshot-taking.js';
+import { minShare, SnapshotTaking } from '../../../src/node/snapshots/snapshot-taking.js';
 import type { SnapshotsHost } from '../../../src/node/snapshots/snapshots.js';
 import { SnapshotEntry } from '../../../src/store/snapshot.js';
 import { JsStore } from '../../../src/store/twin/js-store.js';
@@ -40,7 +40,7 @@ describe('On a disk with little room', () => {
     for (let data = 1; data < 300_000; data++) {
       const entry = SnapshotEntry.data + 4 * Math.ceil(data / 4);
       const share = entry / logicalSize(data, 0);
-      if (share < leastShare || share > 1) expect.fail(`a record of ${data} bytes: ${share}`);
+      if (share < minShare || share > 1) expect.fail(`a record of ${data} bytes: ${share}`);
     }
   });
 
@@ -82,9 +82,9 @@ describe('On a disk with little room', () => {
 
   it('no snapshot begins that cannot fit', () => {
     const { disk, tries } = crowded();
-    disk.free = 1_000 * leastShare - 1;
+    disk.free = 1_000 * minShare - 1;
     expect(tries(600)).toBe(0);
-    disk.free = 1_000 * leastShare;
+    disk.free = 1_000 * minShare;
     expect(tries(1)).toBe(1);
   });
 

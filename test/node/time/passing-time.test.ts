@@ -49,7 +49,7 @@ describe('an empty entry that lets log time pass', () => {
     state.hasRoom = false;
     state.age = 9_000;
     time.wanted();
-    expect([time.mostAgeMs, state.did]).toEqual([10_000, []]);
+    expect([time.maxAgeMs, state.did]).toEqual([10_000, []]);
     state.age = 10_001;
     time.wanted();
     expect(state.did).toEqual(['appended']);

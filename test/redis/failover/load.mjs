@@ -17,7 +17,7 @@ const nodes = addresses.map((address) => {
  * The scripts of one connection run one after the other. If a slow disk takes fewer than a client sends, all of them
  * time out in the end, and redlock sends one more for each that does. So a client has a bounded number under way.
  */
-const mostOpen = 20;
+const maxOpen = 20;
 const timeoutMs = 5_000;
 
 class Load {
@@ -39,7 +39,7 @@ class Load {
   }
 
   async begin() {
-    if (this.open === mostOpen) return;
+    if (this.open === maxOpen) return;
     this.open++;
     await Promise.race([this.write(this.begun++), sleep(timeoutMs)]);
     this.open--;

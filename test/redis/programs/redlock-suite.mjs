@@ -14,7 +14,7 @@ import { assert } from 'vitest';
 import { load, shipped } from './shipped.mjs';
 
 /** Two replies must come while a lock lasts. */
-const mostDelayMs = 80;
+const maxDelayMs = 80;
 const needsSet = 'emits a clientError event when a client error occurs';
 const stalls = monitorEventLoopDelay();
 let slowestMs = 0;
@@ -75,7 +75,7 @@ async function run({ name: group, before, tests, groups, after }) {
   for (const { name, test } of tests.filter(({ name }) => name !== needsSet)) {
     result.count++;
     await call(test).catch((error) => {
-      const isLate = Math.max(slowestMs, stalls.max / 1e6) > mostDelayMs;
+      const isLate = Math.max(slowestMs, stalls.max / 1e6) > maxDelayMs;
       result[isLate ? 'late' : 'failed'].push(`${group}, ${name}: ${error.message}`);
     });
   }

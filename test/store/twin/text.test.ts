@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
 import { quote, splitWords } from '../../../src/store/twin/text.js';
-import { cpuMs, leastRatio } from '../../support/windows.js';
+import { cpuMs, minRatio } from '../../support/windows.js';
 
 describe('a value of 1 MiB', () => {
   it.each([
@@ -20,6 +20,6 @@ describe('a value of 1 MiB', () => {
         quote(text);
         splitWords(quoted, words);
       });
-    expect(leastRatio(8, own, json)).toBeLessThan(8);
+    expect(minRatio(8, own, json)).toBeLessThan(8);
   });
 });

@@ -101,7 +101,7 @@ function stalls(stage: Stage, random: SeededRandom, node: SimNode): Heal {
 }
 
 function drift(stage: Stage, random: SeededRandom, { host }: SimNode): Heal {
-  host.drift(random.between(-stage.mostDrift, stage.mostDrift));
+  host.drift(random.between(-stage.maxDrift, stage.maxDrift));
   return () => host.drift(0);
 }
 

@@ -12,7 +12,7 @@ import type { Works } from './worker.js';
 
 const everyMs = 40;
 /** The largest number of commands of one client without a reply. */
-const mostOpen = 3;
+const maxOpen = 3;
 /** The clients continue for this time after the last such fault. */
 const lingerMs = 600;
 
@@ -65,7 +65,7 @@ export class Freshness {
   #repeat(client: SimClient, act: () => void): void {
     const again = (): void => {
       if (client.closed) return;
-      if (client.waiting < mostOpen) act();
+      if (client.waiting < maxOpen) act();
       this.#works.stage.cluster.clients.timers.after(everyMs, again);
     };
     again();

@@ -19,7 +19,7 @@ interface Command {
   answered: boolean;
 }
 /** The largest number of INCRs at once. Each has a key of its own. */
-const mostAtOnce = 4;
+const maxAtOnce = 4;
 
 interface Outcomes {
   'sequences answered': number;
@@ -67,7 +67,7 @@ class Retrier {
   #begin(client: SimClient, done: () => void): void {
     const { random } = this.#works;
     const kind = random.chance(0.3) ? 'COMMIT' : 'INCR';
-    const count = kind === 'INCR' && random.chance(0.5) ? random.integer(2, mostAtOnce) : 1;
+    const count = kind === 'INCR' && random.chance(0.5) ? random.integer(2, maxAtOnce) : 1;
     const commands = Array.from({ length: count }, (_, at): Command => {
       const key = `${this.#name}-${kind.toLowerCase()}${at === 0 ? '' : `-${at}`}`;
       return { kind, key, sequence: this.#sequence + at, answered: false };

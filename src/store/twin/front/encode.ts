@@ -2,7 +2,7 @@
  * The open entry. Commands are encoded into it as they arrive, after the room for the leader's header and the origin.
  */
 import { crc32c } from '../../crc32c.js';
-import { HEADER_BYTES, MOST_RECORD_BYTES, type Origin, type SealedEntry } from '../../store.js';
+import { HEADER_BYTES, MAX_RECORD_BYTES, type Origin, type SealedEntry } from '../../store.js';
 import { allocate, type Latin1Buffer, pad4 } from '../bytes.js';
 import { HEAD_BYTES, Op, OpFlag, ttlBytes } from '../operations.js';
 import { ItemList } from './items.js';
@@ -19,7 +19,7 @@ const TWO_32 = 4_294_967_296;
  * Bytes of operations that an entry may hold. The kernel cannot stage more, so nodes that use it could not apply a
  * larger entry.
  */
-const MOST_BYTES = MOST_RECORD_BYTES - OPERATIONS_AT;
+const MAX_BYTES = MAX_RECORD_BYTES - OPERATIONS_AT;
 
 /** Bytes of a SEQ. */
 export const SEQUENCE_BYTES = HEAD_BYTES + 24;
@@ -57,12 +57,12 @@ export class OpenEntry {
 
   /** Whether operations of `bytes` bytes fit into an empty entry. */
   canHold(bytes: number): boolean {
-    return bytes <= MOST_BYTES;
+    return bytes <= MAX_BYTES;
   }
 
   /** Whether operations of `bytes` bytes still fit into this entry. */
   fits(bytes: number): boolean {
-    return bytes <= MOST_BYTES - (this.end - OPERATIONS_AT);
+    return bytes <= MAX_BYTES - (this.end - OPERATIONS_AT);
   }
 
   private reserve(bytes: number): void {

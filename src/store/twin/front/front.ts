@@ -28,7 +28,7 @@ const STAGING_BYTES = 4_194_304;
  * Once the replies to the reads in the open entry are expected to have this many bytes, further reads wait until their
  * connection is idle.
  */
-const MOST_REPLIES = 4_194_304;
+const MAX_REPLIES = 4_194_304;
 const KEYS_LIMIT = 1_000;
 /** Commands that still work in an expired transaction. */
 const allowedWhenExpired: ReadonlySet<string> = new Set(['PING', 'HELP', 'STATUS', 'MEMBERS', 'QUIT', 'ROLLBACK']);
@@ -430,7 +430,7 @@ export class Front {
       this.parts.reads.gathering.push(connection, kind, args, since);
       connection.mode = Mode.reading;
     } else {
-      if (open.commands === 0 || open.replies >= MOST_REPLIES) return this.waitUntilIdle(connection);
+      if (open.commands === 0 || open.replies >= MAX_REPLIES) return this.waitUntilIdle(connection);
       open.items.push(connection, kind, args, since);
       if (kind === ItemKind.get) this.expectValue(connection, args as string);
       else if (kind === ItemKind.mget) for (const key of args as readonly string[]) this.expectValue(connection, key);

@@ -88,16 +88,16 @@ export class KeysScan {
     this.table.unpin(this.revision);
   }
 
-  /** Processes up to `most` keys. True when `text` is the complete reply. */
-  step(most: number): boolean {
-    if (!this.scanned) this.scanned = this.scan(most);
-    else if (this.smallest.size > 0) for (let i = 0; i < most && this.smallest.size > 0; i++) this.sort();
-    else return this.write(most);
+  /** Processes up to `maximum` keys. True when `text` is the complete reply. */
+  step(maximum: number): boolean {
+    if (!this.scanned) this.scanned = this.scan(maximum);
+    else if (this.smallest.size > 0) for (let i = 0; i < maximum && this.smallest.size > 0; i++) this.sort();
+    else return this.write(maximum);
     return false;
   }
 
-  private scan(most: number): boolean {
-    for (let passed = 0; passed < most; passed++) {
+  private scan(maximum: number): boolean {
+    for (let passed = 0; passed < maximum; passed++) {
       const next = this.keys.next();
       if (next.done) return true;
       const key = next.value;
@@ -111,8 +111,8 @@ export class KeysScan {
     this.sorted.push(this.smallest.takeLargest());
   }
 
-  private write(most: number): boolean {
-    for (let i = 0; i < most && this.sorted.length > 0 && this.text.length <= this.maxReply; i++) {
+  private write(maximum: number): boolean {
+    for (let i = 0; i < maximum && this.sorted.length > 0 && this.text.length <= this.maxReply; i++) {
       this.text += (this.text === '' ? '[' : ',') + quote(this.sorted.pop()!);
     }
     if (this.text.length > this.maxReply) return true;
