@@ -46,7 +46,7 @@ export const MSG_RANGES_TOO_LARGE: u32 = 59;
 export const MSG_NOT_LOGGED_IN: u32 = 60;
 export const MSG_MAY_NOT_RUN: u32 = 61;
 export const MSG_MAY_NOT_USE_KEY: u32 = 62;
-export const MSG_RIGHTS_CHANGED: u32 = 63;
+export const MSG_PERMISSIONS_CHANGED: u32 = 63;
 export const MSG_MAY_NOT_LIST: u32 = 64;
 export const MSG_NOT_LOADED: u32 = 66;
 

@@ -485,7 +485,7 @@ export const messages = {
   notLoggedIn: 'ERR denied log in first: AUTH user password',
   mayNotRun: 'ERR denied this user may not run \x01',
   mayNotUseKey: 'ERR denied this user may not do that with one of the keys',
-  rightsChanged:
+  permissionsChanged:
     'ERR aborted the rights of this user have changed, and the transaction was rolled back; begin it again',
   mayNotList:
     'ERR denied this user may not read all of these keys; list those of a prefix that it may read, such as KEYS app:',

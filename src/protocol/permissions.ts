@@ -16,7 +16,7 @@ export interface Rule {
   readonly prefix: Uint8Array;
 }
 
-export interface Rights {
+export interface Permissions {
   readonly categories: number;
   readonly rules: readonly Rule[];
 }
@@ -39,20 +39,20 @@ const allWords = [1, -1, 1] as const;
 /** Commands of the line protocol that take any number of words take keys. */
 const lineKeys = ({ max }: Command): RedisCommand['keys'] => (max === MANY ? allWords : oneWord);
 
-/** Whether the user may carry out a command of the line protocol, by its code. `rights`: undefined before a log-in. */
-export function refusalOfLine(rights: Rights | undefined, code: number, words: Words): Refusal {
+/** Whether the user may carry out a command of the line protocol, by its code. `permissions`: undefined before a log-in. */
+export function refusalOfLine(permissions: Permissions | undefined, code: number, words: Words): Refusal {
   const command = commands[code - 1]!;
-  return refusal(rights, command.needs, command.name === 'SET', lineKeys(command), words);
+  return refusal(permissions, command.needs, command.name === 'SET', lineKeys(command), words);
 }
 
 /** Whether the user may carry out a command of RESP, by its place in the table. */
-export function refusalOfResp(rights: Rights | undefined, place: number, words: Words): Refusal {
+export function refusalOfResp(permissions: Permissions | undefined, place: number, words: Words): Refusal {
   const command = redisCommands[place]!;
-  return refusal(rights, command.needs, command.name === 'set', command.keys, words);
+  return refusal(permissions, command.needs, command.name === 'set', command.keys, words);
 }
 
 function refusal(
-  rights: Rights | undefined,
+  permissions: Permissions | undefined,
   need: Need,
   isSet: boolean,
   keys: RedisCommand['keys'],
@@ -60,20 +60,20 @@ function refusal(
 ): Refusal {
   const { category, access } = demands[need];
   if (category === 0) return Refusal.none;
-  if (rights === undefined) return Refusal.login;
-  if ((rights.categories & category) === 0) return Refusal.command;
+  if (permissions === undefined) return Refusal.login;
+  if ((permissions.categories & category) === 0) return Refusal.command;
   if (access.length === 0) return Refusal.none;
-  if (need === 'flush') return rights.rules.some(writesAll) ? Refusal.none : Refusal.key;
-  if (need === 'list') return mayList(rights, words) ? Refusal.none : Refusal.listing;
-  if (need === 'range') return mayRange(rights, words) ? Refusal.none : Refusal.listing;
-  if (need === 'script') return mayDeclare(rights, words) ? Refusal.none : Refusal.key;
+  if (need === 'flush') return permissions.rules.some(writesAll) ? Refusal.none : Refusal.key;
+  if (need === 'list') return mayList(permissions, words) ? Refusal.none : Refusal.listing;
+  if (need === 'range') return mayRange(permissions, words) ? Refusal.none : Refusal.listing;
+  if (need === 'script') return mayDeclare(permissions, words) ? Refusal.none : Refusal.key;
   const more = isSet && tellsOld(words) ? read : 0;
   const isChannel = need === 'publish' || need === 'subscribe';
   const [first, last, step] = isChannel ? (need === 'publish' ? oneWord : allWords) : keys;
   const end = last < 0 ? words.count + last : Math.min(last, words.count - 1);
   for (let i = first, n = 0; i <= end; i += step, n++) {
     const wanted = access[Math.min(n, access.length - 1)]! | more;
-    if (covers(rights, wanted, words, i) || (need === 'subscribe' && isForSentinel(words, i))) continue;
+    if (covers(permissions, wanted, words, i) || (need === 'subscribe' && isForSentinel(words, i))) continue;
     return isChannel ? Refusal.channel : Refusal.key;
   }
   return Refusal.none;
@@ -107,7 +107,7 @@ function hasPrefix(words: Words, i: number, prefix: Uint8Array): boolean {
 }
 
 /** Whether rules give all of this access to the name in word `i`. */
-function covers({ rules }: Rights, access: number, words: Words, i: number): boolean {
+function covers({ rules }: Permissions, access: number, words: Words, i: number): boolean {
   let missing = access;
   for (let r = 0; r < rules.length && missing !== 0; r++) {
     const rule = rules[r]!;
@@ -129,7 +129,7 @@ function tellsOld(words: Words): boolean {
  * EVAL script count key …: the user may read or write each key. Redis asks for both, but here a script may get a key
  * that its user only reads. The command itself refuses a wrong count.
  */
-function mayDeclare(rights: Rights, words: Words): boolean {
+function mayDeclare(permissions: Permissions, words: Words): boolean {
   let count = 0;
   for (let at = 0; at < lengthOf(words, 2) && count < words.count; at++) {
     const digit = words.bytes[startOf(words, 2) + at]! - 0x30;
@@ -138,7 +138,7 @@ function mayDeclare(rights: Rights, words: Words): boolean {
   }
   if (3 + count > words.count) return true;
   for (let i = 3; i < 3 + count; i++)
-    if (!covers(rights, read, words, i) && !covers(rights, Access.write, words, i)) return false;
+    if (!covers(permissions, read, words, i) && !covers(permissions, Access.write, words, i)) return false;
   return true;
 }
 
@@ -147,12 +147,12 @@ const readsAll = ({ access, prefix }: Rule): boolean => (access & read) !== 0 &&
 const writesAll = ({ access, prefix }: Rule): boolean => (access & Access.write) !== 0 && prefix.length === 0;
 
 /** KEYS and COUNT. A prefix stands before the options of KEYS, which have two words each. */
-function mayList(rights: Rights, words: Words): boolean {
-  return words.count % 2 === 0 ? covers(rights, read, words, 1) : rights.rules.some(readsAll);
+function mayList(permissions: Permissions, words: Words): boolean {
+  return words.count % 2 === 0 ? covers(permissions, read, words, 1) : permissions.rules.some(readsAll);
 }
 
 /** RANGE from to. Both ends are in the range of one prefix, of which the second is the end at most. */
-function mayRange({ rules }: Rights, words: Words): boolean {
+function mayRange({ rules }: Permissions, words: Words): boolean {
   return rules.some((rule) => {
     if (readsAll(rule)) return true;
     if ((rule.access & read) === 0 || !hasPrefix(words, 1, rule.prefix)) return false;
@@ -185,12 +185,12 @@ export function wordsOf(words: readonly string[]): Words {
 }
 
 /** Whether a name, whose characters are bytes, may be used so. */
-export function mayUse(rights: Rights, access: number, name: string): boolean {
-  return covers(rights, access, wordsOf([name]), 0);
+export function mayUse(permissions: Permissions, access: number, name: string): boolean {
+  return covers(permissions, access, wordsOf([name]), 0);
 }
 
 /** Whether a client may hear what is published to this channel, or to those of this pattern. */
-export function mayHear(rights: Rights, name: string): boolean {
+export function mayHear(permissions: Permissions, name: string): boolean {
   const words = wordsOf([name]);
-  return covers(rights, Access.channel, words, 0) || isOfSentinel(words, 0);
+  return covers(permissions, Access.channel, words, 0) || isOfSentinel(words, 0);
 }

@@ -131,7 +131,11 @@ async function onView(commands: readonly Command[], watched: Watched | undefined
     else if (name === 'unwatch') places.push(ok);
     else places.push(inKernel.has(name) || ofState.test(name) ? parts.push(part) - 1 : undefined);
   }
-  const result = await transact({ parts, rights: tools.rights }, { keys: commands.flatMap(keysOf), watched }, tools);
+  const result = await transact(
+    { parts, permissions: tools.permissions },
+    { keys: commands.flatMap(keysOf), watched },
+    tools,
+  );
   if (result === undefined) return noReplies;
   if (result instanceof Failure || result instanceof Ready) return result;
   return places.map((place) => (typeof place === 'number' ? (result as readonly Reply[])[place] : place));

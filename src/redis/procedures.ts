@@ -4,7 +4,7 @@
  */
 
 import type { Node } from '../node/node.js';
-import type { Rights } from '../protocol/permissions.js';
+import type { Permissions } from '../protocol/permissions.js';
 import { ClusterCursors } from './listing/cursors.js';
 import type { Page, Tools } from './listing/listing.js';
 import { Matcher } from './listing/matcher.js';
@@ -48,10 +48,10 @@ export class Procedures {
     this.threads = new ScriptThreads(host.env, (work) => this.use(work, 'all'));
   }
 
-  /** `rights`: those of the client for which it runs. */
-  async run(procedure: Procedure, words: readonly string[], rights: Rights | 'all' | 'none'): Promise<Reply> {
+  /** `permissions`: those of the client for which it runs. */
+  async run(procedure: Procedure, words: readonly string[], permissions: Permissions | 'all' | 'none'): Promise<Reply> {
     try {
-      return await this.use((tools) => procedure(words, tools), rights);
+      return await this.use((tools) => procedure(words, tools), permissions);
     } catch (error) {
       if (error instanceof Failure) return error;
       throw error;
@@ -59,7 +59,7 @@ export class Procedures {
   }
 
   /** Lets work use connections that are its own until it is over. */
-  async use<T>(work: (tools: Tools) => Promise<T>, rights: Rights | 'all' | 'none'): Promise<T> {
+  async use<T>(work: (tools: Tools) => Promise<T>, permissions: Permissions | 'all' | 'none'): Promise<T> {
     let resp: LocalClient | undefined;
     let line: LocalClient | undefined;
     const client = (): LocalClient => {
@@ -90,7 +90,7 @@ export class Procedures {
       afterSoleTurn: () => this.#host.turns.afterSole(),
       keys: (...page) => this.#keys(...page),
       randomKey: () => store.randomKey(env.random.float()),
-      rights,
+      permissions,
       cursors: this.cursors,
       matcher: this.matcher,
       random: env.random,

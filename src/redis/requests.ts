@@ -64,9 +64,9 @@ export function redisReply(node: Node, client: Client, words: readonly string[])
   const request = { node, client, words };
   const name = words[0]!.toLowerCase();
   if (name === 'exec') {
-    const rights = node.users.rightsOf(client.identity);
+    const permissions = node.users.permissionsOf(client.identity);
     const answer = (command: readonly string[]) => carryOut({ node, client, words: command });
-    return exec(words, client, (work) => node.procedures.use(work, rights), answer);
+    return exec(words, client, (work) => node.procedures.use(work, permissions), answer);
   }
   const refused = name === 'multi' ? queued(request) : isSubscriber(client) ? toSubscriber(request) : undefined;
   const reply = refused ?? carryOut(request);
@@ -91,7 +91,7 @@ function carryOut(request: Request): Reply | Promise<Reply> {
   const name = words[0]!.toLowerCase();
   if (asksForHelp(words)) return helpOf(name);
   if (Object.hasOwn(procedures, name))
-    return node.procedures.run(procedures[name]!, words, node.users.rightsOf(client.identity));
+    return node.procedures.run(procedures[name]!, words, node.users.permissionsOf(client.identity));
   const handler = handlers[name];
   if (!handler) throw new Error(`no answer to ${name}, which the command table leaves to the node`);
   return handler(request);

@@ -73,8 +73,8 @@ function shown(word: string): string {
 }
 
 function isAdministrator({ node, client }: Request): boolean {
-  const rights = node.users.rightsOf(client.identity);
-  return rights === 'all' || (rights !== 'none' && (rights.categories & categories.admin) !== 0);
+  const permissions = node.users.permissionsOf(client.identity);
+  return permissions === 'all' || (permissions !== 'none' && (permissions.categories & categories.admin) !== 0);
 }
 
 export function wrongNumber(name: string): Failure {

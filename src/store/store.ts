@@ -88,7 +88,7 @@
  * docs/formats.md defines the layouts of entries, logical sizes and the state hash.
  */
 import type { Crc32c } from '../log/types.js';
-import type { Rights } from '../protocol/permissions.js';
+import type { Permissions } from '../protocol/permissions.js';
 import type { Config } from './config.js';
 import type { SnapshotState, Snapshots } from './snapshot.js';
 
@@ -273,7 +273,7 @@ export interface Store extends Snapshots {
    * Sets what the user of a connection may do; `none`: nothing before a log-in. A new connection may do all. An open
    * transaction ends, because it began with other rights. Only the kernel can do this.
    */
-  allow(slot: number, rights: Rights | 'all' | 'none'): void;
+  allow(slot: number, permissions: Permissions | 'all' | 'none'): void;
   /**
    * Sets how to find the number that stands for the connection's user, 1 to 2^53 - 1; 0: none. A session that the
    * connection registers belongs to that owner, and only connections of that owner can resume it. Only the kernel

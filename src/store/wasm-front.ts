@@ -13,7 +13,7 @@
  * - A closed connection gets no output: `drain` skips its replies, even those written before the client disconnected.
  */
 import { address, copyBytes, type Kernel, type KernelExports } from '../kernel/kernel.js';
-import { Refusal, type Rights, refusalOfLine, refusalOfResp, type Words } from '../protocol/permissions.js';
+import { type Permissions, Refusal, refusalOfLine, refusalOfResp, type Words } from '../protocol/permissions.js';
 import { type GiveUp, type Speech, StoreEvent, type StoreLimits, type StoreSink } from './store.js';
 
 const TWO_32 = 4_294_967_296;
@@ -56,7 +56,7 @@ export class WasmFront {
   /** The words that `judge` is asked about. The object is used again, so that no command makes one. */
   private readonly words: Writable<Words> = { bytes: new Uint8Array(0), table: new Uint32Array(0), at: 0, count: 0 };
   /** The rights of guarded connections; undefined: not logged in. */
-  private readonly rights: (Rights | undefined)[] = [];
+  private readonly permissions: (Permissions | undefined)[] = [];
   private readonly owners: ((() => number) | undefined)[] = [];
 
   /** `kernel` is the instance of this front. For `now`, see `StoreOptions`. */
@@ -116,9 +116,9 @@ export class WasmFront {
     return true;
   }
 
-  allow(slot: number, rights: Rights | 'all' | 'none'): void {
-    this.rights[slot] = typeof rights === 'string' ? undefined : rights;
-    this.exports.guard!(slot, rights === 'all' ? 0 : 1);
+  allow(slot: number, permissions: Permissions | 'all' | 'none'): void {
+    this.permissions[slot] = typeof permissions === 'string' ? undefined : permissions;
+    this.exports.guard!(slot, permissions === 'all' ? 0 : 1);
   }
 
   identify(slot: number, owner: () => number): void {
@@ -131,11 +131,11 @@ export class WasmFront {
     this.words.table = u32;
     this.words.at = at >>> 2;
     this.words.count = count;
-    const rights = this.rights[slot];
+    const permissions = this.permissions[slot];
     const refusal =
       command < FIRST_PLACE
-        ? refusalOfLine(rights, command, this.words)
-        : refusalOfResp(rights, command - FIRST_PLACE, this.words);
+        ? refusalOfLine(permissions, command, this.words)
+        : refusalOfResp(permissions, command - FIRST_PLACE, this.words);
     if (refusal !== Refusal.none) this.refused.add(slot);
     return refusal;
   }

@@ -1,10 +1,10 @@
 /** What one user must not do to another: delete all keys, use its sessions, or run half of a script. */
 import { describe, expect, it } from 'vitest';
 import { realNetwork } from '../../src/env/real-network.js';
-import { newUser, rightsOf } from '../../src/node/users/record.js';
+import { newUser, permissionsOf } from '../../src/node/users/record.js';
 import { redisCommands } from '../../src/protocol/commands.js';
 import { categories, EVERY_CATEGORY } from '../../src/protocol/needs.js';
-import { Refusal, type Rights, refusalOfResp, wordsOf } from '../../src/protocol/permissions.js';
+import { type Permissions, Refusal, refusalOfResp, wordsOf } from '../../src/protocol/permissions.js';
 import type { SimClient } from '../../src/sim/client.js';
 import { SimCluster } from '../../src/sim/cluster.js';
 import { type Speech, type StoreOptions, versions } from '../../src/store/store.js';
@@ -77,9 +77,9 @@ describe('FLUSHALL and FLUSHDB', () => {
 
   it('are refused to a read-only user as an older program has stored it', () => {
     const bits = EVERY_CATEGORY & ~categories.write & ~categories.admin;
-    const rights = rightsOf({ ...newUser('old'), categories: bits, rules: [[3, '']] }) as Rights;
+    const permissions = permissionsOf({ ...newUser('old'), categories: bits, rules: [[3, '']] }) as Permissions;
     const place = redisCommands.findIndex(({ name }) => name === 'flushall');
-    expect(refusalOfResp(rights, place, wordsOf(['flushall']))).toBe(Refusal.command);
+    expect(refusalOfResp(permissions, place, wordsOf(['flushall']))).toBe(Refusal.command);
   });
 });
 

@@ -20,7 +20,7 @@ function viewOf(): View {
 }
 
 const run = (source: string, view = viewOf(), budget = new Budget(5_000_000)) =>
-  runScript({ source, keys: [], args: [], isReadOnly: false, rights: 'all' }, view, budget);
+  runScript({ source, keys: [], args: [], isReadOnly: false, permissions: 'all' }, view, budget);
 const reply = (source: string, view = viewOf()) => encode(run(source, view).reply, false).slice(0, 200);
 
 /** The steps of one more round of a loop. */
@@ -84,9 +84,9 @@ it.each([
     0,
     viewOf().tools,
   );
-  expect(runProgram({ parts, rights: 'all' }, view, late).reply).toBe(overrun);
+  expect(runProgram({ parts, permissions: 'all' }, view, late).reply).toBe(overrun);
   expect(view.changes).toEqual([]);
-  expect(runProgram({ parts: [['KEYS', 'k*y']], rights: 'all' }, view, late).reply).toEqual([[]]);
+  expect(runProgram({ parts: [['KEYS', 'k*y']], permissions: 'all' }, view, late).reply).toEqual([[]]);
 });
 
 /** 100 strings of 1 MB, which take no memory until they are read. */
@@ -173,7 +173,7 @@ let clock = (): number => 0;
 /** The start of the reply to an EXEC of these commands. */
 async function execOn(view: View, ...commands: readonly (readonly string[])[]): Promise<string> {
   const atomic = { time: () => clock(), run: async (work: Work) => work.run(view).reply };
-  const tools = { rights: 'all', scripts: { source: () => '' }, atomic } as unknown as Tools;
+  const tools = { permissions: 'all', scripts: { source: () => '' }, atomic } as unknown as Tools;
   const words = commands.flatMap((command) => [String.fromCharCode(command.length, 0, 0, 0), ...command]);
   return (
     await exec(

@@ -22,7 +22,7 @@ function viewOf(value: string | null): View {
 }
 
 function reply(source: string, view = viewOf(null)): string {
-  const { reply } = runScript({ source, keys: [], args: [], isReadOnly: false, rights: 'all' }, view, budget());
+  const { reply } = runScript({ source, keys: [], args: [], isReadOnly: false, permissions: 'all' }, view, budget());
   return Buffer.from(encode(reply, false), 'latin1').toString('utf8');
 }
 
@@ -83,7 +83,7 @@ it('scripts whose changes are written do not run again, whatever fails after tha
     },
   } as unknown as AtomicTools;
   const source = "redis.call('publish', 'c', 'm') return redis.call('incr', 'k')";
-  const script = { source, keys: ['k'], args: [], isReadOnly: false, rights: 'all' } as const;
+  const script = { source, keys: ['k'], args: [], isReadOnly: false, permissions: 'all' } as const;
   const atomic = new Atomic({
     use: (work) => work(tools),
     atLeader: async () => undefined,

@@ -1,6 +1,6 @@
 /** The record of the users, and the rules that change it. */
 import { describe, expect, it } from 'vitest';
-import { everyone, formatUsers, newUser, parseUsers, rightsOf, type User } from '../../src/node/users/record.js';
+import { everyone, formatUsers, newUser, parseUsers, permissionsOf, type User } from '../../src/node/users/record.js';
 import { applyRules, describeUser } from '../../src/node/users/rules.js';
 import { EVERY_CATEGORY } from '../../src/protocol/needs.js';
 
@@ -51,7 +51,7 @@ describe('rules', () => {
   });
 
   it('that allow everything ask for nothing', () => {
-    expect(rightsOf(everyone)).toBe('all');
-    expect(rightsOf(changed('allkeys +@all') as User)).toMatchObject({ categories: EVERY_CATEGORY });
+    expect(permissionsOf(everyone)).toBe('all');
+    expect(permissionsOf(changed('allkeys +@all') as User)).toMatchObject({ categories: EVERY_CATEGORY });
   });
 });

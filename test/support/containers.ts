@@ -2,7 +2,7 @@
 import { spawnSync } from 'node:child_process';
 
 /** The flags of `unshare` with which this process may create namespaces: without privilege, or as root. */
-const rights = [['--user', '--map-root-user'], []].find(
+const permissions = [['--user', '--map-root-user'], []].find(
   (flags) => spawnSync('unshare', [...flags, '--net', 'true']).status === 0,
 );
 
@@ -23,6 +23,6 @@ export function ownProcessIds(): readonly string[] {
 }
 
 function unshare(...flags: readonly string[]): readonly string[] {
-  if (!rights) throw new Error('this needs user namespaces (unshare --user --net) or root');
-  return ['unshare', ...rights, ...flags];
+  if (!permissions) throw new Error('this needs user namespaces (unshare --user --net) or root');
+  return ['unshare', ...permissions, ...flags];
 }

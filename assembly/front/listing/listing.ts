@@ -12,7 +12,7 @@ import { beginList, beginPage, countReply, dropList, endList, endPage, replySaid
 import { C_ASIDE, C_ASIDE_AT, conn, connFlags, connTxn, IS_ASIDE, IS_BROKEN, IS_REVOKED } from '../conn';
 import { count, F_EXAMINED, F_MAX_REPLY, F_READS, F_SLOTS } from '../front';
 import { give, take } from '../heap';
-import { MSG_RIGHTS_CHANGED, MSG_TRANSACTION_BROKEN, MSG_TRANSACTION_EXPIRED } from '../messages';
+import { MSG_PERMISSIONS_CHANGED, MSG_TRANSACTION_BROKEN, MSG_TRANSACTION_EXPIRED } from '../messages';
 import { draftBegin, draftDrop, draftStart, outputAt, putText } from '../output';
 import { orderWrites } from '../txn/own';
 import { txnUsed } from '../txn/txn';
@@ -72,7 +72,7 @@ export function listingTurn(request: usize): bool {
 
 /** The error for a command of a transaction that the node has rolled back. */
 export function goneMessage(c: usize): u32 {
-  if ((connFlags(c) & IS_REVOKED) != 0) return MSG_RIGHTS_CHANGED;
+  if ((connFlags(c) & IS_REVOKED) != 0) return MSG_PERMISSIONS_CHANGED;
   return (connFlags(c) & IS_BROKEN) != 0 ? MSG_TRANSACTION_BROKEN : MSG_TRANSACTION_EXPIRED;
 }
 

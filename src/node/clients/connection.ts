@@ -1,6 +1,6 @@
 /** A connection as `Connections` keeps it (connections.ts). */
 import type { Socket, Timer } from '../../env/env.js';
-import type { Rights } from '../../protocol/permissions.js';
+import type { Permissions } from '../../protocol/permissions.js';
 import type { Client } from '../../redis/server/clients.js';
 import type { Backlog } from './backlog.js';
 
@@ -34,9 +34,9 @@ export interface Connection {
   /** Replies that the node is making. There are several for PUBLISH commands that arrived together. */
   coming: (string | Promise<string>)[] | undefined;
   /** What the store has been told that the client may do. */
-  rights: Rights | 'all' | 'none';
+  permissions: Permissions | 'all' | 'none';
   /** They have changed since the node's last reply, so the command under way may have passed by the old ones. */
-  hasNewRights: boolean;
+  hasNewPermissions: boolean;
   /** Bytes from a client that has to log in first. */
   unknownBytes: number;
 }
@@ -61,8 +61,8 @@ export function newConnection(socket: Socket, excess: boolean, isEmbedded = fals
     isEmbedded,
     client: undefined,
     coming: undefined,
-    rights: 'all',
-    hasNewRights: false,
+    permissions: 'all',
+    hasNewPermissions: false,
     unknownBytes: 0,
   };
 }

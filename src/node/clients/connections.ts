@@ -273,22 +273,22 @@ export class Connections implements StoreSink {
     const { client, slot } = connection;
     if (connection.ended) return;
     const { users } = this.#host;
-    const rights = users.rightsOf(client?.identity ?? identityOf(connection.socket, users));
-    this.#awaitLogin(connection, rights === 'none' || (!client && this.#faultOf(connection) !== undefined));
-    if (!client || rights === connection.rights) return;
+    const permissions = users.permissionsOf(client?.identity ?? identityOf(connection.socket, users));
+    this.#awaitLogin(connection, permissions === 'none' || (!client && this.#faultOf(connection) !== undefined));
+    if (!client || permissions === connection.permissions) return;
     const { isProved } = client.identity;
-    const isOut = isProved ? rights === 'none' : this.#faultOf(connection) !== undefined;
-    if (isOut || !keepsSubscriptions(client, rights)) {
+    const isOut = isProved ? permissions === 'none' : this.#faultOf(connection) !== undefined;
+    if (isOut || !keepsSubscriptions(client, permissions)) {
       this.#end(connection);
       return;
     }
-    if (rights !== 'all' && this.#store.kind === 'js') {
+    if (permissions !== 'all' && this.#store.kind === 'js') {
       this.#refuse(connection, jsKnowsNoUsers);
       return;
     }
-    connection.rights = rights;
-    connection.hasNewRights = true;
-    this.#store.allow(slot, rights);
+    connection.permissions = permissions;
+    connection.hasNewPermissions = true;
+    this.#store.allow(slot, permissions);
     connection.unknownBytes = 0;
   }
 
@@ -356,7 +356,7 @@ export class Connections implements StoreSink {
 
   #receive(connection: Connection, bytes: Uint8Array): void {
     if (connection.ended) return;
-    if (connection.rights === 'none') {
+    if (connection.permissions === 'none') {
       connection.unknownBytes += bytes.length;
       if (connection.unknownBytes > maxUnknownBytes) {
         this.#end(connection);
@@ -641,11 +641,11 @@ export class Connections implements StoreSink {
     client.spoilsExec = false;
     this.#judge(connection);
     if (connection.ended) return;
-    if (connection.hasNewRights && !keepsSubscriptions(client, connection.rights)) {
+    if (connection.hasNewPermissions && !keepsSubscriptions(client, connection.permissions)) {
       this.#end(connection);
       return;
     }
-    connection.hasNewRights = false;
+    connection.hasNewPermissions = false;
     connection.socket.write(Buffer.from(reply, 'latin1'));
     this.#limitUnread(connection);
     this.#store.release(connection.slot);

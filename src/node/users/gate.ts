@@ -11,7 +11,7 @@ import { CLIENT_PREFIX, NODE_PREFIX, OWN_PREFIX } from '../../protocol/certifica
 import { ClusterFormatError, type ClusterRequest, type Login, parseRequest } from '../../protocol/cluster.js';
 import { LOCAL_USER } from '../../protocol/local-admin.js';
 import { categories } from '../../protocol/needs.js';
-import type { Rights } from '../../protocol/permissions.js';
+import type { Permissions } from '../../protocol/permissions.js';
 import { localRemote } from '../../redis/local-client.js';
 import type { Node } from '../node.js';
 import { askLeader } from './administer.js';
@@ -94,12 +94,13 @@ export async function answerClient(node: Node, line: string, socket: Socket, ans
 const isQuestion = ({ request }: ClusterRequest): boolean => request === 'status' || request === 'report';
 
 function refusalOf(users: Users, identity: Identity, request: ClusterRequest): string | undefined {
-  const rights = users.rightsOf(identity);
-  const mayAsk = rights === 'all' || (rights !== 'none' && (isQuestion(request) || mayAdminister(rights)));
+  const permissions = users.permissionsOf(identity);
+  const mayAsk =
+    permissions === 'all' || (permissions !== 'none' && (isQuestion(request) || mayAdminister(permissions)));
   if (mayAsk) return undefined;
   return identity.isProved
     ? `user ${identity.user} may not administer the cluster`
     : 'log in first: pass --user, or run this on the machine of a node';
 }
 
-const mayAdminister = (rights: Rights): boolean => (rights.categories & categories.admin) !== 0;
+const mayAdminister = (permissions: Permissions): boolean => (permissions.categories & categories.admin) !== 0;

@@ -11,7 +11,7 @@
  * has no password, as on clusters from before there were users.
  */
 import { categories, EVERY_CATEGORY } from '../../protocol/needs.js';
-import type { Rights } from '../../protocol/permissions.js';
+import type { Permissions } from '../../protocol/permissions.js';
 
 /** The user of connections that have not logged in. */
 export const DEFAULT_USER = 'default';
@@ -99,7 +99,7 @@ export function withUser(users: UserList, user: User): UserList {
 }
 
 /** What the user may do; `all`: everything, so nothing need be asked. */
-export function rightsOf(user: User): Rights | 'all' {
+export function permissionsOf(user: User): Permissions | 'all' {
   const maximum = user.rules.reduce((access, [bits, prefix]) => (prefix === '' ? access | bits : access), 0);
   if (user.categories === EVERY_CATEGORY && maximum === EVERY_ACCESS) return 'all';
   const rules = user.rules.map(([access, prefix]) => ({ access, prefix: Buffer.from(prefix, 'latin1') }));

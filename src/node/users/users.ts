@@ -12,7 +12,7 @@ import type { Env } from '../../env/env.js';
 import { RecordOffset } from '../../log/record.js';
 import type { Log } from '../../log/types.js';
 import { LOCAL_USER } from '../../protocol/local-admin.js';
-import type { Rights } from '../../protocol/permissions.js';
+import type { Permissions } from '../../protocol/permissions.js';
 import type { Entry } from '../../raft/types.js';
 import { USERS_KEY } from '../../store/config.js';
 import { EntryType, type Store } from '../../store/store.js';
@@ -22,7 +22,7 @@ import {
   DEFAULT_USER,
   findUser,
   parseUsers,
-  rightsOf,
+  permissionsOf,
   type User,
   type UserList,
 } from './record.js';
@@ -63,7 +63,7 @@ export class Users {
   #value: Uint8Array | undefined;
   #list: UserList = [];
   /** Rights by what they say. Equal ones are one object, so a change touches only the users that it concerns. */
-  #rights = new Map<string, Rights | 'all'>();
+  #permissions = new Map<string, Permissions | 'all'>();
 
   constructor(host: UsersHost, logged: LoggedUsers | undefined) {
     this.#host = host;
@@ -127,11 +127,11 @@ export class Users {
     this.#value = value;
     if (isSame) return false;
     this.#list = value ? parseUsers(value) : [];
-    const before = this.#rights;
-    this.#rights = new Map();
+    const before = this.#permissions;
+    this.#permissions = new Map();
     for (const user of this.all) {
       const text = textOf(user);
-      this.#rights.set(text, before.get(text) ?? rightsOf(user));
+      this.#permissions.set(text, before.get(text) ?? permissionsOf(user));
     }
     return true;
   }
@@ -151,11 +151,11 @@ export class Users {
   }
 
   /** What a connection may do; `none`: nothing before a log-in. */
-  rightsOf({ user: name, isProved }: Identity): Rights | 'all' | 'none' {
+  permissionsOf({ user: name, isProved }: Identity): Permissions | 'all' | 'none' {
     if (name === LOCAL_USER) return 'all';
     const user = this.find(name);
     if (!user?.isOn || !(isProved || user.isOpen)) return 'none';
-    return this.#rights.get(textOf(user)) ?? rightsOf(user);
+    return this.#permissions.get(textOf(user)) ?? permissionsOf(user);
   }
 
   /**
@@ -170,6 +170,6 @@ export class Users {
 
   /** Whether a connection without a log-in may do everything, as on a cluster without users. */
   get isOpen(): boolean {
-    return this.rightsOf(stranger) === 'all';
+    return this.permissionsOf(stranger) === 'all';
   }
 }

@@ -5,7 +5,7 @@
  * reply, be it through a cursor, the size of a page or a limit.
  */
 import { Access } from '../../protocol/needs.js';
-import type { Rights } from '../../protocol/permissions.js';
+import type { Permissions } from '../../protocol/permissions.js';
 import { Failure, type Reply } from '../reply.js';
 import type { Atomic, AtomicTools } from '../scripts/atomic.js';
 import type { Scripts } from '../scripts/scripts.js';
@@ -33,7 +33,7 @@ export interface Tools extends AtomicTools {
   /** undefined: this runs for another member, which has threads of its own. */
   readonly threads: ScriptThreads | undefined;
   /** What the client may do for which this runs. */
-  readonly rights: Rights | 'all' | 'none';
+  readonly permissions: Permissions | 'all' | 'none';
   readonly scripts: Scripts;
   readonly cursors: ClusterCursors;
   readonly matcher: Matcher;
@@ -75,15 +75,15 @@ function scopeFor(readable: readonly string[]): Scope {
 }
 
 const fixedScopes = { all: scopeFor(['']), none: scopeFor([]) };
-const scopes = new WeakMap<Rights, Scope>();
+const scopes = new WeakMap<Permissions, Scope>();
 
-export function scopeOf(rights: Tools['rights']): Scope {
-  if (typeof rights === 'string') return fixedScopes[rights];
-  if (!scopes.has(rights)) {
-    const rules = rights.rules.filter(({ access }) => (access & Access.read) !== 0);
-    scopes.set(rights, scopeFor(rules.map(({ prefix }) => Buffer.from(prefix).toString('latin1'))));
+export function scopeOf(permissions: Tools['permissions']): Scope {
+  if (typeof permissions === 'string') return fixedScopes[permissions];
+  if (!scopes.has(permissions)) {
+    const rules = permissions.rules.filter(({ access }) => (access & Access.read) !== 0);
+    scopes.set(permissions, scopeFor(rules.map(({ prefix }) => Buffer.from(prefix).toString('latin1'))));
   }
-  return scopes.get(rights)!;
+  return scopes.get(permissions)!;
 }
 
 /** The prefixes of the keys in a scope that begin with `prefix`, sorted and disjoint. */
@@ -93,7 +93,7 @@ export function visible({ prefixes }: Scope, prefix: string): readonly string[] 
 
 /** All keys with a prefix that the client may read, page by page. */
 async function* visibleKeys(tools: Tools, prefix: string): AsyncGenerator<readonly string[]> {
-  for (const part of visible(scopeOf(tools.rights), prefix)) yield* allKeys(tools, part);
+  for (const part of visible(scopeOf(tools.permissions), prefix)) yield* allKeys(tools, part);
 }
 
 export async function keys([, pattern]: readonly string[], tools: Tools): Promise<Reply> {
@@ -122,7 +122,7 @@ export async function dbsize(_: readonly string[], tools: Tools): Promise<Reply>
 export async function randomKey(_: readonly string[], tools: Tools): Promise<Reply> {
   // No key that was deleted before this command: a read waits until the node knows all earlier writes.
   await tools.ask(['DBSIZE']);
-  const key = tools.rights === 'all' ? tools.randomKey() : undefined;
+  const key = tools.permissions === 'all' ? tools.randomKey() : undefined;
   if (key !== undefined) return key;
   for await (const page of visibleKeys(tools, ''))
     if (page.length > 0) return page[Math.floor(tools.random.float() * page.length)]!;
@@ -188,7 +188,7 @@ export async function scan(words: readonly string[], tools: Tools): Promise<Repl
   const what = scanOf(words, tools.matcher);
   if (what instanceof Failure) return what;
   const { cursor, count, glob, wantsStrings } = what;
-  const scope = scopeOf(tools.rights);
+  const scope = scopeOf(tools.permissions);
   const after = cursor === undefined ? undefined : await tools.cursors.find(scope.name, cursor);
   const page = await pageOf(tools, visible(scope, glob.prefix), after, count);
   const found = wantsStrings ? await tools.matcher.names(glob, page.keys) : [];

@@ -201,8 +201,8 @@ export class PubSub {
   }
 
   #mayHear({ identity }: Client, name: string): boolean {
-    const rights = this.#host.users.rightsOf(identity);
-    return rights === 'all' || (rights !== 'none' && mayHear(rights, name));
+    const permissions = this.#host.users.permissionsOf(identity);
+    return permissions === 'all' || (permissions !== 'none' && mayHear(permissions, name));
   }
 
   /** Gives a client's message to the subscribers of this node. Returns how many it had. */

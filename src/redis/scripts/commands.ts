@@ -5,7 +5,7 @@
 
 import { noteJoined, owe, read } from '../../lua/deferred-cost.js';
 import { redisCommands } from '../../protocol/commands.js';
-import { Refusal, type Rights, refusalOfResp, wordsOf } from '../../protocol/permissions.js';
+import { type Permissions, Refusal, refusalOfResp, wordsOf } from '../../protocol/permissions.js';
 import { respMessages } from '../../protocol/resp.js';
 import { type Glob, globOf, type Meter } from '../listing/glob.js';
 import { cursorAfter, flushProblem, scanOf } from '../listing/listing.js';
@@ -407,10 +407,13 @@ const refusals = {
 };
 
 /** Why the client that has sent a script may not carry out a command; undefined: it may. */
-export function refusalInScript(rights: Rights | 'all' | 'none', words: readonly string[]): Failure | undefined {
-  const place = rights === 'all' ? -1 : redisCommands.findIndex(({ name }) => name === words[0]!.toLowerCase());
+export function refusalInScript(
+  permissions: Permissions | 'all' | 'none',
+  words: readonly string[],
+): Failure | undefined {
+  const place = permissions === 'all' ? -1 : redisCommands.findIndex(({ name }) => name === words[0]!.toLowerCase());
   if (place < 0) return undefined;
-  const refusal = refusalOfResp(typeof rights === 'string' ? undefined : rights, place, wordsOf(words));
+  const refusal = refusalOfResp(typeof permissions === 'string' ? undefined : permissions, place, wordsOf(words));
   return refusal === Refusal.none ? undefined : refusals[refusal];
 }
 

@@ -13,7 +13,7 @@ import {
   toText,
   type Value,
 } from '../../lua/values.js';
-import type { Rights } from '../../protocol/permissions.js';
+import type { Permissions } from '../../protocol/permissions.js';
 import { Failure, type Reply } from '../reply.js';
 import { redisVersion } from '../server/clients.js';
 import { commandNamed } from '../subcommands.js';
@@ -24,7 +24,7 @@ import { toValue } from './values.js';
 export interface Caller {
   /** The version of RESP that the script has chosen. */
   resp: number;
-  readonly rights: Rights | 'all' | 'none';
+  readonly permissions: Permissions | 'all' | 'none';
   /** `isHeard`: the script uses the reply. */
   call(words: readonly string[], isHeard: boolean): Reply;
 }
@@ -125,7 +125,7 @@ export function redisLibrary(machine: Machine, caller: Caller): LuaTable {
       const words = wordsOf(args, machine);
       if (words instanceof Failure) throw new LuaError(toValue(words));
       if (!commandNamed(words[0]!)) refuse('Invalid command passed to redis.acl_check_cmd()');
-      return [refusalInScript(caller.rights, words) === undefined];
+      return [refusalInScript(caller.permissions, words) === undefined];
     },
   });
 }

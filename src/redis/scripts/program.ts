@@ -12,7 +12,7 @@ export type Part = Script | readonly string[];
 /** Its reply is an array, with that of each part. */
 interface Queued {
   readonly parts: readonly Part[];
-  readonly rights: Script['rights'];
+  readonly permissions: Script['permissions'];
 }
 
 export type Program = Script | Queued;
@@ -36,7 +36,7 @@ export const execTooLong = new Failure(`UNKNOWN EXEC took effect, but its reply 
 /** The scripts of an EXEC share the budget. If the reply is `overrun`, nothing has changed. */
 export function runProgram(program: Program, view: View, budget: Budget): Outcome {
   if ('source' in program) return runScript(program, view, budget);
-  const mark = view.begin(program.rights);
+  const mark = view.begin(program.permissions);
   const maxSize = view.size + maxChangedBytes;
   const replies: Reply[] = [];
   const messages: (readonly Message[])[] = [];

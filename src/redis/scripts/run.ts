@@ -6,7 +6,7 @@ import { paidBy } from '../../lua/deferred-cost.js';
 import { addLibraries } from '../../lua/library.js';
 import { Machine } from '../../lua/machine.js';
 import { isText, LuaError, LuaTable, ScriptEnd, toText } from '../../lua/values.js';
-import type { Rights } from '../../protocol/permissions.js';
+import type { Permissions } from '../../protocol/permissions.js';
 import { reservedChannelError } from '../../protocol/sentinel.js';
 import { Failure } from '../reply.js';
 import { keysOf } from '../subcommands.js';
@@ -36,7 +36,7 @@ export interface Script {
   /** It may not write. */
   readonly isReadOnly: boolean;
   /** Those of the client that has sent it. */
-  readonly rights: Rights | 'all' | 'none';
+  readonly permissions: Permissions | 'all' | 'none';
 }
 
 /** Why a source is no script, or `overrun`; undefined: it is one. */
@@ -68,11 +68,11 @@ function failureOf(error: LuaError, source: string, line: number): Failure {
 class DeclaredKeyRefused extends ScriptEnd {}
 const noPermission = new Failure('NOPERM this user has no permissions to access one of the keys used as arguments');
 
-function callerOf(view: View, { rights, isReadOnly, keys }: Script, messages: Message[], budget: Budget): Caller {
-  const declared = new Set(rights === 'all' ? [] : keys);
+function callerOf(view: View, { permissions, isReadOnly, keys }: Script, messages: Message[], budget: Budget): Caller {
+  const declared = new Set(permissions === 'all' ? [] : keys);
   const call: Caller['call'] = (words, isHeard) => {
     budget.checkClock();
-    const refusal = refusalInScript(rights, words);
+    const refusal = refusalInScript(permissions, words);
     if (refusal === keyRefusal && keysOf(words).some((key) => declared.has(key))) throw new DeclaredKeyRefused();
     if (refusal) return refusal;
     if (words.length !== 3 || !/^s?publish$/i.test(words[0]!)) return callCommand(view, words, isReadOnly);
@@ -83,7 +83,7 @@ function callerOf(view: View, { rights, isReadOnly, keys }: Script, messages: Me
     // To count the subscribers takes a question to every node, and one more run.
     return isHeard ? view.answer(words.slice(0, 2)) : 0;
   };
-  return { resp: 2, rights, call };
+  return { resp: 2, permissions, call };
 }
 
 function machineFor({ keys, args }: Script, view: View, caller: Caller, budget: Budget): Machine {
@@ -107,14 +107,14 @@ function machineFor({ keys, args }: Script, view: View, caller: Caller, budget: 
  * too much, or is refused a declared key, it has changed nothing.
  */
 export function runScript(script: Script, view: View, budget: Budget): Outcome {
-  const { source, isReadOnly, rights } = script;
+  const { source, isReadOnly, permissions } = script;
   const head = headOf(source);
   if (head instanceof Failure) return { reply: head, messages: [], steps: 0 };
   if (isReadOnly && head.isReadOnly === false) return { reply: mayWrite, messages: [], steps: 0 };
   const messages: Message[] = [];
   const caller = callerOf(view, { ...script, isReadOnly: isReadOnly || head.isReadOnly === true }, messages, budget);
   const machine = machineFor(script, view, caller, budget);
-  const mark = view.begin(rights);
+  const mark = view.begin(permissions);
   try {
     const [result] = paidBy(budget, compile(head.code, machine, chunk));
     return { reply: toReply(result, caller.resp, machine), messages, steps: budget.steps };

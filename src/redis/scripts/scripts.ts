@@ -106,7 +106,7 @@ export async function scriptOf(
   [command, text, count, ...words]: readonly string[],
   tools: Tools,
 ): Promise<Script | Failure> {
-  const { scripts, rights } = tools;
+  const { scripts, permissions } = tools;
   const keys = integerIn(count!);
   if (keys === undefined) return new Failure('ERR value is not an integer or out of range');
   if (keys > words.length) return new Failure("ERR Number of keys can't be greater than number of args");
@@ -120,7 +120,7 @@ export async function scriptOf(
     if (problem) return problem;
     scripts.add(source);
   }
-  return { source, keys: words.slice(0, keys), args: words.slice(keys), isReadOnly: name.endsWith('_ro'), rights };
+  return { source, keys: words.slice(0, keys), args: words.slice(keys), isReadOnly: name.endsWith('_ro'), permissions };
 }
 
 /** Has this node know what scripts commands name, as far as any node has kept them. */
@@ -149,7 +149,7 @@ const evaluate: Procedure = async (words, tools) => {
   const { source, keys, args, isReadOnly } = script;
   // The leader does not know the rights of this client.
   const command =
-    tools.rights !== 'all'
+    tools.permissions !== 'all'
       ? undefined
       : [isReadOnly ? 'eval_ro' : 'eval', source, String(keys.length), ...keys, ...args];
   return (await transact(script, { keys, command }, tools))!;

@@ -9,7 +9,7 @@
 
 import type { Random } from '../../env/env.js';
 import { owe } from '../../lua/deferred-cost.js';
-import type { Rights } from '../../protocol/permissions.js';
+import type { Permissions } from '../../protocol/permissions.js';
 import type { Cursors } from '../listing/cursors.js';
 import { type Scope, scopeOf, visible } from '../listing/listing.js';
 import type { Reply } from '../reply.js';
@@ -137,8 +137,8 @@ export class View {
   }
 
   /** Begins with the next script, or what else runs for one client with these rights. Returns a mark for `undo`. */
-  begin(rights: Rights | 'all' | 'none'): number {
-    this.#scope = scopeOf(rights);
+  begin(permissions: Permissions | 'all' | 'none'): number {
+    this.#scope = scopeOf(permissions);
     this.#listed = undefined;
     this.#saved.clear();
     return this.#undo.length;

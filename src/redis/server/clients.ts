@@ -2,7 +2,7 @@
 
 import type { Identity } from '../../node/users/users.js';
 import { categories } from '../../protocol/needs.js';
-import { mayHear, type Rights } from '../../protocol/permissions.js';
+import { mayHear, type Permissions } from '../../protocol/permissions.js';
 import type { Speech } from '../../store/store.js';
 import { Failure, Fields, ok, Prose, type Reply } from '../reply.js';
 import { integerIn, type Request, type Subcommands } from '../subcommands.js';
@@ -68,12 +68,12 @@ export function newClient(id: number, remote: string, since: number, speech: Spe
 }
 
 /** Whether a client may still hear what it has subscribed to. */
-export function keepsSubscriptions(client: Client, rights: Rights | 'all' | 'none'): boolean {
-  if (rights === 'all') return true;
+export function keepsSubscriptions(client: Client, permissions: Permissions | 'all' | 'none'): boolean {
+  if (permissions === 'all') return true;
   const { channel, pattern, shard } = client.subscriptions;
-  if (rights === 'none' || (rights.categories & categories.pubsub) === 0) return typeOf(client) === 'normal';
+  if (permissions === 'none' || (permissions.categories & categories.pubsub) === 0) return typeOf(client) === 'normal';
   const patterns = [...pattern].filter((name) => name !== '*' || !client.hasFilteredWildcard);
-  return [...channel, ...shard, ...patterns].every((name) => mayHear(rights, name));
+  return [...channel, ...shard, ...patterns].every((name) => mayHear(permissions, name));
 }
 
 /** Whether only some commands are allowed. RESP3 tells messages from replies, so it allows all. */
@@ -122,7 +122,7 @@ export async function hello(request: Request): Promise<Reply> {
   }
   const refused = login && (await authenticate(request, login));
   if (refused) return refused;
-  if (!login && request.node.users.rightsOf(client.identity) === 'none') return logInFirst;
+  if (!login && request.node.users.permissionsOf(client.identity) === 'none') return logInFirst;
   client.version = version;
   client.name = name;
   return new Fields([
