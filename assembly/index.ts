@@ -11,7 +11,7 @@ export {
   TEXT_SIZE,
 } from './layout';
 export { init } from './init';
-export { apply, nothingStaged, run, setOrigin, stageRecord, stageRoom } from './apply/apply';
+export { apply, nothingStaged, run, setOrigin, stageRecord, stageSpace } from './apply/apply';
 export {
   applied,
   earliestDeadline,
@@ -76,7 +76,7 @@ export {
 export { readChannel } from './front/channel';
 export { gatesHold } from './front/txn/gates';
 export { spoilExec, watchAgain } from './front/redis/hosted';
-export { ingest, addInput, stagedFin, maxStaging, inputRoom } from './front/input/ingest';
+export { ingest, addInput, stagedFin, maxStaging, reserveInput } from './front/input/ingest';
 export { evalReads, readsShowTime, sealReads } from './front/reads/reads';
 export { guard } from './front/permissions';
 export { rollBackIdle } from './front/txn/txn';

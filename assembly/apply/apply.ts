@@ -223,13 +223,13 @@ export function ownOrigin(): usize {
 // ---- staging
 
 /** The address to which the host may copy a log record of `bytes` bytes; 0 when it must call `apply` first. */
-export function stageRoom(bytes: u32): u32 {
+export function stageSpace(bytes: u32): u32 {
   const at = get(AP_NEXT);
   check(bytes >= HEADER && bytes <= STAGE_SIZE, FAIL_STAGE);
   return bytes <= STAGE_BASE + STAGE_SIZE - at ? at : 0;
 }
 
-/** Queues a log record of `bytes` bytes, which the host has copied to the address from `stageRoom`. */
+/** Queues a log record of `bytes` bytes, which the host has copied to the address from `stageSpace`. */
 export function stageRecord(bytes: u32): void {
   const at = get(AP_NEXT);
   check(bytes >= HEADER && bytes <= STAGE_BASE + STAGE_SIZE - at, FAIL_STAGE);
@@ -362,7 +362,7 @@ function entryTime(): u64 {
 function takeEffect(): u32 {
   const removals = anyExpired(entryTime());
   if (removals || get(AP_DOES) != TYPE_NOTHING) {
-    const outcome = makeRoom(removals);
+    const outcome = makeSpace(removals);
     if (outcome != DONE) return outcome == WAIT ? MORE : outcome;
   }
   setTime(entryTime());
@@ -441,7 +441,7 @@ function applyOperations(left: i32): i32 {
  * Makes sure that memory for the worst case of the validated operations is free: new records, deletions and tables.
  * `removals`: the entry also removes expired records. DONE, MORE, WAIT or NO_MEMORY.
  */
-function makeRoom(removals: bool): u32 {
+function makeSpace(removals: bool): u32 {
   const operations = validOperations();
   const more = (removals ? REMOVAL_PAGES : 0) + (get(AP_DOES) == TYPE_CONFIG ? CONFIG_PAGES : 0);
   const pages = recordPages() + SYSTEM_CLASSES + <u64>SPARE_PAGES + more;
@@ -558,8 +558,8 @@ export function run(operations: u32, bytes: u32): u32 {
   if (refersToValues()) reclaimAfterRun();
   validateStart(operations, bytes, u64.MAX_VALUE, true);
   if (validateSome(u32.MAX_VALUE) != VALID) return RUN_MALFORMED;
-  for (let room = makeRoom(false); room != DONE; room = makeRoom(false)) {
-    if (room == MORE) continue;
+  for (let freeSpace = makeSpace(false); freeSpace != DONE; freeSpace = makeSpace(false)) {
+    if (freeSpace == MORE) continue;
     compactStop();
     return NO_MEMORY;
   }

@@ -128,12 +128,12 @@ export function loadChunk(at: u32, bytes: u32): u32 {
 }
 
 /** Size in bytes of the entry at `p`; 0 when the entry is cut or its lengths are wrong. */
-function entryRoom(p: u32, end: u32): u32 {
-  const room = end - p;
-  if (room < SE_HEAD) return 0;
+function entrySpace(p: u32, end: u32): u32 {
+  const freeSpace = end - p;
+  if (freeSpace < SE_HEAD) return 0;
   const keyLen = <u64>(load<u32>(p, SE_KEY_LENGTH) & ~FLAG_SYSTEM);
   const bytes = <u64>SE_HEAD + ((keyLen + <u64>load<u32>(p, SE_VALUE_LENGTH) + 3) & ~3);
-  return bytes > <u64>room ? 0 : <u32>bytes;
+  return bytes > <u64>freeSpace ? 0 : <u32>bytes;
 }
 
 /**
@@ -144,7 +144,7 @@ function fillWindow(at: u32, end: u32): u32 {
   let p = at;
   let n: u32 = 0;
   for (; n < LOAD_WINDOW && p < end; n++) {
-    const bytes = entryRoom(p, end);
+    const bytes = entrySpace(p, end);
     if (bytes == 0) break;
     const entry = SCRATCH_BASE + n * LOAD_ENTRY;
     store<u64>(entry, hashKey(p + SE_HEAD, load<u32>(p, SE_KEY_LENGTH) & ~FLAG_SYSTEM));

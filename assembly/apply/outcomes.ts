@@ -46,7 +46,7 @@ import {
   chainAt,
   chainBytes,
   chainFirst,
-  chainRoom,
+  chainReserve,
   chainWrote,
   clearLast,
   dropFirst,
@@ -95,7 +95,7 @@ export const MAX_OUTCOME_BYTES: u32 = 4 << 20;
 
 /** Writes the head of an outcome with room for `bytes` more. Returns the address for them. */
 function put(o: usize, to: u32, kind: u32, bytes: u32): usize {
-  const at = chainRoom(o, 4 + bytes);
+  const at = chainReserve(o, 4 + bytes);
   store<u32>(at, to | (kind << 16));
   chainWrote(o, at + 4 + bytes);
   return at + 4;
@@ -128,7 +128,7 @@ export function putBytesAt(o: usize, to: u32, p: usize, length: u32): void {
 
 /** Begins VALUES or a LIST. The caller adds `elements` outcomes, which take at most `bytes` bytes together. */
 export function putElements(o: usize, to: u32, kind: u32, elements: u32, bytes: u32): void {
-  chainRoom(o, 8 + bytes);
+  chainReserve(o, 8 + bytes);
   store<u32>(put(o, to, kind, 4), elements);
 }
 
@@ -155,7 +155,7 @@ export function putTextAt(o: usize, to: u32, text: usize, length: u32): void {
 }
 
 export function putSessionNote(o: usize, to: u32, number: u64, owner: u64): void {
-  chainRoom(o, SESSION_NOTE_BYTES + 12);
+  chainReserve(o, SESSION_NOTE_BYTES + 12);
   const at = put(o, to, SESSION, 16);
   store<u64>(at, number);
   store<u64>(at, owner, 8);
@@ -168,7 +168,7 @@ export function putNote(o: usize, to: u32, kind: u32, n: u64): void {
 
 /** Writes a copy of the outcome of `bytes` bytes at `from`, for the slot and with the flags in `to`. */
 export function putCopy(o: usize, to: u32, from: usize, bytes: u32): void {
-  const at = chainRoom(o, bytes);
+  const at = chainReserve(o, bytes);
   copy(<u32>at, <u32>from, bytes);
   store<u32>(at, (load<u32>(from) & 0xff3f0000) | to);
   chainWrote(o, at + bytes);

@@ -45,8 +45,8 @@ export const SL_FIRST: u32 = 0;
 export const SL_EMPTY: u32 = 8;
 
 /** Bytes before the operations: room for the leader's header, and the payload's own. */
-export const ROOM: u32 = 64;
-export const OPERATIONS: u32 = ROOM + PAYLOAD_HEADER;
+export const HEADROOM: u32 = 64;
+export const OPERATIONS: u32 = HEADROOM + PAYLOAD_HEADER;
 /** Limit in bytes for the operations of an entry, which must fit into the region STAGE. */
 export const MAX_OPERATIONS: u32 = STAGE_SIZE - OPERATIONS - 4096;
 
@@ -116,12 +116,12 @@ function emptyOpen(channel: usize): void {
 /** Completes the first part, and describes the entry to the host. */
 function describe(sequence: u64, commands: u32, parts: u32): void {
   const record: usize = load<u32>(PARTS);
-  memory.fill(record, 0, ROOM);
-  memory.copy(record + ROOM, ownOrigin(), 24);
-  store<u64>(record + ROOM, sequence, 24);
-  store<u32>(record + ROOM, commands, 32);
-  store<u32>(record + ROOM, 0, 36);
-  let crc = crc32c(<u32>record + ROOM, load<u32>(PARTS, 4) - ROOM, 0);
+  memory.fill(record, 0, HEADROOM);
+  memory.copy(record + HEADROOM, ownOrigin(), 24);
+  store<u64>(record + HEADROOM, sequence, 24);
+  store<u32>(record + HEADROOM, commands, 32);
+  store<u32>(record + HEADROOM, 0, 36);
+  let crc = crc32c(<u32>record + HEADROOM, load<u32>(PARTS, 4) - HEADROOM, 0);
   for (let i: u32 = 1; i < parts; i++) crc = crc32c(load<u32>(PARTS + (i << 3)), load<u32>(PARTS + (i << 3), 4), crc);
   store<f64>(ARGS_BASE, <f64>sequence);
   store<u32>(ARGS_BASE, crc, 8);

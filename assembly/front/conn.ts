@@ -80,7 +80,7 @@ export const C_TXN: usize = 20;
 export const C_HELD: usize = 24;
 export const C_HELD_FROM: usize = 28;
 export const C_HELD_END: usize = 32;
-export const C_HELD_ROOM: usize = 36;
+export const C_HELD_CAPACITY: usize = 36;
 export const C_NEXT: usize = 40;
 export const C_QUEUED_WORDS: usize = 44;
 export const C_SESSION: usize = 48;
@@ -288,7 +288,7 @@ export function heldDrop(c: usize): void {
   store<u32>(c, 0, C_HELD);
   store<u32>(c, 0, C_HELD_FROM);
   store<u32>(c, 0, C_HELD_END);
-  store<u32>(c, 0, C_HELD_ROOM);
+  store<u32>(c, 0, C_HELD_CAPACITY);
 }
 
 /**
@@ -299,23 +299,23 @@ export function heldDrop(c: usize): void {
 export function heldAppend(c: usize, p: usize, n: u32): bool {
   if (n == 0) return true;
   const end = load<u32>(c, C_HELD_END);
-  if (end + n > load<u32>(c, C_HELD_ROOM) && !heldRoom(c, n)) return false;
+  if (end + n > load<u32>(c, C_HELD_CAPACITY) && !heldSpace(c, n)) return false;
   memory.copy(load<u32>(c, C_HELD) + load<u32>(c, C_HELD_END), p, n);
   store<u32>(c, load<u32>(c, C_HELD_END) + n, C_HELD_END);
   return true;
 }
 
-function heldRoom(c: usize, n: u32): bool {
+function heldSpace(c: usize, n: u32): bool {
   const old = load<u32>(c, C_HELD);
   const start = load<u32>(c, C_HELD_FROM);
   const bytes = heldBytes(c);
   let buffer = old;
-  if (bytes + n > load<u32>(c, C_HELD_ROOM) || start < bytes) {
+  if (bytes + n > load<u32>(c, C_HELD_CAPACITY) || start < bytes) {
     if (n > LARGEST_HELD - bytes) return false;
     const capacity = min(max((bytes + n) * 2, 256), LARGEST_HELD);
     buffer = take(capacity + SLACK);
     if (buffer == 0) return false;
-    store<u32>(c, capacity, C_HELD_ROOM);
+    store<u32>(c, capacity, C_HELD_CAPACITY);
   }
   memory.copy(buffer, old + start, bytes);
   if (buffer != old && old != 0) give(old);

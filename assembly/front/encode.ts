@@ -28,7 +28,7 @@ import {
   F_SEQ_FROM,
   FAIL_ENTRY_REGION,
 } from './front';
-import { listRoom, listTook } from './lists';
+import { listReserve, listTook } from './lists';
 import { COMMAND } from '../apply/requests';
 import { PAYLOAD_HEADER } from '../apply/apply';
 import { MAX_OPERATIONS, OPERATIONS } from '../apply/seal';
@@ -103,8 +103,8 @@ export function sessionsFull(): bool {
 /** Reserves room for the request of one more command. False when memory is exhausted. */
 // @ts-ignore: decorator
 @inline
-export function commandRoom(): bool {
-  return listRoom(OWN + F_OPEN_REQUESTS, 4) != 0;
+export function reserveCommand(): bool {
+  return listReserve(OWN + F_OPEN_REQUESTS, 4) != 0;
 }
 
 /** Adds the operations up to `end` to the open entry as one command, whose reply goes to this connection. */
@@ -117,7 +117,7 @@ export function commandDone(c: usize, end: usize): void {
   if (load<u32>(OWN, F_OPEN_COMMANDS) == 0 || since < load<f64>(OWN, F_OPEN_SINCE))
     store<f64>(OWN, since, F_OPEN_SINCE);
   store<u32>(OWN, load<u32>(OWN, F_OPEN_COMMANDS) + 1, F_OPEN_COMMANDS);
-  store<u32>(listRoom(OWN + F_OPEN_REQUESTS, 4), connSlot(c) | (COMMAND << 16));
+  store<u32>(listReserve(OWN + F_OPEN_REQUESTS, 4), connSlot(c) | (COMMAND << 16));
   listTook(OWN + F_OPEN_REQUESTS, 4);
   connJoined(c, IS_WRITING);
   count(OWN + F_ENCODED);

@@ -146,7 +146,7 @@ export const F_OPEN_CARRIED: usize = F_CHANNEL + CH_CARRIED;
 export const FEW_WORDS: u32 = 64;
 
 /** Bytes that the longest outcome of the front's own takes. */
-export const SAY_ROOM: u32 = 96;
+export const SAY_CAPACITY: u32 = 96;
 
 /** Codes of failed checks in a front: 200 … 299. */
 export const FAIL_ENTRY_REGION: u32 = 201;

@@ -2,7 +2,7 @@
  * Makes lists of requests (apply/requests.ts). Invariant: the buffer always has 16 bytes of slack after its end.
  */
 import { give, take } from './heap';
-import { L_END, L_ROOM, LIST_HEADER } from '../apply/requests';
+import { L_END, L_CAPACITY, LIST_HEADER } from '../apply/requests';
 
 const FIRST_LIST: u32 = 1024;
 const LARGEST_LIST: u32 = (64 << 20) - 64;
@@ -14,11 +14,11 @@ const SLACK: u32 = 16;
  */
 // @ts-ignore: decorator
 @inline
-export function listRoom(holder: usize, n: u32): usize {
+export function listReserve(holder: usize, n: u32): usize {
   const list: usize = load<u32>(holder);
   if (list == 0) return growList(holder, LIST_HEADER, n);
   const used = load<u32>(list, L_END);
-  return used + n + SLACK <= load<u32>(list, L_ROOM) ? list + used : growList(holder, used, n);
+  return used + n + SLACK <= load<u32>(list, L_CAPACITY) ? list + used : growList(holder, used, n);
 }
 
 /** Makes a larger list, or the first one, with room for `n` bytes after the `used` ones. */
@@ -35,7 +35,7 @@ function growList(holder: usize, used: u32, n: u32): usize {
     memory.copy(grown, list, used);
     give(<u32>list);
   }
-  store<u32>(grown, bytes, L_ROOM);
+  store<u32>(grown, bytes, L_CAPACITY);
   store<u32>(holder, <u32>grown);
   return grown + used;
 }

@@ -31,7 +31,7 @@ import {
   chainAt,
   chainBytes,
   chainFirst,
-  chainHasRoom,
+  chainHasSpace,
   chainWrote,
   detachBlocks,
   dropFirst,
@@ -98,7 +98,7 @@ function beginRecord(tag: u32): void {
 
 /** Makes room for `n` bytes, with slack after them. Returns the address of the next byte. */
 export function reserve(n: u32): usize {
-  if (!chainHasRoom(OWN + OUT, n)) grow(n);
+  if (!chainHasSpace(OWN + OUT, n)) grow(n);
   return chainAt(OWN + OUT);
 }
 
@@ -134,7 +134,7 @@ export function putInteger(n: i64): void {
 
 /** Begins a reply to this connection. */
 export function replyBegin(slot: u32): void {
-  if (!chainHasRoom(OWN + OUT, LITTLE)) grow(LITTLE);
+  if (!chainHasSpace(OWN + OUT, LITTLE)) grow(LITTLE);
   const record: usize = load<u32>(OWN, O_RECORD);
   if (record == 0 || load<u32>(record) != slot) beginRecord(slot);
   store<u32>(OWN, <u32>chainAt(OWN + OUT), O_REPLY);
@@ -172,7 +172,7 @@ export function replyEnd(): void {
 
 /** Begins a draft. All its bytes stay in one block. */
 export function draftBegin(): void {
-  if (!chainHasRoom(OWN + OUT, LITTLE)) grow(LITTLE);
+  if (!chainHasSpace(OWN + OUT, LITTLE)) grow(LITTLE);
   beginRecord(NO_SLOT);
   store<u32>(OWN, <u32>chainAt(OWN + OUT), O_KEEP);
   draftReply();
@@ -199,7 +199,7 @@ export function draftDrop(): void {
 
 /** Queues an event for the host. */
 export function emit(event: u32, slot: u32, arg: u64): void {
-  if (!chainHasRoom(OWN + OUT, 32)) grow(32);
+  if (!chainHasSpace(OWN + OUT, 32)) grow(32);
   beginRecord(slot | (event << 16));
   const record: usize = load<u32>(OWN, O_RECORD);
   store<u32>(record, 8, 4);
@@ -209,8 +209,8 @@ export function emit(event: u32, slot: u32, arg: u64): void {
 }
 
 /** Queues a command of `n` words for the host. Returns the address for them: `bytes` bytes, as drawn above. */
-export function requestRoom(slot: u32, n: u32, bytes: u32): usize {
-  if (!chainHasRoom(OWN + OUT, bytes + 32)) grow(bytes + 32);
+export function requestSpace(slot: u32, n: u32, bytes: u32): usize {
+  if (!chainHasSpace(OWN + OUT, bytes + 32)) grow(bytes + 32);
   beginRecord(slot | (EVENT_REQUEST << 16));
   const record: usize = load<u32>(OWN, O_RECORD);
   store<u32>(record, bytes + 4, 4);
@@ -222,7 +222,7 @@ export function requestRoom(slot: u32, n: u32, bytes: u32): usize {
 
 /** Queues the current command for the host, with its words. */
 export function emitWords(slot: u32): void {
-  putAllWords(requestRoom(slot, wordCount(), allWordsBytes()));
+  putAllWords(requestSpace(slot, wordCount(), allWordsBytes()));
 }
 
 /** Size in bytes of the output that the host has not taken yet. */

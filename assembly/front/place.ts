@@ -23,7 +23,7 @@ import {
   IS_WATCHING,
   IS_WRITING,
 } from './conn';
-import { commandRoom, entryFull, sessionsFull } from './encode';
+import { reserveCommand, entryFull, sessionsFull } from './encode';
 import {
   F_CATCHING_UP,
   F_DELETIONS_ONLY,
@@ -41,7 +41,7 @@ import {
 } from './front';
 import { pad4 } from '../memory/memory';
 import { BYTES, putBytesAt, putDone, putError, putErrorNumber, putErrorWord, putTextAt } from '../apply/outcomes';
-import { listBytes, listRoom, listTook } from './lists';
+import { listBytes, listReserve, listTook } from './lists';
 import { MSG_OLD_VERSION } from './messages';
 import { shapeFits, shapeNext } from './redis/shapes';
 import { ANSWERED, BEGIN, MAX_REQUESTS, showsTime } from '../apply/requests';
@@ -74,7 +74,7 @@ export function writeCause(c: usize): u32 {
   if ((connFlags(c) & IS_READING) != 0) return CAUSE_IDLE;
   if (entryFull() || (load<u64>(OWN, F_SEQ) != 0 && sessionsFull())) return CAUSE_ENTRY;
   if (load<u32>(OWN, F_HUSHED) != 0 && (connFlags(c) & IS_OWN) == 0) return CAUSE_ENTRY;
-  return commandRoom() ? CAUSE_NONE : CAUSE_AGAIN;
+  return reserveCommand() ? CAUSE_NONE : CAUSE_AGAIN;
 }
 
 /** The cause for which a command must wait that depends on the version: a node that starts has applied an old one. */
@@ -103,7 +103,7 @@ export function joinRequest(c: usize, kind: u32, bytes: u32): usize {
   const isShaped = (connFlags(c) & IS_RESP) != 0 && kind != ANSWERED;
   if (isShaped && !shapeFits(c)) return 0;
   const holder = writing ? OWN + F_OPEN_REQUESTS : OWN + F_GATHERING;
-  const request = listRoom(holder, bytes);
+  const request = listReserve(holder, bytes);
   if (request == 0) return 0;
   listTook(holder, bytes);
   if (!writing) {

@@ -29,7 +29,7 @@ export function stepsInForce(): bool {
  * They have `published` bytes now, but the connection may have just written a longer one itself. An entry without such
  * a command takes any values.
  */
-export function carryRoom(c: usize, published: u32): bool {
+export function reserveCarried(c: usize, published: u32): bool {
   const carried = load<u32>(OWN, F_OPEN_CARRIED);
   const bytes = max(load<u32>(c, C_WROTE), published);
   if (carried != 0 && carried + bytes > MAX_EXPECTED) return false;
@@ -92,7 +92,7 @@ export function expireCommand(c: usize, unit: i64): u32 {
   if (deletionsOnly()) return constant(c, ERROR_DISK_FULL);
   const cause = writeCause(c);
   if (cause != CAUSE_NONE) return cause;
-  if (!carryRoom(c, publishedLength(wordStart(key), wordLength(key)))) return CAUSE_ENTRY;
+  if (!reserveCarried(c, publishedLength(wordStart(key), wordLength(key)))) return CAUSE_ENTRY;
   encodeStep(c, GIVE_COUNT, LIFETIME << 4, key, 0, 0, 0, ms);
   return CAUSE_NONE;
 }

@@ -362,7 +362,7 @@ export function canBeEmptied(page: u32, longest: u32): bool {
 }
 
 /** Whether a page of blocks has a free block, and so is on the list of its class. */
-function hasRoom(entry: u32): bool {
+function hasSpace(entry: u32): bool {
   return (load<u32>(entry, PAGE_LENGTH) | load<u32>(entry, PAGE_BUMP)) != 0;
 }
 
@@ -375,7 +375,7 @@ export function fence(page: u32): void {
     store<u8>(entry, KIND_FENCED_RUN, PAGE_KIND);
     return;
   }
-  if (hasRoom(entry)) unlinkPage(<u32>load<u8>(entry, PAGE_CLASS), page, entry);
+  if (hasSpace(entry)) unlinkPage(<u32>load<u8>(entry, PAGE_CLASS), page, entry);
   if (load<u16>(entry, PAGE_USED) == 0) hold(entry);
   else store<u8>(entry, KIND_FENCED, PAGE_KIND);
 }
@@ -391,7 +391,7 @@ export function unfence(page: u32): void {
   }
   check(kind == KIND_FENCED, FAIL_ACCOUNTING);
   store<u8>(entry, KIND_BLOCKS, PAGE_KIND);
-  if (hasRoom(entry)) linkPage(<u32>load<u8>(entry, PAGE_CLASS), page, entry);
+  if (hasSpace(entry)) linkPage(<u32>load<u8>(entry, PAGE_CLASS), page, entry);
 }
 
 /** Marks a page of blocks behind the fence as empty. */

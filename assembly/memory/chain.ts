@@ -47,13 +47,13 @@ export function chainWrote(c: usize, at: usize): void {
   store<u32>(c, <u32>at, CH_AT);
 }
 
-export function chainHasRoom(c: usize, n: u32): bool {
+export function chainHasSpace(c: usize, n: u32): bool {
   return load<u32>(c, CH_AT) + n <= load<u32>(c, CH_END);
 }
 
 /** Makes room for `n` bytes in one block, with slack after them. Returns the address of the next byte. */
-export function chainRoom(c: usize, n: u32): usize {
-  if (!chainHasRoom(c, n)) chainAdd(c, n);
+export function chainReserve(c: usize, n: u32): usize {
+  if (!chainHasSpace(c, n)) chainAdd(c, n);
   return chainAt(c);
 }
 

@@ -195,7 +195,7 @@ function chooseShorter(need: u32): bool {
  * runs of `maximum` pages or more, free or not.
  */
 function choose(need: u32, maximum: u32): bool {
-  const free = countRoom(maximum);
+  const free = countSpace(maximum);
   const total = totalPages();
   let best: u32 = u32.MAX_VALUE;
   let chosen: u32 = 0;
@@ -231,7 +231,7 @@ function classAt(c: u32): u32 {
  * Counts, for each class, the free blocks in all of memory, as whole pages. A window can include that many pages of the
  * class, because their blocks fit into the rest. Returns the number of free pages in runs shorter than `maximum`.
  */
-function countRoom(maximum: u32): u32 {
+function countSpace(maximum: u32): u32 {
   let free: u32 = 0;
   memory.fill(COMPACT_STATE + CO_FREE, 0, CO_CLASSES - CO_FREE + 4 * CLASSES);
   for (let page = firstHeapPage(), pages: u32 = 0; page < totalPages(); page += pages) {

@@ -261,8 +261,8 @@ export function holdFree(page: u32): void {
 
 /** Grows memory to its limit, if the system allows it. Pages that are never written cost nothing. */
 export function growWhole(): void {
-  const room = load<u32>(PAGES_STATE, PS_MAX) - totalPages();
-  if (room != 0) grow(trailingFree() + room);
+  const freeSpace = load<u32>(PAGES_STATE, PS_MAX) - totalPages();
+  if (freeSpace != 0) grow(trailingFree() + freeSpace);
 }
 
 function binOf(n: u32): u32 {
@@ -294,10 +294,10 @@ function trailingFree(): u32 {
 
 function grow(n: u32): bool {
   const total = totalPages();
-  const room = load<u32>(PAGES_STATE, PS_MAX) - total;
+  const freeSpace = load<u32>(PAGES_STATE, PS_MAX) - total;
   const needed = n - min(n, trailingFree());
-  if (needed > room) return false;
-  let step = min(max(needed, max(GROW_PAGES, total >> 5)), room);
+  if (needed > freeSpace) return false;
+  let step = min(max(needed, max(GROW_PAGES, total >> 5)), freeSpace);
   if (memory.grow(step) < 0) {
     step = needed;
     if (memory.grow(step) < 0) return false;

@@ -17,7 +17,7 @@ import { SegmentSupply } from './segments/segment-supply.js';
 import { type WriteFiles, WriteQueue, type WriteQueueHost } from './segments/write-queue.js';
 import { WriteTimes } from './segments/write-times.js';
 import { type FoundSnapshots, type SnapshotHost, Snapshots } from './snapshots/snapshots.js';
-import { DiskRoom } from './space/free-space.js';
+import { DiskFreeSpace } from './space/free-space.js';
 import { type LedgerRow, type Position, SegmentLedger } from './space/ledger.js';
 import { Removal } from './space/removal.js';
 import { MIN_SEGMENT } from './space/space.js';
@@ -26,7 +26,7 @@ import {
   type Founding,
   LogError,
   type LogOptions,
-  type LogRoom,
+  type LogSpace,
   type NewSnapshot,
   type SnapshotInfo,
   type SnapshotReader,
@@ -74,8 +74,8 @@ export class DiskLog implements LogReader {
    * more.
    */
   onFailed: (error: LogError) => void = () => {};
-  /** Called when `room` has changed, except for `room.logBytes`. */
-  onRoom: () => void = () => {};
+  /** Called when `freeSpace` has changed, except for `room.logBytes`. */
+  onSpace: () => void = () => {};
   readonly #options: OpenSettings;
   readonly #votes: VoteFiles;
   readonly #table: EntryTable;
@@ -97,7 +97,7 @@ export class DiskLog implements LogReader {
   #generationEnded = false;
   #failed: LogError | undefined;
   #closed = false;
-  readonly #room: DiskRoom;
+  readonly #freeSpace: DiskFreeSpace;
   /** Whether the operator was warned that the disk is full. */
   #warnedFull = false;
   /** The log may drop entries up to this index. */
@@ -126,7 +126,7 @@ export class DiskLog implements LogReader {
     this.#openedAfter = newest?.info.index ?? 0;
     this.#snapshotEnd = this.#positionOf(this.#openedAfter);
     this.#snapshots = new Snapshots(options, this.#host(), newest);
-    this.#room = this.#createRoom(newest?.info.size ?? 0);
+    this.#freeSpace = this.#createSpace(newest?.info.size ?? 0);
   }
 
   get folder(): FolderIdentity {
@@ -310,7 +310,7 @@ export class DiskLog implements LogReader {
   /** Drops obsolete segments. Keeps fewer entries for slow followers when disk space is short. */
   #dropSegments(): void {
     const { ledger, cache, reader } = this.#files;
-    const tail = this.#room.pressed ? 0 : Math.min(this.#options.tailBytes, this.#room.space.logBytes / 4);
+    const tail = this.#freeSpace.pressed ? 0 : Math.min(this.#options.tailBytes, this.#freeSpace.space.logBytes / 4);
     const dropped = ledger.drop(this.#droppable, this.#snapshotEnd, tail, this.#durableSegment);
     const last = dropped.at(-1);
     if (!last) return;
@@ -318,12 +318,12 @@ export class DiskLog implements LogReader {
     cache.forget(this.#table.base);
     reader.forget(last.segment);
     this.#removal.add(dropped.map(({ path }) => path));
-    this.#room.reportRemoval();
+    this.#freeSpace.reportRemoval();
   }
 
   /** What the disk has room for. */
-  get room(): LogRoom {
-    const { entryBytes, deletionBytes, pressed, space } = this.#room;
+  get freeSpace(): LogSpace {
+    const { entryBytes, deletionBytes, pressed, space } = this.#freeSpace;
     return { entryBytes, deletionBytes, pressed, logBytes: space.logBytes };
   }
 
@@ -331,8 +331,8 @@ export class DiskLog implements LogReader {
    * Whether entries with client data may be appended (`room.entryBytes` is not 0). When this is false, the log still
    * accepts every entry. It writes them as long as the disk has any room; after that they wait, unacknowledged.
    */
-  get hasRoom(): boolean {
-    return this.#room.entryBytes > 0;
+  get hasSpace(): boolean {
+    return this.#freeSpace.entryBytes > 0;
   }
 
   /**
@@ -340,18 +340,18 @@ export class DiskLog implements LogReader {
    * small disk the log waits for a snapshot. So the state may get ahead of the disk only by what is sure to fit.
    */
   get lastApplicable(): number {
-    return this.#room.isTightFor(this.#queue.pendingBytes) ? this.#queue.lastDurable : this.#table.last;
+    return this.#freeSpace.isTightFor(this.#queue.pendingBytes) ? this.#queue.lastDurable : this.#table.last;
   }
 
   /**
-   * Measures the free space again, repeats writes that waited for it, and returns `hasRoom`. The host calls this
+   * Measures the free space again, repeats writes that waited for it, and returns `hasSpace`. The host calls this
    * regularly.
    */
-  checkRoom(): boolean {
+  checkSpace(): boolean {
     this.#retryWaiting();
-    this.#room.check();
+    this.#freeSpace.check();
     if (!this.#closed) this.#warnIfFull();
-    return this.hasRoom;
+    return this.hasSpace;
   }
 
   /** Repeats what waits for disk space. */
@@ -359,12 +359,12 @@ export class DiskLog implements LogReader {
     if (this.#failed || this.#generationEnded || this.#closed) return;
     this.#files.supply.retry();
     this.#files.writer.retry();
-    this.#room.update();
+    this.#freeSpace.update();
   }
 
   /** Sets how many bytes stay free for one more snapshot. Before the first call: the size of the newest one. */
   reserve(bytes: number): void {
-    this.#room.reserve(bytes);
+    this.#freeSpace.reserve(bytes);
   }
 
   /**
@@ -373,7 +373,7 @@ export class DiskLog implements LogReader {
    */
   reclaim(): boolean {
     const isAny = this.#snapshots.reclaim();
-    if (isAny) this.#room.update();
+    if (isAny) this.#freeSpace.update();
     return isAny;
   }
 
@@ -405,11 +405,11 @@ export class DiskLog implements LogReader {
       ...this.#options,
       generation,
       current: segment,
-      segmentBytes: () => this.#room.space.segmentBytes,
+      segmentBytes: () => this.#freeSpace.space.segmentBytes,
       minBytes: Math.min(segmentBytes, MIN_SEGMENT),
-      roomForSpare: () => this.#room.roomForSpare(),
-      hasSegment: (bytes) => this.#room.hasSegment(bytes),
-      onChange: (full, written) => this.#onDiskSpace(() => this.#room.reportSegment(full === undefined, written)),
+      spaceForSpare: () => this.#freeSpace.spaceForSpare(),
+      hasSegment: (bytes) => this.#freeSpace.hasSegment(bytes),
+      onChange: (full, written) => this.#onDiskSpace(() => this.#freeSpace.reportSegment(full === undefined, written)),
       onWait: () => this.#onBatchWaiting(),
       onError: (error) => this.#fail(new LogError('disk', error.message)),
     });
@@ -421,15 +421,15 @@ export class DiskLog implements LogReader {
       crc32c,
       times: this.#times,
       placed: (entry, at, position) => this.#placed(entry, at, position),
-      onDiskFull: (full) => this.#onDiskSpace(() => this.#room.reportWrite(full === undefined)),
+      onDiskFull: (full) => this.#onDiskSpace(() => this.#freeSpace.reportWrite(full === undefined)),
     });
     const reader = new EntryReader(this.#options, generation, this.#table);
     return { place, cache: new EntryCache(this.#table.last), reader, supply, writer, ledger };
   }
 
-  #createRoom(reserve: number): DiskRoom {
+  #createSpace(reserve: number): DiskFreeSpace {
     const { disk, directory, segmentBytes } = this.#options;
-    return new DiskRoom(
+    return new DiskFreeSpace(
       {
         disk,
         directory,
@@ -451,7 +451,7 @@ export class DiskLog implements LogReader {
         onChange: () => {
           if (this.#closed) return;
           this.#warnIfFull();
-          this.onRoom();
+          this.onSpace();
         },
       },
       reserve,
@@ -460,10 +460,10 @@ export class DiskLog implements LogReader {
 
   /** Warns the operator once when the disk becomes full. */
   #warnIfFull(): void {
-    const isFull = !this.hasRoom;
+    const isFull = !this.hasSpace;
     if (isFull && !this.#warnedFull) {
       const { disk, directory, onWarning } = this.#options;
-      onWarning(`the disk of ${directory} is full: ${this.#room.describe()}${describeKeptFiles(disk, directory)}`);
+      onWarning(`the disk of ${directory} is full: ${this.#freeSpace.describe()}${describeKeptFiles(disk, directory)}`);
     }
     this.#warnedFull = isFull;
   }
@@ -476,7 +476,7 @@ export class DiskLog implements LogReader {
 
   /** A batch waits for disk space. */
   #onBatchWaiting(): void {
-    this.#room.update();
+    this.#freeSpace.update();
     this.#queue.stalled();
   }
 
@@ -495,7 +495,7 @@ export class DiskLog implements LogReader {
     return {
       table: this.#table,
       options: this.#options,
-      segmentBytes: () => this.#room.space.segmentBytes,
+      segmentBytes: () => this.#freeSpace.space.segmentBytes,
       hasFailed: () => this.#failed !== undefined,
       written: (error) => {
         if (error) this.#fail(new LogError('disk', error.message));
@@ -524,7 +524,7 @@ export class DiskLog implements LogReader {
       adopted: (info) => {
         if (!this.#replacing) this.#snapshotEnd = this.#positionOf(info.index);
       },
-      expects: (bytes) => this.#room.expectFile(bytes),
+      expects: (bytes) => this.#freeSpace.expectFile(bytes),
       remove: (paths) => this.#removal.add(paths),
       fail: (error) => this.#fail(error),
     };
@@ -566,7 +566,7 @@ export class DiskLog implements LogReader {
   #nextGeneration(): LogEnd {
     const { directory } = this.#options;
     const place = { ...this.#files.place, generation: this.#files.place.generation + 1, segment: 1 };
-    const size = Math.min(this.#room.space.segmentBytes, FIRST_SEGMENT_BYTES);
+    const size = Math.min(this.#freeSpace.space.segmentBytes, FIRST_SEGMENT_BYTES);
     const path = join(directory, segmentName(place.generation, place.segment));
     return { place, path, size, offset: SEGMENT_HEADER_BYTES, lastBatch: undefined };
   }

@@ -47,7 +47,7 @@
  * - If a disk acknowledges the very last batch but never writes one of its sectors, recovery takes that for a crash and
  *   cuts the batch off.
  * - On a full disk, a batch that does not fit waits, unacknowledged, and so do all later ones. The host refuses client
- *   data long before that, while `hasRoom` is false. So the rest of the last segment stays free for entries without
+ *   data long before that, while `hasSpace` is false. So the rest of the last segment stays free for entries without
  *   client data.
  */
 import type { Disk } from '../env/env.js';

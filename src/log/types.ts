@@ -179,7 +179,7 @@ export interface WriteLatency {
 }
 
 /** What the disk has room for. This depends on the size of the state and on the other users of the disk. */
-export interface LogRoom {
+export interface LogSpace {
   /** The largest entry with client data that may be appended now, in bytes; 0 if none may. */
   readonly entryBytes: number;
   /** The same for an entry that only deletes. */

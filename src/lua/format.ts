@@ -93,6 +93,6 @@ export function format(args: readonly Value[], machine: Machine): string {
     machine.step(30 + (part.length >> 3));
     return part;
   });
-  machine.room(text.length);
+  machine.freeSpace(text.length);
   return text;
 }

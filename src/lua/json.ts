@@ -76,7 +76,7 @@ function encode(value: Value, machine: Machine, settings: Settings, depth: numbe
     if (i > 0) text += ',';
     if (length === 0) text += `${encode(nameOf(keys[i], settings), machine, settings, depth)}:`;
     text += encode(value.get(length > 0 ? i + 1 : keys[i]), machine, settings, depth + 1);
-    machine.room(text.length);
+    machine.freeSpace(text.length);
   }
   return length > 0 ? `[${text}]` : `{${text}}`;
 }

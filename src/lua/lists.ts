@@ -72,7 +72,7 @@ function concat(machine: Machine, args: readonly Value[]): string {
     machine.payDebt();
     bytes += parts.at(-1)!.length + between.length;
   }
-  machine.room(bytes);
+  machine.freeSpace(bytes);
   machine.step(2 * parts.length + (bytes >> 4));
   return parts.join(between);
 }

@@ -138,7 +138,7 @@ export class Machine {
   }
 
   /** Makes sure that a string of this length may exist. */
-  room(bytes: number): void {
+  freeSpace(bytes: number): void {
     if (bytes > maxStringBytes) throw new LuaError('not enough memory');
   }
 
@@ -276,7 +276,7 @@ export class Machine {
     }
     const [x, y] = [toText(a), toText(b)];
     this.step(4);
-    this.room(x.length + y.length);
+    this.freeSpace(x.length + y.length);
     noteJoined(x.length + y.length);
     return x + y;
   }

@@ -106,7 +106,7 @@ export function messagePackFunctions(machine: Machine): Functions {
       let bytes = '';
       for (const value of args) {
         bytes += packed(value, machine, 0);
-        machine.room(bytes.length);
+        machine.freeSpace(bytes.length);
       }
       return [bytes];
     },

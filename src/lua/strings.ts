@@ -94,7 +94,7 @@ export function stringLibrary(machine: Machine): LuaTable {
     reverse: (...args) => [Buffer.from(whole(args), 'latin1').reverse().toString('latin1')],
     rep: (...args) => {
       const [text, count] = [textAt(args, 1), Math.max(0, integerAt(args, 2))];
-      machine.room(text.length * count);
+      machine.freeSpace(text.length * count);
       machine.step((text.length * count) >> 4);
       return [text.repeat(count)];
     },
@@ -144,7 +144,7 @@ export function stringLibrary(machine: Machine): LuaTable {
         if (!found) break;
         count++;
         result += text.slice(at, found.from) + replacement(by, found, text.slice(found.from, found.to), machine);
-        machine.room(result.length);
+        machine.freeSpace(result.length);
         at = found.to;
         if (found.to === found.from) result += text[at++] ?? '';
         if (pattern.startsWith('^')) break;

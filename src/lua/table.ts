@@ -37,7 +37,7 @@ function hashOf(key: Value): number {
 }
 
 const bitsFor = (count: number): number => 32 - Math.clz32(count - 1);
-const roomFor = (count: number): number => (count === 0 ? 0 : 1 << bitsFor(count));
+const spaceFor = (count: number): number => (count === 0 ? 0 : 1 << bitsFor(count));
 const isIndex = (key: Value, maximum: number): key is number =>
   typeof key === 'number' && key >= 1 && key <= maximum && Number.isInteger(key);
 
@@ -66,14 +66,14 @@ export class LuaTable {
   /** With room for so many elements, and other entries. */
   constructor(elements = 0, others = 0) {
     this.#array = new Array(elements);
-    this.#taken = roomFor(others);
+    this.#taken = spaceFor(others);
     this.#slots = new Array(this.#taken);
     owe(16 + elements);
   }
 
   /** As if the values were added one after the other. */
   static of(values: readonly Value[]): LuaTable {
-    const table = new LuaTable(roomFor(values.length));
+    const table = new LuaTable(spaceFor(values.length));
     table.fill(values);
     return table;
   }
@@ -168,7 +168,7 @@ export class LuaTable {
     const cut = this.#array.slice(elements);
     owe(8 + 2 * old.length + (elements >> 1));
     this.#array.length = elements;
-    this.#taken = roomFor(others);
+    this.#taken = spaceFor(others);
     this.#slots = new Array(this.#taken);
     for (const [i, value] of cut.entries()) if (value !== undefined) this.set(elements + i + 1, value);
     for (const slot of old.reverse()) if (slot) this.#move(slot);

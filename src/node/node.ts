@@ -55,7 +55,7 @@ import { controlReply, statusReply } from './clients/status.js';
 import { Consensus } from './consensus.js';
 import { Capacity } from './health/capacity.js';
 import { CertificateExpiry } from './health/certificate-expiry.js';
-import { ClusterRoom } from './health/free-space.js';
+import { ClusterSpace } from './health/free-space.js';
 import { handOver, SlowDisk } from './health/handover.js';
 import { Leaderless } from './health/leaderless.js';
 import { SelfCheck } from './health/self-check.js';
@@ -116,7 +116,7 @@ export class Node {
   readonly versions: Versions;
   readonly snapshots: Snapshots;
   readonly selfCheck: SelfCheck;
-  readonly room: ClusterRoom;
+  readonly freeSpace: ClusterSpace;
   readonly capacity: Capacity;
   readonly #writes = new GroupCommit(this);
   readonly #expiry: ExpiryClock;
@@ -159,12 +159,12 @@ export class Node {
     this.versions = new Versions(this);
     this.snapshots = new Snapshots(this);
     this.selfCheck = new SelfCheck(this);
-    this.room = new ClusterRoom(this);
+    this.freeSpace = new ClusterSpace(this);
     this.capacity = new Capacity(this);
     this.#expiry = new ExpiryClock(this);
     this.#certificateExpiry = new CertificateExpiry(env, options.log);
     this.#leaderless = new Leaderless(options.log);
-    log.onRoom = () => this.guard(this.#roomChanged);
+    log.onSpace = () => this.guard(this.#spaceChanged);
     log.onPersisted = (index, term) => this.#persisted(index, term);
     log.onFailed = (error) => this.fail(error);
     this.#ticker = new Ticker(env.timers, options.heartbeatMs, () => this.guard(this.#tick));
@@ -232,14 +232,14 @@ export class Node {
 
   /** Takes in what clients sent, replicates, applies and answers. Returns true if another round can follow at once. */
   #round(): boolean {
-    const { store, outbox, reads, room, snapshots, connections } = this;
+    const { store, outbox, reads, freeSpace, snapshots, connections } = this;
     // What members sent comes first, so that disk and network start early. But an append that follows at
     // once tells the followers the commit index as well.
     if (!this.#writes.hasForwarded) this.settle();
     // Then what clients sent: parses it, seals it into an entry, and asks for the index of the reads.
     const now = this.now();
     if (!snapshots.loading) store.ingest(now);
-    if (room.refuses === 'all') outbox.refuseOpen();
+    if (freeSpace.refuses === 'all') outbox.refuseOpen();
     this.#writes.send(now);
     reads.start(now);
     this.settle();
@@ -248,7 +248,7 @@ export class Node {
     // Last what is committed by now: applies it, reads, and answers.
     const commit = snapshots.loading ? 0 : Math.min(this.raft?.commit ?? 0, this.log.lastApplicable);
     const unfinished = this.applier.apply(commit) || (!snapshots.loading && reads.evaluate(now));
-    if (room.cutOff) reads.refuseBehind();
+    if (freeSpace.cutOff) reads.refuseBehind();
     snapshots.proceed(now);
     connections.flush();
     const isSweeping = !this.applier.isBusy && store.sweep();
@@ -284,7 +284,7 @@ export class Node {
     if (ready.leaveJoint) this.changes.leaveJoint();
     this.#sendMessages(ready);
     this.snapshots.carryOut(raft, ready);
-    if (ready.changed || ready.membershipChanged) this.room.roleChanged();
+    if (ready.changed || ready.membershipChanged) this.freeSpace.roleChanged();
     if (ready.changed) this.#roleChanged(raft);
   }
 
@@ -330,7 +330,7 @@ export class Node {
   readonly #dispatch: Dispatch = (entry: SealedEntry) => {
     const { raft, links } = this;
     if (!raft || raft.leader === 0) return 'no-leader';
-    if (!this.room.accepts(entry.record)) return 'full';
+    if (!this.freeSpace.accepts(entry.record)) return 'full';
     if (raft.role === 'leader') return this.consensus.propose(entry) === undefined ? 'no-leader' : 'proposed';
     if (!links.isUp(raft.leader)) return 'no-leader';
     const { sequence, record, payloadCrc } = entry;
@@ -396,7 +396,7 @@ export class Node {
       if (raft.role === 'leader' && message.term === raft.term && !this.turns.keeps(message)) this.forwarded(message);
     } else if (message.type === 'state') this.selfCheck.heard(message.from, message.index, message.hash);
     else if (message.type === 'rebuild') this.snapshots.requested(message);
-    else if (message.type === 'room') this.capacity.heard(message);
+    else if (message.type === 'freeSpace') this.capacity.heard(message);
     else if (message.type === 'question' || message.type === 'answer') this.pubsub.peers.receive(message);
     else if (message.type === 'offer' || message.type === 'want' || message.type === 'chunk' || message.type === 'done')
       this.snapshots.receive(message);
@@ -455,7 +455,7 @@ export class Node {
         this.pubsub.peers.lost(peer);
         this.snapshots.lost(peer);
       }
-      this.room.link(peer, up);
+      this.freeSpace.link(peer, up);
       if (up && peer === raft.leader) this.#sendAgain();
       this.wake();
     });
@@ -501,9 +501,9 @@ export class Node {
     const { log, links, snapshots, store } = this;
     const now = this.now();
     log.checkAlone();
-    log.checkRoom();
+    log.checkSpace();
     this.#checkDiskSpeed(now);
-    this.room.repeat(now);
+    this.freeSpace.repeat(now);
     this.connections.look(now);
     this.#certificateExpiry.look();
     this.localAdmin.look();
@@ -530,9 +530,9 @@ export class Node {
   }
 
   /** The room on the disk has changed. The log may need a snapshot at once, to free some. */
-  readonly #roomChanged = (): void => {
-    this.room.ownChanged();
-    if (this.log.room.pressed) this.env.timers.defer(() => this.guard(() => this.snapshots.look()));
+  readonly #spaceChanged = (): void => {
+    this.freeSpace.ownChanged();
+    if (this.log.freeSpace.pressed) this.env.timers.defer(() => this.guard(() => this.snapshots.look()));
   };
 
   // The end

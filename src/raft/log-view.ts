@@ -100,12 +100,12 @@ export class LogView {
     const found = from < offset ? this.#log.entries(from, offset - 1, maxBytes) : [];
     let next = from + found.length;
     if (next < offset) return found;
-    let room = maxBytes;
-    for (const entry of found) room -= entry.bytes.length;
+    let freeSpace = maxBytes;
+    for (const entry of found) freeSpace -= entry.bytes.length;
     for (; next <= this.lastIndex; next++) {
       const entry = this.#pending[next - offset]!;
-      room -= entry.bytes.length;
-      if (room < 0 && found.length > 0) break;
+      freeSpace -= entry.bytes.length;
+      if (freeSpace < 0 && found.length > 0) break;
       found.push(entry);
     }
     return found;

@@ -108,10 +108,10 @@ export class WasmFront {
   watchAgain(slot: number, checks: Uint8Array, count: number): boolean {
     for (let at = 0; at < checks.length; at += this.maxStaging) {
       const piece = checks.subarray(at, at + this.maxStaging);
-      const room = this.inputRoom(piece.length);
-      copyBytes(piece, this.u8, room);
+      const freeSpace = this.reserveInput(piece.length);
+      copyBytes(piece, this.u8, freeSpace);
       const isLast = at + piece.length === checks.length;
-      if (this.exports.watchAgain!(slot, room, piece.length, isLast ? count : 0) === 0) return false;
+      if (this.exports.watchAgain!(slot, freeSpace, piece.length, isLast ? count : 0) === 0) return false;
     }
     return true;
   }
@@ -152,21 +152,21 @@ export class WasmFront {
   }
 
   private feedPiece(slot: number, piece: Uint8Array): void {
-    const room = this.inputRoom(piece.length);
-    copyBytes(piece, this.u8, room);
+    const freeSpace = this.reserveInput(piece.length);
+    copyBytes(piece, this.u8, freeSpace);
     this.exports.addInput!(slot, piece.length);
   }
 
   /** Returns the address for a chunk of input. When the staging region is full, parses its content first. */
-  private inputRoom(bytes: number): number {
-    const room = address(this.exports.inputRoom!(bytes));
-    if (room !== 0) return room;
+  private reserveInput(bytes: number): number {
+    const freeSpace = address(this.exports.reserveInput!(bytes));
+    if (freeSpace !== 0) return freeSpace;
     this.ingest(this.now());
-    return address(this.exports.inputRoom!(bytes));
+    return address(this.exports.reserveInput!(bytes));
   }
 
   finish(slot: number): void {
-    this.inputRoom(0);
+    this.reserveInput(0);
     this.exports.stagedFin!(slot);
   }
 

@@ -183,9 +183,9 @@ export class WasmState {
     if (record.length > this.maxStaged) {
       throw new RangeError(`a record has at most ${this.maxStaged} bytes, not ${record.length}`);
     }
-    const room = address(this.exports.stageRoom!(record.length));
-    if (room === 0) return false;
-    copyBytes(record, this.u8, room);
+    const freeSpace = address(this.exports.stageSpace!(record.length));
+    if (freeSpace === 0) return false;
+    copyBytes(record, this.u8, freeSpace);
     this.exports.stageRecord!(record.length);
     return true;
   }
@@ -217,10 +217,10 @@ export class WasmState {
   /** Applies a batch of operations at once. False when a front must first give back memory (`WasmFront.answer`). */
   run(operations: Uint8Array): boolean {
     this.guard.requireNoLoad('run');
-    const room = address(this.exports.stageRoom!(Math.max(operations.length, HEADER_BYTES)));
-    if (room === 0) throw new Error('run: committed records are staged; apply them first');
-    copyBytes(operations, this.u8, room);
-    const outcome = this.exports.run!(room, operations.length);
+    const freeSpace = address(this.exports.stageSpace!(Math.max(operations.length, HEADER_BYTES)));
+    if (freeSpace === 0) throw new Error('run: committed records are staged; apply them first');
+    copyBytes(operations, this.u8, freeSpace);
+    const outcome = this.exports.run!(freeSpace, operations.length);
     if (outcome === Outcome.malformed) throw new Error('run: the operations are malformed; nothing was applied');
     if (outcome === Outcome.busy) throw new Error('run: an entry is being applied');
     if (outcome === Outcome.done) return true;
@@ -330,9 +330,9 @@ export class WasmState {
   private takeChunk(chunk: Uint8Array): number {
     // No store writes a chunk of this size, because no record is that large.
     if (chunk.length > this.maxStaged) return 1;
-    const room = address(this.exports.stageRoom!(Math.max(chunk.length, HEADER_BYTES)));
-    copyBytes(chunk, this.u8, room);
-    return this.exports.loadChunk!(room, chunk.length);
+    const freeSpace = address(this.exports.stageSpace!(Math.max(chunk.length, HEADER_BYTES)));
+    copyBytes(chunk, this.u8, freeSpace);
+    return this.exports.loadChunk!(freeSpace, chunk.length);
   }
 
   loadEnd(state: SnapshotState): 'ok' | LoadFailure {

@@ -25,7 +25,7 @@ import { WasmFront } from './wasm-front.js';
 import { WasmState } from './wasm-state.js';
 
 /** Bytes that one entry's operations may take: the region where `apply` stages them, with a margin. */
-const ENTRY_ROOM = 33_554_432 - 8_192;
+const ENTRY_CAPACITY = 33_554_432 - 8_192;
 
 /** Returns the limits with defaults filled in. Throws RangeError when they exceed the kernel's fixed regions. */
 export function checkedLimits(partial: Partial<StoreLimits> | undefined): StoreLimits {
@@ -36,9 +36,9 @@ export function checkedLimits(partial: Partial<StoreLimits> | undefined): StoreL
     }
   }
   const largest = Math.max(limits.maxTransaction, limits.maxKey + 2 * limits.maxValue) + 64;
-  if (limits.maxEntry + largest > ENTRY_ROOM) {
+  if (limits.maxEntry + largest > ENTRY_CAPACITY) {
     throw new RangeError(
-      `maxEntry and the largest command (${largest} bytes) must fit in ${ENTRY_ROOM} bytes together`,
+      `maxEntry and the largest command (${largest} bytes) must fit in ${ENTRY_CAPACITY} bytes together`,
     );
   }
   return limits;

@@ -111,7 +111,7 @@ const layouts: { readonly [type in Rare]: Names<Extract<PeerMessage, { readonly 
   voted: { pre: boolean, granted: boolean },
   timeoutNow: {},
   cleared: { index: number, repair: positive },
-  room: { own: boolean, majority: boolean },
+  freeSpace: { own: boolean, majority: boolean },
   state: { index: positive, hash: (f) => stateHash(f, 3) },
   rebuild: { least: number },
   offer: snapshot,
@@ -165,9 +165,9 @@ function rareFields(message: PeerMessage): Field[] {
   if (message.type === 'offer') {
     const { term, logTime, stateHash, size, count } = message.info;
     fields.push(term, logTime, stateHash, size, count);
-  } else if (message.type === 'room') {
-    const { holds, room } = message;
-    if (room) fields.push(holds, room.entryBytes, room.deletionBytes);
+  } else if (message.type === 'freeSpace') {
+    const { holds, freeSpace } = message;
+    if (freeSpace) fields.push(holds, freeSpace.entryBytes, freeSpace.deletionBytes);
     else if (holds > 0) fields.push(holds);
   }
   return fields;
@@ -361,12 +361,12 @@ export class MessageReader {
   /** Adds the fields that may be missing. */
   #withLast(message: PeerMessage, f: Fields): PeerMessage {
     if (message.type === 'heartbeat' && this.#arriving) return { ...message, overtook: true };
-    if (message.type === 'room') {
+    if (message.type === 'freeSpace') {
       const holds = f.more ? f.integer() : 0;
       return {
         ...message,
         holds,
-        ...(f.more ? { room: { entryBytes: f.integer(), deletionBytes: f.integer() } } : {}),
+        ...(f.more ? { freeSpace: { entryBytes: f.integer(), deletionBytes: f.integer() } } : {}),
       };
     }
     if (!f.more) return message;

@@ -68,7 +68,7 @@ export const FrameKind = {
   want: 28,
   chunk: 29,
   done: 30,
-  room: 31,
+  freeSpace: 31,
   state: 32,
   rebuild: 33,
   question: 34,

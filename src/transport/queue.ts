@@ -119,8 +119,8 @@ export class SendQueue {
   /** Gives the socket as much as the window allows, in one write. */
   pump(): void {
     const writer = this.#writer;
-    const room = WINDOW_BYTES - this.#socket.queued;
-    while (writer.pending < room && this.#step());
+    const freeSpace = WINDOW_BYTES - this.#socket.queued;
+    while (writer.pending < freeSpace && this.#step());
     if (writer.pending === 0) return;
     this.#bytesGiven += writer.pending;
     writer.sendTo(this.#socket);

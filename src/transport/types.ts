@@ -58,7 +58,7 @@ export interface SnapshotDone extends OfSnapshot {
 }
 export type SnapshotMessage = SnapshotOffer | SnapshotWant | SnapshotChunk | SnapshotDone;
 /** The largest entries that disks have room for, in bytes of their records. */
-export interface RoomFor {
+export interface SpaceFor {
   /** For an entry with clients' commands; 0: the node takes none. */
   readonly entryBytes: number;
   /** For an entry whose commands only delete. */
@@ -68,8 +68,8 @@ export interface RoomFor {
  * Whether disks have room for entries with commands: the sender's own disk (`own`) and, according to the leader, the
  * disks of a majority (`majority`).
  */
-export interface RoomNotice extends Addressed {
-  readonly type: 'room';
+export interface SpaceNotice extends Addressed {
+  readonly type: 'freeSpace';
   readonly own: boolean;
   /** Only the leader's value counts; other nodes send true. */
   readonly majority: boolean;
@@ -82,7 +82,7 @@ export interface RoomNotice extends Addressed {
    * From the leader: the room that a majority has. From another node: its own. Undefined in a message from an older
    * version, which only says whether there is any room.
    */
-  readonly room?: RoomFor | undefined;
+  readonly freeSpace?: SpaceFor | undefined;
 }
 /** The sender's state hash (16 hexadecimal digits) after the entry `index`. */
 interface StateNotice extends Addressed {
@@ -119,7 +119,7 @@ export type PeerMessage =
   | Message
   | Forward
   | SnapshotMessage
-  | RoomNotice
+  | SpaceNotice
   | StateNotice
   | RebuildRequest
   | Question

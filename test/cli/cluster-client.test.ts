@@ -43,7 +43,7 @@ async function talk(addresses: readonly string[], timeoutMs?: number, reconnectM
   const handlers: ClusterClientHandlers = {
     reply: (line) => replies.push(line.toString('latin1')),
     note: (text) => notes.push(text),
-    room: () => events.push('room'),
+    freeSpace: () => events.push('room'),
     quit: () => events.push('quit'),
     unreachable: (reason) => events.push(`unreachable: ${reason}`),
   };

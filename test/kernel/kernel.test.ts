@@ -51,8 +51,8 @@ test('the memory that the loader makes is the one that was compiled for', () => 
 
 test('a failed check arrives as an error that names it', () => {
   const kernel = loadKernel({ seed });
-  expect(() => kernel.exports.stageRoom!(0)).toThrow(KernelError);
-  expect(() => kernel.exports.stageRoom!(0)).toThrow(
+  expect(() => kernel.exports.stageSpace!(0)).toThrow(KernelError);
+  expect(() => kernel.exports.stageSpace!(0)).toThrow(
     'kernel check 9 failed: a record was staged where there is no room for it',
   );
 });

@@ -50,7 +50,7 @@ function contents(chunks: readonly Buffer[]): Map<string, string> {
 }
 
 function load(kernel: TestKernel, chunk: Uint8Array): number {
-  const at = kernel.call('stageRoom', Math.max(64, chunk.length)) >>> 0;
+  const at = kernel.call('stageSpace', Math.max(64, chunk.length)) >>> 0;
   kernel.kernel.u8.set(chunk, at);
   return kernel.call('loadChunk', at, chunk.length);
 }

@@ -237,7 +237,7 @@ export class TestKernel {
 
   /** Stages a record; false when there is no room. */
   stage(bytes: Uint8Array): boolean {
-    const at = this.call('stageRoom', bytes.length) >>> 0;
+    const at = this.call('stageSpace', bytes.length) >>> 0;
     if (at === 0) return false;
     this.kernel.u8.set(bytes, at);
     this.call('stageRecord', bytes.length);

@@ -25,10 +25,10 @@ const SMALL: Partial<LogOptions> = { segmentBytes: 8192, tailBytes: 0 };
 /** Whether the log has room, at each change, and why it failed. */
 function listen(log: Log): (boolean | string)[] {
   const said: (boolean | string)[] = [];
-  let last = log.hasRoom;
-  log.onRoom = () => {
-    if (log.hasRoom !== last) said.push(log.hasRoom);
-    last = log.hasRoom;
+  let last = log.hasSpace;
+  log.onSpace = () => {
+    if (log.hasSpace !== last) said.push(log.hasSpace);
+    last = log.hasSpace;
   };
   log.onFailed = (error) => said.push(error.message);
   return said;
@@ -69,17 +69,17 @@ function isPersisted(log: Log, index: number): Promise<void> {
 describe('the log on a full disk', () => {
   it('reports at once that there is no room, and that there is room again', async () => {
     const { disk, log, told: said } = await cramped();
-    expect(log.hasRoom).toBe(false);
-    expect(log.checkRoom()).toBe(false);
+    expect(log.hasSpace).toBe(false);
+    expect(log.checkSpace()).toBe(false);
     await persist(log, [entry(1, 1, 100)]);
     disk.capacity += 100_000;
-    expect(log.hasRoom).toBe(false);
-    expect(log.checkRoom()).toBe(true);
+    expect(log.hasSpace).toBe(false);
+    expect(log.checkSpace()).toBe(true);
     await settle();
-    expect([log.hasRoom, disk.exists(SECOND_SEGMENT)]).toEqual([true, true]);
+    expect([log.hasSpace, disk.exists(SECOND_SEGMENT)]).toEqual([true, true]);
     log.onFailed = () => expect.fail('it failed');
     disk.capacity = 0;
-    expect(log.checkRoom()).toBe(false);
+    expect(log.checkSpace()).toBe(false);
     expect(said).toEqual([true, false]);
   });
 
@@ -102,8 +102,8 @@ describe('the log on a full disk', () => {
     leave(disk, 0);
     const warnings: string[] = [];
     const again = await open(disk, { ...SMALL, onWarning: (message) => warnings.push(message) });
-    again.checkRoom();
-    expect([again.lastIndex(), again.hasRoom, warnings]).toEqual([1, false, [expect.stringContaining('damaged-1')]]);
+    again.checkSpace();
+    expect([again.lastIndex(), again.hasSpace, warnings]).toEqual([1, false, [expect.stringContaining('damaged-1')]]);
   });
 
   it('fails with a reason if its folder is deleted', async () => {
@@ -114,18 +114,18 @@ describe('the log on a full disk', () => {
     disk.free = () => {
       throw new DiskError('missing', 'no such folder');
     };
-    expect(log.checkRoom()).toBe(false);
-    log.checkRoom();
+    expect(log.checkSpace()).toBe(false);
+    log.checkSpace();
     expect(failures).toEqual([`the data folder ${FOLDER} was deleted while its node ran; start the node again`]);
   });
 
   it('has room from the start if the disk has some, before it has made any segment', async () => {
-    expect((await open(simDisk(), SMALL)).hasRoom).toBe(true);
+    expect((await open(simDisk(), SMALL)).hasSpace).toBe(true);
   });
 
   it('keeps the last segment for entries that are appended all the same', async () => {
     const { log, told: said } = await cramped();
-    expect(log.checkRoom()).toBe(false);
+    expect(log.checkSpace()).toBe(false);
     for (let index = 1; index <= 7; index++) await persist(log, [entry(index, 1, 40)]);
     expect([log.lastIndex(), said]).toEqual([7, []]);
   });
@@ -141,16 +141,16 @@ describe('the log on a full disk', () => {
     log.append([entries[2]!]);
     log.flush();
     await settle();
-    for (let i = 0; i < 3; i++) expect(log.checkRoom()).toBe(false);
+    for (let i = 0; i < 3; i++) expect(log.checkSpace()).toBe(false);
     await settle();
     expect([persisted, said]).toEqual([[], []]);
     expect(contents(log)).toEqual(entries.map(told));
     log.saveVote({ term: 5, vote: 1, starts: 1 });
     disk.capacity += 200_000;
     const written = isPersisted(log, 3);
-    log.checkRoom();
+    log.checkSpace();
     await written;
-    expect(log.hasRoom).toBe(true);
+    expect(log.hasSpace).toBe(true);
     disk.crash('drop');
     expect(contents(await open(disk, SMALL))).toEqual(entries.map(told));
   });
@@ -178,11 +178,11 @@ describe('the log on a full disk', () => {
 
   it('keeps room for a snapshot: the given number of bytes, or the size of the newest one', async () => {
     const { disk, log } = await cramped(200_000);
-    expect(log.checkRoom()).toBe(true);
+    expect(log.checkSpace()).toBe(true);
     log.reserve(200_001);
-    expect(log.hasRoom).toBe(false);
+    expect(log.hasSpace).toBe(false);
     log.reserve(100_000);
-    expect(log.hasRoom).toBe(true);
+    expect(log.hasSpace).toBe(true);
     await persist(log, [entry(1)]);
     await settle();
     expect(disk.exists(SECOND_SEGMENT)).toBe(true);
@@ -191,14 +191,14 @@ describe('the log on a full disk', () => {
     await log.close();
     const again = await open(disk, SMALL);
     disk.capacity -= disk.free(FOLDER) - 70_000;
-    expect(again.checkRoom()).toBe(true);
+    expect(again.checkSpace()).toBe(true);
     await take(again, snapshotOf(again, 1), randomBytes(60_000));
     await again.close();
     const last = await open(disk, SMALL);
-    expect(last.hasRoom).toBe(false);
+    expect(last.hasSpace).toBe(false);
     last.reserve(1500);
     disk.capacity += 60_000;
-    expect(last.checkRoom()).toBe(true);
+    expect(last.checkSpace()).toBe(true);
   });
 
   it('uses the room for a snapshot for no spare segment', async () => {
@@ -206,7 +206,7 @@ describe('the log on a full disk', () => {
     log.reserve(90_000);
     await persist(log, [entry(1)]);
     await settle();
-    expect([log.checkRoom(), disk.exists(SECOND_SEGMENT)]).toEqual([false, false]);
+    expect([log.checkSpace(), disk.exists(SECOND_SEGMENT)]).toEqual([false, false]);
     // But a batch may use it.
     await persist(log, [entry(2, 1, 7500)]);
     await settle();
@@ -221,11 +221,11 @@ describe('the log on a full disk', () => {
     await settle();
     await take(log, snapshotOf(log, 12), randomBytes(100));
     leave(disk, 0);
-    log.checkRoom();
-    let reported = log.room;
+    log.checkSpace();
+    let reported = log.freeSpace;
     expect(reported.deletionBytes).toBeLessThan(16_384);
-    log.onRoom = () => {
-      reported = log.room;
+    log.onSpace = () => {
+      reported = log.freeSpace;
     };
     log.compact(12);
     await settle();
@@ -238,7 +238,7 @@ describe('the log on a full disk', () => {
     disk.capacity = 16 * 8192;
     const said = listen(log);
     let index = 0;
-    while (!log.room.pressed) await persist(log, [entry(++index, 1, 6000)]);
+    while (!log.freeSpace.pressed) await persist(log, [entry(++index, 1, 6000)]);
     expect(index).toBeGreaterThan(8);
     const persisted = new Set<number>();
     log.onPersisted = (at) => persisted.add(at);
@@ -250,24 +250,24 @@ describe('the log on a full disk', () => {
     // No entry is written to the space that a snapshot needs.
     log.reserve(disk.free(FOLDER));
     expect(persisted.has(index + 9)).toBe(false);
-    expect([log.hasRoom, said]).toEqual([true, []]);
+    expect([log.hasSpace, said]).toEqual([true, []]);
     const written = isPersisted(log, index + 9);
     await take(log, snapshotOf(log, index), randomBytes(100));
     log.compact(index);
     await written;
     await settle();
-    expect([log.checkRoom(), said]).toEqual([true, []]);
+    expect([log.checkSpace(), said]).toEqual([true, []]);
   });
 
   it('has no room as long as no snapshot makes some', async () => {
     const { log, told: said } = await cramped(200_000);
-    log.checkRoom();
+    log.checkSpace();
     log.reserve(100_000);
     for (let index = 1; index <= 30; index++) log.append([entry(index, 1, 6000)]);
     log.flush();
     await settle();
-    for (let i = 0; i < 5; i++) log.checkRoom();
-    expect([log.hasRoom, log.room.pressed, said]).toEqual([false, true, [false]]);
+    for (let i = 0; i < 5; i++) log.checkSpace();
+    expect([log.hasSpace, log.freeSpace.pressed, said]).toEqual([false, true, [false]]);
   });
 
   it('finds out how much room there is if the disk does not report it', async () => {
@@ -281,9 +281,9 @@ describe('the log on a full disk', () => {
       for (let checks = 0; durable < index; checks++) {
         expect(checks).toBeLessThan(4);
         await settle();
-        expect(log.checkRoom()).toBe(true);
+        expect(log.checkSpace()).toBe(true);
         await settle();
-        if (!log.room.pressed || durable === (log.snapshot?.index ?? 0)) continue;
+        if (!log.freeSpace.pressed || durable === (log.snapshot?.index ?? 0)) continue;
         await take(log, snapshotOf(log, durable), randomBytes(1000));
         log.compact(durable);
       }
@@ -297,7 +297,7 @@ describe('the log on a full disk', () => {
     };
     const checks = async (log: Log, count: number): Promise<void> => {
       for (let i = 0; i < count; i++) {
-        log.checkRoom();
+        log.checkSpace();
         await settle();
       }
     };
@@ -312,7 +312,7 @@ describe('the log on a full disk', () => {
         await settle();
         expect(disk.exists(SECOND_SEGMENT)).toBe(false);
         await checks(log, 1);
-        expect([log.hasRoom, said, disk.exists(SECOND_SEGMENT)]).toEqual([true, [], true]);
+        expect([log.hasSpace, said, disk.exists(SECOND_SEGMENT)]).toEqual([true, [], true]);
       });
 
     it('finds out within a minute that it does have it, although two writes found none', async () => {
@@ -324,9 +324,9 @@ describe('the log on a full disk', () => {
       await persist(log, [entry(1)]);
       await settle();
       await checks(log, 30);
-      expect([log.hasRoom, said, disk.exists(SECOND_SEGMENT)]).toEqual([false, [false], false]);
+      expect([log.hasSpace, said, disk.exists(SECOND_SEGMENT)]).toEqual([false, [false], false]);
       await checks(log, 35);
-      expect([log.hasRoom, said, disk.exists(SECOND_SEGMENT)]).toEqual([true, [false, true], true]);
+      expect([log.hasSpace, said, disk.exists(SECOND_SEGMENT)]).toEqual([true, [false, true], true]);
     });
 
     it('is tested again and again when a quota is used up, without another word', async () => {
@@ -338,11 +338,11 @@ describe('the log on a full disk', () => {
       await persist(log, [entry(1)]);
       await settle();
       await checks(log, 200);
-      expect([log.hasRoom, said]).toEqual([false, [false]]);
+      expect([log.hasSpace, said]).toEqual([false, [false]]);
       // Other files under the quota are gone.
       disk.capacity += 2 ** 20;
       await checks(log, 65);
-      expect([log.hasRoom, said]).toEqual([true, [false, true]]);
+      expect([log.hasSpace, said]).toEqual([true, [false, true]]);
     });
   });
 
@@ -352,12 +352,12 @@ describe('the log on a full disk', () => {
     const log = await open(disk, { segmentBytes: 2 ** 20, onWarning: (message) => told.push(message) });
     leave(disk, 65 * 2 ** 20);
     log.reserve(63 * 2 ** 20);
-    expect(log.hasRoom).toBe(false);
+    expect(log.hasSpace).toBe(false);
     // The log holds one segment of 1 MiB.
     const why = '65 MiB are free, and 4.9 MiB more are needed: 63 MiB for the next snapshot and 6.9 MiB for the log';
     expect(told).toEqual([`the disk of ${FOLDER} is full: ${why}`]);
     leave(disk, 70 * 2 ** 20);
-    expect(log.checkRoom()).toBe(true);
+    expect(log.checkSpace()).toBe(true);
   });
 
   it('is emptied by an install although a batch waits for room', async () => {
@@ -402,7 +402,7 @@ describe('the log on a full disk', () => {
       log.append([entry(3)]);
       log.flush();
       for (let i = 0; i < 3; i++) {
-        expect(log.checkRoom()).toBe(false);
+        expect(log.checkSpace()).toBe(false);
         await settle();
       }
       expect([said, log.writeLatency().inFlightMs]).toEqual([[false], 0]);
@@ -414,9 +414,9 @@ describe('the log on a full disk', () => {
       expect(contents(left)).toEqual(first.slice(0, left.lastIndex()).map(told));
       disk.capacity = Number.POSITIVE_INFINITY;
       const written = isPersisted(log, 3);
-      log.checkRoom();
+      log.checkSpace();
       await written;
-      expect([log.hasRoom, said]).toEqual([true, [false, true]]);
+      expect([log.hasSpace, said]).toEqual([true, [false, true]]);
       disk.crash('drop');
       expect(contents(await open(disk, SMALL)).slice(0, 2)).toEqual(first.map(told));
     }
@@ -434,7 +434,7 @@ describe('the log on a full disk', () => {
     log.flush();
     await settle();
     await log.close();
-    log.checkRoom();
+    log.checkSpace();
     disk.capacity = Number.POSITIVE_INFINITY;
     expect((await open(disk, SMALL)).firstIndex()).toBe(1);
   });
@@ -503,7 +503,7 @@ describe('a snapshot that a newer one has replaced', () => {
     const written = persist(log, [entry(5, 1, 30_000)]);
     for (let i = 0; i < 5; i++) {
       await settle();
-      log.checkRoom();
+      log.checkSpace();
     }
     await written;
   });

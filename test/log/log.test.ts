@@ -470,7 +470,7 @@ describe('a log whose disk fails', () => {
     await persist(log, [entry(1, 1, 6000)]);
     await settle();
     expect(warnings).toEqual([]);
-    log.checkRoom();
+    log.checkSpace();
     await settle();
     const why = 'a write found no room, although the disk reports 977 KiB free';
     expect(warnings).toEqual([`the disk of ${FOLDER} is full: ${why}`]);

@@ -15,7 +15,7 @@ function newSupply(hasSegment: () => boolean): SegmentSupply {
     current: 1,
     segmentBytes: () => 8192,
     minBytes: 8192,
-    roomForSpare: () => 8192,
+    spaceForSpare: () => 8192,
     hasSegment,
     onChange: () => {},
     onWait: () => {},
@@ -37,8 +37,8 @@ it('can be closed again after it has stopped the creation of a spare', async () 
 });
 
 it('gives a batch that waited for room a segment of its size, although a spare was asked for meanwhile', async () => {
-  let hasRoom = false;
-  const supply = newSupply(() => hasRoom);
+  let hasSpace = false;
+  const supply = newSupply(() => hasSpace);
   let taken: OpenSegment | undefined;
   supply.take(60_000, (_, segment) => {
     taken = segment;
@@ -46,7 +46,7 @@ it('gives a batch that waited for room a segment of its size, although a spare w
   supply.prepare();
   await settle();
   expect(taken).toBeUndefined();
-  hasRoom = true;
+  hasSpace = true;
   supply.retry();
   await settle();
   expect(taken!.size).toBeGreaterThan(60_000);

@@ -21,10 +21,10 @@ class Memory implements LogReader {
     return index === 0 ? 0 : this.list[index - 1]!.term;
   }
   entries(from: number, to: number, maxBytes: number): Entry[] {
-    let room = maxBytes;
+    let freeSpace = maxBytes;
     return this.list.slice(from - 1, to).filter(({ bytes }, i) => {
-      room -= bytes.length;
-      return room >= 0 || i === 0;
+      freeSpace -= bytes.length;
+      return freeSpace >= 0 || i === 0;
     });
   }
   append(entries: readonly Entry[]): void {

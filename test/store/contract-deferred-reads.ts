@@ -10,14 +10,14 @@ import { evalAll, type Harness } from './harness.js';
 const mebibyte = 1_048_576;
 const value = 'v'.repeat(mebibyte);
 
-/** Counts the bytes for each connection; one that has got more than `room` is paused, as by a full socket. */
-function takeUpTo(h: Harness, room: number, made: Map<number, number>): void {
+/** Counts the bytes for each connection; one that has got more than `freeSpace` is paused, as by a full socket. */
+function takeUpTo(h: Harness, freeSpace: number, made: Map<number, number>): void {
   const full: number[] = [];
   h.store.drain({
     output: (slot, _bytes, start, end) => {
       const bytes = (made.get(slot) ?? 0) + end - start;
       made.set(slot, bytes);
-      if (bytes > room) full.push(slot);
+      if (bytes > freeSpace) full.push(slot);
     },
     event: () => {},
   });
@@ -25,7 +25,7 @@ function takeUpTo(h: Harness, room: number, made: Map<number, number>): void {
 }
 
 /** One turn of a node whose index is applied at once. */
-function turn(h: Harness, room: number, made: Map<number, number>): void {
+function turn(h: Harness, freeSpace: number, made: Map<number, number>): void {
   h.store.ingest(h.nowMs);
   const entry = h.sealEntry();
   if (entry) {
@@ -35,7 +35,7 @@ function turn(h: Harness, room: number, made: Map<number, number>): void {
   h.store.sealReads();
   h.store.evalReads();
   h.store.resumeReads();
-  takeUpTo(h, room, made);
+  takeUpTo(h, freeSpace, made);
 }
 
 const sum = (numbers: Iterable<number>) => [...numbers].reduce((all, one) => all + one, 0);

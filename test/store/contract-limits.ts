@@ -253,13 +253,13 @@ function logicalTests(make: MakeHarness): void {
 }
 
 function memoryTests(make: MakeHarness): void {
-  /** A store whose limit leaves room for just `room` more bytes. */
-  const limited = (room: number) => {
+  /** A store whose limit leaves room for just `freeSpace` more bytes. */
+  const limited = (freeSpace: number) => {
     const h = make();
     const c = h.open();
     h.send(c, 'SET a 1\n');
     h.commitLimit(1);
-    h.commitLimit(h.store.stats().logicalBytes + room);
+    h.commitLimit(h.store.stats().logicalBytes + freeSpace);
     return { h, c };
   };
   const small = referenceSize(1, 1);

@@ -75,7 +75,7 @@ export function fits(before: u64, after: u64): bool {
   return logicalBytes() + load<u64>(RECORDS_STATE) - before + after <= limit;
 }
 
-/** Allocates a record whose key and value have `data` bytes together. `makeRoom` has reserved the memory. */
+/** Allocates a record whose key and value have `data` bytes together. `makeSpace` has reserved the memory. */
 export function newBlock(data: u32, withDeadline: bool): u32 {
   const block = inline.always(newRecord(data, withDeadline));
   check(block != 0, FAIL_MEMORY);

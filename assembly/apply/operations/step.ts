@@ -237,7 +237,7 @@ export function carryOutcome(at: u32, seen: u32): bool {
 
 /**
  * Builds the record that `decideStep` has just decided to write: key and value, without a header. `record` is the key's
- * live record, or 0. `makeRoom` has reserved the memory.
+ * live record, or 0. `makeSpace` has reserved the memory.
  */
 export function newStepRecord(at: u32, record: u32): u32 {
   const keyLen = load<u32>(at, STEP_KEY);

@@ -87,13 +87,13 @@ const SHARE: u32 = 8192;
  * The address for the data of the next chunk; 0 when it does not fit, and `ingest` must process the staged chunks
  * first.
  */
-export function inputRoom(bytes: u32): u32 {
+export function reserveInput(bytes: u32): u32 {
   const staged = load<u32>(OWN, F_STAGED);
   if (bytes > F_STAGING_SIZE - 32 || staged + pad4(bytes) > F_STAGING_SIZE - 32) return 0;
   return <u32>(OWN + F_STAGING) + staged + 8;
 }
 
-/** Stages a chunk of `bytes` bytes, which the host has copied to the address from `inputRoom`. */
+/** Stages a chunk of `bytes` bytes, which the host has copied to the address from `reserveInput`. */
 export function addInput(slot: u32, bytes: u32): void {
   const at: usize = OWN + F_STAGING + load<u32>(OWN, F_STAGED);
   store<u32>(at, slot);
@@ -101,7 +101,7 @@ export function addInput(slot: u32, bytes: u32): void {
   store<u32>(OWN, load<u32>(OWN, F_STAGED) + 8 + pad4(bytes), F_STAGED);
 }
 
-/** Stages the end of a client's input (FIN). `inputRoom(0)` must not have returned 0. */
+/** Stages the end of a client's input (FIN). `reserveInput(0)` must not have returned 0. */
 export function stagedFin(slot: u32): void {
   const at: usize = OWN + F_STAGING + load<u32>(OWN, F_STAGED);
   store<u32>(at, slot);

@@ -22,7 +22,7 @@ import { OWN } from '../../layout';
 const W_COUNT: usize = F_WORDS;
 const W_FIRST: usize = F_WORDS + 4;
 const W_TABLE: usize = F_WORDS + 8;
-const W_ROOM: usize = F_WORDS + 12;
+const W_CAPACITY: usize = F_WORDS + 12;
 const W_TEXT: usize = F_WORDS + 16;
 const W_TEXT_BYTES: usize = F_WORDS + 20;
 const W_TEXT_AT: usize = F_WORDS + 24;
@@ -88,7 +88,7 @@ export function clearWords(): void {
 /** Adds a word. False when memory is exhausted. */
 export function addWord(start: usize, length: u32): bool {
   const n = load<u32>(OWN, W_COUNT);
-  if (n == load<u32>(OWN, W_ROOM) && !growTable()) return false;
+  if (n == load<u32>(OWN, W_CAPACITY) && !growTable()) return false;
   const w: usize = load<u32>(OWN, W_TABLE) + (n << 3);
   store<u32>(w, <u32>start);
   store<u32>(w, length, 4);
@@ -98,30 +98,30 @@ export function addWord(start: usize, length: u32): bool {
 
 /** Doubles the room for words. Before the first command there is none. */
 function growTable(): bool {
-  const room = load<u32>(OWN, W_ROOM);
-  if (room == 0) {
+  const freeSpace = load<u32>(OWN, W_CAPACITY);
+  if (freeSpace == 0) {
     resetTable();
     return true;
   }
-  const table = take(room << 4);
+  const table = take(freeSpace << 4);
   if (table == 0) return false;
-  memory.copy(table, load<u32>(OWN, W_TABLE), room << 3);
-  if (room != FEW_WORDS) give(load<u32>(OWN, W_TABLE));
+  memory.copy(table, load<u32>(OWN, W_TABLE), freeSpace << 3);
+  if (freeSpace != FEW_WORDS) give(load<u32>(OWN, W_TABLE));
   store<u32>(OWN, table, W_TABLE);
-  store<u32>(OWN, room << 1, W_ROOM);
+  store<u32>(OWN, freeSpace << 1, W_CAPACITY);
   return true;
 }
 
 function resetTable(): void {
   store<u32>(OWN, <u32>(OWN + F_FEW_WORDS), W_TABLE);
-  store<u32>(OWN, FEW_WORDS, W_ROOM);
+  store<u32>(OWN, FEW_WORDS, W_CAPACITY);
 }
 
 /**
  * Returns the address for a text of at most `n` bytes; 0 when memory is exhausted. For the first text of a command, `n`
  * includes all that may follow.
  */
-export function textRoom(n: u32): usize {
+export function textSpace(n: u32): usize {
   const at = load<u32>(OWN, W_TEXT_AT);
   const text = load<u32>(OWN, W_TEXT);
   if (at - text + n + SLACK <= load<u32>(OWN, W_TEXT_BYTES)) return at;
@@ -150,11 +150,11 @@ function dropText(): void {
 
 /** Gives back the memory that only a command with many words or long texts needs. */
 export function endWords(): void {
-  if (load<u32>(OWN, W_ROOM) > FEW_WORDS || load<u32>(OWN, W_TEXT_BYTES) > KEPT_TEXT) trim();
+  if (load<u32>(OWN, W_CAPACITY) > FEW_WORDS || load<u32>(OWN, W_TEXT_BYTES) > KEPT_TEXT) trim();
 }
 
 function trim(): void {
-  if (load<u32>(OWN, W_ROOM) > FEW_WORDS) {
+  if (load<u32>(OWN, W_CAPACITY) > FEW_WORDS) {
     give(load<u32>(OWN, W_TABLE));
     resetTable();
   }

@@ -1,14 +1,14 @@
 /**
  * The splitter of the line protocol: makes the words of a command from a line (docs/protocol.md, "Lines and words").
  *
- * A word without escapes stays where it is. The escapes of other words are resolved into a buffer (`textRoom`), so the
+ * A word without escapes stays where it is. The escapes of other words are resolved into a buffer (`textSpace`), so the
  * line itself does not change, and can be split again when its command has to wait.
  *
  * The code reads lines 16 bytes at a time, so every buffer for lines has at least 16 readable bytes after its end.
  */
 import { copyLoose } from '../front';
 import { MSG_AFTER_QUOTE, MSG_BAD_ESCAPE, MSG_UNTERMINATED_QUOTE } from '../messages';
-import { addWord, clearWords, textRoom, textTook } from '../input/words';
+import { addWord, clearWords, textSpace, textTook } from '../input/words';
 import { ERROR_REQUESTS_FULL } from '../../apply/errors';
 
 const QUOTE: u32 = 34;
@@ -84,7 +84,7 @@ function quotedWord(start: usize, end: usize): usize {
 
 /** The same for a word whose first escape is at `q`. */
 function escapedWord(start: usize, q: usize, end: usize): usize {
-  const text = textRoom(<u32>(end - start));
+  const text = textSpace(<u32>(end - start));
   if (text == 0) return ERROR_REQUESTS_FULL;
   let to = text;
   while (true) {

@@ -22,7 +22,7 @@ import {
   findNext,
   GOES_ON,
   IN_TRANSACTION,
-  NO_ROOM,
+  NO_SPACE,
   noteWalk,
   PAGE,
   R_WALK,
@@ -33,7 +33,7 @@ import {
   WALK_FOUND,
   WALK_REPLY,
   WALK_REPLY_BYTES,
-  WALK_REPLY_ROOM,
+  WALK_REPLY_CAPACITY,
   WALK_REVISION,
   walkBegin,
   walkDrop,
@@ -112,12 +112,12 @@ function walkTurn(request: usize): bool {
   const counts = (load<u32>(request, R_WHAT) & COUNTS) != 0;
   if (!counts) draftBegin();
   let outcome = walkKeys(request, walk, SLICE);
-  if (!counts && !replyKeep(walk)) outcome = NO_ROOM;
+  if (!counts && !replyKeep(walk)) outcome = NO_SPACE;
   const isOver = load<u32>(walk, WALK_REPLY_BYTES) > load<u32>(OWN, F_MAX_REPLY);
   const goesOn = outcome == GOES_ON && !isOver;
   let problem = ERROR_REQUESTS_FULL;
   if (goesOn) problem = boundDigest(request, walk);
-  else if (outcome != NO_ROOM) problem = noteWalk(request, walk, outcome == GOES_ON ? STOPPED : outcome);
+  else if (outcome != NO_SPACE) problem = noteWalk(request, walk, outcome == GOES_ON ? STOPPED : outcome);
   if (problem != 0) return refuse(request, problem);
   if (goesOn) return false;
   answerWalk(request, walk);
@@ -130,16 +130,16 @@ function replyKeep(walk: usize): bool {
   const bytes = <u32>(outputAt() - from);
   draftDrop();
   const used = load<u32>(walk, WALK_REPLY_BYTES);
-  if (used + bytes > load<u32>(walk, WALK_REPLY_ROOM)) {
-    const room = used == 0 ? bytes : (used + bytes) * 2;
-    const reply = take(room + SLACK);
+  if (used + bytes > load<u32>(walk, WALK_REPLY_CAPACITY)) {
+    const freeSpace = used == 0 ? bytes : (used + bytes) * 2;
+    const reply = take(freeSpace + SLACK);
     if (reply == 0) return false;
     if (used != 0) {
       memory.copy(reply, load<u32>(walk, WALK_REPLY), used);
       give(load<u32>(walk, WALK_REPLY));
     }
     store<u32>(walk, reply, WALK_REPLY);
-    store<u32>(walk, room, WALK_REPLY_ROOM);
+    store<u32>(walk, freeSpace, WALK_REPLY_CAPACITY);
   }
   memory.copy(load<u32>(walk, WALK_REPLY) + used, from, bytes);
   store<u32>(walk, used + bytes, WALK_REPLY_BYTES);
@@ -168,7 +168,7 @@ function pageTurn(c: usize, request: usize): bool {
   beginPage(c, (load<u32>(request, R_WHAT) & WITH_VALUES) != 0, load<u64>(walk, WALK_REVISION));
   let outcome = walkKeys(request, walk, PAGE_KEYS);
   if (outcome == GOES_ON || outcome == STOPPED) outcome = findNext(request, walk);
-  const problem = outcome == NO_ROOM ? ERROR_REQUESTS_FULL : noteWalk(request, walk, outcome);
+  const problem = outcome == NO_SPACE ? ERROR_REQUESTS_FULL : noteWalk(request, walk, outcome);
   if (problem != 0) {
     dropList();
     return refuse(request, problem);

@@ -82,7 +82,7 @@ export const WALK_AT: usize = 20;
 export const WALK_AT_LENGTH: usize = 24;
 export const WALK_REPLY: usize = 28;
 export const WALK_REPLY_BYTES: usize = 32;
-export const WALK_REPLY_ROOM: usize = 36;
+export const WALK_REPLY_CAPACITY: usize = 36;
 const WALK_SEED: usize = 40;
 const WALK_SUM: usize = 48;
 const WALK_NUMBER: usize = 56;
@@ -98,7 +98,7 @@ const PAGE_BYTES: u32 = 1 << 20;
 export const GOES_ON: u32 = 0;
 export const ENDED: u32 = 1;
 export const STOPPED: u32 = 2;
-export const NO_ROOM: u32 = 3;
+export const NO_SPACE: u32 = 3;
 /** All that was examined so far is taken, and the slice goes on. */
 const ALL_TAKEN: u32 = 4;
 
@@ -274,11 +274,11 @@ function isFull(request: usize, walk: usize): bool {
 
 /**
  * Notes the key after which the walk goes on, and a zero behind it, which makes it the key that follows first. Returns
- * the outcome, or NO_ROOM when memory is exhausted.
+ * the outcome, or NO_SPACE when memory is exhausted.
  */
 function stopAt(walk: usize, key: u32, length: u32, outcome: u32): u32 {
   const copied = take(length + SLACK);
-  if (copied == 0) return NO_ROOM;
+  if (copied == 0) return NO_SPACE;
   memory.copy(copied, key, length);
   store<u8>(copied + length, 0);
   if (load<u32>(walk, WALK_AT) != 0) give(load<u32>(walk, WALK_AT));
@@ -290,7 +290,7 @@ function stopAt(walk: usize, key: u32, length: u32, outcome: u32): u32 {
 /**
  * Moves the place of a page that has stopped to the key that the next page takes: the next key there is, as `from` is
  * part of a range; but the last one of this page in the other direction, as `to` is not. Returns STOPPED, ENDED if
- * there is no next page, or NO_ROOM.
+ * there is no next page, or NO_SPACE.
  */
 export function findNext(request: usize, walk: usize): u32 {
   const down = (load<u32>(request, R_WHAT) & REVERSE) != 0;

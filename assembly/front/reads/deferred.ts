@@ -32,7 +32,7 @@ import {
 import { F_ASIDE, F_EXAMINED, F_SLOTS, F_TURN_FIRST, F_TURN_LAST } from '../front';
 import { give } from '../heap';
 import { ERROR_REQUESTS_FULL } from '../../apply/errors';
-import { listRoom, listTook } from '../lists';
+import { listReserve, listTook } from '../lists';
 import { BEGIN, KEYS, LIST_HEADER, listEnd, requestBytes, requestKind, requestSlot } from '../../apply/requests';
 import { mayHold, releaseUnused } from '../txn/holding';
 import { listingTurn, walkLeave } from '../listing/listing';
@@ -67,7 +67,7 @@ export function setAside(request: usize): void {
   const c = conn(requestSlot(request));
   const bytes = requestBytes(request);
   if ((connFlags(c) & IS_ASIDE) != 0) packAside(c);
-  const at = listRoom(c + C_ASIDE, bytes);
+  const at = listReserve(c + C_ASIDE, bytes);
   if (at == 0) {
     failAside(c, ERROR_REQUESTS_FULL);
     return refuseRead(request, ERROR_REQUESTS_FULL, true);

@@ -27,9 +27,9 @@ import {
   IS_SPOILED,
 } from '../conn';
 import { F_MAX_TRANSACTION } from '../front';
-import { listBytes, listRoom, listTook } from '../lists';
+import { listBytes, listReserve, listTook } from '../lists';
 import { MSG_TRANSACTION_TOO_LARGE } from '../messages';
-import { requestRoom } from '../output';
+import { requestSpace } from '../output';
 import { constant } from '../place';
 import { allWordsBytes, putAllWords, wordCount } from '../input/words';
 import { LIST_HEADER } from '../../apply/requests';
@@ -43,7 +43,7 @@ const EXEC: u32 = 0x43455845;
 /** Keeps the words of the command that is being queued. False when memory is exhausted. */
 export function keepWords(c: usize): bool {
   const bytes = 8 + allWordsBytes();
-  const at = listRoom(c + C_QUEUED_WORDS, bytes);
+  const at = listReserve(c + C_QUEUED_WORDS, bytes);
   if (at == 0) return false;
   store<u32>(at, 4);
   store<u32>(at, wordCount(), 4);
@@ -62,7 +62,7 @@ export function queueHosted(c: usize): u32 {
   }
   if (!keepWords(c)) return CAUSE_AGAIN;
   connSet(c, IS_HOSTED | IS_CONTROL);
-  const at = requestRoom(connSlot(c), wordCount() + 1, 12 + allWordsBytes());
+  const at = requestSpace(connSlot(c), wordCount() + 1, 12 + allWordsBytes());
   store<u32>(at, 5);
   store<u64>(at, MULTI, 4);
   putAllWords(at + 12);
@@ -77,7 +77,7 @@ export function execHosted(c: usize): u32 {
   const kept: usize = load<u32>(c, C_QUEUED_WORDS) + LIST_HEADER;
   let n: u32 = 2;
   for (let at = kept; at < kept + words; at += 4 + pad4(load<u32>(at))) n++;
-  let to = requestRoom(connSlot(c), n, 12 + checks + words);
+  let to = requestSpace(connSlot(c), n, 12 + checks + words);
   store<u32>(to, 4);
   store<u32>(to, EXEC, 4);
   store<u32>(to, checks, 8);
@@ -96,7 +96,7 @@ export function spoilExec(slot: u32): void {
 /** Watches keys from the revisions on that another connection has noted: adds `count` checks, or a part of them. */
 export function watchAgain(slot: u32, from: usize, bytes: u32, count: u32): u32 {
   const c = conn(slot);
-  const at = listRoom(c + C_WATCHED, bytes);
+  const at = listReserve(c + C_WATCHED, bytes);
   if (at == 0) return 0;
   memory.copy(at, from, bytes);
   listTook(c + C_WATCHED, bytes);

@@ -43,10 +43,10 @@ import {
   MSG_QUEUED,
   MSG_WATCH_IN_MULTI,
 } from '../resp/messages';
-import { carryRoom, stepsInForce } from '../steps';
+import { reserveCarried, stepsInForce } from '../steps';
 import { putWord, word, wordCount, wordLength } from '../input/words';
 import { execHosted, keepWords } from './hosted';
-import { EXEC, giveShape, shapeRoom } from './shapes';
+import { EXEC, giveShape, reserveShape } from './shapes';
 import { carries, storesData } from './step';
 import { ERROR_DISK_FULL, ERROR_REPLY_TOO_LONG, ERROR_REQUESTS_FULL } from '../../apply/errors';
 import { L_END, LIST_HEADER, WATCH } from '../../apply/requests';
@@ -191,7 +191,7 @@ export function execCommand(c: usize): u32 {
 function execute(c: usize): u32 {
   const steps = listBytes(c + C_QUEUED);
   const checks = listBytes(c + C_WATCHED);
-  if (!shapeRoom(c, listBytes(c + C_QUEUED_SHAPES))) return constant(c, ERROR_REQUESTS_FULL);
+  if (!reserveShape(c, listBytes(c + C_QUEUED_SHAPES))) return constant(c, ERROR_REQUESTS_FULL);
   // Nothing depends on the state: the replies are known.
   if (steps + checks == 0) return answerKnown(c);
   if (!stepsInForce()) return refuseOldVersion(c);
@@ -201,7 +201,7 @@ function execute(c: usize): u32 {
   if (carried >= REFUSED) return constant(c, carried - REFUSED);
   const cause = writeCause(c);
   if (cause != CAUSE_NONE) return cause;
-  if (!entryFits(bytes) || (carried != 0 && !carryRoom(c, carried - 1))) return CAUSE_ENTRY;
+  if (!entryFits(bytes) || (carried != 0 && !reserveCarried(c, carried - 1))) return CAUSE_ENTRY;
   giveExecShape(c);
   let at = putOperation(operationsAt(c), OP_COMMIT, OP_LIST, load<u32>(c, C_WATCHED_COUNT), checks + steps);
   at = copyList(at, c + C_WATCHED, checks);

@@ -33,7 +33,7 @@ import {
 } from '../conn';
 import { F_SAY_BYTES, F_SHAPE, FAIL_TEXTS } from '../front';
 import { give } from '../heap';
-import { listRoom, listTook } from '../lists';
+import { listReserve, listTook } from '../lists';
 import { MSG_BAD_CONDITION, MSG_EXEC_REPLY_TOO_LONG, MSG_TYPE_NONE, MSG_TYPE_STRING } from '../resp/messages';
 import { COLON, putBulk, putHead, putMessage, putNoList, respElement, respEnd, respReply, STAR } from '../resp/reply';
 import { ERROR_CONFLICT, ERROR_REPLY_TOO_LONG } from '../../apply/errors';
@@ -51,7 +51,7 @@ import {
   putError,
   putErrorWord,
 } from '../../apply/outcomes';
-import { L_END, L_ROOM, LIST_HEADER, listEnd } from '../../apply/requests';
+import { L_END, L_CAPACITY, LIST_HEADER, listEnd } from '../../apply/requests';
 import { OWN } from '../../layout';
 import { check } from '../../memory/memory';
 import { ownOutcome, saidBytes } from '../local-reply';
@@ -130,7 +130,7 @@ function isPlain(): bool {
 
 /** Adds a shape with room for `bytes` bytes of data to a list. Returns the address of the data; 0: no memory. */
 export function addShape(holder: usize, kind: u32, elements: u32, bytes: u32): usize {
-  const at = listRoom(holder, SHAPE_HEAD + bytes);
+  const at = listReserve(holder, SHAPE_HEAD + bytes);
   if (at == 0) return 0;
   listTook(holder, SHAPE_HEAD + bytes);
   store<u32>(at, kind, S_KIND);
@@ -152,15 +152,15 @@ export function addCurrent(holder: usize): bool {
 // ---- the shapes of a connection
 
 /** Makes sure that the next request of the connection can have a shape of `bytes` bytes of data. */
-export function shapeRoom(c: usize, bytes: u32): bool {
-  return listRoom(c + C_SHAPES, SHAPE_HEAD + bytes) != 0;
+export function reserveShape(c: usize, bytes: u32): bool {
+  return listReserve(c + C_SHAPES, SHAPE_HEAD + bytes) != 0;
 }
 
 /** Whether there is memory for the shape of the current command. */
 // @ts-ignore: decorator
 @inline
 export function shapeFits(c: usize): bool {
-  return isPlain() || shapeRoom(c, DATA);
+  return isPlain() || reserveShape(c, DATA);
 }
 
 /** Gives the shape of the current command to the next request of the connection. `shapeFits` must have been true. */
@@ -177,7 +177,7 @@ function giveCurrent(c: usize): void {
 }
 
 /**
- * Gives the next request of the connection a shape. Returns the address of its data. `shapeRoom` must have been true.
+ * Gives the next request of the connection a shape. Returns the address of its data. `reserveShape` must have been true.
  */
 export function giveShape(c: usize, kind: u32, elements: u32, bytes: u32): usize {
   const before = listEndOf(c);
@@ -217,7 +217,7 @@ function dropFirst(c: usize, shape: usize): void {
   store<u32>(c, <u32>(next - list), C_SHAPES_AT);
   if (next < listEnd(list)) return;
   connClear(c, IS_SHAPED);
-  if (load<u32>(list, L_ROOM) > KEPT) dropShapes(c);
+  if (load<u32>(list, L_CAPACITY) > KEPT) dropShapes(c);
   else store<u32>(list, LIST_HEADER, L_END);
 }
 

@@ -18,7 +18,7 @@ import { F_QUEUEING, F_STEP, maxKey } from '../front';
 import { putPadding } from '../operation';
 import { constant, deletionsOnly, refuseOldVersion, writeCause } from '../place';
 import { publishedLength } from '../reads/published';
-import { carryRoom, stepsInForce } from '../steps';
+import { reserveCarried, stepsInForce } from '../steps';
 import { wordLength, wordStart } from '../input/words';
 import { shapeFits, shapeNext, addCurrent } from './shapes';
 import { ERROR_DISK_FULL } from '../../apply/errors';
@@ -39,7 +39,7 @@ import {
 import { CODE_STEP, HEAD } from '../../apply/validate';
 import { OWN } from '../../layout';
 import { pad4 } from '../../memory/memory';
-import { listRoom, listTook } from '../lists';
+import { listReserve, listTook } from '../lists';
 
 const GIVES: usize = F_STEP;
 const CONDITIONS: usize = F_STEP + 4;
@@ -161,7 +161,7 @@ export function sendStep(c: usize): u32 {
   if (cause != CAUSE_NONE) return cause;
   if (!shapeFits(c)) return CAUSE_AGAIN;
   if (carries(load<u32>(OWN, GIVES), effects)) {
-    if (!carryRoom(c, publishedLength(wordStart(key), wordLength(key)))) return CAUSE_ENTRY;
+    if (!reserveCarried(c, publishedLength(wordStart(key), wordLength(key)))) return CAUSE_ENTRY;
   }
   shapeNext(c);
   commandDone(c, putStep(operationsAt(c), false));
@@ -176,7 +176,7 @@ export function queueStep(c: usize): u32 {
 /** Queues a step of a command with several. `more`: it is one step with the next. False when memory is exhausted. */
 export function queuePart(c: usize, more: bool): bool {
   const bytes = stepBytes();
-  const at = listRoom(c + C_QUEUED, bytes);
+  const at = listReserve(c + C_QUEUED, bytes);
   if (at == 0) return false;
   putStep(at, more);
   listTook(c + C_QUEUED, bytes);

@@ -14,7 +14,7 @@
  * The cost of that is bounded: beyond MAX_SEARCHED watched keys, it covers those of the last WATCH.
  */
 import { C_WATCHED, C_WATCHED_COUNT, conn, connSet, IS_SPOILED, IS_WATCHING } from '../conn';
-import { listBytes, listRoom, listTook } from '../lists';
+import { listBytes, listReserve, listTook } from '../lists';
 import { putPadding } from '../operation';
 import { ERROR_REQUESTS_FULL } from '../../apply/errors';
 import { lookUp } from '../../apply/reads';
@@ -58,7 +58,7 @@ export function noteWatched(request: usize): u32 {
     const length = load<u32>(key);
     if (isWatched(c, key + 4, length)) continue;
     const bytes = CHECK_HEAD + pad4(length);
-    const at = listRoom(c + C_WATCHED, bytes);
+    const at = listReserve(c + C_WATCHED, bytes);
     if (at == 0) return ERROR_REQUESTS_FULL;
     const record = lookUp(key + 4, length, false);
     store<u32>(at, length);

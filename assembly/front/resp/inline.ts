@@ -7,12 +7,12 @@
  * '\''                 the only escape in single quotes
  * ```
  *
- * A word without quotes stays where it is. Others are put together in a buffer (`textRoom`).
+ * A word without quotes stays where it is. Others are put together in a buffer (`textSpace`).
  */
 import { MSG_BAD_INLINE_LENGTH, MSG_BAD_QUOTES } from './messages';
 import { copyLoose } from '../front';
 import { findNewline } from '../line/split';
-import { addWord, textRoom, textTook } from '../input/words';
+import { addWord, textSpace, textTook } from '../input/words';
 import { ERROR_REQUESTS_FULL } from '../../apply/errors';
 import { LONGEST_LINE, MORE, RQ_REST, skip } from './request';
 
@@ -53,7 +53,7 @@ function splitWord(r: usize, p: usize, stop: usize): usize {
 
 /** The same for a word whose quoted part begins at `q`. */
 function quotedWord(r: usize, start: usize, q: usize, stop: usize): usize {
-  const text = textRoom(<u32>(stop - start));
+  const text = textSpace(<u32>(stop - start));
   if (text == 0) {
     skip(r, ERROR_REQUESTS_FULL, 0);
     return stop;

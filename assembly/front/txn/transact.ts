@@ -51,7 +51,7 @@ import {
   txnDrop,
   txnOnlyDeletes,
   txnWrites,
-  valueRoom,
+  valueCapacity,
   staysWithinLimit,
   writeCost,
 } from './txn';
@@ -141,7 +141,7 @@ function finish(
     refuse(c, t, kept, MSG_TRANSACTION_TOO_LARGE);
     return false;
   }
-  if (does && !valueRoom(t, i, length)) {
+  if (does && !valueCapacity(t, i, length)) {
     refuse(c, t, kept, ERROR_REQUESTS_FULL);
     return false;
   }

@@ -95,10 +95,10 @@ export const T_USED: usize = 16;
 export const T_REVISION: usize = 24;
 export const T_ENTRIES: usize = 32;
 export const T_COUNT: usize = 36;
-export const T_ROOM: usize = 40;
+export const T_CAPACITY: usize = 40;
 export const T_ARENA: usize = 44;
 export const T_ARENA_USED: usize = 48;
-export const T_ARENA_ROOM: usize = 52;
+export const T_ARENA_CAPACITY: usize = 52;
 export const T_ARENA_WASTE: usize = 56;
 export const T_INDEX: usize = 60;
 export const T_INDEX_MASK: usize = 64;
@@ -111,7 +111,7 @@ export const T_TIME: usize = 96;
 export const T_READ_ONLY: usize = 104;
 export const T_RANGES: usize = 108;
 export const T_RANGES_BYTES: usize = 112;
-export const T_RANGES_ROOM: usize = 116;
+export const T_RANGES_CAPACITY: usize = 116;
 export const T_RANGED: usize = 120;
 export const T_ORDERED: usize = 124;
 export const T_ORDERED_LAST: usize = 128;
@@ -124,7 +124,7 @@ export const E_FLAGS: usize = 12;
 export const E_REVISION: usize = 16;
 export const E_VALUE: usize = 24;
 export const E_VALUE_BYTES: usize = 28;
-export const E_VALUE_ROOM: usize = 32;
+export const E_VALUE_CAPACITY: usize = 32;
 export const E_NEXT_CHECK: usize = 36;
 export const E_NEXT_WRITE: usize = 40;
 export const E_COMMAND: usize = 44;
@@ -296,10 +296,10 @@ export function takeEntry(t: usize, key: usize, length: u32): i32 {
   const found = findEntry(t, hash, key, length);
   if (found >= 0) return found;
   const n = entryCount(t);
-  if (n == load<u32>(t, T_ROOM) && !growEntries(t)) return -1;
+  if (n == load<u32>(t, T_CAPACITY) && !growEntries(t)) return -1;
   if (n >= FEW && n * 2 >= load<u32>(t, T_INDEX_MASK) && !growIndex(t)) return -1;
   const at = arenaTake(t, length);
-  if (at == NO_ROOM) return -1;
+  if (at == NO_SPACE) return -1;
   memory.copy(load<u32>(t, T_ARENA) + at, key, length);
   const e = entry(t, n);
   memory.fill(e, 0, ENTRY);
@@ -313,16 +313,16 @@ export function takeEntry(t: usize, key: usize, length: u32): i32 {
 
 function growEntries(t: usize): bool {
   const n = entryCount(t);
-  const room = min(max(n * 2, FIRST_ENTRIES), LARGEST / ENTRY);
-  if (room == n) return false;
-  const entries = take(room * ENTRY);
+  const freeSpace = min(max(n * 2, FIRST_ENTRIES), LARGEST / ENTRY);
+  if (freeSpace == n) return false;
+  const entries = take(freeSpace * ENTRY);
   if (entries == 0) return false;
   if (n != 0) {
     memory.copy(entries, load<u32>(t, T_ENTRIES), n * ENTRY);
     give(load<u32>(t, T_ENTRIES));
   }
   store<u32>(t, entries, T_ENTRIES);
-  store<u32>(t, room, T_ROOM);
+  store<u32>(t, freeSpace, T_CAPACITY);
   return true;
 }
 
@@ -372,12 +372,12 @@ export function dropEntries(t: usize, kept: u32): void {
 
 // ---- the arena
 
-const NO_ROOM: u32 = 0xffffffff;
+const NO_SPACE: u32 = 0xffffffff;
 
-/** Allocates `bytes` bytes in the arena. Returns their offset, or NO_ROOM. */
+/** Allocates `bytes` bytes in the arena. Returns their offset, or NO_SPACE. */
 function arenaTake(t: usize, bytes: u32): u32 {
   const need = pad4(bytes);
-  if (load<u32>(t, T_ARENA_USED) + need > load<u32>(t, T_ARENA_ROOM) && !arenaGrow(t, need)) return NO_ROOM;
+  if (load<u32>(t, T_ARENA_USED) + need > load<u32>(t, T_ARENA_CAPACITY) && !arenaGrow(t, need)) return NO_SPACE;
   const at = load<u32>(t, T_ARENA_USED);
   store<u32>(t, at + need, T_ARENA_USED);
   return at;
@@ -390,41 +390,41 @@ function arenaTake(t: usize, bytes: u32): u32 {
 function arenaGrow(t: usize, need: u32): bool {
   const used = load<u32>(t, T_ARENA_USED) - load<u32>(t, T_ARENA_WASTE) + need;
   if (used > LARGEST - SLACK) return false;
-  const room = min(max(used * 2, FIRST_ARENA), LARGEST - SLACK);
-  const arena = take(room + SLACK);
+  const freeSpace = min(max(used * 2, FIRST_ARENA), LARGEST - SLACK);
+  const arena = take(freeSpace + SLACK);
   if (arena == 0) return false;
   const old = load<u32>(t, T_ARENA);
   let at: u32 = 0;
   for (let i: u32 = 0, n = entryCount(t); i < n; i++) {
     const e = entry(t, i);
     at = moveTo(arena, at, old, e, E_KEY, load<u32>(e, E_KEY_BYTES), pad4(load<u32>(e, E_KEY_BYTES)));
-    const kept = load<u32>(e, E_VALUE_ROOM);
+    const kept = load<u32>(e, E_VALUE_CAPACITY);
     if (kept != 0) at = moveTo(arena, at, old, e, E_VALUE, load<u32>(e, E_VALUE_BYTES), kept);
   }
   if (old != 0) give(old);
   store<u32>(t, arena, T_ARENA);
   store<u32>(t, at, T_ARENA_USED);
-  store<u32>(t, room, T_ARENA_ROOM);
+  store<u32>(t, freeSpace, T_ARENA_CAPACITY);
   store<u32>(t, 0, T_ARENA_WASTE);
   return true;
 }
 
 /** Moves one key or value. `field` of its entry holds its offset. Returns the offset after its room. */
-function moveTo(arena: u32, at: u32, old: u32, e: usize, field: usize, bytes: u32, room: u32): u32 {
+function moveTo(arena: u32, at: u32, old: u32, e: usize, field: usize, bytes: u32, freeSpace: u32): u32 {
   memory.copy(arena + at, old + load<u32>(e + field), bytes);
   store<u32>(e + field, at);
-  return at + room;
+  return at + freeSpace;
 }
 
 /** Makes room for a value of `bytes` bytes in the arena. False when memory is exhausted. */
-export function valueRoom(t: usize, i: u32, bytes: u32): bool {
+export function valueCapacity(t: usize, i: u32, bytes: u32): bool {
   const e = entry(t, i);
-  if (bytes <= load<u32>(e, E_VALUE_ROOM)) return true;
+  if (bytes <= load<u32>(e, E_VALUE_CAPACITY)) return true;
   const at = arenaTake(t, bytes);
-  if (at == NO_ROOM) return false;
-  store<u32>(t, load<u32>(t, T_ARENA_WASTE) + load<u32>(e, E_VALUE_ROOM), T_ARENA_WASTE);
+  if (at == NO_SPACE) return false;
+  store<u32>(t, load<u32>(t, T_ARENA_WASTE) + load<u32>(e, E_VALUE_CAPACITY), T_ARENA_WASTE);
   store<u32>(e, at, E_VALUE);
-  store<u32>(e, pad4(bytes), E_VALUE_ROOM);
+  store<u32>(e, pad4(bytes), E_VALUE_CAPACITY);
   return true;
 }
 
@@ -535,7 +535,7 @@ export function noteCheck(t: usize, i: u32): void {
 
 /**
  * Makes the write of the key a SET of a value of `bytes` bytes. The caller copies the value to the returned address,
- * and must have called `valueRoom` before. `expiry` is HAS_TTL with a time to live in `ttl`, KEEPS with a deadline in
+ * and must have called `valueCapacity` before. `expiry` is HAS_TTL with a time to live in `ttl`, KEEPS with a deadline in
  * `ttl`, or 0.
  */
 export function noteSet(t: usize, i: u32, bytes: u32, expiry: u32, ttl: u64): usize {
@@ -590,7 +590,7 @@ export function noteRange(
 ): u32 {
   const bytes = 12 + pad4(length + RANGE_HEAD + toLength);
   if (!staysWithinLimit(t, bytes, 0)) return MSG_TRANSACTION_TOO_LARGE;
-  const at = rangeRoom(t, bytes);
+  const at = rangeSpace(t, bytes);
   if (at == 0) return ERROR_REQUESTS_FULL;
   const data = putOperation(at, OP_RANGE, 0, length, RANGE_HEAD + toLength) + length;
   memory.copy(at + 12, from, length);
@@ -607,16 +607,16 @@ export function noteRange(
 }
 
 /** Returns the address for `bytes` more bytes of RANGEs; 0 when memory is exhausted. */
-function rangeRoom(t: usize, bytes: u32): usize {
+function rangeSpace(t: usize, bytes: u32): usize {
   const used = load<u32>(t, T_RANGES_BYTES);
-  if (used + bytes + SLACK > load<u32>(t, T_RANGES_ROOM)) {
-    const room = max((used + bytes) * 2, FIRST_ARENA) + SLACK;
-    const ranges = take(room);
+  if (used + bytes + SLACK > load<u32>(t, T_RANGES_CAPACITY)) {
+    const freeSpace = max((used + bytes) * 2, FIRST_ARENA) + SLACK;
+    const ranges = take(freeSpace);
     if (ranges == 0) return 0;
     if (used != 0) memory.copy(ranges, load<u32>(t, T_RANGES), used);
     if (load<u32>(t, T_RANGES) != 0) give(load<u32>(t, T_RANGES));
     store<u32>(t, ranges, T_RANGES);
-    store<u32>(t, room, T_RANGES_ROOM);
+    store<u32>(t, freeSpace, T_RANGES_CAPACITY);
   }
   return load<u32>(t, T_RANGES) + used;
 }

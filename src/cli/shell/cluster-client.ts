@@ -36,7 +36,7 @@
  *   reply.
  * - The items include the client's own SESSION commands, whose replies are not delivered. While one of them has no
  *   reply, the client sends nothing after it.
- * - The window bounds the bytes in memory: the caller stops sending while the client is `full`, until `room`.
+ * - The window bounds the bytes in memory: the caller stops sending while the client is `full`, until `freeSpace`.
  */
 import { type Address, formatAddress } from '../../client/address.js';
 import { type CommandKind, kindOf, leavesNoTransaction, notBegun } from '../../client/command-kind.js';
@@ -66,7 +66,7 @@ export interface ClusterClientHandlers {
   /** Whether the sender has further lines that it has not passed to `send` yet, and that no reply can change. */
   isAhead?(): boolean;
   /** The client is no longer full. */
-  room(): void;
+  freeSpace(): void;
   /** QUIT was answered, and the client is closed. */
   quit(): void;
   /** No node could be reached, and every line without a reply got an error. The next `send` tries again. */
@@ -315,7 +315,7 @@ export class ClusterClient {
     if (item.kind === 'quit' && line.equals(ok)) this.#quit();
     if (!this.full || this.unanswered > maxLines / 2 || this.#bytes > maxBytes / 2) return;
     this.full = false;
-    this.#handlers.room();
+    this.#handlers.freeSpace();
   }
 
   #onBeginReply(reply: string): void {

@@ -56,7 +56,7 @@ class Piped {
       reply: (line) => this.#replied(line),
       note: tell,
       isAhead: () => this.#isAhead(),
-      room: () => this.#input.resume(),
+      freeSpace: () => this.#input.resume(),
       quit: () => this.#quit(),
       unreachable: (reason) => {
         tell(reason);

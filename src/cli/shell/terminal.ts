@@ -71,7 +71,7 @@ export class Terminal {
       reply: (line) => this.#onReply(line),
       note: (text) => this.note(text),
       isAhead: () => this.#queue.some((line) => !isNothing(line)),
-      room: () => {},
+      freeSpace: () => {},
       quit: () => this.close(),
       unreachable: (reason) => this.note(`${reason}; the next command tries again`),
     };
@@ -272,8 +272,8 @@ const minExplanation = 24;
 /** Breaks a line between words. What does not fit goes below the second column, which follows two or more blanks. */
 function broken(line: string, columns: number): string {
   const indent = /^.*?\S {2,}/.exec(line)?.[0].length ?? 0;
-  const room = columns - indent;
-  if (room < minExplanation) return line;
-  const lines = line.slice(indent).match(new RegExp(`\\S.{0,${room - 2}}(?=\\s|$)|\\S+`, 'g')) ?? [];
+  const freeSpace = columns - indent;
+  if (freeSpace < minExplanation) return line;
+  const lines = line.slice(indent).match(new RegExp(`\\S.{0,${freeSpace - 2}}(?=\\s|$)|\\S+`, 'g')) ?? [];
   return line.slice(0, indent) + lines.join(`\n${' '.repeat(indent)}`);
 }

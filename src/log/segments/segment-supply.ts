@@ -27,7 +27,7 @@ interface SupplyOptions extends Folder {
   readonly segmentBytes: () => number;
   readonly minBytes: number;
   /** Size in bytes of the spare segment that the disk has room for. If it is 0, the owner must call `retry` later. */
-  readonly roomForSpare: () => number;
+  readonly spaceForSpare: () => number;
   /**
    * Whether the disk has room for a segment of this size, which a batch waits for. If not, the owner must call `retry`
    * later.
@@ -92,7 +92,7 @@ export class SegmentSupply {
    */
   prepare(): void {
     if (this.closed || this.#creation || this.#taker || this.spareBytes > 0) return;
-    const bytes = this.#options.roomForSpare();
+    const bytes = this.#options.spaceForSpare();
     this.lacksSpare = bytes === 0;
     if (bytes > 0) this.#create(bytes);
   }

@@ -39,7 +39,7 @@ const MAX_WAITING_CHECKS = 3;
  */
 const GROWTH = 1.02;
 
-interface RoomHost {
+interface SpaceHost {
   readonly disk: Disk;
   readonly directory: string;
   readonly segmentBytes: number;
@@ -69,8 +69,8 @@ interface RoomHost {
   onChange(): void;
 }
 
-export class DiskRoom {
-  readonly #host: RoomHost;
+export class DiskFreeSpace {
+  readonly #host: SpaceHost;
   #reserve: number;
   /** Free bytes as the disk reports them. */
   #reported = 0;
@@ -105,7 +105,7 @@ export class DiskRoom {
   #wasPressed = false;
 
   /** `reserve` is the size in bytes of one more snapshot. */
-  constructor(host: RoomHost, reserve: number) {
+  constructor(host: SpaceHost, reserve: number) {
     this.#host = host;
     this.#reserve = reserve;
     this.space = this.#measure();
@@ -122,8 +122,8 @@ export class DiskRoom {
    * times: in the log, as the unused ends of its segments, and in the reserve once they are applied.
    */
   isTightFor(bytes: number): boolean {
-    const room = this.#host.unusedSegmentBytes() + this.#free - this.#remainingReserve - this.space.segmentBytes;
-    return this.space.entryBytes > 0 && 3 * bytes > room;
+    const freeSpace = this.#host.unusedSegmentBytes() + this.#free - this.#remainingReserve - this.space.segmentBytes;
+    return this.space.entryBytes > 0 && 3 * bytes > freeSpace;
   }
 
   get #lacksSpace(): boolean {
@@ -157,7 +157,7 @@ export class DiskRoom {
   }
 
   /** Size in bytes of the spare segment that there is room for now; 0 if there is none. */
-  roomForSpare(): number {
+  spaceForSpare(): number {
     this.space = this.#measure();
     if (this.#free >= this.space.spareBytes) return this.space.segmentBytes;
     if (this.space.entryBytes > 0 || this.#checksWithLimit < CHECKS_BETWEEN_TRIALS) return 0;
@@ -182,27 +182,27 @@ export class DiskRoom {
   }
 
   /** Reports the creation of a segment like `reportWrite`. */
-  reportSegment(hadRoom: boolean, written: number): void {
+  reportSegment(hadSpace: boolean, written: number): void {
     const isTrial = this.#isTrial;
     this.#isTrial = false;
-    if (isTrial && hadRoom) this.#limit = Number.POSITIVE_INFINITY;
-    if (isTrial && !hadRoom) this.update();
-    else this.reportWrite(hadRoom, written);
+    if (isTrial && hadSpace) this.#limit = Number.POSITIVE_INFINITY;
+    if (isTrial && !hadSpace) this.update();
+    else this.reportWrite(hadSpace, written);
   }
 
   /**
    * Reports a write that needed new disk space: whether the disk had room for it. If not, `written` bytes of it were
    * written and are free again.
    */
-  reportWrite(hadRoom: boolean, written = 0): void {
+  reportWrite(hadSpace: boolean, written = 0): void {
     this.space = this.#measure();
-    const isContradictory = !hadRoom && this.#free >= this.space.spareBytes;
-    if (hadRoom) this.#checksWithWaitingBatch = 0;
+    const isContradictory = !hadSpace && this.#free >= this.space.spareBytes;
+    if (hadSpace) this.#checksWithWaitingBatch = 0;
     if (isContradictory && this.#lastWrite === 'doubtful') {
       this.#limit = this.#usedBytes + written;
       this.#checksWithLimit = 0;
       this.#lastWrite = 'full';
-    } else this.#lastWrite = hadRoom ? 'stored' : isContradictory ? 'doubtful' : 'full';
+    } else this.#lastWrite = hadSpace ? 'stored' : isContradictory ? 'doubtful' : 'full';
     this.update();
   }
 

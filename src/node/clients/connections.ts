@@ -502,8 +502,8 @@ export class Connections implements StoreSink {
   }
 
   /** Whether the node may answer reads that the store has set aside. */
-  hasRoom(now: number): boolean {
-    return this.#unsent.hasRoom(now);
+  hasSpace(now: number): boolean {
+    return this.#unsent.hasSpace(now);
   }
 
   #closeUnread(connection: Connection): void {

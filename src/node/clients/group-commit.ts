@@ -31,7 +31,7 @@ const manyBytes = 262_144;
 /** Where a record has the number of its commands (docs/formats.md, "Payload of a data entry"). */
 const COMMANDS_AT = HEADER_BYTES + 32;
 
-type GroupCommitHost = Pick<Node, 'raft' | 'store' | 'outbox' | 'consensus' | 'room'>;
+type GroupCommitHost = Pick<Node, 'raft' | 'store' | 'outbox' | 'consensus' | 'freeSpace'>;
 
 /** Up to this index, the node has done its part of all rounds. */
 const doneBy = (raft: Raft): number => (raft.role === 'leader' ? raft.commit : raft.lastPersisted);
@@ -85,10 +85,10 @@ export class GroupCommit {
   /** Returns the number of commands. */
   #proposeForwarded(): number {
     if (!this.hasForwarded) return 0;
-    const { raft, room, consensus } = this.#host;
+    const { raft, freeSpace, consensus } = this.#host;
     let commands = 0;
     for (const entry of this.#forwarded) {
-      if (entry.term === raft?.term && room.accepts(entry.record)) consensus.propose(entry);
+      if (entry.term === raft?.term && freeSpace.accepts(entry.record)) consensus.propose(entry);
       commands += getU32(entry.record, COMMANDS_AT);
     }
     this.#forwarded = [];

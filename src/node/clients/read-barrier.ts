@@ -160,7 +160,7 @@ export class ReadBarrier {
     const { connections } = this.#host;
     // What is answered already, writes above all, does not wait for the next slice of listings and long replies.
     if (this.#store.aside > 0) connections.flush();
-    return connections.hasRoom(now) && !this.#store.resumeReads();
+    return connections.hasSpace(now) && !this.#store.resumeReads();
   }
 
   /** Whether the batch's index is applied, and the log time is recent enough for it. */

@@ -64,7 +64,7 @@ export class Unsent {
    * Whether the node may answer reads that the store has set aside. Many clients can ask for long replies at the same
    * time. The next replies wait while clients take what is there, so no client that reads loses its connection.
    */
-  hasRoom(now: number): boolean {
+  hasSpace(now: number): boolean {
     if (this.bytes <= maxWaitingBytes / 2) return true;
     if (this.#countTaken(now) <= maxWaitingBytes / 2) {
       for (const connection of this.#withUnsent) {

@@ -25,7 +25,7 @@
  */
 
 import type { NodeId } from '../../raft/types.js';
-import type { RoomNotice } from '../../transport/types.js';
+import type { SpaceNotice } from '../../transport/types.js';
 import { limitGoal } from '../membership/changes.js';
 import type { Node } from '../node.js';
 import { NodeError, type NodeOptions } from '../options.js';
@@ -75,7 +75,7 @@ export function outOfMemory(what: string): NodeError {
 
 const inMiB = (bytes: number): string => `${Math.floor(bytes / MIB)}MiB`;
 
-type CapacityHost = Pick<Node, 'options' | 'store' | 'raft' | 'changes' | 'room'>;
+type CapacityHost = Pick<Node, 'options' | 'store' | 'raft' | 'changes' | 'freeSpace'>;
 
 export class Capacity {
   readonly #host: CapacityHost;
@@ -92,9 +92,9 @@ export class Capacity {
   }
 
   /** Notes a member's report. */
-  heard(notice: RoomNotice): void {
+  heard(notice: SpaceNotice): void {
     const { from, holds } = notice;
-    this.#host.room.heard(notice);
+    this.#host.freeSpace.heard(notice);
     if (holds > 0) this.#reports.set(from, { bytes: holds, at: this.#now });
     else this.#reports.delete(from);
   }
@@ -108,7 +108,7 @@ export class Capacity {
     this.own = logicalBytes > capacity / 2 ? capacity : 0;
     if (this.own > 0) this.#warn(limitBytes);
     if (raft?.role === 'leader') this.#limit(logicalBytes, limitBytes);
-    else if (this.own > 0) this.#host.room.tellLeader();
+    else if (this.own > 0) this.#host.freeSpace.tellLeader();
   }
 
   #warn(limitBytes: number): void {

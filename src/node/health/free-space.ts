@@ -27,14 +27,14 @@ import { memberIds } from '../../raft/membership.js';
 import type { NodeId } from '../../raft/types.js';
 import { onlyDeletes } from '../../store/deletions.js';
 import { hasCommands } from '../../store/store.js';
-import type { RoomFor, RoomNotice } from '../../transport/types.js';
+import type { SpaceFor, SpaceNotice } from '../../transport/types.js';
 import type { Node } from '../node.js';
 import type { LogLevel } from '../options.js';
 
 /** Size of the largest possible entry. */
 const maxBytes = 32 * 1024 ** 2;
-const unlimited: RoomFor = { entryBytes: maxBytes, deletionBytes: maxBytes };
-const none: RoomFor = { entryBytes: 0, deletionBytes: 0 };
+const unlimited: SpaceFor = { entryBytes: maxBytes, deletionBytes: maxBytes };
+const none: SpaceFor = { entryBytes: 0, deletionBytes: 0 };
 
 /** A leader hands over to a member with room after its own disk has been full for this long. */
 const handOverAfterMs = 1_000;
@@ -43,22 +43,22 @@ const handOverAgainMs = 600_000;
 /** A member without room is cut off after waiting this long for entries that the others have committed. */
 const cutOffAfterMs = 2_000;
 
-export type RoomHost = Pick<
+export type SpaceHost = Pick<
   Node,
   'id' | 'options' | 'log' | 'store' | 'consensus' | 'outbox' | 'reads' | 'capacity' | 'wake'
 >;
 
-export class ClusterRoom {
-  readonly #host: RoomHost;
+export class ClusterSpace {
+  readonly #host: SpaceHost;
   /** What members have reported; a member without a report has room for everything. */
-  readonly #rooms = new Map<NodeId, RoomFor>();
+  readonly #freeSpaces = new Map<NodeId, SpaceFor>();
   /** Members without a link. */
   readonly #down = new Set<NodeId>();
   #leader: NodeId = 0;
   /** What a majority has room for, according to the leader. */
   #fromLeader = unlimited;
   /** What a majority has room for, as this node applies it. */
-  #room = unlimited;
+  #freeSpace = unlimited;
   /** This node will not apply anything new until its disk has room. */
   cutOff = false;
   /** The last applied entry that `#checkCutOff` saw, and when it saw a new one last. */
@@ -67,7 +67,7 @@ export class ClusterRoom {
   #ownFullSince: number | undefined;
   #handedOverAt = Number.NEGATIVE_INFINITY;
 
-  constructor(host: RoomHost) {
+  constructor(host: SpaceHost) {
     this.#host = host;
   }
 
@@ -75,15 +75,15 @@ export class ClusterRoom {
   accepts(record: Uint8Array): boolean {
     if (!hasCommands(record)) return true;
     if (this.cutOff) return false;
-    const { entryBytes, deletionBytes } = this.#room;
+    const { entryBytes, deletionBytes } = this.#freeSpace;
     return record.length <= entryBytes || (record.length <= deletionBytes && onlyDeletes(record));
   }
 
   /** What this node refuses: `all` writes, or `data`, which means all except deletions. */
   get refuses(): 'all' | 'data' | undefined {
     if (this.cutOff) return 'all';
-    if (this.#room.entryBytes > 0) return undefined;
-    return this.#room.deletionBytes > 0 ? 'data' : 'all';
+    if (this.#freeSpace.entryBytes > 0) return undefined;
+    return this.#freeSpace.deletionBytes > 0 ? 'data' : 'all';
   }
 
   /** Sends this node's report to the leader, if another node leads. */
@@ -91,15 +91,15 @@ export class ClusterRoom {
     if (this.#leader !== this.#host.id) this.#say(this.#leader);
   }
 
-  get #hasOwnRoom(): boolean {
-    return this.#host.log.room.entryBytes > 0;
+  get #hasOwnSpace(): boolean {
+    return this.#host.log.freeSpace.entryBytes > 0;
   }
 
   /** The room on this node's disk has changed. */
   ownChanged(): void {
     this.tellLeader();
     this.#look();
-    if (this.#hasOwnRoom) this.#endCutOff('its own disk has room again: it catches up');
+    if (this.#hasOwnSpace) this.#endCutOff('its own disk has room again: it catches up');
   }
 
   /** The leader, the term or the membership may have changed. */
@@ -127,11 +127,11 @@ export class ClusterRoom {
    * that was sent last. It answers only within its term, which has no second leader: two leaders would answer each
    * other without end.
    */
-  heard({ from, term, own, majority, room }: RoomNotice): void {
+  heard({ from, term, own, majority, freeSpace }: SpaceNotice): void {
     const isLeader = from === this.#leader;
-    const said = room ?? ((isLeader ? majority : own) ? unlimited : none);
+    const said = freeSpace ?? ((isLeader ? majority : own) ? unlimited : none);
     if (isLeader) this.#fromLeader = said;
-    else this.#rooms.set(from, said);
+    else this.#freeSpaces.set(from, said);
     this.#look();
     const { raft } = this.#host.consensus;
     if (raft?.role === 'leader' && raft.term === term) this.#say(from);
@@ -140,8 +140,8 @@ export class ClusterRoom {
   /** Repeats reports, and checks for a full disk. To be called every second. */
   repeat(now: number): void {
     const { id, consensus, log } = this.#host;
-    const hasOwn = this.#hasOwnRoom;
-    const isShort = Math.min(this.#room.entryBytes, log.room.entryBytes) < maxBytes;
+    const hasOwn = this.#hasOwnSpace;
+    const isShort = Math.min(this.#freeSpace.entryBytes, log.freeSpace.entryBytes) < maxBytes;
     if (isShort) for (const peer of memberIds(consensus.membership)) this.#say(peer);
     this.#checkCutOff(now);
     this.#ownFullSince = this.#leader === id && !hasOwn ? (this.#ownFullSince ?? now) : undefined;
@@ -156,8 +156,8 @@ export class ClusterRoom {
     const { consensus, log } = this.#host;
     if (now - this.#handedOverAt < handOverAgainMs && log.reclaim()) return;
     // While leadership is handed over, no client can write: so only to a member that can take it at once.
-    const hasRoom = (peer: NodeId): boolean => this.#roomOf(peer).entryBytes > 0 && !this.#down.has(peer);
-    const successor = consensus.raft?.chooseSuccessor(hasRoom) ?? 0;
+    const hasSpace = (peer: NodeId): boolean => this.#spaceOf(peer).entryBytes > 0 && !this.#down.has(peer);
+    const successor = consensus.raft?.chooseSuccessor(hasSpace) ?? 0;
     if (successor === 0) return;
     this.#handedOverAt = now;
     consensus.raftForInput()?.transfer(successor);
@@ -171,7 +171,7 @@ export class ClusterRoom {
       this.#endCutOff('this node receives new entries again, and accepts writes');
     }
     const since = outbox.since ?? reads.behindSince;
-    if (this.cutOff || this.#hasOwnRoom || since === undefined || now - Math.max(since, this.#movedAt) < cutOffAfterMs)
+    if (this.cutOff || this.#hasOwnSpace || since === undefined || now - Math.max(since, this.#movedAt) < cutOffAfterMs)
       return;
     if (this.#leader === 0 || this.#leader === id) return;
     this.cutOff = true;
@@ -200,42 +200,45 @@ export class ClusterRoom {
     const { id, log, consensus, capacity } = this.#host;
     const leads = this.#leader === id;
     if (peer === 0 || peer === id || (peer !== this.#leader && !leads)) return;
-    const room = leads ? this.#room : log.room;
-    const majority = !leads || room.entryBytes > 0;
-    consensus.tell(peer, { type: 'room', own: this.#hasOwnRoom, majority, room, holds: capacity.own });
+    const freeSpace = leads ? this.#freeSpace : log.freeSpace;
+    const majority = !leads || freeSpace.entryBytes > 0;
+    consensus.tell(peer, { type: 'freeSpace', own: this.#hasOwnSpace, majority, freeSpace, holds: capacity.own });
   }
 
   #look(): void {
     const leads = this.#leader === this.#host.id;
-    const room = leads ? this.#majority() : this.#fromLeader;
-    const before = this.#room;
-    if (room.entryBytes === before.entryBytes && room.deletionBytes === before.deletionBytes) return;
-    this.#room = room;
+    const freeSpace = leads ? this.#majority() : this.#fromLeader;
+    const before = this.#freeSpace;
+    if (freeSpace.entryBytes === before.entryBytes && freeSpace.deletionBytes === before.deletionBytes) return;
+    this.#freeSpace = freeSpace;
     if (leads) for (const peer of memberIds(this.#host.consensus.membership)) this.#say(peer);
-    const open = room.entryBytes > 0;
+    const open = freeSpace.entryBytes > 0;
     const what = open ? 'have room again: writes are taken' : 'of a majority are full: only deletions are taken';
     if (open !== before.entryBytes > 0) this.#tell(open ? 'info' : 'warn', `the disks ${what}`);
     this.#changed();
   }
 
-  #roomOf(peer: NodeId): RoomFor {
-    return peer === this.#host.id ? this.#host.log.room : (this.#rooms.get(peer) ?? unlimited);
+  #spaceOf(peer: NodeId): SpaceFor {
+    return peer === this.#host.id ? this.#host.log.freeSpace : (this.#freeSpaces.get(peer) ?? unlimited);
   }
 
-  #majority(): RoomFor {
+  #majority(): SpaceFor {
     const { voters = [], outgoing = [] } = this.#host.consensus.membership ?? {};
-    const maximum = (of: (room: RoomFor) => number): number =>
+    const maximum = (of: (freeSpace: SpaceFor) => number): number =>
       Math.min(this.#ofMajority(voters, of), this.#ofMajority(outgoing, of));
-    return { entryBytes: maximum((room) => room.entryBytes), deletionBytes: maximum((room) => room.deletionBytes) };
+    return {
+      entryBytes: maximum((freeSpace) => freeSpace.entryBytes),
+      deletionBytes: maximum((freeSpace) => freeSpace.deletionBytes),
+    };
   }
 
   /**
    * The largest entry that a majority has room for. A member without a link has no known state: it counts as full,
    * unless every voter's last report says that it has room.
    */
-  #ofMajority(voters: readonly NodeId[], of: (room: RoomFor) => number): number {
-    const all = Math.min(maxBytes, ...voters.map((voter) => of(this.#roomOf(voter))));
-    const up = voters.filter((voter) => !this.#down.has(voter)).map((voter) => of(this.#roomOf(voter)));
+  #ofMajority(voters: readonly NodeId[], of: (freeSpace: SpaceFor) => number): number {
+    const all = Math.min(maxBytes, ...voters.map((voter) => of(this.#spaceOf(voter))));
+    const up = voters.filter((voter) => !this.#down.has(voter)).map((voter) => of(this.#spaceOf(voter)));
     return Math.max(all, up.sort((a, b) => b - a)[Math.floor(voters.length / 2)] ?? 0);
   }
 }

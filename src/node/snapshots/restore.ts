@@ -88,8 +88,8 @@ export class Restore {
   }
 
   #read(): void {
-    const room = this.#bytes.subarray(this.#filled, this.#filled + sliceBytes);
-    const read = this.#reader.read(this.#offset, room);
+    const freeSpace = this.#bytes.subarray(this.#filled, this.#filled + sliceBytes);
+    const read = this.#reader.read(this.#offset, freeSpace);
     this.#offset += read;
     this.#filled += read;
   }

@@ -91,7 +91,7 @@ export class SnapshotTaking {
   /** Enough entries have been applied since the last `look` for another one. */
   get hasGrown(): boolean {
     const { log, options } = this.#host;
-    const logBytes = Math.min(options.snapshotLogBytes, log.room.logBytes);
+    const logBytes = Math.min(options.snapshotLogBytes, log.freeSpace.logBytes);
     return this.bytesSinceCheck >= Math.min(checkBytes, checkShare * logBytes);
   }
 
@@ -103,9 +103,12 @@ export class SnapshotTaking {
     // Keeps room on the disk for one snapshot, whose size is at most the logical bytes of all records.
     log.reserve(store.stats().logicalBytes);
     this.#compact();
-    const { room } = log;
-    const allowed = Math.min(Math.max(options.snapshotLogBytes, (log.snapshot?.size ?? 0) * logShare), room.logBytes);
-    const isDue = log.logBytes > allowed || room.pressed;
+    const { freeSpace } = log;
+    const allowed = Math.min(
+      Math.max(options.snapshotLogBytes, (log.snapshot?.size ?? 0) * logShare),
+      freeSpace.logBytes,
+    );
+    const isDue = log.logBytes > allowed || freeSpace.pressed;
     if (isDue && store.applied > (log.snapshot?.index ?? 0)) this.take();
   }
 
@@ -147,8 +150,8 @@ export class SnapshotTaking {
     if (share < minShare) return false;
     if (this.#failures === 0) return true;
     // Another program may have filled the disk for a moment, so a single failure says little.
-    const hasMoreRoom = share > this.#failedShare * growth || (this.#failures === 1 && share >= 1);
-    return now - this.#failedAt >= (hasMoreRoom ? this.#pauseMs : retryMs);
+    const hasMoreSpace = share > this.#failedShare * growth || (this.#failures === 1 && share >= 1);
+    return now - this.#failedAt >= (hasMoreSpace ? this.#pauseMs : retryMs);
   }
 
   /** Abandons the snapshot under way, and begins none until `resume`. */
@@ -240,7 +243,7 @@ export class SnapshotTaking {
     const newest = Math.min(log.snapshot?.index ?? 0, store.applied);
     // Without room, drops the entries that a member needs too: the leader sends it a newer snapshot. Otherwise one
     // member that makes no progress could fill every disk.
-    const lacksRoom = log.room.pressed || !log.hasRoom;
-    log.compact(lacksRoom ? newest : Math.min(newest, this.#needed()));
+    const lacksSpace = log.freeSpace.pressed || !log.hasSpace;
+    log.compact(lacksSpace ? newest : Math.min(newest, this.#needed()));
   }
 }

@@ -18,7 +18,7 @@ const maxAgeMs = 100;
 /** While the disks are full, the log keeps its remaining room for more important entries. */
 const maxAgeOnFullDisksMs = 10_000;
 
-export type PassingTimeHost = Pick<Node, 'consensus' | 'room'>;
+export type PassingTimeHost = Pick<Node, 'consensus' | 'freeSpace'>;
 
 export class PassingTime {
   readonly #host: PassingTimeHost;
@@ -29,7 +29,7 @@ export class PassingTime {
 
   /** How far the time that a client sees may lag behind the leader's log time, ms. */
   get maxAgeMs(): number {
-    return this.#host.room.refuses === undefined ? maxAgeMs : maxAgeOnFullDisksMs;
+    return this.#host.freeSpace.refuses === undefined ? maxAgeMs : maxAgeOnFullDisksMs;
   }
 
   /** The leader's present log time, if this node leads. */

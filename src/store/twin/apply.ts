@@ -136,7 +136,7 @@ export class Applier {
       if (this.phase === Phase.none) {
         if (this.stagedAt === this.staged.length) return this.finish('done');
         if (this.unitsLeft <= 0) return this.finish('more');
-        if (!this.hasRoom()) return this.finish('no-memory');
+        if (!this.hasSpace()) return this.finish('no-memory');
         this.begin(this.staged[this.stagedAt]!);
       } else if (this.phase === Phase.judge) {
         if (!this.judge()) return this.finish('more');
@@ -157,15 +157,15 @@ export class Applier {
   }
 
   /** An operation has at least 12 bytes, which bounds the number of new keys. The entry's size bounds the new text. */
-  private hasRoom(): boolean {
+  private hasSpace(): boolean {
     const bytes = this.staged[this.stagedAt]!.length;
-    return this.roomFor(bytes / HEAD_BYTES, bytes);
+    return this.spaceFor(bytes / HEAD_BYTES, bytes);
   }
 
   /** Whether either table has room for `keys` more keys, and the heap for entries of `bytes` bytes. */
-  roomFor(keys: number, bytes: number): boolean {
-    const hasRoom = this.table.hasRoom(keys) && this.system.table.hasRoom(keys);
-    return hasRoom && this.usedBytes + 8 * bytes < this.heapLimitBytes;
+  spaceFor(keys: number, bytes: number): boolean {
+    const hasSpace = this.table.hasSpace(keys) && this.system.table.hasSpace(keys);
+    return hasSpace && this.usedBytes + 8 * bytes < this.heapLimitBytes;
   }
 
   /** Estimated bytes that all records use. */

@@ -260,8 +260,8 @@ export class JsStore extends Front implements Store {
     this.rollBackIdle(Number.POSITIVE_INFINITY);
     this.parts.reads.endScan();
     this.applier.reset();
-    const hasRoom = (keys: number, bytes: number) => this.applier.roomFor(keys, bytes);
-    this.loader = new SnapshotLoader(this.applier, this.parts.table, hasRoom);
+    const hasSpace = (keys: number, bytes: number) => this.applier.spaceFor(keys, bytes);
+    this.loader = new SnapshotLoader(this.applier, this.parts.table, hasSpace);
   }
 
   loadChunk(chunk: Uint8Array): boolean {

@@ -7,12 +7,12 @@ import type { Table } from './table.js';
 export const RANGE_HEAD = 24;
 /** Most keys in the RANGEs of a COMMIT. */
 export const maxRanged = (version: number) => (version < 5 ? 10_000 : 1_000_000);
-const FIRST_ROOM = 4_096;
+const FIRST_CAPACITY = 4_096;
 
 export class RangeCheck {
   private readonly table: Table;
   private readonly hasher = new StateHasher();
-  private key = allocate(FIRST_ROOM);
+  private key = allocate(FIRST_CAPACITY);
   private words = new Int32Array(this.key.buffer);
   private keys: IterableIterator<string> | undefined;
   private sum = new HashSum();

@@ -125,20 +125,20 @@ function encode(picked: readonly Picked[], bytes: number): Uint8Array {
 export class SnapshotLoader {
   private readonly applier: Applier;
   private readonly users: Table;
-  private readonly hasRoom: (keys: number, bytes: number) => boolean;
+  private readonly hasSpace: (keys: number, bytes: number) => boolean;
   private readonly view = new EntryView();
   private readonly hasher = new StateHasher();
   private highest = 0;
 
-  constructor(applier: Applier, users: Table, hasRoom: (keys: number, bytes: number) => boolean) {
+  constructor(applier: Applier, users: Table, hasSpace: (keys: number, bytes: number) => boolean) {
     this.applier = applier;
     this.users = users;
-    this.hasRoom = hasRoom;
+    this.hasSpace = hasSpace;
   }
 
   /** Loads all entries of a chunk. Returns undefined on success. */
   take(chunk: Uint8Array): LoadFailure | undefined {
-    if (!this.hasRoom(chunk.length / SnapshotEntry.data, chunk.length)) return 'no-memory';
+    if (!this.hasSpace(chunk.length / SnapshotEntry.data, chunk.length)) return 'no-memory';
     let at = this.view.load(chunk);
     const end = at + chunk.length;
     while (at < end) {
@@ -149,8 +149,8 @@ export class SnapshotLoader {
     return undefined;
   }
 
-  /** Loads the entry at `at`, which has at most `room` bytes. Returns its size, or 0 when it is malformed. */
-  private takeEntry(at: number, room: number): number {
+  /** Loads the entry at `at`, which has at most `freeSpace` bytes. Returns its size, or 0 when it is malformed. */
+  private takeEntry(at: number, freeSpace: number): number {
     const { words, bytes } = this.view;
     const word = at >>> 2;
     const keyWord = words[word]! >>> 0;
@@ -160,7 +160,7 @@ export class SnapshotLoader {
     const data = at + SnapshotEntry.data;
     // `pad4` would overflow: these lengths are not validated yet.
     const size = SnapshotEntry.data + 4 * Math.ceil((keyLength + valueLength) / 4);
-    if (size > room) return 0;
+    if (size > freeSpace) return 0;
     const revision = (words[word + 3]! >>> 0) * TWO_32 + (words[word + 2]! >>> 0);
     const deadline = (words[word + 5]! >>> 0) * TWO_32 + (words[word + 4]! >>> 0);
     if (revision === 0 || !Number.isSafeInteger(deadline)) return 0;

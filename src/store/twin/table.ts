@@ -131,7 +131,7 @@ export class Table {
   }
 
   /** Whether `more` new keys fit into the map. */
-  hasRoom(more: number): boolean {
+  hasSpace(more: number): boolean {
     return this.map.size + more <= MAX_KEYS;
   }
 

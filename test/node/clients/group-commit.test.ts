@@ -22,7 +22,13 @@ function setUp({ role = 'leader', roundMs = 1, commands = 10 } = {}) {
     },
   };
   const consensus = { propose: ({ sequence }: Forward) => append(sequence) };
-  const group = new GroupCommit({ raft, store, outbox, consensus, room: { accepts: () => true } } as unknown as Node);
+  const group = new GroupCommit({
+    raft,
+    store,
+    outbox,
+    consensus,
+    freeSpace: { accepts: () => true },
+  } as unknown as Node);
   const write = (now: number, count = 1): void => {
     store.openCommands += count;
     group.send(now);

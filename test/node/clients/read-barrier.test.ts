@@ -39,7 +39,7 @@ function setUp() {
       store: store as unknown as Store,
       consensus: { raftForInput: () => ({ leader: 1, readIndex: (id) => asked.push(id) }) },
       passingTime: { maxAgeMs: 100, wanted: () => store.log.push('time wanted') },
-      connections: { hasRoom: () => true, flush: () => store.log.push('flushed') },
+      connections: { hasSpace: () => true, flush: () => store.log.push('flushed') },
     }),
   );
   return { store, barrier, asked };

@@ -1,10 +1,10 @@
 /** The reports by which a leader and its members tell each other how much room their disks have. */
 import { beforeEach, describe, expect, it } from 'vitest';
-import { ClusterRoom, type RoomHost } from '../../../src/node/health/free-space.js';
-import type { RoomNotice } from '../../../src/transport/types.js';
+import { ClusterSpace, type SpaceHost } from '../../../src/node/health/free-space.js';
+import type { SpaceNotice } from '../../../src/transport/types.js';
 
 /** Reports on their way. */
-let sent: RoomNotice[];
+let sent: SpaceNotice[];
 
 beforeEach(() => {
   sent = [];
@@ -15,27 +15,27 @@ class Member {
   leader = 0;
   term = 0;
   readonly id: number;
-  readonly room: ClusterRoom;
+  readonly freeSpace: ClusterSpace;
 
   constructor(id: number, bytes: number) {
     this.id = id;
     const tell = (to: number, content: object): void => {
-      sent.push({ ...content, from: id, to, term: this.term } as RoomNotice);
+      sent.push({ ...content, from: id, to, term: this.term } as SpaceNotice);
     };
     const raft = (): object => ({ term: this.term, role: this.leader === id ? 'leader' : 'follower' });
     const leader = (): number => this.leader;
     const consensus = { membership: { voters: [1, 2], outgoing: [], learners: [] }, tell };
     Object.defineProperties(consensus, { raft: { get: raft }, leader: { get: leader } });
-    this.room = new ClusterRoom({
+    this.freeSpace = new ClusterSpace({
       ...{ id, options: { log: () => {} }, wake: () => {}, consensus, capacity: { own: 0 }, outbox: {}, reads: {} },
-      log: { room: { entryBytes: bytes, deletionBytes: bytes } },
+      log: { freeSpace: { entryBytes: bytes, deletionBytes: bytes } },
       store: { applied: 0, acceptOnlyDeletions: () => {} },
-    } as unknown as RoomHost);
+    } as unknown as SpaceHost);
   }
 
   follow(leader: number, term: number): void {
     Object.assign(this, { leader, term });
-    this.room.roleChanged();
+    this.freeSpace.roleChanged();
   }
 }
 
@@ -45,7 +45,7 @@ function deliver(...members: Member[]): number {
     const report = sent.shift();
     if (!report) return count;
     expect(count, 'reports without end').toBeLessThan(20);
-    members[report.to - 1]!.room.heard(report);
+    members[report.to - 1]!.freeSpace.heard(report);
   }
 }
 
@@ -56,17 +56,17 @@ describe('reports of room', () => {
     const [one, two] = [new Member(1, 65_536), new Member(2, 65_536)];
     for (const member of [one, two]) member.follow(1, 1);
     sent = [];
-    expect(two.room.accepts(entry)).toBe(true);
-    for (const member of [one, two]) member.room.repeat(1_000);
+    expect(two.freeSpace.accepts(entry)).toBe(true);
+    for (const member of [one, two]) member.freeSpace.repeat(1_000);
     deliver(one, two);
-    expect(two.room.accepts(entry)).toBe(false);
+    expect(two.freeSpace.accepts(entry)).toBe(false);
   });
 
   it('come to an end between two nodes that both consider themselves the leader', () => {
     const [one, two] = [new Member(1, 65_536), new Member(2, 65_536)];
     one.follow(1, 1);
     two.follow(2, 2);
-    for (const member of [one, two]) member.room.link(3 - member.id, true);
+    for (const member of [one, two]) member.freeSpace.link(3 - member.id, true);
     expect(deliver(one, two)).toBeGreaterThan(1);
   });
 });

@@ -8,14 +8,14 @@ import { logicalSize } from '../../../src/store/twin/table.js';
 import { fake } from '../fake.js';
 
 /** The node's log has a snapshot of entry 100, and a few entries after it. */
-function taking(hasRoom: boolean) {
+function taking(hasSpace: boolean) {
   const compacted: number[] = [];
   const store = { applied: 50, stats: () => ({ logicalBytes: 1_000 }) };
   const log = {
     snapshot: { index: 100, size: 1_000 },
     logBytes: 10,
-    hasRoom,
-    room: { entryBytes: hasRoom ? 1 : 0, logBytes: 10_000, pressed: false },
+    hasSpace,
+    freeSpace: { entryBytes: hasSpace ? 1 : 0, logBytes: 10_000, pressed: false },
     reserve: () => {},
     compact: (upTo: number) => compacted.push(upTo),
   };
@@ -26,8 +26,8 @@ function taking(hasRoom: boolean) {
 it.each([
   ['there is room', true],
   ['there is hardly any', false],
-])('the log keeps the entries that are not applied yet, even behind an installed snapshot, where %s', (_, hasRoom) => {
-  const { store, compacted, look } = taking(hasRoom);
+])('the log keeps the entries that are not applied yet, even behind an installed snapshot, where %s', (_, hasSpace) => {
+  const { store, compacted, look } = taking(hasSpace);
   look();
   expect(compacted).toEqual([50]);
   store.applied = 120;

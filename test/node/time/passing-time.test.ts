@@ -4,7 +4,7 @@ import type { Raft } from '../../../src/raft/raft.js';
 import { fake } from '../fake.js';
 
 function setUp(role: 'leader' | 'follower', leader = 1) {
-  const state = { age: 0, hasRoom: true, commit: 7, did: [] as string[] };
+  const state = { age: 0, hasSpace: true, commit: 7, did: [] as string[] };
   const consensus = {
     get raft() {
       return { role, leader, term: 3, commit: state.commit, lastIndex: 7 } as unknown as Raft;
@@ -14,12 +14,12 @@ function setUp(role: 'leader' | 'follower', leader = 1) {
     proposeEmpty: () => state.did.push('appended'),
     tell: (to: number) => state.did.push(`asked ${to}`),
   };
-  const room = {
+  const freeSpace = {
     get refuses() {
-      return state.hasRoom ? undefined : 'all';
+      return state.hasSpace ? undefined : 'all';
     },
   };
-  const time = new PassingTime(fake({ consensus, room }));
+  const time = new PassingTime(fake({ consensus, freeSpace }));
   return { state, time };
 }
 
@@ -46,7 +46,7 @@ describe('an empty entry that lets log time pass', () => {
 
   it('is rare while the disks are full, because more important entries need the remaining room', () => {
     const { state, time } = setUp('leader');
-    state.hasRoom = false;
+    state.hasSpace = false;
     state.age = 9_000;
     time.wanted();
     expect([time.maxAgeMs, state.did]).toEqual([10_000, []]);
