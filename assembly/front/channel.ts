@@ -1,7 +1,7 @@
 /** What the state half tells the front in its channel (memory/fronts.ts). */
 import { connWakeWaiting } from './conn';
 import { F_OPEN_REPLIES } from './front';
-import { give } from './heap';
+import { heapFree } from './heap';
 import { leaveAll } from './listing/listing';
 import { txnBreak } from './txn/txn';
 import { L_NEXT } from '../apply/requests';
@@ -28,7 +28,7 @@ function freeReturned(): void {
   let list: usize = told(CH_RETURNED);
   while (list != 0) {
     const next: usize = load<u32>(list, L_NEXT);
-    give(<u32>list);
+    heapFree(<u32>list);
     list = next;
   }
   store<u32>(OWN, 0, F_CHANNEL + CH_RETURNED);

@@ -50,7 +50,7 @@
  * - A slot is free for reuse only when none of its requests is unanswered, none of its input is staged, and the host is
  *   not sending any of its output.
  */
-import { give, take } from './heap';
+import { heapFree, heapAllocate } from './heap';
 import {
   F_FREE,
   F_LIMBO,
@@ -284,7 +284,7 @@ export function heldTake(c: usize, at: usize): void {
 }
 
 export function heldDrop(c: usize): void {
-  if (load<u32>(c, C_HELD) != 0) give(load<u32>(c, C_HELD));
+  if (load<u32>(c, C_HELD) != 0) heapFree(load<u32>(c, C_HELD));
   store<u32>(c, 0, C_HELD);
   store<u32>(c, 0, C_HELD_FROM);
   store<u32>(c, 0, C_HELD_END);
@@ -313,12 +313,12 @@ function heldSpace(c: usize, n: u32): bool {
   if (bytes + n > load<u32>(c, C_HELD_CAPACITY) || start < bytes) {
     if (n > LARGEST_HELD - bytes) return false;
     const capacity = min(max((bytes + n) * 2, 256), LARGEST_HELD);
-    buffer = take(capacity + SLACK);
+    buffer = heapAllocate(capacity + SLACK);
     if (buffer == 0) return false;
     store<u32>(c, capacity, C_HELD_CAPACITY);
   }
   memory.copy(buffer, old + start, bytes);
-  if (buffer != old && old != 0) give(old);
+  if (buffer != old && old != 0) heapFree(old);
   store<u32>(c, buffer, C_HELD);
   store<u32>(c, 0, C_HELD_FROM);
   store<u32>(c, bytes, C_HELD_END);

@@ -18,15 +18,15 @@ const MAXIMUM: u64 = 1 << 30;
  * Allocates at least `bytes` bytes for a client; 0 when clients have reached their limit, or when the rest of memory is
  * in use or reserved for the entry that is being applied.
  */
-export function take(bytes: u32): u32 {
+export function heapAllocate(bytes: u32): u32 {
   if (load<u64>(FRONTS_STATE, FR_CLIENTS) + bytes > MAXIMUM || !leavesOwed((bytes >> 16) + 2, SPARE_PAGES / 2)) return 0;
   const block = alloc(bytes);
   if (block != 0) count(usable(block));
   return block;
 }
 
-/** Frees a block that `take` returned. */
-export function give(block: u32): void {
+/** Frees a block that `heapAllocate` returned. */
+export function heapFree(block: u32): void {
   count(-(<i64>usable(block)));
   free(block);
 }

@@ -1,7 +1,7 @@
 /**
  * Makes lists of requests (apply/requests.ts). Invariant: the buffer always has 16 bytes of slack after its end.
  */
-import { give, take } from './heap';
+import { heapFree, heapAllocate } from './heap';
 import { L_END, L_CAPACITY, LIST_HEADER } from '../apply/requests';
 
 const FIRST_LIST: u32 = 1024;
@@ -26,14 +26,14 @@ function growList(holder: usize, used: u32, n: u32): usize {
   const list: usize = load<u32>(holder);
   if (n > LARGEST_LIST - used - SLACK) return 0;
   const bytes = min(max(max((used + n + SLACK) * 2, FIRST_LIST), used + n + SLACK), LARGEST_LIST);
-  const grown: usize = take(bytes);
+  const grown: usize = heapAllocate(bytes);
   if (grown == 0) return 0;
   if (list == 0) {
     memory.fill(grown, 0, LIST_HEADER);
     store<u32>(grown, LIST_HEADER, L_END);
   } else {
     memory.copy(grown, list, used);
-    give(<u32>list);
+    heapFree(<u32>list);
   }
   store<u32>(grown, bytes, L_CAPACITY);
   store<u32>(holder, <u32>grown);

@@ -42,7 +42,7 @@ import { HEAP_BASE, OWN, OWNERS_BASE } from '../layout';
 import { check, FAIL_ACCOUNTING, FAIL_CANARY, FAIL_FREE } from './memory';
 import {
   firstHeapPage,
-  givePages,
+  releasePages,
   holdFree,
   KIND_BLOCKS,
   KIND_FENCED,
@@ -64,7 +64,7 @@ import {
   pageOf,
   paidPages,
   segmentPages,
-  takePages,
+  allocatePages,
   totalPages,
 } from './pages';
 
@@ -197,7 +197,7 @@ function freeBlock(ptr: u32): void {
     check((ptr & 65535) == 0, FAIL_FREE);
     const pages = load<u32>(entry, PAGE_LENGTH);
     if (isRecordPage(entry)) countRecords(-1);
-    givePages(page, pages);
+    releasePages(page, pages);
     count(-((<i64>pages) << 16), -1);
     return;
   }
@@ -224,7 +224,7 @@ function blockBytes(ptr: u32): u32 {
 function allocRun(n: u32, family: u32): u32 {
   if (n > LARGEST_RUN) return 0;
   const pages = (n + PAGE_BYTES - 1) >> 16;
-  const page = takePages(pages);
+  const page = allocatePages(pages);
   if (page == 0) return 0;
   count((<i64>pages) << 16, 1);
   if (family != 0) {
@@ -268,7 +268,7 @@ function freeAll(front: u32): void {
       // Freeing these pages merges them with a free run after them, which then no longer begins a segment.
       if (next < totalPages() && load<u8>(pageEntry(next), PAGE_KIND) == KIND_FREE) next += segmentPages(next);
       if (front == 0) uncountRecords(pages, entry);
-      givePages(page, pages);
+      releasePages(page, pages);
     }
     page = next;
   }
@@ -292,8 +292,8 @@ function ownerOf(page: u32): u32 {
 }
 
 function newPage(list: u32): u32 {
-  let page = takeOwnPage();
-  if (page == 0) page = takePages(1);
+  let page = allocateOwnPage();
+  if (page == 0) page = allocatePages(1);
   if (page == 0) return 0;
   if (list >= CLASSES) paidPages(1);
   const entry = pageEntry(page);
@@ -311,8 +311,8 @@ function emptyPage(list: u32, page: u32, entry: u32): void {
   const isOnly = load<u16>(entry, PAGE_NEXT) == 0 && load<u16>(entry, PAGE_PREV) == 0;
   if (isOnly && (own || load<u32>(OWN, OWNER) == 0)) return;
   unlinkPage(list, page, entry);
-  if (own) giveOwnPage(page, entry);
-  else givePages(page, 1);
+  if (own) freeOwnPage(page, entry);
+  else releasePages(page, 1);
 }
 
 // ---- a front's own pages
@@ -329,7 +329,7 @@ function isOwn(page: u32): bool {
 }
 
 /** Takes an own page; 0 when all are in use, or when this is the state half, which has none. */
-function takeOwnPage(): u32 {
+function allocateOwnPage(): u32 {
   const free = load<u32>(OWN, AS_FREE);
   if (free != 0) {
     store<u32>(OWN, <u32>load<u16>(pageEntry(free), PAGE_NEXT), AS_FREE);
@@ -341,7 +341,7 @@ function takeOwnPage(): u32 {
   return page;
 }
 
-function giveOwnPage(page: u32, entry: u32): void {
+function freeOwnPage(page: u32, entry: u32): void {
   store<u8>(entry, KIND_NONE, PAGE_KIND);
   store<u16>(entry, <u16>load<u32>(OWN, AS_FREE), PAGE_NEXT);
   store<u32>(OWN, page, AS_FREE);
@@ -384,7 +384,7 @@ export function fence(page: u32): void {
 export function unfence(page: u32): void {
   const entry = pageEntry(page);
   const kind = load<u8>(entry, PAGE_KIND);
-  if (kind == KIND_HELD) return givePages(page, load<u32>(entry, PAGE_LENGTH));
+  if (kind == KIND_HELD) return releasePages(page, load<u32>(entry, PAGE_LENGTH));
   if (kind == KIND_FENCED_RUN) {
     store<u8>(entry, KIND_RUN, PAGE_KIND);
     return;

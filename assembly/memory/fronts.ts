@@ -35,7 +35,7 @@
  * A front that has ended keeps its pages until the state half has no list of its requests any more.
  */
 import { AS_BYTES, freePagesOf, ownPages } from './alloc';
-import { giveRegion, OWNER, PAGE_BYTES, takeRegion } from './pages';
+import { freeRegion, OWNER, PAGE_BYTES, allocateRegion } from './pages';
 import { F_BLOCKS, F_BLOCKS_SIZE, F_CHANNEL, FRONT_FIXED, FRONT_SIZE, FRONTS_STATE } from '../layout';
 
 export const FR_PLACES: u32 = 0;
@@ -98,7 +98,7 @@ export function beginFront(): u32 {
   let i: u32 = 0;
   while (i < frontPlaces() && load<u32>(placeOf(i)) != 0) i++;
   if (i == MAX_FRONTS) return 0;
-  const region = takeRegion(REGION_PAGES) << 16;
+  const region = allocateRegion(REGION_PAGES) << 16;
   if (region == 0) return 0;
   memory.fill(region, 0, FRONT_FIXED);
   // Its own part of the allocator knows its number, so that its pages can be found.
@@ -117,5 +117,5 @@ export function endFront(channel: usize): void {
   store<u64>(FRONTS_STATE, load<u64>(FRONTS_STATE, FR_CLIENTS) - load<u64>(channel, CH_CLIENTS), FR_CLIENTS);
   store<u32>(placeOf(number - 1), 0);
   freePagesOf(number);
-  giveRegion(region >> 16, REGION_PAGES);
+  freeRegion(region >> 16, REGION_PAGES);
 }

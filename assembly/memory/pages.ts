@@ -152,16 +152,16 @@ export function raiseLimit(n: u32): bool {
 }
 
 /** Allocates a front's region of `n` pages, beyond the limits. Returns the number of the first, or 0. */
-export function takeRegion(n: u32): u32 {
+export function allocateRegion(n: u32): u32 {
   moveLimits(n);
-  const page = takePages(n);
+  const page = allocatePages(n);
   if (page == 0) moveLimits(-(<i32>n));
   else store<u32>(PAGES_STATE, regionPages() + n, PS_REGIONS);
   return page;
 }
 
-export function giveRegion(page: u32, n: u32): void {
-  givePages(page, n);
+export function freeRegion(page: u32, n: u32): void {
+  releasePages(page, n);
   moveLimits(-(<i32>n));
   store<u32>(PAGES_STATE, regionPages() - n, PS_REGIONS);
 }
@@ -181,7 +181,7 @@ function moveLimits(n: i32): void {
 }
 
 /** Allocates `n` pages in a row. Returns the number of the first, or 0 when memory cannot grow any more. */
-export function takePages(n: u32): u32 {
+export function allocatePages(n: u32): u32 {
   let page = findRun(n);
   if (page == 0) {
     if (!grow(n)) return 0;
@@ -206,8 +206,8 @@ export function freshPage(): u32 {
   return load<u32>(PAGES_STATE, PS_FRESH);
 }
 
-/** Frees a whole run that `takePages` returned. */
-export function givePages(page: u32, n: u32): void {
+/** Frees a whole run that `allocatePages` returned. */
+export function releasePages(page: u32, n: u32): void {
   check(page >= firstHeapPage() && page + n <= totalPages(), FAIL_FREE);
   freeRun(page, n);
 }
@@ -253,7 +253,7 @@ export function segmentPages(page: u32): u32 {
   return isRun ? load<u32>(entry, PAGE_LENGTH) : 1;
 }
 
-/** Makes the free run that begins with `page` unavailable until `givePages` frees it. */
+/** Makes the free run that begins with `page` unavailable until `releasePages` frees it. */
 export function holdFree(page: u32): void {
   unlinkFree(page);
   store<u8>(pageEntry(page), KIND_HELD, PAGE_KIND);

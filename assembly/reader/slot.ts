@@ -21,7 +21,7 @@
  *               of a range: key and value of each entry, then the key after which the next page begins
  */
 import { check, FAIL_READER } from '../memory/memory';
-import { takeRegion } from '../memory/pages';
+import { allocateRegion } from '../memory/pages';
 
 export const D_EPOCH: u32 = 0;
 export const D_THREAD: u32 = 4;
@@ -45,7 +45,7 @@ export const DESK_SIZE: u32 = 0x310000;
 /** Makes a desk, for good: a thread that writes to it may last as long as the memory. 0 when there is none. */
 export function newDesk(): u32 {
   check(DESK_SIZE % 0x10000 == 0, FAIL_READER);
-  const desk = takeRegion(DESK_SIZE >> 16) << 16;
+  const desk = allocateRegion(DESK_SIZE >> 16) << 16;
   if (desk != 0) memory.fill(desk, 0, DESK_KEYS);
   return desk;
 }

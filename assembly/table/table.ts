@@ -44,7 +44,7 @@
  */
 import { TABLE_STATE } from '../layout';
 import { barrier, check, equal, FAIL_NAME, FAIL_TABLE_FULL, FAIL_VERSIONS } from '../memory/memory';
-import { freshPage, givePages, paidPages, takePages } from '../memory/pages';
+import { freshPage, releasePages, paidPages, allocatePages } from '../memory/pages';
 import { interruptReaders, storeShared64 } from './readers';
 import {
   FLAG_DELETED,
@@ -119,9 +119,9 @@ export function initTable(): bool {
  * Frees all tables and creates an empty one. No reader may use the old ones any more. False when memory is exhausted.
  */
 export function resetTable(): bool {
-  givePages(word(TS_SLOTS) >> 16, pagesFor(word(TS_LOG)));
-  if (word(TS_OLD) != 0) givePages(word(TS_OLD) >> 16, pagesFor(word(TS_OLD_LOG)));
-  if (word(TS_NEXT) != 0) givePages(word(TS_NEXT) >> 16, pagesFor(word(TS_NEXT_LOG)));
+  releasePages(word(TS_SLOTS) >> 16, pagesFor(word(TS_LOG)));
+  if (word(TS_OLD) != 0) releasePages(word(TS_OLD) >> 16, pagesFor(word(TS_OLD_LOG)));
+  if (word(TS_NEXT) != 0) releasePages(word(TS_NEXT) >> 16, pagesFor(word(TS_NEXT_LOG)));
   const generation = word(TS_GENERATION) + 1;
   memory.fill(TABLE_STATE, 0, TS_LOCK);
   setWord(TS_GENERATION, generation);
@@ -366,7 +366,7 @@ function startGrowth(): void {
 /** Allocates the next table. Pages that were in use before still have to be cleared, which happens in slices. */
 function prepare(log: u32): bool {
   const fresh = freshPage() << 16;
-  const page = takePages(pagesFor(log));
+  const page = allocatePages(pagesFor(log));
   if (page == 0) return false;
   paidPages(pagesFor(log));
   const slots = page << 16;
@@ -428,7 +428,7 @@ function endMove(old: u32): void {
   atomic.store<u32>(TABLE_STATE, 0, TS_OLD);
   unlockTables();
   interruptReaders();
-  givePages(old >> 16, pagesFor(log));
+  releasePages(old >> 16, pagesFor(log));
 }
 
 /** Readers on other threads wait while the addresses and sizes of the tables change. */

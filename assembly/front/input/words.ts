@@ -15,7 +15,7 @@
  * command whose words find no room is refused with an error. `endWords` gives back what is more than usual.
  */
 import { copyLoose, F_FEW_WORDS, F_WORDS, FAIL_WORDS, FEW_WORDS } from '../front';
-import { give, take } from '../heap';
+import { heapFree, heapAllocate } from '../heap';
 import { check, pad4 } from '../../memory/memory';
 import { OWN } from '../../layout';
 
@@ -103,10 +103,10 @@ function growTable(): bool {
     resetTable();
     return true;
   }
-  const table = take(freeSpace << 4);
+  const table = heapAllocate(freeSpace << 4);
   if (table == 0) return false;
   memory.copy(table, load<u32>(OWN, W_TABLE), freeSpace << 3);
-  if (freeSpace != FEW_WORDS) give(load<u32>(OWN, W_TABLE));
+  if (freeSpace != FEW_WORDS) heapFree(load<u32>(OWN, W_TABLE));
   store<u32>(OWN, table, W_TABLE);
   store<u32>(OWN, freeSpace << 1, W_CAPACITY);
   return true;
@@ -128,7 +128,7 @@ export function textSpace(n: u32): usize {
   check(at == text, FAIL_WORDS);
   dropText();
   const bytes = max(n + SLACK, FIRST_TEXT);
-  const fresh = take(bytes);
+  const fresh = heapAllocate(bytes);
   if (fresh == 0) return 0;
   store<u32>(OWN, fresh, W_TEXT);
   store<u32>(OWN, bytes, W_TEXT_BYTES);
@@ -142,7 +142,7 @@ export function textTook(end: usize): void {
 }
 
 function dropText(): void {
-  if (load<u32>(OWN, W_TEXT) != 0) give(load<u32>(OWN, W_TEXT));
+  if (load<u32>(OWN, W_TEXT) != 0) heapFree(load<u32>(OWN, W_TEXT));
   store<u32>(OWN, 0, W_TEXT);
   store<u32>(OWN, 0, W_TEXT_BYTES);
   store<u32>(OWN, 0, W_TEXT_AT);
@@ -155,7 +155,7 @@ export function endWords(): void {
 
 function trim(): void {
   if (load<u32>(OWN, W_CAPACITY) > FEW_WORDS) {
-    give(load<u32>(OWN, W_TABLE));
+    heapFree(load<u32>(OWN, W_TABLE));
     resetTable();
   }
   if (load<u32>(OWN, W_TEXT_BYTES) > KEPT_TEXT) dropText();

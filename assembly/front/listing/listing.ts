@@ -11,7 +11,7 @@
 import { beginList, beginPage, countReply, dropList, endList, endPage, replySaid } from '../answer';
 import { C_ASIDE, C_ASIDE_AT, conn, connFlags, connTxn, IS_ASIDE, IS_BROKEN, IS_REVOKED } from '../conn';
 import { count, F_EXAMINED, F_MAX_REPLY, F_READS, F_SLOTS } from '../front';
-import { give, take } from '../heap';
+import { heapFree, heapAllocate } from '../heap';
 import { MSG_PERMISSIONS_CHANGED, MSG_TRANSACTION_BROKEN, MSG_TRANSACTION_EXPIRED } from '../messages';
 import { draftBegin, draftDrop, draftStart, outputAt, putText } from '../output';
 import { orderWrites } from '../txn/own';
@@ -132,11 +132,11 @@ function replyKeep(walk: usize): bool {
   const used = load<u32>(walk, WALK_REPLY_BYTES);
   if (used + bytes > load<u32>(walk, WALK_REPLY_CAPACITY)) {
     const freeSpace = used == 0 ? bytes : (used + bytes) * 2;
-    const reply = take(freeSpace + SLACK);
+    const reply = heapAllocate(freeSpace + SLACK);
     if (reply == 0) return false;
     if (used != 0) {
       memory.copy(reply, load<u32>(walk, WALK_REPLY), used);
-      give(load<u32>(walk, WALK_REPLY));
+      heapFree(load<u32>(walk, WALK_REPLY));
     }
     store<u32>(walk, reply, WALK_REPLY);
     store<u32>(walk, freeSpace, WALK_REPLY_CAPACITY);

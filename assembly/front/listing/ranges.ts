@@ -17,7 +17,7 @@ import {
   IS_READING,
 } from '../conn';
 import { maxKey } from '../front';
-import { give, take } from '../heap';
+import { heapFree, heapAllocate } from '../heap';
 import { MSG_KEYS_LIMIT, MSG_RANGE_OPTION } from '../messages';
 import { constant, joinRequest, readCause } from '../place';
 import {
@@ -131,7 +131,7 @@ function listing(c: usize, what: u32, limit: u32, from: usize, after: bool, to: 
     request = joinRequest(c, KEYS, bytes);
     if (request == 0) return CAUSE_AGAIN;
   } else {
-    request = take(bytes + SLACK);
+    request = heapAllocate(bytes + SLACK);
     if (request == 0) return constant(c, ERROR_REQUESTS_FULL);
     store<u32>(request, connSlot(c) | (KEYS << 16));
     connJoined(c, IS_READING);
@@ -144,7 +144,7 @@ function listing(c: usize, what: u32, limit: u32, from: usize, after: bool, to: 
   connSet(c, IS_BARRIER);
   if (t == 0) return CAUSE_NONE;
   setAside(request);
-  give(<u32>request);
+  heapFree(<u32>request);
   return CAUSE_NONE;
 }
 

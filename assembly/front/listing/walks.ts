@@ -26,7 +26,7 @@ import { addElement } from '../answer';
 import { conn, connTxn } from '../conn';
 import { F_CHANNEL, OWN, SCAN_BASE } from '../../layout';
 import { F_EXAMINED } from '../front';
-import { give, take } from '../heap';
+import { heapFree, heapAllocate } from '../heap';
 import { heldTime, holdRevision, releaseRevision } from '../txn/holding';
 import { MSG_OLD_VERSION, MSG_RANGES_TOO_LARGE } from '../messages';
 import { replyBytes, replyOver } from '../output';
@@ -124,7 +124,7 @@ export function walkBegin(request: usize): u32 {
   const t = connTxn(conn(requestSlot(request)));
   const isOld = t != 0 && versionInForce() < RANGE_VERSION;
   if (isOld && txnWrites(t) != 0) return MSG_OLD_VERSION;
-  const walk: usize = take(WALK_BYTES);
+  const walk: usize = heapAllocate(WALK_BYTES);
   if (walk == 0) return ERROR_REQUESTS_FULL;
   memory.fill(walk, 0, WALK_BYTES);
   store<u32>(request, <u32>walk, R_WALK);
@@ -152,9 +152,9 @@ export function walkDrop(request: usize): void {
     releaseRevision(load<u64>(walk, WALK_REVISION));
     store<u32>(OWN, load<u32>(OWN, F_CHANNEL + CH_LISTING) - 1, F_CHANNEL + CH_LISTING);
   }
-  if (load<u32>(walk, WALK_AT) != 0) give(load<u32>(walk, WALK_AT));
-  if (load<u32>(walk, WALK_REPLY) != 0) give(load<u32>(walk, WALK_REPLY));
-  give(<u32>walk);
+  if (load<u32>(walk, WALK_AT) != 0) heapFree(load<u32>(walk, WALK_AT));
+  if (load<u32>(walk, WALK_REPLY) != 0) heapFree(load<u32>(walk, WALK_REPLY));
+  heapFree(<u32>walk);
   store<u32>(request, 0, R_WALK);
 }
 
@@ -277,11 +277,11 @@ function isFull(request: usize, walk: usize): bool {
  * the outcome, or NO_SPACE when memory is exhausted.
  */
 function stopAt(walk: usize, key: u32, length: u32, outcome: u32): u32 {
-  const copied = take(length + SLACK);
+  const copied = heapAllocate(length + SLACK);
   if (copied == 0) return NO_SPACE;
   memory.copy(copied, key, length);
   store<u8>(copied + length, 0);
-  if (load<u32>(walk, WALK_AT) != 0) give(load<u32>(walk, WALK_AT));
+  if (load<u32>(walk, WALK_AT) != 0) heapFree(load<u32>(walk, WALK_AT));
   store<u32>(walk, copied, WALK_AT);
   store<u32>(walk, length, WALK_AT_LENGTH);
   return outcome;

@@ -30,7 +30,7 @@ import {
   IS_PAUSED,
 } from '../conn';
 import { F_ASIDE, F_EXAMINED, F_SLOTS, F_TURN_FIRST, F_TURN_LAST } from '../front';
-import { give } from '../heap';
+import { heapFree } from '../heap';
 import { ERROR_REQUESTS_FULL } from '../../apply/errors';
 import { listReserve, listTook } from '../lists';
 import { BEGIN, KEYS, LIST_HEADER, listEnd, requestBytes, requestKind, requestSlot } from '../../apply/requests';
@@ -168,7 +168,7 @@ function takeTurn(c: usize): i32 {
     }
     store<u32>(c, <u32>(next - list), C_ASIDE_AT);
     if (next < listEnd(list)) continue;
-    give(<u32>detach(c));
+    heapFree(<u32>detach(c));
     return <i32>(watched + lookups);
   }
   joinQueue(c);
@@ -182,7 +182,7 @@ function failAside(c: usize, error: u32): void {
   const list = detach(c);
   const end = listEnd(list);
   for (let request = list + at; request < end; request += requestBytes(request)) refuseRead(request, error, true);
-  give(<u32>list);
+  heapFree(<u32>list);
 }
 
 export function failAllAside(error: u32): void {
@@ -197,7 +197,7 @@ export function dropAside(c: usize): void {
   const list = detach(c);
   const end = listEnd(list);
   for (let request = list + at; request < end; request += requestBytes(request)) connAnswered(c);
-  give(<u32>list);
+  heapFree(<u32>list);
 }
 
 /** The number of connections with reads set aside. */

@@ -41,7 +41,7 @@ import {
   requestSlot,
   TTL,
 } from '../../apply/requests';
-import { give } from '../heap';
+import { heapFree } from '../heap';
 import { pad4 } from '../../memory/memory';
 import { hashKey } from '../../table/hash';
 import { LOOKUP, touchRecords, touchValues } from '../../table/touch';
@@ -96,7 +96,7 @@ export function evalReads(): u32 {
 function endFlight(list: usize): void {
   store<u32>(OWN, 0, F_FLIGHT);
   releaseUnused();
-  give(<u32>list);
+  heapFree(<u32>list);
 }
 
 /** Touches the data that the next requests will read. Returns the end of the group. */

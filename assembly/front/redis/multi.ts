@@ -29,7 +29,7 @@ import {
 import { commandDone, entryCanHold, entryFits, operationsAt } from '../encode';
 import { F_MAX_REPLY, F_MAX_TRANSACTION, F_QUEUEING, maxKey } from '../front';
 import { mustWait } from '../txn/gates';
-import { give } from '../heap';
+import { heapFree } from '../heap';
 import { listBytes } from '../lists';
 import { MSG_TRANSACTION_TOO_LARGE } from '../messages';
 import { OP_COMMIT, putOperation } from '../operation';
@@ -126,7 +126,7 @@ export function endMulti(c: usize): void {
 }
 
 function drop(holder: usize): void {
-  if (load<u32>(holder) != 0) give(load<u32>(holder));
+  if (load<u32>(holder) != 0) heapFree(load<u32>(holder));
   store<u32>(holder, 0);
 }
 

@@ -32,7 +32,7 @@ import {
   IS_SHAPED,
 } from '../conn';
 import { F_SAY_BYTES, F_SHAPE, FAIL_TEXTS } from '../front';
-import { give } from '../heap';
+import { heapFree } from '../heap';
 import { listReserve, listTook } from '../lists';
 import { MSG_BAD_CONDITION, MSG_EXEC_REPLY_TOO_LONG, MSG_TYPE_NONE, MSG_TYPE_STRING } from '../resp/messages';
 import { COLON, putBulk, putHead, putMessage, putNoList, respElement, respEnd, respReply, STAR } from '../resp/reply';
@@ -222,7 +222,7 @@ function dropFirst(c: usize, shape: usize): void {
 }
 
 export function dropShapes(c: usize): void {
-  if (load<u32>(c, C_SHAPES) != 0) give(load<u32>(c, C_SHAPES));
+  if (load<u32>(c, C_SHAPES) != 0) heapFree(load<u32>(c, C_SHAPES));
   store<u32>(c, 0, C_SHAPES);
   connClear(c, IS_SHAPED);
 }

@@ -3,7 +3,7 @@
  * the pinned revision.
  */
 import { addElement, beginList, endList, replyNow } from '../answer';
-import { give, take } from '../heap';
+import { heapFree, heapAllocate } from '../heap';
 import { CAUSE_ENTRY, CAUSE_NONE, connTxn } from '../conn';
 import { commandDone, entryFits, operationsAt, sequenceBytes } from '../encode';
 import { FLAG_NX, FLAG_TTL, FLAG_XX, OP_COMMIT, putOperation } from '../operation';
@@ -294,13 +294,13 @@ export function txnKeys(c: usize, code: u32): u32 {
   const t = connTxn(c);
   const n = wordCount() - 1;
   const kept = entryCount(t);
-  const entries = take(n * 4);
+  const entries = heapAllocate(n * 4);
   if (entries == 0) return answerError(c, ERROR_REQUESTS_FULL);
   const problem = planKeys(t, code, entries, n);
   if (problem != 0) refuse(c, t, kept, problem);
   else if (code == CMD_DEL) delKeys(c, t, entries, n);
   else readKeys(c, t, code, entries, n);
-  give(entries);
+  heapFree(entries);
   return CAUSE_NONE;
 }
 

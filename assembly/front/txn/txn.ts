@@ -61,7 +61,7 @@
  * Then the transaction accepts the whole command, or refuses it when it would exceed the limit, and removes the new
  * entries, the last one first.
  */
-import { give, take } from '../heap';
+import { heapFree, heapAllocate } from '../heap';
 import { heldTime, holdRevision, releaseRevision } from './holding';
 import {
   conn,
@@ -153,7 +153,7 @@ export function txnCount(): u32 {
 
 /** Begins a transaction at the revision to hold (holding.ts). False when memory is exhausted. */
 export function txnBegin(c: usize): bool {
-  const t: usize = take(TXN_BYTES);
+  const t: usize = heapAllocate(TXN_BYTES);
   if (t == 0) return false;
   memory.fill(t, 0, TXN_BYTES);
   store<u32>(t, connSlot(c), T_SLOT);
@@ -209,11 +209,11 @@ export function txnDrop(c: usize): void {
   const t = connTxn(c);
   unlink(t);
   releaseRevision(load<u64>(t, T_REVISION));
-  if (load<u32>(t, T_ENTRIES) != 0) give(load<u32>(t, T_ENTRIES));
-  if (load<u32>(t, T_ARENA) != 0) give(load<u32>(t, T_ARENA));
-  if (load<u32>(t, T_INDEX) != 0) give(load<u32>(t, T_INDEX));
-  if (load<u32>(t, T_RANGES) != 0) give(load<u32>(t, T_RANGES));
-  give(<u32>t);
+  if (load<u32>(t, T_ENTRIES) != 0) heapFree(load<u32>(t, T_ENTRIES));
+  if (load<u32>(t, T_ARENA) != 0) heapFree(load<u32>(t, T_ARENA));
+  if (load<u32>(t, T_INDEX) != 0) heapFree(load<u32>(t, T_INDEX));
+  if (load<u32>(t, T_RANGES) != 0) heapFree(load<u32>(t, T_RANGES));
+  heapFree(<u32>t);
   connSetTxn(c, 0);
   store<u32>(OWN, txnCount() - 1, F_CHANNEL + CH_TRANSACTIONS);
 }
@@ -315,11 +315,11 @@ function growEntries(t: usize): bool {
   const n = entryCount(t);
   const freeSpace = min(max(n * 2, FIRST_ENTRIES), LARGEST / ENTRY);
   if (freeSpace == n) return false;
-  const entries = take(freeSpace * ENTRY);
+  const entries = heapAllocate(freeSpace * ENTRY);
   if (entries == 0) return false;
   if (n != 0) {
     memory.copy(entries, load<u32>(t, T_ENTRIES), n * ENTRY);
-    give(load<u32>(t, T_ENTRIES));
+    heapFree(load<u32>(t, T_ENTRIES));
   }
   store<u32>(t, entries, T_ENTRIES);
   store<u32>(t, freeSpace, T_CAPACITY);
@@ -332,9 +332,9 @@ function growIndex(t: usize): bool {
   let places: u32 = 64;
   while (places < n * 4) places <<= 1;
   if (places * 4 > LARGEST) return false;
-  const index = take(places * 4);
+  const index = heapAllocate(places * 4);
   if (index == 0) return false;
-  if (load<u32>(t, T_INDEX) != 0) give(load<u32>(t, T_INDEX));
+  if (load<u32>(t, T_INDEX) != 0) heapFree(load<u32>(t, T_INDEX));
   memory.fill(index, 0, places * 4);
   store<u32>(t, index, T_INDEX);
   store<u32>(t, places - 1, T_INDEX_MASK);
@@ -391,7 +391,7 @@ function arenaGrow(t: usize, need: u32): bool {
   const used = load<u32>(t, T_ARENA_USED) - load<u32>(t, T_ARENA_WASTE) + need;
   if (used > LARGEST - SLACK) return false;
   const freeSpace = min(max(used * 2, FIRST_ARENA), LARGEST - SLACK);
-  const arena = take(freeSpace + SLACK);
+  const arena = heapAllocate(freeSpace + SLACK);
   if (arena == 0) return false;
   const old = load<u32>(t, T_ARENA);
   let at: u32 = 0;
@@ -401,7 +401,7 @@ function arenaGrow(t: usize, need: u32): bool {
     const kept = load<u32>(e, E_VALUE_CAPACITY);
     if (kept != 0) at = moveTo(arena, at, old, e, E_VALUE, load<u32>(e, E_VALUE_BYTES), kept);
   }
-  if (old != 0) give(old);
+  if (old != 0) heapFree(old);
   store<u32>(t, arena, T_ARENA);
   store<u32>(t, at, T_ARENA_USED);
   store<u32>(t, freeSpace, T_ARENA_CAPACITY);
@@ -611,10 +611,10 @@ function rangeSpace(t: usize, bytes: u32): usize {
   const used = load<u32>(t, T_RANGES_BYTES);
   if (used + bytes + SLACK > load<u32>(t, T_RANGES_CAPACITY)) {
     const freeSpace = max((used + bytes) * 2, FIRST_ARENA) + SLACK;
-    const ranges = take(freeSpace);
+    const ranges = heapAllocate(freeSpace);
     if (ranges == 0) return 0;
     if (used != 0) memory.copy(ranges, load<u32>(t, T_RANGES), used);
-    if (load<u32>(t, T_RANGES) != 0) give(load<u32>(t, T_RANGES));
+    if (load<u32>(t, T_RANGES) != 0) heapFree(load<u32>(t, T_RANGES));
     store<u32>(t, ranges, T_RANGES);
     store<u32>(t, freeSpace, T_RANGES_CAPACITY);
   }
