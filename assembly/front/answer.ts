@@ -19,7 +19,7 @@ import {
   IS_RESP,
   IS_RESP3,
 } from './conn';
-import { count, F_READS, F_SAY_BYTES } from './front';
+import { count, F_READS, F_LOCAL_REPLY_BYTES } from './front';
 import { noteApplied, noteLoss } from './txn/gates';
 import { lineReply, listBegin, listElement, listEnd, pageBegin, pageEnd } from './line/reply';
 import { redisReply } from './redis/shapes';
@@ -55,7 +55,7 @@ function putReply(c: usize, at: usize): usize {
 /** Replies with the outcome written last to a command that is answered as soon as it is parsed. Returns CAUSE_NONE. */
 export function replyNow(c: usize): u32 {
   replyBegin(connSlot(c));
-  putReply(c, OWN + F_SAY_BYTES);
+  putReply(c, OWN + F_LOCAL_REPLY_BYTES);
   replyEnd();
   return CAUSE_NONE;
 }
@@ -83,8 +83,8 @@ export function replyTo(slot: u32, at: usize, done: bool): usize {
 }
 
 /** Replies to a request with the outcome written last. */
-export function replySaid(slot: u32, done: bool): void {
-  replyTo(slot, OWN + F_SAY_BYTES, done);
+export function sendLocalReply(slot: u32, done: bool): void {
+  replyTo(slot, OWN + F_LOCAL_REPLY_BYTES, done);
 }
 
 // ---- long lists, element by element; `c` is the connection, or 0 for a draft in the line protocol
@@ -97,8 +97,8 @@ export function beginList(c: usize): void {
 
 /** Adds the outcome written last to the list, as element number `i`. */
 export function addElement(c: usize, i: u32): void {
-  if (c == 0 || (connFlags(c) & IS_RESP) == 0) listElement(i, OWN + F_SAY_BYTES);
-  else respElement(OWN + F_SAY_BYTES, (connFlags(c) & IS_RESP3) != 0);
+  if (c == 0 || (connFlags(c) & IS_RESP) == 0) listElement(i, OWN + F_LOCAL_REPLY_BYTES);
+  else respElement(OWN + F_LOCAL_REPLY_BYTES, (connFlags(c) & IS_RESP3) != 0);
 }
 
 /** Removes the list that was begun. */
@@ -124,7 +124,7 @@ export function beginPage(c: usize, withValues: bool, revision: u64): void {
 
 /** Ends the page with the outcome written last: the key where the next page begins, or NIL. */
 export function endPage(): void {
-  pageEnd(OWN + F_SAY_BYTES);
+  pageEnd(OWN + F_LOCAL_REPLY_BYTES);
   replyEnd();
 }
 
@@ -169,7 +169,7 @@ function takeSession(slot: u32, at: usize): usize {
     return at + SESSION_NOTE_BYTES;
   }
   putErrorNumber(ownOutcome(), 0, ERROR_SESSION_UNKNOWN, number);
-  replySaid(slot, true);
+  sendLocalReply(slot, true);
   return afterOutcome(at + SESSION_NOTE_BYTES);
 }
 

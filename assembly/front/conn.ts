@@ -85,8 +85,8 @@ export const C_NEXT: usize = 40;
 export const C_QUEUED_WORDS: usize = 44;
 export const C_SESSION: usize = 48;
 export const C_SINCE: usize = 56;
-export const C_ASIDE: usize = 64;
-export const C_ASIDE_AT: usize = 68;
+export const C_DEFERRED: usize = 64;
+export const C_DEFERRED_AT: usize = 68;
 export const C_TURN: usize = 72;
 export const C_WROTE: usize = 76;
 export const C_REQUEST: usize = 80;
@@ -129,7 +129,7 @@ export const IS_BROKEN: u32 = 16384;
 /** Input was lost because there was no memory for it. IS_OVERLONG is set too. */
 export const IS_STARVED: u32 = 32768;
 /** The connection has reads set aside (deferred.ts). */
-export const IS_ASIDE: u32 = 65536;
+export const IS_DEFERRED: u32 = 65536;
 /** The connection is in the queue of those with reads set aside. */
 export const IS_IN_TURN: u32 = 131072;
 /** The connection speaks RESP, not the line protocol. */
@@ -143,7 +143,7 @@ export const IS_MULTI: u32 = 2097152;
 /** The client has subscriptions, and RESP2: the host answers all its commands. */
 export const IS_SUBSCRIBER: u32 = 8388608;
 /** A command since MULTI was refused, so EXEC will carry out none. */
-export const IS_SPOILED: u32 = 4194304;
+export const IS_ABORTED: u32 = 4194304;
 /** The host answers a command that is queued since MULTI, and so EXEC. */
 export const IS_HOSTED: u32 = 16777216;
 /** The client is the node itself. */

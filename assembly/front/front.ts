@@ -109,7 +109,7 @@ export const F_FLIGHT_TIME: usize = F_STATE + 168;
 export const F_FLIGHT_BEGINS: usize = F_STATE + 172;
 export const F_TURN_FIRST: usize = F_STATE + 176;
 export const F_TURN_LAST: usize = F_STATE + 180;
-export const F_ASIDE: usize = F_STATE + 184;
+export const F_DEFERRED: usize = F_STATE + 184;
 export const F_TXN_FIRST: usize = F_STATE + 188;
 export const F_TXN_LAST: usize = F_STATE + 192;
 export const F_EXAMINED: usize = F_STATE + 196;
@@ -118,8 +118,8 @@ export const F_ENCODED: usize = F_STATE + 208;
 export const F_READS: usize = F_STATE + 216;
 export const F_OUT: usize = F_STATE + 224;
 export const F_WORDS: usize = F_STATE + 384;
-export const F_SAY: usize = F_STATE + 416;
-export const F_SAY_BYTES: usize = F_STATE + 440;
+export const F_LOCAL_REPLY: usize = F_STATE + 416;
+export const F_LOCAL_REPLY_BYTES: usize = F_STATE + 440;
 export const F_NAMES: usize = F_STATE + 536;
 export const F_FEW_WORDS: usize = F_STATE + 1560;
 export const F_SCRATCH: usize = F_STATE + 2072;
@@ -129,7 +129,7 @@ export const F_SHAPE: usize = F_STATE + 7256;
 export const F_QUEUEING: usize = F_STATE + 7288;
 export const F_COMMAND: usize = F_STATE + 7292;
 export const F_OPTIONS: usize = F_STATE + 7296;
-export const F_HUSHED: usize = F_STATE + 7308;
+export const F_WRITES_PAUSED: usize = F_STATE + 7308;
 export const F_FULL: usize = F_STATE + 7312;
 export const F_CATCHING_UP: usize = F_STATE + 7316;
 export const F_GATES: usize = F_STATE + 8192;
@@ -146,7 +146,7 @@ export const F_OPEN_CARRIED: usize = F_CHANNEL + CH_CARRIED;
 export const FEW_WORDS: u32 = 64;
 
 /** Bytes that the longest outcome of the front's own takes. */
-export const SAY_CAPACITY: u32 = 96;
+export const LOCAL_REPLY_CAPACITY: u32 = 96;
 
 /** Codes of failed checks in a front: 200 … 299. */
 export const FAIL_ENTRY_REGION: u32 = 201;

@@ -9,7 +9,7 @@
  * ```
  */
 import { answerApplied, draftOutcomes } from './answer';
-import { dropAside, failAllAside, joinQueue } from './reads/deferred';
+import { dropDeferred, failAllDeferred, joinQueue } from './reads/deferred';
 import {
   C_CAUSE,
   C_SINCE,
@@ -30,7 +30,7 @@ import {
   connWake,
   connWakeWaiting,
   heldDrop,
-  IS_ASIDE,
+  IS_DEFERRED,
   IS_BARRIER,
   IS_CLOSED,
   IS_CONTROL,
@@ -46,7 +46,7 @@ import {
   F_ENCODED,
   F_GATHERED,
   F_GATHERED_SINCE,
-  F_HUSHED,
+  F_WRITES_PAUSED,
   F_FULL,
   F_MAX_ENTRY,
   F_MAX_KEY,
@@ -112,7 +112,7 @@ export function connClose(slot: u32): void {
     endMulti(c);
     dropShapes(c);
   }
-  dropAside(c);
+  dropDeferred(c);
   connRetire(c);
 }
 
@@ -134,7 +134,7 @@ export function connPause(slot: u32, on: bool): void {
   connClear(c, IS_PAUSED);
   // The client did not read, so the time of the pause does not count as waiting time.
   store<f64>(c, 0, C_SINCE);
-  if ((connFlags(c) & IS_ASIDE) != 0) joinQueue(c);
+  if ((connFlags(c) & IS_DEFERRED) != 0) joinQueue(c);
   if (connCause(c) != CAUSE_PAUSE) return;
   // Other causes may remain besides the pause. The connection becomes ready only when none does.
   if ((connFlags(c) & IS_CONTROL) != 0) store<u16>(c, CAUSE_CONTROL, C_CAUSE);
@@ -145,7 +145,7 @@ export function connPause(slot: u32, on: bool): void {
 
 /** Lets only the node's own clients write (`on`), or all again. The others wait as if the entry were full. */
 export function hush(on: u32): void {
-  store<u32>(OWN, on, F_HUSHED);
+  store<u32>(OWN, on, F_WRITES_PAUSED);
   if (on == 0) connWakeWaiting();
 }
 
@@ -198,7 +198,7 @@ export function acceptOnlyDeletions(on: u32): void {
 
 export function giveUpReads(why: u32): void {
   // Reads that are set aside wait for their client, not for the cluster. So only a stopping node gives them up.
-  if (why == 2) failAllAside(ERROR_STOPPING);
+  if (why == 2) failAllDeferred(ERROR_STOPPING);
   failReads(refusal(why));
 }
 

@@ -2,7 +2,7 @@
  * Asks the host whether the user of a connection may carry out a command (src/protocol/permissions.ts). Only connections
  * with IS_GUARDED ask. Those of users with all rights do not, and lose no time.
  */
-import { conn, connClear, connFlags, connSet, connSlot, IS_GUARDED, IS_MULTI, IS_SPOILED } from './conn';
+import { conn, connClear, connFlags, connSet, connSlot, IS_GUARDED, IS_MULTI, IS_ABORTED } from './conn';
 import { MSG_MAY_NOT_LIST, MSG_MAY_NOT_RUN, MSG_MAY_NOT_USE_KEY, MSG_NOT_LOGGED_IN } from './messages';
 import { constant, constantWord } from './place';
 import { MSG_MAY_NOT_USE_CHANNEL } from './resp/messages';
@@ -46,6 +46,6 @@ export function guard(slot: u32, isGuarded: u32): void {
   const c = conn(slot);
   connClear(c, IS_GUARDED);
   if (isGuarded != 0) connSet(c, IS_GUARDED);
-  if ((connFlags(c) & IS_MULTI) != 0) connSet(c, IS_SPOILED);
+  if ((connFlags(c) & IS_MULTI) != 0) connSet(c, IS_ABORTED);
   txnRevoke(c);
 }

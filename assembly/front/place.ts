@@ -32,11 +32,11 @@ import {
   F_GATHERING,
   F_GATHERING_BEGINS,
   F_GATHERING_TIME,
-  F_HUSHED,
+  F_WRITES_PAUSED,
   F_OPEN_COMMANDS,
   F_OPEN_REQUESTS,
   F_OPEN_REPLIES,
-  F_SAY_BYTES,
+  F_LOCAL_REPLY_BYTES,
   F_SEQ,
 } from './front';
 import { pad4 } from '../memory/memory';
@@ -46,8 +46,8 @@ import { MSG_OLD_VERSION } from './messages';
 import { shapeFits, shapeNext } from './redis/shapes';
 import { ANSWERED, BEGIN, MAX_REQUESTS, showsTime } from '../apply/requests';
 import { OWN } from '../layout';
-import { ownOutcome, saidBytes } from './local-reply';
-import { isQueueing, queueSaid } from './redis/queue';
+import { ownOutcome, localReplyBytes } from './local-reply';
+import { isQueueing, queueLocalReply } from './redis/queue';
 
 /**
  * Replies to reads inside an entry are all made when the entry is applied, and delay everything else meanwhile. So when
@@ -73,7 +73,7 @@ export function writeCause(c: usize): u32 {
   if (connLate(c)) return CAUSE_LATE;
   if ((connFlags(c) & IS_READING) != 0) return CAUSE_IDLE;
   if (entryFull() || (load<u64>(OWN, F_SEQ) != 0 && sessionsFull())) return CAUSE_ENTRY;
-  if (load<u32>(OWN, F_HUSHED) != 0 && (connFlags(c) & IS_OWN) == 0) return CAUSE_ENTRY;
+  if (load<u32>(OWN, F_WRITES_PAUSED) != 0 && (connFlags(c) & IS_OWN) == 0) return CAUSE_ENTRY;
   return reserveCommand() ? CAUSE_NONE : CAUSE_AGAIN;
 }
 
@@ -126,16 +126,16 @@ export function joinRequest(c: usize, kind: u32, bytes: u32): usize {
  * Replies with the outcome that the front has just written (`ownOutcome`): at once if the connection is idle, and
  * otherwise after its earlier requests.
  */
-function constantSaid(c: usize): u32 {
-  if (isQueueing()) return queueSaid(c, saidBytes());
+function constantLocal(c: usize): u32 {
+  if (isQueueing()) return queueLocalReply(c, localReplyBytes());
   if (connIdle(c)) return replyNow(c);
   const cause = requestCause(c);
   if (cause != CAUSE_NONE) return cause;
-  const bytes = saidBytes();
+  const bytes = localReplyBytes();
   const request = joinRequest(c, ANSWERED, 8 + bytes);
   if (request == 0) return CAUSE_AGAIN;
   store<u32>(request, bytes, 4);
-  memory.copy(request + 8, OWN + F_SAY_BYTES, bytes);
+  memory.copy(request + 8, OWN + F_LOCAL_REPLY_BYTES, bytes);
   return CAUSE_NONE;
 }
 
@@ -159,28 +159,28 @@ export function constantBytes(c: usize, p: usize, length: u32): u32 {
 
 export function constantDone(c: usize): u32 {
   putDone(ownOutcome(), 0);
-  return constantSaid(c);
+  return constantLocal(c);
 }
 
 /** Replies with an error or another message without parameters. */
 export function constant(c: usize, message: u32): u32 {
   putError(ownOutcome(), 0, message);
-  return constantSaid(c);
+  return constantLocal(c);
 }
 
 /** Replies with a text of the table (text.ts). */
 export function constantText(c: usize, text: usize, length: u32): u32 {
   putTextAt(ownOutcome(), 0, text, length);
-  return constantSaid(c);
+  return constantLocal(c);
 }
 
 /** Replies with a message that contains a word. Only the first 64 bytes at `word` have to be readable. */
 export function constantWord(c: usize, message: u32, word: usize, length: u32): u32 {
   putErrorWord(ownOutcome(), 0, message, word, length);
-  return constantSaid(c);
+  return constantLocal(c);
 }
 
 export function constantNumber(c: usize, message: u32, n: u64): u32 {
   putErrorNumber(ownOutcome(), 0, message, n);
-  return constantSaid(c);
+  return constantLocal(c);
 }

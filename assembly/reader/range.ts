@@ -8,7 +8,7 @@
 import { ORDER_STATE } from '../layout';
 import { childAt, countOf, levelOf, MAX_ENTRIES, N_CHILDREN, nameAt, OR_LOCK, OR_ROOT } from '../order/node';
 import { REC_KEY, recKey, recKeyLen } from '../table/record';
-import { DESK_RECORDS } from './slot';
+import { READER_RECORDS } from './slot';
 import { isInside, named, noteTables, unchanged } from './find';
 
 /** `nextRecords` returns this when the epoch has ended. */
@@ -21,25 +21,25 @@ const NODE_BYTES: u32 = N_CHILDREN + 4 * MAX_ENTRIES;
  * Notes the newest records of some keys that follow the given one on the desk, in order; with `isIncluded`, beginning
  * with that of the key itself. Returns their number; 0: there are no more.
  */
-export function nextRecords(desk: usize, key: u32, keyLen: u32, isIncluded: bool): u32 {
-  while (unchanged(desk)) {
+export function nextRecords(readerSlot: usize, key: u32, keyLen: u32, isIncluded: bool): u32 {
+  while (unchanged(readerSlot)) {
     const lock = atomic.load<u32>(ORDER_STATE, OR_LOCK);
-    if ((lock & 1) != 0 || !noteTables(desk)) continue;
-    const n = noteRecords(desk, key, keyLen, isIncluded);
+    if ((lock & 1) != 0 || !noteTables(readerSlot)) continue;
+    const n = noteRecords(readerSlot, key, keyLen, isIncluded);
     // `unchanged` orders all loads before it.
-    if (n != TORN && unchanged(desk) && atomic.load<u32>(ORDER_STATE, OR_LOCK) == lock) return n;
+    if (n != TORN && unchanged(readerSlot) && atomic.load<u32>(ORDER_STATE, OR_LOCK) == lock) return n;
   }
   return INTERRUPTED;
 }
 
-function noteRecords(desk: usize, key: u32, keyLen: u32, isIncluded: bool): u32 {
+function noteRecords(readerSlot: usize, key: u32, keyLen: u32, isIncluded: bool): u32 {
   let node = atomic.load<u32>(ORDER_STATE, OR_ROOT);
   // The subtree after the one that the search has entered, and its level.
   let next: u32 = 0;
   let nextLevel: u32 = 0;
   if (!isInside(node, NODE_BYTES)) return TORN;
   for (let level = levelOf(node); level != 0; level--) {
-    const at = lastNotAfter(desk, node, key, keyLen);
+    const at = lastNotAfter(readerSlot, node, key, keyLen);
     if (at == TORN) return TORN;
     if (at + 1 < countOf(node)) {
       next = childAt(node, at + 1);
@@ -48,40 +48,40 @@ function noteRecords(desk: usize, key: u32, keyLen: u32, isIncluded: bool): u32 
     node = childAt(node, at);
     if (!isInside(node, NODE_BYTES)) return TORN;
   }
-  const at = lastNotAfter(desk, node, key, keyLen);
+  const at = lastNotAfter(readerSlot, node, key, keyLen);
   if (at == TORN) return TORN;
-  const n = noteLeaf(desk, node, at + (isIncluded && isEqual(desk, nameAt(node, at), key, keyLen) ? 0 : 1));
+  const n = noteLeaf(readerSlot, node, at + (isIncluded && isEqual(readerSlot, nameAt(node, at), key, keyLen) ? 0 : 1));
   if (n != 0 || next == 0) return n;
   for (; nextLevel != 0 && isInside(next, NODE_BYTES); nextLevel--) next = childAt(next, 0);
-  return isInside(next, NODE_BYTES) ? noteLeaf(desk, next, 0) : TORN;
+  return isInside(next, NODE_BYTES) ? noteLeaf(readerSlot, next, 0) : TORN;
 }
 
 /** Notes the records of a leaf from the entry `first` on. The name 0 stands for no key. */
-function noteLeaf(desk: usize, leaf: u32, first: u32): u32 {
+function noteLeaf(readerSlot: usize, leaf: u32, first: u32): u32 {
   const end = min(countOf(leaf), MAX_ENTRIES);
   let n: u32 = 0;
   for (let at = first; at < end; at++) {
     const name = nameAt(leaf, at);
     if (name == 0) continue;
-    const record = named(desk, name);
+    const record = named(readerSlot, name);
     if (record == 0) return TORN;
-    store<u32>(desk + (n++ << 2), record, DESK_RECORDS);
+    store<u32>(readerSlot + (n++ << 2), record, READER_RECORDS);
   }
   return n;
 }
 
-function isEqual(desk: usize, name: u32, key: u32, keyLen: u32): bool {
-  const record = name == 0 ? 0 : named(desk, name);
+function isEqual(readerSlot: usize, name: u32, key: u32, keyLen: u32): bool {
+  const record = name == 0 ? 0 : named(readerSlot, name);
   return record != 0 && isInside(record, REC_KEY) && compare(record, key, keyLen) == 0;
 }
 
 /** The position of the last entry in a node that is not after the key. The first entry never is. */
-function lastNotAfter(desk: usize, node: u32, key: u32, keyLen: u32): u32 {
+function lastNotAfter(readerSlot: usize, node: u32, key: u32, keyLen: u32): u32 {
   let low: u32 = 0;
   let high = min(countOf(node), MAX_ENTRIES);
   while (high - low > 1) {
     const middle = (low + high) >> 1;
-    const record = named(desk, nameAt(node, middle));
+    const record = named(readerSlot, nameAt(node, middle));
     if (record == 0 || !isInside(record, REC_KEY)) return TORN;
     if (compare(record, key, keyLen) <= 0) low = middle;
     else high = middle;

@@ -6,7 +6,7 @@
  */
 import { copy } from '../memory/memory';
 import { REC_KEY, recKeyLen, recValueLen } from '../table/record';
-import { D_ENTRIES, D_MORE, DESK_KEYS, DESK_RECORDS, DESK_RESULTS, DESK_SIZE } from './slot';
+import { D_ENTRIES, D_MORE, READER_KEYS, READER_RECORDS, READER_RESULTS, READER_SLOT_SIZE } from './slot';
 import { begin, find, isInside, unchanged, version } from './find';
 import { compare, INTERRUPTED, nextRecords } from './range';
 
@@ -22,11 +22,11 @@ const MAX_EXAMINED: u32 = 8192;
 const LONGEST_KEY: u32 = 65536;
 
 /** Reads the values of the `n` keys on the desk. */
-export function read(desk: u32, n: u32): u32 {
+export function read(readerSlot: u32, n: u32): u32 {
   for (let attempt: u32 = 0; attempt < ATTEMPTS; attempt++) {
-    if (!begin(desk)) continue;
-    const end = readAll(desk, n);
-    if (!unchanged(desk)) continue;
+    if (!begin(readerSlot)) continue;
+    const end = readAll(readerSlot, n);
+    if (!unchanged(readerSlot)) continue;
     return end == 0 ? READ_TOO_LARGE : READ;
   }
   return AGAIN;
@@ -36,43 +36,43 @@ export function read(desk: u32, n: u32): u32 {
  * Reads a page of up to `maximum` keys with their values. The desk has the first key and the one before which the range
  * ends; a length of 0 there means the end of all keys.
  */
-export function readRange(desk: u32, maximum: u32): u32 {
+export function readRange(readerSlot: u32, maximum: u32): u32 {
   for (let attempt: u32 = 0; attempt < ATTEMPTS; attempt++) {
-    if (begin(desk) && readPage(desk, maximum) && unchanged(desk)) return READ;
+    if (begin(readerSlot) && readPage(readerSlot, maximum) && unchanged(readerSlot)) return READ;
   }
   return AGAIN;
 }
 
 /** False when the epoch ended meanwhile. */
-function readPage(desk: u32, maximum: u32): bool {
-  const from = desk + DESK_KEYS;
+function readPage(readerSlot: u32, maximum: u32): bool {
+  const from = readerSlot + READER_KEYS;
   const to = from + 4 + load<u32>(from);
   const toLen = load<u32>(to);
   let key = from + 4;
   let keyLen = load<u32>(from);
-  let at = desk + DESK_RESULTS;
+  let at = readerSlot + READER_RESULTS;
   let entries: u32 = 0;
   let examined: u32 = 0;
-  store<u32>(desk, 0, D_MORE);
-  let n = nextRecords(desk, key, keyLen, true);
-  for (; n != 0; n = nextRecords(desk, key, keyLen, false)) {
+  store<u32>(readerSlot, 0, D_MORE);
+  let n = nextRecords(readerSlot, key, keyLen, true);
+  for (; n != 0; n = nextRecords(readerSlot, key, keyLen, false)) {
     if (n == INTERRUPTED) return false;
     for (let i: u32 = 0; i < n; i++) {
-      const newest = load<u32>(desk + (i << 2), DESK_RECORDS);
-      if (toLen != 0 && compare(newest, to + 4, toLen) >= 0) return endPage(desk, entries);
-      const record = version(desk, newest);
+      const newest = load<u32>(readerSlot + (i << 2), READER_RECORDS);
+      if (toLen != 0 && compare(newest, to + 4, toLen) >= 0) return endPage(readerSlot, entries);
+      const record = version(readerSlot, newest);
       // In memory that was reused meanwhile, lengths are any numbers, and change. So each is loaded once and compared:
       // nothing may be written behind the desk.
       const length = recKeyLen(newest);
       const bytes: u32 = record == 0 ? 0 : recValueLen(record);
-      if (length > LONGEST_KEY || bytes > DESK_SIZE) return false;
+      if (length > LONGEST_KEY || bytes > READER_SLOT_SIZE) return false;
       if (!isInside(newest, REC_KEY + length) || !isInside(record, REC_KEY + length + bytes)) return false;
       // There is always room for the key after which the next page begins.
       const end = at + 8 + length + bytes;
-      if (entries == maximum || examined >= MAX_EXAMINED || end > desk + DESK_SIZE - LONGEST_KEY - 4) {
-        store<u32>(desk, 1, D_MORE);
+      if (entries == maximum || examined >= MAX_EXAMINED || end > readerSlot + READER_SLOT_SIZE - LONGEST_KEY - 4) {
+        store<u32>(readerSlot, 1, D_MORE);
         putBytes(at, key, keyLen);
-        return endPage(desk, entries);
+        return endPage(readerSlot, entries);
       }
       key = newest + REC_KEY;
       keyLen = length;
@@ -82,11 +82,11 @@ function readPage(desk: u32, maximum: u32): bool {
       entries++;
     }
   }
-  return endPage(desk, entries);
+  return endPage(readerSlot, entries);
 }
 
-function endPage(desk: u32, entries: u32): bool {
-  store<u32>(desk, entries, D_ENTRIES);
+function endPage(readerSlot: u32, entries: u32): bool {
+  store<u32>(readerSlot, entries, D_ENTRIES);
   return true;
 }
 
@@ -98,13 +98,13 @@ function putBytes(at: u32, bytes: u32, length: u32): u32 {
 }
 
 /** Returns the end of the values, or 0 if they are too large. */
-function readAll(desk: u32, n: u32): u32 {
-  let key = desk + DESK_KEYS;
-  let at = desk + DESK_RESULTS;
-  const end = desk + DESK_SIZE;
+function readAll(readerSlot: u32, n: u32): u32 {
+  let key = readerSlot + READER_KEYS;
+  let at = readerSlot + READER_RESULTS;
+  const end = readerSlot + READER_SLOT_SIZE;
   for (let i: u32 = 0; i < n; i++) {
     const keyLen = load<u32>(key);
-    const record = find(desk, key + 4, keyLen);
+    const record = find(readerSlot, key + 4, keyLen);
     key += 4 + keyLen;
     if (end - at < 4) return 0;
     if (record == 0) {

@@ -37,15 +37,15 @@ export const D_ENTRIES: u32 = 44;
 export const D_MORE: u32 = 48;
 export const D_MARK: u32 = 56;
 
-export const DESK_RECORDS: u32 = 0x000400;
-export const DESK_KEYS: u32 = 0x010000;
-export const DESK_RESULTS: u32 = 0x110000;
-export const DESK_SIZE: u32 = 0x310000;
+export const READER_RECORDS: u32 = 0x000400;
+export const READER_KEYS: u32 = 0x010000;
+export const READER_RESULTS: u32 = 0x110000;
+export const READER_SLOT_SIZE: u32 = 0x310000;
 
 /** Makes a desk, for good: a thread that writes to it may last as long as the memory. 0 when there is none. */
-export function newDesk(): u32 {
-  check(DESK_SIZE % 0x10000 == 0, FAIL_READER);
-  const desk = allocateRegion(DESK_SIZE >> 16) << 16;
-  if (desk != 0) memory.fill(desk, 0, DESK_KEYS);
-  return desk;
+export function newReaderSlot(): u32 {
+  check(READER_SLOT_SIZE % 0x10000 == 0, FAIL_READER);
+  const readerSlot = allocateRegion(READER_SLOT_SIZE >> 16) << 16;
+  if (readerSlot != 0) memory.fill(readerSlot, 0, READER_KEYS);
+  return readerSlot;
 }

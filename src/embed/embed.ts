@@ -24,7 +24,7 @@ import type { ReaderHandle } from '../reader/reader.js';
 import type { FromNode, ThreadOptions, ToNode } from './messages.js';
 import { checkEach, checkedOptions, type EmbeddedOptions, withOptions } from './options.js';
 import { PortStream } from './port-stream.js';
-import { maxDesks } from './reader-slots.js';
+import { maxReaderSlots } from './reader-slots.js';
 
 export { Client, ConnectionLost, ServerError } from '../client/client.js';
 export { NodeError } from '../node/options.js';
@@ -162,7 +162,7 @@ export class EmbeddedNode {
     const desk = await answer;
     if (desk !== 0) return { kernel, desk };
     this.#checkRunning();
-    throw new Error(`a node has ${maxDesks} readers at most, and memory for each; close one, or end its thread`);
+    throw new Error(`a node has ${maxReaderSlots} readers at most, and memory for each; close one, or end its thread`);
   }
 
   /**

@@ -10,7 +10,7 @@ import type { Store, StoreOptions } from '../store/store.js';
 import { WasmStore } from '../store/wasm-store.js';
 import type { FromNode, ThreadOptions, ToNode } from './messages.js';
 import { PortStream } from './port-stream.js';
-import { Desks } from './reader-slots.js';
+import { ReaderSlots } from './reader-slots.js';
 
 const { tls, ...options } = workerData as ThreadOptions;
 const tell = (message: FromNode): void => parentPort!.postMessage(message);
@@ -20,7 +20,7 @@ const startupMs = 5_000;
 let startupEnd = 0;
 
 let store: WasmStore | undefined;
-let desks: Desks | undefined;
+let readerSlots: ReaderSlots | undefined;
 let node: RunningNode | undefined;
 
 /** Begins again while the node finds that it founded a cluster by mistake. Resolves with the reason of its end. */
@@ -44,19 +44,19 @@ async function serve(): Promise<Error> {
 function shareStore(storeOptions: StoreOptions): Store {
   store = new WasmStore(storeOptions);
   store.allowReaders();
-  desks = new Desks(store);
+  readerSlots = new ReaderSlots(store);
   return store;
 }
 
 /** A program may read right after `startNode`. It waits for the first election here, where no thread is blocked. */
-function giveDesk(request: number): void {
-  if (store?.applied === 0 && performance.now() < startupEnd) setTimeout(giveDesk, 5, request).unref();
-  else tell({ type: 'desk', request, desk: desks?.give() ?? 0 });
+function giveReaderSlot(request: number): void {
+  if (store?.applied === 0 && performance.now() < startupEnd) setTimeout(giveReaderSlot, 5, request).unref();
+  else tell({ type: 'desk', request, desk: readerSlots?.give() ?? 0 });
 }
 
 function endReaders(): void {
   store?.stopReaders();
-  desks?.end();
+  readerSlots?.end();
 }
 
 async function stop(): Promise<void> {
@@ -72,8 +72,8 @@ function end(reason: string | undefined): void {
 
 parentPort!.on('message', (message: ToNode) => {
   if (message.type === 'stop') void stop();
-  else if (message.type === 'desk') giveDesk(message.request);
-  else if (message.type === 'gone') desks?.takeBack(message.thread);
+  else if (message.type === 'desk') giveReaderSlot(message.request);
+  else if (message.type === 'gone') readerSlots?.takeBack(message.thread);
   else {
     const stream = new PortStream(message.port, { allowHalfOpen: true });
     node!.accept(new RealSocket(stream as unknown as NetSocket, '127.0.0.1:0'), true);

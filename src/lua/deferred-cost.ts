@@ -6,14 +6,14 @@ interface Payer {
 }
 
 /** One call of a library may have thousands of long arguments. So beyond these, the script pays at once. */
-const maxDebt = 50_000;
+const maxDeferredCost = 50_000;
 const maxBytesRead = 4 * 1024 ** 2;
 
-let debt = 0;
+let deferredCost = 0;
 let bytesRead = 0;
 let payer: Payer | undefined;
 
-/** Runs a script. Meanwhile `owe` and `read` may end it. */
+/** Runs a script. Meanwhile `addCost` and `read` may end it. */
 export function paidBy<T>(budget: Payer, script: () => T): T {
   payer = budget;
   try {
@@ -25,17 +25,17 @@ export function paidBy<T>(budget: Payer, script: () => T): T {
 
 function settle(): void {
   bytesRead = 0;
-  payer?.settle(takeDebt());
+  payer?.settle(takeDeferredCost());
 }
 
-export function owe(steps: number): void {
-  debt += steps;
-  if (debt > maxDebt) settle();
+export function addCost(steps: number): void {
+  deferredCost += steps;
+  if (deferredCost > maxDeferredCost) settle();
 }
 
-export function takeDebt(): number {
-  const steps = debt;
-  debt = 0;
+export function takeDeferredCost(): number {
+  const steps = deferredCost;
+  deferredCost = 0;
   return steps;
 }
 
@@ -49,7 +49,7 @@ const long = 256;
 
 export function noteJoined(length: number): void {
   if (length < long) return;
-  owe(6);
+  addCost(6);
   unread.set(length, (unread.get(length) ?? 0) + 1);
 }
 
@@ -62,12 +62,12 @@ export function read(text: string): string {
   const count = unread.get(text.length);
   if (!count) return text;
   unread.set(text.length, count - 1);
-  owe(text.length >> 4);
+  addCost(text.length >> 4);
   return text;
 }
 
 /** A script pays nothing for those before it. */
-export function forgetDebt(): void {
-  debt = bytesRead = 0;
+export function forgetCost(): void {
+  deferredCost = bytesRead = 0;
   if (unread.size > 0) unread.clear();
 }

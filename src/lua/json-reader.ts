@@ -69,7 +69,7 @@ export class JsonReader {
     if (this.#next() === end) return table;
     for (let index = 1; ; index++, this.#next()) {
       table.set(isArray ? index : this.#key(), this.#any(depth + 1));
-      this.#machine.payDebt();
+      this.#machine.chargeDeferredCost();
       if (this.#next() === end) return table;
       if (this.#token !== marks[',']) this.#fail(`comma or ${isArray ? 'array' : 'object'} end`);
     }

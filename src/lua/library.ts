@@ -3,7 +3,7 @@
 import type { Random } from '../env/env.js';
 import { type Functions, functionAt, integerAt, tableAt, textAt, valueAt } from './arguments.js';
 import { compile } from './compiler.js';
-import { owe } from './deferred-cost.js';
+import { addCost } from './deferred-cost.js';
 import { jsonLibrary } from './json.js';
 import { changeableAt, tableFunctions } from './lists.js';
 import { type Machine, maxResults } from './machine.js';
@@ -100,7 +100,7 @@ const nextElement: LuaFunction = (...args) => {
 
 function numberOfBase(text: string, base: number): Value {
   if (base < 2 || base > 36) throw new BadArgument(2, 'base out of range');
-  owe(30 + (text.length >> 2));
+  addCost(30 + (text.length >> 2));
   const digits = '0123456789abcdefghijklmnopqrstuvwxyz'.slice(0, base);
   if (!new RegExp(`^[+-]?${base === 16 ? '(0x)?' : ''}[${digits}]+$`, 'i').test(text.trim())) return undefined;
   // C reads it as a number of 64 bits without a sign.

@@ -69,7 +69,7 @@ function concat(machine: Machine, args: readonly Value[]): string {
     const value = table.get(at);
     if (!isText(value)) throw new LuaError(`invalid value (${typeOf(value)}) at index ${at} in table for 'concat'`);
     parts.push(toText(value));
-    machine.payDebt();
+    machine.chargeDeferredCost();
     bytes += parts.at(-1)!.length + between.length;
   }
   machine.freeSpace(bytes);

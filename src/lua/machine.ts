@@ -3,7 +3,7 @@
  * stop the node: each of its steps counts, calls nest only so deep, and no string grows beyond a limit.
  */
 import { type Budget, Overrun } from './budget.js';
-import { forgetDebt, noteJoined, read, takeDebt } from './deferred-cost.js';
+import { forgetCost, noteJoined, read, takeDeferredCost } from './deferred-cost.js';
 import {
   BadArgument,
   isText,
@@ -87,7 +87,7 @@ export class Machine {
 
   constructor(budget: Budget) {
     this.#budget = budget;
-    forgetDebt();
+    forgetCost();
   }
 
   /** The line of the last call or error. */
@@ -123,13 +123,13 @@ export class Machine {
     return library;
   }
 
-  payDebt(): void {
+  chargeDeferredCost(): void {
     this.step(0);
   }
 
   /** Counts steps, and those that are owed. Ends the script that takes too many. */
   step(steps = 1): void {
-    this.#budget.spend(steps + takeDebt());
+    this.#budget.spend(steps + takeDeferredCost());
   }
 
   fail(line: number, what: string): never {

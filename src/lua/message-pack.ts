@@ -33,7 +33,7 @@ function packed(value: Value, machine: Machine, depth: number): string {
 
 function packedTable(table: LuaTable, machine: Machine, depth: number): string {
   const keys = table.keys();
-  machine.payDebt();
+  machine.chargeDeferredCost();
   const isArray = keys.every((_, i) => table.get(i + 1) !== undefined);
   const values = keys.flatMap((key, i) => (isArray ? [table.get(i + 1)] : [key, table.get(key)]));
   const [short, long] = isArray ? [0x90, 0xdc] : [0x80, 0xde];

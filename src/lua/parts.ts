@@ -127,7 +127,7 @@ export function tableOf(fields: readonly Field[], machine: Machine, line: number
       else elements.push(value.one(frame));
     }
     table.fill(rest ? elements.concat(rest(frame)) : elements);
-    machine.payDebt();
+    machine.chargeDeferredCost();
     return table;
   };
   return { one };

@@ -1,7 +1,7 @@
 /** The library `struct`: numbers and strings as bytes, by a format, with the sizes of C on a machine of 64 bits. */
 
 import { type Functions, longAt, numberAt, textAt } from './arguments.js';
-import { noteJoined, owe } from './deferred-cost.js';
+import { addCost, noteJoined } from './deferred-cost.js';
 import type { Machine } from './machine.js';
 import { BadArgument, LuaError, toInteger, toNumber, type Value } from './values.js';
 
@@ -111,7 +111,7 @@ function lengthAt({ letter, size }: Field, bytes: string, at: number, values: Va
   if (letter === 's' && at <= bytes.length) {
     const end = bytes.indexOf('\0', at);
     if (end >= 0) return end + 1 - at;
-    owe((bytes.length - at) >> 6);
+    addCost((bytes.length - at) >> 6);
     throw new LuaError('unfinished string in data');
   }
   const length = letter === 'c' && size === 0 ? toNumber(values.pop()) : size;

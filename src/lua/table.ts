@@ -5,7 +5,7 @@
  * table with holes. So entries lie where they do in Redis. They are found through a Map, which no choice of keys makes
  * slow.
  */
-import { owe, read } from './deferred-cost.js';
+import { addCost, read } from './deferred-cost.js';
 
 export type LuaFunction = (...args: Value[]) => Value[];
 /** null is `cjson.null`, the only userdata. */
@@ -30,7 +30,7 @@ function hashOf(key: Value): number {
     return (halves[0]! + halves[1]!) >>> 0;
   }
   if (typeof key !== 'string') return key === true ? 1 : 0;
-  owe(key.length >> 3);
+  addCost(key.length >> 3);
   let hash = key.length;
   for (let i = key.length - 1; i >= 0; i--) hash ^= (hash << 5) + (hash >>> 2) + key.charCodeAt(i);
   return hash >>> 0;
@@ -68,7 +68,7 @@ export class LuaTable {
     this.#array = new Array(elements);
     this.#taken = spaceFor(others);
     this.#slots = new Array(this.#taken);
-    owe(16 + elements);
+    addCost(16 + elements);
   }
 
   /** As if the values were added one after the other. */
@@ -100,7 +100,7 @@ export class LuaTable {
   }
 
   get(key: Value): Value {
-    if (typeof key === 'string') owe(read(key).length >> 7);
+    if (typeof key === 'string') addCost(read(key).length >> 7);
     return isIndex(key, this.#array.length) ? this.#array[key - 1] : this.#byKey?.get(key)?.value;
   }
 
@@ -122,7 +122,7 @@ export class LuaTable {
 
   #add(slot: Slot): void {
     // A large Map has no room in the processor's cache.
-    owe(this.#slots.length > 1_024 ? 20 : 6);
+    addCost(this.#slots.length > 1_024 ? 20 : 6);
     if (this.#place(slot)) {
       this.#byKey ??= new Map();
       this.#byKey.set(slot.key, slot);
@@ -166,7 +166,7 @@ export class LuaTable {
   #resize(elements: number, others: number): void {
     const old = this.#slots;
     const cut = this.#array.slice(elements);
-    owe(8 + 2 * old.length + (elements >> 1));
+    addCost(8 + 2 * old.length + (elements >> 1));
     this.#array.length = elements;
     this.#taken = spaceFor(others);
     this.#slots = new Array(this.#taken);
@@ -193,7 +193,7 @@ export class LuaTable {
     const end = size + this.#slots.length;
     let at = from;
     while (at < end && (at < size ? this.#array[at] : this.#slots[at - size]?.value) === undefined) at++;
-    owe((at - from) >> 3);
+    addCost((at - from) >> 3);
     if (at < size) return [at + 1, this.#array[at]];
     const slot = this.#slots[at - size];
     return slot && [slot.key, slot.value];
@@ -202,7 +202,7 @@ export class LuaTable {
   /** In the order of `next`. */
   keys(): Value[] {
     const keys: Value[] = [];
-    owe(this.#array.length + this.#slots.length);
+    addCost(this.#array.length + this.#slots.length);
     for (let i = 0; i < this.#array.length; i++) if (this.#array[i] !== undefined) keys.push(i + 1);
     for (const slot of this.#slots) if (slot?.value !== undefined) keys.push(slot.key);
     return keys;

@@ -2,7 +2,7 @@
  * Values of Lua 5.1 as JavaScript has them: nil is undefined, a string is bytes as Latin-1 text, a number is a double,
  * as in Lua 5.1 itself.
  */
-import { owe } from './deferred-cost.js';
+import { addCost } from './deferred-cost.js';
 import { LuaTable, type Value } from './table.js';
 
 export { type LuaFunction, LuaTable, type Value } from './table.js';
@@ -51,7 +51,7 @@ export const isTrue = (value: Value): boolean => value !== undefined && value !=
  * them up.
  */
 export function digitsOf(n: number, count: number): readonly [digits: string, power: number] {
-  owe(50);
+  addCost(50);
   const shown = (places: number) => n.toExponential(places).replace('.', '').split('e') as [string, string];
   const isHalf = /[02468]5$/.test(shown(count)[0]) && /^50*$/.test(shown(100)[0].slice(count));
   const [digits, power] = shown(isHalf ? count : count - 1);
@@ -92,9 +92,9 @@ export function raise(base: number, exponent: number): number {
 export function toNumber(value: Value): number | undefined {
   if (typeof value === 'number') return value;
   if (typeof value !== 'string') return undefined;
-  owe(value.length >> 4);
+  addCost(value.length >> 4);
   if (/^-?\d+$/.test(value)) return Number(value);
-  owe(10);
+  addCost(10);
   const text = value.replace(/^[ \t-\r]+|(?<![ \t-\r])[ \t-\r]+$/g, '');
   if (/^[+-]?(\d+(\.\d*)?|\.\d+)(e[+-]?\d+)?$/i.test(text)) return Number(text);
   // So does the C library with which Redis is built.

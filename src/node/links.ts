@@ -161,7 +161,7 @@ export class Links {
     this.#refusals.set(address, reason);
     const from = peer ? `node ${peer} at ${address}` : address;
     this.#host.options.log(isKnown || isTemporary ? 'debug' : 'warn', `refused by ${from}: ${reason}`);
-    if (!isTemporary) this.#host.choice.standing.refused(address);
+    if (!isTemporary) this.#host.choice.clusterDiscovery.refused(address);
   }
 
   #linked({ id, founding }: Hello): void {

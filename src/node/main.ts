@@ -200,7 +200,7 @@ export class Run {
     // With more than two voters, marks the folder immediately: if the leader crashes next, the others must not count on
     // this vote.
     if (known > 2) stop(known);
-    else this.choice.standing.countVoters(stop);
+    else this.choice.clusterDiscovery.countVoters(stop);
   }
 
   #end(reason: Error): void {

@@ -77,7 +77,7 @@ export class Memberships {
   /** The voters of the newest membership, and what they decide. */
   quorum: Quorum;
   /** The newest membership, and whether it is committed. The same object as long as neither changes. */
-  standing: MembershipAt & { readonly committed: boolean };
+  clusterDiscovery: MembershipAt & { readonly committed: boolean };
 
   constructor(base: Membership, changes: readonly MembershipAt[], commit: number) {
     const wrong = fault(base);
@@ -85,14 +85,14 @@ export class Memberships {
     this.newest = { index: 0, membership: base };
     this.#list = [this.newest];
     this.quorum = new Quorum(base);
-    this.standing = { ...this.newest, committed: true };
+    this.clusterDiscovery = { ...this.newest, committed: true };
     for (const { index, membership } of changes) this.add(index, membership);
     this.settle(commit);
   }
 
   /** Whether the newest membership is known to be committed. */
   get committed(): boolean {
-    return this.standing.committed;
+    return this.clusterDiscovery.committed;
   }
   /** The entry of a committed membership: the one before the newest, unless the newest is known to be committed. */
   get settledIndex(): number {
@@ -138,7 +138,7 @@ export class Memberships {
     let superseded = 0;
     while (superseded + 1 < this.#list.length && this.#list[superseded + 1]!.index <= commit) superseded++;
     this.#list.splice(0, superseded);
-    this.#updateStanding();
+    this.#updateDiscovery();
   }
 
   /** Takes the membership of a snapshot that ends with `index`, which is after the commit index. */
@@ -151,10 +151,10 @@ export class Memberships {
   #update(): void {
     this.newest = this.#list.at(-1)!;
     this.quorum = new Quorum(this.newest.membership);
-    this.#updateStanding();
+    this.#updateDiscovery();
   }
 
-  #updateStanding(): void {
-    this.standing = { ...this.newest, committed: this.#list.length === 1 };
+  #updateDiscovery(): void {
+    this.clusterDiscovery = { ...this.newest, committed: this.#list.length === 1 };
   }
 }

@@ -136,7 +136,7 @@ export class Raft {
    * The newest membership in this node's log, the entry that set it (0: none), and whether it is known to be committed.
    */
   get membership(): MembershipAt & { readonly committed: boolean } {
-    return this.#memberships.standing;
+    return this.#memberships.clusterDiscovery;
   }
   /** The entry that set the newest membership which no leader can take back. */
   get settledMembershipIndex(): number {

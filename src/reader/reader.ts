@@ -46,7 +46,7 @@ export interface ReaderOptions {
 }
 
 /** What the word of a desk says about its user, if that is not the id of a thread plus 1. */
-export const Desk = { given: 0, free: -1, ended: -2 } as const;
+export const ReaderSlot = { given: 0, free: -1, ended: -2 } as const;
 
 /** No key has more bytes. */
 const LONGEST_KEY = 65_536;
@@ -90,15 +90,15 @@ export class Reader {
     this.#read = this.#kernel.exports.read!;
     this.#desk = desk;
     this.#timeoutMs = timeoutMs;
-    this.#keys = this.#kernel.constant('DESK_KEYS');
-    this.#values = this.#kernel.constant('DESK_RESULTS');
-    const end = this.#kernel.constant('DESK_SIZE');
+    this.#keys = this.#kernel.constant('READER_KEYS');
+    this.#values = this.#kernel.constant('READER_RESULTS');
+    const end = this.#kernel.constant('READER_SLOT_SIZE');
     const { buffer } = this.#kernel.bytesTo(desk + end);
     this.#bytes = Buffer.from(buffer, desk, end);
     this.#words = new DataView(buffer, desk, end);
     this.#ints = new Int32Array(buffer, desk, end >> 2);
     this.#user = new Int32Array(buffer, desk + this.#kernel.constant('D_THREAD'), 1);
-    if (Atomics.compareExchange(this.#user, 0, Desk.given, threadId + 1) !== Desk.given) {
+    if (Atomics.compareExchange(this.#user, 0, ReaderSlot.given, threadId + 1) !== ReaderSlot.given) {
       this.#checkRunning();
       throw new Error('this handle was used before; each reader needs a handle of its own from node.reader()');
     }
@@ -106,7 +106,7 @@ export class Reader {
 
   /** Gives the handle back. The reader must not be used after that. */
   close(): void {
-    if (this.#isOpen) Atomics.store(this.#user, 0, Desk.free);
+    if (this.#isOpen) Atomics.store(this.#user, 0, ReaderSlot.free);
     this.#isOpen = false;
   }
 
@@ -202,7 +202,7 @@ export class Reader {
   }
 
   #checkRunning(): void {
-    if (Atomics.load(this.#user, 0) === Desk.ended) throw new NotReadyError('the node has stopped');
+    if (Atomics.load(this.#user, 0) === ReaderSlot.ended) throw new NotReadyError('the node has stopped');
   }
 
   /** After `close`, another reader may use the desk. */

@@ -3,7 +3,7 @@
  * with up to 17 decimals. JavaScript's numbers have 53 bits, so sums would show other digits.
  */
 
-import { owe } from '../lua/deferred-cost.js';
+import { addCost } from '../lua/deferred-cost.js';
 
 /** The number `mantissa * 2 ** exponent`. An infinite one has an infinite exponent. */
 export interface LongDouble {
@@ -31,7 +31,7 @@ export function isFiniteNumber({ exponent }: LongDouble): boolean {
 function bitsOf(n: bigint): number {
   const bits = n === 0n ? 0 : (n < 0n ? -n : n).toString(2).length;
   // A short text such as 1e4900 makes numbers of thousands of bits, and each of them is measured here.
-  owe(2 * bits);
+  addCost(2 * bits);
   return bits;
 }
 

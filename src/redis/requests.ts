@@ -105,7 +105,7 @@ function queued({ client, words }: Request): Reply {
   const [, ...command] = words;
   const table = tables[command[0]!.toLowerCase()];
   const found = table && command.length > 1 && !asksForHelp(command) && subcommandOf(table, command);
-  client.spoilsExec = found instanceof Failure;
+  client.abortsExec = found instanceof Failure;
   return found instanceof Failure ? found : new Status('QUEUED');
 }
 

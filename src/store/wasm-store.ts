@@ -196,12 +196,12 @@ export class WasmStore extends WasmFront implements Store {
   }
 
   /** Address of memory for one more thread that reads; 0 if there is none. */
-  newDesk(): number {
-    return address(this.state.kernel.exports.newDesk!());
+  newReaderSlot(): number {
+    return address(this.state.kernel.exports.newReaderSlot!());
   }
 
   /** The word that tells which thread uses a desk. */
-  userOfDesk(desk: number): Int32Array {
+  userOfReaderSlot(desk: number): Int32Array {
     const { kernel } = this.state;
     return new Int32Array(kernel.u8.buffer, desk + kernel.constant('D_THREAD'), 1);
   }

@@ -68,7 +68,7 @@ describe.each(builds)('threads that read, %s', (build) => {
       const writer = new PairWriter(build);
       const stop = new Int32Array(new SharedArrayBuffer(4));
       const workers = Array.from({ length: threads }, () => {
-        const handle = { kernel: writer.kernel.kernel.shared, desk: writer.kernel.call('newDesk') >>> 0 };
+        const handle = { kernel: writer.kernel.kernel.shared, desk: writer.kernel.call('newReaderSlot') >>> 0 };
         return new Worker(new URL('../support/reader-thread.mjs', import.meta.url), {
           workerData: { handle, pairs: PAIRS, stop },
         });

@@ -116,7 +116,7 @@ class Stepper {
   constructor(writer: Writer) {
     this.#writer = writer;
     this.#kernel = writer.kernel;
-    this.#desk = this.#kernel.call('newDesk') >>> 0;
+    this.#desk = this.#kernel.call('newReaderSlot') >>> 0;
   }
 
   next(): void {
@@ -132,7 +132,7 @@ class Stepper {
 
   #find(): void {
     const key = bytesOf(this.#key!);
-    const at = this.#desk + this.#kernel.kernel.constant('DESK_KEYS');
+    const at = this.#desk + this.#kernel.kernel.constant('READER_KEYS');
     this.#kernel.kernel.u8.set(key, at);
     this.#record = this.#kernel.call('find', this.#desk, at, key.length) >>> 0;
     this.#step = 2;
@@ -168,12 +168,12 @@ function growing(build: Build): { kernel: TestKernel; desk: number; keys: string
   while (kernel.call('tableMoving') === 0) add();
   for (let i = 0; i < 4; i++) add();
   expect(kernel.call('tableMoving')).toBe(1);
-  return { kernel, desk: kernel.call('newDesk') >>> 0, keys };
+  return { kernel, desk: kernel.call('newReaderSlot') >>> 0, keys };
 }
 
 /** What a reader that has begun finds for a key: a record, or 0. */
 function found(kernel: TestKernel, desk: number, key: string): number {
-  const at = desk + kernel.kernel.constant('DESK_KEYS');
+  const at = desk + kernel.kernel.constant('READER_KEYS');
   kernel.kernel.u8.set(bytesOf(key), at);
   return kernel.call('find', desk, at, key.length) >>> 0;
 }
@@ -192,9 +192,9 @@ function page(
   bytes.write(from, 4, 'latin1');
   bytes.writeUInt32LE(to.length, 4 + from.length);
   bytes.write(to, 8 + from.length, 'latin1');
-  view.u8.set(bytes, desk + view.constant('DESK_KEYS'));
+  view.u8.set(bytes, desk + view.constant('READER_KEYS'));
   expect(kernel.call('readRange', desk, maximum)).toBe(view.constant('READ'));
-  let at = desk + view.constant('DESK_RESULTS');
+  let at = desk + view.constant('READER_RESULTS');
   const take = () => {
     const length = Buffer.from(view.u8.slice(at, at + 4)).readUInt32LE();
     at += 4 + length;
@@ -210,8 +210,8 @@ function expectToWait(build: Build, state: string, lock: string, changed: string
   const kernel = new TestKernel(build);
   kernel.call('allowReaders');
   kernel.run(set('a', 'b'));
-  const desk = kernel.call('newDesk') >>> 0;
-  const key = (desk + kernel.kernel.constant('DESK_KEYS')) >>> 2;
+  const desk = kernel.call('newReaderSlot') >>> 0;
+  const key = (desk + kernel.kernel.constant('READER_KEYS')) >>> 2;
   kernel.kernel.u32.set([1, 'a'.charCodeAt(0)], key);
   const at = (offset: string) => (kernel.kernel.constant(state) + kernel.kernel.constant(offset)) >>> 2;
   const before = kernel.word(state, changed);
@@ -221,7 +221,7 @@ function expectToWait(build: Build, state: string, lock: string, changed: string
   kernel.kernel.u32[at(changed)] = before;
   kernel.kernel.u32[at(lock)]!++;
   expect(kernel.call('read', desk, 1)).toBe(kernel.kernel.constant('READ'));
-  expect(kernel.kernel.u32[(desk + kernel.kernel.constant('DESK_RESULTS')) >>> 2]).toBe(1);
+  expect(kernel.kernel.u32[(desk + kernel.kernel.constant('READER_RESULTS')) >>> 2]).toBe(1);
 }
 
 describe.each(builds)('readers on other threads, %s', (build) => {
@@ -248,7 +248,7 @@ describe.each(builds)('readers on other threads, %s', (build) => {
     const dice = new Dice(3);
     const writer = new Writer(build, dice);
     const { kernel } = writer;
-    const desk = kernel.call('newDesk') >>> 0;
+    const desk = kernel.call('newReaderSlot') >>> 0;
     for (let i = 0; i < 150; i++) {
       writer.step(() => {});
       const [from, to] = [writer.key(), writer.key()].sort() as [string, string];
@@ -299,7 +299,7 @@ describe.each(builds)('readers on other threads, %s', (build) => {
   test('keep the memory of a deletion that they have found, also if an entry without a revision follows', () => {
     const kernel = new TestKernel(build);
     kernel.call('allowReaders');
-    const desk = kernel.call('newDesk') >>> 0;
+    const desk = kernel.call('newReaderSlot') >>> 0;
     const newest = (key: string) => {
       const at = kernel.put(bytesOf(key));
       const slot = Number(kernel.call64('locate', kernel.call64('hashKey', at, 1), at, 1));
@@ -331,13 +331,13 @@ describe.each(builds)('readers on other threads, %s', (build) => {
   test('write nothing outside their desk, whatever stands in memory that was reused', () => {
     const kernel = new TestKernel(build);
     kernel.call('allowReaders');
-    const desk = kernel.call('newDesk') >>> 0;
+    const desk = kernel.call('newReaderSlot') >>> 0;
     kernel.run(set('a', 'b'));
-    const [size, length] = [kernel.kernel.constant('DESK_SIZE'), 4 << 20];
+    const [size, length] = [kernel.kernel.constant('READER_SLOT_SIZE'), 4 << 20];
     const found = kernel.call('findCurrent', kernel.put(bytesOf('a')), 1, 0) >>> 0;
     kernel.kernel.u32[(found >>> 2) + 3] = length;
     kernel.kernel.u32[(found >>> 2) + 4] = 2 ** 32 - 8 - length;
-    kernel.kernel.u32.fill(0, (desk + kernel.kernel.constant('DESK_KEYS')) >>> 2, (desk + size) >>> 2);
+    kernel.kernel.u32.fill(0, (desk + kernel.kernel.constant('READER_KEYS')) >>> 2, (desk + size) >>> 2);
     // As many bytes as the key of the record seems to have.
     const behind = Buffer.from(kernel.kernel.u8.slice(desk + size, desk + size + length));
     expect(kernel.call('readRange', desk, 10)).toBe(kernel.kernel.constant('AGAIN'));

@@ -195,12 +195,12 @@ describe('a cluster of three in a simulated world', () => {
     await cluster.until(() => node.running?.connections === 0);
     const [first, silent] = [cluster.client(node), cluster.client(node)];
     expect(await first.ask('SET a 1')).toBe('OK');
-    const crowd = Array.from({ length: 40 }, () => cluster.client(node));
+    const limiter = Array.from({ length: 40 }, () => cluster.client(node));
     await cluster.sleep(10);
-    expect(crowd.filter((client) => client.closed)).toHaveLength(40 - 16);
-    const heard = crowd.filter((client) => !client.closed);
+    expect(limiter.filter((client) => client.closed)).toHaveLength(40 - 16);
+    const heard = limiter.filter((client) => !client.closed);
     expect(await heard[0]!.ask('SET a 2')).toMatch(/^ERR busy /);
-    await cluster.until(() => crowd.every((client) => client.closed), 3_000);
+    await cluster.until(() => limiter.every((client) => client.closed), 3_000);
     expect([first.closed, silent.closed]).toEqual([false, false]);
     cluster.crash(nodes[1], 'kill');
     cluster.restart(nodes[1]);

@@ -63,7 +63,7 @@ function damaged(dice: Dice): Buffer {
 }
 
 /** Connections of a store that has no leader: every request that needs one gets an error. */
-class Crowd implements StoreSink {
+class ConnectionLimiter implements StoreSink {
   readonly store = new WasmStore(testOptions());
   readonly replies = new Map<number, string>();
   readonly closed = new Set<number>();
@@ -121,16 +121,16 @@ function expectShort(ms: number, what: string): void {
 }
 
 it('get a protocol error or a reply each, and leave nothing behind', () => {
-  const crowd = new Crowd();
+  const limiter = new ConnectionLimiter();
   const dice = new Dice(22);
   let [refused, answered, used] = [0, 0, 0];
   for (let sent = 0; sent < frames; sent += together) {
     const all = Array.from({ length: together }, () => damaged(dice));
-    const slots = crowd.send(all);
+    const slots = limiter.send(all);
     slots.forEach((slot, i) => {
-      const reply = crowd.replies.get(slot)!;
+      const reply = limiter.replies.get(slot)!;
       const place = () => `${escaped(textOf(all[i]!))} got ${escaped(reply)}`;
-      if (!crowd.closed.has(slot)) expect.fail(`no end after ${maxRounds} rounds: ${place()}`);
+      if (!limiter.closed.has(slot)) expect.fail(`no end after ${maxRounds} rounds: ${place()}`);
       for (let at = 0; at < reply.length; ) {
         const end = replyEnd(reply, at);
         if (end < 0) expect.fail(`half a reply: ${place()}`);
@@ -140,16 +140,16 @@ it('get a protocol error or a reply each, and leave nothing behind', () => {
         else answered++;
         at = end;
       }
-      crowd.store.close(slot);
+      limiter.store.close(slot);
     });
-    const { usedBytes } = crowd.store.stats();
+    const { usedBytes } = limiter.store.stats();
     if (sent === frames / 10) used = usedBytes;
     if (sent > frames / 10 && usedBytes > used + 65_536)
       expect.fail(`${usedBytes - used} bytes more after ${sent} frames`);
   }
   expect(refused).toBeGreaterThan(frames / 10);
   expect(answered).toBeGreaterThan(frames / 10);
-  expectShort(crowd.longestMs, 'the longest turn');
+  expectShort(limiter.longestMs, 'the longest turn');
 });
 
 const word = (text: string): string => `$${text.length}\r\n${text}\r\n`;
@@ -166,16 +166,16 @@ const long: Readonly<Record<string, string>> = {
 it.each(Object.keys(long))('a request with %s holds up no turn, in pieces of any size', (name) => {
   const request = Buffer.from(long[name]!, 'latin1');
   for (const piece of [100, 1_400, 65_536, request.length]) {
-    const crowd = new Crowd();
-    const slot = crowd.store.open('resp');
-    crowd.replies.set(slot, '');
+    const limiter = new ConnectionLimiter();
+    const slot = limiter.store.open('resp');
+    limiter.replies.set(slot, '');
     // Only so many pieces of a size: a cost that grows with what has arrived shows in the last ones.
     const from = Math.max(0, request.length - piece * 2_000);
-    if (from > 0) crowd.store.feed(slot, request.subarray(0, from));
+    if (from > 0) limiter.store.feed(slot, request.subarray(0, from));
     for (let at = from; at < request.length; at += piece) {
-      crowd.store.feed(slot, request.subarray(at, at + piece));
-      crowd.turn();
+      limiter.store.feed(slot, request.subarray(at, at + piece));
+      limiter.turn();
     }
-    expectShort(crowd.longestMs, `pieces of ${piece} bytes`);
+    expectShort(limiter.longestMs, `pieces of ${piece} bytes`);
   }
 });

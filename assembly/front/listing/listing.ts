@@ -8,8 +8,8 @@
  *
  * In a transaction all see the state of its BEGIN, and its own writes. They take the same turns there.
  */
-import { beginList, beginPage, countReply, dropList, endList, endPage, replySaid } from '../answer';
-import { C_ASIDE, C_ASIDE_AT, conn, connFlags, connTxn, IS_ASIDE, IS_BROKEN, IS_REVOKED } from '../conn';
+import { beginList, beginPage, countReply, dropList, endList, endPage, sendLocalReply } from '../answer';
+import { C_DEFERRED, C_DEFERRED_AT, conn, connFlags, connTxn, IS_DEFERRED, IS_BROKEN, IS_REVOKED } from '../conn';
 import { count, F_EXAMINED, F_MAX_REPLY, F_READS, F_SLOTS } from '../front';
 import { heapFree, heapAllocate } from '../heap';
 import { MSG_PERMISSIONS_CHANGED, MSG_TRANSACTION_BROKEN, MSG_TRANSACTION_EXPIRED } from '../messages';
@@ -85,15 +85,15 @@ function finish(request: usize): bool {
 /** Answers a listing with an error. */
 function refuse(request: usize, error: u32): bool {
   putError(ownOutcome(), 0, error);
-  replySaid(requestSlot(request), true);
+  sendLocalReply(requestSlot(request), true);
   return finish(request);
 }
 
 /** Ends the walk of a connection that gets no turn for now, if it has one. */
 export function walkLeave(c: usize): void {
-  if ((connFlags(c) & IS_ASIDE) == 0) return;
-  const list: usize = load<u32>(c, C_ASIDE);
-  const request = list + load<u32>(c, C_ASIDE_AT);
+  if ((connFlags(c) & IS_DEFERRED) == 0) return;
+  const list: usize = load<u32>(c, C_DEFERRED);
+  const request = list + load<u32>(c, C_DEFERRED_AT);
   if (request < listEnd(list) && requestKind(request) == KEYS) walkDrop(request);
 }
 
@@ -151,7 +151,7 @@ function answerWalk(request: usize, walk: usize): void {
   const slot = requestSlot(request);
   if ((load<u32>(request, R_WHAT) & COUNTS) != 0) {
     putInteger(ownOutcome(), 0, load<u32>(walk, WALK_FOUND));
-    return replySaid(slot, true);
+    return sendLocalReply(slot, true);
   }
   const c = conn(slot);
   beginList(c);

@@ -5,17 +5,17 @@
  * - The client does not accept replies at present (the host has paused the connection).
  * - The reply is long, or the read is a listing. Short replies to other clients go first.
  *
- * Each connection keeps its reads in a list of its own (apply/requests.ts), in order. C_ASIDE_AT is the offset of the
+ * Each connection keeps its reads in a list of its own (apply/requests.ts), in order. C_DEFERRED_AT is the offset of the
  * first unanswered one. Connections that can continue are in a queue, and each gets a turn of TURN_BYTES or one long
  * reply. So for a client that does not read, the store keeps commands instead of replies, and a client that asks for
  * much delays others by one reply at most.
  *
- * Invariants: a connection with reads set aside has IS_ASIDE, and all its later reads are set aside too. It is either
+ * Invariants: a connection with reads set aside has IS_DEFERRED, and all its later reads are set aside too. It is either
  * in the queue or paused. Only the first read of a connection in the queue can have a walk under way (listing.ts).
  */
 import {
-  C_ASIDE,
-  C_ASIDE_AT,
+  C_DEFERRED,
+  C_DEFERRED_AT,
   C_TURN,
   conn,
   connAnswered,
@@ -24,12 +24,12 @@ import {
   connRetire,
   connSet,
   connSlot,
-  IS_ASIDE,
+  IS_DEFERRED,
   IS_CLOSED,
   IS_IN_TURN,
   IS_PAUSED,
 } from '../conn';
-import { F_ASIDE, F_EXAMINED, F_SLOTS, F_TURN_FIRST, F_TURN_LAST } from '../front';
+import { F_DEFERRED, F_EXAMINED, F_SLOTS, F_TURN_FIRST, F_TURN_LAST } from '../front';
 import { heapFree } from '../heap';
 import { ERROR_REQUESTS_FULL } from '../../apply/errors';
 import { listReserve, listTook } from '../lists';
@@ -66,18 +66,18 @@ export const TURN_BYTES: u32 = 64 << 10;
 export function setAside(request: usize): void {
   const c = conn(requestSlot(request));
   const bytes = requestBytes(request);
-  if ((connFlags(c) & IS_ASIDE) != 0) packAside(c);
-  const at = listReserve(c + C_ASIDE, bytes);
+  if ((connFlags(c) & IS_DEFERRED) != 0) packDeferred(c);
+  const at = listReserve(c + C_DEFERRED, bytes);
   if (at == 0) {
-    failAside(c, ERROR_REQUESTS_FULL);
+    failDeferred(c, ERROR_REQUESTS_FULL);
     return refuseRead(request, ERROR_REQUESTS_FULL, true);
   }
   memory.copy(at, request, bytes);
-  listTook(c + C_ASIDE, bytes);
-  if ((connFlags(c) & IS_ASIDE) != 0) return;
-  connSet(c, IS_ASIDE);
-  store<u32>(c, LIST_HEADER, C_ASIDE_AT);
-  store<u32>(OWN, load<u32>(OWN, F_ASIDE) + 1, F_ASIDE);
+  listTook(c + C_DEFERRED, bytes);
+  if ((connFlags(c) & IS_DEFERRED) != 0) return;
+  connSet(c, IS_DEFERRED);
+  store<u32>(c, LIST_HEADER, C_DEFERRED_AT);
+  store<u32>(OWN, load<u32>(OWN, F_DEFERRED) + 1, F_DEFERRED);
   joinQueue(c);
 }
 
@@ -85,14 +85,14 @@ export function setAside(request: usize): void {
  * Removes answered reads from the list when they are more than half of it, so that the list does not grow while the
  * client continues to send reads.
  */
-function packAside(c: usize): void {
-  const list: usize = load<u32>(c, C_ASIDE);
-  const at = load<u32>(c, C_ASIDE_AT);
+function packDeferred(c: usize): void {
+  const list: usize = load<u32>(c, C_DEFERRED);
+  const at = load<u32>(c, C_DEFERRED_AT);
   const left = <u32>(listEnd(list) - list) - at;
   if (at - LIST_HEADER <= left) return;
   memory.copy(list + LIST_HEADER, list + at, left);
   store<u32>(list, LIST_HEADER + left, 4);
-  store<u32>(c, LIST_HEADER, C_ASIDE_AT);
+  store<u32>(c, LIST_HEADER, C_DEFERRED_AT);
 }
 
 /** Adds the connection to the end of the queue, unless it is paused or already there. */
@@ -108,11 +108,11 @@ export function joinQueue(c: usize): void {
 
 /** Detaches the list of reads from the connection. The caller must free it. */
 function detach(c: usize): usize {
-  const list: usize = load<u32>(c, C_ASIDE);
+  const list: usize = load<u32>(c, C_DEFERRED);
   walkLeave(c);
-  store<u32>(c, 0, C_ASIDE);
-  connClear(c, IS_ASIDE);
-  store<u32>(OWN, load<u32>(OWN, F_ASIDE) - 1, F_ASIDE);
+  store<u32>(c, 0, C_DEFERRED);
+  connClear(c, IS_DEFERRED);
+  store<u32>(OWN, load<u32>(OWN, F_DEFERRED) - 1, F_DEFERRED);
   return list;
 }
 
@@ -130,8 +130,8 @@ function resumeSome(): u32 {
     if (left <= 0 || sliceFull()) return SOME;
     const c = conn(load<u32>(OWN, F_TURN_FIRST) - 1);
     const flags = connFlags(c);
-    const answers = (flags & (IS_CLOSED | IS_PAUSED | IS_ASIDE)) == IS_ASIDE;
-    if (answers && needsRevision(c) && !mayHold(load<u32>(OWN, F_ASIDE))) return ASK;
+    const answers = (flags & (IS_CLOSED | IS_PAUSED | IS_DEFERRED)) == IS_DEFERRED;
+    if (answers && needsRevision(c) && !mayHold(load<u32>(OWN, F_DEFERRED))) return ASK;
     store<u32>(OWN, load<u32>(c, C_TURN), F_TURN_FIRST);
     connClear(c, IS_IN_TURN);
     if ((flags & IS_CLOSED) != 0) connRetire(c);
@@ -143,7 +143,7 @@ function resumeSome(): u32 {
 
 /** Whether the next read of a connection holds a revision from now on. */
 function needsRevision(c: usize): bool {
-  const request = load<u32>(c, C_ASIDE) + load<u32>(c, C_ASIDE_AT);
+  const request = load<u32>(c, C_DEFERRED) + load<u32>(c, C_DEFERRED_AT);
   const kind = requestKind(request);
   return kind == BEGIN || (kind == KEYS && holdsSoon(request));
 }
@@ -155,8 +155,8 @@ function takeTurn(c: usize): i32 {
   const watched = noticeArrivals(c);
   let lookups: u32 = 0;
   while (lookups < LOOKUPS_ASIDE && outputBytes() - before < TURN_BYTES) {
-    const list: usize = load<u32>(c, C_ASIDE);
-    const request = list + load<u32>(c, C_ASIDE_AT);
+    const list: usize = load<u32>(c, C_DEFERRED);
+    const request = list + load<u32>(c, C_DEFERRED_AT);
     const next = request + requestBytes(request);
     lookups += 1 + (requestBytes(request) >> 4);
     if (requestKind(request) != KEYS) answerRead(request, u32.MAX_VALUE);
@@ -166,7 +166,7 @@ function takeTurn(c: usize): i32 {
       lookups += load<u32>(OWN, F_EXAMINED) * LOOKUPS_EACH;
       if (!isDone) break;
     }
-    store<u32>(c, <u32>(next - list), C_ASIDE_AT);
+    store<u32>(c, <u32>(next - list), C_DEFERRED_AT);
     if (next < listEnd(list)) continue;
     heapFree(<u32>detach(c));
     return <i32>(watched + lookups);
@@ -176,24 +176,24 @@ function takeTurn(c: usize): i32 {
 }
 
 /** Answers all reads that are set aside for a connection with an error. */
-function failAside(c: usize, error: u32): void {
-  if ((connFlags(c) & IS_ASIDE) == 0) return;
-  const at = load<u32>(c, C_ASIDE_AT);
+function failDeferred(c: usize, error: u32): void {
+  if ((connFlags(c) & IS_DEFERRED) == 0) return;
+  const at = load<u32>(c, C_DEFERRED_AT);
   const list = detach(c);
   const end = listEnd(list);
   for (let request = list + at; request < end; request += requestBytes(request)) refuseRead(request, error, true);
   heapFree(<u32>list);
 }
 
-export function failAllAside(error: u32): void {
-  for (let slot: u32 = 0; load<u32>(OWN, F_ASIDE) != 0 && slot < load<u32>(OWN, F_SLOTS); slot++)
-    failAside(conn(slot), error);
+export function failAllDeferred(error: u32): void {
+  for (let slot: u32 = 0; load<u32>(OWN, F_DEFERRED) != 0 && slot < load<u32>(OWN, F_SLOTS); slot++)
+    failDeferred(conn(slot), error);
 }
 
 /** Discards the reads that are set aside for a connection whose client has disconnected. */
-export function dropAside(c: usize): void {
-  if ((connFlags(c) & IS_ASIDE) == 0) return;
-  const at = load<u32>(c, C_ASIDE_AT);
+export function dropDeferred(c: usize): void {
+  if ((connFlags(c) & IS_DEFERRED) == 0) return;
+  const at = load<u32>(c, C_DEFERRED_AT);
   const list = detach(c);
   const end = listEnd(list);
   for (let request = list + at; request < end; request += requestBytes(request)) connAnswered(c);
@@ -202,5 +202,5 @@ export function dropAside(c: usize): void {
 
 /** The number of connections with reads set aside. */
 export function aside(): u32 {
-  return load<u32>(OWN, F_ASIDE);
+  return load<u32>(OWN, F_DEFERRED);
 }

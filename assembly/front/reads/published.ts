@@ -1,5 +1,5 @@
 /** Answers reads from the published state. */
-import { addElement, beginList, countReply, dropList, endList, replyNow, replySaid, replyTo } from '../answer';
+import { addElement, beginList, countReply, dropList, endList, replyNow, sendLocalReply, replyTo } from '../answer';
 import { C_WROTE, conn, connFlags, IS_WRITING } from '../conn';
 import { count, F_OPEN_REPLIES, F_READS } from '../front';
 import { replyBytes, replyOver } from '../output';
@@ -42,17 +42,17 @@ export function answerRead(request: usize, maximum: u32): bool {
     const problem = noteWatched(request);
     if (problem == 0) {
       putDone(ownOutcome(), 0);
-      replySaid(slot, true);
+      sendLocalReply(slot, true);
     } else refuseRead(request, problem, true);
     return true;
   } else if (kind == BEGIN) {
     sayBegun(slot);
-    replySaid(slot, true);
+    sendLocalReply(slot, true);
     return true;
   } else if (kind == EXPIRES && !wallKnown()) putError(ownOutcome(), 0, ERROR_READ_LOST);
   else putInteger(ownOutcome(), 0, readInteger(request, false));
   count(OWN + F_READS);
-  replySaid(slot, true);
+  sendLocalReply(slot, true);
   return true;
 }
 
@@ -95,7 +95,7 @@ export function refuseRead(request: usize, error: u32, done: bool): void {
   }
   if (requestKind(request) == WATCH) failWatch(conn(requestSlot(request)));
   putError(ownOutcome(), 0, error);
-  replySaid(requestSlot(request), done);
+  sendLocalReply(requestSlot(request), done);
 }
 
 /** GET key STALE: replies at once with the published value and the published revision. */

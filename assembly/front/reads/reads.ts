@@ -7,7 +7,7 @@
  * while another one lists many keys.
  */
 import { ALL, ASK, LOOKUPS, setAside, SOME } from './deferred';
-import { conn, connAnswered, connFlags, connWakeWaiting, IS_ASIDE, IS_CLOSED, IS_PAUSED, IS_WATCHING } from '../conn';
+import { conn, connAnswered, connFlags, connWakeWaiting, IS_DEFERRED, IS_CLOSED, IS_PAUSED, IS_WATCHING } from '../conn';
 import {
   F_FLIGHT,
   F_FLIGHT_AT,
@@ -17,7 +17,7 @@ import {
   F_GATHERING,
   F_GATHERING_BEGINS,
   F_GATHERING_TIME,
-  F_SAY_BYTES,
+  F_LOCAL_REPLY_BYTES,
   F_SCRATCH,
 } from '../front';
 import { mayHold, releaseUnused } from '../txn/holding';
@@ -46,7 +46,7 @@ import { pad4 } from '../../memory/memory';
 import { hashKey } from '../../table/hash';
 import { LOOKUP, touchRecords, touchValues } from '../../table/touch';
 import { F_LOOKUPS, OWN } from '../../layout';
-import { saidBytes, ownOutcome } from '../local-reply';
+import { localReplyBytes, ownOutcome } from '../local-reply';
 
 export const GROUP: u32 = 64;
 /** A read with a longer reply than this, in bytes, is set aside, so that short replies go first. */
@@ -147,7 +147,7 @@ function answerGroup(from: usize, to: usize): u32 {
       lookups += noticeArrivals(c);
     }
     if ((flags & IS_CLOSED) != 0) connAnswered(c);
-    else if ((flags & (IS_PAUSED | IS_ASIDE)) != 0 || !answerRead(request, SHORT)) setAside(request);
+    else if ((flags & (IS_PAUSED | IS_DEFERRED)) != 0 || !answerRead(request, SHORT)) setAside(request);
     request += bytes;
     store<u32>(OWN, <u32>request, F_FLIGHT_AT);
   }
@@ -166,12 +166,12 @@ export function failReads(error: u32): void {
 /** Answers a read with an error, after the connection's reads that are set aside. */
 function failRead(request: usize, error: u32): void {
   const slot = requestSlot(request);
-  if ((connFlags(conn(slot)) & IS_ASIDE) == 0) return refuseRead(request, error, false);
+  if ((connFlags(conn(slot)) & IS_DEFERRED) == 0) return refuseRead(request, error, false);
   if (requestKind(request) == ANSWERED) return setAside(request);
   putError(ownOutcome(), 0, error);
-  const bytes = saidBytes();
+  const bytes = localReplyBytes();
   store<u32>(OWN, slot | (ANSWERED << 16), F_SCRATCH);
   store<u32>(OWN, bytes, F_SCRATCH + 4);
-  memory.copy(OWN + F_SCRATCH + 8, OWN + F_SAY_BYTES, bytes);
+  memory.copy(OWN + F_SCRATCH + 8, OWN + F_LOCAL_REPLY_BYTES, bytes);
   setAside(OWN + F_SCRATCH);
 }

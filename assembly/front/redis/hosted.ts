@@ -24,7 +24,7 @@ import {
   connSlot,
   IS_CONTROL,
   IS_HOSTED,
-  IS_SPOILED,
+  IS_ABORTED,
 } from '../conn';
 import { F_MAX_TRANSACTION } from '../front';
 import { listBytes, listReserve, listTook } from '../lists';
@@ -57,7 +57,7 @@ export function queueHosted(c: usize): u32 {
   if (!connIdle(c)) return CAUSE_IDLE;
   if (listBytes(c + C_QUEUED_WORDS) + allWordsBytes() > load<u32>(OWN, F_MAX_TRANSACTION)) {
     const cause = constant(c, MSG_TRANSACTION_TOO_LARGE);
-    if (cause == CAUSE_NONE) connSet(c, IS_SPOILED);
+    if (cause == CAUSE_NONE) connSet(c, IS_ABORTED);
     return cause;
   }
   if (!keepWords(c)) return CAUSE_AGAIN;
@@ -90,7 +90,7 @@ export function execHosted(c: usize): u32 {
 
 /** The host refuses a command that is being queued: EXEC carries out nothing. */
 export function spoilExec(slot: u32): void {
-  connSet(conn(slot), IS_SPOILED);
+  connSet(conn(slot), IS_ABORTED);
 }
 
 /** Watches keys from the revisions on that another connection has noted: adds `count` checks, or a part of them. */

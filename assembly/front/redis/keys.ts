@@ -1,6 +1,6 @@
 /** RESP commands on keys of any type: deletion, existence, and deadlines. */
 import { isNumber, keyError, numberIn, tooLong } from '../input/arguments';
-import { C_QUEUED_SHAPES, CAUSE_AGAIN, CAUSE_NONE, connSet, IS_SPOILED } from '../conn';
+import { C_QUEUED_SHAPES, CAUSE_AGAIN, CAUSE_NONE, connSet, IS_ABORTED } from '../conn';
 import { delCommand, keyRead, keysRead } from '../commands';
 import { maxKey } from '../front';
 import { CMD_EXISTS } from '../messages';
@@ -83,7 +83,7 @@ export function flushCommand(c: usize): u32 {
   if (wordCount() > 2 || (mode != SYNC && mode != ASYNC)) return constant(c, MSG_SYNTAX_ERROR);
   if (versionInForce() < WIPE_VERSION) {
     // EXEC must not carry out the other commands without this one.
-    if (isQueueing() && versionCause(c) == CAUSE_NONE) connSet(c, IS_SPOILED);
+    if (isQueueing() && versionCause(c) == CAUSE_NONE) connSet(c, IS_ABORTED);
     return refuseOldVersion(c);
   }
   step(0, GIVE_STATUS, WIPE, KEEP_DEADLINE);

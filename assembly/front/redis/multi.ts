@@ -23,7 +23,7 @@ import {
   IS_BARRIER,
   IS_HOSTED,
   IS_MULTI,
-  IS_SPOILED,
+  IS_ABORTED,
   IS_WATCHING,
 } from '../conn';
 import { commandDone, entryCanHold, entryFits, operationsAt } from '../encode';
@@ -90,7 +90,7 @@ export function endQueueing(c: usize, cause: u32, steps: u32, shapes: u32): u32 
   shorten(c + C_QUEUED, steps);
   shorten(c + C_QUEUED_SHAPES, shapes);
   shorten(c + C_QUEUED_WORDS, words);
-  if (waits == CAUSE_NONE) connSet(c, IS_SPOILED);
+  if (waits == CAUSE_NONE) connSet(c, IS_ABORTED);
   return waits;
 }
 
@@ -121,7 +121,7 @@ export function endMulti(c: usize): void {
   drop(c + C_QUEUED_SHAPES);
   drop(c + C_QUEUED_WORDS);
   store<u32>(c, 0, C_QUEUED_COUNT);
-  connClear(c, IS_MULTI | IS_SPOILED | IS_HOSTED);
+  connClear(c, IS_MULTI | IS_ABORTED | IS_HOSTED);
   unwatch(c);
 }
 
@@ -140,7 +140,7 @@ export function unwatchCommand(c: usize): u32 {
   const cause = constantDone(c);
   if (cause == CAUSE_NONE && !isQueueing()) {
     unwatch(c);
-    connClear(c, IS_SPOILED);
+    connClear(c, IS_ABORTED);
   }
   return cause;
 }
@@ -182,7 +182,7 @@ export function watchCommand(c: usize): u32 {
 export function execCommand(c: usize): u32 {
   if (!inMulti(c)) return constant(c, MSG_EXEC_WITHOUT_MULTI);
   const flags = connFlags(c);
-  const isRefused = (flags & IS_SPOILED) != 0;
+  const isRefused = (flags & IS_ABORTED) != 0;
   const cause = isRefused ? constant(c, MSG_EXEC_ABORTED) : (flags & IS_HOSTED) != 0 ? execHosted(c) : execute(c);
   if (cause == CAUSE_NONE) endMulti(c);
   return cause;

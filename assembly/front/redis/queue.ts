@@ -1,6 +1,6 @@
 /** Queues commands between MULTI and EXEC whose replies are known already (multi.ts). */
 import { C_QUEUED_SHAPES, CAUSE_AGAIN, CAUSE_NONE } from '../conn';
-import { F_QUEUEING, F_SAY_BYTES } from '../front';
+import { F_QUEUEING, F_LOCAL_REPLY_BYTES } from '../front';
 import { wordLength } from '../input/words';
 import { addShape, SAID } from './shapes';
 import { BYTES } from '../../apply/outcomes';
@@ -14,10 +14,10 @@ export function isQueueing(): bool {
 }
 
 /** Queues a command whose reply is known: the outcome of `bytes` bytes that the front has just written. */
-export function queueSaid(c: usize, bytes: u32): u32 {
+export function queueLocalReply(c: usize, bytes: u32): u32 {
   const data = addShape(c + C_QUEUED_SHAPES, SAID, 0, bytes);
   if (data == 0) return CAUSE_AGAIN;
-  memory.copy(data, OWN + F_SAY_BYTES, bytes);
+  memory.copy(data, OWN + F_LOCAL_REPLY_BYTES, bytes);
   return CAUSE_NONE;
 }
 

@@ -24,7 +24,7 @@ import {
   IS_MULTI,
   IS_OVER,
   IS_RESP3,
-  IS_SPOILED,
+  IS_ABORTED,
   IS_SUBSCRIBER,
 } from '../conn';
 import { countCommand } from '../listing/ranges';
@@ -299,7 +299,7 @@ function dispatchConnection(c: usize, code: u32): u32 {
 
 /** After a command that was refused, EXEC carries out nothing. */
 export function spoil(c: usize, cause: u32): u32 {
-  if (cause == CAUSE_NONE && (connFlags(c) & IS_MULTI) != 0) connSet(c, IS_SPOILED);
+  if (cause == CAUSE_NONE && (connFlags(c) & IS_MULTI) != 0) connSet(c, IS_ABORTED);
   return cause;
 }
 

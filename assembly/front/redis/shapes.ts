@@ -31,7 +31,7 @@ import {
   IS_RESP3,
   IS_SHAPED,
 } from '../conn';
-import { F_SAY_BYTES, F_SHAPE, FAIL_TEXTS } from '../front';
+import { F_LOCAL_REPLY_BYTES, F_SHAPE, FAIL_TEXTS } from '../front';
 import { heapFree } from '../heap';
 import { listReserve, listTook } from '../lists';
 import { MSG_BAD_CONDITION, MSG_EXEC_REPLY_TOO_LONG, MSG_TYPE_NONE, MSG_TYPE_STRING } from '../resp/messages';
@@ -54,7 +54,7 @@ import {
 import { L_END, L_CAPACITY, LIST_HEADER, listEnd } from '../../apply/requests';
 import { OWN } from '../../layout';
 import { check } from '../../memory/memory';
-import { ownOutcome, saidBytes } from '../local-reply';
+import { ownOutcome, localReplyBytes } from '../local-reply';
 
 export const SHAPE_HEAD: u32 = 16;
 const S_KIND: usize = 4;
@@ -118,8 +118,8 @@ export function shapeRefusal(message: u32, word: usize, length: u32): void {
   shapeAs(REFUSAL);
   if (length == 0) putError(ownOutcome(), 0, message);
   else putErrorWord(ownOutcome(), 0, message, word, length);
-  check(saidBytes() <= DATA, FAIL_TEXTS);
-  memory.copy(OWN + F_SHAPE + 8, OWN + F_SAY_BYTES, DATA);
+  check(localReplyBytes() <= DATA, FAIL_TEXTS);
+  memory.copy(OWN + F_SHAPE + 8, OWN + F_LOCAL_REPLY_BYTES, DATA);
 }
 
 // @ts-ignore: decorator

@@ -13,7 +13,7 @@
  *
  * The cost of that is bounded: beyond MAX_SEARCHED watched keys, it covers those of the last WATCH.
  */
-import { C_WATCHED, C_WATCHED_COUNT, conn, connSet, IS_SPOILED, IS_WATCHING } from '../conn';
+import { C_WATCHED, C_WATCHED_COUNT, conn, connSet, IS_ABORTED, IS_WATCHING } from '../conn';
 import { listBytes, listReserve, listTook } from '../lists';
 import { putPadding } from '../operation';
 import { ERROR_REQUESTS_FULL } from '../../apply/errors';
@@ -33,7 +33,7 @@ const L_COVERED: usize = 12;
 
 /** Refuses the next EXEC, because a WATCH has failed. */
 export function failWatch(c: usize): void {
-  connSet(c, IS_SPOILED);
+  connSet(c, IS_ABORTED);
 }
 
 /** Whether the connection watches a key already. The revision that it saw first is the one that counts. */

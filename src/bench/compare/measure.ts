@@ -9,7 +9,7 @@ import type { Service } from '../program.js';
 import { progress, short } from '../statistics.js';
 import { cpuMicros, residentMebibytes } from './cpu.js';
 import { type Fleet, protocolOf, type ServiceName, serviceNames } from './fleet.js';
-import { type Crowd, DEFAULT_VALUE, type Row, type Section, type Work, workText } from './plan.js';
+import { type ConnectionLimiter, DEFAULT_VALUE, type Row, type Section, type Work, workText } from './plan.js';
 import type { Cell, RowResult, Run, SectionResult } from './results.js';
 
 interface MeasureOptions {
@@ -106,7 +106,7 @@ async function measure(
 }
 
 /** Starts the other clients, and resolves when all of them are connected. Returns a function that ends them. */
-function startCrowd({ clients, pipeline }: Crowd, load: LoadOptions): Promise<() => void> {
+function startCrowd({ clients, pipeline }: ConnectionLimiter, load: LoadOptions): Promise<() => void> {
   const { rate: _, ...closedLoop } = load;
   return startLoad({
     ...closedLoop,

@@ -16,10 +16,10 @@ export interface Work {
   /** Default: that of the server (protocolOf). */
   readonly protocol?: LoadProtocol;
   /** What other clients do meanwhile. They are not measured. */
-  readonly beside?: Crowd;
+  readonly beside?: ConnectionLimiter;
 }
 
-export interface Crowd {
+export interface ConnectionLimiter {
   readonly name: string;
   readonly clients: number;
   /** SETs under way on each connection; 0: the connections are idle. */
@@ -55,7 +55,7 @@ const works: readonly (readonly [Work, readonly ServiceName[]])[] = [
   [{ command: 'GET', clients: 50, pipeline: 32, protocol: 'resp' }, ['three', 'redisMemory']],
 ];
 
-const crowds: readonly (Crowd | undefined)[] = [
+const crowds: readonly (ConnectionLimiter | undefined)[] = [
   undefined,
   { name: '10,000 idle connections', clients: 10_000, pipeline: 0 },
   { name: '5,000 busy clients', clients: 5_000, pipeline: 1 },

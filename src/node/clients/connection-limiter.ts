@@ -29,7 +29,7 @@ class Tally {
   }
 }
 
-export class Crowd {
+export class ConnectionLimiter {
   /** Most clients that may be connected at once. */
   readonly maximum: number;
   readonly #options: Pick<NodeOptions, 'maxFiles' | 'log'>;

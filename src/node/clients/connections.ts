@@ -27,7 +27,7 @@ import { hostOf, identityOf } from '../users/gate.js';
 import { loginMs } from '../users/logins.js';
 import { Backlog, BacklogBudget, maxStallSeconds } from './backlog.js';
 import { type Connection, newConnection } from './connection.js';
-import { Crowd } from './connection-limiter.js';
+import { ConnectionLimiter } from './connection-limiter.js';
 import { faultOfClient, faultOfHello } from './encryption.js';
 import { maxWaitingBytes, Unsent } from './unsent.js';
 
@@ -72,7 +72,7 @@ export type ConnectionHost = Pick<
 >;
 
 export class Connections implements StoreSink {
-  readonly crowd: Crowd;
+  readonly limiter: ConnectionLimiter;
   readonly #store: Store;
   readonly #host: ConnectionHost;
   readonly #bySlot: (Connection | undefined)[] = [];
@@ -105,9 +105,9 @@ export class Connections implements StoreSink {
   constructor(host: ConnectionHost) {
     this.#store = host.store;
     this.#host = host;
-    this.crowd = new Crowd(host.options);
+    this.limiter = new ConnectionLimiter(host.options);
     this.#unsent = new Unsent(host, (connection) => {
-      this.crowd.cutOff();
+      this.limiter.cutOff();
       this.#closeUnread(connection);
     });
     this.#budget = new BacklogBudget(maxWaitingBytes, host.options.memoryBytes);
@@ -138,13 +138,13 @@ export class Connections implements StoreSink {
   accept(socket: Socket, isEmbedded = false): { readonly slot: number } | undefined {
     const isOwn = socket.remote === localRemote;
     const isBounded = !isOwn && !isEmbedded;
-    const isFull = isBounded && this.#bounded >= this.crowd.maximum + maxExtra;
+    const isFull = isBounded && this.#bounded >= this.limiter.maximum + maxExtra;
     if (this.#stopping || isFull) {
-      if (isFull) this.crowd.turnAway();
+      if (isFull) this.limiter.turnAway();
       socket.destroy();
       return undefined;
     }
-    const connection = newConnection(socket, isBounded && this.#bounded >= this.crowd.maximum, isEmbedded);
+    const connection = newConnection(socket, isBounded && this.#bounded >= this.limiter.maximum, isEmbedded);
     this.#all.add(connection);
     if (isOwn) this.#own++;
     if (isEmbedded) this.#embedded++;
@@ -237,7 +237,7 @@ export class Connections implements StoreSink {
   }
 
   #begin(connection: Connection, head: Uint8Array, speech: Speech): void {
-    const refused = connection.excess && this.#bounded > this.crowd.maximum;
+    const refused = connection.excess && this.#bounded > this.limiter.maximum;
     if (!refused) connection.slot = this.#store.open(speech, connection.socket.remote === localRemote);
     if (connection.slot < 0) {
       this.#turnAway(connection, speech === 'resp' ? respBusy : busy);
@@ -334,7 +334,7 @@ export class Connections implements StoreSink {
   }
 
   #turnAway(connection: Connection, reply = busy): void {
-    this.crowd.turnAway();
+    this.limiter.turnAway();
     this.#refuse(connection, reply);
   }
 
@@ -412,11 +412,11 @@ export class Connections implements StoreSink {
       const backlog = connection.backlog!;
       backlog.watch(connection.socket);
       if (backlog.stallSeconds > maxStallSeconds && backlog.isFull(this.#unsent.bytes)) {
-        this.crowd.logStalled(connection.socket.remote, backlog.bytes, this.#budget.bytes);
+        this.limiter.logStalled(connection.socket.remote, backlog.bytes, this.#budget.bytes);
         this.#closeUnread(connection);
       } else this.#read(connection);
     }
-    this.crowd.look(now);
+    this.limiter.look(now);
   }
 
   #finish(connection: Connection): void {
@@ -617,7 +617,7 @@ export class Connections implements StoreSink {
     connection.socket.write(Buffer.from(bytes, 'latin1'));
     this.#limitUnread(connection);
     if (connection.waiting <= maxPushedBytes) return;
-    this.crowd.cutOffSubscriber();
+    this.limiter.cutOffSubscriber();
     this.#closeUnread(connection);
   }
 
@@ -637,8 +637,8 @@ export class Connections implements StoreSink {
 
   #reply(connection: Connection, client: Client, reply: string): void {
     if (client.speech === 'resp') this.#store.speak(connection.slot, client.version, isSubscriber(client));
-    if (client.spoilsExec) this.#store.spoilExec(connection.slot);
-    client.spoilsExec = false;
+    if (client.abortsExec) this.#store.spoilExec(connection.slot);
+    client.abortsExec = false;
     this.#judge(connection);
     if (connection.ended) return;
     if (connection.hasNewPermissions && !keepsSubscriptions(client, connection.permissions)) {

@@ -22,7 +22,7 @@ import type { Hello } from '../../transport/types.js';
 import { addressesToAsk } from '../folder.js';
 import type { Run } from '../main.js';
 import { NodeError, type NodeErrorCode, outError, type PeerAddress, StrayError } from '../options.js';
-import { Standing } from './cluster-discovery.js';
+import { ClusterDiscovery } from './cluster-discovery.js';
 import { describe, FirstStart } from './founding.js';
 import { Incarnations, originIn } from './incarnations.js';
 import { Joining } from './joining.js';
@@ -53,7 +53,7 @@ export class ClusterChoice {
   readonly settled: Promise<void>;
   readonly firstStart: FirstStart;
   /** What other nodes know of this one. */
-  readonly standing: Standing;
+  readonly clusterDiscovery: ClusterDiscovery;
   readonly #host: ClusterChoiceHost;
   #settle: () => void = () => {};
   #joining: Joining | undefined;
@@ -66,7 +66,7 @@ export class ClusterChoice {
       this.#settle = resolve;
     });
     this.firstStart = new FirstStart(host, this, new Incarnations(host));
-    this.standing = new Standing(host, this);
+    this.clusterDiscovery = new ClusterDiscovery(host, this);
   }
 
   /**
@@ -99,10 +99,13 @@ export class ClusterChoice {
     } else if (join) this.join(join);
     else if (asked)
       this.#host.env.timers.after(implicitJoinAfterMs, () =>
-        this.standing.unlessClaimed(() => this.#joinByDefault(asked)),
+        this.clusterDiscovery.unlessClaimed(() => this.#joinByDefault(asked)),
       );
     else if (peers && peers.length > 1) this.#waitForFounders(peers);
-    else this.#host.env.timers.after(foundAloneAfterMs, () => this.standing.unlessClaimed(() => this.#foundAlone()));
+    else
+      this.#host.env.timers.after(foundAloneAfterMs, () =>
+        this.clusterDiscovery.unlessClaimed(() => this.#foundAlone()),
+      );
   }
 
   #waitForFounders(peers: readonly PeerAddress[]): void {
@@ -183,13 +186,13 @@ export class ClusterChoice {
   /** Judges a peer's hello. Returns undefined to accept the peer, or the refusal to send it. */
   judge(hello: Hello): Refusal | undefined {
     const refusal = this.firstStart.judge(hello);
-    this.standing.greeted(hello);
+    this.clusterDiscovery.greeted(hello);
     return refusal;
   }
 
   /** This node has exchanged hellos with a member of a cluster, which did not say whether it knows this node. */
   heardOf(address: string): void {
-    if (!this.#joining) this.standing.heardOf(address);
+    if (!this.#joining) this.clusterDiscovery.heardOf(address);
     else if (this.#host.options.join) this.#joining.called(address);
     else this.#joining.also(address);
   }

@@ -41,14 +41,14 @@ const askMs = 5_000;
 /** Pause before the next question to the same node. */
 const askAgainMs = 1_000;
 
-type StandingHost = Pick<Run, 'env' | 'options' | 'address' | 'log' | 'roster' | 'stopping'>;
+type DiscoveryHost = Pick<Run, 'env' | 'options' | 'address' | 'log' | 'roster' | 'stopping'>;
 
 /** What the node does with the answers. */
-type StandingActions = Pick<ClusterChoice, 'joining' | 'join' | 'stray' | 'out' | 'fail'>;
+type DiscoveryActions = Pick<ClusterChoice, 'joining' | 'join' | 'stray' | 'out' | 'fail'>;
 
-export class Standing {
-  readonly #host: StandingHost;
-  readonly #choice: StandingActions;
+export class ClusterDiscovery {
+  readonly #host: DiscoveryHost;
+  readonly #choice: DiscoveryActions;
   /**
    * Addresses of members that dialled this node before it had a cluster. True once the member has said that it does not
    * know this node.
@@ -61,7 +61,7 @@ export class Standing {
   /** What this node does once it is clear that no cluster claims it. */
   #goOn: (() => void) | undefined;
 
-  constructor(host: StandingHost, choice: StandingActions) {
+  constructor(host: DiscoveryHost, choice: DiscoveryActions) {
     this.#host = host;
     this.#choice = choice;
   }

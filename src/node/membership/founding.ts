@@ -19,14 +19,14 @@ import type { Hello } from '../../transport/types.js';
 import type { Run } from '../main.js';
 import type { PeerAddress } from '../options.js';
 import type { ClusterChoice } from './cluster-choice.js';
-import type { Standing } from './cluster-discovery.js';
+import type { ClusterDiscovery } from './cluster-discovery.js';
 import { type Incarnation, type Incarnations, originIn } from './incarnations.js';
 
 type FoundingHost = Pick<Run, 'env' | 'options' | 'address' | 'log' | 'store' | 'roster'>;
 
 /** What the node does with what it learns. */
 interface FoundingActions extends Pick<ClusterChoice, 'joining' | 'heardOf' | 'founded' | 'fail'> {
-  readonly standing: Pick<Standing, 'foreign' | 'claimed'>;
+  readonly clusterDiscovery: Pick<ClusterDiscovery, 'foreign' | 'claimed'>;
 }
 
 export class FirstStart {
@@ -76,7 +76,7 @@ export class FirstStart {
   #judgeMembership(hello: Hello): Refusal | undefined {
     if (this.#host.log.founding) {
       const isForeign = hello.founding && !equalBytes(hello.founding.clusterId, this.#host.log.founding.clusterId);
-      if (isForeign) this.#choice.standing.foreign(hello.address);
+      if (isForeign) this.#choice.clusterDiscovery.foreign(hello.address);
       return this.#host.roster.judge(hello);
     }
     if (this.#choice.joining) {
@@ -113,7 +113,7 @@ export class FirstStart {
     }
     if (listed?.address === address || founding.members.some((m) => m.address === address)) {
       const members = [hello.address, ...founding.members.map((m) => m.address)];
-      this.#choice.standing.claimed(hello.address, members, toHex(founding.clusterId));
+      this.#choice.clusterDiscovery.claimed(hello.address, members, toHex(founding.clusterId));
     } else this.#choice.heardOf(hello.address);
     return refuseForNow(`node ${id} is not a member of the cluster of node ${hello.id}, as far as it knows`);
   }

@@ -3,7 +3,7 @@
  * the recorded cases hold both to the same.
  */
 
-import { noteJoined, owe, read } from '../../lua/deferred-cost.js';
+import { addCost, noteJoined, read } from '../../lua/deferred-cost.js';
 import { redisCommands } from '../../protocol/commands.js';
 import { type Permissions, Refusal, refusalOfResp, wordsOf } from '../../protocol/permissions.js';
 import { respMessages } from '../../protocol/resp.js';
@@ -145,7 +145,7 @@ function adds(sign: bigint, hasBy: boolean): Command {
 }
 
 function incrByFloat(view: View, [, key, by]: readonly string[]): Result {
-  owe(400);
+  addCost(400);
   const [old, number] = [parse(read(view.get(key!) ?? '0')), parse(by!)];
   if (!old || !number) return new Failure('ERR value is not a valid float');
   const sum = isFiniteNumber(old) && isFiniteNumber(number) ? add(old, number) : undefined;
@@ -172,7 +172,7 @@ function setrange(view: View, [, key, offset, bytes]: readonly string[]): Result
   if (from + BigInt(bytes!.length) > BigInt(maxValueBytes)) return tooLong;
   const at = Number(from);
   const value = old.slice(0, at).padEnd(at, '\0') + bytes + old.slice(at + bytes!.length);
-  owe(value.length >> 4);
+  addCost(value.length >> 4);
   view.set(key!, value, 'kept');
   return value.length;
 }
@@ -305,7 +305,7 @@ const exists: Command = (view, [, ...keys]) => count(keys, (key) => view.get(key
 
 // all keys
 
-const meter: Meter = { spend: (work) => owe(work / 4) };
+const meter: Meter = { spend: (work) => addCost(work / 4) };
 const matching = (glob: Glob, keys: readonly string[]) => keys.filter((key) => glob.matches(key, meter));
 
 function keys(view: View, [, pattern]: readonly string[]): Result {

@@ -1,7 +1,7 @@
 /** The library `redis` of scripts. */
 
 import type { Functions } from '../../lua/arguments.js';
-import { owe } from '../../lua/deferred-cost.js';
+import { addCost } from '../../lua/deferred-cost.js';
 import type { Machine } from '../../lua/machine.js';
 import {
   isText,
@@ -54,7 +54,7 @@ function ofText(make: (text: string) => Value): LuaFunction {
 
 /** The first of several words is the code of the error. */
 function errorReply(given: string): LuaTable {
-  owe(given.length >> 2);
+  addCost(given.length >> 2);
   const [, code = 'ERR ', rest] = /^-?([^ ]* )?[\r\n]*(.*)$/s.exec(given)!;
   return errorOf(code + rest!.replace(/(?<![\r\n])[\r\n]+$/, ''));
 }

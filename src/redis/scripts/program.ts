@@ -1,6 +1,6 @@
 /** A script, or the commands of an EXEC, as plain data: it runs in the same way on any thread. */
 import { Budget, Overrun } from '../../lua/budget.js';
-import { forgetDebt, paidBy } from '../../lua/deferred-cost.js';
+import { forgetCost, paidBy } from '../../lua/deferred-cost.js';
 import { Failure, maxReplyBytes, type Reply, sizeOf } from '../reply.js';
 import type { Message, Outcome } from './atomic.js';
 import { callCommand } from './commands.js';
@@ -71,7 +71,7 @@ function commandsOn(view: View, budget: Budget): (words: readonly string[]) => O
     credit -= steps;
     if (credit < 0) budget.checkClock();
   };
-  forgetDebt();
+  forgetCost();
   return (words) => {
     credit += freeStepsPerCommand;
     try {

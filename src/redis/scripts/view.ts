@@ -8,7 +8,7 @@
  */
 
 import type { Random } from '../../env/env.js';
-import { owe } from '../../lua/deferred-cost.js';
+import { addCost } from '../../lua/deferred-cost.js';
 import type { Permissions } from '../../protocol/permissions.js';
 import type { Cursors } from '../listing/cursors.js';
 import { type Scope, scopeOf, visible } from '../listing/listing.js';
@@ -152,7 +152,7 @@ export class View {
   }
 
   #change(key: string, entry: Entry): void {
-    owe(40);
+    addCost(40);
     const before = this.#changed.get(key);
     if (!this.#saved.has(key)) this.#undo.push(() => this.#put(key, before));
     this.#saved.add(key);
@@ -244,7 +244,7 @@ export class View {
 
   /** The keys with a prefix that the client may see, sorted. */
   keys(prefix: string): readonly string[] {
-    if (this.#listed?.prefix === prefix) owe(4 * this.#listed.keys.length);
+    if (this.#listed?.prefix === prefix) addCost(4 * this.#listed.keys.length);
     else this.#listed = { prefix, keys: this.#keys(visible(this.#scope, prefix)) };
     return this.#listed.keys;
   }
@@ -254,7 +254,7 @@ export class View {
     if (this.#scope.prefixes[0] !== '') return this.keys('').length;
     const { count } = this.#state;
     if (count === undefined && !this.#isCleared) throw new Missing('', 'count');
-    owe(8 * this.#changed.size);
+    addCost(8 * this.#changed.size);
     const isThere = (value: string | null) => (value === null ? 0 : 1);
     return this.changes.reduce(
       (sum, { value, before }) => sum + isThere(value) - isThere(before),
@@ -265,7 +265,7 @@ export class View {
   #keys(prefixes: readonly string[]): readonly string[] {
     const found = this.#isCleared ? [] : this.#loadedKeys(prefixes).filter((key) => !this.#changed.has(key));
     for (const [key, { value }] of this.#changed) if (value !== null && hasPrefixIn(prefixes, key)) found.push(key);
-    owe(3 * found.length + 8 * this.#changed.size + this.#scope.prefixes.length);
+    addCost(3 * found.length + 8 * this.#changed.size + this.#scope.prefixes.length);
     return this.#changed.size > 0 ? found.sort() : found;
   }
 
@@ -273,7 +273,7 @@ export class View {
     const { ranges } = this.#state;
     const rangeOf = (prefix: string) => {
       if (ranges.has(prefix)) return ranges.get(prefix);
-      owe(ranges.size);
+      addCost(ranges.size);
       for (const [wider, keys] of ranges) if (prefix.startsWith(wider)) return withPrefix(keys, prefix);
       return undefined;
     };
@@ -281,7 +281,7 @@ export class View {
     const missing = prefixes.filter((_, i) => !parts[i]);
     if (missing.length > 0) throw new Missing('', 'keys', missing);
     const keys = ([] as string[]).concat(...(parts as (readonly string[])[]));
-    owe(keys.length);
+    addCost(keys.length);
     return keys;
   }
 

@@ -28,7 +28,7 @@ export interface Client {
   /** The version of RESP that it has chosen. */
   version: 2 | 3;
   /** A command that was to be queued since MULTI is refused, so its EXEC will carry out nothing. */
-  spoilsExec: boolean;
+  abortsExec: boolean;
   /** READONLY was its last word on that: it treats this node as a replica. */
   isReadOnly: boolean;
   /** Its pattern `*` stands only for the channels that its user may hear. */
@@ -59,7 +59,7 @@ export function newClient(id: number, remote: string, since: number, speech: Spe
     libraryName: '',
     libraryVersion: '',
     version: 2,
-    spoilsExec: false,
+    abortsExec: false,
     isReadOnly: false,
     hasFilteredWildcard: false,
     masterName: undefined,

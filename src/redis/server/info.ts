@@ -15,7 +15,7 @@ const sections: Readonly<Record<string, Section>> = {
   ],
   clients: ({ node }) => [
     ['connected_clients', node.connections.connected],
-    ['maxclients', node.connections.crowd.maximum],
+    ['maxclients', node.connections.limiter.maximum],
   ],
   memory: ({ node }) => {
     const { usedBytes, limitBytes } = node.store.stats();

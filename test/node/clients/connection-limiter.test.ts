@@ -1,16 +1,16 @@
 /** The log messages about clients that a node has turned away. */
 import { expect, it } from 'vitest';
-import { Crowd } from '../../../src/node/clients/connection-limiter.js';
+import { ConnectionLimiter } from '../../../src/node/clients/connection-limiter.js';
 import { three } from '../clusters.js';
 
 it('one line reports thousands of clients that were turned away, and the next comes after ten minutes', () => {
   const lines: string[] = [];
   const log = (_: string, text: string) => void lines.push(text);
-  const crowd = new Crowd({ maxConnections: 192, maxFiles: 256, log });
-  crowd.look(0);
+  const limiter = new ConnectionLimiter({ maxConnections: 192, maxFiles: 256, log });
+  limiter.look(0);
   for (let second = 0; second <= 1_200; second++) {
-    for (let i = 0; i < 5; i++) crowd.turnAway();
-    crowd.look(second * 1_000);
+    for (let i = 0; i < 5; i++) limiter.turnAway();
+    limiter.look(second * 1_000);
   }
   const bound = 'this node serves 192 at once; the system lets it open 256 files';
   const advice = "which a higher 'ulimit -n' changes (systemd: LimitNOFILE=)";

@@ -134,27 +134,27 @@ describe('unread replies', () => {
 
   it('stay below 180 MiB for 400 clients together when each reply is short', () => {
     const { connect, say } = setUp();
-    const crowd = Array.from({ length: 400 }, (_, i) => connect(`client ${i}`));
-    for (const socket of crowd) {
+    const limiter = Array.from({ length: 400 }, (_, i) => connect(`client ${i}`));
+    for (const socket of limiter) {
       socket.reads = false;
       say(socket, help.repeat(1_000));
     }
-    const unread = crowd.reduce((sum, socket) => sum + socket.queued, 0);
+    const unread = limiter.reduce((sum, socket) => sum + socket.queued, 0);
     expect(unread).toBeGreaterThan(128 * mebibyte);
     expect(unread).toBeLessThan(180 * mebibyte);
-    expect(crowd.some((socket) => socket.destroyed)).toBe(false);
+    expect(limiter.some((socket) => socket.destroyed)).toBe(false);
   });
 
   it('of more than 256 MiB close the connection of the client that has not read for the longest time', () => {
     const { connect, say, connections, told } = setUp();
-    const crowd = Array.from({ length: 60 }, (_, i) => connect(`client ${i}`));
-    const late = crowd[0]!;
+    const limiter = Array.from({ length: 60 }, (_, i) => connect(`client ${i}`));
+    const late = limiter[0]!;
     const long = 'MGET a a a a a a a\n';
-    for (const [i, socket] of crowd.entries()) {
+    for (const [i, socket] of limiter.entries()) {
       say(socket, `BEGIN\nSET a ${'a'.repeat(mebibyte)}\n`);
       socket.reads = false;
       say(socket, long);
-      const unread = crowd.reduce((sum, one) => sum + (one.destroyed ? 0 : one.queued), 0);
+      const unread = limiter.reduce((sum, one) => sum + (one.destroyed ? 0 : one.queued), 0);
       expect(unread).toBeLessThanOrEqual(256 * mebibyte);
       // This client reads late, but it does read.
       if (i % 20 === 19) {
@@ -163,10 +163,10 @@ describe('unread replies', () => {
         say(late, long);
       }
     }
-    const gone = crowd.filter((socket) => socket.destroyed);
+    const gone = limiter.filter((socket) => socket.destroyed);
     expect(gone.length).toBeGreaterThan(20);
-    expect(gone).toEqual(crowd.slice(1, 1 + gone.length));
-    connections.crowd.look(1_000);
+    expect(gone).toEqual(limiter.slice(1, 1 + gone.length));
+    connections.limiter.look(1_000);
     expect(told).toEqual([
       expect.stringMatching(`^connections closed: ${gone.length}; their clients did not read replies`),
     ]);

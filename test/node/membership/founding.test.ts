@@ -61,7 +61,7 @@ function member(id: number, options: MemberOptions = {}) {
         events.push('founded');
         roster.begin();
       },
-      standing: {
+      clusterDiscovery: {
         foreign: (address) => events.push(`foreign ${address}`),
         claimed: (address, members) => events.push(`claimed by ${address}; asks ${members.join()}`),
       },

@@ -55,7 +55,7 @@ export class Connection {
    * for its turn.
    */
   aside: ItemList | undefined = undefined;
-  asideAt = 0;
+  deferredAt = 0;
   inTurn = false;
   /** Longest write since the connection was idle, in bytes. */
   longestWriteBytes = 0;

@@ -18,7 +18,7 @@ export class Aside {
   push(connection: Connection, kind: ItemKind, args: ItemArgs): void {
     if (connection.aside === undefined) {
       connection.aside = new ItemList();
-      connection.asideAt = 0;
+      connection.deferredAt = 0;
       this.connections.add(connection);
       this.lineUp(connection);
     }
@@ -48,20 +48,20 @@ export class Aside {
   answered(connection: Connection): void {
     const { aside } = connection;
     if (aside === undefined) return;
-    connection.asideAt++;
-    if (connection.asideAt === aside.length) this.take(connection);
-    else if (connection.asideAt > MIN_DROPPED_ITEMS && 2 * connection.asideAt > aside.length) {
-      aside.dropFirst(connection.asideAt);
-      connection.asideAt = 0;
+    connection.deferredAt++;
+    if (connection.deferredAt === aside.length) this.take(connection);
+    else if (connection.deferredAt > MIN_DROPPED_ITEMS && 2 * connection.deferredAt > aside.length) {
+      aside.dropFirst(connection.deferredAt);
+      connection.deferredAt = 0;
     }
   }
 
   /** Removes and returns the connection's remaining reads. */
   take(connection: Connection): ItemList {
     const left = connection.aside ?? new ItemList();
-    left.dropFirst(connection.asideAt);
+    left.dropFirst(connection.deferredAt);
     connection.aside = undefined;
-    connection.asideAt = 0;
+    connection.deferredAt = 0;
     this.connections.delete(connection);
     return left;
   }

@@ -111,14 +111,14 @@ export class Reads {
     const before = output.waiting;
     let keys = 0;
     while (connection.aside !== undefined && keys < SLICE_KEYS && output.waiting - before < TURN_BYTES) {
-      const { aside, asideAt } = connection;
-      const args = aside.args[asideAt];
+      const { aside, deferredAt } = connection;
+      const args = aside.args[deferredAt];
       keys += Array.isArray(args) ? args.length : 1;
-      if (aside.kinds[asideAt] === ItemKind.keys) {
+      if (aside.kinds[deferredAt] === ItemKind.keys) {
         if (this.scanner !== undefined && this.scanner !== connection) return keys;
         if (!this.stepKeys(connection, args as KeysQuery)) return SLICE_KEYS;
       } else {
-        const line = this.reply(connection, aside.kinds[asideAt]!, args);
+        const line = this.reply(connection, aside.kinds[deferredAt]!, args);
         this.aside.answered(connection);
         this.replies.answer(connection, line);
       }
@@ -141,7 +141,7 @@ export class Reads {
 
   /** See `Store.failReads`. */
   fail(why: GiveUp): void {
-    if (why === 'stopping') for (const connection of this.aside.connections) this.failAside(connection);
+    if (why === 'stopping') for (const connection of this.aside.connections) this.failDeferred(connection);
     const { flight } = this;
     if (flight === undefined) return;
     this.replies.failing = true;
@@ -156,7 +156,7 @@ export class Reads {
     this.flight = undefined;
   }
 
-  private failAside(connection: Connection): void {
+  private failDeferred(connection: Connection): void {
     if (this.scanner === connection) this.endScan();
     const items = this.aside.take(connection);
     for (let at = 0; at < items.length; at++) {
