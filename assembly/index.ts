@@ -42,7 +42,16 @@ export { sweep } from './table/sweep';
 
 // ---- readers on other threads
 export { allowReaders, awaitsFirstEntry, stopReaders } from './table/readers';
-export { D_ENTRIES, D_MORE, D_REVISION, D_THREAD, READER_KEYS, READER_RESULTS, READER_SLOT_SIZE, newReaderSlot } from './reader/slot';
+export {
+  D_ENTRIES,
+  D_MORE,
+  D_REVISION,
+  D_THREAD,
+  READER_KEYS,
+  READER_RESULTS,
+  READER_SLOT_SIZE,
+  newReaderSlot,
+} from './reader/slot';
 export { AGAIN, NO_VALUE, read, READ, READ_TOO_LARGE, readRange } from './reader/read';
 
 // ---- a front

@@ -260,10 +260,10 @@ function padded(n: u64): u64 {
 
 function validateCheck(): bool {
   const at = get(VA_PLACE);
-  const freeSpace = get(VA_BODY_END) - at;
-  if (freeSpace < HEAD) return false;
+  const rest = get(VA_BODY_END) - at;
+  if (rest < HEAD) return false;
   const bytes = HEAD + padded(load<u32>(at));
-  if (bytes > freeSpace) return false;
+  if (bytes > rest) return false;
   set(VA_PLACE, at + <u32>bytes);
   set(VA_CHECKS, get(VA_CHECKS) - 1);
   return true;
@@ -272,22 +272,22 @@ function validateCheck(): bool {
 function validateOperation(): bool {
   const at = get(VA_PLACE);
   const bodyEnd = get(VA_BODY_END);
-  const freeSpace = (bodyEnd == 0 ? get(VA_END) : bodyEnd) - at;
-  if (freeSpace < HEAD) return false;
+  const rest = (bodyEnd == 0 ? get(VA_END) : bodyEnd) - at;
+  if (rest < HEAD) return false;
   const code = <u32>load<u8>(at);
   const flags = <u32>load<u8>(at, HEAD_FLAGS);
   const key = load<u32>(at, HEAD_KEY);
   const value = load<u32>(at, HEAD_VALUE);
-  if (code == CODE_STEP) return validateStep(at, freeSpace, flags, key, value);
+  if (code == CODE_STEP) return validateStep(at, rest, flags, key, value);
   if (load<u16>(at, HEAD_RESERVED) != 0 || !allowed(code, flags, bodyEnd != 0)) return false;
-  if (code == CODE_COMMIT) return validateCommit(at, freeSpace, flags, key, value);
+  if (code == CODE_COMMIT) return validateCommit(at, rest, flags, key, value);
   if (code == CODE_SESSION || code == CODE_SEQ || code == CODE_FENCE) {
-    return validateSession(at, code, freeSpace, key, value);
+    return validateSession(at, code, rest, key, value);
   }
   const timed = code == CODE_SET && (flags & OP_TTL) != 0;
   const data = HEAD + padded(<u64>key + <u64>value);
   const bytes = timed ? data + TTL_BYTES : data;
-  if (bytes > freeSpace || !valueFits(code, at + HEAD + key, value)) return false;
+  if (bytes > rest || !valueFits(code, at + HEAD + key, value)) return false;
   if (timed && load<u64>(at + <u32>data) - 1 >= LARGEST_TTL) return false;
   if (code == CODE_RANGE) return validateRange(at, <u32>bytes);
   const more = flags & OP_MORE;
@@ -364,8 +364,8 @@ function validateRange(at: u32, bytes: u32): bool {
   return true;
 }
 
-function validateCommit(at: u32, freeSpace: u32, flags: u32, checks: u32, body: u32): bool {
-  if ((body & 3) != 0 || body > freeSpace - HEAD || checks > body / HEAD) return false;
+function validateCommit(at: u32, rest: u32, flags: u32, checks: u32, body: u32): bool {
+  if ((body & 3) != 0 || body > rest - HEAD || checks > body / HEAD) return false;
   set(VA_COMMANDS, get(VA_COMMANDS) + 1);
   set(VA_MORE, 0);
   set(VA_CHECKS, checks);
@@ -387,13 +387,13 @@ export function listIndexBytes(body: u32): u32 {
 }
 
 /** Validates a STEP: a step of one key, or a part of one. */
-function validateStep(at: u32, freeSpace: u32, flags: u32, key: u32, value: u32): bool {
+function validateStep(at: u32, rest: u32, flags: u32, key: u32, value: u32): bool {
   const must = get(VA_MORE);
   const inBody = get(VA_BODY_END) != 0;
   if (get(VA_VERSION) < <u32>STEP_VERSION || (inBody ? get(VA_LIST) == 0 : (must & ~AFTER_SEQ) != 0)) return false;
   const data = HEAD + padded(<u64>key + <u64>value);
   const bytes = (flags & OP_TTL) == 0 ? data : data + TTL_BYTES;
-  if (bytes > freeSpace || !goodStep(at)) return false;
+  if (bytes > rest || !goodStep(at)) return false;
   const effect = valueEffect(at);
   if (effect == WIPE && (must != 0 || get(VA_VERSION) < <u32>WIPE_VERSION)) return false;
   if (must == AFTER_EFFECT && (effect == ADD || effect == SPLICE)) return false;
@@ -463,12 +463,12 @@ function addCarried(bytes: u64): void {
  * Validates the three operations of sessions. SESSION has no data, a session's number as its key, or an owner as its
  * value. SEQ has the session's number, its own sequence, and the lowest unanswered sequence or 0. FENCE has no data.
  */
-function validateSession(at: u32, code: u32, freeSpace: u32, key: u32, value: u32): bool {
+function validateSession(at: u32, code: u32, rest: u32, key: u32, value: u32): bool {
   const isSeq = code == CODE_SEQ;
   const hasOwner = code == CODE_SESSION && key == 0 && value == OWNER_BYTES && get(VA_VERSION) >= <u32>OWNER_VERSION;
   if (!hasOwner && value != (isSeq ? 16 : 0)) return false;
   if ((key != 8 && (key != 0 || isSeq)) || (code == CODE_FENCE && key != 0)) return false;
-  if (HEAD + key + value > freeSpace || (key + value != 0 && !inRange(load<u64>(at, HEAD)))) return false;
+  if (HEAD + key + value > rest || (key + value != 0 && !inRange(load<u64>(at, HEAD)))) return false;
   if (isSeq && (!inRange(load<u64>(at, HEAD + 8)) || load<u64>(at, HEAD + 16) > load<u64>(at, HEAD + 8))) return false;
   set(VA_PLACE, at + HEAD + key + value);
   set(VA_MORE, isSeq ? AFTER_SEQ : 0);
@@ -476,7 +476,7 @@ function validateSession(at: u32, code: u32, freeSpace: u32, key: u32, value: u3
   if (code == CODE_FENCE) return true;
   set(VA_SESSIONS, get(VA_SESSIONS) + 1);
   if (get(VA_SESSIONS) > MAX_SESSIONS) return false;
-  if (isSeq) set(VA_ANSWERS, get(VA_ANSWERS) + maxAnswer(freeSpace > HEAD + 24 ? load<u8>(at, HEAD + 24) : CODE_COMMIT));
+  if (isSeq) set(VA_ANSWERS, get(VA_ANSWERS) + maxAnswer(rest > HEAD + 24 ? load<u8>(at, HEAD + 24) : CODE_COMMIT));
   const before = key == 0 ? 0 : sessionBytes(load<u64>(at, HEAD));
   addNeed(NODE_BYTES + REC_KEY + min(LARGEST_SESSION, 9 + 8 + OWNER_BYTES + before + get(VA_ANSWERS)));
   return true;

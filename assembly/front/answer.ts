@@ -1,7 +1,7 @@
 /**
  * Answers clients: the only place where outcomes become replies. An outcome comes from an applied entry, from a read of
- * the published state, or from the front itself (local-reply.ts). The encoder of the connection's protocol makes bytes of
- * it: line/reply.ts or resp/reply.ts.
+ * the published state, or from the front itself (local-reply.ts). The encoder of the connection's protocol makes bytes
+ * of it: line/reply.ts or resp/reply.ts.
  *
  * Replies are counted here, one for each request. So a connection becomes idle when all its requests have theirs.
  */

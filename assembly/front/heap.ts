@@ -12,14 +12,14 @@ import { leavesOwed, SPARE_PAGES } from '../memory/pages';
  * Limit in bytes for the clients of all fronts together, of the 4 GiB address space. It does not count output, which
  * slices and windows bound.
  */
-const MAXIMUM: u64 = 1 << 30;
+const LIMIT: u64 = 1 << 30;
 
 /**
  * Allocates at least `bytes` bytes for a client; 0 when clients have reached their limit, or when the rest of memory is
  * in use or reserved for the entry that is being applied.
  */
 export function heapAllocate(bytes: u32): u32 {
-  if (load<u64>(FRONTS_STATE, FR_CLIENTS) + bytes > MAXIMUM || !leavesOwed((bytes >> 16) + 2, SPARE_PAGES / 2)) return 0;
+  if (load<u64>(FRONTS_STATE, FR_CLIENTS) + bytes > LIMIT || !leavesOwed((bytes >> 16) + 2, SPARE_PAGES / 2)) return 0;
   const block = alloc(bytes);
   if (block != 0) count(usable(block));
   return block;

@@ -1,6 +1,6 @@
 /**
- * Asks the host whether the user of a connection may carry out a command (src/protocol/permissions.ts). Only connections
- * with IS_GUARDED ask. Those of users with all rights do not, and lose no time.
+ * Asks the host whether the user of a connection may carry out a command (src/protocol/permissions.ts). Only
+ * connections with IS_GUARDED ask. Those of users with all rights do not, and lose no time.
  */
 import { conn, connClear, connFlags, connSet, connSlot, IS_GUARDED, IS_MULTI, IS_ABORTED } from './conn';
 import { MSG_MAY_NOT_LIST, MSG_MAY_NOT_RUN, MSG_MAY_NOT_USE_KEY, MSG_NOT_LOGGED_IN } from './messages';

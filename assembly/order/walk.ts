@@ -41,8 +41,8 @@ export const LAST_KEY: u32 = u32.MAX_VALUE;
 const MAX_LISTED: u32 = SCAN_SIZE / 4;
 
 /**
- * Examines up to `maximum` users' keys from the given one on, in order. Writes the addresses of the records that are live
- * at `revision`, which must be pinned or published, and at log time `time` to SCAN_BASE, and returns their number.
+ * Examines up to `maximum` users' keys from the given one on, in order. Writes the addresses of the records that are
+ * live at `revision`, which must be pinned or published, and at log time `time` to SCAN_BASE, and returns their number.
  * `lastExamined` then tells where to go on.
  */
 export function listKeys(key: u32, length: u32, start: u32, maximum: u32, revision: u64, time: u64): u32 {

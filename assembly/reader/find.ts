@@ -44,32 +44,32 @@ const STEPS: u32 = 256;
  * Notes the epoch, the published revision and its log time, and then where the tables are. False while no thread may
  * read, and while the writer changes some of these words.
  */
-export function begin(readerSlot: usize): bool {
+export function begin(reader: usize): bool {
   const epoch = atomic.load<u32>(READERS_STATE, RS_EPOCH);
-  store<u32>(readerSlot, epoch, D_EPOCH);
+  store<u32>(reader, epoch, D_EPOCH);
   if (epoch == 0 || (epoch & 1) != 0) return false;
   const publishing = atomic.load<u32>(VERSION_STATE, VS_LOCK);
-  store<u64>(readerSlot, atomic.load<u64>(VERSION_STATE, VS_PUBLISHED), D_REVISION);
-  store<u64>(readerSlot, atomic.load<u64>(VERSION_STATE, VS_TIME), D_TIME);
-  store<u64>(readerSlot, atomic.load<u64>(WIPE_STATE, WS_PUBLISHED), D_MARK);
-  return (publishing & 1) == 0 && atomic.load<u32>(VERSION_STATE, VS_LOCK) == publishing && noteTables(readerSlot);
+  store<u64>(reader, atomic.load<u64>(VERSION_STATE, VS_PUBLISHED), D_REVISION);
+  store<u64>(reader, atomic.load<u64>(VERSION_STATE, VS_TIME), D_TIME);
+  store<u64>(reader, atomic.load<u64>(WIPE_STATE, WS_PUBLISHED), D_MARK);
+  return (publishing & 1) == 0 && atomic.load<u32>(VERSION_STATE, VS_LOCK) == publishing && noteTables(reader);
 }
 
 /** Notes where the tables are. False while the writer changes that. */
-export function noteTables(readerSlot: usize): bool {
+export function noteTables(reader: usize): bool {
   const moving = atomic.load<u32>(TABLE_STATE, TS_LOCK);
-  store<u32>(readerSlot, atomic.load<u32>(TABLE_STATE, TS_SLOTS), D_SLOTS);
-  store<u32>(readerSlot, atomic.load<u32>(TABLE_STATE, TS_LOG), D_LOG);
-  store<u32>(readerSlot, atomic.load<u32>(TABLE_STATE, TS_OLD), D_OLD);
-  store<u32>(readerSlot, atomic.load<u32>(TABLE_STATE, TS_OLD_LOG), D_OLD_LOG);
-  store<u32>(readerSlot, atomic.load<u32>(TABLE_STATE, TS_WATERMARK), D_WATERMARK);
+  store<u32>(reader, atomic.load<u32>(TABLE_STATE, TS_SLOTS), D_SLOTS);
+  store<u32>(reader, atomic.load<u32>(TABLE_STATE, TS_LOG), D_LOG);
+  store<u32>(reader, atomic.load<u32>(TABLE_STATE, TS_OLD), D_OLD);
+  store<u32>(reader, atomic.load<u32>(TABLE_STATE, TS_OLD_LOG), D_OLD_LOG);
+  store<u32>(reader, atomic.load<u32>(TABLE_STATE, TS_WATERMARK), D_WATERMARK);
   return (moving & 1) == 0 && atomic.load<u32>(TABLE_STATE, TS_LOCK) == moving;
 }
 
 /** Whether everything that was read since `begin` is right. */
-export function unchanged(readerSlot: usize): bool {
-  barrier(readerSlot + D_EPOCH);
-  return atomic.load<u32>(READERS_STATE, RS_EPOCH) == load<u32>(readerSlot, D_EPOCH);
+export function unchanged(reader: usize): bool {
+  barrier(reader + D_EPOCH);
+  return atomic.load<u32>(READERS_STATE, RS_EPOCH) == load<u32>(reader, D_EPOCH);
 }
 
 /** Whether `bytes` bytes at `record` are inside memory. */
@@ -80,18 +80,19 @@ export function isInside(record: u32, bytes: u32): bool {
 }
 
 /** The live record of a user's key at the noted revision; 0: absent. */
-export function find(readerSlot: usize, key: u32, keyLen: u32): u32 {
+export function find(reader: usize, key: u32, keyLen: u32): u32 {
   const hash = hashKey(key, keyLen);
-  const record = probe(readerSlot, load<u32>(readerSlot, D_SLOTS), load<u32>(readerSlot, D_LOG), 0, hash, key, keyLen);
-  const old = load<u32>(readerSlot, D_OLD);
-  if (record != 0 || old == 0) return version(readerSlot, record);
-  return version(readerSlot, probe(readerSlot, old, load<u32>(readerSlot, D_OLD_LOG), load<u32>(readerSlot, D_WATERMARK), hash, key, keyLen));
+  const record = probe(reader, load<u32>(reader, D_SLOTS), load<u32>(reader, D_LOG), 0, hash, key, keyLen);
+  const old = load<u32>(reader, D_OLD);
+  if (record != 0 || old == 0) return version(reader, record);
+  const watermark = load<u32>(reader, D_WATERMARK);
+  return version(reader, probe(reader, old, load<u32>(reader, D_OLD_LOG), watermark, hash, key, keyLen));
 }
 
 /** The newest record of a key in one table, in a slot from `first` on; 0: none. */
 // @ts-ignore: decorator
 @inline
-function probe(readerSlot: usize, slots: u32, log: u32, first: u32, hash: u64, key: u32, keyLen: u32): u32 {
+function probe(reader: usize, slots: u32, log: u32, first: u32, hash: u64, key: u32, keyLen: u32): u32 {
   const mask = (((<u32>1) << log) - 1) << 3;
   if (!isInside(slots, mask + 8)) return 0;
   let at = (<u32>(hash >> (64 - <u64>log)) << 3) & mask;
@@ -102,21 +103,21 @@ function probe(readerSlot: usize, slots: u32, log: u32, first: u32, hash: u64, k
       const record = <u32>(slot << 4);
       if (isKey(record, key, keyLen)) return at >= first << 3 ? record : 0;
     }
-    if (steps % STEPS == 0 && !unchanged(readerSlot)) return 0;
+    if (steps % STEPS == 0 && !unchanged(reader)) return 0;
     at = (at + 8) & mask;
   }
   return 0;
 }
 
 /** The newest record of the key with this name; 0: there is none. */
-export function named(readerSlot: usize, name: u32): u32 {
-  const record = probeName(readerSlot, load<u32>(readerSlot, D_SLOTS), load<u32>(readerSlot, D_LOG), 0, name);
-  const old = load<u32>(readerSlot, D_OLD);
+export function named(reader: usize, name: u32): u32 {
+  const record = probeName(reader, load<u32>(reader, D_SLOTS), load<u32>(reader, D_LOG), 0, name);
+  const old = load<u32>(reader, D_OLD);
   if (record != 0 || old == 0) return record;
-  return probeName(readerSlot, old, load<u32>(readerSlot, D_OLD_LOG), load<u32>(readerSlot, D_WATERMARK), name);
+  return probeName(reader, old, load<u32>(reader, D_OLD_LOG), load<u32>(reader, D_WATERMARK), name);
 }
 
-function probeName(readerSlot: usize, slots: u32, log: u32, first: u32, name: u32): u32 {
+function probeName(reader: usize, slots: u32, log: u32, first: u32, name: u32): u32 {
   const mask = (((<u32>1) << log) - 1) << 3;
   if (!isInside(slots, mask + 8)) return 0;
   let at = ((name >> (32 - log)) << 3) & mask;
@@ -124,7 +125,7 @@ function probeName(readerSlot: usize, slots: u32, log: u32, first: u32, name: u3
     const slot = atomic.load<u64>(slots + at);
     if (slot == 0) return 0;
     if (<u32>(slot >> 32) == name) return at >= first << 3 ? <u32>(slot << 4) : 0;
-    if (steps % STEPS == 0 && !unchanged(readerSlot)) return 0;
+    if (steps % STEPS == 0 && !unchanged(reader)) return 0;
     at = (at + 8) & mask;
   }
   return 0;
@@ -141,12 +142,12 @@ function isKey(record: u32, key: u32, keyLen: u32): bool {
 }
 
 /** The live version at the noted revision in the chain that begins with `record`. */
-export function version(readerSlot: usize, record: u32): u32 {
-  const revision = load<u64>(readerSlot, D_REVISION);
+export function version(reader: usize, record: u32): u32 {
+  const revision = load<u64>(reader, D_REVISION);
   let r = record;
   for (let steps: u32 = 1; r != 0 && isInside(r, REC_KEY); steps++) {
-    if (load<u64>(r, REC_REVISION) <= revision) return isLive(readerSlot, r) ? r : 0;
-    if (steps % STEPS == 0 && !unchanged(readerSlot)) return 0;
+    if (load<u64>(r, REC_REVISION) <= revision) return isLive(reader, r) ? r : 0;
+    if (steps % STEPS == 0 && !unchanged(reader)) return 0;
     r = atomic.load<u32>(r, REC_PREV);
   }
   return 0;
@@ -155,7 +156,7 @@ export function version(readerSlot: usize, record: u32): u32 {
 /** Whether a user's record that the noted revision sees is neither deleted, nor expired, nor wiped. */
 // @ts-ignore: decorator
 @inline
-function isLive(readerSlot: usize, r: u32): bool {
-  if (recDeleted(r) || expired(r, load<u64>(readerSlot, D_TIME))) return false;
-  return load<u64>(r, REC_REVISION) >= load<u64>(readerSlot, D_MARK);
+function isLive(reader: usize, r: u32): bool {
+  if (recDeleted(r) || expired(r, load<u64>(reader, D_TIME))) return false;
+  return load<u64>(r, REC_REVISION) >= load<u64>(reader, D_MARK);
 }

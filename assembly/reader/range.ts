@@ -21,25 +21,25 @@ const NODE_BYTES: u32 = N_CHILDREN + 4 * MAX_ENTRIES;
  * Notes the newest records of some keys that follow the given one on the desk, in order; with `isIncluded`, beginning
  * with that of the key itself. Returns their number; 0: there are no more.
  */
-export function nextRecords(readerSlot: usize, key: u32, keyLen: u32, isIncluded: bool): u32 {
-  while (unchanged(readerSlot)) {
+export function nextRecords(reader: usize, key: u32, keyLen: u32, isIncluded: bool): u32 {
+  while (unchanged(reader)) {
     const lock = atomic.load<u32>(ORDER_STATE, OR_LOCK);
-    if ((lock & 1) != 0 || !noteTables(readerSlot)) continue;
-    const n = noteRecords(readerSlot, key, keyLen, isIncluded);
+    if ((lock & 1) != 0 || !noteTables(reader)) continue;
+    const n = noteRecords(reader, key, keyLen, isIncluded);
     // `unchanged` orders all loads before it.
-    if (n != TORN && unchanged(readerSlot) && atomic.load<u32>(ORDER_STATE, OR_LOCK) == lock) return n;
+    if (n != TORN && unchanged(reader) && atomic.load<u32>(ORDER_STATE, OR_LOCK) == lock) return n;
   }
   return INTERRUPTED;
 }
 
-function noteRecords(readerSlot: usize, key: u32, keyLen: u32, isIncluded: bool): u32 {
+function noteRecords(reader: usize, key: u32, keyLen: u32, isIncluded: bool): u32 {
   let node = atomic.load<u32>(ORDER_STATE, OR_ROOT);
   // The subtree after the one that the search has entered, and its level.
   let next: u32 = 0;
   let nextLevel: u32 = 0;
   if (!isInside(node, NODE_BYTES)) return TORN;
   for (let level = levelOf(node); level != 0; level--) {
-    const at = lastNotAfter(readerSlot, node, key, keyLen);
+    const at = lastNotAfter(reader, node, key, keyLen);
     if (at == TORN) return TORN;
     if (at + 1 < countOf(node)) {
       next = childAt(node, at + 1);
@@ -48,40 +48,40 @@ function noteRecords(readerSlot: usize, key: u32, keyLen: u32, isIncluded: bool)
     node = childAt(node, at);
     if (!isInside(node, NODE_BYTES)) return TORN;
   }
-  const at = lastNotAfter(readerSlot, node, key, keyLen);
+  const at = lastNotAfter(reader, node, key, keyLen);
   if (at == TORN) return TORN;
-  const n = noteLeaf(readerSlot, node, at + (isIncluded && isEqual(readerSlot, nameAt(node, at), key, keyLen) ? 0 : 1));
+  const n = noteLeaf(reader, node, at + (isIncluded && isEqual(reader, nameAt(node, at), key, keyLen) ? 0 : 1));
   if (n != 0 || next == 0) return n;
   for (; nextLevel != 0 && isInside(next, NODE_BYTES); nextLevel--) next = childAt(next, 0);
-  return isInside(next, NODE_BYTES) ? noteLeaf(readerSlot, next, 0) : TORN;
+  return isInside(next, NODE_BYTES) ? noteLeaf(reader, next, 0) : TORN;
 }
 
 /** Notes the records of a leaf from the entry `first` on. The name 0 stands for no key. */
-function noteLeaf(readerSlot: usize, leaf: u32, first: u32): u32 {
+function noteLeaf(reader: usize, leaf: u32, first: u32): u32 {
   const end = min(countOf(leaf), MAX_ENTRIES);
   let n: u32 = 0;
   for (let at = first; at < end; at++) {
     const name = nameAt(leaf, at);
     if (name == 0) continue;
-    const record = named(readerSlot, name);
+    const record = named(reader, name);
     if (record == 0) return TORN;
-    store<u32>(readerSlot + (n++ << 2), record, READER_RECORDS);
+    store<u32>(reader + (n++ << 2), record, READER_RECORDS);
   }
   return n;
 }
 
-function isEqual(readerSlot: usize, name: u32, key: u32, keyLen: u32): bool {
-  const record = name == 0 ? 0 : named(readerSlot, name);
+function isEqual(reader: usize, name: u32, key: u32, keyLen: u32): bool {
+  const record = name == 0 ? 0 : named(reader, name);
   return record != 0 && isInside(record, REC_KEY) && compare(record, key, keyLen) == 0;
 }
 
 /** The position of the last entry in a node that is not after the key. The first entry never is. */
-function lastNotAfter(readerSlot: usize, node: u32, key: u32, keyLen: u32): u32 {
+function lastNotAfter(reader: usize, node: u32, key: u32, keyLen: u32): u32 {
   let low: u32 = 0;
   let high = min(countOf(node), MAX_ENTRIES);
   while (high - low > 1) {
     const middle = (low + high) >> 1;
-    const record = named(readerSlot, nameAt(node, middle));
+    const record = named(reader, nameAt(node, middle));
     if (record == 0 || !isInside(record, REC_KEY)) return TORN;
     if (compare(record, key, keyLen) <= 0) low = middle;
     else high = middle;

@@ -22,11 +22,11 @@ const MAX_EXAMINED: u32 = 8192;
 const LONGEST_KEY: u32 = 65536;
 
 /** Reads the values of the `n` keys on the desk. */
-export function read(readerSlot: u32, n: u32): u32 {
+export function read(reader: u32, n: u32): u32 {
   for (let attempt: u32 = 0; attempt < ATTEMPTS; attempt++) {
-    if (!begin(readerSlot)) continue;
-    const end = readAll(readerSlot, n);
-    if (!unchanged(readerSlot)) continue;
+    if (!begin(reader)) continue;
+    const end = readAll(reader, n);
+    if (!unchanged(reader)) continue;
     return end == 0 ? READ_TOO_LARGE : READ;
   }
   return AGAIN;
@@ -36,31 +36,31 @@ export function read(readerSlot: u32, n: u32): u32 {
  * Reads a page of up to `maximum` keys with their values. The desk has the first key and the one before which the range
  * ends; a length of 0 there means the end of all keys.
  */
-export function readRange(readerSlot: u32, maximum: u32): u32 {
+export function readRange(reader: u32, maximum: u32): u32 {
   for (let attempt: u32 = 0; attempt < ATTEMPTS; attempt++) {
-    if (begin(readerSlot) && readPage(readerSlot, maximum) && unchanged(readerSlot)) return READ;
+    if (begin(reader) && readPage(reader, maximum) && unchanged(reader)) return READ;
   }
   return AGAIN;
 }
 
 /** False when the epoch ended meanwhile. */
-function readPage(readerSlot: u32, maximum: u32): bool {
-  const from = readerSlot + READER_KEYS;
+function readPage(reader: u32, maximum: u32): bool {
+  const from = reader + READER_KEYS;
   const to = from + 4 + load<u32>(from);
   const toLen = load<u32>(to);
   let key = from + 4;
   let keyLen = load<u32>(from);
-  let at = readerSlot + READER_RESULTS;
+  let at = reader + READER_RESULTS;
   let entries: u32 = 0;
   let examined: u32 = 0;
-  store<u32>(readerSlot, 0, D_MORE);
-  let n = nextRecords(readerSlot, key, keyLen, true);
-  for (; n != 0; n = nextRecords(readerSlot, key, keyLen, false)) {
+  store<u32>(reader, 0, D_MORE);
+  let n = nextRecords(reader, key, keyLen, true);
+  for (; n != 0; n = nextRecords(reader, key, keyLen, false)) {
     if (n == INTERRUPTED) return false;
     for (let i: u32 = 0; i < n; i++) {
-      const newest = load<u32>(readerSlot + (i << 2), READER_RECORDS);
-      if (toLen != 0 && compare(newest, to + 4, toLen) >= 0) return endPage(readerSlot, entries);
-      const record = version(readerSlot, newest);
+      const newest = load<u32>(reader + (i << 2), READER_RECORDS);
+      if (toLen != 0 && compare(newest, to + 4, toLen) >= 0) return endPage(reader, entries);
+      const record = version(reader, newest);
       // In memory that was reused meanwhile, lengths are any numbers, and change. So each is loaded once and compared:
       // nothing may be written behind the desk.
       const length = recKeyLen(newest);
@@ -69,10 +69,10 @@ function readPage(readerSlot: u32, maximum: u32): bool {
       if (!isInside(newest, REC_KEY + length) || !isInside(record, REC_KEY + length + bytes)) return false;
       // There is always room for the key after which the next page begins.
       const end = at + 8 + length + bytes;
-      if (entries == maximum || examined >= MAX_EXAMINED || end > readerSlot + READER_SLOT_SIZE - LONGEST_KEY - 4) {
-        store<u32>(readerSlot, 1, D_MORE);
+      if (entries == maximum || examined >= MAX_EXAMINED || end > reader + READER_SLOT_SIZE - LONGEST_KEY - 4) {
+        store<u32>(reader, 1, D_MORE);
         putBytes(at, key, keyLen);
-        return endPage(readerSlot, entries);
+        return endPage(reader, entries);
       }
       key = newest + REC_KEY;
       keyLen = length;
@@ -82,11 +82,11 @@ function readPage(readerSlot: u32, maximum: u32): bool {
       entries++;
     }
   }
-  return endPage(readerSlot, entries);
+  return endPage(reader, entries);
 }
 
-function endPage(readerSlot: u32, entries: u32): bool {
-  store<u32>(readerSlot, entries, D_ENTRIES);
+function endPage(reader: u32, entries: u32): bool {
+  store<u32>(reader, entries, D_ENTRIES);
   return true;
 }
 
@@ -98,13 +98,13 @@ function putBytes(at: u32, bytes: u32, length: u32): u32 {
 }
 
 /** Returns the end of the values, or 0 if they are too large. */
-function readAll(readerSlot: u32, n: u32): u32 {
-  let key = readerSlot + READER_KEYS;
-  let at = readerSlot + READER_RESULTS;
-  const end = readerSlot + READER_SLOT_SIZE;
+function readAll(reader: u32, n: u32): u32 {
+  let key = reader + READER_KEYS;
+  let at = reader + READER_RESULTS;
+  const end = reader + READER_SLOT_SIZE;
   for (let i: u32 = 0; i < n; i++) {
     const keyLen = load<u32>(key);
-    const record = find(readerSlot, key + 4, keyLen);
+    const record = find(reader, key + 4, keyLen);
     key += 4 + keyLen;
     if (end - at < 4) return 0;
     if (record == 0) {

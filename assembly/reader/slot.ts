@@ -45,7 +45,7 @@ export const READER_SLOT_SIZE: u32 = 0x310000;
 /** Makes a desk, for good: a thread that writes to it may last as long as the memory. 0 when there is none. */
 export function newReaderSlot(): u32 {
   check(READER_SLOT_SIZE % 0x10000 == 0, FAIL_READER);
-  const readerSlot = allocateRegion(READER_SLOT_SIZE >> 16) << 16;
-  if (readerSlot != 0) memory.fill(readerSlot, 0, READER_KEYS);
-  return readerSlot;
+  const reader = allocateRegion(READER_SLOT_SIZE >> 16) << 16;
+  if (reader != 0) memory.fill(reader, 0, READER_KEYS);
+  return reader;
 }

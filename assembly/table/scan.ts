@@ -36,17 +36,17 @@ export function granule(): u64 {
 
 /**
  * Lists the newest records of all keys whose tags are in [from, end), which are whole granules. The list at `to` has
- * `count` records already and room for `maximum`. Returns their new number.
+ * `count` records already and room for `limit`. Returns their new number.
  */
-export function listRange(from: u64, end: u64, to: u32, count: u32, maximum: u32): u32 {
-  const n = listIn(load<u32>(TABLE_STATE, TS_SLOTS), load<u32>(TABLE_STATE, TS_LOG), 0, from, end, to, count, maximum);
+export function listRange(from: u64, end: u64, to: u32, count: u32, limit: u32): u32 {
+  const n = listIn(load<u32>(TABLE_STATE, TS_SLOTS), load<u32>(TABLE_STATE, TS_LOG), 0, from, end, to, count, limit);
   const old = load<u32>(TABLE_STATE, TS_OLD);
   if (old == 0) return n;
-  return listIn(old, load<u32>(TABLE_STATE, TS_OLD_LOG), load<u32>(TABLE_STATE, TS_WATERMARK), from, end, to, n, maximum);
+  return listIn(old, load<u32>(TABLE_STATE, TS_OLD_LOG), load<u32>(TABLE_STATE, TS_WATERMARK), from, end, to, n, limit);
 }
 
 /** Like `listRange`, for one table, whose slots below `watermark` do not count. */
-function listIn(slots: u32, log: u32, watermark: u32, from: u64, end: u64, to: u32, count: u32, maximum: u32): u32 {
+function listIn(slots: u32, log: u32, watermark: u32, from: u64, end: u64, to: u32, count: u32, limit: u32): u32 {
   const mask = ((<u32>1) << log) - 1;
   const shift = TAG_BITS - <u64>log;
   const lastHome = <u32>((end - 1) >> shift);
@@ -58,7 +58,7 @@ function listIn(slots: u32, log: u32, watermark: u32, from: u64, end: u64, to: u
   while (slot != 0 || past < lastHome) {
     const tag = slot >> SLOT_ADDRESS_BITS;
     if ((slot & SLOT_ADDRESS_MASK) > SLOT_TOMBSTONE && i >= watermark && tag >= from && tag < end) {
-      check(n < maximum, FAIL_SCAN);
+      check(n < limit, FAIL_SCAN);
       store<u32>(to + (n << 2), <u32>(slot << 4));
       n++;
     }

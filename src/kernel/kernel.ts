@@ -70,8 +70,8 @@ export interface SharedKernel {
 }
 
 /**
- * Returns why the user of a connection may not carry out a command, or 0 (assembly/front/permissions.ts). `words` is the
- * address of its words.
+ * Returns why the user of a connection may not carry out a command, or 0 (assembly/front/permissions.ts). `words` is
+ * the address of its words.
  */
 export type Judge = (slot: number, command: number, words: number, count: number) => number;
 

@@ -1,6 +1,6 @@
 /**
- * What commands can need of their user: the column `needs` of the command table. permissions.ts compares it with the rights
- * of a user.
+ * What commands can need of their user: the column `needs` of the command table. permissions.ts compares it with the
+ * rights of a user.
  */
 
 /** Categories of commands, a bit each. Each command is in one. */

@@ -39,7 +39,9 @@ const allWords = [1, -1, 1] as const;
 /** Commands of the line protocol that take any number of words take keys. */
 const lineKeys = ({ max }: Command): RedisCommand['keys'] => (max === MANY ? allWords : oneWord);
 
-/** Whether the user may carry out a command of the line protocol, by its code. `permissions`: undefined before a log-in. */
+/**
+ * Whether the user may carry out a command of the line protocol, by its code. `permissions`: undefined before a log-in.
+ */
 export function refusalOfLine(permissions: Permissions | undefined, code: number, words: Words): Refusal {
   const command = commands[code - 1]!;
   return refusal(permissions, command.needs, command.name === 'SET', lineKeys(command), words);

@@ -102,8 +102,8 @@ export interface RebuildRequest extends Addressed {
 export const MAX_QUESTION_BYTES = 8_388_608;
 
 /**
- * What a client's command asks of another node, and the answer (src/node/peers/peer-requests.ts). Programs know both if they
- * know version 2 of the log.
+ * What a client's command asks of another node, and the answer (src/node/peers/peer-requests.ts). Programs know both if
+ * they know version 2 of the log.
  */
 export interface Question extends Addressed {
   readonly type: 'question';

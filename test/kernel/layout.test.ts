@@ -129,7 +129,7 @@ const drawings: [string, string, (string | number)[]][] = [
   ['table/wipe.ts', 'state', ['WS_MARK', 'WS_PUBLISHED', 'WS_LOGICAL', 'WS_HASH', 'WS_CURSOR', 'WS_AGAIN', 'WS_LEFT']],
   ['table/readers.ts', 'state', ['RS_EPOCH', 'RS_RETURN', 'RS_FLOOR', 'RS_NEXT']],
   [
-    'reader/desk.ts',
+    'reader/slot.ts',
     'desk',
     [
       'D_EPOCH',
@@ -261,7 +261,7 @@ const drawings: [string, string, (string | number)[]][] = [
     ],
   ],
   [
-    'apply/command.ts',
+    'apply/operations/command.ts',
     'state',
     [
       'CM_PLACE',
@@ -276,7 +276,7 @@ const drawings: [string, string, (string | number)[]][] = [
       'CM_CHECKED',
     ],
   ],
-  ['apply/operate.ts', 'state', ['OS_DELETED', 'OS_DEL_REVISION', 'OS_INTEGER']],
+  ['apply/operations/operate.ts', 'state', ['OS_DELETED', 'OS_DEL_REVISION', 'OS_INTEGER']],
   ['apply/outcomes.ts', 'stream', [0, 'OU_BLOCK', 'OU_READ', 'OU_RELEASED']],
   ['apply/outcomes.ts', 'state', [0, 40, 'OU_MARK']],
   ['apply/seal.ts', 'state', ['SL_FIRST', 'SL_EMPTY']],
@@ -300,19 +300,19 @@ const drawings: [string, string, (string | number)[]][] = [
     ],
   ],
   ['table/touch.ts', 'lookup', [0, 'LOOKUP_SLOT', 'LOOKUP_RECORD', 'WINDOW_OPERATION']],
-  ['apply/window.ts', 'window', [0, 'WINDOW_OPERATION', 'WINDOW_BLOCK']],
+  ['apply/operations/window.ts', 'window', [0, 'WINDOW_OPERATION', 'WINDOW_BLOCK']],
   [
-    'apply/commit.ts',
+    'apply/operations/commit.ts',
     'state',
     ['CS_PASS', 'CS_PLACE', 'CS_END', 'CS_CHECKS', 'CS_OPERATIONS', 'CS_GROWTH', 'CS_REVISION'],
   ],
   [
-    'apply/step-format.ts',
+    'apply/operations/step-format.ts',
     'step',
     [0, 'STEP_OUTCOME', 'STEP_CONDITIONS', 'STEP_EFFECTS', 'STEP_KEY', 'STEP_VALUE', 'STEP_DATA'],
   ],
   [
-    'apply/step.ts',
+    'apply/operations/step.ts',
     'state',
     [
       'ST_WALL',
@@ -327,7 +327,7 @@ const drawings: [string, string, (string | number)[]][] = [
     ],
   ],
   [
-    'apply/list.ts',
+    'apply/operations/list.ts',
     'state',
     [
       'LI_PHASE',
@@ -350,10 +350,10 @@ const drawings: [string, string, (string | number)[]][] = [
       'LI_WIPED',
     ],
   ],
-  ['apply/list.ts', 'outcome', [0, 4]],
-  ['apply/answers.ts', 'state', ['SS_NUMBER', 'SS_SEQUENCE', 'SS_LOWEST', 'SS_HASH', 'SS_KEY']],
-  ['apply/answers.ts', 'value of a session', ['S_LOWEST', 'S_ANSWERS']],
-  ['apply/answers.ts', 'answer', ['A_ABOVE', 'A_CODE', 'A_DATA']],
+  ['apply/operations/list.ts', 'outcome', [0, 4]],
+  ['apply/operations/answers.ts', 'state', ['SS_NUMBER', 'SS_SEQUENCE', 'SS_LOWEST', 'SS_HASH', 'SS_KEY']],
+  ['apply/operations/answers.ts', 'value of a session', ['S_LOWEST', 'S_ANSWERS']],
+  ['apply/operations/answers.ts', 'answer', ['A_ABOVE', 'A_CODE', 'A_DATA']],
   [
     'apply/apply.ts',
     'state',

@@ -84,12 +84,12 @@ describe('the drawn layout', () => {
     ['meta.ts', 'DLM1', META_MAGIC, MetaOffset, META_BYTES],
     ['founding.ts', 'DLF1', FOUNDING_MAGIC, FoundingOffset, -1],
     ['vote.ts', 'DLV1', VOTE_MAGIC, VoteOffset, VOTE_BYTES],
-    ['segment.ts', 'DLS1', SEGMENT_MAGIC, SegmentOffset, SEGMENT_HEADER_BYTES],
-    ['sector.ts', 'DLFP', PATTERN_MAGIC, PatternOffset, PATTERN_BLOCK_BYTES],
-    ['batch.ts', 'DLB1', BATCH_MAGIC, BatchOffset, BATCH_HEADER_BYTES],
-    ['snapshot-file.ts', 'DLN1', SNAPSHOT_MAGIC, SnapshotOffset, -1],
-    ['snapshot-file.ts', 'DLK1', BLOCK_MAGIC, BlockOffset, -1],
-    ['snapshot-file.ts', 'DLT1', TRAILER_MAGIC, TrailerOffset, TRAILER_BYTES],
+    ['segments/segment.ts', 'DLS1', SEGMENT_MAGIC, SegmentOffset, SEGMENT_HEADER_BYTES],
+    ['segments/sector.ts', 'DLFP', PATTERN_MAGIC, PatternOffset, PATTERN_BLOCK_BYTES],
+    ['segments/batch.ts', 'DLB1', BATCH_MAGIC, BatchOffset, BATCH_HEADER_BYTES],
+    ['snapshots/snapshot-file.ts', 'DLN1', SNAPSHOT_MAGIC, SnapshotOffset, -1],
+    ['snapshots/snapshot-file.ts', 'DLK1', BLOCK_MAGIC, BlockOffset, -1],
+    ['snapshots/snapshot-file.ts', 'DLT1', TRAILER_MAGIC, TrailerOffset, TRAILER_BYTES],
   ];
   for (const [file, name, magic, fields, end] of drawn) {
     it(`of ${name} is the one that the code uses (${file})`, () => {

@@ -8,7 +8,7 @@ import { Atomic, type AtomicTools } from '../../src/redis/scripts/atomic.js';
 import { View } from '../../src/redis/scripts/view.js';
 
 // Node.js loads these itself. Under Vitest an import is undefined if the stack overflows while it is read.
-const built = createRequire(new URL('../../dist/node/', import.meta.url));
+const built = createRequire(new URL('../../dist/', import.meta.url));
 const { Budget } = built('./lua/budget.js') as typeof import('../../src/lua/budget.js');
 const { encode } = built('./redis/reply.js') as typeof import('../../src/redis/reply.js');
 const { runScript } = built('./redis/scripts/run.js') as typeof import('../../src/redis/scripts/run.js');

@@ -34,8 +34,8 @@ function constants(file: string, prefix: string): { readonly name: string; reado
 const layouts = [
   { file: 'front/conn.ts', title: '```', prefix: 'C_', within: 128 },
   { file: 'apply/requests.ts', title: 'list:', prefix: 'L_', within: 40 },
-  { file: 'front/txn.ts', title: 'transaction, 136 bytes:', prefix: 'T_', within: 136 },
-  { file: 'front/txn.ts', title: 'entry, 64 bytes, one for each key:', prefix: 'E_', within: 64 },
+  { file: 'front/txn/txn.ts', title: 'transaction, 136 bytes:', prefix: 'T_', within: 136 },
+  { file: 'front/txn/txn.ts', title: 'entry, 64 bytes, one for each key:', prefix: 'E_', within: 64 },
   { file: 'front/front.ts', title: '```', prefix: 'F_', within: 63_360 },
 ];
 

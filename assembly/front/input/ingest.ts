@@ -154,10 +154,10 @@ function resumeInput(c: usize): void {
     if (cause == CAUSE_READS && listBytes(OWN + F_GATHERING) >= MAX_REQUESTS) return connHold(c, CAUSE_READS);
   }
   connHold(c, CAUSE_NONE);
-  const maximum = load<u32>(OWN, F_MAX_ENTRY);
-  if (cause == CAUSE_ENTRY) store<u32>(OWN, min(maximum, load<u32>(OWN, F_OPEN_BYTES) + PAYLOAD_HEADER + SHARE), F_FULL);
+  const limit = load<u32>(OWN, F_MAX_ENTRY);
+  if (cause == CAUSE_ENTRY) store<u32>(OWN, min(limit, load<u32>(OWN, F_OPEN_BYTES) + PAYLOAD_HEADER + SHARE), F_FULL);
   parseHeld(c);
-  store<u32>(OWN, maximum, F_FULL);
+  store<u32>(OWN, limit, F_FULL);
   endTurn(c);
 }
 

@@ -5,13 +5,14 @@
  * - The client does not accept replies at present (the host has paused the connection).
  * - The reply is long, or the read is a listing. Short replies to other clients go first.
  *
- * Each connection keeps its reads in a list of its own (apply/requests.ts), in order. C_DEFERRED_AT is the offset of the
- * first unanswered one. Connections that can continue are in a queue, and each gets a turn of TURN_BYTES or one long
- * reply. So for a client that does not read, the store keeps commands instead of replies, and a client that asks for
- * much delays others by one reply at most.
+ * Each connection keeps its reads in a list of its own (apply/requests.ts), in order. C_DEFERRED_AT is the offset of
+ * the first unanswered one. Connections that can continue are in a queue, and each gets a turn of TURN_BYTES or one
+ * long reply. So for a client that does not read, the store keeps commands instead of replies, and a client that asks
+ * for much delays others by one reply at most.
  *
- * Invariants: a connection with reads set aside has IS_DEFERRED, and all its later reads are set aside too. It is either
- * in the queue or paused. Only the first read of a connection in the queue can have a walk under way (listing.ts).
+ * Invariants: a connection with reads set aside has IS_DEFERRED, and all its later reads are set aside too. It is
+ * either in the queue or paused. Only the first read of a connection in the queue can have a walk under way
+ * (listing.ts).
  */
 import {
   C_DEFERRED,

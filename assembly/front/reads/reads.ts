@@ -3,11 +3,20 @@
  *
  * A batch is answered from the published state, in passes over 64 requests. Each pass first touches the slots and
  * records of all keys, so that the cache misses overlap, and then writes the replies. Reads with a long reply, reads of
- * a client that does not accept replies at present, and all listings are set aside (deferred.ts), so that no client waits
- * while another one lists many keys.
+ * a client that does not accept replies at present, and all listings are set aside (deferred.ts), so that no client
+ * waits while another one lists many keys.
  */
 import { ALL, ASK, LOOKUPS, setAside, SOME } from './deferred';
-import { conn, connAnswered, connFlags, connWakeWaiting, IS_DEFERRED, IS_CLOSED, IS_PAUSED, IS_WATCHING } from '../conn';
+import {
+  conn,
+  connAnswered,
+  connFlags,
+  connWakeWaiting,
+  IS_DEFERRED,
+  IS_CLOSED,
+  IS_PAUSED,
+  IS_WATCHING,
+} from '../conn';
 import {
   F_FLIGHT,
   F_FLIGHT_AT,

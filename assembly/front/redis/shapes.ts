@@ -177,7 +177,8 @@ function giveCurrent(c: usize): void {
 }
 
 /**
- * Gives the next request of the connection a shape. Returns the address of its data. `reserveShape` must have been true.
+ * Gives the next request of the connection a shape. Returns the address of its data. `reserveShape` must have been
+ * true.
  */
 export function giveShape(c: usize, kind: u32, elements: u32, bytes: u32): usize {
   const before = listEndOf(c);

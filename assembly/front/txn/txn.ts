@@ -535,8 +535,8 @@ export function noteCheck(t: usize, i: u32): void {
 
 /**
  * Makes the write of the key a SET of a value of `bytes` bytes. The caller copies the value to the returned address,
- * and must have called `valueCapacity` before. `expiry` is HAS_TTL with a time to live in `ttl`, KEEPS with a deadline in
- * `ttl`, or 0.
+ * and must have called `valueCapacity` before. `expiry` is HAS_TTL with a time to live in `ttl`, KEEPS with a deadline
+ * in `ttl`, or 0.
  */
 export function noteSet(t: usize, i: u32, bytes: u32, expiry: u32, ttl: u64): usize {
   const e = entry(t, i);

@@ -9,8 +9,9 @@
  *     any other id                      it asks the default first node, as with --join
  *
  * A node that founds a cluster of one, or asks by default, first waits a moment: a member that knows this node's
- * address may dial it and claim it (cluster-discovery.ts). If another cluster lists the node only after that, the node gives up
- * its own cluster of one, as long as nothing was written to it. Otherwise it keeps the data, and an operator decides.
+ * address may dial it and claim it (cluster-discovery.ts). If another cluster lists the node only after that, the node
+ * gives up its own cluster of one, as long as nothing was written to it. Otherwise it keeps the data, and an operator
+ * decides.
  */
 import type { Timer } from '../../env/env.js';
 import { toHex } from '../../log/bytes.js';

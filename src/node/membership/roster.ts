@@ -292,8 +292,8 @@ export class Roster {
     }
     if (this.#isLeaving(hello)) return undefined;
     if (founding && this.#mayKnowMore(hello)) {
-      // This folder seems to be an old copy, and Raft would take the newer log for a corrupt one. cluster-discovery.ts checks
-      // it.
+      // This folder seems to be an old copy, and Raft would take the newer log for a corrupt one. cluster-discovery.ts
+      // checks it.
       if (this.isSoleVoter && !this.#host.log.damaged)
         return refuseForNow(
           `node ${this.#host.options.id} has the only vote, as far as it knows, and first checks where the newer members come from`,

@@ -10,8 +10,8 @@
  *     log grown ─▶ pin ─▶ chunk, write, chunk, write … ─▶ unpin ─▶ finish ─▶ compact
  *
  * The log may grow to `logBytes`, or to a quarter of the newest snapshot if that is more: so a node does not write a
- * large state again and again for a little log. On a small disk the log gets less (src/log/space/space.ts). If it finds no
- * room for its next segment, the node takes a snapshot at once.
+ * large state again and again for a little log. On a small disk the log gets less (src/log/space/space.ts). If it finds
+ * no room for its next segment, the node takes a snapshot at once.
  *
  * ## Invariants
  *

@@ -513,7 +513,8 @@ export class Operations {
 
 /**
  * Whether the note of a command's outcome may be refused for lack of memory. Not for one that deletes and so frees
- * memory, and not for FENCE (assembly/apply/operations/sessions.ts). `head` is the first word of the command's operation.
+ * memory, and not for FENCE (assembly/apply/operations/sessions.ts). `head` is the first word of the command's
+ * operation.
  */
 function mayBeRefused(head: number): boolean {
   const code = head & 0xff;
