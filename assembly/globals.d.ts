@@ -1,2 +1,8 @@
 /** The build sets this (asconfig.json): 1 adds canaries around each block. */
 declare const CHECKS: i32;
+
+/**
+ * The number whose bytes in memory are this literal of at most 8 ASCII characters. The build replaces the call with
+ * the number (scripts/build-kernel.mjs), so the kernel holds no string.
+ */
+declare function ascii(text: string): u64;

@@ -9,11 +9,13 @@
  * checks that the outputs exist and are newer than its start. It also checks that the text form has no data segment,
  * because a second instance on the same memory would write it again.
  */
+import { isAscii } from 'node:buffer';
 import { spawn } from 'node:child_process';
-import { mkdirSync, readFileSync, statSync } from 'node:fs';
-import { join } from 'node:path';
+import { existsSync, mkdirSync, readFileSync, statSync } from 'node:fs';
+import { join, resolve as resolvePath } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 
 const self = fileURLToPath(import.meta.url);
 const root = fileURLToPath(new URL('..', import.meta.url));
@@ -62,6 +64,22 @@ class Inliner {
   }
 }
 
+/** Replaces each `ascii('text')` with the number that has those bytes in memory (assembly/globals.d.ts). */
+function spellWords(source, path) {
+  return source.replace(/\bascii\((['"])((?:\\.|(?!\1)[^\\])*)\1\)/g, (call, _, literal) => {
+    const bytes = Buffer.from(runInNewContext(call.slice('ascii'.length)));
+    if (bytes.length === 0 || bytes.length > 8 || !isAscii(bytes))
+      fail(`${path}: ${literal} is not 1 to 8 ASCII bytes`);
+    return `0x${bytes.reverse().toString('hex')}`;
+  });
+}
+
+/** Reads a file for asc, which tries several paths for an import and expects null for those that do not exist. */
+function readFile(name, folder) {
+  const path = resolvePath(folder, name);
+  return existsSync(path) ? spellWords(readFileSync(path, 'utf8'), path) : null;
+}
+
 async function compile(target) {
   const outputs = ['wasm', 'wat'].map((ending) => `build/${target}.${ending}`);
   const before = outputs.map((path) => modified(join(root, path)));
@@ -72,6 +90,7 @@ async function compile(target) {
   const { error } = await asc.main([...entries, '--baseDir', root, '--config', 'asconfig.json', '--target', target], {
     stdout: process.stderr,
     stderr: process.stderr,
+    readFile,
     transforms: [target.endsWith('release') ? Optimizer : Inliner],
   });
   if (error) fail(`asc --target ${target} failed`);

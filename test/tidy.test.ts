@@ -160,7 +160,11 @@ describe('the kernel', () => {
         if (ts.isTemplateExpression(node) || ts.isNoSubstitutionTemplateLiteral(node)) return 'a template';
         if (!ts.isStringLiteral(node)) return undefined;
         const isModule = ts.isImportDeclaration(node.parent) || ts.isExportDeclaration(node.parent);
-        return isModule || ts.findAncestor(node, ts.isDecorator) ? undefined : `the string ${node.getText()}`;
+        // The build turns these calls into numbers.
+        const isNumber =
+          ts.isCallExpression(node.parent) && /^(ascii|offsetof)$/.test(node.parent.expression.getText());
+        if (isModule || isNumber || ts.findAncestor(node, ts.isDecorator)) return undefined;
+        return `the string ${node.getText()}`;
       }),
     );
     expect(wrong).toEqual([]);

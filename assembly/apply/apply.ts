@@ -97,7 +97,7 @@ export const AP_VERSION: u32 = 128;
 
 /** Fields of a log record's header, as in src/log/record.ts. */
 export const HEADER: u32 = 64;
-const MAGIC: u32 = 0x31454c44;
+const MAGIC: u32 = ascii('DLE1');
 const HEADER_INDEX: u32 = 8;
 const HEADER_TIME: u32 = 24;
 const HEADER_WALL: u32 = 32;
@@ -125,16 +125,16 @@ const ORIGIN_VALUE_BYTES: u32 = 16;
  */
 const CONFIG_HEAD: u32 = 8;
 const MAX_CONFIG_RECORDS: u32 = 16;
-const LIMIT_KEY: u64 = 0x74696d696c;
+const LIMIT_KEY: u64 = ascii('limit');
 const LIMIT_KEY_BYTES: u32 = 5;
-const MEMBERS_KEY: u64 = 0x737265626d656d;
+const MEMBERS_KEY: u64 = ascii('members');
 const MEMBERS_KEY_BYTES: u32 = 7;
 const MAX_MEMBERS_BYTES: u32 = 65536;
-const VERSION_KEY: u64 = 0x6e6f6973726576;
+const VERSION_KEY: u64 = ascii('version');
 const VERSION_KEY_BYTES: u32 = 7;
-const USERS_KEY: u64 = 0x7372657375;
+const USERS_KEY: u64 = ascii('users');
 const USERS_KEY_BYTES: u32 = 5;
-const SCRIPT_PREFIX: u64 = 0x747069726373;
+const SCRIPT_PREFIX: u64 = ascii('script');
 const SCRIPT_KEY_BYTES: u32 = 7;
 /** The version until an entry sets one. */
 const FIRST_VERSION: u64 = 1;

@@ -153,9 +153,8 @@ import { putWord, skipWords, word, wordCount, wordLength, wordStart } from './in
 import { OWN } from '../layout';
 
 const ANY: u32 = 0xffff;
-/** Options, as little-endian words of two letters. */
-const NX: u32 = 0x584e;
-const XX: u32 = 0x5858;
+const NX: u32 = ascii('NX');
+const XX: u32 = ascii('XX');
 /** The flag for SET with IFEQ. Its STEP has no such flag. */
 const FLAG_IFEQ: u32 = 32;
 /** SET takes at most one of these. */
@@ -495,7 +494,7 @@ function sequencedCommand(c: usize, seq: usize): u32 {
 }
 
 function isFrom(w: usize): bool {
-  return wordLength(w) == 4 && beginsWith(w, 0x4d4f5246);
+  return wordLength(w) == 4 && beginsWith(w, ascii('FROM'));
 }
 
 /** Carries out the command after SEQ and its arguments. */
@@ -560,7 +559,7 @@ function staleRead(c: usize): u32 {
 }
 
 function isStale(w: usize): bool {
-  return wordLength(w) == 5 && beginsWith(w, 0x4c415453) && (load<u8>(wordStart(w), 4) & 0xdf) == 0x45;
+  return wordLength(w) == 5 && beginsWith(w, ascii('STAL')) && (load<u8>(wordStart(w), 4) & 0xdf) == ascii('E');
 }
 
 /** EXISTS and MGET. */

@@ -23,7 +23,7 @@ import { F_NAMES, FAIL_TEXTS } from './front';
 import { OWN, TEXT_BASE, TEXT_SIZE } from '../layout';
 import { check } from '../memory/memory';
 
-const MAGIC: u32 = 0x31545844;
+const MAGIC: u32 = ascii('DXT1');
 const COMMANDS: usize = TEXT_BASE + 32;
 const COMMAND_BYTES: u32 = 40;
 /** The class of commands that write (src/protocol/commands.ts). */

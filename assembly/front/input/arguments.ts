@@ -5,10 +5,9 @@ import { wordLength, wordStart } from './words';
 import { isInteger, parseInteger } from '../../apply/operations/integer';
 import { LARGEST_TTL } from '../../apply/validate';
 
-/** Options, as little-endian words of two or four letters. */
-export const EX: u32 = 0x5845;
-export const PX: u32 = 0x5850;
-const IFEQ: u32 = 0x51454649;
+export const EX: u32 = ascii('EX');
+export const PX: u32 = ascii('PX');
+const IFEQ: u32 = ascii('IFEQ');
 
 // ---- errors
 

@@ -17,9 +17,8 @@ import { loadShort } from '../../memory/memory';
 const QUOTE: u32 = 34;
 /** Source bytes for which room is reserved at a time. They may become six times as long. */
 const PIECE: u32 = 4096;
-/** The beginnings of escapes of six bytes, `\u00` and `\udc`, as little-endian words. */
-const LOW: u32 = 0x3030755c;
-const HIGH: u32 = 0x6364755c;
+const LOW: u32 = ascii('\\u00');
+const HIGH: u32 = ascii('\\udc');
 
 /** Writes the string with its quotes. Stops early when the line exceeds its limit. */
 export function putJsonString(p: usize, length: u32): void {

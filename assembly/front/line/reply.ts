@@ -32,11 +32,10 @@ const COMMA: u32 = 44;
 const OPEN_LIST: u32 = 91;
 const CLOSE_LIST: u32 = 93;
 const CLOSE_OBJECT: u32 = 125;
-/** `(integer) `, `null` and `..."` as little-endian words. */
-const INTEGER_START: u64 = 0x72656765746e6928;
-const INTEGER_REST: u16 = 0x2029;
-const NULL: u32 = 0x6c6c756e;
-const CUT: u32 = 0x222e2e2e;
+const INTEGER_START: u64 = ascii('(integer');
+const INTEGER_REST: u16 = ascii(') ');
+const NULL: u32 = ascii('null');
+const CUT: u32 = ascii('..."');
 
 /** Writes the line for an outcome. Returns the address after the outcome. */
 export function lineReply(at: usize): usize {

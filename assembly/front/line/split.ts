@@ -112,7 +112,7 @@ function escapeAt(p: usize, end: usize): u32 {
   if (unit < 0) return 0;
   if (unit < 0xd800 || unit > 0xdfff) return 6;
   if (unit >= 0xdc00) return unit >= 0xdc80 && unit <= 0xdcff ? 6 : 0;
-  if (p + 12 > end || load<u16>(p + 6) != 0x755c) return 0;
+  if (p + 12 > end || load<u16>(p + 6) != ascii('\\u')) return 0;
   const low = hexUnit(p + 8, end);
   return low >= 0xdc00 && low <= 0xdfff ? 12 : 0;
 }

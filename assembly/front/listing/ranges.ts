@@ -43,11 +43,10 @@ const DEFAULT_LIMIT: u32 = 1000;
 const LARGEST_LIMIT: i64 = 1_000_000;
 /** Words are copied 16 bytes at a time. */
 const SLACK: u32 = 16;
-/** Options, as little-endian words. */
-const LIMIT: u64 = 0x54494d494c;
-const AFTER: u64 = 0x5245544641;
-const REVERSED: u64 = 0x45535245564552;
-const VALUES: u64 = 0x5345554c4156;
+const LIMIT: u64 = ascii('LIMIT');
+const AFTER: u64 = ascii('AFTER');
+const REVERSED: u64 = ascii('REVERSE');
+const VALUES: u64 = ascii('VALUES');
 
 /** The cause for which a BEGIN or a listing, before which the connection must be idle, has to wait. */
 export function barrierCause(c: usize): u32 {

@@ -36,9 +36,8 @@ import { LIST_HEADER } from '../../apply/requests';
 import { OWN } from '../../layout';
 import { pad4 } from '../../memory/memory';
 
-/** `MULTI` and `EXEC` as little-endian words. */
-const MULTI: u64 = 0x49544c554d;
-const EXEC: u32 = 0x43455845;
+const MULTI: u64 = ascii('MULTI');
+const EXEC: u32 = ascii('EXEC');
 
 /** Keeps the words of the command that is being queued. False when memory is exhausted. */
 export function keepWords(c: usize): bool {

@@ -40,13 +40,12 @@ import {
 import { WIPE_VERSION } from '../../apply/validate';
 import { isQueueing } from './queue';
 
-/** Options in lower case, as little-endian words. */
-const NX: u64 = 0x786e;
-const XX: u64 = 0x7878;
-const GT: u64 = 0x7467;
-const LT: u64 = 0x746c;
-const SYNC: u64 = 0x636e7973;
-const ASYNC: u64 = 0x636e797361;
+const NX: u64 = ascii('nx');
+const XX: u64 = ascii('xx');
+const GT: u64 = ascii('gt');
+const LT: u64 = ascii('lt');
+const SYNC: u64 = ascii('sync');
+const ASYNC: u64 = ascii('async');
 const HAS_NX: u32 = 1;
 const HAS_XX: u32 = 2;
 const HAS_GT: u32 = 4;

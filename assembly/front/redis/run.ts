@@ -145,9 +145,8 @@ import { ERROR_NOT_INTEGER } from '../../apply/errors';
 import { OWN } from '../../layout';
 import { failWatch } from './watch';
 
-/** `post` and `host:` in lower case, as little-endian words. */
-const POST: u64 = 0x74736f70;
-const HOST: u64 = 0x3a74736f68;
+const POST: u64 = ascii('post');
+const HOST: u64 = ascii('host:');
 /** An error names this many bytes of an unknown command, and of its arguments. */
 const SHOWN: u32 = 128;
 
@@ -335,9 +334,9 @@ function unknownCommand(c: usize): u32 {
   for (let i: u32 = 1, n = wordCount(); i < n && shown < SHOWN; i++) {
     putMark(0x27, 1);
     shown += putShown(word(i), SHOWN - shown) + 3;
-    putMark(0x2027, 2);
+    putMark(ascii("' "), 2);
   }
-  putMark(0x0a0d, 2);
+  putMark(ascii('\r\n'), 2);
   replyEnd();
   return spoil(c, CAUSE_NONE);
 }

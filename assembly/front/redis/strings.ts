@@ -54,20 +54,19 @@ import { OP_LIST } from '../../apply/validate';
 import { OWN } from '../../layout';
 import { isQueueing, queueWord } from './queue';
 
-/** Options in lower case, as little-endian words. */
-const NX: u64 = 0x786e;
-const XX: u64 = 0x7878;
-const GET_WORD: u64 = 0x746567;
-const EX: u64 = 0x7865;
-const PX: u64 = 0x7870;
-const EXAT: u64 = 0x74617865;
-const PXAT: u64 = 0x74617870;
-const KEEPTTL: u64 = 0x6c74747065656b;
-const PERSIST: u64 = 0x74736973726570;
-const IFEQ: u64 = 0x71656669;
-const IFNE: u64 = 0x656e6669;
-const IFDEQ: u64 = 0x7165646669;
-const IFDNE: u64 = 0x656e646669;
+const NX: u64 = ascii('nx');
+const XX: u64 = ascii('xx');
+const GET_WORD: u64 = ascii('get');
+const EX: u64 = ascii('ex');
+const PX: u64 = ascii('px');
+const EXAT: u64 = ascii('exat');
+const PXAT: u64 = ascii('pxat');
+const KEEPTTL: u64 = ascii('keepttl');
+const PERSIST: u64 = ascii('persist');
+const IFEQ: u64 = ascii('ifeq');
+const IFNE: u64 = ascii('ifne');
+const IFDEQ: u64 = ascii('ifdeq');
+const IFDNE: u64 = ascii('ifdne');
 
 const HAS_NX: u32 = 1;
 const HAS_XX: u32 = 2;

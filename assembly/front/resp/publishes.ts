@@ -13,9 +13,9 @@ import { LAST_MESSAGE, RQ_BYTES, RQ_SKIPPED } from './request';
 import { splitRequest } from './split';
 import { OWN } from '../../layout';
 
-/** `publish` and `spublish` as little-endian words. A row of the command table begins with its name. */
-const PUBLISH: u64 = 0x6873696c627570;
-const SPUBLISH: u64 = 0x6873696c62757073;
+/** A row of the command table begins with its name. */
+const PUBLISH: u64 = ascii('publish');
+const SPUBLISH: u64 = ascii('spublish');
 const MAX_TOGETHER: u32 = 256;
 
 function isPublish(command: usize): bool {

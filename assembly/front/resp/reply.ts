@@ -37,15 +37,14 @@ import {
 import { formatInteger } from '../../apply/operations/integer';
 import { copy, pad4 } from '../../memory/memory';
 
-const CRLF: u16 = 0x0a0d;
+const CRLF: u16 = ascii('\r\n');
 const SPACE: u32 = 32;
 const DOLLAR: u32 = 36;
 export const STAR: u32 = 42;
 export const COLON: u32 = 58;
-/** `$-1\r\n`, `*-1\r\n` and `_\r\n` as little-endian words. */
-const NULL_2: u64 = 0x0a0d312d24;
-const NO_LIST_2: u64 = 0x0a0d312d2a;
-const NULL_3: u32 = 0x0a0d5f;
+const NULL_2: u64 = ascii('$-1\r\n');
+const NO_LIST_2: u64 = ascii('*-1\r\n');
+const NULL_3: u32 = ascii('_\r\n');
 /** The longest head: a mark, an integer, \r\n. */
 export const HEAD: u32 = 23;
 
