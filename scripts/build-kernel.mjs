@@ -16,6 +16,7 @@ import { join, resolve as resolvePath } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
+import { generateNumbers } from './numbers.mjs';
 
 const self = fileURLToPath(import.meta.url);
 const root = fileURLToPath(new URL('..', import.meta.url));
@@ -81,6 +82,7 @@ function readFile(name, folder) {
 }
 
 async function compile(target) {
+  await generateNumbers(root);
   const outputs = ['wasm', 'wat'].map((ending) => `build/${target}.${ending}`);
   const before = outputs.map((path) => modified(join(root, path)));
   const entries = target.startsWith('test-') ? ['assembly/test-entry.ts'] : [];

@@ -12,6 +12,10 @@ import { join } from 'node:path';
 /** What a node needs to run. The other builds serve tests and tools. */
 export const runtimeBuilds = ['program', 'release'];
 
+/** The tables of commands and messages, and the modules that scripts/numbers.mjs generates from them for the kernel. */
+export const commandTables = ['commands', 'resp'].map((name) => `src/protocol/${name}.ts`);
+const numberModules = ['errors', 'line', 'resp'].map((name) => `build/numbers/${name}.ts`);
+
 /** Files and folders that determine the outputs of a build, relative to the root. */
 const programInputs = ['src', 'tsconfig.json', 'package.json', 'package-lock.json', 'scripts/build.mjs'];
 const kernelInputs = ['assembly', 'asconfig.json', 'package-lock.json', 'scripts/build-kernel.mjs'];
@@ -49,7 +53,7 @@ function hashOf(root, paths) {
 }
 
 export function hashInputs(root, build) {
-  const inputs = build === 'program' ? programInputs : kernelInputs;
+  const inputs = build === 'program' ? programInputs : [...kernelInputs, 'scripts/numbers.mjs', ...commandTables];
   return hashOf(
     root,
     inputs.flatMap((path) => filesUnder(root, path)),
@@ -76,7 +80,7 @@ export const libraryModules = (root) => modulesOf(root).filter((name) => !/^(cli
 export function outputsOf(root, build) {
   if (build !== 'program') {
     const { outFile, textFile } = targetsOf(root)[build];
-    return [outFile, textFile];
+    return [outFile, textFile, ...numberModules];
   }
   return [
     ...modulesOf(root).flatMap((name) => [`dist/${name}.js`, `dist/${name}.d.ts`]),

@@ -51,7 +51,7 @@ describe('the package', () => {
   });
 
   it('is built by tsc and asc alone', () => {
-    const tools = ['scripts/build.mjs', 'scripts/build-kernel.mjs'].flatMap((path) =>
+    const tools = ['scripts/build.mjs', 'scripts/build-kernel.mjs', 'scripts/numbers.mjs'].flatMap((path) =>
       [...read(path).matchAll(/(?:node_modules\/|import\(')([\w@./-]+)/g)].map((match) => match[1]),
     );
     expect([...new Set(tools)].sort()).toEqual(['assemblyscript/asc', 'typescript/lib/tsc.js']);

@@ -176,6 +176,19 @@ describe('the kernel', () => {
     for (const path of texts) expect(/^\s*\(data\b/m.test(read(path)), path).toBe(false);
   });
 
+  it('writes no number of a command or message twice: the build generates them from the tables', () => {
+    const generated = filesUnder('build/numbers', '.ts').flatMap((path) => read(path).match(/(?<=const )\w+/g) ?? []);
+    expect(generated.length).toBeGreaterThan(172);
+    const wrong = [...files, ...sources].flatMap((path) =>
+      violations(path, (node) => {
+        if (!ts.isVariableDeclaration(node) && !ts.isEnumMember(node)) return undefined;
+        const name = node.name.getText();
+        return generated.includes(name) || /^(MSG|CMD|DO)_/.test(name) ? name : undefined;
+      }),
+    );
+    expect(wrong).toEqual([]);
+  });
+
   it('has a state half that does not know the front', () => {
     const below = files.filter((path) => !path.startsWith('assembly/front/') && path.split('/').length > 2);
     expect(below.length).toBeGreaterThan(20);

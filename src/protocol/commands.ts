@@ -3,8 +3,8 @@
  * in `redisCommands`. The kernel and its TypeScript twin get names, arities and texts from here (as a blob of bytes).
  * HELP, the CLI's completion and hints, and the table in docs/commands.md use it as well.
  *
- * Invariants: command codes and message numbers never change within a version. assembly/ repeats them, and a test
- * compares the two.
+ * A command's code and a message's number are positions in these tables, and scripts/numbers.mjs generates the kernel's
+ * constants from them. They are internal to one build: neither the log nor a message between peers holds them.
  */
 import type { Need } from './needs.js';
 

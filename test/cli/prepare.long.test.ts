@@ -33,7 +33,8 @@ const kernelBuild = `
 import { appendFileSync, mkdirSync, writeFileSync } from 'node:fs';
 const targets = process.argv.slice(2);
 appendFileSync('runs', targets + '\\n');
-mkdirSync('build', { recursive: true });
+mkdirSync('build/numbers', { recursive: true });
+for (const name of ['errors', 'line', 'resp']) writeFileSync('build/numbers/' + name + '.ts', 'made');
 for (const name of targets) for (const ending of ['.wasm', '.wat']) writeFileSync('build/' + name + ending, 'made');
 `;
 
@@ -152,6 +153,17 @@ describe('prepare', () => {
     await prepare(folder);
     expect(readFileSync(join(folder, 'dist/cli/main.js'), 'utf8')).toContain('43');
     expect(kernels(folder)).toEqual(['release', 'debug']);
+  });
+
+  it('builds the kernel again if a table of commands has changed, or its generated numbers are missing', async () => {
+    const folder = project();
+    await prepare(folder, '--runtime');
+    mkdirSync(join(folder, 'src/protocol'));
+    writeFileSync(join(folder, 'src/protocol/commands.ts'), 'export const commands = [];\n');
+    await prepare(folder, '--runtime');
+    rmSync(join(folder, 'build/numbers/line.ts'));
+    await prepare(folder, '--runtime');
+    expect(kernels(folder)).toEqual(['release', 'release', 'release']);
   });
 
   it('builds again if a source or an output has changed, but not if only its time has', async () => {

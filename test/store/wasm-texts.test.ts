@@ -15,7 +15,7 @@ function textAt(at: number): string {
 
 /** Constants `PREFIX_NAME` of a file of the kernel's. */
 function constantsOf(file: string, prefix: string): Map<string, number> {
-  const source = readFileSync(new URL(`../../assembly/${file}`, import.meta.url), 'utf8');
+  const source = readFileSync(new URL(`../../${file}`, import.meta.url), 'utf8');
   const pattern = new RegExp(`^export const ${prefix}_(\\w+): u32 = (\\d+);$`, 'gm');
   return new Map([...source.matchAll(pattern)].map((match) => [match[1]!, Number(match[2])]));
 }
@@ -58,20 +58,20 @@ describe('the text blob', () => {
 describe('constants of the kernel', () => {
   test('the numbers of messages are the order of the table', () => {
     const expected = messageNames.map((name, i) => [constantCase(name), i]);
-    const numbers = [...constantsOf('front/messages.ts', 'MSG'), ...constantsOf('apply/errors.ts', 'ERROR')];
-    expect(numbers.sort(([, a], [, b]) => a - b)).toEqual(expected);
+    expect([...constantsOf('build/numbers/line.ts', 'MSG')]).toEqual(expected);
+    expect(expected).toEqual(expect.arrayContaining([...constantsOf('build/numbers/errors.ts', 'ERROR')]));
   });
 
   test('the codes of commands are those of the table', () => {
-    expect([...constantsOf('front/messages.ts', 'CMD')]).toEqual(commands.map(({ name, code }) => [name, code]));
+    expect([...constantsOf('build/numbers/line.ts', 'CMD')]).toEqual(commands.map(({ name, code }) => [name, code]));
   });
 
   test('the numbers and codes of RESP are those of its tables', () => {
     const numbers = respMessageNames.map((name, i) => [constantCase(name), FIRST_RESP_MESSAGE + i]);
-    expect([...constantsOf('front/resp/messages.ts', 'MSG')]).toEqual(numbers);
+    expect([...constantsOf('build/numbers/resp.ts', 'MSG')]).toEqual(numbers);
     const ofKernel = redisCommands.filter(({ code }) => code !== 0);
     const codes = ofKernel.map(({ name, code }) => [name.toUpperCase(), code]);
-    expect([...constantsOf('front/resp/messages.ts', 'DO')]).toEqual(codes);
+    expect([...constantsOf('build/numbers/resp.ts', 'DO')]).toEqual(codes);
     expect(ofKernel.map(({ code }) => code)).toEqual(ofKernel.map((_, i) => i + 1));
   });
 
@@ -81,6 +81,6 @@ describe('constants of the kernel', () => {
     const expected = Object.entries(StoreEvent)
       .filter(([, value]) => !ofEntries.includes(value))
       .map(([name, value]) => [name.toUpperCase(), value]);
-    expect([...constantsOf('front/output.ts', 'EVENT')]).toEqual(expected);
+    expect([...constantsOf('assembly/front/output.ts', 'EVENT')]).toEqual(expected);
   });
 });
