@@ -51,7 +51,7 @@ export interface IncrOptions {
 }
 
 export interface RangeOptions {
-  /** Most keys in a page, 1,000 by default. A page may have fewer even if more follow. */
+  /** Maximum keys in a page, 1,000 by default. A page may have fewer even if more follow. */
   readonly limit?: number;
   /** Lists the keys in descending order, from the last one before `to` down to `from`. */
   readonly reverse?: boolean;
@@ -155,7 +155,7 @@ export class Client {
   }
 
   /**
-   * Deletes a key only if it has this value, and resolves with whether it did. So a client gives back its own lock, and
+   * Deletes a key only if it has this value, and resolves with whether it did. So a client releases its own lock, and
    * never that of another client, which has taken it meanwhile.
    */
   async delIfEqual(key: Word, value: Word): Promise<boolean> {

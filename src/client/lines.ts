@@ -18,7 +18,7 @@ export class LineSplitter {
   #held = 0;
   #dropping = false;
 
-  /** `limit` is the most bytes of a line, without its newline. */
+  /** `limit` is the maximum length of a line in bytes, without its newline. */
   constructor(limit: number, handlers: LineHandlers) {
     this.#limit = limit;
     this.#handlers = handlers;

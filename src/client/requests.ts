@@ -15,7 +15,7 @@ export interface Request {
   readonly reject: (error: Error) => void;
 }
 
-/** A request whose turn has come. It keeps no line, which may be large. */
+/** A request at the head of the queue. It keeps no line, which may be large. */
 interface Pending extends Omit<Request, 'line'> {
   /** It was not sent, and gets its error when all requests before it have their replies. */
   readonly isRefused: boolean;

@@ -26,7 +26,7 @@ export class Unanswered {
    * it: the server would refuse the command, and a sequence that the caller has given up would block the session.
    */
   add(sequence: number): number {
-    // The server refuses a wrong number, which must not spoil the next commands.
+    // The server refuses a wrong number, which must not affect the next commands.
     if (!Number.isSafeInteger(sequence) || sequence < 1) return sequence;
     let lowest = sequence;
     for (const other of this.#sequences) {

@@ -111,7 +111,7 @@ function table(values: Readonly<Record<string, number>>, other: number): Int16Ar
   return byByte;
 }
 
-/** Most bytes of a line that `#readBytes` reads before `#readText` may go on, which reads text in half the time. */
+/** Maximum bytes of a line that `#readBytes` reads before `#readText` may go on, which reads text in half the time. */
 const stretchBytes = 256;
 
 /** Reads a reply line from left to right. */

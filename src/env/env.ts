@@ -26,7 +26,10 @@ export interface Timers {
   after(ms: number, callback: () => void): Timer;
   /** Calls `callback` every `ms` milliseconds. After a stall it is called once, not once per missed interval. */
   every(ms: number, callback: () => void): Timer;
-  /** Calls `callback` at the end of the turn, after all input that is ready now has been delivered (setImmediate). */
+  /**
+   * Calls `callback` at the end of the loop iteration, after all input that is ready now has been delivered
+   * (setImmediate).
+   */
   defer(callback: () => void): void;
 }
 

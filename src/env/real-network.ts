@@ -6,7 +6,7 @@ import { type Names, systemNames } from './names.js';
 import { RealSocket } from './real-socket.js';
 import type { RealTls } from './tls/real-tls.js';
 
-/** The most connections that the system accepts before the node takes them over. */
+/** Maximum connections that the system accepts before the node takes them over. */
 const BACKLOG = 1024;
 
 /**

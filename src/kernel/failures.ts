@@ -11,7 +11,7 @@ const texts: Readonly<Record<number, string>> = {
   6: 'unpinned a revision that is not pinned',
   7: 'found no memory although it had been reserved',
   8: 'a staged record has a bad header: wrong magic, format or length, or its index does not follow the previous one',
-  9: 'a record was staged where there is no room for it',
+  9: 'a record was staged where there is no space for it',
   10: 'a chain of versions is broken: a superseded record is not linked to its successor',
   11: 'a scan found more keys in one slot than a slot can hold',
   12: 'the page map is wrong: memory that was added is not in it',

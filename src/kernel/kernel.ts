@@ -53,12 +53,12 @@ interface KernelOptions {
   /** The debug build has canaries around allocations. Default: `release`. */
   readonly build?: 'release' | 'debug' | 'test-release' | 'test-debug';
   /**
-   * The most pages of memory, without those of the fronts' regions, for tests of a node that runs out of it. Default:
+   * Maximum pages of memory, without those of the fronts' regions, for tests of a node that runs out of it. Default:
    * the maximum of 4 GiB.
    */
   readonly maximumPages?: number;
   /**
-   * Target for the size of the heap in bytes. The kernel exceeds it only for data that would otherwise find no room.
+   * Target for the size of the heap in bytes. The kernel exceeds it only for data that would otherwise find no space.
    */
   readonly heapBytes?: number | undefined;
 }

@@ -74,7 +74,7 @@ export class DiskLog implements LogReader {
    * more.
    */
   onFailed: (error: LogError) => void = () => {};
-  /** Called when `freeSpace` has changed, except for `room.logBytes`. */
+  /** Called when `freeSpace` has changed, except for `freeSpace.logBytes`. */
   onSpace: () => void = () => {};
   readonly #options: OpenSettings;
   readonly #votes: VoteFiles;
@@ -321,15 +321,15 @@ export class DiskLog implements LogReader {
     this.#freeSpace.reportRemoval();
   }
 
-  /** What the disk has room for. */
+  /** What the disk has space for. */
   get freeSpace(): LogSpace {
     const { entryBytes, deletionBytes, pressed, space } = this.#freeSpace;
     return { entryBytes, deletionBytes, pressed, logBytes: space.logBytes };
   }
 
   /**
-   * Whether entries with client data may be appended (`room.entryBytes` is not 0). When this is false, the log still
-   * accepts every entry. It writes them as long as the disk has any room; after that they wait, unacknowledged.
+   * Whether entries with client data may be appended (`freeSpace.entryBytes` is not 0). When this is false, the log
+   * still accepts every entry. It writes them as long as the disk has any space; after that they wait, unacknowledged.
    */
   get hasSpace(): boolean {
     return this.#freeSpace.entryBytes > 0;
@@ -468,7 +468,7 @@ export class DiskLog implements LogReader {
     this.#warnedFull = isFull;
   }
 
-  /** Called after a write that needed new disk space. `report` tells `#room` of its result. */
+  /** Called after a write that needed new disk space. `report` tells `#freeSpace` of its result. */
   #onDiskSpace(report: () => void): void {
     report();
     if (this.#files.writer.stalled) this.#onBatchWaiting();

@@ -55,7 +55,7 @@ import { DiskLog, type Found, type OpenSettings, type Settings } from './disk-lo
 import { asLogError, corrupt, join, TEMPORARY } from './files.js';
 import { readFounding } from './founding.js';
 import { createMeta, META_FILE, readMeta } from './meta.js';
-import { belongsToIdentity, setAside } from './recovery/abandon.js';
+import { belongsToIdentity, quarantineAbandoned } from './recovery/abandon.js';
 import { describeKeptFiles, readable } from './recovery/quarantine.js';
 import { type LogEnd, scan, settle } from './recovery/recovery.js';
 import { DAMAGED_FILE, Evidence, isMarked, markDamaged, Salvage } from './recovery/salvage.js';
@@ -98,7 +98,7 @@ function settings(options: LogOptions): Settings {
 }
 
 /**
- * Checks the free space for a new folder. An existing folder opens in any case; its log then reports how much room it
+ * Checks the free space for a new folder. An existing folder opens in any case; its log then reports how much space it
  * has.
  */
 function checkFree(disk: Disk, directory: string, segmentBytes: number): void {
@@ -114,8 +114,9 @@ function checkFree(disk: Disk, directory: string, segmentBytes: number): void {
 /** Reads the identity of the folder. An empty folder gets one, durably, before any other file is created. */
 function identify(options: Settings): FolderIdentity {
   const { disk, directory, nodeId, crc32c, segmentBytes, onWarning } = options;
-  const aside = setAside(disk, directory);
-  if (aside) onWarning(`the node gets a new identity; the previous content of its data folder is in ${aside}`);
+  const quarantine = quarantineAbandoned(disk, directory);
+  if (quarantine)
+    onWarning(`the node gets a new identity; the previous content of its data folder is in ${quarantine}`);
   const folder = readMeta(disk, directory, crc32c);
   if (!folder) {
     const leftover = disk.list(directory).find((name) => !name.endsWith(TEMPORARY) && belongsToIdentity(name));

@@ -70,7 +70,7 @@ interface Header extends RecordFields {
  */
 export function writeRecordHeader(record: Uint8Array, fields: RecordFields, payloadCrc: number, crc32c: Crc32c): void {
   if (record.length < RECORD_HEADER_BYTES) {
-    throw new Error(`record: needs ${RECORD_HEADER_BYTES} bytes of room for its header, has ${record.length}`);
+    throw new Error(`record: needs ${RECORD_HEADER_BYTES} bytes of space for its header, has ${record.length}`);
   }
   if (getU32(record, RecordOffset.magic) !== 0) throw new Error('record: is sealed already');
   if (!Number.isInteger(fields.type) || fields.type < 0 || fields.type > 255) {

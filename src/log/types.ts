@@ -38,7 +38,7 @@ export interface VoteState {
  * - `corrupt`: data on disk is damaged, and the node must not serve.
  * - `locked`, `other-node`, `format`: this process must not use the folder.
  * - `disk`: a write or fsync failed, which is fatal.
- * - `full`: there is no room for a new folder, or for a snapshot. The snapshot may be tried again.
+ * - `full`: there is no space for a new folder, or for a snapshot. The snapshot may be tried again.
  * - `superseded`: there is already a newer snapshot, or the log was replaced. Only snapshots fail with this.
  */
 type LogErrorCode = 'corrupt' | 'locked' | 'other-node' | 'format' | 'disk' | 'full' | 'superseded';
@@ -142,13 +142,13 @@ export interface LogOptions {
   readonly directory: string;
   readonly nodeId: number;
   /**
-   * The most bytes of a segment, a multiple of 512. Default 16 MiB; tests use less. On a small disk, segments are
+   * Maximum bytes of a segment, a multiple of 512. Default 16 MiB; tests use less. On a small disk, segments are
    * smaller. A batch that does not fit into one gets a segment of its own size.
    */
   readonly segmentBytes?: number;
   /** Bytes of recent entries that stay in memory for followers. Default 32 MiB. The log reads older ones from disk. */
   readonly cacheBytes?: number;
-  /** The most bytes of one write. A single record that is larger is written alone. Default 4 MiB. */
+  /** Maximum bytes of one write. A single record that is larger is written alone. Default 4 MiB. */
   readonly batchBytes?: number;
   /** Bytes of log before the newest snapshot that stay for slow followers. Default 16 MiB. */
   readonly tailBytes?: number;
@@ -178,7 +178,7 @@ export interface WriteLatency {
   readonly inFlightMs: number;
 }
 
-/** What the disk has room for. This depends on the size of the state and on the other users of the disk. */
+/** What the disk has space for. This depends on the size of the state and on the other users of the disk. */
 export interface LogSpace {
   /** The largest entry with client data that may be appended now, in bytes; 0 if none may. */
   readonly entryBytes: number;
@@ -186,7 +186,7 @@ export interface LogSpace {
   readonly deletionBytes: number;
   /** Size of the log in bytes at which a snapshot is due; Infinity if the free space is unknown. */
   readonly logBytes: number;
-  /** There is no room for the next segment, but a newer snapshot would make room. */
+  /** There is no space for the next segment, but a newer snapshot would free space. */
   readonly pressed: boolean;
 }
 

@@ -26,13 +26,13 @@ export function numberAt(args: Arguments, at: number, otherwise?: number): numbe
   return toNumber(value) ?? expected(args, at, 'number');
 }
 
-/** Without the fraction. The lowest number of 64 bits stands for all that have no room there, as in C. */
+/** Without the fraction. A number that overflows 64 bits becomes INT64_MIN, as in C. */
 export function longAt(args: Arguments, at: number, otherwise?: number): number {
   const n = numberAt(args, at, otherwise);
   return Math.abs(n) < 2 ** 63 ? Math.trunc(n) : -(2 ** 63);
 }
 
-/** The lower 32 bits of that. */
+/** The lower 32 bits of `longAt`. */
 export function integerAt(args: Arguments, at: number, otherwise?: number): number {
   return longAt(args, at, otherwise) | 0;
 }

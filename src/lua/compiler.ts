@@ -1,9 +1,9 @@
 /**
- * Compiles Lua 5.1 to functions of JavaScript, in one pass over the tokens. Each expression becomes a function from the
- * frame of the running call to its value, and each statement one that says how the block goes on.
+ * Compiles Lua 5.1 to JavaScript closures, in one pass over the tokens. Each expression becomes a function from the
+ * frame of the running call to its value, and each statement one that returns its control flow.
  *
  * A local variable is a box in a slot of its frame. A block that runs again makes new boxes, so a function keeps the
- * variables that it has seen (its upvalues), as Lua wants it.
+ * variables that it has seen (its upvalues), as Lua requires.
  */
 import { type Token, tokensOf } from './lexer.js';
 import type { Machine } from './machine.js';

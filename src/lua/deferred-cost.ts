@@ -1,11 +1,11 @@
-/** Steps of work that knows no machine, such as a table's growth. The script that runs pays them soon after. */
+/** Cost incurred outside the interpreter, such as a table's growth. The running script is charged soon after. */
 
 interface Payer {
   /** Counts steps, and ends a script that has passed a limit of steps or of memory. */
   settle(steps: number): void;
 }
 
-/** One call of a library may have thousands of long arguments. So beyond these, the script pays at once. */
+/** One call of a library may have thousands of long arguments. Above these limits, it is charged at once. */
 const maxDeferredCost = 50_000;
 const maxBytesRead = 4 * 1024 ** 2;
 
@@ -56,7 +56,7 @@ export function noteJoined(length: number): void {
 /** Returns a text whose characters are about to be read. */
 export function read(text: string): string {
   if (text.length < long) return text;
-  // Even a text whose steps are paid may take its memory only now.
+  // Even a string that is already charged for may allocate its memory only now.
   bytesRead += text.length;
   if (bytesRead > maxBytesRead) settle();
   const count = unread.get(text.length);
@@ -66,7 +66,7 @@ export function read(text: string): string {
   return text;
 }
 
-/** A script pays nothing for those before it. */
+/** Resets the deferred cost, so that a script is not charged for earlier ones. */
 export function forgetCost(): void {
   deferredCost = bytesRead = 0;
   if (unread.size > 0) unread.clear();

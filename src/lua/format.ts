@@ -35,8 +35,8 @@ type Parts = readonly [prefix: string, rest: string];
 const signOf = (isNegative: boolean, flags: string): string =>
   isNegative ? '-' : flags.includes('+') ? '+' : flags.includes(' ') ? ' ' : '';
 
-function integerParts(letter: string, n: number, flags: string, least = 1): Parts {
-  const digits = (value: bigint, base: number) => (value === 0n ? '' : value.toString(base)).padStart(least, '0');
+function integerParts(letter: string, n: number, flags: string, minDigits = 1): Parts {
+  const digits = (value: bigint, base: number) => (value === 0n ? '' : value.toString(base)).padStart(minDigits, '0');
   if (letter === 'd' || letter === 'i') {
     const value = toInteger(n);
     return [signOf(value < 0n, flags), digits(value < 0n ? -value : value, 10)];
@@ -66,8 +66,8 @@ function quoted(text: string, machine: Machine): string {
 }
 
 /** A zero byte ends a text of C. Lua gives none to C that is long and shown whole. */
-function cut(text: string, maximum: number | undefined): string {
-  return maximum === undefined && text.length >= 100 ? text : text.slice(0, maximum).split('\0', 1)[0]!;
+function cut(text: string, precision: number | undefined): string {
+  return precision === undefined && text.length >= 100 ? text : text.slice(0, precision).split('\0', 1)[0]!;
 }
 
 function converted(spec: string, args: readonly Value[], at: number, machine: Machine): string {
@@ -93,6 +93,6 @@ export function format(args: readonly Value[], machine: Machine): string {
     machine.step(30 + (part.length >> 3));
     return part;
   });
-  machine.freeSpace(text.length);
+  machine.checkStringLength(text.length);
   return text;
 }

@@ -76,7 +76,7 @@ function encode(value: Value, machine: Machine, settings: Settings, depth: numbe
     if (i > 0) text += ',';
     if (length === 0) text += `${encode(nameOf(keys[i], settings), machine, settings, depth)}:`;
     text += encode(value.get(length > 0 ? i + 1 : keys[i]), machine, settings, depth + 1);
-    machine.freeSpace(text.length);
+    machine.checkStringLength(text.length);
   }
   return length > 0 ? `[${text}]` : `{${text}}`;
 }
@@ -87,9 +87,9 @@ function nameOf(key: Value, settings: Settings): string {
 }
 
 function numberSetting(name: string, args: readonly Value[], at: number): number {
-  const [least, maximum] = [at > 1 ? 0 : 1, name === 'encode_number_precision' ? 14 : 2 ** 31 - 1];
+  const [min, max] = [at > 1 ? 0 : 1, name === 'encode_number_precision' ? 14 : 2 ** 31 - 1];
   const n = integerAt(args, at);
-  if (n < least || n > maximum) throw new BadArgument(1, `expected integer between ${least} and ${maximum}`);
+  if (n < min || n > max) throw new BadArgument(1, `expected integer between ${min} and ${max}`);
   return n;
 }
 

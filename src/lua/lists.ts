@@ -38,14 +38,14 @@ class Sorter {
     this.#table.set(b, value);
   }
 
-  /** Whether the two had to change places. */
+  /** Whether the two were swapped. */
   #order(a: number, b: number): boolean {
     const isWrong = this.#isLess(this.#table.get(b), this.#table.get(a));
     if (isWrong) this.#swap(a, b);
     return isWrong;
   }
 
-  /** Brings the middle element to its place, and returns that. */
+  /** Partitions around the pivot, and returns its index. */
   #divide(first: number, middle: number, last: number): number {
     const pivot = this.#table.get(middle);
     this.#swap(middle, last - 1);
@@ -72,7 +72,7 @@ function concat(machine: Machine, args: readonly Value[]): string {
     machine.chargeDeferredCost();
     bytes += parts.at(-1)!.length + between.length;
   }
-  machine.freeSpace(bytes);
+  machine.checkStringLength(bytes);
   machine.step(2 * parts.length + (bytes >> 4));
   return parts.join(between);
 }
@@ -124,7 +124,7 @@ function* upTo(last: number): Generator<number> {
   for (let i = 1; i <= last; i++) yield i;
 }
 
-const larger = (maximum: number, key: Value): number => (typeof key === 'number' && key > maximum ? key : maximum);
+const larger = (max: number, key: Value): number => (typeof key === 'number' && key > max ? key : max);
 
 export function tableFunctions(machine: Machine): Functions {
   return {

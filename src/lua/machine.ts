@@ -1,5 +1,5 @@
 /**
- * What a running script may use up, and the operations of Lua that depend on the types of their values. A script cannot
+ * The limits of a running script, and the operations of Lua that depend on the types of their values. A script cannot
  * stop the node: each of its steps counts, calls nest only so deep, and no string grows beyond a limit.
  */
 import { type Budget, Overrun } from './budget.js';
@@ -20,7 +20,7 @@ import {
 
 /** Values that a function of a library can return, as in Redis. */
 export const maxResults = 8_000;
-/** Nested calls for which the stack of any thread has room. */
+/** Call depth that fits the stack of any thread. */
 const safeDepth = 200;
 /** Tables that an access may pass by `__index` or `__newindex`. */
 const maxHops = 100;
@@ -72,7 +72,7 @@ export interface Call {
 
 export class Machine {
   readonly globals = new LuaTable(0, 64);
-  /** Globals that are not made yet. Most scripts take less time than making all would. */
+  /** Globals that are created lazily: most scripts take less time than creating all of them would. */
   readonly libraries = new Map<string, () => LuaTable>();
   readonly #budget: Budget;
   /** The function of the call that stands as a statement, while no other call has begun: its result is not used. */
@@ -82,7 +82,7 @@ export class Machine {
   #line = 0;
   /** The places of the calls that are under way. */
   readonly #calls: number[] = [];
-  /** What the function that has just returned wants called in its place. */
+  /** The pending tail call of the function that has just returned. */
   #tail: Call | undefined;
 
   constructor(budget: Budget) {
@@ -127,7 +127,7 @@ export class Machine {
     this.step(0);
   }
 
-  /** Counts steps, and those that are owed. Ends the script that takes too many. */
+  /** Charges steps and the deferred cost. Ends a script that exceeds its instruction budget. */
   step(steps = 1): void {
     this.#budget.spend(steps + takeDeferredCost());
   }
@@ -137,8 +137,8 @@ export class Machine {
     throw new LuaError(this.placeOf(line) + what, true);
   }
 
-  /** Makes sure that a string of this length may exist. */
-  freeSpace(bytes: number): void {
+  /** Throws if a string of this length would exceed the limit. */
+  checkStringLength(bytes: number): void {
     if (bytes > maxStringBytes) throw new LuaError('not enough memory');
   }
 
@@ -232,7 +232,7 @@ export class Machine {
     this.step(1);
   }
 
-  /** What a metamethod of one of the operands makes of them; undefined: neither has it. */
+  /** The result of either operand's metamethod; undefined: neither has it. */
   #byMetamethod(event: string, a: Value, b: Value, line: number): readonly [Value] | undefined {
     const handler = metamethod(a, event) ?? metamethod(b, event);
     return handler === undefined ? undefined : [this.call(handler, [a, b], line)[0]];
@@ -276,7 +276,7 @@ export class Machine {
     }
     const [x, y] = [toText(a), toText(b)];
     this.step(4);
-    this.freeSpace(x.length + y.length);
+    this.checkStringLength(x.length + y.length);
     noteJoined(x.length + y.length);
     return x + y;
   }

@@ -106,7 +106,7 @@ export function messagePackFunctions(machine: Machine): Functions {
       let bytes = '';
       for (const value of args) {
         bytes += packed(value, machine, 0);
-        machine.freeSpace(bytes.length);
+        machine.checkStringLength(bytes.length);
       }
       return [bytes];
     },

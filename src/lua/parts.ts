@@ -1,4 +1,4 @@
-/** What the compiler makes of a script, and the parts of that which need no tokens. */
+/** The compiler's output types, and the closures that are built without reading tokens. */
 import type { Call, Machine, Name } from './machine.js';
 import { isTrue, LuaTable, type Value } from './values.js';
 
@@ -79,7 +79,7 @@ export function calling(machine: Machine, call: (frame: Frame) => Call): Express
   return { one: (frame) => many(frame)[0], many, call };
 }
 
-/** What says where comes before the value. */
+/** The target is evaluated before the value. */
 export function assignment({ assignAlone, assign }: Expression, { one }: Expression): Statement {
   return assignAlone ? (frame) => void assignAlone(frame, one) : (frame) => void assign!(frame, one(frame));
 }

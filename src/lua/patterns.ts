@@ -74,16 +74,16 @@ class Matcher {
       const found = this.#one(s, p, end) ? this.match(s + 1, end + 1) : -1;
       return found >= 0 ? found : this.match(s, end + 1);
     }
-    if (mark === '*') return this.#maximum(s, p, end, 0);
-    if (mark === '+') return this.#maximum(s, p, end, 1);
+    if (mark === '*') return this.#matchGreedy(s, p, end, 0);
+    if (mark === '+') return this.#matchGreedy(s, p, end, 1);
     if (mark === '-') return this.#fewest(s, p, end);
     return this.#one(s, p, end) ? this.match(s + 1, end) : -1;
   }
 
-  #maximum(s: number, p: number, end: number, least: number): number {
+  #matchGreedy(s: number, p: number, end: number, minCount: number): number {
     let count = 0;
     for (; this.#one(s + count, p, end); count++) this.#machine.step();
-    for (; count >= least; count--) {
+    for (; count >= minCount; count--) {
       const found = this.match(s + count, end + 1);
       if (found >= 0) return found;
     }
@@ -176,7 +176,7 @@ class Matcher {
     return !this.#inSet(before, p, end - 1) && this.#inSet(after, p, end - 1) ? this.match(s, end) : -1;
   }
 
-  /** `%1`: what that capture holds. */
+  /** `%1`: a back-reference. */
   #back(s: number, p: number): number {
     const capture = this.captures[Number(this.#pattern[p + 1]) - 1];
     if (!capture || capture.length === -1) throw new LuaError('invalid capture index');

@@ -48,7 +48,7 @@ function findPlain(text: string, pattern: string, from: number, machine: Machine
   return -1;
 }
 
-/** What takes the place of a match in `gsub`. */
+/** The replacement for a match in `gsub`. */
 function replacement(by: Value, { captures }: Match, whole: string, machine: Machine): string {
   let value: Value;
   if (by instanceof LuaTable) value = machine.index(by, captures[0], 0);
@@ -94,7 +94,7 @@ export function stringLibrary(machine: Machine): LuaTable {
     reverse: (...args) => [Buffer.from(whole(args), 'latin1').reverse().toString('latin1')],
     rep: (...args) => {
       const [text, count] = [textAt(args, 1), Math.max(0, integerAt(args, 2))];
-      machine.freeSpace(text.length * count);
+      machine.checkStringLength(text.length * count);
       machine.step((text.length * count) >> 4);
       return [text.repeat(count)];
     },
@@ -135,16 +135,16 @@ export function stringLibrary(machine: Machine): LuaTable {
     },
     gsub: (...args) => {
       const [text, pattern, by] = [textAt(args, 1), textAt(args, 2), args[2]];
-      const maximum = integerAt(args, 4, text.length + 1);
+      const maxCount = integerAt(args, 4, text.length + 1);
       if (!isText(by) && typeof by !== 'function' && !(by instanceof LuaTable))
         throw new BadArgument(3, 'string/function/table expected');
       let [result, at, count] = ['', 0, 0];
-      while (count < maximum && at <= text.length) {
+      while (count < maxCount && at <= text.length) {
         const found = findMatch(text, pattern, at, machine);
         if (!found) break;
         count++;
         result += text.slice(at, found.from) + replacement(by, found, text.slice(found.from, found.to), machine);
-        machine.freeSpace(result.length);
+        machine.checkStringLength(result.length);
         at = found.to;
         if (found.to === found.from) result += text[at++] ?? '';
         if (pattern.startsWith('^')) break;

@@ -100,7 +100,7 @@ function pack(args: readonly Value[], machine: Machine): string {
   let [bytes, at] = ['', 2];
   for (const field of fieldsOf(textAt(args, 1), machine)) {
     bytes += '\0'.repeat(gapBefore(field, bytes.length)) + (field.letter === 'x' ? '\0' : packed(field, given, at++));
-    machine.freeSpace(bytes.length);
+    machine.checkStringLength(bytes.length);
   }
   noteJoined(bytes.length);
   return bytes;

@@ -38,8 +38,8 @@ function hashOf(key: Value): number {
 
 const bitsFor = (count: number): number => 32 - Math.clz32(count - 1);
 const spaceFor = (count: number): number => (count === 0 ? 0 : 1 << bitsFor(count));
-const isIndex = (key: Value, maximum: number): key is number =>
-  typeof key === 'number' && key >= 1 && key <= maximum && Number.isInteger(key);
+const isIndex = (key: Value, max: number): key is number =>
+  typeof key === 'number' && key >= 1 && key <= max && Number.isInteger(key);
 
 /** The longest array, of a power of two, that these keys fill by more than half; and how many of them it holds. */
 function arrayFor(keys: readonly Value[]): readonly [size: number, held: number] {
@@ -63,7 +63,7 @@ export class LuaTable {
   /** Scripts may not change it. */
   isReadOnly = false;
 
-  /** With room for so many elements, and other entries. */
+  /** Preallocates the array part and the hash part. */
   constructor(elements = 0, others = 0) {
     this.#array = new Array(elements);
     this.#taken = spaceFor(others);
@@ -85,7 +85,7 @@ export class LuaTable {
     return table;
   }
 
-  /** A border: the element after it is nil. Of several, the one that halving finds. */
+  /** A border: the element after it is nil. Of several, the one that binary search finds. */
   get length(): number {
     let low = 0;
     let high = this.#array.length;
@@ -121,7 +121,7 @@ export class LuaTable {
   }
 
   #add(slot: Slot): void {
-    // A large Map has no room in the processor's cache.
+    // A large Map does not fit the processor's cache.
     addCost(this.#slots.length > 1_024 ? 20 : 6);
     if (this.#place(slot)) {
       this.#byKey ??= new Map();
@@ -140,7 +140,9 @@ export class LuaTable {
     return typeof key === 'number' ? hash % (last | 1) : hash & last;
   }
 
-  /** An entry gets its home, unless another one is at home there. The loser gets the last free slot. False: none. */
+  /**
+   * Inserts at the main position, unless its occupant belongs there. The loser gets the last free slot. False: full.
+   */
   #place(slot: Slot): boolean {
     if (this.#slots.length === 0) return false;
     const home = this.#homeOf(slot);

@@ -76,7 +76,7 @@ export function showNumber(n: number, count = 14): string {
   return `${sign}${trimmed(`${digits[0]}.${digits.slice(1)}`)}e${power < 0 ? '-' : '+'}${shown}`;
 }
 
-/** A number as an integer of 64 bits, as C makes it: the lowest one stands for all numbers that have no room. */
+/** Casts to a 64-bit integer as C does: a number that overflows becomes INT64_MIN. */
 export function toInteger(n: number): bigint {
   return Math.abs(n) < 2 ** 63 ? BigInt(Math.trunc(n)) : -(2n ** 63n);
 }

@@ -217,9 +217,9 @@ class ElectionTimer {
 
   /** Starts a new wait of a new random length. */
   restart(): void {
-    const [least, maximum] = this.#config.electionTicks;
+    const [min, max] = this.#config.electionTicks;
     this.#elapsed = 0;
-    this.#timeout = least + Math.floor(this.#config.random() * (maximum - least + 1));
+    this.#timeout = min + Math.floor(this.#config.random() * (max - min + 1));
   }
 
   /** Starts the wait again, with the same length. */

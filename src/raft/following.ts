@@ -111,14 +111,14 @@ export class Following {
 /** Checks that indexes have no gap, that terms never fall, and that no term is above the leader's. */
 export function checkEntries({ from, term, prevIndex, prevTerm, entries }: AppendRequest): void {
   let index = prevIndex;
-  let least = prevTerm;
+  let minTerm = prevTerm;
   for (const entry of entries) {
     index++;
-    if (entry.index !== index || entry.term < least || entry.term > term) {
+    if (entry.index !== index || entry.term < minTerm || entry.term > term) {
       broken(
-        `node ${from} of term ${term} sent entry ${entry.index} of term ${entry.term}, but entry ${index} of a term from ${least} to ${term} must follow`,
+        `node ${from} of term ${term} sent entry ${entry.index} of term ${entry.term}, but entry ${index} of a term from ${minTerm} to ${term} must follow`,
       );
     }
-    least = entry.term;
+    minTerm = entry.term;
   }
 }

@@ -3,7 +3,7 @@
  * the messages that follow from them. Raft creates it when the node wins an election and drops it when the term ends.
  *
  * Messages are made when the host asks for them, not when something happens. So each follower gets at most one append
- * per turn, with all that fits, and a heartbeat only if the append does not already say the same.
+ * per loop iteration, with all that fits, and a heartbeat only if the append does not already say the same.
  */
 import { CatchUp } from './catch-up.js';
 import type { LogView } from './log-view.js';
@@ -30,7 +30,7 @@ export class Leadership {
   readonly #memberships: Memberships;
   readonly #log: LogView;
   readonly #peers = new Map<NodeId, Progress>();
-  /** The values of `#peers` as an array, because loops over it run every turn and an iterator would allocate. */
+  /** The values of `#peers` as an array, because every loop iteration scans it and an iterator would allocate. */
   #peerList: readonly Progress[] = [];
   #snapshotOrders: SnapshotOrder[] | undefined;
   /** The leadership transfer that is under way. */

@@ -100,12 +100,12 @@ export class LogView {
     const found = from < offset ? this.#log.entries(from, offset - 1, maxBytes) : [];
     let next = from + found.length;
     if (next < offset) return found;
-    let freeSpace = maxBytes;
-    for (const entry of found) freeSpace -= entry.bytes.length;
+    let remaining = maxBytes;
+    for (const entry of found) remaining -= entry.bytes.length;
     for (; next <= this.lastIndex; next++) {
       const entry = this.#pending[next - offset]!;
-      freeSpace -= entry.bytes.length;
-      if (freeSpace < 0 && found.length > 0) break;
+      remaining -= entry.bytes.length;
+      if (remaining < 0 && found.length > 0) break;
       found.push(entry);
     }
     return found;
@@ -117,7 +117,7 @@ export class LogView {
       broken(`entry ${entry.index} appended to a log that ends at ${this.lastIndex}`);
     if (entry.term < this.lastTerm)
       broken(`entry ${entry.index} has term ${entry.term}, the one before it ${this.lastTerm}`);
-    // `[entry]` allocates room for one element; `push` on an empty array allocates room for seventeen.
+    // `[entry]` has a capacity of one element; `push` on an empty array allocates seventeen.
     if (this.#pending.length === 0) this.#pending = [entry];
     else this.#pending.push(entry);
     if (entry.membership !== undefined) this.#memberships.add(entry.index, entry.membership);

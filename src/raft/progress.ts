@@ -104,7 +104,7 @@ export class Progress {
     return this.next <= lastIndex || (this.state === 'probing' && this.match < lastIndex);
   }
 
-  /** The most bytes that the next append should have; 0: send nothing now. */
+  /** Maximum bytes that the next append should have; 0: send nothing now. */
   budget(maxAppendBytes: number, maxInflightBytes: number): number {
     if (this.unreachable || this.#limitReached || this.state === 'snapshot') return 0;
     if (this.state === 'probing') return this.#probe !== undefined ? 0 : maxAppendBytes;

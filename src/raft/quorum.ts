@@ -36,7 +36,7 @@ export class Voters {
   reached(indexOf: (id: NodeId) => number): number {
     const scratch = this.#scratch;
     for (let i = 0; i < this.ids.length; i++) scratch[i] = indexOf(this.ids[i]!);
-    // Insertion sort, descending: there are only a few numbers, this runs every turn, and it allocates nothing.
+    // Insertion sort, descending: the numbers are few, this runs every loop iteration, and it allocates nothing.
     for (let i = 1; i < scratch.length; i++) {
       const index = scratch[i]!;
       let at = i;

@@ -420,7 +420,7 @@ export class Raft {
     reported.abstaining = this.abstaining;
   }
 
-  /** Adds a follower's messages: one answer to all appends of the turn, and its requests for a read index. */
+  /** Adds a follower's messages: one answer to all appends of the loop iteration, and its requests for a read index. */
   #collectAnswers(out: Message[]): void {
     const from = this.#config.id;
     const to = this.leader;
@@ -650,14 +650,12 @@ function isPreVote(message: Message): boolean {
 
 function checkConfig({
   heartbeatTicks,
-  electionTicks: [least, maximum],
+  electionTicks: [min, max],
   maxAppendBytes,
   maxInflightBytes,
 }: RaftConfig): void {
-  if (heartbeatTicks < 1 || least <= heartbeatTicks || maximum < least) {
-    broken(
-      `heartbeat ${heartbeatTicks}, election ${least} to ${maximum} ticks; it must be 1 ≤ heartbeat < least ≤ most`,
-    );
+  if (heartbeatTicks < 1 || min <= heartbeatTicks || max < min) {
+    broken(`heartbeat ${heartbeatTicks}, election ${min} to ${max} ticks; it must be 1 ≤ heartbeat < min ≤ max`);
   }
   if (maxAppendBytes < 1 || maxInflightBytes < 1) broken('maxAppendBytes and maxInflightBytes must be at least 1');
 }

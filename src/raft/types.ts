@@ -37,7 +37,7 @@ export interface Entry {
 }
 
 /**
- * An entry that has no place in the log yet. Its record has room for a header, and the CRC of the rest comes along, so
+ * An entry that has no place in the log yet. Its record has space for a header, and the CRC of the rest comes along, so
  * that the host computes it once. The core only passes both on to `RaftConfig.seal`.
  */
 export interface Proposal {
@@ -305,7 +305,7 @@ export interface RaftConfig {
   readonly lease?: Lease | undefined;
   /** Returns a number in [0, 1). */
   readonly random: () => number;
-  /** The most bytes of entries in one append (which has at least one entry), and in flight to one follower. */
+  /** Maximum bytes of entries in one append (which has at least one entry), and in flight to one follower. */
   readonly maxAppendBytes: number;
   readonly maxInflightBytes: number;
   /**

@@ -45,7 +45,7 @@ export interface ReaderOptions {
   readonly timeoutMs?: number;
 }
 
-/** What the word of a desk says about its user, if that is not the id of a thread plus 1. */
+/** Values of a reader slot's owner word, other than a thread id plus 1. */
 export const ReaderSlot = { given: 0, free: -1, ended: -2 } as const;
 
 /** No key has more bytes. */
@@ -54,7 +54,7 @@ const NO_VALUE = 0xffff_ffff;
 /** Short values share memory, as those of Buffer.allocUnsafe do. */
 const SHORT_BYTES = 256;
 const POOL_BYTES = 16_384;
-/** More entries than a page has room for. */
+/** More entries than a page has space for. */
 const maxEntries = 2 ** 20;
 /** What `read` returns (assembly/reader/read.ts). */
 const Outcome = { read: 0, again: 1, tooLarge: 2 } as const;
@@ -65,8 +65,8 @@ const noData =
 
 export class Reader {
   readonly #kernel: Kernel;
-  readonly #read: (desk: number, count: number) => number;
-  readonly #desk: number;
+  readonly #read: (slot: number, count: number) => number;
+  readonly #slot: number;
   readonly #timeoutMs: number | undefined;
   readonly #bytes: Buffer;
   readonly #words: DataView;
@@ -77,7 +77,7 @@ export class Reader {
   #pool = new ArrayBuffer(0);
   #poolInts = new Int32Array(0);
   #poolUsed = 0;
-  /** The thread that uses the desk. */
+  /** The thread that uses the reader slot. */
   readonly #user: Int32Array;
   /** The word that a waiting thread sleeps on; nothing wakes it before the time. */
   readonly #sleep = new Int32Array(new SharedArrayBuffer(4));
@@ -85,26 +85,26 @@ export class Reader {
 
   constructor(handle: ReaderHandle, { timeoutMs }: ReaderOptions = {}) {
     if (typeof handle?.desk !== 'number') throw new TypeError('a reader needs a handle from node.reader()');
-    const { kernel, desk } = handle;
-    this.#kernel = attachKernel(kernel, desk);
+    const { kernel, desk: slot } = handle;
+    this.#kernel = attachKernel(kernel, slot);
     this.#read = this.#kernel.exports.read!;
-    this.#desk = desk;
+    this.#slot = slot;
     this.#timeoutMs = timeoutMs;
     this.#keys = this.#kernel.constant('READER_KEYS');
     this.#values = this.#kernel.constant('READER_RESULTS');
     const end = this.#kernel.constant('READER_SLOT_SIZE');
-    const { buffer } = this.#kernel.bytesTo(desk + end);
-    this.#bytes = Buffer.from(buffer, desk, end);
-    this.#words = new DataView(buffer, desk, end);
-    this.#ints = new Int32Array(buffer, desk, end >> 2);
-    this.#user = new Int32Array(buffer, desk + this.#kernel.constant('D_THREAD'), 1);
+    const { buffer } = this.#kernel.bytesTo(slot + end);
+    this.#bytes = Buffer.from(buffer, slot, end);
+    this.#words = new DataView(buffer, slot, end);
+    this.#ints = new Int32Array(buffer, slot, end >> 2);
+    this.#user = new Int32Array(buffer, slot + this.#kernel.constant('D_THREAD'), 1);
     if (Atomics.compareExchange(this.#user, 0, ReaderSlot.given, threadId + 1) !== ReaderSlot.given) {
       this.#checkRunning();
       throw new Error('this handle was used before; each reader needs a handle of its own from node.reader()');
     }
   }
 
-  /** Gives the handle back. The reader must not be used after that. */
+  /** Releases the handle. The reader must not be used after that. */
   close(): void {
     if (this.#isOpen) Atomics.store(this.#user, 0, ReaderSlot.free);
     this.#isOpen = false;
@@ -192,7 +192,7 @@ export class Reader {
   /** The newest revision that can be read; 0 while there is none. */
   #published(): number {
     this.#checkOpen();
-    if (this.#read(this.#desk, 0) === Outcome.read) return this.revision;
+    if (this.#read(this.#slot, 0) === Outcome.read) return this.revision;
     this.#checkRunning();
     return 0;
   }
@@ -205,12 +205,12 @@ export class Reader {
     if (Atomics.load(this.#user, 0) === ReaderSlot.ended) throw new NotReadyError('the node has stopped');
   }
 
-  /** After `close`, another reader may use the desk. */
+  /** After `close`, another reader may use the reader slot. */
   #checkOpen(): void {
     if (!this.#isOpen) throw new Error('this reader is closed');
   }
 
-  /** Writes a key to the desk. Returns the end. */
+  /** Writes a key to the reader slot. Returns the end. */
   #put(key: Bytes, at: number): number {
     if (typeof key !== 'string' && !isUint8Array(key))
       throw new TypeError(`a key is a string or bytes, not ${String(key)}`);
@@ -247,23 +247,23 @@ export class Reader {
     return Buffer.from(this.#pool, start, length);
   }
 
-  /** Reads what the keys on the desk ask for. */
+  /** Reads what the keys in the reader slot ask for. */
   #run(count: number, read = this.#read): void {
     this.#checkOpen();
-    let outcome = read(this.#desk, count);
+    let outcome = read(this.#slot, count);
     if (outcome === Outcome.again) outcome = this.#runLater(count, read);
     if (outcome === Outcome.tooLarge)
       throw new RangeError('the values of these keys have more than 2 MiB together; ask for fewer');
   }
 
-  #runLater(count: number, read: (desk: number, count: number) => number): number {
+  #runLater(count: number, read: (slot: number, count: number) => number): number {
     // Decided once: at the end of its first snapshot the node looks for a moment as if it awaited a leader.
     const timeoutMs = this.#timeoutMs ?? (this.#awaitsLeader ? 0 : defaultTimeoutMs);
     const until = performance.now() + timeoutMs;
     for (;;) {
       // Asked before the read, because the first publication may come between the two.
       const awaitsLeader = this.#awaitsLeader;
-      const outcome = read(this.#desk, count);
+      const outcome = read(this.#slot, count);
       if (outcome !== Outcome.again) return outcome;
       this.#checkRunning();
       if (performance.now() >= until)

@@ -50,8 +50,8 @@ export class SimNode {
    * Makes the disk take this long for a write, in ms, until the returned function is called. Slowdowns may overlap and
    * end in any order; the newest one counts.
    */
-  slowDisk(least: number, maximum: number): () => void {
-    const slowdown = [least, maximum] as const;
+  slowDisk(min: number, max: number): () => void {
+    const slowdown = [min, max] as const;
     this.#slowdowns.add(slowdown);
     return () => void this.#slowdowns.delete(slowdown);
   }

@@ -375,7 +375,7 @@ export class SimSocket implements Socket {
   }
 }
 
-/** Spoils borrowed bytes afterwards, so that a receiver which keeps them fails in the simulation too. */
+/** Overwrites borrowed bytes afterwards, so that a receiver which keeps them fails in the simulation too. */
 function handOver(bytes: Uint8Array, handlers: SocketHandlers): void {
   handlers.data(bytes);
   if (handlers.borrows) bytes.fill(0xdb);

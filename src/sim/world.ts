@@ -139,7 +139,7 @@ export class World {
           await settled();
           continue;
         }
-        const until = this.#waits.reduce((least, wait) => Math.min(least, wait.until), Number.POSITIVE_INFINITY);
+        const until = this.#waits.reduce((earliest, wait) => Math.min(earliest, wait.until), Number.POSITIVE_INFINITY);
         if (!this.#step(until)) this.now = until;
         await settled();
       }

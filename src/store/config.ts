@@ -58,8 +58,8 @@ export interface ScriptRecord {
 export const scriptKey = (place: number): string => SCRIPT_PREFIX + place.toString(16);
 
 /**
- * Encodes the record of a config entry: HEADER_BYTES of room, then the payload. Throws RangeError for settings that no
- * store would accept.
+ * Encodes the record of a config entry: HEADER_BYTES of headroom, then the payload. Throws RangeError for settings that
+ * no store would accept.
  */
 export function encodeConfig({ limitBytes, members, version, users, scripts }: Config): Uint8Array {
   const parts: Uint8Array[] = [];
@@ -84,9 +84,9 @@ function fitting(what: string, value: Uint8Array): Uint8Array {
   throw new RangeError(`${what} take ${value.length} bytes; at most ${MAX_MEMBERS_BYTES} are allowed`);
 }
 
-function numberValue(what: string, number: number, least: number): Uint8Array {
-  if (!Number.isSafeInteger(number) || number < least)
-    throw new RangeError(`${what} must be an integer from ${least} to 2^53 - 1, not ${number}`);
+function numberValue(what: string, number: number, min: number): Uint8Array {
+  if (!Number.isSafeInteger(number) || number < min)
+    throw new RangeError(`${what} must be an integer from ${min} to 2^53 - 1, not ${number}`);
   const value = new Uint8Array(8);
   const view = new DataView(value.buffer);
   view.setUint32(0, number % TWO_32, true);

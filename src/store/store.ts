@@ -6,12 +6,12 @@
  *
  * A store parses client input and tracks each connection's position in its stream. It collects writes in the *open
  * entry* and reads in the *gathering batch*, keeps transactions, applies committed entries, and produces replies. The
- * node makes a handful of calls per turn of the event loop, never one call per command.
+ * node makes a handful of calls per iteration of the event loop, never one call per command.
  *
  *     feed*  → ingest → seal ──(Raft)──→ stage* → apply ─┐
  *                  └──→ sealReads ─(ReadIndex)→ evalReads ┴→ drain
  *                                                 ↓     ↑
- *                                             (aside) → resumeReads
+ *                                             (deferred) → resumeReads
  *
  * A store can write a snapshot of its state while it serves clients, and can load a snapshot of another store:
  * snapshot.ts.
@@ -55,9 +55,9 @@
  * ## Replies are made as far as clients take them
  *
  * Once its read index is applied, a read may be answered from any state published later. So `evalReads` answers a read
- * at once only if the reply is short and the connection is not paused. It sets all other reads aside, and with them
- * every later read of the same connection. `resumeReads` answers those: connections take turns, and paused connections
- * are skipped. So a waiting read takes memory for its command, not for its reply.
+ * at once only if the reply is short and the connection is not paused. It defers all other reads, and with them
+ * every later read of the same connection. `resumeReads` answers those: connections are served round-robin, and paused
+ * connections are skipped. So a waiting read takes memory for its command, not for its reply.
  *
  * Side reads are answered while their entry is applied, because only then does the state at their position exist. To
  * bound these replies, the store estimates them from the published values and the connection's own writes. Once the
@@ -154,7 +154,7 @@ export interface StoreOptions extends Origin {
   readonly seed: Uint8Array;
   /**
    * Target for the memory that the data takes, in bytes, with old versions and tables. The store exceeds it only when
-   * it has no room otherwise. Undefined: no target, only the store's own maximum. `JsStore` ignores it.
+   * it has no space otherwise. Undefined: no target, only the store's own maximum. `JsStore` ignores it.
    */
   readonly heapBytes?: number | undefined;
   readonly limits?: Partial<StoreLimits>;
@@ -271,7 +271,7 @@ export interface Store extends Snapshots {
   randomKey(random: number): string | undefined;
   /**
    * Sets what the user of a connection may do; `none`: nothing before a log-in. A new connection may do all. An open
-   * transaction ends, because it began with other rights. Only the kernel can do this.
+   * transaction ends, because it began with other permissions. Only the kernel can do this.
    */
   allow(slot: number, permissions: Permissions | 'all' | 'none'): void;
   /**
@@ -348,16 +348,16 @@ export interface Store extends Snapshots {
   /** Whether the batch sealed last has a read that depends on the current log time: TTL, PTTL or BEGIN. */
   readonly readsShowTime: boolean;
   /**
-   * Answers the reads in flight from published state, or sets them aside. The caller must have applied the read index.
-   * False when reads are left: call again next turn.
+   * Answers the reads in flight from published state, or defers them. The caller must have applied the read index.
+   * False when reads are left: call again in the next loop iteration.
    */
   evalReads(): boolean;
   /**
-   * Answers reads that were set aside, except those of paused connections. False when reads are left: call again next
-   * turn.
+   * Answers deferred reads, except those of paused connections. False when reads are left: call again in the
+   * next loop iteration.
    */
   resumeReads(): boolean;
-  /** Number of connections that have reads set aside. */
+  /** Number of connections that have deferred reads. */
   readonly aside: number;
   /**
    * Whether the store may delay a client whose transactions have failed several times in a row, so that another one can
@@ -365,14 +365,14 @@ export interface Store extends Snapshots {
    */
   readonly delaying: boolean;
   /**
-   * Answers the reads in flight with an error. Reads that were set aside fail only when the node is stopping; otherwise
+   * Answers the reads in flight with an error. Deferred reads fail only when the node is stopping; otherwise
    * `resumeReads` still answers them, because their read index is applied.
    */
   failReads(why: GiveUp): void;
 
   /**
    * Queues a committed record for `apply`: header and payload, already verified by the log or the transport. Indexes
-   * must be consecutive. False when there is no room until `apply` has run.
+   * must be consecutive. False when there is no space until `apply` has run.
    */
   stage(record: Uint8Array): boolean;
   /**
@@ -397,7 +397,7 @@ export interface Store extends Snapshots {
    */
   readonly earliestDeadline: number | undefined;
 
-  /** Encodes a config entry: HEADER_BYTES of room and the payload, and the payload's CRC32C. */
+  /** Encodes a config entry: HEADER_BYTES of headroom and the payload, and the payload's CRC32C. */
   configRecord(config: Config): { readonly record: Uint8Array; readonly payloadCrc: number };
   /**
    * Returns a copy of the published value of a system record; undefined when there is none. The key has at most 64

@@ -55,7 +55,7 @@ export class WasmFront {
   private readonly refused = new Set<number>();
   /** The words that `judge` is asked about. The object is used again, so that no command makes one. */
   private readonly words: Writable<Words> = { bytes: new Uint8Array(0), table: new Uint32Array(0), at: 0, count: 0 };
-  /** The rights of guarded connections; undefined: not logged in. */
+  /** The permissions of guarded connections; undefined: not logged in. */
   private readonly permissions: (Permissions | undefined)[] = [];
   private readonly owners: ((() => number) | undefined)[] = [];
 
@@ -108,10 +108,10 @@ export class WasmFront {
   watchAgain(slot: number, checks: Uint8Array, count: number): boolean {
     for (let at = 0; at < checks.length; at += this.maxStaging) {
       const piece = checks.subarray(at, at + this.maxStaging);
-      const freeSpace = this.reserveInput(piece.length);
-      copyBytes(piece, this.u8, freeSpace);
+      const target = this.reserveInput(piece.length);
+      copyBytes(piece, this.u8, target);
       const isLast = at + piece.length === checks.length;
-      if (this.exports.watchAgain!(slot, freeSpace, piece.length, isLast ? count : 0) === 0) return false;
+      if (this.exports.watchAgain!(slot, target, piece.length, isLast ? count : 0) === 0) return false;
     }
     return true;
   }
@@ -152,15 +152,15 @@ export class WasmFront {
   }
 
   private feedPiece(slot: number, piece: Uint8Array): void {
-    const freeSpace = this.reserveInput(piece.length);
-    copyBytes(piece, this.u8, freeSpace);
+    const target = this.reserveInput(piece.length);
+    copyBytes(piece, this.u8, target);
     this.exports.addInput!(slot, piece.length);
   }
 
   /** Returns the address for a chunk of input. When the staging region is full, parses its content first. */
   private reserveInput(bytes: number): number {
-    const freeSpace = address(this.exports.reserveInput!(bytes));
-    if (freeSpace !== 0) return freeSpace;
+    const target = address(this.exports.reserveInput!(bytes));
+    if (target !== 0) return target;
     this.ingest(this.now());
     return address(this.exports.reserveInput!(bytes));
   }
@@ -199,7 +199,7 @@ export class WasmFront {
     this.exports.acceptOnlyDeletions!(on ? 1 : 0);
   }
 
-  /** Gives back all revisions that clients hold: transactions are rolled back, and a running KEYS will begin again. */
+  /** Releases all revisions that clients hold: transactions are rolled back, and a running KEYS will begin again. */
   letGo(): void {
     this.exports.letGo!();
   }
@@ -290,14 +290,14 @@ export class WasmFront {
   }
 
   /**
-   * Answers the reads in flight, or sets them aside. False when reads are left. Undefined when the state half must
+   * Answers the reads in flight, or defers them. False when reads are left. Undefined when the state half must
    * first pin revisions for this front (`WasmState.pinRevisions`).
    */
   evalReads(): boolean | undefined {
     return this.outcome(this.exports.evalReads!());
   }
 
-  /** Answers reads that were set aside. The result is as for `evalReads`. */
+  /** Answers deferred reads. The result is as for `evalReads`. */
   resumeReads(): boolean | undefined {
     return this.outcome(this.exports.resumeReads!());
   }

@@ -183,9 +183,9 @@ export class WasmState {
     if (record.length > this.maxStaged) {
       throw new RangeError(`a record has at most ${this.maxStaged} bytes, not ${record.length}`);
     }
-    const freeSpace = address(this.exports.stageSpace!(record.length));
-    if (freeSpace === 0) return false;
-    copyBytes(record, this.u8, freeSpace);
+    const target = address(this.exports.stageSpace!(record.length));
+    if (target === 0) return false;
+    copyBytes(record, this.u8, target);
     this.exports.stageRecord!(record.length);
     return true;
   }
@@ -214,13 +214,13 @@ export class WasmState {
     }
   }
 
-  /** Applies a batch of operations at once. False when a front must first give back memory (`WasmFront.answer`). */
+  /** Applies a batch of operations at once. False when a front must first free memory (`WasmFront.answer`). */
   run(operations: Uint8Array): boolean {
     this.guard.requireNoLoad('run');
-    const freeSpace = address(this.exports.stageSpace!(Math.max(operations.length, HEADER_BYTES)));
-    if (freeSpace === 0) throw new Error('run: committed records are staged; apply them first');
-    copyBytes(operations, this.u8, freeSpace);
-    const outcome = this.exports.run!(freeSpace, operations.length);
+    const target = address(this.exports.stageSpace!(Math.max(operations.length, HEADER_BYTES)));
+    if (target === 0) throw new Error('run: committed records are staged; apply them first');
+    copyBytes(operations, this.u8, target);
+    const outcome = this.exports.run!(target, operations.length);
     if (outcome === Outcome.malformed) throw new Error('run: the operations are malformed; nothing was applied');
     if (outcome === Outcome.busy) throw new Error('run: an entry is being applied');
     if (outcome === Outcome.done) return true;
@@ -228,7 +228,7 @@ export class WasmState {
     return false;
   }
 
-  // ---- what the state says
+  // ---- queries
 
   /** A load is under way or has failed: no front may answer reads. */
   get loading(): boolean {
@@ -296,8 +296,8 @@ export class WasmState {
 
   snapshotNext(maxBytes: number): Uint8Array | undefined {
     this.guard.requireSnapshot('snapshotNext');
-    const maximum = Math.max(1, Math.min(maxBytes, LARGEST_CHUNK));
-    const bytes = address(this.exports.snapshotPick!(maximum));
+    const chunkBytes = Math.max(1, Math.min(maxBytes, LARGEST_CHUNK));
+    const bytes = address(this.exports.snapshotPick!(chunkBytes));
     if (bytes === this.snapshotDone) return undefined;
     const chunk = newBytes(bytes);
     const from = this.snapshotWindow;
@@ -330,9 +330,9 @@ export class WasmState {
   private takeChunk(chunk: Uint8Array): number {
     // No store writes a chunk of this size, because no record is that large.
     if (chunk.length > this.maxStaged) return 1;
-    const freeSpace = address(this.exports.stageSpace!(Math.max(chunk.length, HEADER_BYTES)));
-    copyBytes(chunk, this.u8, freeSpace);
-    return this.exports.loadChunk!(freeSpace, chunk.length);
+    const target = address(this.exports.stageSpace!(Math.max(chunk.length, HEADER_BYTES)));
+    copyBytes(chunk, this.u8, target);
+    return this.exports.loadChunk!(target, chunk.length);
   }
 
   loadEnd(state: SnapshotState): 'ok' | LoadFailure {

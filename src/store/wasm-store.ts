@@ -200,10 +200,10 @@ export class WasmStore extends WasmFront implements Store {
     return address(this.state.kernel.exports.newReaderSlot!());
   }
 
-  /** The word that tells which thread uses a desk. */
-  userOfReaderSlot(desk: number): Int32Array {
+  /** The word that tells which thread uses a reader slot. */
+  userOfReaderSlot(slot: number): Int32Array {
     const { kernel } = this.state;
-    return new Int32Array(kernel.u8.buffer, desk + kernel.constant('D_THREAD'), 1);
+    return new Int32Array(kernel.u8.buffer, slot + kernel.constant('D_THREAD'), 1);
   }
 
   get shared(): SharedKernel {

@@ -105,7 +105,7 @@ export class RecordsBody implements Body {
     const whole = this.#checked === 0 && end === this.#bytes.length;
     const bytes = whole ? this.#bytes : this.#bytes.subarray(this.#checked, end);
     const entry = { index, term: header.term, bytes };
-    // `[entry]` allocates room for one element; `push` on an empty array allocates room for seventeen.
+    // `[entry]` has a capacity of one element; `push` on an empty array allocates seventeen.
     if (this.#entries.length === 0) this.#entries = [entry];
     else this.#entries.push(entry);
     this.#checked = end;

@@ -17,7 +17,7 @@
  * readable   term, id, index, logTime (default: undefined)
  * timeoutNow term
  * cleared    term, index, repair
- * room       term, own, majority, holds (default: 0), room: entryBytes, deletionBytes (default: undefined)
+ * freeSpace  term, own, majority, holds (default: 0), freeSpace: entryBytes, deletionBytes (default: undefined)
  * state      term, index, hash
  * rebuild    term, least
  * forward    term, sequence, payloadCrc; raw: the payload (without the free space for the header)
@@ -220,7 +220,7 @@ function readFounding(fields: Fields | undefined): Founding | undefined {
   };
 }
 
-/** The most raw bytes that a message of this kind may have. For entries only the limit for all messages applies. */
+/** Maximum raw bytes that a message of this kind may have. For entries only the limit for all messages applies. */
 function maxRawBytes(kind: FrameKind): number {
   if (kind === FrameKind.append || kind === FrameKind.forward) return Number.POSITIVE_INFINITY;
   if (kind === FrameKind.chunk) return MAX_CHUNK_BYTES;

@@ -13,7 +13,7 @@
 import { FLOAT32_OPTIONS, Packr, REUSE_BUFFER_MODE } from 'msgpackr/pack';
 import { isAddress } from '../protocol/address.js';
 
-/** The most bytes of a control part. It must fit into one frame. */
+/** Maximum bytes of a control part. It must fit into one frame. */
 const MAX_CONTROL_BYTES = 65_520;
 /** Size of the buffer that msgpackr encodes into. It asks for 2 KiB more than it needs. */
 const TARGET_BYTES = 16_384;

@@ -39,9 +39,9 @@ export { PEER_MAGIC };
 export const PROTOCOL_VERSION = 1;
 export const GREETING_BYTES = 5;
 export const FRAME_HEADER_BYTES = 16;
-/** The most bytes after a frame's header. Together they are 64 KiB. */
+/** Maximum bytes after a frame's header. Together they are 64 KiB. */
 export const MAX_BODY_BYTES = 65_520;
-/** The most raw bytes of a message. */
+/** Maximum raw bytes of a message. */
 export const MAX_MESSAGE_BYTES = 67_108_864;
 
 export const FrameOffset = { crc: 0, body: 4, total: 8, control: 12, kind: 14, flags: 15 } as const;
@@ -95,7 +95,7 @@ export class FrameError extends Error {
 /** Initial size of a writer's buffer, which doubles when it is too small. */
 const SLAB_BYTES = 65_536;
 
-/** Writes frames one after another into a buffer, so that all frames of a turn leave in one write. */
+/** Writes frames one after another into a buffer, so that all frames of a loop iteration leave in one write. */
 export class FrameWriter {
   readonly #crc32c: Crc32c;
   #slab: Buffer = Buffer.alloc(0);
@@ -153,7 +153,7 @@ export class FrameWriter {
     socket.writeCopy(this.#slab, 0, end);
   }
 
-  /** Makes room for more bytes. If there is none, moves the pending bytes to a larger buffer. */
+  /** Reserves capacity for more bytes. If there is none, moves the pending bytes to a larger buffer. */
   #reserve(bytes: number): void {
     if (this.#to + bytes <= this.#slab.length) return;
     let length = Math.max(SLAB_BYTES, this.#slab.length);

@@ -15,7 +15,7 @@ import { firstOffset, packMessage, pieceOf, rawBytes } from './codec.js';
 import { FrameFlag, FrameKind, FrameWriter, MAX_BODY_BYTES } from './frame.js';
 import type { PeerMessage } from './types.js';
 
-/** The most bytes that the socket may hold undrained, except for the last frame, which may exceed it. */
+/** Maximum bytes that the socket may hold undrained, except for the last frame, which may exceed it. */
 const WINDOW_BYTES = 262_144;
 const BULK: ReadonlySet<PeerMessage['type']> = new Set(['append', 'forward', 'chunk', 'offer', 'question', 'answer']);
 /** A class that holds this many bytes accepts no more messages. The last message accepted may exceed the limit. */
@@ -119,8 +119,8 @@ export class SendQueue {
   /** Gives the socket as much as the window allows, in one write. */
   pump(): void {
     const writer = this.#writer;
-    const freeSpace = WINDOW_BYTES - this.#socket.queued;
-    while (writer.pending < freeSpace && this.#step());
+    const available = WINDOW_BYTES - this.#socket.queued;
+    while (writer.pending < available && this.#step());
     if (writer.pending === 0) return;
     this.#bytesGiven += writer.pending;
     writer.sendTo(this.#socket);

@@ -55,7 +55,10 @@ export function createTransport(options: TransportOptions): Transport {
 class Links implements Transport {
   readonly #shared: Shared;
   readonly #outbound = new Map<NodeId, Outbound>();
-  /** The values of `#outbound` as an array, because loops over it run every turn and an iterator would allocate. */
+  /**
+   * The values of `#outbound` as an array, because loops over it run every loop iteration and an iterator would
+   * allocate.
+   */
   #outboundList: readonly Outbound[] = [];
   /** All accepted sockets, and by peer the links whose hello this node has accepted. */
   readonly #accepted = new Set<Inbound>();

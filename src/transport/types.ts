@@ -18,7 +18,7 @@ export interface Forward extends Addressed {
   readonly payloadCrc: number;
 }
 
-/** The most content bytes in one chunk of a snapshot, and the most bytes of the host's own data about a snapshot. */
+/** Maximum content bytes in one chunk of a snapshot, and maximum bytes of the host's own data about a snapshot. */
 export const MAX_CHUNK_BYTES = 262_144;
 export const MAX_META_BYTES = 65_535;
 
@@ -57,7 +57,7 @@ export interface SnapshotDone extends OfSnapshot {
   readonly ok: boolean;
 }
 export type SnapshotMessage = SnapshotOffer | SnapshotWant | SnapshotChunk | SnapshotDone;
-/** The largest entries that disks have room for, in bytes of their records. */
+/** The largest entries that disks have space for, in bytes of their records. */
 export interface SpaceFor {
   /** For an entry with clients' commands; 0: the node takes none. */
   readonly entryBytes: number;
@@ -65,7 +65,7 @@ export interface SpaceFor {
   readonly deletionBytes: number;
 }
 /**
- * Whether disks have room for entries with commands: the sender's own disk (`own`) and, according to the leader, the
+ * Whether disks have space for entries with commands: the sender's own disk (`own`) and, according to the leader, the
  * disks of a majority (`majority`).
  */
 export interface SpaceNotice extends Addressed {
@@ -79,8 +79,8 @@ export interface SpaceNotice extends Addressed {
    */
   readonly holds: number;
   /**
-   * From the leader: the room that a majority has. From another node: its own. Undefined in a message from an older
-   * version, which only says whether there is any room.
+   * From the leader: the space that a majority has. From another node: its own. Undefined in a message from an older
+   * version, which only says whether there is any space.
    */
   readonly freeSpace?: SpaceFor | undefined;
 }
@@ -98,12 +98,12 @@ export interface RebuildRequest extends Addressed {
   readonly type: 'rebuild';
   readonly least: number;
 }
-/** The most bytes of a question or an answer. */
+/** Maximum bytes of a question or an answer. */
 export const MAX_QUESTION_BYTES = 8_388_608;
 
 /**
  * What a client's command asks of another node, and the answer (src/node/peers/peer-requests.ts). Programs know both if
- * they know version 2 of the log.
+ * they know data version 2.
  */
 export interface Question extends Addressed {
   readonly type: 'question';
@@ -176,7 +176,7 @@ export interface Transport {
    * queue of its class is full (32 MiB for entries and snapshots, 1 MiB for the rest): Raft repeats what it needs.
    */
   send(message: PeerMessage): void;
-  /** Ends the turn: sends the queued messages in as few writes as possible. */
+  /** Ends the loop iteration: sends the queued messages in as few writes as possible. */
   flush(): void;
   isUp(peer: NodeId): boolean;
   /** Takes over an accepted socket of a peer. `first`: the bytes that were already read from it. */

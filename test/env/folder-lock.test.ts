@@ -112,13 +112,13 @@ function locker(folder: string, { within = [], attempts = 1, start = root, stay 
   });
   watchOver(child);
   children.push(child);
-  let said = '';
-  child.stdout!.setEncoding('utf8').on('data', (text: string) => (said += text));
+  let output = '';
+  child.stdout!.setEncoding('utf8').on('data', (text: string) => (output += text));
   const line = async (): Promise<string> => {
-    while (!said.includes('\n')) await once(child.stdout!, 'data');
-    const end = said.indexOf('\n');
-    const next = said.slice(0, end);
-    said = said.slice(end + 1);
+    while (!output.includes('\n')) await once(child.stdout!, 'data');
+    const end = output.indexOf('\n');
+    const next = output.slice(0, end);
+    output = output.slice(end + 1);
     return next;
   };
   return { child, line };

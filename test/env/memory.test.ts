@@ -25,7 +25,7 @@ describe('the memory that a process may use', () => {
     expect(memory({ ...files, '/sys/fs/cgroup/user/memory.max': 'max\n' })).toBe(16 * GIB);
   });
 
-  it('is the least limit of its control group and the groups above it, in version 2', () => {
+  it('is the lowest limit of its control group and the groups above it, in version 2', () => {
     const files = {
       '/proc/self/cgroup': '0::/pod/node\n',
       '/proc/self/mountinfo': version2,

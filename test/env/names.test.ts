@@ -12,15 +12,15 @@ class Slow implements NameService {
   readonly asked: string[] = [];
   readonly askedServers: string[] = [];
   readonly served = new Map<string, string>();
-  /** The most look-ups by the system that were under way at once. */
-  maximum = 0;
+  /** Peak number of system look-ups that were under way at once. */
+  peak = 0;
   readonly #open = new Map<string, (answer: Addresses | Error) => void>();
 
   system(name: string): Promise<Addresses> {
     this.asked.push(name);
     return new Promise((resolve, reject) => {
       this.#open.set(name, (answer) => (answer instanceof Error ? reject(answer) : resolve(answer)));
-      this.maximum = Math.max(this.maximum, this.#open.size);
+      this.peak = Math.max(this.peak, this.#open.size);
     });
   }
 
@@ -59,7 +59,7 @@ describe('the look-up of a name', () => {
     await service.answer('b', at('127.0.0.3'));
     expect((await Promise.all(found)).map(([first]) => first!.address.at(-1)).join('')).toBe('112312');
     expect(service.asked).toEqual(['slow', 'a', 'b']);
-    expect(service.maximum).toBe(1);
+    expect(service.peak).toBe(1);
   });
 
   it('uses the last good address if the system is slow', async () => {

@@ -195,7 +195,7 @@ export function describeNetwork(name: string, make: () => NetworkHarness): void 
       for (let i = 0; i < 100; i++) write(i % 2 === 0 ? 3 : 299_001);
       await harness.settle();
       expect([server.text, client.socket.queued > 0]).toEqual(['a', true]);
-      // Now the system has room again while earlier bytes are still queued.
+      // Now the system has space again while earlier bytes are still queued.
       const data = (bytes: Uint8Array): void => {
         server.chunks.push(Buffer.from(bytes));
         if (sent.length < 300) write(7);

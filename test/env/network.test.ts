@@ -16,9 +16,9 @@ async function until(condition: () => boolean): Promise<void> {
   }
 }
 
-/** On one machine, everything that is about to happen does so within a few turns of the event loop. */
+/** On one machine, everything that is about to happen does so within a few iterations of the event loop. */
 async function settle(): Promise<void> {
-  for (let turn = 0; turn < 5; turn++) await delay(1);
+  for (let i = 0; i < 5; i++) await delay(1);
 }
 
 describeNetwork('real', () => ({ network: realNetwork(), host: '127.0.0.1', until, settle }));

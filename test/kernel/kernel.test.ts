@@ -53,7 +53,7 @@ test('a failed check arrives as an error that names it', () => {
   const kernel = loadKernel({ seed });
   expect(() => kernel.exports.stageSpace!(0)).toThrow(KernelError);
   expect(() => kernel.exports.stageSpace!(0)).toThrow(
-    'kernel check 9 failed: a record was staged where there is no room for it',
+    'kernel check 9 failed: a record was staged where there is no space for it',
   );
 });
 

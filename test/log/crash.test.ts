@@ -70,7 +70,7 @@ describe('a crash', () => {
 
 describe('a torn batch at the start of its segment', () => {
   /**
-   * Two entries in the first segment, a torn batch in the second, a spare segment after that, and room in the first.
+   * Two entries in the first segment, a torn batch in the second, a spare segment after that, and space in the first.
    */
   async function torn(): Promise<{ disk: SimDisk; whole: string[] }> {
     const disk = simDisk();

@@ -22,16 +22,16 @@ import {
 
 const SMALL: Partial<LogOptions> = { segmentBytes: 8192, tailBytes: 0 };
 
-/** Whether the log has room, at each change, and why it failed. */
+/** Whether the log has space, at each change, and why it failed. */
 function listen(log: Log): (boolean | string)[] {
-  const said: (boolean | string)[] = [];
+  const reports: (boolean | string)[] = [];
   let last = log.hasSpace;
   log.onSpace = () => {
-    if (log.hasSpace !== last) said.push(log.hasSpace);
+    if (log.hasSpace !== last) reports.push(log.hasSpace);
     last = log.hasSpace;
   };
-  log.onFailed = (error) => said.push(error.message);
-  return said;
+  log.onFailed = (error) => reports.push(error.message);
+  return reports;
 }
 
 /** Leaves this many bytes free. */
@@ -48,14 +48,14 @@ function leaveUnsaid(disk: SimDisk, bytes: number): void {
   disk.free = free;
 }
 
-/** A log of one segment on a disk with room for little more, with its reports about room and its error. */
-async function cramped(free = 4096): Promise<{ disk: SimDisk; log: Log; told: (boolean | string)[] }> {
+/** A log of one segment on a disk with space for little more, with its reports about space and its error. */
+async function cramped(free = 4096): Promise<{ disk: SimDisk; log: Log; reports: (boolean | string)[] }> {
   const disk = simDisk();
   const log = await open(disk, SMALL);
   leave(disk, free);
   log.reserve(0);
-  const said = listen(log);
-  return { disk, log, told: said };
+  const reports = listen(log);
+  return { disk, log, reports };
 }
 
 function isPersisted(log: Log, index: number): Promise<void> {
@@ -67,8 +67,8 @@ function isPersisted(log: Log, index: number): Promise<void> {
 }
 
 describe('the log on a full disk', () => {
-  it('reports at once that there is no room, and that there is room again', async () => {
-    const { disk, log, told: said } = await cramped();
+  it('reports at once that there is no space, and that there is space again', async () => {
+    const { disk, log, reports } = await cramped();
     expect(log.hasSpace).toBe(false);
     expect(log.checkSpace()).toBe(false);
     await persist(log, [entry(1, 1, 100)]);
@@ -80,10 +80,10 @@ describe('the log on a full disk', () => {
     log.onFailed = () => expect.fail('it failed');
     disk.capacity = 0;
     expect(log.checkSpace()).toBe(false);
-    expect(said).toEqual([true, false]);
+    expect(reports).toEqual([true, false]);
   });
 
-  it('needs some room for a new folder, and names the amount; an existing folder opens without', async () => {
+  it('needs some space for a new folder, and names the amount; an existing folder opens without', async () => {
     const disk = simDisk();
     disk.mkdir(`${FOLDER}/damaged-1`);
     const file = disk.open(`${FOLDER}/damaged-1/vote-1`, { create: true });
@@ -91,8 +91,8 @@ describe('the log on a full disk', () => {
     file.close();
     leave(disk, 100_000);
     const why =
-      `the disk of ${FOLDER} has 98 KiB free, and a new node needs at least 256 KiB. No node reads what was put ` +
-      `aside in ${FOLDER}: damaged-1 (4.8 MiB). Look at it, then move it to another disk or delete it`;
+      `the disk of ${FOLDER} has 98 KiB free, and a new node needs at least 256 KiB. No node reads the ` +
+      `quarantined files in ${FOLDER}: damaged-1 (4.8 MiB). Inspect them, then move them to another disk or delete them`;
     await expect(open(disk, SMALL)).rejects.toMatchObject({ code: 'full', message: why });
     expect(disk.list(FOLDER)).toEqual(['damaged-1']);
     leave(disk, 300_000);
@@ -119,19 +119,19 @@ describe('the log on a full disk', () => {
     expect(failures).toEqual([`the data folder ${FOLDER} was deleted while its node ran; start the node again`]);
   });
 
-  it('has room from the start if the disk has some, before it has made any segment', async () => {
+  it('has space from the start if the disk has some, before it has made any segment', async () => {
     expect((await open(simDisk(), SMALL)).hasSpace).toBe(true);
   });
 
   it('keeps the last segment for entries that are appended all the same', async () => {
-    const { log, told: said } = await cramped();
+    const { log, reports } = await cramped();
     expect(log.checkSpace()).toBe(false);
     for (let index = 1; index <= 7; index++) await persist(log, [entry(index, 1, 40)]);
-    expect([log.lastIndex(), said]).toEqual([7, []]);
+    expect([log.lastIndex(), reports]).toEqual([7, []]);
   });
 
-  it('lets a batch without a segment wait, goes on reading, and writes the batch when there is room', async () => {
-    const { disk, log, told: said } = await cramped();
+  it('lets a batch without a segment wait, goes on reading, and writes the batch when there is space', async () => {
+    const { disk, log, reports } = await cramped();
     const entries = [entry(1, 1, 6000), entry(2, 1, 6000), entry(3, 1, 100)];
     await persist(log, [entries[0]!]);
     const persisted: number[] = [];
@@ -143,7 +143,7 @@ describe('the log on a full disk', () => {
     await settle();
     for (let i = 0; i < 3; i++) expect(log.checkSpace()).toBe(false);
     await settle();
-    expect([persisted, said]).toEqual([[], []]);
+    expect([persisted, reports]).toEqual([[], []]);
     expect(contents(log)).toEqual(entries.map(told));
     log.saveVote({ term: 5, vote: 1, starts: 1 });
     disk.capacity += 200_000;
@@ -176,7 +176,7 @@ describe('the log on a full disk', () => {
     expect((await open(disk, SMALL)).lastIndex()).toBe(1);
   });
 
-  it('keeps room for a snapshot: the given number of bytes, or the size of the newest one', async () => {
+  it('keeps space for a snapshot: the given number of bytes, or the size of the newest one', async () => {
     const { disk, log } = await cramped(200_000);
     expect(log.checkSpace()).toBe(true);
     log.reserve(200_001);
@@ -201,7 +201,7 @@ describe('the log on a full disk', () => {
     expect(last.checkSpace()).toBe(true);
   });
 
-  it('uses the room for a snapshot for no spare segment', async () => {
+  it('uses the space for a snapshot for no spare segment', async () => {
     const { disk, log } = await cramped(100_000);
     log.reserve(90_000);
     await persist(log, [entry(1)]);
@@ -213,7 +213,7 @@ describe('the log on a full disk', () => {
     expect(disk.exists(SECOND_SEGMENT)).toBe(true);
   });
 
-  it('reports by itself that there is more room when it has dropped segments', async () => {
+  it('reports by itself that there is more space when it has dropped segments', async () => {
     const disk = simDisk();
     disk.capacity = 1_000_000;
     const log = await open(disk, SMALL);
@@ -232,11 +232,11 @@ describe('the log on a full disk', () => {
     expect(reported.deletionBytes).toBeGreaterThan(32_768);
   });
 
-  it('continues by itself when a snapshot has made room, and accepts entries meanwhile', async () => {
+  it('continues by itself when a snapshot has freed space, and accepts entries meanwhile', async () => {
     const disk = simDisk();
     const log = await open(disk, SMALL);
     disk.capacity = 16 * 8192;
-    const said = listen(log);
+    const reports = listen(log);
     let index = 0;
     while (!log.freeSpace.pressed) await persist(log, [entry(++index, 1, 6000)]);
     expect(index).toBeGreaterThan(8);
@@ -250,27 +250,27 @@ describe('the log on a full disk', () => {
     // No entry is written to the space that a snapshot needs.
     log.reserve(disk.free(FOLDER));
     expect(persisted.has(index + 9)).toBe(false);
-    expect([log.hasSpace, said]).toEqual([true, []]);
+    expect([log.hasSpace, reports]).toEqual([true, []]);
     const written = isPersisted(log, index + 9);
     await take(log, snapshotOf(log, index), randomBytes(100));
     log.compact(index);
     await written;
     await settle();
-    expect([log.checkSpace(), said]).toEqual([true, []]);
+    expect([log.checkSpace(), reports]).toEqual([true, []]);
   });
 
-  it('has no room as long as no snapshot makes some', async () => {
-    const { log, told: said } = await cramped(200_000);
+  it('has no space as long as no snapshot makes some', async () => {
+    const { log, reports } = await cramped(200_000);
     log.checkSpace();
     log.reserve(100_000);
     for (let index = 1; index <= 30; index++) log.append([entry(index, 1, 6000)]);
     log.flush();
     await settle();
     for (let i = 0; i < 5; i++) log.checkSpace();
-    expect([log.hasSpace, log.freeSpace.pressed, said]).toEqual([false, true, [false]]);
+    expect([log.hasSpace, log.freeSpace.pressed, reports]).toEqual([false, true, [false]]);
   });
 
-  it('finds out how much room there is if the disk does not report it', async () => {
+  it('finds out how much space there is if the disk does not report it', async () => {
     const disk = simDisk();
     const log = await open(disk, SMALL);
     disk.free = () => Number.POSITIVE_INFINITY;
@@ -306,27 +306,27 @@ describe('the log on a full disk', () => {
         const disk = simDisk();
         disk.capacity = 2 ** 30;
         const log = await open(disk, { ...SMALL, segmentBytes });
-        const said = listen(log);
+        const reports = listen(log);
         refuse(disk, 1);
         await persist(log, [entry(1)]);
         await settle();
         expect(disk.exists(SECOND_SEGMENT)).toBe(false);
         await checks(log, 1);
-        expect([log.hasSpace, said, disk.exists(SECOND_SEGMENT)]).toEqual([true, [], true]);
+        expect([log.hasSpace, reports, disk.exists(SECOND_SEGMENT)]).toEqual([true, [], true]);
       });
 
     it('finds out within a minute that it does have it, although two writes found none', async () => {
       const disk = simDisk();
       disk.capacity = 2 ** 30;
       const log = await open(disk, SMALL);
-      const said = listen(log);
+      const reports = listen(log);
       refuse(disk, 2);
       await persist(log, [entry(1)]);
       await settle();
       await checks(log, 30);
-      expect([log.hasSpace, said, disk.exists(SECOND_SEGMENT)]).toEqual([false, [false], false]);
+      expect([log.hasSpace, reports, disk.exists(SECOND_SEGMENT)]).toEqual([false, [false], false]);
       await checks(log, 35);
-      expect([log.hasSpace, said, disk.exists(SECOND_SEGMENT)]).toEqual([true, [false, true], true]);
+      expect([log.hasSpace, reports, disk.exists(SECOND_SEGMENT)]).toEqual([true, [false, true], true]);
     });
 
     it('is tested again and again when a quota is used up, without another word', async () => {
@@ -334,33 +334,33 @@ describe('the log on a full disk', () => {
       const log = await open(disk, SMALL);
       disk.free = () => 2 ** 30;
       leaveUnsaid(disk, 4096);
-      const said = listen(log);
+      const reports = listen(log);
       await persist(log, [entry(1)]);
       await settle();
       await checks(log, 200);
-      expect([log.hasSpace, said]).toEqual([false, [false]]);
+      expect([log.hasSpace, reports]).toEqual([false, [false]]);
       // Other files under the quota are gone.
       disk.capacity += 2 ** 20;
       await checks(log, 65);
-      expect([log.hasSpace, said]).toEqual([true, [false, true]]);
+      expect([log.hasSpace, reports]).toEqual([true, [false, true]]);
     });
   });
 
   it('says how much more it needs, and for what', async () => {
     const disk = simDisk();
-    const told: string[] = [];
-    const log = await open(disk, { segmentBytes: 2 ** 20, onWarning: (message) => told.push(message) });
+    const reports: string[] = [];
+    const log = await open(disk, { segmentBytes: 2 ** 20, onWarning: (message) => reports.push(message) });
     leave(disk, 65 * 2 ** 20);
     log.reserve(63 * 2 ** 20);
     expect(log.hasSpace).toBe(false);
     // The log holds one segment of 1 MiB.
     const why = '65 MiB are free, and 4.9 MiB more are needed: 63 MiB for the next snapshot and 6.9 MiB for the log';
-    expect(told).toEqual([`the disk of ${FOLDER} is full: ${why}`]);
+    expect(reports).toEqual([`the disk of ${FOLDER} is full: ${why}`]);
     leave(disk, 70 * 2 ** 20);
     expect(log.checkSpace()).toBe(true);
   });
 
-  it('is emptied by an install although a batch waits for room', async () => {
+  it('is emptied by an install although a batch waits for space', async () => {
     const { disk, log } = await cramped(8192);
     await persist(log, [entry(1, 1, 6000)]);
     await settle();
@@ -386,13 +386,13 @@ describe('the log on a full disk', () => {
     expect([again.firstIndex(), again.lastIndex()]).toEqual([51, 51]);
   });
 
-  it('writes a batch again at its place if there was no room for it in an allocated segment', async () => {
+  it('writes a batch again at its place if there was no space for it in an allocated segment', async () => {
     for (let seed = 1; seed <= 20; seed++) {
       const disk = simDisk(seed);
       const log = await open(disk, SMALL);
       const first = [entry(1), entry(2, 1, 3000)];
       await persist(log, [first[0]!]);
-      const said = listen(log);
+      const reports = listen(log);
       log.onPersisted = () => expect.fail('acknowledged');
       disk.copies = true;
       disk.capacity = 0;
@@ -405,7 +405,7 @@ describe('the log on a full disk', () => {
         expect(log.checkSpace()).toBe(false);
         await settle();
       }
-      expect([said, log.writeLatency().inFlightMs]).toEqual([[false], 0]);
+      expect([reports, log.writeLatency().inFlightMs]).toEqual([[false], 0]);
       // Whatever the disk holds of the batch: a crash loses what was not acknowledged, or nothing.
       const fork = disk.fork(simOptions(seed));
       fork.capacity = Number.POSITIVE_INFINITY;
@@ -416,13 +416,13 @@ describe('the log on a full disk', () => {
       const written = isPersisted(log, 3);
       log.checkSpace();
       await written;
-      expect([log.hasSpace, said]).toEqual([true, [false, true]]);
+      expect([log.hasSpace, reports]).toEqual([true, [false, true]]);
       disk.crash('drop');
       expect(contents(await open(disk, SMALL)).slice(0, 2)).toEqual(first.map(told));
     }
   });
 
-  it('closes, and opens again, while a batch waits for room in its segment', async () => {
+  it('closes, and opens again, while a batch waits for space in its segment', async () => {
     const disk = simDisk();
     const log = await open(disk, SMALL);
     await persist(log, [entry(1)]);
@@ -456,13 +456,13 @@ describe('the log on a full disk', () => {
     expect([5, 6]).toContain((await open(disk, SMALL)).vote.term);
   });
 
-  it('fails if a write fails for another reason than room', async () => {
-    const { disk, log, told: said } = await cramped();
+  it('fails if a write fails for another reason than space', async () => {
+    const { disk, log, reports } = await cramped();
     disk.fail('write', 1, 'io', (path) => path.endsWith('.seg'));
     log.append([entry(1)]);
     log.flush();
     await settle();
-    expect(said).toEqual([expect.stringContaining('ordered to fail')]);
+    expect(reports).toEqual([expect.stringContaining('ordered to fail')]);
   });
 });
 
@@ -492,7 +492,7 @@ describe('a snapshot that a newer one has replaced', () => {
     expect([newest.read(0, into), log.reclaim()]).toEqual([10, false]);
   });
 
-  it('gives way to entries that have no room, although it is still being read', async () => {
+  it('gives way to entries that have no space, although it is still being read', async () => {
     const disk = simDisk();
     const log = await four(disk);
     await take(log, snapshotOf(log, 2, { meta: randomBytes(8) }), randomBytes(100_000));

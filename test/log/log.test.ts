@@ -461,7 +461,7 @@ describe('a log whose disk fails', () => {
     expect(persisted).toBe(false);
   });
 
-  it('warns if there is no room for a spare segment, although the disk reported some, and makes the spare later', async () => {
+  it('warns if there is no space for a spare segment, although the disk reported some, and makes the spare later', async () => {
     const disk = simDisk();
     disk.free = () => 1_000_000;
     const warnings: string[] = [];
@@ -472,7 +472,7 @@ describe('a log whose disk fails', () => {
     expect(warnings).toEqual([]);
     log.checkSpace();
     await settle();
-    const why = 'a write found no room, although the disk reports 977 KiB free';
+    const why = 'a write found no space, although the disk reports 977 KiB free';
     expect(warnings).toEqual([`the disk of ${FOLDER} is full: ${why}`]);
     expect(disk.list(FOLDER).filter((name) => name.includes('wal'))).toEqual(['wal-0000000001-0000000001.seg']);
     disk.capacity = 100_000;

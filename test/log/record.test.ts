@@ -88,7 +88,7 @@ describe('the header of a record', () => {
     );
   });
 
-  it('is refused with any bit flipped, any byte missing, or no room', () => {
+  it('is refused with any bit flipped, any byte missing, or no space', () => {
     const record = sealed(new Uint8Array([9, 8, 7, 6]));
     for (let bit = 0; bit < record.length * 8; bit++) {
       record[bit >> 3]! ^= 1 << (bit & 7);
@@ -105,7 +105,7 @@ describe('the header of a record', () => {
   it('can be sealed once only, and only with valid fields', () => {
     const record = sealed(new Uint8Array(1));
     expect(() => writeRecordHeader(record, fields, 0, plainCrc32c)).toThrow('sealed already');
-    expect(() => writeRecordHeader(new Uint8Array(63), fields, 0, plainCrc32c)).toThrow('64 bytes of room');
+    expect(() => writeRecordHeader(new Uint8Array(63), fields, 0, plainCrc32c)).toThrow('64 bytes of space');
     const freeSpace = () => new Uint8Array(64);
     expect(() => writeRecordHeader(freeSpace(), { ...fields, index: 2 ** 53 }, 0, plainCrc32c)).toThrow('index');
     expect(() => writeRecordHeader(freeSpace(), { ...fields, term: -1 }, 0, plainCrc32c)).toThrow('term');

@@ -107,7 +107,7 @@ describe('a folder that is opened for repair', () => {
     expect([log.damaged, contents(log).length]).toEqual([false, 12]);
   });
 
-  it('keeps the log before the first damaged batch, and sets damaged segments aside', async () => {
+  it('keeps the log before the first damaged batch, and quarantines damaged segments', async () => {
     const segment = segmentsOf(whole.disk)[4]!;
     const second = 512 + batchBytes(764);
     for (const [bit, kept] of [
@@ -126,10 +126,10 @@ describe('a folder that is opened for repair', () => {
       expect(log.vote).toEqual(VOTE);
       expect(log.founding).toBeDefined();
       expect(warnings[0]).toContain(segment);
-      const aside = evidence(disk);
+      const quarantined = evidence(disk);
       const name = segment.slice(FOLDER.length + 1);
-      expect(disk.content(aside.find((path) => path.endsWith(name))!)).toEqual(bad);
-      expect(aside.length).toBeGreaterThanOrEqual(2);
+      expect(disk.content(quarantined.find((path) => path.endsWith(name))!)).toEqual(bad);
+      expect(quarantined.length).toBeGreaterThanOrEqual(2);
       await goesOn(disk, log, whole);
     }
   });
@@ -164,7 +164,7 @@ describe('a folder that is opened for repair', () => {
     expect((await open(disk, SMALL)).lastIndex()).toBe(0);
   });
 
-  it('does not count as damaged if the log has everything in a damaged snapshot, which is set aside', async () => {
+  it('does not count as damaged if the log has everything in a damaged snapshot, which is quarantined', async () => {
     for (const options of [SMALL, REPAIR]) {
       const disk = changed(whole, (fork) => fork.flipBit(whole.snapshot, 8 * 700));
       const log = await open(disk, options);

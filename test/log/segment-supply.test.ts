@@ -36,7 +36,7 @@ it('can be closed again after it has stopped the creation of a spare', async () 
   }
 });
 
-it('gives a batch that waited for room a segment of its size, although a spare was asked for meanwhile', async () => {
+it('gives a batch that waited for space a segment of its size, although a spare was asked for meanwhile', async () => {
   let hasSpace = false;
   const supply = newSupply(() => hasSpace);
   let taken: OpenSegment | undefined;

@@ -517,7 +517,7 @@ describe('a received snapshot', () => {
     expect(persisted).toEqual([5, 51]);
   });
 
-  it('stays when there is no room to install it, and so does the log', async () => {
+  it('stays when there is no space to install it, and so does the log', async () => {
     const disk = simDisk();
     const log = await filled(disk, 4);
     const before = contents(log);

@@ -5,7 +5,7 @@ const MIB = 1024 ** 2;
 const segmentBytes = 16 * MIB;
 
 describe('the space of a log', () => {
-  it('has the configured size if there is much room, or if the disk does not report it', () => {
+  it('has the configured size if there is much space, or if the disk does not report it', () => {
     for (const free of [1e12, Number.POSITIVE_INFINITY]) {
       const space = spaceOf({ free, held: 64 * MIB, reserve: 1e9, segmentBytes });
       expect(space.segmentBytes).toBe(segmentBytes);
@@ -15,7 +15,7 @@ describe('the space of a log', () => {
     }
   });
 
-  it('follows the free room, whatever part of it the log uses already', () => {
+  it('follows the free space, whatever part of it the log uses already', () => {
     const all = [0, 10, 30, 60].map((held) =>
       spaceOf({ free: (64 - held) * MIB, held: held * MIB, reserve: 4 * MIB, segmentBytes }),
     );
@@ -24,7 +24,7 @@ describe('the space of a log', () => {
     expect(all.map((space) => space.neededBytes / MIB)).toEqual([6, 4, 4, 4]);
   });
 
-  it('leaves room for a spare segment and a snapshot beside a log of full length', () => {
+  it('leaves space for a spare segment and a snapshot beside a log of full length', () => {
     for (let mib = 4; mib < 4_096; mib *= 1.3) {
       for (const share of [0, 0.1, 0.3, 0.45]) {
         const bytes = Math.floor(mib * MIB);
@@ -37,7 +37,7 @@ describe('the space of a log', () => {
     }
   });
 
-  it('is none where a snapshot has no room, and less than a log needs', () => {
+  it('is none where a snapshot has no space, and less than a log needs', () => {
     const takes = (free: number, held: number, reserve: number): boolean =>
       spaceOf({ free: free * MIB, held: held * MIB, reserve: reserve * MIB, segmentBytes }).entryBytes > 0;
     expect(takes(29, 60, 30)).toBe(false);
@@ -47,7 +47,7 @@ describe('the space of a log', () => {
     expect(takes(2, 0.5, 0)).toBe(true);
   });
 
-  it('lets a short log grow where there is no room, for deletions', () => {
+  it('lets a short log grow where there is no space, for deletions', () => {
     expect(spaceOf({ free: 0, held: 0, reserve: 30 * MIB, segmentBytes }).logBytes).toBe(MIB / 8);
   });
 

@@ -45,7 +45,7 @@ describe('what the disk confirms', () => {
     // Another leader replaces entries 2 and 3 while the write is in flight.
     host.step(append(host, 3, 3, { prevIndex: 1, prevTerm: 1, entries: entriesOf([3, 3], 2) }));
     host.complete();
-    expect(only('appended', host.turn())).toEqual([]);
+    expect(only('appended', host.iterate())).toEqual([]);
     expect(only('appended', host.sync())).toMatchObject([{ to: 3, ok: true, index: 3 }]);
   });
 
@@ -59,7 +59,7 @@ describe('what the disk confirms', () => {
     host.step(voteFor(host, 2, false));
     expect([host.raft.role, host.terms]).toEqual(['leader', [2, 3]]);
     host.complete();
-    host.turn();
+    host.iterate();
     host.step(ack(host, 2, 2));
     expect(host.raft.commit).toBe(0);
     host.sync();
@@ -82,7 +82,7 @@ describe('what the disk confirms', () => {
     // The completion of the entry that was handed out first. The core has since replaced it twice, and has not handed
     // out the third one.
     host.raft.persisted(1, 2);
-    expect(host.turn()).toEqual([]);
+    expect(host.iterate()).toEqual([]);
     expect(host.sync()).toMatchObject([{ ok: true, index: 1, term: 4 }]);
   });
 
@@ -102,7 +102,7 @@ describe('what the disk confirms', () => {
     ]);
   });
 
-  test('one answer serves all appends of a turn', () => {
+  test('one answer serves all appends of a loop iteration', () => {
     const host = new Host({ terms: [1] });
     for (let index = 2; index <= 9; index++) {
       host.raft.step(append(host, 2, 1, { prevIndex: index - 1, prevTerm: 1, entries: [entry(index, 1)] }));
@@ -115,9 +115,9 @@ describe('reads', () => {
   test('a read joins only a round that has not been sent', () => {
     const host = settledLeader(new Host());
     host.raft.readIndex(1);
-    host.turn();
+    host.iterate();
     host.raft.readIndex(2);
-    expect(only('heartbeat', host.turn())).toEqual([]);
+    expect(only('heartbeat', host.iterate())).toEqual([]);
     // The answers to round 1 prove nothing for read 2; round 2 starts at once.
     const sent = host.step(heartbeatResponse(host, 2, 1));
     expect(host.reads).toEqual([{ id: 1, index: 1 }]);
@@ -134,7 +134,7 @@ describe('reads', () => {
   test('a lost round is sent again after a heartbeat interval', () => {
     const host = settledLeader(new Host({ heartbeatTicks: 4 }));
     host.raft.readIndex(1);
-    host.turn();
+    host.iterate();
     expect(only('heartbeat', host.tick(4)).map(({ round }) => round)).toEqual([1, 1]);
     host.step(heartbeatResponse(host, 3, 1));
     expect(host.reads).toEqual([{ id: 1, index: 1 }]);
@@ -158,14 +158,14 @@ describe('reads', () => {
     host.tick();
     host.sync();
     host.raft.readIndex(5);
-    host.turn();
+    host.iterate();
     expect(host.reads).toEqual([{ id: 5, index: 1 }]);
   });
 
   test('a leader that loses its leadership fails all its reads, whatever they wait for', () => {
     const host = settledLeader(new Host());
     host.raft.readIndex(1);
-    host.turn();
+    host.iterate();
     host.raft.readIndex(2);
     host.raft.step({ type: 'read', from: 3, to: 1, term: 1, id: 9 });
     const sent = host.step(heartbeat(host, 2, 2));
@@ -185,15 +185,15 @@ describe('reads', () => {
   test('a follower answers -1 at once without a leader, and as soon as its leader is gone', () => {
     const host = new Host();
     host.raft.readIndex(1);
-    host.turn();
+    host.iterate();
     expect(host.reads).toEqual([{ id: 1, index: -1 }]);
     host.step(heartbeat(host, 2, 1));
     host.raft.readIndex(2);
-    expect(only('read', host.turn())).toMatchObject([{ to: 2, term: 1 }]);
+    expect(only('read', host.iterate())).toMatchObject([{ to: 2, term: 1 }]);
     host.step(heartbeat(host, 3, 2));
     expect(host.reads).toContainEqual({ id: 2, index: -1 });
     host.raft.readIndex(3);
-    host.turn();
+    host.iterate();
     host.tick(19);
     expect(host.reads).toContainEqual({ id: 3, index: -1 });
   });
@@ -210,11 +210,11 @@ describe('reads', () => {
     const host = new Host({ heartbeatTicks: 3 });
     host.step(heartbeat(host, 2, 1));
     host.raft.readIndex(1);
-    const [first] = only('read', host.turn());
+    const [first] = only('read', host.iterate());
     expect(only('read', host.tick(2))).toEqual([]);
     expect(only('read', host.tick(1))).toEqual([first]);
     host.raft.reachable(2);
-    expect(only('read', host.turn())).toEqual([first]);
+    expect(only('read', host.iterate())).toEqual([first]);
     const answer: Message = { type: 'readable', from: 2, to: 1, term: 1, id: first!.id, index: 6 };
     host.step(answer, answer);
     expect(host.reads).toEqual([{ id: 1, index: 6 }]);
@@ -226,11 +226,11 @@ describe('reads', () => {
     const host = new Host({ random: () => (draws++ % 97) / 97 });
     host.step(heartbeat(host, 2, 1));
     host.raft.readIndex(1);
-    const [old] = only('read', host.turn());
+    const [old] = only('read', host.iterate());
     host.restart();
     host.step(heartbeat(host, 2, 1));
     host.raft.readIndex(1);
-    host.turn();
+    host.iterate();
     host.step({ type: 'readable', from: 2, to: 1, term: 1, id: old!.id, index: 0 });
     expect(host.reads).toEqual([]);
   });
@@ -244,7 +244,7 @@ describe('flow control', () => {
     const toSecond = (sent: readonly Message[]): AppendRequest[] => only('append', sent).filter(({ to }) => to === 2);
     let acked = 1;
     let maximum = 0;
-    let flying = toSecond(host.turn());
+    let flying = toSecond(host.iterate());
     while (flying.length > 0) {
       const bytes = flying.flatMap(({ entries }) => entries).reduce((sum, { bytes }) => sum + bytes.length, 0);
       expect(bytes <= 250 || (flying.length === 1 && flying[0]!.entries.length === 1)).toBe(true);
@@ -259,7 +259,7 @@ describe('flow control', () => {
   test('an append has as many entries as fit, and at least one', () => {
     const host = settledLeader(new Host({ maxAppendBytes: 100 }));
     host.propose(...[30, 30, 30, 30, 500, 10].map(sized));
-    const sizes = only('append', host.turn())
+    const sizes = only('append', host.iterate())
       .filter(({ to }) => to === 2)
       .map(({ entries }) => entries.map(({ bytes }) => bytes.length));
     expect(sizes).toEqual([[30, 30, 30], [30], [500], [10]]);
@@ -268,7 +268,7 @@ describe('flow control', () => {
   test('the last append that fits in flight is cut to the remaining bytes', () => {
     const host = settledLeader(new Host({ maxAppendBytes: 100, maxInflightBytes: 300 }));
     host.propose(...Array.from({ length: 20 }, () => sized(40)));
-    const counts = only('append', host.turn()).filter(({ to }) => to === 2);
+    const counts = only('append', host.iterate()).filter(({ to }) => to === 2);
     expect(counts.map(({ entries }) => entries.length)).toEqual([2, 2, 2, 1]);
   });
 
@@ -276,7 +276,7 @@ describe('flow control', () => {
     const host = new Host();
     expect(only('append', elect(host)).length).toBe(2);
     host.propose(sized(1));
-    expect(host.turn()).toEqual([]);
+    expect(host.iterate()).toEqual([]);
     expect(only('append', host.step(ack(host, 2, 1)))).toMatchObject([{ to: 2, prevIndex: 1 }]);
   });
 
@@ -316,23 +316,23 @@ describe('flow control', () => {
   test('the leader ignores late refusals of appends that have been settled', () => {
     const host = settledLeader(new Host());
     host.propose(sized(1), sized(1));
-    host.turn();
+    host.iterate();
     host.step(ack(host, 2, 3));
     host.propose(sized(1));
-    host.turn();
+    host.iterate();
     expect(
       only('append', host.step(refusal(host, 2, 1, 0, 0), refusal(host, 2, 3, 0, 0), refusal(host, 2, 900, 0, 0))),
     ).toEqual([]);
     // A refusal of an append in flight is not late.
     host.propose(sized(1));
-    host.turn();
+    host.iterate();
     expect(only('append', host.step(refusal(host, 2, 4, 3, 1)))).toMatchObject([{ to: 2, prevIndex: 3 }]);
   });
 
   test('a follower that answers heartbeats but no append gets the append again, with growing pauses', () => {
     const host = settledLeader(new Host());
     host.propose(sized(1));
-    host.turn();
+    host.iterate();
     const resent: number[] = [];
     for (let tick = 1; tick <= 30; tick++) {
       host.raft.tick();
@@ -342,14 +342,14 @@ describe('flow control', () => {
     expect(resent).toEqual([1, 3, 7, 11, 15, 19, 23, 27]);
     host.step(ack(host, 2, 2));
     host.propose(sized(1));
-    host.turn();
+    host.iterate();
     expect(only('append', host.tick(1).concat(host.step(heartbeatResponse(host, 2)))).map(({ to }) => to)).toEqual([2]);
   });
 
   test('the leader does not send again what is still arriving at a follower, or has just arrived', () => {
     const host = settledLeader(new Host());
     host.propose(sized(1));
-    host.turn();
+    host.iterate();
     const resent = (overtook: boolean) => {
       host.raft.tick();
       return only('append', host.step({ ...heartbeatResponse(host, 2), overtook }, heartbeatResponse(host, 3))).some(
@@ -374,12 +374,12 @@ describe('flow control', () => {
     const host = settledLeader(new Host());
     host.raft.unreachable(2);
     host.propose(sized(1), sized(1));
-    expect(only('append', host.turn()).map(({ to }) => to)).toEqual([3]);
+    expect(only('append', host.iterate()).map(({ to }) => to)).toEqual([3]);
     host.sync();
     host.step(ack(host, 3, 3));
     expect(host.tick().map(({ type, to }) => [type, to])).toContainEqual(['heartbeat', 2]);
     host.raft.reachable(2);
-    const back = host.turn().filter(({ to }) => to === 2);
+    const back = host.iterate().filter(({ to }) => to === 2);
     expect(back).toMatchObject([
       { type: 'heartbeat', commit: 1 },
       { type: 'append', prevIndex: 1, commit: 3, entries: [{ index: 2 }, { index: 3 }] },
@@ -390,7 +390,7 @@ describe('flow control', () => {
     const host = settledLeader(new Host());
     host.raft.unreachable(2);
     host.propose(sized(1));
-    host.turn();
+    host.iterate();
     expect(only('append', host.step(heartbeatResponse(host, 2)))).toMatchObject([{ to: 2, prevIndex: 1 }]);
   });
 
@@ -398,9 +398,9 @@ describe('flow control', () => {
     const host = new Host({ terms: Array.from({ length: 500 }, () => 1) });
     elect(host);
     host.raft.unreachable(2);
-    host.turn();
+    host.iterate();
     host.raft.reachable(2);
-    expect(only('append', host.turn())).toMatchObject([{ to: 2, prevIndex: 500 }]);
+    expect(only('append', host.iterate())).toMatchObject([{ to: 2, prevIndex: 500 }]);
   });
 
   test('followers that have an entry learn of its commit at once: by an append if there is one, otherwise by a heartbeat', () => {
@@ -442,10 +442,10 @@ describe('flow control', () => {
     ]);
   });
 
-  test('the proposals of a turn share one append to each follower', () => {
+  test('the proposals of a loop iteration share one append to each follower', () => {
     const host = settledLeader(new Host());
     expect([1, 2, 3].map(() => host.propose(sized(1), sized(2)))).toEqual([2, 4, 6]);
-    expect(only('append', host.turn()).map(({ entries }) => entries.length)).toEqual([6, 6]);
+    expect(only('append', host.iterate()).map(({ entries }) => entries.length)).toEqual([6, 6]);
   });
 });
 
@@ -491,12 +491,12 @@ describe('roles', () => {
   test('a candidate asks a voter again that it can now reach, if that one has not answered', () => {
     const host = new Host();
     host.raft.campaign();
-    host.turn();
+    host.iterate();
     host.raft.reachable(2);
-    expect(host.turn()).toMatchObject([{ type: 'vote', to: 2, pre: true }]);
+    expect(host.iterate()).toMatchObject([{ type: 'vote', to: 2, pre: true }]);
     host.step(voteFor(host, 3, true));
     host.raft.reachable(2);
-    expect(host.turn()).toMatchObject([{ type: 'vote', to: 2, pre: false, term: 1 }]);
+    expect(host.iterate()).toMatchObject([{ type: 'vote', to: 2, pre: false, term: 1 }]);
   });
 
   test('a candidate that a majority refuses waits for its next time-out as a follower', () => {
@@ -628,8 +628,8 @@ describe('a broken invariant stops the node', () => {
       [{ membership: { voters: [], outgoing: [], learners: [1] } }, /there are no voters/],
       [{ commit: 1 }, /commit 1 is beyond/],
       [{ terms: [3], hardState: { term: 2, vote: 0 } }, /the log ends in term 3/],
-      [{ heartbeatTicks: 10 }, /heartbeat < least/],
-      [{ electionTicks: [5, 4] }, /heartbeat < least/],
+      [{ heartbeatTicks: 10 }, /heartbeat < min/],
+      [{ electionTicks: [5, 4] }, /heartbeat < min/],
       [{ maxAppendBytes: 0 }, /at least 1/],
     ];
     for (const [options, text] of wrong) expect(() => new Host(options)).toThrow(text);

@@ -178,7 +178,7 @@ export class Host implements LogReader {
   }
 
   /** Carries out every Ready there is. Returns the messages that were sent. */
-  turn(): Message[] {
+  iterate(): Message[] {
     const from = this.sent.length;
     for (let ready = this.raft.ready(); ready !== undefined; ready = this.raft.ready()) this.#carryOut(ready);
     return this.sent.slice(from);
@@ -241,17 +241,17 @@ export class Host implements LogReader {
   /** Writes everything, and carries out what follows. Returns the messages that were sent. */
   sync(): Message[] {
     const from = this.sent.length;
-    this.turn();
+    this.iterate();
     for (this.write(); this.writing !== undefined; this.write()) {
       this.complete();
-      this.turn();
+      this.iterate();
     }
     return this.sent.slice(from);
   }
 
   step(...messages: Message[]): Message[] {
     for (const message of messages) this.raft.step(message);
-    return this.turn();
+    return this.iterate();
   }
 
   /** Lets ticks pass. Returns the messages that were sent. */
@@ -259,7 +259,7 @@ export class Host implements LogReader {
     const from = this.sent.length;
     for (let i = 0; i < count; i++) {
       this.raft.tick();
-      this.turn();
+      this.iterate();
     }
     return this.sent.slice(from);
   }
@@ -287,7 +287,7 @@ export class Host implements LogReader {
    * that entry.
    */
   install(snapshot: Snapshot): void {
-    this.turn();
+    this.iterate();
     const { index, term, membership } = snapshot;
     if (index <= this.base.index || index <= this.commit) return;
     const keep = index <= this.lastIndex() && this.term(index) === term;
@@ -303,7 +303,7 @@ export class Host implements LogReader {
     this.#watcher.installed?.(this, snapshot);
     if (!keep) this.writing = undefined;
     this.raft.installed(index, term, membership);
-    this.turn();
+    this.iterate();
   }
 
   /** Proposes an entry for each record. Returns the index of the first one; undefined: the core accepts none. */

@@ -98,8 +98,11 @@ export class Judge {
     const { hard } = host;
     // A pre-vote is about a term that no node has entered, so it binds no node.
     const ahead = message.type === 'voted' && message.pre && message.granted;
-    const least = message.term - (message.type === 'vote' && message.pre ? 1 : 0);
-    hold(ahead || least <= hard.term, () => `node ${host.id} speaks of term ${message.term}, on disk is ${hard.term}`);
+    const minTerm = message.term - (message.type === 'vote' && message.pre ? 1 : 0);
+    hold(
+      ahead || minTerm <= hard.term,
+      () => `node ${host.id} speaks of term ${message.term}, on disk is ${hard.term}`,
+    );
     if (message.type === 'voted' && message.granted && !message.pre) this.#checkVote(host, message.term, message.to);
     if (message.type === 'vote' && !message.pre) this.#checkVote(host, message.term, host.id);
     if (message.type === 'appended' && message.ok) this.#checkAnswer(host, message.term, message.index);
@@ -151,7 +154,7 @@ export class Judge {
   ready(host: Host, ready: Ready): void {
     hold(ready.commit >= host.commit, () => `node ${host.id}: commit falls from ${host.commit} to ${ready.commit}`);
     if (ready.commit === host.commit) return;
-    // The leader may have counted before it appended a membership in the same turn.
+    // The leader may have counted before it appended a membership in the same loop iteration.
     const before = host.membershipAt((ready.entries[0]?.index ?? host.lastIndex() + 1) - 1);
     const since = ready.entries.flatMap(({ membership }) => membership ?? []);
     for (let index = host.commit + 1; index <= ready.commit; index++) {
@@ -204,14 +207,14 @@ export class Judge {
   /** The index of a read is not below what any node had committed when the read began (§8). */
   read(host: Host, id: number, index: number): void {
     const key = `${host.id} ${id}`;
-    const least = this.#asked.get(key);
-    hold(least !== undefined, () => `node ${host.id} answers read ${id}, which it was not asked, or twice`);
+    const minIndex = this.#asked.get(key);
+    hold(minIndex !== undefined, () => `node ${host.id} answers read ${id}, which it was not asked, or twice`);
     this.#asked.delete(key);
     if (index === -1) this.counts.refused++;
     else this.counts.reads++;
     hold(
-      index === -1 || index >= least!,
-      () => `node ${host.id} answers read ${id} with ${index}; ${least} was committed before`,
+      index === -1 || index >= minIndex!,
+      () => `node ${host.id} answers read ${id} with ${index}; ${minIndex} was committed before`,
     );
   }
 

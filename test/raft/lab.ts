@@ -18,7 +18,7 @@ export function voteFor(host: Host, from: number, pre: boolean, granted = true):
 /** Makes `host` the leader of the next term with the votes of `voters`. Returns the messages that it sends then. */
 export function elect(host: Host, voters: readonly number[] = [2, 3]): Message[] {
   host.raft.campaign();
-  host.turn();
+  host.iterate();
   host.step(...voters.map((id) => voteFor(host, id, true)));
   return host.step(...voters.map((id) => voteFor(host, id, false)));
 }

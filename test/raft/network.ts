@@ -13,9 +13,9 @@ export interface Weather {
   readonly others: number;
   readonly drop: number;
   readonly duplicate: number;
-  /** Most ticks that a message takes. */
+  /** Maximum ticks that a message takes. */
   readonly delay: number;
-  /** Most ticks that a write takes. */
+  /** Maximum ticks that a write takes. */
   readonly disk: number;
   /** The chance of each event per tick of the cluster. */
   readonly crash: number;
@@ -189,7 +189,7 @@ export class Cluster implements Watcher {
     if (!this.#chance(0.05)) host.raft.tick(this.#chance(0.05));
     this.#disk(member);
     this.#demand(member);
-    this.#turn(member);
+    this.#iterate(member);
   }
 
   #disk(member: Member): void {
@@ -197,7 +197,7 @@ export class Cluster implements Watcher {
     if (host.writing !== undefined && member.landAt <= this.#now) host.land();
     if (host.writing !== undefined && member.tellAt <= this.#now) {
       host.complete();
-      if (this.#chance(0.5)) this.#turn(member);
+      if (this.#chance(0.5)) this.#iterate(member);
     }
     if (host.writing === undefined) {
       host.write();
@@ -252,7 +252,7 @@ export class Cluster implements Watcher {
       return;
     }
     member.host.raft.step(message);
-    if (this.#chance(0.5)) this.#turn(member);
+    if (this.#chance(0.5)) this.#iterate(member);
   }
 
   #misfortune(): void {
@@ -279,7 +279,7 @@ export class Cluster implements Watcher {
   #crash(member: Member): void {
     if (member.crashed) return;
     // The last Ready may have been carried out or not.
-    if (this.#chance(0.5)) this.#turn(member);
+    if (this.#chance(0.5)) this.#iterate(member);
     member.crashed = true;
     member.asleep = this.#now + 1 + this.#int(40);
     this.faults.crashes++;
@@ -310,22 +310,22 @@ export class Cluster implements Watcher {
       const ok = !cut && target.asleep <= this.#now && !target.crashed && target.host.raft.leader === from.host.id;
       if (ok) {
         target.host.install(snapshot);
-        this.#turn(target);
+        this.#iterate(target);
       }
       if (from.host.raft === raft && from.asleep <= this.#now) raft.snapshotSent(to, ok, snapshot.index);
       else if (from.host.raft === raft) this.#shipments.push({ at: from.asleep, from, raft, to, snapshot });
     }
   }
 
-  #turn(member: Member): void {
+  #iterate(member: Member): void {
     if (member.crashed) return;
     const { host } = member;
-    host.turn();
+    host.iterate();
     this.judge.look(host);
     if (host.leaveJoint === undefined) return;
     host.change(host.leaveJoint);
     host.leaveJoint = undefined;
-    host.turn();
+    host.iterate();
     this.judge.look(host);
   }
 

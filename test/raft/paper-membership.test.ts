@@ -114,7 +114,7 @@ describe('joint consensus', () => {
     const host = joint();
     host.step(ack(host, 4, 2), ack(host, 5, 2));
     host.propose(record());
-    expect(new Set(only('append', host.turn()).map(({ to }) => to))).toEqual(new Set([2, 3, 4, 5]));
+    expect(new Set(only('append', host.iterate()).map(({ to }) => to))).toEqual(new Set([2, 3, 4, 5]));
   });
 
   test.each([
@@ -136,7 +136,7 @@ describe('joint consensus', () => {
     const membership = members([1, 4, 5], [1, 2, 3]);
     const host = new Host({ membership });
     host.raft.campaign();
-    host.turn();
+    host.iterate();
     host.step(voteFor(host, 2, true), voteFor(host, 4, true));
     expect(host.raft.term).toBe(1);
     host.step(...ids.map((id) => voteFor(host, id, false)));
@@ -189,7 +189,7 @@ describe('joint consensus', () => {
     const host = joint();
     host.step(ack(host, 2, 2), ack(host, 4, 2));
     host.leaveJoint = undefined;
-    host.turn();
+    host.iterate();
     expect(host.leaveJoint).toBeUndefined();
     host.tick();
     expect(host.leaveJoint).toEqual(members([1, 4, 5]));
@@ -214,7 +214,7 @@ describe('joining and leaving', () => {
   test('dissertation §4.2.1 a learner is sent the log, but is not counted for commits', () => {
     const host = settledLeader(new Host());
     host.change(members([1, 2, 3], [], [4, 5]));
-    expect(only('append', host.turn()).map(({ to }) => to)).toEqual([2, 3, 4, 5]);
+    expect(only('append', host.iterate()).map(({ to }) => to)).toEqual([2, 3, 4, 5]);
     host.sync();
     host.step(ack(host, 4, 2), ack(host, 5, 2));
     expect(host.raft.commit).toBe(1);
@@ -228,10 +228,10 @@ describe('joining and leaving', () => {
     expect([learner.raft.role, learner.raft.isVoter]).toEqual(['learner', false]);
     learner.tick(100);
     learner.raft.campaign();
-    expect([learner.raft.role, learner.turn()]).toEqual(['learner', []]);
+    expect([learner.raft.role, learner.iterate()]).toEqual(['learner', []]);
     const host = new Host({ membership });
     host.raft.campaign();
-    expect(only('vote', host.turn()).map(({ to }) => to)).toEqual([2, 3]);
+    expect(only('vote', host.iterate()).map(({ to }) => to)).toEqual([2, 3]);
     host.step(voteFor(host, 4, true));
     expect(host.raft.term).toBe(0);
   });

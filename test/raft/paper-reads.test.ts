@@ -35,7 +35,7 @@ function beat(host: Host, clock: Clock, ids: readonly number[]): void {
 
 function ask(host: Host, id: number): number | undefined {
   host.raft.readIndex(id);
-  host.turn();
+  host.iterate();
   return host.reads.find((read) => read.id === id)?.index;
 }
 
@@ -43,9 +43,9 @@ describe('ReadIndex', () => {
   test('dissertation §6.4 while memberships are joint, a majority of each confirms a read', () => {
     const host = settledLeader(new Host());
     host.change(members([1, 4, 5], [1, 2, 3]));
-    host.turn();
+    host.iterate();
     host.raft.readIndex(1);
-    host.turn();
+    host.iterate();
     host.step(heartbeatResponse(host, 2, 1), heartbeatResponse(host, 3, 1));
     expect(host.reads).toEqual([]);
     host.step(heartbeatResponse(host, 4, 1));
@@ -88,7 +88,7 @@ describe('ReadIndex', () => {
     const follower = new Host({ id: 2, abstains });
     follower.step({ type: 'heartbeat', from: 1, to: 2, term: 1, commit: 0, round: 0, isNotice: false });
     follower.raft.readIndex(1);
-    const requests = only('read', follower.turn());
+    const requests = only('read', follower.iterate());
     expect(requests).toHaveLength(1);
     expect(only('readable', settledLeader(new Host()).step(...requests))).toHaveLength(abstains ? 0 : 1);
   });
@@ -169,7 +169,7 @@ describe('leases', () => {
     const { host, clock } = leased();
     beat(host, clock, [2, 3]);
     host.propose(new Uint8Array(1));
-    host.turn();
+    host.iterate();
     host.raft.transfer(2);
     expect(ask(host, 1)).toBeUndefined();
     host.sync();

@@ -138,7 +138,7 @@ describe('a follower that needs entries which the leader has dropped', () => {
   test('gets the entries after the snapshot when that has arrived', () => {
     const host = ordered();
     host.raft.snapshotSent(3, true, 17);
-    expect(only('append', host.turn()).filter(({ to }) => to === 3)).toMatchObject([{ prevIndex: 17, prevTerm: 1 }]);
+    expect(only('append', host.iterate()).filter(({ to }) => to === 3)).toMatchObject([{ prevIndex: 17, prevTerm: 1 }]);
     // The follower itself reports what is on its disk.
     expect(host.raft.peers()[1]).toMatchObject({ match: 0, state: 'probing' });
     host.step(ack(host, 3, 19));
@@ -152,7 +152,7 @@ describe('a follower that needs entries which the leader has dropped', () => {
     host.raft.snapshotSent(3, true, 19);
     const probes = (messages: Message[]): number[] =>
       only('append', messages).flatMap(({ prevIndex, entries }) => (entries.length === 0 ? [prevIndex] : []));
-    expect(probes(host.turn())).toEqual([19]);
+    expect(probes(host.iterate())).toEqual([19]);
     host.tick();
     expect(probes(host.step(heartbeatResponse(host, 3)))).toEqual([19]);
     host.step(ack(host, 3, 19));
@@ -163,7 +163,7 @@ describe('a follower that needs entries which the leader has dropped', () => {
   test('may itself report that it has the snapshot', () => {
     const host = ordered();
     host.propose(record());
-    host.turn();
+    host.iterate();
     expect(only('append', host.step(ack(host, 3, 15))).map(({ prevIndex }) => prevIndex)).toEqual([15]);
     // An older snapshot is not enough.
     const other = ordered();
@@ -182,14 +182,14 @@ describe('a follower that needs entries which the leader has dropped', () => {
     }
     expect(again).toEqual([1, 3, 7, 11, 15]);
     host.raft.snapshotSent(3, true, 15);
-    expect(only('append', host.turn())).toMatchObject([{ to: 3, prevIndex: 15 }]);
+    expect(only('append', host.iterate())).toMatchObject([{ to: 3, prevIndex: 15 }]);
   });
 
   test('gets a newer snapshot when the log has been shortened beyond the first one', () => {
     const host = ordered();
     host.compact(18);
     host.raft.snapshotSent(3, true, 15);
-    host.turn();
+    host.iterate();
     expect(host.orders).toEqual([
       { to: 3, least: 15 },
       { to: 3, least: 18 },
@@ -200,7 +200,7 @@ describe('a follower that needs entries which the leader has dropped', () => {
     const host = ordered();
     host.raft.unreachable(3);
     host.raft.reachable(3);
-    expect(only('append', host.turn()).filter(({ to }) => to === 3)).toEqual([]);
+    expect(only('append', host.iterate()).filter(({ to }) => to === 3)).toEqual([]);
     expect(host.orders.length).toBe(1);
   });
 
@@ -264,7 +264,7 @@ describe('a snapshot that is installed', () => {
     host.step(heartbeat(host, 3, 3));
     host.install(snapshotOf(5, 3));
     host.raft.persisted(last!.index, last!.term);
-    expect(only('appended', host.turn())).toEqual([]);
+    expect(only('appended', host.iterate())).toEqual([]);
     expect(host.raft.lastIndex).toBe(5);
   });
 

@@ -24,9 +24,9 @@ describe('transfer of leadership', () => {
   test('dissertation §3.10 (2) the prior leader first brings the target server’s log up to its own', () => {
     const host = settledLeader(new Host());
     host.propose(record());
-    host.turn();
+    host.iterate();
     host.raft.transfer(2);
-    expect(only('timeoutNow', host.turn())).toEqual([]);
+    expect(only('timeoutNow', host.iterate())).toEqual([]);
     expect(only('timeoutNow', host.step(ack(host, 3, 2)))).toEqual([]);
     expect(only('timeoutNow', host.step(ack(host, 2, 2)))).toEqual([{ type: 'timeoutNow', from: 1, to: 2, term: 1 }]);
   });
@@ -151,7 +151,7 @@ describe('no disturbance', () => {
     host.step(heartbeat(host, 2, 1));
     host.tick(9);
     host.raft.tick(true);
-    expect([host.raft.role, host.turn()]).toEqual(['follower', []]);
+    expect([host.raft.role, host.iterate()]).toEqual(['follower', []]);
     host.step(heartbeat(host, 2, 1));
     host.tick(9);
     expect(host.raft.role).toBe('follower');

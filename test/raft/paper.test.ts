@@ -102,7 +102,7 @@ describe('elections', () => {
   test('§5.2 when servers start up, they begin as followers', () => {
     const host = new Host({ terms: [1, 1], hardState: { term: 2, vote: 1 } });
     expect([host.raft.role, host.raft.term, host.raft.leader]).toEqual(['follower', 2, 0]);
-    expect(host.turn()).toEqual([]);
+    expect(host.iterate()).toEqual([]);
   });
 
   test('§5.2 a server remains in follower state as long as it receives valid RPCs from a leader', () => {
@@ -290,7 +290,7 @@ describe('replication', () => {
     const host = settledLeader(new Host());
     const bytes = record();
     expect(host.propose(bytes)).toBe(2);
-    expect(only('append', host.turn())).toEqual([
+    expect(only('append', host.iterate())).toEqual([
       append({ id: 2 }, 1, 1, {
         prevIndex: 1,
         prevTerm: 1,
@@ -413,7 +413,7 @@ describe('replication', () => {
     const before = [...host.memory];
     host.step({ type: 'appended', from: 2, to: 1, term: 3, ok: false, index: 0, hintTerm: 0, refused: 3, abstains: 0 });
     host.propose(record());
-    host.turn();
+    host.iterate();
     expect(host.memory.slice(0, 4)).toEqual(before);
     expect(() => host.step(append(host, 2, 3, { entries: entriesOf([3]) }))).toThrow(/both lead term 3/);
   });
@@ -500,7 +500,7 @@ describe('replication', () => {
     elect(host);
     host.step(ack(host, 2, 1));
     host.write();
-    host.turn();
+    host.iterate();
     expect(host.raft.commit).toBe(0);
     host.complete();
     expect(host.raft.commit).toBe(1);
@@ -512,7 +512,7 @@ describe('replication', () => {
     host.write();
     host.step(append(host, 2, 1, { prevIndex: 1, prevTerm: 1, entries: entriesOf([1, 1], 2) }));
     host.complete();
-    expect(host.turn()).toMatchObject([{ type: 'appended', ok: true, index: 1 }]);
+    expect(host.iterate()).toMatchObject([{ type: 'appended', ok: true, index: 1 }]);
     expect(host.sync()).toMatchObject([{ type: 'appended', ok: true, index: 3 }]);
   });
 
@@ -520,7 +520,7 @@ describe('replication', () => {
     const host = settledLeader(new Host());
     for (let index = 2; index <= 5; index++) {
       host.propose(record());
-      expect(only('append', host.turn()).map(({ prevIndex }) => prevIndex)).toEqual([index - 1, index - 1]);
+      expect(only('append', host.iterate()).map(({ prevIndex }) => prevIndex)).toEqual([index - 1, index - 1]);
     }
   });
 });
@@ -557,7 +557,7 @@ describe('client interaction, reads', () => {
     settledLeader(host);
     expect(host.raft.commit).toBe(1);
     host.raft.readIndex(1);
-    expect(only('heartbeat', host.turn()).map(({ to, round }) => [to, round])).toEqual([
+    expect(only('heartbeat', host.iterate()).map(({ to, round }) => [to, round])).toEqual([
       [2, 1],
       [3, 1],
       [4, 1],
@@ -583,7 +583,7 @@ describe('client interaction, reads', () => {
   test('dissertation §6.4 the leader amortizes one round of heartbeats over any number of reads that it has accumulated', () => {
     const host = settledLeader(new Host());
     for (let id = 1; id <= 100; id++) host.raft.readIndex(id);
-    expect(only('heartbeat', host.turn()).length).toBe(2);
+    expect(only('heartbeat', host.iterate()).length).toBe(2);
     host.step(heartbeatResponse(host, 3, 1));
     expect(host.reads.length).toBe(100);
   });

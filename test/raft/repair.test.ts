@@ -32,7 +32,7 @@ describe('a member that repairs its log', () => {
     const host = repairing();
     host.tick(100);
     host.raft.campaign();
-    expect(host.turn()).toEqual([]);
+    expect(host.iterate()).toEqual([]);
     const sent = host.step(
       request(host, 2, 3, { lastIndex: 99, lastTerm: 2, pre: true }),
       request(host, 2, 3, { lastIndex: 99, lastTerm: 2 }),
@@ -219,7 +219,7 @@ describe('a leader whose follower repairs its log', () => {
   test('lets the member confirm reads, because that has kept its term', () => {
     const host = leader();
     host.raft.readIndex(1);
-    host.turn();
+    host.iterate();
     host.step({ ...heartbeatResponse(host, 3, 1), abstains: 7 });
     expect(host.reads).toEqual([{ id: 1, index: 3 }]);
   });

@@ -158,7 +158,7 @@ class Story {
       const orders = host.orders.length;
       const reads = host.reads.length;
       const asked = host.leaveJoint;
-      if (this.#slow.has(host.id)) host.turn();
+      if (this.#slow.has(host.id)) host.iterate();
       else host.sync();
       const now = describe(host);
       if (now !== this.#told.get(host.id)) this.#lines.push(`node ${host.id}: ${now}`);

@@ -160,7 +160,7 @@ describe('the simulated disk', () => {
     disk.open('d/g', { create: true }).writeSync(new Uint8Array(4096), 0);
   });
 
-  it('needs room for overwriting too if it copies on write, and keeps any part of what did not fit', () => {
+  it('needs space for overwriting too if it copies on write, and keeps any part of what did not fit', () => {
     const disk = make();
     const file = durableFile(disk, 1, 64);
     disk.copies = true;
@@ -172,7 +172,7 @@ describe('the simulated disk', () => {
     expect([left.includes(1), left.includes(3)]).toEqual([true, true]);
   });
 
-  it('has no more room free when a file is removed, until that file is closed everywhere', () => {
+  it('has no more free space when a file is removed, until that file is closed everywhere', () => {
     const disk = make();
     disk.capacity = 5000;
     const files = [disk.open('d/f', { create: true }), disk.open('d/f')];
@@ -190,7 +190,7 @@ describe('the simulated disk', () => {
     expect(disk.free('d')).toBe(5000);
   });
 
-  it('has the room free that its capacity leaves, which may change', () => {
+  it('has the free space that its capacity leaves, which may change', () => {
     const disk = make();
     durableFile(disk, 1, 8);
     disk.capacity = 5000;

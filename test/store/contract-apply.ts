@@ -242,7 +242,7 @@ function malformedTests(make: MakeHarness): void {
     expect(contents(h)).toEqual({ before: '1', after: '1' });
   });
 
-  test('a payload without room for its origin, or with its reserved field in use, is malformed', () => {
+  test('a payload without space for its origin, or with its reserved field in use, is malformed', () => {
     const h = make();
     const payload = dataPayload(peer, 1, 1, good);
     for (let length = 0; length < 40; length++) h.commitPayload(payload.subarray(0, length));
@@ -534,7 +534,7 @@ function sliceTests(make: MakeHarness): void {
     expect(h.store.applied).toBe(500);
   });
 
-  test('stage says when there is no room, and has some again after apply', () => {
+  test('stage says when there is no space, and has some again after apply', () => {
     const h = make();
     const big = set('k', 'x'.repeat(1_000_000));
     for (let sequence = 1; sequence <= 120; sequence++) h.commitPayload(dataPayload(peer, sequence, 1, big));

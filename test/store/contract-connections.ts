@@ -529,7 +529,7 @@ function slotTests(make: MakeHarness): void {
     for (const slot of others) expect(h.take(slot)).toBe('');
   });
 
-  test('65,535 connections fit, one more does not, and a closed one makes room', () => {
+  test('65,535 connections fit, one more does not, and a closed one frees space', () => {
     const h = make();
     const slots = Array.from({ length: 65_535 }, () => h.store.open());
     expect(new Set(slots).size).toBe(65_535);

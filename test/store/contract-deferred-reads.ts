@@ -10,22 +10,22 @@ import { evalAll, type Harness } from './harness.js';
 const mebibyte = 1_048_576;
 const value = 'v'.repeat(mebibyte);
 
-/** Counts the bytes for each connection; one that has got more than `freeSpace` is paused, as by a full socket. */
-function takeUpTo(h: Harness, freeSpace: number, made: Map<number, number>): void {
+/** Counts the bytes for each connection; one that has got more than `capacity` is paused, as by a full socket. */
+function takeUpTo(h: Harness, capacity: number, made: Map<number, number>): void {
   const full: number[] = [];
   h.store.drain({
     output: (slot, _bytes, start, end) => {
       const bytes = (made.get(slot) ?? 0) + end - start;
       made.set(slot, bytes);
-      if (bytes > freeSpace) full.push(slot);
+      if (bytes > capacity) full.push(slot);
     },
     event: () => {},
   });
   for (const slot of full) h.store.pause(slot, true);
 }
 
-/** One turn of a node whose index is applied at once. */
-function turn(h: Harness, freeSpace: number, made: Map<number, number>): void {
+/** One loop iteration of a node whose index is applied at once. */
+function iterate(h: Harness, capacity: number, made: Map<number, number>): void {
   h.store.ingest(h.nowMs);
   const entry = h.sealEntry();
   if (entry) {
@@ -35,23 +35,23 @@ function turn(h: Harness, freeSpace: number, made: Map<number, number>): void {
   h.store.sealReads();
   h.store.evalReads();
   h.store.resumeReads();
-  takeUpTo(h, freeSpace, made);
+  takeUpTo(h, capacity, made);
 }
 
 const sum = (numbers: Iterable<number>) => [...numbers].reduce((all, one) => all + one, 0);
 
-export function asideContract(make: MakeHarness): void {
+export function deferredReadsContract(make: MakeHarness): void {
   describe('clients that do not read', () => {
-    crowdTests(make);
+    slowReaderTests(make);
     pausedTests(make);
     sideTests(make);
   });
 }
 
-function crowdTests(make: MakeHarness): void {
+function slowReaderTests(make: MakeHarness): void {
   const length = 262_144;
   const many = 60;
-  const crowd: [string, string][] = [
+  const inputs: [string, string][] = [
     ['GET', 'GET big\n'.repeat(many)],
     ['MGET', 'MGET big big\n'.repeat(many / 2)],
     ['GET STALE', 'GET big STALE\n'.repeat(many)],
@@ -59,34 +59,34 @@ function crowdTests(make: MakeHarness): void {
     ['GET behind a write', `SET a 1\n${'GET big\n'.repeat(many)}`],
     ['GET of what was just written', `SET own ${'o'.repeat(length)}\n${'GET own\n'.repeat(many)}`],
   ];
-  test.each(crowd)('cost a few replies each, and others wait for a few replies only: %s', (_, input) => {
+  test.each(inputs)('cost a few replies each, and others wait for a few replies only: %s', (_, input) => {
     const h = make();
     const other = h.open();
     h.send(other, `SET big ${'v'.repeat(length)}\nSET x 1\n`);
-    const crowd = Array.from({ length: 16 }, () => h.open());
-    for (const slot of crowd) h.feed(slot, input);
+    const slowReaders = Array.from({ length: 16 }, () => h.open());
+    for (const slot of slowReaders) h.feed(slot, input);
     const made = new Map<number, number>();
-    let maximum = 0;
+    let peak = 0;
     for (let round = 0; round < 30; round++) {
       made.delete(other);
       const before = sum(made.values());
       h.feed(other, 'GET x\n');
-      for (let turns = 0; !made.has(other) && turns < 100; turns++) turn(h, length, made);
-      maximum = Math.max(maximum, sum(made.values()) - before);
+      for (let i = 0; !made.has(other) && i < 100; i++) iterate(h, length, made);
+      peak = Math.max(peak, sum(made.values()) - before);
     }
     // Of 16 * 60 replies.
-    expect(maximum / length).toBeLessThan(3 * 16);
+    expect(peak / length).toBeLessThan(3 * 16);
     expect(sum(made.values()) / length).toBeLessThan(10 * 16);
     // They come back, and nothing is missing.
-    for (const slot of crowd) h.store.pause(slot, false);
+    for (const slot of slowReaders) h.store.pause(slot, false);
     const all = (slot: number) => made.get(slot)! >= many * length;
-    for (let turns = 0; !crowd.every(all) && turns < 1_000; turns++) turn(h, Number.POSITIVE_INFINITY, made);
-    expect(crowd.every(all)).toBe(true);
+    for (let i = 0; !slowReaders.every(all) && i < 1_000; i++) iterate(h, Number.POSITIVE_INFINITY, made);
+    expect(slowReaders.every(all)).toBe(true);
   });
 }
 
 function pausedTests(make: MakeHarness): void {
-  test('reads of a paused connection are set aside, and answered in their order from the state of then', () => {
+  test('reads of a paused connection are deferred, and answered in their order from the state of then', () => {
     const h = make();
     const [c, o] = [h.open(), h.open()];
     h.send(o, 'SET a 1\n');
@@ -104,7 +104,7 @@ function pausedTests(make: MakeHarness): void {
     expect(h.store.aside).toBe(0);
   });
 
-  test('later reads of a connection stay behind those set aside, also when they fail', () => {
+  test('later reads of a connection stay behind those deferred, also when they fail', () => {
     const h = make();
     const c = h.open();
     h.send(c, `SET big ${value}\n`);
@@ -163,7 +163,7 @@ function pausedTests(make: MakeHarness): void {
     expect(h.store.aside).toBe(0);
   });
 
-  test('a client that goes leaves nothing aside, and its slot is free', () => {
+  test('a client that goes leaves no deferred read, and its slot is free', () => {
     const h = make();
     const c = h.open();
     h.send(c, `SET big ${value}\n`);
@@ -184,7 +184,7 @@ function pausedTests(make: MakeHarness): void {
     expect(h.store.stats().usedBytes).toBe(before);
   });
 
-  test('a node that stops answers what is set aside', () => {
+  test('a node that stops answers what is deferred', () => {
     const h = make();
     const c = h.open();
     h.feed(c, 'GET a\nPING\n');

@@ -253,7 +253,7 @@ function logicalTests(make: MakeHarness): void {
 }
 
 function memoryTests(make: MakeHarness): void {
-  /** A store whose limit leaves room for just `freeSpace` more bytes. */
+  /** A store whose limit leaves space for just `freeSpace` more bytes. */
   const limited = (freeSpace: number) => {
     const h = make();
     const c = h.open();
@@ -264,7 +264,7 @@ function memoryTests(make: MakeHarness): void {
   };
   const small = referenceSize(1, 1);
 
-  test('a write that just fits is done, one more is not, and a deletion makes room', () => {
+  test('a write that just fits is done, one more is not, and a deletion frees space', () => {
     const { h, c } = limited(2 * small);
     expect(h.send(c, 'SET b 1\nSET c 1\nSET d 1\nINCR d\nGET d\n')).toBe(`OK\nOK\n${outOfMemory.repeat(2)}(nil)\n`);
     const stats = h.store.stats();
@@ -320,7 +320,7 @@ function memoryTests(make: MakeHarness): void {
     expect(h.send(c, 'COMMIT\n')).toBe('ERR conflict key "a" has changed since BEGIN; nothing was written\n');
   });
 
-  test('a command without room takes no revision, and the rest of its entry goes on', () => {
+  test('a command without space takes no revision, and the rest of its entry goes on', () => {
     const { h } = limited(referenceSize(17, 16) + small);
     const { revision } = h.store.stats();
     const operations = [

@@ -344,7 +344,7 @@ function heldTests(make: MakeHarness): void {
     expect(h.store.stats().transactions).toBe(0);
   });
 
-  test('input that is parsed before its turn, for there is too much of it, came in now, not at the turn before', () => {
+  test('input that is parsed early, because there is too much of it, came in now, not in the previous loop iteration', () => {
     let now = 1_000;
     const h = make({ now: () => now });
     h.send(h.open(), 'PING\n');

@@ -541,7 +541,7 @@ function recordTests(make: MakeHarness): void {
     expect(h.store.stats().keys).toBe(0);
   });
 
-  test('counts against the memory limit, with room for its outcome, before anything is done', () => {
+  test('counts against the memory limit, with space for its outcome, before anything is done', () => {
     const { h, send } = start(make);
     send('SET free 1');
     h.commitLimit(1 << 20);
@@ -561,7 +561,7 @@ function recordTests(make: MakeHarness): void {
     expect(send('SEQ 4 FROM 2 SET k 4', 'GET k')).toEqual(['OK', '"4"']);
   });
 
-  test('has its room taken when its command is judged, whose refusal is an answer like any other', () => {
+  test('has its space taken when its command is judged, whose refusal is an answer like any other', () => {
     const { h, send } = start(make);
     send('SET free 1', 'SEQ 1 SET k 1', 'SEQ 2 SET k 2', 'SEQ 3 SET k 3');
     h.commitLimit(1 << 20);

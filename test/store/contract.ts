@@ -8,7 +8,7 @@ import { applyContract } from './contract-apply.js';
 import { commandContract } from './contract-commands.js';
 import { configContract } from './contract-config.js';
 import { connectionContract } from './contract-connections.js';
-import { asideContract } from './contract-deferred-reads.js';
+import { deferredReadsContract } from './contract-deferred-reads.js';
 import { expiryContract } from './contract-expiry.js';
 import { limitContract } from './contract-limits.js';
 import { outcomeContract } from './contract-outcomes.js';
@@ -30,7 +30,7 @@ export function contract(name: string, makeStore: (options: StoreOptions) => Sto
     protocolContract(make);
     commandContract(make);
     connectionContract(make);
-    asideContract(make);
+    deferredReadsContract(make);
     transactionContract(make);
     outcomeContract(make);
     applyContract(make);

@@ -291,9 +291,9 @@ describe('both stores give the same bytes', () => {
   });
 
   test('and snapshots are among them', () => {
-    const least = Math.floor(seeds.length / 2);
-    expect(done.checked).toBeGreaterThanOrEqual(least);
-    expect(done.jumps).toBeGreaterThanOrEqual(least);
+    const min = Math.floor(seeds.length / 2);
+    expect(done.checked).toBeGreaterThanOrEqual(min);
+    expect(done.jumps).toBeGreaterThanOrEqual(min);
   });
 
   test('and a difference is found', () => {

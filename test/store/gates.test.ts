@@ -1,4 +1,4 @@
-/** Clients whose transactions fail again and again on one key get their turn (assembly/front/txn/gates.ts). */
+/** Clients whose transactions fail again and again on one key wait in a contention queue (assembly/front/txn/gates.ts). */
 import { describe, expect, test } from 'vitest';
 import { EntryType, type Speech } from '../../src/store/store.js';
 import { WasmStore } from '../../src/store/wasm-store.js';
@@ -37,7 +37,7 @@ describe('a client that has lost three transactions in a row', () => {
     expect(h.send(one, 'BEGIN\n') + h.send(two, 'BEGIN\n')).toBe('OK\nOK\n');
   });
 
-  test('keeps its turn after another loss, to a client that has not lost yet', () => {
+  test('keeps its place in the queue after another loss, to a client that has not lost yet', () => {
     const { h, one, two } = contested();
     h.send(one, 'BEGIN\nGET hot\nSET hot one\n');
     h.send(two, 'BEGIN\n');

@@ -29,7 +29,7 @@ export function textOf(bytes: Uint8Array): string {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1');
 }
 
-/** Answers the reads in flight, and all that are set aside and whose connections are not paused. */
+/** Answers the reads in flight, and all that are deferred and whose connections are not paused. */
 export function evalAll(store: Store): void {
   while (!store.evalReads());
   while (!store.resumeReads());
@@ -198,7 +198,7 @@ export class Harness {
     return true;
   }
 
-  /** Carries out the gathered reads, and those set aside; false when none were gathered. */
+  /** Carries out the gathered reads, and those deferred; false when none were gathered. */
   read(): boolean {
     const gathered = this.store.sealReads();
     evalAll(this.store);

@@ -365,7 +365,7 @@ describe('listings', () => {
     expect(pageOf(send('RANGE kk ""')[0]!).entries.length).toBeLessThan(30);
   });
 
-  test('nobody waits behind a long list or count: others get their turns, and each shows one moment', () => {
+  test('nobody waits behind a long list or count: others are served meanwhile, and each shows one moment', () => {
     const { h, c } = started();
     const keys = numbered('k', 30_000);
     fill(h, c, keys);
@@ -375,7 +375,7 @@ describe('listings', () => {
     h.ingest();
     expect(h.store.sealReads()).toBe(true);
     expect(h.store.evalReads()).toBe(true);
-    for (let turn = 0; turn < 2; turn++) expect(h.store.resumeReads()).toBe(false);
+    for (let i = 0; i < 2; i++) expect(h.store.resumeReads()).toBe(false);
     h.drain();
     // They are under way. Meanwhile keys come and go, and another client lists some.
     for (let i = 0; i < 3; i++) {
@@ -387,7 +387,7 @@ describe('listings', () => {
       h.ingest();
       expect(h.store.sealReads()).toBe(true);
       expect(h.store.evalReads()).toBe(true);
-      for (let turn = 0; turn < 3; turn++) h.store.resumeReads();
+      for (let i = 0; i < 3; i++) h.store.resumeReads();
       h.drain();
       expect(h.take(reads)).toBe('["k000000","k000001"]\n');
     }
@@ -451,7 +451,7 @@ describe('listings', () => {
     h.store.snapshotEnd();
   });
 
-  test('a listing in a transaction takes turns, and ends with the transaction', () => {
+  test('a listing in a transaction runs in slices, and ends with the transaction', () => {
     const { h, c, send } = started(3);
     fill(h, c, numbered('k', 5_000));
     const t = h.open();

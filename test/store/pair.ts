@@ -118,12 +118,12 @@ export class Pair {
   }
 
   private drainOne(store: Store, i: number): string {
-    const said = new Map<number, string>();
+    const replies = new Map<number, string>();
     const entries: string[] = [];
     const say = (slot: number, text: string) => {
       const client = this.clients.find((one) => one.slots[i] === slot);
       if (client === undefined) throw new Error(`${store.kind}: output for slot ${slot}, which is not open`);
-      said.set(client.id, (said.get(client.id) ?? '') + text);
+      replies.set(client.id, (replies.get(client.id) ?? '') + text);
       return client;
     };
     store.drain({
@@ -140,8 +140,8 @@ export class Pair {
         }
       },
     });
-    if (i === 0) for (const text of said.values()) this.noteIntegers(text);
-    const clients = [...said].filter(([, text]) => text !== '').sort(([a], [b]) => a - b);
+    if (i === 0) for (const text of replies.values()) this.noteIntegers(text);
+    const clients = [...replies].filter(([, text]) => text !== '').sort(([a], [b]) => a - b);
     return `${entries.join(' ')} ${JSON.stringify(clients)}`;
   }
 
@@ -188,7 +188,7 @@ export class Pair {
     this.drain();
   }
 
-  /** Gives a payload behind its room the next place in the log. */
+  /** Gives a payload behind its headroom the next place in the log. */
   commit(entry: { readonly record: Uint8Array; readonly payloadCrc: number }, type: number, name: string): void {
     const record = new Uint8Array(entry.record);
     const index = this.records.length + 1;

@@ -1,4 +1,4 @@
-/** Clients that send thousands of commands at once leave room in each entry for others (assembly/front/input/ingest.ts). */
+/** Clients that send thousands of commands at once leave space in each entry for others (assembly/front/input/ingest.ts). */
 import { expect, test } from 'vitest';
 import type { Speech } from '../../src/store/store.js';
 import { WasmStore } from '../../src/store/wasm-store.js';

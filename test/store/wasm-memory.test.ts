@@ -59,7 +59,7 @@ describe.each(builds)('memory of the %s kernel', (build) => {
     const c = h.open();
     h.send(c, 'BEGIN\nSET a 0\n');
     const before = usedBytes(h);
-    // Each value needs more room than the one before.
+    // Each value needs more space than the one before.
     h.send(
       c,
       lines(1_000, (i) => `SET a ${'v'.repeat(4 * i)}`),
@@ -291,7 +291,7 @@ describe.each(builds)('calls of the %s kernel', (build) => {
       expect(h.send(c, 'ROLLBACK\n')).toBe('OK\n');
       return ms / writes;
     };
-    // The least of several: a busy machine makes the same work cost more, now of the one, now of the other.
+    // The minimum of several: a busy machine makes the same work cost more, now of the one, now of the other.
     expect(
       minRatio(
         8,

@@ -180,7 +180,7 @@ describe.each(builds)('a %s store with little memory', (build) => {
     [100_000, 0.85, 0.9],
   ])(
     'tells how much data of %i bytes each it can hold, and holds it',
-    (size, least, maximum) => {
+    (size, min, max) => {
       const heap = 1_600;
       const store = new WasmStore({ ...testOptions(), heapBytes: heap * PAGE }, build);
       const h = new Harness(store);
@@ -194,8 +194,8 @@ describe.each(builds)('a %s store with little memory', (build) => {
         if (logicalBytes > 0.9 * capacity && capacity > 0) break;
         h.send(c, Array.from({ length: many }, (_, n) => `SET key${i + n} ${value}\n`).join(''));
       }
-      expect(capacity / (heap * PAGE)).toBeGreaterThan(least);
-      expect(capacity / (heap * PAGE)).toBeLessThan(maximum);
+      expect(capacity / (heap * PAGE)).toBeGreaterThan(min);
+      expect(capacity / (heap * PAGE)).toBeLessThan(max);
     },
     60_000,
   );

@@ -227,12 +227,12 @@ describe('a hostile peer', () => {
     ['a number for a boolean', [frame(17, whole, control([1, 1, true]))], /field 2 is not a boolean/],
     ['a message longer than allowed', [frame(18, FrameFlag.first, control([7, 0, 0, 0, 1]), 67_108_865)], /more than/],
     [
-      'a message shorter than said',
+      'a message shorter than announced',
       [frame(18, whole, control([7, 0, 0, 0, 0]), 9, new Uint8Array(8))],
       /announced length/,
     ],
     [
-      'a message longer than said',
+      'a message longer than announced',
       [frame(18, whole, control([7, 0, 0, 0, 0]), 8, new Uint8Array(9))],
       /announced length/,
     ],

@@ -35,7 +35,7 @@ function link(socket = new MemorySocket()): Link {
 }
 
 /** A system that takes everything at once, so that there is never anything to drain. */
-class RoomySocket extends MemorySocket {
+class LargeSocket extends MemorySocket {
   override write(bytes: Uint8Array): void {
     this.written.push(Buffer.from(bytes));
   }
@@ -84,7 +84,7 @@ describe('the queue of a link', () => {
   });
 
   it('continues by itself, a window in each round, if the system takes everything at once, with urgent messages in between', () => {
-    const { socket, queue, receiver, later } = link(new RoomySocket());
+    const { socket, queue, receiver, later } = link(new LargeSocket());
     const messages = [append(0, [900_000]), append(1, [300_000, 5])];
     for (const message of messages) queue.push(message);
     queue.pump();
@@ -106,13 +106,13 @@ describe('the queue of a link', () => {
     queue.push(append(0, [900_000]));
     queue.pump();
     expect(later).toEqual([]);
-    const idle = link(new RoomySocket());
+    const idle = link(new LargeSocket());
     idle.queue.push(heartbeat(1));
     idle.queue.pump();
     expect([idle.later.length, socket.queued > 0]).toEqual([0, true]);
   });
 
-  it('sends urgent messages even if a slow socket has little room left', () => {
+  it('sends urgent messages even if a slow socket has little space left', () => {
     const { socket, queue, receiver } = link();
     queue.push(append(0, [2_000_000]));
     queue.pump();
@@ -159,7 +159,7 @@ describe('the queue of a link', () => {
     expect(texts(receiver.delivered)).toEqual(texts(messages));
   });
 
-  it('makes one write of all messages of a turn', () => {
+  it('makes one write of all messages of a loop iteration', () => {
     const { socket, queue, receiver } = link();
     for (let round = 0; round < 500; round++) queue.push(heartbeat(round));
     queue.push(append(0, [100]));

@@ -62,7 +62,7 @@ const exclusiveFlags: Partial<Record<NodeJS.Platform, number>> = {
 };
 /**
  * Errors that do not mean that a file system has no sockets. Another process may be able to make one there: when the
- * disk has room, or where /proc is mounted (libuv reports a missing folder as EACCES).
+ * disk has space, or where /proc is mounted (libuv reports a missing folder as EACCES).
  */
 const PASSING_ERRORS = ['ENOSPC', 'EDQUOT', 'EACCES'];
 /** Length of an abstract socket name without its leading zero byte. It fills sun_path, so that no runtime pads it. */

@@ -43,7 +43,7 @@ const numberOf = (name: string): number => Number(numbered.exec(name)?.[1]);
 function highest(folder: string): number {
   return readdirSync(folder)
     .map(numberOf)
-    .reduce((maximum, number) => (number > maximum ? number : maximum), 0);
+    .reduce((max, number) => (number > max ? number : max), 0);
 }
 
 /** Whether a process listens on this socket. A process that is frozen, busy or owned by another user counts. */

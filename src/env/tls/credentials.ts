@@ -1,6 +1,6 @@
 /**
  * The files of a certificate. They are read again when they change, so that a certificate, its key or the authorities
- * can be exchanged while the program runs. While the files do not fit together, the ones read before stay in use.
+ * can be rotated while the program runs. While the files do not fit together, the ones read before stay in use.
  *
  * New files must also pass a handshake with themselves, at each end where the files in use pass it. So a renewal cannot
  * break the next links, and a single node whose certificate never served for links can still renew it.

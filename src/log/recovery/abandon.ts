@@ -33,19 +33,19 @@ export function abandon(disk: Disk, directory: string): void {
  * Moves the files of an abandoned folder to `abandoned-<n>` and returns that path. Returns undefined if the folder is
  * not abandoned.
  */
-export function setAside(disk: Disk, directory: string): string | undefined {
+export function quarantineAbandoned(disk: Disk, directory: string): string | undefined {
   if (!disk.exists(join(directory, ABANDONED_FILE))) return undefined;
   let number = 1;
   while (disk.exists(join(directory, `abandoned-${number}/${META_FILE}`))) number++;
-  const aside = join(directory, `abandoned-${number}`);
-  disk.mkdir(aside);
+  const quarantine = join(directory, `abandoned-${number}`);
+  disk.mkdir(quarantine);
   const move = (name: string, to = name): void => {
-    disk.rename(join(directory, name), join(aside, to));
-    disk.syncDir(aside);
+    disk.rename(join(directory, name), join(quarantine, to));
+    disk.syncDir(quarantine);
     disk.syncDir(directory);
   };
   for (const name of disk.list(directory)) if (belongsToIdentity(name)) move(name);
   // The mark goes last: as long as it is here, the next start continues to move the rest.
   move(ABANDONED_FILE, META_FILE);
-  return aside;
+  return quarantine;
 }

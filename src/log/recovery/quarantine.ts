@@ -5,7 +5,7 @@
 import { type Disk, DiskError } from '../../env/env.js';
 import { join } from '../files.js';
 
-const ASIDE = /^(abandoned|damaged|diverged)-\d+(\.state)?$/;
+const QUARANTINED = /^(abandoned|damaged|diverged)-\d+(\.state)?$/;
 const UNITS = ['bytes', 'KiB', 'MiB', 'GiB', 'TiB'] as const;
 
 /**
@@ -42,11 +42,11 @@ function sizeOfAll(disk: Disk, path: string): number {
  */
 export function describeKeptFiles(disk: Disk, directory: string): string {
   try {
-    const found = disk.list(directory).filter((name) => ASIDE.test(name));
+    const found = disk.list(directory).filter((name) => QUARANTINED.test(name));
     if (found.length === 0) return '';
     const each = found.map((name) => `${name} (${readable(sizeOfAll(disk, join(directory, name)))})`);
-    const what = `what was put aside in ${directory}: ${each.join(', ')}`;
-    return `. No node reads ${what}. Look at it, then move it to another disk or delete it`;
+    const what = `the quarantined files in ${directory}: ${each.join(', ')}`;
+    return `. No node reads ${what}. Inspect them, then move them to another disk or delete them`;
   } catch (error) {
     if (error instanceof DiskError) return '';
     throw error;

@@ -47,7 +47,7 @@ export const DAMAGED_FILE = 'damaged';
 const KEPT_FOLDERS = 3;
 const FOLDER = /^damaged-(\d+)$/;
 /**
- * A start counter that no real node reaches. It marks a counter that was lost, and leaves room above for later losses.
+ * A start counter that no real node reaches. It marks a counter that was lost, and leaves space above for later losses.
  */
 export const LOST_STARTS = 0x4000_0000;
 const STARTS_PER_LOSS = 0x1_0000;

@@ -32,7 +32,7 @@ interface WriterOptions {
   /** Receives the place of each record in the current batch, before the write begins. */
   readonly placed: (entry: Entry, segment: number, offset: number) => void;
   /**
-   * Receives the error when the disk had no room for the current batch; the owner must then call `retry`. Receives
+   * Receives the error when the disk had no space for the current batch; the owner must then call `retry`. Receives
    * undefined when a later attempt succeeds.
    */
   readonly onDiskFull: (full: DiskError | undefined) => void;
@@ -97,7 +97,7 @@ export class BatchWriter {
     return this.#diskWasFull && !this.#writing;
   }
 
-  /** Repeats the write that the disk had no room for. */
+  /** Repeats the write that the disk had no space for. */
   retry(): void {
     if (this.#diskWasFull && !this.#writing) this.#submit();
   }

@@ -26,16 +26,16 @@ interface SupplyOptions extends Folder {
   /** Size in bytes of a segment for a batch that waits, unless the batch needs more. */
   readonly segmentBytes: () => number;
   readonly minBytes: number;
-  /** Size in bytes of the spare segment that the disk has room for. If it is 0, the owner must call `retry` later. */
+  /** Size in bytes of the spare segment that the disk has space for. If it is 0, the owner must call `retry` later. */
   readonly spaceForSpare: () => number;
   /**
-   * Whether the disk has room for a segment of this size, which a batch waits for. If not, the owner must call `retry`
+   * Whether the disk has space for a segment of this size, which a batch waits for. If not, the owner must call `retry`
    * later.
    */
   readonly hasSegment: (bytes: number) => boolean;
   /**
-   * Called when there is a new spare segment, or when the spare was handed out. Or, with `full`, when the disk had room
-   * for only `written` bytes of a segment; the owner must then call `retry` later.
+   * Called when there is a new spare segment, or when the spare was handed out. Or, with `full`, when the disk had
+   * space for only `written` bytes of a segment; the owner must then call `retry` later.
    */
   readonly onChange: (full: DiskError | undefined, written: number) => void;
   /** Called when a batch must wait for disk space. The owner must call `retry` later. */
@@ -54,20 +54,20 @@ export class SegmentSupply {
   spareBytes = 0;
   #creation: SegmentCreation | undefined;
   #creationBytes = 0;
-  /** Whether the disk had no room for a spare segment. */
+  /** Whether the disk had no space for a spare segment. */
   lacksSpare = false;
   /** The callback that waits for the next segment. */
   #taker: Taken | undefined;
-  /** The least size in bytes of the segment that it needs. */
+  /** The minimum size in bytes of the segment that it needs. */
   #takerBytes = 0;
   /**
-   * The most bytes of a segment for a batch that waits, unless the batch needs more. If the disk has no room for a
+   * Maximum bytes of a segment for a batch that waits, unless the batch needs more. If the disk has no space for a
    * segment twice in a row, this becomes half its size, because the reported free space may be wrong. It doubles with
    * every segment that fits. After a single failure, a smaller segment could take the space that a snapshot needs: the
    * owner does not know yet how much there is.
    */
   #maxBytes = Number.POSITIVE_INFINITY;
-  /** The disk had no room for the last segment. */
+  /** The disk had no space for the last segment. */
   #wasFull = false;
   closed = false;
 
@@ -88,7 +88,7 @@ export class SegmentSupply {
 
   /**
    * Begins to create the spare segment, unless it exists, is being created, or the supply is closed. A batch that waits
-   * for room comes first: it would be handed the spare, which may be too small for it.
+   * for space comes first: it would be handed the spare, which may be too small for it.
    */
   prepare(): void {
     if (this.closed || this.#creation || this.#taker || this.spareBytes > 0) return;
@@ -105,7 +105,7 @@ export class SegmentSupply {
   }
 
   /**
-   * Provides the next segment, which has room for a batch with `length` bytes of records. Calls `taken` at once if the
+   * Provides the next segment, which has space for a batch with `length` bytes of records. Calls `taken` at once if the
    * spare is large enough, otherwise when a segment is ready.
    */
   take(length: number, taken: Taken): void {

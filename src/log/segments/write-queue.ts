@@ -18,7 +18,7 @@ import type { SegmentSupply } from './segment-supply.js';
 
 export interface WriteQueueHost {
   readonly table: EntryTable;
-  /** Most bytes of entries in one write, and in the cache. */
+  /** Maximum bytes of entries in one write, and in the cache. */
   readonly options: { readonly batchBytes: number; readonly cacheBytes: number };
   /** Size of the next segment. */
   segmentBytes(): number;
@@ -106,10 +106,10 @@ export class WriteQueue {
     const batch = [first];
     let bytes = first.bytes.length;
     // On a small disk, segments are small; a batch should fit in one.
-    const maximum = Math.min(options.batchBytes, this.#host.segmentBytes() - SEGMENT_HEADER_BYTES - 2 * SECTOR);
+    const maxBytes = Math.min(options.batchBytes, this.#host.segmentBytes() - SEGMENT_HEADER_BYTES - 2 * SECTOR);
     for (let index = this.#unwritten + 1; index <= table.last; index++) {
       bytes += table.length(index);
-      if (bytes > maximum) break;
+      if (bytes > maxBytes) break;
       batch.push(cache.get(index)!);
     }
     return batch;

@@ -1,5 +1,5 @@
 /**
- * Decides whether the disk has room for the log, from measurements and from the results of writes.
+ * Decides whether the disk has space for the log, from measurements and from the results of writes.
  *
  * ## Concept
  *
@@ -11,7 +11,7 @@
  * attempt decides. If that one finds the same, the size of the folder becomes its *limit*, which rises as far as more
  * data turns out to fit. A limit may be wrong nevertheless, or become wrong, because other files under the same quota
  * are removed. So if nothing but the limit prevents the log from accepting client data, the log creates a spare segment
- * beyond the limit once a minute. If there is room for it, the limit is gone.
+ * beyond the limit once a minute. If there is space for it, the limit is gone.
  *
  * A log that needs space may still get it without help, because a new snapshot makes its older segments obsolete. As
  * long as that is possible, the node accepts writes from clients; they wait in the log, unacknowledged. The node
@@ -31,10 +31,10 @@ import { MIN_SEGMENT, type Space, spaceOf } from './space.js';
 const MAX_ENTRY_BYTES = 32 * 1024 ** 2;
 /** So many calls of `check` lie between two attempts to create a segment beyond the limit. */
 const CHECKS_BETWEEN_TRIALS = 60;
-/** A batch that has waited during this many calls of `check` in a row counts as having no room. */
+/** A batch that has waited during this many calls of `check` in a row counts as having no space. */
 const MAX_WAITING_CHECKS = 3;
 /**
- * A folder may try to grow to this multiple of its limit. The excess is smaller than the least space of a log, so the
+ * A folder may try to grow to this multiple of its limit. The excess is smaller than the minimum space of a log, so the
  * space for a snapshot stays free nevertheless.
  */
 const GROWTH = 1.02;
@@ -59,7 +59,7 @@ interface SpaceHost {
   hasAppliedNothing(): boolean;
   /** Whether a batch waits for disk space. */
   batchWaits(): boolean;
-  /** Whether the disk had no room for a spare segment. */
+  /** Whether the disk had no space for a spare segment. */
   lacksSpare(): boolean;
   /** Frees the space of snapshots that were replaced, but are still being read. Returns false if there are none. */
   reclaim(): boolean;
@@ -78,7 +78,7 @@ export class DiskFreeSpace {
   #free = 0;
   /** The result of the last measurement. */
   space: Space;
-  /** The most bytes that the folder can hold, as far as writes have shown. */
+  /** Maximum bytes that the folder can hold, as far as writes have shown. */
   #limit = Number.POSITIVE_INFINITY;
   /** Size in bytes of an announced file that does not fit on the disk; 0 if there is none. */
   #expectedBytes = 0;
@@ -131,14 +131,14 @@ export class DiskFreeSpace {
     return this.#lastWrite === 'full' || batchWaits() || lacksSpare() || this.#expectedBytes > this.#free;
   }
 
-  /** Describes for the operator why there is no room for client data. */
+  /** Describes for the operator why there is no space for client data. */
   describe(): string {
     const reserve = this.#remainingReserve;
     const waiting = this.#host.batchWaits() ? this.#segmentWanted : 0;
     const forLog = Math.max(this.space.neededBytes - reserve, waiting);
     const missing = reserve + forLog - this.#free;
     if (missing <= 0 || this.#free < this.#reported)
-      return `a write found no room, although the disk reports ${readable(this.#reported)} free`;
+      return `a write found no space, although the disk reports ${readable(this.#reported)} free`;
     const snapshot = reserve > 0 ? [`${readable(reserve)} for the next snapshot`] : [];
     const uses = forLog > 0 ? [...snapshot, `${readable(forLog)} for the log`] : snapshot;
     return `${readable(this.#free)} are free, and ${readable(missing)} more are needed: ${uses.join(' and ')}`;
@@ -149,14 +149,14 @@ export class DiskFreeSpace {
     this.update();
   }
 
-  /** Announces a file of this size. If the disk has no room for it, `pressed` asks for a shorter log. */
+  /** Announces a file of this size. If the disk has no space for it, `pressed` asks for a shorter log. */
   expectFile(bytes: number): void {
     this.#expectedBytes = bytes;
     this.update();
     if (bytes <= this.#free) this.#expectedBytes = 0;
   }
 
-  /** Size in bytes of the spare segment that there is room for now; 0 if there is none. */
+  /** Size in bytes of the spare segment that there is space for now; 0 if there is none. */
   spaceForSpare(): number {
     this.space = this.#measure();
     if (this.#free >= this.space.spareBytes) return this.space.segmentBytes;
@@ -191,7 +191,7 @@ export class DiskFreeSpace {
   }
 
   /**
-   * Reports a write that needed new disk space: whether the disk had room for it. If not, `written` bytes of it were
+   * Reports a write that needed new disk space: whether the disk had space for it. If not, `written` bytes of it were
    * written and are free again.
    */
   reportWrite(hadSpace: boolean, written = 0): void {

@@ -21,7 +21,7 @@ const SEGMENTS = 16;
 /** So many segments of space stay free beside a spare segment, because the state may grow in the meantime. */
 const SEGMENTS_FREE = 4;
 /**
- * The least space that is of use to a log, in bytes and in segments (the smaller counts), and as a share of the
+ * The minimum space that is of use to a log, in bytes and in segments (the smaller counts), and as a share of the
  * reserve.
  */
 const MIN_SPACE = 2 * 1024 ** 2;
@@ -44,7 +44,7 @@ interface Measured {
   readonly held: number;
   /** Bytes that one more snapshot takes, without the part that is already written. */
   readonly reserve: number;
-  /** The configured size of a segment: the most that it may have, in bytes. */
+  /** The configured maximum size of a segment, in bytes. */
   readonly segmentBytes: number;
 }
 
@@ -61,15 +61,21 @@ export interface Space {
   readonly spareBytes: number;
 }
 
-export function spaceOf({ free, held, reserve, segmentBytes: maximum }: Measured): Space {
+export function spaceOf({ free, held, reserve, segmentBytes: maxSegment }: Measured): Space {
   const total = Math.max(0, free + held - reserve);
-  const share = Math.min(total / SEGMENTS, maximum);
-  const segmentBytes = Math.max(Math.floor(share / SECTOR) * SECTOR, Math.min(MIN_SEGMENT, maximum));
-  const least = Math.max(minSpace(maximum), reserve * MIN_SHARE);
+  const share = Math.min(total / SEGMENTS, maxSegment);
+  const segmentBytes = Math.max(Math.floor(share / SECTOR) * SECTOR, Math.min(MIN_SEGMENT, maxSegment));
+  const minBytes = Math.max(minSpace(maxSegment), reserve * MIN_SHARE);
   // Without space for a snapshot, the log can never drop any of its segments.
-  const neededBytes = reserve + Math.max(0, least - held);
-  const entryBytes = free < neededBytes ? 0 : Math.min(total / 2, total - least);
+  const neededBytes = reserve + Math.max(0, minBytes - held);
+  const entryBytes = free < neededBytes ? 0 : Math.min(total / 2, total - minBytes);
   const spareBytes = reserve + (1 + SEGMENTS_FREE) * segmentBytes;
   // The log accepts deletions even when it has no space. The lower bound avoids a snapshot after each of them.
-  return { segmentBytes, logBytes: Math.max(total / 2, minSpace(maximum) / 16), entryBytes, neededBytes, spareBytes };
+  return {
+    segmentBytes,
+    logBytes: Math.max(total / 2, minSpace(maxSegment) / 16),
+    entryBytes,
+    neededBytes,
+    spareBytes,
+  };
 }

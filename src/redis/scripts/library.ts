@@ -33,7 +33,7 @@ export interface Caller {
 function wordsOf(args: readonly Value[], machine: Machine): readonly string[] | Failure {
   const bytes = args.reduce<number>((sum, word) => sum + (typeof word === 'string' ? word.length : 0), 0);
   // The command may copy all of them before memory is checked again.
-  machine.freeSpace(bytes);
+  machine.checkStringLength(bytes);
   machine.step(30 + 10 * args.length + (bytes >> 3));
   if (args.length === 0) return new Failure('ERR Please specify at least one argument for this redis lib call');
   if (!args.every(isText)) return new Failure('ERR Lua redis lib command arguments must be strings or integers');

@@ -196,7 +196,7 @@ export class RaftChecker {
       if (same(log[at], mirror.log[at])) continue;
       throw new Violation(
         'log durability',
-        `node ${node} had said that its disk holds ${show(mirror.log[at])}; started again it has ${show(log[at])} there`,
+        `node ${node} had reported that its disk holds ${show(mirror.log[at])}; started again it has ${show(log[at])} there`,
       );
     }
     const { saved } = mirror;
@@ -354,7 +354,7 @@ export class RaftChecker {
     if (mirror.persisted < index && !mirror.forgetful)
       throw new Violation(
         'log durability',
-        `node ${node} vouches for entry ${index} to node ${leader}; its disk is said to hold ${mirror.persisted}`,
+        `node ${node} vouches for entry ${index} to node ${leader}; its disk is reported to hold ${mirror.persisted}`,
       );
     const shown = Math.max(mirror.commit, commit, this.#shownTo(mirror, term));
     if (index > shown)
@@ -439,7 +439,7 @@ export class RaftChecker {
     if (lacking && lacks.every((one) => one !== undefined))
       throw new Violation(
         'commit durability',
-        `node ${node} commits ${show(entry)}, which the disks of only ${ids.length} nodes are said to hold: ${ids.join(', ')}, no majority of ${lacking.join(', ')}`,
+        `node ${node} commits ${show(entry)}, which the disks of only ${ids.length} nodes are reported to hold: ${ids.join(', ')}, no majority of ${lacking.join(', ')}`,
       );
     this.counts.committed++;
     this.#committed.push({ ...entry, by: term });

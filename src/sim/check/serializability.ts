@@ -355,10 +355,10 @@ function findCycle(
   return best;
 }
 
-function findWay(start: Vertex, goal: Vertex, accepts: (edge: Edge) => boolean, maximum: number): Link[] | undefined {
+function findWay(start: Vertex, goal: Vertex, accepts: (edge: Edge) => boolean, maxSteps: number): Link[] | undefined {
   const cameBy = new Map<Vertex, Link | undefined>([[start, undefined]]);
   let frontier = [start];
-  for (let steps = 0; steps < maximum && frontier.length > 0; steps++) {
+  for (let steps = 0; steps < maxSteps && frontier.length > 0; steps++) {
     const next: Vertex[] = [];
     for (const from of frontier) {
       for (const edge of from.edges) {

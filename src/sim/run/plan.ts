@@ -25,7 +25,7 @@ export interface Plan {
   readonly stores: readonly ('js' | 'wasm')[];
   /** Whether all nodes found the cluster together, or node 1 does and the others join it. */
   readonly founding: 'together' | 'one by one';
-  /** Whether nodes and clients speak TLS, and the clients are a user whose rights are asked for. */
+  /** Whether nodes and clients speak TLS, and the clients are a user whose permissions are checked. */
   readonly isSecure: boolean;
   /** The duration of the faults, in simulated ms. */
   readonly ms: number;

@@ -162,7 +162,7 @@ export class Applier {
     return this.spaceFor(bytes / HEAD_BYTES, bytes);
   }
 
-  /** Whether either table has room for `keys` more keys, and the heap for entries of `bytes` bytes. */
+  /** Whether either table has space for `keys` more keys, and the heap for entries of `bytes` bytes. */
   spaceFor(keys: number, bytes: number): boolean {
     const hasSpace = this.table.hasSpace(keys) && this.system.table.hasSpace(keys);
     return hasSpace && this.usedBytes + 8 * bytes < this.heapLimitBytes;

@@ -13,7 +13,7 @@
  *     text         words of a line, texts of replies   apply       committed records: origins, slices
  *     options      options of SET                      validate    whether an entry is well-formed
  *     reads        batches of reads                    operations  carries out the operations of an entry
- *     aside        reads that were set aside           sessions    SESSION, SEQ, FENCE
+ *     deferred     deferred reads                      sessions    SESSION, SEQ, FENCE
  *     keys         KEYS, in slices                     table       records, versions, pins
  *     transaction  own writes and checks               expiry      the index of deadlines
  *     replies      limits and routes replies           hash        the state hash
@@ -116,7 +116,7 @@ export class JsStore extends Front implements Store {
   }
 
   allow(): void {
-    throw new Error('JsStore knows no rights');
+    throw new Error('JsStore knows no permissions');
   }
 
   drain(sink: StoreSink): void {

@@ -5,7 +5,7 @@ import type { Table } from './table.js';
 
 /** Bytes of the value of a RANGE before the key `to`. */
 export const RANGE_HEAD = 24;
-/** Most keys in the RANGEs of a COMMIT. */
+/** Maximum keys in the RANGEs of a COMMIT. */
 export const maxRanged = (version: number) => (version < 5 ? 10_000 : 1_000_000);
 const FIRST_CAPACITY = 4_096;
 
@@ -25,7 +25,7 @@ export class RangeCheck {
   }
 
   /** Begins with the RANGE whose key and value these are, and goes on with it. Undefined: some keys are left. */
-  step(view: EntryView, keyAt: number, keyLength: number, valueLength: number, maximum: number): boolean | undefined {
+  step(view: EntryView, keyAt: number, keyLength: number, valueLength: number, maxKeys: number): boolean | undefined {
     const data = keyAt + keyLength;
     const { bytes } = view;
     if (this.keys === undefined) {
@@ -37,7 +37,7 @@ export class RangeCheck {
     }
     const seed = bytes.readUInt32LE(data) + bytes.readUInt32LE(data + 4) * 2 ** 32;
     const hasRevisions = bytes.readUInt32LE(data + 20) !== 0;
-    for (let left = maximum; left > 0; left--) {
+    for (let left = maxKeys; left > 0; left--) {
       const next = this.keys.next();
       if (!next.done) {
         this.add(next.value, seed, hasRevisions);

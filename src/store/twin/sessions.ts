@@ -167,7 +167,7 @@ export class Sessions {
   }
 }
 
-/** Most bytes after the outcome in the answer to a COMMIT, and in an answer that may be an integer. */
+/** Maximum bytes after the outcome in the answer to a COMMIT, and in an answer that may be an integer. */
 export const MAX_COMMIT_DATA = 1 + QUOTED_KEY_BYTES;
 export const INTEGER_DATA = 8;
 
@@ -180,17 +180,17 @@ export function isSessionKey(key: string): boolean {
 export function isGoodSession(key: string, value: string): boolean {
   if (value.length < headBytes(value) || !isNumber(readU64(key, 1)) || !isNumber(lowestOf(value))) return false;
   if (hasOwner(value) && !isNumber(ownerOf(value))) return false;
-  let least = 0;
+  let minAbove = 0;
   for (let at = headBytes(value); at < value.length; ) {
     if (value.length - at < ANSWER_BYTES) return false;
     const above = value.charCodeAt(at);
     const outcome = value.charCodeAt(at + 1);
-    if (above < least || outcome > Plain.valuesCarried) return false;
+    if (above < minAbove || outcome > Plain.valuesCarried) return false;
     at += ANSWER_BYTES;
     if (outcome === Outcome.conflict && !(value.charCodeAt(at) <= QUOTED_KEY_BYTES)) return false;
     at += dataBytes(value, at, outcome);
     if (at > value.length) return false;
-    least = above + 1;
+    minAbove = above + 1;
   }
   return true;
 }

@@ -16,7 +16,7 @@ import { StateHasher } from './hash.js';
 import type { Found, Table } from './table.js';
 
 const TWO_32 = 4_294_967_296;
-/** Most keys that one call visits. */
+/** Maximum keys that one call visits. */
 const MAX_KEYS = 2_048;
 
 interface Picked {
@@ -58,7 +58,7 @@ export class SnapshotWriter {
 
   /** See `Snapshots.snapshotNext`. */
   next(maxBytes: number): Uint8Array | undefined {
-    const maximum = Math.min(maxBytes, LARGEST_CHUNK);
+    const chunkBytes = Math.min(maxBytes, LARGEST_CHUNK);
     const picked: Picked[] = [];
     let bytes = 0;
     if (this.done && this.leftOver === undefined) return undefined;
@@ -69,7 +69,7 @@ export class SnapshotWriter {
         if (this.done) break;
         continue;
       }
-      if (bytes > 0 && bytes + entryBytes(one) > maximum) {
+      if (bytes > 0 && bytes + entryBytes(one) > chunkBytes) {
         this.leftOver = one;
         break;
       }
@@ -149,8 +149,8 @@ export class SnapshotLoader {
     return undefined;
   }
 
-  /** Loads the entry at `at`, which has at most `freeSpace` bytes. Returns its size, or 0 when it is malformed. */
-  private takeEntry(at: number, freeSpace: number): number {
+  /** Loads the entry at `at`, which has at most `remaining` bytes. Returns its size, or 0 when it is malformed. */
+  private takeEntry(at: number, remaining: number): number {
     const { words, bytes } = this.view;
     const word = at >>> 2;
     const keyWord = words[word]! >>> 0;
@@ -160,7 +160,7 @@ export class SnapshotLoader {
     const data = at + SnapshotEntry.data;
     // `pad4` would overflow: these lengths are not validated yet.
     const size = SnapshotEntry.data + 4 * Math.ceil((keyLength + valueLength) / 4);
-    if (size > freeSpace) return 0;
+    if (size > remaining) return 0;
     const revision = (words[word + 3]! >>> 0) * TWO_32 + (words[word + 2]! >>> 0);
     const deadline = (words[word + 5]! >>> 0) * TWO_32 + (words[word + 4]! >>> 0);
     if (revision === 0 || !Number.isSafeInteger(deadline)) return 0;

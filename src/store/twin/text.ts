@@ -220,7 +220,7 @@ function sequenceLength(bytes: Buffer, at: number): number {
   return length;
 }
 
-/** Most bytes of a client's word that a message quotes. */
+/** Maximum bytes of a client's word that a message quotes. */
 const MESSAGE_WORD_BYTES = 64;
 
 function shortQuote(word: string): string {

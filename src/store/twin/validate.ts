@@ -21,7 +21,7 @@ export class Validation {
   private end = 0;
   private expected = 0;
   private commands = 0;
-  /** The most that carrying out the operations can cost, in the units of `Operations.step`. */
+  /** Upper bound on the cost of the operations, in the units of `Operations.step`. */
   units = 0;
   /** End of the current COMMIT's body; 0 outside a COMMIT. */
   private bodyEnd = 0;

@@ -99,15 +99,15 @@ const bad = (
 function flap(stage: Stage, random: SeededRandom, ways: readonly Way[]): Heal {
   let over = false;
   let open: Heal | undefined;
-  const turn = (): void => {
+  const flip = (): void => {
     if (over) return;
     if (open) {
       open();
       open = undefined;
     } else open = cut(stage, ways);
-    stage.world.schedule(random.between(20, 300), undefined, 'flap', turn);
+    stage.world.schedule(random.between(20, 300), undefined, 'flap', flip);
   };
-  turn();
+  flip();
   return () => {
     over = true;
     open?.();

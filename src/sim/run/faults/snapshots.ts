@@ -105,11 +105,11 @@ function write(stage: Stage, line: string): void {
   client.send(line, () => client.close());
 }
 
-function fill(stage: Stage, what: typeof little, over: () => boolean, turn = 0): void {
+function fill(stage: Stage, what: typeof little, over: () => boolean, count = 0): void {
   if (over()) return;
   const { bytes, keys } = what;
-  write(stage, `SET ${keys[turn % keys.length]} ${'x'.repeat(bytes)}`);
-  stage.world.schedule(fillEveryMs, undefined, 'fill', () => fill(stage, what, over, turn + 1));
+  write(stage, `SET ${keys[count % keys.length]} ${'x'.repeat(bytes)}`);
+  stage.world.schedule(fillEveryMs, undefined, 'fill', () => fill(stage, what, over, count + 1));
 }
 
 function spring(
@@ -141,7 +141,7 @@ function spring(
 }
 
 /** Returns a function that tells whether the node has logged a line with this text since then. */
-function says(node: SimNode, text: string): () => boolean {
+function logs(node: SimNode, text: string): () => boolean {
   const before = node.lines.length;
   return () => node.lines.slice(before).some((line) => line.includes(text));
 }
@@ -175,14 +175,14 @@ const traps: readonly Trap[] = [
   {
     name: 'crash while a snapshot is loaded',
     begin: (_stage, node) => {
-      const installed = says(node, 'in place of its log');
+      const installed = logs(node, 'in place of its log');
       return () => (installed() ? node : undefined);
     },
   },
   {
     name: 'leader dies while it sends a snapshot',
     begin: (stage, node) => {
-      const senders = stage.nodes.map((each) => [each, says(each, `node ${node.id} gets the snapshot`)] as const);
+      const senders = stage.nodes.map((each) => [each, logs(each, `node ${node.id} gets the snapshot`)] as const);
       return () => senders.find(([, sends]) => sends())?.[0];
     },
   },

@@ -22,7 +22,7 @@ interface Key {
   readonly sentAt: number;
   readonly livesMs: number;
   gone: boolean;
-  /** The least remaining time that a node has reported, in ms. */
+  /** The lowest remaining time that a node has reported, in ms. */
   left: number;
 }
 
@@ -64,7 +64,7 @@ export class Deadlines {
     });
   }
 
-  /** Checks a reported remaining time. `before`: the least one that was known when the command was sent. */
+  /** Checks a reported remaining time. `before`: the lowest one that was known when the command was sent. */
   #judgeTime(key: Key, reply: string, unitMs: number, before: number): void {
     const shown = Number(/^\(integer\) (-2|\d+)$/.exec(reply)?.[1]);
     if (Number.isNaN(shown)) throw new Violation('replies', `the time to live of ${key.name} is ${reply}`);

@@ -85,18 +85,18 @@ export class Freshness {
 
   #read({ id }: SimNode, client: SimClient): void {
     const { stage } = this.#works;
-    const least = [...this.#acknowledged];
+    const floor = [...this.#acknowledged];
     const keys = stage.nodes.map((node) => this.#key(node.id));
     const invoked = stage.world.now;
     client.send(`MGET ${keys.join(' ')}`, (reply) => {
       if (!reply?.startsWith('[')) return;
       this.reads++;
       const found = (JSON.parse(reply) as (string | null)[]).map(Number);
-      const at = found.findIndex((value, key) => value < least[key]!);
+      const at = found.findIndex((value, key) => value < floor[key]!);
       if (at >= 0)
         throw new Violation(
           'stale read',
-          `node ${id}, asked at ${invoked.toFixed(1)}, read ${keys[at]} as ${found[at]}; ${least[at]} had been acknowledged`,
+          `node ${id}, asked at ${invoked.toFixed(1)}, read ${keys[at]} as ${found[at]}; ${floor[at]} had been acknowledged`,
         );
     });
   }

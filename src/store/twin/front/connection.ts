@@ -16,7 +16,7 @@ export const Mode = { idle: 0, reading: 1, writing: 2 } as const;
 export type Mode = (typeof Mode)[keyof typeof Mode];
 
 /**
- * What the next command waits for, apart from the window and a pause: until the connection is idle, or for room in an
+ * What the next command waits for, apart from the window and a pause: until the connection is idle, or for space in an
  * entry.
  */
 export const Wait = { nothing: 0, idle: 1, entry: 2 } as const;
@@ -51,12 +51,12 @@ export class Connection {
   /** Number of the connection's retry session; 0: none. */
   session = 0;
   /**
-   * The reads that were set aside, the number of them already answered, and whether the connection waits in the queue
-   * for its turn.
+   * The deferred reads, the number of them already answered, and whether the connection waits in the queue
+   * to be served.
    */
-  aside: ItemList | undefined = undefined;
+  deferred: ItemList | undefined = undefined;
   deferredAt = 0;
-  inTurn = false;
+  inReadQueue = false;
   /** Longest write since the connection was idle, in bytes. */
   longestWriteBytes = 0;
   window = FIRST_WINDOW;

@@ -1,5 +1,5 @@
 /**
- * The open entry. Commands are encoded into it as they arrive, after the room for the leader's header and the origin.
+ * The open entry. Commands are encoded into it as they arrive, after the space for the leader's header and the origin.
  */
 import { crc32c } from '../../crc32c.js';
 import { HEADER_BYTES, MAX_RECORD_BYTES, type Origin, type SealedEntry } from '../../store.js';

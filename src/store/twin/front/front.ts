@@ -17,7 +17,7 @@ import { type OpenEntry, SEQUENCE_BYTES, type Sequence } from './encode.js';
 import type { Entries } from './entries.js';
 import { type ItemArgs, ItemKind } from './items.js';
 import { countFault, type Fault, incrFault, keysFault, setOptions } from './options.js';
-import { type Reads, TURN_BYTES } from './reads.js';
+import { QUOTA_BYTES, type Reads } from './reads.js';
 import type { Replies } from './replies.js';
 import { Transaction, type TransactionRunner } from './transaction.js';
 
@@ -67,7 +67,7 @@ export class Front {
   private stagedBytes = 0;
   /** Held connections whose reason to wait is gone. */
   private readyList: Connection[] = [];
-  /** Connections whose next write waits for room in the open entry. */
+  /** Connections whose next write waits for space in the open entry. */
   private entryWaiters: Connection[] = [];
   private words: string[] = [];
   /** Held input that has waited since `since` (ms) or earlier is refused with this line. */
@@ -207,14 +207,14 @@ export class Front {
   }
 
   /**
-   * Parses input until the connection is blocked or has used up its turn, and emits `hold` or `unhold` when that
+   * Parses input until the connection is blocked or has used up its quota, and emits `hold` or `unhold` when that
    * changes.
    */
   private advance(connection: Connection): void {
     if (connection.closed) return;
     const { output } = this.parts.replies;
     const before = output.waiting;
-    const enough = () => output.full || output.waiting - before >= TURN_BYTES;
+    const enough = () => output.full || output.waiting - before >= QUOTA_BYTES;
     while (!connection.ended && !connection.blocked && !enough() && this.nextLine(connection));
     if (enough() && !connection.ended && connection.pending > 0) this.enqueue(connection);
     const held = connection.blocked && !connection.ended && connection.pending > 0;

@@ -88,16 +88,16 @@ export class KeysScan {
     this.table.unpin(this.revision);
   }
 
-  /** Processes up to `maximum` keys. True when `text` is the complete reply. */
-  step(maximum: number): boolean {
-    if (!this.scanned) this.scanned = this.scan(maximum);
-    else if (this.smallest.size > 0) for (let i = 0; i < maximum && this.smallest.size > 0; i++) this.sort();
-    else return this.write(maximum);
+  /** Processes up to `maxKeys` keys. True when `text` is the complete reply. */
+  step(maxKeys: number): boolean {
+    if (!this.scanned) this.scanned = this.scan(maxKeys);
+    else if (this.smallest.size > 0) for (let i = 0; i < maxKeys && this.smallest.size > 0; i++) this.sort();
+    else return this.write(maxKeys);
     return false;
   }
 
-  private scan(maximum: number): boolean {
-    for (let passed = 0; passed < maximum; passed++) {
+  private scan(maxKeys: number): boolean {
+    for (let passed = 0; passed < maxKeys; passed++) {
       const next = this.keys.next();
       if (next.done) return true;
       const key = next.value;
@@ -111,8 +111,8 @@ export class KeysScan {
     this.sorted.push(this.smallest.takeLargest());
   }
 
-  private write(maximum: number): boolean {
-    for (let i = 0; i < maximum && this.sorted.length > 0 && this.text.length <= this.maxReply; i++) {
+  private write(maxKeys: number): boolean {
+    for (let i = 0; i < maxKeys && this.sorted.length > 0 && this.text.length <= this.maxReply; i++) {
       this.text += (this.text === '' ? '[' : ',') + quote(this.sorted.pop()!);
     }
     if (this.text.length > this.maxReply) return true;

@@ -1,5 +1,5 @@
 /**
- * Reads: the gathering batch, the batch in flight, and the reads set aside. Also evaluates each kind of read, including
+ * Reads: the gathering batch, the batch in flight, and the deferred reads. Also evaluates each kind of read, including
  * the reads that joined an entry.
  */
 
@@ -7,7 +7,7 @@ import type { GiveUp } from '../../store.js';
 import type { Found, Table } from '../table.js';
 import { quote, type Texts } from '../text.js';
 import type { Connection } from './connection.js';
-import { Aside, lineOf } from './deferred-reads.js';
+import { DeferredReads, lineOf } from './deferred-reads.js';
 import { type ItemArgs, ItemKind, ItemList, type KeysQuery } from './items.js';
 import { KeysScan } from './keys.js';
 import { ENOUGH_BYTES } from './output.js';
@@ -16,10 +16,10 @@ import type { Replies } from './replies.js';
 /** Keys that one slice looks up, and keys that KEYS processes in one slice. */
 const SLICE_KEYS = 2_048;
 const SLICE_LISTED = 4_096;
-/** A read whose reply has more bytes is set aside, so that short replies go first. */
+/** A read whose reply has more bytes is deferred, so that short replies go first. */
 const SHORT_REPLY_BYTES = 16_384;
-/** A connection's turn ends once its replies have this many bytes. */
-export const TURN_BYTES = 65_536;
+/** A connection's quota is used up once its replies have this many bytes. */
+export const QUOTA_BYTES = 65_536;
 
 /** The state on which a read is evaluated. */
 export interface View {
@@ -44,7 +44,7 @@ export class Reads {
   showTime = false;
   private flight: ItemList | undefined;
   private at = 0;
-  private readonly aside = new Aside();
+  private readonly deferred = new DeferredReads();
   /** The KEYS scan under way, and its connection. */
   private scan: KeysScan | undefined;
   private scanner: Connection | undefined;
@@ -93,33 +93,33 @@ export class Reads {
     let left = SLICE_KEYS;
     for (;;) {
       if (left <= 0 || output.waiting >= enough) return false;
-      const connection = this.aside.next();
+      const connection = this.deferred.next();
       if (connection === undefined) return true;
-      left -= this.takeTurn(connection);
-      this.aside.lineUp(connection);
+      left -= this.serve(connection);
+      this.deferred.enqueue(connection);
     }
   }
 
-  /** Number of connections that have reads set aside. */
+  /** Number of connections that have deferred reads. */
   get waiting(): number {
-    return this.aside.connections.size;
+    return this.deferred.connections.size;
   }
 
-  /** Answers reads of one connection until its turn is over. Returns the number of keys that this took. */
-  private takeTurn(connection: Connection): number {
+  /** Answers reads of one connection until its quota is used up. Returns the number of keys that this took. */
+  private serve(connection: Connection): number {
     const { output } = this.replies;
     const before = output.waiting;
     let keys = 0;
-    while (connection.aside !== undefined && keys < SLICE_KEYS && output.waiting - before < TURN_BYTES) {
-      const { aside, deferredAt } = connection;
-      const args = aside.args[deferredAt];
+    while (connection.deferred !== undefined && keys < SLICE_KEYS && output.waiting - before < QUOTA_BYTES) {
+      const { deferred, deferredAt } = connection;
+      const args = deferred.args[deferredAt];
       keys += Array.isArray(args) ? args.length : 1;
-      if (aside.kinds[deferredAt] === ItemKind.keys) {
+      if (deferred.kinds[deferredAt] === ItemKind.keys) {
         if (this.scanner !== undefined && this.scanner !== connection) return keys;
         if (!this.stepKeys(connection, args as KeysQuery)) return SLICE_KEYS;
       } else {
-        const line = this.reply(connection, aside.kinds[deferredAt]!, args);
-        this.aside.answered(connection);
+        const line = this.reply(connection, deferred.kinds[deferredAt]!, args);
+        this.deferred.answered(connection);
         this.replies.answer(connection, line);
       }
     }
@@ -128,28 +128,28 @@ export class Reads {
 
   /** Called when a pause of the connection begins or ends. */
   paused(connection: Connection): void {
-    if (!connection.paused) this.aside.lineUp(connection);
+    if (!connection.paused) this.deferred.enqueue(connection);
     // Ends the scan so that the KEYS of other connections need not wait for it. It will start again from the beginning.
     else if (this.scanner === connection) this.endScan();
   }
 
-  /** Drops the reads that were set aside for a client that has disconnected. */
+  /** Drops the deferred reads for a client that has disconnected. */
   drop(connection: Connection): void {
     if (this.scanner === connection) this.endScan();
-    connection.unanswered -= this.aside.take(connection).length;
+    connection.unanswered -= this.deferred.take(connection).length;
   }
 
   /** See `Store.failReads`. */
   fail(why: GiveUp): void {
-    if (why === 'stopping') for (const connection of this.aside.connections) this.failDeferred(connection);
+    if (why === 'stopping') for (const connection of this.deferred.connections) this.failDeferred(connection);
     const { flight } = this;
     if (flight === undefined) return;
     this.replies.failing = true;
     for (; this.at < flight.length; this.at++) {
       const connection = flight.connections[this.at]!;
       const line = lineOf(flight, this.at, this.failure(why));
-      // The error must follow the replies to the reads that were set aside.
-      if (connection.aside !== undefined) this.aside.push(connection, ItemKind.constant, line);
+      // The error must follow the replies to the deferred reads.
+      if (connection.deferred !== undefined) this.deferred.push(connection, ItemKind.constant, line);
       else this.replies.answer(connection, line);
     }
     this.replies.failing = false;
@@ -158,7 +158,7 @@ export class Reads {
 
   private failDeferred(connection: Connection): void {
     if (this.scanner === connection) this.endScan();
-    const items = this.aside.take(connection);
+    const items = this.deferred.take(connection);
     for (let at = 0; at < items.length; at++) {
       this.replies.answer(connection, lineOf(items, at, this.failure('stopping')));
     }
@@ -172,17 +172,17 @@ export class Reads {
     return why === 'no-leader' ? noLeader : why === 'timeout' ? readTimeout : stopping;
   }
 
-  /** Answers the item at `at`, or sets it aside. Returns the number of keys that this took. */
+  /** Answers the item at `at`, or defers it. Returns the number of keys that this took. */
   private step(flight: ItemList, at: number): number {
     this.at++;
     const connection = flight.connections[at]!;
     const kind = flight.kinds[at]!;
     const args = flight.args[at];
     if (connection.closed) this.replies.answer(connection, '');
-    else if (connection.paused || connection.aside !== undefined) this.aside.push(connection, kind, args);
+    else if (connection.paused || connection.deferred !== undefined) this.deferred.push(connection, kind, args);
     else {
       const line = this.shortReply(connection, kind, args);
-      if (line === undefined) this.aside.push(connection, kind, args);
+      if (line === undefined) this.deferred.push(connection, kind, args);
       else this.replies.answer(connection, line);
     }
     return Array.isArray(args) ? args.length : 1;
@@ -243,7 +243,7 @@ export class Reads {
     if (!scan.step(SLICE_LISTED)) return false;
     this.answered++;
     this.endScan();
-    this.aside.answered(connection);
+    this.deferred.answered(connection);
     this.replies.answer(connection, scan.text);
     return true;
   }
