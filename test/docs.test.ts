@@ -62,11 +62,11 @@ describe('the reader', () => {
     expect(page.match(/^\| `[A-Z]+[^`]*` \|/gm)).toHaveLength(commands.length);
   });
 
-  it('finds every flag of a node with its environment variable', async () => {
+  it('finds every flag of `up` and the clients with its environment variable', async () => {
     const page = read('docs/configuration.md');
     const program = read('src/cli/program.ts') + read('src/cli/tls.ts');
     const flags = [...program.matchAll(/flag\(\s*'--([a-z-]+)/g)].map((match) => match[1]!);
-    expect(flags.length).toBeGreaterThan(16);
+    expect(flags.length).toBeGreaterThan(5);
     const variable = (flag: string) => `DISTRIBUTED_${flag.replaceAll('-', '_').toUpperCase()}`;
     const rows = page.split('\n').filter((line) => line.startsWith('| `--'));
     const untold = flags.filter(

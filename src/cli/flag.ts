@@ -1,6 +1,11 @@
-import { Option } from 'commander';
+/** Makes commander's options, among them those for the rows of src/node/option-table.ts, and reads their values. */
+import { type Command, Option } from 'commander';
+import { formatAddress } from '../client/address.js';
+import type { OptionRow, OptionTable, OptionValues } from '../node/option-table.js';
+import { CliError } from './report.js';
+import * as values from './values.js';
 
-/** Reads the value of a flag. `before`: that of the flag before it, if the user may repeat it. */
+/** Parses the value of a flag. `before` is the previous value of a flag that the user may repeat. */
 type Read<T> = (text: string, before: T | undefined) => T;
 
 export function option<T = string>(flags: string, description: string, read?: Read<T>): Option {
@@ -12,4 +17,86 @@ export function option<T = string>(flags: string, description: string, read?: Re
 export function flag<T = string>(flags: string, description: string, read?: Read<T>): Option {
   const name = /--([a-z-]+)/.exec(flags)![1]!;
   return option(flags, description, read).env(`DISTRIBUTED_${name.replaceAll('-', '_').toUpperCase()}`);
+}
+
+type FlagRow = OptionRow & { readonly flag: string };
+
+/** The rows that have a flag, with their keys. */
+export const flagRows = (table: OptionTable): [string, FlagRow][] =>
+  Object.entries(table).filter((entry): entry is [string, FlagRow] => entry[1].flag !== undefined);
+
+const boundedParsers = {
+  integer: values.integer,
+  duration: values.duration,
+  size: values.size,
+  range: values.durationRange,
+};
+
+/** Undefined for the types that have no value on the command line, and for choices, which commander checks. */
+const plainParsers = {
+  host: values.host,
+  address: (text: string) => formatAddress(values.address(text)),
+  addresses: values.joinList,
+  peers: values.peers,
+  folder: values.folder,
+  file: values.file,
+  masterName: values.masterName,
+  choice: undefined,
+  switch: undefined,
+  tls: undefined,
+  log: undefined,
+};
+
+/** Formats a value as a user types it, if that differs from JSON. */
+export function formatValue({ type }: OptionRow, value: unknown): string | undefined {
+  if (Array.isArray(value) && type === 'range') return value.join('-');
+  if (typeof value !== 'number') return undefined;
+  if (type === 'duration') return value % 1_000 === 0 ? `${value / 1_000}s` : `${value}ms`;
+  return type === 'size' ? values.inUnits(value) : undefined;
+}
+
+export function flagOf(row: FlagRow): Option {
+  const help = row.defaultText === undefined ? row.help : `${row.help} (default: ${row.defaultText})`;
+  const parse = 'bounds' in row ? boundedParsers[row.type](...row.bounds) : plainParsers[row.type];
+  const made = (row.env === false ? option : flag)<unknown>(row.flag, help, parse).hideHelp(row.hidden === true);
+  if (row.type === 'choice') made.choices(row.choices);
+  return made.default(row.default, formatValue(row, row.default));
+}
+
+export const flagsOf = (table: OptionTable): Option[] => flagRows(table).map(([, row]) => flagOf(row));
+
+type FlagValues<T> = OptionValues<T, { required: true }> & Partial<OptionValues<T>>;
+
+/** The values of a table's flags, by the keys of their rows. */
+export function readFlags<T extends OptionTable>(command: Command, table: T): FlagValues<T> {
+  const entries = flagRows(table).map(([key, row]) => {
+    const made = flagOf(row);
+    const isVariable = command.getOptionValueSource(made.attributeName()) === 'env';
+    return [
+      key,
+      row.type === 'switch' && isVariable ? isOn(made.envVar!) : command.getOptionValue(made.attributeName()),
+    ];
+  });
+  return Object.fromEntries(entries);
+}
+
+/** Reads the environment variable of a switch. Commander would take any value for yes. */
+function isOn(variable: string): boolean {
+  const text = process.env[variable] ?? '';
+  if (/^(?:1|true|yes)$/i.test(text)) return true;
+  if (/^(?:0|false|no)?$/i.test(text)) return false;
+  throw new CliError(
+    `'${text}' from env '${variable}' is invalid. It should be 1, true or yes; or 0, false, no or empty.`,
+    2,
+  );
+}
+
+/** Adds the flags that `up` passes on. Returns a list to which parsing appends them, as the user typed them. */
+export function addPassedFlags(up: Command, table: OptionTable): readonly string[] {
+  const words: string[] = [];
+  for (const made of flagRows(table).flatMap(([, row]) => (row.up ? [flagOf(row)] : [])))
+    up.addOption(made).on(`option:${made.name()}`, (text?: string) => {
+      words.push(made.long!, ...(text === undefined ? [] : [text]));
+    });
+  return words;
 }

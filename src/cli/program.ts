@@ -8,31 +8,26 @@
 import { readFileSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { join, resolve } from 'node:path';
-import { Command, CommanderError, InvalidArgumentError, Option } from 'commander';
+import { Command, CommanderError, InvalidArgumentError } from 'commander';
 import type { BenchClusterOptions } from '../bench/cluster.js';
 import type { BenchStoreOptions } from '../bench/store.js';
 import { benchOperations } from '../bench/workload.js';
 import { type Address, formatAddress, isLoopback, isWildcard, parseAddress, withoutLogin } from '../client/address.js';
 import { connectionLimit } from '../env/descriptors.js';
 import { memoryOfProcess } from '../env/memory.js';
-import { defaultNodeOptions, type LogLevel, type NodeOptions, type PeerAddress, readModes } from '../node/options.js';
-import { type ClusterRequest, MAX_LIMIT_BYTES } from '../protocol/cluster.js';
+import { launchOptionTable, nodeOptionTable, optionTable } from '../node/option-table.js';
+import { defaultNodeOptions, type LogLevel, type PeerAddress } from '../node/options.js';
+import type { ClusterRequest } from '../protocol/cluster.js';
 import { addCert } from './admin/cert.js';
 import { addUser } from './admin/user-commands.js';
 import { helpAsCalled, noteCluster, usualNodes } from './call.js';
-import { flag, option } from './flag.js';
+import { addPassedFlags, flag, flagOf, flagsOf, option, readFlags } from './flag.js';
 import { chosenFolder, localNodes, logInToOwn } from './login.js';
-import { CliError, logLevels, tell } from './report.js';
+import { CliError, tell } from './report.js';
 import { commandOf } from './shell/completion.js';
-import { addClientTls, type NodeTlsFlags, nodeTlsFlags, tlsOfNode } from './tls.js';
+import { addClientTls, tlsOfNode } from './tls.js';
 import * as values from './values.js';
 
-const storeFlag = () =>
-  flag('--store <kind>', 'implementation of the store: WebAssembly or JavaScript')
-    .choices(['wasm', 'js'])
-    .default('wasm');
-const logFlag = (usual = '') => flag('--log-level <level>', `least severe level to log${usual}`).choices(logLevels);
-const memoryLimit = values.size(1024 ** 2, MAX_LIMIT_BYTES);
 const timeoutFlag = () =>
   flag(
     '--timeout <time>',
@@ -132,23 +127,6 @@ function makeProgram(finish: (code: number) => void): Command {
 
 // ── A node ───────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-type SameOptions = Pick<NodeOptions, 'id' | 'host' | 'port' | 'firstNode' | 'store' | 'read' | 'snapshotLogBytes'>;
-
-interface NodeFlags extends NodeTlsFlags, SameOptions {
-  readonly dataDir?: string;
-  readonly peers?: readonly PeerAddress[];
-  readonly join?: readonly string[];
-  readonly memoryShares: number;
-  readonly requestTimeout: number;
-  readonly heartbeat: number;
-  readonly election: readonly [number, number];
-  readonly transactionTimeout: number;
-  readonly memoryLimit: number;
-  readonly masterName: string;
-  readonly logLevel: LogLevel;
-  readonly insecure?: boolean;
-}
-
 const nodeHelp = `
 Examples:
   distributed                                  a cluster of one node on 127.0.0.1:8080
@@ -185,137 +163,54 @@ Exit codes: 0 stopped on request, or removed from the cluster; 1 error, reported
 wrong usage.
 'distributed help COMMAND' explains a command.`;
 
-/** Which node this is, and where its cluster is. */
-const placeFlags = (defaults = defaultNodeOptions): Option[] => [
-  flag('--id <n>', 'number of this node in its cluster', values.integer(1, 65_535)).default(1),
-  flag('--host <host>', 'address to listen on', values.host).default(defaults.host),
-  flag('--port <n>', 'port for clients and peers; 0 takes any free one', values.integer(0, 65_535)).default(
-    defaults.port,
-  ),
-  flag('--data-dir <folder>', 'where the state is kept (default: data/node-<id>)', values.folder),
-  flag('--peers <list>', 'all members, including this one: 1=host:port,2=host:port,…', values.peers),
-  flag('--join <list>', 'members of a cluster to join, with an empty folder: host:port,…', values.joinList),
-  new Option('--first-node <address>', 'node to ask if --join is missing')
-    .env('DISTRIBUTED_FIRST_NODE')
-    .argParser((text) => formatAddress(values.address(text)))
-    .default(defaults.firstNode)
-    .hideHelp(),
-];
-
-/** How the node works. */
-const settingFlags = (defaults = defaultNodeOptions): Option[] => [
-  option('--memory-shares <n>', 'nodes that share the memory of this machine', values.integer(1, 1_000))
-    .default(1)
-    .hideHelp(),
-  storeFlag(),
-  flag('--request-timeout <time>', 'how long a command waits for a majority', values.duration(10, 3_600_000)).default(
-    defaults.requestTimeoutMs,
-    `${defaults.requestTimeoutMs / 1000}s`,
-  ),
-  flag('--read <mode>', 'how reads are answered: quorum, lease or stale').choices(readModes).default(defaults.read),
-  flag(
-    '--transaction-timeout <time>',
-    'idle time after which a transaction is rolled back',
-    values.duration(10, 86_400_000),
-  ).default(defaults.transactionIdleMs, `${defaults.transactionIdleMs / 1000}s`),
-  flag('--heartbeat <time>', "pause between a leader's heartbeats", values.duration(5, 60_000)).default(
-    defaults.heartbeatMs,
-    `${defaults.heartbeatMs}ms`,
-  ),
-  flag(
-    '--election <range>',
-    'time without a leader after which a node starts an election, in ms',
-    values.durationRange(10, 600_000),
-  ).default(defaults.electionMs, defaults.electionMs.join('-')),
-  flag('--memory-limit <size>', 'most memory for the data, for a new cluster', memoryLimit).default(
-    defaults.memoryLimitBytes,
-    '2GiB',
-  ),
-  flag(
-    '--snapshot-log-bytes <size>',
-    'size of the log at which a node takes a snapshot and shortens it',
-    values.size(4_096, 1024 ** 4),
-  ).default(defaults.snapshotLogBytes, '64MiB'),
-  flag('--master-name <name>', 'name of the master for clients of Redis Sentinel', values.masterName).default(
-    defaults.masterName,
-  ),
-  logFlag().default('info'),
-  flag('--insecure', 'allow an address that other machines can reach, without authentication'),
-];
-
 function addNode(program: Command, finish: (code: number) => void): void {
-  for (const option of [...placeFlags(), ...settingFlags(), ...nodeTlsFlags()]) program.addOption(option);
+  for (const option of flagsOf(optionTable)) program.addOption(option);
   program
     .addHelpText('after', nodeHelp)
     .allowExcessArguments()
-    .action(async (flags: NodeFlags, command: Command) => {
+    .action(async (_, command: Command) => {
       const [extra] = command.args;
       if (extra !== undefined) {
         const hint = commandOf(extra) ? howToSend(command.args.join(' ')) : 'distributed --help lists the commands';
         throw new CliError(`unknown command '${extra}'; ${hint}`, 2);
       }
-      const options = nodeOptions({ ...withoutOverruled(flags, command), insecure: isOn(command, 'insecure') });
+      const options = nodeOptions(command);
       const { runNode } = await import('./serve/node.js');
       finish(await runNode(options));
     });
 }
 
 /** Resolves a conflict between --peers and --join: a flag takes precedence over the variable of the other. */
-function withoutOverruled(flags: NodeFlags, command: Command): NodeFlags {
-  const { peers, join, ...rest } = flags;
+function peersOrJoin(command: Command) {
+  const { peers, join } = readFlags(command, nodeOptionTable);
   const isFlag = (name: 'peers' | 'join') => command.getOptionValueSource(name) === 'cli';
-  if (peers && join && isFlag('peers') !== isFlag('join'))
-    return isFlag('peers') ? { ...rest, peers } : { ...rest, join };
-  return flags;
-}
-
-/** Reads a switch. Its environment variable says yes or no; any other value is an error. */
-function isOn(command: Command, name: 'insecure'): boolean {
-  if (command.getOptionValueSource(name) !== 'env') return command.getOptionValue(name) === true;
-  const text = process.env.DISTRIBUTED_INSECURE ?? '';
-  if (/^(?:1|true|yes)$/i.test(text)) return true;
-  if (/^(?:0|false|no)?$/i.test(text)) return false;
-  throw new CliError(
-    `'${text}' from env 'DISTRIBUTED_INSECURE' is invalid. It should be 1, true or yes; or 0, false, no or empty.`,
-    2,
-  );
+  if (isFlag('peers') === isFlag('join')) return { peers, join };
+  return isFlag('peers') ? { peers, join: undefined } : { peers: undefined, join };
 }
 
 /** Checks flags that depend on each other, and converts them into the options of a node. */
-function nodeOptions(flags: NodeFlags) {
-  const { id, host, port, peers, heartbeat, election } = flags;
+function nodeOptions(command: Command) {
+  const flags = readFlags(command, launchOptionTable);
+  const options = { ...defaultNodeOptions, ...readFlags(command, nodeOptionTable), ...peersOrJoin(command) };
+  const { id, host, port, peers, heartbeatMs, electionMs } = options;
   const tls = tlsOfNode(flags, host, flags.insecure === true);
   if (!isLoopback(host) && !flags.insecure && !tls?.policy.isRequired)
     throw new CliError(
       `--host ${host} can be reached from other machines; pass --tls-cert, --tls-key and --tls-ca to serve only those with a certificate, or --insecure to serve every client`,
       2,
     );
-  if (election[0] < 2 * heartbeat)
+  if (electionMs[0] < 2 * heartbeatMs)
     throw new CliError(
-      `--election must begin at ${2 * heartbeat} or more, twice --heartbeat, not at ${election[0]}`,
+      `--election must begin at ${2 * heartbeatMs} or more, twice --heartbeat, not at ${electionMs[0]}`,
       2,
     );
-  if (peers && flags.join) throw new CliError('--peers begins a cluster, --join enters one; pass one of them', 2);
+  if (peers && options.join) throw new CliError('--peers begins a cluster, --join enters one; pass one of them', 2);
   if (peers) checkPeers(peers, id, port);
   return {
-    id,
-    host,
+    ...options,
     ...(isWildcard(host) ? { publicHost: hostname() } : {}),
-    port,
-    dataDir: resolve(flags.dataDir ?? join('data', `node-${id}`)),
-    peers,
-    join: flags.join,
-    firstNode: flags.firstNode,
-    store: flags.store,
-    requestTimeoutMs: flags.requestTimeout,
-    heartbeatMs: heartbeat,
-    electionMs: election,
-    transactionIdleMs: flags.transactionTimeout,
-    read: flags.read,
-    masterName: flags.masterName,
-    memoryLimitBytes: flags.memoryLimit,
-    snapshotLogBytes: flags.snapshotLogBytes,
-    ...connectionLimit(defaultNodeOptions.maxConnections),
+    dataDir: resolve(options.dataDir ?? join('data', `node-${id}`)),
+    ...connectionLimit(options.maxConnections),
     memoryBytes: Math.floor(memoryOfProcess() / flags.memoryShares),
     logLevel: flags.logLevel,
     tls,
@@ -334,7 +229,6 @@ function checkPeers(peers: readonly PeerAddress[], id: number, port: number): vo
 interface UpFlags {
   readonly ports: readonly number[];
   readonly dataDir?: string;
-  readonly store: 'wasm' | 'js';
   readonly logLevel?: LogLevel;
   readonly timeout?: number;
   readonly reconnect: number;
@@ -351,7 +245,7 @@ environment (DISTRIBUTED_REQUEST_TIMEOUT, …; see distributed --help).
 Exit codes: 0 stopped on request; 1 error, such as a port in use; 2 wrong usage.`;
 
 function addUp(program: Command, finish: (code: number) => void): void {
-  program
+  const up = program
     .command('up')
     .summary('start three nodes on this machine, and the CLI on a terminal')
     .description('Starts nodes on this machine, one for each port, and the CLI if standard input is a terminal.')
@@ -364,18 +258,19 @@ function addUp(program: Command, finish: (code: number) => void): void {
         'node <id> keeps its state in node-<id> in this folder (default: data/up, or data if an older cluster is there)',
         values.folder,
       ),
-    )
-    .addOption(storeFlag())
-    .addOption(logFlag(' (default: warn; on a terminal: error, and why a node cannot serve)'))
+    );
+  const nodeFlags = addPassedFlags(up, optionTable);
+  const defaultText = 'warn; on a terminal: error, and why a node cannot serve';
+  up.addOption(flagOf({ ...launchOptionTable.logLevel, default: undefined, defaultText }))
     .addOption(timeoutFlag())
     .addOption(reconnectFlag())
     .addHelpText('after', upHelp)
     .action(async (flags: UpFlags) => {
       const { runUp } = await import('./serve/up.js');
       const { dataDirOfUp } = await import('./serve/folders.js');
-      const { ports, dataDir = dataDirOfUp(), store, logLevel, timeout, reconnect } = flags;
+      const { ports, dataDir = dataDirOfUp(), logLevel, timeout, reconnect } = flags;
       logInToOwn(dataDir);
-      finish(await runUp({ ports, dataDir, store, logLevel, timeoutMs: timeout, reconnectMs: reconnect }));
+      finish(await runUp({ ports, dataDir, nodeFlags, logLevel, timeoutMs: timeout, reconnectMs: reconnect }));
     });
 }
 
@@ -516,7 +411,7 @@ function addCluster(program: Command, finish: (code: number) => void): void {
     .description('Shows and changes the members of a cluster and its memory limit.')
     .addHelpText('after', clusterHelp);
   const at = () => option('--at <list>', nodesToAsk, values.addressList).env('DISTRIBUTED_AT');
-  const id = values.integer(1, 65_535);
+  const id = values.integer(...nodeOptionTable.id.bounds);
   const act = async (flags: ClusterFlags, request: ClusterRequest): Promise<void> => {
     const { runCluster } = await import('./admin/cluster.js');
     const addresses = flags.at ?? administrationAddresses();
@@ -555,7 +450,7 @@ function addCluster(program: Command, finish: (code: number) => void): void {
   cluster
     .command('memory-limit')
     .description('Sets how much memory the data may take on each member.')
-    .argument('<size>', 'such as 3GiB', memoryLimit)
+    .argument('<size>', 'such as 3GiB', values.size(...nodeOptionTable.memoryLimitBytes.bounds))
     .addOption(at())
     .action((bytes: number, flags: ClusterFlags) => act(flags, { request: 'limit', bytes }));
 }

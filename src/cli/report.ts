@@ -1,4 +1,5 @@
 /** What the program prints on standard error: its log, and one line for each error. */
+import { logLevels } from '../node/option-table.js';
 import type { LogLevel } from '../node/options.js';
 import { asCalled } from './call.js';
 
@@ -36,9 +37,6 @@ export function tell(text: string): void {
 export function toldIn(line: string): string | undefined {
   return line.startsWith(userPrefix) ? line.slice(userPrefix.length) : undefined;
 }
-
-/** Log levels, from the least to the most severe. */
-export const logLevels = ['debug', 'info', 'warn', 'error'] as const satisfies readonly LogLevel[];
 
 /** A line of the log, without its newline: `time level text`. */
 export function logLine(level: LogLevel, text: string): string {

@@ -4,31 +4,15 @@ import { isLoopback } from '../client/address.js';
 import { useTls } from '../client/tls.js';
 import { CredentialError, readAuthorities, readOwn } from '../env/tls/credentials.js';
 import type { RealTls } from '../env/tls/real-tls.js';
+import type { launchOptionTable, OptionValues } from '../node/option-table.js';
 import { NodeError, type NodeLog } from '../node/options.js';
-import { makeTls as makeNodeTls, type NodeTls, policyOf, type TlsMode, tlsModes } from '../node/tls.js';
+import { makeTls as makeNodeTls, type NodeTls, policyOf } from '../node/tls.js';
 import { flag } from './flag.js';
 import { addLogin } from './login.js';
 import { CliError } from './report.js';
 import * as values from './values.js';
 
-interface TlsFlags {
-  readonly tlsCert?: string | undefined;
-  readonly tlsKey?: string | undefined;
-  readonly tlsCa?: string | undefined;
-}
-
-export interface NodeTlsFlags extends TlsFlags {
-  readonly tls?: TlsMode;
-  readonly tlsPeerCa?: string | undefined;
-}
-
-export const nodeTlsFlags = (): readonly Option[] => [
-  flag('--tls-cert <file>', "the node's certificate; with it, the node speaks TLS", values.file),
-  flag('--tls-key <file>', 'the key of that certificate', values.file),
-  flag('--tls-ca <file>', 'the authorities that sign the certificates of nodes and clients', values.file),
-  flag('--tls-peer-ca <file>', 'the authorities of nodes, if those in --tls-ca sign for clients only', values.file),
-  flag('--tls <mode>', 'for the change of a running cluster to TLS (default: require)').choices(tlsModes),
-];
+type TlsFlags = OptionValues<typeof launchOptionTable, { default: unknown }>;
 
 /** Gives each command that connects to nodes the flags for that, and lets it use them. */
 export function addClientTls(program: Command): void {
@@ -86,10 +70,10 @@ function withFiles<T>(read: () => T): T {
 }
 
 /** Checks the flags of a node that has TLS. Undefined: it has none. */
-export function tlsOfNode(flags: NodeTlsFlags, host: string, isInsecure: boolean): NodeTls | undefined {
-  const { tlsCert: cert, tlsKey: key, tlsCa: ca, tls: mode = 'require' } = flags;
+export function tlsOfNode(flags: TlsFlags, host: string, isInsecure: boolean): NodeTls | undefined {
+  const { tlsCert: cert, tlsKey: key, tlsCa: ca, tlsMode: mode = 'require' } = flags;
   if (!cert && !key && !ca) {
-    const other = flags.tls ? `--tls ${mode}` : flags.tlsPeerCa && '--tls-peer-ca';
+    const other = flags.tlsMode ? `--tls ${mode}` : flags.tlsPeerCa && '--tls-peer-ca';
     if (other) throw new CliError(`${other} needs --tls-cert, --tls-key and --tls-ca`, 2);
     return undefined;
   }

@@ -27,9 +27,10 @@ import { PortStream } from './port-stream.js';
 import { maxReaderSlots } from './reader-slots.js';
 
 export { Client, ConnectionLost, ServerError } from '../client/client.js';
+export type { EmbeddedTls } from '../node/option-table.js';
 export { NodeError } from '../node/options.js';
 export { NotReadyError, Reader, type ReaderHandle, type ReaderOptions } from '../reader/reader.js';
-export type { EmbeddedOptions, EmbeddedTls } from './options.js';
+export type { EmbeddedOptions } from './options.js';
 
 /** Each is called with the id of a thread that this one has started, when that thread has ended. */
 const threadEnds = new Set<(thread: number) => void>();

@@ -1,7 +1,7 @@
 /**
  * The options of an embedded node. They are checked at run time, because most programs that pass them are JavaScript: a
- * wrong value would else end the node later, or begin a cluster where the node should join one. The limits are those of
- * the flags.
+ * wrong value would otherwise stop the node later, or found a cluster where the node should join one. The options
+ * and their bounds are the rows of src/node/option-table.ts.
  */
 import { isIPv6 } from 'node:net';
 import { hostname } from 'node:os';
@@ -10,49 +10,38 @@ import { inspect } from 'node:util';
 import { isLoopback, isWildcard, parseAddress } from '../client/address.js';
 import { connectionLimit } from '../env/descriptors.js';
 import { memoryOfProcess } from '../env/memory.js';
-import { defaultNodeOptions, type LogLevel, type NodeLog, readModes } from '../node/options.js';
-import { policyOf, type TlsMode, tlsModes } from '../node/tls.js';
+import {
+  type EmbeddedTls,
+  type launchOptionTable,
+  type OptionRow,
+  type OptionValues,
+  optionTable,
+  type TlsMode,
+  tlsModes,
+} from '../node/option-table.js';
+import { defaultNodeOptions, type NodeLog } from '../node/options.js';
+import { policyOf } from '../node/tls.js';
 import { MAX_LIMIT_BYTES } from '../protocol/cluster.js';
 import { isMasterName, masterNameForm } from '../protocol/sentinel.js';
 import type { PlainOptions, ThreadOptions } from './messages.js';
 
-/** The files are read again when they change. */
-export interface EmbeddedTls {
-  /** File with the node's certificate. */
-  readonly cert: string;
-  readonly key: string;
-  /** File with the authorities that sign the certificates of nodes and clients. */
-  readonly ca: string;
-  /** File with the authorities of nodes, if those in `ca` sign for clients only. */
-  readonly peerCa?: string;
-  /** For the change of a running cluster to TLS; `require` by default. */
-  readonly mode?: TlsMode;
-}
+type LaunchOptions = OptionValues<typeof launchOptionTable, { api: unknown }>;
 
-export interface EmbeddedOptions extends Partial<PlainOptions> {
+export interface EmbeddedOptions extends Partial<PlainOptions>, Partial<LaunchOptions> {
   /** Folder for the node's data. */
   readonly dataDir: string;
-  /** Allows a host that other machines can reach. The node then serves every client that reaches its port. */
-  readonly insecure?: boolean;
-  readonly tls?: EmbeddedTls;
-  /** Gets the node's log. Without it, warnings and errors go to standard error. */
-  readonly log?: (level: LogLevel, text: string) => void;
 }
 
-/** What an option may be, for the error, and whether a value is that. */
-type Check = readonly [form: string, fits: (value: unknown) => boolean];
+/** The options of `startNode`, by name. */
+export const apiRows = new Map(Object.entries(optionTable).filter(([, row]) => row.api === undefined));
 
-const isWhole = (value: unknown, least: number, maximum: number): boolean =>
-  Number.isInteger(value) && (value as number) >= least && (value as number) <= maximum;
-const whole = (least: number, maximum: number): Check => [
-  `a whole number from ${least} to ${maximum}`,
-  (value) => isWhole(value, least, maximum),
-];
-const oneOf = (...all: readonly string[]): Check => [
-  all.map((one) => `'${one}'`).join(' or '),
-  (value) => all.includes(value as string),
-];
-const text = (form: string): Check => [form, (value) => typeof value === 'string' && value !== ''];
+/** A description of the valid values, for errors and the docs, and the test for them. */
+type Check = readonly [form: string, isValid: (value: unknown) => boolean];
+
+const isWhole = (value: unknown, min: number, max: number): boolean =>
+  Number.isInteger(value) && (value as number) >= min && (value as number) <= max;
+
+const isName = (value: unknown): value is string => typeof value === 'string' && value !== '';
 
 function isAddress(value: unknown): boolean {
   try {
@@ -73,57 +62,52 @@ function arePeers(list: unknown): boolean {
   return ['id', 'address'].every((field) => new Set(list.map((peer) => peer[field])).size === list.length);
 }
 
-const isHost = (value: unknown): boolean =>
-  typeof value === 'string' && value !== '' && (isIPv6(value) || !value.includes(':'));
-
-const isRange = (value: unknown): boolean =>
-  Array.isArray(value) && value.length === 2 && value.every((ms) => isWhole(ms, 10, 600_000)) && value[0] < value[1];
-
 function isTls(value: unknown): boolean {
   const { cert, key, ca, peerCa = ca, mode = 'require', ...others } = (value ?? {}) as Partial<Record<string, unknown>>;
-  const isFile = (name: unknown) => typeof name === 'string' && name !== '';
   return (
-    [cert, key, ca, peerCa].every(isFile) && tlsModes.includes(mode as TlsMode) && Object.keys(others).length === 0
+    [cert, key, ca, peerCa].every(isName) && tlsModes.includes(mode as TlsMode) && Object.keys(others).length === 0
   );
 }
 
-const checks: Readonly<Record<string, Check>> = {
-  dataDir: text("the name of the folder for the node's data"),
-  id: whole(1, 65_535),
-  host: ['an address or a name, without a port', isHost],
-  publicHost: ['an address or a name, without a port', isHost],
-  port: whole(0, 65_535),
+/** The checks of the types without bounds or choices. */
+const plainChecks = {
+  switch: ['true or false', (value) => typeof value === 'boolean'],
+  host: ['an address or a name, without a port', (value) => isName(value) && (isIPv6(value) || !value.includes(':'))],
+  address: ["an address such as '10.0.0.1:8080'", isAddress],
+  addresses: ["a list of addresses such as ['10.0.0.1:8080']", (list) => Array.isArray(list) && list.every(isAddress)],
   peers: [
     "a list such as [{ id: 1, address: '10.0.0.1:8080' }], with an id and an address of its own for each",
     arePeers,
   ],
-  join: ["a list of addresses such as ['10.0.0.1:8080']", (list) => Array.isArray(list) && list.every(isAddress)],
-  firstNode: ["an address such as '10.0.0.1:8080'", isAddress],
-  store: oneOf('wasm', 'js'),
-  read: oneOf(...readModes),
+  folder: ["the name of the folder for the node's data", isName],
+  file: ['the name of a file', isName],
   masterName: [masterNameForm, isMasterName],
-  requestTimeoutMs: whole(10, 3_600_000),
-  transactionIdleMs: whole(10, 86_400_000),
-  heartbeatMs: whole(5, 60_000),
-  electionMs: ['a range of milliseconds such as [400, 800]', isRange],
-  memoryLimitBytes: whole(1_048_576, Number.MAX_SAFE_INTEGER),
-  memoryBytes: whole(1_048_576, Number.MAX_SAFE_INTEGER),
-  snapshotLogBytes: whole(4_096, 2 ** 40),
-  maxConnections: whole(1, 65_000),
-  insecure: ['true or false', (value) => typeof value === 'boolean'],
   tls: [
     "the names of files, such as { cert: 'node.pem', key: 'node.key', ca: 'ca.pem' }, with peerCa, or the mode 'accept', 'dial' or 'require'",
     isTls,
   ],
   log: ['a function (level, text) => …', (value) => typeof value === 'function'],
-};
+} as const satisfies Record<string, Check>;
+
+export function checkOf(row: OptionRow): Check {
+  if (row.type === 'choice')
+    return [row.choices.map((one) => `'${one}'`).join(' or '), (value) => row.choices.includes(value as string)];
+  if (!('bounds' in row)) return plainChecks[row.type];
+  const [min, max] = [row.bounds[0], row.apiMax ?? row.bounds[1]];
+  const isInBounds = (value: unknown) => isWhole(value, min, max);
+  if (row.type !== 'range') return [`a whole number from ${min} to ${max}`, isInBounds];
+  return [
+    'a range of milliseconds such as [400, 800]',
+    (value) => Array.isArray(value) && value.length === 2 && value.every(isInBounds) && value[0] < value[1],
+  ];
+}
 
 /** Returns all options of the node. Throws TypeError for one that is unknown, missing or wrong. */
 export function checkedOptions(
   { insecure = false, tls, ...given }: Omit<EmbeddedOptions, 'log'>,
   log: NodeLog,
 ): ThreadOptions {
-  // An option that is undefined is one that is not there.
+  // An undefined option counts as absent.
   const chosen = Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined));
   const options = { ...defaultNodeOptions, ...(chosen as typeof given) };
   const { host, heartbeatMs, electionMs, peers, join, dataDir } = options;
@@ -161,23 +145,21 @@ function resourceLimits({ memoryLimitBytes, memoryBytes, maxConnections }: Plain
 /** Checks each option by itself. */
 export function checkEach(options: EmbeddedOptions): void {
   for (const [name, value] of [['dataDir', options?.dataDir] as const, ...Object.entries(options ?? {})]) {
-    const check = checks[name];
-    if (!check) throw new TypeError(`startNode has no option '${name}'; it has ${Object.keys(checks).join(', ')}`);
-    const [form, fits] = check;
-    if (value === undefined && name !== 'dataDir') continue;
-    if (fits(value)) continue;
+    const row = apiRows.get(name);
+    if (!row) throw new TypeError(`startNode has no option '${name}'; it has ${[...apiRows.keys()].join(', ')}`);
+    const [form, isValid] = checkOf(row);
+    if (value === undefined ? !row.required : isValid(value)) continue;
     // `tls` may hold a private key, and errors end up in logs.
     const found = name === 'tls' ? '' : `, not ${shown(value)}`;
     throw new TypeError(`the option '${name}' of startNode is ${form}${found}`);
   }
 }
 
-/** A node names flags in its messages. This names the options of the same meaning in their place. */
+/** Replaces the flags in a node's message with the equivalent options of `startNode`. */
 export const withOptions = (message: string): string =>
-  message.replace(/(?<=^|[ (])--([a-z-]+)/g, (flag, words: string) => {
-    const name = words.replace(/^tls-/, 'tls.').replace(/-(.)/g, (_, letter: string) => letter.toUpperCase());
-    const option = [name, `${name}Bytes`].find((one) => Object.hasOwn(checks, one.split('.')[0]!));
-    return option === undefined ? flag : `'${option}'`;
+  message.replace(/(?<=^|[ (])--[a-z-]+/g, (flag) => {
+    const [key, row] = Object.entries(optionTable).find(([, one]) => one.flag?.split(' ')[0] === flag) ?? [];
+    return row === undefined || row.api === false ? flag : `'${row.api ?? key}'`;
   });
 
 function shown(value: unknown): string {

@@ -1,71 +1,21 @@
-/** The options of a node, and the errors that it reports to its user. */
+/** The options of a node (declared in option-table.ts), and the errors that it reports to its user. */
 import { isLoopback, parseAddress } from '../protocol/address.js';
 import type { Store, StoreOptions } from '../store/store.js';
 import type { NodeObserver } from './observer.js';
+import { defaultNodeOptions, type LogLevel, type nodeOptionTable, type OptionValues } from './option-table.js';
 
-export type LogLevel = 'debug' | 'info' | 'warn' | 'error';
+export { defaultNodeOptions, type LogLevel, type PeerAddress, type ReadMode, readModes } from './option-table.js';
 
 /** `unavailable` marks a line that says why the node cannot serve. Programs go by the mark, never by the text. */
 export type NodeLog = (level: LogLevel, text: string, mark?: 'unavailable') => void;
 
-export interface PeerAddress {
-  readonly id: number;
-  /** host:port */
-  readonly address: string;
-}
-
-/**
- * How a node answers reads. `quorum`: the leader asks a majority whether it still leads (dissertation §6.4). `lease`:
- * the leader relies on the members' clocks instead (§6.4.1); all members must use the same mode. `stale`: the node
- * answers from what it has applied.
- */
-export const readModes = ['quorum', 'lease', 'stale'] as const;
-export type ReadMode = (typeof readModes)[number];
-
-export interface NodeOptions {
-  /** 1 … 65,535. */
-  readonly id: number;
-  readonly host: string;
-  /**
-   * The host that others use to reach a cluster of one. The default is `host`, which may stand for all addresses of the
-   * machine.
-   */
-  readonly publicHost?: string;
-  /** 0 chooses a free port, which only a cluster of one may do. */
-  readonly port: number;
-  readonly dataDir: string;
-  /** All members, including this node; undefined for a cluster of one, or to use the members in the data folder. */
-  readonly peers: readonly PeerAddress[] | undefined;
-  /** Members of a cluster, host:port, that a node without a cluster asks to admit it. */
-  readonly join: readonly string[] | undefined;
-  /**
-   * The node, host:port, that a new node asks to admit it if it is not node 1, has neither `peers` nor `join`, and
-   * listens on this machine alone.
-   */
-  readonly firstNode: string;
-  readonly store: 'wasm' | 'js';
-  readonly requestTimeoutMs: number;
-  readonly heartbeatMs: number;
-  /** Election time-outs are drawn from this range. */
-  readonly electionMs: readonly [number, number];
-  readonly transactionIdleMs: number;
-  readonly read: ReadMode;
-  /** The name under which clients for Redis Sentinel know the leader. */
-  readonly masterName: string;
-  /** The replicated memory limit, in logical bytes, of a new cluster. It starts lower if this node has less memory. */
-  readonly memoryLimitBytes: number;
-  /** Bytes of memory that the process may use; undefined: as many as the store can address. */
-  readonly memoryBytes?: number;
-  /** Most clients connected at once; others get `ERR busy`. Each connection takes a file descriptor. */
-  readonly maxConnections: number;
+export interface NodeOptions extends OptionValues<typeof nodeOptionTable> {
   /** The system's limit of open files, if that is the reason for a low `maxConnections`. */
   readonly maxFiles?: number;
-  /** The log may grow to this many bytes before the node takes a snapshot and shortens it. */
-  readonly snapshotLogBytes: number;
   readonly log: NodeLog;
   /** Bytes of a log segment; smaller in tests. */
   readonly segmentBytes?: number;
-  /** Most bytes of entries in one append; a single larger entry is sent alone. Smaller in tests. */
+  /** Maximum bytes of entries in one append; a single larger entry is sent alone. Smaller in tests. */
   readonly appendBytes?: number;
   /** Creates another store than the program's own: in tests of upgrades, that of a future version. */
   readonly makeStore?: (options: StoreOptions) => Store;
@@ -75,26 +25,6 @@ export interface NodeOptions {
 
 /** How long a stopping node may take to finish what is under way, ms. */
 export const graceMs = 2_000;
-
-/** The default options. With `id`, `port` and `dataDir` they are enough to start a node. */
-export const defaultNodeOptions = {
-  id: 1,
-  host: '127.0.0.1',
-  port: 8080,
-  peers: undefined,
-  join: undefined,
-  firstNode: '127.0.0.1:8080',
-  store: 'wasm',
-  requestTimeoutMs: 5_000,
-  heartbeatMs: 100,
-  electionMs: [400, 800],
-  transactionIdleMs: 30_000,
-  read: 'quorum',
-  masterName: 'mymaster',
-  memoryLimitBytes: 2 * 1024 ** 3,
-  maxConnections: 10_000,
-  snapshotLogBytes: 64 * 1024 ** 2,
-} as const;
 
 /**
  * What an error means to the program that started the node:

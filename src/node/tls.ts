@@ -3,14 +3,8 @@ import { CredentialError, type CredentialFiles, Credentials } from '../env/tls/c
 import { urisOf } from '../env/tls/peer-certificate.js';
 import { RealTls, type TlsPolicy } from '../env/tls/real-tls.js';
 import { nodeUri, OWN_PREFIX } from '../protocol/certificate-names.js';
+import type { TlsMode } from './option-table.js';
 import { NodeError, type NodeLog } from './options.js';
-
-/**
- * `accept`: the node takes connections with and without TLS, and dials others without. `dial`: it dials them with TLS.
- * `require`: it refuses connections without.
- */
-export const tlsModes = ['accept', 'dial', 'require'] as const;
-export type TlsMode = (typeof tlsModes)[number];
 
 /** What a node needs to make its TLS. */
 export interface NodeTls {

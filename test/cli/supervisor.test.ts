@@ -34,7 +34,6 @@ async function supervise(script: string): Promise<{ supervisor: Supervisor; line
   const supervisor = new Supervisor({
     ports: [await freePort(), await freePort()],
     dataDir: folder,
-    store: 'js',
     logLevel: 'error',
     ready: () => {},
     log: (line) => lines.push(line),

@@ -29,7 +29,8 @@ export interface SupervisorOptions {
   readonly ports: readonly number[];
   /** Node i keeps its state in the folder `node-<i>` in this one. */
   readonly dataDir: string;
-  readonly store: 'wasm' | 'js';
+  /** More flags for every node. */
+  readonly nodeFlags?: readonly string[];
   readonly logLevel: LogLevel;
   /** Drops the warnings of nodes that stop: each of them loses its links to the others. */
   readonly stopsSilently?: boolean;
@@ -146,11 +147,11 @@ export class Supervisor {
   }
 
   #spawn(node: SupervisedNode): void {
-    const { dataDir, store, logLevel, program = ownProgram } = this.#options;
+    const { dataDir, nodeFlags = [], logLevel, program = ownProgram } = this.#options;
     const { id, port } = node;
     const place = ['--id', `${id}`, '--host', host, '--port', `${port}`, '--data-dir', folderOf(dataDir, id)];
     const memory = ['--memory-shares', `${this.#nodes.length}`];
-    const rest = [...this.#clusterFlags(id), ...memory, '--store', store, '--log-level', logLevel];
+    const rest = [...this.#clusterFlags(id), ...memory, ...nodeFlags, '--log-level', logLevel];
     const child = spawn(process.execPath, [...process.execArgv, program, ...place, ...rest], {
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
       detached: true,

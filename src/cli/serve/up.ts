@@ -8,7 +8,7 @@ import { Terminal } from '../shell/terminal.js';
 import { onOrphaned, onSignals } from '../signals.js';
 import { Supervisor, type SupervisorOptions } from './supervisor.js';
 
-interface UpOptions extends Pick<SupervisorOptions, 'ports' | 'dataDir' | 'store'> {
+interface UpOptions extends Pick<SupervisorOptions, 'ports' | 'dataDir' | 'nodeFlags'> {
   /** Undefined: `warn`; on a terminal only errors, and the reasons why a node cannot serve. */
   readonly logLevel: LogLevel | undefined;
   readonly timeoutMs: number | undefined;
