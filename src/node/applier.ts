@@ -6,16 +6,24 @@
  * end of that snapshot; otherwise it cannot go on, and stops.
  */
 
-import { outOfMemory } from './health/capacity.js';
-import type { Node } from './node.js';
+import type { Capacity } from './health/capacity.js';
+import { outOfMemory } from './health/memory.js';
+import type { SelfCheck } from './health/self-check.js';
+import type { PartHost } from './host.js';
+import type { Versions } from './membership/versions.js';
+import type { Snapshots } from './snapshots/snapshots.js';
+import type { Users } from './users/users.js';
 
 /** Most bytes of committed entries that the store gets at once. */
 const stageBytes = 4 * 1024 ** 2;
 
-type ApplierHost = Pick<
-  Node,
-  'options' | 'store' | 'log' | 'versions' | 'users' | 'selfCheck' | 'snapshots' | 'capacity' | 'now' | 'wake'
->;
+interface ApplierHost extends PartHost {
+  readonly versions: Pick<Versions, 'admits' | 'refuse' | 'applied' | 'refresh'>;
+  readonly users: Pick<Users, 'staged' | 'applied' | 'refresh'>;
+  readonly selfCheck: Pick<SelfCheck, 'passed' | 'own' | 'reset'>;
+  readonly snapshots: Pick<Snapshots, 'stages' | 'applied' | 'pinned'>;
+  readonly capacity: Pick<Capacity, 'look'>;
+}
 
 export class Applier {
   readonly #host: ApplierHost;

@@ -14,9 +14,11 @@ import type { Membership, MembershipRefusal, NodeId, Proposal, Ready } from '../
 import { type Config, USERS_VERSION } from '../store/config.js';
 import { EntryType, HEADER_BYTES } from '../store/store.js';
 import type { PeerMessage } from '../transport/types.js';
-import { foundingLimit } from './health/capacity.js';
+import { foundingLimit } from './health/memory.js';
+import type { PartHost } from './host.js';
+import type { Links } from './links.js';
 import { formatMembers, foundingMembers } from './membership/members.js';
-import type { Node } from './node.js';
+import type { Roster } from './membership/roster.js';
 import { leaseClock } from './time/lease-clock.js';
 import { LogTime } from './time/log-time.js';
 import { ticksPerHeartbeat } from './time/ticker.js';
@@ -28,7 +30,11 @@ const maxInflightBytes = 16 * 1024 ** 2;
 /** A lease is this much shorter than the shortest election time-out, because clocks may differ in speed. */
 const leaseDrift = 0.1;
 
-type ConsensusHost = Pick<Node, 'env' | 'options' | 'store' | 'log' | 'roster' | 'links' | 'versions' | 'wake'>;
+interface ConsensusHost extends PartHost {
+  readonly roster: Pick<Roster, 'begin'>;
+  readonly links: Pick<Links, 'send'>;
+  readonly versions: { founding(members: readonly NodeId[]): number | undefined };
+}
 
 /** An entry without a payload, which changes nothing but log time. */
 export const emptyEntry = (): Proposal => ({ record: new Uint8Array(HEADER_BYTES), payloadCrc: 0 });

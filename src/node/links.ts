@@ -5,21 +5,35 @@
  * A link that was made before the node belonged to a cluster was judged without the founding record. So the node closes
  * all links when it has that record (`beginAnew`), and accepts none in the short time until then.
  */
+
 import type { Encryption, Socket } from '../env/env.js';
 import type { NodeId } from '../raft/types.js';
+import type { VersionRange } from '../store/store.js';
 import { type Refusal, refuseForNow } from '../transport/refusal.js';
 import { createTransport } from '../transport/transport.js';
 import type { Hello, PeerMessage, Transport } from '../transport/types.js';
-import type { Run } from './main.js';
+import type { BaseHost } from './host.js';
 import { judgeCertificate } from './membership/certificates.js';
 import { takesPart } from './membership/members.js';
 import { hasNote, writeNote } from './membership/notes.js';
+import type { Roster } from './membership/roster.js';
 import type { PeerAddress } from './options.js';
 
-type LinksHost = Pick<
-  Run,
-  'env' | 'options' | 'address' | 'log' | 'store' | 'roster' | 'nonce' | 'choice' | 'node' | 'stopping'
->;
+interface LinksHost extends BaseHost {
+  readonly roster: Roster;
+  readonly nonce: number;
+  readonly stopping: boolean;
+  readonly choice: {
+    judge(hello: Hello): Refusal | undefined;
+    readonly clusterDiscovery: { refused(address: string): void };
+    readonly firstStart: { forget(id: NodeId): void };
+  };
+  readonly node: {
+    receive(message: PeerMessage): void;
+    link(peer: NodeId, up: boolean): void;
+    readonly versions: { greeted(peer: NodeId, range: VersionRange): void };
+  };
+}
 
 export class Links {
   readonly #host: LinksHost;

@@ -15,7 +15,7 @@ import { ForgottenError } from '../raft/invariant.js';
 import { crc32c } from '../store/crc32c.js';
 import type { Store, StoreOptions } from '../store/store.js';
 import { checkFlags, isInUse, openFolder, ownAddress, whenFree } from './folder.js';
-import { heapBytes } from './health/capacity.js';
+import { heapBytes } from './health/memory.js';
 import { Links } from './links.js';
 import { judgeCertificate } from './membership/certificates.js';
 import { ClusterChoice } from './membership/cluster-choice.js';

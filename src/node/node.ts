@@ -13,7 +13,8 @@
  *     Raft → log (one write in flight) and peers → commit → applier: store.apply → replies
  *
  * consensus.ts runs Raft, and applier.ts brings what is committed into the store. `Node` itself only decides what
- * happens when. Its parts get the node, and each names in its `Host` interface what it uses of it.
+ * happens when. Each part declares in a `Host` interface what it uses of the node (host.ts), and none imports this
+ * file.
  *
  * The members of the cluster are a record in the log (members.ts). roster.ts decides which of them this node connects
  * to. The leader changes the record (changes.ts); requests for that come through admin.ts, ask.ts and joining.ts.
@@ -33,20 +34,21 @@
  * Entries travel as buffers of the JavaScript heap. The node copies them out of the store's memory once, and back in
  * once to apply them, so that no socket or disk write reads memory that the store reuses.
  */
+
 import type { Env, Socket, Timer } from '../env/env.js';
 import type { Log } from '../log/types.js';
 import type { Raft } from '../raft/raft.js';
 import type { Message as RaftMessage, Ready } from '../raft/types.js';
 import { Procedures } from '../redis/procedures.js';
 import { PubSub } from '../redis/pubsub/pubsub.js';
-import { redisReply, runForMember } from '../redis/requests.js';
+import { answerMembers, redisReply } from '../redis/requests.js';
 import { lineLogin } from '../redis/server/acl.js';
-import type { Client } from '../redis/server/clients.js';
 import { LeaderAnnouncer } from '../redis/server/discovery.js';
 import { Turns } from '../redis/turns.js';
 import { HEADER_BYTES, MAX_RECORD_BYTES, type SealedEntry, type Store } from '../store/store.js';
 import type { Forward, PeerMessage } from '../transport/types.js';
 import { Applier } from './applier.js';
+import type { Client } from './clients/client.js';
 import { Connections } from './clients/connections.js';
 import { GroupCommit } from './clients/group-commit.js';
 import { type Dispatch, Outbox } from './clients/outbox.js';
@@ -59,23 +61,25 @@ import { ClusterSpace } from './health/free-space.js';
 import { handOver, SlowDisk } from './health/handover.js';
 import { Leaderless } from './health/leaderless.js';
 import { SelfCheck } from './health/self-check.js';
+import type { BaseHost } from './host.js';
 import type { Links } from './links.js';
-import type { Run } from './main.js';
 import { answerRequest } from './membership/admin.js';
 import { Changes } from './membership/changes.js';
 import { Kind } from './membership/members.js';
 import { isRequest, type Roster } from './membership/roster.js';
 import { Versions } from './membership/versions.js';
 import { graceMs, type NodeOptions, outError } from './options.js';
+import { Peers } from './peers/peer-requests.js';
 import { Snapshots } from './snapshots/snapshots.js';
 import { ExpiryClock } from './time/expiry.js';
 import { PassingTime } from './time/passing-time.js';
 import { Ticker } from './time/ticker.js';
-import { reportOf } from './users/administer.js';
+import { answerAdministration, reportOf } from './users/administer.js';
 import { answerClient } from './users/gate.js';
 import { Journal } from './users/journal.js';
 import { LocalAdmin } from './users/local-admin.js';
 import { Logins } from './users/logins.js';
+import type { LoggedUsers } from './users/users.js';
 import { Users } from './users/users.js';
 
 /** Most rounds of a turn before other events can run. */
@@ -85,10 +89,13 @@ const maxTurnMs = 20;
 /** How long a stopping leader waits for another node to lead. */
 const handOverMs = 1_000;
 
-type NodeHost = Pick<
-  Run,
-  'env' | 'options' | 'address' | 'store' | 'log' | 'roster' | 'links' | 'fail' | 'loggedUsers' | 'listens'
->;
+interface NodeHost extends BaseHost {
+  readonly roster: Roster;
+  readonly links: Links;
+  readonly loggedUsers: LoggedUsers | undefined;
+  readonly listens: string;
+  fail(error: Error): void;
+}
 
 export class Node {
   readonly env: Env;
@@ -106,6 +113,7 @@ export class Node {
   readonly logins: Logins;
   readonly journal: Journal;
   readonly connections: Connections;
+  readonly peers: Peers;
   readonly procedures: Procedures;
   readonly pubsub: PubSub;
   readonly turns: Turns;
@@ -149,6 +157,7 @@ export class Node {
     this.logins = new Logins(this);
     this.journal = new Journal({ env, options });
     this.connections = new Connections(this);
+    this.peers = new Peers(this);
     this.procedures = new Procedures(this);
     this.pubsub = new PubSub(this);
     this.turns = new Turns(this);
@@ -164,6 +173,8 @@ export class Node {
     this.#expiry = new ExpiryClock(this);
     this.#certificateExpiry = new CertificateExpiry(env, options.log);
     this.#leaderless = new Leaderless(options.log);
+    answerAdministration(this);
+    answerMembers(this);
     log.onSpace = () => this.guard(this.#spaceChanged);
     log.onPersisted = (index, term) => this.#persisted(index, term);
     log.onFailed = (error) => this.fail(error);
@@ -361,10 +372,6 @@ export class Node {
     return reportOf(this, id);
   }
 
-  runForMember(words: readonly string[]): Promise<string | 0> {
-    return runForMember(this, words);
-  }
-
   /** A client is gone. */
   forget(client: Client): void {
     this.pubsub.forget(client);
@@ -397,7 +404,7 @@ export class Node {
     } else if (message.type === 'state') this.selfCheck.heard(message.from, message.index, message.hash);
     else if (message.type === 'rebuild') this.snapshots.requested(message);
     else if (message.type === 'freeSpace') this.capacity.heard(message);
-    else if (message.type === 'question' || message.type === 'answer') this.pubsub.peers.receive(message);
+    else if (message.type === 'question' || message.type === 'answer') this.peers.receive(message);
     else if (message.type === 'offer' || message.type === 'want' || message.type === 'chunk' || message.type === 'done')
       this.snapshots.receive(message);
     else if (!this.snapshots.drops(message)) this.#hand(raft, message);
@@ -448,11 +455,11 @@ export class Node {
       if (!raft) return;
       if (up) {
         raft.reachable(peer);
-        this.pubsub.peers.linked(peer);
+        this.peers.linked(peer);
         this.pubsub.relay.resume(peer);
       } else {
         raft.unreachable(peer);
-        this.pubsub.peers.lost(peer);
+        this.peers.lost(peer);
         this.snapshots.lost(peer);
       }
       this.freeSpace.link(peer, up);

@@ -5,12 +5,11 @@
  * It is the socket that `Connections` sees, and at the same time the client at the other end. It speaks RESP, or the
  * line protocol for the listings that only that has.
  */
+
 import type { Socket, SocketHandlers, Timers } from '../env/env.js';
+import { localRemote } from '../node/clients/client.js';
 import { respErrorFor } from '../protocol/resp.js';
 import { Failure, type RespValue, respRequest, respValue } from '../protocol/resp-client.js';
-
-/** What the address of such a client is. */
-export const localRemote = 'this node';
 
 interface Speech {
   readonly encode: (words: readonly string[]) => string;

@@ -9,6 +9,7 @@
  * So messages leave once, after the commit, and none leaves when a watched key has changed.
  */
 
+import type { Client } from '../node/clients/client.js';
 import { redisCommands } from '../protocol/commands.js';
 import { batchesOf, type Command } from './batches.js';
 import type { Tools } from './listing/listing.js';
@@ -18,7 +19,6 @@ import { publishedTogether } from './scripts/attempt.js';
 import { Ended } from './scripts/lane.js';
 import { execTooLong, type Part } from './scripts/program.js';
 import { findScripts, scriptOf, transact } from './scripts/scripts.js';
-import type { Client } from './server/clients.js';
 import { keysOf } from './subcommands.js';
 
 /** The reply to each command; undefined: the node has to answer it. Or the reply to EXEC as a whole. */

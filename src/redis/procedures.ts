@@ -116,11 +116,11 @@ export class Procedures {
   }
 
   async #atLeader(command: readonly string[]): Promise<Reply | undefined> {
-    const { id, consensus, pubsub } = this.#host;
+    const { id, consensus, peers } = this.#host;
     const { leader } = consensus;
     const question = ['run', ...command];
-    if (leader === id || !pubsub.peers.takes(leader, question)) return undefined;
-    const [reply] = await pubsub.peers.ask(question, leader);
+    if (leader === id || !peers.takes(leader, question)) return undefined;
+    const [reply] = await peers.ask(question, leader);
     if (reply === 0) return undefined;
     if (typeof reply === 'string') return fromBoth(reply);
     return new Failure('UNKNOWN the leader has not answered; the write may have happened, or may still happen');

@@ -3,18 +3,32 @@
  * some that read, compute and write (procedures.ts). The kernel has checked name and number of words against the
  * command table, and holds the connection until the answer is there. So these commands are answered in order, one at a
  * time, and may be slow. Only PUBLISH commands that follow each other come together.
+ *
+ *     server/    connections, users, the node and the cluster: HELLO, CLIENT, ACL, INFO, SENTINEL, COMMAND
+ *     listing/   KEYS, SCAN and their patterns
+ *     pubsub/    subscriptions, and messages between the members
+ *     scripts/   EVAL, and other commands that read, compute and write atomically
+ *
+ * Invariants: words and replies are bytes as Latin-1 text. Keys are written only by the kernel's commands, which a
+ * local client sends, so these commands need no entry type of their own. This folder builds on src/node (host.ts lists
+ * what it uses); of src/node, only node.ts imports it.
+ *
+ * Caveat: unlike the kernel's commands, these allocate objects, so no fast path belongs here.
  */
-import type { Node } from '../node/node.js';
+
+import type { Client } from '../node/clients/client.js';
+import { isSubscriber } from '../node/clients/client.js';
 import { stranger } from '../node/users/users.js';
+import type { RedisHost } from './host.js';
 import { dbsize, keys, randomKey, scan } from './listing/listing.js';
 import { exec } from './multi.js';
 import { computed, type Procedure } from './procedures.js';
-import { pubsubCommands } from './pubsub/pubsub.js';
+import { pubsubCommands } from './pubsub/commands.js';
 import { encode, Failure, inBoth, ok, type Reply, Status } from './reply.js';
 import { overrun } from './scripts/run.js';
 import { scriptProcedures } from './scripts/scripts.js';
 import { auth } from './server/acl.js';
-import { type Client, hello, isSubscriber } from './server/clients.js';
+import { hello } from './server/clients.js';
 import { role } from './server/discovery.js';
 import { helpOf } from './server/docs.js';
 import { command, subcommands, tables } from './server/help.js';
@@ -60,7 +74,7 @@ const procedures: Readonly<Record<string, Procedure>> = {
 };
 
 /** The bytes of the reply to a command, as Latin-1 text: at once, or later if the command depends on the state. */
-export function redisReply(node: Node, client: Client, words: readonly string[]): string | Promise<string> {
+export function redisReply(node: RedisHost, client: Client, words: readonly string[]): string | Promise<string> {
   const request = { node, client, words };
   const name = words[0]!.toLowerCase();
   if (name === 'exec') {
@@ -75,11 +89,21 @@ export function redisReply(node: Node, client: Client, words: readonly string[])
     : encode(reply, client.version === 3);
 }
 
+/** Registers the questions by which another member has the leader run a command, or takes and ends a write lease. */
+export function answerMembers(node: RedisHost): void {
+  node.peers.on('run', (words) => runForMember(node, words.slice(1)));
+  node.peers.on('turn', ([, what, kind], from) => {
+    if (what === 'take') return node.turns.take(from, kind === 'sole').then(() => 1);
+    node.turns.end(from);
+    return 1;
+  });
+}
+
 /**
  * As the leader, carries out a command of several steps for another member. Returns the reply as `inBoth` does; 0:
  * nothing was done, and the member has to do it. So it is with a long script, for which the member would not wait.
  */
-export async function runForMember(node: Node, words: readonly string[]): Promise<string | 0> {
+async function runForMember(node: RedisHost, words: readonly string[]): Promise<string | 0> {
   if (node.consensus.leader !== node.id || node.store.kind === 'js') return 0;
   const short: Procedure = (_, tools) => procedures[words[0]!.toLowerCase()]!(words, { ...tools, threads: undefined });
   const reply = await node.procedures.run(short, words, 'all');

@@ -3,15 +3,15 @@
  * subcommands have a table of them, with the number of words that each takes, as Redis counts them.
  */
 
-import type { Node } from '../node/node.js';
+import type { Client } from '../node/clients/client.js';
 import { type RedisCommand, redisCommands } from '../protocol/commands.js';
 import { categories } from '../protocol/needs.js';
+import type { RedisHost } from './host.js';
 import { Failure, type Reply } from './reply.js';
-import type { Client } from './server/clients.js';
 
 /** What a command can use. */
 export interface Request {
-  readonly node: Node;
+  readonly node: RedisHost;
   readonly client: Client;
   readonly words: readonly string[];
 }

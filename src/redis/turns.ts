@@ -27,7 +27,7 @@ export interface TurnsHost {
   readonly outbox: { readonly undecided: number };
   readonly raft: { readonly lastIndex: number } | undefined;
   readonly consensus: { readonly leader: number };
-  readonly pubsub: { readonly peers: Pick<Peers, 'ask'> };
+  readonly peers: Pick<Peers, 'ask'>;
   /** Takes entries that were kept back. */
   forwarded(entry: Forward): void;
   wake(): void;
@@ -62,10 +62,10 @@ export class Turns {
 
   /** Does something in a turn of this node, if there is a leader to grant one. */
   async during<T>(work: () => Promise<T>, isSole = false): Promise<T> {
-    const { id, consensus, pubsub, env } = this.#host;
+    const { id, consensus, peers, env } = this.#host;
     const { leader } = consensus;
     if (leader === id) await this.take(id, isSole);
-    else if (leader !== 0) await pubsub.peers.ask(['turn', 'take', ...(isSole ? ['sole'] : [])], leader);
+    else if (leader !== 0) await peers.ask(['turn', 'take', ...(isSole ? ['sole'] : [])], leader);
     this.#hush(1, isSole);
     let isOver = false;
     const expire = (): void => {
@@ -84,10 +84,10 @@ export class Turns {
   }
 
   #leave(leader: number, isSole: boolean): void {
-    const { id, pubsub } = this.#host;
+    const { id, peers } = this.#host;
     this.#hush(-1, isSole);
     if (leader === id) this.end(id);
-    else if (leader !== 0) void pubsub.peers.ask(['turn', 'end'], leader);
+    else if (leader !== 0) void peers.ask(['turn', 'end'], leader);
   }
 
   /** Resolves when no sole turn is under way. */

@@ -1,11 +1,12 @@
 /** Questions between members, around the restart of one of them. */
+
 import { expect, it } from 'vitest';
 import { realRandom } from '../../src/env/real-time.js';
+import { newClient } from '../../src/node/clients/client.js';
 import { Peers, type PeersHost } from '../../src/node/peers/peer-requests.js';
 import { stranger } from '../../src/node/users/users.js';
 import { Matcher } from '../../src/redis/listing/matcher.js';
 import { PubSub, type PubSubHost } from '../../src/redis/pubsub/pubsub.js';
-import { newClient } from '../../src/redis/server/clients.js';
 import { SimCluster } from '../../src/sim/cluster.js';
 import type { Answer, Question } from '../../src/transport/types.js';
 
@@ -46,7 +47,9 @@ function member(id: number) {
     versions: { active: 2 },
     links: { send: (message: Question | Answer) => sent.push(message), isUp: () => true, flush() {} },
   };
-  return { sent, timers, host, peers: new Peers(host as unknown as PeersHost, ([word]) => word!) };
+  const peers = new Peers(host as unknown as PeersHost);
+  for (const word of ['old', 'new', 'again']) peers.on(word, () => word);
+  return { sent, timers, host, peers };
 }
 
 it('a node does not take the answer to a question from before its restart', async () => {
@@ -67,15 +70,25 @@ it('a question that is lost on a link that stays up is repeated', async () => {
   expect(await answer).toBe('again');
 });
 
+it('a question has one handler, and an unknown one gets an empty list', async () => {
+  const [asking, asked] = [member(1), member(2)];
+  expect(() => asked.peers.on('old', () => 0)).toThrow('has a handler already');
+  const answer = asking.peers.askOne(2, ['unknown']);
+  asked.peers.receive(asking.sent[0]!);
+  asking.peers.receive(asked.sent[0]!);
+  expect(await answer).toEqual([]);
+});
+
 it("a message on one of Sentinel's channels is not taken from a member with an older program", () => {
   const older = member(1);
   const pushed: string[] = [];
   const connections = { push: (_: unknown, bytes: string) => pushed.push(bytes) };
   const procedures = { matcher: new Matcher({ defer: () => {} }) };
-  const pubsub = new PubSub({ ...member(2).host, connections, procedures } as unknown as PubSubHost);
+  const { host, peers } = member(2);
+  const pubsub = new PubSub({ ...host, peers, connections, procedures } as unknown as PubSubHost);
   const channels = ['+switch-master', 'news'];
   pubsub.subscribe('channel', newClient(1, '', 0, 'resp', stranger), channels);
   for (const channel of channels) void older.peers.ask(['publish', 'channel', channel, 'text']);
-  for (const question of older.sent) pubsub.peers.receive(question);
+  for (const question of older.sent) peers.receive(question);
   expect(pushed).toEqual([expect.stringContaining('news')]);
 });

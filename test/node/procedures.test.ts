@@ -16,7 +16,8 @@ function procedures(answers: string[]): Procedures {
       close: () => {},
     });
   const env = { random: { float: () => 0.5 }, clock: { wall: () => 0 }, timers: { defer: () => {} } };
-  return new Procedures({ env: { ...env, threads: { open: () => {} } }, connections: { accept } } as unknown as Node);
+  const host = { env: { ...env, threads: { open: () => {} } }, connections: { accept }, peers: { on() {} } };
+  return new Procedures(host as unknown as Node);
 }
 
 it('KEYS ends if the keys go while it lists them in smaller parts', async () => {

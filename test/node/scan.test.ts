@@ -141,8 +141,8 @@ it.each([
   [6, 'key'],
 ])('under data version %i, the cursor of another node stands for %s', async (active, expected) => {
   // A released member does not know the question.
-  const pubsub = { peers: { askOne: async () => 'key' } };
-  const host = { id: 1, versions: { active }, roster: { peers: [{ id: 2 }] }, links: { isUp: () => true }, pubsub };
+  const peers = { on() {}, askOne: async () => 'key' };
+  const host = { id: 1, versions: { active }, roster: { peers: [{ id: 2 }] }, links: { isUp: () => true }, peers };
   expect(await new ClusterCursors(host as unknown as Node).find('', '7')).toBe(expected);
 });
 

@@ -1,6 +1,8 @@
 /** All work of a script counts as steps, so that it leaves the node's thread in time. */
+
 import { expect, it } from 'vitest';
 import { Budget } from '../../src/lua/budget.js';
+import type { Client } from '../../src/node/clients/client.js';
 import { Cursors } from '../../src/redis/listing/cursors.js';
 import type { Tools } from '../../src/redis/listing/listing.js';
 import { exec } from '../../src/redis/multi.js';
@@ -9,7 +11,6 @@ import { Atomic, type AtomicTools, type Work } from '../../src/redis/scripts/ato
 import { runProgram, shortBudget } from '../../src/redis/scripts/program.js';
 import { overrun, runScript } from '../../src/redis/scripts/run.js';
 import { View } from '../../src/redis/scripts/view.js';
-import type { Client } from '../../src/redis/server/clients.js';
 
 const keys = Array.from({ length: 1_000 }, (_, i) => `key:${i}`).sort();
 const longKeys = keys.slice(0, 50).map((key) => key + 'k'.repeat(60_000));

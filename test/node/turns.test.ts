@@ -15,7 +15,7 @@ it('writes and scripts wait for a sole turn, but not for a thread that outlasts 
     outbox: { undecided: 0 },
     raft: undefined,
     consensus: { leader: 2 },
-    pubsub: { peers: { ask: async () => [1] } },
+    peers: { ask: async () => [1] },
     forwarded: () => {},
     wake: () => {},
     guard: (action) => action(),

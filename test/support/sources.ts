@@ -81,13 +81,13 @@ export function importsOf(path: string): Import[] {
 export const fileOf = ({ path, from }: Import): string =>
   relative(root, resolve(root, dirname(path), from)).replace(/(\.js)?$/, '.ts');
 
-/** The shortest circle of imports through each file, as `a.ts → b.ts → a.ts`. Types do not count. */
-export function importCircles(files: readonly string[]): string[] {
+/** The shortest circle of imports through each file, as `a.ts → b.ts → a.ts`. Types count on request. */
+export function importCircles(files: readonly string[], { withTypes = false } = {}): string[] {
   const next = new Map(
     files.map((path) => [
       path,
       importsOf(path)
-        .filter(({ from, typeOnly }) => from.startsWith('.') && !typeOnly)
+        .filter(({ from, typeOnly }) => from.startsWith('.') && (withTypes || !typeOnly))
         .map(fileOf),
     ]),
   );

@@ -16,19 +16,24 @@
  * while it holds the slot. Replies leave in the order in which the store produces them. After `close`, nothing is
  * written to the slot's socket.
  */
+
 import type { Socket } from '../../env/env.js';
 import { respOnlyKernel } from '../../protocol/resp.js';
 import { sniff } from '../../protocol/sniff.js';
-import { localRemote } from '../../redis/local-client.js';
-import { type Client, isSubscriber, keepsSubscriptions, newClient } from '../../redis/server/clients.js';
 import { type Speech, type Store, StoreEvent, type StoreSink } from '../../store/store.js';
-import type { Node } from '../node.js';
+import type { PartHost } from '../host.js';
+import type { Links } from '../links.js';
 import { hostOf, identityOf } from '../users/gate.js';
+import type { Journal } from '../users/journal.js';
 import { loginMs } from '../users/logins.js';
+import type { Users } from '../users/users.js';
 import { Backlog, BacklogBudget, maxStallSeconds } from './backlog.js';
+import type { Client } from './client.js';
+import { isSubscriber, keepsSubscriptions, localRemote, newClient } from './client.js';
 import { type Connection, newConnection } from './connection.js';
 import { ConnectionLimiter } from './connection-limiter.js';
 import { faultOfClient, faultOfHello } from './encryption.js';
+import type { Outbox } from './outbox.js';
 import { maxWaitingBytes, Unsent } from './unsent.js';
 
 /** A subscriber with more unsent output than this loses its connection, as in Redis. */
@@ -54,22 +59,17 @@ interface Request {
   readonly words: readonly string[];
 }
 
-export type ConnectionHost = Pick<
-  Node,
-  | 'env'
-  | 'options'
-  | 'store'
-  | 'links'
-  | 'outbox'
-  | 'guardWith'
-  | 'wake'
-  | 'users'
-  | 'journal'
-  | 'answerClient'
-  | 'controlReply'
-  | 'redisReply'
-  | 'forget'
->;
+export interface ConnectionHost extends PartHost {
+  readonly links: Pick<Links, 'accept'>;
+  readonly outbox: Pick<Outbox, 'decided' | 'fillGap'>;
+  readonly users: Users;
+  readonly journal: Journal;
+  guardWith<T>(action: (argument: T) => void, argument: T): void;
+  answerClient(line: string, socket: Socket, answer: (line: string) => void): void;
+  controlReply(code: number): { reply: string; quit: boolean };
+  redisReply(client: Client, words: readonly string[]): string | Promise<string>;
+  forget(client: Client): void;
+}
 
 export class Connections implements StoreSink {
   readonly limiter: ConnectionLimiter;

@@ -14,11 +14,15 @@
  * Invariants: forwarded entries keep their order, and are appended only in the term for which they were sent. Their
  * origins send them again in the next one (outbox.ts).
  */
+
 import { getU32 } from '../../log/bytes.js';
 import type { Raft } from '../../raft/raft.js';
 import { HEADER_BYTES } from '../../store/store.js';
 import type { Forward } from '../../transport/types.js';
-import type { Node } from '../node.js';
+import type { Consensus } from '../consensus.js';
+import type { ClusterSpace } from '../health/free-space.js';
+import type { PartHost } from '../host.js';
+import type { Outbox } from './outbox.js';
 
 /** The node is under load for `loadedMs` after so many commands went on together. */
 const manyCommands = 4;
@@ -31,7 +35,11 @@ const manyBytes = 262_144;
 /** Where a record has the number of its commands (docs/formats.md, "Payload of a data entry"). */
 const COMMANDS_AT = HEADER_BYTES + 32;
 
-type GroupCommitHost = Pick<Node, 'raft' | 'store' | 'outbox' | 'consensus' | 'freeSpace'>;
+interface GroupCommitHost extends PartHost {
+  readonly outbox: Pick<Outbox, 'canSeal' | 'send'>;
+  readonly consensus: Pick<Consensus, 'propose'>;
+  readonly freeSpace: Pick<ClusterSpace, 'accepts'>;
+}
 
 /** Up to this index, the node has done its part of all rounds. */
 const doneBy = (raft: Raft): number => (raft.role === 'leader' ? raft.commit : raft.lastPersisted);

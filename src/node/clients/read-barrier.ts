@@ -15,14 +15,21 @@
  * recent entry comes. After `patienceMs` it shows the log time that there is, and so do all later batches until the
  * node applies something new.
  */
+
 import type { NodeId } from '../../raft/types.js';
 import type { Store } from '../../store/store.js';
-import type { Node } from '../node.js';
+import type { Consensus } from '../consensus.js';
+import type { PartHost } from '../host.js';
+import type { PassingTime } from '../time/passing-time.js';
 
 /** How long a batch waits for a recent entry: longer than most elections take. */
 const patienceMs = 2_000;
 
-export type ReadBarrierHost = Pick<Node, 'options' | 'store' | 'log' | 'consensus' | 'passingTime' | 'connections'>;
+export interface ReadBarrierHost extends PartHost {
+  readonly consensus: Consensus;
+  readonly passingTime: Pick<PassingTime, 'wanted' | 'maxAgeMs'>;
+  readonly connections: { flush(): void; hasSpace(now: number): boolean };
+}
 
 interface Batch {
   readonly id: number;

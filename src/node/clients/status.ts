@@ -1,8 +1,11 @@
 /** STATUS, MEMBERS and QUIT, which every node answers by itself. */
+
 import { dateText } from '../../env/date-text.js';
 import { commands } from '../../protocol/commands.js';
+import type { PartHost } from '../host.js';
 import { isOutgoing, isVoter, takesPart } from '../membership/members.js';
-import type { Node } from '../node.js';
+import type { Roster } from '../membership/roster.js';
+import type { Versions } from '../membership/versions.js';
 
 const code = (name: string): number => commands.find((c) => c.name === name)!.code;
 const statusCode = code('STATUS');
@@ -15,18 +18,24 @@ export interface MemberHere {
   readonly voter: boolean;
 }
 
+export interface StatusHost extends PartHost {
+  readonly roster: Pick<Roster, 'members'>;
+  readonly versions: Pick<Versions, 'active' | 'known'>;
+  readonly connections: { readonly connected: number };
+}
+
 /** The reply to a control command, in one line. */
-export function controlReply(command: number, node: Node): { reply: string; quit: boolean } {
+export function controlReply(command: number, node: StatusHost): { reply: string; quit: boolean } {
   if (command === statusCode) return { reply: statusReply(node), quit: false };
   if (command === membersCode) return { reply: JSON.stringify(members(node)), quit: false };
   if (command === quitCode) return { reply: 'OK', quit: true };
   throw new Error(`the kernel left command ${command} to the node, which does not know it`);
 }
 
-export const statusReply = (node: Node): string => JSON.stringify(status(node));
+export const statusReply = (node: StatusHost): string => JSON.stringify(status(node));
 
 /** The present voters and learners. Before the cluster is founded: the nodes that will found it. */
-export function members({ roster, options, address: own }: Node): MemberHere[] {
+export function members({ roster, options, address: own }: StatusHost): MemberHere[] {
   const here = roster.members.filter(takesPart);
   if (here.length === 0) {
     const { id, peers } = options;
@@ -44,7 +53,7 @@ export function members({ roster, options, address: own }: Node): MemberHere[] {
 export type NodeStatus = ReturnType<typeof status>;
 
 /** The state hash and the applied index are from the same moment. */
-function status(node: Node) {
+function status(node: StatusHost) {
   const { raft, store } = node;
   const { tls } = node.env.network;
   const stats = store.stats();

@@ -3,8 +3,9 @@
  * connection, so each has little in its socket. If the total is still too much, the node closes the connections that
  * have not read everything for the longest time.
  */
+
 import type { Timer } from '../../env/env.js';
-import type { Node } from '../node.js';
+import type { PartHost } from '../host.js';
 import type { Connection } from './connection.js';
 
 /** With more unsent output than this, the node parses no more input of a connection, until the output has drained. */
@@ -30,12 +31,12 @@ export class Unsent {
   bytes = 0;
   /** Connections with unsent output, longest waiting first. */
   readonly #withUnsent = new Set<Connection>();
-  readonly #host: Pick<Node, 'env' | 'wake'>;
+  readonly #host: Pick<PartHost, 'env' | 'wake'>;
   readonly #close: (connection: Connection) => void;
   #lookAgain: Timer | undefined;
 
   /** `close` has to destroy the connection, and to count 0 bytes for it. */
-  constructor(host: Pick<Node, 'env' | 'wake'>, close: (connection: Connection) => void) {
+  constructor(host: Pick<PartHost, 'env' | 'wake'>, close: (connection: Connection) => void) {
     this.#host = host;
     this.#close = close;
   }

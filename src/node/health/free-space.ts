@@ -23,12 +23,16 @@
  * - Safety does not depend on these checks: an entry that gets past them waits in the log, unacknowledged, until there
  *   is room.
  */
+
 import { memberIds } from '../../raft/membership.js';
 import type { NodeId } from '../../raft/types.js';
 import { onlyDeletes } from '../../store/deletions.js';
 import { hasCommands } from '../../store/store.js';
 import type { SpaceFor, SpaceNotice } from '../../transport/types.js';
-import type { Node } from '../node.js';
+import type { Outbox } from '../clients/outbox.js';
+import type { ReadBarrier } from '../clients/read-barrier.js';
+import type { Consensus } from '../consensus.js';
+import type { PartHost } from '../host.js';
 import type { LogLevel } from '../options.js';
 
 /** Size of the largest possible entry. */
@@ -43,10 +47,12 @@ const handOverAgainMs = 600_000;
 /** A member without room is cut off after waiting this long for entries that the others have committed. */
 const cutOffAfterMs = 2_000;
 
-export type SpaceHost = Pick<
-  Node,
-  'id' | 'options' | 'log' | 'store' | 'consensus' | 'outbox' | 'reads' | 'capacity' | 'wake'
->;
+export interface SpaceHost extends PartHost {
+  readonly consensus: Consensus;
+  readonly outbox: Pick<Outbox, 'since'>;
+  readonly reads: Pick<ReadBarrier, 'behindSince'>;
+  readonly capacity: { readonly own: number };
+}
 
 export class ClusterSpace {
   readonly #host: SpaceHost;

@@ -5,7 +5,8 @@
 
 import type { WriteLatency } from '../../log/types.js';
 import type { NodeId } from '../../raft/types.js';
-import type { Node } from '../node.js';
+import type { Consensus } from '../consensus.js';
+import type { PartHost } from '../host.js';
 
 const lookMs = 20;
 
@@ -22,7 +23,9 @@ const coolDownMs = 60_000;
 
 type Handover = { readonly ok: true; readonly leader: NodeId } | { readonly ok: false; readonly error: string };
 
-export type HandoverHost = Pick<Node, 'id' | 'env' | 'consensus' | 'wake'>;
+export interface HandoverHost extends PartHost {
+  readonly consensus: Pick<Consensus, 'raftForInput'>;
+}
 
 /**
  * Hands over to `to`, or to the most suitable voter if that is 0. Waits up to `patienceMs` for another node to lead.

@@ -9,16 +9,22 @@
  * - No node's hash counts more than another's, not even the leader's: only a majority of the voters decides.
  * - Without a majority, the nodes only log the difference.
  */
+
 import { memberIds } from '../../raft/membership.js';
 import type { NodeId } from '../../raft/types.js';
-import type { Node } from '../node.js';
+import type { Consensus } from '../consensus.js';
+import type { PartHost } from '../host.js';
+import type { Snapshots } from '../snapshots/snapshots.js';
 
 /** Entries between two comparisons. */
 const interval = 1_024;
 /** Comparisons that a node remembers, for itself or members that are far behind. */
 const maxIndexes = 64;
 
-type SelfCheckHost = Pick<Node, 'id' | 'options' | 'consensus' | 'snapshots'>;
+interface SelfCheckHost extends PartHost {
+  readonly consensus: Pick<Consensus, 'membership' | 'tell'>;
+  readonly snapshots: Pick<Snapshots, 'wrong' | 'diverged'>;
+}
 
 export class SelfCheck {
   readonly #host: SelfCheckHost;

@@ -18,12 +18,25 @@ import {
 import type { Raft } from '../../raft/raft.js';
 import type { NodeId } from '../../raft/types.js';
 import { USERS_VERSION } from '../../store/config.js';
+import type { HandoverHost } from '../health/handover.js';
 import { handOver } from '../health/handover.js';
-import type { Node } from '../node.js';
 import { hasParameters, PARAMETERS_VERSION } from '../users/secrets.js';
+import type { Users } from '../users/users.js';
 import { askStatus } from './ask.js';
-import { addGoal, type Goal, joinGoal, limitGoal, removeGoal, scriptGoal, userGoal } from './changes.js';
+import {
+  addGoal,
+  type Changes,
+  type Goal,
+  joinGoal,
+  type KeptScripts,
+  limitGoal,
+  removeGoal,
+  scriptGoal,
+  userGoal,
+} from './changes.js';
 import { findMember, Kind, type Member, takesPart } from './members.js';
+import type { Roster } from './roster.js';
+import type { Versions } from './versions.js';
 
 /**
  * Raft gives up a transfer after an election time-out. If no other node leads after this time, the transfer has failed.
@@ -34,23 +47,14 @@ const findMs = 2_000;
 /** Most joining nodes that the leader dials at once. Any program can ask to join, and name any address. */
 const maxPendingJoins = 16;
 
-type AdminHost = Pick<
-  Node,
-  | 'id'
-  | 'env'
-  | 'consensus'
-  | 'wake'
-  | 'address'
-  | 'log'
-  | 'roster'
-  | 'changes'
-  | 'versions'
-  | 'store'
-  | 'reportOf'
-  | 'users'
-  | 'procedures'
-  | 'raft'
->;
+interface AdminHost extends HandoverHost {
+  readonly roster: Roster;
+  readonly changes: Pick<Changes, 'pendingJoins' | 'add'>;
+  readonly versions: Pick<Versions, 'active' | 'mayReach' | 'known'>;
+  readonly users: Pick<Users, 'refresh' | 'list'>;
+  readonly procedures: { readonly scripts: { readonly kept: KeptScripts } };
+  reportOf(id: NodeId): Promise<string>;
+}
 
 /** Calls `answer` once, now or later, with one line without its newline. */
 export function answerRequest(host: AdminHost, line: string, answer: (line: string) => void): void {

@@ -10,14 +10,15 @@
  * The second half of a joint change is not a goal. Raft asks for it (`Ready.leaveJoint`), so a new leader that knows
  * nothing of the request still finishes the change.
  */
+
 import { equalBytes } from '../../log/bytes.js';
 import { isLoopback, parseAddress } from '../../protocol/address.js';
 import type { Raft } from '../../raft/raft.js';
 import type { NodeId } from '../../raft/types.js';
-import type { KeptScripts } from '../../redis/scripts/kept.js';
 import { sha1 } from '../../redis/scripts/sha1.js';
 import type { Config } from '../../store/config.js';
-import type { Node } from '../node.js';
+import type { Consensus } from '../consensus.js';
+import type { PartHost } from '../host.js';
 import { flagsToListenAt } from '../options.js';
 import { findUser, formatUsers, newUser, type UserList, withUser } from '../users/record.js';
 import { applyRules } from '../users/rules.js';
@@ -37,6 +38,7 @@ import {
   withMember,
   without,
 } from './members.js';
+import type { Roster } from './roster.js';
 
 /** The leader gives up a goal after this time. A step of it that is under way still completes. */
 const patienceMs = 12_000;
@@ -59,7 +61,10 @@ const reached: Verdict = { kind: 'reached' };
 const refused = (error: string, again = false): Verdict => ({ kind: 'refused', error, again });
 const step = (next: Members, log: string): Verdict => ({ kind: 'step', next, log });
 
-type ChangesHost = Pick<Node, 'id' | 'options' | 'address' | 'roster' | 'store' | 'consensus' | 'now'>;
+interface ChangesHost extends PartHost {
+  readonly roster: Roster;
+  readonly consensus: Pick<Consensus, 'raft' | 'proposeMembers'>;
+}
 
 /** How a goal ended. `again`: the caller may retry. */
 type Outcome = { readonly ok: true } | { readonly ok: false; readonly error: string; readonly again: boolean };
@@ -284,6 +289,16 @@ export function userGoal(listNow: () => UserList, name: string, rules: readonly 
     if (users.length > maxRecordBytes) return refused('there is no room for more users');
     return { kind: 'step', next: members, log: '', settings: { users } };
   };
+}
+
+/** The replicated scripts (src/redis/scripts/kept.ts). */
+export interface KeptScripts {
+  /** Grows with each SCRIPT FLUSH. */
+  readonly first: number;
+  source(digest: string): string | undefined;
+  /** The record that adds a script; undefined: the script is too long. */
+  with(source: string): Settings['scripts'];
+  without(): Settings['scripts'];
 }
 
 /**

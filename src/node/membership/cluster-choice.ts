@@ -13,21 +13,25 @@
  * gives up its own cluster of one, as long as nothing was written to it. Otherwise it keeps the data, and an operator
  * decides.
  */
+
 import type { Timer } from '../../env/env.js';
 import { toHex } from '../../log/bytes.js';
 import { abandon } from '../../log/recovery/abandon.js';
 import type { Founding } from '../../log/types.js';
 import { isAddress } from '../../protocol/address.js';
+import type { Raft } from '../../raft/raft.js';
 import type { Refusal } from '../../transport/refusal.js';
 import type { Hello } from '../../transport/types.js';
 import { addressesToAsk } from '../folder.js';
-import type { Run } from '../main.js';
+import type { BaseHost } from '../host.js';
+import type { Links } from '../links.js';
 import { NodeError, type NodeErrorCode, outError, type PeerAddress, StrayError } from '../options.js';
 import { ClusterDiscovery } from './cluster-discovery.js';
 import { describe, FirstStart } from './founding.js';
 import { Incarnations, originIn } from './incarnations.js';
 import { Joining } from './joining.js';
 import { decided, readNote, writeNote, writeStray } from './notes.js';
+import type { Roster } from './roster.js';
 
 /** How long a new node waits for members that know its address before it founds a cluster of one. */
 const foundAloneAfterMs = 1_000;
@@ -44,10 +48,12 @@ const implicitJoinAfterMs = 700;
 /** The node gives up if the default first node has not answered after this time. */
 const implicitJoinMs = 10_000;
 
-type ClusterChoiceHost = Pick<
-  Run,
-  'env' | 'options' | 'address' | 'log' | 'store' | 'roster' | 'links' | 'node' | 'stopping'
->;
+interface ClusterChoiceHost extends BaseHost {
+  readonly roster: Roster;
+  readonly links: Pick<Links, 'dialFounders' | 'joined' | 'beginAnew'>;
+  readonly node: { readonly raft: Raft | undefined; begin(): void; fail(error: Error): void };
+  readonly stopping: boolean;
+}
 
 export class ClusterChoice {
   /** Resolves when a cluster has admitted this node; immediately if it does not ask for that. */

@@ -25,26 +25,36 @@
  *   its own cluster and it never invited another node.
  * - A node asks each address one question at a time, and repeats it after a pause until the answer decides.
  */
+
 import { equalBytes, toHex } from '../../log/bytes.js';
 import { parseAddress } from '../../protocol/address.js';
 import type { ClusterStatus } from '../../protocol/cluster.js';
 import type { Hello } from '../../transport/types.js';
-import type { Run } from '../main.js';
+import type { BaseHost } from '../host.js';
 import { hostFlags, NodeError } from '../options.js';
 import { askStatus } from './ask.js';
-import type { ClusterChoice } from './cluster-choice.js';
 import { findMember } from './members.js';
 import { decided, writeNote, writeStray } from './notes.js';
+import type { Roster } from './roster.js';
 
 /** How long to wait for an answer. */
 const askMs = 5_000;
 /** Pause before the next question to the same node. */
 const askAgainMs = 1_000;
 
-type DiscoveryHost = Pick<Run, 'env' | 'options' | 'address' | 'log' | 'roster' | 'stopping'>;
+interface DiscoveryHost extends BaseHost {
+  readonly roster: Roster;
+  readonly stopping: boolean;
+}
 
 /** What the node does with the answers. */
-type DiscoveryActions = Pick<ClusterChoice, 'joining' | 'join' | 'stray' | 'out' | 'fail'>;
+interface DiscoveryActions {
+  readonly joining: boolean;
+  join(addresses: readonly string[], cluster?: string): void;
+  stray(address: string, cluster: string): void;
+  out(taken: boolean, source: string): void;
+  fail(error: Error): void;
+}
 
 export class ClusterDiscovery {
   readonly #host: DiscoveryHost;

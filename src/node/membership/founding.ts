@@ -12,21 +12,28 @@
  * its folder, and with it its votes and acknowledgements. If it simply rejoined, a majority could forget a committed
  * write. So it asks to be replaced instead (joining.ts).
  */
+
 import { equalBytes, toHex } from '../../log/bytes.js';
 import type { Founding } from '../../log/types.js';
 import { type Refusal, refuse, refuseForNow } from '../../transport/refusal.js';
 import type { Hello } from '../../transport/types.js';
-import type { Run } from '../main.js';
+import type { BaseHost } from '../host.js';
 import type { PeerAddress } from '../options.js';
-import type { ClusterChoice } from './cluster-choice.js';
 import type { ClusterDiscovery } from './cluster-discovery.js';
 import { type Incarnation, type Incarnations, originIn } from './incarnations.js';
+import type { Roster } from './roster.js';
 
-type FoundingHost = Pick<Run, 'env' | 'options' | 'address' | 'log' | 'store' | 'roster'>;
+interface FoundingHost extends BaseHost {
+  readonly roster: Pick<Roster, 'judge'>;
+}
 
 /** What the node does with what it learns. */
-interface FoundingActions extends Pick<ClusterChoice, 'joining' | 'heardOf' | 'founded' | 'fail'> {
+interface FoundingActions {
+  readonly joining: boolean;
   readonly clusterDiscovery: Pick<ClusterDiscovery, 'foreign' | 'claimed'>;
+  heardOf(address: string): void;
+  founded(founding: Founding): void;
+  fail(error: Error): void;
 }
 
 export class FirstStart {

@@ -9,11 +9,12 @@
  *
  *     seen-incarnations    CRC32C of the rest, 8 hexadecimal digits; then a line each: identity, starts, nonce
  */
+
 import { diskFailure } from '../../env/disk-errors.js';
 import { readWhole, writeWhole } from '../../log/files.js';
 import { crc32c } from '../../store/crc32c.js';
 import { type Origin, originKey, type Store } from '../../store/store.js';
-import type { Run } from '../main.js';
+import type { BaseHost } from '../host.js';
 
 const FILE = 'seen-incarnations';
 /** Most folders in the list; the one that was added first is dropped first. */
@@ -29,7 +30,7 @@ export function originIn(store: Pick<Store, 'system'>, identity: Uint8Array): In
   return { starts: view.getUint32(0, true), nonce: view.getUint32(4, true) };
 }
 
-type IncarnationsHost = Pick<Run, 'env' | 'options'>;
+type IncarnationsHost = Pick<BaseHost, 'env' | 'options'>;
 
 export class Incarnations {
   readonly #host: IncarnationsHost;

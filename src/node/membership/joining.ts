@@ -10,10 +10,11 @@
  * at the address of a former member, and would admit the node. So the node first asks each address for its cluster and
  * members.
  */
+
 import { toHex } from '../../log/bytes.js';
 import type { Founding } from '../../log/types.js';
 import { type ClusterStatus, type Fields, type JoinAnswer, readJoinAnswer } from '../../protocol/cluster.js';
-import type { Run } from '../main.js';
+import type { BaseHost } from '../host.js';
 import type { NodeErrorCode, PeerAddress } from '../options.js';
 import { type Answer, askNode, askStatus } from './ask.js';
 
@@ -27,7 +28,7 @@ const whichMs = 5_000;
 const maxRedirects = 3;
 const maxAddresses = 32;
 
-type JoinHost = Pick<Run, 'env' | 'options' | 'address' | 'log'>;
+type JoinHost = Omit<BaseHost, 'store'>;
 
 interface JoinOrder {
   readonly addresses: readonly string[];

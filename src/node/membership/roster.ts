@@ -15,6 +15,7 @@
  * Invariant: the record in force is the one at `raft.membership.index`. If that entry is not in the log, it is the
  * store's record, or else the founding record.
  */
+
 import type { Timer, Timers } from '../../env/env.js';
 import { equalBytes } from '../../log/bytes.js';
 import { RecordOffset } from '../../log/record.js';
@@ -24,7 +25,7 @@ import { MEMBERS_KEY, membersOfConfig, usersOfConfig } from '../../store/config.
 import { EntryType, HEADER_BYTES, type Store } from '../../store/store.js';
 import { type Refusal, refuse, refuseForNow } from '../../transport/refusal.js';
 import type { Hello, PeerMessage } from '../../transport/types.js';
-import type { Run } from '../main.js';
+import type { BaseHost } from '../host.js';
 import type { PeerAddress } from '../options.js';
 import {
   describeMembers,
@@ -107,7 +108,9 @@ function membersIn(store: Store): Members | undefined {
   return value && parseMembers(value);
 }
 
-type RosterHost = Pick<Run, 'env' | 'options' | 'log' | 'store' | 'links'>;
+interface RosterHost extends Omit<BaseHost, 'address'> {
+  readonly links: { review(): void; connectSoon(): void };
+}
 
 export class Roster {
   readonly #host: RosterHost;

@@ -28,14 +28,18 @@
  * log from that time: it needs a snapshot of a later version. If a member goes back to an older program at the very
  * moment when the leader raises the version, that member stops.
  */
+
 import { RecordOffset } from '../../log/record.js';
 import { memberIds } from '../../raft/membership.js';
 import type { Entry, NodeId } from '../../raft/types.js';
 import { VERSION_KEY, versionOf, versionOfConfig } from '../../store/config.js';
 import { EntryType, HEADER_BYTES, type Store, type VersionRange } from '../../store/store.js';
-import type { Node } from '../node.js';
+import type { Consensus } from '../consensus.js';
+import type { PartHost } from '../host.js';
+import type { Links } from '../links.js';
 import { NodeError } from '../options.js';
 import { formatMembers } from './members.js';
+import type { Roster } from './roster.js';
 
 /** The version of a cluster whose log sets none. */
 const firstVersion = 1;
@@ -56,7 +60,11 @@ export function checkVersion(version: number, { oldest, newest }: VersionRange):
   );
 }
 
-type VersionsHost = Pick<Node, 'id' | 'options' | 'store' | 'roster' | 'consensus' | 'links' | 'log'>;
+interface VersionsHost extends PartHost {
+  readonly roster: Pick<Roster, 'members'>;
+  readonly consensus: Pick<Consensus, 'raft' | 'proposeMembers'>;
+  readonly links: Pick<Links, 'isUp'>;
+}
 
 export class Versions {
   readonly #host: VersionsHost;

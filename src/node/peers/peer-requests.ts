@@ -3,17 +3,23 @@
  * were asked. A node gives no answer if its link is down, or breaks, if it takes longer than the request time-out, or
  * if the answer is too long for a message, after which the receiver would close the link.
  *
+ * A question's first word names it, and the part that answers it registers a handler (`on`). An unknown question gets
+ * an empty list.
+ *
  * Each direction has a link of its own. After a restart one is up before the other, so an answer may wait for its link.
  *
  * Invariant: an answer reaches only the question that caused it. Numbers begin at random, because an answer may
  * outlive the process that asked.
  */
+
 import type { Timer } from '../../env/env.js';
 import { type RespValue, respRequest, respValue } from '../../protocol/resp-client.js';
 import type { NodeId } from '../../raft/types.js';
 import { type Answer, MAX_QUESTION_BYTES, type Question } from '../../transport/types.js';
+import type { PartHost } from '../host.js';
 import type { Links } from '../links.js';
-import type { Node } from '../node.js';
+import type { Roster } from '../membership/roster.js';
+import type { Versions } from '../membership/versions.js';
 
 /** Programs that know this version of the log know questions. */
 const firstVersion = 2;
@@ -36,23 +42,30 @@ interface Held {
 /** Answers a question of another member, now or later. Words and values are bytes as Latin-1 text. */
 export type Answering = (words: readonly string[], from: number) => RespValue | Promise<RespValue>;
 
-export interface PeersHost extends Pick<Node, 'id' | 'env' | 'options' | 'store' | 'raft' | 'roster' | 'versions'> {
+export interface PeersHost extends PartHost {
+  readonly roster: Pick<Roster, 'peers'>;
+  readonly versions: Pick<Versions, 'active'>;
   readonly links: Pick<Links, 'send' | 'isUp' | 'flush'>;
 }
 
 export class Peers {
   readonly #host: PeersHost;
-  readonly #answer: Answering;
+  readonly #handlers = new Map<string, Answering>();
   readonly #open = new Map<number, Open>();
   /** Answers that wait for their link, until the request time-out. */
   readonly #held = new Set<Held>();
   #lastId: number;
   #willFlush = false;
 
-  constructor(host: PeersHost, answer: Answering) {
+  constructor(host: PeersHost) {
     this.#host = host;
-    this.#answer = answer;
     this.#lastId = Math.floor(host.env.random.float() * 2 ** 52);
+  }
+
+  /** Registers the handler of the questions that begin with this word. */
+  on(name: string, handler: Answering): void {
+    if (this.#handlers.has(name)) throw new Error(`the question ${name} has a handler already`);
+    this.#handlers.set(name, handler);
   }
 
   /** Whether a question can be asked of another member now. */
@@ -134,7 +147,9 @@ export class Peers {
     const found = respValue(Buffer.from(bytes).toString('latin1'));
     if (!found) return;
     if (type === 'question') {
-      const answer = this.#answer(found.value as readonly string[], from);
+      const words = found.value as readonly string[];
+      const handler = this.#handlers.get(words[0]!);
+      const answer = handler ? handler(words, from) : [];
       if (answer instanceof Promise) void answer.then((later) => this.#reply(from, id, later));
       else this.#reply(from, id, answer);
       return;

@@ -6,10 +6,11 @@
  * are not synced. The node removes none to make room, so it writes one only if the disk then still has room for the
  * snapshot that repairs the state.
  */
+
 import { diskFailure } from '../../env/disk-errors.js';
 import { type Disk, DiskError, type DiskFile } from '../../env/env.js';
 import { write } from '../../log/files.js';
-import type { SnapshotsHost } from './snapshots.js';
+import type { SnapshotsHost } from './host.js';
 
 const chunkBytes = 65_536;
 const keptFiles = 2;

@@ -12,13 +12,14 @@
  * A restart does not help, because the wrong state may come from the node's own snapshot. So the file `diverged`
  * records that the state is wrong, and which members have the right one.
  */
+
 import { diskFailure } from '../../env/disk-errors.js';
 import { DiskError } from '../../env/env.js';
 import { readWhole, writeWhole } from '../../log/files.js';
 import { memberIds } from '../../raft/membership.js';
 import type { NodeId } from '../../raft/types.js';
 import { saveState } from './evidence.js';
-import type { SnapshotsHost } from './snapshots.js';
+import type { SnapshotsHost } from './host.js';
 
 /** Pause between two requests. */
 const askAgainMs = 1_000;

@@ -7,7 +7,7 @@ import type { Timers } from '../../env/env.js';
 import type { Log, SnapshotReader } from '../../log/types.js';
 import { type SnapshotState, wholeEntries } from '../../store/snapshot.js';
 import type { Store } from '../../store/store.js';
-import { outOfMemory } from '../health/capacity.js';
+import { outOfMemory } from '../health/memory.js';
 import { checkVersion } from '../membership/versions.js';
 import { NodeError } from '../options.js';
 import { decodeSnapshotMeta } from './snapshot-meta.js';

@@ -17,12 +17,13 @@
  *   so.
  * - The follower answers `done` when the snapshot is durable, or not needed, or impossible to take.
  */
+
 import { LogError, type SnapshotInfo, type SnapshotReceiver } from '../../log/types.js';
 import type { NodeId } from '../../raft/types.js';
 import type { SnapshotChunk, SnapshotOffer } from '../../transport/types.js';
+import type { SnapshotsHost } from './host.js';
 import { decodeSnapshotMeta, type SnapshotContents } from './snapshot-meta.js';
 import { chunkBytes } from './snapshot-sending.js';
-import type { Snapshots, SnapshotsHost } from './snapshots.js';
 
 /** Bytes that the follower asks for ahead of what it has written. */
 const windowBytes = 4 * chunkBytes;
@@ -33,7 +34,13 @@ const longestPauseMs = 4_000;
 const patienceMs = 10_000;
 
 /** What the node does when a snapshot takes the place of its log. */
-type Owner = Pick<Snapshots, 'wrong' | 'isBeingLoaded' | 'installs' | 'installed' | 'notInstalled'>;
+interface Owner {
+  readonly wrong: boolean;
+  readonly isBeingLoaded: boolean;
+  installs(): void;
+  installed(info: SnapshotInfo, contents: SnapshotContents): void;
+  notInstalled(): void;
+}
 
 class Incoming {
   readonly from: NodeId;

@@ -20,11 +20,12 @@
  *   way. The old file keeps its disk space meanwhile. When the log needs that space, it closes the reader. The transfer
  *   then fails, and the member gets the newer snapshot: clients come first.
  */
+
 import { BLOCK_CONTENT } from '../../log/snapshots/snapshot-file.js';
 import { LogError, type SnapshotInfo, type SnapshotReader } from '../../log/types.js';
 import type { NodeId, SnapshotOrder } from '../../raft/types.js';
 import type { SnapshotDone, SnapshotWant } from '../../transport/types.js';
-import type { Snapshots, SnapshotsHost } from './snapshots.js';
+import type { SnapshotsHost } from './host.js';
 
 /** Bytes of content in one chunk: a block, so that each is read and verified once, and written once. */
 export const chunkBytes = BLOCK_CONTENT;
@@ -53,9 +54,14 @@ interface Sending {
   offset: number;
 }
 
+interface Owner {
+  readonly wrong: boolean;
+  take(): void;
+}
+
 export class SnapshotSending {
   readonly #host: SnapshotsHost;
-  readonly #snapshots: Pick<Snapshots, 'wrong' | 'take'>;
+  readonly #snapshots: Owner;
   /** The term in which this node leads; 0: it does not lead. */
   #term = 0;
   readonly #sendings = new Map<NodeId, Sending>();
@@ -66,7 +72,7 @@ export class SnapshotSending {
   readonly #announced = new Map<NodeId, number>();
   readonly #arrived = new Map<NodeId, { readonly index: number; readonly until: number }>();
 
-  constructor(host: SnapshotsHost, snapshots: Pick<Snapshots, 'wrong' | 'take'>) {
+  constructor(host: SnapshotsHost, snapshots: Owner) {
     this.#host = host;
     this.#snapshots = snapshots;
   }

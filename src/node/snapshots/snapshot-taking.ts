@@ -28,10 +28,11 @@
  * them. With less free space, no snapshot begins. In between the node has to try, because only a newer snapshot lets it
  * shorten its log, and so free space. When space becomes free, the node tries again soon, before the log takes it.
  */
+
 import { LogError, type NewSnapshot, type SnapshotWriter } from '../../log/types.js';
 import { versionIn } from '../membership/versions.js';
+import type { SnapshotsHost } from './host.js';
 import { encodeSnapshotMeta, NONCE_BYTES } from './snapshot-meta.js';
-import type { SnapshotsHost } from './snapshots.js';
 
 /** Most bytes of one chunk, which is one write. */
 const chunkBytes = 65_536;

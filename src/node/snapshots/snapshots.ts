@@ -28,30 +28,13 @@ import type { SnapshotInfo } from '../../log/types.js';
 import type { Raft } from '../../raft/raft.js';
 import type { NodeId, Message as RaftMessage, Ready } from '../../raft/types.js';
 import type { RebuildRequest, SnapshotMessage } from '../../transport/types.js';
-import type { Node } from '../node.js';
+import type { SnapshotsHost } from './host.js';
 import { Rebuild } from './rebuild.js';
 import { Restore } from './restore.js';
 import type { SnapshotContents } from './snapshot-meta.js';
 import { SnapshotReceiving } from './snapshot-receiving.js';
 import { SnapshotSending } from './snapshot-sending.js';
 import { SnapshotTaking } from './snapshot-taking.js';
-
-export type SnapshotsHost = Pick<
-  Node,
-  | 'env'
-  | 'id'
-  | 'options'
-  | 'store'
-  | 'log'
-  | 'roster'
-  | 'consensus'
-  | 'applier'
-  | 'connections'
-  | 'settle'
-  | 'wake'
-  | 'now'
-  | 'guard'
->;
 
 export class Snapshots {
   readonly #host: SnapshotsHost;

@@ -8,12 +8,15 @@
  */
 
 import type { Timer } from '../../env/env.js';
-import type { Node } from '../node.js';
+import type { Consensus } from '../consensus.js';
+import type { PartHost } from '../host.js';
 
 /** Longest run of a timer: a deadline may be centuries away. */
 const longestMs = 3_600_000;
 
-type ExpiryHost = Pick<Node, 'env' | 'store' | 'consensus' | 'wake'>;
+interface ExpiryHost extends PartHost {
+  readonly consensus: Pick<Consensus, 'leading' | 'proposeEmpty'>;
+}
 
 export class ExpiryClock {
   readonly #host: ExpiryHost;

@@ -11,14 +11,17 @@
  * `maxAgeMs` or not committed, however many requests come. That entry then serves the request too, or the node that
  * asked asks again.
  */
+import type { Consensus } from '../consensus.js';
 import { emptyEntry } from '../consensus.js';
-import type { Node } from '../node.js';
 
 const maxAgeMs = 100;
 /** While the disks are full, the log keeps its remaining room for more important entries. */
 const maxAgeOnFullDisksMs = 10_000;
 
-export type PassingTimeHost = Pick<Node, 'consensus' | 'freeSpace'>;
+export interface PassingTimeHost {
+  readonly consensus: Consensus;
+  readonly freeSpace: { readonly refuses: 'all' | 'data' | undefined };
+}
 
 export class PassingTime {
   readonly #host: PassingTimeHost;

@@ -1,39 +1,38 @@
 /** Changes of users, which the leader makes. Any node takes them, and asks the leader over its link. */
+
 import { type ClusterRequest, encodeRequest } from '../../protocol/cluster.js';
-import type { RespValue } from '../../protocol/resp-client.js';
 import type { NodeId } from '../../raft/types.js';
-import { Failure } from '../../redis/reply.js';
-import type { Node } from '../node.js';
+import type { Consensus } from '../consensus.js';
+import type { PartHost } from '../host.js';
+import type { Roster } from '../membership/roster.js';
+import type { Peers } from '../peers/peer-requests.js';
 import type { Users } from './users.js';
 
 /** How long a node looks for a leader that answers. */
 const patienceMs = 10_000;
 const pauseMs = 50;
 
-export interface AdministrationHost {
-  readonly id: NodeId;
+export interface AdministrationHost extends PartHost {
+  readonly peers: Peers;
+  readonly consensus: Pick<Consensus, 'leader'>;
+  readonly roster: Pick<Roster, 'peers'>;
   readonly users: Pick<Users, 'until'>;
-  reportOf(id: NodeId): Promise<string>;
+  statusReply(): string;
   /** A request of the cluster exchange from an administrator. */
   answerRequest(line: string, answer: (line: string) => void): void;
 }
 
-/** Answers what another member asks for an administrator; undefined: the question is about something else. */
-export function answerMember(
-  host: AdministrationHost,
-  [what, text]: readonly string[],
-): Promise<RespValue> | undefined {
-  if (what === 'report') return host.reportOf(host.id).then((report) => Buffer.from(report).toString('latin1'));
-  if (what === 'users') return host.users.until(Number(text)).then(() => 1);
-  if (what !== 'cluster') return undefined;
-  return new Promise((resolve) => {
-    host.answerRequest(Buffer.from(text!, 'latin1').toString(), (answer) =>
-      resolve(Buffer.from(answer).toString('latin1')),
-    );
+/** Registers the questions that another member asks for an administrator. */
+export function answerAdministration(host: AdministrationHost): void {
+  const { peers } = host;
+  const bytesOf = (text: string): string => Buffer.from(text).toString('latin1');
+  peers.on('report', () => reportOf(host, host.id).then(bytesOf));
+  peers.on('users', ([, index]) => host.users.until(Number(index)).then(() => 1));
+  peers.on('cluster', ([, text]) => {
+    const line = Buffer.from(text!, 'latin1').toString();
+    return new Promise((resolve) => host.answerRequest(line, (answer) => resolve(bytesOf(answer))));
   });
 }
-
-type Asking = Pick<Node, 'id' | 'now' | 'env' | 'consensus' | 'answerRequest' | 'pubsub'>;
 
 interface Answer {
   readonly error?: string;
@@ -43,7 +42,11 @@ interface Answer {
 }
 
 /** Sends a request of the cluster exchange to the leader, whichever node that is. Resolves with its answer, a line. */
-export async function askLeader(node: Asking, request: ClusterRequest, patience = patienceMs): Promise<string> {
+export async function askLeader(
+  node: AdministrationHost,
+  request: ClusterRequest,
+  patience = patienceMs,
+): Promise<string> {
   const line = encodeRequest(request).trimEnd();
   const deadline = node.now() + patience;
   for (;;) {
@@ -54,22 +57,20 @@ export async function askLeader(node: Asking, request: ClusterRequest, patience 
   }
 }
 
-async function askOnce(node: Asking, line: string): Promise<string> {
+async function askOnce(node: AdministrationHost, line: string): Promise<string> {
   const { leader } = node.consensus;
   if (leader === node.id) return new Promise((resolve) => node.answerRequest(line, resolve));
   const answer =
-    leader === 0
-      ? undefined
-      : await node.pubsub.peers.askOne(leader, ['cluster', Buffer.from(line).toString('latin1')]);
+    leader === 0 ? undefined : await node.peers.askOne(leader, ['cluster', Buffer.from(line).toString('latin1')]);
   if (typeof answer === 'string') return Buffer.from(answer, 'latin1').toString();
   const error = leader === 0 ? 'no leader is known here' : 'the leader gives no answer';
   return JSON.stringify({ error, leader: null, again: true });
 }
 
 /** The reply to STATUS of a member, or why there is none, as JSON. */
-export async function reportOf(node: Node, id: NodeId): Promise<string> {
+export async function reportOf(node: AdministrationHost, id: NodeId): Promise<string> {
   if (id === node.id) return node.statusReply();
-  const report = await node.pubsub.peers.askOne(id, ['report']);
+  const report = await node.peers.askOne(id, ['report']);
   if (typeof report === 'string') return Buffer.from(report, 'latin1').toString();
   return JSON.stringify({ error: `node ${node.id} has no answer from node ${id}`, leader: null, again: false });
 }
@@ -79,19 +80,19 @@ export async function reportOf(node: Node, id: NodeId): Promise<string> {
  * be reached, with the ids of the others, or with the reason why it has failed.
  */
 export async function changeUser(
-  node: Node,
+  node: AdministrationHost,
   by: string,
   name: string,
   rules: readonly string[] | undefined,
-): Promise<Failure | readonly number[]> {
+): Promise<string | readonly number[]> {
   const answer = await askLeader(node, { request: 'user', name, ...(rules && { rules }) });
   const { error, index = 0 } = JSON.parse(answer) as Answer;
-  if (error !== undefined) return new Failure(error.startsWith('ERR ') ? error : `ERR ${error}`);
+  if (error !== undefined) return error;
   const what = `user ${name} was ${rules ? 'changed' : 'removed'}`;
   node.options.log('info', `${what} by ${by}`);
   await node.users.until(index);
   const others = node.roster.peers.map(({ id }) => id);
-  const confirmed = await Promise.all(others.map((id) => node.pubsub.peers.askOne(id, ['users', String(index)])));
+  const confirmed = await Promise.all(others.map((id) => node.peers.askOne(id, ['users', String(index)])));
   const late = others.filter((_, i) => confirmed[i] === undefined);
   if (late.length > 0) node.options.log('warn', `${what}, ${unconfirmed(late)}`);
   return late;

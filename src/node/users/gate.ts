@@ -6,17 +6,24 @@
  * takes the right to administer, which any client proves in the same way: by its certificate, by a log-in in the
  * request, or because `default` has it.
  */
+
 import type { Encryption, Socket } from '../../env/env.js';
 import { CLIENT_PREFIX, NODE_PREFIX, OWN_PREFIX } from '../../protocol/certificate-names.js';
 import { ClusterFormatError, type ClusterRequest, type Login, parseRequest } from '../../protocol/cluster.js';
 import { LOCAL_USER } from '../../protocol/local-admin.js';
 import { categories } from '../../protocol/needs.js';
 import type { Permissions } from '../../protocol/permissions.js';
-import { localRemote } from '../../redis/local-client.js';
-import type { Node } from '../node.js';
+import { localRemote } from '../clients/client.js';
+import type { AdministrationHost } from './administer.js';
 import { askLeader } from './administer.js';
+import type { Logins } from './logins.js';
 import { loginMs } from './logins.js';
 import { type Identity, stranger, type Users } from './users.js';
+
+interface GateHost extends AdministrationHost {
+  readonly users: Users;
+  readonly logins: Pick<Logins, 'check'>;
+}
 
 /** The host in `host:port`. */
 export const hostOf = (remote: string): string => remote.replace(/:\d+$/, '');
@@ -38,7 +45,7 @@ function decoded(text: string): string | undefined {
 }
 
 /** Whether this may be another node. A company's certificate does not say what it is for. */
-function mayBeNode(node: Node, encryption: Encryption | undefined, { request }: ClusterRequest): boolean {
+function mayBeNode(node: GateHost, encryption: Encryption | undefined, { request }: ClusterRequest): boolean {
   const isPeerRequest = request === 'status' || request === 'join';
   if (!node.env.network.tls?.isRequired) return isPeerRequest;
   if (!encryption?.certificate?.isOfNodes) return false;
@@ -50,7 +57,7 @@ function mayBeNode(node: Node, encryption: Encryption | undefined, { request }: 
 }
 
 /** The user of a request, or why its log-in has failed. */
-async function identify(node: Node, socket: Socket, login: Login | undefined): Promise<Identity | string> {
+async function identify(node: GateHost, socket: Socket, login: Login | undefined): Promise<Identity | string> {
   if (!login) return identityOf(socket, node.users);
   // The node reads no more from this connection, so it would not notice its end.
   const deadline = node.now() + loginMs;
@@ -61,7 +68,7 @@ async function identify(node: Node, socket: Socket, login: Login | undefined): P
 }
 
 /** Answers a request of the cluster exchange that came in on a connection of its own. */
-export async function answerClient(node: Node, line: string, socket: Socket, answer: (line: string) => void) {
+export async function answerClient(node: GateHost, line: string, socket: Socket, answer: (line: string) => void) {
   let request: ReturnType<typeof parseRequest>;
   try {
     request = parseRequest(line);

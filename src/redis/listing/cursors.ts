@@ -6,8 +6,9 @@
  * Invariant: a cursor resolves only within its *scope*, the set of keys that its user may read. In any other scope it
  * is unknown, so it tells nothing about keys there.
  */
+
 import type { Random } from '../../env/env.js';
-import type { Node } from '../../node/node.js';
+import type { Peers, PeersHost } from '../../node/peers/peer-requests.js';
 import type { RespValue } from '../../protocol/resp-client.js';
 
 export type CursorList = readonly (readonly [scope: string, cursor: string, key: string])[];
@@ -75,7 +76,10 @@ export class Cursors {
 /** Members know the question `cursor` from this data version on. */
 const firstVersion = 6;
 
-type CursorHost = Pick<Node, 'id' | 'versions' | 'roster' | 'links' | 'consensus' | 'pubsub'>;
+interface CursorHost extends PeersHost {
+  readonly peers: Pick<Peers, 'on' | 'askOne'>;
+  readonly consensus: { readonly leader: number };
+}
 
 /** The cursors of this node, and the search for those of other nodes. */
 export class ClusterCursors extends Cursors {
@@ -84,6 +88,7 @@ export class ClusterCursors extends Cursors {
   constructor(host: CursorHost) {
     super();
     this.#host = host;
+    host.peers.on('cursor', (words) => this.#answer(words));
   }
 
   /** The key of a cursor, from whichever node has it. */
@@ -96,7 +101,7 @@ export class ClusterCursors extends Cursors {
     const needsRelay = others.some((peer) => !links.isUp(peer));
     const answers = others.map(async (peer) => {
       const reach = needsRelay && peer === consensus.leader ? 'relay' : 'own';
-      const key = await this.#host.pubsub.peers.askOne(peer, ['cursor', reach, scope, cursor]);
+      const key = await this.#host.peers.askOne(peer, ['cursor', reach, scope, cursor]);
       return typeof key === 'string' ? key : Promise.reject(key);
     });
     // The first key decides, so a frozen node delays only scans that need it.
@@ -104,7 +109,7 @@ export class ClusterCursors extends Cursors {
   }
 
   /** Answers another member with the key of a cursor, or 0. */
-  async answer([, reach, scope, cursor]: readonly string[]): Promise<RespValue> {
+  async #answer([, reach, scope, cursor]: readonly string[]): Promise<RespValue> {
     const { id, consensus } = this.#host;
     const relays = reach === 'relay' && consensus.leader === id;
     return (relays ? await this.find(scope!, cursor!) : this.get(scope!, cursor!)) ?? 0;

@@ -8,20 +8,17 @@
  * Invariant: only `announce` sends on Sentinel's channels (src/protocol/sentinel.ts).
  */
 
-import type { Node } from '../../node/node.js';
-import { Peers, type PeersHost } from '../../node/peers/peer-requests.js';
-import { type AdministrationHost, answerMember } from '../../node/users/administer.js';
+import type { Client } from '../../node/clients/client.js';
+import type { Connections } from '../../node/clients/connections.js';
+import type { Peers, PeersHost } from '../../node/peers/peer-requests.js';
+import type { Users } from '../../node/users/users.js';
 import { mayHear } from '../../protocol/permissions.js';
 import type { RespValue } from '../../protocol/resp-client.js';
-import { reservedChannelError, SWITCH_MASTER, sentinelChannels } from '../../protocol/sentinel.js';
-import { globOf } from '../listing/glob.js';
+import { SWITCH_MASTER, sentinelChannels } from '../../protocol/sentinel.js';
+import type { Matcher } from '../listing/matcher.js';
 import { type Count, Patterns } from '../listing/matcher.js';
-import type { Procedures } from '../procedures.js';
-import { encode, Failure, Push, type Reply, Several } from '../reply.js';
+import { encode, Push, type Reply, Several } from '../reply.js';
 import type { Message } from '../scripts/atomic.js';
-import type { Client } from '../server/clients.js';
-import { type Handler, type Request, subcommandOf } from '../subcommands.js';
-import type { Turns } from '../turns.js';
 import { tooManyLong } from './long-names.js';
 import { maxBacklogBytes, Relay } from './relay.js';
 import { Window } from './window.js';
@@ -35,15 +32,13 @@ const kinds = {
   pattern: { subscribe: 'psubscribe', unsubscribe: 'punsubscribe', message: 'pmessage' },
   shard: { subscribe: 'ssubscribe', unsubscribe: 'sunsubscribe', message: 'smessage' },
 } as const;
-type Kind = keyof typeof kinds;
+export type Kind = keyof typeof kinds;
 
-export interface PubSubHost extends PeersHost, AdministrationHost {
-  readonly connections: Pick<Node['connections'], 'push' | 'disconnect'>;
-  readonly users: Node['users'];
-  readonly procedures: Pick<Procedures, 'cursors' | 'matcher'>;
-  readonly turns: Pick<Turns, 'take' | 'end'>;
-  /** Carries out a command that depends on the state, and returns the reply's bytes; 0: this node does not lead. */
-  runForMember(command: readonly string[]): Promise<string | 0>;
+export interface PubSubHost extends PeersHost {
+  readonly peers: Peers;
+  readonly connections: Pick<Connections, 'push' | 'disconnect'>;
+  readonly users: Pick<Users, 'permissionsOf'>;
+  readonly procedures: { readonly matcher: Matcher };
 }
 
 /**
@@ -55,7 +50,6 @@ const windowBytes = 4 * 1024 ** 2;
 const messageBytes = 1_024;
 
 export class PubSub {
-  readonly peers: Peers;
   readonly relay: Relay;
   readonly #window = new Window(windowBytes);
   readonly #host: PubSubHost;
@@ -69,14 +63,8 @@ export class PubSub {
   constructor(host: PubSubHost) {
     this.#host = host;
     this.#patterns = new Patterns(host.procedures.matcher);
-    this.peers = new Peers(host, (words, from) => {
-      if (words[0] === 'run') return host.runForMember(words.slice(1));
-      if (words[0] === 'cursor') return host.procedures.cursors.answer(words);
-      if (words[0] === 'turn') return this.#turn(words, from);
-      if (words[0] === 'messages') return this.relay.receive(words, from);
-      return answerMember(host, words) ?? this.#asked(words);
-    });
-    this.relay = new Relay(host, this.peers, {
+    for (const name of ['publish', 'audience', 'names', 'counts']) host.peers.on(name, (words) => this.#asked(words));
+    this.relay = new Relay(host, host.peers, {
       deliver: (message) => this.#deliver(message),
       missed: (from) => this.#disconnectSubscribers(from),
     });
@@ -153,7 +141,7 @@ export class PubSub {
       // Older programs get each message by itself, and miss it while their link is down.
       const others = await (this.relay.isActive
         ? this.relay.send(message)
-        : this.peers.ask(['publish', kind, channel, text]));
+        : this.#host.peers.ask(['publish', kind, channel, text]));
       return others.reduce<number>((sum, count) => sum + Number(count), await own);
     });
   }
@@ -169,7 +157,7 @@ export class PubSub {
 
   /** How many clients on all nodes would get a message now. */
   async audience(kind: 'channel' | 'shard', name: string): Promise<number> {
-    const others = await this.peers.ask(['audience', kind, name]);
+    const others = await this.#host.peers.ask(['audience', kind, name]);
     return others.reduce<number>((sum, count) => sum + Number(count), await this.#ownAudience(kind, name));
   }
 
@@ -231,89 +219,23 @@ export class PubSub {
     return words.map((name) => of.get(name)?.size ?? 0);
   }
 
-  /** Another member wants its turn to write, or has had it. */
-  #turn([, what, kind]: readonly string[], from: number): number | Promise<number> {
-    const { turns } = this.#host;
-    if (what === 'take') return turns.take(from, kind === 'sole').then(() => 1);
-    turns.end(from);
-    return 1;
-  }
-
   /** The names of all nodes, without repetition. */
   async names(kind: Kind): Promise<readonly string[]> {
     const question = ['names', kind];
-    const answers = [this.#asked(question), ...(await this.peers.ask(question))] as readonly (readonly string[])[];
+    const answers = [
+      this.#asked(question),
+      ...(await this.#host.peers.ask(question)),
+    ] as readonly (readonly string[])[];
     return [...new Set(answers.flat())];
   }
 
   /** How many clients on all nodes have subscribed to each name. */
   async counts(kind: Kind, names: readonly string[]): Promise<readonly number[]> {
     const question = ['counts', kind, ...names];
-    const answers = [this.#asked(question), ...(await this.peers.ask(question))] as readonly (readonly number[])[];
+    const answers = [
+      this.#asked(question),
+      ...(await this.#host.peers.ask(question)),
+    ] as readonly (readonly number[])[];
     return names.map((_, i) => answers.reduce((sum, counts) => sum + counts[i]!, 0));
   }
 }
-
-// The commands
-
-function subscribes(kind: Kind): Handler {
-  return ({ node, client, words }) => node.pubsub.subscribe(kind, client, words.slice(1));
-}
-function unsubscribes(kind: Kind): Handler {
-  return ({ node, client, words }) => node.pubsub.unsubscribe(kind, client, words.slice(1));
-}
-function publishes(kind: 'channel' | 'shard'): Handler {
-  return ({ node, words }) => {
-    const [, name, message] = words;
-    const error = reservedChannelError(name!);
-    return error ? new Failure(error) : node.pubsub.publish(kind, name!, message!);
-  };
-}
-
-async function names({ node, words }: Request, kind: Kind): Promise<Reply> {
-  const glob = globOf(words[2] ?? '*');
-  return glob instanceof Failure ? glob : node.procedures.matcher.names(glob, await node.pubsub.names(kind));
-}
-
-/**
- * Counts of the whole cluster. A program that adds up what it hears from every node asks the replicas with READONLY,
- * and hears 0 there.
- */
-async function counts({ node, client, words }: Request, kind: Kind): Promise<Reply> {
-  const asked = words.slice(2);
-  const found = client.isReadOnly ? asked.map(() => 0) : await node.pubsub.counts(kind, asked);
-  return asked.flatMap((name, i) => [name, found[i]!]);
-}
-
-export const pubsubSubcommands = {
-  channels: { arity: -2 },
-  numsub: { arity: -2 },
-  numpat: { arity: 2 },
-  shardchannels: { arity: -2 },
-  shardnumsub: { arity: -2 },
-} as const;
-
-async function pubsub(request: Request): Promise<Reply> {
-  const { node, words } = request;
-  const found = subcommandOf(pubsubSubcommands, words);
-  if (found instanceof Failure) return found;
-  if (found === pubsubSubcommands.numpat) return (await node.pubsub.names('pattern')).length;
-  const sub = words[1]!.toLowerCase();
-  const kind = sub.startsWith('shard') ? 'shard' : 'channel';
-  if (sub.endsWith('numsub')) return counts(request, kind);
-  return words.length <= 3
-    ? names(request, kind)
-    : new Failure(`ERR unknown subcommand or wrong number of arguments for '${words[1]}'. Try PUBSUB HELP.`);
-}
-
-export const pubsubCommands: Readonly<Record<string, Handler>> = {
-  subscribe: subscribes('channel'),
-  psubscribe: subscribes('pattern'),
-  ssubscribe: subscribes('shard'),
-  unsubscribe: unsubscribes('channel'),
-  punsubscribe: unsubscribes('pattern'),
-  sunsubscribe: unsubscribes('shard'),
-  publish: publishes('channel'),
-  spublish: publishes('shard'),
-  pubsub,
-};

@@ -124,6 +124,7 @@ export class Relay {
   constructor(host: PeersHost, peers: Peers, subscribers: LocalSubscribers) {
     this.#host = host;
     this.#peers = peers;
+    peers.on('messages', (words, from) => this.#receive(words, from));
     this.#subscribers = subscribers;
     this.#clock = leaseClock(host.env.clock);
     this.#horizon = this.#clock();
@@ -196,7 +197,7 @@ export class Relay {
   // Receiving
 
   /** Answers a batch with the number of subscribers for each message. */
-  receive(words: readonly string[], from: NodeId): Promise<RespValue> {
+  #receive(words: readonly string[], from: NodeId): Promise<RespValue> {
     const [stream, first, droppedAge] = [words[1]!, Number(words[2]), Number(words[3])];
     const now = this.#clock();
     const known = this.#expected.get(from);

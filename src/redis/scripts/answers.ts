@@ -1,9 +1,9 @@
 /** What scripts can ask about the node, subscribers and cursors. It is looked up between two runs, as keys are. */
+import { newClient } from '../../node/clients/client.js';
 import type { Node } from '../../node/node.js';
 import { stranger } from '../../node/users/users.js';
-import { pubsubCommands } from '../pubsub/pubsub.js';
+import { pubsubCommands } from '../pubsub/commands.js';
 import type { Reply } from '../reply.js';
-import { newClient } from '../server/clients.js';
 import { clusterCommands } from '../server/discovery.js';
 import { command } from '../server/help.js';
 import { info } from '../server/info.js';

@@ -7,6 +7,7 @@
  */
 
 import type { Node } from '../../node/node.js';
+import type { AdministrationHost } from '../../node/users/administer.js';
 import { askLeader } from '../../node/users/administer.js';
 import type { Tools } from '../listing/listing.js';
 import type { Procedure } from '../procedures.js';
@@ -19,10 +20,7 @@ import { type Program, runProgram, shortBudget } from './program.js';
 import { overrun, problemOf, type Script } from './run.js';
 import { sha1 } from './sha1.js';
 
-export type ScriptsHost = Pick<
-  Node,
-  'id' | 'now' | 'env' | 'raft' | 'consensus' | 'answerRequest' | 'pubsub' | 'store' | 'snapshots' | 'users' | 'options'
->;
+export type ScriptsHost = AdministrationHost & Pick<Node, 'snapshots'>;
 
 const notKept = new Failure('CLUSTERDOWN no leader has kept the script within the time-out; send it again');
 

@@ -1,6 +1,6 @@
 /** Log-ins, and the commands about users: AUTH and ACL. */
 
-import type { Node } from '../../node/node.js';
+import type { Client } from '../../node/clients/client.js';
 import { changeUser, unconfirmed } from '../../node/users/administer.js';
 import { hostOf } from '../../node/users/gate.js';
 import { DEFAULT_USER, findUser, isUserName, newUser, type User } from '../../node/users/record.js';
@@ -11,9 +11,9 @@ import { LOCAL_USER } from '../../protocol/local-admin.js';
 import { categories, type Need } from '../../protocol/needs.js';
 import { needCategory } from '../../protocol/permissions.js';
 import { TELL_UNCONFIRMED } from '../../protocol/resp-client.js';
+import type { RedisHost } from '../host.js';
 import { Failure, Fields, ok, type Reply, Status } from '../reply.js';
 import { integerIn, type Request, type Subcommands } from '../subcommands.js';
-import type { Client } from './clients.js';
 
 const toBytes = (word: string): Uint8Array => Buffer.from(word, 'latin1');
 /** Names of users are text, and words are bytes. */
@@ -26,7 +26,7 @@ const noPassword = new Failure(
 );
 
 /** Logs a client in. Returns false if user or password are wrong; then nothing changes. */
-export async function logIn(node: Node, client: Client, name: string, password: Uint8Array): Promise<boolean> {
+export async function logIn(node: RedisHost, client: Client, name: string, password: Uint8Array): Promise<boolean> {
   const host = hostOf(client.remote);
   const isRight = await node.logins.check(name, password, host, () => node.connections.isGone(client));
   if (isRight === undefined) return false;
@@ -50,7 +50,11 @@ export async function auth(request: Request): Promise<Reply> {
 }
 
 /** AUTH of the line protocol. */
-export async function lineLogin(node: Node, client: Client, [, name, password]: readonly string[]): Promise<string> {
+export async function lineLogin(
+  node: RedisHost,
+  client: Client,
+  [, name, password]: readonly string[],
+): Promise<string> {
   const isRight = await logIn(node, client, textIn(name!), toBytes(password!));
   return isRight ? 'OK\n' : 'ERR denied user or password are wrong, or the user is turned off\n';
 }
@@ -58,7 +62,7 @@ export async function lineLogin(node: Node, client: Client, [, name, password]: 
 // ACL
 
 /** The secrets of a user that are of this password. There can be several, each with a salt of its own. */
-async function secretsOf({ env }: Node, user: User, password: Uint8Array): Promise<string[]> {
+async function secretsOf({ env }: RedisHost, user: User, password: Uint8Array): Promise<string[]> {
   const digest = digestOf(env.secrets, password);
   // Of a token only the digest is ever kept, and one command may bring hundreds.
   if (isToken(password)) return user.secrets.filter((secret) => secret === digest);
@@ -69,7 +73,7 @@ async function secretsOf({ env }: Node, user: User, password: Uint8Array): Promi
 }
 
 /** A rule with a password becomes rules with what is kept of it. */
-async function withoutPassword(node: Node, user: User, rule: string): Promise<string[]> {
+async function withoutPassword(node: RedisHost, user: User, rule: string): Promise<string[]> {
   if (rule[0] !== '>' && rule[0] !== '<') return [rule];
   const password = toBytes(rule.slice(1));
   const kept = await secretsOf(node, user, password);
@@ -96,7 +100,12 @@ async function setUser({ node, client, words }: Request): Promise<Reply> {
     const next = applyRules(user, plain);
     if (typeof next !== 'string') user = next;
   }
-  return done(await changeUser(node, client.identity.user, name, rules), ok);
+  return done(await change(node, client.identity.user, name, rules), ok);
+}
+
+async function change(...request: Parameters<typeof changeUser>): Promise<Failure | readonly number[]> {
+  const outcome = await changeUser(...request);
+  return typeof outcome === 'string' ? new Failure(outcome.startsWith('ERR ') ? outcome : `ERR ${outcome}`) : outcome;
 }
 
 async function deleteUsers({ node, client, words }: Request): Promise<Reply> {
@@ -106,7 +115,7 @@ async function deleteUsers({ node, client, words }: Request): Promise<Reply> {
   // A member that has confirmed the last removal has all before it.
   let outcome: Failure | readonly number[] = [];
   for (const name of known) {
-    outcome = await changeUser(node, client.identity.user, name, undefined);
+    outcome = await change(node, client.identity.user, name, undefined);
     if (outcome instanceof Failure) return outcome;
   }
   return names.includes(TELL_UNCONFIRMED) ? done(outcome, known.length) : known.length;

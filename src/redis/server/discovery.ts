@@ -10,10 +10,11 @@
  *
  * A client whose node is frozen loses no connection, and some never ask twice. They listen to `+switch-master`.
  */
+
 import type { Timer } from '../../env/env.js';
 import { members } from '../../node/clients/status.js';
-import type { Node } from '../../node/node.js';
 import { isMasterName } from '../../protocol/sentinel.js';
+import type { RedisHost } from '../host.js';
 import { Failure, Fields, ok, Prose, type Reply } from '../reply.js';
 import type { Handler, Request, Subcommands } from '../subcommands.js';
 import { keySlot, SLOTS } from './slots.js';
@@ -32,7 +33,7 @@ interface Place {
 const noLeader = new Failure('CLUSTERDOWN no leader is known here now; nothing was done');
 
 /** The members, the leader first; undefined: no leader is known. */
-function places(node: Node): readonly Place[] | undefined {
+function places(node: RedisHost): readonly Place[] | undefined {
   const leader = node.consensus.leader;
   const found = members(node).map(({ id, address }) => {
     const colon = address.lastIndexOf(':');
@@ -58,16 +59,16 @@ const lookMs = 10;
 const maxElections = 3;
 
 /** The look for a leader that is under way on a node. Thousands of clients may wait for it, during an election. */
-const looks = new WeakMap<Node, Promise<void>>();
+const looks = new WeakMap<RedisHost, Promise<void>>();
 
 /** Resolves when there is a leader that this node can reach, or after some elections. */
-function leaderFound(node: Node): Promise<void> {
+function leaderFound(node: RedisHost): Promise<void> {
   const look = looks.get(node) ?? lookForLeader(node).finally(() => looks.delete(node));
   looks.set(node, look);
   return look;
 }
 
-async function lookForLeader(node: Node): Promise<void> {
+async function lookForLeader(node: RedisHost): Promise<void> {
   const { consensus, links, env, options } = node;
   const deadline = node.now() + maxElections * options.electionMs[1];
   const isThere = () => consensus.leader === node.id || links.isUp(consensus.leader);
@@ -209,12 +210,12 @@ const announceAfterMs = 500;
 
 /** Publishes `+switch-master` to the subscribers of this node when it learns of another leader. */
 export class LeaderAnnouncer {
-  readonly #node: Node;
+  readonly #node: RedisHost;
   /** `host port` of the last leader that this node has known. */
   #leader: string | undefined;
   #timer: Timer | undefined;
 
-  constructor(node: Node) {
+  constructor(node: RedisHost) {
     this.#node = node;
   }
 

@@ -1,7 +1,7 @@
 /** COMMAND, from the command table. */
 import { redisCommands } from '../../protocol/commands.js';
 import { globOf } from '../listing/glob.js';
-import { pubsubSubcommands } from '../pubsub/pubsub.js';
+import { pubsubSubcommands } from '../pubsub/commands.js';
 import { Elements, Failure, type Reply } from '../reply.js';
 import { scriptSubcommands } from '../scripts/scripts.js';
 import {

@@ -1,7 +1,7 @@
 /** Members whose memory holds less than that of the others, or less than the cluster's limit. */
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
-import { foundingLimit, heapBytes } from '../../../src/node/health/capacity.js';
+import { foundingLimit, heapBytes } from '../../../src/node/health/memory.js';
 import { defaultNodeOptions, type NodeOptions } from '../../../src/node/options.js';
 import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
 import { JsStore } from '../../../src/store/twin/js-store.js';

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { LogError } from '../../../src/log/types.js';
+import type { SnapshotsHost } from '../../../src/node/snapshots/host.js';
 import { minShare, SnapshotTaking } from '../../../src/node/snapshots/snapshot-taking.js';
-import type { SnapshotsHost } from '../../../src/node/snapshots/snapshots.js';
 import { SnapshotEntry } from '../../../src/store/snapshot.js';
 import { JsStore } from '../../../src/store/twin/js-store.js';
 import { logicalSize } from '../../../src/store/twin/table.js';
