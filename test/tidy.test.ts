@@ -59,6 +59,22 @@ describe('imports', () => {
     expect(importCircles(filesUnder(folder, '.ts'))).toEqual([]);
   });
 
+  describe('in src/node and src/redis', () => {
+    /** The executors of scripts, which may take the whole node. */
+    const exempt = /^src\/redis\/(scripts\/|(turns|local-client|procedures)\.ts$)/;
+    const files = sources.filter((path) => ['node', 'redis'].includes(folderOf(path)) && !exempt.test(path));
+
+    it('go in no circle, types included', () => {
+      expect(importCircles(files, { withTypes: true })).toEqual([]);
+    });
+
+    it('lead from no part to node.ts or main.ts, which compose the parts', () => {
+      const composing = ['src/node/node.ts', 'src/node/main.ts'];
+      const ofParts = files.filter((path) => !composing.includes(path)).flatMap(importsOf);
+      expect(ofParts.filter((found) => composing.includes(fileOf(found)))).toEqual([]);
+    });
+  });
+
   it('have a layer for every folder', () => {
     expect([...new Set(sources.map(folderOf))].sort()).toEqual(Object.keys(layers).sort());
   });
