@@ -17,7 +17,7 @@ export interface Request {
 
 /** A request at the head of the queue. It keeps no line, which may be large. */
 interface Pending extends Omit<Request, 'line'> {
-  /** It was not sent, and gets its error when all requests before it have their replies. */
+  /** The request was not sent, and gets its error when all requests before it have their replies. */
   readonly isRefused: boolean;
 }
 

@@ -83,7 +83,7 @@ interface Made extends Pick<TlsOptions, 'ca' | 'cert' | 'key'> {
   readonly context: SecureContext;
 }
 
-/** What was made of options that were used before. To read certificates takes longer than to connect. */
+/** Cache by options: parsing certificates takes longer than connecting. */
 const made = new WeakMap<TlsOptions, Made>();
 
 function contextOf(tls: TlsOptions): SecureContext {

@@ -40,7 +40,7 @@ export interface Random {
   bytes(length: number): Uint8Array;
 }
 
-/** What a certificate says of its holder. An authority that this node trusts has signed it, and it is in force. */
+/** The identity in a certificate. An authority that this node trusts has signed it, and it is in force. */
 export interface Certificate {
   /** The holder's name, for messages only. */
   readonly holder: string;
@@ -51,11 +51,11 @@ export interface Certificate {
   isFor(host: string): boolean;
 }
 
-/** What an encrypted connection knows of its other end. */
+/** The peer of an encrypted connection. */
 export interface Encryption {
   /** Undefined if the other end showed no certificate, or a wrong one. */
   readonly certificate: Certificate | undefined;
-  /** What is wrong with the certificate that the other end showed. */
+  /** Why the peer's certificate is invalid. */
   readonly fault: string | undefined;
 }
 
@@ -253,7 +253,7 @@ export interface ScryptCost {
   readonly p: number;
 }
 
-/** What a task knows of the thread on which it runs. */
+/** A task's view of the thread on which it runs. */
 export interface ThreadContext {
   /** The size of the stack, which may be less than the task has asked for. */
   readonly stackMb: number;

@@ -156,7 +156,7 @@ export class RealSocket implements Socket {
     this.#socket.on('data', this.#onData);
   }
 
-  /** Gives up the socket below, which then delivers `first` again. No handler is called any more. */
+  /** Detaches the underlying socket, which then delivers `first` again. No handler is called any more. */
   release(first: Uint8Array): NetSocket {
     const socket = this.#socket;
     this.#handlers = undefined;

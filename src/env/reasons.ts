@@ -29,7 +29,7 @@ const faults: Readonly<Record<string, string>> = {
     'does not serve for this end of a connection (extended key usage); clients need clientAuth, nodes also serverAuth',
 };
 
-/** What is wrong with a certificate, to follow its name in a sentence. `code`: the one of OpenSSL. */
+/** Why a certificate is invalid, to follow its name in a sentence. `code`: the one of OpenSSL. */
 export const faultOfCertificate = (code: string): string | undefined => faults[code];
 
 /** `error`: the error with which the socket was closed. */

@@ -70,7 +70,7 @@ export function inFlightOf(socket: Socket): number | undefined {
   return (handle?._parent ?? handle)?.writeQueueSize;
 }
 
-/** Gives the system what it takes at once, and returns the number of these bytes. The stream must have none queued. */
+/** Writes without blocking, and returns the number of bytes written. The stream must have none queued. */
 export function writeDirectly(descriptor: number, bytes: Uint8Array, start: number, end: number): number {
   try {
     return writeSync(descriptor, bytes, start, end - start);

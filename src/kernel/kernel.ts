@@ -87,7 +87,7 @@ function compiled(build: string): object {
   return module;
 }
 
-/** Makes an address or a length that an export returned unsigned. */
+/** Converts an address or a length that an export returned to an unsigned number. */
 export function address(value: number): number {
   return value >>> 0;
 }
@@ -122,7 +122,7 @@ export function loadKernel(options: KernelOptions): Kernel {
   return kernel;
 }
 
-/** Makes another instance over the memory of a kernel that `loadKernel` made, perhaps on another thread. */
+/** Creates another instance over the memory of a kernel that `loadKernel` made, perhaps on another thread. */
 export function attachKernel({ module, memory }: SharedKernel, own: number): Kernel {
   return new Kernel(module, memory as WasmMemory, own);
 }
@@ -215,7 +215,7 @@ export class Kernel {
     return address(Number(value.value));
   }
 
-  /** Makes the instance of a new front. Throws RangeError when there is no memory or place for another one. */
+  /** Creates the instance of a new front. Throws RangeError when there is no memory or place for another one. */
   front(): Kernel {
     const region = address(this.exports.beginFront!());
     if (region === 0) throw new RangeError('the kernel has no memory or no place for another front');

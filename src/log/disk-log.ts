@@ -321,7 +321,7 @@ export class DiskLog implements LogReader {
     this.#freeSpace.reportRemoval();
   }
 
-  /** What the disk has space for. */
+  /** The free space available to the log. */
   get freeSpace(): LogSpace {
     const { entryBytes, deletionBytes, pressed, space } = this.#freeSpace;
     return { entryBytes, deletionBytes, pressed, logBytes: space.logBytes };

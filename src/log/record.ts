@@ -47,7 +47,7 @@ export const RecordOffset = {
   reserved: 52,
 } as const;
 
-/** What the leader decides about an entry. Times are in milliseconds; all but `type` are safe integers. */
+/** The header fields that the leader sets. Times are in milliseconds; all but `type` are safe integers. */
 interface RecordFields {
   readonly index: number;
   readonly term: number;

@@ -178,7 +178,7 @@ export interface WriteLatency {
   readonly inFlightMs: number;
 }
 
-/** What the disk has space for. This depends on the size of the state and on the other users of the disk. */
+/** The free space available to the log. This depends on the size of the state and on the other users of the disk. */
 export interface LogSpace {
   /** The largest entry with client data that may be appended now, in bytes; 0 if none may. */
   readonly entryBytes: number;

@@ -57,7 +57,7 @@ export interface VoteCopy extends VoteState {
   readonly generation: number;
   /** The folder has a founding record. If its file is missing, it was lost. */
   readonly founded: boolean;
-  /** Tells apart two processes that count the same start. */
+  /** Distinguishes two processes that count the same start. */
   readonly nonce: number;
 }
 

@@ -9,7 +9,7 @@ export class Overrun extends ScriptEnd {}
 
 /** Extra capabilities of a script's worker thread, which the node's own thread lacks. */
 export interface OwnThread {
-  /** How deep calls may nest. */
+  /** Maximum call depth. */
   readonly depth: number;
   /** Polled every few milliseconds, with the steps so far. */
   mayGoOn(steps: number): boolean;

@@ -49,7 +49,7 @@ const unaryPriority = 8;
 const blockEnds: ReadonlySet<string> = new Set(['end', 'else', 'elseif', 'until', 'eof']);
 const maxNested = 200;
 
-/** The function that a script is. Throws a LuaError for one that is not Lua. */
+/** Compiles a script to a function. Throws a LuaError for a syntax error. */
 export function compile(source: string, machine: Machine, chunk: string): LuaFunction {
   return new Compiler(source, machine, chunk).run();
 }
@@ -96,7 +96,7 @@ class Compiler {
     if (!this.#takes(kind)) this.#fail(`'${kind}' expected`);
   }
 
-  /** Expects the end of what began with another token. */
+  /** Expects the token that closes an opening token. */
   #close(kind: string, opener: Token): void {
     if (this.#token.line === opener.line) this.#expect(kind);
     else if (!this.#takes(kind))
@@ -353,7 +353,7 @@ class Compiler {
     const values = valuesOf(list);
     return (frame) => {
       this.#machine.step(2 * targets.length);
-      // All expressions come before all assignments, also those that say where.
+      // All expressions, those of the targets too, are evaluated before any assignment.
       const stores = targets.map(({ target, assign }) => target?.(frame) ?? ((value: Value) => assign!(frame, value)));
       const all = values(frame);
       // Lua assigns from right to left.

@@ -65,7 +65,7 @@ function quoted(text: string, machine: Machine): string {
     .replace(/\0/g, '\\000')}"`;
 }
 
-/** A zero byte ends a text of C. Lua gives none to C that is long and shown whole. */
+/** A zero byte ends a C string. Lua bypasses C for a long string without a precision. */
 function cut(text: string, precision: number | undefined): string {
   return precision === undefined && text.length >= 100 ? text : text.slice(0, precision).split('\0', 1)[0]!;
 }

@@ -2,7 +2,7 @@
 import type { Machine } from './machine.js';
 import { LuaError, LuaTable, toNumber, type Value } from './values.js';
 
-/** Errors name the tokens so. */
+/** Token names for error messages. */
 const marks: Readonly<Record<string, string>> = {
   '{': 'T_OBJ_BEGIN',
   '}': 'T_OBJ_END',
@@ -30,7 +30,7 @@ export class JsonReader {
   readonly #text: string;
   readonly #machine: Machine;
   readonly #maxDepth: number;
-  /** Whether it takes only the numbers of JSON. */
+  /** Whether only JSON's number syntax is accepted. */
   readonly #isStrict: boolean;
   #at = 0;
   /** The last token: its name or what is wrong with it, where that is, and its value. */

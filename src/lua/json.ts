@@ -4,7 +4,7 @@ import { JsonReader } from './json-reader.js';
 import type { Machine } from './machine.js';
 import { BadArgument, isText, LuaError, type LuaFunction, LuaTable, showNumber, typeOf, type Value } from './values.js';
 
-/** By the functions that show and change them. A change lasts until the script ends. */
+/** The settings, by the name of their accessor. A change lasts until the script ends. */
 const newSettings = () => ({
   /** Whether a sparse array becomes an object; the length for each element, and in all, above which it is sparse. */
   encode_sparse_array: [false, 2, 10] as [boolean, number, number],
@@ -50,7 +50,7 @@ function numberText(n: number, settings: Settings): string {
   return invalid === 'null' ? invalid : Number.isNaN(n) ? 'nan' : showNumber(n);
 }
 
-/** The length of the array that a table with these keys is; 0: it is an object. */
+/** The array length of a table with these keys; 0: it encodes as an object. */
 function arrayLength(keys: readonly Value[], settings: Settings): number {
   if (!keys.every((key): key is number => typeof key === 'number' && Number.isInteger(key) && key > 0)) return 0;
   const length = keys.reduce((a, b) => Math.max(a, b), 0);

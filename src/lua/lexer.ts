@@ -7,13 +7,13 @@ export interface Token {
   readonly kind: string;
   readonly text: string;
   readonly value: number;
-  /** As the machine counts places. */
+  /** The location, in the machine's numbering. */
   readonly line: number;
-  /** How an error shows it. */
+  /** The token's text in an error message. */
   readonly shown: string;
 }
 
-/** To find a token, and to compile it. */
+/** Steps charged for lexing and compiling one token. */
 const stepsPerToken = 60;
 const keywords = new Set(
   'and break do else elseif end false for function if in local nil not or repeat return then true until while'.split(
@@ -59,7 +59,7 @@ class Lexer {
     this.#tokens.push({ kind, text, value, line: this.#firstPlace + this.#line, shown });
   }
 
-  /** Takes what the expression matches here, as the first group. */
+  /** Consumes a match of the expression at this position, and returns its first group. */
   #match(expression: RegExp): string | undefined {
     expression.lastIndex = this.#at;
     const found = expression.exec(this.#source);

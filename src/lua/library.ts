@@ -58,7 +58,7 @@ function errorFunctions(machine: Machine): Functions {
   };
 }
 
-/** How errors name code that a script has loaded. */
+/** The chunk name, in error messages, of code that a script has loaded. */
 function chunkOf(name: string): string {
   if (/^[=@]/.test(name)) return name.slice(1);
   const [start] = /^[^\r\n]{0,43}/.exec(name)!;
@@ -172,7 +172,7 @@ function metaFunctions(machine: Machine): Functions {
   };
 }
 
-/** Gives a machine its globals. A library is made when a script first names it, and no script can change it. */
+/** Installs a machine's globals. Libraries are created on first use, and are read-only. */
 export function addLibraries(machine: Machine, random: Pick<Random, 'float'>): void {
   const { globals, libraries } = machine;
   libraries.set('string', () => stringLibrary(machine));

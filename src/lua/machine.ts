@@ -100,7 +100,7 @@ export class Machine {
     return (this.#chunks.push(name) - 1) * linesPerChunk;
   }
 
-  /** How the text of an error at a place begins. */
+  /** The location prefix of an error message. */
   placeOf(line: number): string {
     return line === 0 ? '' : `${this.#chunks[Math.floor(line / linesPerChunk)]}:${line % linesPerChunk}: `;
   }
@@ -175,7 +175,7 @@ export class Machine {
     return [];
   }
 
-  /** Puts the place of a call in front of the error that a library has thrown there. */
+  /** Prefixes a library's error with the location of the call. */
   #place(error: LuaError, line: number, name: Name): void {
     error.isPlaced = true;
     if (line > 0) this.#line = line;

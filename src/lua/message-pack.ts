@@ -4,7 +4,7 @@ import { type Machine, maxResults } from './machine.js';
 import { floatBytes, floatIn, integerBytes, integerIn } from './struct.js';
 import { BadArgument, LuaError, LuaTable, type Value } from './values.js';
 
-/** A table that is nested deeper becomes nil. So one that holds itself has an end. */
+/** A table that is nested deeper becomes nil. This bounds cyclic tables. */
 const maxDepth = 16;
 const byte = String.fromCharCode;
 
@@ -71,7 +71,7 @@ class Unpacker {
     if (type === 0xc0) return undefined;
     if (type === 0xc2 || type === 0xc3) return type === 0xc3;
     if (type === 0xca || type === 0xcb) return floatIn(this.#take(4 << (type & 1)));
-    // Redis takes all numbers of 64 bits as having a sign.
+    // Redis treats all 64-bit integers as signed.
     if (type >= 0xcc && type <= 0xd3) return integerIn(this.#take(1 << (type & 3)), type >= 0xcf);
     if (type >= 0xdc) return this.#table(this.#natural(2 << (type & 1)), type < 0xde);
     if (type >= 0xd9) return this.#take(this.#natural(1 << (type - 0xd9)));

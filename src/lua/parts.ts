@@ -16,7 +16,7 @@ export interface Frame {
 }
 
 export const BREAK = Symbol('break');
-/** How a block goes on: with the next statement, after the loop, or out of the function with these values. */
+/** Control flow after a statement: continue with the next one, break, or return these values. */
 export type Signal = undefined | typeof BREAK | Value[];
 export type Statement = (frame: Frame) => Signal;
 

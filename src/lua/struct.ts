@@ -5,7 +5,7 @@ import { addCost, noteJoined } from './deferred-cost.js';
 import type { Machine } from './machine.js';
 import { BadArgument, LuaError, toInteger, toNumber, type Value } from './values.js';
 
-// Numbers as bytes, the highest one first.
+// Numbers as big-endian bytes.
 
 const scratch = Buffer.alloc(8);
 
@@ -34,7 +34,7 @@ interface Field {
   readonly letter: string;
   /** 0: as long as its string. */
   readonly size: number;
-  /** It begins at a multiple of this. */
+  /** The field's alignment. */
   readonly alignment: number;
   readonly isLittle: boolean;
 }
@@ -106,7 +106,7 @@ function pack(args: readonly Value[], machine: Machine): string {
   return bytes;
 }
 
-/** The bytes that a field takes. `c0` takes its length away from the values before it. */
+/** The bytes that a field takes. `c0` pops its length from the preceding values. */
 function lengthAt({ letter, size }: Field, bytes: string, at: number, values: Value[]): number {
   if (letter === 's' && at <= bytes.length) {
     const end = bytes.indexOf('\0', at);

@@ -97,7 +97,7 @@ export function toNumber(value: Value): number | undefined {
   addCost(10);
   const text = value.replace(/^[ \t-\r]+|(?<![ \t-\r])[ \t-\r]+$/g, '');
   if (/^[+-]?(\d+(\.\d*)?|\.\d+)(e[+-]?\d+)?$/i.test(text)) return Number(text);
-  // So does the C library with which Redis is built.
+  // The C library of Redis parses `inf` and `nan` too.
   const special = /^([+-]?)(?:(inf(?:inity)?)|nan)$/i.exec(text);
   if (special) return special[2] ? Number(`${special[1]}Infinity`) : Number.NaN;
   const hex = /^([+-]?)(0x[\da-f]+)$/i.exec(text);

@@ -130,7 +130,7 @@ export interface Heartbeat extends Addressed {
   /** min(commit index, match index of the receiver). */
   readonly commit: number;
   readonly round: number;
-  /** It only tells the commit index, and needs no answer. Regular heartbeats find out whether the receiver lives. */
+  /** The heartbeat only carries the commit index, and needs no answer. Regular heartbeats check liveness. */
   readonly isNotice: boolean;
   /** Set by the receiver's transport: this heartbeat overtook a large message that is still arriving. */
   readonly overtook?: boolean;

@@ -12,7 +12,7 @@ export type Play = (condition: () => boolean, deadlineMs: number) => Promise<boo
 
 export type Speech = 'line' | 'resp';
 
-/** What the line protocol would say. The elements of an array are such texts. */
+/** The reply as text of the line protocol. The elements of an array are such texts. */
 function asLine(value: RespValue): string {
   if (value === null) return '(nil)';
   if (value instanceof Failure) return /^(ERR|UNKNOWN) /.test(value.text) ? value.text : `ERR ${value.text}`;

@@ -1,5 +1,5 @@
 /**
- * TLS as the simulation has it. Nothing is encrypted, but the ends exchange certificates before anything else, in a
+ * Simulated TLS. Nothing is encrypted, but the ends exchange certificates before anything else, in a
  * hello that begins like that of TLS:
  *
  *     0x16 0x03 | u16 length | certificate as JSON
@@ -53,7 +53,7 @@ function greeting(socket: SimSocket, done: () => void): (bytes: Uint8Array) => v
   };
 }
 
-/** Gives a simulated network TLS. */
+/** Adds TLS to a simulated network. */
 export function withTls(network: Network, { certificate, ...policy }: SimTls): Network {
   const accept: Tls['accept'] = (accepted, first, ready, failed) => {
     const socket = accepted as SimSocket;

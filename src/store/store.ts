@@ -194,7 +194,7 @@ export interface StoreSink {
   refused?(slot: number): void;
 }
 
-/** What a connection speaks: the line protocol, or RESP, which only the kernel has. */
+/** A connection's protocol: the line protocol, or RESP, which only the kernel has. */
 export type Speech = 'line' | 'resp';
 
 export interface SealedEntry {
@@ -245,7 +245,7 @@ export interface Store extends Snapshots {
    * itself.
    */
   open(speech?: Speech, isOwn?: boolean): number;
-  /** Lets only the node's own clients write (`on`), or all again. Writes of others wait meanwhile. */
+  /** Pauses writes (`on`), except those of the node's local clients, or resumes them. */
   hush(on: boolean): void;
   /**
    * While `on`, the version in force may be older than the cluster's. A command that needs a later one waits, instead
@@ -285,7 +285,7 @@ export interface Store extends Snapshots {
    * way, and discards their replies. It reuses the slot once no command of the connection is left.
    */
   close(slot: number): void;
-  /** Takes bytes from a client. The next `ingest` parses them; a full staging area is parsed at once. */
+  /** Buffers bytes from a client. The next `ingest` parses them; a full staging area is parsed at once. */
   feed(slot: number, chunk: Uint8Array): void;
   /**
    * The client sent FIN. The store emits `close` once every command is answered. It refuses a last line without a

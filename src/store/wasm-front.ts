@@ -204,7 +204,7 @@ export class WasmFront {
     this.exports.letGo!();
   }
 
-  /** Takes note of what the state half has told this front. `ingest`, `ready` and `answer` do so too. */
+  /** Processes the state half's notifications. `ingest`, `ready` and `answer` do so too. */
   readChannel(): void {
     this.exports.readChannel!();
   }

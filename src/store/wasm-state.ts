@@ -40,7 +40,7 @@ const CRC_PIECE = 65_536;
 const SMALL_RECORD = 1024;
 const SHARED_BYTES = 8192;
 
-/** What the state half knows of the store's statistics. */
+/** The state half's part of the store's statistics. */
 export interface StateStats extends Omit<StoreStats, 'transactions' | 'counters'> {
   readonly checkedKeys: number;
   readonly appliedCommands: number;

@@ -167,7 +167,7 @@ export class FrameWriter {
 
 /** Receives the raw bytes of an incoming message. */
 export interface Body {
-  /** Takes the next bytes, from `from` to `to`. Throws FrameError or ControlError if the message is damaged. */
+  /** Consumes the next bytes, from `from` to `to`. Throws FrameError or ControlError if the message is damaged. */
   push(bytes: Uint8Array, from: number, to: number): void;
   /** All bytes have arrived. */
   finish(): void;

@@ -21,7 +21,7 @@ const BULK: ReadonlySet<PeerMessage['type']> = new Set(['append', 'forward', 'ch
 /** A class that holds this many bytes accepts no more messages. The last message accepted may exceed the limit. */
 const MAX_BULK_BYTES = 33_554_432;
 const MAX_URGENT_BYTES = 1_048_576;
-/** What a message counts in addition to its raw bytes. */
+/** Overhead charged per message, in addition to its raw bytes. */
 const MESSAGE_BYTES = 64;
 
 const WHOLE = FrameFlag.first | FrameFlag.last;

@@ -125,7 +125,7 @@ export type PeerMessage =
   | Question
   | Answer;
 
-/** What each side says about itself when a link opens. */
+/** The self-description that each side sends when a link opens. */
 export interface Hello extends Origin {
   /** Version of the peer protocol: 1. */
   readonly protocol: number;

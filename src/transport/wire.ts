@@ -17,7 +17,7 @@ export interface TransportOptions {
   readonly handlers: TransportHandlers;
 }
 
-/** What all links of a transport share. */
+/** State shared by all links of a transport. */
 export interface Shared extends TransportOptions {
   readonly complaints: Complaints;
 }

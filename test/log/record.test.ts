@@ -106,10 +106,10 @@ describe('the header of a record', () => {
     const record = sealed(new Uint8Array(1));
     expect(() => writeRecordHeader(record, fields, 0, plainCrc32c)).toThrow('sealed already');
     expect(() => writeRecordHeader(new Uint8Array(63), fields, 0, plainCrc32c)).toThrow('64 bytes of space');
-    const freeSpace = () => new Uint8Array(64);
-    expect(() => writeRecordHeader(freeSpace(), { ...fields, index: 2 ** 53 }, 0, plainCrc32c)).toThrow('index');
-    expect(() => writeRecordHeader(freeSpace(), { ...fields, term: -1 }, 0, plainCrc32c)).toThrow('term');
-    expect(() => writeRecordHeader(freeSpace(), { ...fields, logTime: 0.5 }, 0, plainCrc32c)).toThrow('log time');
-    expect(() => writeRecordHeader(freeSpace(), { ...fields, type: 256 }, 0, plainCrc32c)).toThrow('type');
+    const header = () => new Uint8Array(64);
+    expect(() => writeRecordHeader(header(), { ...fields, index: 2 ** 53 }, 0, plainCrc32c)).toThrow('index');
+    expect(() => writeRecordHeader(header(), { ...fields, term: -1 }, 0, plainCrc32c)).toThrow('term');
+    expect(() => writeRecordHeader(header(), { ...fields, logTime: 0.5 }, 0, plainCrc32c)).toThrow('log time');
+    expect(() => writeRecordHeader(header(), { ...fields, type: 256 }, 0, plainCrc32c)).toThrow('type');
   });
 });

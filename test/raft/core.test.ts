@@ -243,17 +243,17 @@ describe('flow control', () => {
     host.propose(sized(1000), sized(10));
     const toSecond = (sent: readonly Message[]): AppendRequest[] => only('append', sent).filter(({ to }) => to === 2);
     let acked = 1;
-    let maximum = 0;
+    let peak = 0;
     let flying = toSecond(host.iterate());
     while (flying.length > 0) {
       const bytes = flying.flatMap(({ entries }) => entries).reduce((sum, { bytes }) => sum + bytes.length, 0);
       expect(bytes <= 250 || (flying.length === 1 && flying[0]!.entries.length === 1)).toBe(true);
-      maximum = Math.max(maximum, bytes);
+      peak = Math.max(peak, bytes);
       const [oldest, ...rest] = flying;
       acked = oldest!.prevIndex + oldest!.entries.length;
       flying = [...rest, ...toSecond(host.step(ack(host, 2, acked)))];
     }
-    expect([acked, maximum]).toEqual([23, 1000]);
+    expect([acked, peak]).toEqual([23, 1000]);
   });
 
   test('an append has as many entries as fit, and at least one', () => {

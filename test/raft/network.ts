@@ -139,8 +139,8 @@ export class Cluster implements Watcher {
     return this.#random() < probability;
   }
 
-  #int(maximum: number): number {
-    return Math.floor(this.#random() * maximum);
+  #int(max: number): number {
+    return Math.floor(this.#random() * max);
   }
 
   /** Ends all faults: all nodes run, and every message arrives with the next tick. */

@@ -21,10 +21,10 @@ class Memory implements LogReader {
     return index === 0 ? 0 : this.list[index - 1]!.term;
   }
   entries(from: number, to: number, maxBytes: number): Entry[] {
-    let freeSpace = maxBytes;
+    let remaining = maxBytes;
     return this.list.slice(from - 1, to).filter(({ bytes }, i) => {
-      freeSpace -= bytes.length;
-      return freeSpace >= 0 || i === 0;
+      remaining -= bytes.length;
+      return remaining >= 0 || i === 0;
     });
   }
   append(entries: readonly Entry[]): void {

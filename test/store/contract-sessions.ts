@@ -565,8 +565,8 @@ function recordTests(make: MakeHarness): void {
     const { h, send } = start(make);
     send('SET free 1', 'SEQ 1 SET k 1', 'SEQ 2 SET k 2', 'SEQ 3 SET k 3');
     h.commitLimit(1 << 20);
-    const freeSpace = h.store.stats().logicalBytes + referenceSize(1, 1);
-    h.commitLimit(freeSpace + 15);
+    const needed = h.store.stats().logicalBytes + referenceSize(1, 1);
+    h.commitLimit(needed + 15);
     expect(send('SEQ 4 SET n 1', 'DEL free', 'SEQ 4 SET n 1', 'SEQ 5 SET n 1', 'EXISTS n')).toEqual([
       outOfMemory,
       '(integer) 1',
@@ -577,9 +577,9 @@ function recordTests(make: MakeHarness): void {
     const other = start(make);
     other.send('SET free 1', 'SEQ 1 SET k 1', 'SEQ 2 SET k 2', 'SEQ 3 SET k 3');
     other.h.commitLimit(1 << 20);
-    other.h.commitLimit(freeSpace + 16);
+    other.h.commitLimit(needed + 16);
     expect(other.send('SEQ 4 SET n 1')).toEqual(['OK']);
-    expect(other.h.store.stats().logicalBytes).toBe(freeSpace + 16);
+    expect(other.h.store.stats().logicalBytes).toBe(needed + 16);
   });
 
   test('is refused when the limit is reached; DEL goes on', () => {

@@ -163,11 +163,11 @@ function writeTests(make: MakeHarness): void {
     const c = h.open();
     const sizes = [0, 1, 900, 3_000, 70_000, 229_351, 229_352, 229_353, 300_000, 1_000_000, 17];
     for (const [i, size] of sizes.entries()) h.send(c, `SET k${i} "${'abcdefg'.repeat(size).slice(0, size)}"\n`);
-    for (const maximum of [0, 1, 500, 4_096, 250_000, 10_000_000]) {
-      const snapshot = take(h.store, maximum);
+    for (const maxBytes of [0, 1, 500, 4_096, 250_000, 10_000_000]) {
+      const snapshot = take(h.store, maxBytes);
       expectWhole(snapshot);
       for (const chunk of snapshot.chunks) {
-        if (recordsIn([chunk]).length > 1) expect(chunk.length).toBeLessThanOrEqual(Math.min(maximum, 1_048_576));
+        if (recordsIn([chunk]).length > 1) expect(chunk.length).toBeLessThanOrEqual(Math.min(maxBytes, 1_048_576));
       }
       const values = new Map(recordsIn(snapshot.chunks).map(({ key, value }) => [textOf(key), textOf(value)]));
       for (const [i, size] of sizes.entries()) {

@@ -44,17 +44,17 @@ export class RandomInput {
     );
   }
 
-  private bytes(maximum: number): string {
+  private bytes(max: number): string {
     const { dice } = this;
     const byte = () => {
       if (dice.once(6)) return dice.of(...sequences);
       return String.fromCharCode(dice.once(3) ? dice.below(256) : 97 + dice.below(26));
     };
-    return dice.many(0, maximum, byte).join('').slice(0, maximum);
+    return dice.many(0, max, byte).join('').slice(0, max);
   }
 
-  private plain(maximum: number): string {
-    return 'abcdefgh'.repeat(maximum).slice(0, this.dice.below(maximum + 1));
+  private plain(max: number): string {
+    return 'abcdefgh'.repeat(max).slice(0, this.dice.below(max + 1));
   }
 
   key(): string {

@@ -77,7 +77,7 @@ interface LockFile {
   readonly gap?: string;
   release?(): void;
 }
-/** Takes the lock of the first release; undefined: another process holds it. */
+/** Acquires the lock of the first release; undefined: another process holds it. */
 type FirstLock = (path: string, fd: number) => Promise<{ release(): void } | undefined>;
 
 /** Locks the folder; undefined: another process holds the lock. Rejects with a DiskError. */

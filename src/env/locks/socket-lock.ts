@@ -116,7 +116,7 @@ async function takeNumber(folder: string, socketPath: string): Promise<number | 
   }
 }
 
-/** Gives a file a second name, unless another file `exists` under that name, or the file itself is `missing`. */
+/** Creates a hard link, unless another file `exists` under that name, or the file itself is `missing`. */
 function tryLink(from: string, to: string): 'linked' | 'exists' | 'missing' {
   try {
     linkSync(from, to);

@@ -52,7 +52,7 @@ export class Credentials {
   readonly #inform: (text: string) => void;
   #judge: PeerJudge = ({ fault }) => fault && `the certificate ${fault}`;
   #loaded: Loaded;
-  /** What told the present files from earlier ones. */
+  /** Fingerprint of the files, to detect a change. */
   #stamp: string;
   #lookedMs = performance.now();
   /** When the verdict on refused files may change, because a certificate begins or expires. By the wall clock. */

@@ -105,7 +105,7 @@ export function urisIn(names: string): string[] {
 /** The URIs that a certificate in PEM format names. */
 export const urisOf = (cert: string): string[] => urisIn(new X509Certificate(cert).subjectAltName ?? '');
 
-/** What is wrong with a certificate, to follow its name in a sentence. `code` is the one of OpenSSL. */
+/** Why a certificate is invalid, to follow its name in a sentence. `code` is the one of OpenSSL. */
 function faultOfCode(code: Error | string | undefined): string {
   const text = code instanceof Error ? code.message : String(code);
   return faultOfCertificate(text) ?? `is not accepted (${text})`;

@@ -29,7 +29,7 @@ export class RealTls implements Tls {
   readonly asksClients: boolean;
   readonly #credentials: Credentials;
   readonly #handshakeMs: number;
-  /** It listens nowhere, but runs the handshakes of the connections that it is given. */
+  /** This server does not listen. It runs the handshakes of the connections that it is given. */
   readonly #server: Server;
   #version: number;
   readonly #handshakes = new Map<string, Handshake>();
@@ -140,7 +140,7 @@ export class RealTls implements Tls {
   }
 }
 
-/** Tells apart the connections that exist at the same time, except those whose client is gone already. */
+/** Distinguishes the connections that exist at the same time, except those whose client is gone already. */
 function nameOf({ remoteAddress, remotePort, localAddress }: NetSocket): string {
   return `${remoteAddress} ${remotePort} ${localAddress}`;
 }

@@ -30,7 +30,7 @@ export interface WriteQueueHost {
   persisted(index: number, term: number): void;
 }
 
-/** What writes one generation of the log. */
+/** The writer of one generation of the log. */
 export interface WriteFiles {
   readonly cache: EntryCache;
   readonly supply: SegmentSupply;

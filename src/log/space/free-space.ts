@@ -29,7 +29,7 @@ import { MIN_SEGMENT, type Space, spaceOf } from './space.js';
 
 /** The largest entry in bytes. A higher limit would say nothing more. */
 const MAX_ENTRY_BYTES = 32 * 1024 ** 2;
-/** So many calls of `check` lie between two attempts to create a segment beyond the limit. */
+/** Number of calls of `check` between two attempts to create a segment beyond the limit. */
 const CHECKS_BETWEEN_TRIALS = 60;
 /** A batch that has waited during this many calls of `check` in a row counts as having no space. */
 const MAX_WAITING_CHECKS = 3;

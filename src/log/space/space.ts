@@ -18,7 +18,7 @@ import { SECTOR } from '../segments/sector.js';
 export const MIN_SEGMENT = 65_536;
 /** A segment takes at most 1 / SEGMENTS of the space, so that the log shrinks in small steps. */
 const SEGMENTS = 16;
-/** So many segments of space stay free beside a spare segment, because the state may grow in the meantime. */
+/** Number of segments' worth of space kept free beside a spare segment, because the state may grow in the meantime. */
 const SEGMENTS_FREE = 4;
 /**
  * The minimum space that is of use to a log, in bytes and in segments (the smaller counts), and as a share of the

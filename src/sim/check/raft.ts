@@ -41,7 +41,7 @@ interface NodeState {
   readonly deciders?: readonly (readonly number[])[];
 }
 
-/** What is known of a node. */
+/** The checker's model of a node. */
 class Mirror {
   /** The entries from index 1 on. */
   log: EntryMark[] = [];

@@ -248,7 +248,7 @@ export class Applier {
     }
   }
 
-  /** Lets the validated entry take effect. */
+  /** Applies the validated entry. */
   private takeEffect(): void {
     const { table } = this;
     table.retain = table.pinned || this.unitsAhead > this.unitsLeft;

@@ -42,7 +42,7 @@ interface Step {
   readonly bytes: string;
   readonly offset: number;
   readonly longest: number;
-  /** What an add adds. */
+  /** The increment of an add. */
   readonly by: bigint;
   readonly ms: number;
   readonly end: number;
@@ -59,7 +59,7 @@ interface NewValue {
   readonly carried: number;
 }
 
-/** What a step makes of its key: a new state, nothing (`delete`), or no change (`none`). */
+/** A step's effect on its key: a new state, removal (`delete`), or no change (`none`). */
 type Change = Found | 'delete' | 'none' | Failure;
 
 export class Steps {

@@ -171,7 +171,7 @@ const shortEscapes: Readonly<Record<number, string>> = {
   92: '\\\\',
 };
 
-/** How each byte stands between quotes: as it is, or as an escape of up to six characters. */
+/** The quoted form of each byte: itself, or an escape of up to six characters. */
 const longestForm = 6;
 const forms = Array.from({ length: 256 }, (_, byte) => {
   const digits = byte.toString(16).padStart(2, '0');

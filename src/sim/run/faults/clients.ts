@@ -12,7 +12,7 @@ const greetings = [
   '\0\0\0\0',
 ];
 
-/** Makes a fault that opens a connection to some node, and closes it at the end. */
+/** Creates a fault that opens a connection to some node, and closes it at the end. */
 function guest(name: string, behave: (client: SimClient, random: SeededRandom, stage: Stage) => void): FaultKind {
   return ofNode(name, (stage, random, node) => {
     const client = stage.cluster.client(node);

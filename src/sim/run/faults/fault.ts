@@ -1,4 +1,4 @@
-/** What a fault is. It begins at a planned time, and is healed when its time is over or the run ends. */
+/** A fault begins at a planned time, and is healed when its time is over or the run ends. */
 import type { SimNode } from '../../cluster.js';
 import type { SeededRandom } from '../../random.js';
 import type { Stage } from '../stage.js';

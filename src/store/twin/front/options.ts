@@ -59,7 +59,7 @@ function timeToLive(word: string, unit: number): number {
   return number === undefined || number < 1n || number > BigInt(MAX_TTL_MS / unit) ? 0 : Number(number) * unit;
 }
 
-/** What is wrong with the arguments of INCR key [by] [PX ms]. */
+/** The syntax error in the arguments of INCR key [by] [PX ms]. */
 export function incrFault(words: readonly string[]): Fault | undefined {
   const hasBy = words.length === 3 || words.length === 5;
   if (hasBy && parseInteger(words[2]!) === undefined) return { message: 'byNotInteger', word: words[2]! };
@@ -70,7 +70,7 @@ export function incrFault(words: readonly string[]): Fault | undefined {
 
 const MAX_KEYS_LIMIT = 1_000_000n;
 
-/** What is wrong with the arguments of KEYS [prefix] [AFTER key] [LIMIT n]. A prefix makes their number odd. */
+/** The syntax error in the arguments of KEYS [prefix] [AFTER key] [LIMIT n]. A prefix makes their number odd. */
 export function keysFault(words: readonly string[]): Fault | undefined {
   const first = words.length % 2 === 0 ? 2 : 1;
   for (let at = first; at < words.length; at += 2) {
