@@ -21,6 +21,7 @@ import {
   valueError,
 } from './input/arguments';
 import {
+  C_TXN,
   CAUSE_AGAIN,
   CAUSE_ENTRY,
   CAUSE_GATE,
@@ -34,10 +35,10 @@ import {
   connSet,
   connSetSession,
   connSlot,
-  connTxn,
   IS_BARRIER,
   IS_CONTROL,
   IS_EXPIRED,
+  openTxn,
 } from './conn';
 import {
   commandDone,
@@ -145,12 +146,13 @@ import { barrierCause, countCommand, keysCommand, rangeCommand } from './listing
 import { refusalOf, refuseFor } from './permissions';
 import { delexCommand, encodeStep, expireCommand, stepsInForce } from './steps';
 import { inTransaction, txnCas, txnCommit, txnGet, txnIncr, txnKeys, txnPersist, txnSet, txnTtl } from './txn/transact';
-import { T_READ_ONLY, txnDrop } from './txn/txn';
+import { txnDrop } from './txn/txn';
 import { ADD, CLEAR, FIRST_LIFETIME, GIVE_INTEGER, GIVE_STATUS, LIFETIME, PUT } from '../apply/operations/step-format';
 import { versionInForce } from '../apply/apply';
 import { inRange, OWNER_VERSION } from '../apply/validate';
 import { putWord, skipWords, word, wordCount, wordLength, wordStart } from './input/words';
 import { OWN } from '../layout';
+import { Transaction } from './txn/structures';
 
 const ANY: u32 = 0xffff;
 const NX: u32 = ascii('NX');
@@ -169,7 +171,7 @@ export function runCommand(c: usize): u32 {
   const refusal = refusalOf(c, code);
   if (refusal != 0) return refuseFor(c, refusal, commandName(command), commandNameLength(command));
   if (code == CMD_SEQ) return sequencedCommand(c, command);
-  if (connTxn(c) != 0 || (connFlags(c) & IS_EXPIRED) != 0) return inTransactionCommand(c, command);
+  if (load<Transaction | null>(c, C_TXN) != null || (connFlags(c) & IS_EXPIRED) != 0) return inTransactionCommand(c, command);
   if (code == CMD_COMMIT || code == CMD_ROLLBACK) {
     return constantWord(c, MSG_NO_TRANSACTION, commandName(command), commandNameLength(command));
   }
@@ -205,7 +207,7 @@ function inTransactionCommand(c: usize, command: usize): u32 {
     return constantWord(c, MSG_NOT_IN_TRANSACTION, commandName(command), commandNameLength(command));
   }
   if (code == CMD_COMMIT) return txnCommit(c);
-  const bar = load<u32>(connTxn(c), T_READ_ONLY);
+  const bar = openTxn(c).readOnly;
   if (bar != 0 && commandWrites(command)) return constant(c, bar);
   if (code != CMD_ROLLBACK) return dispatch(c, code);
   txnDrop(c);
@@ -510,11 +512,11 @@ function afterSequence(c: usize): u32 {
   }
   if (code != CMD_COMMIT) {
     if ((connFlags(c) & IS_EXPIRED) != 0) return constant(c, goneMessage(c));
-    if (connTxn(c) != 0) return constant(c, MSG_SEQ_IN_TRANSACTION);
+    if (load<Transaction | null>(c, C_TXN) != null) return constant(c, MSG_SEQ_IN_TRANSACTION);
   }
   if (connSession(c) == 0) return constant(c, MSG_NO_SESSION);
   if (code != CMD_COMMIT) return dispatch(c, code);
-  return connTxn(c) != 0 ? txnCommit(c) : fenceCommand(c);
+  return load<Transaction | null>(c, C_TXN) != null ? txnCommit(c) : fenceCommand(c);
 }
 
 /** A COMMIT without an open transaction here: either the COMMIT has happened already, or it never will. */

@@ -67,6 +67,7 @@ import {
 import { F_CONN, OWN } from '../layout';
 import { check } from '../memory/memory';
 import { EVENT_CLOSE, EVENT_HOLD, EVENT_UNHOLD, emit, outputIdle } from './output';
+import { Transaction } from './txn/structures';
 
 export const SLOTS: u32 = 65535;
 export const CONN_SHIFT: u32 = 7;
@@ -210,12 +211,9 @@ export function connUnanswered(c: usize): u32 {
   return load<u32>(c, C_UNANSWERED);
 }
 
-export function connTxn(c: usize): usize {
-  return load<u32>(c, C_TXN);
-}
-
-export function connSetTxn(c: usize, txn: usize): void {
-  store<u32>(c, <u32>txn, C_TXN);
+/** The transaction of a connection that is known to have one. */
+export function openTxn(c: usize): Transaction {
+  return changetype<Transaction>(load<Transaction | null>(c, C_TXN));
 }
 
 // @ts-ignore: decorator

@@ -13,6 +13,7 @@ import { dropDeferred, failAllDeferred, joinQueue } from './reads/deferred';
 import {
   C_CAUSE,
   C_SINCE,
+  C_TXN,
   CAUSE_CONTROL,
   CAUSE_IDLE,
   CAUSE_NONE,
@@ -26,7 +27,6 @@ import {
   connRetire,
   connReuse,
   connSet,
-  connTxn,
   connWake,
   connWakeWaiting,
   heldDrop,
@@ -78,6 +78,7 @@ import { PAYLOAD_HEADER } from '../apply/apply';
 import { refusal } from '../apply/seal';
 import { F_ARGS, OWN } from '../layout';
 import { check } from '../memory/memory';
+import { Transaction } from './txn/structures';
 
 /** The bits in a connection's flags that show whether its client is connected: open, and not closed. */
 export const CONN_ALIVE_MASK: u32 = IS_OPEN | IS_CLOSED;
@@ -106,7 +107,7 @@ export function connClose(slot: u32): void {
   connClear(c, IS_CONTROL);
   store<u16>(c, CAUSE_NONE, C_CAUSE);
   heldDrop(c);
-  if (connTxn(c) != 0) txnDrop(c);
+  if (load<Transaction | null>(c, C_TXN) != null) txnDrop(c);
   leaveGate(c);
   if ((connFlags(c) & IS_RESP) != 0) {
     endMulti(c);

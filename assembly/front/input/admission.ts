@@ -1,5 +1,6 @@
 /** Whether a connection may go on with its input now, in whatever protocol it came. */
 import {
+  C_TXN,
   CAUSE_AGAIN,
   CAUSE_CONTROL,
   CAUSE_IDLE,
@@ -9,7 +10,6 @@ import {
   connClear,
   connFlags,
   connOverWindow,
-  connTxn,
   IS_BARRIER,
   IS_CONTROL,
   IS_EXPIRED,
@@ -22,6 +22,7 @@ import { constant } from '../place';
 import { endMulti, inMulti } from '../redis/multi';
 import { txnDrop } from '../txn/txn';
 import { OWN } from '../../layout';
+import { Transaction } from '../txn/structures';
 
 /**
  * The cause for which no command of this connection can be parsed now, whatever it is. `before` is the size of the
@@ -45,7 +46,7 @@ export function blockedCause(c: usize, before: u32): u32 {
 export function refuseLate(c: usize): u32 {
   const cause = constant(c, load<u32>(OWN, F_REFUSED_WHY));
   if (cause != CAUSE_NONE) return cause;
-  if (connTxn(c) != 0) txnDrop(c);
+  if (load<Transaction | null>(c, C_TXN) != null) txnDrop(c);
   if (inMulti(c)) endMulti(c);
   connClear(c, IS_EXPIRED);
   return CAUSE_NONE;

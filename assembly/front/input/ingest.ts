@@ -16,6 +16,7 @@
  * any other line.
  */
 import {
+  C_TXN,
   CAUSE_ENTRY,
   CAUSE_LATE,
   CAUSE_NONE,
@@ -30,7 +31,6 @@ import {
   connReuse,
   connSet,
   connTell,
-  connTxn,
   heldAppend,
   heldAt,
   heldBytes,
@@ -44,6 +44,7 @@ import {
   IS_OVERLONG,
   IS_RESP,
   IS_STARVED,
+  openTxn,
 } from '../conn';
 import { entryFull } from '../encode';
 import { PAYLOAD_HEADER } from '../../apply/apply';
@@ -75,6 +76,7 @@ import { endWords, wordCount } from './words';
 import { readChannel } from '../channel';
 import { findNewline, splitLine } from '../line/split';
 import { parseRequests } from '../resp/input';
+import { Transaction } from '../txn/structures';
 
 const FIN: u32 = 0xffffffff;
 /**
@@ -265,7 +267,7 @@ function parseRange(c: usize, p: usize, end: usize): usize {
 // @ts-ignore: decorator
 @inline
 function parseLine(c: usize, p: usize, end: usize): u32 {
-  if (connTxn(c) != 0) txnUsed(connTxn(c));
+  if (load<Transaction | null>(c, C_TXN) != null) txnUsed(openTxn(c));
   let bad = inline.always(splitLine(p, end));
   if (bad == 0 && wordCount() == 0) bad = MSG_EMPTY_LINE;
   const cause = bad == 0 ? inline.always(runCommand(c)) : constant(c, bad);

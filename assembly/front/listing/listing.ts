@@ -9,7 +9,7 @@
  * In a transaction all see the state of its BEGIN, and its own writes. They take the same turns there.
  */
 import { beginList, beginPage, countReply, dropList, endList, endPage, sendLocalReply } from '../answer';
-import { C_DEFERRED, C_DEFERRED_AT, conn, connFlags, connTxn, IS_DEFERRED, IS_BROKEN, IS_REVOKED } from '../conn';
+import { C_DEFERRED, C_DEFERRED_AT, C_TXN, conn, connFlags, IS_DEFERRED, IS_BROKEN, IS_REVOKED } from '../conn';
 import { count, F_EXAMINED, F_MAX_REPLY, F_READS, F_SLOTS } from '../front';
 import { heapFree, heapAllocate } from '../heap';
 import { MSG_PERMISSIONS_CHANGED, MSG_TRANSACTION_BROKEN, MSG_TRANSACTION_EXPIRED } from '../messages';
@@ -46,6 +46,7 @@ import { KEYS, listEnd, requestKind, requestSlot } from '../../apply/requests';
 import { F_CHANNEL, OWN } from '../../layout';
 import { CH_LISTING } from '../../memory/fronts';
 import { ownOutcome } from '../local-reply';
+import { Transaction } from '../txn/structures';
 
 /** The most keys that one slice of KEYS or COUNT examines. */
 const SLICE: u32 = 1_000;
@@ -57,10 +58,10 @@ const SLACK: u32 = 32;
 export function listingTurn(request: usize): bool {
   const c = conn(requestSlot(request));
   if ((load<u32>(request, R_WHAT) & IN_TRANSACTION) != 0) {
-    const t = connTxn(c);
-    if (t == 0) return refuse(request, goneMessage(c));
-    txnUsed(t);
-    if (!orderWrites(t, SLICE)) {
+    const txn = load<Transaction | null>(c, C_TXN);
+    if (txn == null) return refuse(request, goneMessage(c));
+    txnUsed(txn);
+    if (!orderWrites(txn, SLICE)) {
       store<u32>(OWN, SLICE, F_EXAMINED);
       return false;
     }

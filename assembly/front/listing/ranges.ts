@@ -5,6 +5,7 @@
 import { errorWord, isNumber, isOption, keyError, numberIn, tooLong } from '../input/arguments';
 import { setAside } from '../reads/deferred';
 import {
+  C_TXN,
   CAUSE_AGAIN,
   CAUSE_IDLE,
   CAUSE_NONE,
@@ -12,7 +13,6 @@ import {
   connJoined,
   connSet,
   connSlot,
-  connTxn,
   IS_BARRIER,
   IS_READING,
 } from '../conn';
@@ -38,6 +38,7 @@ import { ERROR_REQUESTS_FULL } from '../../apply/errors';
 import { COUNT, KEYS } from '../../apply/requests';
 import { pad4 } from '../../memory/memory';
 import { isBefore } from '../../order/word';
+import { Transaction } from '../txn/structures';
 
 const DEFAULT_LIMIT: u32 = 1000;
 const LARGEST_LIMIT: i64 = 1_000_000;
@@ -79,7 +80,7 @@ export function keysCommand(c: usize): u32 {
 export function countCommand(c: usize): u32 {
   const prefix: usize = wordCount() == 1 ? 0 : word(1);
   if (prefix != 0 && tooLong(prefix, maxKey())) return keyError(c, prefix);
-  if (connTxn(c) != 0 || (prefix != 0 && wordLength(prefix) != 0)) {
+  if (load<Transaction | null>(c, C_TXN) != null || (prefix != 0 && wordLength(prefix) != 0)) {
     return listing(c, COUNTS, u32.MAX_VALUE, prefix, false, prefix, true);
   }
   const cause = readCause(c);
@@ -122,9 +123,9 @@ function isLess(a: usize, b: usize): bool {
  */
 function listing(c: usize, what: u32, limit: u32, from: usize, after: bool, to: usize, isPrefix: bool): u32 {
   const bytes = <u32>R_KEYS + pad4(lengthOf(from) + (after ? 1 : 0)) + pad4(lengthOf(to));
-  const t = connTxn(c);
+  const txn = load<Transaction | null>(c, C_TXN);
   let request: usize;
-  if (t == 0) {
+  if (txn == null) {
     const cause = barrierCause(c);
     if (cause != CAUSE_NONE) return cause;
     request = joinRequest(c, KEYS, bytes);
@@ -137,11 +138,11 @@ function listing(c: usize, what: u32, limit: u32, from: usize, after: bool, to: 
   }
   store<u32>(request, bytes - 8, 4);
   store<u32>(request, limit, R_LIMIT);
-  store<u32>(request, t == 0 ? what : what | IN_TRANSACTION, R_WHAT);
+  store<u32>(request, txn == null ? what : what | IN_TRANSACTION, R_WHAT);
   store<u32>(request, 0, R_WALK);
   putRange(request, from, after, to, isPrefix);
   connSet(c, IS_BARRIER);
-  if (t == 0) return CAUSE_NONE;
+  if (txn == null) return CAUSE_NONE;
   setAside(request);
   heapFree(<u32>request);
   return CAUSE_NONE;

@@ -23,7 +23,7 @@
  * has stopped, and not those that the transaction has only written itself.
  */
 import { addElement } from '../answer';
-import { conn, connTxn } from '../conn';
+import { C_TXN, conn } from '../conn';
 import { F_CHANNEL, OWN, SCAN_BASE } from '../../layout';
 import { F_EXAMINED } from '../front';
 import { heapFree, heapAllocate } from '../heap';
@@ -31,21 +31,7 @@ import { heldTime, holdRevision, releaseRevision } from '../txn/holding';
 import { MSG_OLD_VERSION, MSG_RANGES_TOO_LARGE } from '../messages';
 import { replyBytes, replyOver } from '../output';
 import { nextWrite } from '../txn/own';
-import {
-  E_KEY_BYTES,
-  entryFlags,
-  entryKey,
-  IS_DEL,
-  noteRange,
-  rangeSeed,
-  seenLength,
-  seenValue,
-  T_RANGED,
-  T_READ_ONLY,
-  T_REVISION,
-  T_TIME,
-  txnWrites,
-} from '../txn/txn';
+import { entryKey, IS_DEL, noteRange, rangeSeed, seenLength, seenValue } from '../txn/txn';
 import { versionInForce } from '../../apply/apply';
 import { ERROR_REQUESTS_FULL } from '../../apply/errors';
 import { putBytesAt, putElements, VALUES } from '../../apply/outcomes';
@@ -59,6 +45,7 @@ import { EQUAL, firstDifference, isBefore } from '../../order/word';
 import { recKey, recKeyLen, recValue, recValueLen } from '../../table/record';
 import { published, publishedTime } from '../../table/version';
 import { ownOutcome } from '../local-reply';
+import { Entry, Transaction } from '../txn/structures';
 
 export const R_LIMIT: usize = 8;
 export const R_WHAT: usize = 12;
@@ -121,18 +108,18 @@ export function holdsSoon(request: usize): bool {
 
 /** Begins a walk. Returns 0, or the error for which there can be none. */
 export function walkBegin(request: usize): u32 {
-  const t = connTxn(conn(requestSlot(request)));
-  const isOld = t != 0 && versionInForce() < RANGE_VERSION;
-  if (isOld && txnWrites(t) != 0) return MSG_OLD_VERSION;
+  const txn = load<Transaction | null>(conn(requestSlot(request)), C_TXN);
+  const isOld = txn != null && versionInForce() < RANGE_VERSION;
+  if (txn != null && isOld && txn.writeCount != 0) return MSG_OLD_VERSION;
   const walk: usize = heapAllocate(WALK_BYTES);
   if (walk == 0) return ERROR_REQUESTS_FULL;
   memory.fill(walk, 0, WALK_BYTES);
   store<u32>(request, <u32>walk, R_WALK);
-  if (t != 0) {
-    if (isOld) store<u32>(t, MSG_OLD_VERSION, T_READ_ONLY);
-    store<u64>(walk, load<u64>(t, T_REVISION), WALK_REVISION);
-    store<u64>(walk, load<u64>(t, T_TIME), WALK_TIME);
-    if (load<u32>(t, T_READ_ONLY) == 0) store<u64>(walk, rangeSeed(t), WALK_SEED);
+  if (txn != null) {
+    if (isOld) txn.readOnly = MSG_OLD_VERSION;
+    store<u64>(walk, txn.revision, WALK_REVISION);
+    store<u64>(walk, txn.time, WALK_TIME);
+    if (txn.readOnly == 0) store<u64>(walk, rangeSeed(txn), WALK_SEED);
   } else if (holds(request)) {
     store<u64>(walk, holdRevision(), WALK_REVISION);
     store<u64>(walk, heldTime(), WALK_TIME);
@@ -163,7 +150,7 @@ export function walkDrop(request: usize): void {
 /** Goes through about `maximum` keys, and writes those that the listing finds to the current reply. */
 export function walkKeys(request: usize, walk: usize, maximum: u32): u32 {
   const down = (load<u32>(request, R_WHAT) & REVERSE) != 0;
-  const t = transactionOf(request);
+  const txn = transactionOf(request);
   let key = load<u32>(walk, WALK_AT);
   let length = load<u32>(walk, WALK_AT_LENGTH);
   let start = down ? BEFORE : AFTER;
@@ -177,7 +164,7 @@ export function walkKeys(request: usize, walk: usize, maximum: u32): u32 {
   let many = FIRST;
   while (true) {
     const some = min(min(many, left), max(load<u32>(request, R_LIMIT) - load<u32>(walk, WALK_FOUND), FIRST));
-    const own: usize = t == 0 ? 0 : nextWrite(t, key, length, start);
+    const own: Entry | null = txn == null ? null : nextWrite(txn, key, length, start);
     const n = listKeys(key, length, start, some, load<u64>(walk, WALK_REVISION), load<u64>(walk, WALK_TIME));
     const last = lastExamined();
     countExamined(some);
@@ -197,46 +184,47 @@ export function walkKeys(request: usize, walk: usize, maximum: u32): u32 {
  * Takes the `n` records that `listKeys` has found, up to `last`, the last one that it has examined, and the own writes
  * among them from `first` on.
  */
-function takeSome(request: usize, walk: usize, n: u32, last: u32, first: usize, maximum: u32): u32 {
+function takeSome(request: usize, walk: usize, n: u32, last: u32, first: Entry | null, maximum: u32): u32 {
   const down = (load<u32>(request, R_WHAT) & REVERSE) != 0;
-  const t = transactionOf(request);
-  let own = first;
+  // Only a transaction has own writes, and `own` is used only where `order` shows that there is one.
+  const txn = changetype<Transaction>(transactionOf(request));
+  let own = changetype<Entry>(first);
   let passed: u32 = 0;
   let i: u32 = 0;
   while (true) {
     const record = i < n ? load<u32>(SCAN_BASE + (i << 2)) : 0;
-    const order = own == 0 ? LATER : orderOf(t, own, record != 0 ? record : last, down);
+    const order = !own ? LATER : orderOf(txn, own, record != 0 ? record : last, down);
     if (order == LATER && record == 0) return ALL_TAKEN;
-    const key = order == LATER ? recKey(record) : <u32>entryKey(t, own);
-    const length = order == LATER ? recKeyLen(record) : load<u32>(own, E_KEY_BYTES);
+    const key = order == LATER ? recKey(record) : <u32>entryKey(txn, own);
+    const length = order == LATER ? recKeyLen(record) : own.keyBytes;
     if (!isWithin(request, key, length)) return ENDED;
     if (order != EARLIER && record != 0) {
       digest(request, walk, record);
       i++;
     }
     if (order == LATER) putFound(request, walk, key, length, recValue(record), recValueLen(record));
-    else if ((entryFlags(own) & IS_DEL) == 0) {
-      putFound(request, walk, key, length, <u32>seenValue(t, own), seenLength(own));
+    else if ((own.flags & IS_DEL) == 0) {
+      putFound(request, walk, key, length, <u32>seenValue(txn, own), seenLength(own));
     }
     if (isFull(request, walk)) return stopAt(walk, key, length, STOPPED);
     if (order == LATER) continue;
     if (++passed == maximum) return stopAt(walk, key, length, GOES_ON);
-    own = nextWrite(t, key, length, down ? BEFORE : AFTER);
+    own = changetype<Entry>(nextWrite(txn, key, length, down ? BEFORE : AFTER));
   }
 }
 
 /** Whether an own write comes before a record in the direction of the walk, or has the same key. */
-function orderOf(t: usize, own: usize, record: u32, down: bool): u32 {
+function orderOf(txn: Transaction, own: Entry, record: u32, down: bool): u32 {
   if (record == 0) return EARLIER;
-  const key = <u32>entryKey(t, own);
-  const length = load<u32>(own, E_KEY_BYTES);
+  const key = <u32>entryKey(txn, own);
+  const length = own.keyBytes;
   if (firstDifference(key, length, recKey(record), recKeyLen(record), 0) == EQUAL) return SAME;
   return isBefore(key, length, recKey(record), recKeyLen(record)) == down ? LATER : EARLIER;
 }
 
-/** The transaction that a listing belongs to, which must be open; 0: none. */
-function transactionOf(request: usize): usize {
-  return (load<u32>(request, R_WHAT) & IN_TRANSACTION) == 0 ? 0 : connTxn(conn(requestSlot(request)));
+/** The transaction that a listing belongs to, which must be open. */
+function transactionOf(request: usize): Transaction | null {
+  return (load<u32>(request, R_WHAT) & IN_TRANSACTION) == 0 ? null : load<Transaction | null>(conn(requestSlot(request)), C_TXN);
 }
 
 function secondKey(request: usize): usize {
@@ -294,17 +282,23 @@ function stopAt(walk: usize, key: u32, length: u32, outcome: u32): u32 {
  */
 export function findNext(request: usize, walk: usize): u32 {
   const down = (load<u32>(request, R_WHAT) & REVERSE) != 0;
-  const t = transactionOf(request);
+  const txn = transactionOf(request);
   const at = load<u32>(walk, WALK_AT);
   const length = load<u32>(walk, WALK_AT_LENGTH);
   const start = down ? BEFORE : AFTER;
   listKeys(at, length, start, 1, load<u64>(walk, WALK_REVISION), load<u64>(walk, WALK_TIME));
   const next = lastExamined();
-  const own: usize = t == 0 ? 0 : nextWrite(t, at, length, start);
-  if (next == 0 && own == 0) return ENDED;
-  const isOwn = own != 0 && orderOf(t, own, next, down) == EARLIER;
-  const key = isOwn ? <u32>entryKey(t, own) : recKey(next);
-  const bytes = isOwn ? load<u32>(own, E_KEY_BYTES) : recKeyLen(next);
+  const own: Entry | null = txn == null ? null : nextWrite(txn, at, length, start);
+  let key: u32;
+  let bytes: u32;
+  if (txn != null && own != null && orderOf(txn, own, next, down) == EARLIER) {
+    key = <u32>entryKey(txn, own);
+    bytes = own.keyBytes;
+  } else {
+    if (next == 0) return ENDED;
+    key = recKey(next);
+    bytes = recKeyLen(next);
+  }
   if (!isWithin(request, key, bytes)) return ENDED;
   return down ? STOPPED : stopAt(walk, key, bytes, STOPPED);
 }
@@ -328,11 +322,11 @@ function digest(request: usize, walk: usize, record: u32): void {
  * refuse the listing.
  */
 export function boundDigest(request: usize, walk: usize): u32 {
-  const t = transactionOf(request);
-  const number = load<u32>(t, T_RANGED) + load<u32>(walk, WALK_NUMBER);
-  if (load<u64>(walk, WALK_SEED) == 0 || number <= maxRanged(versionInForce())) return 0;
+  const txn = transactionOf(request);
+  if (txn == null || load<u64>(walk, WALK_SEED) == 0) return 0;
+  if (txn.rangedKeys + load<u32>(walk, WALK_NUMBER) <= maxRanged(versionInForce())) return 0;
   store<u64>(walk, 0, WALK_SEED);
-  return barWrites(t, MSG_RANGES_TOO_LARGE);
+  return barWrites(txn, MSG_RANGES_TOO_LARGE);
 }
 
 /**
@@ -341,9 +335,9 @@ export function boundDigest(request: usize, walk: usize): u32 {
  */
 export function noteWalk(request: usize, walk: usize, outcome: u32): u32 {
   const problem = boundDigest(request, walk);
-  if (load<u64>(walk, WALK_SEED) == 0) return problem;
+  const txn = transactionOf(request);
+  if (txn == null || load<u64>(walk, WALK_SEED) == 0) return problem;
   const what = load<u32>(request, R_WHAT);
-  const t = transactionOf(request);
   let from = request + R_KEYS;
   let length = load<u32>(request, R_FIRST);
   let to = secondKey(request);
@@ -357,7 +351,7 @@ export function noteWalk(request: usize, walk: usize, outcome: u32): u32 {
     toLength = load<u32>(walk, WALK_AT_LENGTH) + ((what & PAGE) != 0 ? 0 : 1);
   }
   const refused = noteRange(
-    t,
+    txn,
     from,
     length,
     to,
@@ -367,15 +361,15 @@ export function noteWalk(request: usize, walk: usize, outcome: u32): u32 {
     load<u64>(walk, WALK_SUM),
     load<u32>(walk, WALK_NUMBER),
   );
-  return refused == 0 ? 0 : barWrites(t, refused);
+  return refused == 0 ? 0 : barWrites(txn, refused);
 }
 
 /**
  * Refuses the writes of a transaction from now on, as COMMIT could not check what it has read. If it has written
  * already, the listing has to be refused: returns the error for that, otherwise 0.
  */
-function barWrites(t: usize, why: u32): u32 {
-  if (txnWrites(t) != 0) return why;
-  store<u32>(t, why, T_READ_ONLY);
+function barWrites(txn: Transaction, why: u32): u32 {
+  if (txn.writeCount != 0) return why;
+  txn.readOnly = why;
   return 0;
 }

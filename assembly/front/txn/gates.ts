@@ -22,13 +22,13 @@
  * that a gate has admitted has its number in C_GATE. The node's own clients never wait: they stand in queues of their
  * own, and take turns with other nodes (src/redis/turns.ts).
  */
-import { C_GATE, C_NEXT, C_SINCE, conn, connClear, connFlags, connRetire, connSet, connSlot, connTxn } from '../conn';
+import { C_GATE, C_NEXT, C_SINCE, C_TXN, conn, connClear, connFlags, connRetire, connSet, connSlot } from '../conn';
 import { connWake, IS_CLOSED, IS_LISTED, IS_OWN } from '../conn';
 import { F_ADMITTED, F_GATES, F_NOW } from '../front';
-import { T_USED } from './txn';
 import { SHOWN } from '../../apply/outcomes';
 import { OWN } from '../../layout';
 import { hashKey } from '../../table/hash';
+import { Transaction } from './structures';
 
 const GATES: u32 = 64;
 const GATE_BYTES: u32 = 24;
@@ -149,8 +149,8 @@ export function lookAtGates(): void {
       connWake(c);
     }
     const since = load<f64>(g, G_SINCE);
-    const t = connTxn(conn(load<u32>(g) - 1));
-    const used = t == 0 ? since : max(since, load<f64>(t, T_USED));
+    const txn = load<Transaction | null>(conn(load<u32>(g) - 1), C_TXN);
+    const used = txn == null ? since : max(since, txn.usedAt);
     if (used < now - IDLE_MS || since < now - LONGEST_MS) admitNext(g);
   }
 }

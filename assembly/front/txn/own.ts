@@ -5,83 +5,83 @@
  *
  * Only a listing needs the order, so writes enter the tree when one begins, some at a time. They never leave it.
  */
-import {
-  E_HASH,
-  E_KEY_BYTES,
-  E_LEFT,
-  E_NEXT_WRITE,
-  E_RIGHT,
-  entry,
-  entryKey,
-  T_ORDERED,
-  T_ORDERED_LAST,
-  T_WRITES,
-} from './txn';
+import { entry, entryKey } from './txn';
 import { AFTER, BEFORE, LAST_KEY } from '../../order/walk';
 import { isBefore } from '../../order/word';
+import { Entry, Transaction } from './structures';
 
 /** Puts up to `maximum` more writes in order. False when there are more. */
-export function orderWrites(t: usize, maximum: u32): bool {
-  let last = load<u32>(t, T_ORDERED_LAST);
+export function orderWrites(txn: Transaction, maximum: u32): bool {
+  let last = txn.lastInTree;
   for (let i: u32 = 0; i <= maximum; i++) {
-    const next = last == 0 ? load<u32>(t, T_WRITES) : load<u32>(entry(t, last - 1), E_NEXT_WRITE);
+    const next = last == 0 ? txn.firstWrite : entry(txn, last - 1).nextWrite;
     if (next == 0) return true;
     if (i == maximum) return false;
-    insert(t, next);
-    store<u32>(t, next, T_ORDERED_LAST);
+    insert(txn, next);
+    txn.lastInTree = next;
     last = next;
   }
   return false;
 }
 
-/** Inserts write number `n` where all above it have higher hashes, and divides what was there by its key. */
-function insert(t: usize, n: u32): void {
-  const e = entry(t, n - 1);
-  let link = t + T_ORDERED;
-  let at = load<u32>(link);
-  while (at != 0 && load<u32>(entry(t, at - 1), E_HASH) >= load<u32>(e, E_HASH)) {
-    link = entry(t, at - 1) + (isLess(t, e, entry(t, at - 1)) ? E_LEFT : E_RIGHT);
-    at = load<u32>(link);
-  }
-  store<u32>(link, n);
-  let less = e + E_LEFT;
-  let greater = e + E_RIGHT;
-  while (at != 0) {
-    const other = entry(t, at - 1);
-    if (isLess(t, e, other)) {
-      store<u32>(greater, at);
-      greater = other + E_LEFT;
-      at = load<u32>(greater);
-    } else {
-      store<u32>(less, at);
-      less = other + E_RIGHT;
-      at = load<u32>(less);
-    }
-  }
-  store<u32>(less, 0);
-  store<u32>(greater, 0);
+/** A place that holds a link to an entry: the root of the tree, or a child of an entry. */
+@unmanaged
+class Link {
+  target: u32;
 }
 
-function isLess(t: usize, a: usize, b: usize): bool {
-  return isBefore(<u32>entryKey(t, a), load<u32>(a, E_KEY_BYTES), <u32>entryKey(t, b), load<u32>(b, E_KEY_BYTES));
+function child(e: Entry, isLeft: bool): Link {
+  return changetype<Link>(changetype<usize>(e) + (isLeft ? offsetof<Entry>('left') : offsetof<Entry>('right')));
+}
+
+/** Inserts write number `n` where all above it have higher hashes, and divides what was there by its key. */
+function insert(txn: Transaction, n: u32): void {
+  const e = entry(txn, n - 1);
+  let link = changetype<Link>(changetype<usize>(txn) + offsetof<Transaction>('treeRoot'));
+  let at = link.target;
+  while (at != 0 && entry(txn, at - 1).hash >= e.hash) {
+    link = child(entry(txn, at - 1), isLess(txn, e, entry(txn, at - 1)));
+    at = link.target;
+  }
+  link.target = n;
+  let less = child(e, true);
+  let greater = child(e, false);
+  while (at != 0) {
+    const other = entry(txn, at - 1);
+    if (isLess(txn, e, other)) {
+      greater.target = at;
+      greater = child(other, true);
+      at = greater.target;
+    } else {
+      less.target = at;
+      less = child(other, false);
+      at = less.target;
+    }
+  }
+  less.target = 0;
+  greater.target = 0;
+}
+
+function isLess(txn: Transaction, a: Entry, b: Entry): bool {
+  return isBefore(<u32>entryKey(txn, a), a.keyBytes, <u32>entryKey(txn, b), b.keyBytes);
 }
 
 /**
- * The entry of the write that comes next from a key on, after it or before it (`start`, see order/walk.ts); 0: there is
- * none. All writes must be in order.
+ * The entry of the write that comes next from a key on, after it or before it (`start`, see order/walk.ts); null: there
+ * is none. All writes must be in order.
  */
-export function nextWrite(t: usize, key: u32, length: u32, start: u32): usize {
-  let found: usize = 0;
-  let at = load<u32>(t, T_ORDERED);
+export function nextWrite(txn: Transaction, key: u32, length: u32, start: u32): Entry | null {
+  let found: Entry | null = null;
+  let at = txn.treeRoot;
   while (at != 0) {
-    const e = entry(t, at - 1);
-    const own = <u32>entryKey(t, e);
-    const bytes = load<u32>(e, E_KEY_BYTES);
+    const e = entry(txn, at - 1);
+    const own = <u32>entryKey(txn, e);
+    const bytes = e.keyBytes;
     let isFound: bool;
     if (start == BEFORE) isFound = length == LAST_KEY || isBefore(own, bytes, key, length);
     else isFound = start == AFTER ? isBefore(key, length, own, bytes) : !isBefore(own, bytes, key, length);
     if (isFound) found = e;
-    at = load<u32>(e + (isFound == (start == BEFORE) ? E_RIGHT : E_LEFT));
+    at = isFound == (start == BEFORE) ? e.right : e.left;
   }
   return found;
 }

@@ -4,7 +4,7 @@
  */
 import { addElement, beginList, endList, replyNow } from '../answer';
 import { heapFree, heapAllocate } from '../heap';
-import { CAUSE_ENTRY, CAUSE_NONE, connTxn } from '../conn';
+import { C_TXN, CAUSE_ENTRY, CAUSE_NONE, openTxn } from '../conn';
 import { commandDone, entryFits, operationsAt, sequenceBytes } from '../encode';
 import { FLAG_NX, FLAG_TTL, FLAG_XX, OP_COMMIT, putOperation } from '../operation';
 import { F_SCRATCH } from '../front';
@@ -20,21 +20,14 @@ import { timeLeft } from '../../apply/reads';
 import { TTL_BYTES } from '../../apply/validate';
 import {
   addBytes,
-  bytesOf,
-  E_FLAGS,
-  E_KEY_BYTES,
-  E_TTL,
   HAS_TTL,
   HAS_WRITE,
   KEEPS,
-  T_TIME,
   checkCost,
   commandBegin,
   commitBytes,
   dropEntries,
   entry,
-  entryCount,
-  entryFlags,
   countOnce,
   keptExpiry,
   noteCheck,
@@ -50,7 +43,6 @@ import {
   ttlBytes,
   txnDrop,
   txnOnlyDeletes,
-  txnWrites,
   valueCapacity,
   staysWithinLimit,
   writeCost,
@@ -58,9 +50,10 @@ import {
 import { word, wordCount, wordLength, wordStart } from '../input/words';
 import { OWN } from '../../layout';
 import { ownOutcome } from '../local-reply';
+import { Entry, Transaction } from './structures';
 
 export function inTransaction(c: usize): bool {
-  return connTxn(c) != 0;
+  return load<Transaction | null>(c, C_TXN) != null;
 }
 
 function answerError(c: usize, error: u32): u32 {
@@ -81,35 +74,35 @@ function answerWrite(c: usize, does: bool): u32 {
 }
 
 /** Says the value that the transaction sees. */
-function sayValue(t: usize, e: usize): void {
-  if (seenLive(e)) putBytesAt(ownOutcome(), 0, seenValue(t, e), seenLength(e));
+function sayValue(txn: Transaction, e: Entry): void {
+  if (seenLive(e)) putBytesAt(ownOutcome(), 0, seenValue(txn, e), seenLength(e));
   else putNil(ownOutcome(), 0);
 }
 
 /** Refuses a command as a whole, and removes the entries that it has created. */
-function refuse(c: usize, t: usize, kept: u32, message: u32): u32 {
-  dropEntries(t, kept);
+function refuse(c: usize, txn: Transaction, kept: u32, message: u32): u32 {
+  dropEntries(txn, kept);
   return answerError(c, message);
 }
 
 /** The entry for the only key of a command, after looking the key up; -1 when memory is exhausted. */
-function keyEntry(t: usize, key: usize): i32 {
-  const i = takeEntry(t, wordStart(key), wordLength(key));
-  if (i >= 0) lookUpKey(t, entry(t, i));
+function keyEntry(txn: Transaction, key: usize): i32 {
+  const i = takeEntry(txn, wordStart(key), wordLength(key));
+  if (i >= 0) lookUpKey(txn, entry(txn, i));
   return i;
 }
 
 export function txnGet(c: usize, key: usize): u32 {
-  const t = connTxn(c);
-  const kept = entryCount(t);
-  const i = keyEntry(t, key);
-  if (i < 0) return refuse(c, t, kept, ERROR_REQUESTS_FULL);
-  const e = entry(t, i);
+  const txn = openTxn(c);
+  const kept = txn.entryCount;
+  const i = keyEntry(txn, key);
+  if (i < 0) return refuse(c, txn, kept, ERROR_REQUESTS_FULL);
+  const e = entry(txn, i);
   const added = checkCost(e);
-  if (!staysWithinLimit(t, added, 0)) return refuse(c, t, kept, MSG_TRANSACTION_TOO_LARGE);
-  noteCheck(t, i);
-  addBytes(t, added, 0);
-  sayValue(t, e);
+  if (!staysWithinLimit(txn, added, 0)) return refuse(c, txn, kept, MSG_TRANSACTION_TOO_LARGE);
+  noteCheck(txn, i);
+  addBytes(txn, added, 0);
+  sayValue(txn, e);
   return replyNow(c);
 }
 
@@ -129,43 +122,43 @@ function finish(
   expiry: u32,
   ttl: u64,
 ): bool {
-  const t = connTxn(c);
-  const e = entry(t, i);
+  const txn = openTxn(c);
+  const e = entry(txn, i);
   let added = depends ? checkCost(e) : 0;
   let removed: u32 = 0;
   if (does) {
-    added += 12 + pad4(load<u32>(e, E_KEY_BYTES) + length) + ttlBytes(expiry);
+    added += 12 + pad4(e.keyBytes + length) + ttlBytes(expiry);
     removed = writeCost(e);
   }
-  if (!staysWithinLimit(t, added, removed)) {
-    refuse(c, t, kept, MSG_TRANSACTION_TOO_LARGE);
+  if (!staysWithinLimit(txn, added, removed)) {
+    refuse(c, txn, kept, MSG_TRANSACTION_TOO_LARGE);
     return false;
   }
-  if (does && !valueCapacity(t, i, length)) {
-    refuse(c, t, kept, ERROR_REQUESTS_FULL);
+  if (does && !valueCapacity(txn, i, length)) {
+    refuse(c, txn, kept, ERROR_REQUESTS_FULL);
     return false;
   }
-  if (depends) noteCheck(t, i);
-  if (does) memory.copy(noteSet(t, i, length, expiry, ttl), value, length);
-  addBytes(t, added, removed);
+  if (depends) noteCheck(txn, i);
+  if (does) memory.copy(noteSet(txn, i, length, expiry, ttl), value, length);
+  addBytes(txn, added, removed);
   return true;
 }
 
 /** Whether the transaction sees this value, a word. */
-function seesValue(t: usize, e: usize, value: usize): bool {
+function seesValue(txn: Transaction, e: Entry, value: usize): bool {
   const length = wordLength(value);
-  return seenLive(e) && seenLength(e) == length && equal(<u32>seenValue(t, e), <u32>wordStart(value), length);
+  return seenLive(e) && seenLength(e) == length && equal(<u32>seenValue(txn, e), <u32>wordStart(value), length);
 }
 
 /** SET. With a word `old`, it sets the key only if this is its value. */
 export function txnSet(c: usize, flags: u32, ttl: u64, key: usize, value: usize, old: usize): u32 {
-  const t = connTxn(c);
-  const kept = entryCount(t);
-  const i = keyEntry(t, key);
-  if (i < 0) return refuse(c, t, kept, ERROR_REQUESTS_FULL);
-  const e = entry(t, i);
+  const txn = openTxn(c);
+  const kept = txn.entryCount;
+  const i = keyEntry(txn, key);
+  if (i < 0) return refuse(c, txn, kept, ERROR_REQUESTS_FULL);
+  const e = entry(txn, i);
   const condition = flags & (FLAG_NX | FLAG_XX);
-  const does = old != 0 ? seesValue(t, e, old) : condition == 0 || seenLive(e) == (condition == FLAG_XX);
+  const does = old != 0 ? seesValue(txn, e, old) : condition == 0 || seenLive(e) == (condition == FLAG_XX);
   const depends = condition != 0 || old != 0;
   const expiry = flags & FLAG_TTL;
   if (!finish(c, i, kept, depends, does, wordStart(value), wordLength(value), expiry, ttl)) return CAUSE_NONE;
@@ -173,12 +166,12 @@ export function txnSet(c: usize, flags: u32, ttl: u64, key: usize, value: usize,
 }
 
 export function txnCas(c: usize, key: usize, expected: usize, value: usize): u32 {
-  const t = connTxn(c);
-  const kept = entryCount(t);
-  const i = keyEntry(t, key);
-  if (i < 0) return refuse(c, t, kept, ERROR_REQUESTS_FULL);
-  const e = entry(t, i);
-  const does = seesValue(t, e, expected);
+  const txn = openTxn(c);
+  const kept = txn.entryCount;
+  const i = keyEntry(txn, key);
+  if (i < 0) return refuse(c, txn, kept, ERROR_REQUESTS_FULL);
+  const e = entry(txn, i);
+  const does = seesValue(txn, e, expected);
   if (!finish(c, i, kept, true, does, wordStart(value), wordLength(value), keptExpiry(e), keptTtl(e))) {
     return CAUSE_NONE;
   }
@@ -187,34 +180,34 @@ export function txnCas(c: usize, key: usize, expected: usize, value: usize): u32
 
 /** Deletes a key if it has the value `old`, a word; 0: in any case. */
 export function txnDeleteIf(c: usize, key: usize, old: usize): u32 {
-  const t = connTxn(c);
-  const kept = entryCount(t);
-  const i = keyEntry(t, key);
-  if (i < 0) return refuse(c, t, kept, ERROR_REQUESTS_FULL);
-  const e = entry(t, i);
-  const does = old == 0 ? seenLive(e) : seesValue(t, e, old);
-  const added = checkCost(e) + (does ? 12 + pad4(load<u32>(e, E_KEY_BYTES)) : 0);
+  const txn = openTxn(c);
+  const kept = txn.entryCount;
+  const i = keyEntry(txn, key);
+  if (i < 0) return refuse(c, txn, kept, ERROR_REQUESTS_FULL);
+  const e = entry(txn, i);
+  const does = old == 0 ? seenLive(e) : seesValue(txn, e, old);
+  const added = checkCost(e) + (does ? 12 + pad4(e.keyBytes) : 0);
   const removed = does ? writeCost(e) : 0;
-  if (!staysWithinLimit(t, added, removed)) return refuse(c, t, kept, MSG_TRANSACTION_TOO_LARGE);
-  noteCheck(t, i);
-  if (does) noteDel(t, i);
-  addBytes(t, added, removed);
+  if (!staysWithinLimit(txn, added, removed)) return refuse(c, txn, kept, MSG_TRANSACTION_TOO_LARGE);
+  noteCheck(txn, i);
+  if (does) noteDel(txn, i);
+  addBytes(txn, added, removed);
   return answerInteger(c, does ? 1 : 0);
 }
 
 /** INCR. `ttl` is the time to live that the key gets if it is absent, in ms; 0: none. */
 export function txnIncr(c: usize, key: usize, by: i64, ttl: u64): u32 {
-  const t = connTxn(c);
-  const kept = entryCount(t);
-  const i = keyEntry(t, key);
-  if (i < 0) return refuse(c, t, kept, ERROR_REQUESTS_FULL);
-  const e = entry(t, i);
+  const txn = openTxn(c);
+  const kept = txn.entryCount;
+  const i = keyEntry(txn, key);
+  if (i < 0) return refuse(c, txn, kept, ERROR_REQUESTS_FULL);
+  const e = entry(txn, i);
   let problem: u32 = 0;
   let sum: i64 = by;
   if (seenLive(e)) {
-    if (!isInteger(<u32>seenValue(t, e), seenLength(e))) problem = ERROR_NOT_INTEGER;
+    if (!isInteger(<u32>seenValue(txn, e), seenLength(e))) problem = ERROR_NOT_INTEGER;
     else {
-      const old = parseInteger(<u32>seenValue(t, e), seenLength(e));
+      const old = parseInteger(<u32>seenValue(txn, e), seenLength(e));
       sum = old + by;
       if (((old ^ sum) & (by ^ sum)) < 0) problem = ERROR_OVERFLOW;
     }
@@ -228,8 +221,8 @@ export function txnIncr(c: usize, key: usize, by: i64, ttl: u64): u32 {
 }
 
 /** The `ttl` that belongs to `keptExpiry`: the time to live of the transaction's own write, or the deadline to keep. */
-function keptTtl(e: usize): u64 {
-  return (entryFlags(e) & HAS_WRITE) != 0 ? load<u64>(e, E_TTL) : seenLive(e) ? seenDeadline(e) : 0;
+function keptTtl(e: Entry): u64 {
+  return (e.flags & HAS_WRITE) != 0 ? e.ttl : seenLive(e) ? seenDeadline(e) : 0;
 }
 
 /**
@@ -237,33 +230,33 @@ function keptTtl(e: usize): u64 {
  * it is the time left at BEGIN.
  */
 export function txnTtl(c: usize, key: usize, inMs: bool): u32 {
-  const t = connTxn(c);
-  const kept = entryCount(t);
-  const i = keyEntry(t, key);
-  if (i < 0) return refuse(c, t, kept, ERROR_REQUESTS_FULL);
-  const e = entry(t, i);
+  const txn = openTxn(c);
+  const kept = txn.entryCount;
+  const i = keyEntry(txn, key);
+  if (i < 0) return refuse(c, txn, kept, ERROR_REQUESTS_FULL);
+  const e = entry(txn, i);
   if (!finish(c, i, kept, true, false, 0, 0, 0, 0)) return CAUSE_NONE;
   const live = seenLive(e);
-  const own = (entryFlags(e) & HAS_TTL) != 0;
-  const time = own ? 0 : load<u64>(t, T_TIME);
-  return answerInteger(c, timeLeft(live, own ? load<u64>(e, E_TTL) : live ? seenDeadline(e) : 0, time, inMs));
+  const own = (e.flags & HAS_TTL) != 0;
+  const time = own ? 0 : txn.time;
+  return answerInteger(c, timeLeft(live, own ? e.ttl : live ? seenDeadline(e) : 0, time, inMs));
 }
 
 /** PERSIST: writes the same value again, without a deadline. */
 export function txnPersist(c: usize, key: usize): u32 {
-  const t = connTxn(c);
-  const kept = entryCount(t);
-  const i = keyEntry(t, key);
-  if (i < 0) return refuse(c, t, kept, ERROR_REQUESTS_FULL);
-  const e = entry(t, i);
+  const txn = openTxn(c);
+  const kept = txn.entryCount;
+  const i = keyEntry(txn, key);
+  if (i < 0) return refuse(c, txn, kept, ERROR_REQUESTS_FULL);
+  const e = entry(txn, i);
   const does = seenLive(e) && keptExpiry(e) != 0;
-  if ((entryFlags(e) & HAS_WRITE) != 0) {
+  if ((e.flags & HAS_WRITE) != 0) {
     if (does) {
-      addBytes(t, 0, ttlBytes(entryFlags(e)));
-      store<u32>(e, entryFlags(e) & ~(HAS_TTL | KEEPS), E_FLAGS);
+      addBytes(txn, 0, ttlBytes(e.flags));
+      e.flags &= ~(HAS_TTL | KEEPS);
     }
   } else {
-    const value = does ? seenValue(t, e) : 0;
+    const value = does ? seenValue(txn, e) : 0;
     if (!finish(c, i, kept, true, does, value, does ? seenLength(e) : 0, 0, 0)) return CAUSE_NONE;
   }
   return answerInteger(c, does ? 1 : 0);
@@ -271,19 +264,19 @@ export function txnPersist(c: usize, key: usize): u32 {
 
 /** EXPIRE: writes the same value again, with a time to live of `ms`, above 0. */
 export function txnExpire(c: usize, key: usize, ms: u64): u32 {
-  const t = connTxn(c);
-  const kept = entryCount(t);
-  const i = keyEntry(t, key);
-  if (i < 0) return refuse(c, t, kept, ERROR_REQUESTS_FULL);
-  const e = entry(t, i);
+  const txn = openTxn(c);
+  const kept = txn.entryCount;
+  const i = keyEntry(txn, key);
+  if (i < 0) return refuse(c, txn, kept, ERROR_REQUESTS_FULL);
+  const e = entry(txn, i);
   const does = seenLive(e);
-  if (does && (entryFlags(e) & HAS_WRITE) != 0) {
-    const removed = ttlBytes(entryFlags(e));
-    if (!staysWithinLimit(t, TTL_BYTES, removed)) return refuse(c, t, kept, MSG_TRANSACTION_TOO_LARGE);
-    addBytes(t, TTL_BYTES, removed);
-    store<u32>(e, (entryFlags(e) & ~KEEPS) | HAS_TTL, E_FLAGS);
-    store<u64>(e, ms, E_TTL);
-  } else if (!finish(c, i, kept, true, does, does ? seenValue(t, e) : 0, does ? seenLength(e) : 0, HAS_TTL, ms)) {
+  if (does && (e.flags & HAS_WRITE) != 0) {
+    const removed = ttlBytes(e.flags);
+    if (!staysWithinLimit(txn, TTL_BYTES, removed)) return refuse(c, txn, kept, MSG_TRANSACTION_TOO_LARGE);
+    addBytes(txn, TTL_BYTES, removed);
+    e.flags = (e.flags & ~KEEPS) | HAS_TTL;
+    e.ttl = ms;
+  } else if (!finish(c, i, kept, true, does, does ? seenValue(txn, e) : 0, does ? seenLength(e) : 0, HAS_TTL, ms)) {
     return CAUSE_NONE;
   }
   return answerInteger(c, does ? 1 : 0);
@@ -291,15 +284,15 @@ export function txnExpire(c: usize, key: usize, ms: u64): u32 {
 
 /** EXISTS, MGET and DEL, with all their keys. */
 export function txnKeys(c: usize, code: u32): u32 {
-  const t = connTxn(c);
+  const txn = openTxn(c);
   const n = wordCount() - 1;
-  const kept = entryCount(t);
+  const kept = txn.entryCount;
   const entries = heapAllocate(n * 4);
   if (entries == 0) return answerError(c, ERROR_REQUESTS_FULL);
-  const problem = planKeys(t, code, entries, n);
-  if (problem != 0) refuse(c, t, kept, problem);
-  else if (code == CMD_DEL) delKeys(c, t, entries, n);
-  else readKeys(c, t, code, entries, n);
+  const problem = planKeys(txn, code, entries, n);
+  if (problem != 0) refuse(c, txn, kept, problem);
+  else if (code == CMD_DEL) delKeys(c, txn, entries, n);
+  else readKeys(c, txn, code, entries, n);
   heapFree(entries);
   return CAUSE_NONE;
 }
@@ -307,50 +300,50 @@ export function txnKeys(c: usize, code: u32): u32 {
 /**
  * Looks up all keys and adds up the cost of the command. Returns 0, or the message with which to refuse the command.
  */
-function planKeys(t: usize, code: u32, entries: u32, n: u32): u32 {
+function planKeys(txn: Transaction, code: u32, entries: u32, n: u32): u32 {
   let added: u64 = 0;
   let removed: u64 = 0;
-  commandBegin(t);
+  commandBegin(txn);
   for (let k: u32 = 0; k < n; k++) {
-    const i = keyEntry(t, word(k + 1));
+    const i = keyEntry(txn, word(k + 1));
     if (i < 0) return ERROR_REQUESTS_FULL;
     store<u32>(entries + k * 4, i);
-    const e = entry(t, i);
-    if (!countOnce(t, e)) continue;
+    const e = entry(txn, i);
+    if (!countOnce(txn, e)) continue;
     added += checkCost(e);
     if (code == CMD_DEL && seenLive(e)) {
-      added += 12 + pad4(load<u32>(e, E_KEY_BYTES));
+      added += 12 + pad4(e.keyBytes);
       removed += writeCost(e);
     }
     // A DEL can still free all bytes of the transaction, so allow for that. Later keys never reduce the cost of earlier
     // ones.
-    if (!staysWithinLimit(t, added, code == CMD_DEL ? bytesOf(t) : 0)) return MSG_TRANSACTION_TOO_LARGE;
+    if (!staysWithinLimit(txn, added, code == CMD_DEL ? txn.bytes : 0)) return MSG_TRANSACTION_TOO_LARGE;
   }
-  if (!staysWithinLimit(t, added, removed)) return MSG_TRANSACTION_TOO_LARGE;
-  addBytes(t, <u32>added, <u32>removed);
+  if (!staysWithinLimit(txn, added, removed)) return MSG_TRANSACTION_TOO_LARGE;
+  addBytes(txn, <u32>added, <u32>removed);
   return 0;
 }
 
-function delKeys(c: usize, t: usize, entries: u32, n: u32): void {
+function delKeys(c: usize, txn: Transaction, entries: u32, n: u32): void {
   let deleted = 0;
   for (let k: u32 = 0; k < n; k++) {
     const i = load<u32>(entries + k * 4);
     // A repeated key is absent the second time: either its write is now a DEL, or it was absent before.
-    const live = seenLive(entry(t, i));
-    noteCheck(t, i);
+    const live = seenLive(entry(txn, i));
+    noteCheck(txn, i);
     if (!live) continue;
-    noteDel(t, i);
+    noteDel(txn, i);
     deleted++;
   }
   answerInteger(c, deleted);
 }
 
-function readKeys(c: usize, t: usize, code: u32, entries: u32, n: u32): void {
+function readKeys(c: usize, txn: Transaction, code: u32, entries: u32, n: u32): void {
   let live = 0;
   for (let k: u32 = 0; k < n; k++) {
     const i = load<u32>(entries + k * 4);
-    noteCheck(t, i);
-    if (seenLive(entry(t, i))) live++;
+    noteCheck(txn, i);
+    if (seenLive(entry(txn, i))) live++;
   }
   if (code == CMD_EXISTS) {
     answerInteger(c, live);
@@ -358,7 +351,7 @@ function readKeys(c: usize, t: usize, code: u32, entries: u32, n: u32): void {
   }
   beginList(c);
   for (let k: u32 = 0; k < n && !replyOver(); k++) {
-    sayValue(t, entry(t, load<u32>(entries + k * 4)));
+    sayValue(txn, entry(txn, load<u32>(entries + k * 4)));
     addElement(c, k);
   }
   endList(c, n);
@@ -366,25 +359,25 @@ function readKeys(c: usize, t: usize, code: u32, entries: u32, n: u32): void {
 
 /** COMMIT: adds one command to the open entry. Without any writes and without SEQ, it adds nothing. */
 export function txnCommit(c: usize): u32 {
-  const t = connTxn(c);
-  const writes = txnWrites(t) != 0;
+  const txn = openTxn(c);
+  const writes = txn.writeCount != 0;
   if (!writes && sequenceBytes() == 0) {
     txnDrop(c);
     leaveGate(c);
     return constantDone(c);
   }
-  if (deletionsOnly() && !txnOnlyDeletes(t)) {
+  if (deletionsOnly() && !txnOnlyDeletes(txn)) {
     const refused = constant(c, ERROR_DISK_FULL);
     if (refused == CAUSE_NONE) txnDrop(c);
     return refused;
   }
   const cause = writeCause(c);
   if (cause != CAUSE_NONE) return cause;
-  if (!entryFits(sequenceBytes() + (writes ? commitBytes(t) : 12))) return CAUSE_ENTRY;
+  if (!entryFits(sequenceBytes() + (writes ? commitBytes(txn) : 12))) return CAUSE_ENTRY;
   const at = operationsAt(c);
   // With a sequence, even a COMMIT without writes goes to the log, as an empty one, so that a repetition gets the same
   // reply.
-  commandDone(c, writes ? putCommit(at, t) : putOperation(at, OP_COMMIT, 0, 0, 0));
+  commandDone(c, writes ? putCommit(at, txn) : putOperation(at, OP_COMMIT, 0, 0, 0));
   txnDrop(c);
   return CAUSE_NONE;
 }

@@ -1,56 +1,6 @@
 /**
  * Transactions. Each keeps its writes, and the revisions on which it depends, in buffers of its own until COMMIT.
  *
- * ```
- * transaction, 136 bytes:
- *  0  u32  transaction used less recently (0: none)
- *  4  u32  transaction used more recently (0: none)
- *  8  u32  slot of its connection
- * 12  u32  bytes that count against the limit
- * 16  f64  time of its last use, ms
- * 24  u64  pinned revision
- * 32  u32  entries: address
- * 36  u32  entries: how many
- * 40  u32  entries: capacity
- * 44  u32  arena: address
- * 48  u32  arena: bytes allocated
- * 52  u32  arena: capacity, bytes
- * 56  u32  arena: allocated bytes that are no longer needed
- * 60  u32  hash index (0: none)
- * 64  u32  its mask
- * 68  u32  first check + 1
- * 72  u32  last check + 1
- * 76  u32  number of checks
- * 80  u32  first write + 1
- * 84  u32  last write + 1
- * 88  u32  number of writes
- * 92  u32  number of the current command
- * 96  u64  log time of the pinned revision
- * 104  u32  why it cannot write, as the number of a message; 0: it can
- * 108  u32  its RANGEs, as operations: buffer (0: none)
- * 112  u32  their bytes
- * 116  u32  capacity of the buffer, bytes
- * 120  u32  number of keys in them
- * 124  u32  its writes in the order of their keys (own.ts): the first entry of the tree + 1
- * 128  u32  the last write in that order + 1: those after it in the list of writes are not in the tree yet
- *
- * entry, 64 bytes, one for each key:
- *  0  u32  hash
- *  4  u32  key: offset in the arena
- *  8  u32  key length
- * 12  u32  1: check, 2: write, 4: the write is a DEL, 8: it has a time to live, 16: it keeps the deadline seen
- * 16  u64  revision seen
- * 24  u32  value: offset in the arena
- * 28  u32  value length
- * 32  u32  capacity for the value
- * 36  u32  next check + 1
- * 40  u32  next write + 1
- * 44  u32  last command that counted it
- * 48  u32  record that this command sees; in own.ts: the entry + 1 below it with lower keys
- * 52  u32  in own.ts: the entry + 1 below it with higher keys
- * 56  u64  time to live of the write, ms; for a write that keeps a deadline: the deadline
- * ```
- *
  * Keys and values are in the arena. A value that outgrows its capacity moves to a new place. When the arena is full,
  * its contents move to a new one without the bytes that are no longer needed. With more than a few keys there is a hash
  * index (open addressing, u32 entry + 1, seeded hash), so that no command searches through all keys. Checks and writes
@@ -63,17 +13,7 @@
  */
 import { heapFree, heapAllocate } from '../heap';
 import { heldTime, holdRevision, releaseRevision } from './holding';
-import {
-  conn,
-  connClear,
-  connSet,
-  connSetTxn,
-  connSlot,
-  connTxn,
-  IS_BROKEN,
-  IS_EXPIRED,
-  IS_REVOKED,
-} from '../conn';
+import { C_TXN, conn, connClear, connSet, connSlot, IS_BROKEN, IS_EXPIRED, IS_REVOKED, openTxn } from '../conn';
 import { FLAG_KEEP, FLAG_TTL, OP_COMMIT, OP_DEL, OP_RANGE, OP_SET, putOperation, putPadding } from '../operation';
 import { F_MAX_TRANSACTION, F_NOW, F_TXN_FIRST, F_TXN_LAST, FAIL_TRANSACTION } from '../front';
 import { MSG_TRANSACTION_TOO_LARGE } from '../messages';
@@ -85,54 +25,10 @@ import { check, equal, pad4 } from '../../memory/memory';
 import { recDeadline, recRevision, recValue, recValueLen } from '../../table/record';
 import { LAST_DEADLINE, RANGE_HEAD, RANGE_NUMBER, RANGE_REVISIONS, TTL_BYTES } from '../../apply/validate';
 import { findAt } from '../../table/version';
+import { Entry, Transaction } from './structures';
 
-export const TXN_BYTES: u32 = 136;
-export const T_OLDER: usize = 0;
-export const T_NEWER: usize = 4;
-export const T_SLOT: usize = 8;
-export const T_BYTES: usize = 12;
-export const T_USED: usize = 16;
-export const T_REVISION: usize = 24;
-export const T_ENTRIES: usize = 32;
-export const T_COUNT: usize = 36;
-export const T_CAPACITY: usize = 40;
-export const T_ARENA: usize = 44;
-export const T_ARENA_USED: usize = 48;
-export const T_ARENA_CAPACITY: usize = 52;
-export const T_ARENA_WASTE: usize = 56;
-export const T_INDEX: usize = 60;
-export const T_INDEX_MASK: usize = 64;
-export const T_CHECKS: usize = 68;
-export const T_CHECK_COUNT: usize = 76;
-export const T_WRITES: usize = 80;
-export const T_WRITE_COUNT: usize = 88;
-export const T_COMMAND: usize = 92;
-export const T_TIME: usize = 96;
-export const T_READ_ONLY: usize = 104;
-export const T_RANGES: usize = 108;
-export const T_RANGES_BYTES: usize = 112;
-export const T_RANGES_CAPACITY: usize = 116;
-export const T_RANGED: usize = 120;
-export const T_ORDERED: usize = 124;
-export const T_ORDERED_LAST: usize = 128;
-
-export const ENTRY: u32 = 64;
-export const E_HASH: usize = 0;
-export const E_KEY: usize = 4;
-export const E_KEY_BYTES: usize = 8;
-export const E_FLAGS: usize = 12;
-export const E_REVISION: usize = 16;
-export const E_VALUE: usize = 24;
-export const E_VALUE_BYTES: usize = 28;
-export const E_VALUE_CAPACITY: usize = 32;
-export const E_NEXT_CHECK: usize = 36;
-export const E_NEXT_WRITE: usize = 40;
-export const E_COMMAND: usize = 44;
-/** Only entries without a write have a record, and only writes are in own.ts. */
-export const E_RECORD: usize = 48;
-export const E_LEFT: usize = 48;
-export const E_RIGHT: usize = 52;
-export const E_TTL: usize = 56;
+const TXN_BYTES = <u32>offsetof<Transaction>();
+const ENTRY = <u32>offsetof<Entry>();
 const FIRST_ENTRIES: u32 = 8;
 const FIRST_ARENA: u32 = 512;
 const LARGEST: u32 = (64 << 20) - 64;
@@ -153,68 +49,69 @@ export function txnCount(): u32 {
 
 /** Begins a transaction at the revision to hold (holding.ts). False when memory is exhausted. */
 export function txnBegin(c: usize): bool {
-  const t: usize = heapAllocate(TXN_BYTES);
-  if (t == 0) return false;
-  memory.fill(t, 0, TXN_BYTES);
-  store<u32>(t, connSlot(c), T_SLOT);
-  store<u64>(t, holdRevision(), T_REVISION);
-  store<u64>(t, heldTime(), T_TIME);
-  connSetTxn(c, t);
-  link(t);
+  const block = heapAllocate(TXN_BYTES);
+  if (block == 0) return false;
+  memory.fill(block, 0, TXN_BYTES);
+  const txn = changetype<Transaction>(block);
+  txn.slot = connSlot(c);
+  txn.revision = holdRevision();
+  txn.time = heldTime();
+  store<Transaction | null>(c, txn, C_TXN);
+  link(txn);
   store<u32>(OWN, txnCount() + 1, F_CHANNEL + CH_TRANSACTIONS);
   return true;
 }
 
 /** Adds the transaction to the list of open ones, as the most recently used. */
-function link(t: usize): void {
-  const last: usize = load<u32>(OWN, F_TXN_LAST);
-  store<f64>(t, load<f64>(OWN, F_NOW), T_USED);
-  store<u32>(t, <u32>last, T_OLDER);
-  store<u32>(t, 0, T_NEWER);
-  if (last == 0) store<u32>(OWN, <u32>t, F_TXN_FIRST);
-  else store<u32>(last, <u32>t, T_NEWER);
-  store<u32>(OWN, <u32>t, F_TXN_LAST);
+function link(txn: Transaction): void {
+  const last = load<Transaction | null>(OWN, F_TXN_LAST);
+  txn.usedAt = load<f64>(OWN, F_NOW);
+  txn.older = last;
+  txn.newer = null;
+  if (last == null) store<Transaction | null>(OWN, txn, F_TXN_FIRST);
+  else last.newer = txn;
+  store<Transaction | null>(OWN, txn, F_TXN_LAST);
   tellIdle();
 }
 
 /** Tells the state half since when the least recently used transaction has been idle. */
 function tellIdle(): void {
-  const first: usize = load<u32>(OWN, F_TXN_FIRST);
-  store<f64>(OWN, first == 0 ? 0 : load<f64>(first, T_USED), F_CHANNEL + CH_IDLE_SINCE);
+  const first = load<Transaction | null>(OWN, F_TXN_FIRST);
+  store<f64>(OWN, first == null ? 0 : first.usedAt, F_CHANNEL + CH_IDLE_SINCE);
 }
 
-function unlink(t: usize): void {
-  const older: usize = load<u32>(t, T_OLDER);
-  const newer: usize = load<u32>(t, T_NEWER);
-  if (older == 0) store<u32>(OWN, <u32>newer, F_TXN_FIRST);
-  else store<u32>(older, <u32>newer, T_NEWER);
-  if (newer == 0) store<u32>(OWN, <u32>older, F_TXN_LAST);
-  else store<u32>(newer, <u32>older, T_OLDER);
+function unlink(txn: Transaction): void {
+  const older = txn.older;
+  const newer = txn.newer;
+  if (older == null) store<Transaction | null>(OWN, newer, F_TXN_FIRST);
+  else older.newer = newer;
+  if (newer == null) store<Transaction | null>(OWN, older, F_TXN_LAST);
+  else newer.older = older;
   tellIdle();
 }
 
 /** Marks the transaction as used now. */
-export function txnUsed(t: usize): void {
-  if (load<u32>(OWN, F_TXN_LAST) != <u32>t) {
-    unlink(t);
-    link(t);
+export function txnUsed(txn: Transaction): void {
+  if (load<Transaction | null>(OWN, F_TXN_LAST) != txn) {
+    unlink(txn);
+    link(txn);
   } else {
-    store<f64>(t, load<f64>(OWN, F_NOW), T_USED);
+    txn.usedAt = load<f64>(OWN, F_NOW);
     tellIdle();
   }
 }
 
 /** Ends the connection's transaction and frees its memory. */
 export function txnDrop(c: usize): void {
-  const t = connTxn(c);
-  unlink(t);
-  releaseRevision(load<u64>(t, T_REVISION));
-  if (load<u32>(t, T_ENTRIES) != 0) heapFree(load<u32>(t, T_ENTRIES));
-  if (load<u32>(t, T_ARENA) != 0) heapFree(load<u32>(t, T_ARENA));
-  if (load<u32>(t, T_INDEX) != 0) heapFree(load<u32>(t, T_INDEX));
-  if (load<u32>(t, T_RANGES) != 0) heapFree(load<u32>(t, T_RANGES));
-  heapFree(<u32>t);
-  connSetTxn(c, 0);
+  const txn = openTxn(c);
+  unlink(txn);
+  releaseRevision(txn.revision);
+  if (txn.entries != 0) heapFree(txn.entries);
+  if (txn.arena != 0) heapFree(txn.arena);
+  if (txn.index != 0) heapFree(txn.index);
+  if (txn.ranges != 0) heapFree(txn.ranges);
+  heapFree(changetype<u32>(txn));
+  store<Transaction | null>(c, null, C_TXN);
   store<u32>(OWN, txnCount() - 1, F_CHANNEL + CH_TRANSACTIONS);
 }
 
@@ -222,20 +119,18 @@ export function txnDrop(c: usize): void {
  * Rolls back the transactions whose last use was before `since`. Their connections learn of it with the next command.
  */
 export function rollBackIdle(since: f64): void {
-  while (load<u32>(OWN, F_TXN_FIRST) != 0 && load<f64>(load<u32>(OWN, F_TXN_FIRST), T_USED) < since) rollBack(0);
+  for (let txn = load<Transaction | null>(OWN, F_TXN_FIRST); txn != null && txn.usedAt < since; txn = load<Transaction | null>(OWN, F_TXN_FIRST)) rollBack(txn, 0);
 }
 
 /** Rolls back the transaction that has been idle for the longest time, to free memory. */
 export function txnBreak(): void {
-  if (load<u32>(OWN, F_TXN_FIRST) != 0) rollBack(IS_BROKEN);
+  const txn = load<Transaction | null>(OWN, F_TXN_FIRST);
+  if (txn != null) rollBack(txn, IS_BROKEN);
 }
 
-/**
- * Rolls back the transaction that has been idle for the longest time. `why` is IS_BROKEN if memory is short, and 0 if
- * it was idle for too long.
- */
-function rollBack(why: u32): void {
-  const c = conn(load<u32>(load<u32>(OWN, F_TXN_FIRST), T_SLOT));
+/** `why` is IS_BROKEN if memory is short, and 0 if the transaction was idle for too long. */
+function rollBack(txn: Transaction, why: u32): void {
+  const c = conn(txn.slot);
   txnDrop(c);
   connClear(c, IS_BROKEN | IS_REVOKED);
   connSet(c, IS_EXPIRED | why);
@@ -243,7 +138,7 @@ function rollBack(why: u32): void {
 
 /** Rolls back the transaction of a connection, if it has one, because its user has other rights now. */
 export function txnRevoke(c: usize): void {
-  if (connTxn(c) == 0) return;
+  if (load<Transaction | null>(c, C_TXN) == null) return;
   txnDrop(c);
   connClear(c, IS_BROKEN);
   connSet(c, IS_EXPIRED | IS_REVOKED);
@@ -251,100 +146,90 @@ export function txnRevoke(c: usize): void {
 
 // ---- entries
 
-export function entry(t: usize, i: u32): usize {
-  return load<u32>(t, T_ENTRIES) + i * ENTRY;
+export function entry(txn: Transaction, i: u32): Entry {
+  return changetype<Entry>(txn.entries + i * ENTRY);
 }
 
-export function entryCount(t: usize): u32 {
-  return load<u32>(t, T_COUNT);
-}
-
-export function entryKey(t: usize, e: usize): usize {
-  return load<u32>(t, T_ARENA) + load<u32>(e, E_KEY);
-}
-
-export function entryFlags(e: usize): u32 {
-  return load<u32>(e, E_FLAGS);
+export function entryKey(txn: Transaction, e: Entry): usize {
+  return txn.arena + e.key;
 }
 
 /** The index of the entry for a key, or -1. */
-function findEntry(t: usize, hash: u32, key: usize, length: u32): i32 {
-  const index: usize = load<u32>(t, T_INDEX);
+function findEntry(txn: Transaction, hash: u32, key: usize, length: u32): i32 {
+  const index: usize = txn.index;
   if (index == 0) {
-    for (let i: u32 = 0, n = entryCount(t); i < n; i++) if (isKey(t, entry(t, i), hash, key, length)) return i;
+    for (let i: u32 = 0, n = txn.entryCount; i < n; i++) if (isKey(txn, entry(txn, i), hash, key, length)) return i;
     return -1;
   }
-  const mask = load<u32>(t, T_INDEX_MASK);
+  const mask = txn.indexMask;
   let place = hash & mask;
   while (true) {
     const found = load<u32>(index + (place << 2));
     if (found == 0) return -1;
-    if (isKey(t, entry(t, found - 1), hash, key, length)) return found - 1;
+    if (isKey(txn, entry(txn, found - 1), hash, key, length)) return found - 1;
     place = (place + 1) & mask;
   }
 }
 
-function isKey(t: usize, e: usize, hash: u32, key: usize, length: u32): bool {
-  return (
-    load<u32>(e, E_HASH) == hash && load<u32>(e, E_KEY_BYTES) == length && equal(<u32>entryKey(t, e), <u32>key, length)
-  );
+function isKey(txn: Transaction, e: Entry, hash: u32, key: usize, length: u32): bool {
+  return e.hash == hash && e.keyBytes == length && equal(<u32>entryKey(txn, e), <u32>key, length);
 }
 
 /** The index of the entry for a key, which is created if necessary; -1 when memory is exhausted. */
-export function takeEntry(t: usize, key: usize, length: u32): i32 {
+export function takeEntry(txn: Transaction, key: usize, length: u32): i32 {
   const hash = <u32>hashKey(<u32>key, length);
-  const found = findEntry(t, hash, key, length);
+  const found = findEntry(txn, hash, key, length);
   if (found >= 0) return found;
-  const n = entryCount(t);
-  if (n == load<u32>(t, T_CAPACITY) && !growEntries(t)) return -1;
-  if (n >= FEW && n * 2 >= load<u32>(t, T_INDEX_MASK) && !growIndex(t)) return -1;
-  const at = arenaTake(t, length);
+  const n = txn.entryCount;
+  if (n == txn.entryCapacity && !growEntries(txn)) return -1;
+  if (n >= FEW && n * 2 >= txn.indexMask && !growIndex(txn)) return -1;
+  const at = arenaTake(txn, length);
   if (at == NO_SPACE) return -1;
-  memory.copy(load<u32>(t, T_ARENA) + at, key, length);
-  const e = entry(t, n);
-  memory.fill(e, 0, ENTRY);
-  store<u32>(e, hash, E_HASH);
-  store<u32>(e, at, E_KEY);
-  store<u32>(e, length, E_KEY_BYTES);
-  store<u32>(t, n + 1, T_COUNT);
-  if (load<u32>(t, T_INDEX) != 0) indexPut(t, hash, n);
+  memory.copy(txn.arena + at, key, length);
+  const e = entry(txn, n);
+  memory.fill(changetype<usize>(e), 0, ENTRY);
+  e.hash = hash;
+  e.key = at;
+  e.keyBytes = length;
+  txn.entryCount = n + 1;
+  if (txn.index != 0) indexPut(txn, hash, n);
   return n;
 }
 
-function growEntries(t: usize): bool {
-  const n = entryCount(t);
+function growEntries(txn: Transaction): bool {
+  const n = txn.entryCount;
   const freeSpace = min(max(n * 2, FIRST_ENTRIES), LARGEST / ENTRY);
   if (freeSpace == n) return false;
   const entries = heapAllocate(freeSpace * ENTRY);
   if (entries == 0) return false;
   if (n != 0) {
-    memory.copy(entries, load<u32>(t, T_ENTRIES), n * ENTRY);
-    heapFree(load<u32>(t, T_ENTRIES));
+    memory.copy(entries, txn.entries, n * ENTRY);
+    heapFree(txn.entries);
   }
-  store<u32>(t, entries, T_ENTRIES);
-  store<u32>(t, freeSpace, T_CAPACITY);
+  txn.entries = entries;
+  txn.entryCapacity = freeSpace;
   return true;
 }
 
 /** Creates an index with at least four places for each entry. */
-function growIndex(t: usize): bool {
-  const n = entryCount(t);
+function growIndex(txn: Transaction): bool {
+  const n = txn.entryCount;
   let places: u32 = 64;
   while (places < n * 4) places <<= 1;
   if (places * 4 > LARGEST) return false;
   const index = heapAllocate(places * 4);
   if (index == 0) return false;
-  if (load<u32>(t, T_INDEX) != 0) heapFree(load<u32>(t, T_INDEX));
+  if (txn.index != 0) heapFree(txn.index);
   memory.fill(index, 0, places * 4);
-  store<u32>(t, index, T_INDEX);
-  store<u32>(t, places - 1, T_INDEX_MASK);
-  for (let i: u32 = 0; i < n; i++) indexPut(t, load<u32>(entry(t, i)), i);
+  txn.index = index;
+  txn.indexMask = places - 1;
+  for (let i: u32 = 0; i < n; i++) indexPut(txn, entry(txn, i).hash, i);
   return true;
 }
 
-function indexPut(t: usize, hash: u32, i: u32): void {
-  const index: usize = load<u32>(t, T_INDEX);
-  const mask = load<u32>(t, T_INDEX_MASK);
+function indexPut(txn: Transaction, hash: u32, i: u32): void {
+  const index: usize = txn.index;
+  const mask = txn.indexMask;
   let place = hash & mask;
   while (load<u32>(index + (place << 2)) != 0) place = (place + 1) & mask;
   store<u32>(index + (place << 2), i + 1);
@@ -354,19 +239,19 @@ function indexPut(t: usize, hash: u32, i: u32): void {
  * Removes the entries from index `kept` on, which must have neither a check nor a write. The entry that was added last
  * is at the end of its probe sequence in the index. So removing the last one first leaves the index as it was before.
  */
-export function dropEntries(t: usize, kept: u32): void {
-  for (let n = entryCount(t); n > kept; n--) {
-    const e = entry(t, n - 1);
-    check((entryFlags(e) & (HAS_CHECK | HAS_WRITE)) == 0, FAIL_TRANSACTION);
-    store<u32>(t, load<u32>(t, T_ARENA_WASTE) + pad4(load<u32>(e, E_KEY_BYTES)), T_ARENA_WASTE);
-    const index: usize = load<u32>(t, T_INDEX);
+export function dropEntries(txn: Transaction, kept: u32): void {
+  for (let n = txn.entryCount; n > kept; n--) {
+    const e = entry(txn, n - 1);
+    check((e.flags & (HAS_CHECK | HAS_WRITE)) == 0, FAIL_TRANSACTION);
+    txn.arenaWaste += pad4(e.keyBytes);
+    const index: usize = txn.index;
     if (index != 0) {
-      const mask = load<u32>(t, T_INDEX_MASK);
-      let place = load<u32>(e, E_HASH) & mask;
+      const mask = txn.indexMask;
+      let place = e.hash & mask;
       while (load<u32>(index + (place << 2)) != n) place = (place + 1) & mask;
       store<u32>(index + (place << 2), 0);
     }
-    store<u32>(t, n - 1, T_COUNT);
+    txn.entryCount = n - 1;
   }
 }
 
@@ -375,11 +260,11 @@ export function dropEntries(t: usize, kept: u32): void {
 const NO_SPACE: u32 = 0xffffffff;
 
 /** Allocates `bytes` bytes in the arena. Returns their offset, or NO_SPACE. */
-function arenaTake(t: usize, bytes: u32): u32 {
+function arenaTake(txn: Transaction, bytes: u32): u32 {
   const need = pad4(bytes);
-  if (load<u32>(t, T_ARENA_USED) + need > load<u32>(t, T_ARENA_CAPACITY) && !arenaGrow(t, need)) return NO_SPACE;
-  const at = load<u32>(t, T_ARENA_USED);
-  store<u32>(t, at + need, T_ARENA_USED);
+  if (txn.arenaUsed + need > txn.arenaCapacity && !arenaGrow(txn, need)) return NO_SPACE;
+  const at = txn.arenaUsed;
+  txn.arenaUsed = at + need;
   return at;
 }
 
@@ -387,108 +272,96 @@ function arenaTake(t: usize, bytes: u32): u32 {
  * Moves the contents of the arena that are still needed to a new one. With `need` more bytes, the new one is at most
  * half full, unless that would make it larger than LARGEST.
  */
-function arenaGrow(t: usize, need: u32): bool {
-  const used = load<u32>(t, T_ARENA_USED) - load<u32>(t, T_ARENA_WASTE) + need;
+function arenaGrow(txn: Transaction, need: u32): bool {
+  const used = txn.arenaUsed - txn.arenaWaste + need;
   if (used > LARGEST - SLACK) return false;
   const freeSpace = min(max(used * 2, FIRST_ARENA), LARGEST - SLACK);
   const arena = heapAllocate(freeSpace + SLACK);
   if (arena == 0) return false;
-  const old = load<u32>(t, T_ARENA);
+  const old = txn.arena;
   let at: u32 = 0;
-  for (let i: u32 = 0, n = entryCount(t); i < n; i++) {
-    const e = entry(t, i);
-    at = moveTo(arena, at, old, e, E_KEY, load<u32>(e, E_KEY_BYTES), pad4(load<u32>(e, E_KEY_BYTES)));
-    const kept = load<u32>(e, E_VALUE_CAPACITY);
-    if (kept != 0) at = moveTo(arena, at, old, e, E_VALUE, load<u32>(e, E_VALUE_BYTES), kept);
+  for (let i: u32 = 0, n = txn.entryCount; i < n; i++) {
+    const e = entry(txn, i);
+    memory.copy(arena + at, old + e.key, e.keyBytes);
+    e.key = at;
+    at += pad4(e.keyBytes);
+    if (e.valueCapacity == 0) continue;
+    memory.copy(arena + at, old + e.value, e.valueBytes);
+    e.value = at;
+    at += e.valueCapacity;
   }
   if (old != 0) heapFree(old);
-  store<u32>(t, arena, T_ARENA);
-  store<u32>(t, at, T_ARENA_USED);
-  store<u32>(t, freeSpace, T_ARENA_CAPACITY);
-  store<u32>(t, 0, T_ARENA_WASTE);
+  txn.arena = arena;
+  txn.arenaUsed = at;
+  txn.arenaCapacity = freeSpace;
+  txn.arenaWaste = 0;
   return true;
 }
 
-/** Moves one key or value. `field` of its entry holds its offset. Returns the offset after its room. */
-function moveTo(arena: u32, at: u32, old: u32, e: usize, field: usize, bytes: u32, freeSpace: u32): u32 {
-  memory.copy(arena + at, old + load<u32>(e + field), bytes);
-  store<u32>(e + field, at);
-  return at + freeSpace;
-}
-
 /** Makes room for a value of `bytes` bytes in the arena. False when memory is exhausted. */
-export function valueCapacity(t: usize, i: u32, bytes: u32): bool {
-  const e = entry(t, i);
-  if (bytes <= load<u32>(e, E_VALUE_CAPACITY)) return true;
-  const at = arenaTake(t, bytes);
+export function valueCapacity(txn: Transaction, i: u32, bytes: u32): bool {
+  const e = entry(txn, i);
+  if (bytes <= e.valueCapacity) return true;
+  const at = arenaTake(txn, bytes);
   if (at == NO_SPACE) return false;
-  store<u32>(t, load<u32>(t, T_ARENA_WASTE) + load<u32>(e, E_VALUE_CAPACITY), T_ARENA_WASTE);
-  store<u32>(e, at, E_VALUE);
-  store<u32>(e, pad4(bytes), E_VALUE_CAPACITY);
+  txn.arenaWaste += e.valueCapacity;
+  e.value = at;
+  e.valueCapacity = pad4(bytes);
   return true;
 }
 
 // ---- what a command sees and does
 
 /** Begins a command, so that `countOnce` is true once for each key. */
-export function commandBegin(t: usize): void {
-  store<u32>(t, load<u32>(t, T_COMMAND) + 1, T_COMMAND);
+export function commandBegin(txn: Transaction): void {
+  txn.command++;
 }
 
 /** Whether the current command has not counted this key yet. Marks it as counted. */
-export function countOnce(t: usize, e: usize): bool {
-  if (load<u32>(e, E_COMMAND) == load<u32>(t, T_COMMAND)) return false;
-  store<u32>(e, load<u32>(t, T_COMMAND), E_COMMAND);
+export function countOnce(txn: Transaction, e: Entry): bool {
+  if (e.command == txn.command) return false;
+  e.command = txn.command;
   return true;
 }
 
 /** Looks up a key at the pinned revision and its log time, unless the transaction has written it. */
-export function lookUpKey(t: usize, e: usize): void {
-  if ((entryFlags(e) & HAS_WRITE) != 0) return;
-  const record = findAt(
-    <u32>entryKey(t, e),
-    load<u32>(e, E_KEY_BYTES),
-    0,
-    load<u64>(t, T_REVISION),
-    load<u64>(t, T_TIME),
-  );
-  store<u32>(e, record, E_RECORD);
+export function lookUpKey(txn: Transaction, e: Entry): void {
+  if ((e.flags & HAS_WRITE) != 0) return;
+  e.record = findAt(<u32>entryKey(txn, e), e.keyBytes, 0, txn.revision, txn.time);
 }
 
 /** Whether the key exists for the transaction. Call `lookUpKey` first. */
-export function seenLive(e: usize): bool {
-  return (entryFlags(e) & HAS_WRITE) != 0 ? (entryFlags(e) & IS_DEL) == 0 : load<u32>(e, E_RECORD) != 0;
+export function seenLive(e: Entry): bool {
+  return (e.flags & HAS_WRITE) != 0 ? (e.flags & IS_DEL) == 0 : e.record != 0;
 }
 
 /** The value that the transaction sees. The key must exist for it. */
-export function seenValue(t: usize, e: usize): usize {
-  return (entryFlags(e) & HAS_WRITE) != 0
-    ? load<u32>(t, T_ARENA) + load<u32>(e, E_VALUE)
-    : recValue(load<u32>(e, E_RECORD));
+export function seenValue(txn: Transaction, e: Entry): usize {
+  return (e.flags & HAS_WRITE) != 0 ? txn.arena + e.value : recValue(e.record);
 }
 
-export function seenLength(e: usize): u32 {
-  return (entryFlags(e) & HAS_WRITE) != 0 ? load<u32>(e, E_VALUE_BYTES) : recValueLen(load<u32>(e, E_RECORD));
+export function seenLength(e: Entry): u32 {
+  return (e.flags & HAS_WRITE) != 0 ? e.valueBytes : recValueLen(e.record);
 }
 
 /**
  * The deadline that the transaction sees; 0: none. The key must exist for it, and must not have an own write with a
  * time to live.
  */
-export function seenDeadline(e: usize): u64 {
-  const flags = entryFlags(e);
-  if ((flags & HAS_WRITE) != 0) return (flags & KEEPS) == 0 ? 0 : load<u64>(e, E_TTL);
-  return recDeadline(load<u32>(e, E_RECORD));
+export function seenDeadline(e: Entry): u64 {
+  const flags = e.flags;
+  if ((flags & HAS_WRITE) != 0) return (flags & KEEPS) == 0 ? 0 : e.ttl;
+  return recDeadline(e.record);
 }
 
 /**
  * How a new value can keep the expiry of the value seen: HAS_TTL (the same time to live), KEEPS (the same deadline), or
  * 0 when there is none.
  */
-export function keptExpiry(e: usize): u32 {
-  const flags = entryFlags(e);
+export function keptExpiry(e: Entry): u32 {
+  const flags = e.flags;
   if ((flags & HAS_WRITE) != 0) return flags & (HAS_TTL | KEEPS);
-  const record = load<u32>(e, E_RECORD);
+  const record = e.record;
   return record == 0 || recDeadline(record) == 0 ? 0 : KEEPS;
 }
 
@@ -498,39 +371,38 @@ export function ttlBytes(flags: u32): u32 {
 }
 
 /** Bytes that a check of the key would add. */
-export function checkCost(e: usize): u32 {
-  return (entryFlags(e) & (HAS_CHECK | HAS_WRITE)) != 0 ? 0 : 12 + pad4(load<u32>(e, E_KEY_BYTES));
+export function checkCost(e: Entry): u32 {
+  return (e.flags & (HAS_CHECK | HAS_WRITE)) != 0 ? 0 : 12 + pad4(e.keyBytes);
 }
 
 /** Bytes that the present write of the key takes. */
-export function writeCost(e: usize): u32 {
-  const flags = entryFlags(e);
+export function writeCost(e: Entry): u32 {
+  const flags = e.flags;
   if ((flags & HAS_WRITE) == 0) return 0;
-  return 12 + pad4(load<u32>(e, E_KEY_BYTES) + load<u32>(e, E_VALUE_BYTES)) + ttlBytes(flags);
+  return 12 + pad4(e.keyBytes + e.valueBytes) + ttlBytes(flags);
 }
 
 /** Whether the transaction stays within its limit after adding `added` bytes and removing `removed`. */
-export function staysWithinLimit(t: usize, added: u64, removed: u64): bool {
-  return load<u32>(t, T_BYTES) + added <= load<u32>(OWN, F_MAX_TRANSACTION) + removed;
+export function staysWithinLimit(txn: Transaction, added: u64, removed: u64): bool {
+  return txn.bytes + added <= load<u32>(OWN, F_MAX_TRANSACTION) + removed;
 }
 
-/** Bytes that count against the limit. */
-export function bytesOf(t: usize): u32 {
-  return load<u32>(t, T_BYTES);
-}
-
-export function addBytes(t: usize, added: u32, removed: u32): void {
-  store<u32>(t, load<u32>(t, T_BYTES) + added - removed, T_BYTES);
+export function addBytes(txn: Transaction, added: u32, removed: u32): void {
+  txn.bytes += added - removed;
 }
 
 /** Adds a check of the revision seen, unless the key has a check or an own write already. */
-export function noteCheck(t: usize, i: u32): void {
-  const e = entry(t, i);
-  if ((entryFlags(e) & (HAS_CHECK | HAS_WRITE)) != 0) return;
-  const record = load<u32>(e, E_RECORD);
-  store<u32>(e, entryFlags(e) | HAS_CHECK, E_FLAGS);
-  store<u64>(e, record == 0 ? 0 : recRevision(record), E_REVISION);
-  chain(t, T_CHECKS, E_NEXT_CHECK, i);
+export function noteCheck(txn: Transaction, i: u32): void {
+  const e = entry(txn, i);
+  if ((e.flags & (HAS_CHECK | HAS_WRITE)) != 0) return;
+  const record = e.record;
+  e.flags |= HAS_CHECK;
+  e.revision = record == 0 ? 0 : recRevision(record);
+  e.nextCheck = 0;
+  if (txn.lastCheck == 0) txn.firstCheck = i + 1;
+  else entry(txn, txn.lastCheck - 1).nextCheck = i + 1;
+  txn.lastCheck = i + 1;
+  txn.checkCount++;
 }
 
 /**
@@ -538,38 +410,33 @@ export function noteCheck(t: usize, i: u32): void {
  * and must have called `valueCapacity` before. `expiry` is HAS_TTL with a time to live in `ttl`, KEEPS with a deadline
  * in `ttl`, or 0.
  */
-export function noteSet(t: usize, i: u32, bytes: u32, expiry: u32, ttl: u64): usize {
-  const e = entry(t, i);
-  if ((entryFlags(e) & HAS_WRITE) == 0) chain(t, T_WRITES, E_NEXT_WRITE, i);
-  store<u32>(e, (entryFlags(e) & HAS_CHECK) | HAS_WRITE | expiry, E_FLAGS);
-  store<u64>(e, ttl, E_TTL);
-  store<u32>(e, bytes, E_VALUE_BYTES);
-  return load<u32>(t, T_ARENA) + load<u32>(e, E_VALUE);
+export function noteSet(txn: Transaction, i: u32, bytes: u32, expiry: u32, ttl: u64): usize {
+  const e = entry(txn, i);
+  if ((e.flags & HAS_WRITE) == 0) appendWrite(txn, i);
+  e.flags = (e.flags & HAS_CHECK) | HAS_WRITE | expiry;
+  e.ttl = ttl;
+  e.valueBytes = bytes;
+  return txn.arena + e.value;
 }
 
-export function noteDel(t: usize, i: u32): void {
-  const e = entry(t, i);
-  if ((entryFlags(e) & HAS_WRITE) == 0) chain(t, T_WRITES, E_NEXT_WRITE, i);
-  store<u32>(e, (entryFlags(e) & HAS_CHECK) | HAS_WRITE | IS_DEL, E_FLAGS);
-  store<u32>(e, 0, E_VALUE_BYTES);
+export function noteDel(txn: Transaction, i: u32): void {
+  const e = entry(txn, i);
+  if ((e.flags & HAS_WRITE) == 0) appendWrite(txn, i);
+  e.flags = (e.flags & HAS_CHECK) | HAS_WRITE | IS_DEL;
+  e.valueBytes = 0;
 }
 
-/**
- * Appends entry `i` to a linked list through the field `next`. The first entry, the last one and their number are at
- * `head`.
- */
-function chain(t: usize, head: usize, next: usize, i: u32): void {
-  const last = load<u32>(t + head + 4);
-  if (last == 0) store<u32>(t + head, i + 1);
-  else store<u32>(entry(t, last - 1) + next, i + 1);
-  store<u32>(t + head + 4, i + 1);
-  store<u32>(t + head + 8, load<u32>(t + head + 8) + 1);
-  store<u32>(entry(t, i) + next, 0);
+function appendWrite(txn: Transaction, i: u32): void {
+  entry(txn, i).nextWrite = 0;
+  if (txn.lastWrite == 0) txn.firstWrite = i + 1;
+  else entry(txn, txn.lastWrite - 1).nextWrite = i + 1;
+  txn.lastWrite = i + 1;
+  txn.writeCount++;
 }
 
 /** A new seed for the digest of a range, never 0. */
-export function rangeSeed(t: usize): u64 {
-  return max(hashKey(<u32>t, TXN_BYTES) & LAST_DEADLINE, 1);
+export function rangeSeed(txn: Transaction): u64 {
+  return max(hashKey(changetype<u32>(txn), TXN_BYTES) & LAST_DEADLINE, 1);
 }
 
 /**
@@ -578,7 +445,7 @@ export function rangeSeed(t: usize): u64 {
  * for which it could not.
  */
 export function noteRange(
-  t: usize,
+  txn: Transaction,
   from: usize,
   length: u32,
   to: usize,
@@ -589,8 +456,8 @@ export function noteRange(
   number: u32,
 ): u32 {
   const bytes = 12 + pad4(length + RANGE_HEAD + toLength);
-  if (!staysWithinLimit(t, bytes, 0)) return MSG_TRANSACTION_TOO_LARGE;
-  const at = rangeSpace(t, bytes);
+  if (!staysWithinLimit(txn, bytes, 0)) return MSG_TRANSACTION_TOO_LARGE;
+  const at = rangeSpace(txn, bytes);
   if (at == 0) return ERROR_REQUESTS_FULL;
   const data = putOperation(at, OP_RANGE, 0, length, RANGE_HEAD + toLength) + length;
   memory.copy(at + 12, from, length);
@@ -600,79 +467,75 @@ export function noteRange(
   store<u32>(data, revisions ? 1 : 0, RANGE_REVISIONS);
   memory.copy(data + RANGE_HEAD, to, toLength);
   putPadding(data + RANGE_HEAD + toLength);
-  store<u32>(t, load<u32>(t, T_RANGED) + number, T_RANGED);
-  store<u32>(t, load<u32>(t, T_RANGES_BYTES) + bytes, T_RANGES_BYTES);
-  addBytes(t, bytes, 0);
+  txn.rangedKeys += number;
+  txn.rangesBytes += bytes;
+  addBytes(txn, bytes, 0);
   return 0;
 }
 
 /** Returns the address for `bytes` more bytes of RANGEs; 0 when memory is exhausted. */
-function rangeSpace(t: usize, bytes: u32): usize {
-  const used = load<u32>(t, T_RANGES_BYTES);
-  if (used + bytes + SLACK > load<u32>(t, T_RANGES_CAPACITY)) {
+function rangeSpace(txn: Transaction, bytes: u32): usize {
+  const used = txn.rangesBytes;
+  if (used + bytes + SLACK > txn.rangesCapacity) {
     const freeSpace = max((used + bytes) * 2, FIRST_ARENA) + SLACK;
     const ranges = heapAllocate(freeSpace);
     if (ranges == 0) return 0;
-    if (used != 0) memory.copy(ranges, load<u32>(t, T_RANGES), used);
-    if (load<u32>(t, T_RANGES) != 0) heapFree(load<u32>(t, T_RANGES));
-    store<u32>(t, ranges, T_RANGES);
-    store<u32>(t, freeSpace, T_RANGES_CAPACITY);
+    if (used != 0) memory.copy(ranges, txn.ranges, used);
+    if (txn.ranges != 0) heapFree(txn.ranges);
+    txn.ranges = ranges;
+    txn.rangesCapacity = freeSpace;
   }
-  return load<u32>(t, T_RANGES) + used;
+  return txn.ranges + used;
 }
 
 // ---- COMMIT
 
-export function txnWrites(t: usize): u32 {
-  return load<u32>(t, T_WRITE_COUNT);
-}
-
 /** Whether all writes of the transaction are deletions. */
-export function txnOnlyDeletes(t: usize): bool {
-  for (let i = load<u32>(t, T_WRITES); i != 0; ) {
-    const e = entry(t, i - 1);
-    if ((entryFlags(e) & IS_DEL) == 0) return false;
-    i = load<u32>(e, E_NEXT_WRITE);
+export function txnOnlyDeletes(txn: Transaction): bool {
+  for (let i = txn.firstWrite; i != 0; ) {
+    const e = entry(txn, i - 1);
+    if ((e.flags & IS_DEL) == 0) return false;
+    i = e.nextWrite;
   }
   return true;
 }
 
 /** Size in bytes of the COMMIT operation. */
-export function commitBytes(t: usize): u32 {
-  return 12 + load<u32>(t, T_BYTES);
+export function commitBytes(txn: Transaction): u32 {
+  return 12 + txn.bytes;
 }
 
 /** Writes the COMMIT operation at `at` and returns the address after it. */
-export function putCommit(at: usize, t: usize): usize {
-  const bytes = load<u32>(t, T_BYTES);
-  const arena: usize = load<u32>(t, T_ARENA);
-  const body = putOperation(at, OP_COMMIT, 0, load<u32>(t, T_CHECK_COUNT), bytes);
+export function putCommit(at: usize, txn: Transaction): usize {
+  const bytes = txn.bytes;
+  const arena: usize = txn.arena;
+  const body = putOperation(at, OP_COMMIT, 0, txn.checkCount, bytes);
   at = body;
-  for (let i = load<u32>(t, T_CHECKS); i != 0; ) {
-    const e = entry(t, i - 1);
-    store<u32>(at, load<u32>(e, E_KEY_BYTES));
-    store<u64>(at, load<u64>(e, E_REVISION), 4);
-    memory.copy(at + 12, arena + load<u32>(e, E_KEY), load<u32>(e, E_KEY_BYTES));
-    at = putPadding(at + 12 + load<u32>(e, E_KEY_BYTES));
-    i = load<u32>(e, E_NEXT_CHECK);
+  for (let i = txn.firstCheck; i != 0; ) {
+    const e = entry(txn, i - 1);
+    store<u32>(at, e.keyBytes);
+    store<u64>(at, e.revision, 4);
+    memory.copy(at + 12, arena + e.key, e.keyBytes);
+    at = putPadding(at + 12 + e.keyBytes);
+    i = e.nextCheck;
   }
-  const ranges = load<u32>(t, T_RANGES_BYTES);
-  if (ranges != 0) memory.copy(at, load<u32>(t, T_RANGES), ranges);
+  const ranges = txn.rangesBytes;
+  if (ranges != 0) memory.copy(at, txn.ranges, ranges);
   at += ranges;
-  for (let i = load<u32>(t, T_WRITES); i != 0; ) {
-    const e = entry(t, i - 1);
-    const value = load<u32>(e, E_VALUE_BYTES);
-    const code = (entryFlags(e) & IS_DEL) != 0 ? OP_DEL : OP_SET;
-    const expiry = entryFlags(e) & (HAS_TTL | KEEPS);
-    at = putOperation(at, code, expiry, load<u32>(e, E_KEY_BYTES), value);
-    memory.copy(at, arena + load<u32>(e, E_KEY), load<u32>(e, E_KEY_BYTES));
-    memory.copy(at + load<u32>(e, E_KEY_BYTES), arena + load<u32>(e, E_VALUE), value);
-    at = putPadding(at + load<u32>(e, E_KEY_BYTES) + value);
+  for (let i = txn.firstWrite; i != 0; ) {
+    const e = entry(txn, i - 1);
+    const value = e.valueBytes;
+    const code = (e.flags & IS_DEL) != 0 ? OP_DEL : OP_SET;
+    const expiry = e.flags & (HAS_TTL | KEEPS);
+    at = putOperation(at, code, expiry, e.keyBytes, value);
+    memory.copy(at, arena + e.key, e.keyBytes);
+    memory.copy(at + e.keyBytes, arena + e.value, value);
+    at = putPadding(at + e.keyBytes + value);
     if (expiry == HAS_TTL) {
-      store<u64>(at, load<u64>(e, E_TTL));
+      store<u64>(at, e.ttl);
       at += TTL_BYTES;
     }
-    i = load<u32>(e, E_NEXT_WRITE);
+    i = e.nextWrite;
   }
   check(<u32>(at - body) == bytes, FAIL_TRANSACTION);
   return at;

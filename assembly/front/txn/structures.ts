@@ -1,0 +1,76 @@
+/** A transaction and its entries (txn.ts). A link to an entry is its index + 1, and 0 is none. */
+
+@unmanaged
+export class Transaction {
+  /** Its neighbours in the front's list of open transactions, by last use. */
+  older: Transaction | null;
+  newer: Transaction | null;
+  /** Slot of its connection. */
+  slot: u32;
+  /** Bytes that count against the limit. */
+  bytes: u32;
+  /** Time of its last use, ms. */
+  usedAt: f64;
+  /** The pinned revision. */
+  revision: u64;
+  entries: u32;
+  entryCount: u32;
+  entryCapacity: u32;
+  arena: u32;
+  arenaUsed: u32;
+  arenaCapacity: u32;
+  /** Allocated bytes that are no longer needed. */
+  arenaWaste: u32;
+  /** The hash index; 0: none. */
+  index: u32;
+  indexMask: u32;
+  firstCheck: u32;
+  lastCheck: u32;
+  checkCount: u32;
+  firstWrite: u32;
+  lastWrite: u32;
+  writeCount: u32;
+  /** Number of the current command. */
+  command: u32;
+  /** Log time of the pinned revision. */
+  time: u64;
+  /** Why it cannot write, as the number of a message; 0: it can. */
+  readOnly: u32;
+  /** Buffer with its RANGEs, as operations; 0: none. */
+  ranges: u32;
+  rangesBytes: u32;
+  rangesCapacity: u32;
+  rangedKeys: u32;
+  /** Its writes in the order of their keys (own.ts). Writes after `lastInTree` are not in the tree yet. */
+  treeRoot: u32;
+  lastInTree: u32;
+}
+
+/** What a transaction knows of one key. */
+@unmanaged
+export class Entry {
+  hash: u32;
+  /** Offset in the arena, like `value`. */
+  key: u32;
+  keyBytes: u32;
+  /** HAS_CHECK and the others in txn.ts. */
+  flags: u32;
+  /** The revision seen. */
+  revision: u64;
+  value: u32;
+  valueBytes: u32;
+  valueCapacity: u32;
+  nextCheck: u32;
+  nextWrite: u32;
+  /** The last command that counted it. */
+  command: u32;
+  /** Its children in the tree of writes (own.ts). */
+  left: u32;
+  right: u32;
+  /** Time to live of the write, ms; with KEEPS, the deadline. */
+  ttl: u64;
+
+  /** The record that the current command sees. Only entries without a write have one, so it shares `left`. */
+  get record(): u32 { return this.left; }
+  set record(record: u32) { this.left = record; }
+}
