@@ -70,7 +70,25 @@ export const RANGE_KEY_SIZE: u32 = 0x00010000;
 export const HEAP_BASE: u32 = 0x02610000;
 
 export const F_CHANNEL: usize = 0x00000440;
+/** The parts of the fixed state, each up to the next one. A class that is declared `@at` a part gives its fields. */
 export const F_STATE: usize = 0x00000880;
+export const F_OUTPUT_CHAIN: usize = 0x000009c0;
+export const F_OUTPUT: usize = 0x000009d8;
+export const F_WORDS: usize = 0x00000a00;
+/** The chain for a local reply, and its bytes (local-reply.ts). */
+export const F_LOCAL_REPLY: usize = 0x00000a20;
+export const F_LOCAL_REPLY_BYTES: usize = 0x00000a38;
+/** Hash table of the names of commands (text.ts). */
+export const F_NAMES: usize = 0x00000a98;
+/** The words of a command that has few. */
+export const F_FEW_WORDS: usize = 0x00000e98;
+export const F_SCRATCH: usize = 0x00001098;
+/** Hash table of the names of RESP commands (redis/names.ts). */
+export const F_REDIS_NAMES: usize = 0x00002098;
+export const F_STEP: usize = 0x00002498;
+export const F_SHAPE: usize = 0x000024d8;
+/** Gates for contested keys (txn/gates.ts), the last part. */
+export const F_GATES: usize = 0x00002880;
 export const F_ARGS: usize = 0x00010000;
 export const F_LOOKUPS: usize = 0x00020000;
 export const F_LOOKUPS_SIZE: u32 = 0x00020000;

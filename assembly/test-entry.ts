@@ -19,7 +19,7 @@ export * from './apply/operations/window';
 export { draftBegin, draftDrop, draftStart, outputAt } from './front/output';
 export { GROUP } from './front/reads/reads';
 export { respListEnd, respReply } from './front/resp/reply';
-export { RQ_BYTES, RQ_REST, RQ_SHOWN, RQ_SKIPPED, RQ_WORDS } from './front/resp/request';
+export * from './front/test-layout';
 export { splitRequest } from './front/resp/split';
 export { word, wordCount } from './front/input/words';
 export * from './layout';

@@ -75,10 +75,20 @@ function spellWords(source, path) {
   });
 }
 
+/** Replaces each `@at(OFFSET)` before a class with unused fields of that many bytes (assembly/globals.d.ts). */
+function placeClasses(source, path) {
+  return source.replace(/@at\((\w+)\)([^{]*\{)/g, (_, name, head) => {
+    const layout = readFileSync(join(root, 'assembly/layout.ts'), 'utf8');
+    const offset = Number(new RegExp(`^export const ${name}: usize = (\\w+);`, 'm').exec(layout)?.[1]);
+    if (offset % 8 !== 0) fail(`${path}: ${name} is not a multiple of 8 in layout.ts`);
+    return head + Array.from({ length: offset / 8 }, (_, i) => `unused${i}: u64;`).join('');
+  });
+}
+
 /** Reads a file for asc, which tries several paths for an import and expects null for those that do not exist. */
 function readFile(name, folder) {
   const path = resolvePath(folder, name);
-  return existsSync(path) ? spellWords(readFileSync(path, 'utf8'), path) : null;
+  return existsSync(path) ? placeClasses(spellWords(readFileSync(path, 'utf8'), path), path) : null;
 }
 
 async function compile(target) {

@@ -6,20 +6,18 @@
  * Replies are counted here, one for each request. So a connection becomes idle when all its requests have theirs.
  */
 import {
-  C_GATE,
   CAUSE_NONE,
   conn,
   connAnswered,
   connClosed,
-  connFlags,
+  Connection,
   connOwner,
   connReplied,
-  connSetSession,
   connSlot,
   IS_RESP,
   IS_RESP3,
 } from './conn';
-import { count, F_READS, F_LOCAL_REPLY_BYTES } from './front';
+import { front } from './front';
 import { noteApplied, noteLoss } from './txn/gates';
 import { lineReply, listBegin, listElement, listEnd, pageBegin, pageEnd } from './line/reply';
 import { redisReply } from './redis/shapes';
@@ -42,18 +40,18 @@ import {
   SESSION_NOTE_BYTES,
   UNDONE,
 } from '../apply/outcomes';
-import { F_CHANNEL, OWN } from '../layout';
+import { F_CHANNEL, F_LOCAL_REPLY_BYTES, OWN } from '../layout';
 import { CH_OUTCOMES } from '../memory/fronts';
 
 // ---- what the front says itself
 
 /** Writes the reply that the connection's protocol makes of the outcome at `at`. Returns the address after that. */
-function putReply(c: usize, at: usize): usize {
-  return (connFlags(c) & IS_RESP) == 0 ? lineReply(at) : redisReply(c, at);
+function putReply(c: Connection, at: usize): usize {
+  return (c.flags & IS_RESP) == 0 ? lineReply(at) : redisReply(c, at);
 }
 
 /** Replies with the outcome written last to a command that is answered as soon as it is parsed. Returns CAUSE_NONE. */
-export function replyNow(c: usize): u32 {
+export function replyNow(c: Connection): u32 {
   replyBegin(connSlot(c));
   putReply(c, OWN + F_LOCAL_REPLY_BYTES);
   replyEnd();
@@ -63,7 +61,7 @@ export function replyNow(c: usize): u32 {
 // ---- requests
 
 /** Counts a request as answered by the current reply. `done`: it was carried out. */
-export function countReply(c: usize, done: bool): void {
+export function countReply(c: Connection, done: bool): void {
   // The end of the line is not part of the reply's length.
   connReplied(c, replyBytes() - 1, done);
 }
@@ -90,15 +88,15 @@ export function sendLocalReply(slot: u32, done: bool): void {
 // ---- long lists, element by element; `c` is the connection, or 0 for a draft in the line protocol
 
 /** Begins a reply that is a list. The connection must not be closed. */
-export function beginList(c: usize): void {
+export function beginList(c: Connection): void {
   replyBegin(connSlot(c));
-  if ((connFlags(c) & IS_RESP) == 0) listBegin();
+  if ((c.flags & IS_RESP) == 0) listBegin();
 }
 
 /** Adds the outcome written last to the list, as element number `i`. */
-export function addElement(c: usize, i: u32): void {
-  if (c == 0 || (connFlags(c) & IS_RESP) == 0) listElement(i, OWN + F_LOCAL_REPLY_BYTES);
-  else respElement(OWN + F_LOCAL_REPLY_BYTES, (connFlags(c) & IS_RESP3) != 0);
+export function addElement(c: Connection | null, i: u32): void {
+  if (c == null || (c.flags & IS_RESP) == 0) listElement(i, OWN + F_LOCAL_REPLY_BYTES);
+  else respElement(OWN + F_LOCAL_REPLY_BYTES, (c.flags & IS_RESP3) != 0);
 }
 
 /** Removes the list that was begun. */
@@ -107,8 +105,8 @@ export function dropList(): void {
 }
 
 /** Ends the list, which has `elements` elements. */
-export function endList(c: usize, elements: u32): void {
-  if ((connFlags(c) & IS_RESP) == 0) listEnd();
+export function endList(c: Connection, elements: u32): void {
+  if ((c.flags & IS_RESP) == 0) listEnd();
   else respListEnd(elements);
   replyEnd();
 }
@@ -117,7 +115,7 @@ export function endList(c: usize, elements: u32): void {
  * Begins a reply that is a page of a range, whose elements are keys, or keys with their values. The connection must not
  * be closed.
  */
-export function beginPage(c: usize, withValues: bool, revision: u64): void {
+export function beginPage(c: Connection, withValues: bool, revision: u64): void {
   replyBegin(connSlot(c));
   pageBegin(withValues, revision);
 }
@@ -152,11 +150,11 @@ function takeOutcome(at: usize): usize {
   if (outcomeKind(at) == SESSION) return takeSession(slot, at);
   const flags = (<u32>load<u8>(at, 2)) << 16;
   const c = conn(slot);
-  if ((flags & IS_READ) != 0 && !connClosed(c)) count(OWN + F_READS);
+  if ((flags & IS_READ) != 0 && !connClosed(c)) front.reads++;
   if (outcomeKind(at) == ERROR_WORD && outcomeError(at) == ERROR_CONFLICT && !connClosed(c))
     noteLoss(c, at + 8, load<u32>(at, 4));
   const next = replyTo(slot, at, (flags & UNDONE) == 0);
-  if (load<u16>(c, C_GATE) != 0) noteApplied(c);
+  if (c.gate != 0) noteApplied(c);
   return next;
 }
 
@@ -165,7 +163,7 @@ function takeSession(slot: u32, at: usize): usize {
   const number = load<u64>(at, 4);
   const owner = load<u64>(at, 12);
   if (owner == 0 || owner == connOwner(conn(slot))) {
-    connSetSession(conn(slot), number);
+    conn(slot).session = number;
     return at + SESSION_NOTE_BYTES;
   }
   putErrorNumber(ownOutcome(), 0, ERROR_SESSION_UNKNOWN, number);

@@ -1,6 +1,6 @@
 /** What the state half tells the front in its channel (memory/fronts.ts). */
 import { connWakeWaiting } from './conn';
-import { F_OPEN_REPLIES } from './front';
+import { front } from './front';
 import { heapFree } from './heap';
 import { leaveAll } from './listing/listing';
 import { txnBreak } from './txn/txn';
@@ -17,7 +17,7 @@ export function readChannel(): void {
   if (told(CH_RETURNED) != 0) freeReturned();
   if (told(CH_TAKEN) != 0) {
     store<u32>(OWN, 0, F_CHANNEL + CH_TAKEN);
-    store<u32>(OWN, 0, F_OPEN_REPLIES);
+    front.openReplies = 0;
     connWakeWaiting();
   }
   if (told(CH_ASKED) != 0) giveBack();

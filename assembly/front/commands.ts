@@ -21,19 +21,14 @@ import {
   valueError,
 } from './input/arguments';
 import {
-  C_TXN,
   CAUSE_AGAIN,
   CAUSE_ENTRY,
   CAUSE_GATE,
   CAUSE_IDLE,
   CAUSE_NONE,
-  connClear,
-  connFlags,
+  Connection,
   connIdle,
   connOwner,
-  connSession,
-  connSet,
-  connSetSession,
   connSlot,
   IS_BARRIER,
   IS_CONTROL,
@@ -57,7 +52,7 @@ import {
   sessionsFull,
 } from './encode';
 import { FLAG_NX, FLAG_TTL, FLAG_XX } from './operation';
-import { F_SCRATCH, F_SEQ, F_SEQ_FROM, F_SET_FLAGS, F_SET_OLD, F_SET_TTL, maxKey, maxValue } from './front';
+import { front } from './front';
 import { leaveGate, mustWait } from './txn/gates';
 import { pad4 } from '../memory/memory';
 import { isUnloaded } from '../apply/apply';
@@ -151,8 +146,7 @@ import { ADD, CLEAR, FIRST_LIFETIME, GIVE_INTEGER, GIVE_STATUS, LIFETIME, PUT } 
 import { versionInForce } from '../apply/apply';
 import { inRange, OWNER_VERSION } from '../apply/validate';
 import { putWord, skipWords, word, wordCount, wordLength, wordStart } from './input/words';
-import { OWN } from '../layout';
-import { Transaction } from './txn/structures';
+import { F_SCRATCH, OWN } from '../layout';
 
 const ANY: u32 = 0xffff;
 const NX: u32 = ascii('NX');
@@ -163,7 +157,7 @@ const FLAG_IFEQ: u32 = 32;
 const CONDITIONS: u32 = FLAG_NX | FLAG_XX | FLAG_IFEQ;
 
 /** Carries out the command whose words are there, at least one. */
-export function runCommand(c: usize): u32 {
+export function runCommand(c: Connection): u32 {
   const command = commandAt(word(0));
   if (command == 0) return errorWord(c, MSG_UNKNOWN_COMMAND, word(0));
   if (!argumentsFit(command)) return constantText(c, usageText(command), usageLength(command));
@@ -171,7 +165,7 @@ export function runCommand(c: usize): u32 {
   const refusal = refusalOf(c, code);
   if (refusal != 0) return refuseFor(c, refusal, commandName(command), commandNameLength(command));
   if (code == CMD_SEQ) return sequencedCommand(c, command);
-  if (load<Transaction | null>(c, C_TXN) != null || (connFlags(c) & IS_EXPIRED) != 0) return inTransactionCommand(c, command);
+  if (c.txn != null || (c.flags & IS_EXPIRED) != 0) return inTransactionCommand(c, command);
   if (code == CMD_COMMIT || code == CMD_ROLLBACK) {
     return constantWord(c, MSG_NO_TRANSACTION, commandName(command), commandNameLength(command));
   }
@@ -191,15 +185,15 @@ function commandAt(w: usize): usize {
 }
 
 /** Carries out a command of a connection whose transaction is open, or was rolled back by the node. */
-function inTransactionCommand(c: usize, command: usize): u32 {
+function inTransactionCommand(c: Connection, command: usize): u32 {
   const code = commandCode(command);
-  if ((connFlags(c) & IS_EXPIRED) != 0) {
+  if ((c.flags & IS_EXPIRED) != 0) {
     if (code == CMD_ROLLBACK) {
-      connClear(c, IS_EXPIRED);
+      c.flags &= ~IS_EXPIRED;
       return constantDone(c);
     }
     if (answersWhenExpired(code)) return dispatch(c, code);
-    if (code == CMD_COMMIT) connClear(c, IS_EXPIRED);
+    if (code == CMD_COMMIT) c.flags &= ~IS_EXPIRED;
     return constant(c, goneMessage(c));
   }
   if (code == CMD_BEGIN) return constant(c, MSG_IN_TRANSACTION);
@@ -219,7 +213,7 @@ function answersWhenExpired(code: u32): bool {
   return code == CMD_PING || code == CMD_HELP || code == CMD_STATUS || code == CMD_MEMBERS || code == CMD_QUIT;
 }
 
-function dispatch(c: usize, code: u32): u32 {
+function dispatch(c: Connection, code: u32): u32 {
   switch (code) {
     case CMD_SET:
       return setCommand(c);
@@ -270,7 +264,7 @@ function dispatch(c: usize, code: u32): u32 {
 
 // ---- constants and control
 
-function helpCommand(c: usize): u32 {
+function helpCommand(c: Connection): u32 {
   if (wordCount() == 1) return constantText(c, helpText(0), helpLength(0));
   const command = commandAt(word(1));
   if (command == 0) return errorWord(c, MSG_UNKNOWN_COMMAND, word(1));
@@ -278,17 +272,17 @@ function helpCommand(c: usize): u32 {
 }
 
 /** STATUS, MEMBERS, QUIT: the host replies to them. */
-function controlCommand(c: usize, code: u32): u32 {
+function controlCommand(c: Connection, code: u32): u32 {
   if (!connIdle(c)) return CAUSE_IDLE;
-  connSet(c, IS_CONTROL);
+  c.flags |= IS_CONTROL;
   emit(EVENT_CONTROL, connSlot(c), code);
   return CAUSE_NONE;
 }
 
 /** AUTH: the host checks the password, and replies. */
-function authCommand(c: usize): u32 {
+function authCommand(c: Connection): u32 {
   if (!connIdle(c)) return CAUSE_IDLE;
-  connSet(c, IS_CONTROL);
+  c.flags |= IS_CONTROL;
   emitWords(connSlot(c));
   return CAUSE_NONE;
 }
@@ -297,7 +291,7 @@ function authCommand(c: usize): u32 {
 
 /** The length of the command's first key that is too long, or 0. */
 function longKey(): u32 {
-  for (let i: u32 = 1, n = wordCount(); i < n; i++) if (tooLong(word(i), maxKey())) return wordLength(word(i));
+  for (let i: u32 = 1, n = wordCount(); i < n; i++) if (tooLong(word(i), front.maxKey)) return wordLength(word(i));
   return 0;
 }
 
@@ -310,17 +304,17 @@ function keysBytes(head: u32): u64 {
 
 // ---- writes
 
-function setCommand(c: usize): u32 {
+function setCommand(c: Connection): u32 {
   const key = word(1);
   const value = word(2);
   const bad = setOptions();
-  if (bad != 0) return errorWord(c, load<u32>(OWN, F_SET_FLAGS), bad);
-  if (tooLong(key, maxKey())) return keyError(c, key);
-  if (tooLong(value, maxValue())) return valueError(c, value);
-  const flags = load<u32>(OWN, F_SET_FLAGS);
-  const ttl = load<u64>(OWN, F_SET_TTL);
-  const old: usize = load<u32>(OWN, F_SET_OLD);
-  if (old != 0 && tooLong(old, maxValue())) return valueError(c, old);
+  if (bad != 0) return errorWord(c, front.setFlags, bad);
+  if (tooLong(key, front.maxKey)) return keyError(c, key);
+  if (tooLong(value, front.maxValue)) return valueError(c, value);
+  const flags = front.setFlags;
+  const ttl = front.setTtl;
+  const old: usize = front.setOld;
+  if (old != 0 && tooLong(old, front.maxValue)) return valueError(c, old);
   if (inTransaction(c)) return txnSet(c, flags, ttl, key, value, old);
   if (old != 0 && !stepsInForce()) return refuseOldVersion(c);
   if (deletionsOnly()) return constant(c, ERROR_DISK_FULL);
@@ -335,8 +329,8 @@ function setCommand(c: usize): u32 {
 }
 
 /**
- * Parses the options of a SET, in any order and at most one of each kind. Returns 0 and leaves them in F_SET_FLAGS,
- * F_SET_TTL and F_SET_OLD. In case of an error it returns the word at fault, and leaves the message in F_SET_FLAGS.
+ * Parses the options of a SET, in any order and at most one of each kind. Returns 0 and leaves them in `setFlags`,
+ * `setTtl` and `setOld` of the front. After an error it returns the word at fault, with the message in `setFlags`.
  */
 // @ts-ignore: decorator
 @inline
@@ -359,9 +353,9 @@ function setOptions(): usize {
       if (ttl == 0) return setFault(MSG_SET_TIME, word(i));
     }
   }
-  store<u32>(OWN, flags, F_SET_FLAGS);
-  store<u64>(OWN, ttl, F_SET_TTL);
-  store<u32>(OWN, <u32>old, F_SET_OLD);
+  front.setFlags = flags;
+  front.setTtl = ttl;
+  front.setOld = <u32>old;
   return 0;
 }
 
@@ -374,13 +368,13 @@ function setFlag(w: usize): u32 {
 }
 
 function setFault(message: u32, w: usize): usize {
-  store<u32>(OWN, message, F_SET_FLAGS);
+  front.setFlags = message;
   return w;
 }
 
-function persistCommand(c: usize): u32 {
+function persistCommand(c: Connection): u32 {
   const key = word(1);
-  if (tooLong(key, maxKey())) return keyError(c, key);
+  if (tooLong(key, front.maxKey)) return keyError(c, key);
   if (inTransaction(c)) return txnPersist(c, key);
   if (deletionsOnly()) return constant(c, ERROR_DISK_FULL);
   const cause = writeCause(c);
@@ -391,7 +385,7 @@ function persistCommand(c: usize): u32 {
 }
 
 /** INCR key [by] [PX ms]. */
-function incrCommand(c: usize): u32 {
+function incrCommand(c: Connection): u32 {
   const key = word(1);
   const n = wordCount();
   const hasBy = n == 3 || n == 5;
@@ -405,7 +399,7 @@ function incrCommand(c: usize): u32 {
     ttl = twoLetters(word(n - 2)) == PX ? timeToLive(word(n - 1), 1) : 0;
     if (ttl == 0) return errorWord(c, MSG_INCR_OPTION, twoLetters(word(n - 2)) == PX ? word(n - 1) : word(n - 2));
   }
-  if (tooLong(key, maxKey())) return keyError(c, key);
+  if (tooLong(key, front.maxKey)) return keyError(c, key);
   if (inTransaction(c)) return txnIncr(c, key, by, ttl);
   if (ttl != 0 && !stepsInForce()) return refuseOldVersion(c);
   if (deletionsOnly()) return constant(c, ERROR_DISK_FULL);
@@ -419,13 +413,13 @@ function incrCommand(c: usize): u32 {
   return CAUSE_NONE;
 }
 
-function casCommand(c: usize): u32 {
+function casCommand(c: Connection): u32 {
   const key = word(1);
   const expected = word(2);
   const value = word(3);
-  if (tooLong(key, maxKey())) return keyError(c, key);
-  if (tooLong(expected, maxValue())) return valueError(c, expected);
-  if (tooLong(value, maxValue())) return valueError(c, value);
+  if (tooLong(key, front.maxKey)) return keyError(c, key);
+  if (tooLong(expected, front.maxValue)) return valueError(c, expected);
+  if (tooLong(value, front.maxValue)) return valueError(c, value);
   if (inTransaction(c)) return txnCas(c, key, expected, value);
   if (deletionsOnly()) return constant(c, ERROR_DISK_FULL);
   const cause = writeCause(c);
@@ -433,7 +427,7 @@ function casCommand(c: usize): u32 {
   return cause;
 }
 
-export function delCommand(c: usize): u32 {
+export function delCommand(c: Connection): u32 {
   const long = longKey();
   if (long != 0) return constantNumber(c, MSG_KEY_TOO_LONG, long);
   if (inTransaction(c)) return txnKeys(c, CMD_DEL);
@@ -454,7 +448,7 @@ export function delCommand(c: usize): u32 {
  * SESSION. It waits until its connection is idle, and holds back the connection's next line, because later commands
  * depend on its result.
  */
-function sessionCommand(c: usize): u32 {
+function sessionCommand(c: Connection): u32 {
   const number = wordCount() == 2 ? numberAt(word(1)) : 0;
   if (wordCount() == 2 && number == 0) return errorWord(c, MSG_SESSION_NUMBER, word(1));
   if (!connIdle(c)) return CAUSE_IDLE;
@@ -464,9 +458,9 @@ function sessionCommand(c: usize): u32 {
   const cause = writeCause(c);
   if (cause != CAUSE_NONE) return cause;
   if (sessionsFull()) return CAUSE_ENTRY;
-  connSetSession(c, 0);
+  c.session = 0;
   encodeSession(c, number, hasOwners ? owner : 0);
-  connSet(c, IS_BARRIER);
+  c.flags |= IS_BARRIER;
   return CAUSE_NONE;
 }
 
@@ -475,8 +469,8 @@ function numberAt(w: usize): u64 {
   return isNumber(w) && inRange(numberIn(w)) ? numberIn(w) : 0;
 }
 
-/** SEQ n [FROM m] and a command, which is carried out while F_SEQ holds the sequence. */
-function sequencedCommand(c: usize, seq: usize): u32 {
+/** SEQ n [FROM m] and a command, which is carried out while `front.seq` holds the sequence. */
+function sequencedCommand(c: Connection, seq: usize): u32 {
   const number = numberAt(word(1));
   if (number == 0) return errorWord(c, MSG_SEQ_NUMBER, word(1));
   let before: u32 = 2;
@@ -488,10 +482,10 @@ function sequencedCommand(c: usize, seq: usize): u32 {
     before = 4;
   }
   skipWords(before);
-  store<u64>(OWN, number, F_SEQ);
-  store<u64>(OWN, lowest, F_SEQ_FROM);
+  front.seq = number;
+  front.seqFrom = lowest;
   const cause = afterSequence(c);
-  store<u64>(OWN, 0, F_SEQ);
+  front.seq = 0;
   return cause;
 }
 
@@ -500,7 +494,7 @@ function isFrom(w: usize): bool {
 }
 
 /** Carries out the command after SEQ and its arguments. */
-function afterSequence(c: usize): u32 {
+function afterSequence(c: Connection): u32 {
   const command = commandAt(word(0));
   if (command == 0) return errorWord(c, MSG_UNKNOWN_COMMAND, word(0));
   if (!argumentsFit(command)) return constantText(c, usageText(command), usageLength(command));
@@ -511,19 +505,19 @@ function afterSequence(c: usize): u32 {
     return constantWord(c, MSG_SEQ_COMMAND, commandName(command), commandNameLength(command));
   }
   if (code != CMD_COMMIT) {
-    if ((connFlags(c) & IS_EXPIRED) != 0) return constant(c, goneMessage(c));
-    if (load<Transaction | null>(c, C_TXN) != null) return constant(c, MSG_SEQ_IN_TRANSACTION);
+    if ((c.flags & IS_EXPIRED) != 0) return constant(c, goneMessage(c));
+    if (c.txn != null) return constant(c, MSG_SEQ_IN_TRANSACTION);
   }
-  if (connSession(c) == 0) return constant(c, MSG_NO_SESSION);
+  if (c.session == 0) return constant(c, MSG_NO_SESSION);
   if (code != CMD_COMMIT) return dispatch(c, code);
-  return load<Transaction | null>(c, C_TXN) != null ? txnCommit(c) : fenceCommand(c);
+  return c.txn != null ? txnCommit(c) : fenceCommand(c);
 }
 
 /** A COMMIT without an open transaction here: either the COMMIT has happened already, or it never will. */
-function fenceCommand(c: usize): u32 {
+function fenceCommand(c: Connection): u32 {
   const cause = writeCause(c);
   if (cause != CAUSE_NONE) return cause;
-  connClear(c, IS_EXPIRED);
+  c.flags &= ~IS_EXPIRED;
   encodeFence(c);
   return CAUSE_NONE;
 }
@@ -531,9 +525,9 @@ function fenceCommand(c: usize): u32 {
 // ---- reads
 
 /** GET, TTL and PTTL. */
-export function keyRead(c: usize, kind: u32): u32 {
+export function keyRead(c: Connection, kind: u32): u32 {
   const key = word(1);
-  if (tooLong(key, maxKey())) return keyError(c, key);
+  if (tooLong(key, front.maxKey)) return keyError(c, key);
   if (inTransaction(c)) return kind == GET ? txnGet(c, key) : txnTtl(c, key, kind == PTTL);
   const cause = readCause(c);
   if (cause != CAUSE_NONE) return cause;
@@ -549,11 +543,11 @@ export function keyRead(c: usize, kind: u32): u32 {
  * GET key STALE: reads the published state of this node. It waits for all earlier replies, so that a connection never
  * sees a state older than its own writes. It is not allowed in a transaction, where it would have no meaning.
  */
-function staleRead(c: usize): u32 {
+function staleRead(c: Connection): u32 {
   const option = word(2);
   const key = word(1);
   if (!isStale(option)) return errorWord(c, MSG_GET_OPTION, option);
-  if (tooLong(key, maxKey())) return keyError(c, key);
+  if (tooLong(key, front.maxKey)) return keyError(c, key);
   if (inTransaction(c)) return errorWord(c, MSG_NOT_IN_TRANSACTION, option);
   if (!connIdle(c)) return CAUSE_IDLE;
   if (isUnloaded()) return constant(c, MSG_NOT_LOADED);
@@ -565,7 +559,7 @@ function isStale(w: usize): bool {
 }
 
 /** EXISTS and MGET. */
-export function keysRead(c: usize, code: u32, kind: u32): u32 {
+export function keysRead(c: Connection, code: u32, kind: u32): u32 {
   const long = longKey();
   if (long != 0) return constantNumber(c, MSG_KEY_TOO_LONG, long);
   if (inTransaction(c)) return txnKeys(c, code);
@@ -590,17 +584,17 @@ export function keysRead(c: usize, code: u32, kind: u32): u32 {
 }
 
 /** `expectedBytes` of all keys of the command. */
-function expectedOfKeys(c: usize): u64 {
+function expectedOfKeys(c: Connection): u64 {
   let bytes: u64 = 0;
   for (let i: u32 = 1, n = wordCount(); i < n; i++) bytes += expectedBytes(c, wordStart(word(i)), wordLength(word(i)));
   return bytes;
 }
 
-function beginCommand(c: usize): u32 {
+function beginCommand(c: Connection): u32 {
   const cause = barrierCause(c);
   if (cause != CAUSE_NONE) return cause;
   if (mustWait(c)) return CAUSE_GATE;
   if (joinRequest(c, BEGIN, 4) == 0) return CAUSE_AGAIN;
-  connSet(c, IS_BARRIER);
+  c.flags |= IS_BARRIER;
   return CAUSE_NONE;
 }

@@ -1,36 +1,5 @@
 /**
- * Connections: a record of 128 bytes for each slot, from F_CONN on.
- *
- * ```
- *  0  u32  flags
- *  4  u16  cause for which its input waits
- *  6  u16  transactions that it has lost: see gates.ts
- *  8  u32  unanswered requests
- * 12  u32  window: most unanswered requests
- * 16  u32  longest reply since it was idle, bytes
- * 20  u32  transaction (0: none)
- * 24  u32  buffered input: address of the buffer (0: none)
- * 28  u32  buffered input: offset of the first byte that is not parsed
- * 32  u32  buffered input: offset of the end
- * 36  u32  buffered input: capacity of the buffer, bytes
- * 40  u32  next slot in its list, + 1
- * 44  u32  MULTI: list of the words of all queued commands (redis/hosted.ts; 0: none)
- * 48  u64  number of its session (0: none)
- * 56  f64  time since which its input waits, ms (0: it does not wait)
- * 64  u32  reads set aside: their list (0: none)
- * 68  u32  reads set aside: offset of the first unanswered one
- * 72  u32  next slot in the queue of connections with reads set aside, + 1
- * 76  u32  longest write since it was idle, bytes
- * 80  16 B  RESP: the request under way (resp/split.ts)
- * 96  u32   requests answered so far, modulo 2^32
- * 100  u32   RESP: shapes of replies, their list (redis/shapes.ts; 0: none)
- * 104  u32   RESP: offset of the first one that is left
- * 108  u32   MULTI: list of queued steps (redis/multi.ts; 0: none)
- * 112  u32   MULTI: list of the shapes of their replies (0: none)
- * 116  u32   MULTI: number of queued commands
- * 120  u32   WATCH: list of checks (0: none)
- * 124  u32   WATCH: their number
- * ```
+ * Connections: a record for each slot, from F_CONN on.
  *
  * A connection is idle when it has no unanswered requests. Otherwise it is reading or writing (src/store/store.ts,
  * "Connections"). Input that cannot be parsed yet stays in the connection's buffer, together with the cause. When the
@@ -51,54 +20,77 @@
  *   not sending any of its output.
  */
 import { heapFree, heapAllocate } from './heap';
-import {
-  F_FREE,
-  F_LIMBO,
-  F_NOW,
-  F_READY_FIRST,
-  F_READY_LAST,
-  F_REFUSED_SINCE,
-  F_SLOTS,
-  F_STAGED,
-  F_WAITING_FIRST,
-  F_WAITING_LAST,
-  FAIL_CONNECTION,
-} from './front';
+import { FAIL_CONNECTION, front } from './front';
 import { F_CONN, OWN } from '../layout';
 import { check } from '../memory/memory';
 import { EVENT_CLOSE, EVENT_HOLD, EVENT_UNHOLD, emit, outputIdle } from './output';
 import { Transaction } from './txn/structures';
+import { PartialRequest } from './resp/request';
 
 export const SLOTS: u32 = 65535;
+/** A Connection has 128 bytes. The host reads `flags` as the first word of each (src/store/wasm-front.ts). */
 export const CONN_SHIFT: u32 = 7;
-export const C_FLAGS: usize = 0;
-export const C_CAUSE: usize = 4;
-export const C_GATE: usize = 6;
-export const C_UNANSWERED: usize = 8;
-export const C_WINDOW: usize = 12;
-export const C_LONGEST: usize = 16;
-export const C_TXN: usize = 20;
-export const C_HELD: usize = 24;
-export const C_HELD_FROM: usize = 28;
-export const C_HELD_END: usize = 32;
-export const C_HELD_CAPACITY: usize = 36;
-export const C_NEXT: usize = 40;
-export const C_QUEUED_WORDS: usize = 44;
-export const C_SESSION: usize = 48;
-export const C_SINCE: usize = 56;
-export const C_DEFERRED: usize = 64;
-export const C_DEFERRED_AT: usize = 68;
-export const C_TURN: usize = 72;
-export const C_WROTE: usize = 76;
-export const C_REQUEST: usize = 80;
-export const C_ANSWERED: usize = 96;
-export const C_SHAPES: usize = 100;
-export const C_SHAPES_AT: usize = 104;
-export const C_QUEUED: usize = 108;
-export const C_QUEUED_SHAPES: usize = 112;
-export const C_QUEUED_COUNT: usize = 116;
-export const C_WATCHED: usize = 120;
-export const C_WATCHED_COUNT: usize = 124;
+
+/** Lists are addresses of buffers (lists.ts), and links to connections are slots + 1. For both, 0 is none. */
+@unmanaged
+export class Connection {
+  flags: u32;
+  /** Why its input waits. */
+  cause: u16;
+  /** The transactions that it has lost: see txn/gates.ts. */
+  gate: u16;
+  /** Number of unanswered requests, and the limit on that number. */
+  unanswered: u32;
+  window: u32;
+  /** Bytes of the longest reply since it was idle. */
+  longestReply: u32;
+  txn: Transaction | null;
+  /** Buffered input: the buffer (0: none), and the offsets of the bytes that are not parsed. */
+  held: u32;
+  heldFrom: u32;
+  heldEnd: u32;
+  heldCapacity: u32;
+  /** The next connection in its list. */
+  next: u32;
+  /** MULTI: list of the words of all queued commands (redis/hosted.ts). */
+  queuedWords: u32;
+  /** Number of its session; 0: none. */
+  session: u64;
+  /** Time since which its input waits, ms; 0: it does not wait. */
+  since: f64;
+  /** Deferred reads: their list, the offset of the first unanswered one, and the next connection in their queue. */
+  deferred: u32;
+  deferredAt: u32;
+  nextDeferred: u32;
+  /** Bytes of the longest write since it was idle. */
+  longestWrite: u32;
+  /** RESP: the bytes of `request`. */
+  requestBytes: v128;
+  /** Requests answered so far, modulo 2^32. */
+  answered: u32;
+  /** RESP: list of the shapes of replies (redis/shapes.ts), and the offset of the first one that is left. */
+  shapes: u32;
+  shapesAt: u32;
+  /** MULTI: lists of the queued steps and of the shapes of their replies (redis/multi.ts); number of commands. */
+  queued: u32;
+  queuedShapes: u32;
+  queuedCount: u32;
+  /** WATCH: list of checks, and their number. */
+  watched: u32;
+  watchedCount: u32;
+
+  get request(): PartialRequest {
+    return changetype<PartialRequest>(changetype<usize>(this) + offsetof<Connection>('requestBytes'));
+  }
+
+  // The addresses of the lists' fields, for lists.ts.
+  get queuedHolder(): usize { return changetype<usize>(this) + offsetof<Connection>('queued'); }
+  get queuedShapesHolder(): usize { return changetype<usize>(this) + offsetof<Connection>('queuedShapes'); }
+  get queuedWordsHolder(): usize { return changetype<usize>(this) + offsetof<Connection>('queuedWords'); }
+  get watchedHolder(): usize { return changetype<usize>(this) + offsetof<Connection>('watched'); }
+  get shapesHolder(): usize { return changetype<usize>(this) + offsetof<Connection>('shapes'); }
+  get deferredHolder(): usize { return changetype<usize>(this) + offsetof<Connection>('deferred'); }
+}
 
 export const IS_OPEN: u32 = 1;
 /** The client has disconnected, so replies are discarded. */
@@ -183,37 +175,17 @@ const LARGEST_WINDOW: u32 = 4096;
 const SLACK: u32 = 16;
 const LARGEST_HELD: u32 = (64 << 20) - 64;
 
-export function conn(slot: u32): usize {
-  return OWN + F_CONN + (slot << CONN_SHIFT);
+export function conn(slot: u32): Connection {
+  return changetype<Connection>(OWN + F_CONN + (slot << CONN_SHIFT));
 }
 
-export function connSlot(c: usize): u32 {
-  return <u32>(c - (OWN + F_CONN)) >> CONN_SHIFT;
-}
-
-export function connFlags(c: usize): u32 {
-  return load<u32>(c, C_FLAGS);
-}
-
-export function connSet(c: usize, flags: u32): void {
-  store<u32>(c, load<u32>(c, C_FLAGS) | flags, C_FLAGS);
-}
-
-export function connClear(c: usize, flags: u32): void {
-  store<u32>(c, load<u32>(c, C_FLAGS) & ~flags, C_FLAGS);
-}
-
-export function connCause(c: usize): u32 {
-  return load<u16>(c, C_CAUSE);
-}
-
-export function connUnanswered(c: usize): u32 {
-  return load<u32>(c, C_UNANSWERED);
+export function connSlot(c: Connection): u32 {
+  return <u32>(changetype<usize>(c) - (OWN + F_CONN)) >> CONN_SHIFT;
 }
 
 /** The transaction of a connection that is known to have one. */
-export function openTxn(c: usize): Transaction {
-  return changetype<Transaction>(load<Transaction | null>(c, C_TXN));
+export function openTxn(c: Connection): Transaction {
+  return changetype<Transaction>(c.txn);
 }
 
 // @ts-ignore: decorator
@@ -221,72 +193,64 @@ export function openTxn(c: usize): Transaction {
 declare function owner(slot: u32): f64;
 
 /** The number that stands for the connection's user in the sessions that it owns; 0: its sessions have no owner. */
-export function connOwner(c: usize): u64 {
+export function connOwner(c: Connection): u64 {
   return <u64>owner(connSlot(c));
 }
 
-export function connSession(c: usize): u64 {
-  return load<u64>(c, C_SESSION);
-}
-
-export function connSetSession(c: usize, number: u64): void {
-  store<u64>(c, number, C_SESSION);
-}
-
-export function connClosed(c: usize): bool {
-  return (load<u32>(c, C_FLAGS) & IS_CLOSED) != 0;
+export function connClosed(c: Connection): bool {
+  return (c.flags & IS_CLOSED) != 0;
 }
 
 /** Arrival of the command that is being parsed, in ms. */
-export function connSince(c: usize): f64 {
-  const since = load<f64>(c, C_SINCE);
-  return since == 0 ? load<f64>(OWN, F_NOW) : since;
+export function connSince(c: Connection): f64 {
+  const since = c.since;
+  return since == 0 ? front.now : since;
 }
 
 /** Whether the command that is being parsed has waited for longer than a request may. */
-export function connLate(c: usize): bool {
-  const since = load<f64>(c, C_SINCE);
-  return since != 0 && since <= load<f64>(OWN, F_REFUSED_SINCE);
+export function connLate(c: Connection): bool {
+  const since = c.since;
+  return since != 0 && since <= front.refusedSince;
 }
 
 /** Whether the connection has no unanswered requests. */
-export function connIdle(c: usize): bool {
-  return load<u32>(c, C_UNANSWERED) == 0;
+export function connIdle(c: Connection): bool {
+  return c.unanswered == 0;
 }
 
 /** Counts a request that joined the gathering reads (`mode` IS_READING) or an entry (IS_WRITING). */
-export function connJoined(c: usize, mode: u32): void {
-  store<u32>(c, load<u32>(c, C_FLAGS) | mode, C_FLAGS);
-  store<u32>(c, load<u32>(c, C_UNANSWERED) + 1, C_UNANSWERED);
+export function connJoined(c: Connection, mode: u32): void {
+  c.flags |= mode;
+  c.unanswered++;
 }
 
 /** Size in bytes of the buffered input that is not parsed. */
-export function heldBytes(c: usize): u32 {
-  return load<u32>(c, C_HELD_END) - load<u32>(c, C_HELD_FROM);
+export function heldBytes(c: Connection): u32 {
+  return c.heldEnd - c.heldFrom;
 }
 
 /** Address of the first buffered byte that is not parsed. */
-export function heldAt(c: usize): usize {
-  return load<u32>(c, C_HELD) + load<u32>(c, C_HELD_FROM);
+export function heldAt(c: Connection): usize {
+  return c.held + c.heldFrom;
 }
 
-export function heldEnd(c: usize): usize {
-  return load<u32>(c, C_HELD) + load<u32>(c, C_HELD_END);
+export function heldEnd(c: Connection): usize {
+  return c.held + c.heldEnd;
 }
 
 /** Removes buffered input up to `at`, which has been parsed. Frees the buffer if it is empty then. */
-export function heldTake(c: usize, at: usize): void {
-  const start = <u32>at - load<u32>(c, C_HELD);
-  store<u32>(c, start, C_HELD_FROM);
-  if (start == load<u32>(c, C_HELD_END)) heldDrop(c);
+export function heldTake(c: Connection, at: usize): void {
+  const start = <u32>at - c.held;
+  c.heldFrom = start;
+  if (start == c.heldEnd) heldDrop(c);
 }
 
-export function heldDrop(c: usize): void {
-  if (load<u32>(c, C_HELD) != 0) heapFree(load<u32>(c, C_HELD));
-  store<u32>(c, 0, C_HELD);
-  store<u32>(c, 0, C_HELD_FROM);
-  store<u32>(c, 0, C_HELD_END);
-  store<u32>(c, 0, C_HELD_CAPACITY);
+export function heldDrop(c: Connection): void {
+  if (c.held != 0) heapFree(c.held);
+  c.held = 0;
+  c.heldFrom = 0;
+  c.heldEnd = 0;
+  c.heldCapacity = 0;
 }
 
 /**
@@ -294,32 +258,32 @@ export function heldDrop(c: usize): void {
  * removed if they are at least half of its contents; otherwise its size doubles. So each byte moves a bounded number of
  * times.
  */
-export function heldAppend(c: usize, p: usize, n: u32): bool {
+export function heldAppend(c: Connection, p: usize, n: u32): bool {
   if (n == 0) return true;
-  const end = load<u32>(c, C_HELD_END);
-  if (end + n > load<u32>(c, C_HELD_CAPACITY) && !heldSpace(c, n)) return false;
-  memory.copy(load<u32>(c, C_HELD) + load<u32>(c, C_HELD_END), p, n);
-  store<u32>(c, load<u32>(c, C_HELD_END) + n, C_HELD_END);
+  const end = c.heldEnd;
+  if (end + n > c.heldCapacity && !heldSpace(c, n)) return false;
+  memory.copy(c.held + c.heldEnd, p, n);
+  c.heldEnd += n;
   return true;
 }
 
-function heldSpace(c: usize, n: u32): bool {
-  const old = load<u32>(c, C_HELD);
-  const start = load<u32>(c, C_HELD_FROM);
+function heldSpace(c: Connection, n: u32): bool {
+  const old = c.held;
+  const start = c.heldFrom;
   const bytes = heldBytes(c);
   let buffer = old;
-  if (bytes + n > load<u32>(c, C_HELD_CAPACITY) || start < bytes) {
+  if (bytes + n > c.heldCapacity || start < bytes) {
     if (n > LARGEST_HELD - bytes) return false;
     const capacity = min(max((bytes + n) * 2, 256), LARGEST_HELD);
     buffer = heapAllocate(capacity + SLACK);
     if (buffer == 0) return false;
-    store<u32>(c, capacity, C_HELD_CAPACITY);
+    c.heldCapacity = capacity;
   }
   memory.copy(buffer, old + start, bytes);
   if (buffer != old && old != 0) heapFree(old);
-  store<u32>(c, buffer, C_HELD);
-  store<u32>(c, 0, C_HELD_FROM);
-  store<u32>(c, bytes, C_HELD_END);
+  c.held = buffer;
+  c.heldFrom = 0;
+  c.heldEnd = bytes;
   return true;
 }
 
@@ -329,112 +293,117 @@ function heldSpace(c: usize, n: u32): bool {
  */
 export function connOpen(speaksResp: u32, isOwn: u32): i32 {
   let slot: u32;
-  const first = load<u32>(OWN, F_FREE);
+  const first = front.free;
   if (first != 0) {
     slot = first - 1;
-    store<u32>(OWN, load<u32>(conn(slot), C_NEXT), F_FREE);
+    front.free = conn(slot).next;
   } else {
-    slot = load<u32>(OWN, F_SLOTS);
+    slot = front.slots;
     if (slot == SLOTS) return -1;
-    store<u32>(OWN, slot + 1, F_SLOTS);
+    front.slots = slot + 1;
   }
   const c = conn(slot);
-  memory.fill(c, 0, 1 << CONN_SHIFT);
-  store<u32>(c, IS_OPEN | (speaksResp != 0 ? IS_RESP : 0) | (isOwn != 0 ? IS_OWN : 0), C_FLAGS);
-  store<u32>(c, FIRST_WINDOW, C_WINDOW);
+  memory.fill(changetype<usize>(c), 0, 1 << CONN_SHIFT);
+  c.flags = IS_OPEN | (speaksResp != 0 ? IS_RESP : 0) | (isOwn != 0 ? IS_OWN : 0);
+  c.window = FIRST_WINDOW;
   return slot;
 }
 
 /** Puts the slot of a closed connection on the list of slots to reuse, if no request and no list refers to it. */
-export function connRetire(c: usize): void {
-  if ((connFlags(c) & (IS_CLOSED | IS_LISTED | IS_IN_TURN)) != IS_CLOSED || !connIdle(c)) return;
-  store<u32>(c, 0, C_FLAGS);
-  store<u32>(c, load<u32>(OWN, F_LIMBO), C_NEXT);
-  store<u32>(OWN, connSlot(c) + 1, F_LIMBO);
+export function connRetire(c: Connection): void {
+  if ((c.flags & (IS_CLOSED | IS_LISTED | IS_IN_TURN)) != IS_CLOSED || !connIdle(c)) return;
+  c.flags = 0;
+  c.next = front.limbo;
+  front.limbo = connSlot(c) + 1;
   connReuse();
 }
 
 /** Frees the slots of closed connections, unless the output or the staged input may still hold bytes of one. */
 export function connReuse(): void {
-  if (load<u32>(OWN, F_LIMBO) == 0 || load<u32>(OWN, F_STAGED) != 0 || !outputIdle()) return;
-  let slot = load<u32>(OWN, F_LIMBO);
+  if (front.limbo == 0 || front.staged != 0 || !outputIdle()) return;
+  let slot = front.limbo;
   while (slot != 0) {
     const c = conn(slot - 1);
-    const next = load<u32>(c, C_NEXT);
-    store<u32>(c, load<u32>(OWN, F_FREE), C_NEXT);
-    store<u32>(OWN, slot, F_FREE);
+    const next = c.next;
+    c.next = front.free;
+    front.free = slot;
     slot = next;
   }
-  store<u32>(OWN, 0, F_LIMBO);
+  front.limbo = 0;
 }
 
-function append(first: usize, last: usize, c: usize): void {
-  const slot = connSlot(c) + 1;
-  connSet(c, IS_LISTED);
-  store<u32>(c, 0, C_NEXT);
-  if (load<u32>(first) == 0) store<u32>(first, slot);
-  else store<u32>(conn(load<u32>(last) - 1), slot, C_NEXT);
-  store<u32>(last, slot);
+/** Links the connection behind the `last` one of a list that begins with `first`. Returns its own link. */
+export function connAppend(first: u32, last: u32, c: Connection): u32 {
+  const link = connSlot(c) + 1;
+  c.flags |= IS_LISTED;
+  c.next = 0;
+  if (first != 0) conn(last - 1).next = link;
+  return link;
 }
 
 /** Adds the connection to the ready list, for the next `ingest`. */
-export function connWake(c: usize): void {
-  if ((connFlags(c) & IS_LISTED) == 0) append(OWN + F_READY_FIRST, OWN + F_READY_LAST, c);
+export function connWake(c: Connection): void {
+  if ((c.flags & IS_LISTED) != 0) return;
+  front.readyLast = connAppend(front.readyFirst, front.readyLast, c);
+  if (front.readyFirst == 0) front.readyFirst = front.readyLast;
 }
 
-/** Removes the first connection from the ready list and returns it; 0 when the list is empty. */
-export function connNextReady(): usize {
-  const first = load<u32>(OWN, F_READY_FIRST);
-  if (first == 0) return 0;
+/** Removes the first connection from the ready list and returns it; null when the list is empty. */
+export function connNextReady(): Connection | null {
+  const first = front.readyFirst;
+  if (first == 0) return null;
   const c = conn(first - 1);
-  store<u32>(OWN, load<u32>(c, C_NEXT), F_READY_FIRST);
-  connClear(c, IS_LISTED);
+  front.readyFirst = c.next;
+  c.flags &= ~IS_LISTED;
   return c;
 }
 
 /** Makes all connections ready that wait for room. */
 export function connWakeWaiting(): void {
-  const first = load<u32>(OWN, F_WAITING_FIRST);
+  const first = front.waitingFirst;
   if (first == 0) return;
-  if (load<u32>(OWN, F_READY_FIRST) == 0) store<u32>(OWN, first, F_READY_FIRST);
-  else store<u32>(conn(load<u32>(OWN, F_READY_LAST) - 1), first, C_NEXT);
-  store<u32>(OWN, load<u32>(OWN, F_WAITING_LAST), F_READY_LAST);
-  store<u32>(OWN, 0, F_WAITING_FIRST);
+  if (front.readyFirst == 0) front.readyFirst = first;
+  else conn(front.readyLast - 1).next = first;
+  front.readyLast = front.waitingLast;
+  front.waitingFirst = 0;
 }
 
 /** Records the cause for which the connection's input waits, and arranges for a later `ingest` to continue with it. */
-export function connHold(c: usize, cause: u32): void {
-  store<u16>(c, cause, C_CAUSE);
+export function connHold(c: Connection, cause: u32): void {
+  c.cause = <u16>cause;
   if (cause == CAUSE_NONE) return;
-  if (load<f64>(c, C_SINCE) == 0) store<f64>(c, load<f64>(OWN, F_NOW), C_SINCE);
+  if (c.since == 0) c.since = front.now;
   if (cause == CAUSE_AGAIN) connWake(c);
-  else if (cause == CAUSE_ENTRY || cause == CAUSE_READS) append(OWN + F_WAITING_FIRST, OWN + F_WAITING_LAST, c);
+  else if (cause == CAUSE_ENTRY || cause == CAUSE_READS) {
+    front.waitingLast = connAppend(front.waitingFirst, front.waitingLast, c);
+    if (front.waitingFirst == 0) front.waitingFirst = front.waitingLast;
+  }
 }
 
 /**
  * Tells the host to stop or to resume reading from the socket, if that has changed, and to close it when input and
  * replies are complete.
  */
-export function connTell(c: usize): void {
-  const held = connCause(c) != CAUSE_NONE;
-  if (!held) store<f64>(c, 0, C_SINCE);
-  const told = (connFlags(c) & IS_HELD) != 0;
+export function connTell(c: Connection): void {
+  const held = c.cause != CAUSE_NONE;
+  if (!held) c.since = 0;
+  const told = (c.flags & IS_HELD) != 0;
   if (held && !told) {
-    connSet(c, IS_HELD);
+    c.flags |= IS_HELD;
     emit(EVENT_HOLD, connSlot(c), 0);
   } else if (!held && told) {
-    connClear(c, IS_HELD);
+    c.flags &= ~IS_HELD;
     emit(EVENT_UNHOLD, connSlot(c), 0);
   }
   connFinish(c);
 }
 
 /** Emits `close` when the connection accepts no more input and has no unanswered requests. */
-function connFinish(c: usize): void {
-  const flags = connFlags(c);
+function connFinish(c: Connection): void {
+  const flags = c.flags;
   if ((flags & (IS_FINISHED | IS_OVER)) == 0 || (flags & (IS_CLOSING | IS_CLOSED | IS_CONTROL)) != 0) return;
-  if (!connIdle(c) || connCause(c) != CAUSE_NONE || ((flags & IS_OVER) == 0 && heldBytes(c) != 0)) return;
-  connSet(c, IS_CLOSING | IS_OVER);
+  if (!connIdle(c) || c.cause != CAUSE_NONE || ((flags & IS_OVER) == 0 && heldBytes(c) != 0)) return;
+  c.flags |= IS_CLOSING | IS_OVER;
   emit(EVENT_CLOSE, connSlot(c), 0);
 }
 
@@ -442,47 +411,47 @@ function connFinish(c: usize): void {
  * Counts a request as answered by a reply of `bytes` bytes. `done`: it was carried out. When the connection becomes
  * idle, its window is set according to its longest reply since it was idle before.
  */
-export function connReplied(c: usize, bytes: u32, done: bool): void {
-  if (load<f64>(c, C_SINCE) != 0 && done) store<f64>(c, load<f64>(OWN, F_NOW), C_SINCE);
-  if (bytes > load<u32>(c, C_LONGEST)) store<u32>(c, bytes, C_LONGEST);
-  if (connUnanswered(c) == 1) {
-    store<u32>(c, min(max(WINDOW_BYTES / max(load<u32>(c, C_LONGEST), 1), MIN_WINDOW), LARGEST_WINDOW), C_WINDOW);
-    store<u32>(c, 0, C_LONGEST);
+export function connReplied(c: Connection, bytes: u32, done: bool): void {
+  if (c.since != 0 && done) c.since = front.now;
+  if (bytes > c.longestReply) c.longestReply = bytes;
+  if (c.unanswered == 1) {
+    c.window = min(max(WINDOW_BYTES / max(c.longestReply, 1), MIN_WINDOW), LARGEST_WINDOW);
+    c.longestReply = 0;
   }
   connAnswered(c);
 }
 
 /** Counts a request of the connection as answered. */
-export function connAnswered(c: usize): void {
-  const left = connUnanswered(c) - 1;
+export function connAnswered(c: Connection): void {
+  const left = c.unanswered - 1;
   check(left != <u32>-1, FAIL_CONNECTION);
-  store<u32>(c, left, C_UNANSWERED);
-  store<u32>(c, load<u32>(c, C_ANSWERED) + 1, C_ANSWERED);
-  const cause = connCause(c);
+  c.unanswered = left;
+  c.answered++;
+  const cause = c.cause;
   if (left == 0) {
-    connClear(c, IS_READING | IS_WRITING | IS_BARRIER);
-    store<u32>(c, 0, C_WROTE);
-    if ((connFlags(c) & IS_CLOSED) != 0) return connRetire(c);
+    c.flags &= ~(IS_READING | IS_WRITING | IS_BARRIER);
+    c.longestWrite = 0;
+    if ((c.flags & IS_CLOSED) != 0) return connRetire(c);
     if (cause == CAUSE_IDLE || cause == CAUSE_WINDOW) causeGone(c);
     else if (cause == CAUSE_NONE) connFinish(c);
-  } else if (cause == CAUSE_WINDOW && left <= load<u32>(c, C_WINDOW)) causeGone(c);
+  } else if (cause == CAUSE_WINDOW && left <= c.window) causeGone(c);
 }
 
 /** Wakes a connection whose cause to wait is gone, unless it is also paused. */
-function causeGone(c: usize): void {
-  if ((connFlags(c) & IS_PAUSED) != 0) store<u16>(c, CAUSE_PAUSE, C_CAUSE);
+function causeGone(c: Connection): void {
+  if ((c.flags & IS_PAUSED) != 0) c.cause = <u16>CAUSE_PAUSE;
   else connWake(c);
 }
 
 /** Whether the connection has more unanswered requests than its window allows. */
-export function connOverWindow(c: usize): bool {
-  return load<u32>(c, C_UNANSWERED) > load<u32>(c, C_WINDOW);
+export function connOverWindow(c: Connection): bool {
+  return c.unanswered > c.window;
 }
 
 export function connRelease(slot: u32): void {
   const c = conn(slot);
-  if ((connFlags(c) & (IS_CONTROL | IS_CLOSED)) != IS_CONTROL) return;
-  connClear(c, IS_CONTROL);
-  if (connCause(c) == CAUSE_CONTROL) causeGone(c);
-  else if (connCause(c) == CAUSE_NONE) connFinish(c);
+  if ((c.flags & (IS_CONTROL | IS_CLOSED)) != IS_CONTROL) return;
+  c.flags &= ~IS_CONTROL;
+  if (c.cause == CAUSE_CONTROL) causeGone(c);
+  else if (c.cause == CAUSE_NONE) connFinish(c);
 }

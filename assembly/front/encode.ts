@@ -13,20 +13,15 @@
  *
  * Invariant: all checks on a command come before its first byte is written, so a refused command leaves no trace.
  */
-import { C_WROTE, connJoined, connSession, connSince, connSlot, IS_WRITING } from './conn';
+import { Connection, connJoined, connSince, connSlot, IS_WRITING } from './conn';
 import {
-  count,
-  F_ENCODED,
-  F_FULL,
   F_OPEN_BYTES,
   F_OPEN_COMMANDS,
   F_OPEN_REQUESTS,
   F_OPEN_PERSISTS,
   F_OPEN_SESSIONS,
-  F_OPEN_SINCE,
-  F_SEQ,
-  F_SEQ_FROM,
   FAIL_ENTRY_REGION,
+  front,
 } from './front';
 import { listReserve, listTook } from './lists';
 import { COMMAND } from '../apply/requests';
@@ -56,7 +51,7 @@ const SEQ_BYTES: u32 = 36;
 
 /** Whether the open entry has no more room for the connection whose input is parsed. */
 export function entryFull(): bool {
-  return load<u32>(OWN, F_OPEN_BYTES) + PAYLOAD_HEADER >= load<u32>(OWN, F_FULL);
+  return load<u32>(OWN, F_OPEN_BYTES) + PAYLOAD_HEADER >= front.full;
 }
 
 /** Whether operations of `bytes` bytes fit into the open entry. */
@@ -75,22 +70,22 @@ export function entryAt(): usize {
 
 /** Size in bytes of the SEQ in front of the next command's operations, 0 without one. */
 export function sequenceBytes(): u32 {
-  return load<u64>(OWN, F_SEQ) == 0 ? 0 : SEQ_BYTES;
+  return front.seq == 0 ? 0 : SEQ_BYTES;
 }
 
 /**
  * Returns the address for the next command's operations. If its line began with SEQ, writes that operation first. All
  * checks must have succeeded.
  */
-export function operationsAt(c: usize): usize {
-  return load<u64>(OWN, F_SEQ) == 0 ? entryAt() : putSequence(c);
+export function operationsAt(c: Connection): usize {
+  return front.seq == 0 ? entryAt() : putSequence(c);
 }
 
-function putSequence(c: usize): usize {
+function putSequence(c: Connection): usize {
   const at = putOperation(entryAt(), OP_SEQ, 0, 8, 16);
-  store<u64>(at, connSession(c));
-  store<u64>(at, load<u64>(OWN, F_SEQ), 8);
-  store<u64>(at, load<u64>(OWN, F_SEQ_FROM), 16);
+  store<u64>(at, c.session);
+  store<u64>(at, front.seq, 8);
+  store<u64>(at, front.seqFrom, 16);
   store<u32>(OWN, load<u32>(OWN, F_OPEN_SESSIONS) + 1, F_OPEN_SESSIONS);
   return at + 24;
 }
@@ -108,23 +103,23 @@ export function reserveCommand(): bool {
 }
 
 /** Adds the operations up to `end` to the open entry as one command, whose reply goes to this connection. */
-export function commandDone(c: usize, end: usize): void {
+export function commandDone(c: Connection, end: usize): void {
   const bytes = <u32>(end - (OWN + F_ENTRY + OPERATIONS));
   check(bytes <= F_ENTRY_SIZE - OPERATIONS - 1024, FAIL_ENTRY_REGION);
-  store<u32>(c, max(load<u32>(c, C_WROTE), bytes - load<u32>(OWN, F_OPEN_BYTES)), C_WROTE);
+  c.longestWrite = max(c.longestWrite, bytes - load<u32>(OWN, F_OPEN_BYTES));
   store<u32>(OWN, bytes, F_OPEN_BYTES);
   const since = connSince(c);
-  if (load<u32>(OWN, F_OPEN_COMMANDS) == 0 || since < load<f64>(OWN, F_OPEN_SINCE))
-    store<f64>(OWN, since, F_OPEN_SINCE);
+  if (load<u32>(OWN, F_OPEN_COMMANDS) == 0 || since < front.openSince)
+    front.openSince = since;
   store<u32>(OWN, load<u32>(OWN, F_OPEN_COMMANDS) + 1, F_OPEN_COMMANDS);
   store<u32>(listReserve(OWN + F_OPEN_REQUESTS, 4), connSlot(c) | (COMMAND << 16));
   listTook(OWN + F_OPEN_REQUESTS, 4);
   connJoined(c, IS_WRITING);
-  count(OWN + F_ENCODED);
+  front.encoded++;
 }
 
 /** SET key value; `ttl` counts only with the flag TTL. */
-export function encodeSet(c: usize, flags: u32, key: usize, value: usize, ttl: u64): void {
+export function encodeSet(c: Connection, flags: u32, key: usize, value: usize, ttl: u64): void {
   let at = putOperation(operationsAt(c), OP_SET, flags, wordLength(key), wordLength(value));
   at = putWord(at, key);
   at = putPadding(putWord(at, value));
@@ -136,7 +131,7 @@ export function encodeSet(c: usize, flags: u32, key: usize, value: usize, ttl: u
 }
 
 /** PERSIST key. */
-export function encodePersist(c: usize, key: usize): void {
+export function encodePersist(c: Connection, key: usize): void {
   store<u32>(OWN, load<u32>(OWN, F_OPEN_PERSISTS) + 1, F_OPEN_PERSISTS);
   commandDone(c, putPadding(putWord(putOperation(operationsAt(c), OP_PERSIST, 0, wordLength(key), 0), key)));
 }
@@ -147,14 +142,14 @@ export function persistsFull(): bool {
 }
 
 /** INCR key by. */
-export function encodeIncr(c: usize, key: usize, by: i64): void {
+export function encodeIncr(c: Connection, key: usize, by: i64): void {
   const at = putWord(putOperation(operationsAt(c), OP_INCR, 0, wordLength(key), 8), key);
   store<i64>(at, by);
   commandDone(c, putPadding(at + 8));
 }
 
 /** CAS key expected new. */
-export function encodeCas(c: usize, key: usize, expected: usize, value: usize): void {
+export function encodeCas(c: Connection, key: usize, expected: usize, value: usize): void {
   const bytes = 4 + wordLength(expected) + wordLength(value);
   let at = putWord(putOperation(operationsAt(c), OP_CAS, 0, wordLength(key), bytes), key);
   store<u32>(at, wordLength(expected));
@@ -164,7 +159,7 @@ export function encodeCas(c: usize, key: usize, expected: usize, value: usize): 
 }
 
 /** Resumes the session `number`, or registers one (0) for `owner` (0: none). At least one of them is 0. */
-export function encodeSession(c: usize, number: u64, owner: u64): void {
+export function encodeSession(c: Connection, number: u64, owner: u64): void {
   let at = putOperation(entryAt(), OP_SESSION, 0, number == 0 ? 0 : 8, owner == 0 ? 0 : 8);
   if ((number | owner) != 0) {
     store<u64>(at, number | owner);
@@ -175,7 +170,7 @@ export function encodeSession(c: usize, number: u64, owner: u64): void {
 }
 
 /** FENCE: uses up the line's sequence in place of a COMMIT that did not happen. */
-export function encodeFence(c: usize): void {
+export function encodeFence(c: Connection): void {
   commandDone(c, putOperation(operationsAt(c), OP_FENCE, 0, 0, 0));
 }
 

@@ -11,22 +11,15 @@
 import { answerApplied, draftOutcomes } from './answer';
 import { dropDeferred, failAllDeferred, joinQueue } from './reads/deferred';
 import {
-  C_CAUSE,
-  C_SINCE,
-  C_TXN,
   CAUSE_CONTROL,
   CAUSE_IDLE,
   CAUSE_NONE,
   CAUSE_PAUSE,
   CAUSE_WINDOW,
   conn,
-  connCause,
-  connClear,
-  connFlags,
   connOverWindow,
   connRetire,
   connReuse,
-  connSet,
   connWake,
   connWakeWaiting,
   heldDrop,
@@ -40,27 +33,7 @@ import {
   IS_RESP3,
   IS_SUBSCRIBER,
 } from './conn';
-import {
-  F_CATCHING_UP,
-  F_DELETIONS_ONLY,
-  F_ENCODED,
-  F_GATHERED,
-  F_GATHERED_SINCE,
-  F_WRITES_PAUSED,
-  F_FULL,
-  F_MAX_ENTRY,
-  F_MAX_KEY,
-  F_OPEN_BYTES,
-  F_OPEN_COMMANDS,
-  F_OPEN_SINCE,
-  F_PARSED,
-  F_READS,
-  F_READY_FIRST,
-  F_REFUSED_SINCE,
-  F_REFUSED_WHY,
-  F_STAGED,
-  FAIL_CONNECTION,
-} from './front';
+import { F_OPEN_BYTES, F_OPEN_COMMANDS, FAIL_CONNECTION, front } from './front';
 import { leaveGate } from './txn/gates';
 import { readChannel } from './channel';
 import { releaseUnused } from './txn/holding';
@@ -76,9 +49,8 @@ import { ERROR_STOPPING } from '../apply/errors';
 import { FOR_CALLER } from '../apply/outcomes';
 import { PAYLOAD_HEADER } from '../apply/apply';
 import { refusal } from '../apply/seal';
-import { F_ARGS, OWN } from '../layout';
+import { F_ARGS, F_STATE, OWN } from '../layout';
 import { check } from '../memory/memory';
-import { Transaction } from './txn/structures';
 
 /** The bits in a connection's flags that show whether its client is connected: open, and not closed. */
 export const CONN_ALIVE_MASK: u32 = IS_OPEN | IS_CLOSED;
@@ -86,8 +58,8 @@ export const CONN_ALIVE: u32 = IS_OPEN;
 
 /** Call this once, after copying the text blob to TEXT_BASE. */
 export function frontInit(): void {
-  memory.copy(OWN + F_MAX_KEY, OWN + F_ARGS, 24);
-  store<u32>(OWN, load<u32>(OWN, F_MAX_ENTRY), F_FULL);
+  memory.copy(OWN + F_STATE, OWN + F_ARGS, 24);
+  front.full = front.maxEntry;
   textsInit();
   redisNamesInit();
 }
@@ -102,14 +74,14 @@ export function letGo(): void {
 /** Ends a connection whose client has disconnected. Discards its input, transaction and reads that are set aside. */
 export function connClose(slot: u32): void {
   const c = conn(slot);
-  check((connFlags(c) & (IS_OPEN | IS_CLOSED)) == IS_OPEN, FAIL_CONNECTION);
-  connSet(c, IS_CLOSED);
-  connClear(c, IS_CONTROL);
-  store<u16>(c, CAUSE_NONE, C_CAUSE);
+  check((c.flags & (IS_OPEN | IS_CLOSED)) == IS_OPEN, FAIL_CONNECTION);
+  c.flags |= IS_CLOSED;
+  c.flags &= ~IS_CONTROL;
+  c.cause = <u16>CAUSE_NONE;
   heldDrop(c);
-  if (load<Transaction | null>(c, C_TXN) != null) txnDrop(c);
+  if (c.txn != null) txnDrop(c);
   leaveGate(c);
-  if ((connFlags(c) & IS_RESP) != 0) {
+  if ((c.flags & IS_RESP) != 0) {
     endMulti(c);
     dropShapes(c);
   }
@@ -122,44 +94,47 @@ export function connClose(slot: u32): void {
  * subscriptions, among whose messages a client of version 2 could not find its replies.
  */
 export function speak(slot: u32, version: u32, subscribes: u32): void {
-  connClear(conn(slot), IS_RESP3 | IS_SUBSCRIBER);
-  if (version == 3) connSet(conn(slot), IS_RESP3);
-  else if (subscribes != 0) connSet(conn(slot), IS_SUBSCRIBER);
+  conn(slot).flags &= ~(IS_RESP3 | IS_SUBSCRIBER);
+  if (version == 3) conn(slot).flags |= IS_RESP3;
+  else if (subscribes != 0) conn(slot).flags |= IS_SUBSCRIBER;
 }
 
 /** Stops (`on`) or resumes replies to a client, when its socket is full or has drained. */
 export function connPause(slot: u32, on: bool): void {
   const c = conn(slot);
-  if ((connFlags(c) & (IS_OPEN | IS_CLOSED)) != IS_OPEN) return;
-  if (on) return connSet(c, IS_PAUSED);
-  connClear(c, IS_PAUSED);
+  if ((c.flags & (IS_OPEN | IS_CLOSED)) != IS_OPEN) return;
+  if (on) {
+    c.flags |= IS_PAUSED;
+    return;
+  }
+  c.flags &= ~IS_PAUSED;
   // The client did not read, so the time of the pause does not count as waiting time.
-  store<f64>(c, 0, C_SINCE);
-  if ((connFlags(c) & IS_DEFERRED) != 0) joinQueue(c);
-  if (connCause(c) != CAUSE_PAUSE) return;
+  c.since = 0;
+  if ((c.flags & IS_DEFERRED) != 0) joinQueue(c);
+  if (c.cause != CAUSE_PAUSE) return;
   // Other causes may remain besides the pause. The connection becomes ready only when none does.
-  if ((connFlags(c) & IS_CONTROL) != 0) store<u16>(c, CAUSE_CONTROL, C_CAUSE);
-  else if ((connFlags(c) & IS_BARRIER) != 0) store<u16>(c, CAUSE_IDLE, C_CAUSE);
-  else if (connOverWindow(c)) store<u16>(c, CAUSE_WINDOW, C_CAUSE);
+  if ((c.flags & IS_CONTROL) != 0) c.cause = <u16>CAUSE_CONTROL;
+  else if ((c.flags & IS_BARRIER) != 0) c.cause = <u16>CAUSE_IDLE;
+  else if (connOverWindow(c)) c.cause = <u16>CAUSE_WINDOW;
   else connWake(c);
 }
 
 /** Lets only the node's own clients write (`on`), or all again. The others wait as if the entry were full. */
 export function hush(on: u32): void {
-  store<u32>(OWN, on, F_WRITES_PAUSED);
+  front.writesPaused = on;
   if (on == 0) connWakeWaiting();
 }
 
 /** While `on`, a command that needs a later version than the one in force waits instead of being refused. */
 export function catchingUp(on: u32): void {
-  store<u32>(OWN, on, F_CATCHING_UP);
+  front.catchingUp = on;
   if (on == 0) connWakeWaiting();
 }
 
 /** Whether `ingest` has something to do: staged input, or a ready connection. */
 export function ready(): u32 {
   readChannel();
-  return (load<u32>(OWN, F_READY_FIRST) | load<u32>(OWN, F_STAGED)) != 0 ? 1 : 0;
+  return (front.readyFirst | front.staged) != 0 ? 1 : 0;
 }
 
 export function openCommands(): u32 {
@@ -173,28 +148,28 @@ export function openBytes(): u32 {
 
 /** Arrival of the first command in the open entry, in ms. */
 export function openSince(): f64 {
-  return load<f64>(OWN, F_OPEN_SINCE);
+  return front.openSince;
 }
 
 /** Arrival of the first of the gathering reads, in ms. */
 export function gatheredSince(): f64 {
-  return load<f64>(OWN, F_GATHERED_SINCE);
+  return front.gatheredSince;
 }
 
 export function gathered(): u32 {
-  return load<u32>(OWN, F_GATHERED);
+  return front.gathered;
 }
 
 /** Makes the next `ingest` refuse buffered input that has waited since `since` or longer. */
 export function refuseHeld(since: f64, why: u32): void {
-  store<f64>(OWN, since, F_REFUSED_SINCE);
-  store<u32>(OWN, refusal(why), F_REFUSED_WHY);
+  front.refusedSince = since;
+  front.refusedWhy = refusal(why);
   connWakeWaiting();
 }
 
 /** With 1, the front accepts only writes that delete; with 0, all commands. */
 export function acceptOnlyDeletions(on: u32): void {
-  store<u32>(OWN, on, F_DELETIONS_ONLY);
+  front.deletionsOnly = on;
 }
 
 export function giveUpReads(why: u32): void {
@@ -204,9 +179,9 @@ export function giveUpReads(why: u32): void {
 }
 
 export function frontStats(): void {
-  store<f64>(OWN, <f64>load<u64>(OWN, F_PARSED), F_ARGS);
-  store<f64>(OWN, <f64>load<u64>(OWN, F_ENCODED), F_ARGS + 8);
-  store<f64>(OWN, <f64>load<u64>(OWN, F_READS), F_ARGS + 16);
+  store<f64>(OWN, <f64>front.parsed, F_ARGS);
+  store<f64>(OWN, <f64>front.encoded, F_ARGS + 8);
+  store<f64>(OWN, <f64>front.reads, F_ARGS + 16);
   store<f64>(OWN, <f64>txnCount(), F_ARGS + 24);
 }
 

@@ -1,7 +1,7 @@
 /** Outcomes that the front makes itself, without the state half. answer.ts makes replies of them. */
-import { F_LOCAL_REPLY, F_LOCAL_REPLY_BYTES, LOCAL_REPLY_CAPACITY } from './front';
+import { LOCAL_REPLY_CAPACITY } from './front';
 import { chainAt, chainOver } from '../memory/chain';
-import { OWN } from '../layout';
+import { F_LOCAL_REPLY, F_LOCAL_REPLY_BYTES, OWN } from '../layout';
 
 /** Where to write one short outcome of the front's own. The next call overwrites it. */
 export function ownOutcome(): usize {

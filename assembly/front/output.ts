@@ -8,14 +8,6 @@
  *    4  u32  bytes that follow
  *    8  the replies; or the event's argument, u64; or with EVENT_REQUEST a command: u32 number of
  *       words, then for each word u32 length, the word, pad4
- *
- * state, at F_OUT
- *    0  24 B  chain of blocks
- *   24  u32   record to which the next reply to the same connection is added (0: none)
- *   28  u32   start of the current reply
- *   32  u32   start of the bytes that must stay in one block (0: none)
- *   36  u32   block that the host has now
- *   40  u32   size of the output when the slice began
  * ```
  *
  * A reply is written piece by piece, in whatever protocol its connection speaks. Consecutive replies to one connection
@@ -23,7 +15,7 @@
  *
  * Invariant: a reply never extends over two blocks. When a block is full, the current reply moves to the next one.
  */
-import { copyLoose, F_MAX_REPLY, F_OUT } from './front';
+import { copyLoose, front } from './front';
 import { formatInteger } from '../apply/operations/integer';
 import {
   BLOCK_HEADER,
@@ -37,7 +29,7 @@ import {
   dropFirst,
   freeBlock,
 } from '../memory/chain';
-import { OWN } from '../layout';
+import { F_OUTPUT, F_OUTPUT_CHAIN, OWN } from '../layout';
 import { allWordsBytes, putAllWords, wordCount } from './input/words';
 
 export const EVENT_CONTROL: u32 = 1;
@@ -57,59 +49,68 @@ const LITTLE: u32 = 64;
  */
 export const MAX_OUTPUT_BYTES: u32 = 4 << 20;
 
-const OUT: usize = F_OUT;
-const O_RECORD: usize = F_OUT + 24;
-const O_REPLY: usize = F_OUT + 28;
-const O_KEEP: usize = F_OUT + 32;
-const O_HANDED: usize = F_OUT + 36;
-const O_MARK: usize = F_OUT + 40;
+@unmanaged @at(F_OUTPUT)
+export class Output {
+  /** The record to which the next reply to the same connection is added; 0: none. */
+  record: u32;
+  /** Start of the current reply. */
+  reply: u32;
+  /** Start of the bytes that must stay in one block; 0: none. */
+  keep: u32;
+  /** The block that the host has now. */
+  handed: u32;
+  /** Size of the output when the slice began. */
+  mark: u32;
+}
+
+const output = changetype<Output>(OWN);
 
 /** Adds a block with room for `n` more bytes, and moves the bytes there that must stay in one block. */
 function grow(n: u32): void {
-  const keep = load<u32>(OWN, O_KEEP);
+  const keep = output.keep;
   if (keep == 0) {
-    chainAdd(OWN + OUT, n + RECORD_HEADER);
-    store<u32>(OWN, 0, O_RECORD);
+    chainAdd(OWN + F_OUTPUT_CHAIN, n + RECORD_HEADER);
+    output.record = 0;
     return;
   }
-  const first = chainFirst(OWN + OUT);
-  const kept = <u32>chainAt(OWN + OUT) - keep;
-  const before = load<u32>(OWN, O_REPLY) - keep;
-  const tag = load<u32>(load<u32>(OWN, O_RECORD));
-  chainWrote(OWN + OUT, keep);
-  chainAdd(OWN + OUT, RECORD_HEADER + (kept + n) * 2);
+  const first = chainFirst(OWN + F_OUTPUT_CHAIN);
+  const kept = <u32>chainAt(OWN + F_OUTPUT_CHAIN) - keep;
+  const before = output.reply - keep;
+  const tag = load<u32>(output.record);
+  chainWrote(OWN + F_OUTPUT_CHAIN, keep);
+  chainAdd(OWN + F_OUTPUT_CHAIN, RECORD_HEADER + (kept + n) * 2);
   beginRecord(tag);
-  const start = <u32>chainAt(OWN + OUT);
+  const start = <u32>chainAt(OWN + F_OUTPUT_CHAIN);
   memory.copy(start, keep, kept);
-  store<u32>(OWN, start, O_KEEP);
-  store<u32>(OWN, start + before, O_REPLY);
-  chainWrote(OWN + OUT, start + kept);
+  output.keep = start;
+  output.reply = start + before;
+  chainWrote(OWN + F_OUTPUT_CHAIN, start + kept);
   // The first block held only the beginning of this reply.
-  if (keep == <u32>first + BLOCK_HEADER + RECORD_HEADER) dropFirst(OWN + OUT);
+  if (keep == <u32>first + BLOCK_HEADER + RECORD_HEADER) dropFirst(OWN + F_OUTPUT_CHAIN);
 }
 
 function beginRecord(tag: u32): void {
-  const at = (chainAt(OWN + OUT) + 3) & ~3;
+  const at = (chainAt(OWN + F_OUTPUT_CHAIN) + 3) & ~3;
   store<u32>(at, tag);
   store<u32>(at, 0, 4);
-  store<u32>(OWN, <u32>at, O_RECORD);
-  chainWrote(OWN + OUT, at + RECORD_HEADER);
+  output.record = <u32>at;
+  chainWrote(OWN + F_OUTPUT_CHAIN, at + RECORD_HEADER);
 }
 
 /** Makes room for `n` bytes, with slack after them. Returns the address of the next byte. */
 export function reserve(n: u32): usize {
-  if (!chainHasSpace(OWN + OUT, n)) grow(n);
-  return chainAt(OWN + OUT);
+  if (!chainHasSpace(OWN + F_OUTPUT_CHAIN, n)) grow(n);
+  return chainAt(OWN + F_OUTPUT_CHAIN);
 }
 
 /** The address of the next byte. */
 export function outputAt(): usize {
-  return chainAt(OWN + OUT);
+  return chainAt(OWN + F_OUTPUT_CHAIN);
 }
 
 /** Ends a write to reserved room at `at`. */
 export function wrote(at: usize): void {
-  chainWrote(OWN + OUT, at);
+  chainWrote(OWN + F_OUTPUT_CHAIN, at);
 }
 
 export function putByte(byte: u32): void {
@@ -134,89 +135,89 @@ export function putInteger(n: i64): void {
 
 /** Begins a reply to this connection. */
 export function replyBegin(slot: u32): void {
-  if (!chainHasSpace(OWN + OUT, LITTLE)) grow(LITTLE);
-  const record: usize = load<u32>(OWN, O_RECORD);
+  if (!chainHasSpace(OWN + F_OUTPUT_CHAIN, LITTLE)) grow(LITTLE);
+  const record: usize = output.record;
   if (record == 0 || load<u32>(record) != slot) beginRecord(slot);
-  store<u32>(OWN, <u32>chainAt(OWN + OUT), O_REPLY);
-  store<u32>(OWN, <u32>chainAt(OWN + OUT), O_KEEP);
+  output.reply = <u32>chainAt(OWN + F_OUTPUT_CHAIN);
+  output.keep = <u32>chainAt(OWN + F_OUTPUT_CHAIN);
 }
 
 /** Size in bytes of the current reply. */
 export function replyBytes(): u32 {
-  return <u32>chainAt(OWN + OUT) - load<u32>(OWN, O_REPLY);
+  return <u32>chainAt(OWN + F_OUTPUT_CHAIN) - output.reply;
 }
 
 /** Whether the current reply is longer than a reply may be. */
 export function replyOver(): bool {
-  return replyBytes() > load<u32>(OWN, F_MAX_REPLY);
+  return replyBytes() > front.maxReply;
 }
 
 /** Removes what was written of the current reply, which begins again. */
 export function replyRestart(): void {
-  chainWrote(OWN + OUT, load<u32>(OWN, O_REPLY));
+  chainWrote(OWN + F_OUTPUT_CHAIN, output.reply);
 }
 
 /** Removes the current reply. */
 export function replyDrop(): void {
   replyRestart();
-  store<u32>(OWN, 0, O_KEEP);
+  output.keep = 0;
 }
 
 export function replyEnd(): void {
-  const record: usize = load<u32>(OWN, O_RECORD);
-  store<u32>(record, <u32>(chainAt(OWN + OUT) - record) - RECORD_HEADER, 4);
-  store<u32>(OWN, 0, O_KEEP);
+  const record: usize = output.record;
+  store<u32>(record, <u32>(chainAt(OWN + F_OUTPUT_CHAIN) - record) - RECORD_HEADER, 4);
+  output.keep = 0;
 }
 
 // ---- drafts
 
 /** Begins a draft. All its bytes stay in one block. */
 export function draftBegin(): void {
-  if (!chainHasSpace(OWN + OUT, LITTLE)) grow(LITTLE);
+  if (!chainHasSpace(OWN + F_OUTPUT_CHAIN, LITTLE)) grow(LITTLE);
   beginRecord(NO_SLOT);
-  store<u32>(OWN, <u32>chainAt(OWN + OUT), O_KEEP);
+  output.keep = <u32>chainAt(OWN + F_OUTPUT_CHAIN);
   draftReply();
 }
 
 /** Begins the next reply in the draft. */
 export function draftReply(): void {
-  store<u32>(OWN, <u32>chainAt(OWN + OUT), O_REPLY);
+  output.reply = <u32>chainAt(OWN + F_OUTPUT_CHAIN);
 }
 
 /** Start address of the draft. It ends at `outputAt`. */
 export function draftStart(): usize {
-  return load<u32>(OWN, O_KEEP);
+  return output.keep;
 }
 
 /** Removes the draft. Its bytes remain readable until the next write. */
 export function draftDrop(): void {
-  chainWrote(OWN + OUT, load<u32>(OWN, O_RECORD));
-  store<u32>(OWN, 0, O_RECORD);
-  store<u32>(OWN, 0, O_KEEP);
+  chainWrote(OWN + F_OUTPUT_CHAIN, output.record);
+  output.record = 0;
+  output.keep = 0;
 }
 
 // ---- events and slices
 
 /** Queues an event for the host. */
 export function emit(event: u32, slot: u32, arg: u64): void {
-  if (!chainHasSpace(OWN + OUT, 32)) grow(32);
+  if (!chainHasSpace(OWN + F_OUTPUT_CHAIN, 32)) grow(32);
   beginRecord(slot | (event << 16));
-  const record: usize = load<u32>(OWN, O_RECORD);
+  const record: usize = output.record;
   store<u32>(record, 8, 4);
   store<u64>(record, arg, 8);
-  chainWrote(OWN + OUT, record + 16);
-  store<u32>(OWN, 0, O_RECORD);
+  chainWrote(OWN + F_OUTPUT_CHAIN, record + 16);
+  output.record = 0;
 }
 
 /** Queues a command of `n` words for the host. Returns the address for them: `bytes` bytes, as drawn above. */
 export function requestSpace(slot: u32, n: u32, bytes: u32): usize {
-  if (!chainHasSpace(OWN + OUT, bytes + 32)) grow(bytes + 32);
+  if (!chainHasSpace(OWN + F_OUTPUT_CHAIN, bytes + 32)) grow(bytes + 32);
   beginRecord(slot | (EVENT_REQUEST << 16));
-  const record: usize = load<u32>(OWN, O_RECORD);
+  const record: usize = output.record;
   store<u32>(record, bytes + 4, 4);
   store<u32>(record, n, 8);
-  chainWrote(OWN + OUT, record + 12 + bytes);
-  store<u32>(OWN, 0, O_RECORD);
+  chainWrote(OWN + F_OUTPUT_CHAIN, record + 12 + bytes);
+  output.record = 0;
   return record + 12;
 }
 
@@ -227,22 +228,22 @@ export function emitWords(slot: u32): void {
 
 /** Size in bytes of the output that the host has not taken yet. */
 export function outputBytes(): u32 {
-  return chainBytes(OWN + OUT);
+  return chainBytes(OWN + F_OUTPUT_CHAIN);
 }
 
 /** Begins a slice, for `sliceFull`. */
 export function sliceBegin(): void {
-  store<u32>(OWN, outputBytes(), O_MARK);
+  output.mark = outputBytes();
 }
 
 /** Whether the slice has produced enough output. If so, end the call and make it again. */
 export function sliceFull(): bool {
-  return outputBytes() - load<u32>(OWN, O_MARK) >= MAX_OUTPUT_BYTES;
+  return outputBytes() - output.mark >= MAX_OUTPUT_BYTES;
 }
 
 /** Whether no output waits and the host has no block. */
 export function outputIdle(): bool {
-  return chainFirst(OWN + OUT) == 0 && load<u32>(OWN, O_HANDED) == 0;
+  return chainFirst(OWN + F_OUTPUT_CHAIN) == 0 && output.handed == 0;
 }
 
 /**
@@ -250,12 +251,12 @@ export function outputIdle(): bool {
  * blocks.
  */
 export function takeBlock(): usize {
-  const handed: usize = load<u32>(OWN, O_HANDED);
+  const handed: usize = output.handed;
   let next: usize = handed == 0 ? 0 : freeBlock(handed);
   if (next == 0) {
-    next = detachBlocks(OWN + OUT);
-    store<u32>(OWN, 0, O_RECORD);
+    next = detachBlocks(OWN + F_OUTPUT_CHAIN);
+    output.record = 0;
   }
-  store<u32>(OWN, <u32>next, O_HANDED);
+  output.handed = <u32>next;
   return next;
 }

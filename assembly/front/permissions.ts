@@ -2,7 +2,7 @@
  * Asks the host whether the user of a connection may carry out a command (src/protocol/permissions.ts). Only
  * connections with IS_GUARDED ask. Those of users with all rights do not, and lose no time.
  */
-import { conn, connClear, connFlags, connSet, connSlot, IS_GUARDED, IS_MULTI, IS_ABORTED } from './conn';
+import { conn, Connection, connSlot, IS_GUARDED, IS_MULTI, IS_ABORTED } from './conn';
 import { MSG_MAY_NOT_LIST, MSG_MAY_NOT_RUN, MSG_MAY_NOT_USE_KEY, MSG_NOT_LOGGED_IN } from './messages';
 import { constant, constantWord } from './place';
 import { MSG_MAY_NOT_USE_CHANNEL } from './resp/messages';
@@ -26,12 +26,12 @@ const NOT_LISTING: u32 = 5;
  * Whether the user lacks a right for the command whose words are there. `command`: its code, or FIRST_PLACE and its
  * place for RESP.
  */
-export function refusalOf(c: usize, command: u32): u32 {
-  return (connFlags(c) & IS_GUARDED) == 0 ? 0 : judge(connSlot(c), command, word(0), wordCount());
+export function refusalOf(c: Connection, command: u32): u32 {
+  return (c.flags & IS_GUARDED) == 0 ? 0 : judge(connSlot(c), command, word(0), wordCount());
 }
 
 /** Replies why the command is refused. Returns a cause, as the functions of commands.ts do. */
-export function refuseFor(c: usize, refusal: u32, name: usize, length: u32): u32 {
+export function refuseFor(c: Connection, refusal: u32, name: usize, length: u32): u32 {
   if (refusal == NOT_COMMAND) return constantWord(c, MSG_MAY_NOT_RUN, name, length);
   if (refusal == NOT_LOGGED_IN) return constant(c, MSG_NOT_LOGGED_IN);
   if (refusal == NOT_LISTING) return constant(c, MSG_MAY_NOT_LIST);
@@ -44,8 +44,8 @@ export function refuseFor(c: usize, refusal: u32, name: usize, length: u32): u32
  */
 export function guard(slot: u32, isGuarded: u32): void {
   const c = conn(slot);
-  connClear(c, IS_GUARDED);
-  if (isGuarded != 0) connSet(c, IS_GUARDED);
-  if ((connFlags(c) & IS_MULTI) != 0) connSet(c, IS_ABORTED);
+  c.flags &= ~IS_GUARDED;
+  if (isGuarded != 0) c.flags |= IS_GUARDED;
+  if ((c.flags & IS_MULTI) != 0) c.flags |= IS_ABORTED;
   txnRevoke(c);
 }

@@ -11,7 +11,7 @@ import {
   CAUSE_LATE,
   CAUSE_NONE,
   CAUSE_READS,
-  connFlags,
+  Connection,
   connIdle,
   connJoined,
   connLate,
@@ -24,28 +24,14 @@ import {
   IS_WRITING,
 } from './conn';
 import { reserveCommand, entryFull, sessionsFull } from './encode';
-import {
-  F_CATCHING_UP,
-  F_DELETIONS_ONLY,
-  F_GATHERED,
-  F_GATHERED_SINCE,
-  F_GATHERING,
-  F_GATHERING_BEGINS,
-  F_GATHERING_TIME,
-  F_WRITES_PAUSED,
-  F_OPEN_COMMANDS,
-  F_OPEN_REQUESTS,
-  F_OPEN_REPLIES,
-  F_LOCAL_REPLY_BYTES,
-  F_SEQ,
-} from './front';
+import { F_OPEN_COMMANDS, F_OPEN_REQUESTS, front } from './front';
 import { pad4 } from '../memory/memory';
 import { BYTES, putBytesAt, putDone, putError, putErrorNumber, putErrorWord, putTextAt } from '../apply/outcomes';
 import { listBytes, listReserve, listTook } from './lists';
 import { MSG_OLD_VERSION } from './messages';
 import { shapeFits, shapeNext } from './redis/shapes';
 import { ANSWERED, BEGIN, MAX_REQUESTS, showsTime } from '../apply/requests';
-import { OWN } from '../layout';
+import { F_LOCAL_REPLY_BYTES, OWN } from '../layout';
 import { ownOutcome, localReplyBytes } from './local-reply';
 import { isQueueing, queueLocalReply } from './redis/queue';
 
@@ -56,63 +42,63 @@ import { isQueueing, queueLocalReply } from './redis/queue';
 const MAX_REPLIES: u32 = 4 << 20;
 
 /** The cause for which a read cannot become a request now. */
-export function readCause(c: usize): u32 {
+export function readCause(c: Connection): u32 {
   return connLate(c) ? CAUSE_LATE : requestCause(c);
 }
 
 /** The cause for which a read or a constant reply cannot become a request now. */
-function requestCause(c: usize): u32 {
-  if ((connFlags(c) & IS_WRITING) == 0) return listBytes(OWN + F_GATHERING) >= MAX_REQUESTS ? CAUSE_READS : CAUSE_NONE;
-  if ((connFlags(c) & IS_WATCHING) != 0) return CAUSE_IDLE;
-  if (load<u32>(OWN, F_OPEN_COMMANDS) == 0 || load<u32>(OWN, F_OPEN_REPLIES) >= MAX_REPLIES) return CAUSE_IDLE;
+function requestCause(c: Connection): u32 {
+  if ((c.flags & IS_WRITING) == 0) return listBytes(front.gatheringHolder) >= MAX_REQUESTS ? CAUSE_READS : CAUSE_NONE;
+  if ((c.flags & IS_WATCHING) != 0) return CAUSE_IDLE;
+  if (load<u32>(OWN, F_OPEN_COMMANDS) == 0 || front.openReplies >= MAX_REPLIES) return CAUSE_IDLE;
   return listBytes(OWN + F_OPEN_REQUESTS) >= MAX_REQUESTS ? CAUSE_ENTRY : CAUSE_NONE;
 }
 
 /** The cause for which a write cannot join the open entry now. */
-export function writeCause(c: usize): u32 {
+export function writeCause(c: Connection): u32 {
   if (connLate(c)) return CAUSE_LATE;
-  if ((connFlags(c) & IS_READING) != 0) return CAUSE_IDLE;
-  if (entryFull() || (load<u64>(OWN, F_SEQ) != 0 && sessionsFull())) return CAUSE_ENTRY;
-  if (load<u32>(OWN, F_WRITES_PAUSED) != 0 && (connFlags(c) & IS_OWN) == 0) return CAUSE_ENTRY;
+  if ((c.flags & IS_READING) != 0) return CAUSE_IDLE;
+  if (entryFull() || (front.seq != 0 && sessionsFull())) return CAUSE_ENTRY;
+  if (front.writesPaused != 0 && (c.flags & IS_OWN) == 0) return CAUSE_ENTRY;
   return reserveCommand() ? CAUSE_NONE : CAUSE_AGAIN;
 }
 
 /** The cause for which a command must wait that depends on the version: a node that starts has applied an old one. */
-export function versionCause(c: usize): u32 {
-  if (load<u32>(OWN, F_CATCHING_UP) == 0) return CAUSE_NONE;
+export function versionCause(c: Connection): u32 {
+  if (front.catchingUp == 0) return CAUSE_NONE;
   return connLate(c) ? CAUSE_LATE : CAUSE_ENTRY;
 }
 
 /** Refuses a command that needs a later version than the one in force, or lets it wait. Returns a cause. */
-export function refuseOldVersion(c: usize): u32 {
+export function refuseOldVersion(c: Connection): u32 {
   const cause = versionCause(c);
   return cause != CAUSE_NONE ? cause : constant(c, MSG_OLD_VERSION);
 }
 
 /** Whether the store accepts only writes that delete, and refuses all others with ERROR_DISK_FULL. */
 export function deletionsOnly(): bool {
-  return load<u32>(OWN, F_DELETIONS_ONLY) != 0;
+  return front.deletionsOnly != 0;
 }
 
 /**
  * Appends a request of `bytes` bytes to the open entry or to the gathering reads, depending on the state of the
  * connection. `readCause` must have returned CAUSE_NONE. Returns the request's address; 0 when memory is exhausted.
  */
-export function joinRequest(c: usize, kind: u32, bytes: u32): usize {
-  const writing = (connFlags(c) & IS_WRITING) != 0;
-  const isShaped = (connFlags(c) & IS_RESP) != 0 && kind != ANSWERED;
+export function joinRequest(c: Connection, kind: u32, bytes: u32): usize {
+  const writing = (c.flags & IS_WRITING) != 0;
+  const isShaped = (c.flags & IS_RESP) != 0 && kind != ANSWERED;
   if (isShaped && !shapeFits(c)) return 0;
-  const holder = writing ? OWN + F_OPEN_REQUESTS : OWN + F_GATHERING;
+  const holder = writing ? OWN + F_OPEN_REQUESTS : front.gatheringHolder;
   const request = listReserve(holder, bytes);
   if (request == 0) return 0;
   listTook(holder, bytes);
   if (!writing) {
     const since = connSince(c);
-    if (load<u32>(OWN, F_GATHERED) == 0 || since < load<f64>(OWN, F_GATHERED_SINCE))
-      store<f64>(OWN, since, F_GATHERED_SINCE);
-    store<u32>(OWN, load<u32>(OWN, F_GATHERED) + 1, F_GATHERED);
-    if (showsTime(kind)) store<u32>(OWN, 1, F_GATHERING_TIME);
-    if (kind == BEGIN) store<u32>(OWN, load<u32>(OWN, F_GATHERING_BEGINS) + 1, F_GATHERING_BEGINS);
+    if (front.gathered == 0 || since < front.gatheredSince)
+      front.gatheredSince = since;
+    front.gathered++;
+    if (showsTime(kind)) front.gatheringTime = 1;
+    if (kind == BEGIN) front.gatheringBegins++;
   }
   store<u32>(request, connSlot(c) | (kind << 16));
   if (isShaped) shapeNext(c);
@@ -126,7 +112,7 @@ export function joinRequest(c: usize, kind: u32, bytes: u32): usize {
  * Replies with the outcome that the front has just written (`ownOutcome`): at once if the connection is idle, and
  * otherwise after its earlier requests.
  */
-function constantLocal(c: usize): u32 {
+function constantLocal(c: Connection): u32 {
   if (isQueueing()) return queueLocalReply(c, localReplyBytes());
   if (connIdle(c)) return replyNow(c);
   const cause = requestCause(c);
@@ -140,7 +126,7 @@ function constantLocal(c: usize): u32 {
 }
 
 /** Replies with bytes that are valid only now. */
-export function constantBytes(c: usize, p: usize, length: u32): u32 {
+export function constantBytes(c: Connection, p: usize, length: u32): u32 {
   if (connIdle(c)) {
     putBytesAt(ownOutcome(), 0, p, length);
     return replyNow(c);
@@ -157,30 +143,30 @@ export function constantBytes(c: usize, p: usize, length: u32): u32 {
   return CAUSE_NONE;
 }
 
-export function constantDone(c: usize): u32 {
+export function constantDone(c: Connection): u32 {
   putDone(ownOutcome(), 0);
   return constantLocal(c);
 }
 
 /** Replies with an error or another message without parameters. */
-export function constant(c: usize, message: u32): u32 {
+export function constant(c: Connection, message: u32): u32 {
   putError(ownOutcome(), 0, message);
   return constantLocal(c);
 }
 
 /** Replies with a text of the table (text.ts). */
-export function constantText(c: usize, text: usize, length: u32): u32 {
+export function constantText(c: Connection, text: usize, length: u32): u32 {
   putTextAt(ownOutcome(), 0, text, length);
   return constantLocal(c);
 }
 
 /** Replies with a message that contains a word. Only the first 64 bytes at `word` have to be readable. */
-export function constantWord(c: usize, message: u32, word: usize, length: u32): u32 {
+export function constantWord(c: Connection, message: u32, word: usize, length: u32): u32 {
   putErrorWord(ownOutcome(), 0, message, word, length);
   return constantLocal(c);
 }
 
-export function constantNumber(c: usize, message: u32, n: u64): u32 {
+export function constantNumber(c: Connection, message: u32, n: u64): u32 {
   putErrorNumber(ownOutcome(), 0, message, n);
   return constantLocal(c);
 }

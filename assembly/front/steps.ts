@@ -3,9 +3,9 @@
  * members know them, that is from a version of the log on.
  */
 import { errorWord, isIfeq, isNumber, keyError, numberIn, tooLong, valueError } from './input/arguments';
-import { C_WROTE, CAUSE_ENTRY, CAUSE_NONE } from './conn';
+import { CAUSE_ENTRY, CAUSE_NONE, Connection } from './conn';
 import { commandDone, operationsAt } from './encode';
-import { F_OPEN_CARRIED, maxKey, maxValue } from './front';
+import { F_OPEN_CARRIED, front } from './front';
 import { MSG_DELEX_OPTION, MSG_EXPIRE_TIME } from './messages';
 import { putPadding } from './operation';
 import { constant, deletionsOnly, refuseOldVersion, writeCause } from './place';
@@ -29,9 +29,9 @@ export function stepsInForce(): bool {
  * They have `published` bytes now, but the connection may have just written a longer one itself. An entry without such
  * a command takes any values.
  */
-export function reserveCarried(c: usize, published: u32): bool {
+export function reserveCarried(c: Connection, published: u32): bool {
   const carried = load<u32>(OWN, F_OPEN_CARRIED);
-  const bytes = max(load<u32>(c, C_WROTE), published);
+  const bytes = max(c.longestWrite, published);
   if (carried != 0 && carried + bytes > MAX_EXPECTED) return false;
   store<u32>(OWN, carried + bytes, F_OPEN_CARRIED);
   return true;
@@ -43,7 +43,7 @@ export function reserveCarried(c: usize, published: u32): bool {
  * effect on the deadline needs a time.
  */
 export function encodeStep(
-  c: usize,
+  c: Connection,
   gives: u32,
   effects: u32,
   key: usize,
@@ -80,11 +80,11 @@ export function encodeStep(
 // ---- commands
 
 /** EXPIRE and PEXPIRE: a time that is not above 0 deletes the key, as in Redis. `unit` is that of the time, in ms. */
-export function expireCommand(c: usize, unit: i64): u32 {
+export function expireCommand(c: Connection, unit: i64): u32 {
   const key = word(1);
   const time = word(2);
   if (!isNumber(time) || numberIn(time) > <i64>LARGEST_TTL / unit) return errorWord(c, MSG_EXPIRE_TIME, time);
-  if (tooLong(key, maxKey())) return keyError(c, key);
+  if (tooLong(key, front.maxKey)) return keyError(c, key);
   const ms = max(numberIn(time), 0) * unit;
   if (ms == 0) return deleteIf(c, key, 0);
   if (inTransaction(c)) return txnExpire(c, key, ms);
@@ -98,17 +98,17 @@ export function expireCommand(c: usize, unit: i64): u32 {
 }
 
 /** DELEX key, DELEX key IFEQ value. */
-export function delexCommand(c: usize): u32 {
+export function delexCommand(c: Connection): u32 {
   const key = word(1);
   const old: usize = wordCount() == 4 ? word(3) : 0;
   if (wordCount() > 2 && (old == 0 || !isIfeq(word(2)))) return errorWord(c, MSG_DELEX_OPTION, word(2));
-  if (tooLong(key, maxKey())) return keyError(c, key);
-  if (old != 0 && tooLong(old, maxValue())) return valueError(c, old);
+  if (tooLong(key, front.maxKey)) return keyError(c, key);
+  if (old != 0 && tooLong(old, front.maxValue)) return valueError(c, old);
   return deleteIf(c, key, old);
 }
 
 /** Deletes a key if it has the value `old`, a word; 0: in any case. */
-function deleteIf(c: usize, key: usize, old: usize): u32 {
+function deleteIf(c: Connection, key: usize, old: usize): u32 {
   if (inTransaction(c)) return txnDeleteIf(c, key, old);
   if (!stepsInForce()) return refuseOldVersion(c);
   const cause = writeCause(c);

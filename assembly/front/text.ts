@@ -19,8 +19,8 @@
  * letters into upper case, and no other byte into a letter. A hash table with 64 entries (u64 name, u32 command, u32 0)
  * at F_NAMES maps names to commands.
  */
-import { F_NAMES, FAIL_TEXTS } from './front';
-import { OWN, TEXT_BASE, TEXT_SIZE } from '../layout';
+import { FAIL_TEXTS } from './front';
+import { F_NAMES, OWN, TEXT_BASE, TEXT_SIZE } from '../layout';
 import { check } from '../memory/memory';
 
 const MAGIC: u32 = ascii('DXT1');

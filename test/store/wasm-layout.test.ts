@@ -1,72 +1,40 @@
-/** The drawings at the head of the kernel's front files, against the constants below them. */
+/** The classes of a front against the places that the address map (assembly/layout.ts) and the host give them. */
 import { readdirSync, readFileSync } from 'node:fs';
-import { describe, expect, test } from 'vitest';
+import { expect, test } from 'vitest';
+import { loadKernel } from '../../src/kernel/kernel.js';
 
-function sourceOf(file: string): string {
-  return readFileSync(new URL(`../../assembly/${file}`, import.meta.url), 'utf8');
-}
+const kernel = loadKernel({ seed: new Uint8Array(16), build: 'test-release' });
 
-/** The drawing that follows a line with `title` in the file's first comment, up to an empty line or its end. */
-function drawing(file: string, title: string): string {
-  const comment = sourceOf(file).slice(0, sourceOf(file).indexOf('*/'));
-  const from = comment.indexOf(title);
-  if (from < 0) throw new Error(`${file} draws no ${title}`);
-  const rest = comment.slice(from + title.length);
-  return rest.slice(0, rest.search(/\n \*(?: ```)?\n/));
-}
-
-/** Bytes of each type that a drawing names. */
-const sizes: Readonly<Record<string, number>> = { u8: 1, u16: 2, u32: 4, u64: 8, f64: 8 };
-
-/** The fields of a drawing: a line each, `offset  type  text`, where the type may be `24 B`. */
-function fields(text: string): { readonly offset: number; readonly bytes: number }[] {
-  return [...text.matchAll(/^ \* +(\d+) {2}(u8|u16|u32|u64|f64|\d+ B) /gm)].map(([, offset, type]) => {
-    return { offset: Number(offset), bytes: sizes[type!] ?? Number.parseInt(type!, 10) };
-  });
-}
-
-/** Constants of a file whose names begin with the prefix, and their numbers (after F_STATE or the like). */
-function constants(file: string, prefix: string): { readonly name: string; readonly value: number }[] {
-  const pattern = new RegExp(`^(?:export )?const (${prefix}\\w+): (?:usize|u32) = (?:\\w+ \\+ )?(\\d+);$`, 'gm');
-  return [...sourceOf(file).matchAll(pattern)].map((match) => ({ name: match[1]!, value: Number(match[2]) }));
-}
-
-const layouts = [
-  { file: 'front/conn.ts', title: '```', prefix: 'C_', within: 128 },
-  { file: 'apply/requests.ts', title: 'list:', prefix: 'L_', within: 40 },
-  { file: 'front/txn/txn.ts', title: 'transaction, 136 bytes:', prefix: 'T_', within: 136 },
-  { file: 'front/txn/txn.ts', title: 'entry, 64 bytes, one for each key:', prefix: 'E_', within: 64 },
-  { file: 'front/front.ts', title: '```', prefix: 'F_', within: 63_360 },
-];
-
-describe.each(layouts)('$file, $title', ({ file, title, prefix, within }) => {
-  const drawn = fields(drawing(file, title));
-
-  test('every constant is drawn', () => {
-    const offsets = drawn.map((field) => field.offset);
-    const named = constants(file, prefix);
-    expect(named.length).toBeGreaterThan(5);
-    for (const { name, value } of named) expect(offsets, name).toContain(value);
-  });
-
-  test('fields do not overlap and stay within their record', () => {
-    const inOrder = [...drawn].sort((a, b) => a.offset - b.offset);
-    expect(inOrder).toEqual(drawn);
-    inOrder.forEach(({ offset, bytes }, i) => {
-      expect(offset + bytes).toBeLessThanOrEqual(inOrder[i + 1]?.offset ?? within);
-    });
-  });
+test('a connection fills its slot, and begins with the flags that the host reads', () => {
+  expect(kernel.constant('CONNECTION_BYTES')).toBe(1 << kernel.constant('CONN_SHIFT'));
+  expect(kernel.constant('CONNECTION_FLAGS')).toBe(0);
+  expect(kernel.constant('RQ_BYTES')).toBe(16);
 });
 
-/** Offsets in a front's region, by the prefixes of their names in assembly/layout.ts and assembly/front/. */
-const offset = /(?<!OWN \+ )\b(?:[FKOW]_[A-Z_]+(?<!_SIZE)|OUT)\b/;
+test('a class that is placed with @at begins at that offset', () => {
+  expect(kernel.constant('F_STATE_START')).toBe(kernel.constant('F_STATE'));
+});
+
+test.each([
+  ['F_STATE', 'F_OUTPUT_CHAIN'],
+  ['F_OUTPUT', 'F_WORDS'],
+  ['F_WORDS', 'F_LOCAL_REPLY'],
+  ['F_STEP', 'F_SHAPE'],
+  ['F_SHAPE', 'F_GATES'],
+])('the class at %s ends before %s', (part, next) => {
+  expect(kernel.constant(`${part}_END`)).toBeGreaterThan(kernel.constant(part));
+  expect(kernel.constant(`${part}_END`)).toBeLessThanOrEqual(kernel.constant(next));
+});
+
+/** Offsets in a front's region, by the prefix of their names in assembly/layout.ts. */
+const offset = /(?<!OWN \+ |@at\(|\(\) - )\bF_[A-Z_]+(?<!_SIZE)\b/;
 
 test('a front finds its state from where its region begins, never at a fixed address', () => {
   const folder = new URL('../../assembly/front/', import.meta.url);
   const files = readdirSync(folder, { recursive: true, encoding: 'utf8' }).filter((file) => file.endsWith('.ts'));
   expect(files.length).toBeGreaterThan(20);
   for (const file of files) {
-    const others = sourceOf(`front/${file}`)
+    const others = readFileSync(new URL(file, folder), 'utf8')
       .replace(/\/\*.*?\*\/|\/\/[^\n]*|^(?:import|export) \{.*?\} from .*?;$|^(?:export )?const [^\n]*/gms, '')
       .replace(/load<\w+>\(OWN, \w+(?: \+ \w+)?\)/g, 'loaded')
       .replace(/store<\w+>\(\s*OWN,[^;]*, \w+(?: \+ \w+)?,?\s*\)/g, 'stored');

@@ -1,14 +1,12 @@
 /** Whether a connection may go on with its input now, in whatever protocol it came. */
 import {
-  C_TXN,
   CAUSE_AGAIN,
   CAUSE_CONTROL,
   CAUSE_IDLE,
   CAUSE_NONE,
   CAUSE_PAUSE,
   CAUSE_WINDOW,
-  connClear,
-  connFlags,
+  Connection,
   connOverWindow,
   IS_BARRIER,
   IS_CONTROL,
@@ -16,26 +14,24 @@ import {
   IS_PAUSED,
 } from '../conn';
 import { TURN_BYTES } from '../reads/deferred';
-import { F_INGESTED, F_REFUSED_WHY } from '../front';
+import { front } from '../front';
 import { MAX_OUTPUT_BYTES, outputBytes } from '../output';
 import { constant } from '../place';
 import { endMulti, inMulti } from '../redis/multi';
 import { txnDrop } from '../txn/txn';
-import { OWN } from '../../layout';
-import { Transaction } from '../txn/structures';
 
 /**
  * The cause for which no command of this connection can be parsed now, whatever it is. `before` is the size of the
  * output at the beginning of the connection's turn.
  */
-export function blockedCause(c: usize, before: u32): u32 {
-  const flags = connFlags(c);
+export function blockedCause(c: Connection, before: u32): u32 {
+  const flags = c.flags;
   if ((flags & (IS_PAUSED | IS_CONTROL | IS_BARRIER)) != 0) {
     return (flags & IS_PAUSED) != 0 ? CAUSE_PAUSE : (flags & IS_CONTROL) != 0 ? CAUSE_CONTROL : CAUSE_IDLE;
   }
   if (connOverWindow(c)) return CAUSE_WINDOW;
   const made = outputBytes();
-  const isFull = max(made, load<u32>(OWN, F_INGESTED)) >= MAX_OUTPUT_BYTES;
+  const isFull = max(made, front.ingested) >= MAX_OUTPUT_BYTES;
   return isFull || made - before >= TURN_BYTES ? CAUSE_AGAIN : CAUSE_NONE;
 }
 
@@ -43,11 +39,11 @@ export function blockedCause(c: usize, before: u32): u32 {
  * Refuses a command that has waited for too long. In a transaction only COMMIT or EXEC can wait. Refusing it ends the
  * transaction, and none of its writes takes effect.
  */
-export function refuseLate(c: usize): u32 {
-  const cause = constant(c, load<u32>(OWN, F_REFUSED_WHY));
+export function refuseLate(c: Connection): u32 {
+  const cause = constant(c, front.refusedWhy);
   if (cause != CAUSE_NONE) return cause;
-  if (load<Transaction | null>(c, C_TXN) != null) txnDrop(c);
+  if (c.txn != null) txnDrop(c);
   if (inMulti(c)) endMulti(c);
-  connClear(c, IS_EXPIRED);
+  c.flags &= ~IS_EXPIRED;
   return CAUSE_NONE;
 }

@@ -4,6 +4,7 @@ import { constantNumber, constantWord } from '../place';
 import { wordLength, wordStart } from './words';
 import { isInteger, parseInteger } from '../../apply/operations/integer';
 import { LARGEST_TTL } from '../../apply/validate';
+import { Connection } from '../conn';
 
 export const EX: u32 = ascii('EX');
 export const PX: u32 = ascii('PX');
@@ -11,7 +12,7 @@ const IFEQ: u32 = ascii('IFEQ');
 
 // ---- errors
 
-export function errorWord(c: usize, message: u32, w: usize): u32 {
+export function errorWord(c: Connection, message: u32, w: usize): u32 {
   return constantWord(c, message, wordStart(w), wordLength(w));
 }
 
@@ -19,11 +20,11 @@ export function tooLong(w: usize, maximum: u32): bool {
   return wordLength(w) > maximum;
 }
 
-export function keyError(c: usize, w: usize): u32 {
+export function keyError(c: Connection, w: usize): u32 {
   return constantNumber(c, MSG_KEY_TOO_LONG, wordLength(w));
 }
 
-export function valueError(c: usize, w: usize): u32 {
+export function valueError(c: Connection, w: usize): u32 {
   return constantNumber(c, MSG_VALUE_TOO_LONG, wordLength(w));
 }
 

@@ -2,30 +2,29 @@
  * The words of the command that is being parsed: pairs of address and length, whatever protocol the command came in. A
  * splitter (line/split.ts) makes them once, and the command reads only them.
  *
- * ```
- * F_WORDS +  0  u32  number of words
- *         +  4  u32  the command's first word: SEQ and its arguments may be before it
- *         +  8  u32  address of the words            12  u32  how many there is room for
- *         + 16  u32  buffer for texts that are not in the input as they are (0: none)
- *         + 20  u32  its size in bytes               24  u32  address of the next text in it
- * word:      0  u32  address     4  u32  length
- * ```
- *
  * A few words have room in the fixed state. For more, and for the texts, memory is taken like for any client, so a
  * command whose words find no room is refused with an error. `endWords` gives back what is more than usual.
  */
-import { copyLoose, F_FEW_WORDS, F_WORDS, FAIL_WORDS, FEW_WORDS } from '../front';
+import { copyLoose, FAIL_WORDS, FEW_WORDS } from '../front';
 import { heapFree, heapAllocate } from '../heap';
 import { check, pad4 } from '../../memory/memory';
-import { OWN } from '../../layout';
+import { F_FEW_WORDS, F_WORDS, OWN } from '../../layout';
 
-const W_COUNT: usize = F_WORDS;
-const W_FIRST: usize = F_WORDS + 4;
-const W_TABLE: usize = F_WORDS + 8;
-const W_CAPACITY: usize = F_WORDS + 12;
-const W_TEXT: usize = F_WORDS + 16;
-const W_TEXT_BYTES: usize = F_WORDS + 20;
-const W_TEXT_AT: usize = F_WORDS + 24;
+@unmanaged @at(F_WORDS)
+export class Words {
+  count: u32;
+  /** Index of the command's first word: SEQ and its arguments may be before it. */
+  first: u32;
+  /** Address of the words. */
+  table: u32;
+  capacity: u32;
+  /** Buffer for texts that are not in the input as they are (0: none), its size, and the address of the next text. */
+  text: u32;
+  textBytes: u32;
+  textAt: u32;
+}
+
+const words = changetype<Words>(OWN);
 
 /** The smallest buffer for texts, and the largest one that is kept for the next command. */
 const FIRST_TEXT: u32 = 1024;
@@ -35,11 +34,11 @@ const SLACK: u32 = 32;
 
 /** The address of word `i` of the command. */
 export function word(i: u32): usize {
-  return load<u32>(OWN, W_TABLE) + ((load<u32>(OWN, W_FIRST) + i) << 3);
+  return words.table + ((words.first + i) << 3);
 }
 
 export function wordCount(): u32 {
-  return load<u32>(OWN, W_COUNT) - load<u32>(OWN, W_FIRST);
+  return words.count - words.first;
 }
 
 export function wordStart(w: usize): usize {
@@ -75,46 +74,47 @@ export function putAllWords(at: usize): usize {
 
 /** Makes the command begin `n` words later. */
 export function skipWords(n: u32): void {
-  store<u32>(OWN, load<u32>(OWN, W_FIRST) + n, W_FIRST);
+  words.first += n;
 }
 
 // ---- for splitters
 
 export function clearWords(): void {
-  store<u64>(OWN, 0, W_COUNT);
-  store<u32>(OWN, load<u32>(OWN, W_TEXT), W_TEXT_AT);
+  words.count = 0;
+  words.first = 0;
+  words.textAt = words.text;
 }
 
 /** Adds a word. False when memory is exhausted. */
 export function addWord(start: usize, length: u32): bool {
-  const n = load<u32>(OWN, W_COUNT);
-  if (n == load<u32>(OWN, W_CAPACITY) && !growTable()) return false;
-  const w: usize = load<u32>(OWN, W_TABLE) + (n << 3);
+  const n = words.count;
+  if (n == words.capacity && !growTable()) return false;
+  const w: usize = words.table + (n << 3);
   store<u32>(w, <u32>start);
   store<u32>(w, length, 4);
-  store<u32>(OWN, n + 1, W_COUNT);
+  words.count = n + 1;
   return true;
 }
 
 /** Doubles the room for words. Before the first command there is none. */
 function growTable(): bool {
-  const freeSpace = load<u32>(OWN, W_CAPACITY);
+  const freeSpace = words.capacity;
   if (freeSpace == 0) {
     resetTable();
     return true;
   }
   const table = heapAllocate(freeSpace << 4);
   if (table == 0) return false;
-  memory.copy(table, load<u32>(OWN, W_TABLE), freeSpace << 3);
-  if (freeSpace != FEW_WORDS) heapFree(load<u32>(OWN, W_TABLE));
-  store<u32>(OWN, table, W_TABLE);
-  store<u32>(OWN, freeSpace << 1, W_CAPACITY);
+  memory.copy(table, words.table, freeSpace << 3);
+  if (freeSpace != FEW_WORDS) heapFree(words.table);
+  words.table = table;
+  words.capacity = freeSpace << 1;
   return true;
 }
 
 function resetTable(): void {
-  store<u32>(OWN, <u32>(OWN + F_FEW_WORDS), W_TABLE);
-  store<u32>(OWN, FEW_WORDS, W_CAPACITY);
+  words.table = <u32>(OWN + F_FEW_WORDS);
+  words.capacity = FEW_WORDS;
 }
 
 /**
@@ -122,41 +122,41 @@ function resetTable(): void {
  * includes all that may follow.
  */
 export function textSpace(n: u32): usize {
-  const at = load<u32>(OWN, W_TEXT_AT);
-  const text = load<u32>(OWN, W_TEXT);
-  if (at - text + n + SLACK <= load<u32>(OWN, W_TEXT_BYTES)) return at;
+  const at = words.textAt;
+  const text = words.text;
+  if (at - text + n + SLACK <= words.textBytes) return at;
   check(at == text, FAIL_WORDS);
   dropText();
   const bytes = max(n + SLACK, FIRST_TEXT);
   const fresh = heapAllocate(bytes);
   if (fresh == 0) return 0;
-  store<u32>(OWN, fresh, W_TEXT);
-  store<u32>(OWN, bytes, W_TEXT_BYTES);
-  store<u32>(OWN, fresh, W_TEXT_AT);
+  words.text = fresh;
+  words.textBytes = bytes;
+  words.textAt = fresh;
   return fresh;
 }
 
 /** Ends a text at `end`. */
 export function textTook(end: usize): void {
-  store<u32>(OWN, <u32>end, W_TEXT_AT);
+  words.textAt = <u32>end;
 }
 
 function dropText(): void {
-  if (load<u32>(OWN, W_TEXT) != 0) heapFree(load<u32>(OWN, W_TEXT));
-  store<u32>(OWN, 0, W_TEXT);
-  store<u32>(OWN, 0, W_TEXT_BYTES);
-  store<u32>(OWN, 0, W_TEXT_AT);
+  if (words.text != 0) heapFree(words.text);
+  words.text = 0;
+  words.textBytes = 0;
+  words.textAt = 0;
 }
 
 /** Gives back the memory that only a command with many words or long texts needs. */
 export function endWords(): void {
-  if (load<u32>(OWN, W_CAPACITY) > FEW_WORDS || load<u32>(OWN, W_TEXT_BYTES) > KEPT_TEXT) trim();
+  if (words.capacity > FEW_WORDS || words.textBytes > KEPT_TEXT) trim();
 }
 
 function trim(): void {
-  if (load<u32>(OWN, W_CAPACITY) > FEW_WORDS) {
-    heapFree(load<u32>(OWN, W_TABLE));
+  if (words.capacity > FEW_WORDS) {
+    heapFree(words.table);
     resetTable();
   }
-  if (load<u32>(OWN, W_TEXT_BYTES) > KEPT_TEXT) dropText();
+  if (words.textBytes > KEPT_TEXT) dropText();
 }

@@ -5,40 +5,26 @@
 import { errorWord, isNumber, isOption, keyError, numberIn, tooLong } from '../input/arguments';
 import { setAside } from '../reads/deferred';
 import {
-  C_TXN,
   CAUSE_AGAIN,
   CAUSE_IDLE,
   CAUSE_NONE,
+  Connection,
   connIdle,
   connJoined,
-  connSet,
   connSlot,
   IS_BARRIER,
   IS_READING,
 } from '../conn';
-import { maxKey } from '../front';
+import { front } from '../front';
 import { heapFree, heapAllocate } from '../heap';
 import { MSG_KEYS_LIMIT, MSG_RANGE_OPTION } from '../messages';
 import { constant, joinRequest, readCause } from '../place';
-import {
-  COUNTS,
-  IN_TRANSACTION,
-  PAGE,
-  R_FIRST,
-  R_KEYS,
-  R_LIMIT,
-  R_SECOND,
-  R_WALK,
-  R_WHAT,
-  REVERSE,
-  WITH_VALUES,
-} from './walks';
+import { COUNTS, IN_TRANSACTION, Listing, PAGE, REVERSE, WITH_VALUES } from './walks';
 import { putWord, word, wordCount, wordLength, wordStart } from '../input/words';
 import { ERROR_REQUESTS_FULL } from '../../apply/errors';
 import { COUNT, KEYS } from '../../apply/requests';
 import { pad4 } from '../../memory/memory';
 import { isBefore } from '../../order/word';
-import { Transaction } from '../txn/structures';
 
 const DEFAULT_LIMIT: u32 = 1000;
 const LARGEST_LIMIT: i64 = 1_000_000;
@@ -50,12 +36,12 @@ const REVERSED: u64 = ascii('REVERSE');
 const VALUES: u64 = ascii('VALUES');
 
 /** The cause for which a BEGIN or a listing, before which the connection must be idle, has to wait. */
-export function barrierCause(c: usize): u32 {
+export function barrierCause(c: Connection): u32 {
   return connIdle(c) ? readCause(c) : CAUSE_IDLE;
 }
 
 /** KEYS [prefix] [AFTER key] [LIMIT n]. */
-export function keysCommand(c: usize): u32 {
+export function keysCommand(c: Connection): u32 {
   const n = wordCount();
   // Options have two words each, so a prefix makes their number odd.
   const prefix: usize = (n & 1) == 0 ? word(1) : 0;
@@ -69,18 +55,18 @@ export function keysCommand(c: usize): u32 {
       // The first word that is no option is the prefix.
     } else return errorWord(c, MSG_KEYS_LIMIT, word(i == 1 ? 2 : i));
   }
-  if (prefix != 0 && tooLong(prefix, maxKey())) return keyError(c, prefix);
-  if (after != 0 && tooLong(after, maxKey())) return keyError(c, after);
+  if (prefix != 0 && tooLong(prefix, front.maxKey)) return keyError(c, prefix);
+  if (after != 0 && tooLong(after, front.maxKey)) return keyError(c, after);
   if (limit == 0) limit = DEFAULT_LIMIT;
   const isBeyond = after != 0 && (prefix == 0 || !isLess(after, prefix));
   return listing(c, 0, limit, isBeyond ? after : prefix, isBeyond, prefix, true);
 }
 
 /** COUNT [prefix]. */
-export function countCommand(c: usize): u32 {
+export function countCommand(c: Connection): u32 {
   const prefix: usize = wordCount() == 1 ? 0 : word(1);
-  if (prefix != 0 && tooLong(prefix, maxKey())) return keyError(c, prefix);
-  if (load<Transaction | null>(c, C_TXN) != null || (prefix != 0 && wordLength(prefix) != 0)) {
+  if (prefix != 0 && tooLong(prefix, front.maxKey)) return keyError(c, prefix);
+  if (c.txn != null || (prefix != 0 && wordLength(prefix) != 0)) {
     return listing(c, COUNTS, u32.MAX_VALUE, prefix, false, prefix, true);
   }
   const cause = readCause(c);
@@ -89,7 +75,7 @@ export function countCommand(c: usize): u32 {
 }
 
 /** RANGE from to [LIMIT n] [REVERSE] [VALUES]. */
-export function rangeCommand(c: usize): u32 {
+export function rangeCommand(c: Connection): u32 {
   let what = PAGE;
   let limit: u32 = 0;
   for (let i: u32 = 3, n = wordCount(); i < n; i++) {
@@ -101,8 +87,8 @@ export function rangeCommand(c: usize): u32 {
       if (limit == 0) return errorWord(c, MSG_RANGE_OPTION, word(i));
     } else return errorWord(c, MSG_RANGE_OPTION, option);
   }
-  if (tooLong(word(1), maxKey())) return keyError(c, word(1));
-  if (tooLong(word(2), maxKey())) return keyError(c, word(2));
+  if (tooLong(word(1), front.maxKey)) return keyError(c, word(1));
+  if (tooLong(word(2), front.maxKey)) return keyError(c, word(2));
   if (limit == 0) limit = DEFAULT_LIMIT;
   return listing(c, what, limit, word(1), false, word(2), false);
 }
@@ -121,30 +107,31 @@ function isLess(a: usize, b: usize): bool {
  * Adds the request of a listing (walks.ts). Its range begins with the key `from`, or after it, and ends before the key
  * `to`, or with the last key that has this prefix. Both are words, or 0 for the empty key.
  */
-function listing(c: usize, what: u32, limit: u32, from: usize, after: bool, to: usize, isPrefix: bool): u32 {
-  const bytes = <u32>R_KEYS + pad4(lengthOf(from) + (after ? 1 : 0)) + pad4(lengthOf(to));
-  const txn = load<Transaction | null>(c, C_TXN);
-  let request: usize;
+function listing(c: Connection, what: u32, limit: u32, from: usize, after: bool, to: usize, isPrefix: bool): u32 {
+  const bytes = <u32>offsetof<Listing>() + pad4(lengthOf(from) + (after ? 1 : 0)) + pad4(lengthOf(to));
+  const txn = c.txn;
+  let at: usize;
   if (txn == null) {
     const cause = barrierCause(c);
     if (cause != CAUSE_NONE) return cause;
-    request = joinRequest(c, KEYS, bytes);
-    if (request == 0) return CAUSE_AGAIN;
+    at = joinRequest(c, KEYS, bytes);
+    if (at == 0) return CAUSE_AGAIN;
   } else {
-    request = heapAllocate(bytes + SLACK);
-    if (request == 0) return constant(c, ERROR_REQUESTS_FULL);
-    store<u32>(request, connSlot(c) | (KEYS << 16));
+    at = heapAllocate(bytes + SLACK);
+    if (at == 0) return constant(c, ERROR_REQUESTS_FULL);
+    store<u32>(at, connSlot(c) | (KEYS << 16));
     connJoined(c, IS_READING);
   }
-  store<u32>(request, bytes - 8, 4);
-  store<u32>(request, limit, R_LIMIT);
-  store<u32>(request, txn == null ? what : what | IN_TRANSACTION, R_WHAT);
-  store<u32>(request, 0, R_WALK);
+  const request = changetype<Listing>(at);
+  request.bytes = bytes - 8;
+  request.limit = limit;
+  request.what = txn == null ? what : what | IN_TRANSACTION;
+  request.walk = null;
   putRange(request, from, after, to, isPrefix);
-  connSet(c, IS_BARRIER);
+  c.flags |= IS_BARRIER;
   if (txn == null) return CAUSE_NONE;
-  setAside(request);
-  heapFree(<u32>request);
+  setAside(at);
+  heapFree(<u32>at);
   return CAUSE_NONE;
 }
 
@@ -153,13 +140,13 @@ function lengthOf(w: usize): u32 {
 }
 
 /** Writes the range of a listing. It needs 16 bytes of slack. */
-function putRange(request: usize, from: usize, after: bool, to: usize, isPrefix: bool): void {
+function putRange(request: Listing, from: usize, after: bool, to: usize, isPrefix: bool): void {
   let length = lengthOf(from);
-  if (from != 0) putWord(request + R_KEYS, from);
+  if (from != 0) putWord(request.from, from);
   // The first key after another one has a zero behind it.
-  if (after) store<u8>(request + R_KEYS + length++, 0);
-  store<u32>(request, length, R_FIRST);
-  const end = request + R_KEYS + pad4(length);
+  if (after) store<u8>(request.from + length++, 0);
+  request.fromLength = length;
+  const end = request.to;
   let endLength = lengthOf(to);
   if (to != 0) putWord(end, to);
   if (isPrefix) {
@@ -167,5 +154,5 @@ function putRange(request: usize, from: usize, after: bool, to: usize, isPrefix:
     while (endLength != 0 && load<u8>(end + endLength - 1) == 0xff) endLength--;
     if (endLength != 0) store<u8>(end + endLength - 1, load<u8>(end + endLength - 1) + 1);
   }
-  store<u32>(request, endLength, R_SECOND);
+  request.toLength = endLength;
 }

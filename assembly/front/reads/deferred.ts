@@ -5,7 +5,7 @@
  * - The client does not accept replies at present (the host has paused the connection).
  * - The reply is long, or the read is a listing. Short replies to other clients go first.
  *
- * Each connection keeps its reads in a list of its own (apply/requests.ts), in order. C_DEFERRED_AT is the offset of
+ * Each connection keeps its reads in a list of its own (apply/requests.ts), in order. `deferredAt` is the offset of
  * the first unanswered one. Connections that can continue are in a queue, and each gets a turn of TURN_BYTES or one
  * long reply. So for a client that does not read, the store keeps commands instead of replies, and a client that asks
  * for much delays others by one reply at most.
@@ -15,22 +15,17 @@
  * (listing.ts).
  */
 import {
-  C_DEFERRED,
-  C_DEFERRED_AT,
-  C_TURN,
   conn,
   connAnswered,
-  connClear,
-  connFlags,
+  Connection,
   connRetire,
-  connSet,
   connSlot,
   IS_DEFERRED,
   IS_CLOSED,
   IS_IN_TURN,
   IS_PAUSED,
 } from '../conn';
-import { F_DEFERRED, F_EXAMINED, F_SLOTS, F_TURN_FIRST, F_TURN_LAST } from '../front';
+import { front } from '../front';
 import { heapFree } from '../heap';
 import { ERROR_REQUESTS_FULL } from '../../apply/errors';
 import { listReserve, listTook } from '../lists';
@@ -40,8 +35,7 @@ import { listingTurn, walkLeave } from '../listing/listing';
 import { outputBytes, sliceBegin, sliceFull } from '../output';
 import { answerRead, refuseRead } from './published';
 import { noticeArrivals } from '../redis/watch';
-import { holdsSoon } from '../listing/walks';
-import { OWN } from '../../layout';
+import { holdsSoon, Listing } from '../listing/walks';
 
 /**
  * Results of `evalReads` and `resumeReads`: all reads are done; some are left, call again; the state half must pin
@@ -67,18 +61,18 @@ export const TURN_BYTES: u32 = 64 << 10;
 export function setAside(request: usize): void {
   const c = conn(requestSlot(request));
   const bytes = requestBytes(request);
-  if ((connFlags(c) & IS_DEFERRED) != 0) packDeferred(c);
-  const at = listReserve(c + C_DEFERRED, bytes);
+  if ((c.flags & IS_DEFERRED) != 0) packDeferred(c);
+  const at = listReserve(c.deferredHolder, bytes);
   if (at == 0) {
     failDeferred(c, ERROR_REQUESTS_FULL);
     return refuseRead(request, ERROR_REQUESTS_FULL, true);
   }
   memory.copy(at, request, bytes);
-  listTook(c + C_DEFERRED, bytes);
-  if ((connFlags(c) & IS_DEFERRED) != 0) return;
-  connSet(c, IS_DEFERRED);
-  store<u32>(c, LIST_HEADER, C_DEFERRED_AT);
-  store<u32>(OWN, load<u32>(OWN, F_DEFERRED) + 1, F_DEFERRED);
+  listTook(c.deferredHolder, bytes);
+  if ((c.flags & IS_DEFERRED) != 0) return;
+  c.flags |= IS_DEFERRED;
+  c.deferredAt = LIST_HEADER;
+  front.deferred++;
   joinQueue(c);
 }
 
@@ -86,34 +80,34 @@ export function setAside(request: usize): void {
  * Removes answered reads from the list when they are more than half of it, so that the list does not grow while the
  * client continues to send reads.
  */
-function packDeferred(c: usize): void {
-  const list: usize = load<u32>(c, C_DEFERRED);
-  const at = load<u32>(c, C_DEFERRED_AT);
+function packDeferred(c: Connection): void {
+  const list: usize = c.deferred;
+  const at = c.deferredAt;
   const left = <u32>(listEnd(list) - list) - at;
   if (at - LIST_HEADER <= left) return;
   memory.copy(list + LIST_HEADER, list + at, left);
   store<u32>(list, LIST_HEADER + left, 4);
-  store<u32>(c, LIST_HEADER, C_DEFERRED_AT);
+  c.deferredAt = LIST_HEADER;
 }
 
 /** Adds the connection to the end of the queue, unless it is paused or already there. */
-export function joinQueue(c: usize): void {
-  if ((connFlags(c) & (IS_PAUSED | IS_IN_TURN)) != 0) return;
+export function joinQueue(c: Connection): void {
+  if ((c.flags & (IS_PAUSED | IS_IN_TURN)) != 0) return;
   const slot = connSlot(c) + 1;
-  connSet(c, IS_IN_TURN);
-  store<u32>(c, 0, C_TURN);
-  if (load<u32>(OWN, F_TURN_FIRST) == 0) store<u32>(OWN, slot, F_TURN_FIRST);
-  else store<u32>(conn(load<u32>(OWN, F_TURN_LAST) - 1), slot, C_TURN);
-  store<u32>(OWN, slot, F_TURN_LAST);
+  c.flags |= IS_IN_TURN;
+  c.nextDeferred = 0;
+  if (front.deferredFirst == 0) front.deferredFirst = slot;
+  else conn(front.deferredLast - 1).nextDeferred = slot;
+  front.deferredLast = slot;
 }
 
 /** Detaches the list of reads from the connection. The caller must free it. */
-function detach(c: usize): usize {
-  const list: usize = load<u32>(c, C_DEFERRED);
+function detach(c: Connection): usize {
+  const list: usize = c.deferred;
   walkLeave(c);
-  store<u32>(c, 0, C_DEFERRED);
-  connClear(c, IS_DEFERRED);
-  store<u32>(OWN, load<u32>(OWN, F_DEFERRED) - 1, F_DEFERRED);
+  c.deferred = 0;
+  c.flags &= ~IS_DEFERRED;
+  front.deferred--;
   return list;
 }
 
@@ -127,14 +121,14 @@ export function resumeReads(): u32 {
 function resumeSome(): u32 {
   sliceBegin();
   let left = <i32>LOOKUPS_ASIDE;
-  while (load<u32>(OWN, F_TURN_FIRST) != 0) {
+  while (front.deferredFirst != 0) {
     if (left <= 0 || sliceFull()) return SOME;
-    const c = conn(load<u32>(OWN, F_TURN_FIRST) - 1);
-    const flags = connFlags(c);
+    const c = conn(front.deferredFirst - 1);
+    const flags = c.flags;
     const answers = (flags & (IS_CLOSED | IS_PAUSED | IS_DEFERRED)) == IS_DEFERRED;
-    if (answers && needsRevision(c) && !mayHold(load<u32>(OWN, F_DEFERRED))) return ASK;
-    store<u32>(OWN, load<u32>(c, C_TURN), F_TURN_FIRST);
-    connClear(c, IS_IN_TURN);
+    if (answers && needsRevision(c) && !mayHold(front.deferred)) return ASK;
+    front.deferredFirst = c.nextDeferred;
+    c.flags &= ~IS_IN_TURN;
     if ((flags & IS_CLOSED) != 0) connRetire(c);
     else if ((flags & IS_PAUSED) != 0) walkLeave(c);
     else if (answers) left -= takeTurn(c);
@@ -143,31 +137,31 @@ function resumeSome(): u32 {
 }
 
 /** Whether the next read of a connection holds a revision from now on. */
-function needsRevision(c: usize): bool {
-  const request = load<u32>(c, C_DEFERRED) + load<u32>(c, C_DEFERRED_AT);
+function needsRevision(c: Connection): bool {
+  const request = c.deferred + c.deferredAt;
   const kind = requestKind(request);
-  return kind == BEGIN || (kind == KEYS && holdsSoon(request));
+  return kind == BEGIN || (kind == KEYS && holdsSoon(changetype<Listing>(request)));
 }
 
 /** Answers reads of one connection until its turn is over. Returns the approximate number of keys looked up. */
-function takeTurn(c: usize): i32 {
+function takeTurn(c: Connection): i32 {
   const before = outputBytes();
   // This counts for the slice and not for the turn, which must answer at least one read.
   const watched = noticeArrivals(c);
   let lookups: u32 = 0;
   while (lookups < LOOKUPS_ASIDE && outputBytes() - before < TURN_BYTES) {
-    const list: usize = load<u32>(c, C_DEFERRED);
-    const request = list + load<u32>(c, C_DEFERRED_AT);
+    const list: usize = c.deferred;
+    const request = list + c.deferredAt;
     const next = request + requestBytes(request);
     lookups += 1 + (requestBytes(request) >> 4);
     if (requestKind(request) != KEYS) answerRead(request, u32.MAX_VALUE);
     else {
-      store<u32>(OWN, 0, F_EXAMINED);
-      const isDone = listingTurn(request);
-      lookups += load<u32>(OWN, F_EXAMINED) * LOOKUPS_EACH;
+      front.examined = 0;
+      const isDone = listingTurn(changetype<Listing>(request));
+      lookups += front.examined * LOOKUPS_EACH;
       if (!isDone) break;
     }
-    store<u32>(c, <u32>(next - list), C_DEFERRED_AT);
+    c.deferredAt = <u32>(next - list);
     if (next < listEnd(list)) continue;
     heapFree(<u32>detach(c));
     return <i32>(watched + lookups);
@@ -177,9 +171,9 @@ function takeTurn(c: usize): i32 {
 }
 
 /** Answers all reads that are set aside for a connection with an error. */
-function failDeferred(c: usize, error: u32): void {
-  if ((connFlags(c) & IS_DEFERRED) == 0) return;
-  const at = load<u32>(c, C_DEFERRED_AT);
+function failDeferred(c: Connection, error: u32): void {
+  if ((c.flags & IS_DEFERRED) == 0) return;
+  const at = c.deferredAt;
   const list = detach(c);
   const end = listEnd(list);
   for (let request = list + at; request < end; request += requestBytes(request)) refuseRead(request, error, true);
@@ -187,14 +181,14 @@ function failDeferred(c: usize, error: u32): void {
 }
 
 export function failAllDeferred(error: u32): void {
-  for (let slot: u32 = 0; load<u32>(OWN, F_DEFERRED) != 0 && slot < load<u32>(OWN, F_SLOTS); slot++)
+  for (let slot: u32 = 0; front.deferred != 0 && slot < front.slots; slot++)
     failDeferred(conn(slot), error);
 }
 
 /** Discards the reads that are set aside for a connection whose client has disconnected. */
-export function dropDeferred(c: usize): void {
-  if ((connFlags(c) & IS_DEFERRED) == 0) return;
-  const at = load<u32>(c, C_DEFERRED_AT);
+export function dropDeferred(c: Connection): void {
+  if ((c.flags & IS_DEFERRED) == 0) return;
+  const at = c.deferredAt;
   const list = detach(c);
   const end = listEnd(list);
   for (let request = list + at; request < end; request += requestBytes(request)) connAnswered(c);
@@ -203,5 +197,5 @@ export function dropDeferred(c: usize): void {
 
 /** The number of connections with reads set aside. */
 export function aside(): u32 {
-  return load<u32>(OWN, F_DEFERRED);
+  return front.deferred;
 }

@@ -1,7 +1,7 @@
 /** Answers reads from the published state. */
 import { addElement, beginList, countReply, dropList, endList, replyNow, sendLocalReply, replyTo } from '../answer';
-import { C_WROTE, conn, connFlags, IS_WRITING } from '../conn';
-import { count, F_OPEN_REPLIES, F_READS } from '../front';
+import { conn, Connection, IS_WRITING } from '../conn';
+import { front } from '../front';
 import { replyBytes, replyOver } from '../output';
 import { txnBegin } from '../txn/txn';
 import { ERROR_READ_LOST, ERROR_REPLY_TOO_LONG, ERROR_REQUESTS_FULL } from '../../apply/errors';
@@ -11,7 +11,6 @@ import { ANSWERED, BEGIN, EXPIRES, GET, KEYS, MGET, requestKind, requestSlot, WA
 import { pad4 } from '../../memory/memory';
 import { recValue, recValueLen } from '../../table/record';
 import { published } from '../../table/version';
-import { OWN } from '../../layout';
 import { ownOutcome } from '../local-reply';
 import { answerLong, isLong } from '../redis/long-values';
 import { failWatch, noteWatched } from '../redis/watch';
@@ -51,7 +50,7 @@ export function answerRead(request: usize, maximum: u32): bool {
     return true;
   } else if (kind == EXPIRES && !wallKnown()) putError(ownOutcome(), 0, ERROR_READ_LOST);
   else putInteger(ownOutcome(), 0, readInteger(request, false));
-  count(OWN + F_READS);
+  front.reads++;
   sendLocalReply(slot, true);
   return true;
 }
@@ -83,7 +82,7 @@ function answerMany(slot: u32, request: usize, maximum: u32): bool {
     endList(c, i);
     countReply(c, true);
   }
-  count(OWN + F_READS);
+  front.reads++;
   return true;
 }
 
@@ -99,24 +98,24 @@ export function refuseRead(request: usize, error: u32, done: bool): void {
 }
 
 /** GET key STALE: replies at once with the published value and the published revision. */
-export function answerStale(c: usize, key: usize, length: u32): u32 {
+export function answerStale(c: Connection, key: usize, length: u32): u32 {
   const said = ownOutcome();
   putNote(said, 0, REVISION, published());
   sayValue(said, lookUp(key, length, false));
-  count(OWN + F_READS);
+  front.reads++;
   return replyNow(c);
 }
 
 /** The expected bytes of a value, if its read will join the open entry because the connection is writing; else 0. */
-export function expectedBytes(c: usize, key: usize, length: u32): u32 {
-  if ((connFlags(c) & IS_WRITING) == 0) return 0;
+export function expectedBytes(c: Connection, key: usize, length: u32): u32 {
+  if ((c.flags & IS_WRITING) == 0) return 0;
   // The connection may have just written the value itself.
-  return max(load<u32>(c, C_WROTE), publishedLength(key, length));
+  return max(c.longestWrite, publishedLength(key, length));
 }
 
 /** Adds to the expected size of the open entry's replies. */
 export function expectReply(bytes: u32): void {
-  store<u32>(OWN, load<u32>(OWN, F_OPEN_REPLIES) + bytes, F_OPEN_REPLIES);
+  front.openReplies += bytes;
 }
 
 /** The length of the published value of a key; 0 when there is none. */

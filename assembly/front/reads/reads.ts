@@ -10,25 +10,14 @@ import { ALL, ASK, LOOKUPS, setAside, SOME } from './deferred';
 import {
   conn,
   connAnswered,
-  connFlags,
+  Connection,
   connWakeWaiting,
   IS_DEFERRED,
   IS_CLOSED,
   IS_PAUSED,
   IS_WATCHING,
 } from '../conn';
-import {
-  F_FLIGHT,
-  F_FLIGHT_AT,
-  F_FLIGHT_BEGINS,
-  F_FLIGHT_TIME,
-  F_GATHERED,
-  F_GATHERING,
-  F_GATHERING_BEGINS,
-  F_GATHERING_TIME,
-  F_LOCAL_REPLY_BYTES,
-  F_SCRATCH,
-} from '../front';
+import { front } from '../front';
 import { mayHold, releaseUnused } from '../txn/holding';
 import { sliceBegin, sliceFull } from '../output';
 import { answerRead, refuseRead } from './published';
@@ -54,7 +43,7 @@ import { heapFree } from '../heap';
 import { pad4 } from '../../memory/memory';
 import { hashKey } from '../../table/hash';
 import { LOOKUP, touchRecords, touchValues } from '../../table/touch';
-import { F_LOOKUPS, OWN } from '../../layout';
+import { F_LOCAL_REPLY_BYTES, F_LOOKUPS, F_SCRATCH, OWN } from '../../layout';
 import { localReplyBytes, ownOutcome } from '../local-reply';
 
 export const GROUP: u32 = 64;
@@ -63,37 +52,37 @@ const SHORT: u32 = 16_384;
 
 /** Moves the gathering reads into flight. False when there are none, or when other reads are in flight. */
 export function sealReads(): bool {
-  const list = load<u32>(OWN, F_GATHERING);
-  if (list == 0 || load<u32>(OWN, F_FLIGHT) != 0) return false;
+  const list = front.gathering;
+  if (list == 0 || front.flight != 0) return false;
   // Connections wait for room only when the batch is full.
-  if (listBytes(OWN + F_GATHERING) >= MAX_REQUESTS) connWakeWaiting();
-  store<u32>(OWN, list, F_FLIGHT);
-  store<u32>(OWN, list + LIST_HEADER, F_FLIGHT_AT);
-  store<u32>(OWN, load<u32>(OWN, F_GATHERING_TIME), F_FLIGHT_TIME);
-  store<u32>(OWN, load<u32>(OWN, F_GATHERING_BEGINS), F_FLIGHT_BEGINS);
-  store<u32>(OWN, 0, F_GATHERING);
-  store<u32>(OWN, 0, F_GATHERED);
-  store<u32>(OWN, 0, F_GATHERING_TIME);
-  store<u32>(OWN, 0, F_GATHERING_BEGINS);
+  if (listBytes(front.gatheringHolder) >= MAX_REQUESTS) connWakeWaiting();
+  front.flight = list;
+  front.flightAt = list + LIST_HEADER;
+  front.flightTime = front.gatheringTime;
+  front.flightBegins = front.gatheringBegins;
+  front.gathering = 0;
+  front.gathered = 0;
+  front.gatheringTime = 0;
+  front.gatheringBegins = 0;
   return true;
 }
 
 /** Whether any read in flight depends on log time. */
 export function readsShowTime(): u32 {
-  return load<u32>(OWN, F_FLIGHT_TIME);
+  return front.flightTime;
 }
 
 /** Answers one slice of the reads in flight, or sets them aside. */
 export function evalReads(): u32 {
-  const list: usize = load<u32>(OWN, F_FLIGHT);
+  const list: usize = front.flight;
   if (list == 0) return ALL;
-  const begins = load<u32>(OWN, F_FLIGHT_BEGINS);
+  const begins = front.flightBegins;
   if (begins != 0 && !mayHold(begins)) return ASK;
   sliceBegin();
   const end = listEnd(list);
   let lookups: u32 = 0;
-  while (load<u32>(OWN, F_FLIGHT_AT) < <u32>end) {
-    const from: usize = load<u32>(OWN, F_FLIGHT_AT);
+  while (front.flightAt < <u32>end) {
+    const from: usize = front.flightAt;
     const to = touchGroup(from, end);
     lookups += answerGroup(from, to);
     if (lookups >= LOOKUPS || sliceFull()) return SOME;
@@ -103,7 +92,7 @@ export function evalReads(): u32 {
 }
 
 function endFlight(list: usize): void {
-  store<u32>(OWN, 0, F_FLIGHT);
+  front.flight = 0;
   releaseUnused();
   heapFree(<u32>list);
 }
@@ -144,12 +133,12 @@ function addLookup(lookup: u32, key: usize): u32 {
 /** Answers the requests of a group. Returns the approximate number of keys looked up. */
 function answerGroup(from: usize, to: usize): u32 {
   let lookups: u32 = 0;
-  let watcher: usize = 0;
+  let watcher: Connection | null = null;
   for (let request = from; request < to && !sliceFull(); ) {
     const bytes = requestBytes(request);
     lookups += 1 + (bytes >> 4);
     const c = conn(requestSlot(request));
-    const flags = connFlags(c);
+    const flags = c.flags;
     // Once is enough for the reads of a pipeline: nothing is published between them.
     if ((flags & IS_WATCHING) != 0 && c != watcher) {
       watcher = c;
@@ -158,24 +147,24 @@ function answerGroup(from: usize, to: usize): u32 {
     if ((flags & IS_CLOSED) != 0) connAnswered(c);
     else if ((flags & (IS_PAUSED | IS_DEFERRED)) != 0 || !answerRead(request, SHORT)) setAside(request);
     request += bytes;
-    store<u32>(OWN, <u32>request, F_FLIGHT_AT);
+    front.flightAt = <u32>request;
   }
   return lookups;
 }
 
 /** Answers the remaining reads in flight with an error. */
 export function failReads(error: u32): void {
-  const list: usize = load<u32>(OWN, F_FLIGHT);
+  const list: usize = front.flight;
   if (list == 0) return;
   const end = listEnd(list);
-  for (let read: usize = load<u32>(OWN, F_FLIGHT_AT); read < end; read += requestBytes(read)) failRead(read, error);
+  for (let read: usize = front.flightAt; read < end; read += requestBytes(read)) failRead(read, error);
   endFlight(list);
 }
 
 /** Answers a read with an error, after the connection's reads that are set aside. */
 function failRead(request: usize, error: u32): void {
   const slot = requestSlot(request);
-  if ((connFlags(conn(slot)) & IS_DEFERRED) == 0) return refuseRead(request, error, false);
+  if ((conn(slot).flags & IS_DEFERRED) == 0) return refuseRead(request, error, false);
   if (requestKind(request) == ANSWERED) return setAside(request);
   putError(ownOutcome(), 0, error);
   const bytes = localReplyBytes();

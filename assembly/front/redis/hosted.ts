@@ -3,7 +3,7 @@
  * when it is queued: it gets the command with the word MULTI before it, and says whether it refuses it (`spoilExec`).
  *
  * No step does what such a command does. So that its place among the others counts, the host then carries out EXEC as a
- * whole. For this the words of all queued commands are kept too, in C_QUEUED_WORDS. EXEC is for the host:
+ * whole. For this the words of all queued commands are kept too, in `queuedWords`. EXEC is for the host:
  *
  * ```
  * word 0       EXEC
@@ -12,55 +12,51 @@
  * ```
  */
 import {
-  C_QUEUED_WORDS,
-  C_WATCHED,
-  C_WATCHED_COUNT,
   CAUSE_AGAIN,
   CAUSE_IDLE,
   CAUSE_NONE,
   conn,
+  Connection,
   connIdle,
-  connSet,
   connSlot,
   IS_CONTROL,
   IS_HOSTED,
   IS_ABORTED,
 } from '../conn';
-import { F_MAX_TRANSACTION } from '../front';
+import { front } from '../front';
 import { listBytes, listReserve, listTook } from '../lists';
 import { MSG_TRANSACTION_TOO_LARGE } from '../messages';
 import { requestSpace } from '../output';
 import { constant } from '../place';
 import { allWordsBytes, putAllWords, wordCount } from '../input/words';
 import { LIST_HEADER } from '../../apply/requests';
-import { OWN } from '../../layout';
 import { pad4 } from '../../memory/memory';
 
 const MULTI: u64 = ascii('MULTI');
 const EXEC: u32 = ascii('EXEC');
 
 /** Keeps the words of the command that is being queued. False when memory is exhausted. */
-export function keepWords(c: usize): bool {
+export function keepWords(c: Connection): bool {
   const bytes = 8 + allWordsBytes();
-  const at = listReserve(c + C_QUEUED_WORDS, bytes);
+  const at = listReserve(c.queuedWordsHolder, bytes);
   if (at == 0) return false;
   store<u32>(at, 4);
   store<u32>(at, wordCount(), 4);
   putAllWords(at + 8);
-  listTook(c + C_QUEUED_WORDS, bytes);
+  listTook(c.queuedWordsHolder, bytes);
   return true;
 }
 
 /** Queues a command that the host answers, if the host agrees. */
-export function queueHosted(c: usize): u32 {
+export function queueHosted(c: Connection): u32 {
   if (!connIdle(c)) return CAUSE_IDLE;
-  if (listBytes(c + C_QUEUED_WORDS) + allWordsBytes() > load<u32>(OWN, F_MAX_TRANSACTION)) {
+  if (listBytes(c.queuedWordsHolder) + allWordsBytes() > front.maxTransaction) {
     const cause = constant(c, MSG_TRANSACTION_TOO_LARGE);
-    if (cause == CAUSE_NONE) connSet(c, IS_ABORTED);
+    if (cause == CAUSE_NONE) c.flags |= IS_ABORTED;
     return cause;
   }
   if (!keepWords(c)) return CAUSE_AGAIN;
-  connSet(c, IS_HOSTED | IS_CONTROL);
+  c.flags |= IS_HOSTED | IS_CONTROL;
   const at = requestSpace(connSlot(c), wordCount() + 1, 12 + allWordsBytes());
   store<u32>(at, 5);
   store<u64>(at, MULTI, 4);
@@ -69,11 +65,11 @@ export function queueHosted(c: usize): u32 {
 }
 
 /** Hands EXEC to the host. */
-export function execHosted(c: usize): u32 {
+export function execHosted(c: Connection): u32 {
   if (!connIdle(c)) return CAUSE_IDLE;
-  const checks = listBytes(c + C_WATCHED);
-  const words = listBytes(c + C_QUEUED_WORDS);
-  const kept: usize = load<u32>(c, C_QUEUED_WORDS) + LIST_HEADER;
+  const checks = listBytes(c.watchedHolder);
+  const words = listBytes(c.queuedWordsHolder);
+  const kept: usize = c.queuedWords + LIST_HEADER;
   let n: u32 = 2;
   for (let at = kept; at < kept + words; at += 4 + pad4(load<u32>(at))) n++;
   let to = requestSpace(connSlot(c), n, 12 + checks + words);
@@ -81,24 +77,24 @@ export function execHosted(c: usize): u32 {
   store<u32>(to, EXEC, 4);
   store<u32>(to, checks, 8);
   to += 12;
-  if (checks != 0) memory.copy(to, load<u32>(c, C_WATCHED) + LIST_HEADER, checks);
+  if (checks != 0) memory.copy(to, c.watched + LIST_HEADER, checks);
   memory.copy(to + checks, kept, words);
-  connSet(c, IS_CONTROL);
+  c.flags |= IS_CONTROL;
   return CAUSE_NONE;
 }
 
 /** The host refuses a command that is being queued: EXEC carries out nothing. */
 export function spoilExec(slot: u32): void {
-  connSet(conn(slot), IS_ABORTED);
+  conn(slot).flags |= IS_ABORTED;
 }
 
 /** Watches keys from the revisions on that another connection has noted: adds `count` checks, or a part of them. */
 export function watchAgain(slot: u32, from: usize, bytes: u32, count: u32): u32 {
   const c = conn(slot);
-  const at = listReserve(c + C_WATCHED, bytes);
+  const at = listReserve(c.watchedHolder, bytes);
   if (at == 0) return 0;
   memory.copy(at, from, bytes);
-  listTook(c + C_WATCHED, bytes);
-  store<u32>(c, load<u32>(c, C_WATCHED_COUNT) + count, C_WATCHED_COUNT);
+  listTook(c.watchedHolder, bytes);
+  c.watchedCount += count;
   return 1;
 }

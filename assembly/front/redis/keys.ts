@@ -1,8 +1,8 @@
 /** RESP commands on keys of any type: deletion, existence, and deadlines. */
 import { isNumber, keyError, numberIn, tooLong } from '../input/arguments';
-import { C_QUEUED_SHAPES, CAUSE_AGAIN, CAUSE_NONE, connSet, IS_ABORTED } from '../conn';
+import { CAUSE_AGAIN, CAUSE_NONE, Connection, IS_ABORTED } from '../conn';
 import { delCommand, keyRead, keysRead } from '../commands';
-import { maxKey } from '../front';
+import { front } from '../front';
 import { CMD_EXISTS } from '../messages';
 import { constant, constantWord, refuseOldVersion, versionCause } from '../place';
 import {
@@ -55,17 +55,17 @@ const HAS_LT: u32 = 8;
 export const WALL: i64 = 1_700_000_000_000;
 
 /** An error with the name of the current command. */
-export function expireError(c: usize): u32 {
+export function expireError(c: Connection): u32 {
   return constantWord(c, MSG_EXPIRE_TIME, currentName(), currentNameLength());
 }
 
 // ---- several keys
 
 /** DEL and UNLINK, or EXISTS and TOUCH. */
-export function keysCommand(c: usize, deletes: bool): u32 {
+export function keysCommand(c: Connection, deletes: bool): u32 {
   if (!isQueueing()) return deletes ? delCommand(c) : keysRead(c, CMD_EXISTS, EXISTS);
   const n = wordCount();
-  for (let i: u32 = 1; i < n; i++) if (tooLong(word(i), maxKey())) return keyError(c, word(i));
+  for (let i: u32 = 1; i < n; i++) if (tooLong(word(i), front.maxKey)) return keyError(c, word(i));
   for (let i: u32 = 1; i < n; i++) {
     const more = deletes && i + 1 < n;
     if (deletes) step(word(i), more ? GIVE_STATUS : GIVE_COUNT, DELETE, KEEP_DEADLINE);
@@ -73,16 +73,16 @@ export function keysCommand(c: usize, deletes: bool): u32 {
     if (!queuePart(c, more)) return CAUSE_AGAIN;
   }
   if (!deletes) shapeAs(PRESENT, n - 1);
-  return addCurrent(c + C_QUEUED_SHAPES) ? CAUSE_NONE : CAUSE_AGAIN;
+  return addCurrent(c.queuedShapesHolder) ? CAUSE_NONE : CAUSE_AGAIN;
 }
 
 /** FLUSHDB and FLUSHALL, with SYNC or ASYNC: there is no difference between these here. */
-export function flushCommand(c: usize): u32 {
+export function flushCommand(c: Connection): u32 {
   const mode = wordCount() == 1 ? SYNC : shortWord(word(1));
   if (wordCount() > 2 || (mode != SYNC && mode != ASYNC)) return constant(c, MSG_SYNTAX_ERROR);
   if (versionInForce() < WIPE_VERSION) {
     // EXEC must not carry out the other commands without this one.
-    if (isQueueing() && versionCause(c) == CAUSE_NONE) connSet(c, IS_ABORTED);
+    if (isQueueing() && versionCause(c) == CAUSE_NONE) c.flags |= IS_ABORTED;
     return refuseOldVersion(c);
   }
   step(0, GIVE_STATUS, WIPE, KEEP_DEADLINE);
@@ -91,37 +91,37 @@ export function flushCommand(c: usize): u32 {
 
 // ---- one key
 
-export function typeCommand(c: usize): u32 {
+export function typeCommand(c: Connection): u32 {
   shapeAs(TYPE);
   return isQueueing() ? queueRead(c, GIVE_TIME_LEFT) : keysRead(c, CMD_EXISTS, EXISTS);
 }
 
 /** Queues a read of the key's deadline, for the shape of the current command. */
-function queueRead(c: usize, gives: u32): u32 {
-  if (tooLong(word(1), maxKey())) return keyError(c, word(1));
+function queueRead(c: Connection, gives: u32): u32 {
+  if (tooLong(word(1), front.maxKey)) return keyError(c, word(1));
   step(word(1), gives, KEEP_VALUE, KEEP_DEADLINE);
   return queueStep(c);
 }
 
 /** TTL and PTTL. */
-export function timeCommand(c: usize, inSeconds: bool): u32 {
+export function timeCommand(c: Connection, inSeconds: bool): u32 {
   if (inSeconds) shapeAs(SECONDS);
   return isQueueing() ? queueRead(c, GIVE_TIME_LEFT) : keyRead(c, PTTL);
 }
 
 /** EXPIRETIME and PEXPIRETIME. */
-export function dateCommand(c: usize, inSeconds: bool): u32 {
+export function dateCommand(c: Connection, inSeconds: bool): u32 {
   if (inSeconds) shapeAs(SECONDS);
   return isQueueing() ? queueRead(c, GIVE_DATE) : keyRead(c, EXPIRES);
 }
 
-export function persistCommand(c: usize): u32 {
+export function persistCommand(c: Connection): u32 {
   step(word(1), GIVE_COUNT, KEEP_VALUE, CLEAR);
   return sendStep(c);
 }
 
 /** EXPIRE, PEXPIRE, EXPIREAT and PEXPIREAT. `unit` is that of the time, in ms; `isMoment`: it is a time of day. */
-export function expireCommand(c: usize, unit: i64, isMoment: bool): u32 {
+export function expireCommand(c: Connection, unit: i64, isMoment: bool): u32 {
   let options: u32 = 0;
   for (let i: u32 = 3, n = wordCount(); i < n; i++) {
     const option = expireOption(word(i));

@@ -6,12 +6,11 @@
  * gets a block of its size only if entries still find their room. It is written at once, so its values are of one
  * moment. The node does nothing else meanwhile, and then holds the reply whole: that is why it too has a limit.
  */
-import { connFlags, connReplied, connSlot, IS_OWN, IS_RESP, IS_RESP3 } from '../conn';
-import { F_MAX_REPLY } from '../front';
+import { Connection, connReplied, connSlot, IS_OWN, IS_RESP, IS_RESP3 } from '../conn';
+import { front } from '../front';
 import { replyBegin, replyEnd, reserve } from '../output';
 import { HEAD, putBulk, putHead, putNull, STAR } from '../resp/reply';
 import { lookUp } from '../../apply/reads';
-import { OWN } from '../../layout';
 import { pad4 } from '../../memory/memory';
 import { owedPages, reserve as reservePages, SPARE_PAGES } from '../../memory/pages';
 import { recValue, recValueLen } from '../../table/record';
@@ -24,19 +23,19 @@ export const FRAME: u32 = 13;
 const SLACK: u32 = 128;
 
 /** Whether elements of so many bytes need `answerLong`. The node's own connections read in parts instead. */
-export function isLong(c: usize, bytes: u64): bool {
-  return bytes + HEAD > load<u32>(OWN, F_MAX_REPLY) && (connFlags(c) & (IS_RESP | IS_OWN)) == IS_RESP;
+export function isLong(c: Connection, bytes: u64): bool {
+  return bytes + HEAD > front.maxReply && (c.flags & (IS_RESP | IS_OWN)) == IS_RESP;
 }
 
 /** Answers with the published values of the keys from `first` to `end`. False: too long, or no memory for it. */
-export function answerLong(c: usize, first: usize, end: usize): bool {
+export function answerLong(c: Connection, first: usize, end: usize): bool {
   let bytes: u64 = HEAD;
   let elements: u32 = 0;
   for (let key = first; key < end; key += 4 + pad4(load<u32>(key))) {
     const record = lookUp(key + 4, load<u32>(key), false);
     bytes += FRAME + (record == 0 ? 0 : recValueLen(record));
     elements++;
-    if (bytes > TIMES * load<u32>(OWN, F_MAX_REPLY)) return false;
+    if (bytes > TIMES * front.maxReply) return false;
   }
   if (!reservePages(<u32>(bytes >> 16) + 2 + owedPages() + SPARE_PAGES)) return false;
   reserve(<u32>bytes + SLACK);
@@ -47,7 +46,7 @@ export function answerLong(c: usize, first: usize, end: usize): bool {
   for (let key = first; key < end; key += 4 + pad4(load<u32>(key))) {
     const record = lookUp(key + 4, load<u32>(key), false);
     replyBegin(connSlot(c));
-    if (record == 0) putNull((connFlags(c) & IS_RESP3) != 0);
+    if (record == 0) putNull((c.flags & IS_RESP3) != 0);
     else putBulk(recValue(record), recValueLen(record));
     replyEnd();
   }

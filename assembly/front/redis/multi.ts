@@ -1,25 +1,17 @@
 /**
  * MULTI, EXEC and WATCH. Between MULTI and EXEC a connection's commands are checked and queued: their steps in one list
- * (C_QUEUED), encoded already, and the shapes of their replies in another (C_QUEUED_SHAPES). EXEC makes one COMMIT of
+ * (`queued`), encoded already, and the shapes of their replies in another (`queuedShapes`). EXEC makes one COMMIT of
  * them, so they take effect at one place in one entry, and their replies are those of that place.
  */
 import { keyError, tooLong } from '../input/arguments';
 import {
-  C_QUEUED,
-  C_QUEUED_COUNT,
-  C_QUEUED_SHAPES,
-  C_QUEUED_WORDS,
-  C_WATCHED,
-  C_WATCHED_COUNT,
   CAUSE_AGAIN,
   CAUSE_ENTRY,
   CAUSE_GATE,
   CAUSE_IDLE,
   CAUSE_NONE,
-  connClear,
-  connFlags,
+  Connection,
   connIdle,
-  connSet,
   IS_BARRIER,
   IS_HOSTED,
   IS_MULTI,
@@ -27,7 +19,7 @@ import {
   IS_WATCHING,
 } from '../conn';
 import { commandDone, entryCanHold, entryFits, operationsAt } from '../encode';
-import { F_MAX_REPLY, F_MAX_TRANSACTION, F_QUEUEING, maxKey } from '../front';
+import { front } from '../front';
 import { mustWait } from '../txn/gates';
 import { heapFree } from '../heap';
 import { listBytes } from '../lists';
@@ -52,13 +44,12 @@ import { ERROR_DISK_FULL, ERROR_REPLY_TOO_LONG, ERROR_REQUESTS_FULL } from '../.
 import { L_END, LIST_HEADER, WATCH } from '../../apply/requests';
 import { GIVE_VALUE, outcomeOf, STEP_DATA, STEP_EFFECTS, STEP_KEY } from '../../apply/operations/step-format';
 import { OP_LIST, operationBytes } from '../../apply/validate';
-import { OWN } from '../../layout';
 import { pad4 } from '../../memory/memory';
 import { isQueueing } from './queue';
 import { failWatch } from './watch';
 
-export function inMulti(c: usize): bool {
-  return (connFlags(c) & IS_MULTI) != 0;
+export function inMulti(c: Connection): bool {
+  return (c.flags & IS_MULTI) != 0;
 }
 
 // ---- queueing
@@ -69,46 +60,46 @@ function shorten(holder: usize, bytes: u32): void {
 
 /** Begins to queue a command. */
 export function beginQueueing(): void {
-  store<u32>(OWN, 1, F_QUEUEING);
+  front.queueing = 1;
 }
 
 /**
  * Ends queueing a command, and replies. `cause` is not CAUSE_NONE if there was no memory for it, which may last. Then
  * the command is refused, and the lists are again as they were, with `steps` and `shapes` bytes.
  */
-export function endQueueing(c: usize, cause: u32, steps: u32, shapes: u32): u32 {
-  store<u32>(OWN, 0, F_QUEUEING);
-  const words = listBytes(c + C_QUEUED_WORDS);
+export function endQueueing(c: Connection, cause: u32, steps: u32, shapes: u32): u32 {
+  front.queueing = 0;
+  const words = listBytes(c.queuedWordsHolder);
   let message = MSG_QUEUED;
   if (cause != CAUSE_NONE || !keepWords(c)) message = ERROR_REQUESTS_FULL;
-  else if (queuedBytes(c) > load<u32>(OWN, F_MAX_TRANSACTION)) message = MSG_TRANSACTION_TOO_LARGE;
+  else if (queuedBytes(c) > front.maxTransaction) message = MSG_TRANSACTION_TOO_LARGE;
   const waits = constant(c, message);
   if (waits == CAUSE_NONE && message == MSG_QUEUED) {
-    store<u32>(c, load<u32>(c, C_QUEUED_COUNT) + 1, C_QUEUED_COUNT);
+    c.queuedCount++;
     return CAUSE_NONE;
   }
-  shorten(c + C_QUEUED, steps);
-  shorten(c + C_QUEUED_SHAPES, shapes);
-  shorten(c + C_QUEUED_WORDS, words);
-  if (waits == CAUSE_NONE) connSet(c, IS_ABORTED);
+  shorten(c.queuedHolder, steps);
+  shorten(c.queuedShapesHolder, shapes);
+  shorten(c.queuedWordsHolder, words);
+  if (waits == CAUSE_NONE) c.flags |= IS_ABORTED;
   return waits;
 }
 
-function queuedBytes(c: usize): u32 {
-  const steps = listBytes(c + C_QUEUED) + listBytes(c + C_QUEUED_SHAPES) + listBytes(c + C_WATCHED);
-  return max(steps, listBytes(c + C_QUEUED_WORDS));
+function queuedBytes(c: Connection): u32 {
+  const steps = listBytes(c.queuedHolder) + listBytes(c.queuedShapesHolder) + listBytes(c.watchedHolder);
+  return max(steps, listBytes(c.queuedWordsHolder));
 }
 
 // ---- commands
 
-export function multiCommand(c: usize): u32 {
+export function multiCommand(c: Connection): u32 {
   if (inMulti(c)) return constant(c, MSG_MULTI_NESTED);
   const cause = constantDone(c);
-  if (cause == CAUSE_NONE) connSet(c, IS_MULTI);
+  if (cause == CAUSE_NONE) c.flags |= IS_MULTI;
   return cause;
 }
 
-export function discardCommand(c: usize): u32 {
+export function discardCommand(c: Connection): u32 {
   if (!inMulti(c)) return constant(c, MSG_DISCARD_WITHOUT_MULTI);
   const cause = constantDone(c);
   if (cause == CAUSE_NONE) endMulti(c);
@@ -116,12 +107,12 @@ export function discardCommand(c: usize): u32 {
 }
 
 /** Ends MULTI, and forgets the watched keys. */
-export function endMulti(c: usize): void {
-  drop(c + C_QUEUED);
-  drop(c + C_QUEUED_SHAPES);
-  drop(c + C_QUEUED_WORDS);
-  store<u32>(c, 0, C_QUEUED_COUNT);
-  connClear(c, IS_MULTI | IS_ABORTED | IS_HOSTED);
+export function endMulti(c: Connection): void {
+  drop(c.queuedHolder);
+  drop(c.queuedShapesHolder);
+  drop(c.queuedWordsHolder);
+  c.queuedCount = 0;
+  c.flags &= ~(IS_MULTI | IS_ABORTED | IS_HOSTED);
   unwatch(c);
 }
 
@@ -130,17 +121,17 @@ function drop(holder: usize): void {
   store<u32>(holder, 0);
 }
 
-function unwatch(c: usize): void {
-  drop(c + C_WATCHED);
-  store<u32>(c, 0, C_WATCHED_COUNT);
-  connClear(c, IS_WATCHING);
+function unwatch(c: Connection): void {
+  drop(c.watchedHolder);
+  c.watchedCount = 0;
+  c.flags &= ~IS_WATCHING;
 }
 
-export function unwatchCommand(c: usize): u32 {
+export function unwatchCommand(c: Connection): u32 {
   const cause = constantDone(c);
   if (cause == CAUSE_NONE && !isQueueing()) {
     unwatch(c);
-    connClear(c, IS_ABORTED);
+    c.flags &= ~IS_ABORTED;
   }
   return cause;
 }
@@ -149,11 +140,11 @@ export function unwatchCommand(c: usize): u32 {
  * WATCH reads the revisions of its keys. It waits until its connection is idle, and holds back the next command,
  * because EXEC depends on what it finds.
  */
-export function watchCommand(c: usize): u32 {
+export function watchCommand(c: Connection): u32 {
   if (inMulti(c)) return constant(c, MSG_WATCH_IN_MULTI);
   let bytes: u32 = 0;
   for (let i: u32 = 1, n = wordCount(); i < n; i++) {
-    if (tooLong(word(i), maxKey())) {
+    if (tooLong(word(i), front.maxKey)) {
       const cause = keyError(c, word(i));
       if (cause == CAUSE_NONE) failWatch(c);
       return cause;
@@ -173,25 +164,25 @@ export function watchCommand(c: usize): u32 {
     putWord(to + 4, word(i));
     to += 4 + pad4(wordLength(word(i)));
   }
-  connSet(c, IS_BARRIER);
+  c.flags |= IS_BARRIER;
   return CAUSE_NONE;
 }
 
 // ---- EXEC
 
-export function execCommand(c: usize): u32 {
+export function execCommand(c: Connection): u32 {
   if (!inMulti(c)) return constant(c, MSG_EXEC_WITHOUT_MULTI);
-  const flags = connFlags(c);
+  const flags = c.flags;
   const isRefused = (flags & IS_ABORTED) != 0;
   const cause = isRefused ? constant(c, MSG_EXEC_ABORTED) : (flags & IS_HOSTED) != 0 ? execHosted(c) : execute(c);
   if (cause == CAUSE_NONE) endMulti(c);
   return cause;
 }
 
-function execute(c: usize): u32 {
-  const steps = listBytes(c + C_QUEUED);
-  const checks = listBytes(c + C_WATCHED);
-  if (!reserveShape(c, listBytes(c + C_QUEUED_SHAPES))) return constant(c, ERROR_REQUESTS_FULL);
+function execute(c: Connection): u32 {
+  const steps = listBytes(c.queuedHolder);
+  const checks = listBytes(c.watchedHolder);
+  if (!reserveShape(c, listBytes(c.queuedShapesHolder))) return constant(c, ERROR_REQUESTS_FULL);
   // Nothing depends on the state: the replies are known.
   if (steps + checks == 0) return answerKnown(c);
   if (!stepsInForce()) return refuseOldVersion(c);
@@ -203,9 +194,9 @@ function execute(c: usize): u32 {
   if (cause != CAUSE_NONE) return cause;
   if (!entryFits(bytes) || (carried != 0 && !reserveCarried(c, carried - 1))) return CAUSE_ENTRY;
   giveExecShape(c);
-  let at = putOperation(operationsAt(c), OP_COMMIT, OP_LIST, load<u32>(c, C_WATCHED_COUNT), checks + steps);
-  at = copyList(at, c + C_WATCHED, checks);
-  commandDone(c, copyList(at, c + C_QUEUED, steps));
+  let at = putOperation(operationsAt(c), OP_COMMIT, OP_LIST, c.watchedCount, checks + steps);
+  at = copyList(at, c.watchedHolder, checks);
+  commandDone(c, copyList(at, c.queuedHolder, steps));
   return CAUSE_NONE;
 }
 
@@ -215,13 +206,13 @@ function copyList(at: usize, holder: usize, bytes: u32): usize {
 }
 
 /** Gives the next request the shape of all queued commands together. */
-function giveExecShape(c: usize): void {
-  const bytes = listBytes(c + C_QUEUED_SHAPES);
-  copyList(giveShape(c, EXEC, load<u32>(c, C_QUEUED_COUNT), bytes), c + C_QUEUED_SHAPES, bytes);
+function giveExecShape(c: Connection): void {
+  const bytes = listBytes(c.queuedShapesHolder);
+  copyList(giveShape(c, EXEC, c.queuedCount, bytes), c.queuedShapesHolder, bytes);
 }
 
 /** Replies to an EXEC without a step. It needs its shape first, and must be idle so that it cannot fail after that. */
-function answerKnown(c: usize): u32 {
+function answerKnown(c: Connection): u32 {
   if (!connIdle(c)) return CAUSE_IDLE;
   giveExecShape(c);
   return constantDone(c);
@@ -234,9 +225,9 @@ const REFUSED: u32 = 1 << 31;
  * The bytes of values that the queued steps carry, plus 1; 0: they carry none. REFUSED and an error: a step stores
  * data, for which the disks have no room, or the values are too long for one reply.
  */
-function measure(c: usize, steps: u32): u32 {
+function measure(c: Connection, steps: u32): u32 {
   if (steps == 0) return 0;
-  const from: usize = load<u32>(c, C_QUEUED) + LIST_HEADER;
+  const from: usize = c.queued + LIST_HEADER;
   let carried: u32 = 0;
   let shown: u32 = 0;
   for (let at = from; at < from + steps; at += operationBytes(<u32>at)) {
@@ -246,7 +237,7 @@ function measure(c: usize, steps: u32): u32 {
     const length = publishedLength(at + STEP_DATA, load<u32>(at, STEP_KEY));
     carried = min(max(carried, 1) + length, REFUSED / 2);
     if (outcomeOf(<u32>at) == GIVE_VALUE) shown += length;
-    if (shown > load<u32>(OWN, F_MAX_REPLY)) return REFUSED | ERROR_REPLY_TOO_LONG;
+    if (shown > front.maxReply) return REFUSED | ERROR_REPLY_TOO_LONG;
   }
   return carried;
 }

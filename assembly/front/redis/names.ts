@@ -15,9 +15,9 @@
  * names with one are found at the second attempt. A hash table with 256 addresses of commands at F_REDIS_NAMES maps
  * names to commands.
  */
-import { F_COMMAND, F_REDIS_NAMES, FAIL_TEXTS } from '../front';
+import { FAIL_TEXTS, front } from '../front';
 import { wordCount, wordLength, wordStart } from '../input/words';
-import { OWN, TEXT_BASE } from '../../layout';
+import { F_REDIS_NAMES, OWN, TEXT_BASE } from '../../layout';
 import { check } from '../../memory/memory';
 
 const COMMAND_BYTES: u32 = 24;
@@ -54,11 +54,11 @@ export function codeOf(command: usize): u32 {
 
 /** The name of the current command, for errors that show it. */
 export function currentName(): usize {
-  return nameOf(load<u32>(OWN, F_COMMAND));
+  return nameOf(front.command);
 }
 
 export function currentNameLength(): u32 {
-  return nameLength(load<u32>(OWN, F_COMMAND));
+  return nameLength(front.command);
 }
 
 /** Whether the command that is being parsed has as many words as this one takes. */

@@ -1,29 +1,29 @@
 /** Queues commands between MULTI and EXEC whose replies are known already (multi.ts). */
-import { C_QUEUED_SHAPES, CAUSE_AGAIN, CAUSE_NONE } from '../conn';
-import { F_QUEUEING, F_LOCAL_REPLY_BYTES } from '../front';
+import { CAUSE_AGAIN, CAUSE_NONE, Connection } from '../conn';
+import { front } from '../front';
 import { wordLength } from '../input/words';
 import { addShape, SAID } from './shapes';
 import { BYTES } from '../../apply/outcomes';
-import { OWN } from '../../layout';
+import { F_LOCAL_REPLY_BYTES, OWN } from '../../layout';
 import { pad4 } from '../../memory/memory';
 
 // @ts-ignore: decorator
 @inline
 export function isQueueing(): bool {
-  return load<u32>(OWN, F_QUEUEING) != 0;
+  return front.queueing != 0;
 }
 
 /** Queues a command whose reply is known: the outcome of `bytes` bytes that the front has just written. */
-export function queueLocalReply(c: usize, bytes: u32): u32 {
-  const data = addShape(c + C_QUEUED_SHAPES, SAID, 0, bytes);
+export function queueLocalReply(c: Connection, bytes: u32): u32 {
+  const data = addShape(c.queuedShapesHolder, SAID, 0, bytes);
   if (data == 0) return CAUSE_AGAIN;
   memory.copy(data, OWN + F_LOCAL_REPLY_BYTES, bytes);
   return CAUSE_NONE;
 }
 
 /** Queues a command whose reply is this word. */
-export function queueWord(c: usize, w: usize): u32 {
-  const data = addShape(c + C_QUEUED_SHAPES, SAID, 0, 8 + pad4(wordLength(w)));
+export function queueWord(c: Connection, w: usize): u32 {
+  const data = addShape(c.queuedShapesHolder, SAID, 0, 8 + pad4(wordLength(w)));
   if (data == 0) return CAUSE_AGAIN;
   store<u32>(data, BYTES << 16);
   store<u32>(data, wordLength(w), 4);

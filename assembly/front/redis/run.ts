@@ -10,14 +10,10 @@
  */
 import { isNumber, numberIn } from '../input/arguments';
 import {
-  C_QUEUED,
-  C_QUEUED_SHAPES,
   CAUSE_IDLE,
   CAUSE_NONE,
-  connClear,
-  connFlags,
+  Connection,
   connIdle,
-  connSet,
   connSlot,
   IS_CONTROL,
   IS_GUARDED,
@@ -28,7 +24,7 @@ import {
   IS_SUBSCRIBER,
 } from '../conn';
 import { countCommand } from '../listing/ranges';
-import { F_COMMAND } from '../front';
+import { front } from '../front';
 import { listBytes } from '../lists';
 import { MSG_PONG } from '../messages';
 import { emitWords, putText, replyBegin, replyEnd, reserve, wrote } from '../output';
@@ -142,7 +138,6 @@ import {
   strlenCommand,
 } from './strings';
 import { ERROR_NOT_INTEGER } from '../../apply/errors';
-import { OWN } from '../../layout';
 import { failWatch } from './watch';
 
 const POST: u64 = ascii('post');
@@ -151,28 +146,28 @@ const HOST: u64 = ascii('host:');
 const SHOWN: u32 = 128;
 
 /** Carries out the command whose words are there, at least one. */
-export function runRequest(c: usize): u32 {
+export function runRequest(c: Connection): u32 {
   const command = inline.always(redisCommand(word(0)));
   if (command == 0) return unknownCommand(c);
   if (!arityFits(command)) return wrongArity(c, command);
   shapePlain();
-  store<u32>(OWN, <u32>command, F_COMMAND);
+  front.command = <u32>command;
   const refusal = refusalOf(c, FIRST_PLACE + placeOf(command));
   if (refusal != 0) return spoil(c, refuseFor(c, refusal, nameOf(command), nameLength(command)));
   const code = codeOf(command);
-  if ((connFlags(c) & IS_SUBSCRIBER) != 0 && code != DO_QUIT) return hostCommand(c, code == DO_RESET);
-  if ((connFlags(c) & IS_MULTI) == 0 || runsInMulti(code)) return inline.always(dispatch(c, code));
+  if ((c.flags & IS_SUBSCRIBER) != 0 && code != DO_QUIT) return hostCommand(c, code == DO_RESET);
+  if ((c.flags & IS_MULTI) == 0 || runsInMulti(code)) return inline.always(dispatch(c, code));
   if (code == 0 || code == DO_DBSIZE) return queueHosted(c);
-  const steps = listBytes(c + C_QUEUED);
-  const shapes = listBytes(c + C_QUEUED_SHAPES);
+  const steps = listBytes(c.queuedHolder);
+  const shapes = listBytes(c.queuedShapesHolder);
   beginQueueing();
   return endQueueing(c, dispatch(c, code), steps, shapes);
 }
 
 /** Refuses the command whose words are there, because it has waited for too long. */
-export function refuseRequest(c: usize): u32 {
+export function refuseRequest(c: Connection): u32 {
   const cause = refuseLate(c);
-  if (cause == CAUSE_NONE && codeOf(load<u32>(OWN, F_COMMAND)) == DO_WATCH) failWatch(c);
+  if (cause == CAUSE_NONE && codeOf(front.command) == DO_WATCH) failWatch(c);
   return cause;
 }
 
@@ -182,7 +177,7 @@ function runsInMulti(code: u32): bool {
   return code == DO_QUIT || code == DO_RESET;
 }
 
-function dispatch(c: usize, code: u32): u32 {
+function dispatch(c: Connection, code: u32): u32 {
   switch (code) {
     case DO_GET:
       return getCommand(c);
@@ -230,7 +225,7 @@ function dispatch(c: usize, code: u32): u32 {
   }
 }
 
-function dispatchKeys(c: usize, code: u32): u32 {
+function dispatchKeys(c: Connection, code: u32): u32 {
   switch (code) {
     case DO_DEL:
     case DO_UNLINK:
@@ -262,13 +257,13 @@ function dispatchKeys(c: usize, code: u32): u32 {
     case DO_FLUSHALL:
       return flushCommand(c);
     case DO_DBSIZE:
-      return (connFlags(c) & IS_GUARDED) != 0 ? hostCommand(c, false) : countCommand(c);
+      return (c.flags & IS_GUARDED) != 0 ? hostCommand(c, false) : countCommand(c);
     default:
       return dispatchConnection(c, code);
   }
 }
 
-function dispatchConnection(c: usize, code: u32): u32 {
+function dispatchConnection(c: Connection, code: u32): u32 {
   switch (code) {
     case DO_PING:
       if (wordCount() > 2) return constantWord(c, MSG_WRONG_ARITY, currentName(), currentNameLength());
@@ -297,12 +292,12 @@ function dispatchConnection(c: usize, code: u32): u32 {
 // ---- errors
 
 /** After a command that was refused, EXEC carries out nothing. */
-export function spoil(c: usize, cause: u32): u32 {
-  if (cause == CAUSE_NONE && (connFlags(c) & IS_MULTI) != 0) connSet(c, IS_ABORTED);
+export function spoil(c: Connection, cause: u32): u32 {
+  if (cause == CAUSE_NONE && (c.flags & IS_MULTI) != 0) c.flags |= IS_ABORTED;
   return cause;
 }
 
-function wrongArity(c: usize, command: usize): u32 {
+function wrongArity(c: Connection, command: usize): u32 {
   if (codeOf(command) == DO_EXEC) {
     const cause = constant(c, MSG_EXEC_ARITY);
     if (cause == CAUSE_NONE) endMulti(c);
@@ -315,7 +310,7 @@ function wrongArity(c: usize, command: usize): u32 {
  * Names the command and the beginning of its arguments. A browser may send HTTP after bytes that a page has chosen, so
  * that ends the connection without a reply.
  */
-function unknownCommand(c: usize): u32 {
+function unknownCommand(c: Connection): u32 {
   const name = shortWord(word(0));
   if (name == POST || name == HOST) {
     endInput(c);
@@ -363,17 +358,17 @@ function putShown(w: usize, maximum: u32): u32 {
 // ---- the connection
 
 /** Accepts no more input. The connection is closed when all its replies are there. */
-function endInput(c: usize): void {
-  connSet(c, IS_OVER);
+function endInput(c: Connection): void {
+  c.flags |= IS_OVER;
 }
 
-function quitCommand(c: usize): u32 {
+function quitCommand(c: Connection): u32 {
   const cause = constantDone(c);
   if (cause == CAUSE_NONE) endInput(c);
   return cause;
 }
 
-function selectCommand(c: usize): u32 {
+function selectCommand(c: Connection): u32 {
   const w = word(1);
   if (!isNumber(w)) return constant(c, ERROR_NOT_INTEGER);
   const n = numberIn(w);
@@ -382,13 +377,13 @@ function selectCommand(c: usize): u32 {
 }
 
 /** Lets the host answer. The connection waits for `release`. RESET also forgets what the front knows of the client. */
-function hostCommand(c: usize, resets: bool): u32 {
+function hostCommand(c: Connection, resets: bool): u32 {
   if (!connIdle(c)) return CAUSE_IDLE;
   if (resets) {
     endMulti(c);
-    connClear(c, IS_RESP3);
+    c.flags &= ~IS_RESP3;
   }
-  connSet(c, IS_CONTROL);
+  c.flags |= IS_CONTROL;
   emitWords(connSlot(c));
   return CAUSE_NONE;
 }

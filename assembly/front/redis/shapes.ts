@@ -2,36 +2,14 @@
  * Shapes: what a reply makes of an outcome, where it is not simply the outcome. So STRLEN is a read of the value, of
  * which the reply shows the length.
  *
- * ```
- * shape, at a multiple of 4
- *    0  u32  number of the request among all of its connection, modulo 2^32
- *    4  u32  kind
- *    8  u32  bytes of data
- *   12  u32  number of elements
- *   16  data
- *
- * shape of the current command, at F_SHAPE
- *    0  u32  kind      4  u32  number of elements      8  16 B  data of a RANGE or a REFUSAL
- * ```
- *
- * A connection's shapes are a list in the order of its requests (C_SHAPES), from the first one that is left
- * (C_SHAPES_AT). Most requests have none. A connection with shapes has IS_SHAPED.
+ * A connection's shapes are a list in the order of its requests (`shapes`), from the first one that is left
+ * (`shapesAt`). Most requests have none. A connection with shapes has IS_SHAPED.
  *
  * The outcome of a COMMIT with steps is a list. The reply to EXEC has a shape for each queued command, which takes as
  * many elements of that list as the command has steps.
  */
-import {
-  C_ANSWERED,
-  C_SHAPES,
-  C_SHAPES_AT,
-  C_UNANSWERED,
-  connClear,
-  connFlags,
-  connSet,
-  IS_RESP3,
-  IS_SHAPED,
-} from '../conn';
-import { F_LOCAL_REPLY_BYTES, F_SHAPE, FAIL_TEXTS } from '../front';
+import { Connection, IS_RESP3, IS_SHAPED } from '../conn';
+import { FAIL_TEXTS } from '../front';
 import { heapFree } from '../heap';
 import { listReserve, listTook } from '../lists';
 import { MSG_BAD_CONDITION, MSG_EXEC_REPLY_TOO_LONG, MSG_TYPE_NONE, MSG_TYPE_STRING } from '../resp/messages';
@@ -52,14 +30,37 @@ import {
   putErrorWord,
 } from '../../apply/outcomes';
 import { L_END, L_CAPACITY, LIST_HEADER, listEnd } from '../../apply/requests';
-import { OWN } from '../../layout';
+import { F_LOCAL_REPLY_BYTES, F_SHAPE, OWN } from '../../layout';
 import { check } from '../../memory/memory';
 import { ownOutcome, localReplyBytes } from '../local-reply';
 
-export const SHAPE_HEAD: u32 = 16;
-const S_KIND: usize = 4;
-const S_BYTES: usize = 8;
-const S_ELEMENTS: usize = 12;
+/** At a multiple of 4, and followed by its data. */
+@unmanaged
+class Shape {
+  /** Number of the request among all of its connection, modulo 2^32. */
+  request: u32;
+  kind: u32;
+  bytes: u32;
+  elements: u32;
+
+  get data(): usize { return changetype<usize>(this) + SHAPE_HEAD; }
+  get end(): usize { return this.data + this.bytes; }
+}
+
+/** The shape of the current command. */
+@unmanaged @at(F_SHAPE)
+export class CurrentShape {
+  kind: u32;
+  elements: u32;
+  /** The data of a RANGE. That of a REFUSAL takes the same bytes. */
+  first: i64;
+  last: i64;
+
+  get data(): usize { return OWN + offsetof<CurrentShape>('first'); }
+}
+
+const current = changetype<CurrentShape>(OWN);
+const SHAPE_HEAD = <u32>offsetof<Shape>();
 
 export const PLAIN: u32 = 0;
 /** The reply is known: data holds an outcome. */
@@ -99,18 +100,18 @@ const KEPT: u32 = 4096;
 // @ts-ignore: decorator
 @inline
 export function shapePlain(): void {
-  store<u32>(OWN, PLAIN, F_SHAPE);
+  current.kind = PLAIN;
 }
 
 export function shapeAs(kind: u32, elements: u32 = 0): void {
-  store<u32>(OWN, kind, F_SHAPE);
-  store<u32>(OWN, elements, F_SHAPE + 4);
+  current.kind = kind;
+  current.elements = elements;
 }
 
 export function shapeRange(first: i64, last: i64): void {
   shapeAs(RANGE);
-  store<i64>(OWN, first, F_SHAPE + 8);
-  store<i64>(OWN, last, F_SHAPE + 16);
+  current.first = first;
+  current.last = last;
 }
 
 /** The error of `message`, with a short word if it has one, if the key is there. */
@@ -119,13 +120,13 @@ export function shapeRefusal(message: u32, word: usize, length: u32): void {
   if (length == 0) putError(ownOutcome(), 0, message);
   else putErrorWord(ownOutcome(), 0, message, word, length);
   check(localReplyBytes() <= DATA, FAIL_TEXTS);
-  memory.copy(OWN + F_SHAPE + 8, OWN + F_LOCAL_REPLY_BYTES, DATA);
+  memory.copy(current.data, OWN + F_LOCAL_REPLY_BYTES, DATA);
 }
 
 // @ts-ignore: decorator
 @inline
 function isPlain(): bool {
-  return load<u32>(OWN, F_SHAPE) == PLAIN;
+  return current.kind == PLAIN;
 }
 
 /** Adds a shape with room for `bytes` bytes of data to a list. Returns the address of the data; 0: no memory. */
@@ -133,46 +134,47 @@ export function addShape(holder: usize, kind: u32, elements: u32, bytes: u32): u
   const at = listReserve(holder, SHAPE_HEAD + bytes);
   if (at == 0) return 0;
   listTook(holder, SHAPE_HEAD + bytes);
-  store<u32>(at, kind, S_KIND);
-  store<u32>(at, bytes, S_BYTES);
-  store<u32>(at, elements, S_ELEMENTS);
-  return at + SHAPE_HEAD;
+  const shape = changetype<Shape>(at);
+  shape.kind = kind;
+  shape.bytes = bytes;
+  shape.elements = elements;
+  return shape.data;
 }
 
 /** Adds the shape of the current command to a list. False when memory is exhausted. */
 export function addCurrent(holder: usize): bool {
-  const kind = load<u32>(OWN, F_SHAPE);
+  const kind = current.kind;
   const bytes: u32 = kind == RANGE || kind == REFUSAL ? DATA : 0;
-  const data = addShape(holder, kind, load<u32>(OWN, F_SHAPE + 4), bytes);
+  const data = addShape(holder, kind, current.elements, bytes);
   if (data == 0) return false;
-  memory.copy(data, OWN + F_SHAPE + 8, bytes);
+  memory.copy(data, current.data, bytes);
   return true;
 }
 
 // ---- the shapes of a connection
 
 /** Makes sure that the next request of the connection can have a shape of `bytes` bytes of data. */
-export function reserveShape(c: usize, bytes: u32): bool {
-  return listReserve(c + C_SHAPES, SHAPE_HEAD + bytes) != 0;
+export function reserveShape(c: Connection, bytes: u32): bool {
+  return listReserve(c.shapesHolder, SHAPE_HEAD + bytes) != 0;
 }
 
 /** Whether there is memory for the shape of the current command. */
 // @ts-ignore: decorator
 @inline
-export function shapeFits(c: usize): bool {
+export function shapeFits(c: Connection): bool {
   return isPlain() || reserveShape(c, DATA);
 }
 
 /** Gives the shape of the current command to the next request of the connection. `shapeFits` must have been true. */
 // @ts-ignore: decorator
 @inline
-export function shapeNext(c: usize): void {
+export function shapeNext(c: Connection): void {
   if (!isPlain()) giveCurrent(c);
 }
 
-function giveCurrent(c: usize): void {
+function giveCurrent(c: Connection): void {
   const before = listEndOf(c);
-  addCurrent(c + C_SHAPES);
+  addCurrent(c.shapesHolder);
   numberShape(c, before);
 }
 
@@ -180,66 +182,66 @@ function giveCurrent(c: usize): void {
  * Gives the next request of the connection a shape. Returns the address of its data. `reserveShape` must have been
  * true.
  */
-export function giveShape(c: usize, kind: u32, elements: u32, bytes: u32): usize {
+export function giveShape(c: Connection, kind: u32, elements: u32, bytes: u32): usize {
   const before = listEndOf(c);
-  addShape(c + C_SHAPES, kind, elements, bytes);
+  addShape(c.shapesHolder, kind, elements, bytes);
   numberShape(c, before);
   // The list may have been packed, but the shape is still the last one.
-  return listEnd(load<u32>(c, C_SHAPES)) - bytes;
+  return listEnd(c.shapes) - bytes;
 }
 
-function listEndOf(c: usize): u32 {
-  const list: usize = load<u32>(c, C_SHAPES);
+function listEndOf(c: Connection): u32 {
+  const list: usize = c.shapes;
   return list == 0 ? LIST_HEADER : load<u32>(list, L_END);
 }
 
-function numberShape(c: usize, offset: u32): void {
-  store<u32>(load<u32>(c, C_SHAPES) + offset, load<u32>(c, C_ANSWERED) + load<u32>(c, C_UNANSWERED));
-  if ((connFlags(c) & IS_SHAPED) == 0) store<u32>(c, offset, C_SHAPES_AT);
-  connSet(c, IS_SHAPED);
+function numberShape(c: Connection, offset: u32): void {
+  changetype<Shape>(c.shapes + offset).request = c.answered + c.unanswered;
+  if ((c.flags & IS_SHAPED) == 0) c.shapesAt = offset;
+  c.flags |= IS_SHAPED;
   packShapes(c);
 }
 
 /** Removes the shapes that are used when they are more than half of the list, so that it does not grow for ever. */
-function packShapes(c: usize): void {
-  const list: usize = load<u32>(c, C_SHAPES);
-  const at = load<u32>(c, C_SHAPES_AT);
+function packShapes(c: Connection): void {
+  const list: usize = c.shapes;
+  const at = c.shapesAt;
   const left = load<u32>(list, L_END) - at;
   if (at - LIST_HEADER <= left) return;
   memory.copy(list + LIST_HEADER, list + at, left);
   store<u32>(list, LIST_HEADER + left, L_END);
-  store<u32>(c, LIST_HEADER, C_SHAPES_AT);
+  c.shapesAt = LIST_HEADER;
 }
 
 /** Removes the first shape that is left. */
-function dropFirst(c: usize, shape: usize): void {
-  const list: usize = load<u32>(c, C_SHAPES);
-  const next = shape + SHAPE_HEAD + load<u32>(shape, S_BYTES);
-  store<u32>(c, <u32>(next - list), C_SHAPES_AT);
+function dropFirst(c: Connection, shape: Shape): void {
+  const list: usize = c.shapes;
+  const next = shape.end;
+  c.shapesAt = <u32>(next - list);
   if (next < listEnd(list)) return;
-  connClear(c, IS_SHAPED);
+  c.flags &= ~IS_SHAPED;
   if (load<u32>(list, L_CAPACITY) > KEPT) dropShapes(c);
   else store<u32>(list, LIST_HEADER, L_END);
 }
 
-export function dropShapes(c: usize): void {
-  if (load<u32>(c, C_SHAPES) != 0) heapFree(load<u32>(c, C_SHAPES));
-  store<u32>(c, 0, C_SHAPES);
-  connClear(c, IS_SHAPED);
+export function dropShapes(c: Connection): void {
+  if (c.shapes != 0) heapFree(c.shapes);
+  c.shapes = 0;
+  c.flags &= ~IS_SHAPED;
 }
 
 // ---- replies
 
 /** Writes the connection's next reply, which is made of the outcome at `at`. Returns the address after the outcome. */
-export function redisReply(c: usize, at: usize): usize {
-  const flags = connFlags(c);
+export function redisReply(c: Connection, at: usize): usize {
+  const flags = c.flags;
   const isThree = (flags & IS_RESP3) != 0;
   if ((flags & IS_SHAPED) == 0) return respReply(at, isThree);
-  const shape: usize = load<u32>(c, C_SHAPES) + load<u32>(c, C_SHAPES_AT);
-  if (load<u32>(shape) != load<u32>(c, C_ANSWERED)) return respReply(at, isThree);
+  const shape = changetype<Shape>(c.shapes + c.shapesAt);
+  if (shape.request != c.answered) return respReply(at, isThree);
   const next = afterOutcome(at);
   putShaped(shape, at, isThree);
-  respEnd(load<u32>(shape, S_KIND) == EXEC ? MSG_EXEC_REPLY_TOO_LONG : ERROR_REPLY_TOO_LONG);
+  respEnd(shape.kind == EXEC ? MSG_EXEC_REPLY_TOO_LONG : ERROR_REPLY_TOO_LONG);
   dropFirst(c, shape);
   return next;
 }
@@ -250,22 +252,22 @@ function isError(at: usize): bool {
 }
 
 /** Writes what the shape makes of the outcome at `at`, or of some from there on. Returns the address after them. */
-function putShaped(shape: usize, at: usize, isThree: bool): usize {
-  let kind = load<u32>(shape, S_KIND);
+function putShaped(shape: Shape, at: usize, isThree: bool): usize {
+  let kind = shape.kind;
   if (kind == SAID) {
-    respElement(shape + SHAPE_HEAD, isThree);
+    respElement(shape.data, isThree);
     return at;
   }
   if (kind == EXEC) return putExec(shape, at, isThree);
-  if (kind == ARRAY) return putArray(load<u32>(shape, S_ELEMENTS), at, isThree);
-  if (kind == PRESENT) return putPresent(load<u32>(shape, S_ELEMENTS), at);
+  if (kind == ARRAY) return putArray(shape.elements, at, isThree);
+  if (kind == PRESENT) return putPresent(shape.elements, at);
   if (kind >= IN_LIST && outcomeKind(at) == LIST) at += 8;
   kind &= ~IN_LIST;
   if (kind == PLAIN || isError(at)) return respElement(at, isThree);
-  if (kind == REFUSAL) respElement(outcomeKind(at) == NIL ? at : shape + SHAPE_HEAD, isThree);
+  if (kind == REFUSAL) respElement(outcomeKind(at) == NIL ? at : shape.data, isThree);
   else if (kind == BAD_CONDITION) putBadCondition(at);
   else if (kind == LENGTH) putHead(COLON, valueLength(at));
-  else if (kind == RANGE) putRange(at, load<i64>(shape, SHAPE_HEAD), load<i64>(shape, SHAPE_HEAD + 8));
+  else if (kind == RANGE) putRange(at, load<i64>(shape.data), load<i64>(shape.data, 8));
   else putNumber(kind, load<i64>(at, 4));
   return afterOutcome(at);
 }
@@ -299,17 +301,16 @@ function putPresent(elements: u32, at: usize): usize {
 }
 
 /** The reply to EXEC. A conflict with WATCH gives no list, any other error stands for itself. */
-function putExec(shape: usize, at: usize, isThree: bool): usize {
+function putExec(shape: Shape, at: usize, isThree: bool): usize {
   if (isError(at)) {
     if (outcomeError(at) != ERROR_CONFLICT) return respElement(at, isThree);
     putNoList(isThree);
     return afterOutcome(at);
   }
-  putHead(STAR, load<u32>(shape, S_ELEMENTS));
-  const end = shape + SHAPE_HEAD + load<u32>(shape, S_BYTES);
+  putHead(STAR, shape.elements);
   let next = outcomeKind(at) == DONE ? at : at + 8;
-  for (let one = shape + SHAPE_HEAD; one < end; one += SHAPE_HEAD + load<u32>(one, S_BYTES)) {
-    next = putShaped(one, next, isThree);
+  for (let one = shape.data, end = shape.end; one < end; one = changetype<Shape>(one).end) {
+    next = putShaped(changetype<Shape>(one), next, isThree);
   }
   return next;
 }

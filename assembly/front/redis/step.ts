@@ -1,20 +1,11 @@
 /**
  * What RESP commands do to a key, as STEPs (docs/formats.md, "Steps"). A command describes its step here, and then
  * sends it: into the open entry, or, between MULTI and EXEC, into the connection's queue (multi.ts).
- *
- * ```
- * step, at F_STEP
- *    0  u32  outcome                    4  u32  condition on the value | condition on the deadline << 4
- *    8  u32  effect on the value | effect on the deadline << 4
- *   12  u32  key, a word               16  u32  operand of the condition, a word (0: none)
- *   20  u32  data: bytes of the head   24  u32  data: address of the rest    28  u32  data: bytes of the rest
- *   32  u64  data: the head            40  i64  time, ms
- * ```
  */
 import { keyError, tooLong } from '../input/arguments';
-import { CAUSE_AGAIN, CAUSE_ENTRY, CAUSE_NONE, C_QUEUED, C_QUEUED_SHAPES } from '../conn';
+import { CAUSE_AGAIN, CAUSE_ENTRY, CAUSE_NONE, Connection } from '../conn';
 import { commandDone, operationsAt } from '../encode';
-import { F_QUEUEING, F_STEP, maxKey } from '../front';
+import { front } from '../front';
 import { putPadding } from '../operation';
 import { constant, deletionsOnly, refuseOldVersion, writeCause } from '../place';
 import { publishedLength } from '../reads/published';
@@ -37,20 +28,30 @@ import {
   WIPE,
 } from '../../apply/operations/step-format';
 import { CODE_STEP, HEAD } from '../../apply/validate';
-import { OWN } from '../../layout';
+import { F_STEP, OWN } from '../../layout';
 import { pad4 } from '../../memory/memory';
 import { listReserve, listTook } from '../lists';
 
-const GIVES: usize = F_STEP;
-const CONDITIONS: usize = F_STEP + 4;
-const EFFECTS: usize = F_STEP + 8;
-const KEY: usize = F_STEP + 12;
-const OPERAND: usize = F_STEP + 16;
-const HEAD_BYTES: usize = F_STEP + 20;
-const DATA: usize = F_STEP + 24;
-const DATA_BYTES: usize = F_STEP + 28;
-const DATA_HEAD: usize = F_STEP + 32;
-const TIME: usize = F_STEP + 40;
+@unmanaged @at(F_STEP)
+export class Step {
+  /** The kind of outcome. */
+  gives: u32;
+  /** Each has that for the value in its low 4 bits, and that for the deadline in the next 4. */
+  conditions: u32;
+  effects: u32;
+  key: u32;
+  /** The word that the condition compares with. */
+  operand: u32;
+  /** The data is `headBytes` of `dataHead`, then `dataBytes` at `data`. */
+  headBytes: u32;
+  data: u32;
+  dataBytes: u32;
+  dataHead: u64;
+  /** In ms. */
+  time: i64;
+}
+
+const current = changetype<Step>(OWN);
 
 /** Times beyond this many ms are cut off: no deadline can be later. */
 const LARGEST_TIME: i64 = ((<i64>1) << 53) - 1;
@@ -59,80 +60,80 @@ const LARGEST_TIME: i64 = ((<i64>1) << 53) - 1;
 
 /** Begins with a step on a key, a word (0: the empty key), that has no condition, data or time. */
 export function step(key: usize, gives: u32, value: u32, deadline: u32): void {
-  memory.fill(OWN + F_STEP, 0, 48);
-  store<u32>(OWN, gives, GIVES);
-  store<u32>(OWN, value | (deadline << 4), EFFECTS);
-  store<u32>(OWN, <u32>key, KEY);
+  memory.fill(OWN + F_STEP, 0, offsetof<Step>() - F_STEP);
+  current.gives = gives;
+  current.effects = value | (deadline << 4);
+  current.key = <u32>key;
 }
 
 export function stepData(w: usize): void {
-  store<u32>(OWN, <u32>wordStart(w), DATA);
-  store<u32>(OWN, wordLength(w), DATA_BYTES);
+  current.data = <u32>wordStart(w);
+  current.dataBytes = wordLength(w);
 }
 
 /** Puts 8 bytes before the data: a number to add, or where to splice. */
 export function stepHead(head: u64): void {
-  store<u32>(OWN, 8, HEAD_BYTES);
-  store<u64>(OWN, head, DATA_HEAD);
+  current.headBytes = 8;
+  current.dataHead = head;
 }
 
 /** Adds a condition on the value. `operand` is the word that IF_EQUAL and IF_DIFFERENT compare with. */
 export function stepIf(condition: u32, operand: usize): void {
-  store<u32>(OWN, load<u32>(OWN, CONDITIONS) | condition, CONDITIONS);
-  store<u32>(OWN, <u32>operand, OPERAND);
+  current.conditions |= condition;
+  current.operand = <u32>operand;
 }
 
 export function stepIfDeadline(condition: u32): void {
-  store<u32>(OWN, load<u32>(OWN, CONDITIONS) | (condition << 4), CONDITIONS);
+  current.conditions |= (condition << 4);
 }
 
 export function stepTime(ms: i64): void {
-  store<i64>(OWN, min(max(ms, -LARGEST_TIME), LARGEST_TIME), TIME);
+  current.time = min(max(ms, -LARGEST_TIME), LARGEST_TIME);
 }
 
 // ---- writing it
 
 function isTimed(): bool {
-  return load<u32>(OWN, EFFECTS) >> 4 >= LIFETIME;
+  return current.effects >> 4 >= LIFETIME;
 }
 
 function valueBytes(): u32 {
-  const condition = load<u32>(OWN, CONDITIONS) & 15;
+  const condition = current.conditions & 15;
   const compares = condition == IF_EQUAL || condition == IF_DIFFERENT;
-  const operand = compares ? 4 + wordLength(load<u32>(OWN, OPERAND)) : 0;
-  return operand + load<u32>(OWN, HEAD_BYTES) + load<u32>(OWN, DATA_BYTES);
+  const operand = compares ? 4 + wordLength(current.operand) : 0;
+  return operand + current.headBytes + current.dataBytes;
 }
 
 /** Size of the step in bytes. */
 export function stepBytes(): u32 {
-  return HEAD + pad4(wordLength(load<u32>(OWN, KEY)) + valueBytes()) + (isTimed() ? 8 : 0);
+  return HEAD + pad4(wordLength(current.key) + valueBytes()) + (isTimed() ? 8 : 0);
 }
 
 /** Writes the step at `at`. `more`: the next one belongs to the same step. Returns the address after it. */
 export function putStep(at: usize, more: bool): usize {
-  const key: usize = load<u32>(OWN, KEY);
-  const flags = (load<u32>(OWN, GIVES) << 4) | (isTimed() ? STEP_TIME : 0) | (more ? STEP_MORE : 0);
+  const key: usize = current.key;
+  const flags = (current.gives << 4) | (isTimed() ? STEP_TIME : 0) | (more ? STEP_MORE : 0);
   const value = valueBytes();
-  const headBytes = load<u32>(OWN, HEAD_BYTES);
-  const dataBytes = load<u32>(OWN, DATA_BYTES);
-  store<u32>(at, CODE_STEP | (flags << 8) | (load<u32>(OWN, CONDITIONS) << 16) | (load<u32>(OWN, EFFECTS) << 24));
+  const headBytes = current.headBytes;
+  const dataBytes = current.dataBytes;
+  store<u32>(at, CODE_STEP | (flags << 8) | (current.conditions << 16) | (current.effects << 24));
   store<u32>(at, wordLength(key), 4);
   store<u32>(at, value, 8);
   at += HEAD;
   memory.copy(at, wordStart(key), wordLength(key));
   at += wordLength(key);
   if (value != headBytes + dataBytes) {
-    const operand: usize = load<u32>(OWN, OPERAND);
+    const operand: usize = current.operand;
     store<u32>(at, wordLength(operand));
     memory.copy(at + 4, wordStart(operand), wordLength(operand));
     at += 4 + wordLength(operand);
   }
-  memory.copy(at, OWN + DATA_HEAD, headBytes);
+  memory.copy(at, OWN + offsetof<Step>('dataHead'), headBytes);
   at += headBytes;
-  memory.copy(at, load<u32>(OWN, DATA), dataBytes);
+  memory.copy(at, current.data, dataBytes);
   at = putPadding(at + dataBytes);
   if (!isTimed()) return at;
-  store<i64>(at, load<i64>(OWN, TIME));
+  store<i64>(at, current.time);
   return at + 8;
 }
 
@@ -150,17 +151,17 @@ export function storesData(effects: u32): bool {
 }
 
 /** Sends the step, which is the whole command. Returns the cause for which it must wait. */
-export function sendStep(c: usize): u32 {
-  const key: usize = load<u32>(OWN, KEY);
-  if (tooLong(key, maxKey())) return keyError(c, key);
-  if (load<u32>(OWN, F_QUEUEING) != 0) return queueStep(c);
+export function sendStep(c: Connection): u32 {
+  const key: usize = current.key;
+  if (tooLong(key, front.maxKey)) return keyError(c, key);
+  if (front.queueing != 0) return queueStep(c);
   if (!stepsInForce()) return refuseOldVersion(c);
-  const effects = load<u32>(OWN, EFFECTS);
+  const effects = current.effects;
   if (deletionsOnly() && storesData(effects)) return constant(c, ERROR_DISK_FULL);
   const cause = writeCause(c);
   if (cause != CAUSE_NONE) return cause;
   if (!shapeFits(c)) return CAUSE_AGAIN;
-  if (carries(load<u32>(OWN, GIVES), effects)) {
+  if (carries(current.gives, effects)) {
     if (!reserveCarried(c, publishedLength(wordStart(key), wordLength(key)))) return CAUSE_ENTRY;
   }
   shapeNext(c);
@@ -169,16 +170,16 @@ export function sendStep(c: usize): u32 {
 }
 
 /** Queues the step, which is the whole command. */
-export function queueStep(c: usize): u32 {
-  return queuePart(c, false) && addCurrent(c + C_QUEUED_SHAPES) ? CAUSE_NONE : CAUSE_AGAIN;
+export function queueStep(c: Connection): u32 {
+  return queuePart(c, false) && addCurrent(c.queuedShapesHolder) ? CAUSE_NONE : CAUSE_AGAIN;
 }
 
 /** Queues a step of a command with several. `more`: it is one step with the next. False when memory is exhausted. */
-export function queuePart(c: usize, more: bool): bool {
+export function queuePart(c: Connection, more: bool): bool {
   const bytes = stepBytes();
-  const at = listReserve(c + C_QUEUED, bytes);
+  const at = listReserve(c.queuedHolder, bytes);
   if (at == 0) return false;
   putStep(at, more);
-  listTook(c + C_QUEUED, bytes);
+  listTook(c.queuedHolder, bytes);
   return true;
 }

@@ -1,9 +1,9 @@
 /** RESP commands on strings: each is a read with a shape for its reply (shapes.ts), or a step (step.ts). */
 import { isNumber, keyError, numberIn, tooLong } from '../input/arguments';
-import { C_QUEUED_SHAPES, CAUSE_AGAIN, CAUSE_ENTRY, CAUSE_NONE } from '../conn';
+import { CAUSE_AGAIN, CAUSE_ENTRY, CAUSE_NONE, Connection } from '../conn';
 import { keyRead, keysRead } from '../commands';
 import { commandDone, encodeIncr, encodeSet, entryCanHold, entryFits, operationsAt } from '../encode';
-import { F_OPTIONS, maxKey, maxValue } from '../front';
+import { front } from '../front';
 import { CMD_MGET, MSG_TRANSACTION_TOO_LARGE } from '../messages';
 import { OP_COMMIT, putOperation } from '../operation';
 import { constant, constantBytes, constantWord, deletionsOnly, refuseOldVersion, writeCause } from '../place';
@@ -51,7 +51,6 @@ import {
   SPLICE,
 } from '../../apply/operations/step-format';
 import { OP_LIST } from '../../apply/validate';
-import { OWN } from '../../layout';
 import { isQueueing, queueWord } from './queue';
 
 const NX: u64 = ascii('nx');
@@ -84,52 +83,47 @@ const DEADLINES: u32 = HAS_KEEPTTL | HAS_PERSIST | HAS_EX | HAS_PX | HAS_EXAT | 
 const MOMENTS: u32 = HAS_EXAT | HAS_PXAT;
 const IN_SECONDS: u32 = HAS_EX | HAS_EXAT;
 
-/** What `takeOptions` has found: the options, the word with the time, the word to compare with. */
-const OPTIONS: usize = F_OPTIONS;
-const TIME_WORD: usize = F_OPTIONS + 4;
-const OLD_WORD: usize = F_OPTIONS + 8;
-
 /** Replies with a word of the request. */
-export function sayWord(c: usize, w: usize): u32 {
+export function sayWord(c: Connection, w: usize): u32 {
   return isQueueing() ? queueWord(c, w) : constantBytes(c, wordStart(w), wordLength(w));
 }
 
 // ---- reads
 
 /** Queues a read of the key between MULTI and EXEC. */
-function queueRead(c: usize, gives: u32): u32 {
+function queueRead(c: Connection, gives: u32): u32 {
   step(word(1), gives, KEEP_VALUE, KEEP_DEADLINE);
   return sendStep(c);
 }
 
-export function getCommand(c: usize): u32 {
+export function getCommand(c: Connection): u32 {
   return isQueueing() ? queueRead(c, GIVE_VALUE) : keyRead(c, GET);
 }
 
-export function strlenCommand(c: usize): u32 {
+export function strlenCommand(c: Connection): u32 {
   if (isQueueing()) return queueRead(c, GIVE_LENGTH);
   shapeAs(LENGTH);
   return keyRead(c, GET);
 }
 
 /** GETRANGE and SUBSTR. */
-export function rangeCommand(c: usize): u32 {
+export function rangeCommand(c: Connection): u32 {
   if (!isNumber(word(2)) || !isNumber(word(3))) return constant(c, ERROR_NOT_INTEGER);
   shapeRange(numberIn(word(2)), numberIn(word(3)));
   return getCommand(c);
 }
 
-export function mgetCommand(c: usize): u32 {
+export function mgetCommand(c: Connection): u32 {
   if (!isQueueing()) return keysRead(c, CMD_MGET, MGET);
   for (let i: u32 = 1, n = wordCount(); i < n; i++) {
-    if (tooLong(word(i), maxKey())) return keyError(c, word(i));
+    if (tooLong(word(i), front.maxKey)) return keyError(c, word(i));
   }
   for (let i: u32 = 1, n = wordCount(); i < n; i++) {
     step(word(i), GIVE_VALUE, KEEP_VALUE, KEEP_DEADLINE);
     if (!queuePart(c, false)) return CAUSE_AGAIN;
   }
   shapeAs(ARRAY, wordCount() - 1);
-  return addCurrent(c + C_QUEUED_SHAPES) ? CAUSE_NONE : CAUSE_AGAIN;
+  return addCurrent(c.queuedShapesHolder) ? CAUSE_NONE : CAUSE_AGAIN;
 }
 
 // ---- options of SET and GETEX
@@ -137,7 +131,7 @@ export function mgetCommand(c: usize): u32 {
 /** Parses the options from word `first` on. False: a syntax error. */
 function takeOptions(first: u32, isSet: bool): bool {
   let found: u32 = 0;
-  store<u64>(OWN, 0, TIME_WORD);
+  front.timeWord = 0;
   for (let i = first, n = wordCount(); i < n; i++) {
     const option = optionOf(word(i), isSet);
     const group = (option & CONDITIONS) != 0 ? CONDITIONS : (option & DEADLINES) != 0 ? DEADLINES : 0;
@@ -147,10 +141,10 @@ function takeOptions(first: u32, isSet: bool): bool {
     const hasTime = (option & (IN_SECONDS | HAS_PX | HAS_PXAT)) != 0;
     if (!hasTime && (option & (HAS_IFEQ | HAS_IFNE)) == 0) continue;
     if (++i == n) return false;
-    if (hasTime) store<u32>(OWN, <u32>word(i), TIME_WORD);
-    else store<u32>(OWN, <u32>word(i), OLD_WORD);
+    if (hasTime) front.timeWord = <u32>word(i);
+    else front.oldWord = <u32>word(i);
   }
-  store<u32>(OWN, found, OPTIONS);
+  front.options = found;
   return true;
 }
 
@@ -181,26 +175,26 @@ function takeTime(w: usize, unit: i64, isMoment: bool): u32 {
 /** What `takeTime` returns for a number that is no time. */
 const BAD_TIME: u32 = 1000;
 
-function timeError(c: usize, problem: u32): u32 {
+function timeError(c: Connection, problem: u32): u32 {
   return problem == BAD_TIME ? expireError(c) : constant(c, problem);
 }
 
 /** Takes the time that the options name. 0: there is none, or it is good. */
 function optionTime(): u32 {
-  const options = load<u32>(OWN, OPTIONS);
-  const w: usize = load<u32>(OWN, TIME_WORD);
+  const options = front.options;
+  const w: usize = front.timeWord;
   return w == 0 ? 0 : takeTime(w, (options & IN_SECONDS) != 0 ? 1000 : 1, (options & MOMENTS) != 0);
 }
 
 // ---- SET and its kin
 
-export function setCommand(c: usize): u32 {
+export function setCommand(c: Connection): u32 {
   if (wordCount() == 3 && !isQueueing()) return plainSet(c);
   if (!takeOptions(3, true)) return constant(c, MSG_SYNTAX_ERROR);
-  const options = load<u32>(OWN, OPTIONS);
+  const options = front.options;
   let deadline = CLEAR;
   if ((options & HAS_KEEPTTL) != 0) deadline = KEEP_DEADLINE;
-  else if (load<u32>(OWN, TIME_WORD) != 0) deadline = (options & MOMENTS) != 0 ? MOMENT : LIFETIME;
+  else if (front.timeWord != 0) deadline = (options & MOMENTS) != 0 ? MOMENT : LIFETIME;
   step(word(1), (options & HAS_GET) != 0 ? GIVE_VALUE : GIVE_STATUS, PUT, deadline);
   stepData(word(2));
   const problem = optionTime();
@@ -210,7 +204,7 @@ export function setCommand(c: usize): u32 {
 }
 
 function takeCondition(options: u32): void {
-  const old: usize = load<u32>(OWN, OLD_WORD);
+  const old: usize = front.oldWord;
   if ((options & HAS_NX) != 0) stepIf(IF_ABSENT, 0);
   else if ((options & HAS_XX) != 0) stepIf(IF_PRESENT, 0);
   else if ((options & HAS_IFEQ) != 0) stepIf(IF_EQUAL, old);
@@ -218,8 +212,8 @@ function takeCondition(options: u32): void {
 }
 
 /** SET key value, which needs no STEP. */
-function plainSet(c: usize): u32 {
-  if (tooLong(word(1), maxKey())) return keyError(c, word(1));
+function plainSet(c: Connection): u32 {
+  if (tooLong(word(1), front.maxKey)) return keyError(c, word(1));
   if (deletionsOnly()) return constant(c, ERROR_DISK_FULL);
   const cause = writeCause(c);
   if (cause == CAUSE_NONE) encodeSet(c, 0, word(1), word(2), 0);
@@ -227,14 +221,14 @@ function plainSet(c: usize): u32 {
 }
 
 /** SETEX and PSETEX. */
-export function setexCommand(c: usize, unit: i64): u32 {
+export function setexCommand(c: Connection, unit: i64): u32 {
   step(word(1), GIVE_STATUS, PUT, LIFETIME);
   stepData(word(3));
   const problem = takeTime(word(2), unit, false);
   return problem != 0 ? timeError(c, problem) : sendStep(c);
 }
 
-export function setnxCommand(c: usize): u32 {
+export function setnxCommand(c: Connection): u32 {
   step(word(1), GIVE_COUNT, PUT, CLEAR);
   stepData(word(2));
   stepIf(IF_ABSENT, 0);
@@ -242,15 +236,15 @@ export function setnxCommand(c: usize): u32 {
 }
 
 /** GETSET, and GETDEL, which `deletes`. */
-export function replaceCommand(c: usize, deletes: bool): u32 {
+export function replaceCommand(c: Connection, deletes: bool): u32 {
   step(word(1), GIVE_VALUE, deletes ? DELETE : PUT, deletes ? KEEP_DEADLINE : CLEAR);
   if (!deletes) stepData(word(2));
   return sendStep(c);
 }
 
-export function getexCommand(c: usize): u32 {
+export function getexCommand(c: Connection): u32 {
   if (!takeOptions(2, false)) return constant(c, MSG_SYNTAX_ERROR);
-  const options = load<u32>(OWN, OPTIONS);
+  const options = front.options;
   if (options == 0) return getCommand(c);
   const isMoment = (options & MOMENTS) != 0;
   step(word(1), GIVE_VALUE, KEEP_VALUE, (options & HAS_PERSIST) != 0 ? CLEAR : isMoment ? MOMENT : LIFETIME);
@@ -262,7 +256,7 @@ export function getexCommand(c: usize): u32 {
 }
 
 /** DELEX key, DELEX key IFEQ value, DELEX key IFNE value. */
-export function delexCommand(c: usize): u32 {
+export function delexCommand(c: Connection): u32 {
   step(word(1), GIVE_COUNT, DELETE, KEEP_DEADLINE);
   if (wordCount() == 2) return sendStep(c);
   if (wordCount() != 4) return constantWord(c, MSG_WRONG_ARITY, currentName(), currentNameLength());
@@ -280,12 +274,12 @@ export function delexCommand(c: usize): u32 {
 // ---- several keys
 
 /** MSET, and MSETNX, which sets all or none: one step with a part for each key. */
-export function msetCommand(c: usize, ifAbsent: bool): u32 {
+export function msetCommand(c: Connection, ifAbsent: bool): u32 {
   const n = wordCount();
   if ((n & 1) == 0) return constantWord(c, MSG_WRONG_ARITY, currentName(), currentNameLength());
   let bytes: u64 = 12;
   for (let i: u32 = 1; i < n; i += 2) {
-    if (tooLong(word(i), maxKey())) return keyError(c, word(i));
+    if (tooLong(word(i), front.maxKey)) return keyError(c, word(i));
     msetPart(i, ifAbsent);
     bytes += stepBytes();
   }
@@ -315,19 +309,19 @@ function msetPart(i: u32, ifAbsent: bool): void {
   if (ifAbsent) stepIf(IF_ABSENT, 0);
 }
 
-function queueMset(c: usize, ifAbsent: bool): u32 {
+function queueMset(c: Connection, ifAbsent: bool): u32 {
   for (let i: u32 = 1, n = wordCount(); i < n; i += 2) {
     msetPart(i, ifAbsent);
     if (!queuePart(c, i + 2 < n)) return CAUSE_AGAIN;
   }
   if (ifAbsent) shapeAs(ANY);
-  return addCurrent(c + C_QUEUED_SHAPES) ? CAUSE_NONE : CAUSE_AGAIN;
+  return addCurrent(c.queuedShapesHolder) ? CAUSE_NONE : CAUSE_AGAIN;
 }
 
 // ---- changes of a value
 
 /** INCR, DECR, INCRBY and DECRBY. `sign` is 1 or -1; `hasBy`: the number to add is in the request. */
-export function addCommand(c: usize, hasBy: bool, sign: i64): u32 {
+export function addCommand(c: Connection, hasBy: bool, sign: i64): u32 {
   if (hasBy && !isNumber(word(2))) return constant(c, ERROR_NOT_INTEGER);
   const by = hasBy ? numberIn(word(2)) : 1;
   if (sign < 0 && by == i64.MIN_VALUE) return constant(c, MSG_DECREMENT);
@@ -336,35 +330,35 @@ export function addCommand(c: usize, hasBy: bool, sign: i64): u32 {
     stepHead(by * sign);
     return queueAdd(c);
   }
-  if (tooLong(word(1), maxKey())) return keyError(c, word(1));
+  if (tooLong(word(1), front.maxKey)) return keyError(c, word(1));
   if (deletionsOnly()) return constant(c, ERROR_DISK_FULL);
   const cause = writeCause(c);
   if (cause == CAUSE_NONE) encodeIncr(c, word(1), by * sign);
   return cause;
 }
 
-function queueAdd(c: usize): u32 {
-  return tooLong(word(1), maxKey()) ? keyError(c, word(1)) : queueStep(c);
+function queueAdd(c: Connection): u32 {
+  return tooLong(word(1), front.maxKey) ? keyError(c, word(1)) : queueStep(c);
 }
 
 /** Describes a step that writes a word into the value at an offset. */
 function splice(w: usize, offset: u32): void {
   step(word(1), GIVE_LENGTH, SPLICE, KEEP_DEADLINE);
-  stepHead((<u64>maxValue() << 32) | offset);
+  stepHead((<u64>front.maxValue << 32) | offset);
   stepData(w);
 }
 
-export function appendCommand(c: usize): u32 {
+export function appendCommand(c: Connection): u32 {
   splice(word(2), AT_END);
   return sendStep(c);
 }
 
-export function setrangeCommand(c: usize): u32 {
+export function setrangeCommand(c: Connection): u32 {
   if (!isNumber(word(2))) return constant(c, ERROR_NOT_INTEGER);
   const offset = numberIn(word(2));
   if (offset < 0) return constant(c, MSG_OFFSET_RANGE);
   if (wordLength(word(3)) == 0) return strlenCommand(c);
-  if (offset > <i64>maxValue()) return constant(c, ERROR_VALUE_GROWN);
+  if (offset > <i64>front.maxValue) return constant(c, ERROR_VALUE_GROWN);
   splice(word(3), <u32>offset);
   return sendStep(c);
 }

@@ -1,7 +1,7 @@
 /**
  * The keys that a connection watches.
  *
- * WATCH notes the revision of each key, in the format in which a COMMIT checks it (C_WATCHED). So a change of the value
+ * WATCH notes the revision of each key, in the format in which a COMMIT checks it (`watched`). So a change of the value
  * or of the deadline is a conflict, and the steps have no effect. The check is part of the entry, and holds on
  * whichever node the other client wrote. After a WATCH that failed, EXEC carries out nothing until UNWATCH: a client
  * that has sent both together relies on the check.
@@ -13,7 +13,7 @@
  *
  * The cost of that is bounded: beyond MAX_SEARCHED watched keys, it covers those of the last WATCH.
  */
-import { C_WATCHED, C_WATCHED_COUNT, conn, connSet, IS_ABORTED, IS_WATCHING } from '../conn';
+import { conn, Connection, IS_ABORTED, IS_WATCHING } from '../conn';
 import { listBytes, listReserve, listTook } from '../lists';
 import { putPadding } from '../operation';
 import { ERROR_REQUESTS_FULL } from '../../apply/errors';
@@ -32,15 +32,15 @@ const SPOILED_REVISION: u64 = 0x1f_ffff_ffff_ffff;
 const L_COVERED: usize = 12;
 
 /** Refuses the next EXEC, because a WATCH has failed. */
-export function failWatch(c: usize): void {
-  connSet(c, IS_ABORTED);
+export function failWatch(c: Connection): void {
+  c.flags |= IS_ABORTED;
 }
 
 /** Whether the connection watches a key already. The revision that it saw first is the one that counts. */
-function isWatched(c: usize, key: usize, length: u32): bool {
-  if (load<u32>(c, C_WATCHED_COUNT) > MAX_SEARCHED) return false;
-  const end = listBytes(c + C_WATCHED);
-  const checks: usize = load<u32>(c, C_WATCHED) + LIST_HEADER;
+function isWatched(c: Connection, key: usize, length: u32): bool {
+  if (c.watchedCount > MAX_SEARCHED) return false;
+  const end = listBytes(c.watchedHolder);
+  const checks: usize = c.watched + LIST_HEADER;
   for (let at: u32 = 0; at < end; at += CHECK_HEAD + pad4(load<u32>(checks + at))) {
     if (load<u32>(checks + at) == length && equal(<u32>(checks + at + CHECK_HEAD), <u32>key, length)) return true;
   }
@@ -51,31 +51,31 @@ function isWatched(c: usize, key: usize, length: u32): bool {
 export function noteWatched(request: usize): u32 {
   const c = conn(requestSlot(request));
   const end = request + 8 + load<u32>(request, 4);
-  connSet(c, IS_WATCHING);
-  if (load<u32>(c, C_WATCHED_COUNT) > MAX_SEARCHED)
-    store<u32>(load<u32>(c, C_WATCHED), listBytes(c + C_WATCHED), L_COVERED);
+  c.flags |= IS_WATCHING;
+  if (c.watchedCount > MAX_SEARCHED)
+    store<u32>(c.watched, listBytes(c.watchedHolder), L_COVERED);
   for (let key = request + 8; key < end; key += 4 + pad4(load<u32>(key))) {
     const length = load<u32>(key);
     if (isWatched(c, key + 4, length)) continue;
     const bytes = CHECK_HEAD + pad4(length);
-    const at = listReserve(c + C_WATCHED, bytes);
+    const at = listReserve(c.watchedHolder, bytes);
     if (at == 0) return ERROR_REQUESTS_FULL;
     const record = lookUp(key + 4, length, false);
     store<u32>(at, length);
     store<u64>(at, record == 0 ? 0 : recRevision(record), 4);
     memory.copy(at + CHECK_HEAD, key + 4, length);
     putPadding(at + CHECK_HEAD + length);
-    listTook(c + C_WATCHED, bytes);
-    store<u32>(c, load<u32>(c, C_WATCHED_COUNT) + 1, C_WATCHED_COUNT);
+    listTook(c.watchedHolder, bytes);
+    c.watchedCount++;
   }
   return 0;
 }
 
 /** Spoils the checks of absent keys that are in the published state now. Returns the number of checks that it saw. */
-export function noticeArrivals(c: usize): u32 {
-  const list: usize = load<u32>(c, C_WATCHED);
+export function noticeArrivals(c: Connection): u32 {
+  const list: usize = c.watched;
   if (list == 0) return 0;
-  const end = list + LIST_HEADER + listBytes(c + C_WATCHED);
+  const end = list + LIST_HEADER + listBytes(c.watchedHolder);
   let checks: u32 = 0;
   for (let at = list + LIST_HEADER + load<u32>(list, L_COVERED); at < end; at += CHECK_HEAD + pad4(load<u32>(at))) {
     const hasCome = load<u64>(at, 4) == 0 && lookUp(at + CHECK_HEAD, load<u32>(at), false) != 0;

@@ -14,17 +14,17 @@ import { copyLoose } from '../front';
 import { findNewline } from '../line/split';
 import { addWord, textSpace, textTook } from '../input/words';
 import { ERROR_REQUESTS_FULL } from '../../apply/errors';
-import { LONGEST_LINE, MORE, RQ_REST, skip } from './request';
+import { LONGEST_LINE, MORE, PartialRequest, skip } from './request';
 
 const DOUBLE: u32 = 34;
 const SINGLE: u32 = 39;
 const BACKSLASH: u32 = 92;
 
 /** As `splitRequest`, for a request that is no array. Of a line without its end, only new bytes are examined. */
-export function splitInline(r: usize, p: usize, end: usize): usize {
-  const newline = findNewline(p + load<u32>(r, RQ_REST), end);
+export function splitInline(r: PartialRequest, p: usize, end: usize): usize {
+  const newline = findNewline(p + r.rest, end);
   if (newline - p > LONGEST_LINE) return MSG_BAD_INLINE_LENGTH;
-  store<u32>(r, newline == end ? <u32>(end - p) : 0, RQ_REST);
+  r.rest = newline == end ? <u32>(end - p) : 0;
   if (newline == end) return MORE;
   const stop = newline > p && load<u8>(newline - 1) == 13 ? newline - 1 : newline;
   while (p < stop) {
@@ -41,7 +41,7 @@ function isBlank(byte: u32): bool {
 }
 
 /** Adds the word at `p`. Returns the address after it, or MSG_BAD_QUOTES. */
-function splitWord(r: usize, p: usize, stop: usize): usize {
+function splitWord(r: PartialRequest, p: usize, stop: usize): usize {
   const start = p;
   for (; p < stop && !isBlank(load<u8>(p)); p++) {
     const byte: u32 = load<u8>(p);
@@ -52,7 +52,7 @@ function splitWord(r: usize, p: usize, stop: usize): usize {
 }
 
 /** The same for a word whose quoted part begins at `q`. */
-function quotedWord(r: usize, start: usize, q: usize, stop: usize): usize {
+function quotedWord(r: PartialRequest, start: usize, q: usize, stop: usize): usize {
   const text = textSpace(<u32>(stop - start));
   if (text == 0) {
     skip(r, ERROR_REQUESTS_FULL, 0);

@@ -1,20 +1,18 @@
-/**
- * What the splitters of RESP know of a request that has arrived in part.
- *
- * ```
- * request under way; zeros between requests
- *  0  u32  offset, from the first byte that is kept, at which the rest begins. It may be beyond the last byte.
- *  4  u32  words in the rest
- *  8  u32  why the request is skipped: the number of a message, 0: it is not
- * 12  u32  what that message shows: the length of the value
- * ```
- */
+/** What the splitters of RESP know of a request that has arrived in part. */
 
-export const RQ_REST: usize = 0;
-export const RQ_WORDS: usize = 4;
-export const RQ_SKIPPED: usize = 8;
-export const RQ_SHOWN: usize = 12;
-export const RQ_BYTES: u32 = 16;
+/** All zeros between requests. */
+@unmanaged
+export class PartialRequest {
+  /** Offset, from the first byte that is kept, at which the rest begins. It may be beyond the last byte. */
+  rest: u32;
+  /** Words in the rest. */
+  words: u32;
+  /** Why the request is skipped, as the number of a message; 0: it is not. */
+  skipped: u32;
+  /** What that message shows: the length of the value. */
+  shown: u32;
+}
+
 /** What `splitRequest` returns when the request is not complete. No address is so low, nor that of a message. */
 export const MORE: usize = 0;
 export const LAST_MESSAGE: usize = 255;
@@ -22,7 +20,7 @@ export const LAST_MESSAGE: usize = 255;
 export const LONGEST_LINE: u32 = 64 << 10;
 
 /** Begins to skip the request, because of which the client gets this message. */
-export function skip(r: usize, message: u32, shown: u32): void {
-  store<u32>(r, message, RQ_SKIPPED);
-  store<u32>(r, shown, RQ_SHOWN);
+export function skip(r: PartialRequest, message: u32, shown: u32): void {
+  r.skipped = message;
+  r.shown = shown;
 }

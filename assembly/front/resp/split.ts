@@ -27,13 +27,12 @@ import {
   MSG_REQUEST_TOO_LONG,
 } from './messages';
 import { splitInline } from './inline';
-import { F_MAX_LINE, maxValue } from '../front';
+import { front } from '../front';
 import { MSG_VALUE_TOO_LONG } from '../messages';
 import { addWord, clearWords } from '../input/words';
 import { isInteger, parseInteger } from '../../apply/operations/integer';
 import { ERROR_REQUESTS_FULL } from '../../apply/errors';
-import { OWN } from '../../layout';
-import { RQ_REST, RQ_WORDS, RQ_SKIPPED, MORE, LAST_MESSAGE, LONGEST_LINE, skip } from './request';
+import { MORE, LAST_MESSAGE, LONGEST_LINE, PartialRequest, skip } from './request';
 
 const MAX_WORDS: i64 = i32.MAX_VALUE;
 const LONGEST_WORD: i64 = 512 << 20;
@@ -49,25 +48,25 @@ const STAR: u32 = 42;
  *
  * A request without words is valid, and gets no reply. If RQ_SKIPPED is set after the end, the request was skipped.
  */
-export function splitRequest(r: usize, p: usize, end: usize): usize {
+export function splitRequest(r: PartialRequest, p: usize, end: usize): usize {
   clearWords();
   if (p == end) return MORE;
-  const rest = load<u32>(r, RQ_REST);
-  const skipped = load<u32>(r, RQ_SKIPPED) != 0;
+  const rest = r.rest;
+  const skipped = r.skipped != 0;
   if (!skipped && load<u8>(p) != STAR) return splitInline(r, p, end);
   if (rest == 0 && !skipped) return inline.always(splitArray(r, p, end));
   if (rest > <u32>(end - p)) return MORE;
-  const after = splitWords(r, p, p + rest, end, load<u32>(r, RQ_WORDS));
-  return after <= LAST_MESSAGE || load<u32>(r, RQ_SKIPPED) != 0 ? after : splitAgain(r, p, after);
+  const after = splitWords(r, p, p + rest, end, r.words);
+  return after <= LAST_MESSAGE || r.skipped != 0 ? after : splitAgain(r, p, after);
 }
 
 /** Makes the words of a request that is all there, but was not when it was examined first. */
-function splitAgain(r: usize, p: usize, end: usize): usize {
+function splitAgain(r: PartialRequest, p: usize, end: usize): usize {
   clearWords();
   return splitArray(r, p, end);
 }
 
-function splitArray(r: usize, p: usize, end: usize): usize {
+function splitArray(r: PartialRequest, p: usize, end: usize): usize {
   const few = end - p >= 4 && load<u8>(p, 2) == CR ? <u32>load<u8>(p, 1) - 48 : 0;
   if (few >= 1 && few <= 9) return splitWords(r, p, p + 4, end, few);
   const cr = lineEnd(p, end);
@@ -78,7 +77,7 @@ function splitArray(r: usize, p: usize, end: usize): usize {
 }
 
 /** Adds the last `left` words of the request at `p`. They begin at `at`. */
-function splitWords(r: usize, p: usize, at: usize, end: usize, left: u32): usize {
+function splitWords(r: PartialRequest, p: usize, at: usize, end: usize, left: u32): usize {
   for (; left > 0; left--) {
     const usual = end - at >= 6 ? usualLine(at) : 0;
     let bytes = usual >> 8;
@@ -95,12 +94,12 @@ function splitWords(r: usize, p: usize, at: usize, end: usize, left: u32): usize
       at = cr + 2;
       bytes = <u32>length;
     }
-    if (load<u32>(r, RQ_SKIPPED) == 0) inline.always(keepWord(r, at, bytes, <u32>(at - p) + bytes));
+    if (r.skipped == 0) inline.always(keepWord(r, at, bytes, <u32>(at - p) + bytes));
     // The sum of addresses may exceed 32 bits, that of offsets does not.
     if (bytes + 2 > <u32>(end - at)) return pause(r, at - p + bytes + 2, left - 1);
     at += bytes + 2;
   }
-  store<u64>(r, 0, RQ_REST);
+  r.rest = r.words = 0;
   return at;
 }
 
@@ -122,16 +121,16 @@ function usualLine(at: usize): u32 {
 }
 
 /** Notes where the rest begins. */
-function pause(r: usize, rest: usize, words: u32): usize {
-  store<u32>(r, <u32>rest, RQ_REST);
-  store<u32>(r, words, RQ_WORDS);
+function pause(r: PartialRequest, rest: usize, words: u32): usize {
+  r.rest = <u32>rest;
+  r.words = words;
   return MORE;
 }
 
 /** Adds a word of `bytes` bytes, or begins to skip the request. `whole` is the length of the request up to its end. */
-function keepWord(r: usize, at: usize, bytes: u32, whole: u32): void {
-  if (bytes > maxValue()) skip(r, MSG_VALUE_TOO_LONG, bytes);
-  else if (whole > load<u32>(OWN, F_MAX_LINE)) skip(r, MSG_REQUEST_TOO_LONG, 0);
+function keepWord(r: PartialRequest, at: usize, bytes: u32, whole: u32): void {
+  if (bytes > front.maxValue) skip(r, MSG_VALUE_TOO_LONG, bytes);
+  else if (whole > front.maxLine) skip(r, MSG_REQUEST_TOO_LONG, 0);
   else if (!inline.always(addWord(at, bytes))) skip(r, ERROR_REQUESTS_FULL, 0);
 }
 

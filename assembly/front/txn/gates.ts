@@ -4,37 +4,37 @@
  * client that has lost `LOSSES` times in a row waits with its next BEGIN or WATCH at the gate of the key, which admits
  * one after the other, in order of arrival.
  *
- * ```
- * F_GATES: gates, 24 bytes each; a key belongs to the gate that its hash chooses
- *  0  u32  slot + 1 of the connection that it has admitted (0: none, and none waits)
- *  4  u32  connections that wait: first slot + 1 (0: none)
- *  8  u32  last slot + 1
- * 16  f64  time since which it has admitted that connection, ms
- *
- * C_GATE of a connection: gate of the key for which it lost last, + 1   |   losses in a row << 8   |   HAS_LOST, PASSES
- * ```
+ * A key belongs to the gate that its hash chooses. `gate` of a connection holds the number (from 1) of the gate for
+ * which it lost last | losses in a row << 8 | HAS_LOST, PASSES.
  *
  * A gate is no lock: it delays only clients that have lost, each node has gates of its own, and COMMIT decides as ever.
  * An admitted client that goes on slowly or not at all delays the others for `IDLE_MS`, and never for longer than
  * `LONGEST_MS`.
  *
- * Invariants: a connection that waits has CAUSE_GATE and is in the list of one gate, linked by C_NEXT. The connection
- * that a gate has admitted has its number in C_GATE. The node's own clients never wait: they stand in queues of their
+ * Invariants: a connection that waits has CAUSE_GATE and is in the list of one gate, linked by `next`. The connection
+ * that a gate has admitted has its number in `gate`. The node's own clients never wait: they stand in queues of their
  * own, and take turns with other nodes (src/redis/turns.ts).
  */
-import { C_GATE, C_NEXT, C_SINCE, C_TXN, conn, connClear, connFlags, connRetire, connSet, connSlot } from '../conn';
+import { conn, connAppend, Connection, connRetire, connSlot } from '../conn';
 import { connWake, IS_CLOSED, IS_LISTED, IS_OWN } from '../conn';
-import { F_ADMITTED, F_GATES, F_NOW } from '../front';
+import { front } from '../front';
 import { SHOWN } from '../../apply/outcomes';
-import { OWN } from '../../layout';
+import { F_GATES, OWN } from '../../layout';
 import { hashKey } from '../../table/hash';
-import { Transaction } from './structures';
+
+/** Links to connections are slots + 1. */
+@unmanaged
+class Gate {
+  /** The connection that it has admitted; 0: none, and none waits. */
+  admitted: u32;
+  /** The list of connections that wait; 0: none. */
+  waiting: u32;
+  last: u32;
+  /** Time of the admission, ms. */
+  since: f64;
+}
 
 const GATES: u32 = 64;
-const GATE_BYTES: u32 = 24;
-const G_WAITING: usize = 4;
-const G_LAST: usize = 8;
-const G_SINCE: usize = 16;
 
 const LOSSES: u32 = 3;
 const MAX_LOSSES: u32 = 63;
@@ -48,57 +48,54 @@ const HAS_LOST: u32 = 0x4000;
 /** The connection has waited for long enough: its next BEGIN goes on. */
 const PASSES: u32 = 0x8000;
 
-function gate(number: u32): usize {
-  return OWN + F_GATES + (number - 1) * GATE_BYTES;
+function gate(number: u32): Gate {
+  return changetype<Gate>(OWN + F_GATES + (number - 1) * <u32>offsetof<Gate>());
 }
 
 /** Whether a BEGIN or WATCH of the connection must wait. If so, the connection has joined the list of the gate. */
-export function mustWait(c: usize): bool {
-  const mark = load<u16>(c, C_GATE);
-  if (((mark >> 8) & MAX_LOSSES) < LOSSES || (connFlags(c) & IS_OWN) != 0) return false;
+export function mustWait(c: Connection): bool {
+  const mark: u32 = c.gate;
+  if (((mark >> 8) & MAX_LOSSES) < LOSSES || (c.flags & IS_OWN) != 0) return false;
   if ((mark & PASSES) != 0) {
-    store<u16>(c, mark & ~PASSES, C_GATE);
+    c.gate = <u16>(mark & ~PASSES);
     return false;
   }
   const g = gate(mark & 0xff);
   const own = connSlot(c) + 1;
-  const admitted = load<u32>(g);
+  const admitted = g.admitted;
   if (admitted == own) return false;
   if (admitted == 0) {
-    store<u32>(OWN, load<u32>(OWN, F_ADMITTED) + 1, F_ADMITTED);
+    front.admitted++;
     admit(g, own);
     return false;
   }
-  connSet(c, IS_LISTED);
-  store<u32>(c, 0, C_NEXT);
-  if (load<u32>(g, G_WAITING) == 0) store<u32>(g, own, G_WAITING);
-  else store<u32>(conn(load<u32>(g, G_LAST) - 1), own, C_NEXT);
-  store<u32>(g, own, G_LAST);
+  g.last = connAppend(g.waiting, g.last, c);
+  if (g.waiting == 0) g.waiting = g.last;
   return true;
 }
 
-function admit(g: usize, own: u32): void {
-  store<u32>(g, own);
-  store<f64>(g, load<f64>(OWN, F_NOW), G_SINCE);
+function admit(g: Gate, own: u32): void {
+  g.admitted = own;
+  g.since = front.now;
 }
 
-/** Removes the first connection that waits and returns it; 0 if none does. */
-function nextWaiting(g: usize): usize {
-  while (load<u32>(g, G_WAITING) != 0) {
-    const c = conn(load<u32>(g, G_WAITING) - 1);
-    store<u32>(g, load<u32>(c, C_NEXT), G_WAITING);
-    connClear(c, IS_LISTED);
-    if ((connFlags(c) & IS_CLOSED) == 0) return c;
+/** Removes the first connection that waits and returns it; null if none does. */
+function nextWaiting(g: Gate): Connection | null {
+  while (g.waiting != 0) {
+    const c = conn(g.waiting - 1);
+    g.waiting = c.next;
+    c.flags &= ~IS_LISTED;
+    if ((c.flags & IS_CLOSED) == 0) return c;
     connRetire(c);
   }
-  return 0;
+  return null;
 }
 
-function admitNext(g: usize): void {
+function admitNext(g: Gate): void {
   const c = nextWaiting(g);
-  if (c == 0) {
-    store<u32>(g, 0);
-    store<u32>(OWN, load<u32>(OWN, F_ADMITTED) - 1, F_ADMITTED);
+  if (c == null) {
+    g.admitted = 0;
+    front.admitted--;
     return;
   }
   admit(g, connSlot(c) + 1);
@@ -106,50 +103,53 @@ function admitNext(g: usize): void {
 }
 
 /** If a gate has admitted the connection, it now admits the next one. */
-export function leaveGate(c: usize): void {
-  const mark = load<u16>(c, C_GATE);
+export function leaveGate(c: Connection): void {
+  const mark: u32 = c.gate;
   if ((mark & 0xff) == 0) return;
   const g = gate(mark & 0xff);
-  if (load<u32>(g) == connSlot(c) + 1) admitNext(g);
+  if (g.admitted == connSlot(c) + 1) admitNext(g);
 }
 
 /** The connection is about to get the reply that its transaction has failed because of this key. */
-export function noteLoss(c: usize, key: usize, length: u32): void {
-  const mark = load<u16>(c, C_GATE);
+export function noteLoss(c: Connection, key: usize, length: u32): void {
+  const mark: u32 = c.gate;
   const number = 1 + (<u32>hashKey(<u32>key, min(length, SHOWN)) & (GATES - 1));
   if (number != (mark & 0xff)) leaveGate(c);
-  store<u16>(c, number | (min(((mark >> 8) & MAX_LOSSES) + 1, MAX_LOSSES) << 8) | HAS_LOST, C_GATE);
+  c.gate = <u16>(number | (min(((mark >> 8) & MAX_LOSSES) + 1, MAX_LOSSES) << 8) | HAS_LOST);
 }
 
 /** An entry with commands of the connection was applied, and it has its reply. */
-export function noteApplied(c: usize): void {
-  const mark = load<u16>(c, C_GATE);
-  if ((mark & HAS_LOST) != 0) return store<u16>(c, mark & ~HAS_LOST, C_GATE);
+export function noteApplied(c: Connection): void {
+  const mark: u32 = c.gate;
+  if ((mark & HAS_LOST) != 0) {
+    c.gate = <u16>(mark & ~HAS_LOST);
+    return;
+  }
   leaveGate(c);
   // While others wait, the connection waits too before it wants the key again.
-  if (load<u32>(gate(mark & 0xff)) == 0) store<u16>(c, 0, C_GATE);
+  if (gate(mark & 0xff).admitted == 0) c.gate = 0;
 }
 
 /** Whether connections may wait, so that the host must call `ingest` also when nothing else happens. */
 export function gatesHold(): u32 {
-  return load<u32>(OWN, F_ADMITTED);
+  return front.admitted;
 }
 
 /** Goes on where an admitted client takes too long, or the first one has waited for too long. */
 export function lookAtGates(): void {
-  if (load<u32>(OWN, F_ADMITTED) == 0) return;
-  const now = load<f64>(OWN, F_NOW);
+  if (front.admitted == 0) return;
+  const now = front.now;
   for (let number: u32 = 1; number <= GATES; number++) {
     const g = gate(number);
-    if (load<u32>(g) == 0) continue;
-    while (load<u32>(g, G_WAITING) != 0 && load<f64>(conn(load<u32>(g, G_WAITING) - 1), C_SINCE) < now - PATIENCE_MS) {
+    if (g.admitted == 0) continue;
+    while (g.waiting != 0 && conn(g.waiting - 1).since < now - PATIENCE_MS) {
       const c = nextWaiting(g);
-      if (c == 0) break;
-      store<u16>(c, load<u16>(c, C_GATE) | PASSES, C_GATE);
+      if (c == null) break;
+      c.gate = <u16>(c.gate | PASSES);
       connWake(c);
     }
-    const since = load<f64>(g, G_SINCE);
-    const txn = load<Transaction | null>(conn(load<u32>(g) - 1), C_TXN);
+    const since = g.since;
+    const txn = conn(g.admitted - 1).txn;
     const used = txn == null ? since : max(since, txn.usedAt);
     if (used < now - IDLE_MS || since < now - LONGEST_MS) admitNext(g);
   }

@@ -4,10 +4,9 @@
  */
 import { addElement, beginList, endList, replyNow } from '../answer';
 import { heapFree, heapAllocate } from '../heap';
-import { C_TXN, CAUSE_ENTRY, CAUSE_NONE, openTxn } from '../conn';
+import { CAUSE_ENTRY, CAUSE_NONE, Connection, openTxn } from '../conn';
 import { commandDone, entryFits, operationsAt, sequenceBytes } from '../encode';
 import { FLAG_NX, FLAG_TTL, FLAG_XX, OP_COMMIT, putOperation } from '../operation';
-import { F_SCRATCH } from '../front';
 import { leaveGate } from './gates';
 import { equal, pad4 } from '../../memory/memory';
 import { CMD_DEL, CMD_EXISTS, MSG_TRANSACTION_TOO_LARGE } from '../messages';
@@ -48,26 +47,26 @@ import {
   writeCost,
 } from './txn';
 import { word, wordCount, wordLength, wordStart } from '../input/words';
-import { OWN } from '../../layout';
+import { F_SCRATCH, OWN } from '../../layout';
 import { ownOutcome } from '../local-reply';
 import { Entry, Transaction } from './structures';
 
-export function inTransaction(c: usize): bool {
-  return load<Transaction | null>(c, C_TXN) != null;
+export function inTransaction(c: Connection): bool {
+  return c.txn != null;
 }
 
-function answerError(c: usize, error: u32): u32 {
+function answerError(c: Connection, error: u32): u32 {
   putError(ownOutcome(), 0, error);
   return replyNow(c);
 }
 
-function answerInteger(c: usize, n: i64): u32 {
+function answerInteger(c: Connection, n: i64): u32 {
   putInteger(ownOutcome(), 0, n);
   return replyNow(c);
 }
 
 /** Answers a write: it was done, or its condition did not hold. */
-function answerWrite(c: usize, does: bool): u32 {
+function answerWrite(c: Connection, does: bool): u32 {
   if (does) putDone(ownOutcome(), 0);
   else putNil(ownOutcome(), 0);
   return replyNow(c);
@@ -80,7 +79,7 @@ function sayValue(txn: Transaction, e: Entry): void {
 }
 
 /** Refuses a command as a whole, and removes the entries that it has created. */
-function refuse(c: usize, txn: Transaction, kept: u32, message: u32): u32 {
+function refuse(c: Connection, txn: Transaction, kept: u32, message: u32): u32 {
   dropEntries(txn, kept);
   return answerError(c, message);
 }
@@ -92,7 +91,7 @@ function keyEntry(txn: Transaction, key: usize): i32 {
   return i;
 }
 
-export function txnGet(c: usize, key: usize): u32 {
+export function txnGet(c: Connection, key: usize): u32 {
   const txn = openTxn(c);
   const kept = txn.entryCount;
   const i = keyEntry(txn, key);
@@ -112,7 +111,7 @@ export function txnGet(c: usize, key: usize): u32 {
  * written.
  */
 function finish(
-  c: usize,
+  c: Connection,
   i: u32,
   kept: u32,
   depends: bool,
@@ -151,7 +150,7 @@ function seesValue(txn: Transaction, e: Entry, value: usize): bool {
 }
 
 /** SET. With a word `old`, it sets the key only if this is its value. */
-export function txnSet(c: usize, flags: u32, ttl: u64, key: usize, value: usize, old: usize): u32 {
+export function txnSet(c: Connection, flags: u32, ttl: u64, key: usize, value: usize, old: usize): u32 {
   const txn = openTxn(c);
   const kept = txn.entryCount;
   const i = keyEntry(txn, key);
@@ -165,7 +164,7 @@ export function txnSet(c: usize, flags: u32, ttl: u64, key: usize, value: usize,
   return answerWrite(c, does);
 }
 
-export function txnCas(c: usize, key: usize, expected: usize, value: usize): u32 {
+export function txnCas(c: Connection, key: usize, expected: usize, value: usize): u32 {
   const txn = openTxn(c);
   const kept = txn.entryCount;
   const i = keyEntry(txn, key);
@@ -179,7 +178,7 @@ export function txnCas(c: usize, key: usize, expected: usize, value: usize): u32
 }
 
 /** Deletes a key if it has the value `old`, a word; 0: in any case. */
-export function txnDeleteIf(c: usize, key: usize, old: usize): u32 {
+export function txnDeleteIf(c: Connection, key: usize, old: usize): u32 {
   const txn = openTxn(c);
   const kept = txn.entryCount;
   const i = keyEntry(txn, key);
@@ -196,7 +195,7 @@ export function txnDeleteIf(c: usize, key: usize, old: usize): u32 {
 }
 
 /** INCR. `ttl` is the time to live that the key gets if it is absent, in ms; 0: none. */
-export function txnIncr(c: usize, key: usize, by: i64, ttl: u64): u32 {
+export function txnIncr(c: Connection, key: usize, by: i64, ttl: u64): u32 {
   const txn = openTxn(c);
   const kept = txn.entryCount;
   const i = keyEntry(txn, key);
@@ -229,7 +228,7 @@ function keptTtl(e: Entry): u64 {
  * TTL and PTTL. After an own write with a time to live, the reply is that whole time, which begins at COMMIT. Otherwise
  * it is the time left at BEGIN.
  */
-export function txnTtl(c: usize, key: usize, inMs: bool): u32 {
+export function txnTtl(c: Connection, key: usize, inMs: bool): u32 {
   const txn = openTxn(c);
   const kept = txn.entryCount;
   const i = keyEntry(txn, key);
@@ -243,7 +242,7 @@ export function txnTtl(c: usize, key: usize, inMs: bool): u32 {
 }
 
 /** PERSIST: writes the same value again, without a deadline. */
-export function txnPersist(c: usize, key: usize): u32 {
+export function txnPersist(c: Connection, key: usize): u32 {
   const txn = openTxn(c);
   const kept = txn.entryCount;
   const i = keyEntry(txn, key);
@@ -263,7 +262,7 @@ export function txnPersist(c: usize, key: usize): u32 {
 }
 
 /** EXPIRE: writes the same value again, with a time to live of `ms`, above 0. */
-export function txnExpire(c: usize, key: usize, ms: u64): u32 {
+export function txnExpire(c: Connection, key: usize, ms: u64): u32 {
   const txn = openTxn(c);
   const kept = txn.entryCount;
   const i = keyEntry(txn, key);
@@ -283,7 +282,7 @@ export function txnExpire(c: usize, key: usize, ms: u64): u32 {
 }
 
 /** EXISTS, MGET and DEL, with all their keys. */
-export function txnKeys(c: usize, code: u32): u32 {
+export function txnKeys(c: Connection, code: u32): u32 {
   const txn = openTxn(c);
   const n = wordCount() - 1;
   const kept = txn.entryCount;
@@ -324,7 +323,7 @@ function planKeys(txn: Transaction, code: u32, entries: u32, n: u32): u32 {
   return 0;
 }
 
-function delKeys(c: usize, txn: Transaction, entries: u32, n: u32): void {
+function delKeys(c: Connection, txn: Transaction, entries: u32, n: u32): void {
   let deleted = 0;
   for (let k: u32 = 0; k < n; k++) {
     const i = load<u32>(entries + k * 4);
@@ -338,7 +337,7 @@ function delKeys(c: usize, txn: Transaction, entries: u32, n: u32): void {
   answerInteger(c, deleted);
 }
 
-function readKeys(c: usize, txn: Transaction, code: u32, entries: u32, n: u32): void {
+function readKeys(c: Connection, txn: Transaction, code: u32, entries: u32, n: u32): void {
   let live = 0;
   for (let k: u32 = 0; k < n; k++) {
     const i = load<u32>(entries + k * 4);
@@ -358,7 +357,7 @@ function readKeys(c: usize, txn: Transaction, code: u32, entries: u32, n: u32): 
 }
 
 /** COMMIT: adds one command to the open entry. Without any writes and without SEQ, it adds nothing. */
-export function txnCommit(c: usize): u32 {
+export function txnCommit(c: Connection): u32 {
   const txn = openTxn(c);
   const writes = txn.writeCount != 0;
   if (!writes && sequenceBytes() == 0) {

@@ -13,9 +13,9 @@
  */
 import { heapFree, heapAllocate } from '../heap';
 import { heldTime, holdRevision, releaseRevision } from './holding';
-import { C_TXN, conn, connClear, connSet, connSlot, IS_BROKEN, IS_EXPIRED, IS_REVOKED, openTxn } from '../conn';
+import { conn, Connection, connSlot, IS_BROKEN, IS_EXPIRED, IS_REVOKED, openTxn } from '../conn';
 import { FLAG_KEEP, FLAG_TTL, OP_COMMIT, OP_DEL, OP_RANGE, OP_SET, putOperation, putPadding } from '../operation';
-import { F_MAX_TRANSACTION, F_NOW, F_TXN_FIRST, F_TXN_LAST, FAIL_TRANSACTION } from '../front';
+import { FAIL_TRANSACTION, front } from '../front';
 import { MSG_TRANSACTION_TOO_LARGE } from '../messages';
 import { ERROR_REQUESTS_FULL } from '../../apply/errors';
 import { hashKey } from '../../table/hash';
@@ -48,7 +48,7 @@ export function txnCount(): u32 {
 }
 
 /** Begins a transaction at the revision to hold (holding.ts). False when memory is exhausted. */
-export function txnBegin(c: usize): bool {
+export function txnBegin(c: Connection): bool {
   const block = heapAllocate(TXN_BYTES);
   if (block == 0) return false;
   memory.fill(block, 0, TXN_BYTES);
@@ -56,7 +56,7 @@ export function txnBegin(c: usize): bool {
   txn.slot = connSlot(c);
   txn.revision = holdRevision();
   txn.time = heldTime();
-  store<Transaction | null>(c, txn, C_TXN);
+  c.txn = txn;
   link(txn);
   store<u32>(OWN, txnCount() + 1, F_CHANNEL + CH_TRANSACTIONS);
   return true;
@@ -64,45 +64,45 @@ export function txnBegin(c: usize): bool {
 
 /** Adds the transaction to the list of open ones, as the most recently used. */
 function link(txn: Transaction): void {
-  const last = load<Transaction | null>(OWN, F_TXN_LAST);
-  txn.usedAt = load<f64>(OWN, F_NOW);
+  const last = front.newestTxn;
+  txn.usedAt = front.now;
   txn.older = last;
   txn.newer = null;
-  if (last == null) store<Transaction | null>(OWN, txn, F_TXN_FIRST);
+  if (last == null) front.oldestTxn = txn;
   else last.newer = txn;
-  store<Transaction | null>(OWN, txn, F_TXN_LAST);
+  front.newestTxn = txn;
   tellIdle();
 }
 
 /** Tells the state half since when the least recently used transaction has been idle. */
 function tellIdle(): void {
-  const first = load<Transaction | null>(OWN, F_TXN_FIRST);
+  const first = front.oldestTxn;
   store<f64>(OWN, first == null ? 0 : first.usedAt, F_CHANNEL + CH_IDLE_SINCE);
 }
 
 function unlink(txn: Transaction): void {
   const older = txn.older;
   const newer = txn.newer;
-  if (older == null) store<Transaction | null>(OWN, newer, F_TXN_FIRST);
+  if (older == null) front.oldestTxn = newer;
   else older.newer = newer;
-  if (newer == null) store<Transaction | null>(OWN, older, F_TXN_LAST);
+  if (newer == null) front.newestTxn = older;
   else newer.older = older;
   tellIdle();
 }
 
 /** Marks the transaction as used now. */
 export function txnUsed(txn: Transaction): void {
-  if (load<Transaction | null>(OWN, F_TXN_LAST) != txn) {
+  if (front.newestTxn != txn) {
     unlink(txn);
     link(txn);
   } else {
-    txn.usedAt = load<f64>(OWN, F_NOW);
+    txn.usedAt = front.now;
     tellIdle();
   }
 }
 
 /** Ends the connection's transaction and frees its memory. */
-export function txnDrop(c: usize): void {
+export function txnDrop(c: Connection): void {
   const txn = openTxn(c);
   unlink(txn);
   releaseRevision(txn.revision);
@@ -111,7 +111,7 @@ export function txnDrop(c: usize): void {
   if (txn.index != 0) heapFree(txn.index);
   if (txn.ranges != 0) heapFree(txn.ranges);
   heapFree(changetype<u32>(txn));
-  store<Transaction | null>(c, null, C_TXN);
+  c.txn = null;
   store<u32>(OWN, txnCount() - 1, F_CHANNEL + CH_TRANSACTIONS);
 }
 
@@ -119,12 +119,12 @@ export function txnDrop(c: usize): void {
  * Rolls back the transactions whose last use was before `since`. Their connections learn of it with the next command.
  */
 export function rollBackIdle(since: f64): void {
-  for (let txn = load<Transaction | null>(OWN, F_TXN_FIRST); txn != null && txn.usedAt < since; txn = load<Transaction | null>(OWN, F_TXN_FIRST)) rollBack(txn, 0);
+  for (let txn = front.oldestTxn; txn != null && txn.usedAt < since; txn = front.oldestTxn) rollBack(txn, 0);
 }
 
 /** Rolls back the transaction that has been idle for the longest time, to free memory. */
 export function txnBreak(): void {
-  const txn = load<Transaction | null>(OWN, F_TXN_FIRST);
+  const txn = front.oldestTxn;
   if (txn != null) rollBack(txn, IS_BROKEN);
 }
 
@@ -132,16 +132,16 @@ export function txnBreak(): void {
 function rollBack(txn: Transaction, why: u32): void {
   const c = conn(txn.slot);
   txnDrop(c);
-  connClear(c, IS_BROKEN | IS_REVOKED);
-  connSet(c, IS_EXPIRED | why);
+  c.flags &= ~(IS_BROKEN | IS_REVOKED);
+  c.flags |= IS_EXPIRED | why;
 }
 
 /** Rolls back the transaction of a connection, if it has one, because its user has other rights now. */
-export function txnRevoke(c: usize): void {
-  if (load<Transaction | null>(c, C_TXN) == null) return;
+export function txnRevoke(c: Connection): void {
+  if (c.txn == null) return;
   txnDrop(c);
-  connClear(c, IS_BROKEN);
-  connSet(c, IS_EXPIRED | IS_REVOKED);
+  c.flags &= ~IS_BROKEN;
+  c.flags |= IS_EXPIRED | IS_REVOKED;
 }
 
 // ---- entries
@@ -384,7 +384,7 @@ export function writeCost(e: Entry): u32 {
 
 /** Whether the transaction stays within its limit after adding `added` bytes and removing `removed`. */
 export function staysWithinLimit(txn: Transaction, added: u64, removed: u64): bool {
-  return txn.bytes + added <= load<u32>(OWN, F_MAX_TRANSACTION) + removed;
+  return txn.bytes + added <= front.maxTransaction + removed;
 }
 
 export function addBytes(txn: Transaction, added: u32, removed: u32): void {
