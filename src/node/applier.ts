@@ -14,7 +14,7 @@ import type { Versions } from './membership/versions.js';
 import type { Snapshots } from './snapshots/snapshots.js';
 import type { Users } from './users/users.js';
 
-/** Most bytes of committed entries that the store gets at once. */
+/** Maximum bytes of committed entries that the store gets at once. */
 const stageBytes = 4 * 1024 ** 2;
 
 interface ApplierHost extends PartHost {
@@ -69,7 +69,7 @@ export class Applier {
       users.staged(entry);
       this.isBusy = true;
     }
-    if (!this.isBusy) throw new Error(`the store has no room for entry ${this.staged + 1}`);
+    if (!this.isBusy) throw new Error(`the store has no space for entry ${this.staged + 1}`);
   }
 
   #applied(): void {

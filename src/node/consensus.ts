@@ -24,7 +24,7 @@ import { LogTime } from './time/log-time.js';
 import { ticksPerHeartbeat } from './time/ticker.js';
 import { closedUsers, formatUsers } from './users/record.js';
 
-/** Most bytes of one append by default, and of all appends in flight to one follower. */
+/** Maximum bytes of one append by default, and of all appends in flight to one follower. */
 const maxAppendBytes = 4 * 1024 ** 2;
 const maxInflightBytes = 16 * 1024 ** 2;
 /** A lease is this much shorter than the shortest election time-out, because clocks may differ in speed. */

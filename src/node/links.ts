@@ -76,7 +76,7 @@ export class Links {
     this.#transport.connect(founders);
   }
 
-  /** Connects to the present members at the end of this round of the event loop. */
+  /** Connects to the present members after pending I/O. */
   connectSoon(): void {
     if (this.#connecting) return;
     this.#connecting = true;

@@ -3,11 +3,12 @@
  *
  * ## Concept
  *
- * The node only takes in what arrives: clients' bytes, members' messages, completed disk writes, ticks. One *turn* at
- * the end of the event loop's round then handles all of it: first Raft's messages, so that disk and network start
- * early; then parse, seal and propose; then apply and answer. Under load a turn handles everything that arrived in the
- * meantime. So batches grow by themselves (group-commit.ts), and no step handles one command. While only heartbeats
- * and their answers arrive, the node handles them immediately: an idle node wakes up rarely, and does little.
+ * The node only takes in what arrives: clients' bytes, members' messages, completed disk writes, ticks. One *iteration*
+ * of its loop, deferred until the event loop has delivered pending I/O, then handles all of it: first Raft's messages,
+ * so that disk and network start early; then parse, seal and propose; then apply and answer. Under load an iteration
+ * handles everything that arrived in the meantime. So batches grow by themselves (group-commit.ts), and no step handles
+ * one command. While only heartbeats and their answers arrive, the node handles them immediately: an idle node wakes up
+ * rarely, and does little.
  *
  *     clients → store.ingest → outbox: seal → Raft or the leader
  *     Raft → log (one write in flight) and peers → commit → applier: store.apply → replies
@@ -82,10 +83,10 @@ import { Logins } from './users/logins.js';
 import type { LoggedUsers } from './users/users.js';
 import { Users } from './users/users.js';
 
-/** Most rounds of a turn before other events can run. */
-const maxRounds = 8;
-/** No round begins later than this after the start of its turn. */
-const maxTurnMs = 20;
+/** Maximum passes of an iteration before other events can run. */
+const maxPasses = 8;
+/** No pass begins later than this after the start of its iteration. */
+const maxIterationMs = 20;
 /** How long a stopping leader waits for another node to lead. */
 const handOverMs = 1_000;
 
@@ -136,8 +137,8 @@ export class Node {
   readonly #everySecond: Timer;
 
   readonly #host: NodeHost;
-  #turnWanted = false;
-  #inTurn = false;
+  #isScheduled = false;
+  #isIterating = false;
   #stopped = false;
 
   constructor(host: NodeHost) {
@@ -215,34 +216,35 @@ export class Node {
     }
   };
 
-  /** Asks for a turn at the end of this round of the event loop. */
+  /** Schedules an iteration, to run after pending I/O. */
   readonly wake = (): void => {
-    if (this.#turnWanted || this.#stopped) return;
-    this.#turnWanted = true;
+    if (this.#isScheduled || this.#stopped) return;
+    this.#isScheduled = true;
     this.env.timers.defer(this.#deferred);
   };
 
   readonly #deferred = (): void => {
-    this.#turnWanted = false;
-    this.guard(this.#turn);
+    this.#isScheduled = false;
+    this.guard(this.#iterate);
   };
 
-  /** Handles everything that has arrived: in one round, or in several while the node has more to do at once. */
-  readonly #turn = (): void => {
-    if (this.#inTurn) throw new Error('a turn began inside a turn');
-    this.#inTurn = true;
+  /** Handles everything that has arrived: in one pass, or in several while the node has more to do at once. */
+  readonly #iterate = (): void => {
+    if (this.#isIterating) throw new Error('an iteration began inside an iteration');
+    this.#isIterating = true;
     const began = this.now();
-    let more = this.#round();
-    for (let rounds = 1; more && rounds < maxRounds && this.now() - began < maxTurnMs; rounds++) more = this.#round();
+    let more = this.#pass();
+    for (let passes = 1; more && passes < maxPasses && this.now() - began < maxIterationMs; passes++)
+      more = this.#pass();
     this.changes.look();
     if (!this.snapshots.loading) this.#expiry.look();
     if (more) this.wake();
     this.links.flush();
-    this.#inTurn = false;
+    this.#isIterating = false;
   };
 
-  /** Takes in what clients sent, replicates, applies and answers. Returns true if another round can follow at once. */
-  #round(): boolean {
+  /** Takes in what clients sent, replicates, applies and answers. Returns true if another pass can follow at once. */
+  #pass(): boolean {
     const { store, outbox, reads, freeSpace, snapshots, connections } = this;
     // What members sent comes first, so that disk and network start early. But an append that follows at
     // once tells the followers the commit index as well.
@@ -409,7 +411,7 @@ export class Node {
       this.snapshots.receive(message);
     else if (!this.snapshots.drops(message)) this.#hand(raft, message);
     const isBeat = message.type === 'heartbeat' || (message.type === 'heartbeatResponse' && message.round === 0);
-    if (!isBeat || this.#turnWanted || !this.#settleWithoutTurn()) this.wake();
+    if (!isBeat || this.#isScheduled || !this.#settleInline()) this.wake();
   };
 
   /** A committed entry that is too large for the store would stop every node. No store makes such an entry. */
@@ -431,14 +433,14 @@ export class Node {
     raft.step(entries === message.entries ? message : { ...message, entries });
   }
 
-  /** Carries out what Raft asks for. Returns false if the caller must run a turn for other work. */
-  #settleWithoutTurn(): boolean {
-    if (!this.#needsNoTurn) return false;
+  /** Carries out what Raft asks for. Returns false if the caller must run an iteration for other work. */
+  #settleInline(): boolean {
+    if (!this.#needsNoIteration) return false;
     if (this.settle()) this.links.flush();
-    return this.#needsNoTurn;
+    return this.#needsNoIteration;
   }
 
-  get #needsNoTurn(): boolean {
+  get #needsNoIteration(): boolean {
     return this.#isIdle && !this.applier.isBusy && (this.raft?.commit ?? 0) <= this.applier.staged;
   }
 
@@ -479,9 +481,9 @@ export class Node {
     this.#ticker.pass(raft, now);
     if (raft?.role === 'leader') this.consensus.logTime.heard();
     this.snapshots.tick(now);
-    if (this.#settleWithoutTurn()) return;
+    if (this.#settleInline()) return;
     this.#giveUpLate(now);
-    this.#turn();
+    this.#iterate();
   };
 
   /** Repeats requests without an answer, and answers clients that have waited for too long. */
@@ -536,7 +538,7 @@ export class Node {
     this.wake();
   }
 
-  /** The room on the disk has changed. The log may need a snapshot at once, to free some. */
+  /** The free space on the disk has changed. The log may need a snapshot at once, to free some. */
   readonly #spaceChanged = (): void => {
     this.freeSpace.ownChanged();
     if (this.log.freeSpace.pressed) this.env.timers.defer(() => this.guard(() => this.snapshots.look()));
@@ -584,7 +586,7 @@ export class Node {
     connections.destroy();
   }
 
-  /** Resolves when the condition holds, or at the deadline. Looks for the first time after the turn that is due. */
+  /** Resolves when the condition holds, or at the deadline. Looks for the first time after the scheduled iteration. */
   #until(condition: () => boolean, deadline: number): Promise<void> {
     const { timers } = this.env;
     return new Promise((resolve) => {

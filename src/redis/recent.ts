@@ -1,12 +1,12 @@
-/** Texts by name, of which the newest are kept: as many as `maximum`, with up to `maxBytes` bytes together. */
+/** Texts by name, of which the newest are kept: up to `maxEntries`, with up to `maxBytes` bytes together. */
 export class Recent {
-  readonly #maximum: number;
+  readonly #maxEntries: number;
   readonly #maxBytes: number;
   readonly #texts = new Map<string, string>();
   #bytes = 0;
 
-  constructor(maximum: number, maxBytes: number) {
-    this.#maximum = maximum;
+  constructor(maxEntries: number, maxBytes: number) {
+    this.#maxEntries = maxEntries;
     this.#maxBytes = maxBytes;
   }
 
@@ -25,7 +25,7 @@ export class Recent {
     this.#texts.set(name, text);
     this.#bytes += text.length;
     for (const oldest of this.#texts.keys()) {
-      if (this.#texts.size <= this.#maximum && this.#bytes <= this.#maxBytes) return;
+      if (this.#texts.size <= this.#maxEntries && this.#bytes <= this.#maxBytes) return;
       this.#remove(oldest);
     }
   }

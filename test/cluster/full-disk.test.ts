@@ -118,7 +118,7 @@ describe('a small disk', () => {
     ['128 MiB, three nodes', 3, 128],
     ['of unknown size', 1, 'unlimited'],
   ] as const)(
-    'has room for a little data, however long clients overwrite it: %s',
+    'has free space for a little data, however long clients overwrite it: %s',
     async (_, size, mib) => {
       cluster = await together(size, mib);
       const client = await (await cluster.leader()).connect(20_000);
@@ -159,7 +159,7 @@ describe('a small disk', () => {
 });
 
 describe('a full disk', () => {
-  it('of the leader makes another node lead, writes go on, and the node catches up by itself when there is room', async () => {
+  it('of the leader makes another node lead, writes go on, and the node catches up by itself when there is free space', async () => {
     cluster = await three();
     const full = await cluster.leader();
     const [other, third] = cluster.nodes.filter((node) => node !== full) as [NodePlace, NodePlace];
@@ -179,12 +179,12 @@ describe('a full disk', () => {
       const [one, two] = [await full.status(), await other.status()];
       return (one.applied === two.applied && one.stateHash === two.stateHash) || undefined;
     });
-    console.log(`a full node has caught up ${Math.round(performance.now() - freed)} ms after there was room`);
+    console.log(`a full node has caught up ${Math.round(performance.now() - freed)} ms after there was free space`);
     expect(full.run!.exit).toBeUndefined();
     for (const node of cluster.nodes) await writer.verify(node);
   });
 
-  it('on all nodes refuses writes and not reads; writes are accepted within 2 s after there is room', async () => {
+  it('on all nodes refuses writes and not reads; writes are accepted within 2 s after there is free space', async () => {
     cluster = await three();
     const writers = await Promise.all(
       cluster.nodes.map(async (node) => new Writer(await node.connect(20_000), `w${node.id}`)),
@@ -203,16 +203,17 @@ describe('a full disk', () => {
       expect(serving).toBeGreaterThanOrEqual(2);
       for (const node of cluster.nodes) diskOf(node).free();
       const freed = performance.now();
-      // A few writes may fit into the space of removed segments before the nodes know of the room. So many need it.
+      // A few writes may fit into the space of removed segments before the nodes know of the free space. So many need
+      // it.
       let began = 0;
-      await until('writes are taken again at every node', 10_000, async () => {
+      await until('writes are accepted again at every node', 10_000, async () => {
         began = performance.now();
         const replies = (await Promise.all(writers.map((writer) => writer.write(1_000)))).flat();
         return replies.every((reply) => reply === 'OK') || undefined;
       });
       const ms = Math.round(began - freed);
-      console.log(`round ${round}: writes again ${ms} ms after there was room`);
-      expectSpeed('ms until writes are taken again', ms, 2_000);
+      console.log(`round ${round}: writes again ${ms} ms after there was free space`);
+      expectSpeed('ms until writes are accepted again', ms, 2_000);
       for (const node of cluster.nodes) for (const writer of writers) await writer.verify(node);
     }
     const statuses = await cluster.settled();

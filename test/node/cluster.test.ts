@@ -33,7 +33,7 @@ describe('a cluster of three in a simulated world', () => {
     cluster.assertHealthy();
   });
 
-  it('wakes up rarely when idle: for heartbeats, their answers and pings, and never for a turn', async () => {
+  it('wakes up rarely when idle: for heartbeats, their answers and pings, and never for a loop iteration', async () => {
     const { cluster } = three('idle');
     const first = await leader(cluster);
     expect(await cluster.ask(first, 'SET a 1')).toBe('OK');
@@ -305,7 +305,7 @@ describe('a single node in a simulated world', () => {
     expect(replies).toEqual([undefined]);
   });
 
-  it('writes again without help when a full disk has room', async () => {
+  it('writes again without help when a full disk has free space', async () => {
     const cluster = new SimCluster('full', ['js'], { requestTimeoutMs: 2_000, segmentBytes: 8_192 });
     cluster.startAll();
     const [node] = cluster.nodes as [SimNode];

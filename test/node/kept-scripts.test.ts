@@ -79,7 +79,7 @@ it('SCRIPT LOAD without a majority says that clients may send it again', async (
   expect(await cluster.client(one, 'resp').ask('SCRIPT LOAD return"lonely"')).toMatch(/^ERR CLUSTERDOWN /);
 });
 
-it('the scripts that were kept last stay when there is no room for all', () => {
+it('the scripts that were kept last stay when there is no space for all', () => {
   const records = new Map<string, Uint8Array>();
   const kept = new KeptScripts();
   const take = ({ place, value }: ScriptRecord): void => {

@@ -1,4 +1,4 @@
-/** Checks of passwords: two at a time, shared by equal log-ins, and in turns between users and addresses. */
+/** Checks of passwords: two at a time, shared by equal log-ins, and round-robin between users and addresses. */
 import { expect, it } from 'vitest';
 import type { Secrets } from '../../src/env/env.js';
 import { realSecrets } from '../../src/env/real-secrets.js';
@@ -147,7 +147,7 @@ it.each([
   expect([pauses.length, Math.max(...pauses)]).toEqual([50, 8_000]);
 });
 
-it('a chosen password waits for its turn also if only its SHA-256 is kept', async () => {
+it('a chosen password waits in the queue also if only its SHA-256 is kept', async () => {
   const secret = digestOf(realSecrets, bytes('secret'));
   const { logins, pauses } = setUp([{ ...newUser('app'), isOn: true, secrets: [secret] }]);
   const all = ['a', 'b', 'c', 'secret'].map((password) => logins.check('app', bytes(password), '10.0.0.1'));
@@ -180,7 +180,7 @@ it('among few attempts, a right password ends the pauses even if its client has 
   expect([await check('secret', false), pauses]).toEqual([true, []]);
 });
 
-it('a right token gets in while more attempts of its address wait than there is room for', async () => {
+it('a right token gets in while more attempts of its address wait than there is space for', async () => {
   const token = 'ab'.repeat(32);
   const { logins } = setUp([await userWith('app', token)]);
   const check = (password: string) => logins.check('app', bytes(password), '10.0.0.1');

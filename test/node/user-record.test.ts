@@ -7,7 +7,7 @@ import { EVERY_CATEGORY } from '../../src/protocol/needs.js';
 const changed = (rules: string): User | string => applyRules(newUser('app'), rules.split(' '));
 
 describe('the record of the users', () => {
-  it('is read as it was written, and has room for 1,000 tokens', () => {
+  it('is read as it was written, and has space for 1,000 tokens', () => {
     const secrets = Array.from({ length: 1_000 }, (_, i) => i.toString(16).padStart(64, '0'));
     const users = [
       everyone,

@@ -1,4 +1,4 @@
-/** Users, their passwords and rights, on the nodes of a simulated cluster. */
+/** Users, their passwords and permissions, on the nodes of a simulated cluster. */
 import { beforeAll, describe, expect, it, vi } from 'vitest';
 import type { Run } from '../../src/node/main.js';
 import type { NodeOptions } from '../../src/node/options.js';
@@ -90,7 +90,7 @@ describe('a cluster with users', () => {
     ]);
   });
 
-  it('changes the rights of open connections and transactions on every node at once', async () => {
+  it('changes the permissions of open connections and transactions on every node at once', async () => {
     expect(await talk(admin, 'ACL SETUSER worker on nopass ~* +@all -@admin')).toEqual(['OK']);
     const clients = cluster.nodes.map((node) => cluster.client(node));
     for (const client of clients)

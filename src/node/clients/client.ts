@@ -18,7 +18,7 @@ export interface Client {
   readonly speech: Speech;
   identity: Identity;
   name: string;
-  /** What it has said of itself with CLIENT SETINFO. */
+  /** Set by CLIENT SETINFO. */
   libraryName: string;
   libraryVersion: string;
   /** The version of RESP that it has chosen. */

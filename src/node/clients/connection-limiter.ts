@@ -30,15 +30,15 @@ class Tally {
 }
 
 export class ConnectionLimiter {
-  /** Most clients that may be connected at once. */
-  readonly maximum: number;
+  /** Maximum number of clients connected at once. */
+  readonly maxConnections: number;
   readonly #options: Pick<NodeOptions, 'maxFiles' | 'log'>;
   readonly #turnedAway = new Tally();
   readonly #cutOff = new Tally();
   readonly #subscribersCutOff = new Tally();
 
   constructor(options: Pick<NodeOptions, 'maxConnections' | 'maxFiles' | 'log'>) {
-    this.maximum = options.maxConnections;
+    this.maxConnections = options.maxConnections;
     this.#options = options;
   }
 
@@ -79,7 +79,7 @@ export class ConnectionLimiter {
         maxFiles === undefined
           ? 'use the other nodes too'
           : `the system lets it open ${maxFiles} files, which a higher 'ulimit -n' changes (systemd: LimitNOFILE=)`;
-      log('warn', `clients turned away: ${turnedAway}; this node serves ${this.maximum} at once; ${advice}`);
+      log('warn', `clients turned away: ${turnedAway}; this node serves ${this.maxConnections} at once; ${advice}`);
     }
     const subscribers = this.#subscribersCutOff.due(now);
     if (subscribers > 0)

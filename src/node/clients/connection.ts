@@ -34,7 +34,7 @@ export interface Connection {
   client: Client | undefined;
   /** Replies that the node is making. There are several for PUBLISH commands that arrived together. */
   coming: (string | Promise<string>)[] | undefined;
-  /** What the store has been told that the client may do. */
+  /** The client's permissions, as the store last got them. */
   permissions: Permissions | 'all' | 'none';
   /** They have changed since the node's last reply, so the command under way may have passed by the old ones. */
   hasNewPermissions: boolean;

@@ -38,7 +38,7 @@ import { maxWaitingBytes, Unsent } from './unsent.js';
 
 /** A subscriber with more unsent output than this loses its connection, as in Redis. */
 const maxPushedBytes = 33_554_432;
-/** Most connections beyond the bound at the same time. The node closes others at once. */
+/** Maximum number of connections beyond the bound at the same time. The node closes others at once. */
 const maxExtra = 16;
 /** The node refuses a connection beyond the bound that sends nothing for this long. */
 const extraMs = 1_000;
@@ -134,17 +134,17 @@ export class Connections implements StoreSink {
     return this.size - this.#embedded;
   }
 
-  /** Returns the connection, whose slot is known when it has got a reply; undefined: there is no room for it. */
+  /** Returns the connection, whose slot is known when it has got a reply; undefined: the limiter has refused it. */
   accept(socket: Socket, isEmbedded = false): { readonly slot: number } | undefined {
     const isOwn = socket.remote === localRemote;
     const isBounded = !isOwn && !isEmbedded;
-    const isFull = isBounded && this.#bounded >= this.limiter.maximum + maxExtra;
+    const isFull = isBounded && this.#bounded >= this.limiter.maxConnections + maxExtra;
     if (this.#stopping || isFull) {
       if (isFull) this.limiter.turnAway();
       socket.destroy();
       return undefined;
     }
-    const connection = newConnection(socket, isBounded && this.#bounded >= this.limiter.maximum, isEmbedded);
+    const connection = newConnection(socket, isBounded && this.#bounded >= this.limiter.maxConnections, isEmbedded);
     this.#all.add(connection);
     if (isOwn) this.#own++;
     if (isEmbedded) this.#embedded++;
@@ -201,7 +201,7 @@ export class Connections implements StoreSink {
     if (fault !== undefined) this.#host.journal.noteFault(hostOf(connection.socket.remote), fault);
     if (what.kind === 'resp') this.#beginResp(connection, head, fault);
     else if (fault !== undefined) this.#refuse(connection, fault);
-    else if (what.kind === 'cluster') this.#exchange(connection, what.line);
+    else if (what.kind === 'cluster') this.#clusterRequest(connection, what.line);
     else this.#begin(connection, head, 'line');
   }
 
@@ -237,7 +237,7 @@ export class Connections implements StoreSink {
   }
 
   #begin(connection: Connection, head: Uint8Array, speech: Speech): void {
-    const refused = connection.excess && this.#bounded > this.limiter.maximum;
+    const refused = connection.excess && this.#bounded > this.limiter.maxConnections;
     if (!refused) connection.slot = this.#store.open(speech, connection.socket.remote === localRemote);
     if (connection.slot < 0) {
       this.#turnAway(connection, speech === 'resp' ? respBusy : busy);
@@ -311,7 +311,7 @@ export class Connections implements StoreSink {
   }
 
   /** Serves a request of the cluster exchange. Ignores further input on the connection. */
-  #exchange(connection: Connection, line: string): void {
+  #clusterRequest(connection: Connection, line: string): void {
     connection.ended = true;
     connection.linger?.cancel();
     connection.socket.pause();
@@ -383,7 +383,7 @@ export class Connections implements StoreSink {
     this.#host.wake();
   }
 
-  /** Feeds the store one block of each backlog. The next round shows whether the store can take more. */
+  /** Feeds the store one block of each backlog. The next pass shows whether the store can take more. */
   #replay(): void {
     const connections = [...this.#toReplay];
     this.#toReplay.clear();
@@ -501,7 +501,7 @@ export class Connections implements StoreSink {
     this.#read(connection);
   }
 
-  /** Whether the node may answer reads that the store has set aside. */
+  /** Whether the node may answer the store's deferred reads. */
   hasSpace(now: number): boolean {
     return this.#unsent.hasSpace(now);
   }

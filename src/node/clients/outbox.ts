@@ -48,8 +48,8 @@ interface Undecided {
 }
 
 /**
- * Proposes an entry, or sends it to the leader. `no-leader`: there is none in reach; `full`: the disks have no room for
- * it.
+ * Proposes an entry, or sends it to the leader. `no-leader`: there is none in reach; `full`: the disks have no space
+ * for it.
  */
 export type Dispatch = (entry: SealedEntry) => 'proposed' | 'sent' | 'no-leader' | 'full';
 
@@ -120,7 +120,7 @@ export class Outbox {
       }
       let way = this.#dispatch(entry);
       if (way === 'full' && !entry.mayHaveLeft) {
-        // A definite refusal, because no other node has seen the entry. An entry that was sent waits for room, or for
+        // A definite refusal, because no other node has seen the entry. An entry that was sent waits for space, or for
         // its time-out.
         this.#giveUp(entry, 'disk-full');
         way = this.#dispatch(entry);

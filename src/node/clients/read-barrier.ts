@@ -80,7 +80,7 @@ export class ReadBarrier {
     return index !== undefined && this.#store.applied < index;
   }
 
-  /** Refuses reads whose index this node cannot apply until its disk has room. */
+  /** Refuses reads whose index this node cannot apply until its disk has free space. */
   refuseBehind(): void {
     if (!this.#isBehind) return;
     this.#store.failReads('disk-full');
@@ -155,8 +155,8 @@ export class ReadBarrier {
   }
 
   /**
-   * Evaluates the batch if its index is applied, and answers reads that the store has set aside. Returns true if work
-   * is left for another turn.
+   * Evaluates the batch if its index is applied, and answers the store's deferred reads. Returns true if work
+   * is left for another loop iteration.
    */
   evaluate(now: number): boolean {
     const batch = this.#inFlight;

@@ -11,12 +11,12 @@ import type { Connection } from './connection.js';
 /** With more unsent output than this, the node parses no more input of a connection, until the output has drained. */
 const cloggedBytes = 1_048_576;
 /**
- * Most unsent output of all clients together. Beyond half of it, the node pauses every connection that has unsent
+ * Maximum unsent output of all clients together. Beyond half of it, the node pauses every connection that has unsent
  * output.
  */
 export const maxWaitingBytes = 268_435_456;
 /**
- * With more unsent output than this, the node answers no reads that the store has set aside. If a client takes nothing
+ * With more unsent output than this, the node answers no deferred reads. If a client takes nothing
  * for `goneMs` meanwhile, the node closes its connection.
  */
 const busyBytes = (maxWaitingBytes * 3) / 4;
@@ -62,7 +62,7 @@ export class Unsent {
   }
 
   /**
-   * Whether the node may answer reads that the store has set aside. Many clients can ask for long replies at the same
+   * Whether the node may answer the store's deferred reads. Many clients can ask for long replies at the same
    * time. The next replies wait while clients take what is there, so no client that reads loses its connection.
    */
   hasSpace(now: number): boolean {

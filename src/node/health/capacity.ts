@@ -39,7 +39,7 @@ const closeShare = 0.9;
  */
 const tolerance = 1.05;
 /** How long a member's report counts. */
-const saidMs = 5_000;
+const reportValidMs = 5_000;
 
 interface CapacityHost extends PartHost {
   readonly changes: Pick<Changes, 'add'>;
@@ -98,8 +98,9 @@ export class Capacity {
     const { voters } = raft!.membership.membership;
     let smallest = { id: options.id, bytes: this.own || Number.POSITIVE_INFINITY };
     for (const id of voters) {
-      const said = this.#reports.get(id);
-      if (said && this.#now - said.at < saidMs && said.bytes < smallest.bytes) smallest = { id, bytes: said.bytes };
+      const report = this.#reports.get(id);
+      if (report && this.#now - report.at < reportValidMs && report.bytes < smallest.bytes)
+        smallest = { id, bytes: report.bytes };
     }
     const { id, bytes } = smallest;
     if (this.#lowering || !isAbove(limitBytes, bytes) || logicalBytes < closeShare * bytes) return;

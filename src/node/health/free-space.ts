@@ -1,27 +1,27 @@
 /**
- * Full disks: the cluster accepts clients' writes only while a majority has room for them.
+ * Full disks: the cluster accepts clients' writes only while a majority has space for them.
  *
- *     member  tells the leader how large an entry its own disk has room for
- *     leader  tells all members how large an entry a majority has room for, and accepts no larger one with commands
+ *     member  tells the leader how large an entry its own disk has space for
+ *     leader  tells all members how large an entry a majority has space for, and accepts no larger one with commands
  *     all     refuse their clients' writes meanwhile: ERR disk-full
  *
  * Commands that only delete are accepted for longer than commands that store data. Otherwise a cluster whose data has
  * outgrown its disks could never recover.
  *
  * A member with a full disk continues as long as it can store what the leader sends. After that it is *cut off*: it
- * receives nothing new until it has room. So it immediately refuses writes, and reads that need entries that it lacks,
- * instead of letting each wait for its time-out.
+ * receives nothing new until it has free space. So it immediately refuses writes, and reads that need entries that it
+ * lacks, instead of letting each wait for its time-out.
  *
- * Nodes send both reports when they change, when a link comes up, and every second while there is less room than the
- * largest entry takes, because a message may be lost. A member also reports to each new leader, which answers with its
- * own report.
+ * Nodes send both reports when they change, when a link comes up, and every second while there is less free space than
+ * the largest entry takes, because a message may be lost. A member also reports to each new leader, which answers with
+ * its own report.
  *
  * ## Invariants
  *
- * - Entries without commands are always accepted. The log reserves some room for them, so that a leader can still
+ * - Entries without commands are always accepted. The log reserves some space for them, so that a leader can still
  *   commit, and reads continue.
  * - Safety does not depend on these checks: an entry that gets past them waits in the log, unacknowledged, until there
- *   is room.
+ *   is free space.
  */
 
 import { memberIds } from '../../raft/membership.js';
@@ -40,11 +40,11 @@ const maxBytes = 32 * 1024 ** 2;
 const unlimited: SpaceFor = { entryBytes: maxBytes, deletionBytes: maxBytes };
 const none: SpaceFor = { entryBytes: 0, deletionBytes: 0 };
 
-/** A leader hands over to a member with room after its own disk has been full for this long. */
+/** A leader hands over to a member with free space after its own disk has been full for this long. */
 const handOverAfterMs = 1_000;
 /** A leader that has handed over within this time first gives up sending old snapshots, which take space too. */
 const handOverAgainMs = 600_000;
-/** A member without room is cut off after waiting this long for entries that the others have committed. */
+/** A member without free space is cut off after waiting this long for entries that the others have committed. */
 const cutOffAfterMs = 2_000;
 
 export interface SpaceHost extends PartHost {
@@ -56,16 +56,16 @@ export interface SpaceHost extends PartHost {
 
 export class ClusterSpace {
   readonly #host: SpaceHost;
-  /** What members have reported; a member without a report has room for everything. */
-  readonly #freeSpaces = new Map<NodeId, SpaceFor>();
+  /** What members have reported; a member without a report has space for everything. */
+  readonly #reports = new Map<NodeId, SpaceFor>();
   /** Members without a link. */
   readonly #down = new Set<NodeId>();
   #leader: NodeId = 0;
-  /** What a majority has room for, according to the leader. */
+  /** What a majority has space for, according to the leader. */
   #fromLeader = unlimited;
-  /** What a majority has room for, as this node applies it. */
-  #freeSpace = unlimited;
-  /** This node will not apply anything new until its disk has room. */
+  /** What a majority has space for, as this node applies it. */
+  #accepted = unlimited;
+  /** This node will not apply anything new until its disk has free space. */
   cutOff = false;
   /** The last applied entry that `#checkCutOff` saw, and when it saw a new one last. */
   #applied = 0;
@@ -81,31 +81,31 @@ export class ClusterSpace {
   accepts(record: Uint8Array): boolean {
     if (!hasCommands(record)) return true;
     if (this.cutOff) return false;
-    const { entryBytes, deletionBytes } = this.#freeSpace;
+    const { entryBytes, deletionBytes } = this.#accepted;
     return record.length <= entryBytes || (record.length <= deletionBytes && onlyDeletes(record));
   }
 
   /** What this node refuses: `all` writes, or `data`, which means all except deletions. */
   get refuses(): 'all' | 'data' | undefined {
     if (this.cutOff) return 'all';
-    if (this.#freeSpace.entryBytes > 0) return undefined;
-    return this.#freeSpace.deletionBytes > 0 ? 'data' : 'all';
+    if (this.#accepted.entryBytes > 0) return undefined;
+    return this.#accepted.deletionBytes > 0 ? 'data' : 'all';
   }
 
   /** Sends this node's report to the leader, if another node leads. */
   tellLeader(): void {
-    if (this.#leader !== this.#host.id) this.#say(this.#leader);
+    if (this.#leader !== this.#host.id) this.#sendReport(this.#leader);
   }
 
   get #hasOwnSpace(): boolean {
     return this.#host.log.freeSpace.entryBytes > 0;
   }
 
-  /** The room on this node's disk has changed. */
+  /** The free space on this node's disk has changed. */
   ownChanged(): void {
     this.tellLeader();
     this.#look();
-    if (this.#hasOwnSpace) this.#endCutOff('its own disk has room again: it catches up');
+    if (this.#hasOwnSpace) this.#endCutOff('its own disk has free space again: it catches up');
   }
 
   /** The leader, the term or the membership may have changed. */
@@ -125,7 +125,7 @@ export class ClusterSpace {
     if (up) this.#down.delete(peer);
     else this.#down.add(peer);
     this.#look();
-    if (up) this.#say(peer);
+    if (up) this.#sendReport(peer);
   }
 
   /**
@@ -135,28 +135,28 @@ export class ClusterSpace {
    */
   heard({ from, term, own, majority, freeSpace }: SpaceNotice): void {
     const isLeader = from === this.#leader;
-    const said = freeSpace ?? ((isLeader ? majority : own) ? unlimited : none);
-    if (isLeader) this.#fromLeader = said;
-    else this.#freeSpaces.set(from, said);
+    const report = freeSpace ?? ((isLeader ? majority : own) ? unlimited : none);
+    if (isLeader) this.#fromLeader = report;
+    else this.#reports.set(from, report);
     this.#look();
     const { raft } = this.#host.consensus;
-    if (raft?.role === 'leader' && raft.term === term) this.#say(from);
+    if (raft?.role === 'leader' && raft.term === term) this.#sendReport(from);
   }
 
   /** Repeats reports, and checks for a full disk. To be called every second. */
   repeat(now: number): void {
     const { id, consensus, log } = this.#host;
     const hasOwn = this.#hasOwnSpace;
-    const isShort = Math.min(this.#freeSpace.entryBytes, log.freeSpace.entryBytes) < maxBytes;
-    if (isShort) for (const peer of memberIds(consensus.membership)) this.#say(peer);
+    const isShort = Math.min(this.#accepted.entryBytes, log.freeSpace.entryBytes) < maxBytes;
+    if (isShort) for (const peer of memberIds(consensus.membership)) this.#sendReport(peer);
     this.#checkCutOff(now);
     this.#ownFullSince = this.#leader === id && !hasOwn ? (this.#ownFullSince ?? now) : undefined;
     if (this.#ownFullSince !== undefined && now - this.#ownFullSince >= handOverAfterMs) this.#handOver(now);
   }
 
   /**
-   * Hands over to a member that has room. If that has happened before, the members may have equally small disks, and
-   * each is full because it sends a snapshot: they would pass the leadership around.
+   * Hands over to a member that has free space. If that has happened before, the members may have equally small disks,
+   * and each is full because it sends a snapshot: they would pass the leadership around.
    */
   #handOver(now: number): void {
     const { consensus, log } = this.#host;
@@ -181,18 +181,21 @@ export class ClusterSpace {
       return;
     if (this.#leader === 0 || this.#leader === id) return;
     this.cutOff = true;
-    this.#tell('warn', 'its own disk is full, and it has fallen behind: writes are refused here until there is room');
+    this.#log(
+      'warn',
+      'its own disk is full, and it has fallen behind: writes are refused here until there is free space',
+    );
     this.#changed();
   }
 
   #endCutOff(why: string): void {
     if (!this.cutOff) return;
     this.cutOff = false;
-    this.#tell('info', why);
+    this.#log('info', why);
     this.#changed();
   }
 
-  #tell(level: LogLevel, text: string): void {
+  #log(level: LogLevel, text: string): void {
     this.#host.options.log(level, text);
   }
 
@@ -202,11 +205,11 @@ export class ClusterSpace {
     this.#host.wake();
   }
 
-  #say(peer: NodeId): void {
+  #sendReport(peer: NodeId): void {
     const { id, log, consensus, capacity } = this.#host;
     const leads = this.#leader === id;
     if (peer === 0 || peer === id || (peer !== this.#leader && !leads)) return;
-    const freeSpace = leads ? this.#freeSpace : log.freeSpace;
+    const freeSpace = leads ? this.#accepted : log.freeSpace;
     const majority = !leads || freeSpace.entryBytes > 0;
     consensus.tell(peer, { type: 'freeSpace', own: this.#hasOwnSpace, majority, freeSpace, holds: capacity.own });
   }
@@ -214,33 +217,35 @@ export class ClusterSpace {
   #look(): void {
     const leads = this.#leader === this.#host.id;
     const freeSpace = leads ? this.#majority() : this.#fromLeader;
-    const before = this.#freeSpace;
+    const before = this.#accepted;
     if (freeSpace.entryBytes === before.entryBytes && freeSpace.deletionBytes === before.deletionBytes) return;
-    this.#freeSpace = freeSpace;
-    if (leads) for (const peer of memberIds(this.#host.consensus.membership)) this.#say(peer);
+    this.#accepted = freeSpace;
+    if (leads) for (const peer of memberIds(this.#host.consensus.membership)) this.#sendReport(peer);
     const open = freeSpace.entryBytes > 0;
-    const what = open ? 'have room again: writes are taken' : 'of a majority are full: only deletions are taken';
-    if (open !== before.entryBytes > 0) this.#tell(open ? 'info' : 'warn', `the disks ${what}`);
+    const what = open
+      ? 'have free space again: writes are accepted'
+      : 'of a majority are full: only deletions are accepted';
+    if (open !== before.entryBytes > 0) this.#log(open ? 'info' : 'warn', `the disks ${what}`);
     this.#changed();
   }
 
   #spaceOf(peer: NodeId): SpaceFor {
-    return peer === this.#host.id ? this.#host.log.freeSpace : (this.#freeSpaces.get(peer) ?? unlimited);
+    return peer === this.#host.id ? this.#host.log.freeSpace : (this.#reports.get(peer) ?? unlimited);
   }
 
   #majority(): SpaceFor {
     const { voters = [], outgoing = [] } = this.#host.consensus.membership ?? {};
-    const maximum = (of: (freeSpace: SpaceFor) => number): number =>
+    const largest = (of: (freeSpace: SpaceFor) => number): number =>
       Math.min(this.#ofMajority(voters, of), this.#ofMajority(outgoing, of));
     return {
-      entryBytes: maximum((freeSpace) => freeSpace.entryBytes),
-      deletionBytes: maximum((freeSpace) => freeSpace.deletionBytes),
+      entryBytes: largest((freeSpace) => freeSpace.entryBytes),
+      deletionBytes: largest((freeSpace) => freeSpace.deletionBytes),
     };
   }
 
   /**
-   * The largest entry that a majority has room for. A member without a link has no known state: it counts as full,
-   * unless every voter's last report says that it has room.
+   * The largest entry that a majority has space for. A member without a link has no known state: it counts as full,
+   * unless every voter's last report says that it has free space.
    */
   #ofMajority(voters: readonly NodeId[], of: (freeSpace: SpaceFor) => number): number {
     const all = Math.min(maxBytes, ...voters.map((voter) => of(this.#spaceOf(voter))));

@@ -13,7 +13,7 @@ const minHeapBytes = 64 * MIB;
 const largestHeapBytes = 3_998 * MIB;
 const safeLimitBytes = 2_048 * MIB;
 
-/** Most bytes for the store, of those that the process may use; undefined: as many as the store can address. */
+/** Maximum bytes for the store, of those that the process may use; undefined: as many as the store can address. */
 export function heapBytes(memoryBytes: number | undefined): number | undefined {
   if (memoryBytes === undefined) return undefined;
   const bytes = Math.floor(Math.max(minHeapBytes, memoryBytes * (1 - ownShare) - ownBytes));

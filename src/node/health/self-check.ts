@@ -55,20 +55,20 @@ export class SelfCheck {
 
   /** Compares a member's hash. */
   heard(from: NodeId, index: number, hash: string): void {
-    let said = this.#hashes.get(index);
-    if (said === undefined) {
-      said = new Map();
-      this.#hashes.set(index, said);
+    let hashes = this.#hashes.get(index);
+    if (hashes === undefined) {
+      hashes = new Map();
+      this.#hashes.set(index, hashes);
       if (this.#hashes.size > maxIndexes) this.#forget(Math.min(...this.#hashes.keys()));
     }
-    said.set(from, hash);
-    this.#judge(index, said);
+    hashes.set(from, hash);
+    this.#judge(index, hashes);
   }
 
   /** This node has loaded another state, so its earlier hashes say nothing about it. */
   reset(index: number): void {
     this.#own = index;
-    for (const said of this.#hashes.values()) said.delete(this.#host.id);
+    for (const hashes of this.#hashes.values()) hashes.delete(this.#host.id);
   }
 
   #forget(index: number): void {
@@ -76,21 +76,21 @@ export class SelfCheck {
     this.#reported.delete(index);
   }
 
-  #judge(index: number, said: Map<NodeId, string>): void {
+  #judge(index: number, hashes: Map<NodeId, string>): void {
     const voters = this.#host.consensus.membership?.voters ?? [];
-    const own = said.get(this.#host.id);
+    const own = hashes.get(this.#host.id);
     // A node in a wrong state applies nothing and has no newer hash. The others' hashes tell it which members to ask.
     const wrong = this.#host.snapshots.wrong;
-    if (!wrong && (own === undefined || new Set(said.values()).size === 1)) return;
-    const saying = (hash: string): NodeId[] => voters.filter((voter) => said.get(voter) === hash);
-    const majority = [...new Set(said.values())].map(saying).find((ids) => ids.length > voters.length / 2);
-    if (majority && said.get(majority[0]!) !== own) {
+    if (!wrong && (own === undefined || new Set(hashes.values()).size === 1)) return;
+    const votersWith = (hash: string): NodeId[] => voters.filter((voter) => hashes.get(voter) === hash);
+    const majority = [...new Set(hashes.values())].map(votersWith).find((ids) => ids.length > voters.length / 2);
+    if (majority && hashes.get(majority[0]!) !== own) {
       this.#host.snapshots.diverged(index, majority);
       return;
     }
     if (wrong || this.#reported.has(index)) return;
     this.#reported.add(index);
-    const each = [...said].sort(([a], [b]) => a - b).map(([id, hash]) => `node ${id} ${hash}`);
+    const each = [...hashes].sort(([a], [b]) => a - b).map(([id, hash]) => `node ${id} ${hash}`);
     const then = majority ? 'a majority agrees with this node' : 'there is no majority';
     const what = `the state after entry ${index} is not the same everywhere: ${each.join(', ')}; ${then}`;
     this.#host.options.log('error', what);

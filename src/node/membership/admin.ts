@@ -44,7 +44,7 @@ import type { Versions } from './versions.js';
 const transferMs = 3_000;
 /** How long a node that asks to join may take to answer the leader. */
 const findMs = 2_000;
-/** Most joining nodes that the leader dials at once. Any program can ask to join, and name any address. */
+/** Maximum number of joining nodes that the leader dials at once. Any program can ask to join, and name any address. */
 const maxPendingJoins = 16;
 
 interface AdminHost extends HandoverHost {

@@ -43,7 +43,7 @@ import type { Roster } from './roster.js';
 /** The leader gives up a goal after this time. A step of it that is under way still completes. */
 const patienceMs = 12_000;
 
-/** Most bytes of the members' record, which must also fit into the metadata of a snapshot. */
+/** Maximum bytes of the members' record, which must also fit into the metadata of a snapshot. */
 const maxRecordBytes = 60_000;
 
 /** What a goal says about the present members. `again`: the obstacle may pass, so the caller may retry. */
@@ -95,7 +95,7 @@ export class Changes {
     this.look();
   }
 
-  /** Takes the next step if the one before is committed. To be called with each tick, and after each turn. */
+  /** Takes the next step if the one before is committed. To be called with each tick, and after each loop iteration. */
   look(): void {
     if (!this.waiting) return;
     const { raft } = this.#host.consensus;

@@ -17,8 +17,8 @@ import { type Origin, originKey, type Store } from '../../store/store.js';
 import type { BaseHost } from '../host.js';
 
 const FILE = 'seen-incarnations';
-/** Most folders in the list; the one that was added first is dropped first. */
-const maximum = 1_024;
+/** Maximum number of folders in the list; the one that was added first is dropped first. */
+const maxFolders = 1_024;
 
 export type Incarnation = Omit<Origin, 'identity'>;
 
@@ -50,7 +50,7 @@ export class Incarnations {
   set(identity: string, incarnation: Incarnation): void {
     this.#seen.set(identity, incarnation);
     for (const first of this.#seen.keys()) {
-      if (this.#seen.size <= maximum) break;
+      if (this.#seen.size <= maxFolders) break;
       this.#seen.delete(first);
     }
     this.#try(() => this.#write());

@@ -24,7 +24,7 @@ const roundMs = 300;
 const answerMs = 15_000;
 /** How long a node may take to name its cluster. */
 const whichMs = 5_000;
-/** Most redirects to a leader that this node follows in one round. */
+/** Maximum number of redirects to a leader that this node follows in one round. */
 const maxRedirects = 3;
 const maxAddresses = 32;
 

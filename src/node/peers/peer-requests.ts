@@ -135,7 +135,7 @@ export class Peers {
     const bytes = Buffer.from(text, 'latin1');
     links.send({ type, from, to, term: raft?.term ?? 0, id, crc: store.crc32c(bytes) >>> 0, bytes });
     if (this.#willFlush) return;
-    // What is sent in one round of the event loop leaves in one write.
+    // Messages of one event loop iteration leave in one write.
     this.#willFlush = true;
     env.timers.defer(() => {
       this.#willFlush = false;

@@ -3,7 +3,7 @@
  *
  * `diverged-<index>.state` in the data folder: a line of JSON with the snapshot's state, then the entries of a snapshot
  * one after another (docs/formats.md, "Snapshot"). The node keeps the newest two files. Nothing depends on them: they
- * are not synced. The node removes none to make room, so it writes one only if the disk then still has room for the
+ * are not synced. The node removes none to gain space, so it writes one only if the disk then still has space for the
  * snapshot that repairs the state.
  */
 
@@ -18,8 +18,8 @@ const keptFiles = 2;
 const indexOf = (name: string): number => Number(/^diverged-(\d+)\.state$/.exec(name)?.[1] ?? 0);
 
 /**
- * Writes the store's present state, between turns, and resolves with the path of the file. The node must not apply or
- * load anything meanwhile. Once `isStopped` returns true, the file stays incomplete. Rejects with DiskError.
+ * Writes the store's present state, between loop iterations, and resolves with the path of the file. The node must not
+ * apply or load anything meanwhile. Once `isStopped` returns true, the file stays incomplete. Rejects with DiskError.
  */
 export async function saveState({ env, store, options }: SnapshotsHost, isStopped: () => boolean): Promise<string> {
   const { disk, timers } = env;
@@ -30,7 +30,7 @@ export async function saveState({ env, store, options }: SnapshotsHost, isStoppe
   try {
     // The logical bytes are the most that the evidence can take, and about what the snapshot takes.
     if (disk.free(directory) < 2 * state.logicalBytes)
-      throw new DiskError('full', `${directory} has no room for it beside the snapshot that repairs the state`);
+      throw new DiskError('full', `${directory} has no space for it beside the snapshot that repairs the state`);
     removeOlder(disk, directory);
     if (disk.exists(path)) disk.unlink(path);
     file = disk.open(path, { create: true });

@@ -123,7 +123,7 @@ export class Rebuild {
     if (error) log('warn', `cannot write or delete the mark of a wrong state: ${error.message}`);
   }
 
-  /** Takes the next step. To be called in each turn and with each tick. */
+  /** Takes the next step. To be called in each loop iteration and with each tick. */
   proceed(now: number): void {
     if (this.#majority === undefined || this.#host.applier.isBusy) return;
     if (this.#evidence === 'due') void this.#keep();

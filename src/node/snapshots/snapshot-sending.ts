@@ -83,10 +83,10 @@ export class SnapshotSending {
    */
   get needed(): number {
     const now = this.#host.now();
-    let least = Number.POSITIVE_INFINITY;
-    for (const { what } of this.#sendings.values()) least = Math.min(least, what?.info.index ?? least);
-    for (const { index, until } of this.#arrived.values()) if (now < until) least = Math.min(least, index);
-    return least;
+    let oldest = Number.POSITIVE_INFINITY;
+    for (const { what } of this.#sendings.values()) oldest = Math.min(oldest, what?.info.index ?? oldest);
+    for (const { index, until } of this.#arrived.values()) if (now < until) oldest = Math.min(oldest, index);
+    return oldest;
   }
 
   /** From now on this node leads in `term`, or does not lead (0). Forgets the orders of earlier terms. */
@@ -230,7 +230,7 @@ export class SnapshotSending {
       if (!(error instanceof LogError) || error.code === 'disk') throw error;
       const { log } = this.#host.options;
       if (error.code === 'superseded') {
-        log('info', `node ${sending.to} gets a newer snapshot, because the disk has no room for the old one any more`);
+        log('info', `node ${sending.to} gets a newer snapshot, because the disk has no space for the old one any more`);
         this.#answer(sending, false);
         return undefined;
       }

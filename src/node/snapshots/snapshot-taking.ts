@@ -4,14 +4,14 @@
  * ## Concept
  *
  * Every member takes its own snapshots of what it has applied, and shortens its own log. When the log has grown enough,
- * the node pins the store's published revision, and writes it out between turns, a chunk at a time, while writes go on.
- * Then the snapshot gets its final name, and the log drops the entries that it covers.
+ * the node pins the store's published revision, and writes it out between loop iterations, a chunk at a time, while
+ * writes go on. Then the snapshot gets its final name, and the log drops the entries that it covers.
  *
  *     log grown ─▶ pin ─▶ chunk, write, chunk, write … ─▶ unpin ─▶ finish ─▶ compact
  *
  * The log may grow to `logBytes`, or to a quarter of the newest snapshot if that is more: so a node does not write a
  * large state again and again for a little log. On a small disk the log gets less (src/log/space/space.ts). If it finds
- * no room for its next segment, the node takes a snapshot at once.
+ * no space for its next segment, the node takes a snapshot at once.
  *
  * ## Invariants
  *
@@ -22,7 +22,7 @@
  * - A full disk, or a newer snapshot that arrived in the meantime, is no failure: the node tries again later.
  * - The node begins no snapshot that cannot fit on the disk. It would fill the disk for a while, for nothing.
  *
- * ## Room on the disk
+ * ## Free space
  *
  * The size of a snapshot is known only when it is written. It lies between `minShare` of the logical bytes and all of
  * them. With less free space, no snapshot begins. In between the node has to try, because only a newer snapshot lets it
@@ -34,7 +34,7 @@ import { versionIn } from '../membership/versions.js';
 import type { SnapshotsHost } from './host.js';
 import { encodeSnapshotMeta, NONCE_BYTES } from './snapshot-meta.js';
 
-/** Most bytes of one chunk, which is one write. */
+/** Maximum bytes of one chunk, which is one write. */
 const chunkBytes = 65_536;
 /**
  * The node checks whether a snapshot is due after this many bytes of applied entries, or after this share of what the
@@ -47,13 +47,13 @@ const logShare = 1 / 4;
 /** A snapshot has at least this share of the logical bytes. Exported for its test. */
 export const minShare = 0.43;
 /**
- * After a snapshot found no room, the node waits at least this long, and up to twice as long, and then until there is
- * more room. The random part is for other nodes that use the same disk.
+ * After a snapshot found no space, the node waits at least this long, and up to twice as long, and then until there is
+ * more free space. The random part is for other nodes that use the same disk.
  */
 const pauseMs = 1_000;
-/** There is more room when the free space has grown by this factor, compared with the logical bytes. */
+/** The node tries again when the free space has grown by this factor, compared with the logical bytes. */
 const growth = 1.1;
-/** After this time the node tries again even without more room, because the reported free space may be wrong. */
+/** After this time the node tries again even without more free space, because the reported free space may be wrong. */
 const retryMs = 60_000;
 
 interface Taking {
@@ -72,7 +72,7 @@ export class SnapshotTaking {
   #taking: Taking | undefined;
   /** Begins no snapshot. */
   #suspended = false;
-  /** The snapshots in a row that found no room: how many, when the last one did, and the `#freeShare` after it. */
+  /** The snapshots in a row that found no space: how many, when the last one did, and the `#freeShare` after it. */
   #failures = 0;
   #failedAt = 0;
   #failedShare = 0;
@@ -101,7 +101,7 @@ export class SnapshotTaking {
     this.bytesSinceCheck = 0;
     if (this.#suspended) return;
     const { log, store, options } = this.#host;
-    // Keeps room on the disk for one snapshot, whose size is at most the logical bytes of all records.
+    // Keeps space on the disk for one snapshot, whose size is at most the logical bytes of all records.
     log.reserve(store.stats().logicalBytes);
     this.#compact();
     const { freeSpace } = log;
@@ -145,7 +145,7 @@ export class SnapshotTaking {
     return env.disk.free(options.dataDir) / Math.max(1, store.stats().logicalBytes);
   }
 
-  /** Whether a snapshot may find room on the disk, and has not just found none. */
+  /** Whether a snapshot may find space on the disk, and has not just found none. */
   #mayFit(now: number): boolean {
     const share = this.#freeShare;
     if (share < minShare) return false;
@@ -168,7 +168,7 @@ export class SnapshotTaking {
     this.#suspended = false;
   }
 
-  /** Writes the next chunk at the end of this round of the event loop. */
+  /** Writes the next chunk after pending I/O. */
   #next(taking: Taking): void {
     this.#host.env.timers.defer(() => {
       if (this.#taking === taking) this.#host.guard(() => this.#step(taking));
@@ -230,7 +230,7 @@ export class SnapshotTaking {
       this.#failedAt = this.#host.env.clock.monotonic();
       this.#failedShare = this.#freeShare;
       this.#pauseMs = pauseMs * (1 + this.#host.env.random.float());
-      this.#host.options.log('warn', `no room for a snapshot, will try again when there is: ${error.message}`);
+      this.#host.options.log('warn', `no space for a snapshot, will try again when there is: ${error.message}`);
     } else if (error.code !== 'superseded') throw error;
   }
 
@@ -242,7 +242,7 @@ export class SnapshotTaking {
     const { log, store } = this.#host;
     // A snapshot from another member may be ahead of the store, which then gets there by the log.
     const newest = Math.min(log.snapshot?.index ?? 0, store.applied);
-    // Without room, drops the entries that a member needs too: the leader sends it a newer snapshot. Otherwise one
+    // Without space, drops the entries that a member needs too: the leader sends it a newer snapshot. Otherwise one
     // member that makes no progress could fill every disk.
     const lacksSpace = log.freeSpace.pressed || !log.hasSpace;
     log.compact(lacksSpace ? newest : Math.min(newest, this.#needed()));

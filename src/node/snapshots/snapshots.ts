@@ -205,8 +205,8 @@ export class Snapshots {
   }
 
   /**
-   * In each turn: begins to load the installed snapshot once the store has finished its entries. A wrong state is first
-   * saved as evidence.
+   * In each loop iteration: begins to load the installed snapshot once the store has finished its entries. A wrong
+   * state is first saved as evidence.
    */
   proceed(now: number): void {
     this.#goOnRebuilding(now);

@@ -28,7 +28,8 @@ export class ExpiryClock {
   }
 
   /**
-   * At the end of each turn: appends an entry if the earliest deadline is due, and otherwise sets a timer for it.
+   * At the end of each loop iteration: appends an entry if the earliest deadline is due, and otherwise sets a timer for
+   * it.
    */
   look(): void {
     const { store, consensus } = this.#host;

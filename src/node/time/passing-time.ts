@@ -15,7 +15,7 @@ import type { Consensus } from '../consensus.js';
 import { emptyEntry } from '../consensus.js';
 
 const maxAgeMs = 100;
-/** While the disks are full, the log keeps its remaining room for more important entries. */
+/** While the disks are full, the log keeps its remaining space for more important entries. */
 const maxAgeOnFullDisksMs = 10_000;
 
 export interface PassingTimeHost {

@@ -1,5 +1,5 @@
 /**
- * The order of the slow checks of passwords: two at a time, and addresses take turns.
+ * The order of the slow checks of passwords: two at a time, and addresses are served round-robin.
  *
  * Checks that are probably in vain come last, one at a time, and take a fifth of a processor at most. So a flood of
  * wrong passwords does not slow down the node. These are the checks for users that have just been wrong, and all those
@@ -13,11 +13,11 @@ const maxAtOnce = 2;
 const restFactor = 4;
 /** An address is doubted from this many wrong passwords on, until it sends a right one. */
 const manyWrong = 3;
-/** Most entries of a table of log-ins. The oldest goes first. */
+/** Maximum number of entries of a table of log-ins. The oldest goes first. */
 const maxKept = 10_000;
 
 type Check = () => Promise<void>;
-/** Checks that wait, by address. The first address has the next turn. */
+/** Checks that wait, by address. The first address is served next. */
 type Waiting = Map<string, Check[]>;
 
 interface QueueHost {
@@ -31,10 +31,10 @@ function add(waiting: Waiting, address: string, check: Check): void {
   else waiting.set(address, [check]);
 }
 
-/** Takes the next check of an address that may have a turn. */
-function next(waiting: Waiting, mayHaveTurn: (address: string) => boolean): Check | undefined {
+/** Takes the next check of an address that is eligible. */
+function next(waiting: Waiting, isEligible: (address: string) => boolean): Check | undefined {
   for (const [address, queue] of waiting) {
-    if (!mayHaveTurn(address)) continue;
+    if (!isEligible(address)) continue;
     waiting.delete(address);
     const check = queue.shift();
     if (queue.length > 0) waiting.set(address, queue);

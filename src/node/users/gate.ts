@@ -1,9 +1,9 @@
 /**
- * The user of a connection before a log-in, and the right to send requests of the cluster exchange
+ * The user of a connection before a log-in, and the permission to send requests of the cluster exchange
  * (src/protocol/cluster.ts).
  *
  * Other nodes may ask for the status, and to join: by their certificate, or by nothing where nodes need none. All else
- * takes the right to administer, which any client proves in the same way: by its certificate, by a log-in in the
+ * needs the permission to administer, which any client proves in the same way: by its certificate, by a log-in in the
  * request, or because `default` has it.
  */
 

@@ -2,7 +2,7 @@
  * What the node's log says of users: log-ins, and what is refused. A line names the user and the host of the client,
  * never a password, a key or a value.
  *
- * Clients come back in crowds, and some try passwords. So the same line comes once a minute at most, with the number of
+ * Clients reconnect in bursts, and some try passwords. So the same line comes once a minute at most, with the number of
  * times since the last one.
  */
 import type { Clock } from '../../env/env.js';
@@ -15,7 +15,7 @@ const maxLines = 1_000;
 const events = {
   in: ['info', 'has logged in'],
   wrong: ['warn', 'was refused: wrong password, or the user is turned off'],
-  refused: ['warn', 'has sent commands to which it has no right'],
+  refused: ['warn', 'has sent commands for which it has no permission'],
 } as const;
 
 interface JournalHost {

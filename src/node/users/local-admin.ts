@@ -38,7 +38,7 @@ export class LocalAdmin {
     this.#secret = Uint8Array.from(host.env.random.bytes(SECRET_BYTES));
   }
 
-  /** Writes the file. A disk without room for it takes nothing else from the node. */
+  /** Writes the file. On a full disk the node runs without it. */
   begin(): void {
     const { env, options, listens } = this.#host;
     const fingerprint = env.network.tls?.fingerprint ?? null;
@@ -48,7 +48,7 @@ export class LocalAdmin {
     this.#written = failure ? undefined : fingerprint;
   }
 
-  /** Every second: the certificate may have been exchanged. Commands on this machine know the node by it. */
+  /** Every second: the certificate may have been rotated. Commands on this machine know the node by it. */
   look(): void {
     if (this.#written !== (this.#host.env.network.tls?.fingerprint ?? null)) this.begin();
   }

@@ -26,7 +26,7 @@ const firstPauseMs = 250;
 const longestPauseMs = 8_000;
 /** A wrong password is forgotten after this time without another. */
 const forgetMs = 60_000;
-/** Most undecided attempts of an address. More are refused. */
+/** Maximum number of undecided attempts of an address. More are refused. */
 const maxWaiting = 1_000;
 /** Programs with old passwords cause no more undecided attempts than these. */
 const fewWaiting = 8;

@@ -2,7 +2,7 @@
  * The users of the cluster: the replicated record `users` (src/store/config.ts), and what it says of each.
  *
  * The record is JSON. Prefixes are bytes, a character each. Secrets of hexadecimal digits are kept in base64, so that a
- * thousand have room:
+ * thousand fit:
  *
  *     {"format":1,"users":[{"name":"app","isOn":true,"isOpen":false,"secrets":["…"],"categories":255,
  *                           "rules":[[3,"app:"],[4,""]]}]}
@@ -100,8 +100,8 @@ export function withUser(users: UserList, user: User): UserList {
 
 /** What the user may do; `all`: everything, so nothing need be asked. */
 export function permissionsOf(user: User): Permissions | 'all' {
-  const maximum = user.rules.reduce((access, [bits, prefix]) => (prefix === '' ? access | bits : access), 0);
-  if (user.categories === EVERY_CATEGORY && maximum === EVERY_ACCESS) return 'all';
+  const onAllKeys = user.rules.reduce((access, [bits, prefix]) => (prefix === '' ? access | bits : access), 0);
+  if (user.categories === EVERY_CATEGORY && onAllKeys === EVERY_ACCESS) return 'all';
   const rules = user.rules.map(([access, prefix]) => ({ access, prefix: Buffer.from(prefix, 'latin1') }));
   // In older records `-@write` has left `dangerous` set. An administrator could give itself `write` anyway.
   const mayFlush = (user.categories & (categories.write | categories.admin)) !== 0;

@@ -1,5 +1,5 @@
 /**
- * The rules of ACL SETUSER, as Redis has them. A rule that the cluster could not enforce is refused: rights go by
+ * The rules of ACL SETUSER, as Redis has them. A rule that the cluster could not enforce is refused: permissions go by
  * prefix (`~app:*`), and by category of commands (`+@read`).
  *
  * `>password` and `<password` are not among the rules here: the node that is asked replaces them by `#secret` and

@@ -49,7 +49,7 @@ interface UsersHost {
   readonly env: { readonly network: Pick<Env['network'], 'tls'>; readonly secrets: Pick<Env['secrets'], 'digest'> };
   readonly store: Pick<Store, 'system' | 'applied'>;
   readonly log: Pick<Log, 'founding' | 'firstIndex' | 'lastIndex' | 'term'>;
-  /** The rights of connections may have changed. */
+  /** The permissions of connections may have changed. */
   readonly connections: { judgeAll(): void };
 }
 
@@ -62,7 +62,7 @@ export class Users {
   #waiting: { readonly index: number; readonly resolve: () => void }[] = [];
   #value: Uint8Array | undefined;
   #list: UserList = [];
-  /** Rights by what they say. Equal ones are one object, so a change touches only the users that it concerns. */
+  /** Interned permissions: equal ones are one object, so a change touches only the users that it concerns. */
   #permissions = new Map<string, Permissions | 'all'>();
 
   constructor(host: UsersHost, logged: LoggedUsers | undefined) {

@@ -3,8 +3,8 @@
  * Patterns and names are bytes as Latin-1 text.
  *
  * The stars split a pattern into parts of fixed length. The first part must begin the name and the last must end it.
- * Each part between them takes its leftmost occurrence, which leaves the most room for the next. So a match never
- * backtracks.
+ * Each part between them takes its leftmost occurrence, which leaves the longest rest for the next part. So a match
+ * never backtracks.
  *
  * Invariant: compiling is linear in the length of the pattern, and matching in the length of the name. No simple linear
  * search exists for a part with `?` or a set, so `maxSearchedItems` bounds those.

@@ -1,7 +1,7 @@
 /**
  * Matches many names against a pattern, or many patterns against a name. Each match is linear (glob.ts), but the stored
  * keys and subscriptions decide how many there are. So all clients of a node share one budget of work for each
- * iteration of the event loop, and jobs that exceed it take turns in later iterations.
+ * iteration of the event loop, and jobs that exceed it continue round-robin in later iterations.
  */
 import type { Timers } from '../../env/env.js';
 import { Failure } from '../reply.js';

@@ -42,8 +42,8 @@ export interface PubSubHost extends PeersHost {
 }
 
 /**
- * Most bytes of messages that are on their way to the other members. A link drops what does not fit in its queue
- * (src/transport/queue.ts), where the log needs room too.
+ * Maximum bytes of messages that are on their way to the other members. A link drops what does not fit in its queue
+ * (src/transport/queue.ts), where the log needs space too.
  */
 const windowBytes = 4 * 1024 ** 2;
 /** What a message counts beside its channel and text. */

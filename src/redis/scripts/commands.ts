@@ -37,9 +37,9 @@ const maximum = 2n ** 63n - 1n;
 function timeOf(text: string, unit: bigint, isMoment: boolean, name: string, isPositive: boolean): number | Failure {
   const time = integer(text);
   if (time === undefined) return notInteger;
-  const freeSpace = isMoment ? maximum : maximum - 1_700_000_000_000n;
+  const maxMs = isMoment ? maximum : maximum - 1_700_000_000_000n;
   const ms = time * unit;
-  if ((isPositive && time <= 0n) || ms > freeSpace || ms < -maximum - 1n)
+  if ((isPositive && time <= 0n) || ms > maxMs || ms < -maximum - 1n)
     return new Failure(`ERR invalid expire time in '${name}' command`);
   // No deadline can be later.
   return Math.min(Number(ms), Number.MAX_SAFE_INTEGER);

@@ -81,7 +81,7 @@ async function withoutPassword(node: RedisHost, user: User, rule: string): Promi
   return (kept.length > 0 ? kept : [digestOf(node.env.secrets, password)]).map((secret) => `!${secret}`);
 }
 
-/** What an administrator hears: also which members may still go by the old rights. */
+/** The reply to an administrator, which names the members that may still apply the old permissions. */
 function done(outcome: Failure | readonly number[], reply: Reply): Reply {
   if (outcome instanceof Failure || outcome.length === 0) return outcome instanceof Failure ? outcome : reply;
   return new Status(`OK, ${unconfirmed(outcome)}`);

@@ -15,7 +15,7 @@ const sections: Readonly<Record<string, Section>> = {
   ],
   clients: ({ node }) => [
     ['connected_clients', node.connections.connected],
-    ['maxclients', node.connections.limiter.maximum],
+    ['maxclients', node.connections.limiter.maxConnections],
   ],
   memory: ({ node }) => {
     const { usedBytes, limitBytes } = node.store.stats();

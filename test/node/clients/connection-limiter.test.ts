@@ -31,7 +31,7 @@ it('the report counts clients that were closed without a word, that got ERR busy
   expect(told[0]).toContain('this node serves 2 at once; use the other nodes too');
 });
 
-it('a client that is served has all commands while there is no room for another one', async () => {
+it('a client that is served has all commands while there is no space for another one', async () => {
   const cluster = await three('full', { maxConnections: 2 });
   const node = cluster.node(1);
   await cluster.until(() => node.running?.connections === 0);

@@ -56,7 +56,7 @@ describe('the read barrier', () => {
     expect(asked).toEqual([1]);
   });
 
-  it('continues with reads that were set aside, and the next batch does not wait for them', () => {
+  it('continues with deferred reads, and the next batch does not wait for them', () => {
     const { store, barrier, asked } = setUp();
     store.gathered = 1;
     store.aside = 3;
@@ -120,7 +120,7 @@ describe('the read barrier', () => {
     expect(asked).toHaveLength(3);
   });
 
-  it('asks for another turn while the evaluation is not finished', () => {
+  it('asks for another loop iteration while the evaluation is not finished', () => {
     const { store, barrier } = setUp();
     store.gathered = 1;
     store.slices = 3;

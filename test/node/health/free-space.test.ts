@@ -1,5 +1,5 @@
 /**
- * Full disks: the cluster refuses writes with a definite error while a majority has no room. Reads go on, and the
+ * Full disks: the cluster refuses writes with a definite error while a majority has no space. Reads go on, and the
  * cluster recovers by itself.
  */
 import { describe, expect, it } from 'vitest';
@@ -97,7 +97,7 @@ describe('a small disk that hangs', () => {
 });
 
 describe('a member that receives a snapshot', () => {
-  it('makes room for it by shortening its own log', async () => {
+  it('frees space for it by shortening its own log', async () => {
     const { cluster, nodes } = three('brought', { segmentBytes: 1_048_576 });
     const leader = await cluster.leader();
     const far = nodes.find((node) => node !== leader)!;
@@ -105,7 +105,7 @@ describe('a member that receives a snapshot', () => {
     for (let i = 0; i < 1_000; i++) expect(await client.ask(`SET key${i % 10} ${value}`, 20_000)).toBe('OK');
     cluster.kill(far);
     for (let i = 0; i < 1_500; i++) expect(await client.ask(`SET more${i} ${value}`, 20_000)).toBe('OK');
-    // The snapshot has 1.4 MB. There is less room than that, even without the spare segment, until the node shortens
+    // The snapshot has 1.4 MB. There is less space than that, even without the spare segment, until the node shortens
     // its log of a megabyte.
     leave(far, 200_000);
     leave(leader, 2_500_000);
@@ -119,7 +119,7 @@ describe('a member that receives a snapshot', () => {
 });
 
 describe('a disk that is too small for the data', () => {
-  it('refuses writes that store more, and accepts deletions, until there is room again', async () => {
+  it('refuses writes that store more, and accepts deletions, until there is free space again', async () => {
     for (const stores of [['js'], ['wasm', 'js', 'wasm']] as const) {
       const cluster = new SimCluster(`outgrown ${stores.length}`, stores, { segmentBytes: 65_536 });
       for (const node of cluster.nodes) node.disk.capacity = 2_200_000;
@@ -148,12 +148,12 @@ describe('a disk that is too small for the data', () => {
   });
 });
 
-describe('disks with room for small entries only', () => {
+describe('disks with space for small entries only', () => {
   it('make every member refuse a larger write at once, whichever node leads', async () => {
     const { cluster, nodes } = three('small entries');
     await cluster.leader();
     for (const node of nodes) leave(node, 700_000);
-    // In the second round each leader already knows what the others have room for.
+    // In the second round each leader already knows what the others have space for.
     for (const to of [1, 2, 3, 1, 2, 3]) {
       expect(await change(cluster, { request: 'transfer', to })).toEqual({ leader: to });
       await cluster.sleep(2_000);
@@ -167,7 +167,7 @@ describe('disks with room for small entries only', () => {
 });
 
 describe('a quota that the system does not report', () => {
-  it('is noticed and respected: the node refuses more data, and deletions make room', async () => {
+  it('is noticed and respected: the node refuses more data, and deletions free space', async () => {
     const cluster = new SimCluster('quota', ['js'], { segmentBytes: 1_048_576 });
     const [node] = cluster.nodes as [SimNode];
     node.disk.capacity = 8_000_000;
@@ -213,7 +213,7 @@ describe('a full disk', () => {
     const client = cluster.client(await cluster.leader());
     for (let i = 0; i < 200; i++) expect(await client.ask(`SET key${i} ${value}`)).toBe('OK');
     await cluster.sleep(3_000);
-    // The write that was under way ends with an error when there is plenty of room again.
+    // The write that was under way ends with an error when there is plenty of free space again.
     node.diskDelayMs = [20, 20];
     Object.assign(node.disk, { capacity: 0, copies: true });
     const reply = client.ask('SET a 1', 20_000);
@@ -225,7 +225,7 @@ describe('a full disk', () => {
     cluster.assertHealthy();
   });
 
-  it('of a majority: every node refuses writes, reads go on, and writes are accepted again when there is room', async () => {
+  it('of a majority: every node refuses writes, reads go on, and writes are accepted again when there is free space', async () => {
     const { cluster, nodes } = three('all full');
     expect(await cluster.ask(nodes[0], 'SET a 1')).toBe('OK');
     const leader = await cluster.leader();
@@ -272,7 +272,7 @@ describe('a full disk', () => {
     cluster.assertHealthy();
   });
 
-  it('of one follower delays no client, and the follower catches up when it has room', async () => {
+  it('of one follower delays no client, and the follower catches up when it has free space', async () => {
     const { cluster, nodes } = three('one full');
     const leader = await cluster.leader();
     const full = nodes.find((node) => node !== leader)!;
@@ -338,7 +338,7 @@ describe('a full disk', () => {
     cluster.assertHealthy();
   });
 
-  it('of the leader makes it hand over to a member that has room', async () => {
+  it('of the leader makes it hand over to a member that has free space', async () => {
     const { cluster, nodes } = three('leader full');
     const leader = await cluster.leader();
     fill(leader);
@@ -371,7 +371,7 @@ describe('a full disk', () => {
     cluster.assertHealthy();
   });
 
-  it('that had no room for a snapshot takes one as soon as there is room, before the log uses what was freed', async () => {
+  it('that had no space for a snapshot takes one as soon as there is free space, before the log uses what was freed', async () => {
     const cluster = new SimCluster('room for a snapshot', ['wasm'], { segmentBytes: 65_536, snapshotLogBytes: 65_536 });
     cluster.startAll();
     const [node] = cluster.nodes as [SimNode];
@@ -386,7 +386,7 @@ describe('a full disk', () => {
       fill(node);
     });
     while (!taking) await write();
-    await cluster.until(() => node.lines.some((text) => text.includes('no room for a snapshot')));
+    await cluster.until(() => node.lines.some((text) => text.includes('no space for a snapshot')));
     await cluster.sleep(1_000);
     expect(await write()).toMatch(/^ERR disk-full /);
     leave(node, 1_000_000);

@@ -58,7 +58,7 @@ async function pass(cluster: SimCluster, node: SimNode): Promise<void> {
   await cluster.sleep(100);
 }
 
-const said = (node: SimNode, text: string): boolean => node.lines.some((line) => line.includes(text));
+const logged = (node: SimNode, text: string): boolean => node.lines.some((line) => line.includes(text));
 
 async function agreed(cluster: SimCluster): Promise<boolean> {
   const hashes = await Promise.all(cluster.nodes.map((node) => cluster.status(node)));
@@ -76,11 +76,11 @@ describe('a replica with a wrong state', () => {
     const reader = cluster.client(bad);
     expect(await reader.ask('GET a', 5_000)).toBe('"wrong"');
     await pass(cluster, leader);
-    expect(said(bad, 'is not that of nodes')).toBe(true);
+    expect(logged(bad, 'is not that of nodes')).toBe(true);
     // Every answer from now on is right.
     expect(await reader.ask('GET a', 20_000)).toBe('"right"');
     expect(await reader.ask('SET b 1', 20_000)).toBe('OK');
-    expect(said(bad, 'loaded the snapshot')).toBe(true);
+    expect(logged(bad, 'loaded the snapshot')).toBe(true);
     const evidence = bad.disk.list('/data').filter((name) => name.startsWith('diverged-'));
     expect(evidence).toHaveLength(1);
     expect(Buffer.from(bad.disk.content(`/data/${evidence[0]}`)).includes('wrong')).toBe(true);
@@ -89,7 +89,7 @@ describe('a replica with a wrong state', () => {
     cluster.assertHealthy();
   });
 
-  it('keeps no evidence that would take the room of the snapshot which repairs it', async () => {
+  it('keeps no evidence that would take the space of the snapshot which repairs it', async () => {
     const { cluster, stores } = await three('no room for both');
     const leader = await cluster.leader();
     const bad = cluster.nodes.find((node) => node !== leader)!;
@@ -100,8 +100,8 @@ describe('a replica with a wrong state', () => {
     bad.disk.capacity = 2 ** 40;
     bad.disk.capacity -= bad.disk.free('/data') - 3_800_000;
     await pass(cluster, leader);
-    await cluster.until(() => said(bad, 'loaded the snapshot'));
-    expect(said(bad, 'cannot keep its state as evidence: /data has no room for it beside the snapshot')).toBe(true);
+    await cluster.until(() => logged(bad, 'loaded the snapshot'));
+    expect(logged(bad, 'cannot keep its state as evidence: /data has no space for it beside the snapshot')).toBe(true);
     expect(bad.disk.list('/data').filter((name) => name.startsWith('diverged-'))).toEqual([]);
     expect(await cluster.ask(bad, 'GET a')).toBe('"right"');
     cluster.assertHealthy();
@@ -113,7 +113,7 @@ describe('a replica with a wrong state', () => {
     const other = cluster.nodes.find((node) => node !== bad)!;
     stores.get(bad)!.run(set('a', 'wrong'));
     await pass(cluster, other);
-    await cluster.until(() => said(bad, 'loaded the snapshot'));
+    await cluster.until(() => logged(bad, 'loaded the snapshot'));
     expect(await cluster.ask(bad, 'GET a')).toBe('"right"');
     expect((await cluster.status(bad)).role).toBe('follower');
     await cluster.sleep(1_000);
@@ -130,8 +130,8 @@ describe('a replica with a wrong state', () => {
     await pass(cluster, leader);
     await cluster.sleep(5_000);
     for (const node of cluster.nodes) {
-      expect(said(node, 'there is no majority')).toBe(true);
-      expect(said(node, 'loaded the snapshot')).toBe(false);
+      expect(logged(node, 'there is no majority')).toBe(true);
+      expect(logged(node, 'loaded the snapshot')).toBe(false);
     }
     cluster.assertHealthy();
   });
@@ -160,13 +160,13 @@ describe('a replica with a wrong state', () => {
     await cluster.sleep(2_500);
     vi.spyOn(rafts.get(bad)!, 'transfer').mockReturnValue('not-eligible');
     await pass(cluster, good);
-    expect(said(bad, 'is not that of nodes')).toBe(true);
+    expect(logged(bad, 'is not that of nodes')).toBe(true);
     // No log has the entries that this member needs.
     cluster.heal();
     await cluster.sleep(5_000);
     expect(await cluster.ask(far, 'GET a STALE')).toContain('"right"');
     vi.restoreAllMocks();
-    await cluster.until(() => said(far, 'loaded the snapshot') && said(bad, 'loaded the snapshot'));
+    await cluster.until(() => logged(far, 'loaded the snapshot') && logged(bad, 'loaded the snapshot'));
     expect([await cluster.ask(far, 'GET a'), await cluster.ask(bad, 'GET a')]).toEqual(['"right"', '"right"']);
     await cluster.sleep(1_000);
     expect(await agreed(cluster)).toBe(true);
@@ -182,7 +182,7 @@ describe('a replica with a wrong state', () => {
       if (node === bad && first) cluster.kill(cluster.node(Number(first[1])));
     };
     await pass(cluster, cluster.nodes.filter((node) => node !== bad).at(-1)!);
-    await cluster.until(() => said(bad, 'loaded the snapshot'), 20_000);
+    await cluster.until(() => logged(bad, 'loaded the snapshot'), 20_000);
     expect(await cluster.ask(bad, 'GET a')).toBe('"right"');
     cluster.assertHealthy();
   });
@@ -204,7 +204,7 @@ describe('a replica with a wrong state', () => {
     await cluster.ask(leader, `@cluster {"request":"transfer","to":${far.id}}`);
     expect(await cluster.leader()).toBe(far);
     cluster.heal();
-    await cluster.until(() => said(bad, 'loaded the snapshot'), 10_000);
+    await cluster.until(() => logged(bad, 'loaded the snapshot'), 10_000);
     expect(await cluster.ask(bad, 'GET a')).toBe('"right"');
     expect((await cluster.status(far)).role).toBe('leader');
     cluster.assertHealthy();
@@ -253,13 +253,13 @@ describe('a replica with a wrong state', () => {
     await overwrite(cluster, leader, 400);
     await cluster.sleep(2_500);
     cluster.heal();
-    await cluster.until(() => said(bad, 'in place of its log'));
+    await cluster.until(() => logged(bad, 'in place of its log'));
     await cluster.sleep(1_000);
     cluster.assertHealthy();
     holds = false;
     for (const write of held) write();
-    await cluster.until(() => said(bad, 'loaded the snapshot'));
-    expect(said(bad, 'as evidence')).toBe(true);
+    await cluster.until(() => logged(bad, 'loaded the snapshot'));
+    expect(logged(bad, 'as evidence')).toBe(true);
     expect(await cluster.ask(bad, 'GET a')).toBe('"right"');
     cluster.assertHealthy();
   });

@@ -1,4 +1,4 @@
-/** The reports by which a leader and its members tell each other how much room their disks have. */
+/** The reports by which a leader and its members tell each other how much space their disks have. */
 import { beforeEach, describe, expect, it } from 'vitest';
 import { ClusterSpace, type SpaceHost } from '../../../src/node/health/free-space.js';
 import type { SpaceNotice } from '../../../src/transport/types.js';
@@ -10,7 +10,7 @@ beforeEach(() => {
   sent = [];
 });
 
-/** Node 1 or 2 of a cluster of two, whose disk has room for entries of `bytes`. */
+/** Node 1 or 2 of a cluster of two, whose disk has space for entries of `bytes`. */
 class Member {
   leader = 0;
   term = 0;
@@ -51,8 +51,8 @@ function deliver(...members: Member[]): number {
 
 const entry = new Uint8Array(100_000);
 
-describe('reports of room', () => {
-  it('that are lost are repeated every second, also when there is room for small entries', () => {
+describe('reports of free space', () => {
+  it('that are lost are repeated every second, also when there is space for small entries', () => {
     const [one, two] = [new Member(1, 65_536), new Member(2, 65_536)];
     for (const member of [one, two]) member.follow(1, 1);
     sent = [];

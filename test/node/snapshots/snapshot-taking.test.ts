@@ -24,7 +24,7 @@ function taking(hasSpace: boolean) {
 }
 
 it.each([
-  ['there is room', true],
+  ['there is free space', true],
   ['there is hardly any', false],
 ])('the log keeps the entries that are not applied yet, even behind an installed snapshot, where %s', (_, hasSpace) => {
   const { store, compacted, look } = taking(hasSpace);
@@ -35,7 +35,7 @@ it.each([
   expect(compacted).toEqual([50, 100]);
 });
 
-describe('On a disk with little room', () => {
+describe('On a disk with little free space', () => {
   it('a snapshot has less than the logical bytes, and more than the least share of them', () => {
     for (let data = 1; data < 300_000; data++) {
       const entry = SnapshotEntry.data + 4 * Math.ceil(data / 4);
@@ -45,7 +45,7 @@ describe('On a disk with little room', () => {
   });
 
   /** Of a node on whose disk every snapshot fails; `tries` is how many it has begun within so many seconds. */
-  function crowded() {
+  function nearlyFull() {
     let now = 0;
     let begun = 0;
     const disk = { free: 1_000 };
@@ -81,7 +81,7 @@ describe('On a disk with little room', () => {
   }
 
   it('no snapshot begins that cannot fit', () => {
-    const { disk, tries } = crowded();
+    const { disk, tries } = nearlyFull();
     disk.free = 1_000 * minShare - 1;
     expect(tries(600)).toBe(0);
     disk.free = 1_000 * minShare;
@@ -89,7 +89,7 @@ describe('On a disk with little room', () => {
   });
 
   it('one that found none is tried again once, then when there is more, and otherwise once a minute', () => {
-    const { disk, tries } = crowded();
+    const { disk, tries } = nearlyFull();
     expect([tries(1), tries(1), tries(30)]).toEqual([1, 1, 0]);
     disk.free = 1_050;
     expect(tries(10)).toBe(0);

@@ -331,7 +331,7 @@ describe('A leader that sends a snapshot from a small disk', () => {
     await allIsWell(cluster);
   });
 
-  it('gives up the old snapshot when the others have no more room: clients notice nothing', async () => {
+  it('gives up the old snapshot when the others have no more free space: clients notice nothing', async () => {
     const { cluster, leader, far, third, replies } = await sending('all small', () => true);
     expect(replies).toEqual(['OK']);
     expect([...told(leader, 'gets a newer snapshot'), ...told(third, 'gets a newer snapshot')]).not.toEqual([]);

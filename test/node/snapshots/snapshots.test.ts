@@ -65,12 +65,12 @@ describe('a single node', () => {
     expect(new LogTime(clock, { ...log, snapshot: undefined }).stamp(1)).toBe(0);
   });
 
-  it('takes the snapshot later when there was no room, and refuses no write meanwhile', async () => {
+  it('takes the snapshot later when there was no space, and refuses no write meanwhile', async () => {
     const cluster = await started('no room', ['wasm']);
     const [node] = cluster.nodes as [SimNode];
     node.disk.fail('write', 1, 'full', (path) => path.includes('.snap'));
     void overwrite(cluster, node, 200);
-    await cluster.until(() => node.lines.some((line) => line.includes('no room for a snapshot')));
+    await cluster.until(() => node.lines.some((line) => line.includes('no space for a snapshot')));
     await cluster.sleep(500);
     expect([files(node, '.snap'), files(node, '.tmp')]).toEqual([[], []]);
     await cluster.until(() => files(node, '.snap').length === 1);

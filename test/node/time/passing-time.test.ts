@@ -44,7 +44,7 @@ describe('an empty entry that lets log time pass', () => {
     expect(state.did).toEqual(['appended']);
   });
 
-  it('is rare while the disks are full, because more important entries need the remaining room', () => {
+  it('is rare while the disks are full, because more important entries need the remaining space', () => {
     const { state, time } = setUp('leader');
     state.hasSpace = false;
     state.age = 9_000;
