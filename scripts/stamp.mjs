@@ -13,7 +13,9 @@ import { join } from 'node:path';
 export const runtimeBuilds = ['program', 'release'];
 
 /** The tables of commands and messages, and the modules that scripts/numbers.mjs generates from them for the kernel. */
-export const commandTables = ['commands', 'resp'].map((name) => `src/protocol/${name}.ts`);
+export const commandTables = ['commands', 'redis-commands', 'redis-row', 'resp'].map(
+  (name) => `src/protocol/${name}.ts`,
+);
 const numberModules = ['errors', 'line', 'resp'].map((name) => `build/numbers/${name}.ts`);
 
 /** Files and folders that determine the outputs of a build, relative to the root. */

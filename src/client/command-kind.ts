@@ -19,21 +19,19 @@ const commandsWithOwnKind: Readonly<Record<string, CommandKind>> = {
   QUIT: 'quit',
 };
 
-/** These run alone, like STATUS, but read the data. */
-const listings: readonly string[] = ['KEYS', 'RANGE'];
-
 const kinds = new Map<string, CommandKind>(
-  commands.map(({ name, class: commandClass }) => {
+  commands.map(({ name, needs, class: commandClass }) => {
     const kind = commandsWithOwnKind[name];
     if (kind) return [name, kind];
     if (commandClass === CommandClass.write) return [name, 'write'];
-    return [name, commandClass === CommandClass.read || listings.includes(name) ? 'read' : 'constant'];
+    // Listings run alone, like STATUS, but read the data.
+    return [name, commandClass === CommandClass.read || needs === 'list' || needs === 'range' ? 'read' : 'constant'];
   }),
 );
 
 /** The writes that can have a sequence. COMMIT can have one, too, but has a kind of its own. */
 const sequenced: ReadonlySet<string> = new Set(
-  commands.filter(({ name, takesSequence }) => takesSequence && name !== 'COMMIT').map(({ name }) => name),
+  commands.filter(({ needs, takesSequence }) => takesSequence && needs !== 'transaction').map(({ name }) => name),
 );
 
 /** No command name is longer, even with escapes. The limit keeps the check cheap for words of several megabytes. */

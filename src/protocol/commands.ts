@@ -1,7 +1,7 @@
 /**
- * The command table: the only place that defines commands, those of the line protocol in `commands` and those of RESP
- * in `redisCommands`. The kernel and its TypeScript twin get names, arities and texts from here (as a blob of bytes).
- * HELP, the CLI's completion and hints, and the table in docs/commands.md use it as well.
+ * The command tables: the only place that defines commands, those of the line protocol here and those of RESP in
+ * redis-commands.ts. The kernel and its TypeScript twin get names, arities and texts from them (as a blob of bytes).
+ * HELP, the CLI's completion and hints, and the table in docs/commands.md use them as well.
  *
  * A command's code and a message's number are positions in these tables, and scripts/numbers.mjs generates the kernel's
  * constants from them. They are internal to one build: neither the log nor a message between peers holds them.
@@ -33,7 +33,7 @@ export interface Command {
   readonly inTransaction: boolean;
   /** Whether the command may follow SEQ: it changes data, and not only the connection. */
   readonly takesSequence: boolean;
-  /** What the user must have the right to do (needs.ts). */
+  /** The permission that the user needs (needs.ts). */
   readonly needs: Need;
   /** Whether only the kernel has the command. A node with `--store js` refuses it. */
   readonly kernelOnly?: true;
@@ -66,7 +66,7 @@ const rows: readonly Row[] = [
   },
   {
     name: 'SET',
-    needs: 'write',
+    needs: 'set',
     usage: 'key value [EX s|PX ms] [NX|XX|IFEQ old]',
     summary:
       'Sets a key, for good or for a time; with NX only if it is absent, with XX only if it exists, with IFEQ only if it has the value old.',
@@ -281,126 +281,6 @@ export const commands: readonly Command[] = rows.map((row, at) => {
 });
 
 const afterSeq = commands.filter(({ takesSequence }) => takesSequence).map(({ name }) => name);
-/** A command of RESP, as `COMMAND INFO` describes it. */
-export interface RedisCommand {
-  /** Number in the kernel. 0: the node answers the command (src/redis/), not the kernel. */
-  readonly code: number;
-  readonly name: string;
-  /** Words with the name; negative: at least so many. */
-  readonly arity: number;
-  readonly flags: readonly string[];
-  /** The first word that is a key (0: none), the last one (-1: the last word), and the step from one to the next. */
-  readonly keys: readonly [first: number, last: number, step: number];
-  /** What the user must have the right to do (needs.ts). */
-  readonly needs: Need;
-}
-
-const noKeys = [0, 0, 0] as const;
-const oneKey = [1, 1, 1] as const;
-const twoKeys = [1, 2, 1] as const;
-const allKeys = [1, -1, 1] as const;
-const pairs = [1, -1, 2] as const;
-
-function redis(name: string, arity: number, flags: string, needs: Need, keys: RedisCommand['keys'] = noKeys) {
-  return { name, arity, flags: flags.split(' '), keys, needs };
-}
-
-/** What the kernel carries out, in the order of the codes. */
-const ofKernel = [
-  redis('ping', -1, 'fast', 'connection'),
-  redis('echo', 2, 'loading stale fast', 'connection'),
-  redis('quit', -1, 'noscript loading stale fast no_auth allow_busy', 'nothing'),
-  redis('reset', 1, 'noscript loading stale fast no_auth allow_busy', 'nothing'),
-  redis('select', 2, 'loading stale fast', 'connection'),
-  redis('get', 2, 'readonly fast', 'read', oneKey),
-  redis('set', -3, 'write denyoom', 'write', oneKey),
-  redis('setex', 4, 'write denyoom', 'write', oneKey),
-  redis('psetex', 4, 'write denyoom', 'write', oneKey),
-  redis('setnx', 3, 'write denyoom fast', 'write', oneKey),
-  redis('getset', 3, 'write denyoom fast', 'update', oneKey),
-  redis('getdel', 2, 'write fast', 'update', oneKey),
-  redis('getex', -2, 'write fast', 'update', oneKey),
-  redis('mget', -2, 'readonly fast', 'read', allKeys),
-  redis('mset', -3, 'write denyoom', 'write', pairs),
-  redis('msetnx', -3, 'write denyoom', 'write', pairs),
-  redis('append', 3, 'write denyoom fast', 'write', oneKey),
-  redis('strlen', 2, 'readonly fast', 'read', oneKey),
-  redis('getrange', 4, 'readonly', 'read', oneKey),
-  redis('substr', 4, 'readonly', 'read', oneKey),
-  redis('setrange', 4, 'write denyoom', 'write', oneKey),
-  redis('incr', 2, 'write denyoom fast', 'update', oneKey),
-  redis('decr', 2, 'write denyoom fast', 'update', oneKey),
-  redis('incrby', 3, 'write denyoom fast', 'update', oneKey),
-  redis('decrby', 3, 'write denyoom fast', 'update', oneKey),
-  redis('delex', -2, 'write fast', 'update', oneKey),
-  redis('del', -2, 'write', 'write', allKeys),
-  redis('unlink', -2, 'write fast', 'write', allKeys),
-  redis('exists', -2, 'readonly fast', 'read', allKeys),
-  redis('touch', -2, 'readonly fast', 'read', allKeys),
-  redis('type', 2, 'readonly fast', 'read', oneKey),
-  redis('ttl', 2, 'readonly fast', 'read', oneKey),
-  redis('pttl', 2, 'readonly fast', 'read', oneKey),
-  redis('persist', 2, 'write fast', 'write', oneKey),
-  redis('expire', -3, 'write fast', 'write', oneKey),
-  redis('pexpire', -3, 'write fast', 'write', oneKey),
-  redis('expireat', -3, 'write fast', 'write', oneKey),
-  redis('pexpireat', -3, 'write fast', 'write', oneKey),
-  redis('dbsize', 1, 'readonly fast', 'find'),
-  redis('multi', 1, 'noscript loading stale fast allow_busy', 'transaction'),
-  redis('exec', 1, 'noscript loading stale skip_slowlog', 'transaction'),
-  redis('discard', 1, 'noscript loading stale fast allow_busy', 'transaction'),
-  redis('watch', -2, 'noscript loading stale fast allow_busy', 'read', allKeys),
-  redis('unwatch', 1, 'noscript loading stale fast allow_busy', 'transaction'),
-  redis('expiretime', 2, 'readonly fast', 'read', oneKey),
-  redis('pexpiretime', 2, 'readonly fast', 'read', oneKey),
-  redis('flushdb', -1, 'write', 'flush'),
-  redis('flushall', -1, 'write', 'flush'),
-];
-
-/** What the node answers itself. */
-const ofNode = [
-  redis('incrbyfloat', 3, 'write denyoom fast', 'update', oneKey),
-  redis('rename', 3, 'write', 'rename', twoKeys),
-  redis('renamenx', 3, 'write fast', 'rename', twoKeys),
-  redis('copy', -3, 'write denyoom', 'copy', twoKeys),
-  redis('keys', 2, 'readonly', 'find'),
-  redis('scan', -2, 'readonly', 'find'),
-  redis('randomkey', 1, 'readonly', 'find'),
-  redis('subscribe', -2, 'pubsub noscript loading stale', 'subscribe'),
-  redis('psubscribe', -2, 'pubsub noscript loading stale', 'subscribe'),
-  redis('ssubscribe', -2, 'pubsub noscript loading stale', 'subscribe', allKeys),
-  redis('unsubscribe', -1, 'pubsub noscript loading stale', 'pubsub'),
-  redis('punsubscribe', -1, 'pubsub noscript loading stale', 'pubsub'),
-  redis('sunsubscribe', -1, 'pubsub noscript loading stale', 'pubsub', allKeys),
-  redis('publish', 3, 'pubsub loading stale fast', 'publish'),
-  redis('spublish', 3, 'pubsub loading stale fast', 'publish', oneKey),
-  redis('pubsub', -2, 'pubsub loading stale', 'pubsub'),
-  redis('eval', -3, 'noscript stale skip_monitor no_mandatory_keys movablekeys', 'script'),
-  redis('evalsha', -3, 'noscript stale skip_monitor no_mandatory_keys movablekeys', 'script'),
-  redis('eval_ro', -3, 'readonly noscript stale skip_monitor no_mandatory_keys movablekeys', 'script'),
-  redis('evalsha_ro', -3, 'readonly noscript stale skip_monitor no_mandatory_keys movablekeys', 'script'),
-  redis('script', -2, 'noscript', 'scripting'),
-  redis('hello', -1, 'noscript loading stale fast no_auth allow_busy', 'nothing'),
-  redis('auth', -2, 'noscript loading stale fast no_auth allow_busy', 'nothing'),
-  redis('acl', -2, 'admin noscript loading stale', 'connection'),
-  redis('client', -2, 'noscript loading stale', 'connection'),
-  redis('command', -1, 'loading stale', 'connection'),
-  redis('info', -1, 'loading stale', 'connection'),
-  redis('config', -2, 'admin noscript loading stale', 'admin'),
-  redis('time', 1, 'loading stale fast', 'connection'),
-  redis('wait', 3, 'noscript', 'connection'),
-  redis('cluster', -2, 'stale', 'connection'),
-  redis('readonly', 1, 'loading stale fast', 'connection'),
-  redis('readwrite', 1, 'loading stale fast', 'connection'),
-  redis('asking', 1, 'fast', 'connection'),
-  redis('sentinel', -2, 'admin stale', 'connection'),
-  redis('role', 1, 'noscript loading stale fast', 'connection'),
-];
-
-export const redisCommands: readonly RedisCommand[] = [
-  ...ofKernel.map((command, at) => ({ code: at + 1, ...command })),
-  ...ofNode.map((command) => ({ code: 0, ...command })),
-];
 
 /**
  * Placeholders: \x01 stands for a word that the client sent, as a JSON string (of more than 64 bytes only the first 64,

@@ -36,6 +36,8 @@ export const demands = {
   nothing: { category: 0, access: [] },
   read: of('read', read),
   write: of('write', write),
+  /** SET, which also reads if an option makes its reply depend on the old value. */
+  set: of('write', write),
   /** It writes, and tells or depends on what was there. */
   update: of('write', read | write),
   rename: of('write', read | write, write),

@@ -7,8 +7,10 @@
  *
  * The function reads words where they are, in the memory of the kernel, and makes no object.
  */
-import { type Command, commands, type RedisCommand, redisCommands } from './commands.js';
+import { type Command, commands } from './commands.js';
 import { Access, demands, type Need } from './needs.js';
+import { redisCommands } from './redis-commands.js';
+import type { KeyRange } from './redis-row.js';
 import { sentinelChannels } from './sentinel.js';
 
 export interface Rule {
@@ -37,29 +39,23 @@ const MANY = 0xffff;
 const oneWord = [1, 1, 1] as const;
 const allWords = [1, -1, 1] as const;
 /** Commands of the line protocol that take any number of words take keys. */
-const lineKeys = ({ max }: Command): RedisCommand['keys'] => (max === MANY ? allWords : oneWord);
+const lineKeys = ({ max }: Command): KeyRange => (max === MANY ? allWords : oneWord);
 
 /**
  * Whether the user may carry out a command of the line protocol, by its code. `permissions`: undefined before a log-in.
  */
 export function refusalOfLine(permissions: Permissions | undefined, code: number, words: Words): Refusal {
   const command = commands[code - 1]!;
-  return refusal(permissions, command.needs, command.name === 'SET', lineKeys(command), words);
+  return refusal(permissions, command.needs, lineKeys(command), words);
 }
 
 /** Whether the user may carry out a command of RESP, by its place in the table. */
 export function refusalOfResp(permissions: Permissions | undefined, place: number, words: Words): Refusal {
   const command = redisCommands[place]!;
-  return refusal(permissions, command.needs, command.name === 'set', command.keys, words);
+  return refusal(permissions, command.needs, command.keys, words);
 }
 
-function refusal(
-  permissions: Permissions | undefined,
-  need: Need,
-  isSet: boolean,
-  keys: RedisCommand['keys'],
-  words: Words,
-): Refusal {
+function refusal(permissions: Permissions | undefined, need: Need, keys: KeyRange, words: Words): Refusal {
   const { category, access } = demands[need];
   if (category === 0) return Refusal.none;
   if (permissions === undefined) return Refusal.login;
@@ -69,7 +65,7 @@ function refusal(
   if (need === 'list') return mayList(permissions, words) ? Refusal.none : Refusal.listing;
   if (need === 'range') return mayRange(permissions, words) ? Refusal.none : Refusal.listing;
   if (need === 'script') return mayDeclare(permissions, words) ? Refusal.none : Refusal.key;
-  const more = isSet && tellsOld(words) ? read : 0;
+  const more = need === 'set' && tellsOld(words) ? read : 0;
   const isChannel = need === 'publish' || need === 'subscribe';
   const [first, last, step] = isChannel ? (need === 'publish' ? oneWord : allWords) : keys;
   const end = last < 0 ? words.count + last : Math.min(last, words.count - 1);

@@ -1,8 +1,9 @@
 /**
- * The notation for arguments in redis-help.ts, and the tree that `COMMAND DOCS` makes of it.
+ * The notation for arguments in redis-commands.ts, and the tree that `COMMAND DOCS` makes of it.
  *
  * ```
  * key                    a value, whose type follows from its name
+ * increment<double>      a value of another type
  * NX                     a word that is sent as it is: a token
  * EX seconds             a token, and the value or group after it
  * condition(NX|XX)       a group, with its name: one of these
@@ -36,7 +37,7 @@ const types: Readonly<Record<string, RegExp>> = {
 };
 
 export function argumentsIn(usage: string): readonly Argument[] {
-  const words = usage.match(/[a-z][\w:/-]*|[@!]\d+\.\d+\.\d+|\.\.\.|\S/gi) ?? [];
+  const words = usage.match(/[a-z][\w:/-]*|[@!]\d+\.\d+\.\d+|<\w+>|\.\.\.|\S/gi) ?? [];
   const found: Argument[] = [];
   while (words.length > 0) found.push(takeArgument(words));
   return found;
@@ -51,7 +52,8 @@ function takeArgument(words: string[]): Argument {
   const token = take(words, /^[A-Z]/);
   const value = take(words, /^[a-z]/);
   const name = value ?? token?.toLowerCase();
-  const shape = take(words, /^\(/) ? takeGroup(words) : { type: typeOf(value), parts: [] };
+  const type = take(words, /^</)?.slice(1, -1) ?? typeOf(value);
+  const shape = take(words, /^\(/) ? takeGroup(words) : { type, parts: [] };
   const since = take(words, /^@/)?.slice(1);
   const deprecatedSince = take(words, /^!/)?.slice(1);
   const repeats = take(words, /^\./) !== undefined;

@@ -10,7 +10,6 @@
  */
 
 import type { Client } from '../node/clients/client.js';
-import { redisCommands } from '../protocol/commands.js';
 import { batchesOf, type Command } from './batches.js';
 import type { Tools } from './listing/listing.js';
 import { elementsIn, encode, Failure, maxReplyBytes, ok, Ready, type Reply, type Status, sizeOf } from './reply.js';
@@ -19,7 +18,7 @@ import { publishedTogether } from './scripts/attempt.js';
 import { Ended } from './scripts/lane.js';
 import { execTooLong, type Part } from './scripts/program.js';
 import { findScripts, scriptOf, transact } from './scripts/scripts.js';
-import { keysOf } from './subcommands.js';
+import { commandNamed, keysOf } from './subcommands.js';
 
 /** The reply to each command; undefined: the node has to answer it. Or the reply to EXEC as a whole. */
 type Replies = readonly (Reply | undefined)[] | Ready | Failure;
@@ -29,11 +28,9 @@ const noReplies = new Ready('*-1\r\n');
 /** After so many bytes of its own answers, the node serves other clients. */
 const bytesInRow = 256 * 1024;
 
-const nameOf = ([name]: Command): string => name!.toLowerCase();
-const inKernel = new Set(
-  redisCommands.filter(({ code, name }) => code > 0 && name !== 'dbsize').map(({ name }) => name),
-);
-const ofState = /^(incrbyfloat|rename|renamenx|copy|keys|scan|randomkey|dbsize|eval|evalsha|eval_ro|evalsha_ro)$/;
+const rowOf = ([name]: Command) => commandNamed(name!);
+const needsView = (command: Command): boolean => rowOf(command)?.needsView === true;
+const isStep = (command: Command): boolean => (rowOf(command)?.code ?? 0) > 0 && !needsView(command);
 
 /** The bytes of the reply to EXEC. `words` is what the kernel hands out, `answer` a reply of the node. */
 export async function exec(
@@ -44,7 +41,7 @@ export async function exec(
 ): Promise<string> {
   const commands = commandsIn(words);
   const watched = watchedIn(words[1]!);
-  const carryOut = commands.some((command) => ofState.test(nameOf(command))) ? onView : asSteps;
+  const carryOut = commands.some(needsView) ? onView : asSteps;
   const replies = await use((tools) => carryOut(commands, watched, tools)).catch((error) => {
     if (error instanceof Ended) return new Failure(error.text.replace('ERR', 'EXECABORT'));
     if (error instanceof Failure) return error;
@@ -73,7 +70,7 @@ export async function exec(
 
 /** The command at `first`; after a PUBLISH also those that follow it directly. */
 function together(commands: readonly Command[], first: number): readonly Command[] {
-  const isPublish = (at: number): boolean => at < commands.length && /^s?publish$/.test(nameOf(commands[at]!));
+  const isPublish = (at: number): boolean => at < commands.length && rowOf(commands[at]!)?.needs === 'publish';
   let end = first + 1;
   while (end - first < publishedTogether && isPublish(end - 1) && isPublish(end)) end++;
   return commands.slice(first, end);
@@ -105,7 +102,7 @@ function watchedIn(checks: string): Watched | undefined {
 
 /** The kernel carries out what it can. */
 async function asSteps(commands: readonly Command[], watched: Watched | undefined, tools: Tools): Promise<Replies> {
-  const steps = commands.filter((command) => inKernel.has(nameOf(command)));
+  const steps = commands.filter(isStep);
   if (steps.length === 0 && !watched) return commands.map(() => undefined);
   await tools.ask(['UNWATCH']);
   if (watched) tools.watch(watched);
@@ -114,7 +111,7 @@ async function asSteps(commands: readonly Command[], watched: Watched | undefine
   // A conflict, or an error.
   if (!reply.startsWith('*') || reply.startsWith('*-')) return new Ready(reply);
   const elements = elementsIn(reply).values();
-  return commands.map((command) => (inKernel.has(nameOf(command)) ? new Ready(elements.next().value!) : undefined));
+  return commands.map((command) => (isStep(command) ? new Ready(elements.next().value!) : undefined));
 }
 
 async function onView(commands: readonly Command[], watched: Watched | undefined, tools: Tools): Promise<Replies> {
@@ -123,13 +120,13 @@ async function onView(commands: readonly Command[], watched: Watched | undefined
   /** For each command its reply, or the number of its part. */
   const places: (Failure | Status | number | undefined)[] = [];
   for (const words of commands) {
-    const name = nameOf(words);
+    const { name, needs } = rowOf(words) ?? {};
     // The node answers SCRIPT LOAD after the commit, but a later EVALSHA needs the script now.
     if (name === 'script' && /^load$/i.test(words[1]!)) await scriptOf(['eval', words[2]!, '0'], tools);
-    const part = name.startsWith('eval') ? await scriptOf(words, tools) : words;
+    const part = needs === 'script' ? await scriptOf(words, tools) : words;
     if (part instanceof Failure) places.push(part);
     else if (name === 'unwatch') places.push(ok);
-    else places.push(inKernel.has(name) || ofState.test(name) ? parts.push(part) - 1 : undefined);
+    else places.push(isStep(words) || needsView(words) ? parts.push(part) - 1 : undefined);
   }
   const result = await transact(
     { parts, permissions: tools.permissions },

@@ -33,7 +33,15 @@ import { role } from './server/discovery.js';
 import { helpOf } from './server/docs.js';
 import { command, subcommands, tables } from './server/help.js';
 import { info } from './server/info.js';
-import { type Handler, integerIn, type Request, subcommand, subcommandOf, wrongNumber } from './subcommands.js';
+import {
+  commandNamed,
+  type Handler,
+  integerIn,
+  type Request,
+  subcommand,
+  subcommandOf,
+  wrongNumber,
+} from './subcommands.js';
 
 const handlers: Readonly<Record<string, Handler>> = {
   hello,
@@ -133,18 +141,15 @@ function queued({ client, words }: Request): Reply {
   return found instanceof Failure ? found : new Status('QUEUED');
 }
 
-/** What a client with subscriptions gets for a command that is not about them. */
+/** Refuses other commands while a client of RESP2 has subscriptions: it could not tell replies from messages. */
 function toSubscriber({ words }: Request): Reply | undefined {
   const name = words[0]!.toLowerCase();
-  if (ofSubscribers.test(name)) return undefined;
+  if (commandNamed(name)?.forSubscribers) return undefined;
   if (name === 'ping') return words.length <= 2 ? ['pong', words[1] ?? ''] : wrongNumber(name);
   return new Failure(
     `ERR Can't execute '${name}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context`,
   );
 }
-
-/** What a client of RESP2 may send while it has subscriptions, because it could not tell replies from messages. */
-const ofSubscribers = /^([ps]?(un)?subscribe|reset)$/;
 
 function readOnly(client: Client, is: boolean): Reply {
   client.isReadOnly = is;

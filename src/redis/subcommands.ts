@@ -1,11 +1,12 @@
 /**
  * What commands that the node answers have in common. Each is a function from its words to a reply. Commands with
- * subcommands have a table of them, with the number of words that each takes, as Redis counts them.
+ * subcommands have a table of such functions; arities and permissions are in src/protocol/redis-commands.ts.
  */
 
 import type { Client } from '../node/clients/client.js';
-import { type RedisCommand, redisCommands } from '../protocol/commands.js';
 import { categories } from '../protocol/needs.js';
+import { redisCommands, redisRows } from '../protocol/redis-commands.js';
+import type { RedisCommand } from '../protocol/redis-row.js';
 import type { RedisHost } from './host.js';
 import { Failure, type Reply } from './reply.js';
 
@@ -17,22 +18,13 @@ export interface Request {
 }
 export type Handler = (request: Request) => Reply | Promise<Reply>;
 
-export interface Arity {
-  /** Words with the names of command and subcommand; negative: at least so many. */
-  readonly arity: number;
-}
-export interface Subcommand extends Arity {
-  readonly run: Handler;
-  /** Only an administrator may use it. */
-  readonly needsAdmin?: true;
-}
-export type Subcommands = Readonly<Record<string, Subcommand>>;
+export type Subcommands = Readonly<Record<string, Handler>>;
 
 const byName = new Map(redisCommands.map((command) => [command.name, command]));
 
 export const commandNamed = (name: string): RedisCommand | undefined => byName.get(name.toLowerCase());
 
-export const fitsArity = ({ arity }: Arity, { length }: readonly string[]): boolean =>
+export const fitsArity = ({ arity }: RedisCommand, { length }: readonly string[]): boolean =>
   arity >= 0 ? length === arity : length >= -arity;
 
 /** The keys that a known command names. */
@@ -50,13 +42,16 @@ export function keysOf(words: readonly string[]): readonly string[] {
 export function subcommand(table: Subcommands, request: Request): Reply | Promise<Reply> {
   const found = subcommandOf(table, request.words);
   if (found instanceof Failure) return found;
-  if (!found.needsAdmin || isAdministrator(request)) return found.run(request);
-  const [name, sub] = request.words.map((word) => word.toLowerCase());
-  return new Failure(`NOPERM this user has no permissions to run the '${name}|${sub}' command`);
+  const { name, needs } = subcommandNamed(request.words)!;
+  if (needs !== 'admin' || isAdministrator(request)) return found(request);
+  return new Failure(`NOPERM this user has no permissions to run the '${name}' command`);
 }
 
-/** The subcommand that a request names. */
-export function subcommandOf<T extends Arity>(
+const subcommandNamed = ([name, sub]: readonly string[]): RedisCommand | undefined =>
+  redisRows.get(`${name}|${sub}`.toLowerCase());
+
+/** The entry of `table` for the subcommand that a request names. */
+export function subcommandOf<T extends object>(
   table: Readonly<Record<string, T>>,
   words: readonly string[],
 ): T | Failure {
@@ -64,7 +59,7 @@ export function subcommandOf<T extends Arity>(
   const found = Object.hasOwn(table, sub!.toLowerCase()) ? table[sub!.toLowerCase()] : undefined;
   if (!found && sub!.toLowerCase() === 'help' && words.length > 2) return wrongNumber(`${name}|help`);
   if (!found) return new Failure(`ERR unknown subcommand '${shown(sub!)}'. Try ${name!.toUpperCase()} HELP.`);
-  return fitsArity(found, words) ? found : wrongNumber(`${name}|${sub}`);
+  return fitsArity(subcommandNamed(words)!, words) ? found : wrongNumber(`${name}|${sub}`);
 }
 
 /** What an error shows of a word: as much as C would of a text. */

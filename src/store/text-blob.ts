@@ -2,16 +2,9 @@
  * Encodes the texts that the kernel needs: names, arities and messages of src/protocol/commands.ts, as one blob in the
  * layout that assembly/front/text.ts draws. Messages that name a limit contain its number.
  */
-import {
-  type Command,
-  commands,
-  helpLines,
-  messageNames,
-  messages,
-  type RedisCommand,
-  redisCommands,
-  usageError,
-} from '../protocol/commands.js';
+import { type Command, commands, helpLines, messageNames, messages, usageError } from '../protocol/commands.js';
+import { redisCommands } from '../protocol/redis-commands.js';
+import type { RedisCommand } from '../protocol/redis-row.js';
 import { respTexts } from '../protocol/resp.js';
 import type { StoreLimits } from './store.js';
 

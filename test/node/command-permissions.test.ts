@@ -3,7 +3,8 @@
  * scripts. The expectations are written by hand from docs/security.md, not taken from the command table.
  */
 import { beforeAll, describe, expect, it } from 'vitest';
-import { commands, redisCommands } from '../../src/protocol/commands.js';
+import { commands } from '../../src/protocol/commands.js';
+import { redisCommands } from '../../src/protocol/redis-commands.js';
 import { SimCluster } from '../../src/sim/cluster.js';
 
 /** The users by the letters in the tables below. `A` may do everything, and stands in no row. */

@@ -2,9 +2,9 @@
 import { describe, expect, it } from 'vitest';
 import { realNetwork } from '../../src/env/real-network.js';
 import { newUser, permissionsOf } from '../../src/node/users/record.js';
-import { redisCommands } from '../../src/protocol/commands.js';
 import { categories, EVERY_CATEGORY } from '../../src/protocol/needs.js';
 import { type Permissions, Refusal, refusalOfResp, wordsOf } from '../../src/protocol/permissions.js';
+import { redisCommands } from '../../src/protocol/redis-commands.js';
 import type { SimClient } from '../../src/sim/client.js';
 import { SimCluster } from '../../src/sim/cluster.js';
 import { type Speech, type StoreOptions, versions } from '../../src/store/store.js';

@@ -8,7 +8,8 @@
 import v8 from 'node:v8';
 import vm from 'node:vm';
 import { describe, expect, it } from 'vitest';
-import { commands, redisCommands } from '../../src/protocol/commands.js';
+import { commands } from '../../src/protocol/commands.js';
+import { redisCommands } from '../../src/protocol/redis-commands.js';
 import { respRequest } from '../../src/protocol/resp-client.js';
 import { sniff } from '../../src/protocol/sniff.js';
 import { StoreEvent } from '../../src/store/store.js';

@@ -1,7 +1,6 @@
 /** What the recorded replies of `COMMAND DOCS` in test/redis/cases do not hold. */
 import { expect, it } from 'vitest';
-import { redisCommands } from '../../src/protocol/commands.js';
-import { redisHelp } from '../../src/protocol/redis-help.js';
+import { redisCommands, redisRows } from '../../src/protocol/redis-commands.js';
 import { argumentsIn } from '../../src/protocol/redis-usage.js';
 import { encode } from '../../src/redis/reply.js';
 import { docsOf, helpOf } from '../../src/redis/server/docs.js';
@@ -9,15 +8,20 @@ import { tables } from '../../src/redis/server/help.js';
 import { readCases } from '../redis/fixtures.js';
 import { elementsOf, withoutSentences } from '../redis/replies.js';
 
-it('tells of every command and subcommand and of no other, with arguments for those that take some', () => {
-  // QUIT ignores its words, and Redis 7.0 names none for GETKEYS.
-  const takes = redisCommands.map(({ name, arity }) => [name, arity !== 1 && !(name in tables) && name !== 'quit']);
-  for (const [name, table] of Object.entries(tables)) {
-    for (const [sub, { arity }] of Object.entries({ ...table, help: { arity: 2 } }))
-      takes.push([`${name}|${sub}`, arity !== 2 && sub !== 'getkeys']);
+it('has a row for every subcommand that has a handler, and for no other', () => {
+  const rows = redisCommands.flatMap(({ subcommands }) => subcommands.map(({ name }) => name));
+  const handled = Object.entries(tables).flatMap(([name, table]) =>
+    [...Object.keys(table), 'help'].map((sub) => `${name}|${sub}`),
+  );
+  expect(rows.toSorted()).toEqual(handled.toSorted());
+});
+
+it('describes arguments for exactly those commands and subcommands that take some', () => {
+  for (const { name, arity, usage, subcommands } of redisRows.values()) {
+    // QUIT ignores its words, and Redis 7.0 names none for GETKEYS.
+    const takes = arity !== name.split('|').length && subcommands.length === 0 && !/^quit$|getkeys$/.test(name);
+    expect(argumentsIn(usage).length > 0, name).toBe(takes);
   }
-  const described = [...redisHelp].map(([name, { usage }]) => [name, argumentsIn(usage).length > 0]);
-  expect(described.toSorted()).toEqual(takes.toSorted());
 });
 
 /** A reply as nested arrays, without those that name the version 8.4.0. */

@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import { commands, helpLines, messageNames, messages, redisCommands, usageError } from '../../src/protocol/commands.js';
+import { commands, helpLines, messageNames, messages, usageError } from '../../src/protocol/commands.js';
+import { redisCommands } from '../../src/protocol/redis-commands.js';
 import { FIRST_RESP_MESSAGE, respMessageNames } from '../../src/protocol/resp.js';
 import { defaultLimits } from '../../src/store/store.js';
 import { BLOB_MAGIC, BlobOffset, COMMAND_BYTES, fillIn, MESSAGE_BYTES, textBlob } from '../../src/store/text-blob.js';

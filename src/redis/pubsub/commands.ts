@@ -2,7 +2,7 @@
 import { reservedChannelError } from '../../protocol/sentinel.js';
 import { globOf } from '../listing/glob.js';
 import { Failure, type Reply } from '../reply.js';
-import { type Handler, type Request, subcommandOf } from '../subcommands.js';
+import { type Handler, type Request, type Subcommands, subcommand } from '../subcommands.js';
 import type { Kind } from './pubsub.js';
 
 function subscribes(kind: Kind): Handler {
@@ -34,26 +34,20 @@ async function counts({ node, client, words }: Request, kind: Kind): Promise<Rep
   return asked.flatMap((name, i) => [name, found[i]!]);
 }
 
-export const pubsubSubcommands = {
-  channels: { arity: -2 },
-  numsub: { arity: -2 },
-  numpat: { arity: 2 },
-  shardchannels: { arity: -2 },
-  shardnumsub: { arity: -2 },
-} as const;
+const channels =
+  (kind: 'channel' | 'shard'): Handler =>
+  (request) =>
+    request.words.length <= 3
+      ? names(request, kind)
+      : new Failure(`ERR unknown subcommand or wrong number of arguments for '${request.words[1]}'. Try PUBSUB HELP.`);
 
-async function pubsub(request: Request): Promise<Reply> {
-  const { node, words } = request;
-  const found = subcommandOf(pubsubSubcommands, words);
-  if (found instanceof Failure) return found;
-  if (found === pubsubSubcommands.numpat) return (await node.pubsub.names('pattern')).length;
-  const sub = words[1]!.toLowerCase();
-  const kind = sub.startsWith('shard') ? 'shard' : 'channel';
-  if (sub.endsWith('numsub')) return counts(request, kind);
-  return words.length <= 3
-    ? names(request, kind)
-    : new Failure(`ERR unknown subcommand or wrong number of arguments for '${words[1]}'. Try PUBSUB HELP.`);
-}
+export const pubsubSubcommands: Subcommands = {
+  channels: channels('channel'),
+  numsub: (request) => counts(request, 'channel'),
+  numpat: async ({ node }) => (await node.pubsub.names('pattern')).length,
+  shardchannels: channels('shard'),
+  shardnumsub: (request) => counts(request, 'shard'),
+};
 
 export const pubsubCommands: Readonly<Record<string, Handler>> = {
   subscribe: subscribes('channel'),
@@ -64,5 +58,5 @@ export const pubsubCommands: Readonly<Record<string, Handler>> = {
   sunsubscribe: unsubscribes('shard'),
   publish: publishes('channel'),
   spublish: publishes('shard'),
-  pubsub,
+  pubsub: async (request) => subcommand(pubsubSubcommands, request),
 };

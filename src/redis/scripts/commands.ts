@@ -4,8 +4,8 @@
  */
 
 import { addCost, noteJoined, read } from '../../lua/deferred-cost.js';
-import { redisCommands } from '../../protocol/commands.js';
 import { type Permissions, Refusal, refusalOfResp, wordsOf } from '../../protocol/permissions.js';
+import { redisCommands } from '../../protocol/redis-commands.js';
 import { respMessages } from '../../protocol/resp.js';
 import { type Glob, globOf, type Meter } from '../listing/glob.js';
 import { cursorAfter, flushProblem, scanOf } from '../listing/listing.js';

@@ -6,10 +6,10 @@ import { hostOf } from '../../node/users/gate.js';
 import { DEFAULT_USER, findUser, isUserName, newUser, type User } from '../../node/users/record.js';
 import { applyRules, categoryBits, describeCommands, describeRules, describeUser } from '../../node/users/rules.js';
 import { digestOf, isOf, isSlow, isToken, secretOf } from '../../node/users/secrets.js';
-import { redisCommands } from '../../protocol/commands.js';
 import { LOCAL_USER } from '../../protocol/local-admin.js';
 import { categories, type Need } from '../../protocol/needs.js';
 import { needCategory } from '../../protocol/permissions.js';
+import { redisCommands } from '../../protocol/redis-commands.js';
 import { TELL_UNCONFIRMED } from '../../protocol/resp-client.js';
 import type { RedisHost } from '../host.js';
 import { Failure, Fields, ok, type Reply, Status } from '../reply.js';
@@ -156,16 +156,12 @@ function generate({ node, words }: Request): Reply {
 }
 
 export const aclCommands: Subcommands = {
-  whoami: { arity: 2, run: ({ client }) => bytesOf(client.identity.user) },
-  cat: { arity: -2, run: category },
-  genpass: { arity: -2, run: generate },
-  users: { arity: 2, needsAdmin: true, run: ({ node }) => node.users.all.map(({ name }) => bytesOf(name)) },
-  list: {
-    arity: 2,
-    needsAdmin: true,
-    run: ({ node }) => node.users.all.map((user) => describeUser({ ...user, name: bytesOf(user.name) })),
-  },
-  getuser: { arity: 3, needsAdmin: true, run: getUser },
-  setuser: { arity: -3, needsAdmin: true, run: setUser },
-  deluser: { arity: -3, needsAdmin: true, run: deleteUsers },
+  whoami: ({ client }) => bytesOf(client.identity.user),
+  cat: category,
+  genpass: generate,
+  users: ({ node }) => node.users.all.map(({ name }) => bytesOf(name)),
+  list: ({ node }) => node.users.all.map((user) => describeUser({ ...user, name: bytesOf(user.name) })),
+  getuser: getUser,
+  setuser: setUser,
+  deluser: deleteUsers,
 };

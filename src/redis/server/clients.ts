@@ -163,22 +163,19 @@ function switches(...words: readonly string[]): (request: Request) => Reply {
 }
 
 export const clientCommands: Subcommands = {
-  id: { arity: 2, run: ({ client }) => client.id },
-  getname: { arity: 2, run: ({ client }) => client.name || null },
-  setname: {
-    arity: 3,
-    run: ({ client, words }) => {
-      if (!isName(words[2]!)) return badName;
-      client.name = words[2]!;
-      return ok;
-    },
+  id: ({ client }) => client.id,
+  getname: ({ client }) => client.name || null,
+  setname: ({ client, words }) => {
+    if (!isName(words[2]!)) return badName;
+    client.name = words[2]!;
+    return ok;
   },
-  setinfo: { arity: 4, run: setInfo },
-  info: { arity: 2, run: (request) => new Prose(describe(request.client, request)) },
-  list: { arity: -2, needsAdmin: true, run: list },
-  kill: { arity: -3, needsAdmin: true, run: kill },
-  'no-evict': { arity: 3, run: switches('on', 'off') },
-  'no-touch': { arity: 3, run: switches('on', 'off') },
-  tracking: { arity: -3, run: (request) => (request.words.length === 3 ? switches('off')(request) : syntaxError) },
-  reply: { arity: 3, run: switches('on') },
+  setinfo: setInfo,
+  info: (request) => new Prose(describe(request.client, request)),
+  list,
+  kill,
+  'no-evict': switches('on', 'off'),
+  'no-touch': switches('on', 'off'),
+  tracking: (request) => (request.words.length === 3 ? switches('off')(request) : syntaxError),
+  reply: switches('on'),
 };

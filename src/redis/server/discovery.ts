@@ -140,12 +140,12 @@ function clusterInfo({ node }: Request): Reply {
 }
 
 export const clusterCommands: Subcommands = {
-  info: { arity: 2, run: clusterInfo },
-  slots: { arity: 2, run: told(slots) },
-  shards: { arity: 2, run: told(shards) },
-  nodes: { arity: 2, run: told(nodes) },
-  myid: { arity: 2, run: ({ node }) => node.id.toString(16).padStart(40, '0') },
-  keyslot: { arity: 3, run: ({ words }) => keySlot(words[2]!) },
+  info: clusterInfo,
+  slots: told(slots),
+  shards: told(shards),
+  nodes: told(nodes),
+  myid: ({ node }) => node.id.toString(16).padStart(40, '0'),
+  keyslot: ({ words }) => keySlot(words[2]!),
 };
 
 // SENTINEL. There is one master, and it has whatever name the client asks for. If a client names none, it has
@@ -192,14 +192,14 @@ function sentinels(all: readonly Place[]): Reply {
 }
 
 export const sentinelCommands: Subcommands = {
-  'get-master-addr-by-name': { arity: 3, run: told(masterAddress) },
-  master: { arity: 3, run: told((all, { words }) => master(all, words[2]!)) },
+  'get-master-addr-by-name': told(masterAddress),
+  master: told((all, { words }) => master(all, words[2]!)),
   // redis-py asks the next sentinel after an empty list, but not after an error.
-  masters: { arity: 2, run: told((all, { node }) => [master(all, node.options.masterName)], []) },
-  replicas: { arity: 3, run: told(replicas) },
-  slaves: { arity: 3, run: told(replicas) },
-  sentinels: { arity: 3, run: told(sentinels) },
-  ping: { arity: 2, run: () => ok },
+  masters: told((all, { node }) => [master(all, node.options.masterName)], []),
+  replicas: told(replicas),
+  slaves: told(replicas),
+  sentinels: told(sentinels),
+  ping: () => ok,
 };
 
 /**

@@ -1,66 +1,61 @@
 /** The replies of `COMMAND DOCS` and of `HELP` subcommands. redis-cli makes its hints and its `help` of the first. */
-import { type RedisHelp, redisHelp } from '../../protocol/redis-help.js';
+import { redisRows } from '../../protocol/redis-commands.js';
+import type { RedisCommand } from '../../protocol/redis-row.js';
 import { type Argument, argumentsIn, argumentText } from '../../protocol/redis-usage.js';
 import { Elements, Fields, type Reply, Status } from '../reply.js';
-import { marks } from './traits.js';
 
-function given(values: Readonly<Record<string, Reply | undefined>>): Reply {
+export const statusSet = (texts: readonly string[]): Reply => new Elements(texts.map((text) => new Status(text)));
+
+/** A map of the values that are defined. */
+export function fields(values: Readonly<Record<string, Reply | undefined>>): Reply {
   return new Fields(Object.entries(values).flatMap(([name, value]) => (value === undefined ? [] : [[name, value]])));
 }
 
-const subcommandsOf = (parent: string): string[] =>
-  [...redisHelp.keys()].filter((name) => name.startsWith(`${parent}|`));
-
 /** Unknown names are left out, and so are repeated ones, with which a short request would get a huge reply. */
 export function docsOf(names: readonly string[]): Reply {
-  const known = [...new Set(names.filter((name) => redisHelp.has(name)))];
-  return new Fields(known.map((name) => [name, commandDocs(name, redisHelp.get(name)!)]));
+  const known = [...new Set(names.filter((name) => redisRows.has(name)))];
+  return new Fields(known.map((name) => [name, commandDocs(redisRows.get(name)!)]));
 }
 
-function commandDocs(name: string, help: RedisHelp): Reply {
-  const { summary, since, group, complexity, usage, history, successor } = help;
-  const subcommands = subcommandsOf(name);
-  return given({
+function commandDocs(row: RedisCommand): Reply {
+  const { summary, since, group, complexity, usage, history, successor, subcommands } = row;
+  return fields({
     summary,
     since,
     group,
     complexity,
-    ...(successor && { doc_flags: marks(['deprecated']), deprecated_since: successor[0], replaced_by: successor[1] }),
+    ...(successor && {
+      doc_flags: statusSet(['deprecated']),
+      deprecated_since: successor[0],
+      replaced_by: successor[1],
+    }),
     history: history && new Elements(history),
-    arguments: argumentDocs(name, argumentsIn(usage), []),
-    subcommands: subcommands.length > 0 ? docsOf(subcommands) : undefined,
+    arguments: argumentDocs(argumentsIn(usage), []),
+    subcommands: subcommands.length > 0 ? docsOf(subcommands.map(({ name }) => name)) : undefined,
   });
 }
 
-/** Where the name of an argument does not say its type. */
-const otherTypes: Readonly<Record<string, string>> = {
-  'incrbyfloat increment': 'double',
-  'cluster|keyslot key': 'string',
-};
-
 /** `keys` gathers the arguments that are keys: `COMMAND INFO` has a specification for each, in this order. */
-function argumentDocs(command: string, all: readonly Argument[], keys: Argument[]): Reply | undefined {
+function argumentDocs(all: readonly Argument[], keys: Argument[]): Reply | undefined {
   if (all.length === 0) return undefined;
   return all.map((one) => {
-    const type = otherTypes[`${command} ${one.name}`] ?? one.type;
     const flags = [...(one.isOptional ? ['optional'] : []), ...(one.repeats ? ['multiple'] : [])];
-    return given({
+    return fields({
       name: one.name,
-      type,
-      key_spec_index: type === 'key' ? keys.push(one) - 1 : undefined,
+      type: one.type,
+      key_spec_index: one.type === 'key' ? keys.push(one) - 1 : undefined,
       token: one.token,
       since: one.since,
       deprecated_since: one.deprecatedSince,
-      flags: flags.length > 0 ? marks(flags) : undefined,
-      arguments: argumentDocs(command, one.parts, keys),
+      flags: flags.length > 0 ? statusSet(flags) : undefined,
+      arguments: argumentDocs(one.parts, keys),
     });
   });
 }
 
 export function helpOf(parent: string): Reply {
   const head = `${parent.toUpperCase()} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:`;
-  const lines = subcommandsOf(parent).flatMap((name) => {
-    const { usage, summary } = redisHelp.get(name)!;
+  const lines = redisRows.get(parent)!.subcommands.flatMap(({ name, usage, summary }) => {
     const words = [name.slice(parent.length + 1).toUpperCase(), ...argumentsIn(usage).map(argumentText)];
     return [words.join(' '), `    ${summary}.`];
   });

@@ -1,11 +1,11 @@
 /** COMMAND, from the command table. */
-import { redisCommands } from '../../protocol/commands.js';
+import { redisCommands, redisRows } from '../../protocol/redis-commands.js';
+import type { RedisCommand } from '../../protocol/redis-row.js';
 import { globOf } from '../listing/glob.js';
 import { pubsubSubcommands } from '../pubsub/commands.js';
 import { Elements, Failure, type Reply } from '../reply.js';
 import { scriptSubcommands } from '../scripts/scripts.js';
 import {
-  type Arity,
   commandNamed,
   fitsArity,
   type Handler,
@@ -17,26 +17,50 @@ import {
 import { aclCommands } from './acl.js';
 import { clientCommands } from './clients.js';
 import { clusterCommands, sentinelCommands } from './discovery.js';
-import { docsOf } from './docs.js';
+import { docsOf, fields, statusSet } from './docs.js';
 import { configCommands } from './info.js';
-import { categoriesOf, type Described, flagsOfSubcommand, hintsOf, keySpecsOf, marks } from './traits.js';
 
-function subcommandsOf({ name: parent }: Described): readonly Described[] {
-  if (!Object.hasOwn(tables, parent)) return [];
-  return Object.entries({ ...tables[parent], help: { arity: 2 } }).map(([sub, { arity }]) => {
-    const name = `${parent}|${sub}`;
-    return { name, arity, flags: flagsOfSubcommand(name), keys: [0, 0, 0] };
-  });
+/** COMMAND lists subcommands in the order of their handlers, which is not always that of HELP. */
+function subcommandsOf({ name, subcommands }: RedisCommand): readonly RedisCommand[] {
+  if (subcommands.length === 0) return [];
+  return [...Object.keys(tables[name]!), 'help'].map((sub) => redisRows.get(`${name}|${sub}`)!);
 }
 
-function describe(one: Described): Reply {
-  const { name, arity, flags, keys } = one;
+/** ACL categories in the order of replies. */
+const categoryOrder = 'keyspace read write string pubsub admin fast slow dangerous connection transaction scripting';
+
+function categoriesOf({ flags, categories, group }: RedisCommand): readonly string[] {
+  const found = new Set([...categories, ...flags]);
+  if (found.has('readonly') && group !== 'scripting') found.add('read');
+  if (found.has('admin')) found.add('dangerous');
+  if (!found.has('fast')) found.add('slow');
+  return categoryOrder.split(' ').flatMap((category) => (found.has(category) ? [`@${category}`] : []));
+}
+
+const search = (type: string, spec: Readonly<Record<string, number>>): Reply => fields({ type, spec: fields(spec) });
+
+function keySpecsOf({ flags, keys: [first, last, keystep], keyFlags, keyNote }: RedisCommand): readonly Reply[] {
+  const isCounted = flags.includes('movablekeys');
+  return keyFlags.map((ofKey, i) =>
+    fields({
+      notes: keyNote,
+      flags: statusSet(ofKey.split(' ')),
+      begin_search: search('index', { index: isCounted ? 2 : first + i }),
+      find_keys: isCounted
+        ? search('keynum', { keynumidx: 0, firstkey: 1, keystep: 1 })
+        : search('range', { lastkey: Math.min(last, 0), keystep, limit: 0 }),
+    }),
+  );
+}
+
+function describe(one: RedisCommand): Reply {
+  const { name, arity, flags, keys, tips } = one;
   const subs = subcommandsOf(one).map(describe);
-  const traits = [marks(categoriesOf(one)), new Elements(hintsOf(name)), new Elements(keySpecsOf(one))];
-  return [name, arity, marks(flags), ...keys, ...traits, subs.length > 0 ? subs : new Elements([])];
+  const traits = [statusSet(categoriesOf(one)), new Elements(tips), new Elements(keySpecsOf(one))];
+  return [name, arity, statusSet(flags), ...keys, ...traits, subs.length > 0 ? subs : new Elements([])];
 }
 
-/** Several times all that there are. A request may name one command very often, and each gets a long reply. */
+/** Several times the number of rows. A request may name one command very often, and each gets a long reply. */
 const maxDescriptions = 2_000;
 const tooMany = new Failure(`ERR reply of more than ${maxDescriptions} commands and subcommands; ask for fewer`);
 
@@ -44,18 +68,18 @@ function infoOf(names: readonly string[]): Reply {
   const found = names.length === 0 ? commands : names.map((name) => byName.get(name.toLowerCase()));
   let count = 0;
   const isTooLong = found.some((one) => {
-    if (one) count += 1 + subcommandsOf(one).length;
+    if (one) count += 1 + one.subcommands.length;
     return count > maxDescriptions;
   });
   return isTooLong ? tooMany : found.map((one) => (one ? describe(one) : null));
 }
 
-function named(pattern: string): readonly Described[] | Failure {
+function named(pattern: string): readonly RedisCommand[] | Failure {
   const glob = globOf(pattern);
   return glob instanceof Failure ? glob : withSubcommands.filter(({ name }) => glob.matches(name));
 }
 
-const filters = new Map<string, (word: string) => readonly Described[] | Failure>([
+const filters = new Map<string, (word: string) => readonly RedisCommand[] | Failure>([
   ['module', () => []],
   ['aclcat', (word) => withSubcommands.filter((one) => categoriesOf(one).includes(`@${word}`))],
   ['pattern', named],
@@ -74,7 +98,7 @@ function getKeys({ words }: Request): Reply {
   const given = words.slice(2);
   const known = commandNamed(given[0]!);
   if (!known) return new Failure('ERR Invalid command specified');
-  if (keySpecsOf(known).length === 0 || known.flags.includes('pubsub'))
+  if (known.keyFlags.length === 0 || known.flags.includes('pubsub'))
     return new Failure('ERR The command has no key arguments');
   return fitsArity(known, given) ? keysOf(given) : new Failure('ERR Invalid number of arguments specified for command');
 }
@@ -84,11 +108,11 @@ function docs({ words }: Request): Reply {
 }
 
 const commandCommands: Subcommands = {
-  count: { arity: 2, run: () => redisCommands.length },
-  list: { arity: -2, run: list },
-  info: { arity: -2, run: ({ words }) => infoOf(words.slice(2)) },
-  docs: { arity: -2, run: docs },
-  getkeys: { arity: -4, run: getKeys },
+  count: () => redisCommands.length,
+  list,
+  info: ({ words }) => infoOf(words.slice(2)),
+  docs,
+  getkeys: getKeys,
 };
 
 export const command: Handler = (request) =>
@@ -104,16 +128,16 @@ export const subcommands: Readonly<Record<string, Subcommands>> = {
 };
 
 /** All commands that have subcommands. */
-export const tables: Readonly<Record<string, Readonly<Record<string, Arity>>>> = {
+export const tables: Readonly<Record<string, Readonly<Record<string, object>>>> = {
   ...subcommands,
   command: commandCommands,
   pubsub: pubsubSubcommands,
   script: scriptSubcommands,
 };
 
-/** A command that needs a subcommand shows no flags of its own. */
-const commands: readonly Described[] = redisCommands.map((one) =>
-  Object.hasOwn(tables, one.name) && one.arity < -1 ? { ...one, flags: [] } : one,
+/** A command that needs a subcommand shows no flags or categories of its own. */
+const commands: readonly RedisCommand[] = redisCommands.map((one) =>
+  one.subcommands.length > 0 && one.arity < -1 ? { ...one, flags: [], categories: [] } : one,
 );
 const withSubcommands = commands.flatMap((one) => [one, ...subcommandsOf(one)]);
 const byName = new Map(withSubcommands.map((one) => [one.name, one]));

@@ -84,4 +84,4 @@ async function configGet(request: Request): Promise<Reply> {
   return refused ?? new Fields([...found]);
 }
 
-export const configCommands: Subcommands = { get: { arity: -3, run: configGet } };
+export const configCommands: Subcommands = { get: configGet };

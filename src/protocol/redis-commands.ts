@@ -1,0 +1,518 @@
+/**
+ * The table of Redis commands: one row holds all that is known about a command, apart from its implementation.
+ * redis-row.ts explains the columns. The kernel's codes, permission checks, COMMAND and each HELP derive from it.
+ *
+ * Groups, versions and the names of arguments are those of Redis, because programs read them. The summaries are this
+ * program's own. COMMAND lists the commands in the order of the rows.
+ */
+import { groupOf, type RedisCommand } from './redis-row.js';
+
+const connection = groupOf('connection', 'connection');
+const string = groupOf('string', 'string');
+const generic = groupOf('generic', 'keyspace');
+const transactions = groupOf('transactions', 'transaction');
+const scripting = groupOf('scripting', 'scripting');
+const pubsub = groupOf('pubsub');
+const server = groupOf('server');
+const cluster = groupOf('cluster');
+const sentinel = groupOf('sentinel');
+const sub = groupOf('');
+
+// Common sets of flags.
+const anytime = 'loading stale';
+const unscripted = 'noscript loading stale';
+const admin = 'admin noscript loading stale';
+const beforeLogin = 'noscript loading stale fast no_auth allow_busy';
+const ofMulti = 'noscript loading stale fast allow_busy';
+const ofSubscribers = 'pubsub noscript loading stale';
+const ofPubsub = 'pubsub loading stale';
+const ofSentinel = 'admin loading stale';
+const ofScripts = 'noscript stale skip_monitor no_mandatory_keys movablekeys';
+
+const oneKey = [1, 1, 1] as const;
+const twoKeys = [1, 2, 1] as const;
+const allKeys = [1, -1, 1] as const;
+const pairs = [1, -1, 2] as const;
+/** An argument gives the number of keys (the flag `movablekeys`). */
+const countedKeys = [0, 0, 0] as const;
+
+// Complexities. The logarithm that the index of keys takes is not counted.
+const fixed = 'O(1)';
+const keys = 'O(N) for N keys';
+const bytes = 'O(N) for N bytes';
+const names = 'O(N) for N names';
+const clients = 'O(N) for N clients';
+const users = 'O(N) for N users';
+const members = 'O(N) for N members';
+const varies = 'That of what it runs';
+
+const helloUsage = '[arguments(protover [AUTH username_password(username password)] [SETNAME clientname])]';
+const listUsage = '[TYPE normal_master_replica_pubsub(NORMAL|MASTER|REPLICA|PUBSUB)@5.0.0] [ID id(client-id...)@6.2.0]';
+const killUsage = `filter(ip:port!2.8.12|new-format([ID client-id@2.8.12]
+  |[TYPE normal_master_slave_pubsub(NORMAL|MASTER@3.2.0|SLAVE|REPLICA@5.0.0|PUBSUB)@2.8.12]
+  |[USER username]|[ADDR ip:port]|[LADDR ip:port@6.2.0]|[SKIPME yes/no])...)`;
+const setCondition = '[condition(NX|XX|IFEQ ifeq-value@8.4.0|IFNE ifne-value@8.4.0)@2.6.12]';
+const setExpiration = `[expiration(EX seconds@2.6.12|PX milliseconds@2.6.12
+  |EXAT unix-time-seconds@6.2.0|PXAT unix-time-milliseconds@6.2.0|KEEPTTL@6.0.0)]`;
+const getExpiration =
+  '[expiration(EX seconds|PX milliseconds|EXAT unix-time-seconds|PXAT unix-time-milliseconds|PERSIST)]';
+const ifDeadline = '[condition(NX|XX|GT|LT)@7.0.0]';
+const scanUsage = 'cursor [MATCH pattern] [COUNT count] [TYPE type@6.0.0]';
+const flushUsage = '[async(ASYNC@4.0.0|SYNC@6.2.0)]';
+const filterUsage = '[FILTERBY filterby(MODULE module-name|ACLCAT category|PATTERN pattern)]';
+
+const help = (since: string) => sub('help', 2, anytime).docs(since, fixed, '', 'Lists the subcommands');
+
+/** The commands that the kernel runs, in the order of their codes. */
+const ofKernel = [
+  connection('ping', -1, 'fast', 'connection')
+    .tips('request_policy:all_shards response_policy:all_succeeded')
+    .docs('1.0.0', fixed, '[message]', 'Answers PONG, or the message'),
+  connection('echo', 2, 'loading stale fast', 'connection').docs('1.0.0', fixed, 'message', 'Answers the message'),
+  connection('quit', -1, beforeLogin, 'nothing').docs('1.0.0', fixed, '', 'Ends the connection'),
+  connection('reset', 1, beforeLogin, 'nothing')
+    .with({ forSubscribers: true })
+    .docs('6.2.0', fixed, '', 'Makes the connection as a new one'),
+  connection('select', 2, 'loading stale fast', 'connection').docs('1.0.0', fixed, 'index', 'Selects the one database'),
+  string('get', 2, 'readonly fast', 'read')
+    .keys(oneKey, 'RO access')
+    .docs('1.0.0', fixed, 'key', 'Answers the value of a key'),
+  string('set', -3, 'write denyoom', 'set')
+    .keys(oneKey, 'RW access update variable_flags')
+    .with({ keyNote: 'With GET it reads the key too' })
+    .history(
+      ['2.6.12', 'Takes EX, PX, NX and XX'],
+      ['6.0.0', 'Takes KEEPTTL'],
+      ['6.2.0', 'Takes GET, EXAT and PXAT'],
+      ['7.0.0', 'Takes NX beside GET'],
+      ['8.4.0', 'Takes IFEQ and IFNE'],
+    )
+    .docs('1.0.0', fixed, `key value ${setCondition} [GET@6.2.0] ${setExpiration}`, 'Sets a key'),
+  string('setex', 4, 'write denyoom', 'write')
+    .keys(oneKey, 'OW update')
+    .docs('2.0.0', fixed, 'key seconds value', 'Sets a key that expires'),
+  string('psetex', 4, 'write denyoom', 'write')
+    .keys(oneKey, 'OW update')
+    .docs('2.6.0', fixed, 'key milliseconds value', 'Sets a key that expires'),
+  string('setnx', 3, 'write denyoom fast', 'write')
+    .keys(oneKey, 'OW insert')
+    .docs('1.0.0', fixed, 'key value', 'Sets a key that does not exist'),
+  string('getset', 3, 'write denyoom fast', 'update')
+    .keys(oneKey, 'RW access update')
+    .with({ successor: ['6.2.0', '`SET key value GET`'] })
+    .docs('1.0.0', fixed, 'key value', 'Sets a key, and answers the value before'),
+  string('getdel', 2, 'write fast', 'update')
+    .keys(oneKey, 'RW access delete')
+    .docs('6.2.0', fixed, 'key', 'Deletes a key, and answers its value'),
+  string('getex', -2, 'write fast', 'update')
+    .keys(oneKey, 'RW access update')
+    .with({ keyNote: 'It may change when the key expires' })
+    .docs('6.2.0', fixed, `key ${getExpiration}`, 'Answers the value of a key, and sets when it expires'),
+  string('mget', -2, 'readonly fast', 'read')
+    .keys(allKeys, 'RO access')
+    .tips('request_policy:multi_shard')
+    .docs('1.0.0', keys, 'key...', 'Answers the values of keys, of one moment'),
+  string('mset', -3, 'write denyoom', 'write')
+    .keys(pairs, 'OW update')
+    .tips('request_policy:multi_shard response_policy:all_succeeded')
+    .docs('1.0.1', keys, 'key_value(key value)...', 'Sets keys in one step'),
+  string('msetnx', -3, 'write denyoom', 'write')
+    .keys(pairs, 'OW insert')
+    .tips('request_policy:multi_shard response_policy:agg_min')
+    .docs('1.0.1', keys, 'key_value(key value)...', 'Sets keys in one step, if none exists'),
+  string('append', 3, 'write denyoom fast', 'write')
+    .keys(oneKey, 'RW insert')
+    .docs('2.0.0', bytes, 'key value', 'Appends to the value of a key'),
+  string('strlen', 2, 'readonly fast', 'read')
+    .keys(oneKey, 'RO')
+    .docs('2.2.0', fixed, 'key', 'Answers the length of a value'),
+  string('getrange', 4, 'readonly', 'read')
+    .keys(oneKey, 'RO access')
+    .docs('2.4.0', bytes, 'key start end', 'Answers a part of a value'),
+  string('substr', 4, 'readonly', 'read')
+    .keys(oneKey, 'RO access')
+    .with({ successor: ['2.0.0', '`GETRANGE`'] })
+    .docs('1.0.0', bytes, 'key start end', 'Answers a part of a value'),
+  string('setrange', 4, 'write denyoom', 'write')
+    .keys(oneKey, 'RW update')
+    .docs('2.2.0', bytes, 'key offset value', 'Overwrites a part of a value'),
+  string('incr', 2, 'write denyoom fast', 'update')
+    .keys(oneKey, 'RW access update')
+    .docs('1.0.0', fixed, 'key', 'Adds 1 to an integer'),
+  string('decr', 2, 'write denyoom fast', 'update')
+    .keys(oneKey, 'RW access update')
+    .docs('1.0.0', fixed, 'key', 'Subtracts 1 from an integer'),
+  string('incrby', 3, 'write denyoom fast', 'update')
+    .keys(oneKey, 'RW access update')
+    .docs('1.0.0', fixed, 'key increment', 'Adds to an integer'),
+  string('decrby', 3, 'write denyoom fast', 'update')
+    .keys(oneKey, 'RW access update')
+    .docs('1.0.0', fixed, 'key decrement', 'Subtracts from an integer'),
+  string('delex', -2, 'write fast', 'update')
+    .keys(oneKey, 'RW delete variable_flags')
+    .docs('8.4.0', fixed, 'key [condition(IFEQ ifeq-value|IFNE ifne-value)]', 'Deletes a key, depending on its value'),
+  generic('del', -2, 'write', 'write')
+    .keys(allKeys, 'RM delete')
+    .tips('request_policy:multi_shard response_policy:agg_sum')
+    .docs('1.0.0', keys, 'key...', 'Deletes keys'),
+  generic('unlink', -2, 'write fast', 'write')
+    .keys(allKeys, 'RM delete')
+    .tips('request_policy:multi_shard response_policy:agg_sum')
+    .docs('4.0.0', keys, 'key...', 'Deletes keys'),
+  generic('exists', -2, 'readonly fast', 'read')
+    .keys(allKeys, 'RO')
+    .tips('request_policy:multi_shard response_policy:agg_sum')
+    .history(['3.0.3', 'Takes several keys'])
+    .docs('1.0.0', keys, 'key...', 'Counts which of the keys exist'),
+  generic('touch', -2, 'readonly fast', 'read')
+    .keys(allKeys, 'RO')
+    .tips('request_policy:multi_shard response_policy:agg_sum')
+    .docs('3.2.1', keys, 'key...', 'Counts which of the keys exist'),
+  generic('type', 2, 'readonly fast', 'read').keys(oneKey, 'RO').docs('1.0.0', fixed, 'key', 'Answers string, or none'),
+  generic('ttl', 2, 'readonly fast', 'read')
+    .keys(oneKey, 'RO access')
+    .tips('nondeterministic_output')
+    .history(['2.8.0', 'Answers -2 for an absent key'])
+    .docs('1.0.0', fixed, 'key', 'Answers the seconds after which a key expires'),
+  generic('pttl', 2, 'readonly fast', 'read')
+    .keys(oneKey, 'RO access')
+    .tips('nondeterministic_output')
+    .history(['2.8.0', 'Answers -2 for an absent key'])
+    .docs('2.6.0', fixed, 'key', 'Answers the milliseconds after which a key expires'),
+  generic('persist', 2, 'write fast', 'write')
+    .keys(oneKey, 'RW update')
+    .docs('2.2.0', fixed, 'key', 'Makes a key stay'),
+  generic('expire', -3, 'write fast', 'write')
+    .keys(oneKey, 'RW update')
+    .history(['7.0.0', 'Takes a condition'])
+    .docs('1.0.0', fixed, `key seconds ${ifDeadline}`, 'Sets after which time a key expires'),
+  generic('pexpire', -3, 'write fast', 'write')
+    .keys(oneKey, 'RW update')
+    .history(['7.0.0', 'Takes a condition'])
+    .docs('2.6.0', fixed, `key milliseconds ${ifDeadline}`, 'Sets after which time a key expires'),
+  generic('expireat', -3, 'write fast', 'write')
+    .keys(oneKey, 'RW update')
+    .history(['7.0.0', 'Takes a condition'])
+    .docs('1.2.0', fixed, `key unix-time-seconds ${ifDeadline}`, 'Sets when a key expires'),
+  generic('pexpireat', -3, 'write fast', 'write')
+    .keys(oneKey, 'RW update')
+    .history(['7.0.0', 'Takes a condition'])
+    .docs('2.6.0', fixed, `key unix-time-milliseconds ${ifDeadline}`, 'Sets when a key expires'),
+  server('dbsize', 1, 'readonly fast', 'find')
+    .with({ categories: ['keyspace'], needsView: true })
+    .tips('request_policy:all_shards response_policy:agg_sum')
+    .docs('1.0.0', fixed, '', 'Counts the keys'),
+  transactions('multi', 1, ofMulti, 'transaction').docs('1.2.0', fixed, '', 'Queues the commands up to EXEC'),
+  transactions('exec', 1, 'noscript loading stale skip_slowlog', 'transaction').docs(
+    '1.2.0',
+    varies,
+    '',
+    'Carries out the queued commands as one step',
+  ),
+  transactions('discard', 1, ofMulti, 'transaction').docs('2.0.0', fixed, '', 'Forgets the queued commands'),
+  transactions('watch', -2, ofMulti, 'read')
+    .keys(allKeys, 'RO')
+    .docs('2.2.0', keys, 'key...', 'Lets EXEC do nothing if one of the keys changes before it'),
+  transactions('unwatch', 1, ofMulti, 'transaction').docs('2.2.0', fixed, '', 'Forgets the watched keys'),
+  generic('expiretime', 2, 'readonly fast', 'read')
+    .keys(oneKey, 'RO access')
+    .docs('7.0.0', fixed, 'key', 'Answers when a key expires, in seconds since 1970'),
+  generic('pexpiretime', 2, 'readonly fast', 'read')
+    .keys(oneKey, 'RO access')
+    .docs('7.0.0', fixed, 'key', 'Answers when a key expires, in milliseconds since 1970'),
+  server('flushdb', -1, 'write', 'flush')
+    .with({ categories: ['keyspace', 'dangerous'] })
+    .tips('request_policy:all_shards response_policy:all_succeeded')
+    .history(['4.0.0', 'Takes ASYNC'], ['6.2.0', 'Takes SYNC'])
+    .docs('1.0.0', fixed, flushUsage, 'Deletes all keys'),
+  server('flushall', -1, 'write', 'flush')
+    .with({ categories: ['keyspace', 'dangerous'] })
+    .tips('request_policy:all_shards response_policy:all_succeeded')
+    .history(['4.0.0', 'Takes ASYNC'], ['6.2.0', 'Takes SYNC'])
+    .docs('1.0.0', fixed, flushUsage, 'Deletes all keys'),
+];
+
+/** The commands that the node answers. */
+const ofNode = [
+  string('incrbyfloat', 3, 'write denyoom fast', 'update')
+    .keys(oneKey, 'RW access update')
+    .with({ needsView: true })
+    .docs('2.6.0', fixed, 'key increment<double>', 'Adds to a number'),
+  generic('rename', 3, 'write', 'rename')
+    .keys(twoKeys, 'RW access delete', 'OW update')
+    .with({ needsView: true })
+    .docs('1.0.0', fixed, 'key newkey', 'Renames a key'),
+  generic('renamenx', 3, 'write fast', 'rename')
+    .keys(twoKeys, 'RW access delete', 'OW insert')
+    .with({ needsView: true })
+    .history(['3.2.0', 'Both names may be the same'])
+    .docs('1.0.0', fixed, 'key newkey', 'Renames a key, if the new name is free'),
+  generic('copy', -3, 'write denyoom', 'copy')
+    .keys(twoKeys, 'RO access', 'OW update')
+    .with({ needsView: true })
+    .docs('6.2.0', bytes, 'source destination [DB destination-db] [REPLACE]', 'Copies a key'),
+  generic('keys', 2, 'readonly', 'find')
+    .with({ categories: ['keyspace', 'dangerous'], needsView: true })
+    .tips('request_policy:all_shards nondeterministic_output_order')
+    .docs('1.0.0', keys, 'pattern', 'Answers all keys that match'),
+  generic('scan', -2, 'readonly', 'find')
+    .with({ needsView: true })
+    .tips('nondeterministic_output request_policy:special')
+    .history(['6.0.0', 'Takes TYPE'])
+    .docs('2.8.0', keys, scanUsage, 'Answers some keys, and where to go on'),
+  generic('randomkey', 1, 'readonly', 'find')
+    .with({ needsView: true })
+    .tips('request_policy:all_shards nondeterministic_output')
+    .docs('1.0.0', fixed, '', 'Answers any key'),
+  pubsub('subscribe', -2, ofSubscribers, 'subscribe')
+    .with({ forSubscribers: true })
+    .docs('2.0.0', names, 'channel...', 'Receives the messages of channels'),
+  pubsub('psubscribe', -2, ofSubscribers, 'subscribe')
+    .with({ forSubscribers: true })
+    .docs('2.0.0', names, 'pattern(pattern)...', 'Receives the messages of all channels that match'),
+  pubsub('ssubscribe', -2, ofSubscribers, 'subscribe')
+    .keys(allKeys, 'not_key')
+    .with({ forSubscribers: true })
+    .docs('7.0.0', names, 'shardchannel...', 'Receives the messages of shard channels'),
+  pubsub('unsubscribe', -1, ofSubscribers, 'pubsub')
+    .with({ forSubscribers: true })
+    .docs('2.0.0', names, '[channel...]', 'Ends subscriptions'),
+  pubsub('punsubscribe', -1, ofSubscribers, 'pubsub')
+    .with({ forSubscribers: true })
+    .docs('2.0.0', names, '[pattern...]', 'Ends subscriptions'),
+  pubsub('sunsubscribe', -1, ofSubscribers, 'pubsub')
+    .keys(allKeys, 'not_key')
+    .with({ forSubscribers: true })
+    .docs('7.0.0', names, '[shardchannel...]', 'Ends subscriptions'),
+  pubsub('publish', 3, 'pubsub loading stale fast', 'publish').docs(
+    '2.0.0',
+    clients,
+    'channel message',
+    'Sends a message to the subscribers on all nodes',
+  ),
+  pubsub('spublish', 3, 'pubsub loading stale fast', 'publish')
+    .keys(oneKey, 'not_key')
+    .docs('7.0.0', clients, 'shardchannel message', 'Sends a message to the subscribers on all nodes'),
+  pubsub('pubsub', -2, ofPubsub, 'pubsub')
+    .subcommands(
+      sub('channels', -2, ofPubsub).docs('2.8.0', names, '[pattern]', 'Answers the channels that have subscribers'),
+      sub('numsub', -2, ofPubsub).docs('2.8.0', names, '[channel...]', 'Counts the subscribers of channels'),
+      sub('numpat', 2, ofPubsub).docs('2.8.0', fixed, '', 'Counts the patterns that have subscribers'),
+      sub('shardchannels', -2, ofPubsub).docs(
+        '7.0.0',
+        names,
+        '[pattern]',
+        'Answers the shard channels that have subscribers',
+      ),
+      sub('shardnumsub', -2, ofPubsub).docs(
+        '7.0.0',
+        names,
+        '[shardchannel...]',
+        'Counts the subscribers of shard channels',
+      ),
+      help('6.2.0'),
+    )
+    .docs('2.8.0', varies, '', 'Tells of the subscriptions on all nodes'),
+  scripting('eval', -3, ofScripts, 'script')
+    .keys(countedKeys, 'RW access update')
+    .with({ keyNote: 'A script may read and write each key', needsView: true })
+    .docs('2.6.0', varies, 'script numkeys [key...] [arg...]', 'Runs a script in Lua as one step'),
+  scripting('evalsha', -3, ofScripts, 'script')
+    .keys(countedKeys, 'RW access update')
+    .with({ needsView: true })
+    .docs('2.6.0', varies, 'sha1 numkeys [key...] [arg...]', 'Runs a script that the cluster knows'),
+  scripting('eval_ro', -3, `readonly ${ofScripts}`, 'script')
+    .keys(countedKeys, 'RO access')
+    .with({ keyNote: 'A script may read each key', needsView: true })
+    .docs('7.0.0', varies, 'script numkeys [key...] [arg...]', 'Runs a script that only reads'),
+  scripting('evalsha_ro', -3, `readonly ${ofScripts}`, 'script')
+    .keys(countedKeys, 'RO access')
+    .with({ needsView: true })
+    .docs('7.0.0', varies, 'sha1 numkeys [key...] [arg...]', 'Runs a known script that only reads'),
+  scripting('script', -2, 'noscript', 'scripting')
+    .subcommands(
+      sub('load', 3, 'noscript stale')
+        .tips('request_policy:all_nodes response_policy:all_succeeded')
+        .docs('2.6.0', bytes, 'script', 'Tells all nodes of a script'),
+      sub('exists', -3, 'noscript')
+        .tips('request_policy:all_shards response_policy:agg_logical_and')
+        .docs('2.6.0', names, 'sha1...', 'Answers which of the scripts the cluster knows'),
+      sub('flush', -2, 'noscript')
+        .tips('request_policy:all_nodes response_policy:all_succeeded')
+        .history(['6.2.0', 'Takes ASYNC and SYNC'])
+        .docs('2.6.0', names, '[async(ASYNC|SYNC)@6.2.0]', 'Makes all nodes forget their scripts'),
+      sub('kill', 2, 'noscript allow_busy')
+        .tips('request_policy:all_shards response_policy:one_succeeded')
+        .docs('2.6.0', fixed, '', 'Ends the long scripts that run on this node'),
+      help('5.0.0'),
+    )
+    .docs('2.6.0', varies, '', 'Tells all nodes of a script, or to forget all'),
+  connection('hello', -1, beforeLogin, 'nothing')
+    .history(['6.2.0', 'Needs no argument'])
+    .docs('6.0.0', fixed, helloUsage, 'Selects the version of the protocol'),
+  connection('auth', -2, beforeLogin, 'nothing')
+    .history(['6.0.0', 'Takes a user'])
+    .docs('1.0.0', fixed, '[username@6.0.0] password', 'Logs in on this connection'),
+  server('acl', -2, admin, 'connection')
+    .subcommands(
+      sub('whoami', 2, unscripted).docs('6.0.0', fixed, '', 'Answers the user of this connection'),
+      sub('list', 2, admin, 'admin').docs('6.0.0', users, '', 'Answers all users with their rules'),
+      sub('users', 2, admin, 'admin').docs('6.0.0', users, '', 'Answers the names of all users'),
+      sub('getuser', 3, admin, 'admin')
+        .history(['6.2.0', 'Shows channels'], ['7.0.0', 'Shows keys and channels as rules'])
+        .docs('6.0.0', users, 'username', 'Tells of the rights of a user'),
+      sub('setuser', -3, admin, 'admin')
+        .history(['6.2.0', 'Takes channels'], ['7.0.0', 'Takes keys to read or to write only'])
+        .docs('6.0.0', users, 'username [rule...]', 'Adds or changes a user'),
+      sub('deluser', -3, admin, 'admin').docs('6.0.0', users, 'username...', 'Removes users'),
+      sub('cat', -2, unscripted).docs(
+        '6.0.0',
+        fixed,
+        '[categoryname]',
+        'Answers the categories, or the commands of one',
+      ),
+      sub('genpass', -2, unscripted).docs('6.0.0', fixed, '[bits]', 'Answers a random password'),
+      help('6.0.0'),
+    )
+    .docs('6.0.0', varies, '', 'Tells of users and their rights, and changes them'),
+  connection('client', -2, unscripted, 'connection')
+    .subcommands(
+      sub('id', 2, unscripted).docs('5.0.0', fixed, '', 'Answers the number of this connection'),
+      sub('getname', 2, unscripted).docs('2.6.9', fixed, '', 'Answers the name of this connection'),
+      sub('setname', 3, unscripted).docs('2.6.9', fixed, 'connection-name', 'Names this connection'),
+      sub('setinfo', 4, unscripted)
+        .tips('request_policy:all_nodes response_policy:all_succeeded')
+        .docs('7.2.0', fixed, 'attr(LIB-NAME libname|LIB-VER libver)', 'Notes the library of the client'),
+      sub('info', 2, unscripted)
+        .tips('nondeterministic_output')
+        .docs('6.2.0', fixed, '', 'Tells about this connection'),
+      sub('list', -2, admin, 'admin')
+        .tips('nondeterministic_output')
+        .history(
+          ['2.8.12', 'Shows id'],
+          ['5.0.0', 'Takes TYPE'],
+          ['6.0.0', 'Shows user'],
+          ['6.2.0', 'Takes ID, and shows laddr'],
+          ['7.0.0', 'Shows resp'],
+          ['7.0.3', 'Shows ssub'],
+        )
+        .docs('2.4.0', clients, listUsage, 'Tells about the connections of this node'),
+      sub('kill', -3, admin, 'admin')
+        .history(
+          ['2.8.12', 'Takes filters'],
+          ['2.8.12', 'Takes ID'],
+          ['3.2.0', 'Takes TYPE MASTER'],
+          ['5.0.0', 'Takes TYPE REPLICA'],
+          ['6.2.0', 'Takes LADDR'],
+        )
+        .docs('2.4.0', clients, killUsage, 'Ends connections of this node'),
+      sub('no-evict', 3, admin).docs('7.0.0', fixed, 'enabled(ON|OFF)', 'Has no effect here'),
+      sub('no-touch', 3, unscripted).docs('7.2.0', fixed, 'enabled(ON|OFF)', 'Has no effect here'),
+      sub('tracking', -3, unscripted).docs('6.0.0', fixed, 'OFF', 'Has no effect: tracking is always off'),
+      sub('reply', 3, unscripted).docs('3.2.0', fixed, 'ON', 'Has no effect: replies are always on'),
+      help('5.0.0'),
+    )
+    .docs('2.4.0', varies, '', 'Tells about connections, and ends them'),
+  server('command', -1, anytime, 'connection')
+    .with({ categories: ['connection'] })
+    .tips('nondeterministic_output_order')
+    .subcommands(
+      sub('count', 2, anytime).docs('2.8.13', fixed, '', 'Counts the commands'),
+      sub('list', -2, anytime)
+        .tips('nondeterministic_output_order')
+        .docs('7.0.0', names, filterUsage, 'Answers the names of commands'),
+      sub('info', -2, anytime)
+        .tips('nondeterministic_output_order')
+        .history(['7.0.0', 'Needs no argument'])
+        .docs('2.8.13', names, '[command-name...]', 'Answers arity, flags and keys of commands'),
+      sub('docs', -2, anytime)
+        .tips('nondeterministic_output_order')
+        .docs('7.0.0', names, '[command-name...]', 'Answers the arguments of commands, and what they do'),
+      sub('getkeys', -4, anytime).docs('2.8.13', names, '', 'Answers the keys in the command that follows'),
+      help('5.0.0'),
+    )
+    .docs('2.8.13', names, '', 'Tells of commands'),
+  server('info', -1, anytime, 'connection')
+    .with({ categories: ['dangerous'] })
+    .tips('nondeterministic_output request_policy:all_shards response_policy:special')
+    .history(['7.0.0', 'Takes several sections'])
+    .docs('1.0.0', fixed, '[section...]', 'Tells about this node'),
+  server('config', -2, admin, 'admin')
+    .subcommands(
+      sub('get', -3, admin)
+        .history(['7.0.0', 'Takes several patterns'])
+        .docs('2.0.0', names, 'parameter(parameter)...', 'Answers the settings that match'),
+      help('5.0.0'),
+    )
+    .docs('2.0.0', varies, '', 'Answers settings'),
+  server('time', 1, 'loading stale fast', 'connection')
+    .tips('nondeterministic_output')
+    .docs('2.6.0', fixed, '', 'Answers the time of day'),
+  generic('wait', 3, 'noscript', 'connection')
+    .with({ categories: ['connection'] })
+    .tips('request_policy:all_shards response_policy:agg_min')
+    .docs('3.0.0', fixed, 'numreplicas timeout', 'Answers at once: a majority has each acknowledged write'),
+  cluster('cluster', -2, 'stale', 'connection')
+    .subcommands(
+      sub('info', 2, 'stale')
+        .tips('nondeterministic_output')
+        .docs('3.0.0', fixed, '', 'Tells whether the cluster serves'),
+      sub('slots', 2, 'stale')
+        .with({ successor: ['7.0.0', '`CLUSTER SHARDS`'] })
+        .tips('nondeterministic_output')
+        .history(['4.0.0', 'Shows ids'], ['7.0.0', 'Has a place for other names of a member'])
+        .docs('3.0.0', members, '', 'Answers the one range of slots, with all members'),
+      sub('shards', 2, 'stale')
+        .tips('nondeterministic_output')
+        .docs('7.0.0', members, '', 'Answers the one shard, with all members'),
+      sub('nodes', 2, 'stale')
+        .tips('nondeterministic_output')
+        .docs('3.0.0', members, '', 'Answers a line for each member'),
+      sub('myid', 2, 'stale').docs('3.0.0', fixed, '', 'Answers the id of this node'),
+      sub('keyslot', 3, 'stale').docs('3.0.0', bytes, 'key<string>', 'Answers the slot that clients compute for a key'),
+      help('5.0.0'),
+    )
+    .docs('3.0.0', varies, '', 'Tells clients for Redis Cluster of the members'),
+  cluster('readonly', 1, 'loading stale fast', 'connection')
+    .with({ categories: ['connection'] })
+    .docs('3.0.0', fixed, '', 'Allows reads, which every node does'),
+  cluster('readwrite', 1, 'loading stale fast', 'connection')
+    .with({ categories: ['connection'] })
+    .docs('3.0.0', fixed, '', 'Ends READONLY'),
+  cluster('asking', 1, 'fast', 'connection')
+    .with({ categories: ['connection'] })
+    .docs('3.0.0', fixed, '', 'Allows the next command, which every node does'),
+  sentinel('sentinel', -2, 'admin stale', 'connection')
+    .subcommands(
+      sub('get-master-addr-by-name', 3, ofSentinel).docs(
+        '2.8.4',
+        fixed,
+        'master-name',
+        'Answers the address of the leader',
+      ),
+      sub('master', 3, ofSentinel).docs('2.8.4', fixed, 'master-name', 'Tells of the leader'),
+      sub('masters', 2, ofSentinel).docs('2.8.4', fixed, '', 'Tells of the leader, in a list'),
+      sub('replicas', 3, ofSentinel).docs('5.0.0', members, 'master-name', 'Tells of the members that follow'),
+      sub('slaves', 3, ofSentinel).docs('2.8.4', members, 'master-name', 'Tells of the members that follow'),
+      sub('sentinels', 3, ofSentinel).docs('2.8.4', members, 'master-name', 'Tells of members as sentinels'),
+      sub('ping', 2, ofSentinel).docs('2.8.4', fixed, '', 'Answers OK'),
+      help('6.2.0'),
+    )
+    .docs('2.8.4', varies, '', 'Tells clients for Sentinel of the members'),
+  server('role', 1, 'noscript loading stale fast', 'connection').docs(
+    '2.8.12',
+    fixed,
+    '',
+    'Tells whether this node leads, and of the other members',
+  ),
+];
+
+export const redisCommands: readonly RedisCommand[] = [
+  ...ofKernel.map((row, at) => ({ ...row, code: at + 1 })),
+  ...ofNode,
+];
+
+/** Commands and subcommands (`client|id`) by their names. */
+export const redisRows: ReadonlyMap<string, RedisCommand> = new Map(
+  redisCommands.flatMap((row) => [row, ...row.subcommands]).map((row) => [row.name, row]),
+);

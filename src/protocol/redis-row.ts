@@ -1,0 +1,102 @@
+/** The columns of the table of Redis commands (redis-commands.ts), and the notation of its rows. */
+import type { Need } from './needs.js';
+
+/** The first word that is a key (0: none), the last one (-1: the last word), and the step from one to the next. */
+export type KeyRange = readonly [first: number, last: number, step: number];
+/** A version of Redis, and what it changed. */
+type Change = readonly [version: string, text: string];
+
+/** A command of RESP, or a subcommand. Flags, tips, categories, groups and versions are those of Redis. */
+export interface RedisCommand {
+  /** The number in the kernel. 0: the node answers the command (src/redis). */
+  readonly code: number;
+  /** In lower case; that of a subcommand is like `client|id`. */
+  readonly name: string;
+  /** The number of words, names included; negative: at least so many. */
+  readonly arity: number;
+  readonly flags: readonly string[];
+  /** The permission that the user needs; for a subcommand, in addition to that of its command. */
+  readonly needs: Need;
+  readonly keys: KeyRange;
+  /** The flags of each key specification. With two, the first is for the first key and the second for the second. */
+  readonly keyFlags: readonly string[];
+  readonly keyNote: string | undefined;
+  /** Tips for clients of a cluster. */
+  readonly tips: readonly string[];
+  /** The ACL categories that do not follow from the flags. */
+  readonly categories: readonly string[];
+  /** The command depends on the state and has no step in the kernel, so an EXEC with it runs on a View. */
+  readonly needsView: boolean;
+  /** A client of RESP2 may send the command while it has subscriptions. */
+  readonly forSubscribers: boolean;
+  readonly group: string;
+  /** The version of Redis that brought the command. */
+  readonly since: string;
+  readonly complexity: string;
+  /** The arguments, in the notation of redis-usage.ts. */
+  readonly usage: string;
+  readonly summary: string;
+  readonly history: readonly Change[] | undefined;
+  /** When Redis deprecated the command, and what it recommends instead. */
+  readonly successor: Change | undefined;
+  /** In the order of HELP. */
+  readonly subcommands: readonly RedisCommand[];
+}
+
+type Docs = 'since' | 'complexity' | 'usage' | 'summary';
+const wordsIn = (text: string): string[] => text.match(/\S+/g) ?? [];
+
+/** A row in the making. Each method fills in columns, and `docs`, which every row needs, completes the row. */
+class Row {
+  readonly #columns: Omit<RedisCommand, Docs>;
+
+  constructor(columns: Omit<RedisCommand, Docs>) {
+    this.#columns = columns;
+  }
+
+  with(columns: Partial<RedisCommand>): Row {
+    return new Row({ ...this.#columns, ...columns });
+  }
+
+  keys(keys: KeyRange, ...keyFlags: string[]): Row {
+    return this.with({ keys, keyFlags });
+  }
+
+  tips(tips: string): Row {
+    return this.with({ tips: wordsIn(tips) });
+  }
+
+  history(...history: Change[]): Row {
+    return this.with({ history });
+  }
+
+  /** Subcommands take the group and categories that the row has so far. */
+  subcommands(...rows: RedisCommand[]): Row {
+    const { name, group, categories } = this.#columns;
+    return this.with({ subcommands: rows.map((row) => ({ ...row, name: `${name}|${row.name}`, group, categories })) });
+  }
+
+  docs(since: string, complexity: string, usage: string, summary: string): RedisCommand {
+    return { ...this.#columns, since, complexity, usage, summary };
+  }
+}
+
+/** Every row has every column, so that the permission check meets objects of one shape. */
+const defaults = {
+  code: 0,
+  keys: [0, 0, 0],
+  keyFlags: [],
+  keyNote: undefined,
+  tips: [],
+  needsView: false,
+  forSubscribers: false,
+  history: undefined,
+  successor: undefined,
+  subcommands: [],
+} as const;
+
+/** Returns the function that begins the rows of a group, whose commands are in these categories by default. */
+export function groupOf(group: string, ...categories: string[]) {
+  return (name: string, arity: number, flags: string, needs: Need = 'nothing'): Row =>
+    new Row({ ...defaults, name, arity, flags: wordsIn(flags), needs, group, categories });
+}
