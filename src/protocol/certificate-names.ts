@@ -1,6 +1,6 @@
 /** The names in certificates by which nodes and clients are known. */
 
-/** All names that `distributed cert` gives begin with this. */
+/** All names that `distributed cert` issues begin with this. */
 export const OWN_PREFIX = 'distributed://';
 export const NODE_PREFIX = `${OWN_PREFIX}node/`;
 export const nodeUri = (id: number): string => `${NODE_PREFIX}${id}`;

@@ -29,14 +29,14 @@ import { isAddress } from './address.js';
 
 /** A connection for the cluster exchange begins with this text. */
 export const CLUSTER_PREFIX = '@cluster ';
-/** The most bytes of a request line, including its newline. */
+/** The maximum length in bytes of a request line, including its newline. */
 export const CLUSTER_LINE_BYTES = 4_096;
-/** The most bytes of an answer line. */
+/** The maximum length in bytes of an answer line. */
 export const CLUSTER_REPLY_BYTES = 1_048_576;
 const MAX_ADDRESS_CHARS = 300;
 const MAX_NAME_CHARS = 128;
 const MAX_PASSWORD_CHARS = 1_024;
-/** More than the replicated record of a script has room for. */
+/** Above the capacity of a script's replicated record. */
 const MAX_SCRIPT_CHARS = 90_000;
 /** The highest memory limit. A node's store has 4 GiB, and needs the rest for tables, old versions and clients. */
 export const MAX_LIMIT_BYTES = 3 * 1024 ** 3;
@@ -235,12 +235,12 @@ export class Fields {
     throw new ClusterFormatError(`${name} is neither true nor false`);
   }
 
-  /** Printable text of 1 to `maximum` characters. */
-  text(name: string, maximum: number): string {
+  /** Printable text of 1 to `maxLength` characters. */
+  text(name: string, maxLength: number): string {
     const value = this.#get(name);
-    if (typeof value === 'string' && value.length > 0 && value.length <= maximum && !/[\x00-\x1f\x7f]/.test(value))
+    if (typeof value === 'string' && value.length > 0 && value.length <= maxLength && !/[\x00-\x1f\x7f]/.test(value))
       return value;
-    throw new ClusterFormatError(`${name} is not printable text of 1 to ${maximum} characters`);
+    throw new ClusterFormatError(`${name} is not printable text of 1 to ${maxLength} characters`);
   }
 
   /** An address `host:port`. */

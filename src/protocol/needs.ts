@@ -1,6 +1,6 @@
 /**
- * What commands can need of their user: the column `needs` of the command table. permissions.ts compares it with the
- * rights of a user.
+ * The permissions that commands can need: the column `needs` of the command table. permissions.ts compares it with the
+ * permissions of a user.
  */
 
 /** Categories of commands, a bit each. Each command is in one. */
@@ -12,51 +12,51 @@ export const categories = {
   scripting: 16,
   connection: 32,
   admin: 64,
-  /** What deletes everything. As in Redis, rules that name it mean `admin` too (src/node/users/rules.ts). */
+  /** Commands that delete all keys. As in Redis, rules that name it mean `admin` too (src/node/users/rules.ts). */
   dangerous: 128,
 } as const;
 export type Category = keyof typeof categories;
 export const EVERY_CATEGORY = 255;
 
-/** What a rule allows with the names that have its prefix, a bit each. */
+/** The access that a rule grants to the names with its prefix, a bit each. */
 export const Access = { read: 1, write: 2, channel: 4 } as const;
 
 export interface Demand {
   /** 0: the command works before a log-in. */
   readonly category: number;
-  /** What it does with its first key, its second and so on; the last one stands for all that follow. */
+  /** The access to its first key, its second and so on; the last one stands for all that follow. */
   readonly access: readonly number[];
 }
 
 const { read, write, channel } = Access;
 const of = (category: Category, ...access: readonly number[]): Demand => ({ category: categories[category], access });
 
-/** What a command can need: the column `needs` of the command table. */
+/** The values of the column `needs` of the command table. */
 export const demands = {
   nothing: { category: 0, access: [] },
   read: of('read', read),
   write: of('write', write),
   /** SET, which also reads if an option makes its reply depend on the old value. */
   set: of('write', write),
-  /** It writes, and tells or depends on what was there. */
+  /** The command writes, and returns or depends on the old value. */
   update: of('write', read | write),
   rename: of('write', read | write, write),
   copy: of('write', read, write),
-  /** It lists or counts keys with a prefix, or in a range. */
+  /** The command lists or counts keys with a prefix, or in a range. */
   list: of('read', read),
   range: of('read', read),
-  /** It looks for keys, and shows those that the user may read. */
+  /** The command searches keys, and returns those that the user may read. */
   find: of('read'),
   publish: of('pubsub', channel),
   subscribe: of('pubsub', channel),
   pubsub: of('pubsub'),
   transaction: of('transaction'),
   scripting: of('scripting'),
-  /** It runs a script, and counts the keys that it declares. The user needs one of these accesses to each. */
+  /** The command runs a script. The user needs one of these accesses to each declared key. */
   script: of('scripting', read | write),
   connection: of('connection'),
   admin: of('admin'),
-  /** It deletes all keys. */
+  /** The command deletes all keys. */
   flush: of('dangerous', write),
 } as const satisfies Readonly<Record<string, Demand>>;
 export type Need = keyof typeof demands;

@@ -1,9 +1,9 @@
 /**
- * What a user may do, and whether that is enough for a command. Every edge asks `refusal`: commands alone and in
+ * Checks a command against the permissions of a user. Every path goes through `refusal`: commands alone and in
  * transactions, on both protocols (assembly/front/permissions.ts), and those that scripts call.
  *
- * The command table says what each command needs (`Need`). A user has rights by category, and by prefix of keys and
- * channels.
+ * The command table says what each command needs (`Need`). A user has permissions by category, and by prefix of keys
+ * and channels.
  *
  * The function reads words where they are, in the memory of the kernel, and makes no object.
  */
@@ -65,7 +65,7 @@ function refusal(permissions: Permissions | undefined, need: Need, keys: KeyRang
   if (need === 'list') return mayList(permissions, words) ? Refusal.none : Refusal.listing;
   if (need === 'range') return mayRange(permissions, words) ? Refusal.none : Refusal.listing;
   if (need === 'script') return mayDeclare(permissions, words) ? Refusal.none : Refusal.key;
-  const more = need === 'set' && tellsOld(words) ? read : 0;
+  const more = need === 'set' && dependsOnOld(words) ? read : 0;
   const isChannel = need === 'publish' || need === 'subscribe';
   const [first, last, step] = isChannel ? (need === 'publish' ? oneWord : allWords) : keys;
   const end = last < 0 ? words.count + last : Math.min(last, words.count - 1);
@@ -79,7 +79,7 @@ function refusal(permissions: Permissions | undefined, need: Need, keys: KeyRang
 
 const { read } = Access;
 
-/** Every user that may subscribe at all may hear these channels, because no client can publish there. */
+/** Every user that may subscribe at all may receive these channels, because no client can publish there. */
 const sentinelNames = [...sentinelChannels].map((name) => Buffer.from(name));
 const wildcard = Buffer.from('*');
 
@@ -88,7 +88,7 @@ const isWord = (words: Words, i: number, word: Uint8Array): boolean =>
 
 const isOfSentinel = (words: Words, i: number): boolean => sentinelNames.some((name) => isWord(words, i, name));
 
-/** Lettuce listens to Sentinel with `PSUBSCRIBE *`. The node sends it only the channels that its user may hear. */
+/** Lettuce listens to Sentinel with `PSUBSCRIBE *`. The node sends it only the channels that its user may receive. */
 const isForSentinel = (words: Words, i: number): boolean =>
   isOfSentinel(words, i) || (isWord(words, i, wildcard) && (words.bytes[startOf(words, 0)]! | 0x20) === 0x70);
 
@@ -115,7 +115,7 @@ function covers({ rules }: Permissions, access: number, words: Words, i: number)
 }
 
 /** SET with GET, IFEQ or IFNE: the reply depends on the old value. No other option begins with these letters. */
-function tellsOld(words: Words): boolean {
+function dependsOnOld(words: Words): boolean {
   for (let i = 3; i < words.count; i++) {
     const letter = lengthOf(words, i) === 0 ? 0 : words.bytes[startOf(words, i)]! | 0x20;
     if (letter === 0x67 || letter === 0x69) return true;
@@ -167,7 +167,7 @@ function isEnd(words: Words, i: number, prefix: Uint8Array): boolean {
   return words.bytes[start + last] === prefix[last]! + 1;
 }
 
-/** The category of commands that need this, a bit; 0: all may run them. */
+/** The category of a need, as a bit; 0: any client may run such commands. */
 export const needCategory = (need: Need): number => demands[need].category;
 
 /** Puts words of text together as `refusal` reads them. Their characters are bytes. */
@@ -182,12 +182,12 @@ export function wordsOf(words: readonly string[]): Words {
   return { bytes: Buffer.from(words.join(''), 'latin1'), table, at: 0, count: words.length };
 }
 
-/** Whether a name, whose characters are bytes, may be used so. */
+/** Whether the rules grant this access to a name, whose characters are bytes. */
 export function mayUse(permissions: Permissions, access: number, name: string): boolean {
   return covers(permissions, access, wordsOf([name]), 0);
 }
 
-/** Whether a client may hear what is published to this channel, or to those of this pattern. */
+/** Whether a client may receive the messages of this channel or pattern. */
 export function mayHear(permissions: Permissions, name: string): boolean {
   const words = wordsOf([name]);
   return covers(permissions, Access.channel, words, 0) || isOfSentinel(words, 0);

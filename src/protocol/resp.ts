@@ -1,5 +1,5 @@
 /**
- * What RESP connections are told. The texts are those of Redis 7.0, so that programs which compare them go on working;
+ * The messages of RESP. The texts are those of Redis 7.0, so that programs which compare them go on working;
  * where Redis has no such case, they are this program's own.
  *
  * The first word of an error tells a client what to do, and clients act on it without asking their program:
@@ -14,7 +14,7 @@
  */
 import { type MessageName, messageNames, messages } from './commands.js';
 
-/** What `messages` say, in the words of Redis. Texts that are not here are the same as on the line protocol. */
+/** The RESP texts of `messages`. Texts that are not here are the same as on the line protocol. */
 const shared: Partial<Record<MessageName, string>> = {
   ok: '+OK',
   pong: '+PONG',
@@ -77,13 +77,13 @@ export const respMessageNames = Object.keys(respMessages) as RespMessageName[];
 
 export const FIRST_RESP_MESSAGE = 128;
 
-/** What a client of RESP gets from a node without the kernel. */
+/** The reply to a client of RESP from a node without the kernel. */
 export const respOnlyKernel =
   '-ERR this node runs with --store js, which does not speak RESP; ask a node without that option';
 
 /**
- * What a client of RESP is told, without the mark of its type, when its command has run on the line protocol and got
- * this error there. Only the errors on which clients act have other words.
+ * Translates an error of the line protocol into one of RESP, without the mark of its type.
+ * Only the errors on which clients act have other words.
  */
 export function respErrorFor(lineError: string): string {
   const refused = /^ERR (no-leader|timeout|stopping|lost|out-of-memory|disk-full) /;

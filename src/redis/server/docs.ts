@@ -1,4 +1,4 @@
-/** The replies of `COMMAND DOCS` and of `HELP` subcommands. redis-cli makes its hints and its `help` of the first. */
+/** The replies of `COMMAND DOCS` and of `HELP` subcommands. redis-cli builds its hints and `help` from the former. */
 import { redisRows } from '../../protocol/redis-commands.js';
 import type { RedisCommand } from '../../protocol/redis-row.js';
 import { type Argument, argumentsIn, argumentText } from '../../protocol/redis-usage.js';
