@@ -82,7 +82,7 @@ const clusterCommand = /\bdistributed cluster (?:add|memory-limit|remove|status|
 export const asCalled = (text: string): string =>
   text.replace(clusterCommand, (found) => found + at).replace(command, () => call);
 
-/** Like `asCalled`, for lines that explain a command in a second column, which stays in its place if there is room. */
+/** Like `asCalled`, for lines that explain a command in a second column, which stays aligned if the command fits. */
 export function helpAsCalled(text: string): string {
   const lines = text.split('\n').map((line) => {
     const changed = asCalled(line);

@@ -3,9 +3,9 @@
  *
  * ## Parts
  *
- * program.ts defines the command line. Each command has a file of its own: node.ts runs a node; up.ts, with
- * supervisor.ts, runs a cluster on this machine; cli.ts talks to a cluster (terminal.ts or pipe.ts, over the cluster
- * client in cluster-client.ts); status.ts and cluster.ts show and change a cluster. Benchmarks are in src/bench.
+ * program.ts defines the command line; flag.ts derives a node's flags from src/node/option-table.ts. serve/ runs a node
+ * (node.ts) or a supervised cluster on this machine (up.ts). shell/ is `distributed cli` (terminal.ts or pipe.ts, over
+ * cluster-client.ts). admin/ shows and changes a cluster, its users and certificates. Benchmarks are in src/bench.
  *
  * ## Invariants
  *

@@ -93,7 +93,7 @@ function version(): string {
 }
 
 /** Shortens the error messages of commander, and hides a password in the value that they repeat. */
-function plainly(text: string): string {
+function shortenError(text: string): string {
   return text
     .replace(/^error: /, '')
     .replace(/(?<=(?:argument|value) ').*(?=' (?:is invalid|from env ))/s, withoutLogin)
@@ -110,7 +110,7 @@ function makeProgram(finish: (code: number) => void): Command {
     .exitOverride()
     .configureOutput({
       writeOut: (text) => process.stdout.write(helpAsCalled(text)),
-      outputError: (text) => tell(plainly(text)),
+      outputError: (text) => tell(shortenError(text)),
     });
   addUp(program, finish);
   addCli(program, finish);
@@ -143,7 +143,7 @@ How a node answers reads (--read):
   quorum  The leader first asks a majority whether it still leads. Reads are linearizable, whatever
           the clocks do.
   lease   The leader does not ask if a majority has answered it recently. Reads are linearizable as
-          long as no member's clock runs 10 % faster than another's during nine tenths of the least
+          long as no member's clock runs 10 % faster than another's during nine tenths of the minimum
           --election time. Pass the same --read and --election to all members. A machine that was
           suspended notices that. A virtual machine whose host has also stopped its clocks does not,
           and may return old data for up to that time after it continues.
@@ -239,7 +239,7 @@ Examples:
   distributed up
   distributed up --ports 9001,9002,9003 --data-dir /tmp/try
 
-Each node is a process of its own. If a node dies, it is started again. Ctrl-C, SIGTERM or leaving
+Each node runs in a separate process. If a node dies, it is restarted. Ctrl-C, SIGTERM or leaving
 the CLI stops all nodes; a second Ctrl-C kills them. Other settings of the nodes come from the
 environment (DISTRIBUTED_REQUEST_TIMEOUT, …; see distributed --help).
 Exit codes: 0 stopped on request; 1 error, such as a port in use; 2 wrong usage.`;

@@ -46,9 +46,9 @@ export function logLine(level: LogLevel, text: string): string {
 /** Whether `logLine` made this line from a warning. */
 export const isWarning = (line: string): boolean => /^\S+ warn {2}/.test(line);
 
-/** Returns a function that logs to standard error, and drops lines below the level `least`. */
-export function logToStderr(least: LogLevel): (level: LogLevel, text: string) => void {
-  const rank = logLevels.indexOf(least);
+/** Returns a function that logs to standard error, and drops lines below the level `minLevel`. */
+export function logToStderr(minLevel: LogLevel): (level: LogLevel, text: string) => void {
+  const rank = logLevels.indexOf(minLevel);
   return (level, text) => {
     if (logLevels.indexOf(level) >= rank) process.stderr.write(`${logLine(level, text)}\n`);
   };

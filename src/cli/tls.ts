@@ -1,4 +1,4 @@
-/** The flags for TLS, of a node and of the commands that connect to one, and what follows from them. */
+/** Turns the TLS flags of a node, and of the commands that connect to one, into TLS settings. */
 import type { Command, Option } from 'commander';
 import { isLoopback } from '../client/address.js';
 import { useTls } from '../client/tls.js';
@@ -14,7 +14,7 @@ import * as values from './values.js';
 
 type TlsFlags = OptionValues<typeof launchOptionTable, { default: unknown }>;
 
-/** Gives each command that connects to nodes the flags for that, and lets it use them. */
+/** Adds the TLS and log-in flags to each command that connects to nodes. */
 export function addClientTls(program: Command): void {
   const [cluster, bench] = ['cluster', 'bench'].map((name) => program.commands.find((one) => one.name() === name)!);
   const clients = [
@@ -59,7 +59,7 @@ function useTlsOf({ tlsCa, tlsCert, tlsKey }: TlsFlags): void {
   useTls(withFiles(() => ({ ca: readAuthorities(tlsCa), ...(own && readOwn(own)) })));
 }
 
-/** Reads files. The user learns what is wrong with them. */
+/** Runs `read`, and reports an invalid credential file as a CliError. */
 function withFiles<T>(read: () => T): T {
   try {
     return read();
@@ -69,7 +69,7 @@ function withFiles<T>(read: () => T): T {
   }
 }
 
-/** Checks the flags of a node that has TLS. Undefined: it has none. */
+/** Checks a node's TLS flags. Returns undefined for a node without TLS. */
 export function tlsOfNode(flags: TlsFlags, host: string, isInsecure: boolean): NodeTls | undefined {
   const { tlsCert: cert, tlsKey: key, tlsCa: ca, tlsMode: mode = 'require' } = flags;
   if (!cert && !key && !ca) {

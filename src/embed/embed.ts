@@ -79,7 +79,7 @@ export class EmbeddedNode {
   readonly failed: Promise<Error>;
   readonly #thread: Worker;
   readonly #ended: Promise<void>;
-  readonly #requests = new Map<number, (desk: number) => void>();
+  readonly #requests = new Map<number, (slot: number) => void>();
   #lastRequest = 0;
   #address = '';
   /** Undefined before the node is ready, and with the store in plain JavaScript, which has no readers. */
@@ -123,7 +123,7 @@ export class EmbeddedNode {
       this.#thread.on('message', (message: FromNode) => {
         if (message.type === 'log') log(message.level, message.text);
         else if (message.type === 'ended') end(new NodeError(withOptions(message.reason ?? 'the node was stopped')));
-        else if (message.type === 'desk') this.#answer(message.request, message.desk);
+        else if (message.type === 'slot') this.#answer(message.request, message.slot);
         else {
           this.#address = message.address;
           this.#kernel = message.kernel;
@@ -159,9 +159,9 @@ export class EmbeddedNode {
     if (!kernel) throw new Error("only the store 'wasm' has readers; this node runs with the store 'js'");
     const request = ++this.#lastRequest;
     const answer = new Promise<number>((resolve) => this.#requests.set(request, resolve));
-    this.#tell({ type: 'desk', request });
-    const desk = await answer;
-    if (desk !== 0) return { kernel, desk };
+    this.#tell({ type: 'slot', request });
+    const slot = await answer;
+    if (slot !== 0) return { kernel, desk: slot };
     this.#checkRunning();
     throw new Error(`a node has ${maxReaderSlots} readers at most, and memory for each; close one, or end its thread`);
   }
@@ -195,7 +195,7 @@ export class EmbeddedNode {
     }
   }
 
-  /** A client with all rights, also where `default` has none: this process owns the data folder. */
+  /** A client with all permissions, even if `default` has none: this process owns the data folder. */
   async #administrator(): Promise<Client> {
     const client = this.client();
     const path = join(this.#dataDir, ADMIN_FILE);
@@ -226,8 +226,8 @@ export class EmbeddedNode {
     this.#thread.postMessage(message, ports);
   }
 
-  #answer(request: number, desk: number): void {
-    this.#requests.get(request)?.(desk);
+  #answer(request: number, slot: number): void {
+    this.#requests.get(request)?.(slot);
     this.#requests.delete(request);
   }
 }

@@ -14,7 +14,7 @@ export interface ThreadOptions extends PlainOptions {
 
 export type ToNode =
   | { readonly type: 'connect'; readonly port: MessagePort }
-  | { readonly type: 'desk'; readonly request: number }
+  | { readonly type: 'slot'; readonly request: number }
   /** A thread of this process has ended. */
   | { readonly type: 'gone'; readonly thread: number }
   | { readonly type: 'stop' };
@@ -22,6 +22,6 @@ export type ToNode =
 export type FromNode =
   | { readonly type: 'ready'; readonly address: string; readonly kernel: SharedKernel | undefined }
   | { readonly type: 'log'; readonly level: LogLevel; readonly text: string }
-  | { readonly type: 'desk'; readonly request: number; readonly desk: number }
+  | { readonly type: 'slot'; readonly request: number; readonly slot: number }
   /** The node has ended; without a reason if it was told to. */
   | { readonly type: 'ended'; readonly reason: string | undefined };

@@ -1,39 +1,39 @@
 /**
- * The desks of a node: what its readers on other threads write to (assembly/reader/slot.ts). A thread that has ended
- * writes no more, so its desk goes to the next reader. Memory for a desk is never given back.
+ * Allocates a node's reader slots: the memory that readers on other threads write to (assembly/reader/slot.ts). The
+ * slot of a thread that has ended is reused for the next reader. The memory of a slot is never freed.
  */
 import { ReaderSlot } from '../reader/reader.js';
 import type { WasmStore } from '../store/wasm-store.js';
 
-/** Each takes 3.1 MiB of what the node's data may have. */
+/** Each slot takes 3.1 MiB of the store's memory. */
 export const maxReaderSlots = 100;
 
 export class ReaderSlots {
   readonly #store: WasmStore;
-  /** For each desk, the word that tells its user. */
+  /** For each slot, the atomic word that identifies its owner. */
   readonly #users = new Map<number, Int32Array>();
 
   constructor(store: WasmStore) {
     this.#store = store;
   }
 
-  /** A desk that nothing uses. 0: there is none, nor memory for another one. */
-  give(): number {
-    for (const [desk, user] of this.#users)
-      if (Atomics.compareExchange(user, 0, ReaderSlot.free, ReaderSlot.given) === ReaderSlot.free) return desk;
+  /** Returns an unused slot, or 0 if there is none and no further one can be created. */
+  allocate(): number {
+    for (const [slot, user] of this.#users)
+      if (Atomics.compareExchange(user, 0, ReaderSlot.free, ReaderSlot.given) === ReaderSlot.free) return slot;
     if (this.#users.size === maxReaderSlots) return 0;
-    const desk = this.#store.newReaderSlot();
-    if (desk !== 0) this.#users.set(desk, this.#store.userOfReaderSlot(desk));
-    return desk;
+    const slot = this.#store.newReaderSlot();
+    if (slot !== 0) this.#users.set(slot, this.#store.userOfReaderSlot(slot));
+    return slot;
   }
 
-  /** The node has stopped: what it held will not change any more, and there is nothing to read. */
+  /** Tells all readers that the node has stopped. */
   end(): void {
     for (const user of this.#users.values()) Atomics.store(user, 0, ReaderSlot.ended);
   }
 
-  /** A thread has ended. */
-  takeBack(thread: number): void {
+  /** Frees the slots of a thread that has ended. */
+  freeSlotsOf(thread: number): void {
     for (const user of this.#users.values()) Atomics.compareExchange(user, 0, thread + 1, ReaderSlot.free);
   }
 }

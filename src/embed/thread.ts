@@ -49,9 +49,9 @@ function shareStore(storeOptions: StoreOptions): Store {
 }
 
 /** A program may read right after `startNode`. It waits for the first election here, where no thread is blocked. */
-function giveReaderSlot(request: number): void {
-  if (store?.applied === 0 && performance.now() < startupEnd) setTimeout(giveReaderSlot, 5, request).unref();
-  else tell({ type: 'desk', request, desk: readerSlots?.give() ?? 0 });
+function allocateReaderSlot(request: number): void {
+  if (store?.applied === 0 && performance.now() < startupEnd) setTimeout(allocateReaderSlot, 5, request).unref();
+  else tell({ type: 'slot', request, slot: readerSlots?.allocate() ?? 0 });
 }
 
 function endReaders(): void {
@@ -72,8 +72,8 @@ function end(reason: string | undefined): void {
 
 parentPort!.on('message', (message: ToNode) => {
   if (message.type === 'stop') void stop();
-  else if (message.type === 'desk') giveReaderSlot(message.request);
-  else if (message.type === 'gone') readerSlots?.takeBack(message.thread);
+  else if (message.type === 'slot') allocateReaderSlot(message.request);
+  else if (message.type === 'gone') readerSlots?.freeSlotsOf(message.thread);
   else {
     const stream = new PortStream(message.port, { allowHalfOpen: true });
     node!.accept(new RealSocket(stream as unknown as NetSocket, '127.0.0.1:0'), true);

@@ -43,7 +43,7 @@ async function talk(addresses: readonly string[], timeoutMs?: number, reconnectM
   const handlers: ClusterClientHandlers = {
     reply: (line) => replies.push(line.toString('latin1')),
     note: (text) => notes.push(text),
-    freeSpace: () => events.push('room'),
+    drain: () => events.push('drain'),
     quit: () => events.push('quit'),
     unreachable: (reason) => events.push(`unreachable: ${reason}`),
   };
@@ -101,7 +101,7 @@ describe('the CLI’s connection to a cluster', () => {
     send('SET a 1');
     await answered();
     members[0]!.kill();
-    await until('it has said so', 5_000, () => notes.length > 0);
+    await until('the client has reported it', 5_000, () => notes.length > 0);
     expect(notes[0]).toMatch(
       new RegExp(`^the connection to ${members[0]!.address} was lost \\(.*\\); connected to ${members[1]!.address}$`),
     );
@@ -177,7 +177,7 @@ describe('the CLI’s connection to a cluster', () => {
     send('BEGIN', 'SET a 1');
     await answered();
     members[0]!.kill();
-    await until('it has said so', 5_000, () => notes.length > 0);
+    await until('the client has reported it', 5_000, () => notes.length > 0);
     expect(notes[0]).toContain('; the open transaction was rolled back; connected to ');
     send('SET b 2', 'GET b', 'PING', 'COMMIT', 'SET c 3');
     await answered();
@@ -197,11 +197,11 @@ describe('the CLI’s connection to a cluster', () => {
     send('BEGIN');
     await answered();
     members[0]!.kill();
-    await until('it has said so', 5_000, () => notes.length === 1);
+    await until('the client has reported it', 5_000, () => notes.length === 1);
     send('BEGIN', 'SET a 1');
     await answered();
     members[1]!.kill();
-    await until('it has said so again', 5_000, () => notes.length === 2);
+    await until('the client has reported it again', 5_000, () => notes.length === 2);
     send('ROLLBACK', 'SET b 2');
     await answered();
     expect(replies).toEqual(['OK', 'OK', 'OK', 'OK', 'OK']);
@@ -310,7 +310,7 @@ describe('the CLI’s connection to a cluster', () => {
     expect(state.map.has('a')).toBe(true);
   });
 
-  it('is full while many lines have no answer, and reports when there is room', async () => {
+  it('is full while many lines have no answer, and reports when it has drained', async () => {
     const { members } = await fakes(1);
     const { session, send, answered, events } = await talk([members[0]!.address]);
     const lines = Array.from({ length: 4_096 }, () => 'PING');
@@ -318,7 +318,7 @@ describe('the CLI’s connection to a cluster', () => {
     expect(session.full).toBe(true);
     await answered();
     expect(session.full).toBe(false);
-    expect(events).toEqual(['room']);
+    expect(events).toEqual(['drain']);
   });
 });
 

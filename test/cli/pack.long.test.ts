@@ -158,8 +158,8 @@ describe('the package', () => {
     const there = folder();
     writeFileSync(join(there, 'package.json'), '{ "private": true, "type": "module" }');
     const flags = ['--omit=dev', '--prefer-offline', '--no-audit', '--no-fund'];
-    const said = await npm(there, 'install', ...flags, await make());
-    expect(said).not.toContain('msgpackr');
+    const output = await npm(there, 'install', ...flags, await make());
+    expect(output).not.toContain('msgpackr');
     expect(existsSync(join(there, 'node_modules/typescript'))).toBe(false);
     expect(existsSync(join(there, 'node_modules/msgpackr-extract'))).toBe(false);
     expect(brokenLinks(join(there, 'node_modules/distributed'))).toEqual([]);

@@ -248,7 +248,7 @@ describe('the CLI on a pipe', () => {
     });
     const done = runPiped(options(node!), Readable.from([Buffer.from('GET big\n'.repeat(count))]), output);
     await until('output is held back', 10_000, () => output.writableNeedDrain);
-    // It holds at most what one turn of the event loop brought, far less than all replies.
+    // It holds at most what one iteration of the event loop brought, far less than all replies.
     expect(output.writableLength).toBeLessThan(10_000_000);
     open = true;
     for (const next of held.splice(0)) next();

@@ -133,7 +133,7 @@ describe('the CLI on a terminal', () => {
     terminal.type('SET a 1\r');
     await until('it has come', 5_000, () => node!.received.includes('SET a 1'));
     terminal.type('\x03');
-    await until('it has said so', 5_000, () => terminal.screen.includes('UNKNOWN disconnected '));
+    await until('the CLI has reported it', 5_000, () => terminal.screen.includes('UNKNOWN disconnected '));
     await terminal.shows('\n>');
     terminal.type('PING\r');
     await terminal.shows('> PING\nPONG\n>');

@@ -195,7 +195,7 @@ it('are found by --data-dir, which takes precedence over the environment', async
   });
 });
 
-it('are found by the data folder also after a certificate was exchanged', async () => {
+it('are found by the data folder also after a certificate was rotated', async () => {
   for (const kind of ['pem', 'key']) renameSync(at(`node-1.${kind}`), at(`old-1.${kind}`));
   expect(await runProgram(['cert', 'node', '1', '127.0.0.1', '--dir', folder])).toMatchObject({ code: 0 });
   const { fingerprint256 } = new X509Certificate(readFileSync(at('node-1.pem')));

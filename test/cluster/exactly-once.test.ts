@@ -32,7 +32,7 @@ it(
           sent[answered++]!.reply = line.toString();
         },
         note: (text) => notes.push(text),
-        freeSpace: () => {},
+        drain: () => {},
         quit: () => {},
         unreachable: (reason) => notes.push(reason),
       },

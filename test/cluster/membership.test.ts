@@ -68,7 +68,7 @@ type Client = Pick<LineClient, 'ask' | 'close'>;
 /** The CLI's connection, which continues on another node when this one stops. For one command at a time. */
 async function session(node: NodePlace): Promise<Client> {
   let answer = (_line: string) => {};
-  const quiet = { note: () => {}, freeSpace: () => {}, quit: () => {}, unreachable: () => {} };
+  const quiet = { note: () => {}, drain: () => {}, quit: () => {}, unreachable: () => {} };
   const made = new ClusterClient(
     { addresses: [parseAddress(node.address)], timeoutMs: 40_000, reconnectMs: 10_000 },
     { ...quiet, reply: (line) => answer(line.toString()) },

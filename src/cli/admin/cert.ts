@@ -26,7 +26,7 @@ export function addCert(program: Command): void {
   const cert = program
     .command('cert')
     .summary('make certificates for a cluster')
-    .description('Makes an authority of its own for a cluster, and certificates that it signs.')
+    .description('Creates a certificate authority for a cluster, and issues certificates.')
     .addHelpText('after', certHelp);
   const dir = () => option('--dir <folder>', 'where the certificates are', values.folder).default('certs');
   const days = () => option('--days <n>', 'how long the certificate is valid', values.integer(1, 3_650)).default(365);
@@ -35,7 +35,7 @@ export function addCert(program: Command): void {
   };
   cert
     .command('ca')
-    .description('Makes the authority: ca.pem, and ca.key, which signs.')
+    .description('Creates the authority: ca.pem, and ca.key, which can issue certificates.')
     .addOption(dir())
     .action((flags: Omit<CertFlags, 'days'>) => make({ ...flags, days: 0 }, { kind: 'ca' }));
   cert

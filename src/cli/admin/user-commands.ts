@@ -46,10 +46,10 @@ const expectUser = async (send: Send, command: Command, name: string): Promise<v
     throw new CliError(`there is no user ${name}; add it with: distributed user add ${name}`);
 };
 
-/** What the reply to a change says of members that still go by the old rights; empty: there are none. */
+/** The note in the reply to a change about members that still apply the old permissions; empty if there are none. */
 const noteIn = (reply: unknown): string => (typeof reply === 'string' ? reply.slice('OK'.length) : '');
 
-/** Changes a user, and says so. */
+/** Changes a user, and prints a confirmation. */
 const change = async (
   send: Send,
   command: Command,
@@ -69,7 +69,7 @@ export function addUser(
     .command('user')
     .summary('add, change and remove users')
     .enablePositionalOptions()
-    .description('Shows and changes the users of a cluster, their passwords and their rights.')
+    .description('Shows and changes the users of a cluster, their passwords and their permissions.')
     .addHelpText('after', userHelp);
   const send = async (command: Command, ...words: readonly string[]) => {
     const { sendAcl } = await import('./user.js');
@@ -84,7 +84,7 @@ export function addUser(
 function listAndAdd(user: Command, send: Send): void {
   user
     .command('list')
-    .description('Shows the users and their rights.')
+    .description('Shows the users and their permissions.')
     .addOption(at())
     .action(async (_: object, command: Command) => {
       const lines = (await send(command, 'LIST')) as readonly string[];
@@ -96,12 +96,12 @@ function listAndAdd(user: Command, send: Send): void {
     });
   user
     .command('add')
-    .description('Adds a user, or gives one other rights, and a new password.')
+    .description('Adds a user, or replaces the permissions and password of an existing one.')
     .argument('<name>', 'name of the user')
-    .addOption(prefixes('--keys <prefix>', 'it may read and write keys that begin so; may be repeated'))
-    .addOption(prefixes('--read <prefix>', 'it may read keys that begin so; may be repeated'))
-    .addOption(prefixes('--channels <prefix>', 'it may use channels that begin so; may be repeated'))
-    .option('--admin', 'it may do everything')
+    .addOption(prefixes('--keys <prefix>', 'allow reading and writing keys with this prefix; may be repeated'))
+    .addOption(prefixes('--read <prefix>', 'allow reading keys with this prefix; may be repeated'))
+    .addOption(prefixes('--channels <prefix>', 'allow channels with this prefix; may be repeated'))
+    .option('--admin', 'grant all permissions')
     .addOption(at())
     .action(async (name: string, flags: AddFlags, command: Command) => {
       const rules = rulesOf(flags);
@@ -116,7 +116,7 @@ function passwordAndToken(user: Command, send: Send): void {
     .command('password')
     .description('Gives a user a new password. The old ones end, and its tokens.')
     .argument('<name>', 'name of the user')
-    .option('--keep', 'the old ones stay valid, until this command is called again without --keep')
+    .option('--keep', 'keep the old passwords valid until this command runs without --keep')
     .addOption(at())
     .action(async (name: string, { keep }: { readonly keep?: boolean }, command: Command) => {
       await expectUser(send, command, name);

@@ -6,7 +6,7 @@ import { runInNewContext } from 'node:vm';
 const worthwhileBytes = 16_777_216;
 /** The process is quiet if the size of its buffers changes by less than this between two looks. */
 const quietBytes = 1_048_576;
-const lookMs = 10_000;
+const sampleMs = 10_000;
 
 /**
  * Makes V8 run full garbage collections less often: when the objects and buffers created since the last one take eight
@@ -22,26 +22,26 @@ export function collectSeldom(): void {
 }
 
 /**
- * Gives the memory of a burst of large replies back once the process is quiet. Otherwise V8 keeps their buffers until
+ * Frees the memory of a burst of large replies once the process is quiet. Otherwise V8 keeps their buffers until
  * many new ones are created, which may take days. The collection stops the process for about 10 ms.
  */
 export function collectWhenQuiet(): void {
   setFlagsFromString('--expose-gc');
   const collect = runInNewContext('globalThis.gc') as (() => void) | undefined;
   if (!collect) return;
-  /** Bytes of buffers at the last look, and the fewest since the last collection. */
+  /** Bytes of buffers at the last sample, and the minimum since the last collection. */
   let last = 0;
-  let least = 0;
-  const look = (): void => {
+  let minBytes = 0;
+  const sample = (): void => {
     const bytes = process.memoryUsage().arrayBuffers;
     const isQuiet = Math.abs(bytes - last) < quietBytes;
     last = bytes;
-    least = Math.min(least, bytes);
-    if (!isQuiet || bytes - least < worthwhileBytes) return;
+    minBytes = Math.min(minBytes, bytes);
+    if (!isQuiet || bytes - minBytes < worthwhileBytes) return;
     collect();
-    // What remains is in use. V8 may free some of it only after this call, which the next look will show.
-    least = process.memoryUsage().arrayBuffers;
-    last = least;
+    // What remains is in use. V8 may free some of it only after this call, which the next sample will show.
+    minBytes = process.memoryUsage().arrayBuffers;
+    last = minBytes;
   };
-  setInterval(look, lookMs).unref();
+  setInterval(sample, sampleMs).unref();
 }

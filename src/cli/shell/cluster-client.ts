@@ -36,7 +36,7 @@
  *   reply.
  * - The items include the client's own SESSION commands, whose replies are not delivered. While one of them has no
  *   reply, the client sends nothing after it.
- * - The window bounds the bytes in memory: the caller stops sending while the client is `full`, until `freeSpace`.
+ * - The window bounds the bytes in memory: the caller stops sending while the client is `full`, until `drain`.
  */
 import { type Address, formatAddress } from '../../client/address.js';
 import { type CommandKind, kindOf, leavesNoTransaction, notBegun } from '../../client/command-kind.js';
@@ -66,7 +66,7 @@ export interface ClusterClientHandlers {
   /** Whether the sender has further lines that it has not passed to `send` yet, and that no reply can change. */
   isAhead?(): boolean;
   /** The client is no longer full. */
-  freeSpace(): void;
+  drain(): void;
   /** QUIT was answered, and the client is closed. */
   quit(): void;
   /** No node could be reached, and every line without a reply got an error. The next `send` tries again. */
@@ -92,7 +92,7 @@ interface Item {
   refusal?: Buffer;
 }
 
-/** The window: the most lines without a reply, and the most bytes in them. A single line may exceed it. */
+/** The window: the maximum number of unanswered lines, and of their bytes. A single line may exceed it. */
 const maxLines = 4_096;
 const maxBytes = 1_048_576;
 const usualTimeoutMs = 15_000;
@@ -155,7 +155,7 @@ export class ClusterClient {
     else void this.#reconnect(undefined);
   }
 
-  /** Takes the place of a line that must not be sent: delivers `answer` as its reply when its turn comes. */
+  /** Takes the place of a line that must not be sent: delivers `answer` as its reply, after the earlier replies. */
   refuse(answer: string): void {
     this.#items.push({ line: Buffer.alloc(0), kind: 'constant', answer });
     this.#deliverAnswers();
@@ -315,7 +315,7 @@ export class ClusterClient {
     if (item.kind === 'quit' && line.equals(ok)) this.#quit();
     if (!this.full || this.unanswered > maxLines / 2 || this.#bytes > maxBytes / 2) return;
     this.full = false;
-    this.#handlers.freeSpace();
+    this.#handlers.drain();
   }
 
   #onBeginReply(reply: string): void {

@@ -19,7 +19,7 @@ export interface Found {
 const greetMs = 2_000;
 
 /**
- * Tries the addresses in turn until a node answers that knows a leader. If no node knows one, takes the first that
+ * Tries the addresses in order until a node answers that knows a leader. If no node knows one, takes the first that
  * answered. Rejects with an Error that gives the reason for each address.
  */
 export async function locate(addresses: readonly Address[]): Promise<Found> {

@@ -56,7 +56,7 @@ class Piped {
       reply: (line) => this.#replied(line),
       note: tell,
       isAhead: () => this.#isAhead(),
-      freeSpace: () => this.#input.resume(),
+      drain: () => this.#input.resume(),
       quit: () => this.#quit(),
       unreachable: (reason) => {
         tell(reason);
@@ -121,7 +121,7 @@ class Piped {
     if (this.#ended && this.#client.unanswered === 0) queueMicrotask(() => this.#endIfAnswered());
   }
 
-  /** Writes all replies of one turn of the event loop at once. */
+  /** Writes all replies of one iteration of the event loop at once. */
   #write(): void {
     const replies = Buffer.concat(this.#replies);
     this.#replies = [];

@@ -32,7 +32,7 @@ type Answered =
   | 'gone'
   /** The cluster cannot commit anything at the moment. */
   | 'unavailable'
-  /** The node knows no sessions, or has no room for one. The CLI then sends lines without sequences. */
+  /** The node knows no sessions, or has no capacity for one. The CLI then sends lines without sequences. */
   | 'cannot';
 
 /** When the window is full, the CLI waits for this many replies, and then sends the next lines together. */

@@ -71,7 +71,7 @@ export class Terminal {
       reply: (line) => this.#onReply(line),
       note: (text) => this.note(text),
       isAhead: () => this.#queue.some((line) => !isNothing(line)),
-      freeSpace: () => {},
+      drain: () => {},
       quit: () => this.close(),
       unreachable: (reason) => this.note(`${reason}; the next command tries again`),
     };
@@ -266,14 +266,14 @@ function helpText(reply: Buffer, columns: number): string {
   return text.startsWith('[') ? (JSON.parse(text) as string[]).map((line) => broken(line, columns)).join('\n') : text;
 }
 
-/** Less room than this for the second column looks worse than lines that the terminal breaks. */
+/** A second column narrower than this looks worse than lines that the terminal breaks. */
 const minExplanation = 24;
 
 /** Breaks a line between words. What does not fit goes below the second column, which follows two or more blanks. */
 function broken(line: string, columns: number): string {
   const indent = /^.*?\S {2,}/.exec(line)?.[0].length ?? 0;
-  const freeSpace = columns - indent;
-  if (freeSpace < minExplanation) return line;
-  const lines = line.slice(indent).match(new RegExp(`\\S.{0,${freeSpace - 2}}(?=\\s|$)|\\S+`, 'g')) ?? [];
+  const width = columns - indent;
+  if (width < minExplanation) return line;
+  const lines = line.slice(indent).match(new RegExp(`\\S.{0,${width - 2}}(?=\\s|$)|\\S+`, 'g')) ?? [];
   return line.slice(0, indent) + lines.join(`\n${' '.repeat(indent)}`);
 }
