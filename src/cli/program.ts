@@ -143,7 +143,7 @@ How a node answers reads (--read):
   quorum  The leader first asks a majority whether it still leads. Reads are linearizable, whatever
           the clocks do.
   lease   The leader does not ask if a majority has answered it recently. Reads are linearizable as
-          long as no member's clock runs 10 % faster than another's during nine tenths of the minimum
+          long as no member's clock runs 10 % faster than another's during 90 % of the minimum
           --election time. Pass the same --read and --election to all members. A machine that was
           suspended notices that. A virtual machine whose host has also stopped its clocks does not,
           and may return old data for up to that time after it continues.
