@@ -30,7 +30,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   client: ['protocol'],
   reader: ['kernel'],
   embed: ['reader', 'client', 'node', 'protocol', 'store', 'kernel', 'env'],
-  sim: ['redis', 'node', 'protocol', 'transport', 'raft', 'log', 'store', 'kernel', 'env'],
+  sim: ['node', 'protocol', 'transport', 'raft', 'log', 'store', 'kernel', 'env'],
   bench: ['node', 'protocol', 'transport', 'raft', 'log', 'store', 'kernel', 'env', 'client'],
   cli: ['bench', 'sim', 'client', 'node', 'protocol', 'transport', 'raft', 'log', 'store', 'kernel', 'env'],
 };

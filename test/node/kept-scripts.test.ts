@@ -1,7 +1,7 @@
 /** Scripts that are loaded on one node are known on all, also after a restart, until SCRIPT FLUSH. */
 import { expect, it } from 'vitest';
+import { sha1 } from '../../src/env/sha1.js';
 import { KeptScripts } from '../../src/redis/scripts/kept.js';
-import { sha1 } from '../../src/redis/scripts/sha1.js';
 import type { SimClient } from '../../src/sim/client.js';
 import { SimCluster } from '../../src/sim/cluster.js';
 import { type ScriptRecord, scriptKey } from '../../src/store/config.js';

@@ -1,6 +1,6 @@
 /** Scripts that run on threads, in simulated clusters. */
 import { expect, it } from 'vitest';
-import { sha1 } from '../../src/redis/scripts/sha1.js';
+import { sha1 } from '../../src/env/sha1.js';
 import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
 
 async function started(seed: string) {

@@ -1,6 +1,6 @@
 /** What scripts have read and changed, on its way to one commit. */
 import { beforeAll, expect, it } from 'vitest';
-import { sha1 } from '../../src/redis/scripts/sha1.js';
+import { sha1 } from '../../src/env/sha1.js';
 import { SimCluster } from '../../src/sim/cluster.js';
 
 const cluster = new SimCluster('script commits', ['wasm', 'wasm', 'wasm']);

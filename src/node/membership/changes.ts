@@ -11,11 +11,11 @@
  * nothing of the request still finishes the change.
  */
 
+import { sha1 } from '../../env/sha1.js';
 import { equalBytes } from '../../log/bytes.js';
 import { isLoopback, parseAddress } from '../../protocol/address.js';
 import type { Raft } from '../../raft/raft.js';
 import type { NodeId } from '../../raft/types.js';
-import { sha1 } from '../../redis/scripts/sha1.js';
 import type { Config } from '../../store/config.js';
 import type { Consensus } from '../consensus.js';
 import type { PartHost } from '../host.js';

@@ -10,8 +10,9 @@
  * Invariants: records are numbered in their order, and `number` modulo 16 is a record's place. `first` is the number of
  * the first one after the last SCRIPT FLUSH. Those before it do not count.
  */
+
+import { sha1 } from '../../env/sha1.js';
 import { MAX_MEMBERS_BYTES, type ScriptRecord, scriptKey } from '../../store/config.js';
-import { sha1 } from './sha1.js';
 
 const places = 16;
 

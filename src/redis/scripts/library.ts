@@ -1,5 +1,6 @@
 /** The library `redis` of scripts. */
 
+import { sha1 } from '../../env/sha1.js';
 import type { Functions } from '../../lua/arguments.js';
 import { addCost } from '../../lua/deferred-cost.js';
 import type { Machine } from '../../lua/machine.js';
@@ -18,7 +19,6 @@ import { Failure, type Reply } from '../reply.js';
 import { redisVersion } from '../server/clients.js';
 import { commandNamed } from '../subcommands.js';
 import { refusalInScript } from './commands.js';
-import { sha1 } from './sha1.js';
 import { toValue } from './values.js';
 
 export interface Caller {

@@ -1,5 +1,6 @@
 /** Runs a script on a View: what it can see, and how its values become replies and the other way round. */
 
+import { sha1 } from '../../env/sha1.js';
 import { type Budget, Overrun } from '../../lua/budget.js';
 import { compile } from '../../lua/compiler.js';
 import { paidBy } from '../../lua/deferred-cost.js';
@@ -14,7 +15,6 @@ import type { Message, Outcome } from './atomic.js';
 import { callCommand, keyRefusal, readOnly, refusalInScript } from './commands.js';
 import { headOf } from './head.js';
 import { type Caller, redisLibrary } from './library.js';
-import { sha1 } from './sha1.js';
 import { toReply } from './values.js';
 import { Missing, type View } from './view.js';
 

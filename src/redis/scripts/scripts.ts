@@ -6,6 +6,7 @@
  * a node remembers the scripts that it was sent whole.
  */
 
+import { sha1 } from '../../env/sha1.js';
 import type { Node } from '../../node/node.js';
 import type { AdministrationHost } from '../../node/users/administer.js';
 import { askLeader } from '../../node/users/administer.js';
@@ -18,7 +19,6 @@ import type { Result, Work } from './atomic.js';
 import { KeptScripts } from './kept.js';
 import { type Program, runProgram, shortBudget } from './program.js';
 import { overrun, problemOf, type Script } from './run.js';
-import { sha1 } from './sha1.js';
 
 export type ScriptsHost = AdministrationHost & Pick<Node, 'snapshots'>;
 

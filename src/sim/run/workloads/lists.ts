@@ -2,7 +2,7 @@
  * Workload: transactions that read lists and append to them, and single commands on the same lists. Some transactions
  * are those of Redis: WATCH and MULTI, and scripts. All are checked together for strict serializability.
  */
-import { sha1 } from '../../../redis/scripts/sha1.js';
+import { sha1 } from '../../../env/sha1.js';
 import { checkSerializable, type Step, type Transaction } from '../../check/serializability.js';
 import { Violation } from '../../check/violation.js';
 import type { SimClient } from '../../client.js';
