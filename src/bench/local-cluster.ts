@@ -97,19 +97,6 @@ export async function startBare(ports: readonly number[], { tls = false } = {}):
   return { ...service, targets: service.targets.map((target) => ({ ...target, ...access })) };
 }
 
-/** Starts three bare replicas (bare-replica.ts), which need four ports. */
-export function startBareReplicas([peerPort, ...ports]: readonly number[]): Promise<Service> {
-  const replica = fileURLToPath(new URL('./bare-replica.js', import.meta.url));
-  return serve(ports, async (folder) => {
-    const programs: Program[] = [];
-    for (const [i, port] of ports.entries()) {
-      const args = [replica, `${port}`, `${peerPort}`, i === 0 ? 'leader' : 'follower'];
-      programs.push(await Program.start(process.execPath, args, folder, 'ready'));
-    }
-    return programs;
-  });
-}
-
 /** Runs a command of this program. Throws what it says if it fails. */
 function run(args: readonly string[], input = '', env: Readonly<Record<string, string>> = {}): void {
   const { status, stderr } = spawnSync(process.execPath, [program, ...args], {

@@ -6,16 +6,6 @@ import { root } from '../support/sources.js';
 const built: typeof import('../../src/bench/local-cluster.js') = await import(`${root}/dist/bench/local-cluster.js`);
 const load = { pipeline: 1, readRatio: 0, valueSize: 100, keys: 10, seconds: 0.2, warmupSeconds: 0, preload: false };
 
-it('bare replicas answer every client of each of them, in both protocols', async () => {
-  const { targets, stop } = await built.startBareReplicas(await built.freePorts(4));
-  onTestFinished(stop);
-  for (const protocol of ['line', 'resp'] as const) {
-    const { firstErrors, sent } = await runLoad({ ...load, targets, protocol, clients: 30 });
-    expect(firstErrors).toEqual([]);
-    expect(sent.sets).toBeGreaterThan(0);
-  }
-});
-
 it('the bare server speaks TLS', async () => {
   const { targets, stop } = await built.startBare(await built.freePorts(1), { tls: true });
   onTestFinished(stop);

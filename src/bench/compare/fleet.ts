@@ -3,7 +3,7 @@
  * that it is warm: compiled code makes Node.js several times as fast as new processes are.
  */
 import { join } from 'node:path';
-import { freePorts, startBare, startBareReplicas, startCluster } from '../local-cluster.js';
+import { freePorts, startBare, startCluster } from '../local-cluster.js';
 import { Program, type Service, serve } from '../program.js';
 import type { LoadProtocol } from '../protocols/protocol.js';
 import { howToInstall, type ProgramName, versionOf } from './programs.js';
@@ -19,7 +19,6 @@ export const serviceNames = {
   redisMemory: 'Redis, in memory',
   bare: 'a bare Node.js server',
   bareEncrypted: 'a bare Node.js server, TLS',
-  bareReplicas: '3 bare replicas',
 } as const;
 export type ServiceName = keyof typeof serviceNames;
 
@@ -75,7 +74,7 @@ export class Fleet {
   }
 }
 
-/** Room for the history of large values, which etcd keeps: its default of 2 GiB would end writes. */
+/** Space for the history of large values, which etcd keeps: its default of 2 GiB would end writes. */
 const ETCD_QUOTA = String(8 * 2 ** 30);
 
 function startEtcd(clientPorts: readonly number[], peerPorts: readonly number[]): Promise<Service> {
@@ -119,5 +118,4 @@ const starters: Record<ServiceName, (ports: (count: number) => Promise<readonly 
   redisMemory: async (ports) => startRedis(await ports(1), ['--appendonly', 'no']),
   bare: async (ports) => startBare(await ports(1)),
   bareEncrypted: async (ports) => startBare(await ports(1), { tls: true }),
-  bareReplicas: async (ports) => startBareReplicas(await ports(4)),
 };

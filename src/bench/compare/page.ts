@@ -25,7 +25,6 @@ const colours: Readonly<Record<ServiceName, readonly [light: string, dark: strin
   redisMemory: ['#c62828', '#ff7b72'],
   bare: ['#6b7280', '#9aa4b2'],
   bareEncrypted: ['#374151', '#d1d5db'],
-  bareReplicas: ['#8a6d3b', '#c9a86a'],
 };
 
 const css = `

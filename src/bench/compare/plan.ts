@@ -46,11 +46,11 @@ export interface Section {
 const beside: readonly ServiceName[] = ['three', 'etcd', 'redisDisk'];
 
 const works: readonly (readonly [Work, readonly ServiceName[]])[] = [
-  [{ command: 'SET', clients: 100 }, ['three', 'etcd', 'bareReplicas']],
+  [{ command: 'SET', clients: 100 }, ['three', 'etcd']],
   [{ command: 'SET', clients: 1_000 }, ['three', 'etcd', 'bare']],
-  [{ command: 'SET', clients: 1 }, ['three', 'etcd', 'bareReplicas']],
+  [{ command: 'SET', clients: 1 }, ['three', 'etcd']],
   [{ command: 'GET', clients: 100 }, ['three', 'etcd', 'bare']],
-  [{ command: 'SET', clients: 50, protocol: 'resp' }, ['three', 'redisDisk', 'bareReplicas']],
+  [{ command: 'SET', clients: 50, protocol: 'resp' }, ['three', 'redisDisk']],
   [{ command: 'SET', clients: 50, pipeline: 32, protocol: 'resp' }, ['three', 'redisDisk']],
   [{ command: 'GET', clients: 50, pipeline: 32, protocol: 'resp' }, ['three', 'redisMemory']],
 ];
