@@ -67,14 +67,14 @@ function read(path) {
 }
 
 function breakLock(path, judged) {
-  const aside = `${path}.${process.pid}.old`;
+  const stale = `${path}.${process.pid}.old`;
   try {
-    renameSync(path, aside);
-    if (read(aside) !== judged) linkSync(aside, path);
+    renameSync(path, stale);
+    if (read(stale) !== judged) linkSync(stale, path);
   } catch (error) {
     if (error.code !== 'ENOENT' && error.code !== 'EEXIST') throw error;
   } finally {
-    rmSync(aside, { force: true });
+    rmSync(stale, { force: true });
   }
 }
 

@@ -8,7 +8,7 @@
  *
  *     npm run mutants                     all
  *     npm run mutants -- vote quorum      those whose names contain one of the words
- *     npm run mutants -- --seconds 200    the most time for each (default 180)
+ *     npm run mutants -- --seconds 200    the time limit for each (default 180)
  *
  * Exits with 0 if all were caught.
  */

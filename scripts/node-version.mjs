@@ -6,10 +6,10 @@
 import { readFileSync } from 'node:fs';
 
 const { engines } = JSON.parse(readFileSync(new URL('../package.json', import.meta.url), 'utf8'));
-const least = engines.node.replace('>=', '');
-const [major, minor = 0] = least.split('.').map(Number);
+const minVersion = engines.node.replace('>=', '');
+const [major, minor = 0] = minVersion.split('.').map(Number);
 const [ownMajor, ownMinor] = process.versions.node.split('.').map(Number);
 if (ownMajor < major || (ownMajor === major && ownMinor < minor)) {
-  process.stderr.write(`distributed: needs Node.js ${least} or newer; this is ${process.versions.node}\n`);
+  process.stderr.write(`distributed: needs Node.js ${minVersion} or newer; this is ${process.versions.node}\n`);
   process.exit(1);
 }

@@ -85,8 +85,8 @@ export async function benchCluster(given: readonly Address[], options: BenchClus
     const targets = (local?.targets ?? given).map((target) => ({ ...target, tls, ...loginFor(target) }));
     const counted = await watchCounters(targets);
     const runs: ClusterRun[] = [];
-    for (let turn = 0; turn < (bare || secured ? 2 : 1); turn++) {
-      const isFirst = turn === 0;
+    for (let round = 0; round < (bare || secured ? 2 : 1); round++) {
+      const isFirst = round === 0;
       const warmupSeconds = secured && isFirst ? FIRST_WARMUP_SECONDS : WARMUP_SECONDS;
       const own = { ...load, warmupSeconds, preload: readRatio > 0 && isFirst };
       runs.push(await measure('cluster', { ...own, targets }));

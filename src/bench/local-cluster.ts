@@ -37,7 +37,7 @@ interface ClusterOptions {
   readonly ports?: readonly number[];
   /** Whether nodes and clients speak TLS. */
   readonly tls?: boolean;
-  /** Whether the clients are a user, which has rights to the keys of the benchmark only. Needs `tls`. */
+  /** Whether the clients are a user, which has permissions for the keys of the benchmark only. Needs `tls`. */
   readonly user?: boolean;
 }
 

@@ -35,8 +35,8 @@ export function ownEnvironment(): NodeJS.ProcessEnv {
 export class Program {
   readonly #name: string;
   readonly #child: ChildProcess;
-  /** The end of what the program said. */
-  #said = '';
+  /** The end of the output of the program. */
+  #output = '';
 
   private constructor(command: string, args: readonly string[], folder: string) {
     this.#name = basename(command);
@@ -50,11 +50,11 @@ export class Program {
     running.add(this.#child);
   }
 
-  /** Starts the program and waits until it says that it is ready. */
+  /** Starts the program and waits until it prints that it is ready. */
   static async start(command: string, args: readonly string[], folder: string, ready: string): Promise<Program> {
     const program = new Program(command, args, folder);
     try {
-      await program.#says(ready);
+      await program.#prints(ready);
     } catch (error) {
       await program.stop();
       throw error;
@@ -66,13 +66,13 @@ export class Program {
     return this.#child.pid!;
   }
 
-  async #says(ready: string): Promise<void> {
+  async #prints(ready: string): Promise<void> {
     let timer: NodeJS.Timeout | undefined;
     const why = await new Promise<string | undefined>((resolve) => {
       for (const stream of [this.#child.stdout!, this.#child.stderr!]) {
         stream.setEncoding('utf8').on('data', (text: string) => {
-          this.#said = (this.#said + text).slice(-TAIL);
-          if (this.#said.includes(ready)) resolve(undefined);
+          this.#output = (this.#output + text).slice(-TAIL);
+          if (this.#output.includes(ready)) resolve(undefined);
         });
       }
       this.#child.once('error', ({ message }) => resolve(message));
@@ -80,7 +80,7 @@ export class Program {
       timer = setTimeout(() => resolve('it was not ready in time'), START_MS);
     });
     clearTimeout(timer);
-    if (why !== undefined) throw new Error(`${this.#name} did not start: ${why}\n${this.#said}`.trim());
+    if (why !== undefined) throw new Error(`${this.#name} did not start: ${why}\n${this.#output}`.trim());
   }
 
   async stop(): Promise<void> {

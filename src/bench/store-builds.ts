@@ -2,8 +2,8 @@
  * `node dist/bench/store-builds.js FOLDER [KEYS]`: compares the kernel with that of another checkout, which is built,
  * on the rows of `distributed bench store`, by default with a million keys. Replies and state hashes must be the same.
  *
- * The speed of a shared machine changes from second to second. So the two take short turns, and a row's ratio is the
- * median of the ratios of neighbouring turns.
+ * The speed of a shared machine changes from second to second. So the two alternate in short rounds, and a row's ratio
+ * is the median of the ratios within each round.
  */
 import { resolve } from 'node:path';
 import { median, short, table } from './statistics.js';
@@ -11,8 +11,8 @@ import { batches, Worker } from './store.js';
 import type { Checked, Measured, Request } from './store-child.js';
 import { type BenchOperation, benchOperations } from './workload.js';
 
-const TURNS = 21;
-const TURN_SECONDS = 0.04;
+const ROUNDS = 21;
+const ROUND_SECONDS = 0.04;
 const WARM_UP_SECONDS = 0.3;
 
 const [folder, keys = '1000000'] = process.argv.slice(2);
@@ -21,33 +21,33 @@ if (!/^[1-9]\d*$/.test(keys)) throw new Error(`the number of keys must be a posi
 const other = new Worker('wasm', resolve(folder, 'dist/bench/store-child.js'));
 const own = new Worker('wasm');
 
-async function inTurn<T>(request: Request): Promise<{ other: T; own: T }> {
+async function askBoth<T>(request: Request): Promise<{ other: T; own: T }> {
   return { other: await other.ask<T>(request), own: await own.ask<T>(request) };
 }
 
 async function check(operation: BenchOperation): Promise<void> {
-  const checked = await inTurn<Checked>({ type: 'check', operation, batch: 128 });
+  const checked = await askBoth<Checked>({ type: 'check', operation, batch: 128 });
   if (checked.own.results !== checked.other.results) throw new Error(`${operation}: the results differ`);
   if (checked.own.state !== checked.other.state) throw new Error(`${operation}: the state hashes differ`);
 }
 
 async function measureRow(operation: BenchOperation, batch: number): Promise<string[]> {
-  await inTurn({ type: 'prepare', operation, batch });
-  await inTurn({ type: 'measure', seconds: WARM_UP_SECONDS });
-  const turns = [];
-  for (let i = 0; i < TURNS; i++) turns.push(await inTurn<Measured>({ type: 'measure', seconds: TURN_SECONDS }));
+  await askBoth({ type: 'prepare', operation, batch });
+  await askBoth({ type: 'measure', seconds: WARM_UP_SECONDS });
+  const rounds = [];
+  for (let i = 0; i < ROUNDS; i++) rounds.push(await askBoth<Measured>({ type: 'measure', seconds: ROUND_SECONDS }));
   return [
     operation,
     String(batch),
-    short(median(turns.map((turn) => turn.other.opsPerSecond))),
-    short(median(turns.map((turn) => turn.own.opsPerSecond))),
-    median(turns.map((turn) => turn.own.opsPerSecond / turn.other.opsPerSecond)).toFixed(2),
+    short(median(rounds.map((round) => round.other.opsPerSecond))),
+    short(median(rounds.map((round) => round.own.opsPerSecond))),
+    median(rounds.map((round) => round.own.opsPerSecond / round.other.opsPerSecond)).toFixed(2),
   ];
 }
 
 try {
-  await inTurn({ type: 'load', kind: 'wasm', shape: { keys: Number(keys), valueSize: 100 } });
-  // Each build makes its own input, and 62ac82d draws the lines of `encode` from other seeds.
+  await askBoth({ type: 'load', kind: 'wasm', shape: { keys: Number(keys), valueSize: 100 } });
+  // Each build makes its own input, and the first release draws the lines of `encode` from other seeds.
   for (const operation of benchOperations) if (operation !== 'encode') await check(operation);
   const rows = [['op', 'batch', 'other/s', 'own/s', 'ratio']];
   for (const operation of benchOperations) {

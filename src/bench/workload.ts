@@ -97,8 +97,8 @@ function pad4(n: number): number {
 
 /** The number of batches, with `each` bytes per operation: as many operations as there are keys, within the bounds. */
 function batchesFor(shape: Shape, batch: number, each: number): number {
-  const maximum = Math.min(LIST_BATCHES, Math.floor(LIST_BYTES / (batch * each)));
-  return Math.max(1, Math.min(maximum, Math.ceil(shape.keys / batch)));
+  const maxBatches = Math.min(LIST_BATCHES, Math.floor(LIST_BYTES / (batch * each)));
+  return Math.max(1, Math.min(maxBatches, Math.ceil(shape.keys / batch)));
 }
 
 function randomBatches(
@@ -148,8 +148,8 @@ function deleteList(shape: Shape, batch: number): BatchList {
  */
 function transactionList(shape: Shape, batch: number): BatchList {
   const body = 2 * (CHECK_HEADER + KEY_BYTES) + 2 * setBytes(shape);
-  const maximum = Math.min(LIST_BATCHES, Math.floor(LIST_BYTES / (batch * body)));
-  const rounds = Math.max(1, Math.min(maximum, Math.floor(shape.keys / 2 / batch)));
+  const maxBatches = Math.min(LIST_BATCHES, Math.floor(LIST_BYTES / (batch * body)));
+  const rounds = Math.max(1, Math.min(maxBatches, Math.floor(shape.keys / 2 / batch)));
   const count = rounds * batch;
   const order = new Sequence(7).permutation(Math.max(shape.keys, 2 * count));
   const values = new Values(shape.valueSize, 8);

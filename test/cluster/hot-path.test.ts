@@ -54,9 +54,9 @@ describe('the JavaScript heap', () => {
       expect(errors).toBe(0);
       served = (sent.sets + sent.gets) / cluster.nodes.length;
     }
-    for (const { bytes, maximum } of allocated) {
+    for (const { bytes, top } of allocated) {
       const each = (n: number) => (n / served).toFixed(1);
-      const story = maximum.map(([place, n]) => `  ${each(n)} in ${place}`).join('\n');
+      const story = top.map(([place, n]) => `  ${each(n)} in ${place}`).join('\n');
       const text = `${each(bytes)} bytes for each of ${Math.round(served)} commands, of which\n${story}`;
       expect(bytes / served, text).toBeLessThan(limit);
     }
@@ -82,7 +82,7 @@ describe('the JavaScript heap', () => {
 interface Allocated {
   readonly bytes: number;
   /** Places in the code, with the bytes that each one allocated. */
-  readonly maximum: readonly (readonly [string, number])[];
+  readonly top: readonly (readonly [string, number])[];
   /** How often V8 has marked the whole heap. */
   readonly marked: number;
 }

@@ -38,8 +38,8 @@ process.on('message', (request) => {
       if (error) throw error;
       const places = new Map();
       const bytes = total(result.profile.head, places);
-      const maximum = [...places].sort((a, b) => b[1] - a[1]).slice(0, 25);
-      process.send?.({ bytes, maximum, marked });
+      const top = [...places].sort((a, b) => b[1] - a[1]).slice(0, 25);
+      process.send?.({ bytes, top, marked });
     });
   }
 });

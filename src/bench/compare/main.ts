@@ -35,11 +35,11 @@ interface Flags {
   readonly docs?: true;
 }
 
-function number(least: number, maximum: number, isWhole = true) {
+function number(min: number, max: number, isWhole = true) {
   return (text: string): number => {
     const value = Number(text);
-    if (value >= least && value <= maximum && (!isWhole || Number.isInteger(value))) return value;
-    throw new InvalidArgumentError(`It must be ${isWhole ? 'an integer' : 'a number'} from ${least} to ${maximum}.`);
+    if (value >= min && value <= max && (!isWhole || Number.isInteger(value))) return value;
+    throw new InvalidArgumentError(`It must be ${isWhole ? 'an integer' : 'a number'} from ${min} to ${max}.`);
   };
 }
 

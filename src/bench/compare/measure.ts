@@ -1,6 +1,6 @@
 /**
- * Measures the rows of a plan. In each round every server of a row has its turn, so that a disturbance of the machine
- * affects all of them.
+ * Measures the rows of a plan. In each round every server of a row is measured once, so that a disturbance of the
+ * machine affects all of them.
  */
 
 import type { LoadOptions } from '../load.js';
@@ -9,7 +9,7 @@ import type { Service } from '../program.js';
 import { progress, short } from '../statistics.js';
 import { cpuMicros, residentMebibytes } from './cpu.js';
 import { type Fleet, protocolOf, type ServiceName, serviceNames } from './fleet.js';
-import { type ConnectionLimiter, DEFAULT_VALUE, type Row, type Section, type Work, workText } from './plan.js';
+import { type BackgroundLoad, DEFAULT_VALUE, type Row, type Section, type Work, workText } from './plan.js';
 import type { Cell, RowResult, Run, SectionResult } from './results.js';
 
 interface MeasureOptions {
@@ -27,8 +27,8 @@ const WARM_UP_SECONDS = 0.5;
 const FIRST_MEASUREMENTS = 2;
 /** Requests a second of idle connections. */
 const NEARLY_NEVER = 0.001;
-/** Longer than any measurement: a crowd ends when that is over. */
-const CROWD_SECONDS = 86_400;
+/** Longer than any measurement: the background load is stopped with the measurement. */
+const BACKGROUND_SECONDS = 86_400;
 /** The servers finish what the last load has left to do. */
 const REST_MS = 300;
 
@@ -81,7 +81,7 @@ async function measure(
   const { service, isNew } = await fleet.get(server);
   if (isNew) await warmUp(server, service, options);
   const load = loadOf(server, service, work, options);
-  const endCrowd = work.beside && (await startCrowd(work.beside, load));
+  const endBackground = work.beside && (await startBackground(work.beside, load));
   const preload = work.command === 'GET' && isFirstRound;
   let before: number | undefined;
   const result = await runLoadProcesses({ ...load, preload }, options.loadProcesses, () => {
@@ -89,7 +89,7 @@ async function measure(
   });
   const after = cpuMicros(service.pids);
   const mebibytes = residentMebibytes(service.pids) ?? null;
-  endCrowd?.();
+  endBackground?.();
   await new Promise((resolve) => setTimeout(resolve, REST_MS));
   const commands = result.sent.sets + result.sent.gets - (preload ? load.keys : 0);
   return {
@@ -97,23 +97,25 @@ async function measure(
     latencies: result.latencies,
     errors: result.errors,
     firstErrors: result.firstErrors,
-    // The commands of a crowd are not counted.
+    // The commands of a background load are not counted.
     cpuPerCommand:
-      before === undefined || after === undefined || commands === 0 || endCrowd ? null : (after - before) / commands,
+      before === undefined || after === undefined || commands === 0 || endBackground
+        ? null
+        : (after - before) / commands,
     mebibytes,
     loadCpu: result.cpu,
   };
 }
 
 /** Starts the other clients, and resolves when all of them are connected. Returns a function that ends them. */
-function startCrowd({ clients, pipeline }: ConnectionLimiter, load: LoadOptions): Promise<() => void> {
+function startBackground({ clients, pipeline }: BackgroundLoad, load: LoadOptions): Promise<() => void> {
   const { rate: _, ...closedLoop } = load;
   return startLoad({
     ...closedLoop,
     clients,
     pipeline: Math.max(1, pipeline),
     ...(pipeline === 0 ? { rate: NEARLY_NEVER } : {}),
-    seconds: CROWD_SECONDS,
+    seconds: BACKGROUND_SECONDS,
   });
 }
 

@@ -16,10 +16,10 @@ export interface Work {
   /** Default: that of the server (protocolOf). */
   readonly protocol?: LoadProtocol;
   /** What other clients do meanwhile. They are not measured. */
-  readonly beside?: ConnectionLimiter;
+  readonly beside?: BackgroundLoad;
 }
 
-export interface ConnectionLimiter {
+export interface BackgroundLoad {
   readonly name: string;
   readonly clients: number;
   /** SETs under way on each connection; 0: the connections are idle. */
@@ -55,7 +55,7 @@ const works: readonly (readonly [Work, readonly ServiceName[]])[] = [
   [{ command: 'GET', clients: 50, pipeline: 32, protocol: 'resp' }, ['three', 'redisMemory']],
 ];
 
-const crowds: readonly (ConnectionLimiter | undefined)[] = [
+const backgroundLoads: readonly (BackgroundLoad | undefined)[] = [
   undefined,
   { name: '10,000 idle connections', clients: 10_000, pipeline: 0 },
   { name: '5,000 busy clients', clients: 5_000, pipeline: 1 },
@@ -105,7 +105,7 @@ export const sections: readonly Section[] = [
   {
     name: 'strain',
     title: 'SET at 1,000/s from 100 connections, while others strain the servers',
-    rows: crowds.map((beside, i) => ({
+    rows: backgroundLoads.map((beside, i) => ({
       name: `strain-${i}`,
       work: { command: 'SET', clients: 100, rate: 1_000, ...(beside ? { beside } : {}) },
       servers: ['three', 'redisDisk'],

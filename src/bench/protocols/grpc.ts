@@ -95,7 +95,7 @@ class Windows {
     this.stream = this.#initial;
   }
 
-  /** Takes the room for so many bytes, if both windows have it. */
+  /** Reserves this many bytes in both windows, if they are free. */
   take(bytes: number): boolean {
     if (bytes > this.connection || bytes > this.stream) return false;
     this.connection -= bytes;
@@ -135,7 +135,7 @@ export class GrpcTalk implements Talk {
     this.#flush();
   }
 
-  /** Sends the frames for which the server has room, with the numbers of their streams. */
+  /** Sends the frames that fit the windows of the server, with the numbers of their streams. */
   #flush(): void {
     const frames = this.#unsent;
     let end = 0;
