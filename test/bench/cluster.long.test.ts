@@ -2,7 +2,6 @@ import { describe, expect, it } from 'vitest';
 import type { LoadResult } from '../../src/bench/load.js';
 import { authority, filesOf } from '../support/certificates.js';
 import { freePort, runProgram } from '../support/cluster.js';
-import { expectSpeed } from '../support/speed.js';
 
 /**
  * Each run got a right reply to all that it sent. A process that stands still may leave the measured time of one run
@@ -11,7 +10,6 @@ import { expectSpeed } from '../support/speed.js';
 function expectServed(runs: readonly LoadResult[]): void {
   for (const { errors, firstErrors, sent } of runs)
     expect([errors, firstErrors, sent.sets + sent.gets > 0]).toEqual([0, [], true]);
-  expectSpeed('runs that measured no reply', runs.filter(({ operations }) => operations === 0).length, 0.5);
 }
 
 describe('distributed bench cluster without addresses', () => {

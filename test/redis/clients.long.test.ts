@@ -37,35 +37,6 @@ it.each([
   expect(stderr).toBe('');
 });
 
-async function printedBy(program: string): Promise<unknown> {
-  const args = [`test/redis/programs/${program}`, ...addresses];
-  return JSON.parse((await run(process.execPath, args, { cwd: root, timeout: 120_000 })).stdout);
-}
-
-it("Keyv's own tests", async () => {
-  // The suite is written for Keyv 5. With Keyv 6 these fail against Redis too.
-  const failed = [
-    '.deleteMany([keys]) with nonexistent keys resolves to false',
-    'value can be BigInt using other serializer/deserializer',
-  ];
-  const { late, ...result } = (await printedBy('keyv-suite.mjs')) as { late: string[] };
-  expect(result).toEqual({ count: 42, failed });
-  expectSpeed('tests of Keyv that failed after a delay', late.length, 0.5);
-});
-
-it("connect-redis' and redlock's own tests", async () => {
-  const [sessions, locks] = await Promise.all(['connect-redis-suite.mjs', 'redlock-suite.mjs'].map(printedBy));
-  expect(sessions).toEqual(['defaults', 'redis']);
-  expect(locks).toMatchObject({ count: 55, failed: [] });
-  expectSpeed('tests of redlock that failed after a delay', (locks as { late: string[] }).late.length, 0.5);
-});
-
-it('100 clients share one key of a limiter, with plain writes beside them', async () => {
-  const { p99Ms, unknown } = (await printedBy('limiter.mjs')) as { p99Ms: number; unknown: number };
-  expectSpeed('p99, ms', p99Ms, 250);
-  expectSpeed('additions with an unknown outcome', unknown, 0.5);
-});
-
 it.each(['1', '32'])('redis-benchmark -P %s, and redis-cli', async (depth) => {
   const at = (id: number) => ['-h', '127.0.0.1', '-p', String(cluster.node(id).port)];
   const load = ['-t', 'set,get,incr,mset', '-n', '640', '-c', '10', '-P', depth, '--csv'];

@@ -1,23 +1,17 @@
 /**
  * The tests that Keyv publishes for its stores. Prints how many there are, and the names of those that fail.
- *
- * Some read a key within its time to live. One that fails after that time tells of the machine's speed: it is printed
- * as `late`.
  */
 import KeyvRedis, { createClient } from '@keyv/redis';
 import keyvTestSuite, { keyvIteratorTests } from '@keyv/test-suite';
 import { Keyv } from 'keyv';
 import { expect } from 'vitest';
 
-/** The shortest time to live within which a test reads. */
-const shortestTtlMs = 1_000;
-
 const clients = process.argv.slice(2).map((address) => createClient({ url: `redis://${address}` }).setMaxListeners(0));
 await Promise.all(clients.map((client) => client.connect()));
 let stores = 0;
 const store = () => new KeyvRedis(clients[stores++ % clients.length]);
 
-const [before, tests, after, failed, late] = [[], [], [], [], []];
+const [before, tests, after, failed] = [[], [], [], []];
 const runner = {
   beforeEach: (hook) => before.push(hook),
   afterEach: (hook) => after.push(hook),
@@ -25,13 +19,11 @@ const runner = {
 };
 for (const suite of [keyvTestSuite, keyvIteratorTests]) suite(runner, Keyv, store);
 for (const { name, test } of tests) {
-  const began = performance.now();
   try {
     for (const step of [...before, test, ...after]) await step({ expect });
   } catch {
-    const isLate = /\bttl\b/.test(String(test)) && performance.now() - began >= shortestTtlMs;
-    (isLate ? late : failed).push(name);
+    failed.push(name);
   }
 }
-console.log(JSON.stringify({ count: tests.length, failed, late }));
+console.log(JSON.stringify({ count: tests.length, failed }));
 process.exit(0);

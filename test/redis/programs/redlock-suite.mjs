@@ -1,11 +1,7 @@
 /**
  * The tests in the package redlock, with one client of ioredis. The file repeats them with node-redis 3, and with
  * databases 1 to 3; those are left out. Prints how many there are, and the names of those that fail.
- *
- * Their locks last 200 ms, and each test builds on the one before. So a test that fails after a delay in its group
- * tells of the machine's speed: it is printed as `late`.
  */
-import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { promisify } from 'node:util';
 import bluebird from 'bluebird';
 import { Redis } from 'ioredis';
@@ -13,11 +9,7 @@ import Redlock from 'redlock';
 import { assert } from 'vitest';
 import { load, shipped } from './shipped.mjs';
 
-/** Two replies must come while a lock lasts. */
-const maxDelayMs = 80;
 const needsSet = 'emits a clientError event when a client error occurs';
-const stalls = monitorEventLoopDelay();
-let slowestMs = 0;
 
 class Client extends Redis {
   constructor() {
@@ -27,15 +19,6 @@ class Client extends Redis {
   /** The set-up makes a key that cannot be locked. */
   sadd(key, member, done) {
     return this.set(key, member, done);
-  }
-
-  sendCommand(command, stream) {
-    const began = performance.now();
-    const note = () => {
-      slowestMs = Math.max(slowestMs, performance.now() - began);
-    };
-    command.promise.then(note, note);
-    return super.sendCommand(command, stream);
   }
 }
 
@@ -63,20 +46,14 @@ function call(step) {
   });
 }
 
-const result = { count: 0, failed: [], late: [] };
+const result = { count: 0, failed: [] };
 
 async function run({ name: group, before, tests, groups, after }) {
-  // A group with a set-up begins without locks.
-  if (before.length > 0) {
-    slowestMs = 0;
-    stalls.reset();
-  }
   for (const hook of before) await call(hook);
   for (const { name, test } of tests.filter(({ name }) => name !== needsSet)) {
     result.count++;
     await call(test).catch((error) => {
-      const isLate = Math.max(slowestMs, stalls.max / 1e6) > maxDelayMs;
-      result[isLate ? 'late' : 'failed'].push(`${group}, ${name}: ${error.message}`);
+      result.failed.push(`${group}, ${name}: ${error.message}`);
     });
   }
   for (const inner of groups) await run(inner);
@@ -93,7 +70,6 @@ const modules = {
   redis: { createClient: () => ({}) },
 };
 load(shipped('redlock/test.js'), modules, mocha);
-stalls.enable();
 await run(open[0].groups.find(({ name }) => /single-server.*ioredis/.test(name)));
 console.log(JSON.stringify(result));
 process.exit(0);
