@@ -5,7 +5,7 @@
  */
 import { execFile } from 'node:child_process';
 import { readdirSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import ts from 'typescript6';
 import { describe, expect, it } from 'vitest';
@@ -100,6 +100,25 @@ describe('a folder', () => {
     const text = read(`src/${folder}/${mains[folder] ?? folder}.ts`).replace(/^#!.*\n/, '');
     const essay = /^\/\*\*([\s\S]*?)\*\//.exec(text)?.[1] ?? '';
     expect(essay.split('\n').length).toBeGreaterThanOrEqual(6);
+  });
+});
+
+describe('the tree', () => {
+  const code = ['src', 'assembly'].flatMap((folder) => filesUnder(folder, '.ts'));
+
+  it('has at most 20 files side by side', () => {
+    const folders = code.map(dirname);
+    const isTooLarge = (folder: string): boolean => folders.filter((other) => other === folder).length > 20;
+    expect([...new Set(folders)].filter(isTooLarge)).toEqual([]);
+  });
+
+  it('has no word in a file name that the glossary of CONTRIBUTING.md replaces', () => {
+    const oldWords =
+      /\b(desk|lane|crowd|standing|aside|said|debt|hush|spoil|room|rights|take|give|exchange|most|least|turn)s?\b/;
+    // The machinery of scripts keeps its names until it is replaced.
+    const exempt = /^src\/redis\/(scripts\/|turns\.ts)|^test\/node\/(script-lane|turns)\.test\.ts/;
+    const files = [...code, ...filesUnder('test', '.ts', '.mjs'), ...filesUnder('docs', '.md')];
+    expect(files.filter((path) => oldWords.test(path) && !exempt.test(path))).toEqual([]);
   });
 });
 
