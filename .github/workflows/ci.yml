@@ -1,0 +1,24 @@
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+jobs:
+  test:
+    runs-on: ubuntu-latest
+    timeout-minutes: 90
+    container:
+      # Debian 12 has Redis 7.0, with which the tests compare.
+      image: node:20-bookworm
+      # Some tests create namespaces and mount small disks, and --init reaps the processes that others kill.
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@v4
+      # The checkout belongs to another user than the container's, and a test clones it.
+      - run: git config --global --add safe.directory '*'
+      - run: .ci/run
