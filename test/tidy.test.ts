@@ -25,8 +25,8 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   store: ['kernel', 'env', 'protocol'],
   transport: ['kernel', 'env', 'protocol', 'log'],
   lua: ['env'],
-  redis: ['lua', 'node', 'protocol', 'transport', 'raft', 'store', 'env'],
-  node: ['redis', 'protocol', 'transport', 'raft', 'log', 'store', 'kernel', 'env'],
+  redis: ['lua', 'node', 'protocol', 'transport', 'store', 'env'],
+  node: ['protocol', 'transport', 'raft', 'log', 'store', 'env'],
   client: ['protocol'],
   reader: ['kernel'],
   embed: ['reader', 'client', 'node', 'protocol', 'store', 'kernel', 'env'],
@@ -39,7 +39,10 @@ const seams: Readonly<Record<string, readonly string[]>> = {
   log: ['raft', 'store'],
   store: ['log', 'raft'],
   transport: ['raft', 'store'],
+  redis: ['raft'],
 };
+/** These files may also use a higher folder, whose parts they compose. */
+const composed: Readonly<Record<string, string>> = { 'src/node/node.ts': 'redis' };
 
 /** What the program shares with the scripts that build it. */
 const nodeVersion = '../../scripts/node-version.mjs';
@@ -49,7 +52,7 @@ describe('imports', () => {
     const wrong = imports.filter(({ path, from, typeOnly }) => {
       if (!from.startsWith('.') || from === nodeVersion) return false;
       const [here, there] = [folderOf(path), folderOf(fileOf({ path, from, typeOnly }))];
-      const allowed = [here, ...(layers[here] ?? []), ...(typeOnly ? (seams[here] ?? []) : [])];
+      const allowed = [here, composed[path], ...(layers[here] ?? []), ...(typeOnly ? (seams[here] ?? []) : [])];
       return !allowed.includes(there);
     });
     expect(wrong).toEqual([]);
