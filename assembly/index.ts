@@ -43,10 +43,10 @@ export { sweep } from './table/sweep';
 // ---- readers on other threads
 export { allowReaders, awaitsFirstEntry, stopReaders } from './table/readers';
 export {
-  D_ENTRIES,
-  D_MORE,
-  D_REVISION,
-  D_THREAD,
+  READER_ENTRIES,
+  READER_MORE,
+  READER_REVISION,
+  READER_THREAD,
   READER_KEYS,
   READER_RESULTS,
   READER_SLOT_SIZE,

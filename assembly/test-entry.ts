@@ -1,7 +1,16 @@
 /**
- * Exports all of these files for tests of the state half: functions, and the constants with which a test compares the
- * drawings. Only the test builds include this file.
+ * Exports all of these files for tests of the state half: functions, and constants. Only the test builds include this
+ * file.
+ *
+ * Classes cannot be exports of the module; asconfig.json turns off the warning about them (AS235).
  */
+import { Heap } from './memory/pages';
+import { CompactState } from './memory/compact';
+import { Table } from './table/table';
+import { Lookup } from './table/touch';
+import { Published } from './table/version';
+import { IndexNode, Order } from './order/node';
+import { ApplyState } from './apply/apply';
 export * from './apply/operations/answers';
 export * from './apply/apply';
 export * from './apply/operations/command';
@@ -9,7 +18,9 @@ export * from './apply/operations/commit';
 export * from './apply/operations/list';
 export * from './apply/load';
 export * from './apply/operations/operate';
+export { RANGE_STATE } from './apply/operations/range';
 export * from './apply/outcomes';
+export { LIST_HEADER } from './apply/requests';
 export * from './apply/seal';
 export * from './apply/operations/step';
 export * from './apply/operations/step-format';
@@ -51,3 +62,25 @@ export * from './table/table';
 export * from './table/touch';
 export * from './table/version';
 export * from './table/wipe';
+
+// Offsets of the fields that tests read.
+export const AP_NEXT = offsetof<ApplyState>('next');
+export const CO_MOVED = offsetof<CompactState>('moved');
+export const LOOKUP_RECORD = offsetof<Lookup>('record');
+export const N_COUNT = offsetof<IndexNode>('count');
+export const N_KIND = offsetof<IndexNode>('kind');
+export const N_LEVEL = offsetof<IndexNode>('level');
+export const OR_INNER = offsetof<Order>('inner');
+export const OR_LEAVES = offsetof<Order>('leaves');
+export const OR_ROOT = offsetof<Order>('root');
+export const OR_UNLINKED = offsetof<Order>('unlinked');
+export const PS_FRESH = offsetof<Heap>('fresh');
+export const TS_KEYS = offsetof<Table>('keys');
+export const TS_LOCK = offsetof<Table>('lock');
+export const TS_LOG = offsetof<Table>('log');
+export const TS_SLOTS = offsetof<Table>('slots');
+export const TS_USED = offsetof<Table>('used');
+export const VS_HASH = offsetof<Published>('hash');
+export const VS_LOCK = offsetof<Published>('lock');
+export const VS_PUBLISHED = offsetof<Published>('revision');
+export const VS_NEWEST = offsetof<Published>();

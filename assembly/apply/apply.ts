@@ -1,27 +1,6 @@
 /**
  * The replicated state machine: applies committed entries in order, with the same result on every node.
  *
- *     state, at APPLY_STATE
- *      0  u32  address at which the next log record is staged
- *      4  u32  address of the log record that is being applied or comes next
- *      8  u64  index of the last staged log record
- *     16  u32  phase of the current entry: 0 none, 1 validating, 2 validated, 3 expiry, 4 operations, 5 last requests
- *     20  u32  end address of its payload
- *     24  u32  1: an own entry, with requests of this node's connections
- *     28  u32  type of its effect: 0 nothing, 1 data, 2 config
- *     32  u64  index of the last checkpoint
- *     40  u64  state hash at that checkpoint
- *     48  u64  the same two of the published state
- *     64       own origin: 0 folder identity (16 bytes), 16 u32 start counter, 20 u32 nonce
- *     88  u32  expired records that the current entry has removed so far
- *     92  u32  total bytes of their keys
- *     96       key of an origin's record: 'o', identity
- *    120  u64  revision at which it removes them
- *    128  u64  version in force: the next entry is judged by it
- *
- *     origin in an entry's payload; its last 16 bytes are also the value of the origin's record
- *      0  16 B  folder identity     16  u32  start counter     20  u32  nonce     24  u64  sequence
- *
  * Each entry goes through these steps:
  *
  * 1. Validate the whole entry before any part of it takes effect.
@@ -42,19 +21,11 @@ import { noteWall } from './reads';
 import { liveIn, putValue } from './operations/records';
 import { stepsBegin } from './operations/step';
 import { beginRequests, endRequests, noteGap } from './undecided';
-import {
-  recordPages,
-  UNFINISHED,
-  VALID,
-  validateSome,
-  validateStart,
-  validCommands,
-  validOperations,
-} from './validate';
+import { recordPages, UNFINISHED, VALID, validateSome, validateStart, validation } from './validate';
 import { APPLY_STATE, STAGE_BASE, STAGE_SIZE } from '../layout';
 import { compacting, compactStop, DONE, makeFreeRun, MORE, NO_MEMORY, WAIT } from '../memory/compact';
 import { check, copy, equal, FAIL_EXPIRY, FAIL_HEADER, FAIL_STAGE, pad4 } from '../memory/memory';
-import { owePages, reserve, SPARE_PAGES } from '../memory/pages';
+import { pageBudget, reserve, SPARE_PAGES } from '../memory/pages';
 import { nodePages } from '../order/tree';
 import { expiryFirst } from '../table/expiry';
 import { hashKey } from '../table/hash';
@@ -62,38 +33,49 @@ import { serveHolders } from '../table/holders';
 import { expired, FLAG_SYSTEM, recKey, recKeyLen, recValue, recValueLen } from '../table/record';
 import { growSome, growthPages, locate, locateRecord } from '../table/table';
 import {
-  appliedIndex,
-  findCurrent,
-  newestApplied,
-  newestHash,
-  newestRevision,
-  newestTime,
-  nextRevision,
-  publish,
-  published,
-  reclaim,
-  removeRecord,
-  setApplied,
-  setLogicalLimit,
-  setTime,
+  findCurrent, newest, nextRevision, publish, published, reclaim, removeRecord, setApplied, setTime, visible,
 } from '../table/version';
 
-export const AP_NEXT: u32 = 0;
-export const AP_RECORD: u32 = 4;
-export const AP_STAGED: u32 = 8;
-export const AP_PHASE: u32 = 16;
-export const AP_END: u32 = 20;
-export const AP_OWN: u32 = 24;
-export const AP_DOES: u32 = 28;
-export const AP_CHECKPOINT: u32 = 32;
-export const AP_CHECKPOINT_HASH: u32 = 40;
-export const AP_PUBLISHED_CHECKPOINT: u32 = 48;
-export const AP_ORIGIN: u32 = 64;
-export const AP_REMOVED: u32 = 88;
-export const AP_REMOVED_BYTES: u32 = 92;
-export const AP_ORIGIN_KEY: u32 = 96;
-export const AP_REMOVED_AT: u32 = 120;
-export const AP_VERSION: u32 = 128;
+@unmanaged
+export class ApplyState {
+  next: u32; // address at which the next log record is staged
+  record: u32; // address of the log record that is being applied or comes next
+  staged: u64; // index of the last staged log record
+  phase: u32; // phase of the current entry: 0 none, 1 validating, 2 validated, 3 expiry, 4 operations, 5 last requests
+  end: u32; // end address of its payload
+  own: u32; // 1: an own entry, with requests of this node's connections
+  effect: u32; // type of its effect: 0 nothing, 1 data, 2 config
+  checkpoint: u64; // index of the last checkpoint
+  checkpointHash: u64; // state hash at that checkpoint
+  publishedCheckpoint: u64; // the same two of the published state
+  publishedHash: u64;
+  removed: u32; // expired records that the current entry has removed so far
+  removedBytes: u32; // total bytes of their keys
+  removedAt: u64; // revision at which it removes them
+  version: u64; // version in force: the next entry is judged by it
+}
+export const applyState = changetype<ApplyState>(APPLY_STATE);
+/** Behind the state: this node's own origin (ORIGIN_BYTES), then the key of an origin's record: 'o', identity. */
+const AP_ORIGIN = <u32>offsetof<ApplyState>();
+const AP_ORIGIN_KEY = AP_ORIGIN + 24;
+
+/** The head of a data entry's payload. Starts, nonce and sequence are also the value of the origin's record. */
+@unmanaged
+export class Payload {
+  identityLow: u64; // folder identity
+  identityHigh: u64;
+  starts: u32; // start counter
+  nonce: u32;
+  sequence: u64;
+  commands: u32;
+  reserved: u32;
+}
+
+// @ts-ignore: decorator
+@inline
+export function asPayload(at: usize): Payload {
+  return changetype<Payload>(at);
+}
 
 /** Fields of a log record's header, as in src/log/record.ts. */
 export const HEADER: u32 = 64;
@@ -108,13 +90,10 @@ const TYPE_NOTHING: u32 = 0;
 const TYPE_DATA: u32 = 1;
 const TYPE_CONFIG: u32 = 2;
 
-/** Fields of a data entry's payload, as in docs/formats.md. */
+/** An origin is the part of a payload before the sequence. */
 export const ORIGIN_BYTES: u32 = 24;
-const ORIGIN_STARTS: u32 = 16;
-const ORIGIN_SEQUENCE: u32 = 24;
-const PAYLOAD_COMMANDS: u32 = 32;
-const PAYLOAD_RESERVED: u32 = 36;
-export const PAYLOAD_HEADER: u32 = 40;
+const ORIGIN_STARTS = <u32>offsetof<Payload>('starts');
+export const PAYLOAD_HEADER = <u32>offsetof<Payload>();
 const ORIGIN_KEY_BYTES: u32 = 17;
 const ORIGIN_PREFIX: u8 = 0x6f;
 const ORIGIN_VALUE_BYTES: u32 = 16;
@@ -179,23 +158,16 @@ const SYSTEM_CLASSES: u64 = 2;
 /** Pages for the records of a config entry, each of the largest size. */
 const CONFIG_PAGES: u64 = 2 * MAX_CONFIG_RECORDS;
 
-function get(offset: u32): u32 {
-  return load<u32>(APPLY_STATE + offset);
-}
-function set(offset: u32, value: u32): void {
-  store<u32>(APPLY_STATE + offset, value);
-}
-
 export function initApply(): void {
-  set(AP_NEXT, STAGE_BASE);
-  set(AP_RECORD, STAGE_BASE);
+  applyState.next = STAGE_BASE;
+  applyState.record = STAGE_BASE;
   store<u8>(APPLY_STATE, ORIGIN_PREFIX, AP_ORIGIN_KEY);
-  store<u64>(APPLY_STATE, FIRST_VERSION, AP_VERSION);
+  applyState.version = FIRST_VERSION;
 }
 
 /** The version in force after the last entry. */
 export function versionInForce(): u64 {
-  return load<u64>(APPLY_STATE, AP_VERSION);
+  return applyState.version;
 }
 
 /** Sets the origin of this node's own entries. `identity` is the address of 16 bytes. */
@@ -207,12 +179,7 @@ export function setOrigin(identity: u32, starts: u32, nonce: u32): void {
 
 /** The node has restarted, and has loaded neither a snapshot nor an entry: its disk may hold any key. */
 export function isUnloaded(): bool {
-  return load<u32>(APPLY_STATE, AP_ORIGIN + ORIGIN_STARTS) > 1 && appliedIndex() == 0;
-}
-
-/** The address of the index of the last published checkpoint, and of the state hash after it, u64 each. */
-export function publishedCheckpoint(): usize {
-  return APPLY_STATE + AP_PUBLISHED_CHECKPOINT;
+  return load<u32>(APPLY_STATE, AP_ORIGIN + ORIGIN_STARTS) > 1 && visible.applied == 0;
 }
 
 /** The address of this node's own origin, 24 bytes. */
@@ -224,21 +191,21 @@ export function ownOrigin(): usize {
 
 /** The address to which the host may copy a log record of `bytes` bytes; 0 when it must call `apply` first. */
 export function stageSpace(bytes: u32): u32 {
-  const at = get(AP_NEXT);
+  const at = applyState.next;
   check(bytes >= HEADER && bytes <= STAGE_SIZE, FAIL_STAGE);
   return bytes <= STAGE_BASE + STAGE_SIZE - at ? at : 0;
 }
 
 /** Queues a log record of `bytes` bytes, which the host has copied to the address from `stageSpace`. */
 export function stageRecord(bytes: u32): void {
-  const at = get(AP_NEXT);
+  const at = applyState.next;
   check(bytes >= HEADER && bytes <= STAGE_BASE + STAGE_SIZE - at, FAIL_STAGE);
-  const staged = load<u64>(APPLY_STATE, AP_STAGED) + 1;
+  const staged = applyState.staged + 1;
   check(load<u32>(at) == MAGIC && load<u8>(at, HEADER_FORMAT) == 1, FAIL_HEADER);
   check(load<u64>(at, HEADER_INDEX) == staged, FAIL_HEADER);
   check(load<u32>(at, HEADER_PAYLOAD) == bytes - HEADER, FAIL_HEADER);
-  store<u64>(APPLY_STATE, staged, AP_STAGED);
-  set(AP_NEXT, min(STAGE_BASE + STAGE_SIZE, (at + bytes + 63) & ~63));
+  applyState.staged = staged;
+  applyState.next = min(STAGE_BASE + STAGE_SIZE, (at + bytes + 63) & ~63);
 }
 
 // ---- slices
@@ -254,14 +221,14 @@ export function apply(): u32 {
   beginSlice();
   if (!allRead()) return MORE;
   let left = SLICE_UNITS;
-  while (get(AP_PHASE) != NONE || get(AP_RECORD) != get(AP_NEXT)) {
-    const phase = get(AP_PHASE);
+  while (applyState.phase != NONE || applyState.record != applyState.next) {
+    const phase = applyState.phase;
     if (left <= 0 || (phase == NONE && outcomesFull())) return endSlice(MORE);
     if (phase == NONE) left -= beginEntry();
     else if (phase == VALIDATING) left = validateEntry(left);
     else if (phase == VALIDATED) {
       // This entry will not be finished in this slice. Publish the earlier ones, so that they need not wait for it.
-      if (unitsAhead() > left && newestApplied() != appliedIndex()) publishAll();
+      if (unitsAhead() > left && newest.applied != visible.applied) publishAll();
       const slow = compacting();
       const outcome = takeEffect();
       if (outcome != DONE) return endSlice(outcome);
@@ -273,8 +240,8 @@ export function apply(): u32 {
       if (left == OUTPUT_ENOUGH) return endSlice(MORE);
     }
   }
-  set(AP_NEXT, STAGE_BASE);
-  set(AP_RECORD, STAGE_BASE);
+  applyState.next = STAGE_BASE;
+  applyState.record = STAGE_BASE;
   return endSlice(DONE);
 }
 
@@ -283,31 +250,32 @@ const OUTPUT_ENOUGH: i32 = i32.MIN_VALUE;
 
 /** Publishes the results, unless an entry is only partly applied, and frees old versions. */
 function endSlice(outcome: u32): u32 {
-  if (get(AP_PHASE) <= VALIDATED) {
-    if (newestApplied() != appliedIndex() || newestRevision() != published()) publishAll();
+  if (applyState.phase <= VALIDATED) {
+    if (newest.applied != visible.applied || newest.revision != published()) publishAll();
     if (outcome == DONE && reclaim(VERSIONS_AFTER)) return MORE;
   }
   return outcome;
 }
 
 function publishAll(): void {
-  copy(APPLY_STATE + AP_PUBLISHED_CHECKPOINT, APPLY_STATE + AP_CHECKPOINT, 16);
+  applyState.publishedCheckpoint = applyState.checkpoint;
+  applyState.publishedHash = applyState.checkpointHash;
   publish();
   releaseOutcomes();
 }
 
 /** Begins to validate the next log record. Returns the work units used. */
 function beginEntry(): i32 {
-  const record = get(AP_RECORD);
+  const record = applyState.record;
   const payload = record + HEADER;
   const bytes = load<u32>(record, HEADER_PAYLOAD);
   const type = <u32>load<u8>(record, HEADER_TYPE);
-  set(AP_END, payload + bytes);
-  set(AP_OWN, 0);
-  if (type == TYPE_DATA && bytes >= PAYLOAD_HEADER && load<u32>(payload, PAYLOAD_RESERVED) == 0) {
+  applyState.end = payload + bytes;
+  applyState.own = 0;
+  if (type == TYPE_DATA && bytes >= PAYLOAD_HEADER && asPayload(payload).reserved == 0) {
     validateStart(payload + PAYLOAD_HEADER, bytes - PAYLOAD_HEADER, versionInForce(), false);
-    set(AP_DOES, TYPE_DATA);
-    set(AP_PHASE, VALIDATING);
+    applyState.effect = TYPE_DATA;
+    applyState.phase = VALIDATING;
     return 1;
   }
   endValidation(type == TYPE_CONFIG && validConfig(payload, bytes) ? TYPE_CONFIG : TYPE_NOTHING);
@@ -316,43 +284,43 @@ function beginEntry(): i32 {
 
 /** Ends the validation of an entry that has no operations to apply. */
 function endValidation(does: u32): void {
-  validateStart(get(AP_END), 0, FIRST_VERSION, false);
-  set(AP_DOES, does);
-  set(AP_PHASE, VALIDATED);
+  validateStart(applyState.end, 0, FIRST_VERSION, false);
+  applyState.effect = does;
+  applyState.phase = VALIDATED;
 }
 
 function validateEntry(left: i32): i32 {
   const verdict = validateSome(<u32>left * VALIDATIONS_PER_UNIT);
   if (verdict == UNFINISHED) return 0;
-  const commands = load<u32>(get(AP_RECORD) + HEADER, PAYLOAD_COMMANDS);
-  const units = 1 + <i32>(validOperations() / VALIDATIONS_PER_UNIT);
-  if (verdict == VALID && commands == validCommands()) set(AP_PHASE, VALIDATED);
+  const commands = asPayload(applyState.record + HEADER).commands;
+  const units = 1 + <i32>(validation.operations / VALIDATIONS_PER_UNIT);
+  if (verdict == VALID && commands == validation.commands) applyState.phase = VALIDATED;
   else endValidation(TYPE_NOTHING);
   return left - units;
 }
 
 /** Approximate work units to apply the validated entry. */
 function unitsAhead(): i32 {
-  const operations = <i32>validOperations();
+  const operations = <i32>validation.operations;
   return anyExpired(entryTime()) ? operations + REMOVAL_UNITS * MAX_REMOVED : operations;
 }
 
 function endEntry(): void {
-  const record = get(AP_RECORD);
+  const record = applyState.record;
   const index = load<u64>(record, HEADER_INDEX);
   setApplied(index);
   if (index % CHECKPOINT_ENTRIES == 0) {
-    store<u64>(APPLY_STATE, index, AP_CHECKPOINT);
-    store<u64>(APPLY_STATE, newestHash(), AP_CHECKPOINT_HASH);
+    applyState.checkpoint = index;
+    applyState.checkpointHash = newest.hash;
   }
-  owePages(0);
-  set(AP_PHASE, NONE);
-  set(AP_RECORD, min(STAGE_BASE + STAGE_SIZE, (get(AP_END) + 63) & ~63));
+  pageBudget.owed = 0;
+  applyState.phase = NONE;
+  applyState.record = min(STAGE_BASE + STAGE_SIZE, (applyState.end + 63) & ~63);
 }
 
 /** Log time after this entry takes effect. */
 function entryTime(): u64 {
-  return max(newestTime(), load<u64>(get(AP_RECORD), HEADER_TIME));
+  return max(newest.time, load<u64>(applyState.record, HEADER_TIME));
 }
 
 /**
@@ -361,15 +329,15 @@ function entryTime(): u64 {
  */
 function takeEffect(): u32 {
   const removals = anyExpired(entryTime());
-  if (removals || get(AP_DOES) != TYPE_NOTHING) {
+  if (removals || applyState.effect != TYPE_NOTHING) {
     const outcome = makeSpace(removals);
     if (outcome != DONE) return outcome == WAIT ? MORE : outcome;
   }
   setTime(entryTime());
-  noteWall(load<u64>(get(AP_RECORD), HEADER_WALL));
-  set(AP_REMOVED, 0);
-  set(AP_REMOVED_BYTES, 0);
-  set(AP_PHASE, EXPIRY);
+  noteWall(load<u64>(applyState.record, HEADER_WALL));
+  applyState.removed = 0;
+  applyState.removedBytes = 0;
+  applyState.phase = EXPIRY;
   return DONE;
 }
 
@@ -383,17 +351,17 @@ function anyExpired(time: u64): bool {
  */
 function expire(budget: i32): i32 {
   let left = budget;
-  while (get(AP_REMOVED) < MAX_REMOVED && get(AP_REMOVED_BYTES) < MAX_REMOVED_BYTES) {
+  while (applyState.removed < MAX_REMOVED && applyState.removedBytes < MAX_REMOVED_BYTES) {
     const record = expiryFirst();
-    if (record == 0 || !expired(record, newestTime())) break;
+    if (record == 0 || !expired(record, newest.time)) break;
     if (left <= 0) return 0;
     const hash = hashKey(recKey(record), recKeyLen(record));
     const slot = locateRecord(hash, record);
     check(slot != 0, FAIL_EXPIRY);
-    if (get(AP_REMOVED) == 0) store<u64>(APPLY_STATE, nextRevision(), AP_REMOVED_AT);
-    set(AP_REMOVED, get(AP_REMOVED) + 1);
-    set(AP_REMOVED_BYTES, get(AP_REMOVED_BYTES) + recKeyLen(record));
-    removeRecord(hash, slot, load<u64>(APPLY_STATE, AP_REMOVED_AT));
+    if (applyState.removed == 0) applyState.removedAt = nextRevision();
+    applyState.removed++;
+    applyState.removedBytes += recKeyLen(record);
+    removeRecord(hash, slot, applyState.removedAt);
     left -= REMOVAL_UNITS;
   }
   beginEffect();
@@ -402,35 +370,35 @@ function expire(budget: i32): i32 {
 
 /** Begins with the entry's own effect. */
 function beginEffect(): void {
-  const payload = get(AP_RECORD) + HEADER;
-  if (get(AP_DOES) != TYPE_DATA) {
-    if (get(AP_DOES) == TYPE_CONFIG) configure(payload);
+  const payload = applyState.record + HEADER;
+  if (applyState.effect != TYPE_DATA) {
+    if (applyState.effect == TYPE_CONFIG) configure(payload);
     return endEntry();
   }
-  const sequence = load<u64>(payload, ORIGIN_SEQUENCE);
+  const sequence = asPayload(payload).sequence;
   const own = equal(payload, APPLY_STATE + AP_ORIGIN, ORIGIN_BYTES);
   if (!admit(payload, sequence)) {
     if (own) noteGap(sequence);
     return endEntry();
   }
-  set(AP_OWN, own ? 1 : 0);
+  applyState.own = own ? 1 : 0;
   const answered = own && beginRequests(sequence);
-  stepsBegin(load<u64>(get(AP_RECORD), HEADER_WALL));
-  operateStart(payload + PAYLOAD_HEADER, get(AP_END) - payload - PAYLOAD_HEADER, answered ? FOR_REQUESTS : FOR_NONE);
-  set(AP_PHASE, OPERATIONS);
+  stepsBegin(load<u64>(applyState.record, HEADER_WALL));
+  operateStart(payload + PAYLOAD_HEADER, applyState.end - payload - PAYLOAD_HEADER, answered ? FOR_REQUESTS : FOR_NONE);
+  applyState.phase = OPERATIONS;
 }
 
 /** Continues with the operations. Returns the remaining budget. */
 function applyOperations(left: i32): i32 {
-  if (get(AP_PHASE) == OPERATIONS) {
-    const before = get(AP_RECORD);
+  if (applyState.phase == OPERATIONS) {
+    const before = applyState.record;
     const outcome = operateSome(left);
     if (outcome == OVER_BUDGET) return 0;
     if (outcome == OUTPUT_FULL) return OUTPUT_ENOUGH;
-    set(AP_PHASE, TRAILING);
-    left -= min(left, <i32>((get(AP_END) - before) >> 6));
+    applyState.phase = TRAILING;
+    left -= min(left, <i32>((applyState.end - before) >> 6));
   }
-  if (get(AP_OWN) != 0 && !endRequests()) return OUTPUT_ENOUGH;
+  if (applyState.own != 0 && !endRequests()) return OUTPUT_ENOUGH;
   endEntry();
   return left;
 }
@@ -442,18 +410,18 @@ function applyOperations(left: i32): i32 {
  * `removals`: the entry also removes expired records. DONE, MORE, WAIT or NO_MEMORY.
  */
 function makeSpace(removals: bool): u32 {
-  const operations = validOperations();
-  const more = (removals ? REMOVAL_PAGES : 0) + (get(AP_DOES) == TYPE_CONFIG ? CONFIG_PAGES : 0);
+  const operations = validation.operations;
+  const more = (removals ? REMOVAL_PAGES : 0) + (applyState.effect == TYPE_CONFIG ? CONFIG_PAGES : 0);
   const pages = recordPages() + SYSTEM_CLASSES + <u64>SPARE_PAGES + more;
   const need = pages + <u64>growthPages(operations + 2) + <u64>nodePages(operations);
   if (need >= 65536) return NO_MEMORY;
   let outcome = DONE;
   if (compacting() || !reserve(<u32>need)) {
     // Versions that earlier entries superseded can be freed only after publication.
-    if (newestApplied() != appliedIndex()) publishAll();
+    if (newest.applied != visible.applied) publishAll();
     outcome = makeFreeRun(<u32>need);
   }
-  if (outcome == DONE) owePages(<u32>need);
+  if (outcome == DONE) pageBudget.owed = <u32>need;
   return outcome;
 }
 
@@ -535,9 +503,9 @@ function configure(payload: u32): void {
     const keyLen = load<u32>(at);
     const valueLen = load<u32>(at, 4);
     putSystem(hashKey(key, keyLen), key, keyLen, key + keyLen, valueLen, revision);
-    if (isKey(key, keyLen, LIMIT_KEY, LIMIT_KEY_BYTES)) setLogicalLimit(load<u64>(key, LIMIT_KEY_BYTES));
+    if (isKey(key, keyLen, LIMIT_KEY, LIMIT_KEY_BYTES)) newest.limit = load<u64>(key, LIMIT_KEY_BYTES);
     if (isKey(key, keyLen, VERSION_KEY, VERSION_KEY_BYTES))
-      store<u64>(APPLY_STATE, load<u64>(key, VERSION_KEY_BYTES), AP_VERSION);
+      applyState.version = load<u64>(key, VERSION_KEY_BYTES);
     at = key + pad4(keyLen + valueLen);
   }
 }
@@ -550,8 +518,8 @@ function configure(payload: u32): void {
  * applied. In these three cases nothing has changed.
  */
 export function run(operations: u32, bytes: u32): u32 {
-  if (get(AP_PHASE) > VALIDATED) return RUN_BUSY;
-  if (get(AP_PHASE) != NONE) set(AP_PHASE, NONE);
+  if (applyState.phase > VALIDATED) return RUN_BUSY;
+  if (applyState.phase != NONE) applyState.phase = NONE;
   compactStop();
   serveHolders();
   tidyStream(FOR_CALLER);
@@ -566,7 +534,7 @@ export function run(operations: u32, bytes: u32): u32 {
   stepsBegin(0);
   operateStart(operations, bytes, FOR_RUN);
   check(operateSome(i32.MAX_VALUE) == FINISHED, FAIL_STAGE);
-  owePages(0);
+  pageBudget.owed = 0;
   publishAll();
   release(FOR_CALLER);
   // Values that outcomes refer to must last until these are read. The next call frees what this one has superseded.
@@ -576,14 +544,14 @@ export function run(operations: u32, bytes: u32): u32 {
 
 /** Frees the versions that the last batch has superseded. */
 function reclaimAfterRun(): void {
-  reclaim(VERSIONS_AFTER + 2 * validOperations());
+  reclaim(VERSIONS_AFTER + 2 * validation.operations);
 }
 
 // ---- a loaded snapshot
 
 /** Whether no entry is staged or only partly applied. */
 export function nothingStaged(): bool {
-  return get(AP_PHASE) == NONE && get(AP_RECORD) == get(AP_NEXT);
+  return applyState.phase == NONE && applyState.record == applyState.next;
 }
 
 /**
@@ -591,9 +559,9 @@ export function nothingStaged(): bool {
  * checkpoint before it. The next staged log record must follow this entry.
  */
 export function applyFrom(applied: u64, checkpoint: u64, hash: u64): void {
-  store<u64>(APPLY_STATE, applied, AP_STAGED);
-  store<u64>(APPLY_STATE, checkpoint, AP_CHECKPOINT);
-  store<u64>(APPLY_STATE, hash, AP_CHECKPOINT_HASH);
+  applyState.staged = applied;
+  applyState.checkpoint = checkpoint;
+  applyState.checkpointHash = hash;
   publishAll();
 }
 
@@ -612,8 +580,8 @@ export function ownSequence(): u64 {
 
 /** Restores the limit of logical bytes and the version in force from their system records. */
 export function takeSettings(): void {
-  setLogicalLimit(setting(LIMIT_KEY, LIMIT_KEY_BYTES, 0));
-  store<u64>(APPLY_STATE, setting(VERSION_KEY, VERSION_KEY_BYTES, FIRST_VERSION), AP_VERSION);
+  newest.limit = setting(LIMIT_KEY, LIMIT_KEY_BYTES, 0);
+  applyState.version = setting(VERSION_KEY, VERSION_KEY_BYTES, FIRST_VERSION);
 }
 
 /** The number in the system record of a setting; `otherwise` when there is none. */

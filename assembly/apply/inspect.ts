@@ -4,58 +4,59 @@
  *     ARGS for `systemValue`    0  the key                        after it:  0  u32  address of the value
  *     ARGS after `randomKey`    0  u32  address of the key
  */
-import { publishedCheckpoint } from './apply';
-import { commandsApplied, keysChecked } from './operations/command';
+import { applyState } from './apply';
+import { commandState } from './operations/command';
 import { ARGS_BASE, STATS_STATE } from '../layout';
-import { usedBytes } from '../memory/alloc';
+import { allocator } from '../memory/alloc';
 import { frontBytes } from '../memory/fronts';
-import { firstHeapPage, freshPage, regionPages } from '../memory/pages';
+import { firstHeapPage, heap, pageBudget } from '../memory/pages';
 import { expiryFirst } from '../table/expiry';
 import { recDeadline, recKey, recKeyLen, recValue, recValueLen } from '../table/record';
 import { randomRecord } from '../table/scan';
 import { tableBytes } from '../table/table';
-import {
-  appliedIndex,
-  expiringKeys,
-  findAt,
-  published,
-  publishedHash,
-  publishedKeys,
-  publishedLimit,
-  publishedLogical,
-  publishedTime,
-} from '../table/version';
+import { findAt, newest, published, publishedTime, visible } from '../table/version';
 
-/**
- * Writes numbers at STATS_STATE and returns its address:
- *
- *     statistics, f64 each unless noted
- *      0  published revision      8  applied index        16  users' keys          24  logical bytes
- *     32  limit                  40  bytes used          48  bytes reserved       56  index of the last checkpoint
- *     64  keys checked           72  commands applied    80  u64 state hash       88  u64 the checkpoint's state hash
- *     96  users' keys with a deadline
- */
+/** As the host reads them (src/store/wasm-state.ts). */
+@unmanaged
+class Statistics {
+  revision: f64; // the published one
+  applied: f64;
+  keys: f64; // of users
+  logical: f64; // bytes
+  limit: f64;
+  usedBytes: f64;
+  reservedBytes: f64;
+  checkpoint: f64; // index of the last one
+  keysChecked: f64;
+  commandsApplied: f64;
+  hash: u64; // state hash
+  checkpointHash: u64;
+  expiringKeys: f64; // users' keys with a deadline
+}
+const state = changetype<Statistics>(STATS_STATE);
+
+/** Writes the statistics and returns their address. */
 export function stats(): u32 {
-  const pages = freshPage() - firstHeapPage() - regionPages();
-  store<f64>(STATS_STATE, <f64>published(), 0);
-  store<f64>(STATS_STATE, <f64>appliedIndex(), 8);
-  store<f64>(STATS_STATE, <f64>publishedKeys(), 16);
-  store<f64>(STATS_STATE, <f64>publishedLogical(), 24);
-  store<f64>(STATS_STATE, <f64>publishedLimit(), 32);
-  store<f64>(STATS_STATE, <f64>(usedBytes() + frontBytes() + tableBytes()), 40);
-  store<f64>(STATS_STATE, <f64>((<u64>pages) << 16), 48);
-  store<f64>(STATS_STATE, <f64>load<u64>(publishedCheckpoint()), 56);
-  store<f64>(STATS_STATE, <f64>keysChecked(), 64);
-  store<f64>(STATS_STATE, <f64>commandsApplied(), 72);
-  store<u64>(STATS_STATE, publishedHash(), 80);
-  store<u64>(STATS_STATE, load<u64>(publishedCheckpoint(), 8), 88);
-  store<f64>(STATS_STATE, <f64>expiringKeys(), 96);
+  const pages = heap.fresh - firstHeapPage() - pageBudget.regions;
+  state.revision = <f64>published();
+  state.applied = <f64>visible.applied;
+  state.keys = <f64>visible.keys;
+  state.logical = <f64>visible.logical;
+  state.limit = <f64>visible.limit;
+  state.usedBytes = <f64>(allocator().bytes + frontBytes() + tableBytes());
+  state.reservedBytes = <f64>((<u64>pages) << 16);
+  state.checkpoint = <f64>applyState.publishedCheckpoint;
+  state.keysChecked = <f64>commandState.checked;
+  state.commandsApplied = <f64>commandState.commands;
+  state.hash = visible.hash;
+  state.checkpointHash = applyState.publishedHash;
+  state.expiringKeys = <f64>newest.publishedExpiring;
   return STATS_STATE;
 }
 
 /** Index of the last entry that is applied and published. */
 export function applied(): f64 {
-  return <f64>appliedIndex();
+  return <f64>visible.applied;
 }
 
 /** Log time for published reads, in ms. */

@@ -2,11 +2,6 @@
  * Loading a snapshot: empties the state in place, fills it with the records of the chunks, compares the result with the
  * totals in the snapshot, and publishes everything at once.
  *
- *     state, at LOAD_STATE
- *      0  u32  1: a load is in progress
- *      4  u32  LOADED, or the code of the first error
- *      8  u64  highest revision of a loaded record
- *
  *     ARGS at `loadEnd`
  *      0  f64  revision           8  f64  applied index      16  f64  users' keys      24  f64  logical bytes
  *     32  f64  limit             40  f64  log time, ms       48  f64  index of the last checkpoint
@@ -40,33 +35,20 @@ import { hashKey, renewHash } from '../table/hash';
 import { serveHolders } from '../table/holders';
 import { resetPins } from '../table/pins';
 import { returnReaders, stopReaders } from '../table/readers';
-import {
-  FLAG_SYSTEM,
-  newRecord,
-  REC_DEADLINE,
-  REC_KEY,
-  REC_KEY_LENGTH,
-  REC_REVISION,
-  REC_STATE_HASH,
-  REC_VALUE_LENGTH,
-} from '../table/record';
-import { SE_DEADLINE, SE_HEAD, SE_KEY_LENGTH, SE_REVISION, SE_VALUE_LENGTH } from '../table/snapshot';
+import { asRecord, FLAG_SYSTEM, newRecord, REC_KEY } from '../table/record';
+import { asEntry, SE_HEAD } from '../table/snapshot';
 import { stateHash } from '../table/statehash';
 import { growSome, growthPages, homeSlot, locate, resetTable, tableFull } from '../table/table';
-import {
-  logicalBytes,
-  logicalLimit,
-  newestHash,
-  putRecord,
-  resetVersions,
-  setMoment,
-  userKeys,
-} from '../table/version';
+import { newest, putRecord, resetVersions, setMoment, userKeys } from '../table/version';
 import { snapshotRunning } from '../table/snapshot-state';
 
-export const LO_UNDER_WAY: u32 = 0;
-export const LO_WRONG: u32 = 4;
-export const LO_REVISION: u32 = 8;
+@unmanaged
+class LoadState {
+  underWay: u32; // 1: a load is in progress
+  error: u32; // LOADED, or the code of the first error
+  revision: u64; // highest revision of a loaded record
+}
+const state = changetype<LoadState>(LOAD_STATE);
 
 /** Results of `loadChunk` and `loadEnd`. Their texts are in src/store/store.ts. */
 export const LOADED: u32 = 0;
@@ -82,17 +64,6 @@ export const LOAD_WINDOW: u32 = 256;
 export const LOAD_ENTRY: u32 = 16;
 export const LOAD_ENTRY_AT: u32 = 8;
 
-// @ts-ignore: decorator
-@inline
-function get(offset: u32): u32 {
-  return load<u32>(LOAD_STATE + offset);
-}
-// @ts-ignore: decorator
-@inline
-function set(offset: u32, value: u32): void {
-  store<u32>(LOAD_STATE + offset, value);
-}
-
 /**
  * Empties the state. No entry may be staged, no snapshot may be in progress, and no client may hold a revision.
  */
@@ -105,34 +76,34 @@ export function loadBegin(): void {
   freeRecords();
   // No stored hash remains: records, transactions and scans are gone.
   renewHash();
-  store<u64>(LOAD_STATE, 0, LO_REVISION);
-  set(LO_UNDER_WAY, 1);
+  state.revision = 0;
+  state.underWay = 1;
   liftSoftLimit();
   forgetWall();
-  set(LO_WRONG, resetTable() && resetOrder() ? LOADED : LOAD_NO_MEMORY);
+  state.error = resetTable() && resetOrder() ? LOADED : LOAD_NO_MEMORY;
 }
 
 /**
  * Loads the entries of the chunk at `at`. LOADED, or the code of the first error, after which it loads nothing more.
  */
 export function loadChunk(at: u32, bytes: u32): u32 {
-  check(get(LO_UNDER_WAY) != 0, FAIL_LOAD);
+  check(state.underWay != 0, FAIL_LOAD);
   const end = at + bytes;
   let p = at;
-  while (p < end && get(LO_WRONG) == LOADED) {
+  while (p < end && state.error == LOADED) {
     const n = fillWindow(p, end);
-    if (n == 0) set(LO_WRONG, LOAD_CHUNK);
+    if (n == 0) state.error = LOAD_CHUNK;
     else p = takeWindow(n);
   }
-  return get(LO_WRONG);
+  return state.error;
 }
 
 /** Size in bytes of the entry at `p`; 0 when the entry is cut or its lengths are wrong. */
 function entrySpace(p: u32, end: u32): u32 {
   const freeSpace = end - p;
   if (freeSpace < SE_HEAD) return 0;
-  const keyLen = <u64>(load<u32>(p, SE_KEY_LENGTH) & ~FLAG_SYSTEM);
-  const bytes = <u64>SE_HEAD + ((keyLen + <u64>load<u32>(p, SE_VALUE_LENGTH) + 3) & ~3);
+  const keyLen = <u64>(asEntry(p).keyWord & ~FLAG_SYSTEM);
+  const bytes = <u64>SE_HEAD + ((keyLen + <u64>asEntry(p).valueLength + 3) & ~3);
   return bytes > <u64>freeSpace ? 0 : <u32>bytes;
 }
 
@@ -147,7 +118,7 @@ function fillWindow(at: u32, end: u32): u32 {
     const bytes = entrySpace(p, end);
     if (bytes == 0) break;
     const entry = SCRATCH_BASE + n * LOAD_ENTRY;
-    store<u64>(entry, hashKey(p + SE_HEAD, load<u32>(p, SE_KEY_LENGTH) & ~FLAG_SYSTEM));
+    store<u64>(entry, hashKey(p + SE_HEAD, asEntry(p).keyWord & ~FLAG_SYSTEM));
     store<u32>(entry, p, LOAD_ENTRY_AT);
     p += bytes;
   }
@@ -162,22 +133,22 @@ function takeWindow(n: u32): u32 {
   store<u32>(SCRATCH_BASE + LOAD_WINDOW * LOAD_ENTRY, sum);
   if (growthPages(n) != 0) reserve(growthPages(n));
   let p: u32 = 0;
-  for (let i: u32 = 0; i < n && get(LO_WRONG) == LOADED; i++) {
+  for (let i: u32 = 0; i < n && state.error == LOADED; i++) {
     const entry = SCRATCH_BASE + i * LOAD_ENTRY;
     p = load<u32>(entry, LOAD_ENTRY_AT);
-    set(LO_WRONG, takeEntry(p, load<u64>(entry)));
-    p += SE_HEAD + pad4((load<u32>(p, SE_KEY_LENGTH) & ~FLAG_SYSTEM) + load<u32>(p, SE_VALUE_LENGTH));
+    state.error = takeEntry(p, load<u64>(entry));
+    p += SE_HEAD + pad4((asEntry(p).keyWord & ~FLAG_SYSTEM) + asEntry(p).valueLength);
   }
   return p;
 }
 
 function takeEntry(p: u32, hash: u64): u32 {
-  const keyWord = load<u32>(p, SE_KEY_LENGTH);
+  const keyWord = asEntry(p).keyWord;
   const keyLen = keyWord & ~FLAG_SYSTEM;
-  const valueLen = load<u32>(p, SE_VALUE_LENGTH);
+  const valueLen = asEntry(p).valueLength;
   const key = p + SE_HEAD;
-  const revision = load<u64>(p, SE_REVISION);
-  const deadline = load<u64>(p, SE_DEADLINE);
+  const revision = asEntry(p).revision;
+  const deadline = asEntry(p).deadline;
   const system: u32 = keyWord >> 31;
   if (revision == 0 || locate(hash, key, keyWord) != 0) return LOAD_CHUNK;
   if (deadline > LAST_DEADLINE) return LOAD_CHUNK;
@@ -187,14 +158,14 @@ function takeEntry(p: u32, hash: u64): u32 {
   // With this key, those that wait may enter the index.
   if (record == 0 || !reserve(nodePages(1))) return LOAD_NO_MEMORY;
   copy(record + REC_KEY, key, keyLen + valueLen);
-  store<u64>(record, revision, REC_REVISION);
-  store<u32>(record, keyWord, REC_KEY_LENGTH);
-  store<u32>(record, valueLen, REC_VALUE_LENGTH);
-  store<u64>(record, deadline, REC_DEADLINE);
-  store<u64>(record, stateHash(key, keyLen, valueLen, system, revision, deadline), REC_STATE_HASH);
+  asRecord(record).revision = revision;
+  asRecord(record).keyWord = keyWord;
+  asRecord(record).valueLength = valueLen;
+  asRecord(record).deadline = deadline;
+  asRecord(record).stateHash = stateHash(key, keyLen, valueLen, system, revision, deadline);
   growSome();
   putRecord(hash, 0, record);
-  if (revision > load<u64>(LOAD_STATE, LO_REVISION)) store<u64>(LOAD_STATE, revision, LO_REVISION);
+  if (revision > state.revision) state.revision = revision;
   return LOADED;
 }
 
@@ -203,19 +174,19 @@ function takeEntry(p: u32, hash: u64): u32 {
  * error.
  */
 export function loadEnd(): u32 {
-  check(get(LO_UNDER_WAY) != 0, FAIL_LOAD);
+  check(state.underWay != 0, FAIL_LOAD);
   const revision = argument(0);
-  if (get(LO_WRONG) != LOADED) return get(LO_WRONG);
-  if (load<u64>(LOAD_STATE, LO_REVISION) > revision) return LOAD_REVISION;
+  if (state.error != LOADED) return state.error;
+  if (state.revision > revision) return LOAD_REVISION;
   // Log time must be set before the keys are counted, because it decides which of them have expired.
   setMoment(revision, argument(8), argument(40));
   if (userKeys() != argument(16)) return LOAD_KEYS;
-  if (logicalBytes() != argument(24)) return LOAD_LOGICAL;
-  if (newestHash() != load<u64>(ARGS_BASE, 64)) return LOAD_HASH;
+  if (newest.logical != argument(24)) return LOAD_LOGICAL;
+  if (newest.hash != load<u64>(ARGS_BASE, 64)) return LOAD_HASH;
   takeSettings();
-  if (logicalLimit() != argument(32)) return LOAD_LIMIT;
+  if (newest.limit != argument(32)) return LOAD_LIMIT;
   applyFrom(argument(8), argument(48), load<u64>(ARGS_BASE, 72));
-  set(LO_UNDER_WAY, 0);
+  state.underWay = 0;
   restoreSoftLimit();
   returnReaders();
   loseRequests(ownSequence());

@@ -26,34 +26,15 @@
  * The state half writes a stream and frees what has been read. No client may learn of a write before other clients can
  * read it, so outcomes are released only when the state is published.
  *
- *     stream, 40 bytes
- *      0  24 B  chain of outcomes (memory/chain.ts)
- *     24  u32   block that is being read, 0: none
- *     28  u32   address of the next outcome to read
- *     32  u32   address up to which outcomes are released
- *
- *     state, at OUTCOMES_STATE
- *      0  40 B  stream for the host: APPLIED and GAP
- *     40  40 B  stream for the caller of `run`
- *     80  u32   size of all fronts' streams when the slice began
- *
  * Invariant: an outcome never extends over two blocks, a list with its elements included.
  */
 import { OUTCOMES_STATE } from '../layout';
 import {
-  BLOCK_HEADER,
-  blockEnd,
-  chainAt,
-  chainBytes,
-  chainFirst,
-  chainReserve,
-  chainWrote,
-  clearLast,
-  dropFirst,
-  nextBlock,
+  asStream, BLOCK_HEADER, blockEnd, chainAt, chainBytes, chainFirst, chainReserve, chainWrote, clearLast, dropFirst,
+  nextBlock, Stream,
 } from '../memory/chain';
-import { CH_OUTCOMES, channelAt, frontPlaces } from '../memory/fronts';
-import { copy, pad4 } from '../memory/memory';
+import { channelAt, fronts } from '../memory/fronts';
+import { addressOf, copy, pad4 } from '../memory/memory';
 
 export const DONE: u32 = 0;
 export const NIL: u32 = 1;
@@ -81,12 +62,9 @@ export const SHOWN: u32 = 64;
 
 export const SESSION_NOTE_BYTES: u32 = 20;
 
-export const OU_BLOCK: usize = 24;
-export const OU_READ: usize = 28;
-export const OU_RELEASED: usize = 32;
+/** The streams for the host (APPLIED and GAP), and for the caller of `run`. */
 export const FOR_HOST: usize = OUTCOMES_STATE;
-export const FOR_CALLER: usize = OUTCOMES_STATE + 40;
-export const OU_MARK: u32 = 80;
+export const FOR_CALLER: usize = OUTCOMES_STATE + offsetof<Stream>();
 
 /** A slice that has produced this many bytes ends, so that clients get their replies. */
 export const MAX_OUTCOME_BYTES: u32 = 4 << 20;
@@ -216,27 +194,27 @@ export function afterOutcome(at: usize): usize {
 
 /** The next released outcome of a stream, or 0. More follow it, up to `outcomesEnd`. */
 export function nextOutcome(o: usize): usize {
-  const read: usize = load<u32>(o, OU_READ);
-  if (read == load<u32>(o, OU_RELEASED)) return 0;
-  let block: usize = load<u32>(o, OU_BLOCK);
+  const read: usize = asStream(o).read;
+  if (read == asStream(o).released) return 0;
+  let block: usize = asStream(o).block;
   if (block != 0 && read != blockEnd(o, block)) return read;
   block = block == 0 ? chainFirst(o) : nextBlock(block);
-  store<u32>(o, <u32>block, OU_BLOCK);
-  store<u32>(o, <u32>block + BLOCK_HEADER, OU_READ);
+  asStream(o).block = <u32>block;
+  asStream(o).read = <u32>block + BLOCK_HEADER;
   return block + BLOCK_HEADER;
 }
 
 /** The end of the released outcomes that are in one block with the next one. */
 export function outcomesEnd(o: usize): usize {
-  const block: usize = load<u32>(o, OU_BLOCK);
-  const released: usize = load<u32>(o, OU_RELEASED);
+  const block: usize = asStream(o).block;
+  const released: usize = asStream(o).released;
   const end = blockEnd(o, block);
   return released > block && released < end ? released : end;
 }
 
 /** Notes that outcomes up to `at` are read. */
 export function outcomesRead(o: usize, at: usize): void {
-  store<u32>(o, <u32>at, OU_READ);
+  asStream(o).read = <u32>at;
 }
 
 /**
@@ -258,60 +236,60 @@ export function nextNote(): f64 {
 
 /** Releases everything in a stream. */
 export function release(o: usize): void {
-  store<u32>(o, <u32>chainAt(o), OU_RELEASED);
+  asStream(o).released = <u32>chainAt(o);
 }
 
 /** Releases everything written so far, because the state is published. */
 export function releaseOutcomes(): void {
   release(FOR_HOST);
-  for (let i: u32 = 0; i < frontPlaces(); i++) if (channelAt(i) != 0) release(channelAt(i) + CH_OUTCOMES);
+  for (let i: u32 = 0; i < fronts.places; i++) if (channelAt(i)) release(addressOf(channelAt(i)));
 }
 
 /** Whether nothing waits for publication. */
 export function allReleased(): bool {
-  for (let i: u32 = 0; i < frontPlaces(); i++) {
-    const o = channelAt(i) + CH_OUTCOMES;
-    if (channelAt(i) != 0 && chainAt(o) != load<u32>(o, OU_RELEASED)) return false;
+  for (let i: u32 = 0; i < fronts.places; i++) {
+    const o = channelAt(i);
+    if (channelAt(i) && chainAt(addressOf(o)) != o.released) return false;
   }
   return true;
 }
 
 /** Frees what has been read of a stream. */
 export function tidyStream(o: usize): void {
-  if (load<u32>(o, OU_BLOCK) == 0) return;
-  while (chainFirst(o) != load<u32>(o, OU_BLOCK)) dropFirst(o);
-  if (load<u32>(o, OU_READ) != <u32>chainAt(o)) return;
+  if (asStream(o).block == 0) return;
+  while (chainFirst(o) != asStream(o).block) dropFirst(o);
+  if (asStream(o).read != <u32>chainAt(o)) return;
   clearLast(o);
-  store<u32>(o, <u32>chainFirst(o), OU_BLOCK);
-  store<u32>(o, <u32>chainAt(o), OU_READ);
+  asStream(o).block = <u32>chainFirst(o);
+  asStream(o).read = <u32>chainAt(o);
   release(o);
 }
 
 /** Frees all of a stream. */
 export function dropStream(o: usize): void {
   while (chainFirst(o) != 0) dropFirst(o);
-  store<u32>(o, 0, OU_BLOCK);
-  store<u32>(o, 0, OU_READ);
+  asStream(o).block = 0;
+  asStream(o).read = 0;
   release(o);
 }
 
 /** Frees what fronts have read. */
 function tidyFronts(): void {
-  for (let i: u32 = 0; i < frontPlaces(); i++) if (channelAt(i) != 0) tidyStream(channelAt(i) + CH_OUTCOMES);
+  for (let i: u32 = 0; i < fronts.places; i++) if (channelAt(i)) tidyStream(addressOf(channelAt(i)));
 }
 
 /** Frees what has been read of all streams, and begins a slice, for `outcomesFull`. */
 export function beginSlice(): void {
   tidyStream(FOR_HOST);
   tidyFronts();
-  store<u32>(OUTCOMES_STATE, outcomesWaiting(), OU_MARK);
+  asStream(FOR_HOST).mark = outcomesWaiting();
 }
 
 /** Whether fronts have read everything that is released. */
 export function allRead(): bool {
-  for (let i: u32 = 0; i < frontPlaces(); i++) {
-    const o = channelAt(i) + CH_OUTCOMES;
-    if (channelAt(i) != 0 && load<u32>(o, OU_READ) != load<u32>(o, OU_RELEASED)) return false;
+  for (let i: u32 = 0; i < fronts.places; i++) {
+    const o = channelAt(i);
+    if (channelAt(i) && o.read != o.released) return false;
   }
   return true;
 }
@@ -319,11 +297,11 @@ export function allRead(): bool {
 /** Size in bytes of the outcomes that fronts have not read. */
 export function outcomesWaiting(): u32 {
   let bytes: u32 = 0;
-  for (let i: u32 = 0; i < frontPlaces(); i++) if (channelAt(i) != 0) bytes += chainBytes(channelAt(i) + CH_OUTCOMES);
+  for (let i: u32 = 0; i < fronts.places; i++) if (channelAt(i)) bytes += chainBytes(addressOf(channelAt(i)));
   return bytes;
 }
 
 /** Whether the slice has produced enough outcomes. */
 export function outcomesFull(): bool {
-  return outcomesWaiting() - load<u32>(OUTCOMES_STATE, OU_MARK) >= MAX_OUTCOME_BYTES;
+  return outcomesWaiting() - asStream(FOR_HOST).mark >= MAX_OUTCOME_BYTES;
 }

@@ -1,11 +1,6 @@
 /**
  * Reads: looks up what a read request asks for, either in the published state, or in the state that the entry which is
  * being applied has produced so far (*current*).
- *
- *     state, at READS_STATE
- *      0  u32  most bytes of values in one outcome
- *      4  u32  1: an entry has been applied since the state was loaded, so the next word is known
- *      8  i64  the leader's wall clock less log time, in the header of the newest entry, ms
  */
 import { ERROR_REPLY_TOO_LONG } from './errors';
 import { putBytes, putError, putElements, putInteger, putNil, VALUES } from './outcomes';
@@ -13,31 +8,35 @@ import { COUNT, EXISTS, EXPIRES, GET, MGET, PTTL, requestKind } from './requests
 import { READS_STATE } from '../layout';
 import { pad4 } from '../memory/memory';
 import { recDeadline, recValue, recValueLen } from '../table/record';
-import { findAt, findCurrent, newestTime, published, publishedKeys, publishedTime, userKeys } from '../table/version';
+import { findAt, findCurrent, newest, published, publishedTime, userKeys, visible } from '../table/version';
+
+@unmanaged
+class ReadsState {
+  maxBytes: u32; // limit for the values in one outcome
+  wallKnown: u32; // 1: an entry has been applied since the state was loaded, so `wallGap` is known
+  wallGap: i64; // the leader's wall clock less log time, in the header of the newest entry, ms
+}
+const state = changetype<ReadsState>(READS_STATE);
 
 /** Sets the most bytes that the values in one outcome may have together: no reply could hold more. */
 export function limitReads(bytes: u32): void {
-  store<u32>(READS_STATE, bytes);
-}
-
-function maxRead(): u32 {
-  return load<u32>(READS_STATE);
+  state.maxBytes = bytes;
 }
 
 /** Notes the wall clock in the header of the newest entry, whose log time is set. */
 export function noteWall(wall: u64): void {
-  store<u32>(READS_STATE, 1, 4);
-  store<i64>(READS_STATE, <i64>wall - <i64>newestTime(), 8);
+  state.wallKnown = 1;
+  state.wallGap = <i64>wall - <i64>newest.time;
 }
 
 /** Forgets the wall clock, because the state has been replaced. */
 export function forgetWall(): void {
-  store<u32>(READS_STATE, 0, 4);
+  state.wallKnown = 0;
 }
 
 /** Whether deadlines can be shown as dates. */
 export function wallKnown(): bool {
-  return load<u32>(READS_STATE, 4) != 0;
+  return state.wallKnown != 0;
 }
 
 /**
@@ -57,11 +56,11 @@ export function lookUp(key: usize, length: u32, current: bool): u32 {
 export function readInteger(request: usize, current: bool): i64 {
   const kind = requestKind(request);
   if (kind == EXISTS) return countLive(request, current);
-  if (kind == COUNT) return current ? userKeys() : publishedKeys();
+  if (kind == COUNT) return current ? userKeys() : visible.keys;
   const record = lookUp(request + 8, load<u32>(request, 4), current);
   const deadline = record == 0 ? 0 : recDeadline(record);
-  if (kind == EXPIRES) return dateOf(record != 0, deadline, load<i64>(READS_STATE, 8));
-  return timeLeft(record != 0, deadline, current ? newestTime() : publishedTime(), kind == PTTL);
+  if (kind == EXPIRES) return dateOf(record != 0, deadline, state.wallGap);
+  return timeLeft(record != 0, deadline, current ? newest.time : publishedTime(), kind == PTTL);
 }
 
 /** The result of TTL and PTTL: the time from `time` to the deadline (0: none). In seconds, it is rounded up. */
@@ -106,7 +105,7 @@ function readMany(o: usize, to: u32, request: usize): void {
     const record = lookUp(key + 4, load<u32>(key), true);
     elements++;
     bytes += record == 0 ? 1 : recValueLen(record) + 1;
-    if (bytes > maxRead()) return putError(o, to, ERROR_REPLY_TOO_LONG);
+    if (bytes > state.maxBytes) return putError(o, to, ERROR_REPLY_TOO_LONG);
   }
   putElements(o, to, VALUES, elements, bytes + 12 * elements);
   for (let key = request + 8; key < end; key += 4 + pad4(load<u32>(key))) {

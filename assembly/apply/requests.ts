@@ -4,17 +4,6 @@
  * the list of its open entry to the state half.
  *
  * ```
- * list:
- *  0  u32  next sealed list
- *  4  u32  bytes used, including this header
- *  8  u32  capacity of the buffer, bytes
- * 12  u32  state, see undecided.ts; in a list of watched keys, see front/redis/watch.ts
- * 16  u64  sequence of the entry (0: given up before it had one)
- * 24  u32  error for reads, if the list is given up
- * 28  u32  error for writes, if the list is given up
- * 32  u32  channel of the front that made it (memory/fronts.ts)
- * 40  requests
- *
  * request:  0  u32  slot | kind << 16
  *           COMMAND, COUNT, BEGIN   nothing more
  *           ANSWERED                u32 bytes, the outcome that the front has made already
@@ -28,6 +17,26 @@
  * for RANGE, and COUNT with a prefix.
  */
 import { pad4 } from '../memory/memory';
+import { Channel } from '../memory/fronts';
+
+/** The header of a list. Its requests begin at LIST_HEADER. */
+@unmanaged
+export class RequestList {
+  next: RequestList; // next sealed list
+  end: u32; // bytes used, including this header
+  capacity: u32; // of the buffer, bytes
+  state: u32; // see undecided.ts; in a list of watched keys, see front/redis/watch.ts
+  sequence: u64; // of the entry (0: given up before it had one)
+  forReads: u32; // error for reads, if the list is given up
+  forWrites: u32; // error for writes, if the list is given up
+  channel: Channel; // of the front that made it (memory/fronts.ts)
+}
+
+// @ts-ignore: decorator
+@inline
+export function asList(at: usize): RequestList {
+  return changetype<RequestList>(at);
+}
 
 export const COMMAND: u32 = 0;
 export const GET: u32 = 1;
@@ -45,17 +54,9 @@ export const EXPIRES: u32 = 11;
 /** Limit in bytes for the requests of one batch of reads or of one entry. */
 export const MAX_REQUESTS: u32 = 4 << 20;
 export const LIST_HEADER: u32 = 40;
-export const L_NEXT: usize = 0;
-export const L_END: usize = 4;
-export const L_CAPACITY: usize = 8;
-export const L_STATE: usize = 12;
-export const L_SEQUENCE: usize = 16;
-export const L_FOR_READS: usize = 24;
-export const L_FOR_WRITES: usize = 28;
-export const L_CHANNEL: usize = 32;
 
 export function listEnd(list: usize): usize {
-  return list + load<u32>(list, L_END);
+  return list + asList(list).end;
 }
 
 export function requestKind(request: usize): u32 {
@@ -84,3 +85,8 @@ export function requestBytes(request: usize): u32 {
       return 8 + pad4(load<u32>(request, 4));
   }
 }
+
+// Offsets for the front.
+export const L_NEXT = offsetof<RequestList>('next');
+export const L_END = offsetof<RequestList>('end');
+export const L_CAPACITY = offsetof<RequestList>('capacity');

@@ -14,32 +14,18 @@
  *      0  room for the leader's header, zeros
  *     64  payload: origin (24 bytes), u64 sequence, u32 commands, u32 0
  */
-import { ownOrigin, PAYLOAD_HEADER } from './apply';
+import { asPayload, ownOrigin, PAYLOAD_HEADER } from './apply';
 import {
-  ERROR_DISK_FULL,
-  ERROR_NO_LEADER,
-  ERROR_OVERLOADED,
-  ERROR_READ_TIMEOUT,
-  ERROR_STOPPING,
-  ERROR_STOPPING_UNKNOWN,
+  ERROR_DISK_FULL, ERROR_NO_LEADER, ERROR_OVERLOADED, ERROR_READ_TIMEOUT, ERROR_STOPPING, ERROR_STOPPING_UNKNOWN,
   ERROR_WRITE_TIMEOUT,
 } from './errors';
 import { enqueue, giveUpSealed, giveUpUnsealed, lastSequence, nextSequence } from './undecided';
 import { MAX_CARRIED, MAX_PERSISTS, MAX_SESSIONS } from './validate';
 import { ARGS_BASE, F_CHANNEL, F_ENTRY, SEAL_STATE, STAGE_SIZE } from '../layout';
 import { crc32c } from '../memory/crc';
-import {
-  CH_BYTES,
-  CH_CARRIED,
-  CH_COMMANDS,
-  CH_PERSISTS,
-  CH_REQUESTS,
-  CH_SESSIONS,
-  CH_TAKEN,
-  channelAt,
-  frontPlaces,
-} from '../memory/fronts';
-import { check, FAIL_SEQUENCE } from '../memory/memory';
+import { Channel, channelAt, fronts } from '../memory/fronts';
+import { addressOf, check, FAIL_SEQUENCE } from '../memory/memory';
+import { asList } from './requests';
 
 export const SL_FIRST: u32 = 0;
 export const SL_EMPTY: u32 = 8;
@@ -60,7 +46,7 @@ const PARTS: usize = ARGS_BASE + 16;
 
 /** Seals the open entries. 0 when there is no command. */
 export function seal(): u32 {
-  const places = frontPlaces();
+  const places = fronts.places;
   let parts: u32 = 0;
   let bytes: u32 = 0;
   let commands: u32 = 0;
@@ -72,11 +58,11 @@ export function seal(): u32 {
   for (let i: u32 = 0; i < places; i++) {
     const place = (first + i) % places;
     const channel = channelAt(place);
-    if (channel == 0 || load<u32>(channel, CH_COMMANDS) == 0) continue;
-    bytes += load<u32>(channel, CH_BYTES);
-    persists += load<u32>(channel, CH_PERSISTS);
-    sessions += load<u32>(channel, CH_SESSIONS);
-    const carriedHere = load<u32>(channel, CH_CARRIED);
+    if (!channel || channel.commands == 0) continue;
+    bytes += channel.bytes;
+    persists += channel.persists;
+    sessions += channel.sessions;
+    const carriedHere = channel.carried;
     carried += carriedHere;
     const isFull = bytes > MAX_OPERATIONS || persists > MAX_PERSISTS || sessions > MAX_SESSIONS;
     if (parts != 0 && (isFull || (carriedHere != 0 && carried > MAX_EXPECTED))) {
@@ -85,9 +71,9 @@ export function seal(): u32 {
       break;
     }
     if (parts == 0) sequence = nextSequence();
-    commands += load<u32>(channel, CH_COMMANDS);
+    commands += channel.commands;
     addPart(parts++, channel);
-    enqueue(load<u32>(channel, CH_REQUESTS), channel, sequence);
+    enqueue(asList(channel.requests), channel, sequence);
     emptyOpen(channel);
   }
   if (parts != 0) describe(sequence, commands, parts);
@@ -95,22 +81,22 @@ export function seal(): u32 {
 }
 
 /** Notes where the operations of a front are. The first part includes the bytes before them. */
-function addPart(i: u32, channel: usize): void {
-  const entry = <u32>(channel - F_CHANNEL + F_ENTRY);
-  const bytes = load<u32>(channel, CH_BYTES);
+function addPart(i: u32, channel: Channel): void {
+  const entry = <u32>(<usize>addressOf(channel) - F_CHANNEL + F_ENTRY);
+  const bytes = channel.bytes;
   store<u32>(PARTS + (i << 3), i == 0 ? entry : entry + OPERATIONS);
   store<u32>(PARTS + (i << 3), i == 0 ? OPERATIONS + bytes : bytes, 4);
 }
 
 /** Tells a front that its open entry is empty now. */
-function emptyOpen(channel: usize): void {
-  store<u32>(channel, 0, CH_REQUESTS);
-  store<u32>(channel, 0, CH_BYTES);
-  store<u32>(channel, 0, CH_COMMANDS);
-  store<u32>(channel, 0, CH_PERSISTS);
-  store<u32>(channel, 0, CH_SESSIONS);
-  store<u32>(channel, 0, CH_CARRIED);
-  store<u32>(channel, 1, CH_TAKEN);
+function emptyOpen(channel: Channel): void {
+  channel.requests = 0;
+  channel.bytes = 0;
+  channel.commands = 0;
+  channel.persists = 0;
+  channel.sessions = 0;
+  channel.carried = 0;
+  channel.taken = 1;
 }
 
 /** Completes the first part, and describes the entry to the host. */
@@ -118,9 +104,10 @@ function describe(sequence: u64, commands: u32, parts: u32): void {
   const record: usize = load<u32>(PARTS);
   memory.fill(record, 0, HEADROOM);
   memory.copy(record + HEADROOM, ownOrigin(), 24);
-  store<u64>(record + HEADROOM, sequence, 24);
-  store<u32>(record + HEADROOM, commands, 32);
-  store<u32>(record + HEADROOM, 0, 36);
+  const payload = asPayload(record + HEADROOM);
+  payload.sequence = sequence;
+  payload.commands = commands;
+  payload.reserved = 0;
   let crc = crc32c(<u32>record + HEADROOM, load<u32>(PARTS, 4) - HEADROOM, 0);
   for (let i: u32 = 1; i < parts; i++) crc = crc32c(load<u32>(PARTS + (i << 3)), load<u32>(PARTS + (i << 3), 4), crc);
   store<f64>(ARGS_BASE, <f64>sequence);
@@ -156,11 +143,11 @@ export function giveUp(sequence: f64, why: u32, mayHaveLeft: u32): void {
 
 /** Ends the requests of all open entries with an error. */
 export function giveUpOpen(why: u32): void {
-  for (let i: u32 = 0; i < frontPlaces(); i++) {
+  for (let i: u32 = 0; i < fronts.places; i++) {
     const channel = channelAt(i);
-    if (channel == 0) continue;
-    const list: usize = load<u32>(channel, CH_REQUESTS);
+    if (!channel) continue;
+    const list: usize = channel.requests;
     emptyOpen(channel);
-    if (list != 0) giveUpUnsealed(list, channel, refusal(why));
+    if (list != 0) giveUpUnsealed(asList(list), channel, refusal(why));
   }
 }

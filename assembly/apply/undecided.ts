@@ -3,13 +3,6 @@
  * front that has a part in it. The lists form a queue in the order of their entries, and of the parts in an entry. A
  * node's own entries take effect in that order, so the entry that is being applied is the first in the queue.
  *
- *     state, at UNDECIDED_STATE
- *      0  u32  first list
- *      4  u32  last list
- *      8  u32  list whose requests are being answered, 0: none
- *     12  u32  next request in that list
- *     16  u64  sequence of the last sealed entry
- *
  * A list that is given up gets its outcomes only after the lists before it, which keeps the replies of each connection
  * in order. It stays in the queue, because its entry, or the empty one in its place, can still take effect.
  *
@@ -17,49 +10,28 @@
  */
 import { ERROR_READ_LOST, ERROR_REQUESTS_FULL, ERROR_WRITE_LOST } from './errors';
 import {
-  allReleased,
-  APPLIED,
-  dropStream,
-  MAX_OUTCOME_BYTES,
-  FOR_HOST,
-  GAP,
-  IS_READ,
-  NO_SLOT,
-  outcomesFull,
-  outcomesWaiting,
-  putCopy,
-  putError,
-  putNote,
-  releaseOutcomes,
-  UNDONE,
+  allReleased, APPLIED, dropStream, MAX_OUTCOME_BYTES, FOR_HOST, GAP, IS_READ, NO_SLOT, outcomesFull, outcomesWaiting,
+  putCopy, putError, putNote, releaseOutcomes, UNDONE,
 } from './outcomes';
 import { readCurrent } from './reads';
 import {
-  ANSWERED,
-  COMMAND,
-  L_CHANNEL,
-  L_FOR_READS,
-  L_FOR_WRITES,
-  L_NEXT,
-  L_SEQUENCE,
-  L_STATE,
-  LIST_HEADER,
-  listEnd,
-  requestBytes,
-  requestKind,
-  requestSlot,
+  ANSWERED, asList, COMMAND, LIST_HEADER, listEnd, requestBytes, requestKind, RequestList, requestSlot,
 } from './requests';
 import { F_CHANNEL, UNDECIDED_STATE } from '../layout';
-import { CH_COMMANDS, CH_ENDED, CH_LISTS, CH_OUTCOMES, CH_RETURNED, endFront } from '../memory/fronts';
-import { check, FAIL_REQUESTS } from '../memory/memory';
+import { Channel, endFront } from '../memory/fronts';
+import { addressOf, check, FAIL_REQUESTS, none } from '../memory/memory';
 import { leavesOwed, SPARE_PAGES } from '../memory/pages';
 import { serveHolders } from '../table/holders';
 
-export const UN_FIRST: u32 = 0;
-export const UN_LAST: u32 = 4;
-export const UN_APPLYING: u32 = 8;
-export const UN_NEXT: u32 = 12;
-export const UN_SEQUENCE: u32 = 16;
+@unmanaged
+class UndecidedState {
+  first: RequestList;
+  last: RequestList;
+  applying: RequestList; // list whose requests are being answered, 0: none
+  request: u32; // next request in that list
+  sequence: u64; // sequence of the last sealed entry
+}
+const state = changetype<UndecidedState>(UNDECIDED_STATE);
 
 /** States of a list: nothing is known yet; given up but without outcomes yet; it has its outcomes. */
 const UNDECIDED: u32 = 0;
@@ -76,51 +48,44 @@ export const YIELD: u32 = 0xfffffffb;
  */
 const MAX_WAITING: u32 = 256 << 20;
 
-function get(offset: u32): u32 {
-  return load<u32>(UNDECIDED_STATE + offset);
-}
-function set(offset: u32, value: u32): void {
-  store<u32>(UNDECIDED_STATE + offset, value);
-}
-
 /** The sequence of the last sealed entry. */
 export function lastSequence(): u64 {
-  return load<u64>(UNDECIDED_STATE, UN_SEQUENCE);
+  return state.sequence;
 }
 
 /** Numbers the next sealed entry. */
 export function nextSequence(): u64 {
   const sequence = lastSequence() + 1;
-  store<u64>(UNDECIDED_STATE, sequence, UN_SEQUENCE);
+  state.sequence = sequence;
   return sequence;
 }
 
 /** Puts the list of a front's requests at the end of the queue. */
-export function enqueue(list: usize, channel: usize, sequence: u64): void {
-  check(list != 0, FAIL_REQUESTS);
-  store<u64>(list, sequence, L_SEQUENCE);
-  store<u32>(list, <u32>channel, L_CHANNEL);
-  store<u32>(channel, load<u32>(channel, CH_LISTS) + 1, CH_LISTS);
-  if (get(UN_FIRST) == 0) set(UN_FIRST, <u32>list);
-  else store<u32>(get(UN_LAST), <u32>list, L_NEXT);
-  set(UN_LAST, <u32>list);
+export function enqueue(list: RequestList, channel: Channel, sequence: u64): void {
+  check(!!list, FAIL_REQUESTS);
+  list.sequence = sequence;
+  list.channel = channel;
+  channel.lists++;
+  if (!state.first) state.first = list;
+  else state.last.next = list;
+  state.last = list;
 }
 
 /** Removes the first list from the queue and gives it back to its front. */
 function returnFirst(): void {
-  const list: usize = get(UN_FIRST);
-  const channel: usize = load<u32>(list, L_CHANNEL);
-  set(UN_FIRST, load<u32>(list, L_NEXT));
-  store<u32>(list, load<u32>(channel, CH_RETURNED), L_NEXT);
-  store<u32>(channel, <u32>list, CH_RETURNED);
-  store<u32>(channel, load<u32>(channel, CH_LISTS) - 1, CH_LISTS);
+  const list = state.first;
+  const channel = list.channel;
+  state.first = list.next;
+  list.next = asList(channel.returned);
+  channel.returned = addressOf(list);
+  channel.lists--;
   endFront(channel);
 }
 
 /** The stream for the outcomes of a list; 0 if its front has ended. */
-function streamOf(list: usize): usize {
-  const channel: usize = load<u32>(list, L_CHANNEL);
-  return load<u32>(channel, CH_ENDED) != 0 ? 0 : channel + CH_OUTCOMES;
+function streamOf(list: RequestList): usize {
+  const channel = list.channel;
+  return channel.ended != 0 ? 0 : addressOf(channel);
 }
 
 /**
@@ -128,11 +93,11 @@ function streamOf(list: usize): usize {
  * entries that it has a part in are decided.
  */
 export function dismissFront(region: u32): void {
-  const channel = <usize>region + F_CHANNEL;
+  const channel = changetype<Channel>(<usize>region + F_CHANNEL);
   serveHolders();
-  dropStream(channel + CH_OUTCOMES);
-  store<u32>(channel, 0, CH_COMMANDS);
-  store<u32>(channel, 1, CH_ENDED);
+  dropStream(addressOf(channel));
+  channel.commands = 0;
+  channel.ended = 1;
   endFront(channel);
 }
 
@@ -146,33 +111,34 @@ function refuse(o: usize, request: usize, forReads: u32, forWrites: u32, flags: 
   else putError(o, to, kind == COMMAND ? forWrites : forReads);
 }
 
-function refuseAll(list: usize, forReads: u32, forWrites: u32, flags: u32): void {
+function refuseAll(list: RequestList, forReads: u32, forWrites: u32, flags: u32): void {
   const o = streamOf(list);
-  const end = o == 0 ? list : listEnd(list);
-  for (let request = list + LIST_HEADER; request < end; request += requestBytes(request)) {
+  if (o == 0) return;
+  const end = listEnd(addressOf(list));
+  for (let request: usize = addressOf(list) + LIST_HEADER; request < end; request += requestBytes(request)) {
     refuse(o, request, forReads, forWrites, flags);
   }
 }
 
 /** Settles the lists that were given up, up to the first undecided one. */
 function settle(): void {
-  let list: usize = get(UN_FIRST);
-  for (; list != 0 && load<u32>(list, L_STATE) != UNDECIDED; list = load<u32>(list, L_NEXT)) {
-    if (load<u32>(list, L_STATE) == SETTLED) continue;
-    refuseAll(list, load<u32>(list, L_FOR_READS), load<u32>(list, L_FOR_WRITES), UNDONE);
-    store<u32>(list, SETTLED, L_STATE);
+  let list = state.first;
+  for (; list && list.state != UNDECIDED; list = list.next) {
+    if (list.state == SETTLED) continue;
+    refuseAll(list, list.forReads, list.forWrites, UNDONE);
+    list.state = SETTLED;
   }
-  while (get(UN_FIRST) != 0) {
-    const first: usize = get(UN_FIRST);
-    if (load<u64>(first, L_SEQUENCE) != 0 || load<u32>(first, L_STATE) != SETTLED) return;
+  while (state.first) {
+    const first = state.first;
+    if (first.sequence != 0 || first.state != SETTLED) return;
     returnFirst();
   }
 }
 
-function markGivenUp(list: usize, forReads: u32, forWrites: u32): void {
-  store<u32>(list, GIVEN_UP, L_STATE);
-  store<u32>(list, forReads, L_FOR_READS);
-  store<u32>(list, forWrites, L_FOR_WRITES);
+function markGivenUp(list: RequestList, forReads: u32, forWrites: u32): void {
+  list.state = GIVEN_UP;
+  list.forReads = forReads;
+  list.forWrites = forWrites;
 }
 
 /** Settles what was given up between two slices. If no outcome waits for publication, the new ones need not either. */
@@ -184,17 +150,17 @@ function settleNow(): void {
 
 /** Gives up the sealed entry `sequence`: its requests end with an error, after the requests before them. */
 export function giveUpSealed(sequence: u64, forReads: u32, forWrites: u32): void {
-  const applying: usize = get(UN_APPLYING);
-  if (applying != 0 && load<u64>(applying, L_SEQUENCE) == sequence) return;
-  for (let list: usize = get(UN_FIRST); list != 0; list = load<u32>(list, L_NEXT)) {
-    if (load<u64>(list, L_SEQUENCE) != sequence || load<u32>(list, L_STATE) != UNDECIDED) continue;
+  const applying = state.applying;
+  if (applying && applying.sequence == sequence) return;
+  for (let list = state.first; list; list = list.next) {
+    if (list.sequence != sequence || list.state != UNDECIDED) continue;
     markGivenUp(list, forReads, forWrites);
   }
   settleNow();
 }
 
 /** Gives up the requests of an open entry, which has no sequence yet. */
-export function giveUpUnsealed(list: usize, channel: usize, error: u32): void {
+export function giveUpUnsealed(list: RequestList, channel: Channel, error: u32): void {
   enqueue(list, channel, 0);
   markGivenUp(list, error, error);
   settleNow();
@@ -206,13 +172,12 @@ export function giveUpUnsealed(list: usize, channel: usize, error: u32): void {
  */
 export function loseRequests(sequence: u64): void {
   let noted: u64 = 0;
-  while (get(UN_FIRST) != 0) {
-    const list: usize = get(UN_FIRST);
-    const number = load<u64>(list, L_SEQUENCE);
+  while (state.first) {
+    const list = state.first;
+    const number = list.sequence;
     if (number > sequence) break;
-    const state = load<u32>(list, L_STATE);
-    if (state == UNDECIDED) refuseAll(list, ERROR_READ_LOST, ERROR_WRITE_LOST, 0);
-    else if (state == GIVEN_UP) refuseAll(list, load<u32>(list, L_FOR_READS), load<u32>(list, L_FOR_WRITES), 0);
+    if (list.state == UNDECIDED) refuseAll(list, ERROR_READ_LOST, ERROR_WRITE_LOST, 0);
+    else if (list.state == GIVEN_UP) refuseAll(list, list.forReads, list.forWrites, 0);
     if (number > noted) {
       putNote(FOR_HOST, NO_SLOT, APPLIED, number);
       noted = number;
@@ -230,29 +195,29 @@ export function loseRequests(sequence: u64): void {
  * outcomes already.
  */
 export function beginRequests(sequence: u64): bool {
-  const list: usize = get(UN_FIRST);
-  check(list != 0 && load<u64>(list, L_SEQUENCE) == sequence, FAIL_REQUESTS);
-  set(UN_APPLYING, <u32>list);
-  set(UN_NEXT, <u32>list + LIST_HEADER);
-  return load<u32>(list, L_STATE) == UNDECIDED;
+  const list = state.first;
+  check(!!list && list.sequence == sequence, FAIL_REQUESTS);
+  state.applying = list;
+  state.request = addressOf(list) + LIST_HEADER;
+  return list.state == UNDECIDED;
 }
 
 /** The stream for the outcomes of the current list; 0 if its front has ended. */
 export function currentStream(): usize {
-  return streamOf(get(UN_APPLYING));
+  return streamOf(state.applying);
 }
 
 /** Answers the requests before the next COMMAND in the current list. False when the slice has enough outcomes. */
 function answerBetween(): bool {
-  const list: usize = get(UN_APPLYING);
-  const end = listEnd(list);
+  const list = state.applying;
+  const end = listEnd(addressOf(list));
   const o = streamOf(list);
-  let request: usize = get(UN_NEXT);
+  let request: usize = state.request;
   while (request < end && requestKind(request) != COMMAND) {
     if (outcomesFull()) return false;
     if (o != 0) answerHere(o, request);
     request += requestBytes(request);
-    set(UN_NEXT, <u32>request);
+    state.request = <u32>request;
   }
   return true;
 }
@@ -272,46 +237,46 @@ function answerHere(o: usize, request: usize): void {
  */
 export function nextCommandSlot(): u32 {
   if (!answerBetween()) return YIELD;
-  while (get(UN_NEXT) == <u32>listEnd(get(UN_APPLYING))) {
+  while (state.request == <u32>listEnd(addressOf(state.applying))) {
     endList();
     if (!answerBetween()) return YIELD;
   }
-  const request: usize = get(UN_NEXT);
-  set(UN_NEXT, <u32>request + 4);
+  const request: usize = state.request;
+  state.request = <u32>request + 4;
   return requestSlot(request);
 }
 
 /** Goes on from the current list, whose requests all have their outcomes, to the next one of the same entry. */
 function endList(): void {
-  const sequence = load<u64>(get(UN_APPLYING), L_SEQUENCE);
+  const sequence = state.applying.sequence;
   returnFirst();
-  const next: usize = get(UN_FIRST);
-  check(next != 0 && load<u64>(next, L_SEQUENCE) == sequence, FAIL_REQUESTS);
-  set(UN_APPLYING, <u32>next);
-  set(UN_NEXT, <u32>next + LIST_HEADER);
+  const next = state.first;
+  check(!!next && next.sequence == sequence, FAIL_REQUESTS);
+  state.applying = next;
+  state.request = addressOf(next) + LIST_HEADER;
 }
 
 /**
  * Ends an entry: answers the requests after its last command, and tells the host. False: end the slice and call again.
  */
 export function endRequests(): bool {
-  const list: usize = get(UN_APPLYING);
-  const sequence = load<u64>(list, L_SEQUENCE);
-  if (load<u32>(list, L_STATE) == UNDECIDED) {
+  const list = state.applying;
+  const sequence = list.sequence;
+  if (list.state == UNDECIDED) {
     if (!answerBetween()) return false;
-    check(get(UN_NEXT) == <u32>listEnd(list), FAIL_REQUESTS);
+    check(state.request == <u32>listEnd(addressOf(list)), FAIL_REQUESTS);
   }
   putNote(FOR_HOST, NO_SLOT, APPLIED, sequence);
-  set(UN_APPLYING, 0);
-  while (get(UN_FIRST) != 0 && load<u64>(get(UN_FIRST), L_SEQUENCE) == sequence) returnFirst();
+  state.applying = none<RequestList>();
+  while (state.first && state.first.sequence == sequence) returnFirst();
   settle();
   return true;
 }
 
 /** Tells the host that an own entry became a no-op over a gap, if the entry is still undecided. */
 export function noteGap(sequence: u64): void {
-  let list: usize = get(UN_FIRST);
-  if (list == 0 || sequence > lastSequence()) return;
-  while (list != 0 && load<u64>(list, L_SEQUENCE) == 0) list = load<u32>(list, L_NEXT);
-  if (list != 0 && load<u64>(list, L_SEQUENCE) <= sequence) putNote(FOR_HOST, NO_SLOT, GAP, sequence);
+  let list = state.first;
+  if (!list || sequence > lastSequence()) return;
+  while (list && list.sequence == 0) list = list.next;
+  if (list && list.sequence <= sequence) putNote(FOR_HOST, NO_SLOT, GAP, sequence);
 }

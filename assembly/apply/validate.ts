@@ -2,88 +2,50 @@
  * Validates the operations of an entry before any part of it takes effect (docs/formats.md, "What makes an entry
  * malformed"), and adds up the memory that they may need. It checks every length, in 64 bits, before it computes an
  * address from it. All later code relies on that.
- *
- *     state, at VALIDATE_STATE
- *      0  u32  address of the next operation or check
- *      4  u32  end address of the operations
- *      8  u32  commands so far
- *     12  u32  end address of the current COMMIT's body, or 0 outside of a COMMIT
- *     16  u32  checks of that COMMIT that remain
- *     20  u32  what must come next: OP_MORE a DEL of the same command, AFTER_SEQ a command, 0 any operation
- *     24  u32  1: GET is allowed (`run` only)
- *     28  u32  operations so far, including those in COMMITs
- *     32  u64  upper bound for the bytes of the new records, without those in runs of their own
- *     40  u64  pages of the runs for those
- *     48  u64  size classes of the other records: a bit for each of the first 64
- *     56  u64  a bit for each of the rest
- *     64  u32  PERSISTs so far
- *     68  u32  most bytes of key and value together in one of these records so far
- *     72  u32  SESSIONs and SEQs so far
- *     76  u32  upper bound for the bytes of the answers to the SEQs, if all are in one record
- *     80  9 B  key of a session's record: 's', the session's number
- *     92  u32  the version by which the entry is judged
- *     96  u64  upper bound for the carried bytes: those of new values that the entry does not contain
- *    104  u32  STEPs that may carry any
- *    108  u32  1: the current COMMIT holds STEPs
- *    112  u32  keys in the RANGEs of the current COMMIT so far
  */
 import { CLASSES, GUARD_AFTER, GUARD_BEFORE, LARGEST_BLOCK, classBytes, classOf } from '../memory/alloc';
 import { VALIDATE_STATE } from '../layout';
 import { hashKey } from '../table/hash';
 import { pad4 } from '../memory/memory';
 import {
-  ADD,
-  AT_END,
-  DELETE,
-  GIVE_STATUS,
-  GIVE_VALUE,
-  goodStep,
-  hasMore,
-  keepsValue,
-  outcomeOf,
-  PUT,
-  SPLICE,
-  SPLICE_BYTES,
-  SPLICE_LONGEST,
-  STEP_EFFECTS,
-  dataOf,
-  valueEffect,
-  valueEnd,
-  WIPE,
+  ADD, asOperation, AT_END, dataOf, DELETE, GIVE_STATUS, GIVE_VALUE, goodStep, hasMore, keepsValue, outcomeOf, PUT,
+  SPLICE, SPLICE_BYTES, SPLICE_LONGEST, valueEffect, valueEnd, WIPE,
 } from './operations/step-format';
 import { FLAG_SYSTEM, NODE_BYTES, REC_KEY, recDeadline, recDeleted, recKeyLen, recValueLen } from '../table/record';
 import { locate, slotRecord } from '../table/table';
 
-export const VA_PLACE: u32 = 0;
-export const VA_END: u32 = 4;
-export const VA_COMMANDS: u32 = 8;
-export const VA_BODY_END: u32 = 12;
-export const VA_CHECKS: u32 = 16;
-export const VA_MORE: u32 = 20;
-export const VA_READS: u32 = 24;
-export const VA_OPERATIONS: u32 = 28;
-export const VA_BYTES: u32 = 32;
-export const VA_PAGES: u32 = 40;
-export const VA_CLASSES: u32 = 48;
-export const VA_MORE_CLASSES: u32 = 56;
-export const VA_PERSISTS: u32 = 64;
-export const VA_LONGEST: u32 = 68;
-export const VA_SESSIONS: u32 = 72;
-export const VA_ANSWERS: u32 = 76;
-export const VA_SESSION_KEY: u32 = 80;
-export const VA_VERSION: u32 = 92;
-export const VA_CARRIED: u32 = 96;
-export const VA_CARRIERS: u32 = 104;
-export const VA_LIST: u32 = 108;
-export const VA_RANGED: u32 = 112;
-const VA_BYTES_OF_STATE: u32 = 120;
+@unmanaged
+export class Validation {
+  place: u32; // address of the next operation or check
+  end: u32; // end address of the operations
+  commands: u32; // commands so far
+  bodyEnd: u32; // end address of the current COMMIT's body, or 0 outside of a COMMIT
+  checks: u32; // checks of that COMMIT that remain
+  more: u32; // what must come next: OP_MORE a DEL of the same command, AFTER_SEQ a command, 0 any operation
+  reads: u32; // 1: GET is allowed (`run` only)
+  operations: u32; // operations so far, including those in COMMITs
+  bytes: u64; // upper bound for the bytes of the new records, without those in runs of their own
+  pages: u64; // pages of the runs for those
+  classes: u64; // size classes of the other records: a bit for each of the first 64
+  moreClasses: u64; // a bit for each of the rest
+  persists: u32; // PERSISTs so far
+  longest: u32; // most bytes of key and value together in one of these records so far
+  sessions: u32; // SESSIONs and SEQs so far
+  answers: u32; // upper bound for the bytes of the answers to the SEQs, if all are in one record
+  version: u32; // the version by which the entry is judged
+  carried: u64; // upper bound for the carried bytes: those of new values that the entry does not contain
+  carriers: u32; // STEPs that may carry any
+  list: u32; // 1: the current COMMIT holds STEPs
+  ranged: u32; // keys in the RANGEs of the current COMMIT so far
+}
+export const validation = changetype<Validation>(VALIDATE_STATE);
 
-/** Fields of an operation, as in docs/formats.md, "Operation". */
+/** Offset of the key of a session's record: 's', the session's number. */
+const VA_SESSION_KEY = <u32>offsetof<Validation>();
+
+/** Size of an operation's head, and offset of the two bytes in it that only a STEP uses. */
 export const HEAD: u32 = 12;
-export const HEAD_FLAGS: u32 = 1;
 export const HEAD_RESERVED: u32 = 2;
-export const HEAD_KEY: u32 = 4;
-export const HEAD_VALUE: u32 = 8;
 export const CODE_SET: u32 = 1;
 export const CODE_DEL: u32 = 2;
 export const CODE_INCR: u32 = 3;
@@ -154,27 +116,13 @@ export const UNFINISHED: u32 = 2;
 /** Length of the longest value that INCR writes: the digits of a 64-bit integer and its sign. */
 export const INTEGER_BYTES: u32 = 20;
 
-function get(offset: u32): u32 {
-  return load<u32>(VALIDATE_STATE + offset);
-}
-function set(offset: u32, value: u32): void {
-  store<u32>(VALIDATE_STATE + offset, value);
-}
-
 /** Begins with the `bytes` bytes of operations at `at`, by the rules of `version`. `reads` allows GET. */
 export function validateStart(at: u32, bytes: u32, version: u64, reads: bool): void {
-  for (let word: u32 = 0; word < VA_BYTES_OF_STATE; word += 8) store<u64>(VALIDATE_STATE + word, 0);
-  set(VA_PLACE, at);
-  set(VA_END, at + bytes);
-  set(VA_READS, reads ? 1 : 0);
-  set(VA_VERSION, <u32>min(version, <u64>u32.MAX_VALUE));
-}
-
-export function validCommands(): u32 {
-  return get(VA_COMMANDS);
-}
-export function validOperations(): u32 {
-  return get(VA_OPERATIONS);
+  for (let word: u32 = 0; word < <u32>offsetof<Validation>(); word += 8) store<u64>(VALIDATE_STATE + word, 0);
+  validation.place = at;
+  validation.end = at + bytes;
+  validation.reads = reads ? 1 : 0;
+  validation.version = <u32>min(version, <u64>u32.MAX_VALUE);
 }
 
 /**
@@ -182,9 +130,9 @@ export function validOperations(): u32 {
  * each size class may need a new page.
  */
 export function recordPages(): u64 {
-  const classes = popcnt(load<u64>(VALIDATE_STATE, VA_CLASSES)) + popcnt(load<u64>(VALIDATE_STATE, VA_MORE_CLASSES));
-  const blocks = (load<u64>(VALIDATE_STATE, VA_BYTES) * 3) >> 17;
-  return load<u64>(VALIDATE_STATE, VA_PAGES) + blocks + classes + carriedPages();
+  const classes = popcnt(validation.classes) + popcnt(validation.moreClasses);
+  const blocks = (validation.bytes * 3) >> 17;
+  return validation.pages + blocks + classes + carriedPages();
 }
 
 /**
@@ -193,24 +141,24 @@ export function recordPages(): u64 {
  * twice as well. The first block of each class may need a new page.
  */
 function carriedPages(): u64 {
-  const bytes = min(load<u64>(VALIDATE_STATE, VA_CARRIED), MAX_CARRIED);
-  return (bytes >> 15) + <u64>min(get(VA_CARRIERS), CLASSES);
+  const bytes = min(validation.carried, MAX_CARRIED);
+  return (bytes >> 15) + <u64>min(validation.carriers, CLASSES);
 }
 
 /** Validates up to `maximum` operations and checks. VALID, MALFORMED or UNFINISHED. */
 export function validateSome(maximum: u32): u32 {
-  const end = get(VA_END);
-  for (let left = maximum; get(VA_PLACE) != end; left--) {
-    if ((get(VA_BODY_END) | get(VA_MORE)) == 0) left -= validatePlain(left);
-    if (get(VA_PLACE) == end) break;
+  const end = validation.end;
+  for (let left = maximum; validation.place != end; left--) {
+    if ((validation.bodyEnd | validation.more) == 0) left -= validatePlain(left);
+    if (validation.place == end) break;
     if (left == 0) return UNFINISHED;
-    if (!(get(VA_CHECKS) != 0 ? validateCheck() : validateOperation())) return MALFORMED;
-    if (get(VA_PLACE) == get(VA_BODY_END) && get(VA_CHECKS) == 0) {
-      if (get(VA_MORE) != 0) return MALFORMED;
-      set(VA_BODY_END, 0);
+    if (!(validation.checks != 0 ? validateCheck() : validateOperation())) return MALFORMED;
+    if (validation.place == validation.bodyEnd && validation.checks == 0) {
+      if (validation.more != 0) return MALFORMED;
+      validation.bodyEnd = 0;
     }
   }
-  return get(VA_CHECKS) == 0 && get(VA_MORE) == 0 ? VALID : MALFORMED;
+  return validation.checks == 0 && validation.more == 0 ? VALID : MALFORMED;
 }
 
 /**
@@ -218,35 +166,35 @@ export function validateSome(maximum: u32): u32 {
  * Returns their number. It stops before any other operation, and leaves a malformed one to `validateOperation` too.
  */
 function validatePlain(maximum: u32): u32 {
-  const end = get(VA_END);
-  let at = get(VA_PLACE);
+  const end = validation.end;
+  let at = validation.place;
   let n: u32 = 0;
   for (; n < maximum; n++) {
     if (end - at < HEAD) break;
     // With the flags and the reserved bytes, which must be 0.
     const code = load<u32>(at);
-    const key = load<u32>(at, HEAD_KEY);
-    const value = load<u32>(at, HEAD_VALUE);
+    const key = asOperation(at).keyLength;
+    const value = asOperation(at).valueLength;
     const bytes = HEAD + padded(<u64>key + <u64>value);
     if (bytes > end - at) break;
     if (code == CODE_SET || (code == CODE_DEL && value == 0)) inline.always(addRecord(key + value));
-    else if (code != CODE_GET || value != 0 || get(VA_READS) == 0) break;
+    else if (code != CODE_GET || value != 0 || validation.reads == 0) break;
     at += <u32>bytes;
   }
-  set(VA_PLACE, at);
-  set(VA_COMMANDS, get(VA_COMMANDS) + n);
+  validation.place = at;
+  validation.commands += n;
   return n;
 }
 
 /** Size in bytes of a well-formed operation with its data; not for a COMMIT. */
 export function operationBytes(at: u32): u32 {
-  const bytes = HEAD + pad4(load<u32>(at, HEAD_KEY) + load<u32>(at, HEAD_VALUE));
-  return (<u32>load<u8>(at, HEAD_FLAGS) & OP_TTL) == 0 ? bytes : bytes + TTL_BYTES;
+  const bytes = HEAD + pad4(asOperation(at).keyLength + asOperation(at).valueLength);
+  return (<u32>asOperation(at).flags & OP_TTL) == 0 ? bytes : bytes + TTL_BYTES;
 }
 
 /** Whether a SET may give its record a deadline. */
 export function mayExpire(at: u32): bool {
-  return (<u32>load<u8>(at, HEAD_FLAGS) & (OP_TTL | OP_KEEP)) != 0;
+  return (<u32>asOperation(at).flags & (OP_TTL | OP_KEEP)) != 0;
 }
 
 /** The deadline that a SET with a time to live gives its key at log time `time`. */
@@ -259,25 +207,25 @@ function padded(n: u64): u64 {
 }
 
 function validateCheck(): bool {
-  const at = get(VA_PLACE);
-  const rest = get(VA_BODY_END) - at;
+  const at = validation.place;
+  const rest = validation.bodyEnd - at;
   if (rest < HEAD) return false;
   const bytes = HEAD + padded(load<u32>(at));
   if (bytes > rest) return false;
-  set(VA_PLACE, at + <u32>bytes);
-  set(VA_CHECKS, get(VA_CHECKS) - 1);
+  validation.place = at + <u32>bytes;
+  validation.checks--;
   return true;
 }
 
 function validateOperation(): bool {
-  const at = get(VA_PLACE);
-  const bodyEnd = get(VA_BODY_END);
-  const rest = (bodyEnd == 0 ? get(VA_END) : bodyEnd) - at;
+  const at = validation.place;
+  const bodyEnd = validation.bodyEnd;
+  const rest = (bodyEnd == 0 ? validation.end : bodyEnd) - at;
   if (rest < HEAD) return false;
   const code = <u32>load<u8>(at);
-  const flags = <u32>load<u8>(at, HEAD_FLAGS);
-  const key = load<u32>(at, HEAD_KEY);
-  const value = load<u32>(at, HEAD_VALUE);
+  const flags = <u32>asOperation(at).flags;
+  const key = asOperation(at).keyLength;
+  const value = asOperation(at).valueLength;
   if (code == CODE_STEP) return validateStep(at, rest, flags, key, value);
   if (load<u16>(at, HEAD_RESERVED) != 0 || !allowed(code, flags, bodyEnd != 0)) return false;
   if (code == CODE_COMMIT) return validateCommit(at, rest, flags, key, value);
@@ -291,9 +239,9 @@ function validateOperation(): bool {
   if (timed && load<u64>(at + <u32>data) - 1 >= LARGEST_TTL) return false;
   if (code == CODE_RANGE) return validateRange(at, <u32>bytes);
   const more = flags & OP_MORE;
-  set(VA_MORE, more);
-  if (bodyEnd == 0 && more == 0) set(VA_COMMANDS, get(VA_COMMANDS) + 1);
-  set(VA_PLACE, at + <u32>bytes);
+  validation.more = more;
+  if (bodyEnd == 0 && more == 0) validation.commands++;
+  validation.place = at + <u32>bytes;
   if (code == CODE_PERSIST) return validatePersist(at + HEAD, key);
   if (code != CODE_GET) addRecord(key + (code == CODE_INCR ? INTEGER_BYTES : value));
   return true;
@@ -305,12 +253,12 @@ function validateOperation(): bool {
  * STEP before it that keeps the value may set one.
  */
 function validatePersist(key: u32, keyLen: u32): bool {
-  set(VA_PERSISTS, get(VA_PERSISTS) + 1);
-  if (get(VA_PERSISTS) > MAX_PERSISTS) return false;
+  validation.persists++;
+  if (validation.persists > MAX_PERSISTS) return false;
   const slot = locate(hashKey(key, keyLen), key, keyLen);
   const record = slot == 0 ? 0 : slotRecord(slot);
-  let data = keyLen + get(VA_LONGEST);
-  if (record != 0 && !recDeleted(record) && (recDeadline(record) != 0 || get(VA_CARRIERS) != 0)) {
+  let data = keyLen + validation.longest;
+  if (record != 0 && !recDeleted(record) && (recDeadline(record) != 0 || validation.carriers != 0)) {
     data = max(data, recKeyLen(record) + recValueLen(record));
   }
   addNeed(REC_KEY + data);
@@ -318,18 +266,19 @@ function validatePersist(key: u32, keyLen: u32): bool {
 }
 
 function allowed(code: u32, flags: u32, inBody: bool): bool {
-  if (inBody && get(VA_LIST) != 0) return false;
-  if (inBody && code == CODE_RANGE) return flags == 0 && get(VA_VERSION) >= <u32>RANGE_VERSION;
+  if (inBody && validation.list != 0) return false;
+  if (inBody && code == CODE_RANGE) return flags == 0 && validation.version >= <u32>RANGE_VERSION;
   if (inBody) return code == CODE_SET ? setFlags(flags & (OP_NX | OP_XX), flags) : flags == 0 && code == CODE_DEL;
-  const must = get(VA_MORE);
+  const must = validation.more;
   if (must == OP_MORE && code != CODE_DEL) return false;
   if (code == CODE_FENCE) return flags == 0 && must == AFTER_SEQ;
   if (code == CODE_SESSION || code == CODE_SEQ || code == CODE_GET) {
-    return flags == 0 && must == 0 && (code != CODE_GET || get(VA_READS) != 0);
+    return flags == 0 && must == 0 && (code != CODE_GET || validation.reads != 0);
   }
   if (code == CODE_SET) return setFlags(0, flags);
   if (code == CODE_DEL) return flags == 0 || flags == OP_MORE;
-  if (flags != 0) return code == CODE_COMMIT && flags == OP_LIST && must == 0 && get(VA_VERSION) >= <u32>STEP_VERSION;
+  if (flags != 0)
+    return code == CODE_COMMIT && flags == OP_LIST && must == 0 && validation.version >= <u32>STEP_VERSION;
   return code == CODE_INCR || code == CODE_CAS || code == CODE_PERSIST || code == CODE_COMMIT;
 }
 
@@ -354,30 +303,30 @@ export function maxRanged(version: u64): u32 {
 }
 
 function validateRange(at: u32, bytes: u32): bool {
-  const data = at + HEAD + load<u32>(at, HEAD_KEY);
+  const data = at + HEAD + asOperation(at).keyLength;
   const number = load<u32>(data, RANGE_NUMBER);
-  if (load<u32>(data, RANGE_REVISIONS) > 1 || number > maxRanged(get(VA_VERSION)) - get(VA_RANGED)) return false;
+  if (load<u32>(data, RANGE_REVISIONS) > 1 || number > maxRanged(validation.version) - validation.ranged) return false;
   if (load<u64>(data) > LAST_DEADLINE) return false;
-  set(VA_RANGED, get(VA_RANGED) + number);
-  set(VA_OPERATIONS, get(VA_OPERATIONS) + 1);
-  set(VA_PLACE, at + bytes);
+  validation.ranged += number;
+  validation.operations++;
+  validation.place = at + bytes;
   return true;
 }
 
 function validateCommit(at: u32, rest: u32, flags: u32, checks: u32, body: u32): bool {
   if ((body & 3) != 0 || body > rest - HEAD || checks > body / HEAD) return false;
-  set(VA_COMMANDS, get(VA_COMMANDS) + 1);
-  set(VA_MORE, 0);
-  set(VA_CHECKS, checks);
-  set(VA_RANGED, 0);
-  set(VA_LIST, flags == 0 ? 0 : 1);
+  validation.commands++;
+  validation.more = 0;
+  validation.checks = checks;
+  validation.ranged = 0;
+  validation.list = flags == 0 ? 0 : 1;
   if (flags != 0) {
     addNeed(listIndexBytes(body));
     // The outcomes, besides the values in them: none is longer than its operation.
     addNeed(body);
   }
-  set(VA_BODY_END, body == 0 ? 0 : at + HEAD + body);
-  set(VA_PLACE, at + HEAD);
+  validation.bodyEnd = body == 0 ? 0 : at + HEAD + body;
+  validation.place = at + HEAD;
   return true;
 }
 
@@ -388,24 +337,25 @@ export function listIndexBytes(body: u32): u32 {
 
 /** Validates a STEP: a step of one key, or a part of one. */
 function validateStep(at: u32, rest: u32, flags: u32, key: u32, value: u32): bool {
-  const must = get(VA_MORE);
-  const inBody = get(VA_BODY_END) != 0;
-  if (get(VA_VERSION) < <u32>STEP_VERSION || (inBody ? get(VA_LIST) == 0 : (must & ~AFTER_SEQ) != 0)) return false;
+  const must = validation.more;
+  const inBody = validation.bodyEnd != 0;
+  if (validation.version < <u32>STEP_VERSION) return false;
+  if (inBody ? validation.list == 0 : (must & ~AFTER_SEQ) != 0) return false;
   const data = HEAD + padded(<u64>key + <u64>value);
   const bytes = (flags & OP_TTL) == 0 ? data : data + TTL_BYTES;
   if (bytes > rest || !goodStep(at)) return false;
   const effect = valueEffect(at);
-  if (effect == WIPE && (must != 0 || get(VA_VERSION) < <u32>WIPE_VERSION)) return false;
+  if (effect == WIPE && (must != 0 || validation.version < <u32>WIPE_VERSION)) return false;
   if (must == AFTER_EFFECT && (effect == ADD || effect == SPLICE)) return false;
   if (must == AFTER_SEQ && outcomeOf(at) == GIVE_VALUE) return false;
   if (hasMore(at)) {
     if (!inBody || outcomeOf(at) != GIVE_STATUS) return false;
-    set(VA_MORE, must == AFTER_EFFECT || load<u8>(at, STEP_EFFECTS) != 0 ? AFTER_EFFECT : AFTER_PART);
+    validation.more = must == AFTER_EFFECT || asOperation(at).effects != 0 ? AFTER_EFFECT : AFTER_PART;
   } else {
-    set(VA_MORE, 0);
+    validation.more = 0;
   }
-  if (!inBody) set(VA_COMMANDS, get(VA_COMMANDS) + 1);
-  set(VA_PLACE, at + <u32>bytes);
+  if (!inBody) validation.commands++;
+  validation.place = at + <u32>bytes;
   addStep(at, key, effect);
   return true;
 }
@@ -418,7 +368,7 @@ function validateStep(at: u32, rest: u32, flags: u32, key: u32, value: u32): boo
 function addStep(at: u32, key: u32, effect: u32): void {
   const longest = longestValue(at, key);
   if (outcomeOf(at) == GIVE_VALUE) addCarried(longest);
-  if (load<u8>(at, STEP_EFFECTS) == 0 || effect == WIPE) return;
+  if (asOperation(at).effects == 0 || effect == WIPE) return;
   const data = valueEnd(at) - dataOf(at);
   if (effect == PUT) return addRecord(key + data);
   if (effect == ADD) return addRecord(key + INTEGER_BYTES);
@@ -429,7 +379,7 @@ function addStep(at: u32, key: u32, effect: u32): void {
   if (keepsValue(at)) return addCarried(longest);
   const carried = carriedBySplice(at, longest, brought);
   addCarried(carried);
-  set(VA_LONGEST, max(get(VA_LONGEST), key + brought + <u32>carried));
+  validation.longest = max(validation.longest, key + brought + <u32>carried);
 }
 
 /**
@@ -451,12 +401,12 @@ function carriedBySplice(at: u32, longest: u32, brought: u32): u64 {
 function longestValue(at: u32, key: u32): u32 {
   const slot = locate(hashKey(at + HEAD, key), at + HEAD, key);
   const record = slot == 0 ? 0 : slotRecord(slot);
-  return max(record == 0 || recDeleted(record) ? 0 : recValueLen(record), get(VA_LONGEST));
+  return max(record == 0 || recDeleted(record) ? 0 : recValueLen(record), validation.longest);
 }
 
 function addCarried(bytes: u64): void {
-  store<u64>(VALIDATE_STATE, load<u64>(VALIDATE_STATE, VA_CARRIED) + bytes, VA_CARRIED);
-  set(VA_CARRIERS, get(VA_CARRIERS) + 1);
+  validation.carried += bytes;
+  validation.carriers++;
 }
 
 /**
@@ -465,20 +415,20 @@ function addCarried(bytes: u64): void {
  */
 function validateSession(at: u32, code: u32, rest: u32, key: u32, value: u32): bool {
   const isSeq = code == CODE_SEQ;
-  const hasOwner = code == CODE_SESSION && key == 0 && value == OWNER_BYTES && get(VA_VERSION) >= <u32>OWNER_VERSION;
+  const hasOwner = code == CODE_SESSION && key == 0 && value == OWNER_BYTES && validation.version >= <u32>OWNER_VERSION;
   if (!hasOwner && value != (isSeq ? 16 : 0)) return false;
   if ((key != 8 && (key != 0 || isSeq)) || (code == CODE_FENCE && key != 0)) return false;
   if (HEAD + key + value > rest || (key + value != 0 && !inRange(load<u64>(at, HEAD)))) return false;
   if (isSeq && (!inRange(load<u64>(at, HEAD + 8)) || load<u64>(at, HEAD + 16) > load<u64>(at, HEAD + 8))) return false;
-  set(VA_PLACE, at + HEAD + key + value);
-  set(VA_MORE, isSeq ? AFTER_SEQ : 0);
-  if (!isSeq) set(VA_COMMANDS, get(VA_COMMANDS) + 1);
+  validation.place = at + HEAD + key + value;
+  validation.more = isSeq ? AFTER_SEQ : 0;
+  if (!isSeq) validation.commands++;
   if (code == CODE_FENCE) return true;
-  set(VA_SESSIONS, get(VA_SESSIONS) + 1);
-  if (get(VA_SESSIONS) > MAX_SESSIONS) return false;
-  if (isSeq) set(VA_ANSWERS, get(VA_ANSWERS) + maxAnswer(rest > HEAD + 24 ? load<u8>(at, HEAD + 24) : CODE_COMMIT));
+  validation.sessions++;
+  if (validation.sessions > MAX_SESSIONS) return false;
+  if (isSeq) validation.answers += maxAnswer(rest > HEAD + 24 ? load<u8>(at, HEAD + 24) : CODE_COMMIT);
   const before = key == 0 ? 0 : sessionBytes(load<u64>(at, HEAD));
-  addNeed(NODE_BYTES + REC_KEY + min(LARGEST_SESSION, 9 + 8 + OWNER_BYTES + before + get(VA_ANSWERS)));
+  addNeed(NODE_BYTES + REC_KEY + min(LARGEST_SESSION, 9 + 8 + OWNER_BYTES + before + validation.answers));
   return true;
 }
 
@@ -506,7 +456,7 @@ export function inRange(number: u64): bool {
 
 /** Adds the memory for a record whose key and value have `data` bytes, and which may have a deadline. */
 function addRecord(data: u32): void {
-  set(VA_LONGEST, max(get(VA_LONGEST), data));
+  validation.longest = max(validation.longest, data);
   inline.always(addNeed(NODE_BYTES + REC_KEY + data));
 }
 
@@ -515,14 +465,14 @@ function addRecord(data: u32): void {
  * the release build.
  */
 function addNeed(bytes: u32): void {
-  set(VA_OPERATIONS, get(VA_OPERATIONS) + 1);
+  validation.operations++;
   const n = bytes + GUARD_BEFORE + GUARD_AFTER;
   if (n > LARGEST_BLOCK) {
-    store<u64>(VALIDATE_STATE, load<u64>(VALIDATE_STATE, VA_PAGES) + ((<u64>n + 65535) >> 16), VA_PAGES);
+    validation.pages += (<u64>n + 65535) >> 16;
     return;
   }
   const c = classOf(n);
-  store<u64>(VALIDATE_STATE, load<u64>(VALIDATE_STATE, VA_BYTES) + <u64>classBytes(c), VA_BYTES);
-  const word = VALIDATE_STATE + (c < 64 ? VA_CLASSES : VA_MORE_CLASSES);
+  validation.bytes += <u64>classBytes(c);
+  const word = VALIDATE_STATE + (c < 64 ? offsetof<Validation>('classes') : offsetof<Validation>('moreClasses'));
   store<u64>(word, load<u64>(word) | ((<u64>1) << <u64>(c & 63)));
 }

@@ -3,16 +3,6 @@
  *
  *     classes 0 … 31: 16, 32, … 512 bytes;  then eight steps to each doubling: classes 32 … 79 end with 32,768 bytes
  *
- *     state, at OWN: each instance has its own
- *      0  u64  bytes of blocks in use, rounded up to their class or to whole pages
- *      8  u32  blocks in use
- *     12  u32  records among them, and nodes of the index of keys (assembly/order/node.ts)
- *     16  u32  160 lists of pages with a free block: one for each of 80 classes, then the same for records
- *    656  u32  number of the front that this instance is, 0: the state half
- *    660  u32  own pages (of a front): the first that was never used
- *    664  u32  own pages: the page after the last
- *    668  u32  own pages: list of those that are free again
- *
  *     a block in the debug build (the release build has only its data)
  *      0  u32  bytes asked for
  *      4  u32  canary, different for every address
@@ -20,7 +10,7 @@
  *     12  u32  the same
  *     16       data, then the canary once more (4 bytes, not aligned)
  *
- * Records have pages and runs of their own (`allocRecord`): PAGE_CLASS of such a page is its class + 80, of such a run
+ * Records have pages and runs of their own (`allocRecord`): `list` of such a page is its class + 80, of such a run
  * 80. So `freeRecords` can free all records page by page, and `compact.ts` can move them out of pages that hold nothing
  * else.
  *
@@ -41,40 +31,27 @@
 import { HEAP_BASE, OWN, OWNERS_BASE } from '../layout';
 import { check, FAIL_ACCOUNTING, FAIL_CANARY, FAIL_FREE } from './memory';
 import {
-  firstHeapPage,
-  releasePages,
-  holdFree,
-  KIND_BLOCKS,
-  KIND_FENCED,
-  KIND_FENCED_RUN,
-  KIND_FREE,
-  KIND_HELD,
-  KIND_NONE,
-  KIND_RUN,
-  OWNER,
-  PAGE_BUMP,
-  PAGE_BYTES,
-  PAGE_CLASS,
-  PAGE_KIND,
-  PAGE_LENGTH,
-  PAGE_NEXT,
-  PAGE_PREV,
-  PAGE_USED,
-  pageEntry,
-  pageOf,
-  paidPages,
-  segmentPages,
-  allocatePages,
+  allocatePages, firstHeapPage, holdFree, KIND_BLOCKS, KIND_FENCED, KIND_FENCED_RUN, KIND_FREE, KIND_HELD, KIND_NONE,
+  KIND_RUN, OWNER, Owner, ownPool, Page, PAGE_BYTES, pageEntry, pageOf, paidPages, releasePages, segmentPages,
   totalPages,
 } from './pages';
 
-export const AS_BYTES: u32 = 0;
-export const AS_BLOCKS: u32 = 8;
-export const AS_RECORDS: u32 = 12;
-export const AS_PAGES: u32 = 16;
-export const AS_FRESH: u32 = 660;
-export const AS_END: u32 = 664;
-export const AS_FREE: u32 = 668;
+/** Each instance has its own. */
+@unmanaged
+export class Allocator {
+  bytes: u64; // bytes of blocks in use, rounded up to their class or to whole pages
+  blocks: u32; // blocks in use
+  records: u32; // records among them, and nodes of the index of keys (assembly/order/node.ts)
+}
+
+// @ts-ignore: decorator
+@inline
+export function allocator(): Allocator {
+  return changetype<Allocator>(OWN);
+}
+
+/** Offset of the lists of pages with a free block, u32 each: one for each class, then the same for records. */
+export const AS_PAGES = <u32>offsetof<Allocator>();
 export const CLASSES: u32 = 80;
 export const LISTS: u32 = 2 * CLASSES;
 export const LARGEST_BLOCK: u32 = 32768;
@@ -133,15 +110,8 @@ export function usable(ptr: u32): u32 {
   return blockBytes(ptr);
 }
 
-export function usedBytes(): u64 {
-  return load<u64>(OWN, AS_BYTES);
-}
 export function usedBlocks(): u32 {
-  return load<u32>(OWN, AS_BLOCKS);
-}
-/** Blocks that compaction can move: records, and nodes of the index of keys. */
-export function usedMovable(): u32 {
-  return load<u32>(OWN, AS_RECORDS);
+  return allocator().blocks;
 }
 
 /** The size class of the pages on list `list`. */
@@ -150,8 +120,8 @@ export function listClass(list: u32): u32 {
 }
 
 /** Whether the page of blocks or the run that begins at `entry` holds records. */
-export function isRecordPage(entry: u32): bool {
-  return <u32>load<u8>(entry, PAGE_CLASS) >= CLASSES;
+export function isRecordPage(entry: Page): bool {
+  return <u32>entry.list >= CLASSES;
 }
 
 /** Whether `ptr` can be the address of a block: a cheap test of its range and alignment. */
@@ -171,18 +141,18 @@ function allocBlock(n: u32, family: u32): u32 {
   }
   const size = classBytes(c);
   const entry = pageEntry(page);
-  let block = load<u32>(entry, PAGE_LENGTH);
+  let block = entry.length;
   let next: u32 = 0;
   if (block != 0) {
     next = load<u32>(block);
-    store<u32>(entry, next, PAGE_LENGTH);
+    entry.length = next;
   } else {
-    block = load<u32>(entry, PAGE_BUMP);
+    block = entry.bump;
     const after = block + size;
-    store<u32>(entry, after + size <= (page + 1) << 16 ? after : 0, PAGE_BUMP);
+    entry.bump = after + size <= (page + 1) << 16 ? after : 0;
   }
-  store<u16>(entry, load<u16>(entry, PAGE_USED) + 1, PAGE_USED);
-  if (next == 0 && load<u32>(entry, PAGE_BUMP) == 0) unlinkPage(list, page, entry);
+  entry.used++;
+  if (next == 0 && entry.bump == 0) unlinkPage(list, page, entry);
   count(<i64>size, 1);
   if (family != 0) countRecords(1);
   return block;
@@ -192,23 +162,23 @@ function freeBlock(ptr: u32): void {
   check(isBlock(ptr), FAIL_FREE);
   const page = pageOf(ptr);
   const entry = pageEntry(page);
-  const kind = load<u8>(entry, PAGE_KIND);
+  const kind = entry.kind;
   if (kind == KIND_RUN) {
     check((ptr & 65535) == 0, FAIL_FREE);
-    const pages = load<u32>(entry, PAGE_LENGTH);
+    const pages = entry.length;
     if (isRecordPage(entry)) countRecords(-1);
     releasePages(page, pages);
     count(-((<i64>pages) << 16), -1);
     return;
   }
   if (kind != KIND_BLOCKS) return freeFenced(ptr, entry);
-  const list = <u32>load<u8>(entry, PAGE_CLASS);
-  const used = <u32>load<u16>(entry, PAGE_USED) - 1;
-  const head = load<u32>(entry, PAGE_LENGTH);
+  const list = <u32>entry.list;
+  const used = <u32>entry.used - 1;
+  const head = entry.length;
   store<u32>(ptr, head);
-  store<u32>(entry, ptr, PAGE_LENGTH);
-  store<u16>(entry, <u16>used, PAGE_USED);
-  if (head == 0 && load<u32>(entry, PAGE_BUMP) == 0) linkPage(list, page, entry);
+  entry.length = ptr;
+  entry.used = <u16>used;
+  if (head == 0 && entry.bump == 0) linkPage(list, page, entry);
   if (used == 0) emptyPage(list, page, entry);
   count(-(<i64>classBytes(listClass(list))), -1);
   if (list >= CLASSES) countRecords(-1);
@@ -216,9 +186,9 @@ function freeBlock(ptr: u32): void {
 
 function blockBytes(ptr: u32): u32 {
   const entry = pageEntry(pageOf(ptr));
-  const kind = load<u8>(entry, PAGE_KIND);
-  if (kind == KIND_RUN || kind == KIND_FENCED_RUN) return load<u32>(entry, PAGE_LENGTH) << 16;
-  return classBytes(listClass(<u32>load<u8>(entry, PAGE_CLASS)));
+  const kind = entry.kind;
+  if (kind == KIND_RUN || kind == KIND_FENCED_RUN) return entry.length << 16;
+  return classBytes(listClass(<u32>entry.list));
 }
 
 function allocRun(n: u32, family: u32): u32 {
@@ -229,26 +199,26 @@ function allocRun(n: u32, family: u32): u32 {
   count((<i64>pages) << 16, 1);
   if (family != 0) {
     paidPages(pages);
-    store<u8>(pageEntry(page), <u8>family, PAGE_CLASS);
+    pageEntry(page).list = <u8>family;
     countRecords(1);
   }
   return page << 16;
 }
 
 function count(bytes: i64, blocks: i32): void {
-  store<u64>(OWN, load<u64>(OWN, AS_BYTES) + bytes, AS_BYTES);
-  store<u32>(OWN, load<u32>(OWN, AS_BLOCKS) + blocks, AS_BLOCKS);
+  allocator().bytes += bytes;
+  allocator().blocks += blocks;
 }
 
 function countRecords(records: i32): void {
-  store<u32>(OWN, load<u32>(OWN, AS_RECORDS) + records, AS_RECORDS);
+  allocator().records += records;
 }
 
 /** Frees all records at once, page by page. No reference to a record may remain. */
 export function freeRecords(): void {
   freeAll(0);
   for (let list = CLASSES; list < LISTS; list++) store<u32>(OWN + (list << 2), 0, AS_PAGES);
-  check(usedMovable() == 0, FAIL_ACCOUNTING);
+  check(allocator().records == 0, FAIL_ACCOUNTING);
 }
 
 /** Frees all pages of a front that has ended. */
@@ -261,12 +231,12 @@ function freeAll(front: u32): void {
   for (let page = firstHeapPage(); page < totalPages(); ) {
     const pages = segmentPages(page);
     const entry = pageEntry(page);
-    const kind = load<u8>(entry, PAGE_KIND);
+    const kind = entry.kind;
     const chosen = front == 0 ? isRecordPage(entry) : ownerOf(page) == front;
     let next = page + pages;
     if ((kind == KIND_BLOCKS || kind == KIND_RUN) && chosen) {
       // Freeing these pages merges them with a free run after them, which then no longer begins a segment.
-      if (next < totalPages() && load<u8>(pageEntry(next), PAGE_KIND) == KIND_FREE) next += segmentPages(next);
+      if (next < totalPages() && pageEntry(next).kind == KIND_FREE) next += segmentPages(next);
       if (front == 0) uncountRecords(pages, entry);
       releasePages(page, pages);
     }
@@ -275,12 +245,12 @@ function freeAll(front: u32): void {
 }
 
 /** Removes the records in a segment from the counts. */
-function uncountRecords(pages: u32, entry: u32): void {
+function uncountRecords(pages: u32, entry: Page): void {
   let records: u32 = 1;
   let bytes = pages << 16;
-  if (load<u8>(entry, PAGE_KIND) == KIND_BLOCKS) {
-    records = load<u16>(entry, PAGE_USED);
-    bytes = records * classBytes(listClass(<u32>load<u8>(entry, PAGE_CLASS)));
+  if (entry.kind == KIND_BLOCKS) {
+    records = entry.used;
+    bytes = records * classBytes(listClass(<u32>entry.list));
   }
   count(-(<i64>bytes), -(<i32>records));
   countRecords(-(<i32>records));
@@ -297,19 +267,19 @@ function newPage(list: u32): u32 {
   if (page == 0) return 0;
   if (list >= CLASSES) paidPages(1);
   const entry = pageEntry(page);
-  store<u8>(entry, KIND_BLOCKS, PAGE_KIND);
-  store<u8>(entry, <u8>list, PAGE_CLASS);
-  store<u16>(entry, 0, PAGE_USED);
-  store<u32>(entry, 0, PAGE_LENGTH);
-  store<u32>(entry, page << 16, PAGE_BUMP);
+  entry.kind = KIND_BLOCKS;
+  entry.list = <u8>list;
+  entry.used = 0;
+  entry.length = 0;
+  entry.bump = page << 16;
   linkPage(list, page, entry);
   return page;
 }
 
-function emptyPage(list: u32, page: u32, entry: u32): void {
+function emptyPage(list: u32, page: u32, entry: Page): void {
   const own = isOwn(page);
-  const isOnly = load<u16>(entry, PAGE_NEXT) == 0 && load<u16>(entry, PAGE_PREV) == 0;
-  if (isOnly && (own || load<u32>(OWN, OWNER) == 0)) return;
+  const isOnly = entry.next == 0 && entry.prev == 0;
+  if (isOnly && (own || ownPool().front == 0)) return;
   unlinkPage(list, page, entry);
   if (own) freeOwnPage(page, entry);
   else releasePages(page, 1);
@@ -319,32 +289,33 @@ function emptyPage(list: u32, page: u32, entry: u32): void {
 
 /** Gives a front `n` pages of its region for its blocks. */
 export function ownPages(region: u32, first: u32, n: u32): void {
-  store<u32>(region, first, AS_FRESH);
-  store<u32>(region, first + n, AS_END);
+  const owner = changetype<Owner>(region + OWNER);
+  owner.fresh = first;
+  owner.end = first + n;
 }
 
 /** Whether a page is in the region of this front. */
 function isOwn(page: u32): bool {
-  return page < load<u32>(OWN, AS_END) && page > pageOf(<u32>OWN);
+  return page < ownPool().end && page > pageOf(<u32>OWN);
 }
 
 /** Takes an own page; 0 when all are in use, or when this is the state half, which has none. */
 function allocateOwnPage(): u32 {
-  const free = load<u32>(OWN, AS_FREE);
+  const free = ownPool().free;
   if (free != 0) {
-    store<u32>(OWN, <u32>load<u16>(pageEntry(free), PAGE_NEXT), AS_FREE);
+    ownPool().free = <u32>pageEntry(free).next;
     return free;
   }
-  const page = load<u32>(OWN, AS_FRESH);
-  if (page == load<u32>(OWN, AS_END)) return 0;
-  store<u32>(OWN, page + 1, AS_FRESH);
+  const page = ownPool().fresh;
+  if (page == ownPool().end) return 0;
+  ownPool().fresh = page + 1;
   return page;
 }
 
-function freeOwnPage(page: u32, entry: u32): void {
-  store<u8>(entry, KIND_NONE, PAGE_KIND);
-  store<u16>(entry, <u16>load<u32>(OWN, AS_FREE), PAGE_NEXT);
-  store<u32>(OWN, page, AS_FREE);
+function freeOwnPage(page: u32, entry: Page): void {
+  entry.kind = KIND_NONE;
+  entry.next = <u16>ownPool().free;
+  ownPool().free = page;
 }
 
 // ---- the fence
@@ -355,82 +326,82 @@ function freeOwnPage(page: u32, entry: u32): void {
  */
 export function canBeEmptied(page: u32, longest: u32): bool {
   const entry = pageEntry(page);
-  const kind = load<u8>(entry, PAGE_KIND);
+  const kind = entry.kind;
   if (kind == KIND_FREE) return true;
-  if (kind == KIND_BLOCKS) return isRecordPage(entry) || load<u16>(entry, PAGE_USED) == 0;
-  return kind == KIND_RUN && isRecordPage(entry) && load<u32>(entry, PAGE_LENGTH) <= longest;
+  if (kind == KIND_BLOCKS) return isRecordPage(entry) || entry.used == 0;
+  return kind == KIND_RUN && isRecordPage(entry) && entry.length <= longest;
 }
 
 /** Whether a page of blocks has a free block, and so is on the list of its class. */
-function hasSpace(entry: u32): bool {
-  return (load<u32>(entry, PAGE_LENGTH) | load<u32>(entry, PAGE_BUMP)) != 0;
+function hasSpace(entry: Page): bool {
+  return (entry.length | entry.bump) != 0;
 }
 
 /** Puts the segment that begins with `page` behind the fence. `canBeEmptied` must hold for it. */
 export function fence(page: u32): void {
   const entry = pageEntry(page);
-  const kind = load<u8>(entry, PAGE_KIND);
+  const kind = entry.kind;
   if (kind == KIND_FREE) return holdFree(page);
   if (kind == KIND_RUN) {
-    store<u8>(entry, KIND_FENCED_RUN, PAGE_KIND);
+    entry.kind = KIND_FENCED_RUN;
     return;
   }
-  if (hasSpace(entry)) unlinkPage(<u32>load<u8>(entry, PAGE_CLASS), page, entry);
-  if (load<u16>(entry, PAGE_USED) == 0) hold(entry);
-  else store<u8>(entry, KIND_FENCED, PAGE_KIND);
+  if (hasSpace(entry)) unlinkPage(<u32>entry.list, page, entry);
+  if (entry.used == 0) hold(entry);
+  else entry.kind = KIND_FENCED;
 }
 
 /** Removes the fence from the segment that begins with `page`. */
 export function unfence(page: u32): void {
   const entry = pageEntry(page);
-  const kind = load<u8>(entry, PAGE_KIND);
-  if (kind == KIND_HELD) return releasePages(page, load<u32>(entry, PAGE_LENGTH));
+  const kind = entry.kind;
+  if (kind == KIND_HELD) return releasePages(page, entry.length);
   if (kind == KIND_FENCED_RUN) {
-    store<u8>(entry, KIND_RUN, PAGE_KIND);
+    entry.kind = KIND_RUN;
     return;
   }
   check(kind == KIND_FENCED, FAIL_ACCOUNTING);
-  store<u8>(entry, KIND_BLOCKS, PAGE_KIND);
-  if (hasSpace(entry)) linkPage(<u32>load<u8>(entry, PAGE_CLASS), page, entry);
+  entry.kind = KIND_BLOCKS;
+  if (hasSpace(entry)) linkPage(<u32>entry.list, page, entry);
 }
 
 /** Marks a page of blocks behind the fence as empty. */
-function hold(entry: u32): void {
-  store<u8>(entry, KIND_HELD, PAGE_KIND);
-  store<u32>(entry, 1, PAGE_LENGTH);
+function hold(entry: Page): void {
+  entry.kind = KIND_HELD;
+  entry.length = 1;
 }
 
-function freeFenced(ptr: u32, entry: u32): void {
-  const kind = load<u8>(entry, PAGE_KIND);
+function freeFenced(ptr: u32, entry: Page): void {
+  const kind = entry.kind;
   countRecords(-1);
   if (kind == KIND_FENCED_RUN) {
     check((ptr & 65535) == 0, FAIL_FREE);
-    store<u8>(entry, KIND_HELD, PAGE_KIND);
-    return count(-((<i64>load<u32>(entry, PAGE_LENGTH)) << 16), -1);
+    entry.kind = KIND_HELD;
+    return count(-((<i64>entry.length) << 16), -1);
   }
   check(kind == KIND_FENCED, FAIL_FREE);
-  const used = <u32>load<u16>(entry, PAGE_USED) - 1;
-  store<u32>(ptr, load<u32>(entry, PAGE_LENGTH));
-  store<u32>(entry, ptr, PAGE_LENGTH);
-  store<u16>(entry, <u16>used, PAGE_USED);
-  count(-(<i64>classBytes(listClass(<u32>load<u8>(entry, PAGE_CLASS)))), -1);
+  const used = <u32>entry.used - 1;
+  store<u32>(ptr, entry.length);
+  entry.length = ptr;
+  entry.used = <u16>used;
+  count(-(<i64>classBytes(listClass(<u32>entry.list))), -1);
   if (used == 0) hold(entry);
 }
 
-function linkPage(list: u32, page: u32, entry: u32): void {
+function linkPage(list: u32, page: u32, entry: Page): void {
   const head = OWN + AS_PAGES + (list << 2);
   const next = load<u32>(head);
-  store<u16>(entry, <u16>next, PAGE_NEXT);
-  store<u16>(entry, 0, PAGE_PREV);
-  if (next != 0) store<u16>(pageEntry(next), <u16>page, PAGE_PREV);
+  entry.next = <u16>next;
+  entry.prev = 0;
+  if (next != 0) pageEntry(next).prev = <u16>page;
   store<u32>(head, page);
 }
 
-function unlinkPage(list: u32, page: u32, entry: u32): void {
-  const next = <u32>load<u16>(entry, PAGE_NEXT);
-  const prev = <u32>load<u16>(entry, PAGE_PREV);
-  if (next != 0) store<u16>(pageEntry(next), <u16>prev, PAGE_PREV);
-  if (prev != 0) store<u16>(pageEntry(prev), <u16>next, PAGE_NEXT);
+function unlinkPage(list: u32, page: u32, entry: Page): void {
+  const next = <u32>entry.next;
+  const prev = <u32>entry.prev;
+  if (next != 0) pageEntry(next).prev = <u16>prev;
+  if (prev != 0) pageEntry(prev).next = <u16>next;
   else {
     check(load<u32>(OWN + (list << 2), AS_PAGES) == page, FAIL_ACCOUNTING);
     store<u32>(OWN + (list << 2), next, AS_PAGES);

@@ -11,25 +11,13 @@
 import { CLASSES, classBytes, isRecordPage, listClass } from './alloc';
 import { SCRATCH_BASE } from '../layout';
 import {
-  firstHeapPage,
-  KIND_BLOCKS,
-  KIND_FENCED,
-  KIND_FENCED_RUN,
-  KIND_RUN,
-  maxPages,
-  PAGE_BYTES,
-  PAGE_CLASS,
-  PAGE_KIND,
-  PAGE_USED,
-  pageEntry,
-  regionPages,
-  segmentPages,
-  totalPages,
+  firstHeapPage, heap, KIND_BLOCKS, KIND_FENCED, KIND_FENCED_RUN, KIND_RUN, PAGE_BYTES, pageBudget, pageEntry,
+  segmentPages, totalPages,
 } from './pages';
-import { get, innerClass, leafClass, OR_INNER, OR_LEAVES } from '../order/node';
+import { innerClass, leafClass, order } from '../order/node';
 import { sweeping } from '../table/sweep';
 import { LARGE_TABLES, tableBytes, tableKeys } from '../table/table';
-import { publishedLogical } from '../table/version';
+import { visible } from '../table/version';
 
 /** One part in this many of memory is reserved for other things than live records, but no more than so many pages. */
 const SPARE_SHARE: u32 = 8;
@@ -52,18 +40,18 @@ export function capacity(): f64 {
   let bytes: u64 = 0;
   for (let page = firstHeapPage(), length: u32 = 0; page < totalPages(); page += length) {
     const entry = pageEntry(page);
-    const kind = load<u8>(entry, PAGE_KIND);
+    const kind = entry.kind;
     length = segmentPages(page);
     if ((kind == KIND_RUN || kind == KIND_FENCED_RUN) && isRecordPage(entry)) {
       pages += length;
       bytes += (<u64>length) << 16;
     } else if ((kind == KIND_BLOCKS || kind == KIND_FENCED) && isRecordPage(entry)) {
-      const used = SCRATCH_BASE + (listClass(<u32>load<u8>(entry, PAGE_CLASS)) << 2);
-      store<u32>(used, load<u32>(used) + <u32>load<u16>(entry, PAGE_USED));
+      const used = SCRATCH_BASE + (listClass(<u32>entry.list) << 2);
+      store<u32>(used, load<u32>(used) + <u32>entry.used);
     }
   }
-  leaveOutNodes(leafClass(), get(OR_LEAVES));
-  leaveOutNodes(innerClass(), get(OR_INNER));
+  leaveOutNodes(leafClass(), order.leaves);
+  leaveOutNodes(innerClass(), order.inner);
   for (let c: u32 = 0; c < CLASSES; c++) {
     const used = load<u32>(SCRATCH_BASE + (c << 2));
     const each = PAGE_BYTES / classBytes(c);
@@ -71,12 +59,12 @@ export function capacity(): f64 {
     bytes += <u64>used * classBytes(c);
   }
   const keys = <u64>tableKeys();
-  const logical = publishedLogical();
+  const logical = visible.logical;
   const live = <f64>logical - <f64>(keys * KEY_OVERHEAD);
   if (live <= 0 || bytes == 0) return 0;
-  const order = <u64>get(OR_LEAVES) * classBytes(leafClass()) + <u64>get(OR_INNER) * classBytes(innerClass());
-  const needed = <f64>(pages << 16) * min(1, live / <f64>bytes) + <f64>max(order, keys * ORDER_BYTES);
-  const maximum = maxPages() - firstHeapPage() - regionPages();
+  const index = <u64>order.leaves * classBytes(leafClass()) + <u64>order.inner * classBytes(innerClass());
+  const needed = <f64>(pages << 16) * min(1, live / <f64>bytes) + <f64>max(index, keys * ORDER_BYTES);
+  const maximum = heap.limit - firstHeapPage() - pageBudget.regions;
   const freeSpace = <f64>((<u64>(maximum - min(maximum / SPARE_SHARE, MAX_SPARE))) << 16);
   // Tables grow with the number of keys, but not beyond the large ones.
   const growing = freeSpace / (needed + <f64>max(tableBytes(), keys * TABLE_BYTES));

@@ -2,21 +2,6 @@
  * Compaction: moves records out of sparse pages when physical memory runs low, so that a load which fills, deletes and
  * refills with values of another size can continue for ever.
  *
- *     state, at COMPACT_STATE
- *      0  u32  first page of the window that is being emptied; 0: none
- *      4  u32  the page after the window
- *      8  u32  the page to empty next
- *     12  u32  longest run that compaction tries to move, in pages
- *     16  u32  failed attempts so far: windows that could not be emptied or were too short
- *     20  u32  1: only a running snapshot can free more memory
- *     24  u64  records moved so far
- *     32  u32  free pages in the window that `choose` examines
- *     36  u32  pages of the runs in it
- *     40  u32  new pages that its blocks would need elsewhere
- *     44  u32  bytes to copy, in units of 16
- *     64       80 classes of records, i32 each: how many more pages of the class the window can include
- *              before their blocks need new pages elsewhere
- *
  *     bytes at SCRATCH: one for each block of the page that is being emptied, 1: the block is free
  *
  * `apply.ts` begins an entry only when as many pages as it may need are free *in a row*, so compaction has to empty
@@ -42,29 +27,14 @@
  * slices. Between two slices all invariants hold: clients may allocate, read, and begin transactions and snapshots.
  */
 import { canBeEmptied, CLASSES, classBytes, fence, GUARD_BEFORE, isRecordPage, listClass, unfence } from './alloc';
-import { NODE_MARK, NODE_MARKED } from '../table/expiry';
+import { NODE_MARK, TreapNode } from '../table/expiry';
 import { COMPACT_STATE, SCRATCH_BASE } from '../layout';
 import { moveNode } from '../order/tree';
-import { N_KIND, NODE_OF_ORDER, UNLINKED_NODE } from '../order/node';
+import { IndexNode, NODE_OF_ORDER, UNLINKED_NODE } from '../order/node';
 import { check, FAIL_COMPACT } from './memory';
 import {
-  firstHeapPage,
-  growWhole,
-  KIND_BLOCKS,
-  KIND_FENCED_RUN,
-  KIND_FREE,
-  KIND_HELD,
-  PAGE_BUMP,
-  PAGE_BYTES,
-  PAGE_CLASS,
-  PAGE_KIND,
-  PAGE_LENGTH,
-  PAGE_USED,
-  pageEntry,
-  reserve,
-  segmentPages,
-  raiseLimit,
-  totalPages,
+  firstHeapPage, growWhole, KIND_BLOCKS, KIND_FENCED_RUN, KIND_FREE, KIND_HELD, PAGE_BYTES, pageEntry, raiseLimit,
+  reserve, segmentPages, totalPages,
 } from './pages';
 import { anyReaders } from '../table/readers';
 import { askBack, askPending } from '../table/holders';
@@ -75,17 +45,26 @@ import { locateRecord, slotRecord } from '../table/table';
 import { allJudged, moveKept, moveRecord, nextEpoch, openGate, reclaim, removeDeletions } from '../table/version';
 import { snapshotRunning } from '../table/snapshot-state';
 
-export const CO_FIRST: u32 = 0;
-export const CO_END: u32 = 4;
-export const CO_AT: u32 = 8;
-export const CO_LONGEST: u32 = 12;
-export const CO_FAILED: u32 = 16;
-export const CO_WAITS: u32 = 20;
-export const CO_MOVED: u32 = 24;
-export const CO_FREE: u32 = 32;
-export const CO_RUNS: u32 = 36;
-export const CO_NEW: u32 = 40;
-export const CO_COST: u32 = 44;
+@unmanaged
+export class CompactState {
+  first: u32; // first page of the window that is being emptied; 0: none
+  end: u32; // the page after the window
+  at: u32; // the page to empty next
+  longest: u32; // longest run that compaction tries to move, in pages
+  failed: u32; // failed attempts so far: windows that could not be emptied or were too short
+  waits: u32; // 1: only a running snapshot can free more memory
+  moved: u64; // records moved so far
+  free: u32; // free pages in the window that `choose` examines
+  runs: u32; // pages of the runs in it
+  newPages: u32; // new pages that its blocks would need elsewhere
+  cost: u32; // bytes to copy, in units of 16
+}
+export const compaction = changetype<CompactState>(COMPACT_STATE);
+
+/**
+ * Offset of an i32 for each class of records: how many more pages of the class the window can include before their
+ * blocks need new pages elsewhere.
+ */
 export const CO_CLASSES: u32 = 64;
 
 /** Results of `makeFreeRun`. `apply` and `run` use the same codes. */
@@ -103,16 +82,9 @@ const AHEAD: u32 = 64;
 /** After this many failed attempts, compaction reports that there is no room. */
 const MAX_FAILED: u32 = 64;
 
-function get(offset: u32): u32 {
-  return load<u32>(COMPACT_STATE + offset);
-}
-function set(offset: u32, value: u32): void {
-  store<u32>(COMPACT_STATE + offset, value);
-}
-
 /** Whether a window is behind the fence. */
 export function compacting(): bool {
-  return get(CO_FIRST) != 0;
+  return compaction.first != 0;
 }
 
 /**
@@ -134,28 +106,28 @@ export function makeFreeRun(need: u32): u32 {
   if (!allJudged()) return MORE;
   if (compacting()) return emptySome(need);
   if (snapshotGivesBack()) return endSearch(MORE);
-  if (askPending() || (get(CO_WAITS) != 0 && snapshotRunning())) return WAIT;
+  if (askPending() || (compaction.waits != 0 && snapshotRunning())) return WAIT;
   if (beginWindow(need)) return MORE;
   if (askBack()) return endSearch(WAIT);
   endSearch(NO_MEMORY);
   if (!snapshotRunning()) return raiseLimit(need) ? MORE : NO_MEMORY;
-  set(CO_WAITS, 1);
+  compaction.waits = 1;
   return WAIT;
 }
 
 /** Ends a search for room with the result `code`, so that the next search starts afresh. */
 function endSearch(code: u32): u32 {
-  set(CO_FAILED, 0);
-  set(CO_WAITS, 0);
+  compaction.failed = 0;
+  compaction.waits = 0;
   return code;
 }
 
 /** Abandons the window that is being emptied. Records that have moved stay where they are now. */
 export function compactStop(): void {
   if (!compacting()) return;
-  const end = get(CO_END);
-  let page = get(CO_FIRST);
-  set(CO_FIRST, 0);
+  const end = compaction.end;
+  let page = compaction.first;
+  compaction.first = 0;
   while (page < end) {
     const pages = segmentPages(page);
     unfence(page);
@@ -168,15 +140,15 @@ export function compactStop(): void {
 /** Chooses a window and puts it behind the fence. False when there is none, or after too many failed attempts. */
 function beginWindow(need: u32): bool {
   growWhole();
-  if (get(CO_FAILED) == 0) set(CO_LONGEST, u32.MAX_VALUE);
-  if (get(CO_FAILED) == MAX_FAILED) return false;
+  if (compaction.failed == 0) compaction.longest = u32.MAX_VALUE;
+  if (compaction.failed == MAX_FAILED) return false;
   if (!choose(need + AHEAD, u32.MAX_VALUE) && !choose(need, u32.MAX_VALUE) && !chooseShorter(need)) return false;
-  for (let page = get(CO_FIRST); page < get(CO_END); ) {
+  for (let page = compaction.first; page < compaction.end; ) {
     const pages = segmentPages(page);
     fence(page);
     page += pages;
   }
-  set(CO_AT, get(CO_FIRST));
+  compaction.at = compaction.first;
   return true;
 }
 
@@ -185,7 +157,7 @@ function beginWindow(need: u32): bool {
  * the runs that block the longer windows.
  */
 function chooseShorter(need: u32): bool {
-  set(CO_FAILED, get(CO_FAILED) + 1);
+  compaction.failed++;
   for (let pages = need >> 1; pages != 0; pages >>= 1) if (choose(pages, pages)) return true;
   return false;
 }
@@ -204,7 +176,7 @@ function choose(need: u32, maximum: u32): bool {
   let end = first;
   while (end < total) {
     const pages = segmentPages(end);
-    if (pages >= maximum || !canBeEmptied(end, get(CO_LONGEST))) {
+    if (pages >= maximum || !canBeEmptied(end, compaction.longest)) {
       while (first < end) first = countSegment(first, -1);
       first = end + pages;
       end = first;
@@ -212,14 +184,14 @@ function choose(need: u32, maximum: u32): bool {
     }
     end = countSegment(end, 1);
     while (end - first - segmentPages(first) >= need) first = countSegment(first, -1);
-    if (end - first < need || get(CO_COST) >= best) continue;
-    if (get(CO_NEW) + get(CO_RUNS) + get(CO_FREE) > free) continue;
-    best = get(CO_COST);
+    if (end - first < need || compaction.cost >= best) continue;
+    if (compaction.newPages + compaction.runs + compaction.free > free) continue;
+    best = compaction.cost;
     chosen = first;
     chosenEnd = end;
   }
-  set(CO_FIRST, chosen);
-  set(CO_END, chosenEnd);
+  compaction.first = chosen;
+  compaction.end = chosenEnd;
   return chosen != 0;
 }
 
@@ -233,15 +205,16 @@ function classAt(c: u32): u32 {
  */
 function countSpace(maximum: u32): u32 {
   let free: u32 = 0;
-  memory.fill(COMPACT_STATE + CO_FREE, 0, CO_CLASSES - CO_FREE + 4 * CLASSES);
+  const counts = <u32>offsetof<CompactState>('free');
+  memory.fill(COMPACT_STATE + counts, 0, CO_CLASSES - counts + 4 * CLASSES);
   for (let page = firstHeapPage(), pages: u32 = 0; page < totalPages(); page += pages) {
     const entry = pageEntry(page);
-    const kind = load<u8>(entry, PAGE_KIND);
+    const kind = entry.kind;
     pages = segmentPages(page);
     if (kind == KIND_FREE && pages < maximum) free += pages;
     if (kind != KIND_BLOCKS || !isRecordPage(entry)) continue;
-    const c = listClass(<u32>load<u8>(entry, PAGE_CLASS));
-    store<u32>(classAt(c), load<u32>(classAt(c)) + PAGE_BYTES / classBytes(c) - <u32>load<u16>(entry, PAGE_USED));
+    const c = listClass(<u32>entry.list);
+    store<u32>(classAt(c), load<u32>(classAt(c)) + PAGE_BYTES / classBytes(c) - <u32>entry.used);
   }
   for (let c: u32 = 0; c < CLASSES; c++) {
     store<u32>(classAt(c), load<u32>(classAt(c)) / (PAGE_BYTES / classBytes(c)));
@@ -255,18 +228,18 @@ function countSpace(maximum: u32): u32 {
  */
 function countSegment(page: u32, sign: i32): u32 {
   const entry = pageEntry(page);
-  const kind = load<u8>(entry, PAGE_KIND);
+  const kind = entry.kind;
   const pages = segmentPages(page);
-  if (kind == KIND_FREE) set(CO_FREE, get(CO_FREE) + sign * pages);
+  if (kind == KIND_FREE) compaction.free += sign * pages;
   else if (kind != KIND_BLOCKS) {
-    set(CO_RUNS, get(CO_RUNS) + sign * pages);
-    set(CO_COST, get(CO_COST) + sign * (pages << 12));
+    compaction.runs += sign * pages;
+    compaction.cost += sign * (pages << 12);
   } else if (isRecordPage(entry)) {
-    const c = listClass(<u32>load<u8>(entry, PAGE_CLASS));
+    const c = listClass(<u32>entry.list);
     const left = load<i32>(classAt(c));
     store<i32>(classAt(c), left - sign);
-    if (min(left, left - sign) < 0) set(CO_NEW, get(CO_NEW) + sign);
-    set(CO_COST, get(CO_COST) + sign * ((<u32>load<u16>(entry, PAGE_USED) * classBytes(c)) >> 4));
+    if (min(left, left - sign) < 0) compaction.newPages += sign;
+    compaction.cost += sign * ((<u32>entry.used * classBytes(c)) >> 4);
   }
   return page + pages;
 }
@@ -276,14 +249,14 @@ function countSegment(page: u32, sign: i32): u32 {
 /** Empties one slice of the window. DONE when the window is empty and `need` pages in a row are free. */
 function emptySome(need: u32): u32 {
   let left = SLICE_UNITS;
-  while (get(CO_AT) < get(CO_END)) {
+  while (compaction.at < compaction.end) {
     if (left <= 0) return MORE;
-    const page = get(CO_AT);
+    const page = compaction.at;
     const pages = segmentPages(page);
-    const moved = load<u64>(COMPACT_STATE, CO_MOVED);
+    const moved = compaction.moved;
     if (!emptySegment(page)) return abandonWindow(page);
-    left -= 1 + <i32>(load<u64>(COMPACT_STATE, CO_MOVED) - moved) + <i32>(pages << 5);
-    set(CO_AT, page + pages);
+    left -= 1 + <i32>(compaction.moved - moved) + <i32>(pages << 5);
+    compaction.at = page + pages;
   }
   if (!isEmpty()) {
     check(anyReaders(), FAIL_COMPACT);
@@ -291,23 +264,23 @@ function emptySome(need: u32): u32 {
   }
   compactStop();
   // The emptied window may have room for long runs.
-  set(CO_LONGEST, u32.MAX_VALUE);
+  compaction.longest = u32.MAX_VALUE;
   // Reserve the pages in this slice: before the next one, clients could take them.
   return reserve(need) ? endSearch(DONE) : MORE;
 }
 
 /** Abandons the window because the records in `page` fit nowhere else. */
 function abandonWindow(page: u32): u32 {
-  if (load<u8>(pageEntry(page), PAGE_KIND) == KIND_FENCED_RUN) set(CO_LONGEST, segmentPages(page) - 1);
-  set(CO_FAILED, get(CO_FAILED) + 1);
+  if (pageEntry(page).kind == KIND_FENCED_RUN) compaction.longest = segmentPages(page) - 1;
+  compaction.failed++;
   compactStop();
   return MORE;
 }
 
 /** Whether the window is empty: it holds no record, not even one that waits for the next epoch. */
 function isEmpty(): bool {
-  for (let page = get(CO_FIRST); page < get(CO_END); page += segmentPages(page)) {
-    if (load<u8>(pageEntry(page), PAGE_KIND) != KIND_HELD) return false;
+  for (let page = compaction.first; page < compaction.end; page += segmentPages(page)) {
+    if (pageEntry(page).kind != KIND_HELD) return false;
   }
   return true;
 }
@@ -315,15 +288,15 @@ function isEmpty(): bool {
 /** Moves all records out of the segment that begins with `page`. False when memory for a copy is lacking. */
 function emptySegment(page: u32): bool {
   const entry = pageEntry(page);
-  const kind = load<u8>(entry, PAGE_KIND);
+  const kind = entry.kind;
   const base = page << 16;
   if (kind == KIND_HELD) return true;
   if (kind == KIND_FENCED_RUN) return moveBlock(base);
-  const bytes = classBytes(listClass(<u32>load<u8>(entry, PAGE_CLASS)));
-  const bump = load<u32>(entry, PAGE_BUMP);
+  const bytes = classBytes(listClass(<u32>entry.list));
+  const bump = entry.bump;
   const end = bump != 0 ? bump : base + (PAGE_BYTES / bytes) * bytes;
   memory.fill(SCRATCH_BASE, 0, PAGE_BYTES / bytes);
-  for (let free = load<u32>(entry, PAGE_LENGTH); free != 0; free = load<u32>(free)) {
+  for (let free = entry.length; free != 0; free = load<u32>(free)) {
     store<u8>(SCRATCH_BASE + (free - base) / bytes, 1);
   }
   for (let block = base, i: u32 = 0; block < end; block += bytes, i++) {
@@ -335,20 +308,20 @@ function emptySegment(page: u32): bool {
 /** Moves what is in a block. False when memory for the copy is lacking. */
 function moveBlock(block: u32): bool {
   const start = CHECKS ? block + GUARD_BEFORE : block;
-  const kind = load<u32>(start, N_KIND);
+  const kind = changetype<IndexNode>(start).kind;
   if (!(kind == NODE_OF_ORDER || kind == UNLINKED_NODE ? moveOrderNode(start, kind) : moveAny(start))) return false;
-  store<u64>(COMPACT_STATE, load<u64>(COMPACT_STATE, CO_MOVED) + 1, CO_MOVED);
+  compaction.moved++;
   return true;
 }
 
 /** Moves a node of the index of keys, unless it only waits until no reader can use it. */
 function moveOrderNode(node: u32, kind: u32): bool {
-  return kind == UNLINKED_NODE || moveNode(node);
+  return kind == UNLINKED_NODE || moveNode(changetype<IndexNode>(node));
 }
 
 /** Moves the record in the block that begins at `start`. */
 function moveAny(start: u32): bool {
-  const record = load<u32>(start, NODE_MARKED) == NODE_MARK ? start + NODE_BYTES : start;
+  const record = changetype<TreapNode>(start).marked == NODE_MARK ? start + NODE_BYTES : start;
   // The record has a copy already and waits until no reader can use it.
   if (recLoose(record)) return true;
   return recNext(record) == 0 ? moveNewest(record) : moveKept(record);

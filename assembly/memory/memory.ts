@@ -8,6 +8,9 @@
  *                    |n-16 ............. n-1|
  *
  * So they touch no byte outside [p, p + n) and need no loop over single bytes.
+ *
+ * Fixed structures are `@unmanaged` classes, whose fields compile to one load or store each. Caveat: asc crashes on a
+ * field among the arguments of a call in `inline.always`, so load the field into a variable first.
  */
 
 /** The host implements this: it throws an error that names the failed check. */
@@ -57,6 +60,20 @@ export function check(condition: bool, code: u32): void {
 @inline
 export function barrier(word: usize): void {
   atomic.add<u32>(word, 0);
+}
+
+/** The address of a structure. */
+// @ts-ignore: decorator
+@inline
+export function addressOf<T>(structure: T): u32 {
+  return changetype<u32>(structure);
+}
+
+/** The structure at address 0, which is falsy. A nullable type would need checks at run time. */
+// @ts-ignore: decorator
+@inline
+export function none<T>(): T {
+  return changetype<T>(0);
 }
 
 /** Copies `n` bytes. The areas must not overlap. */

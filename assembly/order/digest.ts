@@ -1,9 +1,6 @@
 /**
  * The digest of a range: what a COMMIT compares to see whether the keys in it are still the same (docs/formats.md,
  * "Ranges"). It is the number of its live keys, and the sum of their hashes under a seed.
- *
- *     digest, 16 bytes
- *      0  u64  sum of the hashes, mod 2^64        8  u64  number of keys
  */
 import { SCAN_BASE } from '../layout';
 import { recKey, recKeyLen, recRevision } from '../table/record';
@@ -11,7 +8,11 @@ import { stateHash } from '../table/statehash';
 import { isBefore } from './word';
 import { lastExamined, listKeys } from './walk';
 
-export const DIGEST_NUMBER: usize = 8;
+@unmanaged
+export class Digest {
+  sum: u64; // of the hashes, mod 2^64
+  keys: u64; // number of keys
+}
 
 /**
  * Adds up to `maximum` keys to the digest at `digest`: from the given one on, or after it (`start`, see walk.ts), and
@@ -33,15 +34,15 @@ export function digestKeys(
 ): u32 {
   const n = listKeys(key, length, start, maximum, revision, time);
   const last = lastExamined();
-  let sum = load<u64>(digest);
+  let sum = changetype<Digest>(digest).sum;
   let i: u32 = 0;
   for (; i < n; i++) {
     const record = load<u32>(SCAN_BASE + (i << 2));
     if (isBeyond(record, to, toLength)) break;
     sum += rangeHash(record, seed, revisions);
   }
-  store<u64>(digest, sum);
-  store<u64>(digest, load<u64>(digest, DIGEST_NUMBER) + i, DIGEST_NUMBER);
+  changetype<Digest>(digest).sum = sum;
+  changetype<Digest>(digest).keys += i;
   return i < n || last == 0 || isBeyond(last, to, toLength) ? 0 : last;
 }
 

@@ -19,22 +19,10 @@
 import { ORDER_STATE } from '../layout';
 import { recKey, recKeyLen } from '../table/record';
 import { namedRecord } from '../table/table';
-import {
-  baseOf,
-  countOf,
-  levelOf,
-  N_CHILDREN,
-  N_HEADS,
-  N_MORE,
-  N_NAMES,
-  N_WORDS,
-  nameAt,
-  OR_WORDS,
-  setBase,
-  setCount,
-} from './node';
+import { IndexNode, N_CHILDREN, N_HEADS, N_MORE, N_NAMES, N_WORDS, nameAt, OR_WORDS, storedWord } from './node';
 import { clearHeads, renewHead, trimHeads } from './heads';
 import { FAR, firstDifference, joinWords, offsetOf, wordOf } from './word';
+import { addressOf } from '../memory/memory';
 
 export const LOW: u32 = 255;
 export const HIGH: u32 = 0;
@@ -58,23 +46,24 @@ export function isExact(stored: u32): bool {
 /** The word of an entry whose offset is stored exactly, and is this one. */
 // @ts-ignore: decorator
 @inline
-export function exactWord(node: u32, i: u32, offset: u32): u64 {
-  const word = <u64>(load<u32>(node + (i << 2), N_WORDS) & 0xffffff) << 24;
-  return (<u64>offset << 48) | word | (levelOf(node) == 0 ? 0xffffff : <u64>load<u32>(node + (i << 2), N_MORE) >> 8);
+export function exactWord(node: IndexNode, i: u32, offset: u32): u64 {
+  const word = <u64>(storedWord(node, i) & 0xffffff) << 24;
+  const more: u64 = node.level == 0 ? 0xffffff : <u64>load<u32>(addressOf(node) + (i << 2), N_MORE) >> 8;
+  return (<u64>offset << 48) | word | more;
 }
 
 /** The word of an entry other than the first. Looks at the keys if its offset is not stored. */
-export function wordAt(node: u32, i: u32): u64 {
-  const stored = load<u32>(node + (i << 2), N_WORDS) >> 24;
-  if (isExact(stored)) return exactWord(node, i, baseOf(node) + EXACT - stored);
-  return wordBetween(nameAt(node, i - 1), nameAt(node, i), stored == LOW ? 0 : baseOf(node) + EXACT);
+export function wordAt(node: IndexNode, i: u32): u64 {
+  const stored = storedWord(node, i) >> 24;
+  if (isExact(stored)) return exactWord(node, i, <u32>node.base + EXACT - stored);
+  return wordBetween(nameAt(node, i - 1), nameAt(node, i), stored == LOW ? 0 : <u32>node.base + EXACT);
 }
 
-export function setWordAt(node: u32, i: u32, word: u64): void {
-  const offset = storedOffset(offsetOf(word), baseOf(node));
+export function setWordAt(node: IndexNode, i: u32, word: u64): void {
+  const offset = storedOffset(offsetOf(word), <u32>node.base);
   const exact = isExact(offset);
-  store<u32>(node + (i << 2), (offset << 24) | (exact ? <u32>(word >> 24) & 0xffffff : 0), N_WORDS);
-  if (levelOf(node) != 0) store<u32>(node + (i << 2), <u32>word << 8, N_MORE);
+  store<u32>(addressOf(node) + (i << 2), (offset << 24) | (exact ? <u32>(word >> 24) & 0xffffff : 0), N_WORDS);
+  if (node.level != 0) store<u32>(addressOf(node) + (i << 2), <u32>word << 8, N_MORE);
 }
 
 /** The word of one key after another, of which the first `from` bytes are known to be equal. */
@@ -89,12 +78,12 @@ function wordBetween(before: u32, name: u32, from: u32): u64 {
 }
 
 /** The word of an entry after the first entry of its node. */
-export function wordFromFirst(node: u32, at: u32): u64 {
+export function wordFromFirst(node: IndexNode, at: u32): u64 {
   // An entry that differs no later than all before it has the same word after each of them.
   let from: u32 = 1;
   let earliest = HIGH + 1;
   for (let i: u32 = 1; i <= at; i++) {
-    const stored = load<u32>(node + (i << 2), N_WORDS) >> 24;
+    const stored = storedWord(node, i) >> 24;
     if (stored == LOW) break;
     from = select<u32>(i, from, stored >= earliest);
     earliest = max(earliest, stored);
@@ -132,58 +121,58 @@ function removeFrom(list: u32, at: u32, n: u32): void {
 }
 
 /** Adds an entry at a position other than the first, in a node with room. `child` is for inner nodes. */
-export function addEntry(node: u32, at: u32, word: u64, name: u32, child: u32): void {
-  const n = countOf(node);
-  insertInto(node + N_WORDS, at, n, 0);
-  insertInto(node + N_NAMES, at, n, name);
-  if (levelOf(node) != 0) {
-    insertInto(node + N_CHILDREN, at, n, child);
-    insertInto(node + N_MORE, at, n, 0);
-    insertInto(node + N_HEADS, at, n, 0);
+export function addEntry(node: IndexNode, at: u32, word: u64, name: u32, child: IndexNode): void {
+  const n = <u32>node.count;
+  insertInto(addressOf(node) + N_WORDS, at, n, 0);
+  insertInto(addressOf(node) + N_NAMES, at, n, name);
+  if (node.level != 0) {
+    insertInto(addressOf(node) + N_CHILDREN, at, n, addressOf(child));
+    insertInto(addressOf(node) + N_MORE, at, n, 0);
+    insertInto(addressOf(node) + N_HEADS, at, n, 0);
   }
-  setCount(node, n + 1);
-  if (levelOf(node) != 0) renewHead(node, at);
+  node.count = <u16>(n + 1);
+  if (node.level != 0) renewHead(node, at);
   setWordAt(node, at, word);
 }
 
 /** Removes an entry. The words of those behind it stay as they are. */
-export function dropEntry(node: u32, at: u32): void {
-  const n = countOf(node);
-  removeFrom(node + N_WORDS, at, n);
-  removeFrom(node + N_NAMES, at, n);
-  if (levelOf(node) != 0) {
-    removeFrom(node + N_CHILDREN, at, n);
-    removeFrom(node + N_MORE, at, n);
-    removeFrom(node + N_HEADS, at, n);
+export function dropEntry(node: IndexNode, at: u32): void {
+  const n = <u32>node.count;
+  removeFrom(addressOf(node) + N_WORDS, at, n);
+  removeFrom(addressOf(node) + N_NAMES, at, n);
+  if (node.level != 0) {
+    removeFrom(addressOf(node) + N_CHILDREN, at, n);
+    removeFrom(addressOf(node) + N_MORE, at, n);
+    removeFrom(addressOf(node) + N_HEADS, at, n);
   }
-  setCount(node, n - 1);
-  if (levelOf(node) != 0) trimHeads(node);
+  node.count = <u16>(n - 1);
+  if (node.level != 0) trimHeads(node);
 }
 
 /** Appends the entries of a node from position `first` on to another one of the same level. */
-export function copyEntries(to: u32, from: u32, first: u32): void {
-  const at = countOf(to);
-  const n = countOf(from) - first;
+export function copyEntries(to: IndexNode, from: IndexNode, first: u32): void {
+  const at = <u32>to.count;
+  const n = <u32>from.count - first;
   const bytes = n << 2;
-  if (at == 0) setBase(to, baseOf(from));
-  memory.copy(to + (at << 2) + N_NAMES, from + (first << 2) + N_NAMES, bytes);
-  memory.copy(to + (at << 2) + N_WORDS, from + (first << 2) + N_WORDS, bytes);
-  if (levelOf(to) != 0) {
-    memory.copy(to + (at << 2) + N_CHILDREN, from + (first << 2) + N_CHILDREN, bytes);
-    memory.copy(to + (at << 2) + N_MORE, from + (first << 2) + N_MORE, bytes);
+  if (at == 0) to.base = from.base;
+  memory.copy(addressOf(to) + (at << 2) + N_NAMES, addressOf(from) + (first << 2) + N_NAMES, bytes);
+  memory.copy(addressOf(to) + (at << 2) + N_WORDS, addressOf(from) + (first << 2) + N_WORDS, bytes);
+  if (to.level != 0) {
+    memory.copy(addressOf(to) + (at << 2) + N_CHILDREN, addressOf(from) + (first << 2) + N_CHILDREN, bytes);
+    memory.copy(addressOf(to) + (at << 2) + N_MORE, addressOf(from) + (first << 2) + N_MORE, bytes);
     clearHeads(to);
   }
-  setCount(to, at + n);
-  if (baseOf(to) == baseOf(from)) return;
+  to.count = <u16>(at + n);
+  if (to.base == from.base) return;
   for (let i: u32 = 1; i < n; i++) setWordAt(to, at + i, wordAt(from, first + i));
 }
 
 /** Gives a node another base if the offsets of its words are not all stored exactly. */
-export function chooseBase(node: u32): void {
-  const n = countOf(node);
+export function chooseBase(node: IndexNode): void {
+  const n = <u32>node.count;
   let exact = true;
   for (let i: u32 = 1; i < n; i++) {
-    const stored = load<u32>(node + (i << 2), N_WORDS) >> 24;
+    const stored = storedWord(node, i) >> 24;
     if (!isExact(stored)) exact = false;
   }
   if (exact) return;
@@ -194,6 +183,6 @@ export function chooseBase(node: u32): void {
     store<u64>(words + (i << 3), word);
     if (offsetOf(word) != FAR) largest = max(largest, offsetOf(word));
   }
-  setBase(node, largest - min(largest, EXACT - 1));
+  node.base = <u16>(largest - min(largest, EXACT - 1));
   for (let i: u32 = 1; i < n; i++) setWordAt(node, i, load<u64>(words + (i << 3)));
 }

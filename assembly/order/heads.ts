@@ -13,21 +13,22 @@
  */
 import { recKey, recKeyLen } from '../table/record';
 import { namedRecord } from '../table/table';
-import { childAt, countOf, MAX_ENTRIES, N_HEADS, N_SKIP, N_SKIPPED, nameAt, NO_HEADS } from './node';
+import { childAt, IndexNode, MAX_ENTRIES, N_HEADS, N_SKIP, N_SKIPPED, nameAt, NO_HEADS } from './node';
 import { FAR, firstDifference, offsetOf, UNKNOWN } from './word';
+import { addressOf } from '../memory/memory';
 
 const MINIMUM: i32 = i32.MIN_VALUE;
 const GREATEST: i32 = i32.MAX_VALUE;
 
 // @ts-ignore: decorator
 @inline
-export function headAt(node: u32, i: u32): i32 {
-  return load<i32>(node + (i << 2), N_HEADS);
+export function headAt(node: IndexNode, i: u32): i32 {
+  return load<i32>(addressOf(node) + (i << 2), N_HEADS);
 }
 // @ts-ignore: decorator
 @inline
-function setHeadAt(node: u32, i: u32, head: i32): void {
-  store<i32>(node + (i << 2), head, N_HEADS);
+function setHeadAt(node: IndexNode, i: u32, head: i32): void {
+  store<i32>(addressOf(node) + (i << 2), head, N_HEADS);
 }
 
 /** The head that a key has if the node skips so many bytes, which the key has. */
@@ -46,29 +47,29 @@ export function headOf(key: u32, length: u32, skip: u32): i32 {
  */
 // @ts-ignore: decorator
 @inline
-export function hasSkipped(node: u32, key: u32, length: u32, skip: u32, equal: u32): bool {
+export function hasSkipped(node: IndexNode, key: u32, length: u32, skip: u32, equal: u32): bool {
   if (length < skip) return false;
-  const same = i8x16.bitmask(i8x16.eq(v128.load(key + skip - 16), v128.load(node, N_SKIPPED)));
+  const same = i8x16.bitmask(i8x16.eq(v128.load(key + skip - 16), v128.load(addressOf(node), N_SKIPPED)));
   return equal + <u32>clz(~(same << 16)) >= skip;
 }
 
 /** Makes the heads of a node that has none. Returns how many bytes it skips. */
-export function makeHeads(node: u32): u32 {
-  const n = countOf(node);
+export function makeHeads(node: IndexNode): u32 {
+  const n = <u32>node.count;
   const first: u32 = nameAt(node, 0) == 0 ? 1 : 0;
   // A single key shares all its bytes with itself, but few keys that are searched would have them.
   const last = lastName(first + 1 == n ? childAt(node, first) : node);
   const skip = first < n ? sharedBytes(nameAt(node, first), last) : 0;
-  if (skip != 0) v128.store(node, v128.load(recKey(namedRecord(last)) + skip - 16), N_SKIPPED);
+  if (skip != 0) v128.store(addressOf(node), v128.load(recKey(namedRecord(last)) + skip - 16), N_SKIPPED);
   setHeadAt(node, 0, MINIMUM);
   for (let i: u32 = 1; i < n; i++) setHeadAt(node, i, namedHead(nameAt(node, i), skip));
   for (let i = n; i < MAX_ENTRIES; i++) setHeadAt(node, i, GREATEST);
-  store<u32>(node, skip, N_SKIP);
+  store<u32>(addressOf(node), skip, N_SKIP);
   return skip;
 }
 
-function lastName(node: u32): u32 {
-  return nameAt(node, countOf(node) - 1);
+function lastName(node: IndexNode): u32 {
+  return nameAt(node, <u32>node.count - 1);
 }
 
 function namedHead(name: u32, skip: u32): i32 {
@@ -84,11 +85,11 @@ function sharedBytes(a: u32, b: u32): u32 {
 }
 
 /** Sets the head of an entry that is new in a node, or has got another key. All other entries have theirs. */
-export function renewHead(node: u32, at: u32): void {
-  const skip = load<u32>(node, N_SKIP);
+export function renewHead(node: IndexNode, at: u32): void {
+  const skip = load<u32>(addressOf(node), N_SKIP);
   if (at == 0 || skip == NO_HEADS) return;
   const name = nameAt(node, at);
-  const isLast = at + 1 == countOf(node);
+  const isLast = at + 1 == node.count;
   const before = nameAt(node, at - 1);
   const neighbour = isLast ? before : nameAt(node, at + 1);
   if (neighbour == 0 || ((isLast || before == 0) && sharedBytes(name, neighbour) < skip)) clearHeads(node);
@@ -99,11 +100,11 @@ export function renewHead(node: u32, at: u32): void {
  * The same for an entry whose new key has this word after its old one. The word mostly tells the head, which saves the
  * two cache misses on the way to the key.
  */
-export function advanceHead(node: u32, at: u32, word: u64): void {
-  const skip = load<u32>(node, N_SKIP);
+export function advanceHead(node: IndexNode, at: u32, word: u64): void {
+  const skip = load<u32>(addressOf(node), N_SKIP);
   const offset = offsetOf(word);
   // With no other key in the node, the new one need not begin with the skipped bytes.
-  if (countOf(node) == 1) return clearHeads(node);
+  if (node.count == 1) return clearHeads(node);
   if (at == 0 || offset < skip || offset == FAR) return renewHead(node, at);
   if (offset >= skip + 4) return;
   let shift = (skip + 3 - offset) << 3;
@@ -115,25 +116,25 @@ export function advanceHead(node: u32, at: u32, word: u64): void {
   setHeadAt(node, at, <i32>(bytes << shift) ^ MINIMUM);
 }
 
-export function clearHeads(node: u32): void {
-  store<u32>(node, NO_HEADS, N_SKIP);
+export function clearHeads(node: IndexNode): void {
+  store<u32>(addressOf(node), NO_HEADS, N_SKIP);
 }
 
 /** Sets the heads at the ends of the list after an entry was removed. */
-export function trimHeads(node: u32): void {
-  if (countOf(node) == 1) return clearHeads(node);
+export function trimHeads(node: IndexNode): void {
+  if (node.count == 1) return clearHeads(node);
   setHeadAt(node, 0, MINIMUM);
-  setHeadAt(node, countOf(node), GREATEST);
+  setHeadAt(node, <u32>node.count, GREATEST);
 }
 
 /** The position of the last entry in a node whose head is not greater than this one. */
 // @ts-ignore: decorator
 @inline
-export function lastNotGreater(node: u32, head: i32): u32 {
+export function lastNotGreater(node: IndexNode, head: i32): u32 {
   // Three heads tell among which sixteen it is.
   const quarter = u32(headAt(node, 15) <= head) + u32(headAt(node, 30) <= head) + u32(headAt(node, 45) <= head);
   const first = 15 * quarter;
-  const at = node + (first << 2);
+  const at = addressOf(node) + (first << 2);
   const own = i32x4.splat(head);
   const greater = laneBits(
     v128.gt<i32>(v128.load(at, N_HEADS + 4), own),

@@ -3,8 +3,9 @@
  * as a leaf stores them, and move words and names in one loop: the processor guesses the end of each loop wrong.
  */
 import { addEntry, dropEntry, isExact, storedOffset } from './entry';
-import { baseOf, countOf, MAX_ENTRIES, N_NAMES, N_WORDS, setCount, setNameAt } from './node';
+import { IndexNode, MAX_ENTRIES, N_NAMES, N_WORDS, setNameAt } from './node';
 import { symbolAt, UNKNOWN, wordOf } from './word';
+import { addressOf, none } from '../memory/memory';
 
 /** Entries move four at a time, and so beyond the last one. A leaf with no more than these has room for that. */
 const ROOMY: u32 = MAX_ENTRIES - 5;
@@ -12,15 +13,15 @@ const ROOMY: u32 = MAX_ENTRIES - 5;
 /** Adds a key at a position other than the first. It first differs from the key before it at offset `differs`. */
 // @ts-ignore: decorator
 @inline
-export function addLeafEntry(leaf: u32, at: u32, key: u32, length: u32, differs: u32, name: u32): void {
-  const n = countOf(leaf);
-  const offset = storedOffset(differs, baseOf(leaf));
-  if (n > ROOMY || !isExact(offset)) return addEntry(leaf, at, wordOf(key, length, differs), name, 0);
+export function addLeafEntry(leaf: IndexNode, at: u32, key: u32, length: u32, differs: u32, name: u32): void {
+  const n = <u32>leaf.count;
+  const offset = storedOffset(differs, <u32>leaf.base);
+  if (n > ROOMY || !isExact(offset)) return addEntry(leaf, at, wordOf(key, length, differs), name, none<IndexNode>());
   const symbols = (symbolAt(key, length, differs + 1) << 8) | symbolAt(key, length, differs + 2);
-  openGap(leaf + (at << 2), leaf + (n << 2));
-  store<u32>(leaf + (at << 2), (offset << 24) | ((<u32>load<u8>(key + differs)) << 16) | symbols, N_WORDS);
+  openGap(addressOf(leaf) + (at << 2), addressOf(leaf) + (n << 2));
+  store<u32>(addressOf(leaf) + (at << 2), (offset << 24) | ((<u32>load<u8>(key + differs)) << 16) | symbols, N_WORDS);
   setNameAt(leaf, at, name);
-  setCount(leaf, n + 1);
+  leaf.count = <u16>(n + 1);
 }
 
 // @ts-ignore: decorator
@@ -35,17 +36,17 @@ function openGap(place: u32, end: u32): void {
 /** Removes an entry other than the first. False, with nothing changed, if that would take a look at keys. */
 // @ts-ignore: decorator
 @inline
-export function dropLeafEntry(leaf: u32, at: u32): bool {
-  const n = countOf(leaf);
-  const place = leaf + (at << 2);
+export function dropLeafEntry(leaf: IndexNode, at: u32): bool {
+  const n = <u32>leaf.count;
+  const place = addressOf(leaf) + (at << 2);
   const word = load<u32>(place, N_WORDS);
   // The last entry stands in for the one after it. The word that results is beyond the end.
-  const next = load<u32>(leaf + (min(at + 1, n - 1) << 2), N_WORDS);
+  const next = load<u32>(addressOf(leaf) + (min(at + 1, n - 1) << 2), N_WORDS);
   if (!isExact(word >> 24) || !isExact(next >> 24)) return false;
   if (n > ROOMY) dropEntry(leaf, at);
-  else closeGap(place, leaf + (n << 2));
+  else closeGap(place, addressOf(leaf) + (n << 2));
   store<u32>(place, joinStored(word, next), N_WORDS);
-  setCount(leaf, n - 1);
+  leaf.count = <u16>(n - 1);
   return true;
 }
 

@@ -16,36 +16,20 @@
  * Inner nodes have heads besides (heads.ts), which mostly find the child in a few instructions.
  */
 import { ORDER_STATE } from '../layout';
-import { check, FAIL_ORDER } from '../memory/memory';
+import { addressOf, check, FAIL_ORDER } from '../memory/memory';
 import { recKey, recKeyLen } from '../table/record';
 import { namedRecord } from '../table/table';
 import { EXACT, exactWord, isExact, LOW, setWordAt, storedOffset } from './entry';
 import { hasSkipped, headAt, headOf, laneBits, lastNotGreater, makeHeads } from './heads';
 import {
-  baseOf,
-  childAt,
-  countOf,
-  get,
-  levelOf,
-  MAX_ENTRIES,
-  N_MORE,
-  N_NAMES,
-  N_SKIP,
-  N_WORDS,
-  nameAt,
-  NO_HEADS,
-  OR_DIFFERS,
-  OR_LOOKED,
-  OR_NEXT,
-  OR_ROOT,
-  set,
-  setPath,
+  childAt, IndexNode, MAX_ENTRIES, N_MORE, N_NAMES, N_SKIP, N_WORDS, nameAt, NO_HEADS, Order, order, setPath,
+  storedWord,
 } from './node';
 import { EQUAL, firstDifference, laterWord, symbolAt, UNKNOWN, wordOf } from './word';
 
 /** `lookAt` returns this if the key is less than the entry. */
 const LESS: u32 = EQUAL - 1;
-/** OR_NEXT if the entry after the key keeps its word. No word that changes becomes this one. */
+/** `order.next` if the entry after the key keeps its word. No word that changes becomes this one. */
 export const SAME_WORD: u64 = 0;
 /** The heads of a node do not tell the child. */
 export const UNDECIDED: u32 = u32.MAX_VALUE;
@@ -53,21 +37,24 @@ const BETWEEN: i32 = -1;
 const BEFORE_ALL: i32 = -2;
 
 /**
- * Searches the whole index for a key, and leaves the path to the last entry that is not greater than it. OR_DIFFERS
- * tells where the key first differs from that entry, OR_NEXT what the word of the entry after it would be after the
- * key.
+ * Searches the whole index for a key, and leaves the path to the last entry that is not greater than it.
+ * `order.differs` tells where the key first differs from that entry, `order.next` what the word of the entry after it
+ * would be after the key.
  */
 export function findKey(key: u32, length: u32): void {
   const leaf = findLeaf(key, length);
-  setPath(0, leaf, findIn(leaf, key, length, get(OR_DIFFERS)));
+  setPath(0, leaf, findIn(leaf, key, length, order.differs));
 }
 
-/** The leaf where a key belongs. Leaves the path above it, and in OR_DIFFERS how the key differs from its first one. */
-export function findLeaf(key: u32, length: u32): u32 {
-  let node = get(OR_ROOT);
-  set(OR_DIFFERS, length == 0 ? EQUAL : 0);
-  for (let level = levelOf(node); level != 0; level--) {
-    const at = findChild(node, key, length, get(OR_DIFFERS));
+/**
+ * The leaf where a key belongs. Leaves the path above it, and in `order.differs` how the key differs from its first
+ * one.
+ */
+export function findLeaf(key: u32, length: u32): IndexNode {
+  let node = order.root;
+  order.differs = length == 0 ? EQUAL : 0;
+  for (let level = <u32>node.level; level != 0; level--) {
+    const at = findChild(node, key, length, order.differs);
     setPath(level, node, at);
     node = childAt(node, at);
   }
@@ -75,19 +62,19 @@ export function findLeaf(key: u32, length: u32): u32 {
 }
 
 /** The position of a key that must be in this leaf. No two keys have the same name, so this looks at no key. */
-export function findName(leaf: u32, name: u32): u32 {
+export function findName(leaf: IndexNode, name: u32): u32 {
   const own = i32x4.splat(name);
   const hits = sameNames(leaf, 0, own) | sameNames(leaf, 16, own) | sameNames(leaf, 32, own);
   const at = <u32>ctz(hits | sameNames(leaf, MAX_ENTRIES - 16, own));
-  check(at < countOf(leaf), FAIL_ORDER);
+  check(at < leaf.count, FAIL_ORDER);
   return at;
 }
 
 /** Compares sixteen names. Returns the bits of the positions that have this one. */
 // @ts-ignore: decorator
 @inline
-function sameNames(leaf: u32, first: u32, own: v128): u64 {
-  const at = leaf + N_NAMES + (first << 2);
+function sameNames(leaf: IndexNode, first: u32, own: v128): u64 {
+  const at = addressOf(leaf) + N_NAMES + (first << 2);
   const same = laneBits(
     i32x4.eq(v128.load(at), own),
     i32x4.eq(v128.load(at, 16), own),
@@ -97,17 +84,17 @@ function sameNames(leaf: u32, first: u32, own: v128): u64 {
   return (<u64>same) << first;
 }
 
-/** The same as `findIn` for an inner node, mostly by its heads alone. OR_NEXT means nothing after it. */
-export function findChild(node: u32, key: u32, length: u32, differs: u32): u32 {
+/** The same as `findIn` for an inner node, mostly by its heads alone. `order.next` means nothing after it. */
+export function findChild(node: IndexNode, key: u32, length: u32, differs: u32): u32 {
   if (differs == EQUAL) return found(0, EQUAL, SAME_WORD);
-  let skip = load<u32>(node, N_SKIP);
+  let skip = load<u32>(addressOf(node), N_SKIP);
   if (skip == NO_HEADS) skip = makeHeads(node);
   if (!hasSkipped(node, key, length, skip, differs)) {
     const at = nameAt(node, 0) == 0 ? apartFrom(nameAt(node, 1), key, length, skip) : <i32>differs;
     if (at == BEFORE_ALL) return found(0, differs, SAME_WORD);
-    if (at != BETWEEN) return found(countOf(node) - 1, at, SAME_WORD);
+    if (at != BETWEEN) return found(<u32>node.count - 1, at, SAME_WORD);
   }
-  const at = childByHeads(node, key, length, skip, differs, ORDER_STATE + OR_DIFFERS);
+  const at = childByHeads(node, key, length, skip, differs, ORDER_STATE + <u32>offsetof<Order>('differs'));
   return at == UNDECIDED ? findIn(node, key, length, differs) : at;
 }
 
@@ -117,7 +104,7 @@ export function findChild(node: u32, key: u32, length: u32, differs: u32): u32 {
  */
 // @ts-ignore: decorator
 @inline
-export function childByHeads(node: u32, key: u32, length: u32, skip: u32, differs: u32, result: u32): u32 {
+export function childByHeads(node: IndexNode, key: u32, length: u32, skip: u32, differs: u32, result: u32): u32 {
   const own = headOf(key, length, skip);
   const at = lastNotGreater(node, own);
   const apart = <u32>(headAt(node, at) ^ own);
@@ -145,14 +132,14 @@ function apartFrom(name: u32, key: u32, length: u32, skip: u32): i32 {
  * The position of the last entry in a node that is not greater than the key. The first entry never is, and `differs` is
  * the offset at which the key first differs from it.
  */
-export function findIn(node: u32, key: u32, length: u32, differs: u32): u32 {
-  const n = countOf(node);
-  const base = baseOf(node);
+export function findIn(node: IndexNode, key: u32, length: u32, differs: u32): u32 {
+  const n = <u32>node.count;
+  const base = <u32>node.base;
   let d = differs;
   if (d == EQUAL) return found(0, d, SAME_WORD);
   let own = ownBytes(key, d, base);
   for (let i = firstNotLess(node, 1, n, own); i < n; i = firstNotLess(node, i + 1, n, own)) {
-    const word = load<u32>(node + (i << 2), N_WORDS);
+    const word = storedWord(node, i);
     // The entry differs earlier from the one before it, or in the same byte but has a greater one.
     if (word >> 16 != own >> 16) return found(i - 1, d, SAME_WORD);
     const offset = word >> 24;
@@ -163,7 +150,7 @@ export function findIn(node: u32, key: u32, length: u32, differs: u32): u32 {
     else {
       const equal = exact ? d : offset == LOW ? 0 : base + EXACT;
       const result = lookAt(node, i, key, length, equal, exact);
-      if (result == LESS) return found(i - 1, d, load<u64>(ORDER_STATE, OR_NEXT));
+      if (result == LESS) return found(i - 1, d, order.next);
       d = result;
       if (d == EQUAL) return found(i, d, SAME_WORD);
     }
@@ -177,8 +164,8 @@ export function findIn(node: u32, key: u32, length: u32, differs: u32): u32 {
 // @ts-ignore: decorator
 @inline
 function found(at: u32, differs: u32, next: u64): u32 {
-  set(OR_DIFFERS, differs);
-  store<u64>(ORDER_STATE, next, OR_NEXT);
+  order.differs = differs;
+  order.next = next;
   return at;
 }
 
@@ -193,11 +180,11 @@ function ownBytes(key: u32, at: u32, base: u32): u32 {
 /** The first entry from position `from` on whose word is not less than `own`; `n` if there is none. */
 // @ts-ignore: decorator
 @inline
-function firstNotLess(node: u32, from: u32, n: u32, own: u32): u32 {
+function firstNotLess(node: IndexNode, from: u32, n: u32, own: u32): u32 {
   const minimum = i32x4.splat(own);
   for (let i = from; i < n; i += 16) {
     // The last words may extend into the names, where contents do not matter.
-    const at = node + (i << 2);
+    const at = addressOf(node) + (i << 2);
     const hits = laneBits(
       v128.ge<u32>(v128.load(at, N_WORDS), minimum),
       v128.ge<u32>(v128.load(at, N_WORDS + 16), minimum),
@@ -215,12 +202,12 @@ function firstNotLess(node: u32, from: u32, n: u32, own: u32): u32 {
  */
 // @ts-ignore: decorator
 @inline
-function symbolApart(node: u32, i: u32, key: u32, length: u32, at: u32): i32 {
-  let symbols = load<u32>(node + (i << 2), N_WORDS) << 16;
+function symbolApart(node: IndexNode, i: u32, key: u32, length: u32, at: u32): i32 {
+  let symbols = storedWord(node, i) << 16;
   for (let j: i32 = 1; j <= 5; j++) {
     if (j == 3) {
-      if (levelOf(node) == 0) return 0;
-      symbols = load<u32>(node + (i << 2), N_MORE);
+      if (node.level == 0) return 0;
+      symbols = load<u32>(addressOf(node) + (i << 2), N_MORE);
     }
     const theirs = symbols >> 24;
     const own = symbolAt(key, length, at + j);
@@ -233,19 +220,20 @@ function symbolApart(node: u32, i: u32, key: u32, length: u32, at: u32): i32 {
 
 /**
  * Compares the key with that of an entry, of which the first `from` bytes are known to be equal. Returns the offset of
- * the first difference, EQUAL, or LESS if the key is less; then OR_NEXT is the word that the entry would have after it.
+ * the first difference, EQUAL, or LESS if the key is less; then `order.next` is the word that the entry would have
+ * after it.
  *
  * If the entry's word is stored exactly, `from` is its offset. Then it gets back the symbols that it has lost to keys
  * which came before the entry, so that the next search need not look again.
  */
-function lookAt(node: u32, i: u32, key: u32, length: u32, from: u32, exact: bool): u32 {
-  set(OR_LOOKED, get(OR_LOOKED) + 1);
+function lookAt(node: IndexNode, i: u32, key: u32, length: u32, from: u32, exact: bool): u32 {
+  order.looked++;
   const record = namedRecord(nameAt(node, i));
   const other = recKey(record);
   const otherLength = recKeyLen(record);
   if (exact) setWordAt(node, i, wordOf(other, otherLength, from));
   const at = firstDifference(key, length, other, otherLength, from);
   if (at == EQUAL || at == otherLength || (at < length && load<u8>(key + at) > load<u8>(other + at))) return at;
-  store<u64>(ORDER_STATE, wordOf(other, otherLength, at), OR_NEXT);
+  order.next = wordOf(other, otherLength, at);
   return LESS;
 }

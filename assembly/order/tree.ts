@@ -32,31 +32,8 @@ import { recKey, recKeyLen } from '../table/record';
 import { namedRecord } from '../table/table';
 import { addEntry, chooseBase, copyEntries, dropEntry, setWordAt, wordAt, wordFromFirst } from './entry';
 import {
-  childAt,
-  countOf,
-  freeNode,
-  get,
-  levelOf,
-  lockNodes,
-  MAX_ENTRIES,
-  N_APPENDED,
-  N_BATCH,
-  nameAt,
-  newNode,
-  OR_BATCH,
-  OR_INNER,
-  OR_LEAVES,
-  OR_ROOT,
-  OR_WAITING,
-  pathAt,
-  pathNode,
-  set,
-  setChildAt,
-  setCount,
-  setNameAt,
-  setPath,
-  tryNode,
-  unlockNodes,
+  childAt, freeNode, IndexNode, lockNodes, MAX_ENTRIES, nameAt, newNode, order, orderWork, pathAt, pathNode, setChildAt,
+  setNameAt, setPath, tryNode, unlockNodes,
 } from './node';
 import { advanceHead, clearHeads } from './heads';
 import { findKey } from './search';
@@ -75,21 +52,21 @@ const INNER_IN_PAGE: u32 = 46;
 /** Splits the full node on the path at this level, and sets the path to the half where the search ended. */
 export function splitNode(level: u32): void {
   const node = pathNode(level);
-  if (node == get(OR_ROOT)) growRoot(level);
-  else if (countOf(pathNode(level + 1)) == MAX_ENTRIES) splitNode(level + 1);
+  if (node == order.root) growRoot(level);
+  else if (<u32>pathNode(level + 1).count == MAX_ENTRIES) splitNode(level + 1);
   const at = pathAt(level);
-  const atEnd = at == MAX_ENTRIES - 1 && load<u32>(node, N_APPENDED) >= MANY_APPENDED;
+  const atEnd = at == MAX_ENTRIES - 1 && node.appended >= MANY_APPENDED;
   const cut = atEnd ? at : MAX_ENTRIES / 2;
   // A leaf stores less of a word than the node above it has room for.
   const record = namedRecord(nameAt(node, cut));
   const word = wordOf(recKey(record), recKeyLen(record), offsetOf(wordFromFirst(node, cut)));
   const right = newNode(level);
   copyEntries(right, node, cut);
-  setCount(node, cut);
+  node.count = <u16>cut;
   if (level != 0) clearHeads(node);
   chooseBase(node);
   chooseBase(right);
-  store<u32>(node, 0, N_APPENDED);
+  node.appended = 0;
   noteChange(node);
   insertChild(level + 1, word, right);
   if (at >= cut) {
@@ -99,25 +76,25 @@ export function splitNode(level: u32): void {
 }
 
 /** Tells the batch that this leaf has another end (keys.ts). */
-function noteChange(leaf: u32): void {
-  store<u16>(leaf, <u16>get(OR_BATCH), N_BATCH);
+function noteChange(leaf: IndexNode): void {
+  leaf.batch = <u16>orderWork.batch;
 }
 
 /** Puts a new root above the old one, which is at this level. */
 function growRoot(level: u32): void {
   const root = newNode(level + 1);
-  setCount(root, 1);
+  root.count = 1;
   setNameAt(root, 0, 0);
-  setChildAt(root, 0, get(OR_ROOT));
-  set(OR_ROOT, root);
+  setChildAt(root, 0, order.root);
+  order.root = root;
   setPath(level + 1, root, 0);
 }
 
 /** Inserts a child behind the one on the path. `word` is that of its first key after the first key of that one. */
-function insertChild(level: u32, word: u64, child: u32): void {
+function insertChild(level: u32, word: u64, child: IndexNode): void {
   const node = pathNode(level);
   const at = pathAt(level) + 1;
-  const n = countOf(node);
+  const n = <u32>node.count;
   const name = nameAt(child, 0);
   if (at < n) setWordAt(node, at, splitWords(word, wordAt(node, at), name, nameAt(node, at)));
   addEntry(node, at, word, name, child);
@@ -129,7 +106,7 @@ function insertChild(level: u32, word: u64, child: u32): void {
 export function removeEntry(level: u32): void {
   const node = pathNode(level);
   const at = pathAt(level);
-  const n = countOf(node);
+  const n = <u32>node.count;
   if (n == 1) {
     freeNode(node);
     return removeEntry(level + 1);
@@ -147,7 +124,7 @@ export function removeEntry(level: u32): void {
 function replaceKey(level: u32, word: u64, name: u32): void {
   const node = pathNode(level);
   const at = pathAt(level);
-  if (at + 1 < countOf(node)) {
+  if (at + 1 < node.count) {
     setWordAt(node, at + 1, splitWords(word, wordAt(node, at + 1), name, nameAt(node, at + 1)));
   }
   if (at != 0) setWordAt(node, at, joinWords(wordAt(node, at), word));
@@ -164,10 +141,10 @@ export function mayJoin(n: u32): bool {
 /** Joins the node on the path at this level with a neighbour if both have few entries. */
 function join(level: u32): void {
   const node = pathNode(level);
-  const n = countOf(node);
-  if (node == get(OR_ROOT)) {
+  const n = <u32>node.count;
+  if (node == order.root) {
     if (n == 1 && level != 0) {
-      set(OR_ROOT, childAt(node, 0));
+      order.root = childAt(node, 0);
       freeNode(node);
     }
     return;
@@ -175,8 +152,8 @@ function join(level: u32): void {
   if (level == 0 && !mayJoin(n)) return;
   const parent = pathNode(level + 1);
   const at = pathAt(level + 1);
-  if (at + 1 < countOf(parent) && n + countOf(childAt(parent, at + 1)) <= FEW_ENTRIES) joinNext(level, at);
-  else if (at > 0 && n + countOf(childAt(parent, at - 1)) <= FEW_ENTRIES) joinNext(level, at - 1);
+  if (at + 1 < <u32>parent.count && n + <u32>childAt(parent, at + 1).count <= FEW_ENTRIES) joinNext(level, at);
+  else if (at > 0 && n + <u32>childAt(parent, at - 1).count <= FEW_ENTRIES) joinNext(level, at - 1);
 }
 
 /** Moves all entries of a node to the one before it, which is at this position in the node on the path above. */
@@ -184,12 +161,12 @@ function joinNext(level: u32, at: u32): void {
   const parent = pathNode(level + 1);
   const left = childAt(parent, at);
   const right = childAt(parent, at + 1);
-  const n = countOf(left);
+  const n = <u32>left.count;
   let word = wordAt(parent, at + 1);
   if (n > 1) word = splitWords(wordFromFirst(left, n - 1), word, nameAt(left, n - 1), nameAt(right, 0));
   copyEntries(left, right, 0);
   setWordAt(left, n, word);
-  store<u32>(left, 0, N_APPENDED);
+  left.appended = 0;
   freeNode(right);
   setPath(level + 1, parent, at + 1);
   removeEntry(level + 1);
@@ -199,30 +176,30 @@ function joinNext(level: u32, at: u32): void {
 
 /** Upper bound for the pages of new nodes while `more` keys are added, and those that wait in the batch (keys.ts). */
 export function nodePages(more: u32): u32 {
-  const keys = more + get(OR_WAITING);
+  const keys = more + orderWork.waiting;
   if (keys == 0) return 0;
   // A leaf that is full now may split at once, and once again if it stays full the first time. For each further split,
   // there have to be some keys.
-  const leaves = min(keys, 2 * get(OR_LEAVES) + (keys >> 3) + 1);
-  const inner = min(leaves, get(OR_INNER) + (leaves >> 4) + 1) + 2;
+  const leaves = min(keys, 2 * order.leaves + (keys >> 3) + 1);
+  const inner = min(leaves, order.inner + (leaves >> 4) + 1) + 2;
   return leaves / LEAVES_IN_PAGE + inner / INNER_IN_PAGE + 2;
 }
 
 /**
  * Copies a node to another block, and makes the index point to the copy (compact.ts). False when memory is exhausted.
  */
-export function moveNode(node: u32): bool {
-  const level = levelOf(node);
+export function moveNode(node: IndexNode): bool {
+  const level = <u32>node.level;
   const name = nameAt(node, 0);
   if (name == 0) findKey(0, 0);
   else findKey(recKey(namedRecord(name)), recKeyLen(namedRecord(name)));
   check(pathNode(level) == node, FAIL_ORDER);
   const moved = tryNode(level);
-  if (moved == 0) return false;
+  if (!moved) return false;
   copyEntries(moved, node, 0);
-  store<u32>(moved, load<u32>(node, N_APPENDED), N_APPENDED);
+  moved.appended = node.appended;
   lockNodes();
-  if (node == get(OR_ROOT)) set(OR_ROOT, moved);
+  if (node == order.root) order.root = moved;
   else setChildAt(pathNode(level + 1), pathAt(level + 1), moved);
   unlockNodes();
   freeNode(node);

@@ -8,26 +8,13 @@
  *     list, at SCAN: u32 each, up to 8,192: first the names of the keys, then their records
  */
 import { SCAN_BASE, SCAN_SIZE } from '../layout';
-import { REC_KEY_LENGTH } from '../table/record';
+import { asRecord } from '../table/record';
 import { namedRecord, touchName } from '../table/table';
 import { visibleAt } from '../table/version';
-import {
-  childAt,
-  countOf,
-  get,
-  levelOf,
-  nameAt,
-  OR_DIFFERS,
-  OR_LAST,
-  OR_ROOT,
-  OR_TOUCHED,
-  pathAt,
-  pathNode,
-  set,
-  setPath,
-} from './node';
+import { childAt, IndexNode, nameAt, order, orderWork, pathAt, pathNode, setPath } from './node';
 import { findKey } from './search';
 import { EQUAL } from './word';
+import { none } from '../memory/memory';
 
 /** Where a step begins, and its direction: at the key or after it, upwards; at the key or before it, downwards. */
 export const FROM: u32 = 0;
@@ -54,9 +41,9 @@ export function listKeys(key: u32, length: u32, start: u32, maximum: u32, revisi
   let sum: u32 = 0;
   for (let at = SCAN_BASE; at < end; at += 4) sum += touchName(load<u32>(at));
   for (let at = SCAN_BASE; at < end; at += 4) store<u32>(at, namedRecord(load<u32>(at)));
-  for (let at = SCAN_BASE; at < end; at += 4) sum += load<u32>(load<u32>(at), REC_KEY_LENGTH);
-  set(OR_TOUCHED, sum);
-  set(OR_LAST, n < bound ? 0 : load<u32>(end - 4));
+  for (let at = SCAN_BASE; at < end; at += 4) sum += asRecord(load<u32>(at)).keyWord;
+  orderWork.touched = sum;
+  orderWork.last = n < bound ? 0 : load<u32>(end - 4);
   let to = SCAN_BASE;
   for (let at = SCAN_BASE; at < end; at += 4) {
     const record = visibleAt(load<u32>(at), revision, time);
@@ -71,18 +58,18 @@ export function listKeys(key: u32, length: u32, start: u32, maximum: u32, revisi
  * it; 0: there are none.
  */
 export function lastExamined(): u32 {
-  return get(OR_LAST);
+  return orderWork.last;
 }
 
 function namesUp(key: u32, length: u32, start: u32, maximum: u32): u32 {
   findKey(key, length);
   let leaf = pathNode(0);
-  let at = start == FROM && get(OR_DIFFERS) == EQUAL ? pathAt(0) : pathAt(0) + 1;
+  let at = start == FROM && order.differs == EQUAL ? pathAt(0) : pathAt(0) + 1;
   let n: u32 = 0;
   while (n < maximum) {
-    if (at == countOf(leaf)) {
+    if (at == leaf.count) {
       leaf = nextLeaf();
-      if (leaf == 0) break;
+      if (!leaf) break;
       at = 0;
     }
     const name = nameAt(leaf, at);
@@ -94,17 +81,17 @@ function namesUp(key: u32, length: u32, start: u32, maximum: u32): u32 {
 }
 
 function namesDown(key: u32, length: u32, start: u32, maximum: u32): u32 {
-  if (length == LAST_KEY) findLast(levelOf(get(OR_ROOT)), get(OR_ROOT));
+  if (length == LAST_KEY) findLast(<u32>order.root.level, order.root);
   else findKey(key, length);
   let leaf = pathNode(0);
   // One more than the position of the next entry.
-  let at = start == BEFORE && length != LAST_KEY && get(OR_DIFFERS) == EQUAL ? pathAt(0) : pathAt(0) + 1;
+  let at = start == BEFORE && length != LAST_KEY && order.differs == EQUAL ? pathAt(0) : pathAt(0) + 1;
   let n: u32 = 0;
   while (n < maximum) {
     if (at == 0) {
       leaf = previousLeaf();
-      if (leaf == 0) break;
-      at = countOf(leaf);
+      if (!leaf) break;
+      at = <u32>leaf.count;
     }
     at--;
     const name = nameAt(leaf, at);
@@ -115,11 +102,11 @@ function namesDown(key: u32, length: u32, start: u32, maximum: u32): u32 {
 }
 
 /** Moves the path to the next leaf, and returns it; 0: there is none. */
-function nextLeaf(): u32 {
-  const top = levelOf(get(OR_ROOT));
+function nextLeaf(): IndexNode {
+  const top = <u32>order.root.level;
   let level: u32 = 1;
-  while (level <= top && pathAt(level) + 1 == countOf(pathNode(level))) level++;
-  if (level > top) return 0;
+  while (level <= top && pathAt(level) + 1 == pathNode(level).count) level++;
+  if (level > top) return none<IndexNode>();
   let at = pathAt(level) + 1;
   for (; level != 0; level--) {
     const node = pathNode(level);
@@ -131,11 +118,11 @@ function nextLeaf(): u32 {
 }
 
 /** Moves the path to the leaf before, and returns it; 0: there is none. */
-function previousLeaf(): u32 {
-  const top = levelOf(get(OR_ROOT));
+function previousLeaf(): IndexNode {
+  const top = <u32>order.root.level;
   let level: u32 = 1;
   while (level <= top && pathAt(level) == 0) level++;
-  if (level > top) return 0;
+  if (level > top) return none<IndexNode>();
   const node = pathNode(level);
   const at = pathAt(level) - 1;
   setPath(level, node, at);
@@ -144,10 +131,10 @@ function previousLeaf(): u32 {
 }
 
 /** Sets the path from this node downwards to the last key under it. */
-function findLast(level: u32, top: u32): void {
+function findLast(level: u32, top: IndexNode): void {
   let node = top;
   for (let i = level; ; i--) {
-    const last = countOf(node) - 1;
+    const last = <u32>node.count - 1;
     setPath(i, node, last);
     if (i == 0) return;
     node = childAt(node, last);

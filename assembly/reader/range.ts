@@ -6,10 +6,11 @@
  * walk goes on from a key, and all keys that the noted revision sees stay in the index until the next epoch.
  */
 import { ORDER_STATE } from '../layout';
-import { childAt, countOf, levelOf, MAX_ENTRIES, N_CHILDREN, nameAt, OR_LOCK, OR_ROOT } from '../order/node';
+import { childAt, IndexNode, MAX_ENTRIES, N_CHILDREN, nameAt, Order, OrderWork } from '../order/node';
 import { REC_KEY, recKey, recKeyLen } from '../table/record';
-import { READER_RECORDS } from './slot';
+import { READER_RECORDS, ReaderSlot } from './slot';
 import { isInside, named, noteTables, unchanged } from './find';
+import { addressOf, none } from '../memory/memory';
 
 /** `nextRecords` returns this when the epoch has ended. */
 export const INTERRUPTED: u32 = 0xffffffff;
@@ -21,64 +22,64 @@ const NODE_BYTES: u32 = N_CHILDREN + 4 * MAX_ENTRIES;
  * Notes the newest records of some keys that follow the given one on the desk, in order; with `isIncluded`, beginning
  * with that of the key itself. Returns their number; 0: there are no more.
  */
-export function nextRecords(reader: usize, key: u32, keyLen: u32, isIncluded: bool): u32 {
+export function nextRecords(reader: ReaderSlot, key: u32, keyLen: u32, isIncluded: bool): u32 {
   while (unchanged(reader)) {
-    const lock = atomic.load<u32>(ORDER_STATE, OR_LOCK);
+    const lock = atomic.load<u32>(ORDER_STATE, offsetof<OrderWork>('lock'));
     if ((lock & 1) != 0 || !noteTables(reader)) continue;
     const n = noteRecords(reader, key, keyLen, isIncluded);
     // `unchanged` orders all loads before it.
-    if (n != TORN && unchanged(reader) && atomic.load<u32>(ORDER_STATE, OR_LOCK) == lock) return n;
+    if (n != TORN && unchanged(reader) && atomic.load<u32>(ORDER_STATE, offsetof<OrderWork>('lock')) == lock) return n;
   }
   return INTERRUPTED;
 }
 
-function noteRecords(reader: usize, key: u32, keyLen: u32, isIncluded: bool): u32 {
-  let node = atomic.load<u32>(ORDER_STATE, OR_ROOT);
+function noteRecords(reader: ReaderSlot, key: u32, keyLen: u32, isIncluded: bool): u32 {
+  let node = changetype<IndexNode>(atomic.load<u32>(ORDER_STATE, offsetof<Order>('root')));
   // The subtree after the one that the search has entered, and its level.
-  let next: u32 = 0;
+  let next: IndexNode = none<IndexNode>();
   let nextLevel: u32 = 0;
-  if (!isInside(node, NODE_BYTES)) return TORN;
-  for (let level = levelOf(node); level != 0; level--) {
+  if (!isInside(addressOf(node), NODE_BYTES)) return TORN;
+  for (let level = <u32>node.level; level != 0; level--) {
     const at = lastNotAfter(reader, node, key, keyLen);
     if (at == TORN) return TORN;
-    if (at + 1 < countOf(node)) {
+    if (at + 1 < node.count) {
       next = childAt(node, at + 1);
       nextLevel = level - 1;
     }
     node = childAt(node, at);
-    if (!isInside(node, NODE_BYTES)) return TORN;
+    if (!isInside(addressOf(node), NODE_BYTES)) return TORN;
   }
   const at = lastNotAfter(reader, node, key, keyLen);
   if (at == TORN) return TORN;
   const n = noteLeaf(reader, node, at + (isIncluded && isEqual(reader, nameAt(node, at), key, keyLen) ? 0 : 1));
-  if (n != 0 || next == 0) return n;
-  for (; nextLevel != 0 && isInside(next, NODE_BYTES); nextLevel--) next = childAt(next, 0);
-  return isInside(next, NODE_BYTES) ? noteLeaf(reader, next, 0) : TORN;
+  if (n != 0 || !next) return n;
+  for (; nextLevel != 0 && isInside(addressOf(next), NODE_BYTES); nextLevel--) next = childAt(next, 0);
+  return isInside(addressOf(next), NODE_BYTES) ? noteLeaf(reader, next, 0) : TORN;
 }
 
 /** Notes the records of a leaf from the entry `first` on. The name 0 stands for no key. */
-function noteLeaf(reader: usize, leaf: u32, first: u32): u32 {
-  const end = min(countOf(leaf), MAX_ENTRIES);
+function noteLeaf(reader: ReaderSlot, leaf: IndexNode, first: u32): u32 {
+  const end = min(<u32>leaf.count, MAX_ENTRIES);
   let n: u32 = 0;
   for (let at = first; at < end; at++) {
     const name = nameAt(leaf, at);
     if (name == 0) continue;
     const record = named(reader, name);
     if (record == 0) return TORN;
-    store<u32>(reader + (n++ << 2), record, READER_RECORDS);
+    store<u32>(addressOf(reader) + (n++ << 2), record, READER_RECORDS);
   }
   return n;
 }
 
-function isEqual(reader: usize, name: u32, key: u32, keyLen: u32): bool {
+function isEqual(reader: ReaderSlot, name: u32, key: u32, keyLen: u32): bool {
   const record = name == 0 ? 0 : named(reader, name);
   return record != 0 && isInside(record, REC_KEY) && compare(record, key, keyLen) == 0;
 }
 
 /** The position of the last entry in a node that is not after the key. The first entry never is. */
-function lastNotAfter(reader: usize, node: u32, key: u32, keyLen: u32): u32 {
+function lastNotAfter(reader: ReaderSlot, node: IndexNode, key: u32, keyLen: u32): u32 {
   let low: u32 = 0;
-  let high = min(countOf(node), MAX_ENTRIES);
+  let high = min(<u32>node.count, MAX_ENTRIES);
   while (high - low > 1) {
     const middle = (low + high) >> 1;
     const record = named(reader, nameAt(node, middle));

@@ -4,9 +4,9 @@
  * Each function tries a few times. It returns AGAIN when the thread should wait a little before it calls again: while a
  * snapshot is loaded, or when the writer was stopped by the system in the middle of a publication.
  */
-import { copy } from '../memory/memory';
+import { addressOf, copy } from '../memory/memory';
 import { REC_KEY, recKeyLen, recValueLen } from '../table/record';
-import { D_ENTRIES, D_MORE, READER_KEYS, READER_RECORDS, READER_RESULTS, READER_SLOT_SIZE } from './slot';
+import { READER_KEYS, READER_RECORDS, READER_RESULTS, READER_SLOT_SIZE, ReaderSlot } from './slot';
 import { begin, find, isInside, unchanged, version } from './find';
 import { compare, INTERRUPTED, nextRecords } from './range';
 
@@ -22,7 +22,7 @@ const MAX_EXAMINED: u32 = 8192;
 const LONGEST_KEY: u32 = 65536;
 
 /** Reads the values of the `n` keys on the desk. */
-export function read(reader: u32, n: u32): u32 {
+export function read(reader: ReaderSlot, n: u32): u32 {
   for (let attempt: u32 = 0; attempt < ATTEMPTS; attempt++) {
     if (!begin(reader)) continue;
     const end = readAll(reader, n);
@@ -36,7 +36,7 @@ export function read(reader: u32, n: u32): u32 {
  * Reads a page of up to `maximum` keys with their values. The desk has the first key and the one before which the range
  * ends; a length of 0 there means the end of all keys.
  */
-export function readRange(reader: u32, maximum: u32): u32 {
+export function readRange(reader: ReaderSlot, maximum: u32): u32 {
   for (let attempt: u32 = 0; attempt < ATTEMPTS; attempt++) {
     if (begin(reader) && readPage(reader, maximum) && unchanged(reader)) return READ;
   }
@@ -44,21 +44,21 @@ export function readRange(reader: u32, maximum: u32): u32 {
 }
 
 /** False when the epoch ended meanwhile. */
-function readPage(reader: u32, maximum: u32): bool {
-  const from = reader + READER_KEYS;
+function readPage(reader: ReaderSlot, maximum: u32): bool {
+  const from = addressOf(reader) + READER_KEYS;
   const to = from + 4 + load<u32>(from);
   const toLen = load<u32>(to);
   let key = from + 4;
   let keyLen = load<u32>(from);
-  let at = reader + READER_RESULTS;
+  let at = addressOf(reader) + READER_RESULTS;
   let entries: u32 = 0;
   let examined: u32 = 0;
-  store<u32>(reader, 0, D_MORE);
+  reader.more = 0;
   let n = nextRecords(reader, key, keyLen, true);
   for (; n != 0; n = nextRecords(reader, key, keyLen, false)) {
     if (n == INTERRUPTED) return false;
     for (let i: u32 = 0; i < n; i++) {
-      const newest = load<u32>(reader + (i << 2), READER_RECORDS);
+      const newest = load<u32>(addressOf(reader) + (i << 2), READER_RECORDS);
       if (toLen != 0 && compare(newest, to + 4, toLen) >= 0) return endPage(reader, entries);
       const record = version(reader, newest);
       // In memory that was reused meanwhile, lengths are any numbers, and change. So each is loaded once and compared:
@@ -69,8 +69,9 @@ function readPage(reader: u32, maximum: u32): bool {
       if (!isInside(newest, REC_KEY + length) || !isInside(record, REC_KEY + length + bytes)) return false;
       // There is always room for the key after which the next page begins.
       const end = at + 8 + length + bytes;
-      if (entries == maximum || examined >= MAX_EXAMINED || end > reader + READER_SLOT_SIZE - LONGEST_KEY - 4) {
-        store<u32>(reader, 1, D_MORE);
+      const limit = addressOf(reader) + READER_SLOT_SIZE - LONGEST_KEY - 4;
+      if (entries == maximum || examined >= MAX_EXAMINED || end > limit) {
+        reader.more = 1;
         putBytes(at, key, keyLen);
         return endPage(reader, entries);
       }
@@ -85,8 +86,8 @@ function readPage(reader: u32, maximum: u32): bool {
   return endPage(reader, entries);
 }
 
-function endPage(reader: u32, entries: u32): bool {
-  store<u32>(reader, entries, D_ENTRIES);
+function endPage(reader: ReaderSlot, entries: u32): bool {
+  reader.entries = entries;
   return true;
 }
 
@@ -98,10 +99,10 @@ function putBytes(at: u32, bytes: u32, length: u32): u32 {
 }
 
 /** Returns the end of the values, or 0 if they are too large. */
-function readAll(reader: u32, n: u32): u32 {
-  let key = reader + READER_KEYS;
-  let at = reader + READER_RESULTS;
-  const end = reader + READER_SLOT_SIZE;
+function readAll(reader: ReaderSlot, n: u32): u32 {
+  let key = addressOf(reader) + READER_KEYS;
+  let at = addressOf(reader) + READER_RESULTS;
+  const end = addressOf(reader) + READER_SLOT_SIZE;
   for (let i: u32 = 0; i < n; i++) {
     const keyLen = load<u32>(key);
     const record = find(reader, key + 4, keyLen);

@@ -1,20 +1,6 @@
 /**
  * Desks: the part of memory that a reader on another thread writes to. Its Wasm instance writes nowhere else.
  *
- *     desk
- *      0  u32  epoch in which the read began
- *      4  u32  thread that uses the desk, plus 1; 0: none yet; 0xffffffff: none any more
- *      8  u64  revision of the read
- *     16  u64  log time of that revision, ms
- *     24  u32  address of the table's slots
- *     28  u32  log2 of the number of its slots
- *     32  u32  address of the old table, or 0
- *     36  u32  its size, log2
- *     40  u32  its watermark
- *     44  u32  entries in the last page of a range
- *     48  u32  1: there may be more entries after the page
- *     56  u64  mark of the last wipe up to that revision (assembly/table/wipe.ts)
- *
  *     0x000400  records of the leaf that a walk has come to, u32 each
  *     0x010000  keys: a u32 length and the bytes of each
  *     0x110000  values: a u32 length and the bytes of each; length 0xffffffff: the key is absent
@@ -23,19 +9,28 @@
 import { check, FAIL_READER } from '../memory/memory';
 import { allocateRegion } from '../memory/pages';
 
-export const D_EPOCH: u32 = 0;
-export const D_THREAD: u32 = 4;
-export const D_REVISION: u32 = 8;
-export const D_TIME: u32 = 16;
-export const D_SLOTS: u32 = 24;
-export const D_LOG: u32 = 28;
-export const D_OLD: u32 = 32;
-export const D_OLD_LOG: u32 = 36;
-export const D_WATERMARK: u32 = 40;
+/** The header of a reader slot. */
+@unmanaged
+export class ReaderSlot {
+  epoch: u32; // epoch in which the read began
+  thread: u32; // thread that uses the desk, plus 1; 0: none yet; 0xffffffff: none any more
+  revision: u64; // revision of the read
+  time: u64; // log time of that revision, ms
+  slots: u32; // address of the table's slots
+  log: u32; // log2 of the number of its slots
+  old: u32; // address of the old table, or 0
+  oldLog: u32; // its size, log2
+  watermark: u32; // its watermark
+  entries: u32; // entries in the last page of a range
+  more: u32; // 1: there may be more entries after the page
+  mark: u64; // mark of the last wipe up to that revision (assembly/table/wipe.ts)
+}
 
-export const D_ENTRIES: u32 = 44;
-export const D_MORE: u32 = 48;
-export const D_MARK: u32 = 56;
+/** Offsets of the fields that the host reads (src/reader). */
+export const READER_THREAD = offsetof<ReaderSlot>('thread');
+export const READER_REVISION = offsetof<ReaderSlot>('revision');
+export const READER_ENTRIES = offsetof<ReaderSlot>('entries');
+export const READER_MORE = offsetof<ReaderSlot>('more');
 
 export const READER_RECORDS: u32 = 0x000400;
 export const READER_KEYS: u32 = 0x010000;

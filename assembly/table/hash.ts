@@ -2,32 +2,29 @@
  * SipHash-1-3 of a key: one round per word and three at the end (Aumasson and Bernstein, "SipHash: a fast short-input
  * PRF"). The host draws a random seed at start, so an attacker who does not know it cannot choose keys that degrade the
  * table. No replicated data depends on the seed, and `renewHash` replaces it when a snapshot is loaded.
- *
- *     state, at HASH_STATE: the four words of SipHash after mixing in the seed
- *      0  u64  v0
- *      8  u64  v1
- *     16  u64  v2
- *     24  u64  v3
- *     32  u64  first half of the next seed
- *     40  u64  second half of the next seed
  */
 import { HASH_STATE } from '../layout';
 
-export const HS_V0: u32 = 0;
-export const HS_V1: u32 = 8;
-export const HS_V2: u32 = 16;
-export const HS_V3: u32 = 24;
-export const HS_NEXT: u32 = 32;
-export const HS_NEXT_HALF: u32 = 40;
+/** The four words of SipHash after mixing in the seed. */
+@unmanaged
+class HashState {
+  v0: u64;
+  v1: u64;
+  v2: u64;
+  v3: u64;
+  next: u64; // first half of the next seed
+  nextHalf: u64; // second half of the next seed
+}
+const state = changetype<HashState>(HASH_STATE);
 
 /** Sets the seed, 16 bytes at `seed`. */
 export function initHash(seed: u32): void {
   const k0 = load<u64>(seed);
   const k1 = load<u64>(seed, 8);
-  store<u64>(HASH_STATE, k0 ^ 0x736f6d6570736575, HS_V0);
-  store<u64>(HASH_STATE, k1 ^ 0x646f72616e646f6d, HS_V1);
-  store<u64>(HASH_STATE, k0 ^ 0x6c7967656e657261, HS_V2);
-  store<u64>(HASH_STATE, k1 ^ 0x7465646279746573, HS_V3);
+  state.v0 = k0 ^ 0x736f6d6570736575;
+  state.v1 = k1 ^ 0x646f72616e646f6d;
+  state.v2 = k0 ^ 0x6c7967656e657261;
+  state.v3 = k1 ^ 0x7465646279746573;
 }
 
 /**
@@ -39,10 +36,10 @@ export function initHash(seed: u32): void {
  * it.
  */
 export function renewHash(): void {
-  store<u64>(HASH_STATE, 1, HS_NEXT);
-  store<u64>(HASH_STATE, hashKey(HASH_STATE + HS_NEXT, 8), HS_NEXT_HALF);
-  store<u64>(HASH_STATE, hashKey(HASH_STATE + HS_NEXT, 16), HS_NEXT);
-  initHash(HASH_STATE + HS_NEXT);
+  state.next = 1;
+  state.nextHalf = hashKey(HASH_STATE + <u32>offsetof<HashState>('next'), 8);
+  state.next = hashKey(HASH_STATE + <u32>offsetof<HashState>('next'), 16);
+  initHash(HASH_STATE + <u32>offsetof<HashState>('next'));
 }
 
 /** The last 0 to 7 bytes of `n` at `ptr`, as the low bytes of a word. */
@@ -64,10 +61,10 @@ function lastBytes(ptr: u32, n: u32): u64 {
 }
 
 export function hashKey(ptr: u32, n: u32): u64 {
-  let v0 = load<u64>(HASH_STATE, HS_V0);
-  let v1 = load<u64>(HASH_STATE, HS_V1);
-  let v2 = load<u64>(HASH_STATE, HS_V2);
-  let v3 = load<u64>(HASH_STATE, HS_V3);
+  let v0 = state.v0;
+  let v1 = state.v1;
+  let v2 = state.v2;
+  let v3 = state.v3;
   const end = ptr + (n & ~7);
   let word: u64 = 0;
   let rounds: u32 = 0;

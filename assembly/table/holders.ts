@@ -7,72 +7,60 @@
  * transactions, beginning with the one that was idle longest.
  */
 import { F_CHANNEL, F_RELEASED } from '../layout';
-import {
-  CH_ASKED,
-  CH_GRANTED,
-  CH_IDLE_SINCE,
-  CH_LISTING,
-  CH_RELEASED,
-  CH_REVISION,
-  CH_TIME,
-  CH_TRANSACTIONS,
-  CH_UNUSED,
-  CH_WANTED,
-  channelAt,
-  frontPlaces,
-} from '../memory/fronts';
+import { Channel, channelAt, fronts } from '../memory/fronts';
 import { pin, publishedTime, unpin } from './version';
+import { addressOf, none } from '../memory/memory';
 
 export const ASKED_LISTING: u32 = 1;
 export const ASKED_TRANSACTION: u32 = 2;
 
 /** Releases the revisions that fronts no longer hold, and pins the published one as often as they want. */
 export function serveHolders(): void {
-  for (let i: u32 = 0; i < frontPlaces(); i++) {
+  for (let i: u32 = 0; i < fronts.places; i++) {
     const channel = channelAt(i);
-    if (channel == 0) continue;
-    if ((load<u32>(channel, CH_RELEASED) | load<u32>(channel, CH_UNUSED) | load<u32>(channel, CH_WANTED)) != 0) {
+    if (!channel) continue;
+    if ((channel.releasedRevisions | channel.unused | channel.wanted) != 0) {
       serve(channel);
     }
   }
 }
 
-function serve(channel: usize): void {
-  const released = channel - F_CHANNEL + F_RELEASED;
-  for (let i: u32 = 0; i < load<u32>(channel, CH_RELEASED); i++) unpin(load<u64>(released + (i << 3)));
-  store<u32>(channel, 0, CH_RELEASED);
-  for (let i: u32 = load<u32>(channel, CH_UNUSED); i > 0; i--) unpin(load<u64>(channel, CH_REVISION));
-  store<u32>(channel, 0, CH_UNUSED);
-  const wanted = load<u32>(channel, CH_WANTED);
+function serve(channel: Channel): void {
+  const released = <usize>addressOf(channel) - F_CHANNEL + F_RELEASED;
+  for (let i: u32 = 0; i < channel.releasedRevisions; i++) unpin(load<u64>(released + (i << 3)));
+  channel.releasedRevisions = 0;
+  for (let i: u32 = channel.unused; i > 0; i--) unpin(channel.revision);
+  channel.unused = 0;
+  const wanted = channel.wanted;
   if (wanted == 0) return;
-  for (let i: u32 = 0; i < wanted; i++) store<u64>(channel, pin(), CH_REVISION);
-  store<u64>(channel, publishedTime(), CH_TIME);
-  store<u32>(channel, wanted, CH_GRANTED);
-  store<u32>(channel, 0, CH_WANTED);
+  for (let i: u32 = 0; i < wanted; i++) channel.revision = pin();
+  channel.time = publishedTime();
+  channel.granted = wanted;
+  channel.wanted = 0;
 }
 
 /** Asks for the next revisions that clients can do without. False when they hold none. */
 export function askBack(): bool {
-  let chosen: usize = 0;
-  for (let i: u32 = 0; i < frontPlaces(); i++) {
+  let chosen: Channel = none<Channel>();
+  for (let i: u32 = 0; i < fronts.places; i++) {
     const channel = channelAt(i);
-    if (channel == 0) continue;
-    if (load<u32>(channel, CH_LISTING) != 0) return ask(channel, ASKED_LISTING);
-    if (load<u32>(channel, CH_TRANSACTIONS) == 0) continue;
-    if (chosen == 0 || load<f64>(channel, CH_IDLE_SINCE) < load<f64>(chosen, CH_IDLE_SINCE)) chosen = channel;
+    if (!channel) continue;
+    if (channel.listing != 0) return ask(channel, ASKED_LISTING);
+    if (channel.transactions == 0) continue;
+    if (!chosen || channel.idleSince < chosen.idleSince) chosen = channel;
   }
-  return chosen != 0 && ask(chosen, ASKED_TRANSACTION);
+  return !!chosen && ask(chosen, ASKED_TRANSACTION);
 }
 
-function ask(channel: usize, what: u32): bool {
-  store<u32>(channel, what, CH_ASKED);
+function ask(channel: Channel, what: u32): bool {
+  channel.asked = what;
   return true;
 }
 
 /** Whether a front has not given back yet what was asked for. */
 export function askPending(): bool {
-  for (let i: u32 = 0; i < frontPlaces(); i++) {
-    if (channelAt(i) != 0 && load<u32>(channelAt(i), CH_ASKED) != 0) return true;
+  for (let i: u32 = 0; i < fronts.places; i++) {
+    if (channelAt(i) && channelAt(i).asked != 0) return true;
   }
   return false;
 }

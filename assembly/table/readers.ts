@@ -1,12 +1,6 @@
 /**
  * Readers on other threads (assembly/reader/), and when the writer may reuse memory that they may be reading.
  *
- *     state, at READERS_STATE
- *      0  u32  epoch; odd: no thread may read now; 0: this state has no readers
- *      4  u32  1: reading may begin again with the next publication
- *      8  u64  floor: the revision that was published when the epoch began, or the one before it
- *     16  u64  bytes in use at which the next epoch begins
- *
  * A reader announces nothing. It loads the epoch, then the published revision. At that revision it looks up what it
  * wants and copies it out. Then it loads the epoch again: if that is still the same, the copy is right, otherwise the
  * reader starts again. So a thread that stands still, or ends, holds up nothing. Two rules of the writer make this
@@ -21,19 +15,23 @@
  * it takes longer than an epoch.
  */
 import { READERS_STATE } from '../layout';
-import { usedBytes } from '../memory/alloc';
+import { allocator } from '../memory/alloc';
 import { barrier, check, FAIL_READER } from '../memory/memory';
 
-export const RS_EPOCH: u32 = 0;
-export const RS_RETURN: u32 = 4;
-export const RS_FLOOR: u32 = 8;
-export const RS_NEXT: u32 = 16;
+@unmanaged
+export class Readers {
+  epoch: u32; // epoch; odd: no thread may read now; 0: this state has no readers
+  mayReturn: u32; // 1: reading may begin again with the next publication
+  floor: u64; // the revision that was published when the epoch began, or the one before it
+  next: u64; // bytes in use at which the next epoch begins
+}
+export const readers = changetype<Readers>(READERS_STATE);
 
 const EPOCH_BYTES: u64 = 8 << 20;
 const EPOCH_REVISIONS: u64 = 1 << 15;
 
 export function anyReaders(): bool {
-  return load<u32>(READERS_STATE, RS_EPOCH) != 0;
+  return readers.epoch != 0;
 }
 
 /**
@@ -52,33 +50,34 @@ export function storeShared32(at: u32, value: u32): void {
 /** Lets other threads read from the next publication on. The host calls this once, before the first entry. */
 export function allowReaders(): void {
   check(!anyReaders(), FAIL_READER);
-  store<u32>(READERS_STATE, 1, RS_EPOCH);
+  readers.epoch = 1;
   returnReaders();
 }
 
 /** Whether the state has never been published, and no snapshot is being loaded. Any thread may ask. */
 export function awaitsFirstEntry(): bool {
-  return atomic.load<u32>(READERS_STATE, RS_EPOCH) == 1 && atomic.load<u32>(READERS_STATE, RS_RETURN) == 1;
+  if (atomic.load<u32>(READERS_STATE, offsetof<Readers>('epoch')) != 1) return false;
+  return atomic.load<u32>(READERS_STATE, offsetof<Readers>('mayReturn')) == 1;
 }
 
 /** Ends all reading, because the whole state is about to be replaced. */
 export function stopReaders(): void {
-  const epoch = load<u32>(READERS_STATE, RS_EPOCH);
+  const epoch = readers.epoch;
   if (epoch != 0) setEpoch(epoch | 1);
-  store<u32>(READERS_STATE, 0, RS_RETURN);
+  readers.mayReturn = 0;
 }
 
 /** Lets threads read again, from the next publication on. */
 export function returnReaders(): void {
-  store<u32>(READERS_STATE, 1, RS_RETURN);
+  readers.mayReturn = 1;
 }
 
 /** Begins a new epoch, in which the writer may reuse what was unlinked before. */
 export function beginEpoch(published: u64): void {
-  const epoch = load<u32>(READERS_STATE, RS_EPOCH);
-  if ((epoch & 1) != 0 && load<u32>(READERS_STATE, RS_RETURN) == 0) return;
-  store<u64>(READERS_STATE, published, RS_FLOOR);
-  store<u64>(READERS_STATE, usedBytes() + EPOCH_BYTES, RS_NEXT);
+  const epoch = readers.epoch;
+  if ((epoch & 1) != 0 && readers.mayReturn == 0) return;
+  readers.floor = published;
+  readers.next = allocator().bytes + EPOCH_BYTES;
   setEpoch(after(epoch));
 }
 
@@ -87,12 +86,12 @@ export function beginEpoch(published: u64): void {
  * one, even if this one began at the same revision: not every entry publishes a new one.
  */
 export function outlastEpoch(published: u64): void {
-  if (load<u64>(READERS_STATE, RS_FLOOR) == published) store<u64>(READERS_STATE, published - 1, RS_FLOOR);
+  if (readers.floor == published) readers.floor = published - 1;
 }
 
 /** Makes reads that have begun start again. What was unlinked before may be reused at once. */
 export function interruptReaders(): void {
-  const epoch = load<u32>(READERS_STATE, RS_EPOCH);
+  const epoch = readers.epoch;
   if (epoch != 0 && (epoch & 1) == 0) setEpoch(after(epoch));
 }
 
@@ -103,24 +102,24 @@ function after(epoch: u32): u32 {
 
 /** No write that follows may reach a reader before the new epoch does. */
 function setEpoch(epoch: u32): void {
-  atomic.store<u32>(READERS_STATE, epoch, RS_EPOCH);
-  barrier(READERS_STATE + RS_EPOCH);
+  atomic.store<u32>(READERS_STATE, epoch, offsetof<Readers>('epoch'));
+  barrier(READERS_STATE + offsetof<Readers>('epoch'));
 }
 
 /** Whether the epoch has lasted long enough. Each publication asks this. */
 export function epochIsOver(published: u64): bool {
-  const used = usedBytes() + EPOCH_BYTES;
-  if (used < load<u64>(READERS_STATE, RS_NEXT)) store<u64>(READERS_STATE, used, RS_NEXT);
+  const used = allocator().bytes + EPOCH_BYTES;
+  if (used < readers.next) readers.next = used;
   return (
-    (load<u32>(READERS_STATE, RS_EPOCH) & 1) != 0 ||
-    usedBytes() >= load<u64>(READERS_STATE, RS_NEXT) ||
-    published - load<u64>(READERS_STATE, RS_FLOOR) >= EPOCH_REVISIONS
+    (readers.epoch & 1) != 0 ||
+    allocator().bytes >= readers.next ||
+    published - readers.floor >= EPOCH_REVISIONS
   );
 }
 
 /** The lowest revision at which another thread can be reading; the largest number when none can. */
 export function oldestReader(): u64 {
-  return (load<u32>(READERS_STATE, RS_EPOCH) & 1) != 0 || !anyReaders()
+  return (readers.epoch & 1) != 0 || !anyReaders()
     ? u64.MAX_VALUE
-    : load<u64>(READERS_STATE, RS_FLOOR);
+    : readers.floor;
 }

@@ -1,18 +1,6 @@
 /**
  * Records. Each record is one version of one key.
  *
- *     record, a block at a multiple of 16
- *      0  u64  revision
- *      8  u32  prev: the next older version that a reader may need, or 0
- *     12  u32  key length, and three flags: bit 31 system, bit 30 deleted, bit 29 loose
- *     16  u32  value length
- *     20  u32  next: the version whose prev is this one, or 0; set when a newer version supersedes this one
- *     24  u64  state hash of the record;  once superseded: u32 next record in its queue,
- *              u32 previous record, if the queue is a pin's;  in a newest deleted record: u32 the slot that
- *              it was put in, u32 the name of its key
- *     32  u64  deadline in log time, ms, 0: none;  in a deleted record: hash of the key
- *     40  key, then value
- *
  * A record with a deadline has 16 more bytes in front of it, in the same block: its node in the index of deadlines
  * (`expiry.ts`).
  *
@@ -26,19 +14,57 @@
 import { hashKey } from './hash';
 import { allocRecord, free, roundUp } from '../memory/alloc';
 
-export const REC_REVISION: u32 = 0;
-export const REC_PREV: u32 = 8;
-export const REC_KEY_LENGTH: u32 = 12;
-export const REC_VALUE_LENGTH: u32 = 16;
-export const REC_NEXT: u32 = 20;
-export const REC_STATE_HASH: u32 = 24;
-export const REC_QUEUE: u32 = 24;
-export const REC_BEFORE: u32 = 28;
-export const REC_SLOT: u32 = 24;
-export const REC_NAME: u32 = 28;
-export const REC_DEADLINE: u32 = 32;
-export const REC_KEY_HASH: u32 = 32;
-export const REC_KEY: u32 = 40;
+/** The fields that a record has in every state. It is at a multiple of 16. */
+@unmanaged
+export class Version {
+  revision: u64;
+  prev: u32; // the next older version that a reader may need, or 0
+  keyWord: u32; // key length, and three flags: bit 31 system, bit 30 deleted, bit 29 loose
+  valueLength: u32;
+  next: u32; // the version whose prev is this one, or 0; set when a newer version supersedes this one
+}
+
+/** Key and value follow the header. */
+@unmanaged
+export class RecordHeader extends Version {
+  stateHash: u64;
+  deadline: u64; // in log time, ms, 0: none
+}
+
+// @ts-ignore: decorator
+@inline
+export function asRecord(at: usize): RecordHeader {
+  return changetype<RecordHeader>(at);
+}
+
+/** A superseded record has links in place of its state hash. */
+@unmanaged
+export class Retired extends Version {
+  after: u32; // next record in its queue
+  before: u32; // previous record, if the queue is a pin's
+}
+
+// @ts-ignore: decorator
+@inline
+export function asRetired(at: usize): Retired {
+  return changetype<Retired>(at);
+}
+
+/** A deleted record has neither state hash nor deadline. Slot and name hold while it is the newest of its key. */
+@unmanaged
+export class Deletion extends Version {
+  slot: u32; // the slot that it was put in
+  name: u32; // the name of its key
+  keyHash: u64;
+}
+
+// @ts-ignore: decorator
+@inline
+export function asDeletion(at: usize): Deletion {
+  return changetype<Deletion>(at);
+}
+
+export const REC_KEY = <u32>offsetof<RecordHeader>();
 /** Size in bytes of the node in front of a record with a deadline. */
 export const NODE_BYTES: u32 = 16;
 
@@ -51,46 +77,46 @@ export const LENGTH_MASK: u32 = FLAG_LOOSE - 1;
 const KEY_OVERHEAD: u32 = 16;
 
 export function recRevision(r: u32): u64 {
-  return load<u64>(r, REC_REVISION);
+  return asRecord(r).revision;
 }
 export function recPrev(r: u32): u32 {
-  return load<u32>(r, REC_PREV);
+  return asRecord(r).prev;
 }
 export function recNext(r: u32): u32 {
-  return load<u32>(r, REC_NEXT);
+  return asRecord(r).next;
 }
 export function recKey(r: u32): u32 {
   return r + REC_KEY;
 }
 export function recKeyLen(r: u32): u32 {
-  return load<u32>(r, REC_KEY_LENGTH) & LENGTH_MASK;
+  return asRecord(r).keyWord & LENGTH_MASK;
 }
 export function recValue(r: u32): u32 {
   return r + REC_KEY + recKeyLen(r);
 }
 export function recValueLen(r: u32): u32 {
-  return load<u32>(r, REC_VALUE_LENGTH);
+  return asRecord(r).valueLength;
 }
 export function recSystem(r: u32): bool {
-  return (load<u32>(r, REC_KEY_LENGTH) & FLAG_SYSTEM) != 0;
+  return (asRecord(r).keyWord & FLAG_SYSTEM) != 0;
 }
 export function recDeleted(r: u32): bool {
-  return (load<u32>(r, REC_KEY_LENGTH) & FLAG_DELETED) != 0;
+  return (asRecord(r).keyWord & FLAG_DELETED) != 0;
 }
 export function recLoose(r: u32): bool {
-  return (load<u32>(r, REC_KEY_LENGTH) & FLAG_LOOSE) != 0;
+  return (asRecord(r).keyWord & FLAG_LOOSE) != 0;
 }
 export function recStateHash(r: u32): u64 {
-  return load<u64>(r, REC_STATE_HASH);
+  return asRecord(r).stateHash;
 }
 
 export function recDeadline(r: u32): u64 {
-  return load<u64>(r, REC_DEADLINE);
+  return asRecord(r).deadline;
 }
 
 /** The hash of a record's key. */
 export function recHash(r: u32): u64 {
-  return recDeleted(r) ? load<u64>(r, REC_KEY_HASH) : hashKey(recKey(r), recKeyLen(r));
+  return recDeleted(r) ? asDeletion(r).keyHash : hashKey(recKey(r), recKeyLen(r));
 }
 
 /** Whether a record that is not deleted counts as absent at `time`, because its deadline has come. */

@@ -8,19 +8,10 @@
  * to granule. It takes all keys with a tag in the granule, from the old table and the new one, or none of them. A key
  * with home slot h is between slot h and the next empty slot, because entries never move within a table.
  */
-import { SCAN_BASE, SCAN_SIZE, TABLE_STATE } from '../layout';
+import { SCAN_BASE, SCAN_SIZE } from '../layout';
 import { check, FAIL_SCAN } from '../memory/memory';
 import { recSystem } from './record';
-import {
-  SLOT_ADDRESS_BITS,
-  SLOT_ADDRESS_MASK,
-  SLOT_TOMBSTONE,
-  TS_LOG,
-  TS_OLD,
-  TS_OLD_LOG,
-  TS_SLOTS,
-  TS_WATERMARK,
-} from './table';
+import { SLOT_ADDRESS_BITS, SLOT_ADDRESS_MASK, SLOT_TOMBSTONE, table } from './table';
 import { visibleAt } from './version';
 
 export const TAG_BITS: u64 = 36;
@@ -29,8 +20,8 @@ export const SCAN_END: u64 = (<u64>1) << TAG_BITS;
 
 /** Number of tags in a granule. */
 export function granule(): u64 {
-  const log = load<u32>(TABLE_STATE, TS_LOG);
-  const coarse = load<u32>(TABLE_STATE, TS_OLD) != 0 ? min(log, load<u32>(TABLE_STATE, TS_OLD_LOG)) : log;
+  const log = table.log;
+  const coarse = table.old != 0 ? min(log, table.oldLog) : log;
   return (<u64>1) << (TAG_BITS - <u64>coarse);
 }
 
@@ -39,10 +30,10 @@ export function granule(): u64 {
  * `count` records already and room for `limit`. Returns their new number.
  */
 export function listRange(from: u64, end: u64, to: u32, count: u32, limit: u32): u32 {
-  const n = listIn(load<u32>(TABLE_STATE, TS_SLOTS), load<u32>(TABLE_STATE, TS_LOG), 0, from, end, to, count, limit);
-  const old = load<u32>(TABLE_STATE, TS_OLD);
+  const n = listIn(table.slots, table.log, 0, from, end, to, count, limit);
+  const old = table.old;
   if (old == 0) return n;
-  return listIn(old, load<u32>(TABLE_STATE, TS_OLD_LOG), load<u32>(TABLE_STATE, TS_WATERMARK), from, end, to, n, limit);
+  return listIn(old, table.oldLog, table.watermark, from, end, to, n, limit);
 }
 
 /** Like `listRange`, for one table, whose slots below `watermark` do not count. */

@@ -5,13 +5,6 @@
  *          0  u32  list of up to 8,192 addresses of records
  *     0x8000       window of 224 KiB: bytes of the chunk on their way to the host
  *
- *     entry (docs/formats.md, "Snapshot")
- *      0  u32  key length; bit 31: a system record
- *      4  u32  value length
- *      8  u64  revision
- *     16  u64  deadline, 0: none
- *     24  key, value, zeros up to a multiple of 4
- *
  * A snapshot finds records in the order of their keys' hashes, as in `scan.ts`. It takes all keys whose home slot is in
  * one *range* of slots, or none of them, so the table may grow between two calls. Versions that the pinned revision
  * sees are not freed before they are written, and the list is updated when a record moves (`compact.ts`).
@@ -22,46 +15,34 @@
  *
  * Bounds on the slots searched, the records touched and the bytes copied limit the work of each call.
  */
-import { SNAPSHOT_BASE, SNAPSHOT_SIZE, SNAPSHOT_STATE, TABLE_STATE } from '../layout';
+import { SNAPSHOT_BASE, SNAPSHOT_SIZE, SNAPSHOT_STATE } from '../layout';
 import { check, copy, FAIL_SNAPSHOT, pad4 } from '../memory/memory';
-import {
-  FLAG_SYSTEM,
-  LENGTH_MASK,
-  REC_DEADLINE,
-  REC_KEY,
-  REC_KEY_LENGTH,
-  recKeyLen,
-  recRevision,
-  recValueLen,
-} from './record';
+import { asRecord, FLAG_SYSTEM, LENGTH_MASK, REC_KEY, recKeyLen, recRevision, recValueLen } from './record';
 import { granule, keepVisible, listRange, SCAN_END, TAG_BITS } from './scan';
-import { TS_LOG, TS_OLD, TS_OLD_LOG } from './table';
+import { table } from './table';
 import { judgeAgain, pin, unpin } from './version';
-import {
-  SN_REVISION,
-  SN_CURSOR,
-  SN_RUNNING,
-  SN_NEXT,
-  SN_END,
-  SN_CHUNK,
-  SN_PART,
-  SN_PASSED,
-  SN_GIVEN_BACK,
-  SN_STEP,
-  SN_BYTES,
-  snapshotRunning,
-  tagOf,
-} from './snapshot-state';
+import { Snapshot, snapshot, snapshotRunning, tagOf } from './snapshot-state';
+
+/** Key, value and zeros up to a multiple of 4 follow (docs/formats.md, "Snapshot"). */
+@unmanaged
+export class SnapshotEntry {
+  keyWord: u32; // key length; bit 31: a system record
+  valueLength: u32; // value length
+  revision: u64;
+  deadline: u64; // deadline, 0: none
+}
+
+// @ts-ignore: decorator
+@inline
+export function asEntry(at: usize): SnapshotEntry {
+  return changetype<SnapshotEntry>(at);
+}
 
 export const SNAPSHOT_LIST: u32 = 8192;
 export const SNAPSHOT_WINDOW: u32 = SNAPSHOT_BASE + SNAPSHOT_LIST * 4;
 const WINDOW_END: u32 = SNAPSHOT_BASE + SNAPSHOT_SIZE;
 
-export const SE_KEY_LENGTH: u32 = 0;
-export const SE_VALUE_LENGTH: u32 = 4;
-export const SE_REVISION: u32 = 8;
-export const SE_DEADLINE: u32 = 16;
-export const SE_HEAD: u32 = 24;
+export const SE_HEAD = <u32>offsetof<SnapshotEntry>();
 
 /** Size of a range, in slots of the smaller table. */
 const RANGE: u64 = 64;
@@ -77,12 +58,6 @@ const BEFORE_ALL: u64 = 0;
 /** `snapshotPick` returns this when all records are written. */
 export const SNAPSHOT_DONE: u32 = 0xffffffff;
 
-function get(offset: u32): u32 {
-  return load<u32>(SNAPSHOT_STATE + offset);
-}
-function set(offset: u32, value: u32): void {
-  store<u32>(SNAPSHOT_STATE + offset, value);
-}
 function listed(i: u32): u32 {
   return load<u32>(SNAPSHOT_BASE + (i << 2));
 }
@@ -90,29 +65,29 @@ function listed(i: u32): u32 {
 /** Begins a snapshot of the published revision, and pins it. */
 export function snapshotBegin(): void {
   check(!snapshotRunning(), FAIL_SNAPSHOT);
-  memory.fill(SNAPSHOT_STATE, 0, SN_BYTES);
-  store<u64>(SNAPSHOT_STATE, pin(), SN_REVISION);
-  set(SN_RUNNING, 1);
+  memory.fill(SNAPSHOT_STATE, 0, offsetof<Snapshot>());
+  snapshot.revision = pin();
+  snapshot.running = 1;
 }
 
 export function snapshotEnd(): void {
   check(snapshotRunning(), FAIL_SNAPSHOT);
-  set(SN_RUNNING, 0);
-  unpin(load<u64>(SNAPSHOT_STATE, SN_REVISION));
+  snapshot.running = 0;
+  unpin(snapshot.revision);
 }
 
 /** Notes that all ranges before that of the next record are written. */
 function notePassed(): void {
-  const tag = tagOf(listed(get(SN_NEXT)));
-  store<u64>(SNAPSHOT_STATE, tag & ~(load<u64>(SNAPSHOT_STATE, SN_STEP) - 1), SN_PASSED);
+  const tag = tagOf(listed(snapshot.next));
+  snapshot.passed = tag & ~(snapshot.step - 1);
 }
 
 /** Has the versions that are kept for the snapshot judged again, if another part of it is complete. True if it did. */
 export function snapshotGivesBack(): bool {
-  const passed = load<u64>(SNAPSHOT_STATE, SN_PASSED);
-  if (!snapshotRunning() || passed - load<u64>(SNAPSHOT_STATE, SN_GIVEN_BACK) < PART) return false;
-  store<u64>(SNAPSHOT_STATE, passed, SN_GIVEN_BACK);
-  judgeAgain(load<u64>(SNAPSHOT_STATE, SN_REVISION));
+  const passed = snapshot.passed;
+  if (!snapshotRunning() || passed - snapshot.released < PART) return false;
+  snapshot.released = passed;
+  judgeAgain(snapshot.revision);
   return true;
 }
 
@@ -122,21 +97,21 @@ export function snapshotGivesBack(): bool {
  * the next call, the caller must fetch the whole chunk with `snapshotCopy`.
  */
 export function snapshotPick(maximum: u32): u32 {
-  check(snapshotRunning() && get(SN_NEXT) == get(SN_CHUNK), FAIL_SNAPSHOT);
-  if (get(SN_NEXT) == get(SN_END)) {
-    if (load<u64>(SNAPSHOT_STATE, SN_CURSOR) == SCAN_END) return SNAPSHOT_DONE;
+  check(snapshotRunning() && snapshot.next == snapshot.chunk, FAIL_SNAPSHOT);
+  if (snapshot.next == snapshot.end) {
+    if (snapshot.cursor == SCAN_END) return SNAPSHOT_DONE;
     findMore();
   } else notePassed();
   const limit = min(maximum, LARGEST_CHUNK);
-  const end = get(SN_END);
+  const end = snapshot.end;
   let bytes: u32 = 0;
-  let i = get(SN_NEXT);
+  let i = snapshot.next;
   for (; i < end; i++) {
     const n = entryBytes(listed(i));
     if (bytes != 0 && bytes + n > limit) break;
     bytes += n;
   }
-  set(SN_CHUNK, i);
+  snapshot.chunk = i;
   return bytes;
 }
 
@@ -146,16 +121,16 @@ export function snapshotPick(maximum: u32): u32 {
  */
 export function snapshotCopy(): u32 {
   let at = SNAPSHOT_WINDOW;
-  for (let i = get(SN_NEXT); i < get(SN_CHUNK); i++) {
+  for (let i = snapshot.next; i < snapshot.chunk; i++) {
     const record = listed(i);
     const bytes = entryBytes(record);
-    if (get(SN_PART) != 0 || bytes > WINDOW_END - at) {
+    if (snapshot.part != 0 || bytes > WINDOW_END - at) {
       if (at == SNAPSHOT_WINDOW) at = putPart(record, bytes);
       break;
     }
     putEntry(at, record);
     at += bytes;
-    set(SN_NEXT, i + 1);
+    snapshot.next = i + 1;
   }
   return at - SNAPSHOT_WINDOW;
 }
@@ -165,10 +140,10 @@ function entryBytes(record: u32): u32 {
 }
 
 function putHead(at: u32, record: u32): void {
-  store<u32>(at, load<u32>(record, REC_KEY_LENGTH) & (FLAG_SYSTEM | LENGTH_MASK), SE_KEY_LENGTH);
-  store<u32>(at, recValueLen(record), SE_VALUE_LENGTH);
-  store<u64>(at, recRevision(record), SE_REVISION);
-  store<u64>(at, load<u64>(record, REC_DEADLINE), SE_DEADLINE);
+  asEntry(at).keyWord = asRecord(record).keyWord & (FLAG_SYSTEM | LENGTH_MASK);
+  asEntry(at).valueLength = recValueLen(record);
+  asEntry(at).revision = recRevision(record);
+  asEntry(at).deadline = asRecord(record).deadline;
 }
 
 function putEntry(at: u32, record: u32): void {
@@ -181,7 +156,7 @@ function putEntry(at: u32, record: u32): void {
 
 /** Copies the next part of an entry that is larger than the window. Returns the address after it. */
 function putPart(record: u32, bytes: u32): u32 {
-  const done = get(SN_PART);
+  const done = snapshot.part;
   let at = SNAPSHOT_WINDOW;
   if (done == 0) {
     putHead(at, record);
@@ -193,13 +168,13 @@ function putPart(record: u32, bytes: u32): u32 {
   memory.copy(at, record + REC_KEY + from, n);
   at += n;
   if (from + n < data) {
-    set(SN_PART, done + (at - SNAPSHOT_WINDOW));
+    snapshot.part = done + (at - SNAPSHOT_WINDOW);
     return at;
   }
   const padding = bytes - SE_HEAD - data;
   memory.fill(at, 0, padding);
-  set(SN_PART, 0);
-  set(SN_NEXT, get(SN_NEXT) + 1);
+  snapshot.part = 0;
+  snapshot.next++;
   return at + padding;
 }
 
@@ -208,19 +183,19 @@ function putPart(record: u32, bytes: u32): u32 {
 /** Fills the list with the records in the next ranges that the pinned revision sees. */
 function findMore(): void {
   const step = RANGE * granule();
-  let slots = <u32>(step >> (TAG_BITS - <u64>load<u32>(TABLE_STATE, TS_LOG)));
-  if (load<u32>(TABLE_STATE, TS_OLD) != 0) slots += <u32>(step >> (TAG_BITS - <u64>load<u32>(TABLE_STATE, TS_OLD_LOG)));
-  let tag = load<u64>(SNAPSHOT_STATE, SN_CURSOR);
-  store<u64>(SNAPSHOT_STATE, tag, SN_PASSED);
-  store<u64>(SNAPSHOT_STATE, step, SN_STEP);
+  let slots = <u32>(step >> (TAG_BITS - <u64>table.log));
+  if (table.old != 0) slots += <u32>(step >> (TAG_BITS - <u64>table.oldLog));
+  let tag = snapshot.cursor;
+  snapshot.passed = tag;
+  snapshot.step = step;
   let n: u32 = 0;
   for (let looked: u32 = 0; tag < SCAN_END && n < ENOUGH && looked < MAX_SLOTS; looked += slots) {
     const end = (tag & ~(step - 1)) + step;
     n = listRange(tag, end, SNAPSHOT_BASE, n, SNAPSHOT_LIST);
     tag = end;
   }
-  store<u64>(SNAPSHOT_STATE, tag, SN_CURSOR);
-  set(SN_NEXT, 0);
-  set(SN_CHUNK, 0);
-  set(SN_END, keepVisible(SNAPSHOT_BASE, n, load<u64>(SNAPSHOT_STATE, SN_REVISION), BEFORE_ALL, true));
+  snapshot.cursor = tag;
+  snapshot.next = 0;
+  snapshot.chunk = 0;
+  snapshot.end = keepVisible(SNAPSHOT_BASE, n, snapshot.revision, BEFORE_ALL, true);
 }

@@ -6,13 +6,13 @@
  * reader is left at a revision before the wipe; only a snapshot it follows, tag by tag. A record with an older version
  * stays until that one was judged (version.ts); the next pass takes it.
  */
-import { SCAN_BASE, SCAN_SIZE, WIPE_STATE } from '../layout';
-import { PIN_REVISION, pinBelow } from './pins';
+import { SCAN_BASE, SCAN_SIZE } from '../layout';
+import { pinBelow } from './pins';
 import { anyReaders, oldestReader } from './readers';
 import { recDeleted, recPrev } from './record';
 import { granule, listRange, SCAN_END } from './scan';
 import { nextEpoch, published, removeDeletions, removeLater } from './version';
-import { isWiped, wipeMark, WS_AGAIN, WS_CURSOR, WS_LEFT } from './wipe';
+import { isWiped, wipes } from './wipe';
 import { snapshotPassed } from './snapshot-state';
 
 /** Most keys that one step can list: a range, and keys that the table has put behind it. */
@@ -25,27 +25,27 @@ const MAX_RANGES: u32 = 512;
 
 /** Whether a wipe has left records behind. */
 export function sweeping(): bool {
-  return wipeMark() != 0 && load<u64>(WIPE_STATE, WS_CURSOR) != SCAN_END;
+  return wipes.mark != 0 && wipes.cursor != SCAN_END;
 }
 
 /** The tag up to which no reader can see any more what the last wipe has deleted. */
 function unseenTo(): u64 {
-  if (published() < wipeMark()) return 0;
-  if (anyReaders() && oldestReader() < wipeMark()) nextEpoch();
-  if (oldestReader() < wipeMark()) return 0;
-  const pinned = pinBelow(wipeMark());
-  if (pinned == 0) return SCAN_END;
-  return pinBelow(load<u64>(pinned, PIN_REVISION)) == 0 ? snapshotPassed(pinned) : 0;
+  if (published() < wipes.mark) return 0;
+  if (anyReaders() && oldestReader() < wipes.mark) nextEpoch();
+  if (oldestReader() < wipes.mark) return 0;
+  const pinned = pinBelow(wipes.mark);
+  if (!pinned) return SCAN_END;
+  return !pinBelow(pinned.revision) ? snapshotPassed(pinned) : 0;
 }
 
 /** Frees some wiped records. True if there are more that can be freed now. */
 export function sweep(): bool {
-  if (!sweeping() || load<u64>(WIPE_STATE, WS_AGAIN) == published()) return false;
+  if (!sweeping() || wipes.again == published()) return false;
   // Deletions that wait must not be freed while they are in the list below.
   removeDeletions();
   const last = unseenTo();
   const step = RANGE * granule();
-  let tag = load<u64>(WIPE_STATE, WS_CURSOR);
+  let tag = wipes.cursor;
   let end = (tag & ~(step - 1)) + step;
   let freed: u32 = 0;
   for (let ranges: u32 = 0; end <= last && freed < ENOUGH && ranges < MAX_RANGES; ranges++) {
@@ -56,16 +56,16 @@ export function sweep(): bool {
   }
   removeDeletions();
   if (anyReaders() && freed != 0) nextEpoch();
-  store<u64>(WIPE_STATE, tag, WS_CURSOR);
-  if (tag == SCAN_END && load<u32>(WIPE_STATE, WS_LEFT) != 0) beginAgain();
+  wipes.cursor = tag;
+  if (tag == SCAN_END && wipes.left != 0) beginAgain();
   return end <= last;
 }
 
 /** Begins another pass, for the records that this one has left behind. It waits for the next publication. */
 function beginAgain(): void {
-  store<u64>(WIPE_STATE, 0, WS_CURSOR);
-  store<u64>(WIPE_STATE, published(), WS_AGAIN);
-  store<u32>(WIPE_STATE, 0, WS_LEFT);
+  wipes.cursor = 0;
+  wipes.again = published();
+  wipes.left = 0;
 }
 
 /** Returns 1 if the newest record of a key is removed, otherwise 0. */
@@ -73,7 +73,7 @@ function sweepRecord(record: u32): u32 {
   // A deletion leaves the table with its last older version.
   if (!isWiped(record) || recDeleted(record)) return 0;
   if (recPrev(record) != 0) {
-    store<u32>(WIPE_STATE, load<u32>(WIPE_STATE, WS_LEFT) + 1, WS_LEFT);
+    wipes.left++;
     return 0;
   }
   removeLater(record);

@@ -7,21 +7,6 @@
  *     32 … 35   number of the key, 1 … 15
  *     36 … 63   bits 36 … 63 of the key's hash
  *
- *     state, at TABLE_STATE
- *      0  u32  address of the table's slots
- *      4  u32  log2 of the number of its slots
- *      8  u32  slots that are not empty
- *     12  u32  keys: slots that hold a record, including those that have yet to move from the old table
- *     16  u32  address of the old table, or 0
- *     20  u32  its size, log2
- *     24  u32  watermark: the slots of the old table below it have moved
- *     28  u32  generation: increases when slots begin to move and when all have moved
- *     32  u32  address of the next table, which is being cleared, or 0
- *     36  u32  its size, log2
- *     40  u32  address of its first byte that may not be zero yet
- *     44  u32  address from which on its bytes are known to be zero
- *     48  u32  sequence lock of the addresses and sizes of this table and the old one: odd while they change
- *
  * The upper half of a slot is the *name* of its key: no two keys in the table have the same one, because keys whose
  * hashes begin with the same 28 bits get different numbers. A key keeps its name as long as it is in the table,
  * whatever happens to its record, so the index of keys (assembly/order/) refers to keys by name.
@@ -44,32 +29,27 @@
  */
 import { TABLE_STATE } from '../layout';
 import { barrier, check, equal, FAIL_NAME, FAIL_TABLE_FULL, FAIL_VERSIONS } from '../memory/memory';
-import { freshPage, releasePages, paidPages, allocatePages } from '../memory/pages';
+import { allocatePages, heap, paidPages, releasePages } from '../memory/pages';
 import { interruptReaders, storeShared64 } from './readers';
-import {
-  FLAG_DELETED,
-  FLAG_LOOSE,
-  FLAG_SYSTEM,
-  REC_KEY,
-  REC_KEY_LENGTH,
-  REC_SLOT,
-  recDeleted,
-  recHash,
-} from './record';
+import { asDeletion, asRecord, FLAG_DELETED, FLAG_LOOSE, FLAG_SYSTEM, REC_KEY, recDeleted, recHash } from './record';
 
-export const TS_SLOTS: u32 = 0;
-export const TS_LOG: u32 = 4;
-export const TS_USED: u32 = 8;
-export const TS_KEYS: u32 = 12;
-export const TS_OLD: u32 = 16;
-export const TS_OLD_LOG: u32 = 20;
-export const TS_WATERMARK: u32 = 24;
-export const TS_GENERATION: u32 = 28;
-export const TS_NEXT: u32 = 32;
-export const TS_NEXT_LOG: u32 = 36;
-export const TS_ZERO: u32 = 40;
-export const TS_ZERO_END: u32 = 44;
-export const TS_LOCK: u32 = 48;
+@unmanaged
+export class Table {
+  slots: u32; // address of the table's slots
+  log: u32; // log2 of the number of its slots
+  used: u32; // slots that are not empty
+  keys: u32; // slots that hold a record, including those that have yet to move from the old table
+  old: u32; // address of the old table, or 0
+  oldLog: u32; // its size, log2
+  watermark: u32; // the slots of the old table below it have moved
+  generation: u32; // increases when slots begin to move and when all have moved
+  next: u32; // address of the next table, which is being cleared, or 0
+  nextLog: u32; // its size, log2
+  zero: u32; // address of its first byte that may not be zero yet
+  zeroEnd: u32; // address from which on its bytes are known to be zero
+  lock: u32; // sequence lock of the addresses and sizes of this table and the old one: odd while they change
+}
+export const table = changetype<Table>(TABLE_STATE);
 
 export const SLOT_ADDRESS_BITS: u64 = 28;
 export const SLOT_ADDRESS_MASK: u64 = 0x0fffffff;
@@ -98,20 +78,13 @@ const CLEAR_BYTES: u32 = 1024;
 export const FLAGS_OF_RECORD: u32 = FLAG_DELETED | FLAG_LOOSE;
 const IDENTITY: u32 = ~FLAGS_OF_RECORD;
 
-function word(offset: u32): u32 {
-  return load<u32>(TABLE_STATE + offset);
-}
-function setWord(offset: u32, value: u32): void {
-  store<u32>(TABLE_STATE + offset, value);
-}
-
 /** Creates the first table. False when memory is exhausted. */
 export function initTable(): bool {
   if (!prepare(MIN_LOG)) return false;
-  while (word(TS_ZERO) < word(TS_ZERO_END)) clearSome();
-  setWord(TS_SLOTS, word(TS_NEXT));
-  setWord(TS_LOG, MIN_LOG);
-  setWord(TS_NEXT, 0);
+  while (table.zero < table.zeroEnd) clearSome();
+  table.slots = table.next;
+  table.log = MIN_LOG;
+  table.next = 0;
   return true;
 }
 
@@ -119,32 +92,32 @@ export function initTable(): bool {
  * Frees all tables and creates an empty one. No reader may use the old ones any more. False when memory is exhausted.
  */
 export function resetTable(): bool {
-  releasePages(word(TS_SLOTS) >> 16, pagesFor(word(TS_LOG)));
-  if (word(TS_OLD) != 0) releasePages(word(TS_OLD) >> 16, pagesFor(word(TS_OLD_LOG)));
-  if (word(TS_NEXT) != 0) releasePages(word(TS_NEXT) >> 16, pagesFor(word(TS_NEXT_LOG)));
-  const generation = word(TS_GENERATION) + 1;
-  memory.fill(TABLE_STATE, 0, TS_LOCK);
-  setWord(TS_GENERATION, generation);
+  releasePages(table.slots >> 16, pagesFor(table.log));
+  if (table.old != 0) releasePages(table.old >> 16, pagesFor(table.oldLog));
+  if (table.next != 0) releasePages(table.next >> 16, pagesFor(table.nextLog));
+  const generation = table.generation + 1;
+  memory.fill(TABLE_STATE, 0, offsetof<Table>('lock'));
+  table.generation = generation;
   return initTable();
 }
 
 /** Whether the table has no room for another key and no successor. */
 export function tableFull(): bool {
   const size = tableSlots();
-  return word(TS_OLD) == 0 && word(TS_NEXT) == 0 && word(TS_USED) >= size - (size >> 4) - 1;
+  return table.old == 0 && table.next == 0 && table.used >= size - (size >> 4) - 1;
 }
 
 export function tableKeys(): u32 {
-  return word(TS_KEYS);
+  return table.keys;
 }
 export function tableSlots(): u32 {
-  return (<u32>1) << word(TS_LOG);
+  return (<u32>1) << table.log;
 }
 export function tableGeneration(): u32 {
-  return word(TS_GENERATION);
+  return table.generation;
 }
 export function tableMoving(): bool {
-  return word(TS_OLD) != 0;
+  return table.old != 0;
 }
 
 /** The record that a slot points to. */
@@ -165,12 +138,12 @@ export function setSlot(slot: u32, record: u32): void {
 /** Turns a slot that `locate` found into a tombstone. */
 export function clearSlot(slot: u32): void {
   storeShared64(slot, SLOT_TOMBSTONE);
-  setWord(TS_KEYS, word(TS_KEYS) - 1);
+  table.keys--;
 }
 
 /** The slot at which the search for a key with this hash begins. Touching it early hides its cache miss. */
 export function homeSlot(hash: u64): u32 {
-  return word(TS_SLOTS) + ((<u32>(hash >> (64 - <u64>word(TS_LOG)))) << 3);
+  return table.slots + ((<u32>(hash >> (64 - <u64>table.log))) << 3);
 }
 
 function probe(slots: u32, log: u32, hash: u64, key: u32, identity: u32): u32 {
@@ -191,28 +164,28 @@ function probe(slots: u32, log: u32, hash: u64, key: u32, identity: u32): u32 {
 // @ts-ignore: decorator
 @inline
 function isKey(record: u32, key: u32, identity: u32): bool {
-  if ((load<u32>(record, REC_KEY_LENGTH) & IDENTITY) != identity) return false;
+  if ((asRecord(record).keyWord & IDENTITY) != identity) return false;
   return inline.always(equal(record + REC_KEY, key, identity & ~FLAG_SYSTEM));
 }
 
 /** The slot of a key, or 0. `identity` is the key's length, with FLAG_SYSTEM for a system record. */
 export function locate(hash: u64, key: u32, identity: u32): u32 {
-  const old = atomic.load<u32>(TABLE_STATE, TS_OLD);
-  if (old == 0) return probe(word(TS_SLOTS), word(TS_LOG), hash, key, identity);
+  const old = atomic.load<u32>(TABLE_STATE, offsetof<Table>('old'));
+  if (old == 0) return probe(table.slots, table.log, hash, key, identity);
   return locateMoving(old, hash, key, identity);
 }
 
 function locateMoving(old: u32, hash: u64, key: u32, identity: u32): u32 {
-  const watermark = old + (atomic.load<u32>(TABLE_STATE, TS_WATERMARK) << 3);
-  const slot = probe(word(TS_SLOTS), word(TS_LOG), hash, key, identity);
+  const watermark = old + (atomic.load<u32>(TABLE_STATE, offsetof<Table>('watermark')) << 3);
+  const slot = probe(table.slots, table.log, hash, key, identity);
   if (slot != 0) return slot;
-  const found = probe(old, word(TS_OLD_LOG), hash, key, identity);
+  const found = probe(old, table.oldLog, hash, key, identity);
   return found >= watermark ? found : 0;
 }
 
 /** The slot that points to `record`, which must be the newest version of its key. */
 export function locateRecord(hash: u64, record: u32): u32 {
-  const identity = load<u32>(record, REC_KEY_LENGTH) & IDENTITY;
+  const identity = asRecord(record).keyWord & IDENTITY;
   return locate(hash, record + REC_KEY, identity);
 }
 
@@ -220,7 +193,7 @@ export function locateRecord(hash: u64, record: u32): u32 {
 // @ts-ignore: decorator
 @inline
 export function slotOf(record: u32): u32 {
-  const known = load<u32>(record, REC_SLOT);
+  const known = asDeletion(record).slot;
   return recDeleted(record) && inTable(known) && slotRecord(known) == record ? known : searchSlot(record);
 }
 
@@ -232,12 +205,12 @@ function searchSlot(record: u32): u32 {
 
 /** The newest record of the key with this name, which must be in the table. */
 export function namedRecord(name: u32): u32 {
-  const slot = probeName(word(TS_SLOTS), word(TS_LOG), name);
+  const slot = probeName(table.slots, table.log, name);
   if (slot != 0) return slotRecord(slot);
-  const old = word(TS_OLD);
+  const old = table.old;
   check(old != 0, FAIL_NAME);
-  const found = probeName(old, word(TS_OLD_LOG), name);
-  check(found >= old + (word(TS_WATERMARK) << 3), FAIL_NAME);
+  const found = probeName(old, table.oldLog, name);
+  check(found >= old + (table.watermark << 3), FAIL_NAME);
   return slotRecord(found);
 }
 
@@ -255,7 +228,7 @@ function probeName(slots: u32, log: u32, name: u32): u32 {
 
 /** Touches the slot at which the search for a name begins. The result is meaningless. */
 export function touchName(name: u32): u32 {
-  return load<u32>(word(TS_SLOTS) + ((name >> (32 - word(TS_LOG))) << 3));
+  return load<u32>(table.slots + ((name >> (32 - table.log)) << 3));
 }
 
 /** The number, as a bit, of the key in this slot if its hash begins with the same 28 bits as this one; otherwise 0. */
@@ -267,13 +240,13 @@ function numberIn(slot: u64, hash: u64): u32 {
 
 /** The numbers of the keys in the old table whose hashes begin with the same 28 bits as this one. */
 function oldNumbers(hash: u64): u32 {
-  const old = word(TS_OLD);
-  const log = word(TS_OLD_LOG);
+  const old = table.old;
+  const log = table.oldLog;
   const mask = (((<u32>1) << log) - 1) << 3;
   let at = (<u32>(hash >> (64 - <u64>log))) << 3;
   let numbers: u32 = 0;
   for (let slot = load<u64>(old + at); slot != 0; slot = load<u64>(old + at)) {
-    if (at >= word(TS_WATERMARK) << 3) numbers |= numberIn(slot, hash);
+    if (at >= table.watermark << 3) numbers |= numberIn(slot, hash);
     at = (at + 8) & mask;
   }
   return numbers;
@@ -284,11 +257,11 @@ function oldNumbers(hash: u64): u32 {
  * never begin with the same 28 bits.
  */
 export function insertSlot(hash: u64, record: u32): u32 {
-  const slots = word(TS_SLOTS);
-  const log = word(TS_LOG);
+  const slots = table.slots;
+  const log = table.log;
   const mask = (((<u32>1) << log) - 1) << 3;
   let at = (<u32>(hash >> (64 - <u64>log))) << 3;
-  let numbers: u32 = word(TS_OLD) == 0 ? 1 : 1 | oldNumbers(hash);
+  let numbers: u32 = table.old == 0 ? 1 : 1 | oldNumbers(hash);
   let tombstone = u32.MAX_VALUE;
   for (let slot = load<u64>(slots + at); slot != 0; slot = load<u64>(slots + at)) {
     if ((slot & SLOT_ADDRESS_MASK) == SLOT_TOMBSTONE) tombstone = min(tombstone, at);
@@ -297,11 +270,11 @@ export function insertSlot(hash: u64, record: u32): u32 {
   }
   const number = <u32>ctz(~numbers);
   check(number < 16, FAIL_NAME);
-  setWord(TS_KEYS, word(TS_KEYS) + 1);
+  table.keys++;
   if (tombstone != u32.MAX_VALUE) at = tombstone;
   else {
-    const used = word(TS_USED) + 1;
-    setWord(TS_USED, used);
+    const used = table.used + 1;
+    table.used = used;
     check(used <= mask >> 3, FAIL_TABLE_FULL);
   }
   storeShared64(slots + at, (hash & HASH_BITS) | ((<u64>number) << 32) | <u64>(record >> 4));
@@ -338,13 +311,13 @@ function pagesFor(log: u32): u32 {
  * - Otherwise the bound covers all sizes on the way, which add up to twice the last one.
  */
 export function growthPages(inserts: u32): u32 {
-  const next = word(TS_NEXT) != 0;
-  const log = next ? word(TS_NEXT_LOG) : word(TS_LOG);
-  if (next || word(TS_OLD) != 0) {
-    const before = next ? word(TS_LOG) : word(TS_OLD_LOG);
+  const next = table.next != 0;
+  const log = next ? table.nextLog : table.log;
+  if (next || table.old != 0) {
+    const before = next ? table.log : table.oldLog;
     if (log >= before && inserts >> (log - 3) == 0) return 0;
-  } else if (word(TS_USED) + inserts < growAt(log)) return 0;
-  const last = max(sizeFor(word(TS_KEYS) + inserts), log - 2);
+  } else if (table.used + inserts < growAt(log)) return 0;
+  const last = max(sizeFor(table.keys + inserts), log - 2);
   return pagesFor(inserts >> (log - 5) == 0 ? last : last + 2);
 }
 
@@ -352,61 +325,61 @@ export function growthPages(inserts: u32): u32 {
 // @ts-ignore: decorator
 @inline
 export function growSome(): void {
-  if (word(TS_OLD) != 0) moveSome();
-  else if (word(TS_NEXT) != 0) clearSome();
-  else if (word(TS_USED) >= growAt(word(TS_LOG))) startGrowth();
+  if (table.old != 0) moveSome();
+  else if (table.next != 0) clearSome();
+  else if (table.used >= growAt(table.log)) startGrowth();
 }
 
 function startGrowth(): void {
-  const log = word(TS_LOG);
+  const log = table.log;
   const size = (<u32>1) << log;
-  if (!prepare(max(sizeFor(word(TS_KEYS)), log - 2))) check(word(TS_USED) < size - (size >> 4), FAIL_TABLE_FULL);
+  if (!prepare(max(sizeFor(table.keys), log - 2))) check(table.used < size - (size >> 4), FAIL_TABLE_FULL);
 }
 
 /** Allocates the next table. Pages that were in use before still have to be cleared, which happens in slices. */
 function prepare(log: u32): bool {
-  const fresh = freshPage() << 16;
+  const fresh = heap.fresh << 16;
   const page = allocatePages(pagesFor(log));
   if (page == 0) return false;
   paidPages(pagesFor(log));
   const slots = page << 16;
-  setWord(TS_NEXT, slots);
-  setWord(TS_NEXT_LOG, log);
-  setWord(TS_ZERO, slots);
-  setWord(TS_ZERO_END, max(slots, min(fresh, slots + ((<u32>8) << log))));
+  table.next = slots;
+  table.nextLog = log;
+  table.zero = slots;
+  table.zeroEnd = max(slots, min(fresh, slots + ((<u32>8) << log)));
   return true;
 }
 
 function clearSome(): void {
-  const from = word(TS_ZERO);
-  const n = min(word(TS_ZERO_END) - from, CLEAR_BYTES);
+  const from = table.zero;
+  const n = min(table.zeroEnd - from, CLEAR_BYTES);
   memory.fill(from, 0, n);
-  setWord(TS_ZERO, from + n);
-  if (from + n == word(TS_ZERO_END) && word(TS_SLOTS) != 0) startMove();
+  table.zero = from + n;
+  if (from + n == table.zeroEnd && table.slots != 0) startMove();
 }
 
 function startMove(): void {
-  setWord(TS_GENERATION, word(TS_GENERATION) + 1);
-  setWord(TS_USED, 0);
+  table.generation++;
+  table.used = 0;
   lockTables();
-  setWord(TS_OLD_LOG, word(TS_LOG));
-  setWord(TS_WATERMARK, 0);
-  const old = word(TS_SLOTS);
-  setWord(TS_SLOTS, word(TS_NEXT));
-  setWord(TS_LOG, word(TS_NEXT_LOG));
-  setWord(TS_NEXT, 0);
-  atomic.store<u32>(TABLE_STATE, old, TS_OLD);
+  table.oldLog = table.log;
+  table.watermark = 0;
+  const old = table.slots;
+  table.slots = table.next;
+  table.log = table.nextLog;
+  table.next = 0;
+  atomic.store<u32>(TABLE_STATE, old, offsetof<Table>('old'));
   unlockTables();
 }
 
 function moveSome(): void {
-  const old = word(TS_OLD);
-  const size = (<u32>1) << word(TS_OLD_LOG);
-  const slots = word(TS_SLOTS);
-  const log = <u64>word(TS_LOG);
+  const old = table.old;
+  const size = (<u32>1) << table.oldLog;
+  const slots = table.slots;
+  const log = <u64>table.log;
   const mask = (((<u32>1) << (<u32>log)) - 1) << 3;
-  let used = word(TS_USED);
-  const from = word(TS_WATERMARK);
+  let used = table.used;
+  const from = table.watermark;
   const to = min(from + MOVE_SLOTS, size);
   for (let i = from; i < to; i++) {
     const slot = load<u64>(old + (i << 3));
@@ -416,16 +389,16 @@ function moveSome(): void {
     store<u64>(slots + at, slot);
     used++;
   }
-  setWord(TS_USED, used);
-  atomic.store<u32>(TABLE_STATE, to, TS_WATERMARK);
+  table.used = used;
+  atomic.store<u32>(TABLE_STATE, to, offsetof<Table>('watermark'));
   if (to == size) endMove(old);
 }
 
 function endMove(old: u32): void {
-  const log = word(TS_OLD_LOG);
-  setWord(TS_GENERATION, word(TS_GENERATION) + 1);
+  const log = table.oldLog;
+  table.generation++;
   lockTables();
-  atomic.store<u32>(TABLE_STATE, 0, TS_OLD);
+  atomic.store<u32>(TABLE_STATE, 0, offsetof<Table>('old'));
   unlockTables();
   interruptReaders();
   releasePages(old >> 16, pagesFor(log));
@@ -433,18 +406,18 @@ function endMove(old: u32): void {
 
 /** Readers on other threads wait while the addresses and sizes of the tables change. */
 function lockTables(): void {
-  atomic.add<u32>(TABLE_STATE, 1, TS_LOCK);
-  barrier(TABLE_STATE + TS_LOCK);
+  atomic.add<u32>(TABLE_STATE, 1, offsetof<Table>('lock'));
+  barrier(TABLE_STATE + offsetof<Table>('lock'));
 }
 function unlockTables(): void {
-  atomic.add<u32>(TABLE_STATE, 1, TS_LOCK);
+  atomic.add<u32>(TABLE_STATE, 1, offsetof<Table>('lock'));
 }
 
 /** Bytes of all current tables: this one, the old one and the next one. */
 export function tableBytes(): u64 {
-  let bytes = (<u64>8) << (<u64>word(TS_LOG));
-  if (word(TS_OLD) != 0) bytes += (<u64>8) << (<u64>word(TS_OLD_LOG));
-  if (word(TS_NEXT) != 0) bytes += (<u64>8) << (<u64>word(TS_NEXT_LOG));
+  let bytes = (<u64>8) << (<u64>table.log);
+  if (table.old != 0) bytes += (<u64>8) << (<u64>table.oldLog);
+  if (table.next != 0) bytes += (<u64>8) << (<u64>table.nextLog);
   return bytes;
 }
 
@@ -454,13 +427,13 @@ export function likelySlot(hash: u64): u32 {
   for (let slot = load<u64>(at); ((slot ^ hash) & HASH_BITS) != 0; slot = load<u64>(at)) {
     if (slot == 0) break;
     at += 8;
-    if (!inTable(at)) at = word(TS_SLOTS);
+    if (!inTable(at)) at = table.slots;
   }
   return at;
 }
 
 function inTable(slot: u32): bool {
-  return (slot - word(TS_SLOTS)) >> 3 < tableSlots();
+  return (slot - table.slots) >> 3 < tableSlots();
 }
 
 /**

@@ -3,21 +3,29 @@
  * following one another. WebAssembly has no prefetch, so this loads words and adds them up. The processor looks only so
  * far ahead, and not past a branch that it guesses wrong. So a loop that misses the cache does nothing else.
  *
- *     lookup, 24 bytes in a list of the caller
- *      0  u64  hash of the key, which the caller sets
- *      8  u32  the slot that the key most likely has
- *     12  u32  the record in that slot; without one, an address in the region NULL, which holds zeros
- *     16       8 bytes for the caller
- *
  * The sum goes to the word after the list, or else the compiler would leave out the loads.
  */
 import { totalPages } from '../memory/pages';
 import { REC_KEY, recKeyLen, recValueLen } from './record';
 import { homeSlot, likelySlot, slotRecord } from './table';
 
-export const LOOKUP: u32 = 24;
-export const LOOKUP_SLOT: u32 = 8;
-export const LOOKUP_RECORD: u32 = 12;
+/** An element of a list of the caller. The last two fields are for the caller (apply/operations/window.ts). */
+@unmanaged
+export class Lookup {
+  hash: u64; // of the key; the caller sets it
+  slot: u32; // the slot that the key most likely has
+  record: u32; // the record in that slot; without one, an address in the region NULL, which holds zeros
+  operation: u32; // address of the operation
+  block: u32; // new record for it, or 0
+}
+
+// @ts-ignore: decorator
+@inline
+export function asLookup(at: usize): Lookup {
+  return changetype<Lookup>(at);
+}
+
+export const LOOKUP = <u32>offsetof<Lookup>();
 const CACHE_LINE: u32 = 64;
 /** Most keys are within this many bytes of their home slot, which may be in the next line. */
 const NEAR_SLOTS: u32 = 24;
@@ -41,18 +49,18 @@ function touch(first: u32, end: u32, second: u32, third: u32): void {
   let sum: u32 = 0;
   // Touches stay inside memory.
   const highest = (totalPages() << 16) - FIRST_BYTES;
-  for (let at = first; at < end; at += LOOKUP) store<u32>(at, min(homeSlot(load<u64>(at)), highest), LOOKUP_SLOT);
+  for (let at = first; at < end; at += LOOKUP) asLookup(at).slot = min(homeSlot(asLookup(at).hash), highest);
   for (let at = first; at < end; at += LOOKUP) {
-    const home = load<u32>(at, LOOKUP_SLOT);
+    const home = asLookup(at).slot;
     sum += load<u32>(home) + load<u32>(home, NEAR_SLOTS);
   }
   for (let at = first; at < end; at += LOOKUP) {
-    const slot = likelySlot(load<u64>(at));
-    store<u32>(at, slot, LOOKUP_SLOT);
-    store<u32>(at, slotRecord(slot), LOOKUP_RECORD);
+    const slot = likelySlot(asLookup(at).hash);
+    asLookup(at).slot = slot;
+    asLookup(at).record = slotRecord(slot);
   }
   for (let at = first; at < end; at += LOOKUP) {
-    const record = min(load<u32>(at, LOOKUP_RECORD), highest);
+    const record = min(asLookup(at).record, highest);
     sum += load<u32>(record) + load<u32>(record + second) + load<u32>(record + third);
   }
   store<u32>(end, sum);
@@ -62,7 +70,7 @@ function touch(first: u32, end: u32, second: u32, third: u32): void {
 export function touchValues(first: u32, end: u32): void {
   let sum: u32 = 0;
   for (let at = first; at < end; at += LOOKUP) {
-    const record = load<u32>(at, LOOKUP_RECORD);
+    const record = asLookup(at).record;
     const bytes = min(REC_KEY + recKeyLen(record) + recValueLen(record), MAX_BYTES);
     for (let i = FIRST_BYTES - (record % CACHE_LINE); i < bytes; i += CACHE_LINE) sum += load<u32>(record + i);
   }

@@ -1,26 +1,6 @@
 /**
  * Versions: which states of a record readers can see, and when old versions are freed.
  *
- *     state, at VERSION_STATE
- *      0  u64  published revision
- *      8  u64  published applied index
- *     16  u64  published number of users' keys, without expired ones
- *     24  u64  published state hash
- *     32  u64  published logical bytes
- *     40  u64  published limit of logical bytes, 0: none
- *     48  u32  sequence lock of the published words: odd while the writer changes them
- *     56  u64  published log time, ms
- *     64  u64  newest revision
- *     72  u64  newest applied index
- *     80  u64  number of users' keys, including expired ones that are not removed yet
- *     88  u64  state hash
- *     96  u64  logical bytes
- *    104  u64  limit of logical bytes
- *    112  u64  published number of users' keys that have a deadline
- *    120  u64  log time of the newest entry
- *    128       queues of retired versions, 16 bytes each: 0 u32 first, 4 u32 last, 8 u64 gate
- *              open, waiting, dropped, moved
- *
  * The writer changes the newest words, and `publish` copies all of them to the published ones. A chain of versions runs
  * from the record in the slot through `prev` to older ones. It holds only versions that a reader may see, at the
  * published revision or at a pinned one. So:
@@ -46,182 +26,98 @@
 import { expiredUsers, expiringUsers, expiryAdd, expiryRemove, expiryReset, expiryWipe, markNode } from './expiry';
 import { hashKey } from './hash';
 import {
-  addWaiting,
-  keyEnters,
-  keyLeaves,
-  keyStays,
-  keyWillLeave,
-  leavingKeys,
-  leavingRecord,
-  removeLeaving,
+  addWaiting, keyEnters, keyLeaves, keyStays, keyWillLeave, leavingKeys, leavingRecord, removeLeaving,
 } from '../order/keys';
 import { freeUnlinkedNodes } from '../order/node';
 import { VERSION_STATE } from '../layout';
 import { free } from '../memory/alloc';
-import { check, copy, FAIL_MEMORY, FAIL_REVISION, FAIL_VERSIONS } from '../memory/memory';
-import { addPin, dropPin, PIN_FIRST, PIN_LAST, PIN_REVISION, pinBelow, pinCount, tidyPins } from './pins';
+import { check, copy, FAIL_MEMORY, FAIL_REVISION, FAIL_VERSIONS, none } from '../memory/memory';
+import { addPin, dropPin, Pin, pinBelow, pinCount, tidyPins } from './pins';
 import {
-  anyReaders,
-  beginEpoch,
-  epochIsOver,
-  oldestReader,
-  outlastEpoch,
-  storeShared32,
-  storeShared64,
+  anyReaders, beginEpoch, epochIsOver, oldestReader, outlastEpoch, storeShared32, storeShared64,
 } from './readers';
 import {
-  expired,
-  FLAG_DELETED,
-  FLAG_LOOSE,
-  FLAG_SYSTEM,
-  freeRecord,
-  logicalSize,
-  newRecord,
-  REC_BEFORE,
-  REC_KEY,
-  REC_KEY_HASH,
-  REC_KEY_LENGTH,
-  REC_NAME,
-  REC_NEXT,
-  REC_PREV,
-  REC_QUEUE,
-  REC_REVISION,
-  REC_SLOT,
-  REC_VALUE_LENGTH,
-  recBlock,
-  recDeadline,
-  recDeleted,
-  recKeyLen,
-  recLoose,
-  recNext,
-  recPrev,
-  recRevision,
-  recStateHash,
-  recSystem,
-  recValueLen,
+  asDeletion, asRecord, asRetired, expired, FLAG_DELETED, FLAG_LOOSE, FLAG_SYSTEM, freeRecord, logicalSize, newRecord,
+  REC_KEY, recBlock, recDeadline, recDeleted, recKeyLen, recLoose, recNext, RecordHeader, recPrev, recRevision,
+  recStateHash, recSystem, recValueLen,
 } from './record';
 import { clearSlot, insertSlot, locate, setSlot, slotName, slotOf, slotRecord, tableKeys } from './table';
-import {
-  countSystem,
-  isWiped,
-  isWipedAt,
-  publishedMark,
-  publishMark,
-  resetWipe,
-  setMark,
-  systemHash,
-  systemLogical,
-} from './wipe';
+import { countSystem, isWiped, isWipedAt, publishMark, resetWipe, setMark, wipes } from './wipe';
 import { snapshotHasPassed, snapshotMoved } from './snapshot-state';
 
-export const VS_PUBLISHED: u32 = 0;
-export const VS_APPLIED: u32 = 8;
-export const VS_KEYS: u32 = 16;
-export const VS_HASH: u32 = 24;
-export const VS_LOGICAL: u32 = 32;
-export const VS_LIMIT: u32 = 40;
-export const VS_LOCK: u32 = 48;
-export const VS_TIME: u32 = 56;
-/** Distance in bytes from a published word to the newest value of the same quantity. */
-export const VS_NEWEST: u32 = 64;
-export const VS_EXPIRING: u32 = 112;
-export const VS_QUEUES: u32 = 128;
+/** What the state amounts to at one revision. */
+@unmanaged
+export class Totals {
+  revision: u64;
+  applied: u64; // index of the last entry that is applied
+  keys: u64; // users' keys; the newest totals include expired ones that are not removed yet
+  hash: u64; // state hash
+  logical: u64; // logical bytes
+  limit: u64; // limit of logical bytes, 0: none
+}
 
-export const QUEUE_FIRST: u32 = 0;
-export const QUEUE_LAST: u32 = 4;
-export const QUEUE_GATE: u32 = 8;
-const OPEN: u32 = VERSION_STATE + VS_QUEUES;
-const WAITING: u32 = VERSION_STATE + VS_QUEUES + 16;
-const DROPPED: u32 = VERSION_STATE + VS_QUEUES + 32;
-const MOVED: u32 = VERSION_STATE + VS_QUEUES + 48;
+/** The totals that reads see. */
+@unmanaged
+export class Published extends Totals {
+  lock: u32; // sequence lock of the published words: odd while the writer changes them
+  time: u64; // log time of the last published entry, ms
+}
+export const visible = changetype<Published>(VERSION_STATE);
+
+/** The totals that include unpublished writes. */
+@unmanaged
+export class Newest extends Totals {
+  publishedExpiring: u64; // published number of users' keys that have a deadline
+  time: u64; // log time of the newest entry, ms
+}
+export const newest = changetype<Newest>(VERSION_STATE + <u32>offsetof<Published>());
+
+/** Retired versions, linked through their records. */
+@unmanaged
+export class Queue {
+  first: u32;
+  last: u32;
+  gate: u64;
+}
+
+const QUEUES = VERSION_STATE + <u32>(offsetof<Published>() + offsetof<Newest>());
+const OPEN = changetype<Queue>(QUEUES);
+const WAITING = changetype<Queue>(QUEUES + offsetof<Queue>());
+const DROPPED = changetype<Queue>(QUEUES + 2 * offsetof<Queue>());
+const MOVED = changetype<Queue>(QUEUES + 3 * offsetof<Queue>());
 
 /** Versions that releasing a pin judges at once. */
 const UNPIN_SHARE: u32 = 512;
 /** Deletions wait for a full batch only while they are less than one in so many keys of the table. */
 const KEYS_PER_WAITING: u32 = 16;
 
-function newest(word: u32): u64 {
-  return load<u64>(VERSION_STATE + VS_NEWEST + word);
-}
-function setNewest(word: u32, value: u64): void {
-  store<u64>(VERSION_STATE + VS_NEWEST + word, value);
-}
-
 export function published(): u64 {
-  return atomic.load<u64>(VERSION_STATE, VS_PUBLISHED);
-}
-/** Index of the last entry that is applied and published. */
-export function appliedIndex(): u64 {
-  return load<u64>(VERSION_STATE, VS_APPLIED);
-}
-export function publishedKeys(): u64 {
-  return load<u64>(VERSION_STATE, VS_KEYS);
-}
-/** How many of the published keys have a deadline. */
-export function expiringKeys(): u64 {
-  return load<u64>(VERSION_STATE, VS_EXPIRING);
-}
-export function publishedHash(): u64 {
-  return load<u64>(VERSION_STATE, VS_HASH);
-}
-export function publishedLogical(): u64 {
-  return load<u64>(VERSION_STATE, VS_LOGICAL);
-}
-/** The revision of the newest write, published or not. */
-export function newestRevision(): u64 {
-  return newest(VS_PUBLISHED);
-}
-export function newestApplied(): u64 {
-  return newest(VS_APPLIED);
-}
-/** Number of users' keys now, including unpublished writes, and expired ones that are not removed. */
-export function allKeys(): u64 {
-  return newest(VS_KEYS);
+  return atomic.load<u64>(VERSION_STATE, offsetof<Published>('revision'));
 }
 /** Number of users' keys now, including unpublished writes. */
 export function userKeys(): u64 {
-  return allKeys() - <u64>expiredUsers(newestTime());
+  return newest.keys - <u64>expiredUsers(newest.time);
 }
 /** The log time for published reads: that of the last published entry. */
 export function publishedTime(): u64 {
-  return load<u64>(VERSION_STATE, VS_TIME);
-}
-/** Log time of the newest entry, published or not. */
-export function newestTime(): u64 {
-  return newest(VS_TIME);
+  return visible.time;
 }
 /** Advances log time to that of an entry that takes effect. Log time never goes back. */
 export function setTime(time: u64): void {
-  if (time > newestTime()) setNewest(VS_TIME, time);
-}
-export function newestHash(): u64 {
-  return newest(VS_HASH);
-}
-export function logicalBytes(): u64 {
-  return newest(VS_LOGICAL);
-}
-export function publishedLimit(): u64 {
-  return load<u64>(VERSION_STATE, VS_LIMIT);
-}
-/** The limit of logical bytes, 0: none. */
-export function logicalLimit(): u64 {
-  return newest(VS_LIMIT);
-}
-export function setLogicalLimit(bytes: u64): void {
-  setNewest(VS_LIMIT, bytes);
+  if (time > newest.time) newest.time = time;
 }
 
 /** Allocates the next revision. All writes until the next call may share it. */
 export function nextRevision(): u64 {
-  const revision = newest(VS_PUBLISHED) + 1;
-  setNewest(VS_PUBLISHED, revision);
+  const revision = newest.revision + 1;
+  newest.revision = revision;
   return revision;
 }
 
 /** Records that the entry with this index is applied completely. */
 export function setApplied(index: u64): void {
-  check(index == newest(VS_APPLIED) + 1, FAIL_REVISION);
-  setNewest(VS_APPLIED, index);
+  check(index == newest.applied + 1, FAIL_REVISION);
+  newest.applied = index;
 }
 
 // ---- a loaded snapshot
@@ -231,18 +127,21 @@ export function setApplied(index: u64): void {
  * their values until `publish`.
  */
 export function resetVersions(): void {
-  for (let word = VS_PUBLISHED; word <= VS_LIMIT; word += 8) setNewest(word, 0);
-  setNewest(VS_TIME, 0);
+  memory.fill(changetype<usize>(newest), 0, offsetof<Totals>());
+  newest.time = 0;
   resetWipe();
   expiryReset();
-  for (let queue = OPEN; queue <= MOVED; queue += 16) store<u32>(queue, 0, QUEUE_FIRST);
+  OPEN.first = 0;
+  WAITING.first = 0;
+  DROPPED.first = 0;
+  MOVED.first = 0;
 }
 
 /** Sets revision, applied index and log time to those of a loaded snapshot. */
 export function setMoment(revision: u64, applied: u64, time: u64): void {
-  setNewest(VS_PUBLISHED, revision);
-  setNewest(VS_APPLIED, applied);
-  setNewest(VS_TIME, time);
+  newest.revision = revision;
+  newest.applied = applied;
+  newest.time = time;
 }
 
 // ---- reading
@@ -252,7 +151,7 @@ export function findCurrent(key: u32, keyLen: u32, system: u32): u32 {
   const slot = locate(hashKey(key, keyLen), key, keyLen | (system << 31));
   if (slot == 0) return 0;
   const record = slotRecord(slot);
-  return recDeleted(record) || isWiped(record) || expired(record, newestTime()) ? 0 : record;
+  return recDeleted(record) || isWiped(record) || expired(record, newest.time) ? 0 : record;
 }
 
 /** The live record of a key at log time `time` and `revision`, which must be pinned or published; 0: absent. */
@@ -264,7 +163,7 @@ export function findAt(key: u32, keyLen: u32, system: u32, revision: u64, time: 
 /** The live version at `revision` and log time `time` in the chain that begins with `record`; 0: none. */
 export function visibleAt(record: u32, revision: u64, time: u64): u32 {
   let r = record;
-  while (r != 0 && recRevision(r) > revision) r = atomic.load<u32>(r, REC_PREV);
+  while (r != 0 && recRevision(r) > revision) r = atomic.load<u32>(r, offsetof<RecordHeader>('prev'));
   return r != 0 && !recDeleted(r) && !expired(r, time) && !isWipedAt(r, revision) ? r : 0;
 }
 
@@ -275,21 +174,21 @@ export function visibleAt(record: u32, revision: u64, time: u64): u32 {
  * and state hash. `slot` is the key's slot, or 0 if the key is not in the table.
  */
 export function putRecord(hash: u64, slot: u32, record: u32): void {
-  const keyWord = load<u32>(record, REC_KEY_LENGTH);
+  const keyWord = asRecord(record).keyWord;
   const user = <u64>((keyWord >> 31) ^ 1);
-  let logical = newest(VS_LOGICAL) + logicalSize((keyWord & ~FLAG_SYSTEM) + recValueLen(record));
-  let sum = newest(VS_HASH) + recStateHash(record);
-  store<u32>(record, 0, REC_NEXT);
+  let logical = newest.logical + logicalSize((keyWord & ~FLAG_SYSTEM) + recValueLen(record));
+  let sum = newest.hash + recStateHash(record);
+  asRecord(record).next = 0;
   if (slot == 0) {
-    store<u32>(record, 0, REC_PREV);
+    asRecord(record).prev = 0;
     const placed = insertSlot(hash, record);
     if (user != 0) keyEnters(record, slotName(placed));
-    setNewest(VS_KEYS, newest(VS_KEYS) + user);
+    newest.keys += user;
   } else {
     const old = slotRecord(slot);
     if (recDeleted(old) || isWiped(old)) {
       if (recDeleted(old) && recPrev(old) == 0) keyStays(old);
-      setNewest(VS_KEYS, newest(VS_KEYS) + user);
+      newest.keys += user;
     } else {
       logical -= logicalSize(recKeyLen(old) + recValueLen(old));
       sum -= recStateHash(old);
@@ -299,34 +198,34 @@ export function putRecord(hash: u64, slot: u32, record: u32): void {
     setSlot(slot, record);
   }
   if (recDeadline(record) != 0) expiryAdd(record);
-  if (user == 0) countSystem(logical - newest(VS_LOGICAL), sum - newest(VS_HASH));
-  setNewest(VS_LOGICAL, logical);
-  setNewest(VS_HASH, sum);
+  if (user == 0) countSystem(logical - newest.logical, sum - newest.hash);
+  newest.logical = logical;
+  newest.hash = sum;
 }
 
 /** Deletes the record in `slot` at `revision`. It may have expired, but must not be a deleted or a wiped one. */
 export function removeRecord(hash: u64, slot: u32, revision: u64): void {
   const old = slotRecord(slot);
   const logical: u64 = logicalSize(recKeyLen(old) + recValueLen(old));
-  setNewest(VS_LOGICAL, newest(VS_LOGICAL) - logical);
-  setNewest(VS_HASH, newest(VS_HASH) - recStateHash(old));
+  newest.logical -= logical;
+  newest.hash -= recStateHash(old);
   if (recSystem(old)) countSystem(-logical, -recStateHash(old));
-  else setNewest(VS_KEYS, newest(VS_KEYS) - 1);
+  else newest.keys--;
   if (recDeadline(old) != 0) expiryRemove(old);
   if (recRevision(old) > published() && recPrev(old) == 0) return removeUnseen(slot, old);
-  const keyWord = load<u32>(old, REC_KEY_LENGTH);
+  const keyWord = asRecord(old).keyWord;
   const keyLen = recKeyLen(old);
   const name = slotName(slot);
   const record = inline.always(newRecord(keyLen, false));
   check(record != 0, FAIL_MEMORY);
   inline.always(copy(record + REC_KEY, old + REC_KEY, keyLen));
-  store<u64>(record, revision, REC_REVISION);
-  store<u32>(record, keyWord | FLAG_DELETED, REC_KEY_LENGTH);
-  store<u32>(record, 0, REC_VALUE_LENGTH);
-  store<u32>(record, 0, REC_NEXT);
-  store<u32>(record, slot, REC_SLOT);
-  store<u32>(record, name, REC_NAME);
-  store<u64>(record, hash, REC_KEY_HASH);
+  asRecord(record).revision = revision;
+  asRecord(record).keyWord = keyWord | FLAG_DELETED;
+  asRecord(record).valueLength = 0;
+  asRecord(record).next = 0;
+  asDeletion(record).slot = slot;
+  asDeletion(record).name = name;
+  asDeletion(record).keyHash = hash;
   supersede(old, record);
   setSlot(slot, record);
 }
@@ -343,9 +242,9 @@ function removeUnseen(slot: u32, record: u32): void {
 export function wipe(revision: u64): void {
   setMark(revision);
   expiryWipe();
-  setNewest(VS_KEYS, 0);
-  setNewest(VS_LOGICAL, systemLogical());
-  setNewest(VS_HASH, systemHash());
+  newest.keys = 0;
+  newest.logical = wipes.logical;
+  newest.hash = wipes.hash;
 }
 
 /** Retires a new record that will never be in the table. Its contents last until the next publication. */
@@ -361,18 +260,18 @@ export function dropRecord(record: u32): void {
 function supersede(old: u32, record: u32): void {
   if (recRevision(old) > published()) {
     const older = recPrev(old);
-    store<u32>(record, older, REC_PREV);
-    if (older != 0) store<u32>(older, record, REC_NEXT);
+    asRecord(record).prev = older;
+    if (older != 0) asRecord(older).next = record;
     markLoose(old);
   } else {
-    store<u32>(record, old, REC_PREV);
-    store<u32>(old, record, REC_NEXT);
+    asRecord(record).prev = old;
+    asRecord(old).next = record;
   }
   push(OPEN, old);
 }
 
 function markLoose(record: u32): void {
-  store<u32>(record, load<u32>(record, REC_KEY_LENGTH) | FLAG_LOOSE, REC_KEY_LENGTH);
+  asRecord(record).keyWord |= FLAG_LOOSE;
 }
 
 // ---- moving (compact.ts)
@@ -396,25 +295,25 @@ export function moveRecord(slot: u32, record: u32): bool {
 export function moveKept(record: u32): bool {
   const moved = copyOf(record);
   if (moved == 0) return false;
-  const before = load<u32>(record, REC_BEFORE);
-  const after = load<u32>(record, REC_QUEUE);
-  if (before != 0) store<u32>(before, moved, REC_QUEUE);
-  else store<u32>(queueAt(record, PIN_FIRST), moved, PIN_FIRST);
-  if (after != 0) store<u32>(after, moved, REC_BEFORE);
-  else store<u32>(queueAt(record, PIN_LAST), moved, PIN_LAST);
-  atomic.store<u32>(recNext(record), moved, REC_PREV);
+  const before = asRetired(record).before;
+  const after = asRetired(record).after;
+  if (before != 0) asRetired(before).after = moved;
+  else queueAt(record, true).first = moved;
+  if (after != 0) asRetired(after).before = moved;
+  else queueAt(record, false).last = moved;
+  atomic.store<u32>(recNext(record), moved, offsetof<RecordHeader>('prev'));
   freeReplaced(record);
   return true;
 }
 
 /**
- * The pin whose queue begins or ends (`end`) with this version. It is the largest pin that sees the version, or the
+ * The pin whose queue begins (`isFirst`) or ends with this version. It is the largest pin that sees the version, or the
  * next lower one if the largest is the snapshot's.
  */
-function queueAt(record: u32, end: u32): u32 {
+function queueAt(record: u32, isFirst: bool): Pin {
   let place = pinBelow(recRevision(recNext(record)));
-  while (place != 0 && load<u32>(place + end) != record) place = pinBelow(load<u64>(place, PIN_REVISION));
-  check(place != 0, FAIL_VERSIONS);
+  while (place && (isFirst ? place.first : place.last) != record) place = pinBelow(place.revision);
+  check(!!place, FAIL_VERSIONS);
   return place;
 }
 
@@ -430,7 +329,7 @@ function copyOf(record: u32): u32 {
   if (timed) markNode(copied);
   copy(copied, record, REC_KEY + data);
   const older = recPrev(record);
-  if (older != 0) store<u32>(older, copied, REC_NEXT);
+  if (older != 0) asRecord(older).next = copied;
   snapshotMoved(record, copied);
   return copied;
 }
@@ -447,7 +346,7 @@ function freeReplaced(record: u32): void {
 
 /** Whether all superseded versions that remain are kept for a pin. */
 export function allJudged(): bool {
-  return (load<u32>(OPEN, QUEUE_FIRST) | load<u32>(WAITING, QUEUE_FIRST) | load<u32>(DROPPED, QUEUE_FIRST)) == 0;
+  return (OPEN.first | WAITING.first | DROPPED.first) == 0;
 }
 
 // ---- publishing and pins
@@ -459,20 +358,23 @@ export function allJudged(): bool {
 export function publish(): void {
   addWaiting();
   advanceLock();
-  for (let word = VS_APPLIED; word <= VS_LIMIT; word += 8) store<u64>(VERSION_STATE + word, newest(word));
-  store<u64>(VERSION_STATE, userKeys(), VS_KEYS);
-  store<u64>(VERSION_STATE, expiringUsers(newestTime()), VS_EXPIRING);
-  store<u64>(VERSION_STATE, newestTime(), VS_TIME);
+  visible.applied = newest.applied;
+  visible.hash = newest.hash;
+  visible.logical = newest.logical;
+  visible.limit = newest.limit;
+  visible.keys = userKeys();
+  newest.publishedExpiring = expiringUsers(newest.time);
+  visible.time = newest.time;
   publishMark();
-  storeShared64(VERSION_STATE + VS_PUBLISHED, newest(VS_PUBLISHED));
+  storeShared64(VERSION_STATE + <u32>offsetof<Published>('revision'), newest.revision);
   advanceLock();
   openGate();
   if (anyReaders() && epochIsOver(published())) nextEpoch();
 }
 
 function advanceLock(): void {
-  if (anyReaders()) atomic.add<u32>(VERSION_STATE, 1, VS_LOCK);
-  else store<u32>(VERSION_STATE, load<u32>(VERSION_STATE, VS_LOCK) + 1, VS_LOCK);
+  if (anyReaders()) atomic.add<u32>(VERSION_STATE, 1, offsetof<Published>('lock'));
+  else visible.lock++;
 }
 
 /** Begins a new epoch, and frees what no reader of this one can find. */
@@ -485,23 +387,23 @@ export function nextEpoch(): void {
 /** Pins the published revision, and returns it. */
 export function pin(): u64 {
   const revision = published();
-  addPin(revision, publishedMark());
+  addPin(revision, wipes.published);
   return revision;
 }
 
 export function unpin(revision: u64): void {
   const place = dropPin(revision);
-  if (place == 0) return;
+  if (!place) return;
   dropKept(place);
   tidyPins();
   reclaim(UNPIN_SHARE);
 }
 
 /** Moves the versions that are kept for a pin to the dropped queue, so that they are judged again. */
-function dropKept(place: u32): void {
-  splice(DROPPED, load<u32>(place, PIN_FIRST), load<u32>(place, PIN_LAST));
-  store<u64>(DROPPED, published(), QUEUE_GATE);
-  store<u32>(place, 0, PIN_FIRST);
+function dropKept(place: Pin): void {
+  splice(DROPPED, place.first, place.last);
+  DROPPED.gate = published();
+  place.first = 0;
 }
 
 /** Judges the versions kept for the pin of `revision` again, because that pin now sees fewer of them. */
@@ -514,11 +416,11 @@ export function judgeAgain(revision: u64): void {
  * below it. The caller must not have retired a version since that publication.
  */
 export function openGate(): void {
-  const first = load<u32>(OPEN, QUEUE_FIRST);
-  if (first == 0 || (load<u32>(WAITING, QUEUE_FIRST) != 0 && anyReaders())) return;
-  splice(WAITING, first, load<u32>(OPEN, QUEUE_LAST));
-  store<u64>(WAITING, published(), QUEUE_GATE);
-  store<u32>(OPEN, 0, QUEUE_FIRST);
+  const first = OPEN.first;
+  if (first == 0 || (WAITING.first != 0 && anyReaders())) return;
+  splice(WAITING, first, OPEN.last);
+  WAITING.gate = published();
+  OPEN.first = 0;
   if (anyReaders()) outlastEpoch(published());
 }
 
@@ -526,22 +428,22 @@ export function openGate(): void {
 export function reclaim(maximum: u32): bool {
   const oldest = oldestReader();
   let left = maximum;
-  if (oldest >= load<u64>(WAITING, QUEUE_GATE)) left = judge(WAITING, left);
-  if (oldest >= load<u64>(DROPPED, QUEUE_GATE)) left = judge(DROPPED, left);
+  if (oldest >= WAITING.gate) left = judge(WAITING, left);
+  if (oldest >= DROPPED.gate) left = judge(DROPPED, left);
   if (leavingKeys() * KEYS_PER_WAITING >= tableKeys()) removeDeletions();
   return left == 0;
 }
 
-function judge(queue: u32, maximum: u32): u32 {
+function judge(queue: Queue, maximum: u32): u32 {
   let left = maximum;
-  let record = load<u32>(queue, QUEUE_FIRST);
+  let record = queue.first;
   for (; record != 0 && left > 0; left--) {
-    const following = load<u32>(record, REC_QUEUE);
+    const following = asRetired(record).after;
     if (recLoose(record)) freeRecord(record);
     else keepOrFree(record);
     record = following;
   }
-  store<u32>(queue, record, QUEUE_FIRST);
+  queue.first = record;
   return left;
 }
 
@@ -555,22 +457,22 @@ function keepOrFree(record: u32): void {
   check(recRevision(next) <= published(), FAIL_VERSIONS);
   if (pinCount() != 0) {
     const place = pinThatSees(record);
-    if (place != 0) return keepFor(place, record);
+    if (place) return keepFor(place, record);
   }
   const older = recPrev(record);
   const block = recBlock(record);
-  storeShared32(next + REC_PREV, older);
+  storeShared32(next + <u32>offsetof<RecordHeader>('prev'), older);
   inline.always(free(block));
-  if (older != 0) store<u32>(older, next, REC_NEXT);
+  if (older != 0) asRecord(older).next = next;
   else if (recDeleted(next) && recNext(next) == 0) removeLater(next);
 }
 
 /** The largest pin that needs a superseded version, or 0. */
-function pinThatSees(record: u32): u32 {
+function pinThatSees(record: u32): Pin {
   let place = pinBelow(recRevision(recNext(record)));
-  if (place != 0 && snapshotHasPassed(place, record)) place = pinBelow(load<u64>(place, PIN_REVISION));
+  if (place && snapshotHasPassed(place, record)) place = pinBelow(place.revision);
   const deletesNothing = recPrev(record) == 0 && recDeleted(record);
-  return place != 0 && load<u64>(place, PIN_REVISION) >= recRevision(record) && !deletesNothing ? place : 0;
+  return place && place.revision >= recRevision(record) && !deletesNothing ? place : none<Pin>();
 }
 
 /**
@@ -592,26 +494,26 @@ export function removeDeletions(): void {
 
 // ---- queues linked through the records
 
-function keepFor(place: u32, record: u32): void {
-  store<u32>(record, 0, REC_QUEUE);
-  const last = load<u32>(place, PIN_FIRST) == 0 ? 0 : load<u32>(place, PIN_LAST);
-  store<u32>(record, last, REC_BEFORE);
-  if (last == 0) store<u32>(place, record, PIN_FIRST);
-  else store<u32>(last, record, REC_QUEUE);
-  store<u32>(place, record, PIN_LAST);
+function keepFor(place: Pin, record: u32): void {
+  asRetired(record).after = 0;
+  const last = place.first == 0 ? 0 : place.last;
+  asRetired(record).before = last;
+  if (last == 0) place.first = record;
+  else asRetired(last).after = record;
+  place.last = record;
 }
 
-function push(queue: u32, record: u32): void {
-  store<u32>(record, 0, REC_QUEUE);
-  if (load<u32>(queue, QUEUE_FIRST) == 0) store<u32>(queue, record, QUEUE_FIRST);
-  else store<u32>(load<u32>(queue, QUEUE_LAST), record, REC_QUEUE);
-  store<u32>(queue, record, QUEUE_LAST);
+function push(queue: Queue, record: u32): void {
+  asRetired(record).after = 0;
+  if (queue.first == 0) queue.first = record;
+  else asRetired(queue.last).after = record;
+  queue.last = record;
 }
 
 /** Appends the records from `first` to `last`, which are linked already. */
-function splice(queue: u32, first: u32, last: u32): void {
+function splice(queue: Queue, first: u32, last: u32): void {
   if (first == 0) return;
-  if (load<u32>(queue, QUEUE_FIRST) == 0) store<u32>(queue, first, QUEUE_FIRST);
-  else store<u32>(load<u32>(queue, QUEUE_LAST), first, REC_QUEUE);
-  store<u32>(queue, last, QUEUE_LAST);
+  if (queue.first == 0) queue.first = first;
+  else asRetired(queue.last).after = first;
+  queue.last = last;
 }

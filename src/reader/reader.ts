@@ -97,7 +97,7 @@ export class Reader {
     this.#bytes = Buffer.from(buffer, slot, end);
     this.#words = new DataView(buffer, slot, end);
     this.#ints = new Int32Array(buffer, slot, end >> 2);
-    this.#user = new Int32Array(buffer, slot + this.#kernel.constant('D_THREAD'), 1);
+    this.#user = new Int32Array(buffer, slot + this.#kernel.constant('READER_THREAD'), 1);
     if (Atomics.compareExchange(this.#user, 0, ReaderSlot.given, threadId + 1) !== ReaderSlot.given) {
       this.#checkRunning();
       throw new Error('this handle was used before; each reader needs a handle of its own from node.reader()');
@@ -112,7 +112,7 @@ export class Reader {
 
   /** The revision of the last read. */
   get revision(): number {
-    return Number(this.#words.getBigUint64(this.#kernel.constant('D_REVISION'), true));
+    return Number(this.#words.getBigUint64(this.#kernel.constant('READER_REVISION'), true));
   }
 
   /** The value of a key; undefined if there is no such key. */
@@ -166,9 +166,9 @@ export class Reader {
       at += 4 + length;
       return this.#take(at - length, length);
     };
-    const count = this.#words.getUint32(this.#kernel.constant('D_ENTRIES'), true);
+    const count = this.#words.getUint32(this.#kernel.constant('READER_ENTRIES'), true);
     const entries = Array.from({ length: count }, () => ({ key: take(), value: take() }));
-    const hasMore = this.#words.getUint32(this.#kernel.constant('D_MORE'), true) === 1;
+    const hasMore = this.#words.getUint32(this.#kernel.constant('READER_MORE'), true) === 1;
     return { revision: this.revision, entries, next: hasMore ? Buffer.concat([take(), Buffer.alloc(1)]) : undefined };
   }
 

@@ -203,7 +203,7 @@ export class WasmStore extends WasmFront implements Store {
   /** The word that tells which thread uses a reader slot. */
   userOfReaderSlot(slot: number): Int32Array {
     const { kernel } = this.state;
-    return new Int32Array(kernel.u8.buffer, slot + kernel.constant('D_THREAD'), 1);
+    return new Int32Array(kernel.u8.buffer, slot + kernel.constant('READER_THREAD'), 1);
   }
 
   get shared(): SharedKernel {

@@ -149,7 +149,7 @@ class Stepper {
       this.refused++;
       return;
     }
-    const revision = u32[(this.#desk + this.#kernel.kernel.constant('D_REVISION')) >>> 2]!;
+    const revision = u32[(this.#desk + this.#kernel.kernel.constant('READER_REVISION')) >>> 2]!;
     expect([this.#key, revision, this.#found]).toEqual([this.#key, revision, this.#writer.at(this.#key!, revision)]);
     this.confirmed++;
   }
@@ -200,9 +200,9 @@ function page(
     at += 4 + length;
     return Buffer.from(view.u8.slice(at - length, at)).toString('latin1');
   };
-  const count = view.u32[(desk + view.constant('D_ENTRIES')) >>> 2]!;
+  const count = view.u32[(desk + view.constant('READER_ENTRIES')) >>> 2]!;
   const entries = Array.from({ length: count }, (): [string, string] => [take(), take()]);
-  return view.u32[(desk + view.constant('D_MORE')) >>> 2] === 1 ? [entries, take()] : [entries];
+  return view.u32[(desk + view.constant('READER_MORE')) >>> 2] === 1 ? [entries, take()] : [entries];
 }
 
 /** Reads while the word `changed` is half changed, under its lock, and once more when it is whole again. */
@@ -237,7 +237,7 @@ describe.each(builds)('readers on other threads, %s', (build) => {
       expect(kernel.call('tableMoving')).toBe(1);
       expect(kernel.call('begin', desk)).toBe(1);
       // Free memory begins with the address of other free memory, which passes for an older revision in an old cluster.
-      kernel.kernel.u32[((desk + kernel.kernel.constant('D_REVISION')) >>> 2) + 1] = 1;
+      kernel.kernel.u32[((desk + kernel.kernel.constant('READER_REVISION')) >>> 2) + 1] = 1;
       expect(gone.filter((key) => found(kernel, desk, key) !== 0)).toEqual([]);
       expect(keys.filter((key, i) => i % 40 !== 0 && found(kernel, desk, key) === 0)).toEqual([]);
       expect(kernel.call('unchanged', desk)).toBe(1);

@@ -2,13 +2,6 @@
  * The record of a session: the answers to its commands, so that a client that asks again gets the same one. sessions.ts
  * has the rules by which commands use it.
  *
- *     state, at SESSION_STATE: the command with a sequence that is being applied
- *      0  u64  number of its session
- *      8  u64  its sequence
- *     16  u64  lowest sequence of the session after recording its answer
- *     24  u64  hash of the key of the session's record
- *     32  9 B  that key: 's', the session's number
- *
  *     value of a session's record
  *      0  u64  lowest sequence that the client may still ask for; bit 63: HAS_OWNER
  *      8       with HAS_OWNER, a u64: the owner. Then the answers, in the order of their sequences
@@ -25,12 +18,7 @@
  * - The record of a session always has a deadline, SESSION_MS of log time after its last write.
  */
 import {
-  ERROR_CONFLICT,
-  ERROR_FENCED,
-  ERROR_NOT_INTEGER,
-  ERROR_OUT_OF_MEMORY,
-  ERROR_OVERFLOW,
-  ERROR_VALUE_GROWN,
+  ERROR_CONFLICT, ERROR_FENCED, ERROR_NOT_INTEGER, ERROR_OUT_OF_MEMORY, ERROR_OVERFLOW, ERROR_VALUE_GROWN,
   ERROR_VALUES_CARRIED,
 } from '../errors';
 import { putDone, putError, putErrorWord, putInteger, putNil, SHOWN } from '../outcomes';
@@ -41,13 +29,17 @@ import { check, copy, FAIL_SESSION } from '../../memory/memory';
 import { hashKey } from '../../table/hash';
 import { FLAG_SYSTEM, REC_KEY, recValue, recValueLen } from '../../table/record';
 import { locate } from '../../table/table';
-import { newestTime, nextRevision, putRecord } from '../../table/version';
+import { newest, nextRevision, putRecord } from '../../table/version';
 
-export const SS_NUMBER: u32 = 0;
-export const SS_SEQUENCE: u32 = 8;
-export const SS_LOWEST: u32 = 16;
-export const SS_HASH: u32 = 24;
-export const SS_KEY: u32 = 32;
+/** The command with a sequence that is being applied. */
+@unmanaged
+class SessionState {
+  number: u64; // number of its session
+  sequence: u64; // its sequence
+  lowest: u64; // lowest sequence of the session after recording its answer
+  hash: u64; // hash of the key of the session's record
+}
+const state = changetype<SessionState>(SESSION_STATE);
 
 export const S_LOWEST: u32 = 0;
 export const S_ANSWERS: u32 = 8;
@@ -56,7 +48,8 @@ export const A_ABOVE: u32 = 0;
 export const A_CODE: u32 = 1;
 export const A_DATA: u32 = 2;
 
-const KEY: u32 = SESSION_STATE + SS_KEY;
+/** The key of the session's record: 's', the session's number. */
+const KEY = SESSION_STATE + <u32>offsetof<SessionState>();
 export const SESSION_KEY_BYTES: u32 = 9;
 /** Lifetime of a session after its last write, in ms of log time. */
 const SESSION_MS: u64 = 3_600_000;
@@ -168,23 +161,23 @@ export function keptBytes(value: u32, end: u32, lowest: u64): u32 {
 
 /** Notes the command whose answer `recordAnswer` will record. */
 export function expectAnswer(number: u64, sequence: u64, lowest: u64): void {
-  store<u64>(SESSION_STATE, number, SS_NUMBER);
-  store<u64>(SESSION_STATE, sequence, SS_SEQUENCE);
-  store<u64>(SESSION_STATE, lowest, SS_LOWEST);
+  state.number = number;
+  state.sequence = sequence;
+  state.lowest = lowest;
 }
 
 /** Adds the answer to the expected command to its session's record. `word` and `length` are the key of a conflict. */
 export function recordAnswer(code: u32, integer: i64, word: u32, length: u32): void {
-  const slot = findSession(load<u64>(SESSION_STATE, SS_NUMBER));
+  const slot = findSession(state.number);
   const record = recordIn(slot);
   check(record != 0, FAIL_SESSION);
   const value = recValue(record);
   const end = value + recValueLen(record);
-  const lowest = load<u64>(SESSION_STATE, SS_LOWEST);
+  const lowest = state.lowest;
   const bytes = keptBytes(value, end, lowest) + A_DATA + dataBytes(code, length);
   const block = newSessionRecord(bytes);
   let to = putHead(valueOf(block), lowest, ownerOf(value));
-  const above = <u32>(load<u64>(SESSION_STATE, SS_SEQUENCE) - lowest);
+  const above = <u32>(state.sequence - lowest);
   const moved = <u32>(lowest - lowestOf(value));
   let answer = firstKept(value, end, lowest);
   for (; answer < end && <u32>load<u8>(answer, A_ABOVE) - moved < above; answer += answerBytes(answer)) {
@@ -219,7 +212,7 @@ export function findSession(number: u64): u32 {
   store<u8>(KEY, SESSION_PREFIX);
   store<u64>(KEY + 1, number);
   const hash = hashKey(KEY, SESSION_KEY_BYTES);
-  store<u64>(SESSION_STATE, hash, SS_HASH);
+  state.hash = hash;
   return locate(hash, KEY, SESSION_KEY_BYTES | FLAG_SYSTEM);
 }
 
@@ -238,9 +231,9 @@ export function valueOf(block: u32): u32 {
  */
 export function putSession(block: u32, slot: u32, bytes: u32, revision: u64): void {
   copy(block + REC_KEY, KEY, SESSION_KEY_BYTES);
-  const deadline = min(newestTime() + SESSION_MS, LAST_DEADLINE);
+  const deadline = min(newest.time + SESSION_MS, LAST_DEADLINE);
   finishRecord(block, block + REC_KEY, SESSION_KEY_BYTES, bytes, 1, revision, deadline);
-  putRecord(load<u64>(SESSION_STATE, SS_HASH), slot, block);
+  putRecord(state.hash, slot, block);
 }
 
 /** Whether this is the key of a session's record. The key must be that of a system record. */

@@ -1,52 +1,38 @@
 /**
  * COMMIT: performs all writes of a transaction, or none.
  *
- *     state, at COMMIT_STATE
- *      0  u32  pass: 0 no COMMIT in progress, 1 checks, 2 logical size, 3 writes, 4 steps (list.ts)
- *      4  u32  address of the next check or operation in the body
- *      8  u32  end address of the body
- *     12  u32  checks that remain
- *     16  u32  address of the first operation
- *     24  i64  logical bytes that the operations add
- *     32  u64  revision of all its writes
- *
- * The state of a comparison of ranges is behind it (range.ts).
- *
  * A COMMIT goes through its body in three passes. The first compares the checks with the current state, and the first
  * check that fails names the conflict. The second compares the ranges, and adds up how each operation alone would
  * change the logical size. The third does the writes, all at one revision. Nothing changes before the third pass. Every
  * pass can stop after any window and continue in a later slice.
  */
-import { commandSlot, commandStream, countChecks, endCommand, endConflict, endDone, endError, goTo } from './command';
+import { commandState, countChecks, endCommand, endConflict, endDone, endError } from './command';
 import { ERROR_OUT_OF_MEMORY } from '../errors';
 import { GOES_ON, LIST_DONE, listBegin, listPlace, listSome, putSteps } from './list';
 import { compareRange, isRange, RANGE_FAILS, RANGE_HOLDS } from './range';
 import { fits, liveIn, recordIn, sizeOf, writeOperation } from './records';
-import { CODE_SET, HEAD, HEAD_FLAGS, HEAD_KEY, HEAD_VALUE, operationBytes } from '../validate';
-import {
-  allocWindow,
-  fillWindow,
-  touchWindow,
-  WINDOW,
-  WINDOW_BLOCK,
-  WINDOW_ENTRY,
-  WINDOW_OPERATION,
-  windowSlot,
-} from './window';
-import { COMMIT_STATE, SCRATCH_BASE } from '../../layout';
+import { CODE_SET, HEAD, operationBytes } from '../validate';
+import { allocWindow, fillWindow, touchWindow, WINDOW, windowEntry, windowSlot } from './window';
+import { COMMIT_STATE } from '../../layout';
 import { pad4 } from '../../memory/memory';
 import { hashKey } from '../../table/hash';
 import { logicalSize, recRevision } from '../../table/record';
 import { growSome } from '../../table/table';
 import { nextRevision, removeRecord } from '../../table/version';
+import { asOperation } from './step-format';
 
-export const CS_PASS: u32 = 0;
-export const CS_PLACE: u32 = 4;
-export const CS_END: u32 = 8;
-export const CS_CHECKS: u32 = 12;
-export const CS_OPERATIONS: u32 = 16;
-export const CS_GROWTH: u32 = 24;
-export const CS_REVISION: u32 = 32;
+/** The state of a comparison of ranges is behind it (range.ts). */
+@unmanaged
+class CommitState {
+  pass: u32; // 0 no COMMIT in progress, 1 checks, 2 logical size, 3 writes, 4 steps (list.ts)
+  place: u32; // address of the next check or operation in the body
+  end: u32; // end address of the body
+  checks: u32; // checks that remain
+  operations: u32; // address of the first operation
+  growth: i64; // logical bytes that the operations add
+  revision: u64; // revision of all its writes
+}
+const state = changetype<CommitState>(COMMIT_STATE);
 
 const NONE: u32 = 0;
 const CHECKS_PASS: u32 = 1;
@@ -59,95 +45,88 @@ const RANGE_UNITS: i32 = 256;
 /** A check: u32 key length, u64 revision, key. */
 const CHECK_REVISION: u32 = 4;
 
-function get(offset: u32): u32 {
-  return load<u32>(COMMIT_STATE + offset);
-}
-function set(offset: u32, value: u32): void {
-  store<u32>(COMMIT_STATE + offset, value);
-}
-
 /**
  * Begins or continues the COMMIT at `at`. Returns the remaining budget. The COMMIT is finished when the next
  * operation is another one.
  */
 export function commitSome(at: u32, budget: i32): i32 {
-  if (get(CS_PASS) == NONE) commitBegin(at);
+  if (state.pass == NONE) commitBegin(at);
   let left = budget;
   while (left > 0) {
-    const before = get(CS_PLACE);
-    const pass = get(CS_PASS);
+    const before = state.place;
+    const pass = state.pass;
     if (pass == STEPS_PASS) {
       const outcome = listSome();
       if (outcome != GOES_ON) {
         endCommit(at);
         if (outcome != LIST_DONE) endError(outcome);
-        else if (endCommand()) putSteps(commandStream(), commandSlot());
+        else if (endCommand()) putSteps(commandState.stream, commandState.slot);
         return left - 1;
       }
       left--;
-      set(CS_PLACE, listPlace());
+      state.place = listPlace();
     } else if (pass == CHECKS_PASS) {
-      if (get(CS_CHECKS) == 0) endChecks(at, before);
+      if (state.checks == 0) endChecks(at, before);
       else {
         const done = checkWindow(before);
         if (done < 0) {
-          conflict(at, get(CS_PLACE));
+          conflict(at, state.place);
           return left - 1;
         }
         left -= done;
       }
-    } else if (before != get(CS_END) && isRange(before)) {
+    } else if (before != state.end && isRange(before)) {
       const outcome = pass == SIZE_PASS ? compareRange(before) : RANGE_HOLDS;
       if (outcome == RANGE_FAILS) {
         endCommit(at);
-        endConflict(before + HEAD, load<u32>(before, HEAD_KEY));
+        endConflict(before + HEAD, asOperation(before).keyLength);
         return left - 1;
       }
-      if (outcome == RANGE_HOLDS) set(CS_PLACE, before + operationBytes(before));
+      if (outcome == RANGE_HOLDS) state.place = before + operationBytes(before);
       left -= RANGE_UNITS;
-    } else if (before != get(CS_END)) {
+    } else if (before != state.end) {
       left -= pass == SIZE_PASS ? measureWindow(before) : writeWindow(before);
     } else if (pass == WRITE_PASS) {
       endCommit(at);
       endDone();
       return left - 1;
     } else if (withinLimit()) {
-      store<u64>(COMMIT_STATE, nextRevision(), CS_REVISION);
-      startPass(WRITE_PASS, get(CS_OPERATIONS));
+      state.revision = nextRevision();
+      startPass(WRITE_PASS, state.operations);
     } else {
       endCommit(at);
       endError(ERROR_OUT_OF_MEMORY);
       return left - 1;
     }
-    if (get(CS_PLACE) > before) left -= <i32>((get(CS_PLACE) - before) >> 10);
+    if (state.place > before) left -= <i32>((state.place - before) >> 10);
   }
   return left;
 }
 
 function commitBegin(at: u32): void {
-  set(CS_CHECKS, load<u32>(at, HEAD_KEY));
-  set(CS_END, at + HEAD + load<u32>(at, HEAD_VALUE));
-  store<i64>(COMMIT_STATE, 0, CS_GROWTH);
+  state.checks = asOperation(at).keyLength;
+  state.end = at + HEAD + asOperation(at).valueLength;
+  state.growth = 0;
   startPass(CHECKS_PASS, at + HEAD);
 }
 
 /** Begins with the operations, which are at `place`. */
 function endChecks(at: u32, place: u32): void {
-  const hasSteps = load<u8>(at, HEAD_FLAGS) != 0;
-  if (hasSteps) listBegin(place, get(CS_END));
+  const hasSteps = asOperation(at).flags != 0;
+  if (hasSteps) listBegin(place, state.end);
   startPass(hasSteps ? STEPS_PASS : SIZE_PASS, place);
 }
 
 function startPass(pass: u32, place: u32): void {
-  if (pass == SIZE_PASS) set(CS_OPERATIONS, place);
-  set(CS_PASS, pass);
-  set(CS_PLACE, place);
+  if (pass == SIZE_PASS) state.operations = place;
+  state.pass = pass;
+  state.place = place;
 }
 
 /** Ends the COMMIT at `at` and goes on to the operation after it. */
 function endCommit(at: u32): void {
-  set(CS_PASS, NONE);
-  goTo(at + HEAD + load<u32>(at, HEAD_VALUE));
+  state.pass = NONE;
+  commandState.place = at + HEAD + asOperation(at).valueLength;
 }
 
 /** Ends the COMMIT at `at` with a conflict on the key of the check at `failed`. */
@@ -159,75 +138,75 @@ function conflict(at: u32, failed: u32): void {
 }
 
 function withinLimit(): bool {
-  const growth = load<i64>(COMMIT_STATE, CS_GROWTH);
+  const growth = state.growth;
   return growth <= 0 || fits(0, <u64>growth);
 }
 
-/** Does one window of checks. Returns their number, or -1 when one has failed, to which CS_PLACE then points. */
+/** Does one window of checks. Returns their number, or -1 when one has failed, to which `state.place` then points. */
 function checkWindow(at: u32): i32 {
-  const n = min(get(CS_CHECKS), WINDOW);
+  const n = min(state.checks, WINDOW);
   let p = at;
   for (let i: u32 = 0; i < n; i++) {
-    const entry = SCRATCH_BASE + i * WINDOW_ENTRY;
+    const entry = windowEntry(i);
     const keyLen = load<u32>(p);
-    store<u64>(entry, hashKey(p + HEAD, keyLen));
-    store<u32>(entry, p, WINDOW_OPERATION);
+    entry.hash = hashKey(p + HEAD, keyLen);
+    entry.operation = p;
     p += HEAD + pad4(keyLen);
   }
   touchWindow(n);
   for (let i: u32 = 0; i < n; i++) {
-    const entry = SCRATCH_BASE + i * WINDOW_ENTRY;
-    const check = load<u32>(entry, WINDOW_OPERATION);
+    const entry = windowEntry(i);
+    const check = entry.operation;
     const keyLen = load<u32>(check);
     const record = liveIn(windowSlot(entry, check + HEAD, keyLen));
     countChecks(1);
     if ((record == 0 ? 0 : recRevision(record)) != load<u64>(check, CHECK_REVISION)) {
-      set(CS_PLACE, check);
+      state.place = check;
       return -1;
     }
   }
-  set(CS_CHECKS, get(CS_CHECKS) - n);
-  set(CS_PLACE, p);
+  state.checks -= n;
+  state.place = p;
   return <i32>n;
 }
 
 /** Adds the change in logical bytes that a window of operations would make. */
 function measureWindow(at: u32): i32 {
-  const n = fillWindow(at, get(CS_END));
+  const n = fillWindow(at, state.end);
   touchWindow(n);
-  let growth = load<i64>(COMMIT_STATE, CS_GROWTH);
+  let growth = state.growth;
   let p = at;
   for (let i: u32 = 0; i < n; i++) {
-    const entry = SCRATCH_BASE + i * WINDOW_ENTRY;
-    p = load<u32>(entry, WINDOW_OPERATION);
-    const keyLen = load<u32>(p, HEAD_KEY);
-    const data = keyLen + load<u32>(p, HEAD_VALUE);
+    const entry = windowEntry(i);
+    p = entry.operation;
+    const keyLen = asOperation(p).keyLength;
+    const data = keyLen + asOperation(p).valueLength;
     const slot = windowSlot(entry, p + HEAD, keyLen);
-    if (<u32>load<u8>(p) == CODE_SET) growth += <i64>logicalSize(data) - <i64>sizeOf(recordIn(slot));
+    if (<u32>asOperation(p).code == CODE_SET) growth += <i64>logicalSize(data) - <i64>sizeOf(recordIn(slot));
     else growth -= <i64>sizeOf(liveIn(slot));
     p += operationBytes(p);
   }
-  store<i64>(COMMIT_STATE, growth, CS_GROWTH);
-  set(CS_PLACE, p);
+  state.growth = growth;
+  state.place = p;
   return <i32>n;
 }
 
 function writeWindow(at: u32): i32 {
-  const n = fillWindow(at, get(CS_END));
+  const n = fillWindow(at, state.end);
   touchWindow(n);
   allocWindow(n);
-  const revision = load<u64>(COMMIT_STATE, CS_REVISION);
+  const revision = state.revision;
   let p = at;
   for (let i: u32 = 0; i < n; i++) {
-    const entry = SCRATCH_BASE + i * WINDOW_ENTRY;
-    p = load<u32>(entry, WINDOW_OPERATION);
-    const hash = load<u64>(entry);
+    const entry = windowEntry(i);
+    p = entry.operation;
+    const hash = entry.hash;
     growSome();
-    const slot = windowSlot(entry, p + HEAD, load<u32>(p, HEAD_KEY));
-    if (<u32>load<u8>(p) == CODE_SET) writeOperation(p, hash, slot, load<u32>(entry, WINDOW_BLOCK), revision);
+    const slot = windowSlot(entry, p + HEAD, asOperation(p).keyLength);
+    if (<u32>asOperation(p).code == CODE_SET) writeOperation(p, hash, slot, entry.block, revision);
     else if (liveIn(slot) != 0) removeRecord(hash, slot, revision);
     p += operationBytes(p);
   }
-  set(CS_PLACE, p);
+  state.place = p;
   return <i32>n;
 }

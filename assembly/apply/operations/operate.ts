@@ -1,24 +1,8 @@
 /**
  * Applies operations that `validate.ts` has found well-formed, one window (window.ts) after the other.
- *
- *     state, at OPERATE_STATE
- *      0  u32  keys that the current DEL has deleted
- *      8  u64  revision of that DEL
- *     16       an integer as text, for INCR
  */
 import {
-  beginCommand,
-  endBytes,
-  endValue,
-  endDone,
-  endError,
-  endInteger,
-  endNil,
-  goTo,
-  isRun,
-  place,
-  placeEnd,
-  startCommands,
+  beginCommand, commandState, endBytes, endDone, endError, endInteger, endNil, endValue, isRun, place, startCommands,
 } from './command';
 import { commitSome } from './commit';
 import { ERROR_NOT_INTEGER, ERROR_OUT_OF_MEMORY, ERROR_OVERFLOW, ERROR_VALUES_CARRIED } from '../errors';
@@ -27,66 +11,34 @@ import { BYTES, DONE, INTEGER } from '../outcomes';
 import { deadlineIn, finishRecord, fits, liveIn, putValue, recordIn, sizeOf, writeOperation } from './records';
 import { sessionOperation } from './sessions';
 import {
-  acceptCarried,
-  carryOutcome,
-  DELETED,
-  decideStep,
-  FAILED,
-  lengthAfter,
-  newLength,
-  newStepDeadline,
-  newStepRecord,
-  ST_OUTCOME,
-  ST_PAYLOAD,
-  stepCommand,
-  stepHolds,
-  stepOutcome,
-  UNCHANGED,
-  WRITTEN,
+  acceptCarried, carryOutcome, decideStep, DELETED, FAILED, lengthAfter, newStepRecord, stepCommand, stepHolds,
+  stepOutcome, stepState, UNCHANGED, WRITTEN,
 } from './step';
-import { valueEffect, WIPE } from './step-format';
+import { asOperation, valueEffect, WIPE } from './step-format';
 import {
-  CODE_CAS,
-  CODE_COMMIT,
-  CODE_DEL,
-  CODE_GET,
-  CODE_INCR,
-  CODE_PERSIST,
-  CODE_SET,
-  CODE_STEP,
-  HEAD,
-  HEAD_FLAGS,
-  HEAD_KEY,
-  HEAD_VALUE,
-  mayExpire,
-  OP_MORE,
-  OP_NX,
-  OP_XX,
-  operationBytes,
+  CODE_CAS, CODE_COMMIT, CODE_DEL, CODE_GET, CODE_INCR, CODE_PERSIST, CODE_SET, CODE_STEP, HEAD, mayExpire, OP_MORE,
+  OP_NX, OP_XX, operationBytes,
 } from '../validate';
 import {
-  allocWindow,
-  dropBlocks,
-  fillWindow,
-  onlyDeletes,
-  standsAlone,
-  touchWindow,
-  WINDOW_BLOCK,
-  WINDOW_ENTRY,
-  WINDOW_OPERATION,
-  windowSlot,
+  allocWindow, dropBlocks, fillWindow, onlyDeletes, standsAlone, touchWindow, WINDOW_ENTRY, windowEntry, windowSlot,
 } from './window';
-import { OPERATE_STATE, SCRATCH_BASE, STEP_STATE } from '../../layout';
+import { OPERATE_STATE, SCRATCH_BASE } from '../../layout';
 import { check, equal, FAIL_MEMORY } from '../../memory/memory';
 import { expiryWork } from '../../table/expiry';
 import { freeBlank, logicalSize, REC_KEY, recKey, recKeyLen, recValue, recValueLen } from '../../table/record';
 import { growSome } from '../../table/table';
 import { touchKeys, touchValues } from '../../table/touch';
-import { allKeys, nextRevision, putRecord, removeRecord, wipe } from '../../table/version';
+import { newest, nextRevision, putRecord, removeRecord, wipe } from '../../table/version';
 
-export const OS_DELETED: u32 = 0;
-export const OS_DEL_REVISION: u32 = 8;
-export const OS_INTEGER: u32 = 16;
+@unmanaged
+class OperateState {
+  deleted: u32; // keys that the current DEL has deleted
+  delRevision: u64; // revision of that DEL
+}
+const state = changetype<OperateState>(OPERATE_STATE);
+
+/** Offset of an integer as text, for INCR. */
+const OS_INTEGER = <u32>offsetof<OperateState>();
 
 /** Work units for a SESSION, SEQ or FENCE. */
 const SESSION_UNITS: i32 = 2;
@@ -101,25 +53,25 @@ export const OUTPUT_FULL: u32 = 2;
 /** Begins with the `bytes` bytes of operations at `at`. `to` is the destination of their outcomes (command.ts). */
 export function operateStart(at: u32, bytes: u32, to: u32): void {
   startCommands(at, bytes, to);
-  store<u32>(OPERATE_STATE, 0, OS_DELETED);
+  state.deleted = 0;
   expiryWork();
 }
 
 /** Does about `budget` units of work. An operation costs one unit, plus one for each KiB of its data. */
 export function operateSome(budget: i32): u32 {
   let left = budget;
-  while (place() != placeEnd()) {
+  while (place() != commandState.end) {
     if (left <= 0) return OVER_BUDGET;
     const before = place();
     if (standsAlone(before)) {
       if (!beginCommand()) return OUTPUT_FULL;
-      if (<u32>load<u8>(before) == CODE_COMMIT) left = commitSome(before, left);
+      if (<u32>asOperation(before).code == CODE_COMMIT) left = commitSome(before, left);
       else {
         sessionOperation(before);
         left -= SESSION_UNITS + <i32>((place() - before) >> 10);
       }
     } else {
-      const operations = fillWindow(before, placeEnd());
+      const operations = fillWindow(before, commandState.end);
       const done = onlyDeletes(operations) ? deleteWindow(operations) : workWindow(operations);
       left -= done + <i32>((place() - before) >> 10);
       if (done < <i32>operations) return OUTPUT_FULL;
@@ -135,16 +87,16 @@ function workWindow(operations: u32): i32 {
   touchWindow(operations);
   if (isRun() && sets < operations) touchValues(SCRATCH_BASE, SCRATCH_BASE + operations * WINDOW_ENTRY);
   for (let i: u32 = 0; i < operations; i++) {
-    const entry = SCRATCH_BASE + i * WINDOW_ENTRY;
+    const entry = windowEntry(i);
     if (!inline.always(beginCommand())) {
       dropBlocks(i, operations);
       return <i32>i;
     }
-    const at = load<u32>(entry, WINDOW_OPERATION);
+    const at = entry.operation;
     growSome();
-    const slot = windowSlot(entry, at + HEAD, load<u32>(at, HEAD_KEY));
-    operation(at, load<u64>(entry), slot, load<u32>(entry, WINDOW_BLOCK));
-    goTo(at + operationBytes(at));
+    const slot = windowSlot(entry, at + HEAD, asOperation(at).keyLength);
+    operation(at, entry.hash, slot, entry.block);
+    commandState.place = at + operationBytes(at);
   }
   return <i32>operations;
 }
@@ -154,11 +106,13 @@ function deleteWindow(operations: u32): i32 {
   touchKeys(SCRATCH_BASE, SCRATCH_BASE + operations * WINDOW_ENTRY);
   for (let i: u32 = 0; i < operations; i++) {
     if (!inline.always(beginCommand())) return <i32>i;
-    const entry = SCRATCH_BASE + i * WINDOW_ENTRY;
-    const at = load<u32>(entry, WINDOW_OPERATION);
+    const entry = windowEntry(i);
+    const at = entry.operation;
     growSome();
-    inline.always(deleteKey(at, load<u64>(entry), windowSlot(entry, at + HEAD, load<u32>(at, HEAD_KEY))));
-    goTo(at + operationBytes(at));
+    const hash = entry.hash;
+    const slot = windowSlot(entry, at + HEAD, asOperation(at).keyLength);
+    inline.always(deleteKey(at, hash, slot));
+    commandState.place = at + operationBytes(at);
   }
   return <i32>operations;
 }
@@ -166,9 +120,9 @@ function deleteWindow(operations: u32): i32 {
 // @ts-ignore: decorator
 @inline
 function operation(at: u32, hash: u64, slot: u32, block: u32): void {
-  const code = <u32>load<u8>(at);
+  const code = <u32>asOperation(at).code;
   if (code == CODE_SET) {
-    const condition = <u32>load<u8>(at, HEAD_FLAGS) & (OP_NX | OP_XX);
+    const condition = <u32>asOperation(at).flags & (OP_NX | OP_XX);
     if (condition != 0 && (condition == OP_NX) == (liveIn(slot) != 0)) {
       freeBlank(block, mayExpire(at));
       endNil();
@@ -194,7 +148,7 @@ function getKey(record: u32): void {
 // @ts-ignore: decorator
 @inline
 function setKey(at: u32, hash: u64, slot: u32, block: u32): void {
-  const data = load<u32>(at, HEAD_KEY) + load<u32>(at, HEAD_VALUE);
+  const data = asOperation(at).keyLength + asOperation(at).valueLength;
   const size = logicalSize(data);
   // The record that it replaces matters only near the limit.
   if (!fits(0, size) && !fits(sizeOf(recordIn(slot)), size)) {
@@ -206,14 +160,15 @@ function setKey(at: u32, hash: u64, slot: u32, block: u32): void {
 }
 
 function deleteKey(at: u32, hash: u64, slot: u32): void {
-  const deleted = load<u32>(OPERATE_STATE, OS_DELETED);
+  const deleted = state.deleted;
   const live: u32 = liveIn(slot) != 0 ? 1 : 0;
   if (live != 0) {
-    if (deleted == 0) store<u64>(OPERATE_STATE, nextRevision(), OS_DEL_REVISION);
-    inline.always(removeRecord(hash, slot, load<u64>(OPERATE_STATE, OS_DEL_REVISION)));
+    if (deleted == 0) state.delRevision = nextRevision();
+    const revision = state.delRevision;
+    inline.always(removeRecord(hash, slot, revision));
   }
-  const more = (<u32>load<u8>(at, HEAD_FLAGS) & OP_MORE) != 0;
-  store<u32>(OPERATE_STATE, more ? deleted + live : 0, OS_DELETED);
+  const more = (<u32>asOperation(at).flags & OP_MORE) != 0;
+  state.deleted = more ? deleted + live : 0;
   if (!more) inline.always(endInteger(deleted + live));
 }
 
@@ -222,7 +177,7 @@ function deleteKey(at: u32, hash: u64, slot: u32): void {
  * when that would exceed the memory limit.
  */
 function writeValue(at: u32, hash: u64, slot: u32, value: u32, valueLen: u32): bool {
-  const keyLen = load<u32>(at, HEAD_KEY);
+  const keyLen = asOperation(at).keyLength;
   if (!fits(sizeOf(recordIn(slot)), logicalSize(keyLen + valueLen))) return false;
   putValue(hash, slot, at + HEAD, keyLen, value, valueLen, 0, nextRevision(), deadlineIn(slot));
   return true;
@@ -243,7 +198,7 @@ function persist(hash: u64, slot: u32): void {
 /** STEP: one that is a command of its own. `list.ts` carries out those of a COMMIT. */
 function step(at: u32, hash: u64, slot: u32): void {
   if (valueEffect(at) == WIPE) {
-    if (allKeys() != 0) wipe(nextRevision());
+    if (newest.keys != 0) wipe(nextRevision());
     return endDone();
   }
   const record = liveIn(slot);
@@ -257,15 +212,15 @@ function step(at: u32, hash: u64, slot: u32): void {
     return endError(error);
   }
   if (change == WRITTEN) {
-    const keyLen = load<u32>(at, HEAD_KEY);
-    if (!fits(sizeOf(recordIn(slot)), logicalSize(keyLen + newLength()))) return endError(ERROR_OUT_OF_MEMORY);
+    const keyLen = asOperation(at).keyLength;
+    if (!fits(sizeOf(recordIn(slot)), logicalSize(keyLen + stepState.length))) return endError(ERROR_OUT_OF_MEMORY);
     const block = newStepRecord(at, record);
-    finishRecord(block, block + REC_KEY, keyLen, newLength(), 0, nextRevision(), newStepDeadline());
+    finishRecord(block, block + REC_KEY, keyLen, stepState.length, 0, nextRevision(), stepState.deadline);
     putRecord(hash, slot, block);
   } else if (change == DELETED) removeRecord(hash, slot, nextRevision());
   acceptCarried();
   stepOutcome(at, record, lengthAfter(change, record), holds, change == UNCHANGED ? 0 : 1);
-  endStep(load<u32>(STEP_STATE, ST_OUTCOME), load<i64>(STEP_STATE, ST_PAYLOAD));
+  endStep(stepState.outcome, stepState.payload);
 }
 
 function endStep(kind: u32, payload: i64): void {
@@ -277,11 +232,11 @@ function endStep(kind: u32, payload: i64): void {
 
 function compareAndSet(at: u32, hash: u64, slot: u32): void {
   const record = liveIn(slot);
-  const value = at + HEAD + load<u32>(at, HEAD_KEY);
+  const value = at + HEAD + asOperation(at).keyLength;
   const expected = load<u32>(value);
   if (record == 0 || recValueLen(record) != expected || !equal(recValue(record), value + 4, expected)) return endNil();
   const fresh = value + 4 + expected;
-  if (!writeValue(at, hash, slot, fresh, value + load<u32>(at, HEAD_VALUE) - fresh))
+  if (!writeValue(at, hash, slot, fresh, value + asOperation(at).valueLength - fresh))
     return endError(ERROR_OUT_OF_MEMORY);
   endDone();
 }
@@ -290,7 +245,7 @@ function increment(at: u32, hash: u64, slot: u32): void {
   const record = liveIn(slot);
   if (record != 0 && !isInteger(recValue(record), recValueLen(record))) return endError(ERROR_NOT_INTEGER);
   const old = record == 0 ? 0 : parseInteger(recValue(record), recValueLen(record));
-  const by = load<i64>(at + HEAD + load<u32>(at, HEAD_KEY));
+  const by = load<i64>(at + HEAD + asOperation(at).keyLength);
   const sum = old + by;
   if (((old ^ sum) & (by ^ sum)) < 0) return endError(ERROR_OVERFLOW);
   const n = formatInteger(sum, OPERATE_STATE + OS_INTEGER);

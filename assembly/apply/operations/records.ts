@@ -5,29 +5,17 @@
  *     state, at RECORDS_STATE
  *      0  u64  logical bytes reserved for the answer that a session remembers (sessions.ts)
  */
-import { deadlineOf, HEAD, HEAD_FLAGS, HEAD_KEY, HEAD_VALUE, mayExpire, OP_TTL } from '../validate';
+import { deadlineOf, HEAD, mayExpire, OP_TTL } from '../validate';
 import { RECORDS_STATE } from '../../layout';
 import { check, copy, FAIL_MEMORY } from '../../memory/memory';
 import {
-  expired,
-  freeBlank,
-  logicalSize,
-  newRecord,
-  REC_DEADLINE,
-  REC_KEY,
-  REC_KEY_LENGTH,
-  REC_REVISION,
-  REC_STATE_HASH,
-  REC_VALUE_LENGTH,
-  recDeadline,
-  recDeleted,
-  recKeyLen,
-  recValueLen,
+  asRecord, expired, freeBlank, logicalSize, newRecord, REC_KEY, recDeadline, recDeleted, recKeyLen, recValueLen,
 } from '../../table/record';
 import { stateHash } from '../../table/statehash';
 import { slotRecord } from '../../table/table';
-import { logicalBytes, logicalLimit, newestTime, putRecord } from '../../table/version';
+import { newest, putRecord } from '../../table/version';
 import { isWiped } from '../../table/wipe';
+import { asOperation } from './step-format';
 
 /**
  * The record in a slot that may be 0, expired or not; 0 when the key is absent, deleted or wiped. The replicated totals
@@ -42,7 +30,7 @@ export function recordIn(slot: u32): u32 {
 /** The live record in a slot that may be 0; 0 when the key is absent, deleted or expired. */
 export function liveIn(slot: u32): u32 {
   const record = recordIn(slot);
-  return record == 0 || expired(record, newestTime()) ? 0 : record;
+  return record == 0 || expired(record, newest.time) ? 0 : record;
 }
 
 /** The deadline of the live record in a slot; 0 when it has none, or when there is no such record. */
@@ -70,9 +58,9 @@ export function reserveLogical(bytes: u64): void {
  * limit, 3 GiB, full of the smallest records, which are 50.3 million, takes 3.6 of the kernel's 4.3 GB.
  */
 export function fits(before: u64, after: u64): bool {
-  const limit = logicalLimit();
+  const limit = newest.limit;
   if (limit == 0 || after <= before) return true;
-  return logicalBytes() + load<u64>(RECORDS_STATE) - before + after <= limit;
+  return newest.logical + load<u64>(RECORDS_STATE) - before + after <= limit;
 }
 
 /** Allocates a record whose key and value have `data` bytes together. `makeSpace` has reserved the memory. */
@@ -95,11 +83,11 @@ export function finishRecord(
   revision: u64,
   deadline: u64,
 ): void {
-  store<u64>(block, revision, REC_REVISION);
-  store<u32>(block, keyLen | (system << 31), REC_KEY_LENGTH);
-  store<u32>(block, valueLen, REC_VALUE_LENGTH);
-  store<u64>(block, inline.always(stateHash(data, keyLen, valueLen, system, revision, deadline)), REC_STATE_HASH);
-  store<u64>(block, deadline, REC_DEADLINE);
+  asRecord(block).revision = revision;
+  asRecord(block).keyWord = keyLen | (system << 31);
+  asRecord(block).valueLength = valueLen;
+  asRecord(block).stateHash = inline.always(stateHash(data, keyLen, valueLen, system, revision, deadline));
+  asRecord(block).deadline = deadline;
 }
 
 /** Makes a record of a copy of this key and value, and makes it the newest one of the key, whose slot may be 0. */
@@ -123,8 +111,8 @@ export function putValue(
 
 /** Applies a SET: fills in `blank`, which `allocWindow` allocated for it, and makes it the newest record of the key. */
 export function writeOperation(at: u32, hash: u64, slot: u32, blank: u32, revision: u64): void {
-  const keyLen = load<u32>(at, HEAD_KEY);
-  const valueLen = load<u32>(at, HEAD_VALUE);
+  const keyLen = asOperation(at).keyLength;
+  const valueLen = asOperation(at).valueLength;
   const deadline = mayExpire(at) ? newDeadline(at, slot) : 0;
   let block = blank;
   if (mayExpire(at) && deadline == 0) {
@@ -139,6 +127,6 @@ export function writeOperation(at: u32, hash: u64, slot: u32, blank: u32, revisi
 
 /** The deadline that a SET gives its key; 0: none. */
 function newDeadline(at: u32, slot: u32): u64 {
-  if ((<u32>load<u8>(at, HEAD_FLAGS) & OP_TTL) != 0) return deadlineOf(at, newestTime());
+  if ((<u32>asOperation(at).flags & OP_TTL) != 0) return deadlineOf(at, newest.time);
   return deadlineIn(slot);
 }

@@ -18,43 +18,19 @@
  * longest possible answer. Until the answer is recorded, `fits` counts that room as used.
  */
 import {
-  expectAnswer,
-  findAnswer,
-  findSession,
-  headBytes,
-  keptBytes,
-  lowestOf,
-  newSessionRecord,
-  ownerOf,
-  putHead,
-  putSession,
-  SESSION_KEY_BYTES,
-  valueOf,
+  expectAnswer, findAnswer, findSession, headBytes, keptBytes, lowestOf, newSessionRecord, ownerOf, putHead, putSession,
+  SESSION_KEY_BYTES, valueOf,
 } from './answers';
-import { endDone, endError, endInteger, endRefused, endRepeated, giveSession, goTo, setSequenced } from './command';
 import {
-  ERROR_FENCED,
-  ERROR_OUT_OF_MEMORY,
-  ERROR_SESSION_ANSWERED,
-  ERROR_SESSION_UNKNOWN,
-  ERROR_SESSION_WINDOW,
+  commandState, endDone, endError, endInteger, endRefused, endRepeated, giveSession, setSequenced,
+} from './command';
+import {
+  ERROR_FENCED, ERROR_OUT_OF_MEMORY, ERROR_SESSION_ANSWERED, ERROR_SESSION_UNKNOWN, ERROR_SESSION_WINDOW,
 } from '../errors';
 import { fits, liveIn, sizeOf } from './records';
-import { DELETE, valueEffect } from './step-format';
+import { asOperation, DELETE, valueEffect } from './step-format';
 import {
-  CODE_COMMIT,
-  CODE_DEL,
-  CODE_FENCE,
-  CODE_SEQ,
-  CODE_SESSION,
-  CODE_STEP,
-  HEAD,
-  HEAD_FLAGS,
-  HEAD_KEY,
-  HEAD_VALUE,
-  maxAnswer,
-  OP_MORE,
-  operationBytes,
+  CODE_COMMIT, CODE_DEL, CODE_FENCE, CODE_SEQ, CODE_SESSION, CODE_STEP, HEAD, maxAnswer, OP_MORE, operationBytes,
   SESSION_WINDOW,
 } from '../validate';
 import { copy } from '../../memory/memory';
@@ -64,11 +40,11 @@ import { nextRevision } from '../../table/version';
 
 /** Applies the SESSION, SEQ or FENCE at `at`. The command has begun already. */
 export function sessionOperation(at: u32): void {
-  const code = <u32>load<u8>(at);
+  const code = <u32>asOperation(at).code;
   if (code == CODE_SEQ) return beginSequenced(at);
-  goTo(at + operationBytes(at));
+  commandState.place = at + operationBytes(at);
   if (code != CODE_SESSION) return endError(ERROR_FENCED);
-  if (load<u32>(at, HEAD_KEY) == 0) createSession(load<u32>(at, HEAD_VALUE) == 0 ? 0 : load<u64>(at, HEAD));
+  if (asOperation(at).keyLength == 0) createSession(asOperation(at).valueLength == 0 ? 0 : load<u64>(at, HEAD));
   else continueSession(load<u64>(at, HEAD));
 }
 
@@ -116,16 +92,17 @@ function beginSequenced(at: u32): void {
   const end = value + recValueLen(record);
   const answer = findAnswer(value, end, own);
   if (answer != 0) {
-    goTo(afterCommand(command));
+    commandState.place = afterCommand(command);
     return endRepeated(answer);
   }
   const before = sizeOf(record);
-  const after = <u64>logicalSize(SESSION_KEY_BYTES + keptBytes(value, end, lowest) + maxAnswer(load<u8>(command)));
+  const bytes = keptBytes(value, end, lowest) + maxAnswer(asOperation(command).code);
+  const after = <u64>logicalSize(SESSION_KEY_BYTES + bytes);
   const judged = mayBeRefused(command);
   if (judged && !fits(before, after)) return skipCommand(command, ERROR_OUT_OF_MEMORY, 0);
   expectAnswer(number, own, lowest);
   setSequenced(judged && after > before ? after - before : 0);
-  goTo(at + operationBytes(at));
+  commandState.place = at + operationBytes(at);
 }
 
 /**
@@ -133,22 +110,22 @@ function beginSequenced(at: u32): void {
  * frees memory. Not a FENCE either: its reply is definite, but without the record the COMMIT could still take effect.
  */
 function mayBeRefused(at: u32): bool {
-  const code = <u32>load<u8>(at);
+  const code = <u32>asOperation(at).code;
   if (code == CODE_STEP) return valueEffect(at) != DELETE;
   return code != CODE_DEL && code != CODE_FENCE;
 }
 
 /** Ends the command at `command` with an error, without applying any of its operations. */
 function skipCommand(command: u32, error: u32, number: u64): void {
-  goTo(afterCommand(command));
+  commandState.place = afterCommand(command);
   if (error == ERROR_OUT_OF_MEMORY) endError(error);
   else endRefused(error, number);
 }
 
 /** The address after all operations of the command at `p`. */
 function afterCommand(p: u32): u32 {
-  if (<u32>load<u8>(p) == CODE_COMMIT) return p + HEAD + load<u32>(p, HEAD_VALUE);
+  if (<u32>asOperation(p).code == CODE_COMMIT) return p + HEAD + asOperation(p).valueLength;
   let at = p;
-  while ((<u32>load<u8>(at, HEAD_FLAGS) & OP_MORE) != 0) at += operationBytes(at);
+  while ((<u32>asOperation(at).flags & OP_MORE) != 0) at += operationBytes(at);
   return at + operationBytes(at);
 }

@@ -1,24 +1,27 @@
 /**
  * The format of a STEP (docs/formats.md, "Steps"): its codes, its fields, and whether it is well-formed.
  *
- *     step
- *      0  u8   code: 10
- *      1  u8   bit 2: MORE; bit 3: TIME; bits 4 to 7: outcome
- *      2  u8   bits 0 to 3: condition on the value; bits 4 to 7: condition on the deadline
- *      3  u8   bits 0 to 3: effect on the value; bits 4 to 7: effect on the deadline
- *      4  u32  key length
- *      8  u32  value length
- *     12       key, value, pad4; with TIME: i64, ms
- *
  * The value holds the operand of the condition on the value, followed by the data of the effect on the value.
  */
 import { pad4 } from '../../memory/memory';
 
-export const STEP_OUTCOME: u32 = 1;
-export const STEP_CONDITIONS: u32 = 2;
-export const STEP_EFFECTS: u32 = 3;
-export const STEP_KEY: u32 = 4;
-export const STEP_VALUE: u32 = 8;
+/** The head of an operation (docs/formats.md, "Operation"). Key, value and pad4 follow; with TIME, an i64 of ms. */
+@unmanaged
+export class Operation {
+  code: u8;
+  flags: u8; // of a STEP: bit 2 MORE, bit 3 TIME, bits 4 to 7 its outcome
+  conditions: u8; // of a STEP: bits 0 to 3 on the value, bits 4 to 7 on the deadline; otherwise 0
+  effects: u8; // the same for its effects
+  keyLength: u32; // of a COMMIT: number of checks
+  valueLength: u32; // of a COMMIT: bytes of its body
+}
+
+// @ts-ignore: decorator
+@inline
+export function asOperation(at: usize): Operation {
+  return changetype<Operation>(at);
+}
+
 export const STEP_DATA: u32 = 12;
 
 export const STEP_MORE: u32 = 4;
@@ -69,27 +72,27 @@ export const AT_END: u32 = 0xffffffff;
 const LARGEST_TIME: i64 = ((<i64>1) << 53) - 1;
 
 export function outcomeOf(at: u32): u32 {
-  return <u32>load<u8>(at, STEP_OUTCOME) >> 4;
+  return <u32>asOperation(at).flags >> 4;
 }
 export function valueCondition(at: u32): u32 {
-  return <u32>load<u8>(at, STEP_CONDITIONS) & 15;
+  return <u32>asOperation(at).conditions & 15;
 }
 export function deadlineCondition(at: u32): u32 {
-  return <u32>load<u8>(at, STEP_CONDITIONS) >> 4;
+  return <u32>asOperation(at).conditions >> 4;
 }
 export function valueEffect(at: u32): u32 {
-  return <u32>load<u8>(at, STEP_EFFECTS) & 15;
+  return <u32>asOperation(at).effects & 15;
 }
 export function deadlineEffect(at: u32): u32 {
-  return <u32>load<u8>(at, STEP_EFFECTS) >> 4;
+  return <u32>asOperation(at).effects >> 4;
 }
 export function hasMore(at: u32): bool {
-  return (<u32>load<u8>(at, STEP_OUTCOME) & STEP_MORE) != 0;
+  return (<u32>asOperation(at).flags & STEP_MORE) != 0;
 }
 
 /** The address of the value, which begins with the operand of the condition. */
 export function operandOf(at: u32): u32 {
-  return at + STEP_DATA + load<u32>(at, STEP_KEY);
+  return at + STEP_DATA + asOperation(at).keyLength;
 }
 
 /** The address of the effect's data, which end with the value. */
@@ -101,7 +104,7 @@ export function dataOf(at: u32): u32 {
 }
 
 export function valueEnd(at: u32): u32 {
-  return operandOf(at) + load<u32>(at, STEP_VALUE);
+  return operandOf(at) + asOperation(at).valueLength;
 }
 
 /** Whether the step leaves the value of its key as it is. A splice of no bytes at an offset does, too. */
@@ -113,7 +116,7 @@ export function keepsValue(at: u32): bool {
 
 /** The time of a STEP with TIME. */
 export function timeOf(at: u32): i64 {
-  return load<i64>(at + STEP_DATA + pad4(load<u32>(at, STEP_KEY) + load<u32>(at, STEP_VALUE)));
+  return load<i64>(at + STEP_DATA + pad4(asOperation(at).keyLength + asOperation(at).valueLength));
 }
 
 /**
@@ -122,15 +125,15 @@ export function timeOf(at: u32): i64 {
  */
 export function goodStep(at: u32): bool {
   if (!codesFit(at) || !valueFits(at)) return false;
-  if ((<u32>load<u8>(at, STEP_OUTCOME) & STEP_TIME) == 0) return true;
+  if ((<u32>asOperation(at).flags & STEP_TIME) == 0) return true;
   const time = timeOf(at);
   return time <= LARGEST_TIME && time >= -LARGEST_TIME;
 }
 
 /** Whether the codes exist and go together. */
 function codesFit(at: u32): bool {
-  if (valueEffect(at) == WIPE) return load<u32>(at) >> 8 == WIPE << 16 && load<u32>(at, STEP_KEY) == 0;
-  const flags = <u32>load<u8>(at, STEP_OUTCOME) & 15;
+  if (valueEffect(at) == WIPE) return load<u32>(at) >> 8 == WIPE << 16 && asOperation(at).keyLength == 0;
+  const flags = <u32>asOperation(at).flags & 15;
   if ((flags & ~(STEP_MORE | STEP_TIME)) != 0 || outcomeOf(at) > GIVE_DATE) return false;
   if (valueCondition(at) > IF_REVISION || deadlineCondition(at) > IF_SET_EARLIER) return false;
   if (valueEffect(at) > SPLICE || deadlineEffect(at) > FIRST_LIFETIME) return false;
@@ -144,7 +147,7 @@ function codesFit(at: u32): bool {
 /** Whether the value has exactly the parts that the condition and the effect need. */
 function valueFits(at: u32): bool {
   const condition = valueCondition(at);
-  const bytes = load<u32>(at, STEP_VALUE);
+  const bytes = asOperation(at).valueLength;
   let operand: u64 = 0;
   if (condition == IF_REVISION) operand = 8;
   else if (condition == IF_EQUAL || condition == IF_DIFFERENT) {
@@ -157,3 +160,7 @@ function valueFits(at: u32): bool {
   if (effect == ADD) return left == 8;
   return effect == PUT || (effect == SPLICE ? left >= SPLICE_BYTES : left == 0);
 }
+
+// Offsets for the front.
+export const STEP_EFFECTS = offsetof<Operation>('effects');
+export const STEP_KEY = offsetof<Operation>('keyLength');

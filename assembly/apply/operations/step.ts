@@ -2,17 +2,6 @@
  * Decides what a STEP makes of its key (docs/formats.md, "Steps"), and builds the new record. It writes nothing to the
  * table: `operate.ts` does that for a single STEP, and `list.ts` for the steps of a COMMIT.
  *
- *     state, at STEP_STATE
- *      0  u64  the leader's wall clock in the header of the current entry, ms
- *      8  u64  carried bytes of the entry's commands so far
- *     16  u64  carried bytes of the current command
- *     24  i64  sum of the last add
- *     32  u32  length of the new value
- *     40  u64  deadline of the new value, 0: none
- *     48       the sum as text, 20 bytes
- *     68  u32  outcome of the last step: its kind (outcomes.ts); of an ERROR, also its number << 8
- *     72  i64  the integer, or the record that holds the value
- *
  * Carried bytes are those of new values that the entry does not contain, and those of values that outcomes hold. An
  * entry may carry MAX_CARRIED, which bounds the memory that it needs (validate.ts).
  */
@@ -21,60 +10,33 @@ import { STEP_STATE } from '../../layout';
 import { check, copy, equal, FAIL_MEMORY } from '../../memory/memory';
 import { newRecord, REC_KEY, recDeadline, recRevision, recValue, recValueLen } from '../../table/record';
 import {
-  ADD,
-  AT_END,
-  CLEAR,
-  DELETE,
-  dataOf,
-  deadlineCondition,
-  deadlineEffect,
-  FIRST_LIFETIME,
-  GIVE_COUNT,
-  GIVE_DATE,
-  GIVE_LENGTH,
-  GIVE_STATUS,
-  GIVE_TIME_LEFT,
-  GIVE_VALUE,
-  IF_ABSENT,
-  IF_DIFFERENT,
-  IF_EARLIER,
-  IF_EQUAL,
-  IF_LATER,
-  IF_PRESENT,
-  IF_SET,
-  IF_UNSET,
-  KEEP_DEADLINE,
-  keepsValue,
-  LOG_TIME,
-  MOMENT,
-  operandOf,
-  outcomeOf,
-  PUT,
-  SPLICE,
-  SPLICE_BYTES,
-  SPLICE_LONGEST,
-  STEP_DATA,
-  STEP_KEY,
-  timeOf,
-  valueCondition,
-  valueEffect,
-  valueEnd,
+  ADD, asOperation, AT_END, CLEAR, dataOf, deadlineCondition, deadlineEffect, DELETE, FIRST_LIFETIME, GIVE_COUNT,
+  GIVE_DATE, GIVE_LENGTH, GIVE_STATUS, GIVE_TIME_LEFT, GIVE_VALUE, IF_ABSENT, IF_DIFFERENT, IF_EARLIER, IF_EQUAL,
+  IF_LATER, IF_PRESENT, IF_SET, IF_UNSET, KEEP_DEADLINE, keepsValue, LOG_TIME, MOMENT, operandOf, outcomeOf, PUT,
+  SPLICE, SPLICE_BYTES, SPLICE_LONGEST, STEP_DATA, timeOf, valueCondition, valueEffect, valueEnd,
 } from './step-format';
 import { ERROR_NOT_INTEGER, ERROR_OVERFLOW, ERROR_VALUE_GROWN, ERROR_VALUES_CARRIED } from '../errors';
 import { BYTES, DONE, INTEGER, NIL } from '../outcomes';
 import { dateOf, timeLeft } from '../reads';
 import { LAST_DEADLINE, MAX_CARRIED } from '../validate';
-import { newestTime } from '../../table/version';
+import { newest } from '../../table/version';
 
-export const ST_WALL: u32 = 0;
-export const ST_CARRIED: u32 = 8;
-export const ST_COMMAND: u32 = 16;
-export const ST_SUM: u32 = 24;
-export const ST_LENGTH: u32 = 32;
-export const ST_DEADLINE: u32 = 40;
-export const ST_TEXT: u32 = 48;
-export const ST_OUTCOME: u32 = 68;
-export const ST_PAYLOAD: u32 = 72;
+/** The OUTCOME_BYTES of `outcome` and `payload` are copied as a whole (list.ts). */
+@unmanaged
+export class StepState {
+  wall: u64; // the leader's wall clock in the header of the current entry, ms
+  carried: u64; // carried bytes of the entry's commands so far
+  command: u64; // carried bytes of the current command
+  sum: i64; // sum of the last add
+  length: u32; // length of the new value
+  outcome: u32; // outcome of the last step: its kind (outcomes.ts); of an ERROR, also its number << 8
+  payload: i64; // the integer, or the record that holds the value
+  deadline: u64; // deadline of the new value, 0: none
+}
+export const stepState = changetype<StepState>(STEP_STATE);
+
+/** Offset of the sum as text, 20 bytes. */
+const ST_TEXT = <u32>offsetof<StepState>();
 
 /** What a step makes of its key. */
 export const UNCHANGED: u32 = 0;
@@ -91,28 +53,18 @@ const PAST: i64 = -1;
 
 /** Begins with an entry whose header has this wall clock. */
 export function stepsBegin(wall: u64): void {
-  store<u64>(STEP_STATE, wall, ST_WALL);
-  store<u64>(STEP_STATE, 0, ST_CARRIED);
+  stepState.wall = wall;
+  stepState.carried = 0;
 }
 
 /** Begins with a command that holds steps. */
 export function stepCommand(): void {
-  store<u64>(STEP_STATE, 0, ST_COMMAND);
+  stepState.command = 0;
 }
 
 /** The current command takes effect, so its carried bytes count. */
 export function acceptCarried(): void {
-  store<u64>(STEP_STATE, load<u64>(STEP_STATE, ST_CARRIED) + load<u64>(STEP_STATE, ST_COMMAND), ST_CARRIED);
-}
-
-/** The length of the value that the last `decideStep` decided to write. */
-export function newLength(): u32 {
-  return load<u32>(STEP_STATE, ST_LENGTH);
-}
-
-/** The deadline that the last `decideStep` decided to set; 0: none. */
-export function newStepDeadline(): u64 {
-  return load<u64>(STEP_STATE, ST_DEADLINE);
+  stepState.carried += stepState.command;
 }
 
 // ---- conditions
@@ -162,9 +114,9 @@ function deadlineAfter(at: u32, record: u32): i64 {
   if (keepsDeadline(at, record)) return record == 0 ? 0 : <i64>recDeadline(record);
   const effect = deadlineEffect(at);
   if (effect == CLEAR) return 0;
-  const now = <i64>newestTime();
+  const now = <i64>newest.time;
   let deadline = timeOf(at);
-  if (effect == MOMENT) deadline -= load<i64>(STEP_STATE, ST_WALL);
+  if (effect == MOMENT) deadline -= <i64>stepState.wall;
   if (effect != LOG_TIME) deadline += now;
   return deadline <= now ? PAST : min(deadline, <i64>LAST_DEADLINE);
 }
@@ -182,17 +134,17 @@ export function decideStep(at: u32, record: u32): u32 {
   if (problem != 0) return problem;
   const deadline = deadlineAfter(at, record);
   if (deadline == PAST) return record == 0 ? UNCHANGED : DELETED;
-  store<u64>(STEP_STATE, <u64>deadline, ST_DEADLINE);
-  const brought = effect == SPLICE ? valueEnd(at) - dataOf(at) - SPLICE_BYTES : newLength();
-  return carry(newLength() - (keeps ? 0 : brought)) ? WRITTEN : FAILED | ERROR_VALUES_CARRIED;
+  stepState.deadline = <u64>deadline;
+  const brought = effect == SPLICE ? valueEnd(at) - dataOf(at) - SPLICE_BYTES : stepState.length;
+  return carry(stepState.length - (keeps ? 0 : brought)) ? WRITTEN : FAILED | ERROR_VALUES_CARRIED;
 }
 
 function keepLength(record: u32): u32 {
-  store<u32>(STEP_STATE, recValueLen(record), ST_LENGTH);
+  stepState.length = recValueLen(record);
   return 0;
 }
 
-/** Leaves the length of the new value in ST_LENGTH. Returns 0, or why there can be no new value. */
+/** Leaves the length of the new value in `stepState.length`. Returns 0, or why there can be no new value. */
 function measure(at: u32, record: u32, effect: u32): u32 {
   const data = dataOf(at);
   const bytes = valueEnd(at) - data;
@@ -203,14 +155,14 @@ function measure(at: u32, record: u32, effect: u32): u32 {
     const by = load<i64>(data);
     const sum = old + by;
     if (((old ^ sum) & (by ^ sum)) < 0) return FAILED | ERROR_OVERFLOW;
-    store<i64>(STEP_STATE, sum, ST_SUM);
+    stepState.sum = sum;
     length = formatInteger(sum, STEP_STATE + ST_TEXT);
   } else if (effect == SPLICE) {
     const before: u32 = record == 0 ? 0 : recValueLen(record);
     length = max(<u64>before, <u64>spliceOffset(data, before) + <u64>(bytes - SPLICE_BYTES));
     if (length > <u64>load<u32>(data, SPLICE_LONGEST)) return FAILED | ERROR_VALUE_GROWN;
   }
-  store<u32>(STEP_STATE, <u32>length, ST_LENGTH);
+  stepState.length = <u32>length;
   return 0;
 }
 
@@ -222,9 +174,9 @@ function spliceOffset(data: u32, before: u32): u32 {
 
 /** Counts `bytes` carried bytes. False if there are too many. */
 function carry(bytes: u32): bool {
-  const carried = load<u64>(STEP_STATE, ST_COMMAND) + <u64>bytes;
-  store<u64>(STEP_STATE, carried, ST_COMMAND);
-  return load<u64>(STEP_STATE, ST_CARRIED) + carried <= MAX_CARRIED;
+  const carried = stepState.command + <u64>bytes;
+  stepState.command = carried;
+  return stepState.carried + carried <= MAX_CARRIED;
 }
 
 /**
@@ -240,9 +192,9 @@ export function carryOutcome(at: u32, seen: u32): bool {
  * live record, or 0. `makeSpace` has reserved the memory.
  */
 export function newStepRecord(at: u32, record: u32): u32 {
-  const keyLen = load<u32>(at, STEP_KEY);
-  const length = newLength();
-  const block = newRecord(keyLen + length, newStepDeadline() != 0);
+  const keyLen = asOperation(at).keyLength;
+  const length = stepState.length;
+  const block = newRecord(keyLen + length, stepState.deadline != 0);
   check(block != 0, FAIL_MEMORY);
   copy(block + REC_KEY, at + STEP_DATA, keyLen);
   const to = block + REC_KEY + keyLen;
@@ -269,18 +221,18 @@ function splice(at: u32, record: u32, to: u32): void {
 
 /** The length of the value after a step. `record` is what it saw, and `change` what it made of that. */
 export function lengthAfter(change: u32, record: u32): u32 {
-  if (change == WRITTEN) return newLength();
+  if (change == WRITTEN) return stepState.length;
   return change == DELETED || record == 0 ? 0 : recValueLen(record);
 }
 
 export function setOutcome(kind: u32, payload: i64): void {
-  store<u32>(STEP_STATE, kind, ST_OUTCOME);
-  store<i64>(STEP_STATE, payload, ST_PAYLOAD);
+  stepState.outcome = kind;
+  stepState.payload = payload;
 }
 
 /**
- * Leaves the outcome of a step at ST_OUTCOME. `seen` is the live record of its key before the step, and `length` the
- * length of the value after it.
+ * Leaves the outcome of a step at `stepState.outcome`. `seen` is the live record of its key before the step, and
+ * `length` the length of the value after it.
  */
 export function stepOutcome(at: u32, seen: u32, length: u32, holds: bool, changed: u32): void {
   const gives = outcomeOf(at);
@@ -288,12 +240,12 @@ export function stepOutcome(at: u32, seen: u32, length: u32, holds: bool, change
   if (gives == GIVE_COUNT) return setOutcome(INTEGER, changed);
   if (gives == GIVE_LENGTH) return setOutcome(INTEGER, length);
   if (gives == GIVE_TIME_LEFT)
-    return setOutcome(INTEGER, timeLeft(seen != 0, seen == 0 ? 0 : recDeadline(seen), newestTime(), true));
+    return setOutcome(INTEGER, timeLeft(seen != 0, seen == 0 ? 0 : recDeadline(seen), newest.time, true));
   if (gives == GIVE_DATE) {
-    const gap = load<i64>(STEP_STATE, ST_WALL) - <i64>newestTime();
+    const gap = <i64>stepState.wall - <i64>newest.time;
     return setOutcome(INTEGER, dateOf(seen != 0, seen == 0 ? 0 : recDeadline(seen), gap));
   }
   if (gives == GIVE_VALUE && seen != 0) return setOutcome(BYTES, seen);
   if (gives == GIVE_VALUE || !holds) return setOutcome(NIL, 0);
-  setOutcome(INTEGER, load<i64>(STEP_STATE, ST_SUM));
+  setOutcome(INTEGER, stepState.sum);
 }

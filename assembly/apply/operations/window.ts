@@ -2,46 +2,36 @@
  * Windows: up to 256 operations that are prepared together, so that cache misses overlap instead of following one
  * another. Preparing has no visible effect: it hashes every key, touches its slot and old record, and allocates the
  * new record.
- *
- *     window, at SCRATCH, 24 bytes for each operation
- *      0  16 B lookup of the key, which begins with its hash (table/touch.ts)
- *     16  u32  address of the operation
- *     20  u32  new record for it, or 0
  */
 import { newBlock } from './records';
 import {
-  CODE_COMMIT,
-  CODE_DEL,
-  CODE_FENCE,
-  CODE_RANGE,
-  CODE_SEQ,
-  CODE_SESSION,
-  CODE_SET,
-  HEAD,
-  HEAD_KEY,
-  HEAD_VALUE,
-  mayExpire,
-  operationBytes,
+  CODE_COMMIT, CODE_DEL, CODE_FENCE, CODE_RANGE, CODE_SEQ, CODE_SESSION, CODE_SET, HEAD, mayExpire, operationBytes,
 } from '../validate';
 import { SCRATCH_BASE } from '../../layout';
 import { hashKey } from '../../table/hash';
 import { freeBlank } from '../../table/record';
 import { locateFrom } from '../../table/table';
-import { LOOKUP, LOOKUP_SLOT, touchRecords } from '../../table/touch';
+import { asLookup, LOOKUP, Lookup, touchRecords } from '../../table/touch';
+import { asOperation } from './step-format';
 
+/** A window is a list of up to this many lookups (table/touch.ts), at SCRATCH. */
 export const WINDOW: u32 = 256;
 export const WINDOW_ENTRY: u32 = LOOKUP;
-export const WINDOW_OPERATION: u32 = 16;
-export const WINDOW_BLOCK: u32 = 20;
 /** Size in bytes of operations that ends a window. Touched data should still be in the cache when it is needed. */
 const WINDOW_BYTES: u32 = 64 << 10;
 
 /** A bit for each code of an operation that cannot be part of a window. */
 const ALONE: u32 = (1 << CODE_COMMIT) | (1 << CODE_SESSION) | (1 << CODE_SEQ) | (1 << CODE_FENCE) | (1 << CODE_RANGE);
 
+// @ts-ignore: decorator
+@inline
+export function windowEntry(i: u32): Lookup {
+  return asLookup(SCRATCH_BASE + i * WINDOW_ENTRY);
+}
+
 /** Whether the operation at `at` cannot be part of a window: COMMIT, SESSION, SEQ, FENCE, RANGE. */
 export function standsAlone(at: u32): bool {
-  return ((ALONE >> <u32>load<u8>(at)) & 1) != 0;
+  return ((ALONE >> <u32>asOperation(at).code) & 1) != 0;
 }
 
 /**
@@ -54,9 +44,9 @@ export function fillWindow(at: u32, last: u32): u32 {
   let entry = SCRATCH_BASE;
   while (p < end && entry < SCRATCH_BASE + WINDOW * WINDOW_ENTRY) {
     if (standsAlone(p)) break;
-    const keyLen = load<u32>(p, HEAD_KEY);
-    store<u64>(entry, inline.always(hashKey(p + HEAD, keyLen)));
-    store<u32>(entry, p, WINDOW_OPERATION);
+    const keyLen = asOperation(p).keyLength;
+    asLookup(entry).hash = inline.always(hashKey(p + HEAD, keyLen));
+    asLookup(entry).operation = p;
     p += operationBytes(p);
     entry += WINDOW_ENTRY;
   }
@@ -71,7 +61,7 @@ export function touchWindow(operations: u32): void {
 /** Whether all operations of the window are DELs. */
 export function onlyDeletes(operations: u32): bool {
   for (let i: u32 = 0; i < operations; i++) {
-    if (<u32>load<u8>(load<u32>(SCRATCH_BASE + i * WINDOW_ENTRY, WINDOW_OPERATION)) != CODE_DEL) return false;
+    if (<u32>load<u8>(windowEntry(i).operation) != CODE_DEL) return false;
   }
   return true;
 }
@@ -79,8 +69,8 @@ export function onlyDeletes(operations: u32): bool {
 /** The slot that the key of an entry has now, or 0. `touchWindow` comes first. */
 // @ts-ignore: decorator
 @inline
-export function windowSlot(entry: u32, key: u32, length: u32): u32 {
-  return locateFrom(load<u32>(entry, LOOKUP_SLOT), load<u64>(entry), key, length);
+export function windowSlot(entry: Lookup, key: u32, length: u32): u32 {
+  return locateFrom(entry.slot, entry.hash, key, length);
 }
 
 /** Allocates the records for the window's SETs. Returns their number. */
@@ -88,14 +78,14 @@ export function allocWindow(operations: u32): u32 {
   const end = SCRATCH_BASE + operations * WINDOW_ENTRY;
   let sets: u32 = 0;
   for (let entry = SCRATCH_BASE; entry < end; entry += WINDOW_ENTRY) {
-    const at = load<u32>(entry, WINDOW_OPERATION);
+    const at = asLookup(entry).operation;
     let block: u32 = 0;
-    if (<u32>load<u8>(at) == CODE_SET) {
-      const data = load<u32>(at, HEAD_KEY) + load<u32>(at, HEAD_VALUE);
+    if (<u32>asOperation(at).code == CODE_SET) {
+      const data = asOperation(at).keyLength + asOperation(at).valueLength;
       block = inline.always(newBlock(data, mayExpire(at)));
       sets++;
     }
-    store<u32>(entry, block, WINDOW_BLOCK);
+    asLookup(entry).block = block;
   }
   return sets;
 }
@@ -103,7 +93,7 @@ export function allocWindow(operations: u32): u32 {
 /** Frees the new records of the window's operations from `from` to `to`, which are not applied now. */
 export function dropBlocks(from: u32, to: u32): void {
   for (let i = from; i < to; i++) {
-    const block = load<u32>(SCRATCH_BASE + i * WINDOW_ENTRY, WINDOW_BLOCK);
-    if (block != 0) freeBlank(block, mayExpire(load<u32>(SCRATCH_BASE + i * WINDOW_ENTRY, WINDOW_OPERATION)));
+    const block = windowEntry(i).block;
+    if (block != 0) freeBlank(block, mayExpire(windowEntry(i).operation));
   }
 }
