@@ -2,6 +2,7 @@
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
+import { versions } from '../src/store/store.js';
 import { filesUnder, read, root } from './support/sources.js';
 import { transcript } from './support/transcript.js';
 
@@ -41,6 +42,33 @@ describe('the reader', () => {
   it('finds a README of at most 130 lines, and an overview of at most 240', () => {
     expect(read('README.md').split('\n').length).toBeLessThanOrEqual(130);
     expect(read('ARCHITECTURE.md').split('\n').length).toBeLessThanOrEqual(240);
+  });
+
+  it('finds no table cell of more than 240 characters', () => {
+    const long = pages.flatMap((page) =>
+      read(page)
+        .split('\n')
+        .filter((line) => line.startsWith('|'))
+        .flatMap((row) => row.split(/(?<!\\)\|/))
+        .filter((cell) => cell.trim().length > 240)
+        .map((cell) => `${page}:${cell.slice(0, 60)}`),
+    );
+    expect(long).toEqual([]);
+  });
+
+  it('finds no commit named, and data versions by that name', () => {
+    const commit = /\b(?=[a-f]*\d)(?=\d*[a-f])[\da-f]{7,40}\b/g;
+    const logVersion = /version\s+\d+\s+of\s+the\s+log/g;
+    const found = pages.flatMap((page) =>
+      [commit, logVersion].flatMap((pattern) => read(page).match(pattern) ?? []).map((words) => `${page}: ${words}`),
+    );
+    expect(found).toEqual([]);
+  });
+
+  it('finds a row for each data version', () => {
+    const section = /### Data versions\n[\s\S]*?\n## /.exec(read('docs/operating.md'))![0];
+    const listed = [...section.matchAll(/^\| (\d+) \|/gm)].map(([, version]) => Number(version));
+    expect(listed).toEqual(Array.from({ length: versions.newest }, (_, i) => i + 1));
   });
 
   it('finds in the README the two commands, and the transcript that tests check', () => {
