@@ -137,7 +137,7 @@ export function answerApplied(): bool {
   sliceBegin();
   for (let at = nextOutcome(outcomes); at != 0; at = nextOutcome(outcomes)) {
     const end = outcomesEnd(outcomes);
-    while (at < end && !sliceFull()) at = takeOutcome(at);
+    while (at < end && !sliceFull()) at = inline.always(takeOutcome(at));
     outcomesRead(outcomes, at);
     if (at < end) return false;
   }

@@ -119,21 +119,7 @@ import {
   versionCause,
   writeCause,
 } from './place';
-import {
-  commandCode,
-  commandInTransaction,
-  commandTakesSequence,
-  commandMax,
-  commandMin,
-  commandName,
-  commandNameLength,
-  commandWrites,
-  findCommand,
-  helpLength,
-  helpText,
-  usageLength,
-  usageText,
-} from './text';
+import { Command, findCommand, helpLength, helpText } from './text';
 import { goneMessage } from './listing/listing';
 import { answerStale, expectedBytes, expectReply } from './reads/published';
 import { FRAME, isLong } from './redis/long-values';
@@ -145,8 +131,9 @@ import { txnDrop } from './txn/txn';
 import { ADD, CLEAR, FIRST_LIFETIME, GIVE_INTEGER, GIVE_STATUS, LIFETIME, PUT } from '../apply/operations/step-format';
 import { versionInForce } from '../apply/apply';
 import { inRange, OWNER_VERSION } from '../apply/validate';
-import { putWord, skipWords, word, wordCount, wordLength, wordStart } from './input/words';
+import { putWord, skipWords, word, wordCount } from './input/words';
 import { F_SCRATCH, OWN } from '../layout';
+import { Word } from './input/word';
 
 const ANY: u32 = 0xffff;
 const NX: u32 = ascii('NX');
@@ -159,34 +146,34 @@ const CONDITIONS: u32 = FLAG_NX | FLAG_XX | FLAG_IFEQ;
 /** Carries out the command whose words are there, at least one. */
 export function runCommand(c: Connection): u32 {
   const command = commandAt(word(0));
-  if (command == 0) return errorWord(c, MSG_UNKNOWN_COMMAND, word(0));
-  if (!argumentsFit(command)) return constantText(c, usageText(command), usageLength(command));
-  const code = commandCode(command);
+  if (command == null) return errorWord(c, MSG_UNKNOWN_COMMAND, word(0));
+  if (!argumentsFit(command)) return constantText(c, command.usage, command.usageLength);
+  const code = command.code;
   const refusal = refusalOf(c, code);
-  if (refusal != 0) return refuseFor(c, refusal, commandName(command), commandNameLength(command));
+  if (refusal != 0) return refuseFor(c, refusal, command.name, command.nameLength);
   if (code == CMD_SEQ) return sequencedCommand(c, command);
   if (c.txn != null || (c.flags & IS_EXPIRED) != 0) return inTransactionCommand(c, command);
   if (code == CMD_COMMIT || code == CMD_ROLLBACK) {
-    return constantWord(c, MSG_NO_TRANSACTION, commandName(command), commandNameLength(command));
+    return constantWord(c, MSG_NO_TRANSACTION, command.name, command.nameLength);
   }
   // The most frequent write saves a call.
   return code == CMD_SET ? setCommand(c) : dispatch(c, code);
 }
 
-function argumentsFit(command: usize): bool {
+function argumentsFit(command: Command): bool {
   const given = wordCount() - 1;
-  const maximum = commandMax(command);
-  return given >= commandMin(command) && (given <= maximum || maximum == ANY);
+  const maximum = command.maxArguments;
+  return given >= command.minArguments && (given <= maximum || maximum == ANY);
 }
 
 /** The command that a word names, or 0. */
-function commandAt(w: usize): usize {
-  return findCommand(wordStart(w), wordLength(w));
+function commandAt(w: Word): Command | null {
+  return findCommand(w.start, w.length);
 }
 
 /** Carries out a command of a connection whose transaction is open, or was rolled back by the node. */
-function inTransactionCommand(c: Connection, command: usize): u32 {
-  const code = commandCode(command);
+function inTransactionCommand(c: Connection, command: Command): u32 {
+  const code = command.code;
   if ((c.flags & IS_EXPIRED) != 0) {
     if (code == CMD_ROLLBACK) {
       c.flags &= ~IS_EXPIRED;
@@ -197,12 +184,12 @@ function inTransactionCommand(c: Connection, command: usize): u32 {
     return constant(c, goneMessage(c));
   }
   if (code == CMD_BEGIN) return constant(c, MSG_IN_TRANSACTION);
-  if (!commandInTransaction(command)) {
-    return constantWord(c, MSG_NOT_IN_TRANSACTION, commandName(command), commandNameLength(command));
+  if (!command.inTransaction) {
+    return constantWord(c, MSG_NOT_IN_TRANSACTION, command.name, command.nameLength);
   }
   if (code == CMD_COMMIT) return txnCommit(c);
   const bar = openTxn(c).readOnly;
-  if (bar != 0 && commandWrites(command)) return constant(c, bar);
+  if (bar != 0 && command.writes) return constant(c, bar);
   if (code != CMD_ROLLBACK) return dispatch(c, code);
   txnDrop(c);
   leaveGate(c);
@@ -265,10 +252,10 @@ function dispatch(c: Connection, code: u32): u32 {
 // ---- constants and control
 
 function helpCommand(c: Connection): u32 {
-  if (wordCount() == 1) return constantText(c, helpText(0), helpLength(0));
+  if (wordCount() == 1) return constantText(c, helpText(), helpLength());
   const command = commandAt(word(1));
-  if (command == 0) return errorWord(c, MSG_UNKNOWN_COMMAND, word(1));
-  return constantText(c, helpText(command), helpLength(command));
+  if (command == null) return errorWord(c, MSG_UNKNOWN_COMMAND, word(1));
+  return constantText(c, command.help, command.helpLength);
 }
 
 /** STATUS, MEMBERS, QUIT: the host replies to them. */
@@ -291,14 +278,14 @@ function authCommand(c: Connection): u32 {
 
 /** The length of the command's first key that is too long, or 0. */
 function longKey(): u32 {
-  for (let i: u32 = 1, n = wordCount(); i < n; i++) if (tooLong(word(i), front.maxKey)) return wordLength(word(i));
+  for (let i: u32 = 1, n = wordCount(); i < n; i++) if (tooLong(word(i), front.maxKey)) return word(i).length;
   return 0;
 }
 
 /** The size in bytes of all keys of the command, each padded and with `head` bytes more. */
 function keysBytes(head: u32): u64 {
   let bytes: u64 = 0;
-  for (let i: u32 = 1, n = wordCount(); i < n; i++) bytes += head + pad4(wordLength(word(i)));
+  for (let i: u32 = 1, n = wordCount(); i < n; i++) bytes += head + pad4(word(i).length);
   return bytes;
 }
 
@@ -308,36 +295,36 @@ function setCommand(c: Connection): u32 {
   const key = word(1);
   const value = word(2);
   const bad = setOptions();
-  if (bad != 0) return errorWord(c, front.setFlags, bad);
+  if (bad != null) return errorWord(c, front.setFlags, bad);
   if (tooLong(key, front.maxKey)) return keyError(c, key);
   if (tooLong(value, front.maxValue)) return valueError(c, value);
   const flags = front.setFlags;
   const ttl = front.setTtl;
-  const old: usize = front.setOld;
-  if (old != 0 && tooLong(old, front.maxValue)) return valueError(c, old);
+  const old: Word | null = front.setOld;
+  if (old != null && tooLong(old, front.maxValue)) return valueError(c, old);
   if (inTransaction(c)) return txnSet(c, flags, ttl, key, value, old);
-  if (old != 0 && !stepsInForce()) return refuseOldVersion(c);
+  if (old != null && !stepsInForce()) return refuseOldVersion(c);
   if (deletionsOnly()) return constant(c, ERROR_DISK_FULL);
   const cause = inline.always(writeCause(c));
   if (cause != CAUSE_NONE) return cause;
-  if (old == 0) inline.always(encodeSet(c, flags, key, value, ttl));
+  if (old == null) inline.always(encodeSet(c, flags, key, value, ttl));
   else {
     const effects = PUT | ((ttl == 0 ? CLEAR : LIFETIME) << 4);
-    encodeStep(c, GIVE_STATUS, effects, key, old, wordStart(value), wordLength(value), ttl);
+    encodeStep(c, GIVE_STATUS, effects, key, old, value.start, value.length, ttl);
   }
   return CAUSE_NONE;
 }
 
 /**
- * Parses the options of a SET, in any order and at most one of each kind. Returns 0 and leaves them in `setFlags`,
+ * Parses the options of a SET, in any order and at most one of each kind. Returns null, with them in `setFlags`,
  * `setTtl` and `setOld` of the front. After an error it returns the word at fault, with the message in `setFlags`.
  */
 // @ts-ignore: decorator
 @inline
-function setOptions(): usize {
+function setOptions(): Word | null {
   let flags: u32 = 0;
   let ttl: u64 = 0;
-  let old: usize = 0;
+  let old: Word | null = null;
   const n = wordCount();
   for (let i: u32 = 3; i < n; i++) {
     const flag = setFlag(word(i));
@@ -355,19 +342,19 @@ function setOptions(): usize {
   }
   front.setFlags = flags;
   front.setTtl = ttl;
-  front.setOld = <u32>old;
-  return 0;
+  front.setOld = old;
+  return null;
 }
 
 /** The flag for an option of SET; 0 when the word is none. */
-function setFlag(w: usize): u32 {
+function setFlag(w: Word): u32 {
   if (isIfeq(w)) return FLAG_IFEQ;
   const option = twoLetters(w);
   if (option == EX || option == PX) return FLAG_TTL;
   return option == NX ? FLAG_NX : option == XX ? FLAG_XX : 0;
 }
 
-function setFault(message: u32, w: usize): usize {
+function setFault(message: u32, w: Word): Word {
   front.setFlags = message;
   return w;
 }
@@ -408,7 +395,7 @@ function incrCommand(c: Connection): u32 {
   if (ttl == 0) encodeIncr(c, key, by);
   else {
     store<i64>(OWN, by, F_SCRATCH);
-    encodeStep(c, GIVE_INTEGER, ADD | (FIRST_LIFETIME << 4), key, 0, OWN + F_SCRATCH, 8, ttl);
+    encodeStep(c, GIVE_INTEGER, ADD | (FIRST_LIFETIME << 4), key, null, OWN + F_SCRATCH, 8, ttl);
   }
   return CAUSE_NONE;
 }
@@ -465,18 +452,18 @@ function sessionCommand(c: Connection): u32 {
 }
 
 /** The number of a session or a sequence in a word; 0 when the word is not a valid one. */
-function numberAt(w: usize): u64 {
+function numberAt(w: Word): u64 {
   return isNumber(w) && inRange(numberIn(w)) ? numberIn(w) : 0;
 }
 
 /** SEQ n [FROM m] and a command, which is carried out while `front.seq` holds the sequence. */
-function sequencedCommand(c: Connection, seq: usize): u32 {
+function sequencedCommand(c: Connection, seq: Command): u32 {
   const number = numberAt(word(1));
   if (number == 0) return errorWord(c, MSG_SEQ_NUMBER, word(1));
   let before: u32 = 2;
   let lowest: u64 = 0;
   if (isFrom(word(2))) {
-    if (wordCount() < 5) return constantText(c, usageText(seq), usageLength(seq));
+    if (wordCount() < 5) return constantText(c, seq.usage, seq.usageLength);
     lowest = numberAt(word(3));
     if (lowest == 0 || lowest > number) return errorWord(c, MSG_SEQ_NUMBER, word(3));
     before = 4;
@@ -489,20 +476,20 @@ function sequencedCommand(c: Connection, seq: usize): u32 {
   return cause;
 }
 
-function isFrom(w: usize): bool {
-  return wordLength(w) == 4 && beginsWith(w, ascii('FROM'));
+function isFrom(w: Word): bool {
+  return w.length == 4 && beginsWith(w, ascii('FROM'));
 }
 
 /** Carries out the command after SEQ and its arguments. */
 function afterSequence(c: Connection): u32 {
   const command = commandAt(word(0));
-  if (command == 0) return errorWord(c, MSG_UNKNOWN_COMMAND, word(0));
-  if (!argumentsFit(command)) return constantText(c, usageText(command), usageLength(command));
-  const code = commandCode(command);
+  if (command == null) return errorWord(c, MSG_UNKNOWN_COMMAND, word(0));
+  if (!argumentsFit(command)) return constantText(c, command.usage, command.usageLength);
+  const code = command.code;
   const refusal = refusalOf(c, code);
-  if (refusal != 0) return refuseFor(c, refusal, commandName(command), commandNameLength(command));
-  if (!commandTakesSequence(command)) {
-    return constantWord(c, MSG_SEQ_COMMAND, commandName(command), commandNameLength(command));
+  if (refusal != 0) return refuseFor(c, refusal, command.name, command.nameLength);
+  if (!command.takesSequence) {
+    return constantWord(c, MSG_SEQ_COMMAND, command.name, command.nameLength);
   }
   if (code != CMD_COMMIT) {
     if ((c.flags & IS_EXPIRED) != 0) return constant(c, goneMessage(c));
@@ -531,11 +518,11 @@ export function keyRead(c: Connection, kind: u32): u32 {
   if (inTransaction(c)) return kind == GET ? txnGet(c, key) : txnTtl(c, key, kind == PTTL);
   const cause = readCause(c);
   if (cause != CAUSE_NONE) return cause;
-  const request = joinRequest(c, kind, 8 + pad4(wordLength(key)));
+  const request = joinRequest(c, kind, 8 + pad4(key.length));
   if (request == 0) return CAUSE_AGAIN;
-  store<u32>(request, wordLength(key), 4);
+  store<u32>(request, key.length, 4);
   putWord(request + 8, key);
-  if (kind == GET) expectReply(expectedBytes(c, request + 8, wordLength(key)));
+  if (kind == GET) expectReply(expectedBytes(c, request + 8, key.length));
   return CAUSE_NONE;
 }
 
@@ -551,11 +538,11 @@ function staleRead(c: Connection): u32 {
   if (inTransaction(c)) return errorWord(c, MSG_NOT_IN_TRANSACTION, option);
   if (!connIdle(c)) return CAUSE_IDLE;
   if (isUnloaded()) return constant(c, MSG_NOT_LOADED);
-  return answerStale(c, wordStart(key), wordLength(key));
+  return answerStale(c, key.start, key.length);
 }
 
-function isStale(w: usize): bool {
-  return wordLength(w) == 5 && beginsWith(w, ascii('STAL')) && (load<u8>(wordStart(w), 4) & 0xdf) == ascii('E');
+function isStale(w: Word): bool {
+  return w.length == 5 && beginsWith(w, ascii('STAL')) && (load<u8>(w.start, 4) & 0xdf) == ascii('E');
 }
 
 /** EXISTS and MGET. */
@@ -575,9 +562,9 @@ export function keysRead(c: Connection, code: u32, kind: u32): u32 {
   let to = request + 8;
   for (let i: u32 = 1, n = wordCount(); i < n; i++) {
     const key = word(i);
-    store<u32>(to, wordLength(key));
+    store<u32>(to, key.length);
     putWord(to + 4, key);
-    to += 4 + pad4(wordLength(key));
+    to += 4 + pad4(key.length);
   }
   expectReply(<u32>expected);
   return CAUSE_NONE;
@@ -586,7 +573,7 @@ export function keysRead(c: Connection, code: u32, kind: u32): u32 {
 /** `expectedBytes` of all keys of the command. */
 function expectedOfKeys(c: Connection): u64 {
   let bytes: u64 = 0;
-  for (let i: u32 = 1, n = wordCount(); i < n; i++) bytes += expectedBytes(c, wordStart(word(i)), wordLength(word(i)));
+  for (let i: u32 = 1, n = wordCount(); i < n; i++) bytes += expectedBytes(c, word(i).start, word(i).length);
   return bytes;
 }
 

@@ -44,7 +44,8 @@ import {
   putPadding,
 } from './operation';
 import { MAX_PERSISTS, MAX_SESSIONS } from '../apply/validate';
-import { putWord, wordLength } from './input/words';
+import { putWord } from './input/words';
+import { Word } from './input/word';
 
 /** Size in bytes of a SEQ operation. */
 const SEQ_BYTES: u32 = 36;
@@ -119,8 +120,8 @@ export function commandDone(c: Connection, end: usize): void {
 }
 
 /** SET key value; `ttl` counts only with the flag TTL. */
-export function encodeSet(c: Connection, flags: u32, key: usize, value: usize, ttl: u64): void {
-  let at = putOperation(operationsAt(c), OP_SET, flags, wordLength(key), wordLength(value));
+export function encodeSet(c: Connection, flags: u32, key: Word, value: Word, ttl: u64): void {
+  let at = putOperation(operationsAt(c), OP_SET, flags, key.length, value.length);
   at = putWord(at, key);
   at = putPadding(putWord(at, value));
   if ((flags & FLAG_TTL) != 0) {
@@ -131,9 +132,9 @@ export function encodeSet(c: Connection, flags: u32, key: usize, value: usize, t
 }
 
 /** PERSIST key. */
-export function encodePersist(c: Connection, key: usize): void {
+export function encodePersist(c: Connection, key: Word): void {
   store<u32>(OWN, load<u32>(OWN, F_OPEN_PERSISTS) + 1, F_OPEN_PERSISTS);
-  commandDone(c, putPadding(putWord(putOperation(operationsAt(c), OP_PERSIST, 0, wordLength(key), 0), key)));
+  commandDone(c, putPadding(putWord(putOperation(operationsAt(c), OP_PERSIST, 0, key.length, 0), key)));
 }
 
 /** Whether the open entry holds as many PERSISTs as an entry may. */
@@ -142,17 +143,17 @@ export function persistsFull(): bool {
 }
 
 /** INCR key by. */
-export function encodeIncr(c: Connection, key: usize, by: i64): void {
-  const at = putWord(putOperation(operationsAt(c), OP_INCR, 0, wordLength(key), 8), key);
+export function encodeIncr(c: Connection, key: Word, by: i64): void {
+  const at = putWord(putOperation(operationsAt(c), OP_INCR, 0, key.length, 8), key);
   store<i64>(at, by);
   commandDone(c, putPadding(at + 8));
 }
 
 /** CAS key expected new. */
-export function encodeCas(c: Connection, key: usize, expected: usize, value: usize): void {
-  const bytes = 4 + wordLength(expected) + wordLength(value);
-  let at = putWord(putOperation(operationsAt(c), OP_CAS, 0, wordLength(key), bytes), key);
-  store<u32>(at, wordLength(expected));
+export function encodeCas(c: Connection, key: Word, expected: Word, value: Word): void {
+  const bytes = 4 + expected.length + value.length;
+  let at = putWord(putOperation(operationsAt(c), OP_CAS, 0, key.length, bytes), key);
+  store<u32>(at, expected.length);
   at = putWord(at + 4, expected);
   at = putWord(at, value);
   commandDone(c, putPadding(at));
@@ -175,6 +176,6 @@ export function encodeFence(c: Connection): void {
 }
 
 /** Writes one key of a DEL at `at`. Returns the address after it. */
-export function encodeDelKey(at: usize, key: usize, more: bool): usize {
-  return putPadding(putWord(putOperation(at, OP_DEL, more ? FLAG_MORE : 0, wordLength(key), 0), key));
+export function encodeDelKey(at: usize, key: Word, more: bool): usize {
+  return putPadding(putWord(putOperation(at, OP_DEL, more ? FLAG_MORE : 0, key.length, 0), key));
 }

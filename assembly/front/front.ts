@@ -6,6 +6,8 @@
 import { F_CHANNEL, F_STATE, OWN } from '../layout';
 import { CH_BYTES, CH_CARRIED, CH_COMMANDS, CH_PERSISTS, CH_REQUESTS, CH_SESSIONS } from '../memory/fronts';
 import { Transaction } from './txn/structures';
+import { Word } from './input/word';
+import { RedisCommand } from './redis/command';
 
 /** Sizes are in bytes and times in ms. Links to connections are slots + 1, and 0 is none. */
 @unmanaged @at(F_STATE)
@@ -45,7 +47,7 @@ export class Front {
   /** The current SET of the line protocol: flags, time to live, and the word after IFEQ. */
   setFlags: u32;
   setTtl: u64;
-  setOld: u32;
+  setOld: Word | null;
   /** The current SEQ: its sequence (0: none), and the lowest unanswered one (0: not given). */
   seq: u64;
   seqFrom: u64;
@@ -81,13 +83,13 @@ export class Front {
   encoded: u64;
   reads: u64;
 
-  /** The current RESP command: 1 if MULTI queues it, and its row (redis/names.ts). */
+  /** The current RESP command: 1 if MULTI queues it, and its row. */
   queueing: u32;
-  command: u32;
+  command: RedisCommand;
   /** The options of a SET or GETEX of RESP (redis/strings.ts), the word with the time, the word to compare with. */
   options: u32;
-  timeWord: u32;
-  oldWord: u32;
+  timeWord: Word | null;
+  oldWord: Word | null;
 
   /** 1: only the node's own clients may write. */
   writesPaused: u32;

@@ -8,6 +8,7 @@ import { constant, constantWord } from './place';
 import { MSG_MAY_NOT_USE_CHANNEL } from './resp/messages';
 import { txnRevoke } from './txn/txn';
 import { word, wordCount } from './input/words';
+import { Word } from './input/word';
 
 /** The host tells commands of RESP by their place in the table, from this number on. */
 export const FIRST_PLACE: u32 = 256;
@@ -15,7 +16,7 @@ export const FIRST_PLACE: u32 = 256;
 /** The host returns one of the `Refusal`s of src/protocol/permissions.ts; 0: the user may. */
 // @ts-ignore: decorator
 @external("env", "judge")
-declare function judge(slot: u32, command: u32, words: usize, count: u32): u32;
+declare function judge(slot: u32, command: u32, words: Word, count: u32): u32;
 
 const NOT_LOGGED_IN: u32 = 1;
 const NOT_COMMAND: u32 = 2;

@@ -11,13 +11,14 @@ import { putPadding } from './operation';
 import { constant, deletionsOnly, refuseOldVersion, writeCause } from './place';
 import { publishedLength } from './reads/published';
 import { inTransaction, txnDeleteIf, txnExpire } from './txn/transact';
-import { word, wordCount, wordLength, wordStart } from './input/words';
+import { word, wordCount } from './input/words';
 import { versionInForce } from '../apply/apply';
 import { ERROR_DISK_FULL } from '../apply/errors';
 import { DELETE, GIVE_COUNT, IF_EQUAL, LIFETIME, STEP_TIME } from '../apply/operations/step-format';
 import { MAX_EXPECTED } from '../apply/seal';
 import { CODE_STEP, HEAD, LARGEST_TTL, STEP_VERSION } from '../apply/validate';
 import { OWN } from '../layout';
+import { Word } from './input/word';
 
 /** Whether every member knows STEPs. */
 export function stepsInForce(): bool {
@@ -46,26 +47,26 @@ export function encodeStep(
   c: Connection,
   gives: u32,
   effects: u32,
-  key: usize,
-  old: usize,
+  key: Word,
+  old: Word | null,
   data: usize,
   length: u32,
   ms: i64,
 ): void {
   const timed = effects >> 4 >= LIFETIME;
-  const condition = old == 0 ? 0 : IF_EQUAL;
+  const condition = old == null ? 0 : IF_EQUAL;
   const flags = (gives << 4) | (timed ? STEP_TIME : 0);
-  const keyLength = wordLength(key);
-  const oldLength = old == 0 ? 0 : 4 + wordLength(old);
+  const keyLength = key.length;
+  const oldLength = old == null ? 0 : 4 + old.length;
   let at = operationsAt(c);
   store<u32>(at, CODE_STEP | (flags << 8) | (condition << 16) | (effects << 24));
   store<u32>(at, keyLength, 4);
   store<u32>(at, oldLength + length, 8);
-  memory.copy(at + HEAD, wordStart(key), keyLength);
+  memory.copy(at + HEAD, key.start, keyLength);
   at += HEAD + keyLength;
-  if (old != 0) {
+  if (old != null) {
     store<u32>(at, oldLength - 4);
-    memory.copy(at + 4, wordStart(old), oldLength - 4);
+    memory.copy(at + 4, old.start, oldLength - 4);
     at += oldLength;
   }
   memory.copy(at, data, length);
@@ -86,29 +87,29 @@ export function expireCommand(c: Connection, unit: i64): u32 {
   if (!isNumber(time) || numberIn(time) > <i64>LARGEST_TTL / unit) return errorWord(c, MSG_EXPIRE_TIME, time);
   if (tooLong(key, front.maxKey)) return keyError(c, key);
   const ms = max(numberIn(time), 0) * unit;
-  if (ms == 0) return deleteIf(c, key, 0);
+  if (ms == 0) return deleteIf(c, key, null);
   if (inTransaction(c)) return txnExpire(c, key, ms);
   if (!stepsInForce()) return refuseOldVersion(c);
   if (deletionsOnly()) return constant(c, ERROR_DISK_FULL);
   const cause = writeCause(c);
   if (cause != CAUSE_NONE) return cause;
-  if (!reserveCarried(c, publishedLength(wordStart(key), wordLength(key)))) return CAUSE_ENTRY;
-  encodeStep(c, GIVE_COUNT, LIFETIME << 4, key, 0, 0, 0, ms);
+  if (!reserveCarried(c, publishedLength(key.start, key.length))) return CAUSE_ENTRY;
+  encodeStep(c, GIVE_COUNT, LIFETIME << 4, key, null, 0, 0, ms);
   return CAUSE_NONE;
 }
 
 /** DELEX key, DELEX key IFEQ value. */
 export function delexCommand(c: Connection): u32 {
   const key = word(1);
-  const old: usize = wordCount() == 4 ? word(3) : 0;
-  if (wordCount() > 2 && (old == 0 || !isIfeq(word(2)))) return errorWord(c, MSG_DELEX_OPTION, word(2));
+  const old: Word | null = wordCount() == 4 ? word(3) : null;
+  if (wordCount() > 2 && (old == null || !isIfeq(word(2)))) return errorWord(c, MSG_DELEX_OPTION, word(2));
   if (tooLong(key, front.maxKey)) return keyError(c, key);
-  if (old != 0 && tooLong(old, front.maxValue)) return valueError(c, old);
+  if (old != null && tooLong(old, front.maxValue)) return valueError(c, old);
   return deleteIf(c, key, old);
 }
 
 /** Deletes a key if it has the value `old`, a word; 0: in any case. */
-function deleteIf(c: Connection, key: usize, old: usize): u32 {
+function deleteIf(c: Connection, key: Word, old: Word | null): u32 {
   if (inTransaction(c)) return txnDeleteIf(c, key, old);
   if (!stepsInForce()) return refuseOldVersion(c);
   const cause = writeCause(c);

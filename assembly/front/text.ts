@@ -5,12 +5,7 @@
  * ```
  *  0  u32  magic 0x31545844 ("DXT1")     4  u32  number of commands     8  u32  number of messages
  * 12  u32  offset of HELP's reply       16  u32  its length            20  u32  bytes of the blob     24  8 B zeros
- * 32  commands, in the order of their codes, which run from 1; 40 bytes each:
- *        0  8 B  name in upper case, zeros after it
- *        8  u32  code    12  u32 class    16  u16 fewest arguments    18  u16 most (0xffff: any number)
- *       20  u32  1: allowed in a transaction    2: may follow SEQ
- *       24  u32  offset of the error for a wrong number of arguments    28  u32  its length
- *       32  u32  offset of the reply to `HELP name`                     36  u32  its length
+ * 32  commands, in the order of their codes, which run from 1: a Command for each
  * after the commands: the messages, 8 bytes each: u32 offset, u32 length
  * after the messages: the texts, lines without their newline. \x01 stands for a word, \x02 for a number.
  * ```
@@ -25,59 +20,46 @@ import { check } from '../memory/memory';
 
 const MAGIC: u32 = ascii('DXT1');
 const COMMANDS: usize = TEXT_BASE + 32;
-const COMMAND_BYTES: u32 = 40;
+const COMMAND_BYTES = <u32>offsetof<Command>();
 /** The class of commands that write (src/protocol/commands.ts). */
 const CLASS_WRITE: u32 = 1;
 const NAMES_MASK: u32 = 63;
 
-export function commandName(command: usize): usize {
-  return command;
+/** A command of the line protocol. Offsets count from the start of the blob. */
+@unmanaged
+export class Command {
+  /** The name in upper case, zeros after it. */
+  letters: u64;
+  code: u32;
+  kind: u32;
+  minArguments: u16;
+  /** 0xffff: any number. */
+  maxArguments: u16;
+  /** 1: allowed in a transaction; 2: may follow SEQ. */
+  flags: u32;
+  /** The error for a wrong number of arguments. */
+  usageOffset: u32;
+  usageLength: u32;
+  /** The reply to `HELP name`. */
+  helpOffset: u32;
+  helpLength: u32;
+
+  get name(): usize { return changetype<usize>(this); }
+  get nameLength(): u32 { return 8 - (<u32>clz(this.letters) >> 3); }
+  get writes(): bool { return this.kind == CLASS_WRITE; }
+  get inTransaction(): bool { return (this.flags & 1) != 0; }
+  get takesSequence(): bool { return (this.flags & 2) != 0; }
+  get usage(): usize { return TEXT_BASE + this.usageOffset; }
+  get help(): usize { return TEXT_BASE + this.helpOffset; }
 }
 
-export function commandCode(command: usize): u32 {
-  return load<u32>(command, 8);
+/** The reply to HELP without a name. */
+export function helpText(): usize {
+  return TEXT_BASE + load<u32>(TEXT_BASE, 12);
 }
 
-export function commandWrites(command: usize): bool {
-  return load<u32>(command, 12) == CLASS_WRITE;
-}
-
-export function commandMin(command: usize): u32 {
-  return load<u16>(command, 16);
-}
-
-export function commandMax(command: usize): u32 {
-  return load<u16>(command, 18);
-}
-
-export function commandInTransaction(command: usize): bool {
-  return (load<u32>(command, 20) & 1) != 0;
-}
-
-export function commandTakesSequence(command: usize): bool {
-  return (load<u32>(command, 20) & 2) != 0;
-}
-
-export function commandNameLength(command: usize): u32 {
-  const name = load<u64>(command);
-  return name == 0 ? 0 : 8 - (<u32>clz(name) >> 3);
-}
-
-export function usageText(command: usize): usize {
-  return TEXT_BASE + load<u32>(command, 24);
-}
-
-export function usageLength(command: usize): u32 {
-  return load<u32>(command, 28);
-}
-
-/** The reply to HELP (command 0), or to `HELP name`. */
-export function helpText(command: usize): usize {
-  return TEXT_BASE + (command == 0 ? load<u32>(TEXT_BASE, 12) : load<u32>(command, 32));
-}
-
-export function helpLength(command: usize): u32 {
-  return command == 0 ? load<u32>(TEXT_BASE, 16) : load<u32>(command, 36);
+export function helpLength(): u32 {
+  return load<u32>(TEXT_BASE, 16);
 }
 
 function messageEntry(id: u32): usize {
@@ -97,17 +79,17 @@ function home(name: u64): u32 {
 }
 
 /**
- * The command whose name is the word of `length` bytes at `word`, or 0. At least 8 bytes must be readable at `word`.
+ * The command whose name is the word of `length` bytes at `word`. At least 8 bytes must be readable at `word`.
  */
-export function findCommand(word: usize, length: u32): usize {
-  if (length == 0 || length > 8) return 0;
+export function findCommand(word: usize, length: u32): Command | null {
+  if (length == 0 || length > 8) return null;
   const mask = length == 8 ? <u64>-1 : ((<u64>1) << ((<u64>length) << 3)) - 1;
   const name = load<u64>(word) & mask & 0xdfdfdfdfdfdfdfdf;
   let place = home(name);
   while (true) {
     const entry = OWN + F_NAMES + (place << 4);
-    const command: usize = load<u32>(entry, 8);
-    if (command == 0) return 0;
+    const command = load<Command | null>(entry, 8);
+    if (command == null) return null;
     if (load<u64>(entry) == name) return command;
     place = (place + 1) & NAMES_MASK;
   }
@@ -121,12 +103,12 @@ export function textsInit(): void {
   check(load<u32>(TEXT_BASE, 20) <= TEXT_SIZE, FAIL_TEXTS);
   memory.fill(OWN + F_NAMES, 0, (NAMES_MASK + 1) << 4);
   for (let i: u32 = 0; i < commands; i++) {
-    const command = COMMANDS + i * COMMAND_BYTES;
-    check(commandCode(command) == i + 1, FAIL_TEXTS);
-    const name = load<u64>(command);
+    const command = changetype<Command>(COMMANDS + i * COMMAND_BYTES);
+    check(command.code == i + 1, FAIL_TEXTS);
+    const name = command.letters;
     let place = home(name);
     while (load<u32>(OWN + F_NAMES + (place << 4), 8) != 0) place = (place + 1) & NAMES_MASK;
     store<u64>(OWN + F_NAMES + (place << 4), name);
-    store<u32>(OWN + F_NAMES + (place << 4), <u32>command, 8);
+    store<Command>(OWN + F_NAMES + (place << 4), command, 8);
   }
 }

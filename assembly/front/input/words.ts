@@ -9,6 +9,7 @@ import { copyLoose, FAIL_WORDS, FEW_WORDS } from '../front';
 import { heapFree, heapAllocate } from '../heap';
 import { check, pad4 } from '../../memory/memory';
 import { F_FEW_WORDS, F_WORDS, OWN } from '../../layout';
+import { Word } from './word';
 
 @unmanaged @at(F_WORDS)
 export class Words {
@@ -32,42 +33,34 @@ const KEPT_TEXT: u32 = 64 << 10;
 /** Texts are written 16 bytes at a time. */
 const SLACK: u32 = 32;
 
-/** The address of word `i` of the command. */
-export function word(i: u32): usize {
-  return words.table + ((words.first + i) << 3);
+/** Word `i` of the command. */
+export function word(i: u32): Word {
+  return changetype<Word>(words.table + ((words.first + i) << 3));
 }
 
 export function wordCount(): u32 {
   return words.count - words.first;
 }
 
-export function wordStart(w: usize): usize {
-  return load<u32>(w);
-}
-
-export function wordLength(w: usize): u32 {
-  return load<u32>(w, 4);
-}
-
 /** Copies the word to `dst`, which needs 16 bytes of slack. Returns the address after it. */
-export function putWord(dst: usize, w: usize): usize {
-  copyLoose(dst, wordStart(w), wordLength(w));
-  return dst + wordLength(w);
+export function putWord(dst: usize, w: Word): usize {
+  copyLoose(dst, w.start, w.length);
+  return dst + w.length;
 }
 
 /** Bytes that all words take in a request for the host (output.ts). */
 export function allWordsBytes(): u32 {
   let bytes: u32 = 0;
-  for (let i: u32 = 0, n = wordCount(); i < n; i++) bytes += 4 + pad4(wordLength(word(i)));
+  for (let i: u32 = 0, n = wordCount(); i < n; i++) bytes += 4 + pad4(word(i).length);
   return bytes;
 }
 
 /** Writes all words at `at`, each with its length. Returns the address after them. */
 export function putAllWords(at: usize): usize {
   for (let i: u32 = 0, n = wordCount(); i < n; i++) {
-    store<u32>(at, wordLength(word(i)));
-    memory.copy(at + 4, wordStart(word(i)), wordLength(word(i)));
-    at += 4 + pad4(wordLength(word(i)));
+    store<u32>(at, word(i).length);
+    memory.copy(at + 4, word(i).start, word(i).length);
+    at += 4 + pad4(word(i).length);
   }
   return at;
 }
@@ -89,9 +82,9 @@ export function clearWords(): void {
 export function addWord(start: usize, length: u32): bool {
   const n = words.count;
   if (n == words.capacity && !growTable()) return false;
-  const w: usize = words.table + (n << 3);
-  store<u32>(w, <u32>start);
-  store<u32>(w, length, 4);
+  const w = changetype<Word>(words.table + (n << 3));
+  w.start = start;
+  w.length = length;
   words.count = n + 1;
   return true;
 }

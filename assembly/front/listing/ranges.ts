@@ -20,11 +20,12 @@ import { heapFree, heapAllocate } from '../heap';
 import { MSG_KEYS_LIMIT, MSG_RANGE_OPTION } from '../messages';
 import { constant, joinRequest, readCause } from '../place';
 import { COUNTS, IN_TRANSACTION, Listing, PAGE, REVERSE, WITH_VALUES } from './walks';
-import { putWord, word, wordCount, wordLength, wordStart } from '../input/words';
+import { putWord, word, wordCount } from '../input/words';
 import { ERROR_REQUESTS_FULL } from '../../apply/errors';
 import { COUNT, KEYS } from '../../apply/requests';
 import { pad4 } from '../../memory/memory';
 import { isBefore } from '../../order/word';
+import { Word } from '../input/word';
 
 const DEFAULT_LIMIT: u32 = 1000;
 const LARGEST_LIMIT: i64 = 1_000_000;
@@ -44,29 +45,29 @@ export function barrierCause(c: Connection): u32 {
 export function keysCommand(c: Connection): u32 {
   const n = wordCount();
   // Options have two words each, so a prefix makes their number odd.
-  const prefix: usize = (n & 1) == 0 ? word(1) : 0;
-  let after: usize = 0;
+  const prefix: Word | null = (n & 1) == 0 ? word(1) : null;
+  let after: Word | null = null;
   let limit: u32 = 0;
-  for (let i: u32 = prefix == 0 ? 1 : 2; i < n; i += 2) {
-    if (after == 0 && isOption(word(i), AFTER)) after = word(i + 1);
+  for (let i: u32 = prefix == null ? 1 : 2; i < n; i += 2) {
+    if (after == null && isOption(word(i), AFTER)) after = word(i + 1);
     else if (limit == 0 && isOption(word(i), LIMIT)) {
       limit = limitIn(word(i + 1));
       if (limit == 0) return errorWord(c, MSG_KEYS_LIMIT, word(i + 1));
       // The first word that is no option is the prefix.
     } else return errorWord(c, MSG_KEYS_LIMIT, word(i == 1 ? 2 : i));
   }
-  if (prefix != 0 && tooLong(prefix, front.maxKey)) return keyError(c, prefix);
-  if (after != 0 && tooLong(after, front.maxKey)) return keyError(c, after);
+  if (prefix != null && tooLong(prefix, front.maxKey)) return keyError(c, prefix);
+  if (after != null && tooLong(after, front.maxKey)) return keyError(c, after);
   if (limit == 0) limit = DEFAULT_LIMIT;
-  const isBeyond = after != 0 && (prefix == 0 || !isLess(after, prefix));
+  const isBeyond = after != null && (prefix == null || !isLess(after, prefix));
   return listing(c, 0, limit, isBeyond ? after : prefix, isBeyond, prefix, true);
 }
 
 /** COUNT [prefix]. */
 export function countCommand(c: Connection): u32 {
-  const prefix: usize = wordCount() == 1 ? 0 : word(1);
-  if (prefix != 0 && tooLong(prefix, front.maxKey)) return keyError(c, prefix);
-  if (c.txn != null || (prefix != 0 && wordLength(prefix) != 0)) {
+  const prefix: Word | null = wordCount() == 1 ? null : word(1);
+  if (prefix != null && tooLong(prefix, front.maxKey)) return keyError(c, prefix);
+  if (c.txn != null || (prefix != null && prefix.length != 0)) {
     return listing(c, COUNTS, u32.MAX_VALUE, prefix, false, prefix, true);
   }
   const cause = readCause(c);
@@ -94,20 +95,28 @@ export function rangeCommand(c: Connection): u32 {
 }
 
 /** The number of a LIMIT; 0 when it is none within the bounds. */
-function limitIn(w: usize): u32 {
+function limitIn(w: Word): u32 {
   const number = isNumber(w) ? numberIn(w) : 0;
   return number < 1 || number > LARGEST_LIMIT ? 0 : <u32>number;
 }
 
-function isLess(a: usize, b: usize): bool {
-  return isBefore(<u32>wordStart(a), wordLength(a), <u32>wordStart(b), wordLength(b));
+function isLess(a: Word, b: Word): bool {
+  return isBefore(<u32>a.start, a.length, <u32>b.start, b.length);
 }
 
 /**
  * Adds the request of a listing (walks.ts). Its range begins with the key `from`, or after it, and ends before the key
- * `to`, or with the last key that has this prefix. Both are words, or 0 for the empty key.
+ * `to`, or with the last key that has this prefix. Both are words, or null for the empty key.
  */
-function listing(c: Connection, what: u32, limit: u32, from: usize, after: bool, to: usize, isPrefix: bool): u32 {
+function listing(
+  c: Connection,
+  what: u32,
+  limit: u32,
+  from: Word | null,
+  after: bool,
+  to: Word | null,
+  isPrefix: bool,
+): u32 {
   const bytes = <u32>offsetof<Listing>() + pad4(lengthOf(from) + (after ? 1 : 0)) + pad4(lengthOf(to));
   const txn = c.txn;
   let at: usize;
@@ -135,20 +144,20 @@ function listing(c: Connection, what: u32, limit: u32, from: usize, after: bool,
   return CAUSE_NONE;
 }
 
-function lengthOf(w: usize): u32 {
-  return w == 0 ? 0 : wordLength(w);
+function lengthOf(w: Word | null): u32 {
+  return w == null ? 0 : w.length;
 }
 
 /** Writes the range of a listing. It needs 16 bytes of slack. */
-function putRange(request: Listing, from: usize, after: bool, to: usize, isPrefix: bool): void {
+function putRange(request: Listing, from: Word | null, after: bool, to: Word | null, isPrefix: bool): void {
   let length = lengthOf(from);
-  if (from != 0) putWord(request.from, from);
+  if (from != null) putWord(request.from, from);
   // The first key after another one has a zero behind it.
   if (after) store<u8>(request.from + length++, 0);
   request.fromLength = length;
   const end = request.to;
   let endLength = lengthOf(to);
-  if (to != 0) putWord(end, to);
+  if (to != null) putWord(end, to);
   if (isPrefix) {
     // The first key after all with a prefix is the prefix with a greater last byte. There is none after a byte of 255.
     while (endLength != 0 && load<u8>(end + endLength - 1) == 0xff) endLength--;

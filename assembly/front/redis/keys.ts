@@ -12,10 +12,10 @@ import {
   MSG_EXPIRE_TIME,
   MSG_SYNTAX_ERROR,
 } from '../resp/messages';
-import { word, wordCount, wordLength, wordStart } from '../input/words';
-import { currentName, currentNameLength, shortWord } from './names';
+import { word, wordCount } from '../input/words';
+import { shortWord } from './names';
 import { addCurrent, PRESENT, SECONDS, shapeAs, TYPE } from './shapes';
-import { queuePart, queueStep, sendStep, step, stepIfDeadline, stepTime } from './step';
+import { EMPTY_KEY, queuePart, queueStep, sendStep, step, stepIfDeadline, stepTime } from './step';
 import { versionInForce } from '../../apply/apply';
 import { ERROR_NOT_INTEGER } from '../../apply/errors';
 import { EXISTS, EXPIRES, PTTL } from '../../apply/requests';
@@ -39,6 +39,7 @@ import {
 } from '../../apply/operations/step-format';
 import { WIPE_VERSION } from '../../apply/validate';
 import { isQueueing } from './queue';
+import { Word } from '../input/word';
 
 const NX: u64 = ascii('nx');
 const XX: u64 = ascii('xx');
@@ -56,7 +57,7 @@ export const WALL: i64 = 1_700_000_000_000;
 
 /** An error with the name of the current command. */
 export function expireError(c: Connection): u32 {
-  return constantWord(c, MSG_EXPIRE_TIME, currentName(), currentNameLength());
+  return constantWord(c, MSG_EXPIRE_TIME, front.command.name, front.command.nameLength);
 }
 
 // ---- several keys
@@ -85,7 +86,7 @@ export function flushCommand(c: Connection): u32 {
     if (isQueueing() && versionCause(c) == CAUSE_NONE) c.flags |= IS_ABORTED;
     return refuseOldVersion(c);
   }
-  step(0, GIVE_STATUS, WIPE, KEEP_DEADLINE);
+  step(EMPTY_KEY, GIVE_STATUS, WIPE, KEEP_DEADLINE);
   return sendStep(c);
 }
 
@@ -125,7 +126,7 @@ export function expireCommand(c: Connection, unit: i64, isMoment: bool): u32 {
   let options: u32 = 0;
   for (let i: u32 = 3, n = wordCount(); i < n; i++) {
     const option = expireOption(word(i));
-    if (option == 0) return constantWord(c, MSG_EXPIRE_OPTION, wordStart(word(i)), wordLength(word(i)));
+    if (option == 0) return constantWord(c, MSG_EXPIRE_OPTION, word(i).start, word(i).length);
     options |= option;
   }
   if ((options & HAS_NX) != 0 && options != HAS_NX) return constant(c, MSG_EXPIRE_EXCLUSIVE);
@@ -141,7 +142,7 @@ export function expireCommand(c: Connection, unit: i64, isMoment: bool): u32 {
   return sendStep(c);
 }
 
-function expireOption(w: usize): u32 {
+function expireOption(w: Word): u32 {
   const option = shortWord(w);
   if (option == NX) return HAS_NX;
   if (option == XX) return HAS_XX;

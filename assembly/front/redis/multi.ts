@@ -36,7 +36,7 @@ import {
   MSG_WATCH_IN_MULTI,
 } from '../resp/messages';
 import { reserveCarried, stepsInForce } from '../steps';
-import { putWord, word, wordCount, wordLength } from '../input/words';
+import { putWord, word, wordCount } from '../input/words';
 import { execHosted, keepWords } from './hosted';
 import { EXEC, giveShape, reserveShape } from './shapes';
 import { carries, storesData } from './step';
@@ -149,7 +149,7 @@ export function watchCommand(c: Connection): u32 {
       if (cause == CAUSE_NONE) failWatch(c);
       return cause;
     }
-    bytes += 4 + pad4(wordLength(word(i)));
+    bytes += 4 + pad4(word(i).length);
   }
   if (!connIdle(c)) return CAUSE_IDLE;
   const cause = readCause(c);
@@ -160,9 +160,9 @@ export function watchCommand(c: Connection): u32 {
   store<u32>(request, bytes, 4);
   let to = request + 8;
   for (let i: u32 = 1, n = wordCount(); i < n; i++) {
-    store<u32>(to, wordLength(word(i)));
+    store<u32>(to, word(i).length);
     putWord(to + 4, word(i));
-    to += 4 + pad4(wordLength(word(i)));
+    to += 4 + pad4(word(i).length);
   }
   c.flags |= IS_BARRIER;
   return CAUSE_NONE;

@@ -1,26 +1,20 @@
 /**
  * The names of the RESP commands, and what the front has to know of each. They are in the text blob, behind the texts
- * of RESP replies (resp/texts.ts):
- *
- * ```
- *  0  u32  number of commands     4  u32  0
- *  8  commands, 24 bytes each:
- *        0  16 B  name in lower case, zeros after it
- *       16  i32   arity: words with the name; negative: at least so many
- *       20  u32   code (resp/messages.ts); 0: the host answers the command
- * ```
+ * of RESP replies (resp/texts.ts): u32 number of commands, u32 0, then a RedisCommand for each.
  *
  * A name has only letters and underscores, and at most 16 of them. Setting bit 5 of each byte of a word turns exactly
  * the upper-case letters into lower case, and no other byte into a letter. It changes an underscore too, so the few
  * names with one are found at the second attempt. A hash table with 256 addresses of commands at F_REDIS_NAMES maps
  * names to commands.
  */
-import { FAIL_TEXTS, front } from '../front';
-import { wordCount, wordLength, wordStart } from '../input/words';
+import { FAIL_TEXTS } from '../front';
+import { wordCount } from '../input/words';
 import { F_REDIS_NAMES, OWN, TEXT_BASE } from '../../layout';
 import { check } from '../../memory/memory';
+import { Word } from '../input/word';
+import { RedisCommand } from './command';
 
-const COMMAND_BYTES: u32 = 24;
+const COMMAND_BYTES = <u32>offsetof<RedisCommand>();
 const MASK: u32 = 255;
 const LOWER: u64 = 0x2020202020202020;
 
@@ -30,42 +24,16 @@ function commands(): usize {
 
 // ---- what is known of a command
 
-// @ts-ignore: decorator
-@inline
-export function nameOf(command: usize): usize {
-  return command;
-}
-
-export function nameLength(command: usize): u32 {
-  const high = load<u64>(command, 8);
-  return high != 0 ? 16 - (<u32>clz(high) >> 3) : 8 - (<u32>clz(load<u64>(command)) >> 3);
-}
-
 /** Its place in the table. */
-export function placeOf(command: usize): u32 {
-  return <u32>(command - commands() - 8) / COMMAND_BYTES;
-}
-
-// @ts-ignore: decorator
-@inline
-export function codeOf(command: usize): u32 {
-  return load<u32>(command, 20);
-}
-
-/** The name of the current command, for errors that show it. */
-export function currentName(): usize {
-  return nameOf(front.command);
-}
-
-export function currentNameLength(): u32 {
-  return nameLength(front.command);
+export function placeOf(command: RedisCommand): u32 {
+  return <u32>(changetype<usize>(command) - commands() - 8) / COMMAND_BYTES;
 }
 
 /** Whether the command that is being parsed has as many words as this one takes. */
 // @ts-ignore: decorator
 @inline
-export function arityFits(command: usize): bool {
-  const arity = load<i32>(command, 16);
+export function arityFits(command: RedisCommand): bool {
+  const arity = command.arity;
   const words = <i32>wordCount();
   return arity >= 0 ? words == arity : words >= -arity;
 }
@@ -82,8 +50,8 @@ function lowerCase(p: usize, length: u32): u64 {
 }
 
 /** A word of at most 8 bytes in lower case, as a little-endian number; 0: it is longer, or empty. */
-export function shortWord(w: usize): u64 {
-  return wordLength(w) > 8 ? 0 : lowerCase(wordStart(w), wordLength(w));
+export function shortWord(w: Word): u64 {
+  return w.length > 8 ? 0 : lowerCase(w.start, w.length);
 }
 
 // @ts-ignore: decorator
@@ -92,14 +60,14 @@ function home(low: u64, high: u64): u32 {
   return <u32>((low ^ (high * 0xff51afd7ed558ccd)) * 0x9e3779b97f4a7c15 >> 56);
 }
 
-/** The command whose name this word is, or 0. */
-export function redisCommand(w: usize): usize {
-  const length = wordLength(w);
-  if (length == 0 || length > 16) return 0;
-  const low = lowerCase(wordStart(w), length);
-  const high = length > 8 ? lowerCase(wordStart(w) + 8, length - 8) : 0;
+/** The command whose name this word is. */
+export function redisCommand(w: Word): RedisCommand | null {
+  const length = w.length;
+  if (length == 0 || length > 16) return null;
+  const low = lowerCase(w.start, length);
+  const high = length > 8 ? lowerCase(w.start + 8, length - 8) : 0;
   const command = find(low, high);
-  return command != 0 ? command : find(underscores(low), underscores(high));
+  return command != null ? command : find(underscores(low), underscores(high));
 }
 
 /** Makes underscores of the bytes that bit 5 has made of them. */
@@ -112,11 +80,11 @@ function underscores(word: u64): u64 {
 
 // @ts-ignore: decorator
 @inline
-function find(low: u64, high: u64): usize {
+function find(low: u64, high: u64): RedisCommand | null {
   let place = home(low, high);
   while (true) {
-    const command: usize = load<u32>(OWN + F_REDIS_NAMES + (place << 2));
-    if (command == 0 || (load<u64>(command) == low && load<u64>(command, 8) == high)) return command;
+    const command = load<RedisCommand | null>(OWN + F_REDIS_NAMES + (place << 2));
+    if (command == null || (command.low == low && command.high == high)) return command;
     place = (place + 1) & MASK;
   }
 }
@@ -127,9 +95,9 @@ export function redisNamesInit(): void {
   check(count < MASK, FAIL_TEXTS);
   memory.fill(OWN + F_REDIS_NAMES, 0, (MASK + 1) << 2);
   for (let i: u32 = 0; i < count; i++) {
-    const command = commands() + 8 + i * COMMAND_BYTES;
-    let place = home(load<u64>(command), load<u64>(command, 8));
+    const command = changetype<RedisCommand>(commands() + 8 + i * COMMAND_BYTES);
+    let place = home(command.low, command.high);
     while (load<u32>(OWN + F_REDIS_NAMES + (place << 2)) != 0) place = (place + 1) & MASK;
-    store<u32>(OWN + F_REDIS_NAMES + (place << 2), <u32>command);
+    store<RedisCommand>(OWN + F_REDIS_NAMES + (place << 2), command);
   }
 }

@@ -1,11 +1,11 @@
 /** Queues commands between MULTI and EXEC whose replies are known already (multi.ts). */
 import { CAUSE_AGAIN, CAUSE_NONE, Connection } from '../conn';
 import { front } from '../front';
-import { wordLength } from '../input/words';
 import { addShape, SAID } from './shapes';
 import { BYTES } from '../../apply/outcomes';
 import { F_LOCAL_REPLY_BYTES, OWN } from '../../layout';
 import { pad4 } from '../../memory/memory';
+import { Word } from '../input/word';
 
 // @ts-ignore: decorator
 @inline
@@ -22,11 +22,11 @@ export function queueLocalReply(c: Connection, bytes: u32): u32 {
 }
 
 /** Queues a command whose reply is this word. */
-export function queueWord(c: Connection, w: usize): u32 {
-  const data = addShape(c.queuedShapesHolder, SAID, 0, 8 + pad4(wordLength(w)));
+export function queueWord(c: Connection, w: Word): u32 {
+  const data = addShape(c.queuedShapesHolder, SAID, 0, 8 + pad4(w.length));
   if (data == 0) return CAUSE_AGAIN;
   store<u32>(data, BYTES << 16);
-  store<u32>(data, wordLength(w), 4);
-  memory.copy(data + 8, load<u32>(w), wordLength(w));
+  store<u32>(data, w.length, 4);
+  memory.copy(data + 8, w.start, w.length);
   return CAUSE_NONE;
 }

@@ -87,7 +87,7 @@ import {
 import { respText, respTextLength } from '../resp/texts';
 import { FIRST_PLACE, refusalOf, refuseFor } from '../permissions';
 import { refuseLate } from '../input/admission';
-import { word, wordCount, wordLength, wordStart } from '../input/words';
+import { word, wordCount } from '../input/words';
 import {
   dateCommand,
   expireCommand,
@@ -108,17 +108,7 @@ import {
   unwatchCommand,
   watchCommand,
 } from './multi';
-import {
-  arityFits,
-  codeOf,
-  currentName,
-  currentNameLength,
-  nameLength,
-  nameOf,
-  placeOf,
-  redisCommand,
-  shortWord,
-} from './names';
+import { arityFits, placeOf, redisCommand, shortWord } from './names';
 import { shapePlain } from './shapes';
 import {
   addCommand,
@@ -139,6 +129,8 @@ import {
 } from './strings';
 import { ERROR_NOT_INTEGER } from '../../apply/errors';
 import { failWatch } from './watch';
+import { Word } from '../input/word';
+import { RedisCommand } from './command';
 
 const POST: u64 = ascii('post');
 const HOST: u64 = ascii('host:');
@@ -148,13 +140,13 @@ const SHOWN: u32 = 128;
 /** Carries out the command whose words are there, at least one. */
 export function runRequest(c: Connection): u32 {
   const command = inline.always(redisCommand(word(0)));
-  if (command == 0) return unknownCommand(c);
+  if (command == null) return unknownCommand(c);
   if (!arityFits(command)) return wrongArity(c, command);
   shapePlain();
-  front.command = <u32>command;
+  front.command = command;
   const refusal = refusalOf(c, FIRST_PLACE + placeOf(command));
-  if (refusal != 0) return spoil(c, refuseFor(c, refusal, nameOf(command), nameLength(command)));
-  const code = codeOf(command);
+  if (refusal != 0) return spoil(c, refuseFor(c, refusal, command.name, command.nameLength));
+  const code = command.code;
   if ((c.flags & IS_SUBSCRIBER) != 0 && code != DO_QUIT) return hostCommand(c, code == DO_RESET);
   if ((c.flags & IS_MULTI) == 0 || runsInMulti(code)) return inline.always(dispatch(c, code));
   if (code == 0 || code == DO_DBSIZE) return queueHosted(c);
@@ -167,7 +159,7 @@ export function runRequest(c: Connection): u32 {
 /** Refuses the command whose words are there, because it has waited for too long. */
 export function refuseRequest(c: Connection): u32 {
   const cause = refuseLate(c);
-  if (cause == CAUSE_NONE && codeOf(front.command) == DO_WATCH) failWatch(c);
+  if (cause == CAUSE_NONE && front.command.code == DO_WATCH) failWatch(c);
   return cause;
 }
 
@@ -266,7 +258,7 @@ function dispatchKeys(c: Connection, code: u32): u32 {
 function dispatchConnection(c: Connection, code: u32): u32 {
   switch (code) {
     case DO_PING:
-      if (wordCount() > 2) return constantWord(c, MSG_WRONG_ARITY, currentName(), currentNameLength());
+      if (wordCount() > 2) return constantWord(c, MSG_WRONG_ARITY, front.command.name, front.command.nameLength);
       return wordCount() == 1 ? constant(c, MSG_PONG) : sayWord(c, word(1));
     case DO_ECHO:
       return sayWord(c, word(1));
@@ -297,13 +289,13 @@ export function spoil(c: Connection, cause: u32): u32 {
   return cause;
 }
 
-function wrongArity(c: Connection, command: usize): u32 {
-  if (codeOf(command) == DO_EXEC) {
+function wrongArity(c: Connection, command: RedisCommand): u32 {
+  if (command.code == DO_EXEC) {
     const cause = constant(c, MSG_EXEC_ARITY);
     if (cause == CAUSE_NONE) endMulti(c);
     return cause;
   }
-  return spoil(c, constantWord(c, MSG_WRONG_ARITY, nameOf(command), nameLength(command)));
+  return spoil(c, constantWord(c, MSG_WRONG_ARITY, command.name, command.nameLength));
 }
 
 /**
@@ -327,7 +319,7 @@ function unknownCommand(c: Connection): u32 {
   putText(text + before + 1, length - before - 1);
   let shown: u32 = 0;
   for (let i: u32 = 1, n = wordCount(); i < n && shown < SHOWN; i++) {
-    putMark(0x27, 1);
+    putMark(ascii("'"), 1);
     shown += putShown(word(i), SHOWN - shown) + 3;
     putMark(ascii("' "), 2);
   }
@@ -343,12 +335,12 @@ function putMark(mark: u32, bytes: u32): void {
 }
 
 /** Writes the first bytes of a word, up to a zero byte, with blanks for line ends. Returns their number. */
-function putShown(w: usize, maximum: u32): u32 {
+function putShown(w: Word, maximum: u32): u32 {
   let length: u32 = 0;
-  while (length < min(wordLength(w), maximum) && load<u8>(wordStart(w) + length) != 0) length++;
+  while (length < min(w.length, maximum) && load<u8>(w.start + length) != 0) length++;
   const at = reserve(length);
   for (let i: u32 = 0; i < length; i++) {
-    const byte: u32 = load<u8>(wordStart(w) + i);
+    const byte: u32 = load<u8>(w.start + i);
     store<u8>(at + i, byte == 13 || byte == 10 ? 32 : byte);
   }
   wrote(at + length);

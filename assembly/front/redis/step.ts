@@ -10,7 +10,6 @@ import { putPadding } from '../operation';
 import { constant, deletionsOnly, refuseOldVersion, writeCause } from '../place';
 import { publishedLength } from '../reads/published';
 import { reserveCarried, stepsInForce } from '../steps';
-import { wordLength, wordStart } from '../input/words';
 import { shapeFits, shapeNext, addCurrent } from './shapes';
 import { ERROR_DISK_FULL } from '../../apply/errors';
 import {
@@ -31,6 +30,7 @@ import { CODE_STEP, HEAD } from '../../apply/validate';
 import { F_STEP, OWN } from '../../layout';
 import { pad4 } from '../../memory/memory';
 import { listReserve, listTook } from '../lists';
+import { Word } from '../input/word';
 
 @unmanaged @at(F_STEP)
 export class Step {
@@ -39,9 +39,9 @@ export class Step {
   /** Each has that for the value in its low 4 bits, and that for the deadline in the next 4. */
   conditions: u32;
   effects: u32;
-  key: u32;
+  key: Word;
   /** The word that the condition compares with. */
-  operand: u32;
+  operand: Word | null;
   /** The data is `headBytes` of `dataHead`, then `dataBytes` at `data`. */
   headBytes: u32;
   data: u32;
@@ -53,22 +53,25 @@ export class Step {
 
 const current = changetype<Step>(OWN);
 
+/** The first page of memory is all zeros, so a word there is empty. */
+export const EMPTY_KEY = changetype<Word>(0);
+
 /** Times beyond this many ms are cut off: no deadline can be later. */
 const LARGEST_TIME: i64 = ((<i64>1) << 53) - 1;
 
 // ---- describing a step
 
-/** Begins with a step on a key, a word (0: the empty key), that has no condition, data or time. */
-export function step(key: usize, gives: u32, value: u32, deadline: u32): void {
+/** Begins with a step on a key that has no condition, data or time. */
+export function step(key: Word, gives: u32, value: u32, deadline: u32): void {
   memory.fill(OWN + F_STEP, 0, offsetof<Step>() - F_STEP);
   current.gives = gives;
   current.effects = value | (deadline << 4);
-  current.key = <u32>key;
+  current.key = key;
 }
 
-export function stepData(w: usize): void {
-  current.data = <u32>wordStart(w);
-  current.dataBytes = wordLength(w);
+export function stepData(w: Word): void {
+  current.data = <u32>w.start;
+  current.dataBytes = w.length;
 }
 
 /** Puts 8 bytes before the data: a number to add, or where to splice. */
@@ -78,9 +81,9 @@ export function stepHead(head: u64): void {
 }
 
 /** Adds a condition on the value. `operand` is the word that IF_EQUAL and IF_DIFFERENT compare with. */
-export function stepIf(condition: u32, operand: usize): void {
+export function stepIf(condition: u32, operand: Word | null = null): void {
   current.conditions |= condition;
-  current.operand = <u32>operand;
+  current.operand = operand;
 }
 
 export function stepIfDeadline(condition: u32): void {
@@ -100,33 +103,33 @@ function isTimed(): bool {
 function valueBytes(): u32 {
   const condition = current.conditions & 15;
   const compares = condition == IF_EQUAL || condition == IF_DIFFERENT;
-  const operand = compares ? 4 + wordLength(current.operand) : 0;
+  const operand = compares ? 4 + changetype<Word>(current.operand).length : 0;
   return operand + current.headBytes + current.dataBytes;
 }
 
 /** Size of the step in bytes. */
 export function stepBytes(): u32 {
-  return HEAD + pad4(wordLength(current.key) + valueBytes()) + (isTimed() ? 8 : 0);
+  return HEAD + pad4(current.key.length + valueBytes()) + (isTimed() ? 8 : 0);
 }
 
 /** Writes the step at `at`. `more`: the next one belongs to the same step. Returns the address after it. */
 export function putStep(at: usize, more: bool): usize {
-  const key: usize = current.key;
+  const key = current.key;
   const flags = (current.gives << 4) | (isTimed() ? STEP_TIME : 0) | (more ? STEP_MORE : 0);
   const value = valueBytes();
   const headBytes = current.headBytes;
   const dataBytes = current.dataBytes;
   store<u32>(at, CODE_STEP | (flags << 8) | (current.conditions << 16) | (current.effects << 24));
-  store<u32>(at, wordLength(key), 4);
+  store<u32>(at, key.length, 4);
   store<u32>(at, value, 8);
   at += HEAD;
-  memory.copy(at, wordStart(key), wordLength(key));
-  at += wordLength(key);
+  memory.copy(at, key.start, key.length);
+  at += key.length;
   if (value != headBytes + dataBytes) {
-    const operand: usize = current.operand;
-    store<u32>(at, wordLength(operand));
-    memory.copy(at + 4, wordStart(operand), wordLength(operand));
-    at += 4 + wordLength(operand);
+    const operand = changetype<Word>(current.operand);
+    store<u32>(at, operand.length);
+    memory.copy(at + 4, operand.start, operand.length);
+    at += 4 + operand.length;
   }
   memory.copy(at, OWN + offsetof<Step>('dataHead'), headBytes);
   at += headBytes;
@@ -152,7 +155,7 @@ export function storesData(effects: u32): bool {
 
 /** Sends the step, which is the whole command. Returns the cause for which it must wait. */
 export function sendStep(c: Connection): u32 {
-  const key: usize = current.key;
+  const key = current.key;
   if (tooLong(key, front.maxKey)) return keyError(c, key);
   if (front.queueing != 0) return queueStep(c);
   if (!stepsInForce()) return refuseOldVersion(c);
@@ -162,7 +165,7 @@ export function sendStep(c: Connection): u32 {
   if (cause != CAUSE_NONE) return cause;
   if (!shapeFits(c)) return CAUSE_AGAIN;
   if (carries(current.gives, effects)) {
-    if (!reserveCarried(c, publishedLength(wordStart(key), wordLength(key)))) return CAUSE_ENTRY;
+    if (!reserveCarried(c, publishedLength(key.start, key.length))) return CAUSE_ENTRY;
   }
   shapeNext(c);
   commandDone(c, putStep(operationsAt(c), false));

@@ -9,9 +9,9 @@ import { OP_COMMIT, putOperation } from '../operation';
 import { constant, constantBytes, constantWord, deletionsOnly, refuseOldVersion, writeCause } from '../place';
 import { MSG_DECREMENT, MSG_EXPIRE_TIME, MSG_OFFSET_RANGE, MSG_SYNTAX_ERROR, MSG_WRONG_ARITY } from '../resp/messages';
 import { stepsInForce } from '../steps';
-import { word, wordCount, wordLength, wordStart } from '../input/words';
+import { word, wordCount } from '../input/words';
 import { expireError, WALL } from './keys';
-import { currentName, currentNameLength, shortWord } from './names';
+import { shortWord } from './names';
 import {
   addCurrent,
   ANY,
@@ -52,6 +52,7 @@ import {
 } from '../../apply/operations/step-format';
 import { OP_LIST } from '../../apply/validate';
 import { isQueueing, queueWord } from './queue';
+import { Word } from '../input/word';
 
 const NX: u64 = ascii('nx');
 const XX: u64 = ascii('xx');
@@ -84,8 +85,8 @@ const MOMENTS: u32 = HAS_EXAT | HAS_PXAT;
 const IN_SECONDS: u32 = HAS_EX | HAS_EXAT;
 
 /** Replies with a word of the request. */
-export function sayWord(c: Connection, w: usize): u32 {
-  return isQueueing() ? queueWord(c, w) : constantBytes(c, wordStart(w), wordLength(w));
+export function sayWord(c: Connection, w: Word): u32 {
+  return isQueueing() ? queueWord(c, w) : constantBytes(c, w.start, w.length);
 }
 
 // ---- reads
@@ -131,7 +132,7 @@ export function mgetCommand(c: Connection): u32 {
 /** Parses the options from word `first` on. False: a syntax error. */
 function takeOptions(first: u32, isSet: bool): bool {
   let found: u32 = 0;
-  front.timeWord = 0;
+  front.timeWord = null;
   for (let i = first, n = wordCount(); i < n; i++) {
     const option = optionOf(word(i), isSet);
     const group = (option & CONDITIONS) != 0 ? CONDITIONS : (option & DEADLINES) != 0 ? DEADLINES : 0;
@@ -141,14 +142,14 @@ function takeOptions(first: u32, isSet: bool): bool {
     const hasTime = (option & (IN_SECONDS | HAS_PX | HAS_PXAT)) != 0;
     if (!hasTime && (option & (HAS_IFEQ | HAS_IFNE)) == 0) continue;
     if (++i == n) return false;
-    if (hasTime) front.timeWord = <u32>word(i);
-    else front.oldWord = <u32>word(i);
+    if (hasTime) front.timeWord = word(i);
+    else front.oldWord = word(i);
   }
   front.options = found;
   return true;
 }
 
-function optionOf(w: usize, isSet: bool): u32 {
+function optionOf(w: Word, isSet: bool): u32 {
   const option = shortWord(w);
   if (option == EX) return HAS_EX;
   if (option == PX) return HAS_PX;
@@ -163,7 +164,7 @@ function optionOf(w: usize, isSet: bool): u32 {
 }
 
 /** Takes the time of a step from a word in units of `unit` ms. Returns CAUSE_NONE, or what `isWrong` is for. */
-function takeTime(w: usize, unit: i64, isMoment: bool): u32 {
+function takeTime(w: Word, unit: i64, isMoment: bool): u32 {
   if (!isNumber(w)) return ERROR_NOT_INTEGER;
   const n = numberIn(w);
   if (n <= 0 || n > i64.MAX_VALUE / unit) return BAD_TIME;
@@ -182,8 +183,8 @@ function timeError(c: Connection, problem: u32): u32 {
 /** Takes the time that the options name. 0: there is none, or it is good. */
 function optionTime(): u32 {
   const options = front.options;
-  const w: usize = front.timeWord;
-  return w == 0 ? 0 : takeTime(w, (options & IN_SECONDS) != 0 ? 1000 : 1, (options & MOMENTS) != 0);
+  const w: Word | null = front.timeWord;
+  return w == null ? 0 : takeTime(w, (options & IN_SECONDS) != 0 ? 1000 : 1, (options & MOMENTS) != 0);
 }
 
 // ---- SET and its kin
@@ -194,7 +195,7 @@ export function setCommand(c: Connection): u32 {
   const options = front.options;
   let deadline = CLEAR;
   if ((options & HAS_KEEPTTL) != 0) deadline = KEEP_DEADLINE;
-  else if (front.timeWord != 0) deadline = (options & MOMENTS) != 0 ? MOMENT : LIFETIME;
+  else if (front.timeWord != null) deadline = (options & MOMENTS) != 0 ? MOMENT : LIFETIME;
   step(word(1), (options & HAS_GET) != 0 ? GIVE_VALUE : GIVE_STATUS, PUT, deadline);
   stepData(word(2));
   const problem = optionTime();
@@ -204,9 +205,9 @@ export function setCommand(c: Connection): u32 {
 }
 
 function takeCondition(options: u32): void {
-  const old: usize = front.oldWord;
-  if ((options & HAS_NX) != 0) stepIf(IF_ABSENT, 0);
-  else if ((options & HAS_XX) != 0) stepIf(IF_PRESENT, 0);
+  const old: Word | null = front.oldWord;
+  if ((options & HAS_NX) != 0) stepIf(IF_ABSENT);
+  else if ((options & HAS_XX) != 0) stepIf(IF_PRESENT);
   else if ((options & HAS_IFEQ) != 0) stepIf(IF_EQUAL, old);
   else if ((options & HAS_IFNE) != 0) stepIf(IF_DIFFERENT, old);
 }
@@ -231,7 +232,7 @@ export function setexCommand(c: Connection, unit: i64): u32 {
 export function setnxCommand(c: Connection): u32 {
   step(word(1), GIVE_COUNT, PUT, CLEAR);
   stepData(word(2));
-  stepIf(IF_ABSENT, 0);
+  stepIf(IF_ABSENT);
   return sendStep(c);
 }
 
@@ -250,7 +251,7 @@ export function getexCommand(c: Connection): u32 {
   step(word(1), GIVE_VALUE, KEEP_VALUE, (options & HAS_PERSIST) != 0 ? CLEAR : isMoment ? MOMENT : LIFETIME);
   const problem = optionTime();
   if (problem == 0) return sendStep(c);
-  if (problem == BAD_TIME) shapeRefusal(MSG_EXPIRE_TIME, currentName(), currentNameLength());
+  if (problem == BAD_TIME) shapeRefusal(MSG_EXPIRE_TIME, front.command.name, front.command.nameLength);
   else shapeRefusal(problem, 0, 0);
   return getCommand(c);
 }
@@ -259,7 +260,7 @@ export function getexCommand(c: Connection): u32 {
 export function delexCommand(c: Connection): u32 {
   step(word(1), GIVE_COUNT, DELETE, KEEP_DEADLINE);
   if (wordCount() == 2) return sendStep(c);
-  if (wordCount() != 4) return constantWord(c, MSG_WRONG_ARITY, currentName(), currentNameLength());
+  if (wordCount() != 4) return constantWord(c, MSG_WRONG_ARITY, front.command.name, front.command.nameLength);
   const option = shortWord(word(2));
   // There are no digests here, and Redis' error for other words would recommend these two.
   if (option == IFDEQ || option == IFDNE) return constant(c, MSG_SYNTAX_ERROR);
@@ -276,7 +277,7 @@ export function delexCommand(c: Connection): u32 {
 /** MSET, and MSETNX, which sets all or none: one step with a part for each key. */
 export function msetCommand(c: Connection, ifAbsent: bool): u32 {
   const n = wordCount();
-  if ((n & 1) == 0) return constantWord(c, MSG_WRONG_ARITY, currentName(), currentNameLength());
+  if ((n & 1) == 0) return constantWord(c, MSG_WRONG_ARITY, front.command.name, front.command.nameLength);
   let bytes: u64 = 12;
   for (let i: u32 = 1; i < n; i += 2) {
     if (tooLong(word(i), front.maxKey)) return keyError(c, word(i));
@@ -306,7 +307,7 @@ function msetPart(i: u32, ifAbsent: bool): void {
   const isLast = i + 2 == wordCount();
   step(word(i), ifAbsent && isLast ? GIVE_COUNT : GIVE_STATUS, PUT, CLEAR);
   stepData(word(i + 1));
-  if (ifAbsent) stepIf(IF_ABSENT, 0);
+  if (ifAbsent) stepIf(IF_ABSENT);
 }
 
 function queueMset(c: Connection, ifAbsent: bool): u32 {
@@ -342,7 +343,7 @@ function queueAdd(c: Connection): u32 {
 }
 
 /** Describes a step that writes a word into the value at an offset. */
-function splice(w: usize, offset: u32): void {
+function splice(w: Word, offset: u32): void {
   step(word(1), GIVE_LENGTH, SPLICE, KEEP_DEADLINE);
   stepHead((<u64>front.maxValue << 32) | offset);
   stepData(w);
@@ -357,7 +358,7 @@ export function setrangeCommand(c: Connection): u32 {
   if (!isNumber(word(2))) return constant(c, ERROR_NOT_INTEGER);
   const offset = numberIn(word(2));
   if (offset < 0) return constant(c, MSG_OFFSET_RANGE);
-  if (wordLength(word(3)) == 0) return strlenCommand(c);
+  if (word(3).length == 0) return strlenCommand(c);
   if (offset > <i64>front.maxValue) return constant(c, ERROR_VALUE_GROWN);
   splice(word(3), <u32>offset);
   return sendStep(c);

@@ -11,14 +11,14 @@ import { FIRST_PLACE, refusalOf } from '../permissions';
 import { endWords, word, wordCount } from '../input/words';
 import { LAST_MESSAGE, PartialRequest } from './request';
 import { splitRequest } from './split';
+import { RedisCommand } from '../redis/command';
 
-/** A row of the command table begins with its name. */
 const PUBLISH: u64 = ascii('publish');
 const SPUBLISH: u64 = ascii('spublish');
 const MAX_TOGETHER: u32 = 256;
 
-function isPublish(command: usize): bool {
-  return command != 0 && (load<u64>(command) == PUBLISH || load<u64>(command) == SPUBLISH);
+function isPublish(command: RedisCommand | null): bool {
+  return command != null && (command.low == PUBLISH || command.low == SPUBLISH);
 }
 
 /**
@@ -44,6 +44,6 @@ export function morePublishes(c: Connection, r: PartialRequest, first: usize, en
 
 /** Whether the words are those of a PUBLISH that the connection's user may send. */
 function mayPublish(c: Connection): bool {
-  const command = wordCount() == 3 ? redisCommand(word(0)) : 0;
-  return isPublish(command) && refusalOf(c, FIRST_PLACE + placeOf(command)) == 0;
+  const command = wordCount() == 3 ? redisCommand(word(0)) : null;
+  return command != null && isPublish(command) && refusalOf(c, FIRST_PLACE + placeOf(command)) == 0;
 }

@@ -46,10 +46,11 @@ import {
   staysWithinLimit,
   writeCost,
 } from './txn';
-import { word, wordCount, wordLength, wordStart } from '../input/words';
+import { word, wordCount } from '../input/words';
 import { F_SCRATCH, OWN } from '../../layout';
 import { ownOutcome } from '../local-reply';
 import { Entry, Transaction } from './structures';
+import { Word } from '../input/word';
 
 export function inTransaction(c: Connection): bool {
   return c.txn != null;
@@ -85,13 +86,13 @@ function refuse(c: Connection, txn: Transaction, kept: u32, message: u32): u32 {
 }
 
 /** The entry for the only key of a command, after looking the key up; -1 when memory is exhausted. */
-function keyEntry(txn: Transaction, key: usize): i32 {
-  const i = takeEntry(txn, wordStart(key), wordLength(key));
+function keyEntry(txn: Transaction, key: Word): i32 {
+  const i = takeEntry(txn, key.start, key.length);
   if (i >= 0) lookUpKey(txn, entry(txn, i));
   return i;
 }
 
-export function txnGet(c: Connection, key: usize): u32 {
+export function txnGet(c: Connection, key: Word): u32 {
   const txn = openTxn(c);
   const kept = txn.entryCount;
   const i = keyEntry(txn, key);
@@ -144,47 +145,47 @@ function finish(
 }
 
 /** Whether the transaction sees this value, a word. */
-function seesValue(txn: Transaction, e: Entry, value: usize): bool {
-  const length = wordLength(value);
-  return seenLive(e) && seenLength(e) == length && equal(<u32>seenValue(txn, e), <u32>wordStart(value), length);
+function seesValue(txn: Transaction, e: Entry, value: Word): bool {
+  const length = value.length;
+  return seenLive(e) && seenLength(e) == length && equal(<u32>seenValue(txn, e), <u32>value.start, length);
 }
 
 /** SET. With a word `old`, it sets the key only if this is its value. */
-export function txnSet(c: Connection, flags: u32, ttl: u64, key: usize, value: usize, old: usize): u32 {
+export function txnSet(c: Connection, flags: u32, ttl: u64, key: Word, value: Word, old: Word | null): u32 {
   const txn = openTxn(c);
   const kept = txn.entryCount;
   const i = keyEntry(txn, key);
   if (i < 0) return refuse(c, txn, kept, ERROR_REQUESTS_FULL);
   const e = entry(txn, i);
   const condition = flags & (FLAG_NX | FLAG_XX);
-  const does = old != 0 ? seesValue(txn, e, old) : condition == 0 || seenLive(e) == (condition == FLAG_XX);
-  const depends = condition != 0 || old != 0;
+  const does = old != null ? seesValue(txn, e, old) : condition == 0 || seenLive(e) == (condition == FLAG_XX);
+  const depends = condition != 0 || old != null;
   const expiry = flags & FLAG_TTL;
-  if (!finish(c, i, kept, depends, does, wordStart(value), wordLength(value), expiry, ttl)) return CAUSE_NONE;
+  if (!finish(c, i, kept, depends, does, value.start, value.length, expiry, ttl)) return CAUSE_NONE;
   return answerWrite(c, does);
 }
 
-export function txnCas(c: Connection, key: usize, expected: usize, value: usize): u32 {
+export function txnCas(c: Connection, key: Word, expected: Word, value: Word): u32 {
   const txn = openTxn(c);
   const kept = txn.entryCount;
   const i = keyEntry(txn, key);
   if (i < 0) return refuse(c, txn, kept, ERROR_REQUESTS_FULL);
   const e = entry(txn, i);
   const does = seesValue(txn, e, expected);
-  if (!finish(c, i, kept, true, does, wordStart(value), wordLength(value), keptExpiry(e), keptTtl(e))) {
+  if (!finish(c, i, kept, true, does, value.start, value.length, keptExpiry(e), keptTtl(e))) {
     return CAUSE_NONE;
   }
   return answerWrite(c, does);
 }
 
 /** Deletes a key if it has the value `old`, a word; 0: in any case. */
-export function txnDeleteIf(c: Connection, key: usize, old: usize): u32 {
+export function txnDeleteIf(c: Connection, key: Word, old: Word | null): u32 {
   const txn = openTxn(c);
   const kept = txn.entryCount;
   const i = keyEntry(txn, key);
   if (i < 0) return refuse(c, txn, kept, ERROR_REQUESTS_FULL);
   const e = entry(txn, i);
-  const does = old == 0 ? seenLive(e) : seesValue(txn, e, old);
+  const does = old == null ? seenLive(e) : seesValue(txn, e, old);
   const added = checkCost(e) + (does ? 12 + pad4(e.keyBytes) : 0);
   const removed = does ? writeCost(e) : 0;
   if (!staysWithinLimit(txn, added, removed)) return refuse(c, txn, kept, MSG_TRANSACTION_TOO_LARGE);
@@ -195,7 +196,7 @@ export function txnDeleteIf(c: Connection, key: usize, old: usize): u32 {
 }
 
 /** INCR. `ttl` is the time to live that the key gets if it is absent, in ms; 0: none. */
-export function txnIncr(c: Connection, key: usize, by: i64, ttl: u64): u32 {
+export function txnIncr(c: Connection, key: Word, by: i64, ttl: u64): u32 {
   const txn = openTxn(c);
   const kept = txn.entryCount;
   const i = keyEntry(txn, key);
@@ -228,7 +229,7 @@ function keptTtl(e: Entry): u64 {
  * TTL and PTTL. After an own write with a time to live, the reply is that whole time, which begins at COMMIT. Otherwise
  * it is the time left at BEGIN.
  */
-export function txnTtl(c: Connection, key: usize, inMs: bool): u32 {
+export function txnTtl(c: Connection, key: Word, inMs: bool): u32 {
   const txn = openTxn(c);
   const kept = txn.entryCount;
   const i = keyEntry(txn, key);
@@ -242,7 +243,7 @@ export function txnTtl(c: Connection, key: usize, inMs: bool): u32 {
 }
 
 /** PERSIST: writes the same value again, without a deadline. */
-export function txnPersist(c: Connection, key: usize): u32 {
+export function txnPersist(c: Connection, key: Word): u32 {
   const txn = openTxn(c);
   const kept = txn.entryCount;
   const i = keyEntry(txn, key);
@@ -262,7 +263,7 @@ export function txnPersist(c: Connection, key: usize): u32 {
 }
 
 /** EXPIRE: writes the same value again, with a time to live of `ms`, above 0. */
-export function txnExpire(c: Connection, key: usize, ms: u64): u32 {
+export function txnExpire(c: Connection, key: Word, ms: u64): u32 {
   const txn = openTxn(c);
   const kept = txn.entryCount;
   const i = keyEntry(txn, key);
