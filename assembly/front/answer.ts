@@ -43,7 +43,7 @@ import {
 import { F_CHANNEL, F_LOCAL_REPLY_BYTES, OWN } from '../layout';
 import { CH_OUTCOMES } from '../memory/fronts';
 
-// ---- what the front says itself
+// ---- local replies
 
 /** Writes the reply that the connection's protocol makes of the outcome at `at`. Returns the address after that. */
 function putReply(c: Connection, at: usize): usize {

@@ -20,7 +20,7 @@ export function readChannel(): void {
     front.openReplies = 0;
     connWakeWaiting();
   }
-  if (told(CH_ASKED) != 0) giveBack();
+  if (told(CH_ASKED) != 0) releaseAsked();
 }
 
 /** Frees the lists of requests that have their outcomes. */
@@ -34,8 +34,8 @@ function freeReturned(): void {
   store<u32>(OWN, 0, F_CHANNEL + CH_RETURNED);
 }
 
-/** Gives back revisions that the state half asks for, because memory is short. */
-function giveBack(): void {
+/** Releases revisions that the state half asks for, because memory is short. */
+function releaseAsked(): void {
   if (told(CH_ASKED) == ASKED_LISTING) leaveAll();
   else txnBreak();
   store<u32>(OWN, 0, F_CHANNEL + CH_ASKED);

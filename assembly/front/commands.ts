@@ -553,7 +553,7 @@ export function keysRead(c: Connection, code: u32, kind: u32): u32 {
   const cause = readCause(c);
   if (cause != CAUSE_NONE) return cause;
   const expected = kind == MGET ? expectedOfKeys(c) : 0;
-  // An entry has no room for a long reply, so the read waits for the writes before it.
+  // An entry has no space for a long reply, so the read waits for the writes before it.
   if (expected != 0 && isLong(c, expected + FRAME * wordCount())) return CAUSE_IDLE;
   const bytes = <u32>keysBytes(4);
   const request = joinRequest(c, kind, 8 + bytes);

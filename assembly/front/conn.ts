@@ -4,8 +4,8 @@
  * A connection is idle when it has no unanswered requests. Otherwise it is reading or writing (src/store/store.ts,
  * "Connections"). Input that cannot be parsed yet stays in the connection's buffer, together with the cause. When the
  * cause is gone, the connection joins the ready list, and the next `ingest` continues with its input. Connections that
- * wait for room in the open entry or in the gathering reads are in the waiting list; `seal` and `sealReads` make them
- * ready.
+ * wait for free space in the open entry or in the gathering reads are in the waiting list; `seal` and `sealReads` make
+ * them ready.
  *
  * The waiting time of input starts when it arrives, and starts again when an earlier command of the connection gets its
  * reply. So a long pipeline that makes progress does not time out. When the time is over, `ingest` refuses the commands
@@ -15,7 +15,7 @@
  *
  * - A connection is in at most one list.
  * - While there is a cause, the buffer is not empty, except when the error for a line that was too long or incomplete
- *   still waits for its turn.
+ *   still waits for earlier replies.
  * - A slot is free for reuse only when none of its requests is unanswered, none of its input is staged, and the host is
  *   not sending any of its output.
  */
@@ -106,7 +106,7 @@ export const IS_CONTROL: u32 = 32;
 export const IS_PAUSED: u32 = 64;
 /** The client has sent FIN. */
 export const IS_FINISHED: u32 = 128;
-/** A line was too long, and its error message still waits for its turn. */
+/** A line was too long, and its error message still waits for earlier replies. */
 export const IS_OVERLONG: u32 = 256;
 /** No more input is accepted: a line was too long or the last one incomplete, and its error message is in place. */
 export const IS_OVER: u32 = 512;
@@ -121,10 +121,10 @@ export const IS_EXPIRED: u32 = 8192;
 export const IS_BROKEN: u32 = 16384;
 /** Input was lost because there was no memory for it. IS_OVERLONG is set too. */
 export const IS_STARVED: u32 = 32768;
-/** The connection has reads set aside (deferred.ts). */
+/** The connection has deferred reads (deferred.ts). */
 export const IS_DEFERRED: u32 = 65536;
-/** The connection is in the queue of those with reads set aside. */
-export const IS_IN_TURN: u32 = 131072;
+/** The connection is in the queue of those with deferred reads. */
+export const IS_IN_READ_QUEUE: u32 = 131072;
 /** The connection speaks RESP, not the line protocol. */
 export const IS_RESP: u32 = 262144;
 /** The client has chosen RESP3 with HELLO. */
@@ -141,9 +141,9 @@ export const IS_ABORTED: u32 = 4194304;
 export const IS_HOSTED: u32 = 16777216;
 /** The client is the node itself. */
 export const IS_OWN: u32 = 33554432;
-/** The host judges each command, because the user does not have all rights (permissions.ts). */
+/** The host judges each command, because the user is restricted (permissions.ts). */
 export const IS_GUARDED: u32 = 67108864;
-/** The transaction was rolled back because the rights of the user have changed. IS_EXPIRED is set too. */
+/** The transaction was rolled back because the permissions of the user have changed. IS_EXPIRED is set too. */
 export const IS_REVOKED: u32 = 134217728;
 /** The connection has sent WATCH, so its reads need `noticeArrivals` (redis/watch.ts). */
 export const IS_WATCHING: u32 = 268435456;
@@ -239,7 +239,7 @@ export function heldEnd(c: Connection): usize {
 }
 
 /** Removes buffered input up to `at`, which has been parsed. Frees the buffer if it is empty then. */
-export function heldTake(c: Connection, at: usize): void {
+export function heldConsume(c: Connection, at: usize): void {
   const start = <u32>at - c.held;
   c.heldFrom = start;
   if (start == c.heldEnd) heldDrop(c);
@@ -311,7 +311,7 @@ export function connOpen(speaksResp: u32, isOwn: u32): i32 {
 
 /** Puts the slot of a closed connection on the list of slots to reuse, if no request and no list refers to it. */
 export function connRetire(c: Connection): void {
-  if ((c.flags & (IS_CLOSED | IS_LISTED | IS_IN_TURN)) != IS_CLOSED || !connIdle(c)) return;
+  if ((c.flags & (IS_CLOSED | IS_LISTED | IS_IN_READ_QUEUE)) != IS_CLOSED || !connIdle(c)) return;
   c.flags = 0;
   c.next = front.limbo;
   front.limbo = connSlot(c) + 1;
@@ -358,7 +358,7 @@ export function connNextReady(): Connection | null {
   return c;
 }
 
-/** Makes all connections ready that wait for room. */
+/** Makes all connections ready that wait for free space. */
 export function connWakeWaiting(): void {
   const first = front.waitingFirst;
   if (first == 0) return;

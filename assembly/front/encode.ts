@@ -23,7 +23,7 @@ import {
   FAIL_ENTRY_REGION,
   front,
 } from './front';
-import { listReserve, listTook } from './lists';
+import { listReserve, listAdvance } from './lists';
 import { COMMAND } from '../apply/requests';
 import { PAYLOAD_HEADER } from '../apply/apply';
 import { MAX_OPERATIONS, OPERATIONS } from '../apply/seal';
@@ -50,7 +50,7 @@ import { Word } from './input/word';
 /** Size in bytes of a SEQ operation. */
 const SEQ_BYTES: u32 = 36;
 
-/** Whether the open entry has no more room for the connection whose input is parsed. */
+/** Whether the open entry has no more space for the connection whose input is parsed. */
 export function entryFull(): bool {
   return load<u32>(OWN, F_OPEN_BYTES) + PAYLOAD_HEADER >= front.full;
 }
@@ -96,7 +96,7 @@ export function sessionsFull(): bool {
   return load<u32>(OWN, F_OPEN_SESSIONS) >= MAX_SESSIONS;
 }
 
-/** Reserves room for the request of one more command. False when memory is exhausted. */
+/** Reserves space for the request of one more command. False when memory is exhausted. */
 // @ts-ignore: decorator
 @inline
 export function reserveCommand(): bool {
@@ -114,7 +114,7 @@ export function commandDone(c: Connection, end: usize): void {
     front.openSince = since;
   store<u32>(OWN, load<u32>(OWN, F_OPEN_COMMANDS) + 1, F_OPEN_COMMANDS);
   store<u32>(listReserve(OWN + F_OPEN_REQUESTS, 4), connSlot(c) | (COMMAND << 16));
-  listTook(OWN + F_OPEN_REQUESTS, 4);
+  listAdvance(OWN + F_OPEN_REQUESTS, 4);
   connJoined(c, IS_WRITING);
   front.encoded++;
 }

@@ -64,14 +64,14 @@ export function frontInit(): void {
   redisNamesInit();
 }
 
-/** Gives back all revisions that clients hold: transactions are rolled back, and listings will begin again. */
+/** Releases all revisions that clients hold: transactions are rolled back, and listings will begin again. */
 export function letGo(): void {
   rollBackIdle(Infinity);
   leaveAll();
   releaseUnused();
 }
 
-/** Ends a connection whose client has disconnected. Discards its input, transaction and reads that are set aside. */
+/** Ends a connection whose client has disconnected. Discards its input, transaction and deferred reads. */
 export function connClose(slot: u32): void {
   const c = conn(slot);
   check((c.flags & (IS_OPEN | IS_CLOSED)) == IS_OPEN, FAIL_CONNECTION);
@@ -173,7 +173,7 @@ export function acceptOnlyDeletions(on: u32): void {
 }
 
 export function giveUpReads(why: u32): void {
-  // Reads that are set aside wait for their client, not for the cluster. So only a stopping node gives them up.
+  // Deferred reads wait for their client, not for the cluster. So only a stopping node gives them up.
   if (why == 2) failAllDeferred(ERROR_STOPPING);
   failReads(refusal(why));
 }

@@ -10,7 +10,7 @@ const SLACK: u32 = 16;
 
 /**
  * Returns the address for `n` more bytes in the list to which `holder` points; 0 when memory is exhausted. Creates the
- * list if there is none. Call `listTook` afterwards to add the bytes to the list.
+ * list if there is none. Call `listAdvance` afterwards to add the bytes to the list.
  */
 // @ts-ignore: decorator
 @inline
@@ -21,7 +21,7 @@ export function listReserve(holder: usize, n: u32): usize {
   return used + n + SLACK <= load<u32>(list, L_CAPACITY) ? list + used : growList(holder, used, n);
 }
 
-/** Makes a larger list, or the first one, with room for `n` bytes after the `used` ones. */
+/** Makes a larger list, or the first one, with space for `n` bytes after the `used` ones. */
 function growList(holder: usize, used: u32, n: u32): usize {
   const list: usize = load<u32>(holder);
   if (n > LARGEST_LIST - used - SLACK) return 0;
@@ -40,7 +40,7 @@ function growList(holder: usize, used: u32, n: u32): usize {
   return grown + used;
 }
 
-export function listTook(holder: usize, n: u32): void {
+export function listAdvance(holder: usize, n: u32): void {
   const list: usize = load<u32>(holder);
   store<u32>(list, load<u32>(list, L_END) + n, L_END);
 }

@@ -41,7 +41,7 @@ export const EVENT_REQUEST: u32 = 7;
 /** The slot of a draft. */
 const NO_SLOT: u32 = 0xffff;
 const RECORD_HEADER: u32 = 8;
-/** Room for the header of a record and the shortest replies. */
+/** Space for the header of a record and the shortest replies. */
 const LITTLE: u32 = 64;
 /**
  * A call that has produced this many bytes ends its slice, so that the host can send them. `ingest` also ends after
@@ -65,7 +65,7 @@ export class Output {
 
 const output = changetype<Output>(OWN);
 
-/** Adds a block with room for `n` more bytes, and moves the bytes there that must stay in one block. */
+/** Adds a block with space for `n` more bytes, and moves the bytes there that must stay in one block. */
 function grow(n: u32): void {
   const keep = output.keep;
   if (keep == 0) {
@@ -97,7 +97,7 @@ function beginRecord(tag: u32): void {
   chainWrote(OWN + F_OUTPUT_CHAIN, at + RECORD_HEADER);
 }
 
-/** Makes room for `n` bytes, with slack after them. Returns the address of the next byte. */
+/** Reserves space for `n` bytes, with slack after them. Returns the address of the next byte. */
 export function reserve(n: u32): usize {
   if (!chainHasSpace(OWN + F_OUTPUT_CHAIN, n)) grow(n);
   return chainAt(OWN + F_OUTPUT_CHAIN);
@@ -108,7 +108,7 @@ export function outputAt(): usize {
   return chainAt(OWN + F_OUTPUT_CHAIN);
 }
 
-/** Ends a write to reserved room at `at`. */
+/** Ends a write to reserved space at `at`. */
 export function wrote(at: usize): void {
   chainWrote(OWN + F_OUTPUT_CHAIN, at);
 }

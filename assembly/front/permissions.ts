@@ -1,6 +1,6 @@
 /**
  * Asks the host whether the user of a connection may carry out a command (src/protocol/permissions.ts). Only
- * connections with IS_GUARDED ask. Those of users with all rights do not, and lose no time.
+ * connections with IS_GUARDED ask. Unrestricted users skip permission checks.
  */
 import { conn, Connection, connSlot, IS_GUARDED, IS_MULTI, IS_ABORTED } from './conn';
 import { MSG_MAY_NOT_LIST, MSG_MAY_NOT_RUN, MSG_MAY_NOT_USE_KEY, MSG_NOT_LOGGED_IN } from './messages';
@@ -40,8 +40,8 @@ export function refuseFor(c: Connection, refusal: u32, name: usize, length: u32)
 }
 
 /**
- * The rights of a connection have changed. From now on the host judges each of its commands (`isGuarded`), or none. A
- * transaction that has begun with other rights ends.
+ * The permissions of a connection have changed. From now on the host judges each of its commands (`isGuarded`), or
+ * none. A transaction that has begun with other permissions ends.
  */
 export function guard(slot: u32, isGuarded: u32): void {
   const c = conn(slot);

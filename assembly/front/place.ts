@@ -27,7 +27,7 @@ import { reserveCommand, entryFull, sessionsFull } from './encode';
 import { F_OPEN_COMMANDS, F_OPEN_REQUESTS, front } from './front';
 import { pad4 } from '../memory/memory';
 import { BYTES, putBytesAt, putDone, putError, putErrorNumber, putErrorWord, putTextAt } from '../apply/outcomes';
-import { listBytes, listReserve, listTook } from './lists';
+import { listBytes, listReserve, listAdvance } from './lists';
 import { MSG_OLD_VERSION } from './messages';
 import { shapeFits, shapeNext } from './redis/shapes';
 import { ANSWERED, BEGIN, MAX_REQUESTS, showsTime } from '../apply/requests';
@@ -91,7 +91,7 @@ export function joinRequest(c: Connection, kind: u32, bytes: u32): usize {
   const holder = writing ? OWN + F_OPEN_REQUESTS : front.gatheringHolder;
   const request = listReserve(holder, bytes);
   if (request == 0) return 0;
-  listTook(holder, bytes);
+  listAdvance(holder, bytes);
   if (!writing) {
     const since = connSince(c);
     if (front.gathered == 0 || since < front.gatheredSince)

@@ -13,7 +13,7 @@ import {
   IS_EXPIRED,
   IS_PAUSED,
 } from '../conn';
-import { TURN_BYTES } from '../reads/deferred';
+import { QUOTA_BYTES } from '../reads/deferred';
 import { front } from '../front';
 import { MAX_OUTPUT_BYTES, outputBytes } from '../output';
 import { constant } from '../place';
@@ -22,7 +22,7 @@ import { txnDrop } from '../txn/txn';
 
 /**
  * The cause for which no command of this connection can be parsed now, whatever it is. `before` is the size of the
- * output at the beginning of the connection's turn.
+ * output when parsing of the connection's input began.
  */
 export function blockedCause(c: Connection, before: u32): u32 {
   const flags = c.flags;
@@ -32,7 +32,7 @@ export function blockedCause(c: Connection, before: u32): u32 {
   if (connOverWindow(c)) return CAUSE_WINDOW;
   const made = outputBytes();
   const isFull = max(made, front.ingested) >= MAX_OUTPUT_BYTES;
-  return isFull || made - before >= TURN_BYTES ? CAUSE_AGAIN : CAUSE_NONE;
+  return isFull || made - before >= QUOTA_BYTES ? CAUSE_AGAIN : CAUSE_NONE;
 }
 
 /**

@@ -16,8 +16,8 @@ export function errorWord(c: Connection, message: u32, w: Word): u32 {
   return constantWord(c, message, w.start, w.length);
 }
 
-export function tooLong(w: Word, maximum: u32): bool {
-  return w.length > maximum;
+export function tooLong(w: Word, maxLength: u32): bool {
+  return w.length > maxLength;
 }
 
 export function keyError(c: Connection, w: Word): u32 {

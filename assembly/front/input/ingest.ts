@@ -1,7 +1,7 @@
 /**
  * Splits the input into lines, or into requests for RESP connections (resp/input.ts). The host copies the data that
- * clients have sent into one region, chunk after chunk, so that one call can process the input of a whole turn of the
- * event loop:
+ * clients have sent into one region, chunk after chunk, so that one call can process the input of a whole iteration of
+ * the event loop:
  *
  * ```
  * F_STAGING: chunks, each   0  u32  slot    4  u32  bytes (FIN: 0xffffffff, no bytes follow)    8  the bytes, pad4
@@ -33,7 +33,7 @@ import {
   heldBytes,
   heldDrop,
   heldEnd,
-  heldTake,
+  heldConsume,
   IS_CLOSED,
   IS_FINISHED,
   IS_OPEN,
@@ -132,7 +132,7 @@ export function ingest(now: f64): void {
 function resumeInput(c: Connection): void {
   if ((c.flags & IS_CLOSED) != 0) return connRetire(c);
   const cause = c.cause;
-  // Other connections have taken the room. Continue to wait, without parsing the line again.
+  // Other connections have used the free space. Continue to wait, without parsing the line again.
   if (!connLate(c)) {
     if (cause == CAUSE_ENTRY && entryFull()) return connHold(c, CAUSE_ENTRY);
     if (cause == CAUSE_READS && listBytes(front.gatheringHolder) >= MAX_REQUESTS) return connHold(c, CAUSE_READS);
@@ -142,13 +142,13 @@ function resumeInput(c: Connection): void {
   if (cause == CAUSE_ENTRY) front.full = min(limit, load<u32>(OWN, F_OPEN_BYTES) + PAYLOAD_HEADER + SHARE);
   parseHeld(c);
   front.full = limit;
-  endTurn(c);
+  endParsing(c);
 }
 
 function finishInput(c: Connection): void {
   if ((c.flags & (IS_OPEN | IS_CLOSED)) != IS_OPEN) return;
   c.flags |= IS_FINISHED;
-  endTurn(c);
+  endParsing(c);
 }
 
 /** Processes a chunk of a connection's input. */
@@ -165,12 +165,12 @@ function takeChunk(c: Connection, p: usize, end: usize): void {
     if (newline == end) return checkUnfinished(c);
     parseHeld(c);
     if (c.cause != CAUSE_NONE) bufferInput(c, p, end);
-    if (c.cause != CAUSE_NONE || (c.flags & IS_OVERLONG) != 0) return endTurn(c);
+    if (c.cause != CAUSE_NONE || (c.flags & IS_OVERLONG) != 0) return endParsing(c);
   }
   p = parseRange(c, p, end);
   if ((c.flags & IS_OVERLONG) == 0) bufferInput(c, p, end);
   if (c.cause == CAUSE_NONE) checkUnfinished(c);
-  else endTurn(c);
+  else endParsing(c);
 }
 
 /** Processes a chunk of a RESP connection's input. */
@@ -182,7 +182,7 @@ function takeRequests(c: Connection, p: usize, end: usize): void {
     p = parseRequests(c, p, end);
     bufferInput(c, p, end);
   }
-  endTurn(c);
+  endParsing(c);
 }
 
 /**
@@ -202,21 +202,21 @@ function checkUnfinished(c: Connection): void {
     c.flags |= IS_OVERLONG;
     heldDrop(c);
   }
-  endTurn(c);
+  endParsing(c);
 }
 
 /** Parses the complete lines or requests in the connection's buffer. */
 function parseHeld(c: Connection): void {
-  if ((c.flags & IS_RESP) != 0) return heldTake(c, parseRequests(c, heldAt(c), heldEnd(c)));
+  if ((c.flags & IS_RESP) != 0) return heldConsume(c, parseRequests(c, heldAt(c), heldEnd(c)));
   if (heldBytes(c) == 0) return;
   const at = parseRange(c, heldAt(c), heldEnd(c));
   if ((c.flags & IS_OVERLONG) != 0) return heldDrop(c);
-  heldTake(c, at);
+  heldConsume(c, at);
 }
 
 /**
  * Parses complete lines from `p` on, until one is too long or must wait. In that case it records the cause. It also
- * stops after long immediate replies (reads in a transaction), so that other connections get their turn. Returns the
+ * stops after long immediate replies (reads in a transaction), so that other connections are served. Returns the
  * address at which it stopped.
  */
 function parseRange(c: Connection, p: usize, end: usize): usize {
@@ -258,9 +258,10 @@ function parseLine(c: Connection, p: usize, end: usize): u32 {
 }
 
 /**
- * Sends the error for a line that was too long or incomplete, if it is its turn, and tells the host what has changed.
+ * Sends the error for a line that was too long or incomplete, once earlier replies are sent, and tells the host what
+ * has changed.
  */
-function endTurn(c: Connection): void {
+function endParsing(c: Connection): void {
   const flags = c.flags;
   // A client that ends in the middle of a request has not sent it.
   if ((flags & (IS_RESP | IS_FINISHED)) == (IS_RESP | IS_FINISHED) && c.cause == CAUSE_NONE) heldDrop(c);

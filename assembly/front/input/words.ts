@@ -2,8 +2,8 @@
  * The words of the command that is being parsed: pairs of address and length, whatever protocol the command came in. A
  * splitter (line/split.ts) makes them once, and the command reads only them.
  *
- * A few words have room in the fixed state. For more, and for the texts, memory is taken like for any client, so a
- * command whose words find no room is refused with an error. `endWords` gives back what is more than usual.
+ * A few words fit in the fixed state. For more, and for the texts, memory is allocated as for any client, so a
+ * command whose words do not fit is refused with an error. `endWords` frees unusually large buffers.
  */
 import { copyLoose, FAIL_WORDS, FEW_WORDS } from '../front';
 import { heapFree, heapAllocate } from '../heap';
@@ -89,19 +89,19 @@ export function addWord(start: usize, length: u32): bool {
   return true;
 }
 
-/** Doubles the room for words. Before the first command there is none. */
+/** Doubles the capacity for words. Before the first command there is none. */
 function growTable(): bool {
-  const freeSpace = words.capacity;
-  if (freeSpace == 0) {
+  const capacity = words.capacity;
+  if (capacity == 0) {
     resetTable();
     return true;
   }
-  const table = heapAllocate(freeSpace << 4);
+  const table = heapAllocate(capacity << 4);
   if (table == 0) return false;
-  memory.copy(table, words.table, freeSpace << 3);
-  if (freeSpace != FEW_WORDS) heapFree(words.table);
+  memory.copy(table, words.table, capacity << 3);
+  if (capacity != FEW_WORDS) heapFree(words.table);
   words.table = table;
-  words.capacity = freeSpace << 1;
+  words.capacity = capacity << 1;
   return true;
 }
 
@@ -130,7 +130,7 @@ export function textSpace(n: u32): usize {
 }
 
 /** Ends a text at `end`. */
-export function textTook(end: usize): void {
+export function textEnd(end: usize): void {
   words.textAt = <u32>end;
 }
 
@@ -141,7 +141,7 @@ function dropText(): void {
   words.textAt = 0;
 }
 
-/** Gives back the memory that only a command with many words or long texts needs. */
+/** Frees the memory that only a command with many words or long texts needs. */
 export function endWords(): void {
   if (words.capacity > FEW_WORDS || words.textBytes > KEPT_TEXT) trim();
 }

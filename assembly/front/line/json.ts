@@ -15,7 +15,7 @@ import { putByte, replyOver, reserve, wrote } from '../output';
 import { loadShort } from '../../memory/memory';
 
 const QUOTE: u32 = 34;
-/** Source bytes for which room is reserved at a time. They may become six times as long. */
+/** Source bytes for which space is reserved at a time. They may become six times as long. */
 const PIECE: u32 = 4096;
 const LOW: u32 = ascii('\\u00');
 const HIGH: u32 = ascii('\\udc');

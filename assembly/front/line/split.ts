@@ -8,7 +8,7 @@
  */
 import { copyLoose } from '../front';
 import { MSG_AFTER_QUOTE, MSG_BAD_ESCAPE, MSG_UNTERMINATED_QUOTE } from '../messages';
-import { addWord, clearWords, textSpace, textTook } from '../input/words';
+import { addWord, clearWords, textSpace, textEnd } from '../input/words';
 import { ERROR_REQUESTS_FULL } from '../../apply/errors';
 
 const QUOTE: u32 = 34;
@@ -100,7 +100,7 @@ function escapedWord(start: usize, q: usize, end: usize): usize {
     if (q == end) return MSG_UNTERMINATED_QUOTE;
   }
   if (q + 1 < end && !isBlank(load<u8>(q + 1))) return MSG_AFTER_QUOTE;
-  textTook(to);
+  textEnd(to);
   return addWord(text, <u32>(to - text)) ? q + 1 : ERROR_REQUESTS_FULL;
 }
 

@@ -3,10 +3,10 @@
  * examines, not what the table holds.
  *
  * RANGE gives a page: what one slice finds, the revision of that state, and where the next page begins. KEYS and COUNT
- * are complete, however many keys that takes. So they hold a revision while they walk, one slice at each turn of their
- * connection (deferred.ts), and any number of them are under way at the same time.
+ * are complete, however many keys that takes. So they hold a revision while they walk, one slice each time their
+ * connection is served (deferred.ts), and any number of them are under way at the same time.
  *
- * In a transaction all see the state of its BEGIN, and its own writes. They take the same turns there.
+ * In a transaction all see the state of its BEGIN, and its own writes. They proceed in the same slices there.
  */
 import { beginList, beginPage, countReply, dropList, endList, endPage, sendLocalReply } from '../answer';
 import { conn, Connection, IS_DEFERRED, IS_BROKEN, IS_REVOKED } from '../conn';
@@ -40,14 +40,14 @@ import { F_CHANNEL, OWN } from '../../layout';
 import { CH_LISTING } from '../../memory/fronts';
 import { ownOutcome } from '../local-reply';
 
-/** The most keys that one slice of KEYS or COUNT examines. */
+/** Maximum number of keys that one slice of KEYS or COUNT examines. */
 const SLICE: u32 = 1_000;
-/** The most keys that a page examines. */
+/** Maximum number of keys that a page examines. */
 const PAGE_KEYS: u32 = 2_048;
 const SLACK: u32 = 32;
 
 /** Does one slice of a listing. False when it is not finished. */
-export function listingTurn(request: Listing): bool {
+export function listingSlice(request: Listing): bool {
   const c = conn(request.slot);
   if ((request.what & IN_TRANSACTION) != 0) {
     const txn = c.txn;
@@ -61,7 +61,7 @@ export function listingTurn(request: Listing): bool {
   const problem = request.walk == null ? walkBegin(request) : 0;
   if (problem != 0) return refuse(request, problem);
   const walk = changetype<Walk>(request.walk);
-  return (request.what & PAGE) != 0 ? pageTurn(c, request, walk) : walkTurn(request, walk);
+  return (request.what & PAGE) != 0 ? pageSlice(c, request, walk) : walkSlice(request, walk);
 }
 
 /** The error for a command of a transaction that the node has rolled back. */
@@ -83,7 +83,7 @@ function refuse(request: Listing, error: u32): bool {
   return finish(request);
 }
 
-/** Ends the walk of a connection that gets no turn for now, if it has one. */
+/** Ends the walk of a connection that is not served for now, if it has one. */
 export function walkLeave(c: Connection): void {
   if ((c.flags & IS_DEFERRED) == 0) return;
   const list: usize = c.deferred;
@@ -101,7 +101,7 @@ export function leaveAll(): void {
 // ---- KEYS and COUNT
 
 /** Does one slice of KEYS or COUNT. */
-function walkTurn(request: Listing, walk: Walk): bool {
+function walkSlice(request: Listing, walk: Walk): bool {
   const counts = (request.what & COUNTS) != 0;
   if (!counts) draftBegin();
   let outcome = walkKeys(request, walk, SLICE);
@@ -124,15 +124,15 @@ function replyKeep(walk: Walk): bool {
   draftDrop();
   const used = walk.replyBytes;
   if (used + bytes > walk.replyCapacity) {
-    const freeSpace = used == 0 ? bytes : (used + bytes) * 2;
-    const reply = heapAllocate(freeSpace + SLACK);
+    const capacity = used == 0 ? bytes : (used + bytes) * 2;
+    const reply = heapAllocate(capacity + SLACK);
     if (reply == 0) return false;
     if (used != 0) {
       memory.copy(reply, walk.reply, used);
       heapFree(walk.reply);
     }
     walk.reply = reply;
-    walk.replyCapacity = freeSpace;
+    walk.replyCapacity = capacity;
   }
   memory.copy(walk.reply + used, from, bytes);
   walk.replyBytes = used + bytes;
@@ -156,7 +156,7 @@ function answerWalk(request: Listing, walk: Walk): void {
 // ---- RANGE
 
 /** Replies with a page. */
-function pageTurn(c: Connection, request: Listing, walk: Walk): bool {
+function pageSlice(c: Connection, request: Listing, walk: Walk): bool {
   beginPage(c, (request.what & WITH_VALUES) != 0, walk.revision);
   let outcome = walkKeys(request, walk, PAGE_KEYS);
   if (outcome == GOES_ON || outcome == STOPPED) outcome = findNext(request, walk);

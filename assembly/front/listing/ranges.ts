@@ -1,9 +1,9 @@
 /**
  * The commands that list keys: KEYS, COUNT and RANGE. They become requests of the gathering reads (listing.ts). In a
- * transaction, the state that they see is there already, so they take their turns at once.
+ * transaction, the state that they see is there already, so they join the deferred reads at once.
  */
 import { errorWord, isNumber, isOption, keyError, numberIn, tooLong } from '../input/arguments';
-import { setAside } from '../reads/deferred';
+import { deferRead } from '../reads/deferred';
 import {
   CAUSE_AGAIN,
   CAUSE_IDLE,
@@ -139,7 +139,7 @@ function listing(
   putRange(request, from, after, to, isPrefix);
   c.flags |= IS_BARRIER;
   if (txn == null) return CAUSE_NONE;
-  setAside(at);
+  deferRead(at);
   heapFree(<u32>at);
   return CAUSE_NONE;
 }

@@ -100,12 +100,12 @@ const LATER: u32 = 2;
 
 // ---- beginning and end
 
-/** Whether a listing holds a revision of its own while it walks. A page is done in one turn. */
+/** Whether a listing holds a revision of its own while it walks. A page is done in one slice. */
 function holds(request: Listing): bool {
   return (request.what & (PAGE | IN_TRANSACTION)) == 0;
 }
 
-/** Whether a listing holds a revision from its next turn on. */
+/** Whether a listing holds a revision from its next slice on. */
 export function holdsSoon(request: Listing): bool {
   return holds(request) && request.walk == null;
 }
@@ -136,7 +136,7 @@ export function walkBegin(request: Listing): u32 {
   return 0;
 }
 
-/** Ends a walk and frees what it holds. If the request has no reply yet, a new walk begins at its next turn. */
+/** Ends a walk and frees what it holds. If the request has no reply yet, a new walk begins with its next slice. */
 export function walkDrop(request: Listing): void {
   const walk = request.walk;
   if (walk == null) return;
@@ -152,8 +152,8 @@ export function walkDrop(request: Listing): void {
 
 // ---- walking
 
-/** Goes through about `maximum` keys, and writes those that the listing finds to the current reply. */
-export function walkKeys(request: Listing, walk: Walk, maximum: u32): u32 {
+/** Goes through about `maxKeys` keys, and writes those that the listing finds to the current reply. */
+export function walkKeys(request: Listing, walk: Walk, maxKeys: u32): u32 {
   const down = (request.what & REVERSE) != 0;
   const txn = transactionOf(request);
   let key = walk.at;
@@ -165,7 +165,7 @@ export function walkKeys(request: Listing, walk: Walk, maximum: u32): u32 {
     if (!down) start = FROM;
     else if (length == 0) length = LAST_KEY;
   }
-  let left = maximum;
+  let left = maxKeys;
   let many = FIRST;
   while (true) {
     const some = min(min(many, left), max(request.limit - walk.found, FIRST));
@@ -173,7 +173,7 @@ export function walkKeys(request: Listing, walk: Walk, maximum: u32): u32 {
     const n = listKeys(key, length, start, some, walk.revision, walk.time);
     const last = lastExamined();
     countExamined(some);
-    const outcome = takeSome(request, walk, n, last, own, maximum);
+    const outcome = takeSome(request, walk, n, last, own, maxKeys);
     if (outcome != ALL_TAKEN) return outcome;
     if (last == 0 || !isWithin(request, recKey(last), recKeyLen(last))) return ENDED;
     left -= some;
@@ -181,7 +181,7 @@ export function walkKeys(request: Listing, walk: Walk, maximum: u32): u32 {
     length = recKeyLen(last);
     start = down ? BEFORE : AFTER;
     if (left == 0) return stopAt(walk, key, length, GOES_ON);
-    many = min(many * 4, maximum);
+    many = min(many * 4, maxKeys);
   }
 }
 
@@ -189,7 +189,7 @@ export function walkKeys(request: Listing, walk: Walk, maximum: u32): u32 {
  * Takes the `n` records that `listKeys` has found, up to `last`, the last one that it has examined, and the own writes
  * among them from `first` on.
  */
-function takeSome(request: Listing, walk: Walk, n: u32, last: u32, first: Entry | null, maximum: u32): u32 {
+function takeSome(request: Listing, walk: Walk, n: u32, last: u32, first: Entry | null, maxKeys: u32): u32 {
   const down = (request.what & REVERSE) != 0;
   // Only a transaction has own writes, and `own` is used only where `order` shows that there is one.
   const txn = changetype<Transaction>(transactionOf(request));
@@ -213,7 +213,7 @@ function takeSome(request: Listing, walk: Walk, n: u32, last: u32, first: Entry 
     }
     if (isFull(request, walk)) return stopAt(walk, key, length, STOPPED);
     if (order == LATER) continue;
-    if (++passed == maximum) return stopAt(walk, key, length, GOES_ON);
+    if (++passed == maxKeys) return stopAt(walk, key, length, GOES_ON);
     own = changetype<Entry>(nextWrite(txn, key, length, down ? BEFORE : AFTER));
   }
 }
@@ -247,10 +247,10 @@ function putFound(request: Listing, walk: Walk, key: u32, length: u32, value: us
   walk.found = found + 1;
   const what = request.what;
   if ((what & COUNTS) != 0) return;
-  const said = ownOutcome();
-  if ((what & WITH_VALUES) != 0) putElements(said, 0, VALUES, 2, 24);
-  putBytesAt(said, 0, key, length);
-  if ((what & WITH_VALUES) != 0) putBytesAt(said, 0, value, bytes);
+  const reply = ownOutcome();
+  if ((what & WITH_VALUES) != 0) putElements(reply, 0, VALUES, 2, 24);
+  putBytesAt(reply, 0, key, length);
+  if ((what & WITH_VALUES) != 0) putBytesAt(reply, 0, value, bytes);
   addElement(null, found);
 }
 

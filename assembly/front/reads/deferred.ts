@@ -1,16 +1,16 @@
 /**
- * Reads set aside. Their read index is applied, so any state that is published from now on may answer them. There are
- * two reasons to set a read aside:
+ * Deferred reads. Their read index is applied, so any state that is published from now on may answer them. There are
+ * two reasons to defer a read:
  *
  * - The client does not accept replies at present (the host has paused the connection).
  * - The reply is long, or the read is a listing. Short replies to other clients go first.
  *
  * Each connection keeps its reads in a list of its own (apply/requests.ts), in order. `deferredAt` is the offset of
- * the first unanswered one. Connections that can continue are in a queue, and each gets a turn of TURN_BYTES or one
+ * the first unanswered one. Connections that can continue are in a queue, and each gets a quota of QUOTA_BYTES or one
  * long reply. So for a client that does not read, the store keeps commands instead of replies, and a client that asks
  * for much delays others by one reply at most.
  *
- * Invariants: a connection with reads set aside has IS_DEFERRED, and all its later reads are set aside too. It is
+ * Invariants: a connection with deferred reads has IS_DEFERRED, and all its later reads are deferred too. It is
  * either in the queue or paused. Only the first read of a connection in the queue can have a walk under way
  * (listing.ts).
  */
@@ -22,16 +22,16 @@ import {
   connSlot,
   IS_DEFERRED,
   IS_CLOSED,
-  IS_IN_TURN,
+  IS_IN_READ_QUEUE,
   IS_PAUSED,
 } from '../conn';
 import { front } from '../front';
 import { heapFree } from '../heap';
 import { ERROR_REQUESTS_FULL } from '../../apply/errors';
-import { listReserve, listTook } from '../lists';
+import { listReserve, listAdvance } from '../lists';
 import { BEGIN, KEYS, LIST_HEADER, listEnd, requestBytes, requestKind, requestSlot } from '../../apply/requests';
 import { mayHold, releaseUnused } from '../txn/holding';
-import { listingTurn, walkLeave } from '../listing/listing';
+import { listingSlice, walkLeave } from '../listing/listing';
 import { outputBytes, sliceBegin, sliceFull } from '../output';
 import { answerRead, refuseRead } from './published';
 import { noticeArrivals } from '../redis/watch';
@@ -45,20 +45,20 @@ export const SOME: u32 = 0;
 export const ALL: u32 = 1;
 export const ASK: u32 = 2;
 
-/** The most keys that one slice looks up. */
+/** Maximum number of keys that one slice looks up. */
 export const LOOKUPS: u32 = 16_384;
 /** What it takes to examine a key of a listing, in lookups. */
 const LOOKUPS_EACH: u32 = 4;
 /**
- * A slice of the reads that are set aside looks up as many keys as it takes to list 1,000 keys. The node takes in and
- * answers writes between two slices, so this is what they wait for, however many clients list keys.
+ * A slice of the deferred reads looks up as many keys as it takes to list 1,000 keys. The node takes in and answers
+ * writes between two slices, so this is what they wait for, however many clients list keys.
  */
-const LOOKUPS_ASIDE: u32 = 1_000 * LOOKUPS_EACH;
-/** A connection's turn ends when its replies have this many bytes. */
-export const TURN_BYTES: u32 = 64 << 10;
+const DEFERRED_LOOKUPS: u32 = 1_000 * LOOKUPS_EACH;
+/** A connection's quota: after replies of this many bytes, the next connection is served. */
+export const QUOTA_BYTES: u32 = 64 << 10;
 
-/** Appends a copy of a read to those that are set aside for its connection. */
-export function setAside(request: usize): void {
+/** Appends a copy of a read to the deferred reads of its connection. */
+export function deferRead(request: usize): void {
   const c = conn(requestSlot(request));
   const bytes = requestBytes(request);
   if ((c.flags & IS_DEFERRED) != 0) packDeferred(c);
@@ -68,7 +68,7 @@ export function setAside(request: usize): void {
     return refuseRead(request, ERROR_REQUESTS_FULL, true);
   }
   memory.copy(at, request, bytes);
-  listTook(c.deferredHolder, bytes);
+  listAdvance(c.deferredHolder, bytes);
   if ((c.flags & IS_DEFERRED) != 0) return;
   c.flags |= IS_DEFERRED;
   c.deferredAt = LIST_HEADER;
@@ -92,9 +92,9 @@ function packDeferred(c: Connection): void {
 
 /** Adds the connection to the end of the queue, unless it is paused or already there. */
 export function joinQueue(c: Connection): void {
-  if ((c.flags & (IS_PAUSED | IS_IN_TURN)) != 0) return;
+  if ((c.flags & (IS_PAUSED | IS_IN_READ_QUEUE)) != 0) return;
   const slot = connSlot(c) + 1;
-  c.flags |= IS_IN_TURN;
+  c.flags |= IS_IN_READ_QUEUE;
   c.nextDeferred = 0;
   if (front.deferredFirst == 0) front.deferredFirst = slot;
   else conn(front.deferredLast - 1).nextDeferred = slot;
@@ -111,7 +111,7 @@ function detach(c: Connection): usize {
   return list;
 }
 
-/** Answers one slice of the reads that are set aside. */
+/** Answers one slice of the deferred reads. */
 export function resumeReads(): u32 {
   const result = resumeSome();
   if (result != ASK) releaseUnused();
@@ -120,7 +120,7 @@ export function resumeReads(): u32 {
 
 function resumeSome(): u32 {
   sliceBegin();
-  let left = <i32>LOOKUPS_ASIDE;
+  let left = <i32>DEFERRED_LOOKUPS;
   while (front.deferredFirst != 0) {
     if (left <= 0 || sliceFull()) return SOME;
     const c = conn(front.deferredFirst - 1);
@@ -128,10 +128,10 @@ function resumeSome(): u32 {
     const answers = (flags & (IS_CLOSED | IS_PAUSED | IS_DEFERRED)) == IS_DEFERRED;
     if (answers && needsRevision(c) && !mayHold(front.deferred)) return ASK;
     front.deferredFirst = c.nextDeferred;
-    c.flags &= ~IS_IN_TURN;
+    c.flags &= ~IS_IN_READ_QUEUE;
     if ((flags & IS_CLOSED) != 0) connRetire(c);
     else if ((flags & IS_PAUSED) != 0) walkLeave(c);
-    else if (answers) left -= takeTurn(c);
+    else if (answers) left -= answerDeferred(c);
   }
   return ALL;
 }
@@ -143,13 +143,13 @@ function needsRevision(c: Connection): bool {
   return kind == BEGIN || (kind == KEYS && holdsSoon(changetype<Listing>(request)));
 }
 
-/** Answers reads of one connection until its turn is over. Returns the approximate number of keys looked up. */
-function takeTurn(c: Connection): i32 {
+/** Answers reads of one connection until its quota is used. Returns the approximate number of keys looked up. */
+function answerDeferred(c: Connection): i32 {
   const before = outputBytes();
-  // This counts for the slice and not for the turn, which must answer at least one read.
+  // This counts for the slice and not for the quota, which must cover at least one read.
   const watched = noticeArrivals(c);
   let lookups: u32 = 0;
-  while (lookups < LOOKUPS_ASIDE && outputBytes() - before < TURN_BYTES) {
+  while (lookups < DEFERRED_LOOKUPS && outputBytes() - before < QUOTA_BYTES) {
     const list: usize = c.deferred;
     const request = list + c.deferredAt;
     const next = request + requestBytes(request);
@@ -157,7 +157,7 @@ function takeTurn(c: Connection): i32 {
     if (requestKind(request) != KEYS) answerRead(request, u32.MAX_VALUE);
     else {
       front.examined = 0;
-      const isDone = listingTurn(changetype<Listing>(request));
+      const isDone = listingSlice(changetype<Listing>(request));
       lookups += front.examined * LOOKUPS_EACH;
       if (!isDone) break;
     }
@@ -170,7 +170,7 @@ function takeTurn(c: Connection): i32 {
   return <i32>(watched + lookups);
 }
 
-/** Answers all reads that are set aside for a connection with an error. */
+/** Answers all deferred reads for a connection with an error. */
 function failDeferred(c: Connection, error: u32): void {
   if ((c.flags & IS_DEFERRED) == 0) return;
   const at = c.deferredAt;
@@ -185,7 +185,7 @@ export function failAllDeferred(error: u32): void {
     failDeferred(conn(slot), error);
 }
 
-/** Discards the reads that are set aside for a connection whose client has disconnected. */
+/** Discards the deferred reads for a connection whose client has disconnected. */
 export function dropDeferred(c: Connection): void {
   if ((c.flags & IS_DEFERRED) == 0) return;
   const at = c.deferredAt;
@@ -195,7 +195,7 @@ export function dropDeferred(c: Connection): void {
   heapFree(<u32>list);
 }
 
-/** The number of connections with reads set aside. */
+/** The number of connections with deferred reads. */
 export function aside(): u32 {
   return front.deferred;
 }

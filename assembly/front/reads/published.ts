@@ -15,25 +15,25 @@ import { ownOutcome } from '../local-reply';
 import { answerLong, isLong } from '../redis/long-values';
 import { failWatch, noteWatched } from '../redis/watch';
 
-/** Says the value of a record that may be 0. */
-function sayValue(o: usize, record: u32): void {
+/** Writes the value of a record as an outcome, or nil for 0. */
+function putValueOutcome(o: usize, record: u32): void {
   if (record == 0) putNil(o, 0);
   else putBytesAt(o, 0, recValue(record), recValueLen(record));
 }
 
 /**
- * Answers a request of a batch. False when the reply has more than about `maximum` bytes, or when the request is a
+ * Answers a request of a batch. False when the reply has more than about `maxBytes` bytes, or when the request is a
  * listing; then it is not answered.
  */
-export function answerRead(request: usize, maximum: u32): bool {
+export function answerRead(request: usize, maxBytes: u32): bool {
   const kind = requestKind(request);
   const slot = requestSlot(request);
   if (kind == GET) {
     const record = lookUp(request + 8, load<u32>(request, 4), false);
-    if (record != 0 && recValueLen(record) > maximum) return false;
-    sayValue(ownOutcome(), record);
+    if (record != 0 && recValueLen(record) > maxBytes) return false;
+    putValueOutcome(ownOutcome(), record);
   } else if (kind == KEYS) return false;
-  else if (kind == MGET) return answerMany(slot, request, maximum);
+  else if (kind == MGET) return answerMany(slot, request, maxBytes);
   else if (kind == ANSWERED) {
     replyTo(slot, request + 8, true);
     return true;
@@ -45,7 +45,7 @@ export function answerRead(request: usize, maximum: u32): bool {
     } else refuseRead(request, problem, true);
     return true;
   } else if (kind == BEGIN) {
-    sayBegun(slot);
+    replyBegun(slot);
     sendLocalReply(slot, true);
     return true;
   } else if (kind == EXPIRES && !wallKnown()) putError(ownOutcome(), 0, ERROR_READ_LOST);
@@ -55,24 +55,24 @@ export function answerRead(request: usize, maximum: u32): bool {
   return true;
 }
 
-function sayBegun(slot: u32): void {
+function replyBegun(slot: u32): void {
   if (txnBegin(conn(slot))) putDone(ownOutcome(), 0);
   else putError(ownOutcome(), 0, ERROR_REQUESTS_FULL);
 }
 
 /** MGET. The connection must not be closed. */
-function answerMany(slot: u32, request: usize, maximum: u32): bool {
+function answerMany(slot: u32, request: usize, maxBytes: u32): bool {
   const end = request + 8 + load<u32>(request, 4);
   const c = conn(slot);
   let i: u32 = 0;
   beginList(c);
   for (let key = request + 8; key < end && !replyOver(); key += 4 + pad4(load<u32>(key))) {
     const record = lookUp(key + 4, load<u32>(key), false);
-    if (replyBytes() + (record == 0 ? 0 : recValueLen(record)) > maximum) {
+    if (replyBytes() + (record == 0 ? 0 : recValueLen(record)) > maxBytes) {
       dropList();
       return false;
     }
-    sayValue(ownOutcome(), record);
+    putValueOutcome(ownOutcome(), record);
     addElement(c, i++);
   }
   if (isLong(c, replyBytes())) {
@@ -99,9 +99,9 @@ export function refuseRead(request: usize, error: u32, done: bool): void {
 
 /** GET key STALE: replies at once with the published value and the published revision. */
 export function answerStale(c: Connection, key: usize, length: u32): u32 {
-  const said = ownOutcome();
-  putNote(said, 0, REVISION, published());
-  sayValue(said, lookUp(key, length, false));
+  const reply = ownOutcome();
+  putNote(reply, 0, REVISION, published());
+  putValueOutcome(reply, lookUp(key, length, false));
   front.reads++;
   return replyNow(c);
 }

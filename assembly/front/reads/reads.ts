@@ -3,10 +3,10 @@
  *
  * A batch is answered from the published state, in passes over 64 requests. Each pass first touches the slots and
  * records of all keys, so that the cache misses overlap, and then writes the replies. Reads with a long reply, reads of
- * a client that does not accept replies at present, and all listings are set aside (deferred.ts), so that no client
+ * a client that does not accept replies at present, and all listings are deferred (deferred.ts), so that no client
  * waits while another one lists many keys.
  */
-import { ALL, ASK, LOOKUPS, setAside, SOME } from './deferred';
+import { ALL, ASK, LOOKUPS, deferRead, SOME } from './deferred';
 import {
   conn,
   connAnswered,
@@ -47,14 +47,14 @@ import { F_LOCAL_REPLY_BYTES, F_LOOKUPS, F_SCRATCH, OWN } from '../../layout';
 import { localReplyBytes, ownOutcome } from '../local-reply';
 
 export const GROUP: u32 = 64;
-/** A read with a longer reply than this, in bytes, is set aside, so that short replies go first. */
+/** A read with a longer reply than this, in bytes, is deferred, so that short replies go first. */
 const SHORT: u32 = 16_384;
 
 /** Moves the gathering reads into flight. False when there are none, or when other reads are in flight. */
 export function sealReads(): bool {
   const list = front.gathering;
   if (list == 0 || front.flight != 0) return false;
-  // Connections wait for room only when the batch is full.
+  // Connections wait for free space only when the batch is full.
   if (listBytes(front.gatheringHolder) >= MAX_REQUESTS) connWakeWaiting();
   front.flight = list;
   front.flightAt = list + LIST_HEADER;
@@ -72,7 +72,7 @@ export function readsShowTime(): u32 {
   return front.flightTime;
 }
 
-/** Answers one slice of the reads in flight, or sets them aside. */
+/** Answers one slice of the reads in flight, or defers them. */
 export function evalReads(): u32 {
   const list: usize = front.flight;
   if (list == 0) return ALL;
@@ -145,7 +145,7 @@ function answerGroup(from: usize, to: usize): u32 {
       lookups += noticeArrivals(c);
     }
     if ((flags & IS_CLOSED) != 0) connAnswered(c);
-    else if ((flags & (IS_PAUSED | IS_DEFERRED)) != 0 || !answerRead(request, SHORT)) setAside(request);
+    else if ((flags & (IS_PAUSED | IS_DEFERRED)) != 0 || !answerRead(request, SHORT)) deferRead(request);
     request += bytes;
     front.flightAt = <u32>request;
   }
@@ -161,15 +161,15 @@ export function failReads(error: u32): void {
   endFlight(list);
 }
 
-/** Answers a read with an error, after the connection's reads that are set aside. */
+/** Answers a read with an error, after the connection's deferred reads. */
 function failRead(request: usize, error: u32): void {
   const slot = requestSlot(request);
   if ((conn(slot).flags & IS_DEFERRED) == 0) return refuseRead(request, error, false);
-  if (requestKind(request) == ANSWERED) return setAside(request);
+  if (requestKind(request) == ANSWERED) return deferRead(request);
   putError(ownOutcome(), 0, error);
   const bytes = localReplyBytes();
   store<u32>(OWN, slot | (ANSWERED << 16), F_SCRATCH);
   store<u32>(OWN, bytes, F_SCRATCH + 4);
   memory.copy(OWN + F_SCRATCH + 8, OWN + F_LOCAL_REPLY_BYTES, bytes);
-  setAside(OWN + F_SCRATCH);
+  deferRead(OWN + F_SCRATCH);
 }

@@ -1,6 +1,7 @@
 /**
  * Commands between MULTI and EXEC that the host answers (src/redis/multi.ts). The host also checks each of them
- * when it is queued: it gets the command with the word MULTI before it, and says whether it refuses it (`spoilExec`).
+ * when it is queued: it gets the command with the word MULTI before it, and reports whether it refuses it
+ * (`spoilExec`).
  *
  * No step does what such a command does. So that its place among the others counts, the host then carries out EXEC as a
  * whole. For this the words of all queued commands are kept too, in `queuedWords`. EXEC is for the host:
@@ -24,7 +25,7 @@ import {
   IS_ABORTED,
 } from '../conn';
 import { front } from '../front';
-import { listBytes, listReserve, listTook } from '../lists';
+import { listBytes, listReserve, listAdvance } from '../lists';
 import { MSG_TRANSACTION_TOO_LARGE } from '../messages';
 import { requestSpace } from '../output';
 import { constant } from '../place';
@@ -43,7 +44,7 @@ export function keepWords(c: Connection): bool {
   store<u32>(at, 4);
   store<u32>(at, wordCount(), 4);
   putAllWords(at + 8);
-  listTook(c.queuedWordsHolder, bytes);
+  listAdvance(c.queuedWordsHolder, bytes);
   return true;
 }
 
@@ -94,7 +95,7 @@ export function watchAgain(slot: u32, from: usize, bytes: u32, count: u32): u32 
   const at = listReserve(c.watchedHolder, bytes);
   if (at == 0) return 0;
   memory.copy(at, from, bytes);
-  listTook(c.watchedHolder, bytes);
+  listAdvance(c.watchedHolder, bytes);
   c.watchedCount += count;
   return 1;
 }

@@ -3,7 +3,7 @@
  * expect a limit.
  *
  * Output takes for granted that there is memory for a reply within the limit. So a longer one is measured first, and
- * gets a block of its size only if entries still find their room. It is written at once, so its values are of one
+ * gets a block of its size only if enough memory remains for entries. It is written at once, so its values are of one
  * moment. The node does nothing else meanwhile, and then holds the reply whole: that is why it too has a limit.
  */
 import { Connection, connReplied, connSlot, IS_OWN, IS_RESP, IS_RESP3 } from '../conn';
@@ -17,9 +17,9 @@ import { recValue, recValueLen } from '../../table/record';
 
 /** How many times as long as another reply it may be. */
 const TIMES: u64 = 4;
-/** The most bytes around a value in a reply. */
+/** Maximum number of bytes around a value in a reply. */
 export const FRAME: u32 = 13;
-/** Output asks for a little more room than it fills. */
+/** Output asks for a little more space than it fills. */
 const SLACK: u32 = 128;
 
 /** Whether elements of so many bytes need `answerLong`. The node's own connections read in parts instead. */

@@ -38,7 +38,7 @@ import {
 import { reserveCarried, stepsInForce } from '../steps';
 import { putWord, word, wordCount } from '../input/words';
 import { execHosted, keepWords } from './hosted';
-import { EXEC, giveShape, reserveShape } from './shapes';
+import { EXEC, assignShape, reserveShape } from './shapes';
 import { carries, storesData } from './step';
 import { ERROR_DISK_FULL, ERROR_REPLY_TOO_LONG, ERROR_REQUESTS_FULL } from '../../apply/errors';
 import { L_END, LIST_HEADER, WATCH } from '../../apply/requests';
@@ -193,7 +193,7 @@ function execute(c: Connection): u32 {
   const cause = writeCause(c);
   if (cause != CAUSE_NONE) return cause;
   if (!entryFits(bytes) || (carried != 0 && !reserveCarried(c, carried - 1))) return CAUSE_ENTRY;
-  giveExecShape(c);
+  assignExecShape(c);
   let at = putOperation(operationsAt(c), OP_COMMIT, OP_LIST, c.watchedCount, checks + steps);
   at = copyList(at, c.watchedHolder, checks);
   commandDone(c, copyList(at, c.queuedHolder, steps));
@@ -206,15 +206,15 @@ function copyList(at: usize, holder: usize, bytes: u32): usize {
 }
 
 /** Gives the next request the shape of all queued commands together. */
-function giveExecShape(c: Connection): void {
+function assignExecShape(c: Connection): void {
   const bytes = listBytes(c.queuedShapesHolder);
-  copyList(giveShape(c, EXEC, c.queuedCount, bytes), c.queuedShapesHolder, bytes);
+  copyList(assignShape(c, EXEC, c.queuedCount, bytes), c.queuedShapesHolder, bytes);
 }
 
 /** Replies to an EXEC without a step. It needs its shape first, and must be idle so that it cannot fail after that. */
 function answerKnown(c: Connection): u32 {
   if (!connIdle(c)) return CAUSE_IDLE;
-  giveExecShape(c);
+  assignExecShape(c);
   return constantDone(c);
 }
 
@@ -223,7 +223,7 @@ const REFUSED: u32 = 1 << 31;
 
 /**
  * The bytes of values that the queued steps carry, plus 1; 0: they carry none. REFUSED and an error: a step stores
- * data, for which the disks have no room, or the values are too long for one reply.
+ * data, for which the disks have no free space, or the values are too long for one reply.
  */
 function measure(c: Connection, steps: u32): u32 {
   if (steps == 0) return 0;

@@ -120,7 +120,7 @@ import {
   msetCommand,
   rangeCommand,
   replaceCommand,
-  sayWord,
+  replyWord,
   setCommand,
   setexCommand,
   setnxCommand,
@@ -145,7 +145,7 @@ export function runRequest(c: Connection): u32 {
   shapePlain();
   front.command = command;
   const refusal = refusalOf(c, FIRST_PLACE + placeOf(command));
-  if (refusal != 0) return spoil(c, refuseFor(c, refusal, command.name, command.nameLength));
+  if (refusal != 0) return markAborted(c, refuseFor(c, refusal, command.name, command.nameLength));
   const code = command.code;
   if ((c.flags & IS_SUBSCRIBER) != 0 && code != DO_QUIT) return hostCommand(c, code == DO_RESET);
   if ((c.flags & IS_MULTI) == 0 || runsInMulti(code)) return inline.always(dispatch(c, code));
@@ -259,9 +259,9 @@ function dispatchConnection(c: Connection, code: u32): u32 {
   switch (code) {
     case DO_PING:
       if (wordCount() > 2) return constantWord(c, MSG_WRONG_ARITY, front.command.name, front.command.nameLength);
-      return wordCount() == 1 ? constant(c, MSG_PONG) : sayWord(c, word(1));
+      return wordCount() == 1 ? constant(c, MSG_PONG) : replyWord(c, word(1));
     case DO_ECHO:
-      return sayWord(c, word(1));
+      return replyWord(c, word(1));
     case DO_MULTI:
       return multiCommand(c);
     case DO_EXEC:
@@ -284,7 +284,7 @@ function dispatchConnection(c: Connection, code: u32): u32 {
 // ---- errors
 
 /** After a command that was refused, EXEC carries out nothing. */
-export function spoil(c: Connection, cause: u32): u32 {
+export function markAborted(c: Connection, cause: u32): u32 {
   if (cause == CAUSE_NONE && (c.flags & IS_MULTI) != 0) c.flags |= IS_ABORTED;
   return cause;
 }
@@ -295,7 +295,7 @@ function wrongArity(c: Connection, command: RedisCommand): u32 {
     if (cause == CAUSE_NONE) endMulti(c);
     return cause;
   }
-  return spoil(c, constantWord(c, MSG_WRONG_ARITY, command.name, command.nameLength));
+  return markAborted(c, constantWord(c, MSG_WRONG_ARITY, command.name, command.nameLength));
 }
 
 /**
@@ -325,7 +325,7 @@ function unknownCommand(c: Connection): u32 {
   }
   putMark(ascii('\r\n'), 2);
   replyEnd();
-  return spoil(c, CAUSE_NONE);
+  return markAborted(c, CAUSE_NONE);
 }
 
 function putMark(mark: u32, bytes: u32): void {
@@ -335,9 +335,9 @@ function putMark(mark: u32, bytes: u32): void {
 }
 
 /** Writes the first bytes of a word, up to a zero byte, with blanks for line ends. Returns their number. */
-function putShown(w: Word, maximum: u32): u32 {
+function putShown(w: Word, maxLength: u32): u32 {
   let length: u32 = 0;
-  while (length < min(w.length, maximum) && load<u8>(w.start + length) != 0) length++;
+  while (length < min(w.length, maxLength) && load<u8>(w.start + length) != 0) length++;
   const at = reserve(length);
   for (let i: u32 = 0; i < length; i++) {
     const byte: u32 = load<u8>(w.start + i);

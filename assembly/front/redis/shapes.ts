@@ -11,7 +11,7 @@
 import { Connection, IS_RESP3, IS_SHAPED } from '../conn';
 import { FAIL_TEXTS } from '../front';
 import { heapFree } from '../heap';
-import { listReserve, listTook } from '../lists';
+import { listReserve, listAdvance } from '../lists';
 import { MSG_BAD_CONDITION, MSG_EXEC_REPLY_TOO_LONG, MSG_TYPE_NONE, MSG_TYPE_STRING } from '../resp/messages';
 import { COLON, putBulk, putHead, putMessage, putNoList, respElement, respEnd, respReply, STAR } from '../resp/reply';
 import { ERROR_CONFLICT, ERROR_REPLY_TOO_LONG } from '../../apply/errors';
@@ -64,7 +64,7 @@ const SHAPE_HEAD = <u32>offsetof<Shape>();
 
 export const PLAIN: u32 = 0;
 /** The reply is known: data holds an outcome. */
-export const SAID: u32 = 1;
+export const LOCAL_REPLY: u32 = 1;
 /** Data holds a shape for each element. */
 export const EXEC: u32 = 2;
 /** The length of a value. */
@@ -129,11 +129,11 @@ function isPlain(): bool {
   return current.kind == PLAIN;
 }
 
-/** Adds a shape with room for `bytes` bytes of data to a list. Returns the address of the data; 0: no memory. */
+/** Adds a shape with space for `bytes` bytes of data to a list. Returns the address of the data; 0: no memory. */
 export function addShape(holder: usize, kind: u32, elements: u32, bytes: u32): usize {
   const at = listReserve(holder, SHAPE_HEAD + bytes);
   if (at == 0) return 0;
-  listTook(holder, SHAPE_HEAD + bytes);
+  listAdvance(holder, SHAPE_HEAD + bytes);
   const shape = changetype<Shape>(at);
   shape.kind = kind;
   shape.bytes = bytes;
@@ -169,10 +169,10 @@ export function shapeFits(c: Connection): bool {
 // @ts-ignore: decorator
 @inline
 export function shapeNext(c: Connection): void {
-  if (!isPlain()) giveCurrent(c);
+  if (!isPlain()) assignCurrent(c);
 }
 
-function giveCurrent(c: Connection): void {
+function assignCurrent(c: Connection): void {
   const before = listEndOf(c);
   addCurrent(c.shapesHolder);
   numberShape(c, before);
@@ -182,7 +182,7 @@ function giveCurrent(c: Connection): void {
  * Gives the next request of the connection a shape. Returns the address of its data. `reserveShape` must have been
  * true.
  */
-export function giveShape(c: Connection, kind: u32, elements: u32, bytes: u32): usize {
+export function assignShape(c: Connection, kind: u32, elements: u32, bytes: u32): usize {
   const before = listEndOf(c);
   addShape(c.shapesHolder, kind, elements, bytes);
   numberShape(c, before);
@@ -254,7 +254,7 @@ function isError(at: usize): bool {
 /** Writes what the shape makes of the outcome at `at`, or of some from there on. Returns the address after them. */
 function putShaped(shape: Shape, at: usize, isThree: bool): usize {
   let kind = shape.kind;
-  if (kind == SAID) {
+  if (kind == LOCAL_REPLY) {
     respElement(shape.data, isThree);
     return at;
   }

@@ -29,7 +29,7 @@ import {
 import { CODE_STEP, HEAD } from '../../apply/validate';
 import { F_STEP, OWN } from '../../layout';
 import { pad4 } from '../../memory/memory';
-import { listReserve, listTook } from '../lists';
+import { listReserve, listAdvance } from '../lists';
 import { Word } from '../input/word';
 
 @unmanaged @at(F_STEP)
@@ -148,7 +148,7 @@ export function carries(gives: u32, effects: u32): bool {
   return gives == GIVE_VALUE || value == SPLICE || (value == KEEP_VALUE && effects >> 4 >= CLEAR);
 }
 
-/** Whether a step with these effects needs room on the disks: it is neither a read nor a deletion. */
+/** Whether a step with these effects needs free space on the disks: it is neither a read nor a deletion. */
 export function storesData(effects: u32): bool {
   return effects != (KEEP_VALUE | (KEEP_DEADLINE << 4)) && (effects & 15) != DELETE && effects != WIPE;
 }
@@ -183,6 +183,6 @@ export function queuePart(c: Connection, more: bool): bool {
   const at = listReserve(c.queuedHolder, bytes);
   if (at == 0) return false;
   putStep(at, more);
-  listTook(c.queuedHolder, bytes);
+  listAdvance(c.queuedHolder, bytes);
   return true;
 }

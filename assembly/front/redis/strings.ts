@@ -85,7 +85,7 @@ const MOMENTS: u32 = HAS_EXAT | HAS_PXAT;
 const IN_SECONDS: u32 = HAS_EX | HAS_EXAT;
 
 /** Replies with a word of the request. */
-export function sayWord(c: Connection, w: Word): u32 {
+export function replyWord(c: Connection, w: Word): u32 {
   return isQueueing() ? queueWord(c, w) : constantBytes(c, w.start, w.length);
 }
 

@@ -8,13 +8,13 @@
  *
  * An absent key has revision 0, so one that comes and goes again would pass its check. That is harmless only if the
  * client has not seen it in between: two clients would both take an item that one has deleted. So before the front
- * answers a read of a watching connection, it spoils the checks of absent keys that are there now. Such reads never
- * join an entry (place.ts), where they could see a key that is never published.
+ * answers a read of a watching connection, it makes the checks of absent keys fail if the keys exist now. Such reads
+ * never join an entry (place.ts), where they could see a key that is never published.
  *
  * The cost of that is bounded: beyond MAX_SEARCHED watched keys, it covers those of the last WATCH.
  */
 import { conn, Connection, IS_ABORTED, IS_WATCHING } from '../conn';
-import { listBytes, listReserve, listTook } from '../lists';
+import { listBytes, listReserve, listAdvance } from '../lists';
 import { putPadding } from '../operation';
 import { ERROR_REQUESTS_FULL } from '../../apply/errors';
 import { lookUp } from '../../apply/reads';
@@ -24,10 +24,10 @@ import { recRevision } from '../../table/record';
 
 /** Bytes of a check before its key: u32 key length, u64 revision. */
 const CHECK_HEAD: u32 = 12;
-/** Among more keys than these, one that is watched twice takes room twice: the search would take too long. */
+/** Among more keys than these, one that is watched twice is stored twice: the search would take too long. */
 const MAX_SEARCHED: u32 = 1_000;
 /** No key gets this revision, 2^53 - 1, so a check for it fails. */
-const SPOILED_REVISION: u64 = 0x1f_ffff_ffff_ffff;
+const CONFLICT_REVISION: u64 = 0x1f_ffff_ffff_ffff;
 /** In the header of the list of checks: the offset of the first one that `noticeArrivals` covers. */
 const L_COVERED: usize = 12;
 
@@ -65,13 +65,13 @@ export function noteWatched(request: usize): u32 {
     store<u64>(at, record == 0 ? 0 : recRevision(record), 4);
     memory.copy(at + CHECK_HEAD, key + 4, length);
     putPadding(at + CHECK_HEAD + length);
-    listTook(c.watchedHolder, bytes);
+    listAdvance(c.watchedHolder, bytes);
     c.watchedCount++;
   }
   return 0;
 }
 
-/** Spoils the checks of absent keys that are in the published state now. Returns the number of checks that it saw. */
+/** Fails the checks of absent keys that are in the published state now. Returns the number of checks examined. */
 export function noticeArrivals(c: Connection): u32 {
   const list: usize = c.watched;
   if (list == 0) return 0;
@@ -79,7 +79,7 @@ export function noticeArrivals(c: Connection): u32 {
   let checks: u32 = 0;
   for (let at = list + LIST_HEADER + load<u32>(list, L_COVERED); at < end; at += CHECK_HEAD + pad4(load<u32>(at))) {
     const hasCome = load<u64>(at, 4) == 0 && lookUp(at + CHECK_HEAD, load<u32>(at), false) != 0;
-    if (hasCome) store<u64>(at, SPOILED_REVISION, 4);
+    if (hasCome) store<u64>(at, CONFLICT_REVISION, 4);
     checks++;
   }
   return checks;

@@ -12,7 +12,7 @@
 import { MSG_BAD_INLINE_LENGTH, MSG_BAD_QUOTES } from './messages';
 import { copyLoose } from '../front';
 import { findNewline } from '../line/split';
-import { addWord, textSpace, textTook } from '../input/words';
+import { addWord, textSpace, textEnd } from '../input/words';
 import { ERROR_REQUESTS_FULL } from '../../apply/errors';
 import { LONGEST_LINE, MORE, PartialRequest, skip } from './request';
 
@@ -68,7 +68,7 @@ function quotedWord(r: PartialRequest, start: usize, q: usize, stop: usize): usi
     p += max(read, 1);
   }
   if (p == stop || (p + 1 < stop && !isBlank(load<u8>(p + 1)))) return MSG_BAD_QUOTES;
-  textTook(to);
+  textEnd(to);
   if (!addWord(text, <u32>(to - text))) skip(r, ERROR_REQUESTS_FULL, 0);
   return p + 1;
 }

@@ -7,7 +7,7 @@ import { CAUSE_LATE, CAUSE_NONE, Connection, connHold, IS_CONTROL, IS_OVER } fro
 import { front } from '../front';
 import { outputBytes } from '../output';
 import { constant, constantNumber, constantWord } from '../place';
-import { refuseRequest, runRequest, spoil } from '../redis/run';
+import { refuseRequest, runRequest, markAborted } from '../redis/run';
 import { blockedCause } from '../input/admission';
 import { endWords, wordCount } from '../input/words';
 import { MSG_BAD_MARK } from './messages';
@@ -67,7 +67,7 @@ function answerSkipped(c: Connection, r: PartialRequest): u32 {
   const shown = r.shown;
   const cause = message == MSG_VALUE_TOO_LONG ? constantNumber(c, message, shown) : constant(c, message);
   if (cause == CAUSE_NONE) r.skipped = r.shown = 0;
-  return spoil(c, cause);
+  return markAborted(c, cause);
 }
 
 /** Drops what has arrived of a request that is skipped, up to the part that has to be examined. */

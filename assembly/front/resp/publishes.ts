@@ -5,7 +5,7 @@
 import { Connection, connSlot, IS_MULTI, IS_SUBSCRIBER } from '../conn';
 import { front } from '../front';
 import { emitWords } from '../output';
-import { TURN_BYTES } from '../reads/deferred';
+import { QUOTA_BYTES } from '../reads/deferred';
 import { placeOf, redisCommand } from '../redis/names';
 import { FIRST_PLACE, refusalOf } from '../permissions';
 import { endWords, word, wordCount } from '../input/words';
@@ -29,7 +29,7 @@ export function morePublishes(c: Connection, r: PartialRequest, first: usize, en
   if ((c.flags & (IS_MULTI | IS_SUBSCRIBER)) != 0 || !isPublish(front.command)) return first;
   let p = first;
   for (let n: u32 = 1; n < MAX_TOGETHER && p < end; n++) {
-    const after = splitRequest(r, p, min(end, first + TURN_BYTES));
+    const after = splitRequest(r, p, min(end, first + QUOTA_BYTES));
     const isNext = after > LAST_MESSAGE && r.skipped == 0 && mayPublish(c);
     if (isNext) emitWords(connSlot(c));
     endWords();

@@ -12,7 +12,7 @@
  * ```
  *
  * The number of elements comes first in RESP. A list that is written element by element gets it in the end, and its
- * bytes move to make room.
+ * bytes move to make space.
  */
 import { respText, respTextLength } from './texts';
 import { putInteger, putText, replyBytes, replyOver, replyRestart, reserve, wrote } from '../output';

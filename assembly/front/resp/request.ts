@@ -16,7 +16,7 @@ export class PartialRequest {
 /** What `splitRequest` returns when the request is not complete. No address is so low, nor that of a message. */
 export const MORE: usize = 0;
 export const LAST_MESSAGE: usize = 255;
-/** Most bytes of a line: a count, a length or an inline command. */
+/** Maximum length of a line: a count, a length or an inline command. */
 export const LONGEST_LINE: u32 = 64 << 10;
 
 /** Begins to skip the request, because of which the client gets this message. */

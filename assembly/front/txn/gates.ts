@@ -12,8 +12,8 @@
  * `LONGEST_MS`.
  *
  * Invariants: a connection that waits has CAUSE_GATE and is in the list of one gate, linked by `next`. The connection
- * that a gate has admitted has its number in `gate`. The node's own clients never wait: they stand in queues of their
- * own, and take turns with other nodes (src/redis/turns.ts).
+ * that a gate has admitted has its number in `gate`. The node's own clients never wait: they have contention queues of
+ * their own, and share write leases with other nodes (src/redis/turns.ts).
  */
 import { conn, connAppend, Connection, connRetire, connSlot } from '../conn';
 import { connWake, IS_CLOSED, IS_LISTED, IS_OWN } from '../conn';

@@ -10,13 +10,13 @@ import { AFTER, BEFORE, LAST_KEY } from '../../order/walk';
 import { isBefore } from '../../order/word';
 import { Entry, Transaction } from './structures';
 
-/** Puts up to `maximum` more writes in order. False when there are more. */
-export function orderWrites(txn: Transaction, maximum: u32): bool {
+/** Puts up to `maxWrites` more writes in order. False when there are more. */
+export function orderWrites(txn: Transaction, maxWrites: u32): bool {
   let last = txn.lastInTree;
-  for (let i: u32 = 0; i <= maximum; i++) {
+  for (let i: u32 = 0; i <= maxWrites; i++) {
     const next = last == 0 ? txn.firstWrite : entry(txn, last - 1).nextWrite;
     if (next == 0) return true;
-    if (i == maximum) return false;
+    if (i == maxWrites) return false;
     insert(txn, next);
     txn.lastInTree = next;
     last = next;

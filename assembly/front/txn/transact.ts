@@ -34,15 +34,15 @@ import {
   noteSet,
   putCommit,
   lookUpKey,
+  reserveValue,
   seenDeadline,
   seenLength,
   seenLive,
   seenValue,
-  takeEntry,
+  ensureEntry,
   ttlBytes,
   txnDrop,
   txnOnlyDeletes,
-  valueCapacity,
   staysWithinLimit,
   writeCost,
 } from './txn';
@@ -73,8 +73,8 @@ function answerWrite(c: Connection, does: bool): u32 {
   return replyNow(c);
 }
 
-/** Says the value that the transaction sees. */
-function sayValue(txn: Transaction, e: Entry): void {
+/** Writes the value that the transaction sees as an outcome. */
+function putValueOutcome(txn: Transaction, e: Entry): void {
   if (seenLive(e)) putBytesAt(ownOutcome(), 0, seenValue(txn, e), seenLength(e));
   else putNil(ownOutcome(), 0);
 }
@@ -87,7 +87,7 @@ function refuse(c: Connection, txn: Transaction, kept: u32, message: u32): u32 {
 
 /** The entry for the only key of a command, after looking the key up; -1 when memory is exhausted. */
 function keyEntry(txn: Transaction, key: Word): i32 {
-  const i = takeEntry(txn, key.start, key.length);
+  const i = ensureEntry(txn, key.start, key.length);
   if (i >= 0) lookUpKey(txn, entry(txn, i));
   return i;
 }
@@ -102,7 +102,7 @@ export function txnGet(c: Connection, key: Word): u32 {
   if (!staysWithinLimit(txn, added, 0)) return refuse(c, txn, kept, MSG_TRANSACTION_TOO_LARGE);
   noteCheck(txn, i);
   addBytes(txn, added, 0);
-  sayValue(txn, e);
+  putValueOutcome(txn, e);
   return replyNow(c);
 }
 
@@ -134,7 +134,7 @@ function finish(
     refuse(c, txn, kept, MSG_TRANSACTION_TOO_LARGE);
     return false;
   }
-  if (does && !valueCapacity(txn, i, length)) {
+  if (does && !reserveValue(txn, i, length)) {
     refuse(c, txn, kept, ERROR_REQUESTS_FULL);
     return false;
   }
@@ -351,7 +351,7 @@ function readKeys(c: Connection, txn: Transaction, code: u32, entries: u32, n: u
   }
   beginList(c);
   for (let k: u32 = 0; k < n && !replyOver(); k++) {
-    sayValue(txn, entry(txn, load<u32>(entries + k * 4)));
+    putValueOutcome(txn, entry(txn, load<u32>(entries + k * 4)));
     addElement(c, k);
   }
   endList(c, n);

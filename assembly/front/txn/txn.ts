@@ -136,7 +136,7 @@ function rollBack(txn: Transaction, why: u32): void {
   c.flags |= IS_EXPIRED | why;
 }
 
-/** Rolls back the transaction of a connection, if it has one, because its user has other rights now. */
+/** Rolls back the transaction of a connection, if it has one, because its user's permissions have changed. */
 export function txnRevoke(c: Connection): void {
   if (c.txn == null) return;
   txnDrop(c);
@@ -176,14 +176,14 @@ function isKey(txn: Transaction, e: Entry, hash: u32, key: usize, length: u32): 
 }
 
 /** The index of the entry for a key, which is created if necessary; -1 when memory is exhausted. */
-export function takeEntry(txn: Transaction, key: usize, length: u32): i32 {
+export function ensureEntry(txn: Transaction, key: usize, length: u32): i32 {
   const hash = <u32>hashKey(<u32>key, length);
   const found = findEntry(txn, hash, key, length);
   if (found >= 0) return found;
   const n = txn.entryCount;
   if (n == txn.entryCapacity && !growEntries(txn)) return -1;
   if (n >= FEW && n * 2 >= txn.indexMask && !growIndex(txn)) return -1;
-  const at = arenaTake(txn, length);
+  const at = arenaAllocate(txn, length);
   if (at == NO_SPACE) return -1;
   memory.copy(txn.arena + at, key, length);
   const e = entry(txn, n);
@@ -198,16 +198,16 @@ export function takeEntry(txn: Transaction, key: usize, length: u32): i32 {
 
 function growEntries(txn: Transaction): bool {
   const n = txn.entryCount;
-  const freeSpace = min(max(n * 2, FIRST_ENTRIES), LARGEST / ENTRY);
-  if (freeSpace == n) return false;
-  const entries = heapAllocate(freeSpace * ENTRY);
+  const capacity = min(max(n * 2, FIRST_ENTRIES), LARGEST / ENTRY);
+  if (capacity == n) return false;
+  const entries = heapAllocate(capacity * ENTRY);
   if (entries == 0) return false;
   if (n != 0) {
     memory.copy(entries, txn.entries, n * ENTRY);
     heapFree(txn.entries);
   }
   txn.entries = entries;
-  txn.entryCapacity = freeSpace;
+  txn.entryCapacity = capacity;
   return true;
 }
 
@@ -260,7 +260,7 @@ export function dropEntries(txn: Transaction, kept: u32): void {
 const NO_SPACE: u32 = 0xffffffff;
 
 /** Allocates `bytes` bytes in the arena. Returns their offset, or NO_SPACE. */
-function arenaTake(txn: Transaction, bytes: u32): u32 {
+function arenaAllocate(txn: Transaction, bytes: u32): u32 {
   const need = pad4(bytes);
   if (txn.arenaUsed + need > txn.arenaCapacity && !arenaGrow(txn, need)) return NO_SPACE;
   const at = txn.arenaUsed;
@@ -275,8 +275,8 @@ function arenaTake(txn: Transaction, bytes: u32): u32 {
 function arenaGrow(txn: Transaction, need: u32): bool {
   const used = txn.arenaUsed - txn.arenaWaste + need;
   if (used > LARGEST - SLACK) return false;
-  const freeSpace = min(max(used * 2, FIRST_ARENA), LARGEST - SLACK);
-  const arena = heapAllocate(freeSpace + SLACK);
+  const capacity = min(max(used * 2, FIRST_ARENA), LARGEST - SLACK);
+  const arena = heapAllocate(capacity + SLACK);
   if (arena == 0) return false;
   const old = txn.arena;
   let at: u32 = 0;
@@ -293,16 +293,16 @@ function arenaGrow(txn: Transaction, need: u32): bool {
   if (old != 0) heapFree(old);
   txn.arena = arena;
   txn.arenaUsed = at;
-  txn.arenaCapacity = freeSpace;
+  txn.arenaCapacity = capacity;
   txn.arenaWaste = 0;
   return true;
 }
 
-/** Makes room for a value of `bytes` bytes in the arena. False when memory is exhausted. */
-export function valueCapacity(txn: Transaction, i: u32, bytes: u32): bool {
+/** Reserves space for a value of `bytes` bytes in the arena. False when memory is exhausted. */
+export function reserveValue(txn: Transaction, i: u32, bytes: u32): bool {
   const e = entry(txn, i);
   if (bytes <= e.valueCapacity) return true;
-  const at = arenaTake(txn, bytes);
+  const at = arenaAllocate(txn, bytes);
   if (at == NO_SPACE) return false;
   txn.arenaWaste += e.valueCapacity;
   e.value = at;
@@ -407,7 +407,7 @@ export function noteCheck(txn: Transaction, i: u32): void {
 
 /**
  * Makes the write of the key a SET of a value of `bytes` bytes. The caller copies the value to the returned address,
- * and must have called `valueCapacity` before. `expiry` is HAS_TTL with a time to live in `ttl`, KEEPS with a deadline
+ * and must have called `reserveValue` before. `expiry` is HAS_TTL with a time to live in `ttl`, KEEPS with a deadline
  * in `ttl`, or 0.
  */
 export function noteSet(txn: Transaction, i: u32, bytes: u32, expiry: u32, ttl: u64): usize {
@@ -477,13 +477,13 @@ export function noteRange(
 function rangeSpace(txn: Transaction, bytes: u32): usize {
   const used = txn.rangesBytes;
   if (used + bytes + SLACK > txn.rangesCapacity) {
-    const freeSpace = max((used + bytes) * 2, FIRST_ARENA) + SLACK;
-    const ranges = heapAllocate(freeSpace);
+    const capacity = max((used + bytes) * 2, FIRST_ARENA) + SLACK;
+    const ranges = heapAllocate(capacity);
     if (ranges == 0) return 0;
     if (used != 0) memory.copy(ranges, txn.ranges, used);
     if (txn.ranges != 0) heapFree(txn.ranges);
     txn.ranges = ranges;
-    txn.rangesCapacity = freeSpace;
+    txn.rangesCapacity = capacity;
   }
   return txn.ranges + used;
 }
