@@ -85,13 +85,14 @@ const procedures: Readonly<Record<string, Procedure>> = {
 export function redisReply(node: RedisHost, client: Client, words: readonly string[]): string | Promise<string> {
   const request = { node, client, words };
   const name = words[0]!.toLowerCase();
-  if (name === 'exec') {
+  // From any other client, MULTI and EXEC come as requests of the kernel, followed by the queued commands.
+  const refused = isSubscriber(client) ? toSubscriber(request) : undefined;
+  if (name === 'exec' && !refused) {
     const permissions = node.users.permissionsOf(client.identity);
     const answer = (command: readonly string[]) => carryOut({ node, client, words: command });
     return exec(words, client, (work) => node.procedures.use(work, permissions), answer);
   }
-  const refused = name === 'multi' ? queued(request) : isSubscriber(client) ? toSubscriber(request) : undefined;
-  const reply = refused ?? carryOut(request);
+  const reply = refused ?? (name === 'multi' ? queued(request) : carryOut(request));
   return reply instanceof Promise
     ? reply.then((later) => encode(later, client.version === 3))
     : encode(reply, client.version === 3);
@@ -146,8 +147,9 @@ function toSubscriber({ words }: Request): Reply | undefined {
   const name = words[0]!.toLowerCase();
   if (commandNamed(name)?.forSubscribers) return undefined;
   if (name === 'ping') return words.length <= 2 ? ['pong', words[1] ?? ''] : wrongNumber(name);
+  const code = name === 'exec' ? 'EXECABORT Transaction discarded because of:' : 'ERR';
   return new Failure(
-    `ERR Can't execute '${name}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context`,
+    `${code} Can't execute '${name}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context`,
   );
 }
 

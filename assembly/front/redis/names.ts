@@ -67,13 +67,13 @@ export function redisCommand(w: Word): RedisCommand | null {
   const low = lowerCase(w.start, length);
   const high = length > 8 ? lowerCase(w.start + 8, length - 8) : 0;
   const command = find(low, high);
-  return command != null ? command : find(underscores(low), underscores(high));
+  return command != null ? command : find(underscores(low, w.start), underscores(high, w.start + 8));
 }
 
-/** Makes underscores of the bytes that bit 5 has made of them. */
-function underscores(word: u64): u64 {
+/** Restores the underscores of `text`, which bit 5 has made 0x7f in `word`. */
+function underscores(word: u64, text: usize): u64 {
   for (let bit: u64 = 0; bit < 64; bit += 8) {
-    if (((word >> bit) & 0xff) == 0x7f) word ^= <u64>0x20 << bit;
+    if (((word >> bit) & 0xff) == 0x7f && load<u8>(text + <usize>(bit >> 3)) == 0x5f) word ^= <u64>0x20 << bit;
   }
   return word;
 }
