@@ -32,7 +32,7 @@
  *     0x00100000  0x00800000  F_CONN      connection records
  *     0x00900000  0x00400000  F_STAGING   bytes fed by clients
  *     0x00d00000  0x00800000  F_BLOCKS    pages for the front's first blocks (alloc.ts)
- *     0x01500000  0x02100000  F_ENTRY     the open entry: room for a header, then the payload
+ *     0x01500000  0x02100000  F_ENTRY     the open entry: space for a header, then the payload
  */
 
 /**

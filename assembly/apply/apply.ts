@@ -526,8 +526,8 @@ export function run(operations: u32, bytes: u32): u32 {
   if (refersToValues()) reclaimAfterRun();
   validateStart(operations, bytes, u64.MAX_VALUE, true);
   if (validateSome(u32.MAX_VALUE) != VALID) return RUN_MALFORMED;
-  for (let freeSpace = makeSpace(false); freeSpace != DONE; freeSpace = makeSpace(false)) {
-    if (freeSpace == MORE) continue;
+  for (let outcome = makeSpace(false); outcome != DONE; outcome = makeSpace(false)) {
+    if (outcome == MORE) continue;
     compactStop();
     return NO_MEMORY;
   }
@@ -579,7 +579,7 @@ export function ownSequence(): u64 {
 }
 
 /** Restores the limit of logical bytes and the version in force from their system records. */
-export function takeSettings(): void {
+export function restoreSettings(): void {
   newest.limit = setting(LIMIT_KEY, LIMIT_KEY_BYTES, 0);
   applyState.version = setting(VERSION_KEY, VERSION_KEY_BYTES, FIRST_VERSION);
 }

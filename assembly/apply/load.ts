@@ -16,11 +16,11 @@
  * number of keys, the logical bytes and the state hash must be those of the snapshot.
  *
  * The old published words stay until then, but nothing may read the state meanwhile. The host ensures that, and readers
- * on other threads wait (readers.ts). Before the load, the front gives back all revisions that clients hold.
+ * on other threads wait (readers.ts). Before the load, the front releases all revisions that clients hold.
  * Connections and their unanswered commands survive. Writes in own entries that the snapshot covers end with the error
  * that their outcome is lost.
  */
-import { applyFrom, goodSystemRecord, nothingStaged, ownSequence, takeSettings } from './apply';
+import { applyFrom, goodSystemRecord, nothingStaged, ownSequence, restoreSettings } from './apply';
 import { forgetWall } from './reads';
 import { loseRequests } from './undecided';
 import { LAST_DEADLINE } from './validate';
@@ -93,18 +93,18 @@ export function loadChunk(at: u32, bytes: u32): u32 {
   while (p < end && state.error == LOADED) {
     const n = fillWindow(p, end);
     if (n == 0) state.error = LOAD_CHUNK;
-    else p = takeWindow(n);
+    else p = loadWindow(n);
   }
   return state.error;
 }
 
 /** Size in bytes of the entry at `p`; 0 when the entry is cut or its lengths are wrong. */
-function entrySpace(p: u32, end: u32): u32 {
-  const freeSpace = end - p;
-  if (freeSpace < SE_HEAD) return 0;
+function entryBytes(p: u32, end: u32): u32 {
+  const remaining = end - p;
+  if (remaining < SE_HEAD) return 0;
   const keyLen = <u64>(asEntry(p).keyWord & ~FLAG_SYSTEM);
   const bytes = <u64>SE_HEAD + ((keyLen + <u64>asEntry(p).valueLength + 3) & ~3);
-  return bytes > <u64>freeSpace ? 0 : <u32>bytes;
+  return bytes > <u64>remaining ? 0 : <u32>bytes;
 }
 
 /**
@@ -115,7 +115,7 @@ function fillWindow(at: u32, end: u32): u32 {
   let p = at;
   let n: u32 = 0;
   for (; n < LOAD_WINDOW && p < end; n++) {
-    const bytes = entrySpace(p, end);
+    const bytes = entryBytes(p, end);
     if (bytes == 0) break;
     const entry = SCRATCH_BASE + n * LOAD_ENTRY;
     store<u64>(entry, hashKey(p + SE_HEAD, asEntry(p).keyWord & ~FLAG_SYSTEM));
@@ -126,7 +126,7 @@ function fillWindow(at: u32, end: u32): u32 {
 }
 
 /** Makes records of the `n` entries in the window. Returns the address after the last one. */
-function takeWindow(n: u32): u32 {
+function loadWindow(n: u32): u32 {
   let sum: u32 = 0;
   // Touches the slots, so that their cache misses overlap.
   for (let i: u32 = 0; i < n; i++) sum += load<u32>(homeSlot(load<u64>(SCRATCH_BASE + i * LOAD_ENTRY)));
@@ -136,13 +136,13 @@ function takeWindow(n: u32): u32 {
   for (let i: u32 = 0; i < n && state.error == LOADED; i++) {
     const entry = SCRATCH_BASE + i * LOAD_ENTRY;
     p = load<u32>(entry, LOAD_ENTRY_AT);
-    state.error = takeEntry(p, load<u64>(entry));
+    state.error = loadEntry(p, load<u64>(entry));
     p += SE_HEAD + pad4((asEntry(p).keyWord & ~FLAG_SYSTEM) + asEntry(p).valueLength);
   }
   return p;
 }
 
-function takeEntry(p: u32, hash: u64): u32 {
+function loadEntry(p: u32, hash: u64): u32 {
   const keyWord = asEntry(p).keyWord;
   const keyLen = keyWord & ~FLAG_SYSTEM;
   const valueLen = asEntry(p).valueLength;
@@ -183,7 +183,7 @@ export function loadEnd(): u32 {
   if (userKeys() != argument(16)) return LOAD_KEYS;
   if (newest.logical != argument(24)) return LOAD_LOGICAL;
   if (newest.hash != load<u64>(ARGS_BASE, 64)) return LOAD_HASH;
-  takeSettings();
+  restoreSettings();
   if (newest.limit != argument(32)) return LOAD_LIMIT;
   applyFrom(argument(8), argument(48), load<u64>(ARGS_BASE, 72));
   state.underWay = 0;

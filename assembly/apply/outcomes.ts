@@ -71,7 +71,7 @@ export const MAX_OUTCOME_BYTES: u32 = 4 << 20;
 
 // ---- writing to the stream or chain `o`: `to` is the slot and its flags
 
-/** Writes the head of an outcome with room for `bytes` more. Returns the address for them. */
+/** Writes the head of an outcome with space for `bytes` more. Returns the address for them. */
 function put(o: usize, to: u32, kind: u32, bytes: u32): usize {
   const at = chainReserve(o, 4 + bytes);
   store<u32>(at, to | (kind << 16));

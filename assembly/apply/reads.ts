@@ -18,7 +18,7 @@ class ReadsState {
 }
 const state = changetype<ReadsState>(READS_STATE);
 
-/** Sets the most bytes that the values in one outcome may have together: no reply could hold more. */
+/** Limits the total bytes of the values in one outcome: no reply could hold more. */
 export function limitReads(bytes: u32): void {
   state.maxBytes = bytes;
 }

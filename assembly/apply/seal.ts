@@ -11,7 +11,7 @@
  *     16         parts: u32 address, u32 bytes
  *
  *     the first part begins with
- *      0  room for the leader's header, zeros
+ *      0  space for the leader's header, zeros
  *     64  payload: origin (24 bytes), u64 sequence, u32 commands, u32 0
  */
 import { asPayload, ownOrigin, PAYLOAD_HEADER } from './apply';
@@ -30,7 +30,7 @@ import { asList } from './requests';
 export const SL_FIRST: u32 = 0;
 export const SL_EMPTY: u32 = 8;
 
-/** Bytes before the operations: room for the leader's header, and the payload's own. */
+/** Bytes before the operations: space for the leader's header, and the payload's own. */
 export const HEADROOM: u32 = 64;
 export const OPERATIONS: u32 = HEADROOM + PAYLOAD_HEADER;
 /** Limit in bytes for the operations of an entry, which must fit into the region STAGE. */

@@ -89,7 +89,7 @@ function streamOf(list: RequestList): usize {
 }
 
 /**
- * Ends a front, whose clients hold no revision any more. Its open entry is discarded. Its pages are taken back when all
+ * Ends a front, whose clients hold no revision any more. Its open entry is discarded. Its pages are freed when all
  * entries that it has a part in are decided.
  */
 export function dismissFront(region: u32): void {

@@ -29,7 +29,7 @@ export class Validation {
   classes: u64; // size classes of the other records: a bit for each of the first 64
   moreClasses: u64; // a bit for each of the rest
   persists: u32; // PERSISTs so far
-  longest: u32; // most bytes of key and value together in one of these records so far
+  longest: u32; // maximum bytes of key and value in one of these records so far
   sessions: u32; // SESSIONs and SEQs so far
   answers: u32; // upper bound for the bytes of the answers to the SEQs, if all are in one record
   version: u32; // the version by which the entry is judged

@@ -18,11 +18,11 @@
  * never used from the page in order, so data that is loaded first lies in sequence. A page that becomes empty returns
  * to the common pool, unless it is the only page of its class with a free block.
  *
- * The allocator takes no block from a page behind a *fence*, and a block freed there is not available before the fence
- * is removed. This lets compaction empty whole stretches of memory.
+ * The allocator allocates no block in a page behind a *fence*, and a block freed there is not available before the
+ * fence is removed. This lets compaction empty whole stretches of memory.
  *
  * Only the state half allocates records. A front has some pages for blocks in its own region, so that they do not stand
- * between records. It takes more from the common pool when these are in use, and returns them as soon as they are
+ * between records. It allocates more from the common pool when these are in use, and returns them as soon as they are
  * empty. No other instance has blocks in a front's pages, so they can be freed together when it ends.
  *
  * The sizes of the classes are part of the replicated logical size (`record.ts`), so they must not change.
@@ -299,7 +299,7 @@ function isOwn(page: u32): bool {
   return page < ownPool().end && page > pageOf(<u32>OWN);
 }
 
-/** Takes an own page; 0 when all are in use, or when this is the state half, which has none. */
+/** Allocates an own page; 0 when all are in use, or when this is the state half, which has none. */
 function allocateOwnPage(): u32 {
   const free = ownPool().free;
   if (free != 0) {

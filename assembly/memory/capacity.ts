@@ -65,10 +65,10 @@ export function capacity(): f64 {
   const index = <u64>order.leaves * classBytes(leafClass()) + <u64>order.inner * classBytes(innerClass());
   const needed = <f64>(pages << 16) * min(1, live / <f64>bytes) + <f64>max(index, keys * ORDER_BYTES);
   const maximum = heap.limit - firstHeapPage() - pageBudget.regions;
-  const freeSpace = <f64>((<u64>(maximum - min(maximum / SPARE_SHARE, MAX_SPARE))) << 16);
+  const available = <f64>((<u64>(maximum - min(maximum / SPARE_SHARE, MAX_SPARE))) << 16);
   // Tables grow with the number of keys, but not beyond the large ones.
-  const growing = freeSpace / (needed + <f64>max(tableBytes(), keys * TABLE_BYTES));
-  return <f64>logical * max(growing, (freeSpace - <f64>LARGE_TABLES) / needed);
+  const growing = available / (needed + <f64>max(tableBytes(), keys * TABLE_BYTES));
+  return <f64>logical * max(growing, (available - <f64>LARGE_TABLES) / needed);
 }
 
 /** Subtracts the nodes of the index of keys from the blocks of their class, because they are no records. */

@@ -55,12 +55,12 @@ export function asStream(at: usize): Stream {
 export const CHAIN_BYTES = <u32>offsetof<Chain>();
 
 export const BLOCK_HEADER = <u32>offsetof<Block>();
-/** Bytes after the end of a block's room that a writer may touch. */
+/** Bytes after the end of a block's capacity that a writer may touch. */
 const SLACK: u32 = 32;
 const FIRST_BLOCK: u32 = 32_000;
 const LARGEST_BLOCK: u32 = 1 << 20;
 
-/** Makes an empty chain write to a fixed area, which must have room for everything. */
+/** Makes an empty chain write to a fixed area, which must have space for everything. */
 export function chainOver(c: usize, start: usize, end: usize): void {
   asChain(c).at = <u32>start;
   asChain(c).end = <u32>end;
@@ -80,13 +80,13 @@ export function chainHasSpace(c: usize, n: u32): bool {
   return asChain(c).at + n <= asChain(c).end;
 }
 
-/** Makes room for `n` bytes in one block, with slack after them. Returns the address of the next byte. */
+/** Makes space for `n` bytes in one block, with slack after them. Returns the address of the next byte. */
 export function chainReserve(c: usize, n: u32): usize {
   if (!chainHasSpace(c, n)) chainAdd(c, n);
   return chainAt(c);
 }
 
-/** Adds a block with room for `n` bytes. */
+/** Adds a block with space for `n` bytes. */
 export function chainAdd(c: usize, n: u32): void {
   const last: usize = asChain(c).last;
   const usual = last == 0 ? FIRST_BLOCK : min(asBlock(last).size * 2, LARGEST_BLOCK);

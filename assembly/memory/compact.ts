@@ -37,9 +37,9 @@ import {
   reserve, segmentPages, totalPages,
 } from './pages';
 import { anyReaders } from '../table/readers';
-import { askBack, askPending } from '../table/holders';
+import { requestRelease, askPending } from '../table/holders';
 import { NODE_BYTES, recHash, recLoose, recNext } from '../table/record';
-import { snapshotGivesBack } from '../table/snapshot';
+import { snapshotReleases } from '../table/snapshot';
 import { sweep } from '../table/sweep';
 import { locateRecord, slotRecord } from '../table/table';
 import { allJudged, moveKept, moveRecord, nextEpoch, openGate, reclaim, removeDeletions } from '../table/version';
@@ -79,7 +79,7 @@ const SLICE_UNITS: i32 = 2000;
 const VERSIONS: u32 = 4096;
 /** Extra pages to empty beyond the request, so that not every entry needs a new window. */
 const AHEAD: u32 = 64;
-/** After this many failed attempts, compaction reports that there is no room. */
+/** After this many failed attempts, compaction reports that there is no free space. */
 const MAX_FAILED: u32 = 64;
 
 /** Whether a window is behind the fence. */
@@ -93,7 +93,7 @@ export function compacting(): bool {
  *
  * - DONE: the pages are free.
  * - MORE: call again.
- * - WAIT: call again, but there is no progress before a snapshot has ended, or the front has given back what was asked
+ * - WAIT: call again, but there is no progress before a snapshot has ended, or the front has released what was asked
  *   for.
  * - NO_MEMORY: memory cannot provide the pages.
  */
@@ -105,17 +105,17 @@ export function makeFreeRun(need: u32): u32 {
   if (anyReaders()) nextEpoch();
   if (!allJudged()) return MORE;
   if (compacting()) return emptySome(need);
-  if (snapshotGivesBack()) return endSearch(MORE);
+  if (snapshotReleases()) return endSearch(MORE);
   if (askPending() || (compaction.waits != 0 && snapshotRunning())) return WAIT;
   if (beginWindow(need)) return MORE;
-  if (askBack()) return endSearch(WAIT);
+  if (requestRelease()) return endSearch(WAIT);
   endSearch(NO_MEMORY);
   if (!snapshotRunning()) return raiseLimit(need) ? MORE : NO_MEMORY;
   compaction.waits = 1;
   return WAIT;
 }
 
-/** Ends a search for room with the result `code`, so that the next search starts afresh. */
+/** Ends a search for space with the result `code`, so that the next search starts afresh. */
 function endSearch(code: u32): u32 {
   compaction.failed = 0;
   compaction.waits = 0;
@@ -153,7 +153,7 @@ function beginWindow(need: u32): bool {
 }
 
 /**
- * Chooses a shorter window, trying half of `need` pages, then a quarter, and so on. Once it is empty, it has room for
+ * Chooses a shorter window, trying half of `need` pages, then a quarter, and so on. Once it is empty, it has space for
  * the runs that block the longer windows.
  */
 function chooseShorter(need: u32): bool {
@@ -164,10 +164,10 @@ function chooseShorter(need: u32): bool {
 
 /**
  * Chooses the cheapest window of at least `need` pages, among those that are no longer than necessary. It leaves out
- * runs of `maximum` pages or more, free or not.
+ * runs of `runLimit` pages or more, free or not.
  */
-function choose(need: u32, maximum: u32): bool {
-  const free = countSpace(maximum);
+function choose(need: u32, runLimit: u32): bool {
+  const free = countSpace(runLimit);
   const total = totalPages();
   let best: u32 = u32.MAX_VALUE;
   let chosen: u32 = 0;
@@ -176,7 +176,7 @@ function choose(need: u32, maximum: u32): bool {
   let end = first;
   while (end < total) {
     const pages = segmentPages(end);
-    if (pages >= maximum || !canBeEmptied(end, compaction.longest)) {
+    if (pages >= runLimit || !canBeEmptied(end, compaction.longest)) {
       while (first < end) first = countSegment(first, -1);
       first = end + pages;
       end = first;
@@ -201,9 +201,9 @@ function classAt(c: u32): u32 {
 
 /**
  * Counts, for each class, the free blocks in all of memory, as whole pages. A window can include that many pages of the
- * class, because their blocks fit into the rest. Returns the number of free pages in runs shorter than `maximum`.
+ * class, because their blocks fit into the rest. Returns the number of free pages in runs shorter than `runLimit`.
  */
-function countSpace(maximum: u32): u32 {
+function countSpace(runLimit: u32): u32 {
   let free: u32 = 0;
   const counts = <u32>offsetof<CompactState>('free');
   memory.fill(COMPACT_STATE + counts, 0, CO_CLASSES - counts + 4 * CLASSES);
@@ -211,7 +211,7 @@ function countSpace(maximum: u32): u32 {
     const entry = pageEntry(page);
     const kind = entry.kind;
     pages = segmentPages(page);
-    if (kind == KIND_FREE && pages < maximum) free += pages;
+    if (kind == KIND_FREE && pages < runLimit) free += pages;
     if (kind != KIND_BLOCKS || !isRecordPage(entry)) continue;
     const c = listClass(<u32>entry.list);
     store<u32>(classAt(c), load<u32>(classAt(c)) + PAGE_BYTES / classBytes(c) - <u32>entry.used);
@@ -263,9 +263,9 @@ function emptySome(need: u32): u32 {
     return MORE;
   }
   compactStop();
-  // The emptied window may have room for long runs.
+  // The emptied window may have space for long runs.
   compaction.longest = u32.MAX_VALUE;
-  // Reserve the pages in this slice: before the next one, clients could take them.
+  // Reserve the pages in this slice: before the next one, clients could allocate them.
   return reserve(need) ? endSearch(DONE) : MORE;
 }
 

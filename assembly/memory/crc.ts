@@ -17,7 +17,7 @@ const POLYNOMIAL: u32 = 0x82f63b78;
 
 /** A fold leaves this many bytes: its longest distance, in whole vectors. */
 export const REST_BYTES: u32 = 432;
-/** The fewest and the most bytes that one fold takes. */
+/** Minimum and maximum bytes of one fold. */
 const MIN_FOLDED: u32 = 768;
 export const MAX_FOLDED: u32 = 32768;
 const FOLDED: u32 = CRC_BASE + 16 * CRC_TABLE + 512;

@@ -34,7 +34,7 @@ export class Channel extends Stream {
   listing: u32; // number of listings that hold a revision (table/holders.ts)
   transactions: u32; // number of open transactions
   idleSince: f64; // last use of the transaction that was idle longest, ms
-  asked: u32; // what the state half asks the front to give back
+  asked: u32; // what the state half asks the front to release
   wanted: u32; // times that the front wants to hold a revision
   granted: u32; // times that it may hold the revision below
   unused: u32; // times that it does not need to hold the revision below any more
@@ -79,7 +79,7 @@ export function frontBytes(): u64 {
   return bytes;
 }
 
-/** Gives a new front its region, and returns where that begins; 0 when memory or places are exhausted. */
+/** Allocates the region of a new front, and returns where that begins; 0 when memory or places are exhausted. */
 export function beginFront(): u32 {
   let i: u32 = 0;
   while (i < fronts.places && load<u32>(placeOf(i)) != 0) i++;
@@ -95,7 +95,7 @@ export function beginFront(): u32 {
   return region;
 }
 
-/** Takes back all pages of a front that has ended, if nothing of it is left. */
+/** Frees all pages of a front that has ended, if nothing of it is left. */
 export function endFront(channel: Channel): void {
   if (channel.ended == 0 || channel.lists != 0) return;
   const region = <u32>(<usize>addressOf(channel) - F_CHANNEL);

@@ -9,11 +9,12 @@
  * uses it last.
  *
  * The soft limit is what the host thinks the process can use. Data comes before this limit: memory grows beyond it for
- * a snapshot that is being loaded, and for an entry that finds no room even after compaction, as long as the system
- * provides pages.
+ * a snapshot that is being loaded, and for an entry that finds no free space even after compaction, as long as the
+ * system provides pages.
  *
- * An entry begins only when all pages that it may take are free in a row. The kernel applies it in slices, and clients
- * allocate between them. `leavesOwed` refuses a client's allocation that would not leave enough pages for the entry.
+ * An entry begins only when all pages that it may allocate are free in a row. The kernel applies it in slices, and
+ * clients allocate between them. `leavesOwed` refuses a client's allocation that would not leave enough pages for the
+ * entry.
  */
 
 import { HEAP_BASE, OWN, OWNERS_BASE, PAGES_BASE, PAGES_STATE } from '../layout';
@@ -50,7 +51,7 @@ export const heap = changetype<Heap>(PAGES_STATE);
 /** Behind the lists of free runs. */
 @unmanaged
 export class PageBudget {
-  owed: u32; // pages that the entry being applied may still take; 0: there is no such entry
+  owed: u32; // pages that the entry being applied may still allocate; 0: there is no such entry
   softLimit: u32; // soft limit in pages, set by the host; 0: none
   hardLimit: u32; // hard limit in pages, for when the soft limit is not enough
   regions: u32; // pages of the fronts' regions, for which the limits do not count
@@ -97,7 +98,7 @@ export const SPARE_PAGES: u32 = 128;
 /** The last page of the address space stays unused, so that no address in a block can wrap round. */
 const MAX_PAGES: u32 = 65535;
 /**
- * Least growth of memory at a time, in pages (4 MiB). Untouched pages cost nothing, but each growth invalidates the
+ * Minimum growth of memory at a time, in pages (4 MiB). Untouched pages cost nothing, but each growth invalidates the
  * host's views.
  */
 const GROW_PAGES: u32 = 64;
@@ -219,7 +220,7 @@ export function reserve(n: u32): bool {
   return findRun(n) != 0 || grow(n);
 }
 
-/** The pages that the entry being applied may still take. */
+/** The pages that the entry being applied may still allocate. */
 export function owedPages(): u32 {
   return pageBudget.owed;
 }
@@ -258,8 +259,8 @@ export function holdFree(page: u32): void {
 
 /** Grows memory to its limit, if the system allows it. Pages that are never written cost nothing. */
 export function growWhole(): void {
-  const freeSpace = heap.limit - totalPages();
-  if (freeSpace != 0) grow(trailingFree() + freeSpace);
+  const headroom = heap.limit - totalPages();
+  if (headroom != 0) grow(trailingFree() + headroom);
 }
 
 function binOf(n: u32): u32 {
@@ -291,10 +292,10 @@ function trailingFree(): u32 {
 
 function grow(n: u32): bool {
   const total = totalPages();
-  const freeSpace = heap.limit - total;
+  const headroom = heap.limit - total;
   const needed = n - min(n, trailingFree());
-  if (needed > freeSpace) return false;
-  let step = min(max(needed, max(GROW_PAGES, total >> 5)), freeSpace);
+  if (needed > headroom) return false;
+  let step = min(max(needed, max(GROW_PAGES, total >> 5)), headroom);
   if (memory.grow(step) < 0) {
     step = needed;
     if (memory.grow(step) < 0) return false;

@@ -120,7 +120,7 @@ function removeFrom(list: u32, at: u32, n: u32): void {
   } else for (; i < end; i += 4) store<u32>(i, load<u32>(i + 4));
 }
 
-/** Adds an entry at a position other than the first, in a node with room. `child` is for inner nodes. */
+/** Adds an entry at a position other than the first, in a node with free space. `child` is for inner nodes. */
 export function addEntry(node: IndexNode, at: u32, word: u64, name: u32, child: IndexNode): void {
   const n = <u32>node.count;
   insertInto(addressOf(node) + N_WORDS, at, n, 0);

@@ -3,7 +3,7 @@
  *
  *     head of an entry, i32, so that vectors can compare it
  *      0 … 31   the bytes of the key behind its first `skip` ones, the first one highest, zeros behind its end;
- *               bit 31 is inverted;  LEAST in the first entry, GREATEST behind the last one
+ *               bit 31 is inverted;  MIN_HEAD in the first entry, MAX_HEAD behind the last one
  *
  *     entries   ""   user:1204   user:1377   user:2056      skip 5, heads "1204", "1377", "2056"
  *
@@ -17,8 +17,8 @@ import { childAt, IndexNode, MAX_ENTRIES, N_HEADS, N_SKIP, N_SKIPPED, nameAt, NO
 import { FAR, firstDifference, offsetOf, UNKNOWN } from './word';
 import { addressOf } from '../memory/memory';
 
-const MINIMUM: i32 = i32.MIN_VALUE;
-const GREATEST: i32 = i32.MAX_VALUE;
+const MIN_HEAD: i32 = i32.MIN_VALUE;
+const MAX_HEAD: i32 = i32.MAX_VALUE;
 
 // @ts-ignore: decorator
 @inline
@@ -38,7 +38,7 @@ export function headOf(key: u32, length: u32, skip: u32): i32 {
   // The load ends within the key. What it has of earlier bytes is shifted out.
   const end = min(length, skip + 4);
   const bytes = <u64>bswap<u32>(load<u32>(key + end - 4)) << <u64>((skip + 4 - end) << 3);
-  return <i32>bytes ^ MINIMUM;
+  return <i32>bytes ^ MIN_HEAD;
 }
 
 /**
@@ -61,9 +61,9 @@ export function makeHeads(node: IndexNode): u32 {
   const last = lastName(first + 1 == n ? childAt(node, first) : node);
   const skip = first < n ? sharedBytes(nameAt(node, first), last) : 0;
   if (skip != 0) v128.store(addressOf(node), v128.load(recKey(namedRecord(last)) + skip - 16), N_SKIPPED);
-  setHeadAt(node, 0, MINIMUM);
+  setHeadAt(node, 0, MIN_HEAD);
   for (let i: u32 = 1; i < n; i++) setHeadAt(node, i, namedHead(nameAt(node, i), skip));
-  for (let i = n; i < MAX_ENTRIES; i++) setHeadAt(node, i, GREATEST);
+  for (let i = n; i < MAX_ENTRIES; i++) setHeadAt(node, i, MAX_HEAD);
   store<u32>(addressOf(node), skip, N_SKIP);
   return skip;
 }
@@ -108,12 +108,12 @@ export function advanceHead(node: IndexNode, at: u32, word: u64): void {
   if (at == 0 || offset < skip || offset == FAR) return renewHead(node, at);
   if (offset >= skip + 4) return;
   let shift = (skip + 3 - offset) << 3;
-  let bytes = ((<u32>(headAt(node, at) ^ MINIMUM) >> shift) & ~0xff) | (<u32>(word >> 40) & 0xff);
+  let bytes = ((<u32>(headAt(node, at) ^ MIN_HEAD) >> shift) & ~0xff) | (<u32>(word >> 40) & 0xff);
   for (let symbols = <u32>(word >> 8); shift != 0 && symbols >> 24 != 0; symbols <<= 8, shift -= 8) {
     if (symbols >> 24 == UNKNOWN) return renewHead(node, at);
     bytes = (bytes << 8) | ((symbols >> 24) - 1);
   }
-  setHeadAt(node, at, <i32>(bytes << shift) ^ MINIMUM);
+  setHeadAt(node, at, <i32>(bytes << shift) ^ MIN_HEAD);
 }
 
 export function clearHeads(node: IndexNode): void {
@@ -123,8 +123,8 @@ export function clearHeads(node: IndexNode): void {
 /** Sets the heads at the ends of the list after an entry was removed. */
 export function trimHeads(node: IndexNode): void {
   if (node.count == 1) return clearHeads(node);
-  setHeadAt(node, 0, MINIMUM);
-  setHeadAt(node, <u32>node.count, GREATEST);
+  setHeadAt(node, 0, MIN_HEAD);
+  setHeadAt(node, <u32>node.count, MAX_HEAD);
 }
 
 /** The position of the last entry in a node whose head is not greater than this one. */

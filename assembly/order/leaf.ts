@@ -7,8 +7,8 @@ import { IndexNode, MAX_ENTRIES, N_NAMES, N_WORDS, setNameAt } from './node';
 import { symbolAt, UNKNOWN, wordOf } from './word';
 import { addressOf, none } from '../memory/memory';
 
-/** Entries move four at a time, and so beyond the last one. A leaf with no more than these has room for that. */
-const ROOMY: u32 = MAX_ENTRIES - 5;
+/** Entries move four at a time, and so beyond the last one. A leaf with no more than these has space for that. */
+const MAX_WITH_SLACK: u32 = MAX_ENTRIES - 5;
 
 /** Adds a key at a position other than the first. It first differs from the key before it at offset `differs`. */
 // @ts-ignore: decorator
@@ -16,7 +16,8 @@ const ROOMY: u32 = MAX_ENTRIES - 5;
 export function addLeafEntry(leaf: IndexNode, at: u32, key: u32, length: u32, differs: u32, name: u32): void {
   const n = <u32>leaf.count;
   const offset = storedOffset(differs, <u32>leaf.base);
-  if (n > ROOMY || !isExact(offset)) return addEntry(leaf, at, wordOf(key, length, differs), name, none<IndexNode>());
+  if (n > MAX_WITH_SLACK || !isExact(offset))
+    return addEntry(leaf, at, wordOf(key, length, differs), name, none<IndexNode>());
   const symbols = (symbolAt(key, length, differs + 1) << 8) | symbolAt(key, length, differs + 2);
   openGap(addressOf(leaf) + (at << 2), addressOf(leaf) + (n << 2));
   store<u32>(addressOf(leaf) + (at << 2), (offset << 24) | ((<u32>load<u8>(key + differs)) << 16) | symbols, N_WORDS);
@@ -43,7 +44,7 @@ export function dropLeafEntry(leaf: IndexNode, at: u32): bool {
   // The last entry stands in for the one after it. The word that results is beyond the end.
   const next = load<u32>(addressOf(leaf) + (min(at + 1, n - 1) << 2), N_WORDS);
   if (!isExact(word >> 24) || !isExact(next >> 24)) return false;
-  if (n > ROOMY) dropEntry(leaf, at);
+  if (n > MAX_WITH_SLACK) dropEntry(leaf, at);
   else closeGap(place, addressOf(leaf) + (n << 2));
   store<u32>(place, joinStored(word, next), N_WORDS);
   leaf.count = <u16>(n - 1);

@@ -57,7 +57,7 @@ export function splitNode(level: u32): void {
   const at = pathAt(level);
   const atEnd = at == MAX_ENTRIES - 1 && node.appended >= MANY_APPENDED;
   const cut = atEnd ? at : MAX_ENTRIES / 2;
-  // A leaf stores less of a word than the node above it has room for.
+  // A leaf stores less of a word than the node above it has space for.
   const record = namedRecord(nameAt(node, cut));
   const word = wordOf(recKey(record), recKeyLen(record), offsetOf(wordFromFirst(node, cut)));
   const right = newNode(level);

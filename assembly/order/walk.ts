@@ -24,7 +24,7 @@ export const BEFORE: u32 = 3;
 /** The length that stands for a key after all others. */
 export const LAST_KEY: u32 = u32.MAX_VALUE;
 
-/** Most keys that one step can examine. */
+/** Maximum number of keys that one step can examine. */
 const MAX_LISTED: u32 = SCAN_SIZE / 4;
 
 /**

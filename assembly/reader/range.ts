@@ -1,9 +1,9 @@
 /**
  * Walks through the index of keys on another thread, leaf by leaf.
  *
- * Nodes change in place, under a sequence lock (assembly/order/node.ts). So the records of a leaf are noted on the
- * desk, and count only if the lock is then as it was before the search. Between two leaves the index may change: the
- * walk goes on from a key, and all keys that the noted revision sees stay in the index until the next epoch.
+ * Nodes change in place, under a sequence lock (assembly/order/node.ts). So the records of a leaf are noted in the
+ * reader slot, and count only if the lock is then as it was before the search. Between two leaves the index may change:
+ * the walk goes on from a key, and all keys that the noted revision sees stay in the index until the next epoch.
  */
 import { ORDER_STATE } from '../layout';
 import { childAt, IndexNode, MAX_ENTRIES, N_CHILDREN, nameAt, Order, OrderWork } from '../order/node';
@@ -19,8 +19,8 @@ const TORN: u32 = 0xffffffff;
 const NODE_BYTES: u32 = N_CHILDREN + 4 * MAX_ENTRIES;
 
 /**
- * Notes the newest records of some keys that follow the given one on the desk, in order; with `isIncluded`, beginning
- * with that of the key itself. Returns their number; 0: there are no more.
+ * Notes the newest records of some keys that follow the given one in the reader slot, in order; with `isIncluded`,
+ * beginning with that of the key itself. Returns their number; 0: there are no more.
  */
 export function nextRecords(reader: ReaderSlot, key: u32, keyLen: u32, isIncluded: bool): u32 {
   while (unchanged(reader)) {

@@ -12,7 +12,7 @@ import { compare, INTERRUPTED, nextRecords } from './range';
 
 export const READ: u32 = 0;
 export const AGAIN: u32 = 1;
-/** The values of these keys do not fit on the desk. */
+/** The values of these keys do not fit in the reader slot. */
 export const READ_TOO_LARGE: u32 = 2;
 export const NO_VALUE: u32 = 0xffffffff;
 
@@ -21,7 +21,7 @@ const ATTEMPTS: u32 = 64;
 const MAX_EXAMINED: u32 = 8192;
 const LONGEST_KEY: u32 = 65536;
 
-/** Reads the values of the `n` keys on the desk. */
+/** Reads the values of the `n` keys in the reader slot. */
 export function read(reader: ReaderSlot, n: u32): u32 {
   for (let attempt: u32 = 0; attempt < ATTEMPTS; attempt++) {
     if (!begin(reader)) continue;
@@ -33,8 +33,8 @@ export function read(reader: ReaderSlot, n: u32): u32 {
 }
 
 /**
- * Reads a page of up to `maximum` keys with their values. The desk has the first key and the one before which the range
- * ends; a length of 0 there means the end of all keys.
+ * Reads a page of up to `maximum` keys with their values. The reader slot has the first key and the one before which
+ * the range ends; a length of 0 there means the end of all keys.
  */
 export function readRange(reader: ReaderSlot, maximum: u32): u32 {
   for (let attempt: u32 = 0; attempt < ATTEMPTS; attempt++) {
@@ -62,12 +62,12 @@ function readPage(reader: ReaderSlot, maximum: u32): bool {
       if (toLen != 0 && compare(newest, to + 4, toLen) >= 0) return endPage(reader, entries);
       const record = version(reader, newest);
       // In memory that was reused meanwhile, lengths are any numbers, and change. So each is loaded once and compared:
-      // nothing may be written behind the desk.
+      // nothing may be written behind the reader slot.
       const length = recKeyLen(newest);
       const bytes: u32 = record == 0 ? 0 : recValueLen(record);
       if (length > LONGEST_KEY || bytes > READER_SLOT_SIZE) return false;
       if (!isInside(newest, REC_KEY + length) || !isInside(record, REC_KEY + length + bytes)) return false;
-      // There is always room for the key after which the next page begins.
+      // There is always space for the key after which the next page begins.
       const end = at + 8 + length + bytes;
       const limit = addressOf(reader) + READER_SLOT_SIZE - LONGEST_KEY - 4;
       if (entries == maximum || examined >= MAX_EXAMINED || end > limit) {

@@ -1,5 +1,5 @@
 /**
- * Desks: the part of memory that a reader on another thread writes to. Its Wasm instance writes nowhere else.
+ * Reader slots: the part of memory that a reader on another thread writes to. Its Wasm instance writes nowhere else.
  *
  *     0x000400  records of the leaf that a walk has come to, u32 each
  *     0x010000  keys: a u32 length and the bytes of each
@@ -13,7 +13,7 @@ import { allocateRegion } from '../memory/pages';
 @unmanaged
 export class ReaderSlot {
   epoch: u32; // epoch in which the read began
-  thread: u32; // thread that uses the desk, plus 1; 0: none yet; 0xffffffff: none any more
+  thread: u32; // thread that uses the reader slot, plus 1; 0: none yet; 0xffffffff: none any more
   revision: u64; // revision of the read
   time: u64; // log time of that revision, ms
   slots: u32; // address of the table's slots
@@ -37,7 +37,7 @@ export const READER_KEYS: u32 = 0x010000;
 export const READER_RESULTS: u32 = 0x110000;
 export const READER_SLOT_SIZE: u32 = 0x310000;
 
-/** Makes a desk, for good: a thread that writes to it may last as long as the memory. 0 when there is none. */
+/** Makes a reader slot, for good: a thread that writes to it may last as long as the memory. 0 when there is none. */
 export function newReaderSlot(): u32 {
   check(READER_SLOT_SIZE % 0x10000 == 0, FAIL_READER);
   const reader = allocateRegion(READER_SLOT_SIZE >> 16) << 16;

@@ -3,8 +3,8 @@
  * state half pins, so a front asks for revisions through its channel (memory/fronts.ts), and says there which ones it
  * no longer holds.
  *
- * When memory runs short, the state half asks them back: first those of listings, which begin again, then those of open
- * transactions, beginning with the one that was idle longest.
+ * When memory runs short, the state half asks the fronts to release them: first those of listings, which begin again,
+ * then those of open transactions, beginning with the one that was idle longest.
  */
 import { F_CHANNEL, F_RELEASED } from '../layout';
 import { Channel, channelAt, fronts } from '../memory/fronts';
@@ -40,7 +40,7 @@ function serve(channel: Channel): void {
 }
 
 /** Asks for the next revisions that clients can do without. False when they hold none. */
-export function askBack(): bool {
+export function requestRelease(): bool {
   let chosen: Channel = none<Channel>();
   for (let i: u32 = 0; i < fronts.places; i++) {
     const channel = channelAt(i);
@@ -57,7 +57,7 @@ function ask(channel: Channel, what: u32): bool {
   return true;
 }
 
-/** Whether a front has not given back yet what was asked for. */
+/** Whether a front has yet to release the revisions that were asked for. */
 export function askPending(): bool {
   for (let i: u32 = 0; i < fronts.places; i++) {
     if (channelAt(i) && channelAt(i).asked != 0) return true;

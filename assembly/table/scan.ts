@@ -27,7 +27,7 @@ export function granule(): u64 {
 
 /**
  * Lists the newest records of all keys whose tags are in [from, end), which are whole granules. The list at `to` has
- * `count` records already and room for `limit`. Returns their new number.
+ * `count` records already and space for `limit`. Returns their new number.
  */
 export function listRange(from: u64, end: u64, to: u32, count: u32, limit: u32): u32 {
   const n = listIn(table.slots, table.log, 0, from, end, to, count, limit);

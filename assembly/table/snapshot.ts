@@ -83,7 +83,7 @@ function notePassed(): void {
 }
 
 /** Has the versions that are kept for the snapshot judged again, if another part of it is complete. True if it did. */
-export function snapshotGivesBack(): bool {
+export function snapshotReleases(): bool {
   const passed = snapshot.passed;
   if (!snapshotRunning() || passed - snapshot.released < PART) return false;
   snapshot.released = passed;

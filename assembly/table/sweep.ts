@@ -15,7 +15,7 @@ import { nextEpoch, published, removeDeletions, removeLater } from './version';
 import { isWiped, wipes } from './wipe';
 import { snapshotPassed } from './snapshot-state';
 
-/** Most keys that one step can list: a range, and keys that the table has put behind it. */
+/** Maximum number of keys that one step can list: a range, and keys that the table has put behind it. */
 const MAX_LISTED: u32 = SCAN_SIZE / 4;
 /** Size of a range, in slots of the smaller table. */
 const RANGE: u64 = 64;

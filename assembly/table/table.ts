@@ -62,11 +62,11 @@ const NO_RECORD: u32 = 16;
 /** Size of the smallest table, log2 of its slots: one page. */
 export const MIN_LOG: u32 = 13;
 /**
- * A table of this size (log2) may get fuller than others: it has room for the smallest records in as many bytes as a
+ * A table of this size (log2) may get fuller than others: it has space for the smallest records in as many bytes as a
  * memory limit allows (3 GiB), and memory would not hold one of twice the size beside them.
  */
 const LARGE_LOG: u32 = 26;
-/** Most keys for which a new table has that size: 13/16 of its slots. */
+/** Maximum number of keys for which a new table has that size: 13/16 of its slots. */
 const LARGE_KEYS: u32 = 13 << 22;
 /** Upper bound for the bytes of tables while there are no more keys: two of that size. */
 export const LARGE_TABLES: u64 = 16 << <u64>LARGE_LOG;
@@ -101,7 +101,7 @@ export function resetTable(): bool {
   return initTable();
 }
 
-/** Whether the table has no room for another key and no successor. */
+/** Whether the table has no free space for another key and no successor. */
 export function tableFull(): bool {
   const size = tableSlots();
   return table.old == 0 && table.next == 0 && table.used >= size - (size >> 4) - 1;

@@ -3,7 +3,7 @@
  *
  * A wipe touches no record. It sets the mark, and the totals of the state to those of the system records. From then on
  * a user's record with a revision below the mark is *wiped*: it counts as deleted, and is part of no total. Readers at
- * a pinned revision go by the mark of their own time, which is beside the pin. The memory is given back later, apart
+ * a pinned revision go by the mark of their own time, which is beside the pin. The memory is freed later, apart
  * from the replicated state.
  */
 import { pinBelow } from './pins';

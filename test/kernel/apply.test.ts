@@ -441,7 +441,7 @@ describe.each(builds)('apply in the %s kernel', (build) => {
     expect(kernel.getCurrent(`small ${index}`)).toBeUndefined();
     expect(kernel.call('apply')).toBe(Outcome.noMemory);
     expect(kernel.run(set('other', big)).outcome).toBe(Run.noMemory);
-    // What is deleted makes room, and the node could go on.
+    // What is deleted makes space, and the node could go on.
     expect(kernel.run(del(...Array.from({ length: index }, (_, i) => `key ${i}`))).outcome).toBe(Run.done);
     expect(kernel.applyAll().outcome).toBe(Outcome.done);
     expect(kernel.getCurrent(`small ${index}`)).toBe('s');
@@ -472,7 +472,7 @@ describe.each(builds)('apply in the %s kernel', (build) => {
       }
       return 2;
     };
-    // From much room to less and less: in large steps, then in small ones to where there is none.
+    // From much space to less and less: in large steps, then in small ones to where there is none.
     let full = 20;
     while (begun(full) === 2) full += 16;
     expect(full).toBeGreaterThan(20);
@@ -550,7 +550,7 @@ describe.each(builds)('apply in the %s kernel', (build) => {
     expect(kernel.stats().applied).toBe(1);
   });
 
-  test('staging says when there is no room, and has room again after apply', () => {
+  test('staging says when there is no free space, and has space again after apply', () => {
     const { kernel, stage, last } = start();
     const body = payload(origin, 1, 1, set('k', 'x'.repeat(1_000_000)));
     for (let i = 0; i < 31; i++) stage(EntryType.data, body);

@@ -205,7 +205,7 @@ describe.each(builds)('a %s kernel with little memory', (build) => {
     expect(both.small.call64('expiredUsers', BigInt(both.logTime + 20_000))).toBe(
       both.large.call64('expiredUsers', BigInt(both.logTime + 20_000)),
     );
-    // All of it can be given back: nothing has been lost.
+    // All of it can be freed: nothing has been lost.
     both.logTime += 100_000;
     while (both.small.call('expiryFirst') !== 0) both.entry(EntryType.noop, Buffer.alloc(0));
     both.all([...live.keys()].map((key) => del(key)));
@@ -214,7 +214,7 @@ describe.each(builds)('a %s kernel with little memory', (build) => {
     expect(both.small.call('usedRecords')).toBe(both.small.call('tableKeys'));
   });
 
-  test('moves long values too, so that longer ones find room between them', () => {
+  test('moves long values too, so that longer ones find space between them', () => {
     const both = new Both(build, 250);
     for (const [round, size] of [60_000, 200_000, 100_000, 400_000, 150_000, 70_000, 300_000].entries()) {
       fillAndThin(both, `r${round}`, size, LIMIT * 0.7, 3);
@@ -233,7 +233,7 @@ describe.each(builds)('a %s kernel with little memory', (build) => {
     expect(both.small.call('leavingKeys')).toBe(0);
   });
 
-  test('does it in slices, tells the bytes in use, and gives pages back to the pool', () => {
+  test('does it in slices, tells the bytes in use, and returns pages to the pool', () => {
     const both = new Both(build);
     sparse(both);
     both.small.call('removeDeletions');
@@ -292,7 +292,7 @@ describe.each(builds)('a %s kernel with little memory', (build) => {
     both.compareContents();
   });
 
-  test('has no room for all that a snapshot keeps: what it has written is given back, and writes go on before it has ended', () => {
+  test('has no free space for all that a snapshot keeps: what it has written is freed, and writes go on before it has ended', () => {
     const both = new Both(build);
     const names = keys('k', 5_500);
     both.all(names.map((key) => set(key, key.padEnd(800, '.'))));
@@ -307,7 +307,7 @@ describe.each(builds)('a %s kernel with little memory', (build) => {
       waits.push(chunks);
       snapshot.step(20_000);
     }
-    // There are some 230 chunks, and 22 entries write all keys; there is room for the old versions of half of them.
+    // There are some 230 chunks, and 22 entries write all keys; there is space for the old versions of half of them.
     expect(Math.max(...waits)).toBeGreaterThan(5);
     expect(Math.max(...waits)).toBeLessThan(120);
     expect(waits.length).toBeGreaterThan(22);
@@ -335,20 +335,20 @@ describe.each(builds)('a %s kernel with little memory', (build) => {
     both.compareContents();
   });
 
-  test('publishes what entries before have done, to have the room of what they replaced', () => {
+  test('publishes what entries before have done, to have the space of what they replaced', () => {
     const both = new Both(build);
     const large = Array.from({ length: 12 }, (_, i) => `large ${i}`);
     both.entry(EntryType.config, config(0));
     both.all(large.map((key) => set(key, key.padEnd(1_000_000, '.'))));
     leave(both.small, 150);
-    // In one slice; the second entry has room only where the values stood that the first one deletes.
+    // In one slice; the second entry has space only where the values stood that the first one deletes.
     both.stageData(...large.map((key) => del(key)));
     both.stageData(set('larger', 'x'.repeat(3_000_000)));
     expect(both.small.applyAll().outcome).toBe(Outcome.done);
     both.compareContents();
   });
 
-  test('that is full of what cannot be moved stops before the entry, and goes on when there is room', () => {
+  test('that is full of what cannot be moved stops before the entry, and goes on when there is space', () => {
     const both = new Both(build);
     both.entry(EntryType.config, config(0));
     let outcome: number = Outcome.done;
@@ -374,7 +374,7 @@ function leave(kernel: TestKernel, pages: number): void {
   expect(kernel.call('alloc', (left - pages) * PAGE - 64)).not.toBe(0);
 }
 
-/** Sparse pages of many classes, some of records with deadlines, and so little besides that the next entry finds no room. */
+/** Sparse pages of many classes, some of records with deadlines, and so little besides that the next entry finds no free space. */
 function sparse(both: Both, spare = 100): void {
   for (let round = 0; round < 11; round++) {
     // Another class each time.

@@ -170,7 +170,7 @@ test('the bits of a slot and of a record are those drawn', () => {
   );
 });
 
-test('every file of assembly/ opens with a drawing or says what it is', () => {
+test('every file of assembly/ says what it is', () => {
   for (const file of readdirSync(assembly, { recursive: true, encoding: 'utf8' })) {
     if (file.endsWith('.ts')) expect(source(file).trimStart(), file).toMatch(/^\/\*\*/);
   }

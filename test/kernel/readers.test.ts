@@ -106,7 +106,7 @@ class Writer {
 class Stepper {
   readonly #writer: Writer;
   readonly #kernel: TestKernel;
-  readonly #desk: number;
+  readonly #readerSlot: number;
   #key: string | undefined;
   #found: string | undefined;
   #step = 0;
@@ -116,7 +116,7 @@ class Stepper {
   constructor(writer: Writer) {
     this.#writer = writer;
     this.#kernel = writer.kernel;
-    this.#desk = this.#kernel.call('newReaderSlot') >>> 0;
+    this.#readerSlot = this.#kernel.call('newReaderSlot') >>> 0;
   }
 
   next(): void {
@@ -127,14 +127,14 @@ class Stepper {
 
   #begin(): void {
     this.#key = this.#writer.key();
-    if (this.#kernel.call('begin', this.#desk) !== 0) this.#step = 1;
+    if (this.#kernel.call('begin', this.#readerSlot) !== 0) this.#step = 1;
   }
 
   #find(): void {
     const key = bytesOf(this.#key!);
-    const at = this.#desk + this.#kernel.kernel.constant('READER_KEYS');
+    const at = this.#readerSlot + this.#kernel.kernel.constant('READER_KEYS');
     this.#kernel.kernel.u8.set(key, at);
-    this.#record = this.#kernel.call('find', this.#desk, at, key.length) >>> 0;
+    this.#record = this.#kernel.call('find', this.#readerSlot, at, key.length) >>> 0;
     this.#step = 2;
   }
   #record = 0;
@@ -145,18 +145,18 @@ class Stepper {
     const length = u32[(this.#record >>> 2) + 4]!;
     this.#found = this.#record === 0 ? undefined : Buffer.from(u8.slice(value, value + length)).toString('latin1');
     this.#step = 0;
-    if (this.#kernel.call('unchanged', this.#desk) === 0) {
+    if (this.#kernel.call('unchanged', this.#readerSlot) === 0) {
       this.refused++;
       return;
     }
-    const revision = u32[(this.#desk + this.#kernel.kernel.constant('READER_REVISION')) >>> 2]!;
+    const revision = u32[(this.#readerSlot + this.#kernel.kernel.constant('READER_REVISION')) >>> 2]!;
     expect([this.#key, revision, this.#found]).toEqual([this.#key, revision, this.#writer.at(this.#key!, revision)]);
     this.confirmed++;
   }
 }
 
-/** A kernel that moves its keys to a larger table, about half of them so far, and a desk for one reader. */
-function growing(build: Build): { kernel: TestKernel; desk: number; keys: string[] } {
+/** A kernel that moves its keys to a larger table, about half of them so far, and a reader slot for one reader. */
+function growing(build: Build): { kernel: TestKernel; readerSlot: number; keys: string[] } {
   const kernel = new TestKernel(build);
   kernel.call('allowReaders');
   const keys: string[] = [];
@@ -168,20 +168,20 @@ function growing(build: Build): { kernel: TestKernel; desk: number; keys: string
   while (kernel.call('tableMoving') === 0) add();
   for (let i = 0; i < 4; i++) add();
   expect(kernel.call('tableMoving')).toBe(1);
-  return { kernel, desk: kernel.call('newReaderSlot') >>> 0, keys };
+  return { kernel, readerSlot: kernel.call('newReaderSlot') >>> 0, keys };
 }
 
 /** What a reader that has begun finds for a key: a record, or 0. */
-function found(kernel: TestKernel, desk: number, key: string): number {
-  const at = desk + kernel.kernel.constant('READER_KEYS');
+function found(kernel: TestKernel, readerSlot: number, key: string): number {
+  const at = readerSlot + kernel.kernel.constant('READER_KEYS');
   kernel.kernel.u8.set(bytesOf(key), at);
-  return kernel.call('find', desk, at, key.length) >>> 0;
+  return kernel.call('find', readerSlot, at, key.length) >>> 0;
 }
 
 /** Reads a page of a range; its entries, and the key after which the next page begins. */
 function page(
   kernel: TestKernel,
-  desk: number,
+  readerSlot: number,
   from: string,
   to: string,
   maximum: number,
@@ -192,17 +192,17 @@ function page(
   bytes.write(from, 4, 'latin1');
   bytes.writeUInt32LE(to.length, 4 + from.length);
   bytes.write(to, 8 + from.length, 'latin1');
-  view.u8.set(bytes, desk + view.constant('READER_KEYS'));
-  expect(kernel.call('readRange', desk, maximum)).toBe(view.constant('READ'));
-  let at = desk + view.constant('READER_RESULTS');
+  view.u8.set(bytes, readerSlot + view.constant('READER_KEYS'));
+  expect(kernel.call('readRange', readerSlot, maximum)).toBe(view.constant('READ'));
+  let at = readerSlot + view.constant('READER_RESULTS');
   const take = () => {
     const length = Buffer.from(view.u8.slice(at, at + 4)).readUInt32LE();
     at += 4 + length;
     return Buffer.from(view.u8.slice(at - length, at)).toString('latin1');
   };
-  const count = view.u32[(desk + view.constant('READER_ENTRIES')) >>> 2]!;
+  const count = view.u32[(readerSlot + view.constant('READER_ENTRIES')) >>> 2]!;
   const entries = Array.from({ length: count }, (): [string, string] => [take(), take()]);
-  return view.u32[(desk + view.constant('READER_MORE')) >>> 2] === 1 ? [entries, take()] : [entries];
+  return view.u32[(readerSlot + view.constant('READER_MORE')) >>> 2] === 1 ? [entries, take()] : [entries];
 }
 
 /** Reads while the word `changed` is half changed, under its lock, and once more when it is whole again. */
@@ -210,23 +210,23 @@ function expectToWait(build: Build, state: string, lock: string, changed: string
   const kernel = new TestKernel(build);
   kernel.call('allowReaders');
   kernel.run(set('a', 'b'));
-  const desk = kernel.call('newReaderSlot') >>> 0;
-  const key = (desk + kernel.kernel.constant('READER_KEYS')) >>> 2;
+  const readerSlot = kernel.call('newReaderSlot') >>> 0;
+  const key = (readerSlot + kernel.kernel.constant('READER_KEYS')) >>> 2;
   kernel.kernel.u32.set([1, 'a'.charCodeAt(0)], key);
   const at = (offset: string) => (kernel.kernel.constant(state) + kernel.kernel.constant(offset)) >>> 2;
   const before = kernel.word(state, changed);
   kernel.kernel.u32[at(lock)]!++;
   kernel.kernel.u32[at(changed)] = 0;
-  expect(kernel.call('read', desk, 1)).toBe(kernel.kernel.constant('AGAIN'));
+  expect(kernel.call('read', readerSlot, 1)).toBe(kernel.kernel.constant('AGAIN'));
   kernel.kernel.u32[at(changed)] = before;
   kernel.kernel.u32[at(lock)]!++;
-  expect(kernel.call('read', desk, 1)).toBe(kernel.kernel.constant('READ'));
-  expect(kernel.kernel.u32[(desk + kernel.kernel.constant('READER_RESULTS')) >>> 2]).toBe(1);
+  expect(kernel.call('read', readerSlot, 1)).toBe(kernel.kernel.constant('READ'));
+  expect(kernel.kernel.u32[(readerSlot + kernel.kernel.constant('READER_RESULTS')) >>> 2]).toBe(1);
 }
 
 describe.each(builds)('readers on other threads, %s', (build) => {
   test('find no key in the old table that was deleted in the new one', () => {
-    const { kernel, desk, keys } = growing(build);
+    const { kernel, readerSlot, keys } = growing(build);
     const gone = keys.filter((_, i) => i % 40 === 0);
     kernel.run(...gone.map((key) => del(key)));
     // The deletions leave the chains, so that only the slots tell of them, before their memory is used again.
@@ -235,12 +235,12 @@ describe.each(builds)('readers on other threads, %s', (build) => {
       else kernel.run(set(`step ${step}`, ''));
       kernel.call('reclaim', 10_000);
       expect(kernel.call('tableMoving')).toBe(1);
-      expect(kernel.call('begin', desk)).toBe(1);
+      expect(kernel.call('begin', readerSlot)).toBe(1);
       // Free memory begins with the address of other free memory, which passes for an older revision in an old cluster.
-      kernel.kernel.u32[((desk + kernel.kernel.constant('READER_REVISION')) >>> 2) + 1] = 1;
-      expect(gone.filter((key) => found(kernel, desk, key) !== 0)).toEqual([]);
-      expect(keys.filter((key, i) => i % 40 !== 0 && found(kernel, desk, key) === 0)).toEqual([]);
-      expect(kernel.call('unchanged', desk)).toBe(1);
+      kernel.kernel.u32[((readerSlot + kernel.kernel.constant('READER_REVISION')) >>> 2) + 1] = 1;
+      expect(gone.filter((key) => found(kernel, readerSlot, key) !== 0)).toEqual([]);
+      expect(keys.filter((key, i) => i % 40 !== 0 && found(kernel, readerSlot, key) === 0)).toEqual([]);
+      expect(kernel.call('unchanged', readerSlot)).toBe(1);
     }
   });
 
@@ -248,21 +248,21 @@ describe.each(builds)('readers on other threads, %s', (build) => {
     const dice = new Dice(3);
     const writer = new Writer(build, dice);
     const { kernel } = writer;
-    const desk = kernel.call('newReaderSlot') >>> 0;
+    const readerSlot = kernel.call('newReaderSlot') >>> 0;
     for (let i = 0; i < 150; i++) {
       writer.step(() => {});
       const [from, to] = [writer.key(), writer.key()].sort() as [string, string];
       const maximum = 1 + dice.below(200);
       const revision = Number(kernel.published);
       const wanted = writer.all(revision).filter(([key]) => key >= from && key < to);
-      const [entries, next] = page(kernel, desk, from, to, maximum);
+      const [entries, next] = page(kernel, readerSlot, from, to, maximum);
       expect(entries).toEqual(wanted.slice(0, entries.length));
       if (next === undefined) expect(entries.length).toBe(wanted.length);
       else expect((wanted[entries.length]?.[0] ?? '~') > next).toBe(true);
     }
     let keys: string[] = [];
     for (let from: string | undefined = ''; from !== undefined; ) {
-      const [entries, last] = page(kernel, desk, from, '', 1_000);
+      const [entries, last] = page(kernel, readerSlot, from, '', 1_000);
       keys = keys.concat(entries.map(([key]) => key));
       from = last === undefined ? undefined : `${last}\0`;
     }
@@ -270,12 +270,12 @@ describe.each(builds)('readers on other threads, %s', (build) => {
   });
 
   test('start again when the table that they search is freed', () => {
-    const { kernel, desk, keys } = growing(build);
-    expect(kernel.call('begin', desk)).toBe(1);
+    const { kernel, readerSlot, keys } = growing(build);
+    expect(kernel.call('begin', readerSlot)).toBe(1);
     for (let i = 0; kernel.call('tableMoving') === 1; i++) kernel.run(set('k', `${i}`));
-    expect(kernel.call('unchanged', desk)).toBe(0);
-    expect(kernel.call('begin', desk)).toBe(1);
-    expect(keys.filter((key) => found(kernel, desk, key) === 0)).toEqual([]);
+    expect(kernel.call('unchanged', readerSlot)).toBe(0);
+    expect(kernel.call('begin', readerSlot)).toBe(1);
+    expect(keys.filter((key) => found(kernel, readerSlot, key) === 0)).toEqual([]);
   });
 
   test('confirm only what was right at their revision, whatever the writer does between their steps', () => {
@@ -299,7 +299,7 @@ describe.each(builds)('readers on other threads, %s', (build) => {
   test('keep the memory of a deletion that they have found, also if an entry without a revision follows', () => {
     const kernel = new TestKernel(build);
     kernel.call('allowReaders');
-    const desk = kernel.call('newReaderSlot') >>> 0;
+    const readerSlot = kernel.call('newReaderSlot') >>> 0;
     const newest = (key: string) => {
       const at = kernel.put(bytesOf(key));
       const slot = Number(kernel.call64('locate', kernel.call64('hashKey', at, 1), at, 1));
@@ -308,7 +308,7 @@ describe.each(builds)('readers on other threads, %s', (build) => {
     kernel.run(set('a', 'old'), set('b', 'old'));
     kernel.run(del('a'));
     kernel.call('nextEpoch');
-    expect(kernel.call('begin', desk)).toBe(1);
+    expect(kernel.call('begin', readerSlot)).toBe(1);
     const deletion = newest('a');
     expect(deletion).not.toBe(0);
     // The deletion loses its slot in this epoch.
@@ -317,7 +317,7 @@ describe.each(builds)('readers on other threads, %s', (build) => {
     expect(kernel.stage(record(1, EntryType.noop, Buffer.alloc(0)))).toBe(true);
     expect(kernel.call('apply')).toBe(0);
     kernel.run(set('b', ''));
-    expect(kernel.call('unchanged', desk)).toBe(1);
+    expect(kernel.call('unchanged', readerSlot)).toBe(1);
     expect(newest('b')).not.toBe(deletion);
     // Nor does it stay for good.
     for (let i = 0; i < 3; i++) {
@@ -328,20 +328,20 @@ describe.each(builds)('readers on other threads, %s', (build) => {
     expect(kernel.records).toBe(1);
   });
 
-  test('write nothing outside their desk, whatever stands in memory that was reused', () => {
+  test('write nothing outside their reader slot, whatever stands in memory that was reused', () => {
     const kernel = new TestKernel(build);
     kernel.call('allowReaders');
-    const desk = kernel.call('newReaderSlot') >>> 0;
+    const readerSlot = kernel.call('newReaderSlot') >>> 0;
     kernel.run(set('a', 'b'));
     const [size, length] = [kernel.kernel.constant('READER_SLOT_SIZE'), 4 << 20];
     const found = kernel.call('findCurrent', kernel.put(bytesOf('a')), 1, 0) >>> 0;
     kernel.kernel.u32[(found >>> 2) + 3] = length;
     kernel.kernel.u32[(found >>> 2) + 4] = 2 ** 32 - 8 - length;
-    kernel.kernel.u32.fill(0, (desk + kernel.kernel.constant('READER_KEYS')) >>> 2, (desk + size) >>> 2);
+    kernel.kernel.u32.fill(0, (readerSlot + kernel.kernel.constant('READER_KEYS')) >>> 2, (readerSlot + size) >>> 2);
     // As many bytes as the key of the record seems to have.
-    const behind = Buffer.from(kernel.kernel.u8.slice(desk + size, desk + size + length));
-    expect(kernel.call('readRange', desk, 10)).toBe(kernel.kernel.constant('AGAIN'));
-    expect(behind.equals(kernel.kernel.u8.slice(desk + size, desk + size + length))).toBe(true);
+    const behind = Buffer.from(kernel.kernel.u8.slice(readerSlot + size, readerSlot + size + length));
+    expect(kernel.call('readRange', readerSlot, 10)).toBe(kernel.kernel.constant('AGAIN'));
+    expect(behind.equals(kernel.kernel.u8.slice(readerSlot + size, readerSlot + size + length))).toBe(true);
   });
 
   test('wait while a growing table changes words that belong together', () => {

@@ -1,4 +1,4 @@
-/** Snapshots inside the kernel: bounded calls, what a load gives back, and chunks of any bytes. */
+/** Snapshots inside the kernel: bounded calls, what a load frees, and chunks of any bytes. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { type Build, builds, bytesOf, del, EntryType, payload, record, set, setFor, TestKernel } from './support.js';
@@ -154,7 +154,7 @@ function meanDistance(kernel: TestKernel): number {
 }
 
 describe.each(builds)('loading into the %s kernel', (build: Build) => {
-  test('gives all memory of records and tables back, whatever state they are in', () => {
+  test('frees all memory of records and tables, whatever state they are in', () => {
     const kernel = new TestKernel(build);
     const pages = () => kernel.call('totalPages') - kernel.call('freePages');
     const [records, held] = [kernel.records, pages()];
@@ -257,7 +257,7 @@ describe.each(builds)('loading into the %s kernel', (build: Build) => {
     expect(outcome).toBe(2);
     expect(load(kernel, chunk(1_000))).toBe(2);
     expect(end(kernel, 5, 1, 1)).toBe(2);
-    // All of it can be given back.
+    // All of it can be freed.
     kernel.call('loadBegin');
     expect(load(kernel, chunk(1))).toBe(0);
   });

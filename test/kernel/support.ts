@@ -235,7 +235,7 @@ export class TestKernel {
     return Buffer.from(this.kernel.bytesTo(at + length).buffer, at, length).toString('latin1');
   }
 
-  /** Stages a record; false when there is no room. */
+  /** Stages a record; false when there is no free space. */
   stage(bytes: Uint8Array): boolean {
     const at = this.call('stageSpace', bytes.length) >>> 0;
     if (at === 0) return false;

@@ -143,7 +143,7 @@ describe.each(builds)('the table of the %s kernel', (build: Build) => {
     expect(wasted.filter((more) => more > 0).length).toBeLessThan(wasted.length / 20);
   });
 
-  test('the most keys that a memory limit allows have room in a table of half a gigabyte', () => {
+  test('the most keys that a memory limit allows have space in a table of half a gigabyte', () => {
     const kernel = new TestKernel(build);
     const maximum = MAX_LIMIT_BYTES / 64;
     const state = kernel.kernel.constant('TABLE_STATE');

@@ -149,7 +149,7 @@ export function endRepeated(answer: u32): void {
 }
 
 /** Offers this session to the connection that sent the current command. The command's outcome must follow. */
-export function giveSession(number: u64, owner: u64): void {
+export function offerSession(number: u64, owner: u64): void {
   if (commandState.to != FOR_REQUESTS || commandState.stream == 0) return;
   putSessionNote(commandState.stream, commandState.slot, number, owner);
 }

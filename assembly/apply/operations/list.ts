@@ -59,7 +59,7 @@ class ListState {
   mask: u32; // its mask
   growth: i64; // logical bytes that the new records add
   revision: u64; // revision of the new records
-  owed: u32; // pages that the entry might still take when the COMMIT began
+  owed: u32; // pages that the entry might still allocate when the COMMIT began
   outcomes: u32; // address of the first outcome
   wipes: u32; // 1: a step deletes all users' keys
   wiped: u32; // last new record before that step, or 0
@@ -305,7 +305,7 @@ function writeFirst(): void {
 
 // ---- the outcome
 
-/** The most that the outcome of a step takes besides its value, in bytes. */
+/** Maximum size of the outcome of a step without its value, in bytes. */
 const MAX_HEAD: u32 = 12;
 
 /** Writes the outcomes of all steps as a LIST. MAX_CARRIED bounds the values in it. */

@@ -54,7 +54,7 @@ export function compareRange(at: u32): u32 {
     key = recKey(last);
     length = recKeyLen(last);
     start = AFTER;
-    // A longer key than usual has no room there, so the walk goes on to the next one.
+    // A longer key than usual has no free space there, so the walk goes on to the next one.
     if (length <= RANGE_KEY_SIZE) break;
   }
   state.underWay = 1;

@@ -54,7 +54,7 @@ export function reserveLogical(bytes: u64): void {
  *
  * Logical sizes do not count what a key costs in the index of keys. If they did, a full cluster would refuse writes
  * after an upgrade. Memory is judged apart: each member estimates how much it can hold, index and tables included
- * (memory/capacity.ts), and the leader lowers the limit to the least of them. Even the worst case fits: the largest
+ * (memory/capacity.ts), and the leader lowers the limit to their minimum. Even the worst case fits: the largest
  * limit, 3 GiB, full of the smallest records, which are 50.3 million, takes 3.6 of the kernel's 4.3 GB.
  */
 export function fits(before: u64, after: u64): bool {

@@ -14,15 +14,15 @@
  * A session that a user has registered names that user as its owner. The front compares the owner with the user of a
  * connection that resumes the session (front/answer.ts), so the log needs it only at the registration.
  *
- * Invariant: the session's record is checked against the memory limit before the command begins, with room for the
- * longest possible answer. Until the answer is recorded, `fits` counts that room as used.
+ * Invariant: the session's record is checked against the memory limit before the command begins, with space for the
+ * longest possible answer. Until the answer is recorded, `fits` counts that space as used.
  */
 import {
   expectAnswer, findAnswer, findSession, headBytes, keptBytes, lowestOf, newSessionRecord, ownerOf, putHead, putSession,
   SESSION_KEY_BYTES, valueOf,
 } from './answers';
 import {
-  commandState, endDone, endError, endInteger, endRefused, endRepeated, giveSession, setSequenced,
+  commandState, endDone, endError, endInteger, endRefused, endRepeated, offerSession, setSequenced,
 } from './command';
 import {
   ERROR_FENCED, ERROR_OUT_OF_MEMORY, ERROR_SESSION_ANSWERED, ERROR_SESSION_UNKNOWN, ERROR_SESSION_WINDOW,
@@ -58,7 +58,7 @@ function createSession(owner: u64): void {
   const block = newSessionRecord(bytes);
   putHead(valueOf(block), 1, owner);
   putSession(block, slot, bytes, number);
-  giveSession(number, owner);
+  offerSession(number, owner);
   endInteger(<i64>number);
 }
 
@@ -73,7 +73,7 @@ function continueSession(number: u64): void {
   const block = newSessionRecord(bytes);
   copy(valueOf(block), recValue(record), bytes);
   putSession(block, slot, bytes, nextRevision());
-  giveSession(number, owner);
+  offerSession(number, owner);
   endDone();
 }
 
@@ -106,7 +106,7 @@ function beginSequenced(at: u32): void {
 }
 
 /**
- * Whether a full memory may refuse the command at `at` for lack of room for its outcome. Not one that deletes, which
+ * Whether a full memory may refuse the command at `at` for lack of space for its outcome. Not one that deletes, which
  * frees memory. Not a FENCE either: its reply is definite, but without the record the COMMIT could still take effect.
  */
 function mayBeRefused(at: u32): bool {
