@@ -11,6 +11,7 @@ import { Lookup } from './table/touch';
 import { Published } from './table/version';
 import { IndexNode, Order } from './order/node';
 import { ApplyState } from './apply/apply';
+import { RecordHeader } from './table/record';
 export * from './apply/operations/answers';
 export * from './apply/apply';
 export * from './apply/operations/command';
@@ -84,3 +85,9 @@ export const VS_HASH = offsetof<Published>('hash');
 export const VS_LOCK = offsetof<Published>('lock');
 export const VS_PUBLISHED = offsetof<Published>('revision');
 export const VS_NEWEST = offsetof<Published>();
+
+// The parts of a record, for tests that have its address.
+export function recKey(record: RecordHeader): u32 { return record.key; }
+export function recKeyLen(record: RecordHeader): u32 { return record.keyLength; }
+export function recValue(record: RecordHeader): u32 { return record.value; }
+export function recValueLen(record: RecordHeader): u32 { return record.valueLength; }

@@ -30,7 +30,7 @@ import { nodePages } from '../order/tree';
 import { expiryFirst } from '../table/expiry';
 import { hashKey } from '../table/hash';
 import { serveHolders } from '../table/holders';
-import { expired, FLAG_SYSTEM, recKey, recKeyLen, recValue, recValueLen } from '../table/record';
+import { expired, FLAG_SYSTEM, RecordHeader } from '../table/record';
 import { growSome, growthPages, locate, locateRecord } from '../table/table';
 import {
   findCurrent, newest, nextRevision, publish, published, reclaim, removeRecord, setApplied, setTime, visible,
@@ -343,7 +343,7 @@ function takeEffect(): u32 {
 
 function anyExpired(time: u64): bool {
   const first = expiryFirst();
-  return first != 0 && expired(first, time);
+  return !!first && expired(first, time);
 }
 
 /**
@@ -353,14 +353,14 @@ function expire(budget: i32): i32 {
   let left = budget;
   while (applyState.removed < MAX_REMOVED && applyState.removedBytes < MAX_REMOVED_BYTES) {
     const record = expiryFirst();
-    if (record == 0 || !expired(record, newest.time)) break;
+    if (!record || !expired(record, newest.time)) break;
     if (left <= 0) return 0;
-    const hash = hashKey(recKey(record), recKeyLen(record));
+    const hash = hashKey(record.key, record.keyLength);
     const slot = locateRecord(hash, record);
     check(slot != 0, FAIL_EXPIRY);
     if (applyState.removed == 0) applyState.removedAt = nextRevision();
     applyState.removed++;
-    applyState.removedBytes += recKeyLen(record);
+    applyState.removedBytes += record.keyLength;
     removeRecord(hash, slot, applyState.removedAt);
     left -= REMOVAL_UNITS;
   }
@@ -442,9 +442,9 @@ function admit(payload: u32, sequence: u64): bool {
  * Whether this is the next entry of its origin. `incarnation` has the start counter in its low half and the nonce in
  * its high half.
  */
-function isNext(record: u32, incarnation: u64, sequence: u64): bool {
-  if (record == 0 || recValueLen(record) != ORIGIN_VALUE_BYTES) return sequence == 1;
-  const value = recValue(record);
+function isNext(record: RecordHeader, incarnation: u64, sequence: u64): bool {
+  if (!record || record.valueLength != ORIGIN_VALUE_BYTES) return sequence == 1;
+  const value = record.value;
   if (load<u64>(value) == incarnation) return sequence == load<u64>(value, 8) + 1;
   return <u32>incarnation > load<u32>(value) && sequence == 1;
 }
@@ -573,8 +573,8 @@ export function ownSequence(): u64 {
   const key = APPLY_STATE + AP_ORIGIN_KEY;
   copy(key + 1, APPLY_STATE + AP_ORIGIN, 16);
   const record = findCurrent(key, ORIGIN_KEY_BYTES, 1);
-  if (record == 0) return 0;
-  const value = recValue(record);
+  if (!record) return 0;
+  const value = record.value;
   return load<u64>(value) == load<u64>(APPLY_STATE, AP_ORIGIN + ORIGIN_STARTS) ? load<u64>(value, 8) : 0;
 }
 
@@ -588,7 +588,7 @@ export function restoreSettings(): void {
 function setting(word: u64, wordLen: u32, otherwise: u64): u64 {
   store<u64>(APPLY_STATE, word, AP_ORIGIN_KEY + 1);
   const record = findCurrent(APPLY_STATE + AP_ORIGIN_KEY + 1, wordLen, 1);
-  return record == 0 ? otherwise : load<u64>(recValue(record));
+  return !record ? otherwise : load<u64>(record.value);
 }
 
 /**

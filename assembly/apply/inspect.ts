@@ -11,7 +11,6 @@ import { allocator } from '../memory/alloc';
 import { frontBytes } from '../memory/fronts';
 import { firstHeapPage, heap, pageBudget } from '../memory/pages';
 import { expiryFirst } from '../table/expiry';
-import { recDeadline, recKey, recKeyLen, recValue, recValueLen } from '../table/record';
 import { randomRecord } from '../table/scan';
 import { tableBytes } from '../table/table';
 import { findAt, newest, published, publishedTime, visible } from '../table/version';
@@ -67,7 +66,7 @@ export function logTime(): f64 {
 /** The earliest deadline of all records, in ms of log time; -1: no record has one. */
 export function earliestDeadline(): f64 {
   const first = expiryFirst();
-  return first == 0 ? -1 : <f64>recDeadline(first);
+  return !first ? -1 : <f64>first.deadline;
 }
 
 /**
@@ -76,15 +75,15 @@ export function earliestDeadline(): f64 {
  */
 export function systemValue(keyLen: u32): i32 {
   const record = findAt(ARGS_BASE, keyLen, 1, published(), 0);
-  if (record == 0) return -1;
-  store<u32>(ARGS_BASE, recValue(record));
-  return recValueLen(record);
+  if (!record) return -1;
+  store<u32>(ARGS_BASE, record.value);
+  return record.valueLength;
 }
 
 /** Finds one of the users' keys by a number below 2^32. Returns its length, or -1 when it found none. */
 export function randomKey(random: u32): i32 {
   const record = randomRecord(random, published(), publishedTime());
-  if (record == 0) return -1;
-  store<u32>(ARGS_BASE, recKey(record));
-  return recKeyLen(record);
+  if (!record) return -1;
+  store<u32>(ARGS_BASE, record.key);
+  return record.keyLength;
 }

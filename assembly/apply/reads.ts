@@ -7,7 +7,7 @@ import { putBytes, putError, putElements, putInteger, putNil, VALUES } from './o
 import { COUNT, EXISTS, EXPIRES, GET, MGET, PTTL, requestKind } from './requests';
 import { READS_STATE } from '../layout';
 import { pad4 } from '../memory/memory';
-import { recDeadline, recValue, recValueLen } from '../table/record';
+import { RecordHeader } from '../table/record';
 import { findAt, findCurrent, newest, published, publishedTime, userKeys, visible } from '../table/version';
 
 @unmanaged
@@ -48,7 +48,7 @@ export function dateOf(live: bool, deadline: u64, gap: i64): i64 {
 }
 
 /** The live record of a key; 0: absent. */
-export function lookUp(key: usize, length: u32, current: bool): u32 {
+export function lookUp(key: usize, length: u32, current: bool): RecordHeader {
   return current ? findCurrent(<u32>key, length, 0) : findAt(<u32>key, length, 0, published(), publishedTime());
 }
 
@@ -58,9 +58,9 @@ export function readInteger(request: usize, current: bool): i64 {
   if (kind == EXISTS) return countLive(request, current);
   if (kind == COUNT) return current ? userKeys() : visible.keys;
   const record = lookUp(request + 8, load<u32>(request, 4), current);
-  const deadline = record == 0 ? 0 : recDeadline(record);
-  if (kind == EXPIRES) return dateOf(record != 0, deadline, state.wallGap);
-  return timeLeft(record != 0, deadline, current ? newest.time : publishedTime(), kind == PTTL);
+  const deadline = !record ? 0 : record.deadline;
+  if (kind == EXPIRES) return dateOf(!!record, deadline, state.wallGap);
+  return timeLeft(!!record, deadline, current ? newest.time : publishedTime(), kind == PTTL);
 }
 
 /** The result of TTL and PTTL: the time from `time` to the deadline (0: none). In seconds, it is rounded up. */
@@ -75,7 +75,7 @@ function countLive(request: usize, current: bool): i64 {
   const end = request + 8 + load<u32>(request, 4);
   let found = 0;
   for (let key = request + 8; key < end; key += 4 + pad4(load<u32>(key))) {
-    if (lookUp(key + 4, load<u32>(key), current) != 0) found++;
+    if (lookUp(key + 4, load<u32>(key), current)) found++;
   }
   return found;
 }
@@ -91,9 +91,9 @@ export function readCurrent(o: usize, to: u32, request: usize): void {
   else putInteger(o, to, readInteger(request, true));
 }
 
-function putValue(o: usize, to: u32, record: u32): void {
-  if (record == 0) putNil(o, to);
-  else putBytes(o, to, recValue(record), recValueLen(record));
+function putValue(o: usize, to: u32, record: RecordHeader): void {
+  if (!record) putNil(o, to);
+  else putBytes(o, to, record.value, record.valueLength);
 }
 
 /** MGET: first adds up the values, because the whole outcome must be in one block. */
@@ -104,7 +104,7 @@ function readMany(o: usize, to: u32, request: usize): void {
   for (let key = request + 8; key < end; key += 4 + pad4(load<u32>(key))) {
     const record = lookUp(key + 4, load<u32>(key), true);
     elements++;
-    bytes += record == 0 ? 1 : recValueLen(record) + 1;
+    bytes += !record ? 1 : record.valueLength + 1;
     if (bytes > state.maxBytes) return putError(o, to, ERROR_REPLY_TOO_LONG);
   }
   putElements(o, to, VALUES, elements, bytes + 12 * elements);

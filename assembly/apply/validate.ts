@@ -6,12 +6,12 @@
 import { CLASSES, GUARD_AFTER, GUARD_BEFORE, LARGEST_BLOCK, classBytes, classOf } from '../memory/alloc';
 import { VALIDATE_STATE } from '../layout';
 import { hashKey } from '../table/hash';
-import { pad4 } from '../memory/memory';
+import { none, pad4 } from '../memory/memory';
 import {
   ADD, asOperation, AT_END, dataOf, DELETE, GIVE_STATUS, GIVE_VALUE, goodStep, hasMore, keepsValue, outcomeOf, PUT,
   SPLICE, SPLICE_BYTES, SPLICE_LONGEST, valueEffect, valueEnd, WIPE,
 } from './operations/step-format';
-import { FLAG_SYSTEM, NODE_BYTES, REC_KEY, recDeadline, recDeleted, recKeyLen, recValueLen } from '../table/record';
+import { FLAG_SYSTEM, NODE_BYTES, REC_KEY, RecordHeader } from '../table/record';
 import { locate, slotRecord } from '../table/table';
 
 @unmanaged
@@ -256,10 +256,10 @@ function validatePersist(key: u32, keyLen: u32): bool {
   validation.persists++;
   if (validation.persists > MAX_PERSISTS) return false;
   const slot = locate(hashKey(key, keyLen), key, keyLen);
-  const record = slot == 0 ? 0 : slotRecord(slot);
+  const record = slot == 0 ? none<RecordHeader>() : slotRecord(slot);
   let data = keyLen + validation.longest;
-  if (record != 0 && !recDeleted(record) && (recDeadline(record) != 0 || validation.carriers != 0)) {
-    data = max(data, recKeyLen(record) + recValueLen(record));
+  if (record && !record.isDeleted && (record.deadline != 0 || validation.carriers != 0)) {
+    data = max(data, record.keyLength + record.valueLength);
   }
   addNeed(REC_KEY + data);
   return true;
@@ -400,8 +400,8 @@ function carriedBySplice(at: u32, longest: u32, brought: u32): u64 {
  */
 function longestValue(at: u32, key: u32): u32 {
   const slot = locate(hashKey(at + HEAD, key), at + HEAD, key);
-  const record = slot == 0 ? 0 : slotRecord(slot);
-  return max(record == 0 || recDeleted(record) ? 0 : recValueLen(record), validation.longest);
+  const record = slot == 0 ? none<RecordHeader>() : slotRecord(slot);
+  return max(!record || record.isDeleted ? 0 : record.valueLength, validation.longest);
 }
 
 function addCarried(bytes: u64): void {
@@ -446,7 +446,7 @@ function sessionBytes(number: u64): u32 {
   store<u8>(key, SESSION_PREFIX);
   store<u64>(key + 1, number);
   const slot = locate(hashKey(key, 9), key, 9 | FLAG_SYSTEM);
-  return slot == 0 ? 0 : recValueLen(slotRecord(slot));
+  return slot == 0 ? 0 : slotRecord(slot).valueLength;
 }
 
 /** Whether a number can be that of a session or a sequence. JavaScript must be able to represent it exactly. */

@@ -38,7 +38,7 @@ import {
 } from './pages';
 import { anyReaders } from '../table/readers';
 import { requestRelease, askPending } from '../table/holders';
-import { NODE_BYTES, recHash, recLoose, recNext } from '../table/record';
+import { asRecord, NODE_BYTES, recHash, RecordHeader } from '../table/record';
 import { snapshotReleases } from '../table/snapshot';
 import { sweep } from '../table/sweep';
 import { locateRecord, slotRecord } from '../table/table';
@@ -321,13 +321,13 @@ function moveOrderNode(node: u32, kind: u32): bool {
 
 /** Moves the record in the block that begins at `start`. */
 function moveAny(start: u32): bool {
-  const record = changetype<TreapNode>(start).marked == NODE_MARK ? start + NODE_BYTES : start;
+  const record = asRecord(changetype<TreapNode>(start).marked == NODE_MARK ? start + NODE_BYTES : start);
   // The record has a copy already and waits until no reader can use it.
-  if (recLoose(record)) return true;
-  return recNext(record) == 0 ? moveNewest(record) : moveKept(record);
+  if (record.isLoose) return true;
+  return !record.next ? moveNewest(record) : moveKept(record);
 }
 
-function moveNewest(record: u32): bool {
+function moveNewest(record: RecordHeader): bool {
   const slot = locateRecord(recHash(record), record);
   check(slot != 0 && slotRecord(slot) == record, FAIL_COMPACT);
   return moveRecord(slot, record);

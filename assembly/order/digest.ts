@@ -3,10 +3,11 @@
  * "Ranges"). It is the number of its live keys, and the sum of their hashes under a seed.
  */
 import { SCAN_BASE } from '../layout';
-import { recKey, recKeyLen, recRevision } from '../table/record';
+import { asRecord, RecordHeader } from '../table/record';
 import { stateHash } from '../table/statehash';
 import { isBefore } from './word';
 import { lastExamined, listKeys } from './walk';
+import { none } from '../memory/memory';
 
 @unmanaged
 export class Digest {
@@ -31,26 +32,26 @@ export function digestKeys(
   time: u64,
   seed: u64,
   revisions: bool,
-): u32 {
+): RecordHeader {
   const n = listKeys(key, length, start, maximum, revision, time);
   const last = lastExamined();
   let sum = changetype<Digest>(digest).sum;
   let i: u32 = 0;
   for (; i < n; i++) {
-    const record = load<u32>(SCAN_BASE + (i << 2));
+    const record = asRecord(load<u32>(SCAN_BASE + (i << 2)));
     if (isBeyond(record, to, toLength)) break;
     sum += rangeHash(record, seed, revisions);
   }
   changetype<Digest>(digest).sum = sum;
   changetype<Digest>(digest).keys += i;
-  return i < n || last == 0 || isBeyond(last, to, toLength) ? 0 : last;
+  return i < n || !last || isBeyond(last, to, toLength) ? none<RecordHeader>() : last;
 }
 
 /** What a key adds to the sum. */
-export function rangeHash(record: u32, seed: u64, revisions: bool): u64 {
-  return stateHash(recKey(record), recKeyLen(record), 0, 0, revisions ? recRevision(record) : 0, seed);
+export function rangeHash(record: RecordHeader, seed: u64, revisions: bool): u64 {
+  return stateHash(record.key, record.keyLength, 0, 0, revisions ? record.revision : 0, seed);
 }
 
-function isBeyond(record: u32, to: u32, length: u32): bool {
-  return length != 0 && !isBefore(recKey(record), recKeyLen(record), to, length);
+function isBeyond(record: RecordHeader, to: u32, length: u32): bool {
+  return length != 0 && !isBefore(record.key, record.keyLength, to, length);
 }

@@ -17,7 +17,6 @@
  * The base is 0 unless the keys of a node differ first behind more than 253 bytes.
  */
 import { ORDER_STATE } from '../layout';
-import { recKey, recKeyLen } from '../table/record';
 import { namedRecord } from '../table/table';
 import { IndexNode, N_CHILDREN, N_HEADS, N_MORE, N_NAMES, N_WORDS, nameAt, OR_WORDS, storedWord } from './node';
 import { clearHeads, renewHead, trimHeads } from './heads';
@@ -69,12 +68,12 @@ export function setWordAt(node: IndexNode, i: u32, word: u64): void {
 /** The word of one key after another, of which the first `from` bytes are known to be equal. */
 function wordBetween(before: u32, name: u32, from: u32): u64 {
   const record = namedRecord(name);
-  const key = recKey(record);
-  const length = recKeyLen(record);
+  const key = record.key;
+  const length = record.keyLength;
   // The first entry of all has no name, and an empty key.
   if (before == 0) return wordOf(key, length, 0);
   const other = namedRecord(before);
-  return wordOf(key, length, firstDifference(recKey(other), recKeyLen(other), key, length, from));
+  return wordOf(key, length, firstDifference(other.key, other.keyLength, key, length, from));
 }
 
 /** The word of an entry after the first entry of its node. */

@@ -11,7 +11,6 @@
  * between two of them does too. So heads stay right as long as entries come between others. Otherwise, and when entries
  * of another node arrive, the node has NO_HEADS until the next search makes new ones.
  */
-import { recKey, recKeyLen } from '../table/record';
 import { namedRecord } from '../table/table';
 import { childAt, IndexNode, MAX_ENTRIES, N_HEADS, N_SKIP, N_SKIPPED, nameAt, NO_HEADS } from './node';
 import { FAR, firstDifference, offsetOf, UNKNOWN } from './word';
@@ -60,7 +59,7 @@ export function makeHeads(node: IndexNode): u32 {
   // A single key shares all its bytes with itself, but few keys that are searched would have them.
   const last = lastName(first + 1 == n ? childAt(node, first) : node);
   const skip = first < n ? sharedBytes(nameAt(node, first), last) : 0;
-  if (skip != 0) v128.store(addressOf(node), v128.load(recKey(namedRecord(last)) + skip - 16), N_SKIPPED);
+  if (skip != 0) v128.store(addressOf(node), v128.load(namedRecord(last).key + skip - 16), N_SKIPPED);
   setHeadAt(node, 0, MIN_HEAD);
   for (let i: u32 = 1; i < n; i++) setHeadAt(node, i, namedHead(nameAt(node, i), skip));
   for (let i = n; i < MAX_ENTRIES; i++) setHeadAt(node, i, MAX_HEAD);
@@ -74,14 +73,14 @@ function lastName(node: IndexNode): u32 {
 
 function namedHead(name: u32, skip: u32): i32 {
   const record = namedRecord(name);
-  return headOf(recKey(record), recKeyLen(record), skip);
+  return headOf(record.key, record.keyLength, skip);
 }
 
 /** How many bytes two keys have in common at their beginnings. */
 function sharedBytes(a: u32, b: u32): u32 {
   const one = namedRecord(a);
   const other = namedRecord(b);
-  return min(firstDifference(recKey(one), recKeyLen(one), recKey(other), recKeyLen(other), 0), recKeyLen(one));
+  return min(firstDifference(one.key, one.keyLength, other.key, other.keyLength, 0), one.keyLength);
 }
 
 /** Sets the head of an entry that is new in a node, or has got another key. All other entries have theirs. */

@@ -10,7 +10,7 @@
  */
 import { ORDER_STATE } from '../layout';
 import { addressOf, check, FAIL_ORDER } from '../memory/memory';
-import { asDeletion, recDeleted, recKey, recKeyLen, recSystem } from '../table/record';
+import { asDeletion, asRecord, RecordHeader } from '../table/record';
 import { slotName, slotOf } from '../table/table';
 import { setWordAt } from './entry';
 import { hasSkipped } from './heads';
@@ -26,7 +26,7 @@ import { EQUAL } from './word';
 /** An element of the batch. */
 @unmanaged
 export class WaitingKey {
-  record: u32;
+  record: RecordHeader;
   name: u32;
   node: IndexNode; // the node to which it has come, at last the leaf where it belongs
   differs: u32; // offset at which it first differs from the first key there; at last, if it leaves: its position
@@ -62,7 +62,7 @@ export function resetOrder(): bool {
  * Adds the key of a record that has just got a slot, and a name with it. The record must stay until the next
  * publication.
  */
-export function keyEnters(record: u32, name: u32): void {
+export function keyEnters(record: RecordHeader, name: u32): void {
   const n = orderWork.waiting;
   const entry = WAITING + (n << 4);
   asWaiting(entry).record = record;
@@ -88,7 +88,7 @@ function goDown(end: u32): void {
   const root = order.root;
   for (let entry = WAITING; entry < end; entry += 16) {
     asWaiting(entry).node = root;
-    asWaiting(entry).differs = recKeyLen(asWaiting(entry).record) == 0 ? EQUAL : 0;
+    asWaiting(entry).differs = asWaiting(entry).record.keyLength == 0 ? EQUAL : 0;
   }
   for (let level = <u32>root.level; level != 0; level--) {
     stepDown(end);
@@ -102,7 +102,7 @@ function stepDown(end: u32): void {
   for (let entry = stepByHeads(WAITING, end); entry < end; entry = stepByHeads(entry + 16, end)) {
     const record = asWaiting(entry).record;
     const node = asWaiting(entry).node;
-    const at = findChild(node, recKey(record), recKeyLen(record), asWaiting(entry).differs);
+    const at = findChild(node, record.key, record.keyLength, asWaiting(entry).differs);
     asWaiting(entry).node = childAt(node, at);
     asWaiting(entry).differs = order.differs;
   }
@@ -114,8 +114,8 @@ function stepDown(end: u32): void {
  */
 function stepByHeads(first: u32, end: u32): u32 {
   for (let entry = first; entry < end; entry += 16) {
-    const key = recKey(asWaiting(entry).record);
-    const length = recKeyLen(asWaiting(entry).record);
+    const key = asWaiting(entry).record.key;
+    const length = asWaiting(entry).record.keyLength;
     const node = asWaiting(entry).node;
     const differs = asWaiting(entry).differs;
     // No key has as many bytes as NO_HEADS.
@@ -160,8 +160,8 @@ function touchHeads(end: u32): void {
 
 function addKey(entry: u32): void {
   const record = asWaiting(entry).record;
-  const key = recKey(record);
-  const length = recKeyLen(record);
+  const key = record.key;
+  const length = record.keyLength;
   const leaf = asWaiting(entry).node;
   const wasSplit = <u32>leaf.batch == orderWork.batch;
   if (wasSplit || leaf.count == MAX_ENTRIES) {
@@ -184,36 +184,36 @@ function addToLeaf(leaf: IndexNode, at: u32, key: u32, length: u32, name: u32): 
 }
 
 /** Removes the key of a record that is about to lose its slot. */
-export function keyLeaves(record: u32, name: u32): void {
+export function keyLeaves(record: RecordHeader, name: u32): void {
   addWaiting();
   lockNodes();
   removeKey(record, name);
   unlockNodes();
 }
 
-function removeKey(record: u32, name: u32): void {
-  const length = recKeyLen(record);
-  const leaf = findLeaf(recKey(record), length);
+function removeKey(record: RecordHeader, name: u32): void {
+  const length = record.keyLength;
+  const leaf = findLeaf(record.key, length);
   setPath(0, leaf, findName(leaf, name));
   if (length == 0) setNameAt(leaf, 0, 0);
   else removeEntry(0);
 }
 
 /** Notes the newest record of a key that will leave. It must not move until then. True when the list is full. */
-export function keyWillLeave(record: u32): bool {
+export function keyWillLeave(record: RecordHeader): bool {
   const n = leavingKeys();
-  store<u32>(n << 2, record, LEAVERS);
+  store<u32>(n << 2, addressOf(record), LEAVERS);
   orderWork.leaving = n + 1;
   return n + 1 == BATCH;
 }
 
 /** Takes a record off that list, because its key is written again. */
-export function keyStays(record: u32): void {
+export function keyStays(record: RecordHeader): void {
   let after = leavingKeys();
   while (after != 0 && leavingRecord(after - 1) != record) after--;
   check(after != 0, FAIL_ORDER);
   const last = leavingKeys() - 1;
-  store<u32>((after - 1) << 2, leavingRecord(last), LEAVERS);
+  store<u32>((after - 1) << 2, addressOf(leavingRecord(last)), LEAVERS);
   orderWork.leaving = last;
 }
 
@@ -221,8 +221,8 @@ export function leavingKeys(): u32 {
   return orderWork.leaving;
 }
 
-export function leavingRecord(i: u32): u32 {
-  return load<u32>(i << 2, LEAVERS);
+export function leavingRecord(i: u32): RecordHeader {
+  return asRecord(load<u32>(i << 2, LEAVERS));
 }
 
 /** Removes the noted keys, which are about to lose their slots. Their records stay listed until the next is noted. */
@@ -231,9 +231,9 @@ export function removeLeaving(): void {
   let end = WAITING;
   for (let i: u32 = 0; i < leavingKeys(); i++) {
     const record = leavingRecord(i);
-    if (recSystem(record)) continue;
+    if (record.isSystem) continue;
     asWaiting(end).record = record;
-    asWaiting(end).name = recDeleted(record) ? asDeletion(record).name : slotName(slotOf(record));
+    asWaiting(end).name = record.isDeleted ? asDeletion(record).name : slotName(slotOf(record));
     end += 16;
   }
   orderWork.leaving = 0;

@@ -7,6 +7,7 @@ import { allocator, allocRecord, classOf, free, GUARD_AFTER, GUARD_BEFORE } from
 import { ORDER_STATE } from '../layout';
 import { addressOf, barrier, check, FAIL_MEMORY, FAIL_ORDER, none } from '../memory/memory';
 import { anyReaders } from '../table/readers';
+import { RecordHeader } from '../table/record';
 
 /** The header of a node, in a block of its own: 512 bytes for a leaf, 1,276 for an inner node. */
 @unmanaged
@@ -40,7 +41,7 @@ export class OrderWork {
   leaving: u32; // keys that wait to leave
   batch: u32; // number of the batch
   touched: u32; // sum of the words touched in advance; never read
-  last: u32; // record of the last key that a walk examined, or 0 (walk.ts)
+  last: RecordHeader; // record of the last key that a walk examined, or 0 (walk.ts)
   lock: u32; // sequence lock of the nodes, if there are readers on other threads: odd while they change
 }
 export const orderWork = changetype<OrderWork>(ORDER_STATE + OR_WORK);

@@ -17,7 +17,6 @@
  */
 import { ORDER_STATE } from '../layout';
 import { addressOf, check, FAIL_ORDER } from '../memory/memory';
-import { recKey, recKeyLen } from '../table/record';
 import { namedRecord } from '../table/table';
 import { EXACT, exactWord, isExact, LOW, setWordAt, storedOffset } from './entry';
 import { hasSkipped, headAt, headOf, laneBits, lastNotGreater, makeHeads } from './heads';
@@ -122,7 +121,7 @@ export function childByHeads(node: IndexNode, key: u32, length: u32, skip: u32, 
  * has them too, BEFORE_ALL if it is less, or the offset at which it is greater.
  */
 function apartFrom(name: u32, key: u32, length: u32, skip: u32): i32 {
-  const other = recKey(namedRecord(name));
+  const other = namedRecord(name).key;
   const at = firstDifference(key, min(length, skip), other, skip, 0);
   if (at == EQUAL) return BETWEEN;
   return at == length || load<u8>(key + at) < load<u8>(other + at) ? BEFORE_ALL : at;
@@ -229,8 +228,8 @@ function symbolApart(node: IndexNode, i: u32, key: u32, length: u32, at: u32): i
 function lookAt(node: IndexNode, i: u32, key: u32, length: u32, from: u32, exact: bool): u32 {
   order.looked++;
   const record = namedRecord(nameAt(node, i));
-  const other = recKey(record);
-  const otherLength = recKeyLen(record);
+  const other = record.key;
+  const otherLength = record.keyLength;
   if (exact) setWordAt(node, i, wordOf(other, otherLength, from));
   const at = firstDifference(key, length, other, otherLength, from);
   if (at == EQUAL || at == otherLength || (at < length && load<u8>(key + at) > load<u8>(other + at))) return at;

@@ -28,7 +28,6 @@
  * half applies an entry. They run on one thread, and a search ends within one call.
  */
 import { check, FAIL_ORDER } from '../memory/memory';
-import { recKey, recKeyLen } from '../table/record';
 import { namedRecord } from '../table/table';
 import { addEntry, chooseBase, copyEntries, dropEntry, setWordAt, wordAt, wordFromFirst } from './entry';
 import {
@@ -59,7 +58,7 @@ export function splitNode(level: u32): void {
   const cut = atEnd ? at : MAX_ENTRIES / 2;
   // A leaf stores less of a word than the node above it has space for.
   const record = namedRecord(nameAt(node, cut));
-  const word = wordOf(recKey(record), recKeyLen(record), offsetOf(wordFromFirst(node, cut)));
+  const word = wordOf(record.key, record.keyLength, offsetOf(wordFromFirst(node, cut)));
   const right = newNode(level);
   copyEntries(right, node, cut);
   node.count = <u16>cut;
@@ -192,7 +191,7 @@ export function moveNode(node: IndexNode): bool {
   const level = <u32>node.level;
   const name = nameAt(node, 0);
   if (name == 0) findKey(0, 0);
-  else findKey(recKey(namedRecord(name)), recKeyLen(namedRecord(name)));
+  else findKey(namedRecord(name).key, namedRecord(name).keyLength);
   check(pathNode(level) == node, FAIL_ORDER);
   const moved = tryNode(level);
   if (!moved) return false;

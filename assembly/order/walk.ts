@@ -8,13 +8,13 @@
  *     list, at SCAN: u32 each, up to 8,192: first the names of the keys, then their records
  */
 import { SCAN_BASE, SCAN_SIZE } from '../layout';
-import { asRecord } from '../table/record';
+import { asRecord, RecordHeader } from '../table/record';
 import { namedRecord, touchName } from '../table/table';
 import { visibleAt } from '../table/version';
 import { childAt, IndexNode, nameAt, order, orderWork, pathAt, pathNode, setPath } from './node';
 import { findKey } from './search';
 import { EQUAL } from './word';
-import { none } from '../memory/memory';
+import { addressOf, none } from '../memory/memory';
 
 /** Where a step begins, and its direction: at the key or after it, upwards; at the key or before it, downwards. */
 export const FROM: u32 = 0;
@@ -40,15 +40,15 @@ export function listKeys(key: u32, length: u32, start: u32, maximum: u32, revisi
   // Short loops, so that cache misses overlap.
   let sum: u32 = 0;
   for (let at = SCAN_BASE; at < end; at += 4) sum += touchName(load<u32>(at));
-  for (let at = SCAN_BASE; at < end; at += 4) store<u32>(at, namedRecord(load<u32>(at)));
+  for (let at = SCAN_BASE; at < end; at += 4) store<u32>(at, addressOf(namedRecord(load<u32>(at))));
   for (let at = SCAN_BASE; at < end; at += 4) sum += asRecord(load<u32>(at)).keyWord;
   orderWork.touched = sum;
-  orderWork.last = n < bound ? 0 : load<u32>(end - 4);
+  orderWork.last = n < bound ? none<RecordHeader>() : asRecord(load<u32>(end - 4));
   let to = SCAN_BASE;
   for (let at = SCAN_BASE; at < end; at += 4) {
-    const record = visibleAt(load<u32>(at), revision, time);
-    store<u32>(to, record);
-    to += record == 0 ? 0 : 4;
+    const record = visibleAt(asRecord(load<u32>(at)), revision, time);
+    store<u32>(to, addressOf(record));
+    to += !record ? 0 : 4;
   }
   return (to - SCAN_BASE) >> 2;
 }
@@ -57,7 +57,7 @@ export function listKeys(key: u32, length: u32, start: u32, maximum: u32, revisi
  * The newest record, which may be a deletion, of the last key that `listKeys` examined, if there may be more keys after
  * it; 0: there are none.
  */
-export function lastExamined(): u32 {
+export function lastExamined(): RecordHeader {
   return orderWork.last;
 }
 

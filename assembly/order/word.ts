@@ -17,7 +17,6 @@
  *
  * The functions below are about keys a < b < c.
  */
-import { recKey, recKeyLen } from '../table/record';
 import { namedRecord } from '../table/table';
 
 /** The offset in the word of two keys whose first 65,535 bytes are equal. */
@@ -70,9 +69,9 @@ export function splitWords(b: u64, c: u64, nameB: u32, nameC: u32): u64 {
   if (differs != 0) return laterWord(c, differs);
   const before = namedRecord(nameB);
   const after = namedRecord(nameC);
-  const length = recKeyLen(after);
-  const at = firstDifference(recKey(before), recKeyLen(before), recKey(after), length, offsetOf(b));
-  return wordOf(recKey(after), length, at);
+  const length = after.keyLength;
+  const at = firstDifference(before.key, before.keyLength, after.key, length, offsetOf(b));
+  return wordOf(after.key, length, at);
 }
 
 /** The number, 1 … 5, of the first symbol in which two words differ; 0 if they do not tell it. */

@@ -6,11 +6,11 @@
  * the epoch (assembly/table/readers.ts). Words that the writer changes while others read them are loaded atomically.
  */
 import { PAGES_STATE, READERS_STATE, TABLE_STATE, VERSION_STATE, WIPE_STATE } from '../layout';
-import { addressOf, barrier, equal } from '../memory/memory';
+import { addressOf, barrier, equal, none } from '../memory/memory';
 import { Heap } from '../memory/pages';
 import { hashKey } from '../table/hash';
 import { Readers } from '../table/readers';
-import { asRecord, expired, REC_KEY, recDeleted, RecordHeader } from '../table/record';
+import { asRecord, expired, REC_KEY, RecordHeader } from '../table/record';
 import { FLAGS_OF_RECORD, HASH_BITS, SLOT_ADDRESS_MASK, SLOT_TOMBSTONE, Table } from '../table/table';
 import { Published } from '../table/version';
 import { Wipes } from '../table/wipe';
@@ -52,19 +52,19 @@ export function unchanged(reader: ReaderSlot): bool {
   return atomic.load<u32>(READERS_STATE, offsetof<Readers>('epoch')) == reader.epoch;
 }
 
-/** Whether `bytes` bytes at `record` are inside memory. */
+/** Whether `bytes` bytes at `at` are inside memory. */
 // @ts-ignore: decorator
 @inline
-export function isInside(record: u32, bytes: u32): bool {
-  return <u64>record + <u64>bytes <= <u64>atomic.load<u32>(PAGES_STATE, offsetof<Heap>('total')) << 16;
+export function isInside(at: u32, bytes: u32): bool {
+  return <u64>at + <u64>bytes <= <u64>atomic.load<u32>(PAGES_STATE, offsetof<Heap>('total')) << 16;
 }
 
 /** The live record of a user's key at the noted revision; 0: absent. */
-export function find(reader: ReaderSlot, key: u32, keyLen: u32): u32 {
+export function find(reader: ReaderSlot, key: u32, keyLen: u32): RecordHeader {
   const hash = hashKey(key, keyLen);
   const record = probe(reader, reader.slots, reader.log, 0, hash, key, keyLen);
   const old = reader.old;
-  if (record != 0 || old == 0) return version(reader, record);
+  if (record || old == 0) return version(reader, record);
   const watermark = reader.watermark;
   return version(reader, probe(reader, old, reader.oldLog, watermark, hash, key, keyLen));
 }
@@ -72,71 +72,71 @@ export function find(reader: ReaderSlot, key: u32, keyLen: u32): u32 {
 /** The newest record of a key in one table, in a slot from `first` on; 0: none. */
 // @ts-ignore: decorator
 @inline
-function probe(reader: ReaderSlot, slots: u32, log: u32, first: u32, hash: u64, key: u32, keyLen: u32): u32 {
+function probe(reader: ReaderSlot, slots: u32, log: u32, first: u32, hash: u64, key: u32, keyLen: u32): RecordHeader {
   const mask = (((<u32>1) << log) - 1) << 3;
-  if (!isInside(slots, mask + 8)) return 0;
+  if (!isInside(slots, mask + 8)) return none<RecordHeader>();
   let at = (<u32>(hash >> (64 - <u64>log)) << 3) & mask;
   for (let steps: u32 = 1; steps <= (<u32>1) << log; steps++) {
     const slot = atomic.load<u64>(slots + at);
-    if (slot == 0) return 0;
+    if (slot == 0) return none<RecordHeader>();
     if (((slot ^ hash) & HASH_BITS) == 0 && (slot & SLOT_ADDRESS_MASK) > SLOT_TOMBSTONE) {
-      const record = <u32>(slot << 4);
-      if (isKey(record, key, keyLen)) return at >= first << 3 ? record : 0;
+      const record = asRecord(<u32>(slot << 4));
+      if (isKey(record, key, keyLen)) return at >= first << 3 ? record : none<RecordHeader>();
     }
-    if (steps % STEPS == 0 && !unchanged(reader)) return 0;
+    if (steps % STEPS == 0 && !unchanged(reader)) return none<RecordHeader>();
     at = (at + 8) & mask;
   }
-  return 0;
+  return none<RecordHeader>();
 }
 
 /** The newest record of the key with this name; 0: there is none. */
-export function named(reader: ReaderSlot, name: u32): u32 {
+export function named(reader: ReaderSlot, name: u32): RecordHeader {
   const record = probeName(reader, reader.slots, reader.log, 0, name);
   const old = reader.old;
-  if (record != 0 || old == 0) return record;
+  if (record || old == 0) return record;
   return probeName(reader, old, reader.oldLog, reader.watermark, name);
 }
 
-function probeName(reader: ReaderSlot, slots: u32, log: u32, first: u32, name: u32): u32 {
+function probeName(reader: ReaderSlot, slots: u32, log: u32, first: u32, name: u32): RecordHeader {
   const mask = (((<u32>1) << log) - 1) << 3;
-  if (!isInside(slots, mask + 8)) return 0;
+  if (!isInside(slots, mask + 8)) return none<RecordHeader>();
   let at = ((name >> (32 - log)) << 3) & mask;
   for (let steps: u32 = 1; steps <= (<u32>1) << log; steps++) {
     const slot = atomic.load<u64>(slots + at);
-    if (slot == 0) return 0;
-    if (<u32>(slot >> 32) == name) return at >= first << 3 ? <u32>(slot << 4) : 0;
-    if (steps % STEPS == 0 && !unchanged(reader)) return 0;
+    if (slot == 0) return none<RecordHeader>();
+    if (<u32>(slot >> 32) == name) return at >= first << 3 ? asRecord(<u32>(slot << 4)) : none<RecordHeader>();
+    if (steps % STEPS == 0 && !unchanged(reader)) return none<RecordHeader>();
     at = (at + 8) & mask;
   }
-  return 0;
+  return none<RecordHeader>();
 }
 
 // @ts-ignore: decorator
 @inline
-function isKey(record: u32, key: u32, keyLen: u32): bool {
+function isKey(record: RecordHeader, key: u32, keyLen: u32): bool {
   return (
-    isInside(record, REC_KEY + keyLen) &&
-    (atomic.load<u32>(record, offsetof<RecordHeader>('keyWord')) & ~FLAGS_OF_RECORD) == keyLen &&
-    equal(record + REC_KEY, key, keyLen)
+    isInside(addressOf(record), REC_KEY + keyLen) &&
+    (atomic.load<u32>(addressOf(record), offsetof<RecordHeader>('keyWord')) & ~FLAGS_OF_RECORD) == keyLen &&
+    equal(record.key, key, keyLen)
   );
 }
 
 /** The live version at the noted revision in the chain that begins with `record`. */
-export function version(reader: ReaderSlot, record: u32): u32 {
+export function version(reader: ReaderSlot, record: RecordHeader): RecordHeader {
   const revision = reader.revision;
   let r = record;
-  for (let steps: u32 = 1; r != 0 && isInside(r, REC_KEY); steps++) {
-    if (asRecord(r).revision <= revision) return isLive(reader, r) ? r : 0;
-    if (steps % STEPS == 0 && !unchanged(reader)) return 0;
-    r = atomic.load<u32>(r, offsetof<RecordHeader>('prev'));
+  for (let steps: u32 = 1; r && isInside(addressOf(r), REC_KEY); steps++) {
+    if (r.revision <= revision) return isLive(reader, r) ? r : none<RecordHeader>();
+    if (steps % STEPS == 0 && !unchanged(reader)) return none<RecordHeader>();
+    r = asRecord(atomic.load<u32>(addressOf(r), offsetof<RecordHeader>('prev')));
   }
-  return 0;
+  return none<RecordHeader>();
 }
 
 /** Whether a user's record that the noted revision sees is neither deleted, nor expired, nor wiped. */
 // @ts-ignore: decorator
 @inline
-function isLive(reader: ReaderSlot, r: u32): bool {
-  if (recDeleted(r) || expired(r, reader.time)) return false;
-  return asRecord(r).revision >= reader.mark;
+function isLive(reader: ReaderSlot, r: RecordHeader): bool {
+  if (r.isDeleted || expired(r, reader.time)) return false;
+  return r.revision >= reader.mark;
 }

@@ -7,7 +7,7 @@
  */
 import { ORDER_STATE } from '../layout';
 import { childAt, IndexNode, MAX_ENTRIES, N_CHILDREN, nameAt, Order, OrderWork } from '../order/node';
-import { REC_KEY, recKey, recKeyLen } from '../table/record';
+import { REC_KEY, RecordHeader } from '../table/record';
 import { READER_RECORDS, ReaderSlot } from './slot';
 import { isInside, named, noteTables, unchanged } from './find';
 import { addressOf, none } from '../memory/memory';
@@ -65,15 +65,15 @@ function noteLeaf(reader: ReaderSlot, leaf: IndexNode, first: u32): u32 {
     const name = nameAt(leaf, at);
     if (name == 0) continue;
     const record = named(reader, name);
-    if (record == 0) return TORN;
-    store<u32>(addressOf(reader) + (n++ << 2), record, READER_RECORDS);
+    if (!record) return TORN;
+    store<u32>(addressOf(reader) + (n++ << 2), addressOf(record), READER_RECORDS);
   }
   return n;
 }
 
 function isEqual(reader: ReaderSlot, name: u32, key: u32, keyLen: u32): bool {
-  const record = name == 0 ? 0 : named(reader, name);
-  return record != 0 && isInside(record, REC_KEY) && compare(record, key, keyLen) == 0;
+  const record = name == 0 ? none<RecordHeader>() : named(reader, name);
+  return !!record && isInside(addressOf(record), REC_KEY) && compare(record, key, keyLen) == 0;
 }
 
 /** The position of the last entry in a node that is not after the key. The first entry never is. */
@@ -83,7 +83,7 @@ function lastNotAfter(reader: ReaderSlot, node: IndexNode, key: u32, keyLen: u32
   while (high - low > 1) {
     const middle = (low + high) >> 1;
     const record = named(reader, nameAt(node, middle));
-    if (record == 0 || !isInside(record, REC_KEY)) return TORN;
+    if (!record || !isInside(addressOf(record), REC_KEY)) return TORN;
     if (compare(record, key, keyLen) <= 0) low = middle;
     else high = middle;
   }
@@ -91,11 +91,11 @@ function lastNotAfter(reader: ReaderSlot, node: IndexNode, key: u32, keyLen: u32
 }
 
 /** Compares the key of a record with another key, byte by byte. */
-export function compare(record: u32, key: u32, keyLen: u32): i32 {
-  const length = recKeyLen(record);
-  const own = recKey(record);
+export function compare(record: RecordHeader, key: u32, keyLen: u32): i32 {
+  const length = record.keyLength;
+  const own = record.key;
   const n = min(length, keyLen);
-  if (!isInside(record, REC_KEY + n)) return 0;
+  if (!isInside(addressOf(record), REC_KEY + n)) return 0;
   for (let i: u32 = 0; i < n; i++) {
     const difference = <i32>load<u8>(own + i) - <i32>load<u8>(key + i);
     if (difference != 0) return difference;

@@ -5,7 +5,7 @@
  * snapshot is loaded, or when the writer was stopped by the system in the middle of a publication.
  */
 import { addressOf, copy } from '../memory/memory';
-import { REC_KEY, recKeyLen, recValueLen } from '../table/record';
+import { asRecord, REC_KEY } from '../table/record';
 import { READER_KEYS, READER_RECORDS, READER_RESULTS, READER_SLOT_SIZE, ReaderSlot } from './slot';
 import { begin, find, isInside, unchanged, version } from './find';
 import { compare, INTERRUPTED, nextRecords } from './range';
@@ -58,15 +58,16 @@ function readPage(reader: ReaderSlot, maximum: u32): bool {
   for (; n != 0; n = nextRecords(reader, key, keyLen, false)) {
     if (n == INTERRUPTED) return false;
     for (let i: u32 = 0; i < n; i++) {
-      const newest = load<u32>(addressOf(reader) + (i << 2), READER_RECORDS);
+      const newest = asRecord(load<u32>(addressOf(reader) + (i << 2), READER_RECORDS));
       if (toLen != 0 && compare(newest, to + 4, toLen) >= 0) return endPage(reader, entries);
       const record = version(reader, newest);
       // In memory that was reused meanwhile, lengths are any numbers, and change. So each is loaded once and compared:
       // nothing may be written behind the reader slot.
-      const length = recKeyLen(newest);
-      const bytes: u32 = record == 0 ? 0 : recValueLen(record);
+      const length = newest.keyLength;
+      const bytes: u32 = !record ? 0 : record.valueLength;
       if (length > LONGEST_KEY || bytes > READER_SLOT_SIZE) return false;
-      if (!isInside(newest, REC_KEY + length) || !isInside(record, REC_KEY + length + bytes)) return false;
+      if (!isInside(addressOf(newest), REC_KEY + length)) return false;
+      if (!isInside(addressOf(record), REC_KEY + length + bytes)) return false;
       // There is always space for the key after which the next page begins.
       const end = at + 8 + length + bytes;
       const limit = addressOf(reader) + READER_SLOT_SIZE - LONGEST_KEY - 4;
@@ -75,11 +76,11 @@ function readPage(reader: ReaderSlot, maximum: u32): bool {
         putBytes(at, key, keyLen);
         return endPage(reader, entries);
       }
-      key = newest + REC_KEY;
+      key = newest.key;
       keyLen = length;
       examined++;
-      if (record == 0) continue;
-      at = putBytes(putBytes(at, key, length), record + REC_KEY + length, bytes);
+      if (!record) continue;
+      at = putBytes(putBytes(at, key, length), record.key + length, bytes);
       entries++;
     }
   }
@@ -108,15 +109,15 @@ function readAll(reader: ReaderSlot, n: u32): u32 {
     const record = find(reader, key + 4, keyLen);
     key += 4 + keyLen;
     if (end - at < 4) return 0;
-    if (record == 0) {
+    if (!record) {
       store<u32>(at, NO_VALUE);
       at += 4;
       continue;
     }
-    const bytes = recValueLen(record);
-    if (bytes > end - at - 4 || !isInside(record, REC_KEY + keyLen + bytes)) return 0;
+    const bytes = record.valueLength;
+    if (bytes > end - at - 4 || !isInside(addressOf(record), REC_KEY + keyLen + bytes)) return 0;
     store<u32>(at, bytes);
-    copy(at + 4, record + REC_KEY + keyLen, bytes);
+    copy(at + 4, record.key + keyLen, bytes);
     at += 4 + bytes;
   }
   return at;

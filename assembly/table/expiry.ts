@@ -16,14 +16,14 @@
  * and add it at its new address afterwards.
  */
 import { EXPIRY_STATE } from '../layout';
-import { addressOf, check, FAIL_EXPIRY } from '../memory/memory';
-import { compareKeys, expired, NODE_BYTES, recDeadline, recRevision, recSystem } from './record';
+import { addressOf, check, FAIL_EXPIRY, none } from '../memory/memory';
+import { compareKeys, expired, NODE_BYTES, RecordHeader } from './record';
 
 /** In front of a record with a deadline. */
 @unmanaged
 export class TreapNode {
-  left: u32; // root of the records before this one, or 0
-  right: u32; // root of the records after it, or 0
+  left: RecordHeader; // root of the records before this one, or 0
+  right: RecordHeader; // root of the records after it, or 0
   count: u32; // records in this subtree
   /**
    * NODE_MARK: this block begins with a node (a record without one has its key's length here, which is never
@@ -34,11 +34,11 @@ export class TreapNode {
 
 @unmanaged
 class ExpiryState {
-  users: u32; // root of the users' records, or 0
-  before: u32; // of the last split: root of the records before the pivot
-  rest: u32; // of the last split: root of the others
+  users: RecordHeader; // root of the users' records, or 0
+  before: RecordHeader; // of the last split: root of the records before the pivot
+  rest: RecordHeader; // of the last split: root of the others
   work: u32; // records added and removed since the last call of `expiryWork`
-  system: u32; // root of the system records, or 0
+  system: RecordHeader; // root of the system records, or 0
 }
 const state = changetype<ExpiryState>(EXPIRY_STATE);
 
@@ -47,50 +47,50 @@ const LEFT = <u32>offsetof<TreapNode>('left');
 const RIGHT = <u32>offsetof<TreapNode>('right');
 export const NODE_MARK: u32 = 0xffffffff;
 
-function nodeOf(record: u32): TreapNode {
-  return changetype<TreapNode>(record - NODE_BYTES);
+function nodeOf(record: RecordHeader): TreapNode {
+  return changetype<TreapNode>(addressOf(record) - NODE_BYTES);
 }
 
 /** The priority of a record in the treap's heap order: a hash of its address. */
-function priority(record: u32): u32 {
-  let h = record;
+function priority(record: RecordHeader): u32 {
+  let h = addressOf(record);
   h = (h ^ (h >> 16)) * 0x85ebca6b;
   h = (h ^ (h >> 13)) * 0xc2b2ae35;
   return h ^ (h >> 16);
 }
 
-function before(a: u32, b: u32): bool {
-  const deadlineA = recDeadline(a);
-  const deadlineB = recDeadline(b);
+function before(a: RecordHeader, b: RecordHeader): bool {
+  const deadlineA = a.deadline;
+  const deadlineB = b.deadline;
   if (deadlineA != deadlineB) return deadlineA < deadlineB;
-  if (recRevision(a) != recRevision(b)) return recRevision(a) < recRevision(b);
+  if (a.revision != b.revision) return a.revision < b.revision;
   const order = compareKeys(a, b);
-  return order != 0 ? order < 0 : recSystem(b) && !recSystem(a);
+  return order != 0 ? order < 0 : b.isSystem && !a.isSystem;
 }
 
-function count(node: u32): u32 {
-  return node == 0 ? 0 : nodeOf(node).count;
+function count(node: RecordHeader): u32 {
+  return !node ? 0 : nodeOf(node).count;
 }
 
-function recount(node: u32): void {
+function recount(node: RecordHeader): void {
   const t = nodeOf(node);
   t.count = count(t.left) + count(t.right) + 1;
 }
 
 /** The address of the root above a record. */
-function rootOf(record: u32): u32 {
-  return EXPIRY_STATE + <u32>(recSystem(record) ? offsetof<ExpiryState>('system') : offsetof<ExpiryState>('users'));
+function rootOf(record: RecordHeader): u32 {
+  return EXPIRY_STATE + <u32>(record.isSystem ? offsetof<ExpiryState>('system') : offsetof<ExpiryState>('users'));
 }
 
 /** Empties the index of users' records without touching one. */
 export function expiryWipe(): void {
-  state.users = 0;
+  state.users = none<RecordHeader>();
 }
 
 /** Empties both indexes without touching a record. */
 export function expiryReset(): void {
   expiryWipe();
-  state.system = 0;
+  state.system = none<RecordHeader>();
   state.work = 0;
 }
 
@@ -106,21 +106,21 @@ function countWork(): void {
 }
 
 /** Marks the block of this record as one that begins with a node. `compact.ts` needs the mark to find the record. */
-export function markNode(record: u32): void {
+export function markNode(record: RecordHeader): void {
   nodeOf(record).marked = NODE_MARK;
 }
 
 /** Adds a record with a deadline to the index. */
-export function expiryAdd(record: u32): void {
+export function expiryAdd(record: RecordHeader): void {
   countWork();
   const mine = priority(record);
   let link = rootOf(record);
-  let node = load<u32>(link);
-  while (node != 0 && priority(node) >= mine) {
+  let node = load<RecordHeader>(link);
+  while (node && priority(node) >= mine) {
     const t = nodeOf(node);
     t.count++;
     link = addressOf(t) + (before(record, node) ? LEFT : RIGHT);
-    node = load<u32>(link);
+    node = load<RecordHeader>(link);
   }
   split(node, record);
   const t = nodeOf(record);
@@ -128,14 +128,14 @@ export function expiryAdd(record: u32): void {
   t.left = state.before;
   t.right = state.rest;
   recount(record);
-  store<u32>(link, record);
+  store<RecordHeader>(link, record);
 }
 
 /** Splits a subtree into the records before `pivot` and the others. */
-function split(node: u32, pivot: u32): void {
-  if (node == 0) {
-    state.before = 0;
-    state.rest = 0;
+function split(node: RecordHeader, pivot: RecordHeader): void {
+  if (!node) {
+    state.before = none<RecordHeader>();
+    state.rest = none<RecordHeader>();
     return;
   }
   const t = nodeOf(node);
@@ -151,55 +151,55 @@ function split(node: u32, pivot: u32): void {
   recount(node);
 }
 
-export function expiryRemove(record: u32): void {
+export function expiryRemove(record: RecordHeader): void {
   countWork();
   let link = rootOf(record);
-  let node = load<u32>(link);
+  let node = load<RecordHeader>(link);
   while (node != record) {
-    check(node != 0, FAIL_EXPIRY);
+    check(!!node, FAIL_EXPIRY);
     const t = nodeOf(node);
     t.count--;
     link = addressOf(t) + (before(record, node) ? LEFT : RIGHT);
-    node = load<u32>(link);
+    node = load<RecordHeader>(link);
   }
   const t = nodeOf(record);
   join(link, t.left, t.right);
 }
 
 /** Joins two subtrees and stores the root at address `to`. All records of `first` must be before those of `second`. */
-function join(to: u32, first: u32, second: u32): void {
+function join(to: u32, first: RecordHeader, second: RecordHeader): void {
   let link = to;
   let a = first;
   let b = second;
-  while (a != 0 && b != 0) {
+  while (a && b) {
     if (priority(a) >= priority(b)) {
       const t = nodeOf(a);
-      store<u32>(link, a);
+      store<RecordHeader>(link, a);
       t.count += count(b);
       link = addressOf(t) + RIGHT;
-      a = load<u32>(link);
+      a = load<RecordHeader>(link);
     } else {
       const t = nodeOf(b);
-      store<u32>(link, b);
+      store<RecordHeader>(link, b);
       t.count += count(a);
       link = addressOf(t) + LEFT;
-      b = load<u32>(link);
+      b = load<RecordHeader>(link);
     }
   }
-  store<u32>(link, a | b);
+  store<u32>(link, addressOf(a) | addressOf(b));
 }
 
 /** The record with the earliest deadline, or 0. */
-export function expiryFirst(): u32 {
+export function expiryFirst(): RecordHeader {
   const user = firstUnder(state.users);
   const system = firstUnder(state.system);
-  return user == 0 || (system != 0 && before(system, user)) ? system : user;
+  return !user || (system && before(system, user)) ? system : user;
 }
 
-function firstUnder(root: u32): u32 {
+function firstUnder(root: RecordHeader): RecordHeader {
   let node = root;
-  if (node == 0) return 0;
-  for (let left = nodeOf(node).left; left != 0; left = nodeOf(node).left) node = left;
+  if (!node) return none<RecordHeader>();
+  for (let left = nodeOf(node).left; left; left = nodeOf(node).left) node = left;
   return node;
 }
 
@@ -212,7 +212,7 @@ export function expiringUsers(time: u64): u32 {
 export function expiredUsers(time: u64): u32 {
   let node = state.users;
   let n: u32 = 0;
-  while (node != 0) {
+  while (node) {
     const t = nodeOf(node);
     if (expired(node, time)) {
       n += count(t.left) + 1;

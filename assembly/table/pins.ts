@@ -7,14 +7,15 @@
  */
 import { PINS_BASE, PINS_SIZE, PINS_STATE } from '../layout';
 import { addressOf, check, FAIL_PINS_FULL, FAIL_UNPIN, none } from '../memory/memory';
+import { RecordHeader } from './record';
 
 /** An element of the array at PINS, in which revisions ascend. */
 @unmanaged
 export class Pin {
   revision: u64;
   count: u32; // number of pins at this revision; 0: a dead entry, removed later
-  first: u32; // first version kept for it
-  last: u32; // last version kept for it
+  first: RecordHeader; // first version kept for it
+  last: RecordHeader; // last version kept for it
   lower: u32; // of a dead entry: 1 + index of the next lower entry to check, 0: none
   mark: u64; // mark of the last wipe up to this revision (wipe.ts)
 }
@@ -52,8 +53,8 @@ export function addPin(revision: u64, mark: u64): void {
   const pin = place(n);
   pin.revision = revision;
   pin.count = 1;
-  pin.first = 0;
-  pin.last = 0;
+  pin.first = none<RecordHeader>();
+  pin.last = none<RecordHeader>();
   pin.mark = mark;
   state.places = n + 1;
 }

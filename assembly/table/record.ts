@@ -13,15 +13,16 @@
  */
 import { hashKey } from './hash';
 import { allocRecord, free, roundUp } from '../memory/alloc';
+import { addressOf, none } from '../memory/memory';
 
 /** The fields that a record has in every state. It is at a multiple of 16. */
 @unmanaged
 export class Version {
   revision: u64;
-  prev: u32; // the next older version that a reader may need, or 0
+  prev: RecordHeader; // the next older version that a reader may need, or 0
   keyWord: u32; // key length, and three flags: bit 31 system, bit 30 deleted, bit 29 loose
   valueLength: u32;
-  next: u32; // the version whose prev is this one, or 0; set when a newer version supersedes this one
+  next: RecordHeader; // the version whose prev is this one, or 0; set when a newer version supersedes this one
 }
 
 /** Key and value follow the header. */
@@ -29,6 +30,15 @@ export class Version {
 export class RecordHeader extends Version {
   stateHash: u64;
   deadline: u64; // in log time, ms, 0: none
+
+  /** The address of the key. */
+  get key(): u32 { return addressOf(this) + REC_KEY; }
+  get keyLength(): u32 { return this.keyWord & LENGTH_MASK; }
+  /** The address of the value. */
+  get value(): u32 { return this.key + this.keyLength; }
+  get isSystem(): bool { return (this.keyWord & FLAG_SYSTEM) != 0; }
+  get isDeleted(): bool { return (this.keyWord & FLAG_DELETED) != 0; }
+  get isLoose(): bool { return (this.keyWord & FLAG_LOOSE) != 0; }
 }
 
 // @ts-ignore: decorator
@@ -40,14 +50,14 @@ export function asRecord(at: usize): RecordHeader {
 /** A superseded record has links in place of its state hash. */
 @unmanaged
 export class Retired extends Version {
-  after: u32; // next record in its queue
-  before: u32; // previous record, if the queue is a pin's
+  after: RecordHeader; // next record in its queue
+  before: RecordHeader; // previous record, if the queue is a pin's
 }
 
 // @ts-ignore: decorator
 @inline
-export function asRetired(at: usize): Retired {
-  return changetype<Retired>(at);
+export function asRetired(record: RecordHeader): Retired {
+  return changetype<Retired>(record);
 }
 
 /** A deleted record has neither state hash nor deadline. Slot and name hold while it is the newest of its key. */
@@ -60,8 +70,8 @@ export class Deletion extends Version {
 
 // @ts-ignore: decorator
 @inline
-export function asDeletion(at: usize): Deletion {
-  return changetype<Deletion>(at);
+export function asDeletion(record: RecordHeader): Deletion {
+  return changetype<Deletion>(record);
 }
 
 export const REC_KEY = <u32>offsetof<RecordHeader>();
@@ -76,84 +86,46 @@ export const LENGTH_MASK: u32 = FLAG_LOOSE - 1;
 /** What a key adds to the logical size besides its record (docs/formats.md, "Logical size"). */
 const KEY_OVERHEAD: u32 = 16;
 
-export function recRevision(r: u32): u64 {
-  return asRecord(r).revision;
-}
-export function recPrev(r: u32): u32 {
-  return asRecord(r).prev;
-}
-export function recNext(r: u32): u32 {
-  return asRecord(r).next;
-}
-export function recKey(r: u32): u32 {
-  return r + REC_KEY;
-}
-export function recKeyLen(r: u32): u32 {
-  return asRecord(r).keyWord & LENGTH_MASK;
-}
-export function recValue(r: u32): u32 {
-  return r + REC_KEY + recKeyLen(r);
-}
-export function recValueLen(r: u32): u32 {
-  return asRecord(r).valueLength;
-}
-export function recSystem(r: u32): bool {
-  return (asRecord(r).keyWord & FLAG_SYSTEM) != 0;
-}
-export function recDeleted(r: u32): bool {
-  return (asRecord(r).keyWord & FLAG_DELETED) != 0;
-}
-export function recLoose(r: u32): bool {
-  return (asRecord(r).keyWord & FLAG_LOOSE) != 0;
-}
-export function recStateHash(r: u32): u64 {
-  return asRecord(r).stateHash;
-}
-
-export function recDeadline(r: u32): u64 {
-  return asRecord(r).deadline;
-}
-
 /** The hash of a record's key. */
-export function recHash(r: u32): u64 {
-  return recDeleted(r) ? asDeletion(r).keyHash : hashKey(recKey(r), recKeyLen(r));
+export function recHash(r: RecordHeader): u64 {
+  return r.isDeleted ? asDeletion(r).keyHash : hashKey(r.key, r.keyLength);
 }
 
 /** Whether a record that is not deleted counts as absent at `time`, because its deadline has come. */
-export function expired(r: u32, time: u64): bool {
+export function expired(r: RecordHeader, time: u64): bool {
   // A deadline of 0 means none. The subtraction turns it into the largest number.
-  return recDeadline(r) - 1 < time;
+  return r.deadline - 1 < time;
 }
 
 /** Allocates a record whose key and value have `data` bytes together; 0 when memory is exhausted. */
-export function newRecord(data: u32, withDeadline: bool): u32 {
-  if (!withDeadline) return inline.always(allocRecord(REC_KEY + data));
+export function newRecord(data: u32, withDeadline: bool): RecordHeader {
+  if (!withDeadline) return asRecord(inline.always(allocRecord(REC_KEY + data)));
   const block = allocRecord(NODE_BYTES + REC_KEY + data);
-  return block == 0 ? 0 : block + NODE_BYTES;
+  return block == 0 ? none<RecordHeader>() : asRecord(block + NODE_BYTES);
 }
 
 /** Frees a record whose header is not filled in. `withDeadline` must be as in the call of `newRecord`. */
-export function freeBlank(r: u32, withDeadline: bool): void {
-  free(withDeadline ? r - NODE_BYTES : r);
+export function freeBlank(r: RecordHeader, withDeadline: bool): void {
+  free(withDeadline ? addressOf(r) - NODE_BYTES : addressOf(r));
 }
 
 /** Frees a record whose header is filled in. */
-export function freeRecord(r: u32): void {
+export function freeRecord(r: RecordHeader): void {
   free(recBlock(r));
 }
 
 /** The block that holds a record whose header is filled in. */
-export function recBlock(r: u32): u32 {
-  return recDeadline(r) == 0 || recDeleted(r) ? r : r - NODE_BYTES;
+export function recBlock(r: RecordHeader): u32 {
+  return r.deadline == 0 || r.isDeleted ? addressOf(r) : addressOf(r) - NODE_BYTES;
 }
 
 /** Compares two keys byte by byte. A key sorts before every longer key that begins with it. */
-export function compareKeys(a: u32, b: u32): i32 {
-  const lengthA = recKeyLen(a);
-  const lengthB = recKeyLen(b);
+export function compareKeys(a: RecordHeader, b: RecordHeader): i32 {
+  const lengthA = a.keyLength;
+  const lengthB = b.keyLength;
   const n = min(lengthA, lengthB);
-  const keyA = recKey(a);
-  const keyB = recKey(b);
+  const keyA = a.key;
+  const keyB = b.key;
   let i: u32 = 0;
   for (; i + 8 <= n; i += 8) {
     const wordA = bswap(load<u64>(keyA + i));

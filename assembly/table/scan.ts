@@ -9,8 +9,8 @@
  * with home slot h is between slot h and the next empty slot, because entries never move within a table.
  */
 import { SCAN_BASE, SCAN_SIZE } from '../layout';
-import { check, FAIL_SCAN } from '../memory/memory';
-import { recSystem } from './record';
+import { addressOf, check, FAIL_SCAN, none } from '../memory/memory';
+import { asRecord, RecordHeader } from './record';
 import { SLOT_ADDRESS_BITS, SLOT_ADDRESS_MASK, SLOT_TOMBSTONE, table } from './table';
 import { visibleAt } from './version';
 
@@ -67,9 +67,9 @@ function listIn(slots: u32, log: u32, watermark: u32, from: u64, end: u64, to: u
 export function keepVisible(list: u32, count: u32, revision: u64, time: u64, withSystem: bool): u32 {
   let n: u32 = 0;
   for (let i: u32 = 0; i < count; i++) {
-    const record = visibleAt(load<u32>(list + (i << 2)), revision, time);
-    store<u32>(list + (n << 2), record);
-    n += record == 0 || (!withSystem && recSystem(record)) ? 0 : 1;
+    const record = visibleAt(asRecord(load<u32>(list + (i << 2))), revision, time);
+    store<u32>(list + (n << 2), addressOf(record));
+    n += !record || (!withSystem && record.isSystem) ? 0 : 1;
   }
   return n;
 }
@@ -82,14 +82,14 @@ const MAX_LOOKS: u32 = 4096;
  * The record of a user's key that is live at `revision` and log time `time`, chosen by a number below 2^32. 0 when it
  * found none, although there may be some in a table that is nearly empty.
  */
-export function randomRecord(random: u32, revision: u64, time: u64): u32 {
+export function randomRecord(random: u32, revision: u64, time: u64): RecordHeader {
   const step = SOME * granule();
   let tag = ((<u64>random << 4) % SCAN_END) & ~(step - 1);
   for (let looks: u32 = 0; looks < MAX_LOOKS; looks++) {
     const listed = listRange(tag, tag + step, SCAN_BASE, 0, SCAN_SIZE / 4);
     const n = keepVisible(SCAN_BASE, listed, revision, time, false);
-    if (n != 0) return load<u32>(SCAN_BASE + ((random % n) << 2));
+    if (n != 0) return asRecord(load<u32>(SCAN_BASE + ((random % n) << 2)));
     tag = (tag + step) % SCAN_END;
   }
-  return 0;
+  return none<RecordHeader>();
 }

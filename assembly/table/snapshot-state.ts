@@ -3,8 +3,9 @@
  */
 import { SNAPSHOT_BASE, SNAPSHOT_STATE } from '../layout';
 import { Pin } from './pins';
-import { recHash } from './record';
+import { recHash, RecordHeader } from './record';
 import { SLOT_ADDRESS_BITS } from './table';
+import { addressOf } from '../memory/memory';
 
 @unmanaged
 export class Snapshot {
@@ -32,23 +33,23 @@ export function snapshotPassed(pinned: Pin): u64 {
 }
 
 /** Whether the snapshot no longer needs this version, because it is written already. */
-export function snapshotHasPassed(pinned: Pin, record: u32): bool {
+export function snapshotHasPassed(pinned: Pin, record: RecordHeader): bool {
   const passed = snapshotPassed(pinned);
   return passed != 0 && tagOf(record) < passed;
 }
 
-export function tagOf(record: u32): u64 {
+export function tagOf(record: RecordHeader): u64 {
   return recHash(record) >> SLOT_ADDRESS_BITS;
 }
 
 /** Updates the list after a record has moved. */
-export function snapshotMoved(from: u32, to: u32): void {
+export function snapshotMoved(from: RecordHeader, to: RecordHeader): void {
   if (!snapshotRunning()) return;
-  const old = i32x4.splat(from);
+  const old = i32x4.splat(addressOf(from));
   const end = SNAPSHOT_BASE + (snapshot.end << 2);
   // The last four words may extend beyond the list, where contents do not matter.
   for (let at = SNAPSHOT_BASE + (snapshot.next << 2); at < end; at += 16) {
     const hits = i32x4.bitmask(i32x4.eq(v128.load(at), old));
-    if (hits != 0) return store<u32>(at + (ctz(hits) << 2), to);
+    if (hits != 0) return store<u32>(at + (ctz(hits) << 2), addressOf(to));
   }
 }

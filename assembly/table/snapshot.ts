@@ -17,7 +17,7 @@
  */
 import { SNAPSHOT_BASE, SNAPSHOT_SIZE, SNAPSHOT_STATE } from '../layout';
 import { check, copy, FAIL_SNAPSHOT, pad4 } from '../memory/memory';
-import { asRecord, FLAG_SYSTEM, LENGTH_MASK, REC_KEY, recKeyLen, recRevision, recValueLen } from './record';
+import { asRecord, FLAG_SYSTEM, LENGTH_MASK, RecordHeader } from './record';
 import { granule, keepVisible, listRange, SCAN_END, TAG_BITS } from './scan';
 import { table } from './table';
 import { judgeAgain, pin, unpin } from './version';
@@ -58,8 +58,8 @@ const BEFORE_ALL: u64 = 0;
 /** `snapshotPick` returns this when all records are written. */
 export const SNAPSHOT_DONE: u32 = 0xffffffff;
 
-function listed(i: u32): u32 {
-  return load<u32>(SNAPSHOT_BASE + (i << 2));
+function listed(i: u32): RecordHeader {
+  return asRecord(load<u32>(SNAPSHOT_BASE + (i << 2)));
 }
 
 /** Begins a snapshot of the published revision, and pins it. */
@@ -135,37 +135,37 @@ export function snapshotCopy(): u32 {
   return at - SNAPSHOT_WINDOW;
 }
 
-function entryBytes(record: u32): u32 {
-  return SE_HEAD + pad4(recKeyLen(record) + recValueLen(record));
+function entryBytes(record: RecordHeader): u32 {
+  return SE_HEAD + pad4(record.keyLength + record.valueLength);
 }
 
-function putHead(at: u32, record: u32): void {
-  asEntry(at).keyWord = asRecord(record).keyWord & (FLAG_SYSTEM | LENGTH_MASK);
-  asEntry(at).valueLength = recValueLen(record);
-  asEntry(at).revision = recRevision(record);
-  asEntry(at).deadline = asRecord(record).deadline;
+function putHead(at: u32, record: RecordHeader): void {
+  asEntry(at).keyWord = record.keyWord & (FLAG_SYSTEM | LENGTH_MASK);
+  asEntry(at).valueLength = record.valueLength;
+  asEntry(at).revision = record.revision;
+  asEntry(at).deadline = record.deadline;
 }
 
-function putEntry(at: u32, record: u32): void {
-  const data = recKeyLen(record) + recValueLen(record);
+function putEntry(at: u32, record: RecordHeader): void {
+  const data = record.keyLength + record.valueLength;
   putHead(at, record);
   // Clear the last word first: its final bytes may be padding, which the data does not overwrite.
   if (data != 0) store<u32>(at + SE_HEAD + ((data - 1) & ~3), 0);
-  copy(at + SE_HEAD, record + REC_KEY, data);
+  copy(at + SE_HEAD, record.key, data);
 }
 
 /** Copies the next part of an entry that is larger than the window. Returns the address after it. */
-function putPart(record: u32, bytes: u32): u32 {
+function putPart(record: RecordHeader, bytes: u32): u32 {
   const done = snapshot.part;
   let at = SNAPSHOT_WINDOW;
   if (done == 0) {
     putHead(at, record);
     at += SE_HEAD;
   }
-  const data = recKeyLen(record) + recValueLen(record);
+  const data = record.keyLength + record.valueLength;
   const from: u32 = done == 0 ? 0 : done - SE_HEAD;
   const n = min(data - from, WINDOW_END - at);
-  memory.copy(at, record + REC_KEY + from, n);
+  memory.copy(at, record.key + from, n);
   at += n;
   if (from + n < data) {
     snapshot.part = done + (at - SNAPSHOT_WINDOW);

@@ -9,7 +9,7 @@
 import { SCAN_BASE, SCAN_SIZE } from '../layout';
 import { pinBelow } from './pins';
 import { anyReaders, oldestReader } from './readers';
-import { recDeleted, recPrev } from './record';
+import { asRecord, RecordHeader } from './record';
 import { granule, listRange, SCAN_END } from './scan';
 import { nextEpoch, published, removeDeletions, removeLater } from './version';
 import { isWiped, wipes } from './wipe';
@@ -50,7 +50,7 @@ export function sweep(): bool {
   let freed: u32 = 0;
   for (let ranges: u32 = 0; end <= last && freed < ENOUGH && ranges < MAX_RANGES; ranges++) {
     const n = listRange(tag, end, SCAN_BASE, 0, MAX_LISTED);
-    for (let i: u32 = 0; i < n; i++) freed += sweepRecord(load<u32>(SCAN_BASE + (i << 2)));
+    for (let i: u32 = 0; i < n; i++) freed += sweepRecord(asRecord(load<u32>(SCAN_BASE + (i << 2))));
     tag = end;
     end += step;
   }
@@ -69,10 +69,10 @@ function beginAgain(): void {
 }
 
 /** Returns 1 if the newest record of a key is removed, otherwise 0. */
-function sweepRecord(record: u32): u32 {
+function sweepRecord(record: RecordHeader): u32 {
   // A deletion leaves the table with its last older version.
-  if (!isWiped(record) || recDeleted(record)) return 0;
-  if (recPrev(record) != 0) {
+  if (!isWiped(record) || record.isDeleted) return 0;
+  if (record.prev) {
     wipes.left++;
     return 0;
   }

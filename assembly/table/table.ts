@@ -28,10 +28,10 @@
  * of the slots, otherwise keys inserted during the move would not fit.
  */
 import { TABLE_STATE } from '../layout';
-import { barrier, check, equal, FAIL_NAME, FAIL_TABLE_FULL, FAIL_VERSIONS } from '../memory/memory';
+import { addressOf, barrier, check, equal, FAIL_NAME, FAIL_TABLE_FULL, FAIL_VERSIONS } from '../memory/memory';
 import { allocatePages, heap, paidPages, releasePages } from '../memory/pages';
 import { interruptReaders, storeShared64 } from './readers';
-import { asDeletion, asRecord, FLAG_DELETED, FLAG_LOOSE, FLAG_SYSTEM, REC_KEY, recDeleted, recHash } from './record';
+import { asDeletion, asRecord, FLAG_DELETED, FLAG_LOOSE, FLAG_SYSTEM, recHash, RecordHeader } from './record';
 
 @unmanaged
 export class Table {
@@ -121,8 +121,8 @@ export function tableMoving(): bool {
 }
 
 /** The record that a slot points to. */
-export function slotRecord(slot: u32): u32 {
-  return <u32>(load<u64>(slot) << 4);
+export function slotRecord(slot: u32): RecordHeader {
+  return asRecord(<u32>(load<u64>(slot) << 4));
 }
 
 /** The name of the key in a slot. */
@@ -131,8 +131,8 @@ export function slotName(slot: u32): u32 {
 }
 
 /** Makes a slot that `locate` found point to another record of the same key. */
-export function setSlot(slot: u32, record: u32): void {
-  storeShared64(slot, (load<u64>(slot) & ~SLOT_ADDRESS_MASK) | <u64>(record >> 4));
+export function setSlot(slot: u32, record: RecordHeader): void {
+  storeShared64(slot, (load<u64>(slot) & ~SLOT_ADDRESS_MASK) | <u64>(addressOf(record) >> 4));
 }
 
 /** Turns a slot that `locate` found into a tombstone. */
@@ -153,7 +153,7 @@ function probe(slots: u32, log: u32, hash: u64, key: u32, identity: u32): u32 {
   while (slot != 0) {
     if (((slot ^ hash) & HASH_BITS) == 0) {
       const record = <u32>(slot << 4);
-      if (record != NO_RECORD && isKey(record, key, identity)) return slots + at;
+      if (record != NO_RECORD && isKey(asRecord(record), key, identity)) return slots + at;
     }
     at = (at + 8) & mask;
     slot = atomic.load<u64>(slots + at);
@@ -163,9 +163,9 @@ function probe(slots: u32, log: u32, hash: u64, key: u32, identity: u32): u32 {
 
 // @ts-ignore: decorator
 @inline
-function isKey(record: u32, key: u32, identity: u32): bool {
-  if ((asRecord(record).keyWord & IDENTITY) != identity) return false;
-  return inline.always(equal(record + REC_KEY, key, identity & ~FLAG_SYSTEM));
+function isKey(record: RecordHeader, key: u32, identity: u32): bool {
+  if ((record.keyWord & IDENTITY) != identity) return false;
+  return inline.always(equal(record.key, key, identity & ~FLAG_SYSTEM));
 }
 
 /** The slot of a key, or 0. `identity` is the key's length, with FLAG_SYSTEM for a system record. */
@@ -184,27 +184,27 @@ function locateMoving(old: u32, hash: u64, key: u32, identity: u32): u32 {
 }
 
 /** The slot that points to `record`, which must be the newest version of its key. */
-export function locateRecord(hash: u64, record: u32): u32 {
-  const identity = asRecord(record).keyWord & IDENTITY;
-  return locate(hash, record + REC_KEY, identity);
+export function locateRecord(hash: u64, record: RecordHeader): u32 {
+  const identity = record.keyWord & IDENTITY;
+  return locate(hash, record.key, identity);
 }
 
 /** The same without the hash. A deletion knows its slot, unless that has moved to another table. */
 // @ts-ignore: decorator
 @inline
-export function slotOf(record: u32): u32 {
+export function slotOf(record: RecordHeader): u32 {
   const known = asDeletion(record).slot;
-  return recDeleted(record) && inTable(known) && slotRecord(known) == record ? known : searchSlot(record);
+  return record.isDeleted && inTable(known) && slotRecord(known) == record ? known : searchSlot(record);
 }
 
-function searchSlot(record: u32): u32 {
+function searchSlot(record: RecordHeader): u32 {
   const slot = locateRecord(recHash(record), record);
   check(slot != 0 && slotRecord(slot) == record, FAIL_VERSIONS);
   return slot;
 }
 
 /** The newest record of the key with this name, which must be in the table. */
-export function namedRecord(name: u32): u32 {
+export function namedRecord(name: u32): RecordHeader {
   const slot = probeName(table.slots, table.log, name);
   if (slot != 0) return slotRecord(slot);
   const old = table.old;
@@ -256,7 +256,7 @@ function oldNumbers(hash: u64): u32 {
  * Adds a key that is not in the table. Returns its slot. There is always a number for it: 15 keys under one secret seed
  * never begin with the same 28 bits.
  */
-export function insertSlot(hash: u64, record: u32): u32 {
+export function insertSlot(hash: u64, record: RecordHeader): u32 {
   const slots = table.slots;
   const log = table.log;
   const mask = (((<u32>1) << log) - 1) << 3;
@@ -277,7 +277,7 @@ export function insertSlot(hash: u64, record: u32): u32 {
     table.used = used;
     check(used <= mask >> 3, FAIL_TABLE_FULL);
   }
-  storeShared64(slots + at, (hash & HASH_BITS) | ((<u64>number) << 32) | <u64>(record >> 4));
+  storeShared64(slots + at, (hash & HASH_BITS) | ((<u64>number) << 32) | <u64>(addressOf(record) >> 4));
   return slots + at;
 }
 
@@ -445,7 +445,7 @@ function inTable(slot: u32): bool {
 export function locateFrom(likely: u32, hash: u64, key: u32, identity: u32): u32 {
   if (inTable(likely)) {
     const record = slotRecord(likely);
-    if (record > NO_RECORD && isKey(record, key, identity)) return likely;
+    if (addressOf(record) > NO_RECORD && isKey(record, key, identity)) return likely;
   }
   return locate(hash, key, identity);
 }

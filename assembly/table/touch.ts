@@ -6,8 +6,9 @@
  * The sum goes to the word after the list, or else the compiler would leave out the loads.
  */
 import { totalPages } from '../memory/pages';
-import { REC_KEY, recKeyLen, recValueLen } from './record';
+import { asRecord, REC_KEY, RecordHeader } from './record';
 import { homeSlot, likelySlot, slotRecord } from './table';
+import { addressOf } from '../memory/memory';
 
 /** An element of a list of the caller. The last two fields are for the caller (apply/operations/window.ts). */
 @unmanaged
@@ -16,7 +17,7 @@ export class Lookup {
   slot: u32; // the slot that the key most likely has
   record: u32; // the record in that slot; without one, an address in the region NULL, which holds zeros
   operation: u32; // address of the operation
-  block: u32; // new record for it, or 0
+  block: RecordHeader; // new record for it, or 0
 }
 
 // @ts-ignore: decorator
@@ -57,7 +58,7 @@ function touch(first: u32, end: u32, second: u32, third: u32): void {
   for (let at = first; at < end; at += LOOKUP) {
     const slot = likelySlot(asLookup(at).hash);
     asLookup(at).slot = slot;
-    asLookup(at).record = slotRecord(slot);
+    asLookup(at).record = addressOf(slotRecord(slot));
   }
   for (let at = first; at < end; at += LOOKUP) {
     const record = min(asLookup(at).record, highest);
@@ -70,9 +71,10 @@ function touch(first: u32, end: u32, second: u32, third: u32): void {
 export function touchValues(first: u32, end: u32): void {
   let sum: u32 = 0;
   for (let at = first; at < end; at += LOOKUP) {
-    const record = asLookup(at).record;
-    const bytes = min(REC_KEY + recKeyLen(record) + recValueLen(record), MAX_BYTES);
-    for (let i = FIRST_BYTES - (record % CACHE_LINE); i < bytes; i += CACHE_LINE) sum += load<u32>(record + i);
+    const record = asRecord(asLookup(at).record);
+    const bytes = min(REC_KEY + record.keyLength + record.valueLength, MAX_BYTES);
+    const start = addressOf(record);
+    for (let i = FIRST_BYTES - (start % CACHE_LINE); i < bytes; i += CACHE_LINE) sum += load<u32>(start + i);
   }
   store<u32>(end, sum);
 }

@@ -31,15 +31,14 @@ import {
 import { freeUnlinkedNodes } from '../order/node';
 import { VERSION_STATE } from '../layout';
 import { free } from '../memory/alloc';
-import { check, copy, FAIL_MEMORY, FAIL_REVISION, FAIL_VERSIONS, none } from '../memory/memory';
+import { addressOf, check, copy, FAIL_MEMORY, FAIL_REVISION, FAIL_VERSIONS, none } from '../memory/memory';
 import { addPin, dropPin, Pin, pinBelow, pinCount, tidyPins } from './pins';
 import {
   anyReaders, beginEpoch, epochIsOver, oldestReader, outlastEpoch, storeShared32, storeShared64,
 } from './readers';
 import {
   asDeletion, asRecord, asRetired, expired, FLAG_DELETED, FLAG_LOOSE, FLAG_SYSTEM, freeRecord, logicalSize, newRecord,
-  REC_KEY, recBlock, recDeadline, recDeleted, recKeyLen, recLoose, recNext, RecordHeader, recPrev, recRevision,
-  recStateHash, recSystem, recValueLen,
+  REC_KEY, recBlock, RecordHeader,
 } from './record';
 import { clearSlot, insertSlot, locate, setSlot, slotName, slotOf, slotRecord, tableKeys } from './table';
 import { countSystem, isWiped, isWipedAt, publishMark, resetWipe, setMark, wipes } from './wipe';
@@ -75,8 +74,8 @@ export const newest = changetype<Newest>(VERSION_STATE + <u32>offsetof<Published
 /** Retired versions, linked through their records. */
 @unmanaged
 export class Queue {
-  first: u32;
-  last: u32;
+  first: RecordHeader;
+  last: RecordHeader;
   gate: u64;
 }
 
@@ -131,10 +130,10 @@ export function resetVersions(): void {
   newest.time = 0;
   resetWipe();
   expiryReset();
-  OPEN.first = 0;
-  WAITING.first = 0;
-  DROPPED.first = 0;
-  MOVED.first = 0;
+  OPEN.first = none<RecordHeader>();
+  WAITING.first = none<RecordHeader>();
+  DROPPED.first = none<RecordHeader>();
+  MOVED.first = none<RecordHeader>();
 }
 
 /** Sets revision, applied index and log time to those of a loaded snapshot. */
@@ -147,24 +146,24 @@ export function setMoment(revision: u64, applied: u64, time: u64): void {
 // ---- reading
 
 /** The newest live record of a key, including unpublished writes; 0: absent. */
-export function findCurrent(key: u32, keyLen: u32, system: u32): u32 {
+export function findCurrent(key: u32, keyLen: u32, system: u32): RecordHeader {
   const slot = locate(hashKey(key, keyLen), key, keyLen | (system << 31));
-  if (slot == 0) return 0;
+  if (slot == 0) return none<RecordHeader>();
   const record = slotRecord(slot);
-  return recDeleted(record) || isWiped(record) || expired(record, newest.time) ? 0 : record;
+  return record.isDeleted || isWiped(record) || expired(record, newest.time) ? none<RecordHeader>() : record;
 }
 
 /** The live record of a key at log time `time` and `revision`, which must be pinned or published; 0: absent. */
-export function findAt(key: u32, keyLen: u32, system: u32, revision: u64, time: u64): u32 {
+export function findAt(key: u32, keyLen: u32, system: u32, revision: u64, time: u64): RecordHeader {
   const slot = locate(hashKey(key, keyLen), key, keyLen | (system << 31));
-  return slot == 0 ? 0 : visibleAt(<u32>(atomic.load<u64>(slot) << 4), revision, time);
+  return slot == 0 ? none<RecordHeader>() : visibleAt(asRecord(<u32>(atomic.load<u64>(slot) << 4)), revision, time);
 }
 
 /** The live version at `revision` and log time `time` in the chain that begins with `record`; 0: none. */
-export function visibleAt(record: u32, revision: u64, time: u64): u32 {
+export function visibleAt(record: RecordHeader, revision: u64, time: u64): RecordHeader {
   let r = record;
-  while (r != 0 && recRevision(r) > revision) r = atomic.load<u32>(r, offsetof<RecordHeader>('prev'));
-  return r != 0 && !recDeleted(r) && !expired(r, time) && !isWipedAt(r, revision) ? r : 0;
+  while (r && r.revision > revision) r = asRecord(atomic.load<u32>(addressOf(r), offsetof<RecordHeader>('prev')));
+  return r && !r.isDeleted && !expired(r, time) && !isWipedAt(r, revision) ? r : none<RecordHeader>();
 }
 
 // ---- writing
@@ -173,31 +172,31 @@ export function visibleAt(record: u32, revision: u64, time: u64): u32 {
  * Makes `record` the newest version of its key. The caller has filled in its key, value, lengths, revision, deadline
  * and state hash. `slot` is the key's slot, or 0 if the key is not in the table.
  */
-export function putRecord(hash: u64, slot: u32, record: u32): void {
-  const keyWord = asRecord(record).keyWord;
+export function putRecord(hash: u64, slot: u32, record: RecordHeader): void {
+  const keyWord = record.keyWord;
   const user = <u64>((keyWord >> 31) ^ 1);
-  let logical = newest.logical + logicalSize((keyWord & ~FLAG_SYSTEM) + recValueLen(record));
-  let sum = newest.hash + recStateHash(record);
-  asRecord(record).next = 0;
+  let logical = newest.logical + logicalSize((keyWord & ~FLAG_SYSTEM) + record.valueLength);
+  let sum = newest.hash + record.stateHash;
+  record.next = none<RecordHeader>();
   if (slot == 0) {
-    asRecord(record).prev = 0;
+    record.prev = none<RecordHeader>();
     const placed = insertSlot(hash, record);
     if (user != 0) keyEnters(record, slotName(placed));
     newest.keys += user;
   } else {
     const old = slotRecord(slot);
-    if (recDeleted(old) || isWiped(old)) {
-      if (recDeleted(old) && recPrev(old) == 0) keyStays(old);
+    if (old.isDeleted || isWiped(old)) {
+      if (old.isDeleted && !old.prev) keyStays(old);
       newest.keys += user;
     } else {
-      logical -= logicalSize(recKeyLen(old) + recValueLen(old));
-      sum -= recStateHash(old);
-      if (recDeadline(old) != 0) expiryRemove(old);
+      logical -= logicalSize(old.keyLength + old.valueLength);
+      sum -= old.stateHash;
+      if (old.deadline != 0) expiryRemove(old);
     }
     supersede(old, record);
     setSlot(slot, record);
   }
-  if (recDeadline(record) != 0) expiryAdd(record);
+  if (record.deadline != 0) expiryAdd(record);
   if (user == 0) countSystem(logical - newest.logical, sum - newest.hash);
   newest.logical = logical;
   newest.hash = sum;
@@ -206,23 +205,23 @@ export function putRecord(hash: u64, slot: u32, record: u32): void {
 /** Deletes the record in `slot` at `revision`. It may have expired, but must not be a deleted or a wiped one. */
 export function removeRecord(hash: u64, slot: u32, revision: u64): void {
   const old = slotRecord(slot);
-  const logical: u64 = logicalSize(recKeyLen(old) + recValueLen(old));
+  const logical: u64 = logicalSize(old.keyLength + old.valueLength);
   newest.logical -= logical;
-  newest.hash -= recStateHash(old);
-  if (recSystem(old)) countSystem(-logical, -recStateHash(old));
+  newest.hash -= old.stateHash;
+  if (old.isSystem) countSystem(-logical, -old.stateHash);
   else newest.keys--;
-  if (recDeadline(old) != 0) expiryRemove(old);
-  if (recRevision(old) > published() && recPrev(old) == 0) return removeUnseen(slot, old);
-  const keyWord = asRecord(old).keyWord;
-  const keyLen = recKeyLen(old);
+  if (old.deadline != 0) expiryRemove(old);
+  if (old.revision > published() && !old.prev) return removeUnseen(slot, old);
+  const keyWord = old.keyWord;
+  const keyLen = old.keyLength;
   const name = slotName(slot);
   const record = inline.always(newRecord(keyLen, false));
-  check(record != 0, FAIL_MEMORY);
-  inline.always(copy(record + REC_KEY, old + REC_KEY, keyLen));
-  asRecord(record).revision = revision;
-  asRecord(record).keyWord = keyWord | FLAG_DELETED;
-  asRecord(record).valueLength = 0;
-  asRecord(record).next = 0;
+  check(!!record, FAIL_MEMORY);
+  inline.always(copy(record.key, old.key, keyLen));
+  record.revision = revision;
+  record.keyWord = keyWord | FLAG_DELETED;
+  record.valueLength = 0;
+  record.next = none<RecordHeader>();
   asDeletion(record).slot = slot;
   asDeletion(record).name = name;
   asDeletion(record).keyHash = hash;
@@ -231,8 +230,8 @@ export function removeRecord(hash: u64, slot: u32, revision: u64): void {
 }
 
 /** Removes a key of which no version was published. */
-function removeUnseen(slot: u32, record: u32): void {
-  if (!recSystem(record)) keyLeaves(record, slotName(slot));
+function removeUnseen(slot: u32, record: RecordHeader): void {
+  if (!record.isSystem) keyLeaves(record, slotName(slot));
   clearSlot(slot);
   markLoose(record);
   push(OPEN, record);
@@ -248,8 +247,8 @@ export function wipe(revision: u64): void {
 }
 
 /** Retires a new record that will never be in the table. Its contents last until the next publication. */
-export function dropRecord(record: u32): void {
-  if (!recDeleted(record) && recDeadline(record) != 0) markNode(record);
+export function dropRecord(record: RecordHeader): void {
+  if (!record.isDeleted && record.deadline != 0) markNode(record);
   markLoose(record);
   push(OPEN, record);
 }
@@ -257,21 +256,21 @@ export function dropRecord(record: u32): void {
 /** Puts `record` in front of `old` in the chain, and retires `old`. */
 // @ts-ignore: decorator
 @inline
-function supersede(old: u32, record: u32): void {
-  if (recRevision(old) > published()) {
-    const older = recPrev(old);
-    asRecord(record).prev = older;
-    if (older != 0) asRecord(older).next = record;
+function supersede(old: RecordHeader, record: RecordHeader): void {
+  if (old.revision > published()) {
+    const older = old.prev;
+    record.prev = older;
+    if (older) older.next = record;
     markLoose(old);
   } else {
-    asRecord(record).prev = old;
-    asRecord(old).next = record;
+    record.prev = old;
+    old.next = record;
   }
   push(OPEN, old);
 }
 
-function markLoose(record: u32): void {
-  asRecord(record).keyWord |= FLAG_LOOSE;
+function markLoose(record: RecordHeader): void {
+  record.keyWord |= FLAG_LOOSE;
 }
 
 // ---- moving (compact.ts)
@@ -280,10 +279,10 @@ function markLoose(record: u32): void {
  * Copies the newest record of a key, to which `slot` points, to another block. Revision, content, deadline and older
  * versions stay the same, so no reader notices. False when memory is exhausted.
  */
-export function moveRecord(slot: u32, record: u32): bool {
+export function moveRecord(slot: u32, record: RecordHeader): bool {
   const moved = copyOf(record);
-  if (moved == 0) return false;
-  const timed = !recDeleted(record) && recDeadline(record) != 0 && !isWiped(record);
+  if (!moved) return false;
+  const timed = !record.isDeleted && record.deadline != 0 && !isWiped(record);
   if (timed) expiryRemove(record);
   setSlot(slot, moved);
   if (timed) expiryAdd(moved);
@@ -292,16 +291,16 @@ export function moveRecord(slot: u32, record: u32): bool {
 }
 
 /** Does the same for an older version that is kept for a pin. */
-export function moveKept(record: u32): bool {
+export function moveKept(record: RecordHeader): bool {
   const moved = copyOf(record);
-  if (moved == 0) return false;
+  if (!moved) return false;
   const before = asRetired(record).before;
   const after = asRetired(record).after;
-  if (before != 0) asRetired(before).after = moved;
+  if (before) asRetired(before).after = moved;
   else queueAt(record, true).first = moved;
-  if (after != 0) asRetired(after).before = moved;
+  if (after) asRetired(after).before = moved;
   else queueAt(record, false).last = moved;
-  atomic.store<u32>(recNext(record), moved, offsetof<RecordHeader>('prev'));
+  atomic.store<u32>(addressOf(record.next), addressOf(moved), offsetof<RecordHeader>('prev'));
   freeReplaced(record);
   return true;
 }
@@ -310,8 +309,8 @@ export function moveKept(record: u32): bool {
  * The pin whose queue begins (`isFirst`) or ends with this version. It is the largest pin that sees the version, or the
  * next lower one if the largest is the snapshot's.
  */
-function queueAt(record: u32, isFirst: bool): Pin {
-  let place = pinBelow(recRevision(recNext(record)));
+function queueAt(record: RecordHeader, isFirst: bool): Pin {
+  let place = pinBelow(record.next.revision);
   while (place && (isFirst ? place.first : place.last) != record) place = pinBelow(place.revision);
   check(!!place, FAIL_VERSIONS);
   return place;
@@ -321,21 +320,21 @@ function queueAt(record: u32, isFirst: bool): Pin {
  * Copies a record to another block and makes the next older version point to the copy. Returns the copy; 0 when memory
  * is exhausted.
  */
-function copyOf(record: u32): u32 {
-  const data = recKeyLen(record) + recValueLen(record);
-  const timed = !recDeleted(record) && recDeadline(record) != 0;
+function copyOf(record: RecordHeader): RecordHeader {
+  const data = record.keyLength + record.valueLength;
+  const timed = !record.isDeleted && record.deadline != 0;
   const copied = newRecord(data, timed);
-  if (copied == 0) return 0;
+  if (!copied) return none<RecordHeader>();
   if (timed) markNode(copied);
-  copy(copied, record, REC_KEY + data);
-  const older = recPrev(record);
-  if (older != 0) asRecord(older).next = copied;
+  copy(addressOf(copied), addressOf(record), REC_KEY + data);
+  const older = record.prev;
+  if (older) older.next = copied;
   snapshotMoved(record, copied);
   return copied;
 }
 
 /** Frees a record to which nothing points any more, at once or when the next epoch begins. */
-function freeReplaced(record: u32): void {
+function freeReplaced(record: RecordHeader): void {
   if (!anyReaders()) {
     freeRecord(record);
     return;
@@ -346,7 +345,7 @@ function freeReplaced(record: u32): void {
 
 /** Whether all superseded versions that remain are kept for a pin. */
 export function allJudged(): bool {
-  return (OPEN.first | WAITING.first | DROPPED.first) == 0;
+  return (addressOf(OPEN.first) | addressOf(WAITING.first) | addressOf(DROPPED.first)) == 0;
 }
 
 // ---- publishing and pins
@@ -403,7 +402,7 @@ export function unpin(revision: u64): void {
 function dropKept(place: Pin): void {
   splice(DROPPED, place.first, place.last);
   DROPPED.gate = published();
-  place.first = 0;
+  place.first = none<RecordHeader>();
 }
 
 /** Judges the versions kept for the pin of `revision` again, because that pin now sees fewer of them. */
@@ -417,10 +416,10 @@ export function judgeAgain(revision: u64): void {
  */
 export function openGate(): void {
   const first = OPEN.first;
-  if (first == 0 || (WAITING.first != 0 && anyReaders())) return;
+  if (!first || (WAITING.first && anyReaders())) return;
   splice(WAITING, first, OPEN.last);
   WAITING.gate = published();
-  OPEN.first = 0;
+  OPEN.first = none<RecordHeader>();
   if (anyReaders()) outlastEpoch(published());
 }
 
@@ -437,9 +436,9 @@ export function reclaim(maximum: u32): bool {
 function judge(queue: Queue, maximum: u32): u32 {
   let left = maximum;
   let record = queue.first;
-  for (; record != 0 && left > 0; left--) {
+  for (; record && left > 0; left--) {
     const following = asRetired(record).after;
-    if (recLoose(record)) freeRecord(record);
+    if (record.isLoose) freeRecord(record);
     else keepOrFree(record);
     record = following;
   }
@@ -450,36 +449,36 @@ function judge(queue: Queue, maximum: u32): u32 {
 /** Keeps a superseded version for the largest pin that sees it, or else unlinks and frees it. */
 // @ts-ignore: decorator
 @inline
-function keepOrFree(record: u32): void {
-  const next = recNext(record);
-  check(next != 0, FAIL_VERSIONS);
-  check(recPrev(next) == record, FAIL_VERSIONS);
-  check(recRevision(next) <= published(), FAIL_VERSIONS);
+function keepOrFree(record: RecordHeader): void {
+  const next = record.next;
+  check(!!next, FAIL_VERSIONS);
+  check(next.prev == record, FAIL_VERSIONS);
+  check(next.revision <= published(), FAIL_VERSIONS);
   if (pinCount() != 0) {
     const place = pinThatSees(record);
     if (place) return keepFor(place, record);
   }
-  const older = recPrev(record);
+  const older = record.prev;
   const block = recBlock(record);
-  storeShared32(next + <u32>offsetof<RecordHeader>('prev'), older);
+  storeShared32(addressOf(next) + <u32>offsetof<RecordHeader>('prev'), addressOf(older));
   inline.always(free(block));
-  if (older != 0) asRecord(older).next = next;
-  else if (recDeleted(next) && recNext(next) == 0) removeLater(next);
+  if (older) older.next = next;
+  else if (next.isDeleted && !next.next) removeLater(next);
 }
 
 /** The largest pin that needs a superseded version, or 0. */
-function pinThatSees(record: u32): Pin {
-  let place = pinBelow(recRevision(recNext(record)));
+function pinThatSees(record: RecordHeader): Pin {
+  let place = pinBelow(record.next.revision);
   if (place && snapshotHasPassed(place, record)) place = pinBelow(place.revision);
-  const deletesNothing = recPrev(record) == 0 && recDeleted(record);
-  return place && place.revision >= recRevision(record) && !deletesNothing ? place : none<Pin>();
+  const deletesNothing = !record.prev && record.isDeleted;
+  return place && place.revision >= record.revision && !deletesNothing ? place : none<Pin>();
 }
 
 /**
  * Notes a deletion whose older versions are all gone, because a tombstone in the slot says the same; or a wiped record
  * that no reader sees. `removeDeletions` must follow before records move, and for a wiped one before the next write.
  */
-export function removeLater(record: u32): void {
+export function removeLater(record: RecordHeader): void {
   if (keyWillLeave(record)) removeDeletions();
 }
 
@@ -494,26 +493,26 @@ export function removeDeletions(): void {
 
 // ---- queues linked through the records
 
-function keepFor(place: Pin, record: u32): void {
-  asRetired(record).after = 0;
-  const last = place.first == 0 ? 0 : place.last;
+function keepFor(place: Pin, record: RecordHeader): void {
+  asRetired(record).after = none<RecordHeader>();
+  const last = !place.first ? none<RecordHeader>() : place.last;
   asRetired(record).before = last;
-  if (last == 0) place.first = record;
+  if (!last) place.first = record;
   else asRetired(last).after = record;
   place.last = record;
 }
 
-function push(queue: Queue, record: u32): void {
-  asRetired(record).after = 0;
-  if (queue.first == 0) queue.first = record;
+function push(queue: Queue, record: RecordHeader): void {
+  asRetired(record).after = none<RecordHeader>();
+  if (!queue.first) queue.first = record;
   else asRetired(queue.last).after = record;
   queue.last = record;
 }
 
 /** Appends the records from `first` to `last`, which are linked already. */
-function splice(queue: Queue, first: u32, last: u32): void {
-  if (first == 0) return;
-  if (queue.first == 0) queue.first = first;
+function splice(queue: Queue, first: RecordHeader, last: RecordHeader): void {
+  if (!first) return;
+  if (!queue.first) queue.first = first;
   else asRetired(queue.last).after = first;
   queue.last = last;
 }

@@ -7,7 +7,7 @@
  * from the replicated state.
  */
 import { pinBelow } from './pins';
-import { recRevision, recSystem } from './record';
+import { RecordHeader } from './record';
 import { WIPE_STATE } from '../layout';
 
 @unmanaged
@@ -48,15 +48,15 @@ export function countSystem(logical: u64, hash: u64): void {
 /** Whether a record is wiped now, published or not. */
 // @ts-ignore: decorator
 @inline
-export function isWiped(record: u32): bool {
-  return recRevision(record) < wipes.mark && !recSystem(record);
+export function isWiped(record: RecordHeader): bool {
+  return record.revision < wipes.mark && !record.isSystem;
 }
 
 /** Whether a record is wiped for readers at `revision`, which must be pinned or published. */
 // @ts-ignore: decorator
 @inline
-export function isWipedAt(record: u32, revision: u64): bool {
-  return isWiped(record) && recRevision(record) < markAt(revision);
+export function isWipedAt(record: RecordHeader, revision: u64): bool {
+  return isWiped(record) && record.revision < markAt(revision);
 }
 
 /** The newest mark that is not above a revision. */

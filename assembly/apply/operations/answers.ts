@@ -27,7 +27,7 @@ import { inRange, LAST_DEADLINE, OWNER_BYTES, SESSION_PREFIX } from '../validate
 import { SESSION_STATE } from '../../layout';
 import { check, copy, FAIL_SESSION } from '../../memory/memory';
 import { hashKey } from '../../table/hash';
-import { FLAG_SYSTEM, REC_KEY, recValue, recValueLen } from '../../table/record';
+import { FLAG_SYSTEM, RecordHeader } from '../../table/record';
 import { locate } from '../../table/table';
 import { newest, nextRevision, putRecord } from '../../table/version';
 
@@ -170,9 +170,9 @@ export function expectAnswer(number: u64, sequence: u64, lowest: u64): void {
 export function recordAnswer(code: u32, integer: i64, word: u32, length: u32): void {
   const slot = findSession(state.number);
   const record = recordIn(slot);
-  check(record != 0, FAIL_SESSION);
-  const value = recValue(record);
-  const end = value + recValueLen(record);
+  check(!!record, FAIL_SESSION);
+  const value = record.value;
+  const end = value + record.valueLength;
   const lowest = state.lowest;
   const bytes = keptBytes(value, end, lowest) + A_DATA + dataBytes(code, length);
   const block = newSessionRecord(bytes);
@@ -217,22 +217,22 @@ export function findSession(number: u64): u32 {
 }
 
 /** Allocates a session's record for a value of `bytes`. */
-export function newSessionRecord(bytes: u32): u32 {
+export function newSessionRecord(bytes: u32): RecordHeader {
   return newBlock(SESSION_KEY_BYTES + bytes, true);
 }
 
-export function valueOf(block: u32): u32 {
-  return block + REC_KEY + SESSION_KEY_BYTES;
+export function valueOf(block: RecordHeader): u32 {
+  return block.key + SESSION_KEY_BYTES;
 }
 
 /**
  * Fills in the header and key of a record that has its value already, and makes it the newest one of the session.
  * `findSession` must have returned `slot`. The deadline starts anew.
  */
-export function putSession(block: u32, slot: u32, bytes: u32, revision: u64): void {
-  copy(block + REC_KEY, KEY, SESSION_KEY_BYTES);
+export function putSession(block: RecordHeader, slot: u32, bytes: u32, revision: u64): void {
+  copy(block.key, KEY, SESSION_KEY_BYTES);
   const deadline = min(newest.time + SESSION_MS, LAST_DEADLINE);
-  finishRecord(block, block + REC_KEY, SESSION_KEY_BYTES, bytes, 1, revision, deadline);
+  finishRecord(block, block.key, SESSION_KEY_BYTES, bytes, 1, revision, deadline);
   putRecord(state.hash, slot, block);
 }
 

@@ -16,7 +16,7 @@ import { allocWindow, fillWindow, touchWindow, WINDOW, windowEntry, windowSlot }
 import { COMMIT_STATE } from '../../layout';
 import { pad4 } from '../../memory/memory';
 import { hashKey } from '../../table/hash';
-import { logicalSize, recRevision } from '../../table/record';
+import { logicalSize } from '../../table/record';
 import { growSome } from '../../table/table';
 import { nextRevision, removeRecord } from '../../table/version';
 import { asOperation } from './step-format';
@@ -160,7 +160,7 @@ function checkWindow(at: u32): i32 {
     const keyLen = load<u32>(check);
     const record = liveIn(windowSlot(entry, check + HEAD, keyLen));
     countChecks(1);
-    if ((record == 0 ? 0 : recRevision(record)) != load<u64>(check, CHECK_REVISION)) {
+    if ((!record ? 0 : record.revision) != load<u64>(check, CHECK_REVISION)) {
       state.place = check;
       return -1;
     }
@@ -204,7 +204,7 @@ function writeWindow(at: u32): i32 {
     growSome();
     const slot = windowSlot(entry, p + HEAD, asOperation(p).keyLength);
     if (<u32>asOperation(p).code == CODE_SET) writeOperation(p, hash, slot, entry.block, revision);
-    else if (liveIn(slot) != 0) removeRecord(hash, slot, revision);
+    else if (liveIn(slot)) removeRecord(hash, slot, revision);
     p += operationBytes(p);
   }
   state.place = p;

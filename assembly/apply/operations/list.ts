@@ -32,13 +32,10 @@ import { asOperation, hasMore, STEP_DATA, valueEffect, WIPE } from './step-forma
 import { listIndexBytes, operationBytes } from '../validate';
 import { LIST_STATE, STEP_STATE } from '../../layout';
 import { alloc, free } from '../../memory/alloc';
-import { check, copy, equal, FAIL_MEMORY, FAIL_REVISION } from '../../memory/memory';
+import { addressOf, check, copy, equal, FAIL_MEMORY, FAIL_REVISION, none } from '../../memory/memory';
 import { owedPages, pageBudget } from '../../memory/pages';
 import { hashKey } from '../../table/hash';
-import {
-  asRecord, expired, FLAG_DELETED, freeRecord, logicalSize, newRecord, REC_KEY, recDeadline, recDeleted, recKeyLen,
-  recPrev, recValue, recValueLen,
-} from '../../table/record';
+import { asRecord, expired, FLAG_DELETED, freeRecord, logicalSize, newRecord, RecordHeader } from '../../table/record';
 import { growSome, locate } from '../../table/table';
 import { dropRecord, newest, nextRevision, putRecord, removeRecord, wipe } from '../../table/version';
 import { wipes } from '../../table/wipe';
@@ -51,10 +48,10 @@ class ListState {
   step: u32; // address of the first STEP of the current step
   failed: u32; // 1: a condition of the current step does not hold
   changed: u32; // keys that the current step has changed
-  seen: u32; // record that its last part saw, or 0
+  seen: RecordHeader; // record that its last part saw, or 0
   outcome: u32; // address of the next outcome
-  first: u32; // first new record, or 0
-  last: u32; // last new record
+  first: RecordHeader; // first new record, or 0
+  last: RecordHeader; // last new record
   index: u32; // index of the new records
   mask: u32; // its mask
   growth: i64; // logical bytes that the new records add
@@ -62,7 +59,7 @@ class ListState {
   owed: u32; // pages that the entry might still allocate when the COMMIT began
   outcomes: u32; // address of the first outcome
   wipes: u32; // 1: a step deletes all users' keys
-  wiped: u32; // last new record before that step, or 0
+  wiped: RecordHeader; // last new record before that step, or 0
 }
 const state = changetype<ListState>(LIST_STATE);
 
@@ -85,10 +82,10 @@ export function listBegin(at: u32, end: u32): void {
   state.end = end;
   state.outcomes = at;
   state.outcome = at;
-  state.first = 0;
-  state.last = 0;
+  state.first = none<RecordHeader>();
+  state.last = none<RecordHeader>();
   state.wipes = 0;
-  state.wiped = 0;
+  state.wiped = none<RecordHeader>();
   state.growth = 0;
   state.revision = newest.revision + 1;
   state.owed = owedPages();
@@ -111,7 +108,7 @@ function beginStep(at: u32): void {
 export function listSome(): u32 {
   const at = state.place;
   if (state.phase == WRITES) {
-    if (state.first == 0) return LIST_DONE;
+    if (!state.first) return LIST_DONE;
     writeFirst();
     return GOES_ON;
   }
@@ -189,7 +186,7 @@ function carryOut(at: u32): u32 {
 
 /** Deletes all users' keys, those that earlier steps have written among them. */
 function wipeAll(): void {
-  if (state.first == 0 && state.wipes == 0 && newest.keys == 0) return;
+  if (!state.first && state.wipes == 0 && newest.keys == 0) return;
   memory.fill(state.index, 0, (state.mask + 1) << 2);
   state.growth = <i64>(wipes.logical - newest.logical);
   state.wipes = 1;
@@ -218,7 +215,7 @@ function endSteps(): u32 {
   if (growth > 0 && !fits(0, <u64>growth)) return refuse(ERROR_OUT_OF_MEMORY);
   free(state.index);
   acceptCarried();
-  if ((state.first | state.wipes) != 0) {
+  if ((addressOf(state.first) | state.wipes) != 0) {
     check(nextRevision() == state.revision, FAIL_REVISION);
   }
   if (state.wipes != 0) wipe(state.revision);
@@ -229,8 +226,8 @@ function endSteps(): u32 {
 /** Frees all that the steps have built. Returns the error. */
 function refuse(error: u32): u32 {
   free(state.index);
-  for (let record = state.first; record != 0; ) {
-    const next = recPrev(record);
+  for (let record = state.first; record; ) {
+    const next = record.prev;
     freeRecord(record);
     record = next;
   }
@@ -241,41 +238,41 @@ function refuse(error: u32): u32 {
 // ---- new records
 
 /** The record of a key with the effects of earlier steps, expired or not; 0: the key is absent. */
-function currentRecord(hash: u64, key: u32, keyLen: u32): u32 {
-  let record = load<u32>(state.index + ((<u32>hash & state.mask) << 2));
-  while (record != 0 && (recKeyLen(record) != keyLen || !equal(record + REC_KEY, key, keyLen))) {
-    record = asRecord(record).next;
+function currentRecord(hash: u64, key: u32, keyLen: u32): RecordHeader {
+  let record = asRecord(load<u32>(state.index + ((<u32>hash & state.mask) << 2)));
+  while (record && (record.keyLength != keyLen || !equal(record.key, key, keyLen))) {
+    record = record.next;
   }
-  if (record == 0) return state.wipes != 0 ? 0 : recordIn(locate(hash, key, keyLen));
-  return recDeleted(record) ? 0 : record;
+  if (!record) return state.wipes != 0 ? none<RecordHeader>() : recordIn(locate(hash, key, keyLen));
+  return record.isDeleted ? none<RecordHeader>() : record;
 }
 
-function live(record: u32): u32 {
-  return record == 0 || expired(record, newest.time) ? 0 : record;
+function live(record: RecordHeader): RecordHeader {
+  return !record || expired(record, newest.time) ? none<RecordHeader>() : record;
 }
 
 /** Builds the record that stands for the deletion of a key. */
-function newDeletion(at: u32, keyLen: u32): u32 {
+function newDeletion(at: u32, keyLen: u32): RecordHeader {
   const record = newRecord(keyLen, false);
-  check(record != 0, FAIL_MEMORY);
-  copy(record + REC_KEY, at + STEP_DATA, keyLen);
+  check(!!record, FAIL_MEMORY);
+  copy(record.key, at + STEP_DATA, keyLen);
   return record;
 }
 
 /** Adds a record, of which only key and value are there, to the list and the index. */
-function addRecord(hash: u64, record: u32, keyLen: u32, change: u32): void {
+function addRecord(hash: u64, record: RecordHeader, keyLen: u32, change: u32): void {
   const written = change == WRITTEN;
-  asRecord(record).revision = state.revision;
-  asRecord(record).prev = 0;
-  asRecord(record).keyWord = written ? keyLen : keyLen | FLAG_DELETED;
-  asRecord(record).valueLength = written ? stepState.length : 0;
-  asRecord(record).stateHash = hash;
-  asRecord(record).deadline = written ? stepState.deadline : 0;
+  record.revision = state.revision;
+  record.prev = none<RecordHeader>();
+  record.keyWord = written ? keyLen : keyLen | FLAG_DELETED;
+  record.valueLength = written ? stepState.length : 0;
+  record.stateHash = hash;
+  record.deadline = written ? stepState.deadline : 0;
   const chain = state.index + ((<u32>hash & state.mask) << 2);
-  asRecord(record).next = load<u32>(chain);
-  store<u32>(chain, record);
-  if (state.first == 0) state.first = record;
-  else asRecord(state.last).prev = record;
+  record.next = load<RecordHeader>(chain);
+  store<RecordHeader>(chain, record);
+  if (!state.first) state.first = record;
+  else state.last.prev = record;
   state.last = record;
 }
 
@@ -284,22 +281,22 @@ function addRecord(hash: u64, record: u32, keyLen: u32, change: u32): void {
 /** Puts the first record of the list into the table, unless a later step has deleted all keys. */
 function writeFirst(): void {
   const record = state.first;
-  if (state.wiped != 0) {
-    state.first = recPrev(record);
-    if (record == state.wiped) state.wiped = 0;
+  if (state.wiped) {
+    state.first = record.prev;
+    if (record == state.wiped) state.wiped = none<RecordHeader>();
     return dropRecord(record);
   }
-  const hash = asRecord(record).stateHash;
-  const keyLen = recKeyLen(record);
+  const hash = record.stateHash;
+  const keyLen = record.keyLength;
   const revision = state.revision;
-  state.first = recPrev(record);
+  state.first = record.prev;
   growSome();
-  const slot = locate(hash, record + REC_KEY, keyLen);
-  if (recDeleted(record)) {
-    if (recordIn(slot) != 0) removeRecord(hash, slot, revision);
+  const slot = locate(hash, record.key, keyLen);
+  if (record.isDeleted) {
+    if (recordIn(slot)) removeRecord(hash, slot, revision);
     return freeRecord(record);
   }
-  finishRecord(record, record + REC_KEY, keyLen, recValueLen(record), 0, revision, recDeadline(record));
+  finishRecord(record, record.key, keyLen, record.valueLength, 0, revision, record.deadline);
   putRecord(hash, slot, record);
 }
 
@@ -314,7 +311,7 @@ export function putSteps(o: usize, to: u32): void {
   const steps = (end - state.outcomes) / OUTCOME_BYTES;
   let values: u32 = 0;
   for (let at = state.outcomes; at < end; at += OUTCOME_BYTES) {
-    if (load<u32>(at) == BYTES) values += recValueLen(load<u32>(at, 4));
+    if (load<u32>(at) == BYTES) values += asRecord(load<u32>(at, 4)).valueLength;
   }
   putElements(o, to, LIST, steps, values + steps * MAX_HEAD);
   for (let at = state.outcomes; at < end; at += OUTCOME_BYTES) putStep(o, load<u32>(at), load<i64>(at, 4));
@@ -324,6 +321,6 @@ function putStep(o: usize, kind: u32, payload: i64): void {
   if (kind == DONE) putDone(o, 0);
   else if (kind == NIL) putNil(o, 0);
   else if (kind == INTEGER) putInteger(o, 0, payload);
-  else if (kind == BYTES) putBytes(o, 0, recValue(<u32>payload), recValueLen(<u32>payload));
+  else if (kind == BYTES) putBytes(o, 0, asRecord(<u32>payload).value, asRecord(<u32>payload).valueLength);
   else putError(o, 0, kind >> 8);
 }

@@ -25,7 +25,7 @@ import {
 import { OPERATE_STATE, SCRATCH_BASE } from '../../layout';
 import { check, equal, FAIL_MEMORY } from '../../memory/memory';
 import { expiryWork } from '../../table/expiry';
-import { freeBlank, logicalSize, REC_KEY, recKey, recKeyLen, recValue, recValueLen } from '../../table/record';
+import { asRecord, freeBlank, logicalSize, RecordHeader } from '../../table/record';
 import { growSome } from '../../table/table';
 import { touchKeys, touchValues } from '../../table/touch';
 import { newest, nextRevision, putRecord, removeRecord, wipe } from '../../table/version';
@@ -119,11 +119,11 @@ function deleteWindow(operations: u32): i32 {
 
 // @ts-ignore: decorator
 @inline
-function operation(at: u32, hash: u64, slot: u32, block: u32): void {
+function operation(at: u32, hash: u64, slot: u32, block: RecordHeader): void {
   const code = <u32>asOperation(at).code;
   if (code == CODE_SET) {
     const condition = <u32>asOperation(at).flags & (OP_NX | OP_XX);
-    if (condition != 0 && (condition == OP_NX) == (liveIn(slot) != 0)) {
+    if (condition != 0 && (condition == OP_NX) == (!!liveIn(slot))) {
       freeBlank(block, mayExpire(at));
       endNil();
     } else setKey(at, hash, slot, block);
@@ -140,14 +140,14 @@ function operation(at: u32, hash: u64, slot: u32, block: u32): void {
 
 // @ts-ignore: decorator
 @inline
-function getKey(record: u32): void {
-  if (record == 0) endNil();
-  else endValue(recValue(record), recValueLen(record));
+function getKey(record: RecordHeader): void {
+  if (!record) endNil();
+  else endValue(record.value, record.valueLength);
 }
 
 // @ts-ignore: decorator
 @inline
-function setKey(at: u32, hash: u64, slot: u32, block: u32): void {
+function setKey(at: u32, hash: u64, slot: u32, block: RecordHeader): void {
   const data = asOperation(at).keyLength + asOperation(at).valueLength;
   const size = logicalSize(data);
   // The record that it replaces matters only near the limit.
@@ -161,7 +161,7 @@ function setKey(at: u32, hash: u64, slot: u32, block: u32): void {
 
 function deleteKey(at: u32, hash: u64, slot: u32): void {
   const deleted = state.deleted;
-  const live: u32 = liveIn(slot) != 0 ? 1 : 0;
+  const live: u32 = liveIn(slot) ? 1 : 0;
   if (live != 0) {
     if (deleted == 0) state.delRevision = nextRevision();
     const revision = state.delRevision;
@@ -190,8 +190,8 @@ function writeValue(at: u32, hash: u64, slot: u32, value: u32, valueLen: u32): b
 function persist(hash: u64, slot: u32): void {
   if (deadlineIn(slot) == 0) return endInteger(0);
   const record = liveIn(slot);
-  const key = recKey(record);
-  putValue(hash, slot, key, recKeyLen(record), recValue(record), recValueLen(record), 0, nextRevision(), 0);
+  const key = record.key;
+  putValue(hash, slot, key, record.keyLength, record.value, record.valueLength, 0, nextRevision(), 0);
   endInteger(1);
 }
 
@@ -215,7 +215,7 @@ function step(at: u32, hash: u64, slot: u32): void {
     const keyLen = asOperation(at).keyLength;
     if (!fits(sizeOf(recordIn(slot)), logicalSize(keyLen + stepState.length))) return endError(ERROR_OUT_OF_MEMORY);
     const block = newStepRecord(at, record);
-    finishRecord(block, block + REC_KEY, keyLen, stepState.length, 0, nextRevision(), stepState.deadline);
+    finishRecord(block, block.key, keyLen, stepState.length, 0, nextRevision(), stepState.deadline);
     putRecord(hash, slot, block);
   } else if (change == DELETED) removeRecord(hash, slot, nextRevision());
   acceptCarried();
@@ -226,7 +226,7 @@ function step(at: u32, hash: u64, slot: u32): void {
 function endStep(kind: u32, payload: i64): void {
   if (kind == DONE) endDone();
   else if (kind == INTEGER) endInteger(payload);
-  else if (kind == BYTES) endBytes(recValue(<u32>payload), recValueLen(<u32>payload));
+  else if (kind == BYTES) endBytes(asRecord(<u32>payload).value, asRecord(<u32>payload).valueLength);
   else endNil();
 }
 
@@ -234,7 +234,7 @@ function compareAndSet(at: u32, hash: u64, slot: u32): void {
   const record = liveIn(slot);
   const value = at + HEAD + asOperation(at).keyLength;
   const expected = load<u32>(value);
-  if (record == 0 || recValueLen(record) != expected || !equal(recValue(record), value + 4, expected)) return endNil();
+  if (!record || record.valueLength != expected || !equal(record.value, value + 4, expected)) return endNil();
   const fresh = value + 4 + expected;
   if (!writeValue(at, hash, slot, fresh, value + asOperation(at).valueLength - fresh))
     return endError(ERROR_OUT_OF_MEMORY);
@@ -243,8 +243,8 @@ function compareAndSet(at: u32, hash: u64, slot: u32): void {
 
 function increment(at: u32, hash: u64, slot: u32): void {
   const record = liveIn(slot);
-  if (record != 0 && !isInteger(recValue(record), recValueLen(record))) return endError(ERROR_NOT_INTEGER);
-  const old = record == 0 ? 0 : parseInteger(recValue(record), recValueLen(record));
+  if (record && !isInteger(record.value, record.valueLength)) return endError(ERROR_NOT_INTEGER);
+  const old = !record ? 0 : parseInteger(record.value, record.valueLength);
   const by = load<i64>(at + HEAD + asOperation(at).keyLength);
   const sum = old + by;
   if (((old ^ sum) & (by ^ sum)) < 0) return endError(ERROR_OVERFLOW);

@@ -7,7 +7,7 @@ import { copy } from '../../memory/memory';
 import { Digest, digestKeys } from '../../order/digest';
 import { addWaiting } from '../../order/keys';
 import { AFTER, FROM } from '../../order/walk';
-import { recKey, recKeyLen } from '../../table/record';
+import { RecordHeader } from '../../table/record';
 import { newest } from '../../table/version';
 import { asOperation } from './step-format';
 
@@ -50,9 +50,9 @@ export function compareRange(at: u32): u32 {
   while (true) {
     const last = digestSome(data, key, length, start, asOperation(at).valueLength - RANGE_HEAD);
     if (state.keys > wanted) return RANGE_FAILS;
-    if (last == 0) return isSame(data) ? RANGE_HOLDS : RANGE_FAILS;
-    key = recKey(last);
-    length = recKeyLen(last);
+    if (!last) return isSame(data) ? RANGE_HOLDS : RANGE_FAILS;
+    key = last.key;
+    length = last.keyLength;
     start = AFTER;
     // A longer key than usual has no free space there, so the walk goes on to the next one.
     if (length <= RANGE_KEY_SIZE) break;
@@ -63,7 +63,7 @@ export function compareRange(at: u32): u32 {
   return RANGE_GOES_ON;
 }
 
-function digestSome(data: u32, key: u32, length: u32, start: u32, toLength: u32): u32 {
+function digestSome(data: u32, key: u32, length: u32, start: u32, toLength: u32): RecordHeader {
   const revisions = load<u32>(data, RANGE_REVISIONS) != 0;
   const to = data + RANGE_HEAD;
   const time = newest.time;

@@ -7,10 +7,8 @@
  */
 import { deadlineOf, HEAD, mayExpire, OP_TTL } from '../validate';
 import { RECORDS_STATE } from '../../layout';
-import { check, copy, FAIL_MEMORY } from '../../memory/memory';
-import {
-  asRecord, expired, freeBlank, logicalSize, newRecord, REC_KEY, recDeadline, recDeleted, recKeyLen, recValueLen,
-} from '../../table/record';
+import { check, copy, FAIL_MEMORY, none } from '../../memory/memory';
+import { expired, freeBlank, logicalSize, newRecord, RecordHeader } from '../../table/record';
 import { stateHash } from '../../table/statehash';
 import { slotRecord } from '../../table/table';
 import { newest, putRecord } from '../../table/version';
@@ -21,27 +19,27 @@ import { asOperation } from './step-format';
  * The record in a slot that may be 0, expired or not; 0 when the key is absent, deleted or wiped. The replicated totals
  * count exactly these records.
  */
-export function recordIn(slot: u32): u32 {
-  if (slot == 0) return 0;
+export function recordIn(slot: u32): RecordHeader {
+  if (slot == 0) return none<RecordHeader>();
   const record = slotRecord(slot);
-  return recDeleted(record) || isWiped(record) ? 0 : record;
+  return record.isDeleted || isWiped(record) ? none<RecordHeader>() : record;
 }
 
 /** The live record in a slot that may be 0; 0 when the key is absent, deleted or expired. */
-export function liveIn(slot: u32): u32 {
+export function liveIn(slot: u32): RecordHeader {
   const record = recordIn(slot);
-  return record == 0 || expired(record, newest.time) ? 0 : record;
+  return !record || expired(record, newest.time) ? none<RecordHeader>() : record;
 }
 
 /** The deadline of the live record in a slot; 0 when it has none, or when there is no such record. */
 export function deadlineIn(slot: u32): u64 {
   const record = liveIn(slot);
-  return record == 0 ? 0 : recDeadline(record);
+  return !record ? 0 : record.deadline;
 }
 
 /** Logical size of a record that may be 0. */
-export function sizeOf(record: u32): u64 {
-  return record == 0 ? 0 : <u64>logicalSize(recKeyLen(record) + recValueLen(record));
+export function sizeOf(record: RecordHeader): u64 {
+  return !record ? 0 : <u64>logicalSize(record.keyLength + record.valueLength);
 }
 
 /** Reserves logical bytes, which `fits` counts as used. */
@@ -64,9 +62,9 @@ export function fits(before: u64, after: u64): bool {
 }
 
 /** Allocates a record whose key and value have `data` bytes together. `makeSpace` has reserved the memory. */
-export function newBlock(data: u32, withDeadline: bool): u32 {
+export function newBlock(data: u32, withDeadline: bool): RecordHeader {
   const block = inline.always(newRecord(data, withDeadline));
-  check(block != 0, FAIL_MEMORY);
+  check(!!block, FAIL_MEMORY);
   return block;
 }
 
@@ -75,7 +73,7 @@ export function newBlock(data: u32, withDeadline: bool): u32 {
  * the other.
  */
 export function finishRecord(
-  block: u32,
+  block: RecordHeader,
   data: u32,
   keyLen: u32,
   valueLen: u32,
@@ -83,11 +81,11 @@ export function finishRecord(
   revision: u64,
   deadline: u64,
 ): void {
-  asRecord(block).revision = revision;
-  asRecord(block).keyWord = keyLen | (system << 31);
-  asRecord(block).valueLength = valueLen;
-  asRecord(block).stateHash = inline.always(stateHash(data, keyLen, valueLen, system, revision, deadline));
-  asRecord(block).deadline = deadline;
+  block.revision = revision;
+  block.keyWord = keyLen | (system << 31);
+  block.valueLength = valueLen;
+  block.stateHash = inline.always(stateHash(data, keyLen, valueLen, system, revision, deadline));
+  block.deadline = deadline;
 }
 
 /** Makes a record of a copy of this key and value, and makes it the newest one of the key, whose slot may be 0. */
@@ -103,14 +101,14 @@ export function putValue(
   deadline: u64,
 ): void {
   const block = newBlock(keyLen + valueLen, deadline != 0);
-  copy(block + REC_KEY, key, keyLen);
-  copy(block + REC_KEY + keyLen, value, valueLen);
-  finishRecord(block, block + REC_KEY, keyLen, valueLen, system, revision, deadline);
+  copy(block.key, key, keyLen);
+  copy(block.key + keyLen, value, valueLen);
+  finishRecord(block, block.key, keyLen, valueLen, system, revision, deadline);
   putRecord(hash, slot, block);
 }
 
 /** Applies a SET: fills in `blank`, which `allocWindow` allocated for it, and makes it the newest record of the key. */
-export function writeOperation(at: u32, hash: u64, slot: u32, blank: u32, revision: u64): void {
+export function writeOperation(at: u32, hash: u64, slot: u32, blank: RecordHeader, revision: u64): void {
   const keyLen = asOperation(at).keyLength;
   const valueLen = asOperation(at).valueLength;
   const deadline = mayExpire(at) ? newDeadline(at, slot) : 0;
@@ -120,7 +118,7 @@ export function writeOperation(at: u32, hash: u64, slot: u32, blank: u32, revisi
     freeBlank(blank, true);
     block = newBlock(keyLen + valueLen, false);
   }
-  inline.always(copy(block + REC_KEY, at + HEAD, keyLen + valueLen));
+  inline.always(copy(block.key, at + HEAD, keyLen + valueLen));
   inline.always(finishRecord(block, at + HEAD, keyLen, valueLen, 0, revision, deadline));
   inline.always(putRecord(hash, slot, block));
 }

@@ -34,7 +34,7 @@ import {
   SESSION_WINDOW,
 } from '../validate';
 import { copy } from '../../memory/memory';
-import { logicalSize, recValue, recValueLen } from '../../table/record';
+import { logicalSize } from '../../table/record';
 import { growSome } from '../../table/table';
 import { nextRevision } from '../../table/version';
 
@@ -67,11 +67,11 @@ function continueSession(number: u64): void {
   growSome();
   const slot = findSession(number);
   const record = liveIn(slot);
-  if (record == 0) return endRefused(ERROR_SESSION_UNKNOWN, number);
-  const bytes = recValueLen(record);
-  const owner = ownerOf(recValue(record));
+  if (!record) return endRefused(ERROR_SESSION_UNKNOWN, number);
+  const bytes = record.valueLength;
+  const owner = ownerOf(record.value);
   const block = newSessionRecord(bytes);
-  copy(valueOf(block), recValue(record), bytes);
+  copy(valueOf(block), record.value, bytes);
   putSession(block, slot, bytes, nextRevision());
   offerSession(number, owner);
   endDone();
@@ -84,12 +84,12 @@ function beginSequenced(at: u32): void {
   const command = at + operationBytes(at);
   growSome();
   const record = liveIn(findSession(number));
-  if (record == 0) return skipCommand(command, ERROR_SESSION_UNKNOWN, number);
-  const value = recValue(record);
+  if (!record) return skipCommand(command, ERROR_SESSION_UNKNOWN, number);
+  const value = record.value;
   const lowest = max(lowestOf(value), load<u64>(at, HEAD + 16));
   if (own < lowest) return skipCommand(command, ERROR_SESSION_ANSWERED, own);
   if (own - lowest >= <u64>SESSION_WINDOW) return skipCommand(command, ERROR_SESSION_WINDOW, own);
-  const end = value + recValueLen(record);
+  const end = value + record.valueLength;
   const answer = findAnswer(value, end, own);
   if (answer != 0) {
     commandState.place = afterCommand(command);

@@ -7,8 +7,8 @@
  */
 import { formatInteger, isInteger, parseInteger } from './integer';
 import { STEP_STATE } from '../../layout';
-import { check, copy, equal, FAIL_MEMORY } from '../../memory/memory';
-import { newRecord, REC_KEY, recDeadline, recRevision, recValue, recValueLen } from '../../table/record';
+import { addressOf, check, copy, equal, FAIL_MEMORY } from '../../memory/memory';
+import { newRecord, RecordHeader } from '../../table/record';
 import {
   ADD, asOperation, AT_END, CLEAR, dataOf, deadlineCondition, deadlineEffect, DELETE, FIRST_LIFETIME, GIVE_COUNT,
   GIVE_DATE, GIVE_LENGTH, GIVE_STATUS, GIVE_TIME_LEFT, GIVE_VALUE, IF_ABSENT, IF_DIFFERENT, IF_EARLIER, IF_EQUAL,
@@ -70,29 +70,29 @@ export function acceptCarried(): void {
 // ---- conditions
 
 /** Whether the conditions of the STEP at `at` hold. `record` is the live record of its key, or 0. */
-export function stepHolds(at: u32, record: u32): bool {
+export function stepHolds(at: u32, record: RecordHeader): bool {
   return valueHolds(at, record) && deadlineHolds(at, record);
 }
 
-function valueHolds(at: u32, record: u32): bool {
+function valueHolds(at: u32, record: RecordHeader): bool {
   const condition = valueCondition(at);
   if (condition == 0) return true;
-  if (condition == IF_ABSENT) return record == 0;
-  if (condition == IF_PRESENT) return record != 0;
+  if (condition == IF_ABSENT) return !record;
+  if (condition == IF_PRESENT) return !!record;
   const operand = operandOf(at);
   if (condition == IF_EQUAL || condition == IF_DIFFERENT) {
     const length = load<u32>(operand);
-    const same = record != 0 && recValueLen(record) == length && equal(recValue(record), operand + 4, length);
+    const same = !!record && record.valueLength == length && equal(record.value, operand + 4, length);
     return same == (condition == IF_EQUAL);
   }
-  return (record == 0 ? 0 : recRevision(record)) == load<u64>(operand);
+  return (!record ? 0 : record.revision) == load<u64>(operand);
 }
 
-function deadlineHolds(at: u32, record: u32): bool {
+function deadlineHolds(at: u32, record: RecordHeader): bool {
   const condition = deadlineCondition(at);
   if (condition == 0) return true;
-  if (record == 0) return false;
-  const deadline = <i64>recDeadline(record);
+  if (!record) return false;
+  const deadline = <i64>record.deadline;
   if (condition == IF_UNSET) return deadline == 0;
   if (condition == IF_EARLIER && deadline == 0) return true;
   if (condition == IF_SET || deadline == 0) return deadline != 0;
@@ -102,16 +102,16 @@ function deadlineHolds(at: u32, record: u32): bool {
 
 // ---- effects
 
-function keepsDeadline(at: u32, record: u32): bool {
+function keepsDeadline(at: u32, record: RecordHeader): bool {
   const effect = deadlineEffect(at);
   if (effect == KEEP_DEADLINE) return true;
-  if (record == 0) return false;
-  return effect == FIRST_LIFETIME || (effect == CLEAR && recDeadline(record) == 0);
+  if (!record) return false;
+  return effect == FIRST_LIFETIME || (effect == CLEAR && record.deadline == 0);
 }
 
 /** The deadline that the step gives its key. 0: none; PAST: one that is not after log time. */
-function deadlineAfter(at: u32, record: u32): i64 {
-  if (keepsDeadline(at, record)) return record == 0 ? 0 : <i64>recDeadline(record);
+function deadlineAfter(at: u32, record: RecordHeader): i64 {
+  if (keepsDeadline(at, record)) return !record ? 0 : <i64>record.deadline;
   const effect = deadlineEffect(at);
   if (effect == CLEAR) return 0;
   const now = <i64>newest.time;
@@ -125,40 +125,40 @@ function deadlineAfter(at: u32, record: u32): i64 {
  * Decides what the STEP at `at`, whose conditions hold, makes of its key. `record` is the key's live record, or 0.
  * After WRITTEN, `newStepRecord` can build the new one.
  */
-export function decideStep(at: u32, record: u32): u32 {
+export function decideStep(at: u32, record: RecordHeader): u32 {
   const effect = valueEffect(at);
-  if (effect == DELETE) return record == 0 ? UNCHANGED : DELETED;
+  if (effect == DELETE) return !record ? UNCHANGED : DELETED;
   const keeps = keepsValue(at);
-  if (keeps && (record == 0 || keepsDeadline(at, record))) return UNCHANGED;
+  if (keeps && (!record || keepsDeadline(at, record))) return UNCHANGED;
   const problem = keeps ? keepLength(record) : measure(at, record, effect);
   if (problem != 0) return problem;
   const deadline = deadlineAfter(at, record);
-  if (deadline == PAST) return record == 0 ? UNCHANGED : DELETED;
+  if (deadline == PAST) return !record ? UNCHANGED : DELETED;
   stepState.deadline = <u64>deadline;
   const brought = effect == SPLICE ? valueEnd(at) - dataOf(at) - SPLICE_BYTES : stepState.length;
   return carry(stepState.length - (keeps ? 0 : brought)) ? WRITTEN : FAILED | ERROR_VALUES_CARRIED;
 }
 
-function keepLength(record: u32): u32 {
-  stepState.length = recValueLen(record);
+function keepLength(record: RecordHeader): u32 {
+  stepState.length = record.valueLength;
   return 0;
 }
 
 /** Leaves the length of the new value in `stepState.length`. Returns 0, or why there can be no new value. */
-function measure(at: u32, record: u32, effect: u32): u32 {
+function measure(at: u32, record: RecordHeader, effect: u32): u32 {
   const data = dataOf(at);
   const bytes = valueEnd(at) - data;
   let length = <u64>bytes;
   if (effect == ADD) {
-    if (record != 0 && !isInteger(recValue(record), recValueLen(record))) return FAILED | ERROR_NOT_INTEGER;
-    const old = record == 0 ? 0 : parseInteger(recValue(record), recValueLen(record));
+    if (record && !isInteger(record.value, record.valueLength)) return FAILED | ERROR_NOT_INTEGER;
+    const old = !record ? 0 : parseInteger(record.value, record.valueLength);
     const by = load<i64>(data);
     const sum = old + by;
     if (((old ^ sum) & (by ^ sum)) < 0) return FAILED | ERROR_OVERFLOW;
     stepState.sum = sum;
     length = formatInteger(sum, STEP_STATE + ST_TEXT);
   } else if (effect == SPLICE) {
-    const before: u32 = record == 0 ? 0 : recValueLen(record);
+    const before: u32 = !record ? 0 : record.valueLength;
     length = max(<u64>before, <u64>spliceOffset(data, before) + <u64>(bytes - SPLICE_BYTES));
     if (length > <u64>load<u32>(data, SPLICE_LONGEST)) return FAILED | ERROR_VALUE_GROWN;
   }
@@ -183,23 +183,23 @@ function carry(bytes: u32): bool {
  * Counts the value that the outcome of a step will hold. `seen` is the live record of its key before the step, or 0.
  * False if there are too many carried bytes.
  */
-export function carryOutcome(at: u32, seen: u32): bool {
-  return outcomeOf(at) != GIVE_VALUE || seen == 0 || carry(recValueLen(seen));
+export function carryOutcome(at: u32, seen: RecordHeader): bool {
+  return outcomeOf(at) != GIVE_VALUE || !seen || carry(seen.valueLength);
 }
 
 /**
  * Builds the record that `decideStep` has just decided to write: key and value, without a header. `record` is the key's
  * live record, or 0. `makeSpace` has reserved the memory.
  */
-export function newStepRecord(at: u32, record: u32): u32 {
+export function newStepRecord(at: u32, record: RecordHeader): RecordHeader {
   const keyLen = asOperation(at).keyLength;
   const length = stepState.length;
   const block = newRecord(keyLen + length, stepState.deadline != 0);
-  check(block != 0, FAIL_MEMORY);
-  copy(block + REC_KEY, at + STEP_DATA, keyLen);
-  const to = block + REC_KEY + keyLen;
+  check(!!block, FAIL_MEMORY);
+  copy(block.key, at + STEP_DATA, keyLen);
+  const to = block.key + keyLen;
   const effect = valueEffect(at);
-  if (keepsValue(at)) copy(to, recValue(record), length);
+  if (keepsValue(at)) copy(to, record.value, length);
   else if (effect == PUT) copy(to, dataOf(at), length);
   else if (effect == ADD) copy(to, STEP_STATE + ST_TEXT, length);
   else splice(at, record, to);
@@ -207,12 +207,12 @@ export function newStepRecord(at: u32, record: u32): u32 {
 }
 
 /** Writes the new value of a splice at `to`. */
-function splice(at: u32, record: u32, to: u32): void {
+function splice(at: u32, record: RecordHeader, to: u32): void {
   const data = dataOf(at);
   const bytes = valueEnd(at) - data - SPLICE_BYTES;
-  const before: u32 = record == 0 ? 0 : recValueLen(record);
+  const before: u32 = !record ? 0 : record.valueLength;
   const offset = spliceOffset(data, before);
-  if (record != 0) copy(to, recValue(record), before);
+  if (record) copy(to, record.value, before);
   if (offset > before) memory.fill(to + before, 0, offset - before);
   copy(to + offset, data + SPLICE_BYTES, bytes);
 }
@@ -220,9 +220,9 @@ function splice(at: u32, record: u32, to: u32): void {
 // ---- outcomes
 
 /** The length of the value after a step. `record` is what it saw, and `change` what it made of that. */
-export function lengthAfter(change: u32, record: u32): u32 {
+export function lengthAfter(change: u32, record: RecordHeader): u32 {
   if (change == WRITTEN) return stepState.length;
-  return change == DELETED || record == 0 ? 0 : recValueLen(record);
+  return change == DELETED || !record ? 0 : record.valueLength;
 }
 
 export function setOutcome(kind: u32, payload: i64): void {
@@ -234,18 +234,18 @@ export function setOutcome(kind: u32, payload: i64): void {
  * Leaves the outcome of a step at `stepState.outcome`. `seen` is the live record of its key before the step, and
  * `length` the length of the value after it.
  */
-export function stepOutcome(at: u32, seen: u32, length: u32, holds: bool, changed: u32): void {
+export function stepOutcome(at: u32, seen: RecordHeader, length: u32, holds: bool, changed: u32): void {
   const gives = outcomeOf(at);
   if (gives == GIVE_STATUS) return setOutcome(holds ? DONE : NIL, 0);
   if (gives == GIVE_COUNT) return setOutcome(INTEGER, changed);
   if (gives == GIVE_LENGTH) return setOutcome(INTEGER, length);
   if (gives == GIVE_TIME_LEFT)
-    return setOutcome(INTEGER, timeLeft(seen != 0, seen == 0 ? 0 : recDeadline(seen), newest.time, true));
+    return setOutcome(INTEGER, timeLeft(!!seen, !seen ? 0 : seen.deadline, newest.time, true));
   if (gives == GIVE_DATE) {
     const gap = <i64>stepState.wall - <i64>newest.time;
-    return setOutcome(INTEGER, dateOf(seen != 0, seen == 0 ? 0 : recDeadline(seen), gap));
+    return setOutcome(INTEGER, dateOf(!!seen, !seen ? 0 : seen.deadline, gap));
   }
-  if (gives == GIVE_VALUE && seen != 0) return setOutcome(BYTES, seen);
+  if (gives == GIVE_VALUE && seen) return setOutcome(BYTES, addressOf(seen));
   if (gives == GIVE_VALUE || !holds) return setOutcome(NIL, 0);
   setOutcome(INTEGER, stepState.sum);
 }

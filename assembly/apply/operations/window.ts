@@ -9,10 +9,11 @@ import {
 } from '../validate';
 import { SCRATCH_BASE } from '../../layout';
 import { hashKey } from '../../table/hash';
-import { freeBlank } from '../../table/record';
+import { freeBlank, RecordHeader } from '../../table/record';
 import { locateFrom } from '../../table/table';
 import { asLookup, LOOKUP, Lookup, touchRecords } from '../../table/touch';
 import { asOperation } from './step-format';
+import { none } from '../../memory/memory';
 
 /** A window is a list of up to this many lookups (table/touch.ts), at SCRATCH. */
 export const WINDOW: u32 = 256;
@@ -79,7 +80,7 @@ export function allocWindow(operations: u32): u32 {
   let sets: u32 = 0;
   for (let entry = SCRATCH_BASE; entry < end; entry += WINDOW_ENTRY) {
     const at = asLookup(entry).operation;
-    let block: u32 = 0;
+    let block: RecordHeader = none<RecordHeader>();
     if (<u32>asOperation(at).code == CODE_SET) {
       const data = asOperation(at).keyLength + asOperation(at).valueLength;
       block = inline.always(newBlock(data, mayExpire(at)));
@@ -94,6 +95,6 @@ export function allocWindow(operations: u32): u32 {
 export function dropBlocks(from: u32, to: u32): void {
   for (let i = from; i < to; i++) {
     const block = windowEntry(i).block;
-    if (block != 0) freeBlank(block, mayExpire(windowEntry(i).operation));
+    if (block) freeBlank(block, mayExpire(windowEntry(i).operation));
   }
 }

@@ -23,7 +23,7 @@ import { pad4 } from '../../memory/memory';
 import { rangeHash } from '../../order/digest';
 import { AFTER, BEFORE, FROM, LAST_KEY, lastExamined, listKeys } from '../../order/walk';
 import { EQUAL, firstDifference, isBefore } from '../../order/word';
-import { recKey, recKeyLen, recValue, recValueLen } from '../../table/record';
+import { asRecord, RecordHeader } from '../../table/record';
 import { published, publishedTime } from '../../table/version';
 import { ownOutcome } from '../local-reply';
 import { Entry, Transaction } from '../txn/structures';
@@ -175,10 +175,10 @@ export function walkKeys(request: Listing, walk: Walk, maxKeys: u32): u32 {
     countExamined(some);
     const outcome = takeSome(request, walk, n, last, own, maxKeys);
     if (outcome != ALL_TAKEN) return outcome;
-    if (last == 0 || !isWithin(request, recKey(last), recKeyLen(last))) return ENDED;
+    if (!last || !isWithin(request, last.key, last.keyLength)) return ENDED;
     left -= some;
-    key = recKey(last);
-    length = recKeyLen(last);
+    key = last.key;
+    length = last.keyLength;
     start = down ? BEFORE : AFTER;
     if (left == 0) return stopAt(walk, key, length, GOES_ON);
     many = min(many * 4, maxKeys);
@@ -189,7 +189,7 @@ export function walkKeys(request: Listing, walk: Walk, maxKeys: u32): u32 {
  * Takes the `n` records that `listKeys` has found, up to `last`, the last one that it has examined, and the own writes
  * among them from `first` on.
  */
-function takeSome(request: Listing, walk: Walk, n: u32, last: u32, first: Entry | null, maxKeys: u32): u32 {
+function takeSome(request: Listing, walk: Walk, n: u32, last: RecordHeader, first: Entry | null, maxKeys: u32): u32 {
   const down = (request.what & REVERSE) != 0;
   // Only a transaction has own writes, and `own` is used only where `order` shows that there is one.
   const txn = changetype<Transaction>(transactionOf(request));
@@ -197,17 +197,17 @@ function takeSome(request: Listing, walk: Walk, n: u32, last: u32, first: Entry 
   let passed: u32 = 0;
   let i: u32 = 0;
   while (true) {
-    const record = i < n ? load<u32>(SCAN_BASE + (i << 2)) : 0;
-    const order = !own ? LATER : orderOf(txn, own, record != 0 ? record : last, down);
-    if (order == LATER && record == 0) return ALL_TAKEN;
-    const key = order == LATER ? recKey(record) : <u32>entryKey(txn, own);
-    const length = order == LATER ? recKeyLen(record) : own.keyBytes;
+    const record = asRecord(i < n ? load<u32>(SCAN_BASE + (i << 2)) : 0);
+    const order = !own ? LATER : orderOf(txn, own, record ? record : last, down);
+    if (order == LATER && !record) return ALL_TAKEN;
+    const key = order == LATER ? record.key : <u32>entryKey(txn, own);
+    const length = order == LATER ? record.keyLength : own.keyBytes;
     if (!isWithin(request, key, length)) return ENDED;
-    if (order != EARLIER && record != 0) {
+    if (order != EARLIER && record) {
       digest(request, walk, record);
       i++;
     }
-    if (order == LATER) putFound(request, walk, key, length, recValue(record), recValueLen(record));
+    if (order == LATER) putFound(request, walk, key, length, record.value, record.valueLength);
     else if ((own.flags & IS_DEL) == 0) {
       putFound(request, walk, key, length, <u32>seenValue(txn, own), seenLength(own));
     }
@@ -219,12 +219,12 @@ function takeSome(request: Listing, walk: Walk, n: u32, last: u32, first: Entry 
 }
 
 /** Whether an own write comes before a record in the direction of the walk, or has the same key. */
-function orderOf(txn: Transaction, own: Entry, record: u32, down: bool): u32 {
-  if (record == 0) return EARLIER;
+function orderOf(txn: Transaction, own: Entry, record: RecordHeader, down: bool): u32 {
+  if (!record) return EARLIER;
   const key = <u32>entryKey(txn, own);
   const length = own.keyBytes;
-  if (firstDifference(key, length, recKey(record), recKeyLen(record), 0) == EQUAL) return SAME;
-  return isBefore(key, length, recKey(record), recKeyLen(record)) == down ? LATER : EARLIER;
+  if (firstDifference(key, length, record.key, record.keyLength, 0) == EQUAL) return SAME;
+  return isBefore(key, length, record.key, record.keyLength) == down ? LATER : EARLIER;
 }
 
 /** The transaction that a listing belongs to, which must be open. */
@@ -296,9 +296,9 @@ export function findNext(request: Listing, walk: Walk): u32 {
     key = <u32>entryKey(txn, own);
     bytes = own.keyBytes;
   } else {
-    if (next == 0) return ENDED;
-    key = recKey(next);
-    bytes = recKeyLen(next);
+    if (!next) return ENDED;
+    key = next.key;
+    bytes = next.keyLength;
   }
   if (!isWithin(request, key, bytes)) return ENDED;
   return down ? STOPPED : stopAt(walk, key, bytes, STOPPED);
@@ -310,7 +310,7 @@ function countExamined(n: u32): void {
 
 // ---- what COMMIT checks
 
-function digest(request: Listing, walk: Walk, record: u32): void {
+function digest(request: Listing, walk: Walk, record: RecordHeader): void {
   const seed = walk.seed;
   if (seed == 0) return;
   const hash = rangeHash(record, seed, (request.what & WITH_VALUES) != 0);

@@ -9,16 +9,16 @@ import { putBytesAt, putDone, putError, putInteger, putNil, putNote, REVISION } 
 import { lookUp, readInteger, wallKnown } from '../../apply/reads';
 import { ANSWERED, BEGIN, EXPIRES, GET, KEYS, MGET, requestKind, requestSlot, WATCH } from '../../apply/requests';
 import { pad4 } from '../../memory/memory';
-import { recValue, recValueLen } from '../../table/record';
+import { RecordHeader } from '../../table/record';
 import { published } from '../../table/version';
 import { ownOutcome } from '../local-reply';
 import { answerLong, isLong } from '../redis/long-values';
 import { failWatch, noteWatched } from '../redis/watch';
 
 /** Writes the value of a record as an outcome, or nil for 0. */
-function putValueOutcome(o: usize, record: u32): void {
-  if (record == 0) putNil(o, 0);
-  else putBytesAt(o, 0, recValue(record), recValueLen(record));
+function putValueOutcome(o: usize, record: RecordHeader): void {
+  if (!record) putNil(o, 0);
+  else putBytesAt(o, 0, record.value, record.valueLength);
 }
 
 /**
@@ -30,7 +30,7 @@ export function answerRead(request: usize, maxBytes: u32): bool {
   const slot = requestSlot(request);
   if (kind == GET) {
     const record = lookUp(request + 8, load<u32>(request, 4), false);
-    if (record != 0 && recValueLen(record) > maxBytes) return false;
+    if (record && record.valueLength > maxBytes) return false;
     putValueOutcome(ownOutcome(), record);
   } else if (kind == KEYS) return false;
   else if (kind == MGET) return answerMany(slot, request, maxBytes);
@@ -68,7 +68,7 @@ function answerMany(slot: u32, request: usize, maxBytes: u32): bool {
   beginList(c);
   for (let key = request + 8; key < end && !replyOver(); key += 4 + pad4(load<u32>(key))) {
     const record = lookUp(key + 4, load<u32>(key), false);
-    if (replyBytes() + (record == 0 ? 0 : recValueLen(record)) > maxBytes) {
+    if (replyBytes() + (!record ? 0 : record.valueLength) > maxBytes) {
       dropList();
       return false;
     }
@@ -121,5 +121,5 @@ export function expectReply(bytes: u32): void {
 /** The length of the published value of a key; 0 when there is none. */
 export function publishedLength(key: usize, length: u32): u32 {
   const record = lookUp(key, length, false);
-  return record == 0 ? 0 : recValueLen(record);
+  return !record ? 0 : record.valueLength;
 }

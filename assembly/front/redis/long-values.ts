@@ -13,7 +13,6 @@ import { HEAD, putBulk, putHead, putNull, STAR } from '../resp/reply';
 import { lookUp } from '../../apply/reads';
 import { pad4 } from '../../memory/memory';
 import { owedPages, reserve as reservePages, SPARE_PAGES } from '../../memory/pages';
-import { recValue, recValueLen } from '../../table/record';
 
 /** How many times as long as another reply it may be. */
 const TIMES: u64 = 4;
@@ -33,7 +32,7 @@ export function answerLong(c: Connection, first: usize, end: usize): bool {
   let elements: u32 = 0;
   for (let key = first; key < end; key += 4 + pad4(load<u32>(key))) {
     const record = lookUp(key + 4, load<u32>(key), false);
-    bytes += FRAME + (record == 0 ? 0 : recValueLen(record));
+    bytes += FRAME + (!record ? 0 : record.valueLength);
     elements++;
     if (bytes > TIMES * front.maxReply) return false;
   }
@@ -46,8 +45,8 @@ export function answerLong(c: Connection, first: usize, end: usize): bool {
   for (let key = first; key < end; key += 4 + pad4(load<u32>(key))) {
     const record = lookUp(key + 4, load<u32>(key), false);
     replyBegin(connSlot(c));
-    if (record == 0) putNull((c.flags & IS_RESP3) != 0);
-    else putBulk(recValue(record), recValueLen(record));
+    if (!record) putNull((c.flags & IS_RESP3) != 0);
+    else putBulk(record.value, record.valueLength);
     replyEnd();
   }
   connReplied(c, <u32>bytes, true);

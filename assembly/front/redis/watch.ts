@@ -20,7 +20,6 @@ import { ERROR_REQUESTS_FULL } from '../../apply/errors';
 import { lookUp } from '../../apply/reads';
 import { LIST_HEADER, requestSlot } from '../../apply/requests';
 import { equal, pad4 } from '../../memory/memory';
-import { recRevision } from '../../table/record';
 
 /** Bytes of a check before its key: u32 key length, u64 revision. */
 const CHECK_HEAD: u32 = 12;
@@ -62,7 +61,7 @@ export function noteWatched(request: usize): u32 {
     if (at == 0) return ERROR_REQUESTS_FULL;
     const record = lookUp(key + 4, length, false);
     store<u32>(at, length);
-    store<u64>(at, record == 0 ? 0 : recRevision(record), 4);
+    store<u64>(at, !record ? 0 : record.revision, 4);
     memory.copy(at + CHECK_HEAD, key + 4, length);
     putPadding(at + CHECK_HEAD + length);
     listAdvance(c.watchedHolder, bytes);
@@ -78,7 +77,7 @@ export function noticeArrivals(c: Connection): u32 {
   const end = list + LIST_HEADER + listBytes(c.watchedHolder);
   let checks: u32 = 0;
   for (let at = list + LIST_HEADER + load<u32>(list, L_COVERED); at < end; at += CHECK_HEAD + pad4(load<u32>(at))) {
-    const hasCome = load<u64>(at, 4) == 0 && lookUp(at + CHECK_HEAD, load<u32>(at), false) != 0;
+    const hasCome = load<u64>(at, 4) == 0 && !!lookUp(at + CHECK_HEAD, load<u32>(at), false);
     if (hasCome) store<u64>(at, CONFLICT_REVISION, 4);
     checks++;
   }

@@ -1,4 +1,6 @@
 /** A transaction and its entries (txn.ts). A link to an entry is its index + 1, and 0 is none. */
+import { asRecord, RecordHeader } from '../../table/record';
+import { addressOf } from '../../memory/memory';
 
 @unmanaged
 export class Transaction {
@@ -71,6 +73,6 @@ export class Entry {
   ttl: u64;
 
   /** The record that the current command sees. Only entries without a write have one, so it shares `left`. */
-  get record(): u32 { return this.left; }
-  set record(record: u32) { this.left = record; }
+  get record(): RecordHeader { return asRecord(this.left); }
+  set record(record: RecordHeader) { this.left = addressOf(record); }
 }

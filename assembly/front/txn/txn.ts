@@ -22,7 +22,6 @@ import { hashKey } from '../../table/hash';
 import { F_CHANNEL, OWN } from '../../layout';
 import { CH_IDLE_SINCE, CH_TRANSACTIONS } from '../../memory/fronts';
 import { check, equal, pad4 } from '../../memory/memory';
-import { recDeadline, recRevision, recValue, recValueLen } from '../../table/record';
 import { LAST_DEADLINE, RANGE_HEAD, RANGE_NUMBER, RANGE_REVISIONS, TTL_BYTES } from '../../apply/validate';
 import { findAt } from '../../table/version';
 import { Entry, Transaction } from './structures';
@@ -332,16 +331,16 @@ export function lookUpKey(txn: Transaction, e: Entry): void {
 
 /** Whether the key exists for the transaction. Call `lookUpKey` first. */
 export function seenLive(e: Entry): bool {
-  return (e.flags & HAS_WRITE) != 0 ? (e.flags & IS_DEL) == 0 : e.record != 0;
+  return (e.flags & HAS_WRITE) != 0 ? (e.flags & IS_DEL) == 0 : !!e.record;
 }
 
 /** The value that the transaction sees. The key must exist for it. */
 export function seenValue(txn: Transaction, e: Entry): usize {
-  return (e.flags & HAS_WRITE) != 0 ? txn.arena + e.value : recValue(e.record);
+  return (e.flags & HAS_WRITE) != 0 ? txn.arena + e.value : e.record.value;
 }
 
 export function seenLength(e: Entry): u32 {
-  return (e.flags & HAS_WRITE) != 0 ? e.valueBytes : recValueLen(e.record);
+  return (e.flags & HAS_WRITE) != 0 ? e.valueBytes : e.record.valueLength;
 }
 
 /**
@@ -351,7 +350,7 @@ export function seenLength(e: Entry): u32 {
 export function seenDeadline(e: Entry): u64 {
   const flags = e.flags;
   if ((flags & HAS_WRITE) != 0) return (flags & KEEPS) == 0 ? 0 : e.ttl;
-  return recDeadline(e.record);
+  return e.record.deadline;
 }
 
 /**
@@ -362,7 +361,7 @@ export function keptExpiry(e: Entry): u32 {
   const flags = e.flags;
   if ((flags & HAS_WRITE) != 0) return flags & (HAS_TTL | KEEPS);
   const record = e.record;
-  return record == 0 || recDeadline(record) == 0 ? 0 : KEEPS;
+  return !record || record.deadline == 0 ? 0 : KEEPS;
 }
 
 /** Size in bytes of the time to live in a write with these flags. */
@@ -397,7 +396,7 @@ export function noteCheck(txn: Transaction, i: u32): void {
   if ((e.flags & (HAS_CHECK | HAS_WRITE)) != 0) return;
   const record = e.record;
   e.flags |= HAS_CHECK;
-  e.revision = record == 0 ? 0 : recRevision(record);
+  e.revision = !record ? 0 : record.revision;
   e.nextCheck = 0;
   if (txn.lastCheck == 0) txn.firstCheck = i + 1;
   else entry(txn, txn.lastCheck - 1).nextCheck = i + 1;
