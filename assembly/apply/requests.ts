@@ -85,8 +85,3 @@ export function requestBytes(request: usize): u32 {
       return 8 + pad4(load<u32>(request, 4));
   }
 }
-
-// Offsets for the front.
-export const L_NEXT = offsetof<RequestList>('next');
-export const L_END = offsetof<RequestList>('end');
-export const L_CAPACITY = offsetof<RequestList>('capacity');

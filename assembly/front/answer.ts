@@ -41,7 +41,6 @@ import {
   UNDONE,
 } from '../apply/outcomes';
 import { F_CHANNEL, F_LOCAL_REPLY_BYTES, OWN } from '../layout';
-import { CH_OUTCOMES } from '../memory/fronts';
 
 // ---- local replies
 
@@ -133,7 +132,7 @@ export function endPage(): void {
  * more.
  */
 export function answerApplied(): bool {
-  const outcomes = OWN + F_CHANNEL + CH_OUTCOMES;
+  const outcomes = OWN + F_CHANNEL;
   sliceBegin();
   for (let at = nextOutcome(outcomes); at != 0; at = nextOutcome(outcomes)) {
     const end = outcomesEnd(outcomes);

@@ -14,15 +14,7 @@
  * Invariant: all checks on a command come before its first byte is written, so a refused command leaves no trace.
  */
 import { Connection, connJoined, connSince, connSlot, IS_WRITING } from './conn';
-import {
-  F_OPEN_BYTES,
-  F_OPEN_COMMANDS,
-  F_OPEN_REQUESTS,
-  F_OPEN_PERSISTS,
-  F_OPEN_SESSIONS,
-  FAIL_ENTRY_REGION,
-  front,
-} from './front';
+import { FAIL_ENTRY_REGION, front, openRequests } from './front';
 import { listReserve, listAdvance } from './lists';
 import { COMMAND } from '../apply/requests';
 import { PAYLOAD_HEADER } from '../apply/apply';
@@ -46,18 +38,19 @@ import {
 import { MAX_PERSISTS, MAX_SESSIONS } from '../apply/validate';
 import { putWord } from './input/words';
 import { Word } from './input/word';
+import { ownChannel } from '../memory/fronts';
 
 /** Size in bytes of a SEQ operation. */
 const SEQ_BYTES: u32 = 36;
 
 /** Whether the open entry has no more space for the connection whose input is parsed. */
 export function entryFull(): bool {
-  return load<u32>(OWN, F_OPEN_BYTES) + PAYLOAD_HEADER >= front.full;
+  return ownChannel().bytes + PAYLOAD_HEADER >= front.full;
 }
 
 /** Whether operations of `bytes` bytes fit into the open entry. */
 export function entryFits(bytes: u64): bool {
-  return bytes <= MAX_OPERATIONS - load<u32>(OWN, F_OPEN_BYTES);
+  return bytes <= MAX_OPERATIONS - ownChannel().bytes;
 }
 
 /** Whether operations of `bytes` bytes fit into an empty entry. */
@@ -66,7 +59,7 @@ export function entryCanHold(bytes: u64): bool {
 }
 
 export function entryAt(): usize {
-  return OWN + F_ENTRY + OPERATIONS + load<u32>(OWN, F_OPEN_BYTES);
+  return OWN + F_ENTRY + OPERATIONS + ownChannel().bytes;
 }
 
 /** Size in bytes of the SEQ in front of the next command's operations, 0 without one. */
@@ -87,34 +80,34 @@ function putSequence(c: Connection): usize {
   store<u64>(at, c.session);
   store<u64>(at, front.seq, 8);
   store<u64>(at, front.seqFrom, 16);
-  store<u32>(OWN, load<u32>(OWN, F_OPEN_SESSIONS) + 1, F_OPEN_SESSIONS);
+  ownChannel().sessions++;
   return at + 24;
 }
 
 /** Whether the open entry holds as many SESSIONs and SEQs as an entry may. */
 export function sessionsFull(): bool {
-  return load<u32>(OWN, F_OPEN_SESSIONS) >= MAX_SESSIONS;
+  return ownChannel().sessions >= MAX_SESSIONS;
 }
 
 /** Reserves space for the request of one more command. False when memory is exhausted. */
 // @ts-ignore: decorator
 @inline
 export function reserveCommand(): bool {
-  return listReserve(OWN + F_OPEN_REQUESTS, 4) != 0;
+  return listReserve(openRequests(), 4) != 0;
 }
 
 /** Adds the operations up to `end` to the open entry as one command, whose reply goes to this connection. */
 export function commandDone(c: Connection, end: usize): void {
   const bytes = <u32>(end - (OWN + F_ENTRY + OPERATIONS));
   check(bytes <= F_ENTRY_SIZE - OPERATIONS - 1024, FAIL_ENTRY_REGION);
-  c.longestWrite = max(c.longestWrite, bytes - load<u32>(OWN, F_OPEN_BYTES));
-  store<u32>(OWN, bytes, F_OPEN_BYTES);
+  c.longestWrite = max(c.longestWrite, bytes - ownChannel().bytes);
+  ownChannel().bytes = bytes;
   const since = connSince(c);
-  if (load<u32>(OWN, F_OPEN_COMMANDS) == 0 || since < front.openSince)
+  if (ownChannel().commands == 0 || since < front.openSince)
     front.openSince = since;
-  store<u32>(OWN, load<u32>(OWN, F_OPEN_COMMANDS) + 1, F_OPEN_COMMANDS);
-  store<u32>(listReserve(OWN + F_OPEN_REQUESTS, 4), connSlot(c) | (COMMAND << 16));
-  listAdvance(OWN + F_OPEN_REQUESTS, 4);
+  ownChannel().commands++;
+  store<u32>(listReserve(openRequests(), 4), connSlot(c) | (COMMAND << 16));
+  listAdvance(openRequests(), 4);
   connJoined(c, IS_WRITING);
   front.encoded++;
 }
@@ -133,13 +126,13 @@ export function encodeSet(c: Connection, flags: u32, key: Word, value: Word, ttl
 
 /** PERSIST key. */
 export function encodePersist(c: Connection, key: Word): void {
-  store<u32>(OWN, load<u32>(OWN, F_OPEN_PERSISTS) + 1, F_OPEN_PERSISTS);
+  ownChannel().persists++;
   commandDone(c, putPadding(putWord(putOperation(operationsAt(c), OP_PERSIST, 0, key.length, 0), key)));
 }
 
 /** Whether the open entry holds as many PERSISTs as an entry may. */
 export function persistsFull(): bool {
-  return load<u32>(OWN, F_OPEN_PERSISTS) >= MAX_PERSISTS;
+  return ownChannel().persists >= MAX_PERSISTS;
 }
 
 /** INCR key by. */
@@ -166,7 +159,7 @@ export function encodeSession(c: Connection, number: u64, owner: u64): void {
     store<u64>(at, number | owner);
     at += 8;
   }
-  store<u32>(OWN, load<u32>(OWN, F_OPEN_SESSIONS) + 1, F_OPEN_SESSIONS);
+  ownChannel().sessions++;
   commandDone(c, at);
 }
 

@@ -4,7 +4,7 @@
  * (memory/fronts.ts), which includes the open entry.
  */
 import { F_CHANNEL, F_STATE, OWN } from '../layout';
-import { CH_BYTES, CH_CARRIED, CH_COMMANDS, CH_PERSISTS, CH_REQUESTS, CH_SESSIONS } from '../memory/fronts';
+import { Channel } from '../memory/fronts';
 import { Transaction } from './txn/structures';
 import { Word } from './input/word';
 import { RedisCommand } from './redis/command';
@@ -106,13 +106,6 @@ export class Front {
 
 export const front = changetype<Front>(OWN);
 
-export const F_OPEN_REQUESTS: usize = F_CHANNEL + CH_REQUESTS;
-export const F_OPEN_BYTES: usize = F_CHANNEL + CH_BYTES;
-export const F_OPEN_COMMANDS: usize = F_CHANNEL + CH_COMMANDS;
-export const F_OPEN_PERSISTS: usize = F_CHANNEL + CH_PERSISTS;
-export const F_OPEN_SESSIONS: usize = F_CHANNEL + CH_SESSIONS;
-export const F_OPEN_CARRIED: usize = F_CHANNEL + CH_CARRIED;
-
 /** The number of words that fit at F_FEW_WORDS. */
 export const FEW_WORDS: u32 = 64;
 
@@ -136,4 +129,11 @@ export function copyLoose(dst: usize, src: usize, n: u32): void {
     return;
   }
   for (let i: u32 = 0; i < n; i += 16) v128.store(dst + i, v128.load(src + i));
+}
+
+/** The address of the word that holds the open entry's list of requests (lists.ts). */
+// @ts-ignore: decorator
+@inline
+export function openRequests(): usize {
+  return OWN + (F_CHANNEL + offsetof<Channel>('requests'));
 }

@@ -3,9 +3,8 @@
  * cannot use up the memory that committed entries need. `apply` cannot refuse an entry, but a front can refuse a
  * command or pause a connection.
  */
-import { F_CHANNEL, FRONTS_STATE, OWN } from '../layout';
 import { alloc, free, usable } from '../memory/alloc';
-import { CH_CLIENTS, FR_CLIENTS } from '../memory/fronts';
+import { fronts, ownChannel } from '../memory/fronts';
 import { leavesOwed, SPARE_PAGES } from '../memory/pages';
 
 /**
@@ -19,7 +18,7 @@ const LIMIT: u64 = 1 << 30;
  * in use or reserved for the entry that is being applied.
  */
 export function heapAllocate(bytes: u32): u32 {
-  if (load<u64>(FRONTS_STATE, FR_CLIENTS) + bytes > LIMIT || !leavesOwed((bytes >> 16) + 2, SPARE_PAGES / 2)) return 0;
+  if (fronts.clients + bytes > LIMIT || !leavesOwed((bytes >> 16) + 2, SPARE_PAGES / 2)) return 0;
   const block = alloc(bytes);
   if (block != 0) count(usable(block));
   return block;
@@ -32,6 +31,6 @@ export function heapFree(block: u32): void {
 }
 
 function count(bytes: i64): void {
-  store<u64>(FRONTS_STATE, load<u64>(FRONTS_STATE, FR_CLIENTS) + bytes, FR_CLIENTS);
-  store<u64>(OWN, load<u64>(OWN, F_CHANNEL + CH_CLIENTS) + bytes, F_CHANNEL + CH_CLIENTS);
+  fronts.clients += bytes;
+  ownChannel().clients += bytes;
 }

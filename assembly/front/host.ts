@@ -33,7 +33,7 @@ import {
   IS_RESP3,
   IS_SUBSCRIBER,
 } from './conn';
-import { F_OPEN_BYTES, F_OPEN_COMMANDS, FAIL_CONNECTION, front } from './front';
+import { FAIL_CONNECTION, front } from './front';
 import { leaveGate } from './txn/gates';
 import { readChannel } from './channel';
 import { releaseUnused } from './txn/holding';
@@ -51,6 +51,7 @@ import { PAYLOAD_HEADER } from '../apply/apply';
 import { refusal } from '../apply/seal';
 import { F_ARGS, F_STATE, OWN } from '../layout';
 import { check } from '../memory/memory';
+import { ownChannel } from '../memory/fronts';
 
 /** The bits in a connection's flags that show whether its client is connected: open, and not closed. */
 export const CONN_ALIVE_MASK: u32 = IS_OPEN | IS_CLOSED;
@@ -138,12 +139,12 @@ export function ready(): u32 {
 }
 
 export function openCommands(): u32 {
-  return load<u32>(OWN, F_OPEN_COMMANDS);
+  return ownChannel().commands;
 }
 
 /** Size in bytes of the payload that the open entry would have alone; 0 when it has no command. */
 export function openBytes(): u32 {
-  return openCommands() == 0 ? 0 : PAYLOAD_HEADER + load<u32>(OWN, F_OPEN_BYTES);
+  return openCommands() == 0 ? 0 : PAYLOAD_HEADER + ownChannel().bytes;
 }
 
 /** Arrival of the first command in the open entry, in ms. */

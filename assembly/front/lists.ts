@@ -2,7 +2,7 @@
  * Makes lists of requests (apply/requests.ts). Invariant: the buffer always has 16 bytes of slack after its end.
  */
 import { heapFree, heapAllocate } from './heap';
-import { L_END, L_CAPACITY, LIST_HEADER } from '../apply/requests';
+import { asList, LIST_HEADER } from '../apply/requests';
 
 const FIRST_LIST: u32 = 1024;
 const LARGEST_LIST: u32 = (64 << 20) - 64;
@@ -17,8 +17,8 @@ const SLACK: u32 = 16;
 export function listReserve(holder: usize, n: u32): usize {
   const list: usize = load<u32>(holder);
   if (list == 0) return growList(holder, LIST_HEADER, n);
-  const used = load<u32>(list, L_END);
-  return used + n + SLACK <= load<u32>(list, L_CAPACITY) ? list + used : growList(holder, used, n);
+  const used = asList(list).end;
+  return used + n + SLACK <= asList(list).capacity ? list + used : growList(holder, used, n);
 }
 
 /** Makes a larger list, or the first one, with space for `n` bytes after the `used` ones. */
@@ -30,23 +30,23 @@ function growList(holder: usize, used: u32, n: u32): usize {
   if (grown == 0) return 0;
   if (list == 0) {
     memory.fill(grown, 0, LIST_HEADER);
-    store<u32>(grown, LIST_HEADER, L_END);
+    asList(grown).end = LIST_HEADER;
   } else {
     memory.copy(grown, list, used);
     heapFree(<u32>list);
   }
-  store<u32>(grown, bytes, L_CAPACITY);
+  asList(grown).capacity = bytes;
   store<u32>(holder, <u32>grown);
   return grown + used;
 }
 
 export function listAdvance(holder: usize, n: u32): void {
   const list: usize = load<u32>(holder);
-  store<u32>(list, load<u32>(list, L_END) + n, L_END);
+  asList(list).end += n;
 }
 
 /** Size in bytes of the requests in the list to which `holder` points. */
 export function listBytes(holder: usize): u32 {
   const list: usize = load<u32>(holder);
-  return list == 0 ? 0 : load<u32>(list, L_END) - LIST_HEADER;
+  return list == 0 ? 0 : asList(list).end - LIST_HEADER;
 }

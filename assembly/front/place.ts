@@ -24,7 +24,7 @@ import {
   IS_WRITING,
 } from './conn';
 import { reserveCommand, entryFull, sessionsFull } from './encode';
-import { F_OPEN_COMMANDS, F_OPEN_REQUESTS, front } from './front';
+import { front, openRequests } from './front';
 import { pad4 } from '../memory/memory';
 import { BYTES, putBytesAt, putDone, putError, putErrorNumber, putErrorWord, putTextAt } from '../apply/outcomes';
 import { listBytes, listReserve, listAdvance } from './lists';
@@ -34,6 +34,7 @@ import { ANSWERED, BEGIN, MAX_REQUESTS, showsTime } from '../apply/requests';
 import { F_LOCAL_REPLY_BYTES, OWN } from '../layout';
 import { ownOutcome, localReplyBytes } from './local-reply';
 import { isQueueing, queueLocalReply } from './redis/queue';
+import { ownChannel } from '../memory/fronts';
 
 /**
  * Replies to reads inside an entry are all made when the entry is applied, and delay everything else meanwhile. So when
@@ -50,8 +51,8 @@ export function readCause(c: Connection): u32 {
 function requestCause(c: Connection): u32 {
   if ((c.flags & IS_WRITING) == 0) return listBytes(front.gatheringHolder) >= MAX_REQUESTS ? CAUSE_READS : CAUSE_NONE;
   if ((c.flags & IS_WATCHING) != 0) return CAUSE_IDLE;
-  if (load<u32>(OWN, F_OPEN_COMMANDS) == 0 || front.openReplies >= MAX_REPLIES) return CAUSE_IDLE;
-  return listBytes(OWN + F_OPEN_REQUESTS) >= MAX_REQUESTS ? CAUSE_ENTRY : CAUSE_NONE;
+  if (ownChannel().commands == 0 || front.openReplies >= MAX_REPLIES) return CAUSE_IDLE;
+  return listBytes(openRequests()) >= MAX_REQUESTS ? CAUSE_ENTRY : CAUSE_NONE;
 }
 
 /** The cause for which a write cannot join the open entry now. */
@@ -88,7 +89,7 @@ export function joinRequest(c: Connection, kind: u32, bytes: u32): usize {
   const writing = (c.flags & IS_WRITING) != 0;
   const isShaped = (c.flags & IS_RESP) != 0 && kind != ANSWERED;
   if (isShaped && !shapeFits(c)) return 0;
-  const holder = writing ? OWN + F_OPEN_REQUESTS : front.gatheringHolder;
+  const holder = writing ? openRequests() : front.gatheringHolder;
   const request = listReserve(holder, bytes);
   if (request == 0) return 0;
   listAdvance(holder, bytes);

@@ -5,7 +5,7 @@
 import { errorWord, isIfeq, isNumber, keyError, numberIn, tooLong, valueError } from './input/arguments';
 import { CAUSE_ENTRY, CAUSE_NONE, Connection } from './conn';
 import { commandDone, operationsAt } from './encode';
-import { F_OPEN_CARRIED, front } from './front';
+import { front } from './front';
 import { MSG_DELEX_OPTION, MSG_EXPIRE_TIME } from './messages';
 import { putPadding } from './operation';
 import { constant, deletionsOnly, refuseOldVersion, writeCause } from './place';
@@ -17,8 +17,8 @@ import { ERROR_DISK_FULL } from '../apply/errors';
 import { DELETE, GIVE_COUNT, IF_EQUAL, LIFETIME, STEP_TIME } from '../apply/operations/step-format';
 import { MAX_EXPECTED } from '../apply/seal';
 import { CODE_STEP, HEAD, LARGEST_TTL, STEP_VERSION } from '../apply/validate';
-import { OWN } from '../layout';
 import { Word } from './input/word';
+import { ownChannel } from '../memory/fronts';
 
 /** Whether every member knows STEPs. */
 export function stepsInForce(): bool {
@@ -31,10 +31,10 @@ export function stepsInForce(): bool {
  * a command takes any values.
  */
 export function reserveCarried(c: Connection, published: u32): bool {
-  const carried = load<u32>(OWN, F_OPEN_CARRIED);
+  const carried = ownChannel().carried;
   const bytes = max(c.longestWrite, published);
   if (carried != 0 && carried + bytes > MAX_EXPECTED) return false;
-  store<u32>(OWN, carried + bytes, F_OPEN_CARRIED);
+  ownChannel().carried = carried + bytes;
   return true;
 }
 

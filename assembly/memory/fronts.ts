@@ -105,25 +105,3 @@ export function endFront(channel: Channel): void {
   freePagesOf(number);
   freeRegion(region >> 16, REGION_PAGES);
 }
-
-// Offsets for the front.
-export const FR_CLIENTS = offsetof<Fronts>('clients');
-export const CH_REQUESTS = offsetof<Channel>('requests');
-export const CH_BYTES = offsetof<Channel>('bytes');
-export const CH_COMMANDS = offsetof<Channel>('commands');
-export const CH_PERSISTS = offsetof<Channel>('persists');
-export const CH_SESSIONS = offsetof<Channel>('sessions');
-export const CH_CARRIED = offsetof<Channel>('carried');
-export const CH_TAKEN = offsetof<Channel>('taken');
-export const CH_RETURNED = offsetof<Channel>('returned');
-export const CH_LISTING = offsetof<Channel>('listing');
-export const CH_TRANSACTIONS = offsetof<Channel>('transactions');
-export const CH_IDLE_SINCE = offsetof<Channel>('idleSince');
-export const CH_ASKED = offsetof<Channel>('asked');
-export const CH_WANTED = offsetof<Channel>('wanted');
-export const CH_GRANTED = offsetof<Channel>('granted');
-export const CH_UNUSED = offsetof<Channel>('unused');
-export const CH_REVISION = offsetof<Channel>('revision');
-export const CH_TIME = offsetof<Channel>('time');
-export const CH_CLIENTS = offsetof<Channel>('clients');
-export const CH_OUTCOMES: usize = 0;

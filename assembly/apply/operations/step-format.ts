@@ -160,7 +160,3 @@ function valueFits(at: u32): bool {
   if (effect == ADD) return left == 8;
   return effect == PUT || (effect == SPLICE ? left >= SPLICE_BYTES : left == 0);
 }
-
-// Offsets for the front.
-export const STEP_EFFECTS = offsetof<Operation>('effects');
-export const STEP_KEY = offsetof<Operation>('keyLength');

@@ -47,7 +47,7 @@ import { entryFull } from '../encode';
 import { PAYLOAD_HEADER } from '../../apply/apply';
 import { listBytes } from '../lists';
 import { MAX_REQUESTS } from '../../apply/requests';
-import { F_OPEN_BYTES, front } from '../front';
+import { front } from '../front';
 import { lookAtGates } from '../txn/gates';
 import { pad4 } from '../../memory/memory';
 import { F_STAGING, F_STAGING_SIZE, OWN } from '../../layout';
@@ -61,6 +61,7 @@ import { endWords, wordCount } from './words';
 import { readChannel } from '../channel';
 import { findNewline, splitLine } from '../line/split';
 import { parseRequests } from '../resp/input';
+import { ownChannel } from '../../memory/fronts';
 
 const FIN: u32 = 0xffffffff;
 /**
@@ -139,7 +140,7 @@ function resumeInput(c: Connection): void {
   }
   connHold(c, CAUSE_NONE);
   const limit = front.maxEntry;
-  if (cause == CAUSE_ENTRY) front.full = min(limit, load<u32>(OWN, F_OPEN_BYTES) + PAYLOAD_HEADER + SHARE);
+  if (cause == CAUSE_ENTRY) front.full = min(limit, ownChannel().bytes + PAYLOAD_HEADER + SHARE);
   parseHeld(c);
   front.full = limit;
   endParsing(c);

@@ -36,8 +36,7 @@ import {
 import { ERROR_REQUESTS_FULL } from '../../apply/errors';
 import { putBytesAt, putError, putInteger, putNil } from '../../apply/outcomes';
 import { KEYS, listEnd, requestKind } from '../../apply/requests';
-import { F_CHANNEL, OWN } from '../../layout';
-import { CH_LISTING } from '../../memory/fronts';
+import { ownChannel } from '../../memory/fronts';
 import { ownOutcome } from '../local-reply';
 
 /** Maximum number of keys that one slice of KEYS or COUNT examines. */
@@ -93,7 +92,7 @@ export function walkLeave(c: Connection): void {
 
 /** Ends all walks that hold a revision. They begin again. */
 export function leaveAll(): void {
-  for (let slot: u32 = 0; load<u32>(OWN, F_CHANNEL + CH_LISTING) != 0 && slot < front.slots; slot++) {
+  for (let slot: u32 = 0; ownChannel().listing != 0 && slot < front.slots; slot++) {
     walkLeave(conn(slot));
   }
 }

@@ -6,7 +6,7 @@
  */
 import { addElement } from '../answer';
 import { conn } from '../conn';
-import { F_CHANNEL, OWN, SCAN_BASE } from '../../layout';
+import { SCAN_BASE } from '../../layout';
 import { front } from '../front';
 import { heapFree, heapAllocate } from '../heap';
 import { heldTime, holdRevision, releaseRevision } from '../txn/holding';
@@ -18,12 +18,12 @@ import { versionInForce } from '../../apply/apply';
 import { ERROR_REQUESTS_FULL } from '../../apply/errors';
 import { putBytesAt, putElements, VALUES } from '../../apply/outcomes';
 import { maxRanged, RANGE_VERSION } from '../../apply/validate';
-import { CH_LISTING } from '../../memory/fronts';
-import { pad4 } from '../../memory/memory';
+import { ownChannel } from '../../memory/fronts';
+import { none, pad4 } from '../../memory/memory';
 import { rangeHash } from '../../order/digest';
 import { AFTER, BEFORE, FROM, LAST_KEY, lastExamined, listKeys } from '../../order/walk';
 import { EQUAL, firstDifference, isBefore } from '../../order/word';
-import { asRecord, RecordHeader } from '../../table/record';
+import { RecordHeader } from '../../table/record';
 import { published, publishedTime } from '../../table/version';
 import { ownOutcome } from '../local-reply';
 import { Entry, Transaction } from '../txn/structures';
@@ -128,7 +128,7 @@ export function walkBegin(request: Listing): u32 {
   } else if (holds(request)) {
     walk.revision = holdRevision();
     walk.time = heldTime();
-    store<u32>(OWN, load<u32>(OWN, F_CHANNEL + CH_LISTING) + 1, F_CHANNEL + CH_LISTING);
+    ownChannel().listing++;
   } else {
     walk.revision = published();
     walk.time = publishedTime();
@@ -142,7 +142,7 @@ export function walkDrop(request: Listing): void {
   if (walk == null) return;
   if (holds(request)) {
     releaseRevision(walk.revision);
-    store<u32>(OWN, load<u32>(OWN, F_CHANNEL + CH_LISTING) - 1, F_CHANNEL + CH_LISTING);
+    ownChannel().listing--;
   }
   if (walk.at != 0) heapFree(walk.at);
   if (walk.reply != 0) heapFree(walk.reply);
@@ -197,7 +197,7 @@ function takeSome(request: Listing, walk: Walk, n: u32, last: RecordHeader, firs
   let passed: u32 = 0;
   let i: u32 = 0;
   while (true) {
-    const record = asRecord(i < n ? load<u32>(SCAN_BASE + (i << 2)) : 0);
+    const record = i < n ? load<RecordHeader>(SCAN_BASE + (i << 2)) : none<RecordHeader>();
     const order = !own ? LATER : orderOf(txn, own, record ? record : last, down);
     if (order == LATER && !record) return ALL_TAKEN;
     const key = order == LATER ? record.key : <u32>entryKey(txn, own);

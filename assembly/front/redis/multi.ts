@@ -41,8 +41,8 @@ import { execHosted, keepWords } from './hosted';
 import { EXEC, assignShape, reserveShape } from './shapes';
 import { carries, storesData } from './step';
 import { ERROR_DISK_FULL, ERROR_REPLY_TOO_LONG, ERROR_REQUESTS_FULL } from '../../apply/errors';
-import { L_END, LIST_HEADER, WATCH } from '../../apply/requests';
-import { GIVE_VALUE, outcomeOf, STEP_DATA, STEP_EFFECTS, STEP_KEY } from '../../apply/operations/step-format';
+import { asList, LIST_HEADER, WATCH } from '../../apply/requests';
+import { asOperation, GIVE_VALUE, outcomeOf, STEP_DATA } from '../../apply/operations/step-format';
 import { OP_LIST, operationBytes } from '../../apply/validate';
 import { pad4 } from '../../memory/memory';
 import { isQueueing } from './queue';
@@ -55,7 +55,7 @@ export function inMulti(c: Connection): bool {
 // ---- queueing
 
 function shorten(holder: usize, bytes: u32): void {
-  if (load<u32>(holder) != 0) store<u32>(load<u32>(holder), LIST_HEADER + bytes, L_END);
+  if (load<u32>(holder) != 0) asList(load<u32>(holder)).end = LIST_HEADER + bytes;
 }
 
 /** Begins to queue a command. */
@@ -231,10 +231,10 @@ function measure(c: Connection, steps: u32): u32 {
   let carried: u32 = 0;
   let shown: u32 = 0;
   for (let at = from; at < from + steps; at += operationBytes(<u32>at)) {
-    const effects: u32 = load<u8>(at, STEP_EFFECTS);
+    const effects: u32 = asOperation(at).effects;
     if (deletionsOnly() && storesData(effects)) return REFUSED | ERROR_DISK_FULL;
     if (!carries(outcomeOf(<u32>at), effects)) continue;
-    const length = publishedLength(at + STEP_DATA, load<u32>(at, STEP_KEY));
+    const length = publishedLength(at + STEP_DATA, asOperation(at).keyLength);
     carried = min(max(carried, 1) + length, REFUSED / 2);
     if (outcomeOf(<u32>at) == GIVE_VALUE) shown += length;
     if (shown > front.maxReply) return REFUSED | ERROR_REPLY_TOO_LONG;

@@ -29,7 +29,7 @@ import {
   putError,
   putErrorWord,
 } from '../../apply/outcomes';
-import { L_END, L_CAPACITY, LIST_HEADER, listEnd } from '../../apply/requests';
+import { asList, LIST_HEADER, listEnd } from '../../apply/requests';
 import { F_LOCAL_REPLY_BYTES, F_SHAPE, OWN } from '../../layout';
 import { check } from '../../memory/memory';
 import { ownOutcome, localReplyBytes } from '../local-reply';
@@ -192,7 +192,7 @@ export function assignShape(c: Connection, kind: u32, elements: u32, bytes: u32)
 
 function listEndOf(c: Connection): u32 {
   const list: usize = c.shapes;
-  return list == 0 ? LIST_HEADER : load<u32>(list, L_END);
+  return list == 0 ? LIST_HEADER : asList(list).end;
 }
 
 function numberShape(c: Connection, offset: u32): void {
@@ -206,10 +206,10 @@ function numberShape(c: Connection, offset: u32): void {
 function packShapes(c: Connection): void {
   const list: usize = c.shapes;
   const at = c.shapesAt;
-  const left = load<u32>(list, L_END) - at;
+  const left = asList(list).end - at;
   if (at - LIST_HEADER <= left) return;
   memory.copy(list + LIST_HEADER, list + at, left);
-  store<u32>(list, LIST_HEADER + left, L_END);
+  asList(list).end = LIST_HEADER + left;
   c.shapesAt = LIST_HEADER;
 }
 
@@ -220,8 +220,8 @@ function dropFirst(c: Connection, shape: Shape): void {
   c.shapesAt = <u32>(next - list);
   if (next < listEnd(list)) return;
   c.flags &= ~IS_SHAPED;
-  if (load<u32>(list, L_CAPACITY) > KEPT) dropShapes(c);
-  else store<u32>(list, LIST_HEADER, L_END);
+  if (asList(list).capacity > KEPT) dropShapes(c);
+  else asList(list).end = LIST_HEADER;
 }
 
 export function dropShapes(c: Connection): void {

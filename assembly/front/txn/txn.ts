@@ -19,8 +19,7 @@ import { FAIL_TRANSACTION, front } from '../front';
 import { MSG_TRANSACTION_TOO_LARGE } from '../messages';
 import { ERROR_REQUESTS_FULL } from '../../apply/errors';
 import { hashKey } from '../../table/hash';
-import { F_CHANNEL, OWN } from '../../layout';
-import { CH_IDLE_SINCE, CH_TRANSACTIONS } from '../../memory/fronts';
+import { ownChannel } from '../../memory/fronts';
 import { check, equal, pad4 } from '../../memory/memory';
 import { LAST_DEADLINE, RANGE_HEAD, RANGE_NUMBER, RANGE_REVISIONS, TTL_BYTES } from '../../apply/validate';
 import { findAt } from '../../table/version';
@@ -43,7 +42,7 @@ export const HAS_TTL: u32 = FLAG_TTL;
 export const KEEPS: u32 = FLAG_KEEP;
 
 export function txnCount(): u32 {
-  return load<u32>(OWN, F_CHANNEL + CH_TRANSACTIONS);
+  return ownChannel().transactions;
 }
 
 /** Begins a transaction at the revision to hold (holding.ts). False when memory is exhausted. */
@@ -57,7 +56,7 @@ export function txnBegin(c: Connection): bool {
   txn.time = heldTime();
   c.txn = txn;
   link(txn);
-  store<u32>(OWN, txnCount() + 1, F_CHANNEL + CH_TRANSACTIONS);
+  ownChannel().transactions = txnCount() + 1;
   return true;
 }
 
@@ -76,7 +75,7 @@ function link(txn: Transaction): void {
 /** Tells the state half since when the least recently used transaction has been idle. */
 function tellIdle(): void {
   const first = front.oldestTxn;
-  store<f64>(OWN, first == null ? 0 : first.usedAt, F_CHANNEL + CH_IDLE_SINCE);
+  ownChannel().idleSince = first == null ? 0 : first.usedAt;
 }
 
 function unlink(txn: Transaction): void {
@@ -111,7 +110,7 @@ export function txnDrop(c: Connection): void {
   if (txn.ranges != 0) heapFree(txn.ranges);
   heapFree(changetype<u32>(txn));
   c.txn = null;
-  store<u32>(OWN, txnCount() - 1, F_CHANNEL + CH_TRANSACTIONS);
+  ownChannel().transactions = txnCount() - 1;
 }
 
 /**
