@@ -45,6 +45,7 @@ export class OrderWork {
   lock: u32; // sequence lock of the nodes, if there are readers on other threads: odd while they change
 }
 export const orderWork = changetype<OrderWork>(ORDER_STATE + OR_WORK);
+export const NODES_LOCK = ORDER_STATE + OR_WORK + <u32>offsetof<OrderWork>('lock');
 
 /** Offsets of the arrays behind the header, with a u32 for each entry: words (entry.ts), names of keys (table.ts). */
 export const N_WORDS: u32 = 16;
@@ -129,11 +130,11 @@ export function setPath(level: u32, node: IndexNode, at: u32): void {
 /** Readers on other threads wait while nodes change. */
 export function lockNodes(): void {
   if (!anyReaders()) return;
-  atomic.add<u32>(ORDER_STATE, 1, offsetof<OrderWork>('lock'));
-  barrier(ORDER_STATE + offsetof<OrderWork>('lock'));
+  atomic.add<u32>(NODES_LOCK, 1);
+  barrier(NODES_LOCK);
 }
 export function unlockNodes(): void {
-  if (anyReaders()) atomic.add<u32>(ORDER_STATE, 1, offsetof<OrderWork>('lock'));
+  if (anyReaders()) atomic.add<u32>(NODES_LOCK, 1);
 }
 
 // ---- memory

@@ -6,7 +6,7 @@
  * the walk goes on from a key, and all keys that the noted revision sees stay in the index until the next epoch.
  */
 import { ORDER_STATE } from '../layout';
-import { childAt, IndexNode, MAX_ENTRIES, N_CHILDREN, nameAt, Order, OrderWork } from '../order/node';
+import { childAt, IndexNode, MAX_ENTRIES, N_CHILDREN, nameAt, Order, NODES_LOCK } from '../order/node';
 import { REC_KEY, RecordHeader } from '../table/record';
 import { READER_RECORDS, ReaderSlot } from './slot';
 import { isInside, named, noteTables, unchanged } from './find';
@@ -24,11 +24,11 @@ const NODE_BYTES: u32 = N_CHILDREN + 4 * MAX_ENTRIES;
  */
 export function nextRecords(reader: ReaderSlot, key: u32, keyLen: u32, isIncluded: bool): u32 {
   while (unchanged(reader)) {
-    const lock = atomic.load<u32>(ORDER_STATE, offsetof<OrderWork>('lock'));
+    const lock = atomic.load<u32>(NODES_LOCK);
     if ((lock & 1) != 0 || !noteTables(reader)) continue;
     const n = noteRecords(reader, key, keyLen, isIncluded);
     // `unchanged` orders all loads before it.
-    if (n != TORN && unchanged(reader) && atomic.load<u32>(ORDER_STATE, offsetof<OrderWork>('lock')) == lock) return n;
+    if (n != TORN && unchanged(reader) && atomic.load<u32>(NODES_LOCK) == lock) return n;
   }
   return INTERRUPTED;
 }
