@@ -91,3 +91,4 @@ export function recKey(record: RecordHeader): u32 { return record.key; }
 export function recKeyLen(record: RecordHeader): u32 { return record.keyLength; }
 export function recValue(record: RecordHeader): u32 { return record.value; }
 export function recValueLen(record: RecordHeader): u32 { return record.valueLength; }
+export function recRevision(record: RecordHeader): u64 { return record.revision; }
