@@ -135,5 +135,5 @@ export function copyLoose(dst: usize, src: usize, n: u32): void {
 // @ts-ignore: decorator
 @inline
 export function openRequests(): usize {
-  return OWN + (F_CHANNEL + offsetof<Channel>('requests'));
+  return OWN + F_CHANNEL + offsetof<Channel>('requests');
 }
