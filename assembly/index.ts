@@ -1,25 +1,10 @@
 /** Functions that the host may call, and the addresses that it needs. */
 
 // ---- the state half
-export {
-  ARGS_BASE,
-  HEAP_BASE,
-  STAGE_BASE,
-  STAGE_SIZE,
-  STATE_BASE,
-  TEXT_BASE,
-  TEXT_SIZE,
-} from './layout';
+export { ARGS_BASE, HEAP_BASE, STAGE_BASE, STAGE_SIZE, STATE_BASE, TEXT_BASE, TEXT_SIZE } from './layout';
 export { init } from './init';
 export { apply, nothingStaged, run, setOrigin, stageRecord, stageSpace } from './apply/apply';
-export {
-  applied,
-  earliestDeadline,
-  logTime,
-  randomKey,
-  stats,
-  systemValue,
-} from './apply/inspect';
+export { applied, earliestDeadline, logTime, randomKey, stats, systemValue } from './apply/inspect';
 export { loadBegin, loadChunk, loadEnd } from './apply/load';
 export { nextNote } from './apply/outcomes';
 export { limitReads } from './apply/reads';

@@ -182,11 +182,6 @@ export function wordsOf(words: readonly string[]): Words {
   return { bytes: Buffer.from(words.join(''), 'latin1'), table, at: 0, count: words.length };
 }
 
-/** Whether the rules grant this access to a name, whose characters are bytes. */
-export function mayUse(permissions: Permissions, access: number, name: string): boolean {
-  return covers(permissions, access, wordsOf([name]), 0);
-}
-
 /** Whether a client may receive the messages of this channel or pattern. */
 export function mayHear(permissions: Permissions, name: string): boolean {
   const words = wordsOf([name]);
