@@ -104,7 +104,7 @@ async function makeTarball(): Promise<string> {
   expect(
     paths.filter(
       (path) =>
-        !/^(dist\/|docs\/|ARCHITECTURE\.md$|build\/release\.wasm$|scripts\/(distributed|node-version)\.mjs$|README\.md$|LICENSE$|package\.json$)/.test(
+        !/^(dist\/|docs\/|(ARCHITECTURE|CONTRIBUTING)\.md$|build\/release\.wasm$|scripts\/(distributed|node-version)\.mjs$|README\.md$|LICENSE$|package\.json$)/.test(
           path,
         ),
     ),
@@ -115,7 +115,7 @@ async function makeTarball(): Promise<string> {
 /** The links in the pages of an installed package that lead to no file. */
 function brokenLinks(installed: string): string[] {
   const docs = readdirSync(join(installed, 'docs')).map((name) => join('docs', name));
-  return ['README.md', 'ARCHITECTURE.md', ...docs].flatMap((page) =>
+  return ['README.md', 'ARCHITECTURE.md', 'CONTRIBUTING.md', ...docs].flatMap((page) =>
     [...readFileSync(join(installed, page), 'utf8').matchAll(/\]\(([^)#:]+)(?:#[^)]*)?\)/g)]
       .map(([, path]) => join(dirname(page), path!))
       .filter((path) => !existsSync(join(installed, path))),

@@ -43,8 +43,8 @@ function newFolder(): string {
 function lockerProgram(): string {
   const build = join(root, 'build');
   if (existsSync(build)) return join(build, 'main.js');
-  mkdirSync(build);
-  for (const name of ['env', 'disk-errors', 'folder-lock', 'socket-lock']) {
+  mkdirSync(join(build, 'locks'), { recursive: true });
+  for (const name of ['env', 'disk-errors', 'locks/folder-lock', 'locks/socket-lock']) {
     const { outputText } = ts.transpileModule(readFileSync(`src/env/${name}.ts`, 'utf8'), {
       compilerOptions: { module: ts.ModuleKind.ESNext, target: ts.ScriptTarget.ES2022 },
     });
@@ -55,7 +55,7 @@ function lockerProgram(): string {
     join(build, 'main.js'),
     `import { existsSync } from 'node:fs';
     import { setTimeout } from 'node:timers/promises';
-    import { lockFolder } from './folder-lock.js';
+    import { lockFolder } from './locks/folder-lock.js';
     const [folder, attempts, start, stay] = process.argv.slice(2);
     process.stdout.write('here\\n');
     while (!existsSync(start)) await setTimeout(1);
@@ -68,7 +68,7 @@ function lockerProgram(): string {
     join(build, 'contend.js'),
     `import { closeSync, openSync, readdirSync, rmSync, unlinkSync } from 'node:fs';
     import { setTimeout } from 'node:timers/promises';
-    import { lockBySocket } from './socket-lock.js';
+    import { lockBySocket } from './locks/socket-lock.js';
     const [folder, ms] = process.argv.slice(2);
     const end = performance.now() + Number(ms);
     let owned = 0;
@@ -332,7 +332,7 @@ it('locks a folder on Windows, where stat and fstat may differ in the number of 
     syncBuiltinESMExports();
     const { lockFolder } = await import(process.argv[1]);
     console.log(typeof (await lockFolder(process.argv[2]))?.release);`;
-  const args = ['--input-type=module', '-e', code, join(lockerProgram(), '../folder-lock.js'), newFolder()];
+  const args = ['--input-type=module', '-e', code, join(lockerProgram(), '../locks/folder-lock.js'), newFolder()];
   expect((await promisify(execFile)(process.execPath, args)).stdout).toBe('function\n');
 });
 
