@@ -41,7 +41,7 @@ export { AGAIN, NO_VALUE, read, READ, READ_TOO_LARGE, readRange } from './reader
 
 // ---- a front
 export { F_ARGS, F_CHANNEL, F_CONN } from './layout';
-export { ALL, ASK, aside, resumeReads } from './front/reads/deferred';
+export { ALL, ASK, deferredConnections, resumeReads } from './front/reads/deferred';
 export { connOpen, connRelease } from './front/conn';
 export {
   answer,
@@ -56,12 +56,12 @@ export {
   gathered,
   gatheredSince,
   giveUpReads,
-  hush,
   letGo,
   openBytes,
   openCommands,
   openSince,
   outputNext,
+  pauseWrites,
   ready,
   refuseHeld,
   acceptOnlyDeletions,

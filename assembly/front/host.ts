@@ -121,7 +121,7 @@ export function connPause(slot: u32, on: bool): void {
 }
 
 /** Lets only the node's own clients write (`on`), or all again. The others wait as if the entry were full. */
-export function hush(on: u32): void {
+export function pauseWrites(on: u32): void {
   front.writesPaused = on;
   if (on == 0) connWakeWaiting();
 }

@@ -90,7 +90,7 @@ export class WasmFront {
   }
 
   hush(on: boolean): void {
-    this.exports.hush!(on ? 1 : 0);
+    this.exports.pauseWrites!(on ? 1 : 0);
   }
 
   catchingUp(on: boolean): void {
@@ -312,7 +312,7 @@ export class WasmFront {
   }
 
   get aside(): number {
-    return this.exports.aside!();
+    return this.exports.deferredConnections!();
   }
 
   get delaying(): boolean {

@@ -196,6 +196,6 @@ export function dropDeferred(c: Connection): void {
 }
 
 /** The number of connections with deferred reads. */
-export function aside(): u32 {
+export function deferredConnections(): u32 {
   return front.deferred;
 }
