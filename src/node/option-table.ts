@@ -211,7 +211,7 @@ export const nodeOptionTable = {
     type: 'range',
     bounds: [10, 600_000],
     default: [400, 800],
-    help: 'time without a leader after which a node starts an election, in ms',
+    help: 'time without a leader after which a node starts an election: min-max, in ms',
   },
   /** The replicated memory limit, in logical bytes, of a new cluster. It starts lower if this node has less memory. */
   memoryLimitBytes: {

@@ -51,7 +51,7 @@ function rowsOf(text: string): readonly string[] {
 }
 
 const program = new Command('npm run bench:compare --')
-  .description('Measures Distributed beside etcd and Redis from the PATH, in turn, all on this machine.')
+  .description('Measures Distributed beside etcd and Redis from the PATH, alternately, all on this machine.')
   .option('--rows <list>', `only some of ${choices.join(', ')}`, rowsOf)
   .option('--quick', 'one short measurement of the rows 1 to 7: for a first look, not for comparisons')
   .option('--rounds <n>', 'measurements for each figure', number(1, 100), 2)

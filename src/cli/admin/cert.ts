@@ -14,7 +14,7 @@ Examples:
   distributed cert node 1 10.0.0.1 db1.example.com
   distributed cert client app
 
-Copy ca.pem and a node's own two files to its machine, and never ca.key, which signs. A company's
+Copy ca.pem and a node's own two files to its machine, and never ca.key, which issues certificates. A company's
 own certificates serve as well: each names the host of the node.`;
 
 interface CertFlags {

@@ -114,7 +114,7 @@ function listAndAdd(user: Command, send: Send): void {
 function passwordAndToken(user: Command, send: Send): void {
   user
     .command('password')
-    .description('Gives a user a new password. The old ones end, and its tokens.')
+    .description("Rotates a user's password, and revokes the old passwords and tokens.")
     .argument('<name>', 'name of the user')
     .option('--keep', 'keep the old passwords valid until this command runs without --keep')
     .addOption(at())
@@ -143,7 +143,7 @@ function rulesAndRemove(user: Command, send: Send): void {
   user
     .command('rules')
     .description(
-      'Applies rules of ACL SETUSER, such as on, off, ~app:*, %R~shared:*, +@all and -@admin. Flags stand first.',
+      'Applies rules of ACL SETUSER, such as on, off, ~app:*, %R~shared:*, +@all and -@admin. Put flags before the name.',
     )
     .passThroughOptions()
     .argument('<name>', 'name of the user')

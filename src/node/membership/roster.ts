@@ -242,7 +242,7 @@ export class Roster {
     if (index === 0 || index < log.firstIndex()) return this.applied;
     const entry = log.entries(index, index, 1)[0];
     const members = entry && membersOf(entry);
-    if (members === undefined) throw new Error(`entry ${index} was said to set the members, and does not`);
+    if (members === undefined) throw new Error(`entry ${index} is marked as a change of members, but has none`);
     return members;
   }
 
