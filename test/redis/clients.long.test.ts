@@ -7,7 +7,7 @@ import { execFile, spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { Cluster } from '../support/cluster.js';
+import { Cluster, freePort } from '../support/cluster.js';
 import { root } from '../support/sources.js';
 import { expectSpeed } from '../support/speed.js';
 import { allCommands } from './server.js';
@@ -35,6 +35,11 @@ it.each([
   const args = [`test/redis/programs/${program[0]}`, ...program.slice(1), ...addresses];
   const { stderr } = await run(process.execPath, args, { cwd: root, timeout: 120_000 });
   expect(stderr).toBe('');
+});
+
+it.each(['redis-4', 'redis-5'])('%s connects again although a node still names a dead leader', async (name) => {
+  const args = ['test/redis/failover/stale.mjs', name, (await cluster.leader()).address, String(await freePort())];
+  expect((await run(process.execPath, args, { cwd: root, timeout: 120_000 })).stdout).toBe('OK\n');
 });
 
 it.each(['1', '32'])('redis-benchmark -P %s, and redis-cli', async (depth) => {

@@ -23,10 +23,11 @@ const clients = {
     new Redis({ ...never, sentinels, name: 'mymaster', sentinelRetryStrategy: pause, connectTimeout: 500 }),
   'ioredis cluster': ({ Redis }, nodes) =>
     new Redis.Cluster(nodes, { redisOptions: never, retryDelayOnFailover: 0, clusterRetryStrategy: pause }),
-  'redis cluster': ({ createCluster }, nodes) =>
+  'redis cluster': ({ createCluster }, nodes, name) =>
     createCluster({
       rootNodes: nodes.map((socket) => ({ socket })),
-      defaults,
+      // A node may still name the dead leader. `connectsAgain` goes on only when the attempt to reach that has failed.
+      defaults: name === 'redis' ? defaults : { ...defaults, socket: { reconnectStrategy: false } },
       topologyRefreshOnReconnectionAttemptStrategy: 1,
     }),
   'redis sentinels': ({ createSentinel }, sentinelRootNodes) =>
@@ -38,6 +39,7 @@ async function connect(name, kind, nodes) {
   const client = clients[`${name.split('-')[0]} ${kind}`](
     library.createCluster || library.Redis ? library : library.default,
     nodes,
+    name,
   );
   client.on('error', () => {});
   if (name.startsWith('redis')) await client.connect();
