@@ -1,5 +1,6 @@
 /** Plays cases to a server, whichever it is, and collects the replies. */
-import { connect, type Socket } from 'node:net';
+import type { Socket } from 'node:net';
+import { dial } from '../support/line-client.js';
 import { type Case, type Protocol, request, requestOf } from './fixtures.js';
 import { replyEnd } from './replies.js';
 
@@ -14,7 +15,7 @@ export class RespConnection {
   private wake = (): void => {};
 
   constructor(port: number) {
-    this.socket = connect({ port, host: '127.0.0.1', noDelay: true });
+    this.socket = dial(port).socket.setNoDelay();
     this.socket.setEncoding('latin1');
     this.socket.on('data', (text: string) => {
       this.received += text;
