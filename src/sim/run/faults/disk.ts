@@ -187,6 +187,8 @@ function recluse(stage: Stage, lost: SimNode, excuse: RegExp | undefined): Heal 
   world.network.partition([host], [...stage.nodes.map((node) => node.host), cluster.clients]);
   const node = new SimNode(lost.id, host, lost.store);
   node.disk = lost.disk.fork(node.diskOptions);
+  // The fault that may have filled the original excuses only its own node, and never frees space on the copy.
+  node.disk.capacity = Number.POSITIVE_INFINITY;
   if (excuse) stage.excuse(node, excuse);
   stage.tell('recluse', `starts on what is left on the disk of node ${lost.id}`);
   cluster.start(node);
