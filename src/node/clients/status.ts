@@ -1,6 +1,7 @@
 /** STATUS, MEMBERS and QUIT, which every node answers by itself. */
 
 import { dateText } from '../../env/date-text.js';
+import { toHex } from '../../log/bytes.js';
 import { commands } from '../../protocol/commands.js';
 import type { PartHost } from '../host.js';
 import { isOutgoing, isVoter, takesPart } from '../membership/members.js';
@@ -54,7 +55,7 @@ export type NodeStatus = ReturnType<typeof status>;
 
 /** The state hash and the applied index are from the same moment. */
 function status(node: StatusHost) {
-  const { raft, store } = node;
+  const { raft, store, log } = node;
   const { tls } = node.env.network;
   const stats = store.stats();
   return {
@@ -85,5 +86,10 @@ function status(node: StatusHost) {
     ...(tls ? { certificateExpires: dateText(tls.expires) } : {}),
     counters: stats.counters,
     members: members(node),
+    /** Null until the node belongs to a cluster. */
+    cluster: log.founding ? toHex(log.founding.clusterId) : null,
+    /** The last entry of this node's log, committed or not. */
+    lastIndex: log.lastIndex(),
+    dataVersion: node.versions.active,
   };
 }
