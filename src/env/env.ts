@@ -183,6 +183,8 @@ export interface OpenOptions {
   exclusive?: boolean;
   /** O_DSYNC: every write is durable when it completes. */
   dsync?: boolean;
+  /** Needs no permission to write the file. */
+  readOnly?: boolean;
 }
 
 /** `code`: `missing` (no such file), `exists`, `full` (ENOSPC, EDQUOT), `io` (the rest). The message has the path. */

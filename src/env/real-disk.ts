@@ -141,7 +141,7 @@ function exists(path: string): boolean {
 
 function open(path: string, options: OpenOptions = {}): DiskFile {
   const byFlag = LINUX && constants.O_DSYNC !== undefined;
-  let flags = constants.O_RDWR;
+  let flags = options.readOnly ? constants.O_RDONLY : constants.O_RDWR;
   if (options.create) flags |= constants.O_CREAT;
   if (options.exclusive) flags |= constants.O_EXCL;
   if (options.dsync && byFlag) flags |= constants.O_DSYNC;

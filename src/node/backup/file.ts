@@ -1,0 +1,279 @@
+/**
+ * The backup file: one state of a cluster, independent of any data folder. Later releases keep reading this format.
+ *
+ * A backup is written and read from front to back, so that it can go through a pipe:
+ *
+ * ```
+ *  0  12 B  "DISTRIBUTED\n"
+ * 12  u32   format: 1
+ * 16  frames: one header, any number of records, one end
+ * ```
+ *
+ * A frame:
+ *
+ * ```
+ *  0  u32  kind: 1 header, 2 records, 3 end
+ *  4  u32  length of the body
+ *  8  u32  CRC32C of the bodies of all frames up to and including this one
+ * 12  u32  CRC32C of bytes 0 … 11
+ * 16  body. Header: `BackupHeader` as JSON. Records: whole entries of a snapshot (docs/formats.md). End: empty
+ * ```
+ *
+ * Invariants: a reader returns no byte that it has not verified. The CRC of the bodies runs through the file, so a
+ * frame that is missing, repeated, moved or from another backup is detected. Only the end frame makes a backup complete.
+ */
+import { diskFailure } from '../../env/disk-errors.js';
+import type { Disk, DiskFile } from '../../env/env.js';
+import { getU32, putU32 } from '../../log/bytes.js';
+import { write } from '../../log/files.js';
+import { crc32c } from '../../store/crc32c.js';
+import { isState, type SnapshotState } from '../../store/snapshot.js';
+import { versions } from '../../store/store.js';
+import { NodeError } from '../options.js';
+
+const MAGIC = 'DISTRIBUTED\n';
+const FORMAT = 1;
+const START_BYTES = 16;
+const HEAD_BYTES = 16;
+/** Above the largest record and the largest entry of the log. */
+const MAX_BODY_BYTES = 64 * 1024 ** 2;
+const readBytes = 1024 ** 2;
+
+/** The kinds from `snapshot` on occur only between a node and the saving side (transfer.ts), never in a file. */
+export const FrameKind = { header: 1, records: 2, end: 3, snapshot: 4, entry: 5, failure: 6 } as const;
+
+export interface Frame {
+  readonly kind: number;
+  /** Owned by the receiver, and aligned to 4 bytes. */
+  readonly body: Uint8Array;
+}
+
+export interface BackupHeader {
+  /** The data version in force in `state`. */
+  readonly dataVersion: number;
+  /** The wall clock at the log time of `state`, in ms since the Unix epoch. */
+  readonly dateMs: number;
+  /** The id of the cluster that was saved, 32 hexadecimal digits. */
+  readonly cluster: string;
+  /** What `Store.loadEnd` takes. */
+  readonly state: SnapshotState;
+}
+
+/** Encodes the frames of one backup, in order. */
+export class FrameEncoder {
+  #crc = 0;
+  #hasBegun = false;
+
+  /** The bytes of the next frame; before the first one, also the start of the file. */
+  frame(kind: number, body: Uint8Array = new Uint8Array(0)): Uint8Array {
+    const at = this.#hasBegun ? 0 : START_BYTES;
+    const bytes = Buffer.allocUnsafe(at + HEAD_BYTES + body.length);
+    if (!this.#hasBegun) putU32(bytes, bytes.write(MAGIC, 'latin1'), FORMAT);
+    this.#hasBegun = true;
+    this.#crc = crc32c(body, this.#crc);
+    putU32(bytes, at, kind);
+    putU32(bytes, at + 4, body.length);
+    putU32(bytes, at + 8, this.#crc);
+    putU32(bytes, at + 12, crc32c(bytes, 0, at, at + 12));
+    bytes.set(body, at + HEAD_BYTES);
+    return bytes;
+  }
+
+  header({ dataVersion, dateMs, cluster, state }: BackupHeader): Uint8Array {
+    return this.frame(FrameKind.header, Buffer.from(JSON.stringify({ dataVersion, dateMs, cluster, state })));
+  }
+}
+
+/** Cuts bytes that arrive in any pieces into verified frames. Its methods throw NodeError. */
+export class FrameDecoder {
+  /** What messages call the backup. */
+  readonly #name: string;
+  #part: 'start' | 'head' | 'body' | 'ended' = 'start';
+  /** Receives the present part, which begins at `#offset` in the file. */
+  #bytes = new Uint8Array(START_BYTES);
+  #filled = 0;
+  #offset = 0;
+  #kind = 0;
+  #crc = 0;
+  #expectedCrc = 0;
+
+  constructor(name: string) {
+    this.#name = name;
+  }
+
+  /** Returns the frames that these bytes complete. */
+  push(bytes: Uint8Array): Frame[] {
+    const frames: Frame[] = [];
+    for (let at = 0; at < bytes.length; ) {
+      if (this.#part === 'ended') throw this.damaged('more bytes follow its end');
+      const piece = bytes.subarray(at, at + this.#bytes.length - this.#filled);
+      this.#bytes.set(piece, this.#filled);
+      this.#filled += piece.length;
+      at += piece.length;
+      if (this.#part === 'start') this.#checkMagic();
+      while (this.#filled === this.#bytes.length) this.#complete(frames);
+    }
+    return frames;
+  }
+
+  /** No more bytes come. */
+  end(): void {
+    if (this.#part === 'ended') return;
+    const size = this.#offset + this.#filled;
+    const what = size === 0 ? 'is empty' : `is cut short after ${size} bytes`;
+    throw new NodeError(`${this.#name} ${what}; copy it again, or use another backup`);
+  }
+
+  damaged(what: string): NodeError {
+    return new NodeError(`${this.#name} is damaged: ${what}; copy it again, or use another backup`);
+  }
+
+  /** Decodes the first frame. */
+  header({ kind, body }: Frame): BackupHeader {
+    const header = kind === FrameKind.header ? parseHeader(body) : undefined;
+    if (!header) throw this.damaged('it has no valid header');
+    if (header.dataVersion > versions.newest) throw this.#newer('data version', header.dataVersion, versions.newest);
+    return header;
+  }
+
+  #newer(what: string, found: number, known: number): NodeError {
+    const fact = `has ${what} ${found}, and this program reads up to ${known}`;
+    return new NodeError(`${this.#name} ${fact}; use a newer release of Distributed`);
+  }
+
+  #checkMagic(): void {
+    const found = String.fromCharCode(...this.#bytes.subarray(0, Math.min(this.#filled, MAGIC.length)));
+    if (MAGIC.startsWith(found)) return;
+    const advice = found.startsWith('\x1f\x8b') ? 'unpack it with gunzip first' : '"distributed backup save" makes one';
+    throw new NodeError(`${this.#name} is not a backup of Distributed; ${advice}`);
+  }
+
+  #complete(frames: Frame[]): void {
+    const bytes = this.#bytes;
+    if (this.#part === 'start') {
+      const format = getU32(bytes, MAGIC.length);
+      if (format > FORMAT) throw this.#newer('backup format', format, FORMAT);
+      if (format < FORMAT) throw this.damaged('its format is 0');
+      this.#expect('head', HEAD_BYTES);
+    } else if (this.#part === 'head') {
+      this.#verify(getU32(bytes, 12) === crc32c(bytes, 0, 0, 12) && getU32(bytes, 4) <= MAX_BODY_BYTES);
+      this.#kind = getU32(bytes, 0);
+      this.#expectedCrc = getU32(bytes, 8);
+      this.#expect('body', getU32(bytes, 4));
+    } else {
+      this.#crc = crc32c(bytes, this.#crc);
+      this.#verify(this.#crc === this.#expectedCrc);
+      frames.push({ kind: this.#kind, body: bytes });
+      this.#expect(this.#kind === FrameKind.end ? 'ended' : 'head', HEAD_BYTES);
+    }
+  }
+
+  #verify(isRight: boolean): void {
+    if (!isRight) throw this.damaged(`the checksum of the part at byte ${this.#offset} is wrong`);
+  }
+
+  #expect(part: 'head' | 'body' | 'ended', length: number): void {
+    this.#offset += this.#bytes.length;
+    this.#part = part;
+    this.#bytes = new Uint8Array(length);
+    this.#filled = 0;
+  }
+}
+
+function parseHeader(body: Uint8Array): BackupHeader | undefined {
+  try {
+    const header = JSON.parse(Buffer.from(body).toString()) as BackupHeader;
+    const { dataVersion, dateMs, cluster, state } = header;
+    const hasNumbers = Number.isSafeInteger(dataVersion) && dataVersion >= 1 && Number.isSafeInteger(dateMs);
+    return hasNumbers && /^[0-9a-f]{32}$/.test(cluster) && isState(state) ? header : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** Reads a backup file from front to back. Throws NodeError (damaged, cut short, newer) or DiskError. */
+export class BackupReader {
+  readonly header: BackupHeader;
+  readonly #file: DiskFile;
+  readonly #decoder: FrameDecoder;
+  readonly #buffer = new Uint8Array(readBytes);
+  #frames: Frame[] = [];
+  #position = 0;
+
+  /** Reads the header. The caller must `close` the reader, unless this throws. */
+  constructor(disk: Disk, path: string) {
+    this.#file = disk.open(path, { readOnly: true });
+    this.#decoder = new FrameDecoder(path);
+    try {
+      this.header = this.#decoder.header(this.#frame()!);
+    } catch (error) {
+      this.close();
+      throw error;
+    }
+  }
+
+  /** The next chunk for `Store.loadChunk`; undefined once the whole file has proved complete. */
+  next(): Uint8Array | undefined {
+    for (let frame = this.#frame(); frame; frame = this.#frame()) {
+      if (frame.kind === FrameKind.records) return frame.body;
+      if (frame.kind !== FrameKind.end) throw this.#decoder.damaged(`it has a part of the unknown kind ${frame.kind}`);
+    }
+    return undefined;
+  }
+
+  close(): void {
+    this.#file.close();
+  }
+
+  #frame(): Frame | undefined {
+    while (this.#frames.length === 0) {
+      const read = this.#file.readSync(this.#buffer, this.#position);
+      if (read === 0) {
+        this.#decoder.end();
+        return undefined;
+      }
+      this.#position += read;
+      this.#frames = this.#decoder.push(this.#buffer.subarray(0, read));
+    }
+    return this.#frames.shift();
+  }
+}
+
+/** A state, as it goes into a backup. */
+export interface Backup {
+  readonly header: BackupHeader;
+  /** Chunks of whole entries. */
+  readonly chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
+}
+
+/** The bytes of a backup file. The end frame comes only if `chunks` ends without an error. */
+export async function* encodeBackup({ header, chunks }: Backup): AsyncGenerator<Uint8Array> {
+  const encoder = new FrameEncoder();
+  yield encoder.header(header);
+  for await (const chunk of chunks) if (chunk.length > 0) yield encoder.frame(FrameKind.records, chunk);
+  yield encoder.frame(FrameKind.end);
+}
+
+/**
+ * Writes a backup under the name `temporary`, which must be unused and in the folder of `path`, and renames it when it
+ * is complete and durable. Returns its size. After an error neither name has changed.
+ */
+export async function writeBackup(disk: Disk, path: string, temporary: string, backup: Backup): Promise<number> {
+  const file = disk.open(temporary, { create: true, exclusive: true });
+  let size = 0;
+  try {
+    for await (const bytes of encodeBackup(backup)) {
+      await write(file, bytes, size);
+      size += bytes.length;
+    }
+    file.syncSync();
+    file.close();
+    disk.rename(temporary, path);
+  } catch (error) {
+    file.close();
+    diskFailure(() => disk.unlink(temporary));
+    throw error;
+  }
+  disk.syncDir(path.replace(/[^/\\]*$/, '') || '.');
+  return size;
+}
