@@ -29,10 +29,11 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   node: ['protocol', 'transport', 'raft', 'log', 'store', 'env'],
   client: ['protocol'],
   reader: ['kernel'],
-  embed: ['reader', 'client', 'node', 'protocol', 'store', 'kernel', 'env'],
+  monitor: ['node', 'env'],
+  embed: ['monitor', 'reader', 'client', 'node', 'protocol', 'store', 'kernel', 'env'],
   sim: ['node', 'protocol', 'transport', 'raft', 'log', 'store', 'kernel', 'env'],
   bench: ['node', 'protocol', 'transport', 'raft', 'log', 'store', 'kernel', 'env', 'client'],
-  cli: ['bench', 'sim', 'client', 'node', 'protocol', 'transport', 'raft', 'log', 'store', 'kernel', 'env'],
+  cli: ['monitor', 'bench', 'sim', 'client', 'node', 'protocol', 'transport', 'raft', 'log', 'store', 'kernel', 'env'],
 };
 /** These folders may also use each other's types. */
 const seams: Readonly<Record<string, readonly string[]>> = {

@@ -3,6 +3,7 @@ import type { Socket as NetSocket } from 'node:net';
 import { parentPort, workerData } from 'node:worker_threads';
 import { realEnv } from '../env/real.js';
 import { RealSocket } from '../env/real-socket.js';
+import { Monitor } from '../monitor/monitor.js';
 import { NodeError, type RunningNode, StrayError, startNode } from '../node/main.js';
 import type { NodeLog } from '../node/options.js';
 import { makeTls } from '../node/tls.js';
@@ -22,13 +23,16 @@ let startupEnd = 0;
 let store: WasmStore | undefined;
 let readerSlots: ReaderSlots | undefined;
 let node: RunningNode | undefined;
+let monitor: Monitor | undefined;
 
 /** Begins again while the node finds that it founded a cluster by mistake. Resolves with the reason of its end. */
 async function serve(): Promise<Error> {
   const log: NodeLog = (level, text) => tell({ type: 'log', level, text });
   const env = realEnv(tls && makeTls(tls, options.id, log));
+  const start = () => startNode(env, { ...options, ...(options.store === 'wasm' && { makeStore: shareStore }), log });
+  monitor = await Monitor.open(options);
   for (;;) {
-    node = await startNode(env, { ...options, ...(options.store === 'wasm' && { makeStore: shareStore }), log });
+    node = await (monitor?.watch(start) ?? start());
     let reason = await Promise.race([node.failed, node.settled]);
     if (reason === undefined) {
       startupEnd = performance.now() + startupMs;
@@ -62,10 +66,11 @@ function endReaders(): void {
 async function stop(): Promise<void> {
   await node?.stop();
   endReaders();
-  end(undefined);
+  await end(undefined);
 }
 
-function end(reason: string | undefined): void {
+async function end(reason: string | undefined): Promise<void> {
+  await monitor?.close();
   tell({ type: 'ended', reason });
   parentPort!.close();
 }

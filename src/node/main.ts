@@ -30,7 +30,10 @@ import type { LoggedUsers } from './users/users.js';
 export type { NodeOptions } from './options.js';
 export { defaultNodeOptions, NodeError, RemovedError, StrayError, WrongPortError } from './options.js';
 
-export type RunningNode = Pick<Run, 'address' | 'listens' | 'settled' | 'connections' | 'accept' | 'stop' | 'failed'>;
+export type RunningNode = Pick<
+  Run,
+  'address' | 'listens' | 'settled' | 'connections' | 'accept' | 'stop' | 'failed' | 'obstacle'
+>;
 
 /**
  * Starts a node, which accepts clients when this resolves, with a quorum or without. Rejects with a NodeError: one line
@@ -178,6 +181,11 @@ export class Run {
   /** Number of connected clients. */
   get connections(): number {
     return this.node.connections.size;
+  }
+
+  /** Why the node is not ready for clients; undefined if it is. Only a node with `httpPort` finds that out. */
+  get obstacle(): string | undefined {
+    return this.node.readiness.obstacle;
   }
 
   get stopping(): boolean {

@@ -61,6 +61,7 @@ import { CertificateExpiry } from './health/certificate-expiry.js';
 import { ClusterSpace } from './health/free-space.js';
 import { handOver, SlowDisk } from './health/handover.js';
 import { Leaderless } from './health/leaderless.js';
+import { Readiness } from './health/readiness.js';
 import { SelfCheck } from './health/self-check.js';
 import type { BaseHost } from './host.js';
 import type { Links } from './links.js';
@@ -127,6 +128,7 @@ export class Node {
   readonly selfCheck: SelfCheck;
   readonly freeSpace: ClusterSpace;
   readonly capacity: Capacity;
+  readonly readiness = new Readiness(this);
   readonly #writes = new GroupCommit(this);
   readonly #expiry: ExpiryClock;
   readonly #certificateExpiry: CertificateExpiry;
@@ -315,8 +317,11 @@ export class Node {
       const message = messages[i]!;
       this.links.send(message.type === 'readable' && message.index >= 0 ? { ...message, logTime } : message);
     }
-    for (let i = 0; i < reads.length; i++)
-      this.reads.answer(reads[i]!.id, reads[i]!.index, reads[i]!.logTime ?? logTime);
+    for (let i = 0; i < reads.length; i++) {
+      const read = reads[i]!;
+      if (read.id < 0) this.readiness.answer(read.id, read.index);
+      else this.reads.answer(read.id, read.index, read.logTime ?? logTime);
+    }
   }
 
   /** Leader, term or role have changed, or the node has repaired its log. */
@@ -330,6 +335,7 @@ export class Node {
     if (raft.role === 'leader') log('info', `leader of term ${raft.term}`);
     else if (raft.leader !== 0) log('info', `follows node ${raft.leader} in term ${raft.term}`);
     this.#announcer.look();
+    this.readiness.look(this.now());
     this.#sendAgain();
   }
 
@@ -515,6 +521,7 @@ export class Node {
     this.freeSpace.repeat(now);
     this.connections.look(now);
     this.#certificateExpiry.look();
+    this.readiness.look(now);
     this.localAdmin.look();
     this.#announcer.look();
     this.pubsub.relay.look();
@@ -550,6 +557,7 @@ export class Node {
   fail(error: Error): void {
     if (this.#stopped) return;
     this.#halt();
+    this.readiness.end(error.message);
     this.connections.destroy();
     this.#host.fail(error);
   }
@@ -568,6 +576,7 @@ export class Node {
   async stop(): Promise<void> {
     if (this.#stopped) return;
     const { raft, connections } = this;
+    this.readiness.end('this node is stopping');
     if (raft?.role === 'leader' && raft.chooseSuccessor() !== 0) await handOver(this, 0, handOverMs);
     if (this.#stopped) return;
     this.procedures.threads.stop();

@@ -4,6 +4,7 @@ import { isIP } from 'node:net';
 import { resolve } from 'node:path';
 import { isLoopback, isWildcard, parseAddress } from '../../client/address.js';
 import { realEnv } from '../../env/real.js';
+import { Monitor } from '../../monitor/monitor.js';
 import { NodeError, RemovedError, StrayError, startNode } from '../../node/main.js';
 import { hostFlags, type LogLevel, type NodeLog, type NodeOptions } from '../../node/options.js';
 import type { NodeTls } from '../../node/tls.js';
@@ -25,19 +26,23 @@ const maxStopMs = 15_000;
 
 /** Runs a node until it stops, on request or because of an error. Resolves with the exit code. */
 export async function runNode(options: NodeCommandOptions): Promise<number> {
+  let monitor: Monitor | undefined;
   try {
-    await serve(options);
+    monitor = await Monitor.open(options);
+    await serve(options, monitor);
     return 0;
   } catch (error) {
     if (!(error instanceof NodeError)) throw error;
     tell(lastLine(options.id, error));
     await report(endReport(error));
     return error instanceof RemovedError ? 0 : 1;
+  } finally {
+    await monitor?.close();
   }
 }
 
 /** Resolves when the node has stopped on request; rejects with the error that ended it. */
-async function serve(options: NodeCommandOptions): Promise<void> {
+async function serve(options: NodeCommandOptions, monitor: Monitor | undefined): Promise<void> {
   const { logLevel, tls, ...nodeOptions } = options;
   const print = logToStderr(logLevel);
   const log: NodeLog = (level, text, mark) => {
@@ -59,7 +64,8 @@ async function serve(options: NodeCommandOptions): Promise<void> {
   }
   const stopRequested = untilStopRequested();
   const env = realEnv(tls && makeTls(tls, nodeOptions.id, log));
-  const start = () => startNode(env, { ...nodeOptions, log });
+  const startUnwatched = () => startNode(env, { ...nodeOptions, log });
+  const start = () => monitor?.watch(startUnwatched) ?? startUnwatched();
   let node = await start();
   let reason = await Promise.race([stopRequested, node.failed, node.settled]);
   if (reason === undefined) {

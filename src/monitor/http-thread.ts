@@ -1,0 +1,56 @@
+/** The thread of the HTTP listener (monitor.ts). It serves three paths, and nothing that changes the node. */
+import { createServer, type IncomingMessage } from 'node:http';
+import type { Socket } from 'node:net';
+import { parentPort, workerData } from 'node:worker_threads';
+import { realClock, realTimers } from '../env/real-time.js';
+import type { Answer, FromListener, ListenerData, ToListener } from './messages.js';
+import { NodeLink } from './node-link.js';
+
+/** Each connection takes one of the file descriptors that the node keeps for its log. */
+const maxConnections = 16;
+
+const { host, port } = workerData as ListenerData;
+const tell = (message: FromListener): void => parentPort!.postMessage(message);
+const node = new NodeLink({ clock: realClock, timers: realTimers }, (question) => tell({ type: 'question', question }));
+parentPort!.on('message', (message: ToListener) => node.receive(message));
+
+type Reply = readonly [status: number, body: string, headers?: Readonly<Record<string, string>>];
+
+const verdict = ({ obstacle }: Answer): Reply => (obstacle === undefined ? [200, 'ok\n'] : [503, `${obstacle}\n`]);
+
+const paths = new Map<string, () => Promise<Reply>>([
+  ['/livez', async () => verdict(node.alive())],
+  ['/readyz', async () => verdict(await node.ask('ready'))],
+]);
+
+async function replyTo({ url = '', method }: IncomingMessage): Promise<Reply> {
+  const serve = paths.get(url.split('?')[0]!);
+  if (!serve) return [404, `this port has only ${[...paths.keys()].join(', ')}\n`];
+  return method === 'GET' || method === 'HEAD' ? serve() : [405, 'use GET\n', { allow: 'GET, HEAD' }];
+}
+
+const server = createServer(async (request, response) => {
+  const [status, body, headers] = await replyTo(request);
+  response.writeHead(status, { 'content-type': 'text/plain; charset=utf-8', 'cache-control': 'no-store', ...headers });
+  response.end(body);
+});
+
+// The oldest connection makes way for a new one: if idle ones could keep a probe out, a healthy node would be killed.
+const sockets = new Set<Socket>();
+server.on('connection', (socket) => {
+  sockets.add(socket.once('close', () => sockets.delete(socket)));
+  if (sockets.size <= maxConnections) return;
+  const [oldest] = sockets;
+  sockets.delete(oldest!.destroy());
+});
+
+server.on('error', ({ code, message }: NodeJS.ErrnoException) => {
+  // A failed accept costs one connection.
+  if (server.listening) return;
+  const refusal =
+    code === 'EADDRINUSE'
+      ? `port ${port} on ${host} is in use by another process; choose another with --http-port`
+      : `cannot listen for HTTP on port ${port} of ${host} (${code ?? message}); check --http-host and --http-port`;
+  tell({ type: 'opened', refusal });
+});
+server.listen(port, host, () => tell({ type: 'opened' }));

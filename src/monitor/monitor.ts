@@ -1,0 +1,79 @@
+/**
+ * The HTTP listener for probes and metrics (`--http-port`), as the node's thread sees it.
+ *
+ * Concept: the listener runs on a thread of its own (http-thread.ts), because a starting node verifies its snapshot
+ * without returning to its event loop, and `/livez` has to answer meanwhile. For everything else the listener asks the
+ * node's thread, which answers between two loop iterations. The listener outlives the node: a node that starts again,
+ * or has stopped in a process that keeps running, is alive and unready.
+ *
+ * Invariant: only that thread loads `node:http` and prom-client, so a node without the flag pays for neither.
+ */
+import { Worker } from 'node:worker_threads';
+import { packageFile } from '../env/package-files.js';
+import type { RunningNode } from '../node/main.js';
+import { NodeError, type NodeOptions } from '../node/options.js';
+import type { Answer, FromListener, ListenerData, Question, ToListener } from './messages.js';
+
+type Watched = Pick<RunningNode, 'obstacle'>;
+
+export class Monitor {
+  readonly #thread: Worker;
+  #node: Watched | undefined;
+
+  private constructor(workerData: ListenerData) {
+    // The flags of a program that embeds a node, such as --import and --input-type, are not meant for this thread.
+    this.#thread = new Worker(packageFile('dist/monitor/http-thread.js'), { workerData, execArgv: [] });
+  }
+
+  /** Resolves when the port is open; with undefined if the options name none. Rejects with a NodeError. */
+  static async open(
+    options: Pick<NodeOptions, 'host' | 'port' | 'httpHost' | 'httpPort'>,
+  ): Promise<Monitor | undefined> {
+    const { httpPort: port, httpHost: host = options.host } = options;
+    if (port === undefined) return undefined;
+    if (port === options.port && host === options.host)
+      throw new NodeError(`port ${port} is that of clients and peers; choose another with --http-port`);
+    const monitor = new Monitor({ host: host === 'localhost' ? '127.0.0.1' : host, port });
+    const refusal = await monitor.#listen();
+    if (refusal === undefined) return monitor;
+    await monitor.close();
+    throw new NodeError(refusal);
+  }
+
+  #listen(): Promise<string | undefined> {
+    return new Promise((resolve, reject) => {
+      // Only for the start: a later error of the thread is a bug, and ends the process like any other.
+      this.#thread.once('error', reject);
+      this.#thread.on('message', (message: FromListener) => {
+        if (message.type === 'question') this.#tell({ type: 'answer', answer: this.#answer(message.question) });
+        else {
+          this.#thread.off('error', reject);
+          resolve(message.refusal);
+        }
+      });
+    });
+  }
+
+  /** Runs the start of a node, which may block this thread for any time, and reports on that node from then on. */
+  async watch<T extends Watched>(start: () => Promise<T>): Promise<T> {
+    this.#node = undefined;
+    this.#tell({ type: 'starting', isStarting: true });
+    const node = await start();
+    this.#node = node;
+    this.#tell({ type: 'starting', isStarting: false });
+    return node;
+  }
+
+  async close(): Promise<void> {
+    await this.#thread.terminate();
+  }
+
+  #answer(question: Question): Answer {
+    if (!this.#node) return { obstacle: 'this node is starting' };
+    return { obstacle: question === 'ready' ? this.#node.obstacle : undefined };
+  }
+
+  #tell(message: ToListener): void {
+    this.#thread.postMessage(message);
+  }
+}

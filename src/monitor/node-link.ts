@@ -1,0 +1,71 @@
+/** What the HTTP listener knows of the node's thread, which may be blocked: by a long start, or by a bug. */
+import type { Clock, Timers } from '../env/env.js';
+import type { Answer, Question, ToListener } from './messages.js';
+
+/** A request waits this long for the node. */
+const patienceMs = 3_000;
+/** A started node that leaves a question open for this long hangs. No step of its loop takes nearly as long. */
+const hungMs = 60_000;
+
+interface Time {
+  readonly clock: Pick<Clock, 'monotonic'>;
+  readonly timers: Pick<Timers, 'after'>;
+}
+
+interface Open {
+  readonly question: Question;
+  since: number;
+  readonly waiting: Set<(answer: Answer) => void>;
+}
+
+export class NodeLink {
+  readonly #env: Time;
+  readonly #send: (question: Question) => void;
+  /** At most one of each question, so that requests to a blocked node pile up nowhere. */
+  readonly #open: Open[] = [];
+  #isStarting = true;
+
+  constructor(env: Time, send: (question: Question) => void) {
+    this.#env = env;
+    this.#send = send;
+  }
+
+  receive(message: ToListener): void {
+    if (message.type === 'answer') for (const resolve of this.#open.shift()!.waiting) resolve(message.answer);
+    else {
+      this.#isStarting = message.isStarting;
+      for (const open of this.#open) open.since = this.#env.clock.monotonic();
+    }
+  }
+
+  /** Answers at once, from the questions that earlier calls have left open. */
+  alive(): Answer {
+    if (this.#isStarting) return {};
+    const silentMs = this.#env.clock.monotonic() - this.#pose('alive').since;
+    return silentMs < hungMs ? {} : { obstacle: `this node has not answered for ${Math.floor(silentMs / 1000)} s` };
+  }
+
+  ask(question: Question): Promise<Answer> {
+    if (this.#isStarting) return Promise.resolve({ obstacle: 'this node is starting' });
+    const { waiting } = this.#pose(question);
+    return new Promise((resolve) => {
+      const end = (answer: Answer): void => {
+        timer.cancel();
+        waiting.delete(end);
+        resolve(answer);
+      };
+      const obstacle = `this node has not answered for ${patienceMs / 1000} s`;
+      const timer = this.#env.timers.after(patienceMs, () => end({ obstacle }));
+      waiting.add(end);
+    });
+  }
+
+  #pose(question: Question): Open {
+    const found = this.#open.find((open) => open.question === question);
+    if (found) return found;
+    const open: Open = { question, since: this.#env.clock.monotonic(), waiting: new Set() };
+    this.#open.push(open);
+    this.#send(question);
+    return open;
+  }
+}

@@ -1,0 +1,83 @@
+/**
+ * Whether a load balancer should send clients to this node (`/readyz`).
+ *
+ * Once a second the node asks Raft for a read index, as a linearizable read does. The answer proves that a majority
+ * followed one leader after the question, and applying that index proves that this node has caught up. So an idle
+ * cluster stays ready without writing, and a node that is cut off, leader or not, gets no answer.
+ *
+ * Invariant: a proof counts from its question, not from its answer. So no node is ready 5 s after it was cut off.
+ */
+import type { Consensus } from '../consensus.js';
+import type { PartHost } from '../host.js';
+
+/** How long a proof holds. */
+const validMs = 5_000;
+/** A lease answers without asking anyone. A longer one than this would leave a proof too little time. */
+const maxLeaseMs = 2_000;
+
+interface ReadinessHost extends PartHost {
+  readonly consensus: Pick<Consensus, 'raftForInput'>;
+  readonly snapshots: { readonly wrong: boolean; readonly loading: boolean };
+}
+
+interface Probe {
+  /** Negative, so that it is not the number of a batch of reads (read-barrier.ts). */
+  readonly id: number;
+  readonly validUntil: number;
+  /** Undefined until a majority has confirmed it. */
+  index: number | undefined;
+}
+
+export class Readiness {
+  readonly #host: ReadinessHost;
+  #probes: Probe[] = [];
+  #lastId = 0;
+  #ended: string | undefined;
+
+  constructor(host: ReadinessHost) {
+    this.#host = host;
+  }
+
+  /** Asks for a new proof. To be called every second, and for a new leader. Does nothing without an HTTP listener. */
+  look(now: number): void {
+    const { options, consensus } = this.#host;
+    if (options.httpPort === undefined) return;
+    const raft = consensus.raftForInput();
+    for (const { id, validUntil } of this.#probes) if (validUntil <= now) raft?.cancelRead(id);
+    this.#probes = this.#probes.filter(({ validUntil }) => validUntil > now);
+    const leaseMs = options.read === 'lease' ? Math.min(options.electionMs[0], maxLeaseMs) : 0;
+    this.#probes.push({ id: --this.#lastId, validUntil: now + validMs - leaseMs, index: undefined });
+    raft?.readIndex(this.#lastId);
+    this.#host.wake();
+  }
+
+  /** Raft's answer; -1: no node could answer. */
+  answer(id: number, index: number): void {
+    const probe = this.#probes.find((one) => one.id === id);
+    if (probe && index >= 0) probe.index = index;
+  }
+
+  /** The node will not be ready again. */
+  end(reason: string): void {
+    this.#ended = reason;
+  }
+
+  /** Why the node is not ready; undefined if it is. */
+  get obstacle(): string | undefined {
+    const { raft, snapshots, store } = this.#host;
+    if (this.#ended !== undefined) return this.#ended;
+    if (!raft) return 'this node belongs to no cluster yet';
+    if (!raft.isVoter) return 'this node is not a voter';
+    if (raft.abstaining) return 'this node repairs its log';
+    if (snapshots.wrong) return 'the state of this node differs from that of the majority';
+    if (snapshots.loading) return 'this node loads a snapshot';
+    const now = this.#host.now();
+    const indexes = this.#probes.flatMap(({ index, validUntil }) => (validUntil > now ? (index ?? []) : []));
+    if (indexes.length === 0)
+      return `no majority was confirmed within 5 s${raft.leader === 0 ? ': this node knows no leader' : ''}`;
+    const needed = Math.min(...indexes);
+    return store.applied < needed
+      ? `this node catches up: it has applied entry ${store.applied} of ${needed}`
+      : undefined;
+  }
+}

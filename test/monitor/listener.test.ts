@@ -1,0 +1,117 @@
+import { once } from 'node:events';
+import { connect, createServer } from 'node:net';
+import { join } from 'node:path';
+import { Worker } from 'node:worker_threads';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import type { Question } from '../../src/monitor/messages.js';
+import { Monitor } from '../../src/monitor/monitor.js';
+import { NodeLink } from '../../src/monitor/node-link.js';
+import { freePort, NodePlace, removeFolder, runProgram, temporaryFolder, until } from '../support/cluster.js';
+
+async function get(port: number, path: string, method = 'GET'): Promise<[number, string]> {
+  const response = await fetch(`http://127.0.0.1:${port}${path}`, { method });
+  return [response.status, await response.text()];
+}
+
+function folder(): string {
+  const made = temporaryFolder();
+  onTestFinished(() => removeFolder(made));
+  return join(made, 'node');
+}
+
+async function open(): Promise<{ monitor: Monitor; port: number }> {
+  const port = await freePort();
+  const monitor = (await Monitor.open({ host: '127.0.0.1', port: 1, httpPort: port }))!;
+  onTestFinished(() => monitor.close());
+  return { monitor, port };
+}
+
+describe('the HTTP listener', () => {
+  it('serves the probes of a node and nothing else, and lets it stop', async () => {
+    const http = await freePort();
+    const node = new NodePlace({
+      id: 1,
+      port: await freePort(),
+      directory: folder(),
+      args: ['--http-port', `${http}`],
+    });
+    onTestFinished(() => node.kill());
+    await node.start();
+    await until('it is ready', 20_000, async () => (await get(http, '/readyz'))[0] === 200 || undefined);
+    expect(await get(http, '/livez?verbose')).toEqual([200, 'ok\n']);
+    expect(await get(http, '/readyz', 'HEAD')).toEqual([200, '']);
+    expect((await get(http, '/readyz', 'POST'))[0]).toBe(405);
+    expect((await get(http, '/'))[0]).toBe(404);
+    expect((await node.terminate()).code).toBe(0);
+  });
+
+  it('answers while a start blocks the thread of the node', async () => {
+    const { monitor, port } = await open();
+    const done = new Int32Array(new SharedArrayBuffer(4));
+    const prober = new Worker(
+      `const { workerData: { port, done }, parentPort } = require('node:worker_threads');
+      const get = (path) => fetch('http://127.0.0.1:' + port + path).then(async (r) => [r.status, await r.text()]);
+      Promise.all([get('/livez'), get('/readyz')]).then((answers) => {
+        parentPort.postMessage(answers);
+        Atomics.store(done, 0, 1);
+        Atomics.notify(done, 0);
+      });`,
+      { eval: true, workerData: { port, done } },
+    );
+    const answers = once(prober, 'message');
+    await monitor.watch(async () => {
+      expect(Atomics.wait(done, 0, 0, 20_000)).toBe('ok');
+      return { obstacle: 'some reason' };
+    });
+    expect((await answers)[0]).toEqual([
+      [200, 'ok\n'],
+      [503, 'this node is starting\n'],
+    ]);
+    await prober.terminate();
+    expect(await get(port, '/readyz')).toEqual([503, 'some reason\n']);
+  });
+
+  it('closes the oldest of too many connections, and goes on answering', async () => {
+    const { port } = await open();
+    const first = connect(port, '127.0.0.1').resume();
+    await once(first, 'connect');
+    const others = Array.from({ length: 16 }, () => connect(port, '127.0.0.1').resume());
+    await once(first, 'close');
+    expect(await get(port, '/livez')).toEqual([200, 'ok\n']);
+    for (const socket of others) socket.destroy();
+  });
+
+  it('names a port that is in use', async () => {
+    const port = await freePort();
+    const other = createServer().listen(port, '127.0.0.1');
+    onTestFinished(() => void other.close());
+    const run = await runProgram(['--port', '0', '--data-dir', folder(), '--http-port', `${port}`]);
+    expect(run.stderr).toBe(
+      `distributed: port ${port} on 127.0.0.1 is in use by another process; choose another with --http-port\n`,
+    );
+    expect(run.code).toBe(1);
+  });
+});
+
+it('a node whose thread is silent is unready after 3 s, and dead after 60 s unless it starts', async () => {
+  let now = 0;
+  const timeOuts: (() => void)[] = [];
+  const after = (_: number, call: () => void) => ({ cancel: () => {}, at: timeOuts.push(call) });
+  const sent: Question[] = [];
+  const link = new NodeLink({ clock: { monotonic: () => now }, timers: { after } }, (asked) => sent.push(asked));
+  link.alive();
+  now += 3_600_000;
+  expect(link.alive()).toEqual({});
+  link.receive({ type: 'starting', isStarting: false });
+  link.alive();
+  now += 59_000;
+  expect(link.alive()).toEqual({});
+  now += 1_000;
+  expect(link.alive()).toEqual({ obstacle: 'this node has not answered for 60 s' });
+  const ready = link.ask('ready');
+  timeOuts[0]!();
+  expect(await ready).toEqual({ obstacle: 'this node has not answered for 3 s' });
+  expect(sent).toEqual(['alive', 'ready']);
+  link.receive({ type: 'answer', answer: {} });
+  expect(link.alive()).toEqual({});
+});
