@@ -16,7 +16,7 @@ import { type Address, formatAddress, isLoopback, isWildcard, parseAddress, with
 import { connectionLimit } from '../env/descriptors.js';
 import { memoryOfProcess } from '../env/memory.js';
 import { launchOptionTable, nodeOptionTable, optionTable } from '../node/option-table.js';
-import { defaultNodeOptions, type LogLevel, type PeerAddress } from '../node/options.js';
+import { addressConflict, defaultNodeOptions, type LogLevel } from '../node/options.js';
 import type { ClusterRequest } from '../protocol/cluster.js';
 import { addCert } from './admin/cert.js';
 import { addUser } from './admin/user-commands.js';
@@ -192,7 +192,7 @@ function peersOrJoin(command: Command) {
 function nodeOptions(command: Command) {
   const flags = readFlags(command, launchOptionTable);
   const options = { ...defaultNodeOptions, ...readFlags(command, nodeOptionTable), ...peersOrJoin(command) };
-  const { id, host, port, peers, heartbeatMs, electionMs } = options;
+  const { id, host, peers, heartbeatMs, electionMs } = options;
   const tls = tlsOfNode(flags, host, flags.insecure === true);
   if (!isLoopback(host) && !flags.insecure && !tls?.policy.isRequired)
     throw new CliError(
@@ -205,7 +205,7 @@ function nodeOptions(command: Command) {
       2,
     );
   if (peers && options.join) throw new CliError('--peers begins a cluster, --join enters one; pass one of them', 2);
-  if (peers) checkPeers(peers, id, port);
+  checkAddress(options);
   return {
     ...options,
     ...(isWildcard(host) ? { publicHost: hostname() } : {}),
@@ -213,15 +213,17 @@ function nodeOptions(command: Command) {
     ...connectionLimit(options.maxConnections),
     memoryBytes: Math.floor(memoryOfProcess() / flags.memoryShares),
     logLevel: flags.logLevel,
+    stayRemoved: flags.stayRemoved === true,
     tls,
   };
 }
 
-function checkPeers(peers: readonly PeerAddress[], id: number, port: number): void {
-  const own = peers.find((peer) => peer.id === id);
-  if (!own) throw new CliError(`--peers lists all members; node ${id}, which this is (--id), is not among them`, 2);
-  if (parseAddress(own.address).port !== port)
-    throw new CliError(`--peers says that node ${id} is at ${own.address}, but --port is ${port}`, 2);
+function checkAddress(options: Parameters<typeof addressConflict>[0]): void {
+  const { id, peers, advertise } = options;
+  if (peers && advertise === undefined && peers.every((peer) => peer.id !== id))
+    throw new CliError(`--peers lists all members; node ${id}, which this is (--id), is not among them`, 2);
+  const conflict = addressConflict(options);
+  if (conflict) throw new CliError(conflict, 2);
 }
 
 // ── A cluster on this machine ────────────────────────────────────────────────────────────────────────────────────────

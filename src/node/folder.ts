@@ -112,10 +112,17 @@ export function addressesToAsk({ id, host, peers, join, firstNode }: NodeOptions
   return isLoopback(host) ? [firstNode] : undefined;
 }
 
+/** An empty node that `--peers` does not list joins the nodes that it does, so that all nodes can have the same list. */
+export function withJoin(options: NodeOptions, log: Log): NodeOptions {
+  const { id, peers } = options;
+  if (log.founding || !peers || peers.some((peer) => peer.id === id)) return options;
+  return { ...options, peers: undefined, join: peers.map((peer) => peer.address) };
+}
+
 /** Throws if an empty node can neither join nor found a cluster. */
 function checkFirstStart(options: NodeOptions): void {
-  const { id, host, port, publicHost, dataDir, peers, join } = options;
-  const own = formatAddress({ host: publicHost ?? host, port });
+  const { id, host, port, publicHost, advertise, dataDir, peers, join } = options;
+  const own = advertise ?? formatAddress({ host: publicHost ?? host, port });
   if (join?.every((address) => address === own))
     throw new NodeError(`--join ${own} names only this node itself; pass the addresses of members of the cluster`);
   if (peers || id === 1 || addressesToAsk(options)) return;
@@ -129,7 +136,7 @@ function checkFirstStart(options: NodeOptions): void {
  * uses the address at which it was started.
  */
 export function ownAddress(
-  { id, peers, host, publicHost }: NodeOptions,
+  { id, peers, host, publicHost, advertise }: NodeOptions,
   log: Log,
   roster: Roster,
   port: number,
@@ -138,7 +145,7 @@ export function ownAddress(
   const alone = here.length === 1 && roster.own !== undefined;
   const known = alone ? undefined : roster.own;
   const told = !log.founding || peers?.length === 1 ? peers?.find((peer) => peer.id === id) : undefined;
-  return known?.address ?? told?.address ?? formatAddress({ host: publicHost ?? host, port });
+  return known?.address ?? advertise ?? told?.address ?? formatAddress({ host: publicHost ?? host, port });
 }
 
 /** Compares the flags with the folder. Throws NodeError if the node must not start with them, and warns of the rest. */
@@ -147,18 +154,26 @@ export function checkFlags(env: Env, options: NodeOptions, log: Log, roster: Ros
     checkFirstStart(options);
     return;
   }
-  const { peers, join } = options;
+  const { peers, join, advertise } = options;
   const here = roster.members.filter(takesPart);
   const [stray] = readNote(env.disk, options.dataDir, 'stray');
   if (stray !== undefined) throw new NodeError(stray);
-  if (peers && !samePeers(peers, here) && Math.max(peers.length, here.length) > 1)
+  // With --advertise, all nodes of a cluster that has grown may still have the list of its founders.
+  const named = advertise === undefined ? here : here.filter(({ id }) => peers?.some((peer) => peer.id === id));
+  if (peers && !samePeers(peers, named) && Math.max(peers.length, here.length) > 1)
     options.log('warn', `--peers is ignored: the data folder says ${describe(here)}`);
   if (join) options.log('warn', '--join is ignored: the data folder belongs to a cluster already');
   if (here.length > 1 && roster.own) checkPlace(options, roster.own.address, port, env.network.tls?.isRequired);
 }
 
 /** Throws NodeError if the node does not listen at `known`, where the other members expect it. */
-function checkPlace({ id, host, peers, log }: NodeOptions, known: string, port: number, requiresTls?: boolean): void {
+function checkPlace(options: NodeOptions, known: string, port: number, requiresTls?: boolean): void {
+  const { id, host, peers, advertise, log } = options;
+  if (advertise === known) return;
+  if (advertise !== undefined)
+    throw new NodeError(
+      `the cluster knows node ${id} at ${known}, not at ${advertise}; start it with --advertise ${known}`,
+    );
   // If `--peers` has the known address, the operator uses another one to listen on purpose, behind a proxy or a port
   // mapping. The program warns of it.
   const isMeant = peers?.some((peer) => peer.id === id && peer.address === known);

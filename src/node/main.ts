@@ -10,11 +10,11 @@
 import type { Env, Listener, Socket } from '../env/env.js';
 import { ListenError } from '../env/env.js';
 import type { Crc32c, Log } from '../log/types.js';
-import { formatAddress, parseAddress } from '../protocol/address.js';
+import { formatAddress } from '../protocol/address.js';
 import { ForgottenError } from '../raft/invariant.js';
 import { crc32c } from '../store/crc32c.js';
 import type { Store, StoreOptions } from '../store/store.js';
-import { checkFlags, isInUse, openFolder, ownAddress, whenFree } from './folder.js';
+import { checkFlags, isInUse, openFolder, ownAddress, whenFree, withJoin } from './folder.js';
 import { heapBytes } from './health/memory.js';
 import { Links } from './links.js';
 import { judgeCertificate } from './membership/certificates.js';
@@ -23,7 +23,7 @@ import { describe } from './membership/founding.js';
 import { isOutgoing, isVoter } from './membership/members.js';
 import { Roster, type Scan, scanMembers } from './membership/roster.js';
 import { Node } from './node.js';
-import { NodeError, type NodeOptions } from './options.js';
+import { addressConflict, NodeError, type NodeOptions } from './options.js';
 import { restoreAll } from './snapshots/restore.js';
 import type { LoggedUsers } from './users/users.js';
 
@@ -72,7 +72,7 @@ export async function startNode(env: Env, options: NodeOptions): Promise<Running
     checksum = store.crc32c;
     await restoreAll(store, log, env.timers);
     const { settings, users } = await scanMembers(log, env.timers);
-    const run = new Run({ env, options, log, store, nonce, listener, settings, users });
+    const run = new Run({ env, options: withJoin(options, log), log, store, nonce, listener, settings, users });
     accept = (socket) => run.accept(socket);
     for (const socket of waiting) {
       run.accept(socket);
@@ -88,11 +88,11 @@ export async function startNode(env: Env, options: NodeOptions): Promise<Running
 }
 
 function checkPeers(options: NodeOptions): void {
-  if (!options.peers) return;
-  const own = options.peers.find((p) => p.id === options.id);
-  if (!own) throw new NodeError(`--peers ${describe(options.peers)} does not list this node's id, ${options.id}`);
-  if (parseAddress(own.address).port !== options.port)
-    throw new NodeError(`--peers says that node ${options.id} is at ${own.address}, but --port is ${options.port}`);
+  const { id, peers, advertise } = options;
+  if (peers && advertise === undefined && peers.every((peer) => peer.id !== id))
+    throw new NodeError(`--peers ${describe(peers)} does not list this node's id, ${id}`);
+  const conflict = addressConflict(options);
+  if (conflict) throw new NodeError(conflict);
 }
 
 /**

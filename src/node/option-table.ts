@@ -137,6 +137,16 @@ export const nodeOptionTable = {
     type: 'host',
     help: 'address to listen on for HTTP; by default that of --host',
   },
+  /**
+   * The address, host:port, that peers and clients of Redis are told, if it is not where the node listens. With it, a
+   * new node whose id is not in `peers` joins the nodes that are.
+   */
+  advertise: {
+    flag: '--advertise <address>',
+    type: 'address',
+    help: 'host:port that peers and Redis clients are told, if not --host and --port',
+    docs: '`host:port` that peers and Redis clients [are told](operating.md#addresses), if not `--host` and `--port`',
+  },
   /** The folder for the node's data. */
   dataDir: {
     flag: '--data-dir <folder>',
@@ -286,6 +296,13 @@ export const launchOptionTable = {
     choices: logLevels,
     default: 'info',
     help: 'least severe level to log',
+    api: false,
+  },
+  stayRemoved: {
+    flag: '--stay-removed',
+    type: 'switch',
+    help: 'after removal from the cluster, keep running without serving instead of exiting',
+    docs: 'after removal from the cluster, keep running and unready instead of exiting with 0',
     api: false,
   },
   /** Allows a host that other machines can reach. The node then serves every client that reaches its port. */

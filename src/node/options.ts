@@ -71,6 +71,18 @@ export function outError({ id, dataDir }: Pick<NodeOptions, 'id' | 'dataDir'>, t
   return new NodeError(`node ${id} stops: another data folder than ${dataDir} has taken its place${more}`, 'no-place');
 }
 
+/** Why the flags contradict each other about the node's own address; undefined if they agree. */
+export function addressConflict(options: Pick<NodeOptions, 'id' | 'port' | 'peers' | 'advertise'>): string | undefined {
+  const { id, port, peers, advertise } = options;
+  if (advertise !== undefined && /^(0\.0\.0\.0|\[[0:]+\]):/.test(advertise))
+    return `--advertise ${advertise} is no address that others can dial; name the machine, and listen there with --host`;
+  const listed = peers?.find((peer) => peer.id === id)?.address;
+  if (listed === undefined) return undefined;
+  const says = `--peers says that node ${id} is at ${listed}`;
+  if (advertise !== undefined) return listed === advertise ? undefined : `${says}, but --advertise is ${advertise}`;
+  return parseAddress(listed).port === port ? undefined : `${says}, but --port is ${port}`;
+}
+
 /** Whether this is a name, which may stand for any address. `localhost` does not count. */
 export function isHostName(host: string): boolean {
   return /[^\d.]/.test(host) && !host.includes(':') && !isLoopback(host);

@@ -18,6 +18,7 @@ import { endReport, lastLine, report } from './node-report.js';
 
 interface NodeCommandOptions extends Omit<NodeOptions, 'log'> {
   readonly logLevel: LogLevel;
+  readonly stayRemoved: boolean;
   readonly tls: NodeTls | undefined;
 }
 
@@ -43,7 +44,7 @@ export async function runNode(options: NodeCommandOptions): Promise<number> {
 
 /** Resolves when the node has stopped on request; rejects with the error that ended it. */
 async function serve(options: NodeCommandOptions, monitor: Monitor | undefined): Promise<void> {
-  const { logLevel, tls, ...nodeOptions } = options;
+  const { logLevel, tls, stayRemoved, ...nodeOptions } = options;
   const print = logToStderr(logLevel);
   const log: NodeLog = (level, text, mark) => {
     print(level, text);
@@ -79,6 +80,13 @@ async function serve(options: NodeCommandOptions, monitor: Monitor | undefined):
     node = await start();
     reason = await Promise.race([stopRequested, node.failed]);
   }
+  if (reason instanceof RemovedError && stayRemoved) {
+    log('warn', `${reason.message}; the process stays, and serves nothing, because of --stay-removed`);
+    // Signal handlers alone do not keep a process running.
+    const alive = setInterval(() => {}, 3_600_000);
+    reason = await stopRequested;
+    clearInterval(alive);
+  }
   if (reason instanceof Error) throw reason;
   log('info', `stopping: ${reason}`);
   const timer = setTimeout(() => {
@@ -95,11 +103,11 @@ const othersIn = ({ id, peers, firstNode }: Pick<NodeOptions, 'id' | 'peers' | '
 
 /** Returns a warning if --peers gives the other members an address at which they cannot reach this node. */
 export function hiddenFromPeers(
-  { id, host, peers }: Pick<NodeOptions, 'id' | 'host' | 'peers'>,
+  { id, host, peers, advertise }: Pick<NodeOptions, 'id' | 'host' | 'peers' | 'advertise'>,
   requiresTls?: boolean,
 ): string | undefined {
   const own = peers?.find((peer) => peer.id === id);
-  if (!own) return undefined;
+  if (!own || advertise !== undefined) return undefined;
   const told = parseAddress(own.address).host;
   if (isWildcard(told))
     return `--peers says that node ${id} is at ${own.address}, where other machines cannot reach it; name an address of its machine instead, in the --peers of all nodes`;
