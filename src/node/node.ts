@@ -49,6 +49,7 @@ import { Turns } from '../redis/turns.js';
 import { HEADER_BYTES, MAX_RECORD_BYTES, type SealedEntry, type Store } from '../store/store.js';
 import type { Forward, PeerMessage } from '../transport/types.js';
 import { Applier } from './applier.js';
+import { Backups } from './backup/backups.js';
 import type { Client } from './clients/client.js';
 import { Connections } from './clients/connections.js';
 import { GroupCommit } from './clients/group-commit.js';
@@ -129,6 +130,7 @@ export class Node {
   readonly freeSpace: ClusterSpace;
   readonly capacity: Capacity;
   readonly readiness = new Readiness(this);
+  readonly backups = new Backups(this);
   readonly #writes = new GroupCommit(this);
   readonly #expiry: ExpiryClock;
   readonly #certificateExpiry: CertificateExpiry;
@@ -319,6 +321,7 @@ export class Node {
     }
     for (let i = 0; i < reads.length; i++) {
       const read = reads[i]!;
+      this.backups.answer(read.id, read.index, read.logTime ?? logTime);
       if (read.id < 0) this.readiness.answer(read.id, read.index);
       else this.reads.answer(read.id, read.index, read.logTime ?? logTime);
     }
@@ -390,8 +393,8 @@ export class Node {
   }
 
   /** Answers a request of the cluster exchange with one line, now or later. */
-  answerClient(line: string, socket: Socket, answer: (line: string) => void): void {
-    answerClient(this, line, socket, answer).catch((error: Error) => this.fail(error));
+  answerClient(line: string, socket: Socket, answer: (line: string) => void, release: () => boolean): void {
+    answerClient(this, line, socket, answer, release).catch((error: Error) => this.fail(error));
   }
 
   // What arrives from other members
@@ -568,6 +571,7 @@ export class Node {
     this.#everySecond.cancel();
     this.#expiry.stop();
     this.logins.stop();
+    this.backups.stop();
     this.snapshots.stop();
     this.procedures.threads.stop();
   }

@@ -14,6 +14,7 @@
  * {"request":"report","id":2}   the reply to STATUS of a member that the caller cannot ask itself
  * {"request":"user","name":"app","rules":["on","~app:*"]}   changes a user; without rules, removes it
  * {"request":"script","source":"cmV0dXJuIDE="}   keeps a script of Redis, its bytes in base64; without one, forgets all
+ * {"request":"backup"}   the node's state follows the answer (src/node/backup/transfer.ts)
  *
  * A request may have the field "login":{"user":"root","password":"…"}.
  *
@@ -57,6 +58,7 @@ export type ClusterRequest =
   | { readonly request: 'user'; readonly name: string; readonly rules?: readonly string[] }
   | { readonly request: 'script'; readonly source?: string }
   | { readonly request: 'report'; readonly id: number }
+  | { readonly request: 'backup' }
   | { readonly request: 'status' };
 
 export interface ClusterError {
@@ -121,6 +123,7 @@ function readRequest(fields: Fields): ClusterRequest {
       return fields.has('source') ? { request, source: fields.text('source', MAX_SCRIPT_CHARS) } : { request };
     case 'report':
       return { request, id: fields.id('id') };
+    case 'backup':
     case 'status':
       return { request };
     default:

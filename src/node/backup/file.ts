@@ -20,7 +20,7 @@
  * ```
  *
  * Invariants: a reader returns no byte that it has not verified. The CRC of the bodies runs through the file, so a
- * frame that is missing, repeated, moved or from another backup is detected. Only the end frame makes a backup complete.
+ * frame that is missing, repeated, moved or from another backup is detected. Only the end frame completes a backup.
  */
 import { diskFailure } from '../../env/disk-errors.js';
 import type { Disk, DiskFile } from '../../env/env.js';
@@ -40,7 +40,7 @@ const MAX_BODY_BYTES = 64 * 1024 ** 2;
 const readBytes = 1024 ** 2;
 
 /** The kinds from `snapshot` on occur only between a node and the saving side (transfer.ts), never in a file. */
-export const FrameKind = { header: 1, records: 2, end: 3, snapshot: 4, entry: 5, failure: 6 } as const;
+export const FrameKind = { header: 1, records: 2, end: 3, snapshot: 4, entry: 5, failure: 6, alive: 7 } as const;
 
 export interface Frame {
   readonly kind: number;
@@ -53,6 +53,8 @@ export interface BackupHeader {
   readonly dataVersion: number;
   /** The wall clock at the log time of `state`, in ms since the Unix epoch. */
   readonly dateMs: number;
+  /** When the backup was saved, which in an idle cluster is later than `dateMs`. Default: `dateMs`. */
+  readonly savedMs?: number | undefined;
   /** The id of the cluster that was saved, 32 hexadecimal digits. */
   readonly cluster: string;
   /** What `Store.loadEnd` takes. */
@@ -79,8 +81,8 @@ export class FrameEncoder {
     return bytes;
   }
 
-  header({ dataVersion, dateMs, cluster, state }: BackupHeader): Uint8Array {
-    return this.frame(FrameKind.header, Buffer.from(JSON.stringify({ dataVersion, dateMs, cluster, state })));
+  header(header: BackupHeader): Uint8Array {
+    return this.frame(FrameKind.header, Buffer.from(JSON.stringify(header)));
   }
 }
 

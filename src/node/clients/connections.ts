@@ -65,7 +65,8 @@ export interface ConnectionHost extends PartHost {
   readonly users: Users;
   readonly journal: Journal;
   guardWith<T>(action: (argument: T) => void, argument: T): void;
-  answerClient(line: string, socket: Socket, answer: (line: string) => void): void;
+  /** `release` hands the socket over instead of an answer; false: it has closed. */
+  answerClient(line: string, socket: Socket, answer: (line: string) => void, release: () => boolean): void;
   controlReply(code: number): { reply: string; quit: boolean };
   redisReply(client: Client, words: readonly string[]): string | Promise<string>;
   forget(client: Client): void;
@@ -163,15 +164,21 @@ export class Connections implements StoreSink {
       end: () => host.guardWith(end, connection),
       drain: () => host.guardWith(drain, connection),
       close: () => {
-        const wasHere = this.#all.delete(connection);
-        if (wasHere && isOwn) this.#own--;
-        if (wasHere && isEmbedded) this.#embedded--;
-        connection.linger?.cancel();
-        connection.loginDeadline?.cancel();
+        this.#release(connection);
         host.guardWith(close, connection);
       },
     });
     return connection;
+  }
+
+  /** Stops counting and timing a connection that has closed or gets another owner. False: that has happened before. */
+  #release(connection: Connection): boolean {
+    const wasHere = this.#all.delete(connection);
+    if (wasHere && connection.socket.remote === localRemote) this.#own--;
+    if (wasHere && connection.isEmbedded) this.#embedded--;
+    connection.linger?.cancel();
+    connection.loginDeadline?.cancel();
+    return wasHere;
   }
 
   #first(connection: Connection, bytes: Uint8Array): void {
@@ -188,9 +195,7 @@ export class Connections implements StoreSink {
         return;
       // The links decide about a member's certificate.
       case 'peer':
-        connection.linger?.cancel();
-        connection.loginDeadline?.cancel();
-        this.#all.delete(connection);
+        this.#release(connection);
         this.#host.links.accept(connection.socket, head);
         return;
       case 'reject':
@@ -315,11 +320,12 @@ export class Connections implements StoreSink {
     connection.ended = true;
     connection.linger?.cancel();
     connection.socket.pause();
-    this.#host.answerClient(line, connection.socket, (answer) => {
+    const reply = (answer: string): void => {
       if (!this.#all.has(connection)) return;
       connection.socket.write(Buffer.from(`${answer}\n`, 'utf8'));
       this.#sendFin(connection);
-    });
+    };
+    this.#host.answerClient(line, connection.socket, reply, () => this.#release(connection));
   }
 
   /** The clients that speak RESP, without those of the node itself. */

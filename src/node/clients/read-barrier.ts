@@ -87,12 +87,17 @@ export class ReadBarrier {
     this.#inFlight = undefined;
   }
 
+  /** A number for a request for a read index that no other request has. */
+  newId(): number {
+    return ++this.#lastId;
+  }
+
   /** Seals the waiting reads as a batch, and asks for its index, if no batch is in flight. */
   start(now: number): void {
     const since = this.#store.gatheredSince;
     if (!this.canStart || !this.#store.sealReads()) return;
     this.#inFlight = {
-      id: ++this.#lastId,
+      id: this.newId(),
       since,
       wantsTime: this.#store.readsShowTime,
       asked: now,

@@ -70,6 +70,7 @@ export function answerRequest(host: AdminHost, line: string, answer: (line: stri
   const { raft } = host;
   if (request.request === 'status') reply(status(host));
   else if (request.request === 'report') void host.reportOf(request.id).then(answer);
+  else if (request.request === 'backup') reply(failure('a backup needs a connection of its own', null, false));
   else if (raft?.role !== 'leader') reply(elsewhere(host));
   else if (request.request === 'join') join(host, raft, request, reply);
   else if (/^(user|script)$/.test(request.request) && host.versions.active < USERS_VERSION) reply(withoutUsers(host));
@@ -144,7 +145,7 @@ function elsewhere({ id, raft, roster }: AdminHost): ClusterError {
   return failure(`node ${id} does not lead, node ${leader.id} does`, leader.address, true);
 }
 
-type Change = Exclude<ClusterRequest, { readonly request: 'status' | 'report' | 'transfer' }>;
+type Change = Exclude<ClusterRequest, { readonly request: 'status' | 'report' | 'transfer' | 'backup' }>;
 
 function change(host: AdminHost, raft: Raft, request: Change, reply: (value: object) => void): void {
   host.changes.add(goalOf(host, raft, request), (outcome) => {

@@ -84,6 +84,10 @@ export class SnapshotTaking {
     this.#needed = needed;
   }
 
+  get isUnderWay(): boolean {
+    return this.#taking !== undefined;
+  }
+
   /** The store keeps old versions for the snapshot under way. */
   get pinned(): boolean {
     return this.#taking?.pinned ?? false;

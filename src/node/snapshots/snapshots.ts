@@ -96,6 +96,10 @@ export class Snapshots {
     if (!this.#host.applier.isBusy) this.#taking.take();
   }
 
+  get isTaking(): boolean {
+    return this.#taking.isUnderWay;
+  }
+
   /** The store keeps old versions for the snapshot that the node is taking. */
   get pinned(): boolean {
     return this.#taking.pinned;

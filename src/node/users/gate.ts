@@ -23,6 +23,7 @@ import { type Identity, stranger, type Users } from './users.js';
 interface GateHost extends AdministrationHost {
   readonly users: Users;
   readonly logins: Pick<Logins, 'check'>;
+  readonly backups: { serve(socket: Socket, client: string, refusal: () => string | undefined): void };
 }
 
 /** The host in `host:port`. */
@@ -68,7 +69,13 @@ async function identify(node: GateHost, socket: Socket, login: Login | undefined
 }
 
 /** Answers a request of the cluster exchange that came in on a connection of its own. */
-export async function answerClient(node: GateHost, line: string, socket: Socket, answer: (line: string) => void) {
+export async function answerClient(
+  node: GateHost,
+  line: string,
+  socket: Socket,
+  answer: (line: string) => void,
+  release: () => boolean,
+) {
   let request: ReturnType<typeof parseRequest>;
   try {
     request = parseRequest(line);
@@ -78,7 +85,8 @@ export async function answerClient(node: GateHost, line: string, socket: Socket,
     return;
   }
   const { login, ...plain } = request;
-  if (node.users.isOpen || mayBeNode(node, socket.encryption, plain)) {
+  const needsNoUser = (): boolean => node.users.isOpen || mayBeNode(node, socket.encryption, plain);
+  if (needsNoUser() && plain.request !== 'backup') {
     node.answerRequest(line, answer);
     return;
   }
@@ -87,14 +95,17 @@ export async function answerClient(node: GateHost, line: string, socket: Socket,
     node.options.log('warn', `refused ${plain.request} from ${socket.remote}: ${refusal}`);
     answer(JSON.stringify({ error: refusal, leader: null, again: false }));
   };
-  if (typeof identity === 'string') return refuse(identity);
-  const refusal = refusalOf(node.users, identity, plain);
-  if (refusal !== undefined) refuse(refusal);
-  else if (isQuestion(plain)) node.answerRequest(line, answer);
-  else {
-    node.options.log('info', `${identity.user} at ${socket.remote} asks for: ${plain.request}`);
-    answer(await askLeader(node, plain));
-  }
+  const judge = (): string | undefined => {
+    if (needsNoUser()) return undefined;
+    return typeof identity === 'string' ? identity : refusalOf(node.users, identity, plain);
+  };
+  const refusal = judge();
+  if (refusal !== undefined) return refuse(refusal);
+  if (isQuestion(plain)) return node.answerRequest(line, answer);
+  const client = `${(typeof identity === 'string' ? stranger : identity).user} at ${socket.remote}`;
+  node.options.log('info', `${client} asks for: ${plain.request}`);
+  if (plain.request !== 'backup') answer(await askLeader(node, plain));
+  else if (release()) node.backups.serve(socket, client, judge);
 }
 
 /** Whether it changes nothing. Every user that has logged in may ask. */

@@ -1,0 +1,66 @@
+/** The records of a backup, without a store: for checking a backup, and for exporting its keys. */
+import { getU32, getU64 } from '../../log/bytes.js';
+import { SnapshotEntry, type SnapshotState, SYSTEM_FLAG, wholeEntries } from '../../store/snapshot.js';
+import { HashSum, StateHasher } from '../../store/twin/hash.js';
+import { NodeError } from '../options.js';
+import type { Backup } from './file.js';
+
+export interface StoredRecord {
+  /** Offset of the key in its chunk. The value follows it. */
+  readonly at: number;
+  readonly keyLength: number;
+  readonly valueLength: number;
+  readonly isSystem: boolean;
+  readonly revision: number;
+  /** In ms of log time; 0: none. */
+  readonly deadline: number;
+}
+
+/** The records of a chunk of whole entries. */
+export function* recordsIn(chunk: Uint8Array): Generator<StoredRecord> {
+  for (let start = 0; start < chunk.length; ) {
+    const flagged = getU32(chunk, start + SnapshotEntry.keyLength);
+    const record = {
+      at: start + SnapshotEntry.data,
+      keyLength: flagged % SYSTEM_FLAG,
+      valueLength: getU32(chunk, start + SnapshotEntry.valueLength),
+      isSystem: flagged >= SYSTEM_FLAG,
+      revision: getU64(chunk, start + SnapshotEntry.revision),
+      deadline: getU64(chunk, start + SnapshotEntry.deadline),
+    };
+    yield record;
+    start = record.at + 4 * Math.ceil((record.keyLength + record.valueLength) / 4);
+  }
+}
+
+/** Whether the record is a key that a client could read in this state. */
+export const isLiveKey = ({ isSystem, deadline }: StoredRecord, { logTimeMs }: SnapshotState): boolean =>
+  !isSystem && (deadline === 0 || deadline > logTimeMs);
+
+/**
+ * The same backup, whose chunks end with a NodeError unless they have the keys and the state hash of its header.
+ * Checksums show that the bytes are as they were written; this shows that they were right then.
+ */
+export function checked({ header, chunks }: Backup, name: string): Backup {
+  const { state } = header;
+  const wrong = (what: string) => new NodeError(`${name} is damaged: ${what}; use another backup`);
+  async function* check(): AsyncGenerator<Uint8Array> {
+    const hasher = new StateHasher();
+    const sum = new HashSum();
+    let keys = 0;
+    for await (const chunk of chunks) {
+      if (wholeEntries(chunk, chunk.length) !== chunk.length) throw wrong('a record is incomplete');
+      const words = new Int32Array(chunk.buffer, chunk.byteOffset, chunk.length / 4);
+      for (const record of recordsIn(chunk)) {
+        const { at, keyLength, valueLength, isSystem, revision, deadline } = record;
+        hasher.hash(words, at / 4, keyLength, valueLength, isSystem ? 1 : 0, revision, deadline);
+        sum.add(hasher.lo, hasher.hi);
+        if (isLiveKey(record, state)) keys++;
+      }
+      yield chunk;
+    }
+    if (keys !== state.keys) throw wrong(`it has ${keys} keys, and its header says ${state.keys}`);
+    if (sum.toString() !== state.stateHash) throw wrong('its records do not have the state hash of its header');
+  }
+  return { header, chunks: check() };
+}

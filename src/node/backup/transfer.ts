@@ -1,0 +1,116 @@
+/**
+ * The saving side of a backup: turns the bytes that a node sends (backups.ts) into one state.
+ *
+ * The client sends `@cluster {"request":"backup"}`. The node answers with one line, as for every request of the cluster
+ * exchange. After `{"done":true}` the frames of file.ts follow, in one of two orders:
+ *
+ *     alive*  header  records*  end                        a snapshot
+ *     alive*  snapshot  header  records*  entry*  end      an older snapshot, and the log behind it
+ *
+ * Here `records` are pieces of a snapshot's content that may end inside an entry. `snapshot` is `{"base":…}`, the state
+ * of those records, without `base` if there are none. `entry` is a record of the log. `header` always describes the
+ * final state. `failure` may replace any frame, and says why the node gives up. A client that has stored the backup
+ * durably sends `SAVED`.
+ */
+import { type SnapshotState, wholeEntries } from '../../store/snapshot.js';
+import type { Store } from '../../store/store.js';
+import { NodeError } from '../options.js';
+import { type Backup, type Frame, FrameDecoder, FrameKind } from './file.js';
+import { checked } from './records.js';
+
+export const SAVED = 'saved\n';
+const chunkBytes = 262_144;
+
+type Bytes = AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
+
+/** Reads a backup file that arrives as a stream. It and its chunks throw NodeError. */
+export async function decodeBackup(bytes: Bytes, name: string): Promise<Backup> {
+  const decoder = new FrameDecoder(name);
+  async function* all(): AsyncGenerator<Frame, undefined> {
+    for await (const piece of bytes) yield* decoder.push(piece);
+    decoder.end();
+  }
+  const frames = all();
+  const header = decoder.header((await frames.next()).value!);
+  async function* chunks(): AsyncGenerator<Uint8Array> {
+    for await (const { kind, body } of frames) {
+      if (kind === FrameKind.records) yield body;
+      else if (kind !== FrameKind.end) throw decoder.damaged(`it has a part of the unknown kind ${kind}`);
+    }
+  }
+  return checked({ header, chunks: chunks() }, name);
+}
+
+/**
+ * Reads what `node` sends after its answer, up to the end frame. Calls `makeStore` only if the node sends its log, and
+ * then holds the whole state in memory. It and its chunks throw NodeError.
+ */
+export async function receiveBackup(bytes: Bytes, node: string, makeStore: () => Promise<Store>): Promise<Backup> {
+  const name = `the backup from ${node}`;
+  const decoder = new FrameDecoder(name);
+  const frames = framesFrom(bytes, decoder, node);
+  const next = async (): Promise<Frame> => (await frames.next()).value ?? { kind: FrameKind.end, body: Buffer.of() };
+  const first = await next();
+  if (first.kind !== FrameKind.snapshot)
+    return checked({ header: decoder.header(first), chunks: bodies(frames) }, name);
+  const { base } = JSON.parse(Buffer.from(first.body).toString()) as { readonly base?: SnapshotState };
+  const header = decoder.header(await next());
+  return checked({ header, chunks: replay(await makeStore(), base, frames, node) }, name);
+}
+
+/** The frames before the end, without signs of life, and with `records` cut at the ends of entries. */
+async function* framesFrom(bytes: Bytes, decoder: FrameDecoder, node: string): AsyncGenerator<Frame, undefined> {
+  const failed = (why: string) => new NodeError(`${node} did not send the whole backup: ${why}; run this again`);
+  let rest: Uint8Array = new Uint8Array(0);
+  for await (const piece of bytes) {
+    for (const { kind, body } of decoder.push(piece)) {
+      if (kind === FrameKind.end) return;
+      if (kind === FrameKind.failure) throw failed(Buffer.from(body).toString());
+      if (kind === FrameKind.records) {
+        const joined = new Uint8Array(rest.length + body.length);
+        joined.set(rest);
+        joined.set(body, rest.length);
+        rest = joined.subarray(wholeEntries(joined, joined.length));
+        if (rest.length < joined.length) yield { kind, body: joined.subarray(0, joined.length - rest.length) };
+      } else if (kind !== FrameKind.alive) yield { kind, body };
+    }
+  }
+  throw failed('the connection has ended');
+}
+
+async function* bodies(frames: AsyncIterable<Frame>): AsyncGenerator<Uint8Array> {
+  for await (const { body } of frames) yield body;
+}
+
+/** Loads the snapshot, applies the entries behind it, and yields the chunks of the resulting state. */
+async function* replay(store: Store, base: SnapshotState | undefined, frames: AsyncIterable<Frame>, node: string) {
+  const failed = (why: string): NodeError =>
+    new NodeError(
+      why === 'no-memory'
+        ? `${node} has no disk space for a snapshot, and its data does not fit into the memory here; use another node`
+        : `the snapshot and the log of ${node} make no state (${why}); use another node`,
+    );
+  let loading = base;
+  const endLoad = (): void => {
+    const outcome = loading ? store.loadEnd(loading) : 'ok';
+    if (outcome !== 'ok') throw failed(outcome);
+    loading = undefined;
+  };
+  if (loading) store.loadBegin();
+  for await (const { kind, body } of frames) {
+    if (kind === FrameKind.records) {
+      if (!store.loadChunk(body)) endLoad();
+      continue;
+    }
+    endLoad();
+    let outcome: ReturnType<Store['apply']> = store.stage(body) ? 'more' : 'no-memory';
+    while (outcome === 'more') outcome = store.apply();
+    if (outcome !== 'done') throw failed(outcome);
+    while (store.sweep());
+  }
+  endLoad();
+  store.snapshotBegin();
+  for (let chunk = store.snapshotNext(chunkBytes); chunk; chunk = store.snapshotNext(chunkBytes))
+    yield new Uint8Array(chunk);
+  store.snapshotEnd();
+}
