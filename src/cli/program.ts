@@ -21,6 +21,7 @@ import type { ClusterRequest } from '../protocol/cluster.js';
 import { addCert } from './admin/cert.js';
 import { addUser } from './admin/user-commands.js';
 import { helpAsCalled, noteCluster, usualNodes } from './call.js';
+import { addBackup, addMigration } from './data/commands.js';
 import { addPassedFlags, flag, flagOf, flagsOf, option, readFlags } from './flag.js';
 import { chosenFolder, localNodes, logInToOwn } from './login.js';
 import { CliError, tell } from './report.js';
@@ -118,6 +119,8 @@ function makeProgram(finish: (code: number) => void): Command {
   addCluster(program, finish);
   addUser(program, finish, administrationAddresses);
   addCert(program);
+  addBackup(program, administrationAddresses);
+  addMigration(program, administrationAddresses);
   addBench(program);
   addClientTls(program);
   // Last, because subcommands copy the settings of the program, and only a node may allow excess arguments.

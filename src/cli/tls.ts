@@ -27,10 +27,7 @@ export function addClientTls(program: Command): void {
     ...user.commands,
     ...clients.filter((one) => one.name() === 'status' || one.parent === cluster),
   ];
-  for (const client of [...clients, ...user.commands]) {
-    for (const option of clientTlsFlags()) client.addOption(option);
-    client.hook('preAction', (_, command) => useTlsOf(command.opts()));
-  }
+  for (const client of [...clients, ...user.commands]) addTls(client);
   addLogin(
     clients.filter((one) => !administration.includes(one)),
     false,
@@ -42,6 +39,17 @@ export function addClientTls(program: Command): void {
     const { DISTRIBUTED_TLS_CA: tlsCa, DISTRIBUTED_TLS_CERT: tlsCert, DISTRIBUTED_TLS_KEY: tlsKey } = process.env;
     useTlsOf({ tlsCa, tlsCert, tlsKey });
   });
+}
+
+/** Adds the TLS and log-in flags to a command that may be the administrator of this machine. */
+export function addAdministration(command: Command): void {
+  addTls(command);
+  addLogin([command], true);
+}
+
+function addTls(client: Command): void {
+  for (const option of clientTlsFlags()) client.addOption(option);
+  client.hook('preAction', (_, command) => useTlsOf(command.opts()));
 }
 
 const clientTlsFlags = (): readonly Option[] => [
