@@ -16,6 +16,8 @@
  *              ERROR_NUMBER         u64
  *              TEXT_AT              u32 length, u32 address of a whole reply
  *              SESSION              u64 number, u64 owner (0: none); DONE or INTEGER follows, in the same block
+ *              MET                  u64 revision of an ATOMIC, u32 keys that it deleted
+ *              UNMET                u64 position of the condition of an ATOMIC that did not hold
  *              APPLIED, GAP         u64 sequence of an own entry
  *
  * VALUES are the values of several keys, LIST the outcomes of several steps. REVISION says at which revision the
@@ -51,6 +53,8 @@ export const REVISION: u32 = 11;
 export const SESSION: u32 = 12;
 export const APPLIED: u32 = 13;
 export const GAP: u32 = 14;
+export const MET: u32 = 15;
+export const UNMET: u32 = 16;
 
 /** Flags beside the slot: the request was answered without being carried out; the request was a read. */
 export const UNDONE: u32 = 64 << 16;
@@ -139,7 +143,19 @@ export function putSessionNote(o: usize, to: u32, number: u64, owner: u64): void
   store<u64>(at, owner, 8);
 }
 
-/** REVISION, APPLIED or GAP. */
+export function putWritten(o: usize, to: u32, revision: u64, deleted: u32): void {
+  const at = put(o, to, MET, 12);
+  store<u64>(at, revision);
+  store<u32>(at, deleted, 8);
+}
+
+/** Begins the outcome of a read at a revision. The caller adds one outcome of at most `bytes` bytes. */
+export function putRevision(o: usize, to: u32, revision: u64, bytes: u32): void {
+  chainReserve(o, 12 + bytes);
+  putNote(o, to, REVISION, revision);
+}
+
+/** REVISION, UNMET, APPLIED or GAP. */
 export function putNote(o: usize, to: u32, kind: u32, n: u64): void {
   store<u64>(put(o, to, kind, 8), n);
 }
@@ -185,6 +201,8 @@ export function afterOutcome(at: usize): usize {
     }
     case REVISION:
       return afterOutcome(at + 12);
+    case MET:
+      return at + 16;
     case SESSION:
       return at + SESSION_NOTE_BYTES;
     default:

@@ -3,8 +3,8 @@
  * being applied has produced so far (*current*).
  */
 import { ERROR_REPLY_TOO_LONG } from './errors';
-import { putBytes, putError, putElements, putInteger, putNil, VALUES } from './outcomes';
-import { COUNT, EXISTS, EXPIRES, GET, MGET, PTTL, requestKind } from './requests';
+import { putBytes, putError, putElements, putInteger, putNil, putRevision, VALUES } from './outcomes';
+import { COUNT, ENTRY, EXISTS, EXPIRES, GET, MGET, PTTL, requestKind } from './requests';
 import { READS_STATE } from '../layout';
 import { pad4 } from '../memory/memory';
 import { RecordHeader } from '../table/record';
@@ -87,7 +87,7 @@ function countLive(request: usize, current: bool): i64 {
 export function readCurrent(o: usize, to: u32, request: usize): void {
   const kind = requestKind(request);
   if (kind == GET) putValue(o, to, lookUp(request + 8, load<u32>(request, 4), true));
-  else if (kind == MGET) readMany(o, to, request);
+  else if (kind == MGET || kind == ENTRY) readMany(o, to, request, kind == ENTRY);
   else putInteger(o, to, readInteger(request, true));
 }
 
@@ -96,19 +96,35 @@ function putValue(o: usize, to: u32, record: RecordHeader): void {
   else putBytes(o, to, record.value, record.valueLength);
 }
 
-/** MGET: first adds up the values, because the whole outcome must be in one block. */
-function readMany(o: usize, to: u32, request: usize): void {
+/** Bytes of an entry's outcome besides its value: a list, the head of the value with its padding, and two integers. */
+const ENTRY_BYTES: u32 = 8 + 12 + 24;
+
+/** Writes what follows the value in an entry: the revision of a record, and its time to live at log time `time`. */
+export function putRevisionAndTtl(o: usize, record: RecordHeader, time: u64): void {
+  putInteger(o, 0, <i64>record.revision);
+  putInteger(o, 0, timeLeft(true, record.deadline, time, true));
+}
+
+/** MGET and ENTRY: first adds up the values, because the whole outcome must be in one block. */
+function readMany(o: usize, to: u32, request: usize, asEntries: bool): void {
   const end = request + 8 + load<u32>(request, 4);
   let elements: u32 = 0;
+  let entries: u32 = 0;
   let bytes: u32 = 0;
   for (let key = request + 8; key < end; key += 4 + pad4(load<u32>(key))) {
     const record = lookUp(key + 4, load<u32>(key), true);
     elements++;
     bytes += !record ? 1 : record.valueLength + 1;
+    if (asEntries && record) entries++;
     if (bytes > state.maxBytes) return putError(o, to, ERROR_REPLY_TOO_LONG);
   }
-  putElements(o, to, VALUES, elements, bytes + 12 * elements);
+  bytes += 12 * (elements - entries) + ENTRY_BYTES * entries;
+  if (asEntries) putRevision(o, to, newest.revision, 8 + bytes);
+  putElements(o, to, VALUES, elements, bytes);
   for (let key = request + 8; key < end; key += 4 + pad4(load<u32>(key))) {
-    putValue(o, 0, lookUp(key + 4, load<u32>(key), true));
+    const record = lookUp(key + 4, load<u32>(key), true);
+    if (asEntries && record) putElements(o, 0, VALUES, 3, 0);
+    putValue(o, 0, record);
+    if (asEntries && record) putRevisionAndTtl(o, record, newest.time);
   }
 }

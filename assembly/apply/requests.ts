@@ -9,6 +9,7 @@
  *           ANSWERED                u32 bytes, the outcome that the front has made already
  *           GET, TTL, PTTL, EXPIRES u32 bytes, the key, pad4
  *           EXISTS, MGET, WATCH     u32 bytes that follow, then for each key u32 bytes, the key, pad4
+ *           ENTRY                   the same
  *           KEYS                    u32 bytes that follow, see front/listing/walks.ts
  * ```
  *
@@ -50,6 +51,7 @@ export const TTL: u32 = 8;
 export const PTTL: u32 = 9;
 export const WATCH: u32 = 10;
 export const EXPIRES: u32 = 11;
+export const ENTRY: u32 = 12;
 
 /** Limit in bytes for the requests of one batch of reads or of one entry. */
 export const MAX_REQUESTS: u32 = 4 << 20;
@@ -69,7 +71,8 @@ export function requestSlot(request: usize): u32 {
 
 /**
  * Whether the outcome of a read depends on log time: it shows the remaining time to live or a deadline, or it fixes the
- * log time of a transaction.
+ * log time of a transaction. ENTRY and RANGE show lifetimes too, but clients that wait for a lock read with them, and
+ * must not cause log entries. They go by the time of the last one.
  */
 export function showsTime(kind: u32): bool {
   return kind == TTL || kind == PTTL || kind == EXPIRES || kind == BEGIN;

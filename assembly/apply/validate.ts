@@ -8,8 +8,8 @@ import { VALIDATE_STATE } from '../layout';
 import { hashKey } from '../table/hash';
 import { none, pad4 } from '../memory/memory';
 import {
-  ADD, asOperation, AT_END, dataOf, DELETE, GIVE_STATUS, GIVE_VALUE, goodStep, hasMore, keepsValue, outcomeOf, PUT,
-  SPLICE, SPLICE_BYTES, SPLICE_LONGEST, valueEffect, valueEnd, WIPE,
+  ADD, asOperation, AT_END, dataOf, DELETE, GIVE_STATUS, GIVE_VALUE, goodStep, hasMore, IF_EQUAL, keepsValue,
+  outcomeOf, PUT, SPLICE, SPLICE_BYTES, SPLICE_LONGEST, STAMP, STAMP_DIGITS, valueEffect, valueEnd, WIPE,
 } from './operations/step-format';
 import { FLAG_SYSTEM, NODE_BYTES, REC_KEY, RecordHeader } from '../table/record';
 import { locate, slotRecord } from '../table/table';
@@ -35,7 +35,7 @@ export class Validation {
   version: u32; // the version by which the entry is judged
   carried: u64; // upper bound for the carried bytes: those of new values that the entry does not contain
   carriers: u32; // STEPs that may carry any
-  list: u32; // 1: the current COMMIT holds STEPs
+  list: u32; // OP_LIST or OP_ATOMIC if the current COMMIT holds STEPs, otherwise 0
   ranged: u32; // keys in the RANGEs of the current COMMIT so far
 }
 export const validation = changetype<Validation>(VALIDATE_STATE);
@@ -66,6 +66,18 @@ export const OP_TTL: u32 = 8;
 export const OP_KEEP: u32 = 16;
 /** Flag of a COMMIT: it holds STEPs, and its outcome is the list of theirs. */
 export const OP_LIST: u32 = 32;
+/** Flag of a COMMIT: it holds one step, and its outcome is its revision or the condition that did not hold. */
+export const OP_ATOMIC: u32 = 64;
+/** Flag of a COMMIT: its body begins with a guard, a STEP that only compares a value. */
+export const OP_GUARD: u32 = 128;
+/** Flag of a SEQ: the sequence before it must be decided. */
+export const OP_ORDERED: u32 = 1;
+/** Flag of a SESSION: it ends the session. */
+export const OP_CLOSE: u32 = 1;
+/** The first word of a guard. */
+export const GUARD_HEAD: u32 = CODE_STEP | (IF_EQUAL << 16);
+/** The first version with these four flags, and with stamps. */
+export const ATOMIC_VERSION: u64 = 6;
 /** The first version with STEPs. */
 export const STEP_VERSION: u64 = 2;
 /** The first version with RANGEs. */
@@ -272,9 +284,11 @@ function allowed(code: u32, flags: u32, inBody: bool): bool {
   const must = validation.more;
   if (must == OP_MORE && code != CODE_DEL) return false;
   if (code == CODE_FENCE) return flags == 0 && must == AFTER_SEQ;
-  if (code == CODE_SESSION || code == CODE_SEQ || code == CODE_GET) {
-    return flags == 0 && must == 0 && (code != CODE_GET || validation.reads != 0);
-  }
+  if (code == CODE_GET) return flags == 0 && must == 0 && validation.reads != 0;
+  const hasAtomic = validation.version >= <u32>ATOMIC_VERSION;
+  if (code == CODE_SESSION) return must == 0 && (flags == 0 || (hasAtomic && flags == OP_CLOSE));
+  if (code == CODE_SEQ) return must == 0 && (flags == 0 || (hasAtomic && flags == OP_ORDERED));
+  if (code == CODE_COMMIT && (flags == OP_ATOMIC || flags == OP_GUARD)) return hasAtomic;
   if (code == CODE_SET) return setFlags(0, flags);
   if (code == CODE_DEL) return flags == 0 || flags == OP_MORE;
   if (flags != 0)
@@ -319,15 +333,31 @@ function validateCommit(at: u32, rest: u32, flags: u32, checks: u32, body: u32):
   validation.more = 0;
   validation.checks = checks;
   validation.ranged = 0;
-  validation.list = flags == 0 ? 0 : 1;
-  if (flags != 0) {
+  validation.list = flags & (OP_LIST | OP_ATOMIC);
+  if (flags == OP_ATOMIC && (checks != 0 || body == 0)) return false;
+  if (validation.list != 0) {
     addNeed(listIndexBytes(body));
     // The outcomes, besides the values in them: none is longer than its operation.
     addNeed(body);
   }
   validation.bodyEnd = body == 0 ? 0 : at + HEAD + body;
   validation.place = at + HEAD;
+  return flags != OP_GUARD || validateGuard(at + HEAD, body);
+}
+
+/** Validates the guard at the start of a body of `body` bytes. */
+function validateGuard(at: u32, body: u32): bool {
+  if (body < HEAD || load<u32>(at) != GUARD_HEAD) return false;
+  const bytes = HEAD + padded(<u64>asOperation(at).keyLength + <u64>asOperation(at).valueLength);
+  if (bytes > body || !goodStep(at)) return false;
+  validation.place = at + <u32>bytes;
   return true;
+}
+
+/** Whether a STEP may be a part of an ATOMIC: one step without outcomes of its own, none of whose parts can fail. */
+function fitsAtomic(at: u32, isLast: bool): bool {
+  const effect = valueEffect(at);
+  return (effect <= DELETE || effect == STAMP) && outcomeOf(at) == GIVE_STATUS && hasMore(at) != isLast;
 }
 
 /** Size in bytes of the index that `list.ts` needs for a body of `body` bytes: a power of two. */
@@ -346,6 +376,8 @@ function validateStep(at: u32, rest: u32, flags: u32, key: u32, value: u32): boo
   if (bytes > rest || !goodStep(at)) return false;
   const effect = valueEffect(at);
   if (effect == WIPE && (must != 0 || validation.version < <u32>WIPE_VERSION)) return false;
+  if (effect == STAMP && validation.version < <u32>ATOMIC_VERSION) return false;
+  if (inBody && validation.list == OP_ATOMIC && !fitsAtomic(at, bytes == rest)) return false;
   if (must == AFTER_EFFECT && (effect == ADD || effect == SPLICE)) return false;
   if (must == AFTER_SEQ && outcomeOf(at) == GIVE_VALUE) return false;
   if (hasMore(at)) {
@@ -371,6 +403,7 @@ function addStep(at: u32, key: u32, effect: u32): void {
   if (asOperation(at).effects == 0 || effect == WIPE) return;
   const data = valueEnd(at) - dataOf(at);
   if (effect == PUT) return addRecord(key + data);
+  if (effect == STAMP) return addRecord(key + STAMP_DIGITS + data);
   if (effect == ADD) return addRecord(key + INTEGER_BYTES);
   const brought: u32 = effect == SPLICE ? data - SPLICE_BYTES : 0;
   addRecord(key + brought);
@@ -417,6 +450,7 @@ function validateSession(at: u32, code: u32, rest: u32, key: u32, value: u32): b
   const isSeq = code == CODE_SEQ;
   const hasOwner = code == CODE_SESSION && key == 0 && value == OWNER_BYTES && validation.version >= <u32>OWNER_VERSION;
   if (!hasOwner && value != (isSeq ? 16 : 0)) return false;
+  if (key == 0 && asOperation(at).flags != 0) return false;
   if ((key != 8 && (key != 0 || isSeq)) || (code == CODE_FENCE && key != 0)) return false;
   if (HEAD + key + value > rest || (key + value != 0 && !inRange(load<u64>(at, HEAD)))) return false;
   if (isSeq && (!inRange(load<u64>(at, HEAD + 8)) || load<u64>(at, HEAD + 16) > load<u64>(at, HEAD + 8))) return false;

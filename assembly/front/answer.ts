@@ -19,7 +19,7 @@ import {
 } from './conn';
 import { front } from './front';
 import { noteApplied, noteLoss } from './txn/gates';
-import { lineReply, listBegin, listElement, listEnd, pageBegin, pageEnd } from './line/reply';
+import { entriesEnd, lineReply, listBegin, listElement, listEnd, pageBegin, pageEnd } from './line/reply';
 import { redisReply } from './redis/shapes';
 import { respElement, respListEnd } from './resp/reply';
 import { draftBegin, draftReply, replyBegin, replyBytes, replyDrop, replyEnd, sliceBegin, sliceFull } from './output';
@@ -122,6 +122,12 @@ export function beginPage(c: Connection, withValues: bool, revision: u64): void 
 /** Ends the page with the outcome written last: the key where the next page begins, or NIL. */
 export function endPage(): void {
   pageEnd(OWN + F_LOCAL_REPLY_BYTES);
+  replyEnd();
+}
+
+/** Ends the reply to ENTRY, which begins as a page with values. */
+export function endEntries(): void {
+  entriesEnd();
   replyEnd();
 }
 

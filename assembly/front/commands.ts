@@ -12,6 +12,7 @@ import {
   errorWord,
   isIfeq,
   isNumber,
+  isOption,
   keyError,
   numberIn,
   PX,
@@ -33,11 +34,13 @@ import {
   IS_BARRIER,
   IS_CONTROL,
   IS_EXPIRED,
+  IS_RAW,
   openTxn,
 } from './conn';
 import {
   commandDone,
   encodeCas,
+  encodeClose,
   encodeDelKey,
   encodeFence,
   encodeIncr,
@@ -57,8 +60,9 @@ import { leaveGate, mustWait } from './txn/gates';
 import { pad4 } from '../memory/memory';
 import { isUnloaded } from '../apply/apply';
 import { ERROR_DISK_FULL } from '../apply/errors';
-import { BEGIN, EXISTS, GET, MGET, PTTL, TTL } from '../apply/requests';
+import { BEGIN, ENTRY, EXISTS, GET, MGET, PTTL, TTL } from '../apply/requests';
 import {
+  CMD_ATOMIC,
   CMD_AUTH,
   CMD_BEGIN,
   CMD_CAS,
@@ -66,6 +70,7 @@ import {
   CMD_COUNT,
   CMD_DEL,
   CMD_DELEX,
+  CMD_ENTRY,
   CMD_EXISTS,
   CMD_EXPIRE,
   CMD_GET,
@@ -80,6 +85,7 @@ import {
   CMD_PTTL,
   CMD_QUIT,
   CMD_RANGE,
+  CMD_REPLIES,
   CMD_ROLLBACK,
   CMD_SEQ,
   CMD_SESSION,
@@ -95,7 +101,9 @@ import {
   MSG_NO_TRANSACTION,
   MSG_NOT_IN_TRANSACTION,
   MSG_NOT_LOADED,
+  MSG_NOTHING_TO_CLOSE,
   MSG_PONG,
+  MSG_REPLIES_OPTION,
   MSG_SEQ_COMMAND,
   MSG_SEQ_IN_TRANSACTION,
   MSG_SEQ_NUMBER,
@@ -107,6 +115,7 @@ import {
 } from './messages';
 import { EVENT_CONTROL, emit, emitWords } from './output';
 import {
+  atomicInForce,
   constant,
   constantDone,
   constantNumber,
@@ -125,12 +134,15 @@ import { answerStale, expectedBytes, expectReply } from './reads/published';
 import { FRAME, isLong } from './redis/long-values';
 import { barrierCause, countCommand, keysCommand, rangeCommand } from './listing/ranges';
 import { refusalOf, refuseFor } from './permissions';
+import { atomicCommand } from './line/atomic';
 import { delexCommand, encodeStep, expireCommand, stepsInForce } from './steps';
-import { inTransaction, txnCas, txnCommit, txnGet, txnIncr, txnKeys, txnPersist, txnSet, txnTtl } from './txn/transact';
+import {
+  commitRefused, inTransaction, txnCas, txnCommit, txnGet, txnIncr, txnKeys, txnPersist, txnSet, txnTtl,
+} from './txn/transact';
 import { txnDrop } from './txn/txn';
 import { ADD, CLEAR, FIRST_LIFETIME, GIVE_INTEGER, GIVE_STATUS, LIFETIME, PUT } from '../apply/operations/step-format';
 import { versionInForce } from '../apply/apply';
-import { inRange, OWNER_VERSION } from '../apply/validate';
+import { inRange, OP_ORDERED, OWNER_VERSION } from '../apply/validate';
 import { putWord, skipWords, word, wordCount } from './input/words';
 import { F_SCRATCH, OWN } from '../layout';
 import { Word } from './input/word';
@@ -150,7 +162,7 @@ export function runCommand(c: Connection): u32 {
   if (!argumentsFit(command)) return constantText(c, command.usage, command.usageLength);
   const code = command.code;
   const refusal = refusalOf(c, code);
-  if (refusal != 0) return refuseFor(c, refusal, command.name, command.nameLength);
+  if (refusal != 0) return refuseCommand(c, refusal, command);
   if (code == CMD_SEQ) return sequencedCommand(c, command);
   if (c.txn != null || (c.flags & IS_EXPIRED) != 0) return inTransactionCommand(c, command);
   if (code == CMD_COMMIT || code == CMD_ROLLBACK) {
@@ -163,7 +175,14 @@ export function runCommand(c: Connection): u32 {
 function argumentsFit(command: Command): bool {
   const given = wordCount() - 1;
   const maximum = command.maxArguments;
+  if (given != 0 && command.code == CMD_COMMIT) return given == maximum && isOption(word(1), ascii('IFVALUE'));
   return given >= command.minArguments && (given <= maximum || maximum == ANY);
+}
+
+/** Replies that the user may not do this. A client takes any well-formed COMMIT for the end of its transaction. */
+function refuseCommand(c: Connection, refusal: u32, command: Command): u32 {
+  const cause = refuseFor(c, refusal, command.name, command.nameLength);
+  return command.code == CMD_COMMIT ? commitRefused(c, cause) : cause;
 }
 
 /** The command that a word names, or 0. */
@@ -214,6 +233,12 @@ function dispatch(c: Connection, code: u32): u32 {
       return keysRead(c, CMD_EXISTS, EXISTS);
     case CMD_MGET:
       return keysRead(c, CMD_MGET, MGET);
+    case CMD_ENTRY:
+      return keysRead(c, CMD_ENTRY, ENTRY);
+    case CMD_ATOMIC:
+      return atomicCommand(c);
+    case CMD_REPLIES:
+      return repliesCommand(c);
     case CMD_TTL:
       return keyRead(c, TTL);
     case CMD_PTTL:
@@ -256,6 +281,15 @@ function helpCommand(c: Connection): u32 {
   const command = commandAt(word(1));
   if (command == null) return errorWord(c, MSG_UNKNOWN_COMMAND, word(1));
   return constantText(c, command.help, command.helpLength);
+}
+
+/** REPLIES RAW|JSON. It waits for all earlier replies, which keep the mode in which they were asked for. */
+function repliesCommand(c: Connection): u32 {
+  const isRaw = isOption(word(1), ascii('RAW'));
+  if (!isRaw && !isOption(word(1), ascii('JSON'))) return errorWord(c, MSG_REPLIES_OPTION, word(1));
+  if (!connIdle(c)) return CAUSE_IDLE;
+  c.flags = isRaw ? c.flags | IS_RAW : c.flags & ~IS_RAW;
+  return constantDone(c);
 }
 
 /** STATUS, MEMBERS, QUIT: the host replies to them. */
@@ -436,6 +470,7 @@ export function delCommand(c: Connection): u32 {
  * depend on its result.
  */
 function sessionCommand(c: Connection): u32 {
+  if (wordCount() == 2 && isOption(word(1), ascii('CLOSE'))) return closeCommand(c);
   const number = wordCount() == 2 ? numberAt(word(1)) : 0;
   if (wordCount() == 2 && number == 0) return errorWord(c, MSG_SESSION_NUMBER, word(1));
   if (!connIdle(c)) return CAUSE_IDLE;
@@ -451,12 +486,24 @@ function sessionCommand(c: Connection): u32 {
   return CAUSE_NONE;
 }
 
+/** SESSION CLOSE. */
+function closeCommand(c: Connection): u32 {
+  if (c.session == 0) return constant(c, MSG_NOTHING_TO_CLOSE);
+  if (!atomicInForce()) return refuseOldVersion(c);
+  const cause = writeCause(c);
+  if (cause != CAUSE_NONE) return cause;
+  if (sessionsFull()) return CAUSE_ENTRY;
+  encodeClose(c, c.session);
+  c.session = 0;
+  return CAUSE_NONE;
+}
+
 /** The number of a session or a sequence in a word; 0 when the word is not a valid one. */
 function numberAt(w: Word): u64 {
   return isNumber(w) && inRange(numberIn(w)) ? numberIn(w) : 0;
 }
 
-/** SEQ n [FROM m] and a command, which is carried out while `front.seq` holds the sequence. */
+/** SEQ n [FROM m] [ORDERED] and a command, which is carried out while `front.seq` holds the sequence. */
 function sequencedCommand(c: Connection, seq: Command): u32 {
   const number = numberAt(word(1));
   if (number == 0) return errorWord(c, MSG_SEQ_NUMBER, word(1));
@@ -468,7 +515,10 @@ function sequencedCommand(c: Connection, seq: Command): u32 {
     if (lowest == 0 || lowest > number) return errorWord(c, MSG_SEQ_NUMBER, word(3));
     before = 4;
   }
+  const isOrdered = isOption(word(before), ascii('ORDERED'));
+  if (isOrdered && ++before == wordCount()) return constantText(c, seq.usage, seq.usageLength);
   skipWords(before);
+  front.seqFlags = isOrdered ? OP_ORDERED : 0;
   front.seq = number;
   front.seqFrom = lowest;
   const cause = afterSequence(c);
@@ -487,7 +537,7 @@ function afterSequence(c: Connection): u32 {
   if (!argumentsFit(command)) return constantText(c, command.usage, command.usageLength);
   const code = command.code;
   const refusal = refusalOf(c, code);
-  if (refusal != 0) return refuseFor(c, refusal, command.name, command.nameLength);
+  if (refusal != 0) return refuseCommand(c, refusal, command);
   if (!command.takesSequence) {
     return constantWord(c, MSG_SEQ_COMMAND, command.name, command.nameLength);
   }
@@ -496,6 +546,7 @@ function afterSequence(c: Connection): u32 {
     if (c.txn != null) return constant(c, MSG_SEQ_IN_TRANSACTION);
   }
   if (c.session == 0) return constant(c, MSG_NO_SESSION);
+  if (front.seqFlags != 0 && !atomicInForce()) return commitRefused(c, refuseOldVersion(c));
   if (code != CMD_COMMIT) return dispatch(c, code);
   return c.txn != null ? txnCommit(c) : fenceCommand(c);
 }
@@ -545,14 +596,14 @@ function isStale(w: Word): bool {
   return w.length == 5 && beginsWith(w, ascii('STAL')) && (load<u8>(w.start, 4) & 0xdf) == ascii('E');
 }
 
-/** EXISTS and MGET. */
+/** EXISTS, MGET and ENTRY. */
 export function keysRead(c: Connection, code: u32, kind: u32): u32 {
   const long = longKey();
   if (long != 0) return constantNumber(c, MSG_KEY_TOO_LONG, long);
   if (inTransaction(c)) return txnKeys(c, code);
   const cause = readCause(c);
   if (cause != CAUSE_NONE) return cause;
-  const expected = kind == MGET ? expectedOfKeys(c) : 0;
+  const expected = kind == EXISTS ? 0 : expectedOfKeys(c);
   // An entry has no space for a long reply, so the read waits for the writes before it.
   if (expected != 0 && isLong(c, expected + FRAME * wordCount())) return CAUSE_IDLE;
   const bytes = <u32>keysBytes(4);

@@ -147,6 +147,8 @@ export const IS_GUARDED: u32 = 67108864;
 export const IS_REVOKED: u32 = 134217728;
 /** The connection has sent WATCH, so its reads need `noticeArrivals` (redis/watch.ts). */
 export const IS_WATCHING: u32 = 268435456;
+/** The client has sent REPLIES RAW (line/json.ts). */
+export const IS_RAW: u32 = 1073741824;
 
 /** Also the result of a function that has finished a command: the connection need not wait for anything. */
 export const CAUSE_NONE: u32 = 0;

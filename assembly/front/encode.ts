@@ -35,7 +35,7 @@ import {
   putOperation,
   putPadding,
 } from './operation';
-import { MAX_PERSISTS, MAX_SESSIONS } from '../apply/validate';
+import { MAX_PERSISTS, MAX_SESSIONS, OP_CLOSE } from '../apply/validate';
 import { putWord } from './input/words';
 import { Word } from './input/word';
 import { ownChannel } from '../memory/fronts';
@@ -76,7 +76,7 @@ export function operationsAt(c: Connection): usize {
 }
 
 function putSequence(c: Connection): usize {
-  const at = putOperation(entryAt(), OP_SEQ, 0, 8, 16);
+  const at = putOperation(entryAt(), OP_SEQ, front.seqFlags, 8, 16);
   store<u64>(at, c.session);
   store<u64>(at, front.seq, 8);
   store<u64>(at, front.seqFrom, 16);
@@ -161,6 +161,14 @@ export function encodeSession(c: Connection, number: u64, owner: u64): void {
   }
   ownChannel().sessions++;
   commandDone(c, at);
+}
+
+/** Ends the session `number`. */
+export function encodeClose(c: Connection, number: u64): void {
+  const at = putOperation(entryAt(), OP_SESSION, OP_CLOSE, 8, 0);
+  store<u64>(at, number);
+  ownChannel().sessions++;
+  commandDone(c, at + 8);
 }
 
 /** FENCE: uses up the line's sequence in place of a COMMIT that did not happen. */

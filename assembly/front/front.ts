@@ -100,6 +100,9 @@ export class Front {
   /** Gates that have admitted a connection. */
   admitted: u32;
 
+  /** The flags of the current SEQ. */
+  seqFlags: u32;
+
   /** The address of `gathering`, for lists.ts. */
   get gatheringHolder(): usize { return OWN + offsetof<Front>('gathering'); }
 }

@@ -39,7 +39,7 @@ export const EVENT_UNHOLD: u32 = 4;
 export const EVENT_REQUEST: u32 = 7;
 
 /** The slot of a draft. */
-const NO_SLOT: u32 = 0xffff;
+export const NO_SLOT: u32 = 0xffff;
 const RECORD_HEADER: u32 = 8;
 /** Space for the header of a record and the shortest replies. */
 const LITTLE: u32 = 64;
@@ -61,6 +61,8 @@ export class Output {
   handed: u32;
   /** Size of the output when the slice began. */
   mark: u32;
+  /** The slot of the connection that will get the bytes of the current draft, or NO_SLOT. */
+  draftFor: u32;
 }
 
 const output = changetype<Output>(OWN);
@@ -142,6 +144,12 @@ export function replyBegin(slot: u32): void {
   output.keep = <u32>chainAt(OWN + F_OUTPUT_CHAIN);
 }
 
+/** The slot of the connection that will get the current reply, or NO_SLOT. */
+export function replySlot(): u32 {
+  const slot = load<u32>(output.record);
+  return slot == NO_SLOT ? output.draftFor : slot;
+}
+
 /** Size in bytes of the current reply. */
 export function replyBytes(): u32 {
   return <u32>chainAt(OWN + F_OUTPUT_CHAIN) - output.reply;
@@ -173,10 +181,17 @@ export function replyEnd(): void {
 
 /** Begins a draft. All its bytes stay in one block. */
 export function draftBegin(): void {
+  output.draftFor = NO_SLOT;
   if (!chainHasSpace(OWN + F_OUTPUT_CHAIN, LITTLE)) grow(LITTLE);
   beginRecord(NO_SLOT);
   output.keep = <u32>chainAt(OWN + F_OUTPUT_CHAIN);
   draftReply();
+}
+
+/** Begins a draft that will become part of a reply to this connection. */
+export function draftBeginFor(slot: u32): void {
+  draftBegin();
+  output.draftFor = slot;
 }
 
 /** Begins the next reply in the draft. */

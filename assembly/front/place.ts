@@ -31,6 +31,8 @@ import { listBytes, listReserve, listAdvance } from './lists';
 import { MSG_OLD_VERSION } from './messages';
 import { shapeFits, shapeNext } from './redis/shapes';
 import { ANSWERED, BEGIN, MAX_REQUESTS, showsTime } from '../apply/requests';
+import { versionInForce } from '../apply/apply';
+import { ATOMIC_VERSION } from '../apply/validate';
 import { F_LOCAL_REPLY_BYTES, OWN } from '../layout';
 import { ownOutcome, localReplyBytes } from './local-reply';
 import { isQueueing, queueLocalReply } from './redis/queue';
@@ -68,6 +70,11 @@ export function writeCause(c: Connection): u32 {
 export function versionCause(c: Connection): u32 {
   if (front.catchingUp == 0) return CAUSE_NONE;
   return connLate(c) ? CAUSE_LATE : CAUSE_ENTRY;
+}
+
+/** Whether every member knows ATOMIC, guards of COMMITs, ordered sequences and the closing of sessions. */
+export function atomicInForce(): bool {
+  return versionInForce() >= ATOMIC_VERSION;
 }
 
 /** Refuses a command that needs a later version than the one in force, or lets it wait. Returns a cause. */

@@ -31,7 +31,7 @@ const kinds = new Map<string, CommandKind>(
 
 /** The writes that can have a sequence. COMMIT can have one, too, but has a kind of its own. */
 const sequenced: ReadonlySet<string> = new Set(
-  commands.filter(({ needs, takesSequence }) => takesSequence && needs !== 'transaction').map(({ name }) => name),
+  commands.filter(({ needs, takesSequence }) => takesSequence && needs !== 'commit').map(({ name }) => name),
 );
 
 /** No command name is longer, even with escapes. The limit keeps the check cheap for words of several megabytes. */
@@ -68,10 +68,30 @@ function unquoted(word: string): string {
 
 const nameOf = (line: Uint8Array): string | undefined => firstWords(line, 1)[0];
 
-/** Whether a line that begins with SEQ is `SEQ n [FROM m] COMMIT`. */
-function isSequencedCommit(line: Uint8Array): boolean {
-  const words = firstWords(line, 6);
-  return words.at(-1) === 'COMMIT' && words.length === (words[2] === 'FROM' ? 5 : 3);
+/** Whether a line is `[SEQ n [FROM m] [ORDERED]] COMMIT [IFVALUE key value]`. Any other COMMIT is a usage error. */
+function isCommit(line: Uint8Array): boolean {
+  const words = firstWords(line, 7);
+  let at = words[0] !== 'SEQ' ? 0 : words[2] === 'FROM' ? 4 : 2;
+  if (at > 0 && words[at] === 'ORDERED') at++;
+  if (words[at] !== 'COMMIT') return false;
+  return words.length === at + 1 || (words[at + 1] === 'IFVALUE' && countWords(line) === at + 4);
+}
+
+/** The number of words of a line, as the node splits them; -1 if a quoted word is malformed. */
+function countWords(line: Uint8Array): number {
+  const end = line.at(-1) === 0x0d ? line.length - 1 : line.length;
+  let count = 0;
+  for (let at = 0; at < end; at++) {
+    if (isBlank(line[at])) continue;
+    count++;
+    if (line[at] !== 0x22) {
+      while (at < end && !isBlank(line[at])) at++;
+      continue;
+    }
+    for (at++; at < end && line[at] !== 0x22; ) at += line[at] === 0x5c ? 2 : 1;
+    if (at >= end || (at + 1 < end && !isBlank(line[at + 1]))) return -1;
+  }
+  return count;
 }
 
 /** Whether the user manages a session with this line, and by which command. */
@@ -96,9 +116,9 @@ export function kindOf(line: Uint8Array): CommandKind {
   const name = nameOf(line);
   if (name === undefined) return 'constant';
   if (name === 'BEGIN' || name === 'BEGIN;') return 'begin';
-  if (name === 'SEQ' && isSequencedCommit(line)) return 'commit';
+  if ((name === 'SEQ' || name === 'COMMIT') && isCommit(line)) return 'commit';
   const kind = kinds.get(name) ?? 'write';
-  // With an argument, COMMIT, ROLLBACK and QUIT are usage errors and change nothing.
+  // With other arguments, COMMIT, ROLLBACK and QUIT are usage errors and change nothing.
   return Object.hasOwn(commandsWithOwnKind, name) && firstWords(line, 2).length > 1 ? 'constant' : kind;
 }
 

@@ -55,6 +55,21 @@ const { write, read, constant, barrier } = CommandClass;
 type Row = Omit<Command, 'code' | 'min' | 'max' | 'takesSequence' | Usual> & Partial<Pick<Command, Usual>>;
 type Usual = 'usage' | 'inTransaction' | 'class';
 
+/** The clauses of ATOMIC, each with its arguments. assembly/front/line/atomic.ts encodes them. */
+export const atomicClauses = {
+  conditions: ['IFVALUE key value', 'IFREV key revision', 'IFEXISTS key'],
+  effects: [
+    'SET key value',
+    'SETPX key value ms',
+    'SETKEEP key value',
+    'DEL key',
+    'PEXPIRE key ms',
+    'PERSIST key',
+    'STAMP key suffix ms',
+  ],
+} as const;
+const clauseUsage = `Conditions: ${atomicClauses.conditions.join(', ')}. Then effects: ${atomicClauses.effects.join(', ')}`;
+
 /** In the order of their codes. */
 const rows: readonly Row[] = [
   {
@@ -141,10 +156,11 @@ const rows: readonly Row[] = [
   },
   {
     name: 'COMMIT',
-    needs: 'transaction',
+    needs: 'commit',
     class: write,
-    summary: 'Makes all writes of the transaction, or none.',
-    replies: 'OK, or ERR conflict if a key it depended on has changed',
+    usage: '[IFVALUE key value]',
+    summary: 'Makes all writes of the transaction, or none; with IFVALUE only if the key has this value.',
+    replies: 'OK, or ERR conflict if a key it depended on has changed; (nil) if IFVALUE did not hold',
   },
   {
     name: 'ROLLBACK',
@@ -208,16 +224,18 @@ const rows: readonly Row[] = [
     needs: 'connection',
     class: write,
     inTransaction: false,
-    usage: '[n]',
-    summary: 'Registers a session, whose writes can be sent again with SEQ, or goes on with one on this connection.',
-    replies: '(integer) its number; with n OK, or ERR session if there is none of that number (any more)',
+    usage: '[n|CLOSE]',
+    summary:
+      'Registers a session, whose writes can be sent again with SEQ, or goes on with one on this connection; CLOSE ends it.',
+    replies: '(integer) its number; with n or CLOSE OK, or ERR session if there is none of that number (any more)',
   },
   {
     name: 'SEQ',
     needs: 'connection',
     class: write,
-    usage: 'n [FROM m] command ...',
-    summary: 'Makes a write or COMMIT happen once, however often it is sent; FROM: the lowest number still unanswered.',
+    usage: 'n [FROM m] [ORDERED] command ...',
+    summary:
+      'Makes a write or COMMIT happen once, however often it is sent; FROM: the lowest number still unanswered; ORDERED: only after number n - 1.',
     replies: 'what the command replied the first time',
   },
   {
@@ -249,11 +267,11 @@ const rows: readonly Row[] = [
     needs: 'range',
     class: barrier,
     kernelOnly: true,
-    usage: 'from to [LIMIT n] [REVERSE] [VALUES]',
+    usage: 'from to [LIMIT n] [REVERSE] [VALUES] [REVISIONS]',
     summary:
       'Lists a page of the keys from one key on up to another, which is not part of it; "" as to: up to the last.',
     replies:
-      '{"revision":41,"keys":["key", ...],"next":"key"}; with VALUES "entries":[["key","value"], ...]; next: where the next page begins, or null',
+      '{"revision":41,"keys":["key", ...],"next":"key"}; with VALUES "entries":[["key","value"], ...]; with REVISIONS ["key","value",40,-1], as for ENTRY; next: where the next page begins, or null',
   },
   {
     name: 'AUTH',
@@ -265,12 +283,40 @@ const rows: readonly Row[] = [
     summary: 'Logs in on this connection.',
     replies: 'OK, or ERR denied',
   },
+  {
+    name: 'ENTRY',
+    needs: 'read',
+    kernelOnly: true,
+    usage: 'key [key ...]',
+    summary: 'Reads keys at one moment, each with its revision and its time to live in milliseconds.',
+    replies: '{"revision":41,"entries":[["value",40,-1],null]}; -1 for no deadline, null for no such key',
+  },
+  {
+    name: 'ATOMIC',
+    needs: 'atomic',
+    inTransaction: false,
+    kernelOnly: true,
+    usage: 'clause ...',
+    summary: `Makes all effects, if all conditions hold. ${clauseUsage}.`,
+    replies: '{"revision":42,"deleted":0}, or {"failed":0}: the position of the first condition that did not hold',
+  },
+  {
+    name: 'REPLIES',
+    needs: 'nothing',
+    class: barrier,
+    kernelOnly: true,
+    usage: 'RAW|JSON',
+    summary: 'With RAW, strings in replies on this connection escape only quote, backslash, LF and CR.',
+    replies: 'OK',
+  },
 ];
 
 /** How many arguments a usage allows: `key value [EX s|PX ms]` takes 2 to 4. */
 function argumentsOf(usage: string): Pick<Command, 'min' | 'max'> {
-  const parts = (usage.match(/\[.*?\]|\w+/g) ?? []).map((part) => part.split('|').map((one) => one.split(' ').length));
-  const min = usage.replace(/\[.*?\]/g, '').match(/\w+/g)?.length ?? 0;
+  const parts = (usage.match(/\[.*?\]|[\w|]+/g) ?? []).map((part) =>
+    part.split('|').map((one) => one.split(' ').length),
+  );
+  const min = usage.replace(/\[.*?\]/g, '').match(/[\w|]+/g)?.length ?? 0;
   return { min, max: usage.includes('...') ? many : parts.reduce((sum, lengths) => sum + Math.max(...lengths), 0) };
 }
 
@@ -355,7 +401,7 @@ export const messages = {
   incrOption: 'ERR syntax INCR takes PX and 1 to 10000000000000 milliseconds at the end, not \x01',
   delexOption: 'ERR syntax DELEX takes IFEQ and a value after the key, not \x01',
   rangeOption:
-    'ERR syntax RANGE takes LIMIT and a number from 1 to 1000000, REVERSE and VALUES after the two keys, not \x01',
+    'ERR syntax RANGE takes LIMIT and a number from 1 to 1000000, REVERSE, VALUES and REVISIONS after the two keys, not \x01',
   /** The list, `pageNext`, a key and a closing brace follow. */
   pageKeys: '{"revision":\x02,"keys":',
   pageEntries: '{"revision":\x02,"entries":',
@@ -372,6 +418,19 @@ export const messages = {
   overloaded: 'ERR timeout this node has more to do than it can do in time; nothing was done, try again later',
   notLoaded:
     'ERR no-leader this node has restarted, and loads its data once a leader says what is committed; ask another node, or try again later',
+  /** `atomicDeleted` follows. */
+  atomicWritten: '{"revision":\x02',
+  atomicDeleted: ',"deleted":\x02}',
+  atomicFailed: '{"failed":\x02}',
+  atomicClause: 'ERR syntax \x01 is no clause of ATOMIC, or lacks arguments; HELP ATOMIC lists the clauses',
+  atomicOrder: 'ERR syntax ATOMIC takes its conditions before its effects, but \x01 follows an effect',
+  atomicRevision: 'ERR syntax IFREV takes a revision from 0, for an absent key, to 9007199254740991, not \x01',
+  atomicTime: 'ERR syntax ATOMIC takes 1 to 10000000000000 milliseconds, and in STAMP 0 for no deadline, not \x01',
+  atomicTooLarge: 'ERR too-large ATOMIC of more than {maxTransaction} bytes; nothing was done, use fewer clauses',
+  sessionOrder:
+    'ERR order the sequence before \x02 has no answer yet; nothing was done now: send that one first, or skip it with FROM',
+  nothingToClose: 'ERR session this connection has no session to close; SESSION n goes on with one',
+  repliesOption: 'ERR syntax REPLIES takes RAW or JSON, not \x01',
 } as const;
 export type MessageName = keyof typeof messages;
 export const messageNames = Object.keys(messages) as MessageName[];

@@ -51,6 +51,10 @@ export const demands = {
   subscribe: of('pubsub', channel),
   pubsub: of('pubsub'),
   transaction: of('transaction'),
+  /** COMMIT, whose reply depends on the key after IFVALUE. */
+  commit: of('transaction', read),
+  /** ATOMIC reads the keys of its conditions, and writes those of its effects. */
+  atomic: of('write', read, write),
   scripting: of('scripting'),
   /** The command runs a script. The user needs one of these accesses to each declared key. */
   script: of('scripting', read | write),

@@ -7,7 +7,7 @@
  *
  * The function reads words where they are, in the memory of the kernel, and makes no object.
  */
-import { type Command, commands } from './commands.js';
+import { atomicClauses, type Command, commands } from './commands.js';
 import { Access, demands, type Need } from './needs.js';
 import { redisCommands } from './redis-commands.js';
 import type { KeyRange } from './redis-row.js';
@@ -38,8 +38,10 @@ export interface Words {
 const MANY = 0xffff;
 const oneWord = [1, 1, 1] as const;
 const allWords = [1, -1, 1] as const;
-/** Commands of the line protocol that take any number of words take keys. */
-const lineKeys = ({ max }: Command): KeyRange => (max === MANY ? allWords : oneWord);
+const secondWord = [2, 2, 1] as const;
+/** Commands of the line protocol that take any number of words take keys. The key of COMMIT follows IFVALUE. */
+const lineKeys = ({ max, needs }: Command): KeyRange =>
+  max === MANY ? allWords : needs === 'commit' ? secondWord : oneWord;
 
 /**
  * Whether the user may carry out a command of the line protocol, by its code. `permissions`: undefined before a log-in.
@@ -64,6 +66,7 @@ function refusal(permissions: Permissions | undefined, need: Need, keys: KeyRang
   if (need === 'flush') return permissions.rules.some(writesAll) ? Refusal.none : Refusal.key;
   if (need === 'list') return mayList(permissions, words) ? Refusal.none : Refusal.listing;
   if (need === 'range') return mayRange(permissions, words) ? Refusal.none : Refusal.listing;
+  if (need === 'atomic') return mayUseClauses(permissions, words) ? Refusal.none : Refusal.key;
   if (need === 'script') return mayDeclare(permissions, words) ? Refusal.none : Refusal.key;
   const more = need === 'set' && dependsOnOld(words) ? read : 0;
   const isChannel = need === 'publish' || need === 'subscribe';
@@ -137,6 +140,31 @@ function mayDeclare(permissions: Permissions, words: Words): boolean {
   if (3 + count > words.count) return true;
   for (let i = 3; i < 3 + count; i++)
     if (!covers(permissions, read, words, i) && !covers(permissions, Access.write, words, i)) return false;
+  return true;
+}
+
+const clausesOf = (usages: readonly string[], access: number) =>
+  usages.map((usage) => usage.split(' ')).map(([name, ...rest]) => ({ name: name!, length: 1 + rest.length, access }));
+const clauses = [...clausesOf(atomicClauses.conditions, read), ...clausesOf(atomicClauses.effects, Access.write)];
+
+/** Whether word `i` is this name of capital letters, in either case. */
+function isName(words: Words, i: number, name: string): boolean {
+  if (lengthOf(words, i) !== name.length) return false;
+  const start = startOf(words, i);
+  for (let at = 0; at < name.length; at++) if ((words.bytes[start + at]! & 0xdf) !== name.charCodeAt(at)) return false;
+  return true;
+}
+
+/** ATOMIC. The command itself refuses a word that is no clause, and a clause that lacks arguments. */
+function mayUseClauses(permissions: Permissions, words: Words): boolean {
+  for (let i = 1; i + 1 < words.count; ) {
+    let found = 0;
+    while (found < clauses.length && !isName(words, i, clauses[found]!.name)) found++;
+    const clause = clauses[found];
+    if (clause === undefined) return true;
+    if (!covers(permissions, clause.access, words, i + 1)) return false;
+    i += clause.length;
+  }
   return true;
 }
 

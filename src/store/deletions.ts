@@ -1,6 +1,6 @@
 /**
- * Decides whether an entry only deletes data or manages sessions, from its encoded operations (docs/formats.md,
- * "Operation"). The node asks only while disks are full.
+ * Decides whether an entry only checks keys, deletes data or manages sessions, from its encoded operations
+ * (docs/formats.md, "Operation"). The node asks only while disks are full.
  */
 import { HEADER_BYTES } from './store.js';
 
@@ -10,6 +10,11 @@ const ORIGIN_BYTES = 40;
 const HEAD_BYTES = 12;
 const DEL = 2;
 const COMMIT = 5;
+const STEP = 10;
+/** Flag of a COMMIT: a STEP comes before its checks. */
+const GUARD = 128;
+/** The effects of a STEP that only checks, and of one that deletes. Neither has a time. */
+const freeingEffects: ReadonlySet<number> = new Set([0, 2]);
 /** DEL, SESSION, SEQ and FENCE: a client needs the last three to delete exactly once. */
 const deletionsAndSessions: ReadonlySet<number> = new Set([DEL, 7, 8, 9]);
 const deletions: ReadonlySet<number> = new Set([DEL]);
@@ -28,12 +33,20 @@ function onlyAllowed(allowed: ReadonlySet<number>, view: DataView, from: number,
     const [keyBytes, valueBytes] = [view.getUint32(at + 4, true), view.getUint32(at + 8, true)];
     const body = at + HEAD_BYTES;
     if (code === COMMIT && allowed === deletionsAndSessions) {
+      const isGuarded = view.getUint8(at + 1) === GUARD;
       at = body + valueBytes;
-      if (at > end || !onlyAllowed(deletions, view, skipChecks(view, body, keyBytes, at), at)) return false;
-    } else if (allowed.has(code)) at = body + pad4(keyBytes + valueBytes);
-    else return false;
+      if (at > end || (isGuarded && valueBytes < HEAD_BYTES)) return false;
+      const checks = isGuarded ? afterOperation(view, body) : body;
+      if (!onlyAllowed(deletions, view, skipChecks(view, checks, keyBytes, at), at)) return false;
+    } else if (code === STEP ? freeingEffects.has(view.getUint8(at + 3)) : allowed.has(code)) {
+      at = afterOperation(view, at);
+    } else return false;
   }
   return at === end;
+}
+
+function afterOperation(view: DataView, at: number): number {
+  return at + HEAD_BYTES + pad4(view.getUint32(at + 4, true) + view.getUint32(at + 8, true));
 }
 
 /** Returns the offset of a COMMIT's first operation, after its checks. */

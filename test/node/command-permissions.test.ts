@@ -173,6 +173,18 @@ PEXPIRE a:k 10                WO
 INCR a:n                      O
 CAS a:k 1 2                   O
 DELEX a:k                     O
+ENTRY a:k a:l                 ROC
+ENTRY a:k b:k                 -
+ATOMIC SET a:k b:k DEL a:l    WO
+ATOMIC IFEXISTS a:k           RO
+ATOMIC IFREV a:k 0 DEL a:k    O
+ATOMIC ifvalue b:k 1 DEL a:k  -
+ATOMIC STAMP a:k b 0 DEL b:k  -
+ATOMIC SETPX a:k 1 9 DEL a:l  WO
+SEQ 1 ORDERED ATOMIC DEL b:k  -
+COMMIT IFVALUE a:k b:k        RO
+COMMIT IFVALUE b:k a:k        -
+REPLIES RAW                   RWOCS
 BEGIN                         RWO
 COMMIT                        RWO
 ROLLBACK                      RWO

@@ -231,7 +231,7 @@ function lineTests(make: MakeHarness): void {
         'KEYS [prefix] [AFTER key] [LIMIT n]',
         'COUNT [prefix]',
         'BEGIN',
-        'COMMIT',
+        'COMMIT [IFVALUE key value]',
         'ROLLBACK',
         'STATUS',
         'MEMBERS',

@@ -38,7 +38,7 @@ const window = (s: number) =>
 const seqNumber = (word: string) =>
   `ERR syntax SEQ takes a number from 1 on, and FROM one that is not above it, not "${word}"`;
 const seqCommand = (word: string) =>
-  `ERR syntax SEQ stands before SET, DEL, INCR, CAS, COMMIT, PERSIST, EXPIRE, PEXPIRE or DELEX, not "${word}"`;
+  `ERR syntax SEQ stands before SET, DEL, INCR, CAS, COMMIT, PERSIST, EXPIRE, PEXPIRE, DELEX or ATOMIC, not "${word}"`;
 const fenced = 'ERR aborted the transaction was gone before its COMMIT; nothing was written, begin it again';
 const idle = 'ERR aborted the transaction was idle for too long and was rolled back; begin it again';
 const outOfMemory =
@@ -117,7 +117,7 @@ function sessionTests(make: MakeHarness): void {
     }
     expect(send('SESSION 9007199254740991', 'SESSION 1 2')).toEqual([
       unknown(9007199254740991),
-      'ERR syntax usage: SESSION [n]',
+      'ERR syntax usage: SESSION [n|CLOSE]',
     ]);
   });
 
@@ -295,14 +295,14 @@ function sequenceTests(make: MakeHarness): void {
       '',
     ]);
     const cases: [string, string | RegExp][] = [
-      ['SEQ', 'ERR syntax usage: SEQ n [FROM m] command ...'],
-      ['SEQ 1', 'ERR syntax usage: SEQ n [FROM m] command ...'],
+      ['SEQ', 'ERR syntax usage: SEQ n [FROM m] [ORDERED] command ...'],
+      ['SEQ 1', 'ERR syntax usage: SEQ n [FROM m] [ORDERED] command ...'],
       ['SEQ 0 SET a 1', seqNumber('0')],
       ['SEQ x SET a 1', seqNumber('x')],
       ['SEQ 9007199254740992 SET a 1', seqNumber('9007199254740992')],
       ['SEQ 01 SET a 1', seqNumber('01')],
       ['SEQ x FROM', seqNumber('x')],
-      ['SEQ 5 FROM 1', 'ERR syntax usage: SEQ n [FROM m] command ...'],
+      ['SEQ 5 FROM 1', 'ERR syntax usage: SEQ n [FROM m] [ORDERED] command ...'],
       ['SEQ 5 FROM 6 SET a 1', seqNumber('6')],
       ['SEQ 5 FROM 0 SET a 1', seqNumber('0')],
       ['SEQ 5 FROM SET a 1', seqNumber('SET')],

@@ -1,38 +1,13 @@
 /** The commands and options that only the kernel has. It encodes them as steps (assembly/front/steps.ts). */
 import { describe, expect, test } from 'vitest';
-import { EntryType } from '../../src/store/store.js';
 import { JsStore } from '../../src/store/twin/js-store.js';
 import { WasmStore } from '../../src/store/wasm-store.js';
 import { Harness, testOptions } from './harness.js';
-import { configPayload, u64 } from './payloads.js';
+import { Talk } from './talk.js';
 
 const oldVersion =
   'ERR unsupported a member of the cluster runs an older program, which does not know this; upgrade all members first';
 const outOfDisk = /^ERR disk-full /;
-
-/** A connection to a store in a cluster at this version of the log. */
-class Talk {
-  readonly h: Harness;
-  readonly c: number;
-
-  constructor(version = 2, h = new Harness(new WasmStore(testOptions()))) {
-    this.h = h;
-    this.c = h.open();
-    h.commitPayload(configPayload({ key: 'version', value: u64(BigInt(version)) }), EntryType.config);
-    h.applyAll();
-  }
-
-  /** The replies to lines that are sent one by one. */
-  send(...lines: readonly string[]): string[] {
-    return lines.map((line) => this.h.send(this.c, `${line}\n`).slice(0, -1));
-  }
-
-  pass(ms: number): void {
-    this.h.logTime += ms - 1;
-    this.h.commitPayload(new Uint8Array(0), EntryType.noop);
-    this.h.applyAll();
-  }
-}
 
 test('a value is escaped wherever its special character is among the blocks and pieces of the encoder', () => {
   const talk = new Talk();

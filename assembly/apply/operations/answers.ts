@@ -9,7 +9,8 @@
  *     answer
  *      0  u8   its sequence minus the lowest one
  *      1  u8   code
- *      2       integer: i64;  conflict: u8 length of the key, the key;  conflict on a longer key: its first 64 bytes
+ *      2       integer: i64;  conflict: u8 length of the key, the key;  conflict on a longer key: its first 64 bytes;
+ *              written: u64 revision, u32 deleted keys;  failed: u64 position of the condition
  *
  * Invariants:
  *
@@ -21,7 +22,7 @@ import {
   ERROR_CONFLICT, ERROR_FENCED, ERROR_NOT_INTEGER, ERROR_OUT_OF_MEMORY, ERROR_OVERFLOW, ERROR_VALUE_GROWN,
   ERROR_VALUES_CARRIED,
 } from '../errors';
-import { putDone, putError, putErrorWord, putInteger, putNil, SHOWN } from '../outcomes';
+import { putDone, putError, putErrorWord, putInteger, putNil, putNote, putWritten, SHOWN, UNMET } from '../outcomes';
 import { finishRecord, newBlock, recordIn } from './records';
 import { inRange, LAST_DEADLINE, OWNER_BYTES, SESSION_PREFIX } from '../validate';
 import { SESSION_STATE } from '../../layout';
@@ -29,7 +30,7 @@ import { check, copy, FAIL_SESSION } from '../../memory/memory';
 import { hashKey } from '../../table/hash';
 import { FLAG_SYSTEM, RecordHeader } from '../../table/record';
 import { locate } from '../../table/table';
-import { newest, nextRevision, putRecord } from '../../table/version';
+import { newest, nextRevision, putRecord, removeRecord } from '../../table/version';
 
 /** The command with a sequence that is being applied. */
 @unmanaged
@@ -66,6 +67,8 @@ const ANSWER_CONFLICT_LONG: u32 = 7;
 const ANSWER_FENCED: u32 = 8;
 const ANSWER_VALUE_GROWN: u32 = 9;
 const ANSWER_VALUES_CARRIED: u32 = 10;
+export const ANSWER_WRITTEN: u32 = 11;
+export const ANSWER_FAILED: u32 = 12;
 
 /** The code for an error; `length` is that of the key in a conflict. */
 export function errorAnswer(error: u32, length: u32): u32 {
@@ -88,6 +91,8 @@ export function putAnswer(o: usize, to: u32, answer: u32): void {
   else if (code == ANSWER_INTEGER) putInteger(o, to, load<i64>(data));
   else if (code == ANSWER_CONFLICT) putErrorWord(o, to, ERROR_CONFLICT, data + 1, load<u8>(data));
   else if (code == ANSWER_CONFLICT_LONG) putErrorWord(o, to, ERROR_CONFLICT, data, SHOWN + 1);
+  else if (code == ANSWER_WRITTEN) putWritten(o, to, load<u64>(data), load<u32>(data, 8));
+  else if (code == ANSWER_FAILED) putNote(o, to, UNMET, load<u64>(data));
   else putError(o, to, errorOf(code));
 }
 
@@ -107,7 +112,8 @@ function answerBytes(answer: u32): u32 {
 
 /** Size in bytes of the data after an answer's code. `length` is that of a conflict's key. */
 function dataBytes(code: u32, length: u32): u32 {
-  if (code == ANSWER_INTEGER) return 8;
+  if (code == ANSWER_INTEGER || code == ANSWER_FAILED) return 8;
+  if (code == ANSWER_WRITTEN) return 12;
   return code == ANSWER_CONFLICT ? 1 + length : code == ANSWER_CONFLICT_LONG ? SHOWN : 0;
 }
 
@@ -166,7 +172,10 @@ export function expectAnswer(number: u64, sequence: u64, lowest: u64): void {
   state.lowest = lowest;
 }
 
-/** Adds the answer to the expected command to its session's record. `word` and `length` are the key of a conflict. */
+/**
+ * Adds the answer to the expected command to its session's record. `word` and `length` are the key of a conflict.
+ * ANSWER_WRITTEN has its revision in `integer`, and its deleted keys in `length`.
+ */
 export function recordAnswer(code: u32, integer: i64, word: u32, length: u32): void {
   const slot = findSession(state.number);
   const record = recordIn(slot);
@@ -186,8 +195,11 @@ export function recordAnswer(code: u32, integer: i64, word: u32, length: u32): v
   store<u8>(to, <u8>above, A_ABOVE);
   store<u8>(to, <u8>code, A_CODE);
   to += A_DATA;
-  if (code == ANSWER_INTEGER) store<i64>(to, integer);
-  else if (code == ANSWER_CONFLICT) {
+  if (code == ANSWER_INTEGER || code == ANSWER_FAILED) store<i64>(to, integer);
+  else if (code == ANSWER_WRITTEN) {
+    store<i64>(to, integer);
+    store<u32>(to, length, 8);
+  } else if (code == ANSWER_CONFLICT) {
     store<u8>(to, <u8>length);
     copy(to + 1, word, length);
   } else if (code == ANSWER_CONFLICT_LONG) copy(to, word, SHOWN);
@@ -236,6 +248,11 @@ export function putSession(block: RecordHeader, slot: u32, bytes: u32, revision:
   putRecord(state.hash, slot, block);
 }
 
+/** Deletes the record of a session. `findSession` must have returned `slot`. */
+export function removeSession(slot: u32): void {
+  removeRecord(state.hash, slot, nextRevision());
+}
+
 /** Whether this is the key of a session's record. The key must be that of a system record. */
 export function isSessionKey(key: u32, keyLen: u32): bool {
   return keyLen == SESSION_KEY_BYTES && load<u8>(key) == SESSION_PREFIX;
@@ -255,7 +272,7 @@ export function goodSession(key: u32, value: u32, bytes: u32): bool {
     if (end - answer < A_DATA) return false;
     const above = <u32>load<u8>(answer, A_ABOVE);
     const code = <u32>load<u8>(answer, A_CODE);
-    if (above < minimum || code > ANSWER_VALUES_CARRIED) return false;
+    if (above < minimum || code > ANSWER_FAILED) return false;
     if (code == ANSWER_CONFLICT && (end - answer == A_DATA || <u32>load<u8>(answer, A_DATA) > SHOWN)) return false;
     if (answerBytes(answer) > end - answer) return false;
     minimum = above + 1;

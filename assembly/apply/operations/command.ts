@@ -2,11 +2,13 @@
  * The command that is being applied: its place among the operations, the connection that sent it, and its outcome. Each
  * command ends with exactly one of the functions whose names begin with `end`.
  */
-import { ANSWER_DONE, ANSWER_INTEGER, ANSWER_NIL, errorAnswer, putAnswer, recordAnswer } from './answers';
+import {
+  ANSWER_DONE, ANSWER_FAILED, ANSWER_INTEGER, ANSWER_NIL, ANSWER_WRITTEN, errorAnswer, putAnswer, recordAnswer,
+} from './answers';
 import { ERROR_CONFLICT } from '../errors';
 import {
   FOR_CALLER, NO_SLOT, putBytes, putBytesAt, putDone, putError, putErrorNumber, putErrorWord, putInteger, putNil,
-  putSessionNote,
+  putNote, putSessionNote, putWritten, UNMET,
 } from '../outcomes';
 import { reserveLogical } from './records';
 import { currentStream, nextCommandSlot, YIELD } from '../undecided';
@@ -114,6 +116,18 @@ export function endInteger(integer: i64): void {
 export function endError(error: u32): void {
   if (commandState.sequenced != 0) remember(errorAnswer(error, 0), 0, 0, 0);
   if (endCommand()) putError(commandState.stream, commandState.slot, error);
+}
+
+/** Ends an ATOMIC whose conditions hold. */
+export function endWritten(revision: u64, deleted: u32): void {
+  if (commandState.sequenced != 0) remember(ANSWER_WRITTEN, <i64>revision, 0, deleted);
+  if (endCommand()) putWritten(commandState.stream, commandState.slot, revision, deleted);
+}
+
+/** Ends an ATOMIC with the position of the first condition that does not hold. */
+export function endFailed(position: u32): void {
+  if (commandState.sequenced != 0) remember(ANSWER_FAILED, position, 0, 0);
+  if (endCommand()) putNote(commandState.stream, commandState.slot, UNMET, position);
 }
 
 /** Ends a COMMIT with a conflict on a key. */

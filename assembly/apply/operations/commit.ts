@@ -5,20 +5,25 @@
  * check that fails names the conflict. The second compares the ranges, and adds up how each operation alone would
  * change the logical size. The third does the writes, all at one revision. Nothing changes before the third pass. Every
  * pass can stop after any window and continue in a later slice.
+ *
+ * A guard comes before all passes: a client that has lost its lock must learn that, and not try again after a conflict.
  */
-import { commandState, countChecks, endCommand, endConflict, endDone, endError } from './command';
+import {
+  commandState, countChecks, endCommand, endConflict, endDone, endError, endFailed, endNil, endWritten,
+} from './command';
 import { ERROR_OUT_OF_MEMORY } from '../errors';
-import { GOES_ON, LIST_DONE, listBegin, listPlace, listSome, putSteps } from './list';
+import { firstFailed, GOES_ON, keysDeleted, LIST_DONE, listBegin, listPlace, listSome, putSteps } from './list';
 import { compareRange, isRange, RANGE_FAILS, RANGE_HOLDS } from './range';
 import { fits, liveIn, recordIn, sizeOf, writeOperation } from './records';
-import { CODE_SET, HEAD, operationBytes } from '../validate';
+import { stepHolds } from './step';
+import { CODE_SET, HEAD, OP_ATOMIC, OP_GUARD, OP_LIST, operationBytes } from '../validate';
 import { allocWindow, fillWindow, touchWindow, WINDOW, windowEntry, windowSlot } from './window';
 import { COMMIT_STATE } from '../../layout';
 import { pad4 } from '../../memory/memory';
 import { hashKey } from '../../table/hash';
 import { logicalSize } from '../../table/record';
-import { growSome } from '../../table/table';
-import { nextRevision, removeRecord } from '../../table/version';
+import { growSome, locate } from '../../table/table';
+import { newest, nextRevision, removeRecord } from '../../table/version';
 import { asOperation } from './step-format';
 
 /** The state of a comparison of ranges is behind it (range.ts). */
@@ -50,7 +55,11 @@ const CHECK_REVISION: u32 = 4;
  * operation is another one.
  */
 export function commitSome(at: u32, budget: i32): i32 {
-  if (state.pass == NONE) commitBegin(at);
+  if (state.pass == NONE && !commitBegin(at)) {
+    endCommit(at);
+    endNil();
+    return budget - 1;
+  }
   let left = budget;
   while (left > 0) {
     const before = state.place;
@@ -60,7 +69,7 @@ export function commitSome(at: u32, budget: i32): i32 {
       if (outcome != GOES_ON) {
         endCommit(at);
         if (outcome != LIST_DONE) endError(outcome);
-        else if (endCommand()) putSteps(commandState.stream, commandState.slot);
+        else endSteps(at);
         return left - 1;
       }
       left--;
@@ -103,16 +112,30 @@ export function commitSome(at: u32, budget: i32): i32 {
   return left;
 }
 
-function commitBegin(at: u32): void {
+/** False if the COMMIT has a guard that does not hold. */
+function commitBegin(at: u32): bool {
   state.checks = asOperation(at).keyLength;
   state.end = at + HEAD + asOperation(at).valueLength;
   state.growth = 0;
-  startPass(CHECKS_PASS, at + HEAD);
+  const body = at + HEAD;
+  const isGuarded = <u32>asOperation(at).flags == OP_GUARD;
+  startPass(CHECKS_PASS, isGuarded ? body + operationBytes(body) : body);
+  if (!isGuarded) return true;
+  const keyLen = asOperation(body).keyLength;
+  return stepHolds(body, liveIn(locate(hashKey(body + HEAD, keyLen), body + HEAD, keyLen)));
+}
+
+/** Ends a COMMIT whose steps are carried out. */
+function endSteps(at: u32): void {
+  if (<u32>asOperation(at).flags == OP_LIST) {
+    if (endCommand()) putSteps(commandState.stream, commandState.slot);
+  } else if (firstFailed() >= 0) endFailed(<u32>firstFailed());
+  else endWritten(newest.revision, keysDeleted());
 }
 
 /** Begins with the operations, which are at `place`. */
 function endChecks(at: u32, place: u32): void {
-  const hasSteps = asOperation(at).flags != 0;
+  const hasSteps = (<u32>asOperation(at).flags & (OP_LIST | OP_ATOMIC)) != 0;
   if (hasSteps) listBegin(place, state.end);
   startPass(hasSteps ? STEPS_PASS : SIZE_PASS, place);
 }

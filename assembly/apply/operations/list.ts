@@ -28,7 +28,7 @@ import {
   acceptCarried, carryOutcome, decideStep, FAILED, lengthAfter, newStepRecord, OUTCOME_BYTES, setOutcome, stepCommand,
   stepHolds, stepOutcome, StepState, stepState, UNCHANGED, WRITTEN,
 } from './step';
-import { asOperation, hasMore, STEP_DATA, valueEffect, WIPE } from './step-format';
+import { asOperation, DELETE, hasMore, STEP_DATA, valueEffect, WIPE } from './step-format';
 import { listIndexBytes, operationBytes } from '../validate';
 import { LIST_STATE, STEP_STATE } from '../../layout';
 import { alloc, free } from '../../memory/alloc';
@@ -60,6 +60,9 @@ class ListState {
   outcomes: u32; // address of the first outcome
   wipes: u32; // 1: a step deletes all users' keys
   wiped: RecordHeader; // last new record before that step, or 0
+  held: u32; // parts whose conditions have held, up to the first one of the COMMIT whose conditions have not
+  anyFailed: u32; // 1: there is such a part
+  deleted: u32; // keys that parts with the effect DELETE have deleted
 }
 const state = changetype<ListState>(LIST_STATE);
 
@@ -87,6 +90,9 @@ export function listBegin(at: u32, end: u32): void {
   state.wipes = 0;
   state.wiped = none<RecordHeader>();
   state.growth = 0;
+  state.held = 0;
+  state.anyFailed = 0;
+  state.deleted = 0;
   state.revision = newest.revision + 1;
   state.owed = owedPages();
   stepCommand();
@@ -122,6 +128,16 @@ export function listPlace(): u32 {
   return state.place;
 }
 
+/** The position of the first part whose conditions did not hold; -1: all held. */
+export function firstFailed(): i32 {
+  return state.anyFailed != 0 ? <i32>state.held : -1;
+}
+
+/** The number of keys that parts with the effect DELETE have deleted. */
+export function keysDeleted(): u32 {
+  return state.deleted;
+}
+
 // ---- the first pass
 
 /**
@@ -131,7 +147,10 @@ export function listPlace(): u32 {
 function judge(at: u32): u32 {
   const keyLen = asOperation(at).keyLength;
   const record = live(currentRecord(hashKey(at + STEP_DATA, keyLen), at + STEP_DATA, keyLen));
-  if (!stepHolds(at, record)) state.failed = 1;
+  if (!stepHolds(at, record)) {
+    state.failed = 1;
+    state.anyFailed = 1;
+  } else if (state.anyFailed == 0) state.held++;
   if (hasMore(at)) {
     state.place = at + operationBytes(at);
     return GOES_ON;
@@ -174,6 +193,7 @@ function carryOut(at: u32): u32 {
     state.growth += growth;
     addRecord(hash, block, keyLen, change);
     state.changed++;
+    if (valueEffect(at) == DELETE) state.deleted++;
   }
   if (hasMore(at)) {
     state.place = at + operationBytes(at);

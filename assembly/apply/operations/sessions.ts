@@ -8,6 +8,9 @@
  * operations. Otherwise it applies the command like any other, and then adds its answer to the session's record. No
  * publication comes between the command's writes and that record.
  *
+ * An ORDERED SEQ is allowed only if the sequence before it is decided: it has an answer, or is below the lowest one and
+ * so can never take effect. So a command that is sent again cannot overtake a later one.
+ *
  * A FENCE replaces a COMMIT whose transaction no longer exists. It changes nothing and its reply says so, but it uses
  * up the sequence. If the COMMIT itself arrives later, it gets the same reply.
  *
@@ -19,19 +22,20 @@
  */
 import {
   expectAnswer, findAnswer, findSession, headBytes, keptBytes, lowestOf, newSessionRecord, ownerOf, putHead, putSession,
-  SESSION_KEY_BYTES, valueOf,
+  removeSession, SESSION_KEY_BYTES, valueOf,
 } from './answers';
 import {
   commandState, endDone, endError, endInteger, endRefused, endRepeated, offerSession, setSequenced,
 } from './command';
 import {
-  ERROR_FENCED, ERROR_OUT_OF_MEMORY, ERROR_SESSION_ANSWERED, ERROR_SESSION_UNKNOWN, ERROR_SESSION_WINDOW,
+  ERROR_FENCED, ERROR_OUT_OF_MEMORY, ERROR_SESSION_ANSWERED, ERROR_SESSION_ORDER, ERROR_SESSION_UNKNOWN,
+  ERROR_SESSION_WINDOW,
 } from '../errors';
 import { fits, liveIn, sizeOf } from './records';
 import { asOperation, DELETE, valueEffect } from './step-format';
 import {
-  CODE_COMMIT, CODE_DEL, CODE_FENCE, CODE_SEQ, CODE_SESSION, CODE_STEP, HEAD, maxAnswer, OP_MORE, operationBytes,
-  SESSION_WINDOW,
+  CODE_COMMIT, CODE_DEL, CODE_FENCE, CODE_SEQ, CODE_SESSION, CODE_STEP, HEAD, maxAnswer, OP_ATOMIC, OP_CLOSE, OP_MORE,
+  OP_ORDERED, operationBytes, SESSION_WINDOW,
 } from '../validate';
 import { copy } from '../../memory/memory';
 import { logicalSize } from '../../table/record';
@@ -45,7 +49,16 @@ export function sessionOperation(at: u32): void {
   commandState.place = at + operationBytes(at);
   if (code != CODE_SESSION) return endError(ERROR_FENCED);
   if (asOperation(at).keyLength == 0) createSession(asOperation(at).valueLength == 0 ? 0 : load<u64>(at, HEAD));
+  else if (<u32>asOperation(at).flags == OP_CLOSE) closeSession(load<u64>(at, HEAD));
   else continueSession(load<u64>(at, HEAD));
+}
+
+/** Ends a session, unless it has ended already. No later one has its number, because that is a revision. */
+function closeSession(number: u64): void {
+  growSome();
+  const slot = findSession(number);
+  if (liveIn(slot)) removeSession(slot);
+  endDone();
 }
 
 /** Creates a session. Its number is the revision of its record. */
@@ -95,6 +108,9 @@ function beginSequenced(at: u32): void {
     commandState.place = afterCommand(command);
     return endRepeated(answer);
   }
+  if (<u32>asOperation(at).flags == OP_ORDERED && own != lowest && findAnswer(value, end, own - 1) == 0) {
+    return skipCommand(command, ERROR_SESSION_ORDER, own);
+  }
   const before = sizeOf(record);
   const bytes = keptBytes(value, end, lowest) + maxAnswer(asOperation(command).code);
   const after = <u64>logicalSize(SESSION_KEY_BYTES + bytes);
@@ -112,7 +128,16 @@ function beginSequenced(at: u32): void {
 function mayBeRefused(at: u32): bool {
   const code = <u32>asOperation(at).code;
   if (code == CODE_STEP) return valueEffect(at) != DELETE;
+  if (code == CODE_COMMIT) return <u32>asOperation(at).flags != OP_ATOMIC || mayWrite(at + HEAD, afterCommand(at));
   return code != CODE_DEL && code != CODE_FENCE;
+}
+
+/** Whether one of the STEPs between two addresses does more than check or delete. */
+function mayWrite(from: u32, end: u32): bool {
+  for (let at = from; at < end; at += operationBytes(at)) {
+    if (asOperation(at).effects != 0 && valueEffect(at) != DELETE) return true;
+  }
+  return false;
 }
 
 /** Ends the command at `command` with an error, without applying any of its operations. */

@@ -46,6 +46,10 @@ export const ADD: u32 = 3;
 export const SPLICE: u32 = 4;
 /** Deletes all users' keys. The rest of the STEP is empty. */
 export const WIPE: u32 = 5;
+/** Puts the revision of the write as STAMP_DIGITS decimal digits, followed by the data. */
+export const STAMP: u32 = 6;
+/** Enough for 2^53 - 1, the largest revision. */
+export const STAMP_DIGITS: u32 = 16;
 
 export const KEEP_DEADLINE: u32 = 0;
 export const CLEAR: u32 = 1;
@@ -136,7 +140,7 @@ function codesFit(at: u32): bool {
   const flags = <u32>asOperation(at).flags & 15;
   if ((flags & ~(STEP_MORE | STEP_TIME)) != 0 || outcomeOf(at) > GIVE_DATE) return false;
   if (valueCondition(at) > IF_REVISION || deadlineCondition(at) > IF_SET_EARLIER) return false;
-  if (valueEffect(at) > SPLICE || deadlineEffect(at) > FIRST_LIFETIME) return false;
+  if (valueEffect(at) > STAMP || deadlineEffect(at) > FIRST_LIFETIME) return false;
   const timed = deadlineEffect(at) >= LIFETIME;
   if (timed != ((flags & STEP_TIME) != 0)) return false;
   if (deadlineCondition(at) >= IF_LATER && (!timed || deadlineEffect(at) == FIRST_LIFETIME)) return false;
@@ -158,5 +162,5 @@ function valueFits(at: u32): bool {
   const left = bytes - <u32>operand;
   const effect = valueEffect(at);
   if (effect == ADD) return left == 8;
-  return effect == PUT || (effect == SPLICE ? left >= SPLICE_BYTES : left == 0);
+  return effect == PUT || effect == STAMP || (effect == SPLICE ? left >= SPLICE_BYTES : left == 0);
 }

@@ -13,7 +13,8 @@ import {
   ADD, asOperation, AT_END, CLEAR, dataOf, deadlineCondition, deadlineEffect, DELETE, FIRST_LIFETIME, GIVE_COUNT,
   GIVE_DATE, GIVE_LENGTH, GIVE_STATUS, GIVE_TIME_LEFT, GIVE_VALUE, IF_ABSENT, IF_DIFFERENT, IF_EARLIER, IF_EQUAL,
   IF_LATER, IF_PRESENT, IF_SET, IF_UNSET, KEEP_DEADLINE, keepsValue, LOG_TIME, MOMENT, operandOf, outcomeOf, PUT,
-  SPLICE, SPLICE_BYTES, SPLICE_LONGEST, STEP_DATA, timeOf, valueCondition, valueEffect, valueEnd,
+  SPLICE, SPLICE_BYTES, SPLICE_LONGEST, STAMP, STAMP_DIGITS, STEP_DATA, timeOf, valueCondition, valueEffect,
+  valueEnd,
 } from './step-format';
 import { ERROR_NOT_INTEGER, ERROR_OVERFLOW, ERROR_VALUE_GROWN, ERROR_VALUES_CARRIED } from '../errors';
 import { BYTES, DONE, INTEGER, NIL } from '../outcomes';
@@ -148,7 +149,7 @@ function keepLength(record: RecordHeader): u32 {
 function measure(at: u32, record: RecordHeader, effect: u32): u32 {
   const data = dataOf(at);
   const bytes = valueEnd(at) - data;
-  let length = <u64>bytes;
+  let length = <u64>bytes + (effect == STAMP ? STAMP_DIGITS : 0);
   if (effect == ADD) {
     if (record && !isInteger(record.value, record.valueLength)) return FAILED | ERROR_NOT_INTEGER;
     const old = !record ? 0 : parseInteger(record.value, record.valueLength);
@@ -202,8 +203,19 @@ export function newStepRecord(at: u32, record: RecordHeader): RecordHeader {
   if (keepsValue(at)) copy(to, record.value, length);
   else if (effect == PUT) copy(to, dataOf(at), length);
   else if (effect == ADD) copy(to, STEP_STATE + ST_TEXT, length);
+  else if (effect == STAMP) stamp(at, to);
   else splice(at, record, to);
   return block;
+}
+
+/** Writes the new value of a stamp at `to`. A command builds its records before it takes its revision. */
+function stamp(at: u32, to: u32): void {
+  let rest = newest.revision + 1;
+  for (let i = STAMP_DIGITS; i > 0; i--) {
+    store<u8>(to + i - 1, <u8>(48 + (rest % 10)));
+    rest /= 10;
+  }
+  copy(to + STAMP_DIGITS, dataOf(at), stepState.length - STAMP_DIGITS);
 }
 
 /** Writes the new value of a splice at `to`. */

@@ -10,8 +10,12 @@
  *
  * The encoder examines sixteen bytes at a time. As signed numbers, all bytes below 0x20 or above 0x7f are less than 32.
  * It stores each block as a whole, and keeps the part before the first byte that needs special treatment.
+ *
+ * After REPLIES RAW only the quote, the backslash, LF and CR are escaped. The encoder looks at the mode when it meets
+ * the first special byte, so plain strings do not pay for it.
  */
-import { putByte, replyOver, reserve, wrote } from '../output';
+import { conn, IS_RAW } from '../conn';
+import { NO_SLOT, putByte, replyOver, replySlot, reserve, wrote } from '../output';
 import { loadShort } from '../../memory/memory';
 
 const QUOTE: u32 = 34;
@@ -37,9 +41,12 @@ export function putJsonString(p: usize, length: u32): void {
 
 /** Writes the rest of a string that is long or has special bytes, and its closing quote. */
 function putRest(p: usize, end: usize): void {
+  const slot = replySlot();
+  const isRaw = slot != NO_SLOT && (conn(slot).flags & IS_RAW) != 0;
   while (p < end) {
     const piece = min(<u32>(end - p), PIECE);
-    p = putPiece(reserve(6 * piece + 32), p, p + piece, end);
+    const at = reserve(6 * piece + 32);
+    p = isRaw ? putRawPiece(at, p, p + piece) : putPiece(at, p, p + piece, end);
     if (replyOver()) return;
   }
   putByte(QUOTE);
@@ -88,6 +95,24 @@ function putPiece(at: usize, p: usize, stop: usize, end: usize): usize {
   }
   wrote(at);
   return p;
+}
+
+/** Writes the string from `p` to `stop` with only the escapes that a quoted word on one line needs. Returns `stop`. */
+function putRawPiece(at: usize, p: usize, stop: usize): usize {
+  while (p < stop) {
+    const left = <u32>(stop - p);
+    const bytes = left >= 16 ? v128.load(p) : loadShort(p, stop);
+    v128.store(at, bytes);
+    const quoting = v128.or(i8x16.eq(bytes, i8x16.splat(34)), i8x16.eq(bytes, i8x16.splat(92)));
+    const ending = v128.or(i8x16.eq(bytes, i8x16.splat(10)), i8x16.eq(bytes, i8x16.splat(13)));
+    const special = <u32>i8x16.bitmask(v128.or(quoting, ending));
+    const plain = special == 0 ? min(left, 16) : ctz(special);
+    at += plain;
+    p += plain;
+    if (special != 0) at = putEscape(at, load<u8>(p++));
+  }
+  wrote(at);
+  return stop;
 }
 
 function follows(p: usize): bool {

@@ -4,7 +4,10 @@
  * A list can also be written element by element, so that a long one needs no outcome that holds all of it.
  */
 import { putJsonString } from './json';
-import { MSG_NIL, MSG_OK, MSG_PAGE_ENTRIES, MSG_PAGE_KEYS, MSG_PAGE_NEXT, MSG_STALE_REPLY } from '../messages';
+import {
+  MSG_ATOMIC_DELETED, MSG_ATOMIC_FAILED, MSG_ATOMIC_WRITTEN, MSG_NIL, MSG_OK, MSG_PAGE_ENTRIES, MSG_PAGE_KEYS,
+  MSG_PAGE_NEXT, MSG_STALE_REPLY,
+} from '../messages';
 import { putByte, putInteger, putText, replyOver, replyRestart, reserve, wrote } from '../output';
 import { messageLength, messageText } from '../text';
 import { ERROR_REPLY_TOO_LONG } from '../../apply/errors';
@@ -17,12 +20,14 @@ import {
   ERROR_WORD,
   INTEGER,
   LIST,
+  MET,
   NIL,
   outcomeError,
   outcomeKind,
   REVISION,
   SHOWN,
   TEXT_AT,
+  UNMET,
   VALUES,
 } from '../../apply/outcomes';
 import { pad4 } from '../../memory/memory';
@@ -78,6 +83,13 @@ function lineText(at: usize): usize {
       return at + 12;
     case REVISION:
       return putAtRevision(at);
+    case MET:
+      putNumberMessage(MSG_ATOMIC_WRITTEN, load<u64>(at, 4));
+      putNumberMessage(MSG_ATOMIC_DELETED, load<u32>(at, 12));
+      return at + 16;
+    case UNMET:
+      putNumberMessage(MSG_ATOMIC_FAILED, load<u64>(at, 4));
+      return at + 12;
     case LIST:
       return putList(at);
     case TEXT_AT:
@@ -165,9 +177,16 @@ export function pageEnd(at: usize): void {
   lineEnd();
 }
 
-/** The reply to GET STALE: the beginning of an object with the revision, the value, and the end of the object. */
+/** Ends a line that began as a page, and has no next one. */
+export function entriesEnd(): void {
+  putByte(CLOSE_LIST);
+  putByte(CLOSE_OBJECT);
+  lineEnd();
+}
+
+/** The reply to GET STALE or ENTRY: an object with the revision, and the value or the entries. */
 function putAtRevision(at: usize): usize {
-  putNumberMessage(MSG_STALE_REPLY, load<u64>(at, 4));
+  putNumberMessage(outcomeKind(at + 12) == VALUES ? MSG_PAGE_ENTRIES : MSG_STALE_REPLY, load<u64>(at, 4));
   const next = putJson(at + 12);
   putByte(CLOSE_OBJECT);
   return next;

@@ -13,7 +13,7 @@ import { conn, Connection, IS_DEFERRED, IS_BROKEN, IS_REVOKED } from '../conn';
 import { front } from '../front';
 import { heapFree, heapAllocate } from '../heap';
 import { MSG_PERMISSIONS_CHANGED, MSG_TRANSACTION_BROKEN, MSG_TRANSACTION_EXPIRED } from '../messages';
-import { draftBegin, draftDrop, draftStart, outputAt, putText } from '../output';
+import { draftBeginFor, draftDrop, draftStart, outputAt, putText } from '../output';
 import { orderWrites } from '../txn/own';
 import { txnUsed } from '../txn/txn';
 import {
@@ -102,7 +102,7 @@ export function leaveAll(): void {
 /** Does one slice of KEYS or COUNT. */
 function walkSlice(request: Listing, walk: Walk): bool {
   const counts = (request.what & COUNTS) != 0;
-  if (!counts) draftBegin();
+  if (!counts) draftBeginFor(request.slot);
   let outcome = walkKeys(request, walk, SLICE);
   if (!counts && !replyKeep(walk)) outcome = NO_SPACE;
   const isOver = walk.replyBytes > front.maxReply;

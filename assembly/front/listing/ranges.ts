@@ -2,7 +2,7 @@
  * The commands that list keys: KEYS, COUNT and RANGE. They become requests of the gathering reads (listing.ts). In a
  * transaction, the state that they see is there already, so they join the deferred reads at once.
  */
-import { errorWord, isNumber, isOption, keyError, numberIn, tooLong } from '../input/arguments';
+import { beginsWith, errorWord, isNumber, isOption, keyError, numberIn, tooLong } from '../input/arguments';
 import { deferRead } from '../reads/deferred';
 import {
   CAUSE_AGAIN,
@@ -19,7 +19,7 @@ import { front } from '../front';
 import { heapFree, heapAllocate } from '../heap';
 import { MSG_KEYS_LIMIT, MSG_RANGE_OPTION } from '../messages';
 import { constant, joinRequest, readCause } from '../place';
-import { COUNTS, IN_TRANSACTION, Listing, PAGE, REVERSE, WITH_VALUES } from './walks';
+import { COUNTS, IN_TRANSACTION, Listing, PAGE, REVERSE, WITH_REVISIONS, WITH_VALUES } from './walks';
 import { putWord, word, wordCount } from '../input/words';
 import { ERROR_REQUESTS_FULL } from '../../apply/errors';
 import { COUNT, KEYS } from '../../apply/requests';
@@ -35,6 +35,7 @@ const LIMIT: u64 = ascii('LIMIT');
 const AFTER: u64 = ascii('AFTER');
 const REVERSED: u64 = ascii('REVERSE');
 const VALUES: u64 = ascii('VALUES');
+const UPPER_CASE: u64 = 0xdfdfdfdfdfdfdfdf;
 
 /** The cause for which a BEGIN or a listing, before which the connection must be idle, has to wait. */
 export function barrierCause(c: Connection): u32 {
@@ -75,7 +76,7 @@ export function countCommand(c: Connection): u32 {
   return joinRequest(c, COUNT, 4) == 0 ? CAUSE_AGAIN : CAUSE_NONE;
 }
 
-/** RANGE from to [LIMIT n] [REVERSE] [VALUES]. */
+/** RANGE from to [LIMIT n] [REVERSE] [VALUES] [REVISIONS]. */
 export function rangeCommand(c: Connection): u32 {
   let what = PAGE;
   let limit: u32 = 0;
@@ -83,6 +84,7 @@ export function rangeCommand(c: Connection): u32 {
     const option = word(i);
     if ((what & REVERSE) == 0 && isOption(option, REVERSED)) what |= REVERSE;
     else if ((what & WITH_VALUES) == 0 && isOption(option, VALUES)) what |= WITH_VALUES;
+    else if ((what & WITH_REVISIONS) == 0 && isRevisions(option)) what |= WITH_REVISIONS;
     else if (limit == 0 && i + 1 < n && isOption(option, LIMIT)) {
       limit = limitIn(word(++i));
       if (limit == 0) return errorWord(c, MSG_RANGE_OPTION, word(i));
@@ -91,7 +93,13 @@ export function rangeCommand(c: Connection): u32 {
   if (tooLong(word(1), front.maxKey)) return keyError(c, word(1));
   if (tooLong(word(2), front.maxKey)) return keyError(c, word(2));
   if (limit == 0) limit = DEFAULT_LIMIT;
+  if ((what & WITH_REVISIONS) != 0) what |= WITH_VALUES;
   return listing(c, what, limit, word(1), false, word(2), false);
+}
+
+/** The word has one letter more than `isOption` compares. */
+function isRevisions(w: Word): bool {
+  return w.length == 9 && beginsWith(w, ascii('REVI')) && (load<u64>(w.start, 1) & UPPER_CASE) == ascii('EVISIONS');
 }
 
 /** The number of a LIMIT; 0 when it is none within the bounds. */

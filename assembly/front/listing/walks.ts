@@ -13,10 +13,11 @@ import { heldTime, holdRevision, releaseRevision } from '../txn/holding';
 import { MSG_OLD_VERSION, MSG_RANGES_TOO_LARGE } from '../messages';
 import { replyBytes, replyOver } from '../output';
 import { nextWrite } from '../txn/own';
-import { entryKey, IS_DEL, noteRange, rangeSeed, seenLength, seenValue } from '../txn/txn';
+import { entryKey, IS_DEL, noteRange, rangeSeed, seenLength, seenTimeLeft, seenValue } from '../txn/txn';
 import { versionInForce } from '../../apply/apply';
 import { ERROR_REQUESTS_FULL } from '../../apply/errors';
-import { putBytesAt, putElements, VALUES } from '../../apply/outcomes';
+import { putBytesAt, putElements, putInteger, VALUES } from '../../apply/outcomes';
+import { timeLeft } from '../../apply/reads';
 import { maxRanged, RANGE_VERSION } from '../../apply/validate';
 import { ownChannel } from '../../memory/fronts';
 import { none, pad4 } from '../../memory/memory';
@@ -76,6 +77,8 @@ export const REVERSE: u32 = 4;
 export const WITH_VALUES: u32 = 8;
 /** The request belongs to the transaction that its connection had then. */
 export const IN_TRANSACTION: u32 = 16;
+/** Each value is followed by its revision and its time to live. WITH_VALUES is set too. */
+export const WITH_REVISIONS: u32 = 32;
 
 const WALK_BYTES = <u32>offsetof<Walk>();
 const SLACK: u32 = 32;
@@ -207,9 +210,11 @@ function takeSome(request: Listing, walk: Walk, n: u32, last: RecordHeader, firs
       digest(request, walk, record);
       i++;
     }
-    if (order == LATER) putFound(request, walk, key, length, record.value, record.valueLength);
-    else if ((own.flags & IS_DEL) == 0) {
-      putFound(request, walk, key, length, <u32>seenValue(txn, own), seenLength(own));
+    if (order == LATER) {
+      const ttl = timeLeft(true, record.deadline, walk.time, true);
+      putFound(request, walk, key, length, record.value, record.valueLength, record.revision, ttl);
+    } else if ((own.flags & IS_DEL) == 0) {
+      putFound(request, walk, key, length, seenValue(txn, own), seenLength(own), 0, seenTimeLeft(txn, own, true));
     }
     if (isFull(request, walk)) return stopAt(walk, key, length, STOPPED);
     if (order == LATER) continue;
@@ -241,16 +246,29 @@ function isWithin(request: Listing, key: u32, length: u32): bool {
   return end == 0 || isBefore(key, length, <u32>request.to, end);
 }
 
-/** Counts a key that the listing has found, and writes it to the reply, with its value if that is asked for. */
-function putFound(request: Listing, walk: Walk, key: u32, length: u32, value: usize, bytes: u32): void {
+/** Counts a key that the listing has found, and writes it to the reply, with what else is asked for. */
+function putFound(
+  request: Listing,
+  walk: Walk,
+  key: u32,
+  length: u32,
+  value: usize,
+  bytes: u32,
+  revision: u64,
+  ttl: i64,
+): void {
   const found = walk.found;
   walk.found = found + 1;
   const what = request.what;
   if ((what & COUNTS) != 0) return;
   const reply = ownOutcome();
-  if ((what & WITH_VALUES) != 0) putElements(reply, 0, VALUES, 2, 24);
+  if ((what & WITH_VALUES) != 0) putElements(reply, 0, VALUES, (what & WITH_REVISIONS) != 0 ? 4 : 2, 0);
   putBytesAt(reply, 0, key, length);
   if ((what & WITH_VALUES) != 0) putBytesAt(reply, 0, value, bytes);
+  if ((what & WITH_REVISIONS) != 0) {
+    putInteger(reply, 0, <i64>revision);
+    putInteger(reply, 0, ttl);
+  }
   addElement(null, found);
 }
 

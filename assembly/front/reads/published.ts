@@ -1,16 +1,22 @@
 /** Answers reads from the published state. */
-import { addElement, beginList, countReply, dropList, endList, replyNow, sendLocalReply, replyTo } from '../answer';
+import {
+  addElement, beginList, beginPage, countReply, dropList, endEntries, endList, replyNow, sendLocalReply, replyTo,
+} from '../answer';
 import { conn, Connection, IS_WRITING } from '../conn';
 import { front } from '../front';
 import { replyBytes, replyOver } from '../output';
 import { txnBegin } from '../txn/txn';
 import { ERROR_READ_LOST, ERROR_REPLY_TOO_LONG, ERROR_REQUESTS_FULL } from '../../apply/errors';
-import { putBytesAt, putDone, putError, putInteger, putNil, putNote, REVISION } from '../../apply/outcomes';
-import { lookUp, readInteger, wallKnown } from '../../apply/reads';
-import { ANSWERED, BEGIN, EXPIRES, GET, KEYS, MGET, requestKind, requestSlot, WATCH } from '../../apply/requests';
+import {
+  putBytesAt, putDone, putElements, putError, putInteger, putNil, putNote, REVISION, VALUES,
+} from '../../apply/outcomes';
+import { lookUp, putRevisionAndTtl, readInteger, wallKnown } from '../../apply/reads';
+import {
+  ANSWERED, BEGIN, ENTRY, EXPIRES, GET, KEYS, MGET, requestKind, requestSlot, WATCH,
+} from '../../apply/requests';
 import { pad4 } from '../../memory/memory';
 import { RecordHeader } from '../../table/record';
-import { published } from '../../table/version';
+import { published, publishedTime } from '../../table/version';
 import { ownOutcome } from '../local-reply';
 import { answerLong, isLong } from '../redis/long-values';
 import { failWatch, noteWatched } from '../redis/watch';
@@ -33,7 +39,7 @@ export function answerRead(request: usize, maxBytes: u32): bool {
     if (record && record.valueLength > maxBytes) return false;
     putValueOutcome(ownOutcome(), record);
   } else if (kind == KEYS) return false;
-  else if (kind == MGET) return answerMany(slot, request, maxBytes);
+  else if (kind == MGET || kind == ENTRY) return answerMany(slot, request, maxBytes, kind == ENTRY);
   else if (kind == ANSWERED) {
     replyTo(slot, request + 8, true);
     return true;
@@ -60,26 +66,31 @@ function replyBegun(slot: u32): void {
   else putError(ownOutcome(), 0, ERROR_REQUESTS_FULL);
 }
 
-/** MGET. The connection must not be closed. */
-function answerMany(slot: u32, request: usize, maxBytes: u32): bool {
+/** MGET and ENTRY. The connection must not be closed. */
+function answerMany(slot: u32, request: usize, maxBytes: u32, asEntries: bool): bool {
   const end = request + 8 + load<u32>(request, 4);
   const c = conn(slot);
   let i: u32 = 0;
-  beginList(c);
+  if (asEntries) beginPage(c, true, published());
+  else beginList(c);
   for (let key = request + 8; key < end && !replyOver(); key += 4 + pad4(load<u32>(key))) {
     const record = lookUp(key + 4, load<u32>(key), false);
     if (replyBytes() + (!record ? 0 : record.valueLength) > maxBytes) {
       dropList();
       return false;
     }
-    putValueOutcome(ownOutcome(), record);
+    const element = ownOutcome();
+    if (asEntries && record) putElements(element, 0, VALUES, 3, 0);
+    putValueOutcome(element, record);
+    if (asEntries && record) putRevisionAndTtl(element, record, publishedTime());
     addElement(c, i++);
   }
   if (isLong(c, replyBytes())) {
     dropList();
     if (!answerLong(c, request + 8, end)) refuseRead(request, ERROR_REPLY_TOO_LONG, true);
   } else {
-    endList(c, i);
+    if (asEntries) endEntries();
+    else endList(c, i);
     countReply(c, true);
   }
   front.reads++;

@@ -26,6 +26,7 @@ import { putError } from '../../apply/outcomes';
 import { listBytes } from '../lists';
 import {
   ANSWERED,
+  ENTRY,
   EXISTS,
   EXPIRES,
   GET,
@@ -105,7 +106,7 @@ function touchGroup(from: usize, end: usize): usize {
   for (let i: u32 = 0; i < GROUP && request < end; i++) {
     const kind = requestKind(request);
     if (kind == GET || kind == TTL || kind == PTTL || kind == EXPIRES) lookup = addLookup(lookup, request + 4);
-    else if (kind == MGET || kind == EXISTS) lookup = addLookups(lookup, request);
+    else if (kind == MGET || kind == EXISTS || kind == ENTRY) lookup = addLookups(lookup, request);
     request += requestBytes(request);
   }
   touchRecords(first, lookup);

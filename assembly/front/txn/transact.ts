@@ -2,21 +2,22 @@
  * The commands of an open transaction. All except COMMIT get their reply at once, from the transaction's own writes and
  * the pinned revision.
  */
-import { addElement, beginList, endList, replyNow } from '../answer';
+import { addElement, beginList, beginPage, endEntries, endList, replyNow } from '../answer';
 import { heapFree, heapAllocate } from '../heap';
-import { CAUSE_ENTRY, CAUSE_NONE, Connection, openTxn } from '../conn';
+import { CAUSE_ENTRY, CAUSE_NONE, Connection, IS_EXPIRED, openTxn } from '../conn';
 import { commandDone, entryFits, operationsAt, sequenceBytes } from '../encode';
-import { FLAG_NX, FLAG_TTL, FLAG_XX, OP_COMMIT, putOperation } from '../operation';
+import { FLAG_NX, FLAG_TTL, FLAG_XX, OP_COMMIT, putOperation, putPadding } from '../operation';
+import { front } from '../front';
+import { keyError, tooLong, valueError } from '../input/arguments';
 import { leaveGate } from './gates';
 import { equal, pad4 } from '../../memory/memory';
-import { CMD_DEL, CMD_EXISTS, MSG_TRANSACTION_TOO_LARGE } from '../messages';
+import { CMD_DEL, CMD_ENTRY, CMD_EXISTS, MSG_TRANSACTION_TOO_LARGE } from '../messages';
 import { replyOver } from '../output';
-import { constant, constantDone, deletionsOnly, writeCause } from '../place';
+import { atomicInForce, constant, constantDone, deletionsOnly, refuseOldVersion, writeCause } from '../place';
 import { ERROR_DISK_FULL, ERROR_NOT_INTEGER, ERROR_OVERFLOW, ERROR_REQUESTS_FULL } from '../../apply/errors';
 import { formatInteger, isInteger, parseInteger } from '../../apply/operations/integer';
-import { putBytesAt, putDone, putError, putInteger, putNil } from '../../apply/outcomes';
-import { timeLeft } from '../../apply/reads';
-import { TTL_BYTES } from '../../apply/validate';
+import { putBytesAt, putDone, putElements, putError, putInteger, putNil, VALUES } from '../../apply/outcomes';
+import { GUARD_HEAD, HEAD, OP_GUARD, TTL_BYTES } from '../../apply/validate';
 import {
   addBytes,
   HAS_TTL,
@@ -24,7 +25,6 @@ import {
   KEEPS,
   checkCost,
   commandBegin,
-  commitBytes,
   dropEntries,
   entry,
   countOnce,
@@ -32,12 +32,13 @@ import {
   noteCheck,
   noteDel,
   noteSet,
-  putCommit,
+  putCommitBody,
   lookUpKey,
   reserveValue,
   seenDeadline,
   seenLength,
   seenLive,
+  seenTimeLeft,
   seenValue,
   ensureEntry,
   ttlBytes,
@@ -46,7 +47,7 @@ import {
   staysWithinLimit,
   writeCost,
 } from './txn';
-import { word, wordCount } from '../input/words';
+import { putWord, word, wordCount } from '../input/words';
 import { F_SCRATCH, OWN } from '../../layout';
 import { ownOutcome } from '../local-reply';
 import { Entry, Transaction } from './structures';
@@ -225,10 +226,7 @@ function keptTtl(e: Entry): u64 {
   return (e.flags & HAS_WRITE) != 0 ? e.ttl : seenLive(e) ? seenDeadline(e) : 0;
 }
 
-/**
- * TTL and PTTL. After an own write with a time to live, the reply is that whole time, which begins at COMMIT. Otherwise
- * it is the time left at BEGIN.
- */
+/** TTL and PTTL. */
 export function txnTtl(c: Connection, key: Word, inMs: bool): u32 {
   const txn = openTxn(c);
   const kept = txn.entryCount;
@@ -236,10 +234,7 @@ export function txnTtl(c: Connection, key: Word, inMs: bool): u32 {
   if (i < 0) return refuse(c, txn, kept, ERROR_REQUESTS_FULL);
   const e = entry(txn, i);
   if (!finish(c, i, kept, true, false, 0, 0, 0, 0)) return CAUSE_NONE;
-  const live = seenLive(e);
-  const own = (e.flags & HAS_TTL) != 0;
-  const time = own ? 0 : txn.time;
-  return answerInteger(c, timeLeft(live, own ? e.ttl : live ? seenDeadline(e) : 0, time, inMs));
+  return answerInteger(c, seenTimeLeft(txn, e, inMs));
 }
 
 /** PERSIST: writes the same value again, without a deadline. */
@@ -282,7 +277,7 @@ export function txnExpire(c: Connection, key: Word, ms: u64): u32 {
   return answerInteger(c, does ? 1 : 0);
 }
 
-/** EXISTS, MGET and DEL, with all their keys. */
+/** EXISTS, MGET, ENTRY and DEL, with all their keys. */
 export function txnKeys(c: Connection, code: u32): u32 {
   const txn = openTxn(c);
   const n = wordCount() - 1;
@@ -349,35 +344,67 @@ function readKeys(c: Connection, txn: Transaction, code: u32, entries: u32, n: u
     answerInteger(c, live);
     return;
   }
-  beginList(c);
+  if (code == CMD_ENTRY) beginPage(c, true, txn.revision);
+  else beginList(c);
   for (let k: u32 = 0; k < n && !replyOver(); k++) {
-    putValueOutcome(txn, entry(txn, load<u32>(entries + k * 4)));
+    const e = entry(txn, load<u32>(entries + k * 4));
+    if (code == CMD_ENTRY) putEntryOutcome(txn, e);
+    else putValueOutcome(txn, e);
     addElement(c, k);
   }
-  endList(c, n);
+  if (code == CMD_ENTRY) endEntries();
+  else endList(c, n);
 }
 
-/** COMMIT: adds one command to the open entry. Without any writes and without SEQ, it adds nothing. */
+/** The outcome of ENTRY for one key. An own write has no revision yet, and shows 0. */
+function putEntryOutcome(txn: Transaction, e: Entry): void {
+  const element = ownOutcome();
+  if (!seenLive(e)) return putNil(element, 0);
+  putElements(element, 0, VALUES, 3, 0);
+  putBytesAt(element, 0, seenValue(txn, e), seenLength(e));
+  putInteger(element, 0, (e.flags & HAS_WRITE) != 0 ? 0 : <i64>e.record.revision);
+  putInteger(element, 0, seenTimeLeft(txn, e, true));
+}
+
+/** Ends the transaction of a COMMIT that is refused, if it has one. `cause` is that of the reply, and is returned. */
+export function commitRefused(c: Connection, cause: u32): u32 {
+  if (cause != CAUSE_NONE) return cause;
+  if (c.txn != null) txnDrop(c);
+  c.flags &= ~IS_EXPIRED;
+  return CAUSE_NONE;
+}
+
+/** COMMIT [IFVALUE key value]: adds one command to the open entry. Without writes, guard and SEQ, it adds nothing. */
 export function txnCommit(c: Connection): u32 {
   const txn = openTxn(c);
   const writes = txn.writeCount != 0;
-  if (!writes && sequenceBytes() == 0) {
+  const isGuarded = wordCount() > 1;
+  if (isGuarded) {
+    if (tooLong(word(2), front.maxKey)) return commitRefused(c, keyError(c, word(2)));
+    if (tooLong(word(3), front.maxValue)) return commitRefused(c, valueError(c, word(3)));
+    if (!atomicInForce()) return commitRefused(c, refuseOldVersion(c));
+  } else if (!writes && sequenceBytes() == 0) {
     txnDrop(c);
     leaveGate(c);
     return constantDone(c);
   }
-  if (deletionsOnly() && !txnOnlyDeletes(txn)) {
-    const refused = constant(c, ERROR_DISK_FULL);
-    if (refused == CAUSE_NONE) txnDrop(c);
-    return refused;
-  }
+  if (deletionsOnly() && !txnOnlyDeletes(txn)) return commitRefused(c, constant(c, ERROR_DISK_FULL));
   const cause = writeCause(c);
   if (cause != CAUSE_NONE) return cause;
-  if (!entryFits(sequenceBytes() + (writes ? commitBytes(txn) : 12))) return CAUSE_ENTRY;
-  const at = operationsAt(c);
-  // With a sequence, even a COMMIT without writes goes to the log, as an empty one, so that a repetition gets the same
-  // reply.
-  commandDone(c, writes ? putCommit(at, txn) : putOperation(at, OP_COMMIT, 0, 0, 0));
+  const body = (isGuarded ? HEAD + pad4(word(2).length + 4 + word(3).length) : 0) + (writes ? txn.bytes : 0);
+  if (!entryFits(sequenceBytes() + HEAD + body)) return CAUSE_ENTRY;
+  // With a sequence, even a COMMIT without writes goes to the log, without its checks, so that a repetition gets the
+  // same reply.
+  let at = putOperation(operationsAt(c), OP_COMMIT, isGuarded ? OP_GUARD : 0, writes ? txn.checkCount : 0, body);
+  if (isGuarded) at = putGuard(at, word(2), word(3));
+  commandDone(c, writes ? putCommitBody(at, txn) : at);
   txnDrop(c);
   return CAUSE_NONE;
+}
+
+/** Writes the STEP that compares a key with a value. Returns the address after it. */
+function putGuard(start: usize, key: Word, value: Word): usize {
+  const at = putWord(putOperation(start, GUARD_HEAD, 0, key.length, 4 + value.length), key);
+  store<u32>(at, value.length);
+  return putPadding(putWord(at + 4, value));
 }

@@ -14,10 +14,11 @@
 import { heapFree, heapAllocate } from '../heap';
 import { heldTime, holdRevision, releaseRevision } from './holding';
 import { conn, Connection, connSlot, IS_BROKEN, IS_EXPIRED, IS_REVOKED, openTxn } from '../conn';
-import { FLAG_KEEP, FLAG_TTL, OP_COMMIT, OP_DEL, OP_RANGE, OP_SET, putOperation, putPadding } from '../operation';
+import { FLAG_KEEP, FLAG_TTL, OP_DEL, OP_RANGE, OP_SET, putOperation, putPadding } from '../operation';
 import { FAIL_TRANSACTION, front } from '../front';
 import { MSG_TRANSACTION_TOO_LARGE } from '../messages';
 import { ERROR_REQUESTS_FULL } from '../../apply/errors';
+import { timeLeft } from '../../apply/reads';
 import { hashKey } from '../../table/hash';
 import { ownChannel } from '../../memory/fronts';
 import { check, equal, pad4 } from '../../memory/memory';
@@ -353,6 +354,15 @@ export function seenDeadline(e: Entry): u64 {
 }
 
 /**
+ * The time to live that the transaction sees. After an own write with a time to live, it is that whole time, which
+ * begins at COMMIT. Otherwise it is the time left at BEGIN.
+ */
+export function seenTimeLeft(txn: Transaction, e: Entry, inMs: bool): i64 {
+  if ((e.flags & HAS_TTL) != 0) return timeLeft(true, e.ttl, 0, inMs);
+  return timeLeft(seenLive(e), seenLive(e) ? seenDeadline(e) : 0, txn.time, inMs);
+}
+
+/**
  * How a new value can keep the expiry of the value seen: HAS_TTL (the same time to live), KEEPS (the same deadline), or
  * 0 when there is none.
  */
@@ -498,17 +508,11 @@ export function txnOnlyDeletes(txn: Transaction): bool {
   return true;
 }
 
-/** Size in bytes of the COMMIT operation. */
-export function commitBytes(txn: Transaction): u32 {
-  return 12 + txn.bytes;
-}
-
-/** Writes the COMMIT operation at `at` and returns the address after it. */
-export function putCommit(at: usize, txn: Transaction): usize {
+/** Writes the checks and operations of the COMMIT at `body`, and returns the address after them. */
+export function putCommitBody(body: usize, txn: Transaction): usize {
   const bytes = txn.bytes;
   const arena: usize = txn.arena;
-  const body = putOperation(at, OP_COMMIT, 0, txn.checkCount, bytes);
-  at = body;
+  let at = body;
   for (let i = txn.firstCheck; i != 0; ) {
     const e = entry(txn, i - 1);
     store<u32>(at, e.keyBytes);

@@ -31,9 +31,21 @@ export const Op = {
 } as const;
 /**
  * `ttl`: a time follows the SET or the STEP. `keep`: the SET keeps the deadline of the record that it replaces. `list`:
- * the COMMIT holds steps.
+ * the COMMIT holds steps. `atomic`: it holds one, and replies as ATOMIC does. `guard`: it begins with a condition.
+ * `ordered` belongs to a SEQ, and `close` to a SESSION.
  */
-export const OpFlag = { nx: 1, xx: 2, more: 4, ttl: 8, keep: 16, list: 32 } as const;
+export const OpFlag = {
+  nx: 1,
+  xx: 2,
+  more: 4,
+  ttl: 8,
+  keep: 16,
+  list: 32,
+  atomic: 64,
+  guard: 128,
+  ordered: 1,
+  close: 1,
+} as const;
 /** Bytes of a time to live: u64, ms. */
 const TTL_BYTES = 8;
 export const MAX_TTL_MS = 10_000_000_000_000;
@@ -91,8 +103,7 @@ export class Operations {
   private deleted = -1;
   private delRevision = 0;
   private phase: CommitPhase = CommitPhase.none;
-  /** The current COMMIT holds steps. */
-  private list = false;
+  private commitFlags = 0;
   private bodyEnd = 0;
   private operationsAt = 0;
   private checks = 0;
@@ -164,7 +175,12 @@ export class Operations {
       return;
     }
     if (code === Op.seq) {
-      this.sequence(at + HEAD_BYTES);
+      this.sequence(at + HEAD_BYTES, flags === OpFlag.ordered);
+      return;
+    }
+    if (code === Op.session && flags === OpFlag.close) {
+      this.sessions.close(readU64(this.view, at + HEAD_BYTES));
+      this.reply(OK);
       return;
     }
     if (code === Op.session) {
@@ -215,20 +231,21 @@ export class Operations {
    * Judges a SEQ, whose numbers are at `at`. If the command after it must not be carried out, answers and skips that
    * command.
    */
-  private sequence(at: number): void {
+  private sequence(at: number, isOrdered: boolean): void {
     const { view } = this;
     const head = view.words[this.at >>> 2]!;
     const code = head & 0xff;
     const [number, sequence, from] = [readU64(view, at), readU64(view, at + 8), readU64(view, at + 16)];
     const maxData = code === Op.commit ? MAX_COMMIT_DATA : withInteger.has(code) ? INTEGER_DATA : 0;
-    const verdict = this.sessions.judge(number, sequence, from, maxData);
+    const verdict = this.sessions.judge(number, sequence, from, maxData, isOrdered);
+    const isJudged = mayBeRefused(view, this.at);
     if ('reply' in verdict) {
       this.skipCommand(verdict.reply);
-    } else if (mayBeRefused(head) && !this.fits(verdict.growth)) {
+    } else if (isJudged && !this.fits(verdict.growth)) {
       this.skipCommand(this.texts.fixed.outOfMemory);
     } else {
       this.sequenced = true;
-      this.reservedNoteBytes = mayBeRefused(head) ? Math.max(0, verdict.growth) : 0;
+      this.reservedNoteBytes = isJudged ? Math.max(0, verdict.growth) : 0;
     }
   }
 
@@ -404,12 +421,23 @@ export class Operations {
   }
 
   private beginCommit(flags: number, checks: number, bodyLength: number): void {
-    this.list = (flags & OpFlag.list) !== 0;
+    this.commitFlags = flags;
     this.at += HEAD_BYTES;
     this.bodyEnd = this.at + bodyLength;
     this.checks = checks;
     this.growth = 0;
     this.phase = CommitPhase.check;
+    if (flags !== OpFlag.guard) return;
+    this.steps.beginCommand();
+    this.at = this.steps.step(this.at);
+    if (this.steps.failed >= 0) this.endCommit(NIL);
+  }
+
+  /** The reply to a COMMIT whose steps are carried out. */
+  private stepsReply(): string {
+    const { lines, failed, deleted } = this.steps;
+    if (this.commitFlags === OpFlag.list) return `[${lines.join(',')}]`;
+    return JSON.stringify(failed < 0 ? { revision: this.table.revision, deleted } : { failed });
   }
 
   private endCommit(line: string, key?: string): void {
@@ -421,10 +449,10 @@ export class Operations {
   private commitStep(): void {
     if (this.phase === CommitPhase.check) {
       if (this.checks > 0) this.check();
-      else if (this.list) this.beginSteps();
+      else if ((this.commitFlags & (OpFlag.list | OpFlag.atomic)) !== 0) this.beginSteps();
       else this.nextPass(CommitPhase.judge);
     } else if (this.phase === CommitPhase.writeSteps) {
-      if (!this.writeState()) this.endCommit(`[${this.steps.lines.join(',')}]`);
+      if (!this.writeState()) this.endCommit(this.stepsReply());
     } else if (this.phase === CommitPhase.steps) {
       this.commitSteps();
     } else if (this.at < this.bodyEnd) {
@@ -513,13 +541,21 @@ export class Operations {
 
 /**
  * Whether the note of a command's outcome may be refused for lack of memory. Not for one that deletes and so frees
- * memory, and not for FENCE (assembly/apply/operations/sessions.ts). `head` is the first word of the command's
+ * memory, and not for FENCE (assembly/apply/operations/sessions.ts). `at` is the offset of the command's
  * operation.
  */
-function mayBeRefused(head: number): boolean {
+function mayBeRefused({ words }: EntryView, at: number): boolean {
+  const head = words[at >>> 2]!;
   const code = head & 0xff;
   if (code === Op.step) return ((head >>> 24) & 15) !== Effect.delete;
-  return code !== Op.del && code !== Op.fence;
+  if (code !== Op.commit || head >>> 8 !== OpFlag.atomic) return code !== Op.del && code !== Op.fence;
+  const end = at + HEAD_BYTES + words[(at >>> 2) + 2]!;
+  for (let part = at + HEAD_BYTES; part < end; ) {
+    const effects = words[part >>> 2]! >>> 24;
+    if (effects !== 0 && effects !== Effect.delete) return true;
+    part += HEAD_BYTES + ((words[(part >>> 2) + 1]! + words[(part >>> 2) + 2]! + 3) & ~3);
+  }
+  return false;
 }
 
 /** Commands whose reply may be an integer. */

@@ -24,6 +24,8 @@ const TWO_32 = 4_294_967_296;
 const QUOTED_KEY_BYTES = 64;
 /** Bytes of an answer without the data after its outcome. */
 const ANSWER_BYTES = 2;
+/** Bytes of the revision and the deleted keys of an ATOMIC. */
+const WRITTEN_DATA = 12;
 
 /** Outcomes without data. Each has the name of its message. */
 const Plain = {
@@ -38,14 +40,14 @@ const Plain = {
 } as const;
 const plain = Object.keys(Plain) as (keyof typeof Plain)[];
 /** Outcomes with data. */
-const Outcome = { integer: 2, conflict: 6, conflictLong: 7 } as const;
+const Outcome = { integer: 2, conflict: 6, conflictLong: 7, written: 11, failed: 12 } as const;
 
 interface Answer {
   readonly sequence: number;
   readonly outcome: number;
   /**
-   * The data after the outcome: an integer, or the key of a conflict. A key of at most 64 bytes has its length in
-   * front.
+   * The data after the outcome: an integer, the numbers in the reply to an ATOMIC, or the key of a conflict. A key of
+   * at most 64 bytes has its length in front.
    */
   readonly data: string;
 }
@@ -92,6 +94,11 @@ export class Sessions {
     this.write(number, this.value(number)!);
   }
 
+  /** Ends a session at a revision of its own, unless it has ended already. */
+  close(number: number): void {
+    if (this.has(number)) this.system.remove(PREFIX + u64(number), ++this.users.revision);
+  }
+
   unknown(number: number): string {
     return this.texts.number('sessionUnknown', number);
   }
@@ -109,7 +116,7 @@ export class Sessions {
    * Judges a command with a sequence. Its answer will have at most `maxData` bytes after the outcome. `from` is the
    * lowest sequence still unanswered; 0: not stated.
    */
-  judge(number: number, sequence: number, from: number, maxData: number): Verdict {
+  judge(number: number, sequence: number, from: number, maxData: number, isOrdered: boolean): Verdict {
     const { texts } = this;
     const value = this.value(number);
     if (value === undefined) return { reply: this.unknown(number) };
@@ -119,6 +126,9 @@ export class Sessions {
     const answers = answersIn(value);
     const answer = answers.find((one) => one.sequence === sequence);
     if (answer !== undefined) return { reply: this.line(answer) };
+    if (isOrdered && sequence !== lowest && !answers.some((one) => one.sequence === sequence - 1)) {
+      return { reply: texts.number('sessionOrder', sequence) };
+    }
     let bytes = headBytes(value) + ANSWER_BYTES + maxData;
     for (const { sequence: other, data } of answers) if (other >= lowest) bytes += ANSWER_BYTES + data.length;
     this.number = number;
@@ -153,6 +163,11 @@ export class Sessions {
     }
     const integer = /^\(integer\) (.*)$/.exec(reply);
     if (integer !== null) return { outcome: Outcome.integer, data: i64(BigInt(integer[1]!)) };
+    if (reply.startsWith('{')) {
+      const { revision = 0, deleted = 0, failed } = JSON.parse(reply) as Readonly<Record<string, number>>;
+      if (failed !== undefined) return { outcome: Outcome.failed, data: u64(failed) };
+      return { outcome: Outcome.written, data: (u64(revision) + u64(deleted)).slice(0, WRITTEN_DATA) };
+    }
     const name = plain.find((each) => fixed[each] === reply);
     if (name === undefined) throw new Error(`store: ${quote(reply)} is not a reply to a write`);
     return { outcome: Plain[name], data: '' };
@@ -160,6 +175,9 @@ export class Sessions {
 
   private line({ outcome, data }: Answer): string {
     if (outcome === Outcome.integer) return `(integer) ${Buffer.from(data, 'latin1').readBigInt64LE()}`;
+    const bytes = Buffer.from(data, 'latin1');
+    if (outcome === Outcome.failed) return `{"failed":${bytes.readBigInt64LE()}}`;
+    if (outcome === Outcome.written) return `{"revision":${bytes.readBigInt64LE()},"deleted":${bytes.readUInt32LE(8)}}`;
     if (outcome === Outcome.conflict) return this.texts.word('conflict', data.slice(1));
     // One byte more than the message quotes, so that the message shows that the key was longer.
     if (outcome === Outcome.conflictLong) return this.texts.word('conflict', `${data} `);
@@ -185,7 +203,7 @@ export function isGoodSession(key: string, value: string): boolean {
     if (value.length - at < ANSWER_BYTES) return false;
     const above = value.charCodeAt(at);
     const outcome = value.charCodeAt(at + 1);
-    if (above < minAbove || outcome > Plain.valuesCarried) return false;
+    if (above < minAbove || outcome > Outcome.failed) return false;
     at += ANSWER_BYTES;
     if (outcome === Outcome.conflict && !(value.charCodeAt(at) <= QUOTED_KEY_BYTES)) return false;
     at += dataBytes(value, at, outcome);
@@ -212,7 +230,8 @@ function head(lowest: number, owner: number): string {
 }
 
 function dataBytes(value: string, at: number, outcome: number): number {
-  if (outcome === Outcome.integer) return INTEGER_DATA;
+  if (outcome === Outcome.integer || outcome === Outcome.failed) return INTEGER_DATA;
+  if (outcome === Outcome.written) return WRITTEN_DATA;
   if (outcome === Outcome.conflict) return 1 + value.charCodeAt(at);
   return outcome === Outcome.conflictLong ? QUOTED_KEY_BYTES : 0;
 }

@@ -10,7 +10,7 @@ import { parseInteger, quote, type Texts } from './text.js';
 /** Codes of conditions, effects and outcomes. */
 export const Condition = { none: 0, absent: 1, present: 2, equal: 3, different: 4, revision: 5 } as const;
 export const DeadlineCondition = { none: 0, unset: 1, set: 2, later: 3, earlier: 4, setEarlier: 5 } as const;
-export const Effect = { keep: 0, put: 1, delete: 2, add: 3, splice: 4, wipe: 5 } as const;
+export const Effect = { keep: 0, put: 1, delete: 2, add: 3, splice: 4, wipe: 5, stamp: 6 } as const;
 export const DeadlineEffect = { keep: 0, clear: 1, lifetime: 2, moment: 3, logTime: 4, firstLifetime: 5 } as const;
 export const Outcome = { status: 0, count: 1, integer: 2, length: 3, value: 4, timeLeft: 5, date: 6 } as const;
 
@@ -20,6 +20,8 @@ export const MAX_CARRIED = 16_777_216;
 const AT_END = 4_294_967_295;
 /** A new deadline that is not after log time. */
 const PAST = -1;
+/** Digits of the revision in a stamp. */
+const STAMP_DIGITS = 16;
 const HEAD_BYTES = 12;
 const TWO_32 = 4_294_967_296;
 /** Flags, as bits of the first word of a STEP. */
@@ -69,6 +71,9 @@ export class Steps {
   readonly lines: string[] = [];
   /** The command would exceed the carried bytes of an entry. */
   tooManyBytes = false;
+  /** Of the last step: the position of the first part whose conditions did not hold (-1: none), and its deletions. */
+  failed = -1;
+  deleted = 0;
   private readonly view: EntryView;
   private readonly table: Table;
   private readonly texts: Texts;
@@ -122,7 +127,9 @@ export class Steps {
     if (last.effect === Effect.wipe) this.wipe();
     const before = this.current(last.key);
     if (last.outcome === Outcome.value && before !== undefined) this.carry(before.value.length);
-    const holds = parts.every((part) => this.valueHolds(part) && this.deadlineHolds(part));
+    this.failed = parts.findIndex((part) => !this.valueHolds(part) || !this.deadlineHolds(part));
+    this.deleted = 0;
+    const holds = this.failed < 0;
     let changed = 0;
     for (const part of holds && last.effect !== Effect.wipe ? parts : []) {
       const change = this.changeOf(part, this.current(part.key));
@@ -133,6 +140,7 @@ export class Steps {
       if (change === 'none') continue;
       this.states.set(part.key, change === 'delete' ? undefined : change);
       changed++;
+      if (part.effect === Effect.delete) this.deleted++;
     }
     this.lines.push(this.outcome(last, before, holds, changed));
     return last.end;
@@ -219,6 +227,9 @@ export class Steps {
     const old = found?.value ?? '';
     if (keepsValue(step)) return { carried: old.length, build: () => old };
     if (step.effect === Effect.put) return { carried: 0, build: () => step.bytes };
+    if (step.effect === Effect.stamp) {
+      return { carried: 0, build: () => String(this.table.revision + 1).padStart(STAMP_DIGITS, '0') + step.bytes };
+    }
     if (step.effect === Effect.splice) return splice(step, old);
     const number = parseInteger(found?.value ?? '0');
     if (number === undefined) return { error: 'notInteger' };

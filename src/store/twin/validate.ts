@@ -27,8 +27,8 @@ export class Validation {
   private bodyEnd = 0;
   /** Number of checks left in that COMMIT. */
   private checks = 0;
-  /** The COMMIT holds steps. */
-  private list = false;
+  /** `OpFlag.list` or `OpFlag.atomic` if the COMMIT holds steps; otherwise 0. */
+  private list = 0;
   /** Keys in its RANGEs so far. */
   private ranged = 0;
   /** The next operation must be a DEL of the same command, or another part of the same step. */
@@ -57,7 +57,7 @@ export class Validation {
     this.units = 0;
     this.bodyEnd = 0;
     this.checks = 0;
-    this.list = false;
+    this.list = 0;
     this.more = false;
     this.hasEffect = false;
     this.persists = 0;
@@ -106,6 +106,7 @@ export class Validation {
     if (head >>> 16 !== 0 || !this.allowed(code, flags)) return false;
     this.sequenced = code === Op.seq;
     if (code === Op.commit) return this.commit(flags, keyLength, valueLength);
+    if (code === Op.session && flags === OpFlag.close && keyLength === 0) return false;
     if (sessionCodes.has(code)) return this.session(code, limit, keyLength, valueLength);
     const data = HEAD_BYTES + padded(keyLength + valueLength);
     const length = data + ttlBytes(flags);
@@ -120,14 +121,17 @@ export class Validation {
   }
 
   private allowed(code: number, flags: number): boolean {
-    if (this.bodyEnd > 0 && this.list) return false;
+    if (this.bodyEnd > 0 && this.list !== 0) return false;
     if (this.bodyEnd > 0 && code === Op.range) return flags === 0 && this.version >= 3;
     if (this.bodyEnd > 0) return code === Op.set ? setFlags(flags & ~bodyFlags, flags) : flags === 0 && code === Op.del;
     if (this.more && code !== Op.del) return false;
     if (code === Op.fence) return flags === 0 && this.sequenced;
-    if (code === Op.session || code === Op.seq || code === Op.get) {
-      return flags === 0 && !this.sequenced && (code !== Op.get || this.allowsGet);
+    if (code === Op.get) return flags === 0 && !this.sequenced && this.allowsGet;
+    if (code === Op.session || code === Op.seq) {
+      const flag = code === Op.seq ? OpFlag.ordered : OpFlag.close;
+      return !this.sequenced && (flags === 0 || (flags === flag && this.version >= 6));
     }
+    if (code === Op.commit && (flags === OpFlag.atomic || flags === OpFlag.guard)) return this.version >= 6;
     if (code === Op.set) return setFlags(flags & ~(conditions | bodyFlags), flags);
     if (code === Op.del) return flags === 0 || flags === OpFlag.more;
     if (code === Op.commit && this.version >= 2 && !this.sequenced) return (flags & ~OpFlag.list) === 0;
@@ -174,7 +178,7 @@ export class Validation {
   private part(head: number, limit: number, keyLength: number, valueLength: number): boolean {
     const { at, view } = this;
     const inBody = this.bodyEnd > 0;
-    if (this.version < 2 || (inBody ? !this.list : this.more)) return false;
+    if (this.version < 2 || (inBody ? this.list === 0 : this.more)) return false;
     const flags = (head >>> 8) & 15;
     const time = ttlBytes(flags);
     const length = HEAD_BYTES + padded(keyLength + valueLength) + time;
@@ -183,6 +187,8 @@ export class Validation {
     if (time > 0 && !isTime(view, at + length - time)) return false;
     const [outcome, effect, hasMore] = [(head >>> 12) & 15, (head >>> 24) & 15, (flags & OpFlag.more) !== 0];
     if (effect === Effect.wipe && (this.version < 5 || this.more || this.sequenced)) return false;
+    if (effect === Effect.stamp && this.version < 6) return false;
+    if (inBody && this.list === OpFlag.atomic && !fitsAtomic(head, at + length === limit)) return false;
     if (hasMore && (!inBody || outcome !== Outcome.status)) return false;
     if (this.hasEffect && (effect === Effect.add || effect === Effect.splice)) return false;
     if (this.sequenced && outcome === Outcome.value) return false;
@@ -199,10 +205,22 @@ export class Validation {
     if ((body & 3) !== 0 || body > this.end - this.at || checks > body / HEAD_BYTES) return false;
     this.commands++;
     this.checks = checks;
-    this.list = flags !== 0;
+    this.list = flags & (OpFlag.list | OpFlag.atomic);
     this.ranged = 0;
     this.bodyEnd = body === 0 ? 0 : this.at + body;
-    return true;
+    if (flags === OpFlag.atomic) return checks === 0 && body > 0;
+    return flags !== OpFlag.guard || this.guard(body);
+  }
+
+  /** The STEP at the start of a body of `body` bytes, which only compares a value. */
+  private guard(body: number): boolean {
+    const { view, at } = this;
+    const head = Op.step | (Condition.equal << 16);
+    if (body < HEAD_BYTES || view.words[at >>> 2] !== head) return false;
+    const [keyLength, valueLength] = [view.words[(at >>> 2) + 1]! >>> 0, view.words[(at >>> 2) + 2]! >>> 0];
+    const length = HEAD_BYTES + padded(keyLength + valueLength);
+    this.at += length;
+    return length <= body && dataFits(view, head, at + HEAD_BYTES + keyLength, valueLength);
   }
 }
 
@@ -219,6 +237,12 @@ function setFlags(others: number, flags: number): boolean {
   return others === 0 && (flags & conditions) !== conditions && (flags & bodyFlags) !== bodyFlags;
 }
 
+/** Whether a STEP may be a part of an ATOMIC: one step without outcomes of its own, none of whose parts can fail. */
+function fitsAtomic(head: number, isLast: boolean): boolean {
+  const [outcome, effect, hasMore] = [(head >>> 12) & 15, (head >>> 24) & 15, ((head >>> 8) & OpFlag.more) !== 0];
+  return (effect <= Effect.delete || effect === Effect.stamp) && outcome === Outcome.status && hasMore !== isLast;
+}
+
 function isTtl(ms: number): boolean {
   return ms >= 1 && ms <= MAX_TTL_MS;
 }
@@ -230,7 +254,7 @@ function codesFit(head: number, keyLength: number): boolean {
   const [effect, deadlineEffect] = [(head >>> 24) & 15, head >>> 28];
   if (effect === Effect.wipe) return head >>> 8 === effect << 16 && keyLength === 0;
   if ((flags & conditions) !== 0 || outcome > Outcome.date || condition > Condition.revision) return false;
-  if (effect > Effect.splice || deadlineEffect > DeadlineEffect.firstLifetime) return false;
+  if (effect > Effect.stamp || deadlineEffect > DeadlineEffect.firstLifetime) return false;
   if (deadlineCondition > DeadlineCondition.setEarlier) return false;
   const hasTime = deadlineEffect >= DeadlineEffect.lifetime;
   if (((flags & OpFlag.ttl) !== 0) !== hasTime) return false;
@@ -250,7 +274,8 @@ function dataFits(view: EntryView, head: number, valueAt: number, length: number
     left -= 4 + view.bytes.readUInt32LE(valueAt);
   }
   if (effect === Effect.add) return left === 8;
-  return effect === Effect.put ? left >= 0 : effect === Effect.splice ? left >= 8 : left === 0;
+  if (effect === Effect.put || effect === Effect.stamp) return left >= 0;
+  return effect === Effect.splice ? left >= 8 : left === 0;
 }
 
 /** Whether the i64 at `at` is at most 2^53 - 1 away from 0. */

@@ -315,6 +315,10 @@ export class Front {
     const from = hasFrom ? sessionNumber(words[3]!) : 0;
     if (hasFrom && (from === 0 || from > number)) return this.constant(connection, texts.word('seqNumber', words[3]!));
     words.splice(0, hasFrom ? 4 : 2);
+    if (/^ordered$/i.test(words[0]!)) {
+      if (words.length === 1) return this.constant(connection, usageError(seq));
+      return this.lacks(connection, words[0]!, commandNamed(words[1]!)?.name === 'COMMIT');
+    }
     this.sequence = { session: connection.session, number, from };
     const placed = this.sequencedCommand(connection);
     this.sequence = undefined;
@@ -561,7 +565,15 @@ export class Front {
     return this.constant(connection, refused ?? this.parts.transactions.run(transaction, command, this.words));
   }
 
+  /** Refuses an option that only the kernel has. A refused COMMIT ends its transaction. */
+  private lacks(connection: Connection, option: string, isCommit: boolean): boolean {
+    if (!this.constant(connection, this.parts.texts.word('kernelOnly', option))) return false;
+    if (isCommit) this.endTransaction(connection);
+    return true;
+  }
+
   private commit(connection: Connection, transaction: Transaction): boolean {
+    if (this.words.length > 1) return this.lacks(connection, this.words[1]!, true);
     const writes = transaction.writes.size > 0;
     if (!writes && this.sequence === undefined) {
       this.endTransaction(connection);
@@ -621,8 +633,8 @@ export class Front {
       case 'INCR':
         return this.faultIn(incrFault(words)) ?? keyError(1);
       case 'SESSION':
-        if (words.length > 1 && sessionNumber(words[1]!) === 0) return texts.word('sessionNumber', words[1]!);
-        return undefined;
+        if (words.length === 1 || sessionNumber(words[1]!) !== 0) return undefined;
+        return texts.word(/^close$/i.test(words[1]!) ? 'kernelOnly' : 'sessionNumber', words[1]!);
       case 'CAS':
         return keyError(1) ?? valueError(2) ?? valueError(3);
       case 'KEYS':
@@ -671,6 +683,7 @@ export class Front {
 
 function argumentsFit(command: Command, words: readonly string[]): boolean {
   const given = words.length - 1;
+  if (given > 0 && command.name === 'COMMIT') return given === command.max && /^ifvalue$/i.test(words[1]!);
   return given >= command.min && (given <= command.max || command.max === 0xffff);
 }
 
