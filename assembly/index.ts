@@ -72,5 +72,6 @@ export { gatesHold } from './front/txn/gates';
 export { spoilExec, watchAgain } from './front/redis/hosted';
 export { ingest, addInput, stagedFin, maxStaging, reserveInput } from './front/input/ingest';
 export { evalReads, readsShowTime, sealReads } from './front/reads/reads';
+export { TALLY_COMMANDS, TALLY_ERRORS } from './front/tally';
 export { guard } from './front/permissions';
 export { rollBackIdle } from './front/txn/txn';

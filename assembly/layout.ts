@@ -87,8 +87,10 @@ export const F_SCRATCH: usize = 0x00001098;
 export const F_REDIS_NAMES: usize = 0x00002098;
 export const F_STEP: usize = 0x00002498;
 export const F_SHAPE: usize = 0x000024d8;
-/** Gates for contested keys (txn/gates.ts), the last part. */
+/** Gates for contested keys (txn/gates.ts). */
 export const F_GATES: usize = 0x00002880;
+/** Counts of commands and errors (tally.ts), the last part. */
+export const F_TALLY: usize = 0x0000c000;
 export const F_ARGS: usize = 0x00010000;
 export const F_LOOKUPS: usize = 0x00020000;
 export const F_LOOKUPS_SIZE: u32 = 0x00020000;

@@ -86,7 +86,7 @@ describe('imports', () => {
   it('name few packages, and no native addon', () => {
     const packages = new Set(imports.map(({ from }) => from).filter((from) => !/^(\.|node:)/.test(from)));
     // msgpackr's main entry would load a native addon where there is one.
-    expect([...packages].sort()).toEqual(['@peculiar/x509', 'commander', 'msgpackr/pack']);
+    expect([...packages].sort()).toEqual(['@peculiar/x509', 'commander', 'msgpackr/pack', 'prom-client']);
   });
 });
 

@@ -128,6 +128,7 @@ import {
   versionCause,
   writeCause,
 } from './place';
+import { noteCommand } from './tally';
 import { Command, findCommand, helpLength, helpText } from './text';
 import { goneMessage } from './listing/listing';
 import { answerStale, expectedBytes, expectReply } from './reads/published';
@@ -159,6 +160,7 @@ const CONDITIONS: u32 = FLAG_NX | FLAG_XX | FLAG_IFEQ;
 export function runCommand(c: Connection): u32 {
   const command = commandAt(word(0));
   if (command == null) return errorWord(c, MSG_UNKNOWN_COMMAND, word(0));
+  noteCommand(command.code);
   if (!argumentsFit(command)) return constantText(c, command.usage, command.usageLength);
   const code = command.code;
   const refusal = refusalOf(c, code);
@@ -292,7 +294,7 @@ function repliesCommand(c: Connection): u32 {
   return constantDone(c);
 }
 
-/** STATUS, MEMBERS, QUIT: the host replies to them. */
+/** STATUS, MEMBERS, METRICS, QUIT: the host replies to them. */
 function controlCommand(c: Connection, code: u32): u32 {
   if (!connIdle(c)) return CAUSE_IDLE;
   c.flags |= IS_CONTROL;
@@ -534,6 +536,7 @@ function isFrom(w: Word): bool {
 function afterSequence(c: Connection): u32 {
   const command = commandAt(word(0));
   if (command == null) return errorWord(c, MSG_UNKNOWN_COMMAND, word(0));
+  noteCommand(command.code);
   if (!argumentsFit(command)) return constantText(c, command.usage, command.usageLength);
   const code = command.code;
   const refusal = refusalOf(c, code);

@@ -18,6 +18,7 @@ import { parseAddress } from '../client/address.js';
 import { Client, ConnectionLost, ServerError } from '../client/client.js';
 import { packageFile } from '../env/package-files.js';
 import type { SharedKernel } from '../kernel/kernel.js';
+import type { Metrics } from '../node/metrics/table.js';
 import { type LogLevel, NodeError } from '../node/options.js';
 import { ADMIN_FILE, type AdminFile, adminProof, LOCAL_USER } from '../protocol/local-admin.js';
 import type { ReaderHandle } from '../reader/reader.js';
@@ -27,6 +28,8 @@ import { PortStream } from './port-stream.js';
 import { maxReaderSlots } from './reader-slots.js';
 
 export { Client, ConnectionLost, ServerError } from '../client/client.js';
+export type { Distribution } from '../node/metrics/meters.js';
+export type { Metrics } from '../node/metrics/table.js';
 export type { EmbeddedTls } from '../node/option-table.js';
 export { NodeError } from '../node/options.js';
 export { NotReadyError, Reader, type ReaderHandle, type ReaderOptions } from '../reader/reader.js';
@@ -81,6 +84,8 @@ export class EmbeddedNode {
   readonly #ended: Promise<void>;
   readonly #requests = new Map<number, (slot: number) => void>();
   #lastRequest = 0;
+  /** Calls of `metrics`, which the node answers in order; with undefined if it has ended. */
+  readonly #metricsCalls: ((metrics?: Metrics) => void)[] = [];
   #address = '';
   /** Undefined before the node is ready, and with the store in plain JavaScript, which has no readers. */
   #kernel: SharedKernel | undefined;
@@ -105,6 +110,7 @@ export class EmbeddedNode {
         threadEnds.delete(this.#threadEnded);
         this.#stopping = true;
         for (const answer of this.#requests.values()) answer(0);
+        for (const answer of this.#metricsCalls.splice(0)) answer();
         resolve();
       }),
     );
@@ -123,6 +129,7 @@ export class EmbeddedNode {
       this.#thread.on('message', (message: FromNode) => {
         if (message.type === 'log') log(message.level, message.text);
         else if (message.type === 'ended') end(new NodeError(withOptions(message.reason ?? 'the node was stopped')));
+        else if (message.type === 'metrics') this.#metricsCalls.shift()!(message.metrics);
         else if (message.type === 'slot') this.#answer(message.request, message.slot);
         else {
           this.#address = message.address;
@@ -180,6 +187,15 @@ export class EmbeddedNode {
       if (!(error instanceof ServerError) && this.#asker === asker) this.#asker = undefined;
       throw error;
     }
+  }
+
+  /** The figures that `/metrics` and the command METRICS give, by the names of the metrics. */
+  async metrics(): Promise<Metrics> {
+    this.#checkRunning();
+    this.#tell({ type: 'metrics' });
+    const metrics = await new Promise<Metrics | undefined>((resolve) => this.#metricsCalls.push(resolve));
+    if (!metrics) throw new NodeError('the node has stopped');
+    return metrics;
   }
 
   /** The node answers a linearizable read only when it has applied all that was committed before. */

@@ -1,6 +1,7 @@
 /** What the thread of an embedded node and its owner tell each other. */
 import type { MessagePort } from 'node:worker_threads';
 import type { SharedKernel } from '../kernel/kernel.js';
+import type { Metrics } from '../node/metrics/table.js';
 import type { LogLevel, NodeOptions } from '../node/options.js';
 import type { NodeTls } from '../node/tls.js';
 
@@ -15,6 +16,7 @@ export interface ThreadOptions extends PlainOptions {
 export type ToNode =
   | { readonly type: 'connect'; readonly port: MessagePort }
   | { readonly type: 'slot'; readonly request: number }
+  | { readonly type: 'metrics' }
   /** A thread of this process has ended. */
   | { readonly type: 'gone'; readonly thread: number }
   | { readonly type: 'stop' };
@@ -23,5 +25,6 @@ export type FromNode =
   | { readonly type: 'ready'; readonly address: string; readonly kernel: SharedKernel | undefined }
   | { readonly type: 'log'; readonly level: LogLevel; readonly text: string }
   | { readonly type: 'slot'; readonly request: number; readonly slot: number }
+  | { readonly type: 'metrics'; readonly metrics: Metrics }
   /** The node has ended; without a reason if it was told to. */
   | { readonly type: 'ended'; readonly reason: string | undefined };

@@ -78,6 +78,7 @@ async function end(reason: string | undefined): Promise<void> {
 parentPort!.on('message', (message: ToNode) => {
   if (message.type === 'stop') void stop();
   else if (message.type === 'slot') allocateReaderSlot(message.request);
+  else if (message.type === 'metrics') tell({ type: 'metrics', metrics: node!.metrics() });
   else if (message.type === 'gone') readerSlots?.freeSlotsOf(message.thread);
   else {
     const stream = new PortStream(message.port, { allowHalfOpen: true });

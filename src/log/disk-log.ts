@@ -76,6 +76,8 @@ export class DiskLog implements LogReader {
   onFailed: (error: LogError) => void = () => {};
   /** Called when `freeSpace` has changed, except for `freeSpace.logBytes`. */
   onSpace: () => void = () => {};
+  /** Called with the duration of each durable write, ms. */
+  onWritten: (ms: number) => void = () => {};
   readonly #options: OpenSettings;
   readonly #votes: VoteFiles;
   readonly #table: EntryTable;
@@ -113,7 +115,7 @@ export class DiskLog implements LogReader {
     this.#founding = found.founding;
     this.#damaged = found.damaged;
     this.#hasForgotten = hasForgotten(options.disk, options.directory);
-    this.#times = new WriteTimes(options.clock);
+    this.#times = new WriteTimes(options.clock, (ms) => this.onWritten(ms));
     this.#votes = votes;
     this.#table = found.table;
     this.#releaseLock = release;

@@ -3,6 +3,7 @@ import { createServer, type IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { parentPort, workerData } from 'node:worker_threads';
 import { realClock, realTimers } from '../env/real-time.js';
+import { contentType, exposition } from './exposition.js';
 import type { Answer, FromListener, ListenerData, ToListener } from './messages.js';
 import { NodeLink } from './node-link.js';
 
@@ -18,9 +19,15 @@ type Reply = readonly [status: number, body: string, headers?: Readonly<Record<s
 
 const verdict = ({ obstacle }: Answer): Reply => (obstacle === undefined ? [200, 'ok\n'] : [503, `${obstacle}\n`]);
 
+async function metrics(): Promise<Reply> {
+  const answer = await node.ask('metrics');
+  return answer.metrics ? [200, await exposition(answer.metrics), { 'content-type': contentType }] : verdict(answer);
+}
+
 const paths = new Map<string, () => Promise<Reply>>([
   ['/livez', async () => verdict(node.alive())],
   ['/readyz', async () => verdict(await node.ask('ready'))],
+  ['/metrics', metrics],
 ]);
 
 async function replyTo({ url = '', method }: IncomingMessage): Promise<Reply> {

@@ -1,15 +1,17 @@
 /** What the thread of the HTTP listener and that of the node tell each other. Questions are answered in order. */
+import type { Metrics } from '../node/metrics/table.js';
 
 export interface ListenerData {
   readonly host: string;
   readonly port: number;
 }
 
-export type Question = 'alive' | 'ready';
+export type Question = 'alive' | 'ready' | 'metrics';
 
 export interface Answer {
   /** Why the answer is no. */
   readonly obstacle?: string | undefined;
+  readonly metrics?: Metrics;
 }
 
 export type FromListener =

@@ -14,7 +14,7 @@ import type { RunningNode } from '../node/main.js';
 import { NodeError, type NodeOptions } from '../node/options.js';
 import type { Answer, FromListener, ListenerData, Question, ToListener } from './messages.js';
 
-type Watched = Pick<RunningNode, 'obstacle'>;
+type Watched = Pick<RunningNode, 'obstacle' | 'metrics'>;
 
 export class Monitor {
   readonly #thread: Worker;
@@ -70,7 +70,8 @@ export class Monitor {
 
   #answer(question: Question): Answer {
     if (!this.#node) return { obstacle: 'this node is starting' };
-    return { obstacle: question === 'ready' ? this.#node.obstacle : undefined };
+    if (question === 'metrics') return { metrics: this.#node.metrics() };
+    return question === 'ready' ? { obstacle: this.#node.obstacle } : {};
   }
 
   #tell(message: ToListener): void {

@@ -8,6 +8,7 @@ import type { Log } from '../log/types.js';
 import type { Raft } from '../raft/raft.js';
 import type { NodeId } from '../raft/types.js';
 import type { Store } from '../store/store.js';
+import type { Meters } from './metrics/meters.js';
 import type { NodeOptions } from './options.js';
 
 /** Available from the start, before the node has a cluster. */
@@ -25,6 +26,7 @@ export interface PartHost extends BaseHost {
   readonly id: NodeId;
   /** Undefined until the node belongs to a cluster. Read-only: input goes through `Consensus.raftForInput`. */
   readonly raft: Raft | undefined;
+  readonly meters: Meters;
   /** The monotonic clock, ms. */
   now(): number;
   /** Schedules an iteration of the loop. */

@@ -22,6 +22,7 @@ import { ClusterChoice } from './membership/cluster-choice.js';
 import { describe } from './membership/founding.js';
 import { isOutgoing, isVoter } from './membership/members.js';
 import { Roster, type Scan, scanMembers } from './membership/roster.js';
+import { type Metrics, readMetrics } from './metrics/table.js';
 import { Node } from './node.js';
 import { addressConflict, NodeError, type NodeOptions } from './options.js';
 import { restoreAll } from './snapshots/restore.js';
@@ -32,7 +33,7 @@ export { defaultNodeOptions, NodeError, RemovedError, StrayError, WrongPortError
 
 export type RunningNode = Pick<
   Run,
-  'address' | 'listens' | 'settled' | 'connections' | 'accept' | 'stop' | 'failed' | 'obstacle'
+  'address' | 'listens' | 'settled' | 'connections' | 'accept' | 'stop' | 'failed' | 'obstacle' | 'metrics'
 >;
 
 /**
@@ -186,6 +187,10 @@ export class Run {
   /** Why the node is not ready for clients; undefined if it is. Only a node with `httpPort` finds that out. */
   get obstacle(): string | undefined {
     return this.node.readiness.obstacle;
+  }
+
+  metrics(): Metrics {
+    return readMetrics(this.node);
   }
 
   get stopping(): boolean {

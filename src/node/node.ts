@@ -71,6 +71,7 @@ import { Changes } from './membership/changes.js';
 import { Kind } from './membership/members.js';
 import { isRequest, type Roster } from './membership/roster.js';
 import { Versions } from './membership/versions.js';
+import { Meters } from './metrics/meters.js';
 import { graceMs, type NodeOptions, outError } from './options.js';
 import { Peers } from './peers/peer-requests.js';
 import { Snapshots } from './snapshots/snapshots.js';
@@ -109,6 +110,7 @@ export class Node {
   readonly roster: Roster;
   readonly links: Links;
 
+  readonly meters: Meters;
   readonly consensus: Consensus;
   readonly applier: Applier;
   readonly users: Users;
@@ -155,6 +157,7 @@ export class Node {
     this.log = log;
     this.roster = host.roster;
     this.links = host.links;
+    this.meters = new Meters(env.clock);
     this.consensus = new Consensus(this);
     this.applier = new Applier(this);
     this.users = new Users(this, host.loggedUsers);
@@ -166,7 +169,7 @@ export class Node {
     this.procedures = new Procedures(this);
     this.pubsub = new PubSub(this);
     this.turns = new Turns(this);
-    this.outbox = new Outbox(store, this.#dispatch);
+    this.outbox = new Outbox(store, this.#dispatch, this.meters);
     this.reads = new ReadBarrier(this);
     this.passingTime = new PassingTime(this);
     this.changes = new Changes(this);
@@ -182,6 +185,7 @@ export class Node {
     answerMembers(this);
     log.onSpace = () => this.guard(this.#spaceChanged);
     log.onPersisted = (index, term) => this.#persisted(index, term);
+    log.onWritten = (ms) => this.meters.diskWrites.add(ms);
     log.onFailed = (error) => this.fail(error);
     this.#ticker = new Ticker(env.timers, options.heartbeatMs, () => this.guard(this.#tick));
     this.#everySecond = env.timers.every(1_000, () => this.guard(this.#lookAround));
@@ -335,6 +339,7 @@ export class Node {
       log('info', 'the data folder is repaired: this node votes and acknowledges again');
     }
     this.#ticker.pace(raft.role);
+    this.meters.follows(raft.leader, raft.term);
     if (raft.role === 'leader') log('info', `leader of term ${raft.term}`);
     else if (raft.leader !== 0) log('info', `follows node ${raft.leader} in term ${raft.term}`);
     this.#announcer.look();
@@ -372,7 +377,9 @@ export class Node {
    * known of the client.
    */
   redisReply(client: Client, words: readonly string[]): string | Promise<string> {
-    return client.speech === 'line' ? lineLogin(this, client, words) : redisReply(this, client, words);
+    const reply = client.speech === 'line' ? lineLogin(this, client, words) : redisReply(this, client, words);
+    this.meters.replied(reply);
+    return reply;
   }
 
   statusReply(): string {
@@ -487,7 +494,7 @@ export class Node {
     this.#stopIfOut(raft);
     if (this.#stopped) return;
     const now = this.now();
-    this.#ticker.pass(raft, now);
+    this.meters.loopDelays.add(this.#ticker.pass(raft, now));
     if (raft?.role === 'leader') this.consensus.logTime.heard();
     this.snapshots.tick(now);
     if (this.#settleInline()) return;

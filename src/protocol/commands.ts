@@ -239,6 +239,13 @@ const rows: readonly Row[] = [
     replies: 'what the command replied the first time',
   },
   {
+    name: 'METRICS',
+    needs: 'connection',
+    class: barrier,
+    summary: 'Gives the metrics of this node, as Prometheus gets them.',
+    replies: '{"distributed_node_id":1,"distributed_is_leader":1, ...}',
+  },
+  {
     name: 'EXPIRE',
     needs: 'write',
     kernelOnly: true,

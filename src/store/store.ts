@@ -91,6 +91,7 @@ import type { Crc32c } from '../log/types.js';
 import type { Permissions } from '../protocol/permissions.js';
 import type { Config } from './config.js';
 import type { SnapshotState, Snapshots } from './snapshot.js';
+import type { Tally } from './tally.js';
 
 /** Bytes reserved for the leader's header before every payload. */
 export const HEADER_BYTES = 64;
@@ -166,7 +167,7 @@ export interface StoreOptions extends Origin {
 }
 
 export const StoreEvent = {
-  /** `arg` is the code of STATUS, MEMBERS or QUIT. The node answers the command, then calls `release(slot)`. */
+  /** `arg` is the code of STATUS, MEMBERS, METRICS or QUIT. The node answers the command, then calls `release(slot)`. */
   control: 1,
   /** The node ends the socket once it has written the output: the client sent FIN, or a line that was too long. */
   close: 2,
@@ -415,6 +416,8 @@ export interface Store extends Snapshots {
   run(operations: Uint8Array): Uint8Array;
 
   stats(): StoreStats;
+  /** Commands and errors since the start. Only the kernel counts them. */
+  tally?(): Tally;
   /**
    * Estimates how many logical bytes fit in the store's memory if future data resembles the present data. 0: unknown.
    */

@@ -15,12 +15,11 @@
 import { address, copyBytes, type Kernel, type KernelExports } from '../kernel/kernel.js';
 import { type Permissions, Refusal, refusalOfLine, refusalOfResp, type Words } from '../protocol/permissions.js';
 import { type GiveUp, type Speech, StoreEvent, type StoreLimits, type StoreSink } from './store.js';
+import { FIRST_PLACE, readTally, type Tally } from './tally.js';
 
 const TWO_32 = 4_294_967_296;
 const CONN_BYTES = 128;
 const BLOCK_HEADER = 16;
-/** As in assembly/front/permissions.ts. */
-const FIRST_PLACE = 256;
 export const giveUpReasons: readonly GiveUp[] = ['no-leader', 'timeout', 'stopping', 'disk-full', 'overloaded'];
 
 type Writable<T> = { -readonly [K in keyof T]: T[K] };
@@ -321,6 +320,11 @@ export class WasmFront {
 
   failReads(why: GiveUp): void {
     this.exports.giveUpReads!(giveUpReasons.indexOf(why));
+  }
+
+  tally(): Tally {
+    const counts = (name: string) => this.f64.subarray((this.region + this.kernel.constant(name)) / 8);
+    return readTally(counts('TALLY_COMMANDS'), counts('TALLY_ERRORS'));
   }
 
   counters(): FrontCounters {

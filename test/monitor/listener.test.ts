@@ -61,7 +61,7 @@ describe('the HTTP listener', () => {
     const answers = once(prober, 'message');
     await monitor.watch(async () => {
       expect(Atomics.wait(done, 0, 0, 20_000)).toBe('ok');
-      return { obstacle: 'some reason' };
+      return { obstacle: 'some reason', metrics: () => ({}) };
     });
     expect((await answers)[0]).toEqual([
       [200, 'ok\n'],

@@ -193,6 +193,7 @@ SEQ 1 SET a:k 1               WO
 SEQ 1 SET b:k 1               -
 STATUS                        RWO
 MEMBERS                       RWO
+METRICS                       RWO
 PING                          RWO
 HELP                          RWOCS
 AUTH X wrong                  RWOCS

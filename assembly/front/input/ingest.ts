@@ -54,6 +54,7 @@ import { F_STAGING, F_STAGING_SIZE, OWN } from '../../layout';
 import { MSG_CUT_LINE, MSG_EMPTY_LINE, MSG_INPUT_LOST, MSG_LINE_TOO_LONG } from '../messages';
 import { outputBytes } from '../output';
 import { runCommand } from '../commands';
+import { noteCommand, tallyNoted } from '../tally';
 import { constant } from '../place';
 import { txnUsed } from '../txn/txn';
 import { blockedCause, refuseLate } from './admission';
@@ -241,6 +242,7 @@ function parseRange(c: Connection, p: usize, end: usize): usize {
       return p;
     }
     front.parsed++;
+    tallyNoted(c);
     p = newline + 1;
   }
   return p;
@@ -251,6 +253,7 @@ function parseRange(c: Connection, p: usize, end: usize): usize {
 @inline
 function parseLine(c: Connection, p: usize, end: usize): u32 {
   if (c.txn != null) txnUsed(openTxn(c));
+  noteCommand(0);
   let bad = inline.always(splitLine(p, end));
   if (bad == 0 && wordCount() == 0) bad = MSG_EMPTY_LINE;
   const cause = bad == 0 ? inline.always(runCommand(c)) : constant(c, bad);

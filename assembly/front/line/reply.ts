@@ -9,8 +9,9 @@ import {
   MSG_PAGE_NEXT, MSG_STALE_REPLY,
 } from '../messages';
 import { putByte, putInteger, putText, replyOver, replyRestart, reserve, wrote } from '../output';
+import { tallied } from '../tally';
 import { messageLength, messageText } from '../text';
-import { ERROR_REPLY_TOO_LONG } from '../../apply/errors';
+import { ERROR_REPLY_TOO_LONG, ERROR_UNKNOWN_COMMAND } from '../../apply/errors';
 import {
   BYTES,
   BYTES_AT,
@@ -53,7 +54,7 @@ export function lineReply(at: usize): usize {
 function lineEnd(): void {
   if (replyOver()) {
     replyRestart();
-    putMessage(ERROR_REPLY_TOO_LONG);
+    putMessage(tallied(ERROR_REPLY_TOO_LONG));
   }
   putByte(NEWLINE);
 }
@@ -73,13 +74,13 @@ function lineText(at: usize): usize {
       putIntegerReply(load<i64>(at, 4));
       return at + 12;
     case ERROR:
-      putMessage(outcomeError(at));
+      putMessage(tallied(outcomeError(at)));
       return at + 4;
     case ERROR_WORD:
-      putWordMessage(outcomeError(at), at + 8, load<u32>(at, 4));
+      putWordMessage(tallied(outcomeError(at)), at + 8, load<u32>(at, 4));
       return at + 8 + pad4(min(load<u32>(at, 4), SHOWN));
     case ERROR_NUMBER:
-      putNumberMessage(outcomeError(at), load<u64>(at, 4));
+      putNumberMessage(tallied(outcomeError(at)), load<u64>(at, 4));
       return at + 12;
     case REVISION:
       return putAtRevision(at);
@@ -93,6 +94,8 @@ function lineText(at: usize): usize {
     case LIST:
       return putList(at);
     case TEXT_AT:
+      // The usage of a command has no number of its own, and counts with another error of syntax. Help is a list.
+      if (load<u8>(load<u32>(at, 8)) != OPEN_LIST) tallied(ERROR_UNKNOWN_COMMAND);
       putText(load<u32>(at, 8), load<u32>(at, 4));
       return at + 12;
     default:

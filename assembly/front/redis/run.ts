@@ -86,6 +86,7 @@ import {
 } from '../resp/messages';
 import { respText, respTextLength } from '../resp/texts';
 import { FIRST_PLACE, refusalOf, refuseFor } from '../permissions';
+import { noteCommand, tallied } from '../tally';
 import { refuseLate } from '../input/admission';
 import { word, wordCount } from '../input/words';
 import {
@@ -141,10 +142,12 @@ const SHOWN: u32 = 128;
 export function runRequest(c: Connection): u32 {
   const command = inline.always(redisCommand(word(0)));
   if (command == null) return unknownCommand(c);
+  const place = FIRST_PLACE + placeOf(command);
+  noteCommand(place);
   if (!arityFits(command)) return wrongArity(c, command);
   shapePlain();
   front.command = command;
-  const refusal = refusalOf(c, FIRST_PLACE + placeOf(command));
+  const refusal = refusalOf(c, place);
   if (refusal != 0) return markAborted(c, refuseFor(c, refusal, command.name, command.nameLength));
   const code = command.code;
   if ((c.flags & IS_SUBSCRIBER) != 0 && code != DO_QUIT) return hostCommand(c, code == DO_RESET);
@@ -309,7 +312,7 @@ function unknownCommand(c: Connection): u32 {
     return CAUSE_NONE;
   }
   if (!connIdle(c)) return CAUSE_IDLE;
-  const text = respText(MSG_UNKNOWN_COMMAND);
+  const text = respText(tallied(MSG_UNKNOWN_COMMAND));
   const length = respTextLength(MSG_UNKNOWN_COMMAND);
   let before: u32 = 0;
   while (load<u8>(text + before) != 1) before++;

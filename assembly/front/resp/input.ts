@@ -8,6 +8,7 @@ import { front } from '../front';
 import { outputBytes } from '../output';
 import { constant, constantNumber, constantWord } from '../place';
 import { refuseRequest, runRequest, markAborted } from '../redis/run';
+import { noteCommand, tallyNoted } from '../tally';
 import { blockedCause } from '../input/admission';
 import { endWords, wordCount } from '../input/words';
 import { MSG_BAD_MARK } from './messages';
@@ -24,6 +25,7 @@ export function parseRequests(c: Connection, p: usize, end: usize): usize {
   const r = c.request;
   const before = outputBytes();
   while (p < end || isSkipOver(r)) {
+    noteCommand(0);
     let cause = inline.always(blockedCause(c, before));
     if (cause == CAUSE_NONE && !isSkipOver(r)) {
       const after = inline.always(splitRequest(r, p, end));
@@ -51,6 +53,7 @@ export function parseRequests(c: Connection, p: usize, end: usize): usize {
       return p;
     }
     front.parsed++;
+    tallyNoted(c);
     if ((c.flags & IS_OVER) != 0) return end;
   }
   return p;

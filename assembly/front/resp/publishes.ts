@@ -8,6 +8,7 @@ import { emitWords } from '../output';
 import { QUOTA_BYTES } from '../reads/deferred';
 import { placeOf, redisCommand } from '../redis/names';
 import { FIRST_PLACE, refusalOf } from '../permissions';
+import { tallyCommand } from '../tally';
 import { endWords, word, wordCount } from '../input/words';
 import { LAST_MESSAGE, PartialRequest } from './request';
 import { splitRequest } from './split';
@@ -31,7 +32,10 @@ export function morePublishes(c: Connection, r: PartialRequest, first: usize, en
   for (let n: u32 = 1; n < MAX_TOGETHER && p < end; n++) {
     const after = splitRequest(r, p, min(end, first + QUOTA_BYTES));
     const isNext = after > LAST_MESSAGE && r.skipped == 0 && mayPublish(c);
-    if (isNext) emitWords(connSlot(c));
+    if (isNext) {
+      emitWords(connSlot(c));
+      tallyCommand(c, FIRST_PLACE + placeOf(changetype<RedisCommand>(redisCommand(word(0)))));
+    }
     endWords();
     if (!isNext) break;
     front.parsed++;

@@ -34,6 +34,7 @@ import {
   SHOWN,
   VALUES,
 } from '../../apply/outcomes';
+import { tallied } from '../tally';
 import { formatInteger } from '../../apply/operations/integer';
 import { copy, pad4 } from '../../memory/memory';
 
@@ -59,7 +60,7 @@ export function respReply(at: usize, isThree: bool): usize {
 export function respEnd(error: u32): void {
   if (!replyOver()) return;
   replyRestart();
-  putMessage(error);
+  putMessage(tallied(error));
 }
 
 /** Writes an outcome as a part of a reply. Returns the address after the outcome. */
@@ -102,13 +103,13 @@ function putError(at: usize): usize {
   const message = outcomeError(at);
   switch (outcomeKind(at)) {
     case ERROR:
-      putMessage(message);
+      putMessage(tallied(message));
       return at + 4;
     case ERROR_WORD:
-      putWordMessage(message, at + 8, min(load<u32>(at, 4), SHOWN));
+      putWordMessage(tallied(message), at + 8, min(load<u32>(at, 4), SHOWN));
       return at + 8 + pad4(min(load<u32>(at, 4), SHOWN));
     case ERROR_NUMBER:
-      putNumberMessage(message, load<u64>(at, 4));
+      putNumberMessage(tallied(message), load<u64>(at, 4));
       return at + 12;
     default:
       putText(load<u32>(at, 8), load<u32>(at, 4));

@@ -8,6 +8,7 @@ const WINDOW_MS = 10_000;
 
 export class WriteTimes {
   readonly #clock: Clock;
+  readonly #onWritten: (ms: number) => void;
   /** Ring buffers: the end time and the duration of the last writes, in milliseconds. */
   readonly #ended = new Float64Array(WRITES).fill(Number.NEGATIVE_INFINITY);
   readonly #took = new Float64Array(WRITES);
@@ -15,7 +16,8 @@ export class WriteTimes {
   /** Start time of the current write. */
   #began: number | undefined;
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, onWritten: (ms: number) => void) {
+    this.#onWritten = onWritten;
     this.#clock = clock;
   }
 
@@ -27,6 +29,7 @@ export class WriteTimes {
     const now = this.#clock.monotonic();
     this.#ended[this.#next] = now;
     this.#took[this.#next] = now - (this.#began ?? now);
+    this.#onWritten(this.#took[this.#next]!);
     this.#next = (this.#next + 1) % WRITES;
     this.#began = undefined;
   }

@@ -23,6 +23,7 @@
  * otherwise all later ones would stay no-ops.
  */
 import { type GiveUp, HEADER_BYTES, type SealedEntry, type Store } from '../../store/store.js';
+import type { Meters } from '../metrics/meters.js';
 
 /** So many entries may be undecided, whatever their size. */
 const maxInFlight = 2;
@@ -56,6 +57,7 @@ export type Dispatch = (entry: SealedEntry) => 'proposed' | 'sent' | 'no-leader'
 export class Outbox {
   readonly #store: Store;
   readonly #dispatch: Dispatch;
+  readonly #meters: Pick<Meters, 'committed'>;
   readonly #undecided: Undecided[] = [];
   /** Position of the first undecided entry that was not yet sent to the present leader. */
   #unsent = 0;
@@ -67,7 +69,8 @@ export class Outbox {
   #hasMoved = false;
   #movedAt = Number.NEGATIVE_INFINITY;
 
-  constructor(store: Store, dispatch: Dispatch) {
+  constructor(store: Store, dispatch: Dispatch, meters: Pick<Meters, 'committed'>) {
+    this.#meters = meters;
     this.#store = store;
     this.#dispatch = dispatch;
   }
@@ -167,6 +170,7 @@ export class Outbox {
     const first = this.#undecided.shift();
     if (first?.sequence !== sequence)
       throw new Error(`own entries are decided in order: ${sequence} came before ${first?.sequence}`);
+    if (!first.givenUp) this.#meters.committed(first.since);
     if (this.#unsent > 0) this.#unsent--;
     this.#hasMoved = true;
     this.#nudgeAt = undefined;

@@ -167,6 +167,7 @@ export class ReadBarrier {
     const batch = this.#inFlight;
     if (batch !== undefined && this.#isDue(batch, now)) {
       if (!this.#store.evalReads()) return true;
+      this.#host.meters.read(batch.since);
       this.#inFlight = undefined;
     }
     const { connections } = this.#host;

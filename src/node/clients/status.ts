@@ -1,4 +1,4 @@
-/** STATUS, MEMBERS and QUIT, which every node answers by itself. */
+/** STATUS, MEMBERS, METRICS and QUIT, which every node answers by itself. */
 
 import { dateText } from '../../env/date-text.js';
 import { toHex } from '../../log/bytes.js';
@@ -7,10 +7,12 @@ import type { PartHost } from '../host.js';
 import { isOutgoing, isVoter, takesPart } from '../membership/members.js';
 import type { Roster } from '../membership/roster.js';
 import type { Versions } from '../membership/versions.js';
+import { type MetricsHost, readMetrics } from '../metrics/table.js';
 
 const code = (name: string): number => commands.find((c) => c.name === name)!.code;
 const statusCode = code('STATUS');
 const membersCode = code('MEMBERS');
+const metricsCode = code('METRICS');
 const quitCode = code('QUIT');
 
 export interface MemberHere {
@@ -26,9 +28,10 @@ export interface StatusHost extends PartHost {
 }
 
 /** The reply to a control command, in one line. */
-export function controlReply(command: number, node: StatusHost): { reply: string; quit: boolean } {
+export function controlReply(command: number, node: StatusHost & MetricsHost): { reply: string; quit: boolean } {
   if (command === statusCode) return { reply: statusReply(node), quit: false };
   if (command === membersCode) return { reply: JSON.stringify(members(node)), quit: false };
+  if (command === metricsCode) return { reply: JSON.stringify(readMetrics(node)), quit: false };
   if (command === quitCode) return { reply: 'OK', quit: true };
   throw new Error(`the kernel left command ${command} to the node, which does not know it`);
 }

@@ -61,7 +61,9 @@ export class SelfCheck {
       this.#hashes.set(index, hashes);
       if (this.#hashes.size > maxIndexes) this.#forget(Math.min(...this.#hashes.keys()));
     }
+    const differed = this.#differs(hashes);
     hashes.set(from, hash);
+    if (!differed && this.#differs(hashes)) this.#host.meters.hashMismatches++;
     this.#judge(index, hashes);
   }
 
@@ -69,6 +71,10 @@ export class SelfCheck {
   reset(index: number): void {
     this.#own = index;
     for (const hashes of this.#hashes.values()) hashes.delete(this.#host.id);
+  }
+
+  #differs(hashes: Map<NodeId, string>): boolean {
+    return hashes.has(this.#host.id) && new Set(hashes.values()).size > 1;
   }
 
   #forget(index: number): void {
@@ -81,7 +87,7 @@ export class SelfCheck {
     const own = hashes.get(this.#host.id);
     // A node in a wrong state applies nothing and has no newer hash. The others' hashes tell it which members to ask.
     const wrong = this.#host.snapshots.wrong;
-    if (!wrong && (own === undefined || new Set(hashes.values()).size === 1)) return;
+    if (!wrong && !this.#differs(hashes)) return;
     const votersWith = (hash: string): NodeId[] => voters.filter((voter) => hashes.get(voter) === hash);
     const majority = [...new Set(hashes.values())].map(votersWith).find((ids) => ids.length > voters.length / 2);
     if (majority && hashes.get(majority[0]!) !== own) {

@@ -193,6 +193,7 @@ export class SnapshotTaking {
       this.#done(taking, error, () => {
         this.#over(taking);
         this.#failures = 0;
+        this.#host.meters.snapshotsTaken++;
         const { log, env, options } = this.#host;
         const ms = Math.round(env.clock.monotonic() - taking.since);
         options.log('info', `took a snapshot of entry ${info.index}: ${log.snapshot?.size} bytes in ${ms} ms`);

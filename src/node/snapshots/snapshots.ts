@@ -197,6 +197,7 @@ export class Snapshots {
     const { index, term } = info;
     const { options, log, roster, consensus, applier, connections } = this.#host;
     options.observer?.installed(index, term);
+    this.#host.meters.snapshotsInstalled++;
     consensus.raftForInput()?.installed(index, term, roster.installed(index, members));
     this.isBeingLoaded = this.#rebuild.underWay || log.firstIndex() > applier.staged + 1;
     options.log('info', `has the snapshot of entry ${index} in place of its log`);

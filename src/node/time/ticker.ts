@@ -20,6 +20,8 @@ export class Ticker {
   /** Ticks for Raft in one call of `act`. */
   #atOnce = 1;
   #tickedAt = 0;
+  /** When the timer should fire next; not known before its first call. */
+  #dueAt = Number.POSITIVE_INFINITY;
 
   /** The ticker calls `act` when ticks are due; `act` must call `pass`. */
   constructor(timers: Timers, heartbeatMs: number, act: () => void) {
@@ -30,14 +32,18 @@ export class Ticker {
   }
 
   #begin(): Timer {
+    this.#dueAt = Number.POSITIVE_INFINITY;
     return this.#timers.every(this.#tickMs * this.#atOnce, this.#act);
   }
 
-  /** Gives Raft the ticks that are due. */
-  pass(raft: Raft | undefined, now: number): void {
+  /** Gives Raft the ticks that are due. Returns for how long they have been due, ms. */
+  pass(raft: Raft | undefined, now: number): number {
+    const delayMs = Math.max(0, now - this.#dueAt);
+    this.#dueAt = now + this.#tickMs * this.#atOnce;
     const late = now - this.#tickedAt > lateTicks * this.#tickMs * this.#atOnce;
     this.#tickedAt = now;
     for (let i = 0; i < this.#atOnce; i++) raft?.tick(late);
+    return delayMs;
   }
 
   /** Adjusts the interval to the node's new role. */

@@ -181,6 +181,7 @@ describe('unread replies', () => {
         options: { read: 'quorum', heartbeatMs: 100 },
         store,
         consensus: { raftForInput: () => ({ leader: 1, readIndex: (id) => reads.answer(id, 0, undefined) }) },
+        meters: { read() {} },
         passingTime: { maxAgeMs: 100, wanted() {} },
         connections,
       }),

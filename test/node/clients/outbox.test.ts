@@ -37,16 +37,20 @@ function setUp() {
   const store = new Sealer();
   const sent: { sequence: number; record: Uint8Array }[] = [];
   const state = { way: 'sent' as 'sent' | 'proposed' | 'no-leader' };
-  const outbox = new Outbox(store as unknown as Store, ({ sequence, record }) => {
-    if (state.way === 'no-leader') return 'no-leader';
-    // A leader fills in the header of the record.
-    if (state.way === 'proposed') {
-      expect(record.subarray(0, HEADER_BYTES).every((b) => b === 0)).toBe(true);
-      record[0] = 1;
-    }
-    sent.push({ sequence, record });
-    return state.way;
-  });
+  const outbox = new Outbox(
+    store as unknown as Store,
+    ({ sequence, record }) => {
+      if (state.way === 'no-leader') return 'no-leader';
+      // A leader fills in the header of the record.
+      if (state.way === 'proposed') {
+        expect(record.subarray(0, HEADER_BYTES).every((b) => b === 0)).toBe(true);
+        record[0] = 1;
+      }
+      sent.push({ sequence, record });
+      return state.way;
+    },
+    { committed() {} },
+  );
   const write = (now: number) => {
     if (store.openCommands++ === 0) store.openSince = now;
     outbox.send(now);

@@ -86,6 +86,7 @@ describe('a replica with a wrong state', () => {
     expect(Buffer.from(bad.disk.content(`/data/${evidence[0]}`)).includes('wrong')).toBe(true);
     await cluster.sleep(1_000);
     expect(await agreed(cluster)).toBe(true);
+    for (const node of cluster.nodes) expect(node.running!.metrics().distributed_state_hash_mismatches_total).toBe(1);
     cluster.assertHealthy();
   });
 
@@ -291,6 +292,7 @@ describe('the comparison of states', () => {
       fake({
         id: 1,
         options: { log: () => {} },
+        meters: { hashMismatches: 0 },
         consensus: { membership: { voters: [1, 2, 3], outgoing: [], learners: [4, 5] }, tell: () => {} },
         snapshots: {
           get wrong() {

@@ -32,7 +32,7 @@ const MAX_REPLIES = 4_194_304;
 const KEYS_LIMIT = 1_000;
 /** Commands that still work in an expired transaction. */
 const allowedWhenExpired: ReadonlySet<string> = new Set(['PING', 'HELP', 'STATUS', 'MEMBERS', 'QUIT', 'ROLLBACK']);
-const controls: ReadonlySet<string> = new Set(['STATUS', 'MEMBERS', 'QUIT']);
+const controls: ReadonlySet<string> = new Set(['STATUS', 'MEMBERS', 'METRICS', 'QUIT']);
 
 /** The parts of the store to which a command may go. */
 export interface FrontParts {

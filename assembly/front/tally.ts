@@ -1,0 +1,45 @@
+/**
+ * Counts commands and errors for the node's metrics. The counts are f64, which the host reads in place
+ * (src/store/tally.ts), by the numbers of the tables in src/protocol. So a new command or error is counted by itself.
+ *
+ * ```
+ * F_TALLY +    0  u32  the command that is being parsed
+ *              8  f64  512 commands: 0 for input that names none, a code of the line protocol, or FIRST_PLACE + a place
+ *           4104  f64  256 messages
+ * ```
+ */
+import { F_TALLY, OWN } from '../layout';
+import { Connection, IS_OWN } from './conn';
+
+export const TALLY_COMMANDS: usize = F_TALLY + 8;
+export const TALLY_ERRORS: usize = TALLY_COMMANDS + 512 * 8;
+
+/** Names the command that is being parsed. It may have to wait and be parsed again, so it does not count yet. */
+// @ts-ignore: decorator
+@inline
+export function noteCommand(command: u32): void {
+  store<u32>(OWN, command, F_TALLY);
+}
+
+/** Counts the noted command, which is finished. */
+// @ts-ignore: decorator
+@inline
+export function tallyNoted(c: Connection): void {
+  tallyCommand(c, load<u32>(OWN, F_TALLY));
+}
+
+/** The commands with which the node itself runs a script do not count. */
+// @ts-ignore: decorator
+@inline
+export function tallyCommand(c: Connection, command: u32): void {
+  if ((c.flags & IS_OWN) != 0) return;
+  const at = OWN + (command << 3);
+  store<f64>(at, load<f64>(at, TALLY_COMMANDS) + 1, TALLY_COMMANDS);
+}
+
+/** Counts a message that is written as a reply. The host knows which messages are errors. Returns the message. */
+export function tallied(message: u32): u32 {
+  const at = OWN + (message << 3);
+  store<f64>(at, load<f64>(at, TALLY_ERRORS) + 1, TALLY_ERRORS);
+  return message;
+}

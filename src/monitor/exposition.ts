@@ -1,0 +1,27 @@
+/** Turns the figures of a node into the text format of Prometheus, by prom-client. */
+import { AggregatorRegistry, Registry } from 'prom-client';
+import type { Distribution } from '../node/metrics/meters.js';
+import { type Figure, type MetricRow, type Metrics, metricTable } from '../node/metrics/table.js';
+
+export const contentType = Registry.PROMETHEUS_CONTENT_TYPE;
+
+function valuesOf({ name, type, label }: MetricRow, figure: Figure) {
+  if (typeof figure === 'number') return [{ labels: {}, value: figure }];
+  if (type !== 'histogram') return Object.entries(figure).map(([of, value]) => ({ labels: { [label!]: of }, value }));
+  const { buckets, sum, count } = figure as Distribution;
+  return [
+    ...[...buckets, ['+Inf', count]].map(([le, value]) => ({ metricName: `${name}_bucket`, labels: { le }, value })),
+    { metricName: `${name}_sum`, labels: {}, value: sum },
+    { metricName: `${name}_count`, labels: {}, value: count },
+  ];
+}
+
+/** The node has counted already, on another thread. An aggregate of one is how prom-client takes such figures. */
+export function exposition(metrics: Metrics): Promise<string> {
+  const families = metricTable.flatMap((row) => {
+    const figure = metrics[row.name];
+    const { name, type, help } = row;
+    return figure === undefined ? [] : [{ name, type, help, aggregator: 'first', values: valuesOf(row, figure) }];
+  });
+  return AggregatorRegistry.aggregate([families]).metrics();
+}

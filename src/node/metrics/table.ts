@@ -1,0 +1,169 @@
+/**
+ * The metrics of a node, one row each. `METRICS`, `node.metrics()`, `/metrics` and the table in docs/monitoring.md
+ * derive from the rows (test/monitor/metrics.test.ts rewrites that table).
+ *
+ * To add a metric, add a row. If the node does not know the figure anyway, count it in meters.ts.
+ *
+ * Invariant: the values of a label come from a table of the program or are ids of members. No client chooses one, so
+ * none is a key or the name of a user, and their number is bounded.
+ */
+import { memberIds } from '../../raft/membership.js';
+import type { NodeId } from '../../raft/types.js';
+import type { StoreStats } from '../../store/store.js';
+import type { Tally } from '../../store/tally.js';
+import type { PartHost } from '../host.js';
+import type { Distribution, Meters } from './meters.js';
+
+export interface MetricsHost extends PartHost {
+  readonly meters: Meters;
+  readonly readiness: { readonly obstacle: string | undefined };
+  readonly backups: { readonly lastSavedMs: number | undefined };
+  readonly links: { isUp(peer: NodeId): boolean };
+  readonly versions: { readonly active: number };
+  readonly freeSpace: { readonly refuses: string | undefined };
+  readonly connections: { readonly connected: number; readonly limiter: { readonly maxConnections: number } };
+}
+
+/** A number, a number for each value of the metric's label, or a histogram. */
+export type Figure = number | Readonly<Record<string, number>> | Distribution;
+/** The figures of a node at one moment, by the names of the metrics. Those that do not apply to it are left out. */
+export type Metrics = Readonly<Record<string, Figure>>;
+
+/** What several rows share, and is computed once. */
+interface Sample {
+  readonly stats: StoreStats;
+  readonly tally: Tally | undefined;
+}
+
+type Read<T> = (node: MetricsHost, sample: Sample) => T | undefined;
+
+export interface MetricRow {
+  readonly name: string;
+  readonly type: 'gauge' | 'counter' | 'histogram';
+  readonly help: string;
+  readonly label?: string;
+  readonly read: Read<Figure>;
+}
+
+/** As in Prometheus, the name of a counter ends in `_total`. */
+const metric = (name: string, help: string, read: Read<number>): MetricRow => ({
+  name: `distributed_${name}`,
+  type: name.endsWith('_total') ? 'counter' : 'gauge',
+  help,
+  read,
+});
+const labelled = (name: string, label: string, help: string, read: Read<Record<string, number>>): MetricRow => ({
+  ...metric(name, help, () => undefined),
+  label,
+  read,
+});
+const histogram = (name: string, help: string, read: Read<Distribution>): MetricRow => ({
+  name: `distributed_${name}_seconds`,
+  type: 'histogram',
+  help,
+  read,
+});
+
+const seconds = (ms: number | undefined): number | undefined => (ms === undefined ? undefined : ms / 1_000);
+const finite = (value: number): number | undefined => (Number.isFinite(value) ? value : undefined);
+
+function peersUp({ raft, id, links }: MetricsHost): Record<string, number> {
+  const peers = memberIds(raft?.membership.membership).filter((peer) => peer !== id);
+  return Object.fromEntries(peers.map((peer) => [peer, Number(links.isUp(peer))]));
+}
+
+function errors({ meters }: MetricsHost, { tally }: Sample): Record<string, number> {
+  const sums = { ...tally?.errors };
+  for (const [kind, count] of meters.errors) sums[kind] = (sums[kind] ?? 0) + count;
+  return sums;
+}
+
+/** A folder that has vanished must not take the other figures with it. */
+function freeBytes({ env, options }: MetricsHost): number | undefined {
+  try {
+    return finite(env.disk.free(options.dataDir));
+  } catch {
+    return undefined;
+  }
+}
+
+export const metricTable: readonly MetricRow[] = [
+  metric('node_id', 'The id of this node.', ({ id }) => id),
+  metric('ready', '1 if /readyz answers 200. Only with --http-port.', ({ options, readiness }) =>
+    options.httpPort === undefined ? undefined : Number(readiness.obstacle === undefined),
+  ),
+  metric('is_leader', '1 if this node leads.', ({ raft }) => Number(raft?.role === 'leader')),
+  metric('leader_id', 'The id of the leader; 0 if this node knows none.', ({ raft }) => raft?.leader ?? 0),
+  metric('leader_changes_total', 'Terms in which this node has known a leader.', ({ meters }) => meters.leaderChanges),
+  metric('term', 'The term of Raft.', ({ raft }) => raft?.term ?? 0),
+  metric('voters', 'Members that vote.', ({ raft }) => raft?.membership.membership.voters.length ?? 0),
+  metric('data_version', 'The data version in force.', ({ versions }) => versions.active),
+  metric('commit_index', 'The last entry that this node knows to be committed.', ({ raft }) => raft?.commit ?? 0),
+  metric('applied_index', 'The last entry that this node has applied.', (_, { stats }) => stats.applied),
+  metric('revision', 'The revision of the last applied write.', (_, { stats }) => stats.revision),
+  labelled('peer_up', 'peer', '1 if this node has a link to that member.', peersUp),
+  labelled('peer_lag_entries', 'peer', "Entries that a member's disk lacks. Only on the leader.", ({ raft }) =>
+    Object.fromEntries(raft?.peers().map(({ id, match }) => [id, raft.lastIndex - match]) ?? []),
+  ),
+
+  histogram('commit', 'From the first write of a batch until this node has applied the batch.', ({ meters }) =>
+    meters.commits.read(),
+  ),
+  histogram('read', 'From the first read of a batch until this node has evaluated the batch.', ({ meters }) =>
+    meters.reads.read(),
+  ),
+  histogram('disk_write', 'Durable writes to the log.', ({ meters }) => meters.diskWrites.read()),
+  histogram('event_loop_delay', "How late the timer for Raft's ticks fires.", ({ meters }) => meters.loopDelays.read()),
+
+  labelled('commands_total', 'command', 'Commands of clients, in both protocols.', (_, { tally }) => tally?.commands),
+  labelled('errors_total', 'kind', 'Errors in replies.', errors),
+  metric('connections', 'Connected clients.', ({ connections }) => connections.connected),
+  metric(
+    'connections_limit',
+    'Clients that may be connected.',
+    ({ connections }) => connections.limiter.maxConnections,
+  ),
+  metric('transactions', 'Open transactions.', (_, { stats }) => stats.transactions),
+
+  metric('keys', 'Keys.', (_, { stats }) => stats.keys),
+  metric('expiring_keys', 'Keys with a deadline.', (_, { stats }) => stats.expiringKeys),
+  metric('memory_logical_bytes', 'The size of the data, as the limit counts it.', (_, { stats }) => stats.logicalBytes),
+  metric('memory_limit_bytes', 'The memory limit of the cluster.', (_, { stats }) => stats.limitBytes),
+  metric(
+    'memory_capacity_bytes',
+    'The logical size of data like the present that this node can hold, if that is known.',
+    ({ store }) => finite(Math.floor(store.capacity())) || undefined,
+  ),
+  metric('memory_used_bytes', 'Memory that records and tables really take.', (_, { stats }) => stats.usedBytes),
+  metric('disk_free_bytes', 'Free space on the disk of the data folder.', freeBytes),
+  metric('disk_full', '1 if this node refuses writes because its disk, or those of a majority, are full.', (node) =>
+    Number(node.raft !== undefined && node.freeSpace.refuses !== undefined),
+  ),
+  metric('log_bytes', 'The size of the log since the newest snapshot.', ({ log }) => log.logBytes),
+  metric('snapshot_bytes', 'The size of the newest snapshot.', ({ log }) => log.snapshot?.size ?? 0),
+  metric('snapshot_index', 'The last entry in the newest snapshot.', ({ log }) => log.snapshot?.index ?? 0),
+  metric('snapshots_taken_total', 'Snapshots that this node has taken.', ({ meters }) => meters.snapshotsTaken),
+  metric('snapshots_installed_total', 'Snapshots received from a leader.', ({ meters }) => meters.snapshotsInstalled),
+
+  metric(
+    'last_backup_timestamp_seconds',
+    'When a backup was last saved from this node; 0 if none was since its start. The age is time() less this.',
+    ({ backups }) => seconds(backups.lastSavedMs ?? 0),
+  ),
+  metric(
+    'certificate_expiry_timestamp_seconds',
+    'When the certificate of this node, or one above it, expires. Only with TLS.',
+    ({ env }) => seconds(env.network.tls?.expires),
+  ),
+  metric(
+    'state_hash_mismatches_total',
+    "Comparisons in which a member's state differed from that of this node.",
+    ({ meters }) => meters.hashMismatches,
+  ),
+];
+
+export function readMetrics(node: MetricsHost): Metrics {
+  const sample = { stats: node.store.stats(), tally: node.store.tally?.() };
+  const figures = metricTable.map(({ name, read }) => [name, read(node, sample)] as const);
+  return Object.fromEntries(figures.flatMap(([name, figure]) => (figure === undefined ? [] : [[name, figure]])));
+}

@@ -1,0 +1,60 @@
+/** Names the counts of assembly/front/tally.ts, by the tables of commands and messages. */
+import { commands, messageNames, messages } from '../protocol/commands.js';
+import { redisCommands } from '../protocol/redis-commands.js';
+import { FIRST_RESP_MESSAGE, respMessageNames, respMessages } from '../protocol/resp.js';
+
+/** As in assembly/front/permissions.ts. */
+export const FIRST_PLACE = 256;
+
+export interface Tally {
+  /** By the name in lower case, for both protocols together. Commands that no client has sent are left out. */
+  readonly commands: Readonly<Record<string, number>>;
+  /** By kind; every kind is there. */
+  readonly errors: Readonly<Record<string, number>>;
+}
+
+/** The kinds of the errors of RESP, by their first word. A script may choose any word, so the rest is `other`. */
+const respKinds = new Map([
+  ['UNKNOWN', 'unknown-outcome'],
+  ['CLUSTERDOWN', 'no-leader'],
+  ['TRYAGAIN', 'timeout'],
+  ['OOM', 'out-of-memory'],
+  ['MISCONF', 'disk-full'],
+  ['EXECABORT', 'aborted'],
+  ['NOAUTH', 'denied'],
+  ['NOPERM', 'denied'],
+  ['WRONGPASS', 'denied'],
+]);
+
+/** The kind of a reply of either protocol; undefined if it is no error. */
+export function errorKind(reply: string): string | undefined {
+  if (reply.startsWith('-')) return respKinds.get(/\w*/.exec(reply.slice(1, 16))![0]) ?? 'other';
+  return reply.startsWith('UNKNOWN ') ? 'unknown-outcome' : /^ERR (\S+)/.exec(reply)?.[1];
+}
+
+/** The errors that only RESP has concern the form of a request, unless their first word says more. */
+const kindInTable = (text: string): string | undefined => errorKind(text)?.replace(/^other$/, 'syntax');
+
+type Names = readonly (readonly [at: number, name: string | undefined])[];
+
+const commandNames: Names = [
+  [0, 'invalid'],
+  ...commands.map(({ code, name }) => [code, name.toLowerCase()] as const),
+  ...redisCommands.map(({ name }, place) => [FIRST_PLACE + place, name] as const),
+];
+const errorNames: Names = [
+  ...messageNames.map((name, at) => [at, kindInTable(messages[name])] as const),
+  ...respMessageNames.map((name, at) => [FIRST_RESP_MESSAGE + at, kindInTable(respMessages[name])] as const),
+];
+if (FIRST_RESP_MESSAGE + respMessageNames.length > 256) throw new Error('the kernel counts at most 256 messages');
+
+function sumByName(names: Names, counts: Float64Array): Record<string, number> {
+  const sums: Record<string, number> = {};
+  for (const [at, name] of names) if (name !== undefined) sums[name] = (sums[name] ?? 0) + counts[at]!;
+  return sums;
+}
+
+export function readTally(commandCounts: Float64Array, errorCounts: Float64Array): Tally {
+  const sent = Object.entries(sumByName(commandNames, commandCounts)).filter(([, count]) => count > 0);
+  return { commands: Object.fromEntries(sent), errors: { ...sumByName(errorNames, errorCounts), other: 0 } };
+}
