@@ -31,7 +31,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   reader: ['kernel'],
   monitor: ['node', 'env'],
   embed: ['monitor', 'reader', 'client', 'node', 'protocol', 'store', 'kernel', 'env'],
-  sim: ['node', 'protocol', 'transport', 'raft', 'log', 'store', 'kernel', 'env'],
+  sim: ['client', 'node', 'protocol', 'transport', 'raft', 'log', 'store', 'kernel', 'env'],
   bench: ['node', 'protocol', 'transport', 'raft', 'log', 'store', 'kernel', 'env', 'client'],
   cli: ['monitor', 'bench', 'sim', 'client', 'node', 'protocol', 'transport', 'raft', 'log', 'store', 'kernel', 'env'],
 };

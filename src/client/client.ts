@@ -1,5 +1,6 @@
 /**
- * A client for the line protocol: one connection, and a promise for each request.
+ * The client library. Programs use `connect` (db/), which is built on core/. This file has `Client`, a client for the
+ * line protocol: one connection, and a promise for each request.
  *
  * Concept: the caller may send any number of requests without waiting for replies. They leave in the order of the
  * calls, and the replies arrive in the same order. Those after a BEGIN leave when it has succeeded (requests.ts). Keys
@@ -25,6 +26,14 @@ import type { Page } from './strings.js';
 import { encodeLine, parseReply, type Reply, type Word } from './words.js';
 
 export { type Address, AddressError, defaultAddress, formatAddress, parseAddress } from './address.js';
+export type { CallOptions, Fence } from './core/core.js';
+export { DistributedError, type ErrorCode } from './core/errors.js';
+export type { Atomic, AtomicResult, Condition } from './db/atomic.js';
+export { type ConnectOptions, connect } from './db/connect.js';
+export type { Db, DbOptions } from './db/db.js';
+export type { IncrementOptions, Keys, ListOptions } from './db/keys.js';
+export type { DeleteOptions, Entry, PutOptions, Space } from './db/space.js';
+export type { Transaction, TransactionOptions } from './db/transaction.js';
 export type { Page } from './strings.js';
 export { type Reply, ServerError, type Word } from './words.js';
 

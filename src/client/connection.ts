@@ -51,16 +51,19 @@ export class Connection {
     return connection;
   }
 
-  /** Connects, and sends nothing. */
-  static dial(address: Address, timeoutMs: number): Promise<Connection> {
+  /**
+   * Connects, and sends nothing. With `own`, the TLS options of the process do not count, and the connection does not
+   * keep the process alive.
+   */
+  static dial(address: Address, timeoutMs: number, own?: Pick<Address, 'tls'>): Promise<Connection> {
     return new Promise((resolve, reject) => {
       const options = { noDelay: true, keepAlive: true, keepAliveInitialDelay: keepAliveMs };
-      const { socket, opens } = dial(address, options);
+      const { socket, opens } = dial(address, options, own);
       let isOpen = false;
       const fail = (error: NodeJS.ErrnoException) => {
         clearTimeout(timer);
         socket.destroy();
-        reject(new Error(`${formatAddress(address)}: ${explain(error)}`));
+        reject(new Error(`${formatAddress(address)}: ${explain(error)}`, { cause: error }));
       };
       // If the application was busy, the timer may fire although the connection exists. So let the event loop process
       // the socket first.
@@ -72,6 +75,10 @@ export class Connection {
         },
         Math.min(timeoutMs, longestTimerMs),
       );
+      if (own) {
+        socket.unref();
+        timer.unref?.();
+      }
       socket.once('error', fail);
       socket.once(opens, () => {
         isOpen = true;

@@ -16,15 +16,18 @@ export function useLogin(find: (address: Address) => Login | undefined): void {
 }
 
 /** Undefined: the connection needs no log-in. Throws TypeError for an address with only a part of one. */
-export function loginFor(address: Address): Login | undefined {
-  const { user, password, token } = address;
+export const loginFor = (address: Address): Login | undefined => loginOf(address, 'the address') ?? usual(address);
+
+/** The log-in that these fields name. `owner`: what has them, for the message of a TypeError. */
+export function loginOf(fields: Pick<Address, 'user' | 'password' | 'token'>, owner: string): Login | undefined {
+  const { user, password, token } = fields;
   if (token !== undefined) {
     const colon = token.indexOf(':');
     if (colon > 0 && user === undefined && password === undefined)
       return { user: token.slice(0, colon), password: token.slice(colon + 1) };
     throw new TypeError('a token is user:password in one text, and stands alone');
   }
-  if (user === undefined && password === undefined) return usual(address);
+  if (user === undefined && password === undefined) return undefined;
   if (user !== undefined && password !== undefined) return { user, password };
-  throw new TypeError(`the address has no ${user === undefined ? 'user' : 'password'}`);
+  throw new TypeError(`${owner} has no ${user === undefined ? 'user' : 'password'}`);
 }

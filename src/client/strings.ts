@@ -115,7 +115,7 @@ function table(values: Readonly<Record<string, number>>, other: number): Int16Ar
 const stretchBytes = 256;
 
 /** Reads a reply line from left to right. */
-class Reader {
+export class Reader {
   at = 0;
   readonly #line: Buffer;
   /** Buffer for strings with escapes. A decoded string is never longer than the line. */
@@ -143,6 +143,14 @@ class Reader {
     const digits = /^\d+/.exec(this.#line.toString('latin1', this.at, this.at + 20))?.[0];
     this.at += digits?.length ?? 0;
     return digits === undefined ? undefined : Number(digits);
+  }
+
+  /** Like `number`, with a sign, and as a bigint if a number cannot hold it. */
+  integer(): number | bigint | undefined {
+    const digits = /^-?\d+/.exec(this.#line.toString('latin1', this.at, this.at + 20))?.[0];
+    if (digits === undefined) return undefined;
+    this.at += digits.length;
+    return Number.isSafeInteger(Number(digits)) ? Number(digits) : BigInt(digits);
   }
 
   /** Reads the string at the current position into memory of its own. Returns undefined if there is none. */

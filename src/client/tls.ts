@@ -50,9 +50,9 @@ export function knowTls(find: (host: string, port: number) => TlsOptions | undef
 export function dial(
   target: Target,
   options: Omit<TcpNetConnectOpts, 'host' | 'port'> = {},
+  { tls }: { readonly tls?: TlsOptions | undefined } = { tls: tlsFor(target) },
 ): { readonly socket: Socket; readonly opens: 'connect' | 'secureConnect' } {
   const { host, port } = target;
-  const tls = tlsFor(target);
   if (tls === undefined) return { socket: connect({ ...options, host, port }), opens: 'connect' };
   const { noDelay, keepAlive, keepAliveInitialDelay, ...rest } = options;
   // A socket of node:net must not be passed here: it changes its handle if a name has several addresses, and node:tls
@@ -86,7 +86,8 @@ interface Made extends Pick<TlsOptions, 'ca' | 'cert' | 'key'> {
 /** Cache by options: parsing certificates takes longer than connecting. */
 const made = new WeakMap<TlsOptions, Made>();
 
-function contextOf(tls: TlsOptions): SecureContext {
+/** Throws if the options hold no valid certificates. */
+export function contextOf(tls: TlsOptions): SecureContext {
   if (typeof tls !== 'object')
     throw new TypeError("tls is an object such as { ca }; {} trusts the system's authorities");
   const { ca, cert, key } = tls;

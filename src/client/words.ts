@@ -29,6 +29,16 @@ export function encodeLine(words: readonly Word[]): Buffer {
   return Buffer.concat(parts);
 }
 
+/** Like `encodeLine`, as text. Returns undefined unless all words are strings. */
+export function encodeText(words: readonly Word[]): string | undefined {
+  let line = '';
+  for (const word of words) {
+    if (typeof word !== 'string') return undefined;
+    line += line === '' ? encodeString(word) : ` ${encodeString(word)}`;
+  }
+  return `${line}\n`;
+}
+
 /** Names the type of a wrong argument, for callers without types. */
 function kindOf(value: unknown): string {
   return value === null ? 'null' : typeof value;

@@ -16,6 +16,10 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { MessageChannel, type MessagePort, Worker } from 'node:worker_threads';
 import { parseAddress } from '../client/address.js';
 import { Client, ConnectionLost, ServerError } from '../client/client.js';
+import { Connection } from '../client/connection.js';
+import { DistributedError } from '../client/core/errors.js';
+import { realPlatform } from '../client/core/real-platform.js';
+import { Db, type DbOptions, startEngine } from '../client/db/db.js';
 import { packageFile } from '../env/package-files.js';
 import type { SharedKernel } from '../kernel/kernel.js';
 import type { Metrics } from '../node/metrics/table.js';
@@ -27,7 +31,7 @@ import { checkEach, checkedOptions, type EmbeddedOptions, withOptions } from './
 import { PortStream } from './port-stream.js';
 import { maxReaderSlots } from './reader-slots.js';
 
-export { Client, ConnectionLost, ServerError } from '../client/client.js';
+export { Client, ConnectionLost, type Db, type DbOptions, DistributedError, ServerError } from '../client/client.js';
 export type { Distribution } from '../node/metrics/meters.js';
 export type { Metrics } from '../node/metrics/table.js';
 export type { EmbeddedTls } from '../node/option-table.js';
@@ -83,6 +87,8 @@ export class EmbeddedNode {
   readonly #thread: Worker;
   readonly #ended: Promise<void>;
   readonly #requests = new Map<number, (slot: number) => void>();
+  /** Each ends a client of `db`. */
+  readonly #clientEnds = new Set<() => void>();
   #lastRequest = 0;
   /** Calls of `metrics`, which the node answers in order; with undefined if it has ended. */
   readonly #metricsCalls: ((metrics?: Metrics) => void)[] = [];
@@ -111,6 +117,7 @@ export class EmbeddedNode {
         this.#stopping = true;
         for (const answer of this.#requests.values()) answer(0);
         for (const answer of this.#metricsCalls.splice(0)) answer();
+        for (const end of this.#clientEnds) end();
         resolve();
       }),
     );
@@ -150,10 +157,26 @@ export class EmbeddedNode {
 
   /** A client of this node. Its connection needs no socket. */
   client(): Client {
+    return Client.over(parseAddress(this.#address), this.#stream());
+  }
+
+  /** A client as `connect` returns it. It talks to this node alone, needs no socket, and ends when the node stops. */
+  db(options: DbOptions = {}): Db {
+    this.#checkRunning();
+    const address = parseAddress(this.#address);
+    const platform = realPlatform(async () => Connection.over(address, this.#stream()));
+    const engine = startEngine('db', { platform, addresses: [address], isAlone: true }, options);
+    const end = (): void => engine.end(new DistributedError('closed', 'the node has stopped'));
+    this.#clientEnds.add(end);
+    void engine.closed.then(() => this.#clientEnds.delete(end));
+    return new Db(engine);
+  }
+
+  #stream(): PortStream {
     this.#checkRunning();
     const { port1, port2 } = new MessageChannel();
     this.#tell({ type: 'connect', port: port1 }, [port1]);
-    return Client.over(parseAddress(this.#address), new PortStream(port2));
+    return new PortStream(port2);
   }
 
   /**

@@ -2,6 +2,7 @@
  * A whole cluster in a simulated world. It starts nodes with the same `startNode` as production, but with simulated
  * clocks, network and disks. Clients run on a host of their own and use the line protocol.
  */
+import { Db, type DbOptions, startEngine } from '../client/db/db.js';
 import type { Env } from '../env/env.js';
 import '../store/twin/js-store.js';
 import '../store/wasm-store.js';
@@ -9,6 +10,7 @@ import { type RunningNode, StrayError, startNode } from '../node/main.js';
 import type { NodeObserver } from '../node/observer.js';
 import { defaultNodeOptions, type NodeOptions } from '../node/options.js';
 import { SimClient, type Speech } from './client.js';
+import { clientPlatform } from './client-platform.js';
 import { type CrashMode, SimDisk, type SimDiskOptions } from './disk.js';
 import { SeededRandom } from './random.js';
 import { type SimTls, withTls } from './tls.js';
@@ -77,6 +79,13 @@ export class SimNode {
 const encrypted = (env: Env, tls: SimTls | undefined): Env =>
   tls ? { ...env, network: withTls(env.network, tls) } : env;
 
+const noDisk = (): SimDisk => new SimDisk({ schedule: () => {}, random: () => 0 });
+
+export interface SimDbOptions extends DbOptions {
+  readonly nodes?: readonly SimNode[];
+  readonly host?: SimHost;
+}
+
 export class SimCluster {
   readonly world: World;
   readonly nodes: SimNode[] = [];
@@ -105,7 +114,7 @@ export class SimCluster {
     this.random = new SeededRandom(`${seed}/program`);
     this.#options = options;
     this.clients = this.world.addHost('clients');
-    this.#clientEnv = this.clients.env(new SimDisk({ schedule: () => {}, random: () => 0 }));
+    this.#clientEnv = this.clients.env(noDisk());
     stores.forEach((store, position) => {
       const id = position + 1;
       this.nodes.push(new SimNode(id, this.world.addHost(`node${id}`), store));
@@ -258,6 +267,17 @@ export class SimCluster {
   /** Throws if a node has failed. */
   assertHealthy(): void {
     for (const node of this.nodes) if (node.failure) throw new Error(`node ${node.id} failed: ${node.failure}`);
+  }
+
+  /**
+   * A client as `connect` returns it. `nodes`: those whose addresses it is given, by default all. `host`: the machine
+   * that it runs on, which a test can pause or cut off; by default that of the other clients.
+   */
+  db({ nodes = this.nodes, host, ...options }: SimDbOptions = {}): Db {
+    const env = host?.env(noDisk()) ?? this.#clientEnv;
+    const platform = clientPlatform(this.world, () => encrypted(env, this.clientTls));
+    const addresses = nodes.map((node) => ({ host: node.host.name, port }));
+    return new Db(startEngine('db', { platform, addresses }, options));
   }
 
   /** Opens a client connection to a node. */

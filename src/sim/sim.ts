@@ -41,7 +41,7 @@ import { defaultNodeOptions, type NodeOptions } from '../node/options.js';
 import { SimCluster, type StoreKind } from './cluster.js';
 
 export { SimClient } from './client.js';
-export { SimCluster, SimNode, type StoreKind } from './cluster.js';
+export { SimCluster, type SimDbOptions, SimNode, type StoreKind } from './cluster.js';
 export type { CrashMode, SimDisk } from './disk.js';
 export { type Conditions, calm, type SimNetwork } from './network.js';
 export { SeededRandom } from './random.js';

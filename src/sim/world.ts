@@ -67,6 +67,8 @@ export class World {
   mostEvents = Number.POSITIVE_INFINITY;
   /** The number of tasks that need promise callbacks after each event. While it is not 0, `go` lets them run. */
   unsettled = 0;
+  /** Set by an event that may settle promises: `go` lets their callbacks run before the next event. */
+  settlesNext = false;
   /** For each kind of failure of disks and network: how often it has occurred. */
   readonly struck = new Map<string, number>();
   /** Called for each event, before its callback. */
@@ -173,7 +175,11 @@ export class World {
     const until = this.now + ms;
     while (this.now < until) {
       const end = Math.min(until, this.now + SLICE_MS);
-      while (this.#step(end)) if (this.unsettled > 0) await settled();
+      while (this.#step(end)) {
+        if (this.unsettled === 0 && !this.settlesNext) continue;
+        this.settlesNext = false;
+        await settled();
+      }
       this.now = end;
       await settled();
     }

@@ -1,6 +1,7 @@
 /**
- * The CLI's client for a cluster. It takes lines, and gives exactly one reply for each, in order. If the node that it
- * is connected to dies, it continues with another member.
+ * The lines of a user, on the link and the session of the client library (src/client/core). It takes lines, and gives
+ * exactly one reply for each, in order. If its node dies, it continues with another member. Unlike the calls of
+ * `connect`, lines have no deadlines, may be part of a transaction, and get refusals as replies.
  *
  * ## Commands without a reply when the connection is lost
  *
@@ -40,10 +41,14 @@
  */
 import { type Address, formatAddress } from '../../client/address.js';
 import { type CommandKind, kindOf, leavesNoTransaction, notBegun } from '../../client/command-kind.js';
-import type { Connection } from '../../client/connection.js';
+import { Connection } from '../../client/connection.js';
+import type { Failure, Found } from '../../client/core/greeting.js';
+import { Link } from '../../client/core/link.js';
+import { Members } from '../../client/core/members.js';
+import { realPlatform } from '../../client/core/real-platform.js';
 import { saysNothingOfEarlier } from '../../client/sequences.js';
 import { messages } from '../../protocol/commands.js';
-import { type Found, locate } from './locate.js';
+import { refusal as explained, noNode } from '../report.js';
 import { Sequencer } from './sequencer.js';
 
 export interface ClusterClientOptions {
@@ -98,8 +103,6 @@ const maxBytes = 1_048_576;
 const usualTimeoutMs = 15_000;
 /** Added to the time-out of requests that the node has, for the way of its reply. */
 const marginMs = 5_000;
-/** The pause between two searches for a member. */
-const searchPauseMs = 100;
 const newline = Buffer.from('\n');
 /** After a search that found no leader, the client delivers refusals at once for this time. */
 const noLeaderMs = 1_000;
@@ -113,9 +116,10 @@ const nothing = Buffer.alloc(0);
 export class ClusterClient {
   readonly #options: ClusterClientOptions;
   readonly #handlers: ClusterClientHandlers;
-  readonly #addresses: Address[];
-  #connection: Connection | undefined;
-  #reconnecting = false;
+  readonly #members: Members;
+  readonly #link: Link;
+  /** Called once, when the link has its next connection. */
+  #onConnected: (() => void) | undefined;
   #closed = false;
   #items: Item[] = [];
   #head = 0;
@@ -138,12 +142,24 @@ export class ClusterClient {
   constructor(options: ClusterClientOptions, handlers: ClusterClientHandlers) {
     this.#options = options;
     this.#handlers = handlers;
-    this.#addresses = [...options.addresses];
+    this.#members = new Members({ platform: realPlatform(Connection.open), addresses: options.addresses });
+    this.#link = new Link(this.#members, {
+      connected: (found) => this.#connected(found),
+      reply: (line) => this.#onReply(line),
+      lost: (address, reason) => this.#lost(address, reason),
+    });
   }
 
   /** Connects to the first node that answers. Rejects with an Error that gives the reason for each node. */
-  async start(): Promise<void> {
-    this.#adopt(await locate(this.#addresses));
+  start(): Promise<void> {
+    return new Promise((resolve, reject) => {
+      this.#onConnected = resolve;
+      this.#link.connect((failures) => {
+        this.#onConnected = undefined;
+        reject(new Error(reasonOf(failures)));
+        return false;
+      });
+    });
   }
 
   /** Sends a line, without its newline, now or as soon as there is a connection. */
@@ -151,8 +167,8 @@ export class ClusterClient {
     this.#items.push({ line, kind: kindOf(line) });
     this.#bytes += line.length;
     this.full = this.unanswered >= maxLines || this.#bytes >= maxBytes;
-    if (this.#connection) this.#transmit();
-    else void this.#reconnect(undefined);
+    if (this.#link.wire) this.#transmit();
+    else this.#reconnect(undefined);
   }
 
   /** Takes the place of a line that must not be sent: delivers `answer` as its reply, after the earlier replies. */
@@ -163,7 +179,7 @@ export class ClusterClient {
 
   /** The host:port of the connected node. */
   get address(): string | undefined {
-    return this.#connection && formatAddress(this.#connection.address);
+    return this.#link.wire && formatAddress(this.#link.wire.address);
   }
 
   get unanswered(): number {
@@ -178,39 +194,38 @@ export class ClusterClient {
   /** Stops and starts the delivery of replies. */
   pause(): void {
     this.#paused = true;
-    this.#connection?.pause();
+    this.#link.wire?.pause();
   }
 
   resume(): void {
     this.#paused = false;
-    if (!this.#connection) return;
-    this.#connection.heardMs = performance.now();
-    this.#connection.resume();
+    if (!this.#link.wire) return;
+    this.#link.wire.heardMs = performance.now();
+    this.#link.wire.resume();
   }
 
   /** Stops waiting: gives every open line an error, sends nothing again, and opens a new connection. */
   interrupt(): void {
     if (this.unanswered === 0) return;
-    const dropped = this.#connection?.address;
+    const dropped = this.#link.wire?.address;
     const where = dropped ? `the connection to ${formatAddress(dropped)} was dropped` : 'no node was reached yet';
     this.#release();
-    this.#drop();
-    if (dropped) this.#tryLast(dropped);
+    if (dropped) this.#leave();
     this.#resolveSent(where);
     this.#answerRest(`ERR interrupted ${where}; nothing was done`);
-    void this.#reconnect(undefined);
+    this.#reconnect(undefined);
   }
 
   close(): void {
     this.#closed = true;
-    this.#drop();
+    this.#leave();
   }
 
   // ── Sending and answering ──────────────────────────────────────────────────────────────────────────────────────────
 
   #transmit(): void {
     if (this.#isHolding) return;
-    const connection = this.#connection!;
+    const connection = this.#link.wire!;
     if (this.#next === this.#head) connection.heardMs = performance.now();
     const out: Buffer[] = [];
     for (; this.#next < this.#items.length; this.#next++) {
@@ -289,12 +304,12 @@ export class ClusterClient {
     const { sequence } = this.#items[this.#head]!;
     // This node cannot say what became of the write. Another member can, because the write has a sequence.
     if (sequence !== undefined && line[0] === 0x55 && /^UNKNOWN (?:lost|stopping) /.test(line.toString())) {
-      this.#lost(this.#connection!, line.toString());
+      this.#lost(this.#link.wire!.address, line.toString());
       return;
     }
     this.#deliver(line);
     this.#deliverAnswers();
-    if (this.#connection && this.#next < this.#items.length) this.#transmit();
+    if (this.#link.wire && this.#next < this.#items.length) this.#transmit();
   }
 
   /** Delivers the reply to the line at the head. */
@@ -377,14 +392,14 @@ export class ClusterClient {
       return false;
     }
     item.refusal = line;
-    if (this.#isRefused) void this.#seekLeader(this.#connection!);
+    if (this.#isRefused) this.#seekLeader(this.#link.wire!.address);
     return true;
   }
 
   get #mayMove(): boolean {
     if (this.inTransaction || !this.#sequencer.repeats) return false;
     const maySearch = performance.now() - this.#noLeaderSinceMs > noLeaderMs;
-    return maySearch && this.#leaderlessNodes < this.#addresses.length - 1;
+    return maySearch && this.#leaderlessNodes < this.#members.addresses.length - 1;
   }
 
   /** Whether the line may be sent again, together with those held before it, if it got this reply. */
@@ -420,68 +435,60 @@ export class ClusterClient {
   }
 
   /** Moves to another member if one knows a leader; else delivers the refusals. */
-  async #seekLeader(connection: Connection): Promise<void> {
-    const name = formatAddress(connection.address);
-    const others = this.#addresses.filter((address) => formatAddress(address) !== name);
-    const found = await locate(others).catch(() => undefined);
-    const isLost = this.#connection !== connection;
-    if (found && !found.leaderless && !isLost) {
-      this.#drop();
-      this.#tryLast(connection.address);
-      this.#unsend();
-      this.#adopt(found);
-      this.#handlers.note(`${name} has no leader; connected to ${this.address}`);
-    } else {
-      found?.connection.close();
-      if (isLost) return;
-      this.#noLeaderSinceMs = performance.now();
-      this.#release();
-    }
-    // If a QUIT was among the refused lines, its reply has closed this client.
-    if (this.#connection) this.#transmit();
+  #seekLeader(address: Address): void {
+    this.#link.probe(this.#members.others(address), (found) => {
+      if (found) {
+        this.#leave();
+        this.#unsend();
+        if (this.#closed) return found.wire.close();
+        this.#onConnected = undefined;
+        this.#link.adopt(found);
+        this.#handlers.note(`${formatAddress(address)} has no leader; connected to ${this.address}`);
+      } else {
+        this.#noLeaderSinceMs = performance.now();
+        this.#release();
+      }
+      // If a QUIT was among the refused lines, its reply has closed this client.
+      if (this.#link.wire) this.#transmit();
+    });
   }
 
   // ── Losing a connection, and finding another ───────────────────────────────────────────────────────────────────────
 
-  #adopt({ connection, members, stale, requestTimeoutMs }: Found): void {
-    const known = new Set(this.#addresses.map(formatAddress));
-    this.#addresses.push(...members.filter((member) => !known.has(formatAddress(member))));
-    this.#connection = connection;
+  #connected({ wire, stale, requestTimeoutMs }: Found): void {
+    this.#link.progressed();
     this.#sequencer.connected(stale && this.#hasReplied);
-    if (this.#paused) connection.pause();
-    connection.on({
-      reply: (line) => this.#onReply(line),
-      closed: (reason) => this.#lost(connection, reason),
-    });
+    if (this.#paused) wire.pause();
     const timeoutMs = this.#options.timeoutMs ?? Math.max(usualTimeoutMs, requestTimeoutMs + marginMs);
     const checkMs = Math.min(timeoutMs / 2, 500);
     this.#silenceTimer = setInterval(() => {
-      const silentMs = performance.now() - connection.heardMs;
+      const silentMs = performance.now() - wire.heardMs;
       if (this.#next === this.#head || this.#paused || silentMs < timeoutMs) return;
-      this.#lost(connection, `no answer for ${timeoutMs} ms`);
+      this.#lost(wire.address, `no answer for ${timeoutMs} ms`);
     }, checkMs);
     this.#silenceTimer.unref();
+    const onConnected = this.#onConnected;
+    this.#onConnected = undefined;
+    onConnected?.();
   }
 
-  #drop(): void {
+  #leave(): void {
     clearInterval(this.#silenceTimer);
-    this.#connection?.close();
-    this.#connection = undefined;
+    this.#link.leave();
   }
 
-  #lost(connection: Connection, reason: string): void {
-    this.#drop();
-    this.#tryLast(connection.address);
+  #lost(address: Address, reason: string): void {
+    this.#leave();
     if (this.#isRefused) this.#unsend();
     else this.#release();
-    const lost = `the connection to ${formatAddress(connection.address)} was lost`;
+    const lost = `the connection to ${formatAddress(address)} was lost`;
     const before = this.#abortReply;
     this.#resolveSent(lost);
     const rolledBack = this.#abortReply !== before ? '; the open transaction was rolled back' : '';
     const again = this.#items.some(({ sequence }) => sequence !== undefined)
       ? '; what it had under way is sent again'
       : '';
-    if (!this.#closed) void this.#reconnect(`${lost} (${reason})${rolledBack}${again}`);
+    if (!this.#closed) this.#reconnect(`${lost} (${reason})${rolledBack}${again}`);
   }
 
   /** After a loss of the connection: decides for each sent line whether to send it again or which reply it gets. */
@@ -522,44 +529,28 @@ export class ClusterClient {
     this.#deliverAnswers();
   }
 
-  async #reconnect(loss: string | undefined): Promise<void> {
-    if (this.#reconnecting || this.#closed) return;
-    this.#reconnecting = true;
-    const found = await this.#search();
-    this.#reconnecting = false;
-    if (this.#closed) {
-      if (typeof found !== 'string') found.connection.close();
-      return;
-    }
-    if (typeof found === 'string') {
-      this.#answerRest(`ERR unreachable ${found}; nothing was done`);
-      this.#handlers.unreachable(loss ? `${loss}; ${found}` : found);
-      return;
-    }
-    this.#adopt(found);
-    if (loss) this.#handlers.note(`${loss}; connected to ${this.address}`);
-    this.#transmit();
-  }
-
-  /** Rotates the list of addresses so that the lost one is last. */
-  #tryLast(lost: Address): void {
-    const index = this.#addresses.findIndex((address) => formatAddress(address) === formatAddress(lost));
-    this.#addresses.push(...this.#addresses.splice(0, index + 1));
-  }
-
-  /** Tries all members again and again until `reconnectMs` have passed. Returns a text if none answers: the reason. */
-  async #search(): Promise<Found | string> {
+  /** Tries all members again and again until `reconnectMs` have passed. */
+  #reconnect(loss: string | undefined): void {
+    if (this.#onConnected || this.#closed) return;
+    this.#onConnected = () => {
+      if (loss) this.#handlers.note(`${loss}; connected to ${this.address}`);
+      this.#transmit();
+    };
     const deadlineMs = performance.now() + this.#options.reconnectMs;
-    for (;;) {
-      try {
-        return await locate(this.#addresses);
-      } catch (error) {
-        if (this.#closed || performance.now() > deadlineMs) return (error as Error).message;
-      }
-      await new Promise((resolve) => setTimeout(resolve, searchPauseMs));
-    }
+    this.#link.connect((failures) => {
+      if (performance.now() <= deadlineMs) return true;
+      const reason = reasonOf(failures);
+      this.#onConnected = undefined;
+      this.#link.progressed();
+      this.#answerRest(`ERR unreachable ${reason}; nothing was done`);
+      this.#handlers.unreachable(loss ? `${loss}; ${reason}` : reason);
+      return false;
+    });
   }
 }
+
+const reasonOf = (failures: readonly Failure[]): string =>
+  noNode(failures.map((one) => (one.refusal ? `${formatAddress(one.address)}: ${explained(one.refusal)}` : one.text)));
 
 /** Replies of a node that has no leader or no connection to a majority, or that is about to stop. */
 const lacksLeader = /^(?:ERR (?:no-leader|timeout|stopping|lost)|UNKNOWN timeout) /;

@@ -1,0 +1,81 @@
+/** A request of a pipeline, from the call until its promise is settled. */
+import { encodeLine, encodeText, type Word } from '../words.js';
+import { type DistributedError, withUnknownOutcome } from './errors.js';
+import type { Answer } from './reply.js';
+
+/**
+ * - `read` changes nothing, and is sent again as it is.
+ * - `write` gets a sequence, and is sent again with it. So do `commit`, and `fence`, which only shuts out others.
+ * - `begin` is a read that needs the session first, because a node refuses SESSION in a transaction.
+ * - `bound` belongs to the state of its connection, such as a transaction, and fails with it.
+ */
+export type Kind = 'read' | 'write' | 'commit' | 'fence' | 'begin' | 'bound';
+
+export class Call {
+  readonly kind: Kind;
+  readonly isWrite: boolean;
+  /** With its newline. It is a copy, so the caller may change its bytes. */
+  readonly line: string | Buffer;
+  readonly deadlineMs: number;
+  readonly promise: Promise<Answer>;
+  /** Its number in the session; 0: it has none yet. */
+  sequence = 0;
+  /** The sendings that the client does not know to have been refused. */
+  sendings = 0;
+  isSettled = false;
+  stopListening: (() => void) | undefined;
+  #resolve!: (answer: Answer) => void;
+  #reject!: (error: unknown) => void;
+
+  constructor(kind: Kind, words: readonly Word[], deadlineMs: number) {
+    this.kind = kind;
+    this.isWrite = kind === 'write' || kind === 'commit' || kind === 'fence';
+    this.line = encodeText(words) ?? encodeLine(words);
+    this.deadlineMs = deadlineMs;
+    this.promise = new Promise((resolve, reject) => {
+      this.#resolve = resolve;
+      this.#reject = reject;
+    });
+  }
+
+  /** Whether the cluster may have carried out this write, or may still do so. */
+  get isInDoubt(): boolean {
+    return this.isWrite && this.kind !== 'fence' && this.sendings > 0;
+  }
+
+  resolve(answer: Answer): void {
+    this.#settle();
+    this.#resolve(answer);
+  }
+
+  reject(error: DistributedError): void {
+    this.#settle();
+    this.#reject(this.isInDoubt ? withUnknownOutcome(error) : error);
+  }
+
+  #settle(): void {
+    this.isSettled = true;
+    this.stopListening?.();
+  }
+}
+
+/** Collects lines for one write to the socket. Text is joined as text, which costs no buffer for each line. */
+export class Packet {
+  readonly #parts: Buffer[] = [];
+  #text = '';
+  length = 0;
+
+  add(part: string | Buffer): void {
+    this.length += part.length;
+    if (typeof part === 'string') this.#text += part;
+    else {
+      this.#parts.push(Buffer.from(this.#text), part);
+      this.#text = '';
+    }
+  }
+
+  bytes(): Buffer {
+    const text = Buffer.from(this.#text);
+    return this.#parts.length === 0 ? text : Buffer.concat([...this.#parts, text]);
+  }
+}

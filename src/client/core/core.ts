@@ -1,0 +1,65 @@
+/**
+ * What the calls of a `connect` client are built on: requests that survive the loss of nodes.
+ *
+ * Concept: a `Link` (link.ts) keeps one connection to some member of the cluster, and a `Session` (session.ts) numbers
+ * writes so that they can be sent again. The CLI uses both too. A `Pipeline` (pipeline.ts) queues calls on a link, and
+ * sends them again until each has its reply or its deadline. `Engine` (engine.ts) implements this interface with one
+ * pipeline for plain calls, one for each running transaction, and one for each channel.
+ *
+ * Invariant: clock, timers, randomness and connections come from a `Platform` (platform.ts) alone, so the simulator
+ * runs the client that production runs.
+ */
+import type { Word } from '../words.js';
+import type { Timer } from './platform.js';
+import type { Answer } from './reply.js';
+
+export interface CallOptions {
+  /** Ends the call with the code `cancelled`. */
+  readonly signal?: AbortSignal | undefined;
+  /** The deadline of this call, in milliseconds from now; Infinity: none. Default: that of the client. */
+  readonly timeoutMs?: number | undefined;
+}
+
+/** A lock, or anything else that holds as long as a key has a value. The key is complete: no space adds its prefix. */
+export interface Fence {
+  readonly key: Word;
+  readonly value: Word;
+}
+
+/** A connection of its own for long polls. It connects at the first poll, and again whenever its node is lost. */
+export interface Channel {
+  /**
+   * Sends a command that changes nothing, again on another node if need be. It has no deadline unless `timeoutMs` gives
+   * one. A poll ends the wait of the one before it, which is answered first. So does the probe of a node that was
+   * silent for a second. Rejects as `Core.read` does; the channel can be used again after an error reply.
+   */
+  poll(words: readonly Word[], options?: CallOptions): Promise<Answer>;
+  /** Goes on at another member, if one answers: for a node that lacks what the polls ask for. */
+  move(): void;
+  /** The number of addresses that the client knows. */
+  readonly nodes: number;
+  /** Rejects the open polls with the code `closed`. The end of the client does that too. */
+  close(): void;
+}
+
+/** All promises reject with a DistributedError (errors.ts). Refusals that pass, such as `no-leader`, are retried. */
+export interface Core {
+  /** Milliseconds of a monotonic clock. */
+  now(): number;
+  /** A timer. It keeps the process alive until it fires or is cancelled. */
+  after(ms: number, callback: () => void): Timer;
+  /** A number in [0, 1). */
+  random(): number;
+  /** The usual deadline of a call, in milliseconds. */
+  readonly timeoutMs: number;
+  /**
+   * Aborts when the client ends, with a DistributedError of code `closed` or `cluster-changed` as its reason. On
+   * `close`, a listener may still start writes before it returns, and `close` waits for them. Listen with `onAbort`.
+   */
+  readonly signal: AbortSignal;
+  /** Sends a command that changes nothing. It sees all writes that were called before it. */
+  read(words: readonly Word[], options?: CallOptions): Promise<Answer>;
+  /** Sends a command that may follow SEQ. It happens once, in the order of the calls. */
+  write(words: readonly Word[], options?: CallOptions): Promise<Answer>;
+  channel(): Channel;
+}

@@ -1,0 +1,211 @@
+/**
+ * The pipelines of one client, and the order between them.
+ *
+ * A transaction commits in the session of its own connection, which the sequences of other calls do not reach. So it
+ * begins only after the client's earlier writes are decided or fenced, and a COMMIT that has ended as unknown is fenced
+ * before the client's next write leaves.
+ */
+import type { Word } from '../words.js';
+import { onAbort } from './abort.js';
+import type { CallOptions, Channel, Core } from './core.js';
+import { cancelled, DistributedError } from './errors.js';
+import { Members, type MembersOptions } from './members.js';
+import { Pipeline, type PipelineHost } from './pipeline.js';
+import type { Platform, Timer } from './platform.js';
+import type { Answer } from './reply.js';
+
+export interface EngineOptions extends Pick<MembersOptions, 'platform' | 'addresses' | 'login' | 'isAlone'> {
+  readonly timeoutMs?: number | undefined;
+  readonly poolSize?: number | undefined;
+}
+
+const staggerMs = 200;
+/** The pause after a fence that has failed. */
+const fencePauseMs = 200;
+
+/** Outside a transaction, a COMMIT with a sequence only takes that number. */
+const fence = (pipeline: Pipeline, options?: CallOptions): Promise<Answer> =>
+  pipeline.call('fence', ['COMMIT'], options);
+
+export class Engine implements Core {
+  readonly timeoutMs: number;
+  #onClosed = (): void => {};
+  /** Resolves when all connections are closed. */
+  readonly closed = new Promise<void>((resolve) => {
+    this.#onClosed = resolve;
+  });
+  readonly #platform: Platform;
+  readonly #host: PipelineHost;
+  readonly #controller = new AbortController();
+  readonly #main: Pipeline;
+  readonly #channels = new Set<Pipeline>();
+  readonly #poolSize: number;
+  /** The pipelines for transactions: free, in use, and those with a COMMIT to fence. */
+  readonly #free: Pipeline[] = [];
+  readonly #used = new Set<Pipeline>();
+  readonly #doubted = new Set<Pipeline>();
+  readonly #waiting = new Set<(pipeline: Pipeline) => void>();
+  /** The transactions that `close` waits for. */
+  readonly #running = new Set<Promise<unknown>>();
+  #isFencing = false;
+  #fencePause: Timer | undefined;
+  #ended: DistributedError | undefined;
+
+  constructor({ timeoutMs = 10_000, poolSize = 16, ...options }: EngineOptions) {
+    this.timeoutMs = timeoutMs;
+    this.#poolSize = poolSize;
+    this.#platform = options.platform;
+    const members = new Members({ ...options, isRaw: true, staysWithCluster: true, staggerMs });
+    this.#host = { members, timeoutMs, clusterChanged: (error) => this.end(error) };
+    this.#main = new Pipeline({ ...this.#host, mayWrite: () => this.#mayWrite() });
+    this.#main.connect();
+  }
+
+  get signal(): AbortSignal {
+    return this.#controller.signal;
+  }
+
+  now(): number {
+    return this.#platform.now();
+  }
+
+  after(ms: number, callback: () => void): Timer {
+    return this.#platform.after(ms, callback);
+  }
+
+  random(): number {
+    return this.#platform.random();
+  }
+
+  read(words: readonly Word[], options?: CallOptions): Promise<Answer> {
+    return this.#ended ? Promise.reject(this.#ended) : this.#main.call('read', words, options);
+  }
+
+  write(words: readonly Word[], options?: CallOptions): Promise<Answer> {
+    return this.#ended ? Promise.reject(this.#ended) : this.#main.call('write', words, options);
+  }
+
+  channel(): Channel {
+    const pipeline = new Pipeline({ ...this.#host, timeoutMs: Number.POSITIVE_INFINITY, isPolling: true });
+    const { members } = this.#host;
+    if (this.signal.aborted) pipeline.end(this.signal.reason as DistributedError);
+    else this.#channels.add(pipeline);
+    return {
+      poll: (words, options) => pipeline.call('read', words, options),
+      move: () => pipeline.leave('it lacks what was asked for'),
+      get nodes() {
+        return members.addresses.length;
+      },
+      close: () => {
+        this.#channels.delete(pipeline);
+        pipeline.end(new DistributedError('closed', 'the connection for watches was closed'));
+      },
+    };
+  }
+
+  /** Runs `use` with a pipeline of the pool, after the writes that were called before. `signal` ends the waiting. */
+  withPipeline<R>(signal: AbortSignal, use: (pipeline: Pipeline) => Promise<R>): Promise<R> {
+    if (this.#ended) return Promise.reject(this.#ended);
+    const run = async (): Promise<R> => {
+      if (this.#main.hasOpenWrites || this.#main.hasDoubt || this.#doubted.size > 0)
+        await fence(this.#main, { signal, timeoutMs: Number.POSITIVE_INFINITY });
+      const pipeline = await this.#acquire(signal);
+      try {
+        return await use(pipeline);
+      } finally {
+        this.#release(pipeline);
+      }
+    };
+    const running = run().finally(() => this.#running.delete(running));
+    this.#running.add(running);
+    return running;
+  }
+
+  /** Refuses new calls, waits for the open ones, and closes all connections. */
+  close(): Promise<void> {
+    if (!this.signal.aborted) void this.#close(new DistributedError('closed', 'the client was closed'));
+    return this.closed;
+  }
+
+  /** Ends the client at once. */
+  end(error: DistributedError): void {
+    this.#ended ??= error;
+    this.#fencePause?.cancel();
+    for (const pipeline of [...this.#withSessions(), ...this.#channels]) pipeline.end(error);
+    this.#controller.abort(error);
+    this.#onClosed();
+  }
+
+  async #close(error: DistributedError): Promise<void> {
+    this.#controller.abort(error);
+    this.#ended ??= error;
+    for (const pipeline of this.#channels) pipeline.end(error);
+    await Promise.allSettled(this.#running);
+    // Its open writes may need the other pipelines for a fence.
+    await this.#main.close(error);
+    await Promise.all([...this.#free].map((pipeline) => pipeline.close(error)));
+    this.end(error);
+  }
+
+  #withSessions(): Pipeline[] {
+    return [this.#main, ...this.#free, ...this.#used, ...this.#doubted];
+  }
+
+  async #acquire(signal: AbortSignal): Promise<Pipeline> {
+    if (signal.aborted) throw cancelled(signal);
+    if (this.#used.size < this.#poolSize) return this.#take();
+    return new Promise((resolve, reject) => {
+      const stopListening = onAbort(signal, () => {
+        this.#waiting.delete(waiter);
+        reject(cancelled(signal));
+      });
+      const waiter = (pipeline: Pipeline): void => {
+        stopListening();
+        resolve(pipeline);
+      };
+      this.#waiting.add(waiter);
+    });
+  }
+
+  #take(): Pipeline {
+    const pipeline = this.#free.pop() ?? new Pipeline(this.#host);
+    if (this.#ended?.code === 'cluster-changed') pipeline.end(this.#ended);
+    this.#used.add(pipeline);
+    return pipeline;
+  }
+
+  #release(pipeline: Pipeline): void {
+    this.#used.delete(pipeline);
+    if (pipeline.hasDoubt) this.#doubted.add(pipeline);
+    else this.#free.push(pipeline);
+    const [waiter] = this.#waiting;
+    if (!waiter) return;
+    this.#waiting.delete(waiter);
+    waiter(this.#take());
+  }
+
+  /** Fences are sent only while a write waits for them, so a client without calls stays at rest. */
+  #mayWrite(): boolean {
+    if (this.#doubted.size === 0) return true;
+    if (!this.#isFencing) void this.#fenceDoubted();
+    return false;
+  }
+
+  async #fenceDoubted(): Promise<void> {
+    this.#isFencing = true;
+    const results = await Promise.allSettled(
+      [...this.#doubted].map(async (pipeline) => {
+        await fence(pipeline);
+        this.#doubted.delete(pipeline);
+        this.#free.push(pipeline);
+      }),
+    );
+    const goOn = (): void => {
+      this.#isFencing = false;
+      this.#main.wake();
+    };
+    const hasFailed = results.some(({ status }) => status === 'rejected');
+    if (hasFailed && this.#main.hasOpenWrites) this.#fencePause = this.after(fencePauseMs, goOn);
+    else goOn();
+  }
+}

@@ -1,0 +1,100 @@
+/** The first lines on a connection, which show whether a node of Distributed listens there, and what it knows. */
+import { type Address, AddressError, formatAddress, parseAddress } from '../address.js';
+import type { Login } from '../login.js';
+import { encodeLine } from '../words.js';
+import type { ErrorCode } from './errors.js';
+import type { Wire } from './platform.js';
+
+export interface Found {
+  readonly wire: Wire;
+  /** The members of its cluster, including the node itself. */
+  readonly members: readonly Address[];
+  /** The id of its cluster. Null: it has none yet. Undefined: a node of an earlier release, which does not tell. */
+  readonly cluster: string | null | undefined;
+  /** Whether the node answers reads from its own state, which may be old (`--read stale`). */
+  readonly stale: boolean;
+  /** Whether the node knows no leader, because of an election or because it is cut off from the others. */
+  readonly leaderless: boolean;
+  /** The time that the node may take for a reply; 0 if it does not tell. */
+  readonly requestTimeoutMs: number;
+  /** The reply to REPLIES, if that was sent. It shows whether the node has the commands of this release. */
+  readonly replies: string | undefined;
+}
+
+export interface Greeting {
+  readonly login?: Login | undefined;
+  /** Asks for the replies that escape the least. */
+  readonly isRaw?: boolean;
+}
+
+/** Why an address gave no connection. */
+export interface Failure {
+  readonly address: Address;
+  /** It begins with the address. */
+  readonly text: string;
+  /** The node's error reply, if that is the reason. */
+  readonly refusal?: string;
+  /** Set if trying again does not help. */
+  readonly code?: ErrorCode | undefined;
+}
+
+/** Greets the node, and calls `done` once, unless the wire is closed first. */
+export function greet(wire: Wire, { login, isRaw }: Greeting, done: (result: Found | Failure) => void): void {
+  const lines: string[] = [];
+  let isLoggedIn = login === undefined;
+  const end = (result: Found | Failure): void => {
+    wire.on({ reply: () => {}, closed: () => {} });
+    done(result);
+  };
+  wire.on({
+    reply(bytes) {
+      const line = bytes.toString();
+      if (!isLoggedIn) {
+        isLoggedIn = true;
+        if (line !== 'OK') end(refused(wire.address, line));
+      } else if (lines.push(line) === 1 && membersOf(line) === undefined) end(refused(wire.address, line));
+      else if (lines.length === (isRaw ? 3 : 2)) end(found(wire, lines));
+    },
+    closed: (reason) => end({ address: wire.address, text: `${formatAddress(wire.address)}: ${reason}` }),
+  });
+  const auth = login ? [encodeLine(['AUTH', login.user, login.password])] : [];
+  wire.send(Buffer.concat([...auth, Buffer.from(`MEMBERS\nSTATUS\n${isRaw ? 'REPLIES RAW\n' : ''}`)]));
+}
+
+function found(wire: Wire, [members = '', status = '', replies]: readonly string[]): Found {
+  const cluster = /"cluster":(?:null|"(\w+)")/.exec(status);
+  return {
+    wire,
+    members: membersOf(members)!,
+    cluster: cluster ? (cluster[1] ?? null) : undefined,
+    stale: status.includes('"read":"stale"'),
+    leaderless: status.includes('"leader":null'),
+    requestTimeoutMs: Number(/"requestTimeoutMs":(\d+)/.exec(status)?.[1] ?? 0),
+    replies,
+  };
+}
+
+function refused(address: Address, line: string): Failure {
+  const name = formatAddress(address);
+  if (line.startsWith('ERR ')) {
+    const code = (['denied', 'protocol', 'unsupported'] as const).find((one) => line.startsWith(`ERR ${one} `));
+    // A node refuses a connection with `protocol` if that lacks TLS or a certificate.
+    return { address, text: `${name}: ${line}`, refusal: line, code: code === 'protocol' ? 'tls' : code };
+  }
+  const answer = JSON.stringify(line.length > 60 ? `${line.slice(0, 60)}…` : line);
+  return { address, text: `${name}: not a node of Distributed (it answered ${answer})`, code: 'protocol' };
+}
+
+function membersOf(line: string): Address[] | undefined {
+  try {
+    const members = JSON.parse(line) as unknown;
+    if (Array.isArray(members)) return members.map((member) => parseAddress(String(addressOf(member))));
+  } catch (error) {
+    if (!(error instanceof SyntaxError || error instanceof AddressError)) throw error;
+  }
+  return undefined;
+}
+
+function addressOf(member: unknown): unknown {
+  return typeof member === 'object' && member !== null && 'address' in member ? member.address : undefined;
+}

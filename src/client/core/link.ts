@@ -1,0 +1,113 @@
+/**
+ * One connection to some member of the cluster. Its owner says when it needs one, and when a node is to be left; the
+ * link finds the next node. It does not look at the lines.
+ *
+ * Invariant: after `drop`, `leave` or `lost`, no reply of the earlier connection is delivered.
+ */
+import type { Address } from '../address.js';
+import type { Failure, Found } from './greeting.js';
+import type { Members } from './members.js';
+import type { Timer, Wire } from './platform.js';
+import { isFound, type Outcome } from './search.js';
+
+export interface LinkHandlers {
+  /** The link has a new connection. */
+  connected(found: Found): void;
+  reply(line: Buffer): void;
+  /** The connection has ended by itself. */
+  lost(address: Address, reason: string): void;
+}
+
+/** The pause before a search doubles from the first to the second of these, until the owner reports progress. */
+const minPauseMs = 20;
+const maxPauseMs = 500;
+
+export class Link {
+  wire: Wire | undefined;
+  readonly #members: Members;
+  readonly #handlers: LinkHandlers;
+  /** The searches under way, and the pause before one. */
+  readonly #running = new Set<Timer>();
+  #isConnecting = false;
+  #pauseMs = 0;
+
+  constructor(members: Members, handlers: LinkHandlers) {
+    this.#members = members;
+    this.#handlers = handlers;
+  }
+
+  /** Searches for a node unless the link has one or is searching, and again as long as `goesOn` says so. */
+  connect(goesOn: (failures: readonly Failure[]) => boolean): void {
+    if (this.wire || this.#isConnecting) return;
+    this.#isConnecting = true;
+    const search = (): void =>
+      this.#search(this.#members.addresses, false, (outcome) => {
+        this.#isConnecting = false;
+        if (isFound(outcome)) this.adopt(outcome);
+        else if (goesOn(outcome)) this.connect(goesOn);
+      });
+    const { platform } = this.#members.options;
+    const pauseMs = this.#pauseMs;
+    this.#pauseMs = Math.min(Math.max(2 * pauseMs, minPauseMs), maxPauseMs);
+    if (pauseMs === 0) {
+      search();
+      return;
+    }
+    // At random, so that the clients of a node that has died do not all come back at once.
+    const timer = platform.after(pauseMs * (0.5 + platform.random() / 2), () => {
+      this.#running.delete(timer);
+      search();
+    });
+    this.#running.add(timer);
+  }
+
+  /** The node is of use, so the next search begins at once. */
+  progressed(): void {
+    this.#pauseMs = 0;
+  }
+
+  /**
+   * Looks for a node that knows a leader, and keeps the present connection meanwhile. `done` must adopt or close what
+   * it gets. It is not called if the present connection has ended.
+   */
+  probe(addresses: readonly Address[], done: (found: Found | undefined) => void): void {
+    this.#search(addresses, true, (outcome) => done(isFound(outcome) ? outcome : undefined));
+  }
+
+  adopt(found: Found): void {
+    this.drop();
+    const { wire } = found;
+    this.wire = wire;
+    wire.on({
+      reply: (line) => this.#handlers.reply(line),
+      closed: (reason) => {
+        this.leave();
+        this.#handlers.lost(wire.address, reason);
+      },
+    });
+    this.#handlers.connected(found);
+  }
+
+  /** Closes the connection, and makes its node the last to be tried. */
+  leave(): void {
+    if (this.wire) this.#members.tryLast(this.wire.address);
+    this.drop();
+  }
+
+  /** Closes the connection, and ends all searches. */
+  drop(): void {
+    this.wire?.close();
+    this.wire = undefined;
+    this.#isConnecting = false;
+    for (const running of this.#running) running.cancel();
+    this.#running.clear();
+  }
+
+  #search(addresses: readonly Address[], needsLeader: boolean, done: (outcome: Outcome) => void): void {
+    const search = this.#members.search(addresses, needsLeader, (outcome) => {
+      this.#running.delete(search);
+      done(outcome);
+    });
+    this.#running.add(search);
+  }
+}

@@ -1,0 +1,455 @@
+/**
+ * Calls on one link. Each is sent until it has its reply, its deadline has passed, or its signal aborts.
+ *
+ * ## Order
+ *
+ * Calls leave in their order, and are answered in it. If one has to be sent again, so are all after it, and the replies
+ * to their earlier sendings are dropped (go-back-N). So a read sees every write that was called before it.
+ *
+ * Writes are ORDERED: the cluster carries out sequence n only if n - 1 is decided, or is below the FROM of n. So no
+ * sending that is still on its way from a lost node overtakes another, and a write that was given up is fenced by the
+ * next one. Where a node or the cluster lacks ORDERED, one write at a time is under way, which has the same effect.
+ *
+ * ## Invariants
+ *
+ * - `#calls` holds the calls in their order. Those before `#head` are done with; those from `#next` on are to be sent.
+ * - `#owed` has an element for each reply that the node owes. The first `#dropped` of them are dropped.
+ * - The session's `lowest` is never above the sequence of a call that is not settled.
+ * - Without open calls, the pipeline has no timer, and begins no search for a node.
+ */
+import { formatAddress } from '../address.js';
+import { saysNothingOfEarlier } from '../sequences.js';
+import type { Word } from '../words.js';
+import { onAbort } from './abort.js';
+import { Call, type Kind, Packet } from './call.js';
+import type { CallOptions } from './core.js';
+import { cancelled, DistributedError, refusalOf } from './errors.js';
+import type { Failure, Found } from './greeting.js';
+import { Link } from './link.js';
+import type { Members } from './members.js';
+import type { Platform, Timer } from './platform.js';
+import { type Answer, parseAnswer } from './reply.js';
+import { longestLine, Session } from './session.js';
+import { Watchdog } from './watchdog.js';
+
+export interface PipelineHost {
+  readonly members: Members;
+  /** The deadline of a call that has none of its own. */
+  readonly timeoutMs: number;
+  /** Whether the calls are long polls, so that silence is usual. */
+  readonly isPolling?: true;
+  /** Whether a write may leave for the first time. If not, the host calls `wake` later. */
+  mayWrite?(): boolean;
+  /** A node of another cluster has answered, and none of this one. */
+  clusterChanged(error: DistributedError): void;
+}
+
+/** A packet ends after this many bytes, and the next one follows at once. */
+const maxPacketBytes = 1 << 20;
+/** The number of finished calls at which they are removed from a queue that never gets empty. */
+const maxFinished = 1_024;
+/** For this time, calls get the error of a search that cannot succeed, without a new one. */
+const verdictMs = 1_000;
+/** After this time, the client tries ORDERED again: the cluster may have been upgraded. */
+const unorderedMs = 10_000;
+const maxTimerMs = 3_600_000;
+
+/** Replies that another node, or a later moment, may not give. */
+const isTransient = /^(?:UNKNOWN|ERR (?:no-leader|timeout|stopping|lost)) |; closing the connection$/;
+const isError = (line: Buffer): boolean => line[0] === 0x45 || line[0] === 0x55;
+
+export class Pipeline {
+  /** Whether a write has ended as unknown, and no later one has fenced it. */
+  hasDoubt = false;
+  readonly #host: PipelineHost;
+  readonly #platform: Platform;
+  readonly #link: Link;
+  readonly #session: Session;
+  readonly #watchdog: Watchdog;
+  #calls: Call[] = [];
+  #head = 0;
+  #next = 0;
+  #open = 0;
+  #openWrites = 0;
+  #owed: (Call | 'session' | 'ping')[] = [];
+  #dropped = 0;
+  /** The writes whose replies count, and the sequence of the last. */
+  #writesUnderWay = 0;
+  #lastSequence = 0;
+  #doubtedSequence = 0;
+  #orderedFromMs = 0;
+  /** What the greeting on the present connection has shown. */
+  #node: Found | undefined;
+  #hasReplied = false;
+  /** Whether `bound` calls can be sent: the connection is the one that has answered the last other call. */
+  #isBound = false;
+  #isAwake = false;
+  #timer: Timer | undefined;
+  #timerMs = 0;
+  /** The latest reason for a delay. */
+  #trouble: string | undefined;
+  #verdict: { readonly error: DistributedError; readonly untilMs: number } | undefined;
+  #ended: DistributedError | undefined;
+  #onIdle: (() => void)[] = [];
+
+  constructor(host: PipelineHost) {
+    this.#host = host;
+    this.#platform = host.members.options.platform;
+    this.#session = new Session(() => this.#platform.now());
+    this.#link = new Link(host.members, {
+      connected: (found) => this.#connected(found),
+      reply: (line) => this.#onReply(line),
+      lost: (address, reason) => this.#disconnected(`${formatAddress(address)}: ${reason}`),
+    });
+    this.#watchdog = new Watchdog(host.members, this.#link, () => this.#ping());
+  }
+
+  get hasOpenWrites(): boolean {
+    return this.#openWrites > 0;
+  }
+
+  call(kind: Kind, words: readonly Word[], options?: CallOptions): Promise<Answer> {
+    const nowMs = this.#platform.now();
+    const signal = options?.signal;
+    const call = new Call(kind, words, nowMs + (options?.timeoutMs ?? this.#host.timeoutMs));
+    const refusal = this.#ended ?? (signal?.aborted ? cancelled(signal) : this.#refusal(call, nowMs));
+    if (refusal) {
+      call.reject(refusal);
+      return call.promise;
+    }
+    if (signal) call.stopListening = onAbort(signal, () => this.#fail(call, cancelled(signal)));
+    this.#calls.push(call);
+    this.#open++;
+    if (call.isWrite) this.#openWrites++;
+    if (!this.#timer || call.deadlineMs < this.#timerMs) this.#expireAt(call.deadlineMs);
+    this.wake();
+    return call.promise;
+  }
+
+  /** Tries once to connect, ahead of the first call. */
+  connect(): void {
+    this.#link.connect((failures) => this.#notFound(failures));
+  }
+
+  /** Sends what can be sent, at the end of this tick. */
+  wake(): void {
+    if (this.#isAwake) return;
+    this.#isAwake = true;
+    this.#platform.defer(this.#flush);
+  }
+
+  /** Closes the connection. Open calls go on at another node. */
+  leave(reason: string): void {
+    const { wire } = this.#link;
+    if (!wire) return;
+    this.#link.leave();
+    this.#disconnected(`${formatAddress(wire.address)}: ${reason}`);
+  }
+
+  /** Closes the connection, and with it a transaction that may be open on it. */
+  reset(): void {
+    this.#link.drop();
+    this.#disconnected(undefined);
+  }
+
+  /** Waits for the open calls, ends the session if that can be done at once, and closes the connection. */
+  async close(error: DistributedError): Promise<void> {
+    if (this.#open > 0) await new Promise<void>((resolve) => this.#onIdle.push(resolve));
+    if (this.#isBound && this.#session.state === 'has' && this.#node?.replies === 'OK' && this.#owed.length === 0)
+      await this.call('bound', ['SESSION', 'CLOSE'], { timeoutMs: 1_000 }).catch(() => {});
+    this.end(error);
+  }
+
+  /** Rejects the open calls and all later ones. */
+  end(error: DistributedError): void {
+    this.#ended ??= error;
+    this.#failAll(error);
+    this.#link.drop();
+    this.#rest();
+  }
+
+  #refusal({ line }: Call, nowMs: number): DistributedError | undefined {
+    if (line.length * 3 > longestLine && Buffer.byteLength(line) > longestLine)
+      return new DistributedError('too-large', `a request of more than ${longestLine} bytes; send less at a time`);
+    return this.#verdict && nowMs < this.#verdict.untilMs ? this.#verdict.error : undefined;
+  }
+
+  // ── Sending ────────────────────────────────────────────────────────────────────────────────────────────────────────
+
+  readonly #flush = (): void => {
+    this.#isAwake = false;
+    this.#trim();
+    if (this.#open === 0) this.#rest();
+    else if (this.#link.wire) this.#transmit();
+    else this.connect();
+  };
+
+  #transmit(): void {
+    const wasOwed = this.#owed.length > 0;
+    const packet = new Packet();
+    const isOrdered = this.#platform.now() >= this.#orderedFromMs;
+    for (; this.#next < this.#calls.length && this.#session.state !== 'asked'; this.#next++) {
+      const call = this.#calls[this.#next]!;
+      if (call.kind === 'bound' && !this.#isBound) this.#fail(call, this.#unbound());
+      if (call.isSettled) continue;
+      if (packet.length >= maxPacketBytes) this.wake();
+      if (packet.length >= maxPacketBytes || !this.#add(call, packet, isOrdered)) break;
+    }
+    if (packet.length > 0) this.#link.wire!.send(packet.bytes());
+    if (this.#owed.length > 0) this.#watchdog.watch(wasOwed);
+  }
+
+  /** Returns false if the call has to wait, and all after it. */
+  #add(call: Call, packet: Packet, isOrdered: boolean): boolean {
+    const session = this.#session;
+    if (this.#needsSession(call)) {
+      packet.add(`${session.ask()}\n`);
+      this.#owed.push('session');
+      return false;
+    }
+    if (call.isWrite) {
+      if (!this.#number(call, isOrdered)) return false;
+      packet.add(isOrdered ? `${session.prefix(call.sequence)}ORDERED ` : session.prefix(call.sequence));
+    }
+    packet.add(call.line);
+    call.sendings++;
+    this.#owed.push(call);
+    return true;
+  }
+
+  #needsSession({ kind, isWrite }: Call): boolean {
+    if (kind !== 'begin' && !isWrite) return this.#session.isBehind;
+    // A node refuses SESSION in a transaction, so a COMMIT relies on the check before its BEGIN.
+    return kind === 'commit' ? this.#session.state !== 'has' : !this.#session.isReady;
+  }
+
+  /** Gives a write its sequence, and counts it as under way. Returns false if it cannot leave yet. */
+  #number(call: Call, isOrdered: boolean): boolean {
+    const isFirst = this.#writesUnderWay === 0;
+    if (!isFirst && !isOrdered) return false;
+    if (call.sequence === 0) {
+      if (this.#host.mayWrite?.() === false) return false;
+      if (isFirst) this.#session.abandoned();
+      call.sequence = this.#session.next() ?? 0;
+      if (call.sequence === 0) return false;
+    }
+    // After a write that was given up, the next one waits until its FROM can fence that one.
+    if (isFirst) this.#session.lowest = call.sequence;
+    else if (call.sequence !== this.#lastSequence + 1) return false;
+    this.#lastSequence = call.sequence;
+    this.#writesUnderWay++;
+    return true;
+  }
+
+  /** A command ends the wait of a long poll, so a healthy node answers both at once. */
+  #ping(): boolean {
+    if (!this.#host.isPolling || this.#owed.includes('ping')) return false;
+    this.#owed.push('ping');
+    this.#link.wire!.send(Buffer.from('PING\n'));
+    return true;
+  }
+
+  /** Goes back to the first open call. */
+  #rewind(): void {
+    this.#dropped = this.#owed.length;
+    this.#next = this.#head;
+    this.#writesUnderWay = 0;
+    this.wake();
+  }
+
+  #trim(): void {
+    while (this.#calls[this.#head]?.isSettled) this.#head++;
+    this.#next = Math.max(this.#next, this.#head);
+    if (this.#head < this.#calls.length && this.#head < Math.max(maxFinished, this.#calls.length / 2)) return;
+    this.#calls = this.#calls.slice(this.#head);
+    this.#next -= this.#head;
+    this.#head = 0;
+  }
+
+  // ── Replies ────────────────────────────────────────────────────────────────────────────────────────────────────────
+
+  #onReply(line: Buffer): void {
+    const call = this.#owed.shift();
+    const isDropped = this.#dropped > 0;
+    if (isDropped) this.#dropped--;
+    if (call === undefined || call === 'ping') return;
+    this.wake();
+    if (call === 'session') this.#onSession(line.toString());
+    else if (isError(line)) this.#onError(call, line.toString(), isDropped);
+    else if (!isDropped) this.#onResult(call, line);
+  }
+
+  #onResult(call: Call, line: Buffer): void {
+    this.#answered(call, true);
+    if (call.isSettled) return;
+    try {
+      call.resolve(parseAnswer(line));
+    } catch (error) {
+      call.reject(error as DistributedError);
+    }
+    this.#closed(call);
+  }
+
+  #onError(call: Call, reply: string, isDropped: boolean): void {
+    const isStored = !reply.startsWith('UNKNOWN ') && !saysNothingOfEarlier(reply);
+    if (reply.startsWith('ERR ') && !reply.endsWith('; closing the connection')) call.sendings--;
+    if (isDropped) return;
+    if (isTransient.test(reply)) this.leave(reply);
+    else if (call.isWrite && this.#needsAnotherForm(reply)) this.#rewind();
+    else if (call.kind === 'fence' && reply.startsWith('ERR aborted ')) this.#onResult(call, Buffer.from('OK'));
+    else {
+      // A node of an earlier release says `syntax` to a command that another node may have carried out.
+      const isSyntax = reply.startsWith('ERR syntax ');
+      if (isStored && !isSyntax) call.sendings = 0;
+      this.#answered(call, isStored && !isSyntax);
+      this.#fail(call, isSyntax && this.#node!.replies?.startsWith('ERR syntax') ? this.#tooOld() : refusalOf(reply));
+    }
+  }
+
+  /** Whether the node has refused how a write was sent, rather than the write. Then the next sending differs. */
+  #needsAnotherForm(reply: string): boolean {
+    if (reply.startsWith('ERR session ')) {
+      this.#session.state = 'none';
+      return true;
+    }
+    const nowMs = this.#platform.now();
+    if (!reply.startsWith('ERR unsupported ') || nowMs < this.#orderedFromMs) return reply.startsWith('ERR order');
+    this.#orderedFromMs = nowMs + unorderedMs;
+    return true;
+  }
+
+  /** The call has its last reply. `isLogged`: that of a write comes from the log, so all before it are decided. */
+  #answered(call: Call, isLogged: boolean): void {
+    this.#hasReplied = true;
+    this.#isBound = true;
+    this.#trouble = undefined;
+    this.#link.progressed();
+    this.#watchdog.progressed();
+    if (!call.isWrite) return;
+    this.#writesUnderWay--;
+    this.#session.settled(call.sequence);
+    if (isLogged && call.sequence >= this.#doubtedSequence) this.hasDoubt = false;
+  }
+
+  #onSession(reply: string): void {
+    const outcome = this.#session.answered(reply);
+    if (outcome === 'has') return;
+    if (isTransient.test(reply)) {
+      this.leave(reply);
+      return;
+    }
+    const open = this.#calls.filter(({ isSettled }) => !isSettled);
+    if (outcome !== 'gone') {
+      // Without a session, a write could not be sent again.
+      const first = this.#calls.slice(this.#next).find(({ isSettled }) => !isSettled);
+      if (first) this.#fail(first, refusalOf(reply));
+      return;
+    }
+    for (const call of open) {
+      if (call.isInDoubt) this.#fail(call, new DistributedError('session', 'the session of this client has expired'));
+      call.sequence = 0;
+    }
+    // Nothing that was sent in that session can happen any more.
+    this.hasDoubt = false;
+    this.#doubtedSequence = 0;
+    this.#rewind();
+  }
+
+  #tooOld(): DistributedError {
+    const name = formatAddress(this.#node!.wire.address);
+    return new DistributedError(
+      'unsupported',
+      `${name} runs an earlier release, which lacks this; upgrade all members`,
+    );
+  }
+
+  #unbound(): DistributedError {
+    return new DistributedError('aborted', `the transaction has lost its node (${this.#trouble ?? 'it was silent'})`);
+  }
+
+  // ── Connections ────────────────────────────────────────────────────────────────────────────────────────────────────
+
+  #connected(found: Found): void {
+    this.#disconnected(this.#trouble);
+    this.#node = found;
+    this.#orderedFromMs = found.replies === 'OK' ? 0 : Number.POSITIVE_INFINITY;
+    this.#session.connected(found.stale && this.#hasReplied);
+  }
+
+  #disconnected(trouble: string | undefined): void {
+    this.#trouble = trouble;
+    this.#isBound = false;
+    this.#owed = [];
+    this.#rewind();
+    for (const call of this.#calls) if (call.kind === 'bound') this.#fail(call, this.#unbound());
+  }
+
+  /** Returns whether to search again. */
+  #notFound(failures: readonly Failure[]): boolean {
+    this.#trouble = failures.map(({ text }) => text).join('; ');
+    const error = this.#host.members.verdict(failures);
+    if (!error) return this.#open > 0;
+    this.#verdict = { error, untilMs: this.#platform.now() + verdictMs };
+    if (error.code === 'cluster-changed') this.#host.clusterChanged(error);
+    this.#failAll(error);
+    return false;
+  }
+
+  // ── The end of a call ──────────────────────────────────────────────────────────────────────────────────────────────
+
+  #fail(call: Call, error: DistributedError): void {
+    if (call.isSettled) return;
+    if (call.isInDoubt) {
+      this.hasDoubt = true;
+      this.#doubtedSequence = Math.max(this.#doubtedSequence, call.sequence);
+    }
+    call.reject(error);
+    this.#closed(call);
+    this.wake();
+  }
+
+  #failAll(error: DistributedError): void {
+    for (const call of this.#calls) this.#fail(call, error);
+  }
+
+  #closed(call: Call): void {
+    this.#open--;
+    if (call.isWrite) this.#openWrites--;
+  }
+
+  /**
+   * One timer serves all calls: it is set to the earliest deadline, and calls that end do not move it. It is also what
+   * keeps the process alive, so calls without a deadline have it too.
+   */
+  #expireAt(deadlineMs: number): void {
+    this.#timer?.cancel();
+    this.#timerMs = deadlineMs;
+    this.#timer = this.#platform.after(Math.min(deadlineMs - this.#platform.now(), maxTimerMs), () => this.#expire());
+  }
+
+  #expire(): void {
+    // A timer that fires a little early must not be set again and again.
+    const nowMs = this.#platform.now() + 0.5;
+    const { wire } = this.#link;
+    const reason = wire ? `${formatAddress(wire.address)} is silent, or reaches no majority` : this.#trouble;
+    let error: DistributedError | undefined;
+    let earliestMs = Number.POSITIVE_INFINITY;
+    for (const call of this.#calls) {
+      if (call.isSettled) continue;
+      if (call.deadlineMs > nowMs) earliestMs = Math.min(earliestMs, call.deadlineMs);
+      else {
+        error ??= new DistributedError('unreachable', `no answer before the deadline${reason ? ` (${reason})` : ''}`);
+        this.#fail(call, error);
+      }
+    }
+    this.#expireAt(earliestMs);
+    this.wake();
+  }
+
+  #rest(): void {
+    this.#timer?.cancel();
+    this.#timer = undefined;
+    this.#watchdog.stop();
+    if (this.#onIdle.length > 0) for (const resolve of this.#onIdle.splice(0)) resolve();
+  }
+}

@@ -1,0 +1,15 @@
+/** The platform of Node.js. */
+import { clearTimeout, setTimeout } from 'node:timers';
+import { longestTimerMs } from '../connection.js';
+import type { Platform } from './platform.js';
+
+export const realPlatform = (open: Platform['open']): Platform => ({
+  now: () => performance.now(),
+  after(ms, callback) {
+    const timer = setTimeout(callback, Math.min(Math.ceil(ms), longestTimerMs));
+    return { cancel: () => clearTimeout(timer) };
+  },
+  defer: (callback) => process.nextTick(callback),
+  random: Math.random,
+  open,
+});

@@ -1,0 +1,117 @@
+/**
+ * A client's retry session with the cluster. It gives writes sequences, so that the client can send them again after it
+ * lost a connection, and the cluster still carries each out once.
+ *
+ * The client registers the session before the first line that needs it, and resumes it on each later connection.
+ *
+ * A node with `--read stale` answers from its own state, which may be older than the replies of an earlier node. So
+ * after a move to such a node, the first read needs the session, too: the node confirms it only after it has applied
+ * all earlier entries.
+ */
+import { window } from '../sequences.js';
+
+/**
+ * The state of the session on the present connection: not requested; requested, and all later lines wait for the reply;
+ * in use; or refused.
+ */
+type State = 'none' | 'asked' | 'has' | 'cannot';
+
+/** The result of a request for the session. */
+export type Answered =
+  /** The connection can use the session. */
+  | 'has'
+  /** The session has expired, and with it the outcomes of all lines that were sent in it. A new one is possible. */
+  | 'gone'
+  /** The cluster cannot commit anything at the moment. */
+  | 'unavailable'
+  /** The node knows no sessions, or has no capacity for one. */
+  | 'cannot';
+
+/** When the window is full, the client waits for this many replies, and then sends the next lines together. */
+const batch = 128;
+/** After this time without use, the client confirms the session before it uses it. The server keeps it for an hour. */
+const idleMs = 600_000;
+/** In bytes. With a sequence in front, a longer line would exceed the limit of the server. */
+export const longestLine = 8_388_608 - 64;
+
+export class Session {
+  state: State = 'none';
+  /** Whether the state of this node may be older than earlier replies. */
+  isBehind = false;
+  /** No sequence below this one is sent again. A write that states it keeps those from ever being carried out. */
+  lowest = 1;
+  readonly #now: () => number;
+  #usedMs = 0;
+  #number: string | undefined;
+  #next = 1;
+  #full = false;
+
+  /** `now`: a monotonic clock, in ms. */
+  constructor(now: () => number) {
+    this.#now = now;
+  }
+
+  /** Whether the connection has the session, and that cannot have expired. */
+  get isReady(): boolean {
+    return this.state === 'has' && (this.#next > this.lowest || this.#now() - this.#usedMs <= idleMs);
+  }
+
+  /** Starts anew on another connection. */
+  connected(isBehind: boolean): void {
+    this.state = 'none';
+    this.isBehind = isBehind;
+    this.#full = false;
+  }
+
+  /** The next sequence; undefined if too many have no reply. */
+  next(): number | undefined {
+    this.#full = this.#next - this.lowest >= (this.#full ? batch : window);
+    return this.#full ? undefined : this.#next++;
+  }
+
+  /** The text to send in front of a line. */
+  prefix(sequence: number): string {
+    return `SEQ ${sequence} FROM ${this.lowest} `;
+  }
+
+  /** Returns the command that registers or resumes the session. */
+  ask(): string {
+    this.state = 'asked';
+    return this.#number === undefined ? 'SESSION' : `SESSION ${this.#number}`;
+  }
+
+  /** Handles the reply to the command from `ask`. */
+  answered(reply: string): Answered {
+    const number = /^\(integer\) (\d+)$/.exec(reply)?.[1];
+    if (number !== undefined) {
+      this.#number = number;
+      this.#next = 1;
+      this.lowest = 1;
+    }
+    if (number !== undefined || reply === 'OK') {
+      this.state = 'has';
+      this.isBehind = false;
+      this.#usedMs = this.#now();
+      return 'has';
+    }
+    this.state = 'none';
+    if (/^(UNKNOWN|ERR (no-leader|timeout|stopping|lost|disk-full)) /.test(reply)) return 'unavailable';
+    if (reply.startsWith('ERR session ') && this.#number !== undefined) {
+      this.#number = undefined;
+      return 'gone';
+    }
+    this.state = 'cannot';
+    return 'cannot';
+  }
+
+  /** The line with this sequence has its last reply, and so have all before it. */
+  settled(sequence: number): void {
+    this.lowest = sequence + 1;
+    this.#usedMs = this.#now();
+  }
+
+  /** The client has given up all lines without a reply. Their sequences no longer count towards the window. */
+  abandoned(): void {
+    this.lowest = this.#next;
+  }
+}

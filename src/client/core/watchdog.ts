@@ -1,0 +1,84 @@
+/**
+ * Notices a node that owes a reply and sends nothing. It may be frozen or cut off, or only slow.
+ *
+ * After each second of silence the client greets the node on a second connection, and the other members if that gets
+ * no answer or shows no leader. It moves to the first that knows a leader. A node that does answer there is left too
+ * after some seconds, because the first connection alone may be dead. That time doubles until a call gets its reply:
+ * otherwise a cluster that is slower than this would never answer.
+ */
+import type { Link } from './link.js';
+import type { Members } from './members.js';
+import type { Timer, Wire } from './platform.js';
+
+const silenceMs = 1_000;
+const minPatienceMs = 3_000;
+
+export class Watchdog {
+  readonly #members: Members;
+  readonly #link: Link;
+  /** Asks the node for a sign of life on the connection itself. Returns false if that is not possible. */
+  readonly #nudge: () => boolean;
+  #timer: Timer | undefined;
+  /** The time since which the node owes a reply. */
+  #sinceMs = 0;
+  /** The time of the next check. It outlasts `stop`, or calls with short deadlines would never lead to a probe. */
+  #dueMs = 0;
+  #patienceMs = minPatienceMs;
+
+  constructor(members: Members, link: Link, nudge: () => boolean) {
+    this.#members = members;
+    this.#link = link;
+    this.#nudge = nudge;
+  }
+
+  /** The node owes a reply. `wasOwed`: it did before, so its silence does not begin now. */
+  watch(wasOwed: boolean): void {
+    const nowMs = this.#members.options.platform.now();
+    if (!wasOwed) this.#sinceMs = nowMs;
+    if (!this.#timer) this.#checkIn(wasOwed ? Math.max(0, this.#dueMs - nowMs) : silenceMs);
+  }
+
+  stop(): void {
+    this.#timer?.cancel();
+    this.#timer = undefined;
+  }
+
+  progressed(): void {
+    this.#patienceMs = minPatienceMs;
+  }
+
+  #checkIn(ms: number): void {
+    const { platform } = this.#members.options;
+    this.#dueMs = platform.now() + ms;
+    this.#timer = platform.after(ms, () => this.#check());
+  }
+
+  #check(): void {
+    const wire = this.#link.wire;
+    this.#timer = undefined;
+    if (!wire) return;
+    const silentMs = this.#members.options.platform.now() - Math.max(this.#sinceMs, wire.heardMs);
+    // Timers may fire a little early.
+    if (silentMs < silenceMs - 2) {
+      this.#checkIn(silenceMs - silentMs);
+      return;
+    }
+    this.#checkIn(silenceMs);
+    if (!this.#nudge()) this.#probe(wire, silentMs >= this.#patienceMs);
+  }
+
+  #probe(wire: Wire, isOverdue: boolean): void {
+    const { address, heardMs } = wire;
+    const others = this.#members.others(address);
+    this.#link.probe(isOverdue ? [...others, address] : [address, ...others], (found) => {
+      if (!found) return;
+      if (wire.heardMs !== heardMs || (found.wire.address === address && !isOverdue)) {
+        found.wire.close();
+        return;
+      }
+      if (isOverdue) this.#patienceMs *= 2;
+      this.#link.leave();
+      this.#link.adopt(found);
+    });
+  }
+}

@@ -1,0 +1,61 @@
+/**
+ * Checks arguments at run time, for callers without types. Each check throws a TypeError that names the argument, at
+ * the call. A misspelt option could overwrite what another client holds, or keep a key for good that should expire.
+ */
+import { isUint8Array } from 'node:util/types';
+import type { CallOptions, Fence } from '../core/core.js';
+
+/** The longest lifetime that a node accepts. */
+const maxTtlMs = 1e13;
+
+/** It shows no string, which may be a secret. */
+export function wrong(name: string, expected: string, given: unknown): TypeError {
+  const isShown = given === null || ['undefined', 'number', 'boolean'].includes(typeof given);
+  const kind = Array.isArray(given) ? 'an array' : typeof given === 'object' ? 'an object' : `a ${typeof given}`;
+  return new TypeError(`${name} must be ${expected}, not ${isShown ? String(given) : kind}`);
+}
+
+export function checkString(name: string, value: unknown): string {
+  if (typeof value !== 'string') throw wrong(name, 'a string', value);
+  return value;
+}
+
+export function checkInteger(name: string, value: unknown, min: number, max = Number.MAX_SAFE_INTEGER): number {
+  if (typeof value === 'number' && Number.isInteger(value) && value >= min && value <= max) return value;
+  const limits = max === Number.MAX_SAFE_INTEGER ? `${min} or more` : `${min} to ${max}`;
+  throw wrong(name, min === Number.MIN_SAFE_INTEGER ? 'a safe integer' : `an integer, ${limits}`, value);
+}
+
+export const checkTtl = (ttlMs: unknown): number => checkInteger('ttlMs', ttlMs, 1, maxTtlMs);
+
+export function checkTimeout(timeoutMs: unknown): void {
+  if (timeoutMs !== undefined && !(typeof timeoutMs === 'number' && timeoutMs > 0))
+    throw wrong('timeoutMs', 'a number above 0', timeoutMs);
+}
+
+/** Checks that `options` is an object without other fields than `names`. */
+export function checkNames(method: string, options: unknown, names: readonly string[]): void {
+  if (typeof options !== 'object' || options === null) throw wrong(`the options of ${method}`, 'an object', options);
+  for (const name in options)
+    if (!names.includes(name)) throw new TypeError(`${method} has no option '${name}'; it has ${names.join(', ')}`);
+}
+
+/** Checks the options of a call, which has `signal`, `timeoutMs` and `others`. */
+export function checkOptions(method: string, options: CallOptions | undefined, ...others: readonly string[]): void {
+  if (options === undefined) return;
+  checkNames(method, options, [...others, 'signal', 'timeoutMs']);
+  const { signal, timeoutMs } = options;
+  if (signal !== undefined && typeof signal?.addEventListener !== 'function')
+    throw wrong('signal', 'an AbortSignal', signal);
+  checkTimeout(timeoutMs);
+}
+
+const isWord = (word: unknown): boolean => typeof word === 'string' || isUint8Array(word);
+
+/** `fence: await db.tryLock(…)` must not become a write without a fence when the lock was taken. */
+export function fenceOf(options: { readonly fence?: Fence } | undefined): Fence | undefined {
+  if (options === undefined || !('fence' in options)) return undefined;
+  const { fence } = options;
+  if (!isWord(fence?.key) || !isWord(fence?.value)) throw wrong('fence', 'a lock', fence);
+  return fence;
+}

@@ -1,0 +1,77 @@
+/** Conditions and writes of several keys that take effect together, in one round trip. */
+import type { CallOptions, Fence } from '../core/core.js';
+import { DistributedError } from '../core/errors.js';
+import type { Word } from '../words.js';
+import { checkInteger, checkNames, checkOptions, checkString, checkTtl, fenceOf } from './arguments.js';
+import type { Scope } from './codecs.js';
+
+/** The key has this value, or this revision (0: it is absent), or exists or not. */
+export type Condition<In> = { readonly value: In } | { readonly revision: number } | { readonly exists: boolean };
+
+export type AtomicResult =
+  /** `revision` is that of all keys that it wrote. `deleted` counts the keys that its deletes removed. */
+  | { readonly ok: true; readonly revision: number; readonly deleted: number }
+  /** Nothing happened. `failed` is the position of the first `check` that did not hold, from 0. */
+  | { readonly ok: false; readonly failed: number };
+
+export const lockLost = (): DistributedError =>
+  new DistributedError('lock-lost', 'the lock of the fence is no longer held; nothing was written');
+
+export class Atomic<In> {
+  readonly #scope: Scope<unknown, In>;
+  readonly #conditions: Word[] = [];
+  readonly #effects: Word[] = [];
+
+  constructor(scope: Scope<unknown, In>) {
+    this.#scope = scope;
+  }
+
+  check(key: string, condition: Condition<In>): this {
+    const full = this.#key(key);
+    checkNames('check', condition, ['value', 'revision', 'exists']);
+    if (Object.keys(condition).length !== 1)
+      throw new TypeError('the condition of check must have one of value, revision and exists');
+    if ('value' in condition) this.#conditions.push('IFVALUE', full, copy(this.#scope.codec.encode(condition.value)));
+    else if ('revision' in condition)
+      this.#conditions.push('IFREV', full, String(checkInteger('revision', condition.revision, 0)));
+    else if (typeof condition.exists !== 'boolean') throw new TypeError('exists must be true or false');
+    else this.#conditions.push(...(condition.exists ? ['IFEXISTS', full] : ['IFREV', full, '0']));
+    return this;
+  }
+
+  set(key: string, value: In, options: { readonly ttlMs?: number | undefined } = {}): this {
+    checkNames('set', options, ['ttlMs']);
+    const words = [this.#key(key), copy(this.#scope.codec.encode(value))];
+    if (options.ttlMs === undefined) this.#effects.push('SET', ...words);
+    else this.#effects.push('SETPX', ...words, String(checkTtl(options.ttlMs)));
+    return this;
+  }
+
+  delete(key: string): this {
+    this.#effects.push('DEL', this.#key(key));
+    return this;
+  }
+
+  /** Makes all writes if all checks hold, else none. Rejects with the code `lock-lost` if the fence does not hold. */
+  commit(options?: CallOptions & { readonly fence?: Fence }): Promise<AtomicResult> {
+    checkOptions('commit', options, 'fence');
+    const fence = fenceOf(options);
+    if (!fence && this.#conditions.length + this.#effects.length === 0)
+      throw new TypeError('commit needs a check, a set or a delete before it');
+    const fenced = fence ? ['IFVALUE', fence.key, fence.value] : [];
+    const words = ['ATOMIC', ...fenced, ...this.#conditions, ...this.#effects];
+    return this.#scope.core.write(words, options).then((answer) => {
+      const { failed, revision, deleted } = answer as { failed?: number; revision: number; deleted: number };
+      if (failed === undefined) return { ok: true, revision, deleted };
+      if (fence && failed === 0) throw lockLost();
+      return { ok: false, failed: fence ? failed - 1 : failed };
+    });
+  }
+
+  #key(key: string): string {
+    return this.#scope.prefix + checkString('key', key);
+  }
+}
+
+/** The caller may change its bytes before `commit`. */
+const copy = (word: Word): Word => (typeof word === 'string' ? word : Buffer.from(word));

@@ -1,0 +1,92 @@
+/** `connect`: a client over sockets. Its TLS options and its user are its own, and no setting of the process counts. */
+import { readFileSync } from 'node:fs';
+import { type Address, AddressError, defaultAddress, toAddress } from '../address.js';
+import { Connection } from '../connection.js';
+import { realPlatform } from '../core/real-platform.js';
+import { contextOf, type TlsOptions } from '../tls.js';
+import { checkNames, wrong } from './arguments.js';
+import { Db, type DbOptions, dbOptionNames, startEngine } from './db.js';
+
+export interface ConnectOptions extends DbOptions {
+  /** Encrypts the connections. `{}` trusts the authorities that Node.js knows. */
+  readonly tls?: TlsOptions | undefined;
+}
+
+/**
+ * Returns a client at once, which connects in the background. `addresses` are one or more members: `host:port`, several
+ * with commas between them, or a list. Without them, the addresses, TLS and the user come from `DISTRIBUTED_*`.
+ */
+export function connect(
+  addresses?: string | Address | readonly (string | Address)[],
+  options: ConnectOptions = {},
+): Db {
+  checkNames('connect', options, ['tls', ...dbOptionNames]);
+  const given = addresses === undefined ? addressesOfEnvironment() : listOf(addresses, 'addresses');
+  const { tls, ...others } = merged(options, addresses === undefined ? optionsOfEnvironment() : optionsOf(given));
+  if (tls !== undefined) checkTls(tls);
+  const platform = realPlatform((address, timeoutMs) => Connection.dial(address, timeoutMs, { tls }));
+  const place = { platform, addresses: given.map(({ host, port }) => ({ host, port: Number(port) })) };
+  return new Db(startEngine('connect', place, others));
+}
+
+function listOf(addresses: unknown, name: string): Address[] {
+  const list = [addresses].flat().flatMap((one) => (typeof one === 'string' ? one.trim().split(/\s*,\s*/) : [one]));
+  if (list.length === 0) throw new TypeError(`${name} must have at least one host:port`);
+  try {
+    return list.map((one) => {
+      const address = toAddress(one as string | Address);
+      if (typeof address.host !== 'string') throw wrong(`the host in ${name}`, 'a string', address.host);
+      return address;
+    });
+  } catch (error) {
+    throw error instanceof AddressError ? new TypeError(`${name}: ${error.message}`) : error;
+  }
+}
+
+/** An address may have the options, as for `Client.connect`. They count for all members. */
+function optionsOf(addresses: readonly Address[]): ConnectOptions {
+  const { user, password, token } = addresses.find(hasLogin) ?? {};
+  return { tls: addresses.find(({ tls }) => tls !== undefined)?.tls, user, password, token };
+}
+
+const hasLogin = ({ user, password, token }: DbOptions): boolean => (user ?? password ?? token) !== undefined;
+
+function merged(options: ConnectOptions, usual: ConnectOptions): ConnectOptions {
+  const { user, password, token } = hasLogin(options) ? options : usual;
+  return { ...options, tls: options.tls ?? usual.tls, user, password, token };
+}
+
+function checkTls(tls: TlsOptions): void {
+  checkNames('tls', tls, ['ca', 'cert', 'key', 'serverName', 'fingerprint']);
+  try {
+    contextOf(tls);
+  } catch (error) {
+    throw new TypeError(`tls must have the contents of PEM files as ca, cert and key: ${(error as Error).message}`);
+  }
+}
+
+/** The nodes of `distributed up`. */
+const usualNodes = [0, 1, 2].map((at) => ({ host: defaultAddress.host, port: defaultAddress.port + at }));
+
+function addressesOfEnvironment(): Address[] {
+  const { DISTRIBUTED_ADDRESSES: addresses, DISTRIBUTED_PEERS: peers } = process.env;
+  if (addresses) return listOf(addresses, 'DISTRIBUTED_ADDRESSES');
+  return peers ? listOf(peers.replace(/\d+=/g, ''), 'DISTRIBUTED_PEERS') : usualNodes;
+}
+
+/** The variables that the command line reads. */
+function optionsOfEnvironment(): ConnectOptions {
+  const { DISTRIBUTED_USER: user, DISTRIBUTED_PASSWORD: password, DISTRIBUTED_TOKEN: token } = process.env;
+  const [ca, cert, key] = ['CA', 'CERT', 'KEY'].map((name) => fileOf(`DISTRIBUTED_TLS_${name}`));
+  const tls = { ...(ca && { ca }), ...(cert && { cert }), ...(key && { key }) };
+  return { tls: (ca ?? cert ?? key) && tls, ...(user ? { user, password } : { token: token || undefined }) };
+}
+
+function fileOf(variable: string): Buffer | undefined {
+  const path = process.env[variable];
+  try {
+    return path ? readFileSync(path) : undefined;
+  } catch (error) {
+    throw new TypeError(`${variable} must name a file that can be read: ${(error as Error).message}`);
+  }
+}

@@ -1,0 +1,74 @@
+/** The client that `connect`, `node.db()` and `cluster.db()` return. */
+import { Engine, type EngineOptions } from '../core/engine.js';
+import { loginOf } from '../login.js';
+import { checkInteger, checkNames, checkString, checkTimeout } from './arguments.js';
+import { bytesCodec, jsonCodec, textCodec } from './codecs.js';
+import { Space } from './space.js';
+import { type Transaction, type TransactionOptions, transact } from './transaction.js';
+
+export interface DbOptions {
+  /** The user for which the client logs in, and its password. */
+  readonly user?: string | undefined;
+  readonly password?: string | undefined;
+  /** Both in one text: `user:password`. */
+  readonly token?: string | undefined;
+  /** The deadline of a request, and of a transaction with all its attempts. Default: 10,000. */
+  readonly timeoutMs?: number | undefined;
+  /** The maximum number of transactions that run at once, each on a connection of its own. Default: 16. */
+  readonly poolSize?: number | undefined;
+}
+
+export const dbOptionNames = ['user', 'password', 'token', 'timeoutMs', 'poolSize'] as const;
+
+/** Checks the options of the function `name`, and makes an engine that has begun to connect. */
+export function startEngine(
+  name: string,
+  place: Pick<EngineOptions, 'platform' | 'addresses' | 'isAlone'>,
+  options: DbOptions,
+) {
+  checkNames(name, options, dbOptionNames);
+  const { timeoutMs, poolSize } = options;
+  checkTimeout(timeoutMs);
+  if (poolSize !== undefined) checkInteger('poolSize', poolSize, 1);
+  for (const field of ['user', 'password', 'token'] as const)
+    if (options[field] !== undefined) checkString(field, options[field]);
+  return new Engine({ ...place, login: loginOf(options, name), timeoutMs, poolSize });
+}
+
+/** Its own values are strings. */
+export class Db extends Space<string> {
+  /** The same keys, with values as bytes. */
+  readonly bytes: Space<Buffer, Uint8Array>;
+  /** The same keys, with values as JSON. */
+  readonly json: Space<unknown>;
+  readonly #engine: Engine;
+
+  constructor(core: Engine) {
+    super({ core, prefix: '', codec: textCodec });
+    this.#engine = core;
+    this.bytes = new Space({ core, prefix: '', codec: bytesCodec });
+    this.json = this.space('');
+  }
+
+  /** The keys that begin with `prefix`, named without it, with values as JSON. Nothing checks that they are a `T`. */
+  space<T>(prefix: string): Space<T> {
+    return new Space({ core: this.#engine, prefix: checkString('prefix', prefix), codec: jsonCodec<T>() });
+  }
+
+  /**
+   * Runs `body` as a transaction, and resolves with its result. It runs again after a conflict or the loss of its node,
+   * until the deadline, so it should have no other effects. It commits once.
+   */
+  transaction<R>(body: (tx: Transaction) => R | PromiseLike<R>, options?: TransactionOptions): Promise<R> {
+    return transact(this.#engine, body, options);
+  }
+
+  /** Refuses new calls, waits for those under way, and closes the connections. */
+  close(): Promise<void> {
+    return this.#engine.close();
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+}

@@ -1,0 +1,141 @@
+/** The calls that a space and a transaction have in common. */
+import type { CallOptions } from '../core/core.js';
+import { DistributedError } from '../core/errors.js';
+import type { Answer } from '../core/reply.js';
+import type { Word } from '../words.js';
+import { checkInteger, checkOptions, checkString, checkTtl, wrong } from './arguments.js';
+import type { Codec } from './codecs.js';
+
+/** Where commands go: to the client's pipeline, or into a transaction. */
+export interface Target {
+  read(words: readonly Word[], options?: CallOptions): Promise<Answer>;
+  write(words: readonly Word[], options?: CallOptions): Promise<Answer>;
+}
+
+export interface IncrementOptions extends CallOptions {
+  /** The lifetime of the key if this call creates it. A key that exists keeps its own. */
+  readonly ttlMs?: number | undefined;
+}
+
+export interface ListOptions extends CallOptions {
+  /** The maximum number of entries. Default: all. */
+  readonly limit?: number | undefined;
+  /** Lists the keys in descending order. */
+  readonly reverse?: boolean | undefined;
+}
+
+export interface SetOptions extends CallOptions {
+  /** Milliseconds after which the key expires. Without it, the key never does. */
+  readonly ttlMs?: number | undefined;
+  /** Sets the key only if it is absent. */
+  readonly ifAbsent?: boolean | undefined;
+}
+
+const pageKeys = 1_000;
+
+export class Keys<T, In = T> {
+  readonly #target: Target;
+  readonly #prefix: string;
+  readonly #codec: Codec<T, In>;
+
+  constructor(target: Target, prefix: string, codec: Codec<T, In>) {
+    this.#target = target;
+    this.#prefix = prefix;
+    this.#codec = codec;
+  }
+
+  /** The value of a key; undefined if there is no such key. */
+  get(key: string, options?: CallOptions): Promise<T | undefined> {
+    checkOptions('get', options);
+    return this.#target.read(['GET', this.#key(key)], options).then((value) => this.#decode(value, key));
+  }
+
+  /** The values of several keys at one moment. */
+  getMany(keys: readonly string[], options?: CallOptions): Promise<(T | undefined)[]> {
+    if (!Array.isArray(keys)) throw wrong('keys', 'an array of strings', keys);
+    checkOptions('getMany', options);
+    const names = Array.from(keys, (key, at) => checkString(`keys[${at}]`, key));
+    if (names.length === 0) return Promise.resolve([]);
+    return this.#target
+      .read(['MGET', ...names.map((name) => this.#prefix + name)], options)
+      .then((values) => (values as readonly Answer[]).map((value, at) => this.#decode(value, names[at]!)));
+  }
+
+  /** Sets a key. Resolves with false if a condition did not hold. */
+  set(key: string, value: In, options?: SetOptions): Promise<boolean> {
+    const words = ['SET', this.#key(key), this.#codec.encode(value)];
+    if (options !== undefined) {
+      checkOptions('set', options, 'ttlMs', 'ifAbsent');
+      if (options.ttlMs !== undefined) words.push('PX', String(checkTtl(options.ttlMs)));
+      if (isSet('ifAbsent', options.ifAbsent)) words.push('NX');
+    }
+    return this.#target.write(words, options).then(isOk);
+  }
+
+  /** Deletes a key. Resolves with whether it existed. */
+  delete(key: string, options?: CallOptions): Promise<boolean> {
+    checkOptions('delete', options);
+    return this.#target.write(['DEL', this.#key(key)], options).then((count) => count === 1);
+  }
+
+  /** Adds to the integer in a key, which counts as 0 if it is absent. Resolves with the sum. */
+  increment(key: string, by = 1, options?: IncrementOptions): Promise<number> {
+    const words = ['INCR', this.#key(key), String(checkInteger('by', by, Number.MIN_SAFE_INTEGER))];
+    checkOptions('increment', options, 'ttlMs');
+    if (options?.ttlMs !== undefined) words.push('PX', String(checkTtl(options.ttlMs)));
+    return this.#target.write(words, options).then((sum) => {
+      if (typeof sum === 'number') return sum;
+      const message = `${JSON.stringify(key)} was incremented to ${sum}, which a number cannot hold; read it with get`;
+      throw new DistributedError('bad-value', message, { definite: false });
+    });
+  }
+
+  /** The keys that begin with `prefix` and their values, in byte order. Each page is a request with a deadline. */
+  list(prefix = '', options?: ListOptions): AsyncIterableIterator<{ readonly key: string; readonly value: T }> {
+    const from = Buffer.from(this.#prefix + checkString('prefix', prefix));
+    checkOptions('list', options, 'limit', 'reverse');
+    const limit = options?.limit === undefined ? Number.POSITIVE_INFINITY : checkInteger('limit', options.limit, 0);
+    return this.#pages(from, limit, isSet('reverse', options?.reverse), options);
+  }
+
+  async *#pages(prefix: Buffer, limit: number, isReverse: boolean, options: CallOptions | undefined) {
+    const skipped = Buffer.byteLength(this.#prefix);
+    let [from, to] = [prefix, endOf(prefix)];
+    for (let left = limit; left > 0; ) {
+      const words = ['RANGE', from, to, 'LIMIT', String(Math.min(left, pageKeys)), 'VALUES'];
+      const page = await this.#target.read(isReverse ? [...words, 'REVERSE'] : words, options);
+      const { entries, next } = page as { entries: [Buffer, Buffer][]; next: Buffer | null };
+      for (const [bytes, value] of entries) {
+        const key = bytes.toString('utf8', skipped);
+        yield { key, value: this.#codec.decode(value, key) };
+      }
+      // As the end of a range, the empty key would mean no end.
+      if (next === null || next.length === 0) return;
+      left -= entries.length;
+      if (isReverse) to = next;
+      else from = next;
+    }
+  }
+
+  #key(key: string): string {
+    return this.#prefix + checkString('key', key);
+  }
+
+  #decode(value: Answer, key: string): T | undefined {
+    return value === null ? undefined : this.#codec.decode(value as Buffer, key);
+  }
+}
+
+const isOk = (answer: Answer): boolean => answer === true;
+
+export function isSet(name: string, flag: unknown): boolean {
+  if (flag !== undefined && typeof flag !== 'boolean') throw wrong(name, 'true or false', flag);
+  return flag === true;
+}
+
+/** The first key after all that begin with the prefix. UTF-8 has no byte ff, so the last byte can always grow. */
+export function endOf(prefix: Buffer): Buffer {
+  const end = Buffer.from(prefix);
+  if (end.length > 0) end[end.length - 1]!++;
+  return end;
+}

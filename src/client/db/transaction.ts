@@ -1,0 +1,193 @@
+/**
+ * Runs a function as a transaction, again after a conflict or the loss of its node.
+ *
+ * Invariant: the function runs again only if the attempt before it is known not to have committed. A COMMIT whose reply
+ * is lost is sent again under its sequence, and the cluster says whether it happened, or fences it.
+ */
+import { onAbort } from '../core/abort.js';
+import type { CallOptions, Fence } from '../core/core.js';
+import type { Engine } from '../core/engine.js';
+import { cancelled, DistributedError, hasCode, withUnknownOutcome } from '../core/errors.js';
+import type { Pipeline } from '../core/pipeline.js';
+import type { Answer } from '../core/reply.js';
+import type { Word } from '../words.js';
+import { checkOptions, checkString, fenceOf, wrong } from './arguments.js';
+import { lockLost } from './atomic.js';
+import { bytesCodec, jsonCodec, textCodec } from './codecs.js';
+import { Keys, type Target } from './keys.js';
+
+export interface TransactionOptions extends CallOptions {
+  /** Commits only while this lock is held. Otherwise the call rejects with the code `lock-lost`. */
+  readonly fence?: Fence;
+}
+
+/** Reads see one moment and the transaction's own writes. Writes take effect together, when the function returns. */
+export class Transaction extends Keys<string> {
+  readonly bytes: Keys<Buffer, Uint8Array>;
+  readonly json: Keys<unknown>;
+  readonly #target: Target;
+
+  constructor(target: Target) {
+    super(target, '', textCodec);
+    this.#target = target;
+    this.bytes = new Keys(target, '', bytesCodec);
+    this.json = new Keys(target, '', jsonCodec());
+  }
+
+  space<T>(prefix: string): Keys<T> {
+    return new Keys(this.#target, checkString('prefix', prefix), jsonCodec<T>());
+  }
+}
+
+type Body<R> = (tx: Transaction) => R | PromiseLike<R>;
+
+export function transact<R>(engine: Engine, body: Body<R>, options: TransactionOptions | undefined): Promise<R> {
+  if (typeof body !== 'function') throw wrong('the first argument of transaction', 'a function', body);
+  checkOptions('transaction', options, 'fence');
+  return new Run(engine, body, fenceOf(options)).start(options);
+}
+
+/** One call of `transaction`, with all its attempts. */
+class Run<R> {
+  readonly #engine: Engine;
+  readonly #body: Body<R>;
+  readonly #fence: Fence | undefined;
+  /** Aborts at the deadline, or with the caller's signal. */
+  readonly #controller = new AbortController();
+  readonly #options = { signal: this.#controller.signal, timeoutMs: Number.POSITIVE_INFINITY };
+  #attempt: Attempt | undefined;
+  #conflict: DistributedError | undefined;
+
+  constructor(engine: Engine, body: Body<R>, fence: Fence | undefined) {
+    this.#engine = engine;
+    this.#body = body;
+    this.#fence = fence;
+  }
+
+  async start({ signal, timeoutMs = this.#engine.timeoutMs }: CallOptions = {}): Promise<R> {
+    if (signal?.aborted) throw cancelled(signal);
+    const own = this.#controller;
+    const stopListening = signal && onAbort(signal, () => own.abort(cancelled(signal)));
+    const timer = Number.isFinite(timeoutMs) ? this.#engine.after(timeoutMs, () => own.abort(this.#late())) : undefined;
+    try {
+      return await this.#engine.withPipeline(own.signal, (pipeline) => this.#repeat(pipeline));
+    } catch (error) {
+      if (!own.signal.aborted || !hasCode(error, 'cancelled') || error.cause !== own.signal.reason) throw error;
+      const reason = own.signal.reason as DistributedError;
+      throw error.definite ? reason : withUnknownOutcome(reason);
+    } finally {
+      timer?.cancel();
+      stopListening?.();
+    }
+  }
+
+  #late(): DistributedError {
+    if (this.#conflict) return this.#conflict;
+    return this.#attempt?.isInBody
+      ? new DistributedError('timeout', 'the function of the transaction has not returned in time; raise timeoutMs')
+      : new DistributedError('unreachable', 'the transaction got no answer before its deadline');
+  }
+
+  async #repeat(pipeline: Pipeline): Promise<R> {
+    for (;;) {
+      await pipeline.call('begin', ['BEGIN'], this.#options).catch((error: unknown) => {
+        // The node may yet begin it.
+        pipeline.reset();
+        throw error;
+      });
+      const attempt = new Attempt(pipeline, this.#options);
+      this.#attempt = attempt;
+      try {
+        const result = await attempt.run(this.#body);
+        await attempt.commit(this.#fence);
+        return result;
+      } catch (error) {
+        await attempt.rollBack();
+        const { failure } = attempt;
+        if (!hasCode(failure, 'conflict', 'aborted') || !failure.definite) throw error;
+        this.#conflict = failure.code === 'conflict' ? failure : undefined;
+      }
+    }
+  }
+}
+
+/** One transaction of the node, from after its BEGIN. */
+class Attempt implements Target {
+  /** The first error of a command. The transaction cannot commit after one, even if the function catches it. */
+  failure: unknown;
+  readonly #pipeline: Pipeline;
+  readonly #options: CallOptions & { readonly signal: AbortSignal };
+  readonly #pending = new Set<Promise<unknown>>();
+  #state: 'running' | 'returned' | 'committing' | 'ended' = 'running';
+  #hasWritten = false;
+
+  constructor(pipeline: Pipeline, options: CallOptions & { readonly signal: AbortSignal }) {
+    this.#pipeline = pipeline;
+    this.#options = options;
+  }
+
+  /** Whether the function runs, and waits for something other than the node. */
+  get isInBody(): boolean {
+    return this.#state === 'running' && this.#pending.size === 0;
+  }
+
+  read(words: readonly Word[], options?: CallOptions): Promise<Answer> {
+    if (this.#state !== 'running')
+      return Promise.reject(new DistributedError('closed', 'this transaction has ended; await its calls within it'));
+    const call = this.#pipeline.call('bound', words, options ?? this.#options);
+    const pending: Promise<unknown> = call.then(
+      () => this.#pending.delete(pending),
+      (error: unknown) => {
+        this.failure ??= error;
+        this.#pending.delete(pending);
+      },
+    );
+    this.#pending.add(pending);
+    return call;
+  }
+
+  write(words: readonly Word[], options?: CallOptions): Promise<Answer> {
+    this.#hasWritten = true;
+    return this.read(words, options);
+  }
+
+  /** Runs the function, and waits for the calls that it did not await. */
+  run<R>(body: Body<R>): Promise<R> {
+    const { signal } = this.#options;
+    const run = async (): Promise<R> => {
+      if (signal.aborted) throw cancelled(signal);
+      const result = await body(new Transaction(this));
+      if (this.#state === 'running') this.#state = 'returned';
+      await Promise.all(this.#pending);
+      if (this.failure) throw this.failure;
+      return result;
+    };
+    return new Promise((resolve, reject) => {
+      const stopListening = onAbort(signal, () => reject(cancelled(signal)));
+      run().then(resolve, reject).finally(stopListening);
+    });
+  }
+
+  async commit(fence: Fence | undefined): Promise<void> {
+    // Reads of one moment need no COMMIT.
+    if (!this.#hasWritten && !fence) return this.rollBack();
+    this.#state = 'committing';
+    const words = fence ? ['COMMIT', 'IFVALUE', fence.key, fence.value] : ['COMMIT'];
+    const answer = await this.#pipeline.call('commit', words, this.#options).catch((error: unknown) => {
+      this.failure = error;
+      if (hasCode(error, 'conflict', 'aborted')) this.#state = 'ended';
+      throw error;
+    });
+    this.#state = 'ended';
+    if (answer === null) throw lockLost();
+  }
+
+  /** Leaves the connection without a transaction. If that is not certain, it closes the connection. */
+  async rollBack(): Promise<void> {
+    const state = this.#state;
+    this.#state = 'ended';
+    if (state === 'committing') this.#pipeline.reset();
+    else if (state !== 'ended')
+      await this.#pipeline.call('bound', ['ROLLBACK'], this.#options).catch(() => this.#pipeline.reset());
+  }
+}
