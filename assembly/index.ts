@@ -15,6 +15,7 @@ export { crc32c } from './memory/crc';
 export { beginFront, CH_RELEASED } from './memory/fronts';
 export { shouldHave } from './memory/pages';
 export { askPending, serveHolders } from './table/holders';
+export { initRing } from './table/ring';
 export {
   SNAPSHOT_DONE,
   SNAPSHOT_WINDOW,
@@ -56,6 +57,7 @@ export {
   gathered,
   gatheredSince,
   giveUpReads,
+  guard,
   letGo,
   openBytes,
   openCommands,
@@ -67,11 +69,11 @@ export {
   acceptOnlyDeletions,
   speak,
 } from './front/host';
+export { waitsDue, watchWork } from './front/changes/waits';
 export { readChannel } from './front/channel';
 export { gatesHold } from './front/txn/gates';
 export { spoilExec, watchAgain } from './front/redis/hosted';
 export { ingest, addInput, stagedFin, maxStaging, reserveInput } from './front/input/ingest';
 export { evalReads, readsShowTime, sealReads } from './front/reads/reads';
 export { TALLY_COMMANDS, TALLY_ERRORS } from './front/tally';
-export { guard } from './front/permissions';
 export { rollBackIdle } from './front/txn/txn';

@@ -28,6 +28,7 @@
  *     0x00000000  0x00010000  fixed state: alloc.ts, fronts.ts, front.ts
  *     0x00010000  0x00010000  F_ARGS      parameters and small results of host calls
  *     0x00020000  0x00020000  F_LOOKUPS   keys that the next reads will look up
+ *     0x00040000  0x00040000  F_WATCHERS  the watcher of each connection, or 0
  *     0x00080000  0x00080000  F_RELEASED  revisions that the front no longer holds
  *     0x00100000  0x00800000  F_CONN      connection records
  *     0x00900000  0x00400000  F_STAGING   bytes fed by clients
@@ -87,6 +88,10 @@ export const F_SCRATCH: usize = 0x00001098;
 export const F_REDIS_NAMES: usize = 0x00002098;
 export const F_STEP: usize = 0x00002498;
 export const F_SHAPE: usize = 0x000024d8;
+/** The state of CHANGES (changes/). */
+export const F_POLLS: usize = 0x00002600;
+export const F_SCAN: usize = 0x00002620;
+export const F_PREFIXES: usize = 0x00002640;
 /** Gates for contested keys (txn/gates.ts). */
 export const F_GATES: usize = 0x00002880;
 /** Counts of commands and errors (tally.ts), the last part. */
@@ -94,6 +99,7 @@ export const F_TALLY: usize = 0x0000c000;
 export const F_ARGS: usize = 0x00010000;
 export const F_LOOKUPS: usize = 0x00020000;
 export const F_LOOKUPS_SIZE: u32 = 0x00020000;
+export const F_WATCHERS: usize = 0x00040000;
 export const F_RELEASED: usize = 0x00080000;
 export const F_RELEASED_SIZE: u32 = 0x00080000;
 export const F_CONN: usize = 0x00100000;
@@ -139,5 +145,6 @@ export const STEP_STATE: u32 = 0x00016600;
 export const LIST_STATE: u32 = 0x00016a40;
 export const SEAL_STATE: u32 = 0x00016e80;
 export const WIPE_STATE: u32 = 0x000172c0;
+export const RING_STATE: u32 = 0x00017fc0;
 /** The last 3.4 KiB. */
 export const ORDER_STATE: u32 = 0x0001f240;

@@ -36,6 +36,7 @@ import { serveHolders } from '../table/holders';
 import { resetPins } from '../table/pins';
 import { returnReaders, stopReaders } from '../table/readers';
 import { FLAG_SYSTEM, newRecord } from '../table/record';
+import { restartRing, stopRing } from '../table/ring';
 import { asEntry, SE_HEAD } from '../table/snapshot';
 import { stateHash } from '../table/statehash';
 import { growSome, growthPages, homeSlot, locate, resetTable, tableFull } from '../table/table';
@@ -73,6 +74,7 @@ export function loadBegin(): void {
   stopReaders();
   resetPins();
   resetVersions();
+  stopRing();
   freeRecords();
   // No stored hash remains: records, transactions and scans are gone.
   renewHash();
@@ -185,6 +187,7 @@ export function loadEnd(): u32 {
   if (newest.hash != load<u64>(ARGS_BASE, 64)) return LOAD_HASH;
   restoreSettings();
   if (newest.limit != argument(32)) return LOAD_LIMIT;
+  restartRing(revision);
   applyFrom(argument(8), argument(48), load<u64>(ARGS_BASE, 72));
   state.underWay = 0;
   restoreSoftLimit();

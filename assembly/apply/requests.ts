@@ -11,6 +11,7 @@
  *           EXISTS, MGET, WATCH     u32 bytes that follow, then for each key u32 bytes, the key, pad4
  *           ENTRY                   the same
  *           KEYS                    u32 bytes that follow, see front/listing/walks.ts
+ *           CHANGES                 u32 bytes that follow, see front/changes/watcher.ts
  * ```
  *
  * A COMMAND stands for one command of the entry. All other requests have their place between the commands: their
@@ -52,6 +53,7 @@ export const PTTL: u32 = 9;
 export const WATCH: u32 = 10;
 export const EXPIRES: u32 = 11;
 export const ENTRY: u32 = 12;
+export const CHANGES: u32 = 13;
 
 /** Limit in bytes for the requests of one batch of reads or of one entry. */
 export const MAX_REQUESTS: u32 = 4 << 20;

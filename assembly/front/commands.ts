@@ -55,6 +55,7 @@ import {
   sessionsFull,
 } from './encode';
 import { FLAG_NX, FLAG_TTL, FLAG_XX } from './operation';
+import { changesCommand } from './changes/waits';
 import { front } from './front';
 import { leaveGate, mustWait } from './txn/gates';
 import { pad4 } from '../memory/memory';
@@ -66,6 +67,7 @@ import {
   CMD_AUTH,
   CMD_BEGIN,
   CMD_CAS,
+  CMD_CHANGES,
   CMD_COMMIT,
   CMD_COUNT,
   CMD_DEL,
@@ -263,6 +265,8 @@ function dispatch(c: Connection, code: u32): u32 {
       return countCommand(c);
     case CMD_RANGE:
       return rangeCommand(c);
+    case CMD_CHANGES:
+      return changesCommand(c);
     case CMD_BEGIN:
       return beginCommand(c);
     case CMD_HELP:

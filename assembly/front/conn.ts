@@ -21,7 +21,7 @@
  */
 import { heapFree, heapAllocate } from './heap';
 import { FAIL_CONNECTION, front } from './front';
-import { F_CONN, OWN } from '../layout';
+import { F_CONN, F_WATCHERS, OWN } from '../layout';
 import { check } from '../memory/memory';
 import { EVENT_CLOSE, EVENT_HOLD, EVENT_UNHOLD, emit, outputIdle } from './output';
 import { Transaction } from './txn/structures';
@@ -308,6 +308,7 @@ export function connOpen(speaksResp: u32, isOwn: u32): i32 {
   memory.fill(changetype<usize>(c), 0, 1 << CONN_SHIFT);
   c.flags = IS_OPEN | (speaksResp != 0 ? IS_RESP : 0) | (isOwn != 0 ? IS_OWN : 0);
   c.window = FIRST_WINDOW;
+  store<u32>(OWN + F_WATCHERS + (slot << 2), 0);
   return slot;
 }
 

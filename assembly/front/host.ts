@@ -9,6 +9,7 @@
  * ```
  */
 import { answerApplied, draftOutcomes } from './answer';
+import { dropWatcher, endAllWaits, failParked, judgePollAgain, noticeChanges, pollsInit } from './changes/waits';
 import { dropDeferred, failAllDeferred, joinQueue } from './reads/deferred';
 import {
   CAUSE_CONTROL,
@@ -17,16 +18,20 @@ import {
   CAUSE_PAUSE,
   CAUSE_WINDOW,
   conn,
+  connAnswered,
   connOverWindow,
   connRetire,
   connReuse,
   connWake,
   connWakeWaiting,
   heldDrop,
+  IS_ABORTED,
   IS_DEFERRED,
   IS_BARRIER,
   IS_CLOSED,
   IS_CONTROL,
+  IS_GUARDED,
+  IS_MULTI,
   IS_OPEN,
   IS_PAUSED,
   IS_RESP,
@@ -44,7 +49,7 @@ import { endMulti } from './redis/multi';
 import { redisNamesInit } from './redis/names';
 import { dropShapes } from './redis/shapes';
 import { textsInit } from './text';
-import { txnCount, txnDrop, rollBackIdle } from './txn/txn';
+import { txnCount, txnDrop, txnRevoke, rollBackIdle } from './txn/txn';
 import { ERROR_STOPPING } from '../apply/errors';
 import { FOR_CALLER } from '../apply/outcomes';
 import { PAYLOAD_HEADER } from '../apply/apply';
@@ -63,12 +68,14 @@ export function frontInit(): void {
   front.full = front.maxEntry;
   textsInit();
   redisNamesInit();
+  pollsInit();
 }
 
-/** Releases all revisions that clients hold: transactions are rolled back, and listings will begin again. */
+/** Releases all revisions that clients hold: transactions are rolled back, listings will begin again, waits end. */
 export function letGo(): void {
   rollBackIdle(Infinity);
   leaveAll();
+  endAllWaits();
   releaseUnused();
 }
 
@@ -86,6 +93,7 @@ export function connClose(slot: u32): void {
     endMulti(c);
     dropShapes(c);
   }
+  if (dropWatcher(c)) connAnswered(c);
   dropDeferred(c);
   connRetire(c);
 }
@@ -98,6 +106,19 @@ export function speak(slot: u32, version: u32, subscribes: u32): void {
   conn(slot).flags &= ~(IS_RESP3 | IS_SUBSCRIBER);
   if (version == 3) conn(slot).flags |= IS_RESP3;
   else if (subscribes != 0) conn(slot).flags |= IS_SUBSCRIBER;
+}
+
+/**
+ * The permissions of a connection have changed. From now on the host judges each of its commands (`isGuarded`), or
+ * none. A transaction that has begun with other permissions ends.
+ */
+export function guard(slot: u32, isGuarded: u32): void {
+  const c = conn(slot);
+  c.flags &= ~IS_GUARDED;
+  if (isGuarded != 0) c.flags |= IS_GUARDED;
+  if ((c.flags & IS_MULTI) != 0) c.flags |= IS_ABORTED;
+  txnRevoke(c);
+  judgePollAgain(slot);
 }
 
 /** Stops (`on`) or resumes replies to a client, when its socket is full or has drained. */
@@ -175,7 +196,10 @@ export function acceptOnlyDeletions(on: u32): void {
 
 export function giveUpReads(why: u32): void {
   // Deferred reads wait for their client, not for the cluster. So only a stopping node gives them up.
-  if (why == 2) failAllDeferred(ERROR_STOPPING);
+  if (why == 2) {
+    failAllDeferred(ERROR_STOPPING);
+    failParked(ERROR_STOPPING);
+  }
   failReads(refusal(why));
 }
 
@@ -189,6 +213,7 @@ export function frontStats(): void {
 /** Answers the requests whose outcomes are released. False when there are more: call again. */
 export function answer(): bool {
   const all = answerApplied();
+  noticeChanges();
   readChannel();
   return all;
 }

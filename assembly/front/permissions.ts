@@ -2,11 +2,10 @@
  * Asks the host whether the user of a connection may carry out a command (src/protocol/permissions.ts). Only
  * connections with IS_GUARDED ask. Unrestricted users skip permission checks.
  */
-import { conn, Connection, connSlot, IS_GUARDED, IS_MULTI, IS_ABORTED } from './conn';
-import { MSG_MAY_NOT_LIST, MSG_MAY_NOT_RUN, MSG_MAY_NOT_USE_KEY, MSG_NOT_LOGGED_IN } from './messages';
+import { Connection, connSlot, IS_GUARDED } from './conn';
+import { CMD_MGET, MSG_MAY_NOT_LIST, MSG_MAY_NOT_RUN, MSG_MAY_NOT_USE_KEY, MSG_NOT_LOGGED_IN } from './messages';
 import { constant, constantWord } from './place';
 import { MSG_MAY_NOT_USE_CHANNEL } from './resp/messages';
-import { txnRevoke } from './txn/txn';
 import { word, wordCount } from './input/words';
 import { Word } from './input/word';
 
@@ -31,22 +30,15 @@ export function refusalOf(c: Connection, command: u32): u32 {
   return (c.flags & IS_GUARDED) == 0 ? 0 : judge(connSlot(c), command, word(0), wordCount());
 }
 
+/** Whether the user may read all keys that begin with one of the words after the first. It may if it may read these. */
+export function mayReadAll(c: Connection, words: Word, count: u32): bool {
+  return (c.flags & IS_GUARDED) == 0 || judge(connSlot(c), CMD_MGET, words, count) == 0;
+}
+
 /** Replies why the command is refused. Returns a cause, as the functions of commands.ts do. */
 export function refuseFor(c: Connection, refusal: u32, name: usize, length: u32): u32 {
   if (refusal == NOT_COMMAND) return constantWord(c, MSG_MAY_NOT_RUN, name, length);
   if (refusal == NOT_LOGGED_IN) return constant(c, MSG_NOT_LOGGED_IN);
   if (refusal == NOT_LISTING) return constant(c, MSG_MAY_NOT_LIST);
   return constant(c, refusal == NOT_KEY ? MSG_MAY_NOT_USE_KEY : MSG_MAY_NOT_USE_CHANNEL);
-}
-
-/**
- * The permissions of a connection have changed. From now on the host judges each of its commands (`isGuarded`), or
- * none. A transaction that has begun with other permissions ends.
- */
-export function guard(slot: u32, isGuarded: u32): void {
-  const c = conn(slot);
-  c.flags &= ~IS_GUARDED;
-  if (isGuarded != 0) c.flags |= IS_GUARDED;
-  if ((c.flags & IS_MULTI) != 0) c.flags |= IS_ABORTED;
-  txnRevoke(c);
 }

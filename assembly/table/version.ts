@@ -31,7 +31,7 @@ import {
 import { freeUnlinkedNodes } from '../order/node';
 import { VERSION_STATE } from '../layout';
 import { free } from '../memory/alloc';
-import { addressOf, check, copy, FAIL_MEMORY, FAIL_REVISION, FAIL_VERSIONS, none } from '../memory/memory';
+import { addressOf, check, copy, equal, FAIL_MEMORY, FAIL_REVISION, FAIL_VERSIONS, none } from '../memory/memory';
 import { addPin, dropPin, Pin, pinBelow, pinCount, tidyPins } from './pins';
 import {
   anyReaders, beginEpoch, epochIsOver, oldestReader, outlastEpoch, storeShared32, storeShared64,
@@ -40,6 +40,7 @@ import {
   asDeletion, asRecord, asRetired, expired, FLAG_DELETED, FLAG_LOOSE, FLAG_SYSTEM, freeRecord, logicalSize, newRecord,
   REC_KEY, recBlock, RecordHeader,
 } from './record';
+import { CHANGE_DELETE, CHANGE_EXPIRE, CHANGE_FLUSH, CHANGE_SET, CHANGE_TOUCH, noteChange } from './ring';
 import { clearSlot, insertSlot, locate, setSlot, slotName, slotOf, slotRecord, tableKeys } from './table';
 import { countSystem, isWiped, isWipedAt, publishMark, resetWipe, setMark, wipes } from './wipe';
 import { snapshotHasPassed, snapshotMoved } from './snapshot-state';
@@ -177,6 +178,7 @@ export function putRecord(hash: u64, slot: u32, record: RecordHeader): void {
   const user = <u64>((keyWord >> 31) ^ 1);
   let logical = newest.logical + logicalSize((keyWord & ~FLAG_SYSTEM) + record.valueLength);
   let sum = newest.hash + record.stateHash;
+  let isTouch: bool = false;
   record.next = none<RecordHeader>();
   if (slot == 0) {
     record.prev = none<RecordHeader>();
@@ -192,14 +194,28 @@ export function putRecord(hash: u64, slot: u32, record: RecordHeader): void {
       logical -= logicalSize(old.keyLength + old.valueLength);
       sum -= old.stateHash;
       if (old.deadline != 0) expiryRemove(old);
+      if ((old.deadline | record.deadline) != 0 && user != 0) isTouch = keepsValue(old, record);
     }
     supersede(old, record);
     setSlot(slot, record);
   }
   if (record.deadline != 0) expiryAdd(record);
   if (user == 0) countSystem(logical - newest.logical, sum - newest.hash);
+  else if (isTouch) noteKey(CHANGE_TOUCH, record.revision, record);
+  else noteChange(CHANGE_SET, record.revision, record.key, keyWord, record.valueLength);
   newest.logical = logical;
   newest.hash = sum;
+}
+
+/** Records a change that has no value in the ring. */
+function noteKey(type: u32, revision: u64, record: RecordHeader): void {
+  noteChange(type, revision, record.key, record.keyLength, 0);
+}
+
+/** Whether a key is live in `old`, and has the same value in `record`. */
+function keepsValue(old: RecordHeader, record: RecordHeader): bool {
+  const length = record.valueLength;
+  return !expired(old, newest.time) && old.valueLength == length && equal(old.value, record.value, length);
 }
 
 /** Deletes the record in `slot` at `revision`. It may have expired, but must not be a deleted or a wiped one. */
@@ -209,7 +225,10 @@ export function removeRecord(hash: u64, slot: u32, revision: u64): void {
   newest.logical -= logical;
   newest.hash -= old.stateHash;
   if (old.isSystem) countSystem(-logical, -old.stateHash);
-  else newest.keys--;
+  else {
+    newest.keys--;
+    noteKey(expired(old, newest.time) ? CHANGE_EXPIRE : CHANGE_DELETE, revision, old);
+  }
   if (old.deadline != 0) expiryRemove(old);
   if (old.revision > published() && !old.prev) return removeUnseen(slot, old);
   const keyWord = old.keyWord;
@@ -239,6 +258,7 @@ function removeUnseen(slot: u32, record: RecordHeader): void {
 
 /** Deletes all users' keys at `revision` (wipe.ts). Records of that revision itself stay. */
 export function wipe(revision: u64): void {
+  noteChange(CHANGE_FLUSH, revision, 0, 0, 0);
   setMark(revision);
   expiryWipe();
   newest.keys = 0;

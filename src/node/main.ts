@@ -15,7 +15,7 @@ import { ForgottenError } from '../raft/invariant.js';
 import { crc32c } from '../store/crc32c.js';
 import type { Store, StoreOptions } from '../store/store.js';
 import { checkFlags, isInUse, openFolder, ownAddress, whenFree, withJoin } from './folder.js';
-import { heapBytes } from './health/memory.js';
+import { heapBytes, ringBytes } from './health/memory.js';
 import { Links } from './links.js';
 import { judgeCertificate } from './membership/certificates.js';
 import { ClusterChoice } from './membership/cluster-choice.js';
@@ -69,6 +69,7 @@ export async function startNode(env: Env, options: NodeOptions): Promise<Running
       seed: env.random.bytes(16),
       now: () => env.clock.monotonic(),
       heapBytes: heapBytes(options.memoryBytes),
+      ringBytes: ringBytes(options),
     });
     checksum = store.crc32c;
     await restoreAll(store, log, env.timers);

@@ -56,6 +56,7 @@ import { GroupCommit } from './clients/group-commit.js';
 import { type Dispatch, Outbox } from './clients/outbox.js';
 import { ReadBarrier } from './clients/read-barrier.js';
 import { controlReply, statusReply } from './clients/status.js';
+import { WaitTimer } from './clients/wait-timer.js';
 import { Consensus } from './consensus.js';
 import { Capacity } from './health/capacity.js';
 import { CertificateExpiry } from './health/certificate-expiry.js';
@@ -134,6 +135,7 @@ export class Node {
   readonly readiness = new Readiness(this);
   readonly backups = new Backups(this);
   readonly #writes = new GroupCommit(this);
+  readonly #waits = new WaitTimer(this);
   readonly #expiry: ExpiryClock;
   readonly #certificateExpiry: CertificateExpiry;
   readonly #leaderless: Leaderless;
@@ -245,7 +247,10 @@ export class Node {
     for (let passes = 1; more && passes < maxPasses && this.now() - began < maxIterationMs; passes++)
       more = this.#pass();
     this.changes.look();
-    if (!this.snapshots.loading) this.#expiry.look();
+    if (!this.snapshots.loading) {
+      this.#expiry.look();
+      this.#waits.look();
+    }
     if (more) this.wake();
     this.links.flush();
     this.#isIterating = false;
@@ -577,6 +582,7 @@ export class Node {
     this.#ticker.stop();
     this.#everySecond.cancel();
     this.#expiry.stop();
+    this.#waits.stop();
     this.logins.stop();
     this.backups.stop();
     this.snapshots.stop();

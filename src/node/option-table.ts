@@ -261,6 +261,16 @@ export const nodeOptionTable = {
     default: 64 * MiB,
     help: 'size of the log at which a node takes a snapshot and shortens it',
   },
+  /** Bytes of memory for the latest changes, from which `CHANGES` and watches resume. */
+  changeRingBytes: {
+    flag: '--change-ring <size>',
+    type: 'size',
+    bounds: [256, 256 * MiB],
+    defaultText: 'memory / 128, 2MiB to 32MiB',
+    help: 'memory for the latest changes, from which watches resume',
+    docs: 'memory for the [latest changes](changes.md#the-ring), from which watches resume',
+    up: true,
+  },
   /** The maximum number of connected clients; others get `ERR busy`. Each connection takes a file descriptor. */
   maxConnections: {
     type: 'integer',

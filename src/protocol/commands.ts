@@ -316,6 +316,18 @@ const rows: readonly Row[] = [
     summary: 'With RAW, strings in replies on this connection escape only quote, backslash, LF and CR.',
     replies: 'OK',
   },
+  {
+    name: 'CHANGES',
+    needs: 'changes',
+    class: barrier,
+    inTransaction: false,
+    kernelOnly: true,
+    usage: 'AFTER revision [SKIP n] [WAIT ms] prefix ...',
+    summary:
+      'Lists the changes of keys with these prefixes after a revision, or after NOW; with WAIT it waits for one.',
+    replies:
+      '{"revision":44,"changes":[["set","key","value",42], ...]}; revision, and "skip" if it is there: where to go on',
+  },
 ];
 
 /** How many arguments a usage allows: `key value [EX s|PX ms]` takes 2 to 4. */
@@ -415,6 +427,12 @@ export const messages = {
   pageNext: ',"next":',
   rangesTooLarge:
     'ERR too-large a transaction that writes can list 1000000 keys in all, and 10000 before version 5 of the log; this command was not added to it',
+  changesOption:
+    'ERR syntax CHANGES takes AFTER and a revision or NOW, SKIP and a number, WAIT and 0 to 60000 milliseconds, and prefixes, in this order, not \x01',
+  tooManyPrefixes: 'ERR too-large CHANGES takes at most 100000 prefixes; use shorter ones that cover several',
+  compacted:
+    'ERR compacted this node has only the changes after revision \x02; ask another node, or read the keys again and go on from their revision',
+  mayNotWatch: 'ERR denied this user may not read all keys with these prefixes',
   notLoggedIn: 'ERR denied log in first: AUTH user password',
   mayNotRun: 'ERR denied this user may not run \x01',
   mayNotUseKey: 'ERR denied this user may not do that with one of the keys',

@@ -45,6 +45,8 @@ export const demands = {
   /** The command lists or counts keys with a prefix, or in a range. */
   list: of('read', read),
   range: of('read', read),
+  /** The command follows changes. The kernel has its prefixes checked as keys, also while it waits. */
+  changes: of('read'),
   /** The command searches keys, and returns those that the user may read. */
   find: of('read'),
   publish: of('pubsub', channel),

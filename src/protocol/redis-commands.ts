@@ -230,6 +230,14 @@ const ofKernel = [
     .tips('request_policy:all_shards response_policy:all_succeeded')
     .history(['4.0.0', 'Takes ASYNC'], ['6.2.0', 'Takes SYNC'])
     .docs('1.0.0', fixed, flushUsage, 'Deletes all keys'),
+  generic('changes', -4, 'readonly noscript blocking', 'changes')
+    .tips('nondeterministic_output')
+    .docs(
+      '7.0.0',
+      'O(N) for N changes of any key after the revision',
+      'AFTER revision<string> [SKIP n<integer>] [WAIT milliseconds<integer>] prefix<string>...',
+      'Answers the changes of keys with these prefixes; Redis has no such command',
+    ),
 ];
 
 /** The commands that the node answers. */

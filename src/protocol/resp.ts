@@ -36,6 +36,7 @@ const shared: Partial<Record<MessageName, string>> = {
   notLoggedIn: '-NOAUTH Authentication required.',
   mayNotRun: "-NOPERM this user has no permissions to run the '\x01' command",
   mayNotUseKey: '-NOPERM this user has no permissions to access one of the keys used as arguments',
+  mayNotWatch: '-NOPERM this user has no permissions to read all keys with these prefixes',
   oldVersion: '-ERR a member of the cluster runs an older program, which does not know this; upgrade all members first',
 };
 
@@ -61,6 +62,7 @@ export const respMessages = {
   expireBoth: '-ERR GT and LT options at the same time are not compatible',
   multiNested: '-ERR MULTI calls can not be nested',
   watchInMulti: '-ERR WATCH inside MULTI is not allowed',
+  changesInMulti: '-ERR CHANGES inside MULTI is not allowed',
   execWithoutMulti: '-ERR EXEC without MULTI',
   discardWithoutMulti: '-ERR DISCARD without MULTI',
   execAborted: '-EXECABORT Transaction discarded because of previous errors.',

@@ -34,6 +34,7 @@
  * - A *barrier* command (BEGIN, KEYS, RANGE, COUNT with a prefix, STATUS, MEMBERS, QUIT) waits until the connection is
  *   idle, and holds the connection until it is answered. The first four are requests of the gathering batch. For the
  *   others the store emits `control` and waits for `release`.
+ * - CHANGES does so too, but further input ends its wait (assembly/front/changes/watcher.ts).
  * - SESSION does the same as a command of the open entry, because later commands depend on the session that the
  *   connection then has.
  *
@@ -158,6 +159,8 @@ export interface StoreOptions extends Origin {
    * it has no space otherwise. Undefined: no target, only the store's own maximum. `JsStore` ignores it.
    */
   readonly heapBytes?: number | undefined;
+  /** Size of the ring of changes in bytes, beyond `heapBytes`: at least 256, 4 MiB by default. `JsStore` has none. */
+  readonly ringBytes?: number;
   readonly limits?: Partial<StoreLimits>;
   /**
    * The clock whose readings `ingest` receives. When the staging area is full, `feed` parses input before the next
@@ -365,6 +368,8 @@ export interface Store extends Snapshots {
    * succeed. `ingest` ends that delay, so the caller must call it now and then, even when nothing has arrived.
    */
   readonly delaying: boolean;
+  /** When the caller must call `ingest` to end the wait of a CHANGES, by its clock; infinite: never. */
+  readonly waitsDue: number;
   /**
    * Answers the reads in flight with an error. Deferred reads fail only when the node is stopping; otherwise
    * `resumeReads` still answers them, because their read index is applied.

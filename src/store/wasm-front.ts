@@ -318,6 +318,15 @@ export class WasmFront {
     return this.exports.gatesHold!() !== 0;
   }
 
+  get waitsDue(): number {
+    return this.exports.waitsDue!();
+  }
+
+  /** For tests: how often a prefix of CHANGES was indexed or found for a key, or a poll was told of a change. */
+  get watchWork(): number {
+    return this.exports.watchWork!();
+  }
+
   failReads(why: GiveUp): void {
     this.exports.giveUpReads!(giveUpReasons.indexOf(why));
   }

@@ -39,6 +39,7 @@ const CRC_PIECE = 65_536;
 /** Records of fewer bytes than this share a buffer, because a new one costs more than encoding a command. */
 const SMALL_RECORD = 1024;
 const SHARED_BYTES = 8192;
+const DEFAULT_RING_BYTES = 4 * 1024 ** 2;
 
 /** The state half's part of the store's statistics. */
 export interface StateStats extends Omit<StoreStats, 'transactions' | 'counters'> {
@@ -85,6 +86,8 @@ export class WasmState {
     if (options.identity.length !== 16) {
       throw new RangeError(`a folder identity has 16 bytes, not ${options.identity.length}`);
     }
+    if (this.exports.initRing!(options.ringBytes ?? DEFAULT_RING_BYTES) === 0)
+      throw new RangeError('the kernel has no memory for the ring of changes');
     const texts = textBlob(this.limits);
     if (texts.length > this.kernel.constant('TEXT_SIZE'))
       throw new RangeError('the message texts do not fit in their memory region');

@@ -76,6 +76,8 @@ COPY a:k a:l                  O
 COPY b:k a:l                  -
 KEYS *                        RWOC
 SCAN 0                        RWOC
+CHANGES AFTER 0 a: a:b        ROC
+CHANGES AFTER 0 a: b:         -
 RANDOMKEY                     RWOC
 DBSIZE                        RWOC
 FLUSHDB                       -
@@ -162,6 +164,9 @@ RANGE a:b a:c                 ROC
 RANGE a: b                    -
 RANGE a: ""                   -
 RANGE b: b;                   -
+CHANGES AFTER 0 WAIT 0 a:     ROC
+CHANGES AFTER 0 a             -
+CHANGES AFTER 0 a: ""         -
 SET a:k 1                     WO
 SET b:k 1                     -
 SET a:k 1 IFEQ 2              O
@@ -273,13 +278,13 @@ describe('a user may run what it has the right to', () => {
   });
 
   it('between MULTI and EXEC', async () => {
-    // The node judges subcommands when it answers them, which it does not do there.
-    const rows = redis.filter(({ command }) => !/^(ACL|CLIENT) /.test(command));
+    // The node judges subcommands when it answers them, which it does not do there. No user has CHANGES there.
+    const rows = redis.filter(({ command }) => !/^(ACL|CLIENT|CHANGES) /.test(command));
     expect(await matrix('resp', rows, ['MULTI'])).toEqual(rows.map(wanted));
   });
 
   it('in scripts, for which it needs a right of its own', async () => {
-    const rows = redis.filter(({ command }) => !/^(HELLO|AUTH|RESET|QUIT|ACL|CLIENT) /.test(`${command} `));
+    const rows = redis.filter(({ command }) => !/^(HELLO|AUTH|RESET|QUIT|ACL|CLIENT|CHANGES) /.test(`${command} `));
     const script = (command: string) => {
       const words = command.split(' ').map((word) => `'${word}'`);
       return `EVAL return(redis.pcall(${words.join(',')})) 0`;
@@ -294,7 +299,7 @@ describe('a user may run what it has the right to', () => {
   });
 
   it('between BEGIN and COMMIT', async () => {
-    const rows = rowsOf(line);
+    const rows = rowsOf(line).filter(({ command }) => !command.startsWith('CHANGES '));
     expect(await matrix('line', rows, ['BEGIN'])).toEqual(rows.map(wanted));
   });
 });

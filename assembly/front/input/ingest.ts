@@ -43,6 +43,7 @@ import {
   IS_STARVED,
   openTxn,
 } from '../conn';
+import { endWait, lookAtWaits } from '../changes/waits';
 import { entryFull } from '../encode';
 import { PAYLOAD_HEADER } from '../../apply/apply';
 import { listBytes } from '../lists';
@@ -108,6 +109,7 @@ export function ingest(now: f64): void {
   front.now = now;
   front.ingested = 0;
   lookAtGates();
+  lookAtWaits();
   const last = front.readyLast;
   for (let c = connNextReady(); c != null; c = connNextReady()) {
     resumeInput(c);
@@ -273,6 +275,7 @@ function endParsing(c: Connection): void {
     if ((flags & IS_OVERLONG) != 0) endInput(c, (flags & IS_STARVED) != 0 ? MSG_INPUT_LOST : MSG_LINE_TOO_LONG);
     else if ((flags & IS_FINISHED) != 0 && heldBytes(c) != 0) endInput(c, MSG_CUT_LINE);
   }
+  if (c.cause != CAUSE_NONE || (flags & (IS_FINISHED | IS_OVERLONG)) != 0) endWait(c);
   connTell(c);
 }
 

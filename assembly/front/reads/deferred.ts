@@ -3,7 +3,7 @@
  * two reasons to defer a read:
  *
  * - The client does not accept replies at present (the host has paused the connection).
- * - The reply is long, or the read is a listing. Short replies to other clients go first.
+ * - The reply is long, or the read is a listing or a poll for changes. Short replies to other clients go first.
  *
  * Each connection keeps its reads in a list of its own (apply/requests.ts), in order. `deferredAt` is the offset of
  * the first unanswered one. Connections that can continue are in a queue, and each gets a quota of QUOTA_BYTES or one
@@ -25,11 +25,14 @@ import {
   IS_IN_READ_QUEUE,
   IS_PAUSED,
 } from '../conn';
+import { pollSlice } from '../changes/poll';
 import { front } from '../front';
 import { heapFree } from '../heap';
 import { ERROR_REQUESTS_FULL } from '../../apply/errors';
 import { listReserve, listAdvance } from '../lists';
-import { BEGIN, KEYS, LIST_HEADER, listEnd, requestBytes, requestKind, requestSlot } from '../../apply/requests';
+import {
+  BEGIN, CHANGES, KEYS, LIST_HEADER, listEnd, requestBytes, requestKind, requestSlot,
+} from '../../apply/requests';
 import { mayHold, releaseUnused } from '../txn/holding';
 import { listingSlice, walkLeave } from '../listing/listing';
 import { outputBytes, sliceBegin, sliceFull } from '../output';
@@ -154,10 +157,11 @@ function answerDeferred(c: Connection): i32 {
     const request = list + c.deferredAt;
     const next = request + requestBytes(request);
     lookups += 1 + (requestBytes(request) >> 4);
-    if (requestKind(request) != KEYS) answerRead(request, u32.MAX_VALUE);
+    const kind = requestKind(request);
+    if (kind != KEYS && kind != CHANGES) answerRead(request, u32.MAX_VALUE);
     else {
       front.examined = 0;
-      const isDone = listingSlice(changetype<Listing>(request));
+      const isDone = kind == KEYS ? listingSlice(changetype<Listing>(request)) : pollSlice(request);
       lookups += front.examined * LOOKUPS_EACH;
       if (!isDone) break;
     }

@@ -2,6 +2,7 @@
 import {
   addElement, beginList, beginPage, countReply, dropList, endEntries, endList, replyNow, sendLocalReply, replyTo,
 } from '../answer';
+import { abandonPoll } from '../changes/watcher';
 import { conn, Connection, IS_WRITING } from '../conn';
 import { front } from '../front';
 import { replyBytes, replyOver } from '../output';
@@ -12,7 +13,7 @@ import {
 } from '../../apply/outcomes';
 import { lookUp, putRevisionAndTtl, readInteger, wallKnown } from '../../apply/reads';
 import {
-  ANSWERED, BEGIN, ENTRY, EXPIRES, GET, KEYS, MGET, requestKind, requestSlot, WATCH,
+  ANSWERED, BEGIN, CHANGES, ENTRY, EXPIRES, GET, KEYS, MGET, requestKind, requestSlot, WATCH,
 } from '../../apply/requests';
 import { pad4 } from '../../memory/memory';
 import { RecordHeader } from '../../table/record';
@@ -29,7 +30,7 @@ function putValueOutcome(o: usize, record: RecordHeader): void {
 
 /**
  * Answers a request of a batch. False when the reply has more than about `maxBytes` bytes, or when the request is a
- * listing; then it is not answered.
+ * listing or a poll; then it is not answered.
  */
 export function answerRead(request: usize, maxBytes: u32): bool {
   const kind = requestKind(request);
@@ -38,7 +39,7 @@ export function answerRead(request: usize, maxBytes: u32): bool {
     const record = lookUp(request + 8, load<u32>(request, 4), false);
     if (record && record.valueLength > maxBytes) return false;
     putValueOutcome(ownOutcome(), record);
-  } else if (kind == KEYS) return false;
+  } else if (kind == KEYS || kind == CHANGES) return false;
   else if (kind == MGET || kind == ENTRY) return answerMany(slot, request, maxBytes, kind == ENTRY);
   else if (kind == ANSWERED) {
     replyTo(slot, request + 8, true);
@@ -104,6 +105,7 @@ export function refuseRead(request: usize, error: u32, done: bool): void {
     return;
   }
   if (requestKind(request) == WATCH) failWatch(conn(requestSlot(request)));
+  if (requestKind(request) == CHANGES) abandonPoll(conn(requestSlot(request)));
   putError(ownOutcome(), 0, error);
   sendLocalReply(requestSlot(request), done);
 }

@@ -23,6 +23,7 @@ import {
   IS_ABORTED,
   IS_SUBSCRIBER,
 } from '../conn';
+import { changesCommand } from '../changes/waits';
 import { countCommand } from '../listing/ranges';
 import { front } from '../front';
 import { listBytes } from '../lists';
@@ -31,6 +32,7 @@ import { emitWords, putText, replyBegin, replyEnd, reserve, wrote } from '../out
 import { constant, constantDone, constantWord } from '../place';
 import {
   DO_APPEND,
+  DO_CHANGES,
   DO_DBSIZE,
   DO_DECR,
   DO_DECRBY,
@@ -78,6 +80,7 @@ import {
   DO_UNLINK,
   DO_UNWATCH,
   DO_WATCH,
+  MSG_CHANGES_IN_MULTI,
   MSG_DATABASE_RANGE,
   MSG_EXEC_ARITY,
   MSG_INT_RANGE,
@@ -152,6 +155,7 @@ export function runRequest(c: Connection): u32 {
   const code = command.code;
   if ((c.flags & IS_SUBSCRIBER) != 0 && code != DO_QUIT) return hostCommand(c, code == DO_RESET);
   if ((c.flags & IS_MULTI) == 0 || runsInMulti(code)) return inline.always(dispatch(c, code));
+  if (code == DO_CHANGES) return markAborted(c, constant(c, MSG_CHANGES_IN_MULTI));
   if (code == 0 || code == DO_DBSIZE) return queueHosted(c);
   const steps = listBytes(c.queuedHolder);
   const shapes = listBytes(c.queuedShapesHolder);
@@ -251,6 +255,8 @@ function dispatchKeys(c: Connection, code: u32): u32 {
     case DO_FLUSHDB:
     case DO_FLUSHALL:
       return flushCommand(c);
+    case DO_CHANGES:
+      return changesCommand(c);
     case DO_DBSIZE:
       return (c.flags & IS_GUARDED) != 0 ? hostCommand(c, false) : countCommand(c);
     default:

@@ -20,6 +20,11 @@ export function heapBytes(memoryBytes: number | undefined): number | undefined {
   return bytes < largestHeapBytes ? bytes : undefined;
 }
 
+/** Size of the ring of changes. The default comes out of `ownBytes`, and holds the largest change. */
+export function ringBytes({ changeRingBytes, memoryBytes = Number.POSITIVE_INFINITY }: NodeOptions): number {
+  return changeRingBytes ?? Math.floor(Math.min(Math.max(memoryBytes / 128, 2 * MIB), 32 * MIB));
+}
+
 /** The memory limit of a new cluster: the one in the options, or less if that might not fit into this node's memory. */
 export function foundingLimit({ memoryBytes, memoryLimitBytes, log }: NodeOptions): number {
   const heap = heapBytes(memoryBytes);

@@ -180,6 +180,7 @@ export class JsStore extends Front implements Store {
 
   /** The twin delays no client for others that want the same key. */
   readonly delaying = false;
+  readonly waitsDue = Number.POSITIVE_INFINITY;
 
   failReads(why: GiveUp): void {
     this.parts.reads.fail(why);

@@ -1,0 +1,92 @@
+/**
+ * Serves a poll among the deferred reads (watcher.ts has the whole picture).
+ *
+ * Changes are committed facts, so a reply that has some needs no read barrier. A reply without any says that the
+ * client is up to date, which a node that is cut off cannot know. So it leaves only after a barrier that began when
+ * the wait had ended.
+ */
+import { countReply, sendLocalReply } from '../answer';
+import { conn, Connection, connSlot } from '../conn';
+import { front } from '../front';
+import { ownOutcome } from '../local-reply';
+import { mayReadAll } from '../permissions';
+import { joinRequest } from '../place';
+import { shapePlain } from '../redis/shapes';
+import { putChanges } from './reply';
+import { scan, scanRing } from './scan';
+import { advance, listen, NOW, POLL_BYTES, PollRequest, polls, stopListening, Watcher, watcherOf } from './watcher';
+import { ERROR_COMPACTED, ERROR_MAY_NOT_WATCH, ERROR_REPLY_TOO_LONG, ERROR_REQUESTS_FULL } from '../../apply/errors';
+import { putError, putErrorNumber } from '../../apply/outcomes';
+import { CHANGES, requestSlot } from '../../apply/requests';
+import { ring } from '../../table/ring';
+import { published } from '../../table/version';
+
+/** Does one slice of a poll. True when it leaves the deferred reads: it is answered, parked or in a batch of reads. */
+export function pollSlice(request: usize): bool {
+  const c = conn(requestSlot(request));
+  const w = watcherOf(c);
+  const isConfirmed = changetype<PollRequest>(request).isConfirmed != 0;
+  stopListening(w);
+  if (!w.isJudged && !mayReadAll(c, w.word(0), w.count + 1)) return refuse(c, ERROR_MAY_NOT_WATCH);
+  w.isJudged = true;
+  if (w.after == NOW) {
+    if (!isConfirmed) return confirm(c, w);
+    w.after = published();
+  }
+  if (w.after < ring.floor) {
+    putErrorNumber(ownOutcome(), 0, ERROR_COMPACTED, ring.floor);
+    return sendOutcome(c);
+  }
+  scanRing(w);
+  const isOver = w.deadline <= front.now;
+  w.hasChange = false;
+  if (scan.count != 0) {
+    advance(w, scan.first.revision - 1);
+    w.hasChange = true;
+    // Touches wait for a reply only while they are safe in the ring.
+    if (scan.endsWait || scan.isCut || isOver || w.after < ring.aged) return reply(c, w);
+    return park(w);
+  }
+  w.after = scan.after;
+  w.skip = scan.skip;
+  if (scan.isCut) return false;
+  if (!isOver) return park(w);
+  return isConfirmed ? reply(c, w) : confirm(c, w);
+}
+
+function park(w: Watcher): bool {
+  listen(w);
+  w.isParked = true;
+  polls.due = min(polls.due, w.deadline);
+  return true;
+}
+
+/** Moves the poll to the gathering reads. */
+function confirm(c: Connection, w: Watcher): bool {
+  shapePlain();
+  const at = joinRequest(c, CHANGES, POLL_BYTES);
+  if (at == 0) return refuse(c, ERROR_REQUESTS_FULL);
+  // It is counted already.
+  c.unanswered--;
+  changetype<PollRequest>(at).bytes = POLL_BYTES - 8;
+  changetype<PollRequest>(at).isConfirmed = 1;
+  listen(w);
+  return true;
+}
+
+function reply(c: Connection, w: Watcher): bool {
+  if (!putChanges(c, w)) return refuse(c, ERROR_REPLY_TOO_LONG);
+  countReply(c, true);
+  front.reads++;
+  return true;
+}
+
+function refuse(c: Connection, error: u32): bool {
+  putError(ownOutcome(), 0, error);
+  return sendOutcome(c);
+}
+
+function sendOutcome(c: Connection): bool {
+  sendLocalReply(connSlot(c), true);
+  return true;
+}

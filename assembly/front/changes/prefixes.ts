@@ -1,0 +1,194 @@
+/**
+ * Sets of prefixes: hash tables that find the prefixes of a key in one pass over its bytes, however many they hold.
+ * The hash grows byte by byte, and the table is probed only at the lengths that its prefixes have.
+ *
+ * Each watcher has a set of its own, and the front has one of all watchers' prefixes. In that one, equal prefixes are
+ * *twins*. Only one of them is in the chain of its bucket, so many clients on one prefix slow down no other key.
+ */
+import { heapAllocate, heapFree } from '../heap';
+import { F_PREFIXES, OWN } from '../../layout';
+import { addressOf, equal, none } from '../../memory/memory';
+import { hashKey } from '../../table/hash';
+
+@unmanaged
+export class Prefix {
+  next: Prefix; // in its bucket; the first field, so that a bucket can stand for a prefix before the first
+  hash: u32;
+  start: u32;
+  length: u32;
+  /** In the front's set: the address of its watcher, and the circle of its twins. */
+  owner: u32;
+  twin: Prefix;
+  twinBefore: Prefix;
+}
+
+@unmanaged
+export class PrefixSet {
+  lengths: u64; // bit n: some prefix has the length n, modulo 64
+  maxLength: u32; // no prefix is longer
+  buckets: u32;
+  mask: u32;
+  count: u32; // without twins
+}
+
+@unmanaged @at(F_PREFIXES)
+export class Prefixes {
+  seed: u64;
+  /** Statistics: prefixes that were added to a set, or found for a key. */
+  work: u64;
+  /** Where `nextPrefixOf` goes on: the hash of the key's first `length` bytes. */
+  hash: u64;
+  length: u32;
+}
+export const prefixes = changetype<Prefixes>(OWN);
+
+/** Behind that state: the front's set, then for each of its 64 bits of lengths the number of prefixes. */
+const ALL: usize = F_PREFIXES + 32;
+const LENGTH_COUNTS: usize = ALL + 32;
+const FIRST_BUCKETS: u32 = 256;
+
+export function allPrefixes(): PrefixSet {
+  return changetype<PrefixSet>(OWN + ALL);
+}
+
+/** Draws the seed from that of the table, so that clients cannot choose prefixes that share a bucket. */
+export function prefixesInit(): void {
+  prefixes.seed = hashKey(<u32>(OWN + F_PREFIXES), 8);
+}
+
+function mix(hash: u64, byte: u32): u64 {
+  return rotl<u64>((hash ^ byte) * 0x9e3779b97f4a7c15, 32);
+}
+
+function bucketOf(set: PrefixSet, hash: u32): Prefix {
+  return changetype<Prefix>(set.buckets + ((hash & set.mask) << 2));
+}
+
+function find(set: PrefixSet, hash: u32, start: u32, length: u32): Prefix {
+  let p = bucketOf(set, hash).next;
+  while (p && (p.hash != hash || p.length != length || !equal(p.start, start, length))) p = p.next;
+  return p;
+}
+
+function link(set: PrefixSet, prefix: Prefix): void {
+  const bucket = bucketOf(set, prefix.hash);
+  prefix.next = bucket.next;
+  bucket.next = prefix;
+}
+
+/** Adds a prefix unless the set has an equal one. Returns that one, or 0. */
+function add(set: PrefixSet, prefix: Prefix): Prefix {
+  prefixes.work++;
+  const twin = find(set, prefix.hash, prefix.start, prefix.length);
+  if (twin) return twin;
+  link(set, prefix);
+  set.count++;
+  set.lengths |= (<u64>1) << prefix.length;
+  set.maxLength = max(set.maxLength, prefix.length);
+  return twin;
+}
+
+/** Adds the bytes at `start` to a watcher's own set, as `prefix`. False when it has them already. */
+export function addOwn(set: PrefixSet, prefix: Prefix, start: u32, length: u32): bool {
+  let hash = prefixes.seed;
+  for (let i: u32 = 0; i < length; i++) hash = mix(hash, load<u8>(start + i));
+  prefix.hash = <u32>hash;
+  prefix.start = start;
+  prefix.length = length;
+  return !add(set, prefix);
+}
+
+// ---- lookups
+
+/** The shortest prefix of the key that the set has; 0: none. */
+export function firstPrefixOf(set: PrefixSet, key: u32, keyLength: u32): Prefix {
+  return search(set, key, keyLength, 0, prefixes.seed);
+}
+
+/** The next longer prefix of the same key. */
+export function nextPrefixOf(set: PrefixSet, key: u32, keyLength: u32): Prefix {
+  const length = prefixes.length;
+  if (length == keyLength) return none<Prefix>();
+  return search(set, key, keyLength, length + 1, mix(prefixes.hash, load<u8>(key + length)));
+}
+
+function search(set: PrefixSet, key: u32, keyLength: u32, length: u32, hash: u64): Prefix {
+  const last = min(keyLength, set.maxLength);
+  const lengths = set.lengths;
+  for (; ; length++) {
+    const found = ((lengths >> length) & 1) != 0 ? find(set, <u32>hash, key, length) : none<Prefix>();
+    if (found) {
+      prefixes.work++;
+      prefixes.hash = hash;
+      prefixes.length = length;
+      return found;
+    }
+    if (length >= last) break;
+    hash = mix(hash, load<u8>(key + length));
+  }
+  return none<Prefix>();
+}
+
+// ---- the front's set
+
+/** Makes sure that the front's set has a bucket for each prefix after `more` are added. False: there is no memory. */
+export function reserveShared(more: u32): bool {
+  const set = allPrefixes();
+  const old = set.buckets;
+  const before: u32 = old == 0 ? 0 : set.mask + 1;
+  if (set.count + more <= before) return true;
+  const size = max(bucketsFor(set.count + more), FIRST_BUCKETS);
+  const buckets = heapAllocate(size << 2);
+  if (buckets == 0) return false;
+  memory.fill(buckets, 0, size << 2);
+  set.buckets = buckets;
+  set.mask = size - 1;
+  for (let i: u32 = 0; i < before; i++) {
+    for (let p = load<Prefix>(old + (i << 2)), next = p; p; p = next) {
+      next = p.next;
+      link(set, p);
+    }
+  }
+  if (old != 0) heapFree(old);
+  return true;
+}
+
+/** A power of two, at least twice as many as there are prefixes. */
+export function bucketsFor(count: u32): u32 {
+  return 2 << (32 - clz(count - 1));
+}
+
+function countLength(length: u32, by: i32): u32 {
+  const at = OWN + LENGTH_COUNTS + ((length & 63) << 2);
+  store<u32>(at, load<u32>(at) + by);
+  return load<u32>(at);
+}
+
+/** Adds `prefix` to the front's set, as a copy of `own` for the watcher at `owner`. */
+export function addShared(prefix: Prefix, own: Prefix, owner: u32): void {
+  memory.copy(addressOf(prefix), addressOf(own), offsetof<Prefix>());
+  prefix.owner = owner;
+  countLength(prefix.length, 1);
+  const twin = add(allPrefixes(), prefix);
+  prefix.twin = twin ? twin : prefix;
+  prefix.twinBefore = twin ? twin.twinBefore : prefix;
+  prefix.twin.twinBefore = prefix;
+  prefix.twinBefore.twin = prefix;
+}
+
+export function removeShared(prefix: Prefix): void {
+  const set = allPrefixes();
+  const twin = prefix.twin;
+  twin.twinBefore = prefix.twinBefore;
+  prefix.twinBefore.twin = twin;
+  if (countLength(prefix.length, -1) == 0) set.lengths &= ~((<u64>1) << prefix.length);
+  let before = bucketOf(set, prefix.hash);
+  while (before.next && before.next != prefix) before = before.next;
+  if (!before.next) return;
+  before.next = prefix.next;
+  if (twin != prefix) link(set, twin);
+  else if (--set.count == 0) {
+    heapFree(set.buckets);
+    memory.fill(addressOf(set), 0, offsetof<PrefixSet>());
+  }
+}

@@ -1,0 +1,123 @@
+/**
+ * Writes the reply to CHANGES from the last scan: a JSON object in the line protocol, a map in RESP3, and a list of
+ * names and values in RESP2 (docs/changes.md).
+ */
+import { Connection, connSlot, IS_RESP, IS_RESP3 } from '../conn';
+import { putJsonString } from '../line/json';
+import { putByte, putInteger, replyBegin, replyDrop, replyEnd, replyOver, reserve, wrote } from '../output';
+import { COLON, putBulk, putHead, putNull, STAR } from '../resp/reply';
+import { isFor, scan } from './scan';
+import { Watcher } from './watcher';
+import { F_SCRATCH, OWN } from '../../layout';
+import { Change, CHANGE_DELETE, CHANGE_EXPIRE, CHANGE_SET, CHANGE_TOUCH, nextChange } from '../../table/ring';
+
+const COMMA: u32 = ascii(',');
+const PERCENT: u32 = ascii('%');
+
+/** False when the reply would be too long; then nothing is written. */
+export function putChanges(c: Connection, w: Watcher): bool {
+  replyBegin(connSlot(c));
+  const isResp = (c.flags & IS_RESP) != 0;
+  const isThree = (c.flags & IS_RESP3) != 0;
+  if (isResp) beginResp(isThree);
+  else beginLine();
+  for (let change = scan.first, i: u32 = 0; i < scan.count; change = nextChange(change)) {
+    if (!isFor(w, change)) continue;
+    if (isResp) putRespChange(change, isThree);
+    else putLineChange(change, i);
+    i++;
+  }
+  if (!isResp) endLine();
+  else if (scan.skip != 0) putRespField(ascii('skip'), scan.skip);
+  const fits = !replyOver();
+  if (fits) replyEnd();
+  else replyDrop();
+  return fits;
+}
+
+function nameOf(type: u32): u64 {
+  if (type == CHANGE_SET) return ascii('set');
+  if (type == CHANGE_DELETE) return ascii('delete');
+  if (type == CHANGE_EXPIRE) return ascii('expire');
+  return type == CHANGE_TOUCH ? ascii('touch') : ascii('flush');
+}
+
+/** The length of a text of up to 8 characters. */
+function lengthOf(text: u64): u32 {
+  return 8 - (<u32>clz(text) >> 3);
+}
+
+// ---- the line protocol
+
+function put(text: u64): void {
+  const at = reserve(8);
+  store<u64>(at, text);
+  wrote(at + lengthOf(text));
+}
+
+/** Writes the name of a field, after the character `before`. */
+function putName(before: u32, name: u64): void {
+  putByte(before);
+  put(ascii('"'));
+  put(name);
+  put(ascii('":'));
+}
+
+function beginLine(): void {
+  putName(ascii('{'), ascii('revision'));
+  putInteger(scan.after);
+  putName(COMMA, ascii('changes'));
+  put(ascii('['));
+}
+
+function putLineChange(change: Change, i: u32): void {
+  if (i != 0) putByte(COMMA);
+  put(ascii('["'));
+  put(nameOf(change.type));
+  put(ascii('",'));
+  putJsonString(change.key, change.keyLength);
+  putByte(COMMA);
+  if (change.type == CHANGE_SET) putJsonString(change.key + change.keyLength, change.valueLength);
+  else put(ascii('null'));
+  putByte(COMMA);
+  putInteger(change.revision);
+  put(ascii(']'));
+}
+
+function endLine(): void {
+  put(ascii(']'));
+  if (scan.skip != 0) {
+    putName(COMMA, ascii('skip'));
+    putInteger(scan.skip);
+  }
+  put(ascii('}\n'));
+}
+
+// ---- RESP
+
+function putRespName(name: u64): void {
+  store<u64>(OWN, name, F_SCRATCH);
+  putBulk(OWN + F_SCRATCH, lengthOf(name));
+}
+
+function putRespField(name: u64, n: u64): void {
+  putRespName(name);
+  putHead(COLON, n);
+}
+
+function beginResp(isThree: bool): void {
+  const fields = scan.skip == 0 ? 2 : 3;
+  putHead(isThree ? PERCENT : STAR, isThree ? fields : 2 * fields);
+  putRespField(ascii('revision'), scan.after);
+  putRespName(ascii('changes'));
+  putHead(STAR, scan.count);
+}
+
+function putRespChange(change: Change, isThree: bool): void {
+  putHead(STAR, 4);
+  putRespName(nameOf(change.type));
+  putBulk(change.key, change.keyLength);
+  if (change.type == CHANGE_SET) putBulk(change.key + change.keyLength, change.valueLength);
+  else putNull(isThree);
+  putHead(COLON, change.revision);
+}

@@ -1,0 +1,80 @@
+/** Finds the part of the ring that the next reply to a watcher covers. */
+import { front } from '../front';
+import { firstPrefixOf } from './prefixes';
+import { Watcher } from './watcher';
+import { F_SCAN, OWN } from '../../layout';
+import { none } from '../../memory/memory';
+import { Change, CHANGE_FLUSH, CHANGE_TOUCH, changeAfter, nextChange } from '../../table/ring';
+import { published } from '../../table/version';
+
+/** The result of the last scan. */
+@unmanaged @at(F_SCAN)
+export class Scan {
+  /** The position at which it ended. */
+  after: u64;
+  skip: u32;
+  /** The number of changes for the watcher, and the first of them. */
+  count: u32;
+  first: Change;
+  /** It stopped at a limit, before the published revision. */
+  isCut: bool;
+  /** Some change is more than a touch. */
+  endsWait: bool;
+}
+export const scan = changetype<Scan>(OWN);
+
+/** A scan examines at most this many changes. Looking at 16 takes as long as listing a key. */
+const MAX_EXAMINED: u32 = 16_384;
+const CHANGES_PER_KEY: u32 = 16;
+/** A reply takes no further change that would bring its keys and values to more bytes than this. */
+const MAX_BYTES: u32 = 256 << 10;
+
+export function isFor(w: Watcher, change: Change): bool {
+  return change.type == CHANGE_FLUSH || !!firstPrefixOf(w.set, change.key, change.keyLength);
+}
+
+/** The change at the watcher's position, or the first one of a later revision; 0: there is none. */
+function changeAt(w: Watcher): Change {
+  let change = changeAfter(w.after);
+  for (let left = w.skip; left > 0 && change && change.revision == w.after + 1; left--) change = nextChange(change);
+  return change;
+}
+
+/**
+ * Scans from the watcher's position, which must not be below the ring's floor. A scan that meets a limit ends before
+ * the revision that it is in, unless it would have found nothing then.
+ */
+export function scanRing(w: Watcher): void {
+  const last = published();
+  // An escape makes up to six bytes of one.
+  const maxBytes = min(MAX_BYTES, front.maxReply >> 3);
+  let count: u32 = 0;
+  let bytes: u32 = 0;
+  let examined: u32 = 0;
+  scan.after = w.after;
+  scan.skip = w.skip;
+  scan.count = 0;
+  scan.first = none<Change>();
+  scan.isCut = scan.endsWait = false;
+  for (let change = changeAt(w); change && change.revision <= last; change = nextChange(change)) {
+    if (change.revision - 1 != scan.after) {
+      scan.after = change.revision - 1;
+      scan.skip = 0;
+      scan.count = count;
+    }
+    const matches = isFor(w, change);
+    if (matches) bytes += change.bytes;
+    scan.isCut = ++examined > MAX_EXAMINED || (matches && count != 0 && bytes > maxBytes);
+    if (scan.isCut) break;
+    scan.skip++;
+    if (!matches) continue;
+    if (count++ == 0) scan.first = change;
+    if (change.type != CHANGE_TOUCH) scan.endsWait = true;
+  }
+  front.examined += examined / CHANGES_PER_KEY;
+  if (scan.isCut && scan.count != 0) scan.skip = 0;
+  else scan.count = count;
+  if (scan.isCut || last <= scan.after) return;
+  scan.after = last;
+  scan.skip = 0;
+}

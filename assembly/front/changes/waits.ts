@@ -1,0 +1,204 @@
+/**
+ * CHANGES: begins a poll, and ends its wait. To *resume* a parked poll is to put it among the deferred reads, where
+ * poll.ts decides anew what becomes of it. So resuming one without need is harmless.
+ */
+import { CAUSE_NONE, conn, Connection, connJoined, IS_BARRIER, IS_READING } from '../conn';
+import { front } from '../front';
+import { errorWord, isNumber, isOption, keyError, numberIn, tooLong } from '../input/arguments';
+import { Word } from '../input/word';
+import { word, wordCount } from '../input/words';
+import { barrierCause } from '../listing/ranges';
+import { MSG_CHANGES_OPTION, MSG_TOO_MANY_PREFIXES } from '../messages';
+import { constant } from '../place';
+import { deferRead } from '../reads/deferred';
+import { refuseRead } from '../reads/published';
+import { allPrefixes, firstPrefixOf, nextPrefixOf, prefixes, prefixesInit } from './prefixes';
+import { advance, freeWatcher, NOW, POLL_BYTES, PollRequest, polls, Watcher, watcherFor, watcherOf } from './watcher';
+import { ERROR_REQUESTS_FULL } from '../../apply/errors';
+import { CHANGES } from '../../apply/requests';
+import { F_SCRATCH, OWN } from '../../layout';
+import { Change, CHANGE_FLUSH, CHANGE_TOUCH, changeAfter, nextChange, ring } from '../../table/ring';
+import { published } from '../../table/version';
+
+const MAX_WAIT: i64 = 60_000;
+const MAX_PREFIXES: u32 = 100_000;
+/** The front looks at the deadlines of at most this many listeners for each ms, so with many a wait ends later. */
+const LOOKS_PER_MS: f64 = 128;
+
+export function pollsInit(): void {
+  prefixesInit();
+  polls.due = Infinity;
+}
+
+/** CHANGES AFTER revision [SKIP n] [WAIT ms] prefix [prefix ...]. */
+export function changesCommand(c: Connection): u32 {
+  if (!isOption(word(1), ascii('AFTER'))) return errorWord(c, MSG_CHANGES_OPTION, word(1));
+  const isNow = isOption(word(2), ascii('NOW'));
+  if (!isNow && !isUpTo(word(2), i64.MAX_VALUE)) return errorWord(c, MSG_CHANGES_OPTION, word(2));
+  let first: u32 = 3;
+  let skip: u32 = 0;
+  let wait: f64 = 0;
+  if (hasOption(first, ascii('SKIP'))) {
+    if (!isUpTo(word(first + 1), isNow ? 0 : u32.MAX_VALUE)) return errorWord(c, MSG_CHANGES_OPTION, word(first + 1));
+    skip = <u32>numberIn(word(first + 1));
+    first += 2;
+  }
+  if (hasOption(first, ascii('WAIT'))) {
+    if (!isUpTo(word(first + 1), MAX_WAIT)) return errorWord(c, MSG_CHANGES_OPTION, word(first + 1));
+    wait = <f64>numberIn(word(first + 1));
+    first += 2;
+  }
+  if (first == wordCount()) return errorWord(c, MSG_CHANGES_OPTION, word(first - 1));
+  if (wordCount() - first > MAX_PREFIXES) return constant(c, MSG_TOO_MANY_PREFIXES);
+  for (let i = first; i < wordCount(); i++) if (tooLong(word(i), front.maxKey)) return keyError(c, word(i));
+  return beginPoll(c, first, isNow ? NOW : <u64>numberIn(word(2)), skip, wait);
+}
+
+function hasOption(i: u32, name: u64): bool {
+  return i + 1 < wordCount() && isOption(word(i), name);
+}
+
+function isUpTo(w: Word, maximum: i64): bool {
+  return isNumber(w) && numberIn(w) >= 0 && numberIn(w) <= maximum;
+}
+
+/** The prefixes are the command's words from `first` on. */
+function beginPoll(c: Connection, first: u32, after: u64, skip: u32, wait: f64): u32 {
+  const cause = barrierCause(c);
+  if (cause != CAUSE_NONE) return cause;
+  const w = watcherFor(c, first);
+  if (!w) return constant(c, ERROR_REQUESTS_FULL);
+  w.after = after;
+  w.skip = skip;
+  w.deadline = wait == 0 ? 0 : front.now + wait;
+  w.isJudged = false;
+  connJoined(c, IS_READING | IS_BARRIER);
+  deferRead(requestOf(w));
+  return CAUSE_NONE;
+}
+
+/** Writes the request of a watcher's poll to the scratch area. */
+function requestOf(w: Watcher): usize {
+  const request = changetype<PollRequest>(OWN + F_SCRATCH);
+  request.head = w.slot | (CHANGES << 16);
+  request.bytes = POLL_BYTES - 8;
+  request.isConfirmed = 0;
+  return OWN + F_SCRATCH;
+}
+
+/** If memory is exhausted the poll gets an error, and the watcher leaves the listeners but keeps its `next`. */
+function resume(w: Watcher): void {
+  if (!w.isParked) return;
+  w.isParked = false;
+  deferRead(requestOf(w));
+}
+
+// ---- new changes
+
+/** Tells the listeners of the changes that were published since the last call. */
+export function noticeChanges(): void {
+  const last = published();
+  if (!polls.listeners || last == polls.noticed) return;
+  if (ring.floor > polls.noticed) {
+    for (let w = polls.listeners; w; w = w.next) notify(w, polls.noticed + 1, true);
+  } else {
+    for (let change = changeAfter(polls.noticed); change && change.revision <= last; change = nextChange(change))
+      notice(change);
+  }
+  polls.noticed = last;
+  if (polls.aged == ring.aged) return;
+  polls.aged = ring.aged;
+  for (let w = polls.listeners; w; w = w.next) if (w.hasChange && w.after < ring.aged) resume(w);
+}
+
+function notice(change: Change): void {
+  const revision = change.revision;
+  if (change.type == CHANGE_FLUSH) {
+    for (let w = polls.listeners; w; w = w.next) notify(w, revision, true);
+    return;
+  }
+  const set = allPrefixes();
+  const key = change.key;
+  const length = change.keyLength;
+  for (let found = firstPrefixOf(set, key, length); found; found = nextPrefixOf(set, key, length)) {
+    let twin = found;
+    do {
+      const w = changetype<Watcher>(twin.owner);
+      if (w.isListening && revision > w.after) notify(w, revision, change.type != CHANGE_TOUCH);
+      twin = twin.twin;
+    } while (twin != found);
+  }
+}
+
+/** A change of this revision may be for the listener, whose position therefore stays before it. */
+function notify(w: Watcher, revision: u64, endsWait: bool): void {
+  prefixes.work++;
+  advance(w, revision - 1);
+  w.hasChange = true;
+  if (endsWait) resume(w);
+}
+
+// ---- other ends of a wait
+
+/** Resumes the polls whose time is over. */
+export function lookAtWaits(): void {
+  if (front.now < polls.due) return;
+  let due: f64 = Infinity;
+  let looks: f64 = 0;
+  for (let w = polls.listeners; w; w = w.next, looks++) {
+    if (w.deadline <= front.now) resume(w);
+    else due = min(due, w.deadline);
+  }
+  polls.due = max(due, front.now + looks / LOOKS_PER_MS);
+}
+
+/** The time from which `ingest` may end a wait, in ms; infinite when none is under way. */
+export function waitsDue(): f64 {
+  return polls.due;
+}
+
+/** Ends the wait of a connection's poll, if it has one: another command follows, or the end of the input. */
+export function endWait(c: Connection): void {
+  const w = watcherOf(c);
+  if (!w) return;
+  w.deadline = 0;
+  resume(w);
+}
+
+/** Ends all waits, because a snapshot replaces the ring. */
+export function endAllWaits(): void {
+  for (let w = polls.listeners; w; w = w.next) {
+    w.deadline = 0;
+    notify(w, polls.noticed + 1, true);
+  }
+}
+
+/** Answers all parked polls with an error. */
+export function failParked(error: u32): void {
+  for (let w = polls.listeners; w; w = w.next) {
+    if (!w.isParked) continue;
+    w.isParked = false;
+    refuseRead(requestOf(w), error, false);
+  }
+}
+
+/** The permissions of a connection have changed. Its poll is judged again before it reports anything. */
+export function judgePollAgain(slot: u32): void {
+  const w = watcherOf(conn(slot));
+  if (!w) return;
+  w.isJudged = false;
+  resume(w);
+}
+
+/** Frees the watcher of a connection whose client has disconnected. True when its poll was parked. */
+export function dropWatcher(c: Connection): bool {
+  const w = watcherOf(c);
+  const wasParked = !!w && w.isParked;
+  freeWatcher(c);
+  return wasParked;
+}
+
+/** Statistics: how often a prefix was indexed or found for a key, or a listener was told of a change. */
+export function watchWork(): f64 {
+  return <f64>prefixes.work;
+}

@@ -1,0 +1,184 @@
+/**
+ * Watchers: what the front keeps for a connection that has sent CHANGES. A watcher outlasts its poll, until the
+ * connection ends or asks for other prefixes. So a client that polls again pays for a comparison, not for an index.
+ *
+ * ```
+ * block:  Watcher, its PrefixSet, a Word for each prefix after an unused one, two Prefix each, buckets, the bytes
+ * ```
+ *
+ * A poll is one unanswered request of its connection. At any time it is in one place:
+ *
+ * - among the deferred reads, where it scans the ring and gets its reply (poll.ts);
+ * - *parked*, in no list of requests, so that no time-out applies (waits.ts);
+ * - in a batch of reads, when it has nothing to report and its wait is over.
+ *
+ * A watcher *listens* from when its scan has reached the published revision until its next scan. Meanwhile the front
+ * looks at each new change once for all listeners. So the position of a listener on quiet prefixes advances at no cost.
+ */
+import { Connection, connSlot } from '../conn';
+import { heapAllocate, heapFree } from '../heap';
+import { Word } from '../input/word';
+import { word, wordCount } from '../input/words';
+import { addOwn, addShared, bucketsFor, Prefix, PrefixSet, removeShared, reserveShared } from './prefixes';
+import { F_POLLS, F_WATCHERS, OWN } from '../../layout';
+import { addressOf, equal, none } from '../../memory/memory';
+import { published } from '../../table/version';
+
+@unmanaged
+export class Watcher {
+  /** Its position: all changes up to the revision `after` are dealt with, and `skip` changes of the next one. */
+  after: u64;
+  /** When its wait ends, in ms; 0: it has ended. */
+  deadline: f64;
+  skip: u32;
+  slot: u32;
+  /** The list of listeners. */
+  next: Watcher;
+  before: Watcher;
+  /** The number of prefixes that the client gave, and of the different ones. */
+  count: u32;
+  distinct: u32;
+  isListening: bool;
+  isParked: bool;
+  /** A change for it follows its position, which therefore stays. */
+  hasChange: bool;
+  /** The host has checked the prefixes against the present permissions. */
+  isJudged: bool;
+
+  get set(): PrefixSet { return changetype<PrefixSet>(addressOf(this) + WATCHER_BYTES); }
+  /** Word 0 is unused, as the name of a command would be. */
+  word(i: u32): Word { return changetype<Word>(addressOf(this) + WORDS_AT + (i << 3)); }
+  /** Prefix 2i is in its own set, and 2i + 1 in that of the front. */
+  prefix(i: u32): Prefix { return changetype<Prefix>(addressOf(this.word(this.count + 1)) + i * PREFIX_BYTES); }
+}
+const WATCHER_BYTES = (<u32>offsetof<Watcher>() + 7) & ~7;
+const WORDS_AT = WATCHER_BYTES + <u32>offsetof<PrefixSet>();
+const PREFIX_BYTES = <u32>offsetof<Prefix>();
+
+/** The position of AFTER NOW, until a read barrier has shown which revision that is. */
+export const NOW: u64 = u64.MAX_VALUE;
+
+@unmanaged @at(F_POLLS)
+export class Polls {
+  /** Listeners know of all changes up to this revision. */
+  noticed: u64;
+  /** `ring.aged` at the last look at all listeners. */
+  aged: u64;
+  /** No wait ends before this time, in ms. */
+  due: f64;
+  listeners: Watcher;
+}
+export const polls = changetype<Polls>(OWN);
+
+/** The request of a poll (apply/requests.ts). */
+@unmanaged
+export class PollRequest {
+  head: u32;
+  bytes: u32;
+  /** 1: it was in a batch of reads, so the published state has all that was acknowledged before. */
+  isConfirmed: u32;
+}
+export const POLL_BYTES = <u32>offsetof<PollRequest>();
+
+function placeOf(c: Connection): usize {
+  return OWN + F_WATCHERS + (connSlot(c) << 2);
+}
+
+/** The watcher of a connection; 0: it has none. */
+export function watcherOf(c: Connection): Watcher {
+  return load<Watcher>(placeOf(c));
+}
+
+/** The connection's watcher for the prefixes in the command's words from `first` on; 0 when memory is exhausted. */
+export function watcherFor(c: Connection, first: u32): Watcher {
+  const old = watcherOf(c);
+  if (old && hasPrefixes(old, first)) return old;
+  freeWatcher(c);
+  const count = wordCount() - first;
+  const buckets = bucketsFor(count);
+  const head = WORDS_AT + ((count + 1) << 3) + 2 * count * PREFIX_BYTES + (buckets << 2);
+  let bytes = head;
+  for (let i: u32 = 0; i < count; i++) bytes += word(first + i).length;
+  const block = heapAllocate(bytes);
+  if (block == 0) return none<Watcher>();
+  if (!reserveShared(count)) {
+    heapFree(block);
+    return none<Watcher>();
+  }
+  memory.fill(block, 0, head);
+  const w = changetype<Watcher>(block);
+  w.slot = connSlot(c);
+  w.count = count;
+  w.set.buckets = addressOf(w.prefix(2 * count));
+  w.set.mask = buckets - 1;
+  addPrefixes(w, first, block + head);
+  store<Watcher>(placeOf(c), w);
+  return w;
+}
+
+function hasPrefixes(w: Watcher, first: u32): bool {
+  if (w.count != wordCount() - first) return false;
+  for (let i: u32 = 0; i < w.count; i++) {
+    const own = w.word(i + 1);
+    const given = word(first + i);
+    if (own.length != given.length || !equal(<u32>own.start, <u32>given.start, own.length)) return false;
+  }
+  return true;
+}
+
+/** Copies the prefixes to `at`, and enters them into both sets. */
+function addPrefixes(w: Watcher, first: u32, at: u32): void {
+  for (let i: u32 = 0; i < w.count; i++) {
+    const length = word(first + i).length;
+    memory.copy(at, word(first + i).start, length);
+    w.word(i + 1).start = at;
+    w.word(i + 1).length = length;
+    const own = w.prefix(2 * w.distinct);
+    if (addOwn(w.set, own, at, length)) addShared(w.prefix(2 * w.distinct++ + 1), own, addressOf(w));
+    at += length;
+  }
+}
+
+export function freeWatcher(c: Connection): void {
+  const w = watcherOf(c);
+  if (!w) return;
+  stopListening(w);
+  for (let i: u32 = 0; i < w.distinct; i++) removeShared(w.prefix(2 * i + 1));
+  heapFree(addressOf(w));
+  store<u32>(placeOf(c), 0);
+}
+
+// ---- listening
+
+/** The watcher must have scanned the ring up to the published revision. */
+export function listen(w: Watcher): void {
+  const first = polls.listeners;
+  if (first) first.before = w;
+  else polls.noticed = published();
+  w.next = first;
+  w.before = none<Watcher>();
+  w.isListening = true;
+  polls.listeners = w;
+}
+
+export function stopListening(w: Watcher): void {
+  if (!w.isListening) return;
+  w.isListening = false;
+  advance(w, polls.noticed);
+  if (w.next) w.next.before = w.before;
+  if (w.before) w.before.next = w.next;
+  else polls.listeners = w.next;
+}
+
+/** Moves the position of a listener to a revision, up to which no new change was for it. */
+export function advance(w: Watcher, revision: u64): void {
+  if (w.hasChange || revision <= w.after) return;
+  w.after = revision;
+  w.skip = 0;
+}
+
+/** The poll of a connection gets an error. */
+export function abandonPoll(c: Connection): void {
+  const w = watcherOf(c);
+  if (w) stopListening(w);
+}

@@ -1,0 +1,188 @@
+/**
+ * The ring: the latest changes of users' keys, in the order in which they were applied. Fronts read it for CHANGES.
+ * It is not replicated, but that order follows from the log alone, also inside one revision. So a position (a
+ * revision, and a number of changes of the next one) means the same on every node.
+ *
+ *     base                at    limit             lapEnd     base + capacity
+ *     | the current lap   | free | the previous lap | unused |
+ *
+ * Changes lie one behind the other, and none wraps around. The writer reserves a *segment* at a time, and drops the
+ * oldest segments whole, so it never reads a change. The list of segments is also the index by revision.
+ *
+ * Invariant: the ring holds every change whose revision is above `floor`. Those above the published revision belong
+ * to an entry that is still being applied, and no client may see them.
+ */
+import { RING_STATE } from '../layout';
+import { addressOf, copy, none, pad4 } from '../memory/memory';
+import { allocateRegion, PAGE_BYTES } from '../memory/pages';
+
+/** Types of changes. Only CHANGE_SET has a value. There is space for 64, so a new kind of value can have its own. */
+export const CHANGE_SET: u32 = 0;
+export const CHANGE_DELETE: u32 = 1;
+export const CHANGE_EXPIRE: u32 = 2;
+export const CHANGE_TOUCH: u32 = 3;
+export const CHANGE_FLUSH: u32 = 4;
+const TYPE_SHIFT: u32 = 26;
+
+/** Key and value follow the header, then pad4. */
+@unmanaged
+export class Change {
+  revision: u64;
+  keyWord: u32; // key length | type << TYPE_SHIFT
+  valueLength: u32;
+
+  get type(): u32 { return this.keyWord >> TYPE_SHIFT; }
+  get key(): u32 { return addressOf(this) + CHANGE_HEAD; }
+  get keyLength(): u32 { return this.keyWord & ((1 << TYPE_SHIFT) - 1); }
+  get bytes(): u32 { return CHANGE_HEAD + pad4(this.keyLength + this.valueLength); }
+}
+const CHANGE_HEAD = <u32>offsetof<Change>();
+
+@unmanaged
+class Segment {
+  before: u64; // revision of the change before its first one
+  start: u32;
+}
+const SEGMENT_ENTRY: u32 = 16;
+/** A segment has this many bytes, or a sixteenth of a small ring, or those of one large change. */
+const SEGMENT_BYTES: u32 = 4096;
+
+@unmanaged
+export class Ring {
+  at: u32; // address of the next change
+  limit: u32; // end of the current segment
+  last: u64; // revision of the last change
+  floor: u64;
+  /** At least a quarter of the ring was written after the changes up to this revision. */
+  aged: u64;
+  nextAged: u64;
+  quarter: u32; // bytes reserved since `nextAged` was set
+  base: u32;
+  capacity: u32;
+  segmentBytes: u32;
+  lapEnd: u32; // end of the previous lap; 0: nothing is left of it
+  lapSegments: u32; // segments of the previous lap
+  segments: u32; // address of the circular list of segments
+  maxSegments: u32;
+  first: u32; // index of the oldest segment in that list
+  count: u32;
+  isStopped: bool; // a snapshot is being loaded, whose records are no changes
+}
+export const ring = changetype<Ring>(RING_STATE);
+
+/** Allocates a ring of `bytes` bytes, at least 256. The host calls this once. False when there is no memory. */
+export function initRing(bytes: u32): bool {
+  const capacity = bytes & ~15;
+  ring.segmentBytes = min(capacity >> 4, SEGMENT_BYTES);
+  // Two neighbours together have filled more than one segment.
+  ring.maxSegments = 2 * (capacity / ring.segmentBytes) + 4;
+  const page = allocateRegion((capacity + ring.maxSegments * SEGMENT_ENTRY + PAGE_BYTES - 1) / PAGE_BYTES);
+  if (page == 0) return false;
+  ring.base = page * PAGE_BYTES;
+  ring.capacity = capacity;
+  ring.segments = ring.base + capacity;
+  restartRing(0);
+  return true;
+}
+
+/** Empties the ring. Its history begins after `revision`. */
+export function restartRing(revision: u64): void {
+  ring.at = ring.limit = ring.base;
+  ring.last = ring.floor = revision;
+  ring.aged = ring.nextAged = revision;
+  ring.count = ring.lapSegments = ring.lapEnd = ring.quarter = 0;
+  ring.isStopped = false;
+}
+
+/** Records nothing until `restartRing`. */
+export function stopRing(): void {
+  restartRing(u64.MAX_VALUE);
+  ring.isStopped = true;
+}
+
+// ---- writing
+
+/** Records a change. `data` is the address of the key, with the value behind it. */
+// @ts-ignore: decorator
+@inline
+export function noteChange(type: u32, revision: u64, data: u32, keyLen: u32, valueLen: u32): void {
+  const length = keyLen + valueLen;
+  const bytes = CHANGE_HEAD + pad4(length);
+  if (bytes <= ring.limit - ring.at || openSegment(bytes, revision)) {
+    const at = ring.at;
+    const change = changetype<Change>(at);
+    change.revision = revision;
+    change.keyWord = keyLen | (type << TYPE_SHIFT);
+    change.valueLength = valueLen;
+    ring.at = at + bytes;
+    ring.last = revision;
+    inline.always(copy(at + CHANGE_HEAD, data, length));
+  }
+}
+
+/** Reserves a segment for a change of `bytes` bytes. False: it is not recorded, and the history begins after it. */
+function openSegment(bytes: u32, revision: u64): bool {
+  if (ring.isStopped) return false;
+  if (bytes > ring.capacity) {
+    restartRing(revision);
+    return false;
+  }
+  const size = max(bytes, ring.segmentBytes);
+  const left = ring.base + ring.capacity - ring.at;
+  countAge(size - (ring.limit - ring.at));
+  if (size > left) {
+    while (ring.lapSegments != 0) dropSegment();
+    ring.lapSegments = ring.count;
+    ring.lapEnd = ring.at;
+    ring.at = ring.base;
+  }
+  const segment = segmentAt(ring.count++);
+  segment.before = ring.last;
+  segment.start = ring.at;
+  ring.limit = ring.at + size;
+  while (ring.lapSegments != 0 && segmentAt(0).start < ring.limit) dropSegment();
+  return true;
+}
+
+/** Drops the oldest segment, which is of the previous lap. */
+function dropSegment(): void {
+  ring.first = (ring.first + 1) % ring.maxSegments;
+  ring.count--;
+  ring.floor = segmentAt(0).before;
+  if (--ring.lapSegments == 0) ring.lapEnd = 0;
+}
+
+function countAge(bytes: u32): void {
+  ring.quarter += bytes;
+  if (ring.quarter < ring.capacity >> 2) return;
+  ring.quarter = 0;
+  ring.aged = ring.nextAged;
+  ring.nextAged = ring.last;
+}
+
+/** Segment number `i`, from the oldest. */
+function segmentAt(i: u32): Segment {
+  return changetype<Segment>(ring.segments + ((ring.first + i) % ring.maxSegments) * SEGMENT_ENTRY);
+}
+
+// ---- reading
+
+/** The first change with a revision above this one, which must not be below the floor; 0: there is none. */
+export function changeAfter(revision: u64): Change {
+  if (revision >= ring.last) return none<Change>();
+  let low: u32 = 0;
+  for (let high = ring.count; high - low > 1; ) {
+    const middle = (low + high) >> 1;
+    if (segmentAt(middle).before <= revision) low = middle;
+    else high = middle;
+  }
+  let change = changetype<Change>(segmentAt(low).start);
+  while (change.revision <= revision) change = nextChange(change);
+  return change;
+}
+
+/** The change that follows; 0: there is none. */
+export function nextChange(change: Change): Change {
+  const next = addressOf(change) + change.bytes;
+  return changetype<Change>(next == ring.at ? 0 : next == ring.lapEnd ? ring.base : next);
+}
