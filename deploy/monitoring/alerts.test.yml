@@ -1,0 +1,185 @@
+# promtool test rules alerts.test.yml
+# For each alert, the job "distributed" has the fault, and the job "distributed-healthy" comes close to it.
+rule_files:
+  - alerts.yml
+tests:
+  - interval: 1m
+    input_series:
+      - { series: 'up{job="distributed", instance="n1"}', values: '1 0x10' }
+      - { series: 'up{job="distributed-healthy", instance="n1"}', values: '1 0 1x10' }
+    alert_rule_test:
+      - alertname: DistributedNodeDown
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: distributed, instance: n1 }
+            exp_annotations: { summary: 'Prometheus cannot scrape n1.' }
+  - interval: 1m
+    input_series:
+      - { series: 'distributed_is_leader{job="distributed", instance="n1"}', values: '0x10' }
+      - { series: 'distributed_is_leader{job="distributed", instance="n2"}', values: '0x10' }
+      - { series: 'distributed_is_leader{job="distributed-healthy", instance="n1"}', values: '0x10' }
+      - { series: 'distributed_is_leader{job="distributed-healthy", instance="n2"}', values: '1x10' }
+    alert_rule_test:
+      - alertname: DistributedNoLeader
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: distributed }
+            exp_annotations: { summary: 'The cluster distributed has no leader.' }
+  - interval: 1m
+    input_series:
+      - { series: 'distributed_ready{job="distributed", instance="n1"}', values: '0x10' }
+      - { series: 'distributed_ready{job="distributed-healthy", instance="n1"}', values: '0 0 1x10' }
+    alert_rule_test:
+      - alertname: DistributedNodeNotReady
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: distributed, instance: n1 }
+            exp_annotations: { summary: 'n1 is not ready.' }
+  - interval: 1m
+    input_series:
+      - { series: 'distributed_leader_changes_total{job="distributed", instance="n1"}', values: '1+1x10' }
+      - { series: 'distributed_leader_changes_total{job="distributed-healthy", instance="n1"}', values: '1 2 3x10' }
+    alert_rule_test:
+      - alertname: DistributedFrequentLeaderChanges
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: distributed }
+            exp_annotations: { summary: 'The leader of distributed changes often.' }
+  - interval: 1m
+    input_series:
+      - { series: 'distributed_peer_lag_entries{job="distributed", instance="n1", peer="2"}', values: '9000x10' }
+      - { series: 'distributed_peer_lag_entries{job="distributed-healthy", instance="n1", peer="2"}', values: '3x10' }
+    alert_rule_test:
+      - alertname: DistributedPeerLagging
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: distributed, instance: n1, peer: '2' }
+            exp_annotations: { summary: 'Node 2 is far behind its leader.' }
+  - interval: 1m
+    input_series:
+      - { series: 'distributed_commit_seconds_bucket{job="distributed", instance="n1", le="0.5"}', values: '0+50x10' }
+      - { series: 'distributed_commit_seconds_bucket{job="distributed", instance="n1", le="1"}', values: '0+100x10' }
+      - { series: 'distributed_commit_seconds_bucket{job="distributed", instance="n1", le="+Inf"}', values: '0+100x10' }
+      - { series: 'distributed_commit_seconds_bucket{job="distributed-healthy", instance="n1", le="0.5"}', values: '0+100x10' }
+      - { series: 'distributed_commit_seconds_bucket{job="distributed-healthy", instance="n1", le="1"}', values: '0+100x10' }
+      - { series: 'distributed_commit_seconds_bucket{job="distributed-healthy", instance="n1", le="+Inf"}', values: '0+100x10' }
+    alert_rule_test:
+      - alertname: DistributedSlowCommits
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: distributed, instance: n1 }
+            exp_annotations: { summary: 'Writes at n1 are slow.' }
+  - interval: 1m
+    input_series:
+      - { series: 'distributed_disk_write_seconds_bucket{job="distributed", instance="n1", le="0.1"}', values: '0+50x10' }
+      - { series: 'distributed_disk_write_seconds_bucket{job="distributed", instance="n1", le="0.25"}', values: '0+100x10' }
+      - { series: 'distributed_disk_write_seconds_bucket{job="distributed", instance="n1", le="+Inf"}', values: '0+100x10' }
+      - { series: 'distributed_disk_write_seconds_bucket{job="distributed-healthy", instance="n1", le="0.1"}', values: '0+100x10' }
+      - { series: 'distributed_disk_write_seconds_bucket{job="distributed-healthy", instance="n1", le="0.25"}', values: '0+100x10' }
+      - { series: 'distributed_disk_write_seconds_bucket{job="distributed-healthy", instance="n1", le="+Inf"}', values: '0+100x10' }
+    alert_rule_test:
+      - alertname: DistributedSlowDisk
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: distributed, instance: n1 }
+            exp_annotations: { summary: 'The disk of n1 is slow.' }
+  - interval: 1m
+    input_series:
+      - { series: 'distributed_event_loop_delay_seconds_bucket{job="distributed", instance="n1", le="0.1"}', values: '0+50x10' }
+      - { series: 'distributed_event_loop_delay_seconds_bucket{job="distributed", instance="n1", le="0.25"}', values: '0+100x10' }
+      - { series: 'distributed_event_loop_delay_seconds_bucket{job="distributed", instance="n1", le="+Inf"}', values: '0+100x10' }
+      - { series: 'distributed_event_loop_delay_seconds_bucket{job="distributed-healthy", instance="n1", le="0.1"}', values: '0+100x10' }
+      - { series: 'distributed_event_loop_delay_seconds_bucket{job="distributed-healthy", instance="n1", le="0.25"}', values: '0+100x10' }
+      - { series: 'distributed_event_loop_delay_seconds_bucket{job="distributed-healthy", instance="n1", le="+Inf"}', values: '0+100x10' }
+    alert_rule_test:
+      - alertname: DistributedEventLoopDelayed
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: distributed, instance: n1 }
+            exp_annotations: { summary: 'The event loop of n1 is delayed.' }
+  - interval: 1m
+    input_series:
+      - { series: 'distributed_errors_total{job="distributed", instance="n1", kind="timeout"}', values: '0+60x10' }
+      - { series: 'distributed_errors_total{job="distributed-healthy", instance="n1", kind="syntax"}', values: '0+60x10' }
+    alert_rule_test:
+      - alertname: DistributedRequestsFailing
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: distributed, instance: n1 }
+            exp_annotations: { summary: 'Requests at n1 time out.' }
+  - interval: 1m
+    input_series:
+      - { series: 'distributed_memory_logical_bytes{job="distributed", instance="n1"}', values: '90x10' }
+      - { series: 'distributed_memory_limit_bytes{job="distributed", instance="n1"}', values: '100x10' }
+      - { series: 'distributed_memory_logical_bytes{job="distributed-healthy", instance="n1"}', values: '80x10' }
+      - { series: 'distributed_memory_limit_bytes{job="distributed-healthy", instance="n1"}', values: '100x10' }
+    alert_rule_test:
+      - alertname: DistributedMemoryNearLimit
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: distributed }
+            exp_annotations: { summary: 'The data of distributed is near the memory limit.' }
+  - interval: 1m
+    input_series:
+      - { series: 'distributed_disk_free_bytes{job="distributed", instance="n1"}', values: '1000000000x10' }
+      - { series: 'distributed_memory_logical_bytes{job="distributed", instance="n1"}', values: '500000000x10' }
+      - { series: 'distributed_disk_free_bytes{job="distributed-healthy", instance="n1"}', values: '1000000000x10' }
+      - { series: 'distributed_memory_logical_bytes{job="distributed-healthy", instance="n1"}', values: '100000000x10' }
+    alert_rule_test:
+      - alertname: DistributedDiskSpaceLow
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: distributed, instance: n1 }
+            exp_annotations: { summary: 'The disk of n1 has little free space.' }
+  - interval: 1m
+    input_series:
+      - { series: 'distributed_disk_full{job="distributed", instance="n1"}', values: '1x10' }
+      - { series: 'distributed_disk_full{job="distributed-healthy", instance="n1"}', values: '0x10' }
+    alert_rule_test:
+      - alertname: DistributedDiskFull
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: distributed, instance: n1 }
+            exp_annotations: { summary: 'n1 refuses writes for lack of disk space.' }
+  - interval: 1m
+    input_series:
+      - { series: 'distributed_connections{job="distributed", instance="n1"}', values: '900x10' }
+      - { series: 'distributed_connections_limit{job="distributed", instance="n1"}', values: '1000x10' }
+      - { series: 'distributed_connections{job="distributed-healthy", instance="n1"}', values: '700x10' }
+      - { series: 'distributed_connections_limit{job="distributed-healthy", instance="n1"}', values: '1000x10' }
+    alert_rule_test:
+      - alertname: DistributedConnectionsNearLimit
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: distributed, instance: n1 }
+            exp_annotations: { summary: 'n1 is near its limit of connections.' }
+  - interval: 1h
+    input_series:
+      - { series: 'distributed_last_backup_timestamp_seconds{job="distributed", instance="n1"}', values: '3600x30' }
+      - { series: 'distributed_last_backup_timestamp_seconds{job="distributed-healthy", instance="n1"}', values: '0x20 72000 0x8' }
+    alert_rule_test:
+      - alertname: DistributedBackupTooOld
+        eval_time: 29h
+        exp_alerts:
+          - exp_labels: { severity: warning, job: distributed }
+            exp_annotations: { summary: 'The cluster distributed has had no backup for 26 hours.' }
+  - interval: 1m
+    input_series:
+      - { series: 'distributed_certificate_expiry_timestamp_seconds{job="distributed", instance="n1"}', values: '864000x10' }
+      - { series: 'distributed_certificate_expiry_timestamp_seconds{job="distributed-healthy", instance="n1"}', values: '8640000x10' }
+    alert_rule_test:
+      - alertname: DistributedCertificateExpiring
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: distributed, instance: n1 }
+            exp_annotations: { summary: 'A certificate of n1 expires within 14 days.' }
+  - interval: 1m
+    input_series:
+      - { series: 'distributed_state_hash_mismatches_total{job="distributed", instance="n1"}', values: '0 0 1x10' }
+      - { series: 'distributed_state_hash_mismatches_total{job="distributed-healthy", instance="n1"}', values: '0x10' }
+    alert_rule_test:
+      - alertname: DistributedStateMismatch
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: distributed }
+            exp_annotations: { summary: 'Members of distributed have held different data.' }

@@ -1,0 +1,116 @@
+# Alert rules for Prometheus. docs/monitoring.md says what each alert means, and what to do.
+# They assume one job for each cluster, with "distributed" in its name.
+groups:
+  - name: distributed
+    rules:
+      - alert: DistributedNodeDown
+        expr: up{job=~".*distributed.*"} == 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Prometheus cannot scrape {{ $labels.instance }}.'
+      - alert: DistributedNoLeader
+        expr: max by (job) (distributed_is_leader) == 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'The cluster {{ $labels.job }} has no leader.'
+      - alert: DistributedNodeNotReady
+        expr: distributed_ready == 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.instance }} is not ready.'
+      - alert: DistributedFrequentLeaderChanges
+        expr: max by (job) (increase(distributed_leader_changes_total[15m])) > 4
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The leader of {{ $labels.job }} changes often.'
+      - alert: DistributedPeerLagging
+        expr: distributed_peer_lag_entries > 5000
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Node {{ $labels.peer }} is far behind its leader.'
+      - alert: DistributedSlowCommits
+        expr: histogram_quantile(0.99, rate(distributed_commit_seconds_bucket[5m])) > 0.5
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Writes at {{ $labels.instance }} are slow.'
+      - alert: DistributedSlowDisk
+        expr: histogram_quantile(0.99, rate(distributed_disk_write_seconds_bucket[5m])) > 0.1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The disk of {{ $labels.instance }} is slow.'
+      - alert: DistributedEventLoopDelayed
+        expr: histogram_quantile(0.99, rate(distributed_event_loop_delay_seconds_bucket[5m])) > 0.1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The event loop of {{ $labels.instance }} is delayed.'
+      - alert: DistributedRequestsFailing
+        expr: sum by (job, instance) (rate(distributed_errors_total{kind=~"no-leader|timeout|unknown-outcome"}[5m])) > 0.1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Requests at {{ $labels.instance }} time out.'
+      - alert: DistributedMemoryNearLimit
+        expr: max by (job) (distributed_memory_logical_bytes / distributed_memory_limit_bytes) > 0.85
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The data of {{ $labels.job }} is near the memory limit.'
+      - alert: DistributedDiskSpaceLow
+        expr: distributed_disk_free_bytes < 2 * distributed_memory_logical_bytes + 128 * 1024 * 1024
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The disk of {{ $labels.instance }} has little free space.'
+      - alert: DistributedDiskFull
+        expr: distributed_disk_full == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: '{{ $labels.instance }} refuses writes for lack of disk space.'
+      - alert: DistributedConnectionsNearLimit
+        expr: distributed_connections / distributed_connections_limit > 0.8
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.instance }} is near its limit of connections.'
+      - alert: DistributedBackupTooOld
+        expr: time() - max by (job) (max_over_time(distributed_last_backup_timestamp_seconds[26h])) > 26 * 3600
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The cluster {{ $labels.job }} has had no backup for 26 hours.'
+      - alert: DistributedCertificateExpiring
+        expr: distributed_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'A certificate of {{ $labels.instance }} expires within 14 days.'
+      - alert: DistributedStateMismatch
+        expr: max by (job) (increase(distributed_state_hash_mismatches_total[1h])) > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: 'Members of {{ $labels.job }} have held different data.'
