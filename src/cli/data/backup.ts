@@ -1,0 +1,106 @@
+/** Runs `distributed backup save` and `distributed backup verify`. */
+import { randomBytes } from 'node:crypto';
+import { accessSync, constants, readdirSync, realpathSync, rmSync, statSync } from 'node:fs';
+import { basename, dirname, join } from 'node:path';
+import type { Address } from '../../client/address.js';
+import { dateText } from '../../env/date-text.js';
+import { DiskError } from '../../env/env.js';
+import { realDisk } from '../../env/real-disk.js';
+import { type Backup, type BackupHeader, encodeBackup, writeBackup } from '../../node/backup/file.js';
+import { decodeBackup } from '../../node/backup/transfer.js';
+import { CliError, tell } from '../report.js';
+import { onSignals } from '../signals.js';
+import { download } from './download.js';
+import { bytesOf, counted, nameOf, print, whyNoFile, withProgress } from './streams.js';
+
+const dateOf = ({ savedMs, dateMs }: BackupHeader): string => dateText(savedMs ?? dateMs);
+
+export async function saveBackup(addresses: readonly Address[], path: string): Promise<void> {
+  if (path === '-' && process.stdout.isTTY)
+    throw new CliError('a backup is not text; name a file, or redirect standard output', 2);
+  const target = path === '-' ? undefined : prepareTarget(path);
+  const { header, chunks, confirm } = await download(addresses);
+  let bytes = 0;
+  async function* counting(): AsyncGenerator<Uint8Array> {
+    for await (const chunk of chunks) {
+      bytes += chunk.length;
+      yield chunk;
+    }
+  }
+  const backup = { header, chunks: counting() };
+  await withProgress(
+    () => `saving: ${Math.floor(bytes / 1024 ** 2)} MiB`,
+    () => (target === undefined ? toOutput(backup) : toFile(backup, target)),
+  );
+  await confirm();
+  const summary = `saved ${counted(header.state.keys, 'key')} at revision ${header.state.revision}`;
+  if (target === undefined) tell(summary);
+  else await print(`${summary} to ${path}\n`);
+}
+
+async function toOutput(backup: Backup): Promise<void> {
+  for await (const bytes of encodeBackup(backup)) await print(bytes);
+}
+
+const cannotSave = (path: string, why: string): CliError => new CliError(`cannot save to ${path}: ${why}`);
+
+/** Checks the name before a node works for it. Returns the file to replace, which is not a symbolic link. */
+function prepareTarget(path: string): string {
+  try {
+    const found = statSync(path, { throwIfNoEntry: false });
+    if (found?.isDirectory() || path.endsWith('/')) throw new Error('it is a folder; name a file in it');
+    if (found && !found.isFile()) throw new Error('it is not a regular file; pass - and redirect standard output');
+    const target = found ? realpathSync(path) : path;
+    accessSync(dirname(target), constants.W_OK);
+    return target;
+  } catch (error) {
+    throw cannotSave(path, whyNoFile(error as Error));
+  }
+}
+
+/**
+ * Removes what killed runs have left. Each run has a name of its own, so one that is still running fails when its file
+ * is gone, and never publishes the incomplete file of another.
+ */
+function removeLeftovers(target: string): void {
+  const isLeftover = (name: string): boolean => /^(.*)\.[0-9a-f]{8}\.part$/.exec(name)?.[1] === basename(target);
+  try {
+    for (const name of readdirSync(dirname(target)).filter(isLeftover)) rmSync(join(dirname(target), name));
+  } catch {
+    // A folder that this user may write but not list still takes the backup.
+  }
+}
+
+async function toFile(backup: Backup, target: string): Promise<void> {
+  removeLeftovers(target);
+  const temporary = `${target}.${randomBytes(4).toString('hex')}.part`;
+  const interrupt = (): void => {
+    rmSync(temporary, { force: true });
+    tell(`interrupted; ${target} was not written`);
+    process.exit(1);
+  };
+  const stopListening = onSignals(interrupt, interrupt);
+  try {
+    await writeBackup(realDisk(), target, temporary, backup);
+  } catch (error) {
+    throw error instanceof DiskError ? cannotSave(target, whyNoFile(error.cause as Error)) : error;
+  } finally {
+    stopListening();
+  }
+}
+
+export async function verifyBackup(path: string, isJson: boolean): Promise<void> {
+  const { header, chunks } = await decodeBackup(bytesOf(path), nameOf(path));
+  for await (const _ of chunks);
+  const { cluster, dataVersion, state } = header;
+  const facts = { date: dateOf(header), revision: state.revision, keys: state.keys, dataVersion, cluster };
+  const lines = [
+    `${nameOf(path)} is a complete backup`,
+    `date          ${facts.date}`,
+    `revision      ${state.revision}`,
+    `keys          ${state.keys}`,
+    `data version  ${dataVersion}`,
+    `cluster       ${cluster}`,
+  ];
+  await print(`${isJson ? JSON.stringify(facts) : lines.join('\n')}\n`);
+}

@@ -1,0 +1,145 @@
+/** The commands `distributed backup`, `export` and `import`, and their flags. */
+import { readFileSync, statSync } from 'node:fs';
+import type { Command } from 'commander';
+import { type Address, withoutLogin } from '../../client/address.js';
+import type { TlsOptions } from '../../client/tls.js';
+import { option } from '../flag.js';
+import { CliError } from '../report.js';
+import { addAdministration } from '../tls.js';
+import * as values from '../values.js';
+import type { Source } from './source.js';
+
+const backupHelp = `
+A backup is one moment of the whole state, with all writes that were acknowledged before it began.
+It has the users and their password hashes too. Any node sends one, to administrators only.
+
+Examples:
+  distributed backup save monday.backup
+  distributed backup save - --at 10.0.0.1:8080 --user root | gzip > monday.backup.gz
+  distributed backup verify monday.backup
+
+Exit codes: 0 done; 1 error, reported in one line; 2 wrong usage.`;
+
+const exportHelp = `
+Each line is one key, in no particular order:
+  {"key":"session:7","value":"text","expires":"2030-01-31T12:00:00.000Z"}
+Bytes that are not UTF-8 are in keyBase64 and valueBase64. Only administrators may export.
+
+Examples:
+  distributed export > all.jsonl
+  distributed export config: > config.jsonl
+
+Exit codes: 0 done; 1 error, and the output is incomplete; 2 wrong usage.`;
+
+const importHelp = `
+Keys of the same name are overwritten, and others stay, so an import can be repeated. Only strings
+are copied. The last lines count what was copied, and what was skipped and why.
+
+Examples:
+  distributed import all.jsonl
+  REDISCLI_AUTH=password distributed import redis://127.0.0.1:6379/0
+  etcdctl get --prefix "" -w json > etcd.json && distributed import --etcd etcd.json
+
+Exit codes: 0 done, also if keys were skipped; 1 error, reported in one line; 2 wrong usage.`;
+
+interface AtFlags {
+  readonly at?: readonly Address[];
+}
+
+interface ImportFlags extends AtFlags {
+  readonly etcd?: boolean;
+  readonly redisCa?: string;
+  readonly redisCert?: string;
+  readonly redisKey?: string;
+}
+
+/** The nodes to ask if `--at` names none. */
+type UsualNodes = () => readonly Address[];
+
+/** Gives a command the flags with which it finds a cluster and logs in. */
+function connecting(command: Command): Command {
+  const help = 'nodes to try (default: those in DISTRIBUTED_PEERS, else those of this machine)';
+  command.addOption(option('--at <list>', help, values.addressList).env('DISTRIBUTED_AT'));
+  addAdministration(command);
+  return command;
+}
+
+/** Returns the command `backup`. */
+export function addBackup(program: Command, usual: UsualNodes): Command {
+  const backup = program
+    .command('backup')
+    .summary('save, verify and restore backups')
+    .description('Saves, verifies and restores backups.')
+    .addHelpText('after', backupHelp);
+  connecting(backup.command('save'))
+    .description('Saves the state of a running cluster. The file appears when it is complete.')
+    .argument('<file>', 'where to save it; - for standard output', values.file)
+    .action(async (file: string, { at }: AtFlags) => (await import('./backup.js')).saveBackup(at ?? usual(), file));
+  backup
+    .command('verify')
+    .description('Reads all of a backup, and prints its date, revision, keys and data version.')
+    .argument('<file>', 'the backup; - for standard input', values.file)
+    .option('--json', 'print JSON')
+    .action(async (file: string, { json }: { readonly json?: boolean }) =>
+      (await import('./backup.js')).verifyBackup(file, json === true),
+    );
+  return backup;
+}
+
+export function addMigration(program: Command, usual: UsualNodes): void {
+  connecting(program.command('export'))
+    .summary('write keys as JSON Lines')
+    .description('Writes the keys of one moment to standard output, as JSON Lines.')
+    .argument('[prefix]', 'only keys that begin with this (no pattern)', '')
+    .addHelpText('after', exportHelp)
+    .action(async (prefix: string, { at }: AtFlags) => (await import('./export.js')).exportKeys(at ?? usual(), prefix));
+  connecting(program.command('import'))
+    .summary('copy keys from JSON Lines, Redis or etcd')
+    .description('Copies keys into a cluster, with their lifetimes.')
+    .argument('<source>', 'a file; - for standard input; or redis[s]://[user@]host[:port][/database]', values.file)
+    .option('--etcd', 'the file is the output of: etcdctl get --prefix "" -w json')
+    .addOption(option('--redis-ca <file>', "for rediss://: the authority of Redis's certificate", values.file))
+    .addOption(option('--redis-cert <file>', 'a certificate for Redis, if it asks for one', values.file))
+    .addOption(option('--redis-key <file>', 'the key of that certificate', values.file))
+    .addHelpText('after', importHelp)
+    .action(async (source: string, flags: ImportFlags) => {
+      const { importKeys } = await import('./import.js');
+      await importKeys(flags.at ?? usual(), await openSource(source, flags));
+    });
+}
+
+async function openSource(source: string, flags: ImportFlags): Promise<Source> {
+  const scheme = /^([a-z][\w+-]+):\/\//i.exec(source)?.[1]?.toLowerCase();
+  if (scheme !== 'rediss' && (flags.redisCa ?? flags.redisCert ?? flags.redisKey) !== undefined)
+    throw new CliError('--redis-ca, --redis-cert and --redis-key need an address that begins with rediss://', 2);
+  if (scheme === undefined) return openFile(source, flags.etcd === true);
+  if (flags.etcd) throw new CliError('--etcd reads a file; make it with: etcdctl get --prefix "" -w json', 2);
+  if (scheme !== 'redis' && scheme !== 'rediss')
+    throw new CliError(`cannot import '${withoutLogin(source)}'; name a file, redis://… or rediss://…`, 2);
+  return (await import('./redis.js')).redisKeys(source, await redisTls(flags));
+}
+
+/** Reads a regular file once before the import, so that a bad line changes nothing. A pipe can be read only once. */
+async function openFile(path: string, isEtcd: boolean): Promise<Source> {
+  const { etcdKeys, jsonLines } = await import('./files.js');
+  const read = isEtcd ? etcdKeys : jsonLines;
+  const isPipe = path === '-' || statSync(path, { throwIfNoEntry: false })?.isFile() === false;
+  if (!isPipe) for await (const _ of read(path));
+  return read(path);
+}
+
+async function redisTls({ redisCa, redisCert, redisKey }: ImportFlags): Promise<TlsOptions> {
+  if (!redisCert !== !redisKey) throw new CliError('--redis-cert and --redis-key belong together; pass both', 2);
+  const { whyNoFile } = await import('./streams.js');
+  const read = (path: string): Buffer => {
+    try {
+      return readFileSync(path);
+    } catch (error) {
+      throw new CliError(`cannot read ${path}: ${whyNoFile(error as Error)}`);
+    }
+  };
+  return {
+    ...(redisCa && { ca: read(redisCa) }),
+    ...(redisCert && redisKey && { cert: read(redisCert), key: read(redisKey) }),
+  };
+}

@@ -1,0 +1,130 @@
+/**
+ * Reads JSON objects from a stream of any length, however it was saved: one a line, indented over several lines, or as
+ * an array; as UTF-8 or UTF-16, with or without byte-order marks; with any line ends. Each object keeps the number of
+ * its first line.
+ */
+import { isUtf8 } from 'node:buffer';
+import { CliError } from '../report.js';
+import { Utf8 } from '../shell/script.js';
+import { bytesOf, nameOf } from './streams.js';
+
+export type JsonFields = Readonly<Record<string, unknown>>;
+
+/** What is wrong with an object. The reader adds the file and the line. */
+export class BadObject extends Error {}
+
+const [LF, CR, QUOTE, BACKSLASH, OPEN, CLOSE] = Buffer.from('\n\r"\\{}');
+/** Between objects: white space, the punctuation of an array, a byte-order mark, a record separator, and Ctrl-Z. */
+const separators = new Set(Buffer.from(' \t\r\n,[]\ufeff\x1e\x1a'));
+
+const otherFiles: readonly (readonly [string, string])[] = [
+  ['DISTRIBUTED\n', 'is a backup; "distributed backup restore" reads it'],
+  ['REDIS0', 'is a dump of Redis; start redis-server on it, and import redis://HOST:PORT'],
+  ['\x1f\x8b', 'is compressed; unpack it with gunzip, which can write to "distributed import -"'],
+];
+
+/** Yields what `convert` makes of the objects, in pieces. `maxBytes` bounds one object. Throws CliError. */
+export async function* readObjects<T>(
+  path: string,
+  maxBytes: number,
+  convert: (fields: JsonFields) => T,
+): AsyncGenerator<T[]> {
+  const text = new Utf8();
+  let found: T[] = [];
+  const splitter = new Splitter(maxBytes, (bytes) => found.push(convert(parse(bytes))));
+  let isFirst = true;
+  try {
+    for await (const bytes of bytesOf(path)) {
+      const other = isFirst && otherFiles.find(([start]) => bytes.toString('latin1', 0, start.length) === start);
+      if (other) throw new CliError(`${nameOf(path)} ${other[1]}`);
+      isFirst = false;
+      splitter.push(text.push(bytes));
+      yield found;
+      found = [];
+    }
+    splitter.push(text.end());
+    splitter.end();
+  } catch (error) {
+    if (!(error instanceof BadObject)) throw error;
+    yield found;
+    throw new CliError(`${nameOf(path)}, line ${splitter.firstLine}: ${error.message}`);
+  }
+}
+
+function parse(bytes: Buffer): JsonFields {
+  if (!isUtf8(bytes)) throw new BadObject('this is not UTF-8; save the file as UTF-8, and binary data as base64');
+  try {
+    return JSON.parse(bytes.toString()) as JsonFields;
+  } catch {
+    // The message of the parser would quote a part of a value, which may be a secret.
+    throw new BadObject('this is not valid JSON; check its quotes, commas and backslashes');
+  }
+}
+
+/** Finds the ends of objects by their braces. */
+class Splitter {
+  /** The line at which the present object, or the byte that begins none, is. */
+  firstLine = 1;
+  readonly #maxBytes: number;
+  readonly #take: (bytes: Buffer) => void;
+  #line = 1;
+  #depth = 0;
+  #isInString = false;
+  #isEscaped = false;
+  #wasCr = false;
+  /** The beginning of the present object, from earlier chunks. */
+  #pieces: Buffer[] = [];
+  #held = 0;
+
+  constructor(maxBytes: number, take: (bytes: Buffer) => void) {
+    this.#maxBytes = maxBytes;
+    this.#take = take;
+  }
+
+  push(chunk: Buffer): void {
+    let start = 0;
+    for (let at = 0; at < chunk.length; at++) {
+      const byte = chunk[at]!;
+      if (this.#isInString) {
+        this.#inString(byte);
+        continue;
+      }
+      if (byte === CR || (byte === LF && !this.#wasCr)) this.#line++;
+      this.#wasCr = byte === CR;
+      if (this.#depth === 0) {
+        this.#between(byte);
+        start = at;
+      } else if (byte === QUOTE) this.#isInString = true;
+      else if (byte === OPEN) this.#depth++;
+      else if (byte === CLOSE && --this.#depth === 0) this.#complete(chunk.subarray(start, at + 1));
+    }
+    if (this.#depth === 0) return;
+    this.#pieces.push(chunk.subarray(start));
+    this.#held += chunk.length - start;
+    if (this.#held > this.#maxBytes)
+      throw new BadObject(`this object does not end within ${this.#maxBytes / 1024 ** 2} MiB; close or split it`);
+  }
+
+  end(): void {
+    if (this.#depth > 0) throw new BadObject('this object has no end; a brace is missing, or the file is cut short');
+  }
+
+  #inString(byte: number): void {
+    if (byte === LF || byte === CR) throw new BadObject('a string has no closing quote; write a line break as \\n');
+    if (this.#isEscaped) this.#isEscaped = false;
+    else if (byte === BACKSLASH) this.#isEscaped = true;
+    else if (byte === QUOTE) this.#isInString = false;
+  }
+
+  #between(byte: number): void {
+    this.firstLine = this.#line;
+    if (byte === OPEN) this.#depth = 1;
+    else if (!separators.has(byte)) throw new BadObject('a JSON object should begin here, with {');
+  }
+
+  #complete(last: Buffer): void {
+    this.#take(this.#held === 0 ? last : Buffer.concat([...this.#pieces, last]));
+    this.#pieces = [];
+    this.#held = 0;
+  }
+}

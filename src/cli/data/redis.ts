@@ -1,0 +1,169 @@
+/**
+ * Reads the strings of a running Redis by SCAN, with their lifetimes. It only reads. A page of keys takes two or three
+ * round trips: lengths first, so that values are fetched in groups of bounded size, and too long ones not at all.
+ */
+import { connect, type Socket } from 'node:net';
+import { type Address, formatAddress, withoutLogin } from '../../client/address.js';
+import { dial, type TlsOptions } from '../../client/tls.js';
+import { whyClosed } from '../../env/reasons.js';
+import { Failure, type RespValue, respRequest, respValue } from '../../protocol/resp-client.js';
+import { defaultLimits } from '../../store/store.js';
+import { CliError, tell } from '../report.js';
+import { opened, type Read, readerOf } from './download.js';
+import { type Item, reasons, type Skip, type Source } from './source.js';
+
+const pageKeys = 2_000;
+const groupBytes = 1024 ** 2;
+
+type Words = readonly string[];
+
+interface RedisUrl extends Address {
+  readonly database: number;
+}
+
+/** `tls` applies to `rediss://`. Throws CliError. */
+function parseUrl(text: string, tls: TlsOptions): RedisUrl {
+  try {
+    const url = new URL(text);
+    const database = /^\/?(\d*)\/?$/.exec(url.pathname)?.[1];
+    if (url.hostname !== '' && database !== undefined && url.search === '' && url.hash === '')
+      return {
+        host: url.hostname.replace(/^\[(.*)\]$/, '$1'),
+        port: Number(url.port || 6379),
+        database: Number(database),
+        tls: url.protocol === 'rediss:' ? tls : undefined,
+        user: decodeURIComponent(url.username) || undefined,
+        password: decodeURIComponent(url.password) || process.env.REDISCLI_AUTH || undefined,
+      };
+  } catch {
+    // The error below shows the right form.
+  }
+  const form = 'redis://[user:password@]host[:port][/database], with special characters percent-encoded';
+  throw new CliError(`'${withoutLogin(text)}' is not an address of Redis; it should be ${form}`, 2);
+}
+
+class Redis {
+  readonly #name: string;
+  readonly #socket: Socket;
+  readonly #read: Read;
+
+  private constructor(name: string, socket: Socket) {
+    this.#name = name;
+    this.#socket = socket;
+    this.#read = readerOf(socket);
+  }
+
+  static async open(url: RedisUrl): Promise<Redis> {
+    // Without options of its own, `dial` would use the TLS of the cluster.
+    const { socket, opens } = url.tls ? dial(url) : { socket: connect(url.port, url.host), opens: 'connect' };
+    const redis = new Redis(`Redis at ${formatAddress(url)}`, socket.setNoDelay());
+    await opened(socket, opens).catch((error: Error) => {
+      const reason = whyClosed(error);
+      throw redis.#failed(reason.includes('authority') ? `${reason}; pass --redis-ca` : reason);
+    });
+    const { user, password, database } = url;
+    const login = password === undefined ? [] : [['AUTH', ...(user ? [user] : []), password].map(asBytes)];
+    const select = database === 0 ? [] : [['SELECT', String(database)]];
+    const replies = await redis.ask([...login, ...select, ['SCAN', '0', 'COUNT', '1']]).catch((error: Error) => {
+      throw url.tls ? error : new CliError(`${error.message}; if it speaks TLS, use rediss://`);
+    });
+    for (const reply of replies) redis.expect(reply);
+    return redis;
+  }
+
+  /** Sends the commands together, and resolves with their replies. */
+  async ask(commands: readonly Words[]): Promise<RespValue[]> {
+    this.#socket.write(commands.map(respRequest).join(''), 'latin1');
+    const replies: RespValue[] = [];
+    for (let text = ''; replies.length < commands.length; ) {
+      const bytes = await this.#read().catch((error: Error) => error);
+      if (bytes === undefined || bytes instanceof Error) throw this.#failed(whyClosed(bytes));
+      text += bytes.toString('latin1');
+      if (!'+-:$*'.includes(text[0]!)) throw this.#failed('it does not answer as Redis does');
+      let at = 0;
+      for (let found = respValue(text); found; found = respValue(text, at)) {
+        replies.push(found.value);
+        at = found.end;
+      }
+      text = text.slice(at);
+    }
+    return replies;
+  }
+
+  /** Returns the reply, unless it is an error. */
+  expect(reply: RespValue | undefined): RespValue {
+    if (!(reply instanceof Failure)) return reply ?? null;
+    const advice = '; set REDISCLI_AUTH to its password, and put a user in the address: redis://user@host';
+    throw this.#failed(`${reply.text.replace(/\.$/, '')}${/^(NOAUTH|WRONGPASS)/.test(reply.text) ? advice : ''}`);
+  }
+
+  #failed(reason: string): CliError {
+    return new CliError(`cannot read ${this.#name}: ${reason}`);
+  }
+}
+
+const asBytes = (text: string): string => Buffer.from(text).toString('latin1');
+const isWrongType = (reply: RespValue | undefined): boolean => reply instanceof Failure && /^WRONGTYPE/.test(reply.text);
+
+/** Connects and logs in. The connection ends with the process. */
+export async function redisKeys(text: string, tls: TlsOptions): Promise<Source> {
+  const url = parseUrl(text, tls);
+  const redis = await Redis.open(url);
+  // A user may lack the permission for INFO.
+  const info = String((await redis.ask([['INFO']]))[0]);
+  const isCluster = /^cluster_enabled:1/m.test(info);
+  if (isCluster) tell('this is one node of a Redis Cluster; import each of its masters');
+  const others = [...info.matchAll(/^db(\d+):keys=[1-9]/gm)].filter(([, number]) => Number(number) !== url.database);
+  if (others.length > 0)
+    tell(`this copies database ${url.database}; Redis also has keys in ${others.map(([, n]) => n).join(', ')}`);
+  return scan(redis, isCluster);
+}
+
+async function* scan(redis: Redis, isCluster: boolean): Source {
+  let cursor = '0';
+  do {
+    const [page] = await redis.ask([['SCAN', cursor, 'COUNT', String(pageKeys)]]);
+    const [next, keys] = redis.expect(page) as readonly [string, Words];
+    cursor = next;
+    const { groups, skips } = await sortOut(redis, keys);
+    yield skips;
+    for (const group of groups) yield await fetchGroup(redis, group, isCluster);
+  } while (cursor !== '0');
+}
+
+async function sortOut(redis: Redis, keys: Words): Promise<{ readonly groups: Words[]; readonly skips: Skip[] }> {
+  const lengths = await redis.ask(keys.map((key) => ['STRLEN', key]));
+  const others = keys.filter((_, i) => isWrongType(lengths[i]));
+  const types = (await redis.ask(others.map((key) => ['TYPE', key]))).map((type) => String(redis.expect(type)));
+  const reasonFor = (type: string): string => (type === 'none' || type === 'string' ? reasons.gone : reasons.type(type));
+  const skips = others.map((key, i) => ({ key, skipped: reasonFor(types[i]!) }));
+  const groups: string[][] = [];
+  let bytes = groupBytes;
+  for (const [i, key] of keys.entries()) {
+    if (isWrongType(lengths[i])) continue;
+    const length = Number(redis.expect(lengths[i]));
+    if (length > defaultLimits.maxValue) skips.push({ key, skipped: reasons.longValue });
+    else if (bytes + length < groupBytes) {
+      groups.at(-1)!.push(key);
+      bytes += length;
+    } else {
+      groups.push([key]);
+      bytes = length;
+    }
+  }
+  return { groups, skips };
+}
+
+/** A node of a Redis Cluster refuses an MGET of keys in different slots. */
+async function fetchGroup(redis: Redis, keys: Words, isCluster: boolean): Promise<(Item | Skip)[]> {
+  const reads = isCluster ? keys.map((key) => ['MGET', key]) : [['MGET', ...keys]];
+  // Lifetimes count from the request, so that none becomes longer.
+  const askedMs = Date.now();
+  const replies = await redis.ask([...reads, ...keys.map((key) => ['PTTL', key])]);
+  const values = replies.slice(0, reads.length).flatMap((reply) => redis.expect(reply));
+  return keys.map((key, i) => {
+    const [value, ttlMs] = [values[i], Number(redis.expect(replies[reads.length + i]))];
+    if (typeof value !== 'string' || ttlMs === -2) return { key, skipped: reasons.gone };
+    return { key, value, expiresMs: ttlMs === -1 ? undefined : askedMs + ttlMs };
+  });
+}
