@@ -26,6 +26,12 @@ import type { Page } from './strings.js';
 import { encodeLine, parseReply, type Reply, type Word } from './words.js';
 
 export { type Address, AddressError, defaultAddress, formatAddress, parseAddress } from './address.js';
+export type { Election, Leader } from './coordination/election.js';
+export type { Lease, LeaseKeyOptions, LeaseOptions } from './coordination/lease.js';
+export type { Limit, LimitOptions } from './coordination/limit.js';
+export type { Lock, LockOptions, QueueOptions, Semaphore } from './coordination/lock.js';
+export type { Mirror } from './coordination/mirror.js';
+export type { WatchEvent, WatchOptions } from './coordination/watch.js';
 export type { CallOptions, Fence } from './core/core.js';
 export { DistributedError, type ErrorCode } from './core/errors.js';
 export type { Atomic, AtomicResult, Condition } from './db/atomic.js';

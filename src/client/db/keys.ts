@@ -1,4 +1,5 @@
 /** The calls that a space and a transaction have in common. */
+import { isLockKey } from '../coordination/keys.js';
 import type { CallOptions } from '../core/core.js';
 import { DistributedError } from '../core/errors.js';
 import type { Answer } from '../core/reply.js';
@@ -107,11 +108,12 @@ export class Keys<T, In = T> {
       const { entries, next } = page as { entries: [Buffer, Buffer][]; next: Buffer | null };
       for (const [bytes, value] of entries) {
         const key = bytes.toString('utf8', skipped);
+        if (isLockKey(key)) continue;
+        left--;
         yield { key, value: this.#codec.decode(value, key) };
       }
       // As the end of a range, the empty key would mean no end.
       if (next === null || next.length === 0) return;
-      left -= entries.length;
       if (isReverse) to = next;
       else from = next;
     }

@@ -1,4 +1,18 @@
 /** The keys with one prefix, whose values have one type. */
+import { Election } from '../coordination/election.js';
+import { type Lease, type LeaseKeyOptions, lease } from '../coordination/lease.js';
+import { type Limit, type LimitOptions, limit } from '../coordination/limit.js';
+import {
+  type Lock,
+  type LockOptions,
+  Queue,
+  type QueueOptions,
+  type Semaphore,
+  semaphore,
+  type WorkArguments,
+} from '../coordination/lock.js';
+import { type Mirror, mirror } from '../coordination/mirror.js';
+import { type WatchEvent, type WatchOptions, watch } from '../coordination/watch.js';
 import type { CallOptions, Fence } from '../core/core.js';
 import { checkInteger, checkOptions, checkString, fenceOf } from './arguments.js';
 import { Atomic } from './atomic.js';
@@ -66,6 +80,50 @@ export class Space<T, In = T> extends Keys<T, In> {
   /** Begins a conditional write of several keys: `atomic().check(…).set(…).commit()`. */
   atomic(): Atomic<In> {
     return new Atomic(this.scope);
+  }
+
+  /** Yields the keys that begin with `prefix`, then every change of them. */
+  watch(prefix = '', options?: WatchOptions): AsyncIterableIterator<WatchEvent<T>> {
+    return watch(this.scope, prefix, options);
+  }
+
+  /** A read-only Map of the keys that begin with `prefix`, which stays current. */
+  mirror(prefix = '', options?: CallOptions): Promise<Mirror<T>> {
+    return mirror(this.scope, prefix, options);
+  }
+
+  /** Waits for a lock, which the client renews until it is released. */
+  lock(name: string, options?: LockOptions): Promise<Lock> {
+    return new Queue(this.scope, 'lock', name).acquire('lock', options);
+  }
+
+  /** Resolves with undefined if the lock is taken. */
+  tryLock(name: string, options?: LockOptions): Promise<Lock | undefined> {
+    return new Queue(this.scope, 'lock', name).tryAcquire('tryLock', options);
+  }
+
+  /** Runs `work` with a lock, and releases it. Rejects with the code `lock-lost` if it was lost before `work` ended. */
+  withLock<R>(name: string, ...args: WorkArguments<R>): Promise<R> {
+    return new Queue(this.scope, 'lock', name).with('withLock', ...args);
+  }
+
+  /** A lock that `permits` holders can have at once. */
+  semaphore(name: string, permits: number, options?: QueueOptions): Semaphore {
+    return semaphore(this.scope, name, permits, options);
+  }
+
+  election(name: string, options?: QueueOptions): Election {
+    return new Election(this.scope, name, options);
+  }
+
+  /** Sets a key that goes when this process does. */
+  lease(key: string, value: In, options?: LeaseKeyOptions): Promise<Lease> {
+    return lease(this.scope, key, value, options);
+  }
+
+  /** Counts a call, and tells whether its window allows it. */
+  limit(key: string, options: LimitOptions): Promise<Limit> {
+    return limit(this.scope, key, options);
   }
 }
 

@@ -1,0 +1,262 @@
+/**
+ * The changes of the cluster, for all watches, mirrors and waiting locks of one client, over one connection.
+ *
+ * Concept: each `Subscription` has prefixes and a cursor. The feed polls in rounds. Subscriptions that are up to date
+ * share one `CHANGES`, from the lowest of their cursors on, and each drops what it already has. A subscription that is
+ * far behind is polled *apart*, by a command of its own in the same round, until it has caught up. So is each member of
+ * a shared poll that failed: only then does the error tell whose prefix is denied, or whose history is gone.
+ *
+ * Invariants:
+ * - A subscription has received exactly the changes of its prefixes up to its cursor, and only whole revisions.
+ * - A subscription whose buffer is full is not polled. The ring of the nodes holds its changes meanwhile.
+ */
+import { onAbort } from '../core/abort.js';
+import type { Channel, Core } from '../core/core.js';
+import { hasCode } from '../core/errors.js';
+import type { Answer } from '../core/reply.js';
+
+/** A buffer is full at this size. It may exceed it by one reply, or one transaction. */
+const maxBufferBytes = 1 << 20;
+/** What a buffered change is taken to cost besides its key and value. */
+const changeBytes = 256;
+const longWaitMs = 30_000;
+/** The wait while a subscription needs to reach a revision, even if its prefixes are quiet. */
+const shortWaitMs = 10;
+
+export interface Change {
+  /** `flush` has no key, and concerns every prefix. */
+  readonly type: 'set' | 'delete' | 'expire' | 'flush';
+  readonly key: string;
+  readonly value: Buffer | undefined;
+  readonly revision: number;
+}
+
+type Row = readonly [type: Buffer, key: Buffer, value: Buffer | null, revision: number];
+interface Reply {
+  readonly revision: number;
+  readonly changes: readonly Row[];
+  readonly skip?: number;
+}
+
+export interface SubscriptionOptions {
+  /** No prefix may begin with another. */
+  readonly prefixes: readonly string[];
+  readonly after: number;
+  /** Ends the subscription with its reason. */
+  readonly signal: AbortSignal;
+  /** Whether to ask the other nodes before it fails with `compacted`. */
+  readonly triesAllNodes?: boolean;
+  /** Whether the first change is all that matters. */
+  readonly isOnce?: boolean;
+}
+
+export class Subscription {
+  readonly options: SubscriptionOptions;
+  cursor: number;
+  isApart = false;
+  /** The number of nodes in a row that lacked its history. */
+  misses = 0;
+  readonly #feed: Feed;
+  #stopListening = (): void => {};
+  #buffer: Change[] = [];
+  #bytes = 0;
+  /** The revision at which `take` returns even without a change. */
+  #goal = Number.POSITIVE_INFINITY;
+  #failure: { readonly error: unknown } | undefined;
+  #wake = (): void => {};
+
+  constructor(core: Core, options: SubscriptionOptions) {
+    const { signal, after } = options;
+    signal.throwIfAborted();
+    this.options = options;
+    this.cursor = after;
+    this.#feed = Feed.of(core);
+    this.#stopListening = onAbort(signal, () => this.close(signal.reason));
+    this.#feed.add(this);
+  }
+
+  get isFull(): boolean {
+    return this.#bytes >= (this.options.isOnce ? 1 : maxBufferBytes);
+  }
+
+  get hasGoal(): boolean {
+    return this.#goal !== Number.POSITIVE_INFINITY && this.cursor < this.#goal;
+  }
+
+  /**
+   * Waits for a change, or until the cursor has reached `goal`. Returns all changes that it has not returned before,
+   * and the revision up to which they are complete. Rejects only after the changes that came before the failure.
+   */
+  async take(goal = Number.POSITIVE_INFINITY): Promise<{ changes: readonly Change[]; revision: number }> {
+    this.#goal = goal;
+    if (this.hasGoal) this.#feed.interrupt();
+    while (this.#buffer.length === 0 && this.cursor < goal) {
+      if (this.#failure) throw this.#failure.error;
+      await new Promise<void>((resolve) => {
+        this.#wake = resolve;
+      });
+    }
+    const taken = { changes: this.#buffer, revision: this.cursor };
+    const resumes = this.isFull && !this.#failure && !this.options.isOnce;
+    this.#buffer = [];
+    this.#bytes = 0;
+    if (resumes) this.#feed.add(this);
+    if (this.options.isOnce) this.close();
+    return taken;
+  }
+
+  push(change: Change): void {
+    if (change.revision <= this.cursor) return;
+    // A copy, because the value is a part of a reply that may be far larger.
+    this.#buffer.push({ ...change, value: change.value && Buffer.from(change.value) });
+    this.#bytes += changeBytes + change.key.length + (change.value?.length ?? 0);
+  }
+
+  advance(revision: number): void {
+    this.cursor = Math.max(this.cursor, revision);
+    this.misses = 0;
+    if (this.#buffer.length > 0 || this.cursor >= this.#goal) this.#wake();
+  }
+
+  /** `take` rejects with `error` from now on, once the buffer is empty. */
+  close(error?: unknown): void {
+    this.#failure ??= { error };
+    this.#stopListening();
+    this.#feed.remove(this);
+    this.#wake();
+  }
+}
+
+const feeds = new WeakMap<Core, Feed>();
+
+class Feed {
+  readonly #channel: Channel;
+  readonly #subscriptions = new Set<Subscription>();
+  /** The revision from which the shared poll last asked. A cursor below it would take the others back. */
+  #floor = 0;
+  #isRunning = false;
+  #isWaiting = false;
+  #mustMove = false;
+
+  private constructor(core: Core) {
+    this.#channel = core.channel();
+  }
+
+  static of(core: Core): Feed {
+    if (!feeds.has(core)) feeds.set(core, new Feed(core));
+    return feeds.get(core)!;
+  }
+
+  /** Polls for a subscription that is new, or no longer full. */
+  add(subscription: Subscription): void {
+    this.#subscriptions.add(subscription);
+    subscription.isApart ||= subscription.cursor < this.#floor;
+    if (this.#isRunning) this.interrupt();
+    else void this.#run();
+  }
+
+  remove(subscription: Subscription): void {
+    this.#subscriptions.delete(subscription);
+  }
+
+  /** Ends the wait of the present round. Its poll gets the error, if there is one. */
+  interrupt(): void {
+    if (this.#isWaiting) this.#channel.poll(['PING']).catch(() => {});
+    this.#isWaiting = false;
+  }
+
+  async #run(): Promise<void> {
+    this.#isRunning = true;
+    for (;;) {
+      const open = [...this.#subscriptions].filter(({ isFull }) => !isFull);
+      const apart = open.filter(({ isApart }) => isApart);
+      const shared = open.filter(({ isApart }) => !isApart);
+      this.#floor = shared.length > 0 ? lowestCursor(shared) : 0;
+      if (open.length === 0) break;
+      const waitMs = apart.length > 0 ? 0 : shared.some(({ hasGoal }) => hasGoal) ? shortWaitMs : longWaitMs;
+      const polls = apart.map((subscription) => this.#poll([subscription], 0));
+      if (shared.length > 0) polls.push(this.#poll(shared, waitMs));
+      this.#isWaiting = waitMs === longWaitMs;
+      await Promise.all(polls);
+      this.#isWaiting = false;
+      if (this.#mustMove) this.#channel.move();
+      this.#mustMove = false;
+    }
+    this.#isRunning = false;
+  }
+
+  async #poll(group: readonly Subscription[], waitMs: number): Promise<void> {
+    const audience = new Audience(group);
+    try {
+      const { revision, changes } = await this.#ask(lowestCursor(group), audience.prefixes, waitMs);
+      for (const row of changes) audience.deliver(row);
+      for (const subscription of group) {
+        subscription.advance(revision);
+        if (revision >= this.#floor || changes.length === 0) subscription.isApart = false;
+      }
+    } catch (error) {
+      // With more prefixes than a command may have, each would succeed apart, and all would fail together again.
+      if (group.length === 1 || hasCode(error, 'too-large')) this.#fail(group.at(-1)!, error);
+      else for (const subscription of group) subscription.isApart = true;
+    }
+  }
+
+  #fail(subscription: Subscription, error: unknown): void {
+    subscription.isApart = true;
+    const mayBeElsewhere = hasCode(error, 'compacted') && subscription.options.triesAllNodes;
+    if (mayBeElsewhere && ++subscription.misses < this.#channel.nodes) this.#mustMove = true;
+    else subscription.close(error);
+  }
+
+  /** Returns whole revisions only. The beginning of a further one is dropped, and comes again with the next round. */
+  async #ask(after: number, prefixes: readonly string[], waitMs: number): Promise<Reply> {
+    const poll = async (...options: readonly string[]): Promise<Reply> =>
+      replyOf(await this.#channel.poll(['CHANGES', 'AFTER', `${after}`, ...options, ...prefixes]));
+    // WAIT is always given, so that a prefix cannot be taken for an option.
+    let reply = await poll('WAIT', `${waitMs}`);
+    let rows = reply.changes;
+    while (reply.skip !== undefined && reply.revision === after) {
+      reply = await poll('SKIP', `${reply.skip}`, 'WAIT', '0');
+      rows = rows.concat(reply.changes);
+    }
+    const { revision, skip } = reply;
+    return { revision, changes: skip === undefined ? rows : rows.filter((row) => row[3] <= revision) };
+  }
+}
+
+const replyOf = (answer: Answer): Reply => answer as unknown as Reply;
+
+const lowestCursor = (group: readonly Subscription[]): number =>
+  group.reduce((lowest, { cursor }) => Math.min(lowest, cursor), Number.POSITIVE_INFINITY);
+
+/** Finds the subscriptions that a change concerns, with one look-up for each length of a prefix. */
+class Audience {
+  readonly #all: readonly Subscription[];
+  readonly #byPrefix = new Map<string, Subscription[]>();
+  readonly #lengths = new Set<number>();
+
+  constructor(group: readonly Subscription[]) {
+    this.#all = group;
+    for (const subscription of group)
+      for (const prefix of subscription.options.prefixes) {
+        if (!this.#byPrefix.get(prefix)?.push(subscription)) this.#byPrefix.set(prefix, [subscription]);
+        this.#lengths.add(prefix.length);
+      }
+  }
+
+  get prefixes(): string[] {
+    return [...this.#byPrefix.keys()];
+  }
+
+  deliver(row: Row): void {
+    const type = row[0].toString() as Change['type'] | 'touch';
+    if (type === 'touch') return;
+    const key = row[1].toString();
+    const change = { type, key, value: row[2] ?? undefined, revision: row[3] };
+    if (type === 'flush') for (const subscription of this.#all) subscription.push(change);
+    else
+      for (const length of this.#lengths)
+        if (length <= key.length)
+          for (const subscription of this.#byPrefix.get(key.slice(0, length)) ?? []) subscription.push(change);
+  }
+}

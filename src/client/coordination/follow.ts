@@ -1,0 +1,110 @@
+/**
+ * The keys of a prefix through time: their state at one revision, then every change. Watches, mirrors and observers of
+ * elections are views of this.
+ */
+import type { CallOptions, Core } from '../core/core.js';
+import { hasCode } from '../core/errors.js';
+import { endOf } from '../db/keys.js';
+import { type Change, Subscription } from './feed.js';
+import type { Wait } from './wait.js';
+
+export interface Update {
+  /** True: `changes` set all keys that exist, and replace what was known. False: they are whole revisions. */
+  readonly isState: boolean;
+  readonly changes: readonly Change[];
+  /** Nothing up to this revision is missing. */
+  readonly revision: number;
+}
+
+interface Page {
+  readonly revision: number;
+  readonly entries: readonly (readonly [key: Buffer, value: Buffer, revision: number])[];
+  readonly next: Buffer | null;
+}
+
+/** The keys of a prefix, page by page. Each page is of a revision of its own. */
+export async function* pagesOf(core: Core, prefix: string, options: CallOptions): AsyncGenerator<Page> {
+  const end = endOf(Buffer.from(prefix));
+  for (let from: string | Buffer | null = prefix; from !== null; ) {
+    const page = (await core.read(['RANGE', from, end, 'REVISIONS'], options)) as unknown as Page;
+    yield page;
+    from = page.next;
+  }
+}
+
+/** Applies changes to keys. */
+export function apply(keys: Map<string, Change>, changes: readonly Change[]): void {
+  for (const change of changes) {
+    if (change.type === 'set') keys.set(change.key, change);
+    else if (change.type === 'flush') keys.clear();
+    else keys.delete(change.key);
+  }
+}
+
+/** A state that is put together from pages of different revisions, and from all changes since the first page. */
+class Assembly {
+  readonly keys = new Map<string, Change>();
+  /** For these keys the changes know better than a page, which may be older or newer. After a flush: for all. */
+  #changed: Set<string> | 'all' = new Set();
+
+  addPage({ entries }: Page): void {
+    for (const [bytes, value, revision] of entries) {
+      const key = bytes.toString();
+      if (this.#changed !== 'all' && !this.#changed.has(key))
+        this.keys.set(key, { type: 'set', key, value: Buffer.from(value), revision });
+    }
+  }
+
+  addChanges(changes: readonly Change[]): void {
+    apply(this.keys, changes);
+    for (const { type, key } of changes) {
+      if (type === 'flush') this.#changed = 'all';
+      else if (this.#changed !== 'all') this.#changed.add(key);
+    }
+  }
+}
+
+/**
+ * Yields the state, unless `after` is given, and then changes. Yields the state again whenever the history is gone.
+ * `triesAllNodes`: whether the history is worth asking the other nodes for.
+ */
+export async function* follow(
+  core: Core,
+  prefix: string,
+  wait: Wait,
+  { after, triesAllNodes = false }: { readonly after?: number | undefined; readonly triesAllNodes?: boolean } = {},
+): AsyncGenerator<Update> {
+  let subscription: Subscription | undefined;
+  const subscribe = (after: number): Subscription =>
+    new Subscription(core, { prefixes: [prefix], after, signal: wait.signal, triesAllNodes });
+
+  /** Takes changes while it reads pages, because a long listing may outlast the history. */
+  async function load(): Promise<Update> {
+    const state = new Assembly();
+    let newest = 0;
+    for await (const page of pagesOf(core, prefix, wait.options)) {
+      subscription ??= subscribe(page.revision);
+      newest = Math.max(newest, page.revision);
+      state.addPage(page);
+      state.addChanges((await subscription.take(0)).changes);
+    }
+    for (;;) {
+      const { changes, revision } = await subscription!.take(newest);
+      state.addChanges(changes);
+      if (revision >= newest) return { isState: true, changes: [...state.keys.values()], revision };
+    }
+  }
+
+  for (let from = after; ; from = undefined) {
+    try {
+      if (from === undefined) yield await load();
+      else subscription = subscribe(from);
+      for (;;) yield { isState: false, ...(await subscription!.take()) };
+    } catch (error) {
+      if (!hasCode(error, 'compacted')) throw error;
+    } finally {
+      subscription?.close();
+      subscription = undefined;
+    }
+  }
+}

@@ -1,0 +1,36 @@
+/**
+ * The keys of locks, semaphores and elections. Each attempt writes one key of its own:
+ *
+ *     key     name, a zero byte, "lock:", 24 random hexadecimal digits
+ *     value   the revision of that write as 16 decimal digits (the stamp), then a candidate's value
+ *
+ * No name has a zero byte, so the keys of one name never begin with the prefix of another.
+ */
+import type { Core } from '../core/core.js';
+import { checkString } from '../db/arguments.js';
+
+const stampDigits = 16;
+const lockKey = /\0lock:[0-9a-f]{24}$/;
+
+/** Listings, watches and mirrors leave these keys out: they are no values of their space. */
+export const isLockKey = (key: string): boolean => lockKey.test(key);
+
+/** The prefix of the keys of a lock. Throws TypeError for a name that is not allowed. */
+export function queueOf(space: string, name: string): string {
+  if (checkString('name', name) === '' || (space + name).includes('\0'))
+    throw new TypeError('name must not be empty, and must not contain a zero byte');
+  return `${space}${name}\0lock:`;
+}
+
+/** A key is never used twice: the late deletion of an earlier attempt would release a later one. */
+export function newKey(core: Core, queue: string): string {
+  const digits = (): string =>
+    Math.floor(core.random() * 2 ** 32)
+      .toString(16)
+      .padStart(8, '0');
+  return queue + digits() + digits() + digits();
+}
+
+export const stamped = (stamp: number, suffix: string): string => `${stamp}`.padStart(stampDigits, '0') + suffix;
+export const stampOf = (value: Buffer): number => Number(value.toString('latin1', 0, stampDigits));
+export const suffixOf = (value: Buffer): string => value.toString('utf8', stampDigits);

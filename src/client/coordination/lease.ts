@@ -1,0 +1,208 @@
+/**
+ * A key with a lifetime that this client renews: the whole of a lease, and the base of a lock.
+ *
+ * Invariant: while `held` is true, the key has not expired. The cluster counts a lifetime from when it applies a write.
+ * The client counts from before it first sent that write, because a write that is sent again returns the stored answer,
+ * and it leaves a margin for clocks that run at different speeds.
+ */
+import { onAbort } from '../core/abort.js';
+import type { CallOptions, Core, Fence } from '../core/core.js';
+import { DistributedError, hasCode } from '../core/errors.js';
+import type { Timer } from '../core/platform.js';
+import type { Answer } from '../core/reply.js';
+import { checkInteger, checkOptions, checkString, checkTtl } from '../db/arguments.js';
+import type { Scope } from '../db/codecs.js';
+import { isSet } from '../db/keys.js';
+import type { Word } from '../words.js';
+import { maxTimerMs } from './wait.js';
+
+const defaultTtlMs = 10_000;
+/** A shorter lifetime would often be over before the reply to its write. */
+const minTtlMs = 100;
+/** Parts of the lifetime: that which the client relies on, that before a renewal, and that between failed renewals. */
+const trusted = 0.9;
+const renewal = 1 / 3;
+const repetition = 1 / 10;
+
+export interface Lease extends Fence {
+  /** The complete key, with the prefix of its space. */
+  readonly key: string;
+  /** Whether the lifetime still runs, by this process's clock at this moment. Once false, it stays false. */
+  readonly held: boolean;
+  /** Aborts when it is lost or released, or the client ends. It is late in a process that was paused. */
+  readonly signal: AbortSignal;
+  /** Stops renewing, and deletes the key. False: it had been lost before. */
+  release(options?: CallOptions): Promise<boolean>;
+}
+
+export interface LeaseOptions extends CallOptions {
+  /** How long the key outlives its process. Default: 10,000. */
+  readonly ttlMs?: number | undefined;
+}
+
+export interface LeaseKeyOptions extends LeaseOptions {
+  /** Rejects with the code `lock-taken` if the key exists. */
+  readonly ifAbsent?: boolean | undefined;
+}
+
+export const ttlOf = ({ ttlMs = defaultTtlMs }: LeaseOptions): number =>
+  checkTtl(checkInteger('ttlMs', ttlMs, minTtlMs));
+
+/** Whether the conditions of an ATOMIC held. */
+export const hasWritten = (answer: Answer): answer is { readonly revision: number } =>
+  !('failed' in (answer as object));
+
+export interface Grant {
+  readonly key: string;
+  readonly value: Word;
+  readonly ttlMs: number;
+  /** The time before the write was first sent. */
+  readonly sentMs: number;
+  /** For messages, such as `lock "report"`. */
+  readonly title: string;
+}
+
+export class RenewedKey implements Lease {
+  readonly #core: Core;
+  readonly #grant: Grant;
+  readonly #controller = new AbortController();
+  readonly key: string;
+  readonly value: Word;
+  #validUntilMs = 0;
+  #timer: Timer | undefined;
+  #stopListening = (): void => {};
+  #released: Promise<boolean> | undefined;
+  /** Why the last renewal failed. */
+  #cause: unknown;
+
+  constructor(core: Core, grant: Grant) {
+    this.#core = core;
+    this.#grant = grant;
+    this.key = grant.key;
+    this.value = grant.value;
+    this.#extend(grant.sentMs);
+    const ended = (): void => void this.#release(core.signal.reason).catch(() => {});
+    if (core.signal.aborted) ended();
+    else this.#stopListening = onAbort(core.signal, ended);
+  }
+
+  get signal(): AbortSignal {
+    return this.#controller.signal;
+  }
+
+  get held(): boolean {
+    if (!this.signal.aborted && this.#core.now() >= this.#validUntilMs) this.#lapse();
+    return !this.signal.aborted;
+  }
+
+  release(options?: CallOptions): Promise<boolean> {
+    checkOptions('release', options);
+    if (!this.held) return this.#released ?? Promise.resolve(false);
+    return this.#release(this.#error('was released'), options);
+  }
+
+  /**
+   * Called when the key may outlive this object. A lease leaves it to expire: by now it may be that of another lease,
+   * with the same value.
+   */
+  protected abandon(): void {}
+
+  #release(reason: DistributedError, options?: CallOptions): Promise<boolean> {
+    // Listeners stop their work before the deletion is sent. One of them may call `release`.
+    const { promise, resolve } = deferred<boolean>();
+    this.#released = promise;
+    this.#end(reason);
+    resolve(
+      this.#core.write(['DELEX', this.key, 'IFEQ', this.value], options).then(
+        (deleted) => deleted === 1,
+        (error) => {
+          this.abandon();
+          throw error;
+        },
+      ),
+    );
+    return promise;
+  }
+
+  #extend(sentMs: number): void {
+    const { ttlMs } = this.#grant;
+    this.#cause = undefined;
+    this.#validUntilMs = sentMs + ttlMs * trusted;
+    this.#at(sentMs + ttlMs * renewal, () => void this.#renew());
+  }
+
+  async #renew(): Promise<void> {
+    if (!this.held) return;
+    const { key, value, ttlMs } = this.#grant;
+    const sentMs = this.#core.now();
+    this.#at(this.#validUntilMs, () => this.#lapse());
+    try {
+      const words = ['ATOMIC', 'IFVALUE', key, value, 'PEXPIRE', key, `${ttlMs}`];
+      const answer = await this.#core.write(words, { timeoutMs: Math.max(1, this.#validUntilMs - sentMs) });
+      if (!this.held) return;
+      if (hasWritten(answer)) this.#extend(sentMs);
+      else this.#end(this.#error('is lost: its key has expired, or was deleted or overwritten'));
+    } catch (error) {
+      this.#cause = error;
+      const nextMs = Math.min(this.#core.now() + ttlMs * repetition, this.#validUntilMs);
+      if (this.held) this.#at(nextMs, () => void this.#renew());
+    }
+  }
+
+  #at(timeMs: number, callback: () => void): void {
+    this.#timer?.cancel();
+    this.#timer = this.#core.after(Math.min(maxTimerMs, Math.max(0, timeMs - this.#core.now())), callback);
+  }
+
+  #lapse(): void {
+    this.#end(this.#error(`is lost: it was not renewed within its ${this.#grant.ttlMs} ms`));
+    this.abandon();
+  }
+
+  #end(reason: DistributedError): void {
+    this.#timer?.cancel();
+    this.#stopListening();
+    this.#controller.abort(reason);
+  }
+
+  #error(what: string): DistributedError {
+    const options = this.#cause === undefined ? {} : { cause: this.#cause };
+    return new DistributedError('lock-lost', `${this.#grant.title} ${what}`, options);
+  }
+}
+
+function deferred<T>(): { promise: Promise<T>; resolve: (value: Promise<T>) => void } {
+  let resolve: (value: Promise<T>) => void = () => {};
+  const promise = new Promise<T>((settle) => {
+    resolve = settle;
+  });
+  return { promise, resolve };
+}
+
+/** Deletes a key that only this client ever writes. It goes on trying, because no key expires without a leader. */
+export function discard(core: Core, key: string): void {
+  core.write(['DEL', key]).catch((error) => {
+    if (hasCode(error, 'unreachable', 'timeout', 'session') && !core.signal.aborted) discard(core, key);
+  });
+}
+
+export function lease<T, In>(
+  { core, prefix, codec }: Scope<T, In>,
+  name: string,
+  content: In,
+  options: LeaseKeyOptions = {},
+): Promise<Lease> {
+  const key = prefix + checkString('key', name);
+  const encoded = codec.encode(content);
+  // The caller may reuse its bytes.
+  const value = typeof encoded === 'string' ? encoded : Buffer.from(encoded as Uint8Array);
+  checkOptions('lease', options, 'ttlMs', 'ifAbsent');
+  const { signal, timeoutMs } = options;
+  const ifAbsent = isSet('ifAbsent', options.ifAbsent);
+  const grant = { key, value, ttlMs: ttlOf(options), sentMs: core.now(), title: `the lease of ${JSON.stringify(key)}` };
+  const words = ['ATOMIC', ...(ifAbsent ? ['IFREV', key, '0'] : []), 'SETPX', key, value, `${grant.ttlMs}`];
+  return core.write(words, { signal, timeoutMs }).then((answer) => {
+    if (!hasWritten(answer)) throw new DistributedError('lock-taken', `the key ${JSON.stringify(key)} exists`);
+    return new RenewedKey(core, grant);
+  });
+}

@@ -1,0 +1,42 @@
+/** A rate limit with fixed windows: a counter that expires. The first call begins a window. */
+import type { CallOptions } from '../core/core.js';
+import { checkInteger, checkNames, checkOptions, checkString } from '../db/arguments.js';
+import type { Place } from './lock.js';
+
+/** The longest lifetime that a node accepts. */
+const maxWindowMs = 1e13;
+
+export interface LimitOptions extends CallOptions {
+  /** What a window allows. */
+  readonly max: number;
+  readonly windowMs: number;
+  /** What this call counts, whether it is allowed or not. Default: 1. */
+  readonly cost?: number | undefined;
+}
+
+export interface Limit {
+  readonly allowed: boolean;
+  /** What the window still allows. */
+  readonly remaining: number;
+  /** The time until the window ends. */
+  readonly resetMs: number;
+}
+
+export function limit({ core, prefix }: Place, name: string, options: LimitOptions): Promise<Limit> {
+  const key = prefix + checkString('key', name);
+  checkNames('limit', options, ['max', 'windowMs', 'cost', 'signal', 'timeoutMs']);
+  checkOptions('limit', options, 'max', 'windowMs', 'cost');
+  const { max, windowMs, cost = 1, signal, timeoutMs } = options;
+  checkInteger('max', max, 0);
+  checkInteger('windowMs', windowMs, 1, maxWindowMs);
+  checkInteger('cost', cost, 1);
+  const counting = core.write(['INCR', key, `${cost}`, 'PX', `${windowMs}`], { signal, timeoutMs });
+  // The call has been counted even if this read fails, so its error must not say that nothing happened.
+  const timing = core.read(['PTTL', key], { signal, timeoutMs }).then(Number, () => windowMs);
+  return Promise.all([counting.then(Number), timing]).then(async ([count, leftMs]) => {
+    // A counter that was written without a lifetime would refuse for ever.
+    if (leftMs === -1) await core.write(['PEXPIRE', key, `${windowMs}`], { signal, timeoutMs }).catch(() => {});
+    const resetMs = leftMs === -1 ? windowMs : Math.max(0, leftMs);
+    return { allowed: count <= max, remaining: Math.max(0, max - count), resetMs };
+  });
+}

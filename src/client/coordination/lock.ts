@@ -1,0 +1,250 @@
+/**
+ * Locks, semaphores and elections are one mechanism: a queue of keys, ordered by their stamps (keys.ts).
+ *
+ * Concept: an attempt writes its key and, in the same packet, lists the queue. It holds if fewer than `permits` keys
+ * have a lower stamp. Otherwise it waits for a change of the keys just before its own, and lists the queue again.
+ *
+ * Invariants:
+ * - A new key gets a higher stamp than all before it, so the keys before a given one only become fewer. Therefore an
+ *   attempt that holds does so as long as its key exists, which is all that a fence checks. For the same reason a
+ *   listing of several pages can err only by showing a key that has just gone.
+ * - An attempt holds only if the listing has its own key too, which may have expired while it waited.
+ * - Every key that is written is deleted, unless the client loses the cluster for good. Then it expires.
+ */
+import { onAbort } from '../core/abort.js';
+import type { CallOptions, Core } from '../core/core.js';
+import { DistributedError, hasCode } from '../core/errors.js';
+import { checkInteger, checkNames, checkOptions, wrong } from '../db/arguments.js';
+import { Subscription } from './feed.js';
+import { pagesOf } from './follow.js';
+import { newKey, queueOf, stamped, stampOf } from './keys.js';
+import { discard, type Grant, hasWritten, type Lease, type LeaseOptions, RenewedKey, ttlOf } from './lease.js';
+import { unreachable, Wait } from './wait.js';
+
+/** A waiter that would have to watch more keys than this watches the whole queue. */
+const maxWatchedKeys = 64;
+
+export interface Lock extends Lease {
+  /** Higher than the token of every attempt that was queued before, under any name. */
+  readonly token: number;
+}
+
+/** `signal` and `timeoutMs` end the wait. They have no effect on a lock that is held. */
+export type LockOptions = LeaseOptions;
+
+export interface Semaphore {
+  /** Waits for a permit. */
+  acquire(options?: LockOptions): Promise<Lock>;
+  /** Undefined if all permits are taken. */
+  tryAcquire(options?: LockOptions): Promise<Lock | undefined>;
+  /** Runs `work` with a permit, and releases it. Rejects with `lock-lost` if it was lost before `work` ended. */
+  withPermit<R>(...args: WorkArguments<R>): Promise<R>;
+}
+
+type Work<R> = (lock: Lock) => R | Promise<R>;
+export type WorkArguments<R> = [work: Work<R>] | [options: LockOptions, work: Work<R>];
+/** The part of a space that locks need. */
+export interface Place {
+  readonly core: Core;
+  readonly prefix: string;
+}
+
+class Attempt extends RenewedKey implements Lock {
+  readonly token: number;
+  readonly #core: Core;
+
+  constructor(core: Core, grant: Grant, token: number) {
+    super(core, grant);
+    this.token = token;
+    this.#core = core;
+  }
+
+  protected override abandon(): void {
+    discard(this.#core, this.key);
+  }
+}
+
+interface Listing {
+  readonly stamps: ReadonlyMap<string, number>;
+  /** That of the first page. */
+  readonly revision: number;
+}
+
+/** In the order of their stamps. */
+const keysBefore = (stamps: Listing['stamps'], token: number): string[] =>
+  [...stamps]
+    .filter(([, stamp]) => stamp < token)
+    .sort((a, b) => a[1] - b[1])
+    .map(([key]) => key);
+
+export class Queue {
+  readonly prefix: string;
+  readonly #core: Core;
+  readonly #title: string;
+  readonly #permits: number;
+  readonly #ttlMs: number;
+
+  constructor({ core, prefix }: Place, kind: string, name: string, permits = 1, defaults: LeaseOptions = {}) {
+    this.prefix = queueOf(prefix, name);
+    this.#core = core;
+    this.#title = `the ${kind} ${JSON.stringify(prefix + name)}`;
+    this.#permits = checkInteger('permits', permits, 1);
+    checkNames(kind, defaults, ['ttlMs']);
+    this.#ttlMs = ttlOf(defaults);
+  }
+
+  /** `onWait` gets the means to end the wait. */
+  acquire(method: string, options: LockOptions = {}, suffix = '', onWait?: (wait: Wait) => void): Promise<Lock> {
+    const ttlMs = this.#ttlOf(method, options);
+    let isQueued = false;
+    const wait = new Wait(this.#core, options, () =>
+      isQueued ? new DistributedError('lock-taken', `${this.#title} is still taken`) : this.#unreachable(),
+    );
+    onWait?.(wait);
+    return wait.run(async () => {
+      for (;;) {
+        isQueued = false;
+        const attempt = await this.#attempt(ttlMs, suffix, wait, (attempt, before, revision) => {
+          isQueued = true;
+          return this.#change(attempt, before, revision, wait);
+        });
+        if (attempt?.held) return attempt;
+      }
+    });
+  }
+
+  tryAcquire(method: string, options: LockOptions = {}): Promise<Lock | undefined> {
+    const ttlMs = this.#ttlOf(method, options);
+    const { signal, timeoutMs = this.#core.timeoutMs } = options;
+    const wait = new Wait(this.#core, { signal, timeoutMs }, () => this.#unreachable());
+    return wait.run(async () => {
+      for (let isTaken = false; !isTaken; ) {
+        const attempt = await this.#attempt(ttlMs, '', wait, async (attempt) => {
+          isTaken = true;
+          // Until its key is gone, this attempt would make the lock look taken to others.
+          await attempt.release(wait.options).catch(() => {});
+        });
+        if (attempt?.held) return attempt;
+      }
+      return undefined;
+    });
+  }
+
+  with<R>(method: string, ...args: WorkArguments<R>): Promise<R> {
+    const [options, work] = args.length === 1 ? [undefined, args[0]] : args;
+    if (typeof work !== 'function') throw wrong(`the last argument of ${method}`, 'a function', work);
+    return this.acquire(method, options).then((lock) => this.#runWith(lock, work));
+  }
+
+  async #runWith<R>(lock: Lock, work: Work<R>): Promise<R> {
+    let result: R;
+    try {
+      result = await work(lock);
+    } catch (error) {
+      await lock.release().catch(() => {});
+      throw error;
+    }
+    if (!lock.held && this.#core.signal.aborted) throw lock.signal.reason;
+    // A release that fails goes on in the background, and the work was done under the lock.
+    if (await lock.release().catch(() => true)) return result;
+    throw new DistributedError('lock-lost', `${this.#title} was lost before the work had ended`, { definite: false });
+  }
+
+  #ttlOf(method: string, options: LockOptions): number {
+    checkOptions(method, options, 'ttlMs');
+    return ttlOf({ ttlMs: options.ttlMs === undefined ? this.#ttlMs : options.ttlMs });
+  }
+
+  #unreachable(): DistributedError {
+    return unreachable(`${this.#title} was not acquired`);
+  }
+
+  /** Returns the attempt if it holds, and undefined if it has lost its key. Calls `blocked` until one of both is so. */
+  async #attempt(
+    ttlMs: number,
+    suffix: string,
+    wait: Wait,
+    blocked: (attempt: Attempt, before: readonly string[], revision: number) => Promise<void>,
+  ): Promise<Attempt | undefined> {
+    const writing = this.#write(ttlMs, suffix, wait);
+    let first: Promise<Listing> | undefined = this.#list(wait);
+    first.catch(() => {});
+    const attempt = await writing;
+    let holds = false;
+    try {
+      while (attempt?.held && !holds) {
+        const { stamps, revision } = await (first ?? this.#list(wait));
+        first = undefined;
+        if (stamps.get(attempt.key) !== attempt.token) break;
+        const before = keysBefore(stamps, attempt.token);
+        holds = before.length < this.#permits;
+        if (!holds) await blocked(attempt, before, revision);
+      }
+      return holds ? attempt : undefined;
+    } finally {
+      if (!holds) attempt?.release().catch(() => {});
+    }
+  }
+
+  async #write(ttlMs: number, suffix: string, wait: Wait): Promise<Attempt | undefined> {
+    const core = this.#core;
+    wait.signal.throwIfAborted();
+    const key = newKey(core, this.prefix);
+    const sentMs = core.now();
+    // A client that closes accepts the deletion only at once.
+    const stopListening = onAbort(core.signal, () => discard(core, key));
+    try {
+      const answer = await core.write(['ATOMIC', 'IFREV', key, '0', 'STAMP', key, suffix, `${ttlMs}`], wait.options);
+      if (!hasWritten(answer)) return undefined;
+      const value = stamped(answer.revision, suffix);
+      return new Attempt(core, { key, value, ttlMs, sentMs, title: this.#title }, answer.revision);
+    } catch (error) {
+      if (!(error instanceof DistributedError) || error.definite) throw error;
+      // The write cannot happen after a later one.
+      discard(core, key);
+      wait.signal.throwIfAborted();
+      return undefined;
+    } finally {
+      stopListening();
+    }
+  }
+
+  async #list(wait: Wait): Promise<Listing> {
+    const stamps = new Map<string, number>();
+    let revision: number | undefined;
+    for await (const page of pagesOf(this.#core, this.prefix, wait.options)) {
+      revision ??= page.revision;
+      for (const [key, value] of page.entries) stamps.set(key.toString(), stampOf(value));
+    }
+    return { stamps, revision: revision! };
+  }
+
+  /**
+   * Waits until the attempt may hold, or is lost. It cannot hold while any `permits` of the keys before it remain, so
+   * it watches the last of them. Thus the release of a lock wakes one waiter.
+   */
+  async #change(attempt: Attempt, before: readonly string[], after: number, wait: Wait): Promise<void> {
+    if (!attempt.held) return;
+    const prefixes = this.#permits > maxWatchedKeys ? [this.prefix] : before.slice(-this.#permits);
+    const subscription = new Subscription(this.#core, { prefixes, after, signal: wait.signal, isOnce: true });
+    const stopListening = onAbort(attempt.signal, () => subscription.close(attempt.signal.reason));
+    try {
+      await subscription.take();
+    } catch (error) {
+      if (!hasCode(error, 'compacted', 'lock-lost')) throw error;
+    } finally {
+      stopListening();
+    }
+  }
+}
+
+export type QueueOptions = Omit<LeaseOptions, keyof CallOptions>;
+
+export function semaphore(place: Place, name: string, permits: number, defaults?: QueueOptions): Semaphore {
+  const queue = new Queue(place, 'semaphore', name, checkInteger('permits', permits, 1), defaults);
+  return {
+    acquire: (options) => queue.acquire('acquire', options),
+    tryAcquire: (options) => queue.tryAcquire('tryAcquire', options),
+    withPermit: (...args) => queue.with('withPermit', ...args),
+  };
+}

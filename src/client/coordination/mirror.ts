@@ -1,0 +1,144 @@
+import type { CallOptions } from '../core/core.js';
+import { DistributedError } from '../core/errors.js';
+import { checkOptions, checkString } from '../db/arguments.js';
+import type { Scope } from '../db/codecs.js';
+import { follow, type Update } from './follow.js';
+import { isLockKey } from './keys.js';
+import { unreachable, Wait } from './wait.js';
+
+/** The keys of a prefix as they were at one revision. It follows the cluster, by whole transactions. */
+export interface Mirror<T> extends ReadonlyMap<string, T> {
+  /** The revision of the state that it shows. */
+  readonly revision: number;
+  /** The keys that it leaves out because their values cannot be decoded. */
+  readonly errors: ReadonlyMap<string, Error>;
+  /** Aborts when the mirror no longer follows the cluster. It keeps its last state. */
+  readonly signal: AbortSignal;
+  /** Resolves after the next change. Rejects with the reason of `signal` if the mirror ends first. */
+  changed(options?: CallOptions): Promise<void>;
+  close(): void;
+}
+
+/** The options concern the first state only: a signal that limits the start must not end the mirror later. */
+export function mirror<T, In>(scope: Scope<T, In>, prefix: string, options: CallOptions = {}): Promise<Mirror<T>> {
+  const whole = scope.prefix + checkString('prefix', prefix);
+  checkOptions('mirror', options);
+  const map = new LiveMap(scope, whole);
+  return map.changed({ ...options, timeoutMs: options.timeoutMs ?? scope.core.timeoutMs }).then(
+    () => map,
+    (error) => {
+      map.close();
+      throw error;
+    },
+  );
+}
+
+function refuse(): never {
+  throw new TypeError('a mirror is read-only; write with the client');
+}
+
+class LiveMap<T, In> extends Map<string, T> implements Mirror<T> {
+  readonly #scope: Scope<T, In>;
+  readonly #life: Wait;
+  readonly #errors = new Map<string, Error>();
+  readonly #listeners = new Set<() => void>();
+  #revision = -1;
+
+  constructor(scope: Scope<T, In>, prefix: string) {
+    super();
+    this.#scope = scope;
+    this.#life = new Wait(scope.core, {}, () => unreachable('the mirror ended'));
+    this.#follow(prefix)
+      .catch((error) => this.#life.abort(error))
+      .finally(() => this.#notify());
+  }
+
+  get revision(): number {
+    return this.#revision;
+  }
+
+  get errors(): ReadonlyMap<string, Error> {
+    return this.#errors;
+  }
+
+  get signal(): AbortSignal {
+    return this.#life.signal;
+  }
+
+  override set(): never {
+    refuse();
+  }
+
+  override delete(): never {
+    refuse();
+  }
+
+  override clear(): never {
+    refuse();
+  }
+
+  changed(options: CallOptions = {}): Promise<void> {
+    checkOptions('changed', options);
+    const wait = new Wait(this.#scope.core, options, () =>
+      this.#revision < 0
+        ? unreachable('the mirror has no state')
+        : new DistributedError('timeout', 'the mirror did not change in time'),
+    );
+    return wait.run(async () => {
+      this.signal.throwIfAborted();
+      let listener = (): void => {};
+      await new Promise<void>((resolve) => {
+        listener = () => resolve();
+        this.#listeners.add(listener);
+        wait.signal.addEventListener('abort', listener);
+      });
+      this.#listeners.delete(listener);
+      wait.signal.throwIfAborted();
+      this.signal.throwIfAborted();
+    });
+  }
+
+  close(): void {
+    this.#life.abort(new DistributedError('closed', 'the mirror was closed'));
+  }
+
+  async #follow(prefix: string): Promise<void> {
+    for await (const update of follow(this.#scope.core, prefix, this.#life)) {
+      this.signal.throwIfAborted();
+      this.#apply(update);
+    }
+  }
+
+  /** Synchronous, so that no code sees a part of an update. */
+  #apply({ isState, changes, revision }: Update): void {
+    const shown = changes.filter(({ key }) => !isLockKey(key));
+    if (isState) this.#forget();
+    for (const change of shown) {
+      const key = change.key.slice(this.#scope.prefix.length);
+      this.#errors.delete(key);
+      if (change.type === 'flush') this.#forget();
+      else if (change.type === 'set') this.#put(key, change.value!);
+      else super.delete(key);
+    }
+    this.#revision = revision;
+    if (isState || shown.length > 0) this.#notify();
+  }
+
+  #put(key: string, bytes: Buffer): void {
+    try {
+      super.set(key, this.#scope.codec.decode(bytes, this.#scope.prefix + key));
+    } catch (error) {
+      super.delete(key);
+      this.#errors.set(key, error as Error);
+    }
+  }
+
+  #forget(): void {
+    super.clear();
+    this.#errors.clear();
+  }
+
+  #notify(): void {
+    for (const listener of this.#listeners) listener();
+  }
+}

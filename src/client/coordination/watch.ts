@@ -1,0 +1,66 @@
+import { checkInteger, checkNames, checkOptions, checkString } from '../db/arguments.js';
+import type { Scope } from '../db/codecs.js';
+import type { Change } from './feed.js';
+import { follow } from './follow.js';
+import { isLockKey } from './keys.js';
+import { endless } from './wait.js';
+
+export interface WatchOptions {
+  /** Leaves out the present state, and begins with the changes after this revision. */
+  readonly after?: number | undefined;
+  /** Ends the iteration with the code `cancelled`. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** `reset` means: forget all keys. Those that exist follow as `set`. */
+export type WatchEvent<T> = {
+  readonly revision: number;
+  /** Whether the event completes a state or a transaction. Only then is `revision` a place at which to resume. */
+  readonly isLast: boolean;
+} & (
+  | { readonly type: 'set'; readonly key: string; readonly value: T }
+  | { readonly type: 'delete' | 'expire'; readonly key: string; readonly value: undefined }
+  | { readonly type: 'reset'; readonly key: ''; readonly value: undefined }
+);
+
+export function watch<T, In>(
+  scope: Scope<T, In>,
+  prefix: string,
+  options: WatchOptions = {},
+): AsyncIterableIterator<WatchEvent<T>> {
+  const whole = scope.prefix + checkString('prefix', prefix);
+  checkNames('watch', options, ['after', 'signal']);
+  checkOptions('watch', options, 'after');
+  const { after, signal } = options;
+  if (after !== undefined) checkInteger('after', after, 0);
+  return endless(scope.core, signal, async function* (wait) {
+    let isFresh = after === undefined;
+    for await (const update of follow(scope.core, whole, wait, { after, triesAllNodes: true })) {
+      const changes = update.changes.filter(({ key }) => !isLockKey(key));
+      if (update.isState) changes.sort((a, b) => a.revision - b.revision);
+      // A watch that resumed at the revision of the state would miss the keys that follow the reset.
+      if (update.isState && !isFresh) yield reset(changes.length > 0 ? 0 : update.revision, changes.length === 0);
+      isFresh = false;
+      for (const [i, change] of changes.entries()) {
+        const next = changes[i + 1];
+        yield eventOf(scope, change, next === undefined || (!update.isState && next.revision !== change.revision));
+      }
+    }
+  });
+}
+
+const reset = (revision: number, isLast: boolean): WatchEvent<never> => ({
+  type: 'reset',
+  key: '',
+  value: undefined,
+  revision,
+  isLast,
+});
+
+function eventOf<T, In>({ prefix, codec }: Scope<T, In>, change: Change, isLast: boolean): WatchEvent<T> {
+  const { type, revision } = change;
+  if (type === 'flush') return reset(revision, isLast);
+  const key = change.key.slice(prefix.length);
+  if (type === 'set') return { type, key, value: codec.decode(change.value!, change.key), revision, isLast };
+  return { type, key, value: undefined, revision, isLast };
+}

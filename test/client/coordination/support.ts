@@ -1,0 +1,87 @@
+import { Db, type DbOptions, startEngine } from '../../../src/client/db/db.js';
+import { clientPlatform } from '../../../src/sim/client-platform.js';
+import { SimDisk } from '../../../src/sim/disk.js';
+import { type SimCluster, type SimHost, type SimulateOptions, simulate } from '../../../src/sim/sim.js';
+
+/** Runs a program against a simulated cluster that has all commands. */
+export async function inCluster(program: (cluster: SimCluster) => Promise<void>, options: SimulateOptions = {}) {
+  await simulate({ limitMs: 600_000, ...options }, async (cluster) => {
+    for (const node of cluster.nodes)
+      while (!(await cluster.ask(node, 'ATOMIC DEL ready'))?.startsWith('{')) await cluster.sleep(100);
+    await program(cluster);
+  });
+}
+
+/** A client on a machine of its own, and what it has sent. */
+export interface Tapped {
+  readonly db: Db;
+  readonly host: SimHost;
+  /** The number of commands of this name. */
+  sent(command: string): number;
+  /** The packets, as text. */
+  readonly packets: string[];
+  /** The connections on which it has polled. */
+  readonly polling: Set<object>;
+}
+
+let hosts = 0;
+
+export function tapped(cluster: SimCluster, options: DbOptions = {}, nodes = cluster.nodes): Tapped {
+  const host = cluster.world.addHost(`app${++hosts}`);
+  const env = host.env(new SimDisk({ schedule: () => {}, random: () => 0 }));
+  const platform = clientPlatform(cluster.world, () => env);
+  const packets: string[] = [];
+  const polling = new Set<object>();
+  const open: typeof platform.open = async (address, timeoutMs) => {
+    const wire = await platform.open(address, timeoutMs);
+    const { send } = wire;
+    wire.send = (bytes) => {
+      packets.push(Buffer.from(bytes).toString());
+      if (packets.at(-1)!.includes('CHANGES')) polling.add(wire);
+      send(bytes);
+    };
+    return wire;
+  };
+  const addresses = nodes.map((node) => ({ host: node.host.name, port: 8080 }));
+  const db = new Db(startEngine('db', { platform: { ...platform, open }, addresses }, options));
+  return { db, host, packets, polling, sent: (command) => packets.join('').split(`${command} `).length - 1 };
+}
+
+/** Cuts a machine off from all nodes. */
+export const isolate = (cluster: SimCluster, host: SimHost): void =>
+  void cluster.world.network.partition(
+    [host],
+    cluster.nodes.map((node) => node.host),
+  );
+
+/** The outcome of a promise so far. */
+export function track<T>(promise: Promise<T>): { value?: T; error?: unknown; isSettled: boolean } {
+  const state: { value?: T; error?: unknown; isSettled: boolean } = { isSettled: false };
+  promise.then(
+    (value) => Object.assign(state, { value, isSettled: true }),
+    (error) => Object.assign(state, { error, isSettled: true }),
+  );
+  return state;
+}
+
+/** What an iterator has yielded so far, and how it has ended. */
+export function collect<T>(iterable: AsyncIterable<T>) {
+  const items: T[] = [];
+  const end = track(
+    (async () => {
+      for await (const item of iterable) items.push(item);
+    })(),
+  );
+  return { items, end };
+}
+
+export async function keysOf(cluster: SimCluster): Promise<string[]> {
+  return JSON.parse((await cluster.ask(cluster.node(1), 'KEYS'))!);
+}
+
+export async function redis(cluster: SimCluster, line: string): Promise<void> {
+  const client = cluster.client(cluster.node(1), 'resp');
+  const reply = await client.ask(line);
+  client.close();
+  if (!reply?.startsWith('OK')) throw new Error(`${line}: ${reply}`);
+}
