@@ -6,11 +6,15 @@
  * run again. A key counts as copied when all of its batch is acknowledged.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Address } from '../../client/address.js';
-import type { Connection } from '../../client/connection.js';
+import { type Address, formatAddress } from '../../client/address.js';
+import { Connection } from '../../client/connection.js';
+import { Members } from '../../client/core/members.js';
+import type { Wire } from '../../client/core/platform.js';
+import { realPlatform } from '../../client/core/real-platform.js';
+import { isFound } from '../../client/core/search.js';
 import { defaultLimits } from '../../store/store.js';
 import { CliError, refusal } from '../report.js';
-import { locate } from '../shell/locate.js';
+import { reasonOf } from '../shell/cluster-client.js';
 import { type Item, reasons, type Skip, type Source } from './source.js';
 import { counted, print, withProgress } from './streams.js';
 
@@ -44,11 +48,11 @@ export async function importKeys(addresses: readonly Address[], source: Source):
 class Importer {
   copied = 0;
   readonly #skipped = new Map<string, { count: number; readonly example: string }>();
-  #addresses: readonly Address[];
-  #connection: Connection | undefined;
+  readonly #members: Members;
+  #wire: Wire | undefined;
 
   constructor(addresses: readonly Address[]) {
-    this.#addresses = addresses;
+    this.#members = new Members({ platform: realPlatform(Connection.open), addresses, staysWithCluster: true });
   }
 
   get counts(): string {
@@ -63,14 +67,24 @@ class Importer {
       .join('');
   }
 
-  async connect(): Promise<Connection> {
-    const { connection, members } = await locate(this.#addresses);
-    const isAt = (one: Address) => (other: Address) => one.host === other.host && one.port === other.port;
-    const all = [...this.#addresses, ...members.filter((member) => !this.#addresses.some(isAt(member)))];
-    // The next search follows a failure of this node, so it tries the others first.
-    this.#addresses = [...all.filter((one) => !isAt(one)(connection.address)), connection.address];
-    this.#connection = connection;
-    return connection;
+  connect(): Promise<Wire> {
+    return new Promise((resolve, reject) => {
+      this.#members.search(this.#members.addresses, false, (outcome) => {
+        if (!isFound(outcome)) return reject(new CliError(reasonOf(outcome)));
+        this.#wire = outcome.wire;
+        // The node may close the connection while the source is slow.
+        this.#wire.on({ reply: () => {}, closed: () => this.#leave() });
+        resolve(this.#wire);
+      });
+    });
+  }
+
+  /** Closes the connection, and makes its node the last to be tried. */
+  #leave(): void {
+    if (!this.#wire) return;
+    this.#members.tryLast(this.#wire.address);
+    this.#wire.close();
+    this.#wire = undefined;
   }
 
   async copy(source: Source): Promise<void> {
@@ -122,8 +136,7 @@ class Importer {
       if (refused >= 0 || failure === undefined) this.copied += replies.filter((reply) => reply === 'OK').length;
       if (refused >= 0) throw new CliError(`cannot write ${shown(batch[refused]!.key)}: ${refusal(replies[refused]!)}`);
       if (failure === undefined) return;
-      this.#connection?.close();
-      this.#connection = undefined;
+      this.#leave();
       deadline ??= performance.now() + patienceMs;
       if (performance.now() > deadline)
         throw new CliError(`the cluster takes no writes: ${failure.replace(/^\w+ /, '')}`);
@@ -131,25 +144,34 @@ class Importer {
   }
 
   async #send(batch: readonly Item[]): Promise<readonly string[]> {
-    const connection = this.#connection ?? (await this.connect());
+    const wire = this.#wire ?? (await this.connect());
     const now = Date.now();
     const lines = batch.map(({ key, value, expiresMs }) => {
       const lifetime = expiresMs === undefined ? '' : ` PX ${Math.min(Math.max(1, expiresMs - now), maxTtlMs)}`;
       return `SET ${quoted(key)} ${quoted(value)}${lifetime}\n`;
     });
-    const areAll = (replies: readonly string[]): boolean => replies.length === batch.length;
-    const replies = await connection.exchange(Buffer.from(lines.join(''), 'latin1'), replyMs, areAll);
-    // The node may close the connection while the source is slow.
-    const closed = (): void => {
-      this.#connection = undefined;
-    };
-    connection.on({ reply: () => {}, closed });
-    return replies;
+    return new Promise((resolve, reject) => {
+      const replies: string[] = [];
+      const fail = (reason: string): void => {
+        clearTimeout(timer);
+        this.#leave();
+        reject(new Error(`${formatAddress(wire.address)}: ${reason}`));
+      };
+      const timer = setTimeout(() => fail(`no answer within ${replyMs / 1_000} s`), replyMs);
+      const reply = (line: Buffer): void => {
+        if (replies.push(line.toString()) !== batch.length) return;
+        clearTimeout(timer);
+        resolve(replies);
+      };
+      wire.on({ reply, closed: fail });
+      wire.send(Buffer.from(lines.join(''), 'latin1'));
+    });
   }
 }
 
 /** Between quotes only three bytes need an escape (docs/protocol.md). */
-const quoted = (word: string): string => `"${word.replace(/["\\\n]/g, (byte) => (byte === '\n' ? '\\n' : `\\${byte}`))}"`;
+const quoted = (word: string): string =>
+  `"${word.replace(/["\\\n]/g, (byte) => (byte === '\n' ? '\\n' : `\\${byte}`))}"`;
 
 /** The beginning of a key, for a message. */
 const shown = (key: string): string =>

@@ -103,7 +103,8 @@ class Redis {
 }
 
 const asBytes = (text: string): string => Buffer.from(text).toString('latin1');
-const isWrongType = (reply: RespValue | undefined): boolean => reply instanceof Failure && /^WRONGTYPE/.test(reply.text);
+const isWrongType = (reply: RespValue | undefined): boolean =>
+  reply instanceof Failure && /^WRONGTYPE/.test(reply.text);
 
 /** Connects and logs in. The connection ends with the process. */
 export async function redisKeys(text: string, tls: TlsOptions): Promise<Source> {
@@ -135,7 +136,8 @@ async function sortOut(redis: Redis, keys: Words): Promise<{ readonly groups: Wo
   const lengths = await redis.ask(keys.map((key) => ['STRLEN', key]));
   const others = keys.filter((_, i) => isWrongType(lengths[i]));
   const types = (await redis.ask(others.map((key) => ['TYPE', key]))).map((type) => String(redis.expect(type)));
-  const reasonFor = (type: string): string => (type === 'none' || type === 'string' ? reasons.gone : reasons.type(type));
+  const reasonFor = (type: string): string =>
+    type === 'none' || type === 'string' ? reasons.gone : reasons.type(type);
   const skips = others.map((key, i) => ({ key, skipped: reasonFor(types[i]!) }));
   const groups: string[][] = [];
   let bytes = groupBytes;

@@ -549,7 +549,8 @@ export class ClusterClient {
   }
 }
 
-const reasonOf = (failures: readonly Failure[]): string =>
+/** Why a search found no node. */
+export const reasonOf = (failures: readonly Failure[]): string =>
   noNode(failures.map((one) => (one.refusal ? `${formatAddress(one.address)}: ${explained(one.refusal)}` : one.text)));
 
 /** Replies of a node that has no leader or no connection to a majority, or that is about to stop. */
