@@ -216,6 +216,7 @@ function nodeOptions(command: Command) {
     ...connectionLimit(options.maxConnections),
     memoryBytes: Math.floor(memoryOfProcess() / flags.memoryShares),
     logLevel: flags.logLevel,
+    logFormat: flags.logFormat,
     stayRemoved: flags.stayRemoved === true,
     tls,
   };

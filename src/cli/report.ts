@@ -1,6 +1,7 @@
 /** What the program prints on standard error: its log, and one line for each error. */
+import type { LogEvent } from '../env/log-event.js';
 import { logLevels } from '../node/option-table.js';
-import type { LogLevel } from '../node/options.js';
+import type { LogLevel, NodeLog } from '../node/options.js';
 import { asCalled } from './call.js';
 
 /** An error that ends the program with one line on standard error. `exitCode`: 2 for wrong usage, else 1. */
@@ -28,9 +29,25 @@ const oneLine = (text: string): string => asCalled(text.replace(/(?<!\s)\s*\n\s*
 /** Begins each line that is meant for the user, in contrast to the log. */
 const userPrefix = 'distributed: ';
 
-/** Prints a line for the user on standard error. */
-export function tell(text: string): void {
-  process.stderr.write(`${userPrefix}${oneLine(text)}\n`);
+/** The id of the node, if this process runs one with `--log-format json`. */
+let jsonNode: number | undefined;
+
+/** From now on every line is JSON, on both outputs, because a collector of logs reads them as one. */
+export function printJson(node: number): void {
+  jsonNode = node;
+}
+
+/** Undefined if the format is text. */
+function jsonLine(level: LogLevel, text: string, { event, ...fields }: LogEvent): string | undefined {
+  if (jsonNode === undefined) return undefined;
+  const time = new Date().toISOString();
+  return JSON.stringify({ time, level, node: jsonNode, event, message: oneLine(text), ...fields });
+}
+
+/** Prints a line for the user on standard error. A node does that only when it ends. */
+export function tell(text: string, event: LogEvent = { event: 'node.ended' }): void {
+  const stack = event.stack === undefined ? '' : `\n${event.stack}`;
+  process.stderr.write(`${jsonLine('error', text, event) ?? `${userPrefix}${oneLine(text)}${stack}`}\n`);
 }
 
 /** The text in a line that `tell` printed; undefined for any other line. */
@@ -47,10 +64,11 @@ export function logLine(level: LogLevel, text: string): string {
 export const isWarning = (line: string): boolean => /^\S+ warn {2}/.test(line);
 
 /** Returns a function that logs to standard error, and drops lines below the level `minLevel`. */
-export function logToStderr(minLevel: LogLevel): (level: LogLevel, text: string) => void {
+export function logToStderr(minLevel: LogLevel): NodeLog {
   const rank = logLevels.indexOf(minLevel);
-  return (level, text) => {
-    if (logLevels.indexOf(level) >= rank) process.stderr.write(`${logLine(level, text)}\n`);
+  return (level, text, event) => {
+    if (logLevels.indexOf(level) < rank) return;
+    process.stderr.write(`${jsonLine(level, text, event) ?? logLine(level, text)}\n`);
   };
 }
 
@@ -71,9 +89,9 @@ export function watchOutputs(): void {
 }
 
 /** Prints that a node is ready. That line is no result, so the exit code of a server does not depend on it. */
-export function announce(line: string): void {
+export function announce(line: string, address?: string): void {
   printsResult = false;
-  process.stdout.write(`${line}\n`);
+  process.stdout.write(`${jsonLine('info', line, { event: 'node.ready', address }) ?? line}\n`);
 }
 
 /** Waits until the result of a command is written. Resolves with its exit code, or with 1 if the result was lost. */

@@ -23,7 +23,7 @@ import { Db, type DbOptions, startEngine } from '../client/db/db.js';
 import { packageFile } from '../env/package-files.js';
 import type { SharedKernel } from '../kernel/kernel.js';
 import type { Metrics } from '../node/metrics/table.js';
-import { type LogLevel, NodeError } from '../node/options.js';
+import { type LogLevel, NodeError, type NodeLog } from '../node/options.js';
 import { ADMIN_FILE, type AdminFile, adminProof, LOCAL_USER } from '../protocol/local-admin.js';
 import type { ReaderHandle } from '../reader/reader.js';
 import type { FromNode, ThreadOptions, ToNode } from './messages.js';
@@ -32,6 +32,7 @@ import { PortStream } from './port-stream.js';
 import { maxReaderSlots } from './reader-slots.js';
 
 export { Client, ConnectionLost, type Db, type DbOptions, DistributedError, ServerError } from '../client/client.js';
+export type { LogEvent } from '../env/log-event.js';
 export type { Distribution } from '../node/metrics/meters.js';
 export type { Metrics } from '../node/metrics/table.js';
 export type { EmbeddedTls } from '../node/option-table.js';
@@ -52,7 +53,9 @@ process.on('worker', (worker: Worker) => {
 /** Starts a node. Resolves when it serves clients; rejects with the reason why it cannot. */
 export async function startNode(options: EmbeddedOptions): Promise<EmbeddedNode> {
   checkEach(options);
-  const { log = printLog, ...others } = options;
+  const { log: given = printLog, ...others } = options;
+  // A function such as console.log would print a third argument.
+  const log: NodeLog = given.length > 2 ? given : (level, text) => (given as typeof printLog)(level, text);
   const node = new EmbeddedNode(checkedOptions(others, log), log);
   await node.ready;
   return node;
@@ -101,7 +104,7 @@ export class EmbeddedNode {
   /** The client that asks for revisions. */
   #asker: Promise<Client> | undefined;
 
-  constructor(workerData: ThreadOptions, log = printLog) {
+  constructor(workerData: ThreadOptions, log: NodeLog = printLog) {
     this.#dataDir = workerData.dataDir;
     // A worker inherits the flags of its process, and with --input-type it refuses to begin with a file.
     this.#thread = new Worker(`import(${JSON.stringify(packageFile('dist/embed/thread.js'))})`, {
@@ -129,12 +132,12 @@ export class EmbeddedNode {
       const end = (reason: Error): void => {
         reject(reason);
         if (this.#stopping) return;
-        if (this.#address !== '') log('error', `the node has stopped: ${reason.message}`);
+        if (this.#address !== '') log('error', `the node has stopped: ${reason.message}`, { event: 'node.failed' });
         fail(reason);
       };
       this.#thread.on('error', end);
       this.#thread.on('message', (message: FromNode) => {
-        if (message.type === 'log') log(message.level, message.text);
+        if (message.type === 'log') log(message.level, message.text, message.event);
         else if (message.type === 'ended') end(new NodeError(withOptions(message.reason ?? 'the node was stopped')));
         else if (message.type === 'metrics') this.#metricsCalls.shift()!(message.metrics);
         else if (message.type === 'slot') this.#answer(message.request, message.slot);

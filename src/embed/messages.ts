@@ -1,5 +1,7 @@
 /** What the thread of an embedded node and its owner tell each other. */
+
 import type { MessagePort } from 'node:worker_threads';
+import type { LogEvent } from '../env/log-event.js';
 import type { SharedKernel } from '../kernel/kernel.js';
 import type { Metrics } from '../node/metrics/table.js';
 import type { LogLevel, NodeOptions } from '../node/options.js';
@@ -23,7 +25,7 @@ export type ToNode =
 
 export type FromNode =
   | { readonly type: 'ready'; readonly address: string; readonly kernel: SharedKernel | undefined }
-  | { readonly type: 'log'; readonly level: LogLevel; readonly text: string }
+  | { readonly type: 'log'; readonly level: LogLevel; readonly text: string; readonly event: LogEvent }
   | { readonly type: 'slot'; readonly request: number; readonly slot: number }
   | { readonly type: 'metrics'; readonly metrics: Metrics }
   /** The node has ended; without a reason if it was told to. */

@@ -27,7 +27,7 @@ let monitor: Monitor | undefined;
 
 /** Begins again while the node finds that it founded a cluster by mistake. Resolves with the reason of its end. */
 async function serve(): Promise<Error> {
-  const log: NodeLog = (level, text) => tell({ type: 'log', level, text });
+  const log: NodeLog = (level, text, event) => tell({ type: 'log', level, text, event });
   const env = realEnv(tls && makeTls(tls, options.id, log));
   const start = () => startNode(env, { ...options, ...(options.store === 'wasm' && { makeStore: shareStore }), log });
   monitor = await Monitor.open(options);

@@ -465,7 +465,10 @@ export class DiskLog implements LogReader {
     const isFull = !this.hasSpace;
     if (isFull && !this.#warnedFull) {
       const { disk, directory, onWarning } = this.#options;
-      onWarning(`the disk of ${directory} is full: ${this.#freeSpace.describe()}${describeKeptFiles(disk, directory)}`);
+      onWarning(
+        `the disk of ${directory} is full: ${this.#freeSpace.describe()}${describeKeptFiles(disk, directory)}`,
+        { event: 'disk.full', path: directory },
+      );
     }
     this.#warnedFull = isFull;
   }

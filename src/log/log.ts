@@ -116,7 +116,10 @@ function identify(options: Settings): FolderIdentity {
   const { disk, directory, nodeId, crc32c, segmentBytes, onWarning } = options;
   const quarantine = quarantineAbandoned(disk, directory);
   if (quarantine)
-    onWarning(`the node gets a new identity; the previous content of its data folder is in ${quarantine}`);
+    onWarning(`the node gets a new identity; the previous content of its data folder is in ${quarantine}`, {
+      event: 'folder.new-identity',
+      path: quarantine,
+    });
   const folder = readMeta(disk, directory, crc32c);
   if (!folder) {
     const leftover = disk.list(directory).find((name) => !name.endsWith(TEMPORARY) && belongsToIdentity(name));
@@ -159,7 +162,9 @@ async function readOrRepair(options: OpenSettings): Promise<Found> {
     return read(options);
   } catch (error) {
     if (!(error instanceof LogError) || error.code !== 'corrupt' || !mayRepair(options)) throw error;
-    onWarning(`${error.message}; keeping the valid part, to repair the rest from the other members`);
+    onWarning(`${error.message}; keeping the valid part, to repair the rest from the other members`, {
+      event: 'log.damaged',
+    });
     markDamaged(disk, directory, error.message);
     await new Salvage(options).run();
     return read(options);
@@ -196,11 +201,16 @@ function readLog(options: OpenSettings, { newest, bad }: FoundSnapshots): Pick<F
 
 /** Warns the operator about everything that recovery found damaged. */
 function warn({ onWarning }: Settings, found: Found): void {
-  for (const path of found.votes?.bad ?? []) onWarning(`${path} was damaged and is restored from its other copy`);
+  for (const path of found.votes?.bad ?? [])
+    onWarning(`${path} was damaged and is restored from its other copy`, { event: 'vote.restored', path });
   for (const { error } of found.snapshots.bad)
-    onWarning(`${error.message}; nothing is lost, because the log still holds the entries`);
+    onWarning(`${error.message}; nothing is lost, because the log still holds the entries`, {
+      event: 'snapshot.discarded',
+    });
   if (found.scan.torn)
-    onWarning(`removed an incomplete write at the end of the log, which was never acknowledged: ${found.scan.torn}`);
+    onWarning(`removed an incomplete write at the end of the log, which was never acknowledged: ${found.scan.torn}`, {
+      event: 'log.torn-write-removed',
+    });
 }
 
 function removeTemporary(disk: Disk, directory: string): void {
@@ -251,7 +261,7 @@ export async function openLog(options: LogOptions): Promise<Log> {
     all.disk.mkdir(all.directory);
     const lock = await all.disk.lock(all.directory);
     if (!lock) throw new LogError('locked', `${all.directory} is in use by another process`);
-    if (lock.gap !== undefined) all.onWarning(lock.gap);
+    if (lock.gap !== undefined) all.onWarning(lock.gap, { event: 'folder.lock-incomplete' });
     try {
       return await recover(all, () => lock.release());
     } catch (error) {

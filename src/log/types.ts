@@ -1,5 +1,7 @@
 /** The interface between a node and its log on disk. log.ts explains the files and the invariants. */
+
 import type { Clock, Disk, Random, Timers } from '../env/env.js';
+import type { LogEvent } from '../env/log-event.js';
 
 /**
  * Computes a CRC32C (Castagnoli, reflected, initial and final inversion; crc32c("123456789") = 0xE3069283). `seed` is
@@ -166,7 +168,7 @@ export interface LogOptions {
    * Receives warnings for the operator about problems that the log survives: a torn write that it cut off, a damaged
    * copy of the vote, a full disk.
    */
-  readonly onWarning?: (message: string) => void;
+  readonly onWarning?: (message: string, event: LogEvent) => void;
 }
 
 /** Statistics of the durable writes of the last 10 s (at most 32 of them), in milliseconds. */

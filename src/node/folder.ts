@@ -37,7 +37,7 @@ export async function openFolder(env: Env, options: NodeOptions, checksum: Crc32
       crc32c: checksum,
       directory: dataDir,
       repair: (founding) => hasNote(env.disk, dataDir, 'others') || hasOthers(options, founding),
-      onWarning: (message) => options.log('warn', message),
+      onWarning: (message, event) => options.log('warn', message, event),
       nodeId: id,
       tailBytes: Math.floor(options.snapshotLogBytes * tailShare),
       segmentBytes: options.segmentBytes ?? segmentBytes(options.snapshotLogBytes),
@@ -161,8 +161,11 @@ export function checkFlags(env: Env, options: NodeOptions, log: Log, roster: Ros
   // With --advertise, all nodes of a cluster that has grown may still have the list of its founders.
   const named = advertise === undefined ? here : here.filter(({ id }) => peers?.some((peer) => peer.id === id));
   if (peers && !samePeers(peers, named) && Math.max(peers.length, here.length) > 1)
-    options.log('warn', `--peers is ignored: the data folder says ${describe(here)}`);
-  if (join) options.log('warn', '--join is ignored: the data folder belongs to a cluster already');
+    options.log('warn', `--peers is ignored: the data folder says ${describe(here)}`, { event: 'flag.peers-ignored' });
+  if (join)
+    options.log('warn', '--join is ignored: the data folder belongs to a cluster already', {
+      event: 'flag.join-ignored',
+    });
   if (here.length > 1 && roster.own) checkPlace(options, roster.own.address, port, env.network.tls?.isRequired);
 }
 
@@ -180,7 +183,10 @@ function checkPlace(options: NodeOptions, known: string, port: number, requiresT
   const there = parseAddress(known);
   if (!isMeant && isLoopback(host) && isHostName(there.host)) {
     const hint = `unless ${there.host} is this machine's own loopback, start it with ${hostFlags(there.host, requiresTls)}`;
-    log('warn', `the cluster knows node ${id} at ${known}, and it listens on ${host} alone: ${hint}`);
+    log('warn', `the cluster knows node ${id} at ${known}, and it listens on ${host} alone: ${hint}`, {
+      event: 'address.differs',
+      address: known,
+    });
   }
   const flags = flagsToBeAt(known, isMeant ? there.host : host, port, requiresTls);
   if (flags === undefined) return;

@@ -174,19 +174,29 @@ export class Links {
     const isKnown = this.#refusals.get(address) === reason;
     this.#refusals.set(address, reason);
     const from = peer ? `node ${peer} at ${address}` : address;
-    this.#host.options.log(isKnown || isTemporary ? 'debug' : 'warn', `refused by ${from}: ${reason}`);
+    this.#host.options.log(isKnown || isTemporary ? 'debug' : 'warn', `refused by ${from}: ${reason}`, {
+      event: 'link.refused',
+      remote: from,
+    });
     if (!isTemporary) this.#host.choice.clusterDiscovery.refused(address);
   }
 
   #linked({ id, founding }: Hello): void {
-    this.#host.options.log(founding && this.#isMember ? 'info' : 'debug', `linked to node ${id}`);
+    this.#host.options.log(founding && this.#isMember ? 'info' : 'debug', `linked to node ${id}`, {
+      event: 'link.established',
+      peer: id,
+    });
     this.#refusals.clear();
     this.#host.node.link(id, true);
   }
 
   #lost({ id, founding }: Hello, why: string): void {
     // When a cluster starts, each member reconnects, which is no loss of a link.
-    this.#host.options.log(founding && this.#isMember ? 'warn' : 'debug', `lost the link to node ${id}: ${why}`);
+    this.#host.options.log(founding && this.#isMember ? 'warn' : 'debug', `lost the link to node ${id}: ${why}`, {
+      event: 'link.lost',
+      peer: id,
+      reason: why,
+    });
     this.#host.choice.firstStart.forget(id);
     this.#host.node.link(id, false);
   }

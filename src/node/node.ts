@@ -306,7 +306,7 @@ export class Node {
     }
     if (ready.membershipChanged)
       for (const change of this.roster.renew(raft.membership.index, raft.settledMembershipIndex))
-        options.log('info', change);
+        options.log('info', change, { event: 'members.changed', index: raft.membership.index });
     if (ready.leaveJoint) this.changes.leaveJoint();
     this.#sendMessages(ready);
     this.snapshots.carryOut(raft, ready);
@@ -341,12 +341,18 @@ export class Node {
     const { log } = this.options;
     if (this.log.damaged && !raft.abstaining) {
       this.log.repaired();
-      log('info', 'the data folder is repaired: this node votes and acknowledges again');
+      log('info', 'the data folder is repaired: this node votes and acknowledges again', { event: 'log.repaired' });
     }
     this.#ticker.pace(raft.role);
     this.meters.follows(raft.leader, raft.term);
-    if (raft.role === 'leader') log('info', `leader of term ${raft.term}`);
-    else if (raft.leader !== 0) log('info', `follows node ${raft.leader} in term ${raft.term}`);
+    if (raft.role === 'leader')
+      log('info', `leader of term ${raft.term}`, { event: 'leader.elected', term: raft.term });
+    else if (raft.leader !== 0)
+      log('info', `follows node ${raft.leader} in term ${raft.term}`, {
+        event: 'leader.followed',
+        leader: raft.leader,
+        term: raft.term,
+      });
     this.#announcer.look();
     this.readiness.look(this.now());
     this.#sendAgain();
@@ -556,7 +562,11 @@ export class Node {
     const to = raft.chooseSuccessor();
     if (to === 0 || this.consensus.raftForInput()?.transfer(to) !== undefined) return;
     const ms = Math.max(latency.medianMs, latency.inFlightMs).toFixed(0);
-    this.options.log('warn', `the disk takes ${ms} ms for a write: hands leadership over to node ${to}`);
+    this.options.log('warn', `the disk takes ${ms} ms for a write: hands leadership over to node ${to}`, {
+      event: 'disk.slow',
+      ms: Number(ms),
+      peer: to,
+    });
     this.wake();
   }
 

@@ -6,6 +6,7 @@
  * To add an option, add a row and read `options.<key>` in the node. The key of a row is the option's name in
  * `startNode`, and the row's doc comment is what an editor shows for that name. Rows are in the order of `--help`.
  */
+import type { LogEvent } from '../env/log-event.js';
 import { MAX_LIMIT_BYTES } from '../protocol/cluster.js';
 
 /** In order of severity. */
@@ -56,7 +57,7 @@ interface ValueTypes {
   file: string;
   masterName: string;
   tls: EmbeddedTls;
-  log: (level: LogLevel, text: string) => void;
+  log: (level: LogLevel, text: string, event: LogEvent) => void;
 }
 
 type Bounded = 'integer' | 'duration' | 'size' | 'range';
@@ -77,7 +78,7 @@ export type OptionRow = (
   readonly help: string;
   /** Replaces `help` in the docs; Markdown. */
   readonly docs?: string;
-  /** `up` has the flag too, and passes it on to its nodes. They inherit all environment variables in any case. */
+  /** `up` has the flag too, and passes it on to its nodes. They inherit the environment in any case. */
   readonly up?: true;
   /** Leaves the flag out of `--help` and the docs. */
   readonly hidden?: true;
@@ -315,6 +316,15 @@ export const launchOptionTable = {
     docs: 'after removal from the cluster, keep running and unready instead of exiting with 0',
     api: false,
   },
+  logFormat: {
+    flag: '--log-format <format>',
+    type: 'choice',
+    choices: ['text', 'json'],
+    default: 'text',
+    help: 'format of the log: text, or one JSON object a line',
+    docs: 'format of the [log](monitoring.md#logs)',
+    api: false,
+  },
   /** Allows a host that other machines can reach. The node then serves every client that reaches its port. */
   insecure: {
     flag: '--insecure',
@@ -353,7 +363,10 @@ export const launchOptionTable = {
     docs: 'for [migrating a running cluster](security.md#bring-tls-to-a-running-cluster) to TLS',
     api: 'tls.mode',
   },
-  /** Receives the node's log. Without it, warnings and errors go to standard error. */
+  /**
+   * Receives the node's log; a function that declares a third parameter also gets the event. Without it, warnings and
+   * errors go to standard error.
+   */
   log: { type: 'log', defaultText: 'warnings and errors go to standard error', help: "receives the node's log" },
 } as const satisfies Record<string, OptionRow>;
 

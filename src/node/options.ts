@@ -1,4 +1,5 @@
 /** The options of a node (declared in option-table.ts), and the errors that it reports to its user. */
+import type { LogEvent } from '../env/log-event.js';
 import { isLoopback, parseAddress } from '../protocol/address.js';
 import type { Store, StoreOptions } from '../store/store.js';
 import type { NodeObserver } from './observer.js';
@@ -6,8 +7,8 @@ import { defaultNodeOptions, type LogLevel, type nodeOptionTable, type OptionVal
 
 export { defaultNodeOptions, type LogLevel, type PeerAddress, type ReadMode, readModes } from './option-table.js';
 
-/** `unavailable` marks a line that says why the node cannot serve. Programs go by the mark, never by the text. */
-export type NodeLog = (level: LogLevel, text: string, mark?: 'unavailable') => void;
+/** Programs go by the event, never by the text. */
+export type NodeLog = (level: LogLevel, text: string, event: LogEvent) => void;
 
 export interface NodeOptions extends OptionValues<typeof nodeOptionTable> {
   /** The system's limit of open files, if that is the reason for a low `maxConnections`. */

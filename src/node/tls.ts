@@ -22,8 +22,8 @@ export function makeTls({ files, policy }: NodeTls, id: number, log: NodeLog): R
   try {
     const credentials = new Credentials(
       files,
-      (text) => log('warn', text),
-      (text) => log('info', text),
+      (text) => log('warn', text, { event: 'certificate.invalid' }),
+      (text) => log('info', text, { event: 'certificate.reloaded' }),
     );
     checkHolder(files.cert, credentials.current.cert, id);
     return new RealTls(credentials, policy);

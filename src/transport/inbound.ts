@@ -131,7 +131,7 @@ export class Inbound {
     this.#over = true;
     this.#timer.cancel();
     const name = this.peer === 0 ? this.#wire.remote : `node ${this.peer}`;
-    this.#shared.handlers.log('debug', `link from ${name} is down: ${why}`);
+    this.#shared.handlers.log('debug', `link from ${name} is down: ${why}`, { event: 'transport.inbound-down' });
     this.#events.down(this);
   }
 }

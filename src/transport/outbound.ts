@@ -153,7 +153,11 @@ export class Outbound {
     this.#absenceTimer?.cancel();
     this.#absenceTimer = undefined;
     this.#shared.complaints.resolved(`node ${this.peer} at ${this.address}`);
-    this.#shared.handlers.log('debug', `link to node ${this.peer} at ${this.address} is up`);
+    this.#shared.handlers.log('debug', `link to node ${this.peer} at ${this.address} is up`, {
+      event: 'transport.outbound-up',
+      peer: this.peer,
+      address: this.address,
+    });
     attempt(this.#shared, 'linked', () => this.#shared.handlers.linked(hello));
   }
 
@@ -196,7 +200,11 @@ export class Outbound {
     this.#wire?.destroy();
     this.#wire = undefined;
     this.#hasQueued = false;
-    this.#shared.handlers.log('debug', `link to node ${this.peer} at ${this.address} is down: ${why}`);
+    this.#shared.handlers.log('debug', `link to node ${this.peer} at ${this.address} is down: ${why}`, {
+      event: 'transport.outbound-down',
+      peer: this.peer,
+      address: this.address,
+    });
     if (wasUp) this.#reportLost(why);
   }
 
@@ -205,6 +213,7 @@ export class Outbound {
     handlers.log(
       'warn',
       `no link to node ${this.peer} at ${this.address} for ${ABSENT_MS / 1000} s: ${this.#lastFailure}`,
+      { event: 'link.absent', peer: this.peer, address: this.address },
     );
   }
 

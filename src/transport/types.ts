@@ -1,5 +1,7 @@
 /** The interface between the node and its peers. `transport.ts` explains frames, hello and flow control. */
+
 import type { Encryption, Socket } from '../env/env.js';
+import type { LogEvent } from '../env/log-event.js';
 import type { Founding, SnapshotInfo } from '../log/types.js';
 import type { Addressed, Message, NodeId } from '../raft/types.js';
 import type { Origin, VersionRange } from '../store/store.js';
@@ -160,7 +162,7 @@ export interface TransportHandlers {
   /** The link to the peer is down, because of `why`. Queued messages are lost. */
   lost(hello: Hello, why: string): void;
   message(message: PeerMessage): void;
-  log(level: 'debug' | 'info' | 'warn', text: string): void;
+  log(level: 'debug' | 'info' | 'warn', text: string, event: LogEvent): void;
 }
 
 export interface Transport {

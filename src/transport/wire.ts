@@ -195,7 +195,7 @@ export class Complaints {
     const isRepeated = this.#last.get(key) === text;
     if (!isRepeated && this.#last.size >= Complaints.MAX_KEYS) this.#last.clear();
     this.#last.set(key, text);
-    this.#log(isRepeated || isTemporary ? 'debug' : 'warn', text);
+    this.#log(isRepeated || isTemporary ? 'debug' : 'warn', text, { event: 'transport.complaint', about: key });
   }
 
   /** The problem is solved, so the next complaint is a warning again. */
@@ -210,7 +210,10 @@ export function attempt<T>(shared: Shared, name: string, call: () => T): T | und
     return call();
   } catch (error) {
     const what = error instanceof Error ? (error.stack ?? error.message) : String(error);
-    shared.handlers.log('warn', `the handler ${name} failed: ${what}`);
+    shared.handlers.log('warn', `the handler ${name} failed: ${what}`, {
+      event: 'transport.handler-failed',
+      handler: name,
+    });
     return undefined;
   }
 }

@@ -9,7 +9,7 @@ import { NodeError, RemovedError, StrayError, startNode } from '../../node/main.
 import { hostFlags, type LogLevel, type NodeLog, type NodeOptions } from '../../node/options.js';
 import type { NodeTls } from '../../node/tls.js';
 import { noteCluster } from '../call.js';
-import { announce, logLine, logToStderr, tell } from '../report.js';
+import { announce, logLine, logToStderr, printJson, tell } from '../report.js';
 import { onSignals } from '../signals.js';
 import { makeTls } from '../tls.js';
 import { companionsOf, folderOf, usualDataDir } from './folders.js';
@@ -26,7 +26,11 @@ interface NodeCommandOptions extends Omit<NodeOptions, 'log'> {
 const maxStopMs = 15_000;
 
 /** Runs a node until it stops, on request or because of an error. Resolves with the exit code. */
-export async function runNode(options: NodeCommandOptions): Promise<number> {
+export async function runNode({
+  logFormat,
+  ...options
+}: NodeCommandOptions & { readonly logFormat: 'text' | 'json' }): Promise<number> {
+  if (logFormat === 'json') printJson(options.id);
   let monitor: Monitor | undefined;
   try {
     monitor = await Monitor.open(options);
@@ -34,7 +38,7 @@ export async function runNode(options: NodeCommandOptions): Promise<number> {
     return 0;
   } catch (error) {
     if (!(error instanceof NodeError)) throw error;
-    tell(lastLine(options.id, error));
+    tell(lastLine(options.id, error), error instanceof RemovedError ? { event: 'node.removed' } : undefined);
     await report(endReport(error));
     return error instanceof RemovedError ? 0 : 1;
   } finally {
@@ -46,19 +50,19 @@ export async function runNode(options: NodeCommandOptions): Promise<number> {
 async function serve(options: NodeCommandOptions, monitor: Monitor | undefined): Promise<void> {
   const { logLevel, tls, stayRemoved, ...nodeOptions } = options;
   const print = logToStderr(logLevel);
-  const log: NodeLog = (level, text, mark) => {
-    print(level, text);
-    if (mark === 'unavailable') void report({ type: 'unavailable', line: logLine(level, text) });
+  const log: NodeLog = (level, text, event) => {
+    print(level, text, event);
+    if (event.unavailable) void report({ type: 'unavailable', line: logLine(level, text) });
   };
   // Until this node is ready, its messages are about the cluster that it wants to enter.
   noteCluster(options.join ?? othersIn(options));
-  const warn = (text: string | undefined) => text && log('warn', text);
+  const warn = (text: string | undefined) => text && log('warn', text, { event: 'address.hidden' });
   warn(hiddenFromPeers(options, tls?.policy.isRequired));
   // Not awaited, because a slow name server must not delay the start.
   void hiddenByName(options.host).then(warn);
   const found = foundCluster(options);
-  if (found) log('info', found);
-  exitOnBugs(logLevel);
+  if (found) log('info', found, { event: 'folder.has-cluster' });
+  exitOnBugs(logLevel === 'debug');
   if (options.store !== 'js') {
     collectSeldom();
     collectWhenQuiet();
@@ -70,25 +74,27 @@ async function serve(options: NodeCommandOptions, monitor: Monitor | undefined):
   let node = await start();
   let reason = await Promise.race([stopRequested, node.failed, node.settled]);
   if (reason === undefined) {
-    announce(`node ${options.id} ready on ${node.listens}`);
+    announce(`node ${options.id} ready on ${node.listens}`, node.listens);
     noteCluster([node.listens]);
     reason = await Promise.race([stopRequested, node.failed]);
   }
   while (reason instanceof StrayError) {
-    log('warn', reason.message);
+    log('warn', reason.message, { event: 'cluster.abandoned' });
     await node.stop();
     node = await start();
     reason = await Promise.race([stopRequested, node.failed]);
   }
   if (reason instanceof RemovedError && stayRemoved) {
-    log('warn', `${reason.message}; the process stays, and serves nothing, because of --stay-removed`);
+    log('warn', `${reason.message}; the process stays, and serves nothing, because of --stay-removed`, {
+      event: 'node.stays-removed',
+    });
     // Signal handlers alone do not keep a process running.
     const alive = setInterval(() => {}, 3_600_000);
     reason = await stopRequested;
     clearInterval(alive);
   }
   if (reason instanceof Error) throw reason;
-  log('info', `stopping: ${reason}`);
+  log('info', `stopping: ${reason}`, { event: 'node.stopping', reason });
   const timer = setTimeout(() => {
     tell(`node ${options.id} did not stop within ${maxStopMs / 1000} s; ended`);
     process.exit(1);
@@ -158,10 +164,10 @@ function untilStopRequested(): Promise<string> {
  * Ends the process on an unexpected error. The node's state may be wrong then, so it must not serve any more. At the
  * next start it recovers from its log.
  */
-function exitOnBugs(logLevel: LogLevel): void {
+function exitOnBugs(showsStack: boolean): void {
   const end = (error: unknown) => {
-    tell(`internal error: ${error instanceof Error ? error.message : String(error)}`);
-    if (logLevel === 'debug' && error instanceof Error) process.stderr.write(`${error.stack}\n`);
+    const stack = showsStack && error instanceof Error ? error.stack : undefined;
+    tell(`internal error: ${error instanceof Error ? error.message : String(error)}`, { event: 'node.bug', stack });
     process.exit(1);
   };
   process.on('uncaughtException', end);

@@ -155,6 +155,8 @@ export class Supervisor {
     const child = spawn(process.execPath, [...process.execArgv, program, ...place, ...rest], {
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
       detached: true,
+      // This process reads the lines of its nodes as text.
+      env: { ...process.env, DISTRIBUTED_LOG_FORMAT: undefined },
     });
     node.process = child;
     node.startedMs = performance.now();

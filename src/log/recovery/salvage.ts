@@ -24,7 +24,9 @@
  *   kept, and the operator is told.
  * - The next step reads the result from the start like any other folder, and it must be valid.
  */
+
 import type { Disk } from '../../env/env.js';
+import type { LogEvent } from '../../env/log-event.js';
 import { type Folder, join, readWhole, writeWhole } from '../files.js';
 import { FOUNDING_FILE, readFounding } from '../founding.js';
 import { EntryTable } from '../segments/entry-table.js';
@@ -55,7 +57,7 @@ const COPY_BYTES = 1024 * 1024;
 
 interface SalvageOptions extends Folder {
   readonly segmentBytes: number;
-  readonly onWarning: (message: string) => void;
+  readonly onWarning: (message: string, event: LogEvent) => void;
 }
 
 export function isMarked(disk: Disk, directory: string): boolean {
@@ -130,13 +132,16 @@ export class Evidence {
     const number = (numbers.at(-1) ?? 0) + 1;
     for (const old of numbers.slice(0, Math.max(0, numbers.length - KEPT_FOLDERS + 1))) {
       const folder = join(directory, `damaged-${old}`);
-      onWarning(`removing ${folder}: only the newest ${KEPT_FOLDERS} folders of damaged files are kept`);
+      onWarning(`removing ${folder}: only the newest ${KEPT_FOLDERS} folders of damaged files are kept`, {
+        event: 'quarantine.removed',
+        path: folder,
+      });
       for (const name of disk.list(folder)) disk.unlink(join(folder, name));
       disk.rmdir(folder);
     }
     this.#folder = join(directory, `damaged-${number}`);
     disk.mkdir(this.#folder);
-    onWarning(`keeping damaged files in ${this.#folder}`);
+    onWarning(`keeping damaged files in ${this.#folder}`, { event: 'quarantine.created', path: this.#folder });
     return this.#folder;
   }
 }
@@ -274,7 +279,7 @@ export class Salvage {
     else {
       const starts = LOST_STARTS + this.#evidence.number * STARTS_PER_LOSS;
       copy = { generation: 1, term, vote: 0, starts, founded, nonce: 0 };
-      onWarning(`term and vote are lost; continuing in term ${term}`);
+      onWarning(`term and vote are lost; continuing in term ${term}`, { event: 'vote.lost', term });
     }
     const bytes = encodeVote(copy, identity, crc32c);
     for (const name of VOTE_FILES) {

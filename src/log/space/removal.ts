@@ -1,10 +1,11 @@
 import type { Disk, DiskError, Timers } from '../../env/env.js';
+import type { LogEvent } from '../../env/log-event.js';
 import { sizeOf } from '../recovery/quarantine.js';
 
 interface RemovalOptions {
   readonly disk: Disk;
   readonly defer: Timers['defer'];
-  readonly onWarning: (message: string) => void;
+  readonly onWarning: (message: string, event: LogEvent) => void;
 }
 
 /**
@@ -52,7 +53,10 @@ export class Removal {
     this.#sizes.delete(path);
     if (this.closed) return;
     if (error && error.code !== 'missing')
-      this.#options.onWarning(`cannot remove the obsolete file ${path}: ${error.message}`);
+      this.#options.onWarning(`cannot remove the obsolete file ${path}: ${error.message}`, {
+        event: 'disk.removal-failed',
+        path,
+      });
     this.#removed();
     if (this.#paths.length > 0) this.#next();
   }

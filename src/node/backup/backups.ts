@@ -65,7 +65,7 @@ export class Backups {
       this.#transfers.delete(transfer);
       if (!isSaved) return;
       this.lastSavedMs = env.clock.wall();
-      options.log('info', `${client} has saved a backup`);
+      options.log('info', `${client} has saved a backup`, { event: 'backup.saved', client });
     });
     this.#transfers.add(transfer);
     if (this.#isStopped) transfer.close();
@@ -198,7 +198,7 @@ class Transfer {
 
   /** `again`: another attempt, or another node, may succeed. */
   #fail(error: string, again: boolean): void {
-    this.#host.options.log('warn', `no backup for ${this.#client}: ${error}`);
+    this.#host.options.log('warn', `no backup for ${this.#client}: ${error}`, { event: 'backup.failed', client: this.#client });
     const hasBegun = this.#phase === 'frames';
     this.#end('failed');
     const frame = () => this.#encoder.frame(FrameKind.failure, Buffer.from(error));

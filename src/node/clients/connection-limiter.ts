@@ -67,6 +67,7 @@ export class ConnectionLimiter {
       `closed the connection of ${remote}: the client has read no reply for ${maxStallSeconds} s, and its ` +
         `${inMiB(backlogBytes)} of waiting requests fill its share of the ${inMiB(budgetBytes)} for all clients; ` +
         'send shorter pipelines, or read while sending',
+      { event: 'client.stalled', remote, backlogBytes },
     );
   }
 
@@ -79,16 +80,24 @@ export class ConnectionLimiter {
         maxFiles === undefined
           ? 'use the other nodes too'
           : `the system lets it open ${maxFiles} files, which a higher 'ulimit -n' changes (systemd: LimitNOFILE=)`;
-      log('warn', `clients turned away: ${turnedAway}; this node serves ${this.maxConnections} at once; ${advice}`);
+      log('warn', `clients turned away: ${turnedAway}; this node serves ${this.maxConnections} at once; ${advice}`, {
+        event: 'client.turned-away',
+        count: turnedAway,
+      });
     }
     const subscribers = this.#subscribersCutOff.due(now);
     if (subscribers > 0)
-      log('warn', `subscribers closed: ${subscribers}; they did not read their messages; each may leave 32 MiB unread`);
+      log(
+        'warn',
+        `subscribers closed: ${subscribers}; they did not read their messages; each may leave 32 MiB unread`,
+        { event: 'client.subscribers-closed', count: subscribers },
+      );
     const cutOff = this.#cutOff.due(now);
     if (cutOff === 0) return;
     log(
       'warn',
       `connections closed: ${cutOff}; their clients did not read replies; all clients together may leave 256 MiB unread`,
+      { event: 'client.unread-replies', count: cutOff },
     );
   }
 }

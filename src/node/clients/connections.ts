@@ -236,7 +236,11 @@ export class Connections implements StoreSink {
       else encrypted.destroy();
     };
     const failed = (why: string): void => {
-      if (this.#all.delete(connection)) log('debug', `no connection with ${socket.remote}: ${why}`);
+      if (this.#all.delete(connection))
+        log('debug', `no connection with ${socket.remote}: ${why}`, {
+          event: 'client.handshake-failed',
+          remote: socket.remote,
+        });
     };
     tls!.accept(socket, head, ready, failed);
   }

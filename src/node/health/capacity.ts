@@ -88,6 +88,7 @@ export class Capacity {
       this.#host.options.log(
         'warn',
         `${what}: give it more, or the limit will be lowered when the data comes close to that`,
+        { event: 'memory.below-limit', capacityBytes: this.own, limitBytes },
       );
     }
   }
@@ -109,6 +110,7 @@ export class Capacity {
     options.log(
       'warn',
       `node ${id} has memory for ${inMiB(bytes)} of data: the memory limit is lowered to that; ${raise}`,
+      { event: 'memory.limit-lowered', peer: id, limitBytes: bytes },
     );
     const limit = Math.max(MIB, Math.floor(bytes / MIB) * MIB);
     changes.add(

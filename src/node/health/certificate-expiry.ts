@@ -27,6 +27,9 @@ export class CertificateExpiry {
     this.#warnedMs = clock.monotonic();
     const when = `${left > 0 ? 'expires' : 'expired'} on ${dateText(expires)}`;
     const holder = expiringAuthority === undefined ? 'this node' : `${expiringAuthority}, an authority of this node,`;
-    this.#log('warn', `the certificate of ${holder} ${when}; replace its files, which the node reads again by itself`);
+    this.#log('warn', `the certificate of ${holder} ${when}; replace its files, which the node reads again by itself`, {
+      event: 'certificate.expiring',
+      expires: dateText(expires),
+    });
   }
 }

@@ -24,6 +24,7 @@
  *   is free space.
  */
 
+import type { LogEvent } from '../../env/log-event.js';
 import { memberIds } from '../../raft/membership.js';
 import type { NodeId } from '../../raft/types.js';
 import { onlyDeletes } from '../../store/deletions.js';
@@ -184,6 +185,7 @@ export class ClusterSpace {
     this.#log(
       'warn',
       'its own disk is full, and it has fallen behind: writes are refused here until there is free space',
+      { event: 'disk.cut-off' },
     );
     this.#changed();
   }
@@ -191,12 +193,12 @@ export class ClusterSpace {
   #endCutOff(why: string): void {
     if (!this.cutOff) return;
     this.cutOff = false;
-    this.#log('info', why);
+    this.#log('info', why, { event: 'disk.cut-off-ended' });
     this.#changed();
   }
 
-  #log(level: LogLevel, text: string): void {
-    this.#host.options.log(level, text);
+  #log(level: LogLevel, text: string, event: LogEvent): void {
+    this.#host.options.log(level, text, event);
   }
 
   /** What this node accepts, or `cutOff`, has changed. */
@@ -225,7 +227,8 @@ export class ClusterSpace {
     const what = open
       ? 'have free space again: writes are accepted'
       : 'of a majority are full: only deletions are accepted';
-    if (open !== before.entryBytes > 0) this.#log(open ? 'info' : 'warn', `the disks ${what}`);
+    if (open !== before.entryBytes > 0)
+      this.#log(open ? 'info' : 'warn', `the disks ${what}`, { event: 'disk.majority-changed', full: !open });
     this.#changed();
   }
 

@@ -33,7 +33,10 @@ export class Leaderless {
     this.#since ??= now;
     if (this.#told || now - this.#since < tellAfterMs) return;
     this.#told = true;
-    this.#tell('warn', `no leader: ${why(raft, (id) => id === own || isUp(id))}`, 'unavailable');
+    this.#tell('warn', `no leader: ${why(raft, (id) => id === own || isUp(id))}`, {
+      event: 'leader.missing',
+      unavailable: true,
+    });
   }
 }
 

@@ -32,7 +32,10 @@ export function foundingLimit({ memoryBytes, memoryLimitBytes, log }: NodeOption
   const fits = Math.floor((heap * safeLimitBytes) / largestHeapBytes / MIB) * MIB;
   if (fits >= memoryLimitBytes) return memoryLimitBytes;
   const has = `this process may use ${inMiB(memoryBytes!)}`;
-  log('warn', `the memory limit of the new cluster is ${inMiB(fits)}, not ${inMiB(memoryLimitBytes)}: ${has}`);
+  log('warn', `the memory limit of the new cluster is ${inMiB(fits)}, not ${inMiB(memoryLimitBytes)}: ${has}`, {
+    event: 'memory.founding-limit-lowered',
+    limitBytes: fits,
+  });
   return fits;
 }
 

@@ -99,6 +99,6 @@ export class SelfCheck {
     const each = [...hashes].sort(([a], [b]) => a - b).map(([id, hash]) => `node ${id} ${hash}`);
     const then = majority ? 'a majority agrees with this node' : 'there is no majority';
     const what = `the state after entry ${index} is not the same everywhere: ${each.join(', ')}; ${then}`;
-    this.#host.options.log('error', what);
+    this.#host.options.log('error', what, { event: 'state.mismatch', index });
   }
 }

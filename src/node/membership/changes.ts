@@ -156,7 +156,8 @@ export class Changes {
     if (record.length > maxRecordBytes) return false;
     const index = this.#host.consensus.proposeMembers(membershipOf(next), { members: record, ...settings });
     if (index === 'not-a-step') throw new Error('a change of the members is no step from what is now');
-    if (typeof index === 'number' && log) this.#host.options.log('info', log);
+    if (typeof index === 'number' && log)
+      this.#host.options.log('info', log, { event: 'members.change-proposed', index });
     return true;
   }
 

@@ -99,7 +99,7 @@ export class ClusterChoice {
     if (!asked) this.#settle();
     if (claim.length > 0) {
       const hint = `for a new cluster, start it with another data folder than ${dataDir}`;
-      log('info', `a cluster knows this node, and has not let it in yet; ${hint}`);
+      log('info', `a cluster knows this node, and has not let it in yet; ${hint}`, { event: 'join.pending' });
       // A note by an earlier version does not contain the cluster's id.
       const cluster = notes.find((line) => !isAddress(line));
       this.join(claim, cluster);
@@ -119,10 +119,14 @@ export class ClusterChoice {
     const { id, log } = this.#host.options;
     const others = peers.filter((peer) => peer.id !== id);
     if (peers.length === 2)
-      log('warn', 'a cluster of two stops when either node stops; a cluster of three survives the loss of one');
+      log('warn', 'a cluster of two stops when either node stops; a cluster of three survives the loss of one', {
+        event: 'cluster.of-two',
+      });
     // A node that was started with --join would wait for this one.
     const how = 'each is to be started with the same --peers, and none with --join';
-    log('info', `waits for all of ${describe(others)} before the cluster begins; ${how}`);
+    log('info', `waits for all of ${describe(others)} before the cluster begins; ${how}`, {
+      event: 'cluster.awaiting-founders',
+    });
     this.#host.links.dialFounders(others);
   }
 
@@ -142,7 +146,9 @@ export class ClusterChoice {
 
   #joinByDefault(asked: readonly string[]): void {
     const { id, log } = this.#host.options;
-    log('info', `node ${id} was not told where it belongs: it asks ${asked.join(', ')}, as with --join`);
+    log('info', `node ${id} was not told where it belongs: it asks ${asked.join(', ')}, as with --join`, {
+      event: 'join.by-default',
+    });
     this.join(asked, undefined, implicitJoinMs);
   }
 
@@ -177,7 +183,10 @@ export class ClusterChoice {
     this.#joining?.stop();
     this.#joining = undefined;
     writeNote(this.#host.env.disk, this.#host.options.dataDir, 'claim', []);
-    this.#host.options.log('info', `member of cluster ${toHex(clusterId)}: ${describe(members)}`);
+    this.#host.options.log('info', `member of cluster ${toHex(clusterId)}: ${describe(members)}`, {
+      event: 'cluster.entered',
+      cluster: toHex(clusterId),
+    });
     this.#host.env.timers.defer(() => {
       if (this.#host.stopping) return;
       this.#host.links.beginAnew();
@@ -231,7 +240,9 @@ export class ClusterChoice {
     } else if (!this.#warnedOfStray) {
       const own = toHex(log.founding!.clusterId);
       const advice = 'Find out which of the two is meant before anything is deleted';
-      options.log('warn', `${known}; this one (${own}) goes on with ${dataDir}. ${advice}`);
+      options.log('warn', `${known}; this one (${own}) goes on with ${dataDir}. ${advice}`, {
+        event: 'cluster.other-found',
+      });
     }
     this.#warnedOfStray = true;
   }

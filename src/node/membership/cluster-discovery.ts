@@ -115,6 +115,7 @@ export class ClusterDiscovery {
         this.#host.options.log(
           'warn',
           `a node called this one, and does not answer whether it knows it: ${failure}; ${hint}`,
+          { event: 'cluster.caller-silent', address },
         );
       }
       const goOn = (): void => {
@@ -181,7 +182,7 @@ export class ClusterDiscovery {
     options.log(
       'warn',
       `the data folder is new, but ${known}: its folder was lost or replaced; this one asks to take its place`,
-      'unavailable',
+      { event: 'folder.replaced', unavailable: true },
     );
     writeNote(env.disk, dataDir, 'claim', [cluster, ...members]);
     this.#choice.join(members, cluster);

@@ -64,7 +64,10 @@ export class Incarnations {
     const [sum, ...lines] = new TextDecoder().decode(bytes).split('\n');
     if (sum !== sumOf(lines)) {
       const effect = 'this node may not recognise an old copy of a disk';
-      options.log('warn', `${path} is damaged, and starts again empty: ${effect}`);
+      options.log('warn', `${path} is damaged, and starts again empty: ${effect}`, {
+        event: 'incarnations.damaged',
+        path,
+      });
       return;
     }
     for (const line of lines) {
@@ -82,7 +85,7 @@ export class Incarnations {
   #try(work: () => void): void {
     const error = diskFailure(work);
     const what = 'cannot read or write the list of known data folders';
-    if (error) this.#host.options.log('warn', `${what}: ${error.message}`);
+    if (error) this.#host.options.log('warn', `${what}: ${error.message}`, { event: 'incarnations.disk-failed' });
   }
 }
 

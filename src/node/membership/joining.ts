@@ -65,7 +65,10 @@ export class Joining {
     this.#round = [...this.#addresses];
     this.#since = env.clock.monotonic();
     const asked = this.#addresses.join(', ');
-    options.log('info', `asks ${asked} to join the cluster as node ${options.id} at ${address}`);
+    options.log('info', `asks ${asked} to join the cluster as node ${options.id} at ${address}`, {
+      event: 'join.asking',
+      address,
+    });
     this.#next();
   }
 
@@ -174,7 +177,7 @@ export class Joining {
 
   /** Logs each reason once. */
   #say(text: string): void {
-    if (!this.#logged.has(text)) this.#host.options.log('warn', `cannot join yet: ${text}`);
+    if (!this.#logged.has(text)) this.#host.options.log('warn', `cannot join yet: ${text}`, { event: 'join.delayed' });
     this.#logged.add(text);
     this.#lastReason = text;
   }

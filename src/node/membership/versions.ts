@@ -145,7 +145,8 @@ export class Versions {
     const active = versionIn(this.#host.store);
     if (active === this.active) return;
     this.active = active;
-    if (!this.#isFounding) this.#host.options.log('info', `version ${active} is in force`);
+    if (!this.#isFounding)
+      this.#host.options.log('info', `version ${active} is in force`, { event: 'version.in-force', version: active });
   }
 
   /** Every second: the leader raises the version as far as all members support it. */

@@ -88,6 +88,7 @@ export class Rebuild {
     this.#host.options.log(
       'error',
       `${what}, a majority: this node stops serving, and replaces its state with that of one of them`,
+      { event: 'state.diverged', index },
     );
     this.#evidence = 'due';
     this.#askAt = 0;
@@ -120,7 +121,8 @@ export class Rebuild {
         disk.syncDir(directory);
       }
     });
-    if (error) log('warn', `cannot write or delete the mark of a wrong state: ${error.message}`);
+    if (error)
+      log('warn', `cannot write or delete the mark of a wrong state: ${error.message}`, { event: 'state.mark-failed' });
   }
 
   /** Takes the next step. To be called in each loop iteration and with each tick. */
@@ -146,7 +148,7 @@ export class Rebuild {
     }
     if (this.#stopped) return;
     this.#evidence = 'saved';
-    options.log('warn', outcome);
+    options.log('warn', outcome, { event: 'state.evidence' });
     wake();
   }
 

@@ -117,7 +117,11 @@ export class SnapshotReceiving {
     this.stop();
     const contents = decodeSnapshotMeta(info);
     if (!contents) {
-      this.#host.options.log('warn', `node ${from} offers a snapshot of entry ${info.index} with invalid metadata`);
+      this.#host.options.log('warn', `node ${from} offers a snapshot of entry ${info.index} with invalid metadata`, {
+        event: 'snapshot.invalid-offer',
+        peer: from,
+        index: info.index,
+      });
       this.#done(message, false);
       return;
     }
@@ -150,6 +154,7 @@ export class SnapshotReceiving {
     this.#host.options.log(
       level,
       `${begins} the snapshot of entry ${info.index} from node ${from}: ${info.size} bytes`,
+      { event: 'snapshot.receiving', peer: from, index: info.index, bytes: info.size },
     );
     this.#proceed(incoming);
   }
@@ -265,7 +270,10 @@ export class SnapshotReceiving {
     if (error.code === 'disk') return;
     const level = incoming.key === this.#lastFailedKey ? 'debug' : 'warn';
     this.#lastFailedKey = incoming.key;
-    this.#host.options.log(level, `cannot take the snapshot of entry ${incoming.info.index}: ${error.message}`);
+    this.#host.options.log(level, `cannot take the snapshot of entry ${incoming.info.index}: ${error.message}`, {
+      event: 'snapshot.receiving-failed',
+      index: incoming.info.index,
+    });
     this.#done(incoming, false);
   }
 

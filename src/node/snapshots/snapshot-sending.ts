@@ -127,7 +127,10 @@ export class SnapshotSending {
 
   #proceed(sending: Sending, now: number): void {
     if (now - sending.movedAt >= patienceMs) {
-      this.#host.options.log('warn', `gave up sending node ${sending.to} a snapshot: no progress`);
+      this.#host.options.log('warn', `gave up sending node ${sending.to} a snapshot: no progress`, {
+        event: 'snapshot.sending-stalled',
+        peer: sending.to,
+      });
       this.#answer(sending, false);
       return;
     }
@@ -154,7 +157,12 @@ export class SnapshotSending {
     sending.what = { info, key: store.crc32c(info.meta) >>> 0, reader };
     const level = this.#announced.get(sending.to) === info.index ? 'debug' : 'info';
     this.#announced.set(sending.to, info.index);
-    options.log(level, `node ${sending.to} gets the snapshot of entry ${info.index}: ${info.size} bytes`);
+    options.log(level, `node ${sending.to} gets the snapshot of entry ${info.index}: ${info.size} bytes`, {
+      event: 'snapshot.sending',
+      peer: sending.to,
+      index: info.index,
+      bytes: info.size,
+    });
     return true;
   }
 
@@ -230,11 +238,17 @@ export class SnapshotSending {
       if (!(error instanceof LogError) || error.code === 'disk') throw error;
       const { log } = this.#host.options;
       if (error.code === 'superseded') {
-        log('info', `node ${sending.to} gets a newer snapshot, because the disk has no space for the old one any more`);
+        log(
+          'info',
+          `node ${sending.to} gets a newer snapshot, because the disk has no space for the old one any more`,
+          { event: 'snapshot.sending-restarted', peer: sending.to },
+        );
         this.#answer(sending, false);
         return undefined;
       }
-      log('warn', `takes another snapshot, because the newest one is corrupt: ${error.message}`);
+      log('warn', `takes another snapshot, because the newest one is corrupt: ${error.message}`, {
+        event: 'snapshot.corrupt',
+      });
       this.#answer(sending, false);
       this.#snapshots.take();
       return undefined;

@@ -196,7 +196,12 @@ export class SnapshotTaking {
         this.#host.meters.snapshotsTaken++;
         const { log, env, options } = this.#host;
         const ms = Math.round(env.clock.monotonic() - taking.since);
-        options.log('info', `took a snapshot of entry ${info.index}: ${log.snapshot?.size} bytes in ${ms} ms`);
+        options.log('info', `took a snapshot of entry ${info.index}: ${log.snapshot?.size} bytes in ${ms} ms`, {
+          event: 'snapshot.taken',
+          index: info.index,
+          bytes: log.snapshot?.size,
+          ms,
+        });
         this.#compact();
       }),
     );
@@ -235,7 +240,9 @@ export class SnapshotTaking {
       this.#failedAt = this.#host.env.clock.monotonic();
       this.#failedShare = this.#freeShare;
       this.#pauseMs = pauseMs * (1 + this.#host.env.random.float());
-      this.#host.options.log('warn', `no space for a snapshot, will try again when there is: ${error.message}`);
+      this.#host.options.log('warn', `no space for a snapshot, will try again when there is: ${error.message}`, {
+        event: 'snapshot.no-space',
+      });
     } else if (error.code !== 'superseded') throw error;
   }
 

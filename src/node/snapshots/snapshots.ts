@@ -200,7 +200,10 @@ export class Snapshots {
     this.#host.meters.snapshotsInstalled++;
     consensus.raftForInput()?.installed(index, term, roster.installed(index, members));
     this.isBeingLoaded = this.#rebuild.underWay || log.firstIndex() > applier.staged + 1;
-    options.log('info', `has the snapshot of entry ${index} in place of its log`);
+    options.log('info', `has the snapshot of entry ${index} in place of its log`, {
+      event: 'snapshot.installed',
+      index,
+    });
     if (this.isBeingLoaded) connections.hold(true);
     else this.#taking.resume();
     // Immediately: until Raft's answer renews the roster, it would present its old members as those of the new
@@ -237,7 +240,10 @@ export class Snapshots {
     this.#rebuild.over();
     this.#taking.resume();
     const { options, applier, connections, wake } = this.#host;
-    options.log('info', `loaded the snapshot of entry ${restore.index}`);
+    options.log('info', `loaded the snapshot of entry ${restore.index}`, {
+      event: 'snapshot.loaded',
+      index: restore.index,
+    });
     applier.loaded(restore.index);
     connections.hold(false);
     wake();

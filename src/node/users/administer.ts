@@ -89,12 +89,13 @@ export async function changeUser(
   const { error, index = 0 } = JSON.parse(answer) as Answer;
   if (error !== undefined) return error;
   const what = `user ${name} was ${rules ? 'changed' : 'removed'}`;
-  node.options.log('info', `${what} by ${by}`);
+  node.options.log('info', `${what} by ${by}`, { event: 'user.changed', user: name, by, removed: !rules });
   await node.users.until(index);
   const others = node.roster.peers.map(({ id }) => id);
   const confirmed = await Promise.all(others.map((id) => node.peers.askOne(id, ['users', String(index)])));
   const late = others.filter((_, i) => confirmed[i] === undefined);
-  if (late.length > 0) node.options.log('warn', `${what}, ${unconfirmed(late)}`);
+  if (late.length > 0)
+    node.options.log('warn', `${what}, ${unconfirmed(late)}`, { event: 'user.change-unconfirmed', user: name });
   return late;
 }
 

@@ -92,7 +92,11 @@ export async function answerClient(
   }
   const identity = await identify(node, socket, login);
   const refuse = (refusal: string): void => {
-    node.options.log('warn', `refused ${plain.request} from ${socket.remote}: ${refusal}`);
+    node.options.log('warn', `refused ${plain.request} from ${socket.remote}: ${refusal}`, {
+      event: 'admin.refused',
+      request: plain.request,
+      remote: socket.remote,
+    });
     answer(JSON.stringify({ error: refusal, leader: null, again: false }));
   };
   const judge = (): string | undefined => {
@@ -102,8 +106,14 @@ export async function answerClient(
   const refusal = judge();
   if (refusal !== undefined) return refuse(refusal);
   if (isQuestion(plain)) return node.answerRequest(line, answer);
-  const client = `${(typeof identity === 'string' ? stranger : identity).user} at ${socket.remote}`;
-  node.options.log('info', `${client} asks for: ${plain.request}`);
+  const { user } = typeof identity === 'string' ? stranger : identity;
+  const client = `${user} at ${socket.remote}`;
+  node.options.log('info', `${client} asks for: ${plain.request}`, {
+    event: 'admin.request',
+    request: plain.request,
+    user,
+    remote: socket.remote,
+  });
   if (plain.request !== 'backup') answer(await askLeader(node, plain));
   else if (release()) node.backups.serve(socket, client, judge);
 }

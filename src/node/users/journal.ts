@@ -5,7 +5,9 @@
  * Clients reconnect in bursts, and some try passwords. So the same line comes once a minute at most, with the number of
  * times since the last one.
  */
+
 import type { Clock } from '../../env/env.js';
+import type { LogEvent } from '../../env/log-event.js';
 import type { LogLevel, NodeLog } from '../options.js';
 
 const quietMs = 60_000;
@@ -13,9 +15,9 @@ const quietMs = 60_000;
 const maxLines = 1_000;
 
 const events = {
-  in: ['info', 'has logged in'],
-  wrong: ['warn', 'was refused: wrong password, or the user is turned off'],
-  refused: ['warn', 'has sent commands for which it has no permission'],
+  in: ['info', 'has logged in', { event: 'user.logged-in' }],
+  wrong: ['warn', 'was refused: wrong password, or the user is turned off', { event: 'user.login-refused' }],
+  refused: ['warn', 'has sent commands for which it has no permission', { event: 'user.denied' }],
 } as const;
 
 interface JournalHost {
@@ -32,21 +34,22 @@ export class Journal {
   }
 
   note(event: keyof typeof events, user: string, host: string): void {
-    const [level, what] = events[event];
-    this.#write(level, `user ${JSON.stringify(user.slice(0, 64))} at ${host} ${what}`);
+    const [level, what, named] = events[event];
+    const name = user.slice(0, 64);
+    this.#write(level, `user ${JSON.stringify(name)} at ${host} ${what}`, { ...named, user: name, remote: host });
   }
 
   /** A log-in names no user of the cluster. The name stays out: with swapped arguments, it is the password. */
   noteUnknown(host: string): void {
-    this.#write('warn', `a client at ${host} was refused: no such user`);
+    this.#write('warn', `a client at ${host} was refused: no such user`, { event: 'user.unknown', remote: host });
   }
 
   /** A client is refused for its TLS, or the lack of it. Many clients of Redis show such a reply to no user. */
   noteFault(host: string, reply: string): void {
-    this.#write('warn', `a client at ${host} was refused: ${reply}`);
+    this.#write('warn', `a client at ${host} was refused: ${reply}`, { event: 'client.tls-refused', remote: host });
   }
 
-  #write(level: LogLevel, line: string): void {
+  #write(level: LogLevel, line: string, event: LogEvent): void {
     const { env, options } = this.#host;
     const now = env.clock.monotonic();
     const last = this.#lines.get(line);
@@ -57,6 +60,8 @@ export class Journal {
     this.#lines.delete(line);
     this.#lines.set(line, { at: now, more: 0 });
     if (this.#lines.size > maxLines) this.#lines.delete(this.#lines.keys().next().value!);
-    options.log(level, last && last.more > 0 ? `${line} (and ${last.more} times since the last such line)` : line);
+    const more = last?.more ?? 0;
+    const text = more > 0 ? `${line} (and ${more} times since the last such line)` : line;
+    options.log(level, text, { ...event, count: more + 1 });
   }
 }

@@ -127,7 +127,10 @@ export class PubSub {
       for (const [name, of] of byName) if (!sentinelChannels.has(name)) for (const client of of) clients.add(client);
     if (clients.size === 0) return;
     const cause = `node ${from} had more than ${maxBacklogBytes / 1024 ** 2} MiB of messages for this node, and dropped some`;
-    this.#host.options.log('warn', `${cause}: disconnects all subscribers (${clients.size})`);
+    this.#host.options.log('warn', `${cause}: disconnects all subscribers (${clients.size})`, {
+      event: 'pubsub.subscribers-disconnected',
+      count: clients.size,
+    });
     for (const client of clients) this.#host.connections.disconnect(client);
   }
 

@@ -1,0 +1,18 @@
+/**
+ * What a line of the log says to programs: `--log-format json` prints these properties beside the text.
+ *
+ * Texts may change with any release, and names of events may not. Each name is written in one place, as a literal, and
+ * listed in docs/monitoring.md (test/docs-events.test.ts).
+ */
+export interface LogEvent {
+  /** `subject.what-happened` */
+  readonly event: `${string}.${string}`;
+  /** The line says why the node cannot serve. */
+  readonly unavailable?: true;
+  /** Every line has these already. */
+  readonly time?: never;
+  readonly level?: never;
+  readonly node?: never;
+  readonly message?: never;
+  readonly [field: string]: string | number | boolean | undefined;
+}
