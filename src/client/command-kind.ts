@@ -106,6 +106,14 @@ export function isStale(line: Uint8Array): boolean {
   return /^[ \t]*(?:get|"get")[ \t].*\S[ \t]+(?:stale|"stale")[ \t\r]*$/is.test(text);
 }
 
+/** Whether the line is `REPLIES RAW`. */
+export function asksForRaw(line: Uint8Array): boolean {
+  return nameOf(line) === 'REPLIES' && firstWords(line, 3).join(' ') === 'REPLIES RAW';
+}
+
+/** The CLI's reply to that line. Raw bytes could control a terminal, and the mode would end with the connection. */
+export const noRawReplies = 'ERR unsupported the CLI shows replies as JSON; REPLIES RAW is for programs';
+
 /** Whether the line is a write that can have a sequence outside a transaction. */
 export function takesSequence(line: Uint8Array): boolean {
   return sequenced.has(nameOf(line) ?? '');

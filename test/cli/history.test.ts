@@ -72,6 +72,12 @@ describe('completion', () => {
     expect(complete('keys user: l')).toEqual([['limit '], 'l']);
     expect(complete('GET k')).toEqual([[], 'k']);
   });
+
+  it('offers the clauses of ATOMIC where one begins', () => {
+    expect(complete('atomic ifr')).toEqual([['ifrev '], 'ifr']);
+    expect(complete('ATOMIC IFREV a 0 DEL b ST')).toEqual([['STAMP '], 'ST']);
+    expect(complete('ATOMIC IFREV a 0 SET b ST')).toEqual([[], 'ST']);
+  });
 });
 
 describe('a hint', () => {
@@ -85,7 +91,9 @@ describe('a hint', () => {
     ['SET a b EX 5 nx', ''],
     ['KEYS a LIMIT', ' [AFTER key]'],
     ['KEYS', ' [prefix] [AFTER key] [LIMIT n]'],
-    ['RANGE a b reverse', ' [LIMIT n] [VALUES]'],
+    ['RANGE a b reverse', ' [LIMIT n] [VALUES] [REVISIONS]'],
+    ['SESSION 7', ''],
+    ['COMMIT', ' [IFVALUE key value]'],
     ['DEL a', ' [key ...]'],
     ['PING', ''],
     ['nonsense', ''],

@@ -40,7 +40,14 @@
  * - The window bounds the bytes in memory: the caller stops sending while the client is `full`, until `drain`.
  */
 import { type Address, formatAddress } from '../../client/address.js';
-import { type CommandKind, kindOf, leavesNoTransaction, notBegun } from '../../client/command-kind.js';
+import {
+  asksForRaw,
+  type CommandKind,
+  kindOf,
+  leavesNoTransaction,
+  noRawReplies,
+  notBegun,
+} from '../../client/command-kind.js';
 import { Connection } from '../../client/connection.js';
 import type { Failure, Found } from '../../client/core/greeting.js';
 import { Link } from '../../client/core/link.js';
@@ -164,7 +171,12 @@ export class ClusterClient {
 
   /** Sends a line, without its newline, now or as soon as there is a connection. */
   send(line: Buffer): void {
-    this.#items.push({ line, kind: kindOf(line) });
+    const kind = kindOf(line);
+    if (kind === 'constant' && asksForRaw(line)) {
+      this.refuse(noRawReplies);
+      return;
+    }
+    this.#items.push({ line, kind });
     this.#bytes += line.length;
     this.full = this.unanswered >= maxLines || this.#bytes >= maxBytes;
     if (this.#link.wire) this.#transmit();

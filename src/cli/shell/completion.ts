@@ -1,5 +1,7 @@
 /** Completes command names and shows hints, from the command table. */
-import { type Command, commands } from '../../protocol/commands.js';
+import { atomicClauses, type Command, commands } from '../../protocol/commands.js';
+
+const clauses = [...atomicClauses.conditions, ...atomicClauses.effects];
 
 export function commandOf(word: string): Command | undefined {
   return commands.find((command) => command.name === word.toUpperCase());
@@ -16,11 +18,20 @@ export function complete(line: string): [string[], string] {
   let choices: readonly string[] = [];
   if (words.length === 1 || (words.length === 2 && first.toUpperCase() === 'HELP'))
     choices = commands.map((c) => c.name);
+  else if (first.toUpperCase() === 'ATOMIC') choices = clauseNames(words.slice(1, -1));
   else if (word !== '') choices = optionNames(commandOf(first)?.usage ?? '');
   const found = choices.filter((choice) => choice.startsWith(word.toUpperCase()));
   // The completion keeps the case that the user types in.
   const lower = word !== '' && word === word.toLowerCase();
   return [found.map((choice) => `${lower ? choice.toLowerCase() : choice} `), word];
+}
+
+/** The names of the clauses of ATOMIC, if one can follow these words. */
+function clauseNames(words: readonly string[]): string[] {
+  const usages = clauses.map((usage) => usage.split(' '));
+  let at = 0;
+  while (at < words.length) at += usages.find(([name]) => name === words[at]!.toUpperCase())?.length ?? Infinity;
+  return at === words.length ? usages.map(([name]) => name!) : [];
 }
 
 /** The arguments that `line` still lacks, in the notation of the command's usage. */
@@ -31,6 +42,7 @@ export function hint(line: string): string {
   if (!command || command.usage === '' || text.includes('"')) return '';
   const blank = /[ \t]$/.test(text);
   const typed = words.length - 1 - (blank ? 1 : 0);
+  if (typed >= command.max) return '';
   const given = new Set(words.slice(1).map((word) => word.toUpperCase()));
   const missing = usageWords(command.usage).filter((word, position) => {
     const names = optionNames(word);
