@@ -5,6 +5,7 @@
 import { describe } from 'vitest';
 import type { Store, StoreOptions } from '../../src/store/store.js';
 import { applyContract } from './contract-apply.js';
+import { atomicContract } from './contract-atomic.js';
 import { commandContract } from './contract-commands.js';
 import { configContract } from './contract-config.js';
 import { connectionContract } from './contract-connections.js';
@@ -40,6 +41,7 @@ export function contract(name: string, makeStore: (options: StoreOptions) => Sto
     staleContract(make);
     sessionContract(make);
     stepContract(make);
+    atomicContract(make);
     rangeContract(make);
     configContract(make);
   });

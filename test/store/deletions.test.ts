@@ -1,7 +1,9 @@
 import { expect, it } from 'vitest';
 import { onlyDeletes } from '../../src/store/deletions.js';
+import { HEADER_BYTES } from '../../src/store/store.js';
 import { JsStore } from '../../src/store/twin/js-store.js';
-import { set } from './payloads.js';
+import { commit, dataPayload, del, peer, set } from './payloads.js';
+import { atomic, guarded, step } from './steps.js';
 
 /** The entry that a client's lines make. */
 function entryOf(lines: string): Uint8Array {
@@ -32,4 +34,18 @@ it.each([
   ['BEGIN\nGET a\nSET a 1\nCOMMIT\n', false],
 ])('%j: only deletes: %s', (lines, is) => {
   expect(onlyDeletes(entryOf(lines))).toBe(is);
+});
+
+const guard = step('lock', { if: { equal: 'me' } });
+const checks = [{ key: 'a', revision: 1 }];
+
+it.each([
+  ['DELEX', step('a', { if: { equal: 'me' }, does: 'delete' }), true],
+  ['an ATOMIC that checks and deletes', atomic(['a', { if: { revision: 1 } }], ['b', { does: 'delete' }]), true],
+  ['an ATOMIC that also puts', atomic(['b', { does: 'delete' }], ['a', { does: { put: '' } }]), false],
+  ['an ATOMIC that renews', atomic(['a', { deadline: { lifetime: 5 } }]), false],
+  ['a guarded COMMIT that deletes', guarded(guard, commit(checks, del('a'))), true],
+  ['a guarded COMMIT that sets', guarded(guard, commit(checks, set('a', '1'))), false],
+])('%s', (_, operation, is) => {
+  expect(onlyDeletes(Buffer.concat([Buffer.alloc(HEADER_BYTES), dataPayload(peer, 1, 1, operation)]))).toBe(is);
 });

@@ -110,8 +110,9 @@ function number(value: number): string {
 /** SESSION without a number, or with one. */
 export const session = (of?: number) => operation(7, of === undefined ? '' : number(of));
 /** What stands in front of the operations of a sequenced command. */
-export const seq = (of: number, sequence: number, from = 0) =>
-  operation(8, number(of), join(u64(BigInt(sequence)), u64(BigInt(from))));
+export const seq = (of: number, sequence: number, from = 0, isOrdered = false) =>
+  operation(8, number(of), join(u64(BigInt(sequence)), u64(BigInt(from))), isOrdered ? 1 : 0);
+export const closeSession = (of: number) => operation(7, number(of), '', 1);
 export const fence = () => operation(9, '');
 
 /** The system record of a session: `answers` as bytes, in characters. */

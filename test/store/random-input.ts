@@ -2,6 +2,7 @@
 import type { Dice } from './dice.js';
 import * as payloads from './payloads.js';
 import { RandomSteps } from './random-steps.js';
+import { guarded, step } from './steps.js';
 
 const integers = [
   '0',
@@ -213,11 +214,13 @@ export class RandomInput {
   private operation(withReads: boolean): Uint8Array {
     const { dice } = this;
     if (dice.once(12)) return dice.once(2) ? payloads.session() : payloads.session(Math.max(1, this.session()));
-    if (!dice.once(5)) return this.command(withReads);
+    const { atomics } = this.steps;
+    if (atomics && dice.once(25)) return payloads.closeSession(Math.max(1, this.session()));
+    if (!dice.once(atomics ? 2 : 5)) return this.command(withReads);
     const number = Math.max(1, this.sequence());
     const from = dice.once(4) ? dice.below(number + 1) : 0;
     const command = dice.once(5) ? payloads.fence() : this.command(false, true);
-    return payloads.join(payloads.seq(Math.max(1, this.session()), number, from), command);
+    return payloads.join(payloads.seq(Math.max(1, this.session()), number, from, atomics && dice.once(2)), command);
   }
 
   /** After a SEQ, only commands with short outcomes are well-formed. */
@@ -233,6 +236,16 @@ export class RandomInput {
         () => payloads.range({ from: this.key(), to: this.key(), keys: dice.once(4) ? [{ key: this.key() }] : [] }),
         timed,
       )();
+    const commit = () =>
+      payloads.commit(
+        dice.many(0, 3, () => ({ key: this.key(), revision: revision() })),
+        ...dice.many(0, 5, write),
+      );
+    if (this.steps.atomics && dice.once(3)) {
+      return dice.once(3)
+        ? guarded(step(key, { if: { equal: dice.of('1', this.value()) } }), commit())
+        : this.steps.atomic();
+    }
     return dice.of(
       () => payloads.set(key, this.value()),
       () => payloads.set(key, this.value(), dice.below(3)),
@@ -241,11 +254,7 @@ export class RandomInput {
       () => dice.of(payloads.set(key, this.value(), 16), payloads.persist(key)),
       () => payloads.incr(key, BigInt(dice.of(...integers))),
       () => payloads.cas(key, this.value(), this.value()),
-      () =>
-        payloads.commit(
-          dice.many(0, 3, () => ({ key: this.key(), revision: revision() })),
-          ...dice.many(0, 5, write),
-        ),
+      commit,
       () => (withReads ? payloads.get(key) : payloads.set(key, '1')),
       () => this.steps.step(sequenced),
       () => (sequenced ? payloads.del(key) : this.steps.list()),

@@ -2,6 +2,8 @@
 import type { Dice } from './dice.js';
 import { joinAll } from './payloads.js';
 import {
+  atomic,
+  type Clause,
   type Condition,
   type DeadlineEffect,
   deadlineConditions,
@@ -24,6 +26,8 @@ export class RandomSteps {
   logTime = 0;
   /** Whether the version in force has steps that delete all keys. */
   wipes = false;
+  /** Whether it has ATOMIC, stamps, guards, ordered sequences and the closing of sessions. */
+  atomics = false;
   private readonly dice: Dice;
   private readonly key: () => string;
   private readonly value: () => string;
@@ -47,6 +51,20 @@ export class RandomSteps {
       joinAll([this.part([]), ...dice.many(0, 2, () => this.part([], true)), this.part(outcomes, true)]);
     const steps = dice.many(0, dice.of(2, 6, 12), () => (dice.once(4) ? joined() : this.step()));
     return list(dice.once(3) ? dice.many(1, 2, check) : [], ...steps);
+  }
+
+  /** A COMMIT with ATOMIC. */
+  atomic(): Uint8Array {
+    const { dice } = this;
+    const condition = (): Clause => [this.key(), { if: this.condition() }];
+    const effect = (): Clause => {
+      const does = this.effect(true);
+      return [
+        this.key(),
+        { does, deadline: does === 'delete' ? undefined : dice.of(undefined, 'clear', this.timed()) },
+      ];
+    };
+    return atomic(...dice.many(0, 2, condition), ...dice.many(1, 5, effect));
   }
 
   private revision(): number {
@@ -83,6 +101,7 @@ export class RandomSteps {
 
   private effect(joined: boolean): Effect | undefined {
     const { dice } = this;
+    if (this.atomics && dice.once(6)) return { stamp: this.value() };
     if (joined || dice.once(2)) return dice.of<Effect | undefined>(undefined, { put: this.value() }, 'delete');
     if (dice.once(2)) return { add: dice.of(...addends) };
     const at = dice.once(2) ? undefined : dice.below(dice.of(4, 40, 5_000));

@@ -20,6 +20,7 @@ export type Effect =
   | 'delete'
   | 'wipe'
   | { readonly put: string }
+  | { readonly stamp: string }
   | { readonly add: bigint }
   | { readonly splice: string; readonly at?: number; readonly longest?: number };
 
@@ -42,7 +43,7 @@ export interface StepFields {
 }
 
 const conditions = ['absent', 'present', 'equal', 'different', 'revision'];
-const effects = ['put', 'delete', 'add', 'splice', 'wipe'];
+const effects = ['put', 'delete', 'add', 'splice', 'wipe', 'stamp'];
 const deadlineEffects = ['clear', 'lifetime', 'moment', 'logTime', 'firstLifetime'];
 
 /** The number of a code in its table, from 1; 0 for undefined. */
@@ -60,6 +61,7 @@ function operand(condition: Condition | undefined): Uint8Array {
 function data(effect: Effect | undefined): Uint8Array {
   if (typeof effect !== 'object') return new Uint8Array(0);
   if ('put' in effect) return bytesOf(effect.put);
+  if ('stamp' in effect) return bytesOf(effect.stamp);
   if ('add' in effect) return u64(BigInt.asUintN(64, effect.add));
   return join(u32(effect.at ?? 0xffff_ffff, effect.longest ?? 1_048_576), bytesOf(effect.splice));
 }
@@ -85,4 +87,22 @@ export function list(checks: readonly (readonly [string, number])[], ...steps: r
   );
   const body = joinAll([...encoded, ...steps]);
   return join(u32(5 | (32 << 8), checks.length, body.length), body);
+}
+
+/** A COMMIT with ATOMIC, whose STEPs are as given. */
+export function atomicOf(...steps: readonly Uint8Array[]): Uint8Array {
+  const body = joinAll(steps);
+  return join(u32(5 | (64 << 8), 0, body.length), body);
+}
+
+export type Clause = readonly [key: string, fields: StepFields];
+
+/** A COMMIT with ATOMIC, whose parts are joined to one step. */
+export const atomic = (...clauses: readonly Clause[]): Uint8Array =>
+  atomicOf(...clauses.map(([key, fields], i) => step(key, { ...fields, more: i + 1 < clauses.length })));
+
+/** The same COMMIT with a guard, which is usually a STEP that only compares a value. */
+export function guarded(guard: Uint8Array, commit: Uint8Array): Uint8Array {
+  const body = join(guard, commit.subarray(12));
+  return join(u32(5 | (128 << 8)), commit.subarray(4, 8), u32(body.length), body);
 }

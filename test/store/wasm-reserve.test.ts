@@ -71,14 +71,16 @@ describe.each(builds)('a %s store with little memory', (build) => {
   test('has reserved the memory that steps take, whatever they carry and however they are judged', () => {
     const dice = new Dice(11);
     const pair = new Pair(new JsStore(testOptions()), small(build));
-    pair.commitPayload(configPayload({ key: 'version', value: u64(2n) }), EntryType.config, 'version');
+    pair.commitPayload(configPayload({ key: 'version', value: u64(6n) }), EntryType.config, 'version');
     pair.commitPayload(configPayload({ key: 'limit', value: u64(5_000_000n) }), EntryType.config, 'limit');
     const key = () => `key${dice.below(90)}`;
     const value = () => 'v'.repeat(dice.below(dice.of(100, 5_000, 40_000)));
     const steps = new RandomSteps(dice, key, value);
+    steps.atomics = true;
     const changes = () => dice.many(1, 15, () => steps.step());
     for (let sequence = 1; sequence <= 1_500; sequence++) {
       const commands = dice.once(2) ? changes() : [list([], ...changes()), list([], ...changes())];
+      commands.push(steps.atomic());
       const payload = dataPayload(peer, sequence, commands.length, ...commands);
       pair.commitPayload(payload, EntryType.data, `entry ${sequence}`);
       pair.apply();
