@@ -240,7 +240,7 @@ describe('a wait', () => {
   });
 });
 
-describe('the ring', () => {
+describe('WasmStore, debug: the ring', () => {
   it('etcd 15220: the covered revision never overtakes an event, and advances on a quiet prefix', () => {
     const { h, slot, ask, write, poll, now } = started(1024);
     ask(`${now()} WAIT 5000 k`);
