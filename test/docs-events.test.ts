@@ -1,4 +1,4 @@
-/** The names of log events. `npx vitest run test/docs-events.test.ts -u` adds new ones to the docs, and removes none. */
+/** Names of log events. `npx vitest run test/docs-events.test.ts -u` adds new ones to the docs; it removes none. */
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { filesUnder, read, root } from './support/sources.js';

@@ -170,7 +170,7 @@ export interface StoreOptions extends Origin {
 }
 
 export const StoreEvent = {
-  /** `arg` is the code of STATUS, MEMBERS, METRICS or QUIT. The node answers the command, then calls `release(slot)`. */
+  /** `arg` is the code of STATUS, MEMBERS, METRICS or QUIT. The node answers it, then calls `release(slot)`. */
   control: 1,
   /** The node ends the socket once it has written the output: the client sent FIN, or a line that was too long. */
   close: 2,

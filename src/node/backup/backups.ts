@@ -198,7 +198,10 @@ class Transfer {
 
   /** `again`: another attempt, or another node, may succeed. */
   #fail(error: string, again: boolean): void {
-    this.#host.options.log('warn', `no backup for ${this.#client}: ${error}`, { event: 'backup.failed', client: this.#client });
+    this.#host.options.log('warn', `no backup for ${this.#client}: ${error}`, {
+      event: 'backup.failed',
+      client: this.#client,
+    });
     const hasBegun = this.#phase === 'frames';
     this.#end('failed');
     const frame = () => this.#encoder.frame(FrameKind.failure, Buffer.from(error));
