@@ -3,7 +3,7 @@
  * clocks, network and disks. Clients run on a host of their own and use the line protocol.
  */
 import { Db, type DbOptions, startEngine } from '../client/db/db.js';
-import type { Env } from '../env/env.js';
+import type { Env, Socket } from '../env/env.js';
 import '../store/twin/js-store.js';
 import '../store/wasm-store.js';
 import { type RunningNode, StrayError, startNode } from '../node/main.js';
@@ -283,6 +283,11 @@ export class SimCluster {
   /** Opens a client connection to a node. */
   client(node: SimNode, speech?: Speech): SimClient {
     return this.connect(node.host.name, speech);
+  }
+
+  /** Opens a connection to a node, for a client that speaks neither the line protocol nor RESP. */
+  dial({ host }: SimNode): Socket {
+    return encrypted(this.#clientEnv, this.clientTls).network.dial(host.name, port, () => {});
   }
 
   /** Opens a client connection from the node's own machine. */

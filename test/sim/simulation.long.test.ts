@@ -37,7 +37,7 @@ describe('a cluster under faults', () => {
     const total = (of: 'faults' | 'counts', name: string) => both.reduce((sum, part) => sum + (part[of][name] ?? 0), 0);
     for (const name of [...faultKinds.map((kind) => kind.name), ...consequences])
       expect(total('faults', name), name).toBeGreaterThan(0);
-    const rare = ['refused', 'deadlines passed'];
+    const rare = ['refused', 'deadlines passed', 'backups from the log'];
     const names = [
       'acknowledged',
       'unknown',
@@ -48,6 +48,8 @@ describe('a cluster under faults', () => {
       'ranges',
       'elections',
       'hashes',
+      'backups',
+      'backups from the log',
       'deadlines passed',
     ];
     for (const name of names) expect(total('counts', name), name).toBeGreaterThan(rare.includes(name) ? 0 : count);

@@ -16,6 +16,7 @@ import { faultKind } from './faults/faults.js';
 import { observerFor } from './observe.js';
 import type { Plan, PlannedFault } from './plan.js';
 import { folderNumbers, Stage } from './stage.js';
+import { Backups } from './workloads/backups.js';
 import { Deadlines } from './workloads/deadlines.js';
 import { Freshness } from './workloads/freshness.js';
 import { Lists } from './workloads/lists.js';
@@ -80,6 +81,7 @@ class Run {
   readonly #deadlines: Deadlines;
   readonly #retries: Retries;
   readonly #freshness: Freshness;
+  readonly #backups: Backups;
   readonly #tell: (subject: string, what: string) => void;
   readonly #onFault: (fault: PlannedFault) => void;
   readonly #heals = new Set<() => void>();
@@ -120,6 +122,7 @@ class Run {
     this.#deadlines = new Deadlines(this.#works);
     this.#retries = new Retries(this.#works);
     this.#freshness = new Freshness(this.#works);
+    this.#backups = new Backups(this.#works, plan.seed);
   }
 
   async run(): Promise<RunReport> {
@@ -131,6 +134,7 @@ class Run {
     // Each expiry makes the leader write an additional entry, so only some runs have them.
     if (this.#works.random.chance(0.4)) this.#deadlines.start();
     this.#retries.start(retriers);
+    this.#backups.start();
     for (const fault of faults) this.#schedule(fault);
     await this.#go(ms);
     this.#endFaults();
@@ -363,6 +367,7 @@ class Run {
         ...this.#lists.outcomes,
         ...this.#retries.outcomes,
         ...this.#raft.counts,
+        ...this.#backups.counts,
         'fresh reads': this.#freshness.reads,
       },
     };

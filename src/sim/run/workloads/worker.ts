@@ -35,6 +35,7 @@ export function work(
   works: Works,
   burst: (client: SimClient, done: () => void) => void,
   speech: Speech = 'line',
+  restMs = works.restMs,
 ): void {
   const { stage, random } = works;
   // Only the kernel speaks RESP.
@@ -53,9 +54,9 @@ export function work(
       client?.close();
       client = stage.cluster.client(random.pick(nodes), speech);
     }
-    burst(client, () => timers.after(random.between(0, 2 * works.restMs), next));
+    burst(client, () => timers.after(random.between(0, 2 * restMs), next));
   };
-  timers.after(random.between(0, works.restMs), next);
+  timers.after(random.between(0, restMs), next);
 }
 
 /** Returns a function that calls `done` when it has been called `count` times. */

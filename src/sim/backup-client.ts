@@ -1,0 +1,84 @@
+/** A client of a simulated cluster that asks one node for a backup, as `distributed backup save` does. */
+import type { Socket } from '../env/env.js';
+import { type BackupHeader, FrameDecoder, FrameKind } from '../node/backup/file.js';
+import { isLiveKey, recordsIn } from '../node/backup/records.js';
+import { receiveBackup, SAVED } from '../node/backup/transfer.js';
+import { encodeRequest, type Login } from '../protocol/cluster.js';
+import { JsStore } from '../store/twin/js-store.js';
+import type { SimCluster, SimNode } from './cluster.js';
+
+export interface SavedState {
+  readonly header: BackupHeader;
+  /** The users' keys and values, as Latin-1 text. */
+  readonly values: ReadonlyMap<string, string>;
+  /** The node has sent its last snapshot and its log. */
+  readonly isFromLog: boolean;
+}
+
+export class BackupClient {
+  readonly socket: Socket;
+  /** The first line from the node. */
+  answer: string | undefined;
+  /** Whether the node has sent all of the backup. */
+  isComplete = false;
+  isOver = false;
+  readonly #name: string;
+  readonly #decoder: FrameDecoder;
+  readonly #pieces: Uint8Array[] = [];
+  readonly #done: () => void;
+  #line = Buffer.alloc(0);
+
+  /** Calls `done` once, when the backup is complete or the connection has ended. */
+  constructor(cluster: SimCluster, node: SimNode, done: () => void = () => {}, login?: Login) {
+    this.#name = `node ${node.id}`;
+    this.#decoder = new FrameDecoder(this.#name);
+    this.#done = done;
+    this.socket = cluster.dial(node);
+    const close = (): void => this.close();
+    this.socket.on({ data: (bytes) => this.#data(bytes), end: close, drain: () => {}, close });
+    this.socket.write(Buffer.from(encodeRequest({ request: 'backup' }, login)));
+  }
+
+  close(): void {
+    if (this.isOver) return;
+    this.isOver = true;
+    if (this.isComplete) this.socket.end();
+    else this.socket.destroy();
+    this.#done();
+  }
+
+  /** Decodes what has arrived. Rejects with NodeError if that is no complete and correct backup. */
+  async state(): Promise<SavedState> {
+    let isFromLog = false;
+    const { header, chunks } = await receiveBackup(this.#pieces, this.#name, async () => {
+      isFromLog = true;
+      return new JsStore({ identity: new Uint8Array(16), starts: 1, nonce: 0, seed: new Uint8Array(16) });
+    });
+    const values = new Map<string, string>();
+    for await (const chunk of chunks) {
+      const text = Buffer.from(chunk).toString('latin1');
+      for (const record of recordsIn(chunk)) {
+        const keyEnd = record.at + record.keyLength;
+        if (isLiveKey(record, header.state))
+          values.set(text.slice(record.at, keyEnd), text.slice(keyEnd, keyEnd + record.valueLength));
+      }
+    }
+    return { header, values, isFromLog };
+  }
+
+  #data(bytes: Uint8Array): void {
+    if (this.answer === undefined) {
+      this.#line = Buffer.concat([this.#line, bytes]);
+      const end = this.#line.indexOf('\n');
+      if (end < 0) return;
+      this.answer = this.#line.toString('utf8', 0, end);
+      this.#data(this.#line.subarray(end + 1));
+      return;
+    }
+    this.#pieces.push(bytes);
+    if (!this.#decoder.push(bytes).some(({ kind }) => kind === FrameKind.end)) return;
+    this.isComplete = true;
+    this.socket.write(Buffer.from(SAVED));
+    this.close();
+  }
+}

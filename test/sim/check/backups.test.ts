@@ -1,0 +1,19 @@
+/** The checker of backups accepts the states of a ring, and nothing else. */
+import { expect, it } from 'vitest';
+import { checkBackup } from '../../../src/sim/check/backups.js';
+
+const check = (ring: number[], acknowledged: number, sent: number) => () =>
+  checkBackup({ name: 'it', ring, acknowledged, sent });
+
+it('accepts every state from the last acknowledged write up to the last one sent', () => {
+  expect(check([0, 0, 0], 0, 1)).not.toThrow();
+  expect(check([0, 1, 2], 1, 2)).not.toThrow();
+  expect(check([6, 7, 5], 7, 9)).not.toThrow();
+});
+
+it('refuses two moments, a lost key, a write that was not sent, and a stale state', () => {
+  expect(check([3, 7, 5], 0, 9)).toThrow(/no moment/);
+  expect(check([6, 7, 0], 0, 9)).toThrow(/no moment/);
+  expect(check([6, 7, 5], 0, 6)).toThrow(/no moment/);
+  expect(check([6, 7, 5], 8, 9)).toThrow(/8 had been acknowledged/);
+});
