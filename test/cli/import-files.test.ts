@@ -1,0 +1,93 @@
+/** The files that `distributed import` reads, however they were saved; and what it says of a bad line. */
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, describe, expect, it } from 'vitest';
+import { etcdKeys, jsonLines } from '../../src/cli/data/files.js';
+import { reasons } from '../../src/cli/data/source.js';
+
+const folder = mkdtempSync(join(tmpdir(), 'distributed-import-'));
+afterAll(() => rmSync(folder, { recursive: true }));
+
+async function read(content: string | Buffer, reader = jsonLines) {
+  const path = join(folder, 'file');
+  writeFileSync(path, content);
+  const items = [];
+  for await (const piece of reader(path)) items.push(...piece);
+  return items;
+}
+
+describe('JSON Lines', () => {
+  const objects = [
+    { key: 'Zoë', value: '}"\\\n{' },
+    { keyBase64: '/wA=', valueBase64: '', expires: '2030-01-31T13:00:00+01:00', type: 'string' },
+    { key: 'cart', type: 'hash', value: { a: 1 } },
+  ];
+  const items = [
+    { key: 'Zo\xc3\xab', value: '}"\\\n{' },
+    { key: '\xff\x00', value: '', expiresMs: Date.UTC(2030, 0, 31, 12) },
+    { key: 'cart', skipped: reasons.type('hash') },
+  ];
+  const lines = objects.map((object) => JSON.stringify(object));
+  const windows = `\ufeff${lines.join('\r\n\r\n')}\r\n`;
+
+  it.each([
+    ['no last newline', lines.join('\n')],
+    ['a byte-order mark, CRLF and blank lines', windows],
+    ['CR alone', lines.join('\r')],
+    ['UTF-16LE', Buffer.from(windows, 'utf16le')],
+    ['UTF-16BE without a mark', Buffer.from(windows.slice(1), 'utf16le').swap16()],
+    ['files that were joined', lines.map((line) => `\ufeff${line}\n`).join('')],
+    ['an indented array', JSON.stringify(objects, null, 2)],
+  ])('are read with %s', async (_, content) => {
+    expect(await read(content)).toEqual(items);
+  });
+
+  it('may be longer than one read', async () => {
+    const value = '"'.repeat(700_001);
+    expect(await read(`${JSON.stringify({ key: 'a', value })}\n`.repeat(2))).toEqual(
+      Array(2).fill({ key: 'a', value }),
+    );
+  });
+
+  it.each([
+    ['SET a b', 'a JSON object should begin'],
+    ['{"key":"a","value":"b}', 'no closing quote'],
+    ['{"key":"a","value":"b"', 'has no end'],
+    ['{"key":"a" "value":"b"}', 'not valid JSON'],
+    ['{"key":"a"}', 'either "value" or "valueBase64"'],
+    ['{"key":"a","value":1}', 'should be a string'],
+    ['{"key":"a","valueBase64":"?"}', 'not base64'],
+    ['{"key":"a","value":"\\udcff"}', 'half a surrogate pair'],
+    ['{"key":"a","value":"b","ttl":5}', 'no field "ttl"'],
+    ['{"key":"a","value":"b","ttlMs":-1}', 'whole number'],
+    ['{"key":"a","value":"b","expires":"2030-01-31T12:00:00"}', 'with a zone'],
+    ['{"key":"a","value":"\xeb"}', 'not UTF-8'],
+  ])('name the line of %s', async (line, cause) => {
+    const good = '{"key":"a","value":"b"}\r\n';
+    const content = Buffer.from(`${good}\r\n${line}\r\n${good}`, 'latin1');
+    await expect(read(content)).rejects.toThrow(new RegExp(`file, line 3: .*${cause}`));
+  });
+});
+
+describe('the output of etcdctl', () => {
+  const output = readFileSync(new URL('./etcdctl-3.4.txt', import.meta.url), 'utf8');
+
+  it('gives any bytes and empty values, and skips keys with a lease', async () => {
+    expect(await read(output, etcdKeys)).toEqual([
+      { key: '/binary', value: '\xff\x00\n' },
+      { key: '/config/name', value: 'Zo\xc3\xab' },
+      { key: '/empty', value: '' },
+      { key: '/lock', skipped: reasons.lease },
+    ]);
+    expect(await read('{"header":{"revision":1}}', etcdKeys)).toEqual([]);
+  });
+
+  it('is refused if it is incomplete, or if --etcd is missing', async () => {
+    await expect(read('', etcdKeys)).rejects.toThrow(/is empty/);
+    await expect(read(output.slice(0, output.indexOf(']')), etcdKeys)).rejects.toThrow(/cut short/);
+    await expect(read(output.replace('"count"', '"more":true,"count"'), etcdKeys)).rejects.toThrow(/--limit/);
+    await expect(read(output.replace(/,"value":"[^"]*"/g, ''), etcdKeys)).rejects.toThrow(/--keys-only/);
+    await expect(read(output)).rejects.toThrow(/pass --etcd/);
+  });
+});

@@ -1,0 +1,172 @@
+/** `export` and `import` on real processes, and with a real Redis. */
+import { spawn } from 'node:child_process';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { Client } from '../../src/client/client.js';
+import { request } from '../redis/fixtures.js';
+import { RespConnection } from '../redis/play.js';
+import { authority, certificateOf, filesOf } from '../support/certificates.js';
+import { Cluster, freePort, Program, runProgram, temporaryFolder, until, watchOver } from '../support/cluster.js';
+
+const deadlineMs = 120_000;
+const folder = temporaryFolder();
+let cluster: Cluster;
+let client: Client;
+const run = (args: string[], input = '', env = {}) =>
+  runProgram([...args, '--at', cluster.node(1).address], { input, env, deadlineMs });
+const exported = async (prefix: string) =>
+  (await run(['export', prefix])).stdout
+    .split('\n')
+    .slice(0, -1)
+    .sort()
+    .map((line) => JSON.parse(line));
+
+function fileOf(name: string, objects: readonly object[], end = ''): string {
+  writeFileSync(join(folder, name), objects.map((object) => `${JSON.stringify(object)}\n`).join('') + end);
+  return join(folder, name);
+}
+
+beforeAll(async () => {
+  cluster = await Cluster.start();
+  client = await Client.connect(cluster.node(1).address);
+});
+afterAll(async () => {
+  client.close();
+  await cluster.stop();
+});
+
+it('exports what it has imported: any bytes, and lifetimes', async () => {
+  const bytes = Buffer.from(Array.from({ length: 256 }, (_, byte) => byte));
+  const objects = [
+    { key: 'trip:empty', value: '' },
+    { key: 'trip:text', value: '\ufeffZoë "\\\r\n\0', expires: '2100-01-01T00:00:00.000Z' },
+    {
+      keyBase64: Buffer.concat([Buffer.from('trip:'), bytes]).toString('base64'),
+      valueBase64: bytes.toString('base64'),
+    },
+  ];
+  const skipped = [
+    { key: 'trip:old', value: '', expires: '2001-01-01T00:00:00Z' },
+    { key: 'trip:long', value: 'v'.repeat(1024 ** 2 + 1) },
+  ];
+  const { stdout } = await run(['import', fileOf('trip', [...objects, ...skipped, { key: 'trip', value: '' }])]);
+  expect(stdout).toBe(
+    'copied 4 keys, skipped 2\n  1 expired (such as "trip:old")\n  1 with a value above 1 MiB (such as "trip:long")\n',
+  );
+  const found = await exported('trip:');
+  expect(found).toEqual([objects[0], { ...objects[1], expires: expect.any(String) }, objects[2]]);
+  expect(Math.abs(Date.parse(found[1].expires) - Date.UTC(2100, 0))).toBeLessThan(60_000);
+});
+
+it('changes nothing for a file with a bad line, and says what a pipe has changed', async () => {
+  const good = { key: 'bad:1', value: '' };
+  const ofFile = await run(['import', fileOf('bad', [good], 'oops\n')]);
+  expect(ofFile).toMatchObject({ code: 1, stderr: expect.stringMatching(/^distributed: .*bad, line 2: .*\n$/) });
+  expect(await client.get('bad:1')).toBeNull();
+  const ofPipe = await run(['import', '-'], `${JSON.stringify(good)}\noops\n`);
+  expect(ofPipe).toMatchObject({ code: 1, stderr: expect.stringMatching(/line 2: .*1 key was copied before/) });
+});
+
+it('imports the output of etcdctl', async () => {
+  const { stdout } = await run(['import', '--etcd', fileURLToPath(new URL('./etcdctl-3.4.txt', import.meta.url))]);
+  expect(stdout).toMatch(/^copied 3 keys, skipped 1\n {2}1 with a lease/);
+  expect(String(await client.get('/config/name'))).toBe('Zoë');
+});
+
+describe('from Redis', () => {
+  const keys = 5_000;
+  let port: number;
+  let tlsPort: number;
+  let ca: string;
+  let stop: () => void;
+
+  beforeAll(async () => {
+    [port, tlsPort] = [await freePort(), await freePort()];
+    const files = filesOf(authority, await certificateOf(authority, { names: ['127.0.0.1'] }));
+    ca = files.ca;
+    const tls = `--tls-port ${tlsPort} --tls-cert-file ${files.cert} --tls-key-file ${files.key} --tls-auth-clients no`;
+    const args = [...`--bind 127.0.0.1 --port ${port} --requirepass p@ss ${tls}`.split(' '), '--save', ''];
+    const server = spawn('redis-server', args, { cwd: folder, stdio: ['ignore', 'pipe', 'inherit'] });
+    watchOver(server);
+    stop = () => server.kill();
+    let said = '';
+    server.stdout.on('data', (text) => (said += text));
+    await until('Redis is ready', deadlineMs, () => said.includes('Ready to accept connections'));
+    const commands = [
+      ['AUTH', 'p@ss'],
+      ['ACL', 'SETUSER', 'reader', 'on', '>read', '~*', '+@read', '+select'],
+      ['SELECT', '2'],
+      ['MSET', ...Array.from({ length: keys }, (_, i) => [`redis:${i}`, `${i}`.repeat(200)]).flat()],
+      ['SET', 'lives', 'a\r\n"b', 'EX', '1000'],
+      ['SETRANGE', 'long', `${1024 ** 2}`, 'x'],
+      ['HSET', 'cart', 'a', '1'],
+    ];
+    const redis = new RespConnection(port);
+    for (const words of commands) {
+      redis.send(request(...words));
+      expect(await redis.reply()).not.toMatch(/^-/);
+    }
+    redis.close();
+  });
+  afterAll(() => stop());
+
+  it('copies strings with their lifetimes, and counts the rest, also with TLS and a user', async () => {
+    const plain = await run(['import', `redis://:p%40ss@127.0.0.1:${port}/2`]);
+    const url = `rediss://reader@127.0.0.1:${tlsPort}/2`;
+    for (const { stdout } of [plain, await run(['import', url, '--redis-ca', ca], '', { REDISCLI_AUTH: 'read' })])
+      expect(stdout.split('\n').sort()).toEqual([
+        '',
+        '  1 of type hash: only strings can be imported (such as "cart")',
+        '  1 with a value above 1 MiB (such as "long")',
+        'copied 5,001 keys, skipped 2',
+      ]);
+    const found = await exported('redis:');
+    expect(found.filter(({ key, value, expires }) => value === key.slice(6).repeat(200) && !expires)).toHaveLength(
+      keys,
+    );
+    const [lives] = await exported('lives');
+    expect(lives.value).toBe('a\r\n"b');
+    expect(Date.parse(lives.expires) - Date.now()).toSatisfy((ms: number) => ms > 700_000 && ms < 1_060_000);
+  });
+
+  it('says in one line why it cannot read, without the password', async () => {
+    const cases = [
+      [`redis://127.0.0.1:${port}`, 'NOAUTH.*REDISCLI_AUTH'],
+      [`redis://:hidden@127.0.0.1:${port}`, 'WRONGPASS'],
+      [`redis://:hidden@127.0.0.1:${tlsPort}`, 'use rediss://'],
+      [`rediss://:hidden@127.0.0.1:${tlsPort}`, '--redis-ca'],
+      [`redis://:hidden@127.0.0.1:${port}/zero`, 'not an address of Redis'],
+    ] as const;
+    for (const [url, cause] of cases) {
+      const { stderr } = await run(['import', url]);
+      expect(stderr).toMatch(new RegExp(`^distributed: .*${cause}.*\n$`));
+      expect(stderr).not.toContain('hidden');
+    }
+  });
+});
+
+it('can be killed half-way and repeated, and goes on when its node dies', async () => {
+  const keys = 60_000;
+  const file = fileOf(
+    'many',
+    Array.from({ length: keys }, (_, i) => ({ key: `many:${i}`, value: `${i}` })),
+  );
+  const leader = await cluster.leader();
+  const importing = async (): Promise<Program> => {
+    const { revision } = await leader.status();
+    const program = new Program(['import', file, '--at', leader.address]);
+    await until('keys arrive', deadlineMs, async () => (await leader.status()).revision > revision + 100);
+    return program;
+  };
+  const killed = await importing();
+  killed.signal('SIGKILL');
+  await killed.exited;
+  const repeated = await importing();
+  await leader.kill();
+  expect(await repeated.finish(deadlineMs)).toMatchObject({ code: 0 });
+  expect(repeated.stdout).toBe('copied 60,000 keys, skipped 0\n');
+  await leader.start();
+  expect(await exported('many:')).toHaveLength(keys);
+});
