@@ -12,7 +12,7 @@ import { CLUSTER_REPLY_BYTES, ClusterFormatError, encodeRequest, parseReply } fr
 import type { Store } from '../../store/store.js';
 import { CliError } from '../report.js';
 
-const connectMs = 2_000;
+const connectMs = 5_000;
 /** How long a node may send nothing while this program waits for it. */
 const silenceMs = 30_000;
 /** How long to ask again while the cluster cannot answer, for example during an election. */

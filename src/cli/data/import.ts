@@ -31,7 +31,7 @@ const passes = /^(UNKNOWN|ERR (no-leader|timeout|stopping|lost|busy)) /;
 
 export async function importKeys(addresses: readonly Address[], source: Source): Promise<void> {
   const importer = new Importer(addresses);
-  await importer.connect();
+  await importer.begin();
   try {
     await withProgress(
       () => `importing: ${importer.counts}`,
@@ -67,7 +67,16 @@ class Importer {
       .join('');
   }
 
-  connect(): Promise<Wire> {
+  /** Connects. A node that is starting, or too busy to check a password in time, is asked again. */
+  async begin(): Promise<void> {
+    for (const deadline = performance.now() + patienceMs; !this.#wire; )
+      await this.#connect().catch((error: Error) => {
+        if (!/no answer within|no cluster yet/.test(error.message) || performance.now() > deadline) throw error;
+        return sleep(pauseMs);
+      });
+  }
+
+  #connect(): Promise<Wire> {
     return new Promise((resolve, reject) => {
       this.#members.search(this.#members.addresses, false, (outcome) => {
         if (!isFound(outcome)) return reject(new CliError(reasonOf(outcome)));
@@ -144,7 +153,7 @@ class Importer {
   }
 
   async #send(batch: readonly Item[]): Promise<readonly string[]> {
-    const wire = this.#wire ?? (await this.connect());
+    const wire = this.#wire ?? (await this.#connect());
     const now = Date.now();
     const lines = batch.map(({ key, value, expiresMs }) => {
       const lifetime = expiresMs === undefined ? '' : ` PX ${Math.min(Math.max(1, expiresMs - now), maxTtlMs)}`;
