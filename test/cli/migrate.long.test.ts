@@ -64,7 +64,7 @@ it('changes nothing for a file with a bad line, and says what a pipe has changed
   const good = { key: 'bad:1', value: '' };
   const ofFile = await run(['import', fileOf('bad', [good], 'oops\n')]);
   expect(ofFile).toMatchObject({ code: 1, stderr: expect.stringMatching(/^distributed: .*bad, line 2: .*\n$/) });
-  expect(await client.get('bad:1')).toBeNull();
+  expect(await client.get('bad:1')).toBeUndefined();
   const ofPipe = await run(['import', '-'], `${JSON.stringify(good)}\noops\n`);
   expect(ofPipe).toMatchObject({ code: 1, stderr: expect.stringMatching(/line 2: .*1 key was copied before/) });
 });
