@@ -1,9 +1,9 @@
 /**
  * Checks that a backup is the state of one moment, and holds all writes that were acknowledged before it began.
  *
- * A client writes the numbers 1, 2, 3 … to a ring of keys: number n to the key at position n modulo the size of the ring,
- * and only after n − 1 was acknowledged. So at every moment the ring holds exactly the last numbers up to some n. A
- * backup that mixes two moments has a gap in them, and a stale one has too low an n.
+ * A client writes the numbers 1, 2, 3 … to a ring of keys: number n to the key at position n modulo the size of the
+ * ring, and only after n − 1 was acknowledged. So at every moment the ring holds exactly the last numbers up to some n.
+ * A backup that mixes two moments has a gap in them, and a stale one has too low an n.
  */
 import { Violation } from './violation.js';
 
