@@ -71,6 +71,14 @@ describe('CHANGES', () => {
     expect(write('BEGIN', 'CHANGES AFTER 0 k', 'ROLLBACK')).toMatch(/^OK\nERR in-transaction/);
   });
 
+  it('escapes its strings as the connection has chosen with REPLIES', () => {
+    const { h, slot, write, ask } = started();
+    write('SET "k\\t" "\\u0001\\n"');
+    expect(ask('0 k')).toContain('["set","k\\t","\\u0001\\n",');
+    h.send(slot, 'REPLIES RAW\n');
+    expect(ask('0 k')).toContain('["set","k\t","\u0001\\n",');
+  });
+
   it.each(['-1 a', 'x a', '1 WAIT 60001 a', '1 WAIT 5', '1 SKIP -1 a', 'NOW SKIP 1 a', '1'])('refuses %s', (rest) => {
     expect(started().ask(rest)).toMatch(/^ERR syntax .*CHANGES.*\n$/);
   });
