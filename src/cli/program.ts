@@ -19,6 +19,7 @@ import { launchOptionTable, nodeOptionTable, optionTable } from '../node/option-
 import { addressConflict, defaultNodeOptions, type LogLevel } from '../node/options.js';
 import type { ClusterRequest } from '../protocol/cluster.js';
 import { addCert } from './admin/cert.js';
+import { addRecover, addRestore } from './admin/restore-commands.js';
 import { addUser } from './admin/user-commands.js';
 import { helpAsCalled, noteCluster, usualNodes } from './call.js';
 import { addBackup, addMigration } from './data/commands.js';
@@ -119,7 +120,8 @@ function makeProgram(finish: (code: number) => void): Command {
   addCluster(program, finish);
   addUser(program, finish, administrationAddresses);
   addCert(program);
-  addBackup(program, administrationAddresses);
+  addRestore(addBackup(program, administrationAddresses));
+  addRecover(program);
   addMigration(program, administrationAddresses);
   addBench(program);
   addClientTls(program);

@@ -15,6 +15,10 @@ const reasons: Readonly<Record<string, string>> = {
   ERR_SSL_WRONG_VERSION_NUMBER: 'it does not speak TLS',
 };
 
+/** Whether the error means that no program was reached at all. */
+export const isAbsent = (error: NodeJS.ErrnoException | undefined): boolean =>
+  /^(ECONNREFUSED|ETIMEDOUT|EHOSTUNREACH|ENETUNREACH|ENOTFOUND|EAI_AGAIN)$/.test(error?.code ?? '');
+
 const foreign = 'comes from an authority that is not trusted here';
 const faults: Readonly<Record<string, string>> = {
   CERT_HAS_EXPIRED: 'has expired',

@@ -51,14 +51,17 @@
  *   client data.
  */
 import type { Disk } from '../env/env.js';
+import type { Entry } from '../raft/types.js';
 import { DiskLog, type Found, type OpenSettings, type Settings } from './disk-log.js';
-import { asLogError, corrupt, join, TEMPORARY } from './files.js';
+import { asLogError, corrupt, type Folder, join, TEMPORARY } from './files.js';
 import { readFounding } from './founding.js';
 import { createMeta, META_FILE, readMeta } from './meta.js';
 import { belongsToIdentity, quarantineAbandoned } from './recovery/abandon.js';
 import { describeKeptFiles, readable } from './recovery/quarantine.js';
 import { type LogEnd, scan, settle } from './recovery/recovery.js';
+import { finishReplacement, stagingOf } from './recovery/replacement.js';
 import { DAMAGED_FILE, Evidence, isMarked, markDamaged, Salvage } from './recovery/salvage.js';
+import { EntryReader } from './segments/entry-reader.js';
 import { EntryTable } from './segments/entry-table.js';
 import { SECTOR } from './segments/sector.js';
 import {
@@ -68,9 +71,10 @@ import {
   SEGMENT_HEADER_BYTES,
   segmentName,
 } from './segments/segment.js';
+import { SnapshotFile } from './snapshots/snapshot-file.js';
 import { type FoundSnapshots, readSnapshots } from './snapshots/snapshots.js';
 import { minFree, spaceOf } from './space/space.js';
-import { type FolderIdentity, type Log, LogError, type LogOptions } from './types.js';
+import { type Crc32c, type FolderIdentity, type Log, LogError, type LogOptions } from './types.js';
 import { readVotes, VoteFiles } from './vote.js';
 
 const MIB = 1024 * 1024;
@@ -114,6 +118,7 @@ function checkFree(disk: Disk, directory: string, segmentBytes: number): void {
 /** Reads the identity of the folder. An empty folder gets one, durably, before any other file is created. */
 function identify(options: Settings): FolderIdentity {
   const { disk, directory, nodeId, crc32c, segmentBytes, onWarning } = options;
+  finishReplacement(disk, directory);
   const quarantine = quarantineAbandoned(disk, directory);
   if (quarantine)
     onWarning(`the node gets a new identity; the previous content of its data folder is in ${quarantine}`, {
@@ -122,6 +127,11 @@ function identify(options: Settings): FolderIdentity {
     });
   const folder = readMeta(disk, directory, crc32c);
   if (!folder) {
+    if (disk.exists(stagingOf(directory)))
+      throw new LogError(
+        'corrupt',
+        `the restore of ${directory} was interrupted; run "distributed backup restore" again`,
+      );
     const leftover = disk.list(directory).find((name) => !name.endsWith(TEMPORARY) && belongsToIdentity(name));
     if (leftover) throw corrupt(join(directory, META_FILE), 0, `it is missing, but ${leftover} exists`);
     checkFree(disk, directory, segmentBytes);
@@ -136,7 +146,7 @@ function identify(options: Settings): FolderIdentity {
   return folder;
 }
 
-function read(options: OpenSettings): Found {
+function read(options: Folder): Found {
   const { disk, directory } = options;
   const votes = readVotes(options);
   const founding = readFounding(options);
@@ -183,7 +193,7 @@ function mayRepair(options: OpenSettings): boolean {
 }
 
 /** Reads the segments. A corrupt snapshot does no harm if the log starts before it and ends after it. */
-function readLog(options: OpenSettings, { newest, bad }: FoundSnapshots): Pick<Found, 'table' | 'scan'> {
+function readLog(options: Folder, { newest, bad }: FoundSnapshots): Pick<Found, 'table' | 'scan'> {
   const generation = newest?.generation ?? FIRST_GENERATION;
   const lost = bad.find((each) => each.generation > generation);
   if (lost) throw lost.error;
@@ -271,4 +281,36 @@ export async function openLog(options: LogOptions): Promise<Log> {
   } catch (error) {
     throw asLogError(error);
   }
+}
+
+export type ReadOnlyLog = ReturnType<typeof inspectLog>;
+
+/**
+ * Reads a data folder as `openLog` would, but changes nothing. The caller holds the lock, and closes the result. Throws
+ * LogError `corrupt` or `format`, or DiskError.
+ */
+export function inspectLog(disk: Disk, directory: string, crc32c: Crc32c) {
+  const meta = readMeta(disk, directory, crc32c);
+  if (!meta) throw corrupt(join(directory, META_FILE), 0, 'it is missing');
+  const folder = { disk, directory, crc32c, identity: meta.identity };
+  const { founding, snapshots, table } = read(folder);
+  const { newest } = snapshots;
+  const reader = new EntryReader(folder, newest?.generation ?? FIRST_GENERATION, table);
+  return {
+    nodeId: meta.nodeId,
+    founding,
+    snapshot: newest?.info,
+    lastIndex: table.last,
+    lastTerm: table.term(table.last),
+    openSnapshot: () => newest && SnapshotFile.open(folder, newest.path),
+    /** The entries that the log still holds, from `index` on. */
+    *entriesFrom(index: number): Generator<Entry> {
+      for (let next = Math.max(index, table.base + 1); next <= table.last; ) {
+        const entries = reader.read(next, table.last);
+        next += entries.length;
+        yield* entries;
+      }
+    },
+    close: () => reader.close(),
+  };
 }

@@ -10,7 +10,7 @@ import { openLog } from '../log/log.js';
 import { type Crc32c, type Founding, type Log, LogError, type LogOptions } from '../log/types.js';
 import { formatAddress, isLoopback, parseAddress } from '../protocol/address.js';
 import { describe, samePeers } from './membership/founding.js';
-import { takesPart } from './membership/members.js';
+import { pendingAddress, takesPart } from './membership/members.js';
 import { hasNote, readNote } from './membership/notes.js';
 import type { Roster } from './membership/roster.js';
 import { flagsToBeAt, graceMs, hostFlags, isHostName, NodeError, type NodeOptions, WrongPortError } from './options.js';
@@ -144,7 +144,10 @@ export function ownAddress(
   const here = roster.members.filter(takesPart);
   const alone = here.length === 1 && roster.own !== undefined;
   const known = alone ? undefined : roster.own;
-  const told = !log.founding || peers?.length === 1 ? peers?.find((peer) => peer.id === id) : undefined;
+  const listed = peers?.find((peer) => peer.id === id);
+  // A restored node is alone only until the others in --peers have joined.
+  const isRestored = [pendingAddress, listed?.address].includes(roster.own?.address);
+  const told = !log.founding || isRestored || peers?.length === 1 ? listed : undefined;
   return known?.address ?? advertise ?? told?.address ?? formatAddress({ host: publicHost ?? host, port });
 }
 
@@ -158,6 +161,8 @@ export function checkFlags(env: Env, options: NodeOptions, log: Log, roster: Ros
   const here = roster.members.filter(takesPart);
   const [stray] = readNote(env.disk, options.dataDir, 'stray');
   if (stray !== undefined) throw new NodeError(stray);
+  // A restored node finds the others by its flags.
+  if (here.length === 1 && hasNote(env.disk, options.dataDir, 'restored')) return;
   // With --advertise, all nodes of a cluster that has grown may still have the list of its founders.
   const named = advertise === undefined ? here : here.filter(({ id }) => peers?.some((peer) => peer.id === id));
   if (peers && !samePeers(peers, named) && Math.max(peers.length, here.length) > 1)

@@ -14,7 +14,7 @@ import { createTransport } from '../transport/transport.js';
 import type { Hello, PeerMessage, Transport } from '../transport/types.js';
 import type { BaseHost } from './host.js';
 import { judgeCertificate } from './membership/certificates.js';
-import { takesPart } from './membership/members.js';
+import { pendingAddress, takesPart } from './membership/members.js';
 import { hasNote, writeNote } from './membership/notes.js';
 import type { Roster } from './membership/roster.js';
 import type { PeerAddress } from './options.js';
@@ -26,6 +26,7 @@ interface LinksHost extends BaseHost {
   readonly choice: {
     judge(hello: Hello): Refusal | undefined;
     readonly clusterDiscovery: { refused(address: string): void };
+    readonly rejoining: { readonly toDial: readonly PeerAddress[] };
     readonly firstStart: { forget(id: NodeId): void };
   };
   readonly node: {
@@ -93,9 +94,10 @@ export class Links {
   }
 
   #peers(): readonly PeerAddress[] {
-    const { options, roster } = this.#host;
+    const { options, roster, choice } = this.#host;
     const known = roster.peers;
-    if (roster.own) return known;
+    if (roster.own)
+      return [...known, ...choice.rejoining.toDial.filter(({ id }) => known.every((peer) => peer.id !== id))];
     const isNew = ({ id }: PeerAddress): boolean => id !== options.id && known.every((peer) => peer.id !== id);
     return [...known, ...this.#membersAtJoin.filter(isNew)];
   }
@@ -149,7 +151,10 @@ export class Links {
   /** A member's certificate has to be for the address that the cluster knows, not for one that the member names. */
   #judgeCertificate({ id, address }: Hello, encryption: Encryption | undefined): Refusal | undefined {
     const { env, options, roster } = this.#host;
-    const known = [...roster.members.filter(takesPart), ...(options.peers ?? [])].find((peer) => peer.id === id);
+    const known = [
+      ...roster.members.filter((member) => takesPart(member) && member.address !== pendingAddress),
+      ...(options.peers ?? []),
+    ].find((peer) => peer.id === id);
     return judgeCertificate(env.network.tls, encryption, id, known?.address ?? address);
   }
 

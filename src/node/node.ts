@@ -70,6 +70,7 @@ import type { Links } from './links.js';
 import { answerRequest } from './membership/admin.js';
 import { Changes } from './membership/changes.js';
 import { Kind } from './membership/members.js';
+import type { Rejoining } from './membership/rejoining.js';
 import { isRequest, type Roster } from './membership/roster.js';
 import { Versions } from './membership/versions.js';
 import { Meters } from './metrics/meters.js';
@@ -97,6 +98,7 @@ const handOverMs = 1_000;
 interface NodeHost extends BaseHost {
   readonly roster: Roster;
   readonly links: Links;
+  readonly choice: { readonly rejoining: Rejoining };
   readonly loggedUsers: LoggedUsers | undefined;
   readonly listens: string;
   fail(error: Error): void;
@@ -110,6 +112,7 @@ export class Node {
   readonly log: Log;
   readonly roster: Roster;
   readonly links: Links;
+  readonly rejoining: Rejoining;
 
   readonly meters: Meters;
   readonly consensus: Consensus;
@@ -159,6 +162,7 @@ export class Node {
     this.log = log;
     this.roster = host.roster;
     this.links = host.links;
+    this.rejoining = host.choice.rejoining;
     this.meters = new Meters(env.clock);
     this.consensus = new Consensus(this);
     this.applier = new Applier(this);
@@ -324,12 +328,14 @@ export class Node {
   /** Sends messages to the members, and read indexes to this node's own reads. */
   #sendMessages({ messages, reads }: Ready): void {
     const logTime = this.passingTime.now;
+    const { withholds } = this.rejoining;
     for (let i = 0; i < messages.length; i++) {
       const message = messages[i]!;
-      this.links.send(message.type === 'readable' && message.index >= 0 ? { ...message, logTime } : message);
+      if (message.type !== 'readable' || message.index < 0) this.links.send(message);
+      else this.links.send(withholds ? { ...message, index: -1 } : { ...message, logTime });
     }
     for (let i = 0; i < reads.length; i++) {
-      const read = reads[i]!;
+      const read = withholds ? { ...reads[i]!, index: -1 } : reads[i]!;
       this.backups.answer(read.id, read.index, read.logTime ?? logTime);
       if (read.id < 0) this.readiness.answer(read.id, read.index);
       else this.reads.answer(read.id, read.index, read.logTime ?? logTime);
@@ -367,7 +373,7 @@ export class Node {
   /** Proposes an entry with clients' commands, or sends it to the leader. */
   readonly #dispatch: Dispatch = (entry: SealedEntry) => {
     const { raft, links } = this;
-    if (!raft || raft.leader === 0) return 'no-leader';
+    if (!raft || raft.leader === 0 || this.rejoining.withholds) return 'no-leader';
     if (!this.freeSpace.accepts(entry.record)) return 'full';
     if (raft.role === 'leader') return this.consensus.propose(entry) === undefined ? 'no-leader' : 'proposed';
     if (!links.isUp(raft.leader)) return 'no-leader';
@@ -444,6 +450,7 @@ export class Node {
   /** A committed entry that is too large for the store would stop every node. No store makes such an entry. */
   forwarded(entry: Forward): void {
     const { length } = entry.record;
+    if (this.rejoining.withholds) return;
     if (length === HEADER_BYTES) this.passingTime.wanted();
     else if (length <= MAX_RECORD_BYTES) this.#writes.add(entry);
   }
@@ -517,7 +524,7 @@ export class Node {
   #giveUpLate(now: number): void {
     const { requestTimeoutMs } = this.options;
     const deadline = now - requestTimeoutMs;
-    const hasLeader = this.consensus.leader !== 0;
+    const hasLeader = this.consensus.leader !== 0 && !this.rejoining.withholds;
     this.reads.repeat(now, false);
     this.outbox.giveUp(deadline, now - requestTimeoutMs / 2, hasLeader);
     this.outbox.nudge(now);

@@ -182,6 +182,22 @@ export function readStatus(fields: Fields) {
       /** Identity of the member's data folder. */
       identity: member.identity('identity'),
     })),
+    ...(fields.has('blank') ? readRestoreFacts(fields) : {}),
+  };
+}
+
+/** What a restored node and an old member have to know (src/node/membership/rejoining.ts). Older programs omit it. */
+function readRestoreFacts(fields: Fields) {
+  return {
+    /** The address that the node announces. */
+    address: fields.text('address', MAX_ADDRESS_CHARS),
+    /** The last entry of the node's log. */
+    lastIndex: fields.integer('lastIndex', 0, Number.MAX_SAFE_INTEGER),
+    lastTerm: fields.integer('lastTerm', 0, Number.MAX_SAFE_INTEGER),
+    /** The node is a cluster of one to which nothing was ever written. */
+    blank: fields.boolean('blank'),
+    /** The node was restored from a backup, and has never served. */
+    tentative: fields.boolean('tentative'),
   };
 }
 

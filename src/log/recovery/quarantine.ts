@@ -1,11 +1,12 @@
 /**
  * Files and folders that a node keeps for the operator and never reads: `abandoned-<n>`, `damaged-<n>`,
- * `diverged-<index>.state`. No program deletes them to free space, so messages about a full disk list them.
+ * `before-recovery-<n>`, `diverged-<index>.state`. No program deletes them to free space, so messages about a full disk
+ * list them.
  */
 import { type Disk, DiskError } from '../../env/env.js';
 import { join } from '../files.js';
 
-const QUARANTINED = /^(abandoned|damaged|diverged)-\d+(\.state)?$/;
+const QUARANTINED = /^(abandoned|before-recovery|damaged|diverged)-\d+(\.state)?$/;
 const UNITS = ['bytes', 'KiB', 'MiB', 'GiB', 'TiB'] as const;
 
 /**

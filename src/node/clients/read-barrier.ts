@@ -27,6 +27,7 @@ const patienceMs = 2_000;
 
 export interface ReadBarrierHost extends PartHost {
   readonly consensus: Consensus;
+  readonly rejoining: { readonly withholds: boolean };
   readonly passingTime: Pick<PassingTime, 'wanted' | 'maxAgeMs'>;
   readonly connections: { flush(): void; hasSpace(now: number): boolean };
 }
@@ -126,9 +127,9 @@ export class ReadBarrier {
    * restarted node that has loaded nothing yet needs a read index, or it would deny keys that are on its disk.
    */
   #isStale({ wantsTime }: Batch, leader: NodeId): boolean {
-    const { options, log } = this.#host;
+    const { options, log, rejoining } = this.#host;
     if (options.read !== 'stale' || (this.#store.applied === 0 && log.vote.starts > 1)) return false;
-    return !wantsTime || leader === 0;
+    return (!wantsTime || leader === 0) && !rejoining.withholds;
   }
 
   /**

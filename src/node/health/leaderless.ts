@@ -10,6 +10,8 @@ import type { NodeLog } from '../options.js';
 
 /** Longer than an election takes. */
 const tellAfterMs = 3_000;
+/** Longer than a restart of the other members takes. */
+const adviseAfterMs = 60_000;
 
 /** The part of Raft that this class needs. */
 export type Follower = Pick<Raft, 'leader' | 'abstaining' | 'membership'>;
@@ -18,6 +20,7 @@ export class Leaderless {
   readonly #tell: NodeLog;
   #since: number | undefined;
   #told = false;
+  #advised = false;
 
   constructor(tell: NodeLog) {
     this.#tell = tell;
@@ -28,16 +31,31 @@ export class Leaderless {
     if (raft?.leader !== 0) {
       this.#since = undefined;
       this.#told = false;
+      this.#advised = false;
       return;
     }
     this.#since ??= now;
+    const isHere = (id: NodeId): boolean => id === own || isUp(id);
+    if (!this.#advised && now - this.#since >= adviseAfterMs && lacksMajority(raft, isHere)) {
+      this.#advised = true;
+      const how = 'stop this node, and run: distributed recover --data-dir FOLDER';
+      this.#tell('warn', `no majority for a minute; if most data folders are lost for good, ${how}`, {
+        event: 'leader.no-majority',
+        unavailable: true,
+      });
+    }
     if (this.#told || now - this.#since < tellAfterMs) return;
     this.#told = true;
-    this.#tell('warn', `no leader: ${why(raft, (id) => id === own || isUp(id))}`, {
+    this.#tell('warn', `no leader: ${why(raft, isHere)}`, {
       event: 'leader.missing',
       unavailable: true,
     });
   }
+}
+
+function lacksMajority(raft: Follower, isHere: (id: NodeId) => boolean): boolean {
+  const { voters, outgoing } = raft.membership.membership;
+  return [voters, outgoing].some((ids) => ids.length > 0 && ids.filter(isHere).length < majorityOf(ids));
 }
 
 function why(raft: Follower, isHere: (id: NodeId) => boolean): string {

@@ -25,12 +25,16 @@ export function ringBytes({ changeRingBytes, memoryBytes = Number.POSITIVE_INFIN
   return changeRingBytes ?? Math.floor(Math.min(Math.max(memoryBytes / 128, 2 * MIB), 32 * MIB));
 }
 
+/** A memory limit that fits into this memory whatever the data is; undefined: the memory does not bound the store. */
+export function fittingLimit(memoryBytes: number | undefined): number | undefined {
+  const heap = heapBytes(memoryBytes);
+  return heap === undefined ? undefined : Math.floor((heap * safeLimitBytes) / largestHeapBytes / MIB) * MIB;
+}
+
 /** The memory limit of a new cluster: the one in the options, or less if that might not fit into this node's memory. */
 export function foundingLimit({ memoryBytes, memoryLimitBytes, log }: NodeOptions): number {
-  const heap = heapBytes(memoryBytes);
-  if (heap === undefined) return memoryLimitBytes;
-  const fits = Math.floor((heap * safeLimitBytes) / largestHeapBytes / MIB) * MIB;
-  if (fits >= memoryLimitBytes) return memoryLimitBytes;
+  const fits = fittingLimit(memoryBytes);
+  if (fits === undefined || fits >= memoryLimitBytes) return memoryLimitBytes;
   const has = `this process may use ${inMiB(memoryBytes!)}`;
   log('warn', `the memory limit of the new cluster is ${inMiB(fits)}, not ${inMiB(memoryLimitBytes)}: ${has}`, {
     event: 'memory.founding-limit-lowered',

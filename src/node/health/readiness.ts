@@ -17,6 +17,7 @@ const maxLeaseMs = 2_000;
 
 interface ReadinessHost extends PartHost {
   readonly consensus: Pick<Consensus, 'raftForInput'>;
+  readonly rejoining: { readonly withholds: boolean };
   readonly snapshots: { readonly wrong: boolean; readonly loading: boolean };
 }
 
@@ -67,6 +68,7 @@ export class Readiness {
     const { raft, snapshots, store } = this.#host;
     if (this.#ended !== undefined) return this.#ended;
     if (!raft) return 'this node belongs to no cluster yet';
+    if (this.#host.rejoining.withholds) return 'this node was restored, and waits for the other nodes';
     if (!raft.isVoter) return 'this node is not a voter';
     if (raft.abstaining) return 'this node repairs its log';
     if (snapshots.wrong) return 'the state of this node differs from that of the majority';

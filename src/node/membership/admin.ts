@@ -34,7 +34,9 @@ import {
   scriptGoal,
   userGoal,
 } from './changes.js';
+import { originIn } from './incarnations.js';
 import { findMember, Kind, type Member, takesPart } from './members.js';
+import type { Rejoining } from './rejoining.js';
 import type { Roster } from './roster.js';
 import type { Versions } from './versions.js';
 
@@ -49,6 +51,7 @@ const maxPendingJoins = 16;
 
 interface AdminHost extends HandoverHost {
   readonly roster: Roster;
+  readonly rejoining: Pick<Rejoining, 'withholds' | 'isTentative'>;
   readonly changes: Pick<Changes, 'pendingJoins' | 'add'>;
   readonly versions: Pick<Versions, 'active' | 'mayReach' | 'known'>;
   readonly users: Pick<Users, 'refresh' | 'list'>;
@@ -73,6 +76,7 @@ export function answerRequest(host: AdminHost, line: string, answer: (line: stri
   else if (request.request === 'backup') reply(failure('a backup needs a connection of its own', null, false));
   else if (raft?.role !== 'leader') reply(elsewhere(host));
   else if (request.request === 'join') join(host, raft, request, reply);
+  else if (/^(user|script|limit)$/.test(request.request) && host.rejoining.withholds) reply(notServing);
   else if (/^(user|script)$/.test(request.request) && host.versions.active < USERS_VERSION) reply(withoutUsers(host));
   else if (hasNewHash(request) && host.versions.active < PARAMETERS_VERSION) reply(withoutParameters);
   else if (request.request === 'transfer') void transfer(host, request.to ?? 0, reply);
@@ -81,6 +85,8 @@ export function answerRequest(host: AdminHost, line: string, answer: (line: stri
 
 const hasNewHash = (request: ClusterRequest): boolean =>
   request.request === 'user' && request.rules?.some((rule) => rule[0] === '#' && hasParameters(rule.slice(1))) === true;
+
+const notServing = failure('the restored cluster serves once a majority of --peers has joined', null, true);
 
 const withoutParameters = failure(
   `a password hash with parameters needs data version ${PARAMETERS_VERSION}; upgrade all members first`,
@@ -218,7 +224,7 @@ const kindNames: Readonly<Record<Kind, MemberKind>> = {
   [Kind.removed]: 'removed',
 };
 
-function status({ id, address, log, raft, roster, versions }: AdminHost): ClusterStatus {
+function status({ id, address, log, store, rejoining, raft, roster, versions }: AdminHost): ClusterStatus {
   const list = (member: Member): ListedMember => ({
     id: member.id,
     address: member.id === id && takesPart(member) ? address : member.address,
@@ -237,5 +243,10 @@ function status({ id, address, log, raft, roster, versions }: AdminHost): Cluste
     oldestVersion: versions.known.oldest,
     newestVersion: versions.known.newest,
     members: roster.members.map(list),
+    address,
+    lastIndex: log.lastIndex(),
+    lastTerm: log.term(log.lastIndex()),
+    blank: roster.members.length === 1 && store.applied === log.lastIndex() && !originIn(store, log.folder.identity),
+    tentative: rejoining.isTentative,
   };
 }

@@ -1,6 +1,6 @@
 /** Asks a node one question over the cluster exchange (src/protocol/cluster.ts). */
 import type { Env, Socket } from '../../env/env.js';
-import { whyClosed } from '../../env/reasons.js';
+import { isAbsent, whyClosed } from '../../env/reasons.js';
 import { parseAddress } from '../../protocol/address.js';
 import {
   CLUSTER_REPLY_BYTES,
@@ -15,11 +15,14 @@ import {
 } from '../../protocol/cluster.js';
 import { faultOfNode } from './certificates.js';
 
-/** The outcome: what the node answered, or `unreachable` with the reason why there is no answer. */
+/**
+ * The outcome: what the node answered, or `unreachable` with the reason why there is no answer. `isSilent`: nothing at
+ * all came back, not even a refusal.
+ */
 export type Answer =
   | { readonly kind: 'answer'; readonly fields: Fields }
   | { readonly kind: 'error'; readonly error: ClusterError }
-  | { readonly kind: 'unreachable'; readonly reason: string };
+  | { readonly kind: 'unreachable'; readonly reason: string; readonly isSilent?: boolean };
 
 /**
  * Calls `done` once, and never before this function returns. The function that it returns cancels the question; `done`
@@ -46,8 +49,9 @@ export function askNode(
     close();
     done(answer);
   };
-  const fail = (reason: string): void => finish({ kind: 'unreachable', reason: `${address}: ${reason}` });
-  const timer = env.timers.after(timeoutMs, () => fail(`no answer within ${timeoutMs / 1000} s`));
+  const fail = (reason: string, isSilent = false): void =>
+    finish({ kind: 'unreachable', reason: `${address}: ${reason}`, isSilent });
+  const timer = env.timers.after(timeoutMs, () => fail(`no answer within ${timeoutMs / 1000} s`, true));
   const socket: Socket = env.network.dial(host, port, () => {
     const fault = faultOfNode(socket.encryption, address);
     if (fault === undefined) socket.write(Buffer.from(encodeRequest(request)));
@@ -62,7 +66,7 @@ export function askNode(
     },
     end: () => fail(whyClosed(undefined)),
     drain: () => {},
-    close: (error) => fail(whyClosed(error)),
+    close: (error) => fail(whyClosed(error), isAbsent(error)),
   });
   return () => {
     if (!over) close();
@@ -74,11 +78,12 @@ export function askStatus(
   env: Pick<Env, 'network' | 'timers'>,
   address: string,
   timeoutMs: number,
-  done: (status: ClusterStatus | undefined, failure: string) => void,
+  done: (status: ClusterStatus | undefined, failure: string, isSilent: boolean) => void,
 ): () => void {
   return askNode(env, address, { request: 'status' }, timeoutMs, (answer) => {
     const status = answer.kind === 'answer' ? tryStatus(answer.fields) : undefined;
-    done(status, answer.kind === 'unreachable' ? answer.reason : `${address}: no list of members`);
+    if (answer.kind === 'unreachable') done(status, answer.reason, answer.isSilent === true);
+    else done(status, `${address}: no list of members`, false);
   });
 }
 

@@ -64,6 +64,7 @@ const step = (next: Members, log: string): Verdict => ({ kind: 'step', next, log
 interface ChangesHost extends PartHost {
   readonly roster: Roster;
   readonly consensus: Pick<Consensus, 'raft' | 'proposeMembers'>;
+  readonly rejoining: { mayPromote(next: Members): boolean };
 }
 
 /** How a goal ended. `again`: the caller may retry. */
@@ -138,7 +139,7 @@ export class Changes {
     const ready = members.filter(({ id, kind }) => kind === Kind.learner && raft.caughtUp(id)).map(({ id }) => id);
     if (ready.length === 0) return;
     const next = promoted(members, ready);
-    if (lacksMajority(raft, this.#host.id, next) === undefined)
+    if (lacksMajority(raft, this.#host.id, next) === undefined && this.#host.rejoining.mayPromote(next))
       this.#propose(next, `node ${ready.join(' and ')} has caught up and becomes a voter`);
   }
 

@@ -15,11 +15,10 @@
  */
 
 import type { Timer } from '../../env/env.js';
-import { toHex } from '../../log/bytes.js';
+import { equalBytes, toHex } from '../../log/bytes.js';
 import { abandon } from '../../log/recovery/abandon.js';
 import type { Founding } from '../../log/types.js';
 import { isAddress } from '../../protocol/address.js';
-import type { Raft } from '../../raft/raft.js';
 import type { Refusal } from '../../transport/refusal.js';
 import type { Hello } from '../../transport/types.js';
 import { addressesToAsk } from '../folder.js';
@@ -31,6 +30,7 @@ import { describe, FirstStart } from './founding.js';
 import { Incarnations, originIn } from './incarnations.js';
 import { Joining } from './joining.js';
 import { decided, readNote, writeNote, writeStray } from './notes.js';
+import { Rejoining, type RejoiningHost } from './rejoining.js';
 import type { Roster } from './roster.js';
 
 /** How long a new node waits for members that know its address before it founds a cluster of one. */
@@ -50,8 +50,8 @@ const implicitJoinMs = 10_000;
 
 interface ClusterChoiceHost extends BaseHost {
   readonly roster: Roster;
-  readonly links: Pick<Links, 'dialFounders' | 'joined' | 'beginAnew'>;
-  readonly node: { readonly raft: Raft | undefined; begin(): void; fail(error: Error): void };
+  readonly links: Pick<Links, 'dialFounders' | 'joined' | 'beginAnew' | 'connectSoon'>;
+  readonly node: RejoiningHost['node'] & { begin(): void };
   readonly stopping: boolean;
 }
 
@@ -61,6 +61,8 @@ export class ClusterChoice {
   readonly firstStart: FirstStart;
   /** What other nodes know of this one. */
   readonly clusterDiscovery: ClusterDiscovery;
+  /** Gets the other members back after a restore or a recovery. */
+  readonly rejoining: Rejoining;
   readonly #host: ClusterChoiceHost;
   #settle: () => void = () => {};
   #joining: Joining | undefined;
@@ -74,6 +76,7 @@ export class ClusterChoice {
     });
     this.firstStart = new FirstStart(host, this, new Incarnations(host));
     this.clusterDiscovery = new ClusterDiscovery(host, this);
+    this.rejoining = new Rejoining(host);
   }
 
   /**
@@ -90,6 +93,7 @@ export class ClusterChoice {
       this.#endNewLater();
       this.#settle();
       this.#host.node.begin();
+      this.rejoining.begin();
       return;
     }
     const { dataDir, join, log, peers } = this.#host.options;
@@ -203,6 +207,9 @@ export class ClusterChoice {
   judge(hello: Hello): Refusal | undefined {
     const refusal = this.firstStart.judge(hello);
     this.clusterDiscovery.greeted(hello);
+    const own = this.#host.log.founding;
+    if (own && hello.founding && !equalBytes(hello.founding.clusterId, own.clusterId))
+      this.rejoining.calledBy(hello.address);
     return refusal;
   }
 
@@ -224,7 +231,8 @@ export class ClusterChoice {
     const isAlone = roster.members.length === 1;
     // Only a store that has applied the whole log shows whether anything was written. After a start it has not.
     const isReady = !isAlone || (node.raft?.role === 'leader' && store.applied === log.lastIndex());
-    if (!isReady || log.damaged) return;
+    // A restored node that does not serve yet stops by itself, and leaves no note.
+    if (!isReady || log.damaged || this.rejoining.withholds) return;
     const known = `the cluster of the node at ${address} (${cluster}) knows node ${id} at ${this.#host.address} with another data folder`;
     const isMeant = decided(env.disk, dataDir).includes(cluster);
     if (isAlone && !isMeant && !originIn(store, log.folder.identity)) {
@@ -276,5 +284,6 @@ export class ClusterChoice {
   stop(): void {
     this.#joining?.stop();
     this.#newTimer?.cancel();
+    this.rejoining.stop();
   }
 }

@@ -12,6 +12,8 @@
  * - A member with a newer record of the members dials or refuses the only voter of the same cluster. Only this voter
  *   could have admitted the new members, so its folder is a copy from before that, and writes that it acknowledged now
  *   would be lost. It stops, and refuses to start until an operator decides (notes.ts).
+ * - A member meets a cluster that was restored or recovered from its own (lineage.ts). It stops in the same way,
+ *   because the old members could otherwise serve beside that one.
  * - A member refuses another member. The refused one may have been removed without learning of it, because the leader
  *   sends no log to removed nodes.
  *
@@ -33,6 +35,7 @@ import type { Hello } from '../../transport/types.js';
 import type { BaseHost } from '../host.js';
 import { hostFlags, NodeError } from '../options.js';
 import { askStatus } from './ask.js';
+import { succeeds } from './lineage.js';
 import { findMember } from './members.js';
 import { decided, writeNote, writeStray } from './notes.js';
 import type { Roster } from './roster.js';
@@ -195,6 +198,7 @@ export class ClusterDiscovery {
     this.#ask(address, (status) => {
       if (this.#host.stopping) return;
       this.#host.env.timers.after(askAgainMs, () => this.#foreigners.delete(address));
+      if (status && this.#stopsForSuccessor(address, status)) return;
       // Only the leader's committed record counts: other members may have missed the removal of this node.
       if (status?.committed && status.leader === status.id && this.#claimOf(status) === 'member')
         this.#choice.stray(address, status.cluster!);
@@ -226,18 +230,37 @@ export class ClusterDiscovery {
       if (this.#host.stopping) return;
       const { log, roster, env } = this.#host;
       const isOther = status?.cluster && status.cluster !== toHex(log.founding!.clusterId);
+      if (status && this.#stopsForSuccessor(address, status)) return;
       if (status && !isOther && this.#isOldCopy(status)) {
         this.#stopOldCopy(address, status.members);
         return;
       }
       // A record that is not committed, or is older than this node's own, proves nothing yet.
-      if (!isOther && (!status?.committed || status.asOf < roster.asOf)) {
+      const isOpen = !isOther && (!status?.committed || status.asOf < roster.asOf);
+      // Another cluster at the address of a member may yet turn out to succeed this one, with the same refusal.
+      if (isOpen || (isOther && roster.peers.some((peer) => peer.address === address))) {
         env.timers.after(askAgainMs, () => this.#askWhy(address));
         return;
       }
       this.#refusers.delete(address);
       if (!isOther && (roster.own || roster.isOut)) this.#checkRemoved(address, status!);
     });
+  }
+
+  /** Stops this node if the one at `address` is a voter of a cluster that has succeeded this node's. */
+  #stopsForSuccessor(address: string, { id: other, cluster, members, tentative }: ClusterStatus): boolean {
+    const { env, options, log } = this.#host;
+    const { id, dataDir } = options;
+    if (!cluster || !succeeds(cluster, toHex(log.founding!.clusterId))) return false;
+    // A learner does not know whether its cluster is still tentative.
+    if (tentative || !members.some((member) => member.id === other && member.kind === 'voter')) return false;
+    if (decided(env.disk, dataDir).includes(cluster)) return false;
+    const fact = `the cluster of the node at ${address} (${cluster}) was restored or recovered from this one`;
+    const back = `${dataDir} is unchanged, and may hold writes that are not there; to join, start it with a new --data-dir`;
+    const goOn = 'to keep the old cluster instead, stop the new one for good,';
+    const reason = writeStray(env.disk, dataDir, [cluster], `node ${id} stops: ${fact}; ${back}`, goOn);
+    this.#choice.fail(new NodeError(reason, 'no-place'));
+    return true;
   }
 
   /**

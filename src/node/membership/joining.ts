@@ -6,9 +6,9 @@
  * Once a committed entry has made the node a learner, the leader answers with the cluster's founding record, and the
  * node's folder belongs to the cluster.
  *
- * A node that replaces a lost folder may join only the cluster that lost it. A different cluster may have started since
- * at the address of a former member, and would admit the node. So the node first asks each address for its cluster and
- * members.
+ * A node that replaces a lost folder may join only the cluster that lost it, or one that was restored or recovered from
+ * that. A different cluster may have started since at the address of a former member, and would admit the node. So the
+ * node first asks each address for its cluster and members.
  */
 
 import { toHex } from '../../log/bytes.js';
@@ -17,6 +17,7 @@ import { type ClusterStatus, type Fields, type JoinAnswer, readJoinAnswer } from
 import type { BaseHost } from '../host.js';
 import type { NodeErrorCode, PeerAddress } from '../options.js';
 import { type Answer, askNode, askStatus } from './ask.js';
+import { succeeds } from './lineage.js';
 
 /** Pause before the next round when no address led to an answer. */
 const roundMs = 300;
@@ -125,7 +126,7 @@ export class Joining {
     }
     this.#cancel = askStatus(env, address, whichMs, (status, failure) => {
       const its = status?.cluster;
-      if (its === cluster || (status && this.#isListed(status))) {
+      if (its === cluster || (its && succeeds(its, cluster)) || (status && this.#isListed(status))) {
         this.#askToJoin(address);
         return;
       }

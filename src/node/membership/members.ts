@@ -61,6 +61,9 @@ const MEMBERS_FORMAT = 1;
 const IDENTITY_BYTES = 16;
 const noIdentity = new Uint8Array(IDENTITY_BYTES);
 
+/** The address of a restored node until its first change of the members records the real one. No name server has it. */
+export const pendingAddress = 'address-pending.invalid:1';
+
 export function isVoter({ kind }: Member): boolean {
   return kind === Kind.voter || kind === Kind.stayingVoter;
 }

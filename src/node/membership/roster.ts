@@ -38,6 +38,7 @@ import {
   type Members,
   membershipFor,
   parseMembers,
+  pendingAddress,
   takesPart,
 } from './members.js';
 
@@ -275,7 +276,7 @@ export class Roster {
     for (const member of this.members) if (takesPart(member)) byId.set(member.id, member.address);
     for (const [id, { address }] of [...this.#strangers, ...this.#moved]) byId.set(id, address);
     byId.delete(this.#host.options.id);
-    return [...byId].map(([id, address]) => ({ id, address }));
+    return [...byId].flatMap(([id, address]) => (address === pendingAddress ? [] : { id, address }));
   }
 
   /** Whether this node accepts only requests from the peer. */

@@ -185,7 +185,7 @@ export class Versions {
 }
 
 /** The first entry sets the first version if it names none. */
-function versionSetBy({ index, bytes }: Entry): number | undefined {
+export function versionSetBy({ index, bytes }: Entry): number | undefined {
   const isConfig = bytes[RecordOffset.type] === EntryType.config;
   const set = isConfig ? versionOfConfig(bytes.subarray(HEADER_BYTES)) : undefined;
   return set ?? (index === 1 ? firstVersion : undefined);

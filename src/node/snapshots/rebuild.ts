@@ -30,7 +30,7 @@ const hourMs = 3_600_000;
  * The file with the mark: a line of JSON with the index of the entry after which the state was wrong, and the ids of
  * the members whose state is right.
  */
-const MARK = 'diverged';
+export const DIVERGED_FILE = 'diverged';
 
 interface Mark {
   readonly index: number;
@@ -97,7 +97,7 @@ export class Rebuild {
 
   #readMark(): Mark | undefined {
     const { env, options } = this.#host;
-    const bytes = readWhole(env.disk, `${options.dataDir}/${MARK}`);
+    const bytes = readWhole(env.disk, `${options.dataDir}/${DIVERGED_FILE}`);
     if (bytes === undefined) return undefined;
     try {
       const { index, majority } = JSON.parse(new TextDecoder().decode(bytes)) as Partial<Mark>;
@@ -113,9 +113,9 @@ export class Rebuild {
   #mark(mark: Mark | undefined): void {
     const { disk } = this.#host.env;
     const { dataDir: directory, log } = this.#host.options;
-    const path = `${directory}/${MARK}`;
+    const path = `${directory}/${DIVERGED_FILE}`;
     const error = diskFailure(() => {
-      if (mark) writeWhole(disk, directory, MARK, new TextEncoder().encode(`${JSON.stringify(mark)}\n`));
+      if (mark) writeWhole(disk, directory, DIVERGED_FILE, new TextEncoder().encode(`${JSON.stringify(mark)}\n`));
       else if (disk.exists(path)) {
         disk.unlink(path);
         disk.syncDir(directory);

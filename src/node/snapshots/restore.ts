@@ -12,6 +12,8 @@ import { checkVersion } from '../membership/versions.js';
 import { NodeError } from '../options.js';
 import { decodeSnapshotMeta } from './snapshot-meta.js';
 
+type Source = Pick<Log, 'snapshot' | 'openSnapshot'>;
+
 /** Bytes of content in one slice, which takes about 2 ms to load. */
 const sliceBytes = 131_072;
 
@@ -19,7 +21,7 @@ const sliceBytes = 131_072;
  * Loads the newest snapshot, if there is one. Rejects with a NodeError, or with a LogError of the disk; the store must
  * not be used after that.
  */
-export function restoreAll(store: Store, log: Log, timers: Timers): Promise<void> {
+export function restoreAll(store: Store, log: Source, timers: Timers): Promise<void> {
   if (!log.snapshot) return Promise.resolve();
   return new Promise((resolve, reject) => {
     const restore = new Restore(store, log);
@@ -51,7 +53,7 @@ export class Restore {
   #offset = 0;
 
   /** Throws NodeError, LogError `corrupt`, `disk`. */
-  constructor(store: Store, log: Log) {
+  constructor(store: Store, log: Source) {
     const reader = log.openSnapshot();
     if (!reader) throw new Error('there is no snapshot to load');
     const contents = decodeSnapshotMeta(reader.info);

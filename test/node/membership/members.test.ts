@@ -165,6 +165,7 @@ it('the memory limit is set once, however far the store is behind the log', () =
   const roster = { members: three, hasLearners: false, index: 3 };
   const proposed: number[] = [];
   const changes = new Changes({
+    rejoining: { mayPromote: () => true },
     ...{ id: 1, address: 'host1:80', options: { log: () => {} }, store, now: () => 0 },
     roster,
     consensus: {

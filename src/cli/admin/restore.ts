@@ -1,0 +1,93 @@
+/** Runs `distributed backup restore` and `distributed recover`, which make a new cluster of one in a data folder. */
+import { resolve } from 'node:path';
+import { createInterface } from 'node:readline';
+import type { Command } from 'commander';
+import { dateText } from '../../env/date-text.js';
+import { memoryOfProcess } from '../../env/memory.js';
+import { realEnv } from '../../env/real.js';
+import { realDisk } from '../../env/real-disk.js';
+import { readMeta } from '../../log/meta.js';
+import { inMiB } from '../../node/health/memory.js';
+import { launchOptionTable } from '../../node/option-table.js';
+import { restoreBackup } from '../../node/restore/from-backup.js';
+import { type Other, recoverFolder, type Survey } from '../../node/restore/from-folder.js';
+import type { Successor } from '../../node/restore/successor.js';
+import { crc32c } from '../../store/crc32c.js';
+import { readFlags } from '../flag.js';
+import { CliError, tell } from '../report.js';
+import { makeTls, tlsOfNode } from '../tls.js';
+
+export interface RestoreFlags {
+  readonly dataDir: string;
+  readonly id: number;
+}
+
+export interface RecoverFlags {
+  readonly dataDir: string;
+  readonly yes?: boolean;
+  readonly force?: boolean;
+}
+
+const print = (...lines: readonly string[]): void => void process.stdout.write(`${lines.join('\n')}\n`);
+
+const nextSteps = 'next: start this node with its usual flags, then the other nodes with empty data folders';
+
+const describe = (dataDir: string, { id, cluster, keys, revision }: Successor): string =>
+  `${dataDir} is node ${id} of the new cluster ${cluster}: ${keys} keys, revision ${revision}`;
+
+export async function runRestore(file: string, { dataDir: given, id }: RestoreFlags): Promise<void> {
+  const dataDir = resolve(given);
+  const options = { file, dataDir, id, memoryBytes: memoryOfProcess() };
+  const { header, limitBytes, successor } = await restoreBackup(realEnv(), options);
+  if (limitBytes < header.state.limitBytes)
+    tell(`the memory limit is ${inMiB(limitBytes)}, not ${inMiB(header.state.limitBytes)}: no more fits this machine`);
+  print(
+    `restored the backup of ${dateText(header.dateMs)}; users and passwords are those of that date`,
+    successor ? describe(dataDir, successor) : `an interrupted restore of ${dataDir} is finished`,
+    nextSteps,
+  );
+}
+
+export async function runRecover({ dataDir: given, yes, force }: RecoverFlags, command: Command): Promise<void> {
+  const dataDir = resolve(given);
+  // The other members answer only a node, so this process shows the certificate of the folder's node.
+  const tls = tlsOfNode(readFlags(command, launchOptionTable), '127.0.0.1', false);
+  const id = tls && readMeta(realDisk(), dataDir, crc32c)?.nodeId;
+  const env = realEnv(tls && id !== undefined ? makeTls(tls, id, () => {}) : undefined);
+  const confirm = async (survey: Survey): Promise<void> => {
+    print(...describeSurvey(dataDir, survey));
+    if (!yes) await askToGoOn();
+  };
+  const successor = await recoverFolder(env, { dataDir, force, confirm, memoryBytes: memoryOfProcess() });
+  if (successor) print(describe(dataDir, successor), `the old files are in ${successor.kept}`, nextSteps);
+  else print(`${dataDir} is recovered already`, nextSteps);
+}
+
+function describeSurvey(dataDir: string, { id, cluster, lastIndex, dateMs, keys, others }: Survey): string[] {
+  const answer = ({ member, status, failure }: Other): string => {
+    if (!status) return `node ${member.id} does not answer: ${failure}`;
+    const there = `node ${member.id} at ${member.address}`;
+    if (status.cluster === cluster) return `${there} still runs: stop it, and empty its data folder`;
+    return `${there} ${status.cluster === null ? 'has an empty data folder' : 'belongs to another cluster'}`;
+  };
+  const last = `entry ${lastIndex}${dateMs === undefined ? '' : ` of ${dateText(dateMs)}`}`;
+  return [
+    `${dataDir} is node ${id} of cluster ${cluster}: ${keys} keys, and its log ends with ${last}`,
+    ...others.map(answer),
+    others.length === 0
+      ? 'nothing is lost, unless this folder is an old copy: its cluster has no other member'
+      : `may be lost: writes that the other members acknowledged without this one, such as all after ${last}`,
+    'writes in this log that were never acknowledged take effect',
+  ];
+}
+
+async function askToGoOn(): Promise<void> {
+  if (!process.stdin.isTTY) throw new CliError('nothing has changed; to recover without a terminal, pass --yes');
+  const lines = createInterface({ input: process.stdin, output: process.stderr });
+  const answer = await new Promise<string>((answered) => {
+    lines.once('close', () => answered(''));
+    lines.question('Make a new cluster of this folder? [y/N] ', answered);
+  });
+  lines.close();
+  if (!/^y(es)?$/i.test(answer.trim())) throw new CliError('nothing has changed');
+}

@@ -1,0 +1,81 @@
+/**
+ * Replaces the content of a data folder by one that was built in its subfolder `restoring`. A folder may be a mount
+ * point, so it is not renamed itself. Its files move, and two marks make that one step:
+ *
+ *     build restoring/ ─▶ mark `replacing` ─▶ old files to a subfolder ─▶ mark `installing` ─▶ new files in
+ *
+ * Invariants: before the first mark, the old content is untouched and counts. From then on the new content counts, and
+ * the next process that locks the folder finishes the moves. No old file is deleted. The old `meta` leaves first and
+ * the new one comes last, so an earlier release, which knows no marks, refuses a folder with files of both.
+ */
+import { diskFailure } from '../../env/disk-errors.js';
+import type { Disk } from '../../env/env.js';
+import { join, readWhole, TEMPORARY, writeWhole } from '../files.js';
+import { META_FILE } from '../meta.js';
+
+const STAGING = 'restoring';
+/** Holds the name of the folder for the old files. */
+const REPLACING = 'replacing';
+const INSTALLING = 'installing';
+
+export const stagingOf = (directory: string): string => join(directory, STAGING);
+
+/** What the folder holds, without its locks, what a file system puts there, and an unfinished replacement. */
+export function contentOf(disk: Disk, directory: string): string[] {
+  const others = [STAGING, REPLACING, REPLACING + TEMPORARY, INSTALLING, 'lost+found'];
+  return disk.list(directory).filter((name) => !others.includes(name) && !/^lock(-|$)/.test(name));
+}
+
+/** Whether the new content counts, but is not in place yet. */
+export function isBeingReplaced(disk: Disk, directory: string): boolean {
+  return [REPLACING, INSTALLING].some((mark) => disk.exists(join(directory, mark)));
+}
+
+/** Removes the subfolder and all in it. The folder must not be marked. */
+export function clearStaging(disk: Disk, directory: string): void {
+  const staging = stagingOf(directory);
+  if (!disk.exists(staging)) return;
+  for (const name of disk.list(staging)) disk.unlink(join(staging, name));
+  disk.syncDir(staging);
+  disk.rmdir(staging);
+}
+
+/** Lets the content of the subfolder count, which must be durable. Returns where the old files go, if there are any. */
+export function commitReplacement(disk: Disk, directory: string): string {
+  let number = 1;
+  while (disk.exists(join(directory, `before-recovery-${number}`))) number++;
+  const kept = `before-recovery-${number}`;
+  writeWhole(disk, directory, REPLACING, Buffer.from(kept));
+  return join(directory, kept);
+}
+
+/** Does the moves that are left, if the folder is marked. The caller holds the lock. */
+export function finishReplacement(disk: Disk, directory: string): void {
+  const kept = readWhole(disk, join(directory, REPLACING));
+  if (kept) {
+    const isFile = (name: string): boolean => diskFailure(() => disk.list(join(directory, name))) !== undefined;
+    const old = metaFirst(contentOf(disk, directory).filter(isFile));
+    move(disk, old, directory, join(directory, Buffer.from(kept).toString()));
+    disk.rename(join(directory, REPLACING), join(directory, INSTALLING));
+    disk.syncDir(directory);
+  }
+  if (!disk.exists(join(directory, INSTALLING))) return;
+  const staging = stagingOf(directory);
+  if (disk.exists(staging)) move(disk, metaFirst(contentOf(disk, staging)).reverse(), staging, directory);
+  clearStaging(disk, directory);
+  disk.unlink(join(directory, INSTALLING));
+  disk.syncDir(directory);
+}
+
+function metaFirst(names: readonly string[]): string[] {
+  return names.toSorted((a, b) => Number(b === META_FILE) - Number(a === META_FILE));
+}
+
+function move(disk: Disk, names: readonly string[], from: string, to: string): void {
+  if (names.length > 0) disk.mkdir(to);
+  for (const name of names) {
+    disk.rename(join(from, name), join(to, name));
+    disk.syncDir(to);
+    disk.syncDir(from);
+  }
+}

@@ -1,0 +1,261 @@
+/**
+ * How a restored or recovered node gets the other members back, and why it never serves beside another cluster.
+ *
+ * ## Concept
+ *
+ * The node is a cluster of one, and its folder has the note `restored`. It knows of other nodes only from its flags:
+ * those in `--peers`, else those in `--join`, else the default first node. It keeps asking each for its status.
+ *
+ * - It invites the nodes in `--peers`. Empty ones dial it, find themselves listed, and ask to join
+ *   (cluster-discovery.ts).
+ * - A node without flags dials no one, and would found a cluster of its own. So this node invites and dials it. If it
+ *   has founded one already and nothing was written there, it gives that up (cluster-choice.ts).
+ *
+ *     new ─▶ alone: has served as the only voter ─▶ joined: has other voters ─▶ no note: all are known
+ *
+ * ## Invariants
+ *
+ * - While the node *withholds* service, it takes no write and gives no read index, neither to its own clients nor to
+ *   learners. It withholds until it has asked all nodes once, and until a majority of `--peers` are voters.
+ * - Learners become voters only in a step that makes this majority. So the node leads for as long as it withholds.
+ * - Of several folders that were restored for the same `--peers`, at most one serves: majorities overlap, and a folder
+ *   belongs to one cluster.
+ * - While it withholds, it stops if a node that it asks, or one that dials it, stays in another cluster.
+ */
+import type { Timer } from '../../env/env.js';
+import { toHex } from '../../log/bytes.js';
+import { isAddress } from '../../protocol/address.js';
+import type { ClusterStatus } from '../../protocol/cluster.js';
+import type { Raft } from '../../raft/raft.js';
+import { addressesToAsk } from '../folder.js';
+import type { BaseHost } from '../host.js';
+import { NodeError, type PeerAddress } from '../options.js';
+import { askStatus } from './ask.js';
+import { addGoal, type Changes } from './changes.js';
+import { describe } from './founding.js';
+import { areSiblings, succeeds } from './lineage.js';
+import { findMember, isVoter, Kind, type Members } from './members.js';
+import { readNote, writeNote } from './notes.js';
+import type { Roster } from './roster.js';
+
+/** Well below the time after which an empty node founds a cluster of one. */
+const lookMs = 250;
+const askMs = 2_000;
+/** Within this time the members of a cluster that lists this node's address have dialled it. */
+const listenMs = 1_000;
+/** Within this time an old member that meets this node has stopped by itself. */
+const conflictMs = 1_500;
+
+export interface RejoiningHost extends BaseHost {
+  readonly roster: Roster;
+  readonly links: { connectSoon(): void };
+  readonly node: {
+    readonly raft: Raft | undefined;
+    readonly changes: Pick<Changes, 'add'>;
+    guard(action: () => void): void;
+    wake(): void;
+    fail(error: Error): void;
+  };
+}
+
+/** What this node knows of the node at an address. */
+interface Contact {
+  /** `caller`: a member of another cluster that has dialled this node. */
+  readonly source: 'peers' | 'join' | 'default' | 'caller';
+  isAsking?: boolean;
+  /** The last question showed no other cluster there. */
+  isClear?: boolean;
+  conflictSince?: number | undefined;
+  isReported?: boolean;
+}
+
+export class Rejoining {
+  readonly #host: RejoiningHost;
+  /** The lines of the note; empty if there is none. */
+  #note: readonly string[];
+  readonly #contacts = new Map<string, Contact>();
+  /** The nodes to invite, with their addresses, and those of them that have to be dialled. */
+  readonly #wanted = new Map<number, string>();
+  readonly #toDial = new Set<number>();
+  #isInviting = false;
+  #since = 0;
+  #timer: Timer | undefined;
+
+  constructor(host: RejoiningHost) {
+    this.#host = host;
+    this.#note = host.log.founding ? readNote(host.env.disk, host.options.dataDir, 'restored') : [];
+  }
+
+  get #phase(): string | undefined {
+    return this.#note[0];
+  }
+
+  get #cluster(): string {
+    return toHex(this.#host.log.founding!.clusterId);
+  }
+
+  get #otherPeers(): readonly PeerAddress[] {
+    const { id, peers = [] } = this.#host.options;
+    return peers.filter((peer) => peer.id !== id);
+  }
+
+  /** The node serves no client yet. */
+  get withholds(): boolean {
+    return this.#phase === 'new' || (this.#phase === 'alone' && this.#otherPeers.length > 0);
+  }
+
+  /** The cluster comes from a backup and has never served. It may be a drill, so the old one need not stop. */
+  get isTentative(): boolean {
+    return this.#phase === 'new' && this.#note[1] === 'backup';
+  }
+
+  /** The invited nodes that do not dial this one by themselves. */
+  get toDial(): readonly PeerAddress[] {
+    return this.#host.roster.members.filter(({ id, kind }) => kind === Kind.invited && this.#toDial.has(id));
+  }
+
+  /** Whether learners may become voters, so that these are the members. */
+  mayPromote(next: Members): boolean {
+    if (!this.withholds) return true;
+    const { peers } = this.#host.options;
+    if (!peers) return false;
+    const voters = next.filter((member) => isVoter(member) && peers.some(({ id }) => id === member.id));
+    return this.#isClear && voters.length > peers.length / 2;
+  }
+
+  get #isClear(): boolean {
+    const hasListened = this.#host.env.clock.monotonic() - this.#since >= listenMs;
+    return hasListened && [...this.#contacts.values()].every(({ isClear }) => isClear);
+  }
+
+  begin(): void {
+    if (this.#phase === undefined) return;
+    const { env, options, address: own, node } = this.#host;
+    for (const { id, address } of this.#otherPeers) {
+      this.#wanted.set(id, address);
+      this.#contacts.set(address, { source: 'peers' });
+    }
+    for (const address of addressesToAsk(options) ?? [])
+      if (address !== own) this.#contacts.set(address, { source: options.join ? 'join' : 'default' });
+    if (this.withholds && this.#otherPeers.length > 0) {
+      const how = `start ${describe(this.#otherPeers)} with empty data folders`;
+      options.log('info', `serves no client until a majority of --peers has joined; ${how}`, {
+        event: 'restore.waiting',
+        unavailable: true,
+      });
+    }
+    this.#since = env.clock.monotonic();
+    this.#timer = env.timers.every(lookMs, () => node.guard(() => this.#look()));
+  }
+
+  stop(): void {
+    this.#timer?.cancel();
+    this.#timer = undefined;
+  }
+
+  /** A member of another cluster has dialled this node. */
+  calledBy(address: string): void {
+    if (this.withholds && !this.#contacts.has(address)) this.#contacts.set(address, { source: 'caller' });
+  }
+
+  #look(): void {
+    const { roster, node } = this.#host;
+    const hasVoters = !roster.isSoleVoter && node.raft?.membership.committed === true;
+    if (hasVoters && this.#phase !== 'joined') this.#enter('joined');
+    else if (this.#phase === 'new' && this.#otherPeers.length === 0 && this.#isClear) this.#enter('alone');
+    for (const [address, contact] of this.#contacts) {
+      if (!this.withholds && (contact.source === 'peers' || contact.source === 'caller'))
+        this.#contacts.delete(address);
+      else if (!contact.isAsking) this.#ask(address, contact);
+    }
+    const missing = [...this.#wanted].find(([id, address]) => {
+      const member = findMember(roster.members, id);
+      return !member || (member.kind === Kind.invited && member.address !== address);
+    });
+    if (missing) this.#invite(...missing);
+    else if (this.#phase === 'joined' && this.#contacts.size === 0) {
+      this.#write([]);
+      this.stop();
+    }
+  }
+
+  #enter(phase: 'alone' | 'joined'): void {
+    const { options, node } = this.#host;
+    if (this.withholds)
+      options.log('info', `cluster ${this.#cluster} begins to serve`, {
+        event: 'restore.serving',
+        cluster: this.#cluster,
+      });
+    this.#write([phase, ...this.#note.slice(1)]);
+    node.wake();
+  }
+
+  #write(note: readonly string[]): void {
+    this.#note = note;
+    writeNote(this.#host.env.disk, this.#host.options.dataDir, 'restored', note);
+  }
+
+  #invite(id: number, address: string): void {
+    const { node, options } = this.#host;
+    if (this.#isInviting || node.raft?.role !== 'leader') return;
+    this.#isInviting = true;
+    node.changes.add(addGoal(id, address), (outcome) => {
+      this.#isInviting = false;
+      if (outcome.ok || outcome.again) return;
+      this.#wanted.delete(id);
+      options.log('warn', `cannot invite node ${id} at ${address}: ${outcome.error}`, {
+        event: 'restore.invitation-failed',
+        peer: id,
+      });
+    });
+  }
+
+  #ask(address: string, contact: Contact): void {
+    contact.isAsking = true;
+    askStatus(this.#host.env, address, askMs, (status) => {
+      contact.isAsking = false;
+      if (this.#timer) this.#host.node.guard(() => this.#heard(address, contact, status));
+    });
+  }
+
+  #heard(address: string, contact: Contact, status: ClusterStatus | undefined): void {
+    const isForeign = status !== undefined && status.cluster !== null && status.cluster !== this.#cluster;
+    contact.isClear = !isForeign;
+    if (status?.cluster === this.#cluster) this.#contacts.delete(address);
+    else if (status && this.#mayCall(contact, status)) this.#call(address, contact, status);
+    if (isForeign && !status.blank) this.#conflict(address, contact, status);
+    else contact.conflictSince = undefined;
+  }
+
+  /**
+   * Whether to dial a node, which then learns that this cluster lists it. A cluster with data may stop because of that
+   * (cluster-choice.ts), so it is dialled only if it has begun after this one, in a place that belongs to this one.
+   */
+  #mayCall({ source }: Contact, { id, cluster, blank, members }: ClusterStatus): boolean {
+    if (source === 'caller' || id === this.#host.options.id) return false;
+    if (cluster === null || blank) return true;
+    if (this.withholds || members.length > 1 || succeeds(this.#cluster, cluster)) return false;
+    return source === 'join' || areSiblings(this.#cluster, cluster);
+  }
+
+  #call(address: string, { source }: Contact, status: ClusterStatus): void {
+    // A node recognises its invitation by the address that it announces, which may be another name than this one.
+    if (source !== 'peers')
+      this.#wanted.set(status.id, status.address && isAddress(status.address) ? status.address : address);
+    this.#toDial.add(status.id);
+    this.#host.links.connectSoon();
+  }
+
+  #conflict(address: string, contact: Contact, { id, cluster }: ClusterStatus): void {
+    const { env, options, node } = this.#host;
+    const now = env.clock.monotonic();
+    contact.conflictSince ??= now;
+    if (contact.isReported || now - contact.conflictSince < conflictMs) return;
+    const fact = `node ${id} at ${address} belongs to another cluster (${cluster}) than this restored one (${this.#cluster})`;
+    const advice = 'restore or recover one folder only, and start the other nodes after it, with empty data folders';
+    const alone = 'to run this one apart from them, pass --peers with only itself, at an address that they do not know';
+    contact.isReported = true;
+    if (this.withholds) node.fail(new NodeError(`node ${options.id} stops: ${fact}; ${advice}; ${alone}`, 'no-place'));
+    else options.log('warn', `${fact}; ${advice}`, { event: 'restore.other-cluster', peer: id });
+  }
+}

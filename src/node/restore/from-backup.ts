@@ -1,0 +1,111 @@
+/** `backup restore`: makes an empty folder a new cluster of one, with the state in a backup file. */
+import type { Disk, Env } from '../../env/env.js';
+import { join } from '../../log/files.js';
+import { readMeta } from '../../log/meta.js';
+import { contentOf, finishReplacement, isBeingReplaced } from '../../log/recovery/replacement.js';
+import { crc32c } from '../../store/crc32c.js';
+import type { Store } from '../../store/store.js';
+import { type BackupHeader, BackupReader } from '../backup/file.js';
+import { isInUse } from '../folder.js';
+import { fittingLimit, heapBytes, inMiB } from '../health/memory.js';
+import { readNote } from '../membership/notes.js';
+import { NodeError } from '../options.js';
+import {
+  asNodeError,
+  emptyStore,
+  firstRevision,
+  inUse,
+  makeSuccessor,
+  type Successor,
+  type SuccessorOptions,
+  withLock,
+} from './successor.js';
+
+export interface RestoreOptions extends SuccessorOptions {
+  readonly file: string;
+  readonly id: number;
+}
+
+export interface Restored {
+  readonly header: BackupHeader;
+  /** The memory limit of the new cluster, which is lower than that of the backup if this machine needs that. */
+  readonly limitBytes: number;
+  /** Undefined: an interrupted restore of the same backup had got so far that it was only finished. */
+  readonly successor: Successor | undefined;
+}
+
+/** Rejects with NodeError. The folder is not touched before the whole file has proved good. */
+export async function restoreBackup(env: Env, options: RestoreOptions): Promise<Restored> {
+  const { disk } = env;
+  const { dataDir, id } = options;
+  try {
+    if (disk.exists(join(dataDir, 'lock')) && (await isInUse(env, dataDir))) throw inUse(dataDir);
+    if (disk.exists(dataDir) && !isBeingReplaced(disk, dataDir)) checkEmpty(disk, dataDir);
+    const { header, store } = load(env, options);
+    const limitBytes = limitFor(header, options);
+    disk.mkdir(dataDir);
+    const successor = await withLock(env, dataDir, async () => {
+      const wasInterrupted = isBeingReplaced(disk, dataDir);
+      finishReplacement(disk, dataDir);
+      if (wasInterrupted && holds(disk, options, header)) return undefined;
+      checkEmpty(disk, dataDir);
+      const { cluster, dateMs } = header;
+      return await makeSuccessor(env, options, { kind: 'backup', store, cluster, dateMs, id, limitBytes });
+    });
+    return { header, limitBytes, successor };
+  } catch (error) {
+    throw asNodeError(error);
+  }
+}
+
+function checkEmpty(disk: Disk, dataDir: string): void {
+  const [name] = contentOf(disk, dataDir);
+  if (name !== undefined)
+    throw new NodeError(`${dataDir} is not empty: it holds ${name}; move it away, or pass another --data-dir`);
+}
+
+/** Whether the folder is a restore of this backup. */
+function holds(disk: Disk, { dataDir, id }: RestoreOptions, { state }: BackupHeader): boolean {
+  const [, kind, stateHash] = readNote(disk, dataDir, 'restored');
+  return kind === 'backup' && stateHash === state.stateHash && readMeta(disk, dataDir, crc32c)?.nodeId === id;
+}
+
+/** Loads the file as a node will: that checks every record and the state hash, and that the data fits. */
+function load(env: Env, options: RestoreOptions): { header: BackupHeader; store: Store } {
+  const { file, memoryBytes } = options;
+  if (!env.disk.exists(file)) throw new NodeError(`there is no file ${file}`);
+  const reader = new BackupReader(env.disk, file);
+  try {
+    const { header } = reader;
+    const { state } = header;
+    const heap = heapBytes(memoryBytes) ?? Number.POSITIVE_INFINITY;
+    firstRevision(env.clock.wall(), state.revision, header.dateMs);
+    if (state.logicalBytes > heap) throw tooLarge(options, header);
+    const store = emptyStore(env, options);
+    store.loadBegin();
+    for (let chunk = reader.next(); chunk && store.loadChunk(chunk); ) chunk = reader.next();
+    const outcome = store.loadEnd(state);
+    if (outcome === 'no-memory' || (outcome === 'ok' && store.stats().usedBytes > heap))
+      throw tooLarge(options, header);
+    if (outcome !== 'ok' || state.applied === 0)
+      throw new NodeError(`${file} is damaged: its records do not match its header (${outcome}); use another backup`);
+    return { header, store };
+  } finally {
+    reader.close();
+  }
+}
+
+function tooLarge({ file, memoryBytes }: RestoreOptions, { state }: BackupHeader): NodeError {
+  const has = memoryBytes === undefined ? '' : `, and this process may use ${inMiB(memoryBytes)} in all`;
+  const fact = `${file} does not fit the memory: it holds ${inMiB(state.logicalBytes)} of data${has}`;
+  return new NodeError(`${fact}; restore it on a machine with more`);
+}
+
+/**
+ * A limit that does not fit this machine is lowered, as for any new cluster. Not below the data: then the node finds
+ * out how much of such data it can hold (capacity.ts).
+ */
+function limitFor({ state }: BackupHeader, { memoryBytes }: RestoreOptions): number {
+  const fits = fittingLimit(memoryBytes);
+  return fits !== undefined && fits < state.limitBytes && state.logicalBytes < fits ? fits : state.limitBytes;
+}

@@ -1,0 +1,174 @@
+/**
+ * `recover`: makes the folder of a surviving member a new cluster of one.
+ *
+ * A folder does not know its commit index, so all of its log is applied. That includes every write that this member
+ * had stored, acknowledged or not. Writes that only other members had stored are lost.
+ *
+ * Invariant: the folder is only read until the other members were asked and the operator has agreed.
+ */
+import type { Env } from '../../env/env.js';
+import { toHex } from '../../log/bytes.js';
+import { join } from '../../log/files.js';
+import { inspectLog, type ReadOnlyLog } from '../../log/log.js';
+import { META_FILE } from '../../log/meta.js';
+import { readHeader } from '../../log/record.js';
+import { finishReplacement, isBeingReplaced } from '../../log/recovery/replacement.js';
+import { DAMAGED_FILE } from '../../log/recovery/salvage.js';
+import type { ClusterStatus } from '../../protocol/cluster.js';
+import { MEMBERS_KEY } from '../../store/config.js';
+import type { Store } from '../../store/store.js';
+import { outOfMemory } from '../health/memory.js';
+import { askStatus } from '../membership/ask.js';
+import { succeeds } from '../membership/lineage.js';
+import { isOutgoing, isVoter, type Member, type Members, parseMembers, takesPart } from '../membership/members.js';
+import { readNote } from '../membership/notes.js';
+import { checkVersion, versionSetBy } from '../membership/versions.js';
+import { NodeError } from '../options.js';
+import { DIVERGED_FILE } from '../snapshots/rebuild.js';
+import { restoreAll } from '../snapshots/restore.js';
+import {
+  asNodeError,
+  emptyStore,
+  firstRevision,
+  makeSuccessor,
+  type Successor,
+  type SuccessorOptions,
+  withLock,
+} from './successor.js';
+
+const askMs = 3_000;
+
+export interface RecoverOptions extends SuccessorOptions {
+  /** Recovers whatever the other members answer. */
+  readonly force?: boolean | undefined;
+  /** Called before anything changes. If it throws, nothing does. */
+  confirm(survey: Survey): Promise<void> | void;
+}
+
+/** What the folder holds, and what the other members have answered. */
+export interface Survey {
+  readonly id: number;
+  readonly cluster: string;
+  readonly lastIndex: number;
+  readonly lastTerm: number;
+  /** When the last entry was written; undefined if the folder has only a snapshot. */
+  readonly dateMs: number | undefined;
+  readonly keys: number;
+  readonly others: readonly Other[];
+}
+
+export interface Other {
+  readonly member: Member;
+  /** Undefined if there is none; `failure` then says why. */
+  readonly status: ClusterStatus | undefined;
+  readonly failure: string;
+  readonly isSilent: boolean;
+}
+
+/** Resolves with undefined if the folder was recovered before, and has not served since. Rejects with NodeError. */
+export async function recoverFolder(env: Env, options: RecoverOptions): Promise<Successor | undefined> {
+  const { disk } = env;
+  const { dataDir } = options;
+  try {
+    if (!disk.exists(join(dataDir, META_FILE)) && !isBeingReplaced(disk, dataDir))
+      throw new NodeError(`${dataDir} is not the data folder of a node; pass the --data-dir of a surviving member`);
+    return await withLock(env, dataDir, async () => {
+      finishReplacement(disk, dataDir);
+      checkMarks(env, dataDir);
+      const store = emptyStore(env, options);
+      const { members, ...found } = await load(env, dataDir, store);
+      const [phase, kind] = readNote(disk, dataDir, 'restored');
+      if (phase === 'new' && kind === 'folder' && members.filter(isVoter).length === 1) return undefined;
+      const others = members.filter((member) => takesPart(member) && member.id !== found.id);
+      const survey = { ...found, others: await Promise.all(others.map((member) => ask(env, member))) };
+      const objection = options.force ? undefined : objectionTo(survey, members);
+      if (objection) throw new NodeError(`${objection}; to recover ${dataDir} nevertheless, pass --force`);
+      // The date is from the clock of the last leader, which may have been wrong.
+      const dateMs = Math.min(found.dateMs ?? env.clock.wall(), options.force ? env.clock.wall() : Infinity);
+      firstRevision(env.clock.wall(), store.stats().revision, dateMs);
+      await options.confirm(survey);
+      return await makeSuccessor(env, options, { kind: 'folder', store, cluster: found.cluster, dateMs, id: found.id });
+    });
+  } catch (error) {
+    throw asNodeError(error);
+  }
+}
+
+const otherWays = 'recover the folder of another member, or restore a backup';
+
+function checkMarks({ disk }: Env, dataDir: string): void {
+  if (disk.exists(join(dataDir, DAMAGED_FILE)))
+    throw new NodeError(`${dataDir} is damaged, and has lost entries that it had stored; ${otherWays}`);
+  if (disk.exists(join(dataDir, DIVERGED_FILE)))
+    throw new NodeError(`${dataDir} has diverged: its state differs from that of the other members; ${otherWays}`);
+}
+
+/** Fills the store with the snapshot and the whole log. */
+async function load(env: Env, dataDir: string, store: Store) {
+  const log = inspectLog(env.disk, dataDir, store.crc32c);
+  try {
+    await restoreAll(store, log, env.timers);
+    const dateMs = applyAll(log, store);
+    const record = store.system(MEMBERS_KEY);
+    if (!log.founding || !record) throw new NodeError(`${dataDir} holds no data of a cluster; ${otherWays}`);
+    const { nodeId: id, lastIndex, lastTerm } = log;
+    const cluster = toHex(log.founding.clusterId);
+    return { id, cluster, lastIndex, lastTerm, dateMs, keys: store.stats().keys, members: parseMembers(record) };
+  } finally {
+    log.close();
+  }
+}
+
+/** Returns the leader's wall clock in the last entry. */
+function applyAll(log: ReadOnlyLog, store: Store): number | undefined {
+  let dateMs: number | undefined;
+  for (const entry of log.entriesFrom(Math.min(store.applied + 1, log.lastIndex))) {
+    dateMs = readHeader(entry.bytes).wall;
+    if (entry.index <= (log.snapshot?.index ?? 0)) continue;
+    const version = versionSetBy(entry);
+    if (version !== undefined) checkVersion(version, store.versions);
+    if (store.stage(entry.bytes)) continue;
+    applyStaged(store);
+    if (!store.stage(entry.bytes)) throw new Error(`the store has no space for entry ${entry.index}`);
+  }
+  applyStaged(store);
+  return dateMs;
+}
+
+function applyStaged(store: Store): void {
+  for (let state = store.apply(); state !== 'done'; state = store.apply())
+    if (state === 'no-memory') throw outOfMemory(`entry ${store.applied + 1}`);
+}
+
+function ask(env: Env, member: Member): Promise<Other> {
+  return new Promise((resolve) => {
+    askStatus(env, member.address, askMs, (status, failure, isSilent) =>
+      resolve({ member, status, failure, isSilent }),
+    );
+  });
+}
+
+/** Why a recovery would lose more than it must, or make a second cluster. */
+function objectionTo(survey: Survey, members: Members): string | undefined {
+  const { id, cluster, lastIndex, lastTerm, others } = survey;
+  const name = ({ member }: Other): string => `node ${member.id} at ${member.address}`;
+  const successor = others.find(({ status }) => status?.cluster && succeeds(status.cluster, cluster));
+  if (successor) return `${name(successor)} was recovered or restored already: start this node with an empty folder`;
+  const ours = others.filter(({ status }) => status?.cluster === cluster);
+  const voters = members.filter((member) => isVoter(member) || isOutgoing(member));
+  const here = voters.filter((voter) => voter.id === id || ours.some(({ member }) => member === voter));
+  if (ours.some(({ status }) => status!.leader !== null) || (ours.length > 0 && here.length > voters.length / 2))
+    return `a majority is there, because ${ours.map(name).join(' and ')} answered: start this node as usual`;
+  for (const other of ours) {
+    const { lastIndex: index, lastTerm: term } = other.status!;
+    if (index === undefined || term === undefined)
+      return `${name(other)} runs an earlier release, and may have a newer log: compare the folders, and stop it`;
+    if (term > lastTerm || (term === lastTerm && index > lastIndex))
+      return `${name(other)} has a newer log, up to entry ${index} of term ${term}: stop it, and recover its folder`;
+  }
+  // A member that refuses the question is not dead.
+  const mute = others.find(({ status, isSilent }) => !status && !isSilent);
+  return (
+    mute && `node ${mute.member.id} may be running (${mute.failure}): pass the --tls flags of this node, if it has any`
+  );
+}

@@ -1,0 +1,108 @@
+/**
+ * A snapshot of a store with other system records, at a later revision and log time (docs/formats.md, "Snapshot").
+ *
+ * A load checks keys, logical bytes and state hash against the records, and a snapshot file names them before its
+ * content. So the store is read twice: once to compute them, and once for the content.
+ */
+import { getU32, getU64, putU32, putU64 } from '../../log/bytes.js';
+import { LARGEST_CHUNK, SnapshotEntry, type SnapshotState, SYSTEM_FLAG } from '../../store/snapshot.js';
+import type { Store } from '../../store/store.js';
+import { StateHasher } from '../../store/twin/hash.js';
+import { logicalSize } from '../../store/twin/table.js';
+
+interface Changes extends Pick<SnapshotState, 'revision' | 'logTimeMs' | 'limitBytes'> {
+  /** Whether to leave out a system record. Keys have one byte per character. */
+  drops(key: string): boolean;
+  /** New system records, as key and value. */
+  readonly adds: readonly (readonly [string, Uint8Array])[];
+}
+
+interface Rewritten {
+  readonly state: SnapshotState;
+  /** Bytes of all chunks. */
+  readonly size: number;
+  readonly chunks: Iterable<Uint8Array>;
+}
+
+/** The store must not change until `chunks` has been read. */
+export function rewrite(store: Store, changes: Changes): Rewritten {
+  const { revision, logTimeMs, limitBytes } = changes;
+  const old = store.snapshotBegin();
+  store.snapshotEnd();
+  const added = changes.adds.map(([key, value]) => systemEntry(key, value, revision));
+  let [hash, logicalBytes, keys, size] = [BigInt(`0x${old.stateHash}`), old.logicalBytes, 0, 0];
+  const count = (entry: Uint8Array, sign: 1 | -1): void => {
+    hash += BigInt(sign) * hashOf(entry);
+    logicalBytes += sign * logicalSize(keyLengthAt(entry, 0), getU32(entry, SnapshotEntry.valueLength));
+  };
+  for (const entry of added) count(entry, 1);
+  for (const chunk of chunksOf(store, changes, added, (entry) => count(entry, -1))) {
+    size += chunk.length;
+    keys += liveKeys(chunk, logTimeMs);
+  }
+  const stateHash = BigInt.asUintN(64, hash).toString(16).padStart(16, '0');
+  const state = { ...old, revision, logTimeMs, limitBytes, stateHash, logicalBytes, keys };
+  return { state, size, chunks: chunksOf(store, changes, added, () => {}) };
+}
+
+function* chunksOf(store: Store, changes: Changes, added: readonly Uint8Array[], dropped: (entry: Uint8Array) => void) {
+  yield* added;
+  store.snapshotBegin();
+  try {
+    for (let chunk = store.snapshotNext(LARGEST_CHUNK); chunk; chunk = store.snapshotNext(LARGEST_CHUNK)) {
+      let from = 0;
+      for (let at = 0; at < chunk.length; at = endOf(chunk, at)) {
+        if (!isSystem(chunk, at) || !changes.drops(keyAt(chunk, at))) continue;
+        if (at > from) yield chunk.subarray(from, at);
+        from = endOf(chunk, at);
+        dropped(chunk.subarray(at, from));
+      }
+      if (from < chunk.length) yield chunk.subarray(from);
+    }
+  } finally {
+    store.snapshotEnd();
+  }
+}
+
+const isSystem = (chunk: Uint8Array, at: number): boolean => getU32(chunk, at + SnapshotEntry.keyLength) >= SYSTEM_FLAG;
+const keyLengthAt = (chunk: Uint8Array, at: number): number =>
+  getU32(chunk, at + SnapshotEntry.keyLength) % SYSTEM_FLAG;
+const entryBytes = (keyAndValue: number): number => SnapshotEntry.data + ((keyAndValue + 3) & ~3);
+
+function endOf(chunk: Uint8Array, at: number): number {
+  return at + entryBytes(keyLengthAt(chunk, at) + getU32(chunk, at + SnapshotEntry.valueLength));
+}
+
+function keyAt(chunk: Uint8Array, at: number): string {
+  const from = at + SnapshotEntry.data;
+  return Buffer.from(chunk.subarray(from, from + keyLengthAt(chunk, at))).toString('latin1');
+}
+
+function liveKeys(chunk: Uint8Array, logTimeMs: number): number {
+  let keys = 0;
+  for (let at = 0; at < chunk.length; at = endOf(chunk, at)) {
+    const deadline = getU64(chunk, at + SnapshotEntry.deadline);
+    if (!isSystem(chunk, at) && (deadline === 0 || deadline > logTimeMs)) keys++;
+  }
+  return keys;
+}
+
+function systemEntry(key: string, value: Uint8Array, revision: number): Uint8Array {
+  const entry = new Uint8Array(entryBytes(key.length + value.length));
+  putU32(entry, SnapshotEntry.keyLength, SYSTEM_FLAG + key.length);
+  putU32(entry, SnapshotEntry.valueLength, value.length);
+  putU64(entry, SnapshotEntry.revision, 'revision', revision);
+  entry.set(Buffer.from(key, 'latin1'), SnapshotEntry.data);
+  entry.set(value, SnapshotEntry.data + key.length);
+  return entry;
+}
+
+/** The state hash of a system record. */
+function hashOf(entry: Uint8Array): bigint {
+  const hasher = new StateHasher();
+  const words = new Int32Array(Uint8Array.from(entry).buffer);
+  const [revision, deadline] = [getU64(entry, SnapshotEntry.revision), getU64(entry, SnapshotEntry.deadline)];
+  const valueLength = getU32(entry, SnapshotEntry.valueLength);
+  hasher.hash(words, SnapshotEntry.data / 4, keyLengthAt(entry, 0), valueLength, 1, revision, deadline);
+  return (BigInt(hasher.hi >>> 0) << 32n) + BigInt(hasher.lo >>> 0);
+}

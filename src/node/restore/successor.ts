@@ -1,0 +1,168 @@
+/**
+ * Makes a new cluster of one from the state in a store: the common part of `backup restore` and `recover`.
+ *
+ * The new folder has a new identity and cluster id (lineage.ts), and one snapshot, with these changes:
+ *
+ * - *Members.* The only one is this folder, at no address yet. No address of the old cluster is left to dial.
+ * - *Origins.* Those of the old folders go. The new folder gets one, because a cluster of one without an origin counts
+ *   as never written to, and yields to any cluster that lists its node (cluster-choice.ts).
+ * - *Revision.* The highest one that the old cluster gave is unknown, and two restores of one file must not give the
+ *   same ones. So they go on from the microseconds since 2025, which no cluster catches up with.
+ * - *Log time.* It advances by the time since the state's date, so that old locks and sessions do not come back.
+ *
+ * Invariant: after a crash at any point, the folder has its old content or the whole new one (replacement.ts).
+ */
+import { dateText } from '../../env/date-text.js';
+import { diskFailure } from '../../env/disk-errors.js';
+import { DiskError, type Env } from '../../env/env.js';
+import { writeWhole } from '../../log/files.js';
+import { openLog } from '../../log/log.js';
+import { clearStaging, commitReplacement, finishReplacement, stagingOf } from '../../log/recovery/replacement.js';
+import { type Done, type Log, LogError } from '../../log/types.js';
+import { LIMIT_KEY, MEMBERS_KEY } from '../../store/config.js';
+import { originKey, type Store, type StoreOptions } from '../../store/store.js';
+import { WasmStore } from '../../store/wasm-store.js';
+import { heapBytes } from '../health/memory.js';
+import { successorId } from '../membership/lineage.js';
+import { formatMembers, foundingMembers, pendingAddress } from '../membership/members.js';
+import { versionIn } from '../membership/versions.js';
+import { NodeError } from '../options.js';
+import { encodeSnapshotMeta, NONCE_BYTES } from '../snapshots/snapshot-meta.js';
+import { rewrite } from './rewrite.js';
+
+/** 2025-01-01, from which revisions count. */
+const EPOCH_MS = 1_735_689_600_000;
+/** The term of the snapshot. */
+const FIRST_TERM = 1;
+
+export interface SuccessorOptions {
+  readonly dataDir: string;
+  /** Bytes that the process may use; undefined: unknown. */
+  readonly memoryBytes?: number | undefined;
+  /** Bytes of a log segment; smaller in tests. */
+  readonly segmentBytes?: number;
+  /** Creates another store than the kernel, in tests. */
+  readonly makeStore?: (options: StoreOptions) => Store;
+}
+
+/** A state of the old cluster. */
+export interface Source {
+  readonly kind: 'backup' | 'folder';
+  readonly store: Store;
+  readonly cluster: string;
+  /** The wall clock at the log time of the state. */
+  readonly dateMs: number;
+  /** The id of the new cluster's node. */
+  readonly id: number;
+  /** The memory limit of the new cluster; by default that of the state. */
+  readonly limitBytes?: number;
+}
+
+export interface Successor {
+  readonly id: number;
+  readonly cluster: string;
+  readonly revision: number;
+  readonly keys: number;
+  /** Where the old files of the folder are, if it had any. */
+  readonly kept: string;
+}
+
+/** A store to load the old state into. It seals no entry. */
+export function emptyStore({ random }: Env, { memoryBytes, makeStore }: SuccessorOptions): Store {
+  const origin = { identity: random.bytes(16), starts: 0, nonce: 0 };
+  const options = { ...origin, seed: random.bytes(16), heapBytes: heapBytes(memoryBytes) };
+  return makeStore?.(options) ?? new WasmStore(options);
+}
+
+/** The first revision of a new cluster. Throws NodeError if the clock is too early for a state. */
+export function firstRevision(nowMs: number, revision: number, dateMs: number): number {
+  const first = (nowMs - EPOCH_MS) * 1_000;
+  if (nowMs >= dateMs && first > revision && first < 2 ** 52) return first;
+  const why =
+    nowMs < dateMs
+      ? `which is before the date of the data, ${dateText(dateMs)}`
+      : `from which no revision above ${revision} follows`;
+  throw new NodeError(`the clock of this machine shows ${dateText(nowMs)}, ${why}; set the clock`);
+}
+
+/** Runs `work` with the lock on the folder, which must exist. */
+export async function withLock<T>({ disk }: Env, dataDir: string, work: () => Promise<T>): Promise<T> {
+  const lock = await disk.lock(dataDir);
+  if (!lock) throw inUse(dataDir);
+  try {
+    return await work();
+  } finally {
+    lock.release();
+  }
+}
+
+export const inUse = (dataDir: string): NodeError =>
+  new NodeError(`${dataDir} is in use by another process; stop its node first`);
+
+/** The error for the user. */
+export function asNodeError(error: unknown): unknown {
+  return error instanceof LogError || error instanceof DiskError ? new NodeError(error.message) : error;
+}
+
+/** Replaces the content of the folder, whose lock the caller holds. */
+export async function makeSuccessor(env: Env, options: SuccessorOptions, source: Source): Promise<Successor> {
+  const { disk } = env;
+  const { dataDir } = options;
+  clearStaging(disk, dataDir);
+  const made = await build(env, options, source).catch((error: unknown) => {
+    diskFailure(() => clearStaging(disk, dataDir));
+    const isFull = (error instanceof LogError || error instanceof DiskError) && error.code === 'full';
+    throw isFull ? new NodeError(`the disk is too full: ${error.message}; free some space, and try again`) : error;
+  });
+  const kept = commitReplacement(disk, dataDir);
+  finishReplacement(disk, dataDir);
+  return { ...made, kept };
+}
+
+async function build(env: Env, { dataDir, segmentBytes }: SuccessorOptions, source: Source) {
+  const { disk, random } = env;
+  const { kind, store, id } = source;
+  const directory = stagingOf(dataDir);
+  const settings = { disk, random, crc32c: store.crc32c, directory, nodeId: id };
+  const log = await openLog({ ...settings, ...(segmentBytes ? { segmentBytes } : {}) });
+  try {
+    const cluster = successorId(source.cluster, random);
+    const founder = { id, address: pendingAddress, identity: log.folder.identity };
+    log.found({ clusterId: Buffer.from(cluster, 'hex'), members: [founder] });
+    log.saveVote({ term: FIRST_TERM, vote: 0, starts: 0 });
+    const { revision, keys } = await writeSnapshot(env, log, source);
+    writeWhole(disk, directory, 'restored', Buffer.from(['new', kind, store.stats().stateHash].join('\n')));
+    return { id, cluster, revision, keys };
+  } finally {
+    await log.close();
+  }
+}
+
+async function writeSnapshot({ clock, random }: Env, log: Log, { store, dateMs, limitBytes }: Source) {
+  const { identity } = log.folder;
+  const members = foundingMembers(log.founding!.members);
+  const old = store.stats();
+  const nowMs = clock.wall();
+  const limit = limitBytes ?? old.limitBytes;
+  const { state, size, chunks } = rewrite(store, {
+    revision: firstRevision(nowMs, old.revision, dateMs),
+    logTimeMs: store.logTime + (nowMs - dateMs),
+    limitBytes: limit,
+    drops: (key) => key === MEMBERS_KEY || key === LIMIT_KEY || key.startsWith(originKey(new Uint8Array(0))),
+    adds: [
+      [MEMBERS_KEY, formatMembers(members)],
+      [LIMIT_KEY, new Uint8Array(BigUint64Array.of(BigInt(limit)).buffer)],
+      // Start 0, which is before the node's first.
+      [originKey(identity), new Uint8Array(16)],
+    ],
+  });
+  const meta = encodeSnapshotMeta({ state, members, version: versionIn(store) }, identity, random.bytes(NONCE_BYTES));
+  const { applied: index, logTimeMs: logTime, stateHash, keys: count } = state;
+  const receiver = await log.receiveSnapshot({ index, term: FIRST_TERM, logTime, stateHash, meta, size, count });
+  for (const chunk of chunks) await finished((done) => receiver.write(chunk, done));
+  await finished((done) => receiver.install(done));
+  return state;
+}
+
+const finished = (step: (done: Done) => void): Promise<void> =>
+  new Promise((resolve, reject) => step((error) => (error ? reject(error) : resolve())));
