@@ -1,7 +1,9 @@
 import { describe, expect, it } from 'vitest';
+import { Readiness } from '../../../src/node/health/readiness.js';
 import type { NodeOptions } from '../../../src/node/options.js';
 import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
 import { change } from '../clusters.js';
+import { fake } from '../fake.js';
 
 const probed = { httpPort: 9090 };
 const obstacleOf = (node: SimNode): string | undefined => node.running!.obstacle;
@@ -52,16 +54,23 @@ describe('readiness', () => {
     expect(obstacleOf(leader)).toBe('no majority was confirmed within 5 s');
   });
 
-  it('waits until a node has applied what was committed', async () => {
-    const { cluster, leader, follower } = await ready('behind');
-    cluster.partition(follower);
-    for (let i = 0; i < 20; i++) await cluster.ask(leader, `SET key${i} value`);
-    const { commit } = await cluster.status(leader);
-    await cluster.sleep(5_000);
-    follower.slowDisk(2_000, 2_000);
-    cluster.heal();
-    await cluster.until(() => isReady(follower));
-    expect((await cluster.status(follower)).applied).toBeGreaterThanOrEqual(commit);
+  it('needs a vote, a sound state, and all that a majority has confirmed', () => {
+    const raft = { isVoter: true, abstaining: false, leader: 1, readIndex: (id: number) => readiness.answer(id, 9) };
+    const [store, snapshots] = [{ applied: 8 }, { wrong: false, loading: false }];
+    const parts = { raft, store, snapshots, consensus: { raftForInput: () => raft }, rejoining: { withholds: false } };
+    const readiness: Readiness = new Readiness(fake({ ...parts, options: probed, now: () => 0, wake() {} }));
+    readiness.look(0);
+    expect(readiness.obstacle).toBe('this node catches up: it has applied entry 8 of 9');
+    store.applied = 9;
+    expect(readiness.obstacle).toBeUndefined();
+    snapshots.loading = true;
+    expect(readiness.obstacle).toBe('this node loads a snapshot');
+    snapshots.wrong = true;
+    expect(readiness.obstacle).toBe('the state of this node differs from that of the majority');
+    raft.abstaining = true;
+    expect(readiness.obstacle).toBe('this node repairs its log');
+    raft.isVoter = false;
+    expect(readiness.obstacle).toBe('this node is not a voter');
   });
 
   it('is denied to a node without a cluster, and to a removed one', async () => {
