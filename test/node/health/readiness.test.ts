@@ -63,6 +63,9 @@ describe('readiness', () => {
     expect(readiness.obstacle).toBe('this node catches up: it has applied entry 8 of 9');
     store.applied = 9;
     expect(readiness.obstacle).toBeUndefined();
+    parts.rejoining.withholds = true;
+    expect(readiness.obstacle).toBe('this node was restored, and waits for the other nodes');
+    parts.rejoining.withholds = false;
     snapshots.loading = true;
     expect(readiness.obstacle).toBe('this node loads a snapshot');
     snapshots.wrong = true;
