@@ -8,12 +8,21 @@
 import type { Env } from '../env/env.js';
 import { openLog } from '../log/log.js';
 import { type Crc32c, type Founding, type Log, LogError, type LogOptions } from '../log/types.js';
-import { formatAddress, isLoopback, parseAddress } from '../protocol/address.js';
+import { formatAddress, isAddress, isLoopback, parseAddress } from '../protocol/address.js';
 import { describe, samePeers } from './membership/founding.js';
 import { pendingAddress, takesPart } from './membership/members.js';
 import { hasNote, readNote } from './membership/notes.js';
 import type { Roster } from './membership/roster.js';
-import { flagsToBeAt, graceMs, hostFlags, isHostName, NodeError, type NodeOptions, WrongPortError } from './options.js';
+import {
+  flagsToBeAt,
+  graceMs,
+  hostFlags,
+  isHostName,
+  isWildcard,
+  NodeError,
+  type NodeOptions,
+  WrongPortError,
+} from './options.js';
 
 /** A restarted process waits this long for the previous one to release the lock on the data folder. */
 const lockedMs = 2 * graceMs;
@@ -112,7 +121,7 @@ export function addressesToAsk({ id, host, peers, join, firstNode }: NodeOptions
   return isLoopback(host) ? [firstNode] : undefined;
 }
 
-/** An empty node that `--peers` does not list joins the nodes that it does, so that all nodes can have the same list. */
+/** An empty node that `--peers` does not list joins the nodes that it does, so that all can have the same list. */
 export function withJoin(options: NodeOptions, log: Log): NodeOptions {
   const { id, peers } = options;
   if (log.founding || !peers || peers.some((peer) => peer.id === id)) return options;
@@ -122,6 +131,10 @@ export function withJoin(options: NodeOptions, log: Log): NodeOptions {
 /** Throws if an empty node can neither join nor found a cluster. */
 function checkFirstStart(options: NodeOptions): void {
   const { id, host, port, publicHost, advertise, dataDir, peers, join } = options;
+  if (options.moved)
+    throw new NodeError(
+      `--moved needs the data folder of a member, and ${dataDir} belongs to no cluster; pass the right --data-dir, or start a new node without --moved`,
+    );
   const own = advertise ?? formatAddress({ host: publicHost ?? host, port });
   if (join?.every((address) => address === own))
     throw new NodeError(`--join ${own} names only this node itself; pass the addresses of members of the cluster`);
@@ -133,22 +146,23 @@ function checkFirstStart(options: NodeOptions): void {
 
 /**
  * The address that other members have for this node, which may listen on more than that, at this port. A cluster of one
- * uses the address at which it was started.
+ * uses the address at which it was started, and so does a node with `--moved`.
  */
-export function ownAddress(
-  { id, peers, host, publicHost, advertise }: NodeOptions,
-  log: Log,
-  roster: Roster,
-  port: number,
-): string {
-  const here = roster.members.filter(takesPart);
-  const alone = here.length === 1 && roster.own !== undefined;
-  const known = alone ? undefined : roster.own;
+export function ownAddress(env: Env, options: NodeOptions, log: Log, roster: Roster, port: number): string {
+  const { id, peers, host, publicHost, advertise, moved } = options;
+  const alone = roster.members.filter(takesPart).length === 1 && roster.own !== undefined;
+  const known = alone || moved ? undefined : knownAddress(env, options, log, roster);
   const listed = peers?.find((peer) => peer.id === id);
   // A restored node is alone only until the others in --peers have joined.
   const isRestored = [pendingAddress, listed?.address].includes(roster.own?.address);
-  const told = !log.founding || isRestored || peers?.length === 1 ? listed : undefined;
-  return known?.address ?? advertise ?? told?.address ?? formatAddress({ host: publicHost ?? host, port });
+  const told = !log.founding || moved || isRestored || peers?.length === 1 ? listed : undefined;
+  return known ?? advertise ?? told?.address ?? formatAddress({ host: publicHost ?? host, port });
+}
+
+/** This node's address in the record. A damaged log may have lost the entry that recorded its move. */
+function knownAddress({ disk }: Env, { dataDir }: NodeOptions, log: Log, roster: Roster): string | undefined {
+  const [, movedTo = ''] = log.damaged ? readNote(disk, dataDir, 'moved') : [];
+  return isAddress(movedTo) ? movedTo : roster.own?.address;
 }
 
 /** Compares the flags with the folder. Throws NodeError if the node must not start with them, and warns of the rest. */
@@ -163,6 +177,10 @@ export function checkFlags(env: Env, options: NodeOptions, log: Log, roster: Ros
   if (stray !== undefined) throw new NodeError(stray);
   // A restored node finds the others by its flags.
   if (here.length === 1 && hasNote(env.disk, options.dataDir, 'restored')) return;
+  if (options.moved) {
+    if (peers || join || here.length <= 1) return;
+    throw new NodeError('--moved needs --peers or --join with the present addresses of the other members');
+  }
   // With --advertise, all nodes of a cluster that has grown may still have the list of its founders.
   const named = advertise === undefined ? here : here.filter(({ id }) => peers?.some((peer) => peer.id === id));
   if (peers && !samePeers(peers, named) && Math.max(peers.length, here.length) > 1)
@@ -171,8 +189,11 @@ export function checkFlags(env: Env, options: NodeOptions, log: Log, roster: Ros
     options.log('warn', '--join is ignored: the data folder belongs to a cluster already', {
       event: 'flag.join-ignored',
     });
-  if (here.length > 1 && roster.own) checkPlace(options, roster.own.address, port, env.network.tls?.isRequired);
+  const known = knownAddress(env, options, log, roster);
+  if (here.length > 1 && known) checkPlace(options, known, port, env.network.tls?.isRequired);
 }
+
+const ifMoved = 'with --moved if it has moved and its old process is gone';
 
 /** Throws NodeError if the node does not listen at `known`, where the other members expect it. */
 function checkPlace(options: NodeOptions, known: string, port: number, requiresTls?: boolean): void {
@@ -180,7 +201,7 @@ function checkPlace(options: NodeOptions, known: string, port: number, requiresT
   if (advertise === known) return;
   if (advertise !== undefined)
     throw new NodeError(
-      `the cluster knows node ${id} at ${known}, not at ${advertise}; start it with --advertise ${known}`,
+      `the cluster knows node ${id} at ${known}, not at ${advertise}; start it with --advertise ${known}, or ${ifMoved}`,
     );
   // If `--peers` has the known address, the operator uses another one to listen on purpose, behind a proxy or a port
   // mapping. The program warns of it.
@@ -194,9 +215,19 @@ function checkPlace(options: NodeOptions, known: string, port: number, requiresT
     });
   }
   const flags = flagsToBeAt(known, isMeant ? there.host : host, port, requiresTls);
-  if (flags === undefined) return;
   const fact = `the cluster knows node ${id} at ${known}, not at ${formatAddress({ host, port })}`;
-  const advice = `start it with ${flags}`;
+  if (flags === undefined) {
+    // The known address may still lead here, through address translation. So this is no error.
+    const told = peers?.find((peer) => peer.id === id)?.address;
+    const isElsewhere = told ? told !== known : !isWildcard(host) && !isLoopback(host) && host !== there.host;
+    if (isElsewhere)
+      log('warn', `the cluster knows node ${id} at ${known}, and dials it only there; start it ${ifMoved}`, {
+        event: 'address.not-dialled',
+        address: known,
+      });
+    return;
+  }
+  const advice = `start it with ${flags}, or ${ifMoved}`;
   if (flags === `--port ${there.port}`) throw new WrongPortError(fact, advice);
   throw new NodeError(`${fact}; ${advice}`);
 }

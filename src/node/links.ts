@@ -13,14 +13,18 @@ import { type Refusal, refuseForNow } from '../transport/refusal.js';
 import { createTransport } from '../transport/transport.js';
 import type { Hello, PeerMessage, Transport } from '../transport/types.js';
 import type { BaseHost } from './host.js';
+import type { Arrival } from './membership/arrival.js';
 import { judgeCertificate } from './membership/certificates.js';
 import { pendingAddress, takesPart } from './membership/members.js';
+import { isMoved, type Moves } from './membership/moves.js';
 import { hasNote, writeNote } from './membership/notes.js';
 import type { Roster } from './membership/roster.js';
 import type { PeerAddress } from './options.js';
 
 interface LinksHost extends BaseHost {
   readonly roster: Roster;
+  readonly moves: Moves;
+  readonly arrival: Arrival | undefined;
   readonly nonce: number;
   readonly stopping: boolean;
   readonly choice: {
@@ -46,6 +50,8 @@ export class Links {
   #connecting = false;
   /** The last reason for a refusal by each address, so that the log reports it once. Cleared when a link comes up. */
   readonly #refusals = new Map<string, string>();
+  /** The hello of each peer when its link last came up. */
+  readonly #hellos = new Map<NodeId, Hello>();
 
   constructor(host: LinksHost) {
     this.#host = host;
@@ -54,7 +60,7 @@ export class Links {
   }
 
   send(message: PeerMessage): void {
-    this.#transport.send(message);
+    if (this.#passes(message)) this.#transport.send(message);
   }
   flush(): void {
     this.#transport.flush();
@@ -72,6 +78,15 @@ export class Links {
     this.#transport.close();
   }
 
+  /** The hellos of the peers to which a link is up. */
+  get up(): Hello[] {
+    return [...this.#hellos.values()].filter(({ id }) => this.isUp(id));
+  }
+
+  #passes(message: PeerMessage): boolean {
+    return message.type !== 'vote' || (this.#host.arrival?.permits(message) ?? true);
+  }
+
   /** Dials the nodes with which this one is to found a cluster. */
   dialFounders(founders: readonly PeerAddress[]): void {
     this.#transport.connect(founders);
@@ -85,7 +100,7 @@ export class Links {
       this.#connecting = false;
       const { env, options, log, roster, stopping } = this.#host;
       if (stopping || !log.founding) return;
-      this.#transport.connect(this.#peers());
+      this.#transport.connect(this.#host.moves.locate(this.#peers()));
       const others = roster.members.some((member) => member.id !== options.id && takesPart(member));
       // A folder under repair may not list all members, so it does not delete the note.
       if (others !== hasNote(env.disk, options.dataDir, 'others') && (others || !log.damaged))
@@ -126,14 +141,16 @@ export class Links {
         refused: (peer, address, refusal) => this.#refused(peer, address, refusal),
         linked: (hello) => this.#linked(hello),
         lost: (hello, why) => this.#lost(hello, why),
-        message: (message) => this.#host.node.receive(message),
+        message: (message) => {
+          if (this.#passes(message)) this.#host.node.receive(message);
+        },
         log: options.log,
       },
     });
   }
 
   #hello(): Hello {
-    const { options, address, log, store, roster, nonce } = this.#host;
+    const { options, address, log, store, roster, moves, nonce } = this.#host;
     return {
       protocol: 1,
       id: options.id,
@@ -145,24 +162,29 @@ export class Links {
       peers: options.peers ?? [],
       members: roster.asOf,
       versions: store.versions,
+      movedAt: moves.movedAt,
     };
   }
 
-  /** A member's certificate has to be for the address that the cluster knows, not for one that the member names. */
-  #judgeCertificate({ id, address }: Hello, encryption: Encryption | undefined): Refusal | undefined {
-    const { env, options, roster } = this.#host;
-    const known = [
-      ...roster.members.filter((member) => takesPart(member) && member.address !== pendingAddress),
-      ...(options.peers ?? []),
-    ].find((peer) => peer.id === id);
+  /**
+   * A member's certificate has to be for the address that the cluster knows, not for one that the member names, unless
+   * it has moved. A node that has moved itself goes by where it has found the member.
+   */
+  #judgeCertificate(hello: Hello, encryption: Encryption | undefined): Refusal | undefined {
+    const { id, address } = hello;
+    const { env, options, roster, moves } = this.#host;
+    const members = roster.members.filter((member) => takesPart(member) && member.address !== pendingAddress);
+    const listed = [...(options.moved ? moves.locate(members) : []), ...members, ...(options.peers ?? [])];
+    const known = isMoved(hello) ? undefined : listed.find((peer) => peer.id === id);
     return judgeCertificate(env.network.tls, encryption, id, known?.address ?? address);
   }
 
   #judge(hello: Hello): Refusal | undefined {
-    const { options, address, log, roster, choice, node } = this.#host;
+    const { options, address, log, roster, moves, choice, node } = this.#host;
     if (log.founding && !this.#isMember) return refuseForNow(`node ${options.id} is about to begin`);
-    const refusal = choice.judge(hello);
+    const refusal = moves.judge(hello) ?? choice.judge(hello);
     if (refusal === undefined) {
+      moves.accepted(hello);
       node.versions.greeted(hello.id, hello.versions);
       return undefined;
     }
@@ -186,7 +208,11 @@ export class Links {
     if (!isTemporary) this.#host.choice.clusterDiscovery.refused(address);
   }
 
-  #linked({ id, founding }: Hello): void {
+  #linked(hello: Hello): void {
+    const { id, founding } = hello;
+    this.#hellos.set(id, hello);
+    // The process that the peer replaces may still have a link of its own to this node.
+    if (isMoved(hello)) this.review();
     this.#host.options.log(founding && this.#isMember ? 'info' : 'debug', `linked to node ${id}`, {
       event: 'link.established',
       peer: id,

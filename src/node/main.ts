@@ -17,10 +17,12 @@ import type { Store, StoreOptions } from '../store/store.js';
 import { checkFlags, isInUse, openFolder, ownAddress, whenFree, withJoin } from './folder.js';
 import { heapBytes, ringBytes } from './health/memory.js';
 import { Links } from './links.js';
+import { Arrival } from './membership/arrival.js';
 import { judgeCertificate } from './membership/certificates.js';
 import { ClusterChoice } from './membership/cluster-choice.js';
 import { describe } from './membership/founding.js';
 import { isOutgoing, isVoter } from './membership/members.js';
+import { Moves } from './membership/moves.js';
 import { Roster, type Scan, scanMembers } from './membership/roster.js';
 import { type Metrics, readMetrics } from './metrics/table.js';
 import { Node } from './node.js';
@@ -145,6 +147,9 @@ export class Run {
   readonly roster: Roster;
   readonly choice: ClusterChoice;
   readonly links: Links;
+  readonly moves: Moves;
+  /** Undefined without `--moved`. */
+  readonly arrival: Arrival | undefined;
   readonly loggedUsers: LoggedUsers | undefined;
   readonly node: Node;
   readonly #listener: Listener;
@@ -159,7 +164,7 @@ export class Run {
     this.nonce = nonce;
     this.#listener = listener;
     this.roster = new Roster(this, settings);
-    this.address = ownAddress(options, log, this.roster, listener.port);
+    this.address = ownAddress(env, options, log, this.roster, listener.port);
     this.listens = formatAddress({ host: options.host, port: listener.port });
     this.failed = new Promise((resolve) => {
       this.#reportFailure = resolve;
@@ -168,16 +173,24 @@ export class Run {
     const { tls } = env.network;
     tls?.checkOwn?.((seen) => judgeCertificate(tls, seen, options.id, this.address)?.reason);
     this.choice = new ClusterChoice(this);
+    this.moves = new Moves(this);
     this.links = new Links(this);
     this.loggedUsers = users;
     this.node = new Node(this);
     this.node.localAdmin.begin();
+    if (options.moved) this.arrival = new Arrival(this, () => this.#beginMoved());
+    else this.choice.begin();
+  }
+
+  /** Starts the Raft of a moved node, whose links are up already. */
+  #beginMoved(): void {
     this.choice.begin();
+    for (const { id } of this.links.up) this.node.link(id, true);
   }
 
   /** Resolves when a cluster has admitted this node; immediately if it does not ask for that. */
   get settled(): Promise<void> {
-    return this.choice.settled;
+    return this.arrival ? Promise.resolve() : this.choice.settled;
   }
 
   /** Number of connected clients. */
@@ -187,6 +200,8 @@ export class Run {
 
   /** Why the node is not ready for clients; undefined if it is. Only a node with `httpPort` finds that out. */
   get obstacle(): string | undefined {
+    if (this.arrival?.isCleared === false && !this.stopping)
+      return 'this node has moved, and waits for the other members';
     return this.node.readiness.obstacle;
   }
 

@@ -70,6 +70,7 @@ import type { Links } from './links.js';
 import { answerRequest } from './membership/admin.js';
 import { Changes } from './membership/changes.js';
 import { Kind } from './membership/members.js';
+import type { Moves } from './membership/moves.js';
 import type { Rejoining } from './membership/rejoining.js';
 import { isRequest, type Roster } from './membership/roster.js';
 import { Versions } from './membership/versions.js';
@@ -99,6 +100,7 @@ interface NodeHost extends BaseHost {
   readonly roster: Roster;
   readonly links: Links;
   readonly choice: { readonly rejoining: Rejoining };
+  readonly moves: Moves;
   readonly loggedUsers: LoggedUsers | undefined;
   readonly listens: string;
   fail(error: Error): void;
@@ -113,6 +115,7 @@ export class Node {
   readonly roster: Roster;
   readonly links: Links;
   readonly rejoining: Rejoining;
+  readonly moves: Moves;
 
   readonly meters: Meters;
   readonly consensus: Consensus;
@@ -164,6 +167,7 @@ export class Node {
     this.links = host.links;
     this.rejoining = host.choice.rejoining;
     this.meters = new Meters(env.clock);
+    this.moves = host.moves;
     this.consensus = new Consensus(this);
     this.applier = new Applier(this);
     this.users = new Users(this, host.loggedUsers);
@@ -556,6 +560,7 @@ export class Node {
     this.#leaderless.look(now, this.raft, this.id, (peer) => links.isUp(peer));
     if (snapshots.loading) return;
     this.versions.look();
+    this.changes.recordMoves();
     store.rollBackIdle(now - this.options.transactionIdleMs);
     this.capacity.look(now);
     snapshots.look();

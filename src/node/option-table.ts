@@ -172,6 +172,13 @@ export const nodeOptionTable = {
     help: 'members of a cluster to join, with an empty folder: host:port,…',
     docs: 'members of a cluster that an empty node asks to join',
   },
+  /** The member has a new address, and its old process is gone. `peers` or `join` say where other members are now. */
+  moved: {
+    flag: '--moved',
+    type: 'switch',
+    help: 'this member has a new address, and its old process is gone; --peers or --join say where others are',
+    docs: 'this member has [a new address](operating.md#move-members-to-new-addresses), and its old process is gone',
+  },
   /**
    * The node, host:port, that a new node asks to admit it if it is not node 1, has neither `peers` nor `join`, and
    * listens on this machine alone.
@@ -389,6 +396,6 @@ export type OptionValues<T, Without = never> = {
 } & { readonly [K in keyof T as T[K] extends Without | AlwaysSet ? never : K]?: ValueOf<T[K]> };
 
 /** The default options. With `dataDir` and `log` they are enough to start a node. */
-export const defaultNodeOptions = Object.fromEntries(
+export const defaultNodeOptions = Object.fromEntries<unknown>(
   Object.entries(nodeOptionTable).flatMap(([key, row]) => ('default' in row ? [[key, row.default]] : [])),
 ) as Omit<OptionValues<typeof nodeOptionTable>, 'dataDir'>;

@@ -72,10 +72,13 @@ export function outError({ id, dataDir }: Pick<NodeOptions, 'id' | 'dataDir'>, t
   return new NodeError(`node ${id} stops: another data folder than ${dataDir} has taken its place${more}`, 'no-place');
 }
 
+/** Whether the host stands for all addresses of the machine. */
+export const isWildcard = (host: string): boolean => /^(0\.0\.0\.0|[0:]*:[0:]*)$/.test(host);
+
 /** Why the flags contradict each other about the node's own address; undefined if they agree. */
 export function addressConflict(options: Pick<NodeOptions, 'id' | 'port' | 'peers' | 'advertise'>): string | undefined {
   const { id, port, peers, advertise } = options;
-  if (advertise !== undefined && /^(0\.0\.0\.0|\[[0:]+\]):/.test(advertise))
+  if (advertise !== undefined && isWildcard(parseAddress(advertise).host))
     return `--advertise ${advertise} is no address that others can dial; name the machine, and listen there with --host`;
   const listed = peers?.find((peer) => peer.id === id)?.address;
   if (listed === undefined) return undefined;

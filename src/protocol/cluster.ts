@@ -182,6 +182,7 @@ export function readStatus(fields: Fields) {
       /** Identity of the member's data folder. */
       identity: member.identity('identity'),
     })),
+    ...(fields.has('position') ? { position: readPosition(fields.object('position')) } : {}),
     ...(fields.has('blank') ? readRestoreFacts(fields) : {}),
   };
 }
@@ -198,6 +199,24 @@ function readRestoreFacts(fields: Fields) {
     blank: fields.boolean('blank'),
     /** The node was restored from a backup, and has never served. */
     tentative: fields.boolean('tentative'),
+  };
+}
+
+/** What a node with `--moved` has to know of a member (src/node/membership/arrival.ts). Older programs omit it. */
+function readPosition(fields: Fields) {
+  const count = (name: string) => fields.integer(name, 0, Number.MAX_SAFE_INTEGER);
+  return {
+    /** The term on disk, which a node has even before its Raft starts. */
+    term: count('term'),
+    /** The last entry of the log; zeros while the log is under repair. */
+    lastTerm: count('lastTerm'),
+    lastIndex: count('lastIndex'),
+    /** The processes to which the node has a link. */
+    links: fields.list('links', (link) => ({
+      id: link.id('id'),
+      address: link.address('address'),
+      nonce: link.integer('nonce', 0, 2 ** 32 - 1),
+    })),
   };
 }
 
@@ -277,8 +296,12 @@ export class Fields {
     throw new ClusterFormatError(`${name} is not 32 hexadecimal digits`);
   }
 
+  object(name: string): Fields {
+    return new Fields(this.#get(name));
+  }
+
   login(name: string): Login {
-    const fields = new Fields(this.#get(name));
+    const fields = this.object(name);
     return { user: fields.text('user', MAX_NAME_CHARS), password: fields.text('password', MAX_PASSWORD_CHARS) };
   }
 

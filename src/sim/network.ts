@@ -109,6 +109,8 @@ export class SimNetwork {
   readonly world: World;
   /** The conditions between hosts for which `between` has set no others. May be changed at any time. */
   conditions: Conditions = calm;
+  /** More names of hosts. May be changed at any time. */
+  readonly aliases = new Map<string, SimHost>();
   readonly #pairs = new Map<string, Conditions>();
   readonly #cuts = new Set<string>();
   readonly #sockets = new Set<SimSocket>();
@@ -253,7 +255,7 @@ export class SimNetwork {
 
   #dial(host: SimHost, address: string, port: number, connected: () => void, alive: boolean): Socket {
     const local = address === 'localhost' || address.startsWith('127.');
-    const target = local ? host : this.world.host(address);
+    const target = local ? host : (this.aliases.get(address) ?? this.world.host(address));
     const there = new Pipe(this, host, target ?? host);
     const back = new Pipe(this, target ?? host, host);
     const socket = new SimSocket(this, there, `${address}:${port}`, connected);

@@ -190,6 +190,7 @@ export function encodeHello(hello: Hello): Uint8Array {
     hello.members,
     hello.versions.oldest,
     hello.versions.newest,
+    ...(hello.movedAt ? [hello.movedAt] : []),
   ]);
 }
 
@@ -205,6 +206,7 @@ function readHello(fields: Fields): Hello {
     peers: fields.list((peer) => ({ id: peer.integer(1, MAX_NODE_ID), address: peer.address(MAX_ADDRESS_CHARS) })),
     members: fields.integer(),
     versions: { oldest: fields.integer(1), newest: fields.integer(1) },
+    ...(fields.more ? { movedAt: fields.integer(1, MAX_U32) } : {}),
   };
 }
 

@@ -145,6 +145,11 @@ export interface Hello extends Origin {
   readonly members: number;
   /** The versions by which this node's program can apply entries. */
   readonly versions: VersionRange;
+  /**
+   * The start at which the folder last moved; `starts` itself for a node with `--moved`. 0 or absent: it never has.
+   * Older programs neither send nor read this field.
+   */
+  readonly movedAt?: number;
 }
 
 export interface TransportHandlers {

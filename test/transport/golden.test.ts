@@ -96,7 +96,7 @@ describe('a message of a newer program', () => {
       [FrameKind.chunk, [7, 1, 2, 0, crc], chunk],
       [FrameKind.offer, [7, 1, crc, 2, 5, '0123456789abcdef', 100, 1], chunk],
       [FrameKind.refusal, ['no', true]],
-      [FrameKind.hello, [1, 3, 'node3:8080', identity(3), 3, 9, undefined, [], 0, 1, 1]],
+      [FrameKind.hello, [1, 3, 'node3:8080', identity(3), 3, 9, undefined, [], 0, 1, 1, 2]],
     ];
     for (const [kind, fields, raw] of cases) {
       const known = arrives(kind, fields, raw);

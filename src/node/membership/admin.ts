@@ -18,6 +18,7 @@ import {
 import type { Raft } from '../../raft/raft.js';
 import type { NodeId } from '../../raft/types.js';
 import { USERS_VERSION } from '../../store/config.js';
+import type { Hello } from '../../transport/types.js';
 import type { HandoverHost } from '../health/handover.js';
 import { handOver } from '../health/handover.js';
 import { hasParameters, PARAMETERS_VERSION } from '../users/secrets.js';
@@ -52,6 +53,7 @@ const maxPendingJoins = 16;
 interface AdminHost extends HandoverHost {
   readonly roster: Roster;
   readonly rejoining: Pick<Rejoining, 'withholds' | 'isTentative'>;
+  readonly links: { readonly up: readonly Hello[] };
   readonly changes: Pick<Changes, 'pendingJoins' | 'add'>;
   readonly versions: Pick<Versions, 'active' | 'mayReach' | 'known'>;
   readonly users: Pick<Users, 'refresh' | 'list'>;
@@ -224,7 +226,8 @@ const kindNames: Readonly<Record<Kind, MemberKind>> = {
   [Kind.removed]: 'removed',
 };
 
-function status({ id, address, log, store, rejoining, raft, roster, versions }: AdminHost): ClusterStatus {
+function status({ id, address, log, store, rejoining, raft, roster, versions, links }: AdminHost): ClusterStatus {
+  const lastIndex = log.damaged ? 0 : log.lastIndex();
   const list = (member: Member): ListedMember => ({
     id: member.id,
     address: member.id === id && takesPart(member) ? address : member.address,
@@ -248,5 +251,11 @@ function status({ id, address, log, store, rejoining, raft, roster, versions }: 
     lastTerm: log.term(log.lastIndex()),
     blank: roster.members.length === 1 && store.applied === log.lastIndex() && !originIn(store, log.folder.identity),
     tentative: rejoining.isTentative,
+    position: {
+      term: log.vote.term,
+      lastTerm: lastIndex === 0 ? 0 : (log.term(lastIndex) ?? 0),
+      lastIndex,
+      links: links.up.map((peer) => ({ id: peer.id, address: peer.address, nonce: peer.nonce })),
+    },
   };
 }

@@ -19,7 +19,7 @@ import type { NodeId } from '../../raft/types.js';
 import type { Config } from '../../store/config.js';
 import type { Consensus } from '../consensus.js';
 import type { PartHost } from '../host.js';
-import { flagsToListenAt } from '../options.js';
+import { flagsToListenAt, type PeerAddress } from '../options.js';
 import { findUser, formatUsers, newUser, type UserList, withUser } from '../users/record.js';
 import { applyRules } from '../users/rules.js';
 import {
@@ -33,11 +33,13 @@ import {
   type Members,
   membershipOf,
   promoted,
+  withAddresses,
   withInvited,
   withLearner,
   withMember,
   without,
 } from './members.js';
+import type { Moves } from './moves.js';
 import type { Roster } from './roster.js';
 
 /** The leader gives up a goal after this time. A step of it that is under way still completes. */
@@ -63,6 +65,7 @@ const step = (next: Members, log: string): Verdict => ({ kind: 'step', next, log
 
 interface ChangesHost extends PartHost {
   readonly roster: Roster;
+  readonly moves: Pick<Moves, 'unrecorded'>;
   readonly consensus: Pick<Consensus, 'raft' | 'proposeMembers'>;
   readonly rejoining: { mayPromote(next: Members): boolean };
 }
@@ -94,6 +97,14 @@ export class Changes {
   add(goal: Goal, done: (outcome: Outcome) => void): void {
     this.#pending.push({ goal, deadline: this.#host.now() + patienceMs, done });
     this.look();
+  }
+
+  /** Every second: the leader records the addresses of members that have moved. */
+  recordMoves(): void {
+    const { raft, moves } = this.#host;
+    if (raft?.role !== 'leader' || moves.unrecorded.length === 0) return;
+    this.add(moveGoal(moves), () => {});
+    this.#host.wake();
   }
 
   /** Takes the next step if the one before is committed. To be called with each tick, and after each loop iteration. */
@@ -209,7 +220,7 @@ export function joinGoal(
       return refused(
         member.kind === Kind.invited
           ? invitedElsewhere(member, address, requiresTls)
-          : `node ${id} is a member at ${member.address}; choose another --id, or remove that one first`,
+          : `node ${id} is a member at ${member.address}; choose another --id, or remove that one first; to move it, start it on its own data folder with --moved`,
       );
     if (member.kind === Kind.invited) return learner;
     if (equalBytes(member.identity, identity)) return reached;
@@ -233,6 +244,14 @@ function replaceLost(raft: Raft, own: NodeId, members: Members, member: Member):
   const lack = lacksMajority(raft, own, next);
   if (lack) return refused(`node ${id} has lost its data folder, and cannot be replaced: ${lack}`, true);
   return step(next, `${name(member)} has lost its data folder, and is replaced by the new one`);
+}
+
+function moveGoal(moves: { readonly unrecorded: readonly PeerAddress[] }): Goal {
+  return (members) => {
+    const next = withAddresses(members, moves.unrecorded);
+    const moved = next.filter((member, i) => member.address !== members[i]!.address);
+    return moved.length === 0 ? reached : step(next, `records the move of ${moved.map(name).join(', ')}`);
+  };
 }
 
 /** Allows an id to join at this address, even if it was removed before. */

@@ -295,7 +295,14 @@ export class ClusterDiscovery {
     const { id } = this.#host.options;
     const listed = members.find((member) => member.id === id);
     const takesPart = listed !== undefined && listed.kind !== 'removed' && listed.kind !== 'invited';
-    if (takesPart && listed.identity === this.#identity) return;
+    if (takesPart && listed.identity === this.#identity) {
+      const { options, roster } = this.#host;
+      if (options.moved || [this.#host.address, roster.own?.address].includes(listed.address)) return;
+      const fact = `it has moved to ${listed.address}, as the node at ${address} says, so ${options.dataDir} is an old copy`;
+      const advice = 'if that process is gone, start this one with --moved';
+      this.#choice.fail(new NodeError(`node ${id} stops: ${fact}; ${advice}`, 'no-place'));
+      return;
+    }
     const back = listed?.kind === 'invited' ? '; it is invited to come back with an empty data folder' : '';
     this.#choice.out(takesPart, `, as the node at ${address} says${back}`);
   }

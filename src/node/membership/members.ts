@@ -180,6 +180,20 @@ export function withInvited(members: Members, id: number, address: string): Memb
   return withMember(members, { id, address, identity: noIdentity, kind: Kind.invited });
 }
 
+/**
+ * Gives members new addresses, all at once, so that they can swap them. Leaves out a move to an address that another
+ * member would still have.
+ */
+export function withAddresses(members: Members, moves: readonly PeerAddress[]): Members {
+  const next = members.map((member) => {
+    const move = moves.find(({ id }) => id === member.id);
+    return move ? { ...member, address: move.address } : member;
+  });
+  const isFree = ({ id, address }: PeerAddress): boolean =>
+    next.every((other) => other.id === id || other.kind === Kind.removed || other.address !== address);
+  return moves.every(isFree) ? next : withAddresses(members, moves.filter(isFree));
+}
+
 /** Makes learners voters. The result is joint until a second entry ends it (`leftJoint`). */
 export function promoted(members: Members, ids: readonly number[]): Members {
   return members.map((member) => {

@@ -12,6 +12,8 @@
  * - `began`: this node has founded a cluster by itself, and has not yet served for long.
  * - `restored`: this folder was made by a restore or a recovery, and the other nodes are not all back yet. Its lines:
  *   the phase (rejoining.ts), `backup` or `folder`, and the state hash of that source.
+ * - `moved`: the number of the start at which this folder last moved, and its new address (arrival.ts).
+ * - `left`: for each other member that has moved, its folder identity, the address that it left, and that number.
  * - `others`: the cluster has other members. A node must know whether it can repair a damaged folder from them before
  *   it opens the log, which may have lost the record of the members. After a crash the note may lag behind by one
  *   change. Earlier versions leave it empty.
@@ -20,7 +22,7 @@ import { diskFailure } from '../../env/disk-errors.js';
 import type { Disk } from '../../env/env.js';
 import { readWhole, writeWhole } from '../../log/files.js';
 
-type NoteName = 'claim' | 'stray' | 'alone' | 'began' | 'others' | 'restored';
+type NoteName = 'claim' | 'stray' | 'alone' | 'began' | 'others' | 'restored' | 'moved' | 'left';
 
 /** The lines of a note; an empty list if there is no note. */
 export function readNote(disk: Disk, directory: string, name: NoteName): string[] {

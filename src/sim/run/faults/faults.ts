@@ -1,5 +1,6 @@
 /** All kinds of faults. */
 
+import { addressFaults } from './addresses.js';
 import { clientFaults } from './clients.js';
 import { diskFaults } from './disk.js';
 import type { FaultKind } from './fault.js';
@@ -17,6 +18,7 @@ export const faultKinds: readonly FaultKind[] = [
   ...clientFaults,
   ...snapshotFaults,
   ...memberFaults,
+  ...addressFaults,
 ];
 
 export function faultKind(name: string): FaultKind {

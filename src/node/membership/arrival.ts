@@ -1,0 +1,240 @@
+/**
+ * The start of a node with `--moved`: it finds the other members from its hints, and starts Raft only when that is safe
+ * even if the operator is wrong, and its folder is a copy whose original still runs behind a partition.
+ *
+ * ## Concept
+ *
+ * In rounds, the node asks its hints, and the members to which those have links, for their status. It dials them once
+ * none has a link to another process with its id. A member that accepts it fences that process (moves.ts). The node is
+ * *cleared* when one of these has a link to it:
+ *
+ * - a leader that has committed its new address. Every later leader has that record, and refuses the original.
+ * - every other voter. No node is left that counts the original. So a cluster can move as a whole, without a leader.
+ *
+ * A majority would not do for the second: of three voters, the copy and one would serve beside the original and the
+ * third.
+ *
+ * The original may have voted and acknowledged since the copy was made. All of that which counted is within the terms
+ * and logs that the clearing members report. So the node acts as if it had voted in the highest of those terms, and as
+ * if it had the newest of those logs (compare the recovery protocol of Viewstamped Replication Revisited, §4.3).
+ *
+ * ## Invariants
+ *
+ * - Until it is cleared, the node has no Raft: it neither votes nor acknowledges.
+ * - It takes no part in the election of a candidate, itself included, whose log is older than the one reported.
+ *
+ * ## Caveats
+ *
+ * This covers one false assertion. Copies of running members clear each other, and an original that is restarted with
+ * `--moved` takes its place back. Then there may be two clusters; no node can tell that from a move.
+ */
+import { toHex } from '../../log/bytes.js';
+import type { ClusterStatus } from '../../protocol/cluster.js';
+import type { VoteRequest } from '../../raft/types.js';
+import type { BaseHost } from '../host.js';
+import { NodeError } from '../options.js';
+import { askStatus } from './ask.js';
+import { atAddress, isOutgoing, isVoter, takesPart } from './members.js';
+import type { Moves } from './moves.js';
+import { writeNote } from './notes.js';
+import type { Roster } from './roster.js';
+
+const askMs = 2_000;
+/** The pause between two rounds, before and after the node is cleared. */
+const roundMs = 300;
+const laterRoundMs = 1_000;
+/** A member that has just started has no link to the original yet, so one round proves too little. */
+const minQuietRounds = 2;
+/** The link to a dead process ends after 2 s. If one lasts this long, the process runs. */
+const aliveMs = 5_000;
+/** An obstacle that lasts for less than this is part of an ordinary move, and is not logged. */
+const usualMs = 3_000;
+
+interface ArrivalHost extends BaseHost {
+  readonly roster: Roster;
+  readonly moves: Moves;
+  readonly nonce: number;
+  readonly stopping: boolean;
+  readonly links: { isUp(peer: number): boolean };
+  readonly node: { guard(action: () => void): void };
+}
+
+type Position = NonNullable<ClusterStatus['position']>;
+type LogEnd = Pick<Position, 'lastTerm' | 'lastIndex'>;
+/** The status of a member of this cluster whose program knows moves, and where it answered. */
+type Report = ClusterStatus & { readonly position: Position; readonly at: string };
+
+const compare = (a: LogEnd, b: LogEnd): number => a.lastTerm - b.lastTerm || a.lastIndex - b.lastIndex;
+
+export class Arrival {
+  readonly #host: ArrivalHost;
+  readonly #since: number;
+  /** The hints, and the addresses to which they have had links. */
+  readonly #addresses: Set<string>;
+  /** Starts Raft; undefined once it has. */
+  #begin: (() => void) | undefined;
+  /** The newest log of the members that cleared this node. */
+  #floor: LogEnd = { lastTerm: 0, lastIndex: 0 };
+  #quietRounds = 0;
+  /** Since when members have a link to another process with this node's id. */
+  #rivalSince: number | undefined;
+  #isRecorded = false;
+  readonly #logged = new Set<string>();
+
+  constructor(host: ArrivalHost, begin: () => void) {
+    this.#host = host;
+    this.#begin = begin;
+    this.#since = host.env.clock.monotonic();
+    const { peers, join = [] } = host.options;
+    this.#addresses = new Set(peers?.map((peer) => peer.address) ?? join);
+    this.#addresses.delete(host.address);
+    this.#round();
+  }
+
+  get isCleared(): boolean {
+    return this.#begin === undefined;
+  }
+
+  /** Whether this request for votes, of this node or another, may pass. */
+  permits(request: VoteRequest): boolean {
+    return compare(request, this.#floor) >= 0;
+  }
+
+  #round(): void {
+    const { env, node, links, moves, roster } = this.#host;
+    if (this.#host.stopping) return;
+    // Members that have dialled this node need not be among its hints.
+    for (const { id, address } of moves.locate(roster.peers)) if (links.isUp(id)) this.#addresses.add(address);
+    const reports: Report[] = [];
+    let unanswered = this.#addresses.size;
+    const conclude = (): void => node.guard(() => this.#conclude(reports));
+    if (unanswered === 0) env.timers.defer(conclude);
+    for (const at of this.#addresses)
+      askStatus(env, at, askMs, (status, failure) => {
+        const report = status ? this.#reportOf(status, at) : failure;
+        if (typeof report === 'string') this.#waits(report);
+        else if (report.id !== this.#host.options.id) reports.push(report);
+        if (--unanswered === 0) conclude();
+      });
+  }
+
+  /** An older program would take a copy for its original, and refuse the original from then on. */
+  #reportOf(status: ClusterStatus, at: string): Report | string {
+    const { cluster, position, id } = status;
+    if (cluster !== toHex(this.#host.log.founding!.clusterId))
+      return `the node at ${at} belongs to ${cluster ? 'another cluster' : 'no cluster'}; correct --peers or --join`;
+    if (!position) return `node ${id} at ${at} runs an older program, which does not know --moved; upgrade it`;
+    return { ...status, position, at };
+  }
+
+  #conclude(reports: readonly Report[]): void {
+    const { env, options, links, moves, roster } = this.#host;
+    if (this.#host.stopping) return;
+    for (const link of reports.flatMap(({ position }) => position.links))
+      if (link.id !== options.id) this.#addresses.add(link.address);
+    if (this.isCleared || this.#isQuiet(reports)) {
+      for (const { id, at } of reports) if (!links.isUp(id)) moves.found({ id, address: at });
+      const witnesses = this.#witnesses(reports);
+      if (witnesses) this.#clear(witnesses);
+      this.#checkRecord();
+    }
+    if (!this.#isRecorded || roster.peers.some(({ id }) => !moves.hasFound(id)))
+      env.timers.after(this.isCleared ? laterRoundMs : roundMs, () => this.#round());
+  }
+
+  /** Whether no member has been hearing another process with this id. Throws NodeError if one keeps hearing it. */
+  #isQuiet(reports: readonly Report[]): boolean {
+    const { env, options, nonce } = this.#host;
+    for (const { id, position } of reports) {
+      const rival = position.links.find((link) => link.id === options.id && link.nonce !== nonce);
+      if (!rival) continue;
+      const now = env.clock.monotonic();
+      this.#quietRounds = 0;
+      this.#rivalSince ??= now;
+      if (now - this.#rivalSince < aliveMs) return false;
+      throw new NodeError(
+        `node ${options.id} still answers at ${rival.address}, as node ${id} says, so ${options.dataDir} is a copy of its folder; --moved needs that process gone. For one more member, use an empty folder and another --id`,
+      );
+    }
+    this.#rivalSince = undefined;
+    return ++this.#quietRounds >= minQuietRounds;
+  }
+
+  /** The members that clear this node; undefined if there are not enough. */
+  #witnesses(reports: readonly Report[]): readonly Report[] | undefined {
+    const { options, nonce } = this.#host;
+    const linked = reports.filter(({ position }) =>
+      position.links.some((link) => link.id === options.id && link.nonce === nonce),
+    );
+    const leader = linked.find((report) => report.leader === report.id && this.#hasRecorded(report));
+    if (leader) return [leader];
+    const voters = this.#otherVoters(reports);
+    const missing = voters.filter((id) => linked.every((report) => report.id !== id));
+    if (missing.length === 0) return linked.filter(({ id }) => voters.includes(id));
+    this.#waits(
+      `it needs a leader among the other members, or else all other voters, and has no link from node ${missing.join(', ')}; start all members, and name them in --peers or --join`,
+    );
+    return undefined;
+  }
+
+  /** By the newest record, which this folder may not have. */
+  #otherVoters(reports: readonly Report[]): number[] {
+    const { roster, options } = this.#host;
+    const [newer] = reports.filter(({ asOf }) => asOf > roster.asOf).sort((a, b) => b.asOf - a.asOf);
+    const voters =
+      newer?.members.filter(({ kind }) => kind === 'voter' || kind === 'outgoing') ??
+      roster.members.filter((member) => isVoter(member) || isOutgoing(member));
+    return voters.map(({ id }) => id).filter((id) => id !== options.id);
+  }
+
+  #hasRecorded({ committed, members }: Report): boolean {
+    const { options, address } = this.#host;
+    return committed && members.some((member) => member.id === options.id && member.address === address);
+  }
+
+  /** Later rounds replace the floor: a reported entry may not have been durable, and no candidate may ever have it. */
+  #clear(witnesses: readonly Report[]): void {
+    const { env, log, options, address } = this.#host;
+    const positions = witnesses.map(({ position }) => position);
+    this.#floor = positions.sort(compare).at(-1) ?? this.#floor;
+    const begin = this.#begin;
+    if (begin === undefined) return;
+    const term = Math.max(0, ...positions.map((position) => position.term));
+    if (term > log.vote.term || (term > 0 && term === log.vote.term && log.vote.vote === 0))
+      log.saveVote({ ...log.vote, term, vote: options.id });
+    writeNote(env.disk, options.dataDir, 'moved', [`${log.vote.starts}`, address]);
+    this.#begin = undefined;
+    begin();
+  }
+
+  #checkRecord(): void {
+    const { options, address, roster, log, store } = this.#host;
+    const holder = atAddress(roster.members, address);
+    if (holder && holder.id !== options.id) {
+      const remedy = takesPart(holder) ? 'start that one with --moved too, or remove it' : 'remove that invitation';
+      this.#waits(`${address} is still the address of node ${holder.id}; ${remedy}`);
+    }
+    if (this.#isRecorded || !this.isCleared || roster.own?.address !== address) return;
+    const own = { lastIndex: log.lastIndex(), lastTerm: log.term(log.lastIndex()) ?? 0 };
+    this.#isRecorded = store.applied >= roster.index && compare(own, this.#floor) >= 0;
+    if (this.#isRecorded)
+      options.log(
+        'info',
+        `the cluster has recorded node ${options.id} at ${address}; its next start needs no --moved`,
+        { event: 'move.recorded', address },
+      );
+  }
+
+  /** Logs each reason once. */
+  #waits(reason: string): void {
+    const { env, options, stopping } = this.#host;
+    if (stopping || this.#isRecorded || this.#logged.has(reason)) return;
+    if (env.clock.monotonic() - this.#since < usualMs) return;
+    this.#logged.add(reason);
+    options.log('warn', `the move is not complete: ${reason}`, {
+      event: 'move.waiting',
+      reason,
+      ...(this.isCleared ? {} : { unavailable: true }),
+    });
+  }
+}

@@ -1,0 +1,139 @@
+/**
+ * Members at new addresses, as every node sees them. arrival.ts is the side of a node that was started with `--moved`.
+ *
+ * ## Concept
+ *
+ * A member is its folder, not its address. The hello of a moved node says so. A peer that accepts it dials the new
+ * address from then on, and the leader records the addresses of all moved nodes that it has reached, in one entry
+ * (changes.ts). Neither the record nor the entry has a new format, so older programs follow the record.
+ *
+ * A copy of a folder has the identity of its original, and the original may still run. So accepting a moved node
+ * *fences* the process at the old address.
+ *
+ * ## Invariants
+ *
+ * - No process replaces one that still answers this node, with `--moved` or without.
+ * - A node that has accepted a moved member refuses that folder at the address which it left, also after a restart
+ *   (the note `left`), unless it has moved back. Counting starts would not do: a restarted original overtakes its copy.
+ * - Only a hello with `--moved` changes a recorded address of a cluster with several members.
+ * - A node with `--moved` dials no address merely because its folder had recorded it.
+ */
+import { equalBytes, toHex } from '../../log/bytes.js';
+import { type Refusal, refuse, refuseForNow } from '../../transport/refusal.js';
+import type { Hello } from '../../transport/types.js';
+import type { BaseHost } from '../host.js';
+import type { PeerAddress } from '../options.js';
+import { findMember, type Member, pendingAddress, takesPart } from './members.js';
+import { readNote, writeNote } from './notes.js';
+import type { Roster } from './roster.js';
+
+interface MovesHost extends BaseHost {
+  readonly roster: Roster;
+  readonly links: { readonly up: readonly Hello[]; connectSoon(): void };
+}
+
+/** Where a member was found. That counts until the record has another address for it than `recorded`. */
+interface Sighting {
+  readonly address: string;
+  readonly recorded: string | undefined;
+}
+
+/** The peer runs with `--moved`. */
+export const isMoved = ({ movedAt, starts }: Hello): boolean => movedAt === starts;
+
+export class Moves {
+  readonly #host: MovesHost;
+  readonly #sightings = new Map<number, Sighting>();
+  /** For the identity of each folder that has moved, the address that it left, and at which of its starts. */
+  readonly #left = new Map<string, { readonly address: string; readonly movedAt: number }>();
+  /** For this node's hello; 0: it has never moved. */
+  readonly movedAt: number;
+
+  constructor(host: MovesHost) {
+    this.#host = host;
+    const { env, options, log } = host;
+    this.movedAt = options.moved ? log.vote.starts : Number(readNote(env.disk, options.dataDir, 'moved')[0]) >>> 0;
+    for (const line of readNote(env.disk, options.dataDir, 'left')) {
+      const [folder, address = '', movedAt] = line.split(' ');
+      this.#left.set(folder!, { address, movedAt: Number(movedAt) });
+    }
+  }
+
+  #memberOf({ id, identity }: Hello): Member | undefined {
+    const member = findMember(this.#host.roster.members, id);
+    return member && takesPart(member) && equalBytes(member.identity, identity) ? member : undefined;
+  }
+
+  /** Refuses a process that has the folder of a member, but is not that member. */
+  judge(hello: Hello): Refusal | undefined {
+    const { id, address, identity, starts, movedAt = 0 } = hello;
+    const member = this.#memberOf(hello);
+    if (member === undefined || member.address === pendingAddress) return undefined;
+    const { links, roster } = this.#host;
+    if (!isMoved(hello)) {
+      const advice = 'if that process is gone, start this one with --moved';
+      if (address !== member.address && hello.members <= roster.asOf)
+        return refuse(`the cluster knows node ${id} at ${member.address}, not at ${address}; ${advice}`);
+      const left = this.#left.get(toHex(identity));
+      if (left?.address === address && movedAt < left.movedAt)
+        return refuse(`node ${id} has moved away from ${address}; ${advice}`);
+    }
+    const present = links.up.find((peer) => peer.id === id && equalBytes(peer.identity, identity));
+    if (present === undefined || present.starts >= starts) return undefined;
+    return refuseForNow(`node ${id} still answers at ${present.address}; a copy of its folder cannot take its place`);
+  }
+
+  /** This node has accepted the hello of a peer. */
+  accepted(hello: Hello): void {
+    const { id, address } = hello;
+    if (isMoved(hello)) {
+      this.#fence(hello);
+      this.found({ id, address });
+    } else if (!this.#host.options.moved) {
+      if (this.#sightings.delete(id)) this.#host.links.connectSoon();
+    } else if (!this.hasFound(id)) this.found({ id, address });
+  }
+
+  #fence(hello: Hello): void {
+    const { env, options } = this.#host;
+    const folder = toHex(hello.identity);
+    const recorded = this.#memberOf(hello)?.address ?? hello.address;
+    if (recorded === hello.address || this.#left.get(folder)?.movedAt === hello.starts) return;
+    this.#left.set(folder, { address: recorded, movedAt: hello.starts });
+    const lines = [...this.#left].map(([identity, { address, movedAt }]) => `${identity} ${address} ${movedAt}`);
+    writeNote(env.disk, options.dataDir, 'left', lines);
+  }
+
+  /** A member answers at this address. */
+  found({ id, address }: PeerAddress): void {
+    const recorded = findMember(this.#host.roster.members, id)?.address;
+    const before = this.#sightings.get(id);
+    this.#sightings.set(id, { address, recorded });
+    if (before?.address !== address || before.recorded !== recorded) this.#host.links.connectSoon();
+  }
+
+  hasFound(id: number): boolean {
+    return this.#sightings.has(id);
+  }
+
+  /** Where to dial these peers. Leaves out one whose address another member has taken: it cannot be there. */
+  locate(peers: readonly PeerAddress[]): PeerAddress[] {
+    const { options, roster, address: own } = this.#host;
+    const seen = new Map<number, string>();
+    for (const [id, { address, recorded }] of this.#sightings)
+      if (recorded === findMember(roster.members, id)?.address) seen.set(id, address);
+    const taken = new Set([...(options.moved ? [own] : []), ...peers.map(({ id }) => seen.get(id))]);
+    return peers.flatMap(({ id, address }) => {
+      if (seen.has(id)) return [{ id, address: seen.get(id)! }];
+      return taken.has(address) || (options.moved && !this.hasFound(id)) ? [] : [{ id, address }];
+    });
+  }
+
+  /** The moved members that this node has reached, itself included, whose address the record lacks. */
+  get unrecorded(): PeerAddress[] {
+    const { options, address, links, roster } = this.#host;
+    const moved: PeerAddress[] = links.up.filter((hello) => isMoved(hello) && this.#memberOf(hello));
+    if (options.moved && roster.own) moved.push({ id: options.id, address });
+    return moved.filter((one) => findMember(roster.members, one.id)!.address !== one.address);
+  }
+}
