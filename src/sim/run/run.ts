@@ -216,6 +216,7 @@ class Run {
         return;
       }
       if (!kind.countsItself && !kind.strikes) this.#stage.count(fault.kind);
+      if (kind.strikes?.includes('full')) this.#backups.diskIsFull(fault.lasts);
       if (kind.alarms) this.#stage.onAlarm(fault.lasts);
       const end = (): void => {
         if (!this.#heals.delete(end)) return;

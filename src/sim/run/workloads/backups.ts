@@ -5,6 +5,7 @@
 import { BackupClient } from '../../backup-client.js';
 import { checkBackup } from '../../check/backups.js';
 import { Violation } from '../../check/violation.js';
+import type { SimNode } from '../../cluster.js';
 import { SeededRandom } from '../../random.js';
 import { tally, type Works, work } from './worker.js';
 
@@ -21,6 +22,7 @@ export class Backups {
   readonly #works: Works;
   readonly #random: SeededRandom;
   #acknowledged = 0;
+  #isOn = false;
 
   constructor(works: Works, seed: number | string) {
     this.#works = works;
@@ -29,7 +31,8 @@ export class Backups {
 
   /** Each backup makes a node take a snapshot, so only some runs have them. */
   start(): void {
-    if (!this.#random.chance(0.4)) return;
+    this.#isOn = this.#random.chance(0.4);
+    if (!this.#isOn) return;
     const works = this.#works;
     work(
       works,
@@ -52,23 +55,31 @@ export class Backups {
   #rest(): void {
     this.#works.stage.cluster.clients.timers.after(this.#random.between(0, 2 * backupRestMs), () => {
       if (this.#works.over) this.#works.active--;
-      else this.#save();
+      else this.#save(this.#random.pick(this.#works.stage.nodes), () => this.#rest());
     });
   }
 
-  #save(): void {
+  /** A disk is full for `ms`. Its node sends a backup in another way, and chance alone would rarely ask it. */
+  diskIsFull(ms: number): void {
+    if (!this.#isOn) return;
+    const works = this.#works;
+    const node = works.stage.nodes.reduce((a, b) => (b.disk.capacity < a.disk.capacity ? b : a));
+    for (const share of [0.2, 0.5, 0.8]) {
+      works.active++;
+      works.stage.cluster.clients.timers.after(share * ms, () => this.#save(node, () => works.active--));
+    }
+  }
+
+  #save(node: SimNode, done: () => void): void {
     const { stage } = this.#works;
     const { timers } = stage.cluster.clients;
-    // A node with a full disk sends its backup in another way.
-    const smallest = Math.min(...stage.nodes.map(({ disk }) => disk.capacity));
-    const node = this.#random.pick(stage.nodes.filter(({ disk }) => disk.capacity === smallest));
     const name = `the backup of node ${node.id} that began at ${stage.world.now.toFixed(1)}`;
     const acknowledged = this.#acknowledged;
     const timer = timers.after(patienceMs, () => client.close());
     const client = new BackupClient(stage.cluster, node, () => {
       timer.cancel();
       if (client.isComplete) this.#check(client, name, acknowledged).catch(stage.fail);
-      this.#rest();
+      done();
     });
     if (!this.#random.chance(0.2)) return;
     client.socket.pause();
