@@ -84,22 +84,23 @@ async function importFromRedis(folder, at) {
   return ['import from Redis', `${seconds.toFixed(1)} s`, `${Math.round(keys / seconds)} keys/s`];
 }
 
-async function measure(folder, { targets: [leader], pids }, ports) {
+/** Yields the rows of the table. */
+async function* measure(folder, { targets: [leader], pids }, ports) {
   const at = ['--at', `${leader.host}:${leader.port}`];
   const pid = pids[ports.indexOf(leader.port)];
   const file = join(folder, 'backup');
-  const rows = [await importFromRedis(folder, at)];
+  yield importFromRedis(folder, at);
   const load = startLoad(leader);
   try {
-    rows.push(await underLoad('save', pid, load, () => timed(['backup', 'save', file, ...at])));
+    yield underLoad('save', pid, load, () => timed(['backup', 'save', file, ...at]));
     const stalled = () => timed(['backup', 'save', '-', ...at], stallSeconds * 1_000);
-    rows.push(await underLoad(`save, stalled for ${stallSeconds} s`, pid, load, stalled));
+    yield underLoad(`save, stalled for ${stallSeconds} s`, pid, load, stalled);
   } finally {
     load.stop();
   }
-  rows.push(['verify', `${(await timed(['backup', 'verify', file])).toFixed(1)} s`, inMB(statSync(file).size)]);
+  yield ['verify', `${(await timed(['backup', 'verify', file])).toFixed(1)} s`, inMB(statSync(file).size)];
   const restoring = await timed(['backup', 'restore', file, '--data-dir', join(folder, 'restored')]);
-  printTable([[`${keys} keys`, 'time', ''], ...rows, ['restore', `${restoring.toFixed(1)} s`, '']]);
+  yield ['restore', `${restoring.toFixed(1)} s`, ''];
 }
 
 const folder = mkdtempSync(join(tmpdir(), 'distributed-backup-'));
@@ -107,11 +108,13 @@ for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.e
 process.once('exit', () => rmSync(folder, { recursive: true, force: true, maxRetries: 3 }));
 const ports = await freePorts(3);
 const cluster = await startCluster({ ports });
+const rows = [[`${keys} keys`, 'time', '']];
 try {
-  await measure(folder, cluster, ports);
+  for await (const row of measure(folder, cluster, ports)) rows.push(row);
 } catch (error) {
   process.stderr.write(`bench:backup: ${error.message}\n`);
   process.exitCode = 1;
 } finally {
+  printTable(rows);
   await cluster.stop();
 }
