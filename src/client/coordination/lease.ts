@@ -7,7 +7,7 @@
  */
 import { onAbort } from '../core/abort.js';
 import type { CallOptions, Core, Fence } from '../core/core.js';
-import { DistributedError, hasCode } from '../core/errors.js';
+import { DistributedError, hasCode, withUnknownOutcome } from '../core/errors.js';
 import type { Timer } from '../core/platform.js';
 import type { Answer } from '../core/reply.js';
 import { checkInteger, checkOptions, checkString, checkTtl } from '../db/arguments.js';
@@ -203,6 +203,8 @@ export function lease<T, In>(
   const words = ['ATOMIC', ...(ifAbsent ? ['IFREV', key, '0'] : []), 'SETPX', key, value, `${grant.ttlMs}`];
   return core.write(words, { signal, timeoutMs }).then((answer) => {
     if (!hasWritten(answer)) throw new DistributedError('lock-taken', `the key ${JSON.stringify(key)} exists`);
-    return new RenewedKey(core, grant);
+    const lease = new RenewedKey(core, grant);
+    if (lease.held) return lease;
+    throw withUnknownOutcome(lease.signal.reason as DistributedError);
   });
 }

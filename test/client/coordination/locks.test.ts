@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { Db } from '../../../src/client/client.js';
+import { simulate } from '../../../src/sim/sim.js';
 import { collect, inCluster, isolate, keysOf, redis, tapped, track } from './support.js';
 
 const one = { nodes: 1 };
@@ -286,6 +287,25 @@ it('a limit allows its maximum in each window, in one round trip and one log ent
     await cluster.sleep(1_100);
     for (const key of ['k', 'forever']) expect((await db.limit(key, options)).remaining).toBe(2);
   }, one));
+
+it('a lease whose reply comes after its lifetime is not returned', () =>
+  inCluster(async (cluster) => {
+    const { db, host, sent } = tapped(cluster);
+    const leasing = track(db.lease('k', 'v', { ttlMs: 500 }));
+    await cluster.until(() => sent('SETPX') > 0);
+    host.pause();
+    await cluster.sleep(600);
+    host.resume();
+    await cluster.until(() => leasing.isSettled);
+    expect(leasing.error).toMatchObject({ code: 'lock-lost' });
+  }, one));
+
+it('nodes without these commands make the calls fail, not wait', () =>
+  simulate({ nodes: 1, store: 'js' }, async (cluster) => {
+    const db = cluster.db();
+    for (const call of [() => db.lock('a'), () => db.lease('k', 'v'), () => db.mirror(''), () => db.watch('').next()])
+      await expect(call(), `${call}`).rejects.toMatchObject({ code: 'unsupported', definite: true });
+  }));
 
 it('bad input gets a TypeError at the call, which names the argument', () =>
   inCluster(async (cluster) => {
