@@ -37,8 +37,13 @@ describe('a cluster under faults', () => {
     const total = (of: 'faults' | 'counts', name: string) => both.reduce((sum, part) => sum + (part[of][name] ?? 0), 0);
     for (const name of [...faultKinds.map((kind) => kind.name), ...consequences])
       expect(total('faults', name), name).toBeGreaterThan(0);
-    const rare = ['refused', 'deadlines passed', 'backups from the log'];
+    const rare = ['refused', 'deadlines passed', 'backups from the log', 'watch resets', 'fenced writes refused'];
     const names = [
+      'locks',
+      'fenced writes',
+      'fenced writes refused',
+      'events watched',
+      'watch resets',
       'acknowledged',
       'unknown',
       'refused',

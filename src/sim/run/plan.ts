@@ -38,6 +38,7 @@ export interface Plan {
     readonly segmentBytes: number;
     readonly snapshotLogBytes: number;
     readonly appendBytes: number;
+    readonly changeRingBytes: number;
     readonly read: 'quorum' | 'lease';
   };
   /** The size of each disk in log segments; 0: unlimited. */
@@ -75,6 +76,7 @@ export function planOf(seed: number | string, options: PlanOptions): Plan {
   const hasSmallDisks = new SeededRandom(`${seed}/disks`).chance(0.3);
   const isSecure = new SeededRandom(`${seed}/secure`).chance(0.25);
   const appendBytes = new SeededRandom(`${seed}/appends`).integer(0, 2);
+  const changeRingBytes = new SeededRandom(`${seed}/ring`).pick([512, 2_048, 65_536]);
   return {
     seed,
     stores,
@@ -96,6 +98,7 @@ export function planOf(seed: number | string, options: PlanOptions): Plan {
       snapshotLogBytes: [8_192, 16_384, 65_536, 67_108_864][snapshotLogBytes]!,
       // With few entries in each append, a follower that catches up stops briefly after almost every entry.
       appendBytes: [1, 600, 4_194_304][appendBytes]!,
+      changeRingBytes,
       read: pick('quorum', 'quorum', 'lease'),
     },
     diskSegments: hasSmallDisks ? 64 : 0,

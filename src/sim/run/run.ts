@@ -17,6 +17,7 @@ import { observerFor } from './observe.js';
 import type { Plan, PlannedFault } from './plan.js';
 import { folderNumbers, Stage } from './stage.js';
 import { Backups } from './workloads/backups.js';
+import { Coordination } from './workloads/coordination.js';
 import { Deadlines } from './workloads/deadlines.js';
 import { Freshness } from './workloads/freshness.js';
 import { Lists } from './workloads/lists.js';
@@ -75,6 +76,7 @@ class Run {
   readonly #stage: Stage;
   readonly #raft: RaftChecker;
   readonly #works: Works;
+  readonly #coordination: Coordination;
   readonly #registers: Registers;
   readonly #lists: Lists;
   readonly #singles: Singles;
@@ -116,6 +118,7 @@ class Run {
       over: false,
       active: 0,
     };
+    this.#coordination = new Coordination(this.#works, !plan.faults.some(({ kind }) => kind === 'clock drifts'));
     this.#registers = new Registers(this.#works);
     this.#lists = new Lists(this.#works);
     this.#singles = new Singles(this.#works);
@@ -131,6 +134,8 @@ class Run {
     this.#registers.start(clients + 1);
     this.#lists.start(clients + 1);
     this.#singles.start(clients);
+    // The store in JavaScript has no changes to watch.
+    if (!this.#plan.stores.includes('js')) this.#coordination.start();
     // Each expiry makes the leader write an additional entry, so only some runs have them.
     if (this.#works.random.chance(0.4)) this.#deadlines.start();
     this.#retries.start(retriers);
@@ -364,6 +369,7 @@ class Run {
       faults: this.#stage.counts,
       counts: {
         ...this.#works.counts,
+        ...this.#coordination.counts,
         ...this.#deadlines.counts,
         ...this.#lists.outcomes,
         ...this.#retries.outcomes,
