@@ -1,0 +1,99 @@
+/** The programs of examples/ as a user runs them, against three nodes. */
+import { execFile } from 'node:child_process';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { promisify } from 'node:util';
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
+import { Cluster, freePort, Program, removeFolder, temporaryFolder, until } from '../../support/cluster.js';
+import { filesUnder, read, root } from '../../support/sources.js';
+
+let cluster: Cluster;
+beforeAll(async () => {
+  cluster = await Cluster.start();
+});
+afterAll(() => cluster?.stop());
+
+const addresses = (): string => cluster.nodes.map(({ address }) => address).join(',');
+
+function start(example: string, ...args: readonly string[]): Program {
+  const env = { DISTRIBUTED_ADDRESSES: addresses() };
+  const run = new Program(args, { program: join(root, 'examples', `${example}.mjs`), env });
+  onTestFinished(() => run.signal('SIGKILL'));
+  return run;
+}
+
+async function output(run: Program): Promise<string> {
+  expect(await run.finish(60_000), run.stderr).toMatchObject({ code: 0 });
+  return run.stdout;
+}
+
+async function prints(run: Program, text: string): Promise<void> {
+  await until(text, 60_000, () => run.stdout.includes(text) || run.exit !== undefined);
+  expect(run.stdout, run.stderr).toContain(text);
+}
+
+it('there are four, of one screen each, and they pass the strict compiler', async () => {
+  const lengths = filesUnder('examples', '.mjs').map((path) => read(path).split('\n').length);
+  expect(lengths).toHaveLength(4);
+  expect(Math.max(...lengths)).toBeLessThanOrEqual(40);
+  const tsc = [join(root, 'node_modules/typescript/bin/tsc'), '-p', 'examples'];
+  const { stdout } = await promisify(execFile)(process.execPath, tsc, { cwd: root }).catch((error) => error);
+  expect(stdout).toBe('');
+});
+
+it('leader election: the next one leads after the leader has ended or crashed', async () => {
+  const ann = start('leader-election', 'ann');
+  await prints(ann, 'ann leads');
+  const bob = start('leader-election', 'bob');
+  await prints(bob, 'leader: ');
+  ann.signal('SIGTERM');
+  await output(ann);
+  await prints(bob, 'bob leads');
+  const cy = start('leader-election', 'cy');
+  bob.signal('SIGKILL');
+  await prints(cy, 'cy leads');
+  await prints(cy, 'leader: cy');
+});
+
+it('feature flags: a running program sees a new flag', async () => {
+  const reader = start('feature-flags');
+  await prints(reader, '{}; dark-mode for ann: false');
+  await output(start('feature-flags', 'dark-mode', '100'));
+  await prints(reader, '{"dark-mode":{"percent":100}}; dark-mode for ann: true');
+});
+
+it('seat booking: of two buyers of one seat, one gets all seats and the other none', async () => {
+  const buyers = [start('seat-booking', 'ann', 'A1', 'A2'), start('seat-booking', 'bob', 'A2', 'A3')];
+  expect([
+    ['ann has A1, A2\n', 'already sold: A2\n'],
+    ['already sold: A2\n', 'bob has A2, A3\n'],
+  ]).toContainEqual(await Promise.all(buyers.map(output)));
+});
+
+it('rate limit: two servers allow five requests together', async () => {
+  const ports = [await freePort(), await freePort()];
+  await Promise.all(ports.map((port) => prints(start('rate-limit', `${port}`), 'listening')));
+  const requests = Array.from({ length: 8 }, (_, i) => fetch(`http://127.0.0.1:${ports[i % 2]}/`));
+  const statuses = (await Promise.all(requests)).map(({ status }) => status);
+  expect(statuses.sort()).toEqual([200, 200, 200, 200, 200, 429, 429, 429]);
+});
+
+it('the program at the top of docs/coordination.md runs', async () => {
+  const shown = /```ts\n([\s\S]*?)```/.exec(read('docs/coordination.md'))![1]!;
+  const folder = temporaryFolder();
+  onTestFinished(() => removeFolder(folder));
+  const program = join(folder, 'shown.mjs');
+  const source = shown
+    .replace("'distributed/client'", `'${pathToFileURL(join(root, 'dist/client/client.js'))}'`)
+    .replace(/connect\('.*'\)/, `connect('${addresses()}')`);
+  writeFileSync(program, `const makeReport = async (signal) => String(signal.aborted);\n${source}`);
+  const run = new Program([], { program });
+  onTestFinished(() => run.signal('SIGKILL'));
+  await prints(run, 'set config/theme dark ');
+  const node = await cluster.node(1).connect();
+  onTestFinished(() => node.close());
+  expect(await node.ask('GET report')).toBe('"false"');
+  await node.ask('DEL config/theme');
+  await prints(run, 'delete config/theme undefined ');
+});
