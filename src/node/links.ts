@@ -30,7 +30,7 @@ interface LinksHost extends BaseHost {
   readonly choice: {
     judge(hello: Hello): Refusal | undefined;
     readonly clusterDiscovery: { refused(address: string): void };
-    readonly rejoining: { readonly toDial: readonly PeerAddress[] };
+    readonly rejoining: { readonly withholds: boolean; readonly toDial: readonly PeerAddress[] };
     readonly firstStart: { forget(id: NodeId): void };
   };
   readonly node: {
@@ -190,7 +190,8 @@ export class Links {
     }
     // A node that waits with --peers for a cluster that has already started without it would wait for ever.
     const isLate = log.founding && !hello.founding && roster.members.every((member) => member.id !== hello.id);
-    if (!isLate) return refusal;
+    // A restored node is about to invite it.
+    if (!isLate || choice.rejoining.withholds) return refusal;
     return {
       ...refusal,
       reason: `${refusal.reason}; to let it in, start it with --join ${address} instead of --peers`,

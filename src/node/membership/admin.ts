@@ -36,7 +36,7 @@ import {
   userGoal,
 } from './changes.js';
 import { originIn } from './incarnations.js';
-import { findMember, Kind, type Member, takesPart } from './members.js';
+import { findMember, Kind, type Member, pendingAddress, takesPart } from './members.js';
 import type { Rejoining } from './rejoining.js';
 import type { Roster } from './roster.js';
 import type { Versions } from './versions.js';
@@ -211,7 +211,11 @@ function joinAnswer({ id, address, log, roster }: AdminHost): JoinAnswer {
   const here = (member: Member) => ({ id: member.id, address: member.id === id ? address : member.address });
   return {
     cluster: toHex(clusterId),
-    founding: members.map((member) => ({ id: member.id, address: member.address, identity: toHex(member.identity) })),
+    founding: members.map((member) => ({
+      id: member.id,
+      address: member.id === id && member.address === pendingAddress ? address : member.address,
+      identity: toHex(member.identity),
+    })),
     members: roster.members.filter(takesPart).map(here),
   };
 }
