@@ -192,9 +192,6 @@ function readRestoreFacts(fields: Fields) {
   return {
     /** The address that the node announces. */
     address: fields.text('address', MAX_ADDRESS_CHARS),
-    /** The last entry of the node's log. */
-    lastIndex: fields.integer('lastIndex', 0, Number.MAX_SAFE_INTEGER),
-    lastTerm: fields.integer('lastTerm', 0, Number.MAX_SAFE_INTEGER),
     /** The node is a cluster of one to which nothing was ever written. */
     blank: fields.boolean('blank'),
     /** The node was restored from a backup, and has never served. */

@@ -251,8 +251,6 @@ function status({ id, address, log, store, rejoining, raft, roster, versions, li
     newestVersion: versions.known.newest,
     members: roster.members.map(list),
     address,
-    lastIndex: log.lastIndex(),
-    lastTerm: log.term(log.lastIndex()),
     blank: roster.members.length === 1 && store.applied === log.lastIndex() && !originIn(store, log.folder.identity),
     tentative: rejoining.isTentative,
     position: {

@@ -156,11 +156,13 @@ function objectionTo(survey: Survey, members: Members): string | undefined {
   if (successor) return `${name(successor)} was recovered or restored already: start this node with an empty folder`;
   const ours = others.filter(({ status }) => status?.cluster === cluster);
   const voters = members.filter((member) => isVoter(member) || isOutgoing(member));
-  const here = voters.filter((voter) => voter.id === id || ours.some(({ member }) => member === voter));
+  // A member that repairs its log reports none, and cannot vote.
+  const voting = ours.filter(({ status }) => status!.position?.lastIndex !== 0);
+  const here = voters.filter((voter) => voter.id === id || voting.some(({ member }) => member === voter));
   if (ours.some(({ status }) => status!.leader !== null) || (ours.length > 0 && here.length > voters.length / 2))
     return `a majority is there, because ${ours.map(name).join(' and ')} answered: start this node as usual`;
   for (const other of ours) {
-    const { lastIndex: index, lastTerm: term } = other.status!;
+    const { lastIndex: index, lastTerm: term } = other.status!.position ?? {};
     if (index === undefined || term === undefined)
       return `${name(other)} runs an earlier release, and may have a newer log: compare the folders, and stop it`;
     if (term > lastTerm || (term === lastTerm && index > lastIndex))

@@ -2,7 +2,7 @@
  * Restores and recoveries in the simulation, under load, with crashes, lost power, torn writes and partitions, with old
  * members that come back, and with an operator who restores more than one folder. DISASTERS sets the number of seeds.
  */
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { toHex } from '../../../src/log/bytes.js';
 import type { Log } from '../../../src/log/types.js';
 import type { NodeObserver } from '../../../src/node/observer.js';
@@ -125,7 +125,7 @@ class Disaster {
 const fates = ['lost', 'lost', 'lost', 'returns', 'restored'] as const;
 const seeds = Array.from({ length: Number(process.env.DISASTERS ?? 12) }, (_, i) => i + 1);
 
-it.each(seeds)('one new cluster serves, with all its data, and no folder is discarded (seed %i)', async (seed) => {
+async function play(seed: number): Promise<void> {
   const witness = new Witness();
   const cluster = await running(`disaster ${seed}`, seed % 3 === 0 ? 5 : 3, (made) => {
     made.observe = (node) => witness.observe(node);
@@ -162,4 +162,8 @@ it.each(seeds)('one new cluster serves, with all its data, and no folder is disc
     expect(await cluster.ask(node, `MGET ${expected.join(' ')}`)).toMatch(/^\["1"(,"1")*\]$/);
   expect(witness.violations).toEqual([]);
   cluster.assertHealthy();
+}
+
+describe.each(seeds)('seed %i', (seed) => {
+  it('one new cluster serves, with all its data, and no folder is discarded', () => play(seed));
 });

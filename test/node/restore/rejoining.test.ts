@@ -145,32 +145,34 @@ describe('never two clusters that both serve', () => {
     }
   });
 
-  it.each(['recovered', 'restored'])('old members that meet the %s cluster stop, and delete nothing', async (how) => {
-    const cluster = await running(`return ${how}`);
-    const [node, ...old] = cluster.nodes as [SimNode, SimNode, SimNode];
-    const backup = await backupOf(cluster, node);
-    stop(cluster, ...cluster.nodes);
-    await cluster.sleep(100);
-    if (how === 'restored') lose(cluster, node);
-    await (how === 'restored' ? restore(cluster, node, backup) : recover(cluster, node));
-    cluster.start(node, aloneOptions);
-    expect(await cluster.ask(node, 'SET new 1')).toBe('OK');
-    for (let start = 0; start < 2; start++) {
-      for (const member of old) cluster.start(member);
-      for (const member of old) {
-        expect(await serves(cluster, member)).toBe(false);
-        expect(member.failure).toMatch(/was restored or recovered from this one.*rename \/data\/stray/);
+  describe.each(['recovered', 'restored'])('with a %s cluster', (how) => {
+    it('old members that meet it stop, and delete nothing', async () => {
+      const cluster = await running(`return ${how}`);
+      const [node, ...old] = cluster.nodes as [SimNode, SimNode, SimNode];
+      const backup = await backupOf(cluster, node);
+      stop(cluster, ...cluster.nodes);
+      await cluster.sleep(100);
+      if (how === 'restored') lose(cluster, node);
+      await (how === 'restored' ? restore(cluster, node, backup) : recover(cluster, node));
+      cluster.start(node, aloneOptions);
+      expect(await cluster.ask(node, 'SET new 1')).toBe('OK');
+      for (let start = 0; start < 2; start++) {
+        for (const member of old) cluster.start(member);
+        for (const member of old) {
+          expect(await serves(cluster, member)).toBe(false);
+          expect(member.failure).toMatch(/was restored or recovered from this one.*rename \/data\/stray/);
+        }
+        stop(cluster, ...old);
       }
-      stop(cluster, ...old);
-    }
-    expect(await cluster.ask(node, 'GET new')).toBe('"1"');
-    // The operator decides for the old cluster.
-    stop(cluster, node);
-    for (const member of old) {
-      member.disk.rename(`${dataDir}/stray`, `${dataDir}/alone`);
-      cluster.start(member);
-    }
-    expect(await cluster.ask(old[0], 'MGET begun new')).toBe('["1",null]');
+      expect(await cluster.ask(node, 'GET new')).toBe('"1"');
+      // The operator decides for the old cluster.
+      stop(cluster, node);
+      for (const member of old) {
+        member.disk.rename(`${dataDir}/stray`, `${dataDir}/alone`);
+        cluster.start(member);
+      }
+      expect(await cluster.ask(old[0], 'MGET begun new')).toBe('["1",null]');
+    });
   });
 
   it('a restored node that nothing was written to keeps its data when another cluster lists it', async () => {

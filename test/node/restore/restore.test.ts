@@ -140,6 +140,15 @@ describe('a recovery', () => {
     expect(await recover(cluster, node, { force: true })).toMatchObject({ id: 3 });
   });
 
+  it('does not count a member that repairs its log towards a majority', async () => {
+    const cluster = await running('abstains');
+    stop(cluster, ...cluster.nodes);
+    writeWhole(cluster.node(2).disk, dataDir, 'damaged', Buffer.from('a test'));
+    cluster.start(cluster.node(2));
+    await cluster.sleep(1_000);
+    expect(await recover(cluster, cluster.node(3))).toMatchObject({ id: 3 });
+  });
+
   it('refuses if a newer log answers, or a cluster that was recovered already', async () => {
     const cluster = await running('newer', 5);
     const [behind, ahead] = [cluster.node(5), cluster.node(4)];
