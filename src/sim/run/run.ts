@@ -18,6 +18,7 @@ import type { Plan, PlannedFault } from './plan.js';
 import { folderNumbers, Stage } from './stage.js';
 import { Backups } from './workloads/backups.js';
 import { Coordination } from './workloads/coordination.js';
+import { Calls } from './workloads/calls.js';
 import { Deadlines } from './workloads/deadlines.js';
 import { Freshness } from './workloads/freshness.js';
 import { Lists } from './workloads/lists.js';
@@ -33,6 +34,8 @@ const sliceMs = 20;
 const stormEvents = 20_000;
 /** The number of clients that send each command with a sequence until it is answered. */
 const retriers = 2;
+/** The number of clients of `connect`. */
+const callers = 2;
 /** The number of keys to read at once. */
 const readsAtOnce = 100;
 
@@ -82,6 +85,7 @@ class Run {
   readonly #singles: Singles;
   readonly #deadlines: Deadlines;
   readonly #retries: Retries;
+  readonly #calls: Calls;
   readonly #freshness: Freshness;
   readonly #backups: Backups;
   readonly #tell: (subject: string, what: string) => void;
@@ -124,6 +128,7 @@ class Run {
     this.#singles = new Singles(this.#works);
     this.#deadlines = new Deadlines(this.#works);
     this.#retries = new Retries(this.#works);
+    this.#calls = new Calls(this.#works);
     this.#freshness = new Freshness(this.#works);
     this.#backups = new Backups(this.#works, plan.seed);
   }
@@ -140,6 +145,7 @@ class Run {
     if (this.#works.random.chance(0.4)) this.#deadlines.start();
     this.#retries.start(retriers);
     this.#backups.start();
+    this.#calls.start(callers);
     for (const fault of faults) this.#schedule(fault);
     await this.#go(ms);
     this.#endFaults();
@@ -334,7 +340,7 @@ class Run {
   }
 
   async #judge(): Promise<void> {
-    for (const workload of [this.#registers, this.#singles, this.#retries])
+    for (const workload of [this.#registers, this.#singles, this.#retries, this.#calls])
       for (const [key, value] of await this.#read(workload.keys)) workload.final(key, value);
     this.#registers.judge();
     this.#lists.judge(await this.#read(this.#lists.keys));
@@ -373,6 +379,7 @@ class Run {
         ...this.#deadlines.counts,
         ...this.#lists.outcomes,
         ...this.#retries.outcomes,
+        ...this.#calls.counts,
         ...this.#raft.counts,
         ...this.#backups.counts,
         'fresh reads': this.#freshness.reads,
