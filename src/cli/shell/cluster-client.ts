@@ -53,6 +53,7 @@ import type { Failure, Found } from '../../client/core/greeting.js';
 import { Link } from '../../client/core/link.js';
 import { Members } from '../../client/core/members.js';
 import { realPlatform } from '../../client/core/real-platform.js';
+import { isFound } from '../../client/core/search.js';
 import { saysNothingOfEarlier } from '../../client/sequences.js';
 import { messages } from '../../protocol/commands.js';
 import { refusal as explained, noNode } from '../report.js';
@@ -449,7 +450,7 @@ export class ClusterClient {
   /** Moves to another member if one knows a leader; else delivers the refusals. */
   #seekLeader(address: Address): void {
     this.#link.probe(this.#members.others(address), (found) => {
-      if (found) {
+      if (isFound(found)) {
         this.#leave();
         this.#unsend();
         if (this.#closed) return found.wire.close();

@@ -49,7 +49,9 @@ export class Engine implements Core {
   readonly #running = new Set<Promise<unknown>>();
   #isFencing = false;
   #fencePause: Timer | undefined;
+  /** Set once new calls are refused. */
   #ended: DistributedError | undefined;
+  #isDisconnected = false;
 
   constructor({ timeoutMs = 10_000, poolSize = 16, ...options }: EngineOptions) {
     this.timeoutMs = timeoutMs;
@@ -130,6 +132,7 @@ export class Engine implements Core {
   /** Ends the client at once. */
   end(error: DistributedError): void {
     this.#ended ??= error;
+    this.#isDisconnected = true;
     this.#fencePause?.cancel();
     for (const pipeline of [...this.#withSessions(), ...this.#channels]) pipeline.end(error);
     this.#controller.abort(error);
@@ -143,7 +146,7 @@ export class Engine implements Core {
     await Promise.allSettled(this.#running);
     // Its open writes may need the other pipelines for a fence.
     await this.#main.close(error);
-    await Promise.all([...this.#free].map((pipeline) => pipeline.close(error)));
+    await Promise.all(this.#free.map((pipeline) => pipeline.close(error)));
     this.end(error);
   }
 
@@ -169,7 +172,7 @@ export class Engine implements Core {
 
   #take(): Pipeline {
     const pipeline = this.#free.pop() ?? new Pipeline(this.#host);
-    if (this.#ended?.code === 'cluster-changed') pipeline.end(this.#ended);
+    if (this.#isDisconnected) pipeline.end(this.#ended!);
     this.#used.add(pipeline);
     return pipeline;
   }

@@ -101,7 +101,10 @@ export class Pipeline {
       reply: (line) => this.#onReply(line),
       lost: (address, reason) => this.#disconnected(`${formatAddress(address)}: ${reason}`),
     });
-    this.#watchdog = new Watchdog(host.members, this.#link, () => this.#ping());
+    this.#watchdog = new Watchdog(host.members, this.#link, {
+      nudge: () => this.#ping(),
+      leave: (reason) => this.leave(reason),
+    });
   }
 
   get hasOpenWrites(): boolean {

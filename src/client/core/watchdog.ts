@@ -9,6 +9,13 @@
 import type { Link } from './link.js';
 import type { Members } from './members.js';
 import type { Timer, Wire } from './platform.js';
+import { isFound } from './search.js';
+
+interface WatchdogHost {
+  /** Asks the node for a sign of life on the connection itself. Returns false if that is not possible. */
+  nudge(): boolean;
+  leave(reason: string): void;
+}
 
 const silenceMs = 1_000;
 const minPatienceMs = 3_000;
@@ -16,8 +23,7 @@ const minPatienceMs = 3_000;
 export class Watchdog {
   readonly #members: Members;
   readonly #link: Link;
-  /** Asks the node for a sign of life on the connection itself. Returns false if that is not possible. */
-  readonly #nudge: () => boolean;
+  readonly #host: WatchdogHost;
   #timer: Timer | undefined;
   /** The time since which the node owes a reply. */
   #sinceMs = 0;
@@ -25,10 +31,10 @@ export class Watchdog {
   #dueMs = 0;
   #patienceMs = minPatienceMs;
 
-  constructor(members: Members, link: Link, nudge: () => boolean) {
+  constructor(members: Members, link: Link, host: WatchdogHost) {
     this.#members = members;
     this.#link = link;
-    this.#nudge = nudge;
+    this.#host = host;
   }
 
   /** The node owes a reply. `wasOwed`: it did before, so its silence does not begin now. */
@@ -64,14 +70,18 @@ export class Watchdog {
       return;
     }
     this.#checkIn(silenceMs);
-    if (!this.#nudge()) this.#probe(wire, silentMs >= this.#patienceMs);
+    if (!this.#host.nudge()) this.#probe(wire, silentMs >= this.#patienceMs);
   }
 
   #probe(wire: Wire, isOverdue: boolean): void {
     const { address, heardMs } = wire;
     const others = this.#members.others(address);
     this.#link.probe(isOverdue ? [...others, address] : [address, ...others], (found) => {
-      if (!found) return;
+      if (!isFound(found)) {
+        // A search for a new connection finds out whether the cluster is gone.
+        if (isOverdue && this.#members.verdict(found)) this.#host.leave('it is silent');
+        return;
+      }
       if (wire.heardMs !== heardMs || (found.wire.address === address && !isOverdue)) {
         found.wire.close();
         return;

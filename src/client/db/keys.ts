@@ -9,6 +9,8 @@ import type { Codec } from './codecs.js';
 
 /** Where commands go: to the client's pipeline, or into a transaction. */
 export interface Target {
+  /** Whether the target passes on the errors of its calls, so that a promise that is not awaited needs no handler. */
+  readonly reportsErrors?: true;
   read(words: readonly Word[], options?: CallOptions): Promise<Answer>;
   write(words: readonly Word[], options?: CallOptions): Promise<Answer>;
 }
@@ -48,7 +50,7 @@ export class Keys<T, In = T> {
   /** The value of a key; undefined if there is no such key. */
   get(key: string, options?: CallOptions): Promise<T | undefined> {
     checkOptions('get', options);
-    return this.#target.read(['GET', this.#key(key)], options).then((value) => this.#decode(value, key));
+    return this.#then(this.#target.read(['GET', this.#key(key)], options), (value) => this.#decode(value, key));
   }
 
   /** The values of several keys at one moment. */
@@ -57,9 +59,10 @@ export class Keys<T, In = T> {
     checkOptions('getMany', options);
     const names = Array.from(keys, (key, at) => checkString(`keys[${at}]`, key));
     if (names.length === 0) return Promise.resolve([]);
-    return this.#target
-      .read(['MGET', ...names.map((name) => this.#prefix + name)], options)
-      .then((values) => (values as readonly Answer[]).map((value, at) => this.#decode(value, names[at]!)));
+    const call = this.#target.read(['MGET', ...names.map((name) => this.#prefix + name)], options);
+    return this.#then(call, (values) =>
+      (values as readonly Answer[]).map((value, at) => this.#decode(value, names[at]!)),
+    );
   }
 
   /** Sets a key. Resolves with false if a condition did not hold. */
@@ -70,13 +73,13 @@ export class Keys<T, In = T> {
       if (options.ttlMs !== undefined) words.push('PX', String(checkTtl(options.ttlMs)));
       if (isSet('ifAbsent', options.ifAbsent)) words.push('NX');
     }
-    return this.#target.write(words, options).then(isOk);
+    return this.#then(this.#target.write(words, options), isOk);
   }
 
   /** Deletes a key. Resolves with whether it existed. */
   delete(key: string, options?: CallOptions): Promise<boolean> {
     checkOptions('delete', options);
-    return this.#target.write(['DEL', this.#key(key)], options).then((count) => count === 1);
+    return this.#then(this.#target.write(['DEL', this.#key(key)], options), (count) => count === 1);
   }
 
   /** Adds to the integer in a key, which counts as 0 if it is absent. Resolves with the sum. */
@@ -84,7 +87,7 @@ export class Keys<T, In = T> {
     const words = ['INCR', this.#key(key), String(checkInteger('by', by, Number.MIN_SAFE_INTEGER))];
     checkOptions('increment', options, 'ttlMs');
     if (options?.ttlMs !== undefined) words.push('PX', String(checkTtl(options.ttlMs)));
-    return this.#target.write(words, options).then((sum) => {
+    return this.#then(this.#target.write(words, options), (sum) => {
       if (typeof sum === 'number') return sum;
       const message = `${JSON.stringify(key)} was incremented to ${sum}, which a number cannot hold; read it with get`;
       throw new DistributedError('bad-value', message, { definite: false });
@@ -117,6 +120,12 @@ export class Keys<T, In = T> {
       if (isReverse) to = next;
       else from = next;
     }
+  }
+
+  #then<R>(call: Promise<Answer>, convert: (answer: Answer) => R): Promise<R> {
+    const result = call.then(convert);
+    if (this.#target.reportsErrors) result.catch(() => {});
+    return result;
   }
 
   #key(key: string): string {

@@ -115,6 +115,7 @@ class Run<R> {
 class Attempt implements Target {
   /** The first error of a command. The transaction cannot commit after one, even if the function catches it. */
   failure: unknown;
+  readonly reportsErrors = true;
   readonly #pipeline: Pipeline;
   readonly #options: CallOptions & { readonly signal: AbortSignal };
   readonly #pending = new Set<Promise<unknown>>();
