@@ -1,5 +1,8 @@
 /** The client of `connect` while nodes fail, in simulated time. */
 import { describe, expect, it } from 'vitest';
+import type { Platform } from '../../src/client/core/platform.js';
+import { Db, startEngine } from '../../src/client/db/db.js';
+import { clientPlatform } from '../../src/sim/client-platform.js';
 import { type SimCluster, type SimNode, simulate } from '../../src/sim/sim.js';
 
 async function leaderAndFollower(cluster: SimCluster): Promise<[SimNode, SimNode]> {
@@ -7,6 +10,168 @@ async function leaderAndFollower(cluster: SimCluster): Promise<[SimNode, SimNode
   await cluster.sleep(500);
   return [leader, cluster.nodes.find((node) => node !== leader)!];
 }
+
+/** A client of one node, with all that it sends and its timers. `isHeld`: a packet is kept back with its connection. */
+function observed(cluster: SimCluster, isHeld = (_packet: string) => false) {
+  const { host, disk } = cluster.node(1);
+  const env = cluster.clients.env(disk);
+  const real = clientPlatform(cluster.world, () => env);
+  const seen = {
+    packets: [] as string[],
+    timers: new Set<object>(),
+    timersMade: 0,
+    held: [] as (() => void)[],
+    /** The next line that matches does not reach the node, and gets `no-leader`. */
+    refused: undefined as RegExp | undefined,
+  };
+  const platform: Platform = {
+    ...real,
+    after(ms, callback) {
+      const timer = real.after(ms, () => seen.timers.delete(timer) && callback());
+      seen.timers.add(timer);
+      seen.timersMade++;
+      return { cancel: () => seen.timers.delete(timer) && timer.cancel() };
+    },
+    async open(address, timeoutMs) {
+      const wire = await real.open(address, timeoutMs);
+      const { send, on } = wire;
+      const noLeader = Buffer.from('ERR no-leader nothing was done');
+      wire.on = ({ reply, closed }) =>
+        on({ reply: (line) => reply(String(line) === 'PONG' ? noLeader : line), closed });
+      wire.send = (bytes) => {
+        seen.packets.push(String(bytes));
+        const { refused } = seen;
+        if (refused?.test(String(bytes))) {
+          seen.refused = undefined;
+          return send(Buffer.from(String(bytes).replace(refused, 'PING')));
+        }
+        if (!isHeld(String(bytes))) return send(bytes);
+        seen.held.push(() => send(bytes));
+        wire.send = wire.close = () => {};
+        wire.on({ reply() {}, closed() {} });
+      };
+      return wire;
+    },
+  };
+  return { db: new Db(startEngine('db', { platform, addresses: [{ host: host.name, port: 8080 }] }, {})), seen };
+}
+
+describe('a client', () => {
+  it('sends the calls of one tick in one packet, with two timers for all, and has none when it is idle', async () => {
+    await simulate({ nodes: 1 }, async (cluster) => {
+      const { db, seen } = observed(cluster);
+      await db.set('a', '0');
+      await cluster.sleep(1);
+      Object.assign(seen, { packets: [], timersMade: 0 });
+      await Promise.all(Array.from({ length: 100 }, (_, at) => (at % 2 ? db.get('a') : db.set('a', `${at}`))));
+      await cluster.sleep(1);
+      expect([seen.packets.length, seen.timersMade, seen.timers.size]).toEqual([1, 2, 0]);
+      await db.close();
+      expect(seen.packets.at(-1)).toBe('SESSION CLOSE\n');
+    });
+  });
+
+  it('backs off while no node answers, and says that nothing happened', async () => {
+    await simulate({ nodes: 1 }, async (cluster) => {
+      const { db, seen } = observed(cluster);
+      cluster.kill(await cluster.leader());
+      await cluster.sleep(100);
+      seen.timersMade = 0;
+      const start = cluster.now;
+      await expect(db.set('a', '1')).rejects.toMatchObject({ code: 'unreachable', definite: true });
+      expect(cluster.now - start).toBeCloseTo(10_000, 0);
+      expect(seen.timersMade).toBeLessThan(80);
+      await cluster.sleep(1_000);
+      expect(seen.timers.size).toBe(0);
+      cluster.restart(cluster.node(1));
+      expect(await db.get('a')).toBeUndefined();
+    });
+  });
+
+  it('goes on in a new session when its own is gone', async () => {
+    await simulate({ nodes: 1 }, async (cluster) => {
+      const { db, seen } = observed(cluster);
+      const node = cluster.node(1);
+      await db.increment('n');
+      cluster.kill(node);
+      await cluster.sleep(10);
+      cluster.restart(node);
+      await db.increment('n');
+      const other = cluster.client(node);
+      await other.ask(seen.packets.find((packet) => packet.startsWith('SESSION '))!.trim());
+      expect(await other.ask('SESSION CLOSE')).toBe('OK');
+      expect(await Promise.all([db.increment('n'), db.increment('n'), db.get('n')])).toEqual([3, 4, '4']);
+    });
+  });
+
+  it('keeps the order if a node refuses a write for the moment, and takes the next one', async () => {
+    await simulate({ nodes: 1 }, async (cluster) => {
+      const { db, seen } = observed(cluster);
+      await db.set('a', '0');
+      seen.refused = /^SEQ .* SET a 1$/m;
+      expect(await Promise.all([db.set('a', '1'), db.get('a'), db.set('a', '2')])).toEqual([true, '1', true]);
+      expect([seen.refused, await db.get('a')]).toEqual([undefined, '2']);
+    });
+  });
+
+  it('leaves a frozen node even if each call gives up before the node is probed', async () => {
+    await simulate({}, async (cluster) => {
+      const [, follower] = await leaderAndFollower(cluster);
+      const db = cluster.db({ nodes: [follower], timeoutMs: 100 });
+      await db.set('a', '1');
+      follower.host.pause();
+      let failures = 0;
+      while (failures < 30 && !(await db.get('a').catch(() => undefined))) failures++;
+      expect(failures).toBeLessThan(20);
+    });
+  });
+});
+
+describe('a write that ends as unknown', () => {
+  type Write = (db: Db, value: string, options?: { timeoutMs: number }) => Promise<unknown>;
+  const writes: Record<string, Write> = {
+    set: (db, value, options) => db.set('a', value, options),
+    transaction: (db, value, options) => db.transaction((tx) => tx.set('a', value), options),
+  };
+  const kinds = Object.keys(writes);
+
+  it.each(
+    kinds.flatMap((first) => kinds.map((second) => [first, second])),
+  )('does not happen after a later one: %s, then %s', async (first, second) => {
+    await simulate({ nodes: 1 }, async (cluster) => {
+      let isHolding = false;
+      const { db, seen } = observed(cluster, (packet) => isHolding && packet.startsWith('SEQ'));
+      await db.set('a', 'first');
+      isHolding = true;
+      const late = writes[first]!(db, 'late', { timeoutMs: 200 });
+      await expect(late).rejects.toMatchObject({ code: 'unreachable', definite: false });
+      isHolding = false;
+      await writes[second]!(db, 'last');
+      expect(seen.held).toHaveLength(1);
+      seen.held[0]!();
+      await cluster.sleep(500);
+      expect(await db.get('a')).toBe('last');
+    });
+  });
+
+  it('is one that was sent before its signal aborted', async () => {
+    await simulate({ nodes: 1 }, async (cluster) => {
+      const db = cluster.db();
+      await db.set('a', '0');
+      const controller = new AbortController();
+      const { signal } = controller;
+      const sent = db.set('a', '1', { signal });
+      await cluster.sleep(0.01);
+      const unsent = db.set('a', '2', { signal });
+      controller.abort('enough');
+      expect(await Promise.allSettled([sent, unsent])).toMatchObject([
+        { reason: { code: 'cancelled', definite: false, cause: 'enough' } },
+        { reason: { code: 'cancelled', definite: true } },
+      ]);
+      expect(await db.get('a')).toBe('1');
+    });
+  });
+});
 
 describe('calls', () => {
   const faults = {

@@ -55,6 +55,8 @@ describe('a cluster under faults', () => {
       'hashes',
       'backups',
       'backups from the log',
+      'calls answered',
+      'calls of unknown outcome',
       'deadlines passed',
     ];
     for (const name of names) expect(total('counts', name), name).toBeGreaterThan(rare.includes(name) ? 0 : count);

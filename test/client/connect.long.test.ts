@@ -1,0 +1,157 @@
+/** `connect` over real sockets: TLS, users, other servers, an earlier release, and the life of a process. */
+import { execFile } from 'node:child_process';
+import { once } from 'node:events';
+import { symlinkSync } from 'node:fs';
+import { createServer } from 'node:net';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { type EmbeddedNode, type EmbeddedOptions, startNode } from '../../dist/embed/embed.js';
+import { type ConnectOptions, connect } from '../../src/client/client.js';
+import { useLogin } from '../../src/client/login.js';
+import { useTls } from '../../src/client/tls.js';
+import { authority, certificateOf, filesOf } from '../support/certificates.js';
+import { Cluster, freePort, quickStart, removeFolder, runProgram, temporaryFolder } from '../support/cluster.js';
+import { unpack } from '../support/released.js';
+import { root } from '../support/sources.js';
+
+let folder: string;
+const ends: (() => unknown)[] = [];
+beforeEach(() => {
+  folder = temporaryFolder();
+});
+afterEach(async () => {
+  for (const end of ends.splice(0).reverse()) await end();
+  removeFolder(folder);
+});
+
+async function start(options: Partial<EmbeddedOptions> = {}): Promise<EmbeddedNode> {
+  const node = await startNode({ dataDir: join(folder, 'node'), port: 0, log: () => {}, ...options });
+  ends.push(() => node.stop());
+  await node.ready();
+  return node;
+}
+
+/** Its deadline is so long that only an error that ends the search can end a call. */
+function open(address: string, options: ConnectOptions = {}) {
+  const db = connect(address, { timeoutMs: 120_000, ...options });
+  ends.push(() => db.close());
+  return db;
+}
+
+describe('connect', () => {
+  it('checks the name in the certificate, and uses no TLS options or user of the process', async () => {
+    const files = filesOf(authority, await certificateOf(authority, { names: ['db.example'] }));
+    const { address } = await start({ tls: files });
+    const tls = { ca: authority.cert, serverName: 'db.example' };
+    useTls(tls);
+    useLogin(() => ({ user: 'other', password: 'wrong' }));
+    ends.push(
+      () => useTls(undefined),
+      () => useLogin(() => undefined),
+    );
+    expect(await open(address, { tls }).set('a', '1')).toBe(true);
+    const wrongName = { code: 'tls', message: expect.stringContaining('is not for 127.0.0.1') };
+    await expect(open(address, { tls: { ca: tls.ca } }).get('a')).rejects.toMatchObject(wrongName);
+    await expect(open(address, { tls: {} }).get('a')).rejects.toMatchObject({ code: 'tls' });
+    await expect(open(address).get('a')).rejects.toMatchObject({ code: 'tls' });
+  });
+
+  it('logs in, and says that a password is wrong or a key is forbidden', async () => {
+    const node = await start();
+    const [user, password] = ['app', 'a password that is long enough'];
+    const add = ['user', 'add', user, '--keys', 'app:', '--data-dir', join(folder, 'node')];
+    expect(await runProgram(add, { input: `${password}\n` })).toMatchObject({ code: 0 });
+    for (const db of [open(node.address, { token: `${user}:${password}` }), node.db({ user, password })]) {
+      const calls = [db.set('other', '1'), db.set('app:a', '1'), db.transaction((tx) => tx.get('app:a'))];
+      const denied = { reason: { code: 'denied', definite: true } };
+      expect(await Promise.allSettled(calls)).toMatchObject([denied, { value: true }, { value: '1' }]);
+    }
+    await expect(open(node.address, { user, password: 'wrong' }).get('a')).rejects.toMatchObject({ code: 'denied' });
+  });
+
+  it('says that a server is of another product, after one connection', async () => {
+    let connections = 0;
+    const server = createServer((socket) => {
+      connections++;
+      socket.on('error', () => {}).once('data', () => socket.end("-ERR unknown command 'MEMBERS'\r\n"));
+    });
+    const port = await freePort();
+    await once(server.listen(port, '127.0.0.1'), 'listening');
+    ends.push(() => server.close());
+    const db = open(`127.0.0.1:${port}`);
+    const reason = { code: 'protocol', message: expect.stringContaining('not a node of Distributed') };
+    expect(await Promise.allSettled([db.get('a'), db.set('a', '1')])).toMatchObject([{ reason }, { reason }]);
+    expect(connections).toBe(1);
+  });
+
+  it('follows its cluster through a restart, and ends when another one has its address', async () => {
+    const port = await freePort();
+    const first = await start({ port });
+    const db = open(first.address);
+    await db.set('a', '1');
+    await first.stop();
+    const again = await start({ port });
+    expect(await db.increment('a')).toBe(2);
+    await again.stop();
+    const other = await start({ port, dataDir: join(folder, 'other') });
+    await expect(db.set('a', '3')).rejects.toMatchObject({ code: 'cluster-changed' });
+    await expect(db.transaction(() => {})).rejects.toMatchObject({ code: 'cluster-changed', definite: true });
+    expect(await other.db().get('a')).toBeUndefined();
+  });
+
+  it.each([
+    ['module', "import { connect } from './dist/client/client.js';"],
+    ['commonjs', "const { connect } = require('./dist/cjs/client/client.js');"],
+  ])('keeps a %s program alive for its calls only, and reads the environment only without an address', async (type, load) => {
+    const { address } = await start();
+    const run = async (argument: string, variables: NodeJS.ProcessEnv) => {
+      const code = `${load} connect(${argument}).transaction((tx) => tx.increment('n')).then(console.log);`;
+      const options = { cwd: root, env: { ...quickStart(), ...variables } };
+      return (await promisify(execFile)(process.execPath, [`--input-type=${type}`, '-e', code], options)).stdout;
+    };
+    expect(await run('', { DISTRIBUTED_ADDRESSES: address })).toBe('1\n');
+    expect(await run('', { DISTRIBUTED_PEERS: `1=${address}` })).toBe('2\n');
+    expect(await run(`'${address}'`, { DISTRIBUTED_TOKEN: 'app:wrong', DISTRIBUTED_TLS_CA: 'none' })).toBe('3\n');
+    await expect(run('', { DISTRIBUTED_ADDRESSES: address, DISTRIBUTED_TOKEN: 'app:wrong' })).rejects.toThrow('denied');
+  });
+});
+
+describe('node.db()', () => {
+  it('ends with its node', async () => {
+    const node = await start();
+    const db = node.db();
+    expect(await db.transaction((tx) => tx.increment('n'))).toBe(1);
+    await node.stop();
+    await expect(db.get('n')).rejects.toMatchObject({ code: 'closed', message: 'the node has stopped' });
+  });
+});
+
+describe('a cluster with a member of the release before', () => {
+  it('serves plain calls on every member, and says of the others that it has to be upgraded', async () => {
+    const directory = join(folder, 'released');
+    unpack('e44c908', 'program', directory);
+    symlinkSync(join(root, 'node_modules'), join(directory, 'node_modules'));
+    const cluster = await Cluster.start({ program: join(directory, 'dist/cli/main.js') });
+    ends.push(() => cluster.stop());
+    const [old, upgraded] = [cluster.node(1), cluster.node(2)];
+    await upgraded.terminate();
+    upgraded.program = undefined;
+    await upgraded.start();
+    const upgrade = { code: 'unsupported', definite: true, message: expect.stringContaining('upgrade all members') };
+    for (const { address } of [old, upgraded]) {
+      await cluster.settled();
+      const db = open(address);
+      const key = `${address}/n`;
+      const calls = [db.set(key, '1', { ttlMs: 600_000 }), db.increment(key), db.increment(key), db.getMany([key])];
+      expect(await Promise.all(calls)).toEqual([true, 2, 3, ['3']]);
+      expect(await db.transaction((tx) => tx.increment(key))).toBe(4);
+      const fence = { key, value: '4' };
+      await expect(db.set(key, '', { ifRevision: 0 })).rejects.toMatchObject(upgrade);
+      await expect(db.transaction((tx) => tx.increment(key), { fence })).rejects.toMatchObject(upgrade);
+      if (address === old.address) await expect(db.entry(key)).rejects.toMatchObject(upgrade);
+      expect((await db.list(address).next()).value).toEqual({ key, value: '4' });
+      expect(await db.delete(key)).toBe(true);
+    }
+  });
+});
