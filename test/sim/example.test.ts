@@ -3,34 +3,21 @@
  * compares them.
  */
 import { readFileSync } from 'node:fs';
-import { type SimClient, type SimCluster, simulate } from 'distributed/sim';
+import type { Db } from 'distributed/client';
+import { type SimCluster, simulate } from 'distributed/sim';
 import { expect, it } from 'vitest';
 
 /** The application: it must sell no seat twice. */
-class BoxOffice {
-  readonly #client: SimClient;
-
-  constructor(client: SimClient) {
-    this.#client = client;
-  }
-
-  /** Sells a seat. False: it is taken; undefined: the outcome is unknown. */
-  async sell(seat: string, buyer: string): Promise<boolean | undefined> {
-    const reply = await this.#client.ask(`SET seat-${seat} ${buyer} NX`);
-    return reply === 'OK' ? true : reply === '(nil)' ? false : undefined;
-  }
-}
+const sell = (db: Db, seat: string, buyer: string) => db.set(`seat-${seat}`, buyer, { ifAbsent: true });
 
 it('the application sells no seat twice when the leader loses power', async () => {
   await simulate({ seed: 7 }, async (cluster) => {
-    const first = new BoxOffice(cluster.client(cluster.node(1)));
-    expect(await first.sell('A1', 'ann')).toBe(true);
-
     const leader = await cluster.leader();
+    const db = cluster.db({ nodes: [leader] });
+    expect(await sell(db, 'A1', 'ann')).toBe(true);
+
     cluster.powerOff(leader);
-    const other = cluster.nodes.find((node) => node !== leader)!;
-    const second = new BoxOffice(cluster.client(other));
-    expect(await second.sell('A1', 'bob')).toBe(false);
+    expect(await sell(db, 'A1', 'bob')).toBe(false);
 
     cluster.restart(leader);
     await cluster.sleep(3_000);
@@ -39,9 +26,7 @@ it('the application sells no seat twice when the leader loses power', async () =
 });
 
 it('docs/simulation.md shows this code', () => {
-  const shown = /```ts\n(import \{ type SimClient, simulate \}[\s\S]*?)```/.exec(
-    readFileSync('docs/simulation.md', 'utf8'),
-  )![1]!;
+  const shown = /```ts\n(import type \{ Db \}[\s\S]*?)```/.exec(readFileSync('docs/simulation.md', 'utf8'))![1]!;
   const here = readFileSync('test/sim/example.test.ts', 'utf8');
   const body = shown.slice(shown.indexOf('/** The application'));
   expect(body.length).toBeGreaterThan(600);
@@ -50,12 +35,14 @@ it('docs/simulation.md shows this code', () => {
 
 /** Two buyers want the same seat at the same moment, while a third node comes and goes. */
 async function race(cluster: SimCluster): Promise<void> {
-  const offices = cluster.nodes.map((node) => new BoxOffice(cluster.client(node)));
+  await cluster.db().set('open', 'yes');
+  await cluster.sleep(500);
+  const offices = cluster.nodes.map((node) => cluster.db({ nodes: [node] }));
   for (let seat = 0; seat < 5; seat++) {
     const node = cluster.nodes[Math.floor(cluster.random.float() * 3)]!;
     cluster.partition(node);
-    const sold = await Promise.all(offices.map((office, buyer) => office.sell(`B${seat}`, `buyer${buyer}`)));
-    expect(sold.filter((outcome) => outcome === true).length).toBeLessThanOrEqual(1);
+    const sold = await Promise.all(offices.map((office, buyer) => sell(office, `B${seat}`, `buyer${buyer}`)));
+    expect(sold.filter((isSold) => isSold)).toHaveLength(1);
     cluster.heal();
   }
 }
