@@ -133,25 +133,24 @@ describe('a write that ends as unknown', () => {
     set: (db, value, options) => db.set('a', value, options),
     transaction: (db, value, options) => db.transaction((tx) => tx.set('a', value), options),
   };
-  const kinds = Object.keys(writes);
 
-  it.each(
-    kinds.flatMap((first) => kinds.map((second) => [first, second])),
-  )('does not happen after a later one: %s, then %s', async (first, second) => {
-    await simulate({ nodes: 1 }, async (cluster) => {
-      let isHolding = false;
-      const { db, seen } = observed(cluster, (packet) => isHolding && packet.startsWith('SEQ'));
-      await db.set('a', 'first');
-      isHolding = true;
-      const late = writes[first]!(db, 'late', { timeoutMs: 200 });
-      await expect(late).rejects.toMatchObject({ code: 'unreachable', definite: false });
-      isHolding = false;
-      await writes[second]!(db, 'last');
-      expect(seen.held).toHaveLength(1);
-      seen.held[0]!();
-      await cluster.sleep(500);
-      expect(await db.get('a')).toBe('last');
-    });
+  it('happens at most once, and not after a later one', async () => {
+    for (const first of Object.values(writes))
+      for (const second of Object.values(writes))
+        await simulate({ nodes: 1 }, async (cluster) => {
+          let isHolding = false;
+          const { db, seen } = observed(cluster, (packet) => isHolding && packet.startsWith('SEQ'));
+          await db.set('a', 'first');
+          isHolding = true;
+          const late = first(db, 'late', { timeoutMs: 200 });
+          await expect(late).rejects.toMatchObject({ code: 'unreachable', definite: false });
+          isHolding = false;
+          await second(db, 'last');
+          expect(seen.held).toHaveLength(1);
+          seen.held[0]!();
+          await cluster.sleep(500);
+          expect(await db.get('a')).toBe('last');
+        });
   });
 
   it('is one that was sent before its signal aborted', async () => {
