@@ -34,7 +34,7 @@ import { IndexNode, NODE_OF_ORDER, UNLINKED_NODE } from '../order/node';
 import { check, FAIL_COMPACT } from './memory';
 import {
   firstHeapPage, growWhole, KIND_BLOCKS, KIND_FENCED_RUN, KIND_FREE, KIND_HELD, PAGE_BYTES, pageEntry, raiseLimit,
-  reserve, segmentPages, totalPages,
+  reserve, segmentPages, splitFree, totalPages,
 } from './pages';
 import { anyReaders } from '../table/readers';
 import { requestRelease, askPending } from '../table/holders';
@@ -171,6 +171,7 @@ function choose(need: u32, runLimit: u32): bool {
   const total = totalPages();
   let best: u32 = u32.MAX_VALUE;
   let chosen: u32 = 0;
+  let chosenLeft: u32 = 0;
   let chosenEnd: u32 = 0;
   let first = firstHeapPage();
   let end = first;
@@ -185,12 +186,16 @@ function choose(need: u32, runLimit: u32): bool {
     end = countSegment(end, 1);
     while (end - first - segmentPages(first) >= need) first = countSegment(first, -1);
     if (end - first < need || compaction.cost >= best) continue;
-    if (compaction.newPages + compaction.runs + compaction.free > free) continue;
+    // The window leaves what it does not need of a free run at its start. That may be the only place for its records.
+    const left = pageEntry(first).kind == KIND_FREE ? end - first - need : 0;
+    if (compaction.newPages + compaction.runs + compaction.free - left > free) continue;
     best = compaction.cost;
     chosen = first;
+    chosenLeft = left;
     chosenEnd = end;
   }
-  compaction.first = chosen;
+  if (chosenLeft != 0) splitFree(chosen, chosenLeft);
+  compaction.first = chosen + chosenLeft;
   compaction.end = chosenEnd;
   return chosen != 0;
 }

@@ -257,6 +257,14 @@ export function holdFree(page: u32): void {
   pageEntry(page).kind = KIND_HELD;
 }
 
+/** Divides the free run that begins with `page` after `n` pages. The caller must hold the second part at once. */
+export function splitFree(page: u32, n: u32): void {
+  const length = pageEntry(page).length;
+  unlinkFree(page);
+  linkFree(page, n);
+  linkFree(page + n, length - n);
+}
+
 /** Grows memory to its limit, if the system allows it. Pages that are never written cost nothing. */
 export function growWhole(): void {
   const headroom = heap.limit - totalPages();
