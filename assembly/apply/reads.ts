@@ -2,11 +2,14 @@
  * Reads: looks up what a read request asks for, either in the published state, or in the state that the entry which is
  * being applied has produced so far (*current*).
  */
-import { ERROR_REPLY_TOO_LONG } from './errors';
-import { putBytes, putError, putElements, putInteger, putNil, putRevision, VALUES } from './outcomes';
+import { ERROR_REPLY_TOO_LONG, ERROR_REQUESTS_FULL } from './errors';
+import {
+  MAX_OUTCOME_BYTES, putBytes, putError, putElements, putInteger, putNil, putRevision, VALUES,
+} from './outcomes';
 import { COUNT, ENTRY, EXISTS, EXPIRES, GET, MGET, PTTL, requestKind } from './requests';
 import { READS_STATE } from '../layout';
 import { pad4 } from '../memory/memory';
+import { leavesOwed } from '../memory/pages';
 import { RecordHeader } from '../table/record';
 import { findAt, findCurrent, newest, published, publishedTime, userKeys, visible } from '../table/version';
 
@@ -119,6 +122,8 @@ function readMany(o: usize, to: u32, request: usize, asEntries: bool): void {
     if (bytes > state.maxBytes) return putError(o, to, ERROR_REPLY_TOO_LONG);
   }
   bytes += 12 * (elements - entries) + ENTRY_BYTES * entries;
+  // Many short values make an outcome that is much larger than its reply, and than the spare pages.
+  if (bytes > MAX_OUTCOME_BYTES && !leavesOwed((bytes >> 16) + 2, 0)) return putError(o, to, ERROR_REQUESTS_FULL);
   if (asEntries) putRevision(o, to, newest.revision, 8 + bytes);
   putElements(o, to, VALUES, elements, bytes);
   for (let key = request + 8; key < end; key += 4 + pad4(load<u32>(key))) {

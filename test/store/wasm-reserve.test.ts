@@ -125,6 +125,12 @@ describe.each(builds)('a %s store with little memory', (build) => {
     expect(read + refused).toBe(80);
   });
 
+  test('refuses a read of an entry whose outcome alone is larger than the free memory', () => {
+    const h = new Harness(small(build));
+    const replies = h.send(h.open(), `SET a 1\nENTRY${' a'.repeat(600_000)}\nGET a\n`);
+    expect(replies.slice(0, 200)).toBe(`OK\n${requestsFull}"1"\n`);
+  });
+
   test('moves what a transaction sees, and it goes on', () => {
     const h = new Harness(small(build));
     const [writer, reader] = [h.open(), h.open()];
