@@ -90,8 +90,8 @@ export const F_STEP: usize = 0x00002498;
 export const F_SHAPE: usize = 0x000024d8;
 /** The state of CHANGES (changes/). */
 export const F_POLLS: usize = 0x00002600;
-export const F_SCAN: usize = 0x00002620;
-export const F_PREFIXES: usize = 0x00002640;
+export const F_SCAN: usize = 0x00002640;
+export const F_PREFIXES: usize = 0x00002660;
 /** Gates for contested keys (txn/gates.ts). */
 export const F_GATES: usize = 0x00002880;
 /** Counts of commands and errors (tally.ts), the last part. */

@@ -313,6 +313,25 @@ describe('the work for watchers', () => {
     expect(workOfWrites()).toEqual(alone);
   });
 
+  it.each([
+    ['writes', (i: number) => `SET k${i} v`],
+    ['touches and writes', (i: number) => (i < 100 ? `PEXPIRE k ${9_000 + i}` : `SET k${i} v`)],
+  ])('is a sum, not a product, for the %s of an entry and the clients that wait for them', (_, line) => {
+    const { h, store, ask, write } = started();
+    write('SET k v');
+    const clients = times(100, () => h.open());
+    for (const client of clients) ask('NOW WAIT 60000 k', client);
+    const before = store.watchWork;
+    h.feed(h.open('resp'), `${times(200, line).join('\r\n')}\r\n`);
+    h.ingest();
+    h.commit(h.sealEntry()!);
+    while (store.apply() === 'more');
+    expect(store.watchWork - before).toBeGreaterThanOrEqual(100);
+    expect(store.watchWork - before).toBeLessThanOrEqual(200 + 2 * 100);
+    h.run();
+    expect(clients.map((client) => JSON.parse(h.take(client)).changes.length)).toEqual(times(100, () => 200));
+  });
+
   it('is the same for an event and the next poll with 10,000 prefixes on the connection as with one', () => {
     const [few, many] = [1, 10_000].map((n) => {
       const { h, store, slot, ask, write, now } = started();

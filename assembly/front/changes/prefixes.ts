@@ -20,6 +20,8 @@ export class Prefix {
   owner: u32;
   twin: Prefix;
   twinBefore: Prefix;
+  /** When the twins were last told of a change (waits.ts). */
+  told: u64;
 }
 
 @unmanaged

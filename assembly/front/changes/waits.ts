@@ -99,32 +99,44 @@ function resume(w: Watcher): void {
 export function noticeChanges(): void {
   const last = published();
   if (!polls.listeners || last == polls.noticed) return;
-  if (ring.floor > polls.noticed) {
-    for (let w = polls.listeners; w; w = w.next) notify(w, polls.noticed + 1, true);
-  } else {
-    for (let change = changeAfter(polls.noticed); change && change.revision <= last; change = nextChange(change))
-      notice(change);
-  }
+  if (ring.floor > polls.noticed) notifyAll(polls.noticed + 1);
+  else noticeUpTo(last);
   polls.noticed = last;
   if (polls.aged == ring.aged) return;
   polls.aged = ring.aged;
   for (let w = polls.listeners; w; w = w.next) if (w.hasChange && w.after < ring.aged) resume(w);
 }
 
-function notice(change: Change): void {
-  const revision = change.revision;
-  if (change.type == CHANGE_FLUSH) {
-    for (let w = polls.listeners; w; w = w.next) notify(w, revision, true);
-    return;
+function noticeUpTo(last: u64): void {
+  polls.round += 2;
+  for (let change = changeAfter(polls.noticed); change && change.revision <= last; change = nextChange(change)) {
+    // Every listener scans from here on, so later changes need no look.
+    if (change.type == CHANGE_FLUSH) return notifyAll(change.revision);
+    notice(change);
   }
+}
+
+function notifyAll(revision: u64): void {
+  for (let w = polls.listeners; w; w = w.next) notify(w, revision, true);
+}
+
+/**
+ * This work is not done in slices. So in one round the twins of a prefix are told only of its first change, and of the
+ * first one that ends a wait. That includes listeners that are ahead of this node: they hear of no later one.
+ */
+function notice(change: Change): void {
+  const endsWait = change.type != CHANGE_TOUCH;
+  const told = polls.round + (endsWait ? 1 : 0);
   const set = allPrefixes();
   const key = change.key;
   const length = change.keyLength;
   for (let found = firstPrefixOf(set, key, length); found; found = nextPrefixOf(set, key, length)) {
+    if (found.told >= told) continue;
+    found.told = told;
     let twin = found;
     do {
       const w = changetype<Watcher>(twin.owner);
-      if (w.isListening && revision > w.after) notify(w, revision, change.type != CHANGE_TOUCH);
+      if (w.isListening) notify(w, change.revision, endsWait);
       twin = twin.twin;
     } while (twin != found);
   }

@@ -64,6 +64,8 @@ export class Polls {
   noticed: u64;
   /** `ring.aged` at the last look at all listeners. */
   aged: u64;
+  /** Rises by two whenever the front looks at new changes. */
+  round: u64;
   /** No wait ends before this time, in ms. */
   due: f64;
   listeners: Watcher;
