@@ -104,6 +104,7 @@ describe('the address map', () => {
       'fixed',
       'F_ARGS',
       'F_LOOKUPS',
+      'F_WATCHERS',
       'F_RELEASED',
       'F_CONN',
       'F_STAGING',
