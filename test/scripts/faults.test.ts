@@ -12,6 +12,12 @@ const faults = JSON.parse(readFileSync('scripts/faults.json', 'utf8')) as Fault[
 
 const tests = filesUnder('test', '.ts').map(read);
 
+/** The titles that `it.each` fills in, as patterns. */
+function templatesIn(file: string): RegExp[] {
+  const titles = readFileSync(file, 'utf8').match(/(?<=\)\(')[^'\n]*%[sd][^'\n]*(?=')/g) ?? [];
+  return titles.map((title) => new RegExp(`^${title.replace(/[^\w %]/g, '\\$&').replace(/%[sd]/g, '\\w+')}$`));
+}
+
 describe('the faults that `npm run faults` plants', () => {
   it('have names of their own', () => {
     expect(new Set(faults.map((fault) => fault.name)).size).toBe(faults.length);
@@ -25,6 +31,7 @@ describe('the faults that `npm run faults` plants', () => {
       expect(replace).not.toBe(search);
     }
     // The test of a store has its title in a file of the suite that all stores share.
-    expect(tests.filter((text) => text.includes(`'${fault.title}'`))).not.toEqual([]);
+    const isLiteral = tests.some((text) => text.includes(`'${fault.title}'`));
+    expect(isLiteral || templatesIn(fault.test).some((template) => template.test(fault.title))).toBe(true);
   });
 });
