@@ -106,6 +106,11 @@ export function isStale(line: Uint8Array): boolean {
   return /^[ \t]*(?:get|"get")[ \t].*\S[ \t]+(?:stale|"stale")[ \t\r]*$/is.test(text);
 }
 
+/** The time for which a healthy node may hold back its reply: that of `CHANGES AFTER revision [SKIP n] WAIT ms`. */
+export function waitMsOf(line: Uint8Array): number {
+  return Number(/^CHANGES AFTER \w+ (?:SKIP \d+ )?WAIT (\d+)/.exec(firstWords(line, 7).join(' '))?.[1] ?? 0);
+}
+
 /** Whether the line is `REPLIES RAW`. */
 export function asksForRaw(line: Uint8Array): boolean {
   return nameOf(line) === 'REPLIES' && firstWords(line, 3).join(' ') === 'REPLIES RAW';

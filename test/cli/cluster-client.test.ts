@@ -111,15 +111,19 @@ describe('the CLI’s connection to a cluster', () => {
   });
 
   it.each([
-    ['{"requestTimeoutMs":60000}', 65_000],
-    ['{}', 15_000],
-  ])('gives a node as much time as its requests may take: it says %s, and gets %i ms', async (status, limitMs) => {
+    ['{"requestTimeoutMs":60000}', 'GET a', 65_000],
+    ['{}', 'GET a', 15_000],
+    ['{}', 'CHANGES AFTER NOW WAIT 60000 a', 75_000],
+    ['{}', 'changes after 1 skip 2 wait 20000 a', 35_000],
+    ['{}', 'CHANGES AFTER 1 a WAIT 60000', 15_000],
+  ])('gives a node the time that a request may take: with %s, %s gets %i ms', async (status, request, limitMs) => {
     vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval', 'performance'] });
     try {
       const { members } = await fakes(2);
-      members[0]!.script = (line) => (line === 'STATUS' ? status : line === 'GET a' ? 'silent' : undefined);
+      members[0]!.script = (line) => (line === 'STATUS' ? status : line === request ? 'silent' : undefined);
+      members[1]!.script = (line) => (line === request ? '(nil)' : undefined);
       const { session, send, answered, notes } = await talk(members.map((member) => member.address));
-      send('GET a');
+      send(request);
       vi.advanceTimersByTime(limitMs - 1_000);
       expect(session.address).toBe(members[0]!.address);
       vi.advanceTimersByTime(1_500);

@@ -47,6 +47,7 @@ import {
   leavesNoTransaction,
   noRawReplies,
   notBegun,
+  waitMsOf,
 } from '../../client/command-kind.js';
 import { Connection } from '../../client/connection.js';
 import type { Failure, Found } from '../../client/core/greeting.js';
@@ -64,7 +65,7 @@ export interface ClusterClientOptions {
   readonly addresses: readonly Address[];
   /**
    * The client leaves a node that owes a reply and sends nothing for this long. Undefined: 15 s, or more if the node's
-   * own time-out of requests is longer.
+   * own time-out of requests is longer. The WAIT of a CHANGES is added.
    */
   readonly timeoutMs: number | undefined;
   /** How long to look for another member before giving up. */
@@ -476,8 +477,9 @@ export class ClusterClient {
     const checkMs = Math.min(timeoutMs / 2, 500);
     this.#silenceTimer = setInterval(() => {
       const silentMs = performance.now() - wire.heardMs;
-      if (this.#next === this.#head || this.#paused || silentMs < timeoutMs) return;
-      this.#lost(wire.address, `no answer for ${timeoutMs} ms`);
+      if (this.#next === this.#head || this.#paused) return;
+      const limitMs = timeoutMs + waitMsOf(this.#items[this.#head]!.line);
+      if (silentMs >= limitMs) this.#lost(wire.address, `no answer for ${limitMs} ms`);
     }, checkMs);
     this.#silenceTimer.unref();
     const onConnected = this.#onConnected;
