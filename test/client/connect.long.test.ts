@@ -85,6 +85,16 @@ describe('connect', () => {
     expect(connections).toBe(1);
   });
 
+  it('shows no password that a server of another product repeats', async () => {
+    const server = createServer((socket) => socket.on('error', () => {}).pipe(socket));
+    const port = await freePort();
+    await once(server.listen(port, '127.0.0.1'), 'listening');
+    ends.push(() => server.close());
+    const db = open(`127.0.0.1:${port}`, { user: 'app', password: 'secret' });
+    const message = expect.not.stringContaining('secret');
+    await expect(db.get('a')).rejects.toMatchObject({ code: 'protocol', message });
+  });
+
   it('follows its cluster through a restart, and ends when another one has its address', async () => {
     const port = await freePort();
     const first = await start({ port });

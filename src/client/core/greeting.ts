@@ -51,7 +51,8 @@ export function greet(wire: Wire, { login, isRaw }: Greeting, done: (result: Fou
       const line = bytes.toString();
       if (!isLoggedIn) {
         isLoggedIn = true;
-        if (line !== 'OK') end(refused(wire.address, line));
+        // Another product may repeat the line that it got, which has the password.
+        if (line !== 'OK') end(line.startsWith('ERR ') ? refused(wire.address, line) : foreign(wire.address, ''));
       } else if (lines.push(line) === 1 && membersOf(line) === undefined) end(refused(wire.address, line));
       else if (lines.length === (isRaw ? 3 : 2)) end(found(wire, lines));
     },
@@ -82,7 +83,11 @@ function refused(address: Address, line: string): Failure {
     return { address, text: `${name}: ${line}`, refusal: line, code: code === 'protocol' ? 'tls' : code };
   }
   const answer = JSON.stringify(line.length > 60 ? `${line.slice(0, 60)}…` : line);
-  return { address, text: `${name}: not a node of Distributed (it answered ${answer})`, code: 'protocol' };
+  return foreign(address, ` (it answered ${answer})`);
+}
+
+function foreign(address: Address, detail: string): Failure {
+  return { address, text: `${formatAddress(address)}: not a node of Distributed${detail}`, code: 'protocol' };
 }
 
 function membersOf(line: string): Address[] | undefined {
