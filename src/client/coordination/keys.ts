@@ -19,7 +19,8 @@ export const isLockKey = (key: string): boolean => lockKey.test(key);
 export function queueOf(space: string, name: string): string {
   if (checkString('name', name) === '' || (space + name).includes('\0'))
     throw new TypeError('name must not be empty, and must not contain a zero byte');
-  return `${space}${name}\0lock:`;
+  // As the key comes back from a node, or an attempt would never find its own.
+  return `${space}${name}\0lock:`.toWellFormed();
 }
 
 /** A key is never used twice: the late deletion of an earlier attempt would release a later one. */

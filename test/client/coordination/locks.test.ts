@@ -300,6 +300,16 @@ it('a lease whose reply comes after its lifetime is not returned', () =>
     expect(leasing.error).toMatchObject({ code: 'lock-lost' });
   }, one));
 
+it('a name with half a character, as slice leaves it, can be locked and watched', () =>
+  inCluster(async (cluster) => {
+    const db = cluster.db();
+    const name = 'a\ud83d';
+    expect((await db.tryLock(name, { timeoutMs: 500 }))?.held).toBe(true);
+    const mirror = await db.mirror(name);
+    await Promise.all([mirror.changed({ timeoutMs: 500 }), db.set(name, '1')]);
+    expect([...mirror.values()]).toEqual(['1']);
+  }, one));
+
 it('nodes without these commands make the calls fail, not wait', () =>
   simulate({ nodes: 1, store: 'js' }, async (cluster) => {
     const db = cluster.db();
