@@ -1,5 +1,7 @@
 /** The client of `connect` while nodes fail, in simulated time. */
+import { queryObjects } from 'node:v8';
 import { describe, expect, it } from 'vitest';
+import { Call } from '../../src/client/core/call.js';
 import type { Platform } from '../../src/client/core/platform.js';
 import { Db, startEngine } from '../../src/client/db/db.js';
 import { clientPlatform } from '../../src/sim/client-platform.js';
@@ -85,6 +87,19 @@ describe('a client', () => {
       expect(seen.timers.size).toBe(0);
       cluster.restart(cluster.node(1));
       expect(await db.get('a')).toBeUndefined();
+    });
+  });
+
+  it('keeps no calls that have ended behind one that waits through an outage', async () => {
+    await simulate({ nodes: 1 }, async (cluster) => {
+      cluster.kill(await cluster.leader());
+      const db = cluster.db({ timeoutMs: 10 });
+      const waiting = db.get('a', { timeoutMs: Number.POSITIVE_INFINITY });
+      const before = queryObjects(Call, { format: 'count' });
+      for (let i = 0; i < 200; i++) await db.get('a').catch(() => {});
+      expect(queryObjects(Call, { format: 'count' }) - before).toBeLessThan(10);
+      cluster.restart(cluster.node(1));
+      expect(await waiting).toBeUndefined();
     });
   });
 

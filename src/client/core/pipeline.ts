@@ -445,6 +445,8 @@ export class Pipeline {
         this.#fail(call, error);
       }
     }
+    // Behind a call that waits through an outage, `#trim` removes none.
+    this.#calls = this.#calls.filter((call, at) => at < this.#next || !call.isSettled);
     this.#expireAt(earliestMs);
     this.wake();
   }
