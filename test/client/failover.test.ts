@@ -103,6 +103,23 @@ describe('a client', () => {
     });
   });
 
+  it('has no timer once its last watch has ended, although no node answers', async () => {
+    await simulate({ nodes: 1 }, async (cluster) => {
+      const { db, seen } = observed(cluster);
+      await db.set('a', '1');
+      const mirror = await db.mirror();
+      cluster.kill(cluster.node(1));
+      await cluster.sleep(100);
+      mirror.close();
+      await cluster.sleep(3_000);
+      expect(seen.timers.size).toBe(0);
+      cluster.restart(cluster.node(1));
+      const again = await db.mirror();
+      await Promise.all([again.changed(), db.set('a', '2')]);
+      expect(again.get('a')).toBe('2');
+    });
+  });
+
   it('goes on in a new session when its own is gone', async () => {
     await simulate({ nodes: 1 }, async (cluster) => {
       const { db, seen } = observed(cluster);

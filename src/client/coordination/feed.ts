@@ -137,6 +137,8 @@ class Feed {
   #isRunning = false;
   #isWaiting = false;
   #mustMove = false;
+  /** Aborts when the last subscription ends. Otherwise its poll would keep the process alive in an outage. */
+  #use = new AbortController();
 
   private constructor(core: Core) {
     this.#channel = core.channel();
@@ -156,12 +158,14 @@ class Feed {
   }
 
   remove(subscription: Subscription): void {
-    this.#subscriptions.delete(subscription);
+    if (!this.#subscriptions.delete(subscription) || this.#subscriptions.size > 0) return;
+    this.#use.abort('no subscription is left');
+    this.#use = new AbortController();
   }
 
   /** Ends the wait of the present round. Its poll gets the error, if there is one. */
   interrupt(): void {
-    if (this.#isWaiting) this.#channel.poll(['PING']).catch(() => {});
+    if (this.#isWaiting) this.#channel.poll(['PING'], { signal: this.#use.signal }).catch(() => {});
     this.#isWaiting = false;
   }
 
@@ -210,8 +214,9 @@ class Feed {
 
   /** Returns whole revisions only. The beginning of a further one is dropped, and comes again with the next round. */
   async #ask(after: number, prefixes: readonly string[], waitMs: number): Promise<Reply> {
+    const { signal } = this.#use;
     const poll = async (...options: readonly string[]): Promise<Reply> =>
-      replyOf(await this.#channel.poll(['CHANGES', 'AFTER', `${after}`, ...options, ...prefixes]));
+      replyOf(await this.#channel.poll(['CHANGES', 'AFTER', `${after}`, ...options, ...prefixes], { signal }));
     // WAIT is always given, so that a prefix cannot be taken for an option.
     let reply = await poll('WAIT', `${waitMs}`);
     let rows = reply.changes;
