@@ -29,6 +29,7 @@ import { ClusterDiscovery } from './cluster-discovery.js';
 import { describe, FirstStart } from './founding.js';
 import { Incarnations, originIn } from './incarnations.js';
 import { Joining } from './joining.js';
+import type { Moves } from './moves.js';
 import { decided, readNote, writeNote, writeStray } from './notes.js';
 import { Rejoining, type RejoiningHost } from './rejoining.js';
 import type { Roster } from './roster.js';
@@ -50,6 +51,7 @@ const implicitJoinMs = 10_000;
 
 interface ClusterChoiceHost extends BaseHost {
   readonly roster: Roster;
+  readonly moves: Pick<Moves, 'locate'>;
   readonly links: Pick<Links, 'dialFounders' | 'joined' | 'beginAnew' | 'connectSoon'>;
   readonly node: RejoiningHost['node'] & { begin(): void };
   readonly stopping: boolean;

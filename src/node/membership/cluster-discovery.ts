@@ -37,6 +37,7 @@ import { hostFlags, NodeError } from '../options.js';
 import { askStatus } from './ask.js';
 import { succeeds } from './lineage.js';
 import { findMember } from './members.js';
+import type { Moves } from './moves.js';
 import { decided, writeNote, writeStray } from './notes.js';
 import type { Roster } from './roster.js';
 
@@ -47,6 +48,7 @@ const askAgainMs = 1_000;
 
 interface DiscoveryHost extends BaseHost {
   readonly roster: Roster;
+  readonly moves: Pick<Moves, 'locate'>;
   readonly stopping: boolean;
 }
 
@@ -312,8 +314,8 @@ export class ClusterDiscovery {
    * record among the members that have a leader; 0 if none answers.
    */
   countVoters(done: (voters: number) => void): void {
-    const { roster, log } = this.#host;
-    const { peers } = roster;
+    const { roster, log, moves } = this.#host;
+    const peers = moves.locate(roster.peers);
     const cluster = toHex(log.founding!.clusterId);
     let unanswered = peers.length;
     let newest: ClusterStatus | undefined;

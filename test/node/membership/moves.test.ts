@@ -1,7 +1,9 @@
 /** `--moved`: members at new addresses, and copies of folders that must not pass for them. */
 import { describe, expect, it } from 'vitest';
+import type { Run } from '../../../src/node/main.js';
 import type { NodeObserver } from '../../../src/node/observer.js';
 import type { NodeOptions } from '../../../src/node/options.js';
+import { ForgottenError } from '../../../src/raft/invariant.js';
 import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
 import { SimDisk } from '../../../src/sim/disk.js';
 import { idleObserver } from '../../support/observer.js';
@@ -141,6 +143,18 @@ describe('a moved node', () => {
     expect(packets).toContain('packet drill1 drill2');
     expect([...packets].filter((what) => /drill\d node/.test(what))).toEqual([]);
     expect(await cluster.ask(copies[0]!, 'SET drill 1')).toMatch(/^ERR no-leader/);
+  });
+
+  it('asks no recorded address either when it finds that it is an old copy', async () => {
+    const cluster = await begun('old copy', 2);
+    const copy = copyOf(cluster, cluster.node(2), 'drill2');
+    const packets: string[] = [];
+    cluster.world.observe = (_time, _host, what) => void packets.push(what);
+    cluster.start(copy, { moved: true, peers: undefined, join: ['nowhere:8080'] });
+    await cluster.until(() => copy.running !== undefined);
+    (copy.running as Run).node.fail(new ForgottenError());
+    expect(await failureOf(cluster, copy)).toContain('lacks entries');
+    expect(packets.filter((what) => /drill2 node/.test(what))).toEqual([]);
   });
 
   it('does not dial a hint in another cluster, and keeps its data', async () => {
