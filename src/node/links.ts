@@ -100,7 +100,7 @@ export class Links {
       this.#connecting = false;
       const { env, options, log, roster, stopping } = this.#host;
       if (stopping || !log.founding) return;
-      this.#transport.connect(this.#host.moves.locate(this.#peers()));
+      this.#transport.connect(this.#peers());
       const others = roster.members.some((member) => member.id !== options.id && takesPart(member));
       // A folder under repair may not list all members, so it does not delete the note.
       if (others !== hasNote(env.disk, options.dataDir, 'others') && (others || !log.damaged))
@@ -109,12 +109,12 @@ export class Links {
   }
 
   #peers(): readonly PeerAddress[] {
-    const { options, roster, choice } = this.#host;
+    const { options, roster, moves, choice } = this.#host;
     const known = roster.peers;
-    if (roster.own)
-      return [...known, ...choice.rejoining.toDial.filter(({ id }) => known.every((peer) => peer.id !== id))];
     const isNew = ({ id }: PeerAddress): boolean => id !== options.id && known.every((peer) => peer.id !== id);
-    return [...known, ...this.#membersAtJoin.filter(isNew)];
+    // A restored node has found those that it invites through its flags, so it dials them with --moved too.
+    if (roster.own) return [...moves.locate(known), ...choice.rejoining.toDial.filter(isNew)];
+    return moves.locate([...known, ...this.#membersAtJoin.filter(isNew)]);
   }
 
   /** A cluster with these members has admitted this node. */

@@ -4,6 +4,7 @@ import { writeNote } from '../../../src/node/membership/notes.js';
 import type { NodeOptions } from '../../../src/node/options.js';
 import type { SimCluster, SimNode } from '../../../src/sim/cluster.js';
 import { aloneOptions, change, joining, statusOf, voters } from '../clusters.js';
+import { movedAmong, relocate } from '../membership/moving.js';
 import { backupOf, dataDir, filesIn, lose, recover, restore, running, stop } from './fixtures.js';
 
 const usualFlags: Readonly<Record<string, (node: SimNode) => Partial<NodeOptions>>> = {
@@ -74,6 +75,34 @@ describe('the other nodes join', () => {
     await recover(cluster, cluster.node(3));
     cluster.start(cluster.node(3));
     await expectOneCluster(cluster);
+  });
+
+  it('although the recovered node has --moved, and has to call an empty node 1', async () => {
+    const cluster = await running('moved', 3, (made) => {
+      made.optionsOf = usualFlags['--join']!;
+    });
+    for (const id of [1, 3]) lose(cluster, cluster.node(id));
+    stop(cluster, cluster.node(2));
+    await recover(cluster, cluster.node(2));
+    cluster.start(cluster.node(2), { moved: true });
+    expect(await cluster.ask(cluster.node(2), 'GET begun')).toBe('"1"');
+    for (const id of [1, 3]) {
+      cluster.start(cluster.node(id));
+      await cluster.sleep(3_000);
+    }
+    expect(await cluster.ask(cluster.node(1), 'GET begun')).toBe('"1"');
+    await expectOneCluster(cluster);
+  });
+
+  it.each([true, false])('a node that is recovered at a new address, with --moved: %s', async (moved) => {
+    const cluster = await running('new address');
+    for (const id of [1, 3]) lose(cluster, cluster.node(id));
+    const [node] = relocate(cluster, { 2: 'new2' });
+    await recover(cluster, node!);
+    const { peers } = movedAmong(cluster.nodes);
+    for (const each of cluster.nodes) cluster.start(each, { peers, moved: moved && each === node });
+    await expectOneCluster(cluster);
+    expect((await statusOf(cluster, cluster.node(1))).members).toMatchObject(peers);
   });
 
   it('that a member of the old cluster had claimed, although the recovered node knows nothing of them', async () => {
