@@ -66,6 +66,7 @@ export {
   pauseWrites,
   ready,
   refuseHeld,
+  refuseStaleReads,
   acceptOnlyDeletions,
   speak,
 } from './front/host';

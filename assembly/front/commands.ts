@@ -99,6 +99,7 @@ import {
   MSG_INCR_OPTION,
   MSG_IN_TRANSACTION,
   MSG_KEY_TOO_LONG,
+  MSG_NO_LEADER,
   MSG_NO_SESSION,
   MSG_NO_TRANSACTION,
   MSG_NOT_IN_TRANSACTION,
@@ -595,6 +596,7 @@ function staleRead(c: Connection): u32 {
   if (tooLong(key, front.maxKey)) return keyError(c, key);
   if (inTransaction(c)) return errorWord(c, MSG_NOT_IN_TRANSACTION, option);
   if (!connIdle(c)) return CAUSE_IDLE;
+  if (front.refusesStale != 0) return constant(c, MSG_NO_LEADER);
   if (isUnloaded()) return constant(c, MSG_NOT_LOADED);
   return answerStale(c, key.start, key.length);
 }

@@ -43,6 +43,8 @@ export class Front {
   refusedSince: f64;
   /** 1: the disks are full, so the store accepts only writes that delete. */
   deletionsOnly: u32;
+  /** 1: the node serves no client yet, so the front refuses GET key STALE, which asks no one else. */
+  refusesStale: u32;
 
   /** The current SET of the line protocol: flags, time to live, and the word after IFEQ. */
   setFlags: u32;

@@ -194,6 +194,11 @@ export function acceptOnlyDeletions(on: u32): void {
   front.deletionsOnly = on;
 }
 
+/** With 1, the front refuses GET key STALE. */
+export function refuseStaleReads(on: u32): void {
+  front.refusesStale = on;
+}
+
 export function giveUpReads(why: u32): void {
   // Deferred reads wait for their client, not for the cluster. So only a stopping node gives them up.
   if (why == 2) {

@@ -184,7 +184,8 @@ export class EmbeddedNode {
 
   /**
    * What a thread needs to read the node's data: `new Reader(handle)`. Send it to a worker with `workerData` or
-   * `postMessage`. Each reader needs a handle of its own. In the node's first 5 s this waits until it has data.
+   * `postMessage`. Each reader needs a handle of its own. In the node's first 5 s this waits until it has data. On a
+   * restored node it waits until that serves clients.
    */
   async reader(): Promise<ReaderHandle> {
     this.#checkRunning();

@@ -54,7 +54,8 @@ function shareStore(storeOptions: StoreOptions): Store {
 
 /** A program may read right after `startNode`. It waits for the first election here, where no thread is blocked. */
 function allocateReaderSlot(request: number): void {
-  if (store?.applied === 0 && performance.now() < startupEnd) setTimeout(allocateReaderSlot, 5, request).unref();
+  const isEarly = store?.applied === 0 && performance.now() < startupEnd;
+  if (isEarly || node?.withholds) setTimeout(allocateReaderSlot, 5, request).unref();
   else tell({ type: 'slot', request, slot: readerSlots?.allocate() ?? 0 });
 }
 

@@ -35,7 +35,16 @@ export { defaultNodeOptions, NodeError, RemovedError, StrayError, WrongPortError
 
 export type RunningNode = Pick<
   Run,
-  'address' | 'listens' | 'settled' | 'connections' | 'accept' | 'stop' | 'failed' | 'obstacle' | 'metrics'
+  | 'address'
+  | 'listens'
+  | 'settled'
+  | 'connections'
+  | 'accept'
+  | 'stop'
+  | 'failed'
+  | 'obstacle'
+  | 'withholds'
+  | 'metrics'
 >;
 
 /**
@@ -203,6 +212,11 @@ export class Run {
     if (this.arrival?.isCleared === false && !this.stopping)
       return 'this node has moved, and waits for the other members';
     return this.node.readiness.obstacle;
+  }
+
+  /** The node was restored, and serves no client yet. Once this is false, it stays so. */
+  get withholds(): boolean {
+    return this.choice.rejoining.withholds;
   }
 
   metrics(): Metrics {

@@ -340,6 +340,8 @@ export interface Store extends Snapshots {
    * FENCE, which clients need to delete exactly once. It answers other writes with `ERR disk-full`, in order.
    */
   acceptOnlyDeletions(on: boolean): void;
+  /** While `on`, the store answers GET key STALE with `ERR no-leader`. It is the one read that needs no read index. */
+  refuseStaleReads(on: boolean): void;
   /** Answers all requests of the open entry with an error. None of its commands takes effect. */
   giveUpOpen(why: GiveUp): void;
 

@@ -194,6 +194,10 @@ export class WasmFront {
     this.exports.rollBackIdle!(idleSinceMs);
   }
 
+  refuseStaleReads(on: boolean): void {
+    this.exports.refuseStaleReads!(on ? 1 : 0);
+  }
+
   acceptOnlyDeletions(on: boolean): void {
     this.exports.acceptOnlyDeletions!(on ? 1 : 0);
   }

@@ -7,6 +7,8 @@ import { promisify } from 'node:util';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { type EmbeddedNode, type EmbeddedOptions, NotReadyError, Reader, startNode } from '../../dist/embed/embed.js';
 import { checkedOptions } from '../../src/embed/options.js';
+import { realEnv } from '../../src/env/real.js';
+import { recoverFolder } from '../../src/node/restore/from-folder.js';
 import { freePort, removeFolder, temporaryFolder } from '../support/cluster.js';
 import { root } from '../support/sources.js';
 
@@ -122,4 +124,20 @@ it('the three processes of docs/embedding.md run as they are', async () => {
   const lines = (await Promise.all(runs)).map(({ stdout }) => stdout);
   expect(lines[0]).toMatch(/^process [123] came first\n$/);
   expect(new Set(lines).size).toBe(1);
+});
+
+it('a recovered node hands out no reader until a majority of its peers has joined', async () => {
+  const dataDir = newFolder();
+  const old = await start({ dataDir, requestTimeoutMs: 60_000 });
+  await old.client().set('a', '1');
+  await old.stop();
+  await recoverFolder(realEnv(), { dataDir, confirm: () => {} });
+  const ports = [await freePort(), await freePort()] as const;
+  const peers = ports.map((port, i) => ({ id: i + 1, address: `127.0.0.1:${port}` }));
+  const node = await start({ dataDir, port: ports[0], peers });
+  const handle = node.reader();
+  // The node's thread answers in the order of the calls.
+  expect(await Promise.race([handle, node.metrics().then(() => 'no handle')])).toBe('no handle');
+  await start({ id: 2, port: ports[1], peers });
+  expect(String(new Reader(await handle).get('a'))).toBe('1');
 });

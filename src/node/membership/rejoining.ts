@@ -16,7 +16,8 @@
  * ## Invariants
  *
  * - While the node *withholds* service, it takes no write and gives no read index, neither to its own clients nor to
- *   learners. It withholds until it has asked all nodes once, and until a majority of `--peers` are voters.
+ *   learners. Nor does it answer GET key STALE, or hand out a reader (src/embed/thread.ts). It withholds until it has
+ *   asked all nodes once, and until a majority of `--peers` are voters.
  * - Learners become voters only in a step that makes this majority. So the node leads for as long as it withholds.
  * - Of several folders that were restored for the same `--peers`, at most one serves: majorities overlap, and a folder
  *   belongs to one cluster.
@@ -84,6 +85,7 @@ export class Rejoining {
   constructor(host: RejoiningHost) {
     this.#host = host;
     this.#note = host.log.founding ? readNote(host.env.disk, host.options.dataDir, 'restored') : [];
+    host.store.refuseStaleReads(this.withholds);
   }
 
   get #phase(): string | undefined {
@@ -192,6 +194,7 @@ export class Rejoining {
 
   #write(note: readonly string[]): void {
     this.#note = note;
+    this.#host.store.refuseStaleReads(this.withholds);
     writeNote(this.#host.env.disk, this.#host.options.dataDir, 'restored', note);
   }
 

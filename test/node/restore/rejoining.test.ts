@@ -5,7 +5,7 @@ import type { NodeOptions } from '../../../src/node/options.js';
 import type { SimCluster, SimNode } from '../../../src/sim/cluster.js';
 import { aloneOptions, change, joining, statusOf, voters } from '../clusters.js';
 import { movedAmong, relocate } from '../membership/moving.js';
-import { backupOf, dataDir, filesIn, lose, recover, restore, running, stop } from './fixtures.js';
+import { backupOf, dataDir, filesIn, lose, recover, restore, revisionAt, running, stop } from './fixtures.js';
 
 const usualFlags: Readonly<Record<string, (node: SimNode) => Partial<NodeOptions>>> = {
   '--peers': () => ({}),
@@ -143,6 +143,21 @@ describe('never two clusters that both serve', () => {
     cluster.start(third);
     await voters(cluster, [1, 2, 3]);
     expect(await cluster.ask(second, 'MGET begun a')).toBe('["1",null]');
+  });
+
+  it.each([1, 2])('node %i answers neither a stale read nor CHANGES while it waits', async (id) => {
+    const { cluster, backup } = await savedAndLost('stale');
+    const node = cluster.node(id);
+    await restore(cluster, node, backup);
+    cluster.start(node);
+    const revision = await revisionAt(cluster, node);
+    const changes = node.store === 'wasm' ? [`CHANGES AFTER ${revision} b`, 'CHANGES AFTER NOW b'] : [];
+    for (const line of ['GET begun STALE', 'BEGIN', ...changes])
+      expect(await cluster.ask(node, line), line).toMatch(/^ERR no-leader/);
+    cluster.start(cluster.node(3));
+    await voters(cluster, [id, 3]);
+    expect(await cluster.ask(node, 'GET begun')).toBe('"1"');
+    expect(await cluster.ask(node, 'GET begun STALE')).toContain('"value":"1"');
   });
 
   it('one file that is restored on all three members acknowledges no write', async () => {

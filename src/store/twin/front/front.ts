@@ -56,6 +56,7 @@ export class Front {
   /** Number of open transactions, without expired ones. */
   transactions = 0;
   private deletionsOnly = false;
+  private refusesStale = false;
   protected readonly parts: FrontParts;
   private readonly connections: (Connection | undefined)[] = [];
   private readonly freeSlots: number[] = [];
@@ -169,6 +170,10 @@ export class Front {
   refuseHeld(since: number, why: GiveUp): void {
     this.refusal = { since, line: this.parts.reads.failure(why) };
     this.entryClosed();
+  }
+
+  refuseStaleReads(on: boolean): void {
+    this.refusesStale = on;
   }
 
   acceptOnlyDeletions(on: boolean): void {
@@ -415,6 +420,7 @@ export class Front {
   private stale(connection: Connection): boolean {
     if (connection.mode !== Mode.idle) return this.waitUntilIdle(connection);
     const { reads, replies, texts, isUnloaded } = this.parts;
+    if (this.refusesStale) return this.constant(connection, texts.fixed.noLeader);
     replies.send(connection, isUnloaded() ? texts.fixed.notLoaded : reads.stale(this.words[1]!));
     return true;
   }
