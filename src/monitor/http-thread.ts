@@ -9,6 +9,8 @@ import { NodeLink } from './node-link.js';
 
 /** Each connection takes one of the file descriptors that the node keeps for its log. */
 const maxConnections = 16;
+/** Of one connection. Node.js reads on while requests wait for their answers, and each answer takes memory. */
+const maxUnanswered = 16;
 
 const { host, port } = workerData as ListenerData;
 const tell = (message: FromListener): void => parentPort!.postMessage(message);
@@ -36,7 +38,13 @@ async function replyTo({ url = '', method }: IncomingMessage): Promise<Reply> {
   return method === 'GET' || method === 'HEAD' ? serve() : [405, 'use GET\n', { allow: 'GET, HEAD' }];
 }
 
+const unanswered = new WeakMap<Socket, number>();
+
 const server = createServer(async (request, response) => {
+  const { socket } = request;
+  unanswered.set(socket, (unanswered.get(socket) ?? 0) + 1);
+  if (unanswered.get(socket)! > maxUnanswered) return void socket.destroy();
+  response.once('finish', () => unanswered.set(socket, unanswered.get(socket)! - 1));
   const [status, body, headers] = await replyTo(request);
   response.writeHead(status, { 'content-type': 'text/plain; charset=utf-8', 'cache-control': 'no-store', ...headers });
   response.end(body);

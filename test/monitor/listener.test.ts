@@ -81,6 +81,16 @@ describe('the HTTP listener', () => {
     for (const socket of others) socket.destroy();
   });
 
+  it('closes a connection with too many unanswered requests, and goes on answering', async () => {
+    const { port } = await open();
+    const socket = connect(port, '127.0.0.1');
+    const request = 'GET /metrics HTTP/1.1\r\nHost: a\r\n';
+    socket.write(`${`${request}\r\n`.repeat(99)}${request}Connection: close\r\n\r\n`);
+    const received = Buffer.concat(await socket.toArray()).toString();
+    expect(received.split('HTTP/1.1').length - 1).toBeLessThanOrEqual(16);
+    for (let i = 0; i < 40; i++) expect(await get(port, '/livez')).toEqual([200, 'ok\n']);
+  });
+
   it('names a port that is in use', async () => {
     const port = await freePort();
     const other = createServer().listen(port, '127.0.0.1');
