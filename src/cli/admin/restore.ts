@@ -1,4 +1,5 @@
 /** Runs `distributed backup restore` and `distributed recover`, which make a new cluster of one in a data folder. */
+import { accessSync, constants, statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { createInterface } from 'node:readline';
 import type { Command } from 'commander';
@@ -7,12 +8,14 @@ import { memoryOfProcess } from '../../env/memory.js';
 import { realEnv } from '../../env/real.js';
 import { realDisk } from '../../env/real-disk.js';
 import { readMeta } from '../../log/meta.js';
+import { dateOf } from '../../node/backup/file.js';
 import { inMiB } from '../../node/health/memory.js';
 import { launchOptionTable } from '../../node/option-table.js';
 import { restoreBackup } from '../../node/restore/from-backup.js';
 import { type Other, recoverFolder, type Survey } from '../../node/restore/from-folder.js';
 import type { Successor } from '../../node/restore/successor.js';
 import { crc32c } from '../../store/crc32c.js';
+import { whyNoFile } from '../data/streams.js';
 import { readFlags } from '../flag.js';
 import { CliError, tell } from '../report.js';
 import { makeTls, tlsOfNode } from '../tls.js';
@@ -35,14 +38,24 @@ const nextSteps = 'next: start this node with its usual flags, then the other no
 const describe = (dataDir: string, { id, cluster, keys, revision }: Successor): string =>
   `${dataDir} is node ${id} of the new cluster ${cluster}: ${keys} keys, revision ${revision}`;
 
+function checkReadable(file: string): void {
+  try {
+    accessSync(file, constants.R_OK);
+    if (!statSync(file).isFile()) throw new Error('it is a folder or a pipe; name the file of the backup');
+  } catch (error) {
+    throw new CliError(`cannot read ${file}: ${whyNoFile(error as Error)}`);
+  }
+}
+
 export async function runRestore(file: string, { dataDir: given, id }: RestoreFlags): Promise<void> {
+  checkReadable(file);
   const dataDir = resolve(given);
   const options = { file, dataDir, id, memoryBytes: memoryOfProcess() };
   const { header, limitBytes, successor } = await restoreBackup(realEnv(), options);
   if (limitBytes < header.state.limitBytes)
     tell(`the memory limit is ${inMiB(limitBytes)}, not ${inMiB(header.state.limitBytes)}: no more fits this machine`);
   print(
-    `restored the backup of ${dateText(header.dateMs)}; users and passwords are those of that date`,
+    `restored the backup of ${dateOf(header)}; users and passwords are those of that date`,
     successor ? describe(dataDir, successor) : `an interrupted restore of ${dataDir} is finished`,
     nextSteps,
   );

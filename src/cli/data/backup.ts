@@ -3,17 +3,14 @@ import { randomBytes } from 'node:crypto';
 import { accessSync, constants, readdirSync, realpathSync, rmSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import type { Address } from '../../client/address.js';
-import { dateText } from '../../env/date-text.js';
 import { DiskError } from '../../env/env.js';
 import { realDisk } from '../../env/real-disk.js';
-import { type Backup, type BackupHeader, encodeBackup, writeBackup } from '../../node/backup/file.js';
+import { type Backup, dateOf, encodeBackup, writeBackup } from '../../node/backup/file.js';
 import { decodeBackup } from '../../node/backup/transfer.js';
 import { CliError, tell } from '../report.js';
 import { onSignals } from '../signals.js';
 import { download } from './download.js';
 import { bytesOf, counted, nameOf, print, whyNoFile, withProgress } from './streams.js';
-
-const dateOf = ({ savedMs, dateMs }: BackupHeader): string => dateText(savedMs ?? dateMs);
 
 export async function saveBackup(addresses: readonly Address[], path: string): Promise<void> {
   if (path === '-' && process.stdout.isTTY)

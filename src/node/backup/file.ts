@@ -22,6 +22,7 @@
  * Invariants: a reader returns no byte that it has not verified. The CRC of the bodies runs through the file, so a
  * frame that is missing, repeated, moved or from another backup is detected. Only the end frame completes a backup.
  */
+import { dateText } from '../../env/date-text.js';
 import { diskFailure } from '../../env/disk-errors.js';
 import type { Disk, DiskFile } from '../../env/env.js';
 import { getU32, putU32 } from '../../log/bytes.js';
@@ -60,6 +61,9 @@ export interface BackupHeader {
   /** What `Store.loadEnd` takes. */
   readonly state: SnapshotState;
 }
+
+/** The date of a backup, as all commands show it. */
+export const dateOf = ({ savedMs, dateMs }: BackupHeader): string => dateText(savedMs ?? dateMs);
 
 /** Encodes the frames of one backup, in order. */
 export class FrameEncoder {
