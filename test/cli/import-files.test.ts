@@ -43,6 +43,10 @@ describe('JSON Lines', () => {
     expect(await read(content)).toEqual(items);
   });
 
+  it('are refused as an array that is cut short between two objects', async () => {
+    await expect(read(`[${lines[0]},\n${lines[1]},`)).rejects.toThrow(/line 2: the array has no end/);
+  });
+
   it('may be longer than one read', async () => {
     const value = '"'.repeat(700_001);
     expect(await read(`${JSON.stringify({ key: 'a', value })}\n`.repeat(2))).toEqual(

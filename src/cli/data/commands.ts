@@ -1,5 +1,5 @@
 /** The commands `distributed backup`, `export` and `import`, and their flags. */
-import { readFileSync, statSync } from 'node:fs';
+import { existsSync, readFileSync, statSync } from 'node:fs';
 import type { Command } from 'commander';
 import { type Address, withoutLogin } from '../../client/address.js';
 import type { TlsOptions } from '../../client/tls.js';
@@ -108,22 +108,27 @@ export function addMigration(program: Command, usual: UsualNodes): void {
     });
 }
 
+const noSource = (source: string): CliError =>
+  new CliError(`cannot import '${withoutLogin(source)}'; name a file, redis://… or rediss://…`, 2);
+
 async function openSource(source: string, flags: ImportFlags): Promise<Source> {
   const scheme = /^([a-z][\w+-]+):\/\//i.exec(source)?.[1]?.toLowerCase();
   if (scheme !== 'rediss' && (flags.redisCa ?? flags.redisCert ?? flags.redisKey) !== undefined)
     throw new CliError('--redis-ca, --redis-cert and --redis-key need an address that begins with rediss://', 2);
   if (scheme === undefined) return openFile(source, flags.etcd === true);
   if (flags.etcd) throw new CliError('--etcd reads a file; make it with: etcdctl get --prefix "" -w json', 2);
-  if (scheme !== 'redis' && scheme !== 'rediss')
-    throw new CliError(`cannot import '${withoutLogin(source)}'; name a file, redis://… or rediss://…`, 2);
+  if (scheme !== 'redis' && scheme !== 'rediss') throw noSource(source);
   return (await import('./redis.js')).redisKeys(source, await redisTls(flags));
 }
 
 /** Reads a regular file once before the import, so that a bad line changes nothing. A pipe can be read only once. */
 async function openFile(path: string, isEtcd: boolean): Promise<Source> {
+  const exists = existsSync(path);
+  // A mistyped address may hold a password.
+  if (!exists && /^rediss?:|:.*@|:\d+(\/\d*)?$/i.test(path)) throw noSource(path);
   const { etcdKeys, jsonLines } = await import('./files.js');
   const read = isEtcd ? etcdKeys : jsonLines;
-  const isPipe = path === '-' || statSync(path, { throwIfNoEntry: false })?.isFile() === false;
+  const isPipe = path === '-' || (exists && !statSync(path).isFile());
   if (!isPipe) for await (const _ of read(path));
   return read(path);
 }

@@ -9,7 +9,7 @@ import type { BackupHeader } from '../../node/backup/file.js';
 import { isLiveKey, recordsIn } from '../../node/backup/records.js';
 import { tell } from '../report.js';
 import { download } from './download.js';
-import { counted, print, withProgress } from './streams.js';
+import { counted, print, printable, withProgress } from './streams.js';
 
 /** The last date that JavaScript can write. */
 const maxDateMs = 8.64e15;
@@ -26,7 +26,8 @@ export async function exportKeys(addresses: readonly Address[], prefix: string):
     }
   };
   await (process.stdout.isTTY ? work() : withProgress(() => `exporting: ${counted(keys, 'key')}`, work));
-  tell(`exported ${counted(keys, 'key')} at revision ${header.state.revision}`);
+  const advice = keys === 0 && prefix.endsWith('*') ? '; a prefix is no pattern, so leave out the *' : '';
+  tell(`exported ${counted(keys, 'key')} at revision ${header.state.revision}${advice}`);
 }
 
 function linesOf(chunk: Buffer, { state, dateMs }: BackupHeader, prefix: Buffer): string[] {
@@ -44,4 +45,6 @@ function linesOf(chunk: Buffer, { state, dateMs }: BackupHeader, prefix: Buffer)
 }
 
 const field = (name: string, bytes: Buffer): string =>
-  isUtf8(bytes) ? `"${name}":${JSON.stringify(bytes.toString())}` : `"${name}Base64":"${bytes.toString('base64')}"`;
+  isUtf8(bytes)
+    ? `"${name}":${printable(JSON.stringify(bytes.toString()))}`
+    : `"${name}Base64":"${bytes.toString('base64')}"`;

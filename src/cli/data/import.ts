@@ -16,7 +16,7 @@ import { defaultLimits } from '../../store/store.js';
 import { CliError, refusal } from '../report.js';
 import { reasonOf } from '../shell/cluster-client.js';
 import { type Item, reasons, type Skip, type Source } from './source.js';
-import { counted, print, withProgress } from './streams.js';
+import { counted, print, printable, withProgress } from './streams.js';
 
 /** A node takes this many unanswered commands of one connection. */
 const batchKeys = 4_096;
@@ -184,4 +184,4 @@ const quoted = (word: string): string =>
 
 /** The beginning of a key, for a message. */
 const shown = (key: string): string =>
-  JSON.stringify(Buffer.from(key.slice(0, 60), 'latin1').toString() + (key.length > 60 ? '…' : ''));
+  printable(JSON.stringify(Buffer.from(key.slice(0, 60), 'latin1').toString() + (key.length > 60 ? '…' : '')));

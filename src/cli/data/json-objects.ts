@@ -6,16 +6,16 @@
 import { isUtf8 } from 'node:buffer';
 import { CliError } from '../report.js';
 import { Utf8 } from '../shell/script.js';
-import { bytesOf, nameOf } from './streams.js';
+import { bytesOf, nameOf, printable } from './streams.js';
 
 export type JsonFields = Readonly<Record<string, unknown>>;
 
 /** What is wrong with an object. The reader adds the file and the line. */
 export class BadObject extends Error {}
 
-const [LF, CR, QUOTE, BACKSLASH, OPEN, CLOSE] = Buffer.from('\n\r"\\{}');
-/** Between objects: white space, the punctuation of an array, a byte-order mark, a record separator, and Ctrl-Z. */
-const separators = new Set(Buffer.from(' \t\r\n,[]\ufeff\x1e\x1a'));
+const [LF, CR, QUOTE, BACKSLASH, OPEN, CLOSE, OPEN_ARRAY, CLOSE_ARRAY] = Buffer.from('\n\r"\\{}[]');
+/** Between objects: white space, a comma, a byte-order mark, a record separator, and Ctrl-Z. */
+const separators = new Set(Buffer.from(' \t\r\n,\ufeff\x1e\x1a'));
 
 const otherFiles: readonly (readonly [string, string])[] = [
   ['DISTRIBUTED\n', 'is a backup; "distributed backup restore" reads it'],
@@ -47,7 +47,7 @@ export async function* readObjects<T>(
   } catch (error) {
     if (!(error instanceof BadObject)) throw error;
     yield found;
-    throw new CliError(`${nameOf(path)}, line ${splitter.firstLine}: ${error.message}`);
+    throw new CliError(`${nameOf(path)}, line ${splitter.firstLine}: ${printable(error.message)}`);
   }
 }
 
@@ -69,6 +69,8 @@ class Splitter {
   readonly #take: (bytes: Buffer) => void;
   #line = 1;
   #depth = 0;
+  /** Arrays around the objects that have begun and not ended. */
+  #arrays = 0;
   #isInString = false;
   #isEscaped = false;
   #wasCr = false;
@@ -107,6 +109,7 @@ class Splitter {
 
   end(): void {
     if (this.#depth > 0) throw new BadObject('this object has no end; a brace is missing, or the file is cut short');
+    if (this.#arrays > 0) throw new BadObject('the array has no end; a ] is missing, or the file is cut short');
   }
 
   #inString(byte: number): void {
@@ -119,6 +122,8 @@ class Splitter {
   #between(byte: number): void {
     this.firstLine = this.#line;
     if (byte === OPEN) this.#depth = 1;
+    else if (byte === OPEN_ARRAY) this.#arrays++;
+    else if (byte === CLOSE_ARRAY) this.#arrays--;
     else if (!separators.has(byte)) throw new BadObject('a JSON object should begin here, with {');
   }
 

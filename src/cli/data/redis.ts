@@ -11,6 +11,7 @@ import { defaultLimits } from '../../store/store.js';
 import { CliError, tell } from '../report.js';
 import { opened, type Read, readerOf } from './download.js';
 import { type Item, reasons, type Skip, type Source } from './source.js';
+import { printable } from './streams.js';
 
 const pageKeys = 2_000;
 const groupBytes = 1024 ** 2;
@@ -62,7 +63,8 @@ class Redis {
       throw redis.#failed(reason.includes('authority') ? `${reason}; pass --redis-ca` : reason);
     });
     const { user, password, database } = url;
-    const login = password === undefined ? [] : [['AUTH', ...(user ? [user] : []), password].map(asBytes)];
+    // A user without a password logs in too: the default user may see other keys.
+    const login = user || password ? [['AUTH', ...(user ? [user] : []), password ?? ''].map(asBytes)] : [];
     const select = database === 0 ? [] : [['SELECT', String(database)]];
     const replies = await redis.ask([...login, ...select, ['SCAN', '0', 'COUNT', '1']]).catch((error: Error) => {
       throw url.tls ? error : new CliError(`${error.message}; if it speaks TLS, use rediss://`);
@@ -98,7 +100,7 @@ class Redis {
   }
 
   #failed(reason: string): CliError {
-    return new CliError(`cannot read ${this.#name}: ${reason}`);
+    return new CliError(`cannot read ${this.#name}: ${printable(reason)}`);
   }
 }
 
@@ -137,7 +139,7 @@ async function sortOut(redis: Redis, keys: Words): Promise<{ readonly groups: Wo
   const others = keys.filter((_, i) => isWrongType(lengths[i]));
   const types = (await redis.ask(others.map((key) => ['TYPE', key]))).map((type) => String(redis.expect(type)));
   const reasonFor = (type: string): string =>
-    type === 'none' || type === 'string' ? reasons.gone : reasons.type(type);
+    type === 'none' || type === 'string' ? reasons.gone : reasons.type(printable(type));
   const skips = others.map((key, i) => ({ key, skipped: reasonFor(types[i]!) }));
   const groups: string[][] = [];
   let bytes = groupBytes;

@@ -1,0 +1,52 @@
+/** What `distributed import` and `export` say of ordinary mistakes, and of keys that a terminal would obey. */
+import { once } from 'node:events';
+import { writeFileSync } from 'node:fs';
+import { createServer } from 'node:net';
+import { join } from 'node:path';
+import { afterAll, expect, it, onTestFinished } from 'vitest';
+import { freePort, NodePlace, removeFolder, runProgram, temporaryFolder } from '../support/cluster.js';
+
+const folder = temporaryFolder();
+afterAll(() => removeFolder(folder));
+const port = await freePort();
+const run = (...args: string[]) => runProgram([...args, '--at', `127.0.0.1:${port}`]);
+
+it('names the form of an address that is mistyped, and not its password', async () => {
+  const { stderr, code } = await run('import', 'redis:/app:secret@127.0.0.1');
+  expect(stderr).toBe("distributed: cannot import '***@127.0.0.1'; name a file, redis://… or rediss://…\n");
+  expect(code).toBe(2);
+});
+
+it('names a path that leads through a file', async () => {
+  const { stderr } = await run('import', join(import.meta.filename, 'keys'));
+  expect(stderr).toMatch(/cannot read .*keys: a part of its path is not a folder/);
+});
+
+it('logs in to Redis as a user without a password, and escapes its error', async () => {
+  let request = '';
+  const redis = createServer((socket) =>
+    socket.once('data', (bytes) => {
+      request = bytes.toString();
+      socket.end('-ERR \x1b[2J\r\n'.repeat(2));
+    }),
+  );
+  const redisPort = await freePort();
+  await once(redis.listen(redisPort, '127.0.0.1'), 'listening');
+  onTestFinished(() => void redis.close());
+  const { stderr } = await run('import', `redis://app@127.0.0.1:${redisPort}`);
+  expect.soft(request).toContain('AUTH\r\n$3\r\napp\r\n');
+  expect(stderr).toContain('ERR \\u001b[2J');
+});
+
+it('escapes control characters in keys and values, and says that a prefix is no pattern', async () => {
+  const node = new NodePlace({ id: 1, port, directory: join(folder, 'node'), args: [] });
+  onTestFinished(() => node.kill());
+  await node.start();
+  const line = '{"key":"a\\u009b2J","value":"\\u007f"}\n';
+  const path = join(folder, 'keys');
+  writeFileSync(path, `${line}{"key":"b\\u009b2J","type":"hash"}`);
+  expect.soft((await run('import', path)).stdout).toContain('(such as "b\\u009b2J")');
+  const [all, none] = await Promise.all([run('export'), run('export', 'a*')]);
+  expect.soft(all.stdout).toBe(line);
+  expect(none.stderr).toContain('a prefix is no pattern');
+});
