@@ -1,0 +1,29 @@
+# Build in the root of a clone: docker build -f deploy/Dockerfile -t distributed .
+FROM node:24-slim AS build
+WORKDIR /src
+COPY package.json package-lock.json tsconfig.json asconfig.json ./
+COPY scripts scripts
+COPY assembly assembly
+COPY src src
+RUN node scripts/prepare.mjs --runtime && npm ci --omit=dev --ignore-scripts --no-audit --no-fund
+
+# Debian's image has `flock`, with which a node locks its data folder against other containers.
+FROM node:24-slim
+WORKDIR /opt/distributed
+COPY LICENSE package.json ./
+COPY scripts/distributed.mjs scripts/node-version.mjs scripts/
+COPY --from=build /src/node_modules node_modules
+COPY --from=build /src/dist dist
+COPY --from=build /src/build/release.wasm build/
+RUN ln -s /opt/distributed/scripts/distributed.mjs /usr/local/bin/distributed \
+  && mkdir -p /var/lib/distributed && chown node:node /var/lib/distributed
+
+# The user `node`, by number, so that Kubernetes can tell that it is not root.
+USER 1000:1000
+WORKDIR /var/lib/distributed
+VOLUME /var/lib/distributed
+# A folder below the volume's root, so that the node creates it, for its own user alone.
+ENV DISTRIBUTED_DATA_DIR=/var/lib/distributed/data
+ENV DISTRIBUTED_HOST=0.0.0.0
+EXPOSE 8080
+ENTRYPOINT ["distributed"]

@@ -1,0 +1,63 @@
+{{/* Takes the root and a component. Selectors cannot change, so these labels hold no version. */}}
+{{- define "distributed.labels" -}}
+app.kubernetes.io/name: distributed
+app.kubernetes.io/instance: {{ (first .).Release.Name | quote }}
+app.kubernetes.io/component: {{ last . }}
+{{- end }}
+
+{{- define "distributed.domain" -}}
+{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
+{{- end }}
+
+{{/* Takes the root and an id. */}}
+{{- define "distributed.address" -}}
+{{- $root := first . -}}
+{{ $root.Release.Name }}-{{ last . }}.{{ $root.Release.Name }}-peers.{{ include "distributed.domain" $root }}:{{ $root.Values.port }}
+{{- end }}
+
+{{- define "distributed.tlsSecret" -}}
+{{ .Values.tls.secret | default (printf "%s-tls" .Release.Name) }}
+{{- end }}
+
+{{/* Takes a `storage` of the values. */}}
+{{- define "distributed.claim" -}}
+accessModes: [ReadWriteOnce]
+{{- with .className }}
+storageClassName: {{ . | quote }}
+{{- end }}
+resources:
+  requests:
+    storage: {{ .size }}
+{{- end }}
+
+{{/* What all pods have in common. With "distributed.container" it meets the Pod Security Standard "restricted". */}}
+{{- define "distributed.pod" -}}
+automountServiceAccountToken: false
+# Variables for a Service whose name begins with "distributed" would look like settings.
+enableServiceLinks: false
+securityContext:
+  runAsNonRoot: true
+  runAsUser: 1000
+  runAsGroup: 1000
+  fsGroup: 1000
+  # Otherwise each start would open the data folder to the group.
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile:
+    type: RuntimeDefault
+{{- range $name := list "imagePullSecrets" "nodeSelector" "tolerations" }}
+{{- with get $.Values $name }}
+{{ $name }}: {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* Each container gets the memory of a node, because a restore loads all data, and so may a backup. */}}
+{{- define "distributed.container" -}}
+image: {{ required "there is no public image: build deploy/Dockerfile, and pass --set image=NAME:TAG" .Values.image | quote }}
+resources: {{- toYaml .Values.resources | nindent 2 }}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities:
+    drop: [ALL]
+{{- end }}

@@ -1,0 +1,79 @@
+{{- if .Values.backup.enabled }}
+{{- if lt (int .Values.backup.keep) 1 }}
+{{- fail "backup.keep must be at least 1; for no backups, set backup.enabled=false" }}
+{{- end }}
+{{- $labels := include "distributed.labels" (list . "backup") }}
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  name: {{ .Release.Name }}-backups
+  labels: {{- $labels | nindent 4 }}
+  annotations:
+    # The backups outlive `helm uninstall`.
+    helm.sh/resource-policy: keep
+spec: {{- include "distributed.claim" .Values.backup.storage | nindent 2 }}
+---
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  name: {{ .Release.Name }}-backup
+  labels: {{- $labels | nindent 4 }}
+spec:
+  schedule: {{ .Values.backup.schedule | quote }}
+  suspend: {{ ne (int .Values.maintenance) 0 }}
+  concurrencyPolicy: Forbid
+  jobTemplate:
+    spec:
+      backoffLimit: 3
+      # A job that cannot start, for want of its Secret, must not block the later ones.
+      activeDeadlineSeconds: 3600
+      template:
+        metadata:
+          labels: {{- $labels | nindent 12 }}
+        spec:
+          {{- include "distributed.pod" . | nindent 10 }}
+          restartPolicy: Never
+          containers:
+            - name: backup
+              {{- include "distributed.container" . | nindent 14 }}
+              workingDir: /var/backups/distributed
+              # An old file is deleted only after a new one is verified.
+              command:
+                - sh
+                - -ec
+                - |
+                  file=$(date -u +%Y%m%dT%H%M%SZ).backup
+                  distributed backup save unverified
+                  distributed backup verify unverified
+                  mv unverified "$file"
+                  ln -sf "$file" latest.backup
+                  echo "kept as $file"
+                  ls -r [0-9]*Z.backup | tail -n +{{ add1 .Values.backup.keep }} | xargs -r rm -v
+              env:
+                - name: DISTRIBUTED_AT
+                  value: {{ .Release.Name }}.{{ include "distributed.domain" . }}:{{ .Values.port }}
+                - name: DISTRIBUTED_TLS_CA
+                  value: /etc/distributed/{{ .Values.tls.ca }}
+                - name: DISTRIBUTED_TOKEN
+                  valueFrom:
+                    secretKeyRef:
+                      name: {{ .Values.backup.secret | default (printf "%s-backup" .Release.Name) }}
+                      key: token
+              volumeMounts:
+                - name: backups
+                  mountPath: /var/backups/distributed
+                - name: tls
+                  mountPath: /etc/distributed
+                  readOnly: true
+          volumes:
+            - name: backups
+              persistentVolumeClaim:
+                claimName: {{ .Release.Name }}-backups
+            # The authority alone, and no key of a node.
+            - name: tls
+              secret:
+                secretName: {{ include "distributed.tlsSecret" . }}
+                items:
+                  - key: {{ .Values.tls.ca }}
+                    path: {{ .Values.tls.ca }}
+{{- end }}

@@ -1,0 +1,58 @@
+# docs/deploying.md says how to install, scale and restore.
+
+# The image that you built from deploy/Dockerfile, with its tag. Required.
+image: ''
+imagePullSecrets: []
+
+# At least 3. Before you lower it, run `distributed cluster remove` for the pods with the highest numbers.
+replicas: 3
+
+# The id of a node: stops all nodes, and starts a pod with that node's volume, for a restore or a recovery.
+maintenance: 0
+
+# The first two are part of the members' recorded addresses, so choose them before the installation.
+clusterDomain: cluster.local
+port: 8080
+# Probes and metrics, in plain HTTP.
+httpPort: 9091
+
+# More flags of the nodes, such as --read=lease.
+extraArgs: []
+
+tls:
+  # The Secret with the certificates. Default: RELEASE-tls.
+  secret: ''
+  # The names of the files in it.
+  ca: ca.pem
+  cert: node-$(DISTRIBUTED_ID).pem
+  key: node-$(DISTRIBUTED_ID).key
+
+# The volume of each node. Kubernetes does not let these change after the installation.
+storage:
+  size: 4Gi
+  className: ''
+
+# 1Gi of memory holds 393 MiB of data: see docs/configuration.md. A CPU limit would delay heartbeats.
+resources:
+  requests:
+    cpu: 250m
+    memory: 1Gi
+  limits:
+    memory: 1Gi
+
+backup:
+  enabled: true
+  schedule: '0 3 * * *'
+  # How many files to keep.
+  keep: 14
+  # The Secret whose key `token` is the token of an administrator. Default: RELEASE-backup.
+  secret: ''
+  storage:
+    size: 8Gi
+    className: ''
+
+podAnnotations: {}
+nodeSelector: {}
+tolerations: []
+# Default: the nodes prefer different machines.
+affinity: {}
