@@ -1,0 +1,146 @@
+/** The Dockerfile, the compose file and the systemd unit, as far as they can be checked without a container engine. */
+import { cpSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
+import { userInfo } from 'node:os';
+import { basename, join } from 'node:path';
+import { afterAll, describe, expect, it } from 'vitest';
+import { freePort, temporaryFolder, until } from '../support/cluster.js';
+import { read, root } from '../support/sources.js';
+import { documented, find, installProgram, networkOf, Process, pathWith, shell } from './programs.js';
+
+interface Stage {
+  /** The folder that stands for `/`. */
+  readonly top: string;
+  readonly env: Record<string, string>;
+  cwd: string;
+  user?: string;
+  entrypoint?: readonly string[];
+}
+
+const folder = temporaryFolder();
+const stages = new Map<string, Stage>();
+const containers: Process[] = [];
+let image: Stage;
+
+afterAll(() => Promise.all(containers.map((one) => one.kill())));
+
+const inStage = ({ top, cwd }: Stage, path: string): string => join(path.startsWith('/') ? top : cwd, path);
+
+function copy(stage: Stage, words: readonly string[]): void {
+  const from = stages.get(/^--from=(.*)/.exec(words[0]!)?.[1] ?? '');
+  const target = words.at(-1)!;
+  for (const source of words.slice(from ? 1 : 0, -1)) {
+    const to = inStage(stage, target.endsWith('/') ? target + basename(source) : target);
+    cpSync(join(from?.top ?? root, source), to, { recursive: true, verbatimSymlinks: true });
+  }
+}
+
+/** Absolute paths lead into the stage's folder, and the image's user is the one that runs the test. */
+async function runStep(stage: Stage, script: string): Promise<void> {
+  const { uid, gid } = userInfo();
+  // npm needs this machine's settings, but not those of the script that runs the test.
+  const inherited = Object.entries(process.env).filter(([name]) => !/^(npm_|INIT_CWD$|NODE_ENV$)/.test(name));
+  const local = script.replaceAll(' /', ` ${stage.top}/`).replace('node:node', `${uid}:${gid}`);
+  await shell(local, { cwd: stage.cwd, env: { ...Object.fromEntries(inherited), PATH: pathWith(), ...stage.env } });
+}
+
+async function build(dockerfile: string): Promise<Stage> {
+  let stage!: Stage;
+  for (const [, instruction, rest = ''] of dockerfile.replaceAll('\\\n', '').matchAll(/^([A-Z]+) (.*)$/gm)) {
+    const words = rest.split(' ');
+    if (instruction === 'FROM') {
+      const top = join(folder, `stage-${stages.size}`);
+      mkdirSync(join(top, 'usr/local/bin'), { recursive: true });
+      stage = { top, cwd: top, env: {} };
+      stages.set(words[2] ?? 'image', stage);
+    } else if (instruction === 'WORKDIR') {
+      stage.cwd = inStage(stage, rest);
+      mkdirSync(stage.cwd, { recursive: true });
+    } else if (instruction === 'COPY') copy(stage, words);
+    else if (instruction === 'RUN') await runStep(stage, rest);
+    else if (instruction === 'ENV') Object.assign(stage.env, Object.fromEntries([rest.split('=')]));
+    else if (instruction === 'USER') stage.user = rest;
+    else if (instruction === 'ENTRYPOINT') stage.entrypoint = JSON.parse(rest);
+    else expect(['VOLUME', 'EXPOSE']).toContain(instruction);
+  }
+  return stage;
+}
+
+interface Compose {
+  readonly services: Readonly<Record<string, ComposeService>>;
+  readonly secrets: Readonly<Record<string, { readonly file: string }>>;
+}
+
+interface ComposeService {
+  readonly command: readonly string[];
+  readonly healthcheck: { readonly test: readonly string[] };
+  readonly secrets: readonly { readonly source: string }[];
+  readonly volumes: readonly { readonly source: string; readonly target: string }[];
+}
+
+/** Starts a service from the image. Returns a function that runs a command in its container. */
+function startService({ services, secrets }: Compose, name: string, address: string, ports: readonly number[]) {
+  const { command, volumes, secrets: own } = services[name]!;
+  const [cwd, secretsFolder] = [join(folder, volumes[0]!.source), join(folder, `${name}-secrets`)];
+  mkdirSync(cwd);
+  for (const { source } of own) cpSync(secrets[source]!.file, join(secretsFolder, source));
+  const local = (word: string): string =>
+    word
+      .replace(/\b(8080|9091)\b/g, (port) => String(ports[port === '8080' ? 0 : 1]))
+      .replace(volumes[0]!.target, cwd)
+      .replace('/run/secrets', secretsFolder);
+  const env = {
+    ...Object.fromEntries(Object.entries(image.env).map(([name, value]) => [name, local(value)])),
+    ...networkOf(address, join(folder, 'hosts')),
+    DISTRIBUTED_PORT: String(ports[0]),
+    PATH: pathWith(join(image.top, 'usr/local/bin')),
+  };
+  const exec = (words: readonly string[], input = '') => new Process(words.map(local), { cwd, env }, input);
+  containers.push(exec([...image.entrypoint!, ...command]));
+  return exec;
+}
+
+describe('deploy/', () => {
+  it('has a unit that systemd accepts without a warning', async () => {
+    const words = [find('systemd-analyze'), 'verify', join(root, 'deploy/distributed.service')];
+    const verify = new Process(words, { cwd: folder, env: { PATH: pathWith() } });
+    expect({ code: await verify.exited, log: verify.log }).toEqual({ code: 0, log: '' });
+  });
+
+  it('has a Dockerfile whose steps run in an empty folder, and leave no compiler and no root user', async () => {
+    image = await build(read('deploy/Dockerfile'));
+    expect(image.user).toBe('1000:1000');
+    const packages = readdirSync(inStage(image, '/opt/distributed/node_modules'));
+    expect(packages.filter((name) => /^(commander|typescript|assemblyscript)$/.test(name))).toEqual(['commander']);
+  });
+
+  it('has a compose file whose three nodes become healthy, and take their first user', async () => {
+    const place = { cwd: join(folder, 'clone'), env: { PATH: pathWith(join(folder, 'bin')), HOME: folder } };
+    installProgram(join(folder, 'bin'));
+    cpSync(join(root, 'deploy'), join(place.cwd, 'deploy'), { recursive: true });
+    await shell(documented('Docker Compose')[0]!, place);
+    const config = `'${find('docker-compose')}' -f deploy/compose.yaml config --format json`;
+    const compose: Compose = JSON.parse(await shell(config, place));
+    const names = Object.keys(compose.services);
+    expect(names).toHaveLength(3);
+    const addressOf = (at: number) => `127.0.9.${201 + at}`;
+    const hosts = Object.fromEntries(names.map((name, at) => [name, [addressOf(at)]]));
+    writeFileSync(join(folder, 'hosts'), JSON.stringify(hosts));
+    const ports = [await freePort(), await freePort()];
+    const execs = names.map((name, at) => startService(compose, name, addressOf(at), ports));
+    for (const [at, name] of names.entries())
+      await until(`${name} is healthy`, 240_000, async () => {
+        if ((await execs[at]!(compose.services[name]!.healthcheck.test.slice(1)).exited) === 0) return true;
+        throw new Error(containers[at]!.log);
+      });
+
+    const add = execs[0]!('distributed user add app --keys app:'.split(' '), 'a password\n');
+    expect(await add.exited, add.log).toBe(0);
+    // The CLI waits 2 s for a log-in, and a busy machine needs longer to check a password. A token costs no such time.
+    const token = execs[0]!('distributed user token app'.split(' '));
+    expect(await token.exited, token.log).toBe(0);
+    const secret = token.stdout.trim().slice('app:'.length);
+    const login = { ...networkOf(addressOf(0), join(folder, 'hosts')), DISTRIBUTED_PASSWORD: secret };
+    const cli = documented('Docker Compose')[1]!.split('\n')[2]!.replace('8080', String(ports[0]));
+    expect(await shell(cli, { ...place, env: { ...place.env, ...login } }, 'SET app:a b\n')).toBe('OK\n');
+  });
+});
