@@ -274,7 +274,7 @@ const rows: readonly Row[] = [
     needs: 'range',
     class: barrier,
     kernelOnly: true,
-    usage: 'from to [LIMIT n] [REVERSE] [VALUES] [REVISIONS]',
+    usage: 'from to [LIMIT n] [REVERSE] [VALUES] [REVISIONS] [STALE]',
     summary:
       'Lists a page of the keys from one key on up to another, which is not part of it; "" as to: up to the last.',
     replies:
@@ -420,7 +420,7 @@ export const messages = {
   incrOption: 'ERR syntax INCR takes PX and 1 to 10000000000000 milliseconds at the end, not \x01',
   delexOption: 'ERR syntax DELEX takes IFEQ and a value after the key, not \x01',
   rangeOption:
-    'ERR syntax RANGE takes LIMIT and a number from 1 to 1000000, REVERSE, VALUES and REVISIONS after the two keys, not \x01',
+    'ERR syntax RANGE takes LIMIT and a number from 1 to 1000000, REVERSE, VALUES, REVISIONS and STALE after the two keys, not \x01',
   /** The list, `pageNext`, a key and a closing brace follow. */
   pageKeys: '{"revision":\x02,"keys":',
   pageEntries: '{"revision":\x02,"entries":',

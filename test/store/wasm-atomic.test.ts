@@ -227,6 +227,16 @@ describe('ENTRY and RANGE with REVISIONS', () => {
     expect([store.sealReads(), store.readsShowTime]).toEqual([true, false]);
   });
 
+  test('RANGE with STALE waits for the writes of its connection, and needs no read index', () => {
+    const talk = start();
+    const replies = talk.h.send(talk.c, 'SET a 1\nRANGE a z STALE\nDEL a\n').split('\n');
+    expect(JSON.parse(replies[1]!).keys).toEqual(['a']);
+    const { store } = talk.h;
+    store.feed(talk.c, Buffer.from('RANGE a z STALE\n'));
+    store.ingest(0);
+    expect([store.gathered, store.aside]).toEqual([0, 1]);
+  });
+
   test('ENTRY between writes shows the state at its place', () => {
     const talk = start();
     const replies = talk.h.send(talk.c, 'ATOMIC SETPX a 1 50\nENTRY a b a\nDEL a\nENTRY a\n').split('\n');

@@ -1,6 +1,6 @@
 /**
  * The commands that list keys: KEYS, COUNT and RANGE. They become requests of the gathering reads (listing.ts). In a
- * transaction, the state that they see is there already, so they join the deferred reads at once.
+ * transaction, and with STALE, the state that they see is there already, so they join the deferred reads at once.
  */
 import { beginsWith, errorWord, isNumber, isOption, keyError, numberIn, tooLong } from '../input/arguments';
 import { deferRead } from '../reads/deferred';
@@ -19,8 +19,9 @@ import { front } from '../front';
 import { heapFree, heapAllocate } from '../heap';
 import { MSG_KEYS_LIMIT, MSG_RANGE_OPTION } from '../messages';
 import { constant, joinRequest, readCause } from '../place';
-import { COUNTS, IN_TRANSACTION, Listing, PAGE, REVERSE, WITH_REVISIONS, WITH_VALUES } from './walks';
+import { COUNTS, IN_TRANSACTION, Listing, MAY_BE_STALE, PAGE, REVERSE, WITH_REVISIONS, WITH_VALUES } from './walks';
 import { putWord, word, wordCount } from '../input/words';
+import { isUnloaded } from '../../apply/apply';
 import { ERROR_REQUESTS_FULL } from '../../apply/errors';
 import { COUNT, KEYS } from '../../apply/requests';
 import { pad4 } from '../../memory/memory';
@@ -35,6 +36,7 @@ const LIMIT: u64 = ascii('LIMIT');
 const AFTER: u64 = ascii('AFTER');
 const REVERSED: u64 = ascii('REVERSE');
 const VALUES: u64 = ascii('VALUES');
+const STALE: u64 = ascii('STALE');
 const UPPER_CASE: u64 = 0xdfdfdfdfdfdfdfdf;
 
 /** The cause for which a BEGIN or a listing, before which the connection must be idle, has to wait. */
@@ -76,7 +78,7 @@ export function countCommand(c: Connection): u32 {
   return joinRequest(c, COUNT, 4) == 0 ? CAUSE_AGAIN : CAUSE_NONE;
 }
 
-/** RANGE from to [LIMIT n] [REVERSE] [VALUES] [REVISIONS]. */
+/** RANGE from to [LIMIT n] [REVERSE] [VALUES] [REVISIONS] [STALE]. */
 export function rangeCommand(c: Connection): u32 {
   let what = PAGE;
   let limit: u32 = 0;
@@ -85,6 +87,7 @@ export function rangeCommand(c: Connection): u32 {
     if ((what & REVERSE) == 0 && isOption(option, REVERSED)) what |= REVERSE;
     else if ((what & WITH_VALUES) == 0 && isOption(option, VALUES)) what |= WITH_VALUES;
     else if ((what & WITH_REVISIONS) == 0 && isRevisions(option)) what |= WITH_REVISIONS;
+    else if ((what & MAY_BE_STALE) == 0 && isOption(option, STALE)) what |= MAY_BE_STALE;
     else if (limit == 0 && i + 1 < n && isOption(option, LIMIT)) {
       limit = limitIn(word(++i));
       if (limit == 0) return errorWord(c, MSG_RANGE_OPTION, word(i));
@@ -127,13 +130,16 @@ function listing(
 ): u32 {
   const bytes = <u32>offsetof<Listing>() + pad4(lengthOf(from) + (after ? 1 : 0)) + pad4(lengthOf(to));
   const txn = c.txn;
+  const needsIndex = txn == null && ((what & MAY_BE_STALE) == 0 || isUnloaded() || front.refusesStale != 0);
   let at: usize;
-  if (txn == null) {
+  if (needsIndex) {
     const cause = barrierCause(c);
     if (cause != CAUSE_NONE) return cause;
     at = joinRequest(c, KEYS, bytes);
     if (at == 0) return CAUSE_AGAIN;
   } else {
+    // A connection never sees a state that is older than its own writes.
+    if (txn == null && !connIdle(c)) return CAUSE_IDLE;
     at = heapAllocate(bytes + SLACK);
     if (at == 0) return constant(c, ERROR_REQUESTS_FULL);
     store<u32>(at, connSlot(c) | (KEYS << 16));
@@ -146,7 +152,7 @@ function listing(
   request.walk = null;
   putRange(request, from, after, to, isPrefix);
   c.flags |= IS_BARRIER;
-  if (txn == null) return CAUSE_NONE;
+  if (needsIndex) return CAUSE_NONE;
   deferRead(at);
   heapFree(<u32>at);
   return CAUSE_NONE;

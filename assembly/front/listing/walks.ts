@@ -79,6 +79,8 @@ export const WITH_VALUES: u32 = 8;
 export const IN_TRANSACTION: u32 = 16;
 /** Each value is followed by its revision and its time to live. WITH_VALUES is set too. */
 export const WITH_REVISIONS: u32 = 32;
+/** The request needs no read index. */
+export const MAY_BE_STALE: u32 = 64;
 
 const WALK_BYTES = <u32>offsetof<Walk>();
 const SLACK: u32 = 32;

@@ -22,11 +22,17 @@ interface Page {
   readonly next: Buffer | null;
 }
 
-/** The keys of a prefix, page by page. Each page is of a revision of its own. */
-export async function* pagesOf(core: Core, prefix: string, options: CallOptions): AsyncGenerator<Page> {
+/** The keys of a prefix, page by page. Each page is of a revision of its own; with `isStale`, perhaps an old one. */
+export async function* pagesOf(
+  core: Core,
+  prefix: string,
+  options: CallOptions,
+  isStale = false,
+): AsyncGenerator<Page> {
   const end = endOf(Buffer.from(prefix));
+  const flags = isStale ? ['REVISIONS', 'STALE'] : ['REVISIONS'];
   for (let from: string | Buffer | null = prefix; from !== null; ) {
-    const page = (await core.read(['RANGE', from, end, 'REVISIONS'], options)) as unknown as Page;
+    const page = (await core.read(['RANGE', from, end, ...flags], options)) as unknown as Page;
     yield page;
     from = page.next;
   }

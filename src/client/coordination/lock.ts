@@ -7,7 +7,8 @@
  * Invariants:
  * - A new key gets a higher stamp than all before it, so the keys before a given one only become fewer. Therefore an
  *   attempt that holds does so as long as its key exists, which is all that a fence checks. For the same reason a
- *   listing of several pages can err only by showing a key that has just gone.
+ *   listing of several pages can err only by showing a key that has just gone. So can a stale listing, if it is not
+ *   older than the attempt's own key: the first one needs no read barrier.
  * - An attempt holds only if the listing has its own key too, which may have expired while it waited.
  * - Every key that is written is deleted, unless the client loses the cluster for good. Then it expires.
  */
@@ -66,7 +67,7 @@ class Attempt extends RenewedKey implements Lock {
 
 interface Listing {
   readonly stamps: ReadonlyMap<string, number>;
-  /** That of the first page. */
+  /** The lowest of its pages. */
   readonly revision: number;
 }
 
@@ -167,7 +168,7 @@ export class Queue {
     blocked: (attempt: Attempt, before: readonly string[], revision: number) => Promise<void>,
   ): Promise<Attempt | undefined> {
     const writing = this.#write(ttlMs, suffix, wait);
-    let first: Promise<Listing> | undefined = this.#list(wait);
+    let first: Promise<Listing> | undefined = this.#list(wait, true);
     first.catch(() => {});
     const attempt = await writing;
     let holds = false;
@@ -175,6 +176,8 @@ export class Queue {
       while (attempt?.held && !holds) {
         const { stamps, revision } = await (first ?? this.#list(wait));
         first = undefined;
+        // Another node than that of the write has answered, and it is behind.
+        if (revision < attempt.token) continue;
         if (stamps.get(attempt.key) !== attempt.token) break;
         const before = keysBefore(stamps, attempt.token);
         holds = before.length < this.#permits;
@@ -209,14 +212,14 @@ export class Queue {
     }
   }
 
-  async #list(wait: Wait): Promise<Listing> {
+  async #list(wait: Wait, isStale = false): Promise<Listing> {
     const stamps = new Map<string, number>();
-    let revision: number | undefined;
-    for await (const page of pagesOf(this.#core, this.prefix, wait.options)) {
-      revision ??= page.revision;
+    let revision = Number.POSITIVE_INFINITY;
+    for await (const page of pagesOf(this.#core, this.prefix, wait.options, isStale)) {
+      revision = Math.min(revision, page.revision);
       for (const [key, value] of page.entries) stamps.set(key.toString(), stampOf(value));
     }
-    return { stamps, revision: revision! };
+    return { stamps, revision };
   }
 
   /**
