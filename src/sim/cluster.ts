@@ -81,6 +81,8 @@ const encrypted = (env: Env, tls: SimTls | undefined): Env =>
 
 const noDisk = (): SimDisk => new SimDisk({ schedule: () => {}, random: () => 0 });
 
+const areNodes = (nodes: unknown): boolean => Array.isArray(nodes) && nodes.every((node) => node instanceof SimNode);
+
 export interface SimDbOptions extends DbOptions {
   readonly nodes?: readonly SimNode[];
   readonly host?: SimHost;
@@ -246,6 +248,8 @@ export class SimCluster {
 
   /** Cuts all connections between these nodes and the others, until `heal`. */
   partition(...nodes: readonly SimNode[]): void {
+    if (!areNodes(nodes))
+      throw new TypeError('partition takes nodes, such as cluster.node(1); for hosts, use world.network.partition');
     const others = this.nodes.filter((node) => !nodes.includes(node));
     this.world.network.partition(
       nodes.map(({ host }) => host),
@@ -274,6 +278,10 @@ export class SimCluster {
    * that it runs on, which a test can pause or cut off; by default that of the other clients.
    */
   db({ nodes = this.nodes, host, ...options }: SimDbOptions = {}): Db {
+    if (!areNodes(nodes) || nodes.length === 0)
+      throw new TypeError('nodes must be an array of one or more nodes, such as [cluster.node(1)]');
+    if (host !== undefined && host?.world !== this.world)
+      throw new TypeError("host must be a host, such as cluster.world.addHost('app')");
     const env = host?.env(noDisk()) ?? this.#clientEnv;
     const platform = clientPlatform(this.world, () => encrypted(env, this.clientTls));
     const addresses = nodes.map((node) => ({ host: node.host.name, port }));

@@ -136,6 +136,8 @@ export class SimNetwork {
 
   /** Cuts the routes between the two groups, in both directions. */
   partition(group: readonly SimHost[], others: readonly SimHost[]): void {
+    if (![group, others].every((hosts) => Array.isArray(hosts) && hosts.every((host) => host?.world === this.world)))
+      throw new TypeError('network.partition takes two arrays of hosts; the host of a node is node.host');
     for (const a of group) {
       for (const b of others) {
         this.cut(a, b);

@@ -78,3 +78,14 @@ it('the simulation does not wait for ever', async () => {
   const endless = simulate({ limitMs: 5_000 }, (cluster) => cluster.sleep(1_000_000));
   await expect(endless).rejects.toThrow('had not ended after 5000');
 });
+
+it('a leader that is cut off has stopped leading when the next one begins', async () => {
+  await simulate({ seed: 7 }, async (cluster) => {
+    const host = cluster.world.addHost('ann');
+    const ann = await cluster.db({ host }).election('boss', { ttlMs: 3_000 }).campaign('ann');
+    const nodes = cluster.nodes.map((node) => node.host);
+    cluster.world.network.partition([host], nodes);
+    const bob = await cluster.db().election('boss').campaign('bob');
+    expect([ann.held, bob.held]).toEqual([false, true]);
+  });
+});
