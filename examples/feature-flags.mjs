@@ -22,7 +22,8 @@ if (name !== undefined) {
   };
 
   for (;;) {
+    const { revision } = flags;
     console.log(`${JSON.stringify(Object.fromEntries(flags))}; dark-mode for ann: ${isOn('dark-mode', 'ann')}`);
-    await flags.changed();
+    await flags.changed({ after: revision }); // Misses nothing, even if the loop awaits something else.
   }
 }

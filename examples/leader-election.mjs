@@ -6,7 +6,7 @@ const db = connect(); // 127.0.0.1:8080, or what DISTRIBUTED_ADDRESSES says
 const me = process.argv[2] ?? `process ${process.pid}`;
 const election = db.election('scheduler', { ttlMs: 3_000 });
 
-// Closing resigns at once. After a crash, the others wait until the 3 s are over.
+// Closing resigns if a majority answers. Otherwise, and after a crash, the term has to expire: 3 s.
 for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => db.close());
 
 async function report() {
@@ -23,8 +23,9 @@ async function lead() {
       await sleep(1_000, undefined, { signal: term.signal });
     }
   } catch (error) {
-    console.log(`${me} no longer leads: ${term.signal.reason ?? error}`);
+    if (term.held) console.log(`${me} resigns: ${error}`);
   } finally {
+    console.log(`${me} no longer leads`);
     await election.resign().catch(() => {}); // If the cluster does not answer, the client goes on trying.
   }
 }

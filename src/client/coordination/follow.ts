@@ -38,6 +38,12 @@ export async function* pagesOf(
   }
 }
 
+/** Whether the cluster has this revision. The read is linearizable, so a node that lags cannot deny it. */
+async function hasReached(core: Core, prefix: string, revision: number, options: CallOptions): Promise<boolean> {
+  const page = await core.read(['RANGE', prefix, endOf(Buffer.from(prefix)), 'LIMIT', '1'], options);
+  return (page as unknown as Page).revision >= revision;
+}
+
 /** Applies changes to keys. */
 export function apply(keys: Map<string, Change>, changes: readonly Change[]): void {
   for (const change of changes) {
@@ -101,7 +107,9 @@ export async function* follow(
     }
   }
 
-  for (let from = after; ; from = undefined) {
+  // A revision that is yet to come is that of another cluster, and to wait for it would skip changes.
+  const resumes = after !== undefined && (await hasReached(core, prefix, after, wait.options));
+  for (let from = resumes ? after : undefined; ; from = undefined) {
     try {
       if (from === undefined) yield await load();
       else subscription = subscribe(from);

@@ -33,6 +33,8 @@ export interface Lease extends Fence {
   readonly signal: AbortSignal;
   /** Stops renewing, and deletes the key. False: it had been lost before. */
   release(options?: CallOptions): Promise<boolean>;
+  /** Releases it at the end of an `await using`, and never rejects. */
+  [Symbol.asyncDispose](): Promise<void>;
 }
 
 export interface LeaseOptions extends CallOptions {
@@ -69,6 +71,7 @@ export class RenewedKey implements Lease {
   readonly key: string;
   readonly value: Word;
   #validUntilMs = 0;
+  #isOver = false;
   #timer: Timer | undefined;
   #stopListening = (): void => {};
   #released: Promise<boolean> | undefined;
@@ -81,9 +84,8 @@ export class RenewedKey implements Lease {
     this.key = grant.key;
     this.value = grant.value;
     this.#extend(grant.sentMs);
-    const ended = (): void => void this.#release(core.signal.reason).catch(() => {});
-    if (core.signal.aborted) ended();
-    else this.#stopListening = onAbort(core.signal, ended);
+    if (core.signal.aborted) this.#close();
+    else this.#stopListening = onAbort(core.signal, () => this.#close());
   }
 
   get signal(): AbortSignal {
@@ -91,13 +93,30 @@ export class RenewedKey implements Lease {
   }
 
   get held(): boolean {
-    if (!this.signal.aborted && this.#core.now() >= this.#validUntilMs) this.#lapse();
-    return !this.signal.aborted;
+    return this.isKept && !this.signal.aborted;
+  }
+
+  /** Whether the key is still renewed. Only after `outlastClose` can that be so although `signal` has aborted. */
+  get isKept(): boolean {
+    if (!this.#isOver && this.#core.now() >= this.#validUntilMs) this.#lapse();
+    return !this.#isOver;
+  }
+
+  /** From now on, `close` aborts the signal, but leaves the key until the returned function is called, or gives up. */
+  outlastClose(): () => void {
+    const core = this.#core;
+    this.#stopListening();
+    if (!this.#isOver) this.#stopListening = onAbort(core.signal, () => this.#controller.abort(core.signal.reason));
+    return core.delayClose(() => this.#close());
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.release().catch(() => {});
   }
 
   release(options?: CallOptions): Promise<boolean> {
     checkOptions('release', options);
-    if (!this.held) return this.#released ?? Promise.resolve(false);
+    if (!this.isKept) return this.#released ?? Promise.resolve(false);
     return this.#release(this.#error('was released'), options);
   }
 
@@ -106,6 +125,10 @@ export class RenewedKey implements Lease {
    * with the same value.
    */
   protected abandon(): void {}
+
+  #close(): void {
+    if (!this.#isOver) this.#release(this.#core.signal.reason).catch(() => {});
+  }
 
   #release(reason: DistributedError, options?: CallOptions): Promise<boolean> {
     // Listeners stop their work before the deletion is sent. One of them may call `release`.
@@ -132,20 +155,20 @@ export class RenewedKey implements Lease {
   }
 
   async #renew(): Promise<void> {
-    if (!this.held) return;
+    if (!this.isKept) return;
     const { key, value, ttlMs } = this.#grant;
     const sentMs = this.#core.now();
     this.#at(this.#validUntilMs, () => this.#lapse());
     try {
       const words = ['ATOMIC', 'IFVALUE', key, value, 'PEXPIRE', key, `${ttlMs}`];
       const answer = await this.#core.write(words, { timeoutMs: Math.max(1, this.#validUntilMs - sentMs) });
-      if (!this.held) return;
+      if (!this.isKept) return;
       if (hasWritten(answer)) this.#extend(sentMs);
       else this.#end(this.#error('is lost: its key has expired, or was deleted or overwritten'));
     } catch (error) {
       this.#cause = error;
       const nextMs = Math.min(this.#core.now() + ttlMs * repetition, this.#validUntilMs);
-      if (this.held) this.#at(nextMs, () => void this.#renew());
+      if (this.isKept) this.#at(nextMs, () => void this.#renew());
     }
   }
 
@@ -160,6 +183,7 @@ export class RenewedKey implements Lease {
   }
 
   #end(reason: DistributedError): void {
+    this.#isOver = true;
     this.#timer?.cancel();
     this.#stopListening();
     this.#controller.abort(reason);
@@ -181,7 +205,7 @@ function deferred<T>(): { promise: Promise<T>; resolve: (value: Promise<T>) => v
 
 /** Deletes a key that only this client ever writes. It goes on trying, because no key expires without a leader. */
 export function discard(core: Core, key: string): void {
-  core.write(['DEL', key]).catch((error) => {
+  core.write(['DEL', key], { isBackground: true }).catch((error) => {
     if (hasCode(error, 'unreachable', 'timeout', 'session') && !core.signal.aborted) discard(core, key);
   });
 }

@@ -1,6 +1,7 @@
 /** A rate limit with fixed windows: a counter that expires. The first call begins a window. */
 import type { CallOptions } from '../core/core.js';
 import { checkInteger, checkNames, checkOptions, checkString } from '../db/arguments.js';
+import { naming } from '../db/keys.js';
 import type { Place } from './lock.js';
 
 /** The longest lifetime that a node accepts. */
@@ -33,7 +34,7 @@ export function limit({ core, prefix }: Place, name: string, options: LimitOptio
   const counting = core.write(['INCR', key, `${cost}`, 'PX', `${windowMs}`], { signal, timeoutMs });
   // The call has been counted even if this read fails, so its error must not say that nothing happened.
   const timing = core.read(['PTTL', key], { signal, timeoutMs }).then(Number, () => windowMs);
-  return Promise.all([counting.then(Number), timing]).then(async ([count, leftMs]) => {
+  return Promise.all([counting.then(Number, naming(key)), timing]).then(async ([count, leftMs]) => {
     // A counter that was written without a lifetime would refuse for ever.
     if (leftMs === -1) await core.write(['PEXPIRE', key, `${windowMs}`], { signal, timeoutMs }).catch(() => {});
     const resetMs = leftMs === -1 ? windowMs : Math.max(0, leftMs);

@@ -78,6 +78,14 @@ const keysBefore = (stamps: Listing['stamps'], token: number): string[] =>
     .sort((a, b) => a[1] - b[1])
     .map(([key]) => key);
 
+/** Work that the signal of its lock has stopped fails with the reason of that signal. */
+function explained(error: unknown, { aborted, reason }: AbortSignal): unknown {
+  const { name, cause } = Object(error) as Partial<Error>;
+  if (!aborted || !(error === reason || cause === reason || name === 'AbortError')) return error;
+  const { code, message } = reason as DistributedError;
+  return new DistributedError(code, message, { definite: false, cause: error });
+}
+
 export class Queue {
   readonly prefix: string;
   readonly #core: Core;
@@ -95,7 +103,7 @@ export class Queue {
   }
 
   /** `onWait` gets the means to end the wait. */
-  acquire(method: string, options: LockOptions = {}, suffix = '', onWait?: (wait: Wait) => void): Promise<Lock> {
+  acquire(method: string, options: LockOptions = {}, suffix = '', onWait?: (wait: Wait) => void): Promise<Attempt> {
     const ttlMs = this.#ttlOf(method, options);
     let isQueued = false;
     const wait = new Wait(this.#core, options, () =>
@@ -137,15 +145,26 @@ export class Queue {
     return this.acquire(method, options).then((lock) => this.#runWith(lock, work));
   }
 
-  async #runWith<R>(lock: Lock, work: Work<R>): Promise<R> {
+  async #runWith<R>(lock: Attempt, work: Work<R>): Promise<R> {
+    this.#core.signal.throwIfAborted();
+    const done = lock.outlastClose();
+    try {
+      return await this.#workAndRelease(lock, work);
+    } finally {
+      done();
+    }
+  }
+
+  async #workAndRelease<R>(lock: Attempt, work: Work<R>): Promise<R> {
     let result: R;
     try {
       result = await work(lock);
     } catch (error) {
+      const failure = explained(error, lock.signal);
       await lock.release().catch(() => {});
-      throw error;
+      throw failure;
     }
-    if (!lock.held && this.#core.signal.aborted) throw lock.signal.reason;
+    if (!lock.isKept && this.#core.signal.aborted) throw lock.signal.reason;
     // A release that fails goes on in the background, and the work was done under the lock.
     if (await lock.release().catch(() => true)) return result;
     throw new DistributedError('lock-lost', `${this.#title} was lost before the work had ended`, { definite: false });
@@ -157,7 +176,7 @@ export class Queue {
   }
 
   #unreachable(): DistributedError {
-    return unreachable(`${this.#title} was not acquired`);
+    return unreachable(this.#core, `${this.#title} was not acquired`);
   }
 
   /** Returns the attempt if it holds, and undefined if it has lost its key. Calls `blocked` until one of both is so. */

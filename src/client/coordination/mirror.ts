@@ -1,10 +1,15 @@
 import type { CallOptions } from '../core/core.js';
 import { DistributedError } from '../core/errors.js';
-import { checkOptions, checkString } from '../db/arguments.js';
+import { checkInteger, checkOptions, checkString } from '../db/arguments.js';
 import type { Scope } from '../db/codecs.js';
 import { follow, type Update } from './follow.js';
 import { isLockKey } from './keys.js';
 import { unreachable, Wait } from './wait.js';
+
+interface ChangedOptions extends CallOptions {
+  /** Waits for a change after this revision, which may have come already. Default: the present one. */
+  readonly after?: number | undefined;
+}
 
 /** The keys of a prefix as they were at one revision. It follows the cluster, by whole transactions. */
 export interface Mirror<T> extends ReadonlyMap<string, T> {
@@ -15,7 +20,7 @@ export interface Mirror<T> extends ReadonlyMap<string, T> {
   /** Aborts when the mirror no longer follows the cluster. It keeps its last state. */
   readonly signal: AbortSignal;
   /** Resolves after the next change. Rejects with the reason of `signal` if the mirror ends first. */
-  changed(options?: CallOptions): Promise<void>;
+  changed(options?: ChangedOptions): Promise<void>;
   close(): void;
 }
 
@@ -43,11 +48,15 @@ class LiveMap<T, In> extends Map<string, T> implements Mirror<T> {
   readonly #errors = new Map<string, Error>();
   readonly #listeners = new Set<() => void>();
   #revision = -1;
+  /** The revision that it showed after its last change. */
+  #changedAt = -1;
 
   constructor(scope: Scope<T, In>, prefix: string) {
     super();
     this.#scope = scope;
-    this.#life = new Wait(scope.core, {}, () => unreachable('the mirror ended'));
+    this.#life = new Wait(scope.core, { timeoutMs: Number.POSITIVE_INFINITY }, () =>
+      unreachable(scope.core, 'the mirror ended'),
+    );
     this.#follow(prefix)
       .catch((error) => this.#life.abort(error))
       .finally(() => this.#notify());
@@ -77,18 +86,22 @@ class LiveMap<T, In> extends Map<string, T> implements Mirror<T> {
     refuse();
   }
 
-  changed(options: CallOptions = {}): Promise<void> {
-    checkOptions('changed', options);
+  changed(options: ChangedOptions = {}): Promise<void> {
+    checkOptions('changed', options, 'after');
+    const after = options.after === undefined ? undefined : checkInteger('after', options.after, 0);
     const wait = new Wait(this.#scope.core, options, () =>
       this.#revision < 0
-        ? unreachable('the mirror has no state')
+        ? unreachable(this.#scope.core, 'the mirror has no state')
         : new DistributedError('timeout', 'the mirror did not change in time'),
     );
     return wait.run(async () => {
       this.signal.throwIfAborted();
+      if (after !== undefined && this.#changedAt > after) return;
       let listener = (): void => {};
       await new Promise<void>((resolve) => {
-        listener = () => resolve();
+        listener = () => {
+          if (this.#changedAt > (after ?? -1) || wait.signal.aborted || this.signal.aborted) resolve();
+        };
         this.#listeners.add(listener);
         wait.signal.addEventListener('abort', listener);
       });
@@ -121,7 +134,9 @@ class LiveMap<T, In> extends Map<string, T> implements Mirror<T> {
       else super.delete(key);
     }
     this.#revision = revision;
-    if (isState || shown.length > 0) this.#notify();
+    if (!isState && shown.length === 0) return;
+    this.#changedAt = revision;
+    this.#notify();
   }
 
   #put(key: string, bytes: Buffer): void {

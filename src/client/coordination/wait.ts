@@ -5,8 +5,11 @@ import { cancelled, DistributedError } from '../core/errors.js';
 /** Timers of Node.js fire at once if they are set for longer. */
 export const maxTimerMs = 2 ** 31 - 1;
 
-export const unreachable = (what: string): DistributedError =>
-  new DistributedError('unreachable', `the cluster did not answer in time, so ${what}`);
+export const unreachable = ({ trouble }: Core, what: string): DistributedError =>
+  new DistributedError(
+    'unreachable',
+    `the cluster did not answer in time, so ${what}${trouble ? ` (${trouble})` : ''}`,
+  );
 
 /**
  * The end of a call that takes many requests: the caller's signal, the end of the client, or the caller's deadline,
@@ -19,10 +22,16 @@ export class Wait {
   /** Options for the requests of the call, which have no deadline of their own. */
   readonly options: CallOptions = { signal: this.signal, timeoutMs: Number.POSITIVE_INFINITY };
 
-  /** `late` makes the error for the deadline. Without `timeoutMs` there is none. */
+  /**
+   * `late` makes the error for the deadline. Without `timeoutMs` there is none, except that of a client that has never
+   * reached its cluster: its addresses are probably wrong.
+   */
   constructor(core: Core, { signal, timeoutMs }: CallOptions, late: () => DistributedError) {
-    if (timeoutMs !== undefined && timeoutMs <= maxTimerMs) {
-      const timer = core.after(timeoutMs, () => this.abort(late()));
+    const limitMs = timeoutMs ?? (core.wasReached ? Number.POSITIVE_INFINITY : core.timeoutMs);
+    if (limitMs <= maxTimerMs) {
+      const timer = core.after(limitMs, () => {
+        if (timeoutMs !== undefined || !core.wasReached) this.abort(late());
+      });
       this.#cleanups.push(() => timer.cancel());
     }
     this.#abortWith(core.signal, () => core.signal.reason);
@@ -68,7 +77,7 @@ export function endless<T>(
 ): AsyncIterableIterator<T> {
   let wait: Wait | undefined;
   async function* items(): AsyncGenerator<T> {
-    wait = new Wait(core, { signal }, () => unreachable('the watch ended'));
+    wait = new Wait(core, { signal }, () => unreachable(core, 'the watch has not begun'));
     try {
       wait.signal.throwIfAborted();
       for await (const item of generate(wait)) {

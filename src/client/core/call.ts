@@ -23,6 +23,7 @@ export class Call {
   /** The sendings that the client does not know to have been refused. */
   sendings = 0;
   isSettled = false;
+  isBackground = false;
   stopListening: (() => void) | undefined;
   #resolve!: (answer: Answer) => void;
   #reject!: (error: unknown) => void;

@@ -20,6 +20,11 @@ export interface CallOptions {
   readonly timeoutMs?: number | undefined;
 }
 
+export interface RequestOptions extends CallOptions {
+  /** No caller waits for it, so it does not keep the process alive. */
+  readonly isBackground?: true;
+}
+
 /** A lock, or anything else that holds as long as a key has a value. The key is complete: no space adds its prefix. */
 export interface Fence {
   readonly key: Word;
@@ -57,9 +62,18 @@ export interface Core {
    * `close`, a listener may still start writes before it returns, and `close` waits for them. Listen with `onAbort`.
    */
   readonly signal: AbortSignal;
+  /** Whether a node of the cluster has ever answered. */
+  readonly wasReached: boolean;
+  /** The addresses that were tried in vain, with the reasons; undefined if the last search found a node. */
+  readonly trouble: string | undefined;
+  /**
+   * Makes `close` accept calls after it has aborted `signal`, until the returned function is called. If that takes
+   * longer than the client's deadline, it calls `giveUp`, which may still start writes.
+   */
+  delayClose(giveUp: () => void): () => void;
   /** Sends a command that changes nothing. It sees all writes that were called before it. */
   read(words: readonly Word[], options?: CallOptions): Promise<Answer>;
   /** Sends a command that may follow SEQ. It happens once, in the order of the calls. */
-  write(words: readonly Word[], options?: CallOptions): Promise<Answer>;
+  write(words: readonly Word[], options?: RequestOptions): Promise<Answer>;
   channel(): Channel;
 }

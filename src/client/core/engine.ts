@@ -7,7 +7,7 @@
  */
 import type { Word } from '../words.js';
 import { onAbort } from './abort.js';
-import type { CallOptions, Channel, Core } from './core.js';
+import type { CallOptions, Channel, Core, RequestOptions } from './core.js';
 import { cancelled, DistributedError } from './errors.js';
 import { Members, type MembersOptions } from './members.js';
 import { Pipeline, type PipelineHost } from './pipeline.js';
@@ -19,13 +19,24 @@ export interface EngineOptions extends Pick<MembersOptions, 'platform' | 'addres
   readonly poolSize?: number | undefined;
 }
 
+const defaultTimeoutMs = 10_000;
 const staggerMs = 200;
 /** The pause after a fence that has failed. */
 const fencePauseMs = 200;
 
 /** Outside a transaction, a COMMIT with a sequence only takes that number. */
-const fence = (pipeline: Pipeline, options?: CallOptions): Promise<Answer> =>
+const fence = (pipeline: Pipeline, options: RequestOptions): Promise<Answer> =>
   pipeline.call('fence', ['COMMIT'], options);
+
+/** The timers of searches and probes keep no process alive: the calls that they serve decide that. */
+const inBackground = (platform: Platform): Platform => ({
+  ...platform,
+  after(ms, callback) {
+    const timer = platform.after(ms, callback);
+    timer.keepAlive?.(false);
+    return timer;
+  },
+});
 
 export class Engine implements Core {
   readonly timeoutMs: number;
@@ -47,17 +58,21 @@ export class Engine implements Core {
   readonly #waiting = new Set<(pipeline: Pipeline) => void>();
   /** The transactions that `close` waits for. */
   readonly #running = new Set<Promise<unknown>>();
+  /** The `giveUp` of each `delayClose` that lasts. */
+  readonly #delays = new Set<() => void>();
+  #onUndelayed = (): void => {};
   #isFencing = false;
   #fencePause: Timer | undefined;
   /** Set once new calls are refused. */
   #ended: DistributedError | undefined;
   #isDisconnected = false;
 
-  constructor({ timeoutMs = 10_000, poolSize = 16, ...options }: EngineOptions) {
+  constructor({ timeoutMs = defaultTimeoutMs, poolSize = 16, ...options }: EngineOptions) {
     this.timeoutMs = timeoutMs;
     this.#poolSize = poolSize;
     this.#platform = options.platform;
-    const members = new Members({ ...options, isRaw: true, staysWithCluster: true, staggerMs });
+    const platform = inBackground(options.platform);
+    const members = new Members({ ...options, platform, isRaw: true, staysWithCluster: true, staggerMs });
     this.#host = { members, timeoutMs, clusterChanged: (error) => this.end(error) };
     this.#main = new Pipeline({ ...this.#host, mayWrite: () => this.#mayWrite() });
     this.#main.connect();
@@ -65,6 +80,22 @@ export class Engine implements Core {
 
   get signal(): AbortSignal {
     return this.#controller.signal;
+  }
+
+  get wasReached(): boolean {
+    return this.#host.members.wasReached;
+  }
+
+  get trouble(): string | undefined {
+    return this.#host.members.trouble;
+  }
+
+  delayClose(giveUp: () => void): () => void {
+    this.#delays.add(giveUp);
+    return () => {
+      this.#delays.delete(giveUp);
+      if (this.#delays.size === 0) this.#onUndelayed();
+    };
   }
 
   now(): number {
@@ -83,7 +114,7 @@ export class Engine implements Core {
     return this.#ended ? Promise.reject(this.#ended) : this.#main.call('read', words, options);
   }
 
-  write(words: readonly Word[], options?: CallOptions): Promise<Answer> {
+  write(words: readonly Word[], options?: RequestOptions): Promise<Answer> {
     return this.#ended ? Promise.reject(this.#ended) : this.#main.call('write', words, options);
   }
 
@@ -123,7 +154,7 @@ export class Engine implements Core {
     return running;
   }
 
-  /** Refuses new calls, waits for the open ones, and closes all connections. */
+  /** Waits for the delays, refuses new calls, waits for the open ones, and closes all connections. */
   close(): Promise<void> {
     if (!this.signal.aborted) void this.#close(new DistributedError('closed', 'the client was closed'));
     return this.closed;
@@ -136,18 +167,35 @@ export class Engine implements Core {
     this.#fencePause?.cancel();
     for (const pipeline of [...this.#withSessions(), ...this.#channels]) pipeline.end(error);
     this.#controller.abort(error);
+    this.#endDelays();
     this.#onClosed();
   }
 
   async #close(error: DistributedError): Promise<void> {
     this.#controller.abort(error);
-    this.#ended ??= error;
     for (const pipeline of this.#channels) pipeline.end(error);
+    if (this.#delays.size > 0) await this.#delayed();
+    this.#ended ??= error;
     await Promise.allSettled(this.#running);
     // Its open writes may need the other pipelines for a fence.
     await this.#main.close(error);
     await Promise.all(this.#free.map((pipeline) => pipeline.close(error)));
     this.end(error);
+  }
+
+  /** It always has a limit, because the work that delays `close` may itself await it. */
+  #delayed(): Promise<void> {
+    const limitMs = Number.isFinite(this.timeoutMs) ? this.timeoutMs : defaultTimeoutMs;
+    const timer = this.after(limitMs, () => this.#endDelays());
+    return new Promise((resolve) => {
+      this.#onUndelayed = () => resolve(timer.cancel());
+    });
+  }
+
+  #endDelays(): void {
+    for (const giveUp of this.#delays) giveUp();
+    this.#delays.clear();
+    this.#onUndelayed();
   }
 
   #withSessions(): Pipeline[] {
@@ -198,7 +246,7 @@ export class Engine implements Core {
     this.#isFencing = true;
     const results = await Promise.allSettled(
       [...this.#doubted].map(async (pipeline) => {
-        await fence(pipeline);
+        await fence(pipeline, { isBackground: true });
         this.#doubted.delete(pipeline);
         this.#free.push(pipeline);
       }),
@@ -210,5 +258,6 @@ export class Engine implements Core {
     const hasFailed = results.some(({ status }) => status === 'rejected');
     if (hasFailed && this.#main.hasOpenWrites) this.#fencePause = this.after(fencePauseMs, goOn);
     else goOn();
+    this.#fencePause?.keepAlive?.(false);
   }
 }

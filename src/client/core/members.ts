@@ -24,11 +24,14 @@ export class Members {
   /** The given addresses, and those at which a node of the cluster has answered. */
   readonly #trusted: Set<string>;
   #cluster: string | undefined;
-  #wasReached = false;
+  wasReached = false;
+  /** Why the last search found no node. */
+  trouble: string | undefined;
 
   constructor(options: MembersOptions) {
     this.options = options;
     this.addresses = options.addresses;
+    this.trouble = `${options.addresses.map(formatAddress).join(', ')}: no answer yet`;
     this.#trusted = new Set(options.addresses.map(formatAddress));
   }
 
@@ -37,6 +40,7 @@ export class Members {
     const objection = (found: Found) => this.#objection(found);
     return new Search(this.options, { addresses, needsLeader, objection }, (outcome) => {
       if (isFound(outcome)) this.#learn(outcome);
+      this.trouble = isFound(outcome) ? undefined : outcome.map(({ text }) => text).join('; ');
       done(outcome);
     });
   }
@@ -56,7 +60,7 @@ export class Members {
     const lasting = failures.filter(({ address, code }) => code && this.#trusted.has(formatAddress(address)));
     // One member with a wrong certificate, or whose port another program has taken, must not fail calls that another
     // member will serve when it is back.
-    const isConclusive = !this.#wasReached || lasting.length === failures.length;
+    const isConclusive = !this.wasReached || lasting.length === failures.length;
     const failure =
       lasting.find(({ code }) => code === 'cluster-changed') ??
       lasting.find(({ code }) => isConclusive || code === 'denied');
@@ -73,7 +77,7 @@ export class Members {
   }
 
   #learn({ wire, members, cluster }: Found): void {
-    this.#wasReached = true;
+    this.wasReached = true;
     this.#cluster ??= cluster ?? undefined;
     this.#trusted.add(formatAddress(wire.address));
     if (this.options.isAlone) return;

@@ -22,7 +22,7 @@ import { saysNothingOfEarlier } from '../sequences.js';
 import type { Word } from '../words.js';
 import { onAbort } from './abort.js';
 import { Call, type Kind, Packet } from './call.js';
-import type { CallOptions } from './core.js';
+import type { RequestOptions } from './core.js';
 import { cancelled, DistributedError, refusalOf } from './errors.js';
 import type { Failure, Found } from './greeting.js';
 import { Link } from './link.js';
@@ -71,6 +71,7 @@ export class Pipeline {
   #next = 0;
   #open = 0;
   #openWrites = 0;
+  #openInBackground = 0;
   #owed: (Call | 'session' | 'ping')[] = [];
   #dropped = 0;
   /** The writes whose replies count, and the sequence of the last. */
@@ -111,7 +112,7 @@ export class Pipeline {
     return this.#openWrites > 0;
   }
 
-  call(kind: Kind, words: readonly Word[], options?: CallOptions): Promise<Answer> {
+  call(kind: Kind, words: readonly Word[], options?: RequestOptions): Promise<Answer> {
     const nowMs = this.#platform.now();
     const signal = options?.signal;
     const call = new Call(kind, words, nowMs + (options?.timeoutMs ?? this.#host.timeoutMs));
@@ -124,6 +125,8 @@ export class Pipeline {
     this.#calls.push(call);
     this.#open++;
     if (call.isWrite) this.#openWrites++;
+    call.isBackground = options?.isBackground === true;
+    if (call.isBackground) this.#openInBackground++;
     if (!this.#timer || call.deadlineMs < this.#timerMs) this.#expireAt(call.deadlineMs);
     this.wake();
     return call.promise;
@@ -157,6 +160,7 @@ export class Pipeline {
 
   /** Waits for the open calls, ends the session if that can be done at once, and closes the connection. */
   async close(error: DistributedError): Promise<void> {
+    this.#timer?.keepAlive?.(true);
     if (this.#open > 0) await new Promise<void>((resolve) => this.#onIdle.push(resolve));
     if (this.#isBound && this.#session.state === 'has' && this.#node?.replies === 'OK' && this.#owed.length === 0)
       await this.call('bound', ['SESSION', 'CLOSE'], { timeoutMs: 1_000 }).catch(() => {});
@@ -182,6 +186,7 @@ export class Pipeline {
   readonly #flush = (): void => {
     this.#isAwake = false;
     this.#trim();
+    this.#timer?.keepAlive?.(this.#open > this.#openInBackground || this.#onIdle.length > 0);
     if (this.#open === 0) this.#rest();
     else if (this.#link.wire) this.#transmit();
     else this.connect();
@@ -418,11 +423,12 @@ export class Pipeline {
   #closed(call: Call): void {
     this.#open--;
     if (call.isWrite) this.#openWrites--;
+    if (call.isBackground) this.#openInBackground--;
   }
 
   /**
    * One timer serves all calls: it is set to the earliest deadline, and calls that end do not move it. It is also what
-   * keeps the process alive, so calls without a deadline have it too.
+   * keeps the process alive while someone waits (`#flush`), so calls without a deadline have it too.
    */
   #expireAt(deadlineMs: number): void {
     this.#timer?.cancel();

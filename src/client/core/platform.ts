@@ -3,6 +3,8 @@ import type { Address } from '../address.js';
 
 export interface Timer {
   cancel(): void;
+  /** Whether it keeps the process alive, as it does at first. A simulated timer has no such effect. */
+  keepAlive?(keeps: boolean): void;
 }
 
 /** An open connection of the line protocol. */

@@ -7,7 +7,7 @@ export const realPlatform = (open: Platform['open']): Platform => ({
   now: () => performance.now(),
   after(ms, callback) {
     const timer = setTimeout(callback, Math.min(Math.ceil(ms), longestTimerMs));
-    return { cancel: () => clearTimeout(timer) };
+    return { cancel: () => clearTimeout(timer), keepAlive: (keeps) => void (keeps ? timer.ref() : timer.unref()) };
   },
   defer: (callback) => process.nextTick(callback),
   random: Math.random,

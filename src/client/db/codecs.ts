@@ -38,6 +38,8 @@ export const bytesCodec: Codec<Buffer, Uint8Array> = {
 
 export const jsonCodec = <T>(): Codec<T> => ({
   encode(value) {
+    if (typeof (value as Partial<PromiseLike<unknown>> | undefined)?.then === 'function')
+      throw new TypeError('value must not be a promise; await it first');
     let text: string | undefined;
     try {
       text = JSON.stringify(value);

@@ -63,7 +63,7 @@ export class Db extends Space<string> {
     return transact(this.#engine, body, options);
   }
 
-  /** Refuses new calls, waits for those under way, and closes the connections. */
+  /** Stops the work of `withLock` and waits for it, refuses new calls, waits for those under way, and disconnects. */
   close(): Promise<void> {
     return this.#engine.close();
   }

@@ -1,7 +1,7 @@
 /** The calls that a space and a transaction have in common. */
 import { isLockKey } from '../coordination/keys.js';
 import type { CallOptions } from '../core/core.js';
-import { DistributedError } from '../core/errors.js';
+import { DistributedError, hasCode } from '../core/errors.js';
 import type { Answer } from '../core/reply.js';
 import type { Word } from '../words.js';
 import { checkInteger, checkOptions, checkString, checkTtl, wrong } from './arguments.js';
@@ -69,6 +69,7 @@ export class Keys<T, In = T> {
   set(key: string, value: In, options?: SetOptions): Promise<boolean> {
     const words = ['SET', this.#key(key), this.#codec.encode(value)];
     if (options !== undefined) {
+      refuseFence(options);
       checkOptions('set', options, 'ttlMs', 'ifAbsent');
       if (options.ttlMs !== undefined) words.push('PX', String(checkTtl(options.ttlMs)));
       if (isSet('ifAbsent', options.ifAbsent)) words.push('NX');
@@ -78,6 +79,7 @@ export class Keys<T, In = T> {
 
   /** Deletes a key. Resolves with whether it existed. */
   delete(key: string, options?: CallOptions): Promise<boolean> {
+    refuseFence(options);
     checkOptions('delete', options);
     return this.#then(this.#target.write(['DEL', this.#key(key)], options), (count) => count === 1);
   }
@@ -87,7 +89,7 @@ export class Keys<T, In = T> {
     const words = ['INCR', this.#key(key), String(checkInteger('by', by, Number.MIN_SAFE_INTEGER))];
     checkOptions('increment', options, 'ttlMs');
     if (options?.ttlMs !== undefined) words.push('PX', String(checkTtl(options.ttlMs)));
-    return this.#then(this.#target.write(words, options), (sum) => {
+    return this.#then(this.#target.write(words, options).catch(naming(this.#key(key))), (sum) => {
       if (typeof sum === 'number') return sum;
       const message = `${JSON.stringify(key)} was incremented to ${sum}, which a number cannot hold; read it with get`;
       throw new DistributedError('bad-value', message, { definite: false });
@@ -138,6 +140,20 @@ export class Keys<T, In = T> {
 }
 
 const isOk = (answer: Answer): boolean => answer === true;
+
+/** A space handles `fence` itself, so only the calls of a transaction come here with one. */
+function refuseFence(options: unknown): void {
+  if ('fence' in Object(options))
+    throw new TypeError("a call in a transaction has no option 'fence'; use transaction(fn, { fence })");
+}
+
+/** Throws the error of an INCR again. A node's refusal of the value does not say which key has it. */
+export const naming =
+  (key: string) =>
+  (error: unknown): never => {
+    if (!hasCode(error, 'not-an-integer', 'overflow')) throw error;
+    throw new DistributedError(error.code, `${JSON.stringify(key)}: ${error.message}`, { definite: error.definite });
+  };
 
 export function isSet(name: string, flag: unknown): boolean {
   if (flag !== undefined && typeof flag !== 'boolean') throw wrong(name, 'true or false', flag);

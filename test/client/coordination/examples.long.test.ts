@@ -54,6 +54,10 @@ it('leader election: the next one leads after the leader has ended or crashed', 
   bob.signal('SIGKILL');
   await prints(cy, 'cy leads');
   await prints(cy, 'leader: cy');
+  cy.signal('SIGSTOP');
+  await prints(start('leader-election', 'di'), 'di leads');
+  cy.signal('SIGCONT');
+  await prints(cy, 'cy no longer leads');
 });
 
 it('feature flags: a running program sees a new flag', async () => {
@@ -96,4 +100,22 @@ it('the program at the top of docs/coordination.md runs', async () => {
   expect(await node.ask('GET report')).toBe('"false"');
   await node.ask('DEL config/theme');
   await prints(run, 'delete config/theme undefined ');
+});
+
+it('a job that loses its lock in an outage exits without close', async () => {
+  const folder = temporaryFolder();
+  onTestFinished(() => removeFolder(folder));
+  const program = join(folder, 'job.mjs');
+  const source = `
+    import { setTimeout as sleep } from 'node:timers/promises';
+    import { connect } from '${pathToFileURL(join(root, 'dist/client/client.js'))}';
+    const work = ({ signal }) => (console.log('working'), sleep(600_000, 0, { signal }));
+    await connect('${addresses()}').withLock('job', { ttlMs: 3_000 }, work).catch(({ code }) => console.log(code));`;
+  writeFileSync(program, source);
+  const run = new Program([], { program });
+  onTestFinished(() => run.signal('SIGKILL'));
+  await prints(run, 'working');
+  onTestFinished(async () => void (await Promise.all(cluster.nodes.map((node) => node.start(60_000)))));
+  await Promise.all(cluster.nodes.map((node) => node.kill()));
+  expect(await output(run)).toBe('working\nlock-lost\n');
 });

@@ -66,7 +66,7 @@ describe('a watch', () => {
       await cluster.sleep(100);
       expect(watches.map(({ items }) => items.map(({ key }) => key.at(-1)).join(''))).toEqual([
         ...['012345', '12345', '2345', '345', '45', '5'],
-        ...['T', ''],
+        ...['T', '012345'],
       ]);
       expect(polling.size).toBe(1);
       expect(packets.findLast((packet) => packet.includes('CHANGES'))!.match(/CHANGES/g)).toHaveLength(1);

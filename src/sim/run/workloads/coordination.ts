@@ -59,20 +59,22 @@ export class Coordination {
 
   async #run(): Promise<void> {
     const { stage } = this.#works;
-    const [reader, ...writers] = Array.from({ length: contenders + 1 }, () => stage.cluster.db());
+    // Faults may keep the reader from its first node for longer than any deadline.
+    const reader = stage.cluster.db({ timeoutMs: Number.POSITIVE_INFINITY });
+    const writers = Array.from({ length: contenders }, () => stage.cluster.db());
     const fail = (error: Error): void => stage.fail(error);
-    this.#watch(reader!).catch(fail);
+    this.#watch(reader).catch(fail);
     const [mirror] = await Promise.all([
-      reader!.mirror(prefix, { timeoutMs: Number.POSITIVE_INFINITY }).then((mirror) => {
+      reader.mirror(prefix).then((mirror) => {
         this.#checkMirror(mirror).catch(fail);
         return mirror;
       }),
       ...writers.map((db) => this.#contend(db)),
     ]);
     this.#checkWrites();
-    await this.#converge(reader!, mirror);
+    await this.#converge(reader, mirror);
     this.#stop.abort();
-    await Promise.all([reader!, ...writers].map((db) => db.close()));
+    await Promise.all([reader, ...writers].map((db) => db.close()));
   }
 
   #sleep(minMs: number, maxMs: number): Promise<void> {
