@@ -92,7 +92,7 @@ export class Client {
       throw new TypeError(`the time-out of replies is a number of milliseconds above 0, not ${String(replyTimeoutMs)}`);
     if (Number.isNaN(Number(timeoutMs)))
       throw new TypeError(`the time-out of the connection is a number of milliseconds, not ${String(timeoutMs)}`);
-    return new Client(await Connection.open(toAddress(address), timeoutMs), replyTimeoutMs);
+    return new Client(await Connection.open(toAddress(address), timeoutMs, timeoutMs), replyTimeoutMs);
   }
 
   /** A client on a stream that leads to a node already, instead of a socket of its own. */

@@ -6,7 +6,7 @@ import type { Duplex } from 'node:stream';
 import { setImmediate } from 'node:timers';
 import { type Address, formatAddress } from './address.js';
 import { LineSplitter } from './lines.js';
-import { type Login, loginFor } from './login.js';
+import { type Login, loginFor, loginMs } from './login.js';
 import { dial } from './tls.js';
 import { encodeLine } from './words.js';
 
@@ -44,10 +44,10 @@ export class Connection {
   heardMs = performance.now();
 
   /** Connects, and logs in if the address or the process has a user. Rejects with an Error that gives the reason. */
-  static async open(address: Address, timeoutMs: number): Promise<Connection> {
+  static async open(address: Address, timeoutMs: number, loginTimeoutMs = loginMs): Promise<Connection> {
     const login = loginFor(address);
     const connection = await Connection.dial(address, timeoutMs);
-    if (login) await connection.#logIn(login, timeoutMs);
+    if (login) await connection.#logIn(login, Math.max(timeoutMs, loginTimeoutMs));
     return connection;
   }
 

@@ -31,3 +31,6 @@ export function loginOf(fields: Pick<Address, 'user' | 'password' | 'token'>, ow
   if (user !== undefined && password !== undefined) return { user, password };
   throw new TypeError(`${owner} has no ${user === undefined ? 'user' : 'password'}`);
 }
+
+/** How long a client waits for a log-in: the check of a password is slow by design, and more so on a busy node. */
+export const loginMs = 10_000;

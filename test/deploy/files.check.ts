@@ -135,11 +135,7 @@ describe('deploy/', () => {
 
     const add = execs[0]!('distributed user add app --keys app:'.split(' '), 'a password\n');
     expect(await add.exited, add.log).toBe(0);
-    // The CLI waits 2 s for a log-in, and a busy machine needs longer to check a password. A token costs no such time.
-    const token = execs[0]!('distributed user token app'.split(' '));
-    expect(await token.exited, token.log).toBe(0);
-    const secret = token.stdout.trim().slice('app:'.length);
-    const login = { ...networkOf(addressOf(0), join(folder, 'hosts')), DISTRIBUTED_PASSWORD: secret };
+    const login = { ...networkOf(addressOf(0), join(folder, 'hosts')), DISTRIBUTED_PASSWORD: 'a password' };
     const cli = documented('Docker Compose')[1]!.split('\n')[2]!.replace('8080', String(ports[0]));
     expect(await shell(cli, { ...place, env: { ...place.env, ...login } }, 'SET app:a b\n')).toBe('OK\n');
   });

@@ -1,5 +1,6 @@
 /** Tries addresses in order until a node answers that knows a leader. */
 import { type Address, formatAddress } from '../address.js';
+import { loginMs } from '../login.js';
 import { type Failure, type Found, type Greeting, greet } from './greeting.js';
 import type { Platform, Timer, Wire } from './platform.js';
 
@@ -80,8 +81,9 @@ export class Search {
       this.#close(wire);
       this.#failed(failure, position);
     };
-    const text = `${formatAddress(address)}: no answer within ${greetMs} ms`;
-    const timer = platform.after(greetMs, () => fail({ address, text }));
+    const limitMs = this.#options.login ? loginMs : greetMs;
+    const text = `${formatAddress(address)}: no answer within ${limitMs} ms`;
+    const timer = platform.after(limitMs, () => fail({ address, text }));
     this.#wires.set(wire, timer);
     greet(wire, this.#options, (result) => {
       timer.cancel();
