@@ -46,6 +46,7 @@ class Segment {
 const SEGMENT_ENTRY: u32 = 16;
 /** A segment has this many bytes, or a sixteenth of a small ring, or those of one large change. */
 const SEGMENT_BYTES: u32 = 4096;
+const CACHE_LINE: u32 = 64;
 
 @unmanaged
 export class Ring {
@@ -141,7 +142,15 @@ function openSegment(bytes: u32, revision: u64): bool {
   segment.start = ring.at;
   ring.limit = ring.at + size;
   while (ring.lapSegments != 0 && segmentAt(0).start < ring.limit) dropSegment();
+  touchSegment();
   return true;
+}
+
+/** Brings the new segment into the cache, so that its misses overlap instead of stalling each write (touch.ts). */
+function touchSegment(): void {
+  let sum: u32 = 0;
+  for (let at = ring.at, end = at + ring.segmentBytes; at < end; at += CACHE_LINE) sum += load<u32>(at);
+  store<u32>(ring.at, sum);
 }
 
 /** Drops the oldest segment, which is of the previous lap. */
