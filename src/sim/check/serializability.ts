@@ -11,7 +11,7 @@
  *     ww   T1 appended the value just before the one that T2 appended
  *     wr   T2 read a list that ends with a value from T1
  *     rw   T1 read a list that lacks the next value, which T2 appended
- *     rt   T1 had ended before T2 began (real time)
+ *     rt   T1 had ended before T2 began (real time), or was sent before it in one pipeline
  *
  * A history is strictly serializable only if this graph has no cycle. The name of an anomaly depends on the edges of
  * the cycle, as in the literature: G0 (only ww), G1c (also wr), G-single (also one rw: read skew) and G2 (several rw:
@@ -46,6 +46,8 @@ export interface Transaction {
   /** The time at which the outcome was known; undefined if it never was. */
   readonly returned: number | undefined;
   readonly outcome: 'committed' | 'aborted' | 'unknown';
+  /** The last committed transaction that was sent before this one in the same pipeline. */
+  readonly follows?: Transaction | undefined;
 }
 
 type Kind = 'ww' | 'wr' | 'rw' | 'rt';
@@ -107,6 +109,8 @@ class Judge {
     this.#dropUnseen();
     this.#addDependencies();
     this.#addRealTime();
+    for (const later of this.#vertices.keys())
+      if (later.follows) this.#link(later.follows, later, 'rt', 'was sent before the next one, on its connection');
     for (const component of components([...this.#vertices.values()])) this.#judgeComponent(component);
   }
 

@@ -24,6 +24,7 @@ import { Freshness } from './workloads/freshness.js';
 import { Lists } from './workloads/lists.js';
 import { Registers } from './workloads/registers.js';
 import { Retries } from './workloads/retries.js';
+import { Scripts } from './workloads/scripts.js';
 import { Singles } from './workloads/singles.js';
 import { textOf, type Works } from './workloads/worker.js';
 
@@ -82,6 +83,7 @@ class Run {
   readonly #coordination: Coordination;
   readonly #registers: Registers;
   readonly #lists: Lists;
+  readonly #scripts: Scripts;
   readonly #singles: Singles;
   readonly #deadlines: Deadlines;
   readonly #retries: Retries;
@@ -125,6 +127,7 @@ class Run {
     this.#coordination = new Coordination(this.#works, !plan.faults.some(({ kind }) => kind === 'clock drifts'));
     this.#registers = new Registers(this.#works);
     this.#lists = new Lists(this.#works);
+    this.#scripts = new Scripts(this.#works, this.#lists);
     this.#singles = new Singles(this.#works);
     this.#deadlines = new Deadlines(this.#works);
     this.#retries = new Retries(this.#works);
@@ -138,6 +141,7 @@ class Run {
     await this.#begin();
     this.#registers.start(clients + 1);
     this.#lists.start(clients + 1);
+    this.#scripts.start(clients + 1);
     this.#singles.start(clients);
     // The store in JavaScript has no changes to watch.
     if (!this.#plan.stores.includes('js')) this.#coordination.start();
@@ -343,6 +347,7 @@ class Run {
     for (const workload of [this.#registers, this.#singles, this.#retries, this.#calls])
       for (const [key, value] of await this.#read(workload.keys)) workload.final(key, value);
     this.#registers.judge();
+    this.#scripts.endSequenced();
     this.#lists.judge(await this.#read(this.#lists.keys));
   }
 
@@ -378,6 +383,7 @@ class Run {
         ...this.#coordination.counts,
         ...this.#deadlines.counts,
         ...this.#lists.outcomes,
+        ...this.#scripts.counts,
         ...this.#retries.outcomes,
         ...this.#calls.counts,
         ...this.#raft.counts,

@@ -38,6 +38,14 @@ describe('a history of transactions', () => {
     expect(anomaly(history, lists({ x: [1, 2], y: [2, 1] }))).toBe('G0');
   });
 
+  it('in which a request overtakes an earlier one of its pipeline is refused', () => {
+    const first = txn([append('x', 1)]);
+    const second = txn([append('x', 2)], { follows: first });
+    expect(anomaly([first, second], lists({ x: [1, 2] }))).toBe('none');
+    expect(anomaly([first, second], lists({ x: [2, 1] }))).toBe('G0-realtime');
+    expect(anomaly([first, txn([read('x')], { follows: first })], lists({ x: [1] }))).toBe('G-single-realtime');
+  });
+
   it('with a read of an aborted write is G1a', () => {
     const history = [txn([append('x', 1)], { outcome: 'aborted' }), txn([read('x', 1)])];
     expect(anomaly(history)).toBe('G1a');

@@ -1,46 +1,19 @@
 /**
- * Workload: transactions that read lists and append to them, and single commands on the same lists. Some transactions
- * are those of Redis: WATCH and MULTI, and scripts. All are checked together for strict serializability.
+ * Workload: transactions that read lists and append to them, and single commands on the same lists. scripts.ts adds
+ * scripts and the transactions of Redis. All are checked together for strict serializability.
  */
-import { sha1 } from '../../../env/sha1.js';
 import { checkSerializable, type Step, type Transaction } from '../../check/serializability.js';
 import { Violation } from '../../check/violation.js';
 import type { SimClient } from '../../client.js';
 import { outcomeOf, tally, textOf, type Works, work } from './worker.js';
 
 const keysAtOnce = 4;
-/** Clients that use MULTI and scripts. */
-const execClients = 2;
-/**
- * Appends a value to each list, and returns the lists before and after that. Has no space, so it is one word. For some
- * values it counts enough steps for a medium or a long script, which run on threads.
- */
-const script = `
-local\tlists={}
-local\tfunction\tread(key)lists[#lists+1]=redis.call('GET',key)or''end
-for\ti,key\tin\tipairs(KEYS)do\tread(key)redis.call('APPEND',key,','..ARGV[i])end
-for\t_,key\tin\tipairs(KEYS)do\tread(key)end
-if\tARGV[1]%8==0\tthen\tfor\t_=1,ARGV[1]%64==0\tand\t17\tor\t1\tdo\tstring.rep('x',5e6)end\tend
-return\tlists`;
-const digest = sha1(script);
 /** The approximate length at which another list takes the place of a list. */
 const valuesOfKey = 40;
 
 /** A list is stored as text: its values, separated by commas. APPEND leaves one at the beginning. */
-const parse = (text: string | null): number[] => (text ?? '').split(',').filter(Boolean).map(Number);
-const format = (list: readonly number[]): string => list.join(',');
-
-type Append = Step & { readonly kind: 'append' };
-
-/** The steps of a transaction whose replies show each list before an append, and all of them at the end. */
-function aroundAppends(appends: readonly Append[], replies: readonly string[]): Step[] {
-  const lists = replies.filter((reply) => !reply.startsWith('(integer)')).map((reply) => parse(textOf(reply)!));
-  const read = ({ key }: Append, i: number): Step => ({ kind: 'read', key, list: lists[i]! });
-  return [
-    ...appends.flatMap((append, i) => [read(append, i), append]),
-    ...appends.map((append, i) => read(append, appends.length + i)),
-  ];
-}
+export const parse = (text: string | null): number[] => (text ?? '').split(',').filter(Boolean).map(Number);
+export const format = (list: readonly number[]): string => list.join(',');
 
 interface Under {
   readonly id: number;
@@ -57,7 +30,7 @@ interface Under {
 
 export class Lists {
   readonly history: Transaction[] = [];
-  readonly outcomes = { commits: 0, conflicts: 0, snapshots: 0, ranges: 0, execs: 0, scripts: 0, 'watch conflicts': 0 };
+  readonly outcomes = { commits: 0, conflicts: 0, snapshots: 0, ranges: 0 };
   readonly #works: Works;
   readonly #slots = Array.from({ length: keysAtOnce }, () => ({ generation: 0, values: 0 }));
   #values = 0;
@@ -76,27 +49,16 @@ export class Lists {
         else this.#append(id, client, done);
       });
     }
-    for (let id = clients; id < clients + execClients; id++) {
-      work(
-        this.#works,
-        (client, done) => {
-          const dice = this.#works.random.float();
-          if (dice < 0.35) this.#watched(id, client, done);
-          else if (dice < 0.7) this.#queued(id, client, done);
-          else this.#script(id, client, done);
-        },
-        'resp',
-      );
-    }
   }
 
-  #key(): string {
+  /** Picks one of the lists that are in use. */
+  key(): string {
     const number = this.#works.random.integer(0, keysAtOnce - 1);
     return `list-${number}-${this.#slots[number]!.generation}`;
   }
 
   /** Returns a new value to append to a list. */
-  #value(key: string): number {
+  value(key: string): number {
     const slot = this.#slots[Number(key.split('-')[1])]!;
     if (++slot.values > valuesOfKey) {
       slot.values = 0;
@@ -120,27 +82,11 @@ export class Lists {
     this.history.push({ client: id, steps: [...steps], invoked, began, returned, outcome });
   }
 
-  /**
-   * Records a transaction that was sent at once. `happened`: its steps, if the reply shows them. `possible`: its steps
-   * if it is not known whether it happened.
-   */
-  #settle(
-    { id, invoked, reply }: { id: number; invoked: number; reply: string | undefined },
-    possible: readonly Step[],
-    happened: readonly Step[] | undefined,
-  ): void {
-    const outcome = tally(this.#works.counts, reply);
-    const appends = possible.filter(({ kind }) => kind === 'append');
-    const steps = outcome === 'unknown' ? possible : appends;
-    const known = outcome === 'unknown' ? 'unknown' : 'aborted';
-    this.#record(id, invoked, Number.POSITIVE_INFINITY, happened ?? steps, happened ? 'committed' : known);
-  }
-
   // Transactions of several commands
 
   #transaction(id: number, client: SimClient, done: () => void): void {
     const { random, stage } = this.#works;
-    const keys = Array.from({ length: random.integer(1, 4) }, () => this.#key());
+    const keys = Array.from({ length: random.integer(1, 4) }, () => this.key());
     const under: Under = {
       id,
       client,
@@ -220,7 +166,7 @@ export class Lists {
         this.#step(under, position + 1);
         return;
       }
-      const value = this.#value(key);
+      const value = this.value(key);
       under.client.send(`SET ${key} ${format([...list, value])}`, (set) => {
         if (set !== 'OK') {
           this.#abandon(under, set);
@@ -272,7 +218,7 @@ export class Lists {
 
   /** Reads several lists in a read-only transaction. */
   #snapshot(id: number, client: SimClient, done: () => void): void {
-    const keys = [...new Set(Array.from({ length: 4 }, () => this.#key()))];
+    const keys = [...new Set(Array.from({ length: 4 }, () => this.key()))];
     const invoked = this.#now;
     let began = Number.POSITIVE_INFINITY;
     const steps: Step[] = [];
@@ -301,7 +247,7 @@ export class Lists {
   // Single commands
 
   #read(id: number, client: SimClient, done: () => void): void {
-    const key = this.#key();
+    const key = this.key();
     const invoked = this.#now;
     client.send(`GET ${key}`, (reply) => {
       tally(this.#works.counts, reply);
@@ -314,7 +260,7 @@ export class Lists {
 
   /** Appends with a single command: CAS takes effect only if the list has not changed since the read. */
   #append(id: number, client: SimClient, done: () => void): void {
-    const key = this.#key();
+    const key = this.key();
     client.send(`GET ${key}`, (reply) => {
       const text = textOf(reply);
       if (text === undefined) {
@@ -323,7 +269,7 @@ export class Lists {
         return;
       }
       const list = parse(text);
-      const value = this.#value(key);
+      const value = this.value(key);
       const next = format([...list, value]);
       const invoked = this.#now;
       const steps: Step[] = [
@@ -331,89 +277,11 @@ export class Lists {
         { kind: 'append', key, value },
       ];
       client.send(text === null ? `SET ${key} ${next} NX` : `CAS ${key} ${text} ${next}`, (answer) => {
-        this.#settle({ id, invoked, reply: answer }, steps, answer === 'OK' ? steps : undefined);
+        const isUnknown = tally(this.#works.counts, answer) === 'unknown';
+        const outcome = answer === 'OK' ? 'committed' : isUnknown ? 'unknown' : 'aborted';
+        this.#record(id, invoked, Number.POSITIVE_INFINITY, outcome === 'aborted' ? steps.slice(1) : steps, outcome);
         done();
       });
-    });
-  }
-
-  // MULTI
-
-  /** Reads two lists after WATCH. EXEC takes effect only if both are still the same then. */
-  #watched(id: number, client: SimClient, done: () => void): void {
-    const [from, to] = [this.#key(), this.#key()];
-    const texts: (string | null | undefined)[] = [];
-    client.send(`WATCH ${from} ${to}`, () => {});
-    client.send(`GET ${from}`, (reply) => texts.push(textOf(reply)));
-    client.send(`GET ${to}`, (reply) => {
-      const [first, second] = [...texts, textOf(reply)];
-      if (first === undefined || second === undefined) {
-        tally(this.#works.counts, reply);
-        client.close();
-        done();
-        return;
-      }
-      const value = this.#value(to);
-      const list = parse(second);
-      const steps: Step[] = [
-        { kind: 'read', key: from, list: parse(first) },
-        { kind: 'read', key: to, list },
-        { kind: 'append', key: to, value },
-      ];
-      this.#exec(id, client, [`SET ${to} ${format([...list, value])}`], () => steps, done, steps);
-    });
-  }
-
-  /** Appends for a transaction to one to three lists. */
-  #appends(): readonly Append[] {
-    const keys = [...new Set([this.#key(), this.#key(), this.#key()])];
-    return keys.map((key) => ({ kind: 'append', key, value: this.#value(key) }));
-  }
-
-  /** Reads and appends without WATCH. The replies in EXEC show the lists of its place among all transactions. */
-  #queued(id: number, client: SimClient, done: () => void): void {
-    const appends = this.#appends();
-    const lines = [
-      ...appends.flatMap(({ key, value }) => [`GET ${key}`, `APPEND ${key} ,${value}`]),
-      ...appends.map(({ key }) => `GET ${key}`),
-    ];
-    this.#exec(id, client, lines, (replies) => aroundAppends(appends, replies), done, appends);
-  }
-
-  /** The same as a script, by its digest, or whole if no node knows that. */
-  #script(id: number, client: SimClient, done: () => void): void {
-    const invoked = this.#now;
-    const appends = this.#appends();
-    const words = [appends.length, ...appends.map(({ key }) => key), ...appends.map(({ value }) => value)].join(' ');
-    const settle = (reply: string | undefined): void => {
-      const lists = reply?.startsWith('[') ? (JSON.parse(reply) as string[]) : undefined;
-      if (lists) this.outcomes.scripts++;
-      this.#settle({ id, invoked, reply }, appends, lists && aroundAppends(appends, lists));
-      done();
-    };
-    client.send(`EVALSHA ${digest} ${words}`, (reply) => {
-      if (reply?.startsWith('ERR NOSCRIPT')) client.send(`EVAL ${script} ${words}`, settle);
-      else settle(reply);
-    });
-  }
-
-  /** Sends commands as one transaction. `possible` are its steps if it is not known whether it happened. */
-  #exec(
-    id: number,
-    client: SimClient,
-    lines: readonly string[],
-    stepsOf: (replies: readonly string[]) => readonly Step[],
-    done: () => void,
-    possible: readonly Step[],
-  ): void {
-    const invoked = this.#now;
-    for (const line of ['MULTI', ...lines]) client.send(line, () => {});
-    client.send('EXEC', (reply) => {
-      const replies = reply?.startsWith('[') ? (JSON.parse(reply) as string[]) : undefined;
-      if (replies) this.outcomes.execs++;
-      else if (reply === '(nil)') this.outcomes['watch conflicts']++;
-      this.#settle({ id, invoked, reply }, possible, replies && stepsOf(replies));
-      done();
     });
   }
 

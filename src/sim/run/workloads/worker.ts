@@ -30,16 +30,19 @@ export function outcomeOf(reply: string | undefined): 'acknowledged' | 'refused'
   return reply.startsWith('ERR') ? 'refused' : 'acknowledged';
 }
 
-/** Starts a client: calls `burst` again and again, with an open connection. `burst` calls `done` at its end. */
+/**
+ * Starts a client: calls `burst` again and again, with an open connection. `burst` calls `done` at its end. Only nodes
+ * with the kernel speak RESP and know the commands of Redis.
+ */
 export function work(
   works: Works,
   burst: (client: SimClient, done: () => void) => void,
   speech: Speech = 'line',
   restMs = works.restMs,
+  needsKernel = speech === 'resp',
 ): void {
   const { stage, random } = works;
-  // Only the kernel speaks RESP.
-  const nodes = stage.nodes.filter(({ store }) => speech === 'line' || store !== 'js');
+  const nodes = stage.nodes.filter(({ store }) => !needsKernel || store !== 'js');
   if (nodes.length === 0) return;
   const { timers } = stage.cluster.clients;
   let client: SimClient | undefined;
