@@ -12,6 +12,7 @@ import type { Address } from '../client/address.js';
 import { Connection, type Round } from './connection.js';
 import { OpenLoop, pace } from './open-loop.js';
 import { type LoadProtocol, requestOf } from './protocols/protocol.js';
+import { type LoadScript, scriptLoad, scriptRequest } from './scripts.js';
 import { type Histogram, Sequence } from './statistics.js';
 import { Tally } from './tally.js';
 import { Values } from './workload.js';
@@ -28,6 +29,8 @@ export interface LoadOptions {
   readonly rate?: number;
   /** Share of GETs, 0 … 1; the rest are SETs. */
   readonly readRatio: number;
+  /** A script that each request runs, in place of GETs and SETs. Needs RESP. */
+  readonly script?: LoadScript;
   readonly seconds: number;
   readonly valueSize: number;
   readonly keys: number;
@@ -51,7 +54,7 @@ const DRAIN_MS = 5_000;
 
 /** Creates rounds with random keys. All connections cycle through the same list, each from its own starting point. */
 function makeRounds(options: LoadOptions): Round[] {
-  const { pipeline, valueSize, keys, readRatio } = options;
+  const { pipeline, valueSize, keys, readRatio, script } = options;
   const values = new Values(valueSize, 12);
   const each = requestFor(options, 0, values.next()).length;
   const count = Math.max(16, Math.min(MAX_ROUNDS, Math.floor(REQUEST_BYTES / (each * pipeline))));
@@ -63,7 +66,8 @@ function makeRounds(options: LoadOptions): Round[] {
       const key = sequence.below(keys);
       const isGet = sequence.below(1_000_000) < readRatio * 1_000_000;
       if (isGet) gets++;
-      requests.push(requestFor(options, key, isGet ? undefined : values.next()));
+      const value = isGet ? undefined : values.next();
+      requests.push(script ? scriptRequest(script, keys, value) : requestFor(options, key, value));
     }
     return { bytes: Buffer.concat(requests), count: pipeline, gets };
   });
@@ -105,6 +109,10 @@ export async function runLoad(options: LoadOptions, ready?: () => Promise<void>)
   const tally = new Tally();
   const connections = await openConnections(options, tally);
   if (options.preload) await preload(connections[0]!, options);
+  if (options.script) {
+    const loads = [{ bytes: scriptLoad(options.script), count: 1, gets: 0 }];
+    await connections[0]!.run(() => loads.pop());
+  }
   const rounds = makeRounds(options);
   await ready?.();
   const sources = connections.map((_, i) => {

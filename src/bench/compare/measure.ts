@@ -82,9 +82,11 @@ async function measure(
   if (isNew) await warmUp(server, service, options);
   const load = loadOf(server, service, work, options);
   const endBackground = work.beside && (await startBackground(work.beside, load));
-  const preload = work.command === 'GET' && isFirstRound;
+  const preload = (work.command === 'GET' || work.command === 'script of 100,000 GETs') && isFirstRound;
+  // The warm-up of a new server runs no script.
+  const warmupSeconds = load.script && isFirstRound ? options.seconds : load.warmupSeconds;
   let before: number | undefined;
-  const result = await runLoadProcesses({ ...load, preload }, options.loadProcesses, () => {
+  const result = await runLoadProcesses({ ...load, preload, warmupSeconds }, options.loadProcesses, () => {
     before = cpuMicros(service.pids);
   });
   const after = cpuMicros(service.pids);
@@ -93,7 +95,7 @@ async function measure(
   await new Promise((resolve) => setTimeout(resolve, REST_MS));
   const commands = result.sent.sets + result.sent.gets - (preload ? load.keys : 0);
   return {
-    perSecond: Math.round(result.operations / result.seconds),
+    perSecond: Math.round((result.operations / result.seconds) * 10) / 10,
     latencies: result.latencies,
     errors: result.errors,
     firstErrors: result.firstErrors,
@@ -108,19 +110,21 @@ async function measure(
 }
 
 /** Starts the other clients, and resolves when all of them are connected. Returns a function that ends them. */
-function startBackground({ clients, pipeline }: BackgroundLoad, load: LoadOptions): Promise<() => void> {
+function startBackground({ clients, pipeline, script }: BackgroundLoad, load: LoadOptions): Promise<() => void> {
   const { rate: _, ...closedLoop } = load;
   return startLoad({
     ...closedLoop,
     clients,
     pipeline: Math.max(1, pipeline),
     ...(pipeline === 0 ? { rate: NEARLY_NEVER } : {}),
+    ...(script ? { script } : {}),
     seconds: BACKGROUND_SECONDS,
   });
 }
 
 function loadOf(server: ServiceName, { targets }: Service, work: Work, options: MeasureOptions): LoadOptions {
   const { clients, pipeline = 1, valueSize = DEFAULT_VALUE, rate, protocol = protocolOf(server), command } = work;
+  const keys = Math.max(1, Math.min(MAX_KEYS, Math.floor(MAX_DATA / valueSize)));
   return {
     targets,
     protocol: server === 'etcd' ? 'grpc' : protocol,
@@ -129,7 +133,8 @@ function loadOf(server: ServiceName, { targets }: Service, work: Work, options: 
     valueSize,
     ...(rate === undefined ? {} : { rate }),
     readRatio: command === 'GET' ? 1 : 0,
-    keys: Math.max(1, Math.min(MAX_KEYS, Math.floor(MAX_DATA / valueSize))),
+    ...(command === 'GET' || command === 'SET' ? {} : { script: command }),
+    keys: command === 'script of 100,000 GETs' ? 100_000 : keys,
     seconds: options.seconds,
     warmupSeconds: WARM_UP_SECONDS,
     preload: false,

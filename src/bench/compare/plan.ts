@@ -3,10 +3,11 @@
  * numbers; each other section varies one thing, and can be chosen by its name.
  */
 import type { LoadProtocol } from '../protocols/protocol.js';
+import type { LoadScript } from '../scripts.js';
 import type { ServiceName } from './fleet.js';
 
 export interface Work {
-  readonly command: 'SET' | 'GET';
+  readonly command: 'SET' | 'GET' | LoadScript;
   readonly clients: number;
   /** Requests under way on each connection. */
   readonly pipeline?: number;
@@ -22,8 +23,10 @@ export interface Work {
 export interface BackgroundLoad {
   readonly name: string;
   readonly clients: number;
-  /** SETs under way on each connection; 0: the connections are idle. */
+  /** Requests under way on each connection; 0: the connections are idle. */
   readonly pipeline: number;
+  /** Default: the requests are SETs. */
+  readonly script?: LoadScript;
 }
 
 export interface Row {
@@ -63,11 +66,36 @@ const backgroundLoads: readonly (BackgroundLoad | undefined)[] = [
   { name: '200 clients that flood', clients: 200, pipeline: 1_000 },
 ];
 
+const scriptLoad: BackgroundLoad = {
+  name: '50 clients of scripts',
+  clients: 50,
+  pipeline: 1,
+  script: 'counter script',
+};
+
+const scriptWorks: readonly Work[] = [
+  { command: 'counter script', clients: 1 },
+  { command: 'counter script', clients: 1, pipeline: 100 },
+  { command: 'counter script', clients: 50 },
+  { command: 'script of 100,000 GETs', clients: 1 },
+  { command: 'SET', clients: 10, rate: 1_000 },
+  { command: 'SET', clients: 10, rate: 1_000, beside: scriptLoad },
+];
+
 export const sections: readonly Section[] = [
   {
     name: 'table',
     title: 'Beside etcd and Redis',
     rows: works.map(([work, servers], i) => ({ name: String(i + 1), work, servers })),
+  },
+  {
+    name: 'scripts',
+    title: 'Scripts, and SET beside them',
+    rows: scriptWorks.map((work, i) => ({
+      name: `scripts-${i}`,
+      work: { ...work, protocol: 'resp' },
+      servers: ['three', 'redisDisk'],
+    })),
   },
   {
     name: 'connections',
@@ -167,7 +195,7 @@ export function workText({
   protocol,
   beside,
 }: Work): string {
-  const parts = [command, `${clients.toLocaleString('en')} ${clients === 1 ? 'client' : 'clients'}`];
+  const parts: string[] = [command, `${clients.toLocaleString('en')} ${clients === 1 ? 'client' : 'clients'}`];
   if (pipeline > 1) parts.push(`${pipeline} pipelined`);
   if (valueSize !== DEFAULT_VALUE) parts.push(bytesText(valueSize));
   if (rate !== undefined) parts.push(`${rate.toLocaleString('en')}/s`);
