@@ -101,8 +101,9 @@ function switchSetting(name: string, args: readonly Value[], at: number): Value 
   return word === 'on';
 }
 
-function setter(name: string, values: Value[]): LuaFunction {
+function setter(name: keyof Settings, settings: () => Settings): LuaFunction {
   return (...args) => {
+    const values: Value[] = settings()[name];
     if (args.length > values.length) throw new BadArgument(values.length + 1, 'found too many arguments');
     for (const [i, old] of values.entries())
       if (args[i] !== undefined)
@@ -116,15 +117,20 @@ function single(args: readonly Value[]): readonly Value[] {
   return args;
 }
 
-export function jsonLibrary(machine: Machine): LuaTable {
-  machine.step(400);
-  const settings = newSettings();
-  const { decode_max_depth: depth, decode_invalid_numbers: isLax } = settings;
+export function jsonLibrary(machine: Machine, settings = machine.perRun(newSettings)): LuaTable {
+  const names = Object.keys(newSettings()) as (keyof Settings)[];
   return LuaTable.from({
-    ...Object.fromEntries(Object.entries(settings).map(([name, values]) => [name, setter(name, values)])),
-    encode: (...args) => [encode(single(args)[0], machine, settings, 1)],
-    decode: (...args) => [new JsonReader(textAt(single(args), 1), machine, depth[0], !isLax[0]).read()],
-    new: () => [jsonLibrary(machine)],
+    ...Object.fromEntries(names.map((name) => [name, setter(name, settings)])),
+    encode: (...args) => [encode(single(args)[0], machine, settings(), 1)],
+    decode: (...args) => {
+      const { decode_max_depth: depth, decode_invalid_numbers: isLax } = settings();
+      return [new JsonReader(textAt(single(args), 1), machine, depth[0], !isLax[0]).read()];
+    },
+    new: () => {
+      machine.step(400);
+      const own = newSettings();
+      return [jsonLibrary(machine, () => own)];
+    },
     null: null,
     _NAME: 'cjson',
     _VERSION: '2.1.0',

@@ -153,7 +153,7 @@ const plainFunctions: Functions = {
 };
 
 function metaFunctions(machine: Machine): Functions {
-  const addresses = new Map<Value, string>([[null, '(nil)']]);
+  const addressesOfRun = machine.perRun(() => new Map<Value, string>([[null, '(nil)']]));
   return {
     tostring: (...args) => {
       const value = valueAt(args, 1);
@@ -161,6 +161,7 @@ function metaFunctions(machine: Machine): Functions {
       const handler = value instanceof LuaTable ? value.meta?.get('__tostring') : undefined;
       if (handler !== undefined) return [machine.call(handler, [value], 0)[0]];
       machine.step(30);
+      const addresses = addressesOfRun();
       if (!addresses.has(value)) addresses.set(value, `0x${addresses.size.toString(16).padStart(12, '0')}`);
       return [`${typeOf(value)}: ${addresses.get(value)}`];
     },
@@ -172,16 +173,21 @@ function metaFunctions(machine: Machine): Functions {
   };
 }
 
-/** Installs a machine's globals. Libraries are created on first use, and are read-only. */
+export function addLibrary(machine: Machine, name: string, library: LuaTable): void {
+  library.isReadOnly = true;
+  machine.globals.set(name, library);
+}
+
+/** Installs a machine's globals. */
 export function addLibraries(machine: Machine, random: Pick<Random, 'float'>): void {
-  const { globals, libraries } = machine;
-  libraries.set('string', () => stringLibrary(machine));
-  libraries.set('table', () => LuaTable.from(tableFunctions(machine)));
-  libraries.set('math', () => mathLibrary(machine, random));
-  libraries.set('bit', () => LuaTable.from(bitFunctions));
-  libraries.set('cjson', () => jsonLibrary(machine));
-  libraries.set('cmsgpack', () => LuaTable.from(messagePackFunctions(machine)));
-  libraries.set('struct', () => LuaTable.from(structFunctions(machine)));
+  const { globals } = machine;
+  addLibrary(machine, 'string', stringLibrary(machine));
+  addLibrary(machine, 'table', LuaTable.from(tableFunctions(machine)));
+  addLibrary(machine, 'math', mathLibrary(machine, random));
+  addLibrary(machine, 'bit', LuaTable.from(bitFunctions));
+  addLibrary(machine, 'cjson', jsonLibrary(machine));
+  addLibrary(machine, 'cmsgpack', LuaTable.from(messagePackFunctions(machine)));
+  addLibrary(machine, 'struct', LuaTable.from(structFunctions(machine)));
   for (const functions of [plainFunctions, errorFunctions(machine), loadFunctions(machine), metaFunctions(machine)])
     for (const name in functions) globals.set(name, functions[name]);
   globals.set('_VERSION', 'Lua 5.1');

@@ -1,6 +1,9 @@
 /**
  * The limits of a running script, and the operations of Lua that depend on the types of their values. A script cannot
  * stop the node: each of its steps counts, calls nest only so deep, and no string grows beyond a limit.
+ *
+ * One machine serves many runs, one after the other. Invariant: no run sees anything of an earlier one. Globals and
+ * libraries are read-only, and what a library keeps between its calls is in `perRun`.
  */
 import { type Budget, Overrun } from './budget.js';
 import { forgetCost, noteJoined, read, takeDeferredCost } from './deferred-cost.js';
@@ -72,22 +75,40 @@ export interface Call {
 
 export class Machine {
   readonly globals = new LuaTable(0, 64);
-  /** Globals that are created lazily: most scripts take less time than creating all of them would. */
-  readonly libraries = new Map<string, () => LuaTable>();
-  readonly #budget: Budget;
+  #budget: Budget;
+  #state: Map<() => object, object> | undefined;
   /** The function of the call that stands as a statement, while no other call has begun: its result is not used. */
   unheard: Value;
-  readonly #chunks: string[] = [];
+  #chunks: string[] = [];
   /** The place of the last call or error. */
   #line = 0;
   /** The places of the calls that are under way. */
-  readonly #calls: number[] = [];
+  #calls: number[] = [];
   /** The pending tail call of the function that has just returned. */
   #tail: Call | undefined;
 
   constructor(budget: Budget) {
     this.#budget = budget;
     forgetCost();
+  }
+
+  /** Forgets all of the last run, however it has ended. Compiled functions stay valid. */
+  reset(budget: Budget): void {
+    this.#budget = budget;
+    this.#state = this.#tail = this.unheard = undefined;
+    this.#chunks = [];
+    this.#calls = [];
+    this.#line = 0;
+    forgetCost();
+  }
+
+  /** Returns the accessor of a state that each run makes anew, when it first needs it. */
+  perRun<T extends object>(make: () => T): () => T {
+    return () => {
+      this.#state ??= new Map();
+      if (!this.#state.has(make)) this.#state.set(make, make());
+      return this.#state.get(make) as T;
+    };
   }
 
   /** The line of the last call or error. */
@@ -111,16 +132,7 @@ export class Machine {
   }
 
   global(name: string, line = 0): Value {
-    if (name === '_G') for (const library of this.libraries.keys()) this.global(library);
-    return this.globals.get(name) ?? this.#library(name) ?? this.index(this.globals, name, line);
-  }
-
-  #library(name: string): LuaTable | undefined {
-    const library = this.libraries.get(name)?.();
-    if (!library) return undefined;
-    library.isReadOnly = true;
-    this.globals.set(name, library);
-    return library;
+    return this.globals.get(name) ?? this.index(this.globals, name, line);
   }
 
   chargeDeferredCost(): void {

@@ -21,11 +21,11 @@ class Rand48 {
 
 /** A script that sets no seed gets the numbers of `unseeded`. */
 function randomFunctions(machine: Machine, unseeded: { float(): number }): Functions {
-  let source = unseeded;
+  const state = machine.perRun(() => ({ source: unseeded }));
   return {
     random: (...args) => {
       machine.step(8);
-      const n = source.float();
+      const n = state().source.float();
       if (args.length === 0) return [n];
       if (args.length > 2) throw new LuaError('wrong number of arguments');
       const [from, to] = [args.length > 1 ? integerAt(args, 1) : 1, integerAt(args, args.length)];
@@ -33,7 +33,7 @@ function randomFunctions(machine: Machine, unseeded: { float(): number }): Funct
       return [from + Math.floor(n * ((to - from + 1) | 0))];
     },
     randomseed: (...args) => {
-      source = new Rand48(integerAt(args, 1));
+      state().source = new Rand48(integerAt(args, 1));
       return [];
     },
   };

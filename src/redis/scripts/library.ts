@@ -21,6 +21,7 @@ import { commandNamed } from '../subcommands.js';
 import { refusalInScript } from './commands.js';
 import { toValue } from './values.js';
 
+/** The script that runs now. */
 export interface Caller {
   /** The version of RESP that the script has chosen. */
   resp: number;
@@ -93,8 +94,9 @@ const constants = {
 };
 
 /** `redis.call`, which throws errors, or `redis.pcall`. */
-function calls(machine: Machine, caller: Caller, throws: boolean): LuaFunction {
+function calls(machine: Machine, running: () => Caller, throws: boolean): LuaFunction {
   const call: LuaFunction = (...args) => {
+    const caller = running();
     const words = wordsOf(args, machine);
     const reply = words instanceof Failure ? words : caller.call(words, machine.unheard !== call);
     if (throws && reply instanceof Failure) throw new LuaError(toValue(reply));
@@ -103,12 +105,12 @@ function calls(machine: Machine, caller: Caller, throws: boolean): LuaFunction {
   return call;
 }
 
-export function redisLibrary(machine: Machine, caller: Caller): LuaTable {
+export function redisLibrary(machine: Machine, running: () => Caller): LuaTable {
   return LuaTable.from({
     ...plainFunctions,
     ...constants,
-    call: calls(machine, caller, true),
-    pcall: calls(machine, caller, false),
+    call: calls(machine, running, true),
+    pcall: calls(machine, running, false),
     sha1hex: (...args) => {
       if (args.length !== 1) refuse('wrong number of arguments');
       const text = isText(args[0]) ? toText(args[0]) : '';
@@ -118,14 +120,14 @@ export function redisLibrary(machine: Machine, caller: Caller): LuaTable {
     setresp: (...args) => {
       if (args.length !== 1) refuse('redis.setresp() requires one argument.');
       const resp = toNumber(args[0]);
-      caller.resp = resp === 2 || resp === 3 ? resp : refuse('RESP version must be 2 or 3.');
+      running().resp = resp === 2 || resp === 3 ? resp : refuse('RESP version must be 2 or 3.');
       return [];
     },
     acl_check_cmd: (...args) => {
       const words = wordsOf(args, machine);
       if (words instanceof Failure) throw new LuaError(toValue(words));
       if (!commandNamed(words[0]!)) refuse('Invalid command passed to redis.acl_check_cmd()');
-      return [refusalInScript(caller.permissions, words) === undefined];
+      return [refusalInScript(running().permissions, words) === undefined];
     },
   });
 }

@@ -1,15 +1,16 @@
 /** Runs a script on a View: what it can see, and how its values become replies and the other way round. */
 
+import type { Random } from '../../env/env.js';
 import { sha1 } from '../../env/sha1.js';
-import { type Budget, Overrun } from '../../lua/budget.js';
-import { compile } from '../../lua/compiler.js';
+import { Budget, Overrun } from '../../lua/budget.js';
+import { ScriptCache } from '../../lua/cache.js';
 import { paidBy } from '../../lua/deferred-cost.js';
-import { addLibraries } from '../../lua/library.js';
+import { addLibraries, addLibrary } from '../../lua/library.js';
 import { Machine } from '../../lua/machine.js';
 import { isText, LuaError, LuaTable, ScriptEnd, toText } from '../../lua/values.js';
 import type { Permissions } from '../../protocol/permissions.js';
 import { reservedChannelError } from '../../protocol/sentinel.js';
-import { Failure } from '../reply.js';
+import { Failure, type Reply } from '../reply.js';
 import { keysOf } from '../subcommands.js';
 import type { Message, Outcome } from './atomic.js';
 import { callCommand, keyRefusal, readOnly, refusalInScript } from './commands.js';
@@ -39,12 +40,83 @@ export interface Script {
   readonly permissions: Permissions | 'all' | 'none';
 }
 
+/** What a script can reach. */
+export interface ScriptHost {
+  readonly permissions: Permissions | 'all' | 'none';
+  readonly random: Pick<Random, 'float'>;
+  /** `isHeard`: the script uses the reply. */
+  call(words: readonly string[], isHeard: boolean, isReadOnly: boolean): Reply;
+}
+
+/** All scripts of a thread run on one machine, because compiled code is bound to it. Runs do not nest. */
+class Interpreter {
+  readonly #idle = new Budget(Number.POSITIVE_INFINITY);
+  readonly #machine = new Machine(this.#idle);
+  readonly #cache = new ScriptCache(this.#machine, chunk);
+  #running: (Caller & Pick<ScriptHost, 'random'>) | undefined;
+
+  constructor() {
+    const machine = this.#machine;
+    addLibraries(machine, { float: () => this.#running!.random.float() });
+    addLibrary(
+      machine,
+      'redis',
+      redisLibrary(machine, () => this.#running!),
+    );
+    const { globals } = machine;
+    // So they have their slots before the first run, which must not take more steps than later ones.
+    for (const name of ['KEYS', 'ARGV']) globals.set(name, false);
+    globals.meta = LuaTable.from({
+      __index: (_, name) => {
+        throw new LuaError(`Script attempted to access nonexistent global variable '${toText(name)}'`);
+      },
+    });
+    globals.isReadOnly = globals.meta.isReadOnly = true;
+  }
+
+  compile(code: string, budget: Budget): void {
+    try {
+      this.#cache.load(code, budget);
+    } finally {
+      this.#release();
+    }
+  }
+
+  run({ source, keys, args }: Script, code: string, isReadOnly: boolean, host: ScriptHost, budget: Budget): Reply {
+    const machine = this.#machine;
+    const { permissions, random } = host;
+    const call: Caller['call'] = (words, isHeard) => host.call(words, isHeard, isReadOnly);
+    this.#running = { resp: 2, permissions, random, call };
+    try {
+      const main = this.#cache.load(code, budget);
+      machine.globals.set('KEYS', LuaTable.of(keys));
+      machine.globals.set('ARGV', LuaTable.of(args));
+      return toReply(paidBy(budget, main)[0], this.#running.resp, machine);
+    } catch (error) {
+      if (error instanceof LuaError) return failureOf(error, source, machine.line);
+      throw error;
+    } finally {
+      this.#release();
+    }
+  }
+
+  /** The data of a run may be large, and the next run far off. */
+  #release(): void {
+    this.#running = undefined;
+    this.#machine.reset(this.#idle);
+    this.#machine.globals.set('KEYS', false);
+    this.#machine.globals.set('ARGV', false);
+  }
+}
+
+const interpreter = new Interpreter();
+
 /** Why a source is no script, or `overrun`; undefined: it is one. */
 export function problemOf(source: string, budget: Budget): Failure | undefined {
   const head = headOf(source);
   if (head instanceof Failure) return head;
   try {
-    compile(head.code, new Machine(budget), chunk);
+    interpreter.compile(head.code, budget);
     return undefined;
   } catch (error) {
     if (error instanceof LuaError)
@@ -64,13 +136,25 @@ function failureOf(error: LuaError, source: string, line: number): Failure {
   return new Failure(`${text} script: ${sha1(source)}, on @${chunk}:${line}.`);
 }
 
+/**
+ * Runs a script up to its end. An error of Lua is its reply, and what it has changed before stays, as in Redis. It throws
+ * a ScriptEnd, what the host throws, or what JavaScript refuses: too many nested calls, for example. The caller then
+ * takes its changes back.
+ */
+export function runLua(script: Script, host: ScriptHost, budget: Budget): Reply {
+  const head = headOf(script.source);
+  if (head instanceof Failure) return head;
+  if (script.isReadOnly && head.isReadOnly === false) return mayWrite;
+  return interpreter.run(script, head.code, script.isReadOnly || head.isReadOnly === true, host, budget);
+}
+
 /** Ends a script that was refused a key which it has declared. Redis would not have started it. */
 class DeclaredKeyRefused extends ScriptEnd {}
 const noPermission = new Failure('NOPERM this user has no permissions to access one of the keys used as arguments');
 
-function callerOf(view: View, { permissions, isReadOnly, keys }: Script, messages: Message[], budget: Budget): Caller {
+function hostOf(view: View, { permissions, keys }: Script, messages: Message[], budget: Budget): ScriptHost {
   const declared = new Set(permissions === 'all' ? [] : keys);
-  const call: Caller['call'] = (words, isHeard) => {
+  const call: ScriptHost['call'] = (words, isHeard, isReadOnly) => {
     budget.checkClock();
     const refusal = refusalInScript(permissions, words);
     if (refusal === keyRefusal && keysOf(words).some((key) => declared.has(key))) throw new DeclaredKeyRefused();
@@ -83,46 +167,17 @@ function callerOf(view: View, { permissions, isReadOnly, keys }: Script, message
     // To count the subscribers takes a question to every node, and one more run.
     return isHeard ? view.answer(words.slice(0, 2)) : 0;
   };
-  return { resp: 2, permissions, call };
+  return { permissions, random: view.tools.random, call };
 }
 
-function machineFor({ keys, args }: Script, view: View, caller: Caller, budget: Budget): Machine {
-  const machine = new Machine(budget);
-  addLibraries(machine, view.tools.random);
-  machine.libraries.set('redis', () => redisLibrary(machine, caller));
-  const { globals } = machine;
-  globals.set('KEYS', LuaTable.of(keys));
-  globals.set('ARGV', LuaTable.of(args));
-  globals.meta = LuaTable.from({
-    __index: (_, name) => {
-      throw new LuaError(`Script attempted to access nonexistent global variable '${toText(name)}'`);
-    },
-  });
-  globals.isReadOnly = globals.meta.isReadOnly = true;
-  return machine;
-}
-
-/**
- * Runs a script up to its end. What it has changed before an error stays, as in Redis. If it is ended because it takes
- * too much, or is refused a declared key, it has changed nothing.
- */
+/** If a script is ended because it takes too much, or is refused a declared key, it has changed nothing. */
 export function runScript(script: Script, view: View, budget: Budget): Outcome {
-  const { source, isReadOnly, permissions } = script;
-  const head = headOf(source);
-  if (head instanceof Failure) return { reply: head, messages: [], steps: 0 };
-  if (isReadOnly && head.isReadOnly === false) return { reply: mayWrite, messages: [], steps: 0 };
   const messages: Message[] = [];
-  const caller = callerOf(view, { ...script, isReadOnly: isReadOnly || head.isReadOnly === true }, messages, budget);
-  const machine = machineFor(script, view, caller, budget);
-  const mark = view.begin(permissions);
+  const mark = view.begin(script.permissions);
   try {
-    const [result] = paidBy(budget, compile(head.code, machine, chunk));
-    return { reply: toReply(result, caller.resp, machine), messages, steps: budget.steps };
+    return { reply: runLua(script, hostOf(view, script, messages, budget), budget), messages, steps: budget.steps };
   } catch (error) {
     if (error instanceof Missing) throw error;
-    if (error instanceof LuaError)
-      return { reply: failureOf(error, source, machine.line), messages, steps: budget.steps };
-    // A ScriptEnd, or what JavaScript refuses: too many nested calls, for example.
     view.undo(mark);
     if (error instanceof DeclaredKeyRefused) return { reply: noPermission, messages: [], steps: budget.steps };
     const reply = isOverrun(error, budget) ? overrun : new Failure(`ERR ${(error as Error).message}`);

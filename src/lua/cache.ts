@@ -1,0 +1,67 @@
+/**
+ * Compiles each script once.
+ *
+ * Invariant: the steps of a run do not depend on what the cache holds, or the simulation would not repeat. So compiling
+ * is free up to `freeSteps`, hit or miss. A script that needs more is compiled for each run, and pays for all of it.
+ */
+import { Budget, Overrun } from './budget.js';
+import { compile } from './compiler.js';
+import type { Machine } from './machine.js';
+import type { LuaFunction } from './values.js';
+
+/** Some 15,000 tokens, three times the longest script of BullMQ. */
+const freeSteps = 1_000_000;
+const maxBytes = 32 * 1024 ** 2;
+/** About what the closures of a script take, and what its entry does. */
+const bytesPerStep = 4;
+const bytesPerEntry = 1_024;
+
+interface Entry {
+  /** undefined: the script is too long to be free. */
+  readonly main: LuaFunction | undefined;
+  readonly bytes: number;
+}
+
+export class ScriptCache {
+  readonly #machine: Machine;
+  readonly #chunk: string;
+  /** By source, the oldest first. */
+  readonly #entries = new Map<string, Entry>();
+  #bytes = 0;
+
+  /** `chunk`: what errors call a script. */
+  constructor(machine: Machine, chunk: string) {
+    this.#machine = machine;
+    this.#chunk = chunk;
+  }
+
+  /** Resets the machine for a run of this script, and returns its function. Throws a LuaError for a syntax error. */
+  load(source: string, budget: Budget): LuaFunction {
+    const { main } = this.#entries.get(source) ?? this.#add(source, budget);
+    this.#machine.reset(budget);
+    if (!main) return compile(source, this.#machine, this.#chunk);
+    // The script was compiled as the first chunk of its machine too.
+    this.#machine.addChunk(this.#chunk);
+    return main;
+  }
+
+  #add(source: string, { isLate }: Budget): Entry {
+    const budget = new Budget(freeSteps, undefined, isLate);
+    let main: LuaFunction | undefined;
+    try {
+      this.#machine.reset(budget);
+      main = compile(source, this.#machine, this.#chunk);
+    } catch (error) {
+      if (!(error instanceof Overrun && budget.steps > freeSteps)) throw error;
+    }
+    const entry = { main, bytes: bytesPerEntry + source.length + (main ? bytesPerStep * budget.steps : 0) };
+    this.#entries.set(source, entry);
+    this.#bytes += entry.bytes;
+    for (const [oldest, { bytes }] of this.#entries) {
+      if (this.#bytes <= maxBytes) break;
+      this.#entries.delete(oldest);
+      this.#bytes -= bytes;
+    }
+    return entry;
+  }
+}
