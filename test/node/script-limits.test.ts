@@ -8,8 +8,8 @@ import type { Tools } from '../../src/redis/listing/listing.js';
 import { exec } from '../../src/redis/multi.js';
 import { encode } from '../../src/redis/reply.js';
 import { Atomic, type AtomicTools, type Work } from '../../src/redis/scripts/atomic.js';
-import { runProgram, shortBudget } from '../../src/redis/scripts/program.js';
-import { overrun, runScript } from '../../src/redis/scripts/run.js';
+import { runProgram, runScript, shortBudget } from '../../src/redis/scripts/program.js';
+import { overrun } from '../../src/redis/scripts/run.js';
 import { View } from '../../src/redis/scripts/view.js';
 
 const keys = Array.from({ length: 1_000 }, (_, i) => `key:${i}`).sort();

@@ -11,7 +11,7 @@ import { View } from '../../src/redis/scripts/view.js';
 const built = createRequire(new URL('../../dist/', import.meta.url));
 const { Budget } = built('./lua/budget.js') as typeof import('../../src/lua/budget.js');
 const { encode } = built('./redis/reply.js') as typeof import('../../src/redis/reply.js');
-const { runScript } = built('./redis/scripts/run.js') as typeof import('../../src/redis/scripts/run.js');
+const { runScript } = built('./redis/scripts/program.js') as typeof import('../../src/redis/scripts/program.js');
 
 const budget = () => new Budget(5_000_000, { depth: 1_000, mayGoOn: () => true });
 

@@ -15,10 +15,10 @@ import {
   type Value,
 } from '../../lua/values.js';
 import type { Permissions } from '../../protocol/permissions.js';
+import { refusalInScript } from '../commands/commands.js';
 import { Failure, type Reply } from '../reply.js';
 import { redisVersion } from '../server/clients.js';
 import { commandNamed } from '../subcommands.js';
-import { refusalInScript } from './commands.js';
 import { toValue } from './values.js';
 
 /** The script that runs now. */

@@ -1,11 +1,16 @@
 /** A script, or the commands of an EXEC, as plain data: it runs in the same way on any thread. */
 import { Budget, Overrun } from '../../lua/budget.js';
 import { forgetCost, paidBy } from '../../lua/deferred-cost.js';
+import { ScriptEnd } from '../../lua/values.js';
+import { reservedChannelError } from '../../protocol/sentinel.js';
 import { Failure, maxReplyBytes, type Reply, sizeOf } from '../reply.js';
+import { keysOf } from '../subcommands.js';
 import type { Message, Outcome } from './atomic.js';
-import { callCommand } from './commands.js';
-import { overrun, runScript, type Script } from './run.js';
-import type { View } from './view.js';
+import { callCommand, keyRefusal, readOnly, refusalInScript } from './commands.js';
+import { type Script as Bare, isOverrun, overrun, runLua, type ScriptHost } from './run.js';
+import { Missing, type View } from './view.js';
+
+export type Script = Bare & Pick<ScriptHost, 'permissions'>;
 
 export type Part = Script | readonly string[];
 
@@ -82,4 +87,41 @@ function commandsOn(view: View, budget: Budget): (words: readonly string[]) => O
       throw error;
     }
   };
+}
+
+/** Ends a script that was refused a key which it has declared. Redis would not have started it. */
+class DeclaredKeyRefused extends ScriptEnd {}
+const noPermission = new Failure('NOPERM this user has no permissions to access one of the keys used as arguments');
+
+function hostOf(view: View, { permissions, keys }: Script, messages: Message[], budget: Budget): ScriptHost {
+  const declared = new Set(permissions === 'all' ? [] : keys);
+  const call: ScriptHost['call'] = (words, isHeard, isReadOnly) => {
+    budget.checkClock();
+    const refusal = refusalInScript(permissions, words);
+    if (refusal === keyRefusal && keysOf(words).some((key) => declared.has(key))) throw new DeclaredKeyRefused();
+    if (refusal) return refusal;
+    if (words.length !== 3 || !/^s?publish$/i.test(words[0]!)) return callCommand(view, words, isReadOnly);
+    if (isReadOnly) return readOnly;
+    const reserved = reservedChannelError(words[1]!);
+    if (reserved) return new Failure(reserved);
+    messages.push({ kind: /^s/i.test(words[0]!) ? 'shard' : 'channel', channel: words[1]!, text: words[2]! });
+    // To count the subscribers takes a question to every node, and one more run.
+    return isHeard ? view.answer(words.slice(0, 2)) : 0;
+  };
+  return { permissions, random: view.tools.random, call };
+}
+
+/** If a script is ended because it takes too much, or is refused a declared key, it has changed nothing. */
+export function runScript(script: Script, view: View, budget: Budget): Outcome {
+  const messages: Message[] = [];
+  const mark = view.begin(script.permissions);
+  try {
+    return { reply: runLua(script, hostOf(view, script, messages, budget), budget), messages, steps: budget.steps };
+  } catch (error) {
+    if (error instanceof Missing) throw error;
+    view.undo(mark);
+    if (error instanceof DeclaredKeyRefused) return { reply: noPermission, messages: [], steps: budget.steps };
+    const reply = isOverrun(error, budget) ? overrun : new Failure(`ERR ${(error as Error).message}`);
+    return { reply, messages: [], steps: budget.steps };
+  }
 }

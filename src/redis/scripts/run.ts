@@ -1,4 +1,4 @@
-/** Runs a script on a View: what it can see, and how its values become replies and the other way round. */
+/** Runs a script: what it can see, and how its values become replies and the other way round. */
 
 import type { Random } from '../../env/env.js';
 import { sha1 } from '../../env/sha1.js';
@@ -7,17 +7,12 @@ import { ScriptCache } from '../../lua/cache.js';
 import { paidBy } from '../../lua/deferred-cost.js';
 import { addLibraries, addLibrary } from '../../lua/library.js';
 import { Machine } from '../../lua/machine.js';
-import { isText, LuaError, LuaTable, ScriptEnd, toText } from '../../lua/values.js';
+import { isText, LuaError, LuaTable, toText } from '../../lua/values.js';
 import type { Permissions } from '../../protocol/permissions.js';
-import { reservedChannelError } from '../../protocol/sentinel.js';
 import { Failure, type Reply } from '../reply.js';
-import { keysOf } from '../subcommands.js';
-import type { Message, Outcome } from './atomic.js';
-import { callCommand, keyRefusal, readOnly, refusalInScript } from './commands.js';
 import { headOf } from './head.js';
 import { type Caller, redisLibrary } from './library.js';
 import { toReply } from './values.js';
-import { Missing, type View } from './view.js';
 
 const chunk = 'user_script';
 const mayWrite = new Failure('ERR Can not execute a script with write flag using *_ro command.');
@@ -26,7 +21,7 @@ const mayWrite = new Failure('ERR Can not execute a script with write flag using
 export const overrun = new Failure('ERR the script took too many steps; nothing was done');
 
 /** JavaScript throws a RangeError when its stack is full, and a thread for scripts has a larger one. */
-function isOverrun(error: unknown, budget: Budget): boolean {
+export function isOverrun(error: unknown, budget: Budget): boolean {
   return error instanceof Overrun || (error instanceof RangeError && !budget.thread);
 }
 
@@ -36,8 +31,6 @@ export interface Script {
   readonly args: readonly string[];
   /** It may not write. */
   readonly isReadOnly: boolean;
-  /** Those of the client that has sent it. */
-  readonly permissions: Permissions | 'all' | 'none';
 }
 
 /** What a script can reach. */
@@ -126,8 +119,6 @@ export function problemOf(source: string, budget: Budget): Failure | undefined {
   }
 }
 
-// the run
-
 /** The error of a script that has failed: its text, the script and its line. */
 function failureOf(error: LuaError, source: string, line: number): Failure {
   const { value } = error;
@@ -146,41 +137,4 @@ export function runLua(script: Script, host: ScriptHost, budget: Budget): Reply 
   if (head instanceof Failure) return head;
   if (script.isReadOnly && head.isReadOnly === false) return mayWrite;
   return interpreter.run(script, head.code, script.isReadOnly || head.isReadOnly === true, host, budget);
-}
-
-/** Ends a script that was refused a key which it has declared. Redis would not have started it. */
-class DeclaredKeyRefused extends ScriptEnd {}
-const noPermission = new Failure('NOPERM this user has no permissions to access one of the keys used as arguments');
-
-function hostOf(view: View, { permissions, keys }: Script, messages: Message[], budget: Budget): ScriptHost {
-  const declared = new Set(permissions === 'all' ? [] : keys);
-  const call: ScriptHost['call'] = (words, isHeard, isReadOnly) => {
-    budget.checkClock();
-    const refusal = refusalInScript(permissions, words);
-    if (refusal === keyRefusal && keysOf(words).some((key) => declared.has(key))) throw new DeclaredKeyRefused();
-    if (refusal) return refusal;
-    if (words.length !== 3 || !/^s?publish$/i.test(words[0]!)) return callCommand(view, words, isReadOnly);
-    if (isReadOnly) return readOnly;
-    const reserved = reservedChannelError(words[1]!);
-    if (reserved) return new Failure(reserved);
-    messages.push({ kind: /^s/i.test(words[0]!) ? 'shard' : 'channel', channel: words[1]!, text: words[2]! });
-    // To count the subscribers takes a question to every node, and one more run.
-    return isHeard ? view.answer(words.slice(0, 2)) : 0;
-  };
-  return { permissions, random: view.tools.random, call };
-}
-
-/** If a script is ended because it takes too much, or is refused a declared key, it has changed nothing. */
-export function runScript(script: Script, view: View, budget: Budget): Outcome {
-  const messages: Message[] = [];
-  const mark = view.begin(script.permissions);
-  try {
-    return { reply: runLua(script, hostOf(view, script, messages, budget), budget), messages, steps: budget.steps };
-  } catch (error) {
-    if (error instanceof Missing) throw error;
-    view.undo(mark);
-    if (error instanceof DeclaredKeyRefused) return { reply: noPermission, messages: [], steps: budget.steps };
-    const reply = isOverrun(error, budget) ? overrun : new Failure(`ERR ${(error as Error).message}`);
-    return { reply, messages: [], steps: budget.steps };
-  }
 }

@@ -17,8 +17,8 @@ import { Failure, ok } from '../reply.js';
 import { integerIn, subcommandOf } from '../subcommands.js';
 import type { Result, Work } from './atomic.js';
 import { KeptScripts } from './kept.js';
-import { type Program, runProgram, shortBudget } from './program.js';
-import { overrun, problemOf, type Script } from './run.js';
+import { type Program, runProgram, type Script, shortBudget } from './program.js';
+import { overrun, problemOf } from './run.js';
 
 export type ScriptsHost = AdministrationHost & Pick<Node, 'snapshots'>;
 

@@ -2,10 +2,9 @@
  * The commands that scripts call reply as the same commands do on a connection: every recorded case, as far as it goes.
  */
 import { expect, it } from 'vitest';
-import { Cursors } from '../../src/redis/listing/cursors.js';
+import { callCommand } from '../../src/redis/commands/commands.js';
 import { encode, Failure } from '../../src/redis/reply.js';
-import { callCommand } from '../../src/redis/scripts/commands.js';
-import { View } from '../../src/redis/scripts/view.js';
+import { keyspaceOver } from '../support/keyspace.js';
 import { type Case, fixtureFiles, isRight, listed, readCases, titleOf, wordsOf } from './fixtures.js';
 
 /** The answers of a cluster in which no node knows any cursor. */
@@ -15,36 +14,21 @@ class NoCursors extends Map<string, number> {
   }
 }
 
-/** Knows every key: there is none. */
-class NoKeys extends Map<string, null> {
-  override get(): null {
-    return null;
-  }
-}
-
 const notInScripts = /not allowed from script|Unknown Redis command|Wrong number of args/;
 
 /** The steps whose replies differ. The case ends at a command that scripts do not have. */
 function wrongIn(file: string, one: Case, seen: { count: number }): string[] {
   // A case in differences.txt ends with the step that differs.
   const steps = listed.has(`${file}: ${titleOf(one)}`) ? one.steps.slice(0, -1) : one.steps;
-  const view = new View(
-    { values: new NoKeys(), deadlines: new Map(), count: 0, ranges: new Map([['', []]]) },
-    Date.now(),
-    {
-      random: { float: Math.random },
-      cursors: new Cursors(),
-      answers: new NoCursors(),
-    },
-  );
-  view.begin('all');
+  const keyspace = keyspaceOver();
+  keyspace.begin('all', new NoCursors());
   const wrong: string[] = [];
   for (const { text, isRaw, connection, replies } of steps) {
     const words = wordsOf(text);
     if (isRaw || connection !== 'a' || words.length === 0 || replies.length !== 1) break;
     // Only a node answers this one.
     if (words[0] === 'COMMAND') break;
-    const result = callCommand(view, words, false);
+    const result = callCommand(keyspace, words);
     if (result instanceof Failure && notInScripts.test(result.text)) break;
     const reply = encode(result, false);
     seen.count++;

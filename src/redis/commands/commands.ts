@@ -1,0 +1,81 @@
+/**
+ * The commands of the executor. Each is a row of src/protocol/redis-commands.ts and a function over a Keyspace, in the
+ * file of its family. That function serves a plain call, MULTI, scripts and both protocols.
+ *
+ * The kernel has a fast path for plain string commands (assembly/front/redis/). Where both have a command, replies and
+ * effects are the same: test/redis/commands.test.ts compares them.
+ */
+import { type Permissions, Refusal, refusalOfResp, wordsOf } from '../../protocol/permissions.js';
+import { redisCommands } from '../../protocol/redis-commands.js';
+import type { Keyspace } from '../executor/keyspace.js';
+import { Failure, type Reply } from '../reply.js';
+import { fitsArity, keysOf } from '../subcommands.js';
+import { type Family, maxKeyBytes, maxValueBytes } from './arguments.js';
+import { databaseCommands } from './database.js';
+import { keyCommands } from './keys.js';
+import { serverCommands } from './server.js';
+import { stringCommands } from './strings.js';
+
+const functions: Family = { ...stringCommands, ...keyCommands, ...databaseCommands, ...serverCommands };
+
+/** Under both usual spellings, which saves most calls a change of case. */
+const byName = new Map(
+  redisCommands.flatMap((row, place) => {
+    const writes = row.flags.includes('write') || row.needs === 'publish';
+    const entry = { row, place, writes, run: functions[row.name] };
+    return [row.name, row.name.toUpperCase()].map((name) => [name, entry] as const);
+  }),
+);
+
+const entryOf = (name: string) => byName.get(name) ?? byName.get(name.toLowerCase());
+
+/** Whether a command has a function here. */
+export const hasFunction = (name: string): boolean => entryOf(name)?.run !== undefined;
+
+const unknown = new Failure('ERR Unknown Redis command called from script');
+const wrongArity = new Failure('ERR Wrong number of args calling Redis command from script');
+const notAllowed = new Failure('ERR This Redis command is not allowed from script');
+const readOnly = new Failure('ERR Write commands are not allowed from read-only scripts.');
+
+function lengthProblem(words: readonly string[]): Failure | undefined {
+  if (words.every(({ length }) => length <= maxKeyBytes)) return undefined;
+  const key = keysOf(words).find(({ length }) => length > maxKeyBytes);
+  if (key !== undefined) return new Failure(`ERR key of ${key.length} bytes; the limit is ${maxKeyBytes}`);
+  const value = words.find(({ length }) => length > maxValueBytes);
+  if (value !== undefined) return new Failure(`ERR value of ${value.length} bytes; the limit is ${maxValueBytes}`);
+  return undefined;
+}
+
+/** Runs a command. The front has checked name and arity of those that clients send, so such errors speak of scripts. */
+export function callCommand(keyspace: Keyspace, words: readonly string[], isReadOnly = false, isHeard = true): Reply {
+  const entry = entryOf(words[0]!);
+  if (!entry) return unknown;
+  if (!fitsArity(entry.row, words)) return wrongArity;
+  if (!entry.run) return notAllowed;
+  if (isReadOnly && entry.writes) return readOnly;
+  return lengthProblem(words) ?? entry.run(keyspace, words, isHeard);
+}
+
+// Permissions
+
+const denied = (what: string): Failure => new Failure(`ERR The user executing the script can't ${what}`);
+export const keyRefusal = denied('access at least one of the keys mentioned in the command arguments');
+const refusals = {
+  [Refusal.login]: denied('run this command or subcommand'),
+  [Refusal.command]: denied('run this command or subcommand'),
+  [Refusal.key]: keyRefusal,
+  [Refusal.listing]: keyRefusal,
+  [Refusal.channel]: denied('publish to the channel mentioned in the command'),
+};
+
+/** Why the client that has sent a script may not carry out a command; undefined: it may. */
+export function refusalInScript(
+  permissions: Permissions | 'all' | 'none',
+  words: readonly string[],
+): Failure | undefined {
+  if (permissions === 'all') return undefined;
+  const entry = entryOf(words[0]!);
+  if (!entry) return undefined;
+  const refusal = refusalOfResp(permissions === 'none' ? undefined : permissions, entry.place, wordsOf(words));
+  return refusal === Refusal.none ? undefined : refusals[refusal];
+}

@@ -1,0 +1,101 @@
+/**
+ * The commands on all keys.
+ *
+ * Invariant: only keys that the client may read are ever listed. So no other key affects a reply or a count of steps.
+ */
+import { addCost } from '../../lua/deferred-cost.js';
+import type { Keyspace } from '../executor/keyspace.js';
+import { globOf, type Meter } from '../listing/glob.js';
+import { flushProblem, maxFoundBytes, scanOf, scopeOf, visible } from '../listing/listing.js';
+import { Failure, ok, type Reply } from '../reply.js';
+import { databaseProblem, type Family } from './arguments.js';
+
+const meter: Meter = { spend: (work) => addCost(work / 4) };
+const foundTooMuch = new Failure(`ERR reply of more than ${maxFoundBytes} bytes; use SCAN`);
+/** A page of SCAN ends when its keys have more bytes. */
+const maxPageBytes = 4 * 1024 ** 2;
+
+/** The first key after those with a prefix; empty: there is none. */
+function endOf(prefix: string): string {
+  let last = prefix.length - 1;
+  while (prefix[last] === '\xff') last--;
+  return last < 0 ? '' : prefix.slice(0, last) + String.fromCharCode(prefix.charCodeAt(last) + 1);
+}
+
+/** The keys with a prefix that the client may read, from `from` on, sorted. */
+function* visibleKeys(keyspace: Keyspace, prefix: string, from = '', expected?: number): Generator<string> {
+  const scope = scopeOf(keyspace.permissions);
+  addCost(scope.prefixes.length);
+  for (const part of visible(scope, prefix)) {
+    const end = endOf(part);
+    if (end === '' || from < end) yield* keyspace.range(from > part ? from : part, end, expected);
+  }
+}
+
+function keys(keyspace: Keyspace, [, pattern]: readonly string[]): Reply {
+  const glob = globOf(pattern!, meter);
+  if (glob instanceof Failure) return glob;
+  const found: string[] = [];
+  let bytes = 0;
+  for (const key of visibleKeys(keyspace, glob.prefix)) {
+    if (!glob.matches(key, meter)) continue;
+    bytes += key.length;
+    if (bytes > maxFoundBytes) return foundTooMuch;
+    found.push(key);
+  }
+  return found;
+}
+
+/** The first key that a scan has yet to examine. With a cursor that no node knows, it begins again. */
+function startOf(keyspace: Keyspace, scope: string, cursor: string | undefined): string {
+  if (cursor === undefined) return '';
+  const last = keyspace.cursors.get(scope, cursor) ?? keyspace.answer(['scan', scope, cursor]);
+  return typeof last === 'string' ? `${last}\0` : '';
+}
+
+function scan(keyspace: Keyspace, words: readonly string[]): Reply {
+  const what = scanOf(words, meter);
+  if (what instanceof Failure) return what;
+  const { cursor, count, glob, wantsStrings } = what;
+  const scope = scopeOf(keyspace.permissions).name;
+  const page: string[] = [];
+  let [next, bytes] = ['0', 0];
+  for (const key of visibleKeys(keyspace, glob.prefix, startOf(keyspace, scope, cursor), count + 1)) {
+    if (page.length === count || bytes > maxPageBytes) {
+      next = keyspace.cursors.add(scope, page.at(-1)!, keyspace.random);
+      break;
+    }
+    page.push(key);
+    bytes += key.length;
+  }
+  return [next, wantsStrings ? page.filter((key) => glob.matches(key, meter)) : []];
+}
+
+function dbsize(keyspace: Keyspace): number {
+  if (scopeOf(keyspace.permissions).prefixes[0] === '') return keyspace.count();
+  let count = 0;
+  for (const _ of visibleKeys(keyspace, '')) count++;
+  return count;
+}
+
+function randomKey(keyspace: Keyspace): Reply {
+  let left = Math.floor(keyspace.random.float() * dbsize(keyspace));
+  for (const key of visibleKeys(keyspace, '', '', left + 1)) if (left-- === 0) return key;
+  return null;
+}
+
+function flush(keyspace: Keyspace, words: readonly string[]): Reply {
+  const problem = flushProblem(words);
+  if (!problem) keyspace.clear();
+  return problem ?? ok;
+}
+
+export const databaseCommands: Family = {
+  keys,
+  scan,
+  randomkey: randomKey,
+  dbsize,
+  flushdb: flush,
+  flushall: flush,
+  select: (_, [, index]) => databaseProblem(index!) ?? ok,
+};

@@ -1,0 +1,41 @@
+/** A Keyspace without a store. */
+import { Keyspace, type Source, type Stored, type Surroundings } from '../../src/redis/executor/keyspace.js';
+import { Cursors } from '../../src/redis/listing/cursors.js';
+
+export class MapSource implements Source {
+  readonly records = new Map<string, Stored>();
+  reads = 0;
+  listed = 0;
+
+  /** Each key has the revision 1, and no deadline. */
+  constructor(values: Readonly<Record<string, string>> = {}) {
+    for (const [key, value] of Object.entries(values)) this.records.set(key, { value, revision: 1, deadline: 0 });
+  }
+
+  read(key: string, timeMs: number): Stored | undefined {
+    this.reads++;
+    return this.#isLive(key, timeMs) ? this.records.get(key) : undefined;
+  }
+
+  keys(from: string, to: string, limit: number, timeMs: number): string[] {
+    const isListed = (key: string) => key >= from && (to === '' || key < to) && this.#isLive(key, timeMs);
+    const keys = [...this.records.keys()].filter(isListed).sort().slice(0, limit);
+    this.listed += keys.length;
+    return keys;
+  }
+
+  count(timeMs: number): number {
+    return [...this.records.keys()].filter((key) => this.#isLive(key, timeMs)).length;
+  }
+
+  #isLive(key: string, timeMs: number): boolean {
+    const deadline = this.records.get(key)?.deadline;
+    return deadline !== undefined && (deadline === 0 || deadline > timeMs);
+  }
+}
+
+/** Log time is far from the wall clock, as in a cluster that has been stopped. */
+export function keyspaceOver(source: Source = new MapSource(), given: Partial<Surroundings> = {}): Keyspace {
+  const random = { float: Math.random };
+  return new Keyspace(source, { logTime: 1_000, wallTime: Date.now(), random, cursors: new Cursors(), ...given });
+}
