@@ -114,7 +114,6 @@ import {
   MSG_SET_OPTION,
   MSG_SET_TIME,
   MSG_TRANSACTION_TOO_LARGE,
-  MSG_UNKNOWN_COMMAND,
 } from './messages';
 import { EVENT_CONTROL, emit, emitWords } from './output';
 import {
@@ -139,6 +138,8 @@ import { FRAME, isLong } from './redis/long-values';
 import { barrierCause, countCommand, keysCommand, rangeCommand } from './listing/ranges';
 import { refusalOf, refuseFor } from './permissions';
 import { atomicCommand } from './line/atomic';
+import { redisHelp, redisLine } from './line/redis';
+import { NO_COMMAND, numberAt, takeSequence } from './line/sequence';
 import { delexCommand, encodeStep, expireCommand, stepsInForce } from './steps';
 import {
   commitRefused, inTransaction, txnCas, txnCommit, txnGet, txnIncr, txnKeys, txnPersist, txnSet, txnTtl,
@@ -146,8 +147,8 @@ import {
 import { txnDrop } from './txn/txn';
 import { ADD, CLEAR, FIRST_LIFETIME, GIVE_INTEGER, GIVE_STATUS, LIFETIME, PUT } from '../apply/operations/step-format';
 import { versionInForce } from '../apply/apply';
-import { inRange, OP_ORDERED, OWNER_VERSION } from '../apply/validate';
-import { putWord, skipWords, word, wordCount } from './input/words';
+import { OWNER_VERSION } from '../apply/validate';
+import { putWord, word, wordCount } from './input/words';
 import { F_SCRATCH, OWN } from '../layout';
 import { Word } from './input/word';
 
@@ -162,7 +163,7 @@ const CONDITIONS: u32 = FLAG_NX | FLAG_XX | FLAG_IFEQ;
 /** Carries out the command whose words are there, at least one. */
 export function runCommand(c: Connection): u32 {
   const command = commandAt(word(0));
-  if (command == null) return errorWord(c, MSG_UNKNOWN_COMMAND, word(0));
+  if (command == null) return redisLine(c);
   noteCommand(command.code);
   if (!argumentsFit(command)) return constantText(c, command.usage, command.usageLength);
   const code = command.code;
@@ -286,7 +287,7 @@ function dispatch(c: Connection, code: u32): u32 {
 function helpCommand(c: Connection): u32 {
   if (wordCount() == 1) return constantText(c, helpText(), helpLength());
   const command = commandAt(word(1));
-  if (command == null) return errorWord(c, MSG_UNKNOWN_COMMAND, word(1));
+  if (command == null) return redisHelp(c);
   return constantText(c, command.help, command.helpLength);
 }
 
@@ -505,42 +506,20 @@ function closeCommand(c: Connection): u32 {
   return CAUSE_NONE;
 }
 
-/** The number of a session or a sequence in a word; 0 when the word is not a valid one. */
-function numberAt(w: Word): u64 {
-  return isNumber(w) && inRange(numberIn(w)) ? numberIn(w) : 0;
-}
-
 /** SEQ n [FROM m] [ORDERED] and a command, which is carried out while `front.seq` holds the sequence. */
 function sequencedCommand(c: Connection, seq: Command): u32 {
-  const number = numberAt(word(1));
-  if (number == 0) return errorWord(c, MSG_SEQ_NUMBER, word(1));
-  let before: u32 = 2;
-  let lowest: u64 = 0;
-  if (isFrom(word(2))) {
-    if (wordCount() < 5) return constantText(c, seq.usage, seq.usageLength);
-    lowest = numberAt(word(3));
-    if (lowest == 0 || lowest > number) return errorWord(c, MSG_SEQ_NUMBER, word(3));
-    before = 4;
-  }
-  const isOrdered = isOption(word(before), ascii('ORDERED'));
-  if (isOrdered && ++before == wordCount()) return constantText(c, seq.usage, seq.usageLength);
-  skipWords(before);
-  front.seqFlags = isOrdered ? OP_ORDERED : 0;
-  front.seq = number;
-  front.seqFrom = lowest;
+  const fault = takeSequence();
+  if (fault == NO_COMMAND) return constantText(c, seq.usage, seq.usageLength);
+  if (fault != 0) return errorWord(c, MSG_SEQ_NUMBER, word(fault));
   const cause = afterSequence(c);
   front.seq = 0;
   return cause;
 }
 
-function isFrom(w: Word): bool {
-  return w.length == 4 && beginsWith(w, ascii('FROM'));
-}
-
 /** Carries out the command after SEQ and its arguments. */
 function afterSequence(c: Connection): u32 {
   const command = commandAt(word(0));
-  if (command == null) return errorWord(c, MSG_UNKNOWN_COMMAND, word(0));
+  if (command == null) return redisLine(c);
   noteCommand(command.code);
   if (!argumentsFit(command)) return constantText(c, command.usage, command.usageLength);
   const code = command.code;

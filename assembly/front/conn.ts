@@ -147,6 +147,8 @@ export const IS_GUARDED: u32 = 67108864;
 export const IS_REVOKED: u32 = 134217728;
 /** The connection has sent WATCH, so its reads need `noticeArrivals` (redis/watch.ts). */
 export const IS_WATCHING: u32 = 268435456;
+/** The host has a run of the connection's commands (redis/runs.ts). IS_CONTROL is set too. */
+export const IS_IN_RUN: u32 = 536870912;
 /** The client has sent REPLIES RAW (line/json.ts). */
 export const IS_RAW: u32 = 1073741824;
 
@@ -454,7 +456,8 @@ export function connOverWindow(c: Connection): bool {
 export function connRelease(slot: u32): void {
   const c = conn(slot);
   if ((c.flags & (IS_CONTROL | IS_CLOSED)) != IS_CONTROL) return;
-  c.flags &= ~IS_CONTROL;
+  if ((c.flags & IS_IN_RUN) != 0 && c.since != 0) c.since = front.now;
+  c.flags &= ~(IS_CONTROL | IS_IN_RUN);
   if (c.cause == CAUSE_CONTROL) causeGone(c);
   else if (c.cause == CAUSE_NONE) connFinish(c);
 }

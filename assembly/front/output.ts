@@ -7,7 +7,8 @@
  *    0  u32  slot | kind << 16 (kind 0: replies; else the event's number)
  *    4  u32  bytes that follow
  *    8  the replies; or the event's argument, u64; or with EVENT_REQUEST a command: u32 number of
- *       words, then for each word u32 length, the word, pad4
+ *       words and marks; with REQUEST_SEQUENCED f64 session, f64 sequence, f64 FROM, u32 not 0 for
+ *       ORDERED; then for each word u32 length, the word, pad4
  * ```
  *
  * A reply is written piece by piece, in whatever protocol its connection speaks. Consecutive replies to one connection
@@ -37,6 +38,11 @@ export const EVENT_CLOSE: u32 = 2;
 export const EVENT_HOLD: u32 = 3;
 export const EVENT_UNHOLD: u32 = 4;
 export const EVENT_REQUEST: u32 = 7;
+
+/** Marks of a request of the line protocol: it follows SEQ; its connection has sent REPLIES RAW. */
+export const REQUEST_SEQUENCED: u32 = 1 << 31;
+export const REQUEST_RAW: u32 = 1 << 30;
+export const SEQUENCE_BYTES: u32 = 28;
 
 /** The slot of a draft. */
 export const NO_SLOT: u32 = 0xffff;

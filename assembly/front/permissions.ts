@@ -3,9 +3,10 @@
  * connections with IS_GUARDED ask. Unrestricted users skip permission checks.
  */
 import { Connection, connSlot, IS_GUARDED } from './conn';
-import { CMD_MGET, MSG_MAY_NOT_LIST, MSG_MAY_NOT_RUN, MSG_MAY_NOT_USE_KEY, MSG_NOT_LOGGED_IN } from './messages';
+import {
+  CMD_MGET, MSG_MAY_NOT_LIST, MSG_MAY_NOT_RUN, MSG_MAY_NOT_USE_CHANNEL, MSG_MAY_NOT_USE_KEY, MSG_NOT_LOGGED_IN,
+} from './messages';
 import { constant, constantWord } from './place';
-import { MSG_MAY_NOT_USE_CHANNEL } from './resp/messages';
 import { word, wordCount } from './input/words';
 import { Word } from './input/word';
 

@@ -21,11 +21,17 @@ export function noteCommand(command: u32): void {
   store<u32>(OWN, command, F_TALLY);
 }
 
+// @ts-ignore: decorator
+@inline
+export function notedCommand(): u32 {
+  return load<u32>(OWN, F_TALLY);
+}
+
 /** Counts the noted command, which is finished. */
 // @ts-ignore: decorator
 @inline
 export function tallyNoted(c: Connection): void {
-  tallyCommand(c, load<u32>(OWN, F_TALLY));
+  tallyCommand(c, notedCommand());
 }
 
 /** The commands with which the node itself runs a script do not count. */

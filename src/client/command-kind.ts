@@ -1,5 +1,6 @@
 /** Classifies a line before it is sent: whether a client may send it twice, and what it does to a transaction. */
-import { CommandClass, commands } from '../protocol/commands.js';
+import { CommandClass } from '../protocol/commands.js';
+import { lineCommands } from '../protocol/line-commands.js';
 
 /**
  * - `write`: may change something, so the CLI must not send it twice without a sequence. Unknown commands count as
@@ -20,7 +21,7 @@ const commandsWithOwnKind: Readonly<Record<string, CommandKind>> = {
 };
 
 const kinds = new Map<string, CommandKind>(
-  commands.map(({ name, needs, class: commandClass }) => {
+  lineCommands.map(({ name, needs, class: commandClass }) => {
     const kind = commandsWithOwnKind[name];
     if (kind) return [name, kind];
     if (commandClass === CommandClass.write) return [name, 'write'];
@@ -31,7 +32,9 @@ const kinds = new Map<string, CommandKind>(
 
 /** The writes that can have a sequence. COMMIT can have one, too, but has a kind of its own. */
 const sequenced: ReadonlySet<string> = new Set(
-  commands.filter(({ needs, takesSequence }) => takesSequence && needs !== 'commit').map(({ name }) => name),
+  lineCommands
+    .filter(({ name, takesSequence }) => takesSequence && kinds.get(name) === 'write')
+    .map(({ name }) => name),
 );
 
 /** No command name is longer, even with escapes. The limit keeps the check cheap for words of several megabytes. */

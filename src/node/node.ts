@@ -43,7 +43,6 @@ import type { Message as RaftMessage, Ready } from '../raft/types.js';
 import { Procedures } from '../redis/procedures.js';
 import { PubSub } from '../redis/pubsub/pubsub.js';
 import { answerMembers, redisReply } from '../redis/requests.js';
-import { lineLogin } from '../redis/server/acl.js';
 import { LeaderAnnouncer } from '../redis/server/discovery.js';
 import { Turns } from '../redis/turns.js';
 import { HEADER_BYTES, MAX_RECORD_BYTES, type SealedEntry, type Store } from '../store/store.js';
@@ -56,6 +55,7 @@ import { GroupCommit } from './clients/group-commit.js';
 import { type Dispatch, Outbox } from './clients/outbox.js';
 import { ReadBarrier } from './clients/read-barrier.js';
 import { controlReply, statusReply } from './clients/status.js';
+import type { Submitted } from './clients/submitted.js';
 import { WaitTimer } from './clients/wait-timer.js';
 import { Consensus } from './consensus.js';
 import { Capacity } from './health/capacity.js';
@@ -394,13 +394,20 @@ export class Node {
   }
 
   /**
-   * Returns the reply to a command of RESP, or to AUTH, as Latin-1 text, now or later. The command may change what is
+   * Returns the reply to a command of the Redis table, as Latin-1 text, now or later. The command may change what is
    * known of the client.
    */
   redisReply(client: Client, words: readonly string[]): string | Promise<string> {
-    const reply = client.speech === 'line' ? lineLogin(this, client, words) : redisReply(this, client, words);
+    const reply = redisReply(this, client, words);
     this.meters.replied(reply);
     return reply;
+  }
+
+  /** Runs a connection's requests on keys, in their order. Resolves with all replies. */
+  async execute(client: Client, requests: readonly Submitted[]): Promise<string> {
+    let replies = '';
+    for (const { words } of requests) replies += await this.redisReply(client, words);
+    return replies;
   }
 
   statusReply(): string {

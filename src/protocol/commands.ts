@@ -45,7 +45,7 @@ export interface Command {
   readonly replies: string;
 }
 
-const many = 0xffff;
+export const many = 0xffff;
 const { write, read, constant, barrier } = CommandClass;
 
 /**
@@ -456,6 +456,7 @@ export const messages = {
     'ERR order the sequence before \x02 has no answer yet; nothing was done now: send that one first, or skip it with FROM',
   nothingToClose: 'ERR session this connection has no session to close; SESSION n goes on with one',
   repliesOption: 'ERR syntax REPLIES takes RAW or JSON, not \x01',
+  mayNotUseChannel: 'ERR denied this user may not use this channel',
 } as const;
 export type MessageName = keyof typeof messages;
 export const messageNames = Object.keys(messages) as MessageName[];
@@ -468,11 +469,4 @@ export function usageError(command: Command): string {
 /** The command with its arguments: `SET key value [NX|XX]`. */
 export function signature(command: Command): string {
   return command.usage === '' ? command.name : `${command.name} ${command.usage}`;
-}
-
-/** The lines of `HELP command`, or of `HELP`. */
-export function helpLines(command?: Command): string[] {
-  if (command) return [signature(command), command.summary, `Replies: ${command.replies}`];
-  const width = Math.max(...commands.map((c) => signature(c).length));
-  return commands.map((c) => `${signature(c).padEnd(width)}  ${c.summary}`);
 }

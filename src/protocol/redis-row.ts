@@ -8,8 +8,13 @@ type Change = readonly [version: string, text: string];
 
 /** A command of RESP, or a subcommand. Flags, tips, categories, groups and versions are those of Redis. */
 export interface RedisCommand {
-  /** The number in the kernel. 0: the node answers the command (src/redis). */
+  /** The number in the kernel. 0: the kernel hands the command over (src/redis). */
   readonly code: number;
+  /**
+   * Where the command runs when it comes alone. `executor`: it computes on keys. `node`: it is about the connection,
+   * the server or subscriptions. The executor can run the kernel's commands on keys too (`isExecutable`).
+   */
+  readonly runs: 'kernel' | 'executor' | 'node';
   /** In lower case; that of a subcommand is like `client|id`. */
   readonly name: string;
   /** The number of words, names included; negative: at least so many. */
@@ -84,6 +89,7 @@ class Row {
 /** Every row has every column, so that the permission check meets objects of one shape. */
 const defaults = {
   code: 0,
+  runs: 'node',
   keys: [0, 0, 0],
   keyFlags: [],
   keyNote: undefined,
@@ -99,4 +105,10 @@ const defaults = {
 export function groupOf(group: string, ...categories: string[]) {
   return (name: string, arity: number, flags: string, needs: Need = 'nothing'): Row =>
     new Row({ ...defaults, name, arity, flags: wordsIn(flags), needs, group, categories });
+}
+
+/** Whether the executor can run the command: its own, and those of the kernel that read or write keys at once. */
+export function isExecutable({ runs, flags }: RedisCommand): boolean {
+  if (runs !== 'kernel') return runs === 'executor';
+  return (flags.includes('write') || flags.includes('readonly')) && !flags.includes('noscript');
 }

@@ -36,6 +36,7 @@ const shared: Partial<Record<MessageName, string>> = {
   notLoggedIn: '-NOAUTH Authentication required.',
   mayNotRun: "-NOPERM this user has no permissions to run the '\x01' command",
   mayNotUseKey: '-NOPERM this user has no permissions to access one of the keys used as arguments',
+  mayNotUseChannel: '-NOPERM this user has no permissions to access one of the channels used as arguments',
   mayNotWatch: '-NOPERM this user has no permissions to read all keys with these prefixes',
   oldVersion: '-ERR a member of the cluster runs an older program, which does not know this; upgrade all members first',
 };
@@ -71,7 +72,6 @@ export const respMessages = {
   typeString: '+string',
   typeNone: '+none',
   execReplyTooLong: '-UNKNOWN EXEC took effect, but its reply has more than {maxReply} bytes',
-  mayNotUseChannel: '-NOPERM this user has no permissions to access one of the channels used as arguments',
   badCondition: '-ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE',
 } as const;
 export type RespMessageName = keyof typeof respMessages;

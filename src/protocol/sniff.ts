@@ -7,12 +7,12 @@
  * commands.
  *
  * Invariants:
- * - bytes that begin a valid command are never rejected;
+ * - bytes that begin a valid command are never rejected, except `COPY key HTTP/1.x`;
  * - the verdict does not depend on how the bytes were split into chunks;
  * - the verdict on more than SNIFF_BYTES bytes is never `more`.
  */
 import { CLUSTER_LINE_BYTES, CLUSTER_PREFIX } from './cluster.js';
-import { commands } from './commands.js';
+import { lineCommands } from './line-commands.js';
 
 /** The first bytes of a peer's connection. No command can begin with 0xd1. */
 export const PEER_MAGIC: readonly number[] = [0xd1, 0x44, 0x53, 0x54];
@@ -114,13 +114,13 @@ function endsWord(byte: number): boolean {
 
 /**
  * Whether a word can be an HTTP method, which is in upper case (RFC 9110 §9.1). If a command of the same name accepts
- * two arguments, the line is that command. GET is the exception: its second argument can only be STALE, never an HTTP
- * version.
+ * two arguments, the line is that command. The exceptions are methods too: GET, whose second argument can only be
+ * STALE, and COPY.
  */
 function couldBeMethod(word: string): boolean {
   if (!/^[A-Z-]{1,32}$/.test(word)) return false;
-  if (word === 'GET') return true;
-  return !commands.some((command) => command.name === word && command.min <= 2 && command.max >= 2);
+  if (word === 'GET' || word === 'COPY') return true;
+  return !lineCommands.some((command) => command.name === word && command.min <= 2 && command.max >= 2);
 }
 
 /** Checks the rest of `method SP path SP HTTP/1.x`, optional `CR`, `LF` (RFC 9112 §3), from `at` on. */
@@ -141,8 +141,8 @@ function sniffVersion(bytes: Uint8Array): Sniffed {
 /**
  * The verdict on a first line that could still be HTTP but has reached the limit. GET may be a command with a long key;
  * and if it is HTTP, a browser sends no body after it that could run as commands. No other method can be a command
- * here.
+ * here, except COPY, which a browser sends only after a preflight request has succeeded.
  */
 function tooLong(method: string): Sniffed {
-  return commands.some((command) => command.name === method) ? line : http;
+  return lineCommands.some((command) => command.name === method) ? line : http;
 }

@@ -20,14 +20,15 @@ import type { Client } from '../node/clients/client.js';
 import { isSubscriber } from '../node/clients/client.js';
 import { stranger } from '../node/users/users.js';
 import type { RedisHost } from './host.js';
+import { encodeFor } from './line-reply.js';
 import { dbsize, keys, randomKey, scan } from './listing/listing.js';
 import { exec } from './multi.js';
 import { computed, type Procedure } from './procedures.js';
 import { pubsubCommands } from './pubsub/commands.js';
-import { encode, Failure, inBoth, ok, type Reply, Status } from './reply.js';
+import { Failure, inBoth, ok, Ready, type Reply, Status } from './reply.js';
 import { overrun } from './scripts/run.js';
 import { scriptProcedures } from './scripts/scripts.js';
-import { auth } from './server/acl.js';
+import { auth, lineLogin } from './server/acl.js';
 import { hello } from './server/clients.js';
 import { role } from './server/discovery.js';
 import { helpOf } from './server/docs.js';
@@ -70,6 +71,9 @@ const handlers: Readonly<Record<string, Handler>> = {
   readonly: ({ client }) => readOnly(client, true),
   readwrite: ({ client }) => readOnly(client, false),
   asking: () => ok,
+  // The kernel answers these two itself on RESP.
+  echo: ({ words }) => words[1]!,
+  select: ({ words }) => (words[1] === '0' ? ok : new Failure('ERR DB index is out of range')),
 };
 
 const procedures: Readonly<Record<string, Procedure>> = {
@@ -85,6 +89,7 @@ const procedures: Readonly<Record<string, Procedure>> = {
 export function redisReply(node: RedisHost, client: Client, words: readonly string[]): string | Promise<string> {
   const request = { node, client, words };
   const name = words[0]!.toLowerCase();
+  if (name === 'auth' && client.speech === 'line') return lineLogin(node, client, words);
   // From any other client, MULTI and EXEC come as requests of the kernel, followed by the queued commands.
   const refused = isSubscriber(client) ? toSubscriber(request) : undefined;
   if (name === 'exec' && !refused) {
@@ -93,9 +98,7 @@ export function redisReply(node: RedisHost, client: Client, words: readonly stri
     return exec(words, client, (work) => node.procedures.use(work, permissions), answer);
   }
   const reply = refused ?? (name === 'multi' ? queued(request) : carryOut(request));
-  return reply instanceof Promise
-    ? reply.then((later) => encode(later, client.version === 3))
-    : encode(reply, client.version === 3);
+  return reply instanceof Promise ? reply.then((later) => encodeFor(client, later)) : encodeFor(client, reply);
 }
 
 /** Registers the questions by which another member has the leader run a command, or takes and ends a write lease. */
@@ -126,8 +129,9 @@ function carryOut(request: Request): Reply | Promise<Reply> {
   if (Object.hasOwn(procedures, name))
     return node.procedures.run(procedures[name]!, words, node.users.permissionsOf(client.identity));
   const handler = handlers[name];
-  if (!handler) throw new Error(`no answer to ${name}, which the command table leaves to the node`);
-  return handler(request);
+  if (handler) return handler(request);
+  // A command of the kernel in a run.
+  return node.procedures.run(async (_, { exchange }) => new Ready((await exchange(words))[0]!), words, 'all');
 }
 
 const asksForHelp = (words: readonly string[]): boolean =>

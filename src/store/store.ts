@@ -182,18 +182,30 @@ export const StoreEvent = {
   applied: 5,
   /** Own entry number `arg` was a no-op because an earlier own entry is missing from the log. */
   gap: 6,
-  /** A command of a RESP connection that the node answers (`StoreSink.request`), then calls `release(slot)`. */
+  /** A command that the node answers (`StoreSink.request`), then calls `release(slot)`. */
   request: 7,
 } as const;
 export type StoreEvent = (typeof StoreEvent)[keyof typeof StoreEvent];
+
+/** SEQ before a command of the line protocol, with the session of its connection. */
+export interface Sequenced {
+  readonly session: number;
+  readonly sequence: number;
+  /** The number after FROM; 0: none was given. */
+  readonly lowest: number;
+  readonly ordered: boolean;
+}
 
 /** Receives the store's replies and events, in order. */
 export interface StoreSink {
   /** Replies for a connection: `bytes` from `start` to `end`. They are valid only during the call. */
   output(slot: number, bytes: Uint8Array, start: number, end: number): void;
   event(kind: StoreEvent, slot: number, arg: number): void;
-  /** A command that the node answers. `words` are copies. */
-  request?(slot: number, words: readonly string[]): void;
+  /**
+   * A command that the node answers. `words` are copies. Those of one connection in one drain are a run, which one
+   * `release` ends. `isRaw`: the connection has sent REPLIES RAW.
+   */
+  request?(slot: number, words: readonly string[], isRaw: boolean, sequenced?: Sequenced): void;
   /** The client in this slot has sent commands to which it has no right, or before a log-in. */
   refused?(slot: number): void;
 }

@@ -2,9 +2,10 @@
  * Encodes the texts that the kernel needs: names, arities and messages of src/protocol/commands.ts, as one blob in the
  * layout that assembly/front/text.ts draws. Messages that name a limit contain its number.
  */
-import { type Command, commands, helpLines, messageNames, messages, usageError } from '../protocol/commands.js';
+import { type Command, commands, messageNames, messages, usageError } from '../protocol/commands.js';
+import { helpLines, redisOnLine } from '../protocol/line-commands.js';
 import { redisCommands } from '../protocol/redis-commands.js';
-import type { RedisCommand } from '../protocol/redis-row.js';
+import { isExecutable, type RedisCommand } from '../protocol/redis-row.js';
 import { respTexts } from '../protocol/resp.js';
 import type { StoreLimits } from './store.js';
 
@@ -26,7 +27,7 @@ export const MESSAGE_BYTES = 8;
 const NAME_BYTES = 8;
 /** Sizes of the table of RESP commands, as drawn in assembly/front/redis/names.ts. */
 const REDIS_HEADER = 8;
-const REDIS_BYTES = 24;
+const REDIS_BYTES = 40;
 const REDIS_NAME_BYTES = 16;
 
 /** Collects the texts that follow the tables. */
@@ -97,7 +98,7 @@ function buildBlob(limits: StoreLimits): Uint8Array {
   });
   head.setUint32(redisAt, redisCommands.length, true);
   redisCommands.forEach((command, i) => {
-    putRedisCommand(head, redisAt + REDIS_HEADER + i * REDIS_BYTES, command);
+    putRedisCommand(head, redisAt + REDIS_HEADER + i * REDIS_BYTES, command, texts);
   });
   head.setUint32(BlobOffset.magic, BLOB_MAGIC, true);
   head.setUint32(BlobOffset.commands, commands.length, true);
@@ -127,9 +128,21 @@ function putCommand(head: DataView, at: number, command: Command, texts: Texts):
   putText(head, at + 32, texts.add(helpReply(command)));
 }
 
-function putRedisCommand(head: DataView, at: number, { name, arity, code }: RedisCommand): void {
+/** The kind of run, as in assembly/front/redis/command.ts. */
+function runOf(command: RedisCommand): number {
+  return isExecutable(command) ? 1 : command.needs === 'publish' ? 2 : 0;
+}
+
+function putRedisCommand(head: DataView, at: number, command: RedisCommand, texts: Texts): void {
+  const { name, arity, code, subcommands } = command;
   if (!/^[a-z_]{1,16}$/.test(name)) throw new Error(`text blob: ${name} is not 1 to 16 letters`);
   for (let i = 0; i < REDIS_NAME_BYTES; i++) head.setUint8(at + i, name.charCodeAt(i) || 0);
   head.setInt32(at + 16, arity, true);
-  head.setUint32(at + 20, code, true);
+  head.setUint16(at + 20, code, true);
+  head.setUint8(at + 22, runOf(command));
+  head.setUint8(at + 23, subcommands.length > 0 ? 1 : 0);
+  const onLine = redisOnLine.get(name);
+  if (!onLine) return;
+  putText(head, at + 24, texts.add(usageError(onLine)));
+  putText(head, at + 32, texts.add(helpReply(onLine)));
 }

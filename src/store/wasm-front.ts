@@ -14,12 +14,16 @@
  */
 import { address, copyBytes, type Kernel, type KernelExports } from '../kernel/kernel.js';
 import { type Permissions, Refusal, refusalOfLine, refusalOfResp, type Words } from '../protocol/permissions.js';
-import { type GiveUp, type Speech, StoreEvent, type StoreLimits, type StoreSink } from './store.js';
+import { type GiveUp, type Sequenced, type Speech, StoreEvent, type StoreLimits, type StoreSink } from './store.js';
 import { FIRST_PLACE, readTally, type Tally } from './tally.js';
 
 const TWO_32 = 4_294_967_296;
 const CONN_BYTES = 128;
 const BLOCK_HEADER = 16;
+/** As in assembly/front/output.ts. */
+const REQUEST_SEQUENCED = 1 << 31;
+const REQUEST_RAW = 1 << 30;
+const SEQUENCE_BYTES = 28;
 export const giveUpReasons: readonly GiveUp[] = ['no-leader', 'timeout', 'stopping', 'disk-full', 'overloaded'];
 
 type Writable<T> = { -readonly [K in keyof T]: T[K] };
@@ -249,7 +253,7 @@ export class WasmFront {
       const slot = tag & 0xffff;
       if (stop > start && this.isAlive(slot)) {
         if (kind === 0) sink.output(slot, u8, start, stop);
-        else if (kind === StoreEvent.request) sink.request?.(slot, wordsAt(u8, start));
+        else if (kind === StoreEvent.request) handRequest(sink, slot, u8, start);
         else sink.event(kind as StoreEvent, slot, u32[start >>> 2]! + u32[(start >>> 2) + 1]! * TWO_32);
       }
       at = address((stop + 3) & ~3);
@@ -347,15 +351,26 @@ export class WasmFront {
   }
 }
 
-/** The words of a command (layout: assembly/front/output.ts), each as Latin-1 text: a character for a byte. */
-function wordsAt(bytes: Uint8Array, start: number): string[] {
+/** Passes on a command (layout: assembly/front/output.ts). Its words are Latin-1 text: a character for a byte. */
+function handRequest(sink: StoreSink, slot: number, bytes: Uint8Array, start: number): void {
   const memory = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+  const head = memory.readInt32LE(start);
+  const sequenced = (head & REQUEST_SEQUENCED) !== 0 ? sequenceAt(memory, start + 4) : undefined;
   const words: string[] = [];
-  let at = start + 4;
-  for (let left = memory.readUInt32LE(start); left > 0; left--) {
+  let at = start + 4 + (sequenced ? SEQUENCE_BYTES : 0);
+  for (let left = head & (REQUEST_RAW - 1); left > 0; left--) {
     const length = memory.readUInt32LE(at);
     words.push(memory.toString('latin1', at + 4, at + 4 + length));
     at += 4 + ((length + 3) & ~3);
   }
-  return words;
+  sink.request?.(slot, words, (head & REQUEST_RAW) !== 0, sequenced);
+}
+
+function sequenceAt(memory: Buffer, at: number): Sequenced {
+  return {
+    session: memory.readDoubleLE(at),
+    sequence: memory.readDoubleLE(at + 8),
+    lowest: memory.readDoubleLE(at + 16),
+    ordered: memory.readUInt32LE(at + 24) !== 0,
+  };
 }

@@ -1,5 +1,6 @@
 /** What a connection gets does not depend on how its requests were cut into chunks. */
 import { expect, it } from 'vitest';
+import { redisCommands } from '../../src/protocol/redis-commands.js';
 import { Dice } from '../store/dice.js';
 import { fixtureFiles, readCases, requestOf } from './fixtures.js';
 import { withSteps } from './harness.js';
@@ -13,10 +14,22 @@ function replies(pieces: readonly Uint8Array[]): string {
   return all.replace(/:\d{4,}/g, ':many');
 }
 
+const ofExecutor = redisCommands.filter(({ runs }) => runs === 'executor').map(({ name }) => name);
+const beginsRun = new RegExp(`\\b(${ofExecutor.join('|')})\\b`, 'i');
+
+/** The harness only echoes a run, whose length depends on the chunks. A PING keeps the kernel's commands out of it. */
+const endingRun = (request: Buffer): Buffer[] =>
+  beginsRun.test(request.toString('latin1')) ? [request, Buffer.from('PING\r\n')] : [request];
+
 it.each(fixtureFiles())('%s: the same replies whole, byte by byte, and cut anywhere', (file) => {
   const dice = new Dice(1);
   for (const { steps, place } of readCases(file)) {
-    const bytes = Buffer.concat(steps.filter(({ connection }) => connection === 'a').map(requestOf));
+    const bytes = Buffer.concat(
+      steps
+        .filter(({ connection }) => connection === 'a')
+        .map(requestOf)
+        .flatMap(endingRun),
+    );
     if (bytes.length === 0) continue;
     const whole = replies([bytes]);
     expect(replies(Array.from(bytes, (_, i) => bytes.subarray(i, i + 1))), place).toBe(whole);

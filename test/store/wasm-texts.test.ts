@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import { commands, helpLines, messageNames, messages, usageError } from '../../src/protocol/commands.js';
+import { commands, messageNames, messages, usageError } from '../../src/protocol/commands.js';
+import { helpLines } from '../../src/protocol/line-commands.js';
 import { redisCommands } from '../../src/protocol/redis-commands.js';
 import { FIRST_RESP_MESSAGE, respMessageNames } from '../../src/protocol/resp.js';
 import { defaultLimits } from '../../src/store/store.js';

@@ -35,6 +35,7 @@ import {
   heldEnd,
   heldConsume,
   IS_CLOSED,
+  IS_CONTROL,
   IS_FINISHED,
   IS_OPEN,
   IS_OVER,
@@ -62,6 +63,7 @@ import { blockedCause, refuseLate } from './admission';
 import { endWords, wordCount } from './words';
 import { readChannel } from '../channel';
 import { findNewline, splitLine } from '../line/split';
+import { extendRun } from '../redis/runs';
 import { parseRequests } from '../resp/input';
 import { ownChannel } from '../../memory/fronts';
 
@@ -245,7 +247,7 @@ function parseRange(c: Connection, p: usize, end: usize): usize {
     }
     front.parsed++;
     tallyNoted(c);
-    p = newline + 1;
+    p = (c.flags & IS_CONTROL) == 0 ? newline + 1 : extendRun(c, newline + 1, end);
   }
   return p;
 }

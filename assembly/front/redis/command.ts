@@ -1,4 +1,8 @@
 /** A row of the table of RESP commands, as src/store/text-blob.ts writes it. names.ts finds the rows. */
+import { TEXT_BASE } from '../../layout';
+
+/** The kind of run of the commands that the executor can run. PUBLISH has another kind. */
+export const RUN_OF_EXECUTOR: u32 = 1;
 
 @unmanaged
 export class RedisCommand {
@@ -8,8 +12,21 @@ export class RedisCommand {
   /** Number of words, with the name; negative: the minimum. */
   arity: i32;
   /** One of DO_…; 0: the host answers the command. */
-  code: u32;
+  code: u16;
+  /** Commands with the same kind of run go to the host together (runs.ts); 0: the command goes alone. */
+  run: u8;
+  hasSubcommands: bool;
+  /** On the line protocol: the error for a wrong number of words, and the reply to HELP. Zeros: it is not there. */
+  usageOffset: u32;
+  usageLength: u32;
+  helpOffset: u32;
+  helpLength: u32;
 
   get name(): usize { return changetype<usize>(this); }
+  get isOnLine(): bool { return this.helpLength != 0; }
+  get usage(): usize { return TEXT_BASE + this.usageOffset; }
+  get help(): usize { return TEXT_BASE + this.helpOffset; }
+  /** The reply to HELP begins with a bracket, a quote and the name in upper case. */
+  get upperName(): usize { return this.help + 2; }
   get nameLength(): u32 { return this.high != 0 ? 16 - (<u32>clz(this.high) >> 3) : 8 - (<u32>clz(this.low) >> 3); }
 }

@@ -1,7 +1,6 @@
 /**
- * Commands between MULTI and EXEC that the host answers (src/redis/multi.ts). The host also checks each of them
- * when it is queued: it gets the command with the word MULTI before it, and reports whether it refuses it
- * (`spoilExec`).
+ * Commands between MULTI and EXEC that the host answers. It also checks one with a subcommand when that is queued: it
+ * gets the command with the word MULTI before it, and reports whether it refuses it (`spoilExec`).
  *
  * No step does what such a command does. So that its place among the others counts, the host then carries out EXEC as a
  * whole. For this the words of all queued commands are kept too, in `queuedWords`. EXEC is for the host:
@@ -30,7 +29,8 @@ import { MSG_TRANSACTION_TOO_LARGE } from '../messages';
 import { requestSpace } from '../output';
 import { constant } from '../place';
 import { allWordsBytes, putAllWords, wordCount } from '../input/words';
-import { LIST_HEADER } from '../../apply/requests';
+import { MSG_QUEUED } from '../resp/messages';
+import { asList, LIST_HEADER } from '../../apply/requests';
 import { pad4 } from '../../memory/memory';
 
 const MULTI: u64 = ascii('MULTI');
@@ -48,16 +48,24 @@ export function keepWords(c: Connection): bool {
   return true;
 }
 
-/** Queues a command that the host answers, if the host agrees. */
-export function queueHosted(c: Connection): u32 {
-  if (!connIdle(c)) return CAUSE_IDLE;
-  if (listBytes(c.queuedWordsHolder) + allWordsBytes() > front.maxTransaction) {
+/** Queues a command that the host answers. The host checks a subcommand, which the front does not know. */
+export function queueHosted(c: Connection, hasSubcommands: bool): u32 {
+  if (hasSubcommands && !connIdle(c)) return CAUSE_IDLE;
+  const before = listBytes(c.queuedWordsHolder);
+  if (before + allWordsBytes() > front.maxTransaction) {
     const cause = constant(c, MSG_TRANSACTION_TOO_LARGE);
     if (cause == CAUSE_NONE) c.flags |= IS_ABORTED;
     return cause;
   }
   if (!keepWords(c)) return CAUSE_AGAIN;
-  c.flags |= IS_HOSTED | IS_CONTROL;
+  const cause = hasSubcommands ? askHost(c) : constant(c, MSG_QUEUED);
+  if (cause == CAUSE_NONE) c.flags |= IS_HOSTED;
+  else asList(c.queuedWords).end = LIST_HEADER + before;
+  return cause;
+}
+
+function askHost(c: Connection): u32 {
+  c.flags |= IS_CONTROL;
   const at = requestSpace(connSlot(c), wordCount() + 1, 12 + allWordsBytes());
   store<u32>(at, 5);
   store<u64>(at, MULTI, 4);

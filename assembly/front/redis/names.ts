@@ -29,6 +29,10 @@ export function placeOf(command: RedisCommand): u32 {
   return <u32>(changetype<usize>(command) - commands() - 8) / COMMAND_BYTES;
 }
 
+export function commandInPlace(place: u32): RedisCommand {
+  return changetype<RedisCommand>(commands() + 8 + place * COMMAND_BYTES);
+}
+
 /** Whether the command that is being parsed has as many words as this one takes. */
 // @ts-ignore: decorator
 @inline
@@ -95,7 +99,7 @@ export function redisNamesInit(): void {
   check(count < MASK, FAIL_TEXTS);
   memory.fill(OWN + F_REDIS_NAMES, 0, (MASK + 1) << 2);
   for (let i: u32 = 0; i < count; i++) {
-    const command = changetype<RedisCommand>(commands() + 8 + i * COMMAND_BYTES);
+    const command = commandInPlace(i);
     let place = home(command.low, command.high);
     while (load<u32>(OWN + F_REDIS_NAMES + (place << 2)) != 0) place = (place + 1) & MASK;
     store<RedisCommand>(OWN + F_REDIS_NAMES + (place << 2), command);

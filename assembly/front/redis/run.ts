@@ -5,8 +5,8 @@
  * Functions that return a cause are as in commands.ts: CAUSE_NONE when the command is finished, and otherwise the cause
  * for which it must wait. In the second case nothing has changed, and the request will be split again later.
  *
- * What programs send all day is carried out here. Commands about connections and the node have no code: the host
- * answers them (src/redis/), alone and in order.
+ * What programs send all day is carried out here. The other commands have no code: the host answers them (src/redis/),
+ * in order, alone or in runs (runs.ts).
  */
 import { isNumber, numberIn } from '../input/arguments';
 import {
@@ -152,11 +152,11 @@ export function runRequest(c: Connection): u32 {
   front.command = command;
   const refusal = refusalOf(c, place);
   if (refusal != 0) return markAborted(c, refuseFor(c, refusal, command.name, command.nameLength));
-  const code = command.code;
+  const code: u32 = command.code;
   if ((c.flags & IS_SUBSCRIBER) != 0 && code != DO_QUIT) return hostCommand(c, code == DO_RESET);
   if ((c.flags & IS_MULTI) == 0 || runsInMulti(code)) return inline.always(dispatch(c, code));
   if (code == DO_CHANGES) return markAborted(c, constant(c, MSG_CHANGES_IN_MULTI));
-  if (code == 0 || code == DO_DBSIZE) return queueHosted(c);
+  if (code == 0 || code == DO_DBSIZE) return queueHosted(c, command.hasSubcommands);
   const steps = listBytes(c.queuedHolder);
   const shapes = listBytes(c.queuedShapesHolder);
   beginQueueing();

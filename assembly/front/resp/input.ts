@@ -8,11 +8,11 @@ import { front } from '../front';
 import { outputBytes } from '../output';
 import { constant, constantNumber, constantWord } from '../place';
 import { refuseRequest, runRequest, markAborted } from '../redis/run';
+import { extendRun } from '../redis/runs';
 import { noteCommand, tallyNoted } from '../tally';
 import { blockedCause } from '../input/admission';
 import { endWords, wordCount } from '../input/words';
 import { MSG_BAD_MARK } from './messages';
-import { morePublishes } from './publishes';
 import { splitRequest } from './split';
 import { MSG_VALUE_TOO_LONG } from '../messages';
 import { LAST_MESSAGE, MORE, PartialRequest } from './request';
@@ -42,7 +42,7 @@ export function parseRequests(c: Connection, p: usize, end: usize): usize {
         else {
           if (wordCount() > 0) cause = inline.always(runRequest(c));
           if (cause == CAUSE_LATE) cause = refuseRequest(c);
-          if (cause == CAUSE_NONE) p = (c.flags & IS_CONTROL) == 0 ? after : morePublishes(c, r, after, end);
+          if (cause == CAUSE_NONE) p = (c.flags & IS_CONTROL) == 0 ? after : extendRun(c, after, end);
         }
       }
       endWords();

@@ -1,10 +1,11 @@
 /** Completes command names and shows hints, from the command table. */
-import { atomicClauses, type Command, commands } from '../../protocol/commands.js';
+import { atomicClauses, type Command } from '../../protocol/commands.js';
+import { lineCommands } from '../../protocol/line-commands.js';
 
 const clauses = [...atomicClauses.conditions, ...atomicClauses.effects];
 
 export function commandOf(word: string): Command | undefined {
-  return commands.find((command) => command.name === word.toUpperCase());
+  return lineCommands.find((command) => command.name === word.toUpperCase());
 }
 
 /**
@@ -17,7 +18,7 @@ export function complete(line: string): [string[], string] {
   const first = words[0] ?? '';
   let choices: readonly string[] = [];
   if (words.length === 1 || (words.length === 2 && first.toUpperCase() === 'HELP'))
-    choices = commands.map((c) => c.name);
+    choices = lineCommands.map((c) => c.name);
   else if (first.toUpperCase() === 'ATOMIC') choices = clauseNames(words.slice(1, -1));
   else if (word !== '') choices = optionNames(commandOf(first)?.usage ?? '');
   const found = choices.filter((choice) => choice.startsWith(word.toUpperCase()));

@@ -51,9 +51,9 @@ export class History {
   }
 }
 
-/** A line of AUTH has a password. */
+/** A line of AUTH or ACL SETUSER may have a password. */
 const worthKeeping = (line: string): boolean =>
-  line.trim() !== '' && line.length <= maxChars && !/^\s*"?auth\b/i.test(line);
+  line.trim() !== '' && line.length <= maxChars && !/^\s*"?(auth|acl"?\s+"?setuser)\b/i.test(line);
 
 function replace(path: string, lines: readonly string[]): void {
   const draft = `${path}.${process.pid}`;

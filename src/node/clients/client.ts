@@ -23,6 +23,8 @@ export interface Client {
   libraryVersion: string;
   /** The version of RESP that it has chosen. */
   version: 2 | 3;
+  /** On the line protocol: it had sent REPLIES RAW before its last request. */
+  isRaw: boolean;
   /** A command that was to be queued since MULTI is refused, so its EXEC will carry out nothing. */
   abortsExec: boolean;
   /** READONLY was its last word on that: it treats this node as a replica. */
@@ -55,6 +57,7 @@ export function newClient(id: number, remote: string, since: number, speech: Spe
     libraryName: '',
     libraryVersion: '',
     version: 2,
+    isRaw: false,
     abortsExec: false,
     isReadOnly: false,
     hasFilteredWildcard: false,

@@ -32,8 +32,6 @@ export interface Connection {
   /** The client is in the program around this node. */
   readonly isEmbedded: boolean;
   client: Client | undefined;
-  /** Replies that the node is making. There are several for PUBLISH commands that arrived together. */
-  coming: (string | Promise<string>)[] | undefined;
   /** The client's permissions, as the store last got them. */
   permissions: Permissions | 'all' | 'none';
   /** They have changed since the node's last reply, so the command under way may have passed by the old ones. */
@@ -61,7 +59,6 @@ export function newConnection(socket: Socket, excess: boolean, isEmbedded = fals
     excess,
     isEmbedded,
     client: undefined,
-    coming: undefined,
     permissions: 'all',
     hasNewPermissions: false,
     unknownBytes: 0,

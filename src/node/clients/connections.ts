@@ -20,7 +20,7 @@
 import type { Socket } from '../../env/env.js';
 import { respOnlyKernel } from '../../protocol/resp.js';
 import { sniff } from '../../protocol/sniff.js';
-import { type Speech, type Store, StoreEvent, type StoreSink } from '../../store/store.js';
+import { type Sequenced, type Speech, type Store, StoreEvent, type StoreSink } from '../../store/store.js';
 import type { PartHost } from '../host.js';
 import type { Links } from '../links.js';
 import { hostOf, identityOf } from '../users/gate.js';
@@ -34,6 +34,7 @@ import { type Connection, newConnection } from './connection.js';
 import { ConnectionLimiter } from './connection-limiter.js';
 import { faultOfClient, faultOfHello } from './encryption.js';
 import type { Outbox } from './outbox.js';
+import { answerRun, type Run, type RunHost } from './submitted.js';
 import { maxWaitingBytes, Unsent } from './unsent.js';
 
 /** A subscriber with more unsent output than this loses its connection, as in Redis. */
@@ -53,13 +54,7 @@ const jsKnowsNoUsers =
 /** How long a client may take to close after the node has sent FIN. */
 const lingerMs = 10_000;
 
-/** A command that the node answers: the words of the client in a slot. */
-interface Request {
-  readonly client: Client;
-  readonly words: readonly string[];
-}
-
-export interface ConnectionHost extends PartHost {
+export interface ConnectionHost extends PartHost, RunHost {
   readonly links: Pick<Links, 'accept'>;
   readonly outbox: Pick<Outbox, 'decided' | 'fillGap'>;
   readonly users: Users;
@@ -68,7 +63,6 @@ export interface ConnectionHost extends PartHost {
   /** `release` hands the socket over instead of an answer; false: it has closed. */
   answerClient(line: string, socket: Socket, answer: (line: string) => void, release: () => boolean): void;
   controlReply(code: number): { reply: string; quit: boolean };
-  redisReply(client: Client, words: readonly string[]): string | Promise<string>;
   forget(client: Client): void;
 }
 
@@ -95,8 +89,8 @@ export class Connections implements StoreSink {
   readonly #events: number[] = [];
   /** How many numbers in `#events` are valid. The array never shrinks, to avoid allocations. */
   #eventNumbers = 0;
-  /** Requests among those events, by the argument of their event. */
-  #requests: Request[] = [];
+  /** Runs of requests among those events, by the argument of their event. */
+  #runs: Run[] = [];
   readonly #killed = new Set<Client>();
   #lastClient = 0;
   #stopping = false;
@@ -529,9 +523,13 @@ export class Connections implements StoreSink {
     this.#events[this.#eventNumbers++] = arg;
   }
 
-  request(slot: number, words: readonly string[]): void {
+  request(slot: number, words: readonly string[], isRaw: boolean, sequenced?: Sequenced): void {
     const client = this.#bySlot[slot]?.client;
-    if (client) this.event(StoreEvent.request, slot, this.#requests.push({ client, words }) - 1);
+    if (!client) return;
+    client.isRaw = isRaw;
+    if (this.#runs.at(-1)?.client !== client)
+      this.event(StoreEvent.request, slot, this.#runs.push({ client, requests: [] }) - 1);
+    this.#runs.at(-1)!.requests.push(sequenced ? { words, sequenced } : { words });
   }
 
   refused(slot: number): void {
@@ -545,7 +543,7 @@ export class Connections implements StoreSink {
     const events = this.#events;
     for (let i = 0; i < this.#eventNumbers; i += 3) this.#act(events[i] as StoreEvent, events[i + 1]!, events[i + 2]!);
     this.#eventNumbers = 0;
-    if (this.#requests.length > 0) this.#requests = [];
+    if (this.#runs.length > 0) this.#runs = [];
     if (this.#toReplay.size > 0) this.#replay();
   }
 
@@ -566,7 +564,7 @@ export class Connections implements StoreSink {
         this.#control(connection, arg);
         break;
       case StoreEvent.request:
-        this.#answer(connection, this.#requests[arg]!);
+        this.#answer(connection, this.#runs[arg]!);
         break;
       case StoreEvent.close:
         this.#end(connection);
@@ -593,11 +591,10 @@ export class Connections implements StoreSink {
     this.#store.release(connection.slot);
   }
 
-  #answer(connection: Connection, { client, words }: Request): void {
-    const reply = this.#host.redisReply(client, words);
-    if (connection.coming) connection.coming.push(reply);
-    else if (typeof reply === 'string') this.#reply(connection, client, reply);
-    else void this.#replyLater(connection, client, reply);
+  #answer(connection: Connection, run: Run): void {
+    const reply = answerRun(this.#host, run);
+    if (typeof reply === 'string') this.#reply(connection, run.client, reply);
+    else void this.#replyLater(connection, run.client, reply);
     this.#endKilled();
   }
 
@@ -631,15 +628,11 @@ export class Connections implements StoreSink {
     this.#closeUnread(connection);
   }
 
-  async #replyLater(connection: Connection, client: Client, first: Promise<string>): Promise<void> {
-    const coming = [first];
-    connection.coming = coming;
-    // The store hands out the commands that arrived together in one drain, which is over before `first` settles.
-    const replies = await first.then(() => Promise.all(coming)).catch((error: Error) => error);
-    connection.coming = undefined;
+  async #replyLater(connection: Connection, client: Client, coming: Promise<string>): Promise<void> {
+    const reply = await coming.catch((error: Error) => error);
     this.#host.guardWith((of) => {
-      if (!Array.isArray(replies)) throw replies;
-      if (of.slot >= 0 && !of.ended) this.#reply(of, client, replies.join(''));
+      if (typeof reply !== 'string') throw reply;
+      if (of.slot >= 0 && !of.ended) this.#reply(of, client, reply);
       this.#endKilled();
       this.#host.wake();
     }, connection);

@@ -2,14 +2,8 @@
  * Splits lines into words, and builds the texts of replies (docs/protocol.md). A string holds bytes, one latin1
  * character each.
  */
-import {
-  type Command,
-  commands,
-  helpLines,
-  type MessageName,
-  messageNames,
-  messages,
-} from '../../protocol/commands.js';
+import { type Command, type MessageName, messageNames, messages } from '../../protocol/commands.js';
+import { helpLines, lineCommands } from '../../protocol/line-commands.js';
 import type { StoreLimits } from '../store.js';
 
 const QUOTE = 0x22;
@@ -250,13 +244,13 @@ export class Texts {
   }
 }
 
-const byName = new Map(commands.map((command) => [command.name, command]));
-const LONGEST_NAME = 8;
+const byName = new Map(lineCommands.map((command) => [command.name, command]));
+const LONGEST_NAME = 16;
 
 /** Returns the command of that name, in upper or lower case. */
 export function commandNamed(word: string): Command | undefined {
   const exact = byName.get(word);
-  if (exact || word.length > LONGEST_NAME || !/^[A-Za-z]+$/.test(word)) return exact;
+  if (exact || word.length > LONGEST_NAME || !/^[A-Za-z_]+$/.test(word)) return exact;
   return byName.get(word.toUpperCase());
 }
 

@@ -81,6 +81,7 @@ function setUp(tls?: Tls) {
       answerClient() {},
       controlReply: () => ({ reply: '{}', quit: false }),
       redisReply: () => '',
+      execute: async () => '',
       forget() {},
     }),
   );

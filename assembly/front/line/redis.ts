@@ -1,0 +1,97 @@
+/**
+ * Commands of the Redis table on the line protocol (src/protocol/line-commands.ts). The front checks them in the order
+ * of docs/protocol.md and hands them to the host, which answers in one line. Causes are as in commands.ts.
+ */
+import { CAUSE_IDLE, CAUSE_NONE, Connection, connIdle, connSlot, IS_CONTROL, IS_EXPIRED, IS_RAW } from '../conn';
+import { front } from '../front';
+import { errorWord, tooLong, valueError } from '../input/arguments';
+import { Word } from '../input/word';
+import { allWordsBytes, putAllWords, word, wordCount } from '../input/words';
+import { goneMessage } from '../listing/listing';
+import { CMD_SEQ, MSG_NO_SESSION, MSG_NOT_IN_TRANSACTION, MSG_SEQ_COMMAND, MSG_UNKNOWN_COMMAND } from '../messages';
+import { REQUEST_RAW, REQUEST_SEQUENCED, requestSpace, SEQUENCE_BYTES } from '../output';
+import { FIRST_PLACE, refusalOf, refuseFor } from '../permissions';
+import { atomicInForce, constant, constantText, constantWord, refuseOldVersion } from '../place';
+import { RedisCommand, RUN_OF_EXECUTOR } from '../redis/command';
+import { arityFits, placeOf, redisCommand } from '../redis/names';
+import { noteCommand, tallyCommand } from '../tally';
+import { findCommand } from '../text';
+import { takeSequence } from './sequence';
+
+function commandNamed(w: Word): RedisCommand | null {
+  const command = redisCommand(w);
+  return command != null && command.isOnLine ? command : null;
+}
+
+/** HELP for a name that the table of the line protocol lacks. */
+export function redisHelp(c: Connection): u32 {
+  const command = commandNamed(word(1));
+  if (command == null) return errorWord(c, MSG_UNKNOWN_COMMAND, word(1));
+  return constantText(c, command.help, command.helpLength);
+}
+
+/** Carries out a command whose name the table of the line protocol lacks. `front.seq` holds its sequence, if any. */
+export function redisLine(c: Connection): u32 {
+  const command = commandNamed(word(0));
+  if (command == null) return errorWord(c, MSG_UNKNOWN_COMMAND, word(0));
+  const place = FIRST_PLACE + placeOf(command);
+  noteCommand(place);
+  if (!arityFits(command)) return constantText(c, command.usage, command.usageLength);
+  const refusal = refusalOf(c, place);
+  if (refusal != 0) return refuseFor(c, refusal, command.upperName, command.nameLength);
+  const isSequenced = front.seq != 0;
+  if (isSequenced && command.run != RUN_OF_EXECUTOR) {
+    return constantWord(c, MSG_SEQ_COMMAND, command.upperName, command.nameLength);
+  }
+  if ((c.flags & IS_EXPIRED) != 0) return constant(c, goneMessage(c));
+  if (c.txn != null) return constantWord(c, MSG_NOT_IN_TRANSACTION, command.upperName, command.nameLength);
+  if (isSequenced && c.session == 0) return constant(c, MSG_NO_SESSION);
+  if (isSequenced && !atomicInForce()) return refuseOldVersion(c);
+  const long = longWord();
+  if (long != null) return valueError(c, long);
+  if (!connIdle(c)) return CAUSE_IDLE;
+  c.flags |= IS_CONTROL;
+  handOver(c);
+  return CAUSE_NONE;
+}
+
+/** Hands over the line whose words are there, if it belongs to a run of this kind and `redisLine` would accept it. */
+export function lineInRun(c: Connection, run: u32): bool {
+  const first = findCommand(word(0).start, word(0).length);
+  if (first != null) {
+    if (first.code != CMD_SEQ || run != RUN_OF_EXECUTOR || c.session == 0 || !atomicInForce()) return false;
+    if (wordCount() < 3 || refusalOf(c, CMD_SEQ) != 0 || takeSequence() != 0) return false;
+  }
+  const joins = joinRun(c, run);
+  front.seq = 0;
+  return joins;
+}
+
+function joinRun(c: Connection, run: u32): bool {
+  const command = commandNamed(word(0));
+  if (command == null || command.run != run || !arityFits(command) || longWord() != null) return false;
+  const place = FIRST_PLACE + placeOf(command);
+  if (refusalOf(c, place) != 0) return false;
+  handOver(c);
+  tallyCommand(c, place);
+  return true;
+}
+
+/** The first word that is longer than a value may be. The splitter of RESP lets no such word through either. */
+function longWord(): Word | null {
+  for (let i: u32 = 1, n = wordCount(); i < n; i++) if (tooLong(word(i), front.maxValue)) return word(i);
+  return null;
+}
+
+function handOver(c: Connection): void {
+  const before = front.seq != 0 ? SEQUENCE_BYTES : 0;
+  const marks = (before != 0 ? REQUEST_SEQUENCED : 0) | ((c.flags & IS_RAW) != 0 ? REQUEST_RAW : 0);
+  const at = requestSpace(connSlot(c), wordCount() | marks, before + allWordsBytes());
+  if (before != 0) {
+    store<f64>(at, <f64>c.session);
+    store<f64>(at, <f64>front.seq, 8);
+    store<f64>(at, <f64>front.seqFrom, 16);
+    store<u32>(at, front.seqFlags, 24);
+  }
+  putAllWords(at + before);
+}

@@ -1,0 +1,42 @@
+/** The words `SEQ n [FROM m] [ORDERED]` before a command. */
+import { front } from '../front';
+import { beginsWith, isNumber, isOption, numberIn } from '../input/arguments';
+import { Word } from '../input/word';
+import { skipWords, word, wordCount } from '../input/words';
+import { inRange, OP_ORDERED } from '../../apply/validate';
+
+/** A result of `takeSequence`: no command follows. */
+export const NO_COMMAND: u32 = 0xffff;
+
+/** The number of a session or a sequence in a word; 0 when the word is not a valid one. */
+export function numberAt(w: Word): u64 {
+  return isNumber(w) && inRange(numberIn(w)) ? numberIn(w) : 0;
+}
+
+/**
+ * Moves SEQ and its arguments from the words, at least three, into `front.seq`, which the caller clears after the
+ * command. Returns 0; or, with nothing changed, NO_COMMAND or the index of a bad number.
+ */
+export function takeSequence(): u32 {
+  const number = numberAt(word(1));
+  if (number == 0) return 1;
+  let before: u32 = 2;
+  let lowest: u64 = 0;
+  if (isFrom(word(2))) {
+    if (wordCount() < 5) return NO_COMMAND;
+    lowest = numberAt(word(3));
+    if (lowest == 0 || lowest > number) return 3;
+    before = 4;
+  }
+  const isOrdered = isOption(word(before), ascii('ORDERED'));
+  if (isOrdered && ++before == wordCount()) return NO_COMMAND;
+  skipWords(before);
+  front.seqFlags = isOrdered ? OP_ORDERED : 0;
+  front.seq = number;
+  front.seqFrom = lowest;
+  return 0;
+}
+
+function isFrom(w: Word): bool {
+  return w.length == 4 && beginsWith(w, ascii('FROM'));
+}

@@ -1,0 +1,73 @@
+/**
+ * Runs: commands that follow each other in a connection's input, and that the host gets together, as the requests of
+ * one drain. So they share an entry of the log, or a round trip to the other nodes. The host releases the connection
+ * after the last reply.
+ *
+ * A run begins with a command that an idle connection hands over. The commands after it join as long as they have the
+ * same kind of run (command.ts), even those that the kernel could carry out itself.
+ *
+ * Invariant: a command joins only if the front has no error for it. Any other command ends the run, unchanged, and is
+ * parsed again after the release.
+ */
+import { Connection, connSlot, IS_IN_RUN, IS_MULTI, IS_RESP, IS_SUBSCRIBER, IS_WATCHING } from '../conn';
+import { front } from '../front';
+import { emitWords } from '../output';
+import { FIRST_PLACE, refusalOf } from '../permissions';
+import { notedCommand, tallyCommand } from '../tally';
+import { endWords, word, wordCount } from '../input/words';
+import { lineInRun } from '../line/redis';
+import { findNewline, splitLine } from '../line/split';
+import { LAST_MESSAGE, PartialRequest } from '../resp/request';
+import { splitRequest } from '../resp/split';
+import { arityFits, commandInPlace, placeOf, redisCommand } from './names';
+
+const MAX_COMMANDS: u32 = 256;
+/** Bytes of input after the first command. */
+const MAX_BYTES: u32 = 256 << 10;
+
+/**
+ * The host has just got the noted command. Hands it those from `first` on that belong to the same run. Returns the
+ * address of the next command.
+ */
+export function extendRun(c: Connection, first: usize, end: usize): usize {
+  if (notedCommand() < FIRST_PLACE || (c.flags & (IS_MULTI | IS_SUBSCRIBER)) != 0) return first;
+  const run: u32 = commandInPlace(notedCommand() - FIRST_PLACE).run;
+  if (run == 0) return first;
+  c.flags |= IS_IN_RUN;
+  const stop = first + min(<u32>(end - first), MAX_BYTES);
+  let p = first;
+  for (let n: u32 = 1; n < MAX_COMMANDS && p < stop; n++) {
+    const after = (c.flags & IS_RESP) != 0 ? joinRequest(c, run, p, stop) : joinLine(c, run, p, stop);
+    endWords();
+    if (after == 0) break;
+    front.parsed++;
+    p = after;
+  }
+  front.ingested += <u32>(p - first);
+  return p;
+}
+
+/** Hands over the request at `p` if it belongs to the run. Returns the address after it, or 0. */
+function joinRequest(c: Connection, run: u32, p: usize, end: usize): usize {
+  const r = c.request;
+  const after = splitRequest(r, p, end);
+  const isWhole = after > LAST_MESSAGE && r.skipped == 0 && wordCount() > 0;
+  memory.fill(changetype<usize>(r), 0, offsetof<PartialRequest>());
+  const command = isWhole ? redisCommand(word(0)) : null;
+  if (command == null || command.run != run || !arityFits(command)) return 0;
+  // Only the kernel's own reads notice that a watched key has come (watch.ts).
+  if (command.code != 0 && (c.flags & IS_WATCHING) != 0) return 0;
+  if (refusalOf(c, FIRST_PLACE + placeOf(command)) != 0) return 0;
+  emitWords(connSlot(c));
+  tallyCommand(c, FIRST_PLACE + placeOf(command));
+  return after;
+}
+
+/** The same for a line. */
+function joinLine(c: Connection, run: u32, p: usize, end: usize): usize {
+  const newline = findNewline(p, end);
+  if (newline == end) return 0;
+  const stop = newline > p && load<u8>(newline - 1) == 13 ? newline - 1 : newline;
+  if (stop - p > front.maxLine || splitLine(p, stop) != 0 || wordCount() == 0) return 0;
+  return lineInRun(c, run) ? newline + 1 : 0;
+}

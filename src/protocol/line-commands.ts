@@ -1,0 +1,64 @@
+/**
+ * All commands of the line protocol: its own (commands.ts), and those of the Redis table that have one reply and whose
+ * name it lacks. HELP, the CLI and the detection of a connection's protocol use this list.
+ */
+import { type Command, CommandClass, commands, many, signature } from './commands.js';
+import { redisCommands } from './redis-commands.js';
+import { isExecutable, type RedisCommand } from './redis-row.js';
+import { argumentsIn, argumentText } from './redis-usage.js';
+
+const ownNames = new Set(commands.map(({ name }) => name.toLowerCase()));
+
+/** Subscriptions, MULTI and HELLO change how later commands are answered, so only RESP has them. */
+function isOnLine({ name, forSubscribers, group }: RedisCommand): boolean {
+  return !ownNames.has(name) && !forSubscribers && group !== 'transactions' && name !== 'hello';
+}
+
+/** A command that may change something is a write, so that no client sends it twice without a sequence. */
+function classOf(row: RedisCommand): CommandClass {
+  const { flags, needs, subcommands } = row;
+  if (isExecutable(row)) return flags.includes('readonly') ? CommandClass.read : CommandClass.write;
+  const administers = subcommands.length > 0 && flags.includes('noscript');
+  return needs === 'publish' || administers ? CommandClass.write : CommandClass.barrier;
+}
+
+function usageOf({ usage, subcommands, arity }: RedisCommand): string {
+  if (subcommands.length === 0) return argumentsIn(usage).map(argumentText).join(' ');
+  const choice = `${subcommands.map(({ name }) => name.split('|')[1]!.toUpperCase()).join('|')} ...`;
+  return arity === -1 ? `[${choice}]` : choice;
+}
+
+function asCommand(row: RedisCommand): Command {
+  return {
+    code: 0,
+    name: row.name.toUpperCase(),
+    class: classOf(row),
+    min: Math.abs(row.arity) - 1,
+    max: row.arity < 0 ? many : row.arity - 1,
+    inTransaction: false,
+    takesSequence: isExecutable(row),
+    needs: row.needs,
+    kernelOnly: true,
+    usage: usageOf(row),
+    summary: `${row.summary}.`,
+    replies: 'as in Redis, on one line; lists and maps as JSON',
+  };
+}
+
+/** The commands of the Redis table that the line protocol takes, by their names there. */
+export const redisOnLine: ReadonlyMap<string, Command> = new Map(
+  redisCommands.filter(isOnLine).map((row) => [row.name, asCommand(row)]),
+);
+
+export const lineCommands: readonly Command[] = [...commands, ...redisOnLine.values()];
+
+/** The lines of `HELP command`, or of `HELP`. */
+export function helpLines(command?: Command): string[] {
+  if (command) return [signature(command), command.summary, `Replies: ${command.replies}`];
+  const width = Math.max(...commands.map((c) => signature(c).length));
+  const names = [...redisOnLine.values()].map(({ name }) => name).sort();
+  return [
+    ...commands.map((c) => `${signature(c).padEnd(width)}  ${c.summary}`),
+    `As in Redis (HELP command explains one): ${names.join(' ')}`,
+  ];
+}

@@ -1,0 +1,132 @@
+/** Which commands the kernel hands to the node together (assembly/front/redis/runs.ts). */
+import { expect, it } from 'vitest';
+import { Access, EVERY_CATEGORY } from '../../src/protocol/needs.js';
+import { respRequest } from '../../src/protocol/resp-client.js';
+import { EntryType, type Speech, versions } from '../../src/store/store.js';
+import { configPayload, u64 } from '../store/payloads.js';
+import { withSteps } from './harness.js';
+
+function connect(speech: Speech, version: number = versions.newest) {
+  const harness = withSteps();
+  harness.commitPayload(configPayload({ key: 'version', value: u64(BigInt(version)) }), EntryType.config);
+  harness.applyAll();
+  const { store } = harness;
+  const slot = harness.open(speech);
+  const encode = (command: string) => (speech === 'resp' ? respRequest(command.split(' ')) : `${command}\n`);
+  const feed = (commands: readonly string[]) => harness.feed(slot, commands.map(encode).join(''));
+  /** The requests of the next drain. The connection stays held. */
+  const nextRun = (): string[] => {
+    const run: string[] = [];
+    store.ingest(harness.nowMs);
+    store.drain({
+      output() {},
+      event() {},
+      request: (_, words, isRaw, sequenced) =>
+        run.push([...words, ...(isRaw ? ['raw'] : []), ...(sequenced ? Object.values(sequenced) : [])].join(' ')),
+    });
+    return run;
+  };
+  const runOf = (...commands: readonly string[]): string[] => {
+    feed(commands);
+    return nextRun();
+  };
+  /** The replies to commands, or to what is left after a run. */
+  const replies = (...commands: readonly string[]): string => {
+    store.release(slot);
+    feed(commands);
+    harness.run();
+    return harness.take(slot);
+  };
+  return { harness, store, slot, runOf, nextRun, replies };
+}
+
+it('takes plain commands on keys into a run, and holds the connection until the release', () => {
+  const { runOf, nextRun, replies } = connect('resp');
+  const run = ['EVAL x 0', 'SET a 1', 'GET a', 'RENAME a b', 'DBSIZE'];
+  expect(runOf(...run, 'PING', 'GET a')).toEqual(run);
+  expect(nextRun()).toEqual([]);
+  expect(replies()).toBe('+PONG\r\n$-1\r\n');
+});
+
+it.each([
+  'GET',
+  'NONSENSE',
+  'MULTI',
+  'WATCH a',
+  'PUBLISH c m',
+  'INFO',
+  'CHANGES AFTER NOW a',
+])('ends a run before %s', (command) =>
+  expect(connect('resp').runOf('COPY a b', command, 'COPY b c')).toEqual(['COPY a b']));
+
+it('has runs of PUBLISH on both protocols', () => {
+  for (const speech of ['resp', 'line'] as const)
+    expect(connect(speech).runOf('PUBLISH c 1', 'SPUBLISH c 2', 'COPY a b')).toEqual(['PUBLISH c 1', 'SPUBLISH c 2']);
+});
+
+it('bounds a run in commands and in bytes', () => {
+  expect(connect('resp').runOf(...Array(300).fill('COPY a b'))).toHaveLength(256);
+  expect(connect('line').runOf(...Array(5).fill(`APPEND a ${'v'.repeat(100_000)}`))).toHaveLength(3);
+});
+
+it('leaves the reads of a connection that watches keys to the kernel', () => {
+  const { runOf, replies } = connect('resp');
+  replies('WATCH a');
+  expect(runOf('COPY a b', 'COPY b c', 'GET a')).toEqual(['COPY a b', 'COPY b c']);
+});
+
+it.each(['resp', 'line'] as const)('ends a run before a command that the user may not run: %s', (speech) => {
+  const { store, slot, runOf, replies } = connect(speech);
+  const rules = [{ access: Access.read | Access.write, prefix: Buffer.from('a') }];
+  store.allow(slot, { categories: EVERY_CATEGORY, rules });
+  expect(runOf('COPY a1 a2', 'DECR a1', 'DECR b')).toEqual(['COPY a1 a2', 'DECR a1']);
+  expect(replies()).toMatch(/^(-NOPERM|ERR denied) /);
+});
+
+it('queues a command of the executor without the node', () => {
+  const { runOf } = connect('resp');
+  const run = runOf('MULTI', 'RENAME a b', 'TIME', 'EXEC', 'COPY a b');
+  expect(run).toEqual([expect.stringMatching(/^EXEC .*RENAME a b .*TIME$/s)]);
+});
+
+it('does not count the time of a run against the commands that wait behind it', () => {
+  const { harness, store, runOf, nextRun, replies } = connect('resp');
+  runOf('COPY a b', 'PING', 'SET a 1');
+  harness.nowMs += 10_000;
+  nextRun();
+  store.refuseHeld(harness.nowMs - 5_000, 'timeout');
+  expect(replies()).toBe('+PONG\r\n+OK\r\n');
+});
+
+it('hands over lines with their sequences and their mode, up to a command of the line protocol', () => {
+  const { runOf, replies } = connect('line');
+  const session = /\d+/.exec(replies('SESSION', 'REPLIES RAW'))![0];
+  expect(runOf('SEQ 1 DECR a', 'strlen a', 'SEQ 3 FROM 2 ORDERED MSET a 1', 'SEQ 4 SET a 2')).toEqual([
+    `DECR a raw ${session} 1 0 false`,
+    'strlen a raw',
+    `MSET a 1 raw ${session} 3 2 true`,
+  ]);
+  expect(replies('GET a')).toBe('OK\n"2"\n');
+});
+
+it.each([
+  ['SEQ 0 DECR a', /^ERR syntax SEQ takes a number/],
+  ['SEQ 1 DECR a', /^ERR session SEQ needs a session/],
+  ['SEQ 1 publish c m', /^ERR syntax SEQ stands before .* not "PUBLISH"/],
+  ['DECR', /^ERR syntax usage: DECR key\n$/],
+  ['DECR "a', /^ERR syntax a word that begins/],
+  ['SUBSCRIBE c', /^ERR syntax unknown command "SUBSCRIBE"/],
+  ['MULTI', /^ERR syntax unknown command "MULTI"/],
+  ['HELLO 3', /^ERR syntax unknown command "HELLO"/],
+])('ends a run before the line %s, and answers it', (line, error) => {
+  const { runOf, replies } = connect('line');
+  expect(runOf('DECR a', line)).toEqual(['DECR a']);
+  expect(replies()).toMatch(error);
+});
+
+it('refuses a line with a long value, in a transaction, or with SEQ while an older member is there', () => {
+  const { replies } = connect('line', 5);
+  expect(replies(`APPEND a ${'v'.repeat(2 ** 20 + 1)}`)).toMatch(/^ERR too-large value of 1048577 bytes/);
+  expect(replies('SESSION', 'SEQ 1 DECR a')).toMatch(/\nERR unsupported a member/);
+  expect(replies('BEGIN', 'decr a')).toBe('OK\nERR in-transaction "DECR" cannot be used between BEGIN and COMMIT\n');
+});
