@@ -60,7 +60,10 @@ export function digitsOf(n: number, count: number): readonly [digits: string, po
 
 /** A number as `%.14g` or, with more digits, as another such format shows it. */
 export function showNumber(n: number, count = 14): string {
-  if (Number.isSafeInteger(n) && String(Math.abs(n)).length <= count) return Object.is(n, -0) ? '-0' : String(n);
+  if (Number.isSafeInteger(n)) {
+    const text = Object.is(n, -0) ? '-0' : String(n);
+    if (text.length <= (text[0] === '-' ? count + 1 : count)) return text;
+  }
   // JavaScript does not tell the sign of NaN. That of 0/0 is negative on x86.
   if (Number.isNaN(n)) return '-nan';
   if (!Number.isFinite(n)) return n > 0 ? 'inf' : '-inf';

@@ -98,9 +98,10 @@ function calls(machine: Machine, running: () => Caller, throws: boolean): LuaFun
   const call: LuaFunction = (...args) => {
     const caller = running();
     const words = wordsOf(args, machine);
-    const reply = words instanceof Failure ? words : caller.call(words, machine.unheard !== call);
+    const isHeard = machine.unheard !== call;
+    const reply = words instanceof Failure ? words : caller.call(words, isHeard);
     if (throws && reply instanceof Failure) throw new LuaError(toValue(reply));
-    return [toValue(reply, caller.resp)];
+    return isHeard ? [toValue(reply, caller.resp)] : [];
   };
   return call;
 }

@@ -72,7 +72,7 @@ function replyOf(value: Value, resp: number, depth: number, count: (value: Value
   count(depth > 100 ? tooDeep.text : value);
   if (depth > 100) return tooDeep;
   if (typeof value === 'string') return value;
-  if (typeof value === 'number') return toInteger(value);
+  if (typeof value === 'number') return Number.isSafeInteger(value) ? value : toInteger(value);
   if (typeof value === 'boolean' && resp === 3) return new Typed('#', value ? 't' : 'f', value ? 1 : 0);
   if (value === true) return 1;
   if (!(value instanceof LuaTable)) return null;
