@@ -64,7 +64,8 @@ export function deadlineOf(
   const overflows = typeof ms === 'bigint' && (ms > (unit.isDate ? maxInteger : maxLifetime) || ms < minInteger);
   if (overflows || (isPositive && time <= 0))
     return new Failure(`ERR invalid expire time in '${name.toLowerCase()}' command`);
-  return unit.isDate ? keyspace.deadlineAt(Number(ms)) : keyspace.deadlineIn(Number(ms));
+  const bounded = Math.min(Number(ms), Number.MAX_SAFE_INTEGER);
+  return unit.isDate ? keyspace.deadlineAt(bounded) : keyspace.deadlineIn(bounded);
 }
 
 /** There is one database, 0. */

@@ -11,7 +11,7 @@ import { Failure, ok, type Reply } from '../reply.js';
 import { databaseProblem, type Family } from './arguments.js';
 
 const meter: Meter = { spend: (work) => addCost(work / 4) };
-const foundTooMuch = new Failure(`ERR reply of more than ${maxFoundBytes} bytes; use SCAN`);
+export const foundTooMuch = new Failure(`ERR reply of more than ${maxFoundBytes} bytes; use SCAN`);
 /** A page of SCAN ends when its keys have more bytes. */
 const maxPageBytes = 4 * 1024 ** 2;
 

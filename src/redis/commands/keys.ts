@@ -58,8 +58,10 @@ function showDeadline(unit: TimeUnit): Command {
     const item = keyspace.get(key!);
     if (!item) return -2;
     if (item.deadline === 0) return -1;
-    const ms = item.deadline - keyspace.logTime + (unit.isDate ? keyspace.wallTime : 0);
-    return Math.floor((ms + (unit.ms >> 1)) / unit.ms);
+    const left = item.deadline - keyspace.logTime;
+    const more = (unit.isDate ? keyspace.wallTime : 0) + (unit.ms >> 1);
+    // The latest deadlines are dates beyond the exact numbers.
+    return left < 2 ** 50 ? Math.floor((left + more) / unit.ms) : (BigInt(left) + BigInt(more)) / BigInt(unit.ms);
   };
 }
 

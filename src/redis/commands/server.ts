@@ -22,7 +22,7 @@ export const serverCommands: Family = {
   spublish: publish('shard'),
   ping: (_, [, text, more]) => (more === undefined ? (text ?? new Status('PONG')) : wrongNumber('ping')),
   echo: (_, [, text]) => text!,
-  time: ({ wallTime }) => [String(Math.floor(wallTime / 1_000)), String(Math.floor((wallTime % 1_000) * 1_000))],
+  time: ({ wallTime }) => [String(Math.floor(wallTime / 1_000)), String((wallTime % 1_000) * 1_000)],
   info: ask,
   command: ask,
   cluster: ask,

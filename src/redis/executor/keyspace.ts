@@ -143,7 +143,7 @@ export class Keyspace {
   constructor(source: Source, { logTime, wallTime, random, cursors }: Surroundings) {
     this.#source = source;
     this.logTime = logTime;
-    this.wallTime = wallTime;
+    this.wallTime = Math.floor(wallTime);
     this.random = random;
     this.cursors = cursors;
   }

@@ -9,6 +9,8 @@ import { forgetCost, paidBy } from '../../lua/deferred-cost.js';
 import { ScriptEnd } from '../../lua/values.js';
 import { replyTooLong } from '../commands/arguments.js';
 import { callCommand, keyRefusal, refusalInScript } from '../commands/commands.js';
+import { foundTooMuch } from '../commands/database.js';
+import { maxFoundBytes } from '../listing/listing.js';
 import { tooManyLong } from '../pubsub/long-names.js';
 import { Failure, maxReplyBytes, type Reply, sizeOf } from '../reply.js';
 import { isOverrun, runLua, type Script } from '../scripts/run.js';
@@ -64,12 +66,17 @@ export function shortBudget(time: () => number): Budget {
 const maxWrittenBytes = 16 * 1024 ** 2;
 /** What a request may hold before its end. Commands such as SETRANGE make much of few bytes. */
 const maxChangedBytes = 2 * maxWrittenBytes;
+/** MGET and KEYS may exceed the limit of other replies when they come alone, as in the kernel. */
+const maxPlainReplyBytes = 32 * 1024 ** 2;
 const maxReadKeys = 200_000;
 const maxChangedKeys = 100_000;
 const maxMessages = 100_000;
 
 const tooLarge = new Failure(`ERR too-large transaction of more than ${maxWrittenBytes} bytes; nothing was done`);
 const readTooMuch = new Failure(`ERR a script may read ${maxReadBytes} bytes of values; nothing was done`);
+const listedTooMuch = new Failure(
+  `ERR scripts, and commands between MULTI and EXEC, can list 1000000 keys of ${maxFoundBytes} bytes in all, and here are more; nothing was done`,
+);
 const execTooLarge = new Failure(`EXECABORT the commands made more than ${maxChangedBytes} bytes; nothing was done`);
 export const execTooLong = new Failure(`UNKNOWN EXEC took effect, but its reply has more than ${maxReplyBytes} bytes`);
 
@@ -108,7 +115,7 @@ function runProgram(program: Program, keyspace: Keyspace, budget: Budget): Reply
   if ('parts' in program) return runQueue(program.parts, keyspace, budget);
   if ('source' in program) return longKeysIn(program.keys) ?? evaluate(program, keyspace, budget, 'ERR');
   const reply = runCommand(program, keyspace, budget);
-  return sizeOf(reply) > maxReplyBytes ? replyTooLong : reply;
+  return sizeOf(reply) > maxPlainReplyBytes ? replyTooLong : reply;
 }
 
 const longKeysIn = (keys: readonly string[]): Failure | undefined => tooManyLong('keys of a script or EXEC', 128, keys);
@@ -120,6 +127,7 @@ function runQueue(parts: readonly Part[], keyspace: Keyspace, budget: Budget): R
   let bytes = 0;
   for (const part of parts) {
     const reply = 'source' in part ? evaluateQueued(part, keyspace, budget) : runCommand(part, keyspace, budget);
+    if (reply === foundTooMuch) throw new Refused(listedTooMuch);
     if (keyspace.usage.bytes > maxChangedBytes) throw new Refused(execTooLarge);
     bytes += sizeOf(reply);
     if (bytes <= maxReplyBytes) replies.push(reply);
@@ -160,6 +168,7 @@ function evaluate(script: Script, keyspace: Keyspace, budget: Budget, code: stri
       if (keysOf(words).some((key) => declared!.has(key))) throw new DeclaredKeyRefused();
     }
     const reply = refusal ?? callCommand(keyspace, words, isReadOnly, isHeard);
+    if (reply === foundTooMuch) throw new Refused(listedTooMuch);
     const excess = excessOf(keyspace);
     if (excess) throw new Refused(new Failure(`${code} the script ${excess}; nothing was done`));
     return reply;
