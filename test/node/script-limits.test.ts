@@ -2,31 +2,32 @@
 
 import { expect, it } from 'vitest';
 import { Budget } from '../../src/lua/budget.js';
-import type { Client } from '../../src/node/clients/client.js';
-import { Cursors } from '../../src/redis/listing/cursors.js';
-import type { Tools } from '../../src/redis/listing/listing.js';
-import { exec } from '../../src/redis/multi.js';
+import type { Keyspace } from '../../src/redis/executor/keyspace.js';
+import { type Program, runRequest, shortBudget } from '../../src/redis/executor/run-request.js';
 import { encode } from '../../src/redis/reply.js';
-import { Atomic, type AtomicTools, type Work } from '../../src/redis/scripts/atomic.js';
-import { runProgram, runScript, shortBudget } from '../../src/redis/scripts/program.js';
-import { overrun } from '../../src/redis/scripts/run.js';
-import { View } from '../../src/redis/scripts/view.js';
+import { keyspaceOver, MapSource, scriptOf } from '../support/keyspace.js';
 
-const keys = Array.from({ length: 1_000 }, (_, i) => `key:${i}`).sort();
+const keys = Array.from({ length: 1_000 }, (_, i) => `key:${i}`);
 const longKeys = keys.slice(0, 50).map((key) => key + 'k'.repeat(60_000));
 
-function viewOf(): View {
-  const state = { values: new Map([['k', null]]), deadlines: new Map(), count: 0, ranges: new Map([['', keys]]) };
-  return new View(state, 0, { random: { float: () => 0.5 }, cursors: new Cursors() });
+const holding = (names = keys): Keyspace =>
+  keyspaceOver(new MapSource(Object.fromEntries(names.map((name) => [name, '1']))));
+
+/** The start of the reply, or the kind of another outcome. */
+function reply(program: string | Program, keyspace = holding(), budget = new Budget(5_000_000)): string {
+  const request = { program: typeof program === 'string' ? scriptOf(program) : program, permissions: 'all' } as const;
+  const outcome = runRequest(request, keyspace, budget);
+  return outcome.kind === 'done' ? encode(outcome.reply, false).slice(0, 200) : outcome.kind;
 }
 
-const run = (source: string, view = viewOf(), budget = new Budget(5_000_000)) =>
-  runScript({ source, keys: [], args: [], isReadOnly: false, permissions: 'all' }, view, budget);
-const reply = (source: string, view = viewOf()) => encode(run(source, view).reply, false).slice(0, 200);
+function stepsIn(source: string, budget = new Budget(5_000_000)): number {
+  reply(source, holding(), budget);
+  return budget.steps;
+}
 
 /** The steps of one more round of a loop. */
 function stepsOf(body: string): number {
-  const loop = (rounds: number) => run(`local s, t = ('x'):rep(16000), {} for i = 1, ${rounds} do ${body} end`).steps;
+  const loop = (rounds: number) => stepsIn(`local s, t = ('x'):rep(16000), {} for i = 1, ${rounds} do ${body} end`);
   return loop(2) - loop(1);
 }
 
@@ -48,7 +49,7 @@ it.each([
   ["redis.call('publish', 'c', s)", 1_000],
   ["redis.call('setrange', 'k', 16000, 'x')", 1_000],
   ["redis.call('incrbyfloat', 'k', '0.1')", 400],
-  ["redis.call('scan', 0)", 1_000],
+  ["redis.call('scan', 0, 'count', 500)", 2_000],
   ["redis.call('flushall') redis.call('set', s, 1) redis.call('keys', '*' .. ('x?'):rep(100) .. 'y*')", 40_000],
   ["redis.call('keys', ('[]'):rep(8000))", 40_000],
   ["redis.call('incrbyfloat', 'k', '1e4900')", 40_000],
@@ -65,13 +66,13 @@ it.each([
   "for i = 1, 100 do redis.call('incr', 'k') end",
   "redis.call('incr', 'k') for i = 1, 2e5 do end",
 ])("%s leaves the node's thread if its few steps take long, and has changed nothing", (source) => {
-  const replyAt = (msALook: number, view = viewOf()) => {
+  const replyAt = (msALook: number, keyspace = holding()) => {
     let now = 0;
     const time = () => (now += msALook);
-    return [run(source, view, shortBudget(time)).reply, view.get('k') !== null];
+    return [reply(source, keyspace, shortBudget(time)), keyspace.get('k') !== undefined];
   };
-  expect(replyAt(1)).toEqual([null, true]);
-  expect(replyAt(40)).toEqual([overrun, false]);
+  expect(replyAt(1)).toEqual(['$-1\r\n', true]);
+  expect(replyAt(40)).toEqual(['overrun', false]);
 });
 
 it.each([
@@ -80,14 +81,10 @@ it.each([
   ['very large numbers', new Array(300).fill(['INCRBYFLOAT', 'k', '1e4900'])],
 ])("an EXEC with %s leaves the node's thread when it is late", (_, parts: readonly (readonly string[])[]) => {
   const late = new Budget(250_000, undefined, () => true);
-  const view = new View(
-    { values: new Map([['k', null]]), deadlines: new Map(), count: 0, ranges: new Map([['', longKeys]]) },
-    0,
-    viewOf().tools,
-  );
-  expect(runProgram({ parts, permissions: 'all' }, view, late).reply).toBe(overrun);
-  expect(view.changes).toEqual([]);
-  expect(runProgram({ parts: [['KEYS', 'k*y']], permissions: 'all' }, view, late).reply).toEqual([[]]);
+  const keyspace = holding(longKeys);
+  expect(reply({ parts: [['SET', 'first', '1'], ...parts] }, keyspace, late)).toBe('overrun');
+  expect([keyspace.get('first'), keyspace.get('k')]).toEqual([undefined, undefined]);
+  expect(reply({ parts: [['KEYS', 'key:7k*y']] }, keyspace, late)).toBe('*1\r\n*0\r\n');
 });
 
 /** 100 strings of 1 MB, which take no memory until they are read. */
@@ -97,7 +94,7 @@ it.each([
   'math.max(unpack(t))',
   "struct.pack(('c1'):rep(100), unpack(t))",
 ])('%s ends amid its arguments when the steps are used up', (call) => {
-  expect(run(`${unread} ${call}`, viewOf(), new Budget(250_000)).steps).toBeLessThan(500_000);
+  expect(stepsIn(`${unread} ${call}`, new Budget(250_000))).toBeLessThan(500_000);
 });
 
 it.each([
@@ -111,7 +108,7 @@ it.each([
 it('a thread checks its memory while strings are read whose steps were counted long before', () => {
   const looksOf = (source: string): number => {
     let looks = 0;
-    run(source, viewOf(), new Budget(5_000_000, { depth: 200, mayGoOn: () => ++looks > 0 }));
+    stepsIn(source, new Budget(5_000_000, { depth: 200, mayGoOn: () => ++looks > 0 }));
     return looks;
   };
   const made = "local t = {} for i = 1, 8 do t[i] = ('x'):rep(5e6) end";
@@ -169,99 +166,29 @@ it.each([
   expect(reply(of(600))).toMatch(/^-ERR reply of more than/);
 });
 
-let clock = (): number => 0;
-
-/** The start of the reply to an EXEC of these commands. */
-async function execOn(view: View, ...commands: readonly (readonly string[])[]): Promise<string> {
-  const atomic = { time: () => clock(), run: async (work: Work) => work.run(view).reply };
-  const tools = { permissions: 'all', scripts: { source: () => '' }, atomic } as unknown as Tools;
-  const words = commands.flatMap((command) => [String.fromCharCode(command.length, 0, 0, 0), ...command]);
-  return (
-    await exec(
-      ['exec', '', ...words],
-      { version: 2 } as Client,
-      (work) => work(tools),
-      () => null,
-    )
-  ).slice(0, 200);
-}
-
-it('the scripts of an EXEC share their steps, and take back that EXEC alone', async () => {
-  const view = viewOf();
-  const long = ['eval', "redis.call('incr', 'k') for i = 1, 15e4 do end", '0'];
-  expect(await execOn(view, long)).toBe('*1\r\n$-1\r\n');
-  expect(await execOn(view, ['incr', 'k'], long, long, ['incr', 'k'])).toBe(encode(overrun, false));
-  expect(view.get('k')).toBe('1');
+it('the scripts of an EXEC share their steps, and take back that EXEC alone', () => {
+  const keyspace = holding();
+  const long = scriptOf("redis.call('incr', 'k') for i = 1, 15e4 do end");
+  const short = () => shortBudget(() => 0);
+  expect(reply({ parts: [long] }, keyspace, short())).toBe('*1\r\n$-1\r\n');
+  expect(reply({ parts: [['incr', 'k'], long, long, ['incr', 'k']] }, keyspace, short())).toBe('overrun');
+  expect(keyspace.get('k')?.value).toBe('1');
 });
 
-it("an EXEC that lists keys again and again leaves the node's thread, and has changed nothing", async () => {
-  const view = viewOf();
+it("an EXEC that lists keys again and again leaves the node's thread, and has changed nothing", () => {
+  const keyspace = holding();
   let now = 0;
-  clock = () => (now += 10);
-  const reply = await execOn(view, ['incr', 'k'], ...Array.from({ length: 100 }, () => ['randomkey']));
-  clock = () => 0;
-  expect([reply, view.get('k')]).toEqual([encode(overrun, false), null]);
+  const budget = shortBudget(() => (now += 40));
+  const parts = [['incr', 'k'], ...Array.from({ length: 100 }, () => ['keys', '*'])];
+  expect([reply({ parts }, keyspace, budget), keyspace.get('k')]).toEqual(['overrun', undefined]);
 });
 
-it("an EXEC that lists keys once stays on the node's thread, however long its other commands take", async () => {
-  let now = 0;
-  clock = () => (now += 1_000);
-  const reply = await execOn(viewOf(), ['incr', 'k'], ['dbsize']);
-  clock = () => 0;
-  expect(reply).toBe('*2\r\n:1\r\n:1\r\n');
+it("an EXEC of cheap commands stays on the node's thread, however late it is", () => {
+  const late = new Budget(250_000, undefined, () => true);
+  expect(reply({ parts: [['incr', 'k'], ['dbsize']] }, holding(), late)).toBe('*2\r\n:1\r\n:1001\r\n');
 });
 
-it('a View lists its keys once while nothing changes', () => {
-  const view = viewOf();
-  view.begin('all');
-  expect(view.keys('')).toBe(view.keys(''));
-  const mark = view.begin('all');
-  view.set('k', '1', 'none');
-  expect(view.keys('')).toContain('k');
-  view.undo(mark);
-  expect(view.keys('')).toEqual(keys);
-  view.clear();
-  expect(view.keys('')).toEqual([]);
-  view.undo(mark);
-  expect([view.keys(''), view.keys('key:99')]).toEqual([keys, keys.filter((key) => key.startsWith('key:99'))]);
-  view.begin('none');
-  expect(view.keys('key:99')).toEqual([]);
-});
-
-it('an EXEC of very many commands and one of the node sends them to the kernel in parts', async () => {
-  const sizes: number[] = [];
-  const exchange: Tools['exchange'] = async (...commands) => {
-    sizes.push(commands.length);
-    return ['*-1\r\n'];
-  };
-  const tools = { ask: async () => [], exchange } as unknown as Tools;
-  const command = (...words: readonly string[]) => [String.fromCharCode(words.length, 0, 0, 0), ...words];
-  const words = Array.from({ length: 200_000 }, () => command('incr', 'n')).flat();
-  const all = ['exec', '', ...words, ...command('publish', 'c', 'done')];
-  await exec(
-    all,
-    { version: 2 } as Client,
-    (work) => work(tools),
-    () => null,
-  );
-  expect(sizes.reduce((sum, size) => sum + size)).toBe(200_002);
-});
-
-it('an EXEC makes no reply that is longer than a string can be', async () => {
+it('an EXEC makes no reply that is longer than a string can be', () => {
   const gets = Array.from({ length: 600 }, () => ['get', 'k']);
-  expect(await execOn(viewOf(), ['set', 'k', 'x'.repeat(1e6)], ['dbsize'], ...gets)).toMatch(/^-UNKNOWN/);
-});
-
-it.each(['abcd', 'aaaa'])('the node pauses between long scripts on the keys %s', async (names) => {
-  const events: string[] = [];
-  const ask: AtomicTools['ask'] = async (...commands) => commands.map(([name]) => (name === 'MGET' ? [null] : 'OK'));
-  const atomic = new Atomic({
-    use: (work) => work({ ask, now: () => 0, random: { float: () => 0.5 } } as AtomicTools),
-    atLeader: async () => undefined,
-    time: () => 100 * events.length,
-    sleep: () => new Promise(setImmediate).then(() => void events.push('pause')),
-  });
-  const work = () => ({ reply: events.push('run'), messages: [], steps: 0 });
-  await Promise.all([...names].map((key) => atomic.run({ keys: [key], run: work })));
-  expect(events.join(' ')).toBe('run pause run pause run pause run');
+  expect(reply({ parts: [['set', 'k', 'x'.repeat(1e6)], ['dbsize'], ...gets] })).toMatch(/^-UNKNOWN/);
 });

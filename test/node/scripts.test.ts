@@ -1,29 +1,26 @@
 /** What one script makes of its keys, and what its values become as a reply. */
 import { createRequire } from 'node:module';
 import { describe, expect, it } from 'vitest';
-import type { RespValue } from '../../src/protocol/resp-client.js';
-import { Cursors } from '../../src/redis/listing/cursors.js';
+import type { Keyspace } from '../../src/redis/executor/keyspace.js';
 import { Recent } from '../../src/redis/recent.js';
-import { Atomic, type AtomicTools } from '../../src/redis/scripts/atomic.js';
-import { View } from '../../src/redis/scripts/view.js';
+import { MapSource, scriptOf, surroundings } from '../support/keyspace.js';
 
 // Node.js loads these itself. Under Vitest an import is undefined if the stack overflows while it is read.
 const built = createRequire(new URL('../../dist/', import.meta.url));
 const { Budget } = built('./lua/budget.js') as typeof import('../../src/lua/budget.js');
 const { encode } = built('./redis/reply.js') as typeof import('../../src/redis/reply.js');
-const { runScript } = built('./redis/scripts/program.js') as typeof import('../../src/redis/scripts/program.js');
+const executor = built('./redis/executor/keyspace.js') as typeof import('../../src/redis/executor/keyspace.js');
+const { runRequest } = built(
+  './redis/executor/run-request.js',
+) as typeof import('../../src/redis/executor/run-request.js');
 
-const budget = () => new Budget(5_000_000, { depth: 1_000, mayGoOn: () => true });
+const newKeyspace = (): Keyspace => new executor.Keyspace(new MapSource({ k: 'old' }), surroundings());
+const threadBudget = () => new Budget(5_000_000, { depth: 1_000, mayGoOn: () => true });
 
-/** A View of one key. */
-function viewOf(value: string | null): View {
-  const state = { values: new Map([['k', value]]), deadlines: new Map(), count: undefined, ranges: new Map() };
-  return new View(state, 0, { random: { float: () => 0.5 }, cursors: new Cursors() });
-}
-
-function reply(source: string, view = viewOf(null)): string {
-  const { reply } = runScript({ source, keys: [], args: [], isReadOnly: false, permissions: 'all' }, view, budget());
-  return Buffer.from(encode(reply, false), 'latin1').toString('utf8');
+/** The reply, or the kind of another outcome. */
+function reply(source: string, keyspace = newKeyspace(), budget = threadBudget()): string {
+  const outcome = runRequest({ program: scriptOf(source), permissions: 'all' }, keyspace, budget);
+  return outcome.kind === 'done' ? Buffer.from(encode(outcome.reply, false), 'latin1').toString('utf8') : outcome.kind;
 }
 
 it.each([
@@ -53,45 +50,74 @@ it('scripts and cursors are kept up to a number of bytes, the newest ones', () =
 
 describe('a script that the node ends', () => {
   it.each([
-    ['takes too many steps', 'while true do end', /^-ERR the script took too many steps/],
+    ['takes too many steps', 'while true do end', /^overrun$/],
     ['unpacks what is nested too deep', 'cmsgpack.unpack(string.char(145):rep(1e5))', /^-ERR Maximum call stack/],
     ['has a long pattern', 'local s = ("a"):rep(20000) return s:match(s)', /^-ERR Maximum call stack/],
     ['returns too much', 'return ("x"):rep(9e6)', /^-ERR reply of more than/],
-  ])('because it %s gets an error, and has changed nothing', (_, end, error) => {
-    const view = viewOf('old');
-    expect(reply("return redis.call('set', 'k', 'first')", view)).toBe('+OK\r\n');
+  ])('because it %s has changed nothing, and harms no other', (_, end, error) => {
+    const keyspace = newKeyspace();
+    expect(reply("return redis.call('set', 'k', 'first')", keyspace)).toBe('+OK\r\n');
     const writes = "redis.call('set', 'k', 'second') redis.call('del', 'k') redis.call('publish', 'c', 'm')";
-    expect(reply(`${writes} ${end}`, view)).toMatch(error);
-    expect(view.changes).toEqual([{ key: 'k', value: 'first', deadline: 'none', before: 'old' }]);
-    expect(view.size).toBe(5);
+    expect(reply(`${writes} ${end}`, keyspace)).toMatch(error);
+    expect(reply("return redis.call('get', 'k')", keyspace)).toBe('$5\r\nfirst\r\n');
   });
 });
 
-it('scripts whose changes are written do not run again, whatever fails after that', async () => {
-  let written = 0;
-  const answers: Readonly<Record<string, RespValue>> = { MGET: ['1'], EXEC: ['OK'] };
-  const tools = {
-    random: { float: () => 0.5 },
-    now: () => 0,
-    afterSoleTurn: async () => {},
-    ask: async (...all: readonly (readonly string[])[]) => {
-      written += all.filter(([name]) => name === 'EXEC').length;
-      return all.map(([name]) => answers[name!] ?? 'OK');
-    },
-    publish: async () => {
-      throw new Error('no way');
-    },
-  } as unknown as AtomicTools;
-  const source = "redis.call('publish', 'c', 'm') return redis.call('incr', 'k')";
-  const script = { source, keys: ['k'], args: [], isReadOnly: false, permissions: 'all' } as const;
-  const atomic = new Atomic({
-    use: (work) => work(tools),
-    atLeader: async () => undefined,
-    time: () => 0,
-    sleep: async () => {},
+describe('a run sees nothing of an earlier one', () => {
+  const probe = `local ok, place = pcall(error, 'here', 3)
+    return {cjson.encode(1/3), tostring({}), tostring(redis.call('get', 'none')), #KEYS, place, math.random(1e9),
+      select(2, pcall(loadstring('error("x")', '=second'))), type(string.len), type(rawget(_G, 'x')), type(redis.x)}`;
+  const probed = () => {
+    const budget = threadBudget();
+    const keyspace = new executor.Keyspace(new MapSource(), surroundings({ random: { float: () => 0.25 } }));
+    return [reply(probe, keyspace, budget), budget.steps];
+  };
+
+  it.each([
+    'cjson.encode_number_precision(2)',
+    'math.randomseed(7)',
+    'redis.setresp(3)',
+    'tostring({}) tostring({})',
+    "KEYS[1] = 'mine'",
+    "loadstring('return 1', '=first')",
+    "pcall(rawset, _G, 'x', 1) pcall(rawset, redis, 'x', 1) pcall(setmetatable, redis, {__index = string})",
+    "pcall(function() getmetatable('').__index.len = nil end) pcall(function() getmetatable(_G).__index = nil end)",
+    'local function f() return 1 + f() end f()',
+    'local function f() return f() end f()',
+    'cmsgpack.unpack(string.char(145):rep(1e5))',
+  ])('%s', (source) => {
+    const before = probed();
+    expect(before[0]).toMatch(/^\*10\r\n/);
+    reply(source);
+    expect(probed()).toEqual(before);
   });
-  const run = (view: View) => runScript(script, view, budget());
-  const ends = await Promise.allSettled([1, 2].map(() => atomic.run({ keys: ['k'], run })));
-  expect(ends.map(({ status }) => status)).toEqual(['rejected', 'rejected']);
-  expect(written).toBe(1);
+});
+
+describe('the cache of compiled scripts', () => {
+  /** The steps of a run, and how often it has looked at the clock, which compiling does too. */
+  function measure(source: string): { steps: number; looks: number } {
+    let looks = 0;
+    const budget = new Budget(5_000_000, undefined, () => ++looks < 0);
+    expect(reply(source, newKeyspace(), budget)).toBe(':1\r\n');
+    return { steps: budget.steps, looks };
+  }
+  const padded = (name: string | number, bytes: number) => `return 1 --${name}${'.'.repeat(bytes)}`;
+
+  it('compiles a script once, and its steps do not show that', () => {
+    const [first, second] = [measure(padded('once', 0)), measure(padded('once', 0))];
+    expect(second.looks).toBeLessThan(first.looks);
+    expect(second.steps).toBe(first.steps);
+  });
+
+  it('charges each run of a very long script for compiling it', () => {
+    const [first, second] = [measure(padded('long', 1_010_000)), measure(padded('long', 1_010_000))];
+    expect(first.steps).toBeGreaterThan(1_000_000);
+    expect(second.steps).toBe(first.steps);
+  });
+
+  it('forgets the oldest scripts', () => {
+    const first = measure(padded('oldest', 0));
+    for (let i = 0; i < 10; i++) measure(padded(i, 900_000));
+    expect(measure(padded('oldest', 0))).toEqual(first);
+  });
 });

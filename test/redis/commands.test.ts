@@ -1,11 +1,17 @@
-/**
- * The commands that scripts call reply as the same commands do on a connection: every recorded case, as far as it goes.
- */
+/** The functions of commands reply as Redis does in the recorded cases, and do what the kernel's fast path does. */
 import { expect, it } from 'vitest';
-import { callCommand } from '../../src/redis/commands/commands.js';
+import { Budget } from '../../src/lua/budget.js';
+import { redisCommands } from '../../src/protocol/redis-commands.js';
+import { respRequest } from '../../src/protocol/resp-client.js';
+import { callCommand, hasFunction } from '../../src/redis/commands/commands.js';
+import { runRequest } from '../../src/redis/executor/run-request.js';
 import { encode, Failure } from '../../src/redis/reply.js';
-import { keyspaceOver } from '../support/keyspace.js';
+import { commandNamed, fitsArity, keysOf } from '../../src/redis/subcommands.js';
+import { Dice } from '../store/dice.js';
+import { keyspaceOver, MapSource } from '../support/keyspace.js';
 import { type Case, fixtureFiles, isRight, listed, readCases, titleOf, wordsOf } from './fixtures.js';
+import { withSteps } from './harness.js';
+import { dataCommand } from './random-requests.js';
 
 /** The answers of a cluster in which no node knows any cursor. */
 class NoCursors extends Map<string, number> {
@@ -49,4 +55,71 @@ it.each([
   const seen = { count: 0 };
   expect(readCases(file).flatMap((one) => wrongIn(file, one, seen))).toEqual([]);
   expect(seen.count).toBeGreaterThan(40);
+});
+
+it('every command on keys has a function', () => {
+  const onKeys = redisCommands.filter(({ group }) => group === 'string' || group === 'generic');
+  expect(onKeys.map(({ name }) => name).filter((name) => !hasFunction(name))).toEqual(['changes', 'wait']);
+});
+
+const [longKey, longest] = ['k'.repeat(65_537), 'v'.repeat(1024 ** 2)];
+/** What the random commands leave out. */
+const rareCommands = [
+  ['SET', 'a', '1'],
+  ['SET', 'a', '2', 'IFEQ', '1', 'GET'],
+  ['SET', 'a', '3', 'IFNE', '2'],
+  ['DELEX', 'a', 'IFEQ', '1'],
+  ['DELEX', 'a', 'IFNE', '1'],
+  ['SELECT', '1'],
+  ['GET', longKey],
+  ['MSET', 'a', '1', longKey, '1'],
+  ['SET', 'a', `${longest}v`],
+  ['SET', 'a', longest],
+  ['APPEND', 'a', 'v'],
+  ['SETRANGE', 'a', '1048576', 'v'],
+  ['FLUSHDB'],
+  ['DBSIZE'],
+];
+
+/** Each command runs in the kernel, and in a round of its own over a copy of the kernel's keys. */
+class Pair {
+  readonly #harness = withSteps({}, undefined, 5n);
+  readonly #slot = this.#harness.open('resp');
+  readonly #source = new MapSource();
+
+  run(words: readonly string[]): readonly [kernel: string, executor: string] {
+    const harness = this.#harness;
+    const kernel = harness.send(this.#slot, Buffer.from(respRequest(words), 'latin1'));
+    const { logTime } = harness;
+    const keyspace = keyspaceOver(this.#source, { logTime, wallTime: harness.wallMs });
+    const outcome = runRequest({ program: words, permissions: 'all' }, keyspace, new Budget(0));
+    if (outcome.kind !== 'done') return [kernel, outcome.kind];
+    const { records } = this.#source;
+    if (outcome.changes.wipes) records.clear();
+    for (const { key, value, deadline } of outcome.changes.effects)
+      if (value === null) records.delete(key);
+      else records.set(key, { value, deadline, revision: 1 });
+    return [kernel, encode(outcome.reply, false)];
+  }
+}
+
+it('commands that the kernel has too reply and write as it does', () => {
+  const shared = redisCommands.filter(({ name, code }) => code > 0 && hasFunction(name));
+  const seen = new Set<string>();
+  const pair = new Pair();
+  const dice = new Dice(1);
+  const compare = (words: readonly string[], after = words): void => {
+    const [kernel, executor] = pair.run(words);
+    expect(executor, `${JSON.stringify(words)} after ${JSON.stringify(after)}`).toBe(kernel);
+    seen.add(words[0]!.toLowerCase());
+  };
+  for (let i = 0; i < 4_000; i++) {
+    const words = dataCommand(dice);
+    const row = commandNamed(words[0]!)!;
+    if (!shared.includes(row) || !fitsArity(row, words)) continue;
+    compare(words);
+    for (const key of keysOf(words)) for (const name of ['GET', 'PTTL']) compare([name, key], words);
+  }
+  for (const words of rareCommands) compare(words);
+  expect(shared.map(({ name }) => name).filter((name) => !seen.has(name))).toEqual([]);
 });

@@ -12,9 +12,9 @@ class Clocked extends Harness {
   }
 }
 
-export function withSteps(limits: Partial<StoreLimits> = {}, heapBytes?: number): Harness {
+export function withSteps(limits: Partial<StoreLimits> = {}, heapBytes?: number, version = 2n): Harness {
   const harness = new Clocked(new WasmStore({ ...testOptions(), limits: { ...defaultLimits, ...limits }, heapBytes }));
-  harness.commitPayload(configPayload({ key: 'version', value: u64(2n) }), EntryType.config);
+  harness.commitPayload(configPayload({ key: 'version', value: u64(version) }), EntryType.config);
   harness.applyAll();
   return harness;
 }

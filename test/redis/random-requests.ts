@@ -135,6 +135,8 @@ function command(dice: Dice, from: Readonly<Record<string, Make>>): readonly str
   return hasMillis ? made.map((word) => (word === '1' || word === '10' ? '2000000' : word)) : made;
 }
 
+export const dataCommand = (dice: Dice): readonly string[] => command(dice, data);
+
 const single = (dice: Dice): readonly string[] => command(dice, dice.once(6) ? others : data);
 
 /** MULTI up to EXEC, with WATCH before it and another client's commands between now and then. */

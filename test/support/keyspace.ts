@@ -1,6 +1,7 @@
 /** A Keyspace without a store. */
 import { Keyspace, type Source, type Stored, type Surroundings } from '../../src/redis/executor/keyspace.js';
 import { Cursors } from '../../src/redis/listing/cursors.js';
+import type { Script } from '../../src/redis/scripts/run.js';
 
 export class MapSource implements Source {
   readonly records = new Map<string, Stored>();
@@ -35,7 +36,11 @@ export class MapSource implements Source {
 }
 
 /** Log time is far from the wall clock, as in a cluster that has been stopped. */
-export function keyspaceOver(source: Source = new MapSource(), given: Partial<Surroundings> = {}): Keyspace {
-  const random = { float: Math.random };
-  return new Keyspace(source, { logTime: 1_000, wallTime: Date.now(), random, cursors: new Cursors(), ...given });
+export function surroundings(given: Partial<Surroundings> = {}): Surroundings {
+  return { logTime: 1_000, wallTime: Date.now(), random: { float: Math.random }, cursors: new Cursors(), ...given };
 }
+
+export const keyspaceOver = (source: Source = new MapSource(), given: Partial<Surroundings> = {}): Keyspace =>
+  new Keyspace(source, surroundings(given));
+
+export const scriptOf = (source: string, ...keys: string[]): Script => ({ source, keys, args: [], isReadOnly: false });
