@@ -30,6 +30,7 @@ export { sweep } from './table/sweep';
 export { allowReaders, awaitsFirstEntry, stopReaders } from './table/readers';
 export {
   READER_ENTRIES,
+  READER_FOUND,
   READER_MORE,
   READER_REVISION,
   READER_THREAD,
@@ -38,6 +39,7 @@ export {
   READER_SLOT_SIZE,
   newReaderSlot,
 } from './reader/slot';
+export { pinForReader, publishedMark, readAtPin, unpinForReader } from './reader/pin';
 export { AGAIN, NO_VALUE, read, READ, READ_TOO_LARGE, readRange } from './reader/read';
 
 // ---- a front

@@ -18,6 +18,8 @@ import { ReaderSlot } from './slot';
 
 /** After this many steps a loop checks the epoch, because it may follow memory that was reused. */
 const STEPS: u32 = 256;
+/** No read begins in an odd epoch, so `unchanged` fails with this one. */
+const NO_EPOCH: u32 = 0xffffffff;
 
 /**
  * Notes the epoch, the published revision and its log time, and then where the tables are. False while no thread may
@@ -27,6 +29,7 @@ export function begin(reader: ReaderSlot): bool {
   const epoch = atomic.load<u32>(READERS_STATE, offsetof<Readers>('epoch'));
   reader.epoch = epoch;
   if (epoch == 0 || (epoch & 1) != 0) return false;
+  if (reader.isPinned != 0) return noteTables(reader);
   const publishing = atomic.load<u32>(VERSION_STATE, offsetof<Published>('lock'));
   reader.revision = atomic.load<u64>(VERSION_STATE, offsetof<Published>('revision'));
   reader.time = atomic.load<u64>(VERSION_STATE, offsetof<Published>('time'));
@@ -123,6 +126,22 @@ function isKey(record: RecordHeader, key: u32, keyLen: u32): bool {
 
 /** The live version at the noted revision in the chain that begins with `record`. */
 export function version(reader: ReaderSlot, record: RecordHeader): RecordHeader {
+  if (reader.isPinned == 0 || !record) return walk(reader, record);
+  while (unchanged(reader)) {
+    const lock = atomic.load<u32>(READERS_STATE, offsetof<Readers>('unlinking'));
+    if ((lock & 1) != 0) continue;
+    // The link of a record that has left its chain is not kept up, so the whole read begins again.
+    if (!isInside(addressOf(record), REC_KEY) || (record.isLoose && record.revision > reader.revision)) break;
+    const found = walk(reader, record);
+    if (unchanged(reader) && atomic.load<u32>(READERS_STATE, offsetof<Readers>('unlinking')) == lock) return found;
+  }
+  reader.epoch = NO_EPOCH;
+  return none<RecordHeader>();
+}
+
+// @ts-ignore: decorator
+@inline
+function walk(reader: ReaderSlot, record: RecordHeader): RecordHeader {
   const revision = reader.revision;
   let r = record;
   for (let steps: u32 = 1; r && isInside(addressOf(r), REC_KEY); steps++) {

@@ -64,7 +64,7 @@ function readPage(reader: ReaderSlot, maximum: u32): bool {
       // In memory that was reused meanwhile, lengths are any numbers, and change. So each is loaded once and compared:
       // nothing may be written behind the reader slot.
       const length = newest.keyLength;
-      const bytes: u32 = !record ? 0 : record.valueLength;
+      const bytes: u32 = !record || reader.isPinned != 0 ? 0 : record.valueLength;
       if (length > LONGEST_KEY || bytes > READER_SLOT_SIZE) return false;
       if (!isInside(addressOf(newest), REC_KEY + length)) return false;
       if (!isInside(addressOf(record), REC_KEY + length + bytes)) return false;
@@ -116,6 +116,8 @@ function readAll(reader: ReaderSlot, n: u32): u32 {
     }
     const bytes = record.valueLength;
     if (bytes > end - at - 4 || !isInside(addressOf(record), REC_KEY + keyLen + bytes)) return 0;
+    reader.foundRevision = <f64>record.revision;
+    reader.foundDeadline = <f64>record.deadline;
     store<u32>(at, bytes);
     copy(at + 4, record.key + keyLen, bytes);
     at += 4 + bytes;

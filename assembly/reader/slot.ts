@@ -24,6 +24,9 @@ export class ReaderSlot {
   entries: u32; // entries in the last page of a range
   more: u32; // 1: there may be more entries after the page
   mark: u64; // mark of the last wipe up to that revision (assembly/table/wipe.ts)
+  foundRevision: f64; // revision of the last record that was found
+  foundDeadline: f64; // its deadline
+  isPinned: u32; // 1: revision, time and mark are those of a pin (pin.ts), and ranges have no values
 }
 
 /** Offsets of the fields that the host reads (src/reader). */
@@ -31,6 +34,7 @@ export const READER_THREAD = offsetof<ReaderSlot>('thread');
 export const READER_REVISION = offsetof<ReaderSlot>('revision');
 export const READER_ENTRIES = offsetof<ReaderSlot>('entries');
 export const READER_MORE = offsetof<ReaderSlot>('more');
+export const READER_FOUND = offsetof<ReaderSlot>('foundRevision');
 
 export const READER_RECORDS: u32 = 0x000400;
 export const READER_KEYS: u32 = 0x010000;

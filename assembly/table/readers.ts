@@ -13,6 +13,9 @@
  * An epoch is long compared with a read: it ends when the versions that wait may take EPOCH_BYTES, when EPOCH_REVISIONS
  * were published, or when memory is needed. A read that such an end interrupts succeeds at its second attempt, unless
  * it takes longer than an epoch.
+ *
+ * A reader at a pinned revision is below the epoch's floor, so rule 2 does not cover the versions that it passes on its
+ * way. It confirms each walk along a chain by the sequence lock `unlinking`.
  */
 import { READERS_STATE } from '../layout';
 import { allocator } from '../memory/alloc';
@@ -24,6 +27,9 @@ export class Readers {
   mayReturn: u32; // 1: reading may begin again with the next publication
   floor: u64; // the revision that was published when the epoch began, or the one before it
   next: u64; // bytes in use at which the next epoch begins
+  pins: u32; // number of pins at which other threads read (assembly/reader/pin.ts)
+  isTemporary: u32; // 1: reading ends with the last of these pins
+  unlinking: u32; // sequence lock for readers at a pin: odd while versions leave their chains
 }
 export const readers = changetype<Readers>(READERS_STATE);
 
@@ -45,6 +51,11 @@ export function storeShared64(at: u32, value: u64): void {
 export function storeShared32(at: u32, value: u32): void {
   if (anyReaders()) atomic.store<u32>(at, value);
   else store<u32>(at, value);
+}
+
+/** Called before and after versions leave their chains. */
+export function advanceUnlinking(): void {
+  if (readers.pins != 0) atomic.add<u32>(READERS_STATE, 1, offsetof<Readers>('unlinking'));
 }
 
 /** Lets other threads read from the next publication on. The host calls this once, before the first entry. */

@@ -34,7 +34,7 @@ import { free } from '../memory/alloc';
 import { addressOf, check, copy, equal, FAIL_MEMORY, FAIL_REVISION, FAIL_VERSIONS, none } from '../memory/memory';
 import { addPin, dropPin, Pin, pinBelow, pinCount, tidyPins } from './pins';
 import {
-  anyReaders, beginEpoch, epochIsOver, oldestReader, outlastEpoch, storeShared32, storeShared64,
+  advanceUnlinking, anyReaders, beginEpoch, epochIsOver, oldestReader, outlastEpoch, storeShared32, storeShared64,
 } from './readers';
 import {
   asDeletion, asRecord, asRetired, expired, FLAG_DELETED, FLAG_LOOSE, FLAG_SYSTEM, freeRecord, logicalSize, newRecord,
@@ -456,12 +456,15 @@ export function reclaim(maximum: u32): bool {
 function judge(queue: Queue, maximum: u32): u32 {
   let left = maximum;
   let record = queue.first;
+  if (!record) return left;
+  advanceUnlinking();
   for (; record && left > 0; left--) {
     const following = asRetired(record).after;
     if (record.isLoose) freeRecord(record);
     else keepOrFree(record);
     record = following;
   }
+  advanceUnlinking();
   queue.first = record;
   return left;
 }

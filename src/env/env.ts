@@ -266,7 +266,10 @@ export interface ThreadContext {
   mayGoOn(workedMs: number): boolean;
 }
 
-/** A function that only computes. Its input and output are copied, as by `structuredClone`. */
+/**
+ * A function that only computes. Its input and output are copied, as by `structuredClone`, so memory in them may be
+ * shared. Two calls of one `Thread` never run at the same time, even if the first was ended.
+ */
 export interface ThreadTask<Input, Output> {
   /** The URL of a module that exports `run` under the function's own name. */
   readonly module: string;

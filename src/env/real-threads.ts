@@ -18,6 +18,8 @@ const headroom = 16;
 class RealThread<Input, Output> implements Thread<Input, Output> {
   readonly #data: ThreadData;
   #worker: Worker | undefined;
+  /** Resolves when the workers before the present one have ended. Until then they may write to shared memory. */
+  #ended = Promise.resolve();
   #done: ((result: ThreadResult<Output>) => void) | undefined;
   #timer: NodeJS.Timeout | undefined;
 
@@ -29,7 +31,8 @@ class RealThread<Input, Output> implements Thread<Input, Output> {
     this.#done = done;
     try {
       this.#worker ??= this.#start();
-      this.#worker.postMessage(input);
+      const worker = this.#worker;
+      this.#ended.then(() => worker.postMessage(input)).catch((error) => this.#fail(worker, error));
       this.#timer = setTimeout(() => this.#finish({ end: 'time' }), maxMs);
     } catch (error) {
       this.#timer = setTimeout(() => this.#finish(endOf(error)), 0);
@@ -45,8 +48,12 @@ class RealThread<Input, Output> implements Thread<Input, Output> {
       resourceLimits: { maxOldGenerationSizeMb: headroom * heapMb, stackSizeMb: stackMb },
     });
     worker.on('message', (result: ThreadResult<Output>) => worker === this.#worker && this.#finish(result));
-    worker.on('error', (error) => worker === this.#worker && this.#finish(endOf(error)));
+    worker.on('error', (error) => this.#fail(worker, error));
     return worker;
+  }
+
+  #fail(worker: Worker, error: unknown): void {
+    if (worker === this.#worker) this.#finish(endOf(error));
   }
 
   #finish(result: ThreadResult<Output>): void {
@@ -59,7 +66,7 @@ class RealThread<Input, Output> implements Thread<Input, Output> {
 
   stop(): void {
     clearTimeout(this.#timer);
-    void this.#worker?.terminate();
+    if (this.#worker) this.#ended = Promise.all([this.#ended, this.#worker.terminate()]).then(() => {});
     this.#worker = this.#done = undefined;
   }
 }

@@ -12,6 +12,7 @@ import { address, copyBytes, type Kernel, type KernelExports, loadKernel, Outcom
 import type { Crc32c } from '../log/types.js';
 import { type Config, encodeConfig } from './config.js';
 import { crc32c as crc32cInScript } from './crc32c.js';
+import type { Pin } from './pinned.js';
 import {
   isState,
   LARGEST_CHUNK,
@@ -62,6 +63,7 @@ export class WasmState {
   private readonly snapshotDone: number;
   private readonly guard = new SnapshotGuard();
   private readonly fronts = new Set<WasmFront>();
+  private readonly pins = new Set<Pin>();
   /** The buffer for small records, and how much of it is handed out. No part of it is used twice. */
   private smallRecords = new ArrayBuffer(SHARED_BYTES);
   private smallBytes = 0;
@@ -196,7 +198,31 @@ export class WasmState {
   apply(): 'done' | 'more' | 'no-memory' {
     this.guard.requireNoLoad('apply');
     const outcome = this.exports.apply!();
-    return outcome === Outcome.done ? 'done' : outcome === Outcome.more ? 'more' : 'no-memory';
+    if (outcome !== Outcome.noMemory) return outcome === Outcome.done ? 'done' : 'more';
+    return this.releasePins() ? 'more' : 'no-memory';
+  }
+
+  /** Keeps the published state for a reader on another thread, which sees it at log time `timeMs`. */
+  pin(timeMs: number): Pin {
+    this.guard.requireNoLoad('pin');
+    const revision = this.exports.pinForReader!();
+    const pin: Pin = {
+      state: { kernel: this.kernel.shared, revision, timeMs, mark: this.exports.publishedMark!() },
+      release: () => {
+        const wasHeld = this.pins.delete(pin);
+        if (wasHeld) this.exports.unpinForReader!(revision);
+        return wasHeld;
+      },
+    };
+    this.pins.add(pin);
+    return pin;
+  }
+
+  /** False: there were none. */
+  private releasePins(): boolean {
+    const hadPins = this.pins.size > 0;
+    for (const pin of this.pins) pin.release();
+    return hadPins;
   }
 
   sweep(): boolean {
@@ -320,6 +346,7 @@ export class WasmState {
   loadBegin(): void {
     this.guard.beginLoad(this.exports.nothingStaged!() !== 0);
     for (const front of this.fronts) front.letGo();
+    this.releasePins();
     this.exports.loadBegin!();
   }
 

@@ -9,6 +9,7 @@
 import { address, type SharedKernel } from '../kernel/kernel.js';
 import type { Crc32c } from '../log/types.js';
 import type { Config } from './config.js';
+import type { Pin } from './pinned.js';
 import type { LoadFailure, SnapshotState } from './snapshot.js';
 import {
   defaultLimits,
@@ -193,6 +194,11 @@ export class WasmStore extends WasmFront implements Store {
   /** Ends all reading, because the state stays as it is from now on. */
   stopReaders(): void {
     this.state.kernel.exports.stopReaders!();
+  }
+
+  /** Keeps the published state for a reader on another thread (pinned.ts). */
+  pin(timeMs: number): Pin {
+    return this.state.pin(timeMs);
   }
 
   /** Address of memory for one more thread that reads; 0 if there is none. */

@@ -1,0 +1,45 @@
+/**
+ * Pins for readers on other threads that read one state for a long time, as a script does.
+ *
+ * Readers cost the writer atomic stores and memory that is freed late. So a state that has no other readers allows them
+ * only while such a pin exists.
+ */
+import { READERS_STATE } from '../layout';
+import { anyReaders, Readers, readers, returnReaders } from '../table/readers';
+import { nextEpoch, pin, unpin } from '../table/version';
+import { wipes } from '../table/wipe';
+import { ReaderSlot } from './slot';
+
+/** Pins the published revision, and returns it. No snapshot may be loading. */
+export function pinForReader(): f64 {
+  if (!anyReaders()) {
+    readers.epoch = 1;
+    readers.isTemporary = 1;
+    returnReaders();
+    nextEpoch();
+  }
+  readers.pins++;
+  return <f64>pin();
+}
+
+/** The mark of the last wipe up to the published revision. */
+export function publishedMark(): f64 {
+  return <f64>wipes.published;
+}
+
+/** From now on, what a reader at this revision finds is worth nothing. */
+export function unpinForReader(revision: f64): void {
+  unpin(<u64>revision);
+  if (--readers.pins != 0 || readers.isTemporary == 0) return;
+  nextEpoch();
+  readers.isTemporary = 0;
+  atomic.store<u32>(READERS_STATE, 0, offsetof<Readers>('epoch'));
+}
+
+/** On the reader's thread: all further reads are at this pinned revision, and at this log time. */
+export function readAtPin(reader: ReaderSlot, revision: f64, time: f64, mark: f64): void {
+  reader.isPinned = 1;
+  reader.revision = <u64>revision;
+  reader.time = <u64>time;
+  reader.mark = <u64>mark;
+}

@@ -1,0 +1,112 @@
+/**
+ * One state of the kernel, which another thread reads in shared memory while the node applies further entries
+ * (assembly/reader/pin.ts). Keys and values are Latin-1 text.
+ *
+ * Invariant: the store releases a pin by itself when it loads a snapshot or runs out of memory, and reads return
+ * arbitrary data after that. So what a thread has computed counts only if `release` then says that the pin was held.
+ */
+import { attachKernel, type KernelExports, type SharedKernel } from '../kernel/kernel.js';
+
+/** Plain data and shared memory, to send to the thread. */
+export interface PinnedState {
+  readonly kernel: SharedKernel;
+  readonly revision: number;
+  /** The log time at which deadlines are judged. */
+  readonly timeMs: number;
+  /** The revision of the last wipe. */
+  readonly mark: number;
+}
+
+export interface Pin {
+  readonly state: PinnedState;
+  /** False: the pin was released before. */
+  release(): boolean;
+}
+
+export interface PinnedRecord {
+  readonly value: string;
+  readonly revision: number;
+  /** Log time, ms; 0: none. */
+  readonly deadline: number;
+}
+
+/** No key has more bytes. */
+const maxKeyBytes = 65_536;
+const noValue = 0xffff_ffff;
+/** The result of a read that has succeeded (assembly/reader/read.ts). */
+const succeeded = 0;
+/** The writer interrupts a read only for moments. After so many tries, 1 ms apart, the pin must be gone. */
+const maxTries = 2_000;
+
+export class PinnedReader {
+  readonly #exports: KernelExports;
+  readonly #slot: number;
+  readonly #bytes: Buffer;
+  readonly #at: Readonly<Record<'keys' | 'results' | 'found' | 'entries' | 'more', number>>;
+  /** The word that the thread sleeps on; nothing wakes it before the time. */
+  readonly #sleep = new Int32Array(new SharedArrayBuffer(4));
+
+  /** `slot`: a reader slot that no other thread uses meanwhile. */
+  constructor(state: PinnedState, slot: number) {
+    const kernel = attachKernel(state.kernel, slot);
+    const size = kernel.constant('READER_SLOT_SIZE');
+    this.#exports = kernel.exports;
+    this.#slot = slot;
+    this.#bytes = Buffer.from(kernel.bytesTo(slot + size).buffer, slot, size);
+    this.#at = {
+      keys: kernel.constant('READER_KEYS'),
+      results: kernel.constant('READER_RESULTS'),
+      found: kernel.constant('READER_FOUND'),
+      entries: kernel.constant('READER_ENTRIES'),
+      more: kernel.constant('READER_MORE'),
+    };
+    kernel.exports.readAtPin!(slot, state.revision, state.timeMs, state.mark);
+  }
+
+  read(key: string): PinnedRecord | undefined {
+    if (key.length > maxKeyBytes) return undefined;
+    const bytes = this.#bytes;
+    const { keys, results, found } = this.#at;
+    this.#put(key, keys);
+    this.#run(this.#exports.read!, 1);
+    if (bytes.readUInt32LE(results) === noValue) return undefined;
+    return { value: this.#text(results), revision: bytes.readDoubleLE(found), deadline: bytes.readDoubleLE(found + 8) };
+  }
+
+  /** The first `limit` keys from `from` on and before `to`, in order; '' as `to`: no end. */
+  keys(from: string, to: string, limit: number): string[] {
+    const found: string[] = [];
+    const { keys, results, entries, more } = this.#at;
+    for (let next = from; found.length < limit; ) {
+      // One byte more than any key has orders a bound like all of its bytes.
+      this.#put(to.slice(0, maxKeyBytes + 1), this.#put(next.slice(0, maxKeyBytes + 1), keys));
+      this.#run(this.#exports.readRange!, Math.min(limit - found.length, 1_024));
+      let at = results;
+      for (let left = this.#bytes.readUInt32LE(entries); left > 0; left--) {
+        const key = this.#text(at);
+        found.push(key);
+        at += 8 + key.length;
+      }
+      if (this.#bytes.readUInt32LE(more) === 0) break;
+      next = `${this.#text(at)}\0`;
+    }
+    return found;
+  }
+
+  /** Writes a length and a key. Returns the end. */
+  #put(key: string, at: number): number {
+    this.#bytes.writeUInt32LE(key.length, at);
+    return at + 4 + this.#bytes.write(key, at + 4, 'latin1');
+  }
+
+  #text(at: number): string {
+    return this.#bytes.toString('latin1', at + 4, at + 4 + this.#bytes.readUInt32LE(at));
+  }
+
+  #run(read: KernelExports[string], count: number): void {
+    for (let tries = 1; read(this.#slot, count) !== succeeded; tries++) {
+      if (tries === maxTries) throw new Error('the state that the script reads is gone');
+      Atomics.wait(this.#sleep, 0, 0, 1);
+    }
+  }
+}
