@@ -59,6 +59,6 @@ export function helpLines(command?: Command): string[] {
   const names = [...redisOnLine.values()].map(({ name }) => name).sort();
   return [
     ...commands.map((c) => `${signature(c).padEnd(width)}  ${c.summary}`),
-    `As in Redis (HELP command explains one): ${names.join(' ')}`,
+    `${'As in Redis (HELP name explains one)'.padEnd(width)}  ${names.join(' ')}`,
   ];
 }

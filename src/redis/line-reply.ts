@@ -101,7 +101,6 @@ const codes: readonly (readonly [RegExp, string])[] = [
   [/^MISCONF /, 'disk-full'],
   [/^(NOAUTH|NOPERM|WRONGPASS) /, 'denied'],
   [/^NOSCRIPT /, 'no-script'],
-  [/^WRONGTYPE /, 'wrong-type'],
   [/^ERR (syntax error|wrong number of arg|unknown subcommand|invalid (expire time|cursor))/, 'syntax'],
   [/^ERR \w+ is not an integer/, 'not-an-integer'],
   [/^ERR decrement would overflow/, 'overflow'],

@@ -29,6 +29,7 @@ describe('the history', () => {
     const history = new History(path);
     for (const line of ['a', '', '  ', 'b', 'b', 'AUTH app secret', ' "auth" app secret', 'c', 'x'.repeat(5_000)])
       history.add(line);
+    history.add('acl setuser app >secret');
     expect(readFileSync(path, 'utf8')).toBe('a\nb\nc\n');
     expect(new History(path).lines).toEqual(['c', 'b', 'a']);
   });
@@ -61,15 +62,17 @@ describe('the history', () => {
 
 describe('completion', () => {
   it('offers commands in the case that the user types', () => {
-    expect(complete('ro')).toEqual([['rollback '], 'ro']);
-    expect(complete('CO')).toEqual([['COUNT ', 'COMMIT '], 'CO']);
-    expect(complete('help ro')).toEqual([['rollback '], 'ro']);
+    expect(complete('ro')).toEqual([['rollback ', 'role '], 'ro']);
+    expect(complete('COM')).toEqual([['COMMIT ', 'COMMAND '], 'COM']);
+    expect(complete('help ms')).toEqual([['mset ', 'msetnx '], 'ms']);
     expect(complete('')[0]).toContain('GET ');
   });
 
   it('offers options, and no keys', () => {
     expect(complete('SET k v N')).toEqual([['NX '], 'N']);
     expect(complete('keys user: l')).toEqual([['limit '], 'l']);
+    expect(complete('scan 0 m')).toEqual([['match '], 'm']);
+    expect(complete('SCRIPT L')).toEqual([['LOAD '], 'L']);
     expect(complete('GET k')).toEqual([[], 'k']);
   });
 

@@ -17,6 +17,11 @@ describe('the kind of a line', () => {
     ['SEQ 2 ORDERED COMMIT', 'commit'],
     ['ATOMIC IFEXISTS a', 'write'],
     ['ENTRY a', 'read'],
+    ['STRLEN a', 'read'],
+    ['EVAL_RO x 0', 'read'],
+    ['EVAL x 0', 'write'],
+    ['PUBLISH c m', 'write'],
+    ['INFO', 'constant'],
     ['REPLIES RAW', 'constant'],
     ['QUIT now', 'constant'],
     ['SEQ 1 FROM 1 COMMIT', 'commit'],
@@ -34,6 +39,11 @@ describe('the kind of a line', () => {
   it('follows from quoted words as from bare ones', () => {
     const lines = ['"ROLLBACK"', String.raw`"\u0042EGIN"`, '"SEQ" 1 "FROM" 1 "COMMIT"', '"GET', '"" a'];
     expect(lines.map((line) => kindOf(Buffer.from(line)))).toEqual(['rollback', 'begin', 'commit', 'write', 'write']);
+  });
+
+  it('gives a sequence to the commands of Redis that may write keys', () => {
+    const lines = ['mset a 1', 'EVALSHA x 0', 'FLUSHALL', 'STRLEN a', 'EVAL_RO x 0', 'PUBLISH c m', 'SCRIPT FLUSH'];
+    expect(lines.filter((line) => takesSequence(Buffer.from(line)))).toEqual(lines.slice(0, 3));
   });
 
   it('lets an indented write have a sequence, and finds an indented SESSION', () => {

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { commands } from '../../src/protocol/commands.js';
+import { lineCommands as commands } from '../../src/protocol/line-commands.js';
 import { PEER_MAGIC, SNIFF_BYTES, sniff } from '../../src/protocol/sniff.js';
 import { PEER_MAGIC as TRANSPORT_MAGIC } from '../../src/transport/transport.js';
 
@@ -25,12 +25,14 @@ describe('the first bytes of a connection', () => {
   it('are a line for a valid command with HTTP in its arguments', () => {
     const lines = ['SET /a HTTP/1.1\n', 'DEL / HTTP/1.0\r\n', 'EXISTS / HTTP/1.1\n', 'MGET / HTTP/1.1\n'];
     lines.push('INCR / HTTP/1.1\n', 'KEYS LIMIT HTTP/1.1\n', 'GET /\n', 'GET "/ HTTP/1.1"\n', 'GET HTTP/1.1\n');
+    lines.push('MSET / HTTP/1.1\n', `EVAL ${'x'.repeat(SNIFF_BYTES)} 0\n`);
     lines.push('GET / STALE\n', 'GET / STALE\r\n', 'GET HTTP/1.1 STALE\n');
     for (const line of lines) expect([line, kind(line)]).toEqual([line, 'line']);
   });
 
   it('are refused as HTTP once the whole first line is there, with one line of explanation', () => {
     const requests = ['GET / HTTP/1.1\r\n', 'GET / HTTP/1.0\n', 'POST /x?y=z HTTP/1.1\r\n', 'PROPFIND /a HTTP/1.1\r\n'];
+    requests.push('COPY /a HTTP/1.1\r\n');
     requests.push('OPTIONS * HTTP/1.1\r\n', 'CONNECT a:443 HTTP/1.1\r\n', 'HEAD http://a/ HTTP/1.1\r\nSET a b\r\n');
     for (const request of requests) {
       expect(reply(request)).toMatch(/^ERR protocol .*HTTP[^\n]*GET key$/);

@@ -248,6 +248,7 @@ function constantTests(make: MakeHarness): void {
       expect(send(`HELP ${command.name}`)).toEqual([JSON.stringify(helpLines(command))]);
     }
     expect(send('HELP get')).toEqual([JSON.stringify(helpLines(commands.find((c) => c.name === 'GET')))]);
+    expect(send('HELP eval_ro')[0]).toMatch(/^\["EVAL_RO script numkeys \[key \.\.\.] \[arg \.\.\.]","Runs a/);
     expect(send('HELP nonsense')).toEqual(['ERR syntax unknown command "nonsense"; HELP lists the commands']);
   });
 
