@@ -26,15 +26,16 @@ function subcommandsOf({ name, subcommands }: RedisCommand): readonly RedisComma
   return [...Object.keys(tables[name]!), 'help'].map((sub) => redisRows.get(`${name}|${sub}`)!);
 }
 
-/** ACL categories in the order of replies. */
-const categoryOrder = 'keyspace read write string pubsub admin fast slow dangerous connection transaction scripting';
+/** All ACL categories of Redis, in the order of its replies. */
+const categoryOrder = `keyspace read write set sortedset list hash string bitmap hyperloglog geo stream pubsub admin fast
+  slow blocking dangerous connection transaction scripting`.split(/\s+/);
 
 function categoriesOf({ flags, categories, group }: RedisCommand): readonly string[] {
   const found = new Set([...categories, ...flags]);
   if (found.has('readonly') && group !== 'scripting') found.add('read');
   if (found.has('admin')) found.add('dangerous');
   if (!found.has('fast')) found.add('slow');
-  return categoryOrder.split(' ').flatMap((category) => (found.has(category) ? [`@${category}`] : []));
+  return categoryOrder.flatMap((category) => (found.has(category) ? [`@${category}`] : []));
 }
 
 const search = (type: string, spec: Readonly<Record<string, number>>): Reply => fields({ type, spec: fields(spec) });
