@@ -188,6 +188,13 @@ it("an EXEC of cheap commands stays on the node's thread, however late it is", (
   expect(reply({ parts: [['incr', 'k'], ['dbsize']] }, holding(), late)).toBe('*2\r\n:1\r\n:1001\r\n');
 });
 
+it("a command that overwrites many long values leaves the node's thread when it is late", () => {
+  const long = 'v'.repeat(1e6);
+  const keyspace = keyspaceOver(new MapSource(Object.fromEntries(keys.map((key) => [key, long]))));
+  const words = ['MSET', ...keys.slice(0, 100).flatMap((key) => [key, '1'])];
+  expect(reply(words, keyspace, new Budget(250_000, undefined, () => true))).toBe('overrun');
+});
+
 it('an EXEC makes no reply that is longer than a string can be', () => {
   const gets = Array.from({ length: 600 }, () => ['get', 'k']);
   expect(reply({ parts: [['set', 'k', 'x'.repeat(1e6)], ['dbsize'], ...gets] })).toMatch(/^-UNKNOWN/);

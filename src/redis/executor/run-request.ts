@@ -91,7 +91,8 @@ export function runRequest(request: Request, keyspace: Keyspace, budget: Budget)
   try {
     if (watched?.some(({ key, revision }) => !keyspace.hasRevision(key, revision))) return { kind: 'conflict' };
     const reply = runProgram(program, keyspace, budget);
-    const changes = keyspace.finish();
+    // It reads the old values of keys that were only written, which may be long.
+    const changes = byClock(budget, () => keyspace.finish());
     if (changes.bytes > maxWrittenBytes) throw new Refused(tooLarge);
     outcome = { kind: 'done', reply, changes };
   } catch (error) {
@@ -135,9 +136,11 @@ function runQueue(parts: readonly Part[], keyspace: Keyspace, budget: Budget): R
   return bytes > maxReplyBytes ? execTooLong : replies;
 }
 
-/** Commands have no limit of steps: only the clock ends them. */
+/** Runs work that has no limit of steps: only the clock ends it. */
+const byClock = <T>(budget: Budget, work: () => T): T => paidBy({ settle: () => budget.settle(0) }, work);
+
 function runCommand(words: readonly string[], keyspace: Keyspace, budget: Budget): Reply {
-  return paidBy({ settle: () => budget.settle(0) }, () => callCommand(keyspace, words));
+  return byClock(budget, () => callCommand(keyspace, words));
 }
 
 // Scripts

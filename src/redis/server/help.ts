@@ -27,7 +27,8 @@ function subcommandsOf({ name, subcommands }: RedisCommand): readonly RedisComma
 }
 
 /** All ACL categories of Redis, in the order of its replies. */
-const categoryOrder = `keyspace read write set sortedset list hash string bitmap hyperloglog geo stream pubsub admin fast
+const categoryOrder =
+  `keyspace read write set sortedset list hash string bitmap hyperloglog geo stream pubsub admin fast
   slow blocking dangerous connection transaction scripting`.split(/\s+/);
 
 function categoriesOf({ flags, categories, group }: RedisCommand): readonly string[] {
