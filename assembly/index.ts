@@ -3,13 +3,14 @@
 // ---- the state half
 export { ARGS_BASE, HEAP_BASE, STAGE_BASE, STAGE_SIZE, STATE_BASE, TEXT_BASE, TEXT_SIZE } from './layout';
 export { init } from './init';
-export { apply, nothingStaged, run, setOrigin, stageRecord, stageSpace } from './apply/apply';
-export { applied, earliestDeadline, logTime, randomKey, stats, systemValue } from './apply/inspect';
+export { apply, nothingStaged, run, stageRecord, stageSpace } from './apply/apply';
+export { applied, countKeys, earliestDeadline, findKeys, findValue, logTime, randomKey, stats } from './apply/inspect';
 export { loadBegin, loadChunk, loadEnd } from './apply/load';
+export { setOrigin } from './apply/origins';
 export { nextNote } from './apply/outcomes';
 export { limitReads } from './apply/reads';
 export { giveUp, giveUpOpen, seal } from './apply/seal';
-export { dismissFront } from './apply/undecided';
+export { dismissFront, sealBatch } from './apply/undecided';
 export { capacity } from './memory/capacity';
 export { crc32c } from './memory/crc';
 export { beginFront, CH_RELEASED } from './memory/fronts';

@@ -145,6 +145,8 @@ export const STEP_STATE: u32 = 0x00016600;
 export const LIST_STATE: u32 = 0x00016a40;
 export const SEAL_STATE: u32 = 0x00016e80;
 export const WIPE_STATE: u32 = 0x000172c0;
+export const ORIGINS_STATE: u32 = 0x00017700;
+export const ROUND_STATE: u32 = 0x00017b40;
 export const RING_STATE: u32 = 0x00017fc0;
 /** The last 3.4 KiB. */
 export const ORDER_STATE: u32 = 0x0001f240;

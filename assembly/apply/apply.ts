@@ -8,29 +8,31 @@
  *    moves records out of sparse pages. A node that still lacks memory stops before the entry, with nothing changed.
  * 3. Set log time to that of the entry, whatever its type, and even if it is malformed.
  * 4. Remove records that have expired, a bounded number of them, at one revision.
- * 5. Apply the operations.
+ * 5. Apply the operations, or the effects of a round.
  *
  * All this happens in slices of a bounded number of work units. The results become visible at the end of the last slice
  * or between two entries, never in the middle of an entry.
  */
 import { goodSession, isSessionKey } from './operations/answers';
-import { FOR_NONE, FOR_REQUESTS, FOR_RUN, refersToValues } from './operations/command';
+import { FOR_NODE, FOR_NONE, FOR_REQUESTS, FOR_RUN, refersToValues } from './operations/command';
 import { FINISHED, OUTPUT_FULL, OVER_BUDGET, operateSome, operateStart } from './operations/operate';
 import { allRead, beginSlice, FOR_CALLER, outcomesFull, release, releaseOutcomes, tidyStream } from './outcomes';
 import { noteWall } from './reads';
-import { liveIn, putValue } from './operations/records';
+import { follows, isOriginKey, isOwn, ORIGIN_VALUE_BYTES, putOrigin, stateOfOrigin } from './origins';
+import { putValue } from './operations/records';
+import { admitRound, applyEffects, endRound, ROUND_VERSION, validateEffects, validateRoundStart } from './round';
 import { stepsBegin } from './operations/step';
-import { beginRequests, endRequests, noteGap } from './undecided';
+import { beginRequests, endRequests, hasRequests, noteGap } from './undecided';
 import { recordPages, UNFINISHED, VALID, validateSome, validateStart, validation } from './validate';
 import { APPLY_STATE, STAGE_BASE, STAGE_SIZE } from '../layout';
 import { compacting, compactStop, DONE, makeFreeRun, MORE, NO_MEMORY, WAIT } from '../memory/compact';
-import { check, copy, equal, FAIL_EXPIRY, FAIL_HEADER, FAIL_STAGE, pad4 } from '../memory/memory';
+import { check, FAIL_EXPIRY, FAIL_HEADER, FAIL_STAGE, pad4 } from '../memory/memory';
 import { pageBudget, reserve, SPARE_PAGES } from '../memory/pages';
 import { nodePages } from '../order/tree';
 import { expiryFirst } from '../table/expiry';
 import { hashKey } from '../table/hash';
 import { serveHolders } from '../table/holders';
-import { expired, FLAG_SYSTEM, RecordHeader } from '../table/record';
+import { expired, FLAG_SYSTEM } from '../table/record';
 import { growSome, growthPages, locate, locateRecord } from '../table/table';
 import {
   findCurrent, newest, nextRevision, publish, published, reclaim, removeRecord, setApplied, setTime, visible,
@@ -44,7 +46,7 @@ export class ApplyState {
   phase: u32; // phase of the current entry: 0 none, 1 validating, 2 validated, 3 expiry, 4 operations, 5 last requests
   end: u32; // end address of its payload
   own: u32; // 1: an own entry, with requests of this node's connections
-  effect: u32; // type of its effect: 0 nothing, 1 data, 2 config
+  effect: u32; // type of its effect: 0 nothing, 1 data, 2 config, 3 round
   checkpoint: u64; // index of the last checkpoint
   checkpointHash: u64; // state hash at that checkpoint
   publishedCheckpoint: u64; // the same two of the published state
@@ -55,11 +57,10 @@ export class ApplyState {
   version: u64; // version in force: the next entry is judged by it
 }
 export const applyState = changetype<ApplyState>(APPLY_STATE);
-/** Behind the state: this node's own origin (ORIGIN_BYTES), then the key of an origin's record: 'o', identity. */
-const AP_ORIGIN = <u32>offsetof<ApplyState>();
-const AP_ORIGIN_KEY = AP_ORIGIN + 24;
+/** Behind the state: the key of a setting. */
+const SETTING_KEY = APPLY_STATE + <u32>offsetof<ApplyState>();
 
-/** The head of a data entry's payload. Starts, nonce and sequence are also the value of the origin's record. */
+/** The head of a data entry's payload. */
 @unmanaged
 export class Payload {
   identityLow: u64; // folder identity
@@ -89,14 +90,9 @@ const HEADER_FORMAT: u32 = 49;
 const TYPE_NOTHING: u32 = 0;
 const TYPE_DATA: u32 = 1;
 const TYPE_CONFIG: u32 = 2;
+const TYPE_ROUND: u32 = 3;
 
-/** An origin is the part of a payload before the sequence. */
-export const ORIGIN_BYTES: u32 = 24;
-const ORIGIN_STARTS = <u32>offsetof<Payload>('starts');
 export const PAYLOAD_HEADER = <u32>offsetof<Payload>();
-const ORIGIN_KEY_BYTES: u32 = 17;
-const ORIGIN_PREFIX: u8 = 0x6f;
-const ORIGIN_VALUE_BYTES: u32 = 16;
 
 /**
  * A record of a config entry begins with the lengths of its key and value. The keys `limit`, `members`, `version` and
@@ -161,30 +157,12 @@ const CONFIG_PAGES: u64 = 2 * MAX_CONFIG_RECORDS;
 export function initApply(): void {
   applyState.next = STAGE_BASE;
   applyState.record = STAGE_BASE;
-  store<u8>(APPLY_STATE, ORIGIN_PREFIX, AP_ORIGIN_KEY);
   applyState.version = FIRST_VERSION;
 }
 
 /** The version in force after the last entry. */
 export function versionInForce(): u64 {
   return applyState.version;
-}
-
-/** Sets the origin of this node's own entries. `identity` is the address of 16 bytes. */
-export function setOrigin(identity: u32, starts: u32, nonce: u32): void {
-  copy(APPLY_STATE + AP_ORIGIN, identity, 16);
-  store<u32>(APPLY_STATE, starts, AP_ORIGIN + ORIGIN_STARTS);
-  store<u32>(APPLY_STATE, nonce, AP_ORIGIN + ORIGIN_STARTS + 4);
-}
-
-/** The node has restarted, and has loaded neither a snapshot nor an entry: its disk may hold any key. */
-export function isUnloaded(): bool {
-  return load<u32>(APPLY_STATE, AP_ORIGIN + ORIGIN_STARTS) > 1 && visible.applied == 0;
-}
-
-/** The address of this node's own origin, 24 bytes. */
-export function ownOrigin(): usize {
-  return APPLY_STATE + AP_ORIGIN;
 }
 
 // ---- staging
@@ -235,6 +213,8 @@ export function apply(): u32 {
       left -= slow ? SLICE_UNITS : 1;
     } else if (phase == EXPIRY) {
       left = expire(left);
+    } else if (applyState.effect == TYPE_ROUND) {
+      left = applyRound(left);
     } else {
       left = applyOperations(left);
       if (left == OUTPUT_ENOUGH) return endSlice(MORE);
@@ -272,9 +252,10 @@ function beginEntry(): i32 {
   const type = <u32>load<u8>(record, HEADER_TYPE);
   applyState.end = payload + bytes;
   applyState.own = 0;
-  if (type == TYPE_DATA && bytes >= PAYLOAD_HEADER && asPayload(payload).reserved == 0) {
-    validateStart(payload + PAYLOAD_HEADER, bytes - PAYLOAD_HEADER, versionInForce(), false);
-    applyState.effect = TYPE_DATA;
+  const isData = type == TYPE_DATA && bytes >= PAYLOAD_HEADER && asPayload(payload).reserved == 0;
+  if (isData) validateStart(payload + PAYLOAD_HEADER, bytes - PAYLOAD_HEADER, versionInForce(), false);
+  if (isData || (type == TYPE_ROUND && versionInForce() >= ROUND_VERSION && validateRoundStart(payload, bytes))) {
+    applyState.effect = type;
     applyState.phase = VALIDATING;
     return 1;
   }
@@ -290,11 +271,13 @@ function endValidation(does: u32): void {
 }
 
 function validateEntry(left: i32): i32 {
-  const verdict = validateSome(<u32>left * VALIDATIONS_PER_UNIT);
+  const isRound = applyState.effect == TYPE_ROUND;
+  const maximum = <u32>left * VALIDATIONS_PER_UNIT;
+  const verdict = isRound ? validateEffects(maximum) : validateSome(maximum);
   if (verdict == UNFINISHED) return 0;
   const commands = asPayload(applyState.record + HEADER).commands;
   const units = 1 + <i32>(validation.operations / VALIDATIONS_PER_UNIT);
-  if (verdict == VALID && commands == validation.commands) applyState.phase = VALIDATED;
+  if (verdict == VALID && (isRound || commands == validation.commands)) applyState.phase = VALIDATED;
   else endValidation(TYPE_NOTHING);
   return left - units;
 }
@@ -371,21 +354,36 @@ function expire(budget: i32): i32 {
 /** Begins with the entry's own effect. */
 function beginEffect(): void {
   const payload = applyState.record + HEADER;
+  if (applyState.effect == TYPE_ROUND && admitRound(load<u64>(applyState.record, HEADER_INDEX))) {
+    applyState.phase = OPERATIONS;
+    return;
+  }
   if (applyState.effect != TYPE_DATA) {
     if (applyState.effect == TYPE_CONFIG) configure(payload);
     return endEntry();
   }
   const sequence = asPayload(payload).sequence;
-  const own = equal(payload, APPLY_STATE + AP_ORIGIN, ORIGIN_BYTES);
-  if (!admit(payload, sequence)) {
+  const own = isOwn(payload);
+  if (!follows(stateOfOrigin(payload), payload)) {
     if (own) noteGap(sequence);
     return endEntry();
   }
+  nextRevision();
+  putOrigin(payload);
   applyState.own = own ? 1 : 0;
-  const answered = own && beginRequests(sequence);
+  const to = !own ? FOR_NONE : !hasRequests(sequence) ? FOR_NODE : beginRequests() ? FOR_REQUESTS : FOR_NONE;
   stepsBegin(load<u64>(applyState.record, HEADER_WALL));
-  operateStart(payload + PAYLOAD_HEADER, applyState.end - payload - PAYLOAD_HEADER, answered ? FOR_REQUESTS : FOR_NONE);
+  operateStart(payload + PAYLOAD_HEADER, applyState.end - payload - PAYLOAD_HEADER, to);
   applyState.phase = OPERATIONS;
+}
+
+/** Continues with the effects of a round. Returns the remaining budget. */
+function applyRound(budget: i32): i32 {
+  const left = applyEffects(budget);
+  if (left < 0) return 0;
+  endRound(load<u64>(applyState.record, HEADER_INDEX));
+  endEntry();
+  return left;
 }
 
 /** Continues with the operations. Returns the remaining budget. */
@@ -425,29 +423,7 @@ function makeSpace(removals: bool): u32 {
   return outcome;
 }
 
-// ---- origins and config
-
-/** Whether a data entry takes effect (docs/formats.md, "System records"). If so, writes the record of its origin. */
-function admit(payload: u32, sequence: u64): bool {
-  const key = APPLY_STATE + AP_ORIGIN_KEY;
-  copy(key + 1, payload, 16);
-  const hash = hashKey(key, ORIGIN_KEY_BYTES);
-  const record = liveIn(locate(hash, key, ORIGIN_KEY_BYTES | FLAG_SYSTEM));
-  if (!isNext(record, load<u64>(payload, ORIGIN_STARTS), sequence)) return false;
-  putSystem(hash, key, ORIGIN_KEY_BYTES, payload + ORIGIN_STARTS, ORIGIN_VALUE_BYTES, nextRevision());
-  return true;
-}
-
-/**
- * Whether this is the next entry of its origin. `incarnation` has the start counter in its low half and the nonce in
- * its high half.
- */
-function isNext(record: RecordHeader, incarnation: u64, sequence: u64): bool {
-  if (!record || record.valueLength != ORIGIN_VALUE_BYTES) return sequence == 1;
-  const value = record.value;
-  if (load<u64>(value) == incarnation) return sequence == load<u64>(value, 8) + 1;
-  return <u32>incarnation > load<u32>(value) && sequence == 1;
-}
+// ---- config
 
 function putSystem(hash: u64, key: u32, keyLen: u32, value: u32, valueLen: u32, revision: u64): void {
   growSome();
@@ -565,19 +541,6 @@ export function applyFrom(applied: u64, checkpoint: u64, hash: u64): void {
   publishAll();
 }
 
-/**
- * The last sequence of this node's own origin in the state; 0 when there is no record of it, or one of another
- * incarnation.
- */
-export function ownSequence(): u64 {
-  const key = APPLY_STATE + AP_ORIGIN_KEY;
-  copy(key + 1, APPLY_STATE + AP_ORIGIN, 16);
-  const record = findCurrent(key, ORIGIN_KEY_BYTES, 1);
-  if (!record) return 0;
-  const value = record.value;
-  return load<u64>(value) == load<u64>(APPLY_STATE, AP_ORIGIN + ORIGIN_STARTS) ? load<u64>(value, 8) : 0;
-}
-
 /** Restores the limit of logical bytes and the version in force from their system records. */
 export function restoreSettings(): void {
   newest.limit = setting(LIMIT_KEY, LIMIT_KEY_BYTES, 0);
@@ -586,8 +549,8 @@ export function restoreSettings(): void {
 
 /** The number in the system record of a setting; `otherwise` when there is none. */
 function setting(word: u64, wordLen: u32, otherwise: u64): u64 {
-  store<u64>(APPLY_STATE, word, AP_ORIGIN_KEY + 1);
-  const record = findCurrent(APPLY_STATE + AP_ORIGIN_KEY + 1, wordLen, 1);
+  store<u64>(SETTING_KEY, word);
+  const record = findCurrent(SETTING_KEY, wordLen, 1);
   return !record ? otherwise : load<u64>(record.value);
 }
 
@@ -598,7 +561,7 @@ function setting(word: u64, wordLen: u32, otherwise: u64): u64 {
 export function goodSystemRecord(key: u32, keyLen: u32, valueLen: u32, deadline: u64): bool {
   if (isSessionKey(key, keyLen)) return deadline != 0 && goodSession(key, key + keyLen, valueLen);
   if (deadline != 0) return false;
-  if (keyLen == ORIGIN_KEY_BYTES && load<u8>(key) == ORIGIN_PREFIX) return valueLen == ORIGIN_VALUE_BYTES;
+  if (isOriginKey(key, keyLen)) return valueLen == ORIGIN_VALUE_BYTES;
   if (isKey(key, keyLen, LIMIT_KEY, LIMIT_KEY_BYTES)) return valueLen == 8;
   if (isKey(key, keyLen, VERSION_KEY, VERSION_KEY_BYTES)) return valueLen == 8;
   return valueLen <= MAX_MEMBERS_BYTES || !isOfNode(key, keyLen);

@@ -1,16 +1,21 @@
 /**
  * What the host can learn about the state.
  *
- *     ARGS for `systemValue`    0  the key                        after it:  0  u32  address of the value
+ *     ARGS for `findValue`      0  the key      after it:  0  u32  address of the value    8  f64  revision
+ *                                                         16  f64  deadline
+ *     ARGS for `findKeys`       0  the key      after it, u32 address and u32 length of each key: first of the one
+ *                                               after which to go on (address 0: no more), then of those found
  *     ARGS after `randomKey`    0  u32  address of the key
  */
 import { applyState } from './apply';
 import { commandState } from './operations/command';
-import { ARGS_BASE, STATS_STATE } from '../layout';
+import { ARGS_BASE, SCAN_BASE, STATS_STATE } from '../layout';
 import { allocator } from '../memory/alloc';
 import { frontBytes } from '../memory/fronts';
 import { firstHeapPage, heap, pageBudget } from '../memory/pages';
-import { expiryFirst } from '../table/expiry';
+import { AFTER, FROM, lastExamined, listKeys } from '../order/walk';
+import { expiredUsers, expiryFirst } from '../table/expiry';
+import { RecordHeader } from '../table/record';
 import { randomRecord } from '../table/scan';
 import { tableBytes } from '../table/table';
 import { findAt, newest, published, publishedTime, visible } from '../table/version';
@@ -70,14 +75,37 @@ export function earliestDeadline(): f64 {
 }
 
 /**
- * Finds the published value of the system record whose key is at ARGS. Returns the value's length, or -1 when there is
- * no such record.
+ * Finds the published record whose key is at ARGS, if it is live at log time `time`. Returns the value's length, or -1
+ * when there is no such record.
  */
-export function systemValue(keyLen: u32): i32 {
-  const record = findAt(ARGS_BASE, keyLen, 1, published(), 0);
+export function findValue(keyLen: u32, system: u32, time: f64): i32 {
+  const record = findAt(ARGS_BASE, keyLen, system, published(), <u64>time);
   if (!record) return -1;
   store<u32>(ARGS_BASE, record.value);
+  store<f64>(ARGS_BASE, <f64>record.revision, 8);
+  store<f64>(ARGS_BASE, <f64>record.deadline, 16);
   return record.valueLength;
+}
+
+/**
+ * Examines up to `maximum` users' keys, at most 8,191, from the one at ARGS on or after it. Returns how many of them
+ * are published, and live at log time `time`.
+ */
+export function findKeys(keyLen: u32, isAfter: bool, maximum: u32, time: f64): u32 {
+  const found = listKeys(ARGS_BASE, keyLen, isAfter ? AFTER : FROM, maximum, published(), <u64>time);
+  describeKey(0, lastExamined());
+  for (let i: u32 = 0; i < found; i++) describeKey(i + 1, load<RecordHeader>(SCAN_BASE + (i << 2)));
+  return found;
+}
+
+function describeKey(i: u32, record: RecordHeader): void {
+  store<u32>(ARGS_BASE + (i << 3), !record ? 0 : record.key);
+  store<u32>(ARGS_BASE + (i << 3), !record ? 0 : record.keyLength, 4);
+}
+
+/** The number of published users' keys that are live at `time`. The index of deadlines shows only the newest state. */
+export function countKeys(time: f64): f64 {
+  return <f64>(newest.revision == published() ? newest.keys - <u64>expiredUsers(<u64>time) : visible.keys);
 }
 
 /** Finds one of the users' keys by a number below 2^32. Returns its length, or -1 when it found none. */

@@ -20,9 +20,11 @@
  * Connections and their unanswered commands survive. Writes in own entries that the snapshot covers end with the error
  * that their outcome is lost.
  */
-import { applyFrom, goodSystemRecord, nothingStaged, ownSequence, restoreSettings } from './apply';
+import { applyFrom, goodSystemRecord, nothingStaged, restoreSettings } from './apply';
 import { forgetWall } from './reads';
-import { loseRequests } from './undecided';
+import { ownSequence } from './origins';
+import { releaseOutcomes } from './outcomes';
+import { decideUpTo } from './undecided';
 import { LAST_DEADLINE } from './validate';
 import { ARGS_BASE, LOAD_STATE, SCRATCH_BASE } from '../layout';
 import { freeRecords } from '../memory/alloc';
@@ -192,7 +194,8 @@ export function loadEnd(): u32 {
   state.underWay = 0;
   restoreSoftLimit();
   returnReaders();
-  loseRequests(ownSequence());
+  decideUpTo(ownSequence());
+  releaseOutcomes();
   return LOADED;
 }
 

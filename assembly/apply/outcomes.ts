@@ -9,7 +9,7 @@
  *      4       depends on the kind:
  *              DONE, NIL, ERROR     nothing more
  *              INTEGER, REVISION    u64
- *              BYTES                u32 length, the bytes, pad4
+ *              BYTES, LINE          u32 length, the bytes, pad4
  *              BYTES_AT             u32 length, u32 address of the bytes, for an outcome that is read at once
  *              VALUES, LIST         u32 number of elements; an outcome for each of them follows
  *              ERROR_WORD           u32 length of the word, its first 64 bytes or all of it, pad4
@@ -19,10 +19,11 @@
  *              MET                  u64 revision of an ATOMIC, u32 keys that it deleted
  *              UNMET                u64 position of the condition of an ATOMIC that did not hold
  *              APPLIED, GAP         u64 sequence of an own entry
+ *              ROUND                u64 index of a round that decides own batches
  *
  * VALUES are the values of several keys, LIST the outcomes of several steps. REVISION says at which revision the
- * outcome after it was read. SESSION gives the connection a session; it is no reply. APPLIED and GAP are for the host,
- * not for a client.
+ * outcome after it was read. SESSION gives the connection a session; it is no reply. LINE is a whole reply of the line
+ * protocol. APPLIED, GAP and ROUND are for the host, not for a client.
  *
  * Outcomes go to *streams*: one for each front (memory/fronts.ts), one for the host, and one for the caller of `run`.
  * The state half writes a stream and frees what has been read. No client may learn of a write before other clients can
@@ -30,7 +31,8 @@
  *
  * Invariant: an outcome never extends over two blocks, a list with its elements included.
  */
-import { OUTCOMES_STATE } from '../layout';
+import { ERROR_CONFLICT, ERROR_OUT_OF_MEMORY } from './errors';
+import { ARGS_BASE, OUTCOMES_STATE } from '../layout';
 import {
   asStream, BLOCK_HEADER, blockEnd, chainAt, chainBytes, chainFirst, chainReserve, chainWrote, clearLast, dropFirst,
   nextBlock, Stream,
@@ -55,6 +57,8 @@ export const APPLIED: u32 = 13;
 export const GAP: u32 = 14;
 export const MET: u32 = 15;
 export const UNMET: u32 = 16;
+export const LINE: u32 = 17;
+export const ROUND: u32 = 18;
 
 /** Flags beside the slot: the request was answered without being carried out; the request was a read. */
 export const UNDONE: u32 = 64 << 16;
@@ -66,7 +70,7 @@ export const SHOWN: u32 = 64;
 
 export const SESSION_NOTE_BYTES: u32 = 20;
 
-/** The streams for the host (APPLIED and GAP), and for the caller of `run`. */
+/** The streams for the host (notes, and the outcomes of its own commands), and for the caller of `run`. */
 export const FOR_HOST: usize = OUTCOMES_STATE;
 export const FOR_CALLER: usize = OUTCOMES_STATE + offsetof<Stream>();
 
@@ -96,7 +100,15 @@ export function putInteger(o: usize, to: u32, n: i64): void {
 }
 
 export function putBytes(o: usize, to: u32, p: usize, length: u32): void {
-  const at = put(o, to, BYTES, 4 + pad4(length));
+  putWithLength(o, to, BYTES, p, length);
+}
+
+export function putLine(o: usize, to: u32, p: usize, length: u32): void {
+  putWithLength(o, to, LINE, p, length);
+}
+
+function putWithLength(o: usize, to: u32, kind: u32, p: usize, length: u32): void {
+  const at = put(o, to, kind, 4 + pad4(length));
   store<u32>(at, length);
   copy(<u32>at + 4, <u32>p, length);
 }
@@ -155,7 +167,7 @@ export function putRevision(o: usize, to: u32, revision: u64, bytes: u32): void 
   putNote(o, to, REVISION, revision);
 }
 
-/** REVISION, UNMET, APPLIED or GAP. */
+/** REVISION, UNMET, APPLIED, GAP or ROUND. */
 export function putNote(o: usize, to: u32, kind: u32, n: u64): void {
   store<u64>(put(o, to, kind, 8), n);
 }
@@ -190,6 +202,7 @@ export function afterOutcome(at: usize): usize {
     case ERROR:
       return at + 4;
     case BYTES:
+    case LINE:
       return at + 8 + pad4(load<u32>(at, 4));
     case ERROR_WORD:
       return at + 8 + pad4(min(load<u32>(at, 4), SHOWN));
@@ -235,19 +248,39 @@ export function outcomesRead(o: usize, at: usize): void {
   asStream(o).read = <u32>at;
 }
 
+/** The events of the host, and what it learns of its own commands (src/store/store.ts). */
+const EVENT_APPLIED: u32 = 5;
+const EVENT_GAP: u32 = 6;
+const EVENT_ROUND: u32 = 8;
+const EVENT_OUTCOME: u32 = 9;
+const COMMAND_DONE: u32 = 0;
+const COMMAND_NIL: u32 = 1;
+const COMMAND_CONFLICT: u32 = 2;
+const COMMAND_OUT_OF_MEMORY: u32 = 3;
+const COMMAND_REFUSED: u32 = 4;
+
 /**
- * For the host: the sequence of the next own entry that was applied, or of one that became a no-op over a gap, as a
- * negative number; 0: there is no more. By then, fronts have usually read the outcomes, so this frees them.
+ * For the host: its next event, whose argument is at ARGS as f64; 0: there is no more. By then, fronts have usually
+ * read the outcomes, so this frees them.
  */
-export function nextNote(): f64 {
+export function nextNote(): u32 {
   const at = nextOutcome(FOR_HOST);
   if (at == 0) {
     tidyFronts();
     return 0;
   }
-  outcomesRead(FOR_HOST, at + 12);
-  const sequence = <f64>load<u64>(at, 4);
-  return outcomeKind(at) == APPLIED ? sequence : -sequence;
+  outcomesRead(FOR_HOST, afterOutcome(at));
+  const kind = outcomeKind(at);
+  const event = kind == APPLIED ? EVENT_APPLIED : kind == GAP ? EVENT_GAP : kind == ROUND ? EVENT_ROUND : EVENT_OUTCOME;
+  store<f64>(ARGS_BASE, event == EVENT_OUTCOME ? <f64>commandOutcome(at) : <f64>load<u64>(at, 4));
+  return event;
+}
+
+function commandOutcome(at: usize): u32 {
+  const kind = outcomeKind(at);
+  if (kind != ERROR && kind != ERROR_WORD && kind != ERROR_NUMBER) return kind == NIL ? COMMAND_NIL : COMMAND_DONE;
+  if (outcomeError(at) == ERROR_CONFLICT) return COMMAND_CONFLICT;
+  return outcomeError(at) == ERROR_OUT_OF_MEMORY ? COMMAND_OUT_OF_MEMORY : COMMAND_REFUSED;
 }
 
 // ---- streams, for the state half
@@ -269,7 +302,7 @@ export function allReleased(): bool {
     const o = channelAt(i);
     if (channelAt(i) && chainAt(addressOf(o)) != o.released) return false;
   }
-  return true;
+  return chainAt(FOR_HOST) == asStream(FOR_HOST).released;
 }
 
 /** Frees what has been read of a stream. */

@@ -14,7 +14,8 @@
  *      0  space for the leader's header, zeros
  *     64  payload: origin (24 bytes), u64 sequence, u32 commands, u32 0
  */
-import { asPayload, ownOrigin, PAYLOAD_HEADER } from './apply';
+import { asPayload, PAYLOAD_HEADER } from './apply';
+import { ownOrigin } from './origins';
 import {
   ERROR_DISK_FULL, ERROR_NO_LEADER, ERROR_OVERLOADED, ERROR_READ_TIMEOUT, ERROR_STOPPING, ERROR_STOPPING_UNKNOWN,
   ERROR_WRITE_TIMEOUT,

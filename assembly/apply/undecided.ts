@@ -6,6 +6,8 @@
  * A list that is given up gets its outcomes only after the lists before it, which keeps the replies of each connection
  * in order. It stays in the queue, because its entry, or the empty one in its place, can still take effect.
  *
+ * A sequence that the host has taken for a batch, or for a command of its own, has no list.
+ *
  * A list is in the memory of its front, which gets it back when the entry is decided.
  */
 import { ERROR_READ_LOST, ERROR_REQUESTS_FULL, ERROR_WRITE_LOST } from './errors';
@@ -30,6 +32,7 @@ class UndecidedState {
   applying: RequestList; // list whose requests are being answered, 0: none
   request: u32; // next request in that list
   sequence: u64; // sequence of the last sealed entry
+  decided: u64; // sequence of the last own entry or batch that has taken effect
 }
 const state = changetype<UndecidedState>(UNDECIDED_STATE);
 
@@ -58,6 +61,11 @@ export function nextSequence(): u64 {
   const sequence = lastSequence() + 1;
   state.sequence = sequence;
   return sequence;
+}
+
+/** Takes the next sequence for the host. */
+export function sealBatch(): f64 {
+  return <f64>nextSequence();
 }
 
 /** Puts the list of a front's requests at the end of the queue. */
@@ -167,36 +175,32 @@ export function giveUpUnsealed(list: RequestList, channel: Channel, error: u32):
 }
 
 /**
- * Settles the own entries up to `sequence`, which a loaded snapshot includes, so that their outcomes are lost. Entries
- * that were given up before keep their error. The host gets the same note for each entry as if it had been applied.
+ * Settles the own entries and batches up to `sequence`, which a loaded snapshot or a round includes. The outcomes of
+ * their requests are lost; entries that were given up before keep their error. The host gets the same note for each as
+ * for an entry that was applied.
  */
-export function loseRequests(sequence: u64): void {
-  let noted: u64 = 0;
-  while (state.first) {
+export function decideUpTo(sequence: u64): void {
+  while (state.first && state.first.sequence <= sequence) {
     const list = state.first;
-    const number = list.sequence;
-    if (number > sequence) break;
     if (list.state == UNDECIDED) refuseAll(list, ERROR_READ_LOST, ERROR_WRITE_LOST, 0);
     else if (list.state == GIVEN_UP) refuseAll(list, list.forReads, list.forWrites, 0);
-    if (number > noted) {
-      putNote(FOR_HOST, NO_SLOT, APPLIED, number);
-      noted = number;
-    }
     returnFirst();
   }
+  while (state.decided < min(sequence, lastSequence())) putNote(FOR_HOST, NO_SLOT, APPLIED, ++state.decided);
   settle();
-  releaseOutcomes();
 }
 
 // ---- the entry that is being applied
 
-/**
- * Begins with the requests of an own entry that takes effect now. False when they were given up, and so have their
- * outcomes already.
- */
-export function beginRequests(sequence: u64): bool {
+/** Whether the own entry that takes effect now has requests of fronts. */
+export function hasRequests(sequence: u64): bool {
+  check(sequence == state.decided + 1 && sequence <= lastSequence(), FAIL_REQUESTS);
+  return !!state.first && state.first.sequence == sequence;
+}
+
+/** Begins with those requests. False when they were given up, and so have their outcomes already. */
+export function beginRequests(): bool {
   const list = state.first;
-  check(!!list && list.sequence == sequence, FAIL_REQUESTS);
   state.applying = list;
   state.request = addressOf(list) + LIST_HEADER;
   return list.state == UNDECIDED;
@@ -261,11 +265,11 @@ function endList(): void {
  */
 export function endRequests(): bool {
   const list = state.applying;
-  const sequence = list.sequence;
-  if (list.state == UNDECIDED) {
+  if (list && list.state == UNDECIDED) {
     if (!answerBetween()) return false;
     check(state.request == <u32>listEnd(addressOf(list)), FAIL_REQUESTS);
   }
+  const sequence = ++state.decided;
   putNote(FOR_HOST, NO_SLOT, APPLIED, sequence);
   state.applying = none<RequestList>();
   while (state.first && state.first.sequence == sequence) returnFirst();
@@ -275,8 +279,5 @@ export function endRequests(): bool {
 
 /** Tells the host that an own entry became a no-op over a gap, if the entry is still undecided. */
 export function noteGap(sequence: u64): void {
-  let list = state.first;
-  if (!list || sequence > lastSequence()) return;
-  while (list && list.sequence == 0) list = list.next;
-  if (list && list.sequence <= sequence) putNote(FOR_HOST, NO_SLOT, GAP, sequence);
+  if (sequence > state.decided && sequence <= lastSequence()) putNote(FOR_HOST, NO_SLOT, GAP, sequence);
 }

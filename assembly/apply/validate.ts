@@ -106,10 +106,10 @@ export const SESSION_WINDOW: u32 = 256;
 /** The first byte of the key of a session's record. */
 export const SESSION_PREFIX: u8 = 0x73;
 /**
- * Bytes of key and value in the largest record of a session: SESSION_WINDOW answers, each of them a conflict on a long
- * key.
+ * Upper bound for the bytes by which data entries let the record of a session grow: SESSION_WINDOW answers, each of
+ * them a conflict on a long key. Only rounds add longer answers.
  */
-const LARGEST_SESSION: u32 = 9 + 8 + OWNER_BYTES + SESSION_WINDOW * 67;
+const SESSION_GROWTH: u32 = SESSION_WINDOW * 67;
 /** Limit for the SESSIONs and SEQs in an entry. Each writes a record that is not part of the entry. */
 export const MAX_SESSIONS: u32 = 1024;
 const AFTER_SEQ: u32 = 8;
@@ -214,7 +214,7 @@ export function deadlineOf(at: u32, time: u64): u64 {
   return min(time + load<u64>(at + operationBytes(at) - TTL_BYTES), LAST_DEADLINE);
 }
 
-function padded(n: u64): u64 {
+export function padded(n: u64): u64 {
   return (n + 3) & ~3;
 }
 
@@ -462,7 +462,7 @@ function validateSession(at: u32, code: u32, rest: u32, key: u32, value: u32): b
   if (validation.sessions > MAX_SESSIONS) return false;
   if (isSeq) validation.answers += maxAnswer(rest > HEAD + 24 ? load<u8>(at, HEAD + 24) : CODE_COMMIT);
   const before = key == 0 ? 0 : sessionBytes(load<u64>(at, HEAD));
-  addNeed(NODE_BYTES + REC_KEY + min(LARGEST_SESSION, 9 + 8 + OWNER_BYTES + before + validation.answers));
+  addNeed(NODE_BYTES + REC_KEY + 9 + 8 + OWNER_BYTES + before + min(SESSION_GROWTH, validation.answers));
   return true;
 }
 
@@ -489,7 +489,7 @@ export function inRange(number: u64): bool {
 }
 
 /** Adds the memory for a record whose key and value have `data` bytes, and which may have a deadline. */
-function addRecord(data: u32): void {
+export function addRecord(data: u32): void {
   validation.longest = max(validation.longest, data);
   inline.always(addNeed(NODE_BYTES + REC_KEY + data));
 }

@@ -59,7 +59,7 @@ import { changesCommand } from './changes/waits';
 import { front } from './front';
 import { leaveGate, mustWait } from './txn/gates';
 import { pad4 } from '../memory/memory';
-import { isUnloaded } from '../apply/apply';
+import { isUnloaded } from '../apply/origins';
 import { ERROR_DISK_FULL } from '../apply/errors';
 import { BEGIN, ENTRY, EXISTS, GET, MGET, PTTL, TTL } from '../apply/requests';
 import {

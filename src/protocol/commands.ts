@@ -392,6 +392,7 @@ export const messages = {
   stoppingUnknown: 'UNKNOWN stopping this node is stopping; the write may still take effect',
   readLost: 'ERR lost this node has caught up by a snapshot; nothing was done, ask again',
   writeLost: 'UNKNOWN lost this node has caught up by a snapshot; the write was decided, its answer is lost',
+  replyLost: 'UNKNOWN lost the command was carried out before; its reply was too long for the session to keep',
   diskFull:
     'ERR disk-full the disk of this node, or those of a majority, have no room; nothing was done: free some space, or delete keys',
   sessionNumber: 'ERR syntax SESSION takes the number of a session, not \x01',

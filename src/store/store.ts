@@ -71,6 +71,9 @@
  * is not the last one of its origin plus 1 is a no-op. If it is an own entry that is still undecided, the store emits
  * `gap`, and the node proposes its entries again from the first undecided one.
  *
+ * A *batch* is a number of that sequence without an entry (`sealBatch`). The node sends its requests to the leader,
+ * which executes them on `read`, `keys` and `count`, and decides the batch in a *round* (rounds.ts).
+ *
  * ## Visibility
  *
  * Every write command that takes effect takes the next revision; all writes of one COMMIT, and all keys of one DEL,
@@ -110,6 +113,17 @@ export function originKey(identity: Uint8Array): string {
   return `o${Buffer.from(identity).toString('latin1')}`;
 }
 
+/** The logical size of a record in bytes (docs/formats.md, "Logical size, and the memory limit"). */
+export function logicalSize(keyLength: number, valueLength: number): number {
+  const bytes = 40 + keyLength + valueLength;
+  if (bytes <= 512) return ((bytes + 15) & ~15) + 16;
+  if (bytes <= 32_768) {
+    const step = 1 << (28 - Math.clz32(bytes - 1));
+    return ((bytes + step - 1) & -step) + 16;
+  }
+  return Math.ceil(bytes / 65_536) * 65_536 + 16;
+}
+
 /** A range of versions. One version number covers the replicated formats and the effect of applying an entry. */
 export interface VersionRange {
   readonly oldest: number;
@@ -119,7 +133,7 @@ export interface VersionRange {
 export const versions: VersionRange = { oldest: 1, newest: 6 };
 
 /** Entry types: byte 48 of the header. */
-export const EntryType = { noop: 0, data: 1, config: 2 } as const;
+export const EntryType = { noop: 0, data: 1, config: 2, round: 3 } as const;
 export type EntryType = (typeof EntryType)[keyof typeof EntryType];
 
 export interface StoreLimits {
@@ -184,6 +198,16 @@ export const StoreEvent = {
   gap: 6,
   /** A command that the node answers (`StoreSink.request`), then calls `release(slot)`. */
   request: 7,
+  /**
+   * The round with log index `arg` took effect, and decides own batches. `applied` follows for each of them. A batch
+   * that gets `applied` without this was replaced by `giveUp`, or is part of a loaded snapshot.
+   */
+  round: 8,
+  /**
+   * The command of own entry number `arg`, from `sealOperations`, has the `CommandOutcome` in `slot`. `applied`
+   * follows; without this event, it means the same as for a batch.
+   */
+  outcome: 9,
 } as const;
 export type StoreEvent = (typeof StoreEvent)[keyof typeof StoreEvent];
 
@@ -194,6 +218,23 @@ export interface Sequenced {
   /** The number after FROM; 0: none was given. */
   readonly lowest: number;
   readonly ordered: boolean;
+}
+
+/** `refused`: any other error. `done`: anything but an error or nil. */
+export const CommandOutcome = { done: 0, nil: 1, conflict: 2, outOfMemory: 3, refused: 4 } as const;
+export type CommandOutcome = (typeof CommandOutcome)[keyof typeof CommandOutcome];
+
+/** A live record. Its deadline is in ms of log time; 0: none. */
+export interface Found {
+  readonly value: string;
+  readonly revision: number;
+  readonly deadline: number;
+}
+
+/** A number of an origin's sequence that a round decides. `origin` has 24 bytes: identity, start counter and nonce. */
+export interface Batch {
+  readonly origin: Uint8Array;
+  readonly sequence: number;
 }
 
 /** Receives the store's replies and events, in order. */
@@ -343,6 +384,16 @@ export interface Store extends Snapshots {
   /** Closes the open entry; undefined when it holds no command. Any number of sealed entries may be undecided. */
   seal(): SealedEntry | undefined;
   /**
+   * Takes the next own sequence for a batch. `giveUp`, the events `applied` and `gap`, and a load treat it like a
+   * sealed entry without requests. A round that names it but is a no-op causes `gap`.
+   */
+  sealBatch(): Batch;
+  /**
+   * Seals an own entry of one well-formed command that the node has encoded; the open entry stays open. The event
+   * `outcome` tells what became of it. Throws RangeError, and takes no sequence, if the record would be too large.
+   */
+  sealOperations(operations: Uint8Array): SealedEntry;
+  /**
    * Answers all requests of the sealed entry `sequence` without an outcome; writes get UNKNOWN if `mayHaveLeft`.
    * Returns an entry with the same number and no commands, to propose in its place.
    */
@@ -416,6 +467,28 @@ export interface Store extends Snapshots {
    * each entry removes a bounded number of expired records.
    */
   readonly earliestDeadline: number | undefined;
+
+  /** A load is under way or has failed, so there is no state: `read`, `keys`, `count` and `session` throw. */
+  readonly loading: boolean;
+  /**
+   * The published record of a user's key, if it is live at `timeMs`, which is at least `logTime`. Keys and values are
+   * Latin-1 strings, with one character per byte.
+   */
+  read(key: string, timeMs: number): Found | undefined;
+  /**
+   * The first `limit` such keys from `from` on and before `to` ('': no end), in order; fewer only if there are no more.
+   * The kernel's work is that of the keys which it returns, and of deleted ones between them that it has not freed yet.
+   */
+  keys(from: string, to: string, limit: number, timeMs: number): string[];
+  /** The number of such keys. While an entry is partly applied, it is their number at `logTime`. */
+  count(timeMs: number): number;
+  /** The published record of a session (session-record.ts), if it is live at `timeMs`. */
+  session(number: number, timeMs: number): string | undefined;
+  /**
+   * The last sequence of an origin (24 bytes) in the published state: only the one after it can take effect. 0 for a
+   * new incarnation, and infinite for one that another has replaced.
+   */
+  sequenceOf(origin: Uint8Array): number;
 
   /** Encodes a config entry: HEADER_BYTES of headroom and the payload, and the payload's CRC32C. */
   configRecord(config: Config): { readonly record: Uint8Array; readonly payloadCrc: number };

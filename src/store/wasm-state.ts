@@ -12,6 +12,7 @@ import { address, copyBytes, type Kernel, type KernelExports, loadKernel, Outcom
 import type { Crc32c } from '../log/types.js';
 import { type Config, encodeConfig } from './config.js';
 import { crc32c as crc32cInScript } from './crc32c.js';
+import { originBytes } from './origins.js';
 import type { Pin } from './pinned.js';
 import {
   isState,
@@ -22,6 +23,8 @@ import {
   type SnapshotState,
 } from './snapshot.js';
 import {
+  type Batch,
+  type Found,
   type GiveUp,
   HEADER_BYTES,
   type SealedEntry,
@@ -33,6 +36,7 @@ import {
 } from './store.js';
 import { textBlob } from './text-blob.js';
 import { giveUpReasons, WasmFront } from './wasm-front.js';
+import { WasmKeys } from './wasm-keys.js';
 
 /** For fewer bytes than this, computing the CRC in JavaScript is faster than copying them to the kernel. */
 const SHORT_BYTES = 256;
@@ -61,6 +65,8 @@ export class WasmState {
   private readonly maxStaged: number;
   private readonly snapshotWindow: number;
   private readonly snapshotDone: number;
+  private readonly origin: Uint8Array;
+  private readonly published: WasmKeys;
   private readonly guard = new SnapshotGuard();
   private readonly fronts = new Set<WasmFront>();
   private readonly pins = new Set<Pin>();
@@ -82,6 +88,8 @@ export class WasmState {
     this.snapshotDone = this.kernel.constant('SNAPSHOT_DONE');
     this.crc32c = (bytes, seed = 0, from = 0, to = bytes.length) => this.crc(bytes, seed, from, to);
     this.start(options);
+    this.origin = originBytes(options);
+    this.published = new WasmKeys(this.kernel);
   }
 
   private start(options: StoreOptions): void {
@@ -143,6 +151,10 @@ export class WasmState {
   /** Seals the open entries of all fronts. Undefined when they hold no command. */
   seal(): SealedEntry | undefined {
     return this.exports.seal!() === 0 ? undefined : this.takeRecord();
+  }
+
+  sealBatch(): Batch {
+    return { origin: this.origin, sequence: this.exports.sealBatch!() };
   }
 
   giveUp(sequence: number, why: GiveUp, mayHaveLeft: boolean): SealedEntry {
@@ -236,10 +248,15 @@ export class WasmState {
     return length < 0 ? undefined : Buffer.from(this.kernel.u8.slice(from, from + length)).toString('latin1');
   }
 
-  /** Tells the sink which own entries are applied, and which ones became no-ops over a gap. */
+  /** Tells the sink what has become of own entries and batches. */
   report(sink: StoreSink): void {
-    for (let note = this.exports.nextNote!(); note !== 0; note = this.exports.nextNote!()) {
-      sink.event(note > 0 ? StoreEvent.applied : StoreEvent.gap, 0, Math.abs(note));
+    let outcome: number | undefined;
+    for (let event = this.exports.nextNote!(); event !== 0; event = this.exports.nextNote!()) {
+      const arg = this.f64[this.argsAt / 8]!;
+      // An outcome has no sequence of its own, but `applied` follows it.
+      if (outcome !== undefined && event === StoreEvent.applied) sink.event(StoreEvent.outcome, outcome, arg);
+      outcome = event === StoreEvent.outcome ? arg : undefined;
+      if (outcome === undefined) sink.event(event as StoreEvent, 0, arg);
     }
   }
 
@@ -284,10 +301,25 @@ export class WasmState {
 
   system(key: string): Uint8Array | undefined {
     this.u8.set(Buffer.from(key, 'latin1'), this.argsAt);
-    const length = this.exports.systemValue!(key.length);
+    const length = this.exports.findValue!(key.length, 1, 0);
     if (length < 0) return undefined;
     const from = this.u32[this.argsAt / 4]!;
     return this.kernel.u8.slice(from, from + length);
+  }
+
+  read(key: string, system: 0 | 1, timeMs: number): Found | undefined {
+    this.guard.requireNoLoad('read');
+    return this.published.read(key, system, timeMs);
+  }
+
+  keys(from: string, to: string, limit: number, timeMs: number): string[] {
+    this.guard.requireNoLoad('keys');
+    return this.published.keys(from, to, limit, timeMs);
+  }
+
+  count(timeMs: number): number {
+    this.guard.requireNoLoad('count');
+    return this.exports.countKeys!(timeMs);
   }
 
   capacity(): number {

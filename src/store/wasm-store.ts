@@ -9,11 +9,16 @@
 import { address, type SharedKernel } from '../kernel/kernel.js';
 import type { Crc32c } from '../log/types.js';
 import type { Config } from './config.js';
+import { lastSequence, sealOperations } from './origins.js';
 import type { Pin } from './pinned.js';
+import { sessionKey } from './session-record.js';
 import type { LoadFailure, SnapshotState } from './snapshot.js';
 import {
+  type Batch,
   defaultLimits,
+  type Found,
   type GiveUp,
+  originKey,
   type SealedEntry,
   type Store,
   type StoreLimits,
@@ -85,6 +90,14 @@ export class WasmStore extends WasmFront implements Store {
     return entry;
   }
 
+  sealBatch(): Batch {
+    return this.state.sealBatch();
+  }
+
+  sealOperations(operations: Uint8Array): SealedEntry {
+    return sealOperations(this, operations);
+  }
+
   giveUp(sequence: number, why: GiveUp, mayHaveLeft: boolean): SealedEntry {
     const replacement = this.state.giveUp(sequence, why, mayHaveLeft);
     this.answer();
@@ -138,7 +151,31 @@ export class WasmStore extends WasmFront implements Store {
     return this.state.system(key);
   }
 
+  sequenceOf(origin: Uint8Array): number {
+    return lastSequence(this.system(originKey(origin.subarray(0, 16))), origin);
+  }
+
   // ---- reads
+
+  get loading(): boolean {
+    return this.state.loading;
+  }
+
+  read(key: string, timeMs: number): Found | undefined {
+    return this.state.read(key, 0, timeMs);
+  }
+
+  keys(from: string, to: string, limit: number, timeMs: number): string[] {
+    return this.state.keys(from, to, limit, timeMs);
+  }
+
+  count(timeMs: number): number {
+    return this.state.count(timeMs);
+  }
+
+  session(number: number, timeMs: number): string | undefined {
+    return this.state.read(sessionKey(number), 1, timeMs)?.value;
+  }
 
   override evalReads(): boolean {
     if (this.state.loading) return false;

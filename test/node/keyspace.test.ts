@@ -4,7 +4,7 @@ import { Budget } from '../../src/lua/budget.js';
 import type { Keyspace } from '../../src/redis/executor/keyspace.js';
 import { type Outcome, type Program, type Request, runRequest } from '../../src/redis/executor/run-request.js';
 import { encode } from '../../src/redis/reply.js';
-import { logicalSize } from '../../src/store/twin/table.js';
+import { logicalSize } from '../../src/store/store.js';
 import { Dice } from '../store/dice.js';
 import { keyspaceOver, MapSource, scriptOf } from '../support/keyspace.js';
 

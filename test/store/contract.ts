@@ -15,6 +15,7 @@ import { limitContract } from './contract-limits.js';
 import { outcomeContract } from './contract-outcomes.js';
 import { protocolContract } from './contract-protocol.js';
 import { rangeContract } from './contract-ranges.js';
+import { roundContract } from './contract-rounds.js';
 import { sessionContract } from './contract-sessions.js';
 import { snapshotContract } from './contract-snapshots.js';
 import { staleContract } from './contract-stale.js';
@@ -44,5 +45,6 @@ export function contract(name: string, makeStore: (options: StoreOptions) => Sto
     atomicContract(make);
     rangeContract(make);
     configContract(make);
+    roundContract(make);
   });
 }

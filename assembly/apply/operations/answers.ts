@@ -10,7 +10,8 @@
  *      0  u8   its sequence minus the lowest one
  *      1  u8   code
  *      2       integer: i64;  conflict: u8 length of the key, the key;  conflict on a longer key: its first 64 bytes;
- *              written: u64 revision, u32 deleted keys;  failed: u64 position of the condition
+ *              written: u64 revision, u32 deleted keys;  failed: u64 position of the condition;
+ *              line: u16 length, a reply of the line protocol, which only a round can put there
  *
  * Invariants:
  *
@@ -19,10 +20,12 @@
  * - The record of a session always has a deadline, SESSION_MS of log time after its last write.
  */
 import {
-  ERROR_CONFLICT, ERROR_FENCED, ERROR_NOT_INTEGER, ERROR_OUT_OF_MEMORY, ERROR_OVERFLOW, ERROR_VALUE_GROWN,
-  ERROR_VALUES_CARRIED,
+  ERROR_CONFLICT, ERROR_FENCED, ERROR_NOT_INTEGER, ERROR_OUT_OF_MEMORY, ERROR_OVERFLOW, ERROR_REPLY_LOST,
+  ERROR_VALUE_GROWN, ERROR_VALUES_CARRIED,
 } from '../errors';
-import { putDone, putError, putErrorWord, putInteger, putNil, putNote, putWritten, SHOWN, UNMET } from '../outcomes';
+import {
+  putDone, putError, putErrorWord, putInteger, putLine, putNil, putNote, putWritten, SHOWN, UNMET,
+} from '../outcomes';
 import { finishRecord, newBlock, recordIn } from './records';
 import { inRange, LAST_DEADLINE, OWNER_BYTES, SESSION_PREFIX } from '../validate';
 import { SESSION_STATE } from '../../layout';
@@ -69,6 +72,9 @@ const ANSWER_VALUE_GROWN: u32 = 9;
 const ANSWER_VALUES_CARRIED: u32 = 10;
 export const ANSWER_WRITTEN: u32 = 11;
 export const ANSWER_FAILED: u32 = 12;
+const ANSWER_LINE: u32 = 13;
+const ANSWER_LOST: u32 = 14;
+const LONGEST_LINE: u32 = 1024;
 
 /** The code for an error; `length` is that of the key in a conflict. */
 export function errorAnswer(error: u32, length: u32): u32 {
@@ -93,6 +99,7 @@ export function putAnswer(o: usize, to: u32, answer: u32): void {
   else if (code == ANSWER_CONFLICT_LONG) putErrorWord(o, to, ERROR_CONFLICT, data, SHOWN + 1);
   else if (code == ANSWER_WRITTEN) putWritten(o, to, load<u64>(data), load<u32>(data, 8));
   else if (code == ANSWER_FAILED) putNote(o, to, UNMET, load<u64>(data));
+  else if (code == ANSWER_LINE) putLine(o, to, data + 2, load<u16>(data));
   else putError(o, to, errorOf(code));
 }
 
@@ -102,11 +109,13 @@ function errorOf(code: u32): u32 {
   if (code == ANSWER_OVERFLOW) return ERROR_OVERFLOW;
   if (code == ANSWER_OUT_OF_MEMORY) return ERROR_OUT_OF_MEMORY;
   if (code == ANSWER_VALUE_GROWN) return ERROR_VALUE_GROWN;
+  if (code == ANSWER_LOST) return ERROR_REPLY_LOST;
   return code == ANSWER_VALUES_CARRIED ? ERROR_VALUES_CARRIED : ERROR_FENCED;
 }
 
 function answerBytes(answer: u32): u32 {
   const code = <u32>load<u8>(answer, A_CODE);
+  if (code == ANSWER_LINE) return A_DATA + 2 + <u32>load<u16>(answer, A_DATA);
   return A_DATA + dataBytes(code, code == ANSWER_CONFLICT ? load<u8>(answer, A_DATA) : 0);
 }
 
@@ -243,9 +252,13 @@ export function valueOf(block: RecordHeader): u32 {
  */
 export function putSession(block: RecordHeader, slot: u32, bytes: u32, revision: u64): void {
   copy(block.key, KEY, SESSION_KEY_BYTES);
-  const deadline = min(newest.time + SESSION_MS, LAST_DEADLINE);
-  finishRecord(block, block.key, SESSION_KEY_BYTES, bytes, 1, revision, deadline);
+  finishRecord(block, block.key, SESSION_KEY_BYTES, bytes, 1, revision, sessionDeadline());
   putRecord(state.hash, slot, block);
+}
+
+/** The deadline of a session that is written now. */
+export function sessionDeadline(): u64 {
+  return min(newest.time + SESSION_MS, LAST_DEADLINE);
 }
 
 /** Deletes the record of a session. `findSession` must have returned `slot`. */
@@ -259,8 +272,8 @@ export function isSessionKey(key: u32, keyLen: u32): bool {
 }
 
 /**
- * Whether a session's record from a snapshot has the format that this version writes. Other code reads these records
- * without checking lengths.
+ * Whether a session's record from a snapshot or a round has the format that this version writes. Other code reads
+ * these records without checking lengths.
  */
 export function goodSession(key: u32, value: u32, bytes: u32): bool {
   if (bytes < S_ANSWERS || !inRange(load<u64>(key, 1)) || !inRange(lowestOf(value))) return false;
@@ -272,7 +285,10 @@ export function goodSession(key: u32, value: u32, bytes: u32): bool {
     if (end - answer < A_DATA) return false;
     const above = <u32>load<u8>(answer, A_ABOVE);
     const code = <u32>load<u8>(answer, A_CODE);
-    if (above < minimum || code > ANSWER_FAILED) return false;
+    if (above < minimum || code > ANSWER_LOST) return false;
+    if (code == ANSWER_LINE && (end - answer < A_DATA + 2 || <u32>load<u16>(answer, A_DATA) > LONGEST_LINE)) {
+      return false;
+    }
     if (code == ANSWER_CONFLICT && (end - answer == A_DATA || <u32>load<u8>(answer, A_DATA) > SHOWN)) return false;
     if (answerBytes(answer) > end - answer) return false;
     minimum = above + 1;

@@ -7,8 +7,8 @@ import {
 } from './answers';
 import { ERROR_CONFLICT } from '../errors';
 import {
-  FOR_CALLER, NO_SLOT, putBytes, putBytesAt, putDone, putError, putErrorNumber, putErrorWord, putInteger, putNil,
-  putNote, putSessionNote, putWritten, UNMET,
+  FOR_CALLER, FOR_HOST, NO_SLOT, putBytes, putBytesAt, putDone, putError, putErrorNumber, putErrorWord, putInteger,
+  putNil, putNote, putSessionNote, putWritten, UNMET,
 } from '../outcomes';
 import { reserveLogical } from './records';
 import { currentStream, nextCommandSlot, YIELD } from '../undecided';
@@ -18,7 +18,7 @@ import { COMMAND_STATE } from '../../layout';
 export class CommandState {
   place: u32; // address of the next operation
   end: u32; // end address of the operations
-  to: u32; // destination of the outcomes: 0 none, 1 the requests of an own entry, 2 the caller of `run`
+  to: u32; // destination of the outcomes: 0 none, 1 the requests of an own entry, 2 the caller of `run`, 3 the host
   slot: u32; // slot that sent the current command
   underWay: u32; // 1: a command has begun and is not finished (a DEL of several keys, a COMMIT)
   sequenced: u32; // 1: the current command has a sequence, so its session must remember the outcome (sessions.ts)
@@ -32,6 +32,7 @@ export const commandState = changetype<CommandState>(COMMAND_STATE);
 export const FOR_NONE: u32 = 0;
 export const FOR_REQUESTS: u32 = 1;
 export const FOR_RUN: u32 = 2;
+export const FOR_NODE: u32 = 3;
 
 export function countChecks(n: u32): void {
   if (commandState.to != FOR_RUN) commandState.checked += <u64>n;
@@ -66,7 +67,7 @@ export function beginCommand(): bool {
   if (commandState.underWay != 0) return true;
   const to = commandState.to;
   let slot = NO_SLOT;
-  let stream: usize = to == FOR_RUN ? FOR_CALLER : 0;
+  let stream: usize = to == FOR_RUN ? FOR_CALLER : to == FOR_NODE ? FOR_HOST : 0;
   if (to == FOR_REQUESTS) {
     slot = nextCommandSlot();
     if (slot == YIELD) return false;

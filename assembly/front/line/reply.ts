@@ -20,6 +20,7 @@ import {
   ERROR_NUMBER,
   ERROR_WORD,
   INTEGER,
+  LINE,
   LIST,
   MET,
   NIL,
@@ -93,6 +94,9 @@ function lineText(at: usize): usize {
       return at + 12;
     case LIST:
       return putList(at);
+    case LINE:
+      putText(<u32>at + 8, load<u32>(at, 4));
+      return at + 8 + pad4(load<u32>(at, 4));
     case TEXT_AT:
       // The usage of a command has no number of its own, and counts with another error of syntax. Help is a list.
       if (load<u8>(load<u32>(at, 8)) != OPEN_LIST) tallied(ERROR_UNKNOWN_COMMAND);

@@ -21,7 +21,7 @@ import { MSG_KEYS_LIMIT, MSG_RANGE_OPTION } from '../messages';
 import { constant, joinRequest, readCause } from '../place';
 import { COUNTS, IN_TRANSACTION, Listing, MAY_BE_STALE, PAGE, REVERSE, WITH_REVISIONS, WITH_VALUES } from './walks';
 import { putWord, word, wordCount } from '../input/words';
-import { isUnloaded } from '../../apply/apply';
+import { isUnloaded } from '../../apply/origins';
 import { ERROR_REQUESTS_FULL } from '../../apply/errors';
 import { COUNT, KEYS } from '../../apply/requests';
 import { pad4 } from '../../memory/memory';

@@ -7,8 +7,8 @@
 import { getU32, getU64, putU32, putU64 } from '../../log/bytes.js';
 import { LARGEST_CHUNK, SnapshotEntry, type SnapshotState, SYSTEM_FLAG } from '../../store/snapshot.js';
 import type { Store } from '../../store/store.js';
+import { logicalSize } from '../../store/store.js';
 import { StateHasher } from '../../store/twin/hash.js';
-import { logicalSize } from '../../store/twin/table.js';
 
 interface Changes extends Pick<SnapshotState, 'revision' | 'logTimeMs' | 'limitBytes'> {
   /** Whether to leave out a system record. Keys have one byte per character. */

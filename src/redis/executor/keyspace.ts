@@ -12,7 +12,7 @@ import type { Random } from '../../env/env.js';
 import { addCost } from '../../lua/deferred-cost.js';
 import { ScriptEnd } from '../../lua/values.js';
 import type { Permissions } from '../../protocol/permissions.js';
-import { logicalSize } from '../../store/twin/table.js';
+import { logicalSize } from '../../store/store.js';
 import type { Cursors } from '../listing/cursors.js';
 import type { Reply } from '../reply.js';
 

@@ -7,15 +7,18 @@
  * the operations of an entry are partly carried out.
  */
 import { decodeConfig, isOfNode, LIMIT_KEY, MAX_MEMBERS_BYTES, VERSION_KEY } from '../config.js';
+import { lastSequence, originBytes } from '../origins.js';
+import { isWellFormed, ROUND_VERSION, type Round, readRound } from '../rounds.js';
+import { isGoodSession, isSessionKey } from '../session-record.js';
 import type { SnapshotState } from '../snapshot.js';
-import type { Origin } from '../store.js';
-import { EntryType, HEADER_BYTES } from '../store.js';
+import { type Batch, EntryType, type Found, HEADER_BYTES, type Origin, originKey } from '../store.js';
 import { ORIGIN_BYTES } from './front/encode.js';
 import { HashSum, type StateHasher } from './hash.js';
 import { type CommandSink, HEAD_BYTES, ignoreReplies, Operations } from './operations.js';
-import { isGoodSession, isSessionKey, Sessions } from './sessions.js';
+import { Effects } from './round.js';
+import { Sessions } from './sessions.js';
 import { SystemRecords } from './system.js';
-import type { Found, Table } from './table.js';
+import type { Table } from './table.js';
 import type { Texts } from './text.js';
 import { Validation } from './validate.js';
 
@@ -26,6 +29,8 @@ export interface OwnEntries {
   end(sequence: number): void;
   /** The entry was a no-op, because it was not the next of its origin. */
   gap(sequence: number): void;
+  /** The round with this index has decided the own batches up to `sequence`. */
+  round(index: number, sequence: number): void;
 }
 
 /** Bytes and records that may be staged before `apply` has to run. */
@@ -54,6 +59,7 @@ const TYPE_AT = 48;
 /** The key prefix and the value size of origin records. */
 const ORIGIN_PREFIX = 'o';
 const ORIGIN_VALUE_BYTES = 16;
+const IDENTITY_BYTES = 16;
 
 const Phase = { none: 0, judge: 1, judged: 2, carryOut: 3 } as const;
 type Phase = (typeof Phase)[keyof typeof Phase];
@@ -71,8 +77,8 @@ export class Applier {
   private readonly system: SystemRecords;
   private readonly table: Table;
   private readonly own: OwnEntries;
-  private readonly ownIdentity: string;
-  private readonly origin: Origin;
+  private readonly origin: Buffer;
+  private readonly sessions: Sessions;
   private readonly validation: Validation;
   private staged: Uint8Array[] = [];
   private stagedAt = 0;
@@ -92,17 +98,20 @@ export class Applier {
   private effectType: EntryType = EntryType.noop;
   /** The records that the current config entry sets. */
   private settings: readonly { readonly key: string; readonly value: Uint8Array }[] = [];
-  /** Sequence of the current entry if it is an own one; otherwise 0. */
+  /** The current entry if it is a round, and its effects once it has begun. */
+  private round: Round | undefined;
+  private effects: Effects | undefined;
+  /** The last own sequence in the current entry; 0: none. */
   private ownSequence = 0;
   private readonly heapLimitBytes: number;
 
   constructor(table: Table, texts: Texts, origin: Origin, own: OwnEntries, heapLimitBytes: number) {
     this.table = table;
     this.own = own;
-    this.origin = origin;
-    this.ownIdentity = Buffer.from(origin.identity).toString('latin1');
+    this.origin = Buffer.from(originBytes(origin));
     this.system = new SystemRecords(table);
-    this.operations = new Operations(table, texts, new Sessions(this.system, table, texts));
+    this.sessions = new Sessions(this.system, table, texts);
+    this.operations = new Operations(table, texts, this.sessions);
     this.validation = new Validation(this.operations.view);
     this.heapLimitBytes = heapLimitBytes;
   }
@@ -196,15 +205,22 @@ export class Applier {
   private get unitsAhead(): number {
     const due = this.table.firstDue;
     const removals = due !== undefined && due.deadline <= this.entryTime ? MAX_REMOVED : 0;
-    return removals + (this.effectType === EntryType.data ? this.validation.units : 0);
+    return removals + this.ownUnits;
+  }
+
+  /** Those of them that its operations or effects take. An effect has at least as many bytes as an operation's head. */
+  private get ownUnits(): number {
+    if (this.round !== undefined) return this.round.origins.length + this.round.effects.length / HEAD_BYTES;
+    return this.effectType === EntryType.data ? this.validation.units : 0;
   }
 
   /** False when the slice is over. */
   private carryOut(): boolean {
-    const done = this.operations.step(this.table.retain ? this.unitsLeft : Number.MAX_SAFE_INTEGER);
+    const done = (this.effects ?? this.operations).step(this.table.retain ? this.unitsLeft : Number.MAX_SAFE_INTEGER);
     if (!done) return false;
-    this.unitsLeft -= this.validation.units;
-    if (this.ownSequence > 0) this.own.end(this.ownSequence);
+    this.unitsLeft -= this.ownUnits;
+    if (this.ownSequence > 0 && this.round !== undefined) this.own.round(this.index + 1, this.ownSequence);
+    else if (this.ownSequence > 0) this.own.end(this.ownSequence);
     this.end();
     return true;
   }
@@ -229,8 +245,10 @@ export class Applier {
         return;
       }
     }
+    const whole = record.subarray(0, this.payloadEnd - at);
+    if (type === EntryType.round && this.version >= ROUND_VERSION && isWellFormed(whole)) this.round = readRound(whole);
     if (type !== EntryType.config) return;
-    const settings = decodeConfig(record.subarray(HEADER_BYTES, this.payloadEnd - at));
+    const settings = decodeConfig(whole.subarray(HEADER_BYTES));
     if (settings === undefined) return;
     this.settings = settings;
     this.effectType = EntryType.config;
@@ -240,6 +258,8 @@ export class Applier {
   private end(): void {
     this.phase = Phase.none;
     this.ownSequence = 0;
+    this.round = undefined;
+    this.effects = undefined;
     this.index++;
     this.stagedBytes -= this.staged[this.stagedAt]!.length;
     this.stagedAt++;
@@ -254,12 +274,10 @@ export class Applier {
     table.retain = table.pinned || this.unitsAhead > this.unitsLeft;
     table.time = this.entryTime;
     this.expire();
-    if (this.effectType === EntryType.data) {
-      this.beginData();
-      return;
-    }
     if (this.effectType === EntryType.config) this.config();
-    this.end();
+    const begins = this.round ? this.beginRound(this.round) : this.effectType === EntryType.data && this.beginData();
+    if (begins) this.phase = Phase.carryOut;
+    else this.end();
   }
 
   /** Removes a bounded number of expired records. */
@@ -277,38 +295,53 @@ export class Applier {
     }
   }
 
-  /** Begins to carry out the operations if the entry is the next of its origin. */
-  private beginData(): void {
-    const { view } = this.operations;
-    const at = this.payloadAt;
-    const word = at >>> 2;
-    const identity = view.bytes.latin1Slice(at, at + 16);
-    const starts = view.words[word + 4]! >>> 0;
-    const nonce = view.words[word + 5]! >>> 0;
-    const sequence = (view.words[word + 7]! >>> 0) * TWO_32 + (view.words[word + 6]! >>> 0);
-    const own = starts === this.origin.starts && nonce === this.origin.nonce && identity === this.ownIdentity;
-    if (!this.isNext(ORIGIN_PREFIX + identity, starts, nonce, sequence)) {
-      if (own) this.own.gap(sequence);
-      this.end();
-      return;
-    }
-    this.table.revision++;
-    this.system.write(ORIGIN_PREFIX + identity, view.bytes.latin1Slice(at + 16, at + 16 + ORIGIN_VALUE_BYTES));
-    this.ownSequence = own ? sequence : 0;
-    const wallMs = readU64(this.staged[this.stagedAt]!, WALL_AT);
-    const sink = own ? this.own.begin(sequence) : ignoreReplies;
-    this.operations.start(at + ORIGIN_BYTES, this.payloadEnd, wallMs, sink);
-    this.phase = Phase.carryOut;
+  /** Begins to carry out the operations. False if the entry is not the next of its origin. */
+  private beginData(): boolean {
+    const record = this.staged[this.stagedAt]!;
+    const sequenceAt = HEADER_BYTES + this.origin.length;
+    const batch = { origin: record.subarray(HEADER_BYTES, sequenceAt), sequence: readU64(record, sequenceAt) };
+    if (!this.admit([batch], true)) return false;
+    const sink = this.ownSequence > 0 ? this.own.begin(this.ownSequence) : ignoreReplies;
+    this.operations.start(this.payloadAt + ORIGIN_BYTES, this.payloadEnd, readU64(record, WALL_AT), sink);
+    return true;
   }
 
-  /** Whether a data entry takes effect: docs/formats.md, "System records". */
-  private isNext(key: string, starts: number, nonce: number, sequence: number): boolean {
+  /** Begins to carry out the effects. False if the round is a no-op. */
+  private beginRound({ base, origins, effects }: Round): boolean {
+    if (!this.admit(origins, base === this.index)) return false;
+    this.effects = new Effects(effects, this.table, this.operations, this.sessions);
+    return true;
+  }
+
+  /**
+   * Whether an entry with these sequences takes effect (docs/formats.md, "System records"), provided that it `may`. If
+   * so, writes the records of their origins.
+   */
+  private admit(batches: readonly Batch[], may: boolean): boolean {
+    const records = new Map<string, Buffer>();
+    const isNext = ({ origin, sequence }: Batch): boolean => {
+      const key = originKey(origin.subarray(0, IDENTITY_BYTES));
+      const last = lastSequence(records.get(key) ?? this.originRecord(key), origin);
+      if (sequence !== last + 1) return false;
+      const record = Buffer.concat([origin.subarray(IDENTITY_BYTES)], ORIGIN_VALUE_BYTES);
+      record.writeBigUInt64LE(BigInt(sequence), 8);
+      records.set(key, record);
+      return true;
+    };
+    const own = batches.filter(({ origin }) => this.origin.equals(origin));
+    if (!may || !batches.every(isNext)) {
+      for (const { sequence } of own) this.own.gap(sequence);
+      return false;
+    }
+    this.table.revision++;
+    for (const [key, record] of records) this.system.write(key, record.toString('latin1'));
+    this.ownSequence = own.at(-1)?.sequence ?? 0;
+    return true;
+  }
+
+  private originRecord(key: string): Uint8Array | undefined {
     const record = this.system.current(key);
-    if (record === undefined) return sequence === 1;
-    const value = Buffer.from(record.value, 'latin1');
-    const lastStarts = value.readUInt32LE(0);
-    if (starts === lastStarts && nonce === value.readUInt32LE(4)) return sequence === readU64(value, 8) + 1;
-    return starts > lastStarts && sequence === 1;
+    return record && Buffer.from(record.value, 'latin1');
   }
 
   private config(): void {
@@ -321,9 +354,9 @@ export class Applier {
     }
   }
 
-  /** The published value of a system record. */
-  systemValue(key: string): string | undefined {
-    return this.system.table.at(key, this.table.published, 0)?.value;
+  /** The published value of a system record that is live at `timeMs`. */
+  systemValue(key: string, timeMs = 0): string | undefined {
+    return this.system.table.at(key, this.table.published, timeMs)?.value;
   }
 
   private publish(): void {
@@ -393,11 +426,8 @@ export class Applier {
    * incarnation.
    */
   get lastOwnSequence(): number {
-    const record = this.system.current(ORIGIN_PREFIX + this.ownIdentity);
-    if (record === undefined) return 0;
-    const value = Buffer.from(record.value, 'latin1');
-    const same = value.readUInt32LE(0) === this.origin.starts && value.readUInt32LE(4) === this.origin.nonce;
-    return same ? readU64(value, 8) : 0;
+    const last = lastSequence(this.originRecord(originKey(this.origin.subarray(0, IDENTITY_BYTES))), this.origin);
+    return Number.isFinite(last) ? last : 0;
   }
 
   /** See `Store.run`. */

@@ -19,6 +19,7 @@
  *     replies      limits and routes replies           hash        the state hash
  *     output       replies and events in order         system      system records
  *     items        lists of unanswered commands        snapshot    writes and loads snapshots
+ *                                                      round       carries out the effects of a round
  *
  * ## Invariants
  *
@@ -34,11 +35,16 @@
 import { getHeapStatistics } from 'node:v8';
 import { type Config, encodeConfig } from '../config.js';
 import { crc32c } from '../crc32c.js';
+import { lastSequence, originBytes, sealOperations } from '../origins.js';
+import { sessionKey } from '../session-record.js';
 import { type LoadFailure, SnapshotGuard, type SnapshotState } from '../snapshot.js';
 import {
+  type Batch,
   defaultLimits,
+  type Found,
   type GiveUp,
   HEADER_BYTES,
+  originKey,
   type SealedEntry,
   type Speech,
   type Store,
@@ -66,6 +72,7 @@ export class JsStore extends Front implements Store {
   readonly versions = versions;
   readonly crc32c = crc32c;
   private readonly applier: Applier;
+  private readonly origin: Uint8Array;
   private readonly guard = new SnapshotGuard();
   private readonly heapLimitBytes = HEAP_SHARE * getHeapStatistics().heap_size_limit;
   private writer: SnapshotWriter | undefined;
@@ -83,6 +90,7 @@ export class JsStore extends Front implements Store {
     const transactions = new TransactionRunner(table, texts, limits);
     const isUnloaded = () => options.starts > 1 && this.applied === 0;
     super({ table, texts, limits, replies, reads, entries, transactions, isUnloaded, now: options.now });
+    this.origin = originBytes(options);
     this.applier = new Applier(table, texts, options, entries, this.heapLimitBytes);
   }
 
@@ -139,6 +147,14 @@ export class JsStore extends Front implements Store {
     const sealed = this.parts.entries.seal();
     if (sealed !== undefined) this.entryClosed();
     return sealed;
+  }
+
+  sealBatch(): Batch {
+    return { origin: this.origin, sequence: this.parts.entries.sealBatch() };
+  }
+
+  sealOperations(operations: Uint8Array): SealedEntry {
+    return sealOperations(this, operations);
   }
 
   giveUp(sequence: number, why: GiveUp, mayHaveLeft: boolean): SealedEntry {
@@ -223,6 +239,44 @@ export class JsStore extends Front implements Store {
   system(key: string): Uint8Array | undefined {
     const value = this.applier.systemValue(key);
     return value === undefined ? undefined : Uint8Array.from(Buffer.from(value, 'latin1'));
+  }
+
+  sequenceOf(origin: Uint8Array): number {
+    return lastSequence(this.system(originKey(origin.subarray(0, 16))), origin);
+  }
+
+  get loading(): boolean {
+    return this.guard.loading;
+  }
+
+  read(key: string, timeMs: number): Found | undefined {
+    this.guard.requireNoLoad('read');
+    const { table } = this.parts;
+    const found = table.at(key, table.published, timeMs);
+    // Writes change a record in place.
+    return found && { value: found.value, revision: found.revision, deadline: found.deadline };
+  }
+
+  /** The twin has no index of keys, so this examines all of them. */
+  keys(from: string, to: string, limit: number, timeMs: number): string[] {
+    this.guard.requireNoLoad('keys');
+    const { table } = this.parts;
+    const keys: string[] = [];
+    for (const key of table.allKeys()) {
+      if (key >= from && (to === '' || key < to) && table.at(key, table.published, timeMs)) keys.push(key);
+    }
+    return keys.sort().slice(0, limit);
+  }
+
+  count(timeMs: number): number {
+    this.guard.requireNoLoad('count');
+    const { table } = this.parts;
+    return table.revision === table.published ? table.liveKeys(timeMs) : table.publishedKeys;
+  }
+
+  session(number: number, timeMs: number): string | undefined {
+    this.guard.requireNoLoad('read');
+    return this.applier.systemValue(sessionKey(number), timeMs);
   }
 
   run(operations: Uint8Array): Uint8Array {

@@ -6,12 +6,15 @@
  * operations. Only the third pass changes the table. Steps pass only once: `Steps` keeps the new states until all of
  * them are known.
  */
+
+import { INTEGER_DATA, MAX_COMMIT_DATA } from '../session-record.js';
+import { type Found, logicalSize } from '../store.js';
 import { EntryView } from './bytes.js';
 import { StateHasher } from './hash.js';
 import { RangeCheck } from './ranges.js';
-import { INTEGER_DATA, MAX_COMMIT_DATA, newSessionSize, type Sessions } from './sessions.js';
+import { newSessionSize, type Sessions } from './sessions.js';
 import { Effect, Steps } from './steps.js';
-import { type Found, logicalSize, type Table, type TableRecord } from './table.js';
+import type { Table, TableRecord } from './table.js';
 import { parseInteger, quote, type Texts } from './text.js';
 
 /** Codes of operations. */
@@ -324,7 +327,7 @@ export class Operations {
     return OK;
   }
 
-  private put(key: string, record: TableRecord | undefined, { value, revision, deadline }: Found): void {
+  put(key: string, record: TableRecord | undefined, { value, revision, deadline }: Found): void {
     this.build(key, value);
     this.hasher.hash(this.built.words, 0, key.length, value.length, 0, revision, deadline);
     this.table.set(key, record, value, revision, this.hasher.lo, this.hasher.hi, deadline);

@@ -10,10 +10,11 @@ import {
   type SnapshotState,
   SYSTEM_FLAG,
 } from '../snapshot.js';
+import type { Found } from '../store.js';
 import type { Applier } from './apply.js';
 import { allocate, EntryView, pad4 } from './bytes.js';
 import { StateHasher } from './hash.js';
-import type { Found, Table } from './table.js';
+import type { Table } from './table.js';
 
 const TWO_32 = 4_294_967_296;
 /** Maximum keys that one call visits. */

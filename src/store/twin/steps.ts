@@ -3,8 +3,10 @@
  * the new states of their keys. The caller then judges the command against the memory limit, and writes all new states
  * or none.
  */
+
+import { type Found, logicalSize } from '../store.js';
 import type { EntryView, Latin1Buffer } from './bytes.js';
-import { type Found, logicalSize, type Table } from './table.js';
+import type { Table } from './table.js';
 import { parseInteger, quote, type Texts } from './text.js';
 
 /** Codes of conditions, effects and outcomes. */

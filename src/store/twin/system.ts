@@ -2,8 +2,10 @@
  * System records (docs/formats.md, "System records"). They have a table of their own, of which only records, versions
  * and pins are used. The users' table holds the shared sums and the shared index of deadlines.
  */
+
+import { type Found, logicalSize } from '../store.js';
 import { StateHasher } from './hash.js';
-import { type Found, logicalSize, Table } from './table.js';
+import { Table } from './table.js';
 
 export class SystemRecords {
   readonly table: Table;

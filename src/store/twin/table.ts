@@ -27,6 +27,7 @@
  *
  * For a string above 16 KiB, V8 uses the length as the hash. So many keys of that size and of equal length collide.
  */
+import { type Found, logicalSize } from '../store.js';
 import { type Due, ExpiryIndex } from './expiry.js';
 import { HashSum } from './hash.js';
 
@@ -74,26 +75,8 @@ interface Pin {
   versions: Version[];
 }
 
-/** The result of a look-up. */
-export interface Found {
-  readonly value: string;
-  readonly revision: number;
-  readonly deadline: number;
-}
-
 /** Number of keys that always fits into one `Map` in V8, whatever was deleted in between: half of 2^24. */
 const MAX_KEYS = 8_388_608;
-
-/** The logical size of a record in bytes (docs/formats.md, "Logical size, and the memory limit"). */
-export function logicalSize(keyLength: number, valueLength: number): number {
-  const bytes = 40 + keyLength + valueLength;
-  if (bytes <= 512) return ((bytes + 15) & ~15) + 16;
-  if (bytes <= 32_768) {
-    const step = 1 << (28 - Math.clz32(bytes - 1));
-    return ((bytes + step - 1) & -step) + 16;
-  }
-  return Math.ceil(bytes / 65_536) * 65_536 + 16;
-}
 
 export class Table {
   private readonly map = new Map<string, TableRecord>();
@@ -164,9 +147,9 @@ export class Table {
     return record && visible(record, revision, time);
   }
 
-  /** Returns the number of keys that are live now, including unpublished writes. */
-  liveKeys(): number {
-    return this.keys - this.expiry.expiredUsers(this.time);
+  /** Returns the number of keys that are live at `time`, including unpublished writes. */
+  liveKeys(time = this.time): number {
+    return this.keys - this.expiry.expiredUsers(time);
   }
 
   /** The record with the earliest deadline. */

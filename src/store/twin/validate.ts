@@ -1,4 +1,6 @@
 /** Whether the operations of a data entry are well-formed: docs/formats.md, "What makes an entry malformed". */
+
+import { isNumber } from '../session-record.js';
 import type { EntryView } from './bytes.js';
 import {
   HEAD_BYTES,
@@ -12,7 +14,6 @@ import {
   unitsOf,
 } from './operations.js';
 import { maxRanged, RANGE_HEAD } from './ranges.js';
-import { isNumber } from './sessions.js';
 import { Condition, DeadlineCondition, DeadlineEffect, Effect, Outcome } from './steps.js';
 
 export class Validation {

@@ -3,8 +3,8 @@ import { LogError } from '../../../src/log/types.js';
 import type { SnapshotsHost } from '../../../src/node/snapshots/host.js';
 import { minShare, SnapshotTaking } from '../../../src/node/snapshots/snapshot-taking.js';
 import { SnapshotEntry } from '../../../src/store/snapshot.js';
+import { logicalSize } from '../../../src/store/store.js';
 import { JsStore } from '../../../src/store/twin/js-store.js';
-import { logicalSize } from '../../../src/store/twin/table.js';
 import { fake } from '../fake.js';
 
 /** The node's log has a snapshot of entry 100, and a few entries after it. */

@@ -19,7 +19,7 @@ function recordOf(index: number, payload: Uint8Array): Uint8Array {
 
 test('an entry that the heap cannot hold is not begun, and what came before it is published', () => {
   const table = new Table();
-  const own = { begin: () => ignoreReplies, end() {}, gap() {} };
+  const own = { begin: () => ignoreReplies, end() {}, gap() {}, round() {} };
   const applier = new Applier(table, new Texts(defaultLimits), testOptions(), own, 100_000);
   applier.stage(recordOf(1, dataPayload(peer, 1, 1, set('small', 'x'))));
   applier.stage(recordOf(2, dataPayload(peer, 2, 1, set('large', 'x'.repeat(50_000)))));

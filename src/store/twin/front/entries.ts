@@ -7,7 +7,7 @@
  */
 
 import type { Origin } from '../../store.js';
-import { type GiveUp, type SealedEntry, StoreEvent } from '../../store.js';
+import { CommandOutcome, type GiveUp, type SealedEntry, StoreEvent } from '../../store.js';
 import type { OwnEntries } from '../apply.js';
 import { type CommandSink, ignoreReplies } from '../operations.js';
 import type { Texts } from '../text.js';
@@ -30,6 +30,7 @@ interface Deferred {
   /** A reply, or the number of the entry to which the event refers. */
   readonly line: string | number;
   readonly event: StoreEvent | 0;
+  readonly outcome?: CommandOutcome;
 }
 
 export class Entries implements OwnEntries, CommandSink {
@@ -41,6 +42,8 @@ export class Entries implements OwnEntries, CommandSink {
   /** In order; entries that were given up while open (sequence 0) stand between the others. */
   private readonly sealed: Sealed[] = [];
   private lastSequence = 0;
+  /** The last own sequence that has taken effect. Batches and commands of the node have no `Sealed`. */
+  private decided = 0;
   /** Items of the own entry that is being applied, and the position of the next unanswered one. */
   private applying: ItemList | undefined;
   private at = 0;
@@ -61,6 +64,11 @@ export class Entries implements OwnEntries, CommandSink {
     this.lastSequence++;
     this.sealed.push({ sequence: this.lastSequence, items: this.open.items, givenUp: undefined });
     return this.open.seal(this.lastSequence);
+  }
+
+  /** Takes the next sequence for the node. */
+  sealBatch(): number {
+    return ++this.lastSequence;
   }
 
   /** See `Store.giveUp`. For an entry that was already given up or decided, only returns the empty entry again. */
@@ -119,15 +127,24 @@ export class Entries implements OwnEntries, CommandSink {
    * lost.
    */
   answerLost(sequence: number): void {
+    this.decideUpTo(sequence);
+    this.flush();
+  }
+
+  round(index: number, sequence: number): void {
+    this.deferred.push({ connection: undefined, line: index, event: StoreEvent.round });
+    this.decideUpTo(sequence);
+  }
+
+  private decideUpTo(sequence: number): void {
     const { readLost, writeLost } = this.texts.fixed;
     while (this.sealed[0] !== undefined && this.sealed[0].sequence <= sequence) {
       const sealed = this.sealed.shift()!;
       this.deferGivenUp(sealed, sealed.givenUp ?? { forReads: readLost, forWrites: writeLost });
-      if (sealed.sequence > 0) {
-        this.deferred.push({ connection: undefined, line: sealed.sequence, event: StoreEvent.applied });
-      }
     }
-    this.flush();
+    while (this.decided < Math.min(sequence, this.lastSequence)) {
+      this.deferred.push({ connection: undefined, line: ++this.decided, event: StoreEvent.applied });
+    }
   }
 
   begin(sequence: number): CommandSink {
@@ -136,12 +153,23 @@ export class Entries implements OwnEntries, CommandSink {
       if (first.givenUp !== undefined) this.deferGivenUp(first, first.givenUp);
       this.sealed.shift();
     }
-    if (first?.sequence !== sequence) return ignoreReplies;
+    if (sequence > this.lastSequence) return ignoreReplies;
+    if (first?.sequence !== sequence) return { ...ignoreReplies, reply: (line) => this.noteOutcome(sequence, line) };
     if (first.givenUp !== undefined) this.deferGivenUp(first, first.givenUp);
     this.sealed.shift();
     this.applying = first.items;
     this.at = 0;
     return this;
+  }
+
+  /** Queues the outcome of a command that the node has encoded. */
+  private noteOutcome(sequence: number, line: string): void {
+    const { fixed } = this.texts;
+    let outcome: CommandOutcome = /^(ERR|UNKNOWN) /.test(line) ? CommandOutcome.refused : CommandOutcome.done;
+    if (line === fixed.nil) outcome = CommandOutcome.nil;
+    else if (line === fixed.outOfMemory) outcome = CommandOutcome.outOfMemory;
+    else if (line.startsWith('ERR conflict ')) outcome = CommandOutcome.conflict;
+    this.deferred.push({ connection: undefined, line: sequence, event: StoreEvent.outcome, outcome });
   }
 
   /** Answers the reads and constants before the next command. */
@@ -172,14 +200,15 @@ export class Entries implements OwnEntries, CommandSink {
   }
 
   end(sequence: number): void {
-    if (this.applying === undefined) return;
     this.before();
     this.applying = undefined;
+    if (sequence > this.lastSequence) return;
+    this.decided = sequence;
     this.deferred.push({ connection: undefined, line: sequence, event: StoreEvent.applied });
   }
 
   gap(sequence: number): void {
-    const undecided = this.sealed.some((one) => one.sequence === sequence);
+    const undecided = sequence > this.decided && sequence <= this.lastSequence;
     if (undecided) this.deferred.push({ connection: undefined, line: sequence, event: StoreEvent.gap });
   }
 
@@ -193,9 +222,9 @@ export class Entries implements OwnEntries, CommandSink {
   private handOut(): void {
     const { deferred } = this;
     this.deferred = [];
-    for (const { connection, line, event } of deferred) {
+    for (const { connection, line, event, outcome } of deferred) {
       if (connection !== undefined) this.replies.answer(connection, line as string);
-      else this.replies.output.event(event as StoreEvent, undefined, line as number);
+      else this.replies.output.event(event as StoreEvent, undefined, line as number, outcome);
     }
   }
 }

@@ -6,10 +6,10 @@
  * The connection notes the reason, so that the command is not parsed again too early.
  */
 import { type Command, usageError } from '../../../protocol/commands.js';
+import { isNumber } from '../../session-record.js';
 import { type GiveUp, StoreEvent, type StoreLimits } from '../../store.js';
 import { latin1View, pad4 } from '../bytes.js';
 import { HEAD_BYTES, MAX_PERSISTS, MAX_SESSIONS, OpFlag } from '../operations.js';
-import { isNumber } from '../sessions.js';
 import type { Table } from '../table.js';
 import { commandNamed, helpReply, parseInteger, splitWords, type Texts } from '../text.js';
 import { Connection, Mode, Wait } from './connection.js';
@@ -367,7 +367,7 @@ export class Front {
   }
 
   /** SESSION runs alone, because later commands depend on its result. */
-  private session(connection: Connection): boolean {
+  private attach(connection: Connection): boolean {
     if (connection.unanswered > 0) return this.waitUntilIdle(connection);
     if (!this.entryOpen(connection)) return false;
     const { open } = this.parts.entries;
@@ -386,19 +386,19 @@ export class Front {
       case 'HELP':
         return this.help(connection);
       case 'GET':
-        return words.length > 2 ? this.stale(connection) : this.read(connection, ItemKind.get, words[1]);
+        return words.length > 2 ? this.stale(connection) : this.ask(connection, ItemKind.get, words[1]);
       case 'TTL':
-        return this.read(connection, ItemKind.ttl, words[1]);
+        return this.ask(connection, ItemKind.ttl, words[1]);
       case 'PTTL':
-        return this.read(connection, ItemKind.pttl, words[1]);
+        return this.ask(connection, ItemKind.pttl, words[1]);
       case 'MGET':
-        return this.read(connection, ItemKind.mget, words.slice(1));
+        return this.ask(connection, ItemKind.mget, words.slice(1));
       case 'EXISTS':
-        return this.read(connection, ItemKind.exists, words.slice(1));
+        return this.ask(connection, ItemKind.exists, words.slice(1));
       case 'COUNT':
-        return this.read(connection, ItemKind.count, undefined);
+        return this.ask(connection, ItemKind.count, undefined);
       case 'SESSION':
-        return this.session(connection);
+        return this.attach(connection);
       case 'BEGIN':
         return this.barrierRead(connection, ItemKind.begin, undefined);
       case 'KEYS':
@@ -427,12 +427,12 @@ export class Front {
 
   /** Answers a command whose reply is already known: at once if the connection is idle, otherwise in order. */
   private constant(connection: Connection, line: string): boolean {
-    if (connection.mode !== Mode.idle) return this.read(connection, ItemKind.constant, line);
+    if (connection.mode !== Mode.idle) return this.ask(connection, ItemKind.constant, line);
     this.parts.replies.send(connection, line);
     return true;
   }
 
-  private read(connection: Connection, kind: ItemKind, args: ItemArgs): boolean {
+  private ask(connection: Connection, kind: ItemKind, args: ItemArgs): boolean {
     const { open } = this.parts.entries;
     if (kind !== ItemKind.constant && this.isLate(connection)) return false;
     const since = connection.waitsSinceMs || this.nowMs;
@@ -464,7 +464,7 @@ export class Front {
 
   private barrierRead(connection: Connection, kind: ItemKind, args: ItemArgs): boolean {
     if (connection.unanswered > 0) return this.waitUntilIdle(connection);
-    connection.barrier = this.read(connection, kind, args);
+    connection.barrier = this.ask(connection, kind, args);
     return connection.barrier;
   }
 

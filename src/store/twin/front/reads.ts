@@ -3,8 +3,8 @@
  * the reads that joined an entry.
  */
 
-import type { GiveUp } from '../../store.js';
-import type { Found, Table } from '../table.js';
+import type { Found, GiveUp } from '../../store.js';
+import type { Table } from '../table.js';
 import { quote, type Texts } from '../text.js';
 import type { Connection } from './connection.js';
 import { DeferredReads, lineOf } from './deferred-reads.js';

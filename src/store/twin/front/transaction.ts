@@ -5,10 +5,10 @@
  * transaction stays within the limit. A command is recorded completely or refused.
  */
 import type { Command } from '../../../protocol/commands.js';
-import type { StoreLimits } from '../../store.js';
+import type { Found, StoreLimits } from '../../store.js';
 import { allocate, pad4 } from '../bytes.js';
 import { HEAD_BYTES, OpFlag, ttlBytes } from '../operations.js';
-import type { Found, Table } from '../table.js';
+import type { Table } from '../table.js';
 import { parseInteger, quote, type Texts } from '../text.js';
 import { type SetOptions, setOptions } from './options.js';
 import { timeLeft, valueList } from './reads.js';

@@ -1,0 +1,94 @@
+/**
+ * Origins: which entries and batches are the next of their origin (docs/formats.md, "System records"). The functions
+ * take the address of an origin with a sequence behind it, as the payload of a data entry and a round's batch have it.
+ *
+ *      0  16 B  folder identity        16  u32  start counter        20  u32  nonce        24  u64  sequence
+ *
+ *     state, at ORIGINS_STATE
+ *      0  24 B  this node's own origin        24  the key of an origin's record: 'o', identity
+ *
+ * The last 16 of these 32 bytes are also the value of the origin's record.
+ */
+import { putValue } from './operations/records';
+import { ORIGINS_STATE } from '../layout';
+import { copy, equal } from '../memory/memory';
+import { hashKey } from '../table/hash';
+import { FLAG_SYSTEM } from '../table/record';
+import { growSome, locate } from '../table/table';
+import { findCurrent, newest, visible } from '../table/version';
+
+export const ORIGIN_BYTES: u32 = 24;
+const IDENTITY_BYTES: u32 = 16;
+const KEY = ORIGINS_STATE + ORIGIN_BYTES;
+const KEY_BYTES: u32 = 1 + IDENTITY_BYTES;
+const PREFIX: u8 = 0x6f;
+export const ORIGIN_VALUE_BYTES: u32 = 16;
+export const ORIGIN_RECORD_BYTES: u32 = KEY_BYTES + ORIGIN_VALUE_BYTES;
+
+/** Sets the origin of this node's own entries. `identity` is the address of 16 bytes. */
+export function setOrigin(identity: u32, starts: u32, nonce: u32): void {
+  copy(ORIGINS_STATE, identity, IDENTITY_BYTES);
+  store<u32>(ORIGINS_STATE, starts, IDENTITY_BYTES);
+  store<u32>(ORIGINS_STATE, nonce, IDENTITY_BYTES + 4);
+}
+
+/** The node has restarted, and has loaded neither a snapshot nor an entry: its disk may hold any key. */
+export function isUnloaded(): bool {
+  return load<u32>(ORIGINS_STATE, IDENTITY_BYTES) > 1 && visible.applied == 0;
+}
+
+/** The address of this node's own origin, without a sequence. */
+export function ownOrigin(): u32 {
+  return ORIGINS_STATE;
+}
+
+export function isOwn(origin: u32): bool {
+  return equal(origin, ORIGINS_STATE, ORIGIN_BYTES);
+}
+
+export function sequenceOf(origin: u32): u64 {
+  return load<u64>(origin, ORIGIN_BYTES);
+}
+
+/** Whether this is the key of an origin's record. The key must be that of a system record. */
+export function isOriginKey(key: u32, keyLen: u32): bool {
+  return keyLen == KEY_BYTES && load<u8>(key) == PREFIX;
+}
+
+function keyOf(origin: u32): u32 {
+  store<u8>(KEY, PREFIX);
+  copy(KEY + 1, origin, IDENTITY_BYTES);
+  return KEY;
+}
+
+/** The address of the value in the record of an origin's folder; 0: there is none. */
+export function stateOfOrigin(origin: u32): u32 {
+  const record = findCurrent(keyOf(origin), KEY_BYTES, 1);
+  return !record ? 0 : record.value;
+}
+
+/** Whether a sequence is the next of its origin, if the record of the folder has the value at `last`, or none (0). */
+export function follows(last: u32, origin: u32): bool {
+  const sequence = sequenceOf(origin);
+  if (last == 0) return sequence == 1;
+  const incarnation = load<u64>(origin, IDENTITY_BYTES);
+  if (load<u64>(last) == incarnation) return sequence == load<u64>(last, 8) + 1;
+  return <u32>incarnation > load<u32>(last) && sequence == 1;
+}
+
+/** Writes the record of an origin, at the revision that the caller has taken. */
+export function putOrigin(origin: u32): void {
+  const hash = hashKey(keyOf(origin), KEY_BYTES);
+  growSome();
+  const slot = locate(hash, KEY, KEY_BYTES | FLAG_SYSTEM);
+  putValue(hash, slot, KEY, KEY_BYTES, origin + IDENTITY_BYTES, ORIGIN_VALUE_BYTES, 1, newest.revision, 0);
+}
+
+/**
+ * The last sequence of this node's own origin in the state; 0 when there is no record of it, or one of another
+ * incarnation.
+ */
+export function ownSequence(): u64 {
+  const last = stateOfOrigin(ORIGINS_STATE);
+  return last != 0 && load<u64>(last) == load<u64>(ORIGINS_STATE, IDENTITY_BYTES) ? load<u64>(last, 8) : 0;
+}

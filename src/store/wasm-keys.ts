@@ -1,0 +1,72 @@
+/**
+ * Synchronous reads of the kernel's published state, for the executor (assembly/apply/inspect.ts). A read crosses into
+ * the kernel once, and makes one string.
+ */
+import type { Kernel } from '../kernel/kernel.js';
+import type { Found } from './store.js';
+import { type Latin1Buffer, latin1View } from './twin/bytes.js';
+
+/** The size of the region ARGS, and so of the longest key. */
+const MAX_KEY_BYTES = 65_536;
+/** Keys that one call examines at most, and at least. */
+const MAX_EXAMINED = 1_024;
+const MIN_EXAMINED = 16;
+
+export class WasmKeys {
+  private readonly kernel: Kernel;
+  private readonly argsAt: number;
+  /** Views of the regions at fixed addresses. */
+  private readonly u32: Uint32Array;
+  private readonly f64: Float64Array;
+  /** A view of the memory, as large as that was when it was made. */
+  private bytes: Latin1Buffer;
+
+  constructor(kernel: Kernel) {
+    this.kernel = kernel;
+    this.argsAt = kernel.constant('ARGS_BASE');
+    this.u32 = kernel.u32;
+    this.f64 = kernel.f64;
+    this.bytes = latin1View(kernel.u8);
+  }
+
+  /** See `Store.read`. `system`: 1 for a system record. */
+  read(key: string, system: 0 | 1, timeMs: number): Found | undefined {
+    if (key.length > MAX_KEY_BYTES) return undefined;
+    const length = this.kernel.exports.findValue!(this.putKey(key), system, timeMs);
+    if (length < 0) return undefined;
+    const { argsAt, f64 } = this;
+    const value = this.text(this.u32[argsAt / 4]!, length);
+    return { value, revision: f64[argsAt / 8 + 1]!, deadline: f64[argsAt / 8 + 2]! };
+  }
+
+  /** See `Store.keys`. */
+  keys(from: string, to: string, limit: number, timeMs: number): string[] {
+    const { u32 } = this;
+    const args = this.argsAt / 4;
+    const keys: string[] = [];
+    let isAfter = from.length > MAX_KEY_BYTES;
+    for (let start = from, least = MIN_EXAMINED; keys.length < limit; least *= 2, isAfter = true) {
+      const examined = Math.min(Math.max(limit - keys.length, least), MAX_EXAMINED);
+      const found = this.kernel.exports.findKeys!(this.putKey(start), isAfter ? 1 : 0, examined, timeMs);
+      for (let i = 1; i <= found && keys.length < limit; i++) {
+        const key = this.text(u32[args + 2 * i]!, u32[args + 2 * i + 1]!);
+        if (to !== '' && key >= to) return keys;
+        keys.push(key);
+      }
+      if (u32[args] === 0) break;
+      start = this.text(u32[args]!, u32[args + 1]!);
+      if (to !== '' && start >= to) break;
+    }
+    return keys;
+  }
+
+  /** Copies a key, or as much of it as fits, to ARGS. Returns the number of bytes. */
+  private putKey(key: string): number {
+    return this.bytes.latin1Write(key, this.argsAt, MAX_KEY_BYTES);
+  }
+
+  private text(at: number, length: number): string {
+    if (at + length > this.bytes.length) this.bytes = latin1View(this.kernel.u8);
+    return this.bytes.latin1Slice(at, at + length);
+  }
+}

@@ -1,0 +1,283 @@
+/** Rounds, batches and the executor's reads (docs/formats.md, "Payload of a round"). */
+import { describe, expect, it } from 'vitest';
+import { messages } from '../../src/protocol/commands.js';
+import { type Effect, firstRevision } from '../../src/store/rounds.js';
+import { repliedTo, withReply } from '../../src/store/session-record.js';
+import { CommandOutcome, EntryType, HEADER_BYTES, MAX_RECORD_BYTES, StoreEvent } from '../../src/store/store.js';
+import type { MakeHarness } from './contract.js';
+import type { Harness } from './harness.js';
+import { commit, incr, join, operation, set, u32, u64 } from './payloads.js';
+import { foreign, play, put, remove, retime, roundOf, withRounds } from './rounds.js';
+import { load, take } from './snapshots.js';
+
+const names = new Map<number, string>(Object.entries(StoreEvent).map(([name, kind]) => [kind, name]));
+const events = (harness: Harness) => harness.takeEvents().map(({ kind, arg }) => `${names.get(kind)} ${arg}`);
+const stored = ({ store }: Harness, key: string) => store.read(key, store.logTime)?.value;
+
+export function roundContract(makePlain: MakeHarness): void {
+  const make: MakeHarness = (options) => withRounds(makePlain(options));
+  describe('rounds', () => {
+    effects(make);
+    admission(make, makePlain);
+    malformed(make);
+    batches(make, makePlain);
+    sessions(make, makePlain);
+    reads(make);
+  });
+}
+
+function effects(make: MakeHarness): void {
+  it('gives each writing request one revision, as `firstRevision` foresees', () => {
+    const h = make();
+    play(h, [foreign(1)], [put('gone', '', 3)]);
+    const first = firstRevision(h.store, 3);
+    play(h, [foreign(2)], [put('a', '1'), put('b', '\xff\0', 50)], [], [put('c', '3'), remove('a'), remove('none')]);
+    expect(['a', 'b', 'c'].map((key) => h.store.read(key, 3))).toEqual([
+      undefined,
+      { value: '\xff\0', revision: first, deadline: 50 },
+      { value: '3', revision: first + 1, deadline: 0 },
+    ]);
+    expect(h.store.stats()).toMatchObject({ revision: first + 1, keys: 2 });
+  });
+
+  it('changes a deadline without logging the value, if the key has a value of the stated length', () => {
+    const h = make();
+    const value = 'v'.repeat(500_000);
+    play(h, [], [put('a', value), put('b', 'x', 90), put('c', 'x')]);
+    play(h, [], [retime('a', value.length, 70), retime('b', 1, 0), retime('c', 2, 70), retime('d', 0, 70)]);
+    expect(h.records.at(-1)!.length).toBeLessThan(300);
+    expect(['a', 'b', 'c', 'd'].map((key) => h.store.read(key, 3)?.deadline)).toEqual([70, 0, 0, undefined]);
+    expect(stored(h, 'a')).toBe(value);
+  });
+
+  it('wipes what earlier requests and the same one have written', () => {
+    const h = make();
+    play(h, [foreign(1)], [put('a', '1')], [put('b', '1'), { kind: 'wipe' }, put('c', '1')]);
+    expect(h.store.keys('', '', 9, 2)).toEqual(['c']);
+    expect(h.store.sequenceOf(foreign(1).origin)).toBe(1);
+  });
+
+  it('does not judge the memory limit', () => {
+    const h = make();
+    h.commitLimit(1);
+    play(h, [], [put('a', '1')]);
+    expect(stored(h, 'a')).toBe('1');
+  });
+
+  it('publishes a long round at once, and only then tells the host', () => {
+    const h = make();
+    play(h, [], [put('k0', 'old')]);
+    const requests = Array.from({ length: 10_000 }, (_, i) => [put(`k${i}`, 'new')]);
+    h.commit(roundOf(2, [h.store.sealBatch()], requests), EntryType.round);
+    let slices = 0;
+    for (; h.store.apply() === 'more' && h.store.applied === 2; slices++) {
+      h.drain();
+      expect([stored(h, 'k0'), h.store.count(2), h.store.keys('', '', 5, 2), h.events]).toEqual(['old', 1, ['k0'], []]);
+    }
+    h.applyAll();
+    expect(slices).toBeGreaterThan(2);
+    expect([h.store.count(3), events(h)]).toEqual([10_000, ['round 3', 'applied 1']]);
+  });
+}
+
+function admission(make: MakeHarness, makePlain: MakeHarness): void {
+  it.each([0, 2, 3])('is a no-op as entry 2 with the base %i', (base) => {
+    const h = make();
+    const { stateHash, revision } = h.store.stats();
+    h.commit(roundOf(base, [foreign(1)], [[put('a', '1')]]), EntryType.round);
+    h.applyAll();
+    expect(h.store.stats()).toMatchObject({ stateHash, revision, applied: 2 });
+  });
+
+  it('is a no-op before data version 6', () => {
+    const h = makePlain();
+    play(h, [foreign(1)], [put('a', '1')]);
+    expect(h.store.stats()).toMatchObject({ revision: 0, applied: 1 });
+  });
+
+  it('takes effect only if every batch is the next of its origin', () => {
+    const h = make();
+    play(h, [foreign(1, 2), foreign(1, 1, 98), foreign(2, 2)]);
+    const { stateHash } = h.store.stats();
+    for (const wrong of [
+      foreign(1, 1, 98),
+      foreign(3, 1, 98),
+      foreign(3, 2),
+      foreign(5, 2),
+      foreign(1),
+      foreign(2, 3),
+    ]) {
+      play(h, [foreign(3, 2), wrong], [put('a', '1')]);
+    }
+    expect(h.store.stats().stateHash).toBe(stateHash);
+    const sequences = [1, 2, 3].map((starts) => h.store.sequenceOf(foreign(0, starts).origin));
+    expect(sequences).toEqual([Number.POSITIVE_INFINITY, 2, 0]);
+    play(h, [foreign(3, 2), foreign(1, 3)], [put('a', '1')]);
+    expect(stored(h, 'a')).toBe('1');
+  });
+}
+
+function malformed(make: MakeHarness): void {
+  const payload = (last: Uint8Array, head = [0, 16 + last.length, 0, 0]) =>
+    join(u64(1n), u32(...head), operation(1, 'a', '1', 1), last);
+  const nothing = new Uint8Array(0);
+  const session = `s\x01${'\0'.repeat(7)}`;
+  const cases: Readonly<Record<string, Uint8Array>> = {
+    'a short head': u64(1n),
+    'a reserved field': payload(nothing, [0, 16, 0, 1]),
+    'missing results': payload(nothing, [0, 16, 1, 0]),
+    'lengths that wrap around': payload(nothing, [0, 20, 2 ** 32 - 4, 0]),
+    'too many batches': payload(nothing, [2 ** 27, 16, 0, 0]),
+    'a part of an effect': payload(u32(1, 0)),
+    'a key beyond the end': payload(u32(1, 2 ** 32 - 1, 1)),
+    'an unknown effect': payload(operation(6, 'a')),
+    'an unknown flag': payload(operation(1, 'a', '', 2)),
+    'a deadline of 0': payload(join(operation(1, 'a', '', 8), u64(0n))),
+    'a deadline of 2^53': payload(join(operation(1, 'a', '', 8), u64(2n ** 53n))),
+    'a delete with a value': payload(operation(2, 'a', 'v')),
+    'a wipe inside a request': payload(operation(3, '')),
+    'a kept value without a length': payload(operation(4, 'a')),
+    'too many kept bytes': payload(operation(4, 'a', u32(MAX_RECORD_BYTES - HEADER_BYTES - 59))),
+    'a session with another key': payload(operation(5, 'version', u64(1n))),
+    'a session whose line is cut short': payload(operation(5, session, join(u64(1n), Uint8Array.of(0, 13, 1, 0)))),
+    'a session whose line is too long': payload(
+      operation(5, session, join(u64(1n), Uint8Array.of(0, 13, 1, 4), new Uint8Array(1_025))),
+    ),
+  };
+  const revisionAfter = (bytes: Uint8Array) => {
+    const h = make();
+    h.commitPayload(bytes, EntryType.round);
+    h.applyAll();
+    return h.store.stats().revision;
+  };
+  it('takes the well-formed rounds that the malformed ones are made of', () => {
+    expect(revisionAfter(payload(operation(5, session, join(u64(1n), Uint8Array.of(0, 13, 0, 0)))))).toBe(3);
+    expect(revisionAfter(payload(operation(4, 'a', u32(MAX_RECORD_BYTES - HEADER_BYTES - 60))))).toBe(3);
+  });
+  it.each(Object.keys(cases))('is a no-op with %s', (name) => expect(revisionAfter(cases[name]!)).toBe(1));
+}
+
+function batches(make: MakeHarness, makePlain: MakeHarness): void {
+  it('numbers batches and entries alike, and reports gaps of both', () => {
+    const h = make();
+    const slot = h.open();
+    const first = h.store.sealBatch();
+    h.feed(slot, 'SET a 1\n');
+    h.ingest();
+    const entry = h.sealEntry()!;
+    const later = [h.store.sealBatch(), h.store.sealBatch()];
+    h.commit(entry);
+    h.commit(roundOf(1, [first], []), EntryType.round);
+    play(h, [first]);
+    play(h, [first]);
+    h.commit(entry);
+    play(h, [later[0]!, foreign(1), later[1]!]);
+    play(h, [foreign(2)]);
+    expect(events(h).join()).toBe('gap 2,gap 1,round 4,applied 1,applied 2,round 7,applied 3,applied 4');
+    expect(h.take(slot)).toBe('OK\n');
+  });
+
+  it('decides a batch that was given up once: by its replacement or by a round', () => {
+    const h = make();
+    const [first, second] = [h.store.sealBatch(), h.store.sealBatch()];
+    h.commit(h.store.giveUp(1, 'timeout', true));
+    play(h, [first], [put('a', '1')]);
+    const replacement = h.store.giveUp(2, 'timeout', true);
+    play(h, [second], [put('b', '1')]);
+    h.commit(replacement);
+    h.applyAll();
+    expect([events(h), h.store.keys('', '', 9, 5)]).toEqual([['applied 1', 'round 4', 'applied 2'], ['b']]);
+  });
+
+  it('decides the batches that a snapshot includes, and reads nothing during the load', () => {
+    const [h, other] = [makePlain(), make({ identity: new Uint8Array(16) })];
+    const [first] = [h.store.sealBatch(), h.store.sealBatch()];
+    play(other, [first], [put('a', '1')]);
+    expect(load(h.store, take(other.store))).toBe('ok');
+    h.drain();
+    expect([events(h), stored(h, 'a')]).toEqual([['applied 1'], '1']);
+    h.store.loadBegin();
+    expect(h.store.loading).toBe(true);
+    expect(() => h.store.read('a', 2)).toThrow(/load/);
+  });
+
+  it('tells the outcome of a command that the node has encoded', () => {
+    const h = makePlain();
+    const outcomeOf = (operations: Uint8Array) => {
+      const entry = h.store.sealOperations(operations);
+      h.commit(entry);
+      h.applyAll();
+      const [outcome, applied] = h.takeEvents();
+      expect([outcome, applied]).toMatchObject([
+        { kind: StoreEvent.outcome, arg: entry.sequence },
+        { kind: StoreEvent.applied, arg: entry.sequence },
+      ]);
+      return outcome!.slot;
+    };
+    const create = commit([{ key: 'a', revision: 0 }], set('a', 'x'));
+    expect(() => h.store.sealOperations(new Uint8Array(MAX_RECORD_BYTES))).toThrow(RangeError);
+    const { done, conflict, nil, refused, outOfMemory } = CommandOutcome;
+    expect([create, create, set('a', '', 1), incr('a', 1n)].map(outcomeOf)).toEqual([done, conflict, nil, refused]);
+    h.commitLimit(1);
+    expect(outcomeOf(commit([], set('b', 'x')))).toBe(outOfMemory);
+  });
+}
+
+function sessions(make: MakeHarness, makePlain: MakeHarness): void {
+  /** Registers a session, and notes the replies to its first sequences in a round. */
+  const sessionWith = (h: Harness, replies: readonly string[]) => {
+    const slot = h.open();
+    const session = Number(/\d+/.exec(h.send(slot, 'SESSION\n')));
+    let record = h.store.session(session, h.logTime)!;
+    const requests = replies.map((line, i): Effect[] => {
+      const command = { session, sequence: i + 1, lowest: 0, ordered: true };
+      expect(repliedTo(record, command)).toBeUndefined();
+      record = withReply(record, command, line);
+      return [{ kind: 'session', number: session, record }];
+    });
+    play(h, [], ...requests);
+    return { slot, session };
+  };
+
+  it('repeats a reply of up to 1 KiB, and says that a longer one is lost, after a snapshot too', () => {
+    const h = make();
+    const kept = `"${'x'.repeat(1_022)}"`;
+    const { slot, session } = sessionWith(h, [kept, `${kept} `, '[1]']);
+    const expected = [kept, messages.replyLost, '[1]', '(integer) 1'];
+    const again = 'SEQ 1 DEL n\nSEQ 2 DEL n\nSEQ 3 DEL n\nSEQ 4 INCR n\n';
+    expect(h.send(slot, again)).toBe(`${expected.join('\n')}\n`);
+    const other = makePlain({ identity: new Uint8Array(16) });
+    expect(load(other.store, take(h.store))).toBe('ok');
+    const record = other.store.session(session, h.logTime);
+    const repeated = [1, 2, 3, 4].map((sequence) =>
+      repliedTo(record, { session, sequence, lowest: 0, ordered: false }),
+    );
+    expect(repeated).toEqual(expected);
+    expect(other.store.session(session, h.logTime + 3_600_000)).toBeUndefined();
+  });
+
+  it('logs the record of a session once, and has memory for many more SEQs on the largest', () => {
+    const h = make();
+    const { slot } = sessionWith(h, Array<string>(200).fill('1'.repeat(1_024)));
+    expect(h.records.at(-1)!.length).toBeLessThan(210_000);
+    const more = Array.from({ length: 56 }, (_, i) => `SEQ ${201 + i} SET a 1\n`);
+    expect(h.send(slot, more.join(''))).toBe('OK\n'.repeat(56));
+  });
+}
+
+function reads(make: MakeHarness): void {
+  it('reads, lists and counts at a later time than log time', () => {
+    const h = make();
+    const keys = Array.from({ length: 3_000 }, (_, i) => `k${String(i).padStart(4, '0')}`);
+    play(h, [], [put('', 'e'), put('\xff', 'f'), ...keys.map((key, i) => put(key, '', i % 1_500 === 7 ? 0 : 100))]);
+    const { store } = h;
+    expect([store.count(99), store.count(100)]).toEqual([3_002, 4]);
+    expect([store.read('k0000', 99)?.value, store.read('k0000', 100)]).toEqual(['', undefined]);
+    expect(store.keys('k', 'l', 5_000, 99)).toEqual(keys);
+    expect(store.keys('k0010', 'k0013', 9, 99)).toEqual(keys.slice(10, 13));
+    expect(store.keys('k0010', '', 2, 99)).toEqual(keys.slice(10, 12));
+    expect(store.keys('', '', 9, 100)).toEqual(['', 'k0007', 'k1507', '\xff']);
+    expect(store.read('k'.repeat(70_000), 99)).toBeUndefined();
+    expect(store.keys('k'.repeat(70_000), '', 9, 99)).toEqual(['\xff']);
+  });
+}

@@ -1,0 +1,45 @@
+/** Rounds for tests of stores. */
+import { originBytes } from '../../src/store/origins.js';
+import { type Effect, RoundWriter } from '../../src/store/rounds.js';
+import { type Batch, EntryType } from '../../src/store/store.js';
+import type { Harness } from './harness.js';
+import { configPayload, u64 } from './payloads.js';
+
+export const put = (key: string, value: string, deadline = 0): Effect => ({ kind: 'put', key, value, deadline });
+export const remove = (key: string): Effect => ({ kind: 'delete', key });
+export const retime = (key: string, valueLength: number, deadline: number): Effect => ({
+  kind: 'deadline',
+  key,
+  valueLength,
+  deadline,
+});
+
+/** A batch of another node. */
+export function foreign(sequence: number, starts = 1, identity = 99): Batch {
+  return { origin: originBytes({ identity: new Uint8Array(16).fill(identity), starts, nonce: 5 }), sequence };
+}
+
+export function roundOf(
+  base: number,
+  batches: readonly Batch[],
+  requests: readonly (readonly Effect[])[],
+  results = new Uint8Array(0),
+): ReturnType<RoundWriter['finish']> {
+  const writer = new RoundWriter(base);
+  for (const { origin, sequence } of batches) writer.origin(origin, sequence);
+  for (const effects of requests) writer.request(effects);
+  return writer.finish(results);
+}
+
+/** Brings the version with rounds into force, at revision 1. */
+export function withRounds(harness: Harness): Harness {
+  harness.commitPayload(configPayload({ key: 'version', value: u64(6n) }), EntryType.config);
+  harness.applyAll();
+  return harness;
+}
+
+/** Commits and applies a round that follows the last entry. */
+export function play(harness: Harness, batches: readonly Batch[], ...requests: readonly (readonly Effect[])[]): void {
+  harness.commit(roundOf(harness.records.length, batches, requests), EntryType.round);
+  harness.applyAll();
+}
