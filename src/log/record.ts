@@ -10,7 +10,7 @@
  * 32  u64  the leader's wall clock, ms since the Unix epoch: only for deadlines that are given as a date
  * 40  u32  payload length, bytes
  * 44  u32  CRC32C of the payload
- * 48  u8   type: 0 no-op, 1 data, 2 config
+ * 48  u8   type: 0 no-op, 1 data, 2 config, 3 round
  * 49  u8   format of the record: 1
  * 50  u16  flags: 0
  * 52  u32  reserved: 0
