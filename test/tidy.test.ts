@@ -64,9 +64,7 @@ describe('imports', () => {
   });
 
   describe('in src/node and src/redis', () => {
-    /** The executors of scripts, which may take the whole node. */
-    const exempt = /^src\/redis\/(scripts\/|(turns|local-client|procedures)\.ts$)/;
-    const files = sources.filter((path) => ['node', 'redis'].includes(folderOf(path)) && !exempt.test(path));
+    const files = sources.filter((path) => ['node', 'redis'].includes(folderOf(path)));
 
     it('go in no circle, types included', () => {
       expect(importCircles(files, { withTypes: true })).toEqual([]);
@@ -119,10 +117,8 @@ describe('the tree', () => {
   it('has no word in a file name that the glossary of CONTRIBUTING.md replaces', () => {
     const oldWords =
       /\b(desk|lane|crowd|standing|aside|said|debt|hush|spoil|room|rights|take|give|exchange|most|least|turn)s?\b/;
-    // The machinery of scripts keeps its names until it is replaced.
-    const exempt = /^src\/redis\/(scripts\/|turns\.ts)|^test\/node\/(script-lane|turns)\.test\.ts/;
     const files = [...code, ...filesUnder('test', '.ts', '.mjs'), ...filesUnder('docs', '.md')];
-    expect(files.filter((path) => oldWords.test(path) && !exempt.test(path))).toEqual([]);
+    expect(files.filter((path) => oldWords.test(path))).toEqual([]);
   });
 });
 

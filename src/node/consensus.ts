@@ -48,6 +48,8 @@ export class Consensus {
   #raft: Raft | undefined;
   /** Raft has begun, or received an input, since it last had nothing to do. */
   #hasInput = false;
+  /** The times with which the round that is being proposed was computed. */
+  #computedAt: { readonly logTime: number; readonly wall: number } | undefined;
 
   constructor(host: ConsensusHost) {
     this.#host = host;
@@ -120,6 +122,19 @@ export class Consensus {
     return this.raftForInput()?.propose(proposal);
   }
 
+  /** As the leader, appends the round that `compute` makes, if any. Its header has the times that `compute` gets. */
+  proposeRound(compute: (logTime: number, wall: number) => Proposal | undefined): void {
+    const at = this.#stamp(this.#raft!.term);
+    const proposal = compute(at.logTime, at.wall);
+    this.#computedAt = at;
+    if (proposal) this.propose(proposal);
+    this.#computedAt = undefined;
+  }
+
+  #stamp(term: number): { readonly logTime: number; readonly wall: number } {
+    return { logTime: this.logTime.stamp(term), wall: this.logTime.wall() };
+  }
+
   /** Appends an empty entry, which lets log time pass. Returns its index; undefined if this node does not lead. */
   proposeEmpty(): number | undefined {
     const index = this.propose(emptyEntry());
@@ -146,10 +161,11 @@ export class Consensus {
     const { store } = this.#host;
     const isFirst = proposal === undefined && index === 1;
     const { record, payloadCrc } = isFirst ? this.#foundingRecord() : (proposal ?? emptyEntry());
-    const other = record.length > HEADER_BYTES ? EntryType.data : EntryType.noop;
+    const filled = this.#computedAt ? EntryType.round : EntryType.data;
+    const other = record.length > HEADER_BYTES ? filled : EntryType.noop;
     const type = isFirst || membership !== undefined ? EntryType.config : other;
-    const header = { index, term, logTime: this.logTime.stamp(term), wall: this.logTime.wall(), type };
-    writeRecordHeader(record, header, payloadCrc, store.crc32c);
+    const { logTime, wall } = this.#computedAt ?? this.#stamp(term);
+    writeRecordHeader(record, { index, term, logTime, wall, type }, payloadCrc, store.crc32c);
     return record;
   }
 

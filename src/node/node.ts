@@ -40,11 +40,19 @@ import type { Env, Socket, Timer } from '../env/env.js';
 import type { Log } from '../log/types.js';
 import type { Raft } from '../raft/raft.js';
 import type { Message as RaftMessage, Ready } from '../raft/types.js';
-import { Procedures } from '../redis/procedures.js';
+import { isBatch } from '../redis/executor/batch.js';
+import { Dispatcher } from '../redis/executor/dispatcher.js';
+import { Forwarder } from '../redis/executor/forwarder.js';
+import { Leader } from '../redis/executor/leader.js';
+import type { OptimisticRunner } from '../redis/executor/origin.js';
+import { Reading } from '../redis/executor/reading.js';
+import { ClusterCursors } from '../redis/listing/cursors.js';
+import { Matcher } from '../redis/listing/matcher.js';
 import { PubSub } from '../redis/pubsub/pubsub.js';
 import { answerMembers, redisReply } from '../redis/requests.js';
+import { overrun } from '../redis/scripts/run.js';
+import { Scripts } from '../redis/scripts/scripts.js';
 import { LeaderAnnouncer } from '../redis/server/discovery.js';
-import { Turns } from '../redis/turns.js';
 import { HEADER_BYTES, MAX_RECORD_BYTES, type SealedEntry, type Store } from '../store/store.js';
 import type { Forward, PeerMessage } from '../transport/types.js';
 import { Applier } from './applier.js';
@@ -52,7 +60,7 @@ import { Backups } from './backup/backups.js';
 import type { Client } from './clients/client.js';
 import { Connections } from './clients/connections.js';
 import { GroupCommit } from './clients/group-commit.js';
-import { type Dispatch, Outbox } from './clients/outbox.js';
+import { type Dispatch, Outbox, withFreshHeader } from './clients/outbox.js';
 import { ReadBarrier } from './clients/read-barrier.js';
 import { controlReply, statusReply } from './clients/status.js';
 import type { Submitted } from './clients/submitted.js';
@@ -95,6 +103,8 @@ const maxPasses = 8;
 const maxIterationMs = 20;
 /** How long a stopping leader waits for another node to lead. */
 const handOverMs = 1_000;
+/** How long a stopping node waits for the executor to answer what it has given up. */
+const lastRepliesMs = 50;
 
 interface NodeHost extends BaseHost {
   readonly roster: Roster;
@@ -126,9 +136,9 @@ export class Node {
   readonly journal: Journal;
   readonly connections: Connections;
   readonly peers: Peers;
-  readonly procedures: Procedures;
+  readonly matcher: Matcher;
+  readonly cursors: ClusterCursors;
   readonly pubsub: PubSub;
-  readonly turns: Turns;
   readonly outbox: Outbox;
   readonly reads: ReadBarrier;
   readonly passingTime: PassingTime;
@@ -140,6 +150,17 @@ export class Node {
   readonly capacity: Capacity;
   readonly readiness = new Readiness(this);
   readonly backups = new Backups(this);
+  readonly scripts = new Scripts(this);
+  readonly reading = new Reading(this);
+  readonly forwarder = new Forwarder(this);
+  readonly rounds = new Leader(this);
+  readonly dispatcher = new Dispatcher(this);
+  readonly optimistic: OptimisticRunner = {
+    run: () => Promise.reject(overrun),
+    problemOf: async () => overrun,
+    kill: () => false,
+    stop: () => {},
+  };
   readonly #writes = new GroupCommit(this);
   readonly #waits = new WaitTimer(this);
   readonly #expiry: ExpiryClock;
@@ -176,9 +197,9 @@ export class Node {
     this.journal = new Journal({ env, options });
     this.connections = new Connections(this);
     this.peers = new Peers(this);
-    this.procedures = new Procedures(this);
+    this.matcher = new Matcher(env.timers);
+    this.cursors = new ClusterCursors(this);
     this.pubsub = new PubSub(this);
-    this.turns = new Turns(this);
     this.outbox = new Outbox(store, this.#dispatch, this.meters);
     this.reads = new ReadBarrier(this);
     this.passingTime = new PassingTime(this);
@@ -256,7 +277,8 @@ export class Node {
       more = this.#pass();
     this.changes.look();
     if (!this.snapshots.loading) {
-      this.#expiry.look();
+      // A round removes expired keys too, and empty entries would keep it waiting.
+      if (!this.rounds.isWaiting) this.#expiry.look();
       this.#waits.look();
     }
     if (more) this.wake();
@@ -285,10 +307,13 @@ export class Node {
     if (freeSpace.cutOff) reads.refuseBehind();
     snapshots.proceed(now);
     connections.flush();
+    // The executor answers when this iteration is over, and the next round must not delay that.
+    const hasRead = !snapshots.loading && this.reading.proceed();
+    const answers = this.forwarder.takeAnswered() || hasRead;
     const isSweeping = !this.applier.isBusy && store.sweep();
-    if (unfinished || isSweeping) this.wake();
+    if (unfinished || answers || isSweeping) this.wake();
     const isReady = store.ready && !snapshots.loading;
-    return !unfinished && (isReady || this.#writes.canSend(now) || reads.canStart);
+    return !unfinished && !answers && (isReady || this.#writes.canSend(now) || reads.canStart);
   }
 
   // What Raft asks for
@@ -378,13 +403,21 @@ export class Node {
   readonly #dispatch: Dispatch = (entry: SealedEntry) => {
     const { raft, links } = this;
     if (!raft || raft.leader === 0 || this.rejoining.withholds) return 'no-leader';
-    if (!this.freeSpace.accepts(entry.record)) return 'full';
+    if (!this.accepts(entry.record)) return 'full';
+    if (raft.role === 'leader' && this.rounds.wants(entry.record)) {
+      this.rounds.add(isBatch(entry.record) ? entry : { ...entry, record: withFreshHeader(entry.record) });
+      return 'sent';
+    }
     if (raft.role === 'leader') return this.consensus.propose(entry) === undefined ? 'no-leader' : 'proposed';
     if (!links.isUp(raft.leader)) return 'no-leader';
     const { sequence, record, payloadCrc } = entry;
     links.send({ type: 'forward', from: this.id, to: raft.leader, term: raft.term, sequence, record, payloadCrc });
     return 'sent';
   };
+
+  accepts(record: Uint8Array): boolean {
+    return isBatch(record) || this.freeSpace.accepts(record);
+  }
 
   // What clients ask of the node itself
 
@@ -404,10 +437,8 @@ export class Node {
   }
 
   /** Runs a connection's requests on keys, in their order. Resolves with all replies. */
-  async execute(client: Client, requests: readonly Submitted[]): Promise<string> {
-    let replies = '';
-    for (const { words } of requests) replies += await this.redisReply(client, words);
-    return replies;
+  execute(client: Client, requests: readonly Submitted[]): Promise<string> {
+    return this.dispatcher.execute(client, requests);
   }
 
   statusReply(): string {
@@ -446,7 +477,7 @@ export class Node {
     if (message.type === 'forward') {
       // Otherwise the node drops it: after an answer the sender would only repeat it, before it can know of another
       // leader.
-      if (raft.role === 'leader' && message.term === raft.term && !this.turns.keeps(message)) this.forwarded(message);
+      if (raft.role === 'leader' && message.term === raft.term) this.#forwarded(message);
     } else if (message.type === 'state') this.selfCheck.heard(message.from, message.index, message.hash);
     else if (message.type === 'rebuild') this.snapshots.requested(message);
     else if (message.type === 'freeSpace') this.capacity.heard(message);
@@ -459,7 +490,7 @@ export class Node {
   };
 
   /** A committed entry that is too large for the store would stop every node. No store makes such an entry. */
-  forwarded(entry: Forward): void {
+  #forwarded(entry: Forward): void {
     const { length } = entry.record;
     if (this.rejoining.withholds) return;
     if (length === HEADER_BYTES) this.passingTime.wanted();
@@ -493,7 +524,7 @@ export class Node {
   get #isIdle(): boolean {
     const { outbox, store, reads } = this;
     const hasWrites = outbox.undecided > 0 || store.openCommands > 0 || this.#writes.hasForwarded;
-    return !hasWrites && reads.idle && !store.delaying;
+    return !hasWrites && reads.idle && !store.delaying && this.dispatcher.isIdle && !this.rounds.isWaiting;
   }
 
   link(peer: number, up: boolean): void {
@@ -537,7 +568,8 @@ export class Node {
     const deadline = now - requestTimeoutMs;
     const hasLeader = this.consensus.leader !== 0 && !this.rejoining.withholds;
     this.reads.repeat(now, false);
-    this.outbox.giveUp(deadline, now - requestTimeoutMs / 2, hasLeader);
+    const placeBy = now - requestTimeoutMs / 2;
+    this.forwarder.refuse(placeBy, this.outbox.giveUp(deadline, placeBy, hasLeader));
     this.outbox.nudge(now);
     this.reads.giveUp(deadline, hasLeader);
   }
@@ -615,7 +647,7 @@ export class Node {
     this.logins.stop();
     this.backups.stop();
     this.snapshots.stop();
-    this.procedures.threads.stop();
+    this.optimistic.stop();
   }
 
   /** Hands over, accepts no new work, and finishes the rest within `graceMs`, or answers it without an outcome. */
@@ -625,7 +657,7 @@ export class Node {
     this.readiness.end('this node is stopping');
     if (raft?.role === 'leader' && raft.chooseSuccessor() !== 0) await handOver(this, 0, handOverMs);
     if (this.#stopped) return;
-    this.procedures.threads.stop();
+    this.optimistic.stop();
     connections.stop();
     const deadline = this.now() + graceMs;
     this.wake();
@@ -633,6 +665,11 @@ export class Node {
     this.guard(() => {
       this.outbox.stop();
       this.reads.stop();
+      this.forwarder.stop();
+      this.reading.stop();
+    });
+    if (!this.dispatcher.isIdle) await this.#until(() => this.dispatcher.isIdle, this.now() + lastRepliesMs);
+    this.guard(() => {
       connections.flush();
       connections.end();
     });

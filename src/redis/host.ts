@@ -8,9 +8,10 @@ import type { AdministrationHost } from '../node/users/administer.js';
 import type { Journal } from '../node/users/journal.js';
 import type { Logins } from '../node/users/logins.js';
 import type { Users } from '../node/users/users.js';
-import type { Procedures } from './procedures.js';
+import type { ClusterCursors } from './listing/cursors.js';
+import type { Matcher } from './listing/matcher.js';
 import type { PubSub } from './pubsub/pubsub.js';
-import type { Turns } from './turns.js';
+import type { Failure } from './reply.js';
 
 export interface RedisHost extends AdministrationHost, StatusHost {
   readonly roster: Roster;
@@ -20,6 +21,17 @@ export interface RedisHost extends AdministrationHost, StatusHost {
   readonly logins: Pick<Logins, 'check'>;
   readonly journal: Journal;
   readonly pubsub: PubSub;
-  readonly procedures: Pick<Procedures, 'run' | 'use' | 'matcher' | 'cursors'>;
-  readonly turns: Pick<Turns, 'take' | 'end'>;
+  readonly matcher: Matcher;
+  readonly cursors: ClusterCursors;
+  // The executor builds on the commands, so they name only what they call of it.
+  readonly reading: {
+    behindBarrier<T>(read: () => T, showsTime: boolean): Promise<T>;
+    again<T>(read: () => T): Promise<T>;
+  };
+  readonly scripts: {
+    source(digest: string): string | undefined;
+    catchUp(): Promise<void>;
+    keep(source: string | undefined): Promise<void>;
+  };
+  readonly optimistic: { problemOf(source: string): Promise<Failure | undefined>; kill(): boolean };
 }

@@ -133,17 +133,6 @@ export function encode(reply: Reply, isThree: boolean): string {
   return `${mark}${values.length}\r\n${values.map((value) => encode(value, isThree)).join('')}`;
 }
 
-/** A reply for a client of another node: in RESP2, and then in RESP3 if that does not follow from it. */
-export function inBoth(reply: Reply): string {
-  const [two, three] = [encode(reply, false), encode(reply, true)];
-  return two === three || inThree(two) === three ? two : two + three;
-}
-
-export function fromBoth(text: string): Ready {
-  const { end } = respValue(text)!;
-  return new Ready(text.slice(0, end), text.slice(end));
-}
-
 /** The same reply in RESP3, where only what is absent differs. */
 function inThree(text: string): string {
   if (text === '$-1\r\n' || text === '*-1\r\n') return '_\r\n';

@@ -1,19 +1,18 @@
 /**
- * The commands of RESP that the node answers, not the kernel: those about connections, the node and the cluster, and
- * some that read, compute and write (procedures.ts). The kernel has checked name and number of words against the
- * command table, and holds the connection until the answer is there. So these commands are answered in order, one at a
- * time, and may be slow. Only PUBLISH commands that follow each other come together.
+ * The commands of Redis that the kernel hands over. Those on keys go to the executor. This file answers the others:
+ * about connections, the node and the cluster. The kernel has checked name and number of words against the command
+ * table, and holds the connection until the answer is there. So these commands are answered in order, one at a time,
+ * and may be slow. Only PUBLISH commands that follow each other come together.
  *
+ *     executor/  scripts, EXEC and commands that compute: where they run, and the leader's rounds (dispatcher.ts)
+ *     commands/  what each of those commands does, in a file for each family
+ *     scripts/   the sources of scripts, and their library
  *     server/    connections, users, the node and the cluster: HELLO, CLIENT, ACL, INFO, SENTINEL, COMMAND
  *     listing/   KEYS, SCAN and their patterns
  *     pubsub/    subscriptions, and messages between the members
- *     scripts/   EVAL, and other commands that read, compute and write atomically
  *
- * Invariants: words and replies are bytes as Latin-1 text. Keys are written only by the kernel's commands, which a
- * local client sends, so these commands need no entry type of their own. This folder builds on src/node (host.ts lists
- * what it uses); of src/node, only node.ts imports it.
- *
- * Caveat: unlike the kernel's commands, these allocate objects, so no fast path belongs here.
+ * Invariants: words and replies are bytes as Latin-1 text. This folder builds on src/node (host.ts lists what it uses);
+ * of src/node, only node.ts imports it.
  */
 
 import type { Client } from '../node/clients/client.js';
@@ -21,13 +20,9 @@ import { isSubscriber } from '../node/clients/client.js';
 import { stranger } from '../node/users/users.js';
 import type { RedisHost } from './host.js';
 import { encodeFor } from './line-reply.js';
-import { dbsize, keys, randomKey, scan } from './listing/listing.js';
-import { exec } from './multi.js';
-import { computed, type Procedure } from './procedures.js';
 import { pubsubCommands } from './pubsub/commands.js';
-import { Failure, inBoth, ok, Ready, type Reply, Status } from './reply.js';
-import { overrun } from './scripts/run.js';
-import { scriptProcedures } from './scripts/scripts.js';
+import { Failure, ok, type Reply, Status } from './reply.js';
+import { script } from './scripts/script-command.js';
 import { auth, lineLogin } from './server/acl.js';
 import { hello } from './server/clients.js';
 import { role } from './server/discovery.js';
@@ -67,6 +62,7 @@ const handlers: Readonly<Record<string, Handler>> = {
     Object.entries(subcommands).map(([name, table]) => [name, (request: Request) => subcommand(table, request)]),
   ),
   command,
+  script,
   // Every node serves every key, so there is nothing to allow.
   readonly: ({ client }) => readOnly(client, true),
   readwrite: ({ client }) => readOnly(client, false),
@@ -76,62 +72,30 @@ const handlers: Readonly<Record<string, Handler>> = {
   select: ({ words }) => (words[1] === '0' ? ok : new Failure('ERR DB index is out of range')),
 };
 
-const procedures: Readonly<Record<string, Procedure>> = {
-  ...computed,
-  keys,
-  scan,
-  dbsize,
-  randomkey: randomKey,
-  ...scriptProcedures,
-};
-
-/** The bytes of the reply to a command, as Latin-1 text: at once, or later if the command depends on the state. */
+/** The bytes of the reply to a command, as Latin-1 text: at once, or later. */
 export function redisReply(node: RedisHost, client: Client, words: readonly string[]): string | Promise<string> {
   const request = { node, client, words };
   const name = words[0]!.toLowerCase();
   if (name === 'auth' && client.speech === 'line') return lineLogin(node, client, words);
-  // From any other client, MULTI and EXEC come as requests of the kernel, followed by the queued commands.
+  // From any other client, MULTI comes as a request of the kernel, followed by a command that is being queued.
   const refused = isSubscriber(client) ? toSubscriber(request) : undefined;
-  if (name === 'exec' && !refused) {
-    const permissions = node.users.permissionsOf(client.identity);
-    const answer = (command: readonly string[]) => carryOut({ node, client, words: command });
-    return exec(words, client, (work) => node.procedures.use(work, permissions), answer);
-  }
   const reply = refused ?? (name === 'multi' ? queued(request) : carryOut(request));
   return reply instanceof Promise ? reply.then((later) => encodeFor(client, later)) : encodeFor(client, reply);
 }
 
-/** Registers the questions by which another member has the leader run a command, or takes and ends a write lease. */
+/** Members of an earlier release ask the leader to run a script (0: it has not), and for a write lease (1: go on). */
 export function answerMembers(node: RedisHost): void {
-  node.peers.on('run', (words) => runForMember(node, words.slice(1)));
-  node.peers.on('turn', ([, what, kind], from) => {
-    if (what === 'take') return node.turns.take(from, kind === 'sole').then(() => 1);
-    node.turns.end(from);
-    return 1;
-  });
+  node.peers.on('run', () => 0);
+  node.peers.on('turn', () => 1);
 }
 
-/**
- * As the leader, carries out a command of several steps for another member. Returns the reply as `inBoth` does; 0:
- * nothing was done, and the member has to do it. So it is with a long script, for which the member would not wait.
- */
-async function runForMember(node: RedisHost, words: readonly string[]): Promise<string | 0> {
-  if (node.consensus.leader !== node.id || node.store.kind === 'js') return 0;
-  const short: Procedure = (_, tools) => procedures[words[0]!.toLowerCase()]!(words, { ...tools, threads: undefined });
-  const reply = await node.procedures.run(short, words, 'all');
-  return reply === overrun ? 0 : inBoth(reply);
-}
-
-function carryOut(request: Request): Reply | Promise<Reply> {
-  const { node, client, words } = request;
-  const name = words[0]!.toLowerCase();
-  if (asksForHelp(words)) return helpOf(name);
-  if (Object.hasOwn(procedures, name))
-    return node.procedures.run(procedures[name]!, words, node.users.permissionsOf(client.identity));
+/** Answers a command that is not about keys. */
+export function carryOut(request: Request): Reply | Promise<Reply> {
+  const name = request.words[0]!.toLowerCase();
+  if (asksForHelp(request.words)) return helpOf(name);
   const handler = handlers[name];
-  if (handler) return handler(request);
-  // A command of the kernel in a run.
-  return node.procedures.run(async (_, { exchange }) => new Ready((await exchange(words))[0]!), words, 'all');
+  if (!handler) throw new Error(`no answer to ${name}, which the command table leaves to the node`);
+  return handler(request);
 }
 
 const asksForHelp = (words: readonly string[]): boolean =>

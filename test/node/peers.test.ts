@@ -83,9 +83,9 @@ it("a message on one of Sentinel's channels is not taken from a member with an o
   const older = member(1);
   const pushed: string[] = [];
   const connections = { push: (_: unknown, bytes: string) => pushed.push(bytes) };
-  const procedures = { matcher: new Matcher({ defer: () => {} }) };
+  const matcher = new Matcher({ defer: () => {} });
   const { host, peers } = member(2);
-  const pubsub = new PubSub({ ...host, peers, connections, procedures } as unknown as PubSubHost);
+  const pubsub = new PubSub({ ...host, peers, connections, matcher } as unknown as PubSubHost);
   const channels = ['+switch-master', 'news'];
   pubsub.subscribe('channel', newClient(1, '', 0, 'resp', stranger), channels);
   for (const channel of channels) void older.peers.ask(['publish', 'channel', channel, 'text']);

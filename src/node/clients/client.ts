@@ -4,9 +4,6 @@ import { mayHear, type Permissions } from '../../protocol/permissions.js';
 import type { Speech } from '../../store/store.js';
 import type { Identity } from '../users/users.js';
 
-/** The address of a client that the node itself runs (src/redis/local-client.ts). */
-export const localRemote = 'this node';
-
 export interface Client {
   /** Unique among all connections since the node began. */
   readonly id: number;

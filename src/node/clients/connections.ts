@@ -20,7 +20,14 @@
 import type { Socket } from '../../env/env.js';
 import { respOnlyKernel } from '../../protocol/resp.js';
 import { sniff } from '../../protocol/sniff.js';
-import { type Sequenced, type Speech, type Store, StoreEvent, type StoreSink } from '../../store/store.js';
+import {
+  type CommandOutcome,
+  type Sequenced,
+  type Speech,
+  type Store,
+  StoreEvent,
+  type StoreSink,
+} from '../../store/store.js';
 import type { PartHost } from '../host.js';
 import type { Links } from '../links.js';
 import { hostOf, identityOf } from '../users/gate.js';
@@ -29,7 +36,7 @@ import { loginMs } from '../users/logins.js';
 import type { Users } from '../users/users.js';
 import { Backlog, BacklogBudget, maxStallSeconds } from './backlog.js';
 import type { Client } from './client.js';
-import { isSubscriber, keepsSubscriptions, localRemote, newClient } from './client.js';
+import { isSubscriber, keepsSubscriptions, newClient } from './client.js';
 import { type Connection, newConnection } from './connection.js';
 import { ConnectionLimiter } from './connection-limiter.js';
 import { faultOfClient, faultOfHello } from './encryption.js';
@@ -56,7 +63,8 @@ const lingerMs = 10_000;
 
 export interface ConnectionHost extends PartHost, RunHost {
   readonly links: Pick<Links, 'accept'>;
-  readonly outbox: Pick<Outbox, 'decided' | 'fillGap'>;
+  readonly outbox: Pick<Outbox, 'decided' | 'fillGap' | 'noteOutcome'>;
+  readonly forwarder: { applied(index: number): void };
   readonly users: Users;
   readonly journal: Journal;
   guardWith<T>(action: (argument: T) => void, argument: T): void;
@@ -72,8 +80,6 @@ export class Connections implements StoreSink {
   readonly #host: ConnectionHost;
   readonly #bySlot: (Connection | undefined)[] = [];
   readonly #all = new Set<Connection>();
-  /** How many of them are the node's own clients. */
-  #own = 0;
   /** How many are clients of the program around an embedded node, which take no file descriptor. */
   #embedded = 0;
   readonly #byClient = new Map<Client, Connection>();
@@ -108,9 +114,8 @@ export class Connections implements StoreSink {
     this.#budget = new BacklogBudget(maxWaitingBytes, host.options.memoryBytes);
   }
 
-  /** The number of connections, without those of the node itself, which take no file descriptor. */
   get size(): number {
-    return this.#all.size - this.#own;
+    return this.#all.size;
   }
 
   /** The number that INFO and STATUS show: without the connections that the node has ended, or is about to. */
@@ -120,8 +125,8 @@ export class Connections implements StoreSink {
     return count;
   }
 
-  #isServed({ socket, client, ended }: Connection): boolean {
-    return !ended && socket.remote !== localRemote && !(client && this.#killed.has(client));
+  #isServed({ client, ended }: Connection): boolean {
+    return !ended && !(client && this.#killed.has(client));
   }
 
   /** The connections that count for the bound. */
@@ -129,19 +134,15 @@ export class Connections implements StoreSink {
     return this.size - this.#embedded;
   }
 
-  /** Returns the connection, whose slot is known when it has got a reply; undefined: the limiter has refused it. */
-  accept(socket: Socket, isEmbedded = false): { readonly slot: number } | undefined {
-    const isOwn = socket.remote === localRemote;
-    const isBounded = !isOwn && !isEmbedded;
-    const isFull = isBounded && this.#bounded >= this.limiter.maxConnections + maxExtra;
+  accept(socket: Socket, isEmbedded = false): void {
+    const isFull = !isEmbedded && this.#bounded >= this.limiter.maxConnections + maxExtra;
     if (this.#stopping || isFull) {
       if (isFull) this.limiter.turnAway();
       socket.destroy();
-      return undefined;
+      return;
     }
-    const connection = newConnection(socket, isBounded && this.#bounded >= this.limiter.maxConnections, isEmbedded);
+    const connection = newConnection(socket, !isEmbedded && this.#bounded >= this.limiter.maxConnections, isEmbedded);
     this.#all.add(connection);
-    if (isOwn) this.#own++;
     if (isEmbedded) this.#embedded++;
     if (connection.excess) connection.linger = this.#host.env.timers.after(extraMs, () => this.#turnAway(connection));
     this.#judge(connection);
@@ -162,13 +163,11 @@ export class Connections implements StoreSink {
         host.guardWith(close, connection);
       },
     });
-    return connection;
   }
 
   /** Stops counting and timing a connection that has closed or gets another owner. False: that has happened before. */
   #release(connection: Connection): boolean {
     const wasHere = this.#all.delete(connection);
-    if (wasHere && connection.socket.remote === localRemote) this.#own--;
     if (wasHere && connection.isEmbedded) this.#embedded--;
     connection.linger?.cancel();
     connection.loginDeadline?.cancel();
@@ -241,7 +240,7 @@ export class Connections implements StoreSink {
 
   #begin(connection: Connection, head: Uint8Array, speech: Speech): void {
     const refused = connection.excess && this.#bounded > this.limiter.maxConnections;
-    if (!refused) connection.slot = this.#store.open(speech, connection.socket.remote === localRemote);
+    if (!refused) connection.slot = this.#store.open(speech);
     if (connection.slot < 0) {
       this.#turnAway(connection, speech === 'resp' ? respBusy : busy);
       return;
@@ -265,8 +264,8 @@ export class Connections implements StoreSink {
 
   /** Why the node does not serve a client that has not logged in. */
   #faultOf({ socket, isEmbedded }: Connection): string | undefined {
-    // Nothing is between the node and its own clients, or those of the program around it.
-    if (isEmbedded || socket.remote === localRemote) return undefined;
+    // Nothing is between the node and the clients of the program around it.
+    if (isEmbedded) return undefined;
     const { env, users } = this.#host;
     return faultOfClient(socket, env.network.tls, users.isOpen);
   }
@@ -326,7 +325,7 @@ export class Connections implements StoreSink {
     this.#host.answerClient(line, connection.socket, reply, () => this.#release(connection));
   }
 
-  /** The clients that speak RESP, without those of the node itself. */
+  /** The clients that speak RESP. */
   *clients(): IterableIterator<Client> {
     for (const connection of this.#all)
       if (connection.client?.speech === 'resp' && this.#isServed(connection)) yield connection.client;
@@ -549,6 +548,8 @@ export class Connections implements StoreSink {
 
   #act(kind: StoreEvent, slot: number, arg: number): void {
     if (kind === StoreEvent.applied) this.#host.outbox.decided(arg);
+    else if (kind === StoreEvent.round) this.#host.forwarder.applied(arg);
+    else if (kind === StoreEvent.outcome) this.#host.outbox.noteOutcome(arg, slot as CommandOutcome);
     else if (kind === StoreEvent.gap) {
       this.#host.outbox.fillGap();
       this.#host.wake();
@@ -626,6 +627,15 @@ export class Connections implements StoreSink {
     if (connection.waiting <= maxPushedBytes) return;
     this.limiter.cutOffSubscriber();
     this.#closeUnread(connection);
+  }
+
+  /** Writes replies before the end of their run. False: the client has to read some before it gets more. */
+  writeAhead(client: Client, bytes: string): boolean {
+    const connection = this.#byClient.get(client);
+    if (!connection || connection.ended) return true;
+    if (bytes !== '') connection.socket.write(Buffer.from(bytes, 'latin1'));
+    this.#limitUnread(connection);
+    return !connection.clogged || this.#stopping;
   }
 
   async #replyLater(connection: Connection, client: Client, coming: Promise<string>): Promise<void> {

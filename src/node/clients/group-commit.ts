@@ -1,15 +1,17 @@
 /**
  * Decides when clients' writes go on to the log.
  *
- * A *round* of replication costs a disk write on each node and two packets for each follower, whether it carries one
- * command or a hundred. Where disks and network are quick, many clients cause so many small rounds that these take most
- * of the processor. So under load one round is under way, and all that arrives meanwhile is the next one:
+ * A *cycle* of replication costs a disk write on each node and two packets for each follower, whether it carries one
+ * command or a hundred. Where disks and network are quick, many clients cause so many small cycles that these take most
+ * of the processor. So under load one cycle is under way, and all that arrives meanwhile is the next one:
  *
  * - the leader appends its own entry and the forwarded ones together, when its log is committed. The append then also
  *   tells the commit index;
  * - a follower seals its entry when its log is on disk, so that entry and acknowledgement share a packet.
  *
- * Nothing waits where that would only add latency: with few commands, with slow rounds, or with many bytes.
+ * Nothing waits where that would only add latency: with few commands, with slow cycles, or with many bytes.
+ *
+ * The executor's batches go the same way, until the leader makes a round of them (src/redis/executor/leader.ts).
  *
  * Invariants: forwarded entries keep their order, and are appended only in the term for which they were sent. Their
  * origins send them again in the next one (outbox.ts).
@@ -17,20 +19,20 @@
 
 import { getU32 } from '../../log/bytes.js';
 import type { Raft } from '../../raft/raft.js';
+import type { Proposal } from '../../raft/types.js';
 import { HEADER_BYTES } from '../../store/store.js';
 import type { Forward } from '../../transport/types.js';
 import type { Consensus } from '../consensus.js';
-import type { ClusterSpace } from '../health/free-space.js';
 import type { PartHost } from '../host.js';
 import type { Outbox } from './outbox.js';
 
 /** The node is under load for `loadedMs` after so many commands went on together. */
 const manyCommands = 4;
 const loadedMs = 10;
-/** Rounds are quick for `quickForMs` after one took less than this. */
+/** Cycles are quick for `quickForMs` after one took less than this. */
 const quickMs = 1.5;
 const quickForMs = 1_000;
-/** So many bytes are worth a round of their own. */
+/** So many bytes are worth a cycle of their own. */
 const manyBytes = 262_144;
 /** Where a record has the number of its commands (docs/formats.md, "Payload of a data entry"). */
 const COMMANDS_AT = HEADER_BYTES + 32;
@@ -38,10 +40,19 @@ const COMMANDS_AT = HEADER_BYTES + 32;
 interface GroupCommitHost extends PartHost {
   readonly outbox: Pick<Outbox, 'canSeal' | 'send'>;
   readonly consensus: Pick<Consensus, 'propose'>;
-  readonly freeSpace: Pick<ClusterSpace, 'accepts'>;
+  /** Whether the disks have space for an entry. A batch always passes: the leader judges each of its requests. */
+  accepts(record: Uint8Array): boolean;
+  readonly forwarder: { readonly canSeal: boolean; seal(): number };
+  readonly rounds: {
+    readonly canProceed: boolean;
+    expectBatch(): void;
+    wants(record: Uint8Array): boolean;
+    add(entry: Proposal): void;
+    proceed(): void;
+  };
 }
 
-/** Up to this index, the node has done its part of all rounds. */
+/** Up to this index, the node has done its part of all cycles. */
 const doneBy = (raft: Raft): number => (raft.role === 'leader' ? raft.commit : raft.lastPersisted);
 
 export class GroupCommit {
@@ -50,7 +61,7 @@ export class GroupCommit {
   #forwardedBytes = 0;
   #loadedUntil = Number.NEGATIVE_INFINITY;
   #quickUntil = Number.NEGATIVE_INFINITY;
-  /** The last index of the round whose time is being taken, and when it began; 0: none. */
+  /** The last index of the cycle whose time is being taken, and when it began; 0: none. */
   #timedIndex = 0;
   #timedSince = 0;
 
@@ -62,25 +73,30 @@ export class GroupCommit {
     return this.#forwarded.length > 0;
   }
 
-  /** Takes another member's entry for the next round. */
+  /** Takes another member's entry for the next cycle. */
   add(entry: Forward): void {
     this.#forwarded.push(entry);
     this.#forwardedBytes += entry.record.length;
   }
 
-  /** Whether `send` would begin a round now. */
+  /** Whether `send` would begin a cycle now. */
   canSend(now: number): boolean {
-    return (this.hasForwarded || this.#host.outbox.canSeal(now)) && !this.#waits(now);
+    const { outbox, forwarder, rounds } = this.#host;
+    return rounds.canProceed || ((this.hasForwarded || forwarder.canSeal || outbox.canSeal(now)) && !this.#waits(now));
   }
 
   /** Passes on all writes that need not wait. */
   send(now: number): void {
-    const { store, outbox, raft } = this.#host;
+    const { store, outbox, raft, forwarder, rounds } = this.#host;
     if (!this.#waits(now)) {
-      const commands = this.#proposeForwarded() + store.openCommands;
+      // Batches first: behind a plain entry of its origin, a batch would have to wait for the next round.
+      const tasks = forwarder.seal();
+      if (tasks > 0 || this.#forwarded.some(({ record }) => rounds.wants(record))) rounds.expectBatch();
+      const commands = tasks + this.#proposeForwarded() + store.openCommands;
       outbox.send(now);
       if (commands - store.openCommands >= manyCommands) this.#loadedUntil = now + loadedMs;
     }
+    rounds.proceed();
     if (raft) this.#takeTime(raft, now);
   }
 
@@ -93,11 +109,13 @@ export class GroupCommit {
   /** Returns the number of commands. */
   #proposeForwarded(): number {
     if (!this.hasForwarded) return 0;
-    const { raft, freeSpace, consensus } = this.#host;
+    const { raft, rounds, consensus } = this.#host;
     let commands = 0;
     for (const entry of this.#forwarded) {
-      if (entry.term === raft?.term && freeSpace.accepts(entry.record)) consensus.propose(entry);
       commands += getU32(entry.record, COMMANDS_AT);
+      if (entry.term !== raft?.term || !this.#host.accepts(entry.record)) continue;
+      if (rounds.wants(entry.record)) rounds.add(entry);
+      else consensus.propose(entry);
     }
     this.#forwarded = [];
     this.#forwardedBytes = 0;

@@ -7,6 +7,9 @@
  * likes, in order from the first, and each takes effect once. It does so whenever the leader, the term or the link to
  * the leader changes, and when an entry became a no-op because one before it was missing.
  *
+ * A batch of the executor, or an entry that the node has encoded itself, takes its number from the same sequence, and
+ * waits here in the same way. Its `Owner` answers for it, where the store answers the commands of an entry.
+ *
  * ## Time-outs
  *
  * The store answers all commands of an entry at once. So when the oldest command of an entry times out, the whole entry
@@ -22,7 +25,7 @@
  * not fill in that header again: it proposes a copy. An entry that is given up keeps its number, without commands;
  * otherwise all later ones would stay no-ops.
  */
-import { type GiveUp, HEADER_BYTES, type SealedEntry, type Store } from '../../store/store.js';
+import { type CommandOutcome, type GiveUp, HEADER_BYTES, type SealedEntry, type Store } from '../../store/store.js';
 import type { Meters } from '../metrics/meters.js';
 
 /** So many entries may be undecided, whatever their size. */
@@ -35,7 +38,15 @@ const maxSmallInFlight = 128;
 /** After this time without progress the node sends all undecided entries again; then after twice as long, and so on. */
 const firstNudgeMs = 1_000;
 
+export interface Owner {
+  /** The number is decided, even if it was given up. `outcome`: that of an entry's command, if it has taken place. */
+  decided(outcome: CommandOutcome | undefined): void;
+  givenUp(why: GiveUp, mayHaveLeft: boolean): void;
+}
+
 interface Undecided {
+  readonly owner: Owner | undefined;
+  outcome: CommandOutcome | undefined;
   sequence: number;
   record: Uint8Array;
   payloadCrc: number;
@@ -61,6 +72,8 @@ export class Outbox {
   readonly #undecided: Undecided[] = [];
   /** Position of the first undecided entry that was not yet sent to the present leader. */
   #unsent = 0;
+  /** How many undecided entries have an owner, which bounds their number itself. */
+  #owned = 0;
   #nudgeAt: number | undefined;
   #nudgeMs = firstNudgeMs;
   /** The first undecided entry for which a gap was answered since all were last sent again for another reason. */
@@ -88,7 +101,7 @@ export class Outbox {
   canSeal(now: number): boolean {
     const { openCommands, openSince, openBytes } = this.#store;
     if (openCommands === 0) return false;
-    if (this.#undecided.length < maxInFlight) return true;
+    if (this.#undecided.length - this.#owned < maxInFlight) return true;
     if (this.#undecided.length >= maxSmallInFlight) return false;
     if (now - openSince < patienceMs) return false;
     return this.#undecided.reduce((bytes, { record }) => bytes + record.length, openBytes) < smallBytes;
@@ -100,18 +113,25 @@ export class Outbox {
       const since = this.#store.openSince;
       const entry = this.#store.seal();
       if (!entry) break;
-      const { sequence, record, payloadCrc } = entry;
-      this.#undecided.push({
-        sequence,
-        record,
-        payloadCrc,
-        since,
-        mayHaveLeft: false,
-        headerUsed: false,
-        givenUp: false,
-      });
+      this.add(entry, since);
     }
     this.#sendUnsent();
+  }
+
+  /** Takes the entry with the next number, which the next `send` sends. `since`: when its first command arrived. */
+  add({ sequence, record, payloadCrc }: SealedEntry, since: number, owner?: Owner): void {
+    if (owner) this.#owned++;
+    this.#undecided.push({
+      owner,
+      outcome: undefined,
+      sequence,
+      record,
+      payloadCrc,
+      since,
+      mayHaveLeft: false,
+      headerUsed: false,
+      givenUp: false,
+    });
   }
 
   #sendUnsent(): void {
@@ -165,6 +185,12 @@ export class Outbox {
     }
   }
 
+  /** The command of an entry with an owner has this outcome. `decided` follows. */
+  noteOutcome(sequence: number, outcome: CommandOutcome): void {
+    const entry = this.#undecided.find((one) => one.sequence === sequence);
+    if (entry) entry.outcome = outcome;
+  }
+
   /** Own entry `sequence` was applied. */
   decided(sequence: number): void {
     const first = this.#undecided.shift();
@@ -172,6 +198,8 @@ export class Outbox {
       throw new Error(`own entries are decided in order: ${sequence} came before ${first?.sequence}`);
     if (!first.givenUp) this.#meters.committed(first.since);
     if (this.#unsent > 0) this.#unsent--;
+    if (first.owner) this.#owned--;
+    first.owner?.decided(first.outcome);
     this.#hasMoved = true;
     this.#nudgeAt = undefined;
     this.#nudgeMs = firstNudgeMs;
@@ -185,9 +213,9 @@ export class Outbox {
    * `deadline`. In an overload the queue for an entry is as long as this wait allows. If commands could wait there for
    * the whole time-out, each entry would contain one whose time is nearly over. The node would give up the whole entry,
    * although it is committed a moment later. If entries were decided meanwhile, these commands wait because there are
-   * too many of them, and their clients learn that.
+   * too many of them, and their clients learn that. Returns the reason that such commands get.
    */
-  giveUp(deadline: number, placeBy: number, hasLeader: boolean): void {
+  giveUp(deadline: number, placeBy: number, hasLeader: boolean): GiveUp {
     this.#undecided.forEach((entry, position) => {
       if (entry.givenUp || entry.since > deadline) return;
       this.#giveUp(entry, hasLeader ? 'timeout' : 'no-leader');
@@ -201,6 +229,7 @@ export class Outbox {
     const why = !hasLeader ? 'no-leader' : this.#movedAt > deadline ? 'overloaded' : 'timeout';
     if (this.#store.openCommands > 0 && this.#store.openSince <= deadline) this.#store.giveUpOpen(why);
     this.#store.refuseHeld(placeBy, why);
+    return why;
   }
 
   /** The node stops, and answers all commands now. */
@@ -220,10 +249,11 @@ export class Outbox {
     entry.payloadCrc = payloadCrc;
     entry.headerUsed = false;
     entry.givenUp = true;
+    entry.owner?.givenUp(why, entry.mayHaveLeft);
   }
 }
 
-function withFreshHeader(record: Uint8Array): Uint8Array {
+export function withFreshHeader(record: Uint8Array): Uint8Array {
   const copy = new Uint8Array(record.length);
   copy.set(record.subarray(HEADER_BYTES), HEADER_BYTES);
   return copy;

@@ -6,6 +6,8 @@
  * applied that index. At most one request for an index is open for a batch, and any answer with the batch's number came
  * after it was sealed.
  *
+ * A batch holds the reads that the store has gathered, and those of the node itself (`Reader`).
+ *
  * Some reads show log time (TTL, PTTL, BEGIN). A batch with such reads also waits until the applied state is recent
  * enough, by the leader's log time that came with the index (passing-time.ts). A leader with an older program does not
  * send its time. Then the batch waits for any entry after the index, which that leader appends on request; one request
@@ -17,7 +19,7 @@
  */
 
 import type { NodeId } from '../../raft/types.js';
-import type { Store } from '../../store/store.js';
+import type { GiveUp, Store } from '../../store/store.js';
 import type { Consensus } from '../consensus.js';
 import type { PartHost } from '../host.js';
 import type { PassingTime } from '../time/passing-time.js';
@@ -32,9 +34,20 @@ export interface ReadBarrierHost extends PartHost {
   readonly connections: { flush(): void; hasSpace(now: number): boolean };
 }
 
+/** A read that the node evaluates itself. Once it has passed, it may use any state that is published later. */
+export interface Reader {
+  /** When it arrived, ms of the monotonic clock. */
+  readonly since: number;
+  readonly showsTime: boolean;
+  passed(): void;
+  failed(why: GiveUp): void;
+}
+
 interface Batch {
   readonly id: number;
   readonly since: number;
+  readonly hasStoreReads: boolean;
+  readonly readers: readonly Reader[];
   /** The batch shows log time, and the applied state may be too old for that. */
   wantsTime: boolean;
   asked: number;
@@ -53,6 +66,7 @@ export class ReadBarrier {
   readonly #host: ReadBarrierHost;
   #lastId = 0;
   #inFlight: Batch | undefined;
+  readonly #gathered: Reader[] = [];
   /** Until then the log time counts as recent, although the leader does not send its own. */
   #recentUntil = Number.NEGATIVE_INFINITY;
   /** While this entry is the last applied one, reads show its log time, although it is old. */
@@ -64,11 +78,11 @@ export class ReadBarrier {
   }
 
   get idle(): boolean {
-    return this.#inFlight === undefined && this.#store.gathered === 0;
+    return this.#inFlight === undefined && !this.canStart;
   }
 
   get canStart(): boolean {
-    return this.#inFlight === undefined && this.#store.gathered > 0;
+    return this.#inFlight === undefined && this.#store.gathered + this.#gathered.length > 0;
   }
 
   /** Since when reads have waited for an index that this node has not applied. */
@@ -83,9 +97,20 @@ export class ReadBarrier {
 
   /** Refuses reads whose index this node cannot apply until its disk has free space. */
   refuseBehind(): void {
-    if (!this.#isBehind) return;
-    this.#store.failReads('disk-full');
+    if (this.#isBehind) this.#fail('disk-full');
+  }
+
+  #fail(why: GiveUp): void {
+    const readers = this.#inFlight?.readers ?? [];
+    this.#store.failReads(why);
     this.#inFlight = undefined;
+    for (const reader of readers) reader.failed(why);
+  }
+
+  /** Adds a read to the next batch. */
+  add(reader: Reader): void {
+    this.#gathered.push(reader);
+    this.#host.wake();
   }
 
   /** A number for a request for a read index that no other request has. */
@@ -95,12 +120,17 @@ export class ReadBarrier {
 
   /** Seals the waiting reads as a batch, and asks for its index, if no batch is in flight. */
   start(now: number): void {
-    const since = this.#store.gatheredSince;
-    if (!this.canStart || !this.#store.sealReads()) return;
+    if (!this.canStart) return;
+    const { gatheredSince } = this.#store;
+    const hasStoreReads = this.#store.sealReads();
+    const readers = this.#gathered.splice(0);
+    if (!hasStoreReads && readers.length === 0) return;
     this.#inFlight = {
       id: this.newId(),
-      since,
-      wantsTime: this.#store.readsShowTime,
+      since: Math.min(hasStoreReads ? gatheredSince : now, readers[0]?.since ?? now),
+      hasStoreReads,
+      readers,
+      wantsTime: (hasStoreReads && this.#store.readsShowTime) || readers.some(({ showsTime }) => showsTime),
       asked: now,
       open: true,
       index: undefined,
@@ -167,9 +197,10 @@ export class ReadBarrier {
   evaluate(now: number): boolean {
     const batch = this.#inFlight;
     if (batch !== undefined && this.#isDue(batch, now)) {
-      if (!this.#store.evalReads()) return true;
+      if (batch.hasStoreReads && !this.#store.evalReads()) return true;
       this.#host.meters.read(batch.since);
       this.#inFlight = undefined;
+      for (const reader of batch.readers) reader.passed();
     }
     const { connections } = this.#host;
     // What is answered already, writes above all, does not wait for the next slice of listings and long replies.
@@ -210,14 +241,13 @@ export class ReadBarrier {
       return;
     }
     this.#host.consensus.raft?.cancelRead(batch.id);
-    this.#store.failReads(hasLeader ? 'timeout' : 'no-leader');
-    this.#inFlight = undefined;
+    this.#fail(hasLeader ? 'timeout' : 'no-leader');
   }
 
   /** The node stops, and fails all reads. */
   stop(): void {
-    this.#store.failReads('stopping');
-    this.#inFlight = undefined;
+    this.#fail('stopping');
     if (this.#store.sealReads()) this.#store.failReads('stopping');
+    for (const reader of this.#gathered.splice(0)) reader.failed('stopping');
   }
 }

@@ -86,6 +86,11 @@ export class ClusterSpace {
     return record.length <= entryBytes || (record.length <= deletionBytes && onlyDeletes(record));
   }
 
+  /** How large an entry a majority has space for. */
+  get accepted(): SpaceFor {
+    return this.#accepted;
+  }
+
   /** What this node refuses: `all` writes, or `data`, which means all except deletions. */
   get refuses(): 'all' | 'data' | undefined {
     if (this.cutOff) return 'all';

@@ -57,7 +57,7 @@ interface AdminHost extends HandoverHost {
   readonly changes: Pick<Changes, 'pendingJoins' | 'add'>;
   readonly versions: Pick<Versions, 'active' | 'mayReach' | 'known'>;
   readonly users: Pick<Users, 'refresh' | 'list'>;
-  readonly procedures: { readonly scripts: { readonly kept: KeptScripts } };
+  readonly scripts: { readonly kept: KeptScripts };
   reportOf(id: NodeId): Promise<string>;
 }
 
@@ -177,7 +177,7 @@ function answerTo(host: AdminHost, request: Change): object {
   return { done: true, kind: kindNames[member && takesPart(member) ? member.kind : Kind.invited] };
 }
 
-function goalOf({ id: own, env, store, users, procedures }: AdminHost, raft: Raft, request: Change): Goal {
+function goalOf({ id: own, env, store, users, scripts }: AdminHost, raft: Raft, request: Change): Goal {
   if (request.request === 'limit') return limitGoal(() => store.stats().limitBytes, request.bytes);
   if (request.request === 'user') {
     const listNow = () => {
@@ -188,7 +188,7 @@ function goalOf({ id: own, env, store, users, procedures }: AdminHost, raft: Raf
   }
   if (request.request === 'script') {
     const source = request.source && Buffer.from(request.source, 'base64').toString('latin1');
-    return scriptGoal(() => procedures.scripts.kept, source);
+    return scriptGoal(() => scripts.kept, source);
   }
   const { id } = request;
   if (request.request === 'remove') return removeGoal(raft, own, id);

@@ -10,10 +10,8 @@
 import type { Encryption, Socket } from '../../env/env.js';
 import { CLIENT_PREFIX, NODE_PREFIX, OWN_PREFIX } from '../../protocol/certificate-names.js';
 import { ClusterFormatError, type ClusterRequest, type Login, parseRequest } from '../../protocol/cluster.js';
-import { LOCAL_USER } from '../../protocol/local-admin.js';
 import { categories } from '../../protocol/needs.js';
 import type { Permissions } from '../../protocol/permissions.js';
-import { localRemote } from '../clients/client.js';
 import type { AdministrationHost } from './administer.js';
 import { askLeader } from './administer.js';
 import type { Logins } from './logins.js';
@@ -30,8 +28,7 @@ interface GateHost extends AdministrationHost {
 export const hostOf = (remote: string): string => remote.replace(/:\d+$/, '');
 
 /** A certificate of `distributed cert client` names a user. One that the cluster does not know counts for nothing. */
-export function identityOf({ remote, encryption }: Pick<Socket, 'remote' | 'encryption'>, users: Users): Identity {
-  if (remote === localRemote) return { user: LOCAL_USER, isProved: true };
+export function identityOf({ encryption }: Pick<Socket, 'encryption'>, users: Users): Identity {
   const uri = encryption?.certificate?.uris.find((found) => found.startsWith(CLIENT_PREFIX));
   const name = uri && decoded(uri.slice(CLIENT_PREFIX.length));
   return name && users.find(name) ? { user: name, isProved: true } : stranger;

@@ -6,7 +6,7 @@
 import { addCost } from '../../lua/deferred-cost.js';
 import type { Keyspace } from '../executor/keyspace.js';
 import { globOf, type Meter } from '../listing/glob.js';
-import { flushProblem, maxFoundBytes, scanOf, scopeOf, visible } from '../listing/listing.js';
+import { endOf, flushProblem, maxFoundBytes, scanOf, scopeOf, visible } from '../listing/listing.js';
 import { Failure, ok, type Reply } from '../reply.js';
 import { databaseProblem, type Family } from './arguments.js';
 
@@ -14,13 +14,6 @@ const meter: Meter = { spend: (work) => addCost(work / 4) };
 export const foundTooMuch = new Failure(`ERR reply of more than ${maxFoundBytes} bytes; use SCAN`);
 /** A page of SCAN ends when its keys have more bytes. */
 const maxPageBytes = 4 * 1024 ** 2;
-
-/** The first key after those with a prefix; empty: there is none. */
-function endOf(prefix: string): string {
-  let last = prefix.length - 1;
-  while (prefix[last] === '\xff') last--;
-  return last < 0 ? '' : prefix.slice(0, last) + String.fromCharCode(prefix.charCodeAt(last) + 1);
-}
 
 /** The keys with a prefix that the client may read, from `from` on, sorted. */
 function* visibleKeys(keyspace: Keyspace, prefix: string, from = '', expected?: number): Generator<string> {

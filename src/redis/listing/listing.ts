@@ -1,20 +1,16 @@
 /**
- * KEYS, SCAN and RANDOMKEY, on the node's own listing of keys.
+ * KEYS, SCAN, DBSIZE and RANDOMKEY outside scripts and EXEC. They read the store behind the read barrier, a page at a
+ * time, so that the node serves others meanwhile.
  *
  * Invariant: only keys that the client may read are ever listed, not filtered out afterwards. So no other key affects a
  * reply, be it through a cursor, the size of a page or a limit.
  */
 import { Access } from '../../protocol/needs.js';
 import type { Permissions } from '../../protocol/permissions.js';
+import type { RedisHost } from '../host.js';
 import { Failure, type Reply } from '../reply.js';
-import type { Atomic, AtomicTools } from '../scripts/atomic.js';
-import type { Scripts } from '../scripts/scripts.js';
-import type { ScriptThreads } from '../scripts/threads.js';
-import type { ViewTools } from '../scripts/view.js';
 import { integerIn } from '../subcommands.js';
-import type { ClusterCursors } from './cursors.js';
 import { type Glob, globOf, type Meter } from './glob.js';
-import type { Matcher } from './matcher.js';
 
 /** Keys are bytes as Latin-1 text. */
 export interface Page {
@@ -22,22 +18,30 @@ export interface Page {
   readonly isLast: boolean;
 }
 
-export interface Tools extends AtomicTools {
-  /** As `ask`, but for the bytes of the replies, errors among them. */
-  exchange(...commands: readonly (readonly string[])[]): Promise<readonly string[]>;
-  /** The next keys with a prefix, sorted, after this one; undefined: from the first one on. */
-  keys(prefix: string, after: string | undefined, limit: number): Promise<Page>;
-  /** Any key; undefined when it found none, though there may be some. */
-  randomKey(): string | undefined;
-  readonly atomic: Atomic;
-  /** undefined: this runs for another member, which has threads of its own. */
-  readonly threads: ScriptThreads | undefined;
-  /** What the client may do for which this runs. */
-  readonly permissions: Permissions | 'all' | 'none';
-  readonly scripts: Scripts;
-  readonly cursors: ClusterCursors;
-  readonly matcher: Matcher;
+type Allowed = Permissions | 'all' | 'none';
+
+interface Tools {
+  readonly node: RedisHost;
+  /** Those of the client. */
+  readonly permissions: Allowed;
 }
+
+/** Rejects with a Failure if the node cannot read. */
+type Listing = (words: readonly string[], node: RedisHost, permissions: Allowed) => Promise<Reply>;
+
+function listing(list: (words: readonly string[], tools: Tools) => Promise<Reply>): Listing {
+  return async (words, node, permissions) => {
+    await node.reading.behindBarrier(() => {}, false);
+    return list(words, { node, permissions });
+  };
+}
+
+export const listings: Readonly<Record<string, Listing>> = {
+  keys: listing(keys),
+  scan: listing(scan),
+  dbsize: listing(dbsize),
+  randomkey: listing(randomKey),
+};
 
 const syntaxError = new Failure('ERR syntax error');
 /** Bytes of keys that KEYS, or a script, lists at most: the node holds them all at once. */
@@ -48,11 +52,39 @@ const pageKeys = 1_000;
 /** A page of SCAN that has more bytes of keys does not go on into the client's next prefix. */
 const maxPageBytes = 1024 ** 2;
 
+/** A page ends at this many bytes of keys. So many keys are read at once, which long ones make a few MiB. */
+const enoughBytes = 4 * 1024 ** 2;
+const keysAtOnce = 100;
+
+/** The first key after those with a prefix; empty: there is none. */
+export function endOf(prefix: string): string {
+  let last = prefix.length - 1;
+  while (prefix[last] === '\xff') last--;
+  return last < 0 ? '' : prefix.slice(0, last) + String.fromCharCode(prefix.charCodeAt(last) + 1);
+}
+
+/** The next keys with a prefix, sorted, after this one; undefined: from the first one on. */
+function nextKeys({ store, reading }: RedisHost, prefix: string, after: string | undefined, limit: number) {
+  return reading.again((): Page => {
+    const keys: string[] = [];
+    for (let bytes = 0; keys.length < limit && bytes < enoughBytes; ) {
+      const last = keys.at(-1) ?? after;
+      const wanted = Math.min(keysAtOnce, limit - keys.length);
+      const from = last === undefined || last < prefix ? prefix : `${last}\0`;
+      const some = store.keys(from, endOf(prefix), wanted, store.logTime);
+      for (const key of some) bytes += key.length;
+      keys.push(...some);
+      if (some.length < wanted) return { keys, isLast: true };
+    }
+    return { keys, isLast: false };
+  });
+}
+
 /** All keys with a prefix, page by page. */
-async function* allKeys({ keys }: Tools, prefix: string): AsyncGenerator<readonly string[]> {
+async function* allKeys({ node }: Tools, prefix: string): AsyncGenerator<readonly string[]> {
   let after: string | undefined;
   for (;;) {
-    const page = await keys(prefix, after, pageKeys);
+    const page = await nextKeys(node, prefix, after, pageKeys);
     yield page.keys;
     if (page.isLast) return;
     after = page.keys.at(-1);
@@ -77,7 +109,7 @@ function scopeFor(readable: readonly string[]): Scope {
 const fixedScopes = { all: scopeFor(['']), none: scopeFor([]) };
 const scopes = new WeakMap<Permissions, Scope>();
 
-export function scopeOf(permissions: Tools['permissions']): Scope {
+export function scopeOf(permissions: Allowed): Scope {
   if (typeof permissions === 'string') return fixedScopes[permissions];
   if (!scopes.has(permissions)) {
     const rules = permissions.rules.filter(({ access }) => (access & Access.read) !== 0);
@@ -96,13 +128,13 @@ async function* visibleKeys(tools: Tools, prefix: string): AsyncGenerator<readon
   for (const part of visible(scopeOf(tools.permissions), prefix)) yield* allKeys(tools, part);
 }
 
-export async function keys([, pattern]: readonly string[], tools: Tools): Promise<Reply> {
-  const glob = globOf(pattern!, tools.matcher);
+async function keys([, pattern]: readonly string[], tools: Tools): Promise<Reply> {
+  const glob = globOf(pattern!, tools.node.matcher);
   if (glob instanceof Failure) return glob;
   const found: string[] = [];
   let bytes = 0;
   for await (const page of visibleKeys(tools, glob.prefix)) {
-    for (const key of await tools.matcher.names(glob, page)) {
+    for (const key of await tools.node.matcher.names(glob, page)) {
       bytes += key.length;
       found.push(key);
     }
@@ -112,20 +144,19 @@ export async function keys([, pattern]: readonly string[], tools: Tools): Promis
 }
 
 /** DBSIZE of a client that may not read all keys. The kernel answers the others. */
-export async function dbsize(_: readonly string[], tools: Tools): Promise<Reply> {
+async function dbsize(_: readonly string[], tools: Tools): Promise<Reply> {
   let count = 0;
   for await (const page of visibleKeys(tools, '')) count += page.length;
   return count;
 }
 
 /** Any key. A client that may not read all keys gets one of the first thousand that it may read. */
-export async function randomKey(_: readonly string[], tools: Tools): Promise<Reply> {
-  // No key that was deleted before this command: a read waits until the node knows all earlier writes.
-  await tools.ask(['DBSIZE']);
-  const key = tools.permissions === 'all' ? tools.randomKey() : undefined;
+async function randomKey(_: readonly string[], tools: Tools): Promise<Reply> {
+  const { store, reading, env } = tools.node;
+  const key = tools.permissions === 'all' ? await reading.again(() => store.randomKey(env.random.float())) : undefined;
   if (key !== undefined) return key;
   for await (const page of visibleKeys(tools, ''))
-    if (page.length > 0) return page[Math.floor(tools.random.float() * page.length)]!;
+    if (page.length > 0) return page[Math.floor(env.random.float() * page.length)]!;
   return null;
 }
 
@@ -164,11 +195,6 @@ export function scanOf([, cursor, ...words]: readonly string[], meter: Meter): S
   return { cursor: digits[1], count: options.count, glob, wantsStrings: options.type === 'string' };
 }
 
-/** The cursor for the keys after a page. */
-export function cursorAfter({ keys, isLast }: Page, scope: Scope, { cursors, random }: ViewTools): string {
-  return isLast ? '0' : cursors.add(scope.name, keys.at(-1)!, random);
-}
-
 /** Up to `count` keys that have one of these prefixes and follow `after`. */
 async function pageOf(tools: Tools, parts: readonly string[], after: string | undefined, count: number): Promise<Page> {
   let keys: readonly string[] = [];
@@ -176,7 +202,7 @@ async function pageOf(tools: Tools, parts: readonly string[], after: string | un
   for (const part of parts) {
     if (after !== undefined && part < after && !after.startsWith(part)) continue;
     if (bytes > maxPageBytes) return { keys, isLast: false };
-    const page = await tools.keys(part, after, count - keys.length);
+    const page = await nextKeys(tools.node, part, after, count - keys.length);
     keys = keys.concat(page.keys);
     if (!page.isLast) return { keys, isLast: false };
     for (const key of page.keys) bytes += key.length;
@@ -184,15 +210,16 @@ async function pageOf(tools: Tools, parts: readonly string[], after: string | un
   return { keys, isLast: true };
 }
 
-export async function scan(words: readonly string[], tools: Tools): Promise<Reply> {
-  const what = scanOf(words, tools.matcher);
+async function scan(words: readonly string[], tools: Tools): Promise<Reply> {
+  const what = scanOf(words, tools.node.matcher);
   if (what instanceof Failure) return what;
   const { cursor, count, glob, wantsStrings } = what;
   const scope = scopeOf(tools.permissions);
-  const after = cursor === undefined ? undefined : await tools.cursors.find(scope.name, cursor);
+  const after = cursor === undefined ? undefined : await tools.node.cursors.find(scope.name, cursor);
   const page = await pageOf(tools, visible(scope, glob.prefix), after, count);
-  const found = wantsStrings ? await tools.matcher.names(glob, page.keys) : [];
-  return [cursorAfter(page, scope, tools), found];
+  const found = wantsStrings ? await tools.node.matcher.names(glob, page.keys) : [];
+  const { cursors, env } = tools.node;
+  return [page.isLast ? '0' : cursors.add(scope.name, page.keys.at(-1)!, env.random), found];
 }
 
 export function flushProblem([, mode, more]: readonly string[]): Failure | undefined {

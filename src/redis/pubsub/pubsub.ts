@@ -15,10 +15,10 @@ import type { Users } from '../../node/users/users.js';
 import { mayHear } from '../../protocol/permissions.js';
 import type { RespValue } from '../../protocol/resp-client.js';
 import { SWITCH_MASTER, sentinelChannels } from '../../protocol/sentinel.js';
+import type { Message } from '../executor/keyspace.js';
 import type { Matcher } from '../listing/matcher.js';
 import { type Count, Patterns } from '../listing/matcher.js';
 import { encode, Push, type Reply, Several } from '../reply.js';
-import type { Message } from '../scripts/atomic.js';
 import { tooManyLong } from './long-names.js';
 import { maxBacklogBytes, Relay } from './relay.js';
 import { Window } from './window.js';
@@ -38,7 +38,7 @@ export interface PubSubHost extends PeersHost {
   readonly peers: Peers;
   readonly connections: Pick<Connections, 'push' | 'disconnect'>;
   readonly users: Pick<Users, 'permissionsOf'>;
-  readonly procedures: { readonly matcher: Matcher };
+  readonly matcher: Matcher;
 }
 
 /**
@@ -62,7 +62,7 @@ export class PubSub {
 
   constructor(host: PubSubHost) {
     this.#host = host;
-    this.#patterns = new Patterns(host.procedures.matcher);
+    this.#patterns = new Patterns(host.matcher);
     for (const name of ['publish', 'audience', 'names', 'counts']) host.peers.on(name, (words) => this.#asked(words));
     this.relay = new Relay(host, host.peers, {
       deliver: (message) => this.#deliver(message),

@@ -19,8 +19,8 @@ import { leaseClock } from '../../node/time/lease-clock.js';
 import type { RespValue } from '../../protocol/resp-client.js';
 import type { NodeId } from '../../raft/types.js';
 import { MAX_QUESTION_BYTES } from '../../transport/types.js';
+import type { Message } from '../executor/keyspace.js';
 import type { Count } from '../listing/matcher.js';
-import type { Message } from '../scripts/atomic.js';
 
 /** Programs that know this data version know the question `messages`. */
 const firstVersion = 6;

@@ -4,7 +4,7 @@ import type { RedisCommand } from '../../protocol/redis-row.js';
 import { globOf } from '../listing/glob.js';
 import { pubsubSubcommands } from '../pubsub/commands.js';
 import { Elements, Failure, type Reply } from '../reply.js';
-import { scriptSubcommands } from '../scripts/scripts.js';
+import { scriptSubcommands } from '../scripts/script-command.js';
 import {
   commandNamed,
   fitsArity,

@@ -70,7 +70,7 @@ function settings({ node }: Request): Readonly<Record<string, string>> {
 
 /** A setting that is asked for by its name is shown with the name that was given. */
 async function configGet(request: Request): Promise<Reply> {
-  const { matcher } = request.node.procedures;
+  const { matcher } = request.node;
   const found = new Map<string, string>();
   const all = Object.entries(settings(request));
   let refused: Failure | undefined;

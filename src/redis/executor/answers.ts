@@ -1,0 +1,63 @@
+/** What scripts can ask about the node, subscribers and cursors. The node that was asked looks it up between two runs. */
+
+import { newClient } from '../../node/clients/client.js';
+import { stranger } from '../../node/users/users.js';
+import type { RedisHost } from '../host.js';
+import { pubsubCommands } from '../pubsub/commands.js';
+import { Failure, type Reply, sizeOf } from '../reply.js';
+import { clusterCommands } from '../server/discovery.js';
+import { command } from '../server/help.js';
+import { info } from '../server/info.js';
+import { type Handler, subcommand } from '../subcommands.js';
+import type { Answers } from './keyspace.js';
+
+/** A message leaves after the commit. Here it is only counted how many clients would get it. */
+const handlers: Readonly<Record<string, Handler>> = {
+  publish: ({ node, words }) => node.pubsub.audience('channel', words[1]!),
+  spublish: ({ node, words }) => node.pubsub.audience('shard', words[1]!),
+  pubsub: pubsubCommands.pubsub!,
+  cluster: (request) => subcommand(clusterCommands, request),
+  command,
+  scan: async ({ node, words }) => (await node.cursors.find(words[1]!, words[2]!)) ?? 0,
+  info,
+};
+
+/** The node's own thread makes all answers, and copies them for each run. */
+const maxBytes = 2 * 1024 ** 2;
+/** A question may cost a run, so this also ends a script that asks something new each time. */
+const maxQuestions = 2_000;
+const tooMany = new Failure(
+  `ERR a script may use ${maxBytes} bytes of questions to the node and their answers, and ${maxQuestions} questions; nothing was done`,
+);
+/** Bytes of questions that are asked together. The node serves others between such parts. */
+const askedTogether = 1_000;
+
+/** Lets the node's loop, and other clients, run. */
+export const pause = ({ env }: RedisHost): Promise<void> => new Promise((resolve) => env.timers.defer(resolve));
+
+/** The earlier answers, and those to these questions. The script has checked the permissions of its client. */
+export async function lookUp(node: RedisHost, questions: readonly string[], earlier?: Answers): Promise<Answers> {
+  const answers = new Map(earlier);
+  if (answers.size + questions.length > maxQuestions) throw tooMany;
+  const client = newClient(0, '', 0, 'resp', stranger);
+  let bytes = sizeOf([...answers]);
+  const answer = async (question: string): Promise<void> => {
+    const words = JSON.parse(question) as string[];
+    const reply: Reply = await handlers[words[0]!.toLowerCase()]!({ node, words, client });
+    bytes += sizeOf([question, reply]);
+    if (bytes > maxBytes) throw tooMany;
+    answers.set(question, reply);
+  };
+  const open: Promise<void>[] = [];
+  let openBytes = 0;
+  for (const question of questions) {
+    if (openBytes >= askedTogether) {
+      await Promise.all([...open.splice(0), pause(node)]);
+      openBytes = 0;
+    }
+    open.push(answer(question));
+    openBytes += question.length;
+  }
+  await Promise.all(open);
+  return answers;
+}

@@ -1,0 +1,387 @@
+/**
+ * A batch: the requests that a node sends to the leader under one number of its sequence; and the results with which a
+ * round answers it. A batch travels like a data entry, but never enters the log.
+ *
+ *     batch      0  24 B  origin           32  u32  number of tasks
+ *               24  u64   sequence         36  u32  1, where a data entry has 0       40  runs
+ *     run       encoding, isProved, user, tasks, 0
+ *     task      kind; session, or 0; with a session: sequence, lowest, ordered
+ *               a call: its part, or for an EXEC its parts and checks; answers
+ *               a commit: checks, wipes, effects, line
+ *     part      0 and the list of words; or for a script its flags, its source or digest, keys, arguments
+ *     results   a text for each batch of the round. In it, for each run: replies, messages, stop, questions
+ *
+ * A number has 7 bits in each byte, the lowest first; bit 7 says that more follow. A text or a list begins with its
+ * length. A batch holds each source once: later scripts give its position among the sources, from 1.
+ *
+ * Both sides work on one Latin-1 string, so a word costs a slice and no call into the runtime.
+ */
+
+import { isNumber } from '../../store/session-record.js';
+import { type Batch, HEADER_BYTES, MAX_RECORD_BYTES, type Sequenced } from '../../store/store.js';
+import type { Encoding } from '../line-reply.js';
+import type { Reply } from '../reply.js';
+import { type Packed, pack, unpack } from '../scripts/packed.js';
+import type { Script } from '../scripts/run.js';
+import type { Message } from './keyspace.js';
+import {
+  type Call,
+  type Check,
+  type Commit,
+  type KeptScript,
+  type Progress,
+  type Run,
+  stops,
+  type Task,
+} from './request.js';
+import type { Part } from './run-request.js';
+
+const SEQUENCE_AT = HEADER_BYTES + 24;
+const TASKS_AT = HEADER_BYTES + 32;
+const MARK_AT = HEADER_BYTES + 36;
+const RUNS_AT = HEADER_BYTES + 40;
+
+const Kind = { end: 0, single: 1, exec: 2, commit: 3 } as const;
+const ScriptFlag = { script: 1, readOnly: 2, digest: 4 } as const;
+const Value = { text: 0, nil: 1, number: 2, bigint: 3, list: 4, object: 5 } as const;
+
+const encodings: readonly (Encoding | undefined)[] = [
+  undefined,
+  { speech: 'resp', version: 2, isRaw: false },
+  { speech: 'resp', version: 3, isRaw: false },
+  { speech: 'line', version: 2, isRaw: false },
+  { speech: 'line', version: 2, isRaw: true },
+];
+
+function codeOf(encoding: Encoding | undefined): number {
+  if (encoding === undefined) return 0;
+  return encoding.speech === 'resp' ? encoding.version - 1 : 3 + Number(encoding.isRaw);
+}
+
+const bufferOf = (bytes: Uint8Array): Buffer => Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+
+export const isBatch = (record: Uint8Array): boolean => record.length >= RUNS_AT && record[MARK_AT] === 1;
+
+/** The origin of a batch or a data entry, as a key for maps. */
+export const originOf = (record: Uint8Array): string => bufferOf(record).toString('latin1', HEADER_BYTES, SEQUENCE_AT);
+
+export function headOf(record: Uint8Array): Batch {
+  const sequence = Number(bufferOf(record).readBigUInt64LE(SEQUENCE_AT));
+  return { origin: record.subarray(HEADER_BYTES, SEQUENCE_AT), sequence };
+}
+
+class Writer {
+  content = '';
+
+  number(value: number): void {
+    let rest = value;
+    for (; rest >= 128; rest = Math.floor(rest / 128)) this.content += String.fromCharCode(128 + (rest % 128));
+    this.content += String.fromCharCode(rest);
+  }
+
+  text(text: string): void {
+    this.number(text.length);
+    this.content += text;
+  }
+
+  texts(texts: readonly string[]): void {
+    this.number(texts.length);
+    for (const text of texts) this.text(text);
+  }
+
+  value(value: Packed): void {
+    if (value === null) this.number(Value.nil);
+    else if (typeof value !== 'object') {
+      this.number(typeof value === 'string' ? Value.text : typeof value === 'number' ? Value.number : Value.bigint);
+      this.text(String(value));
+    } else if ('kind' in value) {
+      this.number(Value.object + value.kind);
+      this.value(value.fields);
+    } else {
+      this.number(Value.list);
+      this.number(value.length);
+      for (const element of value) this.value(element);
+    }
+  }
+}
+
+/** Throws where the content ends too early. */
+class Reader {
+  readonly #content: string;
+  #at = 0;
+
+  constructor(content: string) {
+    this.#content = content;
+  }
+
+  get isDone(): boolean {
+    return this.#at === this.#content.length;
+  }
+
+  number(): number {
+    let value = 0;
+    for (let scale = 1; this.#at < this.#content.length; scale *= 128) {
+      const byte = this.#content.charCodeAt(this.#at++);
+      value += (byte & 127) * scale;
+      if (byte >= 128) continue;
+      if (value <= Number.MAX_SAFE_INTEGER) return value;
+      break;
+    }
+    throw new RangeError('a number is cut short or too large');
+  }
+
+  text(): string {
+    const length = this.number();
+    if (this.#at + length > this.#content.length) throw new RangeError('a text is cut short');
+    this.#at += length;
+    return this.#content.slice(this.#at - length, this.#at);
+  }
+
+  list<T>(element: (reader: Reader) => T): T[] {
+    const list: T[] = [];
+    for (let left = this.number(); left > 0; left--) list.push(element(this));
+    return list;
+  }
+}
+
+const readText = (reader: Reader): string => reader.text();
+const readReply = (reader: Reader): Reply => unpack(readValue(reader));
+const readCheck = (reader: Reader): Check => ({ key: reader.text(), revision: reader.number() });
+
+function readValue(reader: Reader): Packed {
+  const kind = reader.number();
+  if (kind === Value.text) return reader.text();
+  if (kind === Value.nil) return null;
+  if (kind === Value.number) return Number(reader.text());
+  if (kind === Value.bigint) return BigInt(reader.text());
+  if (kind === Value.list) return reader.list(readValue);
+  return { kind: kind - Value.object, fields: readValue(reader) as [string, Packed][] };
+}
+
+// Batches
+
+export class BatchWriter extends Writer {
+  tasks = 0;
+  readonly #sources = new Map<string, number>();
+
+  /** Adds the first tasks of a run, until the batch has `maxBytes`. Returns their number; 0: the first is too large. */
+  run({ identity, encoding, tasks }: Run, maxBytes: number): number {
+    const before = this.content;
+    this.number(codeOf(encoding));
+    this.number(Number(identity.isProved));
+    this.text(encodeURIComponent(identity.user));
+    let count = 0;
+    do {
+      const [content, sources] = [this.content, this.#sources.size];
+      this.#task(tasks[count]!);
+      if (RUNS_AT + this.content.length < MAX_RECORD_BYTES) continue;
+      this.content = count === 0 ? before : content;
+      for (const [name, position] of this.#sources) if (position > sources) this.#sources.delete(name);
+      break;
+    } while (++count < tasks.length && this.content.length < maxBytes);
+    if (count > 0) this.number(Kind.end);
+    this.tasks += count;
+    return count;
+  }
+
+  #task(task: Task): void {
+    const { sequenced } = task;
+    this.number('checks' in task ? Kind.commit : 'parts' in task.program ? Kind.exec : Kind.single);
+    this.number(sequenced?.session ?? 0);
+    if (sequenced) for (const n of [sequenced.sequence, sequenced.lowest, Number(sequenced.ordered)]) this.number(n);
+    if ('checks' in task) this.#commit(task);
+    else this.#call(task);
+  }
+
+  #call({ program, watched, answers, needsSources = false }: Call): void {
+    if ('parts' in program) {
+      this.number(program.parts.length);
+      for (const part of program.parts) this.#part(part, needsSources);
+      this.#checks(watched ?? []);
+    } else this.#part(program, needsSources);
+    this.number(answers?.size ?? 0);
+    if (answers) for (const answer of answers) this.value(pack(answer));
+  }
+
+  #part(part: Part | KeptScript, needsSource: boolean): void {
+    if (!('source' in part)) {
+      this.number(0);
+      this.texts(part);
+      return;
+    }
+    const digest = 'digest' in part && !needsSource ? part.digest : undefined;
+    this.number(ScriptFlag.script | (part.isReadOnly ? ScriptFlag.readOnly : 0) | (digest ? ScriptFlag.digest : 0));
+    const name = digest ?? part.source;
+    const position = this.#sources.get(name);
+    this.number(position ?? 0);
+    if (position === undefined) {
+      this.#sources.set(name, this.#sources.size + 1);
+      this.text(name);
+    }
+    this.texts(part.keys);
+    this.texts(part.args);
+  }
+
+  #checks(checks: readonly Check[]): void {
+    this.number(checks.length);
+    for (const { key, revision } of checks) {
+      this.text(key);
+      this.number(revision);
+    }
+  }
+
+  #commit({ checks, wipes, effects, line }: Commit): void {
+    this.#checks(checks);
+    this.number(Number(wipes));
+    this.number(effects.length);
+    for (const { key, value, deadline } of effects) {
+      this.text(key);
+      this.number(value === null ? 0 : 1);
+      if (value !== null) this.text(value);
+      this.number(deadline);
+    }
+    this.text(line);
+  }
+
+  finish({ origin, sequence }: Batch): Uint8Array {
+    const record = Buffer.allocUnsafe(RUNS_AT + this.content.length).fill(0, 0, RUNS_AT);
+    record.set(origin, HEADER_BYTES);
+    record.writeBigUInt64LE(BigInt(sequence), SEQUENCE_AT);
+    record.writeUInt32LE(this.tasks, TASKS_AT);
+    record[MARK_AT] = 1;
+    record.write(this.content, RUNS_AT, 'latin1');
+    return record;
+  }
+}
+
+class BatchReader extends Reader {
+  readonly #sourceOf: (digest: string) => string | undefined;
+  readonly #names: string[] = [];
+  #needsSources = false;
+
+  constructor(record: Uint8Array, sourceOf: (digest: string) => string | undefined) {
+    super(bufferOf(record).toString('latin1', RUNS_AT));
+    this.#sourceOf = sourceOf;
+  }
+
+  run(): Run {
+    const encoding = encodings[this.number()];
+    const identity = { isProved: this.number() === 1, user: decodeURIComponent(this.text()) };
+    const tasks: Task[] = [];
+    for (let kind = this.number(); kind !== Kind.end; kind = this.number()) {
+      const sequenced = this.#sequenced();
+      tasks.push(kind === Kind.commit ? this.#commit(sequenced) : this.#call(kind === Kind.exec, sequenced));
+    }
+    return { identity, encoding, tasks };
+  }
+
+  #sequenced(): Sequenced | undefined {
+    const session = this.number();
+    if (session === 0) return undefined;
+    const [sequence, lowest, ordered] = [this.number(), this.number(), this.number() === 1];
+    if (!isNumber(sequence) || lowest > sequence) throw new RangeError('a sequence is out of range');
+    return { session, sequence, lowest, ordered };
+  }
+
+  #call(isExec: boolean, sequenced: Sequenced | undefined): Call {
+    this.#needsSources = false;
+    const program = isExec ? { parts: this.list(() => this.#part()) } : this.#part();
+    const watched = isExec ? this.list(readCheck) : undefined;
+    const pairs = this.list(readReply) as [string, Reply][];
+    const answers = pairs.length > 0 ? new Map(pairs) : undefined;
+    return { program, watched, answers, sequenced, needsSources: this.#needsSources };
+  }
+
+  #part(): Part {
+    const flags = this.number();
+    if (flags !== 0) return this.#script(flags);
+    const words = this.list(readText);
+    if (words.length === 0) throw new RangeError('a command has no name');
+    return words;
+  }
+
+  #script(flags: number): Script {
+    // A copy, because the cache of compiled scripts would keep the whole batch alive through a slice.
+    const position = this.number() || this.#names.push(Buffer.from(this.text(), 'latin1').toString('latin1'));
+    const name = this.#names[position - 1];
+    if (name === undefined) throw new RangeError('a script has no source');
+    const source = flags & ScriptFlag.digest ? this.#sourceOf(name) : name;
+    this.#needsSources ||= source === undefined;
+    const isReadOnly = (flags & ScriptFlag.readOnly) !== 0;
+    return { source: source ?? '', keys: this.list(readText), args: this.list(readText), isReadOnly };
+  }
+
+  #commit(sequenced: Sequenced | undefined): Commit {
+    const [checks, wipes] = [this.list(readCheck), this.number() === 1];
+    const effects = this.list(() => ({
+      key: this.text(),
+      value: this.number() === 0 ? null : this.text(),
+      deadline: this.number(),
+    }));
+    return { checks, wipes, effects, sequenced, line: this.text() };
+  }
+}
+
+/** The runs of a batch. A malformed one has none. `sourceOf` finds a script that every node keeps. */
+export function readBatch(record: Uint8Array, sourceOf: (digest: string) => string | undefined): readonly Run[] {
+  const reader = new BatchReader(record, sourceOf);
+  const runs: Run[] = [];
+  try {
+    while (!reader.isDone) runs.push(reader.run());
+  } catch {
+    return [];
+  }
+  return runs;
+}
+
+// Results
+
+/** What a reply adds to the results. */
+export function encodedBytes(reply: Reply): number {
+  if (typeof reply === 'string') return 5 + reply.length;
+  const writer = new Writer();
+  writer.value(pack(reply));
+  return writer.content.length;
+}
+
+export class ResultWriter extends Writer {
+  batch(runs: readonly Progress[]): void {
+    const writer = new Writer();
+    for (const { replies, messages, stop, questions } of runs) {
+      writer.value(pack(replies));
+      writer.number(messages.length);
+      for (const { kind, channel, text } of messages) writer.texts([kind, channel, text]);
+      writer.number(stops.indexOf(stop));
+      writer.texts(questions);
+    }
+    this.text(writer.content);
+  }
+
+  finish(): Uint8Array {
+    return Buffer.from(this.content, 'latin1');
+  }
+}
+
+/** The results of a round, still encoded, by the positions of its batches. */
+export function splitResults(results: Uint8Array): readonly string[] {
+  const reader = new Reader(bufferOf(results).toString('latin1'));
+  const batches: string[] = [];
+  while (!reader.isDone) batches.push(reader.text());
+  return batches;
+}
+
+/** How far each run of a batch has got. */
+export function readResults(batch: string): readonly Progress[] {
+  const reader = new Reader(batch);
+  const runs: Progress[] = [];
+  while (!reader.isDone) {
+    const [replies, messages] = [readReply(reader) as Reply[], reader.list(readMessage)];
+    runs.push({ replies, messages, stop: stops[reader.number()]!, questions: reader.list(readText) });
+  }
+  return runs;
+}
+
+function readMessage(reader: Reader): Message {
+  const [kind, channel, text] = reader.list(readText);
+  return { kind: kind as Message['kind'], channel: channel!, text: text! };
+}

@@ -1,0 +1,282 @@
+/**
+ * The executor, on the node that was asked. The front hands it a *run*: consecutive requests of one connection, which
+ * it holds until they are answered. Each request goes one of these ways:
+ *
+ *     reading.ts     it cannot write: here, behind the read barrier
+ *     forwarder.ts   in a batch to the leader (leader.ts), whose round (round.ts) this node then applies
+ *     optimistic/    it is too long for either, or the data version has no rounds
+ *
+ * Requests that follow each other go together. When one comes back unexecuted, the rest of its run does too.
+ *
+ * Invariants: a request begins only when those before it are decided, or in the same batch. Its messages leave once,
+ * after it has taken effect and before its reply.
+ */
+
+import type { Client } from '../../node/clients/client.js';
+import type { Submitted } from '../../node/clients/submitted.js';
+import { ROUND_VERSION } from '../../store/rounds.js';
+import type { RedisHost } from '../host.js';
+import { type Encoding, encodeFor, lineReply } from '../line-reply.js';
+import { listings } from '../listing/listing.js';
+import { encode, Failure, maxReplyBytes, type Reply, Status, sizeOf } from '../reply.js';
+import { carryOut } from '../requests.js';
+import type { Scripts } from '../scripts/scripts.js';
+import { commandNamed } from '../subcommands.js';
+import { lookUp, pause } from './answers.js';
+import { type Exec, execOf, noScript, onlyReads, partOf, type Words } from './calls.js';
+import { failure } from './errors.js';
+import { type Forwarder, failed } from './forwarder.js';
+import type { Answers, Message, Surroundings } from './keyspace.js';
+import type { OptimisticRunner, Origin } from './origin.js';
+import type { Reading } from './reading.js';
+import { type Call, type Commit, noProgress, type Progress, type Run } from './request.js';
+import { execTooLong } from './run-request.js';
+
+/** So many messages share a round trip to the other members. */
+const publishedTogether = 256;
+/** After so many bytes of its own answers in an EXEC, the node serves other clients. */
+const bytesInRow = 256 * 1024;
+/** Replies of more bytes leave before the end of their run. The run goes on when the client has read them. */
+const maxHeldBytes = 1024 ** 2;
+const cloggedMs = 5;
+
+export interface DispatcherHost extends RedisHost {
+  readonly scripts: Scripts;
+  readonly reading: Reading;
+  readonly forwarder: Pick<Forwarder, 'submit'>;
+  readonly optimistic: OptimisticRunner;
+  readonly freeSpace: { readonly refuses: 'all' | 'data' | undefined };
+  readonly connections: RedisHost['connections'] & { writeAhead(client: Client, bytes: string): boolean };
+}
+
+/** The line that a session has kept for a sequence. The request has had no effect this time. */
+class Repeated extends Status {}
+
+const spoken = (encoding: Encoding, reply: Reply): string =>
+  reply instanceof Repeated ? `${reply.text}\n` : encodeFor(encoding, reply);
+
+/** A Failure is the reply. Any other error is a bug, and stops the node. */
+function asReply(error: unknown): Failure {
+  if (error instanceof Failure) return error;
+  throw error;
+}
+
+export class Dispatcher implements Origin {
+  readonly #host: DispatcherHost;
+  #runs = 0;
+
+  constructor(host: DispatcherHost) {
+    this.#host = host;
+  }
+
+  get isIdle(): boolean {
+    return this.#runs === 0;
+  }
+
+  /** Resolves with the replies that it has not yet written itself. */
+  async execute(client: Client, requests: readonly Submitted[]): Promise<string> {
+    const { meters } = this.#host;
+    let text = '';
+    this.#runs++;
+    try {
+      let calls: Call[] = [];
+      for (let at = 0; at < requests.length; ) {
+        if (calls.length === 0) calls = this.#callsFrom(client, requests, at);
+        const replies =
+          calls.length > 0 ? await this.#advance(client, client, calls) : [await this.#alone(client, requests[at]!)];
+        at += replies.length;
+        for (const reply of replies as readonly string[]) {
+          meters.replied(reply);
+          text += reply;
+        }
+        if (text.length < maxHeldBytes || at === requests.length) continue;
+        await this.#writeAhead(client, text);
+        text = '';
+      }
+      return text;
+    } finally {
+      this.#runs--;
+    }
+  }
+
+  async #writeAhead(client: Client, text: string): Promise<void> {
+    const { connections, env } = this.#host;
+    for (let bytes = text; !connections.writeAhead(client, bytes); bytes = '')
+      await new Promise<void>((resolve) => env.timers.after(cloggedMs, resolve));
+  }
+
+  /** The requests from `first` on that can go together. None: that request has to go alone. */
+  #callsFrom(client: Client, requests: readonly Submitted[], first: number): Call[] {
+    const calls: Call[] = [];
+    for (let at = first; at < requests.length; at++) {
+      const { words, sequenced } = requests[at]!;
+      const { name } = commandNamed(words[0]!)!;
+      if (name === 'exec' || (!sequenced && this.#isListing(client, name))) break;
+      const program = partOf(words, this.#host.scripts);
+      if (program instanceof Failure) break;
+      calls.push({ program, sequenced });
+    }
+    return calls;
+  }
+
+  /** A listing on its own takes as many slices as it needs, where a call would be too long. */
+  #isListing({ identity }: Client, name: string): boolean {
+    return name === 'dbsize' ? this.#host.users.permissionsOf(identity) !== 'all' : Object.hasOwn(listings, name);
+  }
+
+  /** The bytes of the reply to an EXEC, a listing, or a script that is unknown here or has wrong arguments. */
+  async #alone(client: Client, { words, sequenced }: Submitted): Promise<string> {
+    const host = this.#host;
+    const { name } = commandNamed(words[0]!)!;
+    try {
+      if (name === 'exec') return await this.#exec(client, words);
+      if (Object.hasOwn(listings, name))
+        return spoken(client, await listings[name]!(words, host, host.users.permissionsOf(client.identity)));
+      if (partOf(words, host.scripts) === noScript) await host.scripts.catchUp();
+      const program = partOf(words, host.scripts);
+      if (!(program instanceof Failure))
+        return (await this.#complete(client, client, { program, sequenced })) as string;
+      if (!sequenced) return spoken(client, program);
+      return spoken(
+        client,
+        (await this.commit({ checks: [], wipes: false, effects: [], sequenced }, program, client))!,
+      );
+    } catch (error) {
+      return spoken(client, asReply(error));
+    }
+  }
+
+  async #complete(client: Client, encoding: Encoding | undefined, call: Call): Promise<Reply> {
+    const calls = [call];
+    for (;;) {
+      const [reply] = await this.#advance(client, encoding, calls);
+      if (reply !== undefined) return reply;
+    }
+  }
+
+  /** Takes the first calls off the list, and returns their replies; or prepares the first one for its next run. */
+  async #advance(client: Client, encoding: Encoding | undefined, calls: Call[]): Promise<readonly Reply[]> {
+    const run = { identity: client.identity, encoding, tasks: calls };
+    const { replies, messages, stop, questions } = await this.#send(run).catch((error) => failed(run, asReply(error)));
+    if (messages.length > 0) await this.publish(messages);
+    calls.splice(0, replies.length);
+    if (stop === 'later' || stop === 'writes') return replies;
+    const call = calls[0]!;
+    let reply: Reply;
+    try {
+      if (stop !== 'overrun') {
+        const more = stop === 'asks' ? { answers: await this.answer(questions, call.answers) } : { needsSources: true };
+        calls[0] = { ...call, ...more };
+        return replies;
+      }
+      reply = await this.#runOptimistically(client, call);
+    } catch (error) {
+      reply = asReply(error);
+    }
+    calls.shift();
+    return [...replies, encoding ? spoken(encoding, reply) : reply];
+  }
+
+  /** Without rounds, or while the disks are full, only a call that turns out to write goes on from here. */
+  async #send(run: Run & { readonly tasks: readonly Call[] }): Promise<Progress> {
+    const { reading, forwarder, freeSpace, versions, users } = this.#host;
+    if (versions.active >= ROUND_VERSION && !freeSpace.refuses && !run.tasks.every(onlyReads))
+      return forwarder.submit(run);
+    const progress = await reading.run(run, users.permissionsOf(run.identity));
+    if (progress.stop !== 'writes' || progress.replies.length > 0) return progress;
+    const first = { ...run, tasks: run.tasks.slice(0, 1) };
+    if (freeSpace.refuses === 'all') return failed(first, failure('diskFull'));
+    if (versions.active >= ROUND_VERSION) return forwarder.submit(run);
+    return run.tasks[0]!.sequenced ? failed(first, failure('oldVersion')) : noProgress('overrun');
+  }
+
+  async #runOptimistically(client: Client, { program, watched, answers, sequenced }: Call): Promise<Reply> {
+    const { optimistic, users } = this.#host;
+    const permissions = users.permissionsOf(client.identity);
+    const { reply, messages } = await optimistic.run({ program, watched, answers, permissions }, client, sequenced);
+    if (!(reply instanceof Repeated)) await this.publish(messages);
+    return reply;
+  }
+
+  /** Sends messages in their order. */
+  async publish(messages: readonly Message[]): Promise<void> {
+    const { pubsub } = this.#host;
+    for (let at = 0; at < messages.length; at += publishedTogether) {
+      // A node without peers waits for nothing else here.
+      if (at > 0) await pause(this.#host);
+      const some = messages.slice(at, at + publishedTogether);
+      await Promise.all(some.map(({ kind, channel, text }) => pubsub.publish(kind, channel, text)));
+    }
+  }
+
+  // EXEC
+
+  /** All that concerns keys is one call. Then the node answers the other commands, each in its place. */
+  async #exec(client: Client, words: Words): Promise<string> {
+    const { scripts } = this.#host;
+    let exec = execOf(words, scripts);
+    if (exec.places.includes(noScript)) {
+      await scripts.catchUp();
+      exec = execOf(words, scripts);
+    }
+    const { parts, watched } = exec;
+    const call = { program: { parts }, watched };
+    const replies = parts.length + watched.length === 0 ? [] : await this.#complete(client, undefined, call);
+    if (Array.isArray(replies)) return this.#withOwnAnswers(client, exec, replies);
+    const isDone = replies instanceof Failure && replies.text === execTooLong.text;
+    if (isDone) await this.#withOwnAnswers(client, exec, []);
+    return spoken(client, replies);
+  }
+
+  async #withOwnAnswers(client: Client, { commands, places }: Exec, replies: readonly Reply[]): Promise<string> {
+    const answer = (words: Words) => carryOut({ node: this.#host, client, words });
+    let bytes = sizeOf(replies);
+    let pauseAt = bytes + bytesInRow;
+    let text = `*${commands.length}\r\n`;
+    const ahead: Reply[] = [];
+    for (let i = 0; i < commands.length; i++) {
+      const place = places[i];
+      // Even if the reply is too long already: the EXEC has taken effect, and so must its PUBLISH.
+      if (place === undefined && ahead.length === 0)
+        ahead.push(...(await Promise.all(together(commands, i).map(answer))));
+      const reply = place === undefined ? ahead.shift()! : typeof place === 'number' ? (replies[place] ?? null) : place;
+      if (place === undefined) bytes += sizeOf(reply);
+      // HELLO among them changes the version.
+      if (bytes <= maxReplyBytes) text += encode(reply, client.version === 3);
+      if (bytes < pauseAt) continue;
+      await pause(this.#host);
+      pauseAt = bytes + bytesInRow;
+    }
+    return bytes > maxReplyBytes ? encode(execTooLong, false) : text;
+  }
+
+  // For the optimistic path
+
+  behindBarrier<T>(read: (surroundings: Surroundings) => T): Promise<T> {
+    return this.#host.reading.behindBarrier(read);
+  }
+
+  async commit(commit: Omit<Commit, 'line'>, reply: Reply, client: Client): Promise<Reply | undefined> {
+    const { forwarder, versions } = this.#host;
+    if (versions.active < ROUND_VERSION) return failure('oldVersion');
+    const tasks = [{ ...commit, line: commit.sequenced ? lineReply(reply, client.isRaw) : '' }];
+    const [outcome] = (await forwarder.submit({ identity: client.identity, encoding: undefined, tasks })).replies;
+    if (typeof outcome === 'string') return new Repeated(outcome);
+    if (outcome instanceof Status) return reply;
+    // A commit that writes nothing comes back if the disks have no space even for that.
+    return outcome === null ? undefined : (outcome ?? failure('diskFull'));
+  }
+
+  answer(questions: readonly string[], earlier: Answers | undefined): Promise<Answers> {
+    return lookUp(this.#host, questions, earlier);
+  }
+}
+
+/** The command at `first`; after a PUBLISH also those that follow it directly. */
+function together(commands: readonly Words[], first: number): readonly Words[] {
+  const isPublish = (at: number): boolean =>
+    at < commands.length && commandNamed(commands[at]![0]!)!.needs === 'publish';
+  let end = first + 1;
+  while (end - first < publishedTogether && isPublish(end - 1) && isPublish(end)) end++;
+  return commands.slice(first, end);
+}

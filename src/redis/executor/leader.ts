@@ -1,0 +1,117 @@
+/**
+ * When the leader runs rounds. A round needs the state after the last entry of the log, so the leader runs one only
+ * when it has applied its whole log. While a batch waits for that, plain entries wait too, and then follow the round:
+ *
+ *     … applied │ round, plain entries … applied │ round, plain entries …
+ *
+ * So neither kind starves, and without batches no entry waits.
+ *
+ * Invariants: the batches and entries of an origin keep their order. They are appended only in the term in which they
+ * arrived; their origins send them again in the next one (outbox.ts).
+ */
+
+import type { Consensus } from '../../node/consensus.js';
+import type { PartHost } from '../../node/host.js';
+import type { Proposal } from '../../raft/types.js';
+import { ROUND_VERSION } from '../../store/rounds.js';
+import { isBatch, originOf } from './batch.js';
+import type { Surroundings } from './keyspace.js';
+import { Round, type RoundHost } from './round.js';
+
+export interface LeaderHost extends PartHost, Omit<RoundHost, 'env'> {
+  readonly consensus: Pick<Consensus, 'propose' | 'proposeRound'>;
+  readonly versions: { readonly active: number };
+  readonly snapshots: { readonly loading: boolean };
+  readonly cursors: Surroundings['cursors'];
+}
+
+export class Leader {
+  readonly #host: LeaderHost;
+  /** Batches and plain entries, in the order of their arrival. */
+  #waiting: Proposal[] = [];
+  #term = 0;
+  /** A batch is among the entries that arrive before the next `proceed`. */
+  #expectsBatch = false;
+
+  constructor(host: LeaderHost) {
+    this.#host = host;
+  }
+
+  get isWaiting(): boolean {
+    return this.#waiting.length > 0;
+  }
+
+  /** Whether `proceed` has something to do. */
+  get canProceed(): boolean {
+    return this.isWaiting && (this.#hasLostTerm || this.#isApplied);
+  }
+
+  get #hasLostTerm(): boolean {
+    const { raft } = this.#host;
+    return raft?.role !== 'leader' || raft.term !== this.#term;
+  }
+
+  get #isApplied(): boolean {
+    const { raft, store, snapshots } = this.#host;
+    return !snapshots.loading && store.applied === raft!.lastIndex;
+  }
+
+  /** Keeps plain entries from going ahead of a batch that arrives with them, and would have to wait for their commit. */
+  expectBatch(): void {
+    this.#expectsBatch = true;
+  }
+
+  /** Whether an entry has to go through `add`. The caller proposes any other one. */
+  wants(record: Uint8Array): boolean {
+    return this.#expectsBatch || this.isWaiting || isBatch(record);
+  }
+
+  /** Takes a batch or a plain entry of the present term. It may fill in the header of the record. */
+  add(entry: Proposal): void {
+    if (this.#hasLostTerm) this.#waiting = [];
+    this.#term = this.#host.raft!.term;
+    this.#waiting.push(entry);
+  }
+
+  /** Appends a round, and the plain entries that have waited, if it is time for that. */
+  proceed(): void {
+    this.#expectsBatch = false;
+    if (!this.isWaiting) return;
+    if (this.#hasLostTerm) this.#waiting = [];
+    if (this.#waiting.some(({ record }) => isBatch(record))) {
+      if (!this.#isApplied) return;
+      this.#runRound();
+    }
+    this.#takeInOrder((entry) => {
+      if (isBatch(entry.record)) return false;
+      this.#host.consensus.propose(entry);
+      return true;
+    });
+  }
+
+  #runRound(): void {
+    const { consensus, env, cursors, versions } = this.#host;
+    // No node sends a batch before it has applied this version.
+    if (versions.active < ROUND_VERSION) this.#waiting = this.#waiting.filter(({ record }) => !isBatch(record));
+    consensus.proposeRound((logTime, wallTime) => {
+      const round = new Round(this.#host, { logTime, wallTime, random: env.random, cursors });
+      this.#takeInOrder(({ record }) => {
+        if (!isBatch(record) || !round.takesBatch) return false;
+        round.add(record);
+        return true;
+      });
+      return round.finish();
+    });
+  }
+
+  /** Offers each waiting entry, unless an earlier one of its origin was left. */
+  #takeInOrder(take: (entry: Proposal) => boolean): void {
+    const blocked = new Set<string>();
+    this.#waiting = this.#waiting.filter((entry) => {
+      const origin = originOf(entry.record);
+      if (!blocked.has(origin) && take(entry)) return false;
+      blocked.add(origin);
+      return true;
+    });
+  }
+}

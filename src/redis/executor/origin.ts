@@ -1,0 +1,33 @@
+/** What the node that was asked offers the optimistic path, and what it expects of it. */
+
+import type { Client } from '../../node/clients/client.js';
+import type { Sequenced } from '../../store/store.js';
+import type { Failure, Reply } from '../reply.js';
+import type { Answers, Surroundings } from './keyspace.js';
+import type { Commit, Result } from './request.js';
+import type { Request } from './run-request.js';
+
+export interface OptimisticRunner {
+  /**
+   * Runs a request that is too long for the node's thread, or that writes while the data version is below 6. One with a
+   * sequence must commit even if it only reads. May reject with a Failure. The dispatcher publishes the messages.
+   */
+  run(request: Request, client: Client, sequenced?: Sequenced): Promise<Result>;
+  /** Why a long source is no script; undefined: it is one. */
+  problemOf(source: string): Promise<Failure | undefined>;
+  /** Ends the long scripts that run now. False: there is none. */
+  kill(): boolean;
+  stop(): void;
+}
+
+export interface Origin {
+  /**
+   * Calls `read` once this node has applied all that was committed before, and its store can be read. Rejects with a
+   * Failure.
+   */
+  behindBarrier<T>(read: (surroundings: Surroundings) => T): Promise<T>;
+  /** Resolves with `reply`, the earlier reply of its session, or a Failure. Undefined: a check has failed. */
+  commit(commit: Omit<Commit, 'line'>, reply: Reply, client: Client): Promise<Reply | undefined>;
+  /** Adds the answers to a script's questions to those that it had. Rejects with a Failure if they are too many. */
+  answer(questions: readonly string[], earlier: Answers | undefined): Promise<Answers>;
+}

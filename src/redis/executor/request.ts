@@ -1,0 +1,80 @@
+/** What the node that was asked hands on to be run, and what comes back. */
+
+import type { Identity } from '../../node/users/users.js';
+import type { Sequenced } from '../../store/store.js';
+import type { Encoding } from '../line-reply.js';
+import { Ready, type Reply } from '../reply.js';
+import type { Script } from '../scripts/run.js';
+import type { Effect, Message } from './keyspace.js';
+import type { Program, Request } from './run-request.js';
+
+/** A key, and its revision when it was read or watched; 0: it was absent. */
+export interface Check {
+  readonly key: string;
+  readonly revision: number;
+}
+
+/** A script that every node keeps, so that a batch carries only its digest. */
+export interface KeptScript extends Script {
+  readonly digest: string;
+}
+
+/** A request without its permissions, which the node that runs it looks up. */
+export interface Call extends Omit<Request, 'permissions'> {
+  readonly sequenced?: Sequenced | undefined;
+  /** The leader has not found one of its scripts by the digest. */
+  readonly needsSources?: boolean;
+}
+
+/** What an optimistic run has read and written. It takes effect if the checks hold. */
+export interface Commit {
+  readonly checks: readonly Check[];
+  readonly wipes: boolean;
+  readonly effects: readonly Effect[];
+  readonly sequenced?: Sequenced | undefined;
+  /** With a sequence: the reply that the session keeps, as a line without its end. */
+  readonly line: string;
+}
+
+export type Task = Call | Commit;
+
+/** Consecutive requests of one connection. They take effect in order, and none does before an earlier one. */
+export interface Run {
+  readonly identity: Identity;
+  /** Undefined: the node that was asked wants the replies as values. */
+  readonly encoding: Encoding | undefined;
+  readonly tasks: readonly Task[];
+}
+
+/**
+ * Why the first task without a reply was not run. `later`: there is none, or no time or space was left for it.
+ * `writes`: it was tried outside a round. `overrun`: it is too long for the node's thread.
+ */
+export const stops = ['later', 'writes', 'overrun', 'asks', 'needs-sources'] as const;
+export type Stop = (typeof stops)[number];
+
+/** How far a run has got. */
+export interface Progress {
+  /**
+   * To its first tasks: with an encoding, their bytes. As a value, the reply to a commit is OK, null for a conflict, a
+   * Failure, or the line that its session has kept.
+   */
+  readonly replies: Reply[];
+  /** What these tasks have published. The node that was asked sends them. */
+  readonly messages: Message[];
+  stop: Stop;
+  /** With `asks`: the JSON of each command that the node must answer first. */
+  questions: readonly string[];
+}
+
+export const noProgress = (stop: Stop = 'later'): Progress => ({ replies: [], messages: [], stop, questions: [] });
+
+export interface Result {
+  readonly reply: Reply;
+  readonly messages: readonly Message[];
+}
+
+/** The reply to an EXEC after a watched key has changed. */
+export const noReplies = new Ready('*-1\r\n');
+
+export const partsOf = (program: Program) => ('parts' in program ? program.parts : [program]);

@@ -1,0 +1,217 @@
+/**
+ * One round: the leader runs the tasks of batches one after the other, on its applied state and a write buffer, and
+ * makes one entry of their effects and results. Nothing else changes, so a round that is not committed never happened.
+ *
+ * Invariants:
+ *
+ * - A round takes only the batch that is the next one of its origin, and decides all of it: each task gets a reply, or
+ *   is returned with the rest of its run.
+ * - Each task is judged on its own. One that is refused or returned leaves no trace.
+ * - A round is never larger than a store can stage.
+ */
+
+import type { Env } from '../../env/env.js';
+import type { Users } from '../../node/users/users.js';
+import type { Proposal } from '../../raft/types.js';
+import { type Effect, effectBytes, RoundWriter } from '../../store/rounds.js';
+import { repliedTo, sessionSize, withReply } from '../../store/session-record.js';
+import { MAX_RECORD_BYTES, type Sequenced, type Store } from '../../store/store.js';
+import type { SpaceFor } from '../../transport/types.js';
+import { encodeFor, lineReply } from '../line-reply.js';
+import { ok, type Reply, sizeOf } from '../reply.js';
+import { encodedBytes, headOf, originOf, ResultWriter, readBatch } from './batch.js';
+import { failure, tooLarge } from './errors.js';
+import { type Allowed, type Changes, Keyspace, type Surroundings } from './keyspace.js';
+import { type Commit, noProgress, type Progress, type Run, type Stop, type Task } from './request.js';
+import { noChanges } from './run-request.js';
+import { runCall, Slice } from './slice.js';
+
+/** A round takes no further task once it has so many bytes. */
+const enoughBytes = 1024 ** 2;
+/** What a task may add to that. The rest is for the marks of the runs that are returned. */
+const maxTaskBytes = MAX_RECORD_BYTES - 2 * enoughBytes;
+/** What a message takes beside its texts, at most. */
+const framingBytes = 32;
+
+export interface RoundHost {
+  readonly env: Pick<Env, 'clock'>;
+  readonly store: Store;
+  readonly users: Pick<Users, 'permissionsOf'>;
+  readonly freeSpace: { readonly accepted: SpaceFor };
+  readonly scripts: { readonly kept: { source(digest: string): string | undefined } };
+}
+
+/** A task that has run, and may still be taken back. */
+interface Done {
+  /** As `Progress` has it. */
+  readonly reply: Reply;
+  readonly changes: Changes;
+}
+
+/** The new record of a task's session. */
+interface Noted {
+  readonly effect: Effect & { readonly kind: 'session' };
+  readonly growth: number;
+}
+
+export class Round {
+  readonly #host: RoundHost;
+  readonly #keyspace: Keyspace;
+  readonly #slice: Slice;
+  readonly #writer: RoundWriter;
+  readonly #results = new ResultWriter();
+  #resultBytes = 0;
+  /** The last sequence of each origin, and the record of each session, that this round has changed. */
+  readonly #sequences = new Map<string, number>();
+  readonly #sessions = new Map<number, string>();
+  /** Logical bytes of the state with the writes so far, and their limit. */
+  #usedBytes: number;
+  readonly #limitBytes: number;
+
+  constructor(host: RoundHost, surroundings: Surroundings) {
+    const { store } = host;
+    const { logicalBytes, limitBytes } = store.stats();
+    this.#host = host;
+    this.#keyspace = new Keyspace(store, surroundings);
+    this.#slice = new Slice(host.env.clock);
+    this.#writer = new RoundWriter(store.applied, store.crc32c);
+    this.#usedBytes = logicalBytes;
+    this.#limitBytes = limitBytes || Number.POSITIVE_INFINITY;
+  }
+
+  get #bytes(): number {
+    return this.#writer.bytes + this.#resultBytes;
+  }
+
+  get #isFull(): boolean {
+    return this.#slice.isOver || this.#bytes >= enoughBytes;
+  }
+
+  get takesBatch(): boolean {
+    return this.#writer.takesBatch && !this.#isFull;
+  }
+
+  /** Runs a batch. Ignores a duplicate, and one after a gap, which its origin will send again. */
+  add(record: Uint8Array): void {
+    const { store, scripts } = this.#host;
+    const { origin, sequence } = headOf(record);
+    const name = originOf(record);
+    if (sequence !== (this.#sequences.get(name) ?? store.sequenceOf(origin)) + 1) return;
+    this.#sequences.set(name, sequence);
+    this.#writer.origin(origin, sequence);
+    const { kept } = scripts;
+    this.#results.batch(readBatch(record, (digest) => kept.source(digest)).map((run) => this.#run(run)));
+  }
+
+  /** The entry. Undefined: the round has decided no batch, or a malformed one has made it too large. */
+  finish(): Proposal | undefined {
+    const results = this.#results.finish();
+    return this.#sequences.size > 0 && this.#writer.fits([], results.length) ? this.#writer.finish(results) : undefined;
+  }
+
+  #run(run: Run): Progress {
+    const progress = noProgress();
+    const permissions = this.#host.users.permissionsOf(run.identity);
+    for (const task of run.tasks) {
+      const stop = this.#isFull ? 'later' : this.#decide(task, run, permissions, progress);
+      if (stop === undefined) continue;
+      progress.stop = stop;
+      break;
+    }
+    return progress;
+  }
+
+  /** Adds the task's reply to `progress`, or says why the task is returned. */
+  #decide(task: Task, run: Run, permissions: Allowed, progress: Progress): Stop | undefined {
+    const { sequenced } = task;
+    const earlier = sequenced && repliedTo(this.#session(sequenced), sequenced);
+    if (earlier !== undefined) return this.#reply(progress, run.encoding ? `${earlier}\n` : earlier);
+    if ('program' in task && task.needsSources) return 'needs-sources';
+    const outcome =
+      'checks' in task ? this.#commit(task, permissions) : runCall(task, permissions, this.#keyspace, this.#slice);
+    if (outcome === undefined) return this.#reply(progress, null);
+    if ('stop' in outcome) {
+      progress.questions = outcome.questions;
+      this.#resultBytes += sizeOf(outcome.questions);
+      return outcome.stop;
+    }
+    const reply = spoken(run, outcome.reply);
+    const line = sequenced && ('checks' in task ? task.line : String(reply).slice(0, -1));
+    const refusal = this.#keep(
+      { reply, changes: outcome.changes },
+      sequenced && this.#noted(sequenced, line!),
+      progress,
+    );
+    if (refusal === undefined) return undefined;
+    this.#keyspace.undo();
+    if (typeof refusal === 'string') return refusal;
+    // A session keeps the refusal if it can, so that a late copy of the request gets it too.
+    const refused = { reply: spoken(run, refusal), changes: noChanges };
+    const isKept = sequenced && !this.#keep(refused, this.#noted(sequenced, lineReply(refusal, false)), progress);
+    return isKept ? undefined : this.#reply(progress, refused.reply);
+  }
+
+  /** Undefined: a check has failed. */
+  #commit({ checks, wipes, effects }: Commit, permissions: Allowed): Done | undefined {
+    const keyspace = this.#keyspace;
+    keyspace.begin(permissions);
+    this.#slice.count(50 * (checks.length + effects.length));
+    if (!checks.every(({ key, revision }) => keyspace.hasRevision(key, revision))) return undefined;
+    if (wipes) keyspace.clear();
+    for (const { key, value, deadline } of effects) {
+      if (value === null) keyspace.delete(key);
+      else keyspace.put(key, value, deadline);
+    }
+    return { reply: ok, changes: keyspace.finish() };
+  }
+
+  /** Makes a task part of the round if memory, entry and disks have space for it. Else returns an error, or a stop. */
+  #keep({ reply, changes }: Done, noted: Noted | undefined, progress: Progress) {
+    const effects = effectsOf(changes);
+    if (noted) effects.push(noted.effect);
+    const growth = changes.growth + (noted?.growth ?? 0);
+    const usedBytes = (changes.wipes ? 0 : this.#usedBytes) + growth;
+    if (!changes.onlyDeletes && growth > 0 && usedBytes > this.#limitBytes) return failure('outOfMemory');
+    let messageBytes = 0;
+    for (const { channel, text } of changes.messages) messageBytes += framingBytes + channel.length + text.length;
+    const bytes = effectBytes(effects) + encodedBytes(reply) + messageBytes;
+    if (bytes > maxTaskBytes) return tooLarge;
+    const { entryBytes, deletionBytes } = this.#host.freeSpace.accepted;
+    const space = changes.onlyDeletes ? deletionBytes : entryBytes;
+    // What writes nothing needs no entry: the node that was asked can run it.
+    if (bytes > space) return effects.length > 0 ? failure('diskFull') : 'overrun';
+    if (this.#resultBytes > 0 && this.#bytes + bytes > space) return 'later';
+    this.#writer.request(effects);
+    this.#usedBytes = usedBytes;
+    if (noted) this.#sessions.set(noted.effect.number, noted.effect.record);
+    for (const message of changes.messages) progress.messages.push(message);
+    this.#resultBytes += messageBytes;
+    return this.#reply(progress, reply);
+  }
+
+  #reply(progress: Progress, reply: Reply): undefined {
+    progress.replies.push(reply);
+    this.#resultBytes += encodedBytes(reply);
+    return undefined;
+  }
+
+  #session({ session }: Sequenced): string | undefined {
+    return this.#sessions.get(session) ?? this.#host.store.session(session, this.#keyspace.logTime);
+  }
+
+  #noted(sequenced: Sequenced, line: string): Noted {
+    const before = this.#session(sequenced)!;
+    const record = withReply(before, sequenced, line);
+    const growth = sessionSize(record.length) - sessionSize(before.length);
+    return { effect: { kind: 'session', number: sequenced.session, record }, growth };
+  }
+}
+
+const spoken = ({ encoding }: Run, reply: Reply): Reply => (encoding ? encodeFor(encoding, reply) : reply);
+
+function effectsOf({ wipes, effects }: Changes): Effect[] {
+  const all: Effect[] = wipes ? [{ kind: 'wipe' }] : [];
+  for (const { key, value, deadline } of effects)
+    all.push(value === null ? { kind: 'delete', key } : { kind: 'put', key, value, deadline });
+  return all;
+}
