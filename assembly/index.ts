@@ -66,7 +66,6 @@ export {
   openCommands,
   openSince,
   outputNext,
-  pauseWrites,
   ready,
   refuseHeld,
   refuseStaleReads,
@@ -76,7 +75,7 @@ export {
 export { waitsDue, watchWork } from './front/changes/waits';
 export { readChannel } from './front/channel';
 export { gatesHold } from './front/txn/gates';
-export { spoilExec, watchAgain } from './front/redis/hosted';
+export { spoilExec } from './front/redis/hosted';
 export { ingest, addInput, stagedFin, maxStaging, reserveInput } from './front/input/ingest';
 export { evalReads, readsShowTime, sealReads } from './front/reads/reads';
 export { TALLY_COMMANDS, TALLY_ERRORS } from './front/tally';

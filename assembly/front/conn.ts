@@ -139,8 +139,6 @@ export const IS_SUBSCRIBER: u32 = 8388608;
 export const IS_ABORTED: u32 = 4194304;
 /** The host answers a command that is queued since MULTI, and so EXEC. */
 export const IS_HOSTED: u32 = 16777216;
-/** The client is the node itself. */
-export const IS_OWN: u32 = 33554432;
 /** The host judges each command, because the user is restricted (permissions.ts). */
 export const IS_GUARDED: u32 = 67108864;
 /** The transaction was rolled back because the permissions of the user have changed. IS_EXPIRED is set too. */
@@ -291,11 +289,8 @@ function heldSpace(c: Connection, n: u32): bool {
   return true;
 }
 
-/**
- * Assigns a slot to a new connection, which speaks RESP or the line protocol. `isOwn`: its client is the node itself.
- * Returns the slot, or -1 when there is none.
- */
-export function connOpen(speaksResp: u32, isOwn: u32): i32 {
+/** Assigns a slot to a new connection, which speaks RESP or the line protocol. Returns it, or -1 when there is none. */
+export function connOpen(speaksResp: u32): i32 {
   let slot: u32;
   const first = front.free;
   if (first != 0) {
@@ -308,7 +303,7 @@ export function connOpen(speaksResp: u32, isOwn: u32): i32 {
   }
   const c = conn(slot);
   memory.fill(changetype<usize>(c), 0, 1 << CONN_SHIFT);
-  c.flags = IS_OPEN | (speaksResp != 0 ? IS_RESP : 0) | (isOwn != 0 ? IS_OWN : 0);
+  c.flags = IS_OPEN | (speaksResp != 0 ? IS_RESP : 0);
   c.window = FIRST_WINDOW;
   store<u32>(OWN + F_WATCHERS + (slot << 2), 0);
   return slot;

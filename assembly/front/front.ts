@@ -93,8 +93,6 @@ export class Front {
   timeWord: Word | null;
   oldWord: Word | null;
 
-  /** 1: only the node's own clients may write. */
-  writesPaused: u32;
   /** Size at which the open entry is full for the connection whose input is parsed. */
   full: u32;
   /** 1: the node has not caught up since its start, so a later version may be in force. */

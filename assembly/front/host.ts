@@ -141,12 +141,6 @@ export function connPause(slot: u32, on: bool): void {
   else connWake(c);
 }
 
-/** Lets only the node's own clients write (`on`), or all again. The others wait as if the entry were full. */
-export function pauseWrites(on: u32): void {
-  front.writesPaused = on;
-  if (on == 0) connWakeWaiting();
-}
-
 /** While `on`, a command that needs a later version than the one in force waits instead of being refused. */
 export function catchingUp(on: u32): void {
   front.catchingUp = on;

@@ -17,7 +17,6 @@ import {
   connLate,
   connSince,
   connSlot,
-  IS_OWN,
   IS_READING,
   IS_RESP,
   IS_WATCHING,
@@ -62,7 +61,6 @@ export function writeCause(c: Connection): u32 {
   if (connLate(c)) return CAUSE_LATE;
   if ((c.flags & IS_READING) != 0) return CAUSE_IDLE;
   if (entryFull() || (front.seq != 0 && sessionsFull())) return CAUSE_ENTRY;
-  if (front.writesPaused != 0 && (c.flags & IS_OWN) == 0) return CAUSE_ENTRY;
   return reserveCommand() ? CAUSE_NONE : CAUSE_AGAIN;
 }
 

@@ -9,7 +9,6 @@
  * ```
  */
 import { F_TALLY, OWN } from '../layout';
-import { Connection, IS_OWN } from './conn';
 
 export const TALLY_COMMANDS: usize = F_TALLY + 8;
 export const TALLY_ERRORS: usize = TALLY_COMMANDS + 512 * 8;
@@ -30,15 +29,13 @@ export function notedCommand(): u32 {
 /** Counts the noted command, which is finished. */
 // @ts-ignore: decorator
 @inline
-export function tallyNoted(c: Connection): void {
-  tallyCommand(c, notedCommand());
+export function tallyNoted(): void {
+  tallyCommand(notedCommand());
 }
 
-/** The commands with which the node itself runs a script do not count. */
 // @ts-ignore: decorator
 @inline
-export function tallyCommand(c: Connection, command: u32): void {
-  if ((c.flags & IS_OWN) != 0) return;
+export function tallyCommand(command: u32): void {
   const at = OWN + (command << 3);
   store<f64>(at, load<f64>(at, TALLY_COMMANDS) + 1, TALLY_COMMANDS);
 }

@@ -199,7 +199,7 @@ const ofKernel = [
     .history(['7.0.0', 'Takes a condition'])
     .docs('2.6.0', fixed, `key unix-time-milliseconds ${ifDeadline}`, 'Sets when a key expires'),
   server('dbsize', 1, 'readonly fast', 'find')
-    .with({ categories: ['keyspace'], needsView: true })
+    .with({ categories: ['keyspace'] })
     .tips('request_policy:all_shards response_policy:agg_sum')
     .docs('1.0.0', fixed, '', 'Counts the keys'),
   transactions('multi', 1, ofMulti, 'transaction').docs('1.2.0', fixed, '', 'Queues the commands up to EXEC'),
@@ -244,32 +244,32 @@ const ofKernel = [
 const ofNode = [
   string('incrbyfloat', 3, 'write denyoom fast', 'update')
     .keys(oneKey, 'RW access update')
-    .with({ runs: 'executor', needsView: true })
+    .with({ runs: 'executor' })
     .docs('2.6.0', fixed, 'key increment<double>', 'Adds to a number'),
   generic('rename', 3, 'write', 'rename')
     .keys(twoKeys, 'RW access delete', 'OW update')
-    .with({ runs: 'executor', needsView: true })
+    .with({ runs: 'executor' })
     .docs('1.0.0', fixed, 'key newkey', 'Renames a key'),
   generic('renamenx', 3, 'write fast', 'rename')
     .keys(twoKeys, 'RW access delete', 'OW insert')
-    .with({ runs: 'executor', needsView: true })
+    .with({ runs: 'executor' })
     .history(['3.2.0', 'Both names may be the same'])
     .docs('1.0.0', fixed, 'key newkey', 'Renames a key, if the new name is free'),
   generic('copy', -3, 'write denyoom', 'copy')
     .keys(twoKeys, 'RO access', 'OW update')
-    .with({ runs: 'executor', needsView: true })
+    .with({ runs: 'executor' })
     .docs('6.2.0', bytes, 'source destination [DB destination-db] [REPLACE]', 'Copies a key'),
   generic('keys', 2, 'readonly', 'find')
-    .with({ categories: ['keyspace', 'dangerous'], runs: 'executor', needsView: true })
+    .with({ categories: ['keyspace', 'dangerous'], runs: 'executor' })
     .tips('request_policy:all_shards nondeterministic_output_order')
     .docs('1.0.0', keys, 'pattern', 'Answers all keys that match'),
   generic('scan', -2, 'readonly', 'find')
-    .with({ runs: 'executor', needsView: true })
+    .with({ runs: 'executor' })
     .tips('nondeterministic_output request_policy:special')
     .history(['6.0.0', 'Takes TYPE'])
     .docs('2.8.0', keys, scanUsage, 'Answers some keys, and where to go on'),
   generic('randomkey', 1, 'readonly', 'find')
-    .with({ runs: 'executor', needsView: true })
+    .with({ runs: 'executor' })
     .tips('request_policy:all_shards nondeterministic_output')
     .docs('1.0.0', fixed, '', 'Answers any key'),
   pubsub('subscribe', -2, ofSubscribers, 'subscribe')
@@ -323,19 +323,19 @@ const ofNode = [
     .docs('2.8.0', varies, '', 'Tells of the subscriptions on all nodes'),
   scripting('eval', -3, ofScripts, 'script')
     .keys(countedKeys, 'RW access update')
-    .with({ keyNote: 'A script may read and write each key', runs: 'executor', needsView: true })
+    .with({ keyNote: 'A script may read and write each key', runs: 'executor' })
     .docs('2.6.0', varies, 'script numkeys [key...] [arg...]', 'Runs a script in Lua as one step'),
   scripting('evalsha', -3, ofScripts, 'script')
     .keys(countedKeys, 'RW access update')
-    .with({ runs: 'executor', needsView: true })
+    .with({ runs: 'executor' })
     .docs('2.6.0', varies, 'sha1 numkeys [key...] [arg...]', 'Runs a script that the cluster knows'),
   scripting('eval_ro', -3, `readonly ${ofScripts}`, 'script')
     .keys(countedKeys, 'RO access')
-    .with({ keyNote: 'A script may read each key', runs: 'executor', needsView: true })
+    .with({ keyNote: 'A script may read each key', runs: 'executor' })
     .docs('7.0.0', varies, 'script numkeys [key...] [arg...]', 'Runs a script that only reads'),
   scripting('evalsha_ro', -3, `readonly ${ofScripts}`, 'script')
     .keys(countedKeys, 'RO access')
-    .with({ runs: 'executor', needsView: true })
+    .with({ runs: 'executor' })
     .docs('7.0.0', varies, 'sha1 numkeys [key...] [arg...]', 'Runs a known script that only reads'),
   scripting('script', -2, 'noscript', 'scripting')
     .subcommands(

@@ -30,8 +30,6 @@ export interface RedisCommand {
   readonly tips: readonly string[];
   /** The ACL categories that do not follow from the flags. */
   readonly categories: readonly string[];
-  /** The command depends on the state and has no step in the kernel, so an EXEC with it runs on a View. */
-  readonly needsView: boolean;
   /** A client of RESP2 may send the command while it has subscriptions. */
   readonly forSubscribers: boolean;
   readonly group: string;
@@ -94,7 +92,6 @@ const defaults = {
   keyFlags: [],
   keyNote: undefined,
   tips: [],
-  needsView: false,
   forSubscribers: false,
   history: undefined,
   successor: undefined,

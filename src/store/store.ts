@@ -297,13 +297,8 @@ export interface Store extends Snapshots {
   readonly versions: VersionRange;
   readonly crc32c: Crc32c;
 
-  /**
-   * Returns the slot of a new connection (0 … 65,534), or -1 when all slots are taken. `isOwn`: its client is the node
-   * itself.
-   */
-  open(speech?: Speech, isOwn?: boolean): number;
-  /** Pauses writes (`on`), except those of the node's local clients, or resumes them. */
-  hush(on: boolean): void;
+  /** Returns the slot of a new connection (0 … 65,534), or -1 when all slots are taken. */
+  open(speech?: Speech): number;
   /**
    * While `on`, the version in force may be older than the cluster's. A command that needs a later one waits, instead
    * of being refused.
@@ -316,11 +311,6 @@ export interface Store extends Snapshots {
   speak(slot: number, version: 2 | 3, subscribes: boolean): void;
   /** The node refuses a command between MULTI and EXEC: the EXEC of this RESP connection carries out nothing. */
   spoilExec(slot: number): void;
-  /**
-   * Makes a RESP connection watch keys as another one does. `checks` is what the node has got with that one's EXEC, and
-   * `count` how many keys it names. False when there is no memory.
-   */
-  watchAgain(slot: number, checks: Uint8Array, count: number): boolean;
   /**
    * One of the published keys, as Latin-1 text, chosen by a number from 0 up to 1. Undefined when it found none,
    * although there may be some among very many that were deleted. Only the kernel can do this.

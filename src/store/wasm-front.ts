@@ -88,12 +88,8 @@ export class WasmFront {
 
   // ---- connections
 
-  open(speech: Speech = 'line', isOwn = false): number {
-    return this.exports.connOpen!(speech === 'resp' ? 1 : 0, isOwn ? 1 : 0);
-  }
-
-  hush(on: boolean): void {
-    this.exports.pauseWrites!(on ? 1 : 0);
+  open(speech: Speech = 'line'): number {
+    return this.exports.connOpen!(speech === 'resp' ? 1 : 0);
   }
 
   catchingUp(on: boolean): void {
@@ -106,17 +102,6 @@ export class WasmFront {
 
   spoilExec(slot: number): void {
     this.exports.spoilExec!(slot);
-  }
-
-  watchAgain(slot: number, checks: Uint8Array, count: number): boolean {
-    for (let at = 0; at < checks.length; at += this.maxStaging) {
-      const piece = checks.subarray(at, at + this.maxStaging);
-      const target = this.reserveInput(piece.length);
-      copyBytes(piece, this.u8, target);
-      const isLast = at + piece.length === checks.length;
-      if (this.exports.watchAgain!(slot, target, piece.length, isLast ? count : 0) === 0) return false;
-    }
-    return true;
   }
 
   allow(slot: number, permissions: Permissions | 'all' | 'none'): void {

@@ -246,7 +246,7 @@ function parseRange(c: Connection, p: usize, end: usize): usize {
       return p;
     }
     front.parsed++;
-    tallyNoted(c);
+    tallyNoted();
     p = (c.flags & IS_CONTROL) == 0 ? newline + 1 : extendRun(c, newline + 1, end);
   }
   return p;

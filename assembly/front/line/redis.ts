@@ -73,7 +73,7 @@ function joinRun(c: Connection, run: u32): bool {
   const place = FIRST_PLACE + placeOf(command);
   if (refusalOf(c, place) != 0) return false;
   handOver(c);
-  tallyCommand(c, place);
+  tallyCommand(place);
   return true;
 }
 

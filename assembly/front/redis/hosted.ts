@@ -96,14 +96,3 @@ export function execHosted(c: Connection): u32 {
 export function spoilExec(slot: u32): void {
   conn(slot).flags |= IS_ABORTED;
 }
-
-/** Watches keys from the revisions on that another connection has noted: adds `count` checks, or a part of them. */
-export function watchAgain(slot: u32, from: usize, bytes: u32, count: u32): u32 {
-  const c = conn(slot);
-  const at = listReserve(c.watchedHolder, bytes);
-  if (at == 0) return 0;
-  memory.copy(at, from, bytes);
-  listAdvance(c.watchedHolder, bytes);
-  c.watchedCount += count;
-  return 1;
-}

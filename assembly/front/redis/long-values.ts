@@ -6,7 +6,7 @@
  * gets a block of its size only if enough memory remains for entries. It is written at once, so its values are of one
  * moment. The node does nothing else meanwhile, and then holds the reply whole: that is why it too has a limit.
  */
-import { Connection, connReplied, connSlot, IS_OWN, IS_RESP, IS_RESP3 } from '../conn';
+import { Connection, connReplied, connSlot, IS_RESP, IS_RESP3 } from '../conn';
 import { front } from '../front';
 import { replyBegin, replyEnd, reserve } from '../output';
 import { HEAD, putBulk, putHead, putNull, STAR } from '../resp/reply';
@@ -21,9 +21,9 @@ export const FRAME: u32 = 13;
 /** Output asks for a little more space than it fills. */
 const SLACK: u32 = 128;
 
-/** Whether elements of so many bytes need `answerLong`. The node's own connections read in parts instead. */
+/** Whether elements of so many bytes need `answerLong`. */
 export function isLong(c: Connection, bytes: u64): bool {
-  return bytes + HEAD > front.maxReply && (c.flags & (IS_RESP | IS_OWN)) == IS_RESP;
+  return bytes + HEAD > front.maxReply && (c.flags & IS_RESP) != 0;
 }
 
 /** Answers with the published values of the keys from `first` to `end`. False: too long, or no memory for it. */

@@ -59,7 +59,7 @@ function joinRequest(c: Connection, run: u32, p: usize, end: usize): usize {
   if (command.code != 0 && (c.flags & IS_WATCHING) != 0) return 0;
   if (refusalOf(c, FIRST_PLACE + placeOf(command)) != 0) return 0;
   emitWords(connSlot(c));
-  tallyCommand(c, FIRST_PLACE + placeOf(command));
+  tallyCommand(FIRST_PLACE + placeOf(command));
   return after;
 }
 

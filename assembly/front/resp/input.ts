@@ -53,7 +53,7 @@ export function parseRequests(c: Connection, p: usize, end: usize): usize {
       return p;
     }
     front.parsed++;
-    tallyNoted(c);
+    tallyNoted();
     if ((c.flags & IS_OVER) != 0) return end;
   }
   return p;

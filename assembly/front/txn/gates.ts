@@ -12,11 +12,10 @@
  * `LONGEST_MS`.
  *
  * Invariants: a connection that waits has CAUSE_GATE and is in the list of one gate, linked by `next`. The connection
- * that a gate has admitted has its number in `gate`. The node's own clients never wait: they have contention queues of
- * their own, and share write leases with other nodes (src/redis/turns.ts).
+ * that a gate has admitted has its number in `gate`.
  */
 import { conn, connAppend, Connection, connRetire, connSlot } from '../conn';
-import { connWake, IS_CLOSED, IS_LISTED, IS_OWN } from '../conn';
+import { connWake, IS_CLOSED, IS_LISTED } from '../conn';
 import { front } from '../front';
 import { SHOWN } from '../../apply/outcomes';
 import { F_GATES, OWN } from '../../layout';
@@ -55,7 +54,7 @@ function gate(number: u32): Gate {
 /** Whether a BEGIN or WATCH of the connection must wait. If so, the connection has joined the list of the gate. */
 export function mustWait(c: Connection): bool {
   const mark: u32 = c.gate;
-  if (((mark >> 8) & MAX_LOSSES) < LOSSES || (c.flags & IS_OWN) != 0) return false;
+  if (((mark >> 8) & MAX_LOSSES) < LOSSES) return false;
   if ((mark & PASSES) != 0) {
     c.gate = <u16>(mark & ~PASSES);
     return false;

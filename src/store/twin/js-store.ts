@@ -99,9 +99,6 @@ export class JsStore extends Front implements Store {
     return super.open();
   }
 
-  /** Its clients go on to write. Others then repeat work that theirs would have to wait for. */
-  hush(): void {}
-
   catchingUp(): void {}
 
   identify(): void {}
@@ -112,11 +109,6 @@ export class JsStore extends Front implements Store {
 
   spoilExec(): void {
     this.speak();
-  }
-
-  watchAgain(): boolean {
-    this.speak();
-    return false;
   }
 
   randomKey(): undefined {
