@@ -44,13 +44,13 @@ import { isBatch } from '../redis/executor/batch.js';
 import { Dispatcher } from '../redis/executor/dispatcher.js';
 import { Forwarder } from '../redis/executor/forwarder.js';
 import { Leader } from '../redis/executor/leader.js';
-import type { OptimisticRunner } from '../redis/executor/origin.js';
+import { Optimistic } from '../redis/executor/optimistic/optimistic.js';
+import { WriteLease } from '../redis/executor/optimistic/write-lease.js';
 import { Reading } from '../redis/executor/reading.js';
 import { ClusterCursors } from '../redis/listing/cursors.js';
 import { Matcher } from '../redis/listing/matcher.js';
 import { PubSub } from '../redis/pubsub/pubsub.js';
 import { answerMembers, redisReply } from '../redis/requests.js';
-import { overrun } from '../redis/scripts/run.js';
 import { Scripts } from '../redis/scripts/scripts.js';
 import { LeaderAnnouncer } from '../redis/server/discovery.js';
 import { HEADER_BYTES, MAX_RECORD_BYTES, type SealedEntry, type Store } from '../store/store.js';
@@ -155,12 +155,8 @@ export class Node {
   readonly forwarder = new Forwarder(this);
   readonly rounds = new Leader(this);
   readonly dispatcher = new Dispatcher(this);
-  readonly optimistic: OptimisticRunner = {
-    run: () => Promise.reject(overrun),
-    problemOf: async () => overrun,
-    kill: () => false,
-    stop: () => {},
-  };
+  readonly optimistic: Optimistic;
+  readonly lease: WriteLease;
   readonly #writes = new GroupCommit(this);
   readonly #waits = new WaitTimer(this);
   readonly #expiry: ExpiryClock;
@@ -200,7 +196,9 @@ export class Node {
     this.matcher = new Matcher(env.timers);
     this.cursors = new ClusterCursors(this);
     this.pubsub = new PubSub(this);
-    this.outbox = new Outbox(store, this.#dispatch, this.meters);
+    this.lease = new WriteLease(this);
+    this.optimistic = new Optimistic(this, this.dispatcher);
+    this.outbox = new Outbox(store, this.#dispatch, this.meters, () => this.lease.pausesWrites);
     this.reads = new ReadBarrier(this);
     this.passingTime = new PassingTime(this);
     this.changes = new Changes(this);
@@ -415,6 +413,11 @@ export class Node {
     return 'sent';
   };
 
+  isSettled(): boolean {
+    const isWaiting = this.outbox.undecided > 0 || this.#writes.hasForwarded || this.rounds.isWaiting;
+    return !isWaiting && this.store.applied >= (this.raft?.lastIndex ?? 0);
+  }
+
   accepts(record: Uint8Array): boolean {
     return isBatch(record) || this.freeSpace.accepts(record);
   }
@@ -494,7 +497,7 @@ export class Node {
     const { length } = entry.record;
     if (this.rejoining.withholds) return;
     if (length === HEADER_BYTES) this.passingTime.wanted();
-    else if (length <= MAX_RECORD_BYTES) this.#writes.add(entry);
+    else if (length <= MAX_RECORD_BYTES) this.lease.admit(entry.from, () => this.#writes.add(entry));
   }
 
   /** Passes a message to Raft, with the membership that its entries set. */

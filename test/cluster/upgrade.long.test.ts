@@ -11,6 +11,7 @@ import { Cluster, removeFolder, type Status, temporaryFolder, until } from '../s
 import { Writer } from '../support/durability.js';
 import { released, unpack } from '../support/released.js';
 import { Gate } from '../support/roaming-client.js';
+import { Scripter } from '../support/scripter.js';
 
 let folder: string;
 let cluster: Cluster | undefined;
@@ -42,13 +43,19 @@ it.each(
   await reach(started, version);
   const writers = Array.from({ length: 12 }, (_, i) => new Writer(`c${i}`, started, started.nodes[i % 3]!));
   const gate = new Gate();
-  const work = Promise.all(writers.map((writer) => gate.loop(() => writer.step())));
+  // The first release has no scripts.
+  const scripters = Array.from({ length: version > 1 ? 6 : 0 }, (_, i) => new Scripter(`s${i}`, started.nodes[i % 3]!));
+  const work = Promise.all([...writers, ...scripters].map((client) => gate.loop(() => client.step())));
   work.catch(() => gate.stop());
   const acknowledged = () => writers.reduce((sum, writer) => sum + writer.acknowledged, 0);
+  const allWrite = async () => {
+    const [before, scripts] = [acknowledged(), scripters.map((scripter) => scripter.acknowledged)];
+    const haveRun = () => scripters.every((scripter, i) => scripter.acknowledged > scripts[i]! + 2 * Scripter.kinds);
+    await until('the clients write', 30_000, () => gate.stopped || (acknowledged() > before + 100 && haveRun()));
+  };
 
   for (const node of started.nodes) {
-    const before = acknowledged();
-    await until('the clients write', 20_000, () => gate.stopped || acknowledged() > before + 100);
+    await allWrite();
     expect(versionOf(await node.status())).toBe(version);
     if (node.id === 2) await node.kill();
     else await node.terminate();
@@ -58,13 +65,13 @@ it.each(
     await until(`node ${node.id} has caught up`, 20_000, async () => (await node.status()).applied >= reached);
   }
   await reach(started, versions.newest);
-  const before = acknowledged();
-  await until('the clients write', 20_000, () => gate.stopped || acknowledged() > before + 100);
+  await allWrite();
   gate.stop();
   await work;
-  for (const writer of writers) writer.close();
+  for (const client of [...writers, ...scripters]) client.close();
   expect(new Set((await started.settled()).map(({ stateHash }) => stateHash)).size).toBe(1);
   for (const node of started.nodes) {
     for (const writer of writers) expect(await writer.verify(node)).toEqual([]);
+    if (scripters.length > 0) await Scripter.verify(scripters, node);
   }
 });

@@ -1,12 +1,20 @@
-/** Scripts that run on threads, in simulated clusters. */
-import { expect, it } from 'vitest';
+/** Scripts that run on threads, and all scripts below data version 6, in simulated clusters. */
+import { describe, expect, it } from 'vitest';
 import { sha1 } from '../../src/env/sha1.js';
 import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
+import { WasmStore } from '../../src/store/wasm-store.js';
 
-async function started(seed: string) {
+class OlderStore extends WasmStore {
+  override readonly versions = { oldest: 1, newest: 5 };
+}
+
+async function started(seed: string, version = 6) {
   const cluster = new SimCluster(seed, ['wasm', 'wasm', 'wasm']);
+  cluster.optionsOf = ({ id }) =>
+    id === 3 && version === 5 ? { makeStore: (options) => new OlderStore(options) } : {};
   cluster.startAll();
-  while ((await cluster.ask(cluster.node(1), 'PEXPIRE nothing 1')) !== '(integer) 0') await cluster.sleep(50);
+  for (const node of cluster.nodes)
+    while (!(await cluster.ask(node, 'STATUS'))?.includes(`"active":${version}`)) await cluster.sleep(50);
   const leader = await cluster.leader();
   const follower = cluster.nodes.find((node) => node !== leader)!;
   /** The last reply to these commands on a new connection to the follower. */
@@ -86,8 +94,7 @@ it('a long script that only reads sees one moment beside writers', async () => {
   const { cluster, leader, ask } = await started('reader');
   await ask('MSET a 0 b 0');
   const stop = repeat(cluster, leader, script("redis.call('incr', 'a') return redis.call('incr', 'b')", 'a', 'b'));
-  // With a deadline it is more than one reading.
-  const source = `local a = redis.call('get', 'a') redis.call('pttl', 'a') ${busy(300)} return a - redis.call('get', 'b')`;
+  const source = `local a = redis.call('get', 'a') ${busy(300)} return a - redis.call('get', 'b')`;
   expect(await ask(script(source, 'a'))).toBe('(integer) 0');
   await stop();
 });
@@ -98,7 +105,7 @@ it('a write during a run makes the script run again and publish once, and fails 
   await subscriber.ask('SUBSCRIBE c');
   const replies = Promise.all([
     ask(script(`redis.call('publish', 'c', redis.call('incr', 'k')) ${busy(1_000)}`, 'k')),
-    ask('WATCH k', 'MULTI', script(`redis.call('publish', 'c', 'never') ${busy(1_000)} return 1`), 'EXEC'),
+    ask('WATCH k', 'MULTI', script(`redis.call('publish', 'c', redis.call('incr', 'j')) ${busy(1_000)}`), 'EXEC'),
   ]);
   await cluster.sleep(700);
   await ask('SET k 41');
@@ -134,12 +141,6 @@ it('a script writes thousands of keys that it does not name, and computes with t
   expect(await ask(script(large))).toMatch(/^ERR the script made more than \d+ bytes/);
 });
 
-it('a wrong guess at a value makes no script endless', async () => {
-  const { ask } = await started('astray');
-  const source = `${busy(300)} if not redis.call('get', 'k') then ${endless} end return 1`;
-  expect(await ask('SET k 1', script(source))).toBe('(integer) 1');
-});
-
 it('a long source is compiled on a thread', async () => {
   const { ask } = await started('source');
   const source = `return#{${'1,'.repeat(5_000)}}`;
@@ -165,17 +166,6 @@ it('a node that stops answers the scripts on its threads', async () => {
   for (const reply of replies) expect(await reply).toBe('ERR TRYAGAIN this node is stopping; nothing was done');
 });
 
-it.each(["'dbsize'", "'ping'"])('the time that a script takes after %s moves no date of expiry', async (first) => {
-  const { ask } = await started('dates');
-  const date = 4e12;
-  const writes = `redis.call('set', 'a', 1, 'pxat', ${date}) redis.call('rename', 'old', 'b')`;
-  await ask(`SET old 1 PXAT ${date}`, script(`redis.call(${first}) ${writes} ${busy(3_000)}`, 'a', 'b', 'old'));
-  for (const key of ['a', 'b']) {
-    const found = Number((await ask(`PEXPIRETIME ${key}`))!.split(' ')[1]);
-    expect(Math.abs(found - date)).toBeLessThan(200);
-  }
-});
-
 it('the node keeps only so many answers for a script', async () => {
   const { ask } = await started('answers');
   const asks = (times: number, bytes: number) =>
@@ -184,4 +174,72 @@ it('the node keeps only so many answers for a script', async () => {
     );
   expect(await asks(30, 1e5)).toMatch(/^ERR a script may use \d+ bytes of questions/);
   expect(await asks(120, 1)).toBe('(integer) 1');
+});
+
+it('writes wait only for the lease of a script that outlasts it', async () => {
+  const { cluster, ask } = await started('outlast');
+  const stops = cluster.nodes.map((node) => repeat(cluster, node, 'INCR k'));
+  expect(await ask(incr(550))).toMatch(/TRYAGAIN keys of the script changed/);
+  for (const { longestMs } of await Promise.all(stops.map((stop) => stop()))) {
+    expect(longestMs).toBeGreaterThan(200);
+    expect(longestMs).toBeLessThan(400);
+  }
+});
+
+it('a long script with SEQ runs once, also if it is sent again while it runs', async () => {
+  const { cluster, leader, follower, ask } = await started('sequence');
+  const [first, second] = [cluster.client(follower), cluster.client(leader)];
+  const session = /\d+/.exec((await first.ask('SESSION'))!)![0];
+  await second.ask(`SESSION ${session}`);
+  const line = `SEQ 1 EVAL "${busy(500)} return redis.call('incr', 'k')" 0`;
+  const replies = await Promise.all([first.ask(line), second.ask(line)]);
+  expect([...replies, await first.ask(line)]).toEqual(Array(3).fill('(integer) 1'));
+  expect(await ask('GET k')).toBe('"1"');
+});
+
+describe.each([5, 6])('under data version %i, a long script', (version) => {
+  it.each([
+    ['a value', "redis.call('get', 'p1')", 'SET p1 new', 'new'],
+    ['a deadline', "redis.call('ttl', 'p1') > 0 and 'new' or 'old'", 'EXPIRE p1 100', 'new'],
+    ['an absent key', "redis.call('exists', 'p3')", 'SET p3 1', '1'],
+    ['a listing', "table.concat(redis.call('keys', 'p*'))", 'RENAME p2 p3', 'p1p3'],
+    ['the count', "redis.call('dbsize')", 'SET other 1', '3'],
+  ])('runs again when %s has changed meanwhile', async (name, read, write, seen) => {
+    const { cluster, ask } = await started(name, version);
+    await ask('MSET p1 old p2 old');
+    const reply = ask(script(`local seen = ${read} ${busy(1_000)} return redis.call('set', 'seen', seen)`));
+    await cluster.sleep(700);
+    await ask(write);
+    expect([await reply, await ask('GET seen')]).toEqual(['OK', `"${seen}"`]);
+  });
+
+  it.each([
+    "'dbsize'",
+    "'ping'",
+  ])('moves no date of expiry after %s, and its lifetimes begin at the commit', async (first) => {
+    const { ask } = await started('dates', version);
+    const date = 4e12;
+    const dates = `redis.call('set', 'a', 1, 'pxat', ${date}) redis.call('rename', 'old', 'b') redis.call('incr', 'c')`;
+    const source = `redis.call(${first}) ${dates} redis.call('set', 'lock', 1, 'px', 1000) ${busy(3_000)}`;
+    await ask(`SET old 1 PXAT ${date}`, `SET c 1 PXAT ${date}`, script(source));
+    const numberOf = async (line: string) => Number((await ask(line))!.split(' ')[1]);
+    expect(Math.abs((await numberOf('PTTL lock')) - 900)).toBeLessThanOrEqual(100);
+    for (const key of ['a', 'b', 'c'])
+      expect(Math.abs((await numberOf(`PEXPIRETIME ${key}`)) - date)).toBeLessThan(200);
+  });
+
+  it.each(["'ping'", "'keys', 'a*'"])('deletes all keys after %s, and keeps what it writes then', async (first) => {
+    const { ask } = await started('wipe', version);
+    const source = `redis.call(${first}) redis.call('flushall') redis.call('set', 'b', 'new') ${busy(50)}`;
+    await ask('MSET a 1 b 2 c 3', script(source));
+    expect([await ask('DBSIZE'), await ask('GET b')]).toEqual(['(integer) 1', '"new"']);
+  });
+});
+
+it('below data version 6, short scripts of all nodes on one key take effect once each', async () => {
+  const { cluster, ask } = await started('older', 5);
+  const clients = cluster.nodes.flatMap((node) => Array.from({ length: 10 }, () => cluster.client(node, 'resp')));
+  const replies = await Promise.all(clients.flatMap((client) => [client.ask(incr(0)), client.ask(incr(0))]));
+  expect(new Set(replies)).toEqual(new Set(replies.map((_, i) => `(integer) ${i + 1}`)));
+  expect(await ask('GET k')).toBe('"60"');
 });

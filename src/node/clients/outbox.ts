@@ -69,6 +69,7 @@ export class Outbox {
   readonly #store: Store;
   readonly #dispatch: Dispatch;
   readonly #meters: Pick<Meters, 'committed'>;
+  readonly #isPaused: () => boolean;
   readonly #undecided: Undecided[] = [];
   /** Position of the first undecided entry that was not yet sent to the present leader. */
   #unsent = 0;
@@ -82,7 +83,9 @@ export class Outbox {
   #hasMoved = false;
   #movedAt = Number.NEGATIVE_INFINITY;
 
-  constructor(store: Store, dispatch: Dispatch, meters: Pick<Meters, 'committed'>) {
+  /** While `isPaused`, the open entry stays open. */
+  constructor(store: Store, dispatch: Dispatch, meters: Pick<Meters, 'committed'>, isPaused = () => false) {
+    this.#isPaused = isPaused;
     this.#meters = meters;
     this.#store = store;
     this.#dispatch = dispatch;
@@ -100,7 +103,7 @@ export class Outbox {
   /** Whether the open entry can be sealed now. */
   canSeal(now: number): boolean {
     const { openCommands, openSince, openBytes } = this.#store;
-    if (openCommands === 0) return false;
+    if (openCommands === 0 || this.#isPaused()) return false;
     if (this.#undecided.length - this.#owned < maxInFlight) return true;
     if (this.#undecided.length >= maxSmallInFlight) return false;
     if (now - openSince < patienceMs) return false;

@@ -7,7 +7,7 @@
  *     run       encoding, isProved, user, tasks, 0
  *     task      kind; session, or 0; with a session: sequence, lowest, ordered
  *               a call: its part, or for an EXEC its parts and checks; answers
- *               a commit: checks, wipes, effects, line
+ *               a commit: checks, ranges, count + 1 or 0, wipes, effects, line
  *     part      0 and the list of words; or for a script its flags, its source or digest, keys, arguments
  *     results   a text for each batch of the round. In it, for each run: replies, messages, stop, questions
  *
@@ -28,6 +28,7 @@ import {
   type Call,
   type Check,
   type Commit,
+  expiries,
   type KeptScript,
   type Progress,
   type Run,
@@ -230,15 +231,23 @@ export class BatchWriter extends Writer {
     }
   }
 
-  #commit({ checks, wipes, effects, line }: Commit): void {
+  #commit({ checks, ranges = [], count = -1, wipes, effects, line }: Commit): void {
     this.#checks(checks);
+    this.number(ranges.length);
+    for (const range of ranges) {
+      this.text(range.from);
+      this.text(range.to);
+      for (const number of [range.count, range.seed, range.low, range.high]) this.number(number);
+    }
+    this.number(count + 1);
     this.number(Number(wipes));
     this.number(effects.length);
-    for (const { key, value, deadline } of effects) {
+    for (const { key, value, expiry, ms } of effects) {
       this.text(key);
       this.number(value === null ? 0 : 1);
       if (value !== null) this.text(value);
-      this.number(deadline);
+      this.number(expiries.indexOf(expiry));
+      this.number(ms);
     }
     this.text(line);
   }
@@ -312,13 +321,31 @@ class BatchReader extends Reader {
   }
 
   #commit(sequenced: Sequenced | undefined): Commit {
-    const [checks, wipes] = [this.list(readCheck), this.number() === 1];
+    const checks = this.list(readCheck);
+    const ranges = this.list(() => ({
+      from: this.text(),
+      to: this.text(),
+      count: this.number(),
+      seed: this.number(),
+      low: this.number(),
+      high: this.number(),
+    }));
+    const [counted, wipes] = [this.number(), this.number() === 1];
     const effects = this.list(() => ({
       key: this.text(),
       value: this.number() === 0 ? null : this.text(),
-      deadline: this.number(),
+      expiry: expiries[this.number()] ?? 'never',
+      ms: this.number(),
     }));
-    return { checks, wipes, effects, sequenced, line: this.text() };
+    return {
+      checks,
+      ranges,
+      count: counted === 0 ? undefined : counted - 1,
+      wipes,
+      effects,
+      sequenced,
+      line: this.text(),
+    };
   }
 }
 

@@ -25,6 +25,7 @@ const enoughBytes = 1024 ** 2;
 const malformed = new Failure('ERR the leader could not read the request; nothing was done');
 
 export interface ForwarderHost extends PartHost {
+  readonly lease: { readonly pausesWrites: boolean };
   readonly outbox: Pick<Outbox, 'add'>;
   readonly dispatcher: { publish(messages: readonly Message[]): Promise<void> };
 }
@@ -67,10 +68,12 @@ export class Forwarder {
     return hasAnswered;
   }
 
+  /** During a write lease, only commits go on. */
+  readonly #mayGo = ({ run }: Waiting): boolean => !this.#host.lease.pausesWrites || 'checks' in run.tasks[0]!;
+
   get canSeal(): boolean {
-    return (
-      this.#waiting.length > 0 && this.#batches < maxBatches && this.#tasks < maxTasks && !this.#host.store.loading
-    );
+    const hasSpace = this.#batches < maxBatches && this.#tasks < maxTasks;
+    return hasSpace && this.#waiting.some(this.#mayGo) && !this.#host.store.loading;
   }
 
   /** Puts waiting runs into the outbox. Returns the number of their tasks. */
@@ -79,18 +82,18 @@ export class Forwarder {
     while (this.canSeal) {
       const writer = new BatchWriter();
       const runs: Waiting[] = [];
-      let taken = 0;
-      for (const waiting of this.#waiting) {
+      const taken = new Set<Waiting>();
+      for (const waiting of this.#waiting.filter(this.#mayGo)) {
         if (this.#tasks + writer.tasks >= maxTasks || writer.content.length >= enoughBytes) break;
         const { run } = waiting;
         const count = writer.run(run, enoughBytes);
         if (count === 0 && runs.length > 0) break;
-        taken++;
+        taken.add(waiting);
         if (count < run.tasks.length) waiting.run = { ...run, tasks: run.tasks.slice(0, Math.max(count, 1)) };
         if (count === 0) fail(waiting, tooLarge);
         else runs.push(waiting);
       }
-      this.#waiting.splice(0, taken);
+      this.#waiting = this.#waiting.filter((waiting) => !taken.has(waiting));
       if (runs.length > 0) this.#send(writer, runs);
     }
     return this.#tasks - before;

@@ -26,11 +26,34 @@ export interface Call extends Omit<Request, 'permissions'> {
   readonly needsSources?: boolean;
 }
 
-/** What an optimistic run has read and written. It takes effect if the checks hold. */
+/** The keys that were listed from `from` on and before `to` (empty: no end), as in a RANGE of a COMMIT. */
+export interface Listed {
+  readonly from: string;
+  readonly to: string;
+  readonly count: number;
+  /** Of the hashes, so that no client can prepare keys with the same sum. */
+  readonly seed: number;
+  /** The halves of the sum of the hashes. */
+  readonly low: number;
+  readonly high: number;
+}
+
+/** `at` a log time; at the one that the key had, which is `kept`; or `after` a time from the commit on. */
+export const expiries = ['never', 'at', 'kept', 'after'] as const;
+
+export interface Write extends Omit<Effect, 'deadline'> {
+  readonly expiry: (typeof expiries)[number];
+  readonly ms: number;
+}
+
+/** What an optimistic run has read and written. It takes effect if checks, ranges and count hold. */
 export interface Commit {
   readonly checks: readonly Check[];
+  readonly ranges?: readonly Listed[];
+  /** The number of all keys, if it was read. */
+  readonly count?: number | undefined;
   readonly wipes: boolean;
-  readonly effects: readonly Effect[];
+  readonly effects: readonly Write[];
   readonly sequenced?: Sequenced | undefined;
   /** With a sequence: the reply that the session keeps, as a line without its end. */
   readonly line: string;

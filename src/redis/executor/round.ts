@@ -22,6 +22,7 @@ import { ok, type Reply, sizeOf } from '../reply.js';
 import { encodedBytes, headOf, originOf, ResultWriter, readBatch } from './batch.js';
 import { failure, tooLarge } from './errors.js';
 import { type Allowed, type Changes, Keyspace, type Surroundings } from './keyspace.js';
+import { listingsHold } from './optimistic/read-set.js';
 import { type Commit, noProgress, type Progress, type Run, type Stop, type Task } from './request.js';
 import { noChanges } from './run-request.js';
 import { runCall, Slice } from './slice.js';
@@ -152,15 +153,17 @@ export class Round {
   }
 
   /** Undefined: a check has failed. */
-  #commit({ checks, wipes, effects }: Commit, permissions: Allowed): Done | undefined {
+  #commit(commit: Commit, permissions: Allowed): Done | undefined {
+    const { checks, wipes, effects } = commit;
     const keyspace = this.#keyspace;
     keyspace.begin(permissions);
     this.#slice.count(50 * (checks.length + effects.length));
     if (!checks.every(({ key, revision }) => keyspace.hasRevision(key, revision))) return undefined;
+    if (!listingsHold(commit, keyspace)) return undefined;
     if (wipes) keyspace.clear();
-    for (const { key, value, deadline } of effects) {
+    for (const { key, value, expiry, ms } of effects) {
       if (value === null) keyspace.delete(key);
-      else keyspace.put(key, value, deadline);
+      else keyspace.put(key, value, expiry === 'after' ? keyspace.deadlineIn(ms) : ms);
     }
     return { reply: ok, changes: keyspace.finish() };
   }

@@ -1,0 +1,89 @@
+/** One optimistic run of a request, on any thread. It changes nothing: its result says what to commit, and when. */
+import type { Budget } from '../../../lua/budget.js';
+import { Failure, type Reply } from '../../reply.js';
+import { seeded } from '../../scripts/seeded.js';
+import { type Effect, Keyspace, type Message, type Source, type Surroundings } from '../keyspace.js';
+import type { Commit, Write } from '../request.js';
+import { type Outcome, type Request, runRequest } from '../run-request.js';
+import { ReadSet } from './read-set.js';
+
+export interface Attempt extends Pick<Surroundings, 'logTime' | 'wallTime'> {
+  readonly request: Request;
+  readonly seed: number;
+  /** It commits with an entry of data version 5 (operations.ts). */
+  readonly isLegacy: boolean;
+}
+
+export type Writes = Omit<Commit, 'sequenced' | 'line'> & Required<Pick<Commit, 'ranges'>>;
+
+export interface Done<Answer = Reply> {
+  readonly kind: 'done';
+  readonly reply: Answer;
+  readonly messages: readonly Message[];
+  /** Undefined: it has only read, and one state. */
+  readonly writes?: Writes;
+}
+
+export type Attempted<Answer = Reply> = Done<Answer> | Exclude<Outcome, { kind: 'done' }>;
+
+/** As for any transaction (docs/formats.md, "What makes an entry malformed"). */
+const maxListedKeys = 1_000_000;
+const listedTooMany: Done = {
+  kind: 'done',
+  reply: new Failure(`ERR a script or EXEC that writes can list ${maxListedKeys} keys; nothing was done`),
+  messages: [],
+};
+
+/** For a run that takes effect later than its log time: a time to live begins at the commit, and a date stays. */
+class DelayedKeyspace extends Keyspace {
+  /** The deadlines that commands have made from a time to live. */
+  readonly #fromLifetimes = new Set<number>();
+
+  override deadlineIn(ms: number): number {
+    const deadline = super.deadlineIn(ms);
+    this.#fromLifetimes.add(deadline);
+    return deadline;
+  }
+
+  override deadlineAt(date: number): number {
+    return super.deadlineIn(date - this.wallTime);
+  }
+
+  /** `before`: the deadline that the key had. */
+  writeOf({ key, value, deadline }: Effect, before: number): Write {
+    if (deadline === 0) return { key, value, expiry: 'never', ms: 0 };
+    if (deadline === before) return { key, value, expiry: 'kept', ms: deadline };
+    if (this.#fromLifetimes.has(deadline)) return { key, value, expiry: 'after', ms: deadline - this.logTime };
+    return { key, value, expiry: 'at', ms: deadline };
+  }
+}
+
+export function attempt(one: Attempt, source: Source, cursors: Surroundings['cursors'], budget: Budget): Attempted {
+  const { request, logTime, wallTime, seed, isLegacy } = one;
+  const reads = new ReadSet(source);
+  const keyspace = new DelayedKeyspace(reads, { logTime, wallTime, random: seeded(seed), cursors });
+  const outcome = runRequest(request, keyspace, budget);
+  if (outcome.kind !== 'done') return outcome;
+  let { wipes, effects } = outcome.changes;
+  const done: Done = { kind: 'done', reply: outcome.reply, messages: outcome.changes.messages };
+  if (!wipes && effects.length === 0) return done;
+
+  // Data version 5 cannot check a count, nor wipe beside a range. A listing of all keys does for both.
+  if (isLegacy && (reads.counted !== undefined || (wipes && reads.hasListed))) {
+    if (!budget.thread) return { kind: 'overrun' };
+    if (source.count(logTime) > maxListedKeys) return listedTooMany;
+    const all = reads.listAll(logTime);
+    reads.counted = undefined;
+    if (wipes) [wipes, effects] = [false, withDeletions(effects, all)];
+  }
+  const ranges = reads.ranges(Math.floor(seed * 2 ** 52));
+  if (ranges.reduce((sum, { count }) => sum + count, 0) > maxListedKeys) return listedTooMany;
+  const writes = effects.map((effect) => keyspace.writeOf(effect, reads.deadlineOf(effect.key)));
+  return { ...done, writes: { checks: reads.checks, ranges, count: reads.counted, wipes, effects: writes } };
+}
+
+/** The effects, and a deletion for each other one of these keys. */
+function withDeletions(effects: readonly Effect[], keys: readonly string[]): readonly Effect[] {
+  const written = new Set(effects.map(({ key }) => key));
+  return [...keys.filter((key) => !written.has(key)).map((key) => ({ key, value: null, deadline: 0 })), ...effects];
+}

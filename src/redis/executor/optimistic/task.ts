@@ -1,0 +1,76 @@
+/**
+ * What a thread for scripts does: one attempt on a pinned state, which it reads in the kernel's memory. It changes
+ * nothing, so the thread can be ended at any moment.
+ */
+import type { ThreadContext, ThreadTask } from '../../../env/env.js';
+import { Budget } from '../../../lua/budget.js';
+import { PinnedReader, type PinnedState } from '../../../store/pinned.js';
+import { type CursorList, Cursors } from '../../listing/cursors.js';
+import { encode, Failure, Ready, type Reply } from '../../reply.js';
+import { type Packed, pack, unpack } from '../../scripts/packed.js';
+import { problemOf } from '../../scripts/run.js';
+import type { Source } from '../keyspace.js';
+import { type Attempt, type Attempted, attempt } from './attempt.js';
+
+interface Order {
+  /** Its request has no answers: they would lose their classes. */
+  readonly attempt: Attempt;
+  readonly answers: readonly (readonly [question: string, answer: Packed])[];
+  readonly state: PinnedState;
+  /** The reader slot of the thread. */
+  readonly slot: number;
+  /** The number of keys in the state. */
+  readonly count: number;
+  /** The client speaks RESP. The thread then encodes the reply, which may have very many elements. */
+  readonly isResp: boolean;
+}
+
+/** A source alone is only compiled: the reply is its problem, or null. */
+export type Input = Order | { readonly source: string };
+
+/** `cursors`: those that SCAN has added. */
+export type Output = Attempted<Packed> & { readonly cursors: CursorList };
+
+/** The speed of the simulation's threads, which is that of a slow machine. */
+const stepsPerMs = 20_000;
+/** As in Redis. */
+const maxDepth = 20_000;
+const depthPerMb = 1_000;
+
+function encoded(reply: Reply): Reply {
+  return reply instanceof Failure ? reply : new Ready(encode(reply, false), encode(reply, true));
+}
+
+function runOrder(order: Order, budget: Budget): Output {
+  const reader = new PinnedReader(order.state, order.slot);
+  const source: Source = {
+    read: (key) => reader.read(key),
+    keys: (from, to, limit) => reader.keys(from, to, limit),
+    count: () => order.count,
+  };
+  const answers = new Map(order.answers.map(([question, answer]) => [question, unpack(answer)]));
+  const request = { ...order.attempt.request, answers };
+  const cursors = new Cursors();
+  const result = attempt({ ...order.attempt, request }, source, cursors, budget);
+  if (result.kind !== 'done') return { ...result, cursors: [] };
+  let { reply } = result;
+  // The node puts its own replies between those of an EXEC.
+  if (order.isResp) reply = 'parts' in request.program && Array.isArray(reply) ? reply.map(encoded) : encoded(reply);
+  return { ...result, reply: pack(reply), cursors: cursors.all };
+}
+
+export function runTask(input: Input, context: ThreadContext): Output {
+  const budget = new Budget(Number.POSITIVE_INFINITY, {
+    depth: Math.min(maxDepth, depthPerMb * context.stackMb),
+    mayGoOn: (steps) => context.mayGoOn(steps / stepsPerMs),
+  });
+  if ('attempt' in input) return runOrder(input, budget);
+  return { kind: 'done', reply: pack(problemOf(input.source, budget) ?? null), messages: [], cursors: [] };
+}
+
+export const scriptTask: ThreadTask<Input, Output> = {
+  module: import.meta.url,
+  run: runTask,
+  heapMb: 256,
+  stackMb: 64,
+};
