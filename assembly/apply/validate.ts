@@ -7,6 +7,7 @@ import { CLASSES, GUARD_AFTER, GUARD_BEFORE, LARGEST_BLOCK, classBytes, classOf 
 import { VALIDATE_STATE } from '../layout';
 import { hashKey } from '../table/hash';
 import { none, pad4 } from '../memory/memory';
+import { lineBytes } from './operations/answers';
 import {
   ADD, asOperation, AT_END, dataOf, DELETE, GIVE_STATUS, GIVE_VALUE, goodStep, hasMore, IF_EQUAL, keepsValue,
   outcomeOf, PUT, SPLICE, SPLICE_BYTES, SPLICE_LONGEST, STAMP, STAMP_DIGITS, valueEffect, valueEnd, WIPE,
@@ -106,10 +107,10 @@ export const SESSION_WINDOW: u32 = 256;
 /** The first byte of the key of a session's record. */
 export const SESSION_PREFIX: u8 = 0x73;
 /**
- * Upper bound for the bytes by which data entries let the record of a session grow: SESSION_WINDOW answers, each of
- * them a conflict on a long key. Only rounds add longer answers.
+ * Bytes of key and value in the largest record of a session, apart from the lines that rounds have put there:
+ * SESSION_WINDOW answers, each of them a conflict on a long key.
  */
-const SESSION_GROWTH: u32 = SESSION_WINDOW * 67;
+const LARGEST_SESSION: u32 = 9 + 8 + OWNER_BYTES + SESSION_WINDOW * 67;
 /** Limit for the SESSIONs and SEQs in an entry. Each writes a record that is not part of the entry. */
 export const MAX_SESSIONS: u32 = 1024;
 const AFTER_SEQ: u32 = 8;
@@ -461,8 +462,7 @@ function validateSession(at: u32, code: u32, rest: u32, key: u32, value: u32): b
   validation.sessions++;
   if (validation.sessions > MAX_SESSIONS) return false;
   if (isSeq) validation.answers += maxAnswer(rest > HEAD + 24 ? load<u8>(at, HEAD + 24) : CODE_COMMIT);
-  const before = key == 0 ? 0 : sessionBytes(load<u64>(at, HEAD));
-  addNeed(NODE_BYTES + REC_KEY + 9 + 8 + OWNER_BYTES + before + min(SESSION_GROWTH, validation.answers));
+  addNeed(NODE_BYTES + REC_KEY + sessionBytes(key == 0 ? 0 : load<u64>(at, HEAD)));
   return true;
 }
 
@@ -472,15 +472,16 @@ export function maxAnswer(code: u32): u32 {
   return code == CODE_DEL || code == CODE_INCR || code == CODE_PERSIST || code == CODE_STEP ? 10 : 2;
 }
 
-/**
- * Size in bytes of the value that a session has before this entry. The caller counts the answers that the entry adds.
- */
+/** Upper bound for the bytes of key and value in a session's record, after the SEQs so far. `number` 0: a new one. */
 function sessionBytes(number: u64): u32 {
   const key = VALIDATE_STATE + VA_SESSION_KEY;
   store<u8>(key, SESSION_PREFIX);
   store<u64>(key + 1, number);
   const slot = locate(hashKey(key, 9), key, 9 | FLAG_SYSTEM);
-  return slot == 0 ? 0 : slotRecord(slot).valueLength;
+  const before: u32 = slot == 0 ? 0 : slotRecord(slot).valueLength;
+  const bytes: u32 = 9 + 8 + OWNER_BYTES + before + validation.answers;
+  if (bytes <= LARGEST_SESSION) return bytes;
+  return min(bytes, LARGEST_SESSION + <u32>(before == 0 ? 0 : lineBytes(slotRecord(slot).value, before)));
 }
 
 /** Whether a number can be that of a session or a sequence. JavaScript must be able to represent it exactly. */

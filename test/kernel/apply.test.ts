@@ -1,6 +1,10 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
+import type { Effect } from '../../src/store/rounds.js';
+import { head, withReply } from '../../src/store/session-record.js';
+import { HEADER_BYTES } from '../../src/store/store.js';
 import { configPayload, u64 } from '../store/payloads.js';
+import { put, retime, roundOf } from '../store/rounds.js';
 import { type StepFields, step } from '../store/steps.js';
 import {
   builds,
@@ -505,6 +509,32 @@ describe.each(builds)('apply in the %s kernel', (build) => {
       const taken = apply(2, operations);
       expect(taken).toBeGreaterThanOrEqual(2 * count);
       expect(Number(kernel.call64('recordPages'))).toBeGreaterThanOrEqual(taken);
+    });
+
+    test('for values that a round keeps, and for sequences of a session that keeps long replies', () => {
+      const { kernel, stage, last } = start();
+      stage(EntryType.config, configPayload({ key: 'version', value: u64(6n) }));
+      const apply = (type: number, body: Uint8Array, leastPages: number) => {
+        const before = kernel.word('PAGES_STATE', 'PS_FRESH');
+        stage(type, body);
+        expect(kernel.applyAll().outcome).toBe(Outcome.done);
+        const taken = kernel.word('PAGES_STATE', 'PS_FRESH') - before;
+        expect(taken).toBeGreaterThanOrEqual(leastPages);
+        expect(Number(kernel.call64('recordPages'))).toBeGreaterThanOrEqual(taken);
+      };
+      const round = (...effects: Effect[]) => roundOf(last(), [], [effects]).record.subarray(HEADER_BYTES);
+      let kept = head(1, 0);
+      for (let sequence = 1; sequence <= 150; sequence++)
+        kept = withReply(kept, { session: 9, sequence, lowest: 0, ordered: false }, '1'.repeat(1_024));
+      const keys = Array.from({ length: 60 }, (_, i) => `${i}`);
+      stage(
+        EntryType.round,
+        round({ kind: 'session', number: 9, record: kept }, ...keys.map((key) => put(key, value))),
+      );
+      kernel.applyAll();
+      apply(EntryType.round, round(...keys.map((key) => retime(key, value.length, 1e9))), 120);
+      const sequenced = Array.from({ length: 100 }, (_, i) => Buffer.concat([seq(9, 151 + i, 1), set('a', '')]));
+      apply(EntryType.data, payload(origin, 1, 100, ...sequenced), 150);
     });
   });
 

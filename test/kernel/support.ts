@@ -129,7 +129,7 @@ export function config(...limits: number[]): Buffer {
   ]);
 }
 
-export const EntryType = { noop: 0, data: 1, config: 2 } as const;
+export const EntryType = { noop: 0, data: 1, config: 2, round: 3 } as const;
 
 /** A whole record; its checksums are not the kernel's business and are left out. */
 export function record(index: number, type: number, body: Uint8Array, logTime = 0): Buffer {

@@ -174,6 +174,15 @@ export function keptBytes(value: u32, end: u32, lowest: u64): u32 {
   return headBytes(ownerOf(value)) + end - firstKept(value, end, lowest);
 }
 
+/** Size in bytes of the answers that are lines, in a record's value of `bytes` bytes. */
+export function lineBytes(value: u32, bytes: u32): u32 {
+  let sum: u32 = 0;
+  for (let answer = firstAnswer(value); answer < value + bytes; answer += answerBytes(answer)) {
+    if (<u32>load<u8>(answer, A_CODE) == ANSWER_LINE) sum += answerBytes(answer);
+  }
+  return sum;
+}
+
 /** Notes the command whose answer `recordAnswer` will record. */
 export function expectAnswer(number: u64, sequence: u64, lowest: u64): void {
   state.number = number;
