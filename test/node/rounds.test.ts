@@ -132,7 +132,13 @@ describe('a batch', () => {
         watched: [{ key: 'k', revision: 2 ** 50 }],
         answers: new Map([['["info"]', [1, 2n, null, 'text']]]),
       },
-      { checks: [], wipes: true, effects: [{ key: 'k', value: null, deadline: 0 }], sequenced, line: 'OK' },
+      {
+        checks: [],
+        wipes: true,
+        effects: [{ key: 'k', value: null, expiry: 'never' as const, ms: 0 }],
+        sequenced,
+        line: 'OK',
+      },
     ],
   };
   const writer = new BatchWriter();
