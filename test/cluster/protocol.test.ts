@@ -52,6 +52,14 @@ describe('the transcript is the same byte for byte', () => {
   });
 });
 
+it('the CLI takes the commands of Redis, and so does a connection whose first line is one', async () => {
+  const input = `MSET x 1 y 2\nEVAL "return {redis.call('DECR', KEYS[1]), ARGV}" 1 y a\nGETDEL y\nPUBLISH c m\nDEL x\n`;
+  const replies = 'OK\n[1,["a"]]\n"1"\n(integer) 0\n(integer) 1\n';
+  const node = await follower();
+  expect(await runProgram(['cli', node.address], { input })).toMatchObject({ code: 0, stdout: replies });
+  expect((await exchange(node.port, [input])).text).toBe(replies);
+});
+
 it('STATUS, MEMBERS and HELP are one line of JSON, from every node', async () => {
   await cluster.leader();
   const members = cluster.nodes.map(({ id, address }) => ({ id, address, voter: true }));

@@ -71,3 +71,44 @@ it('checks the permissions of the user', async () => {
     expect.stringMatching(/^ERR denied /),
   ]);
 });
+
+it('runs one with SEQ once, on whichever node it is repeated', async () => {
+  const long = `EVAL "redis.call('INCR', 'n') return string.rep('x', 1023)" 0`;
+  const failing = `EVAL "redis.call('INCR', 'n') return redis.error_reply('MINE no')" 0`;
+  const numbered = ['DECRBY n -10', 'APPEND s a', failing, 'STRLEN s', long].map((line, i) => `SEQ ${i + 1} ${line}`);
+  const kept = ['(integer) 10', '(integer) 1', 'ERR failed MINE no', '(integer) 1'];
+  const [registered, ...first] = await send(1, 'SESSION', ...numbered);
+  expect(first).toEqual([...kept, `"${'x'.repeat(1023)}"`]);
+  const resume = `SESSION ${registered!.split(' ')[1]}`;
+  expect(await send(2, resume, 'SET s longer', ...numbered, 'GET n')).toEqual([
+    'OK',
+    'OK',
+    ...kept,
+    expect.stringMatching(/^UNKNOWN lost /),
+    '"12"',
+  ]);
+});
+
+it('shares the sequences of a session with the commands of the line protocol', async () => {
+  const lines = ['SEQ 1 SET m 5', 'SEQ 1 DECR m', 'SEQ 3 ORDERED DECR m', 'SEQ 2 ORDERED DECR m', 'SEQ 2 INCR m'];
+  expect((await send(1, 'SESSION', ...lines, 'SEQ 3 FROM 3 DECR m', 'SEQ 2 DECR m', 'GET m')).slice(1)).toEqual([
+    'OK',
+    'OK',
+    expect.stringMatching(/^ERR order the sequence before 3 /),
+    '(integer) 4',
+    '(integer) 4',
+    '(integer) 3',
+    expect.stringMatching(/^ERR session sequence 2 was said to be answered/),
+    '"3"',
+  ]);
+});
+
+it('refuses a long key among the commands of a run, on both protocols', async () => {
+  const lines = ['COPY none other', `DECR ${'k'.repeat(65_537)}`, 'STRLEN none'];
+  for (const speech of ['line', 'resp'] as const)
+    expect(await all(cluster, cluster.client(cluster.node(1), speech), lines)).toEqual([
+      '(integer) 0',
+      expect.stringMatching(/ERR (too-large )?key of 65537 bytes/),
+      '(integer) 0',
+    ]);
+});
