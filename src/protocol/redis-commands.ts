@@ -9,6 +9,7 @@ import { groupOf, type RedisCommand } from './redis-row.js';
 
 const connection = groupOf('connection', 'connection');
 const string = groupOf('string', 'string');
+const bitmap = groupOf('bitmap', 'bitmap');
 const generic = groupOf('generic', 'keyspace');
 const transactions = groupOf('transactions', 'transaction');
 const scripting = groupOf('scripting', 'scripting');
@@ -246,6 +247,14 @@ const ofNode = [
     .keys(oneKey, 'RW access update')
     .with({ runs: 'executor' })
     .docs('2.6.0', fixed, 'key increment<double>', 'Adds to a number'),
+  bitmap('getbit', 3, 'readonly fast', 'read')
+    .keys(oneKey, 'RO access')
+    .with({ runs: 'executor' })
+    .docs('2.2.0', fixed, 'key offset', 'Answers a bit of a value'),
+  bitmap('setbit', 4, 'write denyoom', 'update')
+    .keys(oneKey, 'RW access update')
+    .with({ runs: 'executor' })
+    .docs('2.2.0', fixed, 'key offset value<integer>', 'Sets a bit of a value, and answers the old one'),
   generic('rename', 3, 'write', 'rename')
     .keys(twoKeys, 'RW access delete', 'OW update')
     .with({ runs: 'executor' })

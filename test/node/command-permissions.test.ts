@@ -68,6 +68,8 @@ DECR a:n                      O
 INCRBY a:n 1                  O
 DECRBY a:n 1                  O
 INCRBYFLOAT a:n 1             O
+SETBIT a:k 0 1                O
+GETBIT a:k 0                  ROC
 DELEX a:k                     O
 RENAME a:k a:l                O
 RENAME a:k b:k                -

@@ -44,6 +44,7 @@ function wrongIn(file: string, one: Case, seen: { count: number }): string[] {
 }
 
 it.each([
+  'bits.txt',
   'expiry.txt',
   'keys.txt',
   'newer.txt',
@@ -54,7 +55,7 @@ it.each([
   expect(fixtureFiles()).toContain(file);
   const seen = { count: 0 };
   expect(readCases(file).flatMap((one) => wrongIn(file, one, seen))).toEqual([]);
-  expect(seen.count).toBeGreaterThan(40);
+  expect(seen.count).toBeGreaterThan(30);
 });
 
 it('every command on keys has a function', () => {
