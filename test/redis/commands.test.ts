@@ -4,6 +4,7 @@ import { Budget } from '../../src/lua/budget.js';
 import { redisCommands } from '../../src/protocol/redis-commands.js';
 import { respRequest } from '../../src/protocol/resp-client.js';
 import { callCommand, hasFunction } from '../../src/redis/commands/commands.js';
+import type { Item } from '../../src/redis/executor/keyspace.js';
 import { runRequest } from '../../src/redis/executor/run-request.js';
 import { encode, Failure } from '../../src/redis/reply.js';
 import { commandNamed, fitsArity, keysOf } from '../../src/redis/subcommands.js';
@@ -88,19 +89,28 @@ class Pair {
   readonly #slot = this.#harness.open('resp');
   readonly #source = new MapSource();
 
-  run(words: readonly string[]): readonly [kernel: string, executor: string] {
+  /** For each side, the reply and what has become of the command's keys. */
+  run(words: readonly string[]): readonly [kernel: unknown, executor: unknown] {
     const harness = this.#harness;
-    const kernel = harness.send(this.#slot, Buffer.from(respRequest(words), 'latin1'));
-    const { logTime } = harness;
-    const keyspace = keyspaceOver(this.#source, { logTime, wallTime: harness.wallMs });
+    const keys = keysOf(words).filter((key) => key !== longKey);
+    const inKernel = (key: string) => harness.store.read(key, harness.logTime);
+    const revisions = keys.map((key) => inKernel(key)?.revision);
+    const reply = harness.send(this.#slot, Buffer.from(respRequest(words), 'latin1'));
+    const keyspace = keyspaceOver(this.#source, { logTime: harness.logTime, wallTime: harness.wallMs });
     const outcome = runRequest({ program: words, permissions: 'all' }, keyspace, new Budget(0));
-    if (outcome.kind !== 'done') return [kernel, outcome.kind];
+    if (outcome.kind !== 'done') expect.fail(outcome.kind);
+    const { wipes, effects } = outcome.changes;
     const { records } = this.#source;
-    if (outcome.changes.wipes) records.clear();
-    for (const { key, value, deadline } of outcome.changes.effects)
+    if (wipes) records.clear();
+    for (const { key, value, deadline } of effects)
       if (value === null) records.delete(key);
       else records.set(key, { value, deadline, revision: 1 });
-    return [kernel, encode(outcome.reply, false)];
+    const shown = (item: Item | undefined, isWritten: boolean) => [item?.value, item?.deadline, isWritten];
+    const written = new Set(effects.map(({ key }) => key));
+    return [
+      [reply, keys.map((key, i) => shown(inKernel(key), inKernel(key)?.revision !== revisions[i]))],
+      [encode(outcome.reply, false), keys.map((key) => shown(records.get(key), written.has(key)))],
+    ];
   }
 }
 
@@ -109,9 +119,9 @@ it('commands that the kernel has too reply and write as it does', () => {
   const seen = new Set<string>();
   const pair = new Pair();
   const dice = new Dice(1);
-  const compare = (words: readonly string[], after = words): void => {
+  const compare = (words: readonly string[]): void => {
     const [kernel, executor] = pair.run(words);
-    expect(executor, `${JSON.stringify(words)} after ${JSON.stringify(after)}`).toBe(kernel);
+    expect(executor, JSON.stringify(words)).toEqual(kernel);
     seen.add(words[0]!.toLowerCase());
   };
   for (let i = 0; i < 4_000; i++) {
@@ -119,7 +129,6 @@ it('commands that the kernel has too reply and write as it does', () => {
     const row = commandNamed(words[0]!)!;
     if (!shared.includes(row) || !fitsArity(row, words)) continue;
     compare(words);
-    for (const key of keysOf(words)) for (const name of ['GET', 'PTTL']) compare([name, key], words);
   }
   for (const words of rareCommands) compare(words);
   expect(shared.map(({ name }) => name).filter((name) => !seen.has(name))).toEqual([]);
