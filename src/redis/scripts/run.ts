@@ -7,7 +7,7 @@ import { ScriptCache } from '../../lua/cache.js';
 import { paidBy } from '../../lua/deferred-cost.js';
 import { addLibraries, addLibrary } from '../../lua/library.js';
 import { Machine } from '../../lua/machine.js';
-import { isText, LuaError, LuaTable, toText } from '../../lua/values.js';
+import { isText, LuaError, type LuaFunction, LuaTable, toText } from '../../lua/values.js';
 import type { Permissions } from '../../protocol/permissions.js';
 import { Failure, type Reply } from '../reply.js';
 import { headOf } from './head.js';
@@ -80,13 +80,14 @@ class Interpreter {
     const { permissions, random } = host;
     const call: Caller['call'] = (words, isHeard) => host.call(words, isHeard, isReadOnly);
     this.#running = { resp: 2, permissions, random, call };
+    let main: LuaFunction | undefined;
     try {
-      const main = this.#cache.load(code, budget);
+      main = this.#cache.load(code, budget);
       machine.globals.set('KEYS', LuaTable.of(keys));
       machine.globals.set('ARGV', LuaTable.of(args));
       return toReply(paidBy(budget, main)[0], this.#running.resp, machine);
     } catch (error) {
-      if (error instanceof LuaError) return failureOf(error, source, machine.line);
+      if (error instanceof LuaError) return main ? failureOf(error, source, machine.line) : syntaxFailure(error);
       throw error;
     } finally {
       this.#release();
@@ -112,12 +113,14 @@ export function problemOf(source: string, budget: Budget): Failure | undefined {
     interpreter.compile(head.code, budget);
     return undefined;
   } catch (error) {
-    if (error instanceof LuaError)
-      return new Failure(`ERR Error compiling script (new function): ${String(error.value)}`);
+    if (error instanceof LuaError) return syntaxFailure(error);
     if (isOverrun(error, budget)) return overrun;
     throw error;
   }
 }
+
+const syntaxFailure = ({ value }: LuaError): Failure =>
+  new Failure(`ERR Error compiling script (new function): ${String(value)}`);
 
 /** The error of a script that has failed: its text, the script and its line. */
 function failureOf(error: LuaError, source: string, line: number): Failure {
