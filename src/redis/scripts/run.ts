@@ -131,9 +131,9 @@ function failureOf(error: LuaError, source: string, line: number): Failure {
 }
 
 /**
- * Runs a script up to its end. An error of Lua is its reply, and what it has changed before stays, as in Redis. It throws
- * a ScriptEnd, what the host throws, or what JavaScript refuses: too many nested calls, for example. The caller then
- * takes its changes back.
+ * Runs a script up to its end. An error of Lua is its reply, and what it has changed before stays, as in Redis. It
+ * throws a ScriptEnd, what the host throws, or what JavaScript refuses: too many nested calls, for example. The caller
+ * then takes its changes back.
  */
 export function runLua(script: Script, host: ScriptHost, budget: Budget): Reply {
   const head = headOf(script.source);
