@@ -25,6 +25,9 @@
  * that two machines share. Each start notes its counter and nonce here. So a process that finds another start than its
  * own in either copy knows that it is not alone, and stops. This also holds for two that start at the same moment and
  * count the same start.
+ *
+ * Term and vote are written synchronously. Elections are rare, two small writes take less than a millisecond, and no
+ * message that depends on them can leave early.
  */
 import { type Disk, DiskError, type DiskFile, type Random } from '../env/env.js';
 import { equalBytes, getU32, getU64, putU32, putU64 } from './bytes.js';

@@ -2,6 +2,9 @@
  * The record of a session, as a Latin-1 string: which sequences have been answered, and how (docs/formats.md,
  * "Sessions"). The leader decides the SEQs of a round with `repliedTo` and `withReply`, and the twin those of data
  * entries. assembly/apply/operations/sessions.ts explains the reasons for the rules.
+ *
+ * The answers of a session are one record, at most 256 of them. One record for each answer would turn each write into
+ * two, and forgetting into deletions. A session's number is the revision of its registration.
  */
 import { defaultLimits, logicalSize, type Sequenced } from './store.js';
 import { Texts } from './twin/text.js';

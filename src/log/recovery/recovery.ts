@@ -49,6 +49,9 @@
  *    write, the disk never had the batch, so it was never acknowledged.
  *
  * The log appends nothing before all three steps are done, so another recovery finds the same end of the log.
+ *
+ * Dropped segments are removed without syncing the folder. A crash may bring any of them back, so recovery takes the
+ * newest run without a gap.
  */
 import type { Disk } from '../../env/env.js';
 import { corrupt, type Folder, join, readWhole } from '../files.js';
