@@ -37,10 +37,13 @@ const wrongArity = new Failure('ERR Wrong number of args calling Redis command f
 const notAllowed = new Failure('ERR This Redis command is not allowed from script');
 const readOnly = new Failure('ERR Write commands are not allowed from read-only scripts.');
 
+/** Ends a script, which `pcall` cannot prevent. */
+export class KeyTooLong extends Failure {}
+
 function lengthProblem(words: readonly string[]): Failure | undefined {
   if (words.every(({ length }) => length <= maxKeyBytes)) return undefined;
   const key = keysOf(words).find(({ length }) => length > maxKeyBytes);
-  if (key !== undefined) return new Failure(`ERR key of ${key.length} bytes; the limit is ${maxKeyBytes}`);
+  if (key !== undefined) return new KeyTooLong(`ERR key of ${key.length} bytes; the limit is ${maxKeyBytes}`);
   const value = words.find(({ length }) => length > maxValueBytes);
   if (value !== undefined) return new Failure(`ERR value of ${value.length} bytes; the limit is ${maxValueBytes}`);
   return undefined;

@@ -8,7 +8,7 @@ import { Budget } from '../../lua/budget.js';
 import { forgetCost, paidBy } from '../../lua/deferred-cost.js';
 import { ScriptEnd } from '../../lua/values.js';
 import { replyTooLong } from '../commands/arguments.js';
-import { callCommand, keyRefusal, refusalInScript } from '../commands/commands.js';
+import { callCommand, KeyTooLong, keyRefusal, refusalInScript } from '../commands/commands.js';
 import { foundTooMuch } from '../commands/database.js';
 import { maxFoundBytes } from '../listing/listing.js';
 import { tooManyLong } from '../pubsub/long-names.js';
@@ -172,18 +172,21 @@ function evaluate(script: Script, keyspace: Keyspace, budget: Budget, code: stri
     }
     const reply = refusal ?? callCommand(keyspace, words, isReadOnly, isHeard);
     if (reply === foundTooMuch) throw new Refused(listedTooMuch);
-    const excess = excessOf(keyspace);
+    if (reply instanceof KeyTooLong) throw new Refused(reply);
+    const excess = excessOf(keyspace, budget);
     if (excess) throw new Refused(new Failure(`${code} the script ${excess}; nothing was done`));
     return reply;
   };
   return runLua(script, { permissions, random, call }, budget);
 }
 
-function excessOf({ usage }: Keyspace): string | undefined {
+function excessOf({ usage }: Keyspace, { thread }: Budget): string | undefined {
   if (usage.readBytes > maxReadBytes) throw new Refused(readTooMuch);
   if (usage.readKeys > maxReadKeys) return `used more than ${maxReadKeys} keys`;
   if (usage.keys > maxChangedKeys) return `changed more than ${maxChangedKeys} keys`;
   if (usage.messages > maxMessages) return `published more than ${maxMessages} messages`;
+  // In the steps of a short script only writes, such as copies, make so many bytes.
+  if (usage.bytes > maxChangedBytes && !thread) throw new Refused(tooLarge);
   if (usage.bytes > maxChangedBytes) return `made more than ${maxChangedBytes} bytes of keys, values and messages`;
   return undefined;
 }
