@@ -204,12 +204,8 @@ it('a script may read thousands of keys that it has not named', async () => {
     expect(await client.ask(`EVAL ${sum} 0`)).toMatch(reply);
   }
   // Each key is known only when the one before is read.
-  for (const length of [50, 700]) {
-    await client.ask(`MSET ${Array.from({ length }, (_, i) => `c${i} c${i + 1}`).join(' ')}`);
-    const chain = "local\tk='c0';local\tn=0;while\tk\tdo\tn=n+1;k=redis.call('get',k)end\treturn\tn";
-    const reply = await client.ask(`EVAL ${chain} 0`);
-    if (length === 50) expect(reply).toBe('(integer) 51');
-    else expect(reply).toMatch(/^ERR a script may read 500 keys/);
-  }
+  await client.ask(`MSET ${Array.from({ length: 700 }, (_, i) => `c${i} c${i + 1}`).join(' ')}`);
+  const chain = "local\tk='c0';local\tn=0;while\tk\tdo\tn=n+1;k=redis.call('get',k)end\treturn\tn";
+  expect(await client.ask(`EVAL ${chain} 0`)).toBe('(integer) 701');
   client.close();
 }, 60_000);

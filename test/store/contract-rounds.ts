@@ -81,12 +81,14 @@ function effects(make: MakeHarness): void {
 }
 
 function admission(make: MakeHarness, makePlain: MakeHarness): void {
-  it.each([0, 2, 3])('is a no-op as entry 2 with the base %i', (base) => {
-    const h = make();
-    const { stateHash, revision } = h.store.stats();
-    h.commit(roundOf(base, [foreign(1)], [[put('a', '1')]]), EntryType.round);
-    h.applyAll();
-    expect(h.store.stats()).toMatchObject({ stateHash, revision, applied: 2 });
+  it('is a no-op unless it directly follows its base', () => {
+    for (const base of [0, 2, 3]) {
+      const h = make();
+      const { stateHash, revision } = h.store.stats();
+      h.commit(roundOf(base, [foreign(1)], [[put('a', '1')]]), EntryType.round);
+      h.applyAll();
+      expect(h.store.stats(), `base ${base}`).toMatchObject({ stateHash, revision, applied: 2 });
+    }
   });
 
   it('is a no-op before data version 6', () => {
