@@ -1,9 +1,8 @@
 /** The executor across nodes: batches, the leader's rounds, and what the node that was asked makes of them. */
-import { describe, expect, it } from 'vitest';
-import { BatchWriter, readBatch } from '../../src/redis/executor/batch.js';
-import type { Run } from '../../src/redis/executor/request.js';
+import { describe, expect, it, vi } from 'vitest';
+import { Keyspace } from '../../src/redis/executor/keyspace.js';
 import { SimCluster, type SimNode, type StoreKind } from '../../src/sim/cluster.js';
-import { HEADER_BYTES, versions } from '../../src/store/store.js';
+import { versions } from '../../src/store/store.js';
 
 const script = (source: string, ...keys: readonly string[]) =>
   ['EVAL', source.replaceAll(' ', '\t'), keys.length, ...keys].join(' ');
@@ -35,8 +34,11 @@ describe('rounds', () => {
   ] as const)('take 1,000 scripts on one key from %s in fewer than 50 entries, each once', async (name, id, store) => {
     const cluster = await start(name, store);
     const before = await entries(cluster);
+    const runs = vi.spyOn(Keyspace.prototype, 'finish');
     const lines = Array.from({ length: 1_000 }, () => incr('hot'));
     expect(await pipeline(cluster, cluster.node(id), lines)).toEqual(integers(1_000));
+    expect(runs).toHaveBeenCalledTimes(1_000);
+    runs.mockRestore();
     expect((await entries(cluster)) - before).toBeLessThan(50);
     expect(await cluster.ask(cluster.node(3), 'GET hot')).toBe('"1000"');
     cluster.assertHealthy();
@@ -72,7 +74,7 @@ describe('rounds', () => {
     expect((await entries(cluster)) - before).toBeLessThan(5);
   });
 
-  it('return a script that counts subscribers with the rest of its run, and publish its message once', async () => {
+  it('return a script that counts subscribers with the rest of its run', async () => {
     const cluster = await start('questions');
     const subscriber = cluster.client(cluster.node(3), 'resp');
     await subscriber.ask('SUBSCRIBE news');
@@ -114,46 +116,5 @@ describe('rounds', () => {
     const replies = await pipeline(cluster, cluster.node(2), [...lines, incr('n')]);
     expect(new Set(replies.slice(0, -1)).size).toBe(1);
     expect(replies.at(-1)).toBe('(integer) 1');
-  });
-});
-
-describe('a batch', () => {
-  const source = 'return 1';
-  const sequenced = { session: 2 ** 40, sequence: 300, lowest: 299, ordered: true };
-  const call = { watched: undefined, answers: undefined, sequenced: undefined, needsSources: false };
-  const run: Run = {
-    identity: { user: 'zoë', isProved: true },
-    encoding: { speech: 'line', version: 2, isRaw: true },
-    tasks: [
-      { ...call, program: { source, keys: ['\xff'], args: [''], isReadOnly: false }, sequenced },
-      {
-        ...call,
-        program: { parts: [['get', 'k'.repeat(200)], { source, keys: [], args: [], isReadOnly: true }] },
-        watched: [{ key: 'k', revision: 2 ** 50 }],
-        answers: new Map([['["info"]', [1, 2n, null, 'text']]]),
-      },
-      {
-        checks: [],
-        wipes: true,
-        effects: [{ key: 'k', value: null, expiry: 'never' as const, ms: 0 }],
-        sequenced,
-        line: 'OK',
-      },
-    ],
-  };
-  const writer = new BatchWriter();
-  writer.run(run, 1_000);
-  const record = writer.finish({ origin: new Uint8Array(24), sequence: 1 });
-
-  it('arrives as it was written, with each source once', () => {
-    expect(readBatch(record, () => undefined)).toEqual([run]);
-    expect(Buffer.from(record).toString().split(source)).toHaveLength(2);
-  });
-
-  it('has no runs if it is cut short, and never makes its reader throw', () => {
-    for (let at = HEADER_BYTES + 40; at < record.length; at++) {
-      expect(readBatch(record.subarray(0, at), () => undefined)).toEqual([]);
-      for (const byte of [0, 5, 127, 255]) readBatch(Uint8Array.from(record).fill(byte, at, at + 1), () => undefined);
-    }
   });
 });

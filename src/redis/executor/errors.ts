@@ -24,6 +24,8 @@ export const refusedFor = (why: GiveUp): Failure => failure(refusals[why]);
 /** The error of a request that may still take effect. */
 export const unknownFor = (why: GiveUp): Failure => failure(why === 'stopping' ? 'stoppingUnknown' : 'writeTimeout');
 
+export const malformed = new Failure('ERR the leader could not read the request; nothing was done');
+
 export const tooLarge = new Failure(
   `ERR too-large request, or its writes, reply and messages, of more than ${MAX_RECORD_BYTES} bytes; nothing was done`,
 );

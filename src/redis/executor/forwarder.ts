@@ -10,9 +10,9 @@ import type { PartHost } from '../../node/host.js';
 import { readRound } from '../../store/rounds.js';
 import { type GiveUp, HEADER_BYTES } from '../../store/store.js';
 import { encodeFor } from '../line-reply.js';
-import { Failure } from '../reply.js';
+import type { Failure } from '../reply.js';
 import { BatchWriter, readResults, splitResults } from './batch.js';
-import { failure, refusedFor, tooLarge, unknownFor } from './errors.js';
+import { failure, malformed, refusedFor, tooLarge, unknownFor } from './errors.js';
 import type { Message } from './keyspace.js';
 import { noProgress, type Progress, type Run } from './request.js';
 
@@ -21,8 +21,6 @@ const maxBatches = 4;
 const maxTasks = 512;
 /** A batch ends with the task that reaches this many bytes. */
 const enoughBytes = 1024 ** 2;
-
-const malformed = new Failure('ERR the leader could not read the request; nothing was done');
 
 export interface ForwarderHost extends PartHost {
   readonly lease: { readonly pausesWrites: boolean };

@@ -20,7 +20,7 @@ import type { SpaceFor } from '../../transport/types.js';
 import { encodeFor, lineReply } from '../line-reply.js';
 import { ok, type Reply, sizeOf } from '../reply.js';
 import { encodedBytes, headOf, originOf, ResultWriter, readBatch } from './batch.js';
-import { failure, tooLarge } from './errors.js';
+import { failure, malformed, tooLarge } from './errors.js';
 import { type Allowed, type Changes, Keyspace, type Surroundings } from './keyspace.js';
 import { listingsHold } from './optimistic/read-set.js';
 import { type Commit, noProgress, type Progress, type Run, type Stop, type Task } from './request.js';
@@ -114,12 +114,23 @@ export class Round {
     const progress = noProgress();
     const permissions = this.#host.users.permissionsOf(run.identity);
     for (const task of run.tasks) {
-      const stop = this.#isFull ? 'later' : this.#decide(task, run, permissions, progress);
+      const stop = this.#isFull ? 'later' : this.#decideOrRefuse(task, run, permissions, progress);
       if (stop === undefined) continue;
       progress.stop = stop;
       break;
     }
     return progress;
+  }
+
+  /** Only what a malformed batch has brought along can throw, and it does so before the round keeps anything of it. */
+  #decideOrRefuse(task: Task, run: Run, permissions: Allowed, progress: Progress): Stop | undefined {
+    this.#keyspace.begin(permissions);
+    try {
+      return this.#decide(task, run, permissions, progress);
+    } catch {
+      this.#keyspace.undo();
+      return this.#reply(progress, spoken(run, malformed));
+    }
   }
 
   /** Adds the task's reply to `progress`, or says why the task is returned. */

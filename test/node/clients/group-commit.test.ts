@@ -27,7 +27,9 @@ function setUp({ role = 'leader', roundMs = 1, commands = 10 } = {}) {
     store,
     outbox,
     consensus,
-    freeSpace: { accepts: () => true },
+    accepts: () => true,
+    forwarder: { canSeal: false, seal: () => 0 },
+    rounds: { canProceed: false, wants: () => false, proceed: () => {} },
   } as unknown as Node);
   const write = (now: number, count = 1): void => {
     store.openCommands += count;
