@@ -35,6 +35,9 @@ export class LogTime {
    */
   readonly #followed = { index: 0, term: 0, since: 0, heardAt: 0 };
 
+  /** The last result of `wallAt`. */
+  readonly #known = { index: 0, wall: 0 };
+
   constructor(clock: Clock, log: TimedLog) {
     this.#clock = clock;
     this.#log = log;
@@ -65,6 +68,20 @@ export class LogTime {
    */
   wall(): number {
     return this.#stamped + this.#gap;
+  }
+
+  /**
+   * The leader's wall clock at an applied entry, ms, by which a deadline is shown as the date that set it. This node's
+   * own, if the entry is in a snapshot.
+   */
+  wallAt(index: number): number {
+    const log = this.#log;
+    if (index !== this.#known.index) {
+      const isInLog = index >= log.firstIndex() && index <= log.lastIndex();
+      this.#known.index = index;
+      this.#known.wall = isInLog ? readHeader(log.entries(index, index, 1)[0]!.bytes, 0).wall : 0;
+    }
+    return this.#known.wall || this.#clock.wall();
   }
 
   /** Milliseconds since the last entry of the log. */

@@ -1,4 +1,4 @@
-/** What scripts can ask about the node, subscribers and cursors. The node that was asked looks it up between two runs. */
+/** What scripts can ask about the node, subscribers and cursors. Their node looks it up between two runs. */
 
 import { newClient } from '../../node/clients/client.js';
 import { stranger } from '../../node/users/users.js';

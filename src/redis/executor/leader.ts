@@ -56,7 +56,7 @@ export class Leader {
     return !snapshots.loading && store.applied === raft!.lastIndex;
   }
 
-  /** Keeps plain entries from going ahead of a batch that arrives with them, and would have to wait for their commit. */
+  /** Keeps plain entries from going ahead of a batch that arrives with them: it would wait for their commit. */
   expectBatch(): void {
     this.#expectsBatch = true;
   }

@@ -4,9 +4,9 @@
  * kernel's reads do: so a key that one read has found expired never comes back.
  */
 
-import { readHeader } from '../../log/record.js';
 import type { ReadBarrier } from '../../node/clients/read-barrier.js';
 import type { PartHost } from '../../node/host.js';
+import type { LogTime } from '../../node/time/log-time.js';
 import { encodeFor } from '../line-reply.js';
 import { refusedFor } from './errors.js';
 import { type Allowed, Keyspace, type Surroundings } from './keyspace.js';
@@ -15,6 +15,7 @@ import { runCall, Slice } from './slice.js';
 
 export interface ReadingHost extends PartHost {
   readonly reads: Pick<ReadBarrier, 'add'>;
+  readonly consensus: { readonly logTime: Pick<LogTime, 'wallAt'> };
   readonly cursors: Surroundings['cursors'];
 }
 
@@ -29,8 +30,6 @@ export class Reading {
   readonly #host: ReadingHost;
   /** Past the barrier. */
   #ready: Job[] = [];
-  /** Wall clock minus log time in the entry with this index, ms. */
-  readonly #gap = { index: 0, ms: 0 };
   #isStopped = false;
 
   constructor(host: ReadingHost) {
@@ -62,8 +61,9 @@ export class Reading {
   /** Runs a slice of the reads that are due. Returns false if there were none. */
   proceed(): boolean {
     if (this.#ready.length === 0) return false;
-    const { env, store, cursors } = this.#host;
-    const surroundings = { logTime: store.logTime, wallTime: this.#wallTime(), random: env.random, cursors };
+    const { env, store, cursors, consensus } = this.#host;
+    const { applied, logTime } = store;
+    const surroundings = { logTime, wallTime: consensus.logTime.wallAt(applied), random: env.random, cursors };
     const slice = new Slice(env.clock);
     let done = 0;
     for (; done < this.#ready.length && !slice.isOver; done++) {
@@ -77,19 +77,6 @@ export class Reading {
     }
     this.#ready = this.#ready.slice(done);
     return true;
-  }
-
-  /** By the leader's clock, so that a deadline is shown as the date that set it. */
-  #wallTime(): number {
-    const { env, log, store } = this.#host;
-    const { applied, logTime } = store;
-    if (applied !== this.#gap.index) {
-      const isInLog = applied >= log.firstIndex() && applied <= log.lastIndex();
-      const wall = isInLog ? readHeader(log.entries(applied, applied, 1)[0]!.bytes, 0).wall : 0;
-      this.#gap.index = applied;
-      this.#gap.ms = (wall || env.clock.wall()) - logTime;
-    }
-    return logTime + this.#gap.ms;
   }
 
   /** Runs the first calls of a run, up to one that writes. */
