@@ -49,8 +49,8 @@ it.each(
   work.catch(() => gate.stop());
   const acknowledged = () => writers.reduce((sum, writer) => sum + writer.acknowledged, 0);
   const allWrite = async () => {
-    const [before, scripts] = [acknowledged(), scripters.map((scripter) => scripter.acknowledged)];
-    const haveRun = () => scripters.every((scripter, i) => scripter.acknowledged > scripts[i]! + 2 * Scripter.kinds);
+    const [before, scripts] = [acknowledged(), scripters.map(({ cycles }) => cycles)];
+    const haveRun = () => scripters.every(({ cycles }, i) => cycles >= scripts[i]! + 2);
     await until('the clients write', 30_000, () => gate.stopped || (acknowledged() > before + 100 && haveRun()));
   };
 

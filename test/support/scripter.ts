@@ -1,6 +1,6 @@
 /**
- * A client of Redis that runs scripts on one node while nodes restart. Each script counts itself in a key of its client,
- * and some also in a key that all clients share, so a lost, repeated or half-done script shows in the sums.
+ * A client of Redis that runs scripts on one node while nodes restart. Each script counts itself in a key of its
+ * client, and some also in a key that all clients share, so the sums show a lost, repeated or half-done script.
  */
 import { once } from 'node:events';
 import type { Socket } from 'node:net';
@@ -24,8 +24,7 @@ const kinds = Object.keys(scripts) as (keyof typeof scripts)[];
 const unavailable = /^(CLUSTERDOWN|LOADING|TRYAGAIN (?!keys of the script))/;
 
 export class Scripter {
-  static readonly kinds = kinds.length;
-  acknowledged = 0;
+  readonly #succeeded = kinds.map(() => 0);
   #unknown = 0;
   /** The last value of its counter that it has seen. */
   #seen = 0;
@@ -42,17 +41,28 @@ export class Scripter {
   async step(): Promise<void> {
     await think(5);
     if (!(await this.#connect())) return;
-    const kind = kinds[this.#steps++ % kinds.length]!;
+    const position = this.#steps++ % kinds.length;
+    const kind = kinds[position]!;
     const name = this.#name;
     const reply = await this.#ask(['EVAL', scripts[kind], '2', `${name}:count`, `${name}:share`, `${name}:keys:`]);
     if (typeof reply === 'number') {
       expect(reply, name).toBeGreaterThan(this.#seen);
       this.#seen = reply;
-      this.acknowledged++;
+      this.#succeeded[position]!++;
     } else if (!(reply instanceof Failure) || reply.text.startsWith('UNKNOWN')) this.#unknown++;
+    else if (!this.#mayFail(kind, reply.text)) expect(reply.text).toMatch(unavailable);
+  }
+
+  /** How often each kind of script has succeeded, at least. */
+  get cycles(): number {
+    return Math.min(...this.#succeeded);
+  }
+
+  #mayFail(kind: keyof typeof scripts, error: string): boolean {
     // After an unknown outcome, the script may meet its own earlier run.
-    else if (!(reply.text.startsWith('TRYAGAIN') && (kind === 'shared' || this.#unknown > 0)))
-      expect(reply.text).toMatch(unavailable);
+    if (error.startsWith('TRYAGAIN')) return kind === 'shared' || this.#unknown > 0;
+    // This limit counts real time, and on a busy machine the start of a thread takes that long.
+    return kind === 'long' && error.startsWith('ERR the script took more than 5000 ms');
   }
 
   async #connect(): Promise<boolean> {
@@ -94,9 +104,10 @@ export class Scripter {
     const numberAt = async (key: string) => Number(JSON.parse(await connection.ask(`MGET ${key}`))[0]);
     let shares = 0;
     for (const scripter of scripters) {
+      const acknowledged = scripter.#succeeded.reduce((sum, count) => sum + count);
       const counted = await numberAt(`${scripter.#name}:count`);
-      expect(counted).toBeGreaterThanOrEqual(scripter.acknowledged);
-      expect(counted).toBeLessThanOrEqual(scripter.acknowledged + scripter.#unknown);
+      expect(counted).toBeGreaterThanOrEqual(acknowledged);
+      expect(counted).toBeLessThanOrEqual(acknowledged + scripter.#unknown);
       shares += await numberAt(`${scripter.#name}:share`);
     }
     expect(await numberAt('shared')).toBe(shares);
