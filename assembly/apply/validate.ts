@@ -7,7 +7,6 @@ import { CLASSES, GUARD_AFTER, GUARD_BEFORE, LARGEST_BLOCK, classBytes, classOf 
 import { VALIDATE_STATE } from '../layout';
 import { hashKey } from '../table/hash';
 import { none, pad4 } from '../memory/memory';
-import { lineBytes } from './operations/answers';
 import {
   ADD, asOperation, AT_END, dataOf, DELETE, GIVE_STATUS, GIVE_VALUE, goodStep, hasMore, IF_EQUAL, keepsValue,
   outcomeOf, PUT, SPLICE, SPLICE_BYTES, SPLICE_LONGEST, STAMP, STAMP_DIGITS, valueEffect, valueEnd, WIPE,
@@ -106,11 +105,13 @@ export const LAST_DEADLINE: u64 = ((<u64>1) << 53) - 1;
 export const SESSION_WINDOW: u32 = 256;
 /** The first byte of the key of a session's record. */
 export const SESSION_PREFIX: u8 = 0x73;
+/** Limit for the bytes of all long lines in a session's record (operations/answers.ts). */
+export const LONG_LINES_BYTES: u32 = 16 << 10;
 /**
- * Bytes of key and value in the largest record of a session, apart from the lines that rounds have put there:
- * SESSION_WINDOW answers, each of them a conflict on a long key.
+ * Bytes of key and value in the largest record of a session: SESSION_WINDOW answers, each of them a conflict on a long
+ * key, and the long lines.
  */
-const LARGEST_SESSION: u32 = 9 + 8 + OWNER_BYTES + SESSION_WINDOW * 67;
+const LARGEST_SESSION: u32 = 9 + 8 + OWNER_BYTES + SESSION_WINDOW * 67 + LONG_LINES_BYTES;
 /** Limit for the SESSIONs and SEQs in an entry. Each writes a record that is not part of the entry. */
 export const MAX_SESSIONS: u32 = 1024;
 const AFTER_SEQ: u32 = 8;
@@ -479,9 +480,9 @@ function sessionBytes(number: u64): u32 {
   store<u64>(key + 1, number);
   const slot = locate(hashKey(key, 9), key, 9 | FLAG_SYSTEM);
   const before: u32 = slot == 0 ? 0 : slotRecord(slot).valueLength;
-  const bytes: u32 = 9 + 8 + OWNER_BYTES + before + validation.answers;
-  if (bytes <= LARGEST_SESSION) return bytes;
-  return min(bytes, LARGEST_SESSION + <u32>(before == 0 ? 0 : lineBytes(slotRecord(slot).value, before)));
+  // Only rounds add lines, so the entry's own answers cannot use the space for long ones.
+  const largest = min(LARGEST_SESSION, LARGEST_SESSION - LONG_LINES_BYTES + before);
+  return min(largest, 9 + 8 + OWNER_BYTES + before + validation.answers);
 }
 
 /** Whether a number can be that of a session or a sequence. JavaScript must be able to represent it exactly. */

@@ -11,6 +11,10 @@ import { Texts } from './twin/text.js';
 
 /** The longest reply that a record keeps, in bytes. */
 export const MAX_KEPT_REPLY = 1_024;
+/** A reply up to this length is always kept: it takes no more space than a conflict. Any other is long. */
+const SHORT_REPLY = 63;
+/** Limit for the bytes of all long replies in a record. Each SEQ of an entry copies the record, and reserves for it. */
+const MAX_LONG_REPLIES = 16_384;
 const PREFIX = 's';
 const KEY_BYTES = 9;
 /** Bytes of the lowest sequence, and of the owner. */
@@ -96,12 +100,25 @@ export function repliedTo(record: string | undefined, command: Sequenced, texts 
 
 /**
  * The record after a command that `repliedTo` has let pass. `line` is its reply in the line protocol, without the end
- * of the line. A longer one than MAX_KEPT_REPLY is marked as lost.
+ * of the line. One that is longer than MAX_KEPT_REPLY, or for which the record has no space, is marked as lost.
  */
 export function withReply(record: string, command: Sequenced, line: string): string {
-  if (line.length > MAX_KEPT_REPLY) return withAnswer(record, command, { outcome: Plain.replyLost, data: '' });
-  const data = String.fromCharCode(line.length & 255, line.length >> 8) + line;
-  return withAnswer(record, command, { outcome: Outcome.line, data });
+  if (line.length <= MAX_KEPT_REPLY) {
+    const data = String.fromCharCode(line.length & 255, line.length >> 8) + line;
+    const after = withAnswer(record, command, { outcome: Outcome.line, data });
+    if (longRepliesFit(after)) return after;
+  }
+  return withAnswer(record, command, { outcome: Plain.replyLost, data: '' });
+}
+
+function longRepliesFit(record: string): boolean {
+  if (record.length <= MAX_LONG_REPLIES) return true;
+  let bytes = 0;
+  for (const { outcome, data } of answersIn(record)) {
+    const length = data.length - LINE_HEAD_BYTES;
+    if (outcome === Outcome.line && length > SHORT_REPLY) bytes += length;
+  }
+  return bytes <= MAX_LONG_REPLIES;
 }
 
 export function withAnswer(record: string, { sequence, lowest: stated }: Sequenced, kept: Kept): string {
@@ -156,7 +173,7 @@ export function isGoodSession(key: string, value: string): boolean {
     if (at > value.length) return false;
     minAbove = above + 1;
   }
-  return true;
+  return longRepliesFit(value);
 }
 
 /** Whether a number is valid for a session or a sequence. */

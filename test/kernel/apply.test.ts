@@ -524,17 +524,19 @@ describe.each(builds)('apply in the %s kernel', (build) => {
       };
       const round = (...effects: Effect[]) => roundOf(last(), [], [effects]).record.subarray(HEADER_BYTES);
       let kept = head(1, 0);
-      for (let sequence = 1; sequence <= 150; sequence++)
-        kept = withReply(kept, { session: 9, sequence, lowest: 0, ordered: false }, '1'.repeat(1_024));
+      for (let sequence = 1; sequence <= 150; sequence++) {
+        const line = '1'.repeat(sequence <= 16 ? 1_024 : 63);
+        kept = withReply(kept, { session: 9, sequence, lowest: 0, ordered: false }, line);
+      }
       const keys = Array.from({ length: 60 }, (_, i) => `${i}`);
       stage(
         EntryType.round,
         round({ kind: 'session', number: 9, record: kept }, ...keys.map((key) => put(key, value))),
       );
       kernel.applyAll();
-      apply(EntryType.round, round(...keys.map((key) => retime(key, value.length, 1e9))), 120);
       const sequenced = Array.from({ length: 100 }, (_, i) => Buffer.concat([seq(9, 151 + i, 1), set('a', '')]));
-      apply(EntryType.data, payload(origin, 1, 100, ...sequenced), 150);
+      apply(EntryType.data, payload(origin, 1, 100, ...sequenced), 35);
+      apply(EntryType.round, round(...keys.map((key) => retime(key, value.length, 1e9))), 60);
     });
   });
 

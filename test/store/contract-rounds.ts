@@ -1,8 +1,8 @@
 /** Rounds, batches and the executor's reads (docs/formats.md, "Payload of a round"). */
 import { describe, expect, it } from 'vitest';
 import { messages } from '../../src/protocol/commands.js';
-import { type Effect, firstRevision } from '../../src/store/rounds.js';
-import { repliedTo, withReply } from '../../src/store/session-record.js';
+import { type Effect, EffectCode, firstRevision } from '../../src/store/rounds.js';
+import { Outcome, repliedTo, sessionKey, withAnswer, withReply } from '../../src/store/session-record.js';
 import { CommandOutcome, EntryType, HEADER_BYTES, MAX_RECORD_BYTES, StoreEvent } from '../../src/store/store.js';
 import type { MakeHarness } from './contract.js';
 import type { Harness } from './harness.js';
@@ -258,10 +258,47 @@ function sessions(make: MakeHarness, makePlain: MakeHarness): void {
     expect(other.store.session(session, h.logTime + 3_600_000)).toBeUndefined();
   });
 
+  it('keeps 16 KiB of long replies and all short ones, and has space again after FROM', () => {
+    const h = make();
+    const [long, short] = ['1'.repeat(1_024), '2'.repeat(63)];
+    const { slot, session } = sessionWith(h, [...Array<string>(16).fill(long), `${short}2`, short]);
+    expect(h.send(slot, 'SEQ 16 DEL n\nSEQ 17 DEL n\nSEQ 18 DEL n\n')).toBe(
+      `${long}\n${messages.replyLost}\n${short}\n`,
+    );
+    const command = { session, sequence: 19, lowest: 2, ordered: false };
+    expect(repliedTo(withReply(h.store.session(session, h.logTime)!, command, long), command)).toBe(long);
+  });
+
+  it('takes no record with more long replies from a round', () => {
+    const h = make();
+    const { session } = sessionWith(h, Array<string>(16).fill('1'.repeat(1_024)));
+    const full = h.store.session(session, h.logTime)!;
+    const command = { session, sequence: 17, lowest: 0, ordered: false };
+    const line = (length: number) =>
+      withAnswer(full, command, {
+        outcome: Outcome.line,
+        data: `${String.fromCharCode(length)}\0${'2'.repeat(length)}`,
+      });
+    // The writer refuses a bad record, so this changes the code and flags of a put.
+    const after = (record: string) => {
+      const round = roundOf(h.records.length, [], [[put(sessionKey(session), record)]]);
+      const payload = round.record.subarray(HEADER_BYTES);
+      payload.set([EffectCode.session, 0], 24);
+      h.commitPayload(payload, EntryType.round);
+      h.applyAll();
+      return h.store.session(session, h.logTime);
+    };
+    expect(after(line(64))).toBe(full);
+    expect(after(line(63))).toBe(line(63));
+  });
+
   it('logs the record of a session once, and has memory for many more SEQs on the largest', () => {
     const h = make();
-    const { slot } = sessionWith(h, Array<string>(200).fill('1'.repeat(1_024)));
-    expect(h.records.at(-1)!.length).toBeLessThan(210_000);
+    const { slot } = sessionWith(h, [
+      ...Array<string>(16).fill('1'.repeat(1_024)),
+      ...Array<string>(184).fill('1'.repeat(63)),
+    ]);
+    expect(h.records.at(-1)!.length).toBeLessThan(30_000);
     const more = Array.from({ length: 56 }, (_, i) => `SEQ ${201 + i} SET a 1\n`);
     expect(h.send(slot, more.join(''))).toBe('OK\n'.repeat(56));
   });

@@ -15,8 +15,8 @@
  *
  * Invariants:
  *
- * - The sequence of an answer is between the lowest one and SESSION_WINDOW - 1 above it, which bounds the size of a
- *   record.
+ * - The sequence of an answer is between the lowest one and SESSION_WINDOW - 1 above it, and the long lines have at
+ *   most LONG_LINES_BYTES together. That bounds the size of a record.
  * - The record of a session always has a deadline, SESSION_MS of log time after its last write.
  */
 import {
@@ -27,7 +27,7 @@ import {
   putDone, putError, putErrorWord, putInteger, putLine, putNil, putNote, putWritten, SHOWN, UNMET,
 } from '../outcomes';
 import { finishRecord, newBlock, recordIn } from './records';
-import { inRange, LAST_DEADLINE, OWNER_BYTES, SESSION_PREFIX } from '../validate';
+import { inRange, LAST_DEADLINE, LONG_LINES_BYTES, OWNER_BYTES, SESSION_PREFIX } from '../validate';
 import { SESSION_STATE } from '../../layout';
 import { check, copy, FAIL_SESSION } from '../../memory/memory';
 import { hashKey } from '../../table/hash';
@@ -75,6 +75,8 @@ export const ANSWER_FAILED: u32 = 12;
 const ANSWER_LINE: u32 = 13;
 const ANSWER_LOST: u32 = 14;
 const LONGEST_LINE: u32 = 1024;
+/** A line up to this length takes no more space than a conflict. Any other is long. */
+const SHORT_LINE: u32 = 63;
 
 /** The code for an error; `length` is that of the key in a conflict. */
 export function errorAnswer(error: u32, length: u32): u32 {
@@ -172,15 +174,6 @@ function firstKept(value: u32, end: u32, lowest: u64): u32 {
 /** Size in bytes of the part of a record's value that stays when its lowest sequence becomes `lowest`. */
 export function keptBytes(value: u32, end: u32, lowest: u64): u32 {
   return headBytes(ownerOf(value)) + end - firstKept(value, end, lowest);
-}
-
-/** Size in bytes of the answers that are lines, in a record's value of `bytes` bytes. */
-export function lineBytes(value: u32, bytes: u32): u32 {
-  let sum: u32 = 0;
-  for (let answer = firstAnswer(value); answer < value + bytes; answer += answerBytes(answer)) {
-    if (<u32>load<u8>(answer, A_CODE) == ANSWER_LINE) sum += answerBytes(answer);
-  }
-  return sum;
 }
 
 /** Notes the command whose answer `recordAnswer` will record. */
@@ -290,13 +283,17 @@ export function goodSession(key: u32, value: u32, bytes: u32): bool {
   if (hasOwner && (bytes < S_ANSWERS + OWNER_BYTES || !inRange(ownerOf(value)))) return false;
   const end = value + bytes;
   let minimum: u32 = 0;
+  let longBytes: u32 = 0;
   for (let answer = firstAnswer(value); answer < end; answer += answerBytes(answer)) {
     if (end - answer < A_DATA) return false;
     const above = <u32>load<u8>(answer, A_ABOVE);
     const code = <u32>load<u8>(answer, A_CODE);
     if (above < minimum || code > ANSWER_LOST) return false;
-    if (code == ANSWER_LINE && (end - answer < A_DATA + 2 || <u32>load<u16>(answer, A_DATA) > LONGEST_LINE)) {
-      return false;
+    if (code == ANSWER_LINE) {
+      if (end - answer < A_DATA + 2) return false;
+      const length = <u32>load<u16>(answer, A_DATA);
+      if (length > SHORT_LINE) longBytes += length;
+      if (length > LONGEST_LINE || longBytes > LONG_LINES_BYTES) return false;
     }
     if (code == ANSWER_CONFLICT && (end - answer == A_DATA || <u32>load<u8>(answer, A_DATA) > SHOWN)) return false;
     if (answerBytes(answer) > end - answer) return false;
