@@ -23,8 +23,12 @@ export function noNode(reasons: readonly string[]): string {
   return `${isRefused ? 'no node serves this user' : 'no node answers'}: ${reasons.join('; ')}`;
 }
 
+/** Escapes the characters that a terminal would obey. JSON keeps its meaning; it leaves DEL and C1 unescaped itself. */
+export const printable = (text: string): string =>
+  text.replace(/\p{Cc}/gu, (control) => `\\u${control.charCodeAt(0).toString(16).padStart(4, '0')}`);
+
 /** Puts a text on one line, so that no text can pass for two lines of the log. Its commands begin as the user's do. */
-const oneLine = (text: string): string => asCalled(text.replace(/(?<!\s)\s*\n\s*/g, ' ').trim());
+const oneLine = (text: string): string => printable(asCalled(text.replace(/(?<!\s)\s*\n\s*/g, ' ').trim()));
 
 /** Begins each line that is meant for the user, in contrast to the log. */
 const userPrefix = 'distributed: ';

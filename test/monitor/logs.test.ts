@@ -14,6 +14,11 @@ const objectsIn = (text: string): Record<string, unknown>[] =>
     .split('\n')
     .map((line) => JSON.parse(line));
 
+it('control characters in a message do not reach the terminal', async () => {
+  const { stderr } = await runProgram(['backup', 'verify', `${folder()}/\x1b[2J\r\x9b`]);
+  expect(stderr).toContain('/\\u001b[2J\\u000d\\u009b');
+});
+
 it('with --log-format json every line of a node is an object, also the first and the last', async () => {
   const port = await freePort();
   const flags = ['--port', `${port}`, '--log-format', 'json'];

@@ -7,9 +7,9 @@ import type { Address } from '../../client/address.js';
 import { dateText } from '../../env/date-text.js';
 import type { BackupHeader } from '../../node/backup/file.js';
 import { isLiveKey, recordsIn } from '../../node/backup/records.js';
-import { tell } from '../report.js';
+import { printable, tell } from '../report.js';
 import { download } from './download.js';
-import { counted, print, printable, withProgress } from './streams.js';
+import { counted, print, withProgress } from './streams.js';
 
 /** The last date that JavaScript can write. */
 const maxDateMs = 8.64e15;

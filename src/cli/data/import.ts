@@ -13,10 +13,10 @@ import type { Wire } from '../../client/core/platform.js';
 import { realPlatform } from '../../client/core/real-platform.js';
 import { isFound } from '../../client/core/search.js';
 import { defaultLimits } from '../../store/store.js';
-import { CliError, refusal } from '../report.js';
+import { CliError, printable, refusal } from '../report.js';
 import { reasonOf } from '../shell/cluster-client.js';
 import { type Item, reasons, type Skip, type Source } from './source.js';
-import { counted, print, printable, withProgress } from './streams.js';
+import { counted, print, withProgress } from './streams.js';
 
 /** A node takes this many unanswered commands of one connection. */
 const batchKeys = 4_096;

@@ -6,7 +6,7 @@
 import { isUtf8 } from 'node:buffer';
 import { CliError } from '../report.js';
 import { Utf8 } from '../shell/script.js';
-import { bytesOf, nameOf, printable } from './streams.js';
+import { bytesOf, nameOf } from './streams.js';
 
 export type JsonFields = Readonly<Record<string, unknown>>;
 
@@ -47,7 +47,7 @@ export async function* readObjects<T>(
   } catch (error) {
     if (!(error instanceof BadObject)) throw error;
     yield found;
-    throw new CliError(`${nameOf(path)}, line ${splitter.firstLine}: ${printable(error.message)}`);
+    throw new CliError(`${nameOf(path)}, line ${splitter.firstLine}: ${error.message}`);
   }
 }
 

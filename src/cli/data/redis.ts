@@ -8,10 +8,9 @@ import { dial, type TlsOptions } from '../../client/tls.js';
 import { whyClosed } from '../../env/reasons.js';
 import { Failure, type RespValue, respRequest, respValue } from '../../protocol/resp-client.js';
 import { defaultLimits } from '../../store/store.js';
-import { CliError, tell } from '../report.js';
+import { CliError, printable, tell } from '../report.js';
 import { opened, type Read, readerOf } from './download.js';
 import { type Item, reasons, type Skip, type Source } from './source.js';
-import { printable } from './streams.js';
 
 const pageKeys = 2_000;
 const groupBytes = 1024 ** 2;
@@ -100,7 +99,7 @@ class Redis {
   }
 
   #failed(reason: string): CliError {
-    return new CliError(`cannot read ${this.#name}: ${printable(reason)}`);
+    return new CliError(`cannot read ${this.#name}: ${reason}`);
   }
 }
 

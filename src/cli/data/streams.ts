@@ -34,10 +34,6 @@ export function print(bytes: Uint8Array | string): Promise<void> {
   });
 }
 
-/** Escapes the characters that a terminal would obey. JSON keeps its meaning; it leaves DEL and C1 unescaped itself. */
-export const printable = (text: string): string =>
-  text.replace(/\p{Cc}/gu, (control) => `\\u${control.charCodeAt(0).toString(16).padStart(4, '0')}`);
-
 export const counted = (count: number, noun: string): string =>
   `${count.toLocaleString('en')} ${noun}${count === 1 ? '' : 's'}`;
 
