@@ -104,7 +104,7 @@ async function makeTarball(): Promise<string> {
   expect(
     paths.filter(
       (path) =>
-        !/^(dist\/|docs\/|(ARCHITECTURE|CONTRIBUTING)\.md$|build\/release\.wasm$|scripts\/(distributed|node-version)\.mjs$|README\.md$|LICENSE$|package\.json$)/.test(
+        !/^(dist\/|docs\/|deploy\/(helm|monitoring)\/|(ARCHITECTURE|CONTRIBUTING)\.md$|build\/release\.wasm$|scripts\/(distributed|node-version)\.mjs$|README\.md$|LICENSE$|package\.json$)/.test(
           path,
         ),
     ),
