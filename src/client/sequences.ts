@@ -38,6 +38,6 @@ export class Unanswered {
   }
 
   replied(sequence: number, reply: string): void {
-    if (!reply.startsWith('UNKNOWN ') && !saysNothingOfEarlier(reply)) this.#sequences.delete(sequence);
+    if (!/^UNKNOWN (?!failed )/.test(reply) && !saysNothingOfEarlier(reply)) this.#sequences.delete(sequence);
   }
 }

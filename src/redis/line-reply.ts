@@ -8,6 +8,7 @@ import {
   Elements,
   encode,
   Failure,
+  FailureAfterEffects,
   Fields,
   maxReplyBytes,
   Prose,
@@ -49,6 +50,7 @@ const quoteRaw: Quote = (bytes) => `"${bytes.replace(/["\\\n\r]/g, (byte) => raw
 function topLevel(reply: Reply, string: Quote): string {
   if (reply === null) return '(nil)';
   if (typeof reply === 'number' || typeof reply === 'bigint') return `(integer) ${reply}`;
+  if (reply instanceof FailureAfterEffects) return failedAfterEffects(reply.text);
   if (reply instanceof Failure) return lineError(reply.text);
   if (reply instanceof Typed) return topLevel(reply.plain, string);
   if (reply instanceof Ready) return topLevel(readyValue(reply), string);
@@ -92,7 +94,7 @@ const shared = new Map(
 
 /** The code of any other error is that of the first pattern that matches. */
 const codes: readonly (readonly [RegExp, string])[] = [
-  // An error inside a script. What the script has written before it stays.
+  // An error inside a script.
   [/ script: [0-9a-f]{40}/, 'failed'],
   [/^(CLUSTERDOWN|TRYAGAIN) this node is stopping/, 'stopping'],
   [/^CLUSTERDOWN /, 'no-leader'],
@@ -110,9 +112,15 @@ const codes: readonly (readonly [RegExp, string])[] = [
 /** Errors that are in the form of the line protocol already. */
 const hasCode = /^(ERR (session|order|unsupported|too-large)|UNKNOWN (timeout|stopping|lost)) /;
 
+const oneLine = (error: string): string => error.replace(/[\x00-\x1f\x7f]/g, ' ');
+
+/** Not ERR, which would say that nothing has happened; and never a code that makes a client send it again. */
+const failedAfterEffects = (error: string): string =>
+  `UNKNOWN failed the script's earlier writes and messages stay: ${oneLine(error).replace(/^ERR /, '')}`;
+
 /** Makes `ERR code …` or `UNKNOWN code …` of an error of RESP. */
 function lineError(error: string): string {
-  const text = error.replace(/[\x00-\x1f\x7f]/g, ' ');
+  const text = oneLine(error);
   const known = hasCode.test(text) ? text : shared.get(text);
   if (known !== undefined) return known;
   const rest = text.slice(text.indexOf(' ') + 1);

@@ -8,6 +8,8 @@ import { Failure, respValue } from '../protocol/resp-client.js';
 
 export { Failure };
 
+/** The error of a script whose earlier writes and messages stay. Only the line protocol tells it from other errors. */
+export class FailureAfterEffects extends Failure {}
 /** A short text that is no data: `+OK`. */
 export class Status {
   readonly text: string;

@@ -418,8 +418,7 @@ export class ClusterClient {
 
   /** Whether the line may be sent again, together with those held before it, if it got this reply. */
   #canRepeat({ kind, sequence }: Item, reply: string): boolean {
-    // A script that has failed may have written before its error.
-    if (/^ERR (?!failed )/.test(reply) || kind === 'constant') return true;
+    if (reply.startsWith('ERR ') || kind === 'constant') return true;
     if (sequence === undefined || !lacksLeader.test(reply)) return false;
     // This write may have been carried out. If an earlier one was not, sending both again would change their order.
     return !this.#items

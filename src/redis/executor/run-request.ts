@@ -12,7 +12,7 @@ import { callCommand, KeyTooLong, keyRefusal, refusalInScript } from '../command
 import { foundTooMuch } from '../commands/database.js';
 import { maxFoundBytes } from '../listing/listing.js';
 import { tooManyLong } from '../pubsub/long-names.js';
-import { Failure, maxReplyBytes, type Reply, sizeOf } from '../reply.js';
+import { Failure, FailureAfterEffects, maxReplyBytes, type Reply, sizeOf } from '../reply.js';
 import { isOverrun, runLua, type Script } from '../scripts/run.js';
 import { keysOf } from '../subcommands.js';
 import { type Allowed, type Answers, type Changes, type Keyspace, maxReadBytes } from './keyspace.js';
@@ -94,7 +94,7 @@ export function runRequest(request: Request, keyspace: Keyspace, budget: Budget)
     // It reads the old values of keys that were only written, which may be long.
     const changes = byClock(budget, () => keyspace.finish());
     if (changes.bytes > maxWrittenBytes) throw new Refused(tooLarge);
-    outcome = { kind: 'done', reply, changes };
+    outcome = { kind: 'done', reply: marked(reply, changes), changes };
   } catch (error) {
     keyspace.undo();
     outcome = isOverrun(error, budget)
@@ -105,6 +105,12 @@ export function runRequest(request: Request, keyspace: Keyspace, budget: Budget)
   if (!questions) return outcome;
   keyspace.undo();
   return { kind: 'asks', questions };
+}
+
+/** An error must not pass for a refusal if the request has had effects. */
+function marked(reply: Reply, { wipes, effects, messages }: Changes): Reply {
+  const hasEffects = wipes || effects.length + messages.length > 0;
+  return hasEffects && reply instanceof Failure ? new FailureAfterEffects(reply.text) : reply;
 }
 
 function failureOf(error: unknown): Failure {

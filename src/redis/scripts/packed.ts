@@ -1,7 +1,20 @@
 /** Replies on their way between threads, where objects lose their classes. */
-import { Elements, Failure, Fields, Prose, Push, Ready, type Reply, Several, Status, Typed } from '../reply.js';
+import {
+  Elements,
+  Failure,
+  FailureAfterEffects,
+  Fields,
+  Prose,
+  Push,
+  Ready,
+  type Reply,
+  Several,
+  Status,
+  Typed,
+} from '../reply.js';
 
-const classes = [Elements, Failure, Fields, Prose, Push, Ready, Several, Status, Typed];
+/** A class comes before the one that it extends. */
+const classes = [Elements, FailureAfterEffects, Failure, Fields, Prose, Push, Ready, Several, Status, Typed];
 
 interface PackedObject {
   readonly kind: number;

@@ -7,6 +7,7 @@ import { all } from '../../support/snapshots.js';
 
 const cluster = new SimCluster('one language', ['wasm', 'wasm', 'js']);
 const send = (id: number, ...lines: readonly string[]) => all(cluster, cluster.client(cluster.node(id)), lines);
+const stays = "UNKNOWN failed the script's earlier writes and messages stay:";
 
 beforeAll(async () => {
   cluster.startAll();
@@ -53,6 +54,23 @@ it('has a reply of one line to every one, and none with --store js', async () =>
   for (const reply of await send(3, ...lines)) expect(reply).toMatch(/^ERR unsupported this node runs with --store js/);
 });
 
+it.each([
+  ['in a round', ''],
+  ['on a thread', 'for i = 1, 400000 do end'],
+])('answers ERR to a script that fails %s only if it has had no effect', async (_, delay) => {
+  const failing = (call: string) => `EVAL "${delay} redis.call(${call}) return redis.error_reply('TRYAGAIN no')" 0`;
+  const thrown = `EVAL "${delay} redis.call('DEL', 'f') error('no')" 0`;
+  const calls = ["'GET', 'f'", "'PUBLISH', 'f', 1", "'SET', 'f', 1"];
+  expect(await send(2, ...calls.map(failing), 'GET f', thrown, thrown)).toEqual([
+    'ERR timeout no',
+    `${stays} TRYAGAIN no`,
+    `${stays} TRYAGAIN no`,
+    '"1"',
+    expect.stringContaining(`${stays} user_script:1: no`),
+    expect.stringMatching(/^ERR failed user_script:1: no/),
+  ]);
+});
+
 it('follows REPLIES', async () => {
   const replies = await send(1, 'ECHO "\\t"', 'REPLIES RAW', 'EVAL "return {{ARGV[1]}}" 0 "\\t\\n"');
   expect(replies).toEqual(['"\\t"', 'OK', '[["\t\\n"]]']);
@@ -76,7 +94,7 @@ it('runs one with SEQ once, on whichever node it is repeated', async () => {
   const long = `EVAL "redis.call('INCR', 'n') return string.rep('x', 1023)" 0`;
   const failing = `EVAL "redis.call('INCR', 'n') return redis.error_reply('MINE no')" 0`;
   const numbered = ['DECRBY n -10', 'APPEND s a', failing, 'STRLEN s', long].map((line, i) => `SEQ ${i + 1} ${line}`);
-  const kept = ['(integer) 10', '(integer) 1', 'ERR failed MINE no', '(integer) 1'];
+  const kept = ['(integer) 10', '(integer) 1', `${stays} MINE no`, '(integer) 1'];
   const [registered, ...first] = await send(1, 'SESSION', ...numbered);
   expect(first).toEqual([...kept, `"${'x'.repeat(1023)}"`]);
   const resume = `SESSION ${registered!.split(' ')[1]}`;
