@@ -4,6 +4,7 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { sendAcl } from '../../src/cli/admin/user.js';
 import type { Address } from '../../src/client/address.js';
 import { askCluster } from '../../src/client/cluster.js';
+import { fakeNode, ScriptRun } from './script-run.js';
 
 /** A server that takes a request, sends this text, and closes the connection. */
 async function replying(text: string): Promise<Address> {
@@ -39,4 +40,17 @@ describe('a change whose reply is lost', () => {
     await expect(askCluster(addresses, { request: 'remove', id: 3 }, 0)).rejects.toThrow(unknown);
     await expect(askCluster(addresses, { request: 'status' }, 0)).rejects.toThrow(/^no node answers: /);
   });
+});
+
+it.each([
+  "UNKNOWN failed the script's earlier writes and messages stay: no",
+  'UNKNOWN lost the command was carried out before; its reply was too long for the session to keep',
+])('the CLI sends a script once that gets what every node would answer: %s', async (reply) => {
+  const { node } = await fakeNode();
+  const sendings = () => node.received.filter((line) => /^SEQ .* EVAL /.test(line)).length;
+  node.script = (line) => (line.includes('EVAL') && sendings() < 3 ? reply : undefined);
+  const run = new ScriptRun(node);
+  await run.end('EVAL "return 1" 0\n');
+  expect(sendings()).toBe(1);
+  expect(run.replies).toEqual([expect.stringContaining(reply.split(' ', 2).join(' '))]);
 });

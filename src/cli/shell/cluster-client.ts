@@ -317,7 +317,7 @@ export class ClusterClient {
     this.#leaderlessNodes = 0;
     const { sequence } = this.#items[this.#head]!;
     // This node cannot say what became of the write. Another member can, because the write has a sequence.
-    if (sequence !== undefined && line[0] === 0x55 && /^UNKNOWN (?:lost|stopping) /.test(line.toString())) {
+    if (sequence !== undefined && line[0] === 0x55 && othersKnow.test(line.toString())) {
       this.#lost(this.#link.wire!.address, line.toString());
       return;
     }
@@ -570,6 +570,9 @@ export const reasonOf = (failures: readonly Failure[]): string =>
 
 /** Replies of a node that has no leader or no connection to a majority, or that is about to stop. */
 const lacksLeader = /^(?:ERR (?:no-leader|timeout|stopping|lost)|UNKNOWN timeout) /;
+
+/** Replies in place of which another member has the outcome. A reply that the session has not kept is lost on all. */
+const othersKnow = /^UNKNOWN (?:lost this node|stopping) /;
 
 const isDefinite = (reply: Buffer | undefined): boolean => reply?.toString('latin1', 0, 4) === 'ERR ';
 
