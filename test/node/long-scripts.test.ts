@@ -129,6 +129,16 @@ it('a script on a thread has the rights of its client, answers of the node, and 
   expect(await ask(late("redis.call('incr', math.random())"))).toBe('(integer) 1');
 });
 
+it('a script on a thread commits nothing after its user has lost the permissions', async () => {
+  const { cluster, ask } = await started('revoked');
+  await ask('ACL SETUSER app on nopass ~k* +@all');
+  const reply = ask('AUTH app x', incr(2_000));
+  await cluster.sleep(1_000);
+  expect(await ask('ACL SETUSER app resetkeys ~other*')).toBe('OK');
+  expect(await reply).toMatch(/NOPERM .*nothing was done/);
+  expect(await ask('EXISTS k')).toBe('(integer) 0');
+});
+
 it('a script writes thousands of keys that it does not name, and computes with them', async () => {
   const { ask } = await started('many');
   const sum = (loop: string, term: string) => ask(script(`local n = 0 for ${loop} do n = n + ${term} end return n`));

@@ -13,6 +13,7 @@
 import type { Client } from '../../../node/clients/client.js';
 import type { Outbox } from '../../../node/clients/outbox.js';
 import type { PartHost } from '../../../node/host.js';
+import type { Users } from '../../../node/users/users.js';
 import { ROUND_VERSION } from '../../../store/rounds.js';
 import { CommandOutcome, defaultLimits, MAX_RECORD_BYTES, type Sequenced } from '../../../store/store.js';
 import type { WasmStore } from '../../../store/wasm-store.js';
@@ -41,6 +42,7 @@ const maxBackOffMs = 100;
 const legacyVersion = 5;
 
 const contended = new Failure('TRYAGAIN keys of the script changed each time while it ran; nothing was done');
+const revoked = new Failure('NOPERM the permissions of this user changed while the request ran; nothing was done');
 const tooSlow = new Ended(`took more than ${maxMs} ms in all of its runs`);
 const noWrites: Writes = { checks: [], ranges: [], count: undefined, wipes: false, effects: [] };
 
@@ -48,6 +50,7 @@ export interface OptimisticHost extends PartHost {
   readonly versions: { readonly active: number };
   readonly outbox: Pick<Outbox, 'add'>;
   readonly cursors: Cursors;
+  readonly users: Pick<Users, 'permissionsOf'>;
   readonly lease: Pick<WriteLease, 'during'>;
 }
 
@@ -168,6 +171,8 @@ export class Optimistic implements OptimisticRunner {
         return { ...one, running: runner(one) };
       });
       const ran = await running;
+      // As for a transaction: a change of users is done only when every node goes by it.
+      if (this.#host.users.permissionsOf(job.client.identity) !== job.request.permissions) throw revoked;
       if (ran === undefined) return undefined;
       if (ran.kind === 'overrun') return 'overrun';
       if (ran.kind === 'conflict') return { reply: noReplies, messages: [] };
