@@ -78,8 +78,8 @@ const scriptWorks: readonly Work[] = [
   { command: 'counter script', clients: 1, pipeline: 100 },
   { command: 'counter script', clients: 50 },
   { command: 'script of 100,000 GETs', clients: 1 },
-  { command: 'SET', clients: 10, rate: 1_000 },
-  { command: 'SET', clients: 10, rate: 1_000, beside: scriptLoad },
+  { command: 'SET', clients: 100, rate: 1_000 },
+  { command: 'SET', clients: 100, rate: 1_000, beside: scriptLoad },
 ];
 
 export const sections: readonly Section[] = [
