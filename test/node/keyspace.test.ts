@@ -8,8 +8,11 @@ import { logicalSize } from '../../src/store/store.js';
 import { Dice } from '../store/dice.js';
 import { keyspaceOver, MapSource, scriptOf } from '../support/keyspace.js';
 
+/** That of a thread, where alone a script has the steps to reach most limits. */
+const longBudget = () => new Budget(1e9, { depth: 200, mayGoOn: () => true });
+
 const run = (keyspace: Keyspace, program: Program, more: Partial<Request> = {}): Outcome =>
-  runRequest({ program, permissions: 'all', ...more }, keyspace, new Budget(1e9));
+  runRequest({ program, permissions: 'all', ...more }, keyspace, longBudget());
 
 function done(keyspace: Keyspace, program: Program, more: Partial<Request> = {}) {
   const outcome = run(keyspace, program, more);
