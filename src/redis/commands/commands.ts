@@ -56,7 +56,9 @@ export function callCommand(keyspace: Keyspace, words: readonly string[], isRead
   if (!fitsArity(entry.row, words)) return wrongArity;
   if (!entry.run) return notAllowed;
   if (isReadOnly && entry.writes) return readOnly;
-  return lengthProblem(words) ?? entry.run(keyspace, words, isHeard);
+  // A message is no value: only the limits of its script bound it.
+  const problem = entry.row.needs === 'publish' ? undefined : lengthProblem(words);
+  return problem ?? entry.run(keyspace, words, isHeard);
 }
 
 // Permissions
