@@ -20,10 +20,10 @@ import { allRead, beginSlice, FOR_CALLER, outcomesFull, release, releaseOutcomes
 import { noteWall } from './reads';
 import { follows, isOriginKey, isOwn, ORIGIN_VALUE_BYTES, putOrigin, stateOfOrigin } from './origins';
 import { putValue } from './operations/records';
-import { admitRound, applyEffects, endRound, ROUND_VERSION, validateEffects, validateRoundStart } from './round';
+import { admitRound, applyEffects, endRound, validateEffects, validateRoundStart } from './round';
 import { stepsBegin } from './operations/step';
 import { beginRequests, endRequests, hasRequests, noteGap } from './undecided';
-import { recordPages, UNFINISHED, VALID, validateSome, validateStart, validation } from './validate';
+import { recordPages, ROUND_VERSION, UNFINISHED, VALID, validateSome, validateStart, validation } from './validate';
 import { APPLY_STATE, STAGE_BASE, STAGE_SIZE } from '../layout';
 import { compacting, compactStop, DONE, makeFreeRun, MORE, NO_MEMORY, WAIT } from '../memory/compact';
 import { check, FAIL_EXPIRY, FAIL_HEADER, FAIL_STAGE, pad4 } from '../memory/memory';

@@ -13,7 +13,7 @@ import { FOR_HOST, NO_SLOT, putNote, ROUND } from './outcomes';
 import { decideUpTo, noteGap } from './undecided';
 import {
   addRecord, HEAD, HEAD_RESERVED, inRange, MALFORMED, OP_TTL, operationBytes, padded, TTL_BYTES, UNFINISHED, VALID,
-  validateStart, validation,
+  validateStart, validation, ROUND_VERSION,
 } from './validate';
 import { ROUND_STATE, STAGE_SIZE } from '../layout';
 import { addressOf, equal } from '../memory/memory';
@@ -44,7 +44,6 @@ class RoundState {
 }
 const state = changetype<RoundState>(ROUND_STATE);
 
-export const ROUND_VERSION: u64 = 6;
 /** An origin and a sequence. */
 const BATCH_BYTES: u32 = ORIGIN_BYTES + 8;
 const MAX_BATCHES: u32 = 1024;

@@ -86,6 +86,8 @@ export const RANGE_VERSION: u64 = 3;
 export const WIPE_VERSION: u64 = 5;
 /** The first version in which a session can have an owner. */
 export const OWNER_VERSION: u64 = 6;
+/** The first version with rounds. */
+export const ROUND_VERSION: u64 = 6;
 export const OWNER_BYTES: u32 = 8;
 /** The value of a RANGE: u64 seed, u64 sum of hashes, u32 number of keys, u32 1: with revisions, and the key `to`. */
 export const RANGE_NUMBER: u32 = 16;
@@ -481,7 +483,8 @@ function sessionBytes(number: u64): u32 {
   const slot = locate(hashKey(key, 9), key, 9 | FLAG_SYSTEM);
   const before: u32 = slot == 0 ? 0 : slotRecord(slot).valueLength;
   // Only rounds add lines, so the entry's own answers cannot use the space for long ones.
-  const largest = min(LARGEST_SESSION, LARGEST_SESSION - LONG_LINES_BYTES + before);
+  const lines = validation.version < <u32>ROUND_VERSION ? 0 : min(LONG_LINES_BYTES, before);
+  const largest = LARGEST_SESSION - LONG_LINES_BYTES + lines;
   return min(largest, 9 + 8 + OWNER_BYTES + before + validation.answers);
 }
 
