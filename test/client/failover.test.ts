@@ -23,8 +23,9 @@ function observed(cluster: SimCluster, isHeld = (_packet: string) => false) {
     timers: new Set<object>(),
     timersMade: 0,
     held: [] as (() => void)[],
-    /** The next line that matches does not reach the node, and gets `no-leader`. */
+    /** The next line that matches does not reach the node, and gets the refusal. */
     refused: undefined as RegExp | undefined,
+    refusal: 'ERR no-leader nothing was done',
   };
   const platform: Platform = {
     ...real,
@@ -37,9 +38,8 @@ function observed(cluster: SimCluster, isHeld = (_packet: string) => false) {
     async open(address, timeoutMs) {
       const wire = await real.open(address, timeoutMs);
       const { send, on } = wire;
-      const noLeader = Buffer.from('ERR no-leader nothing was done');
       wire.on = ({ reply, closed }) =>
-        on({ reply: (line) => reply(String(line) === 'PONG' ? noLeader : line), closed });
+        on({ reply: (line) => reply(String(line) === 'PONG' ? Buffer.from(seen.refusal) : line), closed });
       wire.send = (bytes) => {
         seen.packets.push(String(bytes));
         const { refused } = seen;
@@ -59,6 +59,16 @@ function observed(cluster: SimCluster, isHeld = (_packet: string) => false) {
 }
 
 describe('a client', () => {
+  it('sends a read again that a node refuses for its full disk', async () => {
+    await simulate({ nodes: 1 }, async (cluster) => {
+      const { db, seen } = observed(cluster);
+      await db.set('a', '1');
+      Object.assign(seen, { refused: /GET .*/, refusal: 'ERR disk-full nothing was done' });
+      expect([await db.get('a'), seen.refused]).toEqual(['1', undefined]);
+      await db.close();
+    });
+  });
+
   it('sends the calls of one tick in one packet, with two timers for all, and has none when it is idle', async () => {
     await simulate({ nodes: 1 }, async (cluster) => {
       const { db, seen } = observed(cluster);

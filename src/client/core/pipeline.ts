@@ -302,7 +302,8 @@ export class Pipeline {
     const isStored = !reply.startsWith('UNKNOWN ') && !saysNothingOfEarlier(reply);
     if (reply.startsWith('ERR ') && !reply.endsWith('; closing the connection')) call.sendings--;
     if (isDropped) return;
-    if (isTransient.test(reply)) this.leave(reply);
+    // Only a node that has fallen behind refuses a read for its full disk, so another one can answer.
+    if (isTransient.test(reply) || (!call.isWrite && reply.startsWith('ERR disk-full '))) this.leave(reply);
     else if (call.isWrite && this.#needsAnotherForm(reply)) this.#rewind();
     else if (call.kind === 'fence' && reply.startsWith('ERR aborted ')) this.#onResult(call, Buffer.from('OK'));
     else {
