@@ -403,7 +403,8 @@ export class Node {
     if (!raft || raft.leader === 0 || this.rejoining.withholds) return 'no-leader';
     if (!this.accepts(entry.record)) return 'full';
     if (raft.role === 'leader' && this.rounds.wants(entry.record)) {
-      this.rounds.add(isBatch(entry.record) ? entry : { ...entry, record: withFreshHeader(entry.record) });
+      // A copy, because the outbox replaces the record of an entry that it gives up.
+      this.rounds.add({ ...entry, record: isBatch(entry.record) ? entry.record : withFreshHeader(entry.record) });
       return 'sent';
     }
     if (raft.role === 'leader') return this.consensus.propose(entry) === undefined ? 'no-leader' : 'proposed';
