@@ -11,6 +11,7 @@ import {
   FailureAfterEffects,
   Fields,
   maxReplyBytes,
+  Pairs,
   Prose,
   Push,
   Ready,
@@ -71,6 +72,7 @@ function json(reply: Reply, string: Quote): string {
   if (reply instanceof Status || reply instanceof Prose) return string(reply.text);
   if (reply instanceof Typed) return json(reply.plain, string);
   if (reply instanceof Ready) return json(readyValue(reply), string);
+  if (reply instanceof Pairs) return json(reply.entries, string);
   if (reply instanceof Fields)
     return `{${reply.entries.map(([name, value]) => `${nameOf(name, string)}:${json(value, string)}`).join(',')}}`;
   if (reply instanceof Several) return json(reply.replies, string);

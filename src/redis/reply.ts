@@ -46,6 +46,13 @@ export class Fields {
     this.entries = entries;
   }
 }
+/** Members with their scores or values. RESP2 has them one after the other, and RESP3 an array for each pair. */
+export class Pairs {
+  readonly entries: Fields['entries'];
+  constructor(entries: Fields['entries']) {
+    this.entries = entries;
+  }
+}
 /** Elements without order, which only RESP3 tells from an array. */
 export class Elements {
   readonly values: readonly Reply[];
@@ -87,6 +94,7 @@ export type Reply =
   | Prose
   | Typed
   | Fields
+  | Pairs
   | Elements
   | Push
   | Several
@@ -94,6 +102,8 @@ export type Reply =
   | readonly Reply[];
 
 export const ok = new Status('OK');
+export const nullArray = new Ready('*-1\r\n');
+export const double = (text: string): Typed => new Typed(',', text, text);
 
 /** As for the replies of the kernel. */
 export const maxReplyBytes = 8 * 1024 ** 2;
@@ -103,7 +113,7 @@ export function sizeOf(reply: Reply): number {
   if (typeof reply === 'string') return 6 + reply.length;
   if (reply === null || typeof reply !== 'object') return 3;
   if ('text' in reply) return 3 + reply.text.length;
-  if (reply instanceof Fields) return sizeOf(reply.entries);
+  if (reply instanceof Fields || reply instanceof Pairs) return sizeOf(reply.entries);
   if (reply instanceof Several) return sizeOf(reply.replies);
   if (reply instanceof Elements || reply instanceof Push) return sizeOf(reply.values);
   return reply.reduce<number>((sum, one) => sum + sizeOf(one), 4);
@@ -128,6 +138,7 @@ export function encode(reply: Reply, isThree: boolean): string {
   if (reply instanceof Prose) return isThree ? bulk('=', `${reply.format}:${reply.text}`) : bulk('$', reply.text);
   if (reply instanceof Typed) return isThree ? line(reply.mark, reply.text) : encode(reply.plain, false);
   if (reply instanceof Fields) return fields(reply, isThree);
+  if (reply instanceof Pairs) return encode(isThree ? reply.entries : reply.entries.flat(), isThree);
   if (reply instanceof Ready) return isThree ? reply.three || inThree(reply.text) : reply.text;
   if (reply instanceof Several) return reply.replies.map((one) => encode(one, isThree)).join('');
   const values = reply instanceof Elements || reply instanceof Push ? reply.values : reply;

@@ -1,0 +1,26 @@
+/**
+ * What stores know of collections (docs/formats.md, "Collections"): the type of a record, the names of pages, and the
+ * queue of trash. Only src/redis/collections/ knows what is inside heads and pages.
+ */
+
+/** By their numbers in records. The names are those of TYPE. */
+export const typeNames = ['string', 'list', 'set', 'zset', 'hash', 'stream'] as const;
+export const ValueType = { string: 0, list: 1, set: 2, zset: 3, hash: 4, stream: 5 } as const;
+export type ValueType = (typeof ValueType)[keyof typeof ValueType];
+export type CollectionType = Exclude<ValueType, typeof ValueType.string>;
+
+/** A head begins with the id of its collection. */
+export const ID_BYTES = 8;
+export const PAGE_KEY_BYTES = ID_BYTES + 4;
+/** The id in a head that has no pages. */
+export const noPages = '\0'.repeat(ID_BYTES);
+
+/** `number` is a u32, little-endian. */
+export const pageKey = (id: string, number: number): string =>
+  id + String.fromCharCode(number & 255, (number >>> 8) & 255, (number >>> 16) & 255, number >>> 24);
+
+/** Page n of this id holds the head of the nth collection that was dropped. No collection has the id. */
+export const trashId = '\xff'.repeat(ID_BYTES);
+/** The number of the first trash record, and the one after the last: each a u32, or absent for 0. */
+export const trashStartKey = pageKey(noPages, 0);
+export const trashEndKey = pageKey(noPages, 1);
