@@ -470,6 +470,8 @@ export interface Store extends Snapshots {
    * The kernel's work is that of the keys which it returns, and of deleted ones between them that it has not freed yet.
    */
   keys(from: string, to: string, limit: number, timeMs: number): string[];
+  /** The revision of such a key, without a copy of its value; 0: there is none. */
+  revisionOf(key: string, timeMs: number): number;
   /** The number of such keys. While an entry is partly applied, it is their number at `logTime`. */
   count(timeMs: number): number;
   /** The published record of a session (session-record.ts), if it is live at `timeMs`. */

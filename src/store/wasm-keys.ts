@@ -60,6 +60,12 @@ export class WasmKeys {
     return keys;
   }
 
+  /** See `Store.revisionOf`. */
+  revisionOf(key: string, timeMs: number): number {
+    if (key.length > MAX_KEY_BYTES || this.kernel.exports.findValue!(this.putKey(key), 0, timeMs) < 0) return 0;
+    return this.f64[this.argsAt / 8 + 1]!;
+  }
+
   /** Copies a key, or as much of it as fits, to ARGS. Returns the number of bytes. */
   private putKey(key: string): number {
     return this.bytes.latin1Write(key, this.argsAt, MAX_KEY_BYTES);

@@ -317,6 +317,11 @@ export class WasmState {
     return this.published.keys(from, to, limit, timeMs);
   }
 
+  revisionOf(key: string, timeMs: number): number {
+    this.guard.requireNoLoad('revisionOf');
+    return this.published.revisionOf(key, timeMs);
+  }
+
   count(timeMs: number): number {
     this.guard.requireNoLoad('count');
     return this.exports.countKeys!(timeMs);

@@ -169,6 +169,10 @@ export class WasmStore extends WasmFront implements Store {
     return this.state.keys(from, to, limit, timeMs);
   }
 
+  revisionOf(key: string, timeMs: number): number {
+    return this.state.revisionOf(key, timeMs);
+  }
+
   count(timeMs: number): number {
     return this.state.count(timeMs);
   }

@@ -260,6 +260,10 @@ export class JsStore extends Front implements Store {
     return keys.sort().slice(0, limit);
   }
 
+  revisionOf(key: string, timeMs: number): number {
+    return this.read(key, timeMs)?.revision ?? 0;
+  }
+
   count(timeMs: number): number {
     this.guard.requireNoLoad('count');
     const { table } = this.parts;
