@@ -1,8 +1,8 @@
 /**
  * What the host can learn about the state.
  *
- *     ARGS for `findValue`      0  the key      after it:  0  u32  address of the value    8  f64  revision
- *                                                         16  f64  deadline
+ *     ARGS for `findValue`      0  the key      after it:  0  u32  address of the value    4  u32  type
+ *                                                          8  f64  revision               16  f64  deadline
  *     ARGS for `findKeys`       0  the key      after it, u32 address and u32 length of each key: first of the one
  *                                               after which to go on (address 0: no more), then of those found
  *     ARGS after `randomKey`    0  u32  address of the key
@@ -78,10 +78,11 @@ export function earliestDeadline(): f64 {
  * Finds the published record whose key is at ARGS, if it is live at log time `time`. Returns the value's length, or -1
  * when there is no such record.
  */
-export function findValue(keyLen: u32, system: u32, time: f64): i32 {
-  const record = findAt(ARGS_BASE, keyLen, system, published(), <u64>time);
+export function findValue(keyLen: u32, kind: u32, time: f64): i32 {
+  const record = findAt(ARGS_BASE, keyLen, kind, published(), <u64>time);
   if (!record) return -1;
   store<u32>(ARGS_BASE, record.value);
+  store<u32>(ARGS_BASE, record.type, 4);
   store<f64>(ARGS_BASE, <f64>record.revision, 8);
   store<f64>(ARGS_BASE, <f64>record.deadline, 16);
   return record.valueLength;

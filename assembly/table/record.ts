@@ -20,7 +20,7 @@ import { addressOf, none } from '../memory/memory';
 export class Version {
   revision: u64;
   prev: RecordHeader; // the next older version that a reader may need, or 0
-  keyWord: u32; // key length, and three flags: bit 31 system, bit 30 deleted, bit 29 loose
+  keyWord: u32; // key length; bits 25-27 type, bit 28 page, bit 29 loose, bit 30 deleted, bit 31 system
   valueLength: u32;
   next: RecordHeader; // the version whose prev is this one, or 0; set when a newer version supersedes this one
 }
@@ -37,6 +37,11 @@ export class RecordHeader extends Version {
   /** The address of the value. */
   get value(): u32 { return this.key + this.keyLength; }
   get isSystem(): bool { return (this.keyWord & FLAG_SYSTEM) != 0; }
+  get isPage(): bool { return (this.keyWord & FLAG_PAGE) != 0; }
+  /** Whether the record belongs to a user's key: it is neither a system record nor a page. */
+  get isUser(): bool { return (this.keyWord & NAMESPACE) == 0; }
+  /** 0 for a string; otherwise the record is the head of a collection (src/store/collections.ts). */
+  get type(): u32 { return (this.keyWord & TYPE_MASK) >> TYPE_SHIFT; }
   get isDeleted(): bool { return (this.keyWord & FLAG_DELETED) != 0; }
   get isLoose(): bool { return (this.keyWord & FLAG_LOOSE) != 0; }
 }
@@ -81,7 +86,27 @@ export const NODE_BYTES: u32 = 16;
 export const FLAG_SYSTEM: u32 = 1 << 31;
 export const FLAG_DELETED: u32 = 1 << 30;
 export const FLAG_LOOSE: u32 = 1 << 29;
-export const LENGTH_MASK: u32 = FLAG_LOOSE - 1;
+export const FLAG_PAGE: u32 = 1 << 28;
+export const NAMESPACE: u32 = FLAG_SYSTEM | FLAG_PAGE;
+const TYPE_SHIFT: u32 = 25;
+export const TYPE_MASK: u32 = 7 << TYPE_SHIFT;
+export const LENGTH_MASK: u32 = (1 << TYPE_SHIFT) - 1;
+export const MAX_TYPE: u32 = 5;
+
+/** A record's kind (docs/formats.md, "State hash") is one of these, or twice the type of a user's record. */
+export const KIND_SYSTEM: u32 = 1;
+export const KIND_PAGE: u32 = 16;
+
+/** The bits that a kind sets in `keyWord`. */
+// @ts-ignore: decorator
+@inline
+export function flagsOf(kind: u32): u32 {
+  return (kind << 31) | ((kind >> 1) << TYPE_SHIFT);
+}
+
+export function kindOf(keyWord: u32): u32 {
+  return (keyWord >> 31) | ((keyWord & (FLAG_PAGE | TYPE_MASK)) >> (TYPE_SHIFT - 1));
+}
 
 /** What a key adds to the logical size besides its record (docs/formats.md, "Logical size"). */
 const KEY_OVERHEAD: u32 = 16;

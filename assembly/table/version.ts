@@ -37,8 +37,8 @@ import {
   advanceUnlinking, anyReaders, beginEpoch, epochIsOver, oldestReader, outlastEpoch, storeShared32, storeShared64,
 } from './readers';
 import {
-  asDeletion, asRecord, asRetired, expired, FLAG_DELETED, FLAG_LOOSE, FLAG_SYSTEM, freeRecord, logicalSize, newRecord,
-  REC_KEY, recBlock, RecordHeader,
+  asDeletion, asRecord, asRetired, expired, FLAG_DELETED, FLAG_LOOSE, FLAG_SYSTEM, flagsOf, freeRecord, logicalSize,
+  newRecord, REC_KEY, recBlock, RecordHeader,
 } from './record';
 import { CHANGE_DELETE, CHANGE_EXPIRE, CHANGE_FLUSH, CHANGE_SET, CHANGE_TOUCH, noteChange } from './ring';
 import { clearSlot, insertSlot, locate, setSlot, slotName, slotOf, slotRecord, tableKeys } from './table';
@@ -147,16 +147,16 @@ export function setMoment(revision: u64, applied: u64, time: u64): void {
 // ---- reading
 
 /** The newest live record of a key, including unpublished writes; 0: absent. */
-export function findCurrent(key: u32, keyLen: u32, system: u32): RecordHeader {
-  const slot = locate(hashKey(key, keyLen), key, keyLen | (system << 31));
+export function findCurrent(key: u32, keyLen: u32, kind: u32): RecordHeader {
+  const slot = locate(hashKey(key, keyLen), key, keyLen | flagsOf(kind));
   if (slot == 0) return none<RecordHeader>();
   const record = slotRecord(slot);
   return record.isDeleted || isWiped(record) || expired(record, newest.time) ? none<RecordHeader>() : record;
 }
 
 /** The live record of a key at log time `time` and `revision`, which must be pinned or published; 0: absent. */
-export function findAt(key: u32, keyLen: u32, system: u32, revision: u64, time: u64): RecordHeader {
-  const slot = locate(hashKey(key, keyLen), key, keyLen | (system << 31));
+export function findAt(key: u32, keyLen: u32, kind: u32, revision: u64, time: u64): RecordHeader {
+  const slot = locate(hashKey(key, keyLen), key, keyLen | flagsOf(kind));
   return slot == 0 ? none<RecordHeader>() : visibleAt(asRecord(<u32>(atomic.load<u64>(slot) << 4)), revision, time);
 }
 

@@ -9,6 +9,9 @@ export const ValueType = { string: 0, list: 1, set: 2, zset: 3, hash: 4, stream:
 export type ValueType = (typeof ValueType)[keyof typeof ValueType];
 export type CollectionType = Exclude<ValueType, typeof ValueType.string>;
 
+/** A record's kind (docs/formats.md, "State hash") is one of these, or twice the type of a user's record. */
+export const Kind = { system: 1, page: 16 } as const;
+
 /** A head begins with the id of its collection. */
 export const ID_BYTES = 8;
 export const PAGE_KEY_BYTES = ID_BYTES + 4;

@@ -7,6 +7,7 @@
  * Invariant: `finish` returns only rounds that every store can stage and finds well-formed.
  */
 import type { Crc32c } from '../log/types.js';
+import type { ValueType } from './collections.js';
 import { crc32c as crc32cInScript } from './crc32c.js';
 import { isGoodSession, sessionKey } from './session-record.js';
 import { type Batch, EntryType, HEADER_BYTES, MAX_RECORD_BYTES, type Store } from './store.js';
@@ -15,18 +16,31 @@ import { type Batch, EntryType, HEADER_BYTES, MAX_RECORD_BYTES, type Store } fro
 export const ROUND_VERSION = 6;
 export const MAX_ROUND_BATCHES = 1_024;
 
-/** What a request changes. A deadline is a log time in ms; 0: none. */
+/**
+ * What a request changes. A deadline is a log time in ms; 0: none. `old` is the value that the record has just before
+ * the effect; with it, only the difference is logged. `keepsPages`: a head that the effect removes leaves no trash.
+ */
 export type Effect =
-  | { readonly kind: 'put'; readonly key: string; readonly value: string; readonly deadline: number }
-  | { readonly kind: 'delete'; readonly key: string }
-  /** The key keeps its value, which has `valueLength` bytes and is not logged again. */
+  | {
+      readonly kind: 'put';
+      readonly key: string;
+      readonly value: string;
+      readonly deadline: number;
+      readonly type?: ValueType | undefined;
+      readonly keepsPages?: boolean | undefined;
+      readonly old?: string | undefined;
+    }
+  | { readonly kind: 'delete'; readonly key: string; readonly keepsPages?: boolean | undefined }
+  /** Writes a page, or deletes it if `value` is null. */
+  | { readonly kind: 'page'; readonly key: string; readonly value: string | null; readonly old?: string | undefined }
+  /** The key keeps its type and its value, which has `valueLength` bytes and is not logged again. */
   | { readonly kind: 'deadline'; readonly key: string; readonly valueLength: number; readonly deadline: number }
   /** Deletes all users' keys. */
   | { readonly kind: 'wipe' }
   /** Writes a session's record (session-record.ts), and renews its lifetime. */
   | { readonly kind: 'session'; readonly number: number; readonly record: string };
 
-export const EffectCode = { put: 1, delete: 2, wipe: 3, deadline: 4, session: 5 } as const;
+export const EffectCode = { put: 1, delete: 2, wipe: 3, deadline: 4, session: 5, page: 6 } as const;
 /** `first`: the effect begins a request, and so takes the next revision. `timed`: a deadline follows it. */
 export const EffectFlag = { first: 1, timed: 8 } as const;
 
@@ -68,7 +82,8 @@ function loggedBytes(effect: Effect): number {
   if (effect.kind === 'wipe') return HEAD_BYTES;
   if (effect.kind === 'session') return HEAD_BYTES + pad4(SESSION_KEY_BYTES + effect.record.length);
   if (effect.kind === 'delete') return HEAD_BYTES + pad4(effect.key.length);
-  const valueBytes = effect.kind === 'put' ? effect.value.length : LENGTH_BYTES;
+  const valueBytes = effect.kind === 'deadline' ? LENGTH_BYTES : (effect.value?.length ?? 0);
+  if (effect.kind === 'page') return HEAD_BYTES + pad4(effect.key.length + valueBytes);
   return HEAD_BYTES + pad4(effect.key.length + valueBytes) + (effect.deadline === 0 ? 0 : DEADLINE_BYTES);
 }
 
@@ -169,7 +184,7 @@ function writeEffect(record: Buffer, at: number, effect: Effect, flags: number):
   if (effect.kind === 'deadline') record.writeUInt32LE(effect.valueLength, valueAt);
   const value = effect.kind === 'put' ? effect.value : effect.kind === 'session' ? effect.record : undefined;
   record.writeUInt32LE(value === undefined ? LENGTH_BYTES : record.write(value, valueAt, 'latin1'), at + 8);
-  if (effect.kind === 'session' || effect.deadline === 0) return end;
+  if (!('deadline' in effect) || effect.deadline === 0) return end;
   record[at + 1] = flags | EffectFlag.timed;
   writeU64(record, end - DEADLINE_BYTES, effect.deadline);
   return end;

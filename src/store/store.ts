@@ -93,6 +93,7 @@
  */
 import type { Crc32c } from '../log/types.js';
 import type { Permissions } from '../protocol/permissions.js';
+import type { ValueType } from './collections.js';
 import type { Config } from './config.js';
 import type { SnapshotState, Snapshots } from './snapshot.js';
 import type { Tally } from './tally.js';
@@ -226,6 +227,7 @@ export type CommandOutcome = (typeof CommandOutcome)[keyof typeof CommandOutcome
 
 /** A live record. Its deadline is in ms of log time; 0: none. */
 export interface Found {
+  readonly type: ValueType;
   readonly value: string;
   readonly revision: number;
   readonly deadline: number;
@@ -458,13 +460,15 @@ export interface Store extends Snapshots {
    */
   readonly earliestDeadline: number | undefined;
 
-  /** A load is under way or has failed, so there is no state: `read`, `keys`, `count` and `session` throw. */
+  /** A load is under way or has failed, so there is no state: `read`, `page`, `keys`, `count`, `session` throw. */
   readonly loading: boolean;
   /**
    * The published record of a user's key, if it is live at `timeMs`, which is at least `logTime`. Keys and values are
    * Latin-1 strings, with one character per byte.
    */
   read(key: string, timeMs: number): Found | undefined;
+  /** The published value of a page (collections.ts). */
+  page(key: string): string | undefined;
   /**
    * The first `limit` such keys from `from` on and before `to` ('': no end), in order; fewer only if there are no more.
    * The kernel's work is that of the keys which it returns, and of deleted ones between them that it has not freed yet.

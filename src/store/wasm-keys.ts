@@ -3,6 +3,7 @@
  * the kernel once, and makes one string.
  */
 import type { Kernel } from '../kernel/kernel.js';
+import type { ValueType } from './collections.js';
 import type { Found } from './store.js';
 import { type Latin1Buffer, latin1View } from './twin/bytes.js';
 
@@ -29,14 +30,15 @@ export class WasmKeys {
     this.bytes = latin1View(kernel.u8);
   }
 
-  /** See `Store.read`. `system`: 1 for a system record. */
-  read(key: string, system: 0 | 1, timeMs: number): Found | undefined {
+  /** See `Store.read`. `kind`: 0 for a user's record of any type, or else one of `Kind`. */
+  read(key: string, kind: number, timeMs: number): Found | undefined {
     if (key.length > MAX_KEY_BYTES) return undefined;
-    const length = this.kernel.exports.findValue!(this.putKey(key), system, timeMs);
+    const length = this.kernel.exports.findValue!(this.putKey(key), kind, timeMs);
     if (length < 0) return undefined;
     const { argsAt, f64 } = this;
     const value = this.text(this.u32[argsAt / 4]!, length);
-    return { value, revision: f64[argsAt / 8 + 1]!, deadline: f64[argsAt / 8 + 2]! };
+    const type = this.u32[argsAt / 4 + 1] as ValueType;
+    return { type, value, revision: f64[argsAt / 8 + 1]!, deadline: f64[argsAt / 8 + 2]! };
   }
 
   /** See `Store.keys`. */

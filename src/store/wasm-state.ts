@@ -307,9 +307,9 @@ export class WasmState {
     return this.kernel.u8.slice(from, from + length);
   }
 
-  read(key: string, system: 0 | 1, timeMs: number): Found | undefined {
+  read(key: string, kind: number, timeMs: number): Found | undefined {
     this.guard.requireNoLoad('read');
-    return this.published.read(key, system, timeMs);
+    return this.published.read(key, kind, timeMs);
   }
 
   keys(from: string, to: string, limit: number, timeMs: number): string[] {

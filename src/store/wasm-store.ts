@@ -8,6 +8,7 @@
  */
 import { address, type SharedKernel } from '../kernel/kernel.js';
 import type { Crc32c } from '../log/types.js';
+import { Kind } from './collections.js';
 import type { Config } from './config.js';
 import { lastSequence, sealOperations } from './origins.js';
 import type { Pin } from './pinned.js';
@@ -163,6 +164,10 @@ export class WasmStore extends WasmFront implements Store {
 
   read(key: string, timeMs: number): Found | undefined {
     return this.state.read(key, 0, timeMs);
+  }
+
+  page(key: string): string | undefined {
+    return this.state.read(key, Kind.page, 0)?.value;
   }
 
   keys(from: string, to: string, limit: number, timeMs: number): string[] {

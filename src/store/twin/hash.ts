@@ -42,13 +42,13 @@ export class StateHasher {
     at: number,
     keyLength: number,
     valueLength: number,
-    system: 0 | 1,
+    kind: number,
     revision: number,
     deadline: number,
   ): void {
     let v1 = (P1 + P2 + keyLength) | 0;
     let v2 = P2 ^ valueLength;
-    let v3 = (P3 + system) | 0;
+    let v3 = (P3 + kind) | 0;
     let v4 = P4;
     const total = keyLength + valueLength;
     const end = at + ((total >>> 4) << 2);

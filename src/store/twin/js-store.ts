@@ -246,7 +246,13 @@ export class JsStore extends Front implements Store {
     const { table } = this.parts;
     const found = table.at(key, table.published, timeMs);
     // Writes change a record in place.
-    return found && { value: found.value, revision: found.revision, deadline: found.deadline };
+    return found && { type: found.type, value: found.value, revision: found.revision, deadline: found.deadline };
+  }
+
+  page(key: string): string | undefined {
+    this.guard.requireNoLoad('read');
+    const { pages } = this.parts.table;
+    return pages.at(key, pages.published, 0)?.value;
   }
 
   /** The twin has no index of keys, so this examines all of them. */

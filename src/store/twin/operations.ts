@@ -323,14 +323,14 @@ export class Operations {
   /** Writes a value that does not follow its key in the entry. */
   private writeBuilt(key: string, record: TableRecord | undefined, value: string, deadline: number): string {
     if (!this.fits(change(key, record, value.length))) return this.texts.fixed.outOfMemory;
-    this.put(key, record, { value, revision: ++this.table.revision, deadline });
+    this.put(key, record, { type: 0, value, revision: ++this.table.revision, deadline });
     return OK;
   }
 
-  put(key: string, record: TableRecord | undefined, { value, revision, deadline }: Found): void {
+  put(key: string, record: TableRecord | undefined, { type, value, revision, deadline }: Found): void {
     this.build(key, value);
-    this.hasher.hash(this.built.words, 0, key.length, value.length, 0, revision, deadline);
-    this.table.set(key, record, value, revision, this.hasher.lo, this.hasher.hi, deadline);
+    this.hasher.hash(this.built.words, 0, key.length, value.length, 2 * type, revision, deadline);
+    this.table.set(key, record, value, revision, this.hasher.lo, this.hasher.hi, deadline, type);
   }
 
   private build(key: string, value: string): void {

@@ -34,13 +34,13 @@ export class Effects {
     const { revision } = table;
     const record = table.record(key);
     const live = table.live(record);
-    if (code === EffectCode.put) this.operations.put(key, record, { value: effect.value, revision, deadline });
+    if (code === EffectCode.put) this.operations.put(key, record, { type: 0, value: effect.value, revision, deadline });
     else if (code === EffectCode.session) this.sessions.write(key, effect.value);
     else if (code === EffectCode.wipe) this.wipe();
     else if (live === undefined) return;
     else if (code === EffectCode.delete) table.remove(key, record!, revision);
     else if (live.value.length === effect.keptLength) {
-      this.operations.put(key, record, { value: live.value, revision, deadline });
+      this.operations.put(key, record, { type: live.type, value: live.value, revision, deadline });
     }
   }
 

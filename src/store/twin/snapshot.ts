@@ -94,8 +94,8 @@ export class SnapshotWriter {
     const found = (this.inSystem ? this.system : this.users).at(next.value, this.revision, 0);
     if (found === undefined) return undefined;
     // Copies the fields, because writes change the newest record in place.
-    const { value, revision, deadline } = found;
-    return { key: next.value, found: { value, revision, deadline }, system: this.inSystem };
+    const { type, value, revision, deadline } = found;
+    return { key: next.value, found: { type, value, revision, deadline }, system: this.inSystem };
   }
 }
 
@@ -169,7 +169,7 @@ export class SnapshotLoader {
     const value = bytes.latin1Slice(data + keyLength, data + keyLength + valueLength);
     this.hasher.hash(words, data >>> 2, keyLength, valueLength, system ? 1 : 0, revision, deadline);
     if (revision > this.highest) this.highest = revision;
-    const found = { value, revision, deadline };
+    const found: Found = { type: 0, value, revision, deadline };
     const { applier, hasher } = this;
     const taken = system ? applier.loadSystem(key, found, hasher) : applier.loadUser(key, found, hasher);
     return taken ? size : 0;

@@ -217,7 +217,7 @@ export class Steps {
     if (deadline === PAST) return found === undefined ? 'none' : 'delete';
     this.carry(fresh.carried);
     if (this.tooManyBytes) return 'none';
-    return { value: fresh.build(), revision: this.table.revision + 1, deadline };
+    return { type: 0, value: fresh.build(), revision: this.table.revision + 1, deadline };
   }
 
   private carry(bytes: number): void {

@@ -37,7 +37,7 @@ export class SystemRecords {
     }
     this.bytes.write(key + value, 0, 'latin1');
     this.hasher.hash(this.words, 0, key.length, value.length, 1, users.revision, deadline);
-    this.put(key, { value, revision: users.revision, deadline }, this.hasher);
+    this.put(key, { type: 0, value, revision: users.revision, deadline }, this.hasher);
   }
 
   private put(key: string, { value, revision, deadline }: Found, { lo, hi }: StateHasher): void {

@@ -27,12 +27,14 @@
  *
  * For a string above 16 KiB, V8 uses the length as the hash. So many keys of that size and of equal length collide.
  */
+import type { ValueType } from '../collections.js';
 import { type Found, logicalSize } from '../store.js';
 import { type Due, ExpiryIndex } from './expiry.js';
 import { HashSum } from './hash.js';
 
 /** The newest state of a key. `value` is undefined while the key is deleted but has older versions. */
 export class TableRecord {
+  type: ValueType;
   value: string | undefined;
   revision: number;
   /** The record's own hash, in two halves as int32. */
@@ -42,7 +44,8 @@ export class TableRecord {
   deadline: number;
   older: Version | undefined = undefined;
 
-  constructor(value: string, revision: number, lo: number, hi: number, deadline: number) {
+  constructor(value: string, revision: number, lo: number, hi: number, deadline: number, type: ValueType) {
+    this.type = type;
     this.value = value;
     this.revision = revision;
     this.lo = lo;
@@ -53,6 +56,7 @@ export class TableRecord {
 
 class Version {
   readonly key: string;
+  readonly type: ValueType;
   readonly value: string | undefined;
   readonly revision: number;
   readonly deadline: number;
@@ -61,6 +65,7 @@ class Version {
 
   constructor(key: string, record: TableRecord) {
     this.key = key;
+    this.type = record.type;
     this.value = record.value;
     this.revision = record.revision;
     this.deadline = record.deadline;
@@ -103,6 +108,7 @@ export class Table {
   logicalBytes = 0;
   readonly hash = new HashSum();
 
+  private pageTable: Table | undefined;
   private readonly expiry: ExpiryIndex;
   /** Whether this is the table of system records. */
   private readonly system: boolean;
@@ -111,6 +117,12 @@ export class Table {
   constructor(users?: Table) {
     this.system = users !== undefined;
     this.expiry = users?.expiry ?? new ExpiryIndex();
+  }
+
+  /** The pages that belong to the users' table. */
+  get pages(): Table {
+    this.pageTable ??= new Table();
+    return this.pageTable;
   }
 
   /** Whether `more` new keys fit into the map. */
@@ -166,6 +178,7 @@ export class Table {
     lo: number,
     hi: number,
     deadline = 0,
+    type: ValueType = 0,
   ): void {
     const keyLength = key.length;
     if (deadline !== 0) this.expiry.add({ deadline, revision, key, system: this.system });
@@ -173,7 +186,7 @@ export class Table {
     this.logicalBytes += logicalSize(keyLength, value.length);
     this.textBytes += keyLength + value.length;
     if (record === undefined) {
-      this.map.set(key, new TableRecord(value, revision, lo, hi, deadline));
+      this.map.set(key, new TableRecord(value, revision, lo, hi, deadline, type));
       this.keys++;
       return;
     }
@@ -181,6 +194,7 @@ export class Table {
     if (before === undefined) this.keys++;
     else this.subtractFromSums(key, before.length, record);
     if (this.retain) this.displace(key, record);
+    record.type = type;
     record.value = value;
     record.revision = revision;
     record.lo = lo;
