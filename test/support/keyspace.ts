@@ -5,17 +5,22 @@ import type { Script } from '../../src/redis/scripts/run.js';
 
 export class MapSource implements Source {
   readonly records = new Map<string, Stored>();
+  readonly pages = new Map<string, string>();
   reads = 0;
   listed = 0;
 
   /** Each key has the revision 1, and no deadline. */
   constructor(values: Readonly<Record<string, string>> = {}) {
-    for (const [key, value] of Object.entries(values)) this.records.set(key, { value, revision: 1, deadline: 0 });
+    for (const [key, value] of Object.entries(values)) this.records.set(key, { value, type: 0, revision: 1, deadline: 0 });
   }
 
   read(key: string, timeMs: number): Stored | undefined {
     this.reads++;
     return this.#isLive(key, timeMs) ? this.records.get(key) : undefined;
+  }
+
+  page(key: string): string | undefined {
+    return this.pages.get(key);
   }
 
   keys(from: string, to: string, limit: number, timeMs: number): string[] {

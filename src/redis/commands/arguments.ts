@@ -3,7 +3,12 @@ import { read } from '../../lua/deferred-cost.js';
 import type { Keyspace } from '../executor/keyspace.js';
 import { Failure, maxReplyBytes, type Reply } from '../reply.js';
 
-/** `words` fit the arity in the command's row, and begin with its name. `isHeard`: the caller uses the reply. */
+export { wrongType } from '../executor/keyspace.js';
+
+/**
+ * `words` fit the arity in the command's row, and begin with its name. `isHeard`: the caller uses the reply.
+ * A command may throw its Failure, but only before its first write.
+ */
 export type Command = (keyspace: Keyspace, words: readonly string[], isHeard: boolean) => Reply;
 
 /** Commands by their names in lower case. */

@@ -58,7 +58,12 @@ export function callCommand(keyspace: Keyspace, words: readonly string[], isRead
   if (isReadOnly && entry.writes) return readOnly;
   // A message is no value: only the limits of its script bound it.
   const problem = entry.row.needs === 'publish' ? undefined : lengthProblem(words);
-  return problem ?? entry.run(keyspace, words, isHeard);
+  try {
+    return problem ?? entry.run(keyspace, words, isHeard);
+  } catch (error) {
+    if (error instanceof Failure) return error;
+    throw error;
+  }
 }
 
 // Permissions

@@ -5,6 +5,8 @@
  * The buffer is a stack of layers: the earlier requests of the round, the running request, and a script within its
  * EXEC. To undo is to drop a layer. Invariant: a dropped layer leaves no trace in what later requests see.
  *
+ * The pages of collections (src/redis/collections/) are a second namespace in the same layers.
+ *
  * Keys and values are bytes as Latin-1 text. A deadline is a log time, ms; 0: none.
  */
 
@@ -12,12 +14,17 @@ import type { Random } from '../../env/env.js';
 import { addCost } from '../../lua/deferred-cost.js';
 import { ScriptEnd } from '../../lua/values.js';
 import type { Permissions } from '../../protocol/permissions.js';
+import { ID_BYTES, noPages, pageKey, ValueType } from '../../store/collections.js';
 import { logicalSize } from '../../store/store.js';
 import type { Cursors } from '../listing/cursors.js';
-import type { Reply } from '../reply.js';
+import { Failure, type Reply } from '../reply.js';
+
+export const wrongType = new Failure('WRONGTYPE Operation against a key holding the wrong kind of value');
 
 export interface Item {
+  /** A string, or the head of a collection. */
   readonly value: string;
+  readonly type: ValueType;
   readonly deadline: number;
 }
 
@@ -28,6 +35,7 @@ export interface Stored extends Item {
 /** The state below the buffer. Keys that have expired at `timeMs` are absent. */
 export interface Source {
   read(key: string, timeMs: number): Stored | undefined;
+  page(key: string): string | undefined;
   /** Sorted, from `from` on and before `to` (empty: no end). Fewer than `limit` only if there are no more. */
   keys(from: string, to: string, limit: number, timeMs: number): readonly string[];
   count(timeMs: number): number;
@@ -58,7 +66,28 @@ export interface Effect {
   readonly key: string;
   /** null: the key is deleted. */
   readonly value: string | null;
+  readonly type: ValueType;
   readonly deadline: number;
+  /** The value that the key had, if it was of the same type. */
+  readonly old?: string | undefined;
+  /** The key had a head whose pages are no trash: another key has them now, or the request has deleted them. */
+  readonly keepsPages?: boolean;
+}
+
+export interface PageEffect {
+  readonly key: string;
+  /** null: the page is deleted. */
+  readonly value: string | null;
+  readonly old?: string | undefined;
+}
+
+/** What a blocking command that has found nothing waits for. */
+export interface Blocked {
+  readonly keys: readonly string[];
+  /** 0: for ever. */
+  readonly timeoutMs: number;
+  /** The command to send in its place from now on. */
+  readonly words?: readonly string[] | undefined;
 }
 
 /** What one request has done. It writes if it wipes or has effects. */
@@ -67,12 +96,14 @@ export interface Changes {
   readonly wipes: boolean;
   /** One for each key. */
   readonly effects: readonly Effect[];
+  /** One for each page. The head of its collection is among `effects`. */
+  readonly pages: readonly PageEffect[];
   readonly messages: readonly Message[];
-  /** Of the keys and values in `effects`. */
+  /** Of the keys and values in `effects` and `pages`. */
   readonly bytes: number;
   /** Logical bytes that the state gains; negative: loses. What a wipe frees is not counted. */
   readonly growth: number;
-  /** No effect puts a value, so a full disk admits the request. */
+  /** It only deletes keys and shrinks collections, so a full disk admits the request. */
   readonly onlyDeletes: boolean;
 }
 
@@ -85,10 +116,12 @@ const maxPageKeys = 1_000;
 class Layer {
   /** null: deleted. */
   readonly items = new Map<string, Item | null>();
+  /** Most layers have none. */
+  pages: Map<string, string | null> | undefined;
   readonly messages: Message[] = [];
   /** The layers below, and the source, have no keys any more. */
   wipes = false;
-  /** Of the keys, values and messages here. */
+  /** Of the keys, values, pages and messages here. */
   bytes = 0;
   readonly below: Layer | undefined;
 
@@ -102,7 +135,16 @@ class Layer {
     this.items.set(key, item);
   }
 
+  setPage(key: string, value: string | null): void {
+    this.pages ??= new Map();
+    const old = this.pages.get(key);
+    this.bytes += (value?.length ?? 0) + (old === undefined ? key.length : -(old?.length ?? 0));
+    this.pages.set(key, value);
+  }
+
   wipe(): void {
+    for (const [key, value] of this.pages ?? []) this.bytes -= key.length + (value?.length ?? 0);
+    this.pages = undefined;
     for (const [key, item] of this.items) this.bytes -= key.length + (item?.value.length ?? 0);
     this.items.clear();
     this.wipes = true;
@@ -114,14 +156,37 @@ class Layer {
   }
 
   /** Takes over the writes of the layer above. */
-  absorb({ wipes, items }: Layer): void {
+  absorb({ wipes, items, pages }: Layer): void {
     if (wipes) this.wipe();
     for (const [key, item] of items) this.set(key, item);
+    if (pages) for (const [key, value] of pages) this.setPage(key, value);
   }
 }
 
-const sizeOf = (key: string, item: Item | null | undefined): number =>
-  item ? logicalSize(key.length, item.value.length) : 0;
+/** The id of an item's pages; undefined: it has none. */
+function idOf(item: Item | null): string | undefined {
+  if (!item || item.type === ValueType.string || item.value.startsWith(noPages)) return undefined;
+  return item.value.slice(0, ID_BYTES);
+}
+
+/** The sums of a request's effects. */
+class Totals {
+  bytes = 0;
+  growth = 0;
+  /** As `growth`, without the rounding to sizes of blocks, which hides small changes. */
+  exactGrowth = 0;
+
+  add(key: string, value: string | undefined, old: string | undefined): void {
+    this.bytes += key.length + (value?.length ?? 0);
+    if (value !== undefined) this.#count(1, key, value);
+    if (old !== undefined) this.#count(-1, key, old);
+  }
+
+  #count(sign: number, key: string, value: string): void {
+    this.growth += sign * logicalSize(key.length, value.length);
+    this.exactGrowth += sign * (key.length + value.length);
+  }
+}
 
 export class Keyspace {
   readonly logTime: number;
@@ -138,7 +203,9 @@ export class Keyspace {
   #questions: Set<string> | undefined;
   /** What it has read of the source, so that no value is copied twice. */
   #read = new Map<string, Stored | null>();
+  #readPages = new Map<string, string | null>();
   #readBytes = 0;
+  #blocked: Blocked | undefined;
 
   constructor(source: Source, { logTime, wallTime, random, cursors }: Surroundings) {
     this.#source = source;
@@ -158,10 +225,37 @@ export class Keyspace {
     return this.#find(key, this.#top) ?? undefined;
   }
 
+  /** Throws `wrongType` for a collection. */
+  string(key: string): Item | undefined {
+    const item = this.get(key);
+    if (item && item.type !== ValueType.string) throw wrongType;
+    return item;
+  }
+
   /** A deadline that has passed deletes the key. */
-  put(key: string, value: string, deadline: number): void {
+  put(key: string, value: string, deadline: number, type: ValueType = ValueType.string): void {
     addCost(40);
-    this.#top.set(key, deadline !== 0 && deadline <= this.logTime ? null : { value, deadline });
+    this.#top.set(key, deadline !== 0 && deadline <= this.logTime ? null : { value, type, deadline });
+  }
+
+  /** Changes the deadline of a key, if there is such a key. */
+  expire(key: string, deadline: number): void {
+    const item = this.get(key);
+    if (item) this.put(key, item.value, deadline, item.type);
+  }
+
+  page(key: string): string | undefined {
+    return this.#findPage(key, this.#top) ?? undefined;
+  }
+
+  /** null deletes the page. The caller also puts the head of the collection, or deletes it with all of its pages. */
+  putPage(key: string, value: string | null): void {
+    this.#top.setPage(key, value);
+  }
+
+  /** A blocking command has found nothing. It returns the reply of a time-out, which stands in scripts and MULTI. */
+  block(blocked: Blocked): void {
+    this.#blocked = blocked;
   }
 
   /** Returns whether there was such a key. */
@@ -245,7 +339,9 @@ export class Keyspace {
     this.#answers = answers;
     this.#questions = undefined;
     if (this.#read.size > 0) this.#read = new Map();
+    if (this.#readPages.size > 0) this.#readPages = new Map();
     this.#readBytes = 0;
+    this.#blocked = undefined;
   }
 
   /** Takes back all that the last request has done. */
@@ -279,6 +375,11 @@ export class Keyspace {
     return this.#questions && [...this.#questions];
   }
 
+  /** What the last command of the request that found nothing would wait for. */
+  get blocked(): Blocked | undefined {
+    return this.#blocked;
+  }
+
   /** What the request has used so far. A key that several of its layers have written counts for each. */
   get usage() {
     const usage = { readKeys: this.#read.size, readBytes: this.#readBytes, keys: 0, messages: 0, bytes: 0 };
@@ -294,19 +395,84 @@ export class Keyspace {
   finish(): Changes {
     const { items, wipes, messages } = this.#top;
     const effects: Effect[] = [];
-    let [bytes, growth, onlyDeletes] = [0, 0, true];
+    const totals = new Totals();
+    const kept = this.#keptIds();
+    let [hasPuts, mayShrink] = [false, true];
     for (const [key, item] of items) {
-      const old = wipes ? null : this.#find(key, this.#round);
-      if (!item && !old) {
+      const before = wipes ? null : this.#find(key, this.#round);
+      if (!item && !before) {
         items.delete(key);
         continue;
       }
-      effects.push({ key, value: item ? item.value : null, deadline: item ? item.deadline : 0 });
-      bytes += key.length + (item?.value.length ?? 0);
-      growth += sizeOf(key, item) - sizeOf(key, old);
-      if (item) onlyDeletes = false;
+      const id = idOf(before);
+      const keepsPages = id !== undefined && id !== idOf(item) && (kept?.has(id) === true || this.#isFreed(id));
+      const type = item?.type ?? ValueType.string;
+      const old = item && before?.type === type ? before.value : undefined;
+      effects.push({ key, value: item ? item.value : null, type, deadline: item?.deadline ?? 0, old, keepsPages });
+      totals.add(key, item?.value, before?.value);
+      if (item) hasPuts = true;
+      if (item && (type === ValueType.string || old === undefined)) mayShrink = false;
     }
-    return { wipes, effects, messages, bytes, growth, onlyDeletes };
+    const pages = this.#finishPages(kept, totals);
+    const onlyDeletes = !hasPuts || (mayShrink && totals.exactGrowth < 0);
+    return { wipes, effects, pages, messages, bytes: totals.bytes, growth: totals.growth, onlyDeletes };
+  }
+
+  /** The ids in the heads that the request leaves. */
+  #keptIds(): ReadonlySet<string> | undefined {
+    let ids: Set<string> | undefined;
+    for (const item of this.#top.items.values()) {
+      const id = idOf(item);
+      if (id !== undefined) ids = (ids ?? new Set<string>()).add(id);
+    }
+    return ids;
+  }
+
+  /** Whether the request has deleted all pages of an id. Page 0 is the last one to go. */
+  #isFreed(id: string): boolean {
+    return this.#top.pages?.get(pageKey(id, 0)) === null;
+  }
+
+  /**
+   * Forgets the writes to the pages of a collection that the request has dropped afterwards. The store makes trash of
+   * the head from before the request, so the pages have to stay as that head knows them.
+   */
+  #finishPages(kept: ReadonlySet<string> | undefined, totals: Totals): PageEffect[] {
+    const { pages, wipes } = this.#top;
+    const effects: PageEffect[] = [];
+    if (!pages) return effects;
+    for (const [key, value] of pages) {
+      const id = key.slice(0, ID_BYTES);
+      if (!kept?.has(id) && !this.#isFreed(id)) {
+        pages.delete(key);
+        continue;
+      }
+      const old = wipes ? null : this.#findPage(key, this.#round);
+      if (value === old) continue;
+      effects.push({ key, value, old: old ?? undefined });
+      totals.add(key, value ?? undefined, old ?? undefined);
+    }
+    return effects;
+  }
+
+  #findPage(key: string, top: Layer): string | null {
+    for (let layer: Layer | undefined = top; layer; layer = layer.below) {
+      const value = layer.pages?.get(key);
+      if (value !== undefined) return value;
+      if (layer.wipes) return null;
+    }
+    const known = this.#readPages.get(key);
+    if (known !== undefined) return known;
+    const stored = this.#source.page(key) ?? null;
+    if (this.#countRead(stored?.length ?? 0)) this.#readPages.set(key, stored);
+    return stored;
+  }
+
+  /** Returns whether the request may keep what it has read. */
+  #countRead(bytes: number): boolean {
+    this.#readBytes += bytes;
+    addCost(10 + (bytes >> 8));
+    return this.#readBytes <= maxReadBytes;
   }
 
   #find(key: string, top: Layer): Item | null {
@@ -322,10 +488,7 @@ export class Keyspace {
     const known = this.#read.get(key);
     if (known !== undefined) return known;
     const stored = this.#source.read(key, this.logTime) ?? null;
-    const bytes = stored?.value.length ?? 0;
-    this.#readBytes += bytes;
-    if (this.#readBytes <= maxReadBytes) this.#read.set(key, stored);
-    addCost(10 + (bytes >> 8));
+    if (this.#countRead(stored?.value.length ?? 0)) this.#read.set(key, stored);
     return stored;
   }
 

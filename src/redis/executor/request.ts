@@ -41,7 +41,7 @@ export interface Listed {
 /** `at` a log time; at the one that the key had, which is `kept`; or `after` a time from the commit on. */
 export const expiries = ['never', 'at', 'kept', 'after'] as const;
 
-export interface Write extends Omit<Effect, 'deadline'> {
+export interface Write extends Pick<Effect, 'key' | 'value'> {
   readonly expiry: (typeof expiries)[number];
   readonly ms: number;
 }

@@ -20,6 +20,7 @@ import type { SpaceFor } from '../../transport/types.js';
 import { encodeFor, lineReply } from '../line-reply.js';
 import { ok, type Reply, sizeOf } from '../reply.js';
 import { encodedBytes, headOf, originOf, ResultWriter, readBatch } from './batch.js';
+import { effectsOf } from './effects.js';
 import { failure, malformed, tooLarge } from './errors.js';
 import { type Allowed, type Changes, Keyspace, type Surroundings } from './keyspace.js';
 import { listingsHold } from './optimistic/read-set.js';
@@ -222,10 +223,3 @@ export class Round {
 }
 
 const spoken = ({ encoding }: Run, reply: Reply): Reply => (encoding ? encodeFor(encoding, reply) : reply);
-
-function effectsOf({ wipes, effects }: Changes): Effect[] {
-  const all: Effect[] = wipes ? [{ kind: 'wipe' }] : [];
-  for (const { key, value, deadline } of effects)
-    all.push(value === null ? { kind: 'delete', key } : { kind: 'put', key, value, deadline });
-  return all;
-}

@@ -1,5 +1,6 @@
 /** One optimistic run of a request, on any thread. It changes nothing: its result says what to commit, and when. */
 import type { Budget } from '../../../lua/budget.js';
+import { ValueType } from '../../../store/collections.js';
 import { Failure, type Reply } from '../../reply.js';
 import { seeded } from '../../scripts/seeded.js';
 import { type Effect, Keyspace, type Message, type Source, type Surroundings } from '../keyspace.js';
@@ -85,5 +86,5 @@ export function attempt(one: Attempt, source: Source, cursors: Surroundings['cur
 /** The effects, and a deletion for each other one of these keys. */
 function withDeletions(effects: readonly Effect[], keys: readonly string[]): readonly Effect[] {
   const written = new Set(effects.map(({ key }) => key));
-  return [...keys.filter((key) => !written.has(key)).map((key) => ({ key, value: null, deadline: 0 })), ...effects];
+  return [...keys.filter((key) => !written.has(key)).map((key) => ({ key, value: null, type: ValueType.string, deadline: 0 })), ...effects];
 }

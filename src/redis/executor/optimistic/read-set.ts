@@ -27,7 +27,7 @@ function listed(from: string, to: string, keys: readonly string[], seed: number)
 /** A Source that notes what is read of another one. */
 export class ReadSet implements Source {
   readonly #source: Source;
-  readonly #keys = new Map<string, Omit<Stored, 'value'>>();
+  readonly #keys = new Map<string, Pick<Stored, 'revision' | 'deadline'>>();
   /** By their bounds. */
   readonly #pages = new Map<string, { readonly from: string; readonly to: string; readonly keys: readonly string[] }>();
   /** The number of all keys, if it was read. */
@@ -41,6 +41,10 @@ export class ReadSet implements Source {
     const stored = this.#source.read(key, timeMs);
     this.#keys.set(key, { revision: stored?.revision ?? 0, deadline: stored?.deadline ?? 0 });
     return stored;
+  }
+
+  page(key: string): string | undefined {
+    return this.#source.page(key);
   }
 
   keys(from: string, end: string, limit: number, timeMs: number): readonly string[] {

@@ -45,6 +45,7 @@ function runOrder(order: Order, budget: Budget): Output {
   const reader = new PinnedReader(order.state, order.slot);
   const source: Source = {
     read: (key) => reader.read(key),
+    page: (key) => reader.page(key),
     keys: (from, to, limit) => reader.keys(from, to, limit),
     count: () => order.count,
   };
