@@ -13,7 +13,10 @@ import { join } from 'node:path';
 export const runtimeBuilds = ['program', 'release'];
 
 /** The tables of commands and messages, and the modules that scripts/numbers.mjs generates from them for the kernel. */
-export const commandTables = ['commands', 'redis-commands', 'redis-row', 'resp'].map(
+const families = ['bits', 'hashes', 'lists', 'others', 'sets', 'sorted-sets', 'streams'].map(
+  (name) => `redis-rows/${name}`,
+);
+export const commandTables = ['commands', 'redis-commands', 'redis-keys', 'redis-row', 'resp', ...families].map(
   (name) => `src/protocol/${name}.ts`,
 );
 const numberModules = ['errors', 'line', 'resp'].map((name) => `build/numbers/${name}.ts`);

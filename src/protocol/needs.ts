@@ -24,7 +24,7 @@ export const Access = { read: 1, write: 2, channel: 4 } as const;
 export interface Demand {
   /** 0: the command works before a log-in. */
   readonly category: number;
-  /** The access to its first key, its second and so on; the last one stands for all that follow. */
+  /** The access to the keys of its first key specification, its second and so on; the last one stands for the rest. */
   readonly access: readonly number[];
 }
 
@@ -40,8 +40,16 @@ export const demands = {
   set: of('write', write),
   /** The command writes, and returns or depends on the old value. */
   update: of('write', read | write),
-  rename: of('write', read | write, write),
+  /** ZADD, which also reads with INCR. */
+  score: of('write', write),
+  /** The command takes from its first key, and adds to its second. */
+  move: of('write', read | write, write),
   copy: of('write', read, write),
+  /** The command replaces its first key by what it computes from the others. */
+  store: of('write', write, read),
+  merge: of('write', read | write, read),
+  /** SORT reads its key and those of its patterns, and writes the key after STORE. */
+  sort: of('write', read, read, write),
   /** The command lists or counts keys with a prefix, or in a range. */
   list: of('read', read),
   range: of('read', read),

@@ -10,7 +10,7 @@
 import { atomicClauses, type Command, commands } from './commands.js';
 import { Access, demands, type Need } from './needs.js';
 import { redisCommands } from './redis-commands.js';
-import type { KeyRange } from './redis-row.js';
+import { allKeys, firstKey, isName, type KeySpec, lastKey, oneKey, secondKey, type WordReader } from './redis-keys.js';
 import { sentinelChannels } from './sentinel.js';
 
 export interface Rule {
@@ -36,11 +36,12 @@ export interface Words {
 }
 
 const MANY = 0xffff;
-const oneWord = [1, 1, 1] as const;
-const allWords = [1, -1, 1] as const;
-const secondWord = [2, 2, 1] as const;
+type Places = readonly Pick<KeySpec, 'place'>[];
+const oneWord: Places = [{ place: oneKey }];
+const allWords: Places = [{ place: allKeys }];
+const secondWord: Places = [{ place: secondKey }];
 /** Commands of the line protocol that take any number of words take keys. The key of COMMIT follows IFVALUE. */
-const lineKeys = ({ max, needs }: Command): KeyRange =>
+const lineKeys = ({ max, needs }: Command): Places =>
   max === MANY ? allWords : needs === 'commit' ? secondWord : oneWord;
 
 /**
@@ -57,7 +58,7 @@ export function refusalOfResp(permissions: Permissions | undefined, place: numbe
   return refusal(permissions, command.needs, command.keys, words);
 }
 
-function refusal(permissions: Permissions | undefined, need: Need, keys: KeyRange, words: Words): Refusal {
+function refusal(permissions: Permissions | undefined, need: Need, keys: Places, words: Words): Refusal {
   const { category, access } = demands[need];
   if (category === 0) return Refusal.none;
   if (permissions === undefined) return Refusal.login;
@@ -67,17 +68,27 @@ function refusal(permissions: Permissions | undefined, need: Need, keys: KeyRang
   if (need === 'list') return mayList(permissions, words) ? Refusal.none : Refusal.listing;
   if (need === 'range') return mayRange(permissions, words) ? Refusal.none : Refusal.listing;
   if (need === 'atomic') return mayUseClauses(permissions, words) ? Refusal.none : Refusal.key;
-  if (need === 'script') return mayDeclare(permissions, words) ? Refusal.none : Refusal.key;
-  const more = need === 'set' && dependsOnOld(words) ? read : 0;
-  const isChannel = need === 'publish' || need === 'subscribe';
-  const [first, last, step] = isChannel ? (need === 'publish' ? oneWord : allWords) : keys;
-  const end = last < 0 ? words.count + last : Math.min(last, words.count - 1);
-  for (let i = first, n = 0; i <= end; i += step, n++) {
+  if (need === 'publish' || need === 'subscribe')
+    return mayUseChannels(permissions, need, words) ? Refusal.none : Refusal.channel;
+  const more = (need === 'set' && dependsOnOld(words)) || (need === 'score' && increments(words)) ? read : 0;
+  for (let n = 0; n < keys.length; n++) {
+    const { place } = keys[n]!;
     const wanted = access[Math.min(n, access.length - 1)]! | more;
-    if (covers(permissions, wanted, words, i) || (need === 'subscribe' && isForSentinel(words, i))) continue;
-    return isChannel ? Refusal.channel : Refusal.key;
+    const first = firstKey(place, inMemory, words);
+    const last = lastKey(place, inMemory, words, first);
+    for (let i = first; i <= last; i += place.step) {
+      const isAllowed = need === 'script' ? mayDeclare(permissions, words, i) : covers(permissions, wanted, words, i);
+      if (!isAllowed) return Refusal.key;
+    }
   }
   return Refusal.none;
+}
+
+function mayUseChannels(permissions: Permissions, need: 'publish' | 'subscribe', words: Words): boolean {
+  if (need === 'publish') return covers(permissions, Access.channel, words, 1);
+  for (let i = 1; i < words.count; i++)
+    if (!covers(permissions, Access.channel, words, i) && !isForSentinel(words, i)) return false;
+  return true;
 }
 
 const { read } = Access;
@@ -97,6 +108,12 @@ const isForSentinel = (words: Words, i: number): boolean =>
 
 const startOf = ({ table, at }: Words, i: number): number => table[at + 2 * i]! >>> 0;
 const lengthOf = ({ table, at }: Words, i: number): number => table[at + 2 * i + 1]!;
+
+const inMemory: WordReader<Words> = {
+  count: (words) => words.count,
+  length: lengthOf,
+  byte: (words, i, at) => words.bytes[startOf(words, i) + at]!,
+};
 
 function hasPrefix(words: Words, i: number, prefix: Uint8Array): boolean {
   const { length } = prefix;
@@ -126,40 +143,29 @@ function dependsOnOld(words: Words): boolean {
   return false;
 }
 
-/**
- * EVAL script count key …: the user may read or write each key. Redis asks for both, but here a script may get a key
- * that its user only reads. The command itself refuses a wrong count.
- */
-function mayDeclare(permissions: Permissions, words: Words): boolean {
-  let count = 0;
-  for (let at = 0; at < lengthOf(words, 2) && count < words.count; at++) {
-    const digit = words.bytes[startOf(words, 2) + at]! - 0x30;
-    if (digit < 0 || digit > 9) return true;
-    count = count * 10 + digit;
+/** ZADD with INCR answers the score. Options stand before the first score. */
+function increments(words: Words): boolean {
+  for (let i = 2; i < words.count; i++) {
+    if (isName(inMemory, words, i, 'INCR')) return true;
+    if (!scoreOptions.some((name) => isName(inMemory, words, i, name))) break;
   }
-  if (3 + count > words.count) return true;
-  for (let i = 3; i < 3 + count; i++)
-    if (!covers(permissions, read, words, i) && !covers(permissions, Access.write, words, i)) return false;
-  return true;
+  return false;
 }
+const scoreOptions = ['NX', 'XX', 'GT', 'LT', 'CH'];
+
+/** A key of a script. Redis asks for both accesses, but here a script may get a key that its user only reads. */
+const mayDeclare = (permissions: Permissions, words: Words, i: number): boolean =>
+  covers(permissions, read, words, i) || covers(permissions, Access.write, words, i);
 
 const clausesOf = (usages: readonly string[], access: number) =>
   usages.map((usage) => usage.split(' ')).map(([name, ...rest]) => ({ name: name!, length: 1 + rest.length, access }));
 const clauses = [...clausesOf(atomicClauses.conditions, read), ...clausesOf(atomicClauses.effects, Access.write)];
 
-/** Whether word `i` is this name of capital letters, in either case. */
-function isName(words: Words, i: number, name: string): boolean {
-  if (lengthOf(words, i) !== name.length) return false;
-  const start = startOf(words, i);
-  for (let at = 0; at < name.length; at++) if ((words.bytes[start + at]! & 0xdf) !== name.charCodeAt(at)) return false;
-  return true;
-}
-
 /** ATOMIC. The command itself refuses a word that is no clause, and a clause that lacks arguments. */
 function mayUseClauses(permissions: Permissions, words: Words): boolean {
   for (let i = 1; i + 1 < words.count; ) {
     let found = 0;
-    while (found < clauses.length && !isName(words, i, clauses[found]!.name)) found++;
+    while (found < clauses.length && !isName(inMemory, words, i, clauses[found]!.name)) found++;
     const clause = clauses[found];
     if (clause === undefined) return true;
     if (!covers(permissions, clause.access, words, i + 1)) return false;

@@ -1,15 +1,23 @@
 /**
  * The table of Redis commands: one row holds all that is known about a command, apart from its implementation.
  * redis-row.ts explains the columns. The kernel's codes, permission checks, COMMAND and each HELP derive from it.
+ * The rows of collections and other families are in redis-rows/.
  *
  * Groups, versions and the names of arguments are those of Redis, because programs read them. The summaries are this
  * program's own. COMMAND lists the commands in the order of the rows.
  */
-import { groupOf, type RedisCommand } from './redis-row.js';
+import { allKeys, countedKeys, keyRange, oneKey, secondKey } from './redis-keys.js';
+import { cost, groupOf, help, type RedisCommand, sub } from './redis-row.js';
+import { bitRows } from './redis-rows/bits.js';
+import { hashRows } from './redis-rows/hashes.js';
+import { listRows } from './redis-rows/lists.js';
+import { otherRows } from './redis-rows/others.js';
+import { setRows } from './redis-rows/sets.js';
+import { sortedSetRows } from './redis-rows/sorted-sets.js';
+import { streamRows } from './redis-rows/streams.js';
 
 const connection = groupOf('connection', 'connection');
 const string = groupOf('string', 'string');
-const bitmap = groupOf('bitmap', 'bitmap');
 const generic = groupOf('generic', 'keyspace');
 const transactions = groupOf('transactions', 'transaction');
 const scripting = groupOf('scripting', 'scripting');
@@ -17,7 +25,6 @@ const pubsub = groupOf('pubsub');
 const server = groupOf('server');
 const cluster = groupOf('cluster');
 const sentinel = groupOf('sentinel');
-const sub = groupOf('');
 
 // Common sets of flags.
 const anytime = 'loading stale';
@@ -30,22 +37,13 @@ const ofPubsub = 'pubsub loading stale';
 const ofSentinel = 'admin loading stale';
 const ofScripts = 'noscript stale skip_monitor no_mandatory_keys movablekeys';
 
-const oneKey = [1, 1, 1] as const;
-const twoKeys = [1, 2, 1] as const;
-const allKeys = [1, -1, 1] as const;
-const pairs = [1, -1, 2] as const;
-/** An argument gives the number of keys (the flag `movablekeys`). */
-const countedKeys = [0, 0, 0] as const;
+const pairs = keyRange(1, -1, 2);
 
-// Complexities. The logarithm that the index of keys takes is not counted.
-const fixed = 'O(1)';
-const keys = 'O(N) for N keys';
-const bytes = 'O(N) for N bytes';
+const { fixed, keys, bytes, varies } = cost;
 const names = 'O(N) for N names';
 const clients = 'O(N) for N clients';
 const users = 'O(N) for N users';
 const members = 'O(N) for N members';
-const varies = 'That of what it runs';
 
 const helloUsage = '[arguments(protover [AUTH username_password(username password)] [SETNAME clientname])]';
 const listUsage = '[TYPE normal_master_replica_pubsub(NORMAL|MASTER|REPLICA|PUBSUB)@5.0.0] [ID id(client-id...)@6.2.0]';
@@ -62,8 +60,6 @@ const scanUsage = 'cursor [MATCH pattern] [COUNT count] [TYPE type@6.0.0]';
 const flushUsage = '[async(ASYNC@4.0.0|SYNC@6.2.0)]';
 const filterUsage = '[FILTERBY filterby(MODULE module-name|ACLCAT category|PATTERN pattern)]';
 
-const help = (since: string) => sub('help', 2, anytime).docs(since, fixed, '', 'Lists the subcommands');
-
 /** The commands that the kernel runs, in the order of their codes. */
 const ofKernel = [
   connection('ping', -1, 'fast', 'connection')
@@ -79,8 +75,7 @@ const ofKernel = [
     .keys(oneKey, 'RO access')
     .docs('1.0.0', fixed, 'key', 'Answers the value of a key'),
   string('set', -3, 'write denyoom', 'set')
-    .keys(oneKey, 'RW access update variable_flags')
-    .with({ keyNote: 'With GET it reads the key too' })
+    .keys(oneKey, 'RW access update variable_flags', 'With GET it reads the key too')
     .history(
       ['2.6.12', 'Takes EX, PX, NX and XX'],
       ['6.0.0', 'Takes KEEPTTL'],
@@ -106,8 +101,7 @@ const ofKernel = [
     .keys(oneKey, 'RW access delete')
     .docs('6.2.0', fixed, 'key', 'Deletes a key, and answers its value'),
   string('getex', -2, 'write fast', 'update')
-    .keys(oneKey, 'RW access update')
-    .with({ keyNote: 'It may change when the key expires' })
+    .keys(oneKey, 'RW access update', 'It may change when the key expires')
     .docs('6.2.0', fixed, `key ${getExpiration}`, 'Answers the value of a key, and sets when it expires'),
   string('mget', -2, 'readonly fast', 'read')
     .keys(allKeys, 'RO access')
@@ -169,7 +163,9 @@ const ofKernel = [
     .keys(allKeys, 'RO')
     .tips('request_policy:multi_shard response_policy:agg_sum')
     .docs('3.2.1', keys, 'key...', 'Counts which of the keys exist'),
-  generic('type', 2, 'readonly fast', 'read').keys(oneKey, 'RO').docs('1.0.0', fixed, 'key', 'Answers string, or none'),
+  generic('type', 2, 'readonly fast', 'read')
+    .keys(oneKey, 'RO')
+    .docs('1.0.0', fixed, 'key', 'Answers the type of a key'),
   generic('ttl', 2, 'readonly fast', 'read')
     .keys(oneKey, 'RO access')
     .tips('nondeterministic_output')
@@ -247,25 +243,20 @@ const ofNode = [
     .keys(oneKey, 'RW access update')
     .with({ runs: 'executor' })
     .docs('2.6.0', fixed, 'key increment<double>', 'Adds to a number'),
-  bitmap('getbit', 3, 'readonly fast', 'read')
-    .keys(oneKey, 'RO access')
-    .with({ runs: 'executor' })
-    .docs('2.2.0', fixed, 'key offset', 'Answers a bit of a value'),
-  bitmap('setbit', 4, 'write denyoom', 'update')
-    .keys(oneKey, 'RW access update')
-    .with({ runs: 'executor' })
-    .docs('2.2.0', fixed, 'key offset value<integer>', 'Sets a bit of a value, and answers the old one'),
-  generic('rename', 3, 'write', 'rename')
-    .keys(twoKeys, 'RW access delete', 'OW update')
+  generic('rename', 3, 'write', 'move')
+    .keys(oneKey, 'RW access delete')
+    .keys(secondKey, 'OW update')
     .with({ runs: 'executor' })
     .docs('1.0.0', fixed, 'key newkey', 'Renames a key'),
-  generic('renamenx', 3, 'write fast', 'rename')
-    .keys(twoKeys, 'RW access delete', 'OW insert')
+  generic('renamenx', 3, 'write fast', 'move')
+    .keys(oneKey, 'RW access delete')
+    .keys(secondKey, 'OW insert')
     .with({ runs: 'executor' })
     .history(['3.2.0', 'Both names may be the same'])
     .docs('1.0.0', fixed, 'key newkey', 'Renames a key, if the new name is free'),
   generic('copy', -3, 'write denyoom', 'copy')
-    .keys(twoKeys, 'RO access', 'OW update')
+    .keys(oneKey, 'RO access')
+    .keys(secondKey, 'OW update')
     .with({ runs: 'executor' })
     .docs('6.2.0', bytes, 'source destination [DB destination-db] [REPLACE]', 'Copies a key'),
   generic('keys', 2, 'readonly', 'find')
@@ -331,19 +322,19 @@ const ofNode = [
     )
     .docs('2.8.0', varies, '', 'Tells of the subscriptions on all nodes'),
   scripting('eval', -3, ofScripts, 'script')
-    .keys(countedKeys, 'RW access update')
-    .with({ keyNote: 'A script may read and write each key', runs: 'executor' })
+    .keys(countedKeys(2), 'RW access update', 'A script may read and write each key')
+    .with({ runs: 'executor' })
     .docs('2.6.0', varies, 'script numkeys [key...] [arg...]', 'Runs a script in Lua as one step'),
   scripting('evalsha', -3, ofScripts, 'script')
-    .keys(countedKeys, 'RW access update')
+    .keys(countedKeys(2), 'RW access update')
     .with({ runs: 'executor' })
     .docs('2.6.0', varies, 'sha1 numkeys [key...] [arg...]', 'Runs a script that the cluster knows'),
   scripting('eval_ro', -3, `readonly ${ofScripts}`, 'script')
-    .keys(countedKeys, 'RO access')
-    .with({ keyNote: 'A script may read each key', runs: 'executor' })
+    .keys(countedKeys(2), 'RO access', 'A script may read each key')
+    .with({ runs: 'executor' })
     .docs('7.0.0', varies, 'script numkeys [key...] [arg...]', 'Runs a script that only reads'),
   scripting('evalsha_ro', -3, `readonly ${ofScripts}`, 'script')
-    .keys(countedKeys, 'RO access')
+    .keys(countedKeys(2), 'RO access')
     .with({ runs: 'executor' })
     .docs('7.0.0', varies, 'sha1 numkeys [key...] [arg...]', 'Runs a known script that only reads'),
   scripting('script', -2, 'noscript', 'scripting')
@@ -524,9 +515,12 @@ const ofNode = [
   ),
 ];
 
+const ofFamilies = [hashRows, listRows, setRows, sortedSetRows, streamRows, bitRows, otherRows].flat();
+
 export const redisCommands: readonly RedisCommand[] = [
   ...ofKernel.map((row, at) => ({ ...row, code: at + 1, runs: 'kernel' as const })),
   ...ofNode,
+  ...ofFamilies.map((row) => ({ ...row, runs: 'executor' as const })),
 ];
 
 /** Commands and subcommands (`client|id`) by their names. */

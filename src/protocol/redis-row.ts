@@ -1,8 +1,7 @@
 /** The columns of the table of Redis commands (redis-commands.ts), and the notation of its rows. */
 import type { Need } from './needs.js';
+import type { KeyPlace, KeySpec } from './redis-keys.js';
 
-/** The first word that is a key (0: none), the last one (-1: the last word), and the step from one to the next. */
-export type KeyRange = readonly [first: number, last: number, step: number];
 /** A version of Redis, and what it changed. */
 type Change = readonly [version: string, text: string];
 
@@ -22,10 +21,8 @@ export interface RedisCommand {
   readonly flags: readonly string[];
   /** The permission that the user needs; for a subcommand, in addition to that of its command. */
   readonly needs: Need;
-  readonly keys: KeyRange;
-  /** The flags of each key specification. With two, the first is for the first key and the second for the second. */
-  readonly keyFlags: readonly string[];
-  readonly keyNote: string | undefined;
+  /** `needs` gives the access to the keys of each. A command has those of its subcommands too. */
+  readonly keys: readonly KeySpec[];
   /** Tips for clients of a cluster. */
   readonly tips: readonly string[];
   /** The ACL categories that do not follow from the flags. */
@@ -61,8 +58,9 @@ class Row {
     return new Row({ ...this.#columns, ...columns });
   }
 
-  keys(keys: KeyRange, ...keyFlags: string[]): Row {
-    return this.with({ keys, keyFlags });
+  /** Adds a key specification. */
+  keys(place: KeyPlace, flags: string, note?: string): Row {
+    return this.with({ keys: [...this.#columns.keys, { place, flags, note }] });
   }
 
   tips(tips: string): Row {
@@ -88,9 +86,7 @@ class Row {
 const defaults = {
   code: 0,
   runs: 'node',
-  keys: [0, 0, 0],
-  keyFlags: [],
-  keyNote: undefined,
+  keys: [],
   tips: [],
   forSubscribers: false,
   history: undefined,
@@ -103,6 +99,25 @@ export function groupOf(group: string, ...categories: string[]) {
   return (name: string, arity: number, flags: string, needs: Need = 'nothing'): Row =>
     new Row({ ...defaults, name, arity, flags: wordsIn(flags), needs, group, categories });
 }
+
+/** Complexities. The logarithm that the index of keys takes is not counted, nor that of each of N elements. */
+export const cost = {
+  fixed: 'O(1)',
+  log: 'O(log N) for N elements',
+  elements: 'O(N) for N elements',
+  sorting: 'O(N log N) for N elements',
+  keys: 'O(N) for N keys',
+  bytes: 'O(N) for N bytes',
+  varies: 'That of what it runs',
+} as const;
+
+// Common tips.
+export const varying = 'nondeterministic_output';
+export const unordered = 'nondeterministic_output_order';
+
+export const sub = groupOf('');
+export const help = (since: string): RedisCommand =>
+  sub('help', 2, 'loading stale').docs(since, cost.fixed, '', 'Lists the subcommands');
 
 /** Whether the executor can run the command: its own, and those of the kernel that read or write keys at once. */
 export function isExecutable({ runs, flags }: RedisCommand): boolean {

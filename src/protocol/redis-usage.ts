@@ -5,10 +5,12 @@
  * key                    a value, whose type follows from its name
  * increment<double>      a value of another type
  * NX                     a word that is sent as it is: a token
+ * CH#change              a token with another name
  * EX seconds             a token, and the value or group after it
  * condition(NX|XX)       a group, with its name: one of these
  * key_value(key value)   all of these
  * key...                 once or more
+ * GET pattern+           once or more, each time with its token
  * [GET]                  may be left out
  * GET@6.2.0              Redis has it since this version
  * ip:port!2.8.12         Redis has deprecated it in this version
@@ -23,6 +25,7 @@ export interface Argument {
   readonly deprecatedSince: string | undefined;
   readonly isOptional: boolean;
   readonly repeats: boolean;
+  readonly repeatsToken: boolean;
   /** Those of a group. */
   readonly parts: readonly Argument[];
 }
@@ -37,7 +40,7 @@ const types: Readonly<Record<string, RegExp>> = {
 };
 
 export function argumentsIn(usage: string): readonly Argument[] {
-  const words = usage.match(/[a-z][\w:/-]*|[@!]\d+\.\d+\.\d+|<\w+>|\.\.\.|\S/gi) ?? [];
+  const words = usage.match(/#?[a-z][\w:/-]*|[@!]\d+\.\d+\.\d+|<[\w-]+>|\.\.\.|\S/gi) ?? [];
   const found: Argument[] = [];
   while (words.length > 0) found.push(takeArgument(words));
   return found;
@@ -49,17 +52,18 @@ function take(words: string[], pattern: RegExp): string | undefined {
 
 function takeArgument(words: string[]): Argument {
   const isOptional = take(words, /^\[/) !== undefined;
-  const token = take(words, /^[A-Z]/);
+  const token = take(words, /^[A-Z=~*$]/);
   const value = take(words, /^[a-z]/);
-  const name = value ?? token?.toLowerCase();
+  const name = value ?? take(words, /^#/)?.slice(1) ?? token?.toLowerCase();
   const type = take(words, /^</)?.slice(1, -1) ?? typeOf(value);
   const shape = take(words, /^\(/) ? takeGroup(words) : { type, parts: [] };
   const since = take(words, /^@/)?.slice(1);
   const deprecatedSince = take(words, /^!/)?.slice(1);
-  const repeats = take(words, /^\./) !== undefined;
+  const repeatsToken = take(words, /^\+/) !== undefined;
+  const repeats = repeatsToken || take(words, /^\./) !== undefined;
   if (name === undefined || (isOptional && !take(words, /^]/)))
     throw new Error(`a usage is not understood before "${words.join(' ')}"`);
-  return { name, token, since, deprecatedSince, isOptional, repeats, ...shape };
+  return { name, token, since, deprecatedSince, isOptional, repeats, repeatsToken, ...shape };
 }
 
 function takeGroup(words: string[]): Pick<Argument, 'type' | 'parts'> {

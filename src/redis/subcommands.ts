@@ -6,6 +6,7 @@
 import type { Client } from '../node/clients/client.js';
 import { categories } from '../protocol/needs.js';
 import { redisCommands, redisRows } from '../protocol/redis-commands.js';
+import { keysIn } from '../protocol/redis-keys.js';
 import type { RedisCommand } from '../protocol/redis-row.js';
 import type { RedisHost } from './host.js';
 import { Failure, type Reply } from './reply.js';
@@ -28,16 +29,7 @@ export const fitsArity = ({ arity }: RedisCommand, { length }: readonly string[]
   arity >= 0 ? length === arity : length >= -arity;
 
 /** The keys that a known command names. */
-export function keysOf(words: readonly string[]): readonly string[] {
-  const { flags, keys } = commandNamed(words[0]!)!;
-  if (flags.includes('movablekeys')) {
-    const count = Number.parseInt(words[2]!, 10);
-    return count > 0 && 3 + count <= words.length ? words.slice(3, 3 + count) : [];
-  }
-  const [first, last, step] = keys;
-  const end = last < 0 ? words.length + last : last;
-  return first === 0 ? [] : words.filter((_, i) => i >= first && i <= end && (i - first) % step === 0);
-}
+export const keysOf = (words: readonly string[]): readonly string[] => keysIn(commandNamed(words[0]!)!.keys, words);
 
 export function subcommand(table: Subcommands, request: Request): Reply | Promise<Reply> {
   const found = subcommandOf(table, request.words);

@@ -4,8 +4,8 @@
  *
  * A name has only letters and underscores, and at most 16 of them. Setting bit 5 of each byte of a word turns exactly
  * the upper-case letters into lower case, and no other byte into a letter. It changes an underscore too, so the few
- * names with one are found at the second attempt. A hash table with 256 addresses of commands at F_REDIS_NAMES maps
- * names to commands.
+ * names with one are found at the second attempt. A hash table of 1,024 bytes at F_REDIS_NAMES maps names to
+ * commands: each byte is a place in the table plus 1, or 0. At most a quarter is in use, so searches are short.
  */
 import { FAIL_TEXTS } from '../front';
 import { wordCount } from '../input/words';
@@ -15,7 +15,9 @@ import { Word } from '../input/word';
 import { RedisCommand } from './command';
 
 const COMMAND_BYTES = <u32>offsetof<RedisCommand>();
-const MASK: u32 = 255;
+const MASK: u32 = 1023;
+/** A byte holds no more, and tally.ts counts no more. */
+const MAX_COMMANDS: u32 = 255;
 const LOWER: u64 = 0x2020202020202020;
 
 function commands(): usize {
@@ -61,7 +63,7 @@ export function shortWord(w: Word): u64 {
 // @ts-ignore: decorator
 @inline
 function home(low: u64, high: u64): u32 {
-  return <u32>((low ^ (high * 0xff51afd7ed558ccd)) * 0x9e3779b97f4a7c15 >> 56);
+  return <u32>((low ^ (high * 0xff51afd7ed558ccd)) * 0x9e3779b97f4a7c15 >> 54);
 }
 
 /** The command whose name this word is. */
@@ -87,21 +89,23 @@ function underscores(word: u64, text: usize): u64 {
 function find(low: u64, high: u64): RedisCommand | null {
   let place = home(low, high);
   while (true) {
-    const command = load<RedisCommand | null>(OWN + F_REDIS_NAMES + (place << 2));
-    if (command == null || (command.low == low && command.high == high)) return command;
+    const entry: u32 = load<u8>(OWN + place, F_REDIS_NAMES);
+    if (entry == 0) return null;
+    const command = commandInPlace(entry - 1);
+    if (command.low == low && command.high == high) return command;
     place = (place + 1) & MASK;
   }
 }
 
-/** Builds the hash table of names. */
+/** Builds the hash table of names. The kernel's own commands come first, so no other lengthens their search. */
 export function redisNamesInit(): void {
   const count = load<u32>(commands());
-  check(count < MASK, FAIL_TEXTS);
-  memory.fill(OWN + F_REDIS_NAMES, 0, (MASK + 1) << 2);
+  check(count <= MAX_COMMANDS, FAIL_TEXTS);
+  memory.fill(OWN + F_REDIS_NAMES, 0, MASK + 1);
   for (let i: u32 = 0; i < count; i++) {
     const command = commandInPlace(i);
     let place = home(command.low, command.high);
-    while (load<u32>(OWN + F_REDIS_NAMES + (place << 2)) != 0) place = (place + 1) & MASK;
-    store<RedisCommand>(OWN + F_REDIS_NAMES + (place << 2), command);
+    while (load<u8>(OWN + place, F_REDIS_NAMES) != 0) place = (place + 1) & MASK;
+    store<u8>(OWN + place, i + 1, F_REDIS_NAMES);
   }
 }

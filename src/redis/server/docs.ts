@@ -30,25 +30,29 @@ function commandDocs(row: RedisCommand): Reply {
       replaced_by: successor[1],
     }),
     history: history && new Elements(history),
-    arguments: argumentDocs(argumentsIn(usage), []),
+    arguments: argumentDocs(argumentsIn(usage), row.keys.length, []),
     subcommands: subcommands.length > 0 ? docsOf(subcommands.map(({ name }) => name)) : undefined,
   });
 }
 
-/** `keys` gathers the arguments that are keys: `COMMAND INFO` has a specification for each, in this order. */
-function argumentDocs(all: readonly Argument[], keys: Argument[]): Reply | undefined {
+/** `keys` gathers the arguments that are keys: the first has the first of the `specs`, and a second has the last. */
+function argumentDocs(all: readonly Argument[], specs: number, keys: Argument[]): Reply | undefined {
   if (all.length === 0) return undefined;
   return all.map((one) => {
-    const flags = [...(one.isOptional ? ['optional'] : []), ...(one.repeats ? ['multiple'] : [])];
+    const flags = [
+      one.isOptional && 'optional',
+      one.repeats && 'multiple',
+      one.repeatsToken && 'multiple_token',
+    ].filter((flag) => flag !== false);
     return fields({
       name: one.name,
       type: one.type,
-      key_spec_index: one.type === 'key' ? keys.push(one) - 1 : undefined,
+      key_spec_index: one.type === 'key' ? (keys.push(one) === 1 ? 0 : specs - 1) : undefined,
       token: one.token,
       since: one.since,
       deprecated_since: one.deprecatedSince,
       flags: flags.length > 0 ? statusSet(flags) : undefined,
-      arguments: argumentDocs(one.parts, keys),
+      arguments: argumentDocs(one.parts, specs, keys),
     });
   });
 }

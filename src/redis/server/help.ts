@@ -1,19 +1,12 @@
 /** COMMAND, from the command table. */
 import { redisCommands, redisRows } from '../../protocol/redis-commands.js';
+import { type KeyPlace, type KeySpec, keysIn } from '../../protocol/redis-keys.js';
 import type { RedisCommand } from '../../protocol/redis-row.js';
 import { globOf } from '../listing/glob.js';
 import { pubsubSubcommands } from '../pubsub/commands.js';
 import { Elements, Failure, type Reply } from '../reply.js';
 import { scriptSubcommands } from '../scripts/script-command.js';
-import {
-  commandNamed,
-  fitsArity,
-  type Handler,
-  keysOf,
-  type Request,
-  type Subcommands,
-  subcommand,
-} from '../subcommands.js';
+import { commandNamed, fitsArity, type Handler, type Request, type Subcommands, subcommand } from '../subcommands.js';
 import { aclCommands } from './acl.js';
 import { clientCommands } from './clients.js';
 import { clusterCommands, sentinelCommands } from './discovery.js';
@@ -22,8 +15,9 @@ import { configCommands } from './info.js';
 
 /** COMMAND lists subcommands in the order of their handlers, which is not always that of HELP. */
 function subcommandsOf({ name, subcommands }: RedisCommand): readonly RedisCommand[] {
-  if (subcommands.length === 0) return [];
-  return [...Object.keys(tables[name]!), 'help'].map((sub) => redisRows.get(`${name}|${sub}`)!);
+  const table = tables[name];
+  if (!table) return subcommands;
+  return [...Object.keys(table), 'help'].map((sub) => redisRows.get(`${name}|${sub}`)!);
 }
 
 /** All ACL categories of Redis, in the order of its replies. */
@@ -39,27 +33,38 @@ function categoriesOf({ flags, categories, group }: RedisCommand): readonly stri
   return categoryOrder.flatMap((category) => (found.has(category) ? [`@${category}`] : []));
 }
 
-const search = (type: string, spec: Readonly<Record<string, number>>): Reply => fields({ type, spec: fields(spec) });
+const search = (type: string, spec: Readonly<Record<string, Reply>> = {}): Reply =>
+  fields({ type, spec: fields(spec) });
 
-function keySpecsOf({ flags, keys: [first, last, keystep], keyFlags, keyNote }: RedisCommand): readonly Reply[] {
-  const isCounted = flags.includes('movablekeys');
-  return keyFlags.map((ofKey, i) =>
-    fields({
-      notes: keyNote,
-      flags: statusSet(ofKey.split(' ')),
-      begin_search: search('index', { index: isCounted ? 2 : first + i }),
-      find_keys: isCounted
-        ? search('keynum', { keynumidx: 0, firstkey: 1, keystep: 1 })
-        : search('range', { lastkey: Math.min(last, 0), keystep, limit: 0 }),
-    }),
-  );
+/** Where the search for keys begins, and how it finds them. */
+function searchesOf({ kind, first, last, step }: KeyPlace): readonly [begin: Reply, find: Reply] {
+  const index = search('index', { index: first });
+  if (kind === 'range')
+    return [index, search('range', { lastkey: last < 0 ? last : last - first, keystep: step, limit: 0 })];
+  if (kind === 'counted') return [index, search('keynum', { keynumidx: 0, firstkey: 1, keystep: 1 })];
+  if (kind !== 'streams') return [search('unknown'), search('unknown')];
+  return [
+    search('keyword', { keyword: 'STREAMS', startfrom: first }),
+    search('range', { lastkey: -1, keystep: 1, limit: 2 }),
+  ];
+}
+
+function describeKeys({ place, flags, note }: KeySpec): Reply {
+  const [begin, find] = searchesOf(place);
+  return fields({ notes: note, flags: statusSet(flags.split(' ')), begin_search: begin, find_keys: find });
+}
+
+/** The first key, the last one and the step, as far as positions alone tell them. */
+function rangeOf(keys: readonly KeySpec[]): readonly number[] {
+  const ranges = keys.map(({ place }) => place).filter(({ kind }) => kind === 'range');
+  return ranges[0] ? [ranges[0].first, ranges.at(-1)!.last, ranges[0].step] : [0, 0, 0];
 }
 
 function describe(one: RedisCommand): Reply {
   const { name, arity, flags, keys, tips } = one;
   const subs = subcommandsOf(one).map(describe);
-  const traits = [statusSet(categoriesOf(one)), new Elements(tips), new Elements(keySpecsOf(one))];
-  return [name, arity, statusSet(flags), ...keys, ...traits, subs.length > 0 ? subs : new Elements([])];
+  const traits = [statusSet(categoriesOf(one)), new Elements(tips), new Elements(keys.map(describeKeys))];
+  return [name, arity, statusSet(flags), ...rangeOf(keys), ...traits, subs.length > 0 ? subs : new Elements([])];
 }
 
 /** Several times the number of rows. A request may name one command very often, and each gets a long reply. */
@@ -98,11 +103,15 @@ function list({ words }: Request): Reply {
 
 function getKeys({ words }: Request): Reply {
   const given = words.slice(2);
-  const known = commandNamed(given[0]!);
+  const parent = commandNamed(given[0]!);
+  const known = parent?.subcommands.length ? redisRows.get(`${parent.name}|${given[1]!.toLowerCase()}`) : parent;
   if (!known) return new Failure('ERR Invalid command specified');
-  if (known.keyFlags.length === 0 || known.flags.includes('pubsub'))
+  if (known.keys.length === 0 || known.flags.includes('pubsub'))
     return new Failure('ERR The command has no key arguments');
-  return fitsArity(known, given) ? keysOf(given) : new Failure('ERR Invalid number of arguments specified for command');
+  if (!fitsArity(known, given)) return new Failure('ERR Invalid number of arguments specified for command');
+  const keys = keysIn(known.keys, given);
+  const mayHaveNone = known.flags.includes('no_mandatory_keys');
+  return keys.length > 0 || mayHaveNone ? keys : new Failure('ERR Invalid arguments specified for command');
 }
 
 function docs({ words }: Request): Reply {
@@ -137,9 +146,9 @@ export const tables: Readonly<Record<string, Readonly<Record<string, object>>>> 
   script: scriptSubcommands,
 };
 
-/** A command that needs a subcommand shows no flags or categories of its own. */
+/** A command that needs a subcommand shows no flags, categories or keys of its own. */
 const commands: readonly RedisCommand[] = redisCommands.map((one) =>
-  one.subcommands.length > 0 && one.arity < -1 ? { ...one, flags: [], categories: [] } : one,
+  one.subcommands.length > 0 && one.arity < -1 ? { ...one, flags: [], categories: [], keys: [] } : one,
 );
 const withSubcommands = commands.flatMap((one) => [one, ...subcommandsOf(one)]);
 const byName = new Map(withSubcommands.map((one) => [one.name, one]));

@@ -1,0 +1,109 @@
+/**
+ * Key specifications: which words of a Redis command are keys. Permission checks, the executor and COMMAND find keys
+ * with the functions here, which make no object.
+ *
+ * Invariant: a command uses no key but those that its specifications find, or it refuses its words. The patterns of
+ * SORT are the exception, and SORT checks them itself.
+ */
+
+/** The options of a command, each with the number of its arguments. An argument may look like a keyword. */
+type Options = readonly (readonly [name: string, length: number])[];
+
+export type KeyPlace =
+  /** From the word `first` to the word `last`, which counts from the end if it is negative. */
+  | { readonly kind: 'range'; readonly first: number; readonly last: number; readonly step: number }
+  /** The word `first` is the number of keys, which follow it. */
+  | { readonly kind: 'counted'; readonly first: number; readonly last: 0; readonly step: 1 }
+  /** The first half of the words after STREAMS, which is word `first` at the earliest. */
+  | { readonly kind: 'streams'; readonly first: number; readonly last: 0; readonly step: 1 }
+  /** SORT: the word after the last STORE, and the keys that BY and GET make of the elements. */
+  | { readonly kind: 'store' | 'patterns'; readonly first: 0; readonly last: 0; readonly step: 1 };
+
+export interface KeySpec {
+  readonly place: KeyPlace;
+  /** Those of Redis, such as `RW access delete`. */
+  readonly flags: string;
+  readonly note: string | undefined;
+}
+
+export const keyRange = (first: number, last: number, step = 1): KeyPlace => ({ kind: 'range', first, last, step });
+export const oneKey = keyRange(1, 1);
+export const secondKey = keyRange(2, 2);
+export const allKeys = keyRange(1, -1);
+export const countedKeys = (first: number): KeyPlace => ({ kind: 'counted', first, last: 0, step: 1 });
+export const streamKeys = (first: number): KeyPlace => ({ kind: 'streams', first, last: 0, step: 1 });
+export const sortStore: KeyPlace = { kind: 'store', first: 0, last: 0, step: 1 };
+export const sortPatterns: KeyPlace = { kind: 'patterns', first: 0, last: 0, step: 1 };
+
+/** How to read words of type `W`. */
+export interface WordReader<W> {
+  count(words: W): number;
+  length(words: W, i: number): number;
+  byte(words: W, i: number, at: number): number;
+}
+
+/** Whether word `i` is this name of capital letters, in either case. */
+export function isName<W>(reader: WordReader<W>, words: W, i: number, name: string): boolean {
+  if (reader.length(words, i) !== name.length) return false;
+  for (let at = 0; at < name.length; at++) if ((reader.byte(words, i, at) & 0xdf) !== name.charCodeAt(at)) return false;
+  return true;
+}
+
+const readOptions: Options = Object.entries({ COUNT: 1, BLOCK: 1, GROUP: 2 });
+const sortOptions: Options = Object.entries({ BY: 1, GET: 1, LIMIT: 2, STORE: 1 });
+
+/** The position after the option that begins at word `i`. */
+function afterOption<W>(reader: WordReader<W>, words: W, i: number, options: Options): number {
+  for (const option of options) if (isName(reader, words, i, option[0])) return i + 1 + option[1];
+  return i + 1;
+}
+
+/** The position of the first key. If there is none, it is greater than `lastKey`. */
+export function firstKey<W>({ kind, first }: KeyPlace, reader: WordReader<W>, words: W): number {
+  if (kind === 'range') return first;
+  if (kind === 'counted') return first + 1;
+  const count = reader.count(words);
+  let found = count;
+  if (kind === 'streams') {
+    for (let i = 1; i < count; i = afterOption(reader, words, i, readOptions))
+      if (isName(reader, words, i, 'STREAMS')) return i + 1;
+  } else if (kind === 'store') {
+    for (let i = 2; i + 1 < count; i = afterOption(reader, words, i, sortOptions))
+      if (isName(reader, words, i, 'STORE')) found = i + 1;
+  }
+  return found;
+}
+
+/** The position of the last key. `first`: the result of `firstKey`. */
+export function lastKey<W>({ kind, last }: KeyPlace, reader: WordReader<W>, words: W, first: number): number {
+  const count = reader.count(words);
+  if (kind === 'range') return last < 0 ? count + last : Math.min(last, count - 1);
+  if (first >= count) return 0;
+  if (kind === 'streams') return first + ((count - first) >> 1) - 1;
+  if (kind !== 'counted') return first;
+  // The command itself refuses a wrong number of keys.
+  let keys = 0;
+  for (let at = 0; at < reader.length(words, first - 1); at++) {
+    const digit = reader.byte(words, first - 1, at) - 0x30;
+    keys = keys * 10 + digit;
+    if (digit < 0 || digit > 9 || first + keys > count) return 0;
+  }
+  return first + keys - 1;
+}
+
+const ofTexts: WordReader<readonly string[]> = {
+  count: (words) => words.length,
+  length: (words, i) => words[i]!.length,
+  byte: (words, i, at) => words[i]!.charCodeAt(at),
+};
+
+/** The keys among words of text. */
+export function keysIn(specs: readonly KeySpec[], words: readonly string[]): string[] {
+  const keys: string[] = [];
+  for (const { place } of specs) {
+    const first = firstKey(place, ofTexts, words);
+    const last = lastKey(place, ofTexts, words, first);
+    for (let i = first; i <= last; i += place.step) keys.push(words[i]!);
+  }
+  return keys;
+}

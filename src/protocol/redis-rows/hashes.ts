@@ -1,0 +1,67 @@
+/** The rows of the commands for hashes. */
+import { oneKey } from '../redis-keys.js';
+import { cost, groupOf, unordered, varying } from '../redis-row.js';
+
+const hash = groupOf('hash', 'hash');
+
+export const hashRows = [
+  hash('hset', -4, 'write denyoom fast', 'write')
+    .keys(oneKey, 'RW update')
+    .history(['4.0.0', 'Takes several fields'])
+    .docs('2.0.0', cost.elements, 'key field_value(field value)...', 'Sets fields of a hash'),
+  hash('hsetnx', 4, 'write denyoom fast', 'write')
+    .keys(oneKey, 'RW insert')
+    .docs('2.0.0', cost.log, 'key field value', 'Sets a field that does not exist'),
+  hash('hmset', -4, 'write denyoom fast', 'write')
+    .keys(oneKey, 'RW update')
+    .with({ successor: ['4.0.0', '`HSET`'] })
+    .docs('2.0.0', cost.elements, 'key field_value(field value)...', 'Sets fields of a hash'),
+  hash('hget', 3, 'readonly fast', 'read')
+    .keys(oneKey, 'RO access')
+    .docs('2.0.0', cost.log, 'key field', 'Answers the value of a field'),
+  hash('hmget', -3, 'readonly fast', 'read')
+    .keys(oneKey, 'RO access')
+    .docs('2.0.0', cost.elements, 'key field...', 'Answers the values of fields'),
+  hash('hgetall', 2, 'readonly', 'read')
+    .keys(oneKey, 'RO access')
+    .tips(unordered)
+    .docs('2.0.0', cost.elements, 'key', 'Answers all fields with their values'),
+  hash('hkeys', 2, 'readonly', 'read')
+    .keys(oneKey, 'RO access')
+    .tips(unordered)
+    .docs('2.0.0', cost.elements, 'key', 'Answers all fields'),
+  hash('hvals', 2, 'readonly', 'read')
+    .keys(oneKey, 'RO access')
+    .tips(unordered)
+    .docs('2.0.0', cost.elements, 'key', 'Answers the values of all fields'),
+  hash('hlen', 2, 'readonly fast', 'read').keys(oneKey, 'RO').docs('2.0.0', cost.fixed, 'key', 'Counts the fields'),
+  hash('hexists', 3, 'readonly fast', 'read')
+    .keys(oneKey, 'RO')
+    .docs('2.0.0', cost.log, 'key field', 'Answers whether a field exists'),
+  hash('hstrlen', 3, 'readonly fast', 'read')
+    .keys(oneKey, 'RO')
+    .docs('3.2.0', cost.log, 'key field', 'Answers the length of the value of a field'),
+  hash('hdel', -3, 'write fast', 'write')
+    .keys(oneKey, 'RW delete')
+    .history(['2.4.0', 'Takes several fields'])
+    .docs('2.0.0', cost.elements, 'key field...', 'Deletes fields'),
+  hash('hincrby', 4, 'write denyoom fast', 'update')
+    .keys(oneKey, 'RW access update')
+    .docs('2.0.0', cost.log, 'key field increment', 'Adds to the integer in a field'),
+  hash('hincrbyfloat', 4, 'write denyoom fast', 'update')
+    .keys(oneKey, 'RW access update')
+    .docs('2.6.0', cost.log, 'key field increment<double>', 'Adds to the number in a field'),
+  hash('hrandfield', -2, 'readonly', 'read')
+    .keys(oneKey, 'RO access')
+    .tips(varying)
+    .docs('6.2.0', cost.elements, 'key [options(count [WITHVALUES])]', 'Answers random fields'),
+  hash('hscan', -3, 'readonly', 'read')
+    .keys(oneKey, 'RO access')
+    .tips(varying)
+    .docs(
+      '2.8.0',
+      cost.elements,
+      'key cursor [MATCH pattern] [COUNT count]',
+      'Answers some fields, and where to go on',
+    ),
+];

@@ -1,0 +1,67 @@
+/** The rows of LCS, SORT, OBJECT and MEMORY. */
+import { keyRange, oneKey, secondKey, sortPatterns, sortStore } from '../redis-keys.js';
+import { cost, groupOf, help, sub, varying } from '../redis-row.js';
+
+const string = groupOf('string', 'string');
+const sorts = groupOf('generic', 'set', 'sortedset', 'list', 'dangerous');
+const generic = groupOf('generic', 'keyspace');
+const server = groupOf('server');
+
+const sortUsage = `key [BY pattern] [LIMIT offset_count(offset count)] [GET pattern+] [order(ASC|DESC)]
+  [ALPHA#sorting] [STORE destination]`;
+
+export const otherRows = [
+  string('lcs', -3, 'readonly', 'read')
+    .keys(keyRange(1, 2), 'RO access')
+    .docs(
+      '7.0.0',
+      'O(N*M) for values of N and M bytes',
+      'key1<key> key2<key> [LEN] [IDX] [MINMATCHLEN len<integer>] [WITHMATCHLEN]',
+      'Finds the longest common subsequence of two values',
+    ),
+  sorts('sort', -2, 'write denyoom movablekeys', 'sort')
+    .keys(oneKey, 'RO access')
+    .keys(sortPatterns, 'RO access', 'The patterns of BY and GET name more keys')
+    .keys(sortStore, 'OW update', 'The key after STORE')
+    .docs('1.0.0', cost.sorting, sortUsage, 'Sorts a list, set or sorted set, and can store the result'),
+  sorts('sort_ro', -2, 'readonly movablekeys', 'read')
+    .keys(oneKey, 'RO access')
+    .keys(sortPatterns, 'RO access', 'The patterns of BY and GET name more keys')
+    .docs(
+      '7.0.0',
+      cost.sorting,
+      'key [BY pattern] [LIMIT offset_count(offset count)] [GET pattern+] [order(ASC|DESC)] [ALPHA#sorting]',
+      'Sorts a list, set or sorted set',
+    ),
+  generic('object', -2, 'readonly', 'read')
+    .keys(secondKey, 'RO')
+    .subcommands(
+      sub('encoding', 3, 'readonly')
+        .keys(secondKey, 'RO')
+        .tips(varying)
+        .docs('2.2.3', cost.fixed, 'key', 'Answers the name of the encoding'),
+      sub('refcount', 3, 'readonly')
+        .keys(secondKey, 'RO')
+        .tips(varying)
+        .docs('2.2.3', cost.fixed, 'key', 'Answers 1: keys share no values'),
+      sub('idletime', 3, 'readonly')
+        .keys(secondKey, 'RO')
+        .tips(varying)
+        .docs('2.2.3', cost.fixed, 'key', 'Answers 0: reads leave no trace'),
+      sub('freq', 3, 'readonly')
+        .keys(secondKey, 'RO')
+        .tips(varying)
+        .docs('4.0.0', cost.fixed, 'key', 'Refuses: no key is evicted, so uses are not counted'),
+      help('6.2.0'),
+    )
+    .docs('2.2.3', cost.varies, '', 'Describes how a key is stored'),
+  server('memory', -2, 'readonly', 'read')
+    .keys(secondKey, 'RO')
+    .subcommands(
+      sub('usage', -3, 'readonly')
+        .keys(secondKey, 'RO')
+        .docs('4.0.0', cost.elements, 'key [SAMPLES count]', 'Estimates the bytes that a key takes'),
+      help('4.0.0'),
+    )
+    .docs('4.0.0', cost.varies, '', 'Reports the use of memory'),
+];
