@@ -2,7 +2,6 @@
 
 import { messageNames, messages } from '../protocol/commands.js';
 import { respTexts } from '../protocol/resp.js';
-import { respValue } from '../protocol/resp-client.js';
 import { quote } from '../store/twin/text.js';
 import {
   Elements,
@@ -16,6 +15,7 @@ import {
   Push,
   Ready,
   type Reply,
+  readyValue,
   Several,
   Status,
   sizeOf,
@@ -60,11 +60,6 @@ function topLevel(reply: Reply, string: Quote): string {
   return json(reply, string);
 }
 
-function readyValue({ text }: Ready): Reply {
-  if (text[0] === '+') return new Status(text.slice(1, -2));
-  return text[0] === ':' ? BigInt(text.slice(1, -2)) : respValue(text)!.value;
-}
-
 function json(reply: Reply, string: Quote): string {
   if (typeof reply === 'string') return string(reply);
   if (reply === null || typeof reply !== 'object') return String(reply);
@@ -105,8 +100,9 @@ const codes: readonly (readonly [RegExp, string])[] = [
   [/^MISCONF /, 'disk-full'],
   [/^(NOAUTH|NOPERM|WRONGPASS) /, 'denied'],
   [/^NOSCRIPT /, 'no-script'],
+  [/^WRONGTYPE /, 'wrong-type'],
   [/^ERR (syntax error|wrong number of arg|unknown subcommand|invalid (expire time|cursor))/, 'syntax'],
-  [/^ERR \w+ is not an integer/, 'not-an-integer'],
+  [/^ERR (hash )?\w+ is not an integer/, 'not-an-integer'],
   [/^ERR decrement would overflow/, 'overflow'],
   [/^ERR ((key|value) of \d+ bytes|reply of more than|string exceeds maximum)/, 'too-large'],
 ];

@@ -154,6 +154,12 @@ function inThree(text: string): string {
   return text.slice(0, head) + elementsIn(text).map(inThree).join('');
 }
 
+/** The value that a ready reply stands for. */
+export function readyValue({ text }: Ready): Reply {
+  if (text[0] === '+') return new Status(text.slice(1, -2));
+  return text[0] === ':' ? BigInt(text.slice(1, -2)) : respValue(text)!.value;
+}
+
 /** The elements of an array in RESP2. */
 export function elementsIn(text: string): readonly string[] {
   const elements: string[] = [];

@@ -8,8 +8,10 @@ import { tables } from '../../src/redis/server/help.js';
 import { readCases } from '../redis/fixtures.js';
 import { elementsOf, withoutSentences } from '../redis/replies.js';
 
-it('has a row for every subcommand that has a handler, and for no other', () => {
-  const rows = redisCommands.flatMap(({ subcommands }) => subcommands.map(({ name }) => name));
+it('has a row for every subcommand that the node answers, and for no other', () => {
+  const rows = redisCommands
+    .filter(({ runs }) => runs === 'node')
+    .flatMap(({ subcommands }) => subcommands.map(({ name }) => name));
   const handled = Object.entries(tables).flatMap(([name, table]) =>
     [...Object.keys(table), 'help'].map((sub) => `${name}|${sub}`),
   );

@@ -4,6 +4,7 @@ import {
   Failure,
   FailureAfterEffects,
   Fields,
+  Pairs,
   Prose,
   Push,
   Ready,
@@ -14,7 +15,7 @@ import {
 } from '../reply.js';
 
 /** A class comes before the one that it extends. */
-const classes = [Elements, FailureAfterEffects, Failure, Fields, Prose, Push, Ready, Several, Status, Typed];
+const classes = [Elements, FailureAfterEffects, Failure, Fields, Prose, Push, Ready, Several, Status, Typed, Pairs];
 
 interface PackedObject {
   readonly kind: number;

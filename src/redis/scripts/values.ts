@@ -1,7 +1,21 @@
 /** How replies become values of Lua in scripts, and the other way round. */
 import type { Machine } from '../../lua/machine.js';
 import { LuaTable, ScriptEnd, showNumber, toInteger, type Value } from '../../lua/values.js';
-import { Elements, Failure, Fields, maxReplyBytes, ok, Prose, type Reply, Status, sizeOf, Typed } from '../reply.js';
+import {
+  Elements,
+  Failure,
+  Fields,
+  maxReplyBytes,
+  ok,
+  Pairs,
+  Prose,
+  Ready,
+  type Reply,
+  readyValue,
+  Status,
+  sizeOf,
+  Typed,
+} from '../reply.js';
 
 const tooDeep = new Failure('ERR reached lua stack limit');
 
@@ -13,6 +27,12 @@ export function toValue(result: Reply, resp = 2): Value {
   if (typeof result === 'bigint') return Number(result);
   if (typeof result !== 'object') return result;
   const inner = (one: Reply) => toValue(one, resp);
+  if (result instanceof Typed)
+    return resp === 3 && result.mark === ','
+      ? LuaTable.from({ double: Number(result.text.replace('inf', 'Infinity')) })
+      : inner(result.plain);
+  if (result instanceof Pairs) return inner(resp === 3 ? result.entries : result.entries.flat());
+  if (result instanceof Ready) return inner(readyValue(result));
   if (result instanceof Prose)
     return resp === 3
       ? LuaTable.from({ verbatim_string: LuaTable.from({ string: result.text, format: result.format }) })
