@@ -69,7 +69,7 @@ import { Consensus } from './consensus.js';
 import { Capacity } from './health/capacity.js';
 import { CertificateExpiry } from './health/certificate-expiry.js';
 import { ClusterSpace } from './health/free-space.js';
-import { handOver, SlowDisk } from './health/handover.js';
+import { checkDiskSpeed, SlowDisk } from './health/handover.js';
 import { Leaderless } from './health/leaderless.js';
 import { Readiness } from './health/readiness.js';
 import { SelfCheck } from './health/self-check.js';
@@ -83,9 +83,10 @@ import type { Rejoining } from './membership/rejoining.js';
 import { isRequest, type Roster } from './membership/roster.js';
 import { Versions } from './membership/versions.js';
 import { Meters } from './metrics/meters.js';
-import { graceMs, type NodeOptions, outError } from './options.js';
+import { type NodeOptions, outError } from './options.js';
 import { Peers } from './peers/peer-requests.js';
 import { Snapshots } from './snapshots/snapshots.js';
+import { stopGracefully } from './stopping.js';
 import { ExpiryClock } from './time/expiry.js';
 import { PassingTime } from './time/passing-time.js';
 import { Ticker } from './time/ticker.js';
@@ -101,10 +102,6 @@ import { Users } from './users/users.js';
 const maxPasses = 8;
 /** No pass begins later than this after the start of its iteration. */
 const maxIterationMs = 20;
-/** How long a stopping leader waits for another node to lead. */
-const handOverMs = 1_000;
-/** How long a stopping node waits for the executor to answer what it has given up. */
-const lastRepliesMs = 50;
 
 interface NodeHost extends BaseHost {
   readonly roster: Roster;
@@ -592,7 +589,7 @@ export class Node {
     const now = this.now();
     log.checkAlone();
     log.checkSpace();
-    this.#checkDiskSpeed(now);
+    checkDiskSpeed(this, this.#slowDisk, now);
     this.freeSpace.repeat(now);
     this.connections.look(now);
     this.#certificateExpiry.look();
@@ -608,22 +605,6 @@ export class Node {
     this.capacity.look(now);
     snapshots.look();
   };
-
-  /** Hands over the leadership if this disk is slow, because it slows down the whole cluster. */
-  #checkDiskSpeed(now: number): void {
-    const { raft } = this;
-    const latency = this.log.writeLatency();
-    if (!raft || !this.#slowDisk.look(raft.role === 'leader', latency, now)) return;
-    const to = raft.chooseSuccessor();
-    if (to === 0 || this.consensus.raftForInput()?.transfer(to) !== undefined) return;
-    const ms = Math.max(latency.medianMs, latency.inFlightMs).toFixed(0);
-    this.options.log('warn', `the disk takes ${ms} ms for a write: hands leadership over to node ${to}`, {
-      event: 'disk.slow',
-      ms: Number(ms),
-      peer: to,
-    });
-    this.wake();
-  }
 
   /** The free space on the disk has changed. The log may need a snapshot at once, to free some. */
   readonly #spaceChanged = (): void => {
@@ -654,43 +635,9 @@ export class Node {
     this.optimistic.stop();
   }
 
-  /** Hands over, accepts no new work, and finishes the rest within `graceMs`, or answers it without an outcome. */
-  async stop(): Promise<void> {
-    if (this.#stopped) return;
-    const { raft, connections } = this;
-    this.readiness.end('this node is stopping');
-    if (raft?.role === 'leader' && raft.chooseSuccessor() !== 0) await handOver(this, 0, handOverMs);
-    if (this.#stopped) return;
-    this.optimistic.stop();
-    connections.stop();
-    const deadline = this.now() + graceMs;
-    this.wake();
-    await this.#until(() => this.#stopped || (this.#isIdle && this.store.aside === 0), deadline);
-    this.guard(() => {
-      this.outbox.stop();
-      this.reads.stop();
-      this.forwarder.stop();
-      this.reading.stop();
-    });
-    if (!this.dispatcher.isIdle) await this.#until(() => this.dispatcher.isIdle, this.now() + lastRepliesMs);
-    this.guard(() => {
-      connections.flush();
-      connections.end();
-    });
-    this.#halt();
-    await this.#until(() => connections.size === 0, deadline + graceMs);
-    connections.destroy();
-  }
-
-  /** Resolves when the condition holds, or at the deadline. Looks for the first time after the scheduled iteration. */
-  #until(condition: () => boolean, deadline: number): Promise<void> {
-    const { timers } = this.env;
-    return new Promise((resolve) => {
-      const look = (): void => {
-        if (condition() || this.now() >= deadline) resolve();
-        else timers.after(5, look);
-      };
-      timers.defer(() => timers.defer(look));
-    });
+  /** Hands over, accepts no new work, and finishes the rest (stopping.ts). */
+  stop(): Promise<void> {
+    const halt = () => this.#halt();
+    return stopGracefully(this, { isStopped: () => this.#stopped, isIdle: () => this.#isIdle, halt });
   }
 }

@@ -1,20 +1,13 @@
 /**
  * Clients' connections, and the store's slots for them. Detects the protocol of a new connection, feeds the store,
- * writes the store's replies, and slows down a client that sends without reading.
+ * writes the store's replies, and slows down a client that sends without reading (input.ts).
  *
  * The number of connections is bounded, because each takes a file descriptor, and a node without one left for its log
  * must stop. A few connections beyond the bound stay open for a moment: they may come from members, which the node
  * never refuses. A client among them gets `ERR busy`.
  *
- * While the store holds a connection's slot, the node still reads a little from it, so that it knows when a command
- * arrived. The command's time-out counts from then.
- *
- * A connection with too much unsent output (unsent.ts) is *clogged*: the store executes none of its commands. The node
- * keeps reading its requests into a backlog (backlog.ts), and feeds them to the store when the output has drained.
- *
- * Invariants: the store gets a connection's input in order, none while the connection is clogged, and only a little
- * while it holds the slot. Replies leave in the order in which the store produces them. After `close`, nothing is
- * written to the slot's socket.
+ * Invariants: replies leave in the order in which the store produces them. After `close`, nothing is written to the
+ * slot's socket.
  */
 
 import type { Socket } from '../../env/env.js';
@@ -34,15 +27,15 @@ import { hostOf, identityOf } from '../users/gate.js';
 import type { Journal } from '../users/journal.js';
 import { loginMs } from '../users/logins.js';
 import type { Users } from '../users/users.js';
-import { Backlog, BacklogBudget, maxStallSeconds } from './backlog.js';
 import type { Client } from './client.js';
 import { isSubscriber, keepsSubscriptions, newClient } from './client.js';
 import { type Connection, newConnection } from './connection.js';
 import { ConnectionLimiter } from './connection-limiter.js';
 import { faultOfClient, faultOfHello } from './encryption.js';
+import { Input } from './input.js';
 import type { Outbox } from './outbox.js';
 import { answerRun, type Run, type RunHost } from './submitted.js';
-import { maxWaitingBytes, Unsent } from './unsent.js';
+import { Unsent } from './unsent.js';
 
 /** A subscriber with more unsent output than this loses its connection, as in Redis. */
 const maxPushedBytes = 33_554_432;
@@ -52,8 +45,6 @@ const maxExtra = 16;
 const extraMs = 1_000;
 const busy = 'ERR busy this node serves as many connections as it can; try another';
 const respBusy = '-ERR max number of clients reached\r';
-/** The node stops reading from a connection with a held slot after this many bytes, plus the rest of the last chunk. */
-const aheadBytes = 16_384;
 /** A client that has to log in first may send this much until then. */
 const maxUnknownBytes = 65_536;
 const jsKnowsNoUsers =
@@ -84,10 +75,7 @@ export class Connections implements StoreSink {
   #embedded = 0;
   readonly #byClient = new Map<Client, Connection>();
   readonly #unsent: Unsent;
-  readonly #budget: BacklogBudget;
-  readonly #withBacklog = new Set<Connection>();
-  /** Connections from whose backlog the store may get the next block. */
-  readonly #toReplay = new Set<Connection>();
+  readonly #input: Input;
   /**
    * Events of the drain under way, three numbers each. They wait until the drain is over, because handling them may
    * call the store.
@@ -99,9 +87,6 @@ export class Connections implements StoreSink {
   #runs: Run[] = [];
   readonly #killed = new Set<Client>();
   #lastClient = 0;
-  #stopping = false;
-  /** The node reads nothing from clients. */
-  #holding = false;
 
   constructor(host: ConnectionHost) {
     this.#store = host.store;
@@ -111,7 +96,13 @@ export class Connections implements StoreSink {
       this.limiter.cutOff();
       this.#closeUnread(connection);
     });
-    this.#budget = new BacklogBudget(maxWaitingBytes, host.options.memoryBytes);
+    this.#input = new Input(host, this.#unsent, {
+      finished: (connection) => this.#finish(connection),
+      stalled: (connection, budgetBytes) => {
+        this.limiter.logStalled(connection.socket.remote, connection.backlog!.bytes, budgetBytes);
+        this.#closeUnread(connection);
+      },
+    });
   }
 
   get size(): number {
@@ -136,7 +127,7 @@ export class Connections implements StoreSink {
 
   accept(socket: Socket, isEmbedded = false): void {
     const isFull = !isEmbedded && this.#bounded >= this.limiter.maxConnections + maxExtra;
-    if (this.#stopping || isFull) {
+    if (this.#input.isStopped || isFull) {
       if (isFull) this.limiter.turnAway();
       socket.destroy();
       return;
@@ -258,7 +249,7 @@ export class Connections implements StoreSink {
     this.#bySlot[connection.slot] = connection;
     this.#judge(connection);
     if (connection.ended) return;
-    if (this.#holding) connection.socket.pause();
+    if (this.#input.isHolding) connection.socket.pause();
     this.#receive(connection, head);
   }
 
@@ -349,7 +340,7 @@ export class Connections implements StoreSink {
   #sendFin(connection: Connection): void {
     connection.ended = true;
     connection.linger?.cancel();
-    this.#dropBacklog(connection);
+    this.#input.dropBacklog(connection);
     connection.socket.resume();
     connection.socket.end();
     connection.linger = this.#host.env.timers.after(connection.excess ? extraMs : lingerMs, () =>
@@ -366,59 +357,12 @@ export class Connections implements StoreSink {
         return;
       }
     }
-    if (!connection.clogged && !connection.backlog) {
-      this.#feed(connection, bytes);
-      return;
-    }
-    if (bytes.length === 0) return;
-    connection.backlog ??= new Backlog(this.#budget);
-    connection.backlog.push(bytes);
-    this.#withBacklog.add(connection);
-    this.#read(connection);
+    this.#input.receive(connection, bytes);
   }
 
-  #feed(connection: Connection, bytes: Uint8Array): void {
-    this.#store.feed(connection.slot, bytes);
-    if (connection.held) {
-      connection.ahead += bytes.length;
-      if (connection.ahead >= aheadBytes) connection.socket.pause();
-    }
-    this.#host.wake();
-  }
-
-  /** Feeds the store one block of each backlog. The next pass shows whether the store can take more. */
-  #replay(): void {
-    const connections = [...this.#toReplay];
-    this.#toReplay.clear();
-    for (const connection of connections) {
-      const { backlog } = connection;
-      if (!backlog || !this.#wantsInput(connection)) continue;
-      this.#feed(connection, backlog.shift());
-      if (backlog.bytes === 0) {
-        this.#dropBacklog(connection);
-        if (backlog.hasFin) this.#finish(connection);
-      }
-      this.#read(connection);
-    }
-  }
-
-  #dropBacklog(connection: Connection): void {
-    connection.backlog?.clear();
-    connection.backlog = undefined;
-    this.#withBacklog.delete(connection);
-  }
-
-  /** Ends deadlocks, reads on where the budget has space again, and logs. To be called every second. */
+  /** To be called every second. */
   look(now: number): void {
-    // The largest backlog comes first: the space that it frees may be enough for the others.
-    for (const connection of [...this.#withBacklog].sort((a, b) => b.backlog!.bytes - a.backlog!.bytes)) {
-      const backlog = connection.backlog!;
-      backlog.watch(connection.socket);
-      if (backlog.stallSeconds > maxStallSeconds && backlog.isFull(this.#unsent.bytes)) {
-        this.limiter.logStalled(connection.socket.remote, backlog.bytes, this.#budget.bytes);
-        this.#closeUnread(connection);
-      } else this.#read(connection);
-    }
+    this.#input.look();
     this.limiter.look(now);
   }
 
@@ -445,25 +389,7 @@ export class Connections implements StoreSink {
     connection.clogged = false;
     if (connection.slot < 0) return;
     this.#store.pause(connection.slot, false);
-    this.#read(connection);
-    this.#host.wake();
-  }
-
-  /** Whether the store may get more input of this connection now. */
-  #wantsInput({ clogged, held, ahead }: Connection): boolean {
-    return !clogged && !(held && ahead >= aheadBytes) && !this.#stopping && !this.#holding;
-  }
-
-  /** Decides where the connection's next input comes from: the socket, the backlog, or neither. */
-  #read(connection: Connection): void {
-    const { socket, backlog, clogged, ended } = connection;
-    if (ended) return;
-    const wantsInput = this.#wantsInput(connection);
-    const readsAhead = clogged && !this.#stopping && !this.#holding && !backlog?.isFull(this.#unsent.bytes);
-    if (readsAhead || (wantsInput && !backlog)) socket.resume();
-    else socket.pause();
-    if (!wantsInput || !backlog) return;
-    this.#toReplay.add(connection);
+    this.#input.read(connection);
     this.#host.wake();
   }
 
@@ -471,8 +397,8 @@ export class Connections implements StoreSink {
    * While `on`, reads nothing from clients except the first bytes of new connections. Other members are not affected.
    */
   hold(on: boolean): void {
-    this.#holding = on;
-    for (const connection of this.#bySlot) if (connection) this.#read(connection);
+    this.#input.isHolding = on;
+    for (const connection of this.#bySlot) if (connection) this.#input.read(connection);
   }
 
   #forget({ client }: Connection): void {
@@ -483,7 +409,7 @@ export class Connections implements StoreSink {
     connection.ended = true;
     this.#forget(connection);
     this.#unsent.count(connection, 0);
-    this.#dropBacklog(connection);
+    this.#input.dropBacklog(connection);
     if (connection.slot < 0) return;
     this.#freeSlot(connection);
     this.#host.wake();
@@ -501,7 +427,7 @@ export class Connections implements StoreSink {
     if (!this.#unsent.limit(connection) || connection.clogged || connection.ended) return;
     connection.clogged = true;
     this.#store.pause(connection.slot, true);
-    this.#read(connection);
+    this.#input.read(connection);
   }
 
   /** Whether the node may answer the store's deferred reads. */
@@ -513,7 +439,7 @@ export class Connections implements StoreSink {
     connection.ended = true;
     connection.socket.destroy();
     this.#unsent.count(connection, 0);
-    this.#dropBacklog(connection);
+    this.#input.dropBacklog(connection);
   }
 
   event(kind: StoreEvent, slot: number, arg: number): void {
@@ -543,7 +469,7 @@ export class Connections implements StoreSink {
     for (let i = 0; i < this.#eventNumbers; i += 3) this.#act(events[i] as StoreEvent, events[i + 1]!, events[i + 2]!);
     this.#eventNumbers = 0;
     if (this.#runs.length > 0) this.#runs = [];
-    if (this.#toReplay.size > 0) this.#replay();
+    this.#input.replay();
   }
 
   #act(kind: StoreEvent, slot: number, arg: number): void {
@@ -576,7 +502,7 @@ export class Connections implements StoreSink {
         break;
       case StoreEvent.unhold:
         connection.held = false;
-        this.#read(connection);
+        this.#input.read(connection);
         break;
     }
   }
@@ -635,7 +561,7 @@ export class Connections implements StoreSink {
     if (!connection || connection.ended) return true;
     if (bytes !== '') connection.socket.write(Buffer.from(bytes, 'latin1'));
     this.#limitUnread(connection);
-    return !connection.clogged || this.#stopping;
+    return !connection.clogged || this.#input.isStopped;
   }
 
   async #replyLater(connection: Connection, client: Client, coming: Promise<string>): Promise<void> {
@@ -680,7 +606,7 @@ export class Connections implements StoreSink {
 
   /** Accepts no new input or connections. Commands under way continue. */
   stop(): void {
-    this.#stopping = true;
+    this.#input.isStopped = true;
     for (const { socket, isSecuring } of this.#all) {
       if (isSecuring) socket.destroy();
       else socket.pause();
@@ -693,7 +619,7 @@ export class Connections implements StoreSink {
   }
 
   destroy(): void {
-    this.#stopping = true;
+    this.#input.isStopped = true;
     this.#unsent.stop();
     for (const connection of this.#all) connection.socket.destroy();
   }

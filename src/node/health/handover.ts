@@ -60,3 +60,19 @@ export class SlowDisk {
     return true;
   }
 }
+
+/** Hands over the leadership if this disk is slow enough to slow down the cluster. To be called each second. */
+export function checkDiskSpeed(host: HandoverHost, disk: SlowDisk, now: number): void {
+  const { raft } = host;
+  const latency = host.log.writeLatency();
+  if (!raft || !disk.look(raft.role === 'leader', latency, now)) return;
+  const to = raft.chooseSuccessor();
+  if (to === 0 || host.consensus.raftForInput()?.transfer(to) !== undefined) return;
+  const ms = Math.max(latency.medianMs, latency.inFlightMs).toFixed(0);
+  host.options.log('warn', `the disk takes ${ms} ms for a write: hands leadership over to node ${to}`, {
+    event: 'disk.slow',
+    ms: Number(ms),
+    peer: to,
+  });
+  host.wake();
+}

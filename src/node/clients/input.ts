@@ -1,0 +1,121 @@
+/**
+ * Flow control of clients' input: when the node reads a socket, and when the store gets what was read.
+ *
+ * While the store holds a connection's slot, the node still reads a little from it, so that it knows when a command
+ * arrived. The command's time-out counts from then.
+ *
+ * A connection with too much unsent output (unsent.ts) is *clogged*: the store executes none of its commands. The node
+ * keeps reading its requests into a backlog (backlog.ts), and feeds them to the store when the output has drained.
+ *
+ * Invariant: the store gets a connection's input in order, none while the connection is clogged, and only a little
+ * while it holds the slot.
+ */
+
+import type { PartHost } from '../host.js';
+import { Backlog, BacklogBudget, maxStallSeconds } from './backlog.js';
+import type { Connection } from './connection.js';
+import { maxWaitingBytes, type Unsent } from './unsent.js';
+
+/** The store gets this many bytes of a connection with a held slot, plus the rest of the last chunk. */
+const aheadBytes = 16_384;
+
+interface InputEvents {
+  /** The store has got all that came before the client's FIN. */
+  finished(connection: Connection): void;
+  /** The backlog is full, and the client has long taken no output. */
+  stalled(connection: Connection, budgetBytes: number): void;
+}
+
+export class Input {
+  /** The node reads nothing from clients: for a while, or for good. */
+  isHolding = false;
+  isStopped = false;
+  readonly #host: PartHost;
+  readonly #unsent: Pick<Unsent, 'bytes'>;
+  readonly #events: InputEvents;
+  readonly #budget: BacklogBudget;
+  readonly #withBacklog = new Set<Connection>();
+  /** Connections from whose backlog the store may get the next block. */
+  readonly #toReplay = new Set<Connection>();
+
+  constructor(host: PartHost, unsent: Pick<Unsent, 'bytes'>, events: InputEvents) {
+    this.#host = host;
+    this.#unsent = unsent;
+    this.#events = events;
+    this.#budget = new BacklogBudget(maxWaitingBytes, host.options.memoryBytes);
+  }
+
+  receive(connection: Connection, bytes: Uint8Array): void {
+    if (!connection.clogged && !connection.backlog) {
+      this.#feed(connection, bytes);
+      return;
+    }
+    if (bytes.length === 0) return;
+    connection.backlog ??= new Backlog(this.#budget);
+    connection.backlog.push(bytes);
+    this.#withBacklog.add(connection);
+    this.read(connection);
+  }
+
+  #feed(connection: Connection, bytes: Uint8Array): void {
+    this.#host.store.feed(connection.slot, bytes);
+    if (connection.held) {
+      connection.ahead += bytes.length;
+      if (connection.ahead >= aheadBytes) connection.socket.pause();
+    }
+    this.#host.wake();
+  }
+
+  /** Feeds the store one block of each backlog. The next pass shows whether the store can take more. */
+  replay(): void {
+    if (this.#toReplay.size === 0) return;
+    const connections = [...this.#toReplay];
+    this.#toReplay.clear();
+    for (const connection of connections) {
+      const { backlog } = connection;
+      if (!backlog || !this.#wantsInput(connection)) continue;
+      this.#feed(connection, backlog.shift());
+      if (backlog.bytes === 0) {
+        this.dropBacklog(connection);
+        if (backlog.hasFin) this.#events.finished(connection);
+      }
+      this.read(connection);
+    }
+  }
+
+  dropBacklog(connection: Connection): void {
+    connection.backlog?.clear();
+    connection.backlog = undefined;
+    this.#withBacklog.delete(connection);
+  }
+
+  /** Ends deadlocks, and reads on where the budget has space again. To be called every second. */
+  look(): void {
+    // The largest backlog comes first: the space that it frees may be enough for the others.
+    for (const connection of [...this.#withBacklog].sort((a, b) => b.backlog!.bytes - a.backlog!.bytes)) {
+      const backlog = connection.backlog!;
+      backlog.watch(connection.socket);
+      if (backlog.stallSeconds > maxStallSeconds && backlog.isFull(this.#unsent.bytes))
+        this.#events.stalled(connection, this.#budget.bytes);
+      else this.read(connection);
+    }
+  }
+
+  /** Whether the store may get more input of this connection now. */
+  #wantsInput({ clogged, held, ahead }: Connection): boolean {
+    return !clogged && !(held && ahead >= aheadBytes) && !this.isStopped && !this.isHolding;
+  }
+
+  /** Decides where the connection's next input comes from: the socket, the backlog, or neither. */
+  read(connection: Connection): void {
+    const { socket, backlog, clogged, ended } = connection;
+    if (ended) return;
+    const wantsInput = this.#wantsInput(connection);
+    const readsAhead = clogged && !this.isStopped && !this.isHolding && !backlog?.isFull(this.#unsent.bytes);
+    if (readsAhead || (wantsInput && !backlog)) socket.resume();
+    else socket.pause();
+    if (!wantsInput || !backlog) return;
+    this.#toReplay.add(connection);
+    this.#host.wake();
+  }
+}
