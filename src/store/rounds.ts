@@ -95,7 +95,7 @@ export class RoundWriter {
   readonly #batches: Batch[] = [];
   /** Only the last record of each session is logged: no reader can see the ones before it. */
   readonly #sessions = new Map<number, Effect>();
-  readonly #requests: Effect[][] = [];
+  readonly #requests: (Effect[] | Uint8Array)[] = [];
   #keptBytes = 0;
 
   /** `base`: the index of the last applied entry, on whose state the round is executed. */
@@ -135,6 +135,13 @@ export class RoundWriter {
     return true;
   }
 
+  /** Adds a request that another writer has encoded. `bytes`: what `requestBytes` has said of it. */
+  encodedRequest(effects: Uint8Array, bytes: number): void {
+    this.#requests.push(effects);
+    this.bytes += bytes;
+    this.#keptBytes += bytes - effects.length;
+  }
+
   #putSession(number: number, effect: Effect): void {
     const before = this.#sessions.get(number);
     this.bytes += loggedBytes(effect) - (before === undefined ? 0 : loggedBytes(before));
@@ -162,6 +169,11 @@ export class RoundWriter {
     record.writeUInt32LE(results.length, RESULT_BYTES_AT);
     for (const effect of this.#sessions.values()) at = writeEffect(record, at, effect, 0);
     for (const effects of this.#requests) {
+      if (effects instanceof Uint8Array) {
+        record.set(effects, at);
+        at += effects.length;
+        continue;
+      }
       for (let i = 0; i < effects.length; i++)
         at = writeEffect(record, at, effects[i]!, i === 0 ? EffectFlag.first : 0);
     }
@@ -261,6 +273,11 @@ export class EffectReader {
     return this.#bytes.toString('latin1', at, at + this.valueLength);
   }
 
+  /** Changes the deadline of an effect that has one, in place. */
+  setDeadline(deadline: number): void {
+    writeU64(this.#bytes, this.#end - DEADLINE_BYTES, deadline);
+  }
+
   /** The length of the value that an effect on a deadline keeps. */
   get keptLength(): number {
     return this.#bytes.readUInt32LE(this.#keyAt + this.keyLength);
@@ -271,13 +288,25 @@ export class EffectReader {
 export function isWellFormed(record: Uint8Array): boolean {
   const round = readRound(record);
   if (round === undefined) return false;
-  let bytes = record.length;
-  const effect = new EffectReader(round.effects);
+  const kept = keptBytesOf(round.effects);
+  return kept !== undefined && record.length + kept <= MAX_RECORD_BYTES;
+}
+
+/** What the encoded effects of a request add to `RoundWriter.bytes`. Undefined: they are malformed. */
+export function requestBytes(effects: Uint8Array): number | undefined {
+  const kept = (effects[1] ?? 0) & EffectFlag.first ? keptBytesOf(effects, false) : undefined;
+  return kept === undefined ? undefined : effects.length + kept;
+}
+
+/** The bytes of the values that effects keep without logging them. Undefined: the effects are malformed. */
+function keptBytesOf(effects: Uint8Array, allowsSessions = true): number | undefined {
+  let bytes = 0;
+  const effect = new EffectReader(effects);
   while (effect.next()) {
-    if (!isGoodEffect(effect)) return false;
+    if (!isGoodEffect(effect) || (effect.code === EffectCode.session && !allowsSessions)) return undefined;
     if (effect.code === EffectCode.deadline) bytes += effect.keptLength;
   }
-  return effect.done && bytes <= MAX_RECORD_BYTES;
+  return effect.done ? bytes : undefined;
 }
 
 function isGoodEffect(effect: EffectReader): boolean {

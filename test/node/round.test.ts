@@ -1,18 +1,21 @@
 /** One round on a store: what the leader decides for each task, and the batches that it reads. */
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
+import { Budget } from '../../src/lua/budget.js';
 import type { Identity } from '../../src/node/users/users.js';
 import { BatchWriter, readBatch, readResults, splitResults } from '../../src/redis/executor/batch.js';
-import type { Run, Task } from '../../src/redis/executor/request.js';
+import { Keyspace } from '../../src/redis/executor/keyspace.js';
+import { attempt, type Done } from '../../src/redis/executor/optimistic/attempt.js';
+import type { Commit, Run, Task } from '../../src/redis/executor/request.js';
 import { Round } from '../../src/redis/executor/round.js';
 import { Cursors } from '../../src/redis/listing/cursors.js';
 import { Fields } from '../../src/redis/reply.js';
-import { readRound } from '../../src/store/rounds.js';
+import { EffectReader, readRound } from '../../src/store/rounds.js';
 import { HEADER_BYTES } from '../../src/store/store.js';
 import { JsStore } from '../../src/store/twin/js-store.js';
 
 const origin = new Uint8Array(24).fill(1);
 const command = (line: string): Task => ({ program: line.split(' ') });
-const lua = (source: string): Task => ({ program: { source, keys: [], args: [], isReadOnly: false } });
+const lua = (source: string) => ({ program: { source, keys: [], args: [], isReadOnly: false } });
 const runOf = (tasks: readonly Task[], user = 'default'): Run => ({
   identity: { user, isProved: true },
   encoding: { speech: 'resp', version: 2, isRaw: false },
@@ -25,9 +28,17 @@ function batchOf(sequence: number, ...runs: readonly Run[]): Uint8Array {
   return writer.finish({ origin, sequence });
 }
 
+const emptyStore = () => new JsStore({ identity: new Uint8Array(16), starts: 1, nonce: 1, seed: new Uint8Array(16) });
+
+/** The commit of an optimistic run on an empty store, at log time 1 and wall time 1. */
+function commitOf(source: string): Commit {
+  const one = { request: { ...lua(source), permissions: 'all' as const }, seed: 0.5, logTime: 1, wallTime: 1 };
+  const done = attempt({ ...one, isLegacy: false }, emptyStore(), new Cursors(), new Budget(1e9)) as Done;
+  return { ...done.commit!, line: '' };
+}
+
 /** A round on an empty store. The user `gone` has no permissions. */
-function roundWith({ limitBytes = 0, entryBytes = 1e6 } = {}): Round {
-  const store = new JsStore({ identity: new Uint8Array(16), starts: 1, nonce: 1, seed: new Uint8Array(16) });
+function roundWith({ limitBytes = 0, entryBytes = 1e6, logTime = 1, store = emptyStore() } = {}): Round {
   const stats = { ...store.stats(), limitBytes };
   store.stats = () => stats;
   const host = {
@@ -37,7 +48,7 @@ function roundWith({ limitBytes = 0, entryBytes = 1e6 } = {}): Round {
     freeSpace: { accepted: { entryBytes, deletionBytes: 1e6 } },
     scripts: { kept: { source: () => undefined } },
   } as const;
-  return new Round(host, { logTime: 1, wallTime: 1, random: { float: () => 0.5 }, cursors: new Cursors() });
+  return new Round(host, { logTime, wallTime: 1, random: { float: () => 0.5 }, cursors: new Cursors() });
 }
 
 /** For each run of the batches: its replies, each up to the first blank, and why it has stopped. */
@@ -103,6 +114,61 @@ describe('a round', () => {
   });
 });
 
+describe('the commit of a long script', () => {
+  const incr = runOf([command('incr n')]);
+  const set = runOf([commitOf("redis.call('set', 'n', 5)")]);
+
+  it('conflicts with an earlier request of its round only on its own keys, and ends the round', () => {
+    expect(outcomes(roundWith(), batchOf(1, incr, set, incr))).toEqual([':1 later', 'null later', ':2 later']);
+    const other = runOf([command('incr m')]);
+    expect(outcomes(roundWith(), batchOf(1, other, set, incr))).toEqual([':1 later', '+OK later', 'later']);
+  });
+
+  it('costs the leader one look at a revision for each key, and no value, buffered write or object', () => {
+    const commit = commitOf("for i = 1, 5000 do redis.call('set', 'k' .. i, i, 'px', 9) end");
+    const record = batchOf(1, runOf([commit]));
+    const objectsIn = (value: unknown): number =>
+      value && typeof value === 'object' ? Object.values(value).reduce((sum, one) => sum + objectsIn(one), 1) : 0;
+    expect(objectsIn([commit, readBatch(record, () => undefined)])).toBeLessThan(20);
+    const store = emptyStore();
+    const looks = vi.spyOn(store, 'revisionOf').mockReturnValue(0);
+    const others = [vi.spyOn(store, 'read'), vi.spyOn(Keyspace.prototype, 'put')];
+    expect(outcomes(roundWith({ store }), record)).toEqual(['+OK later']);
+    expect([looks, ...others].map(({ mock }) => mock.calls.length)).toEqual([5000, 0, 0]);
+    vi.restoreAllMocks();
+  });
+
+  it('begins a time to live at the round, and keeps a date', () => {
+    const source = "redis.call('set', 'a', 1, 'pxat', 70) redis.call('set', 'b', 1) redis.call('set', 'c', 1, 'px', 9)";
+    const round = roundWith({ logTime: 50 });
+    round.add(batchOf(1, runOf([commitOf(source)])));
+    const deadlines: number[] = [];
+    for (const effect = new EffectReader(readRound(round.finish()!.record)!.effects); effect.next(); )
+      deadlines.push(effect.deadline);
+    expect(deadlines).toEqual([70, 0, 59]);
+  });
+
+  it('is refused at the memory limit and on full disks, unless it only deletes', () => {
+    const batch = batchOf(1, set, runOf([commitOf("redis.call('flushall')")]));
+    expect(outcomes(roundWith({ limitBytes: 1 }), batch)).toEqual(['-OOM later', '+OK later']);
+    expect(outcomes(roundWith({ entryBytes: 0 }), batch)).toEqual(['-MISCONF later', '+OK later']);
+  });
+
+  it('is refused alone if its checks or effects are malformed', () => {
+    const { checks, effects } = set.tasks[0] as Commit;
+    const damages = [
+      { checks: checks.slice(0, -1) },
+      { effects: effects.slice(0, -1) },
+      { effects: `\x7f${effects.slice(1)}` },
+      { effects: `${effects[0]}\0${effects.slice(2)}` },
+    ];
+    for (const damage of damages) {
+      const run = runOf([{ ...(set.tasks[0] as Commit), ...damage }]);
+      expect(outcomes(roundWith(), batchOf(1, run, incr))).toEqual(['-ERR later', ':1 later']);
+    }
+  });
+});
+
 describe('a batch', () => {
   const source = 'return 1';
   const sequenced = { session: 2 ** 40, sequence: 300, lowest: 299, ordered: true };
@@ -118,14 +184,7 @@ describe('a batch', () => {
         watched: [{ key: 'k', revision: 2 ** 50 }],
         answers: new Map([['["info"]', [1, 2n, null, 'text']]]),
       },
-      {
-        checks: [],
-        ranges: [],
-        wipes: true,
-        effects: [{ key: 'k', value: null, expiry: 'never' as const, ms: 0 }],
-        sequenced,
-        line: 'OK',
-      },
+      { ...commitOf("redis.call('get', 'a') redis.call('set', 'k', 'v', 'px', 9)"), growth: -3, sequenced, line: 'OK' },
     ],
   };
   const writer = new BatchWriter();

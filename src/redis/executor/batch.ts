@@ -7,7 +7,8 @@
  *     run       encoding, isProved, user, tasks, 0
  *     task      kind; session, or 0; with a session: sequence, lowest, ordered
  *               a call: its part, or for an EXEC its parts and checks; answers
- *               a commit: checks, ranges, count + 1 or 0, wipes, effects, line
+ *               a commit: checks, absent pages, ranges, count + 1 or 0, effects, lifetimes, log time, wipes,
+ *               onlyDeletes, growth, line
  *     part      0 and the list of words; or for a script its flags, its source or digest, keys, arguments
  *     results   a text for each batch of the round. In it, for each run: replies, messages, stop, questions
  *
@@ -28,7 +29,6 @@ import {
   type Call,
   type Check,
   type Commit,
-  expiries,
   type KeptScript,
   type Progress,
   type Run,
@@ -71,7 +71,7 @@ export function headOf(record: Uint8Array): Batch {
   return { origin: record.subarray(HEADER_BYTES, SEQUENCE_AT), sequence };
 }
 
-class Writer {
+export class Writer {
   content = '';
 
   number(value: number): void {
@@ -107,7 +107,7 @@ class Writer {
 }
 
 /** Throws where the content ends too early. */
-class Reader {
+export class Reader {
   readonly #content: string;
   #at = 0;
 
@@ -231,8 +231,10 @@ export class BatchWriter extends Writer {
     }
   }
 
-  #commit({ checks, ranges = [], count = -1, wipes, effects, line }: Commit): void {
-    this.#checks(checks);
+  #commit(commit: Commit): void {
+    const { ranges, count = -1 } = commit;
+    this.text(commit.checks);
+    this.texts(commit.absentPages);
     this.number(ranges.length);
     for (const range of ranges) {
       this.text(range.from);
@@ -240,16 +242,12 @@ export class BatchWriter extends Writer {
       for (const number of [range.count, range.seed, range.low, range.high]) this.number(number);
     }
     this.number(count + 1);
-    this.number(Number(wipes));
-    this.number(effects.length);
-    for (const { key, value, expiry, ms } of effects) {
-      this.text(key);
-      this.number(value === null ? 0 : 1);
-      if (value !== null) this.text(value);
-      this.number(expiries.indexOf(expiry));
-      this.number(ms);
-    }
-    this.text(line);
+    this.text(commit.effects);
+    this.text(commit.lifetimes);
+    for (const number of [commit.logTime, commit.wipes, commit.onlyDeletes]) this.number(Number(number));
+    // The lowest bit is the sign.
+    this.number(2 * Math.abs(commit.growth) + Number(commit.growth < 0));
+    this.text(commit.line);
   }
 
   finish({ origin, sequence }: Batch): Uint8Array {
@@ -321,7 +319,7 @@ class BatchReader extends Reader {
   }
 
   #commit(sequenced: Sequenced | undefined): Commit {
-    const checks = this.list(readCheck);
+    const [checks, absentPages] = [this.text(), this.list(readText)];
     const ranges = this.list(() => ({
       from: this.text(),
       to: this.text(),
@@ -330,21 +328,24 @@ class BatchReader extends Reader {
       low: this.number(),
       high: this.number(),
     }));
-    const [counted, wipes] = [this.number(), this.number() === 1];
-    const effects = this.list(() => ({
-      key: this.text(),
-      value: this.number() === 0 ? null : this.text(),
-      expiry: expiries[this.number()] ?? 'never',
-      ms: this.number(),
-    }));
+    const [counted, effects, lifetimes] = [this.number(), this.text(), this.text()];
+    const [logTime, wipes, onlyDeletes] = [this.number(), this.number() === 1, this.number() === 1];
+    const [signed, line] = [this.number(), this.text()];
+    const count = counted === 0 ? undefined : counted - 1;
+    const growth = signed % 2 === 0 ? signed / 2 : (1 - signed) / 2;
     return {
       checks,
+      absentPages,
       ranges,
-      count: counted === 0 ? undefined : counted - 1,
-      wipes,
+      count,
       effects,
+      lifetimes,
+      logTime,
+      wipes,
+      onlyDeletes,
+      growth,
       sequenced,
-      line: this.text(),
+      line,
     };
   }
 }

@@ -29,7 +29,7 @@ import { type Forwarder, failed } from './forwarder.js';
 import type { Answers, Message, Surroundings } from './keyspace.js';
 import type { OptimisticRunner, Origin } from './origin.js';
 import type { Reading } from './reading.js';
-import { type Call, type Commit, noProgress, type Progress, type Run } from './request.js';
+import { type Call, type Commit, noProgress, noWrites, type Progress, type Run } from './request.js';
 import { execTooLong } from './run-request.js';
 
 /** So many messages share a round trip to the other members. */
@@ -137,10 +137,7 @@ export class Dispatcher implements Origin {
       if (!(program instanceof Failure))
         return (await this.#complete(client, client, { program, sequenced })) as string;
       if (!sequenced) return spoken(client, program);
-      return spoken(
-        client,
-        (await this.commit({ checks: [], wipes: false, effects: [], sequenced }, program, client))!,
-      );
+      return spoken(client, (await this.commit({ ...noWrites, sequenced }, program, client))!);
     } catch (error) {
       return spoken(client, asReply(error));
     }

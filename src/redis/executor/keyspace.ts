@@ -35,6 +35,8 @@ export interface Stored extends Item {
 /** The state below the buffer. Keys that have expired at `timeMs` are absent. */
 export interface Source {
   read(key: string, timeMs: number): Stored | undefined;
+  /** The revision that `read` would give, or 0, where that is cheaper without the value. */
+  revisionOf?(key: string, timeMs: number): number;
   page(key: string): string | undefined;
   /** Sorted, from `from` on and before `to` (empty: no end). Fewer than `limit` only if there are no more. */
   keys(from: string, to: string, limit: number, timeMs: number): readonly string[];
@@ -367,7 +369,8 @@ export class Keyspace {
   /** For WATCH: whether the key has this revision (0: it is absent), and no earlier request has written it. */
   hasRevision(key: string, revision: number): boolean {
     if (this.#round.items.has(key)) return false;
-    return revision === (this.#round.wipes ? 0 : (this.#stored(key)?.revision ?? 0));
+    if (this.#round.wipes) return revision === 0;
+    return revision === (this.#source.revisionOf?.(key, this.logTime) ?? this.#stored(key)?.revision ?? 0);
   }
 
   /** What the request has asked without an answer. */

@@ -5,7 +5,7 @@ import type { Sequenced } from '../../store/store.js';
 import type { Encoding } from '../line-reply.js';
 import { Ready, type Reply } from '../reply.js';
 import type { Script } from '../scripts/run.js';
-import type { Effect, Message } from './keyspace.js';
+import type { Changes, Message } from './keyspace.js';
 import type { Program, Request } from './run-request.js';
 
 /** A key, and its revision when it was read or watched; 0: it was absent. */
@@ -38,22 +38,36 @@ export interface Listed {
   readonly high: number;
 }
 
-/** `at` a log time; at the one that the key had, which is `kept`; or `after` a time from the commit on. */
-export const expiries = ['never', 'at', 'kept', 'after'] as const;
-
-export interface Write extends Pick<Effect, 'key' | 'value'> {
-  readonly expiry: (typeof expiries)[number];
-  readonly ms: number;
+/** What an optimistic run has read and written (optimistic/commit.ts). It takes effect if its reads still hold. */
+export interface Encoded extends Pick<Changes, 'wipes' | 'growth' | 'onlyDeletes'> {
+  /** A key and its revision for each check, as in a batch. */
+  readonly checks: string;
+  /** Other pages need no check: the revision of a head covers its pages. */
+  readonly absentPages: readonly string[];
+  readonly ranges: readonly Listed[];
+  /** The number of all keys, if it was read. */
+  readonly count: number | undefined;
+  /** As a round has them. */
+  readonly effects: string;
+  /** For each effect with a deadline: `1` if that is a time to live from `logTime` on, else `0`. */
+  readonly lifetimes: string;
+  readonly logTime: number;
 }
 
-/** What an optimistic run has read and written. It takes effect if checks, ranges and count hold. */
-export interface Commit {
-  readonly checks: readonly Check[];
-  readonly ranges?: readonly Listed[];
-  /** The number of all keys, if it was read. */
-  readonly count?: number | undefined;
-  readonly wipes: boolean;
-  readonly effects: readonly Write[];
+export const noWrites: Encoded = {
+  checks: '',
+  absentPages: [],
+  ranges: [],
+  count: undefined,
+  effects: '',
+  lifetimes: '',
+  logTime: 0,
+  wipes: false,
+  growth: 0,
+  onlyDeletes: true,
+};
+
+export interface Commit extends Encoded {
   readonly sequenced?: Sequenced | undefined;
   /** With a sequence: the reply that the session keeps, as a line without its end. */
   readonly line: string;

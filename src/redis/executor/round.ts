@@ -7,6 +7,7 @@
  * - A round takes only the batch that is the next one of its origin, and decides all of it: each task gets a reply, or
  *   is returned with the rest of its run.
  * - Each task is judged on its own. One that is refused or returned leaves no trace.
+ * - No task follows a commit that writes, because the write buffer does not have its effects.
  * - A round is never larger than a store can stage.
  */
 
@@ -23,7 +24,7 @@ import { encodedBytes, headOf, originOf, ResultWriter, readBatch } from './batch
 import { effectsOf } from './effects.js';
 import { failure, malformed, tooLarge } from './errors.js';
 import { type Allowed, type Changes, Keyspace, type Surroundings } from './keyspace.js';
-import { listingsHold } from './optimistic/read-set.js';
+import { type EncodedEffects, effectsAt, readsHold } from './optimistic/commit.js';
 import { type Commit, noProgress, type Progress, type Run, type Stop, type Task } from './request.js';
 import { noChanges } from './run-request.js';
 import { runCall, Slice } from './slice.js';
@@ -48,6 +49,8 @@ interface Done {
   /** As `Progress` has it. */
   readonly reply: Reply;
   readonly changes: Changes;
+  /** The effects of a commit. Then `changes` has only their sums. */
+  readonly encoded?: EncodedEffects | undefined;
 }
 
 /** The new record of a task's session. */
@@ -63,6 +66,7 @@ export class Round {
   readonly #writer: RoundWriter;
   readonly #results = new ResultWriter();
   #resultBytes = 0;
+  #isClosed = false;
   /** The last sequence of each origin, and the record of each session, that this round has changed. */
   readonly #sequences = new Map<string, number>();
   readonly #sessions = new Map<number, string>();
@@ -86,7 +90,7 @@ export class Round {
   }
 
   get #isFull(): boolean {
-    return this.#slice.isOver || this.#bytes >= enoughBytes;
+    return this.#isClosed || this.#slice.isOver || this.#bytes >= enoughBytes;
   }
 
   get takesBatch(): boolean {
@@ -140,8 +144,7 @@ export class Round {
     const earlier = sequenced && repliedTo(this.#session(sequenced), sequenced);
     if (earlier !== undefined) return this.#reply(progress, run.encoding ? `${earlier}\n` : earlier);
     if ('program' in task && task.needsSources) return 'needs-sources';
-    const outcome =
-      'checks' in task ? this.#commit(task, permissions) : runCall(task, permissions, this.#keyspace, this.#slice);
+    const outcome = 'checks' in task ? this.#commit(task) : runCall(task, permissions, this.#keyspace, this.#slice);
     if (outcome === undefined) return this.#reply(progress, null);
     if ('stop' in outcome) {
       progress.questions = outcome.questions;
@@ -150,11 +153,7 @@ export class Round {
     }
     const reply = spoken(run, outcome.reply);
     const line = sequenced && ('checks' in task ? task.line : String(reply).slice(0, -1));
-    const refusal = this.#keep(
-      { reply, changes: outcome.changes },
-      sequenced && this.#noted(sequenced, line!),
-      progress,
-    );
+    const refusal = this.#keep({ ...outcome, reply }, sequenced && this.#noted(sequenced, line!), progress);
     if (refusal === undefined) return undefined;
     this.#keyspace.undo();
     if (typeof refusal === 'string') return refusal;
@@ -165,38 +164,34 @@ export class Round {
   }
 
   /** Undefined: a check has failed. */
-  #commit(commit: Commit, permissions: Allowed): Done | undefined {
-    const { checks, wipes, effects } = commit;
-    const keyspace = this.#keyspace;
-    keyspace.begin(permissions);
-    this.#slice.count(50 * (checks.length + effects.length));
-    if (!checks.every(({ key, revision }) => keyspace.hasRevision(key, revision))) return undefined;
-    if (!listingsHold(commit, keyspace)) return undefined;
-    if (wipes) keyspace.clear();
-    for (const { key, value, expiry, ms } of effects) {
-      if (value === null) keyspace.delete(key);
-      else keyspace.put(key, value, expiry === 'after' ? keyspace.deadlineIn(ms) : ms);
-    }
-    return { reply: ok, changes: keyspace.finish() };
+  #commit(commit: Commit): Done | undefined {
+    const { checks, ranges, wipes, growth, onlyDeletes } = commit;
+    this.#slice.count(ranges.reduce((steps, { count }) => steps + 10 * count, checks.length));
+    if (!readsHold(commit, this.#keyspace)) return undefined;
+    if (commit.effects === '') return { reply: ok, changes: noChanges };
+    const encoded = effectsAt(commit, this.#keyspace.logTime);
+    return { reply: ok, changes: { ...noChanges, wipes, growth, onlyDeletes }, encoded };
   }
 
   /** Makes a task part of the round if memory, entry and disks have space for it. Else returns an error, or a stop. */
-  #keep({ reply, changes }: Done, noted: Noted | undefined, progress: Progress) {
-    const effects = effectsOf(changes);
+  #keep({ reply, changes, encoded }: Done, noted: Noted | undefined, progress: Progress) {
+    const effects = encoded ? [] : effectsOf(changes);
     if (noted) effects.push(noted.effect);
     const growth = changes.growth + (noted?.growth ?? 0);
     const usedBytes = (changes.wipes ? 0 : this.#usedBytes) + growth;
     if (!changes.onlyDeletes && growth > 0 && usedBytes > this.#limitBytes) return failure('outOfMemory');
     let messageBytes = 0;
     for (const { channel, text } of changes.messages) messageBytes += framingBytes + channel.length + text.length;
-    const bytes = effectBytes(effects) + encodedBytes(reply) + messageBytes;
+    const bytes = effectBytes(effects) + (encoded?.bytes ?? 0) + encodedBytes(reply) + messageBytes;
     if (bytes > maxTaskBytes) return tooLarge;
     const { entryBytes, deletionBytes } = this.#host.freeSpace.accepted;
     const space = changes.onlyDeletes ? deletionBytes : entryBytes;
     // What writes nothing needs no entry: the node that was asked can run it.
-    if (bytes > space) return effects.length > 0 ? failure('diskFull') : 'overrun';
+    if (bytes > space) return encoded || effects.length > 0 ? failure('diskFull') : 'overrun';
     if (this.#resultBytes > 0 && this.#bytes + bytes > space) return 'later';
     this.#writer.request(effects);
+    if (encoded) this.#writer.encodedRequest(encoded.effects, encoded.bytes);
+    this.#isClosed = encoded !== undefined;
     this.#usedBytes = usedBytes;
     if (noted) this.#sessions.set(noted.effect.number, noted.effect.record);
     for (const message of changes.messages) progress.messages.push(message);

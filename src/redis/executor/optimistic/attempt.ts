@@ -3,9 +3,12 @@ import type { Budget } from '../../../lua/budget.js';
 import { ValueType } from '../../../store/collections.js';
 import { Failure, type Reply } from '../../reply.js';
 import { seeded } from '../../scripts/seeded.js';
+import { tooLarge } from '../errors.js';
 import { type Effect, Keyspace, type Message, type Source, type Surroundings } from '../keyspace.js';
-import type { Commit, Write } from '../request.js';
+import type { Encoded } from '../request.js';
 import { type Outcome, type Request, runRequest } from '../run-request.js';
+import { encodeCommit } from './commit.js';
+import type { Write, Writes } from './operations.js';
 import { ReadSet } from './read-set.js';
 
 export interface Attempt extends Pick<Surroundings, 'logTime' | 'wallTime'> {
@@ -15,13 +18,13 @@ export interface Attempt extends Pick<Surroundings, 'logTime' | 'wallTime'> {
   readonly isLegacy: boolean;
 }
 
-export type Writes = Omit<Commit, 'sequenced' | 'line'> & Required<Pick<Commit, 'ranges'>>;
-
 export interface Done<Answer = Reply> {
   readonly kind: 'done';
   readonly reply: Answer;
   readonly messages: readonly Message[];
-  /** Undefined: it has only read, and one state. */
+  /** With neither `commit` nor `writes` it has only read, and one state. */
+  readonly commit?: Encoded;
+  /** In place of `commit`, for data version 5. */
   readonly writes?: Writes;
 }
 
@@ -50,11 +53,15 @@ class DelayedKeyspace extends Keyspace {
     return super.deadlineIn(date - this.wallTime);
   }
 
-  /** `before`: the deadline that the key had. */
+  /** Whether a deadline comes from a time to live. `before`: the deadline that the key had. */
+  isLifetime(deadline: number, before: number): boolean {
+    return deadline !== before && this.#fromLifetimes.has(deadline);
+  }
+
   writeOf({ key, value, deadline }: Effect, before: number): Write {
     if (deadline === 0) return { key, value, expiry: 'never', ms: 0 };
     if (deadline === before) return { key, value, expiry: 'kept', ms: deadline };
-    if (this.#fromLifetimes.has(deadline)) return { key, value, expiry: 'after', ms: deadline - this.logTime };
+    if (this.isLifetime(deadline, before)) return { key, value, expiry: 'after', ms: deadline - this.logTime };
     return { key, value, expiry: 'at', ms: deadline };
   }
 }
@@ -77,14 +84,25 @@ export function attempt(one: Attempt, source: Source, cursors: Surroundings['cur
     reads.counted = undefined;
     if (wipes) [wipes, effects] = [false, withDeletions(effects, all)];
   }
-  const ranges = reads.ranges(Math.floor(seed * 2 ** 52));
-  if (ranges.reduce((sum, { count }) => sum + count, 0) > maxListedKeys) return listedTooMany;
-  const writes = effects.map((effect) => keyspace.writeOf(effect, reads.deadlineOf(effect.key)));
-  return { ...done, writes: { checks: reads.checks, ranges, count: reads.counted, wipes, effects: writes } };
+  const read = reads.finish(Math.floor(seed * 2 ** 52));
+  if (read.ranges.reduce((sum, { count }) => sum + count, 0) > maxListedKeys) return listedTooMany;
+  if (isLegacy) {
+    const writes = effects.map((effect) => keyspace.writeOf(effect, reads.deadlineOf(effect.key)));
+    return { ...done, writes: { ...read, wipes, effects: writes } };
+  }
+  const commit = encodeCommit(read, outcome.changes, logTime, (key, deadline) =>
+    keyspace.isLifetime(deadline, reads.deadlineOf(key)),
+  );
+  return commit ? { ...done, commit } : { kind: 'done', reply: tooLarge, messages: [] };
 }
 
 /** The effects, and a deletion for each other one of these keys. */
 function withDeletions(effects: readonly Effect[], keys: readonly string[]): readonly Effect[] {
   const written = new Set(effects.map(({ key }) => key));
-  return [...keys.filter((key) => !written.has(key)).map((key) => ({ key, value: null, type: ValueType.string, deadline: 0 })), ...effects];
+  return [
+    ...keys
+      .filter((key) => !written.has(key))
+      .map((key) => ({ key, value: null, type: ValueType.string, deadline: 0 })),
+    ...effects,
+  ];
 }

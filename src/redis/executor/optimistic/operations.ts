@@ -4,7 +4,21 @@
  */
 
 import type { Check, Listed } from '../request.js';
-import type { Writes } from './attempt.js';
+import type { Reads } from './read-set.js';
+
+export interface Write {
+  readonly key: string;
+  /** null: the key is deleted. */
+  readonly value: string | null;
+  /** `at` a log time; at the one that the key had, which is `kept`; or `after` a time from the commit on. */
+  readonly expiry: 'never' | 'at' | 'kept' | 'after';
+  readonly ms: number;
+}
+
+export interface Writes extends Reads {
+  readonly wipes: boolean;
+  readonly effects: readonly Write[];
+}
 
 const Code = { set: 1, del: 2, commit: 5, step: 10, range: 11 } as const;
 const Flag = { time: 8, keep: 16, list: 32 } as const;

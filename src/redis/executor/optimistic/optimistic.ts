@@ -23,10 +23,10 @@ import { pack, unpack } from '../../scripts/packed.js';
 import { keysOf } from '../../subcommands.js';
 import { failure, refusedFor, tooLarge, unknownFor } from '../errors.js';
 import type { OptimisticRunner, Origin } from '../origin.js';
-import { noReplies, partsOf, type Result } from '../request.js';
+import { noReplies, noWrites, partsOf, type Result } from '../request.js';
 import { type Request, shortBudget } from '../run-request.js';
 import { Admission, stopping } from './admission.js';
-import { type Attempt, type Attempted, attempt, type Done, type Writes } from './attempt.js';
+import { type Attempt, type Attempted, attempt, type Done } from './attempt.js';
 import { operationsOf } from './operations.js';
 import type { Output } from './task.js';
 import { Ended, outOfMemory, type Worker, WorkerPool } from './worker-pool.js';
@@ -44,7 +44,6 @@ const legacyVersion = 5;
 const contended = new Failure('TRYAGAIN keys of the script changed each time while it ran; nothing was done');
 const revoked = new Failure('NOPERM the permissions of this user changed while the request ran; nothing was done');
 const tooSlow = new Ended(`took more than ${maxMs} ms in all of its runs`);
-const noWrites: Writes = { checks: [], ranges: [], count: undefined, wipes: false, effects: [] };
 
 export interface OptimisticHost extends PartHost {
   readonly versions: { readonly active: number };
@@ -209,9 +208,9 @@ export class Optimistic implements OptimisticRunner {
     return output.kind === 'done' ? { ...output, reply: unpack(output.reply) } : output;
   }
 
-  async #commitTask({ client, sequenced }: Job, { reply, messages, writes }: Done): Promise<Result | undefined> {
-    if (!writes && !sequenced) return { reply, messages };
-    const answer = await this.#origin.commit({ ...(writes ?? noWrites), sequenced }, reply, client);
+  async #commitTask({ client, sequenced }: Job, { reply, messages, commit }: Done): Promise<Result | undefined> {
+    if (!commit && !sequenced) return { reply, messages };
+    const answer = await this.#origin.commit({ ...(commit ?? noWrites), sequenced }, reply, client);
     return answer === undefined ? undefined : { reply: answer, messages: answer === reply ? messages : [] };
   }
 

@@ -5,7 +5,7 @@
  */
 import { HashSum, StateHasher } from '../../../store/twin/hash.js';
 import type { Keyspace, Source, Stored } from '../keyspace.js';
-import type { Check, Commit, Listed } from '../request.js';
+import type { Check, Encoded, Listed } from '../request.js';
 
 /** Keys that are listed at once. */
 const pageKeys = 1_000;
@@ -24,11 +24,17 @@ function listed(from: string, to: string, keys: readonly string[], seed: number)
   return { from, to, count: keys.length, seed, low: sum.lo, high: sum.hi };
 }
 
+export interface Reads extends Pick<Encoded, 'absentPages' | 'ranges' | 'count'> {
+  readonly checks: readonly Check[];
+}
+
 /** A Source that notes what is read of another one. */
 export class ReadSet implements Source {
   readonly #source: Source;
   readonly #keys = new Map<string, Pick<Stored, 'revision' | 'deadline'>>();
-  /** By their bounds. */
+  /** Of collections. Another request may take the id that this one has chosen for a new collection. */
+  readonly #absentPages = new Set<string>();
+  /** Of listings, by their bounds. */
   readonly #pages = new Map<string, { readonly from: string; readonly to: string; readonly keys: readonly string[] }>();
   /** The number of all keys, if it was read. */
   counted: number | undefined;
@@ -44,7 +50,9 @@ export class ReadSet implements Source {
   }
 
   page(key: string): string | undefined {
-    return this.#source.page(key);
+    const page = this.#source.page(key);
+    if (page === undefined) this.#absentPages.add(key);
+    return page;
   }
 
   keys(from: string, end: string, limit: number, timeMs: number): readonly string[] {
@@ -67,16 +75,18 @@ export class ReadSet implements Source {
     return pages.flat();
   }
 
-  get checks(): readonly Check[] {
-    return Array.from(this.#keys, ([key, { revision }]) => ({ key, revision }));
-  }
-
   get hasListed(): boolean {
     return this.#pages.size > 0;
   }
 
-  ranges(seed: number): readonly Listed[] {
-    return Array.from(this.#pages.values(), ({ from, to, keys }) => listed(from, to, keys, seed));
+  /** `seed`: of the hashes of listings. */
+  finish(seed: number): Reads {
+    return {
+      checks: Array.from(this.#keys, ([key, { revision }]) => ({ key, revision })),
+      absentPages: [...this.#absentPages],
+      ranges: Array.from(this.#pages.values(), ({ from, to, keys }) => listed(from, to, keys, seed)),
+      count: this.counted,
+    };
   }
 
   /** The deadline that a key had when it was read; 0: none. */
@@ -94,7 +104,7 @@ function isUnchanged(range: Listed, keys: Iterable<string>): boolean {
 }
 
 /** On the leader: whether the listings and the count of a run would be the same now. */
-export function listingsHold({ ranges = [], count }: Pick<Commit, 'ranges' | 'count'>, keyspace: Keyspace): boolean {
+export function listingsHold({ ranges, count }: Encoded, keyspace: Keyspace): boolean {
   if (count !== undefined && count !== keyspace.count()) return false;
   return ranges.every((range) => isUnchanged(range, keyspace.range(range.from, range.to, range.count + 1)));
 }
