@@ -18,6 +18,8 @@ import { descriptorOf, inFlightOf, readDirectly, writeDirectly } from './socket-
 const NOTHING = Buffer.alloc(0);
 /** Bytes that an encrypted socket may have under way without counting as queued. */
 const UNDER_WAY = 16_384;
+/** All sockets of a thread encode short texts here, one after the other. */
+const shortText = Buffer.allocUnsafeSlow(16_384);
 
 export class RealSocket implements Socket {
   readonly remote: string;
@@ -116,7 +118,8 @@ export class RealSocket implements Socket {
   }
 
   writeLatin1(text: string): void {
-    this.write(Buffer.from(text, 'latin1'));
+    if (text.length > shortText.length) this.write(Buffer.from(text, 'latin1'));
+    else this.writeCopy(shortText, 0, shortText.write(text, 'latin1'));
   }
 
   /** If bytes are queued, arranges for a report when the system has taken them. */

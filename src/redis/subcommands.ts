@@ -21,9 +21,11 @@ export type Handler = (request: Request) => Reply | Promise<Reply>;
 
 export type Subcommands = Readonly<Record<string, Handler>>;
 
-const byName = new Map(redisCommands.map((command) => [command.name, command]));
+/** Under both usual spellings, which saves most calls a change of case. */
+const byName = new Map(redisCommands.flatMap((row) => [row.name, row.name.toUpperCase()].map((name) => [name, row])));
 
-export const commandNamed = (name: string): RedisCommand | undefined => byName.get(name.toLowerCase());
+export const commandNamed = (name: string): RedisCommand | undefined =>
+  byName.get(name) ?? byName.get(name.toLowerCase());
 
 export const fitsArity = ({ arity }: RedisCommand, { length }: readonly string[]): boolean =>
   arity >= 0 ? length === arity : length >= -arity;
@@ -71,6 +73,7 @@ export function wrongNumber(name: string): Failure {
 /** A 64-bit integer in canonical form; undefined: the word is none. */
 export function integerIn(word: string): number | undefined {
   if (!/^(0|-?[1-9]\d{0,18})$/.test(word)) return undefined;
+  if (word.length < 16) return Number(word);
   const value = BigInt(word);
   return BigInt.asIntN(64, value) === value ? Number(value) : undefined;
 }

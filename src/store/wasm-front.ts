@@ -12,10 +12,12 @@
  *   makes fill other blocks.
  * - A closed connection gets no output: `drain` skips its replies, even those written before the client disconnected.
  */
+
 import { address, copyBytes, type Kernel, type KernelExports } from '../kernel/kernel.js';
 import { type Permissions, Refusal, refusalOfLine, refusalOfResp, type Words } from '../protocol/permissions.js';
 import { type GiveUp, type Sequenced, type Speech, StoreEvent, type StoreLimits, type StoreSink } from './store.js';
 import { FIRST_PLACE, readTally, type Tally } from './tally.js';
+import { type Latin1Buffer, latin1View } from './twin/bytes.js';
 
 const TWO_32 = 4_294_967_296;
 const CONN_BYTES = 128;
@@ -229,6 +231,7 @@ export class WasmFront {
     const end = this.kernel.wordsTo(block + BLOCK_HEADER)[(block >>> 2) + 1]!;
     const u8 = this.kernel.bytesTo(end);
     const u32 = this.kernel.wordsTo(end);
+    let memory: Latin1Buffer | undefined;
     let at = block + BLOCK_HEADER;
     while (at + 8 <= end) {
       const tag = u32[at >>> 2]!;
@@ -238,8 +241,10 @@ export class WasmFront {
       const slot = tag & 0xffff;
       if (stop > start && this.isAlive(slot)) {
         if (kind === 0) sink.output(slot, u8, start, stop);
-        else if (kind === StoreEvent.request) handRequest(sink, slot, u8, start);
-        else sink.event(kind as StoreEvent, slot, u32[start >>> 2]! + u32[(start >>> 2) + 1]! * TWO_32);
+        else if (kind === StoreEvent.request) {
+          memory ??= latin1View(u8);
+          handRequest(sink, slot, memory, start);
+        } else sink.event(kind as StoreEvent, slot, u32[start >>> 2]! + u32[(start >>> 2) + 1]! * TWO_32);
       }
       at = address((stop + 3) & ~3);
     }
@@ -337,15 +342,14 @@ export class WasmFront {
 }
 
 /** Passes on a command (layout: assembly/front/output.ts). Its words are Latin-1 text: a character for a byte. */
-function handRequest(sink: StoreSink, slot: number, bytes: Uint8Array, start: number): void {
-  const memory = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+function handRequest(sink: StoreSink, slot: number, memory: Latin1Buffer, start: number): void {
   const head = memory.readInt32LE(start);
   const sequenced = (head & REQUEST_SEQUENCED) !== 0 ? sequenceAt(memory, start + 4) : undefined;
   const words: string[] = [];
   let at = start + 4 + (sequenced ? SEQUENCE_BYTES : 0);
   for (let left = head & (REQUEST_RAW - 1); left > 0; left--) {
     const length = memory.readUInt32LE(at);
-    words.push(memory.toString('latin1', at + 4, at + 4 + length));
+    words.push(memory.latin1Slice(at + 4, at + 4 + length));
     at += 4 + ((length + 3) & ~3);
   }
   sink.request?.(slot, words, (head & REQUEST_RAW) !== 0, sequenced);

@@ -46,12 +46,6 @@ const SMALL_RECORD = 1024;
 const SHARED_BYTES = 8192;
 const DEFAULT_RING_BYTES = 4 * 1024 ** 2;
 
-/** The state half's part of the store's statistics. */
-export interface StateStats extends Omit<StoreStats, 'transactions' | 'counters'> {
-  readonly checkedKeys: number;
-  readonly appliedCommands: number;
-}
-
 export class WasmState {
   readonly crc32c: Crc32c;
   readonly kernel: Kernel;
@@ -331,7 +325,8 @@ export class WasmState {
     return this.exports.capacity!();
   }
 
-  stats(): StateStats {
+  /** With the counters of a front. The leader asks once a round, so this makes the result in one step. */
+  stats({ parsed, encoded, reads, transactions } = { parsed: 0, encoded: 0, reads: 0, transactions: 0 }): StoreStats {
     const at = address(this.exports.stats!());
     const numbers = this.f64.slice(at / 8, at / 8 + 10);
     const hashes = this.u32.slice((at + 80) / 4, (at + 96) / 4);
@@ -346,8 +341,8 @@ export class WasmState {
       usedBytes: numbers[5]!,
       reservedBytes: numbers[6]!,
       checkpoint: { index: numbers[7]!, stateHash: hex(hashes[2]!, hashes[3]!) },
-      checkedKeys: numbers[8]!,
-      appliedCommands: numbers[9]!,
+      transactions,
+      counters: { parsed, encoded, checked: numbers[8]!, applied: numbers[9]!, reads },
     };
   }
 

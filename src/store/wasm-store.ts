@@ -269,9 +269,6 @@ export class WasmStore extends WasmFront implements Store {
   }
 
   stats(): StoreStats {
-    const { checkpoint, checkedKeys, appliedCommands, ...state } = this.state.stats();
-    const { parsed, encoded, reads, transactions } = this.counters();
-    const counters = { parsed, encoded, checked: checkedKeys, applied: appliedCommands, reads };
-    return { ...state, transactions, checkpoint, counters };
+    return this.state.stats(this.counters());
   }
 }

@@ -548,7 +548,7 @@ export class Connections implements StoreSink {
   push(client: Client, bytes: string): void {
     const connection = this.#byClient.get(client);
     if (!connection || connection.ended) return;
-    connection.socket.write(Buffer.from(bytes, 'latin1'));
+    connection.socket.writeLatin1(bytes);
     this.#limitUnread(connection);
     if (connection.waiting <= maxPushedBytes) return;
     this.limiter.cutOffSubscriber();
@@ -559,7 +559,7 @@ export class Connections implements StoreSink {
   writeAhead(client: Client, bytes: string): boolean {
     const connection = this.#byClient.get(client);
     if (!connection || connection.ended) return true;
-    if (bytes !== '') connection.socket.write(Buffer.from(bytes, 'latin1'));
+    if (bytes !== '') connection.socket.writeLatin1(bytes);
     this.#limitUnread(connection);
     return !connection.clogged || this.#input.isStopped;
   }
@@ -585,7 +585,7 @@ export class Connections implements StoreSink {
       return;
     }
     connection.hasNewPermissions = false;
-    connection.socket.write(Buffer.from(reply, 'latin1'));
+    connection.socket.writeLatin1(reply);
     this.#limitUnread(connection);
     this.#store.release(connection.slot);
   }

@@ -64,6 +64,8 @@ export class Users {
   #list: UserList = [];
   /** Interned permissions: equal ones are one object, so a change touches only the users that it concerns. */
   #permissions = new Map<string, Permissions | 'all'>();
+  /** The same by user, because each request of the executor asks. */
+  #ofUser = new WeakMap<User, Permissions | 'all'>();
 
   constructor(host: UsersHost, logged: LoggedUsers | undefined) {
     this.#host = host;
@@ -129,6 +131,7 @@ export class Users {
     this.#list = value ? parseUsers(value) : [];
     const before = this.#permissions;
     this.#permissions = new Map();
+    this.#ofUser = new WeakMap();
     for (const user of this.all) {
       const text = textOf(user);
       this.#permissions.set(text, before.get(text) ?? permissionsOf(user));
@@ -155,7 +158,8 @@ export class Users {
     if (name === LOCAL_USER) return 'all';
     const user = this.find(name);
     if (!user?.isOn || !(isProved || user.isOpen)) return 'none';
-    return this.#permissions.get(textOf(user)) ?? permissionsOf(user);
+    if (!this.#ofUser.has(user)) this.#ofUser.set(user, this.#permissions.get(textOf(user)) ?? permissionsOf(user));
+    return this.#ofUser.get(user)!;
   }
 
   /**

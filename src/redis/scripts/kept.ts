@@ -33,6 +33,8 @@ interface Found {
 
 export class KeptScripts {
   readonly #found: (Found | undefined)[] = Array.from({ length: places }, () => undefined);
+  /** The scripts since the last SCRIPT FLUSH, by their digests. */
+  #sources = new Map<string, string>();
 
   /** Takes over what the replicated records say now. */
   read(system: (key: string) => Uint8Array | undefined): void {
@@ -42,6 +44,9 @@ export class KeptScripts {
       if (!value) this.#found[place] = undefined;
       else if (!before || Buffer.compare(before.value, value) !== 0) this.#found[place] = foundIn(value);
     }
+    const { first } = this;
+    const current = this.#found.filter((found) => found && found.content.number >= first);
+    this.#sources = new Map(current.flatMap((found) => [...found!.sources]));
   }
 
   get #newest(): Scripts {
@@ -57,10 +62,7 @@ export class KeptScripts {
   }
 
   source(digest: string): string | undefined {
-    const { first } = this;
-    return this.#found
-      .find((found) => found && found.content.number >= first && found.sources.has(digest))
-      ?.sources.get(digest);
+    return this.#sources.get(digest);
   }
 
   /** The record that holds one more script; undefined: the script is too long for any. */
