@@ -11,12 +11,23 @@ import type { Keyspace } from '../executor/keyspace.js';
 import { Failure, type Reply } from '../reply.js';
 import { fitsArity, keysOf } from '../subcommands.js';
 import { type Family, maxKeyBytes, maxValueBytes } from './arguments.js';
+import { bitCommands } from './bits.js';
 import { databaseCommands } from './database.js';
+import { hyperLogLogCommands } from './hyperloglog.js';
 import { keyCommands } from './keys.js';
+import { lcsCommands } from './lcs.js';
 import { serverCommands } from './server.js';
 import { stringCommands } from './strings.js';
 
-const functions: Family = { ...stringCommands, ...keyCommands, ...databaseCommands, ...serverCommands };
+const functions: Family = {
+  ...stringCommands,
+  ...bitCommands,
+  ...hyperLogLogCommands,
+  ...lcsCommands,
+  ...keyCommands,
+  ...databaseCommands,
+  ...serverCommands,
+};
 
 /** Under both usual spellings, which saves most calls a change of case. */
 const byName = new Map(

@@ -216,34 +216,6 @@ function append(keyspace: Keyspace, [, key, bytes]: readonly string[]): Reply {
   return value.length;
 }
 
-// Bits, which count from the highest one of the first byte
-
-const badOffset = new Failure('ERR bit offset is not an integer or out of range');
-
-/** The byte at a bit offset (0 beyond the value's end), and the mask of that bit. */
-function bitAt(keyspace: Keyspace, key: string, text: string) {
-  const offset = integerOf(text);
-  if (typeof offset !== 'number' || offset < 0 || offset >= 2 ** 32) return badOffset;
-  const [value, at] = [read(valueAt(keyspace, key) ?? ''), offset >>> 3];
-  return { at, isInside: at < value.length, byte: value.charCodeAt(at) || 0, mask: 0x80 >> (offset & 7) };
-}
-
-function getbit(keyspace: Keyspace, [, key, offset]: readonly string[]): Reply {
-  const bit = bitAt(keyspace, key!, offset!);
-  return bit instanceof Failure ? bit : Math.sign(bit.byte & bit.mask);
-}
-
-function setbit(keyspace: Keyspace, [, key, offset, value]: readonly string[]): Reply {
-  const bit = bitAt(keyspace, key!, offset!);
-  if (bit instanceof Failure) return bit;
-  if (value !== '0' && value !== '1') return new Failure('ERR bit is not an integer or out of range');
-  const { at, isInside, byte, mask } = bit;
-  if (at >= maxValueBytes) return tooLong;
-  const next = value === '1' ? byte | mask : byte & ~mask;
-  if (next !== byte || !isInside) splice(keyspace, key!, at, String.fromCharCode(next));
-  return Math.sign(byte & mask);
-}
-
 export const stringCommands: Family = {
   get: (keyspace, words) => valueAt(keyspace, words[1]!),
   set,
@@ -267,6 +239,4 @@ export const stringCommands: Family = {
   substr: getrange,
   setrange,
   append,
-  getbit,
-  setbit,
 };
