@@ -80,7 +80,15 @@ const listedTooMuch = new Failure(
 const execTooLarge = new Failure(`EXECABORT the commands made more than ${maxChangedBytes} bytes; nothing was done`);
 export const execTooLong = new Failure(`UNKNOWN EXEC took effect, but its reply has more than ${maxReplyBytes} bytes`);
 
-export const noChanges: Changes = { wipes: false, effects: [], pages: [], messages: [], bytes: 0, growth: 0, onlyDeletes: true };
+export const noChanges: Changes = {
+  wipes: false,
+  effects: [],
+  pages: [],
+  messages: [],
+  bytes: 0,
+  growth: 0,
+  onlyDeletes: true,
+};
 
 /** The scripts of an EXEC share the budget. */
 export function runRequest(request: Request, keyspace: Keyspace, budget: Budget): Outcome {

@@ -1,0 +1,72 @@
+/**
+ * The bytes of a page (docs/formats.md, "Pages of collections"): entries, one after the other, and nothing else. So an
+ * edit changes one region of the page, and a round logs only that region.
+ *
+ * An entry is the length bytes of its key and its value, and then both. A large key or value is in a page of its own,
+ * and the entry has a reference to that.
+ */
+
+/** A longer key or value is large. */
+export const maxShortBytes = 253;
+/** In place of a length byte: the end of a root in a head, and a large key or value. */
+export const endMark = 254;
+export const largeMark = 255;
+/** The number of a page, u32, and its length, u24. */
+export const referenceBytes = 7;
+/** So many first bytes of a large key precede its reference, and decide most comparisons. */
+export const prefixBytes = 32;
+/** The value of an entry in an inner page: the child's number and the count of the leaves' entries below it. */
+const childBytes = 8;
+
+export const u32 = (n: number): string => String.fromCharCode(n & 255, (n >>> 8) & 255, (n >>> 16) & 255, n >>> 24);
+export const u24 = (n: number): string => String.fromCharCode(n & 255, (n >>> 8) & 255, n >>> 16);
+
+export const u24At = (text: string, at: number): number =>
+  text.charCodeAt(at) | (text.charCodeAt(at + 1) << 8) | (text.charCodeAt(at + 2) << 16);
+export const u32At = (text: string, at: number): number => u24At(text, at) + text.charCodeAt(at + 3) * 2 ** 24;
+
+// `at` is the offset of an entry.
+
+export const hasLargeKey = (page: string, at: number): boolean => page.charCodeAt(at) === largeMark;
+export const hasLargeValue = (page: string, at: number): boolean => page.charCodeAt(at + 1) === largeMark;
+
+export function keyEnd(page: string, at: number): number {
+  const length = page.charCodeAt(at);
+  return at + 2 + (length === largeMark ? prefixBytes + referenceBytes : length);
+}
+
+export function entryEnd(page: string, at: number): number {
+  const length = page.charCodeAt(at + 1);
+  return keyEnd(page, at) + (length === largeMark ? referenceBytes : length);
+}
+
+export const childAt = (page: string, at: number): number => u32At(page, keyEnd(page, at));
+export const countAt = (page: string, at: number): number => u32At(page, keyEnd(page, at) + 4);
+
+/** A field is a key or a value as an entry has it, after its length byte. */
+export const emptyField = '\0';
+
+export const keyField = (page: string, at: number): string => page[at] + page.slice(at + 2, keyEnd(page, at));
+
+export const entryOf = (key: string, value: string): string => key[0]! + value[0]! + key.slice(1) + value.slice(1);
+
+export const childEntry = (key: string, child: number, count: number): string =>
+  key[0] + String.fromCharCode(childBytes) + key.slice(1) + u32(child) + u32(count);
+
+/** An inner page whose first entry has this key field. */
+export const withFirstKey = (page: string, key: string): string =>
+  key[0]! + page[1]! + key.slice(1) + page.slice(keyEnd(page, 0));
+
+/** The number of the leaves' entries in and below the entries before `end`. */
+export function countOf(page: string, isLeaf: boolean, end = page.length): number {
+  let count = 0;
+  for (let at = 0; at < end; at = entryEnd(page, at)) count += isLeaf ? 1 : countAt(page, at);
+  return count;
+}
+
+/** The offset of the entry that ends at `end`. */
+export function entryBefore(page: string, end: number): number {
+  let at = 0;
+  for (let next = entryEnd(page, 0); next < end; next = entryEnd(page, next)) at = next;
+  return at;
+}

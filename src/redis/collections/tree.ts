@@ -1,0 +1,370 @@
+/**
+ * A counted B+tree, edited in the bytes of its pages (entries.ts). Its entries are in the byte order of their keys; a
+ * list has empty keys and goes by rank. The root is part of the collection's head, and smaller than a page.
+ *
+ * Invariants:
+ *
+ * - All leaves have the same depth, and only the root may be empty.
+ * - An entry of an inner page has the number of entries in the leaves below it. Its key is greater than all keys before
+ *   that child, and not greater than any in it. The first entry of a page has an empty key instead.
+ * - Each page, also that of a large key or value, has exactly one reference.
+ */
+import { addCost } from '../../lua/deferred-cost.js';
+import {
+  childAt,
+  childEntry,
+  countAt,
+  countOf,
+  emptyField,
+  entryBefore,
+  entryEnd,
+  entryOf,
+  hasLargeKey,
+  hasLargeValue,
+  keyEnd,
+  keyField,
+  referenceBytes,
+  u32,
+  u32At,
+  withFirstKey,
+} from './entries.js';
+import type { Pages } from './pages.js';
+
+export interface Entry {
+  readonly key: string;
+  readonly value: string;
+}
+
+/** With its record's header and key, a full page fills a block of 2 KiB. */
+export const maxPageBytes = 1_996;
+/** A smaller page joins a neighbour, if that leaves some space. */
+const minPageBytes = maxPageBytes / 3;
+const maxMergedBytes = 0.9 * maxPageBytes;
+/** A change of both trees logs what lies between its two places in the head, so an inner root is very small. */
+export const maxRootBytes = (height: number): number => (height === 0 ? 1_024 : 64);
+
+/** The offsets of the entries of the page that is being searched. */
+const offsets = new Uint16Array(maxPageBytes / 2 + 1);
+
+/** A position in a page, and the way to it from the root, which has no parent and no number. */
+interface Place {
+  readonly parent: Place | undefined;
+  readonly number: number;
+  readonly page: string;
+  /** The offset of an entry; in a leaf also its end. */
+  readonly at: number;
+}
+
+/** Where in the tree an edit is. */
+type Edge = 'first' | 'last' | 'inside';
+
+function edgeOf(leaf: Place): Edge {
+  let [isFirst, isLast] = [leaf.at === 0, leaf.at === leaf.page.length];
+  for (let place = leaf.parent; place; place = place.parent) {
+    isFirst &&= place.at === 0;
+    isLast &&= entryEnd(place.page, place.at) === place.page.length;
+  }
+  return isFirst ? 'first' : isLast ? 'last' : 'inside';
+}
+
+/** Where to split a page. At an end of the tree the old entries stay together, so appending leaves full pages. */
+function cutOf(page: string, edge: Edge): number {
+  if (edge === 'first') return entryEnd(page, 0);
+  return entryBefore(page, edge === 'last' ? page.length : page.length / 2);
+}
+
+/** The shortest key that is greater than `left` and not greater than `right`. Empty in a list. */
+function separator(left: string, right: string): string {
+  let length = 0;
+  while (length < left.length && left.charCodeAt(length) === right.charCodeAt(length)) length++;
+  addCost(length >> 3);
+  return right.slice(0, length + 1);
+}
+
+const spliced = (page: string, from: number, to: number, text: string): string =>
+  page.slice(0, from) + text + page.slice(to);
+
+export class Tree {
+  root: string;
+  /** The levels below the root. */
+  height: number;
+  readonly #pages: Pages;
+  #size: number | undefined;
+  /** Whether the last search of a page has found its key. */
+  #isFound = false;
+
+  constructor(pages: Pages, root: string, height: number) {
+    this.#pages = pages;
+    this.root = root;
+    this.height = height;
+  }
+
+  get size(): number {
+    this.#size ??= countOf(this.root, this.height === 0);
+    return this.#size;
+  }
+
+  // By key
+
+  get(key: string): string | undefined {
+    const { page, at } = this.#byKey(key);
+    return this.#isFound ? this.#pages.value(page, at) : undefined;
+  }
+
+  /** Returns the old value. */
+  set(key: string, value: string): string | undefined {
+    const leaf = this.#byKey(key);
+    if (!this.#isFound) return this.#insert(leaf, key, value);
+    const old = this.#pages.value(leaf.page, leaf.at);
+    if (old === value) this.#pages.isChanged = true;
+    else this.#replace(leaf, value);
+    return old;
+  }
+
+  /** Returns the old value. */
+  delete(key: string): string | undefined {
+    const leaf = this.#byKey(key);
+    if (!this.#isFound) return undefined;
+    const old = this.#pages.value(leaf.page, leaf.at);
+    this.#remove(leaf, 1);
+    return old;
+  }
+
+  /** The number of entries with a smaller key. */
+  rank(key: string): number {
+    const leaf = this.#byKey(key);
+    let rank = 0;
+    for (let place: Place | undefined = leaf; place; place = place.parent)
+      rank += countOf(place.page, place === leaf, place.at);
+    return rank;
+  }
+
+  // By rank
+
+  at(rank: number): Entry {
+    const { page, at } = this.#byRank(rank, this.size - 1);
+    return this.#entry(page, at);
+  }
+
+  /** The entries with ranks from `from` on and before `to`. The caller writes nothing until it has stopped. */
+  *entries(from: number, to: number, isReverse = false): Generator<Entry> {
+    let [low, high] = [Math.max(from, 0), Math.min(to, this.size)];
+    while (low < high) {
+      const { page, at } = this.#byRank(isReverse ? high - 1 : low, high - 1);
+      if (isReverse) {
+        const starts: number[] = [];
+        for (let start = 0; start <= at; start = entryEnd(page, start)) starts.push(start);
+        for (; starts.length > 0 && low < high; high--) yield this.#entry(page, starts.pop()!);
+      } else {
+        for (let start = at; start < page.length && low < high; start = entryEnd(page, start), low++)
+          yield this.#entry(page, start);
+      }
+    }
+  }
+
+  insertAt(rank: number, value: string): void {
+    this.#insert(this.#byRank(rank, this.size), '', value);
+  }
+
+  setAt(rank: number, value: string): void {
+    this.#replace(this.#byRank(rank, this.size - 1), value);
+  }
+
+  deleteRange(from: number, to: number): void {
+    const first = Math.max(from, 0);
+    for (let left = Math.min(to, this.size) - first; left > 0; ) left -= this.deleteInLeaf(first, left);
+  }
+
+  /** Deletes up to `limit` entries from a rank on, as far as they share a leaf. Returns their number. */
+  deleteInLeaf(rank: number, limit: number): number {
+    return this.#remove(this.#byRank(rank, this.size - 1), limit);
+  }
+
+  /** The numbers of all pages below a page. */
+  *numbers(page = this.root, height = this.height): Generator<number> {
+    for (let at = 0; at < page.length; at = entryEnd(page, at)) {
+      if (hasLargeKey(page, at)) yield u32At(page, keyEnd(page, at) - referenceBytes);
+      if (height > 0 || hasLargeValue(page, at)) yield childAt(page, at);
+      if (height > 0) yield* this.numbers(this.#pages.read(childAt(page, at)), height - 1);
+    }
+  }
+
+  // Searching
+
+  #entry(page: string, at: number): Entry {
+    addCost(6);
+    return { key: this.#pages.key(page, at), value: this.#pages.value(page, at) };
+  }
+
+  /** The place of the key in its leaf, or of the next greater one. */
+  #byKey(key: string): Place {
+    let place: Place = { parent: undefined, number: 0, page: this.root, at: this.#search(this.root, key, this.height) };
+    for (let height = this.height - 1; height >= 0; height--) {
+      const number = childAt(place.page, place.at);
+      const page = this.#pages.read(number);
+      place = { parent: place, number, page, at: this.#search(page, key, height) };
+    }
+    return place;
+  }
+
+  /** A binary search, because a comparison may have to read a large key. */
+  #search(page: string, key: string, height: number): number {
+    addCost(8 + (page.length >> 6));
+    let count = 0;
+    for (let at = 0; at < page.length; at = entryEnd(page, at)) offsets[count++] = at;
+    offsets[count] = page.length;
+    let low = height === 0 ? 0 : 1;
+    this.#isFound = false;
+    for (let high = count; low < high; ) {
+      const middle = (low + high) >> 1;
+      const order = this.#pages.compare(page, offsets[middle]!, key);
+      this.#isFound = order === 0;
+      if (order === 0) return offsets[middle]!;
+      if (order < 0) low = middle + 1;
+      else high = middle;
+    }
+    return offsets[height === 0 ? low : low - 1]!;
+  }
+
+  /** The place of a rank in its leaf. The size of the tree gives the end of the last leaf. */
+  #byRank(rank: number, maxRank: number): Place {
+    if (!(rank >= 0 && rank <= maxRank)) throw new Error(`a collection of ${this.size} entries has no rank ${rank}`);
+    let [parent, number, page, left] = [undefined as Place | undefined, 0, this.root, rank];
+    for (let height = this.height; height > 0; height--) {
+      let at = 0;
+      for (let end = entryEnd(page, 0); end < page.length; end = entryEnd(page, end)) {
+        const count = u32At(page, end - 4);
+        if (left < count) break;
+        left -= count;
+        at = end;
+      }
+      addCost(8 + (at >> 5));
+      parent = { parent, number, page, at };
+      number = childAt(page, at);
+      page = this.#pages.read(number);
+    }
+    let at = 0;
+    for (; left > 0; left--) at = entryEnd(page, at);
+    addCost(8 + (at >> 6));
+    return { parent, number, page, at };
+  }
+
+  // Editing
+
+  #insert(leaf: Place, key: string, value: string): undefined {
+    const entry = entryOf(this.#pages.field(key, true), this.#pages.field(value, false));
+    this.#write(leaf, spliced(leaf.page, leaf.at, leaf.at, entry), 1);
+  }
+
+  #replace(leaf: Place, value: string): void {
+    const { page, at } = leaf;
+    this.#pages.freeValue(page, at);
+    const entry = entryOf(keyField(page, at), this.#pages.field(value, false));
+    this.#write(leaf, spliced(page, at, entryEnd(page, at), entry), 0);
+  }
+
+  #remove(leaf: Place, limit: number): number {
+    const { page, at } = leaf;
+    let [end, count] = [at, 0];
+    for (; count < limit && end < page.length; end = entryEnd(page, end), count++) {
+      this.#pages.freeKey(page, end);
+      this.#pages.freeValue(page, end);
+    }
+    addCost(count);
+    this.#write(leaf, spliced(page, at, end, ''), -count);
+    return count;
+  }
+
+  /** Gives a leaf new contents with `added` more entries, and mends the pages above it. */
+  #write(leaf: Place, contents: string, added: number): void {
+    this.#pages.isChanged = true;
+    if (this.#size !== undefined) this.#size += added;
+    addCost(12);
+    const shrinks = contents.length < leaf.page.length;
+    let page = contents;
+    for (let place = leaf; place.parent; place = place.parent) {
+      const { parent } = place;
+      const count = countAt(parent.page, parent.at) + added;
+      let above: string | undefined;
+      if (page === '') above = this.#drop(place, parent);
+      else if (page.length > maxPageBytes) above = this.#split(place, parent, page, count, leaf);
+      else if (shrinks && page.length < minPageBytes) above = this.#merge(place, parent, page, count, place === leaf);
+      if (above === undefined) {
+        this.#pages.write(place.number, page, place.page.length);
+        if (added === 0) return;
+        const end = entryEnd(parent.page, parent.at);
+        above = spliced(parent.page, end - 4, end, u32(count));
+      }
+      page = above;
+    }
+    this.#setRoot(page, shrinks);
+  }
+
+  /** A root that is too large moves down into a page. An only child that has become small moves up. */
+  #setRoot(root: string, shrinks: boolean): void {
+    this.root = root;
+    if (root === '') this.height = 0;
+    if (root.length > maxRootBytes(this.height)) {
+      this.root = childEntry(emptyField, this.#pages.add(root), countOf(root, this.height === 0));
+      this.height++;
+    }
+    while (shrinks && this.height > 0 && entryEnd(this.root, 0) === this.root.length) {
+      const number = childAt(this.root, 0);
+      const child = this.#pages.read(number);
+      if (child.length > maxRootBytes(this.height - 1) / 2) return;
+      this.#pages.write(number, null, child.length);
+      this.root = child;
+      this.height--;
+    }
+  }
+
+  // Each of these returns the new contents of the parent. `count`: of the entries in and below `page`.
+
+  #drop(place: Place, { page: above, at }: Place): string {
+    this.#pages.write(place.number, null, place.page.length);
+    this.#pages.freeKey(above, at);
+    const rest = spliced(above, at, entryEnd(above, at), '');
+    if (at > 0 || rest === '') return rest;
+    this.#pages.freeKey(rest, 0);
+    return withFirstKey(rest, emptyField);
+  }
+
+  #split(place: Place, { page: above, at }: Place, page: string, count: number, leaf: Place): string {
+    const pages = this.#pages;
+    const isLeaf = place === leaf;
+    const cut = cutOf(page, edgeOf(leaf));
+    const left = page.slice(0, cut);
+    const right = isLeaf ? page.slice(cut) : withFirstKey(page.slice(cut), emptyField);
+    const key = isLeaf
+      ? pages.field(separator(pages.key(page, entryBefore(page, cut)), pages.key(page, cut)), true)
+      : keyField(page, cut);
+    // The larger part keeps the number, so the smaller one is what the round logs whole.
+    const keepsLeft = left.length >= right.length;
+    pages.write(place.number, keepsLeft ? left : right, place.page.length);
+    const added = pages.add(keepsLeft ? right : left);
+    const leftCount = countOf(left, isLeaf);
+    const entries =
+      childEntry(keyField(above, at), keepsLeft ? place.number : added, leftCount) +
+      childEntry(key, keepsLeft ? added : place.number, count - leftCount);
+    return spliced(above, at, entryEnd(above, at), entries);
+  }
+
+  /** Moves the entries of a page into a neighbour. Undefined: neither has the space. */
+  #merge(place: Place, { page: above, at }: Place, page: string, count: number, isLeaf: boolean): string | undefined {
+    const pages = this.#pages;
+    for (const otherAt of [at > 0 ? entryBefore(above, at) : above.length, entryEnd(above, at)]) {
+      if (otherAt === above.length) continue;
+      const number = childAt(above, otherAt);
+      const other = pages.read(number);
+      const [leftAt, rightAt, left, right] = otherAt < at ? [otherAt, at, other, page] : [at, otherAt, page, other];
+      const merged = left + (isLeaf ? right : withFirstKey(right, keyField(above, rightAt)));
+      if (merged.length > maxMergedBytes) continue;
+      if (isLeaf) pages.freeKey(above, rightAt);
+      pages.write(place.number, null, place.page.length);
+      pages.write(number, merged, other.length);
+      const entry = childEntry(keyField(above, leftAt), number, count + countAt(above, otherAt));
+      return spliced(above, leftAt, entryEnd(above, rightAt), entry);
+    }
+    return undefined;
+  }
+}
