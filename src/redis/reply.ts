@@ -46,6 +46,8 @@ export class Fields {
     this.entries = entries;
   }
 }
+/** Names and values of which RESP2 has an array for each pair: the reply of XREAD. */
+export class NestedFields extends Fields {}
 /** Members with their scores or values. RESP2 has them one after the other, and RESP3 an array for each pair. */
 export class Pairs {
   readonly entries: Fields['entries'];
@@ -137,6 +139,7 @@ export function encode(reply: Reply, isThree: boolean): string {
   if (reply instanceof Failure) return line('-', reply.text);
   if (reply instanceof Prose) return isThree ? bulk('=', `${reply.format}:${reply.text}`) : bulk('$', reply.text);
   if (reply instanceof Typed) return isThree ? line(reply.mark, reply.text) : encode(reply.plain, false);
+  if (reply instanceof NestedFields && !isThree) return encode(reply.entries, false);
   if (reply instanceof Fields) return fields(reply, isThree);
   if (reply instanceof Pairs) return encode(isThree ? reply.entries : reply.entries.flat(), isThree);
   if (reply instanceof Ready) return isThree ? reply.three || inThree(reply.text) : reply.text;

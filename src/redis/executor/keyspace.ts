@@ -195,6 +195,8 @@ export class Keyspace {
   readonly wallTime: number;
   readonly random: Surroundings['random'];
   readonly cursors: Surroundings['cursors'];
+  /** Whether a script has called the running command. */
+  isInScript = false;
   readonly #source: Source;
   readonly #round = new Layer();
   #top = this.#round;

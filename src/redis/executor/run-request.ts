@@ -154,6 +154,7 @@ function runQueue(parts: readonly Part[], keyspace: Keyspace, budget: Budget): R
 const byClock = <T>(budget: Budget, work: () => T): T => paidBy({ settle: () => budget.settle(0) }, work);
 
 function runCommand(words: readonly string[], keyspace: Keyspace, budget: Budget): Reply {
+  keyspace.isInScript = false;
   return byClock(budget, () => callCommand(keyspace, words));
 }
 
@@ -191,6 +192,7 @@ function evaluate(script: Script, keyspace: Keyspace, budget: Budget, code: stri
     if (excess) throw new Refused(new Failure(`${code} the script ${excess}; nothing was done`));
     return reply;
   };
+  keyspace.isInScript = true;
   return runLua(script, { permissions, random, call }, budget);
 }
 

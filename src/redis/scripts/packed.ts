@@ -4,6 +4,7 @@ import {
   Failure,
   FailureAfterEffects,
   Fields,
+  NestedFields,
   Pairs,
   Prose,
   Push,
@@ -15,7 +16,20 @@ import {
 } from '../reply.js';
 
 /** A class comes before the one that it extends. */
-const classes = [Elements, FailureAfterEffects, Failure, Fields, Prose, Push, Ready, Several, Status, Typed, Pairs];
+const classes = [
+  Elements,
+  FailureAfterEffects,
+  Failure,
+  NestedFields,
+  Fields,
+  Prose,
+  Push,
+  Ready,
+  Several,
+  Status,
+  Typed,
+  Pairs,
+];
 
 interface PackedObject {
   readonly kind: number;

@@ -6,6 +6,7 @@ import {
   Failure,
   Fields,
   maxReplyBytes,
+  NestedFields,
   ok,
   Pairs,
   Prose,
@@ -32,6 +33,7 @@ export function toValue(result: Reply, resp = 2): Value {
       ? LuaTable.from({ double: Number(result.text.replace('inf', 'Infinity')) })
       : inner(result.plain);
   if (result instanceof Pairs) return inner(resp === 3 ? result.entries : result.entries.flat());
+  if (result instanceof NestedFields && resp === 2) return inner(result.entries);
   if (result instanceof Ready) return inner(readyValue(result));
   if (result instanceof Prose)
     return resp === 3
