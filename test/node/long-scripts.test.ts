@@ -186,6 +186,36 @@ it('the node keeps only so many answers for a script', async () => {
   expect(await asks(120, 1)).toBe('(integer) 1');
 });
 
+it('a script that asks the node something new in each run is ended', async () => {
+  const { ask } = await started('new questions');
+  const asks = "redis.call('info', table.concat(redis.call('time')) .. ('x'):rep(1e5))";
+  const reply = await ask(script(`redis.call('incr', 'k') ${asks}`));
+  expect([reply, await ask('GET k')]).toEqual([expect.stringMatching(/^ERR a script may use \d+ bytes of/), '(nil)']);
+});
+
+it('a long script publishes if its commit takes effect after the request time-out', async () => {
+  const { cluster, follower, ask } = await started('late');
+  const subscriber = cluster.client(follower, 'resp');
+  await subscriber.ask('SUBSCRIBE c');
+  subscriber.pause();
+  const reply = ask(script(`redis.call('incr', 'k') redis.call('publish', 'c', 'late') ${busy(500)}`));
+  await cluster.sleep(300);
+  const ends = cluster.nodes.map((node) => node.slowDisk(8_000, 8_000));
+  expect(await reply).toMatch(/^UNKNOWN /);
+  for (const end of ends) end();
+  await cluster.sleep(15_000);
+  expect(await ask('GET k')).toBe('"1"');
+  subscriber.resume();
+  expect(await subscriber.ask('PING')).toContain('late');
+});
+
+it('a key whose date passes while a long script runs is absent after the commit', async () => {
+  const { cluster, ask } = await started('past');
+  await ask(script(`redis.call('set', 'k', 1, 'exat', redis.call('time')[1] + 2) ${busy(3_000)}`));
+  expect([await ask('GET k'), await ask('DBSIZE')]).toEqual(['(nil)', '(integer) 0']);
+  cluster.assertHealthy();
+});
+
 it('writes wait only for the lease of a script that outlasts it', async () => {
   const { cluster, ask } = await started('outlast');
   const stops = cluster.nodes.map((node) => repeat(cluster, node, 'INCR k'));

@@ -109,6 +109,19 @@ describe('rounds', () => {
     expect(await client.ask(incr('never'))).toBe('(integer) 1');
   });
 
+  it('go on after the leader has given up its own batch while that waited for a round', async () => {
+    const cluster = await start('given up');
+    const leader = cluster.node(1);
+    const ends = cluster.nodes.map((node) => node.slowDisk(8_000, 8_000));
+    void cluster.ask(leader, 'SET slow 1');
+    await cluster.sleep(50);
+    for (const end of ends) end();
+    expect(await pipeline(cluster, leader, [incr('n')])).toEqual([expect.stringMatching(/^UNKNOWN /)]);
+    await cluster.sleep(10_000);
+    cluster.assertHealthy();
+    expect(await pipeline(cluster, leader, [incr('other')])).toEqual(['(integer) 1']);
+  });
+
   it('write long replies of a run before its end', async () => {
     const cluster = await start('long replies');
     await pipeline(cluster, cluster.node(2), ['SETRANGE big 500000 x']);

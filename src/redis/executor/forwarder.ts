@@ -10,7 +10,7 @@ import type { PartHost } from '../../node/host.js';
 import { readRound } from '../../store/rounds.js';
 import { type GiveUp, HEADER_BYTES } from '../../store/store.js';
 import { encodeFor } from '../line-reply.js';
-import type { Failure } from '../reply.js';
+import { type Failure, Status } from '../reply.js';
 import { BatchWriter, readResults, splitResults } from './batch.js';
 import { failure, malformed, refusedFor, tooLarge, unknownFor } from './errors.js';
 import type { Message } from './keyspace.js';
@@ -120,7 +120,7 @@ export class Forwarder {
         this.#tasks -= tasks;
         if (!isGivenUp) this.#answer(runs, results);
         // Its clients have got UNKNOWN, but it has taken effect.
-        else if (results) void this.#host.dispatcher.publish(results.flatMap(({ messages }) => messages));
+        else if (results) void this.#host.dispatcher.publish(results.flatMap((one, at) => messagesOf(runs[at]!, one)));
       },
     });
   }
@@ -161,6 +161,13 @@ export class Forwarder {
     this.#isStopped = true;
     this.refuse(Number.POSITIVE_INFINITY, 'stopping');
   }
+}
+
+/** What a run has published. A commit is alone in its run. */
+function messagesOf({ run }: Waiting, { replies, messages }: Progress): readonly Message[] {
+  // The dispatcher removes calls from their run when it has their replies.
+  const [task] = run.tasks;
+  return task && 'checks' in task && replies[0] instanceof Status ? (task.messages ?? []) : messages;
 }
 
 /** Answers all tasks of a run with one error. */

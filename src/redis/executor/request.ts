@@ -71,6 +71,8 @@ export interface Commit extends Encoded {
   readonly sequenced?: Sequenced | undefined;
   /** With a sequence: the reply that the session keeps, as a line without its end. */
   readonly line: string;
+  /** What the run has published. It stays on the node that was asked. */
+  readonly messages?: readonly Message[];
 }
 
 export type Task = Call | Commit;

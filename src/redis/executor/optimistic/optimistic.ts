@@ -210,7 +210,7 @@ export class Optimistic implements OptimisticRunner {
 
   async #commitTask({ client, sequenced }: Job, { reply, messages, commit }: Done): Promise<Result | undefined> {
     if (!commit && !sequenced) return { reply, messages };
-    const answer = await this.#origin.commit({ ...(commit ?? noWrites), sequenced }, reply, client);
+    const answer = await this.#origin.commit({ ...(commit ?? noWrites), sequenced, messages }, reply, client);
     return answer === undefined ? undefined : { reply: answer, messages: answer === reply ? messages : [] };
   }
 
