@@ -79,14 +79,14 @@ async function measure(
   isFirstRound: boolean,
 ): Promise<Run> {
   const { service, isNew } = await fleet.get(server);
-  if (isNew) await warmUp(server, service, options);
+  if (isNew) await warmUp(server, service, options, 'SET', 'GET');
+  // One client alone makes too few calls for V8 to compile the path of scripts.
+  if (work.command === 'counter script' && isFirstRound) await warmUp(server, service, options, work.command);
   const load = loadOf(server, service, work, options);
   const endBackground = work.beside && (await startBackground(work.beside, load));
   const preload = (work.command === 'GET' || work.command === 'script of 100,000 GETs') && isFirstRound;
-  // The warm-up of a new server runs no script.
-  const warmupSeconds = load.script && isFirstRound ? options.seconds : load.warmupSeconds;
   let before: number | undefined;
-  const result = await runLoadProcesses({ ...load, preload, warmupSeconds }, options.loadProcesses, () => {
+  const result = await runLoadProcesses({ ...load, preload }, options.loadProcesses, () => {
     before = cpuMicros(service.pids);
   });
   const after = cpuMicros(service.pids);
@@ -141,8 +141,8 @@ function loadOf(server: ServiceName, { targets }: Service, work: Work, options: 
   };
 }
 
-async function warmUp(server: ServiceName, service: Service, options: MeasureOptions): Promise<void> {
-  for (const command of ['SET', 'GET'] as const) {
+async function warmUp(server: ServiceName, service: Service, options: MeasureOptions, ...commands: Work['command'][]) {
+  for (const command of commands) {
     const seconds = options.seconds * FIRST_MEASUREMENTS;
     const load = loadOf(server, service, { command, clients: 100 }, { ...options, seconds });
     await runLoadProcesses(load, options.loadProcesses);
