@@ -2,13 +2,13 @@
  * Reads: looks up what a read request asks for, either in the published state, or in the state that the entry which is
  * being applied has produced so far (*current*).
  */
-import { ERROR_REPLY_TOO_LONG, ERROR_REQUESTS_FULL } from './errors';
+import { ERROR_REPLY_TOO_LONG, ERROR_REQUESTS_FULL, ERROR_WRONG_TYPE } from './errors';
 import {
   MAX_OUTCOME_BYTES, putBytes, putError, putElements, putInteger, putNil, putRevision, VALUES,
 } from './outcomes';
-import { COUNT, ENTRY, EXISTS, EXPIRES, GET, MGET, PTTL, requestKind } from './requests';
+import { COUNT, ENTRY, EXISTS, EXPIRES, GET, MGET, PTTL, requestKind, TYPE } from './requests';
 import { READS_STATE } from '../layout';
-import { pad4 } from '../memory/memory';
+import { none, pad4 } from '../memory/memory';
 import { leavesOwed } from '../memory/pages';
 import { RecordHeader } from '../table/record';
 import { findAt, findCurrent, newest, published, publishedTime, userKeys, visible } from '../table/version';
@@ -55,12 +55,26 @@ export function lookUp(key: usize, length: u32, current: bool): RecordHeader {
   return current ? findCurrent(<u32>key, length, 0) : findAt(<u32>key, length, 0, published(), publishedTime());
 }
 
-/** The result of a TTL, PTTL, EXPIRES, EXISTS or COUNT. */
+/** Whether a record that may be 0 is the head of a collection. No client may see the value of one. */
+// @ts-ignore: decorator
+@inline
+export function isCollection(record: RecordHeader): bool {
+  return !!record && record.type != 0;
+}
+
+/** The live record of a key, as MGET sees it; 0: absent, or no string. */
+export function lookUpString(key: usize, length: u32, current: bool): RecordHeader {
+  const record = lookUp(key, length, current);
+  return isCollection(record) ? none<RecordHeader>() : record;
+}
+
+/** The result of a TTL, PTTL, EXPIRES, EXISTS or COUNT; and of a TYPE: the type, or -1 for an absent key. */
 export function readInteger(request: usize, current: bool): i64 {
   const kind = requestKind(request);
   if (kind == EXISTS) return countLive(request, current);
   if (kind == COUNT) return current ? userKeys() : visible.keys;
   const record = lookUp(request + 8, load<u32>(request, 4), current);
+  if (kind == TYPE) return !record ? -1 : <i64>record.type;
   const deadline = !record ? 0 : record.deadline;
   if (kind == EXPIRES) return dateOf(!!record, deadline, state.wallGap);
   return timeLeft(!!record, deadline, current ? newest.time : publishedTime(), kind == PTTL);
@@ -96,6 +110,7 @@ export function readCurrent(o: usize, to: u32, request: usize): void {
 
 function putValue(o: usize, to: u32, record: RecordHeader): void {
   if (!record) putNil(o, to);
+  else if (record.type != 0) putError(o, to, ERROR_WRONG_TYPE);
   else putBytes(o, to, record.value, record.valueLength);
 }
 
@@ -116,8 +131,9 @@ function readMany(o: usize, to: u32, request: usize, asEntries: bool): void {
   let bytes: u32 = 0;
   for (let key = request + 8; key < end; key += 4 + pad4(load<u32>(key))) {
     const record = lookUp(key + 4, load<u32>(key), true);
+    if (asEntries && isCollection(record)) return putError(o, to, ERROR_WRONG_TYPE);
     elements++;
-    bytes += !record ? 1 : record.valueLength + 1;
+    bytes += !record || record.type != 0 ? 1 : record.valueLength + 1;
     if (asEntries && record) entries++;
     if (bytes > state.maxBytes) return putError(o, to, ERROR_REPLY_TOO_LONG);
   }
@@ -127,7 +143,7 @@ function readMany(o: usize, to: u32, request: usize, asEntries: bool): void {
   if (asEntries) putRevision(o, to, newest.revision, 8 + bytes);
   putElements(o, to, VALUES, elements, bytes);
   for (let key = request + 8; key < end; key += 4 + pad4(load<u32>(key))) {
-    const record = lookUp(key + 4, load<u32>(key), true);
+    const record = lookUpString(key + 4, load<u32>(key), true);
     if (asEntries && record) putElements(o, 0, VALUES, 3, 0);
     putValue(o, 0, record);
     if (asEntries && record) putRevisionAndTtl(o, record, newest.time);

@@ -8,6 +8,7 @@
  *           COMMAND, COUNT, BEGIN   nothing more
  *           ANSWERED                u32 bytes, the outcome that the front has made already
  *           GET, TTL, PTTL, EXPIRES u32 bytes, the key, pad4
+ *           TYPE                    the same
  *           EXISTS, MGET, WATCH     u32 bytes that follow, then for each key u32 bytes, the key, pad4
  *           ENTRY                   the same
  *           KEYS                    u32 bytes that follow, see front/listing/walks.ts
@@ -54,6 +55,7 @@ export const WATCH: u32 = 10;
 export const EXPIRES: u32 = 11;
 export const ENTRY: u32 = 12;
 export const CHANGES: u32 = 13;
+export const TYPE: u32 = 14;
 
 /** Limit in bytes for the requests of one batch of reads or of one entry. */
 export const MAX_REQUESTS: u32 = 4 << 20;

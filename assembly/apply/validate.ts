@@ -64,6 +64,8 @@ export const OP_MORE: u32 = 4;
 /** Flags of a SET: its time to live follows it; it keeps the deadline of the record that it replaces. */
 export const OP_TTL: u32 = 8;
 export const OP_KEEP: u32 = 16;
+/** Flag of a SET in a COMMIT: it keeps the type of the record that it replaces, whose revision the COMMIT checks. */
+export const OP_KEEP_TYPE: u32 = 32;
 /** Flag of a COMMIT: it holds STEPs, and its outcome is the list of theirs. */
 export const OP_LIST: u32 = 32;
 /** Flag of a COMMIT: it holds one step, and its outcome is its revision or the condition that did not hold. */
@@ -284,6 +286,7 @@ function validatePersist(key: u32, keyLen: u32): bool {
 function allowed(code: u32, flags: u32, inBody: bool): bool {
   if (inBody && validation.list != 0) return false;
   if (inBody && code == CODE_RANGE) return flags == 0 && validation.version >= <u32>RANGE_VERSION;
+  if (inBody && code == CODE_SET && validation.version >= <u32>ROUND_VERSION) flags &= ~OP_KEEP_TYPE;
   if (inBody) return code == CODE_SET ? setFlags(flags & (OP_NX | OP_XX), flags) : flags == 0 && code == CODE_DEL;
   const must = validation.more;
   if (must == OP_MORE && code != CODE_DEL) return false;

@@ -549,7 +549,7 @@ function fenceCommand(c: Connection): u32 {
 
 // ---- reads
 
-/** GET, TTL and PTTL. */
+/** GET, TTL, PTTL, EXPIRES and TYPE. */
 export function keyRead(c: Connection, kind: u32): u32 {
   const key = word(1);
   if (tooLong(key, front.maxKey)) return keyError(c, key);

@@ -10,7 +10,7 @@ import { addressOf, barrier, equal, none } from '../memory/memory';
 import { Heap } from '../memory/pages';
 import { hashKey } from '../table/hash';
 import { Readers } from '../table/readers';
-import { asRecord, expired, REC_KEY, RecordHeader } from '../table/record';
+import { asRecord, expired, LENGTH_MASK, REC_KEY, RecordHeader } from '../table/record';
 import { FLAGS_OF_RECORD, HASH_BITS, SLOT_ADDRESS_MASK, SLOT_TOMBSTONE, Table } from '../table/table';
 import { Published } from '../table/version';
 import { Wipes } from '../table/wipe';
@@ -62,20 +62,20 @@ export function isInside(at: u32, bytes: u32): bool {
   return <u64>at + <u64>bytes <= <u64>atomic.load<u32>(PAGES_STATE, offsetof<Heap>('total')) << 16;
 }
 
-/** The live record of a user's key at the noted revision; 0: absent. */
-export function find(reader: ReaderSlot, key: u32, keyLen: u32): RecordHeader {
-  const hash = hashKey(key, keyLen);
-  const record = probe(reader, reader.slots, reader.log, 0, hash, key, keyLen);
+/** The live record of a key at the noted revision; 0: absent. `keyWord` is its length, and FLAG_PAGE for a page. */
+export function find(reader: ReaderSlot, key: u32, keyWord: u32): RecordHeader {
+  const hash = hashKey(key, keyWord & LENGTH_MASK);
+  const record = probe(reader, reader.slots, reader.log, 0, hash, key, keyWord);
   const old = reader.old;
   if (record || old == 0) return version(reader, record);
   const watermark = reader.watermark;
-  return version(reader, probe(reader, old, reader.oldLog, watermark, hash, key, keyLen));
+  return version(reader, probe(reader, old, reader.oldLog, watermark, hash, key, keyWord));
 }
 
 /** The newest record of a key in one table, in a slot from `first` on; 0: none. */
 // @ts-ignore: decorator
 @inline
-function probe(reader: ReaderSlot, slots: u32, log: u32, first: u32, hash: u64, key: u32, keyLen: u32): RecordHeader {
+function probe(reader: ReaderSlot, slots: u32, log: u32, first: u32, hash: u64, key: u32, keyWord: u32): RecordHeader {
   const mask = (((<u32>1) << log) - 1) << 3;
   if (!isInside(slots, mask + 8)) return none<RecordHeader>();
   let at = (<u32>(hash >> (64 - <u64>log)) << 3) & mask;
@@ -84,7 +84,7 @@ function probe(reader: ReaderSlot, slots: u32, log: u32, first: u32, hash: u64, 
     if (slot == 0) return none<RecordHeader>();
     if (((slot ^ hash) & HASH_BITS) == 0 && (slot & SLOT_ADDRESS_MASK) > SLOT_TOMBSTONE) {
       const record = asRecord(<u32>(slot << 4));
-      if (isKey(record, key, keyLen)) return at >= first << 3 ? record : none<RecordHeader>();
+      if (isKey(record, key, keyWord)) return at >= first << 3 ? record : none<RecordHeader>();
     }
     if (steps % STEPS == 0 && !unchanged(reader)) return none<RecordHeader>();
     at = (at + 8) & mask;
@@ -116,10 +116,11 @@ function probeName(reader: ReaderSlot, slots: u32, log: u32, first: u32, name: u
 
 // @ts-ignore: decorator
 @inline
-function isKey(record: RecordHeader, key: u32, keyLen: u32): bool {
+function isKey(record: RecordHeader, key: u32, keyWord: u32): bool {
+  const keyLen = keyWord & LENGTH_MASK;
   return (
     isInside(addressOf(record), REC_KEY + keyLen) &&
-    (atomic.load<u32>(addressOf(record), offsetof<RecordHeader>('keyWord')) & ~FLAGS_OF_RECORD) == keyLen &&
+    (atomic.load<u32>(addressOf(record), offsetof<RecordHeader>('keyWord')) & ~FLAGS_OF_RECORD) == keyWord &&
     equal(record.key, key, keyLen)
   );
 }
@@ -152,7 +153,7 @@ function walk(reader: ReaderSlot, record: RecordHeader): RecordHeader {
   return none<RecordHeader>();
 }
 
-/** Whether a user's record that the noted revision sees is neither deleted, nor expired, nor wiped. */
+/** Whether a record that the noted revision sees is neither deleted, nor expired, nor wiped. */
 // @ts-ignore: decorator
 @inline
 function isLive(reader: ReaderSlot, r: RecordHeader): bool {

@@ -5,7 +5,7 @@
  * snapshot is loaded, or when the writer was stopped by the system in the middle of a publication.
  */
 import { addressOf, copy } from '../memory/memory';
-import { asRecord, REC_KEY } from '../table/record';
+import { asRecord, LENGTH_MASK, REC_KEY, RecordHeader } from '../table/record';
 import { READER_KEYS, READER_RECORDS, READER_RESULTS, READER_SLOT_SIZE, ReaderSlot } from './slot';
 import { begin, find, isInside, unchanged, version } from './find';
 import { compare, INTERRUPTED, nextRecords } from './range';
@@ -79,12 +79,17 @@ function readPage(reader: ReaderSlot, maximum: u32): bool {
       key = newest.key;
       keyLen = length;
       examined++;
-      if (!record) continue;
+      if (!record || isHidden(reader, record)) continue;
       at = putBytes(putBytes(at, key, length), record.key + length, bytes);
       entries++;
     }
   }
   return endPage(reader, entries);
+}
+
+/** Only the executor, which reads at a pin, may see the head of a collection. */
+function isHidden(reader: ReaderSlot, record: RecordHeader): bool {
+  return record.type != 0 && reader.isPinned == 0;
 }
 
 function endPage(reader: ReaderSlot, entries: u32): bool {
@@ -105,11 +110,12 @@ function readAll(reader: ReaderSlot, n: u32): u32 {
   let at = addressOf(reader) + READER_RESULTS;
   const end = addressOf(reader) + READER_SLOT_SIZE;
   for (let i: u32 = 0; i < n; i++) {
-    const keyLen = load<u32>(key);
-    const record = find(reader, key + 4, keyLen);
+    const keyLen = load<u32>(key) & LENGTH_MASK;
+    const record = find(reader, key + 4, load<u32>(key));
     key += 4 + keyLen;
     if (end - at < 4) return 0;
-    if (!record) {
+    reader.foundType = !record ? 0 : <f64>record.type;
+    if (!record || isHidden(reader, record)) {
       store<u32>(at, NO_VALUE);
       at += 4;
       continue;

@@ -2,8 +2,9 @@
  * Reader slots: the part of memory that a reader on another thread writes to. Its Wasm instance writes nowhere else.
  *
  *     0x000400  records of the leaf that a walk has come to, u32 each
- *     0x010000  keys: a u32 length and the bytes of each
- *     0x110000  values: a u32 length and the bytes of each; length 0xffffffff: the key is absent
+ *     0x010000  keys: a u32 length and the bytes of each; the length of a page's key has FLAG_PAGE
+ *     0x110000  values: a u32 length and the bytes of each; length 0xffffffff: the key is absent, or
+ *               holds a collection and the reader is not pinned
  *               of a range: key and value of each entry, then the key after which the next page begins
  */
 import { check, FAIL_READER } from '../memory/memory';
@@ -26,6 +27,7 @@ export class ReaderSlot {
   mark: u64; // mark of the last wipe up to that revision (assembly/table/wipe.ts)
   foundRevision: f64; // revision of the last record that was found
   foundDeadline: f64; // its deadline
+  foundType: f64; // its type; 0 if the last key was absent
   isPinned: u32; // 1: revision, time and mark are those of a pin (pin.ts), and ranges have no values
 }
 

@@ -7,7 +7,7 @@ export const window = 256;
  * Errors that every sending of a line gets: the server has stored them as the outcome of the line, or the line itself
  * is wrong.
  */
-const sameEachTime = /^ERR (syntax|not-an-integer|overflow|conflict|aborted) /;
+const sameEachTime = /^ERR (syntax|not-an-integer|overflow|wrong-type|conflict|aborted) /;
 
 /**
  * Whether the reply to a repeated line says nothing about the first sending. For example, a node without a leader

@@ -458,6 +458,7 @@ export const messages = {
   nothingToClose: 'ERR session this connection has no session to close; SESSION n goes on with one',
   repliesOption: 'ERR syntax REPLIES takes RAW or JSON, not \x01',
   mayNotUseChannel: 'ERR denied this user may not use this channel',
+  wrongType: 'ERR wrong-type the key holds another type of value than this command works on; TYPE names it',
 } as const;
 export type MessageName = keyof typeof messages;
 export const messageNames = Object.keys(messages) as MessageName[];

@@ -23,6 +23,7 @@ const shared: Partial<Record<MessageName, string>> = {
   replyTooLong: '-ERR reply of more than {maxReply} bytes; ask for less at a time',
   notInteger: '-ERR value is not an integer or out of range',
   overflow: '-ERR increment or decrement would overflow',
+  wrongType: '-WRONGTYPE Operation against a key holding the wrong kind of value',
   outOfMemory: "-OOM command not allowed when used memory > 'maxmemory'.",
   noLeader: '-CLUSTERDOWN no leader answered within the time-out; nothing was done',
   readTimeout: '-CLUSTERDOWN no majority answered within the time-out; nothing was done',
@@ -69,8 +70,14 @@ export const respMessages = {
   execAborted: '-EXECABORT Transaction discarded because of previous errors.',
   execArity: "-EXECABORT Transaction discarded because of: wrong number of arguments for 'exec' command",
   unknownCommand: "-ERR unknown command '\x01', with args beginning with: ",
-  typeString: '+string',
+  /** None, then the types in the order of their numbers (src/store/collections.ts). */
   typeNone: '+none',
+  typeString: '+string',
+  typeList: '+list',
+  typeSet: '+set',
+  typeZset: '+zset',
+  typeHash: '+hash',
+  typeStream: '+stream',
   execReplyTooLong: '-UNKNOWN EXEC took effect, but its reply has more than {maxReply} bytes',
   badCondition: '-ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE',
 } as const;

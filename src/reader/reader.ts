@@ -25,6 +25,11 @@ export class NotReadyError extends Error {
   override readonly name = 'NotReadyError';
 }
 
+/** The key holds a hash, list, set, sorted set or stream, and a reader reads only strings. */
+export class WrongTypeError extends Error {
+  override readonly name = 'WrongTypeError';
+}
+
 /** A key, or a value: bytes, or a string that stands for its UTF-8. */
 export type Bytes = string | Uint8Array;
 
@@ -72,6 +77,7 @@ export class Reader {
   readonly #words: DataView;
   readonly #keys: number;
   readonly #values: number;
+  readonly #foundType: number;
   /** The same memory, to copy short values from: a loop takes half the time of Buffer.copy. */
   readonly #ints: Int32Array;
   #pool = new ArrayBuffer(0);
@@ -92,6 +98,7 @@ export class Reader {
     this.#timeoutMs = timeoutMs;
     this.#keys = this.#kernel.constant('READER_KEYS');
     this.#values = this.#kernel.constant('READER_RESULTS');
+    this.#foundType = this.#kernel.constant('READER_FOUND') + 16;
     const end = this.#kernel.constant('READER_SLOT_SIZE');
     const { buffer } = this.#kernel.bytesTo(slot + end);
     this.#bytes = Buffer.from(buffer, slot, end);
@@ -115,16 +122,18 @@ export class Reader {
     return Number(this.#words.getBigUint64(this.#kernel.constant('READER_REVISION'), true));
   }
 
-  /** The value of a key; undefined if there is no such key. */
+  /** The value of a key; undefined if there is no such key. Throws WrongTypeError if it holds no string. */
   get(key: Bytes): Buffer | undefined {
     if (key?.length > LONGEST_KEY) return undefined;
     this.#put(key, this.#keys);
     this.#run(1);
     const length = this.#words.getUint32(this.#values, true);
-    return length === NO_VALUE ? undefined : this.#take(this.#values + 4, length);
+    if (length !== NO_VALUE) return this.#take(this.#values + 4, length);
+    if (this.#words.getFloat64(this.#foundType, true) === 0) return undefined;
+    throw new WrongTypeError('the key holds a collection, not a string; read it with a command of its type');
   }
 
-  /** The values of several keys at one revision; undefined for a key that does not exist. */
+  /** The values of several keys at one revision; undefined for a key that does not exist or holds no string. */
   getMany(keys: readonly Bytes[]): (Buffer | undefined)[] {
     if (!Array.isArray(keys)) throw new TypeError(`getMany takes a list of keys, not ${String(keys)}`);
     let end = this.#keys;
@@ -147,7 +156,7 @@ export class Reader {
   /**
    * A page of the keys from `from` on up to `to`, which is not part of the range, with their values; '' as `to` means
    * up to the last key. It has at most `limit` entries, 1,000 by default, and may have fewer. For the next page, pass
-   * `next` as `from`.
+   * `next` as `from`. Keys that hold collections are left out.
    */
   range(from: Bytes, to: Bytes, options: { readonly limit?: number } = {}): ReaderPage {
     if (typeof options !== 'object')

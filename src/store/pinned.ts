@@ -6,6 +6,7 @@
  * arbitrary data after that. So what a thread has computed counts only if `release` then says that the pin was held.
  */
 import { attachKernel, type KernelExports, type SharedKernel } from '../kernel/kernel.js';
+import type { ValueType } from './collections.js';
 
 /** Plain data and shared memory, to send to the thread. */
 export interface PinnedState {
@@ -24,6 +25,7 @@ export interface Pin {
 }
 
 export interface PinnedRecord {
+  readonly type: ValueType;
   readonly value: string;
   readonly revision: number;
   /** Log time, ms; 0: none. */
@@ -32,6 +34,8 @@ export interface PinnedRecord {
 
 /** No key has more bytes. */
 const maxKeyBytes = 65_536;
+/** In the length of a key: it is that of a page (assembly/table/record.ts). */
+const pageFlag = 1 << 28;
 const noValue = 0xffff_ffff;
 /** The result of a read that has succeeded (assembly/reader/read.ts). */
 const succeeded = 0;
@@ -64,13 +68,25 @@ export class PinnedReader {
   }
 
   read(key: string): PinnedRecord | undefined {
-    if (key.length > maxKeyBytes) return undefined;
+    const value = key.length > maxKeyBytes ? undefined : this.#value(key, 0);
+    if (value === undefined) return undefined;
     const bytes = this.#bytes;
-    const { keys, results, found } = this.#at;
+    const { found } = this.#at;
+    const type = bytes.readDoubleLE(found + 16) as ValueType;
+    return { type, value, revision: bytes.readDoubleLE(found), deadline: bytes.readDoubleLE(found + 8) };
+  }
+
+  /** The value of a page (collections.ts). */
+  page(key: string): string | undefined {
+    return this.#value(key, pageFlag);
+  }
+
+  #value(key: string, flags: number): string | undefined {
+    const { keys, results } = this.#at;
     this.#put(key, keys);
+    this.#bytes.writeUInt32LE(key.length | flags, keys);
     this.#run(this.#exports.read!, 1);
-    if (bytes.readUInt32LE(results) === noValue) return undefined;
-    return { value: this.#text(results), revision: bytes.readDoubleLE(found), deadline: bytes.readDoubleLE(found + 8) };
+    return this.#bytes.readUInt32LE(results) === noValue ? undefined : this.#text(results);
   }
 
   /** The first `limit` keys from `from` on and before `to`, in order; '' as `to`: no end. */

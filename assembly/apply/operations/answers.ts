@@ -21,7 +21,7 @@
  */
 import {
   ERROR_CONFLICT, ERROR_FENCED, ERROR_NOT_INTEGER, ERROR_OUT_OF_MEMORY, ERROR_OVERFLOW, ERROR_REPLY_LOST,
-  ERROR_VALUE_GROWN, ERROR_VALUES_CARRIED,
+  ERROR_VALUE_GROWN, ERROR_VALUES_CARRIED, ERROR_WRONG_TYPE,
 } from '../errors';
 import {
   putDone, putError, putErrorWord, putInteger, putLine, putNil, putNote, putWritten, SHOWN, UNMET,
@@ -74,6 +74,7 @@ export const ANSWER_WRITTEN: u32 = 11;
 export const ANSWER_FAILED: u32 = 12;
 const ANSWER_LINE: u32 = 13;
 const ANSWER_LOST: u32 = 14;
+const ANSWER_WRONG_TYPE: u32 = 15;
 const LONGEST_LINE: u32 = 1024;
 /** A line up to this length takes no more space than a conflict. Any other is long. */
 const SHORT_LINE: u32 = 63;
@@ -86,6 +87,7 @@ export function errorAnswer(error: u32, length: u32): u32 {
   if (error == ERROR_FENCED) return ANSWER_FENCED;
   if (error == ERROR_VALUE_GROWN) return ANSWER_VALUE_GROWN;
   if (error == ERROR_VALUES_CARRIED) return ANSWER_VALUES_CARRIED;
+  if (error == ERROR_WRONG_TYPE) return ANSWER_WRONG_TYPE;
   check(error == ERROR_CONFLICT, FAIL_SESSION);
   return length > SHOWN ? ANSWER_CONFLICT_LONG : ANSWER_CONFLICT;
 }
@@ -111,6 +113,7 @@ function errorOf(code: u32): u32 {
   if (code == ANSWER_OVERFLOW) return ERROR_OVERFLOW;
   if (code == ANSWER_OUT_OF_MEMORY) return ERROR_OUT_OF_MEMORY;
   if (code == ANSWER_VALUE_GROWN) return ERROR_VALUE_GROWN;
+  if (code == ANSWER_WRONG_TYPE) return ERROR_WRONG_TYPE;
   if (code == ANSWER_LOST) return ERROR_REPLY_LOST;
   return code == ANSWER_VALUES_CARRIED ? ERROR_VALUES_CARRIED : ERROR_FENCED;
 }
@@ -288,7 +291,7 @@ export function goodSession(key: u32, value: u32, bytes: u32): bool {
     if (end - answer < A_DATA) return false;
     const above = <u32>load<u8>(answer, A_ABOVE);
     const code = <u32>load<u8>(answer, A_CODE);
-    if (above < minimum || code > ANSWER_LOST) return false;
+    if (above < minimum || code > ANSWER_WRONG_TYPE) return false;
     if (code == ANSWER_LINE) {
       if (end - answer < A_DATA + 2) return false;
       const length = <u32>load<u16>(answer, A_DATA);

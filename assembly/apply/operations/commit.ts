@@ -11,11 +11,13 @@
 import {
   commandState, countChecks, endCommand, endConflict, endDone, endError, endFailed, endNil, endWritten,
 } from './command';
-import { ERROR_OUT_OF_MEMORY } from '../errors';
-import { firstFailed, GOES_ON, keysDeleted, LIST_DONE, listBegin, listPlace, listSome, putSteps } from './list';
+import { ERROR_OUT_OF_MEMORY, ERROR_WRONG_TYPE } from '../errors';
+import {
+  firstFailed, GOES_ON, keysDeleted, lastError, LIST_DONE, listBegin, listPlace, listSome, putSteps,
+} from './list';
 import { compareRange, isRange, RANGE_FAILS, RANGE_HOLDS } from './range';
 import { fits, liveIn, recordIn, sizeOf, writeOperation } from './records';
-import { stepHolds } from './step';
+import { isWrongType, stepHolds } from './step';
 import { CODE_SET, HEAD, OP_ATOMIC, OP_GUARD, OP_LIST, operationBytes } from '../validate';
 import { allocWindow, fillWindow, touchWindow, WINDOW, windowEntry, windowSlot } from './window';
 import { COMMIT_STATE } from '../../layout';
@@ -55,11 +57,7 @@ const CHECK_REVISION: u32 = 4;
  * operation is another one.
  */
 export function commitSome(at: u32, budget: i32): i32 {
-  if (state.pass == NONE && !commitBegin(at)) {
-    endCommit(at);
-    endNil();
-    return budget - 1;
-  }
+  if (state.pass == NONE && !commitBegin(at)) return budget - 1;
   let left = budget;
   while (left > 0) {
     const before = state.place;
@@ -112,7 +110,7 @@ export function commitSome(at: u32, budget: i32): i32 {
   return left;
 }
 
-/** False if the COMMIT has a guard that does not hold. */
+/** False if the COMMIT has a guard that does not hold. Then it is ended. */
 function commitBegin(at: u32): bool {
   state.checks = asOperation(at).keyLength;
   state.end = at + HEAD + asOperation(at).valueLength;
@@ -122,14 +120,21 @@ function commitBegin(at: u32): bool {
   startPass(CHECKS_PASS, isGuarded ? body + operationBytes(body) : body);
   if (!isGuarded) return true;
   const keyLen = asOperation(body).keyLength;
-  return stepHolds(body, liveIn(locate(hashKey(body + HEAD, keyLen), body + HEAD, keyLen)));
+  const record = liveIn(locate(hashKey(body + HEAD, keyLen), body + HEAD, keyLen));
+  const isWrong = isWrongType(body, record);
+  if (!isWrong && stepHolds(body, record)) return true;
+  endCommit(at);
+  if (isWrong) endError(ERROR_WRONG_TYPE);
+  else endNil();
+  return false;
 }
 
 /** Ends a COMMIT whose steps are carried out. */
 function endSteps(at: u32): void {
   if (<u32>asOperation(at).flags == OP_LIST) {
     if (endCommand()) putSteps(commandState.stream, commandState.slot);
-  } else if (firstFailed() >= 0) endFailed(<u32>firstFailed());
+  } else if (lastError() != 0) endError(lastError());
+  else if (firstFailed() >= 0) endFailed(<u32>firstFailed());
   else endWritten(newest.revision, keysDeleted());
 }
 

@@ -19,14 +19,14 @@
  * The outcomes take the place of the operations that they come from, which are no longer needed: no operation is
  * shorter than an outcome.
  */
-import { ERROR_OUT_OF_MEMORY, ERROR_VALUES_CARRIED } from '../errors';
+import { ERROR_OUT_OF_MEMORY, ERROR_VALUES_CARRIED, ERROR_WRONG_TYPE } from '../errors';
 import {
   BYTES, DONE, ERROR, INTEGER, LIST, NIL, putBytes, putDone, putElements, putError, putInteger, putNil,
 } from '../outcomes';
 import { finishRecord, fits, recordIn, sizeOf } from './records';
 import {
-  acceptCarried, carryOutcome, decideStep, FAILED, lengthAfter, newStepRecord, OUTCOME_BYTES, setOutcome, stepCommand,
-  stepHolds, stepOutcome, StepState, stepState, UNCHANGED, WRITTEN,
+  acceptCarried, carryOutcome, decideStep, FAILED, isWrongType, lengthAfter, newKind, newStepRecord, OUTCOME_BYTES,
+  setOutcome, stepCommand, stepHolds, stepOutcome, StepState, stepState, UNCHANGED, WRITTEN,
 } from './step';
 import { asOperation, DELETE, hasMore, STEP_DATA, valueEffect, WIPE } from './step-format';
 import { listIndexBytes, operationBytes } from '../validate';
@@ -35,7 +35,9 @@ import { alloc, free } from '../../memory/alloc';
 import { addressOf, check, copy, equal, FAIL_MEMORY, FAIL_REVISION, none } from '../../memory/memory';
 import { owedPages, pageBudget } from '../../memory/pages';
 import { hashKey } from '../../table/hash';
-import { asRecord, expired, FLAG_DELETED, freeRecord, logicalSize, newRecord, RecordHeader } from '../../table/record';
+import {
+  asRecord, expired, FLAG_DELETED, flagsOf, freeRecord, kindOf, logicalSize, newRecord, RecordHeader,
+} from '../../table/record';
 import { growSome, locate } from '../../table/table';
 import { dropRecord, newest, nextRevision, putRecord, removeRecord, wipe } from '../../table/version';
 import { wipes } from '../../table/wipe';
@@ -133,6 +135,11 @@ export function firstFailed(): i32 {
   return state.anyFailed != 0 ? <i32>state.held : -1;
 }
 
+/** The error with which the last step has failed, or 0. */
+export function lastError(): u32 {
+  return stepState.outcome >> 8;
+}
+
 /** The number of keys that parts with the effect DELETE have deleted. */
 export function keysDeleted(): u32 {
   return state.deleted;
@@ -147,6 +154,7 @@ export function keysDeleted(): u32 {
 function judge(at: u32): u32 {
   const keyLen = asOperation(at).keyLength;
   const record = live(currentRecord(hashKey(at + STEP_DATA, keyLen), at + STEP_DATA, keyLen));
+  if (isWrongType(at, record)) return failStep(at, ERROR_WRONG_TYPE);
   if (!stepHolds(at, record)) {
     state.failed = 1;
     state.anyFailed = 1;
@@ -182,16 +190,13 @@ function carryOut(at: u32): u32 {
   const change = decideStep(at, record);
   if ((change & FAILED) != 0) {
     const error = change & ~FAILED;
-    if (error == ERROR_VALUES_CARRIED) return refuse(error);
-    setOutcome(ERROR | (error << 8), 0);
-    endStep(lastPart(at));
-    return GOES_ON;
+    return error == ERROR_VALUES_CARRIED ? refuse(error) : failStep(at, error);
   }
   if (change != UNCHANGED) {
     const block = change == WRITTEN ? newStepRecord(at, record) : newDeletion(at, keyLen);
     const growth = (change == WRITTEN ? <i64>logicalSize(keyLen + stepState.length) : 0) - <i64>sizeOf(old);
     state.growth += growth;
-    addRecord(hash, block, keyLen, change);
+    addRecord(hash, block, keyLen | (change == WRITTEN ? flagsOf(newKind(at, record)) : FLAG_DELETED));
     state.changed++;
     if (valueEffect(at) == DELETE) state.deleted++;
   }
@@ -213,11 +218,13 @@ function wipeAll(): void {
   state.wiped = state.last;
 }
 
-/** The last part of the step that has a part at `at`. */
-function lastPart(at: u32): u32 {
+/** Ends the step that has a part at `at` with an error. None of its parts has had an effect. */
+function failStep(at: u32, error: u32): u32 {
   let part = at;
   while (hasMore(part)) part += operationBytes(part);
-  return part;
+  setOutcome(ERROR | (error << 8), 0);
+  endStep(part);
+  return GOES_ON;
 }
 
 /** Notes the outcome of a step, whose last part is at `at`, and begins with the next step. */
@@ -280,11 +287,11 @@ function newDeletion(at: u32, keyLen: u32): RecordHeader {
 }
 
 /** Adds a record, of which only key and value are there, to the list and the index. */
-function addRecord(hash: u64, record: RecordHeader, keyLen: u32, change: u32): void {
-  const written = change == WRITTEN;
+function addRecord(hash: u64, record: RecordHeader, keyWord: u32): void {
+  const written = (keyWord & FLAG_DELETED) == 0;
   record.revision = state.revision;
   record.prev = none<RecordHeader>();
-  record.keyWord = written ? keyLen : keyLen | FLAG_DELETED;
+  record.keyWord = keyWord;
   record.valueLength = written ? stepState.length : 0;
   record.stateHash = hash;
   record.deadline = written ? stepState.deadline : 0;
@@ -316,7 +323,7 @@ function writeFirst(): void {
     if (recordIn(slot)) removeRecord(hash, slot, revision);
     return freeRecord(record);
   }
-  finishRecord(record, record.key, keyLen, record.valueLength, 0, revision, record.deadline);
+  finishRecord(record, record.key, keyLen, record.valueLength, kindOf(record.keyWord), revision, record.deadline);
   putRecord(hash, slot, record);
 }
 

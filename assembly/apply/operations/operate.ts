@@ -5,14 +5,17 @@ import {
   beginCommand, commandState, endBytes, endDone, endError, endInteger, endNil, endValue, isRun, place, startCommands,
 } from './command';
 import { commitSome } from './commit';
-import { ERROR_NOT_INTEGER, ERROR_OUT_OF_MEMORY, ERROR_OVERFLOW, ERROR_VALUES_CARRIED } from '../errors';
+import {
+  ERROR_NOT_INTEGER, ERROR_OUT_OF_MEMORY, ERROR_OVERFLOW, ERROR_VALUES_CARRIED, ERROR_WRONG_TYPE,
+} from '../errors';
 import { formatInteger, isInteger, parseInteger } from './integer';
 import { BYTES, DONE, INTEGER } from '../outcomes';
+import { isCollection } from '../reads';
 import { deadlineIn, finishRecord, fits, liveIn, putValue, recordIn, sizeOf, writeOperation } from './records';
 import { sessionOperation } from './sessions';
 import {
-  acceptCarried, carryOutcome, decideStep, DELETED, FAILED, lengthAfter, newStepRecord, stepCommand, stepHolds,
-  stepOutcome, stepState, UNCHANGED, WRITTEN,
+  acceptCarried, carryOutcome, decideStep, DELETED, FAILED, isWrongType, lengthAfter, newKind, newStepRecord,
+  stepCommand, stepHolds, stepOutcome, stepState, UNCHANGED, WRITTEN,
 } from './step';
 import { asOperation, valueEffect, WIPE } from './step-format';
 import {
@@ -25,7 +28,7 @@ import {
 import { OPERATE_STATE, SCRATCH_BASE } from '../../layout';
 import { check, equal, FAIL_MEMORY } from '../../memory/memory';
 import { expiryWork } from '../../table/expiry';
-import { asRecord, freeBlank, logicalSize, RecordHeader } from '../../table/record';
+import { asRecord, freeBlank, kindOf, logicalSize, RecordHeader } from '../../table/record';
 import { growSome } from '../../table/table';
 import { touchKeys, touchValues } from '../../table/touch';
 import { newest, nextRevision, putRecord, removeRecord, wipe } from '../../table/version';
@@ -142,6 +145,7 @@ function operation(at: u32, hash: u64, slot: u32, block: RecordHeader): void {
 @inline
 function getKey(record: RecordHeader): void {
   if (!record) endNil();
+  else if (record.type != 0) endError(ERROR_WRONG_TYPE);
   else endValue(record.value, record.valueLength);
 }
 
@@ -190,8 +194,8 @@ function writeValue(at: u32, hash: u64, slot: u32, value: u32, valueLen: u32): b
 function persist(hash: u64, slot: u32): void {
   if (deadlineIn(slot) == 0) return endInteger(0);
   const record = liveIn(slot);
-  const key = record.key;
-  putValue(hash, slot, key, record.keyLength, record.value, record.valueLength, 0, nextRevision(), 0);
+  const kind = kindOf(record.keyWord);
+  putValue(hash, slot, record.key, record.keyLength, record.value, record.valueLength, kind, nextRevision(), 0);
   endInteger(1);
 }
 
@@ -202,6 +206,7 @@ function step(at: u32, hash: u64, slot: u32): void {
     return endDone();
   }
   const record = liveIn(slot);
+  if (isWrongType(at, record)) return endError(ERROR_WRONG_TYPE);
   const holds = stepHolds(at, record);
   stepCommand();
   if (!carryOutcome(at, record)) return endError(ERROR_VALUES_CARRIED);
@@ -215,7 +220,7 @@ function step(at: u32, hash: u64, slot: u32): void {
     const keyLen = asOperation(at).keyLength;
     if (!fits(sizeOf(recordIn(slot)), logicalSize(keyLen + stepState.length))) return endError(ERROR_OUT_OF_MEMORY);
     const block = newStepRecord(at, record);
-    finishRecord(block, block.key, keyLen, stepState.length, 0, nextRevision(), stepState.deadline);
+    finishRecord(block, block.key, keyLen, stepState.length, newKind(at, record), nextRevision(), stepState.deadline);
     putRecord(hash, slot, block);
   } else if (change == DELETED) removeRecord(hash, slot, nextRevision());
   acceptCarried();
@@ -232,6 +237,7 @@ function endStep(kind: u32, payload: i64): void {
 
 function compareAndSet(at: u32, hash: u64, slot: u32): void {
   const record = liveIn(slot);
+  if (isCollection(record)) return endError(ERROR_WRONG_TYPE);
   const value = at + HEAD + asOperation(at).keyLength;
   const expected = load<u32>(value);
   if (!record || record.valueLength != expected || !equal(record.value, value + 4, expected)) return endNil();
@@ -243,6 +249,7 @@ function compareAndSet(at: u32, hash: u64, slot: u32): void {
 
 function increment(at: u32, hash: u64, slot: u32): void {
   const record = liveIn(slot);
+  if (isCollection(record)) return endError(ERROR_WRONG_TYPE);
   if (record && !isInteger(record.value, record.valueLength)) return endError(ERROR_NOT_INTEGER);
   const old = !record ? 0 : parseInteger(record.value, record.valueLength);
   const by = load<i64>(at + HEAD + asOperation(at).keyLength);

@@ -5,10 +5,10 @@
  *     state, at RECORDS_STATE
  *      0  u64  logical bytes reserved for the answer that a session remembers (sessions.ts)
  */
-import { deadlineOf, HEAD, mayExpire, OP_TTL } from '../validate';
+import { deadlineOf, HEAD, mayExpire, OP_KEEP_TYPE, OP_TTL } from '../validate';
 import { RECORDS_STATE } from '../../layout';
 import { check, copy, FAIL_MEMORY, none } from '../../memory/memory';
-import { expired, freeBlank, logicalSize, newRecord, RecordHeader } from '../../table/record';
+import { expired, freeBlank, kindOf, logicalSize, newRecord, RecordHeader } from '../../table/record';
 import { stateHash } from '../../table/statehash';
 import { slotRecord } from '../../table/table';
 import { newest, putRecord } from '../../table/version';
@@ -112,6 +112,7 @@ export function writeOperation(at: u32, hash: u64, slot: u32, blank: RecordHeade
   const keyLen = asOperation(at).keyLength;
   const valueLen = asOperation(at).valueLength;
   const deadline = mayExpire(at) ? newDeadline(at, slot) : 0;
+  const kind = (<u32>asOperation(at).flags & OP_KEEP_TYPE) == 0 ? 0 : kindIn(slot);
   let block = blank;
   if (mayExpire(at) && deadline == 0) {
     // The SET keeps a deadline, but the key has none. So the record needs no node.
@@ -119,8 +120,13 @@ export function writeOperation(at: u32, hash: u64, slot: u32, blank: RecordHeade
     block = newBlock(keyLen + valueLen, false);
   }
   inline.always(copy(block.key, at + HEAD, keyLen + valueLen));
-  inline.always(finishRecord(block, at + HEAD, keyLen, valueLen, 0, revision, deadline));
+  inline.always(finishRecord(block, at + HEAD, keyLen, valueLen, kind, revision, deadline));
   inline.always(putRecord(hash, slot, block));
+}
+
+function kindIn(slot: u32): u32 {
+  const record = liveIn(slot);
+  return !record ? 0 : kindOf(record.keyWord);
 }
 
 /** The deadline that a SET gives its key; 0: none. */

@@ -8,7 +8,7 @@
 import { formatInteger, isInteger, parseInteger } from './integer';
 import { STEP_STATE } from '../../layout';
 import { addressOf, check, copy, equal, FAIL_MEMORY } from '../../memory/memory';
-import { newRecord, RecordHeader } from '../../table/record';
+import { kindOf, newRecord, RecordHeader } from '../../table/record';
 import {
   ADD, asOperation, AT_END, CLEAR, dataOf, deadlineCondition, deadlineEffect, DELETE, FIRST_LIFETIME, GIVE_COUNT,
   GIVE_DATE, GIVE_LENGTH, GIVE_STATUS, GIVE_TIME_LEFT, GIVE_VALUE, IF_ABSENT, IF_DIFFERENT, IF_EARLIER, IF_EQUAL,
@@ -18,7 +18,7 @@ import {
 } from './step-format';
 import { ERROR_NOT_INTEGER, ERROR_OVERFLOW, ERROR_VALUE_GROWN, ERROR_VALUES_CARRIED } from '../errors';
 import { BYTES, DONE, INTEGER, NIL } from '../outcomes';
-import { dateOf, timeLeft } from '../reads';
+import { dateOf, isCollection, timeLeft } from '../reads';
 import { LAST_DEADLINE, MAX_CARRIED } from '../validate';
 import { newest } from '../../table/version';
 
@@ -69,6 +69,17 @@ export function acceptCarried(): void {
 }
 
 // ---- conditions
+
+/**
+ * Whether the STEP at `at` would read a collection as a string. `record` is the live record of its key, or 0. The other
+ * functions here need a step for which this is false.
+ */
+export function isWrongType(at: u32, record: RecordHeader): bool {
+  if (!isCollection(record)) return false;
+  if (outcomeOf(at) == GIVE_VALUE || outcomeOf(at) == GIVE_LENGTH) return true;
+  if (valueCondition(at) == IF_EQUAL || valueCondition(at) == IF_DIFFERENT) return true;
+  return valueEffect(at) == ADD || valueEffect(at) == SPLICE;
+}
 
 /** Whether the conditions of the STEP at `at` hold. `record` is the live record of its key, or 0. */
 export function stepHolds(at: u32, record: RecordHeader): bool {
@@ -206,6 +217,11 @@ export function newStepRecord(at: u32, record: RecordHeader): RecordHeader {
   else if (effect == STAMP) stamp(at, to);
   else splice(at, record, to);
   return block;
+}
+
+/** The kind (table/record.ts) of the record that `newStepRecord` builds: a value that is kept keeps its type. */
+export function newKind(at: u32, record: RecordHeader): u32 {
+  return keepsValue(at) ? kindOf(record.keyWord) : 0;
 }
 
 /** Writes the new value of a stamp at `to`. A command builds its records before it takes its revision. */

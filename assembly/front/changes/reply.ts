@@ -6,10 +6,14 @@ import { Connection, connSlot, IS_RESP, IS_RESP3 } from '../conn';
 import { putJsonString } from '../line/json';
 import { putByte, putInteger, replyBegin, replyDrop, replyEnd, replyOver, reserve, wrote } from '../output';
 import { COLON, putBulk, putHead, putNull, STAR } from '../resp/reply';
+import { MSG_TYPE_STRING } from '../resp/messages';
+import { respText, respTextLength } from '../resp/texts';
 import { isFor, scan } from './scan';
 import { Watcher } from './watcher';
 import { F_SCRATCH, OWN } from '../../layout';
-import { Change, CHANGE_DELETE, CHANGE_EXPIRE, CHANGE_SET, CHANGE_TOUCH, nextChange } from '../../table/ring';
+import {
+  Change, CHANGE_COLLECTION, CHANGE_DELETE, CHANGE_EXPIRE, CHANGE_SET, CHANGE_TOUCH, nextChange,
+} from '../../table/ring';
 
 const COMMA: u32 = ascii(',');
 const PERCENT: u32 = ascii('%');
@@ -35,7 +39,13 @@ export function putChanges(c: Connection, w: Watcher): bool {
   return fits;
 }
 
+/** The reply of TYPE for the collection that has changed, whose text is a mark and the name; 0: it is no collection. */
+function typeMessage(change: Change): u32 {
+  return change.type > CHANGE_COLLECTION ? MSG_TYPE_STRING + change.type - CHANGE_COLLECTION : 0;
+}
+
 function nameOf(type: u32): u64 {
+  if (type > CHANGE_COLLECTION) return ascii('modify');
   if (type == CHANGE_SET) return ascii('set');
   if (type == CHANGE_DELETE) return ascii('delete');
   if (type == CHANGE_EXPIRE) return ascii('expire');
@@ -77,7 +87,9 @@ function putLineChange(change: Change, i: u32): void {
   put(ascii('",'));
   putJsonString(change.key, change.keyLength);
   putByte(COMMA);
+  const message = typeMessage(change);
   if (change.type == CHANGE_SET) putJsonString(change.key + change.keyLength, change.valueLength);
+  else if (message != 0) putJsonString(respText(message) + 1, respTextLength(message) - 1);
   else put(ascii('null'));
   putByte(COMMA);
   putInteger(change.revision);
@@ -117,7 +129,9 @@ function putRespChange(change: Change, isThree: bool): void {
   putHead(STAR, 4);
   putRespName(nameOf(change.type));
   putBulk(change.key, change.keyLength);
+  const message = typeMessage(change);
   if (change.type == CHANGE_SET) putBulk(change.key + change.keyLength, change.valueLength);
+  else if (message != 0) putBulk(respText(message) + 1, respTextLength(message) - 1);
   else putNull(isThree);
   putHead(COLON, change.revision);
 }

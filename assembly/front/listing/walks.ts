@@ -13,7 +13,7 @@ import { heldTime, holdRevision, releaseRevision } from '../txn/holding';
 import { MSG_OLD_VERSION, MSG_RANGES_TOO_LARGE } from '../messages';
 import { replyBytes, replyOver } from '../output';
 import { nextWrite } from '../txn/own';
-import { entryKey, IS_DEL, noteRange, rangeSeed, seenLength, seenTimeLeft, seenValue } from '../txn/txn';
+import { entryKey, IS_DEL, IS_HEAD, noteRange, rangeSeed, seenLength, seenTimeLeft, seenValue } from '../txn/txn';
 import { versionInForce } from '../../apply/apply';
 import { ERROR_REQUESTS_FULL } from '../../apply/errors';
 import { putBytesAt, putElements, putInteger, VALUES } from '../../apply/outcomes';
@@ -214,8 +214,10 @@ function takeSome(request: Listing, walk: Walk, n: u32, last: RecordHeader, firs
     }
     if (order == LATER) {
       const ttl = timeLeft(true, record.deadline, walk.time, true);
-      putFound(request, walk, key, length, record.value, record.valueLength, record.revision, ttl);
-    } else if ((own.flags & IS_DEL) == 0) {
+      if (isListed(request, record.type != 0)) {
+        putFound(request, walk, key, length, record.value, record.valueLength, record.revision, ttl);
+      }
+    } else if ((own.flags & IS_DEL) == 0 && isListed(request, (own.flags & IS_HEAD) != 0)) {
       putFound(request, walk, key, length, seenValue(txn, own), seenLength(own), 0, seenTimeLeft(txn, own, true));
     }
     if (isFull(request, walk)) return stopAt(walk, key, length, STOPPED);
@@ -223,6 +225,11 @@ function takeSome(request: Listing, walk: Walk, n: u32, last: RecordHeader, firs
     if (++passed == maxKeys) return stopAt(walk, key, length, GOES_ON);
     own = changetype<Entry>(nextWrite(txn, key, length, down ? BEFORE : AFTER));
   }
+}
+
+/** A listing with values leaves out collections. Its digest still covers them. */
+function isListed(request: Listing, isCollection: bool): bool {
+  return !isCollection || (request.what & WITH_VALUES) == 0;
 }
 
 /** Whether an own write comes before a record in the direction of the walk, or has the same key. */

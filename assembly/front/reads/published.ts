@@ -7,24 +7,25 @@ import { conn, Connection, IS_WRITING } from '../conn';
 import { front } from '../front';
 import { replyBytes, replyOver } from '../output';
 import { txnBegin } from '../txn/txn';
-import { ERROR_READ_LOST, ERROR_REPLY_TOO_LONG, ERROR_REQUESTS_FULL } from '../../apply/errors';
+import { ERROR_READ_LOST, ERROR_REPLY_TOO_LONG, ERROR_REQUESTS_FULL, ERROR_WRONG_TYPE } from '../../apply/errors';
 import {
   putBytesAt, putDone, putElements, putError, putInteger, putNil, putNote, REVISION, VALUES,
 } from '../../apply/outcomes';
-import { lookUp, putRevisionAndTtl, readInteger, wallKnown } from '../../apply/reads';
+import { isCollection, lookUp, putRevisionAndTtl, readInteger, wallKnown } from '../../apply/reads';
 import {
   ANSWERED, BEGIN, CHANGES, ENTRY, EXPIRES, GET, KEYS, MGET, requestKind, requestSlot, WATCH,
 } from '../../apply/requests';
-import { pad4 } from '../../memory/memory';
+import { none, pad4 } from '../../memory/memory';
 import { RecordHeader } from '../../table/record';
 import { published, publishedTime } from '../../table/version';
 import { ownOutcome } from '../local-reply';
 import { answerLong, isLong } from '../redis/long-values';
 import { failWatch, noteWatched } from '../redis/watch';
 
-/** Writes the value of a record as an outcome, or nil for 0. */
+/** Writes the value of a record as an outcome, nil for 0, or the error for a collection. */
 function putValueOutcome(o: usize, record: RecordHeader): void {
   if (!record) putNil(o, 0);
+  else if (record.type != 0) putError(o, 0, ERROR_WRONG_TYPE);
   else putBytesAt(o, 0, record.value, record.valueLength);
 }
 
@@ -75,7 +76,16 @@ function answerMany(slot: u32, request: usize, maxBytes: u32, asEntries: bool): 
   if (asEntries) beginPage(c, true, published());
   else beginList(c);
   for (let key = request + 8; key < end && !replyOver(); key += 4 + pad4(load<u32>(key))) {
-    const record = lookUp(key + 4, load<u32>(key), false);
+    let record = lookUp(key + 4, load<u32>(key), false);
+    if (isCollection(record)) {
+      // To ENTRY, nil would mean that the key is absent, and that a write with IFREV 0 can succeed.
+      if (asEntries) {
+        dropList();
+        refuseRead(request, ERROR_WRONG_TYPE, true);
+        return true;
+      }
+      record = none<RecordHeader>();
+    }
     if (replyBytes() + (!record ? 0 : record.valueLength) > maxBytes) {
       dropList();
       return false;
@@ -113,8 +123,9 @@ export function refuseRead(request: usize, error: u32, done: bool): void {
 /** GET key STALE: replies at once with the published value and the published revision. */
 export function answerStale(c: Connection, key: usize, length: u32): u32 {
   const reply = ownOutcome();
-  putNote(reply, 0, REVISION, published());
-  putValueOutcome(reply, lookUp(key, length, false));
+  const record = lookUp(key, length, false);
+  if (!isCollection(record)) putNote(reply, 0, REVISION, published());
+  putValueOutcome(reply, record);
   front.reads++;
   return replyNow(c);
 }

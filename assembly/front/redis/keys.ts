@@ -14,11 +14,11 @@ import {
 } from '../resp/messages';
 import { word, wordCount } from '../input/words';
 import { shortWord } from './names';
-import { addCurrent, PRESENT, SECONDS, shapeAs, TYPE } from './shapes';
+import { addCurrent, PRESENT, SECONDS, shapeAs, TYPE_NAME } from './shapes';
 import { EMPTY_KEY, queuePart, queueStep, sendStep, step, stepIfDeadline, stepTime } from './step';
 import { versionInForce } from '../../apply/apply';
 import { ERROR_NOT_INTEGER } from '../../apply/errors';
-import { EXISTS, EXPIRES, PTTL } from '../../apply/requests';
+import { EXISTS, EXPIRES, PTTL, TYPE } from '../../apply/requests';
 import {
   CLEAR,
   DELETE,
@@ -92,9 +92,10 @@ export function flushCommand(c: Connection): u32 {
 
 // ---- one key
 
+/** No step gives a type, so the host answers TYPE between MULTI and EXEC. */
 export function typeCommand(c: Connection): u32 {
-  shapeAs(TYPE);
-  return isQueueing() ? queueRead(c, GIVE_TIME_LEFT) : keysRead(c, CMD_EXISTS, EXISTS);
+  shapeAs(TYPE_NAME);
+  return keyRead(c, TYPE);
 }
 
 /** Queues a read of the key's deadline, for the shape of the current command. */

@@ -10,7 +10,7 @@ import { Connection, connReplied, connSlot, IS_RESP, IS_RESP3 } from '../conn';
 import { front } from '../front';
 import { replyBegin, replyEnd, reserve } from '../output';
 import { HEAD, putBulk, putHead, putNull, STAR } from '../resp/reply';
-import { lookUp } from '../../apply/reads';
+import { lookUpString } from '../../apply/reads';
 import { pad4 } from '../../memory/memory';
 import { owedPages, reserve as reservePages, SPARE_PAGES } from '../../memory/pages';
 
@@ -31,7 +31,7 @@ export function answerLong(c: Connection, first: usize, end: usize): bool {
   let bytes: u64 = HEAD;
   let elements: u32 = 0;
   for (let key = first; key < end; key += 4 + pad4(load<u32>(key))) {
-    const record = lookUp(key + 4, load<u32>(key), false);
+    const record = lookUpString(key + 4, load<u32>(key), false);
     bytes += FRAME + (!record ? 0 : record.valueLength);
     elements++;
     if (bytes > TIMES * front.maxReply) return false;
@@ -43,7 +43,7 @@ export function answerLong(c: Connection, first: usize, end: usize): bool {
   putHead(STAR, elements);
   replyEnd();
   for (let key = first; key < end; key += 4 + pad4(load<u32>(key))) {
-    const record = lookUp(key + 4, load<u32>(key), false);
+    const record = lookUpString(key + 4, load<u32>(key), false);
     replyBegin(connSlot(c));
     if (!record) putNull((c.flags & IS_RESP3) != 0);
     else putBulk(record.value, record.valueLength);

@@ -156,7 +156,7 @@ export function runRequest(c: Connection): u32 {
   if ((c.flags & IS_SUBSCRIBER) != 0 && code != DO_QUIT) return hostCommand(c, code == DO_RESET);
   if ((c.flags & IS_MULTI) == 0 || runsInMulti(code)) return inline.always(dispatch(c, code));
   if (code == DO_CHANGES) return markAborted(c, constant(c, MSG_CHANGES_IN_MULTI));
-  if (code == 0 || code == DO_DBSIZE) return queueHosted(c, command.hasSubcommands);
+  if (code == 0 || code == DO_DBSIZE || code == DO_TYPE) return queueHosted(c, command.hasSubcommands);
   const steps = listBytes(c.queuedHolder);
   const shapes = listBytes(c.queuedShapesHolder);
   beginQueueing();

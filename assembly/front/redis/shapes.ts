@@ -12,8 +12,10 @@ import { Connection, IS_RESP3, IS_SHAPED } from '../conn';
 import { FAIL_TEXTS } from '../front';
 import { heapFree } from '../heap';
 import { listReserve, listAdvance } from '../lists';
-import { MSG_BAD_CONDITION, MSG_EXEC_REPLY_TOO_LONG, MSG_TYPE_NONE, MSG_TYPE_STRING } from '../resp/messages';
-import { COLON, putBulk, putHead, putMessage, putNoList, respElement, respEnd, respReply, STAR } from '../resp/reply';
+import { MSG_BAD_CONDITION, MSG_EXEC_REPLY_TOO_LONG, MSG_TYPE_STRING } from '../resp/messages';
+import {
+  COLON, putBulk, putHead, putMessage, putNoList, putNull, respElement, respEnd, respReply, STAR,
+} from '../resp/reply';
 import { ERROR_CONFLICT, ERROR_REPLY_TOO_LONG } from '../../apply/errors';
 import {
   afterOutcome,
@@ -71,13 +73,13 @@ export const EXEC: u32 = 2;
 export const LENGTH: u32 = 3;
 /** A part of a value: data holds its first and last byte. */
 export const RANGE: u32 = 4;
-/** The type of a key, from a count or from a time to live. */
-export const TYPE: u32 = 5;
+/** The name of a type, from its number; `none` for -1. */
+export const TYPE_NAME: u32 = 5;
 /** A time to live in ms, shown in seconds. */
 export const SECONDS: u32 = 6;
 /** 1 for any count above 0. */
 export const ANY: u32 = 7;
-/** An array of the next elements. */
+/** MGET: an array of the next elements. Only a collection gives an error there, which is shown as nil. */
 export const ARRAY: u32 = 8;
 /** How many of the next elements, times to live, are those of present keys. */
 export const PRESENT: u32 = 9;
@@ -279,14 +281,18 @@ function putBadCondition(at: usize): void {
 
 /** Writes what a shape makes of a number. */
 function putNumber(kind: u32, n: i64): void {
-  if (kind == TYPE) putMessage(n == 0 || n == ABSENT ? MSG_TYPE_NONE : MSG_TYPE_STRING);
+  if (kind == TYPE_NAME) putMessage(MSG_TYPE_STRING + <u32>n);
   else if (kind == SECONDS) putHead(COLON, n < 0 ? n : (n + 500) / 1000);
   else putHead(COLON, n > 0 ? 1 : n);
 }
 
 function putArray(elements: u32, at: usize, isThree: bool): usize {
   putHead(STAR, elements);
-  for (let left = elements; left > 0; left--) at = respElement(at, isThree);
+  for (let left = elements; left > 0; left--) {
+    if (isError(at)) putNull(isThree);
+    else respElement(at, isThree);
+    at = afterOutcome(at);
+  }
   return at;
 }
 

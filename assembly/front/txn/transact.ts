@@ -14,7 +14,9 @@ import { equal, pad4 } from '../../memory/memory';
 import { CMD_DEL, CMD_ENTRY, CMD_EXISTS, MSG_TRANSACTION_TOO_LARGE } from '../messages';
 import { replyOver } from '../output';
 import { atomicInForce, constant, constantDone, deletionsOnly, refuseOldVersion, writeCause } from '../place';
-import { ERROR_DISK_FULL, ERROR_NOT_INTEGER, ERROR_OVERFLOW, ERROR_REQUESTS_FULL } from '../../apply/errors';
+import {
+  ERROR_DISK_FULL, ERROR_NOT_INTEGER, ERROR_OVERFLOW, ERROR_REQUESTS_FULL, ERROR_WRONG_TYPE,
+} from '../../apply/errors';
 import { formatInteger, isInteger, parseInteger } from '../../apply/operations/integer';
 import { putBytesAt, putDone, putElements, putError, putInteger, putNil, VALUES } from '../../apply/outcomes';
 import { GUARD_HEAD, HEAD, OP_GUARD, TTL_BYTES } from '../../apply/validate';
@@ -22,6 +24,7 @@ import {
   addBytes,
   HAS_TTL,
   HAS_WRITE,
+  IS_HEAD,
   KEEPS,
   checkCost,
   commandBegin,
@@ -35,6 +38,7 @@ import {
   putCommitBody,
   lookUpKey,
   reserveValue,
+  seenCollection,
   seenDeadline,
   seenLength,
   seenLive,
@@ -74,9 +78,9 @@ function answerWrite(c: Connection, does: bool): u32 {
   return replyNow(c);
 }
 
-/** Writes the value that the transaction sees as an outcome. */
+/** Writes the value that the transaction sees as an outcome; nil for a collection. */
 function putValueOutcome(txn: Transaction, e: Entry): void {
-  if (seenLive(e)) putBytesAt(ownOutcome(), 0, seenValue(txn, e), seenLength(e));
+  if (seenLive(e) && !seenCollection(e)) putBytesAt(ownOutcome(), 0, seenValue(txn, e), seenLength(e));
   else putNil(ownOutcome(), 0);
 }
 
@@ -99,6 +103,7 @@ export function txnGet(c: Connection, key: Word): u32 {
   const i = keyEntry(txn, key);
   if (i < 0) return refuse(c, txn, kept, ERROR_REQUESTS_FULL);
   const e = entry(txn, i);
+  if (seenCollection(e)) return wrongType(c, i, kept);
   const added = checkCost(e);
   if (!staysWithinLimit(txn, added, 0)) return refuse(c, txn, kept, MSG_TRANSACTION_TOO_LARGE);
   noteCheck(txn, i);
@@ -145,6 +150,16 @@ function finish(
   return true;
 }
 
+/** Answers a command that needs a string and has found a collection. The transaction depends on that finding. */
+function wrongType(c: Connection, i: u32, kept: u32): u32 {
+  return finish(c, i, kept, true, false, 0, 0, 0, 0) ? answerError(c, ERROR_WRONG_TYPE) : CAUSE_NONE;
+}
+
+/** The flag of a write that keeps the value seen. */
+function keptType(e: Entry): u32 {
+  return seenCollection(e) ? IS_HEAD : 0;
+}
+
 /** Whether the transaction sees this value, a word. */
 function seesValue(txn: Transaction, e: Entry, value: Word): bool {
   const length = value.length;
@@ -158,6 +173,7 @@ export function txnSet(c: Connection, flags: u32, ttl: u64, key: Word, value: Wo
   const i = keyEntry(txn, key);
   if (i < 0) return refuse(c, txn, kept, ERROR_REQUESTS_FULL);
   const e = entry(txn, i);
+  if (old != null && seenCollection(e)) return wrongType(c, i, kept);
   const condition = flags & (FLAG_NX | FLAG_XX);
   const does = old != null ? seesValue(txn, e, old) : condition == 0 || seenLive(e) == (condition == FLAG_XX);
   const depends = condition != 0 || old != null;
@@ -172,6 +188,7 @@ export function txnCas(c: Connection, key: Word, expected: Word, value: Word): u
   const i = keyEntry(txn, key);
   if (i < 0) return refuse(c, txn, kept, ERROR_REQUESTS_FULL);
   const e = entry(txn, i);
+  if (seenCollection(e)) return wrongType(c, i, kept);
   const does = seesValue(txn, e, expected);
   if (!finish(c, i, kept, true, does, value.start, value.length, keptExpiry(e), keptTtl(e))) {
     return CAUSE_NONE;
@@ -186,6 +203,7 @@ export function txnDeleteIf(c: Connection, key: Word, old: Word | null): u32 {
   const i = keyEntry(txn, key);
   if (i < 0) return refuse(c, txn, kept, ERROR_REQUESTS_FULL);
   const e = entry(txn, i);
+  if (old != null && seenCollection(e)) return wrongType(c, i, kept);
   const does = old == null ? seenLive(e) : seesValue(txn, e, old);
   const added = checkCost(e) + (does ? 12 + pad4(e.keyBytes) : 0);
   const removed = does ? writeCost(e) : 0;
@@ -203,6 +221,7 @@ export function txnIncr(c: Connection, key: Word, by: i64, ttl: u64): u32 {
   const i = keyEntry(txn, key);
   if (i < 0) return refuse(c, txn, kept, ERROR_REQUESTS_FULL);
   const e = entry(txn, i);
+  if (seenCollection(e)) return wrongType(c, i, kept);
   let problem: u32 = 0;
   let sum: i64 = by;
   if (seenLive(e)) {
@@ -252,7 +271,7 @@ export function txnPersist(c: Connection, key: Word): u32 {
     }
   } else {
     const value = does ? seenValue(txn, e) : 0;
-    if (!finish(c, i, kept, true, does, value, does ? seenLength(e) : 0, 0, 0)) return CAUSE_NONE;
+    if (!finish(c, i, kept, true, does, value, does ? seenLength(e) : 0, keptType(e), 0)) return CAUSE_NONE;
   }
   return answerInteger(c, does ? 1 : 0);
 }
@@ -271,8 +290,9 @@ export function txnExpire(c: Connection, key: Word, ms: u64): u32 {
     addBytes(txn, TTL_BYTES, removed);
     e.flags = (e.flags & ~KEEPS) | HAS_TTL;
     e.ttl = ms;
-  } else if (!finish(c, i, kept, true, does, does ? seenValue(txn, e) : 0, does ? seenLength(e) : 0, HAS_TTL, ms)) {
-    return CAUSE_NONE;
+  } else {
+    const value = does ? seenValue(txn, e) : 0;
+    if (!finish(c, i, kept, true, does, value, does ? seenLength(e) : 0, HAS_TTL | keptType(e), ms)) return CAUSE_NONE;
   }
   return answerInteger(c, does ? 1 : 0);
 }
@@ -335,10 +355,16 @@ function delKeys(c: Connection, txn: Transaction, entries: u32, n: u32): void {
 
 function readKeys(c: Connection, txn: Transaction, code: u32, entries: u32, n: u32): void {
   let live = 0;
+  let hasCollection = false;
   for (let k: u32 = 0; k < n; k++) {
     const i = load<u32>(entries + k * 4);
     noteCheck(txn, i);
     if (seenLive(entry(txn, i))) live++;
+    if (seenCollection(entry(txn, i))) hasCollection = true;
+  }
+  if (code == CMD_ENTRY && hasCollection) {
+    answerError(c, ERROR_WRONG_TYPE);
+    return;
   }
   if (code == CMD_EXISTS) {
     answerInteger(c, live);

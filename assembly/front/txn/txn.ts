@@ -18,11 +18,13 @@ import { FLAG_KEEP, FLAG_TTL, OP_DEL, OP_RANGE, OP_SET, putOperation, putPadding
 import { FAIL_TRANSACTION, front } from '../front';
 import { MSG_TRANSACTION_TOO_LARGE } from '../messages';
 import { ERROR_REQUESTS_FULL } from '../../apply/errors';
-import { timeLeft } from '../../apply/reads';
+import { isCollection, timeLeft } from '../../apply/reads';
 import { hashKey } from '../../table/hash';
 import { ownChannel } from '../../memory/fronts';
 import { check, equal, pad4 } from '../../memory/memory';
-import { LAST_DEADLINE, RANGE_HEAD, RANGE_NUMBER, RANGE_REVISIONS, TTL_BYTES } from '../../apply/validate';
+import {
+  LAST_DEADLINE, OP_KEEP_TYPE, RANGE_HEAD, RANGE_NUMBER, RANGE_REVISIONS, TTL_BYTES,
+} from '../../apply/validate';
 import { findAt } from '../../table/version';
 import { Entry, Transaction } from './structures';
 
@@ -41,6 +43,11 @@ export const IS_DEL: u32 = 4;
 /** These bits equal the flags of a SET. */
 export const HAS_TTL: u32 = FLAG_TTL;
 export const KEEPS: u32 = FLAG_KEEP;
+/**
+ * The write is the head of a collection as it was read, with another deadline. Invariant: such an entry has a check.
+ * Each change of a collection rewrites its head, so COMMIT never writes a head whose pages have changed.
+ */
+export const IS_HEAD: u32 = OP_KEEP_TYPE;
 
 export function txnCount(): u32 {
   return ownChannel().transactions;
@@ -334,6 +341,11 @@ export function seenLive(e: Entry): bool {
   return (e.flags & HAS_WRITE) != 0 ? (e.flags & IS_DEL) == 0 : !!e.record;
 }
 
+/** Whether the key holds a collection for the transaction. Call `lookUpKey` first. */
+export function seenCollection(e: Entry): bool {
+  return (e.flags & HAS_WRITE) != 0 ? (e.flags & IS_HEAD) != 0 : isCollection(e.record);
+}
+
 /** The value that the transaction sees. The key must exist for it. */
 export function seenValue(txn: Transaction, e: Entry): usize {
   return (e.flags & HAS_WRITE) != 0 ? txn.arena + e.value : e.record.value;
@@ -416,7 +428,7 @@ export function noteCheck(txn: Transaction, i: u32): void {
 /**
  * Makes the write of the key a SET of a value of `bytes` bytes. The caller copies the value to the returned address,
  * and must have called `reserveValue` before. `expiry` is HAS_TTL with a time to live in `ttl`, KEEPS with a deadline
- * in `ttl`, or 0.
+ * in `ttl`, or 0; and may have IS_HEAD too.
  */
 export function noteSet(txn: Transaction, i: u32, bytes: u32, expiry: u32, ttl: u64): usize {
   const e = entry(txn, i);
@@ -529,7 +541,8 @@ export function putCommitBody(body: usize, txn: Transaction): usize {
     const value = e.valueBytes;
     const code = (e.flags & IS_DEL) != 0 ? OP_DEL : OP_SET;
     const expiry = e.flags & (HAS_TTL | KEEPS);
-    at = putOperation(at, code, expiry, e.keyBytes, value);
+    check((e.flags & (IS_HEAD | HAS_CHECK)) != IS_HEAD, FAIL_TRANSACTION);
+    at = putOperation(at, code, expiry | (e.flags & IS_HEAD), e.keyBytes, value);
     memory.copy(at, arena + e.key, e.keyBytes);
     memory.copy(at + e.keyBytes, arena + e.value, value);
     at = putPadding(at + e.keyBytes + value);

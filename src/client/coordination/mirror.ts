@@ -11,7 +11,7 @@ interface ChangedOptions extends CallOptions {
   readonly after?: number | undefined;
 }
 
-/** The keys of a prefix as they were at one revision. It follows the cluster, by whole transactions. */
+/** The strings of a prefix as they were at one revision. It follows the cluster, by whole transactions. */
 export interface Mirror<T> extends ReadonlyMap<string, T> {
   /** The revision of the state that it shows. */
   readonly revision: number;
@@ -124,17 +124,20 @@ class LiveMap<T, In> extends Map<string, T> implements Mirror<T> {
 
   /** Synchronous, so that no code sees a part of an update. */
   #apply({ isState, changes, revision }: Update): void {
-    const shown = changes.filter(({ key }) => !isLockKey(key));
+    let isChanged = isState;
     if (isState) this.#forget();
-    for (const change of shown) {
+    for (const change of changes) {
       const key = change.key.slice(this.#scope.prefix.length);
+      // A collection matters only where it replaces a string.
+      if (isLockKey(change.key) || (change.type === 'modify' && !this.has(key) && !this.#errors.has(key))) continue;
+      isChanged = true;
       this.#errors.delete(key);
       if (change.type === 'flush') this.#forget();
       else if (change.type === 'set') this.#put(key, change.value!);
       else super.delete(key);
     }
     this.#revision = revision;
-    if (!isState && shown.length === 0) return;
+    if (!isChanged) return;
     this.#changedAt = revision;
     this.#notify();
   }

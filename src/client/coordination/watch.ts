@@ -12,7 +12,10 @@ export interface WatchOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** `reset` means: forget all keys. Those that exist follow as `set`. */
+/**
+ * `reset` means: forget all keys. The strings that exist follow as `set`. `modify` means that a collection was written,
+ * so the key holds no string; `valueType` is its type as TYPE names it.
+ */
 export type WatchEvent<T> = {
   readonly revision: number;
   /** Whether the event completes a state or a transaction. Only then is `revision` a place at which to resume. */
@@ -20,6 +23,7 @@ export type WatchEvent<T> = {
 } & (
   | { readonly type: 'set'; readonly key: string; readonly value: T }
   | { readonly type: 'delete' | 'expire'; readonly key: string; readonly value: undefined }
+  | { readonly type: 'modify'; readonly key: string; readonly value: undefined; readonly valueType: string }
   | { readonly type: 'reset'; readonly key: ''; readonly value: undefined }
 );
 
@@ -62,5 +66,6 @@ function eventOf<T, In>({ prefix, codec }: Scope<T, In>, change: Change, isLast:
   if (type === 'flush') return reset(revision, isLast);
   const key = change.key.slice(prefix.length);
   if (type === 'set') return { type, key, value: codec.decode(change.value!, change.key), revision, isLast };
+  if (type === 'modify') return { type, key, value: undefined, valueType: String(change.value), revision, isLast };
   return { type, key, value: undefined, revision, isLast };
 }

@@ -22,6 +22,7 @@ export type ErrorCode =
   | 'too-large'
   | 'not-an-integer'
   | 'overflow'
+  | 'wrong-type'
   | 'out-of-memory'
   | 'disk-full';
 

@@ -13,7 +13,7 @@ import { EntryView } from './bytes.js';
 import { StateHasher } from './hash.js';
 import { RangeCheck } from './ranges.js';
 import { newSessionSize, type Sessions } from './sessions.js';
-import { Effect, Steps } from './steps.js';
+import { Effect, isCollection, Steps } from './steps.js';
 import type { Table, TableRecord } from './table.js';
 import { parseInteger, quote, type Texts } from './text.js';
 
@@ -35,7 +35,7 @@ export const Op = {
 /**
  * `ttl`: a time follows the SET or the STEP. `keep`: the SET keeps the deadline of the record that it replaces. `list`:
  * the COMMIT holds steps. `atomic`: it holds one, and replies as ATOMIC does. `guard`: it begins with a condition.
- * `ordered` belongs to a SEQ, and `close` to a SESSION.
+ * `keepType`: a SET in a COMMIT keeps the type of that record. `ordered` belongs to a SEQ, and `close` to a SESSION.
  */
 export const OpFlag = {
   nx: 1,
@@ -43,6 +43,7 @@ export const OpFlag = {
   more: 4,
   ttl: 8,
   keep: 16,
+  keepType: 32,
   list: 32,
   atomic: 64,
   guard: 128,
@@ -208,9 +209,10 @@ export class Operations {
       if (condition !== 0 && (condition === OpFlag.nx) === (live !== undefined)) return NIL;
       return this.set(key, record, keyAt, valueLength, flags);
     }
+    if (code === Op.persist) return this.persist(key, record, live);
+    if (isCollection(live)) return this.texts.fixed.wrongType;
     if (code === Op.get) return live === undefined ? NIL : quote(live.value);
     if (code === Op.incr) return this.incr(key, record, live, keyAt + keyLength);
-    if (code === Op.persist) return this.persist(key, record, live);
     return live === undefined ? NIL : this.cas(key, record, live, keyAt + keyLength, valueLength);
   }
 
@@ -305,9 +307,10 @@ export class Operations {
     const { bytes, words } = this.view;
     const valueAt = keyAt + key.length;
     const deadline = this.deadline(record, flags, (valueAt + valueLength + 3) & ~3);
-    this.hasher.hash(words, keyAt >>> 2, key.length, valueLength, 0, revision, deadline);
+    const type = (flags & OpFlag.keepType) === 0 ? 0 : (this.table.live(record)?.type ?? 0);
+    this.hasher.hash(words, keyAt >>> 2, key.length, valueLength, 2 * type, revision, deadline);
     const value = bytes.latin1Slice(valueAt, valueAt + valueLength);
-    this.table.set(key, record, value, revision, this.hasher.lo, this.hasher.hi, deadline);
+    this.table.set(key, record, value, revision, this.hasher.lo, this.hasher.hi, deadline, type);
   }
 
   /**
@@ -345,7 +348,7 @@ export class Operations {
 
   private persist(key: string, record: TableRecord | undefined, live: Found | undefined): string {
     if (live === undefined || live.deadline === 0) return '(integer) 0';
-    this.writeBuilt(key, record, live.value, 0);
+    this.put(key, record, { type: live.type, value: live.value, revision: ++this.table.revision, deadline: 0 });
     return '(integer) 1';
   }
 
@@ -433,13 +436,14 @@ export class Operations {
     if (flags !== OpFlag.guard) return;
     this.steps.beginCommand();
     this.at = this.steps.step(this.at);
-    if (this.steps.failed >= 0) this.endCommit(NIL);
+    if (this.steps.isWrongType || this.steps.failed >= 0) this.endCommit(this.steps.lines[0]!);
   }
 
   /** The reply to a COMMIT whose steps are carried out. */
   private stepsReply(): string {
     const { lines, failed, deleted } = this.steps;
     if (this.commitFlags === OpFlag.list) return `[${lines.join(',')}]`;
+    if (this.steps.isWrongType) return this.texts.fixed.wrongType;
     return JSON.stringify(failed < 0 ? { revision: this.table.revision, deleted } : { failed });
   }
 

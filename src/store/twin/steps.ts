@@ -73,6 +73,8 @@ export class Steps {
   readonly lines: string[] = [];
   /** The command would exceed the carried bytes of an entry. */
   tooManyBytes = false;
+  /** The last step would have read a collection as a string. */
+  isWrongType = false;
   /** Of the last step: the position of the first part whose conditions did not hold (-1: none), and its deletions. */
   failed = -1;
   deleted = 0;
@@ -127,6 +129,11 @@ export class Steps {
     const parts = [last];
     for (; last.more; parts.push(last)) last = readStep(this.view, last.end);
     if (last.effect === Effect.wipe) this.wipe();
+    this.isWrongType = parts.some((part) => readsString(part) && isCollection(this.current(part.key)));
+    if (this.isWrongType) {
+      this.lines.push(this.texts.fixed.wrongType);
+      return last.end;
+    }
     const before = this.current(last.key);
     if (last.outcome === Outcome.value && before !== undefined) this.carry(before.value.length);
     this.failed = parts.findIndex((part) => !this.valueHolds(part) || !this.deadlineHolds(part));
@@ -140,6 +147,8 @@ export class Steps {
         return last.end;
       }
       if (change === 'none') continue;
+      // States are written in this order, and heads enter the trash in the order of the steps that drop them.
+      if (isCollection(this.current(part.key))) this.states.delete(part.key);
       this.states.set(part.key, change === 'delete' ? undefined : change);
       changed++;
       if (part.effect === Effect.delete) this.deleted++;
@@ -258,6 +267,15 @@ export class Steps {
         return holds ? this.texts.fixed.ok : this.texts.fixed.nil;
     }
   }
+}
+
+/** Whether a record is the head of a collection. No client may see the value of one. */
+export const isCollection = (found: Pick<Found, 'type'> | undefined): boolean => !!found?.type;
+
+function readsString({ outcome, condition, effect }: Step): boolean {
+  if (outcome === Outcome.value || outcome === Outcome.length) return true;
+  if (condition === Condition.equal || condition === Condition.different) return true;
+  return effect === Effect.add || effect === Effect.splice;
 }
 
 /** Whether the step leaves the value of its key as it is. */

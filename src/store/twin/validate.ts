@@ -124,7 +124,8 @@ export class Validation {
   private allowed(code: number, flags: number): boolean {
     if (this.bodyEnd > 0 && this.list !== 0) return false;
     if (this.bodyEnd > 0 && code === Op.range) return flags === 0 && this.version >= 3;
-    if (this.bodyEnd > 0) return code === Op.set ? setFlags(flags & ~bodyFlags, flags) : flags === 0 && code === Op.del;
+    const others = flags & ~bodyFlags & ~(this.version >= 6 ? OpFlag.keepType : 0);
+    if (this.bodyEnd > 0) return code === Op.set ? setFlags(others, flags) : flags === 0 && code === Op.del;
     if (this.more && code !== Op.del) return false;
     if (code === Op.fence) return flags === 0 && this.sequenced;
     if (code === Op.get) return flags === 0 && !this.sequenced && this.allowsGet;

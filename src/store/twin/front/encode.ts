@@ -6,7 +6,7 @@ import { HEADER_BYTES, MAX_RECORD_BYTES, type Origin, type SealedEntry } from '.
 import { allocate, type Latin1Buffer, pad4 } from '../bytes.js';
 import { HEAD_BYTES, Op, OpFlag, ttlBytes } from '../operations.js';
 import { ItemList } from './items.js';
-import { expiryFlag, type Transaction } from './transaction.js';
+import { writeFlags, type Transaction } from './transaction.js';
 
 /** Bytes of a data entry's payload before its operations: origin (24), sequence (8), commands (4), reserved (4). */
 export const ORIGIN_BYTES = 40;
@@ -178,7 +178,7 @@ export class OpenEntry {
     for (const [key, revision] of transaction.checks) this.check(key, revision);
     for (const [key, write] of transaction.writes) {
       if (write === undefined) this.operation(Op.del, 0, key, '');
-      else this.operation(Op.set, expiryFlag(write.expiry), key, write.value, write.expiry?.ms);
+      else this.operation(Op.set, writeFlags(write), key, write.value, write.expiry?.ms);
     }
     this.commands++;
   }

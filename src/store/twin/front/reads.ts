@@ -4,6 +4,7 @@
  */
 
 import type { Found, GiveUp } from '../../store.js';
+import { isCollection } from '../steps.js';
 import type { Table } from '../table.js';
 import { quote, type Texts } from '../text.js';
 import type { Connection } from './connection.js';
@@ -195,10 +196,10 @@ export class Reads {
       const found = this.published.find(args as string);
       if (found !== undefined && found.value.length > SHORT_REPLY_BYTES) return undefined;
       this.answered++;
-      return found === undefined ? this.texts.fixed.nil : quote(found.value);
+      return valueLine(found, this.texts);
     }
     if (kind !== ItemKind.mget) return this.reply(connection, kind, args);
-    const line = valueList(args as readonly string[], (key) => this.published.find(key)?.value, SHORT_REPLY_BYTES);
+    const line = valueList(args as readonly string[], (key) => this.published.find(key), SHORT_REPLY_BYTES);
     if (line.length > SHORT_REPLY_BYTES) return undefined;
     this.answered++;
     return line;
@@ -215,22 +216,20 @@ export class Reads {
     if (kind === ItemKind.constant) return args as string;
     this.answered++;
     if (kind === ItemKind.count) return `(integer) ${view.count()}`;
-    if (kind === ItemKind.get) {
-      const found = view.find(args as string);
-      return found === undefined ? this.texts.fixed.nil : quote(found.value);
-    }
+    if (kind === ItemKind.get) return valueLine(view.find(args as string), this.texts);
     if (kind === ItemKind.ttl || kind === ItemKind.pttl) {
       return timeLeft(view.find(args as string)?.deadline, view.time(), kind === ItemKind.pttl);
     }
     const keys = args as readonly string[];
     if (kind === ItemKind.exists) return `(integer) ${countExisting(keys, view)}`;
-    return valueList(keys, (key) => view.find(key)?.value, this.maxReply);
+    return valueList(keys, (key) => view.find(key), this.maxReply);
   }
 
   /** Returns the reply to GET key STALE. */
   stale(key: string): string {
     this.answered++;
     const found = this.published.find(key);
+    if (isCollection(found)) return this.texts.fixed.wrongType;
     const value = found === undefined ? 'null' : quote(found.value);
     return `${this.texts.number('staleReply', this.table.published)}${value}}`;
   }
@@ -277,15 +276,22 @@ function countExisting(keys: readonly string[], view: Pick<View, 'find'>): numbe
   return count;
 }
 
+type Typed = Pick<Found, 'type' | 'value'>;
+
+/** Returns the reply to GET. */
+export function valueLine(found: Typed | undefined, { fixed }: Texts): string {
+  return found === undefined ? fixed.nil : isCollection(found) ? fixed.wrongType : quote(found.value);
+}
+
 /** Returns the reply to MGET. */
 export function valueList(
   keys: readonly string[],
-  lookUp: (key: string) => string | undefined,
+  lookUp: (key: string) => Typed | undefined,
   maxReply: number,
 ): string {
   const element = (key: string) => {
-    const value = lookUp(key);
-    return value === undefined ? 'null' : quote(value);
+    const found = lookUp(key);
+    return found === undefined || isCollection(found) ? 'null' : quote(found.value);
   };
   return list(keys, element, maxReply);
 }

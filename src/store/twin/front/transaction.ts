@@ -8,10 +8,11 @@ import type { Command } from '../../../protocol/commands.js';
 import type { Found, StoreLimits } from '../../store.js';
 import { allocate, pad4 } from '../bytes.js';
 import { HEAD_BYTES, OpFlag, ttlBytes } from '../operations.js';
+import { isCollection } from '../steps.js';
 import type { Table } from '../table.js';
-import { parseInteger, quote, type Texts } from '../text.js';
+import { parseInteger, type Texts } from '../text.js';
 import { type SetOptions, setOptions } from './options.js';
-import { timeLeft, valueList } from './reads.js';
+import { timeLeft, valueLine, valueList } from './reads.js';
 
 const OK = 'OK';
 const NIL = '(nil)';
@@ -26,6 +27,8 @@ export interface Expiry {
 }
 
 interface Value {
+  /** Of a write: other than a string only if PERSIST writes the checked head of a collection again. */
+  readonly type: Found['type'];
   readonly value: string;
   readonly expiry: Expiry | undefined;
 }
@@ -33,7 +36,11 @@ interface Value {
 /** The new value; undefined deletes the key. */
 type Write = Value | undefined;
 
-export function expiryFlag(expiry: Expiry | undefined): number {
+export function writeFlags(write: Value): number {
+  return expiryFlag(write.expiry) | (isCollection(write) ? OpFlag.keepType : 0);
+}
+
+function expiryFlag(expiry: Expiry | undefined): number {
   return expiry === undefined ? 0 : expiry.keeps ? OpFlag.keep : OpFlag.ttl;
 }
 
@@ -96,7 +103,7 @@ export class TransactionRunner {
     if (size > this.limits.maxTransaction) return this.texts.fixed.transactionTooLarge;
     for (const [key, revision] of checks) transaction.checks.set(compact(key), revision);
     for (const [key, value] of plan.writes ?? []) {
-      transaction.writes.set(compact(key), value && { value: compact(value.value), expiry: value.expiry });
+      transaction.writes.set(compact(key), value && { ...value, value: compact(value.value) });
     }
     transaction.size = size;
     return plan.line;
@@ -121,8 +128,8 @@ export class TransactionRunner {
     if (transaction.writes.has(key)) return transaction.writes.get(key);
     const found = this.recordAtBegin(transaction, key);
     if (found === undefined) return undefined;
-    const { value, deadline } = found;
-    return { value, expiry: deadline === 0 ? undefined : { keeps: true, ms: deadline } };
+    const { type, value, deadline } = found;
+    return { type, value, expiry: deadline === 0 ? undefined : { keeps: true, ms: deadline } };
   }
 
   /** Returns the value of a key as the transaction sees it. */
@@ -135,9 +142,9 @@ export class TransactionRunner {
     const keys = words.slice(1);
     switch (command.name) {
       case 'GET':
-        return { line: this.planGet(transaction, key) };
+        return { line: valueLine(this.state(transaction, key), this.texts) };
       case 'MGET':
-        return { line: valueList(keys, (k) => this.view(transaction, k), this.limits.maxReply) };
+        return { line: valueList(keys, (k) => this.state(transaction, k), this.limits.maxReply) };
       case 'EXISTS':
         return { line: `(integer) ${keys.filter((k) => this.view(transaction, k) !== undefined).length}` };
       case 'SET':
@@ -158,11 +165,6 @@ export class TransactionRunner {
     }
   }
 
-  private planGet(transaction: Transaction, key: string): string {
-    const value = this.view(transaction, key);
-    return value === undefined ? NIL : quote(value);
-  }
-
   private planSet(transaction: Transaction, key: string, value: string, options: SetOptions): Plan {
     const { condition, ttlMs } = options;
     if (condition !== 0) {
@@ -170,7 +172,7 @@ export class TransactionRunner {
       if (exists !== (condition === OpFlag.xx)) return { line: NIL };
     }
     const expiry = ttlMs === 0 ? undefined : { keeps: false, ms: ttlMs };
-    return { line: OK, writes: new Map([[key, { value, expiry }]]) };
+    return { line: OK, writes: new Map([[key, { type: 0, value, expiry }]]) };
   }
 
   /** Returns the full time to live for the transaction's own write, and otherwise the time left at BEGIN. */
@@ -184,7 +186,7 @@ export class TransactionRunner {
   private planPersist(transaction: Transaction, key: string): Plan {
     const state = this.state(transaction, key);
     if (state?.expiry === undefined) return { line: '(integer) 0' };
-    return { line: '(integer) 1', writes: new Map([[key, { value: state.value, expiry: undefined }]]) };
+    return { line: '(integer) 1', writes: new Map([[key, { ...state, expiry: undefined }]]) };
   }
 
   private planDel(transaction: Transaction, keys: readonly string[]): Plan {
@@ -197,17 +199,19 @@ export class TransactionRunner {
 
   private planIncr(transaction: Transaction, key: string, by: string | undefined): Plan {
     const state = this.state(transaction, key);
+    if (isCollection(state)) return { line: this.texts.fixed.wrongType };
     const current = parseInteger(state?.value ?? '0');
     if (current === undefined) return { line: this.texts.fixed.notInteger };
     const sum = current + BigInt(by ?? '1');
     if (sum !== BigInt.asIntN(64, sum)) return { line: this.texts.fixed.overflow };
-    return { line: `(integer) ${sum}`, writes: new Map([[key, { value: String(sum), expiry: state?.expiry }]]) };
+    return { line: `(integer) ${sum}`, writes: new Map([[key, { type: 0, value: String(sum), expiry: state?.expiry }]]) };
   }
 
   private planCas(transaction: Transaction, key: string, expected: string, value: string): Plan {
     const state = this.state(transaction, key);
+    if (isCollection(state)) return { line: this.texts.fixed.wrongType };
     if (state?.value !== expected) return { line: NIL };
-    return { line: OK, writes: new Map([[key, { value, expiry: state.expiry }]]) };
+    return { line: OK, writes: new Map([[key, { ...state, value }]]) };
   }
 }
 
