@@ -37,7 +37,7 @@ export type { Distribution } from '../node/metrics/meters.js';
 export type { Metrics } from '../node/metrics/table.js';
 export type { EmbeddedTls } from '../node/option-table.js';
 export { NodeError } from '../node/options.js';
-export { NotReadyError, Reader, type ReaderHandle, type ReaderOptions } from '../reader/reader.js';
+export { NotReadyError, Reader, type ReaderHandle, type ReaderOptions, WrongTypeError } from '../reader/reader.js';
 export type { EmbeddedOptions } from './options.js';
 
 /** Each is called with the id of a thread that this one has started, when that thread has ended. */

@@ -476,6 +476,8 @@ export interface Store extends Snapshots {
   keys(from: string, to: string, limit: number, timeMs: number): string[];
   /** The revision of such a key, without a copy of its value; 0: there is none. */
   revisionOf(key: string, timeMs: number): number;
+  /** Likewise its type. */
+  typeOf(key: string, timeMs: number): ValueType | undefined;
   /** The number of such keys. While an entry is partly applied, it is their number at `logTime`. */
   count(timeMs: number): number;
   /** The published record of a session (session-record.ts), if it is live at `timeMs`. */

@@ -62,6 +62,11 @@ export class WasmKeys {
     return keys;
   }
 
+  /** See `Store.typeOf`. */
+  typeOf(key: string, timeMs: number): Found['type'] | undefined {
+    return this.revisionOf(key, timeMs) === 0 ? undefined : (this.u32[this.argsAt / 4 + 1] as ValueType);
+  }
+
   /** See `Store.revisionOf`. */
   revisionOf(key: string, timeMs: number): number {
     if (key.length > MAX_KEY_BYTES || this.kernel.exports.findValue!(this.putKey(key), 0, timeMs) < 0) return 0;

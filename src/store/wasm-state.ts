@@ -311,6 +311,11 @@ export class WasmState {
     return this.published.keys(from, to, limit, timeMs);
   }
 
+  typeOf(key: string, timeMs: number): Found['type'] | undefined {
+    this.guard.requireNoLoad('typeOf');
+    return this.published.typeOf(key, timeMs);
+  }
+
   revisionOf(key: string, timeMs: number): number {
     this.guard.requireNoLoad('revisionOf');
     return this.published.revisionOf(key, timeMs);

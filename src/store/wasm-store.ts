@@ -174,6 +174,10 @@ export class WasmStore extends WasmFront implements Store {
     return this.state.keys(from, to, limit, timeMs);
   }
 
+  typeOf(key: string, timeMs: number): Found['type'] | undefined {
+    return this.state.typeOf(key, timeMs);
+  }
+
   revisionOf(key: string, timeMs: number): number {
     return this.state.revisionOf(key, timeMs);
   }

@@ -12,7 +12,7 @@ import { isFor, scan } from './scan';
 import { Watcher } from './watcher';
 import { F_SCRATCH, OWN } from '../../layout';
 import {
-  Change, CHANGE_COLLECTION, CHANGE_DELETE, CHANGE_EXPIRE, CHANGE_SET, CHANGE_TOUCH, nextChange,
+  Change, CHANGE_DELETE, CHANGE_EXPIRE, CHANGE_HEAD_BASE, CHANGE_SET, CHANGE_TOUCH, nextChange,
 } from '../../table/ring';
 
 const COMMA: u32 = ascii(',');
@@ -41,11 +41,11 @@ export function putChanges(c: Connection, w: Watcher): bool {
 
 /** The reply of TYPE for the collection that has changed, whose text is a mark and the name; 0: it is no collection. */
 function typeMessage(change: Change): u32 {
-  return change.type > CHANGE_COLLECTION ? MSG_TYPE_STRING + change.type - CHANGE_COLLECTION : 0;
+  return change.type > CHANGE_HEAD_BASE ? MSG_TYPE_STRING + change.type - CHANGE_HEAD_BASE : 0;
 }
 
 function nameOf(type: u32): u64 {
-  if (type > CHANGE_COLLECTION) return ascii('modify');
+  if (type > CHANGE_HEAD_BASE) return ascii('modify');
   if (type == CHANGE_SET) return ascii('set');
   if (type == CHANGE_DELETE) return ascii('delete');
   if (type == CHANGE_EXPIRE) return ascii('expire');

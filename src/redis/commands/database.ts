@@ -3,6 +3,7 @@
  *
  * Invariant: only keys that the client may read are ever listed. So no other key affects a reply or a count of steps.
  */
+import { typeNames } from '../../store/collections.js';
 import { addCost } from '../../lua/deferred-cost.js';
 import type { Keyspace } from '../executor/keyspace.js';
 import { globOf, type Meter } from '../listing/glob.js';
@@ -49,7 +50,7 @@ function startOf(keyspace: Keyspace, scope: string, cursor: string | undefined):
 function scan(keyspace: Keyspace, words: readonly string[]): Reply {
   const what = scanOf(words, meter);
   if (what instanceof Failure) return what;
-  const { cursor, count, glob, wantsStrings } = what;
+  const { cursor, count, glob, type } = what;
   const scope = scopeOf(keyspace.permissions).name;
   const page: string[] = [];
   let [next, bytes] = ['0', 0];
@@ -61,7 +62,8 @@ function scan(keyspace: Keyspace, words: readonly string[]): Reply {
     page.push(key);
     bytes += key.length;
   }
-  return [next, wantsStrings ? page.filter((key) => glob.matches(key, meter)) : []];
+  const hasType = (key: string): boolean => type === undefined || typeNames[keyspace.get(key)?.type ?? -1] === type;
+  return [next, page.filter((key) => glob.matches(key, meter) && hasType(key))];
 }
 
 function dbsize(keyspace: Keyspace): number {

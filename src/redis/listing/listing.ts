@@ -7,6 +7,7 @@
  */
 import { Access } from '../../protocol/needs.js';
 import type { Permissions } from '../../protocol/permissions.js';
+import { typeNames } from '../../store/collections.js';
 import type { RedisHost } from '../host.js';
 import { Failure, type Reply } from '../reply.js';
 import { integerIn } from '../subcommands.js';
@@ -168,15 +169,15 @@ export interface Scan {
   readonly cursor: string | undefined;
   readonly count: number;
   readonly glob: Glob;
-  /** False for a TYPE other than `string`, the only type of values. */
-  readonly wantsStrings: boolean;
+  /** The name of a type, in lower case; undefined: any. */
+  readonly type: string | undefined;
 }
 
 export function scanOf([, cursor, ...words]: readonly string[], meter: Meter): Scan | Failure {
   // BigInt takes more than linear time, so it gets no more digits than a cursor can have.
   const digits = /^-?0*([1-9]\d{0,19})?$/.exec(cursor!);
   if (!digits || BigInt(digits[1] ?? 0) >= 2n ** 64n) return new Failure('ERR invalid cursor');
-  const options = { pattern: '*', count: 10, type: 'string' };
+  const options = { pattern: '*', count: 10, type: undefined as string | undefined };
   for (let i = 0; i < words.length; i += 2) {
     const value = words[i + 1];
     const name = words[i]!.toUpperCase();
@@ -192,7 +193,7 @@ export function scanOf([, cursor, ...words]: readonly string[], meter: Meter): S
   }
   const glob = globOf(options.pattern, meter);
   if (glob instanceof Failure) return glob;
-  return { cursor: digits[1], count: options.count, glob, wantsStrings: options.type === 'string' };
+  return { cursor: digits[1], count: options.count, glob, type: options.type };
 }
 
 /** Up to `count` keys that have one of these prefixes and follow `after`. */
@@ -210,14 +211,19 @@ async function pageOf(tools: Tools, parts: readonly string[], after: string | un
   return { keys, isLast: true };
 }
 
+function ofType({ store, reading }: RedisHost, keys: readonly string[], name: string): Promise<string[]> {
+  return reading.again(() => keys.filter((key) => typeNames[store.typeOf(key, store.logTime) ?? -1] === name));
+}
+
 async function scan(words: readonly string[], tools: Tools): Promise<Reply> {
   const what = scanOf(words, tools.node.matcher);
   if (what instanceof Failure) return what;
-  const { cursor, count, glob, wantsStrings } = what;
+  const { cursor, count, glob, type } = what;
   const scope = scopeOf(tools.permissions);
   const after = cursor === undefined ? undefined : await tools.node.cursors.find(scope.name, cursor);
   const page = await pageOf(tools, visible(scope, glob.prefix), after, count);
-  const found = wantsStrings ? await tools.node.matcher.names(glob, page.keys) : [];
+  const names = await tools.node.matcher.names(glob, page.keys);
+  const found = type === undefined ? names : await ofType(tools.node, names, type);
   const { cursors, env } = tools.node;
   return [page.isLast ? '0' : cursors.add(scope.name, page.keys.at(-1)!, env.random), found];
 }

@@ -266,6 +266,10 @@ export class JsStore extends Front implements Store {
     return keys.sort().slice(0, limit);
   }
 
+  typeOf(key: string, timeMs: number): Found['type'] | undefined {
+    return this.read(key, timeMs)?.type;
+  }
+
   revisionOf(key: string, timeMs: number): number {
     return this.read(key, timeMs)?.revision ?? 0;
   }

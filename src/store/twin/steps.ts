@@ -226,7 +226,8 @@ export class Steps {
     if (deadline === PAST) return found === undefined ? 'none' : 'delete';
     this.carry(fresh.carried);
     if (this.tooManyBytes) return 'none';
-    return { type: 0, value: fresh.build(), revision: this.table.revision + 1, deadline };
+    const type = keepsValue(step) ? found!.type : 0;
+    return { type, value: fresh.build(), revision: this.table.revision + 1, deadline };
   }
 
   private carry(bytes: number): void {
