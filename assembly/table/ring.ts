@@ -22,6 +22,8 @@ export const CHANGE_DELETE: u32 = 1;
 export const CHANGE_EXPIRE: u32 = 2;
 export const CHANGE_TOUCH: u32 = 3;
 export const CHANGE_FLUSH: u32 = 4;
+/** Plus the type of a collection: its head was written. */
+export const CHANGE_HEAD_BASE: u32 = 8;
 const TYPE_SHIFT: u32 = 26;
 
 /** Key and value follow the header, then pad4. */

@@ -12,6 +12,9 @@ export type CollectionType = Exclude<ValueType, typeof ValueType.string>;
 /** A record's kind (docs/formats.md, "State hash") is one of these, or twice the type of a user's record. */
 export const Kind = { system: 1, page: 16 } as const;
 
+/** The reply of TYPE; undefined stands for an absent key. */
+export const typeName = (type: ValueType | undefined): string => (type === undefined ? 'none' : typeNames[type]);
+
 /** A head begins with the id of its collection. */
 export const ID_BYTES = 8;
 export const PAGE_KEY_BYTES = ID_BYTES + 4;

@@ -3,8 +3,9 @@
  *
  * Invariant: only keys that the client may read are ever listed. So no other key affects a reply or a count of steps.
  */
-import { typeNames } from '../../store/collections.js';
+
 import { addCost } from '../../lua/deferred-cost.js';
+import { typeName } from '../../store/collections.js';
 import type { Keyspace } from '../executor/keyspace.js';
 import { globOf, type Meter } from '../listing/glob.js';
 import { endOf, flushProblem, maxFoundBytes, scanOf, scopeOf, visible } from '../listing/listing.js';
@@ -62,7 +63,7 @@ function scan(keyspace: Keyspace, words: readonly string[]): Reply {
     page.push(key);
     bytes += key.length;
   }
-  const hasType = (key: string): boolean => type === undefined || typeNames[keyspace.get(key)?.type ?? -1] === type;
+  const hasType = (key: string): boolean => type === undefined || typeName(keyspace.get(key)?.type) === type;
   return [next, page.filter((key) => glob.matches(key, meter) && hasType(key))];
 }
 

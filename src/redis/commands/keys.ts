@@ -1,5 +1,5 @@
 /** The commands on single keys, whatever their values: existence, deadlines and names. */
-import { typeNames } from '../../store/collections.js';
+import { typeName } from '../../store/collections.js';
 import type { Keyspace } from '../executor/keyspace.js';
 import { Failure, ok, type Reply, Status } from '../reply.js';
 import {
@@ -111,7 +111,7 @@ export const keyCommands: Family = {
   unlink: del,
   exists,
   touch: exists,
-  type: (keyspace, [, key]) => new Status(typeNames[keyspace.get(key!)?.type ?? -1] ?? 'none'),
+  type: (keyspace, [, key]) => new Status(typeName(keyspace.get(key!)?.type)),
   expire: expire(timeUnits.EX),
   pexpire: expire(timeUnits.PX),
   expireat: expire(timeUnits.EXAT),

@@ -7,7 +7,7 @@
  */
 import { Access } from '../../protocol/needs.js';
 import type { Permissions } from '../../protocol/permissions.js';
-import { typeNames } from '../../store/collections.js';
+import { typeName } from '../../store/collections.js';
 import type { RedisHost } from '../host.js';
 import { Failure, type Reply } from '../reply.js';
 import { integerIn } from '../subcommands.js';
@@ -212,7 +212,7 @@ async function pageOf(tools: Tools, parts: readonly string[], after: string | un
 }
 
 function ofType({ store, reading }: RedisHost, keys: readonly string[], name: string): Promise<string[]> {
-  return reading.again(() => keys.filter((key) => typeNames[store.typeOf(key, store.logTime) ?? -1] === name));
+  return reading.again(() => keys.filter((key) => typeName(store.typeOf(key, store.logTime)) === name));
 }
 
 async function scan(words: readonly string[], tools: Tools): Promise<Reply> {

@@ -6,7 +6,7 @@ import { HEADER_BYTES, MAX_RECORD_BYTES, type Origin, type SealedEntry } from '.
 import { allocate, type Latin1Buffer, pad4 } from '../bytes.js';
 import { HEAD_BYTES, Op, OpFlag, ttlBytes } from '../operations.js';
 import { ItemList } from './items.js';
-import { writeFlags, type Transaction } from './transaction.js';
+import { type Transaction, writeFlags } from './transaction.js';
 
 /** Bytes of a data entry's payload before its operations: origin (24), sequence (8), commands (4), reserved (4). */
 export const ORIGIN_BYTES = 40;

@@ -204,7 +204,10 @@ export class TransactionRunner {
     if (current === undefined) return { line: this.texts.fixed.notInteger };
     const sum = current + BigInt(by ?? '1');
     if (sum !== BigInt.asIntN(64, sum)) return { line: this.texts.fixed.overflow };
-    return { line: `(integer) ${sum}`, writes: new Map([[key, { type: 0, value: String(sum), expiry: state?.expiry }]]) };
+    return {
+      line: `(integer) ${sum}`,
+      writes: new Map([[key, { type: 0, value: String(sum), expiry: state?.expiry }]]),
+    };
   }
 
   private planCas(transaction: Transaction, key: string, expected: string, value: string): Plan {
