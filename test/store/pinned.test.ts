@@ -19,8 +19,8 @@ it('shows values, revisions, deadlines and keys as they were, also after a wipe'
   while (store.sweep());
   const reader = new PinnedReader(pin.state, store.newReaderSlot());
   expect(['a', 'b\xff', 'c', 'e'].map((key) => reader.read(key))).toEqual([
-    { value: '1', revision: 1, deadline: 0 },
-    { value: '\x00\xfe', revision: 2, deadline: 500 },
+    { type: 0, value: '1', revision: 1, deadline: 0 },
+    { type: 0, value: '\x00\xfe', revision: 2, deadline: 500 },
     undefined,
     undefined,
   ]);
