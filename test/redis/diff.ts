@@ -2,20 +2,24 @@
  * `npm run test:redis-diff`: sends the same random commands to a real `redis-server` and to a node, in RESP2 and RESP3,
  * and compares the replies. A case with a difference is made as short as possible and printed, in the format of cases/.
  *
- *     npm run test:redis-diff -- --commands 100000 --seed 1
+ *     npm run test:redis-diff -- --commands 100000 --seed 1 --family lists,strings
  */
 import { parseArgs } from 'node:util';
 import { Dice } from '../store/dice.js';
 import { Cluster, freePort } from '../support/cluster.js';
 import { escaped, type Protocol, request, wordText } from './fixtures.js';
+import { families } from './generators/families.js';
+import type { Generator, Words } from './generators/generator.js';
 import { RespConnection } from './play.js';
-import { type RandomStep, randomCase } from './random-requests.js';
+import { familyCase, type RandomStep, randomCase, relays } from './random-requests.js';
 import { withRedis } from './redis-server.js';
 import { elementsOf, inAnyOrder } from './replies.js';
 import { allCommands } from './server.js';
 
 /** The run ends after so many differences. */
 const maxShown = 20;
+/** A command that fills a collection has many thousand characters. */
+const maxLine = 500;
 
 interface Difference {
   readonly step: number;
@@ -99,14 +103,31 @@ function isEqual(expected: string, got: string, chance: Chance): boolean {
   return a.length === b.length && a.every((element, i) => isEqual(element, b[i]!, chance));
 }
 
+/** Asks the family of a command, which a script may relay, whether two replies are as good as equal. */
+function isAlike(expected: string, got: string, sent: Words, family: Generator | undefined): boolean {
+  const words = sent[0] === 'eval' && relays.includes(sent[1]!) ? sent.slice(3) : sent;
+  return family?.comparisons?.[words[0]?.toLowerCase() ?? '']?.(expected, got, words) ?? false;
+}
+
 async function differenceIn(
   steps: readonly RandomStep[],
   players: readonly [Player, Player],
   protocol: Protocol,
+  family: Generator | undefined,
 ): Promise<Difference | undefined> {
   const [expected, got] = await Promise.all(players.map((player) => player.play(steps, protocol)));
   const chance = chanceIn(steps);
-  const step = expected!.findIndex((reply, i) => !isEqual(reply, got![i] ?? 'no reply', chance));
+  const isRight = (a: string, b: string, words: Words) => isEqual(a, b, chance) || isAlike(a, b, words, family);
+  let queued: Words[] = [];
+  const step = expected!.findIndex((reply, i) => {
+    const [{ words }, other] = [steps[i]!, got![i] ?? 'no reply'];
+    if (words[0] === 'MULTI' && reply === '+OK\r\n') queued = [];
+    if (reply === '+QUEUED\r\n') queued.push(words);
+    if (isRight(reply, other, words)) return false;
+    const [a, b] = [elementsOf(reply), elementsOf(other)];
+    const isQueue = words[0] === 'EXEC' && a.length > 0 && a.length === b.length;
+    return !isQueue || a.some((one, j) => !isRight(one, b[j]!, queued[j]!));
+  });
   return step < 0 ? undefined : { step, expected: expected![step]!, got: got![step]! };
 }
 
@@ -129,21 +150,29 @@ function shown(steps: readonly RandomStep[], { step, expected, got }: Difference
   const lines = steps.slice(0, step + 1).map(({ connection, words }) => {
     return `${connection === 'a' ? '' : connection}> ${words.map(wordText).join(' ')}`;
   });
-  return [...lines, `<${protocol} ${escaped(expected)}`, `     but a node replies ${escaped(got)}`].join('\n');
+  const all = [...lines, `<${protocol} ${escaped(expected)}`, `     but a node replies ${escaped(got)}`];
+  return all.map((line) => (line.length > maxLine ? `${line.slice(0, maxLine)}…` : line)).join('\n');
 }
 
 export async function main(args: readonly string[]): Promise<number> {
-  const options = { commands: { type: 'string', default: '100000' }, seed: { type: 'string', default: '1' } } as const;
+  const known = ['strings', ...Object.keys(families)];
+  const options = {
+    commands: { type: 'string', default: '100000' },
+    seed: { type: 'string', default: '1' },
+    family: { type: 'string', default: known.join(',') },
+  } as const;
   const { values } = parseArgs({ args: [...args], options });
   const [maximum, seed] = [Number(values.commands), Number(values.seed)];
   if (!(maximum > 0) || !Number.isInteger(seed))
     throw new Error('--commands takes a number above 0, --seed an integer');
+  const names = values.family.split(',');
+  if (names.some((name) => !known.includes(name))) throw new Error(`--family takes some of ${known.join(',')}`);
   const cluster = await Cluster.start({ size: 1 });
   try {
     await allCommands(cluster.nodes[0]!);
     return await withRedis(await freePort(), async ({ port }) => {
       const players = [new Player(port), new Player(cluster.nodes[0]!.port)] as const;
-      const found = await compare(players, maximum, seed);
+      const found = await compare(players, names, maximum, seed);
       for (const player of players) player.close();
       return found;
     });
@@ -153,16 +182,25 @@ export async function main(args: readonly string[]): Promise<number> {
 }
 
 /** Plays cases until there were so many commands. Returns how many had a difference. */
-async function compare(players: readonly [Player, Player], maximum: number, seed: number): Promise<number> {
+async function compare(
+  players: readonly [Player, Player],
+  names: Words,
+  maximum: number,
+  seed: number,
+): Promise<number> {
   const known = new Set<string>();
   let commands = 0;
   for (let i = 0; commands < maximum && known.size < maxShown; i++) {
-    const steps = randomCase(new Dice(seed * 1_000_003 + i));
+    const [dice, family] = [new Dice(seed * 1_000_003 + i), families[names[(i >> 1) % names.length]!]];
+    const steps = family ? familyCase(dice, family) : randomCase(dice);
     const protocol: Protocol = i % 2 === 0 ? 2 : 3;
     commands += steps.length;
-    if (!(await differenceIn(steps, players, protocol))) continue;
-    const short = await shortest(steps, async (some) => (await differenceIn(some, players, protocol)) !== undefined);
-    const difference = await differenceIn(short, players, protocol);
+    if (!(await differenceIn(steps, players, protocol, family))) continue;
+    const short = await shortest(
+      steps,
+      async (some) => (await differenceIn(some, players, protocol, family)) !== undefined,
+    );
+    const difference = await differenceIn(short, players, protocol, family);
     // One that does not come again is shown as it was.
     const text = difference ? shown(short, difference, protocol) : `case ${i} of seed ${seed} differed once`;
     // The same commands fail with other arguments.

@@ -1,8 +1,10 @@
 /**
- * Random commands on strings and keys, valid and not, as a seed decides. Left out is what differs on purpose
- * (docs/redis.md) or by chance: short times to live, values above 1 MiB, and commands that one of both does not have.
+ * Random commands, valid and not, as a seed decides: here those on strings and keys, in generators/ the other families.
+ * Left out is what differs on purpose (docs/redis.md) or by chance: short times to live, values above 1 MiB, and
+ * commands that one of both does not have.
  */
 import type { Dice } from '../store/dice.js';
+import { key as familyKey, type Generator, type Make, perhaps, some, type Words } from './generators/generator.js';
 
 export interface RandomStep {
   readonly connection: 'a' | 'b';
@@ -24,13 +26,9 @@ const time = (dice: Dice): string => (dice.once(4) ? dice.of(...wrongTimes) : St
 const dates = (dice: Dice, unit: number): string =>
   dice.once(4) ? dice.of(...wrongTimes) : String(Math.floor((Date.now() + later(dice)) / unit));
 
-type Make = (dice: Dice) => readonly string[];
-
 const key = (dice: Dice): string => dice.of(...keys.slice(0, dice.once(4) ? keys.length : 3));
 const value = (dice: Dice): string => dice.of(...dice.of(numbers, numbers, noNumbers, floats, texts));
 const number = (dice: Dice): string => dice.of(...(dice.once(5) ? noNumbers : numbers));
-const some = (dice: Dice, make: () => readonly string[]): readonly string[] => dice.many(1, 3, make).flat();
-const perhaps = (dice: Dice, make: () => readonly string[]): readonly string[] => (dice.once(2) ? make() : []);
 
 function setOption(dice: Dice): readonly string[] {
   const name = dice.of('NX', 'XX', 'GET', 'KEEPTTL', 'EX', 'PX', 'EXAT', 'PXAT', 'PERSIST');
@@ -137,30 +135,77 @@ function command(dice: Dice, from: Readonly<Record<string, Make>>): readonly str
 
 export const dataCommand = (dice: Dice): readonly string[] => command(dice, data);
 
-const single = (dice: Dice): readonly string[] => command(dice, dice.once(6) ? others : data);
+/** Where the commands of a case come from. */
+interface Source {
+  single(dice: Dice): Words;
+  /** A command of another client during a transaction. */
+  beside(dice: Dice): Words;
+}
 
 /** MULTI up to EXEC, with WATCH before it and another client's commands between now and then. */
-function transaction(dice: Dice): readonly RandomStep[] {
+function transaction(dice: Dice, source: Source): readonly RandomStep[] {
   const step = (...made: readonly string[]): RandomStep => ({ connection: 'a', words: made });
   // One command at most: a key that came and went again is a conflict for Redis alone.
   const place = dice.below(4);
   const beside = (here: number): readonly RandomStep[] =>
-    here === place ? [{ connection: 'b', words: command(dice, data) }] : [];
+    here === place ? [{ connection: 'b', words: source.beside(dice) }] : [];
   return [
     ...(dice.once(2) ? [step('WATCH', ...some(dice, () => [key(dice)])), ...beside(0)] : []),
     step('MULTI'),
-    ...dice.many(0, 6, () => step(...single(dice))),
+    ...dice.many(0, 6, () => step(...source.single(dice))),
     ...beside(1),
     step(dice.once(8) ? 'DISCARD' : 'EXEC'),
   ];
 }
 
-/** Commands of two clients that begin with an empty database. */
-export function randomCase(dice: Dice): readonly RandomStep[] {
+function stepsOf(dice: Dice, source: Source): readonly RandomStep[] {
   return dice
     .many(3, 8, (): readonly RandomStep[] => {
-      if (dice.once(3)) return transaction(dice);
-      return dice.many(1, 8, () => ({ connection: dice.once(8) ? 'b' : 'a', words: single(dice) }));
+      if (dice.once(3)) return transaction(dice, source);
+      return dice.many(1, 8, () => ({ connection: dice.once(8) ? 'b' : 'a', words: source.single(dice) }));
     })
     .flat();
+}
+
+/** Commands of two clients on strings, which begin with an empty database. */
+export const randomCase = (dice: Dice): readonly RandomStep[] =>
+  stepsOf(dice, { single: () => command(dice, dice.once(6) ? others : data), beside: dataCommand });
+
+/** Scripts that reply what the command in their arguments replies. */
+export const relays = [
+  'return redis.call(unpack(ARGV))',
+  'return redis.pcall(unpack(ARGV))',
+  'redis.setresp(3) return redis.call(unpack(ARGV))',
+];
+
+/** Commands that take keys of any type, or of another type. */
+const anyType: Make = (dice) => {
+  const [one, other] = [familyKey(dice), familyKey(dice)];
+  return dice.of<Words>(
+    [dice.of('type', 'del', 'exists', 'ttl', 'persist', 'get', 'strlen', 'incr', 'getdel', 'mget'), one],
+    [dice.of('llen', 'hlen', 'scard', 'zcard'), one],
+    [dice.of('rename', 'renamenx', 'copy'), one, other],
+    ['copy', one, other, 'REPLACE'],
+    ['expire', one, String(later(dice))],
+    ['set', one, 'x', dice.of('NX', 'XX', 'GET', 'KEEPTTL')],
+    ['scan', '0', 'COUNT', '1000', 'TYPE', dice.of('string', 'list', 'hash', 'set', 'zset', 'stream')],
+  );
+};
+
+/** Commands of two clients on the keys that a family has filled. */
+export function familyCase(dice: Dice, family: Generator): readonly RandomStep[] {
+  const own = (): Words => {
+    const made = command(dice, family.commands);
+    return (family.admits?.(made) ?? true) ? made : own();
+  };
+  const single = (): Words => {
+    if (dice.once(12)) return anyType(dice);
+    if (family.checks && dice.once(8)) return dice.of(...family.checks)(dice);
+    return dice.once(6) ? ['eval', dice.of(...relays), '0', ...own()] : own();
+  };
+  const filling = [['set', 'text', '1'], ...family.fill(dice)];
+  return [
+    ...filling.map((made) => ({ connection: 'a', words: made }) as const),
+    ...stepsOf(dice, { single, beside: own }),
+  ];
 }

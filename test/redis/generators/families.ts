@@ -1,0 +1,13 @@
+import type { Generator } from './generator.js';
+import { hashes } from './hashes.js';
+import { lists } from './lists.js';
+import { sets } from './sets.js';
+import { sortedSets } from './sorted-sets.js';
+
+/** By their names for `--family`. */
+export const families: Readonly<Record<string, Generator>> = {
+  hashes,
+  lists,
+  sets,
+  'sorted-sets': sortedSets,
+};
