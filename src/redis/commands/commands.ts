@@ -13,10 +13,14 @@ import { fitsArity, keysOf } from '../subcommands.js';
 import { type Family, maxKeyBytes, maxValueBytes } from './arguments.js';
 import { bitCommands } from './bits.js';
 import { databaseCommands } from './database.js';
+import { hashCommands } from './hashes.js';
 import { hyperLogLogCommands } from './hyperloglog.js';
 import { keyCommands } from './keys.js';
 import { lcsCommands } from './lcs.js';
+import { listCommands } from './lists.js';
 import { serverCommands } from './server.js';
+import { setCommands } from './sets.js';
+import { sortedSetCommands } from './sorted-sets.js';
 import { stringCommands } from './strings.js';
 
 const functions: Family = {
@@ -24,6 +28,10 @@ const functions: Family = {
   ...bitCommands,
   ...hyperLogLogCommands,
   ...lcsCommands,
+  ...hashCommands,
+  ...listCommands,
+  ...setCommands,
+  ...sortedSetCommands,
   ...keyCommands,
   ...databaseCommands,
   ...serverCommands,
