@@ -18,6 +18,7 @@ import { hyperLogLogCommands } from './hyperloglog.js';
 import { keyCommands } from './keys.js';
 import { lcsCommands } from './lcs.js';
 import { listCommands } from './lists.js';
+import { objectCommands } from './objects.js';
 import { serverCommands } from './server.js';
 import { setCommands } from './sets.js';
 import { sortedSetCommands } from './sorted-sets.js';
@@ -33,6 +34,7 @@ const functions: Family = {
   ...setCommands,
   ...sortedSetCommands,
   ...keyCommands,
+  ...objectCommands,
   ...databaseCommands,
   ...serverCommands,
 };

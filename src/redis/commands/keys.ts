@@ -1,5 +1,6 @@
 /** The commands on single keys, whatever their values: existence, deadlines and names. */
-import { typeName } from '../../store/collections.js';
+import { typeName, ValueType } from '../../store/collections.js';
+import { copyOf } from '../collections/collection.js';
 import type { Keyspace } from '../executor/keyspace.js';
 import { Failure, ok, type Reply, Status } from '../reply.js';
 import {
@@ -48,7 +49,7 @@ function expire(unit: TimeUnit): Command {
     if (deadline instanceof Failure) return deadline;
     const item = keyspace.get(key!);
     if (!item || !options.every((option) => conditions.get(option)!(item.deadline, deadline))) return 0;
-    keyspace.put(key!, item.value, deadline);
+    keyspace.expire(key!, deadline);
     return 1;
   };
 }
@@ -69,7 +70,7 @@ function showDeadline(unit: TimeUnit): Command {
 function persist(keyspace: Keyspace, [, key]: readonly string[]): Reply {
   const item = keyspace.get(key!);
   if (!item || item.deadline === 0) return 0;
-  keyspace.put(key!, item.value, 0);
+  keyspace.expire(key!, 0);
   return 1;
 }
 
@@ -81,7 +82,7 @@ function rename(ifFree: boolean): Command {
     if (!item) return new Failure('ERR no such key');
     if (ifFree && keyspace.get(to!)) return 0;
     if (from !== to) {
-      keyspace.put(to!, item.value, item.deadline);
+      keyspace.put(to!, item.value, item.deadline, item.type);
       keyspace.delete(from!);
     }
     return ifFree ? 1 : ok;
@@ -102,7 +103,8 @@ function copy(keyspace: Keyspace, [, from, to, ...options]: readonly string[]): 
   if (from === to) return new Failure('ERR source and destination objects are the same');
   const item = keyspace.get(from!);
   if (!item || (!replaces && keyspace.get(to!))) return 0;
-  keyspace.put(to!, item.value, item.deadline);
+  const value = item.type === ValueType.string ? item.value : copyOf(keyspace, item.value);
+  keyspace.put(to!, value, item.deadline, item.type);
   return 1;
 }
 

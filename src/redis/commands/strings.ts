@@ -1,6 +1,7 @@
 /** The commands on strings. */
 import { addCost, noteJoined, read } from '../../lua/deferred-cost.js';
 import { respMessages } from '../../protocol/resp.js';
+import { ValueType } from '../../store/collections.js';
 import { type Keyspace, maxReadBytes } from '../executor/keyspace.js';
 import { add, format, isFiniteNumber, parse } from '../long-double.js';
 import { Failure, ok, type Reply } from '../reply.js';
@@ -22,7 +23,7 @@ import {
 const overflow = new Failure('ERR increment or decrement would overflow');
 const tooLong = new Failure('ERR string exceeds maximum allowed size (proto-max-bulk-len)');
 
-const valueAt = (keyspace: Keyspace, key: string): string | null => keyspace.get(key)?.value ?? null;
+const valueAt = (keyspace: Keyspace, key: string): string | null => keyspace.string(key)?.value ?? null;
 
 /** Changes the value of a key and keeps its deadline. */
 function rewrite(keyspace: Keyspace, key: string, value: string): void {
@@ -72,11 +73,11 @@ function optionsOf(name: 'set' | 'getex', words: readonly string[]): Options | F
   return options;
 }
 
-function holds(condition: string | undefined, operand: string, old: string | null): boolean {
-  if (condition === 'NX') return old === null;
-  if (condition === 'XX') return old !== null;
-  if (condition === 'IFEQ') return old === operand;
-  return condition !== 'IFNE' || old !== operand;
+function holds(keyspace: Keyspace, key: string, condition: string | undefined, operand: string): boolean {
+  if (condition === 'NX') return !keyspace.get(key);
+  if (condition === 'XX') return keyspace.get(key) !== undefined;
+  if (condition === 'IFEQ') return valueAt(keyspace, key) === operand;
+  return condition !== 'IFNE' || valueAt(keyspace, key) !== operand;
 }
 
 function set(keyspace: Keyspace, words: readonly string[]): Reply {
@@ -86,8 +87,8 @@ function set(keyspace: Keyspace, words: readonly string[]): Reply {
   const { expiry, unit, time, condition, operand, gets } = options;
   const deadline = unit ? deadlineOf(keyspace, time, unit, 'set', true) : 0;
   if (deadline instanceof Failure) return deadline;
-  const old = gets || condition ? valueAt(keyspace, key!) : null;
-  const isDone = holds(condition, operand, old);
+  const old = gets ? valueAt(keyspace, key!) : null;
+  const isDone = holds(keyspace, key!, condition, operand);
   if (isDone && expiry === 'KEEPTTL') rewrite(keyspace, key!, value!);
   else if (isDone) keyspace.put(key!, value!, deadline);
   return gets ? old : isDone ? ok : null;
@@ -105,7 +106,7 @@ function setex(unit: TimeUnit): Command {
 function getex(keyspace: Keyspace, words: readonly string[]): Reply {
   const options = optionsOf('getex', words);
   if (options instanceof Failure) return options;
-  const item = keyspace.get(words[1]!);
+  const item = keyspace.string(words[1]!);
   if (!item || options.expiry === undefined) return item?.value ?? null;
   const deadline = options.unit ? deadlineOf(keyspace, options.time, options.unit, 'getex', true) : 0;
   if (deadline instanceof Failure) return deadline;
@@ -126,13 +127,14 @@ function delex(keyspace: Keyspace, words: readonly string[]): Reply {
   if (condition === 'IFDEQ' || condition === 'IFDNE') return syntaxError;
   if (condition !== undefined && condition !== 'IFEQ' && condition !== 'IFNE')
     return keyspace.get(key!) ? new Failure(respMessages.badCondition.slice(1)) : 0;
-  return holds(condition, operand, valueAt(keyspace, key!)) && keyspace.delete(key!) ? 1 : 0;
+  return holds(keyspace, key!, condition, operand) && keyspace.delete(key!) ? 1 : 0;
 }
 
 function mget(keyspace: Keyspace, words: readonly string[]): Reply {
   const values: (string | null)[] = [];
   for (let i = 1, bytes = 0; i < words.length; i++) {
-    const value = valueAt(keyspace, words[i]!);
+    const item = keyspace.get(words[i]!);
+    const value = item?.type === ValueType.string ? item.value : null;
     bytes += value?.length ?? 0;
     if (bytes > maxReadBytes) return replyTooLong;
     values.push(value);
@@ -158,7 +160,7 @@ function increment(sign: 1 | -1): Command {
     const by = words.length > 2 ? integerOf(words[2]!) : 1;
     if (by === undefined) return notInteger;
     if (sign < 0 && by === minInteger) return new Failure('ERR decrement would overflow');
-    const item = keyspace.get(words[1]!);
+    const item = keyspace.string(words[1]!);
     const old = item ? integerOf(item.value) : 0;
     if (old === undefined) return notInteger;
     const isShort = typeof old === 'number' && typeof by === 'number';
@@ -204,7 +206,8 @@ function setrange(keyspace: Keyspace, [, key, offset, bytes]: readonly string[])
   const from = integerOf(offset!);
   if (from === undefined) return notInteger;
   if (from < 0) return new Failure('ERR offset is out of range');
-  if (bytes === '') return valueAt(keyspace, key!)?.length ?? 0;
+  const length = valueAt(keyspace, key!)?.length ?? 0;
+  if (bytes === '') return length;
   return Number(from) + bytes!.length > maxValueBytes ? tooLong : splice(keyspace, key!, Number(from), bytes!);
 }
 

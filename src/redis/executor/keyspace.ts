@@ -454,7 +454,7 @@ export class Keyspace {
       }
       const old = wipes ? null : this.#findPage(key, this.#round);
       if (value === old) continue;
-      effects.push({ key, value, old: old ?? undefined });
+      effects.push({ key, value, old: value === null ? undefined : (old ?? undefined) });
       totals.add(key, value ?? undefined, old ?? undefined);
     }
     return effects;

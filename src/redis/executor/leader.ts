@@ -4,7 +4,7 @@
  *
  *     … applied │ round, plain entries … applied │ round, plain entries …
  *
- * So neither kind starves, and without batches no entry waits.
+ * So neither kind starves, and without batches no entry waits. Trash asks for a round as a batch does.
  *
  * Invariants: the batches and entries of an origin keep their order. They are appended only in the term in which they
  * arrived; their origins send them again in the next one (outbox.ts).
@@ -14,6 +14,7 @@ import type { Consensus } from '../../node/consensus.js';
 import type { PartHost } from '../../node/host.js';
 import type { Proposal } from '../../raft/types.js';
 import { ROUND_VERSION } from '../../store/rounds.js';
+import { hasTrash } from '../collections/trash.js';
 import { isBatch, originOf } from './batch.js';
 import type { Surroundings } from './keyspace.js';
 import { Round, type RoundHost } from './round.js';
@@ -32,6 +33,9 @@ export class Leader {
   #term = 0;
   /** A batch is among the entries that arrive before the next `proceed`. */
   #expectsBatch = false;
+  /** The applied index at which the store was last asked for trash, and whether that trash waits for a round. */
+  #askedAt = 0;
+  #isTrashDue = false;
 
   constructor(host: LeaderHost) {
     this.#host = host;
@@ -43,7 +47,17 @@ export class Leader {
 
   /** Whether `proceed` has something to do. */
   get canProceed(): boolean {
-    return this.isWaiting && (this.#hasLostTerm || this.#isApplied);
+    return this.isWaiting ? this.#hasLostTerm || this.#isApplied : this.#hasTrash && this.#isApplied;
+  }
+
+  /** Each state gets one round at most, so a round that cannot be appended is not tried again and again. */
+  get #hasTrash(): boolean {
+    const { raft, store, snapshots, versions, freeSpace } = this.#host;
+    if (raft?.role !== 'leader' || snapshots.loading || versions.active < ROUND_VERSION) return false;
+    if (freeSpace.accepted.deletionBytes === 0) return false;
+    if (this.#askedAt !== store.applied) this.#isTrashDue = hasTrash(store);
+    this.#askedAt = store.applied;
+    return this.#isTrashDue;
   }
 
   get #hasLostTerm(): boolean {
@@ -63,7 +77,7 @@ export class Leader {
 
   /** Whether an entry has to go through `add`. The caller proposes any other one. */
   wants(record: Uint8Array): boolean {
-    return this.#expectsBatch || this.isWaiting || isBatch(record);
+    return this.#expectsBatch || this.isWaiting || isBatch(record) || this.#hasTrash;
   }
 
   /** Takes a batch or a plain entry of the present term. It may fill in the header of the record. */
@@ -76,9 +90,9 @@ export class Leader {
   /** Appends a round, and the plain entries that have waited, if it is time for that. */
   proceed(): void {
     this.#expectsBatch = false;
-    if (!this.isWaiting) return;
+    if (!this.isWaiting && !this.#hasTrash) return;
     if (this.#hasLostTerm) this.#waiting = [];
-    if (this.#waiting.some(({ record }) => isBatch(record))) {
+    if (this.#hasTrash || this.#waiting.some(({ record }) => isBatch(record))) {
       if (!this.#isApplied) return;
       this.#runRound();
     }
@@ -95,6 +109,8 @@ export class Leader {
     if (versions.active < ROUND_VERSION) this.#waiting = this.#waiting.filter(({ record }) => !isBatch(record));
     consensus.proposeRound((logTime, wallTime) => {
       const round = new Round(this.#host, { logTime, wallTime, random: env.random, cursors });
+      if (this.#hasTrash) round.freeTrash(this.#reportDamage);
+      this.#isTrashDue = false;
       this.#takeInOrder(({ record }) => {
         if (!isBatch(record) || !round.takesBatch) return false;
         round.add(record);
@@ -103,6 +119,11 @@ export class Leader {
       return round.finish();
     });
   }
+
+  readonly #reportDamage = ({ message }: Error): void =>
+    this.#host.options.log('warn', `the memory of a deleted collection cannot be freed: ${message}`, {
+      event: 'collection.damaged',
+    });
 
   /** Offers each waiting entry, unless an earlier one of its origin was left. */
   #takeInOrder(take: (entry: Proposal) => boolean): void {

@@ -18,6 +18,7 @@ import { type Effect, effectBytes, RoundWriter } from '../../store/rounds.js';
 import { repliedTo, sessionSize, withReply } from '../../store/session-record.js';
 import { MAX_RECORD_BYTES, type Sequenced, type Store } from '../../store/store.js';
 import type { SpaceFor } from '../../transport/types.js';
+import { freeTrash } from '../collections/trash.js';
 import { encodeFor, lineReply } from '../line-reply.js';
 import { ok, type Reply, sizeOf } from '../reply.js';
 import { encodedBytes, headOf, originOf, ResultWriter, readBatch } from './batch.js';
@@ -35,6 +36,8 @@ const enoughBytes = 1024 ** 2;
 const maxTaskBytes = MAX_RECORD_BYTES - 2 * enoughBytes;
 /** What a message takes beside its texts, at most. */
 const framingBytes = 32;
+/** Pages of trash that one round frees: about two milliseconds. */
+const maxFreedPages = 512;
 
 export interface RoundHost {
   readonly env: Pick<Env, 'clock'>;
@@ -67,6 +70,7 @@ export class Round {
   readonly #results = new ResultWriter();
   #resultBytes = 0;
   #isClosed = false;
+  #hasFreed = false;
   /** The last sequence of each origin, and the record of each session, that this round has changed. */
   readonly #sequences = new Map<string, number>();
   readonly #sessions = new Map<number, string>();
@@ -97,6 +101,15 @@ export class Round {
     return this.#writer.takesBatch && !this.#isFull;
   }
 
+  /** Frees pages of dropped collections. Only before the first batch, whose requests may wipe them. */
+  freeTrash(report: (error: Error) => void): void {
+    const { store, freeSpace } = this.#host;
+    const { deletionBytes } = freeSpace.accepted;
+    const effects = freeTrash(store, Math.min(maxFreedPages, deletionBytes / 256), report);
+    this.#hasFreed = effects.length > 0 && effectBytes(effects) <= deletionBytes;
+    if (this.#hasFreed) this.#writer.request(effects);
+  }
+
   /** Runs a batch. Ignores a duplicate, and one after a gap, which its origin will send again. */
   add(record: Uint8Array): void {
     const { store, scripts } = this.#host;
@@ -109,10 +122,11 @@ export class Round {
     this.#results.batch(readBatch(record, (digest) => kept.source(digest)).map((run) => this.#run(run)));
   }
 
-  /** The entry. Undefined: the round has decided no batch, or a malformed one has made it too large. */
+  /** The entry. Undefined: the round has done nothing, or a malformed batch has made it too large. */
   finish(): Proposal | undefined {
     const results = this.#results.finish();
-    return this.#sequences.size > 0 && this.#writer.fits([], results.length) ? this.#writer.finish(results) : undefined;
+    const hasWorked = this.#sequences.size > 0 || this.#hasFreed;
+    return hasWorked && this.#writer.fits([], results.length) ? this.#writer.finish(results) : undefined;
   }
 
   #run(run: Run): Progress {

@@ -5,7 +5,7 @@
  * Invariant: `runRequest` does not throw, and a request that is not `done` has changed nothing.
  */
 import { Budget } from '../../lua/budget.js';
-import { forgetCost, paidBy } from '../../lua/deferred-cost.js';
+import { forgetCost, paidBy, takeDeferredCost } from '../../lua/deferred-cost.js';
 import { ScriptEnd } from '../../lua/values.js';
 import { replyTooLong } from '../commands/arguments.js';
 import { callCommand, KeyTooLong, keyRefusal, refusalInScript } from '../commands/commands.js';
@@ -153,9 +153,14 @@ function runQueue(parts: readonly Part[], keyspace: Keyspace, budget: Budget): R
 /** Runs work that has no limit of steps: only the clock ends it. */
 const byClock = <T>(budget: Budget, work: () => T): T => paidBy({ settle: () => budget.settle(0) }, work);
 
+/** A command outside a script may take some tens of milliseconds, before it leaves the round for a thread. */
+const commandShare = 1 / 4;
+
 function runCommand(words: readonly string[], keyspace: Keyspace, budget: Budget): Reply {
   keyspace.isInScript = false;
-  return byClock(budget, () => callCommand(keyspace, words));
+  const reply = paidBy({ settle: (steps) => budget.settle(commandShare * steps) }, () => callCommand(keyspace, words));
+  budget.steps += commandShare * takeDeferredCost();
+  return reply;
 }
 
 // Scripts

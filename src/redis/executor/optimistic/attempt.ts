@@ -3,7 +3,7 @@ import type { Budget } from '../../../lua/budget.js';
 import { ValueType } from '../../../store/collections.js';
 import { Failure, type Reply } from '../../reply.js';
 import { seeded } from '../../scripts/seeded.js';
-import { tooLarge } from '../errors.js';
+import { failure, tooLarge } from '../errors.js';
 import { type Effect, Keyspace, type Message, type Source, type Surroundings } from '../keyspace.js';
 import type { Encoded } from '../request.js';
 import { type Outcome, type Request, runRequest } from '../run-request.js';
@@ -75,6 +75,8 @@ export function attempt(one: Attempt, source: Source, cursors: Surroundings['cur
   let { wipes, effects } = outcome.changes;
   const done: Done = { kind: 'done', reply: outcome.reply, messages: outcome.changes.messages };
   if (!wipes && effects.length === 0) return done;
+  if (isLegacy && effects.some(({ type }) => type !== ValueType.string))
+    return { kind: 'done', reply: failure('oldVersion'), messages: [] };
 
   // Data version 5 cannot check a count, nor wipe beside a range. A listing of all keys does for both.
   if (isLegacy && (reads.counted !== undefined || (wipes && reads.hasListed))) {

@@ -1,0 +1,60 @@
+/**
+ * Frees the pages of collections that were deleted, replaced or have expired. The store has put their heads into a
+ * queue (docs/formats.md, "Collections"), and the leader empties it, one bounded step in each round.
+ *
+ * Invariant: after each step, a record of the queue is a whole head of what is left. So any later leader can go on.
+ */
+import { pageKey, trashEndKey, trashId, trashStartKey } from '../../store/collections.js';
+import type { Effect } from '../../store/rounds.js';
+import type { Store } from '../../store/store.js';
+import { Contents } from './collection.js';
+import { u32, u32At } from './entries.js';
+import type { PageSpace } from './pages.js';
+
+type Pages = Pick<Store, 'page'>;
+
+function numberIn(store: Pages, key: string): number {
+  const value = store.page(key);
+  return value === undefined ? 0 : u32At(value, 0);
+}
+
+export const hasTrash = (store: Pages): boolean => numberIn(store, trashStartKey) !== numberIn(store, trashEndKey);
+
+/** Deletes leaves until so many pages have changed. Returns the head of the rest; null: nothing is left. */
+function shrink(space: PageSpace, head: string, maxPages: number): string | null {
+  const contents = new Contents(space, head);
+  const { pages, main, side } = contents;
+  while (pages.bytes > 0 && pages.changedCount < maxPages)
+    (main.size > 0 ? main : side).deleteInLeaf(0, Number.POSITIVE_INFINITY);
+  const rest = contents.flush();
+  return pages.bytes > 0 ? rest : null;
+}
+
+/**
+ * The effects of one step, which changes about `maxPages` pages. A damaged collection is reported and left behind: it
+ * would otherwise stop one leader after the other.
+ */
+export function freeTrash(store: Pages, maxPages: number, report: (error: Error) => void): Effect[] {
+  const effects: Effect[] = [];
+  const space: PageSpace = {
+    page: (key) => store.page(key),
+    putPage: (key, value) => effects.push({ kind: 'page', key, value }),
+    // Only a collection without pages draws an id.
+    random: { float: () => 0 },
+  };
+  const [first, end] = [numberIn(store, trashStartKey), numberIn(store, trashEndKey)];
+  let start = first;
+  for (; start !== end && effects.length < maxPages; start = (start + 1) % 2 ** 32) {
+    const key = pageKey(trashId, start);
+    let rest: string | null = null;
+    try {
+      rest = shrink(space, store.page(key)!, maxPages - effects.length);
+    } catch (error) {
+      report(error as Error);
+    }
+    space.putPage(key, rest);
+    if (rest !== null) break;
+  }
+  if (start !== first) space.putPage(trashStartKey, u32(start));
+  return effects;
+}
