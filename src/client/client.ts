@@ -108,7 +108,8 @@ export class Client {
       connection.close();
       this.#fail(reason);
     };
-    this.#watch = watchSilence({ connection, isWaiting, giveUp }, replyTimeoutMs);
+    const blockMs = () => this.#requests.blockMs;
+    this.#watch = watchSilence({ connection, isWaiting, blockMs, giveUp }, replyTimeoutMs);
     connection.on({
       reply: (line) => this.#requests.replied(line),
       closed: (reason) => this.#fail(reason),

@@ -109,9 +109,27 @@ export function isStale(line: Uint8Array): boolean {
   return /^[ \t]*(?:get|"get")[ \t].*\S[ \t]+(?:stale|"stale")[ \t\r]*$/is.test(text);
 }
 
-/** The time for which a healthy node may hold back its reply: that of `CHANGES AFTER revision [SKIP n] WAIT ms`. */
+/** The time for which a healthy node may hold back its reply: that of a blocking command, or the WAIT of CHANGES. */
 export function waitMsOf(line: Uint8Array): number {
-  return Number(/^CHANGES AFTER \w+ (?:SKIP \d+ )?WAIT (\d+)/.exec(firstWords(line, 7).join(' '))?.[1] ?? 0);
+  const wait = /^CHANGES AFTER \w+ (?:SKIP \d+ )?WAIT (\d+)/.exec(firstWords(line, 7).join(' '));
+  return wait ? Number(wait[1]) : blockMsOf(line);
+}
+
+/** Where blocking commands have their time-outs, and how many ms the unit has. */
+const blockingTimeouts: readonly (readonly [name: RegExp, timeout: RegExp, unitMs: number])[] = [
+  [/^(B[LR]POP|BZPOPM(IN|AX)|BLMOVE|BRPOPLPUSH)$/, /[\s"]([^\s"]{1,64})"?\s{0,64}$/, 1_000],
+  [/^B[LZ]MPOP$/, /MPOP"?\s+"?([^\s"]+)/i, 1_000],
+  [/^XREAD(GROUP)?$/, /[\s"]BLOCK"?\s+"?(\d+)/i, 1],
+];
+
+/** How long a line may block; Infinity for a time-out of 0. */
+export function blockMsOf(line: Uint8Array): number {
+  let name = nameOf(line) ?? '';
+  if (name === 'SEQ') name = firstWords(line, 6).find((word) => !/^(SEQ|FROM|ORDERED|\d+)$/.test(word)) ?? '';
+  const found = blockingTimeouts.find(([names]) => names.test(name));
+  if (!found) return 0;
+  const timeout = Number(found[1].exec(Buffer.from(line).toString('latin1'))?.[1]);
+  return timeout === 0 ? Number.POSITIVE_INFINITY : timeout > 0 ? timeout * found[2] : 0;
 }
 
 /** Whether the line is `REPLIES RAW`. */

@@ -4,7 +4,7 @@
  * A request leaves at once, unless a BEGIN before it has no reply: if the node refused that BEGIN, it would run the
  * commands of the transaction on their own. So they wait here, and after a refusal they get an error and never leave.
  */
-import { kindOf, leavesNoTransaction, notBegun } from './command-kind.js';
+import { blockMsOf, kindOf, leavesNoTransaction, notBegun } from './command-kind.js';
 
 export interface Request {
   /** With its newline. */
@@ -19,6 +19,7 @@ export interface Request {
 interface Pending extends Omit<Request, 'line'> {
   /** The request was not sent, and gets its error when all requests before it have their replies. */
   readonly isRefused: boolean;
+  readonly blockMs: number;
 }
 
 export class Requests {
@@ -36,6 +37,11 @@ export class Requests {
   /** Whether the node owes a reply. */
   get isWaiting(): boolean {
     return this.#pending.length > 0;
+  }
+
+  /** How long a healthy node may block before the next reply. */
+  get blockMs(): number {
+    return this.#pending[0]?.blockMs ?? 0;
   }
 
   add(request: Request): void {
@@ -57,7 +63,7 @@ export class Requests {
   }
 
   #start({ line, isBegin, resolve, reject }: Request, isRefused: boolean): void {
-    this.#pending.push({ isBegin, resolve, reject, isRefused });
+    this.#pending.push({ isBegin, resolve, reject, isRefused, blockMs: blockMsOf(line) });
     this.#isBeginning = isBegin;
     if (!isRefused) this.#send(line);
   }

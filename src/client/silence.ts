@@ -27,11 +27,13 @@ interface Watched {
   readonly connection: Connection;
   /** Whether the node owes a reply. */
   isWaiting(): boolean;
+  /** How long the command that is next may block. The time-out follows that. */
+  blockMs?(): number;
   giveUp(reason: string): void;
 }
 
 /** Calls `giveUp` after a time-out; `chosenMs` is the one of the application. Runs until the timer is cleared. */
-export function watchSilence({ connection, isWaiting, giveUp }: Watched, chosenMs?: number): NodeJS.Timeout {
+export function watchSilence({ connection, isWaiting, blockMs, giveUp }: Watched, chosenMs?: number): NodeJS.Timeout {
   let limitMs = chosenMs ?? usualMs;
   const checkMs = Math.min(limitMs / checksPerTimeout, longestTimerMs);
   let heardMs = 0;
@@ -46,7 +48,7 @@ export function watchSilence({ connection, isWaiting, giveUp }: Watched, chosenM
     silentChecks = isSilent ? silentChecks + 1 : 0;
     if (chosenMs === undefined && silentChecks === askingCheck) void askNode();
     // The first check may have come right after the request, so it does not count.
-    if ((silentChecks - 1) * checkMs >= limitMs) giveUp(`no answer within ${limitMs} ms`);
+    if ((silentChecks - 1) * checkMs >= limitMs + (blockMs?.() ?? 0)) giveUp(`no answer within ${limitMs} ms`);
   };
   // Check only after the event loop has delivered what has arrived.
   const timer = setInterval(() => setImmediate(check), checkMs);

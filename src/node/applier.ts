@@ -23,6 +23,7 @@ interface ApplierHost extends PartHost {
   readonly selfCheck: Pick<SelfCheck, 'passed' | 'own' | 'reset'>;
   readonly snapshots: Pick<Snapshots, 'stages' | 'applied' | 'pinned'>;
   readonly capacity: Pick<Capacity, 'look'>;
+  readonly waiters: { readonly size: number; applied(record: Uint8Array): void; loaded(): void };
 }
 
 export class Applier {
@@ -33,6 +34,8 @@ export class Applier {
   isBusy = false;
   /** The store has no memory for the next entry until a snapshot no longer needs old versions. */
   #waitsForMemory = false;
+  /** The entries that the store is applying. */
+  readonly #records: Uint8Array[] = [];
 
   constructor(host: ApplierHost) {
     this.#host = host;
@@ -65,6 +68,7 @@ export class Applier {
       }
       if (!store.stage(entry.bytes)) break;
       this.staged = entry.index;
+      this.#records.push(entry.bytes);
       snapshots.stages(entry.bytes.length);
       users.staged(entry);
       this.isBusy = true;
@@ -73,10 +77,12 @@ export class Applier {
   }
 
   #applied(): void {
-    const { options, store, versions, selfCheck, snapshots, capacity, users } = this.#host;
+    const { options, store, versions, selfCheck, snapshots, capacity, users, waiters } = this.#host;
     options.observer?.applied(store);
     versions.applied();
     users.applied();
+    if (waiters.size > 0) for (const record of this.#records) waiters.applied(record);
+    this.#records.length = 0;
     if (selfCheck.passed(store.applied)) selfCheck.own(store.stats().checkpoint);
     if (snapshots.applied()) capacity.look(this.#host.now());
   }
@@ -96,10 +102,11 @@ export class Applier {
 
   /** The store has loaded a snapshot. The entries after `index` come next. */
   loaded(index: number): void {
-    const { options, store, versions, selfCheck, users } = this.#host;
+    const { options, store, versions, selfCheck, users, waiters } = this.#host;
     this.staged = index;
     versions.refresh();
     users.refresh();
+    waiters.loaded();
     selfCheck.reset(store.stats().checkpoint.index);
     options.observer?.applied(store);
   }

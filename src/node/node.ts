@@ -47,6 +47,7 @@ import { Leader } from '../redis/executor/leader.js';
 import { Optimistic } from '../redis/executor/optimistic/optimistic.js';
 import { WriteLease } from '../redis/executor/optimistic/write-lease.js';
 import { Reading } from '../redis/executor/reading.js';
+import { Waiters } from '../redis/executor/waiters.js';
 import { ClusterCursors } from '../redis/listing/cursors.js';
 import { Matcher } from '../redis/listing/matcher.js';
 import { PubSub } from '../redis/pubsub/pubsub.js';
@@ -149,6 +150,7 @@ export class Node {
   readonly backups = new Backups(this);
   readonly scripts = new Scripts(this);
   readonly reading = new Reading(this);
+  readonly waiters = new Waiters(this);
   readonly forwarder = new Forwarder(this);
   readonly rounds = new Leader(this);
   readonly dispatcher = new Dispatcher(this);
@@ -629,6 +631,7 @@ export class Node {
     this.#everySecond.cancel();
     this.#expiry.stop();
     this.#waits.stop();
+    this.waiters.stop();
     this.logins.stop();
     this.backups.stop();
     this.snapshots.stop();

@@ -22,6 +22,7 @@ interface StoppingHost extends HandoverHost {
   readonly connections: Pick<Connections, 'stop' | 'flush' | 'end' | 'destroy' | 'size'>;
   readonly dispatcher: { readonly isIdle: boolean };
   readonly optimistic: Stoppable;
+  readonly waiters: Stoppable;
   readonly outbox: Stoppable;
   readonly reads: Stoppable;
   readonly forwarder: Stoppable;
@@ -43,6 +44,7 @@ export async function stopGracefully(host: StoppingHost, loop: Loop): Promise<vo
   if (raft?.role === 'leader' && raft.chooseSuccessor() !== 0) await handOver(host, 0, handOverMs);
   if (loop.isStopped()) return;
   host.optimistic.stop();
+  host.waiters.stop();
   connections.stop();
   const deadline = host.now() + graceMs;
   host.wake();

@@ -404,7 +404,7 @@ const ofNode = [
           ['7.0.0', 'Shows resp'],
           ['7.0.3', 'Shows ssub'],
         )
-        .docs('2.4.0', clients, listUsage, 'Tells about the connections of this node'),
+        .docs('2.4.0', clients, listUsage, 'Tells about the connections of this node, and the named ones of others'),
       sub('kill', -3, admin, 'admin')
         .history(
           ['2.8.12', 'Takes filters'],
@@ -414,6 +414,12 @@ const ofNode = [
           ['6.2.0', 'Takes LADDR'],
         )
         .docs('2.4.0', clients, killUsage, 'Ends connections of this node'),
+      sub('unblock', -3, admin, 'admin').docs(
+        '5.0.0',
+        clients,
+        'client-id [unblock-type(TIMEOUT|ERROR)]',
+        'Ends the wait of a blocked client of this node',
+      ),
       sub('no-evict', 3, admin).docs('7.0.0', fixed, 'enabled(ON|OFF)', 'Has no effect here'),
       sub('no-touch', 3, unscripted).docs('7.2.0', fixed, 'enabled(ON|OFF)', 'Has no effect here'),
       sub('tracking', -3, unscripted).docs('6.0.0', fixed, 'OFF', 'Has no effect: tracking is always off'),

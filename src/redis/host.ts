@@ -1,5 +1,6 @@
 /** What the commands of Redis may use of the node. */
 
+import type { Client } from '../node/clients/client.js';
 import type { Connections } from '../node/clients/connections.js';
 import type { StatusHost } from '../node/clients/status.js';
 import type { Links } from '../node/links.js';
@@ -11,7 +12,7 @@ import type { Users } from '../node/users/users.js';
 import type { ClusterCursors } from './listing/cursors.js';
 import type { Matcher } from './listing/matcher.js';
 import type { PubSub } from './pubsub/pubsub.js';
-import type { Failure } from './reply.js';
+import type { Failure, Reply } from './reply.js';
 
 export interface RedisHost extends AdministrationHost, StatusHost {
   readonly roster: Roster;
@@ -33,5 +34,6 @@ export interface RedisHost extends AdministrationHost, StatusHost {
     catchUp(): Promise<void>;
     keep(source: string | undefined): Promise<void>;
   };
+  readonly waiters: { readonly size: number; unblock(client: Client, last: Reply): boolean };
   readonly optimistic: { problemOf(source: string): Promise<Failure | undefined>; kill(): boolean };
 }

@@ -24,7 +24,7 @@ import { pubsubCommands } from './pubsub/commands.js';
 import { Failure, ok, type Reply, Status } from './reply.js';
 import { script } from './scripts/script-command.js';
 import { auth, lineLogin } from './server/acl.js';
-import { hello } from './server/clients.js';
+import { hello, namedClients } from './server/clients.js';
 import { role } from './server/discovery.js';
 import { helpOf } from './server/docs.js';
 import { command, subcommands, tables } from './server/help.js';
@@ -83,8 +83,9 @@ export function redisReply(node: RedisHost, client: Client, words: readonly stri
   return reply instanceof Promise ? reply.then((later) => encodeFor(client, later)) : encodeFor(client, reply);
 }
 
-/** Members of an earlier release ask the leader to run a script (0: it has not), and for a write lease (1: go on). */
 export function answerMembers(node: RedisHost): void {
+  node.peers.on('clients', ([, type]) => namedClients(node, type!));
+  // Members of an earlier release ask the leader to run a script (0: it has not), and for a write lease (1: go on).
   node.peers.on('run', () => 0);
   node.peers.on('turn', () => 1);
 }

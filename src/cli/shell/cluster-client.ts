@@ -65,7 +65,7 @@ export interface ClusterClientOptions {
   readonly addresses: readonly Address[];
   /**
    * The client leaves a node that owes a reply and sends nothing for this long. Undefined: 15 s, or more if the node's
-   * own time-out of requests is longer. The WAIT of a CHANGES is added.
+   * own time-out of requests is longer. The WAIT of a CHANGES, or the time-out of a blocking command, is added.
    */
   readonly timeoutMs: number | undefined;
   /** How long to look for another member before giving up. */

@@ -26,6 +26,10 @@ export interface Client {
   abortsExec: boolean;
   /** READONLY was its last word on that: it treats this node as a replica. */
   isReadOnly: boolean;
+  /** It waits for an element (src/redis/executor/waiters.ts). */
+  isBlocked: boolean;
+  /** It has sent FIN, or its connection has ended. */
+  hasLeft: boolean;
   /** Its pattern `*` stands only for the channels that its user may hear. */
   hasFilteredWildcard: boolean;
   /** The name by which it has last asked for the master with SENTINEL. */
@@ -57,6 +61,8 @@ export function newClient(id: number, remote: string, since: number, speech: Spe
     isRaw: false,
     abortsExec: false,
     isReadOnly: false,
+    isBlocked: false,
+    hasLeft: false,
     hasFilteredWildcard: false,
     masterName: undefined,
     subscriptions,

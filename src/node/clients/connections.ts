@@ -56,6 +56,7 @@ export interface ConnectionHost extends PartHost, RunHost {
   readonly links: Pick<Links, 'accept'>;
   readonly outbox: Pick<Outbox, 'decided' | 'fillGap' | 'noteOutcome'>;
   readonly forwarder: { applied(index: number): void };
+  readonly waiters: { left(client: Client): void };
   readonly users: Users;
   readonly journal: Journal;
   guardWith<T>(action: (argument: T) => void, argument: T): void;
@@ -368,6 +369,7 @@ export class Connections implements StoreSink {
 
   #finish(connection: Connection): void {
     if (connection.ended) return;
+    this.#left(connection);
     if (connection.backlog) {
       connection.backlog.hasFin = true;
       return;
@@ -401,7 +403,21 @@ export class Connections implements StoreSink {
     for (const connection of this.#bySlot) if (connection) this.#input.read(connection);
   }
 
-  #forget({ client }: Connection): void {
+  /** A client has blocked: the node has to see when it leaves. */
+  readOn(client: Client): void {
+    const connection = this.#byClient.get(client);
+    if (connection) this.#input.read(connection);
+  }
+
+  #left({ client }: Connection): void {
+    if (!client) return;
+    client.hasLeft = true;
+    this.#host.waiters.left(client);
+  }
+
+  #forget(connection: Connection): void {
+    const { client } = connection;
+    this.#left(connection);
     if (client && this.#byClient.delete(client) && client.speech === 'resp') this.#host.forget(client);
   }
 
@@ -437,6 +453,7 @@ export class Connections implements StoreSink {
 
   #closeUnread(connection: Connection): void {
     connection.ended = true;
+    this.#left(connection);
     connection.socket.destroy();
     this.#unsent.count(connection, 0);
     this.#input.dropBacklog(connection);

@@ -5,7 +5,8 @@
  * arrived. The command's time-out counts from then.
  *
  * A connection with too much unsent output (unsent.ts) is *clogged*: the store executes none of its commands. The node
- * keeps reading its requests into a backlog (backlog.ts), and feeds them to the store when the output has drained.
+ * keeps reading its requests into a backlog (backlog.ts), and feeds them to the store when the output has drained. It
+ * reads on for a blocked client too, whose FIN must not stay unseen behind its later requests.
  *
  * Invariant: the store gets a connection's input in order, none while the connection is clogged, and only a little
  * while it holds the slot.
@@ -18,6 +19,8 @@ import { maxWaitingBytes, type Unsent } from './unsent.js';
 
 /** The store gets this many bytes of a connection with a held slot, plus the rest of the last chunk. */
 const aheadBytes = 16_384;
+
+const hasEnough = ({ held, ahead }: Connection): boolean => held && ahead >= aheadBytes;
 
 interface InputEvents {
   /** The store has got all that came before the client's FIN. */
@@ -46,7 +49,7 @@ export class Input {
   }
 
   receive(connection: Connection, bytes: Uint8Array): void {
-    if (!connection.clogged && !connection.backlog) {
+    if (!connection.clogged && !connection.backlog && !(connection.client?.isBlocked && hasEnough(connection))) {
       this.#feed(connection, bytes);
       return;
     }
@@ -61,7 +64,7 @@ export class Input {
     this.#host.store.feed(connection.slot, bytes);
     if (connection.held) {
       connection.ahead += bytes.length;
-      if (connection.ahead >= aheadBytes) connection.socket.pause();
+      if (hasEnough(connection)) this.read(connection);
     }
     this.#host.wake();
   }
@@ -102,16 +105,17 @@ export class Input {
   }
 
   /** Whether the store may get more input of this connection now. */
-  #wantsInput({ clogged, held, ahead }: Connection): boolean {
-    return !clogged && !(held && ahead >= aheadBytes) && !this.isStopped && !this.isHolding;
+  #wantsInput(connection: Connection): boolean {
+    return !connection.clogged && !hasEnough(connection) && !this.isStopped && !this.isHolding;
   }
 
   /** Decides where the connection's next input comes from: the socket, the backlog, or neither. */
   read(connection: Connection): void {
-    const { socket, backlog, clogged, ended } = connection;
+    const { socket, backlog, clogged, ended, client } = connection;
     if (ended) return;
     const wantsInput = this.#wantsInput(connection);
-    const readsAhead = clogged && !this.isStopped && !this.isHolding && !backlog?.isFull(this.#unsent.bytes);
+    const mayRead = !this.isStopped && !this.isHolding;
+    const readsAhead = (clogged || client?.isBlocked) && mayRead && !backlog?.isFull(this.#unsent.bytes);
     if (readsAhead || (wantsInput && !backlog)) socket.resume();
     else socket.pause();
     if (!wantsInput || !backlog) return;

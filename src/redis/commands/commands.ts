@@ -12,6 +12,7 @@ import { Failure, type Reply } from '../reply.js';
 import { fitsArity, keysOf } from '../subcommands.js';
 import { type Family, maxKeyBytes, maxValueBytes } from './arguments.js';
 import { bitCommands } from './bits.js';
+import { blockingCommands } from './blocking.js';
 import { databaseCommands } from './database.js';
 import { hashCommands } from './hashes.js';
 import { hyperLogLogCommands } from './hyperloglog.js';
@@ -37,6 +38,7 @@ const functions: Family = {
   ...objectCommands,
   ...databaseCommands,
   ...serverCommands,
+  ...blockingCommands(callCommand),
 };
 
 /** Under both usual spellings, which saves most calls a change of case. */

@@ -6,7 +6,7 @@ import { Failure, ok, type Reply } from '../reply.js';
 import { headOf } from '../scripts/head.js';
 import type { Script } from '../scripts/run.js';
 import type { Scripts } from '../scripts/scripts.js';
-import { commandNamed, integerIn } from '../subcommands.js';
+import { commandNamed, integerIn, keysOf } from '../subcommands.js';
 import { type Call, type Check, type KeptScript, partsOf } from './request.js';
 import type { Part } from './run-request.js';
 
@@ -49,6 +49,12 @@ function isReading(part: Part): boolean {
   if (part.isReadOnly) return true;
   const head = headOf(part.source);
   return head instanceof Failure || head.isReadOnly === true;
+}
+
+/** The keys of a blocking command on its own; undefined for any other call. */
+export function blockingKeysOf({ program }: Call): Words | undefined {
+  if ('parts' in program || 'source' in program) return undefined;
+  return commandNamed(program[0]!)!.flags.includes('blocking') ? keysOf(program) : undefined;
 }
 
 // EXEC

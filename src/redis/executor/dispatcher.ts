@@ -6,14 +6,15 @@
  *     forwarder.ts   in a batch to the leader (leader.ts), whose round (round.ts) this node then applies
  *     optimistic/    it is too long for either, or the data version has no rounds
  *
- * Requests that follow each other go together. When one comes back unexecuted, the rest of its run does too.
+ * Requests that follow each other go together. When one comes back unexecuted, the rest of its run does too. A
+ * blocking command that has found nothing waits here (waiters.ts), and then goes alone.
  *
  * Invariants: a request begins only when those before it are decided, or in the same batch. Its messages leave once,
  * after it has taken effect and before its reply.
  */
 
 import type { Client } from '../../node/clients/client.js';
-import type { Submitted } from '../../node/clients/submitted.js';
+import type { Sequenced, Submitted } from '../../node/clients/submitted.js';
 import { ROUND_VERSION } from '../../store/rounds.js';
 import type { RedisHost } from '../host.js';
 import { type Encoding, encodeFor, lineReply } from '../line-reply.js';
@@ -23,14 +24,24 @@ import { carryOut } from '../requests.js';
 import type { Scripts } from '../scripts/scripts.js';
 import { commandNamed } from '../subcommands.js';
 import { lookUp, pause } from './answers.js';
-import { type Exec, execOf, noScript, onlyReads, partOf, type Words } from './calls.js';
+import { blockingKeysOf, type Exec, execOf, noScript, onlyReads, partOf, type Words } from './calls.js';
 import { failure } from './errors.js';
 import { type Forwarder, failed } from './forwarder.js';
 import type { Answers, Message, Surroundings } from './keyspace.js';
 import type { OptimisticRunner, Origin } from './origin.js';
 import type { Reading } from './reading.js';
-import { type Call, type Commit, noProgress, noWrites, type Progress, type Run } from './request.js';
+import {
+  blockedIn,
+  type Call,
+  type Commit,
+  noProgress,
+  noWrites,
+  type Progress,
+  type Result,
+  type Run,
+} from './request.js';
 import { execTooLong } from './run-request.js';
+import { clientLeft, type Waiters } from './waiters.js';
 
 /** So many messages share a round trip to the other members. */
 const publishedTogether = 256;
@@ -43,10 +54,14 @@ const cloggedMs = 5;
 export interface DispatcherHost extends RedisHost {
   readonly scripts: Scripts;
   readonly reading: Reading;
+  readonly waiters: Waiters;
   readonly forwarder: Pick<Forwarder, 'submit'>;
   readonly optimistic: OptimisticRunner;
   readonly freeSpace: { readonly refuses: 'all' | 'data' | undefined };
-  readonly connections: RedisHost['connections'] & { writeAhead(client: Client, bytes: string): boolean };
+  readonly connections: RedisHost['connections'] & {
+    writeAhead(client: Client, bytes: string): boolean;
+    disconnect(client: Client): void;
+  };
 }
 
 /** The line that a session has kept for a sequence. The request has had no effect this time. */
@@ -63,6 +78,7 @@ function asReply(error: unknown): Failure {
 
 export class Dispatcher implements Origin {
   readonly #host: DispatcherHost;
+  /** Without those whose clients are blocked. */
   #runs = 0;
 
   constructor(host: DispatcherHost) {
@@ -82,14 +98,17 @@ export class Dispatcher implements Origin {
       let calls: Call[] = [];
       for (let at = 0; at < requests.length; ) {
         if (calls.length === 0) calls = this.#callsFrom(client, requests, at);
-        const replies =
-          calls.length > 0 ? await this.#advance(client, client, calls) : [await this.#alone(client, requests[at]!)];
+        let replies: readonly Reply[] | undefined;
+        if (calls.length === 0) replies = [await this.#alone(client, requests[at]!)];
+        else if (calls[0]!.blocked) replies = await this.#wait(client, calls.shift()!);
+        else replies = await this.#advance(client, client, calls);
+        if (replies === undefined) break;
         at += replies.length;
         for (const reply of replies as readonly string[]) {
           meters.replied(reply);
           text += reply;
         }
-        if (text.length < maxHeldBytes || at === requests.length) continue;
+        if ((text.length < maxHeldBytes && !calls[0]?.blocked) || at === requests.length) continue;
         await this.#writeAhead(client, text);
         text = '';
       }
@@ -103,6 +122,41 @@ export class Dispatcher implements Origin {
     const { connections, env } = this.#host;
     for (let bytes = text; !connections.writeAhead(client, bytes); bytes = '')
       await new Promise<void>((resolve) => env.timers.after(cloggedMs, resolve));
+  }
+
+  /** The reply to a call that has found nothing. Undefined: its client has left, and its later requests are dropped. */
+  async #wait(client: Client, { program, sequenced, blocked }: Call): Promise<readonly Reply[] | undefined> {
+    const { waiters, connections } = this.#host;
+    const waiter = waiters.add(client, blocked!.words ?? (program as Words), blocked!);
+    let last: Reply | undefined;
+    try {
+      for (;;) {
+        this.#runs--;
+        last = await waiters.sleep(waiter);
+        this.#runs++;
+        if (last !== undefined) break;
+        for (const calls: Call[] = [{ program: waiter.words, sequenced }]; !calls[0]!.blocked; ) {
+          const replies = await this.#advance(client, client, calls);
+          if (replies.length > 0) return replies;
+        }
+      }
+    } finally {
+      waiters.remove(waiter);
+    }
+    if (last === clientLeft) {
+      if (client.speech === 'line') connections.writeAhead(client, spoken(client, last));
+      connections.disconnect(client);
+      return undefined;
+    }
+    // A refusal by this node leaves the number free for another node.
+    const isRefusal = last instanceof Failure && last.text.startsWith('CLUSTERDOWN');
+    return [await this.#withoutEffects(client, last, isRefusal ? undefined : sequenced)];
+  }
+
+  /** The bytes of a reply that this node has decided. A session keeps it, so that a late copy gets it too. */
+  async #withoutEffects(client: Client, reply: Reply, sequenced: Sequenced | undefined): Promise<string> {
+    if (!sequenced) return spoken(client, reply);
+    return spoken(client, (await this.commit({ ...noWrites, sequenced }, reply, client))!);
   }
 
   /** The requests from `first` on that can go together. None: that request has to go alone. */
@@ -136,8 +190,7 @@ export class Dispatcher implements Origin {
       const program = partOf(words, host.scripts);
       if (!(program instanceof Failure))
         return (await this.#complete(client, client, { program, sequenced })) as string;
-      if (!sequenced) return spoken(client, program);
-      return spoken(client, (await this.commit({ ...noWrites, sequenced }, program, client))!);
+      return await this.#withoutEffects(client, program, sequenced);
     } catch (error) {
       return spoken(client, asReply(error));
     }
@@ -154,11 +207,16 @@ export class Dispatcher implements Origin {
   /** Takes the first calls off the list, and returns their replies; or prepares the first one for its next run. */
   async #advance(client: Client, encoding: Encoding | undefined, calls: Call[]): Promise<readonly Reply[]> {
     const run = { identity: client.identity, encoding, tasks: calls };
-    const { replies, messages, stop, questions } = await this.#send(run).catch((error) => failed(run, asReply(error)));
+    const sent = this.#send(run, !client.isBlocked && this.#willWait(calls[0]!));
+    const { replies, messages, stop, questions } = await sent.catch((error) => failed(run, asReply(error)));
     if (messages.length > 0) await this.publish(messages);
     calls.splice(0, replies.length);
     if (stop === 'later' || stop === 'writes') return replies;
     const call = calls[0]!;
+    if (stop === 'blocks') {
+      calls[0] = { ...call, blocked: blockedIn(questions) };
+      return replies;
+    }
     let reply: Reply;
     try {
       if (stop !== 'overrun') {
@@ -166,7 +224,12 @@ export class Dispatcher implements Origin {
         calls[0] = { ...call, ...more };
         return replies;
       }
-      reply = await this.#runOptimistically(client, call);
+      const result = await this.#runOptimistically(client, call);
+      if (result.blocked) {
+        calls[0] = { ...call, blocked: result.blocked };
+        return replies;
+      }
+      reply = result.reply;
     } catch (error) {
       reply = asReply(error);
     }
@@ -174,10 +237,21 @@ export class Dispatcher implements Origin {
     return [...replies, encoding ? spoken(encoding, reply) : reply];
   }
 
-  /** Without rounds, or while the disks are full, only a call that turns out to write goes on from here. */
-  async #send(run: Run & { readonly tasks: readonly Call[] }): Promise<Progress> {
+  /** Whether a new call will probably block: its keys are absent, or older waiters come first. */
+  #willWait(call: Call): boolean {
+    const { store, waiters, options } = this.#host;
+    const keys = blockingKeysOf(call);
+    if (!keys || call.sequenced || store.loading || options.read === 'stale') return false;
+    return keys.every((key) => waiters.has(key) || !store.read(key, store.logTime));
+  }
+
+  /**
+   * Without rounds, or while the disks are full, only a call that turns out to write goes on from here. The same holds
+   * for one that `willWait`, so that idle workers add nothing to the log.
+   */
+  async #send(run: Run & { readonly tasks: readonly Call[] }, willWait: boolean): Promise<Progress> {
     const { reading, forwarder, freeSpace, versions, users } = this.#host;
-    if (versions.active >= ROUND_VERSION && !freeSpace.refuses && !run.tasks.every(onlyReads))
+    if (versions.active >= ROUND_VERSION && !freeSpace.refuses && !willWait && !run.tasks.every(onlyReads))
       return forwarder.submit(run);
     const progress = await reading.run(run, users.permissionsOf(run.identity));
     if (progress.stop !== 'writes' || progress.replies.length > 0) return progress;
@@ -187,12 +261,12 @@ export class Dispatcher implements Origin {
     return run.tasks[0]!.sequenced ? failed(first, failure('oldVersion')) : noProgress('overrun');
   }
 
-  async #runOptimistically(client: Client, { program, watched, answers, sequenced }: Call): Promise<Reply> {
+  async #runOptimistically(client: Client, { program, watched, answers, sequenced }: Call): Promise<Result> {
     const { optimistic, users } = this.#host;
     const permissions = users.permissionsOf(client.identity);
-    const { reply, messages } = await optimistic.run({ program, watched, answers, permissions }, client, sequenced);
-    if (!(reply instanceof Repeated)) await this.publish(messages);
-    return reply;
+    const result = await optimistic.run({ program, watched, answers, permissions }, client, sequenced);
+    if (!(result.reply instanceof Repeated)) await this.publish(result.messages);
+    return result;
   }
 
   /** Sends messages in their order. */

@@ -5,7 +5,7 @@ import type { Sequenced } from '../../store/store.js';
 import type { Encoding } from '../line-reply.js';
 import { Ready, type Reply } from '../reply.js';
 import type { Script } from '../scripts/run.js';
-import type { Changes, Message } from './keyspace.js';
+import type { Blocked, Changes, Message } from './keyspace.js';
 import type { Program, Request } from './run-request.js';
 
 /** A key, and its revision when it was read or watched; 0: it was absent. */
@@ -24,6 +24,8 @@ export interface Call extends Omit<Request, 'permissions'> {
   readonly sequenced?: Sequenced | undefined;
   /** The leader has not found one of its scripts by the digest. */
   readonly needsSources?: boolean;
+  /** It has found nothing, and has to wait before it runs again. */
+  readonly blocked?: Blocked;
 }
 
 /** The keys that were listed from `from` on and before `to` (empty: no end), as in a RANGE of a COMMIT. */
@@ -87,9 +89,10 @@ export interface Run {
 
 /**
  * Why the first task without a reply was not run. `later`: there is none, or no time or space was left for it.
- * `writes`: it was tried outside a round. `overrun`: it is too long for the node's thread.
+ * `writes`: it was tried outside a round. `overrun`: it is too long for the node's thread. `blocks`: it has
+ * found nothing, and waits (waiters.ts).
  */
-export const stops = ['later', 'writes', 'overrun', 'asks', 'needs-sources'] as const;
+export const stops = ['later', 'writes', 'overrun', 'asks', 'needs-sources', 'blocks'] as const;
 export type Stop = (typeof stops)[number];
 
 /** How far a run has got. */
@@ -102,15 +105,26 @@ export interface Progress {
   /** What these tasks have published. The node that was asked sends them. */
   readonly messages: Message[];
   stop: Stop;
-  /** With `asks`: the JSON of each command that the node must answer first. */
+  /** With `asks`: the JSON of each command that the node must answer first. With `blocks`: `blockedAsTexts`. */
   questions: readonly string[];
 }
 
 export const noProgress = (stop: Stop = 'later'): Progress => ({ replies: [], messages: [], stop, questions: [] });
 
+export function blockedAsTexts({ timeoutMs, keys, words = [] }: Blocked): readonly string[] {
+  return [String(timeoutMs), String(keys.length), ...keys, ...words];
+}
+
+export function blockedIn([timeoutMs, count, ...rest]: readonly string[]): Blocked {
+  const words = rest.splice(Number(count));
+  return { timeoutMs: Number(timeoutMs), keys: rest, words: words.length > 0 ? words : undefined };
+}
+
 export interface Result {
   readonly reply: Reply;
   readonly messages: readonly Message[];
+  /** It has found nothing, so the reply does not count. */
+  readonly blocked?: Blocked;
 }
 
 /** The reply to an EXEC after a watched key has changed. */

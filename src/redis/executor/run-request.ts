@@ -15,7 +15,7 @@ import { tooManyLong } from '../pubsub/long-names.js';
 import { Failure, FailureAfterEffects, maxReplyBytes, type Reply, sizeOf } from '../reply.js';
 import { isOverrun, runLua, type Script } from '../scripts/run.js';
 import { keysOf } from '../subcommands.js';
-import { type Allowed, type Answers, type Changes, type Keyspace, maxReadBytes } from './keyspace.js';
+import { type Allowed, type Answers, type Blocked, type Changes, type Keyspace, maxReadBytes } from './keyspace.js';
 
 /** The words of a command, whose permissions the front has checked; or a script. */
 export type Part = readonly string[] | Script;
@@ -39,6 +39,8 @@ export type Outcome =
   | { readonly kind: 'conflict' }
   /** The budget, or the stack of this thread, was too small. */
   | { readonly kind: 'overrun' }
+  /** It is a blocking command on its own, and has found nothing. */
+  | { readonly kind: 'blocks'; readonly blocked: Blocked }
   /** It has to run again with answers to these questions, and with those that it had. */
   | { readonly kind: 'asks'; readonly questions: readonly string[] };
 
@@ -99,6 +101,11 @@ export function runRequest(request: Request, keyspace: Keyspace, budget: Budget)
   try {
     if (watched?.some(({ key, revision }) => !keyspace.hasRevision(key, revision))) return { kind: 'conflict' };
     const reply = runProgram(program, keyspace, budget);
+    const { blocked } = keyspace;
+    if (blocked && Array.isArray(program)) {
+      keyspace.undo();
+      return { kind: 'blocks', blocked };
+    }
     // It reads the old values of keys that were only written, which may be long.
     const changes = byClock(budget, () => keyspace.finish());
     if (changes.bytes > maxWrittenBytes) throw new Refused(tooLarge);

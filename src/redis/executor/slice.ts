@@ -4,7 +4,7 @@ import type { Clock } from '../../env/env.js';
 import { refusalInScript } from '../commands/commands.js';
 import { Failure, type Reply } from '../reply.js';
 import type { Allowed, Changes, Keyspace } from './keyspace.js';
-import { type Call, noReplies, partsOf, type Stop } from './request.js';
+import { blockedAsTexts, type Call, noReplies, partsOf, type Stop } from './request.js';
 import { noChanges, runRequest, shortBudget } from './run-request.js';
 
 /** A few milliseconds. Steps decide, so that a busy machine makes the same rounds as an idle one. */
@@ -53,6 +53,7 @@ export function runCall(call: Call, permissions: Allowed, keyspace: Keyspace, sl
   slice.count(budget.steps);
   if (outcome.kind === 'done') return outcome;
   if (outcome.kind === 'conflict') return { reply: noReplies, changes: noChanges };
+  if (outcome.kind === 'blocks') return { stop: 'blocks', questions: blockedAsTexts(outcome.blocked) };
   return { stop: outcome.kind, questions: outcome.kind === 'asks' ? outcome.questions : [] };
 }
 

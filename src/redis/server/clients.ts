@@ -1,7 +1,9 @@
 /** The commands about clients: HELLO and CLIENT. */
 
+import type { Timer } from '../../env/env.js';
 import { type Client, typeOf } from '../../node/clients/client.js';
-import { Failure, Fields, ok, Prose, type Reply } from '../reply.js';
+import type { RedisHost } from '../host.js';
+import { Failure, Fields, nullArray, ok, Prose, type Reply } from '../reply.js';
 import { integerIn, type Request, type Subcommands } from '../subcommands.js';
 import { authenticate, bytesOf, textIn } from './acl.js';
 
@@ -62,16 +64,45 @@ export async function hello(request: Request): Promise<Reply> {
 // CLIENT
 
 /** A line of `CLIENT LIST`. What this node has no figure for is 0, and the last command of others is NULL. */
-function describe(client: Client, { node, words, client: asking }: Request): string {
+function describe(client: Client, node: RedisHost, id = client.id, command = 'NULL'): string {
   const seconds = Math.floor((node.now() - client.since) / 1_000);
-  const command = client === asking ? `client|${words[1]!.toLowerCase()}` : 'NULL';
+  const flags = `${typeOf(client) === 'pubsub' ? 'P' : ''}${client.isBlocked ? 'b' : ''}` || 'N';
   const { channel, pattern, shard } = client.subscriptions;
   return (
-    `id=${client.id} addr=${client.remote} laddr=${node.address} fd=0 name=${client.name} age=${seconds} idle=0 flags=${typeOf(client) === 'pubsub' ? 'P' : 'N'} ` +
+    `id=${id} addr=${client.remote} laddr=${node.address} fd=0 name=${client.name} age=${seconds} idle=0 flags=${flags} ` +
     `db=0 sub=${channel.size} psub=${pattern.size} ssub=${shard.size} multi=-1 qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 ` +
     `tot-mem=0 events=r cmd=${command} user=${bytesOf(client.identity.user)} redir=-1 resp=${client.version} ` +
     `lib-name=${client.libraryName} lib-ver=${client.libraryVersion}\n`
   );
+}
+
+function describeOwn(client: Client, { node, words, client: asking }: Request): string {
+  return describe(client, node, client.id, client === asking ? `client|${words[1]!.toLowerCase()}` : 'NULL');
+}
+
+/**
+ * What this node adds to `CLIENT LIST` on the others; `type` is empty for all types. Job queues find their workers by
+ * these names. Each node numbers its own clients, so the id is 0, which no command takes for another client.
+ */
+export function namedClients(node: RedisHost, type: string): string {
+  const named = [...node.connections.clients()].filter((one) => one.name && (!type || typeOf(one) === type));
+  return named.map((client) => describe(client, node, 0)).join('');
+}
+
+/** `CLIENT LIST` leaves out a member that has not answered in this time. */
+const listMs = 1_000;
+
+async function clientsOfOthers({ id, env, roster, peers }: RedisHost, type: string): Promise<string> {
+  let timer: Timer | undefined;
+  const late = new Promise<void>((resolve) => {
+    timer = env.timers.after(listMs, resolve);
+  });
+  const others = roster.peers.filter((peer) => peer.id !== id);
+  const answers = await Promise.all(
+    others.map((peer) => Promise.race([peers.askOne(peer.id, ['clients', type]), late])),
+  );
+  timer?.cancel();
+  return answers.filter((answer) => typeof answer === 'string').join('');
 }
 
 function unknownType(type: string): Failure {
@@ -79,19 +110,36 @@ function unknownType(type: string): Failure {
 }
 const types = ['normal', 'master', 'replica', 'slave', 'pubsub'];
 
-function list(request: Request): Reply {
+async function list(request: Request): Promise<Reply> {
   const [, , option, ...values] = request.words;
   let clients = [...request.node.connections.clients()];
+  /** Undefined: the other members have no such clients. */
+  let type: string | undefined = '';
   if (option?.toUpperCase() === 'TYPE' && values.length === 1) {
-    const type = values[0]!.toLowerCase();
+    type = values[0]!.toLowerCase();
     if (!types.includes(type)) return unknownType(values[0]!);
     clients = clients.filter((client) => typeOf(client) === type);
   } else if (option?.toUpperCase() === 'ID' && values.length > 0) {
     const ids = values.map(integerIn);
     if (ids.includes(undefined)) return new Failure('ERR Invalid client ID');
     clients = clients.filter(({ id }) => ids.includes(id));
+    type = undefined;
   } else if (option !== undefined) return syntaxError;
-  return new Prose(clients.map((client) => describe(client, request)).join(''));
+  const own = clients.map((client) => describeOwn(client, request)).join('');
+  return new Prose(type === undefined ? own : own + (await clientsOfOthers(request.node, type)));
+}
+
+const unblocked = new Failure('UNBLOCKED client unblocked via CLIENT UNBLOCK');
+
+function unblock({ node, words }: Request): Reply {
+  if (words.length > 4) return syntaxError;
+  const reason = words[3]?.toLowerCase() ?? 'timeout';
+  if (reason !== 'timeout' && reason !== 'error')
+    return new Failure('ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR');
+  const id = integerIn(words[2]!);
+  if (id === undefined) return new Failure('ERR value is not an integer or out of range');
+  const client = [...node.connections.clients()].find((one) => one.id === id);
+  return Number(client !== undefined && node.waiters.unblock(client, reason === 'error' ? unblocked : nullArray));
 }
 
 type Filter = (client: Client) => boolean;
@@ -171,9 +219,10 @@ export const clientCommands: Subcommands = {
     return ok;
   },
   setinfo: setInfo,
-  info: (request) => new Prose(describe(request.client, request)),
+  info: (request) => new Prose(describeOwn(request.client, request)),
   list,
   kill,
+  unblock,
   'no-evict': switches('on', 'off'),
   'no-touch': switches('on', 'off'),
   tracking: (request) => (request.words.length === 3 ? switches('off')(request) : syntaxError),

@@ -16,6 +16,7 @@ const sections: Readonly<Record<string, Section>> = {
   clients: ({ node }) => [
     ['connected_clients', node.connections.connected],
     ['maxclients', node.connections.limiter.maxConnections],
+    ['blocked_clients', node.waiters.size],
   ],
   memory: ({ node }) => {
     const { usedBytes, limitBytes } = node.store.stats();

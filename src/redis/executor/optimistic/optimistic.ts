@@ -174,6 +174,7 @@ export class Optimistic implements OptimisticRunner {
       if (this.#host.users.permissionsOf(job.client.identity) !== job.request.permissions) throw revoked;
       if (ran === undefined) return undefined;
       if (ran.kind === 'overrun') return 'overrun';
+      if (ran.kind === 'blocks') return { reply: null, messages: [], blocked: ran.blocked };
       if (ran.kind === 'conflict') return { reply: noReplies, messages: [] };
       if (ran.kind === 'done') return isLegacy ? this.#commitEntry(job, ran, logTime) : this.#commitTask(job, ran);
       job.request = { ...job.request, answers: await this.#origin.answer(ran.questions, job.request.answers) };
