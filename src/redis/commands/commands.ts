@@ -23,6 +23,7 @@ import { objectCommands } from './objects.js';
 import { serverCommands } from './server.js';
 import { setCommands } from './sets.js';
 import { sortedSetCommands } from './sorted-sets.js';
+import { streamCommands } from './streams/streams.js';
 import { stringCommands } from './strings.js';
 
 const functions: Family = {
@@ -34,6 +35,7 @@ const functions: Family = {
   ...listCommands,
   ...setCommands,
   ...sortedSetCommands,
+  ...streamCommands,
   ...keyCommands,
   ...objectCommands,
   ...databaseCommands,
