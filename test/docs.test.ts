@@ -90,6 +90,18 @@ describe('the reader', () => {
     expect(page.match(/^\| `[A-Z]+[^`]*` \|/gm)).toHaveLength(commands.length);
   });
 
+  it('finds the commands of Redis that the line protocol takes, by group', async () => {
+    const { redisOnLine } = await import('../src/protocol/line-commands.js');
+    const { redisRows } = await import('../src/protocol/redis-commands.js');
+    const groups = new Map<string, string>();
+    for (const [key, { name }] of redisOnLine) {
+      const { group } = redisRows.get(key)!;
+      groups.set(group, `${groups.get(group) ?? ''} \`${name}\``);
+    }
+    const rows = [...groups].map(([group, names]) => `| ${group} |${names} |\n`);
+    expect(read('docs/commands.md')).toContain(`| group | commands |\n|---|---|\n${rows.join('')}\n`);
+  });
+
   it('finds every flag of `up` and the clients with its environment variable', async () => {
     const page = read('docs/configuration.md');
     const program = read('src/cli/program.ts') + read('src/cli/tls.ts');

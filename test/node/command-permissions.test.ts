@@ -144,6 +144,33 @@ RESET                         RWOCS
 QUIT                          RWOCS
 `;
 
+/**
+ * Commands of collections and other families, by the users that may run them. Each `a:` word is a key, and no user may
+ * run the command with a key of `b:` in its place. Other words are no keys, even if they look like one.
+ */
+const families = {
+  ROC: `HGET a:k b:f; HMGET a:k f; HGETALL a:k; HKEYS a:k; HVALS a:k; HLEN a:k; HEXISTS a:k f; HSTRLEN a:k f
+    HRANDFIELD a:k; HSCAN a:k 0; LLEN a:k; LINDEX a:k 0; LRANGE a:k 0 1; LPOS a:k e; SCARD a:k; SISMEMBER a:k m
+    SMISMEMBER a:k m; SMEMBERS a:k; SRANDMEMBER a:k; SSCAN a:k 0; SUNION a:k a:l; SINTER a:k a:l; SDIFF a:k a:l
+    SINTERCARD 2 a:k a:l LIMIT 1; ZCARD a:k; ZSCORE a:k m; ZMSCORE a:k m; ZRANK a:k m; ZREVRANK a:k m; ZCOUNT a:k 0 1
+    ZLEXCOUNT a:k - +; ZRANGE a:k 0 1; ZREVRANGE a:k 0 1; ZRANGEBYSCORE a:k 0 1; ZREVRANGEBYSCORE a:k 1 0
+    ZRANGEBYLEX a:k - +; ZREVRANGEBYLEX a:k + -; ZRANDMEMBER a:k; ZSCAN a:k 0; ZUNION 2 a:k a:l WITHSCORES
+    ZINTER 2 a:k a:l; ZDIFF 2 a:k a:l; ZINTERCARD 1 a:k; XLEN a:k; XRANGE a:k - +; XREVRANGE a:k + -; XPENDING a:k g
+    XREAD COUNT 1 streams a:k a:l 0 0; XINFO STREAM a:k; BITCOUNT a:k; BITPOS a:k 0; BITFIELD_RO a:k; PFCOUNT a:k a:l
+    LCS a:k a:l LEN; SORT_RO a:k; OBJECT ENCODING a:k; MEMORY USAGE a:k`,
+  WO: `HSET a:k f v; HSETNX a:k f v; HMSET a:k f v; HDEL a:k f; LPUSH a:k e; RPUSH a:k e; LPUSHX a:k e; RPUSHX a:k e
+    LSET a:k 0 e; LINSERT a:k BEFORE e f; LREM a:k 0 e; LTRIM a:k 0 1; SADD a:k m; SREM a:k m; ZADD a:k NX 1 INCR
+    ZREM a:k m; ZREMRANGEBYRANK a:k 0 1; ZREMRANGEBYSCORE a:k 0 1; ZREMRANGEBYLEX a:k - +; XADD a:k * f v; XDEL a:k 1
+    XTRIM a:k MAXLEN 1; XSETID a:k 1; XACK a:k g 1; XGROUP CREATE a:k g 0; PFADD a:k e`,
+  O: `HINCRBY a:k f 1; HINCRBYFLOAT a:k f 1; LPOP a:k; RPOP a:k; LMPOP 2 a:k a:l LEFT; LMOVE a:k a:l LEFT LEFT
+    RPOPLPUSH a:k a:l; BLPOP a:k a:l 0.001; BRPOP a:k 0.001; BLMPOP 0.001 1 a:k LEFT; BRPOPLPUSH a:k a:l 0.001
+    BLMOVE a:k a:l LEFT LEFT 0.001; SPOP a:k; SMOVE a:k a:l m; SUNIONSTORE a:d a:k a:l; SINTERSTORE a:d a:k
+    SDIFFSTORE a:d a:k; ZADD a:k XX ch incr 0 m; ZINCRBY a:k 1 m; ZRANGESTORE a:d a:k 0 1; ZPOPMIN a:k; ZPOPMAX a:k
+    ZMPOP 1 a:k MIN; BZPOPMIN a:k 0.001; BZPOPMAX a:k 0.001; BZMPOP 0.001 1 a:k MIN; ZUNIONSTORE a:d 2 a:k a:l
+    ZINTERSTORE a:d 1 a:k; ZDIFFSTORE a:d 1 a:k; XREADGROUP COUNT 1 GROUP g streams STREAMS a:k >; XCLAIM a:k g c 0 1
+    XAUTOCLAIM a:k g c 0 0; BITOP AND a:d a:k a:l; BITFIELD a:k; PFMERGE a:d a:k; SORT a:k STORE by STORE a:d`,
+};
+
 /** Commands of the line protocol. */
 const line = `
 GET a:k                       ROC
@@ -218,6 +245,10 @@ const rowsOf = (table: string): Row[] =>
     .split('\n')
     .map((text) => ({ command: text.slice(0, 30).trim(), may: text.slice(30).trim() }));
 
+const familyRows: readonly Row[] = Object.entries(families).flatMap(([may, list]) =>
+  list.split(/; |\n +/).map((command) => ({ command, may })),
+);
+
 const refused = /NOPERM|NOAUTH|^ERR denied (log in|this user)|The user executing the script/;
 const token = (letter: string): string => letter.charCodeAt(0).toString(16).repeat(32);
 
@@ -267,7 +298,8 @@ async function matrix(
 describe('the tables', () => {
   it('name every command', () => {
     const names = (table: string) => new Set(rowsOf(table).map(({ command }) => command.split(' ')[0]!));
-    expect(redisCommands.filter(({ name }) => !names(resp).has(name.toUpperCase()))).toEqual([]);
+    const ofResp = new Set([...names(resp), ...familyRows.map(({ command }) => command.split(' ')[0]!)]);
+    expect(redisCommands.filter(({ name }) => !ofResp.has(name.toUpperCase()))).toEqual([]);
     expect(commands.filter(({ name }) => !names(line).has(name))).toEqual([]);
   });
 });
@@ -303,6 +335,40 @@ describe('a user may run what it has the right to', () => {
   it('between BEGIN and COMMIT', async () => {
     const rows = rowsOf(line).filter(({ command }) => !command.startsWith('CHANGES '));
     expect(await matrix('line', rows, ['BEGIN'])).toEqual(rows.map(wanted));
+  });
+});
+
+describe('the commands of collections', () => {
+  it('run for the users that have the right to', async () => {
+    expect(await matrix('resp', familyRows, [])).toEqual(familyRows.map(wanted));
+  });
+
+  it.each(['resp', 'line'] as const)('are refused if any key is outside the prefix (%s)', async (speech) => {
+    const client = cluster.client(node, speech);
+    await client.ask(`AUTH O ${token('O')}`);
+    // The line protocol need not have the blocking commands.
+    for (const { command } of familyRows.filter((row) => speech === 'resp' || !/^B[LRZ]/.test(row.command)))
+      for (const { index } of command.matchAll(/a:/g)) {
+        const outside = `${command.slice(0, index)}b${command.slice(index + 1)}`;
+        expect(await client.ask(outside), outside).toMatch(refused);
+      }
+    client.close();
+  });
+
+  it('need of each key only the access that they use', async () => {
+    const admin = cluster.client(node, 'resp');
+    await admin.ask(`AUTH A ${token('A')}`);
+    expect(await admin.ask(`ACL SETUSER M on >${token('M')} %R~r: %W~w: ~o: +@all`.replaceAll(': ', ':* '))).toBe('OK');
+    const client = cluster.client(node, 'resp');
+    await client.ask(`AUTH M ${token('M')}`);
+    const may = 'SUNIONSTORE w: r:; ZUNIONSTORE w: 1 r:; SMOVE o: w: m; PFMERGE o: r:; SORT r: BY r:* GET # STORE w:';
+    const mayNot = `SUNIONSTORE r: r:; ZUNIONSTORE w: 1 w:; SMOVE r: w: m; SMOVE w: o: m; PFMERGE w: r:; SORT r: STORE r:
+      SORT r: BY w:*; SORT r: GET r*; SORT_RO r: GET *->f; EVAL return(redis.call('SORT','r:','GET','*')) 0`;
+    for (const command of may.split('; ')) expect(await client.ask(command), command).not.toMatch(/NOPERM|ERR/);
+    for (const command of mayNot.split(/; |\n +/))
+      expect(await client.ask(command), command).toMatch(/NOPERM|insufficient ACL permissions/);
+    client.close();
+    admin.close();
   });
 });
 

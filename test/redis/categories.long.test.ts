@@ -30,8 +30,8 @@ const documented = {
   '+@all -@connection does not allow': `${harmlessAcl} ${aboutUsers} ${aboutNodes}`,
   '+@admin does not allow': `${aboutUsers} client|list client|kill client|no-evict role`,
   '+@all -@admin also allows': 'client|no-evict role',
-  '+@dangerous does not allow': `keys ${aboutUsers} client|list client|kill client|no-evict info role`,
-  '+@all -@dangerous also allows': 'keys client|no-evict info role',
+  '+@dangerous does not allow': `keys ${aboutUsers} client|list client|kill client|no-evict info role sort sort_ro`,
+  '+@all -@dangerous also allows': 'keys client|no-evict info role sort sort_ro',
 };
 
 /** Sends commands on a new connection. Returns the last reply. */
@@ -57,7 +57,10 @@ async function commandsOf(port: number): Promise<Map<string, readonly string[]>>
   return new Map(
     leaves.map(([name, arity]) => {
       const words = name.split('|');
-      return [name, [...words, ...Array<string>(Math.abs(arity) - words.length).fill('0')]];
+      return [
+        name,
+        [...words, ...Array<string>(Math.abs(arity) - words.length).fill(name.startsWith('b') ? '0.001' : '0')],
+      ];
     }),
   );
 }

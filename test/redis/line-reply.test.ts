@@ -2,7 +2,18 @@
 import { expect, it } from 'vitest';
 import { parseReply, ServerError } from '../../src/client/words.js';
 import { lineReply } from '../../src/redis/line-reply.js';
-import { Failure, Fields, ok, Prose, type Reply, Status, Typed } from '../../src/redis/reply.js';
+import {
+  double,
+  Failure,
+  Fields,
+  nullArray,
+  ok,
+  Pairs,
+  Prose,
+  type Reply,
+  Status,
+  Typed,
+} from '../../src/redis/reply.js';
 
 it.each<[Reply, string, string]>([
   [ok, 'OK', 'text'],
@@ -11,6 +22,9 @@ it.each<[Reply, string, string]>([
   [null, '(nil)', 'nil'],
   [2n ** 63n - 1n, '(integer) 9223372036854775807', 'integer'],
   [new Typed('#', 't', 1), '(integer) 1', 'integer'],
+  [double('1.5'), '"1.5"', 'value'],
+  [nullArray, '(nil)', 'nil'],
+  [new Pairs([['a', double('inf')]]), '[["a","inf"]]', 'json'],
   [new Prose('a\r\nb'), '"a\\r\\nb"', 'value'],
   [['a\xff\x00', null], '["a\\udcff\\u0000",null]', 'list'],
   [['0', [1, ok, new Failure('ERR no')]], '["0",[1,"OK",{"error":"ERR failed no"}]]', 'json'],
@@ -36,6 +50,8 @@ it.each([
   ["NOPERM this user has no permissions to run the 'acl|list' command", 'denied'],
   ['NOSCRIPT No matching script. Please use EVAL.', 'no-script'],
   ['ERR session number 7 is unknown or has expired; nothing was done now', 'session'],
+  ['WRONGTYPE Operation against a key holding the wrong kind of value', 'wrong-type'],
+  ['WRONGTYPE Key is not a valid HyperLogLog string value.', 'wrong-type'],
   ['my own\nerror', 'failed'],
   ['', 'failed'],
   ['UNKNOWN the leader has not answered', 'timeout'],

@@ -14,7 +14,7 @@ export const hashRows = [
     .docs('2.0.0', cost.log, 'key field value', 'Sets a field that does not exist'),
   hash('hmset', -4, 'write denyoom fast', 'write')
     .keys(oneKey, 'RW update')
-    .with({ successor: ['4.0.0', '`HSET`'] })
+    .with({ successor: ['4.0.0', '`HSET key field value ...`'] })
     .docs('2.0.0', cost.elements, 'key field_value(field value)...', 'Sets fields of a hash'),
   hash('hget', 3, 'readonly fast', 'read')
     .keys(oneKey, 'RO access')

@@ -49,7 +49,7 @@ export const listRows = [
   list('rpoplpush', 3, 'write denyoom', 'move')
     .keys(oneKey, 'RW access delete')
     .keys(secondKey, 'RW insert')
-    .with({ successor: ['6.2.0', '`LMOVE`'] })
+    .with({ successor: ['6.2.0', '`LMOVE RIGHT LEFT`'] })
     .docs('1.2.0', cost.log, 'source destination', 'Moves the last element to the head of another list'),
   list('llen', 2, 'readonly fast', 'read').keys(oneKey, 'RO').docs('1.0.0', cost.fixed, 'key', 'Counts the elements'),
   list('lindex', 3, 'readonly', 'read')
@@ -107,6 +107,6 @@ export const listRows = [
     .keys(oneKey, 'RW access delete')
     .keys(secondKey, 'RW insert')
     .history(['6.0.0', 'Takes fractions of a second'])
-    .with({ successor: ['6.2.0', '`BLMOVE`'] })
+    .with({ successor: ['6.2.0', '`BLMOVE RIGHT LEFT`'] })
     .docs('2.2.0', cost.log, 'source destination timeout<double>', 'As RPOPLPUSH, but waits for an element'),
 ];

@@ -22,6 +22,7 @@ import { listCommands } from './lists.js';
 import { objectCommands } from './objects.js';
 import { serverCommands } from './server.js';
 import { setCommands } from './sets.js';
+import { sortCommands } from './sort.js';
 import { sortedSetCommands } from './sorted-sets.js';
 import { streamCommands } from './streams/streams.js';
 import { stringCommands } from './strings.js';
@@ -36,6 +37,7 @@ const functions: Family = {
   ...setCommands,
   ...sortedSetCommands,
   ...streamCommands,
+  ...sortCommands,
   ...keyCommands,
   ...objectCommands,
   ...databaseCommands,

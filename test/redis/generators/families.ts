@@ -1,3 +1,4 @@
+import { bits, hyperLogLogs, sorting, subsequences } from './computed.js';
 import type { Generator } from './generator.js';
 import { hashes } from './hashes.js';
 import { lists } from './lists.js';
@@ -6,6 +7,10 @@ import { sortedSets } from './sorted-sets.js';
 
 /** By their names for `--family`. */
 export const families: Readonly<Record<string, Generator>> = {
+  bits,
+  hyperloglog: hyperLogLogs,
+  lcs: subsequences,
+  sort: sorting,
   hashes,
   lists,
   sets,

@@ -1,0 +1,49 @@
+/** The limits of bit commands, LCS and SORT, which Redis does not have. cases/ holds what is as in Redis. */
+import { expect, it } from 'vitest';
+import { Budget } from '../../src/lua/budget.js';
+import { callCommand } from '../../src/redis/commands/commands.js';
+import { runRequest } from '../../src/redis/executor/run-request.js';
+import { encode } from '../../src/redis/reply.js';
+import { keyspaceOver, MapSource } from '../support/keyspace.js';
+
+function caller(values: Readonly<Record<string, string>> = {}) {
+  const keyspace = keyspaceOver(new MapSource(values));
+  keyspace.begin('all');
+  return (...words: string[]) => encode(callCommand(keyspace, words), false);
+}
+
+it('writes bits up to 1 MiB, and names that limit', () => {
+  const call = caller();
+  expect(call('SETBIT', 'k', '8388608', '1')).toContain('1 MiB');
+  expect(call('BITFIELD', 'k', 'SET', 'u1', '0', '1', 'SET', 'u2', '8388607', '1')).toContain('1 MiB');
+  expect(call('EXISTS', 'k')).toBe(':0\r\n');
+  expect(call('SETBIT', 'k', '8388607', '1')).toBe(':0\r\n');
+  expect(call('BITPOS', 'k', '1')).toBe(':8388607\r\n');
+});
+
+it('keeps the deadline of a value whose bits or registers change', () => {
+  const call = caller();
+  call('PFADD', 'h', 'a');
+  call('PEXPIRE', 'h', '5000');
+  for (const command of ['PFADD h b', 'PFMERGE h g', 'SETBIT h 70 1', 'BITFIELD h SET u8 #9 1']) {
+    expect(call(...command.split(' '))).not.toMatch(/^-/);
+    expect(call('PTTL', 'h'), command).toBe(':5000\r\n');
+  }
+});
+
+it('refuses LCS above its limit, and lets the clock end a long one below it', () => {
+  const values = { a: 'a'.repeat(8_192), b: 'b'.repeat(16_384), c: 'c'.repeat(16_385) };
+  expect(caller(values)('LCS', 'a', 'c')).toMatch(/^-ERR too-large LCS/);
+  const request = { program: ['LCS', 'a', 'b'], permissions: 'all' } as const;
+  let looks = 0;
+  const budget = new Budget(1e9, undefined, () => ++looks > 3);
+  expect(runRequest(request, keyspaceOver(new MapSource(values)), budget).kind).toBe('overrun');
+});
+
+it('refuses a SORT whose patterns find too much, and stores nothing', () => {
+  const call = caller({ w1: 'v'.repeat(1024 ** 2) });
+  call('RPUSH', 'l', ...Array<string>(65).fill('1'));
+  expect(call('SORT', 'l', 'BY', 'w*', 'ALPHA')).toMatch(/^-ERR too-large SORT/);
+  expect(call('SORT', 'l', 'GET', 'w*', 'STORE', 'd')).toContain('use LIMIT');
+  expect(call('EXISTS', 'd')).toBe(':0\r\n');
+});

@@ -1,0 +1,51 @@
+/** The rows in src/protocol/redis-rows/ against a real `redis-server`: COMMAND INFO, DOCS and GETKEYS. */
+import { expect, it } from 'vitest';
+import { redisCommands } from '../../src/protocol/redis-commands.js';
+import { encode, type Reply } from '../../src/redis/reply.js';
+import { command } from '../../src/redis/server/help.js';
+import type { Request } from '../../src/redis/subcommands.js';
+import { freePort } from '../support/cluster.js';
+import { request } from './fixtures.js';
+import { RespConnection } from './play.js';
+import { withRedis } from './redis-server.js';
+import { elementsOf, withoutSentences } from './replies.js';
+
+const rows = redisCommands
+  .slice(redisCommands.findIndex(({ name }) => name === 'hset'))
+  .flatMap((row) => (row.subcommands.length > 0 ? row.subcommands : [row]));
+
+/** As nested arrays. Complexities are this program's own, and only keys name their key specification. */
+function treeOf(reply: string): unknown {
+  const elements = elementsOf(reply);
+  if (elements.length === 0) return reply.trim().split('\r\n').at(-1);
+  const all = elements.map(treeOf);
+  const left = all[all.indexOf('type') + 1] === 'pattern' ? 'key_spec_index' : 'complexity';
+  return all.filter((_, i) => all[i] !== left && all[i - 1] !== left);
+}
+
+const withKeys = `
+ZUNIONSTORE d 2 a b WEIGHTS 1 2; ZUNION 3 a b; ZUNION x a; ZUNION 0 a; LMPOP 2 a b LEFT; BLMPOP 0 1 a LEFT; BLPOP a b 0
+XREAD COUNT 1 STREAMS a b 0 0; XREADGROUP GROUP streams c STREAMS a >; XREAD COUNT 1 a; XGROUP CREATE a g $
+XGROUP NO a; OBJECT HELP x; BITOP AND d a b; LCS a b; SORT a; SORT a BY store GET store LIMIT 0 1 STORE d STORE e
+SORT_RO a BY b; PFMERGE d a; LMOVE a b LEFT LEFT; MEMORY USAGE a; EVAL s 0 a; EVAL s 2 a; EVAL s 1 a b`;
+
+it('says of each command what Redis says', async () => {
+  expect(rows.length).toBeGreaterThan(130);
+  const questions = [
+    ...rows.flatMap(({ name }) => [`INFO ${name}`, `DOCS ${name}`]),
+    ...withKeys
+      .trim()
+      .split(/; |\n/)
+      .map((text) => `GETKEYS ${text}`),
+  ];
+  await withRedis(await freePort(), async ({ port }) => {
+    const connection = new RespConnection(port);
+    for (const question of questions) {
+      const words = ['COMMAND', ...question.split(' ')];
+      connection.send(request(...words));
+      const ours = encode(command({ words } as unknown as Request) as Reply, false);
+      expect.soft(treeOf(withoutSentences(ours)), question).toEqual(treeOf(withoutSentences(await connection.reply())));
+    }
+    connection.close();
+  });
+});
