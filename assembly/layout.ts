@@ -148,5 +148,6 @@ export const WIPE_STATE: u32 = 0x000172c0;
 export const ORIGINS_STATE: u32 = 0x00017700;
 export const ROUND_STATE: u32 = 0x00017b40;
 export const RING_STATE: u32 = 0x00017fc0;
+export const TRASH_STATE: u32 = 0x00018400;
 /** The last 3.4 KiB. */
 export const ORDER_STATE: u32 = 0x0001f240;

@@ -23,7 +23,9 @@ import { putValue } from './operations/records';
 import { admitRound, applyEffects, endRound, validateEffects, validateRoundStart } from './round';
 import { stepsBegin } from './operations/step';
 import { beginRequests, endRequests, hasRequests, noteGap } from './undecided';
-import { recordPages, ROUND_VERSION, UNFINISHED, VALID, validateSome, validateStart, validation } from './validate';
+import {
+  recordPages, ROUND_VERSION, trashPages, trashRecords, UNFINISHED, VALID, validateSome, validateStart, validation,
+} from './validate';
 import { APPLY_STATE, STAGE_BASE, STAGE_SIZE } from '../layout';
 import { compacting, compactStop, DONE, makeFreeRun, MORE, NO_MEMORY, WAIT } from '../memory/compact';
 import { check, FAIL_EXPIRY, FAIL_HEADER, FAIL_STAGE, pad4 } from '../memory/memory';
@@ -34,6 +36,7 @@ import { hashKey } from '../table/hash';
 import { serveHolders } from '../table/holders';
 import { expired, FLAG_SYSTEM } from '../table/record';
 import { growSome, growthPages, locate, locateRecord } from '../table/table';
+import { pagesId } from '../table/trash';
 import {
   findCurrent, newest, nextRevision, publish, published, reclaim, removeRecord, setApplied, setTime, visible,
 } from '../table/version';
@@ -338,6 +341,8 @@ function expire(budget: i32): i32 {
     const record = expiryFirst();
     if (!record || !expired(record, newest.time)) break;
     if (left <= 0) return 0;
+    // Its trash record is a new key.
+    if (pagesId(record) != 0) growSome();
     const hash = hashKey(record.key, record.keyLength);
     const slot = locateRecord(hash, record);
     check(slot != 0, FAIL_EXPIRY);
@@ -404,14 +409,15 @@ function applyOperations(left: i32): i32 {
 // ---- memory
 
 /**
- * Makes sure that memory for the worst case of the validated operations is free: new records, deletions and tables.
+ * Makes sure that memory for the worst case of the validated operations is free: records, deletions, trash, tables.
  * `removals`: the entry also removes expired records. DONE, MORE, WAIT or NO_MEMORY.
  */
 function makeSpace(removals: bool): u32 {
   const operations = validation.operations;
   const more = (removals ? REMOVAL_PAGES : 0) + (applyState.effect == TYPE_CONFIG ? CONFIG_PAGES : 0);
-  const pages = recordPages() + SYSTEM_CLASSES + <u64>SPARE_PAGES + more;
-  const need = pages + <u64>growthPages(operations + 2) + <u64>nodePages(operations);
+  const removed = removals ? MAX_REMOVED : 0;
+  const pages = recordPages() + trashPages(removed) + SYSTEM_CLASSES + <u64>SPARE_PAGES + more;
+  const need = pages + <u64>growthPages(operations + trashRecords(removed) + 2) + <u64>nodePages(operations);
   if (need >= 65536) return NO_MEMORY;
   let outcome = DONE;
   if (compacting() || !reserve(<u32>need)) {

@@ -37,11 +37,12 @@ import { hashKey, renewHash } from '../table/hash';
 import { serveHolders } from '../table/holders';
 import { resetPins } from '../table/pins';
 import { returnReaders, stopReaders } from '../table/readers';
-import { FLAG_SYSTEM, newRecord } from '../table/record';
+import { KIND_PAGE, KIND_SYSTEM, kindOf, MAX_TYPE, NAMESPACE, newRecord, TYPE_MASK } from '../table/record';
 import { restartRing, stopRing } from '../table/ring';
 import { asEntry, SE_HEAD } from '../table/snapshot';
 import { stateHash } from '../table/statehash';
 import { growSome, growthPages, homeSlot, locate, resetTable, tableFull } from '../table/table';
+import { PAGE_KEY_BYTES } from '../table/trash';
 import { newest, putRecord, resetVersions, setMoment, userKeys } from '../table/version';
 import { snapshotRunning } from '../table/snapshot-state';
 
@@ -102,11 +103,16 @@ export function loadChunk(at: u32, bytes: u32): u32 {
   return state.error;
 }
 
+/** Unknown flags count as length, which then is more than any chunk has. */
+function keyLengthOf(p: u32): u32 {
+  return asEntry(p).keyWord & ~(NAMESPACE | TYPE_MASK);
+}
+
 /** Size in bytes of the entry at `p`; 0 when the entry is cut or its lengths are wrong. */
 function entryBytes(p: u32, end: u32): u32 {
   const remaining = end - p;
   if (remaining < SE_HEAD) return 0;
-  const keyLen = <u64>(asEntry(p).keyWord & ~FLAG_SYSTEM);
+  const keyLen = <u64>keyLengthOf(p);
   const bytes = <u64>SE_HEAD + ((keyLen + <u64>asEntry(p).valueLength + 3) & ~3);
   return bytes > <u64>remaining ? 0 : <u32>bytes;
 }
@@ -122,7 +128,7 @@ function fillWindow(at: u32, end: u32): u32 {
     const bytes = entryBytes(p, end);
     if (bytes == 0) break;
     const entry = SCRATCH_BASE + n * LOAD_ENTRY;
-    store<u64>(entry, hashKey(p + SE_HEAD, asEntry(p).keyWord & ~FLAG_SYSTEM));
+    store<u64>(entry, hashKey(p + SE_HEAD, keyLengthOf(p)));
     store<u32>(entry, p, LOAD_ENTRY_AT);
     p += bytes;
   }
@@ -141,22 +147,28 @@ function loadWindow(n: u32): u32 {
     const entry = SCRATCH_BASE + i * LOAD_ENTRY;
     p = load<u32>(entry, LOAD_ENTRY_AT);
     state.error = loadEntry(p, load<u64>(entry));
-    p += SE_HEAD + pad4((asEntry(p).keyWord & ~FLAG_SYSTEM) + asEntry(p).valueLength);
+    p += SE_HEAD + pad4(keyLengthOf(p) + asEntry(p).valueLength);
   }
   return p;
 }
 
+function goodRecord(kind: u32, key: u32, keyLen: u32, valueLen: u32, deadline: u64): bool {
+  if (kind == KIND_SYSTEM) return goodSystemRecord(key, keyLen, valueLen, deadline);
+  if (kind == KIND_PAGE) return keyLen == PAGE_KEY_BYTES && deadline == 0;
+  return (kind & 1) == 0 && kind <= 2 * MAX_TYPE;
+}
+
 function loadEntry(p: u32, hash: u64): u32 {
   const keyWord = asEntry(p).keyWord;
-  const keyLen = keyWord & ~FLAG_SYSTEM;
+  const keyLen = keyLengthOf(p);
   const valueLen = asEntry(p).valueLength;
   const key = p + SE_HEAD;
   const revision = asEntry(p).revision;
   const deadline = asEntry(p).deadline;
-  const system: u32 = keyWord >> 31;
-  if (revision == 0 || locate(hash, key, keyWord) != 0) return LOAD_CHUNK;
+  const kind = kindOf(keyWord);
+  if (revision == 0 || locate(hash, key, keyWord & ~TYPE_MASK) != 0) return LOAD_CHUNK;
   if (deadline > LAST_DEADLINE) return LOAD_CHUNK;
-  if (system != 0 && !goodSystemRecord(key, keyLen, valueLen, deadline)) return LOAD_CHUNK;
+  if (!goodRecord(kind, key, keyLen, valueLen, deadline)) return LOAD_CHUNK;
   if (tableFull()) return LOAD_NO_MEMORY;
   const record = newRecord(keyLen + valueLen, deadline != 0);
   // With this key, those that wait may enter the index.
@@ -166,7 +178,7 @@ function loadEntry(p: u32, hash: u64): u32 {
   record.keyWord = keyWord;
   record.valueLength = valueLen;
   record.deadline = deadline;
-  record.stateHash = stateHash(key, keyLen, valueLen, system, revision, deadline);
+  record.stateHash = stateHash(key, keyLen, valueLen, kind, revision, deadline);
   growSome();
   putRecord(hash, 0, record);
   if (revision > state.revision) state.revision = revision;

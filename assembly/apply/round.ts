@@ -2,25 +2,38 @@
  * Rounds: entries that hold what the leader has executed (docs/formats.md, "Payload of a round"). Their effects have no
  * conditions and no outcomes, so a round is valid only on the state that the leader saw: directly after its base.
  *
- * Effects have the layout of operations, and a deadline where a SET has its time to live. An effect that keeps a value
- * states its length, so the entry alone bounds the memory that it needs.
+ * Effects have the layout of operations, and a deadline where a SET has its time to live. An effect that keeps bytes of
+ * a value states their number, so the entry alone bounds the memory for its new records.
  */
 import { goodSession, isSessionKey, sessionDeadline } from './operations/answers';
-import { liveIn, putValue, recordIn } from './operations/records';
+import { finishRecord, liveIn, newBlock } from './operations/records';
 import { asOperation } from './operations/step-format';
 import { follows, isOwn, ORIGIN_BYTES, ORIGIN_RECORD_BYTES, putOrigin, sequenceOf, stateOfOrigin } from './origins';
 import { FOR_HOST, NO_SLOT, putNote, ROUND } from './outcomes';
 import { decideUpTo, noteGap } from './undecided';
 import {
-  addRecord, HEAD, HEAD_RESERVED, inRange, MALFORMED, OP_TTL, operationBytes, padded, TTL_BYTES, UNFINISHED, VALID,
-  validateStart, validation, ROUND_VERSION,
+  addHeadTrash, addRecord, addTrash, HEAD, HEAD_RESERVED, inRange, MALFORMED, OP_TTL, operationBytes, padded,
+  TTL_BYTES, UNFINISHED, VALID, validateStart, validation, ROUND_VERSION,
 } from './validate';
 import { ROUND_STATE, STAGE_SIZE } from '../layout';
-import { addressOf, equal } from '../memory/memory';
+import { addressOf, copy, equal } from '../memory/memory';
 import { expiryWork } from '../table/expiry';
 import { hashKey } from '../table/hash';
+import { flagsOf, KIND_PAGE, KIND_SYSTEM, MAX_TYPE, RecordHeader } from '../table/record';
 import { growSome, locate } from '../table/table';
-import { newest, nextRevision, removeRecord, wipe } from '../table/version';
+import { isTrashEnd, PAGE_KEY_BYTES } from '../table/trash';
+import {
+  anyToWipe, CHANGES_PAGES, KEEPS_PAGES, newest, nextRevision, putRecord, removeRecord, wipe,
+} from '../table/version';
+
+/** Begins the value of a splice. The bytes that stand between the old value's prefix and suffix follow. */
+@unmanaged
+class Splice {
+  oldLength: u32;
+  prefix: u32;
+  suffix: u32;
+}
+const SPLICE_HEAD = <u32>offsetof<Splice>();
 
 /** The head of a round's payload. Batches, effects and results follow. */
 @unmanaged
@@ -29,7 +42,7 @@ class RoundHead {
   batches: u32;
   effectBytes: u32;
   resultBytes: u32;
-  reserved: u32;
+  onlyFrees: u32; // 0 or 1; for the node
 
   get firstBatch(): u32 { return addressOf(this) + <u32>offsetof<RoundHead>(); }
   get effects(): u32 { return this.firstBatch + this.batches * BATCH_BYTES; }
@@ -55,8 +68,12 @@ const EFFECT_DELETE: u32 = 2;
 const EFFECT_WIPE: u32 = 3;
 const EFFECT_DEADLINE: u32 = 4;
 const EFFECT_SESSION: u32 = 5;
-/** Flag of an effect: it begins a request. */
+const EFFECT_PAGE: u32 = 6;
+const EFFECT_DELETE_PAGE: u32 = 7;
+/** Flags of an effect: it begins a request; its value is a splice; a live head that it removes leaves no trash. */
 const FIRST: u32 = 1;
+const SPLICED: u32 = 2;
+const NO_TRASH: u32 = 4;
 /** Work units for an effect, and for a change to the index of deadlines. */
 const EFFECT_UNITS: i32 = 2;
 const DEADLINE_UNITS: i32 = 4;
@@ -66,7 +83,7 @@ const DEADLINE_UNITS: i32 = 4;
 /** Begins to validate the round with this payload. False if its head is malformed. */
 export function validateRoundStart(payload: u32, bytes: u32): bool {
   const head = changetype<RoundHead>(payload);
-  if (bytes < <u32>offsetof<RoundHead>() || head.reserved != 0 || head.batches > MAX_BATCHES) return false;
+  if (bytes < <u32>offsetof<RoundHead>() || head.onlyFrees > 1 || head.batches > MAX_BATCHES) return false;
   if (<u64>(head.effects - payload) + <u64>head.effectBytes + <u64>head.resultBytes != <u64>bytes) return false;
   state.head = head;
   state.bytes = bytes;
@@ -80,17 +97,16 @@ export function validateEffects(maximum: u32): u32 {
   for (let left = maximum; validation.place != validation.end; left--) {
     if (left == 0) return UNFINISHED;
     const at = validation.place;
-    if (validation.end - at < HEAD || load<u16>(at, HEAD_RESERVED) != 0) return MALFORMED;
+    if (validation.end - at < HEAD) return MALFORMED;
     const effect = asOperation(at);
     const bytes = HEAD + padded(<u64>effect.keyLength + <u64>effect.valueLength) + (isTimed(at) ? TTL_BYTES : 0);
     if (bytes > validation.end - at || !goodEffect(at)) return MALFORMED;
-    let length = effect.valueLength;
-    if (<u32>effect.code == EFFECT_DEADLINE) {
-      length = keptLength(at);
-      state.bytes += length;
-      if (state.bytes > MAX_BYTES) return MALFORMED;
-    }
+    state.bytes += keptBytes(at);
+    if (state.bytes > MAX_BYTES) return MALFORMED;
+    const length = newLength(at);
+    if (namespaceOf(at) == 0) addTrash(at + HEAD, effect.keyLength);
     addRecord(effect.keyLength + length);
+    if (typeOf(at) != 0) addHeadTrash(length);
     validation.place = at + <u32>bytes;
   }
   return state.bytes > MAX_BYTES ? MALFORMED : VALID;
@@ -102,14 +118,51 @@ function goodEffect(at: u32): bool {
   const flags = <u32>asOperation(at).flags;
   const key = asOperation(at).keyLength;
   const value = asOperation(at).valueLength;
+  if (typeOf(at) > (code == EFFECT_PUT ? MAX_TYPE : 0)) return false;
   if (code == EFFECT_WIPE) return flags == FIRST && key + value == 0;
   if (code == EFFECT_SESSION) {
     return flags == 0 && isSessionKey(at + HEAD, key) && goodSession(at + HEAD, at + HEAD + key, value);
   }
+  if (isTimed(at) && !inRange(deadlineAfter(at))) return false;
+  if (isSplice(at) && (value < SPLICE_HEAD || keptBytes(at) > spliceOf(at).oldLength)) return false;
+  if (namespaceOf(at) == KIND_PAGE && (key != PAGE_KEY_BYTES || isTrashEnd(at + HEAD))) return false;
   const rest = flags & ~FIRST;
-  if (code == EFFECT_DELETE) return rest == 0 && value == 0;
-  if (rest != 0 && (rest != OP_TTL || !inRange(deadlineAfter(at)))) return false;
-  return code == EFFECT_PUT || (code == EFFECT_DEADLINE && value == 4);
+  if (code == EFFECT_PUT) return (rest & ~(SPLICED | NO_TRASH | OP_TTL)) == 0;
+  if (code == EFFECT_DELETE) return (rest & ~NO_TRASH) == 0 && value == 0;
+  if (code == EFFECT_DEADLINE) return (rest & ~OP_TTL) == 0 && value == 4;
+  if (code == EFFECT_PAGE) return (rest & ~SPLICED) == 0;
+  return code == EFFECT_DELETE_PAGE && rest == 0 && value == 0;
+}
+
+function typeOf(at: u32): u32 {
+  return load<u16>(at, HEAD_RESERVED);
+}
+
+/** The kind of the record that an effect names, without a type. */
+function namespaceOf(at: u32): u32 {
+  const code = <u32>asOperation(at).code;
+  return code >= EFFECT_PAGE ? KIND_PAGE : code == EFFECT_SESSION ? KIND_SYSTEM : 0;
+}
+
+function isSplice(at: u32): bool {
+  return (<u32>asOperation(at).flags & SPLICED) != 0;
+}
+
+/** Of an effect on a deadline, only `oldLength` is there. */
+function spliceOf(at: u32): Splice {
+  return changetype<Splice>(at + HEAD + asOperation(at).keyLength);
+}
+
+/** The bytes of the old value that the new one has. */
+function keptBytes(at: u32): u64 {
+  if (isSplice(at)) return <u64>spliceOf(at).prefix + <u64>spliceOf(at).suffix;
+  return <u32>asOperation(at).code == EFFECT_DEADLINE ? spliceOf(at).oldLength : 0;
+}
+
+/** The length of the value that a well-formed effect writes. */
+function newLength(at: u32): u32 {
+  if (<u32>asOperation(at).code == EFFECT_DEADLINE) return spliceOf(at).oldLength;
+  return <u32>keptBytes(at) + asOperation(at).valueLength - (isSplice(at) ? SPLICE_HEAD : 0);
 }
 
 function isTimed(at: u32): bool {
@@ -118,10 +171,6 @@ function isTimed(at: u32): bool {
 
 function deadlineAfter(at: u32): u64 {
   return isTimed(at) ? load<u64>(at + operationBytes(at) - TTL_BYTES) : 0;
-}
-
-function keptLength(at: u32): u32 {
-  return load<u32>(at + HEAD + asOperation(at).keyLength);
 }
 
 // ---- applying
@@ -176,29 +225,40 @@ function applyEffect(at: u32): u32 {
   const code = <u32>asOperation(at).code;
   const revision = (<u32>asOperation(at).flags & FIRST) != 0 ? nextRevision() : newest.revision;
   if (code == EFFECT_WIPE) {
-    if (newest.keys != 0) wipe(revision);
+    if (anyToWipe()) wipe(revision);
     return 0;
   }
   const key = at + HEAD;
   const keyLen = asOperation(at).keyLength;
-  const system: u32 = code == EFFECT_SESSION ? 1 : 0;
+  const space = namespaceOf(at);
   const hash = hashKey(key, keyLen);
   growSome();
-  const slot = locate(hash, key, keyLen | (system << 31));
-  if (code == EFFECT_DELETE) {
-    if (liveIn(slot)) removeRecord(hash, slot, revision);
+  const slot = locate(hash, key, keyLen | flagsOf(space));
+  const live = liveIn(slot);
+  const options = live && (<u32>asOperation(at).flags & NO_TRASH) != 0 ? KEEPS_PAGES : 0;
+  if (code == EFFECT_DELETE || code == EFFECT_DELETE_PAGE) {
+    if (live) removeRecord(hash, slot, revision, options);
     return keyLen;
   }
-  let value = key + keyLen;
-  let length = asOperation(at).valueLength;
-  if (code == EFFECT_DEADLINE) {
-    length = keptLength(at);
-    if (!liveIn(slot) || recordIn(slot).valueLength != length) return keyLen;
-    value = recordIn(slot).value;
-  }
-  const deadline = system != 0 ? sessionDeadline() : deadlineAfter(at);
-  putValue(hash, slot, key, keyLen, value, length, system, revision, deadline);
+  const keepsAll = code == EFFECT_DEADLINE;
+  if ((keepsAll || isSplice(at)) && (!live || live.valueLength != spliceOf(at).oldLength)) return keyLen;
+  const length = newLength(at);
+  const deadline = code == EFFECT_SESSION ? sessionDeadline() : deadlineAfter(at);
+  const block = newBlock(keyLen + length, deadline != 0);
+  copy(block.key, key, keyLen);
+  if (isSplice(at)) copySpliced(block.key + keyLen, length, spliceOf(at), live);
+  else copy(block.key + keyLen, keepsAll ? live.value : key + keyLen, length);
+  const kind = space | ((keepsAll ? live.type : typeOf(at)) << 1);
+  finishRecord(block, block.key, keyLen, length, kind, revision, deadline);
+  putRecord(hash, slot, block, keepsAll ? 0 : options | CHANGES_PAGES);
   return keyLen + length;
+}
+
+function copySpliced(to: u32, length: u32, splice: Splice, old: RecordHeader): void {
+  const suffixAt = length - splice.suffix;
+  copy(to, old.value, splice.prefix);
+  copy(to + splice.prefix, addressOf(splice) + SPLICE_HEAD, suffixAt - splice.prefix);
+  copy(to + suffixAt, old.value + splice.oldLength - splice.suffix, splice.suffix);
 }
 
 /** Tells the host of the own batches that round `index` has decided. */

@@ -13,6 +13,7 @@ import {
 } from './operations/step-format';
 import { FLAG_SYSTEM, NODE_BYTES, REC_KEY, RecordHeader } from '../table/record';
 import { locate, slotRecord } from '../table/table';
+import { COUNTER_BYTES, PAGE_KEY_BYTES, pagedHeads, pagesId } from '../table/trash';
 
 @unmanaged
 export class Validation {
@@ -37,6 +38,9 @@ export class Validation {
   carriers: u32; // STEPs that may carry any
   list: u32; // OP_LIST or OP_ATOMIC if the current COMMIT holds STEPs, otherwise 0
   ranged: u32; // keys in the RANGEs of the current COMMIT so far
+  unexamined: u32; // so many operations are assumed to drop the longest head; the keys of later ones are looked up
+  heads: u32; // heads with pages that these look-ups have found
+  headBytes: u64; // of their values
 }
 export const validation = changetype<Validation>(VALIDATE_STATE);
 
@@ -127,6 +131,11 @@ export const MAX_CARRIED: u64 = 16 << 20;
 /** Limit for the PERSISTs in an entry. Each needs memory for a value that is not part of the entry. */
 export const MAX_PERSISTS: u32 = 64;
 
+/** An entry may reserve memory for so many bytes of trash without looking for the heads that it drops. */
+const ASSUMED_TRASH: u32 = 4 << 20;
+/** Upper bound for what a trash record and the counter's new record take besides the head's value. */
+const TRASH_OVERHEAD: u32 = 2 * (GUARD_BEFORE + REC_KEY + PAGE_KEY_BYTES + GUARD_AFTER + 16) + COUNTER_BYTES;
+
 export const VALID: u32 = 0;
 export const MALFORMED: u32 = 1;
 export const UNFINISHED: u32 = 2;
@@ -141,6 +150,44 @@ export function validateStart(at: u32, bytes: u32, version: u64, reads: bool): v
   validation.end = at + bytes;
   validation.reads = reads ? 1 : 0;
   validation.version = <u32>min(version, <u64>u32.MAX_VALUE);
+  const isLittle = pagedHeads.bytes + <u64>pagedHeads.count * TRASH_OVERHEAD <= ASSUMED_TRASH;
+  validation.unexamined = isLittle ? u32.MAX_VALUE : ASSUMED_TRASH / (pagedHeads.longest + TRASH_OVERHEAD);
+}
+
+/** Adds the trash that an operation on this user's key may make. Call it before `addRecord`. */
+// @ts-ignore: decorator
+@inline
+export function addTrash(key: u32, keyLen: u32): void {
+  if (validation.operations >= validation.unexamined) examine(key, keyLen);
+}
+
+function examine(key: u32, keyLen: u32): void {
+  const slot = locate(hashKey(key, keyLen), key, keyLen);
+  if (slot == 0 || pagesId(slotRecord(slot)) == 0) return;
+  validation.heads++;
+  validation.headBytes += slotRecord(slot).valueLength;
+}
+
+/** Adds the trash that a later operation may make of a new head, whose value has `length` bytes. */
+export function addHeadTrash(length: u32): void {
+  addNeed(REC_KEY + PAGE_KEY_BYTES + length);
+  addNeed(REC_KEY + PAGE_KEY_BYTES + COUNTER_BYTES);
+}
+
+/** Upper bound for the trash records of the heads that exist now, if the entry also removes `removals` expired ones. */
+export function trashRecords(removals: u32): u32 {
+  return min(pagedHeads.count, assumedHeads(removals) + validation.heads);
+}
+
+/** Upper bound for the pages that they fill; see `carriedPages`. */
+export function trashPages(removals: u32): u64 {
+  const records = trashRecords(removals);
+  const bytes = min(pagedHeads.bytes, <u64>assumedHeads(removals) * pagedHeads.longest + validation.headBytes);
+  return ((bytes + <u64>records * TRASH_OVERHEAD) >> 15) + <u64>min(2 * records, CLASSES);
+}
+
+function assumedHeads(removals: u32): u32 {
+  return removals + min(validation.operations, validation.unexamined);
 }
 
 /**
@@ -195,8 +242,10 @@ function validatePlain(maximum: u32): u32 {
     const value = asOperation(at).valueLength;
     const bytes = HEAD + padded(<u64>key + <u64>value);
     if (bytes > end - at) break;
-    if (code == CODE_SET || (code == CODE_DEL && value == 0)) inline.always(addRecord(key + value));
-    else if (code != CODE_GET || value != 0 || validation.reads == 0) break;
+    if (code == CODE_SET || (code == CODE_DEL && value == 0)) {
+      addTrash(at + HEAD, key);
+      inline.always(addRecord(key + value));
+    } else if (code != CODE_GET || value != 0 || validation.reads == 0) break;
     at += <u32>bytes;
   }
   validation.place = at;
@@ -260,6 +309,8 @@ function validateOperation(): bool {
   validation.more = more;
   if (bodyEnd == 0 && more == 0) validation.commands++;
   validation.place = at + <u32>bytes;
+  addTrash(at + HEAD, key);
+  if ((flags & OP_KEEP_TYPE) != 0) addHeadTrash(value);
   if (code == CODE_PERSIST) return validatePersist(at + HEAD, key);
   if (code != CODE_GET) addRecord(key + (code == CODE_INCR ? INTEGER_BYTES : value));
   return true;
@@ -406,6 +457,7 @@ function validateStep(at: u32, rest: u32, flags: u32, key: u32, value: u32): boo
  */
 function addStep(at: u32, key: u32, effect: u32): void {
   const longest = longestValue(at, key);
+  addTrash(at + HEAD, key);
   if (outcomeOf(at) == GIVE_VALUE) addCarried(longest);
   if (asOperation(at).effects == 0 || effect == WIPE) return;
   const data = valueEnd(at) - dataOf(at);

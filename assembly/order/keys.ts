@@ -231,7 +231,7 @@ export function removeLeaving(): void {
   let end = WAITING;
   for (let i: u32 = 0; i < leavingKeys(); i++) {
     const record = leavingRecord(i);
-    if (record.isSystem) continue;
+    if (!record.isUser) continue;
     asWaiting(end).record = record;
     asWaiting(end).name = record.isDeleted ? asDeletion(record).name : slotName(slotOf(record));
     end += 16;

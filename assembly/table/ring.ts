@@ -16,7 +16,7 @@ import { RING_STATE } from '../layout';
 import { addressOf, copy, none, pad4 } from '../memory/memory';
 import { allocateRegion, PAGE_BYTES } from '../memory/pages';
 
-/** Types of changes. Only CHANGE_SET has a value. There is space for 64, so a new kind of value can have its own. */
+/** Types of changes. Only CHANGE_SET has a value. */
 export const CHANGE_SET: u32 = 0;
 export const CHANGE_DELETE: u32 = 1;
 export const CHANGE_EXPIRE: u32 = 2;

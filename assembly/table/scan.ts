@@ -62,14 +62,14 @@ function listIn(slots: u32, log: u32, watermark: u32, from: u64, end: u64, to: u
 
 /**
  * Replaces each of the `count` records listed at `list` by the version that is live at `revision` and log time `time`,
- * and drops those without one. Returns the number that remain.
+ * and drops those without one, and unless `isAll` those that are no user's. Returns the number that remain.
  */
-export function keepVisible(list: u32, count: u32, revision: u64, time: u64, withSystem: bool): u32 {
+export function keepVisible(list: u32, count: u32, revision: u64, time: u64, isAll: bool): u32 {
   let n: u32 = 0;
   for (let i: u32 = 0; i < count; i++) {
     const record = visibleAt(asRecord(load<u32>(list + (i << 2))), revision, time);
     store<u32>(list + (n << 2), addressOf(record));
-    n += !record || (!withSystem && record.isSystem) ? 0 : 1;
+    n += !record || (!isAll && !record.isUser) ? 0 : 1;
   }
   return n;
 }

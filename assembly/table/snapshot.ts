@@ -17,7 +17,7 @@
  */
 import { SNAPSHOT_BASE, SNAPSHOT_SIZE, SNAPSHOT_STATE } from '../layout';
 import { check, copy, FAIL_SNAPSHOT, pad4 } from '../memory/memory';
-import { asRecord, FLAG_SYSTEM, LENGTH_MASK, RecordHeader } from './record';
+import { asRecord, LENGTH_MASK, NAMESPACE, RecordHeader, TYPE_MASK } from './record';
 import { granule, keepVisible, listRange, SCAN_END, TAG_BITS } from './scan';
 import { table } from './table';
 import { judgeAgain, pin, unpin } from './version';
@@ -26,7 +26,7 @@ import { Snapshot, snapshot, snapshotRunning, tagOf } from './snapshot-state';
 /** Key, value and zeros up to a multiple of 4 follow (docs/formats.md, "Snapshot"). */
 @unmanaged
 export class SnapshotEntry {
-  keyWord: u32; // key length; bit 31: a system record
+  keyWord: u32; // key length, type and namespace, as in a record
   valueLength: u32; // value length
   revision: u64;
   deadline: u64; // deadline, 0: none
@@ -140,7 +140,7 @@ function entryBytes(record: RecordHeader): u32 {
 }
 
 function putHead(at: u32, record: RecordHeader): void {
-  asEntry(at).keyWord = record.keyWord & (FLAG_SYSTEM | LENGTH_MASK);
+  asEntry(at).keyWord = record.keyWord & (NAMESPACE | TYPE_MASK | LENGTH_MASK);
   asEntry(at).valueLength = record.valueLength;
   asEntry(at).revision = record.revision;
   asEntry(at).deadline = record.deadline;

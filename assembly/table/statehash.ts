@@ -30,11 +30,11 @@ function avalanche(x: u32): u32 {
   return h ^ (h >> 16);
 }
 
-/** `data` is the address of the key, which the value must follow directly. `system` is 0 or 1. */
-export function stateHash(data: u32, keyLen: u32, valueLen: u32, system: u32, revision: u64, deadline: u64): u64 {
+/** `data` is the address of the key, which the value must follow directly. `kind`: see record.ts. */
+export function stateHash(data: u32, keyLen: u32, valueLen: u32, kind: u32, revision: u64, deadline: u64): u64 {
   const p1 = i32x4.splat(P1);
   const p2 = i32x4.splat(P2);
-  let lanes = i32x4(P1 + P2 + keyLen, P2 ^ valueLen, P3 + system, P4);
+  let lanes = i32x4(P1 + P2 + keyLen, P2 ^ valueLen, P3 + kind, P4);
   let p = data;
   const end = data + keyLen + valueLen;
   for (; p + 16 <= end; p += 16) lanes = mix(lanes, v128.load(p), p1, p2);

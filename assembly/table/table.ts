@@ -31,7 +31,7 @@ import { TABLE_STATE } from '../layout';
 import { addressOf, barrier, check, equal, FAIL_NAME, FAIL_TABLE_FULL, FAIL_VERSIONS } from '../memory/memory';
 import { allocatePages, heap, paidPages, releasePages } from '../memory/pages';
 import { interruptReaders, storeShared64 } from './readers';
-import { asDeletion, asRecord, FLAG_DELETED, FLAG_LOOSE, FLAG_SYSTEM, recHash, RecordHeader } from './record';
+import { asDeletion, asRecord, FLAG_DELETED, FLAG_LOOSE, NAMESPACE, recHash, RecordHeader, TYPE_MASK } from './record';
 
 @unmanaged
 export class Table {
@@ -75,7 +75,7 @@ const MOVE_SLOTS: u32 = 16;
 const CLEAR_BYTES: u32 = 1024;
 
 /** Flags beside a key's length that do not belong to the key. */
-export const FLAGS_OF_RECORD: u32 = FLAG_DELETED | FLAG_LOOSE;
+export const FLAGS_OF_RECORD: u32 = FLAG_DELETED | FLAG_LOOSE | TYPE_MASK;
 const IDENTITY: u32 = ~FLAGS_OF_RECORD;
 
 /** Creates the first table. False when memory is exhausted. */
@@ -165,10 +165,10 @@ function probe(slots: u32, log: u32, hash: u64, key: u32, identity: u32): u32 {
 @inline
 function isKey(record: RecordHeader, key: u32, identity: u32): bool {
   if ((record.keyWord & IDENTITY) != identity) return false;
-  return inline.always(equal(record.key, key, identity & ~FLAG_SYSTEM));
+  return inline.always(equal(record.key, key, identity & ~NAMESPACE));
 }
 
-/** The slot of a key, or 0. `identity` is the key's length, with FLAG_SYSTEM for a system record. */
+/** The slot of a key, or 0. `identity` is the key's length, with FLAG_SYSTEM or FLAG_PAGE if it is no user's. */
 export function locate(hash: u64, key: u32, identity: u32): u32 {
   const old = atomic.load<u32>(TABLE_STATE, offsetof<Table>('old'));
   if (old == 0) return probe(table.slots, table.log, hash, key, identity);

@@ -37,11 +37,14 @@ import {
   advanceUnlinking, anyReaders, beginEpoch, epochIsOver, oldestReader, outlastEpoch, storeShared32, storeShared64,
 } from './readers';
 import {
-  asDeletion, asRecord, asRetired, expired, FLAG_DELETED, FLAG_LOOSE, FLAG_SYSTEM, flagsOf, freeRecord, logicalSize,
-  newRecord, REC_KEY, recBlock, RecordHeader,
+  asDeletion, asRecord, asRetired, expired, FLAG_DELETED, FLAG_LOOSE, flagsOf, freeRecord, LENGTH_MASK, logicalSize,
+  NAMESPACE, newRecord, REC_KEY, recBlock, RecordHeader, TYPE_MASK,
 } from './record';
-import { CHANGE_DELETE, CHANGE_EXPIRE, CHANGE_FLUSH, CHANGE_SET, CHANGE_TOUCH, noteChange } from './ring';
+import {
+  CHANGE_DELETE, CHANGE_EXPIRE, CHANGE_FLUSH, CHANGE_HEAD_BASE, CHANGE_SET, CHANGE_TOUCH, noteChange,
+} from './ring';
 import { clearSlot, insertSlot, locate, setSlot, slotName, slotOf, slotRecord, tableKeys } from './table';
+import { forgetHeads, headEnters, headLeaves, pagesId } from './trash';
 import { countSystem, isWiped, isWipedAt, publishMark, resetWipe, setMark, wipes } from './wipe';
 import { snapshotHasPassed, snapshotMoved } from './snapshot-state';
 
@@ -130,6 +133,7 @@ export function resetVersions(): void {
   memory.fill(changetype<usize>(newest), 0, offsetof<Totals>());
   newest.time = 0;
   resetWipe();
+  forgetHeads();
   expiryReset();
   OPEN.first = none<RecordHeader>();
   WAITING.first = none<RecordHeader>();
@@ -169,15 +173,19 @@ export function visibleAt(record: RecordHeader, revision: u64, time: u64): Recor
 
 // ---- writing
 
+/** Options of a write. A head that it replaces leaves no trash; it is no touch, even if it keeps a head's bytes. */
+export const KEEPS_PAGES: u32 = 1;
+export const CHANGES_PAGES: u32 = 2;
+
 /**
  * Makes `record` the newest version of its key. The caller has filled in its key, value, lengths, revision, deadline
  * and state hash. `slot` is the key's slot, or 0 if the key is not in the table.
  */
-export function putRecord(hash: u64, slot: u32, record: RecordHeader): void {
+export function putRecord(hash: u64, slot: u32, record: RecordHeader, options: u32 = 0): void {
   const keyWord = record.keyWord;
-  const user = <u64>((keyWord >> 31) ^ 1);
-  let logical = newest.logical + logicalSize((keyWord & ~FLAG_SYSTEM) + record.valueLength);
-  let sum = newest.hash + record.stateHash;
+  const user = <u64>((keyWord & NAMESPACE) == 0);
+  let logical: u64 = logicalSize((keyWord & LENGTH_MASK) + record.valueLength);
+  let sum = record.stateHash;
   let isTouch: bool = false;
   record.next = none<RecordHeader>();
   if (slot == 0) {
@@ -195,16 +203,25 @@ export function putRecord(hash: u64, slot: u32, record: RecordHeader): void {
       sum -= old.stateHash;
       if (old.deadline != 0) expiryRemove(old);
       if ((old.deadline | record.deadline) != 0 && user != 0) isTouch = keepsValue(old, record);
+      if (old.type != 0) {
+        headLeaves(old, record.revision, (options & KEEPS_PAGES) != 0 || pagesId(old) == pagesId(record));
+      }
     }
     supersede(old, record);
     setSlot(slot, record);
   }
   if (record.deadline != 0) expiryAdd(record);
-  if (user == 0) countSystem(logical - newest.logical, sum - newest.hash);
-  else if (isTouch) noteKey(CHANGE_TOUCH, record.revision, record);
-  else noteChange(CHANGE_SET, record.revision, record.key, keyWord, record.valueLength);
-  newest.logical = logical;
-  newest.hash = sum;
+  newest.logical += logical;
+  newest.hash += sum;
+  if (keyWord <= LENGTH_MASK) {
+    if (isTouch) noteKey(CHANGE_TOUCH, record.revision, record);
+    else noteChange(CHANGE_SET, record.revision, record.key, keyWord, record.valueLength);
+  } else if (record.isSystem) countSystem(logical, sum);
+  else if (user != 0) {
+    headEnters(record);
+    const type = isTouch && (options & CHANGES_PAGES) == 0 ? CHANGE_TOUCH : CHANGE_HEAD_BASE + record.type;
+    noteKey(type, record.revision, record);
+  }
 }
 
 /** Records a change that has no value in the ring. */
@@ -212,20 +229,22 @@ function noteKey(type: u32, revision: u64, record: RecordHeader): void {
   noteChange(type, revision, record.key, record.keyLength, 0);
 }
 
-/** Whether a key is live in `old`, and has the same value in `record`. */
+/** Whether a key is live in `old`, and has the same type and value in `record`. */
 function keepsValue(old: RecordHeader, record: RecordHeader): bool {
   const length = record.valueLength;
-  return !expired(old, newest.time) && old.valueLength == length && equal(old.value, record.value, length);
+  if (expired(old, newest.time) || old.type != record.type) return false;
+  return old.valueLength == length && equal(old.value, record.value, length);
 }
 
 /** Deletes the record in `slot` at `revision`. It may have expired, but must not be a deleted or a wiped one. */
-export function removeRecord(hash: u64, slot: u32, revision: u64): void {
+export function removeRecord(hash: u64, slot: u32, revision: u64, options: u32 = 0): void {
   const old = slotRecord(slot);
+  if (old.type != 0) headLeaves(old, revision, (options & KEEPS_PAGES) != 0);
   const logical: u64 = logicalSize(old.keyLength + old.valueLength);
   newest.logical -= logical;
   newest.hash -= old.stateHash;
   if (old.isSystem) countSystem(-logical, -old.stateHash);
-  else {
+  else if (!old.isPage) {
     newest.keys--;
     noteKey(expired(old, newest.time) ? CHANGE_EXPIRE : CHANGE_DELETE, revision, old);
   }
@@ -238,7 +257,7 @@ export function removeRecord(hash: u64, slot: u32, revision: u64): void {
   check(!!record, FAIL_MEMORY);
   inline.always(copy(record.key, old.key, keyLen));
   record.revision = revision;
-  record.keyWord = keyWord | FLAG_DELETED;
+  record.keyWord = (keyWord & ~TYPE_MASK) | FLAG_DELETED;
   record.valueLength = 0;
   record.next = none<RecordHeader>();
   asDeletion(record).slot = slot;
@@ -250,17 +269,23 @@ export function removeRecord(hash: u64, slot: u32, revision: u64): void {
 
 /** Removes a key of which no version was published. */
 function removeUnseen(slot: u32, record: RecordHeader): void {
-  if (!record.isSystem) keyLeaves(record, slotName(slot));
+  if (record.isUser) keyLeaves(record, slotName(slot));
   clearSlot(slot);
   markLoose(record);
   push(OPEN, record);
 }
 
-/** Deletes all users' keys at `revision` (wipe.ts). Records of that revision itself stay. */
+/** Whether there is a user's record or a page. */
+export function anyToWipe(): bool {
+  return newest.logical != wipes.logical;
+}
+
+/** Deletes all users' keys and all pages at `revision` (wipe.ts). Records of that revision stay. */
 export function wipe(revision: u64): void {
   noteChange(CHANGE_FLUSH, revision, 0, 0, 0);
   setMark(revision);
   expiryWipe();
+  forgetHeads();
   newest.keys = 0;
   newest.logical = wipes.logical;
   newest.hash = wipes.hash;

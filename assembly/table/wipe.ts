@@ -2,8 +2,8 @@
  * Wiping: a step can delete all users' keys at once (docs/formats.md, "Steps"), however many there are.
  *
  * A wipe touches no record. It sets the mark, and the totals of the state to those of the system records. From then on
- * a user's record with a revision below the mark is *wiped*: it counts as deleted, and is part of no total. Readers at
- * a pinned revision go by the mark of their own time, which is beside the pin. The memory is freed later, apart
+ * a user's record or page with a revision below the mark is *wiped*: it counts as deleted, and is in no total. Readers
+ * at a pinned revision go by the mark of their own time, which is beside the pin. The memory is freed later, apart
  * from the replicated state.
  */
 import { pinBelow } from './pins';
@@ -27,7 +27,7 @@ export function resetWipe(): void {
   memory.fill(WIPE_STATE, 0, offsetof<Wipes>());
 }
 
-/** Wipes the users' records of all lower revisions. */
+/** Wipes the users' records and the pages of all lower revisions. */
 export function setMark(revision: u64): void {
   wipes.mark = revision;
   wipes.cursor = 0;

@@ -12,6 +12,8 @@ export type CollectionType = Exclude<ValueType, typeof ValueType.string>;
 /** A record's kind (docs/formats.md, "State hash") is one of these, or twice the type of a user's record. */
 export const Kind = { system: 1, page: 16 } as const;
 
+export const isUserKind = (kind: number): boolean => kind % 2 === 0 && kind < 2 * typeNames.length;
+
 /** The reply of TYPE; undefined stands for an absent key. */
 export const typeName = (type: ValueType | undefined): string => (type === undefined ? 'none' : typeNames[type]);
 

@@ -2,7 +2,7 @@
  * Decides whether an entry only checks keys, deletes data or manages sessions, from its encoded operations
  * (docs/formats.md, "Operation"). The node asks only while disks are full.
  */
-import { type Effect, EffectCode, EffectReader, isRound, readRound } from './rounds.js';
+import { isRound, readRound } from './rounds.js';
 import { HEADER_BYTES } from './store.js';
 
 /** Bytes of the payload before the operations. */
@@ -20,24 +20,9 @@ const freeingEffects: ReadonlySet<number> = new Set([0, 2]);
 const deletionsAndSessions: ReadonlySet<number> = new Set([DEL, 7, 8, 9]);
 const deletions: ReadonlySet<number> = new Set([DEL]);
 
-const freeingCodes: ReadonlySet<number> = new Set([EffectCode.delete, EffectCode.wipe, EffectCode.session]);
-
-/** Whether the effects of a request only delete, or note its reply in a session. */
-export function onlyFrees(effects: readonly Effect[]): boolean {
-  return effects.every(({ kind }) => freeingCodes.has(EffectCode[kind]));
-}
-
-function roundOnlyDeletes(record: Uint8Array): boolean {
-  const round = readRound(record);
-  if (round === undefined) return false;
-  const effect = new EffectReader(round.effects);
-  while (effect.next()) if (!freeingCodes.has(effect.code)) return false;
-  return effect.done;
-}
-
 /** Whether a sealed data entry or a round only deletes or manages sessions. False for a malformed entry. */
 export function onlyDeletes(record: Uint8Array): boolean {
-  if (isRound(record)) return roundOnlyDeletes(record);
+  if (isRound(record)) return readRound(record)?.onlyFrees === true;
   const view = new DataView(record.buffer, record.byteOffset, record.length);
   return onlyAllowed(deletionsAndSessions, view, HEADER_BYTES + ORIGIN_BYTES, record.length);
 }

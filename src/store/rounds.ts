@@ -7,7 +7,7 @@
  * Invariant: `finish` returns only rounds that every store can stage and finds well-formed.
  */
 import type { Crc32c } from '../log/types.js';
-import type { ValueType } from './collections.js';
+import { PAGE_KEY_BYTES, trashEndKey, typeNames, type ValueType } from './collections.js';
 import { crc32c as crc32cInScript } from './crc32c.js';
 import { isGoodSession, sessionKey } from './session-record.js';
 import { type Batch, EntryType, HEADER_BYTES, MAX_RECORD_BYTES, type Store } from './store.js';
@@ -40,9 +40,9 @@ export type Effect =
   /** Writes a session's record (session-record.ts), and renews its lifetime. */
   | { readonly kind: 'session'; readonly number: number; readonly record: string };
 
-export const EffectCode = { put: 1, delete: 2, wipe: 3, deadline: 4, session: 5, page: 6 } as const;
+export const EffectCode = { put: 1, delete: 2, wipe: 3, deadline: 4, session: 5, page: 6, deletePage: 7 } as const;
 /** `first`: the effect begins a request, and so takes the next revision. `timed`: a deadline follows it. */
-export const EffectFlag = { first: 1, timed: 8 } as const;
+export const EffectFlag = { first: 1, splice: 2, keepsPages: 4, timed: 8 } as const;
 
 const TYPE_AT = 48;
 /** Offsets in a round's record. */
@@ -50,13 +50,15 @@ const BASE_AT = HEADER_BYTES;
 const BATCH_COUNT_AT = HEADER_BYTES + 8;
 const EFFECT_BYTES_AT = HEADER_BYTES + 12;
 const RESULT_BYTES_AT = HEADER_BYTES + 16;
-const RESERVED_AT = HEADER_BYTES + 20;
+const ONLY_FREES_AT = HEADER_BYTES + 20;
 const BATCHES_AT = HEADER_BYTES + 24;
 const ORIGIN_BYTES = 24;
 const BATCH_BYTES = 32;
 const HEAD_BYTES = 12;
 const DEADLINE_BYTES = 8;
 const LENGTH_BYTES = 4;
+/** A splice begins with the lengths of the old value, and of its prefix and suffix that stay. */
+const SPLICE_BYTES = 12;
 const SESSION_KEY_BYTES = 9;
 const TWO_32 = 4_294_967_296;
 
@@ -74,29 +76,118 @@ export function firstRevision(store: Pick<Store, 'stats' | 'earliestDeadline'>, 
 /** Upper bound for what the effects add to `RoundWriter.bytes`. */
 export function effectBytes(effects: readonly Effect[]): number {
   let bytes = 0;
-  for (const effect of effects) bytes += loggedBytes(effect) + (effect.kind === 'deadline' ? effect.valueLength : 0);
+  for (const effect of effects) {
+    const keyLength = 'key' in effect ? effect.key.length : effect.kind === 'session' ? SESSION_KEY_BYTES : 0;
+    if (effect.kind === 'deadline') bytes += effect.valueLength + pad4(keyLength + LENGTH_BYTES);
+    else bytes += pad4(keyLength + newValue(effect).length);
+    // The bytes that a splice keeps do not fill its padding.
+    if ('old' in effect && effect.old !== undefined) bytes += SPLICE_BYTES + 3;
+    bytes += HEAD_BYTES + ('deadline' in effect && effect.deadline !== 0 ? DEADLINE_BYTES : 0);
+  }
   return bytes;
 }
 
-function loggedBytes(effect: Effect): number {
-  if (effect.kind === 'wipe') return HEAD_BYTES;
-  if (effect.kind === 'session') return HEAD_BYTES + pad4(SESSION_KEY_BYTES + effect.record.length);
-  if (effect.kind === 'delete') return HEAD_BYTES + pad4(effect.key.length);
-  const valueBytes = effect.kind === 'deadline' ? LENGTH_BYTES : (effect.value?.length ?? 0);
-  if (effect.kind === 'page') return HEAD_BYTES + pad4(effect.key.length + valueBytes);
-  return HEAD_BYTES + pad4(effect.key.length + valueBytes) + (effect.deadline === 0 ? 0 : DEADLINE_BYTES);
+/** Whether effects only delete, or note a reply in a session. */
+export function onlyFrees(effects: readonly Effect[]): boolean {
+  return effects.every((effect) =>
+    effect.kind === 'page' ? effect.value === null : effect.kind !== 'put' && effect.kind !== 'deadline',
+  );
+}
+
+function newValue(effect: Effect): string {
+  return 'value' in effect ? (effect.value ?? '') : effect.kind === 'session' ? effect.record : '';
+}
+
+/** An effect as the round has it. Its value consists of `lengths`, each a u32, and `text`. */
+class Logged {
+  readonly code: number;
+  flags = 0;
+  readonly type: number;
+  readonly key: string;
+  readonly lengths: readonly number[] = noLengths;
+  readonly text: string;
+  readonly deadline: number;
+  readonly keptBytes: number = 0;
+
+  constructor(effect: Effect) {
+    const isPageDeleted = effect.kind === 'page' && effect.value === null;
+    this.code = isPageDeleted ? EffectCode.deletePage : EffectCode[effect.kind];
+    this.type = effect.kind === 'put' ? (effect.type ?? 0) : 0;
+    this.key = 'key' in effect ? effect.key : effect.kind === 'session' ? sessionKey(effect.number) : '';
+    this.text = newValue(effect);
+    this.deadline = 'deadline' in effect ? effect.deadline : 0;
+    if (this.deadline !== 0) this.flags |= EffectFlag.timed;
+    if ('keepsPages' in effect && effect.keepsPages) this.flags |= EffectFlag.keepsPages;
+    if (effect.kind === 'deadline') {
+      this.lengths = [effect.valueLength];
+      this.keptBytes = effect.valueLength;
+    } else if ('old' in effect && effect.old !== undefined) {
+      const { old } = effect;
+      const shorter = Math.min(old.length, this.text.length);
+      const prefix = commonLength(old, this.text, shorter, false);
+      const suffix = commonLength(old, this.text, shorter - prefix, true);
+      if (prefix + suffix <= SPLICE_BYTES) return;
+      this.flags |= EffectFlag.splice;
+      this.lengths = [old.length, prefix, suffix];
+      this.text = this.text.slice(prefix, this.text.length - suffix);
+      this.keptBytes = prefix + suffix;
+    }
+  }
+
+  get valueLength(): number {
+    return LENGTH_BYTES * this.lengths.length + this.text.length;
+  }
+
+  get bytes(): number {
+    return HEAD_BYTES + pad4(this.key.length + this.valueLength) + (this.deadline === 0 ? 0 : DEADLINE_BYTES);
+  }
+
+  /** Writes the effect into zeros. Returns the offset after it. */
+  write(record: Buffer, at: number): number {
+    const end = at + this.bytes;
+    record[at] = this.code;
+    record[at + 1] = this.flags;
+    record[at + 2] = this.type;
+    record.writeUInt32LE(this.key.length, at + 4);
+    record.writeUInt32LE(this.valueLength, at + 8);
+    let to = at + HEAD_BYTES + record.write(this.key, at + HEAD_BYTES, 'latin1');
+    for (const length of this.lengths) to = record.writeUInt32LE(length, to);
+    record.write(this.text, to, 'latin1');
+    if (this.deadline !== 0) writeU64(record, end - DEADLINE_BYTES, this.deadline);
+    return end;
+  }
+}
+const noLengths: readonly number[] = [];
+
+/**
+ * How many of their first, or last, `limit` bytes two strings have in common. V8 compares slices natively and without a
+ * copy, so bisection beats a loop over the characters.
+ */
+function commonLength(a: string, b: string, limit: number, isFromEnd: boolean): number {
+  const part = (text: string, from: number, to: number) =>
+    isFromEnd ? text.slice(text.length - to, text.length - from) : text.slice(from, to);
+  let same = 0;
+  for (let end = limit; end - same > 32; ) {
+    const middle = (same + end) >>> 1;
+    if (part(a, same, middle) === part(b, same, middle)) same = middle;
+    else end = middle;
+  }
+  if (isFromEnd) while (same < limit && a.charCodeAt(a.length - 1 - same) === b.charCodeAt(b.length - 1 - same)) same++;
+  else while (same < limit && a.charCodeAt(same) === b.charCodeAt(same)) same++;
+  return same;
 }
 
 export class RoundWriter {
-  /** The record's size so far, plus that of the values which it keeps without logging them. */
+  /** The record's size so far, plus the bytes of old values that it keeps without logging them. */
   bytes = BATCHES_AT;
   readonly #base: number;
   readonly #crc32c: Crc32c;
   readonly #batches: Batch[] = [];
   /** Only the last record of each session is logged: no reader can see the ones before it. */
-  readonly #sessions = new Map<number, Effect>();
-  readonly #requests: (Effect[] | Uint8Array)[] = [];
+  readonly #sessions = new Map<number, Logged>();
+  readonly #effects: (Logged | Uint8Array)[] = [];
   #keptBytes = 0;
+  #onlyFrees = true;
 
   /** `base`: the index of the last applied entry, on whose state the round is executed. */
   constructor(base: number, crc32c: Crc32c = crc32cInScript) {
@@ -120,32 +211,39 @@ export class RoundWriter {
     this.bytes += BATCH_BYTES;
   }
 
-  /** Adds the effects of one request, in order. True if it takes a revision: it has an effect on users' keys. */
-  request(effects: readonly Effect[]): boolean {
-    let onKeys: Effect[] = [];
+  /**
+   * Adds the effects of one request, in order. True if it takes a revision: it has an effect on users' keys or pages.
+   * `frees`: the request only deletes or shrinks data.
+   */
+  request(effects: readonly Effect[], frees = onlyFrees(effects)): boolean {
+    this.#onlyFrees &&= frees;
+    let onKeys: Logged[] = [];
     for (const effect of effects) {
-      if (effect.kind === 'session') this.#putSession(effect.number, effect);
-      else if (effect.kind === 'wipe') onKeys = [effect];
-      else onKeys.push(effect);
+      if (effect.kind === 'session') this.#putSession(effect.number, new Logged(effect));
+      else if (effect.kind === 'wipe') onKeys = [new Logged(effect)];
+      else onKeys.push(new Logged(effect));
     }
     if (onKeys.length === 0) return false;
-    this.#requests.push(onKeys);
-    this.bytes += effectBytes(onKeys);
-    for (const effect of onKeys) if (effect.kind === 'deadline') this.#keptBytes += effect.valueLength;
+    onKeys[0]!.flags |= EffectFlag.first;
+    for (const logged of onKeys) {
+      this.#effects.push(logged);
+      this.bytes += logged.bytes + logged.keptBytes;
+      this.#keptBytes += logged.keptBytes;
+    }
     return true;
   }
 
   /** Adds a request that another writer has encoded. `bytes`: what `requestBytes` has said of it. */
-  encodedRequest(effects: Uint8Array, bytes: number): void {
-    this.#requests.push(effects);
+  encodedRequest(effects: Uint8Array, bytes: number, frees: boolean): void {
+    this.#onlyFrees &&= frees;
+    this.#effects.push(effects);
     this.bytes += bytes;
     this.#keptBytes += bytes - effects.length;
   }
 
-  #putSession(number: number, effect: Effect): void {
-    const before = this.#sessions.get(number);
-    this.bytes += loggedBytes(effect) - (before === undefined ? 0 : loggedBytes(before));
-    this.#sessions.set(number, effect);
+  #putSession(number: number, logged: Logged): void {
+    this.bytes += logged.bytes - (this.#sessions.get(number)?.bytes ?? 0);
+    this.#sessions.set(number, logged);
   }
 
   /**
@@ -167,15 +265,14 @@ export class RoundWriter {
     }
     record.writeUInt32LE(resultsAt - at, EFFECT_BYTES_AT);
     record.writeUInt32LE(results.length, RESULT_BYTES_AT);
-    for (const effect of this.#sessions.values()) at = writeEffect(record, at, effect, 0);
-    for (const effects of this.#requests) {
-      if (effects instanceof Uint8Array) {
-        record.set(effects, at);
-        at += effects.length;
-        continue;
+    record[ONLY_FREES_AT] = this.#onlyFrees ? 1 : 0;
+    for (const logged of this.#sessions.values()) at = logged.write(record, at);
+    for (const logged of this.#effects) {
+      if (logged instanceof Logged) at = logged.write(record, at);
+      else {
+        record.set(logged, at);
+        at += logged.length;
       }
-      for (let i = 0; i < effects.length; i++)
-        at = writeEffect(record, at, effects[i]!, i === 0 ? EffectFlag.first : 0);
     }
     record.set(results, resultsAt);
     if (!isWellFormed(record)) throw new RangeError('the round is malformed');
@@ -183,30 +280,13 @@ export class RoundWriter {
   }
 }
 
-/** Writes an effect into zeros. Returns the offset after it. */
-function writeEffect(record: Buffer, at: number, effect: Effect, flags: number): number {
-  const end = at + loggedBytes(effect);
-  record[at] = EffectCode[effect.kind];
-  record[at + 1] = flags;
-  if (effect.kind === 'wipe') return end;
-  const key = effect.kind === 'session' ? sessionKey(effect.number) : effect.key;
-  record.writeUInt32LE(key.length, at + 4);
-  const valueAt = at + HEAD_BYTES + record.write(key, at + HEAD_BYTES, 'latin1');
-  if (effect.kind === 'delete') return end;
-  if (effect.kind === 'deadline') record.writeUInt32LE(effect.valueLength, valueAt);
-  const value = effect.kind === 'put' ? effect.value : effect.kind === 'session' ? effect.record : undefined;
-  record.writeUInt32LE(value === undefined ? LENGTH_BYTES : record.write(value, valueAt, 'latin1'), at + 8);
-  if (!('deadline' in effect) || effect.deadline === 0) return end;
-  record[at + 1] = flags | EffectFlag.timed;
-  writeU64(record, end - DEADLINE_BYTES, effect.deadline);
-  return end;
-}
-
 /** A round's parts. The arrays of bytes are views of its record. */
 export interface Round {
   readonly base: number;
   /** The batches that the round decides. */
   readonly origins: readonly Batch[];
+  /** The leader has found that its requests only delete or shrink data, so a full disk takes the round. */
+  readonly onlyFrees: boolean;
   readonly effects: Uint8Array;
   readonly results: Uint8Array;
 }
@@ -218,20 +298,22 @@ export function readRound(record: Uint8Array): Round | undefined {
   const batches = bytes.readUInt32LE(BATCH_COUNT_AT);
   const effectsAt = BATCHES_AT + batches * BATCH_BYTES;
   const resultsAt = effectsAt + bytes.readUInt32LE(EFFECT_BYTES_AT);
-  if (batches > MAX_ROUND_BATCHES || bytes.readUInt32LE(RESERVED_AT) !== 0) return undefined;
+  if (batches > MAX_ROUND_BATCHES || bytes.readUInt32LE(ONLY_FREES_AT) > 1) return undefined;
   if (resultsAt + bytes.readUInt32LE(RESULT_BYTES_AT) !== record.length) return undefined;
   const origins: Batch[] = [];
   for (let at = BATCHES_AT; at < effectsAt; at += BATCH_BYTES) {
     origins.push({ origin: record.subarray(at, at + ORIGIN_BYTES), sequence: readU64(bytes, at + ORIGIN_BYTES) });
   }
   const effects = record.subarray(effectsAt, resultsAt);
-  return { base: readU64(bytes, BASE_AT), origins, effects, results: record.subarray(resultsAt) };
+  const onlyFrees = record[ONLY_FREES_AT] === 1;
+  return { base: readU64(bytes, BASE_AT), origins, onlyFrees, effects, results: record.subarray(resultsAt) };
 }
 
 /** Reads encoded effects one after the other. Its fields describe the current one. */
 export class EffectReader {
   code = 0;
   flags = 0;
+  type: ValueType = 0;
   keyLength = 0;
   valueLength = 0;
   deadline = 0;
@@ -247,12 +329,13 @@ export class EffectReader {
     return this.#end === this.#bytes.length;
   }
 
-  /** Moves to the next effect. False if there is no whole one, or its reserved field is not 0. */
+  /** Moves to the next effect. False if there is no whole one, or its type is unknown. */
   next(): boolean {
     const [bytes, at] = [this.#bytes, this.#end];
-    if (bytes.length - at < HEAD_BYTES || bytes.readUInt16LE(at + 2) !== 0) return false;
+    if (bytes.length - at < HEAD_BYTES || bytes.readUInt16LE(at + 2) >= typeNames.length) return false;
     this.code = bytes[at]!;
     this.flags = bytes[at + 1]!;
+    this.type = bytes[at + 2] as ValueType;
     this.keyLength = bytes.readUInt32LE(at + 4);
     this.valueLength = bytes.readUInt32LE(at + 8);
     this.#keyAt = at + HEAD_BYTES;
@@ -278,9 +361,28 @@ export class EffectReader {
     writeU64(this.#bytes, this.#end - DEADLINE_BYTES, deadline);
   }
 
-  /** The length of the value that an effect on a deadline keeps. */
-  get keptLength(): number {
-    return this.#bytes.readUInt32LE(this.#keyAt + this.keyLength);
+  get isSplice(): boolean {
+    return (this.flags & EffectFlag.splice) !== 0;
+  }
+
+  /** The length of the value to which a splice, or an effect on a deadline, applies. */
+  get oldLength(): number {
+    return this.#length(0);
+  }
+
+  /** The bytes of that value that the new one has. */
+  get keptBytes(): number {
+    if (this.isSplice) return this.#length(1) + this.#length(2);
+    return this.code === EffectCode.deadline ? this.oldLength : 0;
+  }
+
+  /** What a splice makes of a value of `oldLength` bytes. */
+  spliced(old: string): string {
+    return old.slice(0, this.#length(1)) + this.value.slice(SPLICE_BYTES) + old.slice(old.length - this.#length(2));
+  }
+
+  #length(i: number): number {
+    return this.#bytes.readUInt32LE(this.#keyAt + this.keyLength + LENGTH_BYTES * i);
   }
 }
 
@@ -304,19 +406,26 @@ function keptBytesOf(effects: Uint8Array, allowsSessions = true): number | undef
   const effect = new EffectReader(effects);
   while (effect.next()) {
     if (!isGoodEffect(effect) || (effect.code === EffectCode.session && !allowsSessions)) return undefined;
-    if (effect.code === EffectCode.deadline) bytes += effect.keptLength;
+    bytes += effect.keptBytes;
   }
   return effect.done ? bytes : undefined;
 }
 
 function isGoodEffect(effect: EffectReader): boolean {
   const { code, flags, valueLength, deadline } = effect;
-  if (code === EffectCode.wipe) return flags === EffectFlag.first && effect.keyLength + valueLength === 0;
+  const { first, splice, keepsPages, timed } = EffectFlag;
+  if (effect.type !== 0 && code !== EffectCode.put) return false;
+  if (code === EffectCode.wipe) return flags === first && effect.keyLength + valueLength === 0;
   if (code === EffectCode.session) return flags === 0 && isGoodSession(effect.key, effect.value);
-  const rest = flags & ~EffectFlag.first;
-  if (code === EffectCode.delete) return rest === 0 && valueLength === 0;
-  if (rest !== 0 && (rest !== EffectFlag.timed || deadline < 1 || deadline > Number.MAX_SAFE_INTEGER)) return false;
-  return code === EffectCode.put || (code === EffectCode.deadline && valueLength === LENGTH_BYTES);
+  if ((flags & timed) !== 0 && (deadline < 1 || deadline > Number.MAX_SAFE_INTEGER)) return false;
+  if (effect.isSplice && (valueLength < SPLICE_BYTES || effect.keptBytes > effect.oldLength)) return false;
+  if (code >= EffectCode.page && (effect.keyLength !== PAGE_KEY_BYTES || effect.key === trashEndKey)) return false;
+  const rest = flags & ~first;
+  if (code === EffectCode.put) return (rest & ~(splice | keepsPages | timed)) === 0;
+  if (code === EffectCode.delete) return (rest & ~keepsPages) === 0 && valueLength === 0;
+  if (code === EffectCode.deadline) return (rest & ~timed) === 0 && valueLength === LENGTH_BYTES;
+  if (code === EffectCode.page) return (rest & ~splice) === 0;
+  return code === EffectCode.deletePage && rest === 0 && valueLength === 0;
 }
 
 function bufferOf(bytes: Uint8Array): Buffer {

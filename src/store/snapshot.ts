@@ -87,8 +87,12 @@ export interface Snapshots {
 
 /** Offsets in an entry of a chunk: docs/formats.md, "Snapshot". */
 export const SnapshotEntry = { keyLength: 0, valueLength: 4, revision: 8, deadline: 16, data: 24 } as const;
-/** Bit 31 of the key length marks a system record. */
-export const SYSTEM_FLAG = 0x8000_0000;
+/** The word at `keyLength` also has the record's kind (collections.ts): its bit 0 in bit 31, the others from bit 25. */
+export const keyWord = (keyLength: number, kind: number): number =>
+  (keyLength | (kind << 31) | ((kind >>> 1) << 25)) >>> 0;
+export const kindIn = (word: number): number => (word >>> 31) | ((word >>> 24) & 30);
+/** Unknown flags count as length, which then is more than any chunk has. */
+export const keyLengthIn = (word: number): number => word & 0x61ff_ffff;
 export const LARGEST_CHUNK = 1_048_576;
 
 /**
@@ -99,7 +103,7 @@ export function wholeEntries(bytes: Uint8Array, length: number): number {
   const view = new DataView(bytes.buffer, bytes.byteOffset, length);
   let at = 0;
   while (at + SnapshotEntry.data <= length) {
-    const key = view.getUint32(at + SnapshotEntry.keyLength, true) % SYSTEM_FLAG;
+    const key = keyLengthIn(view.getUint32(at + SnapshotEntry.keyLength, true));
     const value = view.getUint32(at + SnapshotEntry.valueLength, true);
     // Bitwise rounding would overflow: these lengths are not validated yet.
     const end = at + SnapshotEntry.data + 4 * Math.ceil((key + value) / 4);

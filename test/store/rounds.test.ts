@@ -1,7 +1,7 @@
 /** What the leader makes of a round, and that both stores make the same of any, however it is damaged. */
 import { expect, it } from 'vitest';
-import { onlyDeletes, onlyFrees } from '../../src/store/deletions.js';
-import { type Effect, isRound, MAX_ROUND_BATCHES, RoundWriter, readRound } from '../../src/store/rounds.js';
+import { onlyDeletes } from '../../src/store/deletions.js';
+import { type Effect, isRound, MAX_ROUND_BATCHES, onlyFrees, RoundWriter, readRound } from '../../src/store/rounds.js';
 import { EntryType, HEADER_BYTES, MAX_RECORD_BYTES } from '../../src/store/store.js';
 import { JsStore } from '../../src/store/twin/js-store.js';
 import { WasmStore } from '../../src/store/wasm-store.js';

@@ -39,7 +39,7 @@ import {
   asRecord, expired, FLAG_DELETED, flagsOf, freeRecord, kindOf, logicalSize, newRecord, RecordHeader,
 } from '../../table/record';
 import { growSome, locate } from '../../table/table';
-import { dropRecord, newest, nextRevision, putRecord, removeRecord, wipe } from '../../table/version';
+import { anyToWipe, dropRecord, newest, nextRevision, putRecord, removeRecord, wipe } from '../../table/version';
 import { wipes } from '../../table/wipe';
 
 @unmanaged
@@ -211,7 +211,7 @@ function carryOut(at: u32): u32 {
 
 /** Deletes all users' keys, those that earlier steps have written among them. */
 function wipeAll(): void {
-  if (!state.first && state.wipes == 0 && newest.keys == 0) return;
+  if (!state.first && state.wipes == 0 && !anyToWipe()) return;
   memory.fill(state.index, 0, (state.mask + 1) << 2);
   state.growth = <i64>(wipes.logical - newest.logical);
   state.wipes = 1;

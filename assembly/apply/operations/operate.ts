@@ -31,7 +31,7 @@ import { expiryWork } from '../../table/expiry';
 import { asRecord, freeBlank, kindOf, logicalSize, RecordHeader } from '../../table/record';
 import { growSome } from '../../table/table';
 import { touchKeys, touchValues } from '../../table/touch';
-import { newest, nextRevision, putRecord, removeRecord, wipe } from '../../table/version';
+import { anyToWipe, nextRevision, putRecord, removeRecord, wipe } from '../../table/version';
 
 @unmanaged
 class OperateState {
@@ -202,7 +202,7 @@ function persist(hash: u64, slot: u32): void {
 /** STEP: one that is a command of its own. `list.ts` carries out those of a COMMIT. */
 function step(at: u32, hash: u64, slot: u32): void {
   if (valueEffect(at) == WIPE) {
-    if (newest.keys != 0) wipe(nextRevision());
+    if (anyToWipe()) wipe(nextRevision());
     return endDone();
   }
   const record = liveIn(slot);

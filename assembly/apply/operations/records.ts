@@ -8,7 +8,7 @@
 import { deadlineOf, HEAD, mayExpire, OP_KEEP_TYPE, OP_TTL } from '../validate';
 import { RECORDS_STATE } from '../../layout';
 import { check, copy, FAIL_MEMORY, none } from '../../memory/memory';
-import { expired, freeBlank, kindOf, logicalSize, newRecord, RecordHeader } from '../../table/record';
+import { expired, flagsOf, freeBlank, kindOf, logicalSize, newRecord, RecordHeader } from '../../table/record';
 import { stateHash } from '../../table/statehash';
 import { slotRecord } from '../../table/table';
 import { newest, putRecord } from '../../table/version';
@@ -77,14 +77,14 @@ export function finishRecord(
   data: u32,
   keyLen: u32,
   valueLen: u32,
-  system: u32,
+  kind: u32,
   revision: u64,
   deadline: u64,
 ): void {
   block.revision = revision;
-  block.keyWord = keyLen | (system << 31);
+  block.keyWord = keyLen | flagsOf(kind);
   block.valueLength = valueLen;
-  block.stateHash = inline.always(stateHash(data, keyLen, valueLen, system, revision, deadline));
+  block.stateHash = inline.always(stateHash(data, keyLen, valueLen, kind, revision, deadline));
   block.deadline = deadline;
 }
 
@@ -96,14 +96,14 @@ export function putValue(
   keyLen: u32,
   value: u32,
   valueLen: u32,
-  system: u32,
+  kind: u32,
   revision: u64,
   deadline: u64,
 ): void {
   const block = newBlock(keyLen + valueLen, deadline != 0);
   copy(block.key, key, keyLen);
   copy(block.key + keyLen, value, valueLen);
-  finishRecord(block, block.key, keyLen, valueLen, system, revision, deadline);
+  finishRecord(block, block.key, keyLen, valueLen, kind, revision, deadline);
   putRecord(hash, slot, block);
 }
 

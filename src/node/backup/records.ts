@@ -1,6 +1,7 @@
 /** The records of a backup, without a store: for checking a backup, and for exporting its keys. */
 import { getU32, getU64 } from '../../log/bytes.js';
-import { SnapshotEntry, type SnapshotState, SYSTEM_FLAG, wholeEntries } from '../../store/snapshot.js';
+import { isUserKind } from '../../store/collections.js';
+import { keyLengthIn, kindIn, SnapshotEntry, type SnapshotState, wholeEntries } from '../../store/snapshot.js';
 import { HashSum, StateHasher } from '../../store/twin/hash.js';
 import { NodeError } from '../options.js';
 import type { Backup } from './file.js';
@@ -10,7 +11,8 @@ export interface StoredRecord {
   readonly at: number;
   readonly keyLength: number;
   readonly valueLength: number;
-  readonly isSystem: boolean;
+  /** One of `Kind`, or twice the type of a user's record. */
+  readonly kind: number;
   readonly revision: number;
   /** In ms of log time; 0: none. */
   readonly deadline: number;
@@ -22,9 +24,9 @@ export function* recordsIn(chunk: Uint8Array): Generator<StoredRecord> {
     const flagged = getU32(chunk, start + SnapshotEntry.keyLength);
     const record = {
       at: start + SnapshotEntry.data,
-      keyLength: flagged % SYSTEM_FLAG,
+      keyLength: keyLengthIn(flagged),
       valueLength: getU32(chunk, start + SnapshotEntry.valueLength),
-      isSystem: flagged >= SYSTEM_FLAG,
+      kind: kindIn(flagged),
       revision: getU64(chunk, start + SnapshotEntry.revision),
       deadline: getU64(chunk, start + SnapshotEntry.deadline),
     };
@@ -34,8 +36,8 @@ export function* recordsIn(chunk: Uint8Array): Generator<StoredRecord> {
 }
 
 /** Whether the record is a key that a client could read in this state. */
-export const isLiveKey = ({ isSystem, deadline }: StoredRecord, { logTimeMs }: SnapshotState): boolean =>
-  !isSystem && (deadline === 0 || deadline > logTimeMs);
+export const isLiveKey = ({ kind, deadline }: StoredRecord, { logTimeMs }: SnapshotState): boolean =>
+  isUserKind(kind) && (deadline === 0 || deadline > logTimeMs);
 
 /**
  * The same backup, whose chunks end with a NodeError unless they have the keys and the state hash of its header.
@@ -52,8 +54,8 @@ export function checked({ header, chunks }: Backup, name: string): Backup {
       if (wholeEntries(chunk, chunk.length) !== chunk.length) throw wrong('a record is incomplete');
       const words = new Int32Array(chunk.buffer, chunk.byteOffset, chunk.length / 4);
       for (const record of recordsIn(chunk)) {
-        const { at, keyLength, valueLength, isSystem, revision, deadline } = record;
-        hasher.hash(words, at / 4, keyLength, valueLength, isSystem ? 1 : 0, revision, deadline);
+        const { at, keyLength, valueLength, kind, revision, deadline } = record;
+        hasher.hash(words, at / 4, keyLength, valueLength, kind, revision, deadline);
         sum.add(hasher.lo, hasher.hi);
         if (isLiveKey(record, state)) keys++;
       }

@@ -5,7 +5,15 @@
  * content. So the store is read twice: once to compute them, and once for the content.
  */
 import { getU32, getU64, putU32, putU64 } from '../../log/bytes.js';
-import { LARGEST_CHUNK, SnapshotEntry, type SnapshotState, SYSTEM_FLAG } from '../../store/snapshot.js';
+import { isUserKind, Kind } from '../../store/collections.js';
+import {
+  keyLengthIn,
+  keyWord,
+  kindIn,
+  LARGEST_CHUNK,
+  SnapshotEntry,
+  type SnapshotState,
+} from '../../store/snapshot.js';
 import type { Store } from '../../store/store.js';
 import { logicalSize } from '../../store/store.js';
 import { StateHasher } from '../../store/twin/hash.js';
@@ -52,7 +60,7 @@ function* chunksOf(store: Store, changes: Changes, added: readonly Uint8Array[],
     for (let chunk = store.snapshotNext(LARGEST_CHUNK); chunk; chunk = store.snapshotNext(LARGEST_CHUNK)) {
       let from = 0;
       for (let at = 0; at < chunk.length; at = endOf(chunk, at)) {
-        if (!isSystem(chunk, at) || !changes.drops(keyAt(chunk, at))) continue;
+        if (kindAt(chunk, at) !== Kind.system || !changes.drops(keyAt(chunk, at))) continue;
         if (at > from) yield chunk.subarray(from, at);
         from = endOf(chunk, at);
         dropped(chunk.subarray(at, from));
@@ -64,9 +72,8 @@ function* chunksOf(store: Store, changes: Changes, added: readonly Uint8Array[],
   }
 }
 
-const isSystem = (chunk: Uint8Array, at: number): boolean => getU32(chunk, at + SnapshotEntry.keyLength) >= SYSTEM_FLAG;
-const keyLengthAt = (chunk: Uint8Array, at: number): number =>
-  getU32(chunk, at + SnapshotEntry.keyLength) % SYSTEM_FLAG;
+const kindAt = (chunk: Uint8Array, at: number): number => kindIn(getU32(chunk, at + SnapshotEntry.keyLength));
+const keyLengthAt = (chunk: Uint8Array, at: number): number => keyLengthIn(getU32(chunk, at + SnapshotEntry.keyLength));
 const entryBytes = (keyAndValue: number): number => SnapshotEntry.data + ((keyAndValue + 3) & ~3);
 
 function endOf(chunk: Uint8Array, at: number): number {
@@ -82,14 +89,14 @@ function liveKeys(chunk: Uint8Array, logTimeMs: number): number {
   let keys = 0;
   for (let at = 0; at < chunk.length; at = endOf(chunk, at)) {
     const deadline = getU64(chunk, at + SnapshotEntry.deadline);
-    if (!isSystem(chunk, at) && (deadline === 0 || deadline > logTimeMs)) keys++;
+    if (isUserKind(kindAt(chunk, at)) && (deadline === 0 || deadline > logTimeMs)) keys++;
   }
   return keys;
 }
 
 function systemEntry(key: string, value: Uint8Array, revision: number): Uint8Array {
   const entry = new Uint8Array(entryBytes(key.length + value.length));
-  putU32(entry, SnapshotEntry.keyLength, SYSTEM_FLAG + key.length);
+  putU32(entry, SnapshotEntry.keyLength, keyWord(key.length, Kind.system));
   putU32(entry, SnapshotEntry.valueLength, value.length);
   putU64(entry, SnapshotEntry.revision, 'revision', revision);
   entry.set(Buffer.from(key, 'latin1'), SnapshotEntry.data);
@@ -103,6 +110,6 @@ function hashOf(entry: Uint8Array): bigint {
   const words = new Int32Array(Uint8Array.from(entry).buffer);
   const [revision, deadline] = [getU64(entry, SnapshotEntry.revision), getU64(entry, SnapshotEntry.deadline)];
   const valueLength = getU32(entry, SnapshotEntry.valueLength);
-  hasher.hash(words, SnapshotEntry.data / 4, keyLengthAt(entry, 0), valueLength, 1, revision, deadline);
+  hasher.hash(words, SnapshotEntry.data / 4, keyLengthAt(entry, 0), valueLength, Kind.system, revision, deadline);
   return (BigInt(hasher.hi >>> 0) << 32n) + BigInt(hasher.lo >>> 0);
 }

@@ -203,8 +203,8 @@ export class Round {
     // What writes nothing needs no entry: the node that was asked can run it.
     if (bytes > space) return encoded || effects.length > 0 ? failure('diskFull') : 'overrun';
     if (this.#resultBytes > 0 && this.#bytes + bytes > space) return 'later';
-    this.#writer.request(effects);
-    if (encoded) this.#writer.encodedRequest(encoded.effects, encoded.bytes);
+    this.#writer.request(effects, changes.onlyDeletes);
+    if (encoded) this.#writer.encodedRequest(encoded.effects, encoded.bytes, changes.onlyDeletes);
     this.#isClosed = encoded !== undefined;
     this.#usedBytes = usedBytes;
     if (noted) this.#sessions.set(noted.effect.number, noted.effect.record);

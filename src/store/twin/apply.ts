@@ -6,6 +6,7 @@
  * are removed. Then the entry's origin is checked, and its operations are carried out. `apply` publishes nothing while
  * the operations of an entry are partly carried out.
  */
+import { isUserKind, Kind, PAGE_KEY_BYTES } from '../collections.js';
 import { decodeConfig, isOfNode, LIMIT_KEY, MAX_MEMBERS_BYTES, VERSION_KEY } from '../config.js';
 import { lastSequence, originBytes } from '../origins.js';
 import { isWellFormed, ROUND_VERSION, type Round, readRound } from '../rounds.js';
@@ -171,15 +172,14 @@ export class Applier {
     return this.spaceFor(bytes / HEAD_BYTES, bytes);
   }
 
-  /** Whether either table has space for `keys` more keys, and the heap for entries of `bytes` bytes. */
+  /** Whether each table has space for `keys` more keys, and the heap for entries of `bytes` bytes. */
   spaceFor(keys: number, bytes: number): boolean {
-    const hasSpace = this.table.hasSpace(keys) && this.system.table.hasSpace(keys);
-    return hasSpace && this.usedBytes + 8 * bytes < this.heapLimitBytes;
+    return this.table.hasSpace(keys) && this.usedBytes + 8 * bytes < this.heapLimitBytes;
   }
 
   /** Estimated bytes that all records use. */
   get usedBytes(): number {
-    return this.table.usedBytes() + this.system.table.usedBytes();
+    return this.table.usedBytes() + this.table.system.usedBytes() + this.table.pages.usedBytes();
   }
 
   /** False when the slice is over. */
@@ -309,7 +309,7 @@ export class Applier {
   /** Begins to carry out the effects. False if the round is a no-op. */
   private beginRound({ base, origins, effects }: Round): boolean {
     if (!this.admit(origins, base === this.index)) return false;
-    this.effects = new Effects(effects, this.table, this.operations, this.sessions);
+    this.effects = new Effects(effects, this.table, this.sessions);
     return true;
   }
 
@@ -356,14 +356,13 @@ export class Applier {
 
   /** The published value of a system record that is live at `timeMs`. */
   systemValue(key: string, timeMs = 0): string | undefined {
-    return this.system.table.at(key, this.table.published, timeMs)?.value;
+    return this.table.system.at(key, this.table.published, timeMs)?.value;
   }
 
   private publish(): void {
     const { table } = this;
     table.publish();
     table.retain = false;
-    this.system.publish();
     this.applied = this.index;
     this.hash.lo = table.hash.lo;
     this.hash.hi = table.hash.hi;
@@ -379,24 +378,14 @@ export class Applier {
   /** Removes all records before a load. */
   reset(): void {
     this.table.reset();
-    this.system.reset();
   }
 
-  /** Adds a loaded user's record. False when its key is already there. */
-  loadUser(key: string, found: Found, { lo, hi }: StateHasher): boolean {
-    if (this.table.record(key) !== undefined) return false;
-    this.table.set(key, undefined, found.value, found.revision, lo, hi, found.deadline);
+  /** Adds a loaded record. False when its key is already there or it is malformed. */
+  load(key: string, kind: number, found: Found, { lo, hi }: StateHasher): boolean {
+    const table = kind === Kind.system ? this.table.system : kind === Kind.page ? this.table.pages : this.table;
+    if (table.record(key) !== undefined || !isGoodRecord(key, kind, found)) return false;
+    table.set(key, undefined, found.value, found.revision, lo, hi, found.deadline, found.type);
     return true;
-  }
-
-  /** Adds a loaded system record. False when its key is already there or its value is malformed. */
-  loadSystem(key: string, found: Found, hasher: StateHasher): boolean {
-    return isGoodSystemRecord(key, found) && this.system.load(key, found, hasher);
-  }
-
-  /** The table of system records, for snapshots. */
-  get systemTable(): Table {
-    return this.system.table;
   }
 
   /** The limit of logical bytes in the loaded records; 0: none. */
@@ -447,6 +436,11 @@ export class Applier {
     operations.checked = checked;
     this.publish();
   }
+}
+
+function isGoodRecord(key: string, kind: number, found: Found): boolean {
+  if (kind === Kind.system) return isGoodSystemRecord(key, found);
+  return kind === Kind.page ? key.length === PAGE_KEY_BYTES && found.deadline === 0 : isUserKind(kind);
 }
 
 /** Other code reads the values of system records without checking their length. Only sessions have a deadline. */

@@ -35,6 +35,19 @@ export class StateHasher {
   /** The halves of the last result, as int32. */
   lo = 0;
   hi = 0;
+  /** Key and value of the last record that came as text. */
+  private words = new Int32Array(64);
+  private bytes = Buffer.from(this.words.buffer);
+
+  hashText(key: string, value: string, kind: number, revision: number, deadline: number): void {
+    const length = key.length + value.length;
+    if (length + 16 > this.bytes.length) {
+      this.words = new Int32Array((length >>> 1) + 8);
+      this.bytes = Buffer.from(this.words.buffer);
+    }
+    this.bytes.write(value, this.bytes.write(key, 0, 'latin1'), 'latin1');
+    this.hash(this.words, 0, key.length, value.length, kind, revision, deadline);
+  }
 
   /** Hashes a record whose key begins at word `at`, directly followed by its value. Lengths are in bytes. */
   hash(

@@ -300,7 +300,7 @@ export class JsStore extends Front implements Store {
 
   snapshotBegin(): SnapshotState {
     this.guard.beginSnapshot();
-    this.writer = new SnapshotWriter(this.parts.table, this.applier.systemTable);
+    this.writer = new SnapshotWriter(this.parts.table);
     const { applied, revision, stateHash, keys, logicalBytes, limitBytes, checkpoint } = this.stats();
     return { applied, revision, stateHash, keys, logicalBytes, limitBytes, logTimeMs: this.logTime, checkpoint };
   }

@@ -97,9 +97,6 @@ export class Operations {
   private readonly steps: Steps;
   private readonly ranges: RangeCheck;
   private readonly hasher = new StateHasher();
-  /** A buffer that holds a key and its value next to each other, when they are not adjacent in the entry. */
-  private readonly built = new EntryView();
-  private scratch = new Uint8Array(4_096);
   private sink: CommandSink = ignoreReplies;
   private at = 0;
   private end = 0;
@@ -123,7 +120,6 @@ export class Operations {
     this.sessions = sessions;
     this.steps = new Steps(this.view, table, texts);
     this.ranges = new RangeCheck(table);
-    this.built.load(this.scratch);
   }
 
   /**
@@ -326,24 +322,8 @@ export class Operations {
   /** Writes a value that does not follow its key in the entry. */
   private writeBuilt(key: string, record: TableRecord | undefined, value: string, deadline: number): string {
     if (!this.fits(change(key, record, value.length))) return this.texts.fixed.outOfMemory;
-    this.put(key, record, { type: 0, value, revision: ++this.table.revision, deadline });
+    this.table.write(key, { type: 0, value, revision: ++this.table.revision, deadline });
     return OK;
-  }
-
-  put(key: string, record: TableRecord | undefined, { type, value, revision, deadline }: Found): void {
-    this.build(key, value);
-    this.hasher.hash(this.built.words, 0, key.length, value.length, 2 * type, revision, deadline);
-    this.table.set(key, record, value, revision, this.hasher.lo, this.hasher.hi, deadline, type);
-  }
-
-  private build(key: string, value: string): void {
-    const length = key.length + value.length;
-    if (length > this.scratch.length) {
-      this.scratch = new Uint8Array(2 * (length + 4));
-      this.built.load(this.scratch);
-    }
-    this.built.bytes.latin1Write(key, 0);
-    this.built.bytes.latin1Write(value, key.length);
   }
 
   private persist(key: string, record: TableRecord | undefined, live: Found | undefined): string {
@@ -408,7 +388,8 @@ export class Operations {
     if (steps.tooManyBytes) return texts.fixed.valuesCarried;
     if (!this.fits(steps.growth)) return texts.fixed.outOfMemory;
     steps.accept();
-    if (steps.states.size > 0) this.commitRevision = ++table.revision;
+    if (steps.states.size > 0 || steps.wipes) this.commitRevision = ++table.revision;
+    if (steps.wipes) table.wipe(table.revision);
     if (this.phase === CommitPhase.none) while (this.writeState());
     return undefined;
   }
@@ -419,7 +400,7 @@ export class Operations {
     for (const [key, state] of steps.states) {
       steps.states.delete(key);
       const record = table.record(key);
-      if (state !== undefined) this.put(key, record, state);
+      if (state !== undefined) this.table.write(key, state);
       else if (record?.value !== undefined) table.remove(key, record, this.commitRevision);
       return true;
     }

@@ -1,6 +1,6 @@
 /** Carries out the effects of a well-formed round (../rounds.ts). It can stop between any two, and continue later. */
 import { EffectCode, EffectFlag, EffectReader } from '../rounds.js';
-import type { Operations } from './operations.js';
+import type { Found } from '../store.js';
 import type { Sessions } from './sessions.js';
 import type { Table } from './table.js';
 
@@ -9,13 +9,11 @@ const BYTES_A_UNIT = 1_024;
 
 export class Effects {
   private readonly table: Table;
-  private readonly operations: Operations;
   private readonly sessions: Sessions;
   private readonly effect: EffectReader;
 
-  constructor(effects: Uint8Array, table: Table, operations: Operations, sessions: Sessions) {
+  constructor(effects: Uint8Array, table: Table, sessions: Sessions) {
     this.table = table;
-    this.operations = operations;
     this.sessions = sessions;
     this.effect = new EffectReader(effects);
   }
@@ -28,27 +26,30 @@ export class Effects {
   }
 
   private carryOut(): void {
-    const { table, effect } = this;
+    const { effect } = this;
     const { code, key, deadline } = effect;
-    if ((effect.flags & EffectFlag.first) !== 0) table.revision++;
-    const { revision } = table;
-    const record = table.record(key);
-    const live = table.live(record);
-    if (code === EffectCode.put) this.operations.put(key, record, { type: 0, value: effect.value, revision, deadline });
-    else if (code === EffectCode.session) this.sessions.write(key, effect.value);
-    else if (code === EffectCode.wipe) this.wipe();
-    else if (live === undefined) return;
-    else if (code === EffectCode.delete) table.remove(key, record!, revision);
-    else if (live.value.length === effect.keptLength) {
-      this.operations.put(key, record, { type: live.type, value: live.value, revision, deadline });
+    if ((effect.flags & EffectFlag.first) !== 0) this.table.revision++;
+    const { revision } = this.table;
+    const table = code === EffectCode.page || code === EffectCode.deletePage ? this.table.pages : this.table;
+    const live = table.current(key);
+    const keepsPages = live !== undefined && (effect.flags & EffectFlag.keepsPages) !== 0;
+    if (code === EffectCode.session) this.sessions.write(key, effect.value);
+    else if (code === EffectCode.wipe) table.wipe(revision);
+    else if (code === EffectCode.delete || code === EffectCode.deletePage) {
+      if (live !== undefined) table.remove(key, table.record(key)!, revision, keepsPages);
+    } else {
+      const value = this.newValue(live);
+      if (value === undefined) return;
+      const type = code === EffectCode.deadline ? live!.type : effect.type;
+      table.write(key, { type, value, revision, deadline }, keepsPages);
     }
   }
 
-  private wipe(): void {
-    const table = this.table;
-    for (const key of table.allKeys()) {
-      const record = table.record(key)!;
-      if (record.value !== undefined) table.remove(key, record, table.revision);
-    }
+  /** Undefined if the effect keeps bytes of a value that the record does not have. */
+  private newValue(live: Found | undefined): string | undefined {
+    const { effect } = this;
+    if (effect.code !== EffectCode.deadline && !effect.isSplice) return effect.value;
+    if (live?.value.length !== effect.oldLength) return undefined;
+    return effect.isSplice ? effect.spliced(live.value) : live.value;
   }
 }

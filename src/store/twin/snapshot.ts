@@ -2,13 +2,16 @@
  * Writes and loads snapshots of the twin. ../snapshot.ts defines the interface and its rules.
  */
 
+import { isUserKind, Kind, type ValueType } from '../collections.js';
 import {
   isState,
+  keyLengthIn,
+  keyWord,
+  kindIn,
   LARGEST_CHUNK,
   type LoadFailure,
   SnapshotEntry,
   type SnapshotState,
-  SYSTEM_FLAG,
 } from '../snapshot.js';
 import type { Found } from '../store.js';
 import type { Applier } from './apply.js';
@@ -23,7 +26,7 @@ const MAX_KEYS = 2_048;
 interface Picked {
   readonly key: string;
   readonly found: Found;
-  readonly system: boolean;
+  readonly kind: number;
 }
 
 function entryBytes({ key, found }: Picked): number {
@@ -36,25 +39,30 @@ function entryBytes({ key, found }: Picked): number {
  */
 export class SnapshotWriter {
   private readonly users: Table;
-  private readonly system: Table;
+  /** The tables that are left to visit, with the kinds of their records. */
+  private readonly tables: (readonly [Table, number])[];
   private readonly revision: number;
   private keys: IterableIterator<string>;
-  private inSystem = false;
-  private done = false;
   /** The record that did not fit into the last chunk. */
   private leftOver: Picked | undefined;
 
-  constructor(users: Table, system: Table) {
+  constructor(users: Table) {
     this.users = users;
-    this.system = system;
+    this.tables = [
+      [users, 0],
+      [users.system, Kind.system],
+      [users.pages, Kind.page],
+    ];
     this.revision = users.pin();
-    system.pin();
     this.keys = users.allKeys();
   }
 
   end(): void {
     this.users.unpin(this.revision);
-    this.system.unpin(this.revision);
+  }
+
+  private get done(): boolean {
+    return this.tables.length === 0;
   }
 
   /** See `Snapshots.snapshotNext`. */
@@ -86,16 +94,16 @@ export class SnapshotWriter {
   private pick(): Picked | undefined {
     const next = this.keys.next();
     if (next.done) {
-      if (this.inSystem) this.done = true;
-      else this.keys = this.system.allKeys();
-      this.inSystem = true;
+      this.tables.shift();
+      this.keys = this.tables[0]?.[0].allKeys() ?? this.keys;
       return undefined;
     }
-    const found = (this.inSystem ? this.system : this.users).at(next.value, this.revision, 0);
+    const [table, kind] = this.tables[0]!;
+    const found = table.at(next.value, this.revision, 0);
     if (found === undefined) return undefined;
     // Copies the fields, because writes change the newest record in place.
     const { type, value, revision, deadline } = found;
-    return { key: next.value, found: { type, value, revision, deadline }, system: this.inSystem };
+    return { key: next.value, found: { type, value, revision, deadline }, kind: kind + 2 * type };
   }
 }
 
@@ -108,8 +116,8 @@ function encode(picked: readonly Picked[], bytes: number): Uint8Array {
   const chunk = allocate(bytes);
   let at = 0;
   for (const one of picked) {
-    const { key, found, system } = one;
-    chunk.writeUInt32LE(key.length + (system ? SYSTEM_FLAG : 0), at + SnapshotEntry.keyLength);
+    const { key, found, kind } = one;
+    chunk.writeUInt32LE(keyWord(key.length, kind), at + SnapshotEntry.keyLength);
     chunk.writeUInt32LE(found.value.length, at + SnapshotEntry.valueLength);
     writeU64(chunk, found.revision, at + SnapshotEntry.revision);
     writeU64(chunk, found.deadline, at + SnapshotEntry.deadline);
@@ -154,9 +162,8 @@ export class SnapshotLoader {
   private takeEntry(at: number, remaining: number): number {
     const { words, bytes } = this.view;
     const word = at >>> 2;
-    const keyWord = words[word]! >>> 0;
-    const system = keyWord >= SYSTEM_FLAG;
-    const keyLength = keyWord - (system ? SYSTEM_FLAG : 0);
+    const kind = kindIn(words[word]!);
+    const keyLength = keyLengthIn(words[word]!);
     const valueLength = words[word + 1]! >>> 0;
     const data = at + SnapshotEntry.data;
     // `pad4` would overflow: these lengths are not validated yet.
@@ -167,12 +174,10 @@ export class SnapshotLoader {
     if (revision === 0 || !Number.isSafeInteger(deadline)) return 0;
     const key = bytes.latin1Slice(data, data + keyLength);
     const value = bytes.latin1Slice(data + keyLength, data + keyLength + valueLength);
-    this.hasher.hash(words, data >>> 2, keyLength, valueLength, system ? 1 : 0, revision, deadline);
+    this.hasher.hash(words, data >>> 2, keyLength, valueLength, kind, revision, deadline);
     if (revision > this.highest) this.highest = revision;
-    const found: Found = { type: 0, value, revision, deadline };
-    const { applier, hasher } = this;
-    const taken = system ? applier.loadSystem(key, found, hasher) : applier.loadUser(key, found, hasher);
-    return taken ? size : 0;
+    const type = (isUserKind(kind) ? kind / 2 : 0) as ValueType;
+    return this.applier.load(key, kind, { type, value, revision, deadline }, this.hasher) ? size : 0;
   }
 
   /** Compares the loaded records with `state`, and publishes them if they agree. */

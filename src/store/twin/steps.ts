@@ -71,6 +71,8 @@ export class Steps {
   readonly states = new Map<string, Found | undefined>();
   /** The outcome of each step as a line. */
   readonly lines: string[] = [];
+  /** The command deletes all keys and pages before it writes `states`. */
+  wipes = false;
   /** The command would exceed the carried bytes of an entry. */
   tooManyBytes = false;
   /** The last step would have read a collection as a string. */
@@ -102,6 +104,7 @@ export class Steps {
 
   beginCommand(): void {
     this.states.clear();
+    this.wipes = false;
     this.lines.length = 0;
     this.carried = 0;
     this.tooManyBytes = false;
@@ -114,9 +117,9 @@ export class Steps {
 
   /** The change of the logical bytes if the new states are written. */
   get growth(): number {
-    let growth = 0;
+    let growth = this.wipes ? -this.table.wipeableBytes : 0;
     for (const [key, state] of this.states) {
-      const old = this.table.record(key)?.value;
+      const old = this.wipes ? undefined : this.table.record(key)?.value;
       if (old !== undefined) growth -= logicalSize(key.length, old.length);
       if (state !== undefined) growth += logicalSize(key.length, state.value.length);
     }
@@ -159,14 +162,13 @@ export class Steps {
 
   /** Deletes all keys, those that earlier steps of the command have written among them. */
   private wipe(): void {
-    for (const key of this.table.allKeys())
-      if (this.table.record(key)?.value !== undefined) this.states.set(key, undefined);
-    for (const key of this.states.keys()) this.states.set(key, undefined);
+    this.wipes ||= this.states.size > 0 || this.table.wipeableBytes > 0;
+    this.states.clear();
   }
 
   /** The live state of a key, with the effects of the command's earlier steps. */
   private current(key: string): Found | undefined {
-    return this.states.has(key) ? this.states.get(key) : this.table.current(key);
+    return this.states.has(key) || this.wipes ? this.states.get(key) : this.table.current(key);
   }
 
   private valueHolds({ key, condition, operand, revision }: Step): boolean {

@@ -10,6 +10,8 @@
  *
  *     map: key → TableRecord (newest, maybe not yet published) → Version → Version …   each one older
  *
+ * System records and pages have tables of their own. The users' table publishes, pins and resets them with itself.
+ *
  * ## Invariants
  *
  * - Pins are in ascending order, and none is above the published revision, because a pin is always taken on published
@@ -27,10 +29,10 @@
  *
  * For a string above 16 KiB, V8 uses the length as the hash. So many keys of that size and of equal length collide.
  */
-import type { ValueType } from '../collections.js';
+import { ID_BYTES, Kind, noPages, pageKey, trashEndKey, trashId, type ValueType } from '../collections.js';
 import { type Found, logicalSize } from '../store.js';
 import { type Due, ExpiryIndex } from './expiry.js';
-import { HashSum } from './hash.js';
+import { HashSum, StateHasher } from './hash.js';
 
 /** The newest state of a key. `value` is undefined while the key is deleted but has older versions. */
 export class TableRecord {
@@ -104,30 +106,39 @@ export class Table {
   publishedKeys = 0;
   /** How many of the published keys have a deadline. */
   expiringKeys = 0;
-  /** Logical bytes and state hash of all current records. The users' table includes the system records. */
+  /** Logical bytes and state hash of all current records. The users' table has those of all three. */
   logicalBytes = 0;
   readonly hash = new HashSum();
+  /** The part of them that a wipe leaves. */
+  systemBytes = 0;
 
-  private pageTable: Table | undefined;
   private readonly expiry: ExpiryIndex;
-  /** Whether this is the table of system records. */
-  private readonly system: boolean;
+  private readonly hasher = new StateHasher();
+  private readonly users: Table;
+  /** The kind of all its records; 0 in the users' table. */
+  private readonly kind: number;
+  /** Of the users' table: those of system records and of pages. */
+  private readonly others: readonly Table[];
 
-  /** With `users`, creates the table of system records, which shares the index of deadlines of `users`. */
-  constructor(users?: Table) {
-    this.system = users !== undefined;
+  constructor(users?: Table, kind = 0) {
+    this.users = users ?? this;
+    this.kind = kind;
+    this.retain = users !== undefined;
     this.expiry = users?.expiry ?? new ExpiryIndex();
+    this.others = users ? [] : [new Table(this, Kind.system), new Table(this, Kind.page)];
   }
 
-  /** The pages that belong to the users' table. */
+  get system(): Table {
+    return this.others[0]!;
+  }
+
   get pages(): Table {
-    this.pageTable ??= new Table();
-    return this.pageTable;
+    return this.others[1]!;
   }
 
   /** Whether `more` new keys fit into the map. */
   hasSpace(more: number): boolean {
-    return this.map.size + more <= MAX_KEYS;
+    return this.map.size + more <= MAX_KEYS && this.others.every((table) => table.hasSpace(more));
   }
 
   get pinned(): boolean {
@@ -169,6 +180,13 @@ export class Table {
     return this.expiry.first;
   }
 
+  /** Writes a record. `keepsPages`: a head that it replaces leaves no trash. */
+  write(key: string, { type, value, revision, deadline }: Found, keepsPages = false): void {
+    const hasher = this.hasher;
+    hasher.hashText(key, value, this.kind + 2 * type, revision, deadline);
+    this.set(key, this.map.get(key), value, revision, hasher.lo, hasher.hi, deadline, type, keepsPages);
+  }
+
   /** `record` is the result of `record(key)`. `lo` and `hi` are the hash of the new state. */
   set(
     key: string,
@@ -179,11 +197,12 @@ export class Table {
     hi: number,
     deadline = 0,
     type: ValueType = 0,
+    keepsPages = false,
   ): void {
     const keyLength = key.length;
-    if (deadline !== 0) this.expiry.add({ deadline, revision, key, system: this.system });
-    this.hash.add(lo, hi);
-    this.logicalBytes += logicalSize(keyLength, value.length);
+    if (deadline !== 0) this.expiry.add({ deadline, revision, key, system: this.kind === Kind.system });
+    this.users.hash.add(lo, hi);
+    this.countBytes(logicalSize(keyLength, value.length));
     this.textBytes += keyLength + value.length;
     if (record === undefined) {
       this.map.set(key, new TableRecord(value, revision, lo, hi, deadline, type));
@@ -191,6 +210,8 @@ export class Table {
       return;
     }
     const before = record.value;
+    if (record.type !== 0 && !keepsPages && idOf(record.type, before) !== idOf(type, value))
+      this.trash(record, revision);
     if (before === undefined) this.keys++;
     else this.subtractFromSums(key, before.length, record);
     if (this.retain) this.displace(key, record);
@@ -203,7 +224,8 @@ export class Table {
   }
 
   /** Deletes a record that has a value. */
-  remove(key: string, record: TableRecord, revision: number): void {
+  remove(key: string, record: TableRecord, revision: number, keepsPages = false): void {
+    if (!keepsPages) this.trash(record, revision);
     this.subtractFromSums(key, record.value!.length, record);
     this.keys--;
     if (this.retain) this.displace(key, record);
@@ -216,12 +238,38 @@ export class Table {
     record.deadline = 0;
   }
 
+  /** The logical bytes of users' records and pages. */
+  get wipeableBytes(): number {
+    return this.logicalBytes - this.systemBytes;
+  }
+
+  /** Deletes all users' records and all pages. */
+  wipe(revision: number): void {
+    for (const table of [this, this.pages]) {
+      for (const [key, record] of table.map) if (record.value !== undefined) table.remove(key, record, revision, true);
+    }
+  }
+
+  /** If the record is a head with pages, keeps its value for the leader, which frees them (../collections.ts). */
+  private trash({ type, value }: TableRecord, revision: number): void {
+    if (idOf(type, value) === noPages) return;
+    const end = this.pages.current(trashEndKey)?.value;
+    const number = end?.length === 4 ? Buffer.from(end, 'latin1').readUInt32LE() : 0;
+    this.pages.write(trashEndKey, { type: 0, value: pageKey('', number + 1), revision, deadline: 0 });
+    this.pages.write(pageKey(trashId, number), { type: 0, value: value!, revision, deadline: 0 });
+  }
+
+  private countBytes(bytes: number): void {
+    this.users.logicalBytes += bytes;
+    if (this.kind === Kind.system) this.users.systemBytes += bytes;
+  }
+
   private subtractFromSums(key: string, valueLength: number, record: TableRecord): void {
     const keyLength = key.length;
     const { deadline, revision } = record;
-    if (deadline !== 0) this.expiry.remove({ deadline, revision, key, system: this.system });
-    this.hash.subtract(record.lo, record.hi);
-    this.logicalBytes -= logicalSize(keyLength, valueLength);
+    if (deadline !== 0) this.expiry.remove({ deadline, revision, key, system: this.kind === Kind.system });
+    this.users.hash.subtract(record.lo, record.hi);
+    this.countBytes(-logicalSize(keyLength, valueLength));
     this.textBytes -= keyLength + valueLength;
   }
 
@@ -237,11 +285,14 @@ export class Table {
 
   /** Makes all writes up to `revision` visible to readers. */
   publish(): void {
-    this.published = this.revision;
+    for (const table of this.others) table.publish();
+    this.published = this.users.revision;
     this.publishedTime = this.time;
-    const expired = this.expiry.expiredUsers(this.time);
-    this.publishedKeys = this.keys - expired;
-    this.expiringKeys = this.expiry.users - expired;
+    if (this.kind === 0) {
+      const expired = this.expiry.expiredUsers(this.time);
+      this.publishedKeys = this.keys - expired;
+      this.expiringKeys = this.expiry.users - expired;
+    }
     if (this.displaced.length === 0) return;
     const versions = this.displaced;
     this.displaced = [];
@@ -253,6 +304,7 @@ export class Table {
    * the next `publish`.
    */
   reset(): void {
+    for (const table of this.others) table.reset();
     this.map.clear();
     this.pins.length = 0;
     this.displaced = [];
@@ -263,12 +315,14 @@ export class Table {
     this.keys = 0;
     this.expiry.clear();
     this.logicalBytes = 0;
+    this.systemBytes = 0;
     this.hash.lo = 0;
     this.hash.hi = 0;
   }
 
   /** Pins the published revision, and returns it. */
   pin(): number {
+    for (const table of this.others) table.pin();
     const revision = this.published;
     const last = this.pins[this.pins.length - 1];
     if (last?.revision === revision) last.count++;
@@ -277,6 +331,7 @@ export class Table {
   }
 
   unpin(revision: number): void {
+    for (const table of this.others) table.unpin(revision);
     const at = this.pinAt(revision);
     const pin = this.pins[at]!;
     if (--pin.count > 0) return;
@@ -341,6 +396,11 @@ export class Table {
     const slots = 2 ** Math.ceil(Math.log2(Math.max(4, this.map.size)));
     return this.usedBytes() + slots * 28 - this.map.size * 24;
   }
+}
+
+/** The id of the collection whose head a record is. */
+function idOf(type: ValueType, value: string | undefined): string {
+  return type === 0 || value === undefined || value.length < ID_BYTES ? noPages : value.slice(0, ID_BYTES);
 }
 
 function hasExpired({ deadline }: { readonly deadline: number }, time: number): boolean {
