@@ -1,6 +1,7 @@
 /** Rounds, batches and the executor's reads (docs/formats.md, "Payload of a round"). */
 import { describe, expect, it } from 'vitest';
 import { messages } from '../../src/protocol/commands.js';
+import { pageKey, trashEndKey, trashId } from '../../src/store/collections.js';
 import { type Effect, EffectCode, firstRevision } from '../../src/store/rounds.js';
 import { Outcome, repliedTo, sessionKey, withAnswer, withReply } from '../../src/store/session-record.js';
 import { CommandOutcome, EntryType, HEADER_BYTES, MAX_RECORD_BYTES, StoreEvent } from '../../src/store/store.js';
@@ -34,8 +35,8 @@ function effects(make: MakeHarness): void {
     play(h, [foreign(2)], [put('a', '1'), put('b', '\xff\0', 50)], [], [put('c', '3'), remove('a'), remove('none')]);
     expect(['a', 'b', 'c'].map((key) => h.store.read(key, 3))).toEqual([
       undefined,
-      { value: '\xff\0', revision: first, deadline: 50 },
-      { value: '3', revision: first + 1, deadline: 0 },
+      { type: 0, value: '\xff\0', revision: first, deadline: 50 },
+      { type: 0, value: '3', revision: first + 1, deadline: 0 },
     ]);
     expect(h.store.stats()).toMatchObject({ revision: first + 1, keys: 2 });
   });
@@ -126,14 +127,23 @@ function malformed(make: MakeHarness): void {
   const session = `s\x01${'\0'.repeat(7)}`;
   const cases: Readonly<Record<string, Uint8Array>> = {
     'a short head': u64(1n),
-    'a reserved field': payload(nothing, [0, 16, 0, 1]),
+    'an unknown flag of the round': payload(nothing, [0, 16, 0, 2]),
     'missing results': payload(nothing, [0, 16, 1, 0]),
     'lengths that wrap around': payload(nothing, [0, 20, 2 ** 32 - 4, 0]),
     'too many batches': payload(nothing, [2 ** 27, 16, 0, 0]),
     'a part of an effect': payload(u32(1, 0)),
     'a key beyond the end': payload(u32(1, 2 ** 32 - 1, 1)),
-    'an unknown effect': payload(operation(6, 'a')),
-    'an unknown flag': payload(operation(1, 'a', '', 2)),
+    'an unknown effect': payload(operation(8, pageKey(trashId, 0))),
+    'an unknown flag': payload(operation(1, 'a', '', 16)),
+    'an unknown type': payload(join(u32(1 + (6 << 16), 0, 0))),
+    'a typed deletion': payload(join(u32(2 + (1 << 16), 0, 0))),
+    'a splice without its lengths': payload(operation(1, 'a', u32(0, 0), 2)),
+    'a splice that keeps more than there is': payload(operation(1, 'a', u32(5, 2 ** 32 - 1, 2), 2)),
+    'a splice that keeps too much': payload(operation(1, 'a', u32(2 ** 25, 2 ** 24, 2 ** 24), 2)),
+    'a short key of a page': payload(operation(6, trashId)),
+    'a page with a deadline': payload(join(operation(6, pageKey(trashId, 0), '', 8), u64(5n))),
+    'a write of the end of the trash': payload(operation(6, trashEndKey, u32(1))),
+    'a deletion of the end of the trash': payload(operation(7, trashEndKey)),
     'a deadline of 0': payload(join(operation(1, 'a', '', 8), u64(0n))),
     'a deadline of 2^53': payload(join(operation(1, 'a', '', 8), u64(2n ** 53n))),
     'a delete with a value': payload(operation(2, 'a', 'v')),

@@ -205,7 +205,7 @@ export class Operations {
       if (condition !== 0 && (condition === OpFlag.nx) === (live !== undefined)) return NIL;
       return this.set(key, record, keyAt, valueLength, flags);
     }
-    if (code === Op.persist) return this.persist(key, record, live);
+    if (code === Op.persist) return this.persist(key, live);
     if (isCollection(live)) return this.texts.fixed.wrongType;
     if (code === Op.get) return live === undefined ? NIL : quote(live.value);
     if (code === Op.incr) return this.incr(key, record, live, keyAt + keyLength);
@@ -326,9 +326,9 @@ export class Operations {
     return OK;
   }
 
-  private persist(key: string, record: TableRecord | undefined, live: Found | undefined): string {
+  private persist(key: string, live: Found | undefined): string {
     if (live === undefined || live.deadline === 0) return '(integer) 0';
-    this.put(key, record, { type: live.type, value: live.value, revision: ++this.table.revision, deadline: 0 });
+    this.table.write(key, { type: live.type, value: live.value, revision: ++this.table.revision, deadline: 0 });
     return '(integer) 1';
   }
 
