@@ -203,9 +203,13 @@ export function familyCase(dice: Dice, family: Generator): readonly RandomStep[]
     if (family.checks && dice.once(8)) return dice.of(...family.checks)(dice);
     return dice.once(6) ? ['eval', dice.of(...relays), '0', ...own()] : own();
   };
+  const beside = (): Words => {
+    const made = own();
+    return (family.isWatched?.(made) ?? true) ? made : beside();
+  };
   const filling = [['set', 'text', '1'], ...family.fill(dice)];
   return [
     ...filling.map((made) => ({ connection: 'a', words: made }) as const),
-    ...stepsOf(dice, { single, beside: own }),
+    ...stepsOf(dice, { single, beside }),
   ];
 }

@@ -4,6 +4,7 @@ import { hashes } from './hashes.js';
 import { lists } from './lists.js';
 import { sets } from './sets.js';
 import { sortedSets } from './sorted-sets.js';
+import { streams } from './streams.js';
 
 /** By their names for `--family`. */
 export const families: Readonly<Record<string, Generator>> = {
@@ -15,4 +16,5 @@ export const families: Readonly<Record<string, Generator>> = {
   lists,
   sets,
   'sorted-sets': sortedSets,
+  streams,
 };

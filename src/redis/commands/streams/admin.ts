@@ -4,9 +4,10 @@ import { Failure, Fields, ok, type Reply } from '../../reply.js';
 import { helpOf } from '../../server/docs.js';
 import { subcommandOf } from '../../subcommands.js';
 import type { Command, Family } from '../arguments.js';
-import { Group, type Pending, unknownCount } from './group.js';
+import { integer, type ReplyLimit } from '../elements.js';
+import { Group, unknownCount } from './group.js';
 import { boundOf, idOf, idText } from './ids.js';
-import { integerArgument, numberArgument, ReplyBudget, runEntries, Stream } from './stream.js';
+import { exactInteger, replyLimit, runEntries, Stream } from './stream.js';
 
 function badSyntax([name, sub]: readonly string[]): Failure {
   const help = `Try ${name!.toUpperCase()} HELP.`;
@@ -38,7 +39,7 @@ function optionsOf(words: readonly string[], mayCreate: boolean) {
     const option = words[i]!.toUpperCase();
     if (option === 'MKSTREAM' && mayCreate) options.creates = true;
     else if (option === 'ENTRIESREAD' && i + 1 < words.length) {
-      options.entriesRead = BigInt(integerArgument(words[++i]!));
+      options.entriesRead = exactInteger(words[++i]!);
       if (options.entriesRead < unknownCount) throw new Failure('ERR value for ENTRIESREAD must be positive or -1');
     } else throw badSyntax(words);
   }
@@ -102,16 +103,11 @@ const progressOf = ({ lastId, entriesRead, lag }: Group) => ({
 });
 
 /** A group for XINFO STREAM FULL, with up to `count` pending entries in each list. */
-function detailsOf(group: Group, count: number, budget: ReplyBudget): Reply {
+function detailsOf(group: Group, count: number, limit: ReplyLimit): Reply {
   const list = (consumer: string | undefined) =>
-    Array.from(group.pending(consumer, count), (pending: Pending) => {
-      budget.add(pending.consumer.length);
-      return [
-        idText(pending.id),
-        ...(consumer === undefined ? [pending.consumer] : []),
-        pending.time,
-        pending.deliveries,
-      ];
+    Array.from(group.pending(consumer, count), ({ id, consumer: owner, time, deliveries }) => {
+      const texts = consumer === undefined ? [idText(id), owner] : [idText(id)];
+      return [...texts.map((text) => limit.add(text)), time, deliveries];
     });
   return fields({
     name: group.name,
@@ -128,7 +124,7 @@ function detailsOf(group: Group, count: number, budget: ReplyBudget): Reply {
 function streamInfo(keyspace: Keyspace, words: readonly string[]): Reply {
   const stream = existing(keyspace, words, noKey);
   const { size } = stream.entries;
-  const [all, budget] = [{ from: 0, to: size }, new ReplyBudget()];
+  const [all, limit] = [{ from: 0, to: size }, replyLimit()];
   // There is no radix tree. Tools expect the fields, so they count the runs that `~` trims.
   const runs = Math.ceil(size / runEntries);
   const common = {
@@ -141,15 +137,15 @@ function streamInfo(keyspace: Keyspace, words: readonly string[]): Reply {
     'recorded-first-entry-id': idText(stream.firstId),
   };
   if (words.length === 3) {
-    const [first, last] = [false, true].map((isReverse) => stream.read(all, 1, budget, isReverse)[0]);
+    const [first, last] = [false, true].map((isReverse) => stream.read(all, 1, limit, isReverse)[0]);
     return fields({ ...common, groups: Group.count(stream), 'first-entry': first ?? null, 'last-entry': last ?? null });
   }
   const hasCount = words.length === 6 && words[4]!.toUpperCase() === 'COUNT';
   if (words[3]!.toUpperCase() !== 'FULL' || (words.length > 4 && !hasCount)) return badSyntax(words);
-  const given = hasCount ? numberArgument(words[5]!) : defaultCount;
+  const given = hasCount ? integer(words[5]!) : defaultCount;
   const count = given < 0 ? defaultCount : given || Infinity;
-  const groups = Array.from(Group.all(stream), (group) => detailsOf(group, count, budget));
-  return fields({ ...common, entries: stream.read(all, count, budget), groups });
+  const groups = Array.from(Group.all(stream), (group) => detailsOf(group, count, limit));
+  return fields({ ...common, entries: stream.read(all, count, limit), groups });
 }
 
 const infoSubcommands: Family = {

@@ -3,8 +3,9 @@ import type { Keyspace } from '../../executor/keyspace.js';
 import { Failure, nullArray, ok, type Reply } from '../../reply.js';
 import { wrongNumber } from '../../subcommands.js';
 import { type Command, type Family, syntaxError } from '../arguments.js';
+import { integer } from '../elements.js';
 import { endOf, type Id, idOf, idText, increment, maxId, minId, nextId, startOf } from './ids.js';
-import { integerArgument, numberArgument, packFields, ReplyBudget, runEntries, Stream } from './stream.js';
+import { exactInteger, packFields, replyLimit, runEntries, Stream } from './stream.js';
 
 /** The LIMIT of `~`. */
 const defaultLimit = 100 * runEntries;
@@ -22,7 +23,7 @@ interface Options {
 }
 
 function notNegative(option: string, text: string): number {
-  const value = numberArgument(text);
+  const value = integer(text);
   if (value < 0) throw new Failure(`ERR The ${option} argument must be >= 0.`);
   return value;
 }
@@ -121,13 +122,13 @@ function range(isReverse: boolean): Command {
     let count = Infinity;
     for (let i = 4; i < words.length; i += 2) {
       if (words[i]!.toUpperCase() !== 'COUNT' || i + 1 === words.length) return syntaxError;
-      count = numberArgument(words[i + 1]!);
+      count = integer(words[i + 1]!);
     }
     const stream = new Stream(keyspace, words[1]!);
     if (!stream.exists) return [];
     if (count <= 0) return nullArray;
     const span = { from: stream.entries.rank(start), to: stream.entries.rank(end) };
-    return stream.read(span, count, new ReplyBudget(), isReverse);
+    return stream.read(span, count, replyLimit(), isReverse);
   };
 }
 
@@ -142,7 +143,7 @@ function xsetid(keyspace: Keyspace, words: readonly string[]): Reply {
   for (let i = 3; i < words.length; i += 2) {
     const [option, value] = [words[i]!.toUpperCase(), words[i + 1]];
     if (option === 'ENTRIESADDED' && value !== undefined) {
-      added = BigInt(integerArgument(value));
+      added = exactInteger(value);
       if (added < 0n) return new Failure('ERR entries_added must be positive');
     } else if (option === 'MAXDELETEDID' && value !== undefined) {
       maxDeletedId = idOf(value);

@@ -2,9 +2,10 @@
 import type { Keyspace } from '../../executor/keyspace.js';
 import { Failure, nullArray, type Reply } from '../../reply.js';
 import { type Family, syntaxError } from '../arguments.js';
+import { integer, type ReplyLimit } from '../elements.js';
 import { Group, type Pending } from './group.js';
 import { after, endOf, type Id, idOf, idText, minId, parseId, startOf } from './ids.js';
-import { integerArgument, numberArgument, ReplyBudget, Stream } from './stream.js';
+import { entryReply, exactInteger, replyLimit, Stream } from './stream.js';
 
 function groupOf(keyspace: Keyspace, [, key, name]: readonly string[]): Group {
   const group = Group.find(new Stream(keyspace, key!), name!);
@@ -35,19 +36,18 @@ function xpending(keyspace: Keyspace, words: readonly string[]): Reply {
   if (words.length === 3) return summaryOf(groupOf(keyspace, words));
   if (words.length < 6 || words.length > 9) return syntaxError;
   const hasIdle = words[3]!.toUpperCase() === 'IDLE';
-  const minIdle = hasIdle ? numberArgument(words[4]!) : 0;
+  const minIdle = hasIdle ? integer(words[4]!) : 0;
   const [startText, endText, countText, consumer] = words.slice(hasIdle ? 5 : 3);
   if (countText === undefined) return syntaxError;
-  const count = numberArgument(countText);
+  const count = integer(countText);
   const [start, end] = [startOf(startText!), endOf(endText!)];
-  const budget = new ReplyBudget();
+  const limit = replyLimit();
   const replies: Reply[] = [];
   for (const pending of groupOf(keyspace, words).pending(consumer, Infinity, start, end)) {
     if (replies.length >= count) break;
     const idle = idleTime(keyspace, pending);
     if (idle < minIdle) continue;
-    budget.add(pending.consumer.length);
-    replies.push([idText(pending.id), pending.consumer, idle, pending.deliveries]);
+    replies.push([limit.add(idText(pending.id)), limit.add(pending.consumer), idle, pending.deliveries]);
   }
   return replies;
 }
@@ -59,25 +59,23 @@ interface Claim {
   /** Negative: a claim counts as one more delivery, unless `isIdOnly`. */
   deliveries: bigint;
   isIdOnly: boolean;
-  readonly budget: ReplyBudget;
+  readonly limit: ReplyLimit;
 }
 
 const invalid = (what: string, command = 'XCLAIM'): Failure =>
   new Failure(`ERR Invalid ${what} argument for ${command}`);
 
 function claimOf({ wallTime }: Keyspace, [name, , , consumer, idle]: readonly string[]): Claim {
-  const minIdle = numberArgument(idle!, invalid('min-idle-time', name!.toUpperCase()));
-  return { consumer: consumer!, minIdle, time: wallTime, deliveries: -1n, isIdOnly: false, budget: new ReplyBudget() };
+  const minIdle = integer(idle!, invalid('min-idle-time', name!.toUpperCase()));
+  return { consumer: consumer!, minIdle, time: wallTime, deliveries: -1n, isIdOnly: false, limit: replyLimit() };
 }
 
 /** Gives an entry to the claiming consumer. `old` is the count of its deliveries so far. */
 function transfer(keyspace: Keyspace, group: Group, id: Id, value: string, old: bigint, claim: Claim): Reply {
-  const { consumer, time, deliveries, isIdOnly, budget } = claim;
+  const { consumer, time, deliveries, isIdOnly, limit } = claim;
   group.touch(consumer, keyspace.wallTime);
   group.assign({ id, consumer, time, deliveries: deliveries >= 0n ? deliveries : old + (isIdOnly ? 0n : 1n) });
-  if (!isIdOnly) return budget.entry({ key: id, value });
-  budget.add(0);
-  return idText(id);
+  return isIdOnly ? limit.add(idText(id)) : entryReply({ key: id, value }, limit);
 }
 
 /** XCLAIM key group consumer ms id… [IDLE ms] [TIME date] [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID id]. */
@@ -91,12 +89,12 @@ function xclaim(keyspace: Keyspace, words: readonly string[]): Reply {
   for (; i < words.length; i++) {
     const option = words[i]!.toUpperCase();
     const hasValue = i + 1 < words.length;
-    const integer = () => integerArgument(words[++i]!, invalid(`${option} option`));
+    const value = () => exactInteger(words[++i]!, invalid(`${option} option`));
     if (option === 'FORCE') forces = true;
     else if (option === 'JUSTID') claim.isIdOnly = true;
-    else if (option === 'IDLE' && hasValue) claim.time = now - Number(integer());
-    else if (option === 'TIME' && hasValue) claim.time = Number(integer());
-    else if (option === 'RETRYCOUNT' && hasValue) claim.deliveries = BigInt(integer());
+    else if (option === 'IDLE' && hasValue) claim.time = now - Number(value());
+    else if (option === 'TIME' && hasValue) claim.time = Number(value());
+    else if (option === 'RETRYCOUNT' && hasValue) claim.deliveries = value();
     else if (option === 'LASTID' && hasValue) lastId = idOf(words[++i]!);
     else return new Failure(`ERR Unrecognized XCLAIM option '${words[i]}'`);
   }
@@ -128,7 +126,7 @@ function xautoclaim(keyspace: Keyspace, words: readonly string[]): Reply {
     const option = words[i]!.toUpperCase();
     if (option === 'JUSTID') claim.isIdOnly = true;
     else if (option === 'COUNT' && i + 1 < words.length) {
-      const value = integerArgument(words[++i]!, badCount);
+      const value = exactInteger(words[++i]!, badCount);
       if (value < 1 || value > maxCount) return badCount;
       count = Number(value);
     } else return syntaxError;
@@ -141,8 +139,7 @@ function xautoclaim(keyspace: Keyspace, words: readonly string[]): Reply {
     const value = group.stream.entries.get(id);
     if (value === undefined) {
       group.acknowledge(id);
-      claim.budget.add(0);
-      deleted.push(idText(id));
+      deleted.push(claim.limit.add(idText(id)));
     } else if (idleTime(keyspace, pending) >= claim.minIdle)
       claimed.push(transfer(keyspace, group, id, value, deliveries, claim));
     [pending] = group.pending(undefined, 1, after(id));

@@ -2,9 +2,10 @@
 import type { Keyspace } from '../../executor/keyspace.js';
 import { Failure, NestedFields, nullArray, type Reply } from '../../reply.js';
 import { type Command, type Family, syntaxError } from '../arguments.js';
+import { integer, type ReplyLimit } from '../elements.js';
 import { Group } from './group.js';
 import { after, type Id, idOf, idText, maxId } from './ids.js';
-import { numberArgument, ReplyBudget, Stream } from './stream.js';
+import { entryReply, replyLimit, Stream } from './stream.js';
 
 /** The COUNT of a call that has waited and names none, as in Redis. */
 const countAfterWaiting = 1_000;
@@ -28,9 +29,9 @@ function optionsOf(keyspace: Keyspace, words: readonly string[], hasGroup: boole
     if (option === 'BLOCK' && left > 0) {
       if (keyspace.isInScript)
         throw new Failure(`ERR ${words[0]} command is not allowed with BLOCK option from scripts`);
-      options.timeoutMs = numberArgument(words[++i]!, badTimeout);
+      options.timeoutMs = integer(words[++i]!, badTimeout);
       if (options.timeoutMs < 0) throw new Failure('ERR timeout is negative');
-    } else if (option === 'COUNT' && left > 0) options.count = Math.max(0, numberArgument(words[++i]!)) || Infinity;
+    } else if (option === 'COUNT' && left > 0) options.count = Math.max(0, integer(words[++i]!)) || Infinity;
     else if (option === 'STREAMS' && left > 0) {
       if (left % 2 === 1)
         throw new Failure("ERR Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified.");
@@ -67,13 +68,13 @@ function positionOf(keyspace: Keyspace, key: string, text: string, { group }: Op
 }
 
 /** undefined: the stream is left out of the reply. */
-function readAfter(stream: Stream, id: Id, { count }: Options, budget: ReplyBudget): Reply | undefined {
+function readAfter(stream: Stream, id: Id, { count }: Options, limit: ReplyLimit): Reply | undefined {
   if (id >= stream.lastId) return undefined;
-  const replies = stream.read({ from: stream.entries.rank(after(id)), to: stream.entries.size }, count, budget);
+  const replies = stream.read({ from: stream.entries.rank(after(id)), to: stream.entries.size }, count, limit);
   return replies.length > 0 ? replies : undefined;
 }
 
-function deliverNew(group: Group, time: number, options: Options, budget: ReplyBudget): Reply | undefined {
+function deliverNew(group: Group, time: number, options: Options, limit: ReplyLimit): Reply | undefined {
   const { count, consumer, needsAck } = options;
   const { entries } = group.stream;
   const from = entries.rank(after(group.lastId));
@@ -82,7 +83,7 @@ function deliverNew(group: Group, time: number, options: Options, budget: ReplyB
   const replies: Reply[] = [];
   for (const entry of entries.entries(from, Math.min(entries.size, from + count))) {
     ids.push(entry.key);
-    replies.push(budget.entry(entry));
+    replies.push(entryReply(entry, limit));
   }
   group.touch(consumer, time);
   group.advance(ids);
@@ -92,24 +93,24 @@ function deliverNew(group: Group, time: number, options: Options, budget: ReplyB
 }
 
 /** Delivers the pending entries of a consumer again. */
-function deliverPending(group: Group, id: Id, time: number, { count, consumer }: Options, budget: ReplyBudget): Reply {
+function deliverPending(group: Group, id: Id, time: number, { count, consumer }: Options, limit: ReplyLimit): Reply {
   group.touch(consumer, time);
   const replies = [...group.pending(consumer, count, after(id))].map((pending) => {
     const value = group.stream.entries.get(pending.id);
     if (value === undefined) return [idText(pending.id), nullArray];
     group.assign({ ...pending, time, deliveries: pending.deliveries + 1n });
-    return budget.entry({ key: pending.id, value });
+    return entryReply({ key: pending.id, value }, limit);
   });
   group.save();
   return replies;
 }
 
-function readStream(keyspace: Keyspace, key: string, id: Id, options: Options, budget: ReplyBudget): Reply | undefined {
+function readStream(keyspace: Keyspace, key: string, id: Id, options: Options, limit: ReplyLimit): Reply | undefined {
   const stream = new Stream(keyspace, key);
-  if (options.group === undefined) return readAfter(stream, id, options, budget);
+  if (options.group === undefined) return readAfter(stream, id, options, limit);
   const group = Group.find(stream, options.group)!;
   const time = keyspace.wallTime;
-  return id === maxId ? deliverNew(group, time, options, budget) : deliverPending(group, id, time, options, budget);
+  return id === maxId ? deliverNew(group, time, options, limit) : deliverPending(group, id, time, options, limit);
 }
 
 function read(hasGroup: boolean): Command {
@@ -119,19 +120,23 @@ function read(hasGroup: boolean): Command {
     const firstId = (end + 1 + words.length) / 2;
     const keys = words.slice(end + 1, firstId);
     const ids = keys.map((key, i) => positionOf(keyspace, key, words[firstId + i]!, options));
-    const budget = new ReplyBudget();
+    const limit = replyLimit();
     // A reply that turns out too long delivers nothing.
     const found = keyspace.atomically(() =>
       keys.flatMap((key, i) => {
-        const entries = readStream(keyspace, key, ids[i]!, options, budget);
+        const entries = readStream(keyspace, key, ids[i]!, options, limit);
         return entries === undefined ? [] : [[key, entries] as const];
       }),
     );
     if (found.length > 0) return new NestedFields(found);
     if (timeoutMs !== undefined) {
-      const limit = count === Infinity ? ['COUNT', String(countAfterWaiting)] : [];
+      const counting = count === Infinity ? ['COUNT', String(countAfterWaiting)] : [];
       const positions = hasGroup ? words.slice(firstId) : ids.map(idText);
-      keyspace.block({ keys, timeoutMs, words: [...words.slice(0, end), ...limit, 'STREAMS', ...keys, ...positions] });
+      keyspace.block({
+        keys,
+        timeoutMs,
+        words: [...words.slice(0, end), ...counting, 'STREAMS', ...keys, ...positions],
+      });
     }
     return nullArray;
   };

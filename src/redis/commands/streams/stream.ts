@@ -11,8 +11,9 @@ import { ValueType } from '../../../store/collections.js';
 import { type Collection, open } from '../../collections/collection.js';
 import type { Entry, Tree } from '../../collections/tree.js';
 import type { Keyspace } from '../../executor/keyspace.js';
-import { Failure, maxReplyBytes, type Reply } from '../../reply.js';
+import { Failure, type Reply } from '../../reply.js';
 import { integerOf, maxValueBytes, notInteger } from '../arguments.js';
+import { ReplyLimit } from '../elements.js';
 import { type Id, i64At, idBytes, idText, increment, minId, u64 } from './ids.js';
 
 /** A value of full size fits beside a short field. */
@@ -47,23 +48,13 @@ function unpackFields(packed: string): readonly string[] {
   return words;
 }
 
-/** Ends a command as soon as its reply is too long, so that the work is bounded too. */
-export class ReplyBudget {
-  #bytes = 0;
+export const replyLimit = (): ReplyLimit => new ReplyLimit('ask for fewer entries at a time, with COUNT');
 
-  /** Counts an element with an id, and texts of so many bytes. */
-  add(bytes: number): void {
-    addCost(10 + (bytes >> 6));
-    this.#bytes += 32 + bytes;
-    if (this.#bytes > maxReplyBytes)
-      throw new Failure(`ERR reply of more than ${maxReplyBytes} bytes; ask for fewer entries at a time, with COUNT`);
-  }
-
-  entry({ key, value }: Entry): Reply {
-    const fields = unpackFields(value);
-    this.add(value.length + 8 * fields.length);
-    return [idText(key), fields];
-  }
+export function entryReply({ key, value }: Entry, limit: ReplyLimit): Reply {
+  const fields = unpackFields(value);
+  for (const text of fields) limit.add(text);
+  addCost(10 + fields.length);
+  return [limit.add(idText(key)), fields];
 }
 
 /** Ranks `from` ≤ r < `to`. */
@@ -72,15 +63,12 @@ export interface Span {
   readonly to: number;
 }
 
-/** A 64-bit integer argument. */
-export function integerArgument(text: string, failure = notInteger): number | bigint {
+/** A 64-bit integer argument that replies show again, so it is not rounded. */
+export function exactInteger(text: string, failure = notInteger): bigint {
   const value = integerOf(text);
   if (value === undefined) throw failure;
-  return value;
+  return BigInt(value);
 }
-
-/** The same for counts and times, where a large value need not be exact. */
-export const numberArgument = (text: string, failure = notInteger): number => Number(integerArgument(text, failure));
 
 const emptyMeta = minId + minId + u64(0);
 
@@ -128,11 +116,11 @@ export class Stream {
   }
 
   /** The first `count` entries of a span as replies, or the last in reverse order. */
-  read({ from, to }: Span, count: number, budget: ReplyBudget, isReverse = false): readonly Reply[] {
+  read({ from, to }: Span, count: number, limit: ReplyLimit, isReverse = false): readonly Reply[] {
     const replies: Reply[] = [];
     if (from >= to) return replies;
     const [start, end] = isReverse ? [Math.max(from, to - count), to] : [from, Math.min(to, from + count)];
-    for (const entry of this.entries.entries(start, end, isReverse)) replies.push(budget.entry(entry));
+    for (const entry of this.entries.entries(start, end, isReverse)) replies.push(entryReply(entry, limit));
     return replies;
   }
 
