@@ -98,8 +98,8 @@ describe('the reader', () => {
       const { group } = redisRows.get(key)!;
       groups.set(group, `${groups.get(group) ?? ''} \`${name}\``);
     }
-    const rows = [...groups].map(([group, names]) => `| ${group} |${names} |\n`);
-    expect(read('docs/commands.md')).toContain(`| group | commands |\n|---|---|\n${rows.join('')}\n`);
+    const rows = [...groups].map(([group, names]) => `- **${group}**:${names}\n`);
+    expect(read('docs/commands.md').replaceAll('\n  ', ' ')).toContain(`\n\n${rows.join('')}\n`);
   });
 
   it('finds every flag of `up` and the clients with its environment variable', async () => {

@@ -1,4 +1,4 @@
-/** LCS: the longest common subsequence of two strings. Of several that are as long, it finds the one that Redis does. */
+/** LCS: the longest common subsequence of two strings. Of several, it finds the one that Redis does. */
 import { addCost, read } from '../../lua/deferred-cost.js';
 import { ValueType } from '../../store/collections.js';
 import type { Keyspace } from '../executor/keyspace.js';
