@@ -74,7 +74,7 @@ function cutOf(page: string, edge: Edge): number {
 }
 
 /** The shortest key that is greater than `left` and not greater than `right`. Empty in a list. */
-function separator(left: string, right: string): string {
+export function separator(left: string, right: string): string {
   let length = 0;
   while (length < left.length && left.charCodeAt(length) === right.charCodeAt(length)) length++;
   addCost(length >> 3);

@@ -3,12 +3,12 @@
  * scans. Every function throws its errors as Failures.
  */
 import { addCost } from '../../lua/deferred-cost.js';
-import type { Entry, Tree } from '../collections/tree.js';
+import { type Entry, separator, type Tree } from '../collections/tree.js';
 import type { Keyspace } from '../executor/keyspace.js';
 import type { Meter } from '../listing/glob.js';
 import { endOf, type Scan, scanOf, scopeOf } from '../listing/listing.js';
-import { Failure, maxReplyBytes, type Reply } from '../reply.js';
-import { integerOf, maxInteger, minInteger, notInteger, syntaxError } from './arguments.js';
+import { Failure, maxReplyBytes, nullArray, type Reply } from '../reply.js';
+import { type Command, integerOf, maxInteger, minInteger, notInteger, syntaxError } from './arguments.js';
 
 // Arguments
 
@@ -51,37 +51,24 @@ export function endNamed(word: string, first: string, last: string): End {
   return name === first ? 'first' : 'last';
 }
 
-/** What LMPOP and ZMPOP differ in. */
-export interface MultiPop {
-  endOf(word: string): End;
-  /** undefined: there is no such key. */
-  pop(keyspace: Keyspace, key: string, end: End, count: number): Reply | undefined;
-}
-
-export interface PopArguments {
-  readonly keys: readonly string[];
-  readonly end: End;
-  readonly count: number;
-}
-
-/** `words`: numkeys key… end [COUNT count] */
-export function multiPopOf(kind: MultiPop, words: readonly string[]): PopArguments {
-  const endAt = 1 + integer(words[0]!, badKeyCount, 1);
-  if (endAt >= words.length) throw syntaxError;
-  const end = kind.endOf(words[endAt]!);
-  const hasCount = words.length > endAt + 2 && words[endAt + 1]!.toUpperCase() === 'COUNT';
-  const count = hasCount ? integer(words[endAt + 2]!, badCount, 1) : 1;
-  if (words.length > endAt + (hasCount ? 3 : 1)) throw syntaxError;
-  return { keys: words.slice(1, endAt), end, count };
-}
-
-/** Pops from the first key that exists, and replies with that key and the elements. */
-export function popFirst(keyspace: Keyspace, kind: MultiPop, { keys, end, count }: PopArguments): Reply | undefined {
-  for (const key of keys) {
-    const elements = kind.pop(keyspace, key, end, count);
-    if (elements !== undefined) return [key, elements];
-  }
-  return undefined;
+/** LMPOP and ZMPOP, which pop from the first key that exists. `pop` returns undefined if there is no such key. */
+export function multiPop(
+  endIn: (word: string) => End,
+  pop: (keyspace: Keyspace, key: string, end: End, count: number) => Reply | undefined,
+): Command {
+  return (keyspace, words) => {
+    const endAt = 2 + integer(words[1]!, badKeyCount, 1);
+    if (endAt >= words.length) return syntaxError;
+    const end = endIn(words[endAt]!);
+    const hasCount = words.length > endAt + 2 && words[endAt + 1]!.toUpperCase() === 'COUNT';
+    const count = hasCount ? integer(words[endAt + 2]!, badCount, 1) : 1;
+    if (words.length > endAt + (hasCount ? 3 : 1)) return syntaxError;
+    for (const key of words.slice(2, endAt)) {
+      const elements = pop(keyspace, key, end, count);
+      if (elements !== undefined) return [key, elements];
+    }
+    return nullArray;
+  };
 }
 
 // Long replies
@@ -123,7 +110,7 @@ export function collect<T>(
 ): T[] {
   const limit = new ReplyLimit(remedy, to - from);
   const shown: T[] = [];
-  if (from < to) for (const entry of tree.entries(from, to, isReverse)) shown.push(show(entry, limit));
+  for (const entry of tree.entries(from, to, isReverse)) shown.push(show(entry, limit));
   return shown;
 }
 
@@ -217,7 +204,7 @@ export function scanPage(keyspace: Keyspace, words: readonly string[], open: () 
   const to = Math.min(...[bound, endOf(prefix)].map((end) => (end === '' ? size : tree.rank(end))));
   const page: Entry[] = [];
   let [next, bytes] = ['0', 0];
-  for (const entry of tree.entries(from, Math.max(from, to))) {
+  for (const entry of tree.entries(from, to)) {
     if ((page.length >= count && size > maxWhole) || bytes > maxPageBytes) {
       const rest = String.fromCharCode(bound.length) + bound + separator(page.at(-1)!.key, entry.key);
       next = keyspace.cursors.add(scope, rest, keyspace.random);
@@ -227,12 +214,4 @@ export function scanPage(keyspace: Keyspace, words: readonly string[], open: () 
     bytes += entry.key.length + entry.value.length;
   }
   return [next, show(page.filter(({ key }) => glob.matches(key, meter)))];
-}
-
-/** The shortest text after `before` that is not after `after`. */
-function separator(before: string, after: string): string {
-  let common = 0;
-  while (before[common] === after[common]) common++;
-  addCost(common >> 4);
-  return after.slice(0, common + 1);
 }

@@ -12,10 +12,8 @@ import {
   type End,
   endNamed,
   integer,
-  type MultiPop,
-  multiPopOf,
+  multiPop,
   popCount,
-  popFirst,
   ReplyLimit,
   smallerCount,
   spanAt,
@@ -25,7 +23,7 @@ import {
 const openList = (keyspace: Keyspace, key: string): Collection => open(keyspace, key, ValueType.list);
 const showValue = ({ value }: Entry, limit: ReplyLimit): string => limit.add(value);
 
-export const listEnd = (word: string): End => endNamed(word, 'LEFT', 'RIGHT');
+const listEnd = (word: string): End => endNamed(word, 'LEFT', 'RIGHT');
 
 // The ends
 
@@ -45,12 +43,12 @@ function push(end: End, mustExist: boolean): Command {
 function remove(tree: Tree, end: End, count: number): string[] {
   const span = spanAt(end, count, tree.size);
   const values = collect(tree, span, smallerCount, showValue, end === 'last');
-  if (count > 0) tree.deleteRange(span[0], span[1]);
+  tree.deleteRange(span[0], span[1]);
   return values;
 }
 
 /** Removes up to `count` elements, the outermost first; undefined: there is no such key. */
-export function popList(keyspace: Keyspace, key: string, end: End, count: number): string[] | undefined {
+function popList(keyspace: Keyspace, key: string, end: End, count: number): string[] | undefined {
   const list = openList(keyspace, key);
   if (!list.exists) return undefined;
   const values = remove(list.main, end, count);
@@ -66,16 +64,8 @@ function pop(end: End): Command {
   };
 }
 
-export const lmpop: MultiPop = { endOf: listEnd, pop: popList };
-
 /** Returns the element; null: there is no source. */
-export function moveElement(
-  keyspace: Keyspace,
-  source: string,
-  destination: string,
-  from: End,
-  to: End,
-): string | null {
+function moveElement(keyspace: Keyspace, source: string, destination: string, from: End, to: End): string | null {
   const list = openList(keyspace, source);
   if (!list.exists) return null;
   const target = destination === source ? list : openList(keyspace, destination);
@@ -121,9 +111,13 @@ function ltrim(keyspace: Keyspace, [, key, start, stop]: readonly string[]): Rep
   const list = openList(keyspace, key!);
   const { main } = list;
   const [from, to] = spanOf(first, last, main.size);
-  if (to < main.size) main.deleteRange(to, main.size);
-  if (from > 0) main.deleteRange(0, from);
-  list.save();
+  // The pages of a deleted key are freed in the background.
+  if (from === to) keyspace.delete(key!);
+  else {
+    main.deleteRange(to, main.size);
+    main.deleteRange(0, from);
+    list.save();
+  }
   return ok;
 }
 
@@ -209,7 +203,7 @@ export const listCommands: Family = {
   rpushx: push('last', true),
   lpop: pop('first'),
   rpop: pop('last'),
-  lmpop: (keyspace, words) => popFirst(keyspace, lmpop, multiPopOf(lmpop, words.slice(1))) ?? nullArray,
+  lmpop: multiPop(listEnd, popList),
   lmove: (keyspace, words) => moveElement(keyspace, words[1]!, words[2]!, listEnd(words[3]!), listEnd(words[4]!)),
   rpoplpush: (keyspace, words) => moveElement(keyspace, words[1]!, words[2]!, 'last', 'first'),
   llen: (keyspace, words) => openList(keyspace, words[1]!).main.size,

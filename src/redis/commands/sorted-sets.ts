@@ -10,7 +10,7 @@ import { type Collection, open, replace } from '../collections/collection.js';
 import type { Entry, Tree } from '../collections/tree.js';
 import type { Keyspace } from '../executor/keyspace.js';
 import { endOf } from '../listing/listing.js';
-import { double, Failure, nullArray, Pairs, type Reply, type Typed } from '../reply.js';
+import { double, Failure, Pairs, type Reply, type Typed } from '../reply.js';
 import { boundOf, SCORE_BYTES, scoreBytes, scoreIn, scoreOf, showScore } from '../scores.js';
 import { type Command, type Family, syntaxError } from './arguments.js';
 import {
@@ -18,10 +18,8 @@ import {
   type End,
   endNamed,
   integer,
-  type MultiPop,
-  multiPopOf,
+  multiPop,
   popCount,
-  popFirst,
   ReplyLimit,
   randomEntry,
   type Span,
@@ -256,12 +254,9 @@ function zcount(by: By): Command {
 
 /** Removes a span of one tree, and its members from the other tree. */
 function removeSpan(set: Collection, tree: Tree, [from, to]: Span): void {
-  if (from === to) return;
-  const other = tree === set.main ? set.side : set.main;
-  if (to - from === tree.size) other.deleteRange(from, to);
-  else {
-    const keys = Array.from(tree.entries(from, to), ({ key, value }) => (value ? value + key : key.slice(SCORE_BYTES)));
-    for (const key of keys) other.delete(key);
+  for (const { key, value } of tree.entries(from, to)) {
+    if (tree === set.main) set.side.delete(key.slice(SCORE_BYTES));
+    else set.main.delete(value + key);
   }
   tree.deleteRange(from, to);
   set.save();
@@ -273,15 +268,18 @@ function zremrange(by: By): Command {
     const set = openSorted(keyspace, key!);
     const tree = treeOf(set, by);
     const span = find(tree);
-    removeSpan(set, tree, span);
-    return span[1] - span[0];
+    const count = span[1] - span[0];
+    // The pages of a deleted key are freed in the background.
+    if (count === tree.size) keyspace.delete(key!);
+    else removeSpan(set, tree, span);
+    return count;
   };
 }
 
 // Pops
 
 /** Removes up to `count` members, the outermost first; undefined: there is no such key. */
-export function popSorted(keyspace: Keyspace, key: string, end: End, count: number): Scored[] | undefined {
+function popSorted(keyspace: Keyspace, key: string, end: End, count: number): Scored[] | undefined {
   const set = openSorted(keyspace, key);
   if (!set.exists) return undefined;
   const span = spanAt(end, count, set.main.size);
@@ -297,8 +295,6 @@ function zpop(end: End): Command {
     return new Pairs(popSorted(keyspace, words[1]!, end, popCount(words[2]!)) ?? []);
   };
 }
-
-export const zmpop: MultiPop = { endOf: (word) => endNamed(word, 'MIN', 'MAX'), pop: popSorted };
 
 // Random picks and scans
 
@@ -417,7 +413,7 @@ export const sortedSetCommands: Family = {
   zremrangebylex: zremrange('BYLEX'),
   zpopmin: zpop('first'),
   zpopmax: zpop('last'),
-  zmpop: (keyspace, words) => popFirst(keyspace, zmpop, multiPopOf(zmpop, words.slice(1))) ?? nullArray,
+  zmpop: multiPop((word) => endNamed(word, 'MIN', 'MAX'), popSorted),
   zrandmember,
   zscan,
   zunion: combine(union, 'WEIGHTS', 'AGGREGATE'),
