@@ -35,7 +35,7 @@ import {
   integerIn,
   type Request,
   subcommand,
-  subcommandOf,
+  subcommandProblem,
   wrongNumber,
 } from './subcommands.js';
 
@@ -105,10 +105,9 @@ const asksForHelp = (words: readonly string[]): boolean =>
 /** The reply to a command that follows the word MULTI: it is queued, unless it has a subcommand that does not exist. */
 function queued({ client, words }: Request): Reply {
   const [, ...command] = words;
-  const table = tables[command[0]!.toLowerCase()];
-  const found = table && command.length > 1 && !asksForHelp(command) && subcommandOf(table, command);
-  client.abortsExec = found instanceof Failure;
-  return found instanceof Failure ? found : new Status('QUEUED');
+  const problem = command.length > 1 ? subcommandProblem(command) : undefined;
+  client.abortsExec = problem !== undefined;
+  return problem ?? new Status('QUEUED');
 }
 
 /** Refuses other commands while a client of RESP2 has subscriptions: it could not tell replies from messages. */

@@ -41,7 +41,7 @@ export function subcommand(table: Subcommands, request: Request): Reply | Promis
   return new Failure(`NOPERM this user has no permissions to run the '${name}' command`);
 }
 
-const subcommandNamed = ([name, sub]: readonly string[]): RedisCommand | undefined =>
+export const subcommandNamed = ([name, sub]: readonly string[]): RedisCommand | undefined =>
   redisRows.get(`${name}|${sub}`.toLowerCase());
 
 /** The entry of `table` for the subcommand that a request names. */
@@ -49,12 +49,18 @@ export function subcommandOf<T extends object>(
   table: Readonly<Record<string, T>>,
   words: readonly string[],
 ): T | Failure {
-  const [name, sub] = words;
-  const found = Object.hasOwn(table, sub!.toLowerCase()) ? table[sub!.toLowerCase()] : undefined;
-  if (!found && sub!.toLowerCase() === 'help' && words.length > 2) return wrongNumber(`${name}|help`);
-  if (!found) return new Failure(`ERR unknown subcommand '${shown(sub!)}'. Try ${name!.toUpperCase()} HELP.`);
-  return fitsArity(subcommandNamed(words)!, words) ? found : wrongNumber(`${name}|${sub}`);
+  return subcommandProblem(words) ?? table[words[1]!.toLowerCase()] ?? unknownSubcommand(words);
 }
+
+/** The error for a subcommand that does not exist, or has the wrong number of words. */
+export function subcommandProblem(words: readonly string[]): Failure | undefined {
+  const row = subcommandNamed(words);
+  if (!row) return unknownSubcommand(words);
+  return fitsArity(row, words) ? undefined : wrongNumber(row.name);
+}
+
+const unknownSubcommand = ([name, sub]: readonly string[]): Failure =>
+  new Failure(`ERR unknown subcommand '${shown(sub!)}'. Try ${name!.toUpperCase()} HELP.`);
 
 /** What an error shows of a word: as much as C would of a text. */
 function shown(word: string): string {

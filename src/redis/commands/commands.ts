@@ -9,7 +9,7 @@ import { type Permissions, Refusal, refusalOfResp, wordsOf } from '../../protoco
 import { redisCommands } from '../../protocol/redis-commands.js';
 import type { Keyspace } from '../executor/keyspace.js';
 import { Failure, type Reply } from '../reply.js';
-import { fitsArity, keysOf } from '../subcommands.js';
+import { fitsArity, keysOf, subcommandNamed } from '../subcommands.js';
 import { type Family, maxKeyBytes, maxValueBytes } from './arguments.js';
 import { bitCommands } from './bits.js';
 import { blockingCommands } from './blocking.js';
@@ -80,7 +80,10 @@ function lengthProblem(words: readonly string[]): Failure | undefined {
 export function callCommand(keyspace: Keyspace, words: readonly string[], isReadOnly = false, isHeard = true): Reply {
   const entry = entryOf(words[0]!);
   if (!entry) return unknown;
-  if (!fitsArity(entry.row, words)) return wrongArity;
+  const hasSubcommand = keyspace.isInScript && entry.row.subcommands.length > 0 && words.length > 1;
+  const row = hasSubcommand ? subcommandNamed(words) : entry.row;
+  if (!row) return unknown;
+  if (!fitsArity(row, words)) return wrongArity;
   if (!entry.run) return notAllowed;
   if (isReadOnly && entry.writes) return readOnly;
   // A message is no value: only the limits of its script bound it.
