@@ -276,6 +276,54 @@ describe.each([5, 6])('under data version %i, a long script', (version) => {
   });
 });
 
+describe('a long script on collections of many pages', () => {
+  const fill = (command: string, key: string, more = '') =>
+    `for i = 1, 2000 do redis.call('${command}', '${key}', ${more} ('x'):rep(40) .. i) end`;
+  const element = (i: number) => `"${'x'.repeat(40)}${i}"`;
+
+  it('creates, edits, renames and deletes them, and all nodes agree', async () => {
+    const { cluster, ask } = await started('pages');
+    const creates = [fill('rpush', 'l'), fill('hset', 'h', 'i,'), fill('zadd', 'z', '-i,'), fill('sadd', 's')];
+    expect(await ask(script(`${creates.join(' ')} redis.call('pexpire', 'h', 1000) ${busy(2_000)}`))).toBe('(nil)');
+    expect([await ask('HGET h 1234'), await ask('TTL h')]).toEqual([element(1234), '(integer) 1']);
+    const edits = `redis.call('persist', 'h') redis.call('lset', 'l', 999, 'new') redis.call('lpop', 'l', 500)
+      redis.call('rename', 'z', 'y') redis.call('zadd', 'y', 0, 'last') redis.call('del', 's') ${busy(100)}`;
+    expect(await ask(script(edits.replace('\n', '')))).toBe('(nil)');
+    await cluster.sleep(2_000);
+    const reads = ['LINDEX l 499', 'LINDEX l 500', 'HGET h 2000', 'ZRANK y last', 'ZRANGE y 0 0', 'EXISTS s z'];
+    const expected = ['"new"', element(1001), element(2000), '(integer) 2000', JSON.stringify([element(2000)])];
+    expect(await Promise.all(reads.map((line) => ask(line)))).toEqual([...expected, '(integer) 0']);
+    const statuses = await Promise.all(cluster.nodes.map((node) => cluster.status(node)));
+    expect(new Set(statuses.map(({ stateHash }) => stateHash)).size).toBe(1);
+    cluster.assertHealthy();
+  });
+
+  it.each([
+    ['a page that it has read', 'LSET l 1000 new', '"new"', 2_001],
+    ['the page that it writes', 'RPUSH l other', element(1001), 2_002],
+    ['the key', 'DEL l', '(nil)', 1],
+  ])('runs again when %s has changed meanwhile', async (name, write, seen, length) => {
+    const { cluster, ask } = await started(name);
+    await ask(script(fill('rpush', 'l')));
+    const source = `local seen = redis.call('lindex', 'l', 1000) redis.call('rpush', 'l', 'own') ${busy(1_000)}`;
+    const reply = ask(script(`${source} return seen`));
+    await cluster.sleep(700);
+    await ask(write);
+    expect([await reply, await ask('LLEN l'), await ask('LINDEX l -1')]).toEqual([
+      seen,
+      `(integer) ${length}`,
+      '"own"',
+    ]);
+  });
+
+  it('is refused below data version 6, as a short command is', async () => {
+    const { ask } = await started('no collections', 5);
+    for (const line of [script(`redis.call('set', 'k', 1) ${fill('rpush', 'l')}`), 'HSET h a b'])
+      expect(await ask(line)).toMatch(/version/);
+    expect(await ask('DBSIZE')).toBe('(integer) 0');
+  });
+});
+
 it('below data version 6, short scripts of all nodes on one key take effect once each', async () => {
   const { cluster, ask } = await started('older', 5);
   const clients = cluster.nodes.flatMap((node) => Array.from({ length: 10 }, () => cluster.client(node, 'resp')));

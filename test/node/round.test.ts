@@ -148,6 +148,14 @@ describe('the commit of a long script', () => {
     expect(deadlines).toEqual([70, 0, 59]);
   });
 
+  it('conflicts if another collection has taken the id of its new one', () => {
+    const batch = batchOf(1, runOf([commitOf("for i = 1, 50 do redis.call('rpush', 'l', ('x'):rep(1000)) end")]));
+    expect(outcomes(roundWith(), batch)).toEqual(['+OK later']);
+    const store = emptyStore();
+    store.page = () => 'taken';
+    expect(outcomes(roundWith({ store }), batch)).toEqual(['null later']);
+  });
+
   it('is refused at the memory limit and on full disks, unless it only deletes', () => {
     const batch = batchOf(1, set, runOf([commitOf("redis.call('flushall')")]));
     expect(outcomes(roundWith({ limitBytes: 1 }), batch)).toEqual(['-OOM later', '+OK later']);

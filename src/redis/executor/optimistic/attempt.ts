@@ -32,11 +32,10 @@ export type Attempted<Answer = Reply> = Done<Answer> | Exclude<Outcome, { kind: 
 
 /** As for any transaction (docs/formats.md, "What makes an entry malformed"). */
 const maxListedKeys = 1_000_000;
-const listedTooMany: Done = {
-  kind: 'done',
-  reply: new Failure(`ERR a script or EXEC that writes can list ${maxListedKeys} keys; nothing was done`),
-  messages: [],
-};
+const refused = (reply: Failure): Done => ({ kind: 'done', reply, messages: [] });
+const listedTooMany = refused(
+  new Failure(`ERR a script or EXEC that writes can list ${maxListedKeys} keys; nothing was done`),
+);
 
 /** For a run that takes effect later than its log time: a time to live begins at the commit, and a date stays. */
 class DelayedKeyspace extends Keyspace {
@@ -75,8 +74,7 @@ export function attempt(one: Attempt, source: Source, cursors: Surroundings['cur
   let { wipes, effects } = outcome.changes;
   const done: Done = { kind: 'done', reply: outcome.reply, messages: outcome.changes.messages };
   if (!wipes && effects.length === 0) return done;
-  if (isLegacy && effects.some(({ type }) => type !== ValueType.string))
-    return { kind: 'done', reply: failure('oldVersion'), messages: [] };
+  if (isLegacy && effects.some(({ type }) => type !== ValueType.string)) return refused(failure('oldVersion'));
 
   // Data version 5 cannot check a count, nor wipe beside a range. A listing of all keys does for both.
   if (isLegacy && (reads.counted !== undefined || (wipes && reads.hasListed))) {
@@ -95,7 +93,7 @@ export function attempt(one: Attempt, source: Source, cursors: Surroundings['cur
   const commit = encodeCommit(read, outcome.changes, logTime, (key, deadline) =>
     keyspace.isLifetime(deadline, reads.deadlineOf(key)),
   );
-  return commit ? { ...done, commit } : { kind: 'done', reply: tooLarge, messages: [] };
+  return commit ? { ...done, commit } : refused(tooLarge);
 }
 
 /** The effects, and a deletion for each other one of these keys. */
