@@ -1,5 +1,5 @@
 /** Scripts that run on threads, and all scripts below data version 6, in simulated clusters. */
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { sha1 } from '../../src/env/sha1.js';
 import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
 import { WasmStore } from '../../src/store/wasm-store.js';
@@ -316,10 +316,30 @@ describe('a long script on collections of many pages', () => {
     ]);
   });
 
+  it('wakes a client that waits for its list', async () => {
+    const { cluster, leader, ask } = await started('wakes');
+    const popped = cluster.client(leader, 'resp').ask('BLPOP l 0');
+    await ask(script(`${fill('rpush', 'l')} ${busy(100)}`));
+    expect(JSON.parse((await popped)!)).toEqual(['"l"', element(1)]);
+  });
+
+  it('is like a long plain command, which also runs on a thread, and again after a conflict', async () => {
+    const { cluster, ask } = await started('plain');
+    const members = (from: number) => Array.from({ length: 10_000 }, (_, i) => from + i).join(' ');
+    await ask(...[0, 1, 2, 3].map((part) => `SADD ${part < 2 ? 'a' : 'b'} ${members(10_000 * part)}`));
+    const runs = vi.spyOn(WasmStore.prototype, 'pin');
+    const reply = ask('SUNIONSTORE all a b');
+    await cluster.until(() => runs.mock.calls.length > 0);
+    await ask('SADD a late');
+    expect([await reply, await ask('SISMEMBER all late')]).toEqual(['(integer) 40001', '(integer) 1']);
+    expect(runs).toHaveBeenCalledTimes(2);
+    runs.mockRestore();
+  });
+
   it('is refused below data version 6, as a short command is', async () => {
     const { ask } = await started('no collections', 5);
     for (const line of [script(`redis.call('set', 'k', 1) ${fill('rpush', 'l')}`), 'HSET h a b'])
-      expect(await ask(line)).toMatch(/version/);
+      expect(await ask(line)).toMatch(/older program/);
     expect(await ask('DBSIZE')).toBe('(integer) 0');
   });
 });
