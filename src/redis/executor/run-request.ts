@@ -148,6 +148,8 @@ function runQueue(parts: readonly Part[], keyspace: Keyspace, budget: Budget): R
   const replies: Reply[] = [];
   let bytes = 0;
   for (const part of parts) {
+    // Each of many commands may be too short to look at the budget itself.
+    budget.checkClock();
     const reply = 'source' in part ? evaluateQueued(part, keyspace, budget) : runCommand(part, keyspace, budget);
     if (reply === foundTooMuch) throw new Refused(listedTooMuch);
     if (keyspace.usage.bytes > maxChangedBytes) throw new Refused(execTooLarge);
