@@ -6,6 +6,7 @@ import { describe } from 'vitest';
 import type { Store, StoreOptions } from '../../src/store/store.js';
 import { applyContract } from './contract-apply.js';
 import { atomicContract } from './contract-atomic.js';
+import { collectionContract } from './contract-collections.js';
 import { commandContract } from './contract-commands.js';
 import { configContract } from './contract-config.js';
 import { connectionContract } from './contract-connections.js';
@@ -46,5 +47,6 @@ export function contract(name: string, makeStore: (options: StoreOptions) => Sto
     rangeContract(make);
     configContract(make);
     roundContract(make);
+    collectionContract(make);
   });
 }

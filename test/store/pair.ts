@@ -290,7 +290,9 @@ export class Pair {
     this.snapshotEnd();
     const shown = this.written.map((written) =>
       recordsIn(written)
-        .map((one) => `${one.system} ${textOf(one.key)}=${textOf(one.value)}@${one.revision}<${one.deadline}`)
+        .map(
+          (one) => `${one.system} ${one.kind} ${textOf(one.key)}=${textOf(one.value)}@${one.revision}<${one.deadline}`,
+        )
         .sort()
         .join('\n'),
     );
@@ -366,7 +368,7 @@ export class Pair {
       (store) => dump(store),
       (records) =>
         records
-          .map(({ key, value, revision, deadline }) => `${textOf(key)}=${textOf(value)}@${revision}<${deadline}`)
+          .map((one) => `${one.kind} ${textOf(one.key)}=${textOf(one.value)}@${one.revision}<${one.deadline}`)
           .sort()
           .join('\n'),
     );

@@ -178,17 +178,20 @@ export interface ReferenceRecord {
   readonly value: Uint8Array;
   readonly revision: number;
   readonly system?: boolean;
+  /** Of a head or a page. */
+  readonly kind?: number;
   readonly deadline?: number;
 }
 
 /** docs/formats.md, "State hash": of one record. */
-export function referenceHash({ key, value, revision, system = false, deadline = 0 }: ReferenceRecord): bigint {
+export function referenceHash(record: ReferenceRecord): bigint {
+  const { key, value, revision, system = false, kind = system ? 1 : 0, deadline = 0 } = record;
   const filled = Buffer.allocUnsafe(Math.ceil((key.length + value.length) / 16) * 16 + 16).fill(0);
   filled.set(key);
   filled.set(value, key.length);
   filled.writeBigUInt64LE(BigInt(revision), filled.length - 16);
   filled.writeBigUInt64LE(BigInt(deadline), filled.length - 8);
-  const v = [P1 + P2 + key.length, P2 ^ value.length, P3 + (system ? 1 : 0), P4];
+  const v = [P1 + P2 + key.length, P2 ^ value.length, P3 + kind, P4];
   for (let at = 0; at < filled.length; at += 4) {
     const i = (at / 4) % 4;
     v[i] = Math.imul(rotl(v[i]! + Math.imul(filled.readInt32LE(at), P2), 13), P1);

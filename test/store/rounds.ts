@@ -1,12 +1,18 @@
 /** Rounds for tests of stores. */
+import { ValueType } from '../../src/store/collections.js';
 import { originBytes } from '../../src/store/origins.js';
 import { type Effect, RoundWriter } from '../../src/store/rounds.js';
 import { type Batch, EntryType } from '../../src/store/store.js';
 import type { Harness } from './harness.js';
 import { configPayload, u64 } from './payloads.js';
 
-export const put = (key: string, value: string, deadline = 0): Effect => ({ kind: 'put', key, value, deadline });
-export const remove = (key: string): Effect => ({ kind: 'delete', key });
+export const put = (key: string, value: string, deadline = 0) => ({ kind: 'put', key, value, deadline }) as const;
+export const head = (key: string, value: string, deadline = 0) => ({
+  ...put(key, value, deadline),
+  type: ValueType.hash,
+});
+export const page = (key: string, value: string | null) => ({ kind: 'page', key, value }) as const;
+export const remove = (key: string) => ({ kind: 'delete', key }) as const;
 export const retime = (key: string, valueLength: number, deadline: number): Effect => ({
   kind: 'deadline',
   key,

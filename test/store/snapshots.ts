@@ -35,7 +35,8 @@ export function recordsIn(chunks: readonly Uint8Array[]): ReferenceRecord[] {
     const view = new DataView(chunk.buffer, chunk.byteOffset, chunk.length);
     for (let at = 0; at < chunk.length; ) {
       const keyWord = view.getUint32(at, true);
-      const keyLength = keyWord & 0x7fff_ffff;
+      const keyLength = keyWord & 0x01ff_ffff;
+      const kind = 2 * ((keyWord >>> 25) & 15);
       const valueLength = view.getUint32(at + 4, true);
       const data = at + 24;
       const end = data + Math.ceil((keyLength + valueLength) / 4) * 4;
@@ -48,6 +49,7 @@ export function recordsIn(chunks: readonly Uint8Array[]): ReferenceRecord[] {
         revision: Number(view.getBigUint64(at + 8, true)),
         system: keyWord >= 0x8000_0000,
         deadline: Number(view.getBigUint64(at + 16, true)),
+        ...(kind === 0 ? {} : { kind }),
       });
       at = end;
     }
@@ -55,7 +57,7 @@ export function recordsIn(chunks: readonly Uint8Array[]): ReferenceRecord[] {
   });
 }
 
-/** All published records of users that have not expired. */
+/** All published pages, and records of users that have not expired. */
 export function dump(store: Store): ReferenceRecord[] {
   const { state, chunks } = take(store);
   return recordsIn(chunks).filter(

@@ -107,7 +107,7 @@ export class Round {
     const { deletionBytes } = freeSpace.accepted;
     const effects = freeTrash(store, Math.min(maxFreedPages, deletionBytes / 256), report);
     this.#hasFreed = effects.length > 0 && effectBytes(effects) <= deletionBytes;
-    if (this.#hasFreed) this.#writer.request(effects);
+    if (this.#hasFreed) this.#writer.request(effects, true);
   }
 
   /** Runs a batch. Ignores a duplicate, and one after a gap, which its origin will send again. */
