@@ -357,8 +357,8 @@ export class JsStore extends Front implements Store {
       limitBytes: applier.limitBytes,
       usedBytes: applier.usedBytes,
       reservedBytes: this.parts.table.reservedBytes(),
-      transactions: this.transactions,
       checkpoint: applier.checkpoint,
+      transactions: this.transactions,
       counters: {
         parsed: this.parsed,
         encoded: this.encoded,
