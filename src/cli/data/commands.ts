@@ -21,8 +21,9 @@ Examples:
 Exit codes: 0 done; 1 error, reported in one line; 2 wrong usage.`;
 
 const exportHelp = `
-Each line is one key, in no particular order:
+Each line is one key or a part of a collection. Keys are in no particular order:
   {"key":"session:7","value":"text","expires":"2030-01-31T12:00:00.000Z"}
+  {"key":"cart:7","type":"hash","value":[["apples","3"]]}
 Bytes that are not UTF-8 are in keyBase64 and valueBase64. Only administrators may export.
 
 Examples:
@@ -32,8 +33,8 @@ Examples:
 Exit codes: 0 done; 1 error, and the output is incomplete; 2 wrong usage.`;
 
 const importHelp = `
-Keys of the same name are overwritten, and others stay, so an import can be repeated. Only strings
-are copied. The last lines count what was copied, and what was skipped and why.
+Keys of the same name are overwritten, and others stay, so an import can be repeated. The last lines
+count what was copied, and what was skipped and why.
 
 Examples:
   distributed import all.jsonl

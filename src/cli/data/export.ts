@@ -1,48 +1,135 @@
 /**
  * Runs `distributed export`. It reads the same stream as a backup, so it shows one moment, and a slow reader costs the
  * node nothing. docs/migrating.md has the format.
+ *
+ * Strings are written as they arrive. The head and the pages of a collection come in any order, so they are kept in
+ * memory until the stream has ended, and are then read by the commands that a node would run.
  */
 import { isUtf8 } from 'node:buffer';
 import type { Address } from '../../client/address.js';
 import { dateText } from '../../env/date-text.js';
 import type { BackupHeader } from '../../node/backup/file.js';
 import { isLiveKey, recordsIn } from '../../node/backup/records.js';
-import { printable, tell } from '../report.js';
+import { Failure, respValue } from '../../protocol/resp-client.js';
+import { callCommand } from '../../redis/commands/commands.js';
+import { Keyspace, type Source } from '../../redis/executor/keyspace.js';
+import { Cursors } from '../../redis/listing/cursors.js';
+import { encode } from '../../redis/reply.js';
+import { typeNames, ValueType } from '../../store/collections.js';
+import { CliError, printable, tell } from '../report.js';
+import { type Ask, partsOf } from './collections.js';
 import { download } from './download.js';
+import type { Part } from './source.js';
 import { counted, print, withProgress } from './streams.js';
 
 /** The last date that JavaScript can write. */
 const maxDateMs = 8.64e15;
+const printedBytes = 64 * 1024;
 
 export async function exportKeys(addresses: readonly Address[], prefix: string): Promise<void> {
   const { header, chunks } = await download(addresses);
   const start = Buffer.from(prefix);
+  const kept = new Kept();
   let keys = 0;
   const work = async (): Promise<void> => {
     for await (const chunk of chunks) {
-      const lines = linesOf(Buffer.from(chunk.buffer, chunk.byteOffset, chunk.length), header, start);
+      const lines = linesOf(Buffer.from(chunk.buffer, chunk.byteOffset, chunk.length), header, start, kept);
       keys += lines.length;
       if (lines.length > 0) await print(lines.join(''));
     }
+    let text = '';
+    for await (const part of kept.parts(header)) {
+      text += lineOf(part);
+      if (part.isLast) keys++;
+      if (text.length < printedBytes) continue;
+      await print(text);
+      text = '';
+    }
+    if (text !== '') await print(text);
   };
   await (process.stdout.isTTY ? work() : withProgress(() => `exporting: ${counted(keys, 'key')}`, work));
   const advice = keys === 0 && prefix.endsWith('*') ? '; a prefix is no pattern, so leave out the *' : '';
   tell(`exported ${counted(keys, 'key')} at revision ${header.state.revision}${advice}`);
 }
 
-function linesOf(chunk: Buffer, { state, dateMs }: BackupHeader, prefix: Buffer): string[] {
+/** The lines of the strings in a chunk. Its heads and pages go to `kept`. */
+function linesOf(chunk: Buffer, header: BackupHeader, prefix: Buffer, kept: Kept): string[] {
   const lines: string[] = [];
   for (const record of recordsIn(chunk)) {
-    const { at, keyLength, valueLength, deadline } = record;
-    if (!isLiveKey(record, state) || keyLength < prefix.length) continue;
+    const { at, keyLength, valueLength, deadline, type } = record;
+    const key = chunk.subarray(at, at + keyLength);
+    const value = chunk.subarray(at + keyLength, at + keyLength + valueLength);
+    if (record.isPage) kept.pages.set(key.toString('latin1'), Buffer.from(value));
+    if (!isLiveKey(record, header.state) || keyLength < prefix.length) continue;
     if (prefix.length > 0 && prefix.compare(chunk, at, at + prefix.length) !== 0) continue;
-    const key = field('key', chunk.subarray(at, at + keyLength));
-    const value = field('value', chunk.subarray(at + keyLength, at + keyLength + valueLength));
-    const expires = deadline && `,"expires":"${dateText(Math.min(dateMs + deadline - state.logTimeMs, maxDateMs))}"`;
-    lines.push(`{${key},${value}${expires || ''}}\n`);
+    if (type !== ValueType.string)
+      kept.heads.set(key.toString('latin1'), { type, deadline, bytes: Buffer.from(value) });
+    else lines.push(`{${field('key', key)},${field('value', value)}${expires(dateOf(deadline, header))}}\n`);
   }
   return lines;
 }
+
+/** Heads and pages, as a state for commands that read one key. Buffers keep the data off the heap of JavaScript. */
+class Kept implements Source {
+  readonly heads = new Map<string, { readonly type: ValueType; readonly deadline: number; readonly bytes: Buffer }>();
+  readonly pages = new Map<string, Buffer>();
+
+  read(key: string): ReturnType<Source['read']> {
+    const head = this.heads.get(key);
+    return head && { type: head.type, deadline: head.deadline, value: head.bytes.toString('latin1'), revision: 1 };
+  }
+
+  page(key: string): string | undefined {
+    return this.pages.get(key)?.toString('latin1');
+  }
+
+  keys(): never {
+    throw new Error('an export lists no keys');
+  }
+
+  count(): number {
+    return this.heads.size;
+  }
+
+  async *parts(header: BackupHeader): AsyncGenerator<Part> {
+    const times = { logTime: header.state.logTimeMs, wallTime: header.dateMs };
+    const surroundings = { ...times, random: { float: Math.random }, cursors: new Cursors() };
+    const ask: Ask = async (words) => {
+      const reply = callCommand(new Keyspace(this, surroundings), words, true);
+      return respValue(encode(reply, false))!.value;
+    };
+    for (const [key, { type, deadline }] of this.heads) {
+      const about = { key, type: typeNames[type] as Part['type'], expiresMs: dateOf(deadline, header) };
+      const unreadable = (why: string) => new CliError(`cannot export ${word(key)}: ${why}`);
+      try {
+        for await (const part of partsOf(ask, about)) {
+          if ('skipped' in part) throw unreadable('it has no elements');
+          yield part;
+        }
+      } catch (error) {
+        throw error instanceof Failure ? unreadable(printable(error.text)) : error;
+      }
+    }
+  }
+}
+
+function lineOf({ key, type, section, rows, isLast, expiresMs }: Part): string {
+  const isBare = type === 'list' || type === 'set';
+  const list = rows.map((row) => (isBare ? word(row[0]!) : `[${row.map(word)}]`));
+  const start = `${field('key', Buffer.from(key, 'latin1'))},"type":"${type}"`;
+  return `{${start},"${section}":[${list}]${expires(expiresMs)}${isLast ? '' : ',"more":true'}}\n`;
+}
+
+function word(text: string): string {
+  const bytes = Buffer.from(text, 'latin1');
+  return isUtf8(bytes) ? printable(JSON.stringify(bytes.toString())) : `{"base64":"${bytes.toString('base64')}"}`;
+}
+
+const dateOf = (deadline: number, { state, dateMs }: BackupHeader): number | undefined =>
+  deadline === 0 ? undefined : Math.min(dateMs + deadline - state.logTimeMs, maxDateMs);
+
+const expires = (dateMs: number | undefined): string =>
+  dateMs === undefined ? '' : `,"expires":"${dateText(dateMs)}"`;
 
 const field = (name: string, bytes: Buffer): string =>
   isUtf8(bytes)

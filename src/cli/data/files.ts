@@ -1,28 +1,104 @@
 /** The files that `distributed import` reads: JSON Lines (docs/migrating.md), and the output of etcdctl. */
 import { CliError } from '../report.js';
+import { split } from './collections.js';
 import { BadObject, type JsonFields, readObjects } from './json-objects.js';
-import { type Item, reasons, type Skip, type Source } from './source.js';
+import {
+  type Item,
+  isCollectionType,
+  type Part,
+  type Row,
+  reasons,
+  type Section,
+  type Skip,
+  type Source,
+  sections,
+} from './source.js';
 import { nameOf } from './streams.js';
 
 /** The longest key and value fit, with every byte escaped. */
 const maxLineBytes = 16 * 1024 ** 2;
 /** etcdctl writes one object, and a string of JavaScript holds little more than this. */
 const maxEtcdBytes = 500 * 1024 ** 2;
-const known = ['key', 'keyBase64', 'value', 'valueBase64', 'expires', 'ttlMs', 'type'];
+const knownOfAll = ['key', 'keyBase64', 'expires', 'ttlMs', 'type'];
+const known = [...knownOfAll, 'value', 'valueBase64'];
 
-export const jsonLines = (path: string): Source => readObjects(path, maxLineBytes, itemOf);
+export async function* jsonLines(path: string): Source {
+  /** The last part, if its line has promised more. */
+  let open: Part | undefined;
+  const convert = (fields: JsonFields) => {
+    const items = itemsOf(fields, open);
+    const last = items.at(-1)!;
+    open = 'rows' in last && !last.isLast ? last : undefined;
+    return items;
+  };
+  for await (const lines of readObjects(path, maxLineBytes, convert)) yield lines.flat();
+  if (open) throw new CliError(`${nameOf(path)} is cut short: its last line has "more", but no line follows`);
+}
 
-function itemOf(fields: JsonFields): Item | Skip {
+function itemsOf(fields: JsonFields, open: Part | undefined): readonly (Item | Part | Skip)[] {
   if ('header' in fields) throw new BadObject('this looks like the output of etcdctl; pass --etcd');
   const key = bytesIn(fields, 'key');
   const type = fields.type ?? 'string';
-  if (typeof type !== 'string' || !/^[\w-]{1,32}$/.test(type)) throw new BadObject('"type" should be "string"');
-  if (type !== 'string') return { key, skipped: reasons.type(type) };
+  if (typeof type !== 'string' || !/^[\w-]{1,32}$/.test(type))
+    throw new BadObject('"type" should be the name of a type, such as "string" or "hash"');
+  if (open && (open.key !== key || open.type !== type))
+    throw new BadObject('the line before has "more", so this one should have the same key and type');
+  if (type !== 'string' && !isCollectionType(type)) return [{ key, skipped: reasons.type(type) }];
+  const names = type === 'string' ? known : [...knownOfAll, 'more', ...(type === 'stream' ? sections : ['value'])];
   // A misspelt lifetime must not leave a key for good.
-  const unknown = Object.keys(fields).find((name) => !known.includes(name));
+  const unknown = Object.keys(fields).find((name) => !names.includes(name));
   if (unknown !== undefined)
-    throw new BadObject(`there is no field ${JSON.stringify(unknown.slice(0, 40))}; there are ${known.join(', ')}`);
-  return { key, value: bytesIn(fields, 'value'), expiresMs: expiryIn(fields) };
+    throw new BadObject(`there is no field ${JSON.stringify(unknown.slice(0, 40))}; there are ${names.join(', ')}`);
+  const expiresMs = expiryIn(fields);
+  if (type === 'string') return [{ key, value: bytesIn(fields, 'value'), expiresMs }];
+  const more = fields.more ?? false;
+  if (typeof more !== 'boolean') throw new BadObject('"more" should be true or false');
+  const parts = sections
+    .filter((section) => section in fields)
+    .flatMap((section) => split(rowsIn(fields[section], type, section)).map((rows) => ({ section, rows })));
+  if (parts.length === 0) throw new BadObject('"value" should have at least one element');
+  return parts.map((part, i) => {
+    return { key, type, expiresMs, ...part, isFirst: !open && i === 0, isLast: !more && i === parts.length - 1 };
+  });
+}
+
+const id = /^\d{1,20}-\d{1,20}$/;
+const count = /^-?\d{1,19}$/;
+const score = /^[+-]?(inf|(\d+(\.\d*)?|\.\d+)(e[+-]?\d+)?)$/i;
+const anyBytes = /^/;
+
+/** What a row looks like; what its words must match; and how many it may have, if not as many as there are patterns. */
+type Form = readonly [shown: string, patterns: readonly RegExp[], fits?: (length: number) => boolean];
+
+const forms: Readonly<Record<Part['type'] | Exclude<Section, 'value'>, Form>> = {
+  list: ['strings', [anyBytes]],
+  set: ['strings', [anyBytes]],
+  hash: ['[field, value]', [anyBytes, anyBytes]],
+  zset: ['[member, score]', [anyBytes, score]],
+  stream: ['[id, field, value, …]', [id], (length) => length >= 3 && length % 2 === 1],
+  ids: ['[last id, entries added, last deleted id]', [id, count, id], (length) => length === 1 || length === 3],
+  groups: ['[group, last id, entries read]', [anyBytes, id, count], (length) => length === 2 || length === 3],
+  consumers: ['[group, consumer]', [anyBytes, anyBytes]],
+  pending: ['[group, consumer, id, idle ms, deliveries]', [anyBytes, anyBytes, id, count, count]],
+};
+
+function rowsIn(list: unknown, type: Part['type'], section: Section): Row[] {
+  const [shown, patterns, fits = (length) => length === patterns.length] = forms[section === 'value' ? type : section];
+  const wrong = () => new BadObject(`"${section}" of a ${type} should be a list of ${shown}`);
+  const wordOf = (word: unknown, i: number): string => {
+    const pattern = patterns[i] ?? anyBytes;
+    if (typeof word === 'object' && word !== null && 'base64' in word && pattern === anyBytes)
+      return fromBase64(word.base64, 'base64');
+    const written = typeof word === 'number' && pattern !== anyBytes ? String(word) : word;
+    if (typeof written !== 'string' || !pattern.test(written)) throw wrong();
+    return fromText(written, section, 'base64');
+  };
+  if (!Array.isArray(list)) throw wrong();
+  return list.map((element: unknown) => {
+    const row = type === 'list' || type === 'set' ? [element] : element;
+    if (!Array.isArray(row) || !fits(row.length)) throw wrong();
+    return row.map(wordOf);
+  });
 }
 
 function bytesIn(fields: JsonFields, name: 'key' | 'value'): string {
@@ -33,6 +109,11 @@ function bytesIn(fields: JsonFields, name: 'key' | 'value'): string {
     throw new BadObject(`it should have either "${name}" or "${other}"`);
   if (encoded !== undefined) return fromBase64(encoded, other);
   if (typeof text !== 'string') throw new BadObject(`"${name}" should be a string; put it in double quotes`);
+  return fromText(text, name, other);
+}
+
+/** `other` is the field for binary data. */
+function fromText(text: string, name: string, other: string): string {
   if (Buffer.byteLength(text) === text.length) return text;
   if (!text.isWellFormed()) throw new BadObject(`"${name}" has half a surrogate pair; use "${other}" for binary data`);
   return Buffer.from(text).toString('latin1');

@@ -4,10 +4,14 @@
  * Keys go in batches of plain SETs on one connection, while the source reads the next batch. A SET can be repeated, so
  * after a lost node or an election the whole batch is sent again, in its order, and an import that was killed is simply
  * run again. A key counts as copied when all of its batch is acknowledged.
+ *
+ * The commands that add to a collection cannot be repeated. They follow the SETs of their batch in a retry session, so
+ * that each happens once and in order. The first of them deletes the key, so the import as a whole can be repeated.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Address, formatAddress } from '../../client/address.js';
 import { Connection } from '../../client/connection.js';
+import { Engine } from '../../client/core/engine.js';
 import { Members } from '../../client/core/members.js';
 import type { Wire } from '../../client/core/platform.js';
 import { realPlatform } from '../../client/core/real-platform.js';
@@ -15,12 +19,15 @@ import { isFound } from '../../client/core/search.js';
 import { defaultLimits } from '../../store/store.js';
 import { CliError, printable, refusal } from '../report.js';
 import { reasonOf } from '../shell/cluster-client.js';
-import { type Item, reasons, type Skip, type Source } from './source.js';
+import { bytesIn, commandsOf } from './collections.js';
+import { type Item, type Part, reasons, type Skip, type Source, type Words } from './source.js';
 import { counted, print, withProgress } from './streams.js';
 
 /** A node takes this many unanswered commands of one connection. */
 const batchKeys = 4_096;
 const batchBytes = 1024 ** 2;
+/** What a row of a collection counts besides its bytes, so that a batch has no more rows than keys. */
+const rowBytes = batchBytes / batchKeys;
 const replyMs = 30_000;
 /** How long to repeat a batch while the cluster cannot take it. */
 const patienceMs = 30_000;
@@ -28,6 +35,60 @@ const pauseMs = 200;
 /** The longest lifetime that SET takes: over 300 years. */
 const maxTtlMs = 1e13;
 const passes = /^(UNKNOWN|ERR (no-leader|timeout|stopping|lost|busy)) /;
+
+/** The keys of `writes` are not among those of `strings`, or come later in the source. */
+class Batch {
+  readonly strings: Item[] = [];
+  /** `completes`: the key is copied after these commands. */
+  readonly writes: { key: string; commands: Words[]; expiresMs?: number | undefined; completes?: boolean }[] = [];
+  readonly #collections = new Set<string>();
+  #bytes = 0;
+
+  get isEmpty(): boolean {
+    return this.strings.length + this.writes.length === 0;
+  }
+
+  takes(item: Item | Part | Skip): boolean {
+    if ('value' in item && this.#collections.has(item.key)) return false;
+    return this.strings.length + this.writes.length < batchKeys && this.#bytes < batchBytes;
+  }
+
+  /** A Skip deletes what was written of its collection. */
+  add(item: Item | Part | Skip): void {
+    const { key } = item;
+    this.#bytes += key.length;
+    if ('value' in item) {
+      this.strings.push(item);
+      this.#bytes += item.value.length;
+      return;
+    }
+    this.#collections.add(key);
+    if ('skipped' in item) this.writes.push({ key, commands: [['DEL', key]] });
+    else {
+      // With an earlier deadline, the key could expire between two parts, and the later ones would create it again.
+      const expiresMs = item.isLast ? item.expiresMs : undefined;
+      this.writes.push({ key, commands: commandsOf(item), expiresMs, completes: item.isLast });
+      for (const row of item.rows) this.#bytes += bytesIn(row) + rowBytes;
+    }
+  }
+}
+
+/** Why an item cannot be copied; undefined: it can. */
+function problemOf(item: Item | Part | Skip): string | undefined {
+  if ('skipped' in item) return item.skipped;
+  const { maxKey, maxValue } = defaultLimits;
+  if (item.key.length > maxKey) return reasons.longKey;
+  if ('value' in item) {
+    if (item.value.length > maxValue) return reasons.longValue;
+  } else {
+    const isLong = (row: Words) =>
+      item.type === 'stream' ? bytesIn(row) + 4 * row.length > maxValue : row.some(({ length }) => length > maxValue);
+    if (item.rows.some(isLong)) return reasons.longElement;
+  }
+  return item.expiresMs !== undefined && item.expiresMs <= Date.now() ? reasons.expired : undefined;
+}
+
+const lifetimeMs = (expiresMs: number, now: number): number => Math.min(Math.max(1, expiresMs - now), maxTtlMs);
 
 export async function importKeys(addresses: readonly Address[], source: Source): Promise<void> {
   const importer = new Importer(addresses);
@@ -50,6 +111,8 @@ class Importer {
   readonly #skipped = new Map<string, { count: number; readonly example: string }>();
   readonly #members: Members;
   #wire: Wire | undefined;
+  /** Connects when the first collection comes. */
+  #engine: Engine | undefined;
 
   constructor(addresses: readonly Address[]) {
     this.#members = new Members({ platform: realPlatform(Connection.open), addresses, staysWithCluster: true });
@@ -101,7 +164,7 @@ class Importer {
     try {
       for await (const batch of this.#batches(source)) {
         await writing;
-        writing = this.#write(batch);
+        writing = this.#write(batch.strings).then(() => this.#writeCollections(batch));
         // The next `await` reports the failure.
         writing.catch(() => {});
       }
@@ -110,24 +173,26 @@ class Importer {
     }
   }
 
-  async *#batches(source: Source): AsyncGenerator<readonly Item[]> {
+  async *#batches(source: Source): AsyncGenerator<Batch> {
+    /** What has become of the earlier parts of the collection whose last part is still to come. */
+    let earlier: 'written' | 'skipped' | undefined;
     for await (const piece of source) {
-      let batch: Item[] = [];
-      let bytes = 0;
+      let batch = new Batch();
       for (const item of piece) {
-        if ('skipped' in item) this.#skip(item);
-        else if (item.key.length > defaultLimits.maxKey) this.#skip({ ...item, skipped: reasons.longKey });
-        else if (item.value.length > defaultLimits.maxValue) this.#skip({ ...item, skipped: reasons.longValue });
-        else if (item.expiresMs !== undefined && item.expiresMs <= Date.now())
-          this.#skip({ ...item, skipped: reasons.expired });
-        else {
-          bytes += item.key.length + item.value.length;
-          if (batch.push(item) < batchKeys && bytes < batchBytes) continue;
+        if (!batch.takes(item)) {
           yield batch;
-          [batch, bytes] = [[], 0];
+          batch = new Batch();
         }
+        const skipped = problemOf(item);
+        if (earlier !== 'skipped') {
+          if (skipped === undefined) batch.add(item);
+          else this.#skip({ key: item.key, skipped });
+          if (skipped !== undefined && earlier === 'written') batch.add({ key: item.key, skipped });
+        }
+        if (!('rows' in item) || item.isLast) earlier = undefined;
+        else earlier = skipped === undefined ? (earlier ?? 'written') : 'skipped';
       }
-      if (batch.length > 0) yield batch;
+      if (!batch.isEmpty) yield batch;
     }
   }
 
@@ -137,7 +202,25 @@ class Importer {
     else this.#skipped.set(skipped, { count: 1, example: key });
   }
 
+  async #writeCollections({ writes }: Batch): Promise<void> {
+    if (writes.length === 0) return;
+    const platform = realPlatform(Connection.open);
+    this.#engine ??= new Engine({ platform, addresses: this.#members.addresses, timeoutMs: replyMs + patienceMs });
+    const engine = this.#engine;
+    const write = (words: Words) => engine.write(words.map((word) => Buffer.from(word, 'latin1')));
+    await Promise.all(
+      writes.map(async ({ key, commands, expiresMs, completes }) => {
+        const lifetime = expiresMs === undefined ? [] : [['PEXPIRE', key, `${lifetimeMs(expiresMs, Date.now())}`]];
+        await Promise.all([...commands, ...lifetime].map(write)).catch((error: Error) => {
+          throw new CliError(`cannot write ${shown(key)}: ${printable(error.message)}`);
+        });
+        if (completes) this.copied++;
+      }),
+    );
+  }
+
   async #write(batch: readonly Item[]): Promise<void> {
+    if (batch.length === 0) return;
     for (let deadline: number | undefined; ; await sleep(pauseMs)) {
       const replies = await this.#send(batch).catch((error: Error) => [`UNKNOWN ${error.message}`]);
       const refused = replies.findIndex((reply) => reply !== 'OK' && !passes.test(reply));
@@ -156,7 +239,7 @@ class Importer {
     const wire = this.#wire ?? (await this.#connect());
     const now = Date.now();
     const lines = batch.map(({ key, value, expiresMs }) => {
-      const lifetime = expiresMs === undefined ? '' : ` PX ${Math.min(Math.max(1, expiresMs - now), maxTtlMs)}`;
+      const lifetime = expiresMs === undefined ? '' : ` PX ${lifetimeMs(expiresMs, now)}`;
       return `SET ${quoted(key)} ${quoted(value)}${lifetime}\n`;
     });
     return new Promise((resolve, reject) => {

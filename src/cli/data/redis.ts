@@ -1,21 +1,23 @@
 /**
- * Reads the strings of a running Redis by SCAN, with their lifetimes. It only reads. A page of keys takes two or three
- * round trips: lengths first, so that values are fetched in groups of bounded size, and too long ones not at all.
+ * Reads the keys of a running Redis by SCAN, with their lifetimes. It only reads. The strings of a page of keys take two
+ * or three round trips: lengths first, so that values are fetched in groups of bounded size, and too long ones not at
+ * all. Collections are read in groups too, whose first pages share their round trips.
  */
 import { connect, type Socket } from 'node:net';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { type Address, formatAddress, withoutLogin } from '../../client/address.js';
 import { dial, type TlsOptions } from '../../client/tls.js';
 import { whyClosed } from '../../env/reasons.js';
 import { Failure, type RespValue, respRequest, respValue } from '../../protocol/resp-client.js';
 import { defaultLimits } from '../../store/store.js';
 import { CliError, printable, tell } from '../report.js';
+import { partsOf } from './collections.js';
 import { opened, type Read, readerOf } from './download.js';
-import { type Item, reasons, type Skip, type Source } from './source.js';
+import { type Item, isCollectionType, type Part, reasons, type Skip, type Source, type Words } from './source.js';
 
 const pageKeys = 2_000;
 const groupBytes = 1024 ** 2;
-
-type Words = readonly string[];
+const groupCollections = 64;
 
 interface RedisUrl extends Address {
   readonly database: number;
@@ -46,6 +48,9 @@ class Redis {
   readonly #name: string;
   readonly #socket: Socket;
   readonly #read: Read;
+  /** The commands of `askOne` that have not left yet, and the replies to come to the last that were gathered. */
+  #gathered: Words[] = [];
+  #replies: Promise<RespValue[]> = Promise.resolve([]);
 
   private constructor(name: string, socket: Socket) {
     this.#name = name;
@@ -91,6 +96,14 @@ class Redis {
     return replies;
   }
 
+  /** Sends a command together with the others of this turn of the event loop. */
+  async askOne(words: Words): Promise<RespValue> {
+    const place = this.#gathered.push(words) - 1;
+    if (place === 0)
+      this.#replies = this.#replies.then(() => nextTurn()).then(() => this.ask(this.#gathered.splice(0)));
+    return (await this.#replies)[place]!;
+  }
+
   /** Returns the reply, unless it is an error. */
   expect(reply: RespValue | undefined): RespValue {
     if (!(reply instanceof Failure)) return reply ?? null;
@@ -127,19 +140,36 @@ async function* scan(redis: Redis, isCluster: boolean): Source {
     const [page] = await redis.ask([['SCAN', cursor, 'COUNT', String(pageKeys)]]);
     const [next, keys] = redis.expect(page) as readonly [string, Words];
     cursor = next;
-    const { groups, skips } = await sortOut(redis, keys);
+    const { groups, collections, skips } = await sortOut(redis, keys);
     yield skips;
     for (const group of groups) yield await fetchGroup(redis, group, isCluster);
+    for (let at = 0; at < collections.length; at += groupCollections)
+      yield* fetchCollections(redis, collections.slice(at, at + groupCollections));
   } while (cursor !== '0');
 }
 
-async function sortOut(redis: Redis, keys: Words): Promise<{ readonly groups: Words[]; readonly skips: Skip[] }> {
+type Typed = Pick<Part, 'key' | 'type'>;
+
+interface Sorted {
+  /** Of keys that hold strings. */
+  readonly groups: readonly Words[];
+  readonly collections: readonly Typed[];
+  readonly skips: readonly Skip[];
+}
+
+async function sortOut(redis: Redis, keys: Words): Promise<Sorted> {
   const lengths = await redis.ask(keys.map((key) => ['STRLEN', key]));
   const others = keys.filter((_, i) => isWrongType(lengths[i]));
   const types = (await redis.ask(others.map((key) => ['TYPE', key]))).map((type) => String(redis.expect(type)));
   const reasonFor = (type: string): string =>
     type === 'none' || type === 'string' ? reasons.gone : reasons.type(printable(type));
-  const skips = others.map((key, i) => ({ key, skipped: reasonFor(types[i]!) }));
+  const collections: Typed[] = [];
+  const skips: Skip[] = [];
+  for (const [i, key] of others.entries()) {
+    const type = types[i]!;
+    if (isCollectionType(type)) collections.push({ key, type });
+    else skips.push({ key, skipped: reasonFor(type) });
+  }
   const groups: string[][] = [];
   let bytes = groupBytes;
   for (const [i, key] of keys.entries()) {
@@ -154,7 +184,32 @@ async function sortOut(redis: Redis, keys: Words): Promise<{ readonly groups: Wo
       bytes = length;
     }
   }
-  return { groups, skips };
+  return { groups, collections, skips };
+}
+
+/** Reads the first parts of all together, and then the rest of each. */
+async function* fetchCollections(redis: Redis, collections: readonly Typed[]): Source {
+  const askedMs = Date.now();
+  const lifetimes = await redis.ask(collections.map(({ key }) => ['PTTL', key]));
+  const readers = collections.map((typed, i) => {
+    const ttlMs = Number(redis.expect(lifetimes[i]));
+    return partsOf((words) => redis.askOne(words), { ...typed, expiresMs: ttlMs === -1 ? undefined : askedMs + ttlMs });
+  });
+  try {
+    const firsts = await Promise.all(readers.map((reader) => reader.next()));
+    let piece: (Part | Skip)[] = [];
+    for (const [i, reader] of readers.entries()) {
+      piece.push(firsts[i]!.value!);
+      for await (const part of reader) {
+        yield piece;
+        piece = [part];
+      }
+    }
+    yield piece;
+  } catch (error) {
+    if (error instanceof Failure) redis.expect(error);
+    throw error;
+  }
 }
 
 /** A node of a Redis Cluster refuses an MGET of keys in different slots. */

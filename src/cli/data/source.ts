@@ -8,6 +8,26 @@ export interface Item {
   readonly expiresMs: number | undefined;
 }
 
+export type Words = readonly string[];
+/** An element of a collection, or another fact about a stream (docs/migrating.md, "Collections"). */
+export type Row = Words;
+
+export const collectionTypes = ['hash', 'list', 'set', 'zset', 'stream'] as const;
+/** In the order in which a stream needs them. Other types have only the first. */
+export const sections = ['value', 'ids', 'groups', 'consumers', 'pending'] as const;
+export type Section = (typeof sections)[number];
+
+/** Some rows of a collection, at least one. Its parts follow each other, until the last one or a Skip of its key. */
+export interface Part extends Omit<Item, 'value'> {
+  readonly type: (typeof collectionTypes)[number];
+  readonly section: Section;
+  readonly rows: readonly Row[];
+  readonly isFirst: boolean;
+  readonly isLast: boolean;
+}
+
+export const isCollectionType = (type: string): type is Part['type'] => collectionTypes.some((one) => one === type);
+
 /** A key that is not copied. `skipped` is the reason, the same text for all keys that it applies to. */
 export interface Skip {
   readonly key: string;
@@ -15,13 +35,14 @@ export interface Skip {
 }
 
 /** Yields the keys in pieces of bounded size. Throws CliError. */
-export type Source = AsyncIterable<readonly (Item | Skip)[]>;
+export type Source = AsyncIterable<readonly (Item | Part | Skip)[]>;
 
 export const reasons = {
-  type: (type: string): string => `of type ${type}: only strings can be imported`,
+  type: (type: string): string => `of type ${type}, which Distributed does not have`,
   expired: 'expired',
   longKey: 'with a key above 64 KiB',
   longValue: 'with a value above 1 MiB',
+  longElement: 'with an element above 1 MiB',
   gone: 'deleted, expired or replaced during the import',
   lease: 'with a lease: the file does not say when it ends',
 } as const;

@@ -1,0 +1,199 @@
+/**
+ * Collections in parts of bounded size: how commands of Redis read them, and how commands write them. `export` and the
+ * import from Redis read with the same commands, so no code here knows how a node stores a collection.
+ */
+import { Failure, type RespValue } from '../../protocol/resp-client.js';
+import { type Part, type Row, reasons, type Section, type Skip, type Words } from './source.js';
+
+/** Sends a command. Resolves with its reply in RESP2. */
+export type Ask = (words: Words) => Promise<RespValue>;
+
+type Rows = readonly [section: Section, rows: readonly Row[]];
+
+/** A part has at most this many rows, and ends with the row that brings it to this many bytes. */
+const partRows = 1_000;
+const partBytes = 256 * 1024;
+/** The first page of a collection is short, because its elements may be large. */
+const firstCount = 32;
+
+export const bytesIn = (row: Row): number => row.reduce((sum, word) => sum + word.length, 0);
+
+/** Splits rows into those of parts. */
+export function split(rows: readonly Row[]): (readonly Row[])[] {
+  const parts: Row[][] = [];
+  let bytes = partBytes;
+  for (const row of rows) {
+    if (bytes >= partBytes || parts.at(-1)!.length === partRows) {
+      parts.push([]);
+      bytes = 0;
+    }
+    parts.at(-1)!.push(row);
+    bytes += bytesIn(row);
+  }
+  return parts;
+}
+
+// Reading
+
+/** The key no longer holds what is being read. */
+const gone = /^(WRONGTYPE|NOGROUP|ERR no such key)/;
+
+/**
+ * The parts of a collection, or a Skip in place of the rest if it has gone meanwhile. Throws any other Failure that
+ * `ask` resolves with.
+ */
+export async function* partsOf(
+  ask: Ask,
+  about: Pick<Part, 'key' | 'type' | 'expiresMs'>,
+): AsyncGenerator<Part | Skip, void> {
+  let held: Omit<Part, 'isLast'> | undefined;
+  try {
+    for await (const [section, page] of new CollectionReader(ask, about.key).read(about.type))
+      for (const rows of split(page)) {
+        if (held) yield { ...held, isLast: false };
+        held = { ...about, section, rows, isFirst: !held };
+      }
+  } catch (error) {
+    if (!(error instanceof Failure && gone.test(error.text))) throw error;
+    held = undefined;
+  }
+  yield held ? { ...held, isLast: true } : { key: about.key, skipped: reasons.gone };
+}
+
+const rowsOf = (words: Words, width: number): Row[] =>
+  Array.from({ length: words.length / width }, (_, i) => words.slice(i * width, (i + 1) * width));
+
+/** The values of these names in a list of names and values, up to the first name that an older Redis lacks. */
+function valuesOf(list: readonly RespValue[], ...names: Words): Row {
+  const places = names.map((name) => list.findIndex((one, i) => i % 2 === 0 && one === name));
+  // A group that does not know how many entries it has read has nil there, and XGROUP takes -1 for that.
+  return places.filter((place) => place >= 0).map((place) => String(list[place + 1] ?? -1));
+}
+
+/** The id that follows another one; undefined: there is none. Redis before 6.2 has no exclusive ranges. */
+function idAfter(id: string): string | undefined {
+  const [ms, sequence] = id.split('-').map(BigInt);
+  const next = (ms! << 64n) + sequence! + 1n;
+  return next >> 128n > 0n ? undefined : `${next >> 64n}-${BigInt.asUintN(64, next)}`;
+}
+
+class CollectionReader {
+  readonly #ask: Ask;
+  readonly #key: string;
+  /** Of the elements to ask for; and of those that the last page was asked for. */
+  #count = firstCount;
+  #asked = 0;
+
+  constructor(ask: Ask, key: string) {
+    this.#ask = ask;
+    this.#key = key;
+  }
+
+  read(type: Part['type']): AsyncGenerator<Rows> {
+    if (type === 'list') return this.#list();
+    if (type === 'stream') return this.#stream();
+    return type === 'set' ? this.#scan('SSCAN', 1) : this.#scan(type === 'hash' ? 'HSCAN' : 'ZSCAN', 2);
+  }
+
+  async #call<T>(...words: Words): Promise<T> {
+    const reply = await this.#ask(words);
+    if (reply instanceof Failure) throw reply;
+    return reply as T;
+  }
+
+  /** Asks for fewer elements if the reply would be too long, and for more next time while replies are short. */
+  async #page<T extends readonly RespValue[]>(wordsFor: (count: number) => Words): Promise<T> {
+    for (; ; this.#count = Math.ceil(this.#count / 4)) {
+      this.#asked = this.#count;
+      try {
+        const reply = await this.#call<T>(...wordsFor(this.#count));
+        if (String(reply).length < partBytes) this.#count = Math.min(4 * this.#count, partRows);
+        return reply;
+      } catch (error) {
+        if (!(error instanceof Failure && /reply of more than/.test(error.text) && this.#count > 1)) throw error;
+      }
+    }
+  }
+
+  async *#scan(command: string, width: number): AsyncGenerator<Rows> {
+    let cursor = '0';
+    do {
+      const [next, words] = await this.#page<[string, Words]>((n) => [command, this.#key, cursor, 'COUNT', `${n}`]);
+      yield ['value', rowsOf(words, width)];
+      cursor = next;
+    } while (cursor !== '0');
+  }
+
+  async *#list(): AsyncGenerator<Rows> {
+    for (let from = 0; ; from += this.#asked) {
+      const words = await this.#page<Words>((n) => ['LRANGE', this.#key, `${from}`, `${from + n - 1}`]);
+      yield ['value', rowsOf(words, 1)];
+      if (words.length < this.#asked) return;
+    }
+  }
+
+  /** Pages of elements that begin with an id. */
+  async *#byId<T extends readonly [string, ...RespValue[]]>(
+    wordsFor: (from: string, count: number) => Words,
+  ): AsyncGenerator<readonly T[]> {
+    for (let from: string | undefined = '-'; from !== undefined; ) {
+      const start: string = from;
+      const page = await this.#page<readonly T[]>((n) => wordsFor(start, n));
+      yield page;
+      from = page.length < this.#asked ? undefined : idAfter(page.at(-1)![0]);
+    }
+  }
+
+  /** The entries come first: the ids that are read after them cover them, even if the stream grows meanwhile. */
+  async *#stream(): AsyncGenerator<Rows> {
+    const key = this.#key;
+    for await (const page of this.#byId<[string, Words]>((from, n) => ['XRANGE', key, from, '+', 'COUNT', `${n}`]))
+      yield ['value', page.map(([id, fields]) => [id, ...fields])];
+    const info = await this.#call<RespValue[]>('XINFO', 'STREAM', key);
+    yield ['ids', [valuesOf(info, 'last-generated-id', 'entries-added', 'max-deleted-entry-id')]];
+    const infos = await this.#call<RespValue[][]>('XINFO', 'GROUPS', key);
+    const groups = infos.map((group) => valuesOf(group, 'name', 'last-delivered-id', 'entries-read'));
+    yield ['groups', groups];
+    for (const [name] of groups) yield* this.#group(name!);
+  }
+
+  async *#group(group: string): AsyncGenerator<Rows> {
+    const consumers = await this.#call<RespValue[][]>('XINFO', 'CONSUMERS', this.#key, group);
+    yield ['consumers', consumers.map((consumer) => [group, ...valuesOf(consumer, 'name')])];
+    const wordsFor = (from: string, n: number) => ['XPENDING', this.#key, group, from, '+', `${n}`];
+    for await (const page of this.#byId<[string, string, number, number]>(wordsFor))
+      yield ['pending', page.map(([id, consumer, idleMs, count]) => [group, consumer, id, `${idleMs}`, `${count}`])];
+  }
+}
+
+// Writing
+
+/** The commands that add a part to its key. The first part replaces what the key holds. */
+export function commandsOf(part: Part): Words[] {
+  const { key, type, section, rows, isFirst } = part;
+  const commands: Words[] = isFirst ? [['DEL', key]] : [];
+  if (type === 'stream') {
+    // Only an entry creates a stream, so an empty one gets an entry that is trimmed at once.
+    if (isFirst && section !== 'value') commands.push(['XADD', key, 'MAXLEN', '0', '0-1', '', '']);
+    return [...commands, ...rows.map((row) => streamCommand(key, section, row))];
+  }
+  const name = { hash: 'HSET', list: 'RPUSH', set: 'SADD', zset: 'ZADD' }[type];
+  return [...commands, [name, key, ...rows.flatMap((row) => (type === 'zset' ? row.toReversed() : row))]];
+}
+
+function streamCommand(key: string, section: Section, row: Row): Words {
+  /** An option whose value is at this place, if the row has it. */
+  const option = (name: string, place: number): Words => (place < row.length ? [name, row[place]!] : []);
+  switch (section) {
+    case 'value':
+      return ['XADD', key, ...row];
+    case 'ids':
+      return ['XSETID', key, row[0]!, ...option('ENTRIESADDED', 1), ...option('MAXDELETEDID', 2)];
+    case 'groups':
+      return ['XGROUP', 'CREATE', key, ...row.slice(0, 2), ...option('ENTRIESREAD', 2)];
+    case 'consumers':
+      return ['XGROUP', 'CREATECONSUMER', key, ...row];
+    case 'pending':
+      return ['XCLAIM', key, row[0]!, row[1]!, '0', row[2]!, 'IDLE', row[3]!, 'RETRYCOUNT', row[4]!, 'FORCE', 'JUSTID'];
+  }
+}
