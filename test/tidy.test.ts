@@ -33,7 +33,21 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   embed: ['monitor', 'reader', 'client', 'node', 'protocol', 'store', 'kernel', 'env'],
   sim: ['client', 'node', 'protocol', 'transport', 'raft', 'log', 'store', 'kernel', 'env'],
   bench: ['node', 'protocol', 'transport', 'raft', 'log', 'store', 'kernel', 'env', 'client'],
-  cli: ['monitor', 'bench', 'sim', 'client', 'node', 'protocol', 'transport', 'raft', 'log', 'store', 'kernel', 'env'],
+  cli: [
+    'monitor',
+    'bench',
+    'sim',
+    'client',
+    'node',
+    'redis',
+    'protocol',
+    'transport',
+    'raft',
+    'log',
+    'store',
+    'kernel',
+    'env',
+  ],
 };
 /** These folders may also use each other's types. */
 const seams: Readonly<Record<string, readonly string[]>> = {

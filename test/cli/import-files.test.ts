@@ -21,12 +21,12 @@ describe('JSON Lines', () => {
   const objects = [
     { key: 'Zoë', value: '}"\\\n{' },
     { keyBase64: '/wA=', valueBase64: '', expires: '2030-01-31T13:00:00+01:00', type: 'string' },
-    { key: 'cart', type: 'hash', value: { a: 1 } },
+    { key: 'cart', type: 'ReJSON-RL', value: { a: 1 } },
   ];
   const items = [
     { key: 'Zo\xc3\xab', value: '}"\\\n{' },
     { key: '\xff\x00', value: '', expiresMs: Date.UTC(2030, 0, 31, 12) },
-    { key: 'cart', skipped: reasons.type('hash') },
+    { key: 'cart', skipped: reasons.type('ReJSON-RL') },
   ];
   const lines = objects.map((object) => JSON.stringify(object));
   const windows = `\ufeff${lines.join('\r\n\r\n')}\r\n`;
@@ -47,6 +47,23 @@ describe('JSON Lines', () => {
     await expect(read(`[${lines[0]},\n${lines[1]},`)).rejects.toThrow(/line 2: the array has no end/);
   });
 
+  it('have collections in parts of bounded size, which may take several lines', async () => {
+    const list = { key: 'l', type: 'list', value: Array(1_001).fill('x'), more: true };
+    const objects = [
+      list,
+      { ...list, value: [{ base64: '/w==' }], more: false },
+      { key: 'z', type: 'zset', value: [['é', 1.5]] },
+    ];
+    expect(await read(objects.map((object) => JSON.stringify(object)).join('\n'))).toMatchObject([
+      { key: 'l', rows: { length: 1_000 }, isFirst: true, isLast: false },
+      { key: 'l', rows: [['x']], isFirst: false, isLast: false },
+      { key: 'l', rows: [['\xff']], isFirst: false, isLast: true },
+      { key: 'z', rows: [['\xc3\xa9', '1.5']], isFirst: true, isLast: true },
+    ]);
+    await expect(read(JSON.stringify(list))).rejects.toThrow(/is cut short/);
+    await expect(read(`${JSON.stringify(list)}\n${lines[0]}`)).rejects.toThrow(/line 2: the line before has "more"/);
+  });
+
   it('may be longer than one read', async () => {
     const value = '"'.repeat(700_001);
     expect(await read(`${JSON.stringify({ key: 'a', value })}\n`.repeat(2))).toEqual(
@@ -55,6 +72,11 @@ describe('JSON Lines', () => {
   });
 
   it.each([
+    ['{"key":"a","type":"hash","value":{"f":"v"}}', 'of a hash should be a list of'],
+    ['{"key":"a","type":"zset","value":[["m","high"]]}', 'of a zset should be a list of'],
+    ['{"key":"a","type":"stream","value":[["1-1","f"]]}', 'of a stream should be a list of'],
+    ['{"key":"a","type":"set","value":[]}', 'at least one element'],
+    ['{"key":"a","type":"set","groups":[]}', 'there is no field'],
     ['SET a b', 'a JSON object should begin'],
     ['{"key":"a","value":"b}', 'no closing quote'],
     ['{"key":"a","value":"b"', 'has no end'],

@@ -44,7 +44,7 @@ it('escapes control characters in keys and values, and says that a prefix is no 
   await node.start();
   const line = '{"key":"a\\u009b2J","value":"\\u007f"}\n';
   const path = join(folder, 'keys');
-  writeFileSync(path, `${line}{"key":"b\\u009b2J","type":"hash"}`);
+  writeFileSync(path, `${line}{"key":"b\\u009b2J","type":"graph"}`);
   expect.soft((await run('import', path)).stdout).toContain('(such as "b\\u009b2J")');
   const [all, none] = await Promise.all([run('export'), run('export', 'a*')]);
   expect.soft(all.stdout).toBe(line);

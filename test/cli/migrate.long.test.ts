@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Client } from '../../src/client/client.js';
+import { type RespValue, respValue } from '../../src/protocol/resp-client.js';
 import { request } from '../redis/fixtures.js';
 import { RespConnection } from '../redis/play.js';
 import { authority, certificateOf, filesOf } from '../support/certificates.js';
@@ -75,6 +76,59 @@ it('imports the output of etcdctl', async () => {
   expect(String(await client.get('/config/name'))).toBe('Zoë');
 });
 
+const many = (make: (i: number) => string[]): string[] => Array.from({ length: 2_500 }, (_, i) => make(i)).flat();
+const anyBytes = String.fromCharCode(...Array(256).keys());
+const collections = [
+  ['HSET', `c:${anyBytes}`, anyBytes, anyBytes, '', ''],
+  ['HSET', 'c:hash', ...many((i) => [`f${i}`, `${i}`])],
+  ['RPUSH', 'c:list', ...many((i) => [`${i % 7}`])],
+  ['EXPIRE', 'c:list', '1000'],
+  ...Array.from({ length: 10 }, (_, i) => ['RPUSH', 'c:large', `${i}`.repeat(1024 ** 2)]),
+  ['SADD', 'c:set', ...many((i) => [`m${i}`])],
+  ['ZADD', 'c:zset', '-inf', 'low', '0.1', anyBytes, ...many((i) => [`${i / 3}`, `m${i}`])],
+  ...many((i) => [`${i + 1}-1`]).map((id) => ['XADD', 'c:stream', id, 'f', id, 'f', anyBytes]),
+  ['XGROUP', 'CREATE', 'c:stream', 'workers', '0'],
+  ['XGROUP', 'CREATE', 'c:stream', 'late', '$'],
+  ['XGROUP', 'CREATECONSUMER', 'c:stream', 'late', 'idle'],
+  ['XREADGROUP', 'GROUP', 'workers', 'ada', 'COUNT', '100', 'STREAMS', 'c:stream', '>'],
+  ['XCLAIM', 'c:stream', 'workers', 'bob', '0', '2-1', 'IDLE', '500000'],
+  ['XDEL', 'c:stream', '2500-1'],
+  ['XGROUP', 'CREATE', 'c:new', 'workers', '$', 'MKSTREAM'],
+  ['XADD', 'c:trimmed', 'MAXLEN', '0', '7-7', 'f', 'v'],
+  ['RPUSH', 'wide', ...many(() => ['x']), 'x'.repeat(1024 ** 2 + 1)],
+];
+
+/** What a server shows of `collections`, without times. */
+async function contents(port: number, ...first: string[][]): Promise<unknown[]> {
+  const connection = new RespConnection(port);
+  const ask = async (...words: string[]) => {
+    connection.send(request(...words));
+    return respValue(await connection.reply())!.value as RespValue[];
+  };
+  for (const words of first) await ask(...words);
+  const seen: unknown[] = [
+    await ask('HMGET', `c:${anyBytes}`, anyBytes, ''),
+    await ask('HMGET', 'c:hash', ...many((i) => [`f${i}`])),
+    await ask('LRANGE', 'c:list', '0', '-1'),
+    Math.ceil(Number(await ask('TTL', 'c:list')) / 500),
+    await ask('LLEN', 'c:large'),
+    await ask('LINDEX', 'c:large', '9'),
+    (await ask('SMEMBERS', 'c:set')).sort(),
+    await ask('ZRANGE', 'c:zset', '0', '-1', 'WITHSCORES'),
+    await ask('XRANGE', 'c:stream', '-', '+'),
+    await ask('XPENDING', 'c:stream', 'workers'),
+    (await ask('XPENDING', 'c:stream', 'workers', 'IDLE', '500000', '-', '+', '9')).map((one) =>
+      (one as RespValue[]).toSpliced(2, 1),
+    ),
+  ];
+  for (const key of ['c:stream', 'c:new', 'c:trimmed']) {
+    const info = await ask('XINFO', 'STREAM', key);
+    seen.push(info[1], info.slice(6, 12), await ask('XINFO', 'GROUPS', key));
+  }
+  connection.close();
+  return seen;
+}
+
 describe('from Redis', () => {
   const keys = 5_000;
   let port: number;
@@ -101,7 +155,7 @@ describe('from Redis', () => {
       ['MSET', ...Array.from({ length: keys }, (_, i) => [`redis:${i}`, `${i}`.repeat(200)]).flat()],
       ['SET', 'lives', 'a\r\n"b', 'EX', '1000'],
       ['SETRANGE', 'long', `${1024 ** 2}`, 'x'],
-      ['HSET', 'cart', 'a', '1'],
+      ...collections,
     ];
     const redis = new RespConnection(port);
     for (const words of commands) {
@@ -112,15 +166,15 @@ describe('from Redis', () => {
   });
   afterAll(() => stop());
 
-  it('copies strings with their lifetimes, and counts the rest, also with TLS and a user', async () => {
+  it('copies keys with their lifetimes, and counts the rest, also with TLS and a user', async () => {
     const plain = await run(['import', `redis://:p%40ss@127.0.0.1:${port}/2`]);
     const url = `rediss://reader@127.0.0.1:${tlsPort}/2`;
     for (const { stdout } of [plain, await run(['import', url, '--redis-ca', ca], '', { REDISCLI_AUTH: 'read' })])
       expect(stdout.split('\n').sort()).toEqual([
         '',
-        '  1 of type hash: only strings can be imported (such as "cart")',
         '  1 with a value above 1 MiB (such as "long")',
-        'copied 5,001 keys, skipped 2',
+        '  1 with an element above 1 MiB (such as "wide")',
+        'copied 5,010 keys, skipped 2',
       ]);
     const found = await exported('redis:');
     expect(found.filter(({ key, value, expires }) => value === key.slice(6).repeat(200) && !expires)).toHaveLength(
@@ -129,6 +183,20 @@ describe('from Redis', () => {
     const [lives] = await exported('lives');
     expect(lives.value).toBe('a\r\n"b');
     expect(Date.parse(lives.expires) - Date.now()).toSatisfy((ms: number) => ms > 700_000 && ms < 1_060_000);
+  });
+
+  it('copies collections exactly, and so do export and import of a file', async () => {
+    const expected = await contents(port, ['AUTH', 'p@ss'], ['SELECT', '2']);
+    const own = Number(cluster.node(1).address.split(':').at(-1));
+    expect(await run(['import', `redis://:p%40ss@127.0.0.1:${port}/2`])).toMatchObject({ code: 0 });
+    expect(await contents(own)).toEqual(expected);
+    expect(await client.exists('wide')).toBeFalsy();
+    const { stdout, stderr } = await run(['export', 'c:']);
+    expect(stderr).toContain('exported 9 keys');
+    await client.command('FLUSHALL');
+    await client.set('c:list', 'a string');
+    expect((await run(['import', '-'], stdout)).stdout).toBe('copied 9 keys, skipped 0\n');
+    expect(await contents(own)).toEqual(expected);
   });
 
   it('says in one line why it cannot read, without the password', async () => {
@@ -169,4 +237,27 @@ it('can be killed half-way and repeated, and goes on when its node dies', async 
   expect(repeated.stdout).toBe('copied 60,000 keys, skipped 0\n');
   await leader.start();
   expect(await exported('many:')).toHaveLength(keys);
+});
+
+it('repeats no element of a list when its node dies', async () => {
+  const [lines, each] = [600, 500];
+  const lineOf = (i: number) => Array.from({ length: each }, (_, j) => `${i * each + j}`);
+  const objects = Array.from({ length: lines }, (_, i) => ({
+    key: 'queue',
+    type: 'list',
+    value: lineOf(i),
+    more: i < lines - 1,
+  }));
+  const leader = await cluster.leader();
+  const { revision } = await leader.status();
+  const program = new Program(['import', fileOf('queue', objects), '--at', leader.address]);
+  await until('elements arrive', deadlineMs, async () => (await leader.status()).revision > revision + 20);
+  await leader.kill();
+  expect(await program.finish(deadlineMs)).toMatchObject({ code: 0 });
+  await leader.start();
+  const found = (await run(['export', 'queue'])).stdout
+    .trim()
+    .split('\n')
+    .flatMap((line) => JSON.parse(line).value);
+  expect([found.length, found.findIndex((element, i) => element !== `${i}`)]).toEqual([lines * each, -1]);
 });

@@ -73,6 +73,22 @@ describe('an embedded node', () => {
     client.close();
   });
 
+  test('shows a collection to neither a reader nor a client as a string', async () => {
+    const node = await start();
+    const [client, db] = [node.client(), node.db()];
+    await db.set('b', 'text');
+    await client.command('RPUSH', 'a', 'element');
+    const reader = new Reader(await node.reader());
+    expect(() => reader.get('a')).toThrow(WrongTypeError);
+    expect([reader.get('c'), ...reader.getMany(['a', 'b'])]).toEqual([undefined, undefined, Buffer.from('text')]);
+    expect(reader.range('', '').entries.map(({ key }) => `${key}`)).toEqual(['b']);
+    await expect(client.get('a')).rejects.toThrow(/wrong-type|another type/);
+    await expect(db.get('a')).rejects.toMatchObject({ code: 'wrong-type', definite: true });
+    await expect(db.increment('a')).rejects.toMatchObject({ code: 'wrong-type', definite: true });
+    client.close();
+    await db.close();
+  });
+
   test('runs long scripts, and stops while one has no end', async () => {
     const node = await start();
     const port = Number(node.address.split(':')[1]);

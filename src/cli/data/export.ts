@@ -15,7 +15,7 @@ import { callCommand } from '../../redis/commands/commands.js';
 import { Keyspace, type Source } from '../../redis/executor/keyspace.js';
 import { Cursors } from '../../redis/listing/cursors.js';
 import { encode } from '../../redis/reply.js';
-import { typeNames, ValueType } from '../../store/collections.js';
+import { Kind, typeNames, ValueType } from '../../store/collections.js';
 import { CliError, printable, tell } from '../report.js';
 import { type Ask, partsOf } from './collections.js';
 import { download } from './download.js';
@@ -56,12 +56,13 @@ export async function exportKeys(addresses: readonly Address[], prefix: string):
 function linesOf(chunk: Buffer, header: BackupHeader, prefix: Buffer, kept: Kept): string[] {
   const lines: string[] = [];
   for (const record of recordsIn(chunk)) {
-    const { at, keyLength, valueLength, deadline, type } = record;
+    const { at, keyLength, valueLength, deadline, kind } = record;
     const key = chunk.subarray(at, at + keyLength);
     const value = chunk.subarray(at + keyLength, at + keyLength + valueLength);
-    if (record.isPage) kept.pages.set(key.toString('latin1'), Buffer.from(value));
+    if (kind === Kind.page) kept.pages.set(key.toString('latin1'), Buffer.from(value));
     if (!isLiveKey(record, header.state) || keyLength < prefix.length) continue;
     if (prefix.length > 0 && prefix.compare(chunk, at, at + prefix.length) !== 0) continue;
+    const type = (kind / 2) as ValueType;
     if (type !== ValueType.string)
       kept.heads.set(key.toString('latin1'), { type, deadline, bytes: Buffer.from(value) });
     else lines.push(`{${field('key', key)},${field('value', value)}${expires(dateOf(deadline, header))}}\n`);

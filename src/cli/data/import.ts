@@ -169,7 +169,7 @@ class Importer {
         writing.catch(() => {});
       }
     } finally {
-      await writing;
+      await writing.finally(() => this.#engine?.close());
     }
   }
 

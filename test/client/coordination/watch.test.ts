@@ -33,6 +33,23 @@ describe('a watch', () => {
       expect(end).toEqual({ isSettled: true, value: undefined });
     }, one));
 
+  it('names the type of a collection that changes, which a mirror leaves out', () =>
+    inCluster(async (cluster) => {
+      const db = cluster.db();
+      const resp = cluster.client(cluster.node(1), 'resp');
+      await db.set('p/a', '1');
+      await resp.ask('SADD p/s x');
+      const mirror = await db.mirror('p/');
+      const { items } = collect(db.watch('p/'));
+      await cluster.sleep(100);
+      expect([...mirror.keys()]).toEqual(['p/a']);
+      await resp.ask('RENAME p/s p/a');
+      await cluster.sleep(100);
+      expect(items[0]).toMatchObject({ type: 'set', key: 'p/a', isLast: true });
+      expect(items.find(({ type }) => type === 'modify')).toMatchObject({ key: 'p/a', valueType: 'set' });
+      expect(mirror.size).toBe(0);
+    }, one));
+
   it('ends with its signal, and with return while it waits', () =>
     inCluster(async (cluster) => {
       const { db, sent } = tapped(cluster);
