@@ -22,6 +22,7 @@ import {
   Reader,
   type ReaderHandle,
   startNode,
+  WrongTypeError,
 } from '../../dist/embed/embed.js';
 import { parseAddress } from '../../src/client/address.js';
 import { ADMIN_FILE } from '../../src/protocol/local-admin.js';

@@ -161,7 +161,9 @@ describe('the kernel', () => {
     const { revision } = store.stats();
     play(h, [], [headOf('k', `${noPages}secret`, type)]);
     const name = typeNames[type];
-    expect(JSON.parse(lines(`CHANGES AFTER ${revision} k`)[0]!).changes).toEqual([['modify', 'k', name, revision + 1]]);
+    expect(JSON.parse(lines(`CHANGES AFTER ${revision} k`)[0]!).changes).toEqual([
+      ['modify', 'k', name, store.revisionOf('k', 0)],
+    ]);
     const replies = h.send(h.open('resp'), `TYPE k\r\nCHANGES AFTER ${revision} k\r\n`);
     expect(replies).toMatch(
       new RegExp(`^\\+${name}\r\n.*modify\r\n\\$1\r\nk\r\n\\$${name.length}\r\n${name}\r\n`, 's'),
