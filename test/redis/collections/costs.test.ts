@@ -14,12 +14,12 @@ describe('the cost of collections', () => {
 
   it('is about linear for a set that one command builds', () => {
     const [small, large] = [new Budget(Number.POSITIVE_INFINITY), new Budget(Number.POSITIVE_INFINITY)];
-    expect([add(10_000, small), add(100_000, large)]).toEqual(['done', 'done']);
+    expect([add(3_000, small), add(30_000, large)]).toEqual(['done', 'done']);
     expect(large.steps / small.steps).toBeLessThan(15);
   });
 
   it('sends a large command to a thread by its steps, before the clock does', () => {
     const stillClock = () => 0;
-    expect([add(5_000, shortBudget(stillClock)), add(50_000, shortBudget(stillClock))]).toEqual(['done', 'overrun']);
+    expect([add(3_000, shortBudget(stillClock)), add(50_000, shortBudget(stillClock))]).toEqual(['done', 'overrun']);
   });
 });

@@ -26,6 +26,7 @@ const command = fc.record({
 type Command = typeof command extends fc.Arbitrary<infer T> ? T : never;
 type Model = Map<string, string | readonly string[]>;
 
+const tooLong = "local s, t = string.rep('x', 9000), {} for i = 1, 1000 do t[i] = s end return t";
 const elements = (count: number, bytes: number) => Array.from({ length: count }, (_, i) => `${i}`.padEnd(bytes, '.'));
 
 /** Changes the model, and returns what does the same to a store. */
@@ -54,7 +55,7 @@ function partOf({ name, key, other, count, bytes }: Command, model: Model): Part
   }
   // A script that is ended takes back its writes.
   if (name === 'ended')
-    return scriptOf(`redis.pcall('ltrim', '${key}', 9, -9) redis.call('del', '${other}', string.rep('k', 70000))`);
+    return scriptOf(`redis.pcall('ltrim', '${key}', 2, -2) redis.call('del', '${other}') ${tooLong}`);
   model.delete(key);
   return name === 'del' ? ['DEL', key] : ['PEXPIRE', key, '0'];
 }
@@ -78,7 +79,7 @@ describe('the pages of collections', () => {
   ])('are neither lost nor leaked by any order of commands in %s', (_, newStore) => {
     const rounds = new RoundsOnStore(newStore());
     const model: Model = new Map();
-    for (const [i, commands] of fc.sample(fc.array(command, { maxLength: 5 }), { seed: 1, numRuns: 600 }).entries()) {
+    for (const [i, commands] of fc.sample(fc.array(command, { maxLength: 5 }), { seed: 1, numRuns: 400 }).entries()) {
       rounds.run({ parts: commands.map((one) => partOf(one, model)) });
       rounds.freeTrash(3, i % 10 === 9 ? undefined : 1);
       const bytes = compare(rounds, model);

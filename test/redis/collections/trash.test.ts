@@ -1,0 +1,95 @@
+/** The leader frees the pages of dropped collections, whatever else the cluster does. */
+import { describe, expect, it } from 'vitest';
+import type { NodeOptions } from '../../../src/node/options.js';
+import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
+import { versions } from '../../../src/store/store.js';
+import { WasmStore } from '../../../src/store/wasm-store.js';
+
+/** Each element has a page of its own. */
+const push = `RPUSH list ${Array.from({ length: 500 }, () => 'v'.repeat(260)).join(' ')}`;
+
+const bytesOf = (node: SimNode): number => node.running!.metrics().distributed_memory_logical_bytes as number;
+const isFreed = (node: SimNode): boolean => bytesOf(node) < 5_000;
+
+/** Three nodes with a list that takes several rounds to free. */
+async function start(name: string, options: Partial<NodeOptions> = {}) {
+  const cluster = new SimCluster(name, ['wasm', 'wasm', 'wasm'], options);
+  cluster.startAll();
+  const leader = await cluster.leader();
+  while (!(await cluster.ask(leader, 'STATUS'))?.includes(`"version":{"active":${versions.newest}`))
+    await cluster.sleep(50);
+  const client = cluster.client(leader);
+  for (let i = 1; i <= 6; i++) expect(await client.ask(push)).toBe(`(integer) ${500 * i}`);
+  return { cluster, leader, client };
+}
+
+describe('trash', () => {
+  it.each(['DEL list', 'SET list text', 'PEXPIRE list 500'])('of %s goes, and then nothing is logged', async (line) => {
+    const { cluster, leader, client } = await start(line);
+    await client.ask(line);
+    expect(isFreed(leader)).toBe(false);
+    await cluster.until(() => cluster.nodes.every(isFreed));
+    const { commit } = await cluster.status(leader);
+    await cluster.sleep(5_000);
+    expect((await cluster.status(leader)).commit).toBe(commit);
+    cluster.assertHealthy();
+  });
+
+  it('is taken over by the next leader', async () => {
+    const { cluster, leader, client } = await start('next leader');
+    const full = bytesOf(leader);
+    await client.ask('DEL list');
+    await cluster.until(() => bytesOf(leader) < 0.9 * full);
+    cluster.kill(leader);
+    const others = cluster.nodes.filter((node) => node !== leader);
+    expect(others.some(isFreed)).toBe(false);
+    await cluster.until(() => others.every(isFreed));
+    cluster.assertHealthy();
+  });
+
+  it('goes while plain writes never pause', async () => {
+    const { cluster, leader, client } = await start('busy');
+    const writers = [...cluster.nodes, ...cluster.nodes].map(async (node) => {
+      const writer = cluster.client(node);
+      for (let i = 0; i < 100 && !isFreed(leader); i++) await writer.ask('INCR count');
+      return isFreed(leader);
+    });
+    await client.ask('DEL list');
+    expect(await Promise.all(writers)).not.toContain(false);
+  });
+
+  it('goes at the memory limit', async () => {
+    const { cluster, leader, client } = await start('memory', { memoryLimitBytes: 1_150_000 });
+    expect(await client.ask(push)).toMatch(/out-of-memory/);
+    expect(await client.ask('LTRIM list 1 -1')).toBe('OK');
+    await client.ask('DEL list');
+    await cluster.until(() => isFreed(leader));
+    expect(await client.ask(push)).toBe('(integer) 500');
+  });
+
+  it('goes on full disks', async () => {
+    const { cluster, client } = await start('disk', { segmentBytes: 262_144 });
+    for (const node of cluster.nodes) node.disk.capacity = 0;
+    let reply: string | undefined;
+    do reply = await client.ask(`RPUSH list ${'v'.repeat(2_000)}`);
+    while (reply?.startsWith('(integer)'));
+    expect(reply).toMatch(/disk/);
+    expect(await client.ask('LTRIM list 1 -1')).toBe('OK');
+    expect(await client.ask('DEL list')).toBe('(integer) 1');
+    await cluster.until(() => cluster.nodes.every(isFreed));
+    cluster.assertHealthy();
+  });
+});
+
+it('below data version 6, no request creates a collection', async () => {
+  const makeStore: NodeOptions['makeStore'] = (options) =>
+    Object.assign(new WasmStore(options), { versions: { oldest: 1, newest: 5 } });
+  const cluster = new SimCluster('older', ['wasm'], { makeStore });
+  cluster.startAll();
+  const client = cluster.client(await cluster.leader(), 'resp');
+  const script = "redis.call('set','text',1)redis.pcall('sadd','set',1)";
+  for (const line of ['RPUSH list a', push, `EVAL ${script} 0`])
+    expect(await client.ask(line)).toMatch(/older program/);
+  expect(await client.ask('LLEN list')).toBe('(integer) 0');
+  expect(await client.ask('DBSIZE')).toBe('(integer) 0');
+});
