@@ -208,8 +208,5 @@ export function familyCase(dice: Dice, family: Generator): readonly RandomStep[]
     return (family.isWatched?.(made) ?? true) ? made : beside();
   };
   const filling = [['set', 'text', '1'], ...family.fill(dice)];
-  return [
-    ...filling.map((made) => ({ connection: 'a', words: made }) as const),
-    ...stepsOf(dice, { single, beside }),
-  ];
+  return [...filling.map((made) => ({ connection: 'a', words: made }) as const), ...stepsOf(dice, { single, beside })];
 }

@@ -112,7 +112,8 @@ export type Result = Map<string, number>;
 export type Aggregate = (sum: number, score: number) => number;
 export type Operation = (operands: readonly Operand[], aggregate: Aggregate) => Result;
 
-const maxResultMembers = 500_000;
+/** Storing so many takes about half of the time that a request has on a thread. */
+const maxResultMembers = 200_000;
 const maxResultBytes = 8 * 1024 ** 2;
 const resultTooLarge = new Failure(
   `ERR result of more than ${maxResultMembers} members or ${maxResultBytes} bytes; build it in parts, with SSCAN or ZSCAN`,

@@ -17,7 +17,7 @@ export interface Generator {
   readonly checks?: readonly Make[];
   /** False for a command whose effect differs by chance or on purpose. */
   admits?(words: Words): boolean;
-  /** False for a command that breaks a WATCH on a node and not in Redis. */
+  /** False for a command that breaks a WATCH on only one of a node and Redis. */
   isWatched?(words: Words): boolean;
   /** By the name of a command in lower case. */
   readonly comparisons?: Readonly<Record<string, Comparison>>;

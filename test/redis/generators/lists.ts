@@ -42,5 +42,6 @@ export const lists: Generator = {
       ...perhaps(dice, () => some(dice, () => [dice.of('RANK', 'count', 'MAXLEN'), integer(dice)])),
     ],
   },
+  isWatched: ([name]) => !/^ltrim$/i.test(name!),
   checks: [(dice) => ['lrange', key(dice), '0', '-1']],
 };
