@@ -2,9 +2,6 @@
 import type { Env, Socket } from '../env/env.js';
 import { Failure, type RespValue, respRequest, respValue } from '../protocol/resp-client.js';
 
-/** Longer than the request time-out of a node, so only a dead connection reaches this limit. */
-const clientPatienceMs = 7_000;
-
 type Answered = (reply: string | undefined) => void;
 
 /** Runs the world until a condition holds: `World.play`. */
@@ -31,6 +28,8 @@ export class SimClient {
   #rest = '';
   #watching = false;
   closed = false;
+  /** Longer than the request time-out of a node, so only a dead connection or a blocking command reaches it. */
+  patienceMs = 7_000;
 
   constructor(env: Env, play: Play, host: string, port = 8080, speech: Speech = 'line') {
     this.#speech = speech;
@@ -93,7 +92,7 @@ export class SimClient {
       answered(undefined);
       return;
     }
-    this.#waiting.push({ answered, deadline: this.#env.clock.monotonic() + clientPatienceMs });
+    this.#waiting.push({ answered, deadline: this.#env.clock.monotonic() + this.patienceMs });
     this.#watch();
     this.#socket.write(Buffer.from(this.#speech === 'line' ? `${line}\n` : respRequest(line.split(' '))));
   }
