@@ -44,15 +44,16 @@ export const bits: Generator = {
   },
 };
 
-/** Without GET, which would show the count that only Redis caches. */
 export const hyperLogLogs: Generator = {
   fill,
   commands: {
     pfadd: (dice) => [key(dice), ...dice.many(0, dice.of(3, 3, 1_500), () => text(dice, 'abc\x00\xff', 20))],
-    pfcount: keys,
+    pfcount: (dice) => [key(dice), ...keys(dice)],
     pfmerge: keys,
-    type: (dice) => [key(dice)],
+    strlen: (dice) => [key(dice)],
   },
+  // Only Redis writes the count of a single key into its value.
+  admits: (words) => !/^pfcount$/i.test(words[0]!) || words.length !== 2,
 };
 
 export const subsequences: Generator = {
