@@ -26,11 +26,11 @@ const documented = {
   '+@all -@transaction also allows': 'watch',
   '+@write does not allow': 'flushdb flushall',
   '+@connection also allows': `${harmlessAcl} ${aboutNodes}`,
-  '+@connection does not allow': 'client|list client|kill',
+  '+@connection does not allow': 'client|list client|kill client|unblock',
   '+@all -@connection does not allow': `${harmlessAcl} ${aboutUsers} ${aboutNodes}`,
-  '+@admin does not allow': `${aboutUsers} client|list client|kill client|no-evict role`,
+  '+@admin does not allow': `${aboutUsers} client|list client|kill client|unblock client|no-evict role`,
   '+@all -@admin also allows': 'client|no-evict role',
-  '+@dangerous does not allow': `keys ${aboutUsers} client|list client|kill client|no-evict info role sort sort_ro`,
+  '+@dangerous does not allow': `keys ${aboutUsers} client|list client|kill client|unblock client|no-evict info role sort sort_ro`,
   '+@all -@dangerous also allows': 'keys client|no-evict info role sort sort_ro',
 };
 

@@ -104,7 +104,7 @@ class Pair {
     if (wipes) records.clear();
     for (const { key, value, deadline } of effects)
       if (value === null) records.delete(key);
-      else records.set(key, { value, deadline, revision: 1 });
+      else records.set(key, { value, type: 0, deadline, revision: 1 });
     const shown = (item: Item | undefined, isWritten: boolean) => [item?.value, item?.deadline, isWritten];
     const written = new Set(effects.map(({ key }) => key));
     return [
