@@ -20,7 +20,7 @@ import { addressOf, none } from '../memory/memory';
 export class Version {
   revision: u64;
   prev: RecordHeader; // the next older version that a reader may need, or 0
-  keyWord: u32; // key length; bits 25-27 type, bit 28 page, bit 29 loose, bit 30 deleted, bit 31 system
+  keyWord: u32; // key length; bit 31 system, bit 30 deleted, bit 29 loose, bit 28 page, bits 25-27 type
   valueLength: u32;
   next: RecordHeader; // the version whose prev is this one, or 0; set when a newer version supersedes this one
 }
