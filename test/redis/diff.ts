@@ -91,8 +91,8 @@ interface Chance {
   readonly hasListings: boolean;
 }
 
-function chanceIn(steps: readonly RandomStep[]): Chance {
-  const has = (pattern: RegExp) => steps.some(({ words }) => words.some((word) => pattern.test(word)));
+function chanceIn(words: Words): Chance {
+  const has = (pattern: RegExp) => words.some((word) => pattern.test(word));
   return { hasTimes: has(/^(p?ttl|p?expiretime)$/i), hasListings: has(/^(keys|scan)$/i) };
 }
 
@@ -116,8 +116,10 @@ async function differenceIn(
   family: Generator | undefined,
 ): Promise<Difference | undefined> {
   const [expected, got] = await Promise.all(players.map((player) => player.play(steps, protocol)));
-  const chance = chanceIn(steps);
-  const isRight = (a: string, b: string, words: Words) => isEqual(a, b, chance) || isAlike(a, b, words, family);
+  // In the case of a family, order and counts stay exact for all other commands.
+  const ofCase = family ? undefined : chanceIn(steps.flatMap(({ words }) => words));
+  const isRight = (a: string, b: string, words: Words) =>
+    isEqual(a, b, ofCase ?? chanceIn(words)) || isAlike(a, b, words, family);
   let queued: Words[] = [];
   const step = expected!.findIndex((reply, i) => {
     const [{ words }, other] = [steps[i]!, got![i] ?? 'no reply'];
