@@ -43,8 +43,9 @@ const maxMergedBytes = 0.9 * maxPageBytes;
 /** A change of both trees logs what lies between its two places in the head, so an inner root is very small. */
 export const maxRootBytes = (height: number): number => (height === 0 ? 1_024 : 64);
 
-/** The offsets of the entries of the page that is being searched. */
-const offsets = new Uint16Array(maxPageBytes / 2 + 1);
+const runEntries = 16;
+/** Of the entries of the run that is being searched, and of its end. */
+const offsets = new Uint16Array(runEntries + 1);
 
 /** A position in a page, and the way to it from the root, which has no parent and no number. */
 interface Place {
@@ -207,12 +208,21 @@ export class Tree {
     return place;
   }
 
-  /** A binary search, because a comparison may have to read a large key. */
+  /**
+   * Finds the run of entries that has the key, and searches that by halves. So it passes over half of a page on average,
+   * and compares few keys, each of which may be large.
+   */
   #search(page: string, key: string, height: number): number {
-    addCost(8 + (page.length >> 6));
-    let count = 0;
-    for (let at = 0; at < page.length; at = entryEnd(page, at)) offsets[count++] = at;
-    offsets[count] = page.length;
+    let [at, count] = [0, 0];
+    for (; at < page.length; at = entryEnd(page, at)) {
+      if (count === runEntries) {
+        if (this.#pages.compare(page, at, key) > 0) break;
+        count = 0;
+      }
+      offsets[count++] = at;
+    }
+    offsets[count] = at;
+    addCost(16 + (at >> 5));
     let low = height === 0 ? 0 : 1;
     this.#isFound = false;
     for (let high = count; low < high; ) {
@@ -229,22 +239,26 @@ export class Tree {
   /** The place of a rank in its leaf. The size of the tree gives the end of the last leaf. */
   #byRank(rank: number, maxRank: number): Place {
     if (!(rank >= 0 && rank <= maxRank)) throw new Error(`a collection of ${this.size} entries has no rank ${rank}`);
-    let [parent, number, page, left] = [undefined as Place | undefined, 0, this.root, rank];
+    let parent: Place | undefined;
+    let [number, page, left] = [0, this.root, rank];
+    // Queues work at the end, which is found without reading counts.
+    const isLast = rank >= this.size - 1;
     for (let height = this.height; height > 0; height--) {
-      let at = 0;
-      for (let end = entryEnd(page, 0); end < page.length; end = entryEnd(page, end)) {
+      let at = isLast ? entryBefore(page, page.length) : 0;
+      for (let end = entryEnd(page, at); end < page.length; end = entryEnd(page, end)) {
         const count = u32At(page, end - 4);
         if (left < count) break;
         left -= count;
         at = end;
       }
-      addCost(8 + (at >> 5));
+      addCost(16 + (at >> 5));
       parent = { parent, number, page, at };
       number = childAt(page, at);
       page = this.#pages.read(number);
     }
     let at = 0;
-    for (; left > 0; left--) at = entryEnd(page, at);
+    if (isLast) at = rank === this.size ? page.length : entryBefore(page, page.length);
+    else for (; left > 0; left--) at = entryEnd(page, at);
     addCost(8 + (at >> 6));
     return { parent, number, page, at };
   }
