@@ -131,7 +131,12 @@ describe('a collection', () => {
   it('may shrink on a full disk, but not grow or stay as it is', () => {
     const rounds = withList();
     const frees = (line: string) => rounds.call(...line.split(' ')).changes.onlyDeletes;
-    for (const line of ['LPOP list', 'LTRIM list 20 -20', 'LTRIM list 0 1']) expect(frees(line), line).toBe(true);
+    for (let i = 1; i <= 3; i++) {
+      for (const line of [`HSET h ${i} v`, `SADD s ${i}`, `ZADD z 0 ${i}`, `XADD x ${i} f v`]) frees(line);
+    }
+    const others = ['HDEL h 1', 'SPOP s', 'ZPOPMIN z', 'XDEL x 2', 'XTRIM x MAXLEN 0'];
+    for (const line of ['LPOP list', 'LTRIM list 20 -20', 'LTRIM list 0 1', ...others])
+      expect(frees(line), line).toBe(true);
     for (const line of ['LPUSH list a', 'LSET list 0 b', 'EXPIRE list 100', 'RPOPLPUSH list other', 'RENAME list l'])
       expect(frees(line), line).toBe(false);
   });

@@ -58,6 +58,17 @@ describe('trash', () => {
     expect(await Promise.all(writers)).not.toContain(false);
   });
 
+  it('is made by a command on a thread too', async () => {
+    const { cluster, leader } = await start('thread');
+    const client = cluster.client(leader, 'resp');
+    const members = Array.from({ length: 15_000 }, (_, i) => i).join(' ');
+    expect(await client.ask(`SADD set ${members}`)).toBe('(integer) 15000');
+    expect(await client.ask('SUNIONSTORE list set')).toBe('(integer) 15000');
+    expect(await client.ask('SISMEMBER list 14999')).toBe('(integer) 1');
+    expect(await client.ask('DEL list set')).toBe('(integer) 2');
+    await cluster.until(() => cluster.nodes.every(isFreed));
+  });
+
   it('goes at the memory limit', async () => {
     const { cluster, leader, client } = await start('memory', { memoryLimitBytes: 1_150_000 });
     expect(await client.ask(push)).toMatch(/out-of-memory/);
