@@ -11,7 +11,8 @@ export class MapSource implements Source {
 
   /** Each key has the revision 1, and no deadline. */
   constructor(values: Readonly<Record<string, string>> = {}) {
-    for (const [key, value] of Object.entries(values)) this.records.set(key, { value, type: 0, revision: 1, deadline: 0 });
+    for (const [key, value] of Object.entries(values))
+      this.records.set(key, { value, type: 0, revision: 1, deadline: 0 });
   }
 
   read(key: string, timeMs: number): Stored | undefined {
