@@ -65,6 +65,7 @@ for i = 1, 350 do
   redis.call('xadd', 'trimmed', 'MAXLEN', '~', ARGV[1], i, 'f', 'v')
   lengths[i] = redis.call('xlen', 'trimmed')
 end
+redis.call('xtrim', 'trimmed', 'MINID', 33)
 return {lengths, redis.call('xtrim', 'trimmed', ARGV[2], '~', ARGV[3], 'LIMIT', ARGV[4]), redis.call('del', 'trimmed')}`;
 
 const automaticScript = `local first = redis.call('xadd', 'timed', '*', 'f', 'v')

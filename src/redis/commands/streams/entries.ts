@@ -58,12 +58,13 @@ function checkTrimming({ threshold, isApproximate, limit }: Options, isRequired:
 }
 
 /** Returns how many entries it has removed. */
-function trim({ entries }: Stream, { threshold, isApproximate, limit = defaultLimit }: Options): number {
+function trim(stream: Stream, { threshold, isApproximate, limit = defaultLimit }: Options): number {
   if (threshold === undefined) return 0;
+  const { entries } = stream;
   let count = typeof threshold === 'number' ? Math.max(0, entries.size - threshold) : entries.rank(threshold);
   if (isApproximate) {
     if (limit > 0) count = Math.min(count, limit);
-    if (count < entries.size) count -= count % runEntries;
+    if (count < entries.size) count = Math.max(0, count - ((stream.removed + count) % runEntries));
   }
   if (count > 0) entries.deleteRange(0, count);
   return count;

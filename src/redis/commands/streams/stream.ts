@@ -14,7 +14,7 @@ import type { Keyspace } from '../../executor/keyspace.js';
 import { Failure, type Reply } from '../../reply.js';
 import { integerOf, maxValueBytes, notInteger } from '../arguments.js';
 import { ReplyLimit } from '../elements.js';
-import { type Id, i64At, idBytes, idText, increment, minId, u64 } from './ids.js';
+import { type Id, i64At, idBytes, idText, increment, minId, u64, u64At } from './ids.js';
 
 /** A value of full size fits beside a short field. */
 const maxEntryBytes = maxValueBytes + 64;
@@ -102,6 +102,11 @@ export class Stream {
 
   set added(count: bigint) {
     this.#added = u64(count);
+  }
+
+  /** How many entries were trimmed or deleted. */
+  get removed(): number {
+    return Number(u64At(this.#added, 0)) - this.entries.size;
   }
 
   /** `minId` without entries. */
