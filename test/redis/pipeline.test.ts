@@ -28,7 +28,7 @@ const reads: readonly Make[] = [
   () => ['PING'],
   (dice) => ['ECHO', text(dice)],
   (dice) => ['GETRANGE', key(dice), number(dice), number(dice)],
-  (dice) => [dice.of('GET', 'STRLEN', 'TYPE', 'TTL'), key(dice)],
+  (dice) => [dice.of('GET', 'STRLEN', 'PTTL', 'TTL'), key(dice)],
   (dice) => [dice.of('MGET', 'EXISTS'), ...keys(dice)],
 ];
 const others: readonly Make[] = [

@@ -1,7 +1,7 @@
 /**
- * Reads the keys of a running Redis by SCAN, with their lifetimes. It only reads. The strings of a page of keys take two
- * or three round trips: lengths first, so that values are fetched in groups of bounded size, and too long ones not at
- * all. Collections are read in groups too, whose first pages share their round trips.
+ * Reads the keys of a running Redis by SCAN, with their lifetimes. It only reads. The strings of a page of keys take
+ * two or three round trips: lengths first, so that values are fetched in groups of bounded size, and too long ones not
+ * at all. Collections are read in groups too, whose first pages share their round trips.
  */
 import { connect, type Socket } from 'node:net';
 import { setImmediate as nextTurn } from 'node:timers/promises';
