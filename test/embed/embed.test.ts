@@ -83,7 +83,7 @@ describe('an embedded node', () => {
     expect(() => reader.get('a')).toThrow(WrongTypeError);
     expect([reader.get('c'), ...reader.getMany(['a', 'b'])]).toEqual([undefined, undefined, Buffer.from('text')]);
     expect(reader.range('', '').entries.map(({ key }) => `${key}`)).toEqual(['b']);
-    expect(String(await client.command('SCAN', '0', 'TYPE', 'list'))).toMatch(/^[^b]*a[^b]*$/);
+    expect(await client.command('SCAN', '0', 'TYPE', 'list')).toMatchObject({ kind: 'json', json: ['0', ['a']] });
     await expect(client.get('a')).rejects.toThrow(/wrong-type|another type/);
     await expect(db.get('a')).rejects.toMatchObject({ code: 'wrong-type', definite: true });
     await expect(db.increment('a')).rejects.toMatchObject({ code: 'wrong-type', definite: true });
