@@ -50,7 +50,9 @@ it('answers those about the node and messages', async () => {
 it('has a reply of one line to every one, and none with --store js', async () => {
   const lines = [...redisOnLine.values()].map(({ name, min }) => name + ' 1'.repeat(min));
   for (const [i, reply] of (await send(2, ...lines)).entries())
-    expect(reply, lines[i]).toMatch(/^([A-Z]+|\(nil\)|\(integer\) -?\d+|["[{].*|ERR (syntax|failed|no-script) .*)$/);
+    expect(reply, lines[i]).toMatch(
+      /^([A-Z]+|\(nil\)|\(integer\) -?\d+|["[{].*|ERR (syntax|failed|no-script|wrong-type) .*)$/,
+    );
   for (const reply of await send(3, ...lines)) expect(reply).toMatch(/^ERR unsupported this node runs with --store js/);
 });
 
