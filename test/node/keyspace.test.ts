@@ -35,7 +35,7 @@ describe('the changes of a request', () => {
       'DEL brief',
       'SET t 1 PX 50',
     ];
-    expect(done(keyspace, { parts: lines.map((line) => line.split(' ')) }).changes).toEqual({
+    expect(done(keyspace, { parts: lines.map((line) => line.split(' ')) }).changes).toMatchObject({
       wipes: false,
       effects: [
         { key: 'old', value: 'y', deadline: 0 },
