@@ -1,9 +1,9 @@
 #!/usr/bin/env node
 /**
  * `node scripts/build.mjs [build ...]` runs the named builds (scripts/stamp.mjs lists them), by default all: TypeScript
- * by tsc into dist/, and kernels by asc (scripts/build-kernel.mjs) into build/, both at once.
+ * by tsc and the web page by Vite into dist/, and kernels by asc (scripts/build-kernel.mjs) into build/, all at once.
  *
- * It fails if either fails or makes no output, because asc can fail without a message. It overwrites outputs in place,
+ * It fails if one fails or makes no output, because asc can fail without a message. It overwrites outputs in place,
  * so that a program that starts meanwhile finds them, and removes outputs without a source at the end.
  */
 import { spawn } from 'node:child_process';
@@ -18,6 +18,7 @@ import {
   hashInputs,
   libraryModules,
   outputsOf,
+  pageSources,
   writeStamp,
 } from './stamp.mjs';
 
@@ -49,7 +50,7 @@ function run(what, script, ...args) {
 
 /** tsc leaves the outputs of deleted sources in place, where an import would still find them. */
 function removeOrphans() {
-  const alive = new Set(outputsOf(root, 'program'));
+  const alive = new Set([...outputsOf(root, 'program'), ...outputsOf(root, 'page')]);
   for (const path of filesUnder(root, 'dist')) if (!alive.has(path)) rmSync(join(root, path));
 }
 
@@ -80,6 +81,25 @@ async function compileCommonJs() {
   }
 }
 
+/** Bundles the page with its libraries, and lists their licences. The server expects these names of files. */
+async function bundlePage() {
+  const { build } = await import('vite');
+  await build({
+    configFile: false,
+    root: join(root, pageSources),
+    base: './',
+    logLevel: 'warn',
+    oxc: { jsx: { runtime: 'automatic', importSource: 'preact' } },
+    build: {
+      outDir: join(root, 'dist/ui/page'),
+      emptyOutDir: false,
+      modulePreload: false,
+      license: { fileName: 'licenses.md' },
+      rolldownOptions: { output: { entryFileNames: 'page.js', assetFileNames: 'page[extname]' } },
+    },
+  }).catch((error) => fail(`the page failed (${error.message})`));
+}
+
 /** Runs a compiler for some of the builds, checks that it made its outputs, and notes that. */
 async function make(what, builds, compile) {
   if (builds.length === 0) return;
@@ -101,9 +121,11 @@ const unknown = names.find((name) => !allBuilds(root).includes(name));
 if (unknown !== undefined) fail(`there is no build '${unknown}', only ${allBuilds(root).join(', ')}`);
 
 const program = names.filter((name) => name === 'program');
-const kernels = names.filter((name) => name !== 'program');
+const page = names.filter((name) => name === 'page');
+const kernels = names.filter((name) => name !== 'program' && name !== 'page');
 await Promise.all([
   make(`the kernel (${kernels.join(', ')})`, kernels, () => run('the kernel', 'scripts/build-kernel.mjs', ...kernels)),
+  make('the page', page, bundlePage),
   make('TypeScript', program, async () => {
     await tsc();
     await compileCommonJs();

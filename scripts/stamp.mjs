@@ -3,7 +3,8 @@
  * changed source, a deleted or edited output and an interrupted build all show.
  *
  * There are several builds, each with a stamp of its own in build/, so that a changed line of TypeScript compiles no
- * kernel: `program` is dist/, by tsc; each target of asconfig.json is a kernel in build/, by asc.
+ * kernel: `program` is dist/, by tsc; `page` is the web page in dist/ui/page/, by Vite; each target of asconfig.json is
+ * a kernel in build/, by asc.
  */
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -21,13 +22,18 @@ export const commandTables = ['commands', 'redis-commands', 'redis-keys', 'redis
 );
 const numberModules = ['errors', 'line', 'resp'].map((name) => `build/numbers/${name}.ts`);
 
+export const pageSources = 'src/ui/page';
+const pageOutputs = ['index.html', 'page.js', 'page.css', 'licenses.md'].map((name) => `dist/ui/page/${name}`);
+const isOfPage = (path) => path.startsWith(join(pageSources, '/'));
+
 /** Files and folders that determine the outputs of a build, relative to the root. */
 const programInputs = ['src', 'tsconfig.json', 'package.json', 'package-lock.json', 'scripts/build.mjs'];
+const pageInputs = [pageSources, 'package-lock.json', 'scripts/build.mjs'];
 const kernelInputs = ['assembly', 'asconfig.json', 'package-lock.json', 'scripts/build-kernel.mjs'];
 
 const targetsOf = (root) => JSON.parse(readFileSync(join(root, 'asconfig.json'), 'utf8')).targets;
 
-export const allBuilds = (root) => ['program', ...Object.keys(targetsOf(root))];
+export const allBuilds = (root) => ['program', 'page', ...Object.keys(targetsOf(root))];
 
 const stampPath = (root, build) => join(root, 'build', `${build}.stamp.json`);
 
@@ -58,11 +64,11 @@ function hashOf(root, paths) {
 }
 
 export function hashInputs(root, build) {
-  const inputs = build === 'program' ? programInputs : [...kernelInputs, 'scripts/numbers.mjs', ...commandTables];
-  return hashOf(
-    root,
-    inputs.flatMap((path) => filesUnder(root, path)),
+  const ofKernel = [...kernelInputs, 'scripts/numbers.mjs', ...commandTables];
+  const files = ({ program: programInputs, page: pageInputs }[build] ?? ofKernel).flatMap((path) =>
+    filesUnder(root, path),
   );
+  return hashOf(root, build === 'page' ? files : files.filter((path) => !isOfPage(path)));
 }
 
 /** The files of msgpackr that dist/ needs beside those of tsc, as source and copy: see scripts/build.mjs. */
@@ -75,14 +81,15 @@ export const copiedFiles = [
 /** The modules of src/, by their paths from there without the ending. */
 const modulesOf = (root) =>
   filesUnder(root, 'src')
-    .filter((path) => path.endsWith('.ts') && !path.endsWith('.d.ts'))
+    .filter((path) => path.endsWith('.ts') && !path.endsWith('.d.ts') && !isOfPage(path))
     .map((path) => path.slice('src/'.length, -'.ts'.length));
 
 /** The modules that exist as CommonJS too: all but the programs, which no export of the package leads to. */
-export const libraryModules = (root) => modulesOf(root).filter((name) => !/^(cli|bench|sim.run)\b/.test(name));
+export const libraryModules = (root) => modulesOf(root).filter((name) => !/^(cli|ui|bench|sim.run)\b/.test(name));
 
 /** The files that a build makes, whether or not they exist. */
 export function outputsOf(root, build) {
+  if (build === 'page') return pageOutputs;
   if (build !== 'program') {
     const { outFile, textFile } = targetsOf(root)[build];
     return [outFile, textFile, ...numberModules];

@@ -33,7 +33,9 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   embed: ['monitor', 'reader', 'client', 'node', 'protocol', 'store', 'kernel', 'env'],
   sim: ['client', 'node', 'protocol', 'transport', 'raft', 'log', 'store', 'kernel', 'env'],
   bench: ['node', 'protocol', 'transport', 'raft', 'log', 'store', 'kernel', 'env', 'client'],
+  ui: ['client', 'protocol'],
   cli: [
+    'ui',
     'monitor',
     'bench',
     'sim',
@@ -55,6 +57,7 @@ const seams: Readonly<Record<string, readonly string[]>> = {
   store: ['log', 'raft'],
   transport: ['raft', 'store'],
   redis: ['raft'],
+  ui: ['node'],
 };
 /** These files may also use a higher folder, whose parts they compose. */
 const composed: Readonly<Record<string, string>> = { 'src/node/node.ts': 'redis' };

@@ -1,0 +1,212 @@
+/**
+ * What the page and its server say to each other. Types only, so both sides can import this file.
+ *
+ * The page's address is `http://127.0.0.1:PORT/TOKEN/`, so every relative URL carries the token.
+ *
+ * - `POST api/NAME` takes `Requests[NAME]['request']` as JSON. Status 200 has the `reply`, any other a `Problem`.
+ * - `GET api/events` is a stream for `EventSource`. The data of each message is a `ServerEvent` as JSON.
+ */
+
+/**
+ * A key or value. As in the line protocol, a byte that is not part of valid UTF-8 is a lone surrogate, from U+DC80 for
+ * the byte 0x80 to U+DCFF. Control characters stand for themselves.
+ */
+export type Bytes = string;
+
+export interface Problem {
+  /** A sentence for the user. */
+  readonly error: string;
+  /** `conflict`: the key has changed. `unknown`: a write may have taken effect. `invalid`: a malformed request. */
+  readonly code: 'conflict' | 'denied' | 'refused' | 'unreachable' | 'unknown' | 'invalid';
+}
+
+// ── The cluster ──────────────────────────────────────────────────────────────────────────────────────────────────────
+
+export interface MemberStatus {
+  /** `leader`, `follower`, `candidate`, `learner` and so on, as in STATUS. */
+  readonly role: string;
+  readonly term: number;
+  readonly leader: number | null;
+  readonly applied: number;
+  /** Entries that the member has applied less than the most advanced one. */
+  readonly lag: number;
+  readonly keys: number;
+  /** Equal on members with equal `applied`. */
+  readonly stateHash: string;
+}
+
+export type ProcessState = 'running' | 'frozen' | 'killed';
+
+export interface Member {
+  readonly id: number;
+  readonly address: string;
+  readonly voter: boolean;
+  /** Absent if the member does not answer. `problem` then has the reason. */
+  readonly status?: MemberStatus;
+  readonly problem?: string;
+  /** Only for nodes of `up --ui`, which the request `node` controls. */
+  readonly process?: ProcessState;
+}
+
+export interface Cluster {
+  /** The last known members, also while none answers. */
+  readonly members: readonly Member[];
+  /** The member that leads in the highest term. */
+  readonly leader: number | null;
+  /** Why the cluster cannot be shown, or does not serve. */
+  readonly problem?: string;
+}
+
+export interface NodeSample {
+  readonly commandsPerSecond: number;
+  /** The mean since the last sample; null if there was no write, or no read. */
+  readonly commitMs: number | null;
+  readonly readMs: number | null;
+  readonly memoryBytes: number;
+  /** The log and the newest snapshot. */
+  readonly diskBytes: number;
+}
+
+/** One a second. All `time`s are milliseconds since 1970. */
+export interface Sample {
+  readonly time: number;
+  /** By id. A member that has not answered is absent. */
+  readonly nodes: Readonly<Record<number, NodeSample>>;
+}
+
+export interface Election {
+  readonly time: number;
+  readonly term: number;
+  readonly leader: number;
+  /** Null for the leader that the server found at its start. */
+  readonly previous: number | null;
+}
+
+export interface Demo {
+  readonly isRunning: boolean;
+  readonly acknowledged: number;
+  /** Acknowledged writes that were read back, and those that were missing then. */
+  readonly verified: number;
+  readonly lost: number;
+  /** Writes that were refused, or whose outcome is unknown. */
+  readonly failed: number;
+  /** The longest time between two acknowledgements. */
+  readonly longestPauseMs: number;
+  readonly problem?: string;
+}
+
+// ── Keys ─────────────────────────────────────────────────────────────────────────────────────────────────────────────
+
+export type KeyType = 'string' | 'hash' | 'list' | 'set' | 'zset' | 'stream';
+
+export interface KeyRow {
+  readonly key: Bytes;
+  readonly type: KeyType;
+  /** The bytes of a string, or the elements of a collection. */
+  readonly size: number;
+  /** Null: no deadline. */
+  readonly ttlMs: number | null;
+  /** The first 100 bytes of a string; empty for a collection. */
+  readonly preview: Bytes;
+}
+
+/**
+ * `name` and `value` are: of a hash, field and value; of a list, index and element; of a set, member and nothing; of a
+ * sorted set, member and score; of a stream, the id and a JSON list of fields and values.
+ */
+export interface Element {
+  readonly name: Bytes;
+  readonly value: Bytes;
+  /** Name or value has been cut to 4,096 characters, so the element cannot be edited. */
+  readonly isCut?: true;
+}
+
+export interface Value extends Omit<KeyRow, 'preview'> {
+  /** To be passed to `write`. Of a string, its revision; of a collection, the revision at which it was read. */
+  readonly revision: number;
+  /** All of a string: up to 1 MiB. */
+  readonly text?: Bytes;
+  /** A page of a collection, and the `cursor` of the next page. */
+  readonly elements?: readonly Element[];
+  readonly next?: string;
+}
+
+export type Edit =
+  /** Writes a string. `ttlMs`: absent keeps the deadline, null removes it. */
+  | { readonly action: 'set'; readonly text: Bytes; readonly ttlMs?: number | null }
+  | { readonly action: 'expire'; readonly ttlMs: number | null }
+  | { readonly action: 'delete' }
+  /** Sets an element of a hash, list or sorted set, or adds one to a hash, set or sorted set. */
+  | { readonly action: 'put'; readonly name: Bytes; readonly value: Bytes }
+  | { readonly action: 'remove'; readonly name: Bytes };
+
+export interface Change {
+  readonly type: 'set' | 'modify' | 'delete' | 'expire' | 'touch' | 'flush';
+  readonly key: Bytes;
+  readonly revision: number;
+}
+
+// ── Locks ────────────────────────────────────────────────────────────────────────────────────────────────────────────
+
+export interface LockAttempt {
+  readonly token: number;
+  readonly ttlMs: number | null;
+  /** The value of a candidate in an election; otherwise empty. */
+  readonly value: Bytes;
+}
+
+export interface Lock {
+  readonly name: Bytes;
+  /** The lowest token. The cluster does not know the permits of a semaphore, whose first waiters may hold too. */
+  readonly holder: LockAttempt;
+  /** The first 50, in their order, of `waiting`. */
+  readonly waiters: readonly LockAttempt[];
+  readonly waiting: number;
+}
+
+// ── Requests and events ──────────────────────────────────────────────────────────────────────────────────────────────
+
+export type NodeAction = 'kill' | 'freeze' | 'continue' | 'restart';
+type Done = Record<string, never>;
+
+export interface Requests {
+  /** A page of up to 50 keys. `from` is the `next` of the page before. */
+  keys: { request: { prefix: Bytes; from?: Bytes }; reply: { rows: readonly KeyRow[]; next: Bytes | null } };
+  /** Null: there is no such key. */
+  value: { request: { key: Bytes; cursor?: string }; reply: { value: Value | null } };
+  /** Fails with `conflict` if the key has changed since `revision`. Revision 0 creates a key that must be absent. */
+  write: { request: { key: Bytes; revision: number; edit: Edit }; reply: Done };
+  /** Chooses the prefix whose `changes` the stream of a tab gets; null: none. To be repeated after each `hello`. */
+  watch: { request: { tab: string; prefix: Bytes | null }; reply: Done };
+  /** To be polled. Each call searches more keys for locks; `isComplete` once all have been searched. */
+  locks: { request: { prefix: Bytes }; reply: { locks: readonly Lock[]; isComplete: boolean } };
+  /** One line of the line protocol, on the tab's own connection. `reply` is the node's line, which may be an `ERR`. */
+  console: { request: { tab: string; line: string }; reply: { reply: string; inTransaction: boolean } };
+  /** Only with `up --ui`. A killed node stays down until `restart`. */
+  node: { request: { id: number; action: NodeAction }; reply: Done };
+  demo: { request: { run: boolean }; reply: Done };
+}
+
+export type ServerEvent =
+  /** The first event of each stream, with the recent past. `demo` is null without `up --ui`. */
+  | {
+      readonly type: 'hello';
+      readonly tab: string;
+      readonly cluster: Cluster;
+      readonly samples: readonly Sample[];
+      readonly elections: readonly Election[];
+      readonly demo: Demo | null;
+    }
+  | { readonly type: 'cluster'; readonly cluster: Cluster }
+  /** `problem`: why there are no metrics. */
+  | { readonly type: 'sample'; readonly sample: Sample; readonly problem?: string }
+  | { readonly type: 'election'; readonly election: Election }
+  | { readonly type: 'demo'; readonly demo: Demo }
+  /** At most four a second, with up to 100 changes. `hasGap`: others were left out, so read the keys again. */
+  | {
+      readonly type: 'changes';
+      readonly prefix: Bytes;
+      readonly changes: readonly Change[];
+      readonly hasGap: boolean;
+      readonly problem?: string;
+    };
