@@ -1,5 +1,5 @@
 /**
- * The settings that the README gives for ioredis, and docs/redis.md for redis-py, on real processes whose leader is
+ * The settings that docs/redis.md gives for ioredis and redis-py, on real processes whose leader is
  * frozen or killed. The programs in failover/ read those lines from the pages.
  */
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
@@ -42,7 +42,7 @@ function client(command: string, args: readonly string[], nodes: readonly NodePl
   };
 }
 const ioredis = (name: string, nodes: readonly NodePlace[]) =>
-  client(process.execPath, ['test/redis/failover/readme.mjs', name], nodes);
+  client(process.execPath, ['test/redis/failover/documented.mjs', name], nodes);
 /** Debian's python3-redis is installed for this interpreter alone. */
 const redisPy = (name: string, nodes: readonly NodePlace[]) =>
   client('/usr/bin/python3', ['test/redis/failover/documented.py', name], nodes);

@@ -1,5 +1,5 @@
 /**
- * Runs the README's own lines for ioredis: `node readme.mjs PACKAGE PORT…`. The client that they make writes, and a
+ * Runs the lines of docs/redis.md for ioredis: `node documented.mjs PACKAGE PORT…`. The client that they make writes, and a
  * copy of it subscribes and sends nothing more. Each line of the input names a step, and gets a line of JSON.
  */
 import { readFileSync } from 'node:fs';
@@ -8,8 +8,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 
 const [name, ...ports] = process.argv.slice(2);
 const { Redis } = await import(name);
-const readme = readFileSync(new URL('../../../README.md', import.meta.url), 'utf8');
-const snippet = /```ts\n(const sentinels = .*?)```/s.exec(readme)[1].replace('8080, 8081, 8082', ports.join());
+const page = readFileSync(new URL('../../../docs/redis.md', import.meta.url), 'utf8');
+const snippet = /```ts\n(const sentinels = .*?)```/s.exec(page)[1].replace('8080, 8081, 8082', ports.join());
 const AsyncFunction = (async () => {}).constructor;
 const redis = await new AsyncFunction('Redis', `${snippet} return redis;`)(Redis);
 
