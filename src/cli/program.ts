@@ -12,7 +12,7 @@ import { Command, CommanderError, InvalidArgumentError } from 'commander';
 import type { BenchClusterOptions } from '../bench/cluster.js';
 import type { BenchStoreOptions } from '../bench/store.js';
 import { benchOperations } from '../bench/workload.js';
-import { type Address, formatAddress, isLoopback, isWildcard, parseAddress, withoutLogin } from '../client/address.js';
+import { type Address, formatAddress, isLoopback, isWildcard, withoutLogin } from '../client/address.js';
 import { connectionLimit } from '../env/descriptors.js';
 import { memoryOfProcess } from '../env/memory.js';
 import { launchOptionTable, nodeOptionTable, optionTable } from '../node/option-table.js';
@@ -21,6 +21,7 @@ import type { ClusterRequest } from '../protocol/cluster.js';
 import { addCert } from './admin/cert.js';
 import { addRecover, addRestore } from './admin/restore-commands.js';
 import { addUser } from './admin/user-commands.js';
+import { defaultAddresses, nodesToTry } from './at.js';
 import { helpAsCalled, noteCluster, usualNodes } from './call.js';
 import { addBackup, addMigration } from './data/commands.js';
 import { addPassedFlags, flag, flagOf, flagsOf, option, readFlags } from './flag.js';
@@ -284,21 +285,8 @@ function addUp(program: Command, finish: (code: number) => void): void {
 
 // ── Clients ──────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-const nodesToTry =
-  'nodes to try, as host:port (default: those in DISTRIBUTED_PEERS, else 127.0.0.1:8080, 8081 and 8082)';
 const nodesToAsk =
   'nodes to try, as host:port (default: those in DISTRIBUTED_PEERS, else those whose data folder is here, else 127.0.0.1:8080, 8081 and 8082)';
-
-/** The members in DISTRIBUTED_PEERS; without it, the nodes of `distributed up`. */
-function defaultAddresses(): readonly Address[] {
-  const list = process.env.DISTRIBUTED_PEERS;
-  if (!list) return usualNodes;
-  try {
-    return values.peers(list).map((peer) => parseAddress(peer.address));
-  } catch (error) {
-    throw new CliError(`'${list}' from env 'DISTRIBUTED_PEERS' is invalid. ${(error as Error).message}`, 2);
-  }
-}
 
 /**
  * The nodes that a command of an administrator asks: those of this machine whose data folder is here, and the usual

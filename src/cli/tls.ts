@@ -47,7 +47,7 @@ export function addAdministration(command: Command): void {
   addLogin([command], true);
 }
 
-function addTls(client: Command): void {
+export function addTls(client: Command): void {
   for (const option of clientTlsFlags()) client.addOption(option);
   client.hook('preAction', (_, command) => useTlsOf(command.opts()));
 }
