@@ -282,7 +282,7 @@ export type ThreadEnd = { readonly end: 'time' | 'memory' } | { readonly end: 'e
 export type ThreadResult<Output> = { readonly output: Output } | ThreadEnd;
 
 export interface Thread<Input, Output> {
-  /** Runs the task, and ends it after `maxMs`. Starts the thread if needed. Only one call may be under way. */
+  /** Starts the thread if needed, runs the task, and ends it after `maxMs` of running. One call at a time. */
   call(input: Input, maxMs: number, done: (result: ThreadResult<Output>) => void): void;
   /** Ends the thread until the next call. A call that is under way calls nothing back. */
   stop(): void;

@@ -37,3 +37,4 @@ parentPort!.on('message', (input: unknown) => {
   const output = run(input, { stackMb, mayGoOn });
   parentPort!.postMessage((isFull ? { end: 'memory' } : { output }) satisfies ThreadResult<unknown>);
 });
+parentPort!.postMessage('started');

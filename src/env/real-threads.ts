@@ -14,6 +14,8 @@ export interface ThreadData {
  * times higher than the one which the thread checks itself.
  */
 const headroom = 16;
+/** On a busy machine a thread takes seconds to load its modules. That must not count as time of the task. */
+const maxStartMs = 20_000;
 
 class RealThread<Input, Output> implements Thread<Input, Output> {
   readonly #data: ThreadData;
@@ -30,16 +32,23 @@ class RealThread<Input, Output> implements Thread<Input, Output> {
   call(input: Input, maxMs: number, done: (result: ThreadResult<Output>) => void): void {
     this.#done = done;
     try {
-      this.#worker ??= this.#start();
+      const startMs = this.#worker ? 0 : maxStartMs;
+      this.#worker ??= this.#start(maxMs);
       const worker = this.#worker;
       this.#ended.then(() => worker.postMessage(input)).catch((error) => this.#fail(worker, error));
-      this.#timer = setTimeout(() => this.#finish({ end: 'time' }), maxMs);
+      this.#limit(startMs + maxMs);
     } catch (error) {
       this.#timer = setTimeout(() => this.#finish(endOf(error)), 0);
     }
   }
 
-  #start(): Worker {
+  #limit(ms: number): void {
+    clearTimeout(this.#timer);
+    this.#timer = setTimeout(() => this.#finish({ end: 'time' }), ms);
+  }
+
+  /** `maxMs`: of the first call. */
+  #start(maxMs: number): Worker {
     const { heapMb, stackMb } = this.#data;
     const worker = new Worker(new URL('./real-thread-main.js', import.meta.url), {
       workerData: this.#data,
@@ -47,7 +56,11 @@ class RealThread<Input, Output> implements Thread<Input, Output> {
       execArgv: [],
       resourceLimits: { maxOldGenerationSizeMb: headroom * heapMb, stackSizeMb: stackMb },
     });
-    worker.on('message', (result: ThreadResult<Output>) => worker === this.#worker && this.#finish(result));
+    worker.on('message', (message: ThreadResult<Output> | 'started') => {
+      if (worker !== this.#worker) return;
+      if (message === 'started') this.#limit(maxMs);
+      else this.#finish(message);
+    });
     worker.on('error', (error) => this.#fail(worker, error));
     return worker;
   }

@@ -17,3 +17,10 @@ it.each([
   expect(await call(how, maxMs)).toEqual(result);
   expect(await call('returns', 60_000)).toEqual({ output: 'returns' });
 });
+
+it('a slow start does not count as time of the task', async () => {
+  const slow = `data:text/javascript,await new Promise((go) => setTimeout(go, 1200)); export * from '${module}'`;
+  const thread = realThreads.open({ module: slow, run: misbehave, heapMb: 32, stackMb: 4 });
+  onTestFinished(() => thread.stop());
+  expect(await new Promise((done) => thread.call('returns', 1_000, done))).toEqual({ output: 'returns' });
+});
