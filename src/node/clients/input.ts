@@ -20,6 +20,9 @@ import { maxWaitingBytes, type Unsent } from './unsent.js';
 /** The store gets this many bytes of a connection with a held slot, plus the rest of the last chunk. */
 const aheadBytes = 16_384;
 
+/** A client may be blocked for ever, so it gets only this much of the backlogs' budget. */
+const maxBlockedBytes = 1024 ** 2;
+
 const hasEnough = ({ held, ahead }: Connection): boolean => held && ahead >= aheadBytes;
 
 interface InputEvents {
@@ -115,7 +118,8 @@ export class Input {
     if (ended) return;
     const wantsInput = this.#wantsInput(connection);
     const mayRead = !this.isStopped && !this.isHolding;
-    const readsAhead = (clogged || client?.isBlocked) && mayRead && !backlog?.isFull(this.#unsent.bytes);
+    const watchesFin = client?.isBlocked && (backlog?.bytes ?? 0) < maxBlockedBytes;
+    const readsAhead = (clogged || watchesFin) && mayRead && !backlog?.isFull(this.#unsent.bytes);
     if (readsAhead || (wantsInput && !backlog)) socket.resume();
     else socket.pause();
     if (!wantsInput || !backlog) return;

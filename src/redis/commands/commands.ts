@@ -84,7 +84,7 @@ export function callCommand(keyspace: Keyspace, words: readonly string[], isRead
   const row = hasSubcommand ? subcommandNamed(words) : entry.row;
   if (!row) return unknown;
   if (!fitsArity(row, words)) return wrongArity;
-  if (!entry.run) return notAllowed;
+  if (!entry.run || (keyspace.isInScript && row.flags.includes('noscript'))) return notAllowed;
   if (isReadOnly && entry.writes) return readOnly;
   // A message is no value: only the limits of its script bound it.
   const problem = entry.row.needs === 'publish' ? undefined : lengthProblem(words);

@@ -1,4 +1,4 @@
-/** Blocked clients on a simulated cluster: who is served, in which order, and what ends a wait. */
+/** Blocked clients on a simulated cluster: the order in which they are served, and what ends a wait. */
 import { describe, expect, it, vi } from 'vitest';
 import { blockMsOf } from '../../../src/client/command-kind.js';
 import { Forwarder } from '../../../src/redis/executor/forwarder.js';
@@ -147,7 +147,7 @@ describe('a blocked client', () => {
 
   it('does not exist in MULTI or a script', async () => {
     const cluster = await Queues.start('atomic');
-    const lines = ['MULTI', 'BLPOP a 0', 'BLMOVE a b LEFT LEFT 0', 'EXEC', "EVAL return\tredis.call('blpop','a',0) 0"];
+    const lines = ['MULTI', 'BLPOP a 0', 'BLMOVE a b LEFT LEFT 0', 'EXEC', "EVAL return\tredis.call('blmpop',0,1,'a','left') 0"];
     expect((await cluster.block(2, lines)).replies.slice(3)).toEqual(['["(nil)","(nil)"]', '(nil)']);
   });
 

@@ -1,3 +1,4 @@
+import { blocking } from './blocking.js';
 import { bits, hyperLogLogs, sorting, subsequences } from './computed.js';
 import type { Generator } from './generator.js';
 import { hashes } from './hashes.js';
@@ -17,4 +18,5 @@ export const families: Readonly<Record<string, Generator>> = {
   sets,
   'sorted-sets': sortedSets,
   streams,
+  blocking,
 };
