@@ -1,4 +1,5 @@
 /** A cluster as a server that speaks RESP. */
+import { versions } from '../../src/store/store.js';
 import { type NodePlace, until } from '../support/cluster.js';
 
 /** A new cluster has all commands once its leader has seen that every member knows them. */
@@ -8,4 +9,9 @@ export async function allCommands(node: NodePlace): Promise<void> {
     return (await client.ask('PEXPIRE nothing 1')) === '(integer) 0';
   });
   client.close();
+}
+
+/** Resolves when collections work. */
+export async function newestVersion(node: NodePlace): Promise<void> {
+  await until('the newest data version', 30_000, async () => (await node.status()).version.active === versions.newest);
 }

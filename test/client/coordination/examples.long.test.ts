@@ -1,15 +1,17 @@
 /** The programs of examples/ as a user runs them, against three nodes. */
 import { execFile } from 'node:child_process';
-import { writeFileSync } from 'node:fs';
+import { copyFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
+import { newestVersion } from '../../redis/server.js';
 import { Cluster, freePort, Program, removeFolder, temporaryFolder, until } from '../../support/cluster.js';
 import { filesUnder, read, root } from '../../support/sources.js';
 
 let cluster: Cluster;
 beforeAll(async () => {
+  await promisify(execFile)(process.execPath, ['scripts/packages.mjs', 'test/redis'], { cwd: root });
   cluster = await Cluster.start();
 });
 afterAll(() => cluster?.stop());
@@ -33,9 +35,9 @@ async function prints(run: Program, text: string): Promise<void> {
   expect(run.stdout, run.stderr).toContain(text);
 }
 
-it('there are four, of one screen each, and they pass the strict compiler', async () => {
+it('there are five, of one screen each, and they pass the strict compiler', async () => {
   const lengths = filesUnder('examples', '.mjs').map((path) => read(path).split('\n').length);
-  expect(lengths).toHaveLength(4);
+  expect(lengths).toHaveLength(5);
   expect(Math.max(...lengths)).toBeLessThanOrEqual(40);
   const tsc = [join(root, 'node_modules/typescript/bin/tsc'), '-p', 'examples'];
   const { stdout } = await promisify(execFile)(process.execPath, tsc, { cwd: root }).catch((error) => error);
@@ -81,6 +83,27 @@ it('rate limit: two servers allow five requests together', async () => {
   const requests = Array.from({ length: 8 }, (_, i) => fetch(`http://127.0.0.1:${ports[i % 2]}/`));
   const statuses = (await Promise.all(requests)).map(({ status }) => status);
   expect(statuses.sort()).toEqual([200, 200, 200, 200, 200, 429, 429, 429]);
+});
+
+it('job queue: a worker does the jobs that were added before and after its start', async () => {
+  const folder = temporaryFolder();
+  onTestFinished(() => removeFolder(folder));
+  const program = join(folder, 'job-queue.mjs');
+  copyFileSync(join(root, 'examples/job-queue.mjs'), program);
+  symlinkSync(join(root, 'test/redis/node_modules'), join(folder, 'node_modules'));
+  const run = (...args: readonly string[]): Program => {
+    const started = new Program(args, { program, env: { DISTRIBUTED_ADDRESSES: addresses() } });
+    onTestFinished(() => started.signal('SIGKILL'));
+    return started;
+  };
+  await Promise.all(cluster.nodes.map(newestVersion));
+  await output(run('ann'));
+  const worker = run();
+  await prints(worker, 'welcome, ann');
+  await output(run('ann', 'bob'));
+  await prints(worker, 'welcome, bob');
+  worker.signal('SIGTERM');
+  expect(await output(worker)).toBe('welcome, ann\nwelcome, bob\n');
 });
 
 it('the program at the top of docs/coordination.md runs', async () => {
