@@ -4,6 +4,7 @@ import { type BackupHeader, FrameDecoder, FrameKind } from '../node/backup/file.
 import { isLiveKey, recordsIn } from '../node/backup/records.js';
 import { receiveBackup, SAVED } from '../node/backup/transfer.js';
 import { encodeRequest, type Login } from '../protocol/cluster.js';
+import { Kind } from '../store/collections.js';
 import { JsStore } from '../store/twin/js-store.js';
 import type { SimCluster, SimNode } from './cluster.js';
 
@@ -11,6 +12,8 @@ export interface SavedState {
   readonly header: BackupHeader;
   /** The users' keys and values, as Latin-1 text. */
   readonly values: ReadonlyMap<string, string>;
+  /** The number of records that are pages of collections. */
+  readonly pages: number;
   /** The node has sent its last snapshot and its log. */
   readonly isFromLog: boolean;
 }
@@ -55,15 +58,17 @@ export class BackupClient {
       return new JsStore({ identity: new Uint8Array(16), starts: 1, nonce: 0, seed: new Uint8Array(16) });
     });
     const values = new Map<string, string>();
+    let pages = 0;
     for await (const chunk of chunks) {
       const text = Buffer.from(chunk).toString('latin1');
       for (const record of recordsIn(chunk)) {
         const keyEnd = record.at + record.keyLength;
+        if (record.kind === Kind.page) pages++;
         if (isLiveKey(record, header.state))
           values.set(text.slice(record.at, keyEnd), text.slice(keyEnd, keyEnd + record.valueLength));
       }
     }
-    return { header, values, isFromLog };
+    return { header, values, pages, isFromLog };
   }
 
   #data(bytes: Uint8Array): void {

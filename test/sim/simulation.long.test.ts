@@ -37,7 +37,15 @@ describe('a cluster under faults', () => {
     const total = (of: 'faults' | 'counts', name: string) => both.reduce((sum, part) => sum + (part[of][name] ?? 0), 0);
     for (const name of [...faultKinds.map((kind) => kind.name), ...consequences])
       expect(total('faults', name), name).toBeGreaterThan(0);
-    const rare = ['refused', 'deadlines passed', 'backups from the log', 'watch resets', 'fenced writes refused'];
+    const rare = [
+      'sleepers woken',
+      'collections of 64 elements',
+      'refused',
+      'deadlines passed',
+      'backups from the log',
+      'watch resets',
+      'fenced writes refused',
+    ];
     const names = [
       'locks',
       'fenced writes',
@@ -55,6 +63,9 @@ describe('a cluster under faults', () => {
       'scripts',
       'scripts sent again',
       'scripts led by the store in JavaScript',
+      'elements delivered',
+      'sleepers woken',
+      'collections of 64 elements',
       'elections',
       'hashes',
       'backups',

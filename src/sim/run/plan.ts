@@ -27,6 +27,8 @@ export interface Plan {
   readonly founding: 'together' | 'one by one';
   /** Whether nodes and clients speak TLS, and the clients are a user whose permissions are checked. */
   readonly isSecure: boolean;
+  /** Whether clients also use lists and sorted sets, whose pages make every snapshot larger. */
+  readonly hasQueues: boolean;
   /** The duration of the faults, in simulated ms. */
   readonly ms: number;
   readonly conditions: Conditions;
@@ -75,6 +77,7 @@ export function planOf(seed: number | string, options: PlanOptions): Plan {
   const founding = new SeededRandom(`${seed}/founding`).chance(0.3) ? 'one by one' : 'together';
   const hasSmallDisks = new SeededRandom(`${seed}/disks`).chance(0.3);
   const isSecure = new SeededRandom(`${seed}/secure`).chance(0.25);
+  const hasQueues = new SeededRandom(`${seed}/queues`).chance(0.6);
   const appendBytes = new SeededRandom(`${seed}/appends`).integer(0, 2);
   const changeRingBytes = new SeededRandom(`${seed}/ring`).pick([512, 2_048, 65_536]);
   return {
@@ -82,6 +85,7 @@ export function planOf(seed: number | string, options: PlanOptions): Plan {
     stores,
     founding,
     isSecure,
+    hasQueues,
     ms,
     conditions: {
       ...calm,

@@ -22,6 +22,7 @@ import { Coordination } from './workloads/coordination.js';
 import { Deadlines } from './workloads/deadlines.js';
 import { Freshness } from './workloads/freshness.js';
 import { Lists } from './workloads/lists.js';
+import { Queues } from './workloads/queues.js';
 import { Registers } from './workloads/registers.js';
 import { Retries } from './workloads/retries.js';
 import { Scripts } from './workloads/scripts.js';
@@ -84,6 +85,7 @@ class Run {
   readonly #registers: Registers;
   readonly #lists: Lists;
   readonly #scripts: Scripts;
+  readonly #queues: Queues;
   readonly #singles: Singles;
   readonly #deadlines: Deadlines;
   readonly #retries: Retries;
@@ -128,6 +130,7 @@ class Run {
     this.#registers = new Registers(this.#works);
     this.#lists = new Lists(this.#works);
     this.#scripts = new Scripts(this.#works, this.#lists);
+    this.#queues = new Queues(this.#works);
     this.#singles = new Singles(this.#works);
     this.#deadlines = new Deadlines(this.#works);
     this.#retries = new Retries(this.#works);
@@ -142,6 +145,7 @@ class Run {
     this.#registers.start(clients + 1);
     this.#lists.start(clients + 1);
     this.#scripts.start(clients + 1);
+    if (this.#plan.hasQueues) this.#queues.start();
     this.#singles.start(clients);
     // The store in JavaScript has no changes to watch.
     if (!this.#plan.stores.includes('js')) this.#coordination.start();
@@ -276,6 +280,7 @@ class Run {
     await this.#everyNodeAnswers('SET settled 1', 'after the faults');
     await this.#agree(deadline);
     await this.#judge();
+    await this.#queues.finish((condition, what) => this.#goUntil(condition, world.now + calmMs, what));
   }
 
   /** Waits until each member has carried out the command. */
@@ -384,6 +389,7 @@ class Run {
         ...this.#deadlines.counts,
         ...this.#lists.outcomes,
         ...this.#scripts.counts,
+        ...this.#queues.counts,
         ...this.#retries.outcomes,
         ...this.#calls.counts,
         ...this.#raft.counts,

@@ -9,7 +9,7 @@ import { Violation } from '../../check/violation.js';
 import { countdown, tally, type Works, work } from './worker.js';
 
 /** The highest speed of a leader's clock relative to the clock of the world. The fault "clock drifts" goes as far. */
-const fastest = 1.2;
+export const fastest = 1.2;
 /** The range of the times to live, in ms. */
 const lives = [30, 5_000] as const;
 
