@@ -1,7 +1,8 @@
 /**
  * Makes a clone ready: installs and builds what is missing or outdated. If nothing is, it takes well under half a
  * second. It runs before `npm start` and `npm test`, so it uses only Node.js itself. With `--runtime` it installs and
- * builds only what a node needs to run, in a third of the time.
+ * builds only what a node needs to run, in a third of the time. With `--page` it builds the web page, for
+ * which it installs everything. Without a flag it builds all.
  *
  * Contents decide what is outdated, never the times of files, because a check-out, a copy or another clock changes
  * those:
@@ -28,9 +29,10 @@ function wasJustInstalled() {
   return event === 'prepare' && folder !== undefined && resolve(folder) === resolve(root);
 }
 
-const forRuntime = process.argv.includes('--runtime');
-const isNeeded = forRuntime ? needsRuntime : needsAll;
-const wanted = forRuntime ? runtimeBuilds : allBuilds(root);
+const [forRuntime, forPage] = ['--runtime', '--page'].map((flag) => process.argv.includes(flag));
+const isNeeded = forRuntime && !forPage ? needsRuntime : needsAll;
+const named = [...(forRuntime ? runtimeBuilds : []), ...(forPage ? ['page'] : [])];
+const wanted = named.length > 0 ? named : allBuilds(root);
 const stale = () => wanted.filter((build) => !isBuilt(root, build));
 
 if (wasJustInstalled() && !isInstalled(root, isNeeded)) {

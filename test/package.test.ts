@@ -18,7 +18,10 @@ describe('the package', () => {
       bin: { distributed: 'scripts/distributed.mjs' },
     });
     expect(statSync(join(root, 'scripts/distributed.mjs')).mode & 0o111).toBe(0o111);
-    expect(scripts).toMatchObject({ build: 'node scripts/build.mjs', prepare: 'node scripts/prepare.mjs --runtime' });
+    expect(scripts).toMatchObject({
+      build: 'node scripts/build.mjs',
+      prepare: 'node scripts/prepare.mjs --runtime --page',
+    });
     for (const script of ['start', 'sim'])
       expect(scripts![`pre${script}`], script).toBe('node scripts/prepare.mjs --runtime');
     for (const script of ['test', 'test:all', 'soak', 'faults', 'mutants'])

@@ -27,6 +27,7 @@ import { addBackup, addMigration } from './data/commands.js';
 import { addPassedFlags, flag, flagOf, flagsOf, option, readFlags } from './flag.js';
 import { chosenFolder, localNodes, logInToOwn } from './login.js';
 import { CliError, tell } from './report.js';
+import { addUi } from './serve/ui-command.js';
 import { commandOf } from './shell/completion.js';
 import { addClientTls, tlsOfNode } from './tls.js';
 import * as values from './values.js';
@@ -117,6 +118,7 @@ function makeProgram(finish: (code: number) => void): Command {
     });
   addUp(program, finish);
   addCli(program, finish);
+  addUi(program);
   addStatus(program, finish);
   addCluster(program, finish);
   addUser(program, finish, administrationAddresses);
@@ -239,6 +241,8 @@ interface UpFlags {
   readonly ports: readonly number[];
   readonly dataDir?: string;
   readonly logLevel?: LogLevel;
+  readonly ui?: true;
+  readonly uiPort?: number;
   readonly timeout?: number;
   readonly reconnect: number;
 }
@@ -246,6 +250,7 @@ interface UpFlags {
 const upHelp = `
 Examples:
   distributed up
+  distributed up --ui
   distributed up --ports 9001,9002,9003 --data-dir /tmp/try
 
 Each node runs in a separate process. If a node dies, it is restarted. Ctrl-C, SIGTERM or leaving
@@ -279,7 +284,8 @@ function addUp(program: Command, finish: (code: number) => void): void {
       const { dataDirOfUp } = await import('./serve/folders.js');
       const { ports, dataDir = dataDirOfUp(), logLevel, timeout, reconnect } = flags;
       logInToOwn(dataDir);
-      finish(await runUp({ ports, dataDir, nodeFlags, logLevel, timeoutMs: timeout, reconnectMs: reconnect }));
+      const uiPort = flags.ui && (flags.uiPort ?? 0);
+      finish(await runUp({ ports, dataDir, nodeFlags, logLevel, uiPort, timeoutMs: timeout, reconnectMs: reconnect }));
     });
 }
 

@@ -6,6 +6,7 @@
  * - If a node dies, the supervisor tells the user and starts it again. The pause before the restart grows each time.
  * - When the supervisor stops, it stops all nodes, and kills those that do not stop in time.
  * - No node outlives the supervisor, however the supervisor ends: a node stops when its channel to it closes.
+ * - A node that the user has killed (`control`) stays down until it is restarted. A frozen one continues before it stops.
  * - If a node cannot start the first time, the supervisor prints the reason once and stops all nodes.
  * - If the cluster has no place for a node, or its data folder holds writes that the cluster does not know, the
  *   supervisor does not start that node again. The other nodes continue.
@@ -20,6 +21,7 @@ import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { toHex } from '../../log/bytes.js';
 import type { LogLevel } from '../../node/options.js';
+import type { NodeAction, ProcessState } from '../../ui/api.js';
 import { CliError, isWarning, toldIn } from '../report.js';
 import { folderOf, foundingOf, hasStrayed, membersBeyond } from './folders.js';
 import { type NodeReport, readReport } from './node-report.js';
@@ -64,6 +66,10 @@ class SupervisedNode {
   wasReady = false;
   /** The supervisor does not start it again, because the cluster has no place for it. */
   isExcluded = false;
+  /** The user has killed it, so it is not started again by itself. */
+  isKeptDown = false;
+  /** While the node is frozen: the process that continues it if the supervisor is killed. */
+  guard: ChildProcess | undefined;
   startedMs = 0;
   pauseMs = firstPauseMs;
   restartTimer: NodeJS.Timeout | undefined;
@@ -75,6 +81,22 @@ class SupervisedNode {
   constructor(id: number, port: number) {
     this.id = id;
     this.port = port;
+  }
+
+  /** A frozen node cannot notice the end of the supervisor. The guard does, because its input then ends. */
+  freeze(process: ChildProcess): void {
+    if (this.guard) return;
+    const script = `read line; kill -CONT ${process.pid}`;
+    this.guard = spawn('/bin/sh', ['-c', script], { stdio: ['pipe', 'ignore', 'ignore'], detached: true });
+    this.guard.once('error', () => this.unfreeze());
+    process.kill('SIGSTOP');
+  }
+
+  unfreeze(): void {
+    if (!this.guard) return;
+    this.process?.kill('SIGCONT');
+    this.guard.kill('SIGKILL');
+    this.guard = undefined;
   }
 }
 
@@ -122,6 +144,7 @@ export class Supervisor {
     }, maxStopMs);
     const ended = this.#running().map(({ process }) => new Promise((resolve) => process.once('close', resolve)));
     for (const { process } of this.#running()) process.kill('SIGTERM');
+    for (const node of this.#nodes) node.unfreeze();
     await Promise.all(ended);
     clearTimeout(timer);
   }
@@ -131,6 +154,31 @@ export class Supervisor {
     this.#stopping = true;
     for (const node of this.#nodes) clearTimeout(node.restartTimer);
     for (const { process } of this.#running()) process.kill('SIGKILL');
+    for (const node of this.#nodes) node.unfreeze();
+  }
+
+  /** Undefined if the node is not one of this supervisor. */
+  stateOf(id: number): ProcessState | undefined {
+    const node = this.#nodes[id - 1];
+    if (!node) return undefined;
+    return !node.process || node.isKeptDown ? 'killed' : node.guard ? 'frozen' : 'running';
+  }
+
+  /** Causes or ends a fault, as the user asks. Throws an Error that says why it cannot. */
+  control(id: number, action: NodeAction): void {
+    const node = this.#nodes[id - 1];
+    if (!node || node.isExcluded || this.#stopping) throw new Error(`node ${id} is not run by this supervisor`);
+    if (action === 'continue') node.unfreeze();
+    else if (action === 'freeze') {
+      if (!node.process || node.isKeptDown) throw new Error(`node ${id} does not run; restart it first`);
+      node.freeze(node.process);
+    } else {
+      clearTimeout(node.restartTimer);
+      node.isKeptDown = action === 'kill';
+      node.pauseMs = firstPauseMs;
+      if (node.process) node.process.kill('SIGKILL');
+      else if (action === 'restart') this.#spawn(node);
+    }
   }
 
   #running(): { id: number; process: ChildProcess }[] {
@@ -234,7 +282,12 @@ export class Supervisor {
 
   #onDeath(node: SupervisedNode, how: string, bySignal: boolean): void {
     node.process = undefined;
+    node.unfreeze();
     if (this.#stopping) return;
+    if (node.isKeptDown) {
+      this.#options.log(`node ${node.id} was killed on request`);
+      return;
+    }
     const { id, wasReady, ending, lastTold } = node;
     const { dataDir, log } = this.#options;
     const isStray = hasStrayed(dataDir, id);

@@ -1,6 +1,7 @@
 /** Runs `distributed up` (`npm start`): a cluster on this machine, and on a terminal also the CLI. */
 import { parseAddress } from '../../client/address.js';
 import type { LogLevel } from '../../node/options.js';
+import type { HttpServer } from '../../ui/http.js';
 import { asCalled, noteCluster } from '../call.js';
 import { announce } from '../report.js';
 import { historyPath } from '../shell/history.js';
@@ -11,12 +12,17 @@ import { Supervisor, type SupervisorOptions } from './supervisor.js';
 interface UpOptions extends Pick<SupervisorOptions, 'ports' | 'dataDir' | 'nodeFlags'> {
   /** Undefined: `warn`; on a terminal only errors, and the reasons why a node cannot serve. */
   readonly logLevel: LogLevel | undefined;
+  /** Undefined: no web page. 0: any free port. */
+  readonly uiPort: number | undefined;
   readonly timeoutMs: number | undefined;
   readonly reconnectMs: number;
 }
 
 /** Runs until the user leaves the CLI or a signal arrives. Resolves with the exit code when all nodes have ended. */
 export async function runUp(options: UpOptions): Promise<number> {
+  const ui = options.uiPort === undefined ? undefined : await import('./ui.js');
+  ui?.buildPage();
+  let page: HttpServer | undefined;
   const interactive = process.stdin.isTTY === true && process.stdout.isTTY === true;
   let terminal: Terminal | undefined;
   const isUsual = options.logLevel === undefined;
@@ -44,7 +50,9 @@ export async function runUp(options: UpOptions): Promise<number> {
   });
   onOrphaned(stop);
   try {
-    await Promise.race([supervisor.start(), stopRequested]);
+    const isStarted = await Promise.race([supervisor.start().then(() => true), stopRequested]);
+    const client = { ...options, addresses: supervisor.addresses.map(parseAddress) };
+    if (isStarted) page = await ui?.servePage(client, options.uiPort!, supervisor);
     if (interactive) {
       terminal = makeTerminal(options, supervisor.addresses);
       process.stderr.write('HELP lists the commands; Ctrl-D leaves and stops the nodes.\n');
@@ -56,6 +64,7 @@ export async function runUp(options: UpOptions): Promise<number> {
   } finally {
     terminal?.close();
     terminal = undefined;
+    page?.close();
     await supervisor.stop();
   }
   return 0;

@@ -1,0 +1,42 @@
+/** Runs `distributed ui`, and the page of `distributed up --ui`. */
+import { spawnSync } from 'node:child_process';
+import { existsSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
+import type { HttpServer } from '../../ui/http.js';
+import { type LocalNodes, startUi } from '../../ui/ui.js';
+import { announce, CliError } from '../report.js';
+import { ClusterClient, type ClusterClientOptions } from '../shell/cluster-client.js';
+import { onOrphaned, onSignals } from '../signals.js';
+
+/** A clone builds the page when it is first needed. The package has it built, and lacks the script. */
+export function buildPage(): void {
+  const prepare = fileURLToPath(new URL('../../../scripts/prepare.mjs', import.meta.url));
+  if (existsSync(prepare) && spawnSync(process.execPath, [prepare, '--page'], { stdio: ['ignore', 2, 2] }).status !== 0)
+    throw new CliError('the web page could not be built; the lines above say why');
+}
+
+/** Serves the page, and prints its address. `client` is for its consoles too. */
+export async function servePage(client: ClusterClientOptions, port: number, nodes?: LocalNodes): Promise<HttpServer> {
+  const ignore = () => {};
+  const server = await startUi({
+    addresses: client.addresses,
+    port,
+    nodes,
+    openConsole: (handlers) =>
+      new ClusterClient(client, { ...handlers, note: ignore, drain: ignore, unreachable: ignore }),
+  });
+  announce(`web page at ${server.url}`);
+  return server;
+}
+
+/** Runs until a signal arrives. */
+export async function runUi(client: ClusterClientOptions, port: number): Promise<void> {
+  buildPage();
+  const stopRequested = new Promise<void>((stop) => {
+    onSignals(stop, () => process.exit(1));
+    onOrphaned(stop);
+  });
+  const server = await servePage(client, port);
+  await stopRequested;
+  server.close();
+}

@@ -1,0 +1,105 @@
+/**
+ * A small load that checks the cluster's promise: it writes new keys, and reads each acknowledged one back some seconds
+ * later. So the writes just before a fail-over are read from the next leader.
+ *
+ * Invariant: a write counts as lost only if the cluster lacks it before it can have expired.
+ */
+import { randomBytes } from 'node:crypto';
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Demo } from './api.js';
+import type { Link } from './link.js';
+import { messageOf } from './problem.js';
+
+const writesPerStep = 5;
+const pauseMs = 50;
+const readBackMs = 3_000;
+const ttlMs = 60_000;
+
+interface Write {
+  readonly key: string;
+  readonly value: string;
+  readonly sentMs: number;
+}
+
+export class DemoLoad {
+  readonly state: { -readonly [Name in keyof Demo]: Demo[Name] } = {
+    isRunning: false,
+    acknowledged: 0,
+    verified: 0,
+    lost: 0,
+    failed: 0,
+    longestPauseMs: 0,
+  };
+  readonly #choose: () => Link;
+  /** Keys of an earlier run may still exist. */
+  readonly #run = randomBytes(2).toString('hex');
+  /** Acknowledged and not read back yet, oldest first. */
+  #unverified: Write[] = [];
+  #count = 0;
+  #acknowledgedMs: number | undefined;
+  #isLooping = false;
+
+  constructor(choose: () => Link) {
+    this.#choose = choose;
+  }
+
+  /** After a stop, the load still reads back what it has written. */
+  setRunning(isRunning: boolean): void {
+    if (isRunning !== this.state.isRunning) this.#acknowledgedMs = undefined;
+    this.state.isRunning = isRunning;
+    if (!this.#isLooping) void this.#loop();
+  }
+
+  close(): void {
+    this.state.isRunning = false;
+    this.#unverified = [];
+  }
+
+  async #loop(): Promise<void> {
+    this.#isLooping = true;
+    while (this.state.isRunning || this.#unverified.length > 0) {
+      try {
+        const link = this.#choose();
+        const writes = Array.from({ length: this.state.isRunning ? writesPerStep : 0 }, () => this.#write(link));
+        const results = await Promise.allSettled([...writes, this.#verify(link)]);
+        const failure = results.find((result) => result.status === 'rejected');
+        this.state.problem = failure && messageOf(failure.reason);
+      } catch (error) {
+        this.state.problem = messageOf(error);
+      }
+      await sleep(pauseMs, undefined, { ref: false });
+    }
+    this.#isLooping = false;
+  }
+
+  async #write(link: Link): Promise<void> {
+    const key = `demo/${this.#run}/${String(++this.#count).padStart(6, '0')}`;
+    const write = { key, value: new Date().toISOString(), sentMs: performance.now() };
+    try {
+      await link.write('SET', key, write.value, 'PX', ttlMs);
+    } catch (error) {
+      this.state.failed++;
+      throw error;
+    }
+    const nowMs = performance.now();
+    this.state.acknowledged++;
+    this.state.longestPauseMs = Math.max(
+      this.state.longestPauseMs,
+      Math.round(nowMs - (this.#acknowledgedMs ?? nowMs)),
+    );
+    this.#acknowledgedMs = nowMs;
+    this.#unverified.push(write);
+  }
+
+  async #verify(link: Link): Promise<void> {
+    const due = this.#unverified.filter(({ sentMs }) => performance.now() - sentMs > readBackMs);
+    if (due.length === 0) return;
+    const values = await link.read<(string | null)[]>('MGET', ...due.map(({ key }) => key));
+    for (const [i, { key, value, sentMs }] of due.entries()) {
+      // With --read stale a read may be old. CAS goes through the log.
+      if (values[i] === value || (await link.write('CAS', key, value, value)) !== null) this.state.verified++;
+      else if (performance.now() - sentMs < ttlMs) this.state.lost++;
+      this.#unverified.shift();
+    }
+  }
+}

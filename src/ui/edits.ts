@@ -1,0 +1,131 @@
+/**
+ * Changes a key only if it has not changed since the page read it.
+ *
+ * A string has a revision, which ATOMIC checks. No command shows the revision of a collection, so the page has the
+ * revision of the whole store at which it read the key. Two checks then cover the time since without a gap: CHANGES up
+ * to a moment after a WATCH, and that WATCH up to EXEC. WATCH exists in RESP alone, so the edit has its own connection.
+ */
+import { randomUUID } from 'node:crypto';
+import { on } from 'node:events';
+import type { Address } from '../client/address.js';
+import { loginFor } from '../client/login.js';
+import { dial } from '../client/tls.js';
+import { Failure, type RespValue, respRequest, respValue } from '../protocol/resp-client.js';
+import type { Bytes, Edit, KeyType } from './api.js';
+import { type ChangePage, type Link, toBuffer, type Words } from './link.js';
+import { isReply, mayHaveHappened, messageOf, sentence, UiError } from './problem.js';
+
+const silentMs = 15_000;
+
+const conflict = (): UiError => new UiError('conflict', 'The key has changed since it was read. Nothing was written.');
+
+export async function applyEdit(link: Link, key: Bytes, revision: number, edit: Edit): Promise<void> {
+  const type = await link.read<KeyType | 'none'>('TYPE', key);
+  const isString = type === 'string' || type === 'none';
+  const commands = isString ? [effectOf(key, edit)] : commandsOf(type, key, edit);
+  if (isString) {
+    const reply = await link.write<{ failed?: number }>('ATOMIC', 'IFREV', key, revision, ...commands.flat());
+    if (reply.failed !== undefined) throw conflict();
+  } else if (revision === 0) throw conflict();
+  else await runIfUnchanged(link, key, revision, commands);
+}
+
+/** The words are an effect of ATOMIC. For a deletion or a lifetime they are a command too. */
+function effectOf(key: Bytes, edit: Edit): Words {
+  if (edit.action === 'delete') return ['DEL', key];
+  if (edit.action === 'expire') return edit.ttlMs === null ? ['PERSIST', key] : ['PEXPIRE', key, edit.ttlMs];
+  // The page edits elements of what it has read as a collection.
+  if (edit.action !== 'set') throw conflict();
+  if (edit.ttlMs === undefined) return ['SETKEEP', key, edit.text];
+  return edit.ttlMs === null ? ['SET', key, edit.text] : ['SETPX', key, edit.text, edit.ttlMs];
+}
+
+function commandsOf(type: Exclude<KeyType, 'string'>, key: Bytes, edit: Edit): Words[] {
+  if (edit.action === 'set') throw conflict();
+  if (edit.action !== 'put' && edit.action !== 'remove') return [effectOf(key, edit)];
+  const { name } = edit;
+  if (edit.action === 'remove') {
+    if (type !== 'list') return [[{ hash: 'HDEL', set: 'SREM', zset: 'ZREM', stream: 'XDEL' }[type], key, name]];
+    // No command removes an element by its index.
+    const marker = randomUUID();
+    return [
+      ['LSET', key, name, marker],
+      ['LREM', key, 1, marker],
+    ];
+  }
+  if (type === 'stream') throw new UiError('invalid', 'An entry of a stream cannot be changed. XADD adds one.');
+  if (type === 'set') return [['SADD', key, name]];
+  return [
+    type === 'zset' ? ['ZADD', key, edit.value, name] : [type === 'hash' ? 'HSET' : 'LSET', key, name, edit.value],
+  ];
+}
+
+async function runIfUnchanged(link: Link, key: Bytes, revision: number, commands: readonly Words[]): Promise<void> {
+  const resp = openResp(link.address);
+  try {
+    const login = loginFor(link.address);
+    const logIn = login ? [['AUTH', login.user, login.password]] : [];
+    const watched = await resp.ask([...logIn, ['WATCH', key]]).catch((error: unknown) => {
+      throw new UiError('unreachable', `The node does not answer (${messageOf(error)}). Nothing was written.`);
+    });
+    expectSuccess(login?.isOptional ? watched.slice(1) : watched);
+    await expectUnchanged(link, key, revision);
+    const replies = await resp.ask([['MULTI'], ...commands, ['EXEC']]).catch((error: unknown) => {
+      throw mayHaveHappened(messageOf(error));
+    });
+    expectSuccess(replies.flat());
+    if (replies.at(-1) === null) throw conflict();
+  } finally {
+    resp.close();
+  }
+}
+
+async function expectUnchanged(link: Link, key: Bytes, since: number): Promise<void> {
+  const { revision: now } = await link.read<ChangePage>('CHANGES', 'AFTER', 'NOW', 'WAIT', 0, key);
+  if (since > now) throw conflict();
+  for (let page: ChangePage = { revision: since, changes: [] }; page.revision < now; ) {
+    const skip = page.skip === undefined ? [] : ['SKIP', page.skip];
+    page = await link.read<ChangePage>('CHANGES', 'AFTER', page.revision, ...skip, 'WAIT', 0, key).catch((error) => {
+      if (!isReply(error, 'compacted')) throw error;
+      throw new UiError(
+        'conflict',
+        'The key was read too long ago to tell whether it has changed. Nothing was written.',
+      );
+    });
+    if (page.changes.some(([type, changed]) => type === 'flush' || toBuffer(changed).equals(toBuffer(key))))
+      throw conflict();
+  }
+}
+
+function expectSuccess(replies: readonly RespValue[]): void {
+  const text = replies.find((reply) => reply instanceof Failure)?.text;
+  if (text === undefined) return;
+  const reason = text.replace(/^[A-Z]+ /, '');
+  if (text.startsWith('UNKNOWN')) throw mayHaveHappened(reason);
+  if (/^(NOPERM|NOAUTH|WRONGPASS)/.test(text)) throw new UiError('denied', sentence(`access denied: ${reason}`));
+  throw new UiError('refused', sentence(`the cluster refused the command: ${reason}`));
+}
+
+function openResp(address: Address) {
+  const { socket } = dial(address, { noDelay: true });
+  socket.setEncoding('latin1').setTimeout(silentMs, () => socket.destroy(new Error(`no reply in ${silentMs} ms`)));
+  const chunks = on(socket, 'data', { close: ['close'] });
+  const ask = async (commands: readonly Words[]): Promise<RespValue[]> => {
+    const requests = commands.map((words) => respRequest(words.map((word) => toBuffer(`${word}`).toString('latin1'))));
+    socket.write(requests.join(''), 'latin1');
+    const replies: RespValue[] = [];
+    for (let text = ''; replies.length < commands.length; ) {
+      const { done, value } = await chunks.next();
+      if (done) throw new Error('the connection was closed');
+      text += value[0];
+      for (let found = respValue(text); found; found = respValue(text)) {
+        replies.push(found.value);
+        text = text.slice(found.end);
+      }
+    }
+    return replies;
+  };
+  // The iterator stops listening after the first error.
+  socket.on('error', () => {});
+  return { ask, close: () => socket.destroy() };
+}

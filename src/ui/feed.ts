@@ -1,0 +1,84 @@
+/**
+ * Follows the changes under a prefix for one tab.
+ *
+ * Invariant: the page learns of every change after the first read of the revision, either in a list or by `hasGap`.
+ * When more changes come than a person can follow, the feed jumps to the present. It reports the gap only after the
+ * jump, so keys that the page reads then are no older than the feed.
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Bytes, Change, ServerEvent } from './api.js';
+import { type ChangePage, Link } from './link.js';
+import { isReply, messageOf } from './problem.js';
+
+const pauseMs = 250;
+const retryMs = 1_000;
+const waitMs = 5_000;
+const maxChanges = 100;
+/** A reply with this many characters may have been cut, at 256 KiB. */
+const largeLength = 64 * 1024;
+
+export class Feed {
+  /** Resolves when the feed has its first revision, or has reported why not. */
+  readonly started: Promise<void>;
+  readonly #prefix: Bytes;
+  readonly #choose: () => Link;
+  readonly #emit: (event: ServerEvent) => void;
+  /** A connection of its own, because any other command would end the wait. */
+  #link: Link | undefined;
+  #revision: number | undefined;
+  #isClosed = false;
+
+  constructor(prefix: Bytes, choose: () => Link, emit: (event: ServerEvent) => void) {
+    this.#prefix = prefix;
+    this.#choose = choose;
+    this.#emit = emit;
+    this.started = this.#jump().catch((error: unknown) => this.#fail(error));
+    void this.started.then(() => this.#run());
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#link?.close();
+  }
+
+  async #run(): Promise<void> {
+    while (!this.#isClosed) {
+      await this.#step().catch((error: unknown) => this.#fail(error));
+      await sleep(this.#revision === undefined ? retryMs : pauseMs, undefined, { ref: false });
+    }
+  }
+
+  async #step(): Promise<void> {
+    const page = this.#revision === undefined ? undefined : await this.#ask(this.#revision, waitMs);
+    const all = page?.changes ?? [];
+    const length = all.reduce((sum, [, key, value]) => sum + key.length + (value?.length ?? 0), 0);
+    const hasGap = !page || page.skip !== undefined || all.length > maxChanges || length > largeLength;
+    if (hasGap) await this.#jump();
+    else this.#revision = page.revision;
+    const changes = all.slice(-maxChanges).map(([type, key, , revision]) => ({ type, key, revision }) as Change);
+    if (hasGap || changes.length > 0) this.#send(changes, hasGap);
+  }
+
+  async #jump(): Promise<void> {
+    this.#revision = (await this.#ask('NOW', 0)).revision;
+  }
+
+  async #ask(after: number | 'NOW', waitMs: number): Promise<ChangePage> {
+    if (this.#isClosed) throw new Error('the feed is closed');
+    const { address } = this.#choose();
+    if (this.#link?.address !== address) {
+      this.#link?.close();
+      this.#link = new Link(address);
+    }
+    return await this.#link.read<ChangePage>('CHANGES', 'AFTER', after, 'WAIT', waitMs, this.#prefix);
+  }
+
+  #fail(error: unknown): void {
+    this.#revision = undefined;
+    if (!isReply(error, 'compacted')) this.#send([], false, messageOf(error));
+  }
+
+  #send(changes: readonly Change[], hasGap: boolean, problem?: string): void {
+    if (!this.#isClosed) this.#emit({ type: 'changes', prefix: this.#prefix, changes, hasGap, problem });
+  }
+}

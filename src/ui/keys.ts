@@ -1,0 +1,103 @@
+/** Reads pages of keys, and values. What a request transfers is bounded by its page, not by the data. */
+import type { Bytes, Element, KeyRow, KeyType, Requests, Value } from './api.js';
+import { endOf, type KeyPage, type Link } from './link.js';
+import { isReply, UiError } from './problem.js';
+
+const pageKeys = 50;
+const previewBytes = 100;
+const maxElementLength = 4_096;
+/** A page has fewer elements if these are too large for a reply. */
+const pageElements = 50;
+
+const sizeCommands = { string: 'STRLEN', hash: 'HLEN', list: 'LLEN', set: 'SCARD', zset: 'ZCARD', stream: 'XLEN' };
+
+export async function readKeys(link: Link, prefix: Bytes, from = prefix): Promise<Requests['keys']['reply']> {
+  const { keys, next } = await link.read<KeyPage>('RANGE', from, endOf(prefix), 'LIMIT', pageKeys);
+  const rows = await Promise.all(keys.map((key) => readRow(link, key)));
+  return { rows: rows.filter((row) => row !== undefined), next };
+}
+
+/** Undefined if the key is gone, or has changed its type between the commands. */
+async function readRow(link: Link, key: Bytes): Promise<KeyRow | undefined> {
+  const type = await link.read<KeyType | 'none'>('TYPE', key);
+  if (type === 'none') return undefined;
+  try {
+    const [size, start, ttlMs] = await Promise.all([
+      link.read<number>(sizeCommands[type], key),
+      type === 'string' ? link.read<Bytes>('GETRANGE', key, 0, previewBytes - 1) : '',
+      link.read<number>('PTTL', key),
+    ]);
+    // The cut may have split a character, whose first bytes would make a text look binary.
+    const preview = size > previewBytes ? start.replace(/[\udcc2-\udcf4][\udc80-\udcbf]{0,2}$/u, '') : start;
+    return ttlMs === -2 ? undefined : { key, type, size, ttlMs: ttlMs < 0 ? null : ttlMs, preview };
+  } catch (error) {
+    if (isReply(error, 'wrong-type')) return undefined;
+    throw error;
+  }
+}
+
+export async function readValue(link: Link, key: Bytes, cursor: string | undefined): Promise<Value | null> {
+  // First the revision: a change while the rest is read then makes an edit fail, rather than go unseen.
+  const { revision } = await link.read<KeyPage>('RANGE', key, `${key}\0`);
+  const row = await readRow(link, key);
+  if (!row) return null;
+  const { type, size, ttlMs } = row;
+  if (type !== 'string') return { key, type, size, ttlMs, revision, ...(await readElements(link, row, cursor)) };
+  const [entry] = (await link.read<{ entries: ([Bytes, number] | null)[] }>('ENTRY', key)).entries;
+  return entry ? { key, type, size, ttlMs, revision: entry[1], text: entry[0] } : null;
+}
+
+type Pair = readonly [Bytes, Bytes];
+interface Pairs {
+  readonly pairs: readonly Pair[];
+  readonly next: string | undefined;
+}
+
+async function readElements(
+  link: Link,
+  row: KeyRow,
+  cursor: string | undefined,
+  count = pageElements,
+): Promise<Pick<Value, 'elements' | 'next'>> {
+  try {
+    const { pairs, next } = await readPairs(link, row, cursor, count);
+    return { elements: pairs.map(elementOf), next };
+  } catch (error) {
+    if (!isReply(error, 'too-large') || count === 1) throw error;
+    return await readElements(link, row, cursor, Math.ceil(count / 10));
+  }
+}
+
+async function readPairs(link: Link, row: KeyRow, cursor: string | undefined, count: number): Promise<Pairs> {
+  const { key, type, size } = row;
+  if (type === 'stream') {
+    const entries = await link.read<[string, Bytes[]][]>('XRANGE', key, cursor ?? '-', '+', 'COUNT', count);
+    const [last] = entries.length < count ? [] : await link.read<[string][]>('XREVRANGE', key, '+', '-', 'COUNT', 1);
+    const end = entries.at(-1)?.[0];
+    const next = last && last[0] !== end ? `(${end}` : undefined;
+    return { pairs: entries.map(([id, fields]) => [id, JSON.stringify(fields)]), next };
+  }
+  if (type === 'hash' || type === 'set') {
+    const scan = type === 'hash' ? 'HSCAN' : 'SSCAN';
+    const [next, words] = await link.read<[string, Bytes[]]>(scan, key, cursor ?? 0, 'COUNT', count);
+    const pairs = words.flatMap((word, i): Pair[] => {
+      if (type === 'set') return [[word, '']];
+      return i % 2 ? [] : [[word, words[i + 1]!]];
+    });
+    return { pairs, next: next === '0' ? undefined : next };
+  }
+  const first = Number(cursor ?? 0);
+  if (!Number.isSafeInteger(first) || first < 0) throw new UiError('invalid', 'The cursor is not one of this key.');
+  const range = [key, first, first + count - 1];
+  const pairs =
+    type === 'zset'
+      ? await link.read<Pair[]>('ZRANGE', ...range, 'WITHSCORES')
+      : (await link.read<Bytes[]>('LRANGE', ...range)).map((value, i): Pair => [String(first + i), value]);
+  return { pairs, next: first + count < size ? String(first + count) : undefined };
+}
+
+function elementOf([name, value]: Pair): Element {
+  if (Math.max(name.length, value.length) <= maxElementLength) return { name, value };
+  const cut = (text: Bytes): Bytes => text.slice(0, maxElementLength).replace(/[\ud800-\udbff]$/, '');
+  return { name: cut(name), value: cut(value), isCut: true };
+}

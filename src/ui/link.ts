@@ -1,0 +1,94 @@
+/**
+ * Commands to one node, on a connection that opens when it is needed. Words and replies are JSON, whose strings are the
+ * `Bytes` of the API, so keys and values pass through without conversion.
+ */
+import { type Address, Client, formatAddress } from '../client/client.js';
+import type { Bytes } from './api.js';
+import { errorOf, mayHaveHappened, messageOf, sentence, UiError } from './problem.js';
+
+export type Words = readonly (Bytes | number)[];
+
+const connectMs = 5_000;
+/** Longer than the usual request time-out of a node, whose own error says more. */
+const replyMs = 12_000;
+
+export class Link {
+  readonly address: Address;
+  #client: Promise<Client> | undefined;
+
+  constructor(address: Address) {
+    this.address = address;
+  }
+
+  /** Resolves with the parsed reply: null for `(nil)`, a number for an integer. Rejects with a UiError. */
+  read<T>(...words: Words): Promise<T> {
+    return this.#send(words, (reason) => this.#unreachable(reason));
+  }
+
+  /** Like `read`, but a lost connection leaves the outcome unknown. */
+  write<T>(...words: Words): Promise<T> {
+    return this.#send(words, mayHaveHappened);
+  }
+
+  /** Fails the commands that wait. The next command opens another connection. */
+  close(): void {
+    this.#client?.then(
+      (client) => client.close(),
+      () => {},
+    );
+    this.#client = undefined;
+  }
+
+  async #send<T>(words: Words, lost: (reason: string) => UiError): Promise<T> {
+    this.#client ??= Client.connect(this.address, connectMs, replyMs);
+    const opening = this.#client;
+    const failWith = (explain: (reason: string) => UiError) => (error: unknown) => {
+      if (this.#client === opening) this.#client = undefined;
+      throw explain(messageOf(error).replace(`${formatAddress(this.address)}: `, ''));
+    };
+    const client = await opening.catch(
+      failWith((reason) => (reason.startsWith('ERR ') ? errorOf(reason) : this.#unreachable(reason))),
+    );
+    const reply = await client.line(words.map((word) => JSON.stringify(word)).join(' ')).catch(failWith(lost));
+    if (/^(ERR|UNKNOWN) /.test(reply)) throw errorOf(reply);
+    if (reply === 'OK') return reply as T;
+    try {
+      return JSON.parse(reply === '(nil)' ? 'null' : reply.replace(/^\(integer\) /, '')) as T;
+    } catch {
+      this.close();
+      throw this.#unreachable('it is not a node of Distributed');
+    }
+  }
+
+  #unreachable(reason: string): UiError {
+    return new UiError('unreachable', sentence(`${formatAddress(this.address)} does not answer: ${reason}`));
+  }
+}
+
+/** With the flag `u`, the class matches no half of a surrogate pair. */
+const escapedByte = /([\udc80-\udcff])/u;
+
+export function toBuffer(text: Bytes): Buffer {
+  const parts = text.split(escapedByte);
+  return Buffer.concat(parts.map((part, i) => (i % 2 ? Buffer.of(part.charCodeAt(0) & 0xff) : Buffer.from(part))));
+}
+
+/** The end of the range of all keys with a prefix, as RANGE takes it. */
+export function endOf(prefix: Bytes): Bytes {
+  const bytes = [...toBuffer(prefix)];
+  while (bytes.at(-1) === 0xff) bytes.pop();
+  if (bytes.length > 0) bytes.push(bytes.pop()! + 1);
+  return bytes.map((byte) => String.fromCharCode(byte < 0x80 ? byte : 0xdc00 + byte)).join('');
+}
+
+export interface KeyPage {
+  readonly revision: number;
+  readonly keys: readonly Bytes[];
+  readonly next: Bytes | null;
+}
+
+export interface ChangePage {
+  readonly revision: number;
+  readonly skip?: number;
+  readonly changes: readonly (readonly [type: string, key: Bytes, value: Bytes | null, revision: number])[];
+}

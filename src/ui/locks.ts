@@ -1,0 +1,77 @@
+/**
+ * Finds the locks, semaphores and elections of the client library (src/client/coordination/keys.ts).
+ *
+ * Their keys may lie anywhere among the others. So each request searches a bounded number of keys for the names of
+ * locks, goes on where the last one stopped, and then reads the queues of all names that are known.
+ */
+import { isLockKey, stampOf, suffixOf } from '../client/coordination/keys.js';
+import type { Bytes, Lock, LockAttempt, Requests } from './api.js';
+import { endOf, type KeyPage, type Link, toBuffer } from './link.js';
+
+/** A page has about 2,000 keys. */
+const pagesPerRequest = 25;
+const pageKeys = 2_000;
+const maxLocks = 500;
+const maxWaiters = 50;
+const maxSearches = 8;
+
+interface Search {
+  from: Bytes;
+  isComplete: boolean;
+  readonly names: Set<Bytes>;
+}
+
+export class Locks {
+  /** By prefix. */
+  readonly #searches = new Map<Bytes, Search>();
+
+  async list(link: Link, prefix: Bytes): Promise<Requests['locks']['reply']> {
+    if (!this.#searches.has(prefix) && this.#searches.size === maxSearches) this.#searches.clear();
+    const search = this.#searches.get(prefix) ?? { from: prefix, isComplete: false, names: new Set() };
+    this.#searches.set(prefix, search);
+    await advance(link, prefix, search);
+    const names = [...search.names].sort();
+    // RANGE counts lifetimes from the last entry of the log, and PTTL makes an idle cluster write one.
+    if (names.length > 0) await link.read('PTTL', names[0]!);
+    const locks = await Promise.all(names.map((name) => readLock(link, name)));
+    for (const [i, name] of names.entries()) if (!locks[i]) search.names.delete(name);
+    return {
+      locks: locks.filter((lock) => lock !== undefined),
+      isComplete: search.isComplete && names.length < maxLocks,
+    };
+  }
+}
+
+async function advance(link: Link, prefix: Bytes, search: Search): Promise<void> {
+  for (let pages = 0; pages < pagesPerRequest; pages++) {
+    const { keys, next } = await link.read<KeyPage>('RANGE', search.from, endOf(prefix), 'LIMIT', pageKeys);
+    for (const key of keys)
+      if (search.names.size < maxLocks && isLockKey(key)) search.names.add(key.slice(0, key.lastIndexOf('\0')));
+    search.from = next ?? prefix;
+    search.isComplete ||= next === null;
+    if (next === null) return;
+  }
+}
+
+interface EntryPage {
+  readonly entries: readonly (readonly [key: Bytes, value: Bytes, revision: number, ttlMs: number])[];
+  readonly next: Bytes | null;
+}
+
+/** Undefined if the queue is empty. */
+async function readLock(link: Link, name: Bytes): Promise<Lock | undefined> {
+  const queue = `${name}\0lock:`;
+  const attempts: LockAttempt[] = [];
+  for (let from: Bytes | null = queue; from !== null; ) {
+    const page: EntryPage = await link.read('RANGE', from, endOf(queue), 'REVISIONS');
+    for (const [key, text, , ttlMs] of page.entries) {
+      const value = toBuffer(text);
+      const token = stampOf(value);
+      if (isLockKey(key) && token > 0)
+        attempts.push({ token, ttlMs: ttlMs < 0 ? null : ttlMs, value: suffixOf(value) });
+    }
+    from = page.next;
+  }
+  const [holder, ...waiters] = attempts.sort((a, b) => a.token - b.token);
+  return holder && { name, holder, waiters: waiters.slice(0, maxWaiters), waiting: waiters.length };
+}

@@ -1,0 +1,169 @@
+/**
+ * Follows the cluster: its members, their metrics and its elections. It also chooses the node for all other requests.
+ *
+ * Invariant: a tick waits for no node. It publishes what the probes know and asks them again, so a frozen node delays
+ * nothing but its own data.
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { type Address, formatAddress, parseAddress } from '../client/address.js';
+import type { NodeStatus } from '../node/clients/status.js';
+import type { Cluster, Election, Member, NodeSample, ProcessState, Sample, ServerEvent } from './api.js';
+import type { Link } from './link.js';
+import { Probe } from './probe.js';
+import { UiError } from './problem.js';
+
+const tickMs = 250;
+const ticksPerSample = 4;
+const maxSamples = 300;
+const maxElections = 50;
+
+type Answering = Probe & { readonly status: NodeStatus };
+
+export class Monitor {
+  cluster: Cluster = { members: [], leader: null };
+  readonly samples: Sample[] = [];
+  readonly elections: Election[] = [];
+  readonly #seeds: readonly string[];
+  readonly #emit: (event: ServerEvent) => void;
+  readonly #processOf: (id: number) => ProcessState | undefined;
+  /** By address: the seeds, and the members. A member may be reachable only at the address of a seed. */
+  readonly #probes = new Map<string, Probe>();
+  #members: NodeStatus['members'] = [];
+  #clusterId: string | null = null;
+  #chosen: Probe | undefined;
+  #timer: NodeJS.Timeout | undefined;
+  #ticks = 0;
+
+  constructor(
+    seeds: readonly Address[],
+    emit: (event: ServerEvent) => void,
+    processOf: (id: number) => ProcessState | undefined,
+  ) {
+    this.#seeds = seeds.map(formatAddress);
+    this.#emit = emit;
+    this.#processOf = processOf;
+    for (const seed of seeds) this.#probes.set(formatAddress(seed), new Probe(seed));
+  }
+
+  /** Resolves with a first picture, for which it waits a second at most. */
+  async start(): Promise<void> {
+    await Promise.race([this.#poll(), sleep(1_000, undefined, { ref: false })]);
+    this.#tick();
+    this.#timer = setInterval(() => this.#tick(), tickMs);
+  }
+
+  close(): void {
+    clearInterval(this.#timer);
+    for (const probe of this.#probes.values()) probe.close();
+  }
+
+  /** The link to the leader, or else to any member that answers. Throws UiError if there is none. */
+  link(): Link {
+    const answering = this.#answering();
+    const chosen = leaderOf(answering) ?? answering[0];
+    if (!chosen) throw this.#whyNone();
+    return chosen.data;
+  }
+
+  #poll(): Promise<unknown> {
+    return Promise.all([...this.#probes.values()].map((probe) => probe.poll()));
+  }
+
+  #tick(): void {
+    this.#learnMembers();
+    const cluster = this.#picture();
+    if (JSON.stringify(cluster) !== JSON.stringify(this.cluster)) this.#emit({ type: 'cluster', cluster });
+    this.cluster = cluster;
+    this.#noteLeader();
+    void this.#poll();
+    const phase = this.#ticks++ % ticksPerSample;
+    if (phase === 0) for (const probe of this.#probes.values()) void probe.measure();
+    if (phase === ticksPerSample - 1) this.#sample();
+  }
+
+  /** Seeds may belong to different clusters. The one that was found first counts while any of its nodes answers. */
+  #answering(): Answering[] {
+    const all = [...this.#probes.values()].filter((probe): probe is Answering => probe.status !== undefined);
+    const ids = all.map(({ status }) => status.cluster).filter((id) => id);
+    if (!ids.includes(this.#clusterId)) this.#clusterId = ids[0] ?? this.#clusterId;
+    return all.filter(({ status }) => !status.cluster || status.cluster === this.#clusterId);
+  }
+
+  #learnMembers(): void {
+    const [newest] = this.#answering().sort((a, b) => b.status.applied - a.status.applied);
+    if (!newest) return;
+    this.#members = newest.status.members;
+    const wanted = new Set([...this.#seeds, ...this.#members.map(({ address }) => address)]);
+    for (const address of wanted)
+      if (!this.#probes.has(address)) this.#probes.set(address, new Probe(parseAddress(address)));
+    for (const [address, probe] of this.#probes) {
+      if (wanted.has(address)) continue;
+      probe.close();
+      this.#probes.delete(address);
+    }
+  }
+
+  #picture(): Cluster {
+    const answering = this.#answering();
+    const highest = Math.max(...answering.map(({ status }) => status.applied));
+    const members = this.#members.map(({ id, address, voter }): Member => {
+      const member = { id, address, voter, process: this.#processOf(id) };
+      const found = answering.find(({ status }) => status.id === id);
+      const probe = this.#probes.get(address)!;
+      if (!found) return { ...member, problem: probe.status ? 'Another node has this address.' : probe.error.message };
+      const { role, term, leader, applied, keys, stateHash } = found.status;
+      return { ...member, status: { role, term, leader, applied, lag: highest - applied, keys, stateHash } };
+    });
+    const leader = leaderOf(answering)?.status.id ?? null;
+    if (answering.length === 0) return { members, leader, problem: this.#whyNone().message };
+    return { members, leader, problem: leader === null ? whyNoLeader(members) : undefined };
+  }
+
+  #whyNone(): UiError {
+    const errors = [...this.#probes.values()].map(({ error }) => error);
+    const text = `No node answers at ${[...this.#probes.keys()].join(', ')}. ${errors[0]!.message}`;
+    return errors.find(({ code }) => code === 'denied') ?? new UiError('unreachable', text);
+  }
+
+  #noteLeader(): void {
+    const leader = leaderOf(this.#answering());
+    if (!leader) return;
+    // Commands that wait for a silent node would wait for their time-out, although another node serves.
+    if (this.#chosen && !this.#chosen.status) this.#chosen.data.close();
+    this.#chosen = leader;
+    const { id, term } = leader.status;
+    const last = this.elections.at(-1);
+    if (last && term <= last.term) return;
+    const election = { time: Date.now(), term, leader: id, previous: last?.leader ?? null };
+    if (this.elections.push(election) > maxElections) this.elections.shift();
+    this.#emit({ type: 'election', election });
+  }
+
+  #sample(): void {
+    const answering = this.#answering();
+    const nodes: Record<number, NodeSample> = {};
+    for (const probe of answering) {
+      const taken = probe.takeSample();
+      if (taken) nodes[probe.status.id] = taken;
+    }
+    const sample = { time: Date.now(), nodes };
+    if (this.samples.push(sample) > maxSamples) this.samples.shift();
+    const problem = Object.keys(nodes).length === 0 ? answering[0]?.metricsProblem : undefined;
+    this.#emit({ type: 'sample', sample, problem });
+  }
+}
+
+/** A leader that was cut off or frozen still says that it leads, in an older term. */
+function leaderOf(answering: readonly Answering[]): Answering | undefined {
+  const term = Math.max(...answering.map(({ status }) => status.term));
+  return answering.find(({ status }) => status.role === 'leader' && status.term === term);
+}
+
+function whyNoLeader(members: readonly Member[]): string {
+  const voters = members.filter(({ voter }) => voter);
+  const majority = Math.floor(voters.length / 2) + 1;
+  const answering = voters.filter(({ status }) => status).length;
+  return answering < majority
+    ? `No leader answers: ${answering} of ${voters.length} members can be reached, and a majority is ${majority}.`
+    : 'No leader answers at present. If it is gone, the members elect another.';
+}

@@ -1,0 +1,119 @@
+/** What is known of the node at one address. A probe has one request of each kind under way at most. */
+import type { Address } from '../client/address.js';
+import type { NodeStatus } from '../node/clients/status.js';
+import type { NodeSample } from './api.js';
+import { Link } from './link.js';
+import { messageOf, UiError } from './problem.js';
+
+/** A node that owes its status for this long counts as silent. */
+const silentMs = 1_000;
+/** The pause after a refused log-in, whose check is expensive for a node. */
+const deniedMs = 5_000;
+
+interface Histogram {
+  readonly count: number;
+  readonly sum: number;
+}
+
+interface Metrics {
+  readonly distributed_commands_total?: Readonly<Record<string, number>>;
+  readonly distributed_commit_seconds: Histogram;
+  readonly distributed_read_seconds: Histogram;
+  readonly distributed_memory_used_bytes: number;
+  readonly distributed_log_bytes: number;
+  readonly distributed_snapshot_bytes?: number;
+}
+
+export class Probe {
+  /** For keys and values, so that a slow command does not delay the status. */
+  readonly data: Link;
+  /** Undefined while the node does not answer. `error` then has the reason. */
+  status: NodeStatus | undefined;
+  error = new UiError('unreachable', 'The node has not answered yet.');
+  metricsProblem: string | undefined;
+  readonly #link: Link;
+  #askedMs: number | undefined;
+  #notBeforeMs = 0;
+  #isMeasuring = false;
+  #last: { readonly metrics: Metrics; readonly atMs: number } | undefined;
+  #sample: NodeSample | undefined;
+
+  constructor(address: Address) {
+    this.#link = new Link(address);
+    this.data = new Link(address);
+  }
+
+  /** Resolves when the node has answered, or at once if a request is under way already. */
+  async poll(): Promise<void> {
+    const nowMs = performance.now();
+    if (this.#askedMs !== undefined && nowMs - this.#askedMs > silentMs)
+      this.#lose(new UiError('unreachable', 'The node does not answer: it is frozen, overloaded or cut off.'));
+    if (this.#askedMs !== undefined || nowMs < this.#notBeforeMs) return;
+    this.#askedMs = nowMs;
+    try {
+      const status = await this.#link.read<NodeStatus | null>('STATUS');
+      if (!Array.isArray(status?.members)) throw new UiError('unreachable', 'This is not a node of Distributed.');
+      this.status = status;
+    } catch (error) {
+      this.#lose(error as UiError);
+      this.#link.close();
+      this.data.close();
+      if (this.error.code === 'denied') this.#notBeforeMs = performance.now() + deniedMs;
+    }
+    this.#askedMs = undefined;
+  }
+
+  async measure(): Promise<void> {
+    if (!this.status || this.#isMeasuring) return;
+    this.#isMeasuring = true;
+    try {
+      const now = { metrics: await this.#link.read<Metrics>('METRICS'), atMs: performance.now() };
+      if (this.#last) this.#sample = sampleOf(this.#last.metrics, now.metrics, now.atMs - this.#last.atMs);
+      this.#last = now;
+      this.metricsProblem = undefined;
+    } catch (error) {
+      this.metricsProblem = messageOf(error);
+    }
+    this.#isMeasuring = false;
+  }
+
+  /** Returns each sample once. */
+  takeSample(): NodeSample | undefined {
+    const sample = this.#sample;
+    this.#sample = undefined;
+    return sample;
+  }
+
+  close(): void {
+    this.#link.close();
+    this.data.close();
+  }
+
+  #lose(error: UiError): void {
+    this.status = undefined;
+    this.error = error;
+    // The counters of a restarted node begin again.
+    this.#last = undefined;
+  }
+}
+
+/** The probes' own commands do not count, so an idle cluster shows 0. */
+function commandsOf({ distributed_commands_total: counts = {} }: Metrics): number {
+  return Object.entries(counts).reduce(
+    (sum, [name, n]) => (name === 'status' || name === 'metrics' ? sum : sum + n),
+    0,
+  );
+}
+
+const meanMs = (before: Histogram, now: Histogram): number | null =>
+  now.count > before.count ? (1_000 * (now.sum - before.sum)) / (now.count - before.count) : null;
+
+function sampleOf(before: Metrics, now: Metrics, elapsedMs: number): NodeSample {
+  return {
+    commandsPerSecond: Math.round((1_000 * (commandsOf(now) - commandsOf(before))) / elapsedMs),
+    commitMs: meanMs(before.distributed_commit_seconds, now.distributed_commit_seconds),
+    readMs: meanMs(before.distributed_read_seconds, now.distributed_read_seconds),
+    memoryBytes: now.distributed_memory_used_bytes,
+    diskBytes: now.distributed_log_bytes + (now.distributed_snapshot_bytes ?? 0),
+  };
+}

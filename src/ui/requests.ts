@@ -1,0 +1,58 @@
+/** Checks the JSON of a request. Each function returns a field, or throws a UiError that says what it should be. */
+import type { Bytes, Edit } from './api.js';
+import { UiError } from './problem.js';
+
+export type Fields = Readonly<Record<string, unknown>>;
+
+const wrong = (name: string, what: string): UiError => new UiError('invalid', `'${name}' should be ${what}.`);
+
+export function fields(value: unknown, name: string): Fields {
+  if (typeof value !== 'object' || value === null || Array.isArray(value)) throw wrong(name, 'an object');
+  return value as Fields;
+}
+
+export function bytes(from: Fields, name: string): Bytes {
+  const value = from[name];
+  if (typeof value !== 'string' || /[\ud800-\udc7f\udd00-\udfff]/u.test(value))
+    throw wrong(name, 'a string whose lone surrogates are bytes, from U+DC80 to U+DCFF');
+  return value;
+}
+
+export const optionalBytes = (from: Fields, name: string): Bytes | undefined =>
+  from[name] === undefined || from[name] === null ? undefined : bytes(from, name);
+
+export function integer(from: Fields, name: string, min: number): number {
+  const value = from[name];
+  if (!Number.isSafeInteger(value) || Number(value) < min) throw wrong(name, `a whole number from ${min} on`);
+  return Number(value);
+}
+
+export function oneOf<const T>(from: Fields, name: string, choices: readonly T[]): T {
+  const found = choices.find((choice) => choice === from[name]);
+  if (found === undefined) throw wrong(name, `one of ${choices.join(', ')}`);
+  return found;
+}
+
+export function line(from: Fields): string {
+  const text = bytes(from, 'line');
+  if (text.includes('\n') || !text.isWellFormed()) throw wrong('line', 'one line of text');
+  return text;
+}
+
+export function edit(request: Fields): Edit {
+  const from = fields(request.edit, 'edit');
+  const action = oneOf(from, 'action', ['set', 'expire', 'delete', 'put', 'remove']);
+  const ttlMs = () => (from.ttlMs === null ? null : integer(from, 'ttlMs', 1));
+  switch (action) {
+    case 'set':
+      return { action, text: bytes(from, 'text'), ttlMs: from.ttlMs === undefined ? undefined : ttlMs() };
+    case 'expire':
+      return { action, ttlMs: ttlMs() };
+    case 'delete':
+      return { action };
+    case 'put':
+      return { action, name: bytes(from, 'name'), value: bytes(from, 'value') };
+    case 'remove':
+      return { action, name: bytes(from, 'name') };
+  }
+}

@@ -1,0 +1,73 @@
+/** What belongs to one open page: its stream of events, its feed of changes and its console. All end with the stream. */
+import { randomUUID } from 'node:crypto';
+import type { ServerResponse } from 'node:http';
+import type { Bytes, Requests, ServerEvent } from './api.js';
+import { Feed } from './feed.js';
+import type { Link } from './link.js';
+import { UiError } from './problem.js';
+
+/** A page that leaves this much unread is disconnected. It connects again by itself. */
+const maxUnreadBytes = 4 * 1024 ** 2;
+/** A blocking command could otherwise occupy the console for good. */
+const maxCommandMs = 30_000;
+
+/** The client of `distributed cli`: it follows the cluster, and never lets a part of a lost transaction run alone. */
+export interface LineClient {
+  send(line: Buffer): void;
+  /** Answers all open lines with an error. */
+  interrupt(): void;
+  close(): void;
+  readonly lacksCommit: boolean;
+}
+
+export type OpenConsole = (handlers: { reply(line: Buffer): void; quit(): void }) => LineClient;
+
+export class Tab {
+  readonly id = randomUUID();
+  readonly #stream: ServerResponse;
+  readonly #openConsole: OpenConsole;
+  #feed: Feed | undefined;
+  #console: LineClient | undefined;
+  #onReply: ((reply: string) => void) | undefined;
+
+  constructor(stream: ServerResponse, openConsole: OpenConsole) {
+    this.#stream = stream;
+    this.#openConsole = openConsole;
+  }
+
+  send(event: ServerEvent): void {
+    if (this.#stream.writableLength > maxUnreadBytes) this.#stream.destroy();
+    else this.#stream.write(`data: ${JSON.stringify(event)}\n\n`);
+  }
+
+  async watch(prefix: Bytes | null, choose: () => Link): Promise<void> {
+    this.#feed?.close();
+    this.#feed = prefix === null ? undefined : new Feed(prefix, choose, (event) => this.send(event));
+    await this.#feed?.started;
+  }
+
+  async run(line: string): Promise<Requests['console']['reply']> {
+    if (this.#onReply) throw new UiError('refused', 'The console is still waiting for the reply to the last command.');
+    this.#console ??= this.#openConsole({
+      reply: (reply) => this.#onReply?.(reply.toString()),
+      quit: () => {
+        this.#console = undefined;
+      },
+    });
+    const client = this.#console;
+    const timer = setTimeout(() => client.interrupt(), maxCommandMs);
+    const reply = await new Promise<string>((resolve) => {
+      this.#onReply = resolve;
+      client.send(Buffer.from(line));
+    });
+    this.#onReply = undefined;
+    clearTimeout(timer);
+    return { reply, inTransaction: this.#console?.lacksCommit ?? false };
+  }
+
+  close(): void {
+    this.#feed?.close();
+    this.#console?.close();
+    this.#onReply?.('UNKNOWN disconnected the page lost its connection, so the command may have taken effect');
+  }
+}

@@ -1,0 +1,155 @@
+/**
+ * The server of the web page (page/), which shows a cluster, its keys and its locks.
+ *
+ * Concept: the server is an ordinary client, with the TLS and the log-in of its process, so it can do nothing that its
+ * user cannot. One monitor polls the nodes for all tabs. api.ts has the requests and events, http.ts the access checks.
+ *
+ * Invariants: no failure of the cluster ends the server. Each is a sentence in a reply or an event, and the next request
+ * or tick tries again. Histories, tabs and unread events are bounded.
+ */
+import type { ServerResponse } from 'node:http';
+import type { Address } from '../client/address.js';
+import type { NodeAction, ProcessState, Requests, ServerEvent } from './api.js';
+import { DemoLoad } from './demo.js';
+import { applyEdit } from './edits.js';
+import { type HttpServer, listen, type Routes } from './http.js';
+import { readKeys, readValue } from './keys.js';
+import { Locks } from './locks.js';
+import { Monitor } from './monitor.js';
+import { UiError } from './problem.js';
+import * as check from './requests.js';
+import { type OpenConsole, Tab } from './tab.js';
+
+const maxTabs = 32;
+const demoEventMs = 250;
+
+/** The nodes of `distributed up`. */
+export interface LocalNodes {
+  /** Undefined: this member is not one of them. */
+  stateOf(id: number): ProcessState | undefined;
+  /** Throws an Error that says why it cannot. */
+  control(id: number, action: NodeAction): void;
+}
+
+export interface UiOptions {
+  readonly addresses: readonly Address[];
+  /** 0: any free port. */
+  readonly port: number;
+  readonly openConsole: OpenConsole;
+  /** With these, the page can control the nodes and start the demo load. */
+  readonly nodes?: LocalNodes;
+}
+
+/** Resolves when the page is served, whether or not the cluster answers. */
+export async function startUi(options: UiOptions): Promise<HttpServer> {
+  const api = new Api(options);
+  await api.start();
+  const server = await listen(options.port, api).catch((error: unknown) => {
+    api.close();
+    throw error;
+  });
+  const close = () => {
+    server.close();
+    api.close();
+  };
+  return { url: server.url, close };
+}
+
+type Handlers = { readonly [Name in keyof Requests]: (request: check.Fields) => Promise<Requests[Name]['reply']> };
+
+class Api implements Routes {
+  readonly #options: UiOptions;
+  readonly #monitor: Monitor;
+  readonly #link = () => this.#monitor.link();
+  readonly #demo = new DemoLoad(this.#link);
+  readonly #locks = new Locks();
+  readonly #tabs = new Map<string, Tab>();
+  #timer: NodeJS.Timeout | undefined;
+
+  readonly #handlers: Handlers = {
+    keys: (request) => {
+      const [prefix, from] = [check.bytes(request, 'prefix'), check.optionalBytes(request, 'from')];
+      return readKeys(this.#link(), prefix, from);
+    },
+    value: async (request) => {
+      const [key, cursor] = [check.bytes(request, 'key'), check.optionalBytes(request, 'cursor')];
+      return { value: await readValue(this.#link(), key, cursor) };
+    },
+    write: async (request) => {
+      const [key, revision] = [check.bytes(request, 'key'), check.integer(request, 'revision', 0)];
+      await applyEdit(this.#link(), key, revision, check.edit(request));
+      return {};
+    },
+    watch: async (request) => {
+      await this.#tabOf(request).watch(check.optionalBytes(request, 'prefix') ?? null, this.#link);
+      return {};
+    },
+    locks: (request) => this.#locks.list(this.#link(), check.bytes(request, 'prefix')),
+    console: (request) => this.#tabOf(request).run(check.line(request)),
+    node: async (request) => {
+      const action = check.oneOf(request, 'action', ['kill', 'freeze', 'continue', 'restart']);
+      this.#localNodes().control(check.integer(request, 'id', 1), action);
+      return {};
+    },
+    demo: async (request) => {
+      this.#localNodes();
+      this.#demo.setRunning(check.oneOf(request, 'run', [true, false]));
+      return {};
+    },
+  };
+
+  constructor(options: UiOptions) {
+    this.#options = options;
+    const emit = (event: ServerEvent) => this.#broadcast(event);
+    this.#monitor = new Monitor(options.addresses, emit, (id) => options.nodes?.stateOf(id));
+  }
+
+  async start(): Promise<void> {
+    let sent = JSON.stringify(this.#demo.state);
+    this.#timer = setInterval(() => {
+      const state = JSON.stringify(this.#demo.state);
+      if (state !== sent) this.#broadcast({ type: 'demo', demo: this.#demo.state });
+      sent = state;
+    }, demoEventMs);
+    await this.#monitor.start();
+  }
+
+  close(): void {
+    clearInterval(this.#timer);
+    this.#demo.close();
+    this.#monitor.close();
+  }
+
+  events(stream: ServerResponse): void {
+    if (this.#tabs.size === maxTabs) throw new UiError('refused', `The page is open ${maxTabs} times. Close one.`);
+    const tab = new Tab(stream, this.#options.openConsole);
+    this.#tabs.set(tab.id, tab);
+    stream.once('close', () => {
+      this.#tabs.delete(tab.id);
+      tab.close();
+    });
+    const { cluster, samples, elections } = this.#monitor;
+    const demo = this.#options.nodes ? this.#demo.state : null;
+    tab.send({ type: 'hello', tab: tab.id, cluster, samples, elections, demo });
+  }
+
+  async request(name: string, body: unknown): Promise<object> {
+    if (!Object.hasOwn(this.#handlers, name)) throw new UiError('invalid', 'There is no such request.');
+    return await this.#handlers[name as keyof Requests](check.fields(body, 'the request'));
+  }
+
+  #broadcast(event: ServerEvent): void {
+    for (const tab of this.#tabs.values()) tab.send(event);
+  }
+
+  #tabOf(request: check.Fields): Tab {
+    const tab = this.#tabs.get(check.bytes(request, 'tab'));
+    if (!tab) throw new UiError('unreachable', 'The page has lost its connection. Try again when it is back.');
+    return tab;
+  }
+
+  #localNodes(): LocalNodes {
+    if (this.#options.nodes) return this.#options.nodes;
+    throw new UiError('refused', 'Only the page of `distributed up --ui` controls nodes and starts a load.');
+  }
+}
