@@ -1,0 +1,192 @@
+/** The Cluster view: the members, the demo load, elections and metrics. */
+import { useState } from 'preact/hooks';
+import type { Cluster, Demo, Election, Member, NodeAction } from '../api.js';
+import { type Live, request, useAction } from './connection.js';
+import { clock, count, counted, rounded, size } from './format.js';
+import { conditionOf, healthOf, isUp, leaderOf, roleOf } from './health.js';
+import { Card, Empty, Figure, Notice } from './parts.js';
+import { Picture } from './picture.js';
+import { Plot } from './plot.js';
+
+export function ClusterView({ live }: { readonly live: Live }) {
+  const { cluster, demo } = live;
+  const { headline, detail } = healthOf(live);
+  return (
+    <>
+      <div class="heading" role="status">
+        <h1>{headline}</h1>
+        <p>{detail}</p>
+      </div>
+      {cluster.members.length === 0 ? (
+        <div class="card">
+          <Empty title="No members yet">The page keeps trying, and shows the cluster as soon as a node answers.</Empty>
+        </div>
+      ) : (
+        <div class={`cluster ${live.connection}`}>
+          <section class="card members" aria-label="Members">
+            <Picture cluster={cluster} label={`${headline}. ${detail}`} />
+            <ul>
+              {cluster.members.map((member) => (
+                <MemberRow key={member.id} member={member} cluster={cluster} />
+              ))}
+            </ul>
+          </section>
+          <div class="side">
+            {demo && <DemoCard demo={demo} cluster={cluster} />}
+            <Elections elections={live.elections} />
+          </div>
+          <Plots live={live} />
+        </div>
+      )}
+    </>
+  );
+}
+
+function MemberRow({ member, cluster }: { readonly member: Member; readonly cluster: Cluster }) {
+  const { id, process } = member;
+  const status = isUp(member) ? member.status : undefined;
+  const { run, failure } = useAction();
+  const button = (action: NodeAction, label: string, isDisabled = false) => (
+    <button
+      type="button"
+      aria-label={`${label} node ${id}`}
+      disabled={isDisabled}
+      onClick={() => run(() => request('node', { id, action }))}
+    >
+      {label}
+    </button>
+  );
+  const silence = {
+    killed: 'The process has ended. Its data stays on disk.',
+    frozen: 'The process is stopped, but its connections stay open.',
+    running: member.problem,
+  };
+  return (
+    <li aria-label={`Node ${id}`}>
+      <div class="title">
+        <h3>Node {id}</h3>
+        <span class={`badge ${conditionOf(member, cluster)}`}>{roleOf(member)}</span>
+        <span class="muted address">{member.address}</span>
+        {process && (
+          <div class="buttons">
+            {process === 'frozen' ? button('continue', 'Resume') : button('freeze', 'Freeze', process === 'killed')}
+            {process === 'killed' ? button('restart', 'Restart') : button('kill', 'Kill')}
+          </div>
+        )}
+      </div>
+      {status ? (
+        <dl>
+          <Figure label="Term">{count(status.term)}</Figure>
+          <Figure label="Applied">{count(status.applied)}</Figure>
+          <Figure label="Lag">{count(status.lag)}</Figure>
+          <Figure label="Keys">{count(status.keys)}</Figure>
+          <Figure label="State hash">
+            <code title={`${status.stateHash}: equal on members that have applied the same entries`}>
+              {status.stateHash.slice(0, 8)}
+            </code>
+          </Figure>
+        </dl>
+      ) : (
+        <p class="silence">{silence[process ?? 'running']}</p>
+      )}
+      <Notice>{failure?.message}</Notice>
+    </li>
+  );
+}
+
+/** The next step of a newcomer's tour: start the load, kill the leader, bring the node back. */
+function nextStep(demo: Demo, cluster: Cluster): { hint: string; label: string; act?: () => Promise<unknown> } {
+  const stopped = cluster.members.find(({ process }) => process === 'killed' || process === 'frozen');
+  const leader = leaderOf(cluster);
+  if (stopped) {
+    const [action, verb] =
+      stopped.process === 'killed' ? (['restart', 'Restart'] as const) : (['continue', 'Resume'] as const);
+    const hint = `Bring node ${stopped.id} back, and watch it catch up.`;
+    return { hint, label: `${verb} the node`, act: () => request('node', { id: stopped.id, action }) };
+  }
+  if (!demo.isRunning) {
+    const hint = 'Write expiring keys under demo/, and read each back.';
+    return { hint, label: 'Start the load', act: () => request('demo', { run: true }) };
+  }
+  const act = leader && (() => request('node', { id: leader.id, action: 'kill' }));
+  return { hint: 'Now kill the leader, and see whether a write is lost.', label: 'Kill the leader', act };
+}
+
+function DemoCard({ demo, cluster }: { readonly demo: Demo; readonly cluster: Cluster }) {
+  const { run, failure } = useAction();
+  const { hint, label, act } = nextStep(demo, cluster);
+  const pause =
+    demo.longestPauseMs < 1000 ? `${count(demo.longestPauseMs)} ms` : `${rounded(demo.longestPauseMs / 1000)} s`;
+  return (
+    <Card title="Try a failover" class="demo" aside={demo.isRunning && <span class="status good">Load running</span>}>
+      <dl>
+        <Figure label="Acknowledged">{count(demo.acknowledged)}</Figure>
+        <Figure label="Lost" tone={demo.lost > 0 ? 'bad' : demo.verified > 0 ? 'good' : undefined}>
+          {count(demo.lost)}
+        </Figure>
+        <Figure label="Longest pause">{pause}</Figure>
+      </dl>
+      <p class="muted small">
+        {counted(demo.verified, 'write')} read back · {count(demo.failed)} not acknowledged
+      </p>
+      <p class="hint">{hint}</p>
+      <div class="buttons">
+        <button type="button" class="primary" aria-disabled={!act} onClick={() => act && run(act)}>
+          {label}
+        </button>
+        {demo.isRunning && (
+          <button type="button" onClick={() => run(() => request('demo', { run: false }))}>
+            Stop the load
+          </button>
+        )}
+      </div>
+      <Notice>{failure?.message ?? demo.problem}</Notice>
+    </Card>
+  );
+}
+
+function story({ leader, previous }: Election): string {
+  if (previous === null) return `Node ${leader} leads`;
+  return previous === leader ? `Node ${leader} was elected again` : `Node ${leader} took over from node ${previous}`;
+}
+
+function Elections({ elections }: { readonly elections: readonly Election[] }) {
+  return (
+    <Card title="Elections" class="elections">
+      {elections.length === 0 && <p class="muted">No leader has been seen yet.</p>}
+      <ol>
+        {elections.toReversed().map((election) => (
+          <li key={election.time}>
+            <time class="muted">{clock(election.time)}</time>
+            <span>{story(election)}</span>
+            <span class="muted">term {election.term}</span>
+          </li>
+        ))}
+      </ol>
+    </Card>
+  );
+}
+
+function Plots({ live }: { readonly live: Live }) {
+  const [isReads, setReads] = useState(false);
+  const toggle = (
+    <button type="button" class="quiet" onClick={() => setReads(!isReads)}>
+      Show {isReads ? 'writes' : 'reads'}
+    </button>
+  );
+  return (
+    <div class="plots">
+      <Notice>{live.metricsProblem}</Notice>
+      <Plot title="Commands a second" live={live} metric="commandsPerSecond" format={rounded} />
+      <Plot
+        title={isReads ? 'Read latency' : 'Write latency'}
+        live={live}
+        metric={isReads ? 'readMs' : 'commitMs'}
+        format={(ms) => `${rounded(ms)} ms`}
+        aside={toggle}
+      />
+      <Plot title="Memory" live={live} metric="memoryBytes" format={size} />
+      <Plot title="Disk" live={live} metric="diskBytes" format={size} />
+    </div>
+  );
+}

@@ -1,0 +1,159 @@
+/** The page's connection to its server: requests, queries that repeat until they succeed, and the event stream. */
+import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
+import type { Cluster, Demo, Election, Problem, Requests, Sample, ServerEvent } from '../api.js';
+
+const retryMs = 1000;
+/** A busy prefix asks for a new page of keys with every event. */
+const minQueryIntervalMs = 400;
+export const plotSeconds = 120;
+const maxElections = 50;
+
+export class Failure extends Error {
+  readonly code: Problem['code'];
+
+  constructor({ error, code }: Problem) {
+    super(error);
+    this.code = code;
+  }
+}
+
+export const failureOf = (error: unknown): Failure =>
+  error instanceof Failure ? error : new Failure({ code: 'invalid', error: (error as Error).message });
+
+export async function request<Name extends keyof Requests>(
+  name: Name,
+  body: Requests[Name]['request'],
+): Promise<Requests[Name]['reply']> {
+  let response: Response;
+  let reply: unknown;
+  try {
+    const headers = { 'content-type': 'application/json' };
+    response = await fetch(`api/${name}`, { method: 'POST', headers, body: JSON.stringify(body) });
+    reply = await response.json();
+  } catch {
+    const outcome = name === 'write' || name === 'console' ? ' A write may have taken effect all the same.' : '';
+    throw new Failure({ code: 'unreachable', error: `The server of this page did not answer.${outcome}` });
+  }
+  if (!response.ok) throw new Failure(reply as Problem);
+  return reply as Requests[Name]['reply'];
+}
+
+interface Answer<Reply> {
+  /** The last reply, which stays while a later attempt fails. */
+  readonly reply?: Reply;
+  /** When the reply arrived. Lifetimes count down from then. */
+  readonly time: number;
+  readonly failure?: Failure;
+}
+
+/**
+ * Sends a request whenever its body changes, at `refresh()`, after a failure, and at an interval if there is one. One
+ * request is under way at a time, and a reply to another body is never shown.
+ */
+export function useQuery<Name extends 'keys' | 'value' | 'locks'>(
+  name: Name,
+  body: Requests[Name]['request'],
+  { isActive = true, intervalMs = Number.POSITIVE_INFINITY } = {},
+): Answer<Requests[Name]['reply']> & { readonly refresh: () => void } {
+  const id = JSON.stringify(body);
+  const [answer, setAnswer] = useState<Answer<Requests[Name]['reply']> & { id?: string }>({ time: 0 });
+  const dueAt = useRef(0);
+  useEffect(() => {
+    if (!isActive) return;
+    let isCurrent = true;
+    const poll = async (): Promise<void> => {
+      dueAt.current = Date.now() + intervalMs;
+      try {
+        const reply = await request(name, body);
+        if (isCurrent) setAnswer({ id, reply, time: Date.now() });
+      } catch (error) {
+        if (!isCurrent) return;
+        dueAt.current = Date.now() + retryMs;
+        setAnswer((old) => ({ ...(old.id === id ? old : { id, time: 0 }), failure: failureOf(error) }));
+      }
+      const earliest = Date.now() + minQueryIntervalMs;
+      while (isCurrent && Date.now() < Math.max(earliest, dueAt.current)) await new Promise((r) => setTimeout(r, 50));
+      if (isCurrent) void poll();
+    };
+    void poll();
+    return () => {
+      isCurrent = false;
+    };
+  }, [id, isActive, intervalMs]);
+  const refresh = (): void => {
+    dueAt.current = 0;
+  };
+  return { ...(answer.id === id ? answer : { time: 0 }), refresh };
+}
+
+/** Runs what a button does, one action at a time, and keeps the failure of the last. */
+export function useAction() {
+  const [failure, setFailure] = useState<Failure>();
+  const [isBusy, setBusy] = useState(false);
+  const run = async (action: () => Promise<unknown>): Promise<void> => {
+    if (isBusy) return;
+    setBusy(true);
+    try {
+      await action();
+      setFailure(undefined);
+    } catch (error) {
+      setFailure(failureOf(error));
+    }
+    setBusy(false);
+  };
+  return { run, failure, isBusy };
+}
+
+export interface Live {
+  readonly connection: 'opening' | 'open' | 'lost';
+  /** The server's name for this stream, with which its watch and its console end. */
+  readonly tab?: string;
+  readonly cluster: Cluster;
+  readonly samples: readonly Sample[];
+  readonly metricsProblem?: string;
+  readonly elections: readonly Election[];
+  readonly demo: Demo | null;
+}
+
+export type Changes = Extract<ServerEvent, { type: 'changes' }>;
+/** Changes are events, not state: a listener must see each one, also when two arrive before a render. */
+export type ChangeListeners = Set<(event: Changes) => void>;
+
+function apply(live: Live, event: Exclude<ServerEvent, Changes>): Live {
+  switch (event.type) {
+    case 'hello':
+      return { ...event, connection: 'open' };
+    case 'cluster':
+      return { ...live, cluster: event.cluster };
+    case 'sample':
+      return { ...live, samples: [...live.samples.slice(-plotSeconds), event.sample], metricsProblem: event.problem };
+    case 'election':
+      return { ...live, elections: [...live.elections.slice(1 - maxElections), event.election] };
+    case 'demo':
+      return { ...live, demo: event.demo };
+  }
+}
+
+/** Follows the event stream, and opens it again after any failure, which EventSource does only after some. */
+export function useLive(): [Live, ChangeListeners] {
+  const cluster = { members: [], leader: null };
+  const [live, setLive] = useState<Live>({ connection: 'opening', cluster, samples: [], elections: [], demo: null });
+  const listeners = useMemo<ChangeListeners>(() => new Set(), []);
+  useEffect(() => {
+    const open = (): void => {
+      const source = new EventSource('api/events');
+      source.onmessage = ({ data }) => {
+        const event = JSON.parse(data) as ServerEvent;
+        if (event.type === 'changes') for (const listener of listeners) listener(event);
+        else setLive((old) => apply(old, event));
+      };
+      source.onerror = () => {
+        source.close();
+        setLive((old) => ({ ...old, connection: 'lost', tab: undefined }));
+        setTimeout(open, retryMs);
+      };
+    };
+    open();
+  }, []);
+  return [live, listeners];
+}

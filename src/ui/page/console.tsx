@@ -1,0 +1,162 @@
+/** The Console view: the line protocol on this tab's own connection. The history lives in memory only. */
+import { useEffect, useRef, useState } from 'preact/hooks';
+import { failureOf, request } from './connection.js';
+import { indented, unquoted } from './format.js';
+import { Block, Empty, Text, verbatim } from './parts.js';
+
+interface Entry {
+  readonly id: number;
+  /** Absent for a note of the page. */
+  readonly line?: string;
+  readonly inTransaction: boolean;
+  readonly reply?: string;
+  readonly isError?: boolean;
+}
+
+interface Props {
+  readonly tab: string | undefined;
+  readonly isShown: boolean;
+  readonly inTransaction: boolean;
+  readonly onTransaction: (isOpen: boolean) => void;
+}
+
+const maxEntries = 200;
+const examples = ['SET greeting hello', 'GET greeting', 'BEGIN', 'STATUS', 'HELP'];
+/** The start of a command whose other words may be passwords. */
+const secret = /^\s*"?(AUTH|ACL"?\s+"?SETUSER)"?(?=\s)/i;
+
+function useConsole({ tab, inTransaction, onTransaction }: Props) {
+  const [entries, setEntries] = useState<readonly Entry[]>([]);
+  const nextId = useRef(0);
+  // Lines that are typed ahead run in their order.
+  const queue = useRef(Promise.resolve());
+  const add = (entry: Omit<Entry, 'id'>): number => {
+    const id = nextId.current++;
+    setEntries((old) => [...old.slice(1 - maxEntries), { ...entry, id }]);
+    return id;
+  };
+  useEffect(() => {
+    if (!inTransaction) return;
+    add({ inTransaction, reply: 'The connection was lost, so the transaction has ended.', isError: true });
+    onTransaction(false);
+  }, [tab]);
+  const ask = async (line: string): Promise<Partial<Entry>> => {
+    if (tab === undefined) return { reply: 'The page is not connected, so nothing was sent.', isError: true };
+    try {
+      const answer = await request('console', { tab, line });
+      onTransaction(answer.inTransaction);
+      return { ...answer, isError: /^(ERR|UNKNOWN) /.test(answer.reply) };
+    } catch (error) {
+      return { reply: failureOf(error).message, isError: true };
+    }
+  };
+  const send = (line: string): void => {
+    const command = secret.exec(line)?.[0];
+    const id = add({ line: command ? `${command} ••••••` : line, inTransaction });
+    queue.current = queue.current.then(async () => {
+      const outcome = await ask(line);
+      setEntries((old) => old.map((entry) => (entry.id === id ? { ...entry, ...outcome } : entry)));
+    });
+  };
+  return { entries, send, clear: () => setEntries([]) };
+}
+
+/** Up and down go through the earlier lines, and come back to the unfinished one. */
+function useHistory() {
+  const { current: history } = useRef({ lines: [] as string[], back: 0, unfinished: '' });
+  const remember = (line: string): void => {
+    if (line !== history.lines.at(-1) && !secret.test(line)) history.lines.push(line);
+    history.back = 0;
+  };
+  const recall = (event: KeyboardEvent): void => {
+    const step = { ArrowUp: 1, ArrowDown: -1 }[event.key];
+    if (!step) return;
+    event.preventDefault();
+    const input = event.currentTarget as HTMLInputElement;
+    if (history.back === 0) history.unfinished = input.value;
+    history.back = Math.max(0, Math.min(history.lines.length, history.back + step));
+    input.value = history.back === 0 ? history.unfinished : history.lines.at(-history.back)!;
+  };
+  return { remember, recall };
+}
+
+export function ConsoleView(props: Props) {
+  const { isShown, inTransaction } = props;
+  const { entries, send, clear } = useConsole(props);
+  const { remember, recall } = useHistory();
+  const input = useRef<HTMLInputElement>(null);
+  const log = useRef<HTMLDivElement>(null);
+  useEffect(() => {
+    if (isShown) input.current?.focus();
+  }, [isShown]);
+  useEffect(() => log.current?.scrollTo(0, log.current.scrollHeight), [entries, isShown, inTransaction]);
+  const run = (line: string): void => {
+    input.current?.focus();
+    if (line.trim() === '') return;
+    remember(line);
+    if (line.trim().toLowerCase() === 'clear') clear();
+    else send(line);
+  };
+  const button = (line: string, label = line) => (
+    <button key={line} type="button" onClick={() => run(line)}>
+      {label}
+    </button>
+  );
+  const submit = (event: Event): void => {
+    event.preventDefault();
+    run(input.current!.value);
+    input.current!.value = '';
+  };
+  return (
+    <section class="card console" aria-label="Console">
+      <h1 class="hidden">Console</h1>
+      <div ref={log} class="log" role="log">
+        {entries.length === 0 && (
+          <Empty title="Run a command">
+            <span>The arrow keys recall earlier lines, and “clear” empties the console.</span>
+            <div class="buttons examples">{examples.map((line) => button(line))}</div>
+          </Empty>
+        )}
+        {entries.map((entry) => (
+          <Exchange key={entry.id} entry={entry} />
+        ))}
+      </div>
+      {inTransaction && (
+        <div class="transaction" role="status">
+          <span>
+            <strong>A transaction is open.</strong> Its writes wait for COMMIT.
+          </span>
+          <div class="buttons">
+            {button('COMMIT', 'Commit')}
+            {button('ROLLBACK', 'Roll back')}
+          </div>
+        </div>
+      )}
+      <form onSubmit={submit}>
+        <input {...verbatim} ref={input} aria-label="Command" placeholder="Type a command" onKeyDown={recall} />
+        <button type="submit" class="primary">
+          Run
+        </button>
+      </form>
+    </section>
+  );
+}
+
+/** A value that is JSON is shown without the quotes and escapes of the reply. */
+function readable(reply: string): string {
+  const value = unquoted(reply);
+  return value !== undefined && indented(value) !== undefined ? value : reply;
+}
+
+function Exchange({ entry: { line, reply, isError, inTransaction } }: { readonly entry: Entry }) {
+  return (
+    <div class={inTransaction ? 'entry in-transaction' : 'entry'}>
+      {line !== undefined && (
+        <div class="line">
+          <Text bytes={line} />
+        </div>
+      )}
+      <div class={isError ? 'reply bad' : 'reply'}>{reply === undefined ? '…' : <Block bytes={readable(reply)} />}</div>
+    </div>
+  );
+}

@@ -1,0 +1,63 @@
+/** The state of members and cluster, in words. */
+import type { Cluster, Member } from '../api.js';
+import type { Live } from './connection.js';
+import { counted } from './format.js';
+
+export type Condition = 'leader' | 'member' | 'frozen' | 'down';
+
+/** A signal that the server has sent is known sooner than the silence that follows it. */
+export function conditionOf({ id, process, status }: Member, { leader }: Cluster): Condition {
+  if (process === 'frozen') return 'frozen';
+  if (process === 'killed' || !status) return 'down';
+  return id === leader ? 'leader' : 'member';
+}
+
+export const isUp = (member: Member): boolean =>
+  member.status !== undefined && (member.process ?? 'running') === 'running';
+
+export const roleOf = ({ process = 'running', status }: Member): string =>
+  process === 'running' ? (status?.role ?? 'no answer') : process;
+
+export const leaderOf = (cluster: Cluster): Member | undefined =>
+  cluster.members.find((member) => conditionOf(member, cluster) === 'leader');
+
+export interface Health {
+  readonly tone: 'good' | 'warn' | 'bad' | 'muted';
+  readonly word: string;
+  readonly headline: string;
+  readonly detail: string;
+}
+
+function absence(member: Member): string {
+  const { id, process = 'running' } = member;
+  return `Node ${id} ${{ running: 'does not answer', frozen: 'is frozen', killed: 'was killed' }[process]}.`;
+}
+
+export function healthOf({ connection, cluster }: Live): Health {
+  if (connection === 'lost')
+    return { tone: 'bad', word: 'Offline', headline: 'Not connected', detail: 'This is the last known state.' };
+  if (cluster.members.length === 0)
+    return cluster.problem === undefined
+      ? { tone: 'muted', word: 'Connecting', headline: 'Connecting…', detail: 'Looking for the members.' }
+      : { tone: 'bad', word: 'No cluster', headline: 'The cluster cannot be shown', detail: cluster.problem };
+  const voters = cluster.members.filter(({ voter }) => voter);
+  const present = voters.filter(isUp).length;
+  const absent = cluster.members.filter((member) => !isUp(member));
+  const say = (sentence: string): string => [...absent.map(absence), sentence].join(' ');
+  const majority = Math.floor(voters.length / 2) + 1;
+  const leader = leaderOf(cluster);
+  if (present < majority) {
+    const need = `Reads and writes wait until ${majority} of ${counted(voters.length, 'voter')} answer.`;
+    const detail = present === 0 && cluster.problem !== undefined ? cluster.problem : say(need);
+    return { tone: 'bad', word: 'No majority', headline: 'No majority', detail };
+  }
+  if (!leader) return { tone: 'warn', word: 'Electing', headline: 'Electing a leader…', detail: say('Writes wait.') };
+  const headline = `Node ${leader.id} leads in term ${leader.status?.term}`;
+  if (absent.length > 0) {
+    const detail = say(`${present} of ${voters.length} voters are a majority, so the cluster serves.`);
+    return { tone: 'warn', word: 'Degraded', headline, detail };
+  }
+  const spare = present - majority;
+  const margin = spare === 0 ? 'needs every voter' : `survives the loss of ${counted(spare, 'node')}`;
+  return { tone: 'good', word: 'Healthy', headline, detail: `Every member answers. The cluster ${margin}.` };
+}

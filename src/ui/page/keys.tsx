@@ -1,0 +1,197 @@
+/** The Keys view: a page of the keys with a prefix, which follows their changes, beside one key. */
+import { useEffect, useRef, useState } from 'preact/hooks';
+import type { Bytes, Change, KeyRow } from '../api.js';
+import { type ChangeListeners, failureOf, request, useQuery } from './connection.js';
+import { NewKey } from './editor.js';
+import { fromInput, toInput } from './format.js';
+import { Empty, Lifetime, Notice, Pager, PrefixInput, Text } from './parts.js';
+import { KeyPane, sizeOf } from './value.js';
+
+interface Props {
+  readonly tab: string | undefined;
+  readonly listeners: ChangeListeners;
+  readonly isShown: boolean;
+}
+
+const maxRecent = 200;
+const maxFolders = 8;
+
+/** Watches a prefix while the view is shown. Returns the newest changes, last first, and why there are none. */
+function useChanges({ tab, listeners, isShown }: Props, prefix: Bytes, onChange: () => void) {
+  const [recent, setRecent] = useState<readonly Change[]>([]);
+  const [problem, setProblem] = useState<string>();
+  // The server keeps the prefix that arrives last, so these requests must not overtake each other.
+  const queue = useRef<Promise<unknown>>(Promise.resolve());
+  useEffect(() => {
+    if (tab === undefined) return;
+    setRecent([]);
+    setProblem(undefined);
+    // The page of keys may have been read before the watch began.
+    queue.current = queue.current
+      .then(() => request('watch', { tab, prefix: isShown ? prefix : null }))
+      .then(onChange, (error) => setProblem(failureOf(error).message));
+    const listener: Parameters<ChangeListeners['add']>[0] = (event) => {
+      if (event.prefix !== prefix) return;
+      setProblem(event.problem);
+      setRecent((old) => [...event.changes.toReversed(), ...old].slice(0, maxRecent));
+      onChange();
+    };
+    listeners.add(listener);
+    return () => void listeners.delete(listener);
+  }, [tab, prefix, isShown]);
+  return { recent, problem };
+}
+
+/** The longer prefixes, up to a slash or colon, that keys of this page have. */
+function foldersOf(rows: readonly KeyRow[], prefix: Bytes): Bytes[] {
+  const folders = rows.flatMap(({ key }) => /^[^/:\0]{0,30}[/:]/.exec(key.slice(prefix.length)) ?? []);
+  return [...new Set(folders)].slice(0, maxFolders);
+}
+
+export function KeysView(props: Props) {
+  const [typed, setTyped] = useState('');
+  const [cursors, setCursors] = useState<readonly Bytes[]>([]);
+  const [pane, setPane] = useState<{ readonly key: Bytes } | 'new'>();
+  const opener = useRef<HTMLElement>(null);
+  const prefix = fromInput(typed);
+  const page = useQuery('keys', { prefix, from: cursors.at(-1) }, { isActive: props.isShown });
+  const { recent, problem } = useChanges(props, prefix, page.refresh);
+  const rows = page.reply?.rows ?? [];
+  const selected = typeof pane === 'object' ? pane.key : undefined;
+  const choose = (text: string): void => {
+    setTyped(text);
+    setCursors([]);
+  };
+  const open = (next: typeof pane, button: HTMLElement): void => {
+    opener.current = button;
+    setPane(next);
+  };
+  useEffect(() => {
+    if (!pane) opener.current?.focus();
+  }, [pane]);
+  const close = () => setPane(undefined);
+  return (
+    <div class={pane ? 'keys has-pane' : 'keys'}>
+      <h1 class="hidden">Keys</h1>
+      <section class="card list" aria-label="Keys">
+        <div class="toolbar">
+          <PrefixInput value={typed} onInput={choose} />
+          <button type="button" class="primary" onClick={(event) => open('new', event.currentTarget)}>
+            New key
+          </button>
+        </div>
+        <div class="folders">
+          {foldersOf(rows, prefix).map((folder) => (
+            <button key={folder} type="button" onClick={() => choose(toInput(prefix + folder))}>
+              <Text bytes={folder} />
+            </button>
+          ))}
+        </div>
+        <Notice>{page.failure?.message ?? (problem && `Changes are not shown live. ${problem}`)}</Notice>
+        {page.failure?.code === 'denied' && <Empty title="No permission">Type a prefix that your user may list.</Empty>}
+        {page.reply && rows.length === 0 && (
+          <Empty title={prefix === '' && cursors.length === 0 ? 'No keys yet' : 'No keys here'}>
+            A key appears as soon as it is written.
+          </Empty>
+        )}
+        {rows.length > 0 && <KeyTable {...{ rows, recent, selected, open }} time={page.time} />}
+        <Pager cursors={cursors} next={page.reply?.next} onChange={setCursors} />
+      </section>
+      {pane === undefined && <RecentChanges recent={recent} />}
+      {pane === 'new' && (
+        <NewKey
+          prefix={prefix}
+          onClose={close}
+          onOpen={(key) => {
+            page.refresh();
+            setPane({ key });
+          }}
+        />
+      )}
+      {selected !== undefined && (
+        <KeyPane
+          key={selected}
+          name={selected}
+          listeners={props.listeners}
+          isShown={props.isShown}
+          isWatched={selected.startsWith(prefix) && problem === undefined && props.tab !== undefined}
+          onWrite={page.refresh}
+          onClose={close}
+        />
+      )}
+    </div>
+  );
+}
+
+interface TableProps {
+  readonly rows: readonly KeyRow[];
+  readonly time: number;
+  readonly recent: readonly Change[];
+  readonly selected: Bytes | undefined;
+  readonly open: (pane: { key: Bytes }, button: HTMLElement) => void;
+}
+
+function moveFocus(event: KeyboardEvent): void {
+  const row = (event.currentTarget as HTMLElement).closest('tr')!;
+  const next = { ArrowDown: row.nextElementSibling, ArrowUp: row.previousElementSibling }[event.key];
+  if (!next) return;
+  event.preventDefault();
+  next.querySelector('button')?.focus();
+}
+
+function KeyTable({ rows, time, recent, selected, open }: TableProps) {
+  const revisions = new Map(recent.toReversed().map(({ key, revision }) => [key, revision]));
+  return (
+    <div class="scroll">
+      <table>
+        <thead>
+          <tr>
+            <th>Key</th>
+            <th class="type">Type</th>
+            <th class="wide">Value</th>
+            <th class="number">Lifetime</th>
+          </tr>
+        </thead>
+        <tbody>
+          {rows.map((row) => (
+            <tr key={row.key} aria-current={row.key === selected}>
+              <td>
+                {revisions.has(row.key) && <span key={revisions.get(row.key)} class="flash" />}
+                <button type="button" onKeyDown={moveFocus} onClick={(event) => open(row, event.currentTarget)}>
+                  <Text bytes={row.key} />
+                </button>
+              </td>
+              <td class="type muted">{row.type}</td>
+              <td class="wide muted">{row.type === 'string' ? <Text bytes={row.preview} /> : sizeOf(row)}</td>
+              <td class="number muted">{row.ttlMs === null ? '–' : <Lifetime ttlMs={row.ttlMs} time={time} />}</td>
+            </tr>
+          ))}
+        </tbody>
+      </table>
+    </div>
+  );
+}
+
+function RecentChanges({ recent }: { readonly recent: readonly Change[] }) {
+  return (
+    <section class="card pane changes" aria-label="Live changes">
+      <header>
+        <h2>Live changes</h2>
+      </header>
+      {recent.length === 0 && (
+        <Empty title="Nothing has changed yet">
+          Writes under the prefix appear here. Choose a key to see its value.
+        </Empty>
+      )}
+      <ol>
+        {recent.slice(0, 20).map(({ type, key, revision }) => (
+          <li>
+            <span class="badge">{type}</span>
+            {type === 'flush' ? <span>all keys</span> : <Text bytes={key} />}
+            <span class="muted">{revision}</span>
+          </li>
+        ))}
+      </ol>
+    </section>
+  );
+}

@@ -1,0 +1,76 @@
+/** The Locks view: each lock with its holder and its queue. */
+import { useState } from 'preact/hooks';
+import type { Lock, LockAttempt } from '../api.js';
+import { useQuery } from './connection.js';
+import { count, fromInput } from './format.js';
+import { Empty, Lifetime, Notice, PrefixInput, Text } from './parts.js';
+
+export function LocksView({ isShown }: { readonly isShown: boolean }) {
+  const [typed, setTyped] = useState('');
+  const options = { isActive: isShown, intervalMs: 1000 };
+  const { reply, time, failure } = useQuery('locks', { prefix: fromInput(typed) }, options);
+  return (
+    <section class="card locks" aria-label="Locks">
+      <h1 class="hidden">Locks</h1>
+      <div class="toolbar">
+        <PrefixInput value={typed} onInput={setTyped} />
+        {reply?.isComplete === false && <span class="muted">Searching the keys…</span>}
+      </div>
+      <Notice>{failure?.message}</Notice>
+      {failure?.code === 'denied' && <Empty title="No permission">Type a prefix that your user may list.</Empty>}
+      {reply?.isComplete && reply.locks.length === 0 && (
+        <Empty title="No lock is held">
+          <span>Run this in two terminals, and see one wait for the other:</span>
+          <code>npx distributed lock report -- sleep 30</code>
+        </Empty>
+      )}
+      {reply && reply.locks.length > 0 && (
+        <>
+          <ul>
+            {reply.locks.map((lock) => (
+              <LockRow key={lock.name} lock={lock} time={time} />
+            ))}
+          </ul>
+          <p class="muted small">
+            The lowest token holds the lock, and its client renews the lifetime. Of a semaphore, the first waiters may
+            hold too.
+          </p>
+        </>
+      )}
+    </section>
+  );
+}
+
+function LockRow({ lock, time }: { readonly lock: Lock; readonly time: number }) {
+  const attempt = ({ token, ttlMs, value }: LockAttempt, place: number) => (
+    <li key={token} class={place === 0 ? 'holder' : undefined}>
+      <span class="small">{place === 0 ? 'Holder' : `Waiter ${place}`}</span>
+      <strong>Token {token}</strong>
+      <span class="small muted">
+        {ttlMs === null ? (
+          'no lifetime'
+        ) : (
+          <>
+            expires in <Lifetime ttlMs={ttlMs} time={time} />
+          </>
+        )}
+      </span>
+      {value !== '' && <Text bytes={value} />}
+    </li>
+  );
+  const more = lock.waiting - lock.waiters.length;
+  return (
+    <li>
+      <div>
+        <h2>
+          <Text bytes={lock.name} />
+        </h2>
+        <span class="muted">{lock.waiting === 0 ? 'No waiters' : `${count(lock.waiting)} waiting`}</span>
+      </div>
+      <ol>
+        {[lock.holder, ...lock.waiters].map(attempt)}
+        {more > 0 && <li class="muted">and {count(more)} more</li>}
+      </ol>
+    </li>
+  );
+}

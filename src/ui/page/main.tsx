@@ -1,0 +1,78 @@
+/**
+ * The page of `distributed ui`: four views over one event stream and the requests of `../api.ts`.
+ *
+ * - Keys and values reach the document only as text nodes, with invisible characters as escapes (`parts.tsx`).
+ * - The Content-Security-Policy allows only the page's own files: no inline script or style, and no font.
+ * - Whatever fails is tried again, except writes. A view keeps its last state, and says in a sentence what is wrong.
+ */
+import { render } from 'preact';
+import { useEffect, useState } from 'preact/hooks';
+import 'uplot/dist/uPlot.min.css';
+import './style.css';
+import './views.css';
+import { ClusterView } from './cluster.js';
+import { useLive } from './connection.js';
+import { ConsoleView } from './console.js';
+import { healthOf } from './health.js';
+import { KeysView } from './keys.js';
+import { LocksView } from './locks.js';
+import { Notice } from './parts.js';
+
+const views = ['Cluster', 'Keys', 'Locks', 'Console'] as const;
+const icon = document.querySelector<HTMLLinkElement>('link[rel=icon]')!.href;
+const hashOf = (view: string): string => `#${view.toLowerCase()}`;
+const viewInAddress = () => views.find((view) => hashOf(view) === location.hash) ?? 'Cluster';
+
+function App() {
+  const [live, listeners] = useLive();
+  const [view, setView] = useState(viewInAddress);
+  const [inTransaction, setInTransaction] = useState(false);
+  const { tone, word } = healthOf(live);
+  useEffect(() => addEventListener('hashchange', () => setView(viewInAddress())), []);
+  useEffect(() => {
+    document.title = `${view} · ${word} · Distributed`;
+  }, [view, word]);
+  // Hidden views stay mounted, and so keep their drafts and their history.
+  return (
+    <>
+      <header class="top">
+        <span class="brand">
+          <img src={icon} alt="" width="22" height="22" />
+          Distributed
+        </span>
+        <nav aria-label="Views">
+          {views.map((name) => (
+            <a key={name} href={hashOf(name)} aria-current={name === view ? 'page' : undefined}>
+              {name}
+              {name === 'Console' && inTransaction && <span class="dot" role="img" aria-label="(open transaction)" />}
+            </a>
+          ))}
+        </nav>
+        <span class={`status ${tone}`}>{word}</span>
+      </header>
+      <main>
+        <Notice>
+          {live.connection === 'lost' &&
+            'The connection to the server of this page is lost. The page keeps trying. If you have started the program again, open the new address that it printed.'}
+        </Notice>
+        {view === 'Cluster' && <ClusterView live={live} />}
+        <div class="view" hidden={view !== 'Keys'}>
+          <KeysView tab={live.tab} listeners={listeners} isShown={view === 'Keys'} />
+        </div>
+        <div class="view" hidden={view !== 'Locks'}>
+          <LocksView isShown={view === 'Locks'} />
+        </div>
+        <div class="view" hidden={view !== 'Console'}>
+          <ConsoleView
+            tab={live.tab}
+            isShown={view === 'Console'}
+            inTransaction={inTransaction}
+            onTransaction={setInTransaction}
+          />
+        </div>
+      </main>
+    </>
+  );
+}
+
+render(<App />, document.body);

@@ -1,0 +1,125 @@
+/** Small components that all views use. Keys and values reach the document only through `Text` and `Block`. */
+import type { ComponentChildren } from 'preact';
+import { useEffect, useMemo, useState } from 'preact/hooks';
+import type { Bytes } from '../api.js';
+import { count, duration, escapes, indented, invisibleInBlock, invisibleInLine } from './format.js';
+
+interface Parent {
+  readonly children?: ComponentChildren;
+}
+
+const marked = (bytes: Bytes, invisible: RegExp): ComponentChildren =>
+  bytes.split(invisible).map((part, i) => (i % 2 === 0 ? part : <span class="escape">{escapes(part)}</span>));
+
+const maxLineLength = 4096;
+
+/** A key or a short value, with its invisible characters as escapes. */
+export function Text({ bytes }: { readonly bytes: Bytes }) {
+  return (
+    <span class="bytes">
+      {bytes === '' ? <i class="muted">empty</i> : marked(bytes.slice(0, maxLineLength), invisibleInLine)}
+      {bytes.length > maxLineLength && '…'}
+    </span>
+  );
+}
+
+/** A binary value of 1 MiB would be half a million elements. */
+const blockStep = 20_000;
+
+/** A value of many lines. JSON is indented. */
+export function Block({ bytes }: { readonly bytes: Bytes }) {
+  const [length, setLength] = useState(blockStep);
+  const text = useMemo(() => indented(bytes) ?? bytes, [bytes]);
+  const content = useMemo(() => marked(text.slice(0, length), invisibleInBlock), [text, length]);
+  return (
+    <>
+      <pre class="bytes">{text === '' ? <i class="muted">empty</i> : content}</pre>
+      {text.length > length && (
+        <button type="button" onClick={() => setLength(length * 2)}>
+          Show more ({count(text.length - length)} characters left)
+        </button>
+      )}
+    </>
+  );
+}
+
+/** The time left of a lifetime that was `ttlMs` at `time`. */
+export function Lifetime({ ttlMs, time }: { readonly ttlMs: number; readonly time: number }) {
+  const [, setTick] = useState(0);
+  useEffect(() => {
+    const timer = setInterval(() => setTick((tick) => tick + 1), 1000);
+    return () => clearInterval(timer);
+  }, []);
+  return <>{duration(time + ttlMs - Date.now())}</>;
+}
+
+/** A problem, as a sentence. Renders nothing without one. */
+export function Notice({ children }: Parent) {
+  if (!children) return null;
+  return (
+    <p class="notice" role="alert">
+      {typeof children === 'string' ? marked(children, invisibleInBlock) : children}
+    </p>
+  );
+}
+
+export function Empty({ title, children }: Parent & { readonly title: string }) {
+  return (
+    <div class="empty">
+      <strong>{title}</strong>
+      {children}
+    </div>
+  );
+}
+
+export function Card(props: Parent & { title: string; class?: string; aside?: ComponentChildren }) {
+  return (
+    <section class={`card ${props.class ?? ''}`} aria-label={props.title}>
+      <header>
+        <h2>{props.title}</h2>
+        {props.aside}
+      </header>
+      {props.children}
+    </section>
+  );
+}
+
+export function Figure({ label, tone, children }: Parent & { readonly label: string; readonly tone?: string }) {
+  return (
+    <div>
+      <dt>{label}</dt>
+      <dd class={tone}>{children}</dd>
+    </div>
+  );
+}
+
+/** The attributes of a field for keys, values or commands, which the browser must not correct. */
+export const verbatim = { spellcheck: false, autocomplete: 'off', autocapitalize: 'off' } as const;
+
+export function PrefixInput({ value, onInput }: { readonly value: string; readonly onInput: (text: string) => void }) {
+  return (
+    <label class="prefix">
+      <span>Prefix</span>
+      <input {...verbatim} value={value} placeholder="all" onInput={(event) => onInput(event.currentTarget.value)} />
+    </label>
+  );
+}
+
+/** Pages by cursor. `cursors` has the start of each page after the first, up to the one that is shown. */
+export function Pager(props: { cursors: readonly string[]; next?: string | null; onChange: (to: string[]) => void }) {
+  const { cursors, next, onChange } = props;
+  const isLast = typeof next !== 'string';
+  if (cursors.length === 0 && isLast) return null;
+  // A disabled button would lose the focus.
+  return (
+    <div class="pager">
+      <span class="muted">Page {count(cursors.length + 1)}</span>
+      <button type="button" aria-disabled={cursors.length === 0} onClick={() => onChange(cursors.slice(0, -1))}>
+        Previous
+      </button>
+      <button type="button" aria-disabled={isLast} onClick={() => isLast || onChange([...cursors, next])}>
+        Next
+      </button>
+    </div>
+  );
+}

@@ -1,0 +1,129 @@
+/** One metric of every member over the last two minutes. The leader has the accent colour, and elections are marked. */
+import type { ComponentChildren } from 'preact';
+import { useEffect, useRef, useState } from 'preact/hooks';
+import uPlot from 'uplot';
+import type { NodeSample } from '../api.js';
+import { type Live, plotSeconds } from './connection.js';
+import { clock } from './format.js';
+import { leaderOf } from './health.js';
+import { Card } from './parts.js';
+
+interface Props {
+  readonly title: string;
+  readonly live: Live;
+  readonly metric: keyof NodeSample;
+  readonly format: (value: number) => string;
+  readonly aside?: ComponentChildren;
+}
+
+const height = 132;
+const minSeconds = 20;
+const dashes = [[], [5, 3], [1.5, 2.5]];
+const byteSteps = Array.from({ length: 45 }, (_, power) => 2 ** power);
+/** A canvas knows no CSS, so every drawing asks for the colours of the present theme. */
+const colour = (name: string): string => getComputedStyle(document.documentElement).getPropertyValue(name);
+
+function markElections({ ctx, bbox }: uPlot, positions: readonly number[]): void {
+  ctx.save();
+  ctx.fillStyle = colour('--warn');
+  ctx.globalAlpha = 0.6;
+  for (const x of positions) if (x >= bbox.left) ctx.fillRect(Math.round(x), bbox.top, devicePixelRatio, bbox.height);
+  ctx.restore();
+}
+
+function optionsOf(now: { readonly current: Props }, onCursor: (index: number | null) => void): uPlot.Options {
+  const axis = { stroke: () => colour('--muted'), font: `11px ${colour('--sans')}`, ticks: { show: false }, gap: 6 };
+  const elections = () => now.current.live.elections.filter(({ previous }) => previous !== null);
+  const incrs = now.current.metric.endsWith('Bytes') ? { incrs: byteSteps } : {};
+  return {
+    width: 0,
+    height,
+    ms: 1,
+    padding: [8, 4, 0, 0],
+    legend: { show: false },
+    cursor: { y: false, drag: { x: false }, points: { show: false } },
+    scales: {
+      x: { range: (_, min, max) => [Math.max(max - plotSeconds * 1000, Math.min(min, max - minSeconds * 1000)), max] },
+      y: { range: (_, __, max) => [0, max > 0 ? max * 1.15 : 1] },
+    },
+    axes: [
+      { ...axis, size: 22, space: 80, grid: { show: false }, values: (_, times) => times.map(clock) },
+      {
+        ...axis,
+        ...incrs,
+        size: 58,
+        space: 26,
+        grid: { stroke: () => colour('--line'), width: 1 },
+        values: (_, values) => values.map((value) => (value === 0 ? '0' : now.current.format(value))),
+      },
+    ],
+    series: [
+      {},
+      ...now.current.live.cluster.members.map(({ id }, i) => ({
+        stroke: () => colour(id === leaderOf(now.current.live.cluster)?.id ? '--accent' : '--faint'),
+        width: 1.5,
+        dash: dashes[i % dashes.length]!.map((length) => length * devicePixelRatio),
+        // A value between two gaps has no line.
+        points: { show: false, size: 3, filter: (plot: uPlot, series: number) => isolated(plot.data[series]!) },
+      })),
+    ],
+    hooks: {
+      setCursor: [({ cursor }) => onCursor(cursor.idx ?? null)],
+      draw: [
+        (plot) =>
+          markElections(
+            plot,
+            elections().map(({ time }) => plot.valToPos(time, 'x', true)),
+          ),
+      ],
+    },
+  };
+}
+
+function isolated(values: ArrayLike<number | null | undefined>): number[] {
+  const has = (i: number): boolean => typeof values[i] === 'number';
+  return Array.from(values, (_, i) => i).filter((i) => has(i) && !has(i - 1) && !has(i + 1));
+}
+
+export function Plot(props: Props) {
+  const { title, live, metric, format } = props;
+  const ids = live.cluster.members.map(({ id }) => id);
+  const leader = leaderOf(live.cluster)?.id;
+  const box = useRef<HTMLDivElement>(null);
+  const plot = useRef<uPlot>(null);
+  const now = useRef(props);
+  now.current = props;
+  const [cursor, setCursor] = useState<number | null>(null);
+  useEffect(() => {
+    const element = box.current!;
+    const made = new uPlot({ ...optionsOf(now, setCursor), width: element.clientWidth }, [], element);
+    plot.current = made;
+    const observer = new ResizeObserver(() => made.setSize({ width: element.clientWidth, height }));
+    observer.observe(element);
+    return () => {
+      observer.disconnect();
+      made.destroy();
+    };
+  }, [ids.join()]);
+  useEffect(() => {
+    const columns = ids.map((id) => live.samples.map(({ nodes }) => nodes[id]?.[metric] ?? null));
+    plot.current?.setData([live.samples.map(({ time }) => time), ...columns]);
+  }, [ids.join(), live.samples, metric, leader]);
+  const sample = live.samples.at(cursor ?? -1);
+  return (
+    <Card title={title} class="plot" aside={props.aside}>
+      <div ref={box} class="canvas" aria-hidden="true" />
+      <ul class="legend">
+        {ids.map((id, i) => {
+          const value = sample?.nodes[id]?.[metric] ?? null;
+          return (
+            <li key={id} class={id === leader ? 'leader' : undefined}>
+              <span class={`stroke-${i % dashes.length}`}>Node {id}</span>
+              {value === null ? '–' : format(value)}
+            </li>
+          );
+        })}
+      </ul>
+    </Card>
+  );
+}

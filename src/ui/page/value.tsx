@@ -1,0 +1,155 @@
+/** One key: its value as it is now, and the buttons that change it. */
+import { useEffect, useRef, useState } from 'preact/hooks';
+import type { Bytes, Element, KeyType, Value } from '../api.js';
+import { type ChangeListeners, type Changes, useQuery } from './connection.js';
+import { columns, type Draft, Editor } from './editor.js';
+import { counted, size } from './format.js';
+import { Block, Empty, Figure, Lifetime, Notice, Pager, Text } from './parts.js';
+
+const units = { hash: 'field', list: 'element', set: 'member', zset: 'member' } as const;
+
+export function sizeOf({ type, size: n }: { readonly type: KeyType; readonly size: number }): string {
+  if (type === 'string') return size(n);
+  return type === 'stream' ? counted(n, 'entry', 'entries') : counted(n, units[type]);
+}
+
+interface Props {
+  readonly name: Bytes;
+  readonly listeners: ChangeListeners;
+  readonly isShown: boolean;
+  /** Whether the listeners hear of this key. Otherwise it is polled. */
+  readonly isWatched: boolean;
+  readonly onWrite: () => void;
+  readonly onClose: () => void;
+}
+
+export function KeyPane({ name, listeners, isShown, isWatched, onWrite, onClose }: Props) {
+  const [cursors, setCursors] = useState<readonly string[]>([]);
+  const [draft, setDraft] = useState<Draft>();
+  const title = useRef<HTMLHeadingElement>(null);
+  const options = { isActive: isShown, intervalMs: isWatched ? undefined : 2000 };
+  const { reply, time, failure, refresh } = useQuery('value', { key: name, cursor: cursors.at(-1) }, options);
+  const value = reply?.value;
+  useEffect(() => {
+    const listener = ({ changes, hasGap }: Changes): void => {
+      if (hasGap || changes.some(({ key, type }) => key === name || type === 'flush')) refresh();
+    };
+    listeners.add(listener);
+    return () => void listeners.delete(listener);
+  }, []);
+  useEffect(() => {
+    if (!draft) title.current?.focus({ preventScroll: true });
+  }, [draft]);
+  const begin = (kind: Draft['kind'], element?: Element) => value && setDraft({ kind, element, seen: value });
+  const onKeyDown = ({ key }: KeyboardEvent) => key === 'Escape' && (draft ? setDraft(undefined) : onClose());
+  const finish = (): void => {
+    refresh();
+    onWrite();
+    setDraft(undefined);
+  };
+  return (
+    <section class="card pane" aria-label="Key" onKeyDown={onKeyDown}>
+      <header>
+        <h2 ref={title} tabIndex={-1}>
+          <Text bytes={name} />
+        </h2>
+        <button type="button" class="quiet" onClick={onClose}>
+          Close
+        </button>
+      </header>
+      <Notice>{failure?.message}</Notice>
+      {value && (
+        <dl>
+          <Figure label="Type">{value.type}</Figure>
+          <Figure label="Size">{sizeOf(value)}</Figure>
+          <Figure label="Lifetime">
+            {value.ttlMs === null ? 'unlimited' : <Lifetime ttlMs={value.ttlMs} time={time} />}
+          </Figure>
+          {value.type === 'string' && <Figure label="Revision">{value.revision}</Figure>}
+        </dl>
+      )}
+      {draft && (
+        <Editor {...{ name, draft, value }} onConflict={refresh} onDone={finish} onCancel={() => setDraft(undefined)} />
+      )}
+      {value && !draft && <Actions type={value.type} begin={begin} />}
+      {value === null && !draft && (
+        <Empty title="This key does not exist">It was deleted, or its lifetime ended.</Empty>
+      )}
+      {value?.text !== undefined && draft?.kind !== 'text' && (
+        <div class="value">
+          <Block bytes={value.text} />
+        </div>
+      )}
+      {value?.elements && <Elements value={value} begin={draft ? undefined : begin} />}
+      {!draft && <Pager cursors={cursors} next={value?.next} onChange={setCursors} />}
+    </section>
+  );
+}
+
+type Begin = (kind: Draft['kind'], element?: Element) => void;
+
+function Actions({ type, begin }: { readonly type: KeyType; readonly begin: Begin }) {
+  return (
+    <div class="buttons">
+      {type === 'string' && (
+        <button type="button" onClick={() => begin('text')}>
+          Edit
+        </button>
+      )}
+      {(type === 'hash' || type === 'set' || type === 'zset') && (
+        <button type="button" onClick={() => begin('element')}>
+          Add {units[type]}
+        </button>
+      )}
+      <button type="button" onClick={() => begin('lifetime')}>
+        Set lifetime
+      </button>
+      <button type="button" class="danger" onClick={() => begin('delete')}>
+        Delete
+      </button>
+    </div>
+  );
+}
+
+function Elements({ value: { type, elements = [] }, begin }: { readonly value: Value; readonly begin?: Begin }) {
+  const [first, second] = columns[type];
+  return (
+    <table class={`elements of-${type}`}>
+      <thead>
+        <tr>
+          <th>{first}</th>
+          {second && <th>{second}</th>}
+          <th>
+            <span class="hidden">Actions</span>
+          </th>
+        </tr>
+      </thead>
+      <tbody>
+        {elements.map((element) => (
+          <tr key={element.name}>
+            <td>
+              <Text bytes={element.name} />
+            </td>
+            {second && (
+              <td>
+                <Block bytes={element.isCut ? `${element.value}…` : element.value} />
+              </td>
+            )}
+            <td>
+              {begin && !element.isCut && second && type !== 'stream' && (
+                <button type="button" class="quiet" onClick={() => begin('element', element)}>
+                  Edit
+                </button>
+              )}
+              {begin && !element.isCut && (
+                <button type="button" class="quiet" onClick={() => begin('remove', element)}>
+                  Remove
+                </button>
+              )}
+            </td>
+          </tr>
+        ))}
+      </tbody>
+    </table>
+  );
+}
