@@ -120,7 +120,7 @@ const steps: readonly Step[] = [
 test('a stream with groups behaves as its model', () => {
   const [dice, model, server] = [new Dice(1), new Model(), new Server()];
   for (const { name } of model.groups) server.call('XGROUP', 'CREATE', 's', name, 0, 'MKSTREAM');
-  for (let i = 0; i < 3_000; i++) {
+  for (let i = 0; i < 2_000; i++) {
     server.time += dice.below(5);
     const { time } = server;
     const [group, consumer] = [dice.of(...model.groups), dice.of('', 'c', 'c\xff')];

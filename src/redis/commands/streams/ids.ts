@@ -12,16 +12,14 @@ const max = '\xff'.repeat(8);
 export const minId: Id = zero + zero;
 export const maxId: Id = max + max;
 
+const u32 = (n: number): string => String.fromCharCode(n >>> 24, (n >>> 16) & 255, (n >>> 8) & 255, n & 255);
+
 /** A big-endian u64. A negative bigint is stored as its two's complement. */
 export function u64(value: number | bigint): string {
   const isNumber = typeof value === 'number';
   const high = isNumber ? Math.floor(value / 2 ** 32) : Number(BigInt.asUintN(32, value >> 32n));
   const low = isNumber ? value >>> 0 : Number(BigInt.asUintN(32, value));
-  // biome-ignore format: a line for each half
-  return String.fromCharCode(
-    high >>> 24, (high >>> 16) & 255, (high >>> 8) & 255, high & 255,
-    low >>> 24, (low >>> 16) & 255, (low >>> 8) & 255, low & 255,
-  );
+  return u32(high) + u32(low);
 }
 
 function u32At(bytes: string, at: number): number {
@@ -48,7 +46,7 @@ export function increment(bytes: string): string {
 
 export const idText = (id: Id): string => `${u64At(id, 0)}-${u64At(id, 8)}`;
 
-/** The id that follows `last` at a time, ms. It is greater even if the clock has gone back, unless `last` is `maxId`. */
+/** The id that follows `last` at a time, ms. It is greater even if the clock has gone back (not for `maxId`). */
 export function nextId(last: Id, time: number): Id {
   return time > u64At(last, 0) ? u64(time) + zero : increment(last);
 }
