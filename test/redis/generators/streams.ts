@@ -56,7 +56,8 @@ const claimOption: Make = (dice) =>
   );
 
 const fillScript = `for i = 1, ARGV[1] do
-  redis.call('xadd', KEYS[1], math.floor(i / 2) .. '-*', 'n', i, 'text', string.rep('.', i % 97 == 11 and 9000 or i % 60))
+  local text = string.rep('.', i % 97 == 11 and 9000 or i % 60)
+  redis.call('xadd', KEYS[1], math.floor(i / 2) .. '-*', 'n', i, 'text', text)
 end`;
 
 /** The nodes of Redis hold 100 entries if these are short, and none was deleted. */
@@ -66,7 +67,8 @@ for i = 1, 350 do
   lengths[i] = redis.call('xlen', 'trimmed')
 end
 redis.call('xtrim', 'trimmed', 'MINID', 33)
-return {lengths, redis.call('xtrim', 'trimmed', ARGV[2], '~', ARGV[3], 'LIMIT', ARGV[4]), redis.call('del', 'trimmed')}`;
+local removed = redis.call('xtrim', 'trimmed', ARGV[2], '~', ARGV[3], 'LIMIT', ARGV[4])
+return {lengths, removed, redis.call('del', 'trimmed')}`;
 
 const automaticScript = `local first = redis.call('xadd', 'timed', '*', 'f', 'v')
 local second = redis.call('xadd', 'timed', '*', 'f', 'v')
