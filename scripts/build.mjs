@@ -18,7 +18,6 @@ import {
   hashInputs,
   libraryModules,
   outputsOf,
-  pageSources,
   writeStamp,
 } from './stamp.mjs';
 
@@ -81,25 +80,6 @@ async function compileCommonJs() {
   }
 }
 
-/** Bundles the page with its libraries, and lists their licences. The server expects these names of files. */
-async function bundlePage() {
-  const { build } = await import('vite');
-  await build({
-    configFile: false,
-    root: join(root, pageSources),
-    base: './',
-    logLevel: 'warn',
-    oxc: { jsx: { runtime: 'automatic', importSource: 'preact' } },
-    build: {
-      outDir: join(root, 'dist/ui/page'),
-      emptyOutDir: false,
-      modulePreload: false,
-      license: { fileName: 'licenses.md' },
-      rolldownOptions: { output: { entryFileNames: 'page.js', assetFileNames: 'page[extname]' } },
-    },
-  }).catch((error) => fail(`the page failed (${error.message})`));
-}
-
 /** Runs a compiler for some of the builds, checks that it made its outputs, and notes that. */
 async function make(what, builds, compile) {
   if (builds.length === 0) return;
@@ -125,7 +105,7 @@ const page = names.filter((name) => name === 'page');
 const kernels = names.filter((name) => name !== 'program' && name !== 'page');
 await Promise.all([
   make(`the kernel (${kernels.join(', ')})`, kernels, () => run('the kernel', 'scripts/build-kernel.mjs', ...kernels)),
-  make('the page', page, bundlePage),
+  make('the page', page, () => run('the page', 'scripts/build-page.mjs')),
   make('TypeScript', program, async () => {
     await tsc();
     await compileCommonJs();

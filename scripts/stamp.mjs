@@ -22,13 +22,13 @@ export const commandTables = ['commands', 'redis-commands', 'redis-keys', 'redis
 );
 const numberModules = ['errors', 'line', 'resp'].map((name) => `build/numbers/${name}.ts`);
 
-export const pageSources = 'src/ui/page';
+const pageSources = 'src/ui/page';
 const pageOutputs = ['index.html', 'page.js', 'page.css', 'licenses.md'].map((name) => `dist/ui/page/${name}`);
 const isOfPage = (path) => path.startsWith(join(pageSources, '/'));
 
 /** Files and folders that determine the outputs of a build, relative to the root. */
 const programInputs = ['src', 'tsconfig.json', 'package.json', 'package-lock.json', 'scripts/build.mjs'];
-const pageInputs = [pageSources, 'package-lock.json', 'scripts/build.mjs'];
+const pageInputs = [pageSources, 'package-lock.json', 'scripts/build-page.mjs'];
 const kernelInputs = ['assembly', 'asconfig.json', 'package-lock.json', 'scripts/build-kernel.mjs'];
 
 const targetsOf = (root) => JSON.parse(readFileSync(join(root, 'asconfig.json'), 'utf8')).targets;

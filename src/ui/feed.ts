@@ -6,6 +6,7 @@
  * jump, so keys that the page reads then are no older than the feed.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { Address } from '../client/address.js';
 import type { Bytes, Change, ServerEvent } from './api.js';
 import { type ChangePage, Link } from './link.js';
 import { isReply, messageOf } from './problem.js';
@@ -70,12 +71,29 @@ export class Feed {
       this.#link?.close();
       this.#link = new Link(address);
     }
-    return await this.#link.read<ChangePage>('CHANGES', 'AFTER', after, 'WAIT', waitMs, this.#prefix);
+    const link = this.#link;
+    // A frozen node would hold the feed until the link's time-out.
+    const timer = setInterval(() => this.#chosenAddress() === address || link.close(), pauseMs);
+    try {
+      return await link.read<ChangePage>('CHANGES', 'AFTER', after, 'WAIT', waitMs, this.#prefix);
+    } finally {
+      clearInterval(timer);
+    }
+  }
+
+  #chosenAddress(): Address | undefined {
+    try {
+      return this.#choose().address;
+    } catch {
+      return undefined;
+    }
   }
 
   #fail(error: unknown): void {
     this.#revision = undefined;
-    if (!isReply(error, 'compacted')) this.#send([], false, messageOf(error));
+    // The next step mends both: the ring has moved on, or another node serves now.
+    const hasMoved = this.#link && this.#chosenAddress() && this.#chosenAddress() !== this.#link.address;
+    if (!isReply(error, 'compacted') && !hasMoved) this.#send([], false, messageOf(error));
   }
 
   #send(changes: readonly Change[], hasGap: boolean, problem?: string): void {

@@ -44,7 +44,8 @@ export class Link {
     const opening = this.#client;
     const failWith = (explain: (reason: string) => UiError) => (error: unknown) => {
       if (this.#client === opening) this.#client = undefined;
-      throw explain(messageOf(error).replace(`${formatAddress(this.address)}: `, ''));
+      const reason = messageOf(error).replace(`${formatAddress(this.address)}: `, '');
+      throw explain(reason.replace('the client was closed', 'the connection was given up'));
     };
     const client = await opening.catch(
       failWith((reason) => (reason.startsWith('ERR ') ? errorOf(reason) : this.#unreachable(reason))),

@@ -30,7 +30,6 @@ export class Monitor {
   readonly #probes = new Map<string, Probe>();
   #members: NodeStatus['members'] = [];
   #clusterId: string | null = null;
-  #chosen: Probe | undefined;
   #timer: NodeJS.Timeout | undefined;
   #ticks = 0;
 
@@ -129,8 +128,7 @@ export class Monitor {
     const leader = leaderOf(this.#answering());
     if (!leader) return;
     // Commands that wait for a silent node would wait for their time-out, although another node serves.
-    if (this.#chosen && !this.#chosen.status) this.#chosen.data.close();
-    this.#chosen = leader;
+    for (const probe of this.#probes.values()) if (!probe.status) probe.data.close();
     const { id, term } = leader.status;
     const last = this.elections.at(-1);
     if (last && term <= last.term) return;

@@ -4,6 +4,7 @@ import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
+import { gzipSync } from 'node:zlib';
 import { afterEach, describe, expect, it } from 'vitest';
 import { request } from '../redis/fixtures.js';
 import { RespConnection } from '../redis/play.js';
@@ -148,6 +149,20 @@ function typeErrors(there: string, compiler: string, types: readonly string[]): 
   return spawnSync(process.execPath, [tsc, '-p', there], { encoding: 'utf8' }).stdout;
 }
 
+/** The program serves the page, the licences of its libraries, and the key `a`. */
+async function expectPage(program: Running): Promise<void> {
+  await until('it serves the page', 240_000, () => program.exitCode !== undefined || /http:\S+\n/.test(program.stdout));
+  expect(program.stdout, program.stderr).toContain('web page at http:');
+  const url = /http:\S+/.exec(program.stdout)![0];
+  const text = async (path: string, init?: RequestInit) => (await fetch(url + path, init)).text();
+  expect(await text('')).toContain('./page.js');
+  expect(await text('licenses.md')).toMatch(/preact[\s\S]*uplot/);
+  const page = await Promise.all(['', 'page.js', 'page.css'].map((path) => text(path)));
+  expect(gzipSync(page.join('')).length).toBeLessThan(100_000);
+  const request = { method: 'POST', body: '{"key":"a"}' };
+  await until('it shows the key', 30_000, async () => (await text('api/value', request)).includes('"text":"b"'));
+}
+
 describe('the package', () => {
   it.each([
     ['tarball of a fresh clone', makeTarball, [[], ['node']]],
@@ -189,6 +204,7 @@ describe('the package', () => {
     redis.send(request('EVAL', "for i = 1, 3e5 do end return 'on a thread'", '0'));
     expect(await redis.reply()).toContain('on a thread');
     redis.close();
+    await expectPage(run(join(there, 'node_modules/.bin/distributed'), ['ui', '--at', `127.0.0.1:${port}`], there));
     node.signal('SIGTERM');
     expect(await node.exited).toBe(0);
 
@@ -198,7 +214,7 @@ describe('the package', () => {
 });
 
 describe('a fresh clone', () => {
-  it('serves from three nodes with npm start alone, Ctrl-C ends everything, and the next start prepares nothing', {
+  it('serves from three nodes with npm start alone, Ctrl-C ends everything, the next start prepares nothing, and --ui builds the page', {
     timeout: 600_000,
   }, async () => {
     const clone = makeClone();
@@ -218,6 +234,11 @@ describe('a fresh clone', () => {
       `--data-dir ${join('data', 'up', 'node-1')} --peers 1=127.0.0.1:${ports[0]}`,
     );
     expect(start.stderr).not.toContain('died');
+    const forPage = [
+      'dist/ui/page',
+      ...['vite', 'preact', 'uplot', 'playwright-core'].map((name) => `node_modules/${name}`),
+    ];
+    expect(forPage.filter((path) => existsSync(join(clone, path)))).toEqual([]);
     // The fastest of a few starts, because the machine may be busy.
     const times: number[] = [];
     for (let i = 0; i < 5; i++) {
@@ -229,5 +250,9 @@ describe('a fresh clone', () => {
       expect(stdout + stderr).toBe('');
     }
     expectSpeed('ms to find that nothing has to be prepared', Math.min(...times), 500);
+    const withPage = run('npm', ['start', '--', '--ui', '--ports', ports.join(',')], clone);
+    await expectPage(withPage);
+    withPage.signal('SIGINT');
+    await withPage.exited;
   });
 });

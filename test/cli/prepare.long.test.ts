@@ -1,6 +1,6 @@
 /**
- * scripts/prepare.mjs on a small project of its own, with the real lock, stamps, npm and tsc, and a kernel build that
- * only writes files.
+ * scripts/prepare.mjs on a small project of its own, with the real lock, stamps, npm and tsc, and builds of the
+ * kernel and the page that only write files.
  */
 import { execFile, spawn } from 'node:child_process';
 import {
@@ -38,6 +38,12 @@ for (const name of ['errors', 'line', 'resp']) writeFileSync('build/numbers/' + 
 for (const name of targets) for (const ending of ['.wasm', '.wat']) writeFileSync('build/' + name + ending, 'made');
 `;
 
+const pageBuild = `
+import { mkdirSync, writeFileSync } from 'node:fs';
+mkdirSync('dist/ui/page', { recursive: true });
+for (const name of ['index.html', 'page.js', 'page.css', 'licenses.md']) writeFileSync('dist/ui/page/' + name, 'made');
+`;
+
 const mainFile = `
 declare const console: { log(value: unknown): void };
 export const answer: number = 42;
@@ -47,7 +53,8 @@ console.log(answer);
 function project(): string {
   const folder = temporaryFolder();
   folders.push(folder);
-  for (const path of ['scripts', 'src/cli', 'assembly']) mkdirSync(join(folder, path), { recursive: true });
+  for (const path of ['scripts', 'src/cli', 'src/ui/page', 'assembly'])
+    mkdirSync(join(folder, path), { recursive: true });
   for (const name of ['distributed', 'node-version', 'prepare', 'make-ready', 'packages', 'build', 'lock', 'stamp'])
     copyFileSync(join(root, `scripts/${name}.mjs`), join(folder, `scripts/${name}.mjs`));
   for (const path of ['package.json', 'package-lock.json']) copyFileSync(join(root, path), join(folder, path));
@@ -59,6 +66,7 @@ function project(): string {
   const targets = { release: target('release'), debug: target('debug') };
   writeFileSync(join(folder, 'asconfig.json'), JSON.stringify({ targets }));
   writeFileSync(join(folder, 'scripts/build-kernel.mjs'), kernelBuild);
+  writeFileSync(join(folder, 'scripts/build-page.mjs'), pageBuild);
   writeFileSync(join(folder, 'src/cli/main.ts'), mainFile);
   writeFileSync(join(folder, 'assembly/index.ts'), '// nothing\n');
   symlinkSync(join(root, 'node_modules'), join(folder, 'node_modules'));
@@ -117,8 +125,10 @@ const kernels = (folder: string): string[] =>
 const built = [
   'build: compiled TypeScript',
   'build: compiled the kernel (release, debug)',
+  'build: compiled the page',
   'build: compiling TypeScript',
   'build: compiling the kernel (release, debug)',
+  'build: compiling the page',
   'prepare: building',
 ];
 const linesOf = ({ text }: Run): string[] =>
@@ -153,6 +163,19 @@ describe('prepare', () => {
     await prepare(folder);
     expect(readFileSync(join(folder, 'dist/cli/main.js'), 'utf8')).toContain('43');
     expect(kernels(folder)).toEqual(['release', 'debug']);
+  });
+
+  it('builds the page only on request, and apart from the program', async () => {
+    const folder = project();
+    await prepare(folder, '--runtime');
+    expect(existsSync(join(folder, 'dist/ui/page'))).toBe(false);
+    const ofPage = ['build: compiled the page', 'build: compiling the page', 'prepare: building'];
+    expect(linesOf(await prepare(folder, '--page'))).toEqual(ofPage);
+    writeFileSync(join(folder, 'src/ui/page/main.tsx'), '// new\n');
+    expect(linesOf(await prepare(folder, '--runtime', '--page'))).toEqual(ofPage);
+    appendFileSync(join(folder, 'src/cli/main.ts'), '// changed\n');
+    await prepare(folder, '--runtime');
+    expect(await prepare(folder, '--page')).toMatchObject({ code: 0, text: '' });
   });
 
   it('builds the kernel again if a table of commands has changed, or its generated numbers are missing', async () => {

@@ -1,0 +1,83 @@
+/** A program that serves the web page, and a client of its API. */
+import { get } from 'node:http';
+import { createInterface } from 'node:readline';
+import type { Cluster, Problem, Requests, ServerEvent } from '../../src/ui/api.js';
+import { Program, type SpawnOptions, until } from '../support/cluster.js';
+
+type EventOf<Type> = Extract<ServerEvent, { type: Type }>;
+
+/** The stream of events of one tab. */
+export class Events {
+  readonly all: ServerEvent[] = [];
+  readonly close: () => void;
+
+  constructor(url: string) {
+    const request = get(`${url}api/events`, (response) => {
+      const lines = createInterface({ input: response }).on('error', () => {});
+      lines.on('line', (line) => line.startsWith('data: ') && this.all.push(JSON.parse(line.slice(6))));
+    }).on('error', () => {});
+    this.close = () => request.destroy();
+  }
+
+  of<Type extends ServerEvent['type']>(type: Type): EventOf<Type>[] {
+    return this.all.filter((event): event is EventOf<Type> => event.type === type);
+  }
+
+  get tab(): string {
+    return this.of('hello')[0]!.tab;
+  }
+
+  /** Waits for an event that is accepted, from now on unless `from` is the index of an earlier one. */
+  next<Type extends ServerEvent['type']>(
+    type: Type,
+    accept: (event: EventOf<Type>) => unknown,
+    from = this.all.length,
+  ) {
+    const find = () => this.all.slice(from).find((event) => event.type === type && accept(event as EventOf<Type>));
+    return until(`an event '${type}' with ${accept}`, 60_000, find) as Promise<EventOf<Type>>;
+  }
+
+  /** Waits until the present picture of the cluster is accepted. */
+  cluster(accept: (cluster: Cluster) => unknown): Promise<Cluster> {
+    return until(`a cluster with ${accept}`, 60_000, () => {
+      const cluster = this.all.flatMap((event) => ('cluster' in event ? [event.cluster] : [])).at(-1)!;
+      return accept(cluster) ? cluster : undefined;
+    });
+  }
+}
+
+export class Served {
+  readonly program: Program;
+  readonly url: string;
+
+  private constructor(program: Program, url: string) {
+    this.program = program;
+    this.url = url;
+  }
+
+  /** `args`: those of `ui`, or of `up --ui`. */
+  static async start(args: readonly string[], options?: SpawnOptions): Promise<Served> {
+    const program = new Program(args, options);
+    await until('the page is served', 120_000, () => program.exit ?? /http:\S+\n/.test(program.stdout));
+    if (program.exit) throw new Error(`the program has ended: ${program.stderr}`);
+    return new Served(program, /http:\S+/.exec(program.stdout)![0]);
+  }
+
+  async open(): Promise<Events> {
+    const events = new Events(this.url);
+    await events.next('hello', () => true);
+    return events;
+  }
+
+  /** Rejects with the Problem. */
+  async post<Name extends keyof Requests>(name: Name, request: Requests[Name]['request']) {
+    const response = await fetch(`${this.url}api/${name}`, { method: 'POST', body: JSON.stringify(request) });
+    if (!response.ok) throw (await response.json()) as Problem;
+    return (await response.json()) as Requests[Name]['reply'];
+  }
+
+  async stop(): Promise<number | null> {
+    this.program.signal('SIGTERM');
+    return (await this.program.finish()).code;
+  }
+}
