@@ -147,7 +147,13 @@ describe('a blocked client', () => {
 
   it('does not exist in MULTI or a script', async () => {
     const cluster = await Queues.start('atomic');
-    const lines = ['MULTI', 'BLPOP a 0', 'BLMOVE a b LEFT LEFT 0', 'EXEC', "EVAL return\tredis.call('blmpop',0,1,'a','left') 0"];
+    const lines = [
+      'MULTI',
+      'BLPOP a 0',
+      'BLMOVE a b LEFT LEFT 0',
+      'EXEC',
+      "EVAL return\tredis.call('blmpop',0,1,'a','left') 0",
+    ];
     expect((await cluster.block(2, lines)).replies.slice(3)).toEqual(['["(nil)","(nil)"]', '(nil)']);
   });
 
