@@ -29,6 +29,8 @@ export interface Lease extends Fence {
   readonly key: string;
   /** Whether the lifetime still runs, by this process's clock at this moment. Once false, it stays false. */
   readonly held: boolean;
+  /** How much longer `held` stays true without a renewal, for work that needs time to stop. 0 once it is false. */
+  readonly remainingMs: number;
   /** Aborts when it is lost or released, or the client ends. It is late in a process that was paused. */
   readonly signal: AbortSignal;
   /** Stops renewing, and deletes the key. False: it had been lost before. */
@@ -94,6 +96,10 @@ export class RenewedKey implements Lease {
 
   get held(): boolean {
     return this.isKept && !this.signal.aborted;
+  }
+
+  get remainingMs(): number {
+    return this.held ? Math.max(0, this.#validUntilMs - this.#core.now()) : 0;
   }
 
   /** Whether the key is still renewed. Only after `outlastClose` can that be so although `signal` has aborted. */
