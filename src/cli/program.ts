@@ -26,11 +26,12 @@ import { helpAsCalled, noteCluster, usualNodes } from './call.js';
 import { addBackup, addMigration } from './data/commands.js';
 import { addPassedFlags, flag, flagOf, flagsOf, option, readFlags } from './flag.js';
 import { chosenFolder, localNodes, logInToOwn } from './login.js';
-import { CliError, tell } from './report.js';
+import { CliError, exitCodeOf, tell } from './report.js';
 import { addUi } from './serve/ui-command.js';
 import { commandOf } from './shell/completion.js';
 import { addClientTls, tlsOfNode } from './tls.js';
 import * as values from './values.js';
+import { addVerbs } from './verbs/commands.js';
 
 const timeoutFlag = () =>
   flag(
@@ -87,7 +88,7 @@ export async function run(argv: readonly string[]): Promise<number> {
     // Commander has printed its own errors already. It also throws after --help and --version, with exit code 0.
     if (error instanceof CommanderError) return error.exitCode === 0 ? 0 : 2;
     tell(error instanceof Error ? error.message : String(error));
-    return error instanceof CliError ? error.exitCode : 1;
+    return exitCodeOf(error);
   }
 }
 
@@ -118,6 +119,7 @@ function makeProgram(finish: (code: number) => void): Command {
     });
   addUp(program, finish);
   addCli(program, finish);
+  addVerbs(program, finish);
   addUi(program);
   addStatus(program, finish);
   addCluster(program, finish);
@@ -306,7 +308,7 @@ function administrationAddresses(): readonly Address[] {
   return [...usual, ...local.filter(isNew)];
 }
 
-/** A hint for a user who types `distributed get a`, as with other stores. */
+/** A hint for a user who types `distributed incr a`, as with other stores. */
 const howToSend = (line: string): string => `to send a command: echo '${line}' | distributed cli`;
 
 /** Adds an address to a list. Explains the mistake if the argument is a database command. */
@@ -316,6 +318,7 @@ function nodeAddresses(text: string, previous: readonly Address[] | undefined): 
 }
 
 interface CliFlags {
+  readonly raw?: true;
   readonly timeout?: number;
   readonly reconnect: number;
 }
@@ -326,10 +329,10 @@ Examples:
   distributed cli 127.0.0.1:8081 127.0.0.1:8082
   printf 'SET a b\\nGET a\\n' | distributed cli
 
-On a terminal: Tab completes a command, the arrow keys recall earlier ones, Ctrl-C drops the line or
-stops waiting, and Ctrl-D or QUIT leaves. HELP lists the commands of the database, HELP SET explains
-one. The CLI keeps its history in the file DISTRIBUTED_HISTORY (default:
-~/.local/state/distributed/history; empty: no history).
+On a terminal: Tab completes commands and keys, the arrow keys recall earlier lines, Ctrl-R searches
+them, Ctrl-C drops the line or stops waiting, and Ctrl-D or QUIT leaves. HELP lists the commands of
+the database, HELP SET explains one. NO_COLOR turns colours off. The CLI keeps its history in the
+file DISTRIBUTED_HISTORY (default: ~/.local/state/distributed/history; empty: no history).
 
 On a terminal, single quotes work as in a shell: SET a 'hello world'. A value that begins with a
 brace or bracket ends at the matching one: SET cfg {"a": 1}. If a quote or bracket is still open at
@@ -356,11 +359,12 @@ function addCli(program: Command, finish: (code: number) => void): void {
     .argument('[addresses...]', nodesToTry, nodeAddresses)
     .addOption(timeoutFlag())
     .addOption(reconnectFlag())
+    .option('--raw', 'on a terminal, show each reply as the line of the protocol')
     .addHelpText('after', cliHelp)
     .action(async (given: readonly Address[], flags: CliFlags) => {
       const { runCli } = await import('./shell/cli.js');
       const addresses = given.length > 0 ? given : defaultAddresses();
-      finish(await runCli({ addresses, timeoutMs: flags.timeout, reconnectMs: flags.reconnect }));
+      finish(await runCli({ addresses, timeoutMs: flags.timeout, reconnectMs: flags.reconnect }, flags.raw === true));
     });
 }
 

@@ -13,6 +13,16 @@ export class CliError extends Error {
   }
 }
 
+let errorCode = 1;
+
+/** Sets the exit code of errors, for a command whose result may be the exit code 1. Wrong usage keeps 2. */
+export function exitOnErrorWith(code: number): void {
+  errorCode = code;
+}
+
+export const exitCodeOf = (error: unknown): number =>
+  error instanceof CliError && error.exitCode === 2 ? 2 : errorCode;
+
 /** A refusal for want of a user, as it concerns the caller of this program; any other reply as it is. */
 export const refusal = (reply: string): string =>
   reply.startsWith('ERR denied log in first') ? 'log in first: pass --user and the name of a user' : reply;
@@ -23,9 +33,15 @@ export function noNode(reasons: readonly string[]): string {
   return `${isRefused ? 'no node serves this user' : 'no node answers'}: ${reasons.join('; ')}`;
 }
 
-/** Escapes the characters that a terminal would obey. JSON keeps its meaning; it leaves DEL and C1 unescaped itself. */
+/**
+ * Escapes the characters that a terminal would obey, or that reorder the text around them. JSON keeps its meaning; it
+ * leaves DEL, C1 and bidirectional controls unescaped itself.
+ */
 export const printable = (text: string): string =>
-  text.replace(/\p{Cc}/gu, (control) => `\\u${control.charCodeAt(0).toString(16).padStart(4, '0')}`);
+  text.replace(
+    /[\p{Cc}\p{Bidi_Control}\p{Zl}\p{Zp}]/gu,
+    (control) => `\\u${control.charCodeAt(0).toString(16).padStart(4, '0')}`,
+  );
 
 /** Puts a text on one line, so that no text can pass for two lines of the log. Its commands begin as the user's do. */
 const oneLine = (text: string): string => printable(asCalled(text.replace(/(?<!\s)\s*\n\s*/g, ' ').trim()));
@@ -98,7 +114,7 @@ export function announce(line: string, address?: string): void {
   process.stdout.write(`${jsonLine('info', line, { event: 'node.ready', address }) ?? line}\n`);
 }
 
-/** Waits until the result of a command is written. Resolves with its exit code, or with 1 if the result was lost. */
+/** Waits until the result of a command is written. Resolves with its exit code, or that of an error if it was lost. */
 export async function withOutput(exitCode: number): Promise<number> {
   if (!printsResult) return exitCode;
   if (process.stdout.writableLength > 0) await new Promise((resolve) => process.stdout.write('', resolve));
@@ -106,7 +122,7 @@ export async function withOutput(exitCode: number): Promise<number> {
   await new Promise((resolve) => setImmediate(resolve));
   if (exitCode !== 0 || outputError === undefined) return exitCode;
   tell(cannotWrite(outputError));
-  return 1;
+  return errorCode;
 }
 
 /** Formats a table whose first row has the headings. `isText`: the columns aligned to the left, not to the right. */

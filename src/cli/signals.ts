@@ -17,7 +17,7 @@ import { isatty } from 'node:tty';
 const repeatMs = 1_000;
 
 const outlivesTerminal = ![0, 1, 2].some(isatty) && isControlledByTerminal();
-const names = ['SIGINT', 'SIGTERM', ...(outlivesTerminal ? [] : (['SIGHUP'] as const))] as const;
+export const stopSignals = ['SIGINT', 'SIGTERM', ...(outlivesTerminal ? [] : (['SIGHUP'] as const))] as const;
 
 function isControlledByTerminal(): boolean {
   try {
@@ -42,9 +42,9 @@ export function onSignals(stop: () => void, force: () => void): () => void {
       stop();
     } else if (performance.now() - firstMs > repeatMs) force();
   };
-  for (const name of names) process.on(name, handler);
+  for (const name of stopSignals) process.on(name, handler);
   return () => {
-    for (const name of names) process.off(name, handler);
+    for (const name of stopSignals) process.off(name, handler);
   };
 }
 

@@ -185,6 +185,12 @@ export class Connection {
     this.#socket.resume();
   }
 
+  /** Tells the node that no more lines follow. It answers those that it has, and then closes the connection. */
+  end(): void {
+    this.#writeHeld();
+    this.#socket.end();
+  }
+
   /** Closes the connection. What was sent before leaves first, as far as the system takes it. No handler is called. */
   close(): void {
     this.#handlers = undefined;

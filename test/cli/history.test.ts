@@ -2,7 +2,7 @@ import { mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:f
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
-import { complete, hint } from '../../src/cli/shell/completion.js';
+import { complete as completeLine, hint } from '../../src/cli/shell/completion.js';
 import { History, historyPath } from '../../src/cli/shell/history.js';
 import { temporaryFolder } from '../support/cluster.js';
 
@@ -61,19 +61,41 @@ describe('the history', () => {
 });
 
 describe('completion', () => {
+  const complete = (line: string) => {
+    const [word, found] = completeLine(line);
+    return [found === 'key' ? found : found.choices, word];
+  };
+
+  it.each([
+    ['GET ', ''],
+    ['GET s', 's'],
+    ['hget "a b', '"a b'],
+    ['DEL a "b c" d', 'd'],
+    ['RENAME a b', 'b'],
+    ['BLPOP a b', 'b'],
+    ['ZUNION 2 a b', 'b'],
+    ['XREAD COUNT 1 STREAMS s', 's'],
+    ['ATOMIC IFREV a 0 SET b', 'b'],
+  ])('asks for a key in %j', (line, word) => {
+    expect(complete(line)).toEqual(['key', word]);
+  });
+
+  it.each(['SET a b', 'HGET a b', 'ECHO b', 'EVAL b', 'nonsense b'])('asks for no key in %j', (line) => {
+    expect(complete(line)).toEqual([[], 'b']);
+  });
+
   it('offers commands in the case that the user types', () => {
     expect(complete('ro')).toEqual([['rollback ', 'role '], 'ro']);
     expect(complete('COM')).toEqual([['COMMIT ', 'COMMAND '], 'COM']);
-    expect(complete('help ms')).toEqual([['mset ', 'msetnx '], 'ms']);
+    expect(complete('help mse')).toEqual([['mset ', 'msetnx '], 'mse']);
     expect(complete('')[0]).toContain('GET ');
   });
 
-  it('offers options, and no keys', () => {
+  it('offers options', () => {
     expect(complete('SET k v N')).toEqual([['NX '], 'N']);
     expect(complete('keys user: l')).toEqual([['limit '], 'l']);
     expect(complete('scan 0 m')).toEqual([['match '], 'm']);
     expect(complete('SCRIPT L')).toEqual([['LOAD '], 'L']);
-    expect(complete('GET k')).toEqual([[], 'k']);
   });
 
   it('offers the clauses of ATOMIC where one begins', () => {

@@ -30,7 +30,10 @@ async function distributed(
 describe('a wrong use gets one line of explanation, and exit code 2', () => {
   it.each([
     ['frobnicate', /^distributed: unknown command 'frobnicate'; distributed --help lists the commands$/],
-    ['get a', /^distributed: unknown command 'get'; to send a command: echo 'get a' \| distributed cli$/],
+    ['incr a', /^distributed: unknown command 'incr'; to send a command: echo 'incr a' \| distributed cli$/],
+    ['get', /^distributed: missing required argument 'key'$/],
+    ['lock a', /^distributed: missing required argument 'command'$/],
+    ['lock a --ttl 5ms -- true', /It should be a time from 1000ms to/],
     ['cli GET a', /^distributed: 'GET' is invalid\. The arguments are addresses; .*: echo 'GET …' \| distributed cli$/],
     ['--prot 1', /^distributed: unknown option '--prot' \(Did you mean --port\?\)$/],
     ['--port', /^distributed: option '--port <n>' argument missing$/],

@@ -1,32 +1,52 @@
 /** The built program on a pseudo-terminal, which util-linux's `script` creates, and what a user sees on it. */
 import { type ChildProcess, spawn } from 'node:child_process';
+import { readFileSync } from 'node:fs';
 import { program, until } from '../support/cluster.js';
 import { Screen } from './screen.js';
 
 const quoted = (word: string): string => `'${word.replaceAll("'", `'\\''`)}'`;
+
+/** The contents of a file in /proc; empty once its process is gone. */
+function proc(path: string): string {
+  try {
+    return readFileSync(`/proc/${path}`, 'utf8');
+  } catch {
+    return '';
+  }
+}
+
+/** A zombie has ended, but nothing may ever collect it in a container. */
+export const isRunning = (pid: number): boolean => /\) [^ZX] /.test(proc(`${pid}/stat`));
+
+export const childrenOf = (pid: number): number[] =>
+  (proc(`${pid}/task/${pid}/children`).match(/\d+/g) ?? []).map(Number);
 
 export class PseudoTerminal {
   readonly child: ChildProcess;
   readonly exited: Promise<number | null>;
   output = '';
   exitCode: number | null | undefined;
+  readonly #columns: number | undefined;
 
   /**
    * Runs the program with these arguments. `inShell`: runs a shell, and types the line that `inShell` makes from the
-   * program's command.
+   * program's command. `columns`: the width, at which the screen breaks lines. Without it, the program sees 100
+   * columns, and the screen breaks no line.
    */
   constructor(
     args: readonly string[],
     env: Readonly<Record<string, string>> = {},
     cwd?: string,
     inShell?: (command: string) => string,
+    columns?: number,
   ) {
+    this.#columns = columns;
     const command = [process.execPath, program, ...args].map(quoted).join(' ');
     const run = inShell ? `PS1='$ ' exec bash --norc --noprofile -i` : `exec ${command}`;
-    this.child = spawn('script', ['-qefc', `stty cols 100 rows 40; ${run}`, '/dev/null'], {
+    this.child = spawn('script', ['-qefc', `stty cols ${columns ?? 100} rows 40; ${run}`, '/dev/null'], {
       stdio: ['pipe', 'pipe', 'inherit'],
       cwd,
-      env: { ...process.env, TERM: 'xterm', SHELL: '/bin/sh', ...env },
+      env: { ...process.env, TERM: 'xterm', NO_COLOR: undefined, SHELL: '/bin/sh', ...env },
     });
     this.child.stdout!.setEncoding('utf8').on('data', (text: string) => {
       this.output += text;
@@ -45,8 +65,20 @@ export class PseudoTerminal {
     this.child.stdin!.write(text);
   }
 
+  /** All but the hint at the right margin of the prompt. */
   get screen(): string {
-    return new Screen().write(this.output).text;
+    return this.#parts[0];
+  }
+
+  get margin(): string {
+    return this.#parts[1];
+  }
+
+  get #parts(): [string, string] {
+    const { text } = new Screen(this.#columns).write(this.output);
+    const last = text.slice(text.lastIndexOf('\n') + 1);
+    const hint = last.length === (this.#columns ?? 100) - 1 ? /^.?>.* {2}(\S.*)$/.exec(last)?.[1] : undefined;
+    return hint === undefined ? [text, ''] : [text.slice(0, -hint.length).trimEnd(), hint];
   }
 
   /** Waits until the screen ends with `text`. */
@@ -58,9 +90,12 @@ export class PseudoTerminal {
     }
   }
 
-  /** Kills the program if it still runs. */
+  /** Closes the terminal, and waits for its program, which gets SIGHUP and may write files until it has ended. */
   async kill(): Promise<void> {
-    if (this.exitCode === undefined) this.child.kill('SIGKILL');
+    if (this.exitCode !== undefined) return;
+    const programs = childrenOf(this.child.pid!);
+    this.child.kill('SIGKILL');
     await this.exited;
+    await until('the program of the terminal has ended', 30_000, () => !programs.some(isRunning));
   }
 }

@@ -6,6 +6,12 @@ export class Screen {
   readonly #lines: string[][] = [[]];
   #row = 0;
   #column = 0;
+  readonly #columns: number;
+
+  /** Breaks lines after this many columns, as a terminal does. */
+  constructor(columns = Number.POSITIVE_INFINITY) {
+    this.#columns = columns;
+  }
 
   /** The lines, without blanks at their ends. */
   get text(): string {
@@ -34,7 +40,16 @@ export class Screen {
     else if (char === '\b') this.#column = Math.max(0, this.#column - 1);
     else if (char === '\x07') return;
     else if (char < ' ') throw new Error(`a character that this screen does not know: ${JSON.stringify(char)}`);
-    else this.#lines[this.#row]![this.#column++] = char;
+    else if (/[\x7f-\x9f\u202a-\u202e]/.test(char)) throw new Error(`a raw control: ${encodeURI(char)}`);
+    else this.#print(/[\p{Script=Han}\p{Emoji_Presentation}]/u.test(char) ? [char, ''] : [char]);
+  }
+
+  #print(cells: readonly string[]): void {
+    if (this.#column + cells.length > this.#columns) {
+      this.#column = 0;
+      this.#move(this.#row + 1);
+    }
+    for (const cell of cells) this.#lines[this.#row]![this.#column++] = cell;
   }
 
   #move(row: number): void {
@@ -45,6 +60,7 @@ export class Screen {
   #control(sequence: string): void {
     const count = Number(/\d+/.exec(sequence)?.[0] ?? '1');
     const final = sequence.at(-1)!;
+    if (final === 'H') [this.#row, this.#column] = [0, 0];
     const line = this.#lines[this.#row]!;
     if (final === 'A') this.#move(this.#row - count);
     else if (final === 'B') this.#move(this.#row + count);
@@ -53,7 +69,7 @@ export class Screen {
     else if (final === 'G') this.#column = count - 1;
     else if (final === 'J') this.#lines.length = this.#row + 1;
     if (final === 'J' || final === 'K') line.length = Math.min(this.#column, line.length);
-    if (!'ABCDGJKmhl'.includes(final))
+    if (!'ABCDGHJKmhl'.includes(final))
       throw new Error(`a sequence that this screen does not know: ${JSON.stringify(sequence)}`);
   }
 }

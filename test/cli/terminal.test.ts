@@ -1,7 +1,7 @@
-import { readFileSync, rmSync, statSync } from 'node:fs';
+import { readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
-import { temporaryFolder, until } from '../support/cluster.js';
+import { removeFolder, temporaryFolder, until } from '../support/cluster.js';
 import { transcript } from '../support/transcript.js';
 import { FakeNode, type FakeState } from './fake-node.js';
 import { PseudoTerminal } from './pseudo-terminal.js';
@@ -12,7 +12,7 @@ const folders: string[] = [];
 afterEach(async () => {
   for (const terminal of terminals.splice(0)) await terminal.kill();
   for (const node of nodes.splice(0)) node.kill();
-  for (const folder of folders.splice(0)) rmSync(folder, { recursive: true, force: true });
+  for (const folder of folders.splice(0)) removeFolder(folder);
 });
 
 async function fakes(count: number): Promise<FakeNode[]> {
@@ -87,29 +87,6 @@ describe('the CLI on a terminal', () => {
     node!.script = (line) => (line === 'HELP GET' ? '["GET key","Reads a key."]' : undefined);
     terminal.type('HELP GET\r');
     await terminal.shows('> HELP GET\nGET key\nReads a key.\n>');
-  });
-
-  it('breaks the lines of HELP between words, below their second column', async () => {
-    const [node] = await fakes(1);
-    const terminal = open(node!);
-    await terminal.shows('>');
-    // The screen has 100 columns.
-    const words = (count: number) => Array.from({ length: count }, () => 'words').join(' ');
-    node!.script = (line) =>
-      line === 'HELP' ? JSON.stringify([`GET key   ${words(16)}`, 'PING      Pong.']) : undefined;
-    terminal.type('HELP\r');
-    await terminal.shows(`> HELP\nGET key   ${words(15)}\n          words\nPING      Pong.\n>`);
-  });
-
-  it('says that KEYS takes a prefix if the user types a pattern', async () => {
-    const [node] = await fakes(1);
-    node!.script = (line) => (line.startsWith('KEYS') ? '[]' : undefined);
-    const terminal = open(node!);
-    await terminal.shows('>');
-    terminal.type('KEYS user:*\r');
-    await terminal.shows(
-      '> KEYS user:*\n[]\n(KEYS takes the beginning of the keys, not a pattern: KEYS user: for KEYS user:*, KEYS alone for all)\n>',
-    );
   });
 
   it('says that a value with blanks needs quotes, unless an option is wrong', async () => {
@@ -243,17 +220,29 @@ describe('the CLI on a terminal', () => {
     first!.kill();
     // The line that the user was typing is still there, below the note.
     await until('the note', 10_000, () => /\n\(.*\)\n> SET a/s.test(terminal.screen));
-    expect(terminal.screen).toContain(
+    expect(terminal.screen.replaceAll('\n', ' ')).toContain(
       `(the connection to ${first!.address} was lost (connection reset); the open transaction was rolled back; connected to ${second!.address})`.slice(
         0,
         60,
       ),
     );
+    await until('the hint', 5_000, () => terminal.margin === 'transaction aborted: ROLLBACK');
     terminal.type(' 1\r');
     await until('it is refused', 5_000, () => terminal.screen.includes('ERR aborted '));
     terminal.type('ROLLBACK\r');
     await terminal.shows('> ROLLBACK\nOK\n>');
     expect(second!.received).toEqual([]);
+  });
+
+  it('takes keys while a completion waits for its node, and drops that completion', async () => {
+    const [node] = await fakes(1);
+    node!.script = (line) => (line.startsWith('KEYS') ? 'silent' : undefined);
+    const terminal = open(node!);
+    await terminal.shows('>');
+    terminal.type('GET a\t');
+    await until('the look-up has come', 5_000, () => node!.received.includes('KEYS a LIMIT 61'));
+    terminal.type('b\r');
+    await terminal.shows('> GET ab\n(nil)\n>');
   });
 
   it('stops on Ctrl-Z, and continues at once when the shell continues it', async () => {
@@ -291,9 +280,8 @@ describe('the CLI on a terminal', () => {
     const [node] = await fakes(1);
     const terminal = open(node!);
     await terminal.shows('>');
-    node!.script = (line) => (line === 'HELP' ? '["GET key"]' : undefined);
     terminal.type('?\r');
-    await terminal.shows('> ?\nGET key\n>');
+    await terminal.shows('clears the screen.\n>');
     terminal.type('exit\r');
     expect(await terminal.exited).toBe(0);
   });

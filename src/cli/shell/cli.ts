@@ -7,10 +7,10 @@ import { runPiped } from './pipe.js';
 import { Terminal } from './terminal.js';
 
 /** Resolves with the exit code; rejects if no node answers. */
-export async function runCli(options: ClusterClientOptions): Promise<number> {
+export async function runCli(options: ClusterClientOptions, isRaw: boolean): Promise<number> {
   const { stdin: input, stdout: output } = process;
   if (!input.isTTY || !output.isTTY) return await runPiped(options, input, output);
-  const terminal = new Terminal({ ...options, input, output, historyPath: historyPath() });
+  const terminal = new Terminal({ ...options, input, output, isRaw, historyPath: historyPath() });
   // Readline handles Ctrl-C as a key, so a signal comes from another process.
   onSignals(
     () => terminal.close(),

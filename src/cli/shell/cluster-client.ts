@@ -42,6 +42,7 @@
 import { type Address, formatAddress } from '../../client/address.js';
 import {
   asksForRaw,
+  blockMsOf,
   type CommandKind,
   kindOf,
   leavesNoTransaction,
@@ -77,6 +78,8 @@ export interface ClusterClientHandlers {
   reply(line: Buffer): void;
   /** A message for the user that is not a reply. */
   note(text: string): void;
+  /** The client has a new connection. */
+  connected?(): void;
   /** Whether the sender has further lines that it has not passed to `send` yet, and that no reply can change. */
   isAhead?(): boolean;
   /** The client is no longer full. */
@@ -118,6 +121,7 @@ const noLeaderMs = 1_000;
 const mayBeOld = 'this node may know less than was read before: GET key STALE reads what it has';
 const beginRefused = `${notBegun}; that holds until COMMIT, ROLLBACK or the next BEGIN`;
 const ok = Buffer.from('OK');
+const unblocked = Buffer.from('ERR interrupted the wait was ended; nothing was done');
 /** The kind of a reply shows within its first bytes. */
 const headBytes = 24;
 const nothing = Buffer.alloc(0);
@@ -139,6 +143,8 @@ export class ClusterClient {
   inTransaction = false;
   #abortReply: string | undefined;
   #paused = false;
+  /** `unblock` has closed the client's side of the connection. */
+  #isHalfClosed = false;
   /** Whether any line got a reply, on this connection or an earlier one. */
   #hasReplied = false;
   #silenceTimer: NodeJS.Timeout | undefined;
@@ -216,6 +222,18 @@ export class ClusterClient {
     if (!this.#link.wire) return;
     this.#link.wire.heardMs = performance.now();
     this.#link.wire.resume();
+  }
+
+  /**
+   * Ends the wait of a blocking command, if that is the only open line. At the end of its input the node answers the
+   * command, so unlike after `interrupt` the user learns whether it took an element. False: there is no such wait.
+   */
+  unblock(): boolean {
+    const isSent = this.unanswered === 1 && this.#next > this.#head && !this.#isHolding;
+    if (!isSent || this.#isHalfClosed || blockMsOf(this.#items[this.#head]!.line) === 0) return false;
+    this.#isHalfClosed = true;
+    (this.#link.wire as Connection).end();
+    return true;
   }
 
   /** Stops waiting: gives every open line an error, sends nothing again, and opens a new connection. */
@@ -311,6 +329,12 @@ export class ClusterClient {
     // A line that is no reply: the server explains why it is about to close the connection.
     if (this.#head === this.#next || this.#isRefused) {
       this.#handlers.note(line.toString());
+      return;
+    }
+    if (this.#isHalfClosed) {
+      this.#leave();
+      this.#deliver(line.toString('latin1', 0, headBytes).startsWith('ERR failed UNBLOCKED ') ? unblocked : line);
+      this.#reconnect(undefined);
       return;
     }
     if (this.#hold(line)) return;
@@ -485,10 +509,12 @@ export class ClusterClient {
     const onConnected = this.#onConnected;
     this.#onConnected = undefined;
     onConnected?.();
+    this.#handlers.connected?.();
   }
 
   #leave(): void {
     clearInterval(this.#silenceTimer);
+    this.#isHalfClosed = false;
     this.#link.leave();
   }
 

@@ -1,6 +1,7 @@
-/** Completes command names and shows hints, from the command table. */
+/** Completes commands and options, tells where a key belongs, and makes hints, all from the command table. */
 import { atomicClauses, type Command } from '../../protocol/commands.js';
 import { lineCommands } from '../../protocol/line-commands.js';
+import { familyNames } from './help.js';
 
 const clauses = [...atomicClauses.conditions, ...atomicClauses.effects];
 
@@ -8,23 +9,69 @@ export function commandOf(word: string): Command | undefined {
   return lineCommands.find((command) => command.name === word.toUpperCase());
 }
 
-/**
- * The completer for readline: returns the possible completions of the word under the cursor, and the word. It completes
- * commands and options, not keys.
- */
-export function complete(line: string): [string[], string] {
-  const words = line.trimStart().split(/[ \t]+/);
-  const word = words.at(-1) ?? '';
-  const first = words[0] ?? '';
-  let choices: readonly string[] = [];
-  if (words.length === 1 || (words.length === 2 && first.toUpperCase() === 'HELP'))
-    choices = lineCommands.map((c) => c.name);
-  else if (first.toUpperCase() === 'ATOMIC') choices = clauseNames(words.slice(1, -1));
-  else if (word !== '') choices = optionNames(commandOf(first)?.usage ?? '');
-  const found = choices.filter((choice) => choice.startsWith(word.toUpperCase()));
+export interface Completions {
+  /** What the word may become, each with a blank at its end. */
+  readonly choices: readonly string[];
+  /** There are more choices than these. */
+  readonly hasMore?: boolean;
+  /** The beginning that all choices share, which replaces the word. */
+  readonly common: string;
+}
+
+/** The longest beginning that all texts share. It never ends within a surrogate pair. */
+export function commonStart([first = '', ...others]: readonly string[]): string {
+  let shared = '';
+  for (const char of first) {
+    if (!others.every((other) => other.startsWith(char, shared.length))) break;
+    shared += char;
+  }
+  return shared;
+}
+
+/** The words of a line as they were typed. The last one is under the cursor: it may be empty, or have an open quote. */
+function wordsOf(line: string): string[] {
+  const words: string[] = line.match(/"(?:[^"\\]|\\.?)*(?:"\S*)?|'[^']*(?:'\S*)?|\S+/g) ?? [];
+  return words.length > 0 && line.endsWith(words.at(-1)!) ? words : [...words, ''];
+}
+
+/** A longer line is pasted data. */
+const maxCompletedChars = 4_096;
+
+/** The word at the end of a line, and the commands or options that it may become; `key` if it is a key instead. */
+export function complete(line: string): [word: string, found: Completions | 'key'] {
+  if (line.length > maxCompletedChars) return ['', { choices: [], common: '' }];
+  const [first = '', ...given] = wordsOf(line);
+  const word = given.pop() ?? first;
+  const name = line.trimStart() === first ? undefined : first.toUpperCase();
+  const usage = commandOf(first)?.usage ?? '';
+  const place = name === undefined ? 'other' : placeOf(name, usage, given);
+  let names: readonly string[] = [];
+  if (name === undefined) names = lineCommands.map((c) => c.name);
+  else if (name === 'HELP') names = given.length > 0 ? [] : [...lineCommands.map((c) => c.name), ...familyNames];
+  else if (name === 'ATOMIC') names = clauseNames(given);
+  else if (word !== '' && place !== 'key') names = optionNames(usage);
   // The completion keeps the case that the user types in.
-  const lower = word !== '' && word === word.toLowerCase();
-  return [found.map((choice) => `${lower ? choice.toLowerCase() : choice} `), word];
+  const isLower = word !== '' && word === word.toLowerCase();
+  const choices = names
+    .filter((one) => one.toUpperCase().startsWith(word.toUpperCase()))
+    .map((one) => `${isLower ? one.toLowerCase() : one} `);
+  if (choices.length === 0 && place !== 'other') return [word, 'key'];
+  const common = commonStart(choices);
+  return [word, { choices, common: common.length > word.length ? common : word }];
+}
+
+const keyWord = /^\[?(?:key\d?|newkey|prefix|from|to|source|destination|src|dst|(?:dest|source)key)\b/;
+
+/** Whether a key follows the `given` arguments. Behind a list of keys that only may be so. */
+function placeOf(name: string, usage: string, given: readonly string[]): 'key' | 'maybe key' | 'other' {
+  if (name === 'ATOMIC') return given.length > 0 && clauseNames(given.slice(0, -1)).length > 0 ? 'key' : 'other';
+  const parts = usageWords(usage);
+  if (parts.includes('STREAMS')) return given.some((word) => /^streams$/i.test(word)) ? 'key' : 'other';
+  if (keyWord.test(parts[given.length] ?? '') && !parts[given.length]!.includes('...')) return 'key';
+  const list = parts.findIndex((part, at) =>
+    part === '...' ? keyWord.test(parts[at - 1]!) : /^\[key .*\.{3}/.test(part),
+  );
+  return list >= 0 && given.length >= list ? 'maybe key' : 'other';
 }
 
 /** The names of the clauses of ATOMIC, if one can follow these words. */

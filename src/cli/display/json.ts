@@ -1,0 +1,74 @@
+/**
+ * Reads JSON token by token. `JSON.parse` alone would change what the user sees: it rounds long numbers, and moves
+ * fields whose names are numbers to the front.
+ */
+import { printable } from '../report.js';
+import { closingQuote } from '../shell/typed.js';
+import type { Paint } from './style.js';
+
+/** A number, `true`, `false` or `null`, as it was written. */
+export interface Literal {
+  readonly literal: string;
+}
+export type Json = string | Literal | Json[] | Map<string, Json>;
+
+/** Indentation grows with the square of the depth, so deeper JSON counts as plain text. */
+const maxDepth = 32;
+const nextToken = /["[\]{},:]|[^\s[\]{},:]+/g;
+const opens = (token: string | undefined): boolean => token === '[' || token === '{';
+const closes = (token: string | undefined): boolean => token === ']' || token === '}';
+
+/** Undefined unless the text is JSON. */
+function tokensOf(text: string): string[] | undefined {
+  try {
+    JSON.parse(text);
+  } catch {
+    return undefined;
+  }
+  const tokens: string[] = [];
+  nextToken.lastIndex = 0;
+  for (let depth = 0, found = nextToken.exec(text); found; found = nextToken.exec(text)) {
+    if (found[0] === '"') nextToken.lastIndex = closingQuote(text, found.index + 1) + 1;
+    depth += Number(opens(found[0])) - Number(closes(found[0]));
+    if (depth > maxDepth) return undefined;
+    tokens.push(text.slice(found.index, nextToken.lastIndex));
+  }
+  return tokens;
+}
+
+/** Undefined unless the text is JSON. */
+export function parseJson(text: string): Json | undefined {
+  const tokens = tokensOf(text)?.filter((token) => token !== ',' && token !== ':');
+  if (!tokens) return undefined;
+  let at = 0;
+  const read = (): Json => {
+    const token = tokens[at++]!;
+    if (!opens(token)) return token.startsWith('"') ? (JSON.parse(token) as string) : { literal: token };
+    const items: Json[] = [];
+    while (!closes(tokens[at])) items.push(read());
+    at++;
+    return token === '[' ? items : new Map(pairsOf(items) as [string, Json][]);
+  };
+  return read();
+}
+
+export const pairsOf = (items: readonly Json[]): Json[][] =>
+  Array.from({ length: items.length >> 1 }, (_, at) => items.slice(2 * at, 2 * at + 2));
+
+/** The printable lines of a JSON object or array, indented. Undefined for any other text. */
+export function indentJson(text: string, paint: Paint): string[] | undefined {
+  // A lone surrogate stands for a byte that is no text.
+  const tokens = /^\s*[[{]/.test(text) && text.isWellFormed() ? tokensOf(text) : undefined;
+  if (!tokens) return undefined;
+  let depth = 0;
+  const newline = (): string => `\n${'  '.repeat(depth)}`;
+  const parts = tokens.map((token, at) => {
+    depth += Number(opens(token)) - Number(closes(token));
+    if (opens(token)) return closes(tokens[at + 1]) ? token : token + newline();
+    if (closes(token)) return opens(tokens[at - 1]) ? token : newline() + token;
+    if (token === ',') return `,${newline()}`;
+    if (token === ':') return ': ';
+    return paint(tokens[at + 1] === ':' ? 'cyan' : token.startsWith('"') ? 'green' : 'yellow', printable(token));
+  });
+  return parts.join('').split('\n');
+}

@@ -1,0 +1,123 @@
+/**
+ * Fits text into the columns of a terminal. All texts here are printable already, and have no colours yet.
+ *
+ * Invariant: no line of a table is wider than its view, if that has at least `minViewWidth` columns.
+ */
+import type { Paint, Style } from './style.js';
+
+export interface View {
+  readonly width: number;
+  readonly paint: Paint;
+}
+
+const zeroWidth = /(?!\u00ad)[\p{Mn}\p{Me}\p{Cf}\u1160-\u11ff]/u;
+/** Emoji, and the classes Wide and Fullwidth of Unicode Standard Annex 11. A flag is two narrow characters. */
+const doubleWidth = [
+  /(?!\p{Regional_Indicator})\p{Emoji_Presentation}/u,
+  /[\u1100-\u115f\u2329\u232a\u2e80-\u303e\u3041-\ua4cf\ua960-\ua97f\uac00-\ud7a3\uf900-\ufaff\ufe10-\ufe19]/u,
+  /[\ufe30-\ufe6f\uff01-\uff60\uffe0-\uffe6\u{16fe0}-\u{1b2ff}\u{1f200}-\u{1f265}\u{20000}-\u{3fffd}]/u,
+];
+
+function charWidth(char: string): number {
+  if (char < '\u0300') return 1;
+  if (zeroWidth.test(char)) return 0;
+  return doubleWidth.some((range) => range.test(char)) ? 2 : 1;
+}
+
+/** The number of columns that a text takes, as `wcswidth` counts them. */
+export function widthOf(text: string): number {
+  let width = 0;
+  for (const char of text) width += charWidth(char);
+  return width;
+}
+
+export const padded = (text: string, width: number): string => text + ' '.repeat(Math.max(0, width - widthOf(text)));
+
+export const widest = (texts: readonly string[]): number => texts.reduce((max, one) => Math.max(max, widthOf(one)), 0);
+
+/** Breaks a text into lines: at a blank, else behind a separator, else within a word. Stops at `maxLines`, with `…`. */
+export function wrap(text: string, width: number, maxLines = Number.POSITIVE_INFINITY): string[] {
+  const lines: string[] = [];
+  for (let start = 0; ; ) {
+    const end = fittingEnd(text, start, width);
+    if (end === text.length) return [...lines, text.slice(start)];
+    if (lines.length + 1 === maxLines) return [...lines, `${text.slice(start, fittingEnd(text, start, width - 1))}…`];
+    const line = text.slice(start, end);
+    const blank = text[end] === ' ' ? line.length : line.lastIndexOf(' ');
+    const length = blank > 0 ? blank : (/^.{4,}[,:/_|-]/.exec(line)?.[0].length ?? line.length);
+    lines.push(line.slice(0, length));
+    start += length + (blank > 0 ? 1 : 0);
+  }
+}
+
+/** Where the longest part from `start` on ends that fits. It has at least one character. */
+function fittingEnd(text: string, start: number, width: number): number {
+  let end = start;
+  for (let used = 0; end < text.length; ) {
+    const char = String.fromCodePoint(text.codePointAt(end)!);
+    used += charWidth(char);
+    if (used > width && end > start) break;
+    end += char.length;
+  }
+  return end;
+}
+
+export const minViewWidth = 20;
+
+/** Puts `first` before the first line, and as many blanks before the others. */
+export const hanging = (first: string, width: number, lines: readonly string[]): string[] =>
+  lines.map((line, at) => (at === 0 ? first : ' '.repeat(width)) + line);
+
+export const narrowed = (view: View, by: number): View => ({ ...view, width: Math.max(minViewWidth, view.width - by) });
+
+export interface Cell {
+  readonly text: string;
+  readonly style?: Style;
+  /** A column of numbers is aligned to the right. */
+  readonly isNumber?: boolean;
+}
+
+const gap = '  ';
+/** A narrower column is harder to read than rows that are shown one by one. */
+const minColumnWidth = 9;
+/** One large value must not push the other rows off the screen. */
+const maxCellLines = 8;
+
+/** Rows in aligned columns, below their headings if there are any. The widest columns shrink, and their cells wrap. */
+export function table(headings: readonly string[], rows: readonly (readonly Cell[])[], view: View): string[] {
+  const all = headings.length > 0 ? [headings.map((text): Cell => ({ text, style: 'bold' })), ...rows] : rows;
+  const natural = all[0]!.map((_, at) => widest(all.map((row) => row[at]!.text)));
+  const widths = shrunk(natural, view.width - gap.length * (natural.length - 1));
+  if (headings.length > 2 && widths.some((width, at) => width < Math.min(natural[at]!, minColumnWidth)))
+    return rows.flatMap((row, at) => [...(at === 0 ? [] : ['']), ...record(headings, row, view)]);
+  const isRight = widths.map((_, at) => headings.length > 0 && rows.every((row) => row[at]!.isNumber));
+  return all.flatMap((row) => {
+    const cells = row.map(({ text }, at) => wrap(text, widths[at]!, maxCellLines));
+    const part = (at: number, line: number): string => {
+      const text = cells[at]![line] ?? '';
+      const blanks = padded(text, widths[at]!).slice(text.length);
+      const painted = row[at]!.style ? view.paint(row[at]!.style, text) : text;
+      return isRight[at] ? blanks + painted : painted + blanks;
+    };
+    const length = Math.max(...cells.map((lines) => lines.length));
+    return Array.from({ length }, (_, line) => cells.map((_, at) => part(at, line)).join(gap)).map((l) => l.trimEnd());
+  });
+}
+
+/** Cells below each other, each beside its name. */
+export function record(names: readonly string[], cells: readonly Cell[], view: View): string[] {
+  const rows = cells.map((cell, at): Cell[] => [{ text: names[at]!, style: 'cyan' }, cell]);
+  return table([], rows, view);
+}
+
+/** Shares `total` among columns: narrow ones get what they need, the others equal parts of the rest. */
+function shrunk(natural: readonly number[], total: number): number[] {
+  const widths = [...natural];
+  const order = [...natural.keys()].sort((a, b) => natural[a]! - natural[b]!);
+  let left = total;
+  for (const [done, at] of order.entries()) {
+    widths[at] = Math.min(natural[at]!, Math.max(2, Math.floor(left / (order.length - done))));
+    left -= widths[at];
+  }
+  return widths;
+}

@@ -1,0 +1,193 @@
+/**
+ * The line that the user types. Readline edits it. This file adds the history search, completion that may need the
+ * network, dim hints behind the cursor, and output above the line.
+ *
+ * Invariants:
+ * - Hints are on the screen only while the cursor is at the end of the line, and go before the next key has an effect.
+ *   So they never stay in the scrollback.
+ * - No key waits for a completion. A completion that arrives after another key is dropped.
+ */
+import { createInterface, type Interface, type Key } from 'node:readline';
+import type { ReadStream, WriteStream } from 'node:tty';
+import { padded, widest, widthOf } from '../display/layout.js';
+import { coloured } from '../display/style.js';
+import type { Completions } from './completion.js';
+import { HistorySearch } from './search.js';
+
+export interface EditorHandlers {
+  line(text: string): void;
+  /** Ctrl-C, Ctrl-Z and Ctrl-D. */
+  interrupt(): void;
+  suspend(): void;
+  end(): void;
+  /** Tab: the word at the end of `text`, and what it may become. */
+  complete(text: string): readonly [word: string, found: Completions | Promise<Completions>];
+  /** What may follow the line, and texts for the right margin, of which the first that fits is shown. */
+  hints(line: string): readonly [behind: string, margin: readonly string[]];
+}
+
+const eraseLine = '\x1b[K';
+const eraseBelow = '\x1b[J';
+
+export class LineEditor {
+  /** The history of the arrow keys and of Ctrl-R, newest first. Readline adds to this array. */
+  readonly history: string[];
+  readonly #input: ReadStream;
+  readonly #output: WriteStream;
+  readonly #handlers: EditorHandlers;
+  readonly #readline: Interface;
+  /** Readline's own handler of keys. */
+  readonly #edit: (text: string | undefined, key: Key) => void;
+  #prompt = '';
+  /** False from the end of a line until the next prompt. */
+  #isPrompting = false;
+  #search: HistorySearch | undefined;
+  #keyCount = 0;
+  #hasHints = false;
+  #areHintsDue = false;
+
+  constructor(input: ReadStream, output: WriteStream, history: string[], handlers: EditorHandlers) {
+    this.history = history;
+    this.#input = input;
+    this.#output = output;
+    this.#handlers = handlers;
+    // Readline would stop reading keys until its completer has answered, so that only starts the work.
+    const completer = (text: string): [string[], string] => {
+      void this.#complete(text);
+      return [[], ''];
+    };
+    const options = { terminal: true, history, historySize: 1_000, removeHistoryDuplicates: true, completer };
+    this.#readline = createInterface({ input, output, ...options })
+      .on('line', (line) => {
+        this.#isPrompting = false;
+        handlers.line(line);
+      })
+      .on('SIGINT', handlers.interrupt)
+      .on('SIGTSTP', handlers.suspend)
+      .on('close', handlers.end);
+    this.#edit = input.listeners('keypress').at(-1) as (text: string | undefined, key: Key) => void;
+    input.off('keypress', this.#edit).on('keypress', this.#onKey);
+  }
+
+  get line(): string {
+    return this.#readline.line;
+  }
+
+  get width(): number {
+    return this.#output.columns || 80;
+  }
+
+  /** Shows the prompt, or replaces the one that is shown. */
+  prompt(text: string): void {
+    this.#prompt = text;
+    this.#isPrompting = true;
+    this.#redraw();
+  }
+
+  /** Prints lines above the line that the user is typing. */
+  print(lines: readonly string[]): void {
+    const { rows } = this.#readline.getCursorPos();
+    const up = this.#isPrompting && rows > 0 ? `\x1b[${rows}A` : '';
+    // Readline moves up by the rows of the line before it draws it again.
+    this.#output.write(`${up}\r${eraseBelow}${lines.join('\n')}\n${up && '\n'.repeat(rows)}`);
+    if (this.#isPrompting) this.#redraw();
+  }
+
+  /** Drops what the user has typed, and leaves `mark` in its place. */
+  drop(mark: string): void {
+    this.#setLine('');
+    if (this.#isPrompting) this.#readline.prompt(true);
+    this.leaveLine(mark);
+  }
+
+  /** Ends the row with `mark`. The next prompt begins below it. */
+  leaveLine(mark: string): void {
+    this.#isPrompting = false;
+    this.#output.write(`${mark}\n`);
+  }
+
+  close(): void {
+    this.#eraseHints();
+    this.#isPrompting = false;
+    this.#input.off('keypress', this.#onKey);
+    this.#readline.close();
+  }
+
+  #setLine(line: string, cursor = line.length): void {
+    Object.assign(this.#readline, { line, cursor });
+  }
+
+  #redraw(): void {
+    this.#readline.setPrompt(this.#search ? coloured('dim', this.#search.prompt) : this.#prompt);
+    this.#readline.prompt(true);
+    this.#drawHints();
+  }
+
+  readonly #onKey = (text: string | undefined, key: Key): void => {
+    this.#keyCount++;
+    this.#eraseHints();
+    if (!this.#searches(text, key)) this.#edit(text, key);
+    // Once for all keys of a paste.
+    if (this.#areHintsDue) return;
+    this.#areHintsDue = true;
+    setImmediate(() => {
+      this.#areHintsDue = false;
+      this.#drawHints();
+    });
+  };
+
+  /** Whether the key belongs to the history search. Any other key ends a search, and then edits the line found. */
+  #searches(text: string | undefined, key: Key): boolean {
+    const search = this.#search;
+    const isCancel = key.ctrl === true && key.name === 'g';
+    if (search) {
+      if (!search.press(text, key)) this.#search = undefined;
+      this.#setLine(isCancel ? search.draft : search.line);
+    } else if (key.ctrl && key.name === 'r' && this.#isPrompting)
+      this.#search = new HistorySearch(this.history, this.line);
+    else return false;
+    this.#redraw();
+    this.#eraseHints();
+    return this.#search !== undefined || isCancel || key.name === 'escape' || key.name === 'tab';
+  }
+
+  async #complete(text: string): Promise<void> {
+    const keyCount = this.#keyCount;
+    const [word, finding] = this.#handlers.complete(text);
+    const found = finding instanceof Promise ? await finding : finding;
+    if (keyCount !== this.#keyCount || !this.#isPrompting) return;
+    if (found.common !== word) {
+      const before = text.slice(0, text.length - word.length) + found.common;
+      this.#setLine(before + this.line.slice(text.length), before.length);
+      this.#redraw();
+    } else if (found.choices.length > 1) this.print(this.#inColumns(found));
+  }
+
+  #inColumns({ choices, hasMore }: Completions): string[] {
+    const cells = hasMore ? [...choices, '…'] : choices;
+    const width = widest(cells) + 1;
+    const count = Math.max(1, Math.floor(this.width / width));
+    const row = (at: number) => cells.slice(at * count, (at + 1) * count).map((cell) => padded(cell, width));
+    return Array.from({ length: Math.ceil(cells.length / count) }, (_, at) => row(at).join('').trimEnd());
+  }
+
+  #eraseHints(): void {
+    if (this.#hasHints) this.#output.write(eraseLine);
+    this.#hasHints = false;
+  }
+
+  #drawHints(): void {
+    const { line, cursor } = this.#readline;
+    if (!this.#isPrompting || this.#search || cursor < line.length || process.env.TERM === 'dumb') return;
+    const [behind, margins] = this.#handlers.hints(line);
+    // The last column stays empty, because terminals differ in where the cursor is after it.
+    const free = this.width - 1 - this.#readline.getCursorPos().cols;
+    const left = behind.length <= free ? behind : '';
+    const right = margins.find((text) => left.length + 2 + widthOf(text) <= free);
+    const hints = right === undefined ? left : left.padEnd(free - widthOf(right)) + right;
+    if (hints === '') return;
+    // Dim is no colour, and without it a hint would look like typed text.
+    this.#output.write(`${eraseLine}${coloured('dim', hints)}\x1b[${widthOf(hints)}D`);
+    this.#hasHints = true;
+  }
+}

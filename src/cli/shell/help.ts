@@ -1,0 +1,76 @@
+/** HELP on a terminal: the commands by family, from the command table. The node explains single commands. */
+import { type Command, signature } from '../../protocol/commands.js';
+import { lineCommands } from '../../protocol/line-commands.js';
+import { redisCommands } from '../../protocol/redis-commands.js';
+import { hanging, narrowed, padded, type View, widest, wrap } from '../display/layout.js';
+import { printable } from '../report.js';
+
+/**
+ * Each family has groups of the Redis table, and the commands that Redis lacks or files elsewhere. No family has the
+ * name of a command.
+ */
+const families: Readonly<Record<string, string>> = {
+  strings: 'string CAS ENTRY DELEX',
+  keyspace: 'generic COUNT RANGE CHANGES DBSIZE FLUSHDB FLUSHALL',
+  transactions: 'BEGIN COMMIT ROLLBACK ATOMIC SESSION SEQ',
+  hashes: 'hash',
+  lists: 'list',
+  sets: 'set',
+  'sorted-sets': 'sorted-set',
+  streams: 'stream',
+  bitmaps: 'bitmap',
+  hyperloglogs: 'hyperloglog',
+  scripts: 'scripting',
+  messages: 'pubsub',
+  server: 'server cluster sentinel STATUS METRICS MEMBERS',
+  connection: 'connection HELP REPLIES',
+};
+
+export const familyNames = Object.keys(families);
+
+function familyOf({ name }: Command): string | undefined {
+  const having = (word: string | undefined) =>
+    familyNames.find((one) => families[one]!.split(' ').includes(word ?? ''));
+  return having(name) ?? having(redisCommands.find((row) => row.name === name.toLowerCase())?.group);
+}
+
+const membersOf = (family: string): Command[] => lineCommands.filter((command) => familyOf(command) === family);
+
+const footer =
+  'HELP SET explains a command, HELP hashes a family. Tab completes commands and keys, Ctrl-R searches the history, ' +
+  'clear clears the screen.';
+
+/** The answer to HELP with these arguments; undefined if it is the node's to give. */
+export function localHelp(words: readonly string[], view: View): string[] | undefined {
+  if (words.length === 0) return overview(view);
+  const family = words.join(' ').toLowerCase();
+  if (!familyNames.includes(family)) return undefined;
+  return membersOf(family).flatMap((command) => [
+    ...signatureLines(signature(command), view),
+    ...wrap(command.summary, view.width - 4).map((line) => `    ${line}`),
+  ]);
+}
+
+/** In a narrower view, the commands go below the name of their family. */
+const minTwoColumns = 60;
+
+function overview(view: View): string[] {
+  const isWide = view.width >= minTwoColumns;
+  const indent = isWide ? widest(familyNames) + 2 : 2;
+  const lines = familyNames.flatMap((family) => {
+    const names = membersOf(family).map(({ name }) => name);
+    const list = wrap(names.join(' '), narrowed(view, indent).width);
+    if (isWide) return hanging(view.paint('bold', padded(family, indent)), indent, list);
+    return [view.paint('bold', family), ...hanging('  ', indent, list)];
+  });
+  return [...lines, '', ...wrap(footer, view.width).map((line) => view.paint('dim', line))];
+}
+
+const signatureLines = (text: string, view: View): string[] =>
+  hanging('', 2, wrap(text, view.width - 2)).map((line) => line.replace(/\S.*/, (words) => view.paint('bold', words)));
+
+/** The node's reply to `HELP command`: the signature, then sentences. */
+export const commandHelp = ([first = '', ...rest]: readonly string[], view: View): string[] => [
+  ...signatureLines(printable(first), view),
+  ...rest.flatMap((line) => wrap(printable(line), view.width)),
+];

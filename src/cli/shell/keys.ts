@@ -1,0 +1,52 @@
+/**
+ * Finds keys for Tab. Each look-up has a connection of its own: on the user's connection, a listing would become part
+ * of an open transaction and could make its COMMIT fail, or wait behind a blocking command.
+ */
+import { parseAddress } from '../../client/address.js';
+import { Connection } from '../../client/connection.js';
+import { decodeString } from '../../client/strings.js';
+import { encodeLine } from '../../client/words.js';
+import { quoted } from '../display/words.js';
+import { type Completions, commonStart } from './completion.js';
+
+const maxKeys = 60;
+const timeoutMs = 3_000;
+
+/**
+ * The keys that begin with a word, which may begin with a quote that is still open. `login`: a line of AUTH that the
+ * user has typed. Rejects with an Error that gives the reason.
+ */
+export async function completeKey(address: string, login: string | undefined, word: string): Promise<Completions> {
+  const prefix = word.startsWith('"') ? decodeString(Buffer.from(`${word}"`)) : Buffer.from(word.replace(/^'/, ''));
+  if (!prefix) return { choices: [], common: word };
+  const connection = await Connection.open(parseAddress(address), timeoutMs);
+  const ask = async (line: Buffer) => (await connection.exchange(line, timeoutMs))[0]!;
+  try {
+    if (login !== undefined) await ask(Buffer.from(`${login}\n`));
+    const reply = await ask(encodeLine(['KEYS', prefix, 'LIMIT', `${maxKeys + 1}`]));
+    if (!reply.startsWith('[')) throw new Error(reply);
+    const keys = JSON.parse(reply) as string[];
+    const choices = keys.slice(0, maxKeys).map((key) => `${typable(key)} `);
+    if (keys.length <= 1) return { choices, common: choices[0] ?? word };
+    const hasMore = keys.length > maxKeys;
+    // Keys are sorted, so all share what the first and the last share. The last one is not among those listed.
+    const last = hasMore ? await lastKey(prefix, ask) : keys.at(-1);
+    const shared = last === undefined ? '' : commonStart([keys[0]!, last]);
+    const isLonger = Buffer.byteLength(shared) > prefix.length;
+    const needsQuotes = word.startsWith('"') || typable(shared) !== shared;
+    return { choices, hasMore, common: !isLonger ? word : needsQuotes ? quoted(shared).slice(0, -1) : shared };
+  } finally {
+    connection.close();
+  }
+}
+
+/** Undefined if the node has no RANGE. */
+async function lastKey(prefix: Buffer, ask: (line: Buffer) => Promise<string>): Promise<string | undefined> {
+  const end = Buffer.from(prefix.subarray(0, prefix.findLastIndex((byte) => byte < 0xff) + 1));
+  if (end.length > 0) end[end.length - 1]!++;
+  const reply = await ask(encodeLine(['RANGE', prefix, end, 'LIMIT', '1', 'REVERSE']));
+  return reply.startsWith('{') ? (JSON.parse(reply) as { keys: string[] }).keys[0] : undefined;
+}
+
+/** A key as the user would type it. */
+const typable = (key: string): string => (/^$|^'|\s/.test(key) || quoted(key) !== `"${key}"` ? quoted(key) : key);

@@ -1,0 +1,34 @@
+/** The client of a command for scripts: that of `connect`, with the addresses, TLS and log-in of the command line. */
+import { type Address, formatAddress } from '../../client/address.js';
+import { Connection } from '../../client/connection.js';
+import { Engine } from '../../client/core/engine.js';
+import { DistributedError } from '../../client/core/errors.js';
+import { realPlatform } from '../../client/core/real-platform.js';
+import { loginFor } from '../../client/login.js';
+import { usualTls } from '../../client/tls.js';
+import { addressesOf } from '../at.js';
+import { CliError, noNode, refusal } from '../report.js';
+import type { VerbFlags } from './commands.js';
+
+/** Runs `work` with a client, and closes it. If no address can be reached at the start, that is an error at once. */
+export async function withCluster<R>(flags: VerbFlags, work: (core: Engine) => Promise<R>): Promise<R> {
+  const addresses = addressesOf(flags);
+  const failures = new Map<string, string>();
+  const open = (address: Address, timeoutMs: number): Promise<Connection> =>
+    Connection.dial(address, timeoutMs, { tls: usualTls() }).catch((error: Error) => {
+      failures.set(formatAddress(address), error.message);
+      if (!core.wasReached && addresses.every((one) => failures.has(formatAddress(one))))
+        core.end(new DistributedError('unreachable', noNode([...failures.values()])));
+      throw error;
+    });
+  const login = loginFor(addresses[0]!);
+  const core: Engine = new Engine({ platform: realPlatform(open), addresses, login, timeoutMs: flags.timeout });
+  try {
+    return await work(core);
+  } catch (error) {
+    const isAnonymous = error instanceof DistributedError && error.message.includes('log in first');
+    throw isAnonymous ? new CliError(refusal('ERR denied log in first')) : error;
+  } finally {
+    await core.close();
+  }
+}

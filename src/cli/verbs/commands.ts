@@ -1,0 +1,149 @@
+/** The command lines of the commands for shell scripts: `get`, `set`, `del`, `list`, `watch` and `lock`. */
+import type { Command } from 'commander';
+import { type AtFlags, addAt } from '../at.js';
+import { option } from '../flag.js';
+import { exitOnErrorWith } from '../report.js';
+import * as values from '../values.js';
+
+export interface VerbFlags extends AtFlags {
+  readonly timeout: number;
+  readonly json?: true;
+}
+
+export interface SetFlags extends VerbFlags {
+  readonly ttl?: number;
+  readonly ifAbsent?: true;
+}
+
+export interface ListFlags extends VerbFlags {
+  readonly values?: true;
+  readonly null?: true;
+  readonly limit?: number;
+}
+
+export interface WatchFlags extends VerbFlags {
+  readonly after?: number;
+  readonly initial?: true;
+}
+
+export interface LockFlags extends VerbFlags {
+  readonly ttl: number;
+  readonly wait?: number;
+}
+
+type Finish = (code: number) => void;
+
+/** 1 means a missing key. */
+const errorCode = 3;
+/** As for `timeout` and `env`, because lower codes are the command's. */
+const lockErrorCode = 125;
+const dayMs = 86_400_000;
+
+const help = (examples: readonly string[], text: string): string =>
+  `\nExamples:\n${examples.map((line) => `  ${line}\n`).join('')}\n${text}`;
+const exitCodes = (one: string): string => `Exit codes: 0 done; ${one}2 wrong usage; 3 error.`;
+
+export function addVerbs(program: Command, finish: Finish): void {
+  const verb = (name: string, summary: string, onError = errorCode): Command => {
+    const timeout = option('--timeout <time>', 'how long a request may take', values.duration(10, 3_600_000));
+    // The first hook, because those of `addAt` may fail.
+    const command = program.command(name).hook('preAction', () => exitOnErrorWith(onError));
+    return addAt(command.summary(summary)).addOption(timeout.default(10_000, '10s'));
+  };
+  addGet(verb('get', 'print the value of a key'), finish);
+  addSet(verb('set', 'set a key'), finish);
+  addDel(verb('del', 'delete keys'), finish);
+  addList(verb('list', 'print the keys with a prefix'), finish);
+  addWatch(verb('watch', 'print the changes of keys as they happen'), finish);
+  addLock(verb('lock', 'run a command on one machine at a time', lockErrorCode), finish);
+}
+
+function addGet(command: Command, finish: Finish): void {
+  const examples = ['distributed get config/theme', 'distributed get logo > logo.png'];
+  command
+    .description('Prints the value of a key. A pipe or file gets exactly its bytes, without a newline.')
+    .argument('<key>')
+    .option('--json', 'print {"key":…,"value":…,"revision":…}')
+    .addHelpText('after', help(examples, exitCodes('1 no such key; ')))
+    .action(async (key: string, flags: VerbFlags) => finish(await (await import('./keys.js')).runGet(key, flags)));
+}
+
+function addSet(command: Command, finish: Finish): void {
+  const examples = ['distributed set config/theme dark', 'distributed set logo < logo.png'];
+  command
+    .description('Sets a key. Without a value, it stores the bytes of standard input.')
+    .argument('<key>')
+    .argument('[value]', 'put -- before a value that begins with -')
+    .addOption(option('--ttl <time>', 'let the key expire after this time', values.duration(1, 3_650 * dayMs)))
+    .option('--if-absent', 'set the key only if it does not exist')
+    .option('--json', 'print {"key":…,"set":true}')
+    .addHelpText('after', help(examples, exitCodes('1 the key exists (--if-absent); ')))
+    .action(async (key: string, value: string | undefined, flags: SetFlags) =>
+      finish(await (await import('./keys.js')).runSet(key, value, flags)),
+    );
+}
+
+function addDel(command: Command, finish: Finish): void {
+  command
+    .description('Deletes keys of any type, all in one step, and prints how many there were.')
+    .argument('<keys...>')
+    .option('--json', 'print {"deleted":…}')
+    .addHelpText('after', help(['distributed del config/theme'], exitCodes('1 one of the keys did not exist; ')))
+    .action(async (keys: string[], flags: VerbFlags) => finish(await (await import('./keys.js')).runDel(keys, flags)));
+}
+
+function addList(command: Command, finish: Finish): void {
+  const examples = ['distributed list config/ --values', 'distributed list tmp/ -0 | xargs -0 -r distributed del --'];
+  command
+    .description('Prints the keys that begin with a prefix, one on each line, sorted by byte.')
+    .argument('[prefix]', 'default: all keys')
+    .option('--values', 'also print a tab and the value; leaves out collections')
+    .addOption(option('--limit <n>', 'print at most this many keys', values.integer(1, Number.MAX_SAFE_INTEGER)))
+    .addOption(option('-0, --null', 'print exact bytes, and a zero byte after each key and value').conflicts('json'))
+    .option('--json', 'print {"key":…} on each line')
+    .addHelpText('after', help(examples, exitCodes('')))
+    .action(async (prefix: string | undefined, flags: ListFlags) =>
+      finish(await (await import('./keys.js')).runList(prefix ?? '', flags)),
+    );
+}
+
+function addWatch(command: Command, finish: Finish): void {
+  const text = `Each line has the revision, the change (set, delete, expire, or modify for a collection), the key
+and the value, with tabs between them. 'reset' means: forget all keys; those that exist follow. The
+watch continues on another node if its own fails.\n${exitCodes('')}`;
+  const revision = values.integer(0, Number.MAX_SAFE_INTEGER);
+  command
+    .description('Prints each change of the keys that begin with a prefix, until it is stopped.')
+    .argument('[prefix]', 'default: all keys')
+    .option('--initial', 'first print the strings that exist')
+    .addOption(option('--after <revision>', 'begin after this revision, not now', revision).conflicts('initial'))
+    .option('--json', 'print {"revision":…,"type":…,"key":…,"value":…} on each line')
+    .addHelpText('after', help(['distributed watch config/'], text))
+    .action(async (prefix: string | undefined, flags: WatchFlags) =>
+      finish(await (await import('./watch.js')).runWatch(prefix ?? '', flags)),
+    );
+}
+
+const lockHelp = `The command gets the fencing token in DISTRIBUTED_LOCK_TOKEN, and the signals that this program
+gets. If the lock cannot be renewed, or this program is killed, the command's process group gets
+SIGTERM, and a fifth of --ttl later SIGKILL, both before the lock can expire. The command can read
+a terminal on standard input, but cannot open /dev/tty (as sudo and ssh do for a password).
+Exit codes: that of the command, or 128 and the number of its signal; 2 wrong usage; 123 the command
+was ended because of the lock; 124 the lock stayed taken; 125 error; 126 the command cannot be run;
+127 it was not found.`;
+
+function addLock(command: Command, finish: Finish): void {
+  const examples = ['distributed lock migrate -- ./migrate.sh', 'distributed lock report --wait 0 -- make report'];
+  const ttl = option('--ttl <time>', 'how long the lock outlives a dead holder', values.duration(1_000, dayMs));
+  command
+    .description('Waits for a lock, runs a command, and releases the lock when the command has ended.')
+    .usage('[options] <name> -- <command...>')
+    .argument('<name>')
+    .argument('<command...>')
+    .addOption(ttl.default(15_000, '15s'))
+    .addOption(option('--wait <time>', 'give up after this time (default: never)', values.duration(0, 20 * dayMs)))
+    .addHelpText('after', help(examples, lockHelp))
+    .action(async (name: string, words: string[], flags: LockFlags) =>
+      finish(await (await import('./lock.js')).runLock(name, words, flags)),
+    );
+}

@@ -1,0 +1,91 @@
+/** `get`, `set`, `del` and `list`. Each resolves with its exit code. */
+import { isUtf8 } from 'node:buffer';
+import { isLockKey } from '../../client/coordination/keys.js';
+import { endOf } from '../../client/db/keys.js';
+import { indentJson } from '../display/json.js';
+import { bare, linesOf, quoted, textOf } from '../display/words.js';
+import { CliError, tell } from '../report.js';
+import { withCluster } from './cluster.js';
+import type { ListFlags, SetFlags, VerbFlags } from './commands.js';
+import { isTerminal, jsonLine, paint, print } from './output.js';
+
+export async function runGet(key: string, flags: VerbFlags): Promise<number> {
+  const answer = await withCluster(flags, (core) => core.read(['ENTRY', key]));
+  const [value, revision] = (answer as { entries: ([Buffer, number] | null)[] }).entries[0] ?? [null];
+  if (flags.json) await print(jsonLine({ key, value, revision }));
+  else if (value) await print(isTerminal ? `${shown(value).join('\n')}\n` : value);
+  else if (isTerminal) tell(`there is no key ${quoted(key)}`);
+  return value ? 0 : 1;
+}
+
+function shown(value: Buffer): string[] {
+  const text = textOf(value);
+  return isUtf8(value) ? (indentJson(text, paint) ?? linesOf(text)) : [quoted(text)];
+}
+
+export async function runSet(key: string, given: string | undefined, flags: SetFlags): Promise<number> {
+  const words = ['SET', key, given ?? (await readInput())];
+  if (flags.ttl !== undefined) words.push('PX', `${flags.ttl}`);
+  if (flags.ifAbsent) words.push('NX');
+  const isSet = (await withCluster(flags, (core) => core.write(words))) === true;
+  if (flags.json) await print(jsonLine({ key, set: isSet }));
+  else if (isTerminal && isSet) await print('OK\n');
+  else if (isTerminal) tell(`the key ${quoted(key)} exists`);
+  return isSet ? 0 : 1;
+}
+
+const maxValueBytes = 1 << 20;
+
+async function readInput(): Promise<Buffer> {
+  if (process.stdin.isTTY) throw new CliError('set needs a value: as an argument, or from a pipe or file', 2);
+  const chunks: Buffer[] = [];
+  let bytes = 0;
+  for await (const chunk of process.stdin as AsyncIterable<Buffer>) {
+    bytes += chunk.length;
+    if (bytes > maxValueBytes) throw new CliError('the input is larger than 1 MiB, the limit of a value');
+    chunks.push(chunk);
+  }
+  return Buffer.concat(chunks);
+}
+
+export async function runDel(keys: readonly string[], flags: VerbFlags): Promise<number> {
+  const deleted = (await withCluster(flags, (core) => core.write(['DEL', ...keys]))) as number;
+  await print(flags.json ? jsonLine({ deleted }) : `${deleted}\n`);
+  return deleted === new Set(keys).size ? 0 : 1;
+}
+
+type Row = readonly [key: Buffer, value?: Buffer];
+
+interface Page {
+  readonly keys?: readonly Buffer[];
+  readonly entries?: readonly Row[];
+  readonly next: Buffer | null;
+}
+
+const pageKeys = 2_000;
+const zero = Buffer.of(0);
+
+/** Holds one page at a time. Each page is of a revision of its own. */
+export function runList(prefix: string, flags: ListFlags): Promise<number> {
+  const end = endOf(Buffer.from(prefix));
+  return withCluster(flags, async (core) => {
+    let left = flags.limit ?? Number.POSITIVE_INFINITY;
+    for (let from: Page['next'] = Buffer.from(prefix); from !== null && left > 0; ) {
+      const words = ['RANGE', from, end, 'LIMIT', `${Math.min(left, pageKeys)}`, ...(flags.values ? ['VALUES'] : [])];
+      const page = (await core.read(words)) as unknown as Page;
+      const all = page.entries ?? page.keys!.map((key): Row => [key]);
+      const rows = all.filter(([key]) => !isLockKey(key.toString('latin1')));
+      if (!(await print(listed(rows, flags)))) break;
+      left -= rows.length;
+      from = page.next;
+    }
+    return 0;
+  });
+}
+
+function listed(rows: readonly Row[], flags: ListFlags): string | Buffer {
+  if (flags.json) return rows.map(([key, value]) => jsonLine({ key, value })).join('');
+  const words = rows as readonly (readonly Buffer[])[];
+  if (flags.null && !isTerminal) return Buffer.concat(words.flat().flatMap((word) => [word, zero]));
+  return words.map((row) => `${row.map((word) => bare(textOf(word))).join('\t')}\n`).join('');
+}

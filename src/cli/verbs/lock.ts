@@ -1,0 +1,109 @@
+/**
+ * `lock`: runs a command while this process holds a lock.
+ *
+ * Concept: this process renews the lock. A second one, the guard (guard.ts), runs the command, and ends its process
+ * group at a deadline, which this process postpones after each renewal. So the command also ends in time if this
+ * process is killed or stopped. If the guard is killed, this process ends the group.
+ *
+ * Invariants, in parts of the lifetime since the last successful renewal was sent:
+ *
+ *     0.33 renewal    0.65 SIGTERM    0.85 SIGKILL    0.9 `held` becomes false    1 the lock may expire
+ *
+ * - The lock is released only after the group has ended or got SIGKILL.
+ * - A command that got SIGTERM because of the lock is ended, even if a renewal succeeds after that.
+ */
+import { fork } from 'node:child_process';
+import { once } from 'node:events';
+import type { Lock } from '../../client/coordination/lock.js';
+import { hasCode } from '../../client/core/errors.js';
+import { Db } from '../../client/db/db.js';
+import { quoted } from '../display/words.js';
+import { CliError, tell } from '../report.js';
+import { stopSignals } from '../signals.js';
+import { withCluster } from './cluster.js';
+import type { LockFlags } from './commands.js';
+import { exitCodeOfSignal, type GuardOrder, type GuardReport, monotonicMs, signalGroup } from './process-group.js';
+
+const exitCodes = { lockLost: 123, lockTaken: 124, cannotRun: 126, notFound: 127 } as const;
+/** Parts of the lifetime: from SIGTERM to SIGKILL, from then until `held` ends, and between orders to the guard. */
+const grace = 0.2;
+const margin = 0.05;
+const orderInterval = 0.02;
+/** A wait that is over sooner needs no message. */
+const waitNoteMs = 1_000;
+
+const forwarded = [...stopSignals, 'SIGQUIT', 'SIGUSR1', 'SIGUSR2', 'SIGWINCH'] as const;
+
+export function runLock(name: string, command: readonly string[], flags: LockFlags): Promise<number> {
+  if (name === '' || command[0] === '') throw new CliError('the name of the lock and the command must not be empty', 2);
+  return withCluster(flags, async (core) => {
+    const stop = new AbortController();
+    for (const signal of stopSignals) process.on(signal, () => stop.abort(signal));
+    const lock = await acquire(new Db(core), name, flags, stop.signal);
+    if (stop.signal.aborted) return exitCodeOfSignal(stop.signal.reason as NodeJS.Signals);
+    if (!lock) {
+      tell(`the lock ${quoted(name)} is taken`);
+      return exitCodes.lockTaken;
+    }
+    // Closing the client releases the lock.
+    return await runGuarded(lock, name, command, flags.ttl);
+  });
+}
+
+/** Undefined if the lock stays taken, or the signal aborts. */
+async function acquire(db: Db, name: string, flags: LockFlags, signal: AbortSignal): Promise<Lock | undefined> {
+  const options = { ttlMs: flags.ttl, signal };
+  const note = setTimeout(() => process.stderr.isTTY && tell(`waiting for the lock ${quoted(name)}`), waitNoteMs);
+  try {
+    return await (flags.wait === 0 ? db.tryLock(name, options) : db.lock(name, { ...options, timeoutMs: flags.wait }));
+  } catch (error) {
+    if (hasCode(error, 'lock-taken', 'cancelled')) return undefined;
+    throw error;
+  } finally {
+    clearTimeout(note);
+  }
+}
+
+async function runGuarded(lock: Lock, name: string, command: readonly string[], ttlMs: number): Promise<number> {
+  const env = { ...process.env, DISTRIBUTED_LOCK_TOKEN: `${lock.token}` };
+  // In a session of its own, so that a signal to this job does not reach it.
+  const guard = fork(new URL('./guard.js', import.meta.url), [`${ttlMs * grace}`, ...command], {
+    detached: true,
+    execArgv: [],
+    env,
+  });
+  const order = (message: GuardOrder): void => void guard.send(message, () => {});
+  // The clock is read first, so a pause between the two readings makes the deadline earlier.
+  const postpone = () => order({ killAtMs: monotonicMs() + lock.remainingMs - ttlMs * margin });
+  postpone();
+  const timer = setInterval(postpone, Math.min(ttlMs * orderInterval, 1_000));
+  for (const signal of forwarded) process.on(signal, () => order({ signal }));
+  process.on('SIGTSTP', () => tell('a command that holds a lock cannot be suspended; Ctrl-C interrupts it'));
+  let report: GuardReport = {};
+  guard.on('message', (message: GuardReport) => {
+    report = { ...report, ...message };
+  });
+  await once(guard, 'disconnect');
+  clearInterval(timer);
+  return outcomeOf(report, lock, name, command[0]!);
+}
+
+function outcomeOf({ pid, exitCode, spawnError, isLate }: GuardReport, lock: Lock, name: string, file: string): number {
+  if (spawnError !== undefined) {
+    const isMissing = spawnError === 'ENOENT';
+    tell(
+      `cannot run ${quoted(file)}: ${isMissing ? 'not found' : spawnError === 'EACCES' ? 'not permitted' : spawnError}`,
+    );
+    return isMissing ? exitCodes.notFound : exitCodes.cannotRun;
+  }
+  if (isLate) {
+    const why = lock.signal.aborted
+      ? (lock.signal.reason as Error).message
+      : `the lock ${quoted(name)} was not renewed in time`;
+    tell(`${why}; the command was ended`);
+    return exitCodes.lockLost;
+  }
+  if (exitCode !== undefined) return exitCode;
+  if (pid !== undefined) signalGroup(pid, 'SIGKILL');
+  throw new CliError('the process that guards the command has died; the command was killed');
+}

@@ -1,0 +1,62 @@
+/** `watch`: the watch of the client library, which neither misses nor repeats a change when it moves to another node. */
+import type { WatchEvent } from '../../client/coordination/watch.js';
+import type { Core } from '../../client/core/core.js';
+import type { Engine } from '../../client/core/engine.js';
+import { Db } from '../../client/db/db.js';
+import { endOf } from '../../client/db/keys.js';
+import type { Style } from '../display/style.js';
+import { bare, quoted, textOf } from '../display/words.js';
+import { noNode, tell } from '../report.js';
+import { withCluster } from './cluster.js';
+import type { WatchFlags } from './commands.js';
+import { jsonLine, paint, print } from './output.js';
+
+type Event = WatchEvent<Buffer>;
+
+const styles: Readonly<Record<Event['type'], Style>> = {
+  set: 'green',
+  modify: 'green',
+  delete: 'red',
+  expire: 'yellow',
+  reset: 'yellow',
+};
+
+/** Resolves when the reader of the output has gone. */
+export function runWatch(prefix: string, flags: WatchFlags): Promise<number> {
+  return withCluster(flags, async (core: Engine) => {
+    const page = await core.read(['RANGE', prefix, endOf(Buffer.from(prefix)), 'LIMIT', '1']);
+    const after = flags.initial ? undefined : (flags.after ?? (page as { revision: number }).revision);
+    if (process.stderr.isTTY) tell(`watching ${prefix === '' ? 'all keys' : quoted(prefix)}; Ctrl-C stops`);
+    reportOutages(core);
+    for await (const event of new Db(core).bytes.watch(prefix, { after }))
+      if (!(await print(flags.json ? asJson(event) : asText(event)))) break;
+    return 0;
+  });
+}
+
+function asJson(event: Event): string {
+  const { revision, type, key, value } = event;
+  const valueType = event.type === 'modify' ? event.valueType : undefined;
+  return jsonLine({ revision, type, key: type === 'reset' ? undefined : key, value, valueType });
+}
+
+function asText(event: Event): string {
+  const words = [paint('dim', `${event.revision}`), paint(styles[event.type], event.type)];
+  if (event.type !== 'reset') words.push(paint('cyan', bare(event.key)));
+  if (event.type === 'set') words.push(bare(textOf(event.value)));
+  if (event.type === 'modify') words.push(paint('dim', bare(event.valueType)));
+  return `${words.join('\t')}\n`;
+}
+
+const outageCheckMs = 500;
+
+/** Silence must not look like keys that do not change. */
+function reportOutages(core: Core): void {
+  let wasDown = false;
+  setInterval(() => {
+    const { trouble } = core;
+    if (wasDown === (trouble !== undefined)) return;
+    wasDown = !wasDown;
+    tell(trouble === undefined ? 'connected again' : `${noNode([trouble])}; still trying`);
+  }, outageCheckMs).unref();
+}

@@ -1,0 +1,104 @@
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
+import { widthOf, wrap } from '../../src/cli/display/layout.js';
+import { coloured, uncoloured } from '../../src/cli/display/style.js';
+import { adviceFor } from '../../src/cli/shell/advice.js';
+import { familyNames, localHelp } from '../../src/cli/shell/help.js';
+import { replyLines } from '../../src/cli/shell/reply.js';
+import { lineCommands } from '../../src/protocol/line-commands.js';
+
+const view = (width: number) => ({ width, paint: uncoloured });
+const shown = (command: string, reply: string, width = 80) => replyLines(command, reply, view(width)).join('\n');
+
+describe('a reply', () => {
+  it.each([
+    ['KEYS', '[]', '(empty)'],
+    ['MGET', '["a",null]', '1) "a"\n2) (nil)'],
+    ['EVAL', '[9007199254740993,["a",[]]]', '1) 9007199254740993\n2) 1) "a"\n   2) (empty)'],
+    ['HGETALL', '{"b":"x","2":"","__proto__":" y"}', 'field      value\nb          x\n2          ""\n__proto__  " y"'],
+    ['ZRANGE', '[["a","1"],["b","22.5"]]', 'member  score\na           1\nb        22.5'],
+    ['BZPOPMIN', '["z","a","1"]', 'key  member  score\nz    a           1'],
+    ['ZSCAN', '["7",["a","1"]]', 'member  score\na           1\nnext cursor: 7'],
+    ['XREAD', '{"s":[["1-0",["a","x","b","y"]]]}', 's\n  id   field  value\n  1-0  a      x\n       b      y'],
+    ['XREADGROUP', '{"s":[["1-0",null]]}', 's\n  1) 1) "1-0"\n     2) (nil)'],
+    ['RANGE', '{"revision":4,"keys":["a"],"next":"b"}', 'key\na\nrevision 4; next: "b"'],
+    ['RANGE', '{"revision":4,"entries":[],"next":null}', '(empty)\nrevision 4'],
+    ['INFO', '"# Server\\r\\na:1\\r\\n"', '# Server\na:1'],
+    ['GET', JSON.stringify('{"2":1.50,"1":[ ]}'), '{\n  "2": 1.50,\n  "1": []\n}'],
+    ['GET', JSON.stringify('{"a":'), '"{\\"a\\":"'],
+    ['GET', '"12"', '"12"'],
+  ])('of %s, %s', (command, reply, expected) => {
+    expect(shown(command, reply)).toBe(expected);
+  });
+
+  it('shows rows one by one if their columns do not fit', () => {
+    const row = { name: 'workers', consumers: 1, pending: 2, 'last-delivered-id': '1-0', 'entries-read': 3 };
+    expect(shown('XINFO', JSON.stringify([row]), 40)).toMatch(/^name {15}workers\nconsumers {10}1\n/);
+  });
+
+  it('cuts a long cell, and leaves deep JSON as text', () => {
+    expect(shown('HGETALL', `{"a":"${'x'.repeat(1 << 20)}"}`).split('\n')).toHaveLength(9);
+    const deep = `"${'['.repeat(10_000)}${']'.repeat(10_000)}"`;
+    expect(shown('GET', deep)).toBe(deep);
+  });
+
+  const parts = fc.constantFrom(...'a "{}[]:1日😀\u0301\x1b\n\x7f\x9b\u202e\u2028\udcff');
+  const text = fc.string({ unit: parts, maxLength: 60, size: 'max' });
+
+  it('fits the width as a table', () => {
+    const rows = fc.array(fc.tuple(text, text, fc.nat(), fc.integer()), { minLength: 1 });
+    const fits = fc.property(rows, fc.integer({ min: 20, max: 100 }), (entries, width) => {
+      const lines = replyLines('RANGE', JSON.stringify({ revision: 1, entries, next: entries[0]![0] }), view(width));
+      expect(lines.filter((line) => widthOf(line) > width)).toEqual([]);
+    });
+    fc.assert(fits, { seed: 1 });
+  });
+
+  it('has no control character but its colours, whatever its shape', () => {
+    const { json } = fc.letrec((tie) => ({
+      json: fc.oneof(
+        { maxDepth: 3 },
+        text,
+        text.map((one) => JSON.stringify([one])),
+        fc.constantFrom(null, 1, '1-0'),
+        fc.array(tie('json'), { maxLength: 3 }),
+        fc.dictionary(fc.oneof(text, fc.constantFrom('keys', 'next', 'revision')), tie('json'), { maxKeys: 3 }),
+      ),
+    }));
+    const commands = fc.constantFrom('GET', 'RANGE', 'HGETALL', 'HSCAN', 'ZPOPMIN', 'XRANGE', 'INFO', 'MEMBERS');
+    const isSafe = fc.property(commands, json, (command, reply) => {
+      const all = replyLines(command, JSON.stringify(reply), { width: 40, paint: coloured }).join('');
+      expect(all.replace(/\x1b\[\d+m/g, '')).not.toMatch(/[\p{Cc}\u202e\u2028]/u);
+    });
+    fc.assert(isSafe, { seed: 1, numRuns: 1_000 });
+  });
+});
+
+it('measures text in columns, and breaks it between words', () => {
+  expect(['abc', 'e\u0301', '日本', '한글', 'ｱ', 'Ａ', '😀', '🇩🇪'].map(widthOf)).toEqual([3, 1, 4, 4, 1, 2, 2, 2]);
+  expect(wrap('one two three 日本語日本語', 7)).toEqual(['one two', 'three', '日本語', '日本語']);
+});
+
+it('HELP has each command in one family, and no family hides a command', () => {
+  const names = lineCommands.map(({ name }) => name);
+  const listed = localHelp([], view(80))!
+    .join('\n')
+    .split('\n\n')[0]!
+    .match(/\b[A-Z_]+\b/g)!;
+  expect(listed.toSorted()).toEqual(names.toSorted());
+  expect(familyNames.filter((family) => names.includes(family.toUpperCase()))).toEqual([]);
+  for (const words of [[], ...familyNames.map((family) => [family])])
+    expect(localHelp(words, view(40))!.filter((line) => line.length > 40)).toEqual([]);
+});
+
+it.each([
+  ['KEYS *', '[]', /KEYS alone lists all keys$/],
+  ['KEYS user:*', '[]', /use KEYS user:$/],
+  ['KEYS "a*b"', '[]', /use SCAN 0 MATCH a\*b$/],
+  ['KEYS user:', '[]', /^none$/],
+  ['EXEC', 'ERR syntax unknown command "EXEC"', /BEGIN/],
+  ['WATCH a', 'ERR syntax unknown command "WATCH"', /COMMIT fails/],
+  ['PSUBSCRIBE a', 'ERR syntax unknown command "PSUBSCRIBE"', /redis-cli.*distributed watch/],
+])('advice for %s', (line, reply, advice) => {
+  expect(adviceFor(line.split(' ')[0]!, line, reply) ?? 'none').toMatch(advice);
+});

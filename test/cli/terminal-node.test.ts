@@ -1,0 +1,147 @@
+/** The CLI on a real terminal of a given width, with a real node. */
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { Cluster, runProgram, until } from '../support/cluster.js';
+import type { LineClient } from '../support/line-client.js';
+import { PseudoTerminal } from './pseudo-terminal.js';
+
+let cluster: Cluster;
+let other: LineClient;
+let address: string;
+const odd = String.raw`"\u001b[2J\u009b\u202e\udcff"`;
+
+beforeAll(async () => {
+  cluster = await Cluster.start({ size: 1 });
+  address = cluster.nodes[0]!.address;
+  other = await cluster.nodes[0]!.connect();
+  await other.askAll([
+    `MSET user:1 "Ada Lovelace, the first programmer of all" user:2 ${'漢'.repeat(20)} "user:3 x" ${odd}`,
+    'SET json {"a":[1]}',
+    'HSET hash name Ada',
+    `MSET ${Array.from({ length: 100 }, (_, n) => `many:a${n} 1`).join(' ')} many:b 1`,
+  ]);
+});
+afterAll(async () => {
+  other.close();
+  await cluster.stop();
+});
+
+async function open(columns: number, flags: readonly string[] = [], env = {}) {
+  const args = ['cli', address, ...flags];
+  const terminal = new PseudoTerminal(args, { DISTRIBUTED_HISTORY: '', ...env }, undefined, undefined, columns);
+  onTestFinished(() => terminal.kill());
+  await terminal.shows('>');
+  /** Types a line on an empty screen, and returns the lines of the reply. */
+  const ask = async (line: string): Promise<string[]> => {
+    terminal.type('clear\r');
+    await until('the screen is empty', 15_000, () => terminal.screen === '>');
+    terminal.type(`${line}\r`);
+    await terminal.shows('\n>');
+    return terminal.screen.split('\n').slice(1, -1);
+  };
+  const margin = (text: string) => until(`the margin has ${text}`, 15_000, () => terminal.margin === text);
+  return { terminal, ask, margin };
+}
+
+const tables = {
+  80: [
+    'key       value',
+    'user:1    Ada Lovelace, the first programmer of all',
+    `user:2    ${'漢'.repeat(20)}`,
+    `user:3 x  ${odd}`,
+  ],
+  40: [
+    'key       value',
+    'user:1    Ada Lovelace, the first',
+    '          programmer of all',
+    `user:2    ${'漢'.repeat(15)}`,
+    `          ${'漢'.repeat(5)}`,
+    `user:3 x  ${odd}`,
+  ],
+};
+
+describe.each([80, 40] as const)('at %i columns', (columns) => {
+  it('lays out replies', async () => {
+    const { ask } = await open(columns);
+    expect((await ask('RANGE user: user; VALUES')).slice(0, -1)).toEqual(tables[columns]);
+    expect(await ask('KEYS user:')).toEqual(['1) "user:1"', '2) "user:2"', '3) "user:3 x"']);
+    expect(await ask('GET json')).toEqual(['{', '  "a": [', '    1', '  ]', '}']);
+    expect(await ask('HGETALL hash')).toEqual(['field  value', 'name   Ada']);
+    expect((await ask('MEMBERS')).map((line) => line.trim().split(/ +/))).toEqual([
+      ['id', 'address', 'voter'],
+      ['1', address, 'true'],
+    ]);
+    expect((await ask('STATUS')).join('\n')).toMatch(/^id +1\nrole +leader\n.*\nmemory\n {2}logical +\d+\n/s);
+    expect((await ask('HELP')).join('\n')).toMatch(/^hashes\s+HSET /m);
+    expect((await ask('KEYS *')).join(' ')).toBe(
+      '(empty) (KEYS takes a prefix, not a pattern: KEYS alone lists all keys)',
+    );
+    expect((await ask('MULTI')).join(' ')).toContain('(here a transaction is BEGIN, ');
+  });
+
+  it('shows the node and a transaction, which completing keys does not disturb', async () => {
+    const { terminal, ask, margin } = await open(columns);
+    await margin(address);
+    await ask('BEGIN');
+    await margin(`transaction on ${address}`);
+    expect(terminal.output).toContain('\x1b[33m>\x1b[0m ');
+    terminal.type('TYPE us\t');
+    await terminal.shows('> TYPE user:');
+    terminal.type('\t');
+    await terminal.shows('user:1      user:2      "user:3 x"\n> TYPE user:');
+    terminal.type('3\t');
+    await terminal.shows('> TYPE "user:3 x"');
+    // The keys that are listed all begin with many:a.
+    terminal.type('\x15TYPE ma\t');
+    await terminal.shows('> TYPE many:');
+    terminal.type('\x15');
+    await other.askAll(['SET many:0 1', 'DEL many:0', `SET many:${columns} 1`]);
+    expect(await ask('SET written 1')).toEqual(['OK']);
+    expect(await ask('COMMIT')).toEqual(['OK']);
+    await other.ask(`DEL many:${columns}`);
+    await margin(address);
+  });
+
+  it('searches the history, also for a line of several rows', async () => {
+    const { terminal, ask } = await open(columns);
+    const long = `ECHO one-${'x'.repeat(columns)}`;
+    for (const line of [long, 'ECHO one', 'PING']) await ask(line);
+    terminal.type('draft\x12ONE');
+    await terminal.shows('PONG\n(search: ONE) ECHO one');
+    terminal.type('\x12');
+    await until('the older line', 15_000, () => terminal.screen.replaceAll('\n', '').endsWith(`ONE) ${long}`));
+    terminal.type('?');
+    await until('no match', 15_000, () => terminal.screen.includes('PONG\n(no match: ONE?) ECHO one-'));
+    terminal.type('\x07');
+    await terminal.shows('PONG\n> draft');
+    terminal.type('\x12echo\r');
+    await terminal.shows('PONG\n> ECHO one\n"one"\n>');
+  });
+});
+
+it('ends a blocking command on Ctrl-C, which then takes no element', async () => {
+  const { terminal, ask } = await open(80);
+  terminal.type('BLPOP queue 0\r');
+  await terminal.shows('(waiting; Ctrl-C ends the wait)\n');
+  await until('it blocks', 15_000, async () => (await other.ask('INFO clients')).includes('blocked_clients:1'));
+  terminal.type('\x03');
+  await terminal.shows('^C\nERR interrupted the wait was ended; nothing was done\n>');
+  await other.ask('RPUSH queue a');
+  expect(await ask('LPOP queue')).toEqual(['"a"']);
+});
+
+it('shows the lines of the protocol with --raw, and no colours with NO_COLOR', async () => {
+  const { terminal, ask } = await open(80, ['--raw'], { NO_COLOR: '1' });
+  expect(await ask('MGET json "user:3 x"')).toEqual([String.raw`["{\"a\":[1]}",${odd}]`]);
+  expect(terminal.output).not.toMatch(/\x1b\[3\dm/);
+});
+
+it('leaves the replies to a pipe as they are', async () => {
+  const { stdout } = await runProgram(['cli', address], { input: 'MGET "user:3 x"\nKEYS *\n' });
+  expect(stdout).toBe('["\\u001b[2J\u009b\u202e\\udcff"]\n[]\n');
+});
+
+it('lets get show no control character on a terminal', async () => {
+  const terminal = new PseudoTerminal(['get', 'user:3 x', '--at', address]);
+  expect(await terminal.exited).toBe(0);
+  expect(terminal.screen).toMatch(/^"\\u001b\[2J\S+\\udcff"\n$/);
+});

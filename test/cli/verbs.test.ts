@@ -1,0 +1,82 @@
+/** `get`, `set`, `del`, `list` and `lock`, as a shell script uses them. verbs.long.test.ts has the faults. */
+import { execFile } from 'node:child_process';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { Cluster, freePort, program, quickStart } from '../support/cluster.js';
+import type { LineClient } from '../support/line-client.js';
+
+let cluster: Cluster;
+let client: LineClient;
+
+beforeAll(async () => {
+  cluster = await Cluster.start({ size: 1 });
+  client = await cluster.nodes[0]!.connect();
+});
+afterAll(async () => {
+  client.close();
+  await cluster.stop();
+});
+
+/** Runs a script in which `d` is the program. Resolves with its output, errors included. */
+function shell(script: string): Promise<string> {
+  const env = { ...quickStart(), DISTRIBUTED_AT: cluster.nodes[0]!.address, NODE: process.execPath, MAIN: program };
+  const whole = `d() { "$NODE" "$MAIN" "$@"; }; exec 2>&1; ${script}`;
+  return new Promise((resolve) =>
+    execFile('sh', ['-c', whole], { env, cwd: cluster.folder }, (_, out) => resolve(out)),
+  );
+}
+
+it.concurrent('set and get keep every byte', async () => {
+  const bytes = Buffer.from(Array.from({ length: 257 }, (_, n) => (n < 256 ? n : 10)));
+  writeFileSync(join(cluster.folder, 'in'), bytes);
+  const json = await shell('d set bytes --ttl 1h < in && d get bytes > out && d get bytes --json');
+  expect(readFileSync(join(cluster.folder, 'out'))).toEqual(bytes);
+  expect(JSON.parse(json)).toEqual({
+    key: 'bytes',
+    valueBase64: bytes.toString('base64'),
+    revision: expect.any(Number),
+  });
+  expect(await client.ask('TTL bytes')).toMatch(/^\(integer\) 3\d{3}$/);
+});
+
+it.concurrent('a missing key is exit code 1', async () => {
+  await client.ask('SET there 1');
+  const script = 'd get none; echo $?; d set there 2 --if-absent; echo $?; d del there none --json; echo $?';
+  expect(await shell(script)).toBe('1\n1\n{"deleted":1}\n1\n');
+});
+
+it.concurrent('an error is one line and exit code 3', async () => {
+  await client.ask('HSET hash a 1');
+  const dead = `127.0.0.1:${await freePort()}`;
+  const script = `d get hash; echo $?; d get a --at ${dead}; echo $?; d get a --tls-ca none.pem; echo $?`;
+  expect((await shell(script)).split('\n3\n')).toEqual([
+    expect.stringMatching(/^distributed: .*(type|kind).*$/),
+    `distributed: no node answers: ${dead}: connection refused`,
+    expect.stringMatching(/^distributed: .*none\.pem.*$/),
+    '',
+  ]);
+});
+
+it.concurrent('list goes through all pages, and ends quietly with its reader', async () => {
+  const keys = Array.from({ length: 5_000 }, (_, n) => `page/${`${n}`.padStart(40, '0')}`);
+  await client.ask(`MSET ${keys.map((key) => `${key} 1`).join(' ')}`);
+  expect(await shell('d list page/')).toBe(`${keys.join('\n')}\n`);
+  expect(await shell('(d list page/; echo $? > code) | head -n 1; cat code')).toBe(`${keys[0]}\n0\n`);
+});
+
+it.concurrent('list quotes what would not stay on its line, unless -0 is given', async () => {
+  await client.ask(String.raw`MSET "odd/a\nb" "" odd/c "d e"`);
+  expect(await shell('d list odd/ --values; d list odd/ -0 --limit 1')).toBe('"odd/a\\nb"\t""\nodd/c\td e\nodd/a\nb\0');
+});
+
+it.concurrent('lock passes on input, token and exit code, and then releases the lock', async () => {
+  const inner = 'cat; echo $DISTRIBUTED_LOCK_TOKEN; "$NODE" "$MAIN" lock job --wait 0 -- true; echo $?; exit 7';
+  const output = await shell(
+    `echo in | d lock job -- sh -c '${inner}'; echo $?; d lock job --wait 0 -- ./none; echo $?`,
+  );
+  expect(output.replace(/^in\n\d+\n/, '')).toBe(
+    'distributed: the lock "job" is taken\n124\n7\ndistributed: cannot run "./none": not found\n127\n',
+  );
+  expect(await client.ask('COUNT job')).toBe('(integer) 0');
+});
