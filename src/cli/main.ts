@@ -5,13 +5,14 @@
  *
  * program.ts defines the command line; flag.ts derives a node's flags from src/node/option-table.ts. serve/ runs a node
  * (node.ts) or a supervised cluster on this machine (up.ts). shell/ is `distributed cli` (terminal.ts or pipe.ts, over
- * cluster-client.ts). admin/ shows and changes a cluster, its users and certificates. Benchmarks are in src/bench.
+ * cluster-client.ts). verbs/ has the commands for shell scripts. display/ lays out text for a terminal. admin/ shows
+ * and changes a cluster, its users and certificates. Benchmarks are in src/bench.
  *
  * ## Invariants
  *
  * - Results go to standard output, everything else to standard error.
  * - An error is one line, never a stack trace.
- * - The exit code is 0 for success, 1 for an error and 2 for wrong usage.
+ * - The exit code is 0 for success, 1 for an error and 2 for wrong usage. verbs/ has other codes for errors.
  * - `main` ends the process when the command is done, even if a timer or socket is still open.
  */
 import '../../scripts/node-version.mjs';
