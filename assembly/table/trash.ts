@@ -2,11 +2,8 @@
  * Trash (docs/formats.md, "Collections"): when a head with pages goes, its value is kept in a page, so that the leader
  * can free the collection's pages later.
  */
-import { hashKey } from './hash';
 import { FLAG_PAGE, KIND_PAGE, newRecord, RecordHeader } from './record';
 import { stateHash } from './statehash';
-import { locate } from './table';
-import { findCurrent, putRecord } from './version';
 import { TRASH_STATE } from '../layout';
 import { check, copy, FAIL_MEMORY } from '../memory/memory';
 
@@ -49,19 +46,34 @@ export function headEnters(head: RecordHeader): void {
   pagedHeads.longest = max(pagedHeads.longest, head.valueLength);
 }
 
-/** A head is deleted or replaced at `revision`. This may add keys to the table, but moves no slot. */
-export function headLeaves(head: RecordHeader, revision: u64, keepsPages: bool): void {
-  if (pagesId(head) == 0) return;
+/** A head is deleted or replaced. Returns whether it has pages. */
+export function headLeaves(head: RecordHeader): bool {
+  if (pagesId(head) == 0) return false;
   pagedHeads.bytes -= head.valueLength;
   if (--pagedHeads.count == 0) pagedHeads.longest = 0;
-  if (keepsPages) return;
+  return true;
+}
+
+/** The address of the key of the page that counts trash records. The next call here overwrites it. */
+export function counterKey(): u32 {
   setKey(0, END_NUMBER);
-  const end = findCurrent(KEY, PAGE_KEY_BYTES, KIND_PAGE);
-  const number: u32 = end && end.valueLength == COUNTER_BYTES ? load<u32>(end.value) : 0;
-  store<u32>(COUNTER, number + 1);
-  putPage(COUNTER, COUNTER_BYTES, revision);
+  return KEY;
+}
+
+/** The number of the next trash record. `counter` may be 0. */
+export function numberIn(counter: RecordHeader): u32 {
+  return counter && counter.valueLength == COUNTER_BYTES ? load<u32>(counter.value) : 0;
+}
+
+export function newCounter(number: u32, revision: u64): RecordHeader {
+  setKey(0, END_NUMBER);
+  store<u32>(COUNTER, number);
+  return newPage(COUNTER, COUNTER_BYTES, revision);
+}
+
+export function newTrash(number: u32, head: RecordHeader, revision: u64): RecordHeader {
   setKey(TRASH_ID, number);
-  putPage(head.value, head.valueLength, revision);
+  return newPage(head.value, head.valueLength, revision);
 }
 
 function setKey(id: u64, number: u32): void {
@@ -69,8 +81,8 @@ function setKey(id: u64, number: u32): void {
   store<u32>(KEY, number, ID_BYTES);
 }
 
-/** Writes the page whose key is at KEY. */
-function putPage(value: u32, length: u32, revision: u64): void {
+/** Builds the page whose key is at KEY. */
+function newPage(value: u32, length: u32, revision: u64): RecordHeader {
   const page = newRecord(PAGE_KEY_BYTES + length, false);
   check(!!page, FAIL_MEMORY);
   page.revision = revision;
@@ -80,6 +92,5 @@ function putPage(value: u32, length: u32, revision: u64): void {
   copy(page.key, KEY, PAGE_KEY_BYTES);
   copy(page.value, value, length);
   page.stateHash = stateHash(page.key, PAGE_KEY_BYTES, length, KIND_PAGE, revision, 0);
-  const hash = hashKey(KEY, PAGE_KEY_BYTES);
-  putRecord(hash, locate(hash, KEY, page.keyWord), page);
+  return page;
 }

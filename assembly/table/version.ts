@@ -37,14 +37,16 @@ import {
   advanceUnlinking, anyReaders, beginEpoch, epochIsOver, oldestReader, outlastEpoch, storeShared32, storeShared64,
 } from './readers';
 import {
-  asDeletion, asRecord, asRetired, expired, FLAG_DELETED, FLAG_LOOSE, flagsOf, freeRecord, LENGTH_MASK, logicalSize,
-  NAMESPACE, newRecord, REC_KEY, recBlock, RecordHeader, TYPE_MASK,
+  asDeletion, asRecord, asRetired, expired, FLAG_DELETED, FLAG_LOOSE, flagsOf, freeRecord, KIND_PAGE, LENGTH_MASK,
+  logicalSize, NAMESPACE, newRecord, REC_KEY, recBlock, RecordHeader, TYPE_MASK,
 } from './record';
 import {
   CHANGE_DELETE, CHANGE_EXPIRE, CHANGE_FLUSH, CHANGE_HEAD_BASE, CHANGE_SET, CHANGE_TOUCH, noteChange,
 } from './ring';
 import { clearSlot, insertSlot, locate, setSlot, slotName, slotOf, slotRecord, tableKeys } from './table';
-import { forgetHeads, headEnters, headLeaves, pagesId } from './trash';
+import {
+  counterKey, forgetHeads, headEnters, headLeaves, newCounter, newTrash, numberIn, PAGE_KEY_BYTES, pagesId,
+} from './trash';
 import { countSystem, isWiped, isWipedAt, publishMark, resetWipe, setMark, wipes } from './wipe';
 import { snapshotHasPassed, snapshotMoved } from './snapshot-state';
 
@@ -183,7 +185,7 @@ export const CHANGES_PAGES: u32 = 2;
  */
 export function putRecord(hash: u64, slot: u32, record: RecordHeader, options: u32 = 0): void {
   const keyWord = record.keyWord;
-  const user = <u64>((keyWord & NAMESPACE) == 0);
+  const user = <u64>((keyWord & NAMESPACE) == 0 ? 1 : 0);
   let logical: u64 = logicalSize((keyWord & LENGTH_MASK) + record.valueLength);
   let sum = record.stateHash;
   let isTouch: bool = false;
@@ -203,8 +205,8 @@ export function putRecord(hash: u64, slot: u32, record: RecordHeader, options: u
       sum -= old.stateHash;
       if (old.deadline != 0) expiryRemove(old);
       if ((old.deadline | record.deadline) != 0 && user != 0) isTouch = keepsValue(old, record);
-      if (old.type != 0) {
-        headLeaves(old, record.revision, (options & KEEPS_PAGES) != 0 || pagesId(old) == pagesId(record));
+      if (old.type != 0 && headLeaves(old) && (options & KEEPS_PAGES) == 0 && pagesId(old) != pagesId(record)) {
+        putTrash(old, record.revision);
       }
     }
     supersede(old, record);
@@ -224,6 +226,18 @@ export function putRecord(hash: u64, slot: u32, record: RecordHeader, options: u
   }
 }
 
+/** Adds a head to the trash (trash.ts). This may add keys to the table, but moves no slot. */
+function putTrash(head: RecordHeader, revision: u64): void {
+  const number = numberIn(findCurrent(counterKey(), PAGE_KEY_BYTES, KIND_PAGE));
+  putPage(newCounter(number + 1, revision));
+  putPage(newTrash(number, head, revision));
+}
+
+function putPage(page: RecordHeader): void {
+  const hash = hashKey(page.key, PAGE_KEY_BYTES);
+  putRecord(hash, locate(hash, page.key, page.keyWord), page);
+}
+
 /** Records a change that has no value in the ring. */
 function noteKey(type: u32, revision: u64, record: RecordHeader): void {
   noteChange(type, revision, record.key, record.keyLength, 0);
@@ -239,7 +253,7 @@ function keepsValue(old: RecordHeader, record: RecordHeader): bool {
 /** Deletes the record in `slot` at `revision`. It may have expired, but must not be a deleted or a wiped one. */
 export function removeRecord(hash: u64, slot: u32, revision: u64, options: u32 = 0): void {
   const old = slotRecord(slot);
-  if (old.type != 0) headLeaves(old, revision, (options & KEEPS_PAGES) != 0);
+  if (old.type != 0 && headLeaves(old) && (options & KEEPS_PAGES) == 0) putTrash(old, revision);
   const logical: u64 = logicalSize(old.keyLength + old.valueLength);
   newest.logical -= logical;
   newest.hash -= old.stateHash;
