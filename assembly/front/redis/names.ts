@@ -89,7 +89,7 @@ function underscores(word: u64, text: usize): u64 {
 function find(low: u64, high: u64): RedisCommand | null {
   let place = home(low, high);
   while (true) {
-    const entry: u32 = load<u8>(OWN + place, F_REDIS_NAMES);
+    const entry: u32 = load<u8>(OWN + F_REDIS_NAMES + place);
     if (entry == 0) return null;
     const command = commandInPlace(entry - 1);
     if (command.low == low && command.high == high) return command;
@@ -105,7 +105,7 @@ export function redisNamesInit(): void {
   for (let i: u32 = 0; i < count; i++) {
     const command = commandInPlace(i);
     let place = home(command.low, command.high);
-    while (load<u8>(OWN + place, F_REDIS_NAMES) != 0) place = (place + 1) & MASK;
-    store<u8>(OWN + place, i + 1, F_REDIS_NAMES);
+    while (load<u8>(OWN + F_REDIS_NAMES + place) != 0) place = (place + 1) & MASK;
+    store<u8>(OWN + F_REDIS_NAMES + place, i + 1);
   }
 }
