@@ -114,6 +114,11 @@ export const maxReadBytes = 64 * 1024 ** 2;
 /** Some questions go to every node. */
 const maxQuestions = 1_000;
 const maxPageKeys = 1_000;
+/**
+ * A removal may split a few pages. More new bytes are large elements that replace larger ones, or move. Those must not
+ * use up the space that a full disk keeps for deletions.
+ */
+const maxRebalancedBytes = 8 * 1024;
 
 class Layer {
   /** null: deleted. */
@@ -177,11 +182,14 @@ class Totals {
   growth = 0;
   /** As `growth`, without the rounding to sizes of blocks, which hides small changes. */
   exactGrowth = 0;
+  /** Of the records that did not exist, which the log takes whole. */
+  newBytes = 0;
 
   add(key: string, value: string | undefined, old: string | undefined): void {
     this.bytes += key.length + (value?.length ?? 0);
     if (value !== undefined) this.#count(1, key, value);
     if (old !== undefined) this.#count(-1, key, old);
+    else this.newBytes += value?.length ?? 0;
   }
 
   #count(sign: number, key: string, value: string): void {
@@ -419,7 +427,7 @@ export class Keyspace {
       if (item && (type === ValueType.string || old === undefined)) mayShrink = false;
     }
     const pages = this.#finishPages(kept, totals);
-    const onlyDeletes = !hasPuts || (mayShrink && totals.exactGrowth < 0);
+    const onlyDeletes = !hasPuts || (mayShrink && totals.exactGrowth < 0 && totals.newBytes <= maxRebalancedBytes);
     return { wipes, effects, pages, messages, bytes: totals.bytes, growth: totals.growth, onlyDeletes };
   }
 

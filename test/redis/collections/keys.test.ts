@@ -1,4 +1,4 @@
-/** The commands on keys of any type, and who owns the pages of a collection afterwards. */
+/** The commands on keys of any type, and which key has the pages of a collection afterwards. */
 import assert from 'node:assert/strict';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
@@ -139,5 +139,7 @@ describe('a collection', () => {
       expect(frees(line), line).toBe(true);
     for (const line of ['LPUSH list a', 'LSET list 0 b', 'EXPIRE list 100', 'RPOPLPUSH list other', 'RENAME list l'])
       expect(frees(line), line).toBe(false);
+    frees(`HSET h large ${'a'.repeat(100_000)}`);
+    expect(frees(`HSET h large ${'b'.repeat(99_999)}`)).toBe(false);
   });
 });
