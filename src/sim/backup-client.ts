@@ -1,6 +1,6 @@
 /** A client of a simulated cluster that asks one node for a backup, as `distributed backup save` does. */
 import type { Socket } from '../env/env.js';
-import { type BackupHeader, FrameDecoder, FrameKind } from '../node/backup/file.js';
+import { type Backup, type BackupHeader, FrameDecoder, FrameKind } from '../node/backup/file.js';
 import { isLiveKey, recordsIn } from '../node/backup/records.js';
 import { receiveBackup, SAVED } from '../node/backup/transfer.js';
 import { encodeRequest, type Login } from '../protocol/cluster.js';
@@ -51,12 +51,17 @@ export class BackupClient {
   }
 
   /** Decodes what has arrived. Rejects with NodeError if that is no complete and correct backup. */
-  async state(): Promise<SavedState> {
+  async backup(): Promise<Backup & Pick<SavedState, 'isFromLog'>> {
     let isFromLog = false;
     const { header, chunks } = await receiveBackup(this.#pieces, this.#name, async () => {
       isFromLog = true;
       return new JsStore({ identity: new Uint8Array(16), starts: 1, nonce: 0, seed: new Uint8Array(16) });
     });
+    return { header, chunks, isFromLog };
+  }
+
+  async state(): Promise<SavedState> {
+    const { header, chunks, isFromLog } = await this.backup();
     const values = new Map<string, string>();
     let pages = 0;
     for await (const chunk of chunks) {

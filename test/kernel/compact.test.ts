@@ -3,6 +3,11 @@
  * has to move anything.
  */
 import { describe, expect, test } from 'vitest';
+import { pageKey } from '../../src/store/collections.js';
+import type { Effect } from '../../src/store/rounds.js';
+import { HEADER_BYTES } from '../../src/store/store.js';
+import { configPayload, u64 } from '../store/payloads.js';
+import { head, page, remove, roundOf } from '../store/rounds.js';
 import {
   type Build,
   builds,
@@ -100,6 +105,10 @@ class Both {
     if (batch.length > 0) this.data(...batch);
   }
 
+  round(effects: readonly Effect[]): void {
+    this.entry(EntryType.round, Buffer.from(roundOf(this.index, [], [effects]).record.subarray(HEADER_BYTES)));
+  }
+
   stageData(...operations: Buffer[]): void {
     this.stage(EntryType.data, payload(origin, ++this.sequence, operations.length, ...operations));
   }
@@ -160,6 +169,37 @@ describe.each(builds)('a %s kernel with little memory', (build) => {
     }
     both.compareContents();
     expect(both.moved).toBeGreaterThan(100);
+  });
+
+  test('moves heads, pages and trash, and finds them afterwards', () => {
+    const both = new Both(build, 480);
+    both.entry(EntryType.config, Buffer.from(configPayload({ key: 'version', value: u64(6n) })));
+    const kept: { key: string; value: string }[] = [];
+    const pageOf = ({ key, value }: (typeof kept)[number]) => page(pageKey(key, 0), value);
+    for (const [round, size] of [500, 3_000, 700, 5_000, 1_200, 2_000, 900, 4_000].entries()) {
+      const all = Array.from({ length: (LIMIT * 0.4) / (size + 100) }, (_, i) => {
+        const key = `${round}/${i}`.padEnd(8);
+        return { key, value: key.padEnd(size, '.') };
+      });
+      const inRounds = (effectsOf: (one: (typeof kept)[number], i: number) => readonly Effect[]) => {
+        for (let at = 0; at < all.length; at += 20)
+          both.round(all.slice(at, at + 20).flatMap((one, i) => effectsOf(one, at + i)));
+      };
+      inRounds((one) => [head(one.key, one.value), pageOf(one)]);
+      // One collection in each page of memory stays, every second one as trash.
+      const step = Math.ceil(PAGE / size / 2);
+      inRounds(({ key }, i) => {
+        if (i % step !== 0) return [{ kind: 'delete', key, keepsPages: true }, page(pageKey(key, 0), null)];
+        return i % (2 * step) === 0 ? [remove(key)] : [];
+      });
+      kept.push(...all.filter((_, i) => i % step === 0));
+    }
+    expect(both.moved).toBeGreaterThan(100);
+    // A splice and a trash record copy from the old record, so the state hash shows what that has held.
+    for (const { key, value } of kept)
+      both.round([{ kind: 'page', key: pageKey(key, 0), value: `${value}!`, old: value }, remove(key)]);
+    both.compare();
+    expect(differences(new Snapshot(both.small).rest(), new Snapshot(both.large).rest())).toEqual([]);
   });
 
   test('takes values of any size, records with deadlines and keys that come again, in any order', () => {

@@ -1,5 +1,6 @@
 /** A kernel's inside for tests: the test builds, operations as bytes, `run` and `apply`, and a state hash written a second time. */
 import { type Kernel, loadKernel } from '../../src/kernel/kernel.js';
+import { keyLengthIn } from '../../src/store/snapshot.js';
 import { operation } from '../store/payloads.js';
 
 export { operation };
@@ -371,13 +372,13 @@ export class Snapshot {
   }
 }
 
-/** Users' keys and values in chunks. */
+/** Users' keys and pages in chunks, with their values. */
 export function contents(chunks: readonly Uint8Array[]): Map<string, string> {
   const found = new Map<string, string>();
   const all = Buffer.concat(chunks);
   for (let at = 0; at < all.length; ) {
     const [word, value] = [all.readUInt32LE(at), all.readUInt32LE(at + 4)];
-    const key = word & 0x7fff_ffff;
+    const key = keyLengthIn(word);
     const text = all.toString('latin1', at + 24, at + 24 + key + value);
     if (word >>> 31 === 0) found.set(text.slice(0, key), text.slice(key));
     at += 24 + Math.ceil((key + value) / 4) * 4;

@@ -302,6 +302,8 @@ describe('a long script on collections of many pages', () => {
     ['a page that it has read', 'LSET l 1000 new', '"new"', 2_001],
     ['the page that it writes', 'RPUSH l other', element(1001), 2_002],
     ['the key', 'DEL l', '(nil)', 1],
+    ['the database', 'FLUSHALL', '(nil)', 1],
+    ['the name of the key', 'RENAME l other', '(nil)', 1],
   ])('runs again when %s has changed meanwhile', async (name, write, seen, length) => {
     const { cluster, ask } = await started(name);
     await ask(script(fill('rpush', 'l')));
