@@ -1,5 +1,5 @@
 /**
- * The pages of one open collection. Changes stay here until `flush`, so a command that fails midway has written nothing.
+ * The pages of one open collection. Changes stay here until `flush`, so a command that fails has written nothing.
  *
  * Invariant: page 0 exists as long as any page of the id does, if need be empty. No other page is empty.
  */

@@ -209,8 +209,8 @@ export class Tree {
   }
 
   /**
-   * Finds the run of entries that has the key, and searches that by halves. So it passes over half of a page on average,
-   * and compares few keys, each of which may be large.
+   * Finds the run of entries that has the key, and searches that by halves. So it passes over half of a page on
+   * average, and compares few keys, each of which may be large.
    */
   #search(page: string, key: string, height: number): number {
     let [at, count] = [0, 0];

@@ -98,6 +98,7 @@ async function clientsOfOthers({ id, env, roster, peers }: RedisHost, type: stri
     timer = env.timers.after(listMs, resolve);
   });
   const others = roster.peers.filter((peer) => peer.id !== id);
+  // A member of data version 5 answers an unknown question of two words with an empty list. A third word stops it.
   const answers = await Promise.all(
     others.map((peer) => Promise.race([peers.askOne(peer.id, ['clients', type]), late])),
   );

@@ -1,6 +1,6 @@
 /**
- * Runs the lines of docs/redis.md for ioredis: `node documented.mjs PACKAGE PORT…`. The client that they make writes, and a
- * copy of it subscribes and sends nothing more. Each line of the input names a step, and gets a line of JSON.
+ * Runs the lines of docs/redis.md for ioredis: `node documented.mjs PACKAGE PORT…`. The client that they make writes,
+ * and a copy of it subscribes and sends nothing more. Each line of the input names a step, and gets a line of JSON.
  */
 import { readFileSync } from 'node:fs';
 import { createInterface } from 'node:readline';
