@@ -105,11 +105,11 @@ function nextStep(demo: Demo, cluster: Cluster): { hint: string; label: string; 
     return { hint, label: `${verb} the node`, act: () => request('node', { id: stopped.id, action }) };
   }
   if (!demo.isRunning) {
-    const hint = 'Write expiring keys under demo/, and read each back.';
+    const hint = 'First start a load of expiring keys under demo/.';
     return { hint, label: 'Start the load', act: () => request('demo', { run: true }) };
   }
   const act = leader && (() => request('node', { id: leader.id, action: 'kill' }));
-  return { hint: 'Now kill the leader, and see whether a write is lost.', label: 'Kill the leader', act };
+  return { hint: 'Now kill the leader. No write may be lost.', label: 'Kill the leader', act };
 }
 
 function DemoCard({ demo, cluster }: { readonly demo: Demo; readonly cluster: Cluster }) {
@@ -140,7 +140,8 @@ function DemoCard({ demo, cluster }: { readonly demo: Demo; readonly cluster: Cl
           </button>
         )}
       </div>
-      <Notice>{failure?.message ?? demo.problem}</Notice>
+      {/* Without a leader, the headline says why the load waits. */}
+      <Notice>{failure?.message ?? (leaderOf(cluster) && demo.problem)}</Notice>
     </Card>
   );
 }
@@ -156,7 +157,7 @@ function Elections({ elections }: { readonly elections: readonly Election[] }) {
       {elections.length === 0 && <p class="muted">No leader has been seen yet.</p>}
       <ol>
         {elections.toReversed().map((election) => (
-          <li key={election.time}>
+          <li key={election.time} class={election.previous === null ? undefined : 'elected'}>
             <time class="muted">{clock(election.time)}</time>
             <span>{story(election)}</span>
             <span class="muted">term {election.term}</span>

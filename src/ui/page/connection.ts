@@ -38,6 +38,8 @@ export async function request<Name extends keyof Requests>(
   return reply as Requests[Name]['reply'];
 }
 
+const sleep = (ms: number) => new Promise<void>((resolve) => setTimeout(resolve, ms));
+
 interface Answer<Reply> {
   /** The last reply, which stays while a later attempt fails. */
   readonly reply?: Reply;
@@ -53,26 +55,30 @@ interface Answer<Reply> {
 export function useQuery<Name extends 'keys' | 'value' | 'locks'>(
   name: Name,
   body: Requests[Name]['request'],
-  { isActive = true, intervalMs = Number.POSITIVE_INFINITY } = {},
+  { isActive, intervalMs }: { readonly isActive: boolean; readonly intervalMs?: number },
 ): Answer<Requests[Name]['reply']> & { readonly refresh: () => void } {
   const id = JSON.stringify(body);
   const [answer, setAnswer] = useState<Answer<Requests[Name]['reply']> & { id?: string }>({ time: 0 });
-  const dueAt = useRef(0);
+  const wake = useRef(() => {});
   useEffect(() => {
     if (!isActive) return;
     let isCurrent = true;
     const poll = async (): Promise<void> => {
-      dueAt.current = Date.now() + intervalMs;
+      // A refresh while the request is under way asks again, because the reply may be older than its reason.
+      const waits = [
+        new Promise<void>((resolve) => {
+          wake.current = resolve;
+        }),
+      ];
+      if (intervalMs !== undefined) waits.push(sleep(intervalMs));
       try {
         const reply = await request(name, body);
         if (isCurrent) setAnswer({ id, reply, time: Date.now() });
       } catch (error) {
-        if (!isCurrent) return;
-        dueAt.current = Date.now() + retryMs;
-        setAnswer((old) => ({ ...(old.id === id ? old : { id, time: 0 }), failure: failureOf(error) }));
+        if (isCurrent) setAnswer((old) => ({ ...(old.id === id ? old : { id, time: 0 }), failure: failureOf(error) }));
+        waits.push(sleep(retryMs));
       }
-      const earliest = Date.now() + minQueryIntervalMs;
-      while (isCurrent && Date.now() < Math.max(earliest, dueAt.current)) await new Promise((r) => setTimeout(r, 50));
+      await Promise.all([sleep(minQueryIntervalMs), Promise.race(waits)]);
       if (isCurrent) void poll();
     };
     void poll();
@@ -80,9 +86,7 @@ export function useQuery<Name extends 'keys' | 'value' | 'locks'>(
       isCurrent = false;
     };
   }, [id, isActive, intervalMs]);
-  const refresh = (): void => {
-    dueAt.current = 0;
-  };
+  const refresh = (): void => wake.current();
   return { ...(answer.id === id ? answer : { time: 0 }), refresh };
 }
 

@@ -142,8 +142,9 @@ export function ConsoleView(props: Props) {
   );
 }
 
-/** A value that is JSON is shown without the quotes and escapes of the reply. */
-function readable(reply: string): string {
+/** The lines of HELP, and a value that is JSON, are shown without the quotes and escapes of the reply. */
+function readable(line: string | undefined, reply: string): string {
+  if (/^\s*help\b/i.test(line ?? '') && reply.startsWith('[')) return (JSON.parse(reply) as string[]).join('\n');
   const value = unquoted(reply);
   return value !== undefined && indented(value) !== undefined ? value : reply;
 }
@@ -156,7 +157,9 @@ function Exchange({ entry: { line, reply, isError, inTransaction } }: { readonly
           <Text bytes={line} />
         </div>
       )}
-      <div class={isError ? 'reply bad' : 'reply'}>{reply === undefined ? '…' : <Block bytes={readable(reply)} />}</div>
+      <div class={isError ? 'reply bad' : 'reply'}>
+        {reply === undefined ? '…' : <Block bytes={readable(line, reply)} />}
+      </div>
     </div>
   );
 }

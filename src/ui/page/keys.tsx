@@ -1,7 +1,7 @@
 /** The Keys view: a page of the keys with a prefix, which follows their changes, beside one key. */
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { Bytes, Change, KeyRow } from '../api.js';
-import { type ChangeListeners, failureOf, request, useQuery } from './connection.js';
+import { type ChangeListeners, type Changes, failureOf, request, useQuery } from './connection.js';
 import { NewKey } from './editor.js';
 import { fromInput, toInput } from './format.js';
 import { Empty, Lifetime, Notice, Pager, PrefixInput, Text } from './parts.js';
@@ -20,26 +20,37 @@ const maxFolders = 8;
 function useChanges({ tab, listeners, isShown }: Props, prefix: Bytes, onChange: () => void) {
   const [recent, setRecent] = useState<readonly Change[]>([]);
   const [problem, setProblem] = useState<string>();
+  const [isStarted, setStarted] = useState(false);
   // The server keeps the prefix that arrives last, so these requests must not overtake each other.
   const queue = useRef<Promise<unknown>>(Promise.resolve());
   useEffect(() => {
+    setStarted(false);
     if (tab === undefined) return;
+    let isCurrent = true;
     setRecent([]);
     setProblem(undefined);
-    // The page of keys may have been read before the watch began.
     queue.current = queue.current
-      .then(() => request('watch', { tab, prefix: isShown ? prefix : null }))
-      .then(onChange, (error) => setProblem(failureOf(error).message));
-    const listener: Parameters<ChangeListeners['add']>[0] = (event) => {
+      .then(async () => {
+        if (!isCurrent) return;
+        await request('watch', { tab, prefix: isShown ? prefix : null });
+        setStarted(isCurrent);
+        // The page of keys may have been read before the watch began.
+        onChange();
+      })
+      .catch((error) => isCurrent && setProblem(failureOf(error).message));
+    const listener = (event: Changes): void => {
       if (event.prefix !== prefix) return;
       setProblem(event.problem);
       setRecent((old) => [...event.changes.toReversed(), ...old].slice(0, maxRecent));
       onChange();
     };
     listeners.add(listener);
-    return () => void listeners.delete(listener);
+    return () => {
+      isCurrent = false;
+      listeners.delete(listener);
+    };
   }, [tab, prefix, isShown]);
-  return { recent, problem };
+  return { recent, problem, isLive: isStarted && problem === undefined };
 }
 
 /** The longer prefixes, up to a slash or colon, that keys of this page have. */
@@ -53,9 +64,10 @@ export function KeysView(props: Props) {
   const [cursors, setCursors] = useState<readonly Bytes[]>([]);
   const [pane, setPane] = useState<{ readonly key: Bytes } | 'new'>();
   const opener = useRef<HTMLElement>(null);
+  const list = useRef<HTMLElement>(null);
   const prefix = fromInput(typed);
   const page = useQuery('keys', { prefix, from: cursors.at(-1) }, { isActive: props.isShown });
-  const { recent, problem } = useChanges(props, prefix, page.refresh);
+  const { recent, problem, isLive } = useChanges(props, prefix, page.refresh);
   const rows = page.reply?.rows ?? [];
   const selected = typeof pane === 'object' ? pane.key : undefined;
   const choose = (text: string): void => {
@@ -67,13 +79,15 @@ export function KeysView(props: Props) {
     setPane(next);
   };
   useEffect(() => {
-    if (!pane) opener.current?.focus();
+    if (pane || !opener.current) return;
+    // The row of a deleted key may be gone.
+    (opener.current.isConnected ? opener.current : list.current?.querySelector('input'))?.focus();
   }, [pane]);
   const close = () => setPane(undefined);
   return (
     <div class={pane ? 'keys has-pane' : 'keys'}>
       <h1 class="hidden">Keys</h1>
-      <section class="card list" aria-label="Keys">
+      <section ref={list} class="card list" aria-label="Keys">
         <div class="toolbar">
           <PrefixInput value={typed} onInput={choose} />
           <button type="button" class="primary" onClick={(event) => open('new', event.currentTarget)}>
@@ -114,7 +128,7 @@ export function KeysView(props: Props) {
           name={selected}
           listeners={props.listeners}
           isShown={props.isShown}
-          isWatched={selected.startsWith(prefix) && problem === undefined && props.tab !== undefined}
+          isWatched={isLive && selected.startsWith(prefix)}
           onWrite={page.refresh}
           onClose={close}
         />
@@ -188,7 +202,7 @@ function RecentChanges({ recent }: { readonly recent: readonly Change[] }) {
           <li>
             <span class="badge">{type}</span>
             {type === 'flush' ? <span>all keys</span> : <Text bytes={key} />}
-            <span class="muted">{revision}</span>
+            <span class="muted">revision {revision}</span>
           </li>
         ))}
       </ol>

@@ -44,7 +44,7 @@ export function LocksView({ isShown }: { readonly isShown: boolean }) {
 function LockRow({ lock, time }: { readonly lock: Lock; readonly time: number }) {
   const attempt = ({ token, ttlMs, value }: LockAttempt, place: number) => (
     <li key={token} class={place === 0 ? 'holder' : undefined}>
-      <span class="small">{place === 0 ? 'Holder' : `Waiter ${place}`}</span>
+      <span class="small muted place">{place === 0 ? 'Holder' : `Waiter ${place}`}</span>
       <strong>Token {token}</strong>
       <span class="small muted">
         {ttlMs === null ? (

@@ -16,7 +16,7 @@ interface Props {
   readonly aside?: ComponentChildren;
 }
 
-const height = 132;
+const height = 126;
 const minSeconds = 20;
 const dashes = [[], [5, 3], [1.5, 2.5]];
 const byteSteps = Array.from({ length: 45 }, (_, power) => 2 ** power);
@@ -31,9 +31,14 @@ function markElections({ ctx, bbox }: uPlot, positions: readonly number[]): void
   ctx.restore();
 }
 
+/** Leaves out a label that the edge would cut. */
+const timeLabels = (plot: uPlot, times: number[]): string[] =>
+  times.map((time) => (plot.valToPos(time, 'x', true) / devicePixelRatio > plot.width - 26 ? '' : clock(time)));
+
 function optionsOf(now: { readonly current: Props }, onCursor: (index: number | null) => void): uPlot.Options {
   const axis = { stroke: () => colour('--muted'), font: `11px ${colour('--sans')}`, ticks: { show: false }, gap: 6 };
   const elections = () => now.current.live.elections.filter(({ previous }) => previous !== null);
+  const leads = (id: number): boolean => id === leaderOf(now.current.live.cluster)?.id;
   const incrs = now.current.metric.endsWith('Bytes') ? { incrs: byteSteps } : {};
   return {
     width: 0,
@@ -47,11 +52,11 @@ function optionsOf(now: { readonly current: Props }, onCursor: (index: number | 
       y: { range: (_, __, max) => [0, max > 0 ? max * 1.15 : 1] },
     },
     axes: [
-      { ...axis, size: 22, space: 80, grid: { show: false }, values: (_, times) => times.map(clock) },
+      { ...axis, size: 22, space: 64, grid: { show: false }, values: timeLabels },
       {
         ...axis,
         ...incrs,
-        size: 58,
+        size: (_, labels) => 10 + 6.5 * Math.max(1, ...(labels ?? []).map(({ length }) => length)),
         space: 26,
         grid: { stroke: () => colour('--line'), width: 1 },
         values: (_, values) => values.map((value) => (value === 0 ? '0' : now.current.format(value))),
@@ -59,10 +64,10 @@ function optionsOf(now: { readonly current: Props }, onCursor: (index: number | 
     ],
     series: [
       {},
-      ...now.current.live.cluster.members.map(({ id }, i) => ({
-        stroke: () => colour(id === leaderOf(now.current.live.cluster)?.id ? '--accent' : '--faint'),
+      ...now.current.live.cluster.members.map(({ id }) => ({
+        stroke: () => colour(leads(id) ? '--accent' : '--faint'),
+        fill: () => (leads(id) ? `${colour('--accent')}18` : 'transparent'),
         width: 1.5,
-        dash: dashes[i % dashes.length]!.map((length) => length * devicePixelRatio),
         // A value between two gaps has no line.
         points: { show: false, size: 3, filter: (plot: uPlot, series: number) => isolated(plot.data[series]!) },
       })),
@@ -107,7 +112,11 @@ export function Plot(props: Props) {
   }, [ids.join()]);
   useEffect(() => {
     const columns = ids.map((id) => live.samples.map(({ nodes }) => nodes[id]?.[metric] ?? null));
-    plot.current?.setData([live.samples.map(({ time }) => time), ...columns]);
+    for (const [i, id] of ids.entries()) {
+      const dash = id === leader ? [] : dashes[i % dashes.length]!;
+      plot.current!.series[i + 1]!.dash = dash.map((length) => length * devicePixelRatio);
+    }
+    plot.current!.setData([live.samples.map(({ time }) => time), ...columns]);
   }, [ids.join(), live.samples, metric, leader]);
   const sample = live.samples.at(cursor ?? -1);
   return (

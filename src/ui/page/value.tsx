@@ -111,6 +111,20 @@ function Actions({ type, begin }: { readonly type: KeyType; readonly begin: Begi
   );
 }
 
+function ElementValue({ type, element: { value, isCut } }: { readonly type: KeyType; readonly element: Element }) {
+  if (isCut || type !== 'stream') return <Block bytes={isCut ? `${value}…` : value} />;
+  const words = JSON.parse(value) as readonly Bytes[];
+  const field = (name: Bytes, i: number) => (
+    <div>
+      <span class="muted">
+        <Text bytes={name} />
+      </span>{' '}
+      <Text bytes={words[2 * i + 1]!} />
+    </div>
+  );
+  return <>{words.filter((_, i) => i % 2 === 0).map(field)}</>;
+}
+
 function Elements({ value: { type, elements = [] }, begin }: { readonly value: Value; readonly begin?: Begin }) {
   const [first, second] = columns[type];
   return (
@@ -132,7 +146,7 @@ function Elements({ value: { type, elements = [] }, begin }: { readonly value: V
             </td>
             {second && (
               <td>
-                <Block bytes={element.isCut ? `${element.value}…` : element.value} />
+                <ElementValue type={type} element={element} />
               </td>
             )}
             <td>
