@@ -1,4 +1,4 @@
-/** Requests as the leader runs them, each in a round of its own, on a real store and without a node. */
+/** Requests as the leader runs them, in rounds on a real store and without a node. */
 import assert from 'node:assert/strict';
 import { Budget } from '../../../src/lua/budget.js';
 import { freeTrash, hasTrash } from '../../../src/redis/collections/trash.js';
@@ -63,6 +63,14 @@ export class RoundsOnStore {
     return { ...outcome, reads, logged: this.#log(effectsOf(outcome.changes)) };
   }
 
+  /** One round that frees some trash and then takes the requests that `work` returns. */
+  round(maxPages: number, work: (keyspace: Keyspace) => readonly Changes[]): void {
+    const logTime = this.#harness.logTime + 1;
+    const keyspace = new Keyspace(this.store, surroundings({ logTime, wallTime: logTime, random: this.#random }));
+    const trash = freeTrash(this.store, maxPages, assert.fail);
+    this.#log(trash, ...work(keyspace).map(effectsOf));
+  }
+
   /** Lets log time pass. */
   wait(ms: number): void {
     this.#harness.logTime += ms;
@@ -80,8 +88,8 @@ export class RoundsOnStore {
     return steps;
   }
 
-  #log(effects: readonly Effect[]): number {
-    const round = roundOf(this.#harness.records.length, [], [effects]);
+  #log(...requests: readonly (readonly Effect[])[]): number {
+    const round = roundOf(this.#harness.records.length, [], requests);
     this.#harness.commit(round, EntryType.round);
     this.#harness.applyAll();
     return round.record.length - roundOf(0, [], []).record.length;
