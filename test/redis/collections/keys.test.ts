@@ -140,6 +140,6 @@ describe('a collection', () => {
     for (const line of ['LPUSH list a', 'LSET list 0 b', 'EXPIRE list 100', 'RPOPLPUSH list other', 'RENAME list l'])
       expect(frees(line), line).toBe(false);
     frees(`HSET h large ${'a'.repeat(100_000)}`);
-    expect(frees(`HSET h large ${'b'.repeat(99_999)}`)).toBe(false);
+    expect(frees(`HSET h large ${'b'.repeat(99_000)}`)).toBe(false);
   });
 });
