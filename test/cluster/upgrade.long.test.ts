@@ -7,7 +7,9 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { versions } from '../../src/store/store.js';
-import { Cluster, removeFolder, type Status, temporaryFolder, until } from '../support/cluster.js';
+import { request } from '../redis/fixtures.js';
+import { RespConnection } from '../redis/play.js';
+import { Cluster, type NodePlace, removeFolder, type Status, temporaryFolder, until } from '../support/cluster.js';
 import { Writer } from '../support/durability.js';
 import { released, unpack } from '../support/released.js';
 import { Gate } from '../support/roaming-client.js';
@@ -30,6 +32,22 @@ const reach = (members: Cluster, version: number) =>
     const statuses = await members.statuses();
     return statuses.length === 3 && statuses.every((status) => versionOf(status) === version);
   });
+
+/** Commands that the older members do not know, on a member that has the new program. None of them may stop one. */
+async function askNewCommands(node: NodePlace): Promise<void> {
+  const connection = new RespConnection(node.port);
+  for (const [line, reply] of [
+    ['CLIENT LIST', /cmd=client\|list/],
+    ['CLIENT LIST TYPE normal', /cmd=client\|list/],
+    ['SCAN 12345 MATCH none', /^\*2/],
+    ['BLPOP list 0.01', /^\*-1/],
+    ['RPUSH list a', /older program/],
+  ] as const) {
+    connection.send(request(...line.split(' ')));
+    expect(await connection.reply()).toMatch(reply);
+  }
+  connection.close();
+}
 
 it.each(
   readdirSync(released),
@@ -63,6 +81,7 @@ it.each(
     await node.start();
     const { commit: reached } = await (await started.leader()).status();
     await until(`node ${node.id} has caught up`, 20_000, async () => (await node.status()).applied >= reached);
+    if (node.id === 1 && version > 1) await askNewCommands(node);
   }
   await reach(started, versions.newest);
   await allWrite();
