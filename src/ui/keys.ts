@@ -1,6 +1,6 @@
 /** Reads pages of keys, and values. What a request transfers is bounded by its page, not by the data. */
 import type { Bytes, Element, KeyRow, KeyType, Requests, Value } from './api.js';
-import { endOf, type KeyPage, type Link } from './link.js';
+import { endOf, type KeyPage, type Link, type Words } from './link.js';
 import { isReply, UiError } from './problem.js';
 
 const pageKeys = 50;
@@ -13,33 +13,38 @@ const sizeCommands = { string: 'STRLEN', hash: 'HLEN', list: 'LLEN', set: 'SCARD
 
 export async function readKeys(link: Link, prefix: Bytes, from = prefix): Promise<Requests['keys']['reply']> {
   const { keys, next } = await link.read<KeyPage>('RANGE', from, endOf(prefix), 'LIMIT', pageKeys);
-  const rows = await Promise.all(keys.map((key) => readRow(link, key)));
-  return { rows: rows.filter((row) => row !== undefined), next };
+  return { rows: await readRows(link, keys), next };
 }
 
-/** Undefined if the key is gone, or has changed its type between the commands. */
-async function readRow(link: Link, key: Bytes): Promise<KeyRow | undefined> {
-  const type = await link.read<KeyType | 'none'>('TYPE', key);
-  if (type === 'none') return undefined;
-  try {
-    const [size, start, ttlMs] = await Promise.all([
-      link.read<number>(sizeCommands[type], key),
-      type === 'string' ? link.read<Bytes>('GETRANGE', key, 0, previewBytes - 1) : '',
-      link.read<number>('PTTL', key),
-    ]);
+/** Leaves out a key that is gone, or has changed its type between the commands. */
+async function readRows(link: Link, keys: readonly Bytes[]): Promise<KeyRow[]> {
+  const types = await Promise.all(keys.map((key) => link.read<KeyType | 'none'>('TYPE', key)));
+  const typed = types.flatMap((type, i) => (type === 'none' ? [] : [{ key: keys[i]!, type }]));
+  const read = <T>(...words: Words): Promise<T | undefined> =>
+    link
+      .read<T>(...words)
+      .catch((error: unknown) => (isReply(error, 'wrong-type') ? undefined : Promise.reject(error)));
+  // Sorted by command: a node runs commands of Redis together only if no other command is between them.
+  const [sizes, starts, lifetimes] = await Promise.all([
+    Promise.all(typed.map(({ key, type }) => read<number>(sizeCommands[type], key))),
+    Promise.all(
+      typed.map(({ key, type }) => (type === 'string' ? read<Bytes>('GETRANGE', key, 0, previewBytes - 1) : '')),
+    ),
+    Promise.all(typed.map(({ key }) => link.read<number>('PTTL', key))),
+  ]);
+  return typed.flatMap(({ key, type }, i) => {
+    const [size, start, ttlMs] = [sizes[i], starts[i], lifetimes[i]!];
+    if (size === undefined || start === undefined || ttlMs === -2) return [];
     // The cut may have split a character, whose first bytes would make a text look binary.
     const preview = size > previewBytes ? start.replace(/[\udcc2-\udcf4][\udc80-\udcbf]{0,2}$/u, '') : start;
-    return ttlMs === -2 ? undefined : { key, type, size, ttlMs: ttlMs < 0 ? null : ttlMs, preview };
-  } catch (error) {
-    if (isReply(error, 'wrong-type')) return undefined;
-    throw error;
-  }
+    return [{ key, type, size, ttlMs: ttlMs < 0 ? null : ttlMs, preview }];
+  });
 }
 
 export async function readValue(link: Link, key: Bytes, cursor: string | undefined): Promise<Value | null> {
   // First the revision: a change while the rest is read then makes an edit fail, rather than go unseen.
   const { revision } = await link.read<KeyPage>('RANGE', key, `${key}\0`);
-  const row = await readRow(link, key);
+  const [row] = await readRows(link, [key]);
   if (!row) return null;
   const { type, size, ttlMs } = row;
   if (type !== 'string') return { key, type, size, ttlMs, revision, ...(await readElements(link, row, cursor)) };
