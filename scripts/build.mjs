@@ -14,6 +14,7 @@ import {
   allBuilds,
   clearStamp,
   copiedFiles,
+  distBuilds,
   filesUnder,
   hashInputs,
   libraryModules,
@@ -49,7 +50,7 @@ function run(what, script, ...args) {
 
 /** tsc leaves the outputs of deleted sources in place, where an import would still find them. */
 function removeOrphans() {
-  const alive = new Set([...outputsOf(root, 'program'), ...outputsOf(root, 'page')]);
+  const alive = new Set(distBuilds.flatMap((build) => outputsOf(root, build)));
   for (const path of filesUnder(root, 'dist')) if (!alive.has(path)) rmSync(join(root, path));
 }
 
@@ -100,15 +101,15 @@ const names = process.argv.length > 2 ? process.argv.slice(2) : allBuilds(root);
 const unknown = names.find((name) => !allBuilds(root).includes(name));
 if (unknown !== undefined) fail(`there is no build '${unknown}', only ${allBuilds(root).join(', ')}`);
 
-const program = names.filter((name) => name === 'program');
+const typeScript = names.filter((name) => name === 'program' || name === 'commonjs');
 const page = names.filter((name) => name === 'page');
-const kernels = names.filter((name) => name !== 'program' && name !== 'page');
+const kernels = names.filter((name) => !distBuilds.includes(name));
 await Promise.all([
   make(`the kernel (${kernels.join(', ')})`, kernels, () => run('the kernel', 'scripts/build-kernel.mjs', ...kernels)),
   make('the page', page, () => run('the page', 'scripts/build-page.mjs')),
-  make('TypeScript', program, async () => {
-    await tsc();
-    await compileCommonJs();
+  make('TypeScript', typeScript, async () => {
+    if (names.includes('program')) await tsc();
+    if (names.includes('commonjs')) await compileCommonJs();
     copyPackages();
     removeOrphans();
   }),

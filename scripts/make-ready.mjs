@@ -1,8 +1,8 @@
 /**
  * Makes a clone ready: installs and builds what is missing or outdated. If nothing is, it takes well under half a
  * second. It runs before `npm start` and `npm test`, so it uses only Node.js itself. With `--runtime` it installs and
- * builds only what a node needs to run, in a third of the time. With `--page` it builds the web page, for
- * which it installs everything. Without a flag it builds all.
+ * builds only what a node needs to run, in a third of the time. With `--page` it builds the web page, with
+ * `--package` what the package holds, and without a flag all. For these it installs everything.
  *
  * Contents decide what is outdated, never the times of files, because a check-out, a copy or another clock changes
  * those:
@@ -17,7 +17,7 @@ import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { withLock } from './lock.mjs';
 import { install, isInstalled, needsAll, needsRuntime, run, say } from './packages.mjs';
-import { allBuilds, isBuilt, runtimeBuilds } from './stamp.mjs';
+import { allBuilds, isBuilt, packageBuilds, runtimeBuilds } from './stamp.mjs';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 
@@ -29,10 +29,9 @@ function wasJustInstalled() {
   return event === 'prepare' && folder !== undefined && resolve(folder) === resolve(root);
 }
 
-const [forRuntime, forPage] = ['--runtime', '--page'].map((flag) => process.argv.includes(flag));
-const isNeeded = forRuntime && !forPage ? needsRuntime : needsAll;
-const named = [...(forRuntime ? runtimeBuilds : []), ...(forPage ? ['page'] : [])];
-const wanted = named.length > 0 ? named : allBuilds(root);
+const [flag] = process.argv.slice(2);
+const isNeeded = flag === '--runtime' ? needsRuntime : needsAll;
+const wanted = { '--runtime': runtimeBuilds, '--page': ['page'], '--package': packageBuilds }[flag] ?? allBuilds(root);
 const stale = () => wanted.filter((build) => !isBuilt(root, build));
 
 if (wasJustInstalled() && !isInstalled(root, isNeeded)) {

@@ -3,15 +3,17 @@
  * changed source, a deleted or edited output and an interrupted build all show.
  *
  * There are several builds, each with a stamp of its own in build/, so that a changed line of TypeScript compiles no
- * kernel: `program` is dist/, by tsc; `page` is the web page in dist/ui/page/, by Vite; each target of asconfig.json is
- * a kernel in build/, by asc.
+ * kernel: `program` is dist/ and `commonjs` is dist/cjs/, by tsc; `page` is the web page in dist/ui/page/, by Vite;
+ * each target of asconfig.json is a kernel in build/, by asc.
  */
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
-/** What a node needs to run. The other builds serve tests and tools. */
+/** What a node needs to run, and what the package holds. The other builds serve tests and tools. */
 export const runtimeBuilds = ['program', 'release'];
+export const distBuilds = ['program', 'commonjs', 'page'];
+export const packageBuilds = [...distBuilds, 'release'];
 
 /** The tables of commands and messages, and the modules that scripts/numbers.mjs generates from them for the kernel. */
 const families = ['bits', 'hashes', 'lists', 'others', 'sets', 'sorted-sets', 'streams'].map(
@@ -33,7 +35,7 @@ const kernelInputs = ['assembly', 'asconfig.json', 'package-lock.json', 'scripts
 
 const targetsOf = (root) => JSON.parse(readFileSync(join(root, 'asconfig.json'), 'utf8')).targets;
 
-export const allBuilds = (root) => ['program', 'page', ...Object.keys(targetsOf(root))];
+export const allBuilds = (root) => [...distBuilds, ...Object.keys(targetsOf(root))];
 
 const stampPath = (root, build) => join(root, 'build', `${build}.stamp.json`);
 
@@ -65,8 +67,8 @@ function hashOf(root, paths) {
 
 export function hashInputs(root, build) {
   const ofKernel = [...kernelInputs, 'scripts/numbers.mjs', ...commandTables];
-  const files = ({ program: programInputs, page: pageInputs }[build] ?? ofKernel).flatMap((path) =>
-    filesUnder(root, path),
+  const files = ({ program: programInputs, commonjs: programInputs, page: pageInputs }[build] ?? ofKernel).flatMap(
+    (path) => filesUnder(root, path),
   );
   return hashOf(root, build === 'page' ? files : files.filter((path) => !isOfPage(path)));
 }
@@ -90,14 +92,14 @@ export const libraryModules = (root) => modulesOf(root).filter((name) => !/^(cli
 /** The files that a build makes, whether or not they exist. */
 export function outputsOf(root, build) {
   if (build === 'page') return pageOutputs;
+  if (build === 'commonjs')
+    return [...libraryModules(root).map((name) => `dist/cjs/${name}.js`), 'dist/cjs/package.json'];
   if (build !== 'program') {
     const { outFile, textFile } = targetsOf(root)[build];
     return [outFile, textFile, ...numberModules];
   }
   return [
     ...modulesOf(root).flatMap((name) => [`dist/${name}.js`, `dist/${name}.d.ts`]),
-    ...libraryModules(root).map((name) => `dist/cjs/${name}.js`),
-    'dist/cjs/package.json',
     ...copiedFiles.map(([, copy]) => copy),
   ];
 }

@@ -20,7 +20,7 @@ describe('the package', () => {
     expect(statSync(join(root, 'scripts/distributed.mjs')).mode & 0o111).toBe(0o111);
     expect(scripts).toMatchObject({
       build: 'node scripts/build.mjs',
-      prepare: 'node scripts/prepare.mjs --runtime --page',
+      prepare: 'node scripts/prepare.mjs --package',
     });
     for (const script of ['start', 'sim'])
       expect(scripts![`pre${script}`], script).toBe('node scripts/prepare.mjs --runtime');

@@ -236,6 +236,7 @@ describe('a fresh clone', () => {
     expect(start.stderr).not.toContain('died');
     const forPage = [
       'dist/ui/page',
+      'dist/cjs',
       ...['vite', 'preact', 'uplot', 'playwright-core'].map((name) => `node_modules/${name}`),
     ];
     expect(forPage.filter((path) => existsSync(join(clone, path)))).toEqual([]);

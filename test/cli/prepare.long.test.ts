@@ -165,17 +165,20 @@ describe('prepare', () => {
     expect(kernels(folder)).toEqual(['release', 'debug']);
   });
 
-  it('builds the page only on request, and apart from the program', async () => {
+  it('builds the page and CommonJS only on request, and apart from the program', async () => {
     const folder = project();
     await prepare(folder, '--runtime');
-    expect(existsSync(join(folder, 'dist/ui/page'))).toBe(false);
+    const extras = () => ['dist/ui/page', 'dist/cjs'].map((path) => existsSync(join(folder, path)));
+    expect(extras()).toEqual([false, false]);
     const ofPage = ['build: compiled the page', 'build: compiling the page', 'prepare: building'];
     expect(linesOf(await prepare(folder, '--page'))).toEqual(ofPage);
     writeFileSync(join(folder, 'src/ui/page/main.tsx'), '// new\n');
-    expect(linesOf(await prepare(folder, '--runtime', '--page'))).toEqual(ofPage);
+    expect(linesOf(await prepare(folder, '--page'))).toEqual(ofPage);
     appendFileSync(join(folder, 'src/cli/main.ts'), '// changed\n');
     await prepare(folder, '--runtime');
     expect(await prepare(folder, '--page')).toMatchObject({ code: 0, text: '' });
+    await prepare(folder, '--package');
+    expect(extras()).toEqual([true, true]);
   });
 
   it('builds the kernel again if a table of commands has changed, or its generated numbers are missing', async () => {
