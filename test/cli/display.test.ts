@@ -96,6 +96,7 @@ it.each([
   ['KEYS user:*', '[]', /use KEYS user:$/],
   ['KEYS "a*b"', '[]', /use SCAN 0 MATCH a\*b$/],
   ['KEYS user:', '[]', /^none$/],
+  ['GET a', 'ERR wrong-type the key', /HGETALL/],
   ['EXEC', 'ERR syntax unknown command "EXEC"', /BEGIN/],
   ['WATCH a', 'ERR syntax unknown command "WATCH"', /COMMIT fails/],
   ['PSUBSCRIBE a', 'ERR syntax unknown command "PSUBSCRIBE"', /redis-cli.*distributed watch/],

@@ -81,6 +81,9 @@ describe.each([80, 40] as const)('at %i columns', (columns) => {
   it('shows the node and a transaction, which completing keys does not disturb', async () => {
     const { terminal, ask, margin } = await open(columns);
     await margin(address);
+    terminal.type('SET a');
+    await terminal.shows(`> SET a value [EX s|PX ms]${columns === 80 ? ' [NX|XX|IFEQ old]' : ''}`);
+    terminal.type('\x15');
     await ask('BEGIN');
     await margin(`transaction on ${address}`);
     expect(terminal.output).toContain('\x1b[33m>\x1b[0m ');

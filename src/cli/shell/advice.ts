@@ -18,6 +18,8 @@ const replacements: readonly (readonly [RegExp, string])[] = [
 export function adviceFor(name: string, line: string, reply: string): string | undefined {
   if (reply.startsWith('ERR syntax unknown command') && name !== 'HELP')
     return replacements.find(([names]) => names.test(name))?.[1];
+  if (name === 'GET' && reply.startsWith('ERR wrong-type '))
+    return 'HGETALL reads a hash, LRANGE a list, SMEMBERS a set, ZRANGE a sorted set, and XRANGE a stream';
   if (reply === '[]' && name === 'KEYS') return patternAdvice(/^\s*\S+\s+"?([^\s"]*)"?\s*$/.exec(line)?.[1] ?? '');
   if (!reply.startsWith('ERR syntax SET takes EX seconds ')) return undefined;
   const [, key, value = ''] = /^\s*set\s+(\S+)\s+([^\s"].*\S)/i.exec(line) ?? [];

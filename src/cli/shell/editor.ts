@@ -182,7 +182,7 @@ export class LineEditor {
     const [behind, margins] = this.#handlers.hints(line);
     // The last column stays empty, because terminals differ in where the cursor is after it.
     const free = this.width - 1 - this.#readline.getCursorPos().cols;
-    const left = behind.length <= free ? behind : '';
+    const left = behind.length <= free ? behind : behind.slice(0, Math.max(0, behind.lastIndexOf(' [', free)));
     const right = margins.find((text) => left.length + 2 + widthOf(text) <= free);
     const hints = right === undefined ? left : left.padEnd(free - widthOf(right)) + right;
     if (hints === '') return;

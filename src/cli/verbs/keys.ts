@@ -1,6 +1,7 @@
 /** `get`, `set`, `del` and `list`. Each resolves with its exit code. */
 import { isUtf8 } from 'node:buffer';
 import { isLockKey } from '../../client/coordination/keys.js';
+import { hasCode } from '../../client/core/errors.js';
 import { endOf } from '../../client/db/keys.js';
 import { indentJson } from '../display/json.js';
 import { bare, linesOf, quoted, textOf } from '../display/words.js';
@@ -10,7 +11,10 @@ import type { ListFlags, SetFlags, VerbFlags } from './commands.js';
 import { isTerminal, jsonLine, paint, print } from './output.js';
 
 export async function runGet(key: string, flags: VerbFlags): Promise<number> {
-  const answer = await withCluster(flags, (core) => core.read(['ENTRY', key]));
+  const answer = await withCluster(flags, (core) => core.read(['ENTRY', key])).catch((error) => {
+    if (!hasCode(error, 'wrong-type')) throw error;
+    throw new CliError(`the key ${quoted(key)} holds a collection, not a string; read it with distributed cli`);
+  });
   const [value, revision] = (answer as { entries: ([Buffer, number] | null)[] }).entries[0] ?? [null];
   if (flags.json) await print(jsonLine({ key, value, revision }));
   else if (value) await print(isTerminal ? `${shown(value).join('\n')}\n` : value);

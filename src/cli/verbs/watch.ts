@@ -1,4 +1,4 @@
-/** `watch`: the watch of the client library, which neither misses nor repeats a change when it moves to another node. */
+/** `watch`: the watch of the client library, which misses and repeats no change when it moves to another node. */
 import type { WatchEvent } from '../../client/coordination/watch.js';
 import type { Core } from '../../client/core/core.js';
 import type { Engine } from '../../client/core/engine.js';
