@@ -138,6 +138,17 @@ it('shows the lines of the protocol with --raw, and no colours with NO_COLOR', a
   expect(terminal.output).not.toMatch(/\x1b\[3\dm/);
 });
 
+it('completes keys as the user that has logged in, and tells of a refusal', async () => {
+  expect(await other.ask('ACL SETUSER app on >secret ~user:* +@all')).toBe('OK');
+  const { terminal, ask } = await open(80);
+  expect(await ask('AUTH app secret')).toEqual(['OK']);
+  terminal.type('TYPE user:3\t');
+  await terminal.shows('> TYPE "user:3 x"');
+  terminal.type('\x15TYPE js\t');
+  await terminal.shows(')\n> TYPE js');
+  expect(terminal.screen).toContain('(no keys to complete: ERR denied ');
+});
+
 it('leaves the replies to a pipe as they are', async () => {
   const { stdout } = await runProgram(['cli', address], { input: 'MGET "user:3 x"\nKEYS *\n' });
   expect(stdout).toBe('["\\u001b[2J\u009b\u202e\\udcff"]\n[]\n');
