@@ -142,11 +142,25 @@ export function ConsoleView(props: Props) {
   );
 }
 
-/** The lines of HELP, and a value that is JSON, are shown without the quotes and escapes of the reply. */
-function readable(line: string | undefined, reply: string): string {
-  if (/^\s*help\b/i.test(line ?? '') && reply.startsWith('[')) return (JSON.parse(reply) as string[]).join('\n');
+function Reply({ line = '', reply }: { readonly line?: string; readonly reply: string }) {
+  if (/^\s*help\b/i.test(line) && reply.startsWith('[')) {
+    // A line of HELP is a usage, a run of blanks and a summary, or a sentence.
+    const rows = (JSON.parse(reply) as string[]).map((text) => text.trim().split(/ {2,}/));
+    return (
+      <div class="help">
+        {rows.map((cells) => (
+          <p>
+            {cells.map((cell) => (
+              <span>{cell}</span>
+            ))}
+          </p>
+        ))}
+      </div>
+    );
+  }
+  // A value that is JSON is shown without the quotes and escapes of the reply.
   const value = unquoted(reply);
-  return value !== undefined && indented(value) !== undefined ? value : reply;
+  return <Block bytes={value !== undefined && indented(value) !== undefined ? value : reply} />;
 }
 
 function Exchange({ entry: { line, reply, isError, inTransaction } }: { readonly entry: Entry }) {
@@ -158,7 +172,7 @@ function Exchange({ entry: { line, reply, isError, inTransaction } }: { readonly
         </div>
       )}
       <div class={isError ? 'reply bad' : 'reply'}>
-        {reply === undefined ? '…' : <Block bytes={readable(line, reply)} />}
+        {reply === undefined ? '…' : <Reply line={line} reply={reply} />}
       </div>
     </div>
   );

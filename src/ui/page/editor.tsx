@@ -148,11 +148,13 @@ export function Editor({ name, draft, value, onConflict, onDone, onCancel }: Edi
       await request('write', { key: name, revision, edit: editOf(draft, fields) });
       onDone();
     });
-  const conflict = `This key ${value === null ? 'was deleted' : 'has changed'} since you began, so nothing was written.`;
+
   return (
     <Form onSubmit={submit}>
       <DraftFields draft={draft} />
-      <Notice>{isConflict ? conflict : failure?.message}</Notice>
+      <Notice>
+        {isConflict && value === null ? 'The key no longer exists. Nothing was written.' : failure?.message}
+      </Notice>
       {isConflict && draft.kind === 'text' && value?.text !== undefined && (
         <figure class="value">
           <figcaption>The value now</figcaption>
