@@ -12,7 +12,7 @@ import { describe, expect, it } from 'vitest';
 import { fileOf, filesUnder, importCircles, importsOf, linesWith, read, root, violations } from './support/sources.js';
 
 const folderOf = (path: string): string => path.split('/')[1]!;
-const sources = filesUnder('src', '.ts');
+const sources = filesUnder('src', '.ts', '.tsx');
 const imports = sources.flatMap(importsOf);
 
 /** What each folder of src may use: itself, and these. */
@@ -101,7 +101,9 @@ describe('imports', () => {
   it('name few packages, and no native addon', () => {
     const packages = new Set(imports.map(({ from }) => from).filter((from) => !/^(\.|node:)/.test(from)));
     // msgpackr's main entry would load a native addon where there is one.
-    expect([...packages].sort()).toEqual(['@peculiar/x509', 'commander', 'msgpackr/pack', 'prom-client']);
+    const ofProgram = ['@peculiar/x509', 'commander', 'msgpackr/pack', 'prom-client'];
+    const ofPage = ['preact', 'preact/hooks', 'uplot', 'uplot/dist/uPlot.min.css'];
+    expect([...packages].sort()).toEqual([...ofProgram, ...ofPage].sort());
   });
 });
 
@@ -123,7 +125,7 @@ describe('a folder', () => {
 });
 
 describe('the tree', () => {
-  const code = ['src', 'assembly'].flatMap((folder) => filesUnder(folder, '.ts'));
+  const code = ['src', 'assembly'].flatMap((folder) => filesUnder(folder, '.ts', '.tsx'));
 
   it('has at most 20 files side by side', () => {
     const folders = code.map(dirname);
@@ -253,7 +255,7 @@ describe('the kernel', () => {
 });
 
 describe('every file', () => {
-  const code = ['src', 'assembly', 'test', 'scripts'].flatMap((folder) => filesUnder(folder, '.ts', '.mjs'));
+  const code = ['src', 'assembly', 'test', 'scripts'].flatMap((folder) => filesUnder(folder, '.ts', '.tsx', '.mjs'));
   const texts = [
     ...code,
     ...filesUnder('docs', '.md'),
@@ -322,7 +324,7 @@ describe('every file', () => {
   });
 
   it('passes the type checker', async () => {
-    for (const project of ['test', 'assembly']) {
+    for (const project of ['test', 'assembly', 'src/ui/page']) {
       const incremental = ['--incremental', '--tsBuildInfoFile', `.cache/${project}.tsbuildinfo`];
       await passes('typescript/bin/tsc', '-p', project, '--noEmit', ...incremental);
     }

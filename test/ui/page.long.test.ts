@@ -1,0 +1,430 @@
+/** The page in Chromium, on one cluster of `up --ui`. Tests find elements as a user does: by role, label and text. */
+import { once } from 'node:events';
+import { createServer, request } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { type Browser, chromium, type Locator, type Page } from 'playwright-core';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
+import { connect } from '../../src/client/client.js';
+import { freePort, removeFolder, runProgram, temporaryFolder, until } from '../support/cluster.js';
+import { Served } from './served.js';
+
+const deadlineMs = 60_000;
+let folder: string;
+let at: string;
+let served: Served;
+let db: ReturnType<typeof connect>;
+let browser: Browser;
+let page: Page;
+/** Exceptions, dialogs, breaches of the CSP, and requests to other servers. */
+let incidents: string[];
+
+beforeAll(async () => {
+  folder = temporaryFolder();
+  const ports = [await freePort(), await freePort(), await freePort()];
+  at = ports.map((port) => `127.0.0.1:${port}`).join(',');
+  served = await Served.start(['up', '--ui', '--ports', ports.join(','), '--data-dir', folder]);
+  db = connect(at);
+  browser = await chromium.launch({ executablePath: process.env.CHROMIUM ?? '/usr/bin/chromium' });
+});
+
+afterAll(async () => {
+  await browser?.close();
+  await db?.close();
+  await served?.stop();
+  removeFolder(folder);
+});
+
+beforeEach(async () => {
+  page = await browser.newPage({ viewport: { width: 1280, height: 760 }, reducedMotion: 'reduce' });
+  page.setDefaultTimeout(deadlineMs);
+  incidents = [];
+  page.on('pageerror', (error) => incidents.push(error.message));
+  page.on('dialog', (dialog) => {
+    incidents.push(`a dialog: ${dialog.message()}`);
+    void dialog.dismiss();
+  });
+  page.on('console', (message) => /Content.Security.Policy/i.test(message.text()) && incidents.push(message.text()));
+  page.on('request', (sent) => {
+    if (!sent.isNavigationRequest() && new URL(sent.url()).origin !== new URL(page.url()).origin)
+      incidents.push(sent.url());
+  });
+});
+
+afterEach(async () => {
+  await page.close();
+  expect(incidents).toEqual([]);
+});
+
+const region = (name: string): Locator => page.getByRole('region', { name, exact: true });
+const button = (name: string): Locator => page.getByRole('button', { name, exact: true });
+const field = (name: string): Locator => page.getByRole('textbox', { name, exact: true });
+const member = (id: number): Locator => page.getByRole('listitem', { name: `Node ${id}` });
+const alerts = (): Locator => page.getByRole('alert');
+const textOf = async (locator: Locator): Promise<string> => (await locator.allInnerTexts()).join('\n');
+const eventually = <T>(read: () => Promise<T>) => expect.poll(read, { timeout: deadlineMs });
+const shows = (locator: Locator, text: string | RegExp) => eventually(() => textOf(locator)).toMatch(text);
+const health = (word: string) => shows(page.getByRole('banner'), word);
+const go = (view: string) => page.getByRole('link', { name: view }).click();
+const figure = async (label: string): Promise<number> =>
+  Number((await page.locator(`dt:text-is("${label}") + dd`).innerText()).replaceAll(',', ''));
+
+async function leader(): Promise<number> {
+  const headline = () => textOf(page.getByRole('heading', { level: 1 }));
+  return Number(
+    await until('a leader is shown', deadlineMs, async () => /Node (\d) leads/.exec(await headline())?.[1]),
+  );
+}
+
+async function browse(prefix: string, url = served.url): Promise<void> {
+  await page.goto(`${url}#keys`);
+  await field('Prefix').fill(prefix);
+}
+
+async function run(line: string, reply: string | RegExp): Promise<void> {
+  const count = await page.locator('.entry').count();
+  await field('Command').fill(line);
+  await page.keyboard.press('Enter');
+  await shows(page.locator('.entry').nth(count).locator('.reply'), reply);
+}
+
+describe('Cluster', () => {
+  it('shows a killed leader, the election, no lost write, and the return of the node', async () => {
+    await page.goto(served.url);
+    await health('Healthy');
+    await button('Start the load').click();
+    await eventually(() => figure('Acknowledged')).toBeGreaterThan(20);
+    const old = await leader();
+    await button('Kill the leader').click();
+    await shows(member(old), 'killed');
+    await shows(region('Elections'), `took over from node ${old}`);
+    const next = await leader();
+    expect(next).not.toBe(old);
+    await eventually(() => page.locator('.picture .leader .id, .picture .down .id').count()).toBe(2);
+    expect(await page.locator('.picture .leader .id').textContent()).toBe(`${next}`);
+    expect(await page.locator('.picture .down .id').textContent()).toBe(`${old}`);
+    const before = await figure('Acknowledged');
+    await eventually(() => figure('Acknowledged')).toBeGreaterThan(before + 20);
+    await shows(region('Commands a second'), new RegExp(`Node ${old}\\s+–`));
+    await shows(region('Memory'), new RegExp(`Node ${next}\\s+[\\d.,]+ KiB`));
+
+    await button('Stop the load').click();
+    await button(`Restart node ${old}`).click();
+    await health('Healthy');
+    await eventually(async () => {
+      const readBack = /([\d,]+) writes read back/.exec(await textOf(region('Try a failover')))![1]!;
+      return (await figure('Acknowledged')) - Number(readBack.replaceAll(',', ''));
+    }).toBe(0);
+    expect(await figure('Lost')).toBe(0);
+    const hashes = () => region('Members').locator('code').allInnerTexts();
+    await eventually(async () => (await hashes()).join()).toMatch(/^(\w{8}),\1,\1$/);
+  });
+
+  it('shows frozen nodes, and the loss of the majority', async () => {
+    await page.goto(served.url);
+    await health('Healthy');
+    for (const id of [1, 2]) await button(`Freeze node ${id}`).click();
+    await shows(page.getByRole('status'), /No majority\s+Node 1 is frozen. Node 2 is frozen./);
+    expect(await page.locator('.picture .frozen').count()).toBe(2);
+    for (const id of [1, 2]) await button(`Resume node ${id}`).click();
+    await health('Healthy');
+  });
+});
+
+describe('Keys', () => {
+  it('keeps the draft of an edit that conflicts, and offers both ways out', async () => {
+    await db.set('edit/a', 'first');
+    await browse('edit/');
+    await button('edit/a').click();
+    const collide = async (mine: string, theirs: string): Promise<void> => {
+      await button('Edit').click();
+      await field('Value').fill(mine);
+      await db.set('edit/a', theirs);
+      // The page knows the new revision by now, and must not save with it.
+      await shows(region('Keys'), theirs);
+      await shows(region('Key'), `${theirs.length} B`);
+      await button('Save').click();
+      await shows(alerts(), 'The key has changed');
+      await shows(page.getByRole('figure'), theirs);
+      expect(await field('Value').inputValue()).toBe(mine);
+      expect(await db.get('edit/a')).toBe(theirs);
+    };
+    await collide('dropped', 'second');
+    await button('Discard my change').click();
+    await shows(region('Key'), 'second');
+    await collide('mine', 'the third');
+    await button('Save anyway').click();
+    await eventually(() => db.get('edit/a')).toBe('mine');
+  });
+
+  it('shows markup and control characters as text, in every view', async () => {
+    const markup = '<img src=x onerror=alert(1)>';
+    await db.set(markup, `<script>alert(2)</script>\x1b[2J\u202e`);
+    const lock = await db.lock(markup);
+    onTestFinished(async () => void (await lock.release()));
+    await browse('<');
+    await shows(region('Keys'), `${markup}\\u0000lock:`);
+    await button(markup).click();
+    await shows(region('Key'), '<script>alert(2)</script>\\u001b[2J\\u202e');
+    await go('Locks');
+    await shows(region('Locks'), markup);
+    await go('Console');
+    await run(`ECHO "${markup}"`, markup);
+    expect(await page.locator('main img, main script').count()).toBe(0);
+  });
+
+  it('edits a value that is not text without changing its other bytes', async () => {
+    await page.goto(`${served.url}#console`);
+    await run('SET bytes/a "a\\udcff\\r\\n"', 'OK');
+    await browse('bytes/');
+    await button('bytes/a').click();
+    await button('Edit').click();
+    const area = region('Key').getByRole('textbox');
+    const text = await area.inputValue();
+    await area.fill('no quotes');
+    await button('Save').click();
+    await shows(alerts(), 'must be one JSON string');
+    await area.fill(text.replace('a', 'b'));
+    await button('Save').click();
+    await button('Edit').waitFor();
+    await go('Console');
+    await run('GET bytes/a', '"b\\udcff\\r\\n"');
+  });
+
+  it('shows a page at a time, and follows writes, deletions and lifetimes', async () => {
+    await Promise.all(Array.from({ length: 60 }, (_, i) => db.set(`many/${100 + i}`, '{"n":[1]}')));
+    await browse('many/');
+    const keys = () => region('Keys').locator('tbody button').allInnerTexts();
+    await eventually(async () => (await keys()).at(-1)).toBe('many/149');
+    await button('Next').click();
+    await eventually(keys).toHaveLength(10);
+    await db.set('many/new', 'v', { ttlMs: 3_600_000 });
+    await shows(region('Keys'), /many\/new\s+string\s+v\s+(59|60) min/);
+    await shows(region('Live changes'), /set\s+many\/new/);
+    await button('many/150').click();
+    await shows(region('Key'), '{\n  "n": [\n    1\n  ]\n}');
+    await db.delete('many/150');
+    await shows(region('Key'), 'This key does not exist');
+    await button('Previous').click();
+    await eventually(keys).toHaveLength(50);
+  });
+
+  it('shows each type of collection, and edits elements', async () => {
+    await page.goto(`${served.url}#console`);
+    const types = [
+      ['RPUSH type/list x y', /2 elements.*0\s+x.*1\s+y/s],
+      ['SADD type/set red', /1 member.*red/s],
+      ['ZADD type/zset 1.5 ada', /1 member.*ada\s+1\.5/s],
+      ['XADD type/stream 5-1 kind login', /1 entry.*5-1\s+kind login/s],
+      ['HSET type/hash name Ada', /1 field.*name\s+Ada/s],
+    ] as const;
+    for (const [line] of types) await run(line, /integer|5-1/);
+    await browse('type/');
+    for (const [line, shown] of types) {
+      await button(line.split(' ')[1]!).click();
+      await shows(region('Key'), shown);
+    }
+    await button('Add field').click();
+    await field('Field').fill('city');
+    await field('Value').fill('London');
+    await button('Save').click();
+    await shows(region('Key'), '2 fields');
+    await page.getByRole('row', { name: 'name Ada' }).getByRole('button', { name: 'Remove' }).click();
+    await button('Remove').click();
+    await shows(region('Key'), '1 field');
+    await go('Console');
+    await run('HGETALL type/hash', '{\n  "city": "London"\n}');
+  });
+});
+
+it('shows the holder of a lock and its waiters, and the next holder', async () => {
+  const first = await db.lock('report');
+  const waiting = db.lock('report');
+  await page.goto(`${served.url}#locks`);
+  await field('Prefix').fill('rep');
+  await shows(region('Locks'), new RegExp(`report\\s+1 waiting\\s+Holder\\s+Token ${first.token}\\s.*Waiter 1`, 's'));
+  await first.release();
+  const second = await waiting;
+  await shows(region('Locks'), new RegExp(`No waiters\\s+Holder\\s+Token ${second.token}\\s`));
+  await second.release();
+  await shows(region('Locks'), 'No lock is held');
+});
+
+it('shows an open transaction in the console, and recalls lines but no password', async () => {
+  await page.goto(`${served.url}#console`);
+  await health('Healthy');
+  await run('AUTH ada secret-word', 'ERR');
+  await run('BEGIN', 'OK');
+  await run('SET console/a 1', 'OK');
+  await shows(page.getByRole('status'), 'A transaction is open');
+  await page.getByRole('link', { name: 'open transaction' }).waitFor();
+  expect(await db.get('console/a')).toBeUndefined();
+  await field('Command').fill('unfinished');
+  const recalled = [];
+  for (const key of ['ArrowUp', 'ArrowUp', 'ArrowUp', 'ArrowDown', 'ArrowDown']) {
+    await page.keyboard.press(key);
+    recalled.push(await field('Command').inputValue());
+  }
+  expect(recalled).toEqual(['SET console/a 1', 'BEGIN', 'BEGIN', 'SET console/a 1', 'unfinished']);
+  await button('Commit').click();
+  await page.getByRole('status').waitFor({ state: 'hidden' });
+  expect(await db.get('console/a')).toBe('1');
+  await run('HELP GET', /^GET key/);
+  expect(await textOf(region('Console'))).not.toContain('secret-word');
+});
+
+it('creates, edits and deletes a key by keyboard alone, with a visible focus', async () => {
+  const { keyboard } = page;
+  const hasFocus = (target: Locator) => target.and(page.locator(':focus-visible'));
+  const press = async (target: Locator): Promise<void> => {
+    await target.waitFor();
+    for (let tabs = 0; (await hasFocus(target).count()) === 0; tabs++) {
+      expect(tabs).toBeLessThan(20);
+      await keyboard.press('Tab');
+    }
+    const outlines = "[null, '::after'].map((part) => getComputedStyle(document.activeElement, part).outlineStyle)";
+    expect(await page.evaluate(outlines)).toContain('solid');
+    await keyboard.press('Enter');
+  };
+  await page.goto(served.url);
+  await press(page.getByRole('link', { name: 'Keys' }));
+  await press(field('Prefix'));
+  await keyboard.type('typed/');
+  await press(button('New key'));
+  await hasFocus(field('Key')).waitFor();
+  await keyboard.press('End');
+  for (const text of ['a', 'one']) {
+    await keyboard.type(text);
+    await keyboard.press('Tab');
+  }
+  await keyboard.type('600\n');
+  await shows(region('Key'), /(9|10) min.*one/s);
+  await keyboard.press('Escape');
+  await hasFocus(button('New key')).waitFor();
+  await press(button('typed/a'));
+  await press(button('Edit'));
+  await hasFocus(field('Value')).waitFor();
+  await keyboard.press('Control+a');
+  await keyboard.type('two');
+  await keyboard.press('Control+Enter');
+  await eventually(() => db.get('typed/a')).toBe('two');
+  await shows(region('Key'), /min.*Delete\s+two/s);
+  await press(button('Delete'));
+  await button('Cancel').waitFor();
+  await press(button('Delete'));
+  await eventually(() => db.get('typed/a')).toBeUndefined();
+});
+
+it("fits a phone's width in every view, and follows the dark theme", async () => {
+  await db.set(`wide/${'k'.repeat(300)}`, 'v'.repeat(300));
+  await page.setViewportSize({ width: 360, height: 740 });
+  const overflow =
+    "Math.max(...[...document.querySelectorAll('html, .card')].map((e) => e.scrollWidth - e.clientWidth))";
+  await browse('wide/');
+  await page.getByRole('button', { name: 'wide/k' }).click();
+  for (const [view, text] of [
+    ['Keys', 'vvv'],
+    ['Cluster', 'State hash'],
+    ['Locks', 'No lock'],
+    ['Console', 'Run'],
+  ]) {
+    await go(view!);
+    await shows(page.getByRole('main'), text!);
+    expect(await page.evaluate(overflow), view).toBe(0);
+  }
+  const background = () => page.evaluate('getComputedStyle(document.body).backgroundColor');
+  const light = await background();
+  await page.emulateMedia({ colorScheme: 'dark' });
+  expect(await background()).not.toBe(light);
+});
+
+describe('a problem is a sentence', () => {
+  it('for a request without the token', async () => {
+    const response = await page.goto(new URL('/', served.url).href);
+    expect(response!.status()).toBe(403);
+    await shows(page.locator('body'), 'lacks the token');
+    expect(await page.getByRole('navigation').count()).toBe(0);
+  });
+
+  it('for a user without permissions', async () => {
+    const password = 'a long enough password';
+    const add = ['user', 'add', 'guest', '--read', 'public/', '--at', at, '--data-dir', folder];
+    expect(await runProgram(add, { input: `${password}\n` })).toMatchObject({ code: 0 });
+    await db.set('public/a', 'open');
+    const guest = await Served.start(['ui', '--at', at, '--user', 'guest'], {
+      env: { DISTRIBUTED_PASSWORD: password },
+    });
+    onTestFinished(async () => void (await guest.stop()));
+    await page.goto(guest.url);
+    await leader();
+    expect(await page.getByRole('button', { name: /Kill|load/ }).count()).toBe(0);
+    for (const view of ['Locks', 'Keys']) {
+      await go(view);
+      await shows(region(view), /Access denied.*Type a prefix that your user may list/s);
+    }
+    await field('Prefix').fill('public/');
+    await button('public/a').click();
+    await button('Edit').click();
+    expect(await textOf(alerts())).toBe('');
+    await field('Value').fill('changed');
+    await button('Save').click();
+    await shows(region('Key').getByRole('alert'), 'Access denied');
+    expect(await db.get('public/a')).toBe('open');
+    await go('Console');
+    await run('GET private', 'ERR denied');
+  });
+
+  it('while the connection to the server is lost, and the page recovers', async () => {
+    const relay = await startRelay(new URL(served.url));
+    await browse('lost/', relay.url);
+    await go('Console');
+    await health('Healthy');
+    await run('BEGIN', 'OK');
+    await go('Keys');
+    relay.setCut(true);
+    await shows(alerts(), 'The connection to the server of this page is lost');
+    await db.set('lost/during', '1');
+    relay.setCut(false);
+    await button('lost/during').waitFor();
+    await eventually(() => textOf(alerts())).toBe('');
+    await db.set('lost/after', '1');
+    await button('lost/after').waitFor();
+    await go('Console');
+    await shows(region('Console'), 'the transaction has ended');
+    await run('COMMIT', 'ERR no-transaction');
+  });
+
+  it('while no node runs, and the page recovers', async () => {
+    await db.set('down/a', '1');
+    await page.goto(served.url);
+    await health('Healthy');
+    for (const id of [1, 2, 3]) await button(`Kill node ${id}`).click();
+    await shows(page.getByRole('status'), 'No node answers');
+    await browse('down/');
+    await shows(region('Keys').getByRole('alert'), /answer/);
+    for (const id of [1, 2, 3]) await served.post('node', { id, action: 'restart' });
+    await button('down/a').waitFor();
+    await eventually(() => textOf(alerts())).toBe('');
+    await health('Healthy');
+  });
+});
+
+/** A proxy in front of the page's server, whose connections can be cut. */
+async function startRelay(target: URL) {
+  let isCut = false;
+  const server = createServer((incoming, outgoing) => {
+    if (isCut) return void outgoing.destroy();
+    const headers = { ...incoming.headers, host: target.host, origin: target.origin };
+    const sent = request(new URL(incoming.url!, target), { method: incoming.method, headers, agent: false }, (reply) =>
+      reply.on('error', () => outgoing.destroy()).pipe(outgoing.writeHead(reply.statusCode!, reply.headers)),
+    );
+    incoming.pipe(sent.on('error', () => outgoing.destroy()));
+    outgoing.on('close', () => sent.destroy());
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  onTestFinished(() => server.close().closeAllConnections());
+  const setCut = (cut: boolean): void => {
+    isCut = cut;
+    if (cut) server.closeAllConnections();
+  };
+  return { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}${target.pathname}`, setCut };
+}

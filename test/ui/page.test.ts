@@ -1,0 +1,60 @@
+/** What can be checked of the page without a browser: its size, and how it turns keys and values into text. */
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { gzipSync } from 'node:zlib';
+import { expect, it } from 'vitest';
+import { duration, fromInput, indented, invisibleInBlock, quoted, size, toInput } from '../../src/ui/page/format.js';
+import { filesUnder, linesWith, root } from '../support/sources.js';
+
+it('is under 100 kB compressed', () => {
+  const folder = join(root, 'dist/ui/page');
+  const names = readdirSync(folder);
+  expect(names).toContain('page.js');
+  const bytes = names.reduce((sum, name) => sum + gzipSync(readFileSync(join(folder, name))).length, 0);
+  expect(bytes).toBeLessThan(100_000);
+});
+
+it('never writes HTML from a string', () => {
+  const files = filesUnder('src/ui/page', '.ts', '.tsx');
+  expect(files.length).toBeGreaterThan(5);
+  expect(files.flatMap((path) => linesWith(path, /(inner|outer|Adjacent)HTML/i))).toEqual([]);
+});
+
+it('indents JSON, and changes nothing but white space', () => {
+  const text = ' {"id":12345678901234567890,"id" : [1.0,{ }],"a, b":"\\u0041\\\\\\" [: "}';
+  expect(indented(text)?.split('\n')).toEqual([
+    '{',
+    '  "id": 12345678901234567890,',
+    '  "id": [',
+    '    1.0,',
+    '    { }',
+    '  ],',
+    '  "a, b": "\\u0041\\\\\\" [: "',
+    '}',
+  ]);
+  for (const other of ['', '7', '"a"', '{a}', '[1] x']) expect(indented(other)).toBeUndefined();
+});
+
+it('indents deeply nested JSON in linear space', () => {
+  expect(indented('['.repeat(2000) + ']'.repeat(2000))!.length).toBeLessThan(4000 * 40);
+});
+
+it('has a visible spelling of every key, which an input reads back', () => {
+  for (const key of ['', 'a b', '"a"', '"', 'a\\n', 'a\0\n\x7f\x9b', '\udcff', 'a\u202eb', 'é😀']) {
+    expect(fromInput(toInput(key))).toBe(key);
+    expect(invisibleInBlock.test(toInput(key))).toBe(false);
+  }
+  expect(quoted('\x9b\u202e\udcff😀')).toBe('"\\u009b\\u202e\\udcff😀"');
+});
+
+it('shows sizes and lifetimes in a fitting unit', () => {
+  expect([0, 1023, 1536, 3 * 2 ** 30].map(size)).toEqual(['0 B', '1,023 B', '1.5 KiB', '3 GiB']);
+  expect([-5, 1, 119_000, 600_000, 864e5, 864e6].map(duration)).toEqual([
+    '0 s',
+    '1 s',
+    '119 s',
+    '10 min',
+    '24 h',
+    '10 d',
+  ]);
+});
