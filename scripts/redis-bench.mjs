@@ -1,6 +1,7 @@
 /**
  * `npm run bench:redis`: `redis-benchmark` against one `redis-server` that syncs each write, and against the leader of
- * three nodes, alternately. Prints the medians, in requests a second.
+ * three nodes, alternately. Prints the medians, in requests a second; commands on collections also as a share of the
+ * same server's SET; and the memory that a member of a large sorted set takes.
  *
  *     npm run bench:redis                    three rounds
  *     npm run bench:redis -- --rounds 1 --seconds 1 --port 9000    a short look; uses the ports from 9000 on
@@ -20,6 +21,9 @@ const clients = 50;
 const keys = 100_000;
 const valueBytes = 100;
 const pipelines = [1, 32];
+const onStrings = ['SET', 'GET', 'INCR', 'MSET'];
+const onCollections = ['LPUSH', 'LPOP', 'HSET', 'SADD', 'ZADD'];
+const members = 200_000;
 const startMs = 30_000;
 const missing =
   'redis-server and redis-benchmark 7 were not found. On Debian: apt-get install redis-server redis-tools';
@@ -60,14 +64,29 @@ async function until(answer) {
 
 /** Requests a second of each command. */
 function benchmark(at, pipeline) {
+  const names = pipeline === 1 ? [...onStrings, ...onCollections] : onStrings;
   const requests = seconds * (pipeline === 1 ? 15_000 : 150_000);
-  const options = { p: at, t: 'set,get,incr,mset', c: clients, d: valueBytes, r: keys, P: pipeline, n: requests };
+  const options = { p: at, t: names.join(), c: clients, d: valueBytes, r: keys, P: pipeline, n: requests };
   const args = Object.entries(options).flatMap(([name, value]) => [`-${name}`, String(value)]);
   const { stdout, stderr, error } = spawnSync('redis-benchmark', [...args, '--csv'], { encoding: 'utf8' });
   if (error) throw new Error(missing);
-  const found = [...stdout.matchAll(/^"(SET|GET|INCR|MSET)[^"]*","([\d.]+)"/gm)];
-  if (found.length !== 4) throw new Error(`redis-benchmark says: ${stdout}${stderr}`);
+  const found = [...stdout.matchAll(/^"([A-Z]+)[^"]*","([\d.]+)"/gm)];
+  if (found.length !== names.length) throw new Error(`redis-benchmark says: ${stdout}${stderr}`);
   return found.map(([, name, rate]) => [name, Number(rate)]);
+}
+
+/** Bytes a member, by the growth of `used_memory` while a sorted set gets members of 14 bytes, in no order. */
+function memberBytes(at) {
+  const cli = (input) => spawnSync('redis-cli', ['-p', String(at)], { input, encoding: 'utf8' }).stdout;
+  const used = () => Number(/used_memory:(\d+)/.exec(cli('INFO memory'))[1]);
+  const pair = (i) =>
+    `${(i * 7_919) % 1_000_003} member${(Math.imul(i, 0x9e3779b1) >>> 0).toString(16).padStart(8, 0)}`;
+  const line = (_, n) => `ZADD large ${Array.from({ length: 500 }, (_, i) => pair(500 * n + i)).join(' ')}\n`;
+  const before = used();
+  cli(Array.from({ length: members / 500 }, line).join(''));
+  const size = cli('ZCARD large');
+  if (Number(size) !== members) throw new Error(`ZCARD says: ${size}`);
+  return (used() - before) / members;
 }
 
 /** Measures alternately, and returns medians by the names of what was measured. */
@@ -105,7 +124,7 @@ async function main(folder, children) {
   await until(async () => (await ask(port + 3, 'PING'))?.startsWith('+PONG'));
   const { leader } = await until(async () => {
     const status = JSON.parse((await ask(port, 'STATUS')) ?? '{}');
-    return status.leader && status.version.active >= 2 && status;
+    return status.leader && status.version.active >= 6 && status;
   });
   const servers = { Redis: port + 3, Distributed: nodes[leader - 1] };
   const columns = pipelines.flatMap((pipeline) => Object.keys(servers).map((name) => `${name}, -P ${pipeline}`));
@@ -114,11 +133,16 @@ async function main(folder, children) {
       Object.entries(servers).map(([name, at]) => [`${name}, -P ${pipeline}`, () => benchmark(at, pipeline)]),
     ),
   );
-  const rows = ['SET', 'GET', 'INCR', 'MSET'].map((what) => [
-    what,
-    ...columns.map((name) => aSecond(rate(what, name))),
-  ]);
+  const rows = onStrings.map((what) => [what, ...columns.map((name) => aSecond(rate(what, name)))]);
   printTable([['', ...columns], ...rows]);
+  const besideSet = (what, name) => [aSecond(rate(what, name)), (rate(what, name) / rate('SET', name)).toFixed(2)];
+  console.log();
+  printTable([
+    ['', ...Object.keys(servers).flatMap((name) => [name, 'of its SET'])],
+    ...onCollections.map((what) => [what, ...Object.keys(servers).flatMap((name) => besideSet(what, `${name}, -P 1`))]),
+  ]);
+  const sizes = Object.entries(servers).map(([name, at]) => `${name} ${memberBytes(at).toFixed(0)} bytes`);
+  console.log(`\nA member of a sorted set of ${members.toLocaleString('en')}: ${sizes.join(', ')}`);
 }
 
 const folder = mkdtempSync(join(tmpdir(), 'distributed-redis-'));

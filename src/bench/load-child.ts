@@ -2,6 +2,8 @@
  * A process of the load generator. It receives its options as one message, says when it is ready, begins at the next
  * message, replies with the result, and ends.
  */
+
+import { runQueueLoad } from './compare/queues.js';
 import { type LoadOptions, runLoad } from './load.js';
 
 process.once('message', (options: LoadOptions) => {
@@ -10,7 +12,7 @@ process.once('message', (options: LoadOptions) => {
       process.once('message', () => resolve());
       process.send?.({ ready: true });
     });
-  runLoad(options, ready).then(
+  (options.queue ? runQueueLoad(options.queue, options, ready) : runLoad(options, ready)).then(
     (result) => process.send?.({ result }, () => process.exit(0)),
     (error: unknown) => {
       const message = error instanceof Error ? error.message : String(error);

@@ -9,6 +9,7 @@
  * due, to the arrival of the chunk that completes the reply.
  */
 import type { Address } from '../client/address.js';
+import type { QueueLoad } from './compare/queues.js';
 import { Connection, type Round } from './connection.js';
 import { OpenLoop, pace } from './open-loop.js';
 import { type LoadProtocol, requestOf } from './protocols/protocol.js';
@@ -31,6 +32,8 @@ export interface LoadOptions {
   readonly readRatio: number;
   /** A script that each request runs, in place of GETs and SETs. Needs RESP. */
   readonly script?: LoadScript;
+  /** In place of all these requests: a load of compare/queues.ts. */
+  readonly queue?: QueueLoad;
   readonly seconds: number;
   readonly valueSize: number;
   readonly keys: number;
@@ -40,7 +43,7 @@ export interface LoadOptions {
   readonly preload: boolean;
 }
 
-export type LoadResult = ReturnType<typeof result>;
+export type LoadResult = ReturnType<typeof resultOf>;
 
 const READ_BUFFER_BYTES = 256 * 1024;
 const REQUEST_BYTES = 32 * 1024 * 1024;
@@ -120,9 +123,9 @@ export async function runLoad(options: LoadOptions, ready?: () => Promise<void>)
     return () => rounds[at++ % rounds.length]!;
   });
   const load = options.rate === undefined ? closedLoad : openLoad;
-  const { seconds, cpu } = await load(options, tally, connections, sources);
+  const usage = await load(options, tally, connections, sources);
   for (const connection of connections) connection.close();
-  return result(tally, seconds, cpu);
+  return resultOf(tally, usage);
 }
 
 interface Usage {
@@ -173,13 +176,20 @@ async function openLoad(
   return { seconds: Math.max(seconds, (tally.last - tally.from) / 1000), cpu };
 }
 
-/** Waits, and returns the CPU use of this process meanwhile. */
-async function usageFor(wanted: number): Promise<Usage> {
+/** Returns a function that tells the CPU use of this process from now on. */
+export function startUsage(): () => Usage {
   const [before, started] = [process.cpuUsage(), performance.now()];
-  await sleep(wanted);
-  const seconds = (performance.now() - started) / 1000;
-  const used = process.cpuUsage(before);
-  return { seconds, cpu: (used.user + used.system) / 1e6 / seconds };
+  return () => {
+    const seconds = (performance.now() - started) / 1000;
+    const used = process.cpuUsage(before);
+    return { seconds, cpu: (used.user + used.system) / 1e6 / seconds };
+  };
+}
+
+async function usageFor(seconds: number): Promise<Usage> {
+  const usage = startUsage();
+  await sleep(seconds);
+  return usage();
 }
 
 function sleep(seconds: number): Promise<void> {
@@ -198,7 +208,7 @@ export function microsOf(histogram: Histogram) {
   };
 }
 
-function result(tally: Tally, seconds: number, cpu: number) {
+export function resultOf(tally: Tally, { seconds, cpu }: Usage) {
   const { histogram } = tally;
   return {
     /** Successful replies during the measurement. */

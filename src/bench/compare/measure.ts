@@ -10,6 +10,7 @@ import { progress, short } from '../statistics.js';
 import { cpuMicros, residentMebibytes } from './cpu.js';
 import { type Fleet, protocolOf, type ServiceName, serviceNames } from './fleet.js';
 import { type BackgroundLoad, DEFAULT_VALUE, type Row, type Section, type Work, workText } from './plan.js';
+import { isQueueLoad } from './queues.js';
 import type { Cell, RowResult, Run, SectionResult } from './results.js';
 
 interface MeasureOptions {
@@ -82,6 +83,8 @@ async function measure(
   if (isNew) await warmUp(server, service, options, 'SET', 'GET');
   // One client alone makes too few calls for V8 to compile the path of scripts.
   if (work.command === 'counter script' && isFirstRound) await warmUp(server, service, options, work.command);
+  // The worker's load adds its jobs too, so the first row warms up the scripts of all rows.
+  if (work.command === 'BullMQ add' && isFirstRound) await warmUp(server, service, options, 'BullMQ process');
   const load = loadOf(server, service, work, options);
   const endBackground = work.beside && (await startBackground(work.beside, load));
   const preload = (work.command === 'GET' || work.command === 'script of 100,000 GETs') && isFirstRound;
@@ -133,7 +136,7 @@ function loadOf(server: ServiceName, { targets }: Service, work: Work, options: 
     valueSize,
     ...(rate === undefined ? {} : { rate }),
     readRatio: command === 'GET' ? 1 : 0,
-    ...(command === 'GET' || command === 'SET' ? {} : { script: command }),
+    ...(command === 'GET' || command === 'SET' ? {} : isQueueLoad(command) ? { queue: command } : { script: command }),
     keys: command === 'script of 100,000 GETs' ? 100_000 : keys,
     seconds: options.seconds,
     warmupSeconds: WARM_UP_SECONDS,
@@ -144,7 +147,8 @@ function loadOf(server: ServiceName, { targets }: Service, work: Work, options: 
 async function warmUp(server: ServiceName, service: Service, options: MeasureOptions, ...commands: Work['command'][]) {
   for (const command of commands) {
     const seconds = options.seconds * FIRST_MEASUREMENTS;
-    const load = loadOf(server, service, { command, clients: 100 }, { ...options, seconds });
+    const work = isQueueLoad(command) ? { command, clients: 1, pipeline: 100 } : { command, clients: 100 };
+    const load = loadOf(server, service, work, { ...options, seconds });
     await runLoadProcesses(load, options.loadProcesses);
   }
 }

@@ -5,9 +5,10 @@
 import type { LoadProtocol } from '../protocols/protocol.js';
 import type { LoadScript } from '../scripts.js';
 import type { ServiceName } from './fleet.js';
+import { BULK_JOBS, type QueueLoad } from './queues.js';
 
 export interface Work {
-  readonly command: 'SET' | 'GET' | LoadScript;
+  readonly command: 'SET' | 'GET' | LoadScript | QueueLoad;
   readonly clients: number;
   /** Requests under way on each connection. */
   readonly pipeline?: number;
@@ -82,6 +83,14 @@ const scriptWorks: readonly Work[] = [
   { command: 'SET', clients: 100, rate: 1_000, beside: scriptLoad },
 ];
 
+const queueWorks: readonly (readonly [QueueLoad, pipeline: number])[] = [
+  ['BullMQ add', 100],
+  ['BullMQ addBulk', 1],
+  ['BullMQ process', 100],
+  ['BullMQ process', 10],
+  ['BullMQ process', 1],
+];
+
 export const sections: readonly Section[] = [
   {
     name: 'table',
@@ -94,6 +103,15 @@ export const sections: readonly Section[] = [
     rows: scriptWorks.map((work, i) => ({
       name: `scripts-${i}`,
       work: { ...work, protocol: 'resp' },
+      servers: ['three', 'redisDisk'],
+    })),
+  },
+  {
+    name: 'queues',
+    title: 'Jobs of BullMQ',
+    rows: queueWorks.map(([command, pipeline], i) => ({
+      name: `queues-${i}`,
+      work: { command, clients: 1, pipeline, protocol: 'resp' },
       servers: ['three', 'redisDisk'],
     })),
   },
@@ -195,6 +213,9 @@ export function workText({
   protocol,
   beside,
 }: Work): string {
+  if (command === 'BullMQ add') return `${command}, ${pipeline} in flight`;
+  if (command === 'BullMQ addBulk') return `${command}, ${BULK_JOBS.toLocaleString('en')} jobs a call`;
+  if (command === 'BullMQ process') return `${command}, concurrency ${pipeline}`;
   const parts: string[] = [command, `${clients.toLocaleString('en')} ${clients === 1 ? 'client' : 'clients'}`];
   if (pipeline > 1) parts.push(`${pipeline} pipelined`);
   if (valueSize !== DEFAULT_VALUE) parts.push(bytesText(valueSize));
