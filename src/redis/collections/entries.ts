@@ -70,3 +70,11 @@ export function entryBefore(page: string, end: number): number {
   for (let next = entryEnd(page, 0); next < end; next = entryEnd(page, next)) at = next;
   return at;
 }
+
+/** The offset of the last entry of an inner page. Only a list has a second one without a key, and then all are so. */
+export function lastChild(page: string): number {
+  const keyless = 2 + childBytes;
+  return page.length === keyless || page.charCodeAt(keyless) === 0
+    ? page.length - keyless
+    : entryBefore(page, page.length);
+}

@@ -23,6 +23,7 @@ import {
   hasLargeValue,
   keyEnd,
   keyField,
+  lastChild,
   referenceBytes,
   u32,
   u32At,
@@ -93,6 +94,9 @@ export class Tree {
   #size: number | undefined;
   /** Whether the last search of a page has found its key. */
   #isFound = false;
+  /** The last search by key, until the next write: commands look before they write. `#isFound` is about it. */
+  #lastKey: string | undefined;
+  #lastLeaf: Place | undefined;
 
   constructor(pages: Pages, root: string, height: number) {
     this.#pages = pages;
@@ -120,6 +124,11 @@ export class Tree {
     if (old === value) this.#pages.isChanged = true;
     else this.#replace(leaf, value);
     return old;
+  }
+
+  /** As `set`, without a search: the key must be greater than all others. */
+  append(key: string, value: string): void {
+    this.#insert(this.#byRank(this.size, this.size), key, value);
   }
 
   /** Returns the old value. */
@@ -171,6 +180,14 @@ export class Tree {
     this.#replace(this.#byRank(rank, this.size - 1), value);
   }
 
+  /** Returns the old value. */
+  deleteAt(rank: number): string {
+    const leaf = this.#byRank(rank, this.size - 1);
+    const old = this.#pages.value(leaf.page, leaf.at);
+    this.#remove(leaf, 1);
+    return old;
+  }
+
   deleteRange(from: number, to: number): void {
     const first = Math.max(from, 0);
     for (let left = Math.min(to, this.size) - first; left > 0; ) left -= this.deleteInLeaf(first, left);
@@ -199,12 +216,15 @@ export class Tree {
 
   /** The place of the key in its leaf, or of the next greater one. */
   #byKey(key: string): Place {
+    if (this.#lastLeaf && key === this.#lastKey) return this.#lastLeaf;
     let place: Place = { parent: undefined, number: 0, page: this.root, at: this.#search(this.root, key, this.height) };
     for (let height = this.height - 1; height >= 0; height--) {
       const number = childAt(place.page, place.at);
       const page = this.#pages.read(number);
       place = { parent: place, number, page, at: this.#search(page, key, height) };
     }
+    this.#lastKey = key;
+    this.#lastLeaf = place;
     return place;
   }
 
@@ -213,7 +233,8 @@ export class Tree {
    * average, and compares few keys, each of which may be large.
    */
   #search(page: string, key: string, height: number): number {
-    let [at, count] = [0, 0];
+    let at = 0;
+    let count = 0;
     for (; at < page.length; at = entryEnd(page, at)) {
       if (count === runEntries) {
         if (this.#pages.compare(page, at, key) > 0) break;
@@ -240,11 +261,13 @@ export class Tree {
   #byRank(rank: number, maxRank: number): Place {
     if (!(rank >= 0 && rank <= maxRank)) throw new Error(`a collection of ${this.size} entries has no rank ${rank}`);
     let parent: Place | undefined;
-    let [number, page, left] = [0, this.root, rank];
+    let number = 0;
+    let page = this.root;
+    let left = rank;
     // Queues work at the end, which is found without reading counts.
     const isLast = rank >= this.size - 1;
     for (let height = this.height; height > 0; height--) {
-      let at = isLast ? entryBefore(page, page.length) : 0;
+      let at = isLast ? lastChild(page) : 0;
       for (let end = entryEnd(page, at); end < page.length; end = entryEnd(page, end)) {
         const count = u32At(page, end - 4);
         if (left < count) break;
@@ -279,7 +302,8 @@ export class Tree {
 
   #remove(leaf: Place, limit: number): number {
     const { page, at } = leaf;
-    let [end, count] = [at, 0];
+    let end = at;
+    let count = 0;
     for (; count < limit && end < page.length; end = entryEnd(page, end), count++) {
       this.#pages.freeKey(page, end);
       this.#pages.freeValue(page, end);
@@ -292,6 +316,7 @@ export class Tree {
   /** Gives a leaf new contents with `added` more entries, and mends the pages above it. */
   #write(leaf: Place, contents: string, added: number): void {
     this.#pages.isChanged = true;
+    this.#lastLeaf = undefined;
     if (this.#size !== undefined) this.#size += added;
     addCost(12);
     const shrinks = contents.length < leaf.page.length;

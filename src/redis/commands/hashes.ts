@@ -27,11 +27,9 @@ const fieldAt = (keyspace: Keyspace, words: readonly string[]): string | undefin
 /** Returns whether the field is new. */
 function put(hash: Collection, field: string, value: string): boolean {
   const { main, meta } = hash;
+  const rank = main.size === meta.length && main.size < maxOrdered ? main.rank(field) : undefined;
   if (main.set(field, value) !== undefined) return false;
-  if (main.size === meta.length + 1 && main.size <= maxOrdered) {
-    const rank = main.rank(field);
-    hash.meta = meta.slice(0, rank) + String.fromCharCode(meta.length) + meta.slice(rank);
-  } else if (meta !== '') hash.meta = '';
+  hash.meta = rank === undefined ? '' : meta.slice(0, rank) + String.fromCharCode(meta.length) + meta.slice(rank);
   return true;
 }
 

@@ -41,6 +41,7 @@ function push(end: End, mustExist: boolean): Command {
 }
 
 function remove(tree: Tree, end: End, count: number): string[] {
+  if (count === 1) return [tree.deleteAt(end === 'first' ? 0 : tree.size - 1)];
   const span = spanAt(end, count, tree.size);
   const values = collect(tree, span, smallerCount, showValue, end === 'last');
   tree.deleteRange(span[0], span[1]);

@@ -62,7 +62,8 @@ function byKey(tree: Tree, model: Entry[], { kind, keyBytes }: Step, n: number, 
   const old = model[rank]?.key === key ? model[rank].value : undefined;
   assert.equal(tree.rank(key), rank);
   assert.equal(tree.get(key), old);
-  assert.equal(kind === 'delete' ? tree.delete(key) : tree.set(key, value), old);
+  if (kind === 'add' && next < 0 && n % 2 === 0) tree.append(key, value);
+  else assert.equal(kind === 'delete' ? tree.delete(key) : tree.set(key, value), old);
   model.splice(rank, old === undefined ? 0 : 1, ...(kind === 'delete' ? [] : [{ key, value }]));
 }
 
@@ -72,7 +73,7 @@ function byRank(tree: Tree, model: Entry[], { kind, isSide }: Step, n: number, v
   const rank = n % 3 === 0 ? n % size : isSide ? 0 : size - 1;
   if (kind === 'add') tree.insertAt(rank, value);
   else if (kind === 'change') tree.setAt(rank, value);
-  else tree.deleteRange(rank, rank + 1);
+  else assert.equal(tree.deleteAt(rank), model[rank]!.value);
   model.splice(rank, kind === 'add' ? 0 : 1, ...(kind === 'delete' ? [] : [{ key: '', value }]));
 }
 

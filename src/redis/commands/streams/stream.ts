@@ -115,7 +115,7 @@ export class Stream {
   }
 
   append(id: Id, packed: string): void {
-    this.entries.set(id, packed);
+    this.entries.append(id, packed);
     this.lastId = id;
     this.#added = increment(this.#added);
   }
