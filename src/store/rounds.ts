@@ -225,12 +225,19 @@ export class RoundWriter {
     }
     if (onKeys.length === 0) return false;
     onKeys[0]!.flags |= EffectFlag.first;
-    for (const logged of onKeys) {
-      this.#effects.push(logged);
-      this.bytes += logged.bytes + logged.keptBytes;
-      this.#keptBytes += logged.keptBytes;
-    }
+    for (const logged of onKeys) this.#add(logged);
     return true;
+  }
+
+  /** Adds effects on pages to the last request that has taken a revision. */
+  extend(effects: readonly Effect[]): void {
+    for (const effect of effects) this.#add(new Logged(effect));
+  }
+
+  #add(logged: Logged): void {
+    this.#effects.push(logged);
+    this.bytes += logged.bytes + logged.keptBytes;
+    this.#keptBytes += logged.keptBytes;
   }
 
   /** Adds a request that another writer has encoded. `bytes`: what `requestBytes` has said of it. */

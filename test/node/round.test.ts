@@ -1,7 +1,9 @@
 /** One round on a store: what the leader decides for each task, and the batches that it reads. */
+import fc from 'fast-check';
 import { describe, expect, it, vi } from 'vitest';
 import { Budget } from '../../src/lua/budget.js';
 import type { Identity } from '../../src/node/users/users.js';
+import { callCommand } from '../../src/redis/commands/commands.js';
 import { BatchWriter, readBatch, readResults, splitResults } from '../../src/redis/executor/batch.js';
 import { Keyspace } from '../../src/redis/executor/keyspace.js';
 import { attempt, type Done } from '../../src/redis/executor/optimistic/attempt.js';
@@ -9,9 +11,13 @@ import type { Commit, Run, Task } from '../../src/redis/executor/request.js';
 import { Round } from '../../src/redis/executor/round.js';
 import { Cursors } from '../../src/redis/listing/cursors.js';
 import { Fields } from '../../src/redis/reply.js';
-import { EffectReader, readRound } from '../../src/store/rounds.js';
-import { HEADER_BYTES } from '../../src/store/store.js';
+import { seeded } from '../../src/redis/scripts/seeded.js';
+import { EffectCode, EffectReader, readRound } from '../../src/store/rounds.js';
+import { EntryType, HEADER_BYTES } from '../../src/store/store.js';
 import { JsStore } from '../../src/store/twin/js-store.js';
+import { Harness } from '../store/harness.js';
+import { withRounds } from '../store/rounds.js';
+import { keyspaceOver } from '../support/keyspace.js';
 
 const origin = new Uint8Array(24).fill(1);
 const command = (line: string): Task => ({ program: line.split(' ') });
@@ -38,7 +44,13 @@ function commitOf(source: string): Commit {
 }
 
 /** A round on an empty store. The user `gone` has no permissions. */
-function roundWith({ limitBytes = 0, entryBytes = 1e6, logTime = 1, store = emptyStore() } = {}): Round {
+function roundWith({
+  limitBytes = 0,
+  entryBytes = 1e6,
+  logTime = 1,
+  store = emptyStore(),
+  random = { float: () => 0.5 },
+} = {}): Round {
   const stats = { ...store.stats(), limitBytes };
   store.stats = () => stats;
   const host = {
@@ -48,7 +60,7 @@ function roundWith({ limitBytes = 0, entryBytes = 1e6, logTime = 1, store = empt
     freeSpace: { accepted: { entryBytes, deletionBytes: 1e6 } },
     scripts: { kept: { source: () => undefined } },
   } as const;
-  return new Round(host, { logTime, wallTime: 1, random: { float: () => 0.5 }, cursors: new Cursors() });
+  return new Round(host, { logTime, wallTime: 1, random, cursors: new Cursors() });
 }
 
 /** For each run of the batches: its replies, each up to the first blank, and why it has stopped. */
@@ -111,6 +123,50 @@ describe('a round', () => {
     const record = Buffer.from(batchOf(1, runOf([asks]), incr));
     record.write('E', record.indexOf('entries'));
     expect(outcomes(roundWith(), record)).toEqual(['-ERR later', ':1 later']);
+  });
+});
+
+describe('the pages of a round', () => {
+  const push = (key: string, i: number) => command(`rpush ${key} ${String(i).padStart(100, '0')}`);
+  const pushes = (count: number) => Array.from({ length: count }, (_, i) => push('l', i));
+
+  it('are logged once each, however many requests write them', () => {
+    const round = roundWith();
+    round.add(batchOf(1, runOf(pushes(100))));
+    const keys: string[] = [];
+    for (const effect = new EffectReader(readRound(round.finish()!.record)!.effects); effect.next(); )
+      if (effect.code === EffectCode.page) keys.push(effect.key);
+    expect(keys.length).toBeGreaterThan(5);
+    expect(new Set(keys).size).toBe(keys.length);
+  });
+
+  it('end up as if each request had a round of its own', () => {
+    const lines = ['lpop l 15', 'rpop l 30', 'lmove l m left right', 'rename l m', 'rename m l', 'del m', 'flushall'];
+    const some = fc.oneof(
+      { arbitrary: fc.nat(40).map(pushes), weight: 2 },
+      fc.constantFrom(...lines).map((line) => [command(line)]),
+    );
+    const play = (rounds: readonly (readonly Task[])[]) => {
+      const store = emptyStore();
+      const harness = withRounds(new Harness(store));
+      const random = seeded(0.5);
+      for (const [i, tasks] of rounds.entries()) {
+        const round = roundWith({ store, random, entryBytes: 1e7 });
+        round.add(batchOf(i + 1, runOf(tasks)));
+        harness.commit(round.finish()!, EntryType.round);
+        harness.applyAll();
+      }
+      const keyspace = keyspaceOver(store);
+      return [
+        store.stats().logicalBytes,
+        ...['l', 'm'].map((key) => callCommand(keyspace, ['lrange', key, '0', '-1'])),
+      ];
+    };
+    const property = fc.property(fc.array(fc.array(some, { minLength: 1, maxLength: 4 }), { maxLength: 5 }), (all) => {
+      const rounds = all.map((parts) => [command('incr n'), ...parts.flat()]);
+      expect(play(rounds)).toEqual(play(rounds.flat().map((task) => [task])));
+    });
+    fc.assert(property, { seed: 1, numRuns: 20 });
   });
 });
 

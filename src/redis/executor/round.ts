@@ -22,7 +22,7 @@ import { freeTrash } from '../collections/trash.js';
 import { encodeFor, lineReply } from '../line-reply.js';
 import { ok, type Reply, sizeOf } from '../reply.js';
 import { encodedBytes, headOf, originOf, ResultWriter, readBatch } from './batch.js';
-import { effectsOf } from './effects.js';
+import { effectsOf, RoundPages } from './effects.js';
 import { failure, malformed, tooLarge } from './errors.js';
 import { type Allowed, type Changes, Keyspace, type Surroundings } from './keyspace.js';
 import { type EncodedEffects, effectsAt, readsHold } from './optimistic/commit.js';
@@ -67,6 +67,7 @@ export class Round {
   readonly #keyspace: Keyspace;
   readonly #slice: Slice;
   readonly #writer: RoundWriter;
+  readonly #pages = new RoundPages();
   readonly #results = new ResultWriter();
   #resultBytes = 0;
   #isClosed = false;
@@ -90,7 +91,7 @@ export class Round {
   }
 
   get #bytes(): number {
-    return this.#writer.bytes + this.#resultBytes;
+    return this.#writer.bytes + this.#pages.bytes + this.#resultBytes;
   }
 
   get #isFull(): boolean {
@@ -124,6 +125,7 @@ export class Round {
 
   /** The entry. Undefined: the round has done nothing, or a malformed batch has made it too large. */
   finish(): Proposal | undefined {
+    this.#writer.extend(this.#pages.take());
     const results = this.#results.finish();
     const hasWorked = this.#sequences.size > 0 || this.#hasFreed;
     return hasWorked && this.#writer.fits([], results.length) ? this.#writer.finish(results) : undefined;
@@ -203,8 +205,11 @@ export class Round {
     // What writes nothing needs no entry: the node that was asked can run it.
     if (bytes > space) return encoded || effects.length > 0 ? failure('diskFull') : 'overrun';
     if (this.#resultBytes > 0 && this.#bytes + bytes > space) return 'later';
-    this.#writer.request(effects, changes.onlyDeletes);
-    if (encoded) this.#writer.encodedRequest(encoded.effects, encoded.bytes, changes.onlyDeletes);
+    this.#writer.request(this.#pages.keep(effects), changes.onlyDeletes);
+    if (encoded) {
+      this.#writer.extend(this.#pages.take());
+      this.#writer.encodedRequest(encoded.effects, encoded.bytes, changes.onlyDeletes);
+    }
     this.#isClosed = encoded !== undefined;
     this.#usedBytes = usedBytes;
     if (noted) this.#sessions.set(noted.effect.number, noted.effect.record);
