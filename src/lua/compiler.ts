@@ -16,9 +16,12 @@ import {
   calling,
   combining,
   constant,
+  declaration,
   type Expression,
   type Field,
   type Frame,
+  interned,
+  noValues,
   orValue,
   resultOf,
   Scope,
@@ -73,7 +76,8 @@ class Compiler {
   run(): LuaFunction {
     const body = this.#block();
     if (this.#token.kind !== 'eof') this.#fail("'<eof>' expected");
-    return (...rest) => resultOf(body({ slots: [], upvalues: [], rest }));
+    const { slotCount } = this.#scope;
+    return (...rest) => resultOf(body({ slots: new Array(slotCount), upvalues: [], rest }));
   }
 
   // tokens
@@ -112,7 +116,7 @@ class Compiler {
     const { kind, text } = this.#token;
     if (kind !== 'name') this.#fail("'<name>' expected");
     this.#at++;
-    return text;
+    return interned(text);
   }
 
   // statements
@@ -176,16 +180,17 @@ class Compiler {
 
   #if(): Statement {
     const opener = this.#last;
-    const branches: { readonly condition: Expression; readonly block: Statement }[] = [];
+    const conditions: Expression['one'][] = [];
+    const blocks: Statement[] = [];
     do {
-      const condition = this.#expression();
+      conditions.push(this.#expression().one);
       this.#expect('then');
-      branches.push({ condition, block: this.#block() });
+      blocks.push(this.#block());
     } while (this.#takes('elseif'));
     const otherwise = this.#takes('else') ? this.#block() : undefined;
     this.#close('end', opener);
     return (frame) => {
-      for (const { condition, block } of branches) if (isTrue(condition.one(frame))) return block(frame);
+      for (let i = 0; i < conditions.length; i++) if (isTrue(conditions[i]!(frame))) return blocks[i]!(frame);
       return otherwise?.(frame);
     };
   }
@@ -314,14 +319,9 @@ class Compiler {
   #local(): Statement {
     const names = [this.#name()];
     while (this.#takes(',')) names.push(this.#name());
-    const values = this.#takes('=') ? this.#expressions() : () => [];
+    const list = this.#takes('=') ? this.#list() : [constant(undefined)];
     const slots = names.map((name) => this.#scope.declare(name));
-    return (frame) => {
-      this.#machine.step(slots.length);
-      const all = values(frame);
-      for (let i = 0; i < slots.length; i++) frame.slots[slots[i]!] = new Box(all[i]);
-      return undefined;
-    };
+    return declaration(slots, list, this.#machine);
   }
 
   #return(): Statement {
@@ -334,9 +334,10 @@ class Compiler {
 
   #expressionStatement(): Statement {
     const first = this.#suffixed();
-    if (first.call) {
+    const { call } = first;
+    if (call) {
       return (frame) => {
-        const { callee, args, line, name } = first.call!(frame);
+        const { callee, args, line, name } = call(frame);
         this.#machine.call(callee, args, line, name, false);
         return undefined;
       };
@@ -495,14 +496,12 @@ class Compiler {
     return {
       one: (outer) => {
         this.#machine.step(12 + scope.upvalues.length);
-        const upvalues = scope.upvalues.map(({ isLocal, index }) =>
-          isLocal ? outer.slots[index]! : outer.upvalues[index]!,
-        );
+        const upvalues = scope.capture(outer);
         return (...args) => {
-          const slots: Box[] = [];
-          for (let i = 0; i < count; i++) slots.push(new Box(args[i]));
-          const rest = hasRest ? args.slice(count) : [];
-          if (hasRest) slots.push(new Box(needsArg ? argTable(rest) : undefined));
+          const slots: Box[] = new Array(scope.slotCount);
+          for (let i = 0; i < count; i++) slots[i] = new Box(args[i]);
+          const rest = hasRest ? args.slice(count) : noValues;
+          if (hasRest) slots[count] = new Box(needsArg ? argTable(rest) : undefined);
           return resultOf(body({ slots, upvalues, rest }));
         };
       },
@@ -570,19 +569,22 @@ class Compiler {
 
   #field(of: Expression, key: Expression, line: number): Expression {
     const machine = this.#machine;
-    const { name = '' } = of;
+    const { one: table, name = '' } = of;
+    const { one: field } = key;
     return {
-      one: combining(of, key, (table, field) => machine.index(table, field, line, name)).one,
+      one: key.isConstant
+        ? (frame) => machine.index(table(frame), field(frame), line, name)
+        : combining(of, key, (a, b) => machine.index(a, b, line, name)).one,
       assignAlone: (frame, one) => {
-        const table = of.one(frame);
-        const field = key.one(frame);
+        const a = table(frame);
+        const b = field(frame);
         const value = one(frame);
-        machine.setIndex(of.isLocal ? of.one(frame) : table, key.isLocal ? key.one(frame) : field, value, line, name);
+        machine.setIndex(of.isLocal ? table(frame) : a, key.isLocal ? field(frame) : b, value, line, name);
       },
-      assign: (frame, value) => machine.setIndex(of.one(frame), key.one(frame), value, line, name),
+      assign: (frame, value) => machine.setIndex(table(frame), field(frame), value, line, name),
       target: (frame) => {
-        const [table, field] = [of.one(frame), key.one(frame)];
-        return (value) => machine.setIndex(table, field, value, line, name);
+        const [a, b] = [table(frame), field(frame)];
+        return (value) => machine.setIndex(a, b, value, line, name);
       },
     };
   }
@@ -602,8 +604,8 @@ class Compiler {
   #call(callee: Expression, line: number): Expression {
     const list = this.#arguments();
     const machine = this.#machine;
-    const { name = '' } = callee;
-    return calling(machine, (frame) => ({ callee: callee.one(frame), args: list(frame), line, name }));
+    const { one, name = '' } = callee;
+    return calling(machine, (frame) => ({ callee: one(frame), args: list(frame), line, name }));
   }
 
   #method(of: Expression, method: string, line: number): Expression {

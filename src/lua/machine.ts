@@ -286,7 +286,8 @@ export class Machine {
       const [name, value] = isText(a) ? [names[1], b] : [names[0], a];
       this.fail(line, `attempt to concatenate ${named(name, value)}`);
     }
-    const [x, y] = [toText(a), toText(b)];
+    const x = toText(a);
+    const y = toText(b);
     this.step(4);
     this.checkStringLength(x.length + y.length);
     noteJoined(x.length + y.length);

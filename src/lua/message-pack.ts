@@ -58,8 +58,12 @@ class Unpacker {
     return this.#bytes.slice(this.at - count, this.at);
   }
 
+  /** Of up to 4 bytes. */
   #natural(size: number): number {
-    return integerIn(this.#take(size), false);
+    const bytes = this.#take(size);
+    let n = 0;
+    for (let i = 0; i < size; i++) n = 256 * n + bytes.charCodeAt(i);
+    return n;
   }
 
   value(): Value {
@@ -71,8 +75,9 @@ class Unpacker {
     if (type === 0xc0) return undefined;
     if (type === 0xc2 || type === 0xc3) return type === 0xc3;
     if (type === 0xca || type === 0xcb) return floatIn(this.#take(4 << (type & 1)));
+    if (type >= 0xcc && type <= 0xce) return this.#natural(1 << (type & 3));
     // Redis treats all 64-bit integers as signed.
-    if (type >= 0xcc && type <= 0xd3) return integerIn(this.#take(1 << (type & 3)), type >= 0xcf);
+    if (type >= 0xcf && type <= 0xd3) return integerIn(this.#take(1 << (type & 3)), true);
     if (type >= 0xdc) return this.#table(this.#natural(2 << (type & 1)), type < 0xde);
     if (type >= 0xd9) return this.#take(this.#natural(1 << (type - 0xd9)));
     throw new LuaError('Bad data format in input.');

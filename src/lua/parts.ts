@@ -15,6 +15,8 @@ export interface Frame {
   readonly rest: readonly Value[];
 }
 
+export const noValues: readonly Value[] = [];
+
 export const BREAK = Symbol('break');
 /** Control flow after a statement: continue with the next one, break, or return these values. */
 export type Signal = undefined | typeof BREAK | Value[];
@@ -47,6 +49,8 @@ export class Scope {
   /** Loops around what is compiled now. */
   loops = 0;
   usesRest = false;
+  /** The slots that a frame begins with. More grow with their declarations, which cost steps. */
+  slotCount = 0;
 
   constructor(outer: Scope | undefined, hasRest: boolean) {
     this.outer = outer;
@@ -54,7 +58,19 @@ export class Scope {
   }
 
   declare(name: string): number {
-    return this.locals.push(name) - 1;
+    const count = this.locals.push(name);
+    if (count <= 64) this.slotCount = Math.max(this.slotCount, count);
+    return count - 1;
+  }
+
+  /** The upvalues of a function that is made in this frame. */
+  capture(outer: Frame): Box[] {
+    const boxes: Box[] = new Array(this.upvalues.length);
+    for (let i = 0; i < boxes.length; i++) {
+      const { isLocal, index } = this.upvalues[i]!;
+      boxes[i] = isLocal ? outer.slots[index]! : outer.upvalues[index]!;
+    }
+    return boxes;
   }
 
   /** The number of the upvalue with this name; -1: there is none. */
@@ -77,6 +93,25 @@ export function calling(machine: Machine, call: (frame: Frame) => Call): Express
     return machine.call(callee, args, line, name);
   };
   return { one: (frame) => many(frame)[0], many, call };
+}
+
+/** `local a, b = …`. Most have one name and one value, and need no list. */
+export function declaration(slots: readonly number[], list: readonly Expression[], machine: Machine): Statement {
+  if (slots.length === 1 && list.length === 1) {
+    const [slot, { one }] = [slots[0]!, list[0]!];
+    return (frame) => {
+      machine.step();
+      frame.slots[slot] = new Box(one(frame));
+      return undefined;
+    };
+  }
+  const values = valuesOf(list);
+  return (frame) => {
+    machine.step(slots.length);
+    const all = values(frame);
+    for (let i = 0; i < slots.length; i++) frame.slots[slots[i]!] = new Box(all[i]);
+    return undefined;
+  };
 }
 
 /** The target is evaluated before the value. */
@@ -133,7 +168,11 @@ export function tableOf(fields: readonly Field[], machine: Machine, line: number
   return { one };
 }
 
-export function constant(value: Value): Expression {
+/** V8 keeps one copy of each name of a property, and compares those by their addresses. */
+export const interned = (text: string): string => (text.length > 64 ? text : Object.keys({ [text]: 0 })[0]!);
+
+export function constant(given: Value): Expression {
+  const value = typeof given === 'string' ? interned(given) : given;
   return { one: () => value, isConstant: true };
 }
 
@@ -142,6 +181,12 @@ export function valuesOf(list: readonly Expression[]): (frame: Frame) => Value[]
   const last = list.at(-1)?.many;
   if (last && list.length === 1) return last;
   const ones = (last ? list.slice(0, -1) : list).map(({ one }) => one);
+  // V8 makes a literal in one piece, and `new Array` in several steps.
+  const [a, b, c, d] = ones;
+  if (!last && ones.length === 1) return (frame) => [a!(frame)];
+  if (!last && ones.length === 2) return (frame) => [a!(frame), b!(frame)];
+  if (!last && ones.length === 3) return (frame) => [a!(frame), b!(frame), c!(frame)];
+  if (!last && ones.length === 4) return (frame) => [a!(frame), b!(frame), c!(frame), d!(frame)];
   return (frame) => {
     const values: Value[] = new Array(ones.length);
     for (let i = 0; i < ones.length; i++) values[i] = ones[i]!(frame);

@@ -123,6 +123,14 @@ export class LuaTable {
   #add(slot: Slot): void {
     // A large Map does not fit the processor's cache.
     addCost(this.#slots.length > 1_024 ? 20 : 6);
+    const { length } = this.#array;
+    if (slot.key === length + 1 && this.#slots.length === 0 && !this.#array.includes(undefined)) {
+      // What the rest would do for a list that grows, without counting its keys.
+      addCost(8 + 2 * length);
+      for (let i = length, size = spaceFor(length + 1); i < size; i++) this.#array.push(undefined);
+      this.#array[length] = slot.value;
+      return;
+    }
     if (this.#place(slot)) {
       this.#byKey ??= new Map();
       this.#byKey.set(slot.key, slot);

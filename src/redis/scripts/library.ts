@@ -32,11 +32,18 @@ export interface Caller {
 
 /** The words of a command that a script calls. */
 function wordsOf(args: readonly Value[], machine: Machine): readonly string[] | Failure {
-  const bytes = args.reduce<number>((sum, word) => sum + (typeof word === 'string' ? word.length : 0), 0);
+  let bytes = 0;
+  let strings = 0;
+  for (const word of args) {
+    if (typeof word !== 'string') continue;
+    bytes += word.length;
+    strings++;
+  }
   // The command may copy all of them before memory is checked again.
   machine.checkStringLength(bytes);
   machine.step(30 + 10 * args.length + (bytes >> 3));
   if (args.length === 0) return new Failure('ERR Please specify at least one argument for this redis lib call');
+  if (strings === args.length) return args as readonly string[];
   if (!args.every(isText)) return new Failure('ERR Lua redis lib command arguments must be strings or integers');
   return args.map((value) => (typeof value === 'number' ? showNumber(value, 17) : value));
 }

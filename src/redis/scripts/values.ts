@@ -23,16 +23,17 @@ const tooDeep = new Failure('ERR reached lua stack limit');
 /** `resp`: the version that the script has chosen with redis.setresp. */
 export function toValue(result: Reply, resp = 2): Value {
   if (result === null) return resp === 3 ? undefined : false;
-  if (result instanceof Status) return LuaTable.from({ ok: result.text });
-  if (result instanceof Failure) return LuaTable.from({ err: result.text });
   if (typeof result === 'bigint') return Number(result);
   if (typeof result !== 'object') return result;
   const inner = (one: Reply) => toValue(one, resp);
+  if (Array.isArray(result)) return LuaTable.of(result.map(inner));
+  if (result instanceof Status) return LuaTable.from({ ok: result.text });
+  if (result instanceof Failure) return LuaTable.from({ err: result.text });
   if (result instanceof Typed)
     return resp === 3 && result.mark === ','
       ? LuaTable.from({ double: Number(result.text.replace('inf', 'Infinity')) })
       : inner(result.plain);
-  if (result instanceof Pairs) return inner(resp === 3 ? result.entries : result.entries.flat());
+  if (result instanceof Pairs) return inner(resp === 3 ? result.entries : flat(result.entries));
   if (result instanceof NestedFields && resp === 2) return inner(result.entries);
   if (result instanceof Ready) return inner(readyValue(result));
   if (result instanceof Prose)
@@ -45,15 +46,20 @@ export function toValue(result: Reply, resp = 2): Value {
           'map',
           result.entries.map((entry) => entry.map(inner)),
         )
-      : inner(result.entries.flat());
-  if (result instanceof Elements)
-    return resp === 3
-      ? typedValue(
-          'set',
-          result.values.map((one) => [inner(one), true]),
-        )
-      : inner(result.values);
-  return LuaTable.of((result as readonly Reply[]).map(inner));
+      : inner(flat(result.entries));
+  const { values } = result as Elements;
+  if (resp === 2) return inner(values);
+  return typedValue(
+    'set',
+    values.map((one) => [inner(one), true]),
+  );
+}
+
+/** Several times as fast as `Array.prototype.flat`. */
+function flat(pairs: readonly (readonly Reply[])[]): Reply[] {
+  const all: Reply[] = [];
+  for (const pair of pairs) all.push(pair[0]!, pair[1]!);
+  return all;
 }
 
 function typedValue(type: 'map' | 'set', entries: readonly (readonly Value[])[]): LuaTable {
