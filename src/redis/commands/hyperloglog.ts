@@ -8,6 +8,7 @@
  * PFCOUNT only reads: it uses a cached count, but stores none.
  */
 import { addCost, read } from '../../lua/deferred-cost.js';
+import { u24, u24At } from '../collections/entries.js';
 import type { Keyspace } from '../executor/keyspace.js';
 import { Failure, ok, type Reply } from '../reply.js';
 import type { Family } from './arguments.js';
@@ -33,12 +34,17 @@ function valueAt(keyspace: Keyspace, key: string): string | undefined {
   return value;
 }
 
+/** The offset of the three bytes that hold a register of the dense form, and three others. */
+const groupAt = (index: number): number => headerBytes + 3 * (index >> 2);
+const denseRegister = (value: string, index: number): number =>
+  (u24At(value, groupAt(index)) >> (6 * (index & 3))) & 63;
+
 /** Raises each register to that of the value. */
 function merge(registers: Uint8Array, value: string): Uint8Array {
   addCost(size >> 3);
   if (isDense(value)) {
     for (let i = 0, at = headerBytes; i < size; at += 3) {
-      let four = value.charCodeAt(at) | (value.charCodeAt(at + 1) << 8) | (value.charCodeAt(at + 2) << 16);
+      let four = u24At(value, at);
       for (const end = i + 4; i < end; i++, four >>= 6) registers[i] = Math.max(registers[i]!, four & 63);
     }
     return registers;
@@ -107,15 +113,13 @@ function hashOf(text: string): bigint {
   return mixed(multiplied(mixed(hash)));
 }
 
-/** Returns whether a register has changed. */
-function add(registers: Uint8Array, element: string): boolean {
+/** The register of an element, and the value that the element gives it. */
+function placeOf(element: string) {
   const hash = hashOf(element);
   const index = Number(BigInt.asUintN(indexBits, hash));
   let rank = 1;
   for (let rest = Number(hash >> BigInt(indexBits)); rank <= restBits && rest % 2 === 0; rest /= 2) rank++;
-  if (rank <= registers[index]!) return false;
-  registers[index] = rank;
-  return true;
+  return { index, rank };
 }
 
 // The estimator: Otmar Ertl, "New cardinality estimation algorithms for HyperLogLog sketches" (2017), algorithm 6
@@ -137,9 +141,27 @@ function tau(share: number): number {
   }
 }
 
-function estimate(registers: Uint8Array): bigint {
+/** How many registers have each value. */
+function countsOf(registers: Uint8Array): Uint16Array {
   const counts = new Uint16Array(64);
   for (let i = 0; i < size; i++) counts[registers[i]!]!++;
+  return counts;
+}
+
+function denseCountsOf(value: string): Uint16Array {
+  addCost(size >> 4);
+  const counts = new Uint16Array(64);
+  for (let at = headerBytes; at < denseBytes; at += 3) {
+    const four = u24At(value, at);
+    counts[four & 63]!++;
+    counts[(four >> 6) & 63]!++;
+    counts[(four >> 12) & 63]!++;
+    counts[four >> 18]!++;
+  }
+  return counts;
+}
+
+function estimate(counts: Uint16Array): bigint {
   let sum = size * tau(1 - counts[restBits + 1]! / size);
   for (let rank = restBits; rank >= 1; rank--) sum = (sum + counts[rank]!) / 2;
   sum += size * sigma(counts[0]! / size);
@@ -149,11 +171,35 @@ function estimate(registers: Uint8Array): bigint {
 
 // Commands
 
+/** For so many elements, a copy of the value for each is faster than decoding it. */
+const maxSpliced = 32;
+
+function addToDense(keyspace: Keyspace, key: string, old: string, elements: readonly string[]): Reply {
+  let value = old;
+  for (const element of elements) {
+    const { index, rank } = placeOf(element);
+    const more = rank - denseRegister(value, index);
+    if (more <= 0) continue;
+    addCost(denseBytes >> 7);
+    const at = groupAt(index);
+    value = value.slice(0, at) + u24(u24At(value, at) + (more << (6 * (index & 3)))) + value.slice(at + 3);
+  }
+  if (value === old) return 0;
+  const stale = String.fromCharCode(value.charCodeAt(15) | 0x80);
+  keyspace.put(key, value.slice(0, 15) + stale + value.slice(16), keyspace.get(key)!.deadline);
+  return 1;
+}
+
 function pfadd(keyspace: Keyspace, [, key, ...elements]: readonly string[]): Reply {
   const value = valueAt(keyspace, key!);
+  if (value && isDense(value) && elements.length <= maxSpliced) return addToDense(keyspace, key!, value, elements);
   const registers = merge(new Uint8Array(size), value ?? empty);
   let hasChanged = value === undefined;
-  for (const element of elements) if (add(registers, element)) hasChanged = true;
+  for (const element of elements) {
+    const { index, rank } = placeOf(element);
+    hasChanged ||= rank > registers[index]!;
+    registers[index] = Math.max(registers[index]!, rank);
+  }
   if (hasChanged) save(keyspace, key!, registers, isDense(value ?? empty));
   return Number(hasChanged);
 }
@@ -171,7 +217,7 @@ function unionOf(keyspace: Keyspace, keys: readonly string[]) {
 function pfcount(keyspace: Keyspace, [, ...keys]: readonly string[]): Reply {
   const value = keys.length === 1 ? valueAt(keyspace, keys[0]!) : undefined;
   if (value && value.charCodeAt(15) < 0x80) return Buffer.from(value.slice(8, 16), 'latin1').readBigUInt64LE();
-  return estimate(unionOf(keyspace, keys).registers);
+  return estimate(value && isDense(value) ? denseCountsOf(value) : countsOf(unionOf(keyspace, keys).registers));
 }
 
 function pfmerge(keyspace: Keyspace, [, ...keys]: readonly string[]): Reply {
