@@ -1,5 +1,6 @@
 /** Commands on large collections in a cluster: those that leave the node's thread, and scans through a fail-over. */
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { expect, it, onTestFinished } from 'vitest';
+import { SimCluster } from '../../../src/sim/cluster.js';
 import { Cluster, type NodePlace, until } from '../../support/cluster.js';
 import { request } from '../fixtures.js';
 import { RespConnection } from '../play.js';
@@ -7,7 +8,7 @@ import { elementsOf } from '../replies.js';
 import { allCommands } from '../server.js';
 
 const size = 20_000;
-let cluster: Cluster;
+const batches = Array.from({ length: size / 500 }, (_, n) => Array.from({ length: 500 }, (_, i) => `${500 * n + i}`));
 
 async function ask({ port }: NodePlace, command: string, more: readonly string[] = []): Promise<string> {
   const connection = new RespConnection(port);
@@ -17,25 +18,28 @@ async function ask({ port }: NodePlace, command: string, more: readonly string[]
 
 const textOf = (bulk: string): string => bulk.split('\r\n')[1]!;
 
-beforeAll(async () => {
-  cluster = await Cluster.start({ size: 3 });
-  const leader = await cluster.leader();
-  await allCommands(leader);
-  for (let first = 0; first < size; first += 500) {
-    const members = Array.from({ length: 500 }, (_, i) => String(first + i));
-    expect(await ask(leader, 'SADD s', members)).toBe(':500\r\n');
-  }
-}, 120_000);
-afterAll(() => cluster?.stop());
+// Simulated time goes by steps, so a busy machine cannot make these commands pass the time limit of a thread.
+it('combines and trims large collections on a thread, and refuses a reply that would be too long', async () => {
+  const simulated = new SimCluster('large', ['wasm', 'wasm', 'wasm']);
+  simulated.startAll();
+  for (const node of simulated.nodes)
+    while (!(await simulated.ask(node, 'STATUS'))?.includes('"active":6')) await simulated.sleep(50);
+  const leader = await simulated.leader();
+  const follower = simulated.nodes.find((node) => node !== leader)!;
+  const [client, other] = [simulated.client(follower, 'resp'), simulated.client(follower, 'resp')];
+  for (const members of batches) expect(await client.ask(`SADD s ${members.join(' ')}`)).toBe('(integer) 500');
 
-it('combines and trims large collections, and refuses a reply that would be too long', async () => {
-  const leader = await cluster.leader();
-  const follower = cluster.nodes.find((node) => node !== leader)!;
-  expect(await ask(follower, 'ZUNIONSTORE z 2 s s WEIGHTS 1 2')).toBe(`:${size}\r\n`);
-  expect(await ask(follower, 'ZREMRANGEBYRANK z 1 -2')).toBe(`:${size - 2}\r\n`);
-  expect(elementsOf(await ask(follower, 'ZRANGE z 0 -1 WITHSCORES')).map(textOf)).toEqual(['0', '3', '9999', '3']);
-  expect(await ask(follower, 'SINTERCARD 2 s s')).toBe(`:${size}\r\n`);
-  expect(await ask(follower, 'SRANDMEMBER s -2000000')).toMatch(/^-ERR reply of more than .* SSCAN/);
+  const union = 'ZUNIONSTORE z 2 s s WEIGHTS 1 2';
+  const killed = client.ask(union);
+  await simulated.sleep(30);
+  expect(await other.ask('SCRIPT KILL')).toBe('OK');
+  expect(await killed).toBe('ERR the command was ended by SCRIPT KILL; nothing was done');
+
+  expect(await client.ask(union)).toBe(`(integer) ${size}`);
+  expect(await client.ask('ZREMRANGEBYRANK z 1 -2')).toBe(`(integer) ${size - 2}`);
+  expect((await client.ask('ZRANGE z 0 -1 WITHSCORES'))!.match(/\d+/g)).toEqual(['0', '3', '9999', '3']);
+  expect(await client.ask('SINTERCARD 2 s s')).toBe(`(integer) ${size}`);
+  expect(await client.ask('SRANDMEMBER s -2000000')).toMatch(/^ERR reply of more than .* SSCAN/);
 }, 120_000);
 
 it('continues a scan on every node, and after the death of the leader that gave its cursor', async () => {
@@ -45,7 +49,11 @@ it('continues a scan on every node, and after the death of the leader that gave 
     seen.push(...elementsOf(members!).map(textOf));
     return textOf(next!);
   };
+  const cluster = await Cluster.start({ size: 3 });
+  onTestFinished(() => cluster.stop());
   const leader = await cluster.leader();
+  await allCommands(leader);
+  for (const members of batches) expect(await ask(leader, 'SADD s', members)).toBe(':500\r\n');
   const others = cluster.nodes.filter((node) => node !== leader);
   let cursor = '0';
   for (const node of [leader, ...others, leader]) cursor = await page(node, cursor);

@@ -100,6 +100,8 @@ export class Optimistic implements OptimisticRunner {
     } catch (error) {
       if (error instanceof Ended && 'parts' in request.program)
         throw new Failure(error.text.replace('ERR', 'EXECABORT'));
+      if (error instanceof Failure && Array.isArray(request.program) && error.text.includes(' script'))
+        throw new Failure(error.text.replace(' script', ' command'));
       throw error;
     }
   }
