@@ -13,6 +13,7 @@ import { EntryType, logicalSize, type Store } from '../../../src/store/store.js'
 import { Harness } from '../../store/harness.js';
 import { roundOf, withRounds } from '../../store/rounds.js';
 import { surroundings } from '../../support/keyspace.js';
+import { type Loaded, load } from './loader.js';
 
 export interface Ran {
   readonly reply: Reply;
@@ -69,6 +70,10 @@ export class RoundsOnStore {
     const keyspace = new Keyspace(this.store, surroundings({ logTime, wallTime: logTime, random: this.#random }));
     const trash = freeTrash(this.store, maxPages, assert.fail);
     this.#log(trash, ...work(keyspace).map(effectsOf));
+  }
+
+  load(key: string, loaded: Loaded): void {
+    load(key, loaded, (effects) => this.#log(effects));
   }
 
   /** Lets log time pass. */
