@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { Budget } from '../../../src/lua/budget.js';
 import { freeTrash, hasTrash } from '../../../src/redis/collections/trash.js';
-import { effectsOf } from '../../../src/redis/executor/effects.js';
+import { effectsOf, RoundPages } from '../../../src/redis/executor/effects.js';
 import { type Changes, Keyspace, type Source } from '../../../src/redis/executor/keyspace.js';
 import { type Program, runRequest } from '../../../src/redis/executor/run-request.js';
 import type { Reply } from '../../../src/redis/reply.js';
@@ -69,7 +69,10 @@ export class RoundsOnStore {
     const logTime = this.#harness.logTime + 1;
     const keyspace = new Keyspace(this.store, surroundings({ logTime, wallTime: logTime, random: this.#random }));
     const trash = freeTrash(this.store, maxPages, assert.fail);
-    this.#log(trash, ...work(keyspace).map(effectsOf));
+    const pages = new RoundPages();
+    const requests = work(keyspace).map((changes) => pages.keep(effectsOf(changes)));
+    requests.findLast((effects) => effects.length > 0)?.push(...pages.take());
+    this.#log(trash, ...requests);
   }
 
   load(key: string, loaded: Loaded): void {
