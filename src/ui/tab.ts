@@ -1,4 +1,4 @@
-/** What belongs to one open page: its stream of events, its feed of changes and its console. All end with the stream. */
+/** One open page: its stream of events, its feed of changes and its console. All end with the stream. */
 import { randomUUID } from 'node:crypto';
 import type { ServerResponse } from 'node:http';
 import type { Bytes, Requests, ServerEvent } from './api.js';

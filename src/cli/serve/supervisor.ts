@@ -6,7 +6,7 @@
  * - If a node dies, the supervisor tells the user and starts it again. The pause before the restart grows each time.
  * - When the supervisor stops, it stops all nodes, and kills those that do not stop in time.
  * - No node outlives the supervisor, however the supervisor ends: a node stops when its channel to it closes.
- * - A node that the user has killed (`control`) stays down until it is restarted. A frozen one continues before it stops.
+ * - A node that the user has killed stays down until it is restarted. A frozen one is continued, so that it can stop.
  * - If a node cannot start the first time, the supervisor prints the reason once and stops all nodes.
  * - If the cluster has no place for a node, or its data folder holds writes that the cluster does not know, the
  *   supervisor does not start that node again. The other nodes continue.
