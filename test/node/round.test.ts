@@ -49,7 +49,7 @@ function roundWith({
   entryBytes = 1e6,
   logTime = 1,
   store = emptyStore(),
-  random = { float: () => 0.5 },
+  random = { float: (): number => 0.5 },
 } = {}): Round {
   const stats = { ...store.stats(), limitBytes };
   store.stats = () => stats;
