@@ -42,7 +42,7 @@ it.concurrent("Keyv's own tests", async () => {
 });
 
 it.concurrent("redlock's own tests", async () => {
-  expect(await printedBy('redlock-suite.mjs', 20)).toEqual({ count: 55, failed: [] });
+  expect(await printedBy('redlock-suite.mjs', 20)).toEqual({ count: 56, failed: [] });
 });
 
 it("connect-redis' own tests", async () => {

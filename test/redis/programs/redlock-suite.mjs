@@ -9,16 +9,9 @@ import Redlock from 'redlock';
 import { assert } from 'vitest';
 import { load, shipped } from './shipped.mjs';
 
-const needsSet = 'emits a clientError event when a client error occurs';
-
 class Client extends Redis {
   constructor() {
     super(`redis://${process.argv[2]}`, { lazyConnect: true });
-  }
-
-  /** The set-up makes a key that cannot be locked. */
-  sadd(key, member, done) {
-    return this.set(key, member, done);
   }
 }
 
@@ -50,7 +43,7 @@ const result = { count: 0, failed: [] };
 
 async function run({ name: group, before, tests, groups, after }) {
   for (const hook of before) await call(hook);
-  for (const { name, test } of tests.filter(({ name }) => name !== needsSet)) {
+  for (const { name, test } of tests) {
     result.count++;
     await call(test).catch((error) => {
       result.failed.push(`${group}, ${name}: ${error.message}`);
