@@ -96,7 +96,7 @@ class Meter {
   readonly #tally = new Tally();
   readonly #options: LoadOptions;
   readonly #maxJobs: number;
-  #since = performance.now();
+  #since = 0;
   #usage = startUsage();
   #resolve: (result: LoadResult) => void = () => {};
 
@@ -111,6 +111,8 @@ class Meter {
   count(jobs: number, since: number): void {
     if (this.isOver) return;
     const tally = this.#tally;
+    // A worker takes its first jobs one by one, and completes none meanwhile.
+    if (tally.sets === 0) this.#since = performance.now();
     tally.sets += jobs;
     tally.replied(jobs, since);
     const seconds = (performance.now() - this.#since) / 1000;
