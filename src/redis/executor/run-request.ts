@@ -146,10 +146,11 @@ function runQueue(parts: readonly Part[], keyspace: Keyspace, budget: Budget): R
   const refusal = longKeysIn(parts.flatMap((part) => ('source' in part ? part.keys : keysOf(part))));
   if (refusal) return refusal;
   const replies: Reply[] = [];
+  const before = budget.steps;
   let bytes = 0;
   for (const part of parts) {
-    // Each of many commands may be too short to look at the budget itself.
-    budget.checkClock();
+    // Each of many commands may be too short to look at the budget itself. A few cheap ones stay, however late.
+    if (budget.steps - before + replies.length > 1_000) budget.checkClock();
     const reply = 'source' in part ? evaluateQueued(part, keyspace, budget) : runCommand(part, keyspace, budget);
     if (reply === foundTooMuch) throw new Refused(listedTooMuch);
     if (keyspace.usage.bytes > maxChangedBytes) throw new Refused(execTooLarge);
