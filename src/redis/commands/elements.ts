@@ -171,12 +171,15 @@ function scanIn(words: readonly string[]): Scan {
   return scan;
 }
 
+const isShort = ({ key, value }: Entry): boolean => key.length <= 64 && value.length <= 64;
+
 /** What HSCAN, SSCAN and ZSCAN differ in. */
 export interface Scanned {
   /** Its keys are the fields or members. */
   readonly tree: Tree;
-  /** Up to so many entries come in one page, whatever COUNT says. */
+  /** Up to so many entries come in one page, whatever COUNT says, if each is one that Redis stores compactly. */
   readonly maxWhole: number;
+  readonly isCompact?: (entry: Entry) => boolean;
   /** The texts of a page. */
   show(entries: Entry[]): Reply;
 }
@@ -189,7 +192,7 @@ export interface Scanned {
 export function scanPage(keyspace: Keyspace, words: readonly string[], open: () => Scanned): Reply {
   // Redis checks the cursor, then the key, then the options.
   scanIn([words[2]!]);
-  const { tree, maxWhole, show } = open();
+  const { tree, maxWhole, isCompact = isShort, show } = open();
   const { size } = tree;
   if (size === 0) return ['0', []];
   const { cursor, count, glob } = scanIn(words.slice(2));
@@ -203,9 +206,10 @@ export function scanPage(keyspace: Keyspace, words: readonly string[], open: () 
   const from = tree.rank(start > prefix ? start : prefix);
   const to = Math.min(...[bound, endOf(prefix)].map((end) => (end === '' ? size : tree.rank(end))));
   const page: Entry[] = [];
-  let [next, bytes] = ['0', 0];
+  let [next, bytes, isWhole] = ['0', 0, size <= maxWhole];
   for (const entry of tree.entries(from, to)) {
-    if ((page.length >= count && size > maxWhole) || bytes > maxPageBytes) {
+    isWhole &&= isCompact(entry);
+    if ((page.length >= count && !isWhole) || bytes > maxPageBytes) {
       const rest = String.fromCharCode(bound.length) + bound + separator(page.at(-1)!.key, entry.key);
       next = keyspace.cursors.add(scope, rest, keyspace.random);
       break;

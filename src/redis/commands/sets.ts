@@ -96,7 +96,10 @@ function srandmember(keyspace: Keyspace, words: readonly string[]): Reply {
 
 function sscan(keyspace: Keyspace, words: readonly string[]): Reply {
   const show = (entries: Entry[]) => ordered(entries.map(({ key }) => key));
-  return scanPage(keyspace, words, () => ({ tree: openSet(keyspace, words[1]!).main, maxWhole: maxOrdered, show }));
+  const isCompact = ({ key }: Entry) => integerOf(key) !== undefined;
+  return scanPage(keyspace, words, () => {
+    return { tree: openSet(keyspace, words[1]!).main, maxWhole: maxOrdered, isCompact, show };
+  });
 }
 
 // Several sets or sorted sets

@@ -112,6 +112,21 @@ it.each([
   expect(members.filter((member) => !seen.has(member))).toEqual([]);
 });
 
+it.each([
+  ['hscan', 'hset k NAME 1', 'm'.repeat(62), 'm'.repeat(63)],
+  ['hscan', 'hset k ID NAME', 'm'.repeat(62), 'm'.repeat(63)],
+  ['zscan', 'zadd k 1 NAME', 'm'.repeat(62), 'm'.repeat(63)],
+  ['sscan', 'sadd k NAME', '1', 'm'],
+])('%s after %s ignores COUNT only where Redis does, as BullMQ pages small collections', (scan, add, ...prefixes) => {
+  const sizes = prefixes.map((prefix) => {
+    const database = new Database();
+    for (let n = 10; n < 82; n++) database.call(add.replace('ID', `${n}`).replace('NAME', `${prefix}${n}`));
+    const [, page] = database.call(`${scan} k 0 COUNT 50`) as [string, string[]];
+    return page.length / (scan === 'sscan' ? 1 : 2);
+  });
+  expect(sizes).toEqual([72, 50]);
+});
+
 it('asks its node for a cursor that another node gave', () => {
   const cursors = new Cursors();
   const [first, second] = [new Database(cursors), new Database()].map((database) => database.fill(numbers(200)));
