@@ -70,6 +70,17 @@ it.concurrent('list quotes what would not stay on its line, unless -0 is given',
   expect(await shell('d list odd/ --values; d list odd/ -0 --limit 1')).toBe('"odd/a\\nb"\t""\nodd/c\td e\nodd/a\nb\0');
 });
 
+it.concurrent('list -0 refuses a word that its reader would take for two', async () => {
+  await client.ask(String.raw`MSET "zero/key\u0000other" 1 zero/value "a\u0000b"`);
+  const output = await shell('d list zero/key -0; echo $?; d list zero/value -0 --values; echo $?');
+  expect(output).toMatch(/^(distributed: -0 cannot print "zero.*\n3\n){2}$/);
+});
+
+it.concurrent('lock does not run a command from which it has taken flags', async () => {
+  const output = await shell('d lock flags echo a --timeout 5s; echo $?; d lock flags --timeout 5s echo b');
+  expect(output).toMatch(/^distributed: put -- before the command.*\n2\nb\n$/);
+});
+
 it.concurrent('lock passes on input, token and exit code, and then releases the lock', async () => {
   const inner = 'cat; echo $DISTRIBUTED_LOCK_TOKEN; "$NODE" "$MAIN" lock job --wait 0 -- true; echo $?; exit 7';
   const output = await shell(

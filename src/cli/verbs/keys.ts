@@ -90,6 +90,11 @@ export function runList(prefix: string, flags: ListFlags): Promise<number> {
 function listed(rows: readonly Row[], flags: ListFlags): string | Buffer {
   if (flags.json) return rows.map(([key, value]) => jsonLine({ key, value })).join('');
   const words = rows as readonly (readonly Buffer[])[];
-  if (flags.null && !isTerminal) return Buffer.concat(words.flat().flatMap((word) => [word, zero]));
+  if (flags.null && !isTerminal) {
+    // The reader would take such a word for two, and `xargs -0 distributed del` would delete another key.
+    const [key] = words.find((row) => row.some((word) => word.includes(0))) ?? [];
+    if (key) throw new CliError(`-0 cannot print ${quoted(textOf(key))}: it or its value has a zero byte; use --json`);
+    return Buffer.concat(words.flat().flatMap((word) => [word, zero]));
+  }
   return words.map((row) => `${row.map((word) => bare(textOf(word))).join('\t')}\n`).join('');
 }

@@ -36,6 +36,9 @@ const forwarded = [...stopSignals, 'SIGQUIT', 'SIGUSR1', 'SIGUSR2', 'SIGWINCH'] 
 
 export function runLock(name: string, command: readonly string[], flags: LockFlags): Promise<number> {
   if (name === '' || command[0] === '') throw new CliError('the name of the lock and the command must not be empty', 2);
+  // Without `--`, the parser takes flags such as --timeout out of the command, which would then run without them.
+  if (!process.argv.slice(-command.length).every((word, i) => word === command[i]))
+    throw new CliError('put -- before the command, and the flags of lock before that', 2);
   return withCluster(flags, async (core) => {
     const stop = new AbortController();
     for (const signal of stopSignals) process.on(signal, () => stop.abort(signal));
