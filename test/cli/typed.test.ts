@@ -19,6 +19,10 @@ function read(...lines: readonly string[]): { line: string | undefined; open: st
 const stored = (...lines: readonly string[]): unknown => JSON.parse(read(...lines).line!.replace(/^SET \S+ /, ''));
 
 describe('a typed line', () => {
+  it.each(['LPUSH l', 'rpushx l', 'HSET h f', 'ZADD z 1', 'XADD s * f'])('keeps JSON in one word after %s', (start) => {
+    expect(read(`${start} {"a": 1}`).line).toBe(`${start} "{\\"a\\": 1}"`);
+  });
+
   it.each([
     'SET a 1',
     '  set  a   "b c"  EX 5',
@@ -31,6 +35,7 @@ describe('a typed line', () => {
     'GET {user:1',
     'DEL [a b]',
     'INCR a {',
+    'ZRANGEBYLEX z [a [b',
     'HELP SET',
     'SET a b}',
     'SET a \\x',

@@ -81,6 +81,11 @@ it.concurrent('lock does not run a command from which it has taken flags', async
   expect(output).toMatch(/^distributed: put -- before the command.*\n2\nb\n$/);
 });
 
+it.concurrent('a lifetime or a wait needs a unit', async () => {
+  const output = await shell('d set unit 1 --ttl 30; echo $?; d lock unit --wait 30 -- true; echo $?');
+  expect(output).toMatch(/^(distributed: .*It needs a unit, such as 30s.*\n2\n){2}$/);
+});
+
 it.concurrent('lock passes on input, token and exit code, and then releases the lock', async () => {
   const inner = 'cat; echo $DISTRIBUTED_LOCK_TOKEN; "$NODE" "$MAIN" lock job --wait 0 -- true; echo $?; exit 7';
   const output = await shell(

@@ -38,6 +38,8 @@ const jsonMark = /["\\{}[\]“”„]/g;
  * The longest word in front of a value that `Typed` has to know: `from`. One more character tells longer ones apart.
  */
 const wordStart = /[^ \t]{0,5}/y;
+/** By their first five characters. In other commands a bracket may stay open, as in `ZRANGEBYLEX z [a +`. */
+const storesValues = /^(?:set|cas|[lr]push|lset|hset|hsetn|hmset|[sxz]add)$/;
 
 /**
  * The position of the double quote that closes the text from `from` on; -1 if there is none. A regular expression would
@@ -124,11 +126,11 @@ export class Typed {
     this.#words.push(wordStart.exec(this.#text)![0].toLowerCase());
   }
 
-  /** Whether the next word is a value or comes after one: behind SET or CAS with a key, possibly after a sequence. */
+  /** Whether the next word is a value or comes after one: behind a command that stores values, and its key. */
   get #isValue(): boolean {
     const command = this.#words[0] !== 'seq' ? 0 : this.#words[2] === 'from' ? 4 : 2;
     const name = this.#words[command];
-    return (name === 'set' || name === 'cas') && this.#words.length > command + 1;
+    return storesValues.test(name ?? '') && this.#words.length > command + 1;
   }
 
   /** Reads the text that matches the pattern at the present position; returns an empty text if there is no match. */

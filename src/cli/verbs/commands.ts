@@ -1,5 +1,5 @@
 /** The command lines of the commands for shell scripts: `get`, `set`, `del`, `list`, `watch` and `lock`. */
-import type { Command } from 'commander';
+import { type Command, InvalidArgumentError } from 'commander';
 import { type AtFlags, addAt } from '../at.js';
 import { option } from '../flag.js';
 import { exitOnErrorWith } from '../report.js';
@@ -39,6 +39,14 @@ const errorCode = 3;
 const lockErrorCode = 125;
 const dayMs = 86_400_000;
 
+/** Users of Redis and of `flock` mean seconds by a plain number, which `duration` takes for milliseconds. */
+const withUnit =
+  (minMs: number, maxMs: number) =>
+  (text: string): number => {
+    if (/\d$/.test(text) && Number(text) > 0) throw new InvalidArgumentError(`It needs a unit, such as ${text}s.`);
+    return values.duration(minMs, maxMs)(text);
+  };
+
 const help = (examples: readonly string[], text: string): string =>
   `\nExamples:\n${examples.map((line) => `  ${line}\n`).join('')}\n${text}`;
 const exitCodes = (one: string): string => `Exit codes: 0 done; ${one}2 wrong usage; 3 error.`;
@@ -74,7 +82,7 @@ function addSet(command: Command, finish: Finish): void {
     .description('Sets a key. Without a value, it stores the bytes of standard input.')
     .argument('<key>')
     .argument('[value]', 'put -- before a value that begins with -')
-    .addOption(option('--ttl <time>', 'let the key expire after this time', values.duration(1, 3_650 * dayMs)))
+    .addOption(option('--ttl <time>', 'let the key expire after this time', withUnit(1, 3_650 * dayMs)))
     .option('--if-absent', 'set the key only if it does not exist')
     .option('--json', 'print {"key":…,"set":true}')
     .addHelpText('after', help(examples, exitCodes('1 the key exists (--if-absent); ')))
@@ -141,7 +149,7 @@ function addLock(command: Command, finish: Finish): void {
     .argument('<name>')
     .argument('<command...>')
     .addOption(ttl.default(15_000, '15s'))
-    .addOption(option('--wait <time>', 'give up after this time (default: never)', values.duration(0, 20 * dayMs)))
+    .addOption(option('--wait <time>', 'give up after this time (default: never)', withUnit(0, 20 * dayMs)))
     .addHelpText('after', help(examples, lockHelp))
     .action(async (name: string, words: string[], flags: LockFlags) =>
       finish(await (await import('./lock.js')).runLock(name, words, flags)),
