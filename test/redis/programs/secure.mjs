@@ -31,7 +31,8 @@ async function withIoredis({ Redis }) {
   const clients = {
     one: new Redis({ ...nodes[1], ...login }),
     any: new Redis({ sentinels: nodes, name: 'mymaster', ...login, ...forSentinels }),
-    cluster: new Redis.Cluster(nodes, { retryDelayOnFailover: 0, redisOptions: login }),
+    // On a busy machine, the handshake and the check of the password outlast the default of a second.
+    cluster: new Redis.Cluster(nodes, { retryDelayOnFailover: 0, slotsRefreshTimeout: 60_000, redisOptions: login }),
   };
   for (const [way, client] of Object.entries(clients)) {
     await work(client, way);
