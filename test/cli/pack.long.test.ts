@@ -115,7 +115,9 @@ async function makeTarball(): Promise<string> {
 
 /** The links in the pages of an installed package that lead to no file. */
 function brokenLinks(installed: string): string[] {
-  const docs = readdirSync(join(installed, 'docs')).map((name) => join('docs', name));
+  const docs = readdirSync(join(installed, 'docs'))
+    .filter((name) => name.endsWith('.md'))
+    .map((name) => join('docs', name));
   return ['README.md', 'ARCHITECTURE.md', 'CONTRIBUTING.md', ...docs].flatMap((page) =>
     [...readFileSync(join(installed, page), 'utf8').matchAll(/\]\(([^)#:]+)(?:#[^)]*)?\)/g)]
       .map(([, path]) => join(dirname(page), path!))

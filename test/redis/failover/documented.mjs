@@ -9,7 +9,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 const [name, ...ports] = process.argv.slice(2);
 const { Redis } = await import(name);
 const page = readFileSync(new URL('../../../docs/redis.md', import.meta.url), 'utf8');
-const snippet = /```ts\n(const sentinels = .*?)```/s.exec(page)[1].replace('8080, 8081, 8082', ports.join());
+const snippet = /^(const sentinels = .*?)```/ms.exec(page)[1].replace('8080, 8081, 8082', ports.join());
 const AsyncFunction = (async () => {}).constructor;
 const redis = await new AsyncFunction('Redis', `${snippet} return redis;`)(Redis);
 
