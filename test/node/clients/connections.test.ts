@@ -66,6 +66,7 @@ function setUp(tls?: Tls) {
       store,
       links: { accept() {} },
       outbox: { decided() {}, fillGap() {} },
+      waiters: { left() {} },
       guardWith: (action, argument) => action(argument),
       wake() {},
       users: new Users(
