@@ -139,7 +139,7 @@ const packages = {
         await (kind === 'delay' ? job.delayUntil(data.notBefore) : job).save();
         return [id];
       },
-      isCompleted: async (id) => (await Bee.Job.fromId(jobs, id))?.isInSet('succeeded'),
+      isCompleted: async (id) => (await jobs.getJob(id))?.isInSet('succeeded'),
     };
   },
 };
@@ -175,7 +175,9 @@ isAdding = false;
 await producing;
 let open = acknowledged;
 for (const until = Date.now() + patienceMs; open.length > 0 && Date.now() < until; await sleep(200)) {
-  const states = await Promise.all(open.map((id) => ran.has(id) && isCompleted(id).catch(() => false)));
+  const states = await Promise.all(
+    open.map((id) => ran.has(id) && isCompleted(id).catch((error) => void noteError(error))),
+  );
   open = open.filter((_, at) => !states[at]);
 }
 console.log(JSON.stringify({ acknowledged: acknowledged.length, open, seen, errors }));
