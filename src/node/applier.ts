@@ -70,8 +70,9 @@ export class Applier {
       this.staged = entry.index;
       this.#records.push(entry.bytes);
       snapshots.stages(entry.bytes.length);
-      users.staged(entry);
       this.isBusy = true;
+      // Replies to later entries depend on the users, which the node reads only between groups of entries.
+      if (users.staged(entry)) break;
     }
     if (!this.isBusy) throw new Error(`the store has no space for entry ${this.staged + 1}`);
   }

@@ -79,9 +79,10 @@ export class Users {
     return this.#list;
   }
 
-  /** The store has received an entry. */
-  staged(entry: Entry): void {
+  /** The store has received an entry. Returns whether that may change the users. */
+  staged(entry: Entry): boolean {
     if (entry.bytes[RecordOffset.type] === EntryType.config) this.#isStale = true;
+    return this.#isStale;
   }
 
   /** The store has applied every entry that it received. */
