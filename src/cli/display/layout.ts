@@ -35,7 +35,7 @@ export const padded = (text: string, width: number): string => text + ' '.repeat
 
 export const widest = (texts: readonly string[]): number => texts.reduce((max, one) => Math.max(max, widthOf(one)), 0);
 
-/** Breaks a text into lines: at a blank, else behind a separator, else within a word. Stops at `maxLines`, with `…`. */
+/** Wraps a text at a blank, else after a separator, else within a word. Stops at `maxLines`, with `…`. */
 export function wrap(text: string, width: number, maxLines = Number.POSITIVE_INFINITY): string[] {
   const lines: string[] = [];
   for (let start = 0; ; ) {
