@@ -49,7 +49,7 @@ describe('lock', () => {
   /** Reports SIGTERM and goes on, beside a child that ignores it. */
   const stubborn = '(trap "" TERM; exec sleep 120) & trap "echo TERM" TERM; echo $$ $!; while :; do wait; done';
 
-  async function hold(name: string, script = stubborn, ttl = '4s'): Promise<{ run: Program; pids: number[] }> {
+  async function hold(name: string, script = stubborn, ttl = '8s'): Promise<{ run: Program; pids: number[] }> {
     const run = start(['lock', name, '--ttl', ttl, '--', 'sh', '-c', script]);
     await prints(run, '\n');
     return { run, pids: run.stdout.split('\n')[0]!.split(' ').map(Number) };
@@ -73,10 +73,14 @@ describe('lock', () => {
   });
 
   it('kills the group if its guard is killed', async () => {
-    const { run, pids } = await hold('guard');
+    const { run, pids } = await hold('guard', stubborn, '60s');
+    // The command can print before the guard has reported its group. The guard passes on a signal only after that.
+    run.signal('SIGTERM');
+    await prints(run, 'TERM');
     process.kill(childrenOf(run.pid)[0]!, 'SIGKILL');
     await expectNextHolderAlone('guard', pids);
     expect((await run.finish()).code).toBe(125);
+    expect(run.stderr).toContain('the command was killed');
   });
 
   it('ends what the command leaves behind before it releases the lock', async () => {

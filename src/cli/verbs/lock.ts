@@ -5,6 +5,9 @@
  * group at a deadline, which this process postpones after each renewal. So the command also ends in time if this
  * process is killed or stopped. If the guard is killed, this process ends the group.
  *
+ * Caveat: Node.js tells the id of a child only after the child has begun to run. If the guard is killed between that
+ * and its report, no process knows the group.
+ *
  * Invariants, in parts of the lifetime since the last successful renewal was sent:
  *
  *     0.33 renewal    0.65 SIGTERM    0.85 SIGKILL    0.9 `held` becomes false    1 the lock may expire
@@ -107,6 +110,8 @@ function outcomeOf({ pid, exitCode, spawnError, isLate }: GuardReport, lock: Loc
     return exitCodes.lockLost;
   }
   if (exitCode !== undefined) return exitCode;
-  if (pid !== undefined) signalGroup(pid, 'SIGKILL');
-  throw new CliError('the process that guards the command has died; the command was killed');
+  const died = 'the process that guards the command has died';
+  if (pid === undefined) throw new CliError(`${died} at its start; check whether the command is running`);
+  signalGroup(pid, 'SIGKILL');
+  throw new CliError(`${died}; the command was killed`);
 }
