@@ -6,7 +6,10 @@ const sentinels = (process.env.DISTRIBUTED_ADDRESSES ?? '127.0.0.1:8080').split(
   const { hostname, port } = new URL(`redis://${address}`);
   return { host: hostname, port: Number(port) };
 });
-const connection = { sentinels, name: 'mymaster', retryStrategy: () => 100, sentinelRetryStrategy: () => 100 };
+const pause = () => 100;
+// Commands wait for the next connection. With a limit, a long outage would fail jobs that have run.
+const retries = { retryStrategy: pause, sentinelRetryStrategy: pause, maxRetriesPerRequest: null };
+const connection = { sentinels, name: 'mymaster', ...retries };
 const names = process.argv.slice(2);
 
 if (names.length > 0) {

@@ -18,7 +18,7 @@ const features = {
 interface Report {
   readonly acknowledged: number;
   /** The acknowledged jobs that have not completed. */
-  readonly open: readonly string[];
+  readonly open: readonly { id: string; hasRun: boolean; state: string }[];
   readonly seen: Readonly<Record<string, number>>;
   readonly errors: Readonly<Record<string, number>>;
 }

@@ -10,7 +10,10 @@ import { setTimeout as sleep } from 'node:timers/promises';
 const [name, ...addresses] = process.argv.slice(2);
 const nodes = addresses.map((address) => ({ host: address.split(':')[0], port: Number(address.split(':')[1]) }));
 const pause = () => 100;
-const connection = { sentinels: nodes, name: 'mymaster', sentinelRetryStrategy: pause, retryStrategy: pause };
+const reconnect = { retryStrategy: pause, maxRetriesPerRequest: null };
+const connection = { sentinels: nodes, name: 'mymaster', sentinelRetryStrategy: pause, ...reconnect };
+/** BullMQ and Bull count an error of the command that completes a job, such as TRYAGAIN, as a failed attempt. */
+const defaultJobOptions = { attempts: 100 };
 const lockMs = 4_000;
 /** For each step. */
 const patienceMs = 60_000;
@@ -53,11 +56,15 @@ const delayMs = 200;
 const dataOf = (kind) => ({ kind, notBefore: kind === 'delay' ? Date.now() + delayMs : 0 });
 const optionsOf = { delay: { delay: delayMs }, priority: { priority: 3 }, retry: { attempts: 100, backoff: 50 } };
 
-/** Each has `kinds` of jobs, `add`, which resolves with the ids that it has added, and `isCompleted`. */
+const withReason = (state, job) => (state === 'failed' ? `failed: ${job.failedReason}` : state);
+
+/** Each has `kinds` of jobs, `add`, which resolves with the ids that it has added, and `stateOf`. */
 const packages = {
   async bullmq() {
     const { FlowProducer, Queue, QueueEvents, Worker } = await import('bullmq');
-    const [jobs, limited] = ['jobs', 'limited'].map((queue) => watched(new Queue(queue, { connection })));
+    const [jobs, limited] = ['jobs', 'limited'].map((queue) =>
+      watched(new Queue(queue, { connection, defaultJobOptions })),
+    );
     const flows = watched(new FlowProducer({ connection }));
     const events = watched(new QueueEvents('jobs', { connection, lastEventId: '0' }));
     events.on('completed', () => note('event')).on('stalled', () => note('stalled event'));
@@ -69,7 +76,7 @@ const packages = {
     await crashing.close(true);
     const run = (job) => work(job.id, job.data);
     // Two workers stay with a node each, so `getWorkers` has to ask another node.
-    const pinned = nodes.slice(1).map((node) => ({ ...settings, connection: { ...node, retryStrategy: pause } }));
+    const pinned = nodes.slice(1).map((node) => ({ ...settings, connection: { ...node, ...reconnect } }));
     for (const options of [settings, ...pinned])
       await watched(new Worker('jobs', run, { ...options, concurrency: 5 })).waitUntilReady();
     watched(new Worker('limited', run, { ...settings, limiter: { max: 2, duration: 100 } }));
@@ -82,14 +89,17 @@ const packages = {
         const queue = kind === 'limited' ? limited : jobs;
         if (kind !== 'flow') return [(await queue.add('job', dataOf(kind), { jobId, ...optionsOf[kind] })).id];
         const ids = [`${jobId}a`, `${jobId}b`];
-        const job = (id, data) => ({ name: 'job', queueName: 'jobs', data, opts: { jobId: id } });
+        const job = (id, data) => ({ name: 'job', queueName: 'jobs', data, opts: { ...defaultJobOptions, jobId: id } });
         await flows.add({
           ...job(jobId, { kind, children: ids }),
           children: ids.map((id) => job(id, dataOf('plain'))),
         });
         return [jobId, ...ids];
       },
-      isCompleted: async (id) => (await (id.startsWith('limited') ? limited : jobs).getJobState(id)) === 'completed',
+      async stateOf(id) {
+        const job = await (id.startsWith('limited') ? limited : jobs).getJob(id);
+        return withReason(await job?.getState(), job);
+      },
     };
   },
 
@@ -97,8 +107,7 @@ const packages = {
     const { default: Bull } = await import('bull');
     const settings = { lockDuration: lockMs, lockRenewTime: lockMs / 2, stalledInterval: lockMs, maxStalledCount: 100 };
     const open = (options) => watched(new Bull('jobs', { redis: connection, prefix: 'old', settings, ...options }));
-    // Bull counts an error of the command that completes a job as a failed attempt.
-    const jobs = open({ limiter: { max: 20, duration: 100 }, defaultJobOptions: { attempts: 100 } });
+    const jobs = open({ limiter: { max: 20, duration: 100 }, defaultJobOptions });
     const crashing = open();
     jobs.on('global:completed', () => note('event'));
     await surely(() => jobs.add(dataOf('stalled'), { jobId: 'abandoned' }));
@@ -111,7 +120,10 @@ const packages = {
     return {
       kinds: ['plain', 'delay', 'priority', 'retry'],
       add: async (kind, jobId) => [(await jobs.add(dataOf(kind), { jobId, ...optionsOf[kind] })).id],
-      isCompleted: async (id) => (await jobs.getJob(id))?.isCompleted(),
+      async stateOf(id) {
+        const job = await jobs.getJob(id);
+        return withReason(await job?.getState(), job);
+      },
     };
   },
 
@@ -139,7 +151,10 @@ const packages = {
         await (kind === 'delay' ? job.delayUntil(data.notBefore) : job).save();
         return [id];
       },
-      isCompleted: async (id) => (await jobs.getJob(id))?.isInSet('succeeded'),
+      async stateOf(id) {
+        const job = await jobs.getJob(id);
+        return (await job?.isInSet('succeeded')) ? 'completed' : job?.status;
+      },
     };
   },
 };
@@ -151,7 +166,7 @@ async function inTime(what, step) {
   return step().finally(() => clearTimeout(timer));
 }
 
-const { kinds, add, isCompleted } = await inTime('its start', packages[name]);
+const { kinds, add, stateOf } = await inTime('its start', packages[name]);
 const acknowledged = ['abandoned'];
 let isAdding = true;
 
@@ -173,12 +188,9 @@ for await (const _ of createInterface({ input: process.stdin })) {
 }
 isAdding = false;
 await producing;
-let open = acknowledged;
-for (const until = Date.now() + patienceMs; open.length > 0 && Date.now() < until; await sleep(200)) {
-  const states = await Promise.all(
-    open.map((id) => ran.has(id) && isCompleted(id).catch((error) => void noteError(error))),
-  );
-  open = open.filter((_, at) => !states[at]);
-}
+let open = acknowledged.map((id) => ({ id }));
+const lookUp = async ({ id }) => ({ id, hasRun: ran.has(id), state: (await stateOf(id).catch(String)) ?? 'absent' });
+for (const until = Date.now() + patienceMs; open.length > 0 && Date.now() < until; await sleep(200))
+  open = (await Promise.all(open.map(lookUp))).filter(({ hasRun, state }) => !hasRun || state !== 'completed');
 console.log(JSON.stringify({ acknowledged: acknowledged.length, open, seen, errors }));
 process.exit(0);
