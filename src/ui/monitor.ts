@@ -28,6 +28,7 @@ export class Monitor {
   readonly #processOf: (id: number) => ProcessState | undefined;
   /** By address: the seeds, and the members. A member may be reachable only at the address of a seed. */
   readonly #probes = new Map<string, Probe>();
+  #chosen: Probe | undefined;
   #members: NodeStatus['members'] = [];
   #clusterId: string | null = null;
   #timer: NodeJS.Timeout | undefined;
@@ -58,10 +59,15 @@ export class Monitor {
 
   /** The link to the leader, or else to any member that answers. Throws UiError if there is none. */
   link(): Link {
+    this.#choose();
+    if (!this.#chosen) throw this.#whyNone();
+    return this.#chosen.data;
+  }
+
+  /** A silent node may only be busy, so it stays chosen while no other one answers. */
+  #choose(): void {
     const answering = this.#answering();
-    const chosen = leaderOf(answering) ?? answering[0];
-    if (!chosen) throw this.#whyNone();
-    return chosen.data;
+    this.#chosen = leaderOf(answering) ?? answering[0] ?? (this.#chosen?.isSilent ? this.#chosen : undefined);
   }
 
   #poll(): Promise<unknown> {
@@ -70,6 +76,7 @@ export class Monitor {
 
   #tick(): void {
     this.#learnMembers();
+    this.#choose();
     const cluster = this.#picture();
     if (JSON.stringify(cluster) !== JSON.stringify(this.cluster)) this.#emit({ type: 'cluster', cluster });
     this.cluster = cluster;

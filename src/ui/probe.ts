@@ -5,8 +5,8 @@ import type { NodeSample } from './api.js';
 import { Link } from './link.js';
 import { messageOf, UiError } from './problem.js';
 
-/** A node that owes its status for this long counts as silent. */
-const silentMs = 1_000;
+/** A node that owes its status for this many polls is silent. By the clock, a pause of this process would count too. */
+const silentPolls = 4;
 /** The pause after a refused log-in, whose check is expensive for a node. */
 const deniedMs = 5_000;
 
@@ -32,7 +32,8 @@ export class Probe {
   error = new UiError('unreachable', 'The node has not answered yet.');
   metricsProblem: string | undefined;
   readonly #link: Link;
-  #askedMs: number | undefined;
+  /** The polls since the request for the status that is under way. */
+  #missedPolls: number | undefined;
   #notBeforeMs = 0;
   #isMeasuring = false;
   #last: { readonly metrics: Metrics; readonly atMs: number } | undefined;
@@ -43,13 +44,18 @@ export class Probe {
     this.data = new Link(address);
   }
 
+  /** The node has neither answered nor failed. */
+  get isSilent(): boolean {
+    return (this.#missedPolls ?? 0) >= silentPolls;
+  }
+
   /** Resolves when the node has answered, or at once if a request is under way already. */
   async poll(): Promise<void> {
-    const nowMs = performance.now();
-    if (this.#askedMs !== undefined && nowMs - this.#askedMs > silentMs)
+    if (this.#missedPolls !== undefined) this.#missedPolls++;
+    if (this.isSilent)
       this.#lose(new UiError('unreachable', 'The node does not answer: it is frozen, overloaded or cut off.'));
-    if (this.#askedMs !== undefined || nowMs < this.#notBeforeMs) return;
-    this.#askedMs = nowMs;
+    if (this.#missedPolls !== undefined || performance.now() < this.#notBeforeMs) return;
+    this.#missedPolls = 0;
     try {
       const status = await this.#link.read<NodeStatus | null>('STATUS');
       if (!Array.isArray(status?.members)) throw new UiError('unreachable', 'This is not a node of Distributed.');
@@ -60,7 +66,7 @@ export class Probe {
       this.data.close();
       if (this.error.code === 'denied') this.#notBeforeMs = performance.now() + deniedMs;
     }
-    this.#askedMs = undefined;
+    this.#missedPolls = undefined;
   }
 
   async measure(): Promise<void> {

@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { afterEach, describe, expect, it } from 'vitest';
 import { Client } from '../../src/client/client.js';
 import { Cluster, freePort, Program, removeFolder, runProgram, temporaryFolder, until } from '../support/cluster.js';
-import { Served } from './served.js';
+import { Served, slowElections } from './served.js';
 
 const cleanups: (() => unknown)[] = [];
 afterEach(async () => {
@@ -16,11 +16,11 @@ async function serve(...args: Parameters<typeof Served.start>) {
   return { served, events: await served.open() };
 }
 
-async function up() {
+async function up(options = {}) {
   const folder = temporaryFolder();
   cleanups.push(() => removeFolder(folder));
   const ports = [await freePort(), await freePort(), await freePort()];
-  const { served, events } = await serve(['up', '--ui', '--ports', ports.join(','), '--data-dir', folder]);
+  const { served, events } = await serve(['up', '--ui', '--ports', ports.join(','), '--data-dir', folder], options);
   const { leader } = await events.cluster(({ leader, members }) => leader && members.every(({ status }) => status));
   /** The state of each node's process, as `ps` has it. */
   const states = () =>
@@ -35,7 +35,7 @@ describe('up --ui', () => {
     ['kill', 'killed', 'restart'],
     ['freeze', 'frozen', 'continue'],
   ] as const)('shows a fail-over after a %s, and the load loses no write', async (fault, process, remedy) => {
-    const { served, events, leader } = await up();
+    const { served, events, leader } = await up(slowElections);
     await served.post('watch', { tab: events.tab, prefix: 'demo/' });
     await served.post('demo', { run: true });
     await events.next('demo', ({ demo }) => demo.acknowledged > 20);
@@ -73,7 +73,10 @@ describe('up --ui', () => {
       return (await client.del(key!)) === 1;
     });
     await served.post('demo', { run: false });
-    const { demo } = await events.next('demo', ({ demo }) => demo.verified + demo.lost === demo.acknowledged);
+    const { demo } = await events.next(
+      'demo',
+      ({ demo }) => demo.verified + demo.lost === Math.max(1, demo.acknowledged),
+    );
     expect(demo.lost).toBe(1);
   });
 
@@ -123,6 +126,19 @@ describe('ui', () => {
     }
     await node.start();
     expect((await served.post('console', { tab, line: 'SET b 1' })).reply).toMatch(/^ERR aborted/);
+  });
+
+  it('waits for its only node while that is silent', async () => {
+    const cluster = await Cluster.start({ size: 1 });
+    cleanups.push(() => cluster.stop());
+    const node = cluster.node(1);
+    const { served, events } = await serve(['ui', '--at', node.address]);
+    await events.cluster(({ leader }) => leader === 1);
+    node.pause();
+    await events.cluster(({ problem }) => problem?.includes('frozen, overloaded or cut off'));
+    const resumed = events.next('sample', () => true).then(() => events.next('sample', () => true));
+    const [{ rows }] = await Promise.all([served.post('keys', { prefix: '' }), resumed.then(() => node.resume())]);
+    expect(rows).toEqual([]);
   });
 
   it('reads and edits over TLS', async () => {

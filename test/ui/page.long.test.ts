@@ -6,7 +6,7 @@ import { type Browser, chromium, type Locator, type Page } from 'playwright-core
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/client/client.js';
 import { freePort, removeFolder, runProgram, temporaryFolder, until } from '../support/cluster.js';
-import { Served } from './served.js';
+import { Served, slowElections } from './served.js';
 
 const deadlineMs = 60_000;
 let folder: string;
@@ -22,7 +22,7 @@ beforeAll(async () => {
   folder = temporaryFolder();
   const ports = [await freePort(), await freePort(), await freePort()];
   at = ports.map((port) => `127.0.0.1:${port}`).join(',');
-  served = await Served.start(['up', '--ui', '--ports', ports.join(','), '--data-dir', folder]);
+  served = await Served.start(['up', '--ui', '--ports', ports.join(','), '--data-dir', folder], slowElections);
   db = connect(at);
   browser = await chromium.launch({ executablePath: process.env.CHROMIUM ?? '/usr/bin/chromium' });
 });

@@ -6,6 +6,9 @@ import { Program, type SpawnOptions, until } from '../support/cluster.js';
 
 type EventOf<Type> = Extract<ServerEvent, { type: Type }>;
 
+/** For `up`: a leader that stands still for a second or two stays, so only a test's faults cause elections. */
+export const slowElections = { env: { DISTRIBUTED_ELECTION: '2500-3000' } };
+
 /** The stream of events of one tab. */
 export class Events {
   readonly all: ServerEvent[] = [];
