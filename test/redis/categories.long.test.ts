@@ -34,17 +34,19 @@ const documented = {
   '+@all -@dangerous also allows': 'keys client|no-evict info role sort sort_ro',
 };
 
-/** Sends commands on a new connection. Returns the last reply. */
-async function ask(port: number, ...commands: readonly (readonly string[])[]): Promise<string> {
+type Commands = readonly (readonly string[])[];
+
+/** Sends commands on a new connection. */
+async function askAll(port: number, commands: Commands): Promise<string[]> {
   const connection = new RespConnection(port);
-  let reply = '';
-  for (const words of commands) {
-    connection.send(request(...words));
-    reply = await connection.reply();
-  }
+  for (const words of commands) connection.send(request(...words));
+  const replies: string[] = [];
+  for (const _ of commands) replies.push(await connection.reply());
   connection.close();
-  return reply;
+  return replies;
 }
+
+const ask = async (port: number, ...commands: Commands): Promise<string> => (await askAll(port, commands)).at(-1)!;
 
 /** The commands and subcommands of a server, by name, each with as few arguments as it takes. */
 async function commandsOf(port: number): Promise<Map<string, readonly string[]>> {
@@ -74,12 +76,16 @@ it('a user may run the commands that Redis allows it, but for the differences in
       const theirs = await commandsOf(redis.port);
       const common = [...(await commandsOf(port))].filter(([name]) => theirs.has(name) && !name.endsWith('|help'));
       expect(common.length).toBeGreaterThan(100);
+      const dryRuns = common.map(([name]) => ['ACL', 'DRYRUN', 'u', ...theirs.get(name)!]);
       for (const rule of rules) {
         const user = ['ACL', 'SETUSER', 'u', 'reset', 'on', 'nopass', '~*', '&*', ...rule.split(' ')];
         expect([await ask(port, user), await ask(redis.port, user)]).toEqual(['+OK\r\n', '+OK\r\n']);
-        for (const [name, words] of common) {
-          const there = (await ask(redis.port, ['ACL', 'DRYRUN', 'u', ...theirs.get(name)!])) === '+OK\r\n';
-          const here = !(await ask(port, ['AUTH', 'u', 'any'], words)).startsWith('-NOPERM');
+        const [ofRedis, ofNode] = await Promise.all([
+          askAll(redis.port, dryRuns),
+          Promise.all(common.map(([, words]) => ask(port, ['AUTH', 'u', 'any'], words))),
+        ]);
+        for (const [i, [name]] of common.entries()) {
+          const [there, here] = [ofRedis[i] === '+OK\r\n', !ofNode[i]!.startsWith('-NOPERM')];
           const key = `${rule} ${here ? 'also allows' : 'does not allow'}`;
           if (here !== there) differences[key] = `${differences[key] ?? ''} ${name}`.trim();
         }

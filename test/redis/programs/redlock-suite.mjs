@@ -9,14 +9,8 @@ import Redlock from 'redlock';
 import { assert } from 'vitest';
 import { load, shipped } from './shipped.mjs';
 
-class Client extends Redis {
-  constructor() {
-    super(`redis://${process.argv[2]}`, { lazyConnect: true });
-  }
-}
-
 const newGroup = (name) => ({ name, before: [], tests: [], groups: [], after: [] });
-const open = [newGroup('')];
+const open = [];
 const mocha = {
   describe(name, define) {
     open.unshift(newGroup(name));
@@ -28,16 +22,8 @@ const mocha = {
   it: (name, test) => open[0].tests.push({ name, test }),
 };
 
-/** Assertions are thrown in callbacks. */
-let fail;
-process.on('uncaughtException', (error) => fail(error));
-
-function call(step) {
-  return new Promise((resolve, reject) => {
-    fail = reject;
-    Promise.resolve(step.length > 0 ? promisify(step)() : step()).then(resolve, reject);
-  });
-}
+/** An assertion that fails in a callback ends the program. */
+const call = async (step) => (step.length > 0 ? promisify(step)() : step());
 
 const result = { count: 0, failed: [] };
 
@@ -53,16 +39,25 @@ async function run({ name: group, before, tests, groups, after }) {
   for (const hook of after) await call(hook);
 }
 
+/** A copy of the tests, with a connection and keys of its own. */
+function suite(keyPrefix) {
+  class Client extends Redis {
+    constructor() {
+      super(`redis://${process.argv[2]}`, { lazyConnect: true, keyPrefix });
+    }
+  }
+  const modules = { chai: { assert }, bluebird, './redlock': Redlock, ioredis: Client };
+  open.unshift(newGroup(''));
+  load(shipped('redlock/test.js'), { ...modules, redis: { createClient: () => ({}) } }, mocha);
+  return open.shift().groups.find(({ name }) => /single-server.*ioredis/.test(name));
+}
+
 // With the shortest random pauses, the attempts of a test end just when the lock that they wait for does.
 Math.random = () => 0.5;
-const modules = {
-  chai: { assert },
-  bluebird,
-  './redlock': Redlock,
-  ioredis: Client,
-  redis: { createClient: () => ({}) },
-};
-load(shipped('redlock/test.js'), modules, mocha);
-await run(open[0].groups.find(({ name }) => /single-server.*ioredis/.test(name)));
+// The groups mostly wait for locks to expire, so they run side by side.
+const whole = suite('');
+await run({ ...whole, groups: [] });
+const copies = whole.groups.map((_, i) => suite(`${i}:`));
+await Promise.all(copies.map((copy, i) => run({ ...copy, tests: [], groups: [copy.groups[i]] })));
 console.log(JSON.stringify(result));
 process.exit(0);
