@@ -17,6 +17,7 @@ const defaultJobOptions = { attempts: 100 };
 const lockMs = 4_000;
 /** For each step. */
 const patienceMs = 60_000;
+const maxBacklog = 100;
 
 /** How often each feature was seen to work. A resent command may cause errors, which are counted by their text. */
 const seen = {};
@@ -174,7 +175,9 @@ async function produce() {
   for (let n = 0; isAdding; n++) {
     const kind = kinds[n % kinds.length];
     await add(kind, `${kind}-${n}`).then((ids) => acknowledged.push(...ids), noteError);
-    await sleep(25);
+    // On a busy machine, adding is faster than working. A new job must not wait behind an ever longer queue.
+    do await sleep(25);
+    while (isAdding && acknowledged.filter((id) => !ran.has(id)).length > maxBacklog);
   }
 }
 
