@@ -233,6 +233,13 @@ export interface Found {
   readonly deadline: number;
 }
 
+/**
+ * The kernel lists past deleted and expired keys that it has not freed yet, and a wipe leaves any number of them. It
+ * calls this after about every SKIPPED_KEYS of them, with the `from` that continues the listing. True ends the call.
+ */
+export type OnSkip = (next: string) => boolean;
+export const SKIPPED_KEYS = 8_192;
+
 /** A number of an origin's sequence that a round decides. `origin` has 24 bytes: identity, start counter and nonce. */
 export interface Batch {
   readonly origin: Uint8Array;
@@ -470,10 +477,10 @@ export interface Store extends Snapshots {
   /** The published value of a page (collections.ts). */
   page(key: string): string | undefined;
   /**
-   * The first `limit` such keys from `from` on and before `to` ('': no end), in order; fewer only if there are no more.
-   * The kernel's work is that of the keys which it returns, and of deleted ones between them that it has not freed yet.
+   * The first `limit` such keys from `from` on and before `to` ('': no end), in order; fewer only if there are no more,
+   * or if `onSkip` has ended the call.
    */
-  keys(from: string, to: string, limit: number, timeMs: number): string[];
+  keys(from: string, to: string, limit: number, timeMs: number, onSkip?: OnSkip): string[];
   /** The revision of such a key, without a copy of its value; 0: there is none. */
   revisionOf(key: string, timeMs: number): number;
   /** Likewise its type. */

@@ -4,7 +4,7 @@
  */
 import type { Kernel } from '../kernel/kernel.js';
 import type { ValueType } from './collections.js';
-import type { Found } from './store.js';
+import { type Found, type OnSkip, SKIPPED_KEYS } from './store.js';
 import { type Latin1Buffer, latin1View } from './twin/bytes.js';
 
 /** The size of the region ARGS, and so of the longest key. */
@@ -42,11 +42,12 @@ export class WasmKeys {
   }
 
   /** See `Store.keys`. */
-  keys(from: string, to: string, limit: number, timeMs: number): string[] {
+  keys(from: string, to: string, limit: number, timeMs: number, onSkip?: OnSkip): string[] {
     const { u32 } = this;
     const args = this.argsAt / 4;
     const keys: string[] = [];
     let isAfter = from.length > MAX_KEY_BYTES;
+    let skipped = 0;
     for (let start = from, least = MIN_EXAMINED; keys.length < limit; least *= 2, isAfter = true) {
       const examined = Math.min(Math.max(limit - keys.length, least), MAX_EXAMINED);
       const found = this.kernel.exports.findKeys!(this.putKey(start), isAfter ? 1 : 0, examined, timeMs);
@@ -58,6 +59,10 @@ export class WasmKeys {
       if (u32[args] === 0) break;
       start = this.text(u32[args]!, u32[args + 1]!);
       if (to !== '' && start >= to) break;
+      skipped += examined - found;
+      if (skipped < SKIPPED_KEYS || keys.length === limit) continue;
+      if (onSkip?.(`${start}\0`)) break;
+      skipped = 0;
     }
     return keys;
   }

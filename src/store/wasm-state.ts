@@ -27,6 +27,7 @@ import {
   type Found,
   type GiveUp,
   HEADER_BYTES,
+  type OnSkip,
   type SealedEntry,
   StoreEvent,
   type StoreLimits,
@@ -306,9 +307,9 @@ export class WasmState {
     return this.published.read(key, kind, timeMs);
   }
 
-  keys(from: string, to: string, limit: number, timeMs: number): string[] {
+  keys(from: string, to: string, limit: number, timeMs: number, onSkip?: OnSkip): string[] {
     this.guard.requireNoLoad('keys');
-    return this.published.keys(from, to, limit, timeMs);
+    return this.published.keys(from, to, limit, timeMs, onSkip);
   }
 
   typeOf(key: string, timeMs: number): Found['type'] | undefined {

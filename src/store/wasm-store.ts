@@ -19,6 +19,7 @@ import {
   defaultLimits,
   type Found,
   type GiveUp,
+  type OnSkip,
   originKey,
   type SealedEntry,
   type Store,
@@ -170,8 +171,8 @@ export class WasmStore extends WasmFront implements Store {
     return this.state.read(key, Kind.page, 0)?.value;
   }
 
-  keys(from: string, to: string, limit: number, timeMs: number): string[] {
-    return this.state.keys(from, to, limit, timeMs);
+  keys(from: string, to: string, limit: number, timeMs: number, onSkip?: OnSkip): string[] {
+    return this.state.keys(from, to, limit, timeMs, onSkip);
   }
 
   typeOf(key: string, timeMs: number): Found['type'] | undefined {

@@ -1,9 +1,19 @@
 /** SCAN across nodes, and listings of users that may read only some keys. */
-import { describe, expect, it } from 'vitest';
+import { beforeAll, describe, expect, it } from 'vitest';
+import { Budget } from '../../src/lua/budget.js';
 import type { Node } from '../../src/node/node.js';
+import { runRequest, shortBudget } from '../../src/redis/executor/run-request.js';
+import type { RedisHost } from '../../src/redis/host.js';
 import { ClusterCursors, Cursors } from '../../src/redis/listing/cursors.js';
+import { listings } from '../../src/redis/listing/listing.js';
 import type { SimClient } from '../../src/sim/client.js';
 import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
+import { SKIPPED_KEYS } from '../../src/store/store.js';
+import { WasmStore } from '../../src/store/wasm-store.js';
+import { Harness, testOptions } from '../store/harness.js';
+import { joinAll, set } from '../store/payloads.js';
+import { play, put, withRounds } from '../store/rounds.js';
+import { keyspaceOver, scriptOf } from '../support/keyspace.js';
 import { all } from '../support/snapshots.js';
 
 const keys = Array.from({ length: 100 }, (_, i) => `app:${100 + i}`);
@@ -153,4 +163,40 @@ it('the scans of one user evict its own cursors, not those of another', () => {
   const [kept, evicted] = [cursors.add('quiet', 'k', random), cursors.add('busy', 'k', random)];
   for (let i = 0; i < 40_000; i++) cursors.add('busy', 'k', random);
   expect([cursors.get('quiet', kept), cursors.get('busy', evicted)]).toEqual(['k', undefined]);
+});
+
+describe('a listing past very many keys that are deleted but not freed', () => {
+  const deleted = 300_000;
+  const h = withRounds(new Harness(new WasmStore(testOptions())));
+  const { store } = h;
+  const live = ['a', 'k150000', 'z'];
+  beforeAll(() => {
+    store.run(joinAll(Array.from({ length: deleted }, (_, i) => set(`k${i}`, ''))));
+    play(h, [], [{ kind: 'wipe' }, ...live.map((key) => put(key, ''))]);
+  });
+
+  it.each([
+    [['keys', '*'], live],
+    [
+      ['scan', '0'],
+      ['0', live],
+    ],
+  ])('lets the node serve others in between: %s', async (words, reply) => {
+    let slices = 0;
+    const again = async <T>(read: () => T): Promise<T> => {
+      slices++;
+      return read();
+    };
+    const matcher = { spend() {}, names: async (_: unknown, names: readonly string[]) => names };
+    const node = { store, matcher, reading: { behindBarrier: async () => {}, again } } as unknown as RedisHost;
+    expect(await listings[words[0]!]!(words, node, 'all')).toEqual(reply);
+    expect(slices).toBeGreaterThan(deleted / (SKIPPED_KEYS + 1_024));
+  });
+
+  it('sends a script to a thread', () => {
+    const request = { program: scriptOf("return redis.call('keys', '*')"), permissions: 'all' } as const;
+    const run = (budget: Budget) => runRequest(request, keyspaceOver(store), budget);
+    expect(run(shortBudget(() => 0))).toEqual({ kind: 'overrun' });
+    expect(run(new Budget(1e9))).toMatchObject({ kind: 'done', reply: live });
+  });
 });

@@ -15,7 +15,7 @@ import { addCost } from '../../lua/deferred-cost.js';
 import { ScriptEnd } from '../../lua/values.js';
 import type { Permissions } from '../../protocol/permissions.js';
 import { ID_BYTES, noPages, pageKey, ValueType } from '../../store/collections.js';
-import { logicalSize } from '../../store/store.js';
+import { logicalSize, type OnSkip, SKIPPED_KEYS } from '../../store/store.js';
 import type { Cursors } from '../listing/cursors.js';
 import { Failure, type Reply } from '../reply.js';
 
@@ -39,7 +39,7 @@ export interface Source {
   revisionOf?(key: string, timeMs: number): number;
   page(key: string): string | undefined;
   /** Sorted, from `from` on and before `to` (empty: no end). Fewer than `limit` only if there are no more. */
-  keys(from: string, to: string, limit: number, timeMs: number): readonly string[];
+  keys(from: string, to: string, limit: number, timeMs: number, onSkip?: OnSkip): readonly string[];
   count(timeMs: number): number;
 }
 
@@ -176,6 +176,12 @@ function idOf(item: Item | null): string | undefined {
   return item.value.slice(0, ID_BYTES);
 }
 
+/** Deleted keys cost steps too, so a request that lists past very many of them continues on a thread. */
+const chargeSkipped: OnSkip = () => {
+  addCost(4 * SKIPPED_KEYS);
+  return false;
+};
+
 /** The sums of a request's effects. */
 class Totals {
   bytes = 0;
@@ -293,7 +299,7 @@ export class Keyspace {
     addCost(8 * added.length);
     let next = 0;
     for (let start = from, limit = Math.min(expected, maxPageKeys); !wipes; limit = Math.min(2 * limit, maxPageKeys)) {
-      const page = this.#source.keys(start, to, limit, this.logTime);
+      const page = this.#source.keys(start, to, limit, this.logTime, chargeSkipped);
       addCost(20 + page.reduce((sum, key) => sum + 4 + (key.length >> 6), 0));
       for (const key of page) {
         while (next < added.length && added[next]! < key) yield added[next++]!;

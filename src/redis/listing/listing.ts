@@ -64,21 +64,36 @@ export function endOf(prefix: string): string {
   return last < 0 ? '' : prefix.slice(0, last) + String.fromCharCode(prefix.charCodeAt(last) + 1);
 }
 
-/** The next keys with a prefix, sorted, after this one; undefined: from the first one on. */
-function nextKeys({ store, reading }: RedisHost, prefix: string, after: string | undefined, limit: number) {
-  return reading.again((): Page => {
-    const keys: string[] = [];
-    for (let bytes = 0; keys.length < limit && bytes < enoughBytes; ) {
-      const last = keys.at(-1) ?? after;
+/**
+ * The next keys with a prefix, sorted, after this one; undefined: from the first one on. They are of one state, unless
+ * very many deleted keys lie between them: then the node serves others meanwhile.
+ */
+async function nextKeys({ store, reading }: RedisHost, prefix: string, after: string | undefined, limit: number) {
+  const keys: string[] = [];
+  let from = after === undefined || after < prefix ? prefix : `${after}\0`;
+  let bytes = 0;
+  /** Undefined: the page is not complete yet. */
+  const readSome = (): Page | undefined => {
+    while (keys.length < limit && bytes < enoughBytes) {
       const wanted = Math.min(keysAtOnce, limit - keys.length);
-      const from = last === undefined || last < prefix ? prefix : `${last}\0`;
-      const some = store.keys(from, endOf(prefix), wanted, store.logTime);
+      let isPaused = false;
+      const some = store.keys(from, endOf(prefix), wanted, store.logTime, (next) => {
+        from = next;
+        isPaused = true;
+        return true;
+      });
       for (const key of some) bytes += key.length;
       keys.push(...some);
+      if (isPaused) return undefined;
       if (some.length < wanted) return { keys, isLast: true };
+      from = `${keys.at(-1)}\0`;
     }
     return { keys, isLast: false };
-  });
+  };
+  for (;;) {
+    const page = await reading.again(readSome);
+    if (page) return page;
+  }
 }
 
 /** All keys with a prefix, page by page. */

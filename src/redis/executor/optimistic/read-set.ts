@@ -3,6 +3,7 @@
  * deadline. A page of a listing stands for all keys between its bounds, by their number and the sum of their hashes, as
  * in a RANGE of a COMMIT (docs/formats.md, "Ranges").
  */
+import type { OnSkip } from '../../../store/store.js';
 import { HashSum, StateHasher } from '../../../store/twin/hash.js';
 import type { Keyspace, Source, Stored } from '../keyspace.js';
 import type { Check, Encoded, Listed } from '../request.js';
@@ -55,8 +56,8 @@ export class ReadSet implements Source {
     return page;
   }
 
-  keys(from: string, end: string, limit: number, timeMs: number): readonly string[] {
-    const keys = this.#source.keys(from, end, limit, timeMs);
+  keys(from: string, end: string, limit: number, timeMs: number, onSkip?: OnSkip): readonly string[] {
+    const keys = this.#source.keys(from, end, limit, timeMs, onSkip);
     const to = keys.length < limit ? end : `${keys.at(-1)}\0`;
     this.#pages.set(`${from.length} ${from}${to}`, { from, to, keys });
     return keys;
