@@ -36,7 +36,7 @@ import { hashKey } from '../table/hash';
 import { serveHolders } from '../table/holders';
 import { expired, FLAG_SYSTEM } from '../table/record';
 import { growSome, growthPages, locate, locateRecord } from '../table/table';
-import { pagesId } from '../table/trash';
+import { pagedHeads, pagesId } from '../table/trash';
 import {
   findCurrent, newest, nextRevision, publish, published, reclaim, removeRecord, setApplied, setTime, visible,
 } from '../table/version';
@@ -415,9 +415,14 @@ function applyOperations(left: i32): i32 {
 function makeSpace(removals: bool): u32 {
   const operations = validation.operations;
   const more = (removals ? REMOVAL_PAGES : 0) + (applyState.effect == TYPE_CONFIG ? CONFIG_PAGES : 0);
-  const removed = removals ? MAX_REMOVED : 0;
-  const pages = recordPages() + trashPages(removed) + SYSTEM_CLASSES + <u64>SPARE_PAGES + more;
-  const need = pages + <u64>growthPages(operations + trashRecords(removed) + 2) + <u64>nodePages(operations);
+  let pages = recordPages() + SYSTEM_CLASSES + <u64>SPARE_PAGES + more;
+  let inserts = operations + 2;
+  if (pagedHeads.count != 0) {
+    const removed = removals ? MAX_REMOVED : 0;
+    pages += trashPages(removed);
+    inserts += trashRecords(removed);
+  }
+  const need = pages + <u64>growthPages(inserts) + <u64>nodePages(operations);
   if (need >= 65536) return NO_MEMORY;
   let outcome = DONE;
   if (compacting() || !reserve(<u32>need)) {

@@ -115,11 +115,14 @@ export const SESSION_WINDOW: u32 = 256;
 export const SESSION_PREFIX: u8 = 0x73;
 /** Limit for the bytes of all long lines in a session's record (operations/answers.ts). */
 export const LONG_LINES_BYTES: u32 = 16 << 10;
+export const LONGEST_LINE: u32 = 1024;
+/** Bytes of key and value in a session's record of SESSION_WINDOW answers, each of them a conflict on a long key. */
+const LARGEST_WITHOUT_LINES: u32 = 9 + 8 + OWNER_BYTES + SESSION_WINDOW * 67;
 /**
- * Bytes of key and value in the largest record of a session: SESSION_WINDOW answers, each of them a conflict on a long
- * key, and the long lines.
+ * The same if the longest lines, each with a head of 4 bytes, stand in place of some conflicts. That still fits in a
+ * block: a larger record would take a whole page, for each SEQ of an entry.
  */
-const LARGEST_SESSION: u32 = 9 + 8 + OWNER_BYTES + SESSION_WINDOW * 67 + LONG_LINES_BYTES;
+const LARGEST_SESSION: u32 = LARGEST_WITHOUT_LINES + (LONG_LINES_BYTES / LONGEST_LINE) * (4 + LONGEST_LINE - 67);
 /** Limit for the SESSIONs and SEQs in an entry. Each writes a record that is not part of the entry. */
 export const MAX_SESSIONS: u32 = 1024;
 const AFTER_SEQ: u32 = 8;
@@ -136,6 +139,9 @@ const ASSUMED_TRASH: u32 = 4 << 20;
 /** Upper bound for what a trash record and the counter's new record take besides the head's value. */
 const TRASH_OVERHEAD: u32 = 2 * (GUARD_BEFORE + REC_KEY + PAGE_KEY_BYTES + GUARD_AFTER + 16) + COUNTER_BYTES;
 
+/** Blocks up to this size fill at least 15 sixteenths of a page. The trash of every head that commands write fits. */
+const DENSE_BLOCK: u32 = 4096;
+
 export const VALID: u32 = 0;
 export const MALFORMED: u32 = 1;
 export const UNFINISHED: u32 = 2;
@@ -145,7 +151,8 @@ export const INTEGER_BYTES: u32 = 20;
 
 /** Begins with the `bytes` bytes of operations at `at`, by the rules of `version`. `reads` allows GET. */
 export function validateStart(at: u32, bytes: u32, version: u64, reads: bool): void {
-  for (let word: u32 = 0; word < <u32>offsetof<Validation>(); word += 8) store<u64>(VALIDATE_STATE + word, 0);
+  // The last store may reach into the key of a session's record.
+  for (let i: u32 = 0; i < <u32>offsetof<Validation>(); i += 16) v128.store(VALIDATE_STATE + i, i32x4.splat(0));
   validation.place = at;
   validation.end = at + bytes;
   validation.reads = reads ? 1 : 0;
@@ -179,11 +186,16 @@ export function trashRecords(removals: u32): u32 {
   return min(pagedHeads.count, assumedHeads(removals) + validation.heads);
 }
 
-/** Upper bound for the pages that they fill; see `carriedPages`. */
+/**
+ * Upper bound for the pages that they fill. Records are rounded up by an eighth, so those in dense blocks take at most
+ * five quarters of their size. Others take up to twice their size; see `carriedPages`.
+ */
 export function trashPages(removals: u32): u64 {
   const records = trashRecords(removals);
-  const bytes = min(pagedHeads.bytes, <u64>assumedHeads(removals) * pagedHeads.longest + validation.headBytes);
-  return ((bytes + <u64>records * TRASH_OVERHEAD) >> 15) + <u64>min(2 * records, CLASSES);
+  const heads = min(pagedHeads.bytes, <u64>assumedHeads(removals) * pagedHeads.longest + validation.headBytes);
+  const bytes = heads + <u64>records * TRASH_OVERHEAD;
+  const quarters: u64 = pagedHeads.longest + TRASH_OVERHEAD <= DENSE_BLOCK ? 5 : 8;
+  return ((bytes * quarters) >> 18) + <u64>min(2 * records, CLASSES);
 }
 
 function assumedHeads(removals: u32): u32 {
@@ -228,13 +240,15 @@ export function validateSome(maximum: u32): u32 {
 
 /**
  * A short cut between two commands, for the usual ones: validates up to `maximum` SETs, DELs and GETs without flags.
- * Returns their number. It stops before any other operation, and leaves a malformed one to `validateOperation` too.
+ * Returns their number. It stops before any other operation, and leaves a malformed one to `validateOperation` too, as
+ * well as one whose key `addTrash` would look up.
  */
 function validatePlain(maximum: u32): u32 {
   const end = validation.end;
+  const bound = min(maximum, validation.unexamined - min(validation.unexamined, validation.operations));
   let at = validation.place;
   let n: u32 = 0;
-  for (; n < maximum; n++) {
+  for (; n < bound; n++) {
     if (end - at < HEAD) break;
     // With the flags and the reserved bytes, which must be 0.
     const code = load<u32>(at);
@@ -242,10 +256,8 @@ function validatePlain(maximum: u32): u32 {
     const value = asOperation(at).valueLength;
     const bytes = HEAD + padded(<u64>key + <u64>value);
     if (bytes > end - at) break;
-    if (code == CODE_SET || (code == CODE_DEL && value == 0)) {
-      addTrash(at + HEAD, key);
-      inline.always(addRecord(key + value));
-    } else if (code != CODE_GET || value != 0 || validation.reads == 0) break;
+    if (code == CODE_SET || (code == CODE_DEL && value == 0)) inline.always(addRecord(key + value));
+    else if (code != CODE_GET || value != 0 || validation.reads == 0) break;
     at += <u32>bytes;
   }
   validation.place = at;
@@ -538,8 +550,8 @@ function sessionBytes(number: u64): u32 {
   const slot = locate(hashKey(key, 9), key, 9 | FLAG_SYSTEM);
   const before: u32 = slot == 0 ? 0 : slotRecord(slot).valueLength;
   // Only rounds add lines, so the entry's own answers cannot use the space for long ones.
-  const lines = validation.version < <u32>ROUND_VERSION ? 0 : min(LONG_LINES_BYTES, before);
-  const largest = LARGEST_SESSION - LONG_LINES_BYTES + lines;
+  const lines = validation.version < <u32>ROUND_VERSION ? 0 : before;
+  const largest = min(LARGEST_SESSION, LARGEST_WITHOUT_LINES + lines);
   return min(largest, 9 + 8 + OWNER_BYTES + before + validation.answers);
 }
 

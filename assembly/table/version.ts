@@ -205,9 +205,7 @@ export function putRecord(hash: u64, slot: u32, record: RecordHeader, options: u
       sum -= old.stateHash;
       if (old.deadline != 0) expiryRemove(old);
       if ((old.deadline | record.deadline) != 0 && user != 0) isTouch = keepsValue(old, record);
-      if (old.type != 0 && headLeaves(old) && (options & KEEPS_PAGES) == 0 && pagesId(old) != pagesId(record)) {
-        putTrash(old, record.revision);
-      }
+      if (old.type != 0) dropHead(old, record, record.revision, options);
     }
     supersede(old, record);
     setSlot(slot, record);
@@ -226,8 +224,13 @@ export function putRecord(hash: u64, slot: u32, record: RecordHeader, options: u
   }
 }
 
-/** Adds a head to the trash (trash.ts). This may add keys to the table, but moves no slot. */
-function putTrash(head: RecordHeader, revision: u64): void {
+/**
+ * A head is replaced by `successor`, or deleted if that is 0. Adds it to the trash (trash.ts) if nothing keeps its
+ * pages. This may add keys to the table, but moves no slot.
+ */
+function dropHead(head: RecordHeader, successor: RecordHeader, revision: u64, options: u32): void {
+  if (!headLeaves(head) || (options & KEEPS_PAGES) != 0) return;
+  if (successor && pagesId(successor) == pagesId(head)) return;
   const number = numberIn(findCurrent(counterKey(), PAGE_KEY_BYTES, KIND_PAGE));
   putPage(newCounter(number + 1, revision));
   putPage(newTrash(number, head, revision));
@@ -253,7 +256,7 @@ function keepsValue(old: RecordHeader, record: RecordHeader): bool {
 /** Deletes the record in `slot` at `revision`. It may have expired, but must not be a deleted or a wiped one. */
 export function removeRecord(hash: u64, slot: u32, revision: u64, options: u32 = 0): void {
   const old = slotRecord(slot);
-  if (old.type != 0 && headLeaves(old) && (options & KEEPS_PAGES) == 0) putTrash(old, revision);
+  if (old.type != 0) dropHead(old, none<RecordHeader>(), revision, options);
   const logical: u64 = logicalSize(old.keyLength + old.valueLength);
   newest.logical -= logical;
   newest.hash -= old.stateHash;

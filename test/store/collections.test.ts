@@ -170,6 +170,18 @@ describe('the kernel', () => {
     expect(roomy.store.page(pageKey(trashId, keys.length - 1))).toHaveLength(20_000);
   });
 
+  it('reserves a quarter more than the trash takes, for heads of the size that commands write', () => {
+    // The heads fill 220 pages of memory, and so does their trash.
+    const h = kernel(HEAP_BEGINS + 870);
+    const many = Array.from({ length: 10_000 }, (_, i) => head(`k${i}`, idOf(i).padEnd(1_230)));
+    for (let i = 0; i < many.length; i += 1_000) play(h, [], many.slice(i, i + 1_000));
+    data(
+      h,
+      many.map(({ key }) => del(key)),
+    );
+    expect([outcomeOf(h), h.store.stats().keys]).toEqual(['done', 0]);
+  });
+
   it('reserves little for trash when an entry writes other keys', () => {
     const h = withHeads(720);
     data(

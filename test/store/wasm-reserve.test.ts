@@ -3,14 +3,16 @@
  * nothing, gives the same bytes, and clients notice nothing. Without moving, each of these runs out of memory.
  */
 import { describe, expect, test } from 'vitest';
+import { withReply } from '../../src/store/session-record.js';
 import { EntryType } from '../../src/store/store.js';
 import { JsStore } from '../../src/store/twin/js-store.js';
 import { WasmStore } from '../../src/store/wasm-store.js';
 import { Dice } from './dice.js';
 import { Harness, testOptions } from './harness.js';
 import { Pair } from './pair.js';
-import { configPayload, dataPayload, peer, set, u64 } from './payloads.js';
+import { commit, configPayload, dataPayload, join, peer, seq, session, set, u64 } from './payloads.js';
 import { RandomSteps } from './random-steps.js';
+import { play, withRounds } from './rounds.js';
 import type { Taken } from './snapshots.js';
 import { list } from './steps.js';
 
@@ -87,6 +89,23 @@ describe.each(builds)('a %s store with little memory', (build) => {
     }
     pair.compare();
     expect(pair.stores[0]!.stats().revision).toBeGreaterThan(4_000);
+  });
+
+  test('reserves a block, not a page, for each of 1,024 writes of the largest session', () => {
+    const h = withRounds(new Harness(new WasmStore(testOptions(), build, HEAP_BEGINS + 950)));
+    const number = Number(/\d+/.exec(h.send(h.open(), 'SESSION\n')));
+    let record = h.store.session(number, 0)!;
+    for (let sequence = 1; sequence <= 16; sequence++) {
+      record = withReply(record, { session: number, sequence, lowest: 0, ordered: false }, 'r'.repeat(1_024));
+    }
+    play(h, [], [{ kind: 'session', number, record }]);
+    const conflict = commit([{ key: 'k'.repeat(64), revision: 1 }], set('k', ''));
+    const commands = Array.from({ length: 1_024 }, (_, i) =>
+      i < 250 ? join(seq(number, 17 + (i % 240)), conflict) : session(number),
+    );
+    h.commitPayload(dataPayload(peer, 1, commands.length, ...commands));
+    h.applyAll();
+    expect(h.store.session(number, 0)).toHaveLength(8 + 16 * 1_028 + 240 * 67);
   });
 
   test('keeps what an entry under way needs from clients that send more meanwhile', () => {

@@ -27,7 +27,7 @@ import {
   putDone, putError, putErrorWord, putInteger, putLine, putNil, putNote, putWritten, SHOWN, UNMET,
 } from '../outcomes';
 import { finishRecord, newBlock, recordIn } from './records';
-import { inRange, LAST_DEADLINE, LONG_LINES_BYTES, OWNER_BYTES, SESSION_PREFIX } from '../validate';
+import { inRange, LAST_DEADLINE, LONG_LINES_BYTES, LONGEST_LINE, OWNER_BYTES, SESSION_PREFIX } from '../validate';
 import { SESSION_STATE } from '../../layout';
 import { check, copy, FAIL_SESSION } from '../../memory/memory';
 import { hashKey } from '../../table/hash';
@@ -75,7 +75,6 @@ export const ANSWER_FAILED: u32 = 12;
 const ANSWER_LINE: u32 = 13;
 const ANSWER_LOST: u32 = 14;
 const ANSWER_WRONG_TYPE: u32 = 15;
-const LONGEST_LINE: u32 = 1024;
 /** A line up to this length takes no more space than a conflict. Any other is long. */
 const SHORT_LINE: u32 = 63;
 

@@ -16,7 +16,7 @@ import {
   firstFailed, GOES_ON, keysDeleted, lastError, LIST_DONE, listBegin, listPlace, listSome, putSteps,
 } from './list';
 import { compareRange, isRange, RANGE_FAILS, RANGE_HOLDS } from './range';
-import { fits, liveIn, recordIn, sizeOf, writeOperation } from './records';
+import { committedKind, fits, liveIn, recordIn, sizeOf, writeOperation } from './records';
 import { isWrongType, stepHolds } from './step';
 import { CODE_SET, HEAD, OP_ATOMIC, OP_GUARD, OP_LIST, operationBytes } from '../validate';
 import { allocWindow, fillWindow, touchWindow, WINDOW, windowEntry, windowSlot } from './window';
@@ -231,8 +231,9 @@ function writeWindow(at: u32): i32 {
     const hash = entry.hash;
     growSome();
     const slot = windowSlot(entry, p + HEAD, asOperation(p).keyLength);
-    if (<u32>asOperation(p).code == CODE_SET) writeOperation(p, hash, slot, entry.block, revision);
-    else if (liveIn(slot)) removeRecord(hash, slot, revision);
+    if (<u32>asOperation(p).code == CODE_SET) {
+      writeOperation(p, hash, slot, entry.block, committedKind(p, slot), revision);
+    } else if (liveIn(slot)) removeRecord(hash, slot, revision);
     p += operationBytes(p);
   }
   state.place = p;

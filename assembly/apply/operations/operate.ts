@@ -159,7 +159,7 @@ function setKey(at: u32, hash: u64, slot: u32, block: RecordHeader): void {
     freeBlank(block, mayExpire(at));
     return endError(ERROR_OUT_OF_MEMORY);
   }
-  inline.always(writeOperation(at, hash, slot, block, nextRevision()));
+  inline.always(writeOperation(at, hash, slot, block, 0, nextRevision()));
   inline.always(endDone());
 }
 

@@ -108,11 +108,10 @@ export function putValue(
 }
 
 /** Applies a SET: fills in `blank`, which `allocWindow` allocated for it, and makes it the newest record of the key. */
-export function writeOperation(at: u32, hash: u64, slot: u32, blank: RecordHeader, revision: u64): void {
+export function writeOperation(at: u32, hash: u64, slot: u32, blank: RecordHeader, kind: u32, revision: u64): void {
   const keyLen = asOperation(at).keyLength;
   const valueLen = asOperation(at).valueLength;
   const deadline = mayExpire(at) ? newDeadline(at, slot) : 0;
-  const kind = (<u32>asOperation(at).flags & OP_KEEP_TYPE) == 0 ? 0 : kindIn(slot);
   let block = blank;
   if (mayExpire(at) && deadline == 0) {
     // The SET keeps a deadline, but the key has none. So the record needs no node.
@@ -124,7 +123,9 @@ export function writeOperation(at: u32, hash: u64, slot: u32, blank: RecordHeade
   inline.always(putRecord(hash, slot, block));
 }
 
-function kindIn(slot: u32): u32 {
+/** The kind of the record that a SET in a COMMIT writes. */
+export function committedKind(at: u32, slot: u32): u32 {
+  if ((<u32>asOperation(at).flags & OP_KEEP_TYPE) == 0) return 0;
   const record = liveIn(slot);
   return !record ? 0 : kindOf(record.keyWord);
 }
