@@ -178,10 +178,19 @@ export interface Requests {
   write: { request: { key: Bytes; revision: number; edit: Edit }; reply: Done };
   /** Chooses the prefix whose `changes` the stream of a tab gets; null: none. To be repeated after each `hello`. */
   watch: { request: { tab: string; prefix: Bytes | null }; reply: Done };
-  /** To be polled. Each call searches more keys for locks; `isComplete` once all have been searched. */
-  locks: { request: { prefix: Bytes }; reply: { locks: readonly Lock[]; isComplete: boolean } };
-  /** One line of the line protocol, on the tab's own connection. `reply` is the node's line, which may be an `ERR`. */
-  console: { request: { tab: string; line: string }; reply: { reply: string; inTransaction: boolean } };
+  /**
+   * To be polled. Each call searches more keys for locks; `isComplete` once all have been searched. `searched` counts
+   * the keys of the present pass, and is null if one call searches all. `isCut`: there may be more locks than these.
+   */
+  locks: {
+    request: { prefix: Bytes };
+    reply: { locks: readonly Lock[]; isComplete: boolean; searched: number | null; isCut: boolean };
+  };
+  /** One line as typed in the CLI, on the tab's own connection. `reply` is the node's line, which may be an `ERR`. */
+  console: {
+    request: { tab: string; line: string };
+    reply: { reply: string; advice?: string; inTransaction: boolean };
+  };
   /** Only with `up --ui`. A killed node stays down until `restart`. */
   node: { request: { id: number; action: NodeAction }; reply: Done };
   demo: { request: { run: boolean }; reply: Done };

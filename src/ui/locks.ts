@@ -17,6 +17,8 @@ const maxSearches = 8;
 
 interface Search {
   from: Bytes;
+  /** The keys of the present pass so far. */
+  searched: number;
   isComplete: boolean;
   readonly names: Set<Bytes>;
 }
@@ -27,9 +29,11 @@ export class Locks {
 
   async list(link: Link, prefix: Bytes): Promise<Requests['locks']['reply']> {
     if (!this.#searches.has(prefix) && this.#searches.size === maxSearches) this.#searches.clear();
-    const search = this.#searches.get(prefix) ?? { from: prefix, isComplete: false, names: new Set() };
+    const search = this.#searches.get(prefix) ?? { from: prefix, searched: 0, isComplete: false, names: new Set() };
     this.#searches.set(prefix, search);
+    const wasAtStart = search.from === prefix;
     await advance(link, prefix, search);
+    const searched = wasAtStart && search.from === prefix ? null : search.searched;
     const names = [...search.names].sort();
     // RANGE counts lifetimes from the last entry of the log, and PTTL makes an idle cluster write one.
     if (names.length > 0) await link.read('PTTL', names[0]!);
@@ -37,16 +41,20 @@ export class Locks {
     for (const [i, name] of names.entries()) if (!locks[i]) search.names.delete(name);
     return {
       locks: locks.filter((lock) => lock !== undefined),
-      isComplete: search.isComplete && names.length < maxLocks,
+      isComplete: search.isComplete,
+      searched,
+      isCut: names.length === maxLocks,
     };
   }
 }
 
 async function advance(link: Link, prefix: Bytes, search: Search): Promise<void> {
+  if (search.from === prefix) search.searched = 0;
   for (let pages = 0; pages < pagesPerRequest; pages++) {
     const { keys, next } = await link.read<KeyPage>('RANGE', search.from, endOf(prefix), 'LIMIT', pageKeys);
     for (const key of keys)
       if (search.names.size < maxLocks && isLockKey(key)) search.names.add(key.slice(0, key.lastIndexOf('\0')));
+    search.searched += keys.length;
     search.from = next ?? prefix;
     search.isComplete ||= next === null;
     if (next === null) return;

@@ -20,19 +20,25 @@ export interface LineClient {
   readonly lacksCommit: boolean;
 }
 
-export type OpenConsole = (handlers: { reply(line: Buffer): void; quit(): void }) => LineClient;
+/** What the console shares with the CLI on a terminal. */
+export interface Shell {
+  open(handlers: { reply(line: Buffer): void; quit(): void }): LineClient;
+  /** Converts single quotes and unquoted JSON into a line of the protocol; undefined if one of them is not closed. */
+  convert(typed: string): string | undefined;
+  adviceFor(line: string, reply: string): string | undefined;
+}
 
 export class Tab {
   readonly id = randomUUID();
   readonly #stream: ServerResponse;
-  readonly #openConsole: OpenConsole;
+  readonly #shell: Shell;
   #feed: Feed | undefined;
   #console: LineClient | undefined;
   #onReply: ((reply: string) => void) | undefined;
 
-  constructor(stream: ServerResponse, openConsole: OpenConsole) {
+  constructor(stream: ServerResponse, shell: Shell) {
     this.#stream = stream;
-    this.#openConsole = openConsole;
+    this.#shell = shell;
   }
 
   send(event: ServerEvent): void {
@@ -46,9 +52,15 @@ export class Tab {
     await this.#feed?.started;
   }
 
-  async run(line: string): Promise<Requests['console']['reply']> {
+  async run(typed: string): Promise<Requests['console']['reply']> {
     if (this.#onReply) throw new UiError('refused', 'The console is still waiting for the reply to the last command.');
-    this.#console ??= this.#openConsole({
+    const line = this.#shell.convert(typed);
+    if (line === undefined)
+      throw new UiError(
+        'invalid',
+        'A quote or bracket is not closed, so nothing was sent. Close it, or quote the word.',
+      );
+    this.#console ??= this.#shell.open({
       reply: (reply) => this.#onReply?.(reply.toString()),
       quit: () => {
         this.#console = undefined;
@@ -62,7 +74,7 @@ export class Tab {
     });
     this.#onReply = undefined;
     clearTimeout(timer);
-    return { reply, inTransaction: this.#console?.lacksCommit ?? false };
+    return { reply, advice: this.#shell.adviceFor(line, reply), inTransaction: this.#console?.lacksCommit ?? false };
   }
 
   close(): void {

@@ -18,7 +18,7 @@ import { Locks } from './locks.js';
 import { Monitor } from './monitor.js';
 import { UiError } from './problem.js';
 import * as check from './requests.js';
-import { type OpenConsole, Tab } from './tab.js';
+import { type Shell, Tab } from './tab.js';
 
 const maxTabs = 32;
 const demoEventMs = 250;
@@ -35,7 +35,7 @@ export interface UiOptions {
   readonly addresses: readonly Address[];
   /** 0: any free port. */
   readonly port: number;
-  readonly openConsole: OpenConsole;
+  readonly shell: Shell;
   /** With these, the page can control the nodes and start the demo load. */
   readonly nodes?: LocalNodes;
 }
@@ -122,7 +122,7 @@ class Api implements Routes {
 
   events(stream: ServerResponse): void {
     if (this.#tabs.size === maxTabs) throw new UiError('refused', `The page is open ${maxTabs} times. Close one.`);
-    const tab = new Tab(stream, this.#options.openConsole);
+    const tab = new Tab(stream, this.#options.shell);
     this.#tabs.set(tab.id, tab);
     stream.once('close', () => {
       this.#tabs.delete(tab.id);

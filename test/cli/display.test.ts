@@ -91,15 +91,22 @@ it('HELP has each command in one family, and no family hides a command', () => {
     expect(localHelp(words, view(40))!.filter((line) => line.length > 40)).toEqual([]);
 });
 
+const keyList = (length: number): string => JSON.stringify(Array.from({ length }, (_, n) => `k${n}`));
+
 it.each([
   ['KEYS *', '[]', /KEYS alone lists all keys$/],
   ['KEYS user:*', '[]', /use KEYS user:$/],
   ['KEYS "a*b"', '[]', /use SCAN 0 MATCH a\*b$/],
   ['KEYS user:', '[]', /^none$/],
+  ['KEYS k', keyList(1_000), /stops at 1,000 keys.* AFTER "k999"$/],
+  ['KEYS k AFTER j', keyList(999), /^none$/],
+  ['keys k limit 1000', keyList(1_000), /^none$/],
+  ['HSET h a 1', 'ERR in-transaction "HSET" cannot', /EVAL.*MULTI/],
+  ['BEGIN', 'ERR in-transaction "BEGIN" cannot', /^none$/],
   ['GET a', 'ERR wrong-type the key', /HGETALL/],
   ['EXEC', 'ERR syntax unknown command "EXEC"', /BEGIN/],
   ['WATCH a', 'ERR syntax unknown command "WATCH"', /COMMIT fails/],
   ['PSUBSCRIBE a', 'ERR syntax unknown command "PSUBSCRIBE"', /redis-cli.*distributed watch/],
 ])('advice for %s', (line, reply, advice) => {
-  expect(adviceFor(line.split(' ')[0]!, line, reply) ?? 'none').toMatch(advice);
+  expect(adviceFor(line, reply) ?? 'none').toMatch(advice);
 });

@@ -19,7 +19,19 @@ function read(...lines: readonly string[]): { line: string | undefined; open: st
 const stored = (...lines: readonly string[]): unknown => JSON.parse(read(...lines).line!.replace(/^SET \S+ /, ''));
 
 describe('a typed line', () => {
-  it.each(['LPUSH l', 'rpushx l', 'HSET h f', 'ZADD z 1', 'XADD s * f'])('keeps JSON in one word after %s', (start) => {
+  it.each([
+    ...[
+      'LPUSH l',
+      'rpushx l',
+      'HSET h f',
+      'ZADD z 1',
+      'XADD s * f',
+      'MSET a 1 {b}c',
+      'SETEX a 5',
+      'LINSERT l BEFORE a',
+    ],
+    ...['SISMEMBER s', 'PUBLISH news', 'EVAL "return 1" 0', 'ATOMIC SET a', 'SEQ 1 FROM 1 SETNX a'],
+  ])('keeps JSON in one word after %s', (start) => {
     expect(read(`${start} {"a": 1}`).line).toBe(`${start} "{\\"a\\": 1}"`);
   });
 
@@ -36,6 +48,9 @@ describe('a typed line', () => {
     'DEL [a b]',
     'INCR a {',
     'ZRANGEBYLEX z [a [b',
+    'ZRANGE z [a [b BYLEX',
+    'RANGE a {',
+    'SCAN 0 MATCH [a',
     'HELP SET',
     'SET a b}',
     'SET a \\x',

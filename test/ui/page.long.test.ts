@@ -208,6 +208,15 @@ describe('Keys', () => {
     await eventually(keys).toHaveLength(50);
   });
 
+  it('takes no pattern, and names a folder in full while the prefix has only a part of it', async () => {
+    await db.set('tree/branch/leaf', '1');
+    await browse('tree/*');
+    await shows(region('Keys'), 'A prefix is no pattern');
+    await field('Prefix').fill('tree/br');
+    await button('branch/').click();
+    await eventually(() => field('Prefix').inputValue()).toBe('tree/branch/');
+  });
+
   it('shows each type of collection, and edits elements', async () => {
     await page.goto(`${served.url}#console`);
     const types = [
@@ -270,6 +279,20 @@ it('shows an open transaction in the console, and recalls lines but no password'
   expect(await db.get('console/a')).toBe('1');
   await run('HELP GET', /^GET key/);
   expect(await textOf(region('Console'))).not.toContain('secret-word');
+});
+
+it('keeps the newest reply of the console in sight when the window shrinks', async () => {
+  await page.goto(`${served.url}#console`);
+  await health('Healthy');
+  await run('HELP', 'COMMIT');
+  await run('KEYS none*', '[]');
+  await shows(page.getByRole('log'), 'KEYS takes a prefix');
+  const below = "((log) => log.scrollHeight - log.scrollTop - log.clientHeight)(document.querySelector('.log'))";
+  for (const height of [740, 400]) {
+    await page.setViewportSize({ width: 360, height });
+    await eventually(() => page.evaluate('innerHeight')).toBe(height);
+    await eventually(() => page.evaluate(below)).toBeLessThan(2);
+  }
 });
 
 it('creates, edits and deletes a key by keyboard alone, with a visible focus', async () => {

@@ -3,6 +3,8 @@ import { request as httpRequest } from 'node:http';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Client, connect } from '../../src/client/client.js';
 import type { Edit, Element } from '../../src/ui/api.js';
+import type { Link } from '../../src/ui/link.js';
+import { Locks } from '../../src/ui/locks.js';
 import { Cluster, runProgram, until } from '../support/cluster.js';
 import { type Events, Served } from './served.js';
 
@@ -213,14 +215,37 @@ describe('locks', () => {
     expect(before).toMatchObject({
       locks: [{ name: 'jobs/nightly', holder: { token: held.token }, waiters: [{ token: next.token }] }],
       isComplete: true,
+      searched: null,
     });
     await next.release();
     expect((await list()).locks).toEqual([]);
     await db.close();
   });
+
+  it('report the progress of a search that takes several requests, and a cut list', async () => {
+    const names = numbered(500).map((n) => `${n}\0lock:${'0'.repeat(24)}`);
+    const pages = [...numbered(29).map(() => ['a', 'b']), names];
+    const read = async (command: string, from: string, _to: string, option: string) => {
+      if (command !== 'RANGE' || option !== 'LIMIT') return { entries: [], next: null };
+      return { keys: pages[Number(from)], next: Number(from) + 1 < pages.length ? `${Number(from) + 1}` : null };
+    };
+    const locks = new Locks();
+    const list = () => locks.list({ read } as unknown as Link, '');
+    expect(await list()).toMatchObject({ isComplete: false, searched: 50, isCut: false });
+    expect(await list()).toMatchObject({ isComplete: true, searched: 558, isCut: true });
+    expect(await list()).toMatchObject({ isComplete: true, searched: 50 });
+  });
 });
 
 describe('the console', () => {
+  it('takes the quotes of the terminal, and gives its advice', async () => {
+    const run = (line: string) => served.post('console', { tab: events.tab, line });
+    await run(`MSET typed/a 'b' typed/c {"d": 1}`);
+    await expect(run("SET typed/a 'open")).rejects.toMatchObject({ error: expect.stringContaining('not closed') });
+    expect(JSON.parse((await run('MGET typed/a typed/c')).reply)).toEqual(['b', '{"d": 1}']);
+    expect((await run('KEYS typed/*')).advice).toMatch(/use KEYS typed\/$/);
+  });
+
   it('has a transaction for each tab, which ends with the tab', async () => {
     const other = await served.open();
     const run = ({ tab }: Events, line: string) => served.post('console', { tab, line });

@@ -5,7 +5,9 @@ import { fileURLToPath } from 'node:url';
 import type { HttpServer } from '../../ui/http.js';
 import { type LocalNodes, startUi } from '../../ui/ui.js';
 import { announce, CliError } from '../report.js';
+import { adviceFor } from '../shell/advice.js';
 import { ClusterClient, type ClusterClientOptions } from '../shell/cluster-client.js';
+import { Typed } from '../shell/typed.js';
 import { onOrphaned, onSignals } from '../signals.js';
 
 /** A clone builds the page when it is first needed. The package has it built, and lacks the script. */
@@ -22,8 +24,11 @@ export async function servePage(client: ClusterClientOptions, port: number, node
     addresses: client.addresses,
     port,
     nodes,
-    openConsole: (handlers) =>
-      new ClusterClient(client, { ...handlers, note: ignore, drain: ignore, unreachable: ignore }),
+    shell: {
+      open: (handlers) => new ClusterClient(client, { ...handlers, note: ignore, drain: ignore, unreachable: ignore }),
+      convert: (typed) => new Typed().add(typed),
+      adviceFor,
+    },
   });
   announce(`web page at ${server.url}`);
   return server;

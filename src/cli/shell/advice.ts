@@ -1,5 +1,8 @@
 /** Tells what the user probably meant, if a reply shows that the command did something else. */
+import { redisOnLine } from '../../protocol/line-commands.js';
+import { asCalled } from '../call.js';
 import { quoted } from '../display/words.js';
+import { nameOf } from './typed.js';
 
 const transaction = 'here a transaction is BEGIN, its commands, then COMMIT or ROLLBACK';
 const messages =
@@ -14,17 +17,28 @@ const replacements: readonly (readonly [RegExp, string])[] = [
   [/^[PS]?(?:UN)?SUBSCRIBE$|^MONITOR$/, messages],
 ];
 
-/** `name`: that of the command in `line`, in upper case. */
-export function adviceFor(name: string, line: string, reply: string): string | undefined {
-  if (reply.startsWith('ERR syntax unknown command') && name !== 'HELP')
-    return replacements.find(([names]) => names.test(name))?.[1];
+export function adviceFor(line: string, reply: string): string | undefined {
+  const name = nameOf(line);
+  const replacement = replacements.find(([names]) => names.test(name))?.[1];
+  if (replacement && reply.startsWith('ERR syntax unknown command')) return asCalled(replacement);
+  if (reply.startsWith('ERR in-transaction ') && redisOnLine.get(name.toLowerCase())?.takesSequence)
+    return 'to run such commands in one step, use EVAL outside the transaction, or MULTI in a client of Redis';
   if (name === 'GET' && reply.startsWith('ERR wrong-type '))
     return 'HGETALL reads a hash, LRANGE a list, SMEMBERS a set, ZRANGE a sorted set, and XRANGE a stream';
   if (reply === '[]' && name === 'KEYS') return patternAdvice(/^\s*\S+\s+"?([^\s"]*)"?\s*$/.exec(line)?.[1] ?? '');
+  if (name === 'KEYS' && reply.startsWith('[')) return limitAdvice(line, JSON.parse(reply) as string[]);
   if (!reply.startsWith('ERR syntax SET takes EX seconds ')) return undefined;
   const [, key, value = ''] = /^\s*set\s+(\S+)\s+([^\s"].*\S)/i.exec(line) ?? [];
   const hasOptions = /\s(?:ex|px|nx|xx)(?:\s|$)/i.test(value);
   return value === '' || hasOptions ? undefined : `a value with blanks needs quotes: SET ${key} ${quoted(value)}`;
+}
+
+const defaultKeysLimit = 1_000;
+
+/** The reply does not show that the default limit has cut it. */
+function limitAdvice(line: string, keys: readonly string[]): string | undefined {
+  if (keys.length !== defaultKeysLimit || /\slimit\s+\d/i.test(line)) return undefined;
+  return `KEYS stops at 1,000 keys unless it has a LIMIT; the next ones are AFTER ${quoted(keys.at(-1)!)}`;
 }
 
 function patternAdvice(word: string): string | undefined {

@@ -79,12 +79,15 @@ export class Script {
   }
 }
 
+/** Fewer commands than on a terminal: scripts may compare the output of a pipe, warnings included. */
+const checkedForJson = /^(?:set|cas|[lr]pushx?|lset|hset|hsetnx|hmset|[sxz]add)$/;
+
 /** A warning if the user probably meant something else than the line says; otherwise undefined. */
 function doubtOf(line: Buffer): string | undefined {
   if (!isUtf8(line)) return 'this is not UTF-8, and is stored byte for byte; if it is text, save the script as UTF-8';
   if (!hasOddWord(line.toString('latin1'))) return undefined;
   const text = line.toString().trim();
-  const typed = new Typed();
+  const typed = new Typed((command) => checkedForJson.test(command));
   const meant = typed.add(text);
   if (typed.curly !== undefined) return curlyDoubt(typed.curly);
   // The server refuses a double quote that is not closed.

@@ -23,7 +23,7 @@ import { commandHelp, localHelp } from './help.js';
 import { History } from './history.js';
 import { completeKey } from './keys.js';
 import { replyLines } from './reply.js';
-import { curlyDoubt, isNothing, Typed } from './typed.js';
+import { curlyDoubt, isNothing, nameOf, Typed } from './typed.js';
 
 interface TerminalOptions extends ClusterClientOptions {
   readonly input: ReadStream;
@@ -47,10 +47,6 @@ const habits: ReadonlyMap<string, string> = new Map([
 const clearScreen = '\x1b[H\x1b[2J';
 /** A blocking command that has waited this long gets a note. */
 const blockedNoteMs = 500;
-
-/** The name of the command in a line, in upper case. */
-const nameOf = (line: string): string =>
-  /^\s*(?:seq\s+\d+\s+(?:from\s+\d+\s+)?(?:ordered\s+)?)?"?(\w*)/i.exec(line)![1]!.toUpperCase();
 
 export class Terminal {
   /** Resolves with the exit code when the user has left. */
@@ -209,8 +205,8 @@ export class Terminal {
     clearTimeout(this.#blockedNote);
     if (name === 'AUTH' && reply === 'OK') this.#login = command;
     this.#print(this.#linesOf(name, reply));
-    const advice = adviceFor(name, command, reply);
-    if (advice !== undefined) this.#tell(name === 'SET' ? advice : asCalled(advice));
+    const advice = adviceFor(command, reply);
+    if (advice !== undefined) this.#tell(advice);
     this.#command = undefined;
     // Deferred, because after the reply to QUIT the terminal closes and must not show another prompt.
     queueMicrotask(() => this.#next());

@@ -14,12 +14,17 @@
  * Invariant: `#line` holds the converted text of everything that was read, including the open word. So each line is
  * read only once, however many lines a command has.
  */
+import { lineCommands } from '../../protocol/line-commands.js';
 
 /** The first character of a word that is still open, or that the protocol reads in another way. */
 type Opener = '"' | "'" | '{' | '[';
 
 /** Whether a line has no command, because it is blank or a comment. */
 export const isNothing = (line: string): boolean => /^\s*(?:#|$)/.test(line);
+
+/** The name of the command in a line, in upper case. */
+export const nameOf = (line: string): string =>
+  /^\s*(?:seq\s+\d+\s+(?:from\s+\d+\s+)?(?:ordered\s+)?)?"?(\w*)/i.exec(line)![1]!.toUpperCase();
 
 /**
  * Quotation marks that programs for texts put in place of `"` and `'`. In the protocol they are ordinary characters.
@@ -34,12 +39,14 @@ const plainWord = /[^ \t]+/y;
 const shellPiece = /'([^']*)'|\\(.)|([^ \t'"\\]+)/sy;
 /** What matters in JSON outside of its strings. */
 const jsonMark = /["\\{}[\]“”„]/g;
-/**
- * The longest word in front of a value that `Typed` has to know: `from`. One more character tells longer ones apart.
- */
-const wordStart = /[^ \t]{0,5}/y;
-/** By their first five characters. In other commands a bracket may stay open, as in `ZRANGEBYLEX z [a +`. */
-const storesValues = /^(?:set|cas|[lr]push|lset|hset|hsetn|hmset|[sxz]add)$/;
+/** Longer than the name of any command. */
+const wordStart = /[^ \t]{0,32}/y;
+/** The commands whose usage names a value. In others a bracket may stay open, as in `ZRANGEBYLEX z [a +`. */
+const valueCommands: ReadonlySet<string> = new Set(
+  lineCommands
+    .filter(({ usage }) => /\b(?:value|expected|element|member|message|arg|clause)\b/.test(usage))
+    .map(({ name }) => name.toLowerCase()),
+);
 
 /**
  * The position of the double quote that closes the text from `from` on; -1 if there is none. A regular expression would
@@ -79,6 +86,12 @@ export class Typed {
   /** The present input line, and the position in it. */
   #text = '';
   #at = 0;
+  readonly #takesValues: (command: string) => boolean;
+
+  /** `takesValues` gets the name of a command in lower case. */
+  constructor(takesValues = (command: string) => valueCommands.has(command)) {
+    this.#takesValues = takesValues;
+  }
 
   /** Reads a line, which continues the last one if that left a word open. Returns the command once it is complete. */
   add(text: string): string | undefined {
@@ -126,11 +139,11 @@ export class Typed {
     this.#words.push(wordStart.exec(this.#text)![0].toLowerCase());
   }
 
-  /** Whether the next word is a value or comes after one: behind a command that stores values, and its key. */
+  /** Whether the next word is a value or comes after one: behind a command that takes values, and its key. */
   get #isValue(): boolean {
     const command = this.#words[0] !== 'seq' ? 0 : this.#words[2] === 'from' ? 4 : 2;
     const name = this.#words[command];
-    return storesValues.test(name ?? '') && this.#words.length > command + 1;
+    return this.#takesValues(name ?? '') && this.#words.length > command + 1;
   }
 
   /** Reads the text that matches the pattern at the present position; returns an empty text if there is no match. */

@@ -1,5 +1,5 @@
 /** The Console view: the line protocol on this tab's own connection. The history lives in memory only. */
-import { useEffect, useRef, useState } from 'preact/hooks';
+import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { failureOf, request } from './connection.js';
 import { indented, unquoted } from './format.js';
 import { Block, Empty, Text, verbatim } from './parts.js';
@@ -10,6 +10,7 @@ interface Entry {
   readonly line?: string;
   readonly inTransaction: boolean;
   readonly reply?: string;
+  readonly advice?: string;
   readonly isError?: boolean;
 }
 
@@ -23,7 +24,7 @@ interface Props {
 const maxEntries = 200;
 const examples = ['SET greeting hello', 'GET greeting', 'BEGIN', 'STATUS', 'HELP'];
 /** The start of a command whose other words may be passwords. */
-const secret = /^\s*"?(AUTH|ACL"?\s+"?SETUSER)"?(?=\s)/i;
+const secret = /^\s*["']?(AUTH|ACL["']?\s+["']?SETUSER)["']?(?=\s)/i;
 
 function useConsole({ tab, inTransaction, onTransaction }: Props) {
   const [entries, setEntries] = useState<readonly Entry[]>([]);
@@ -89,7 +90,10 @@ export function ConsoleView(props: Props) {
   useEffect(() => {
     if (isShown) input.current?.focus();
   }, [isShown]);
-  useEffect(() => log.current?.scrollTo(0, log.current.scrollHeight), [entries, isShown, inTransaction]);
+  const showNewest = (): void => void log.current!.scrollTo(0, log.current!.scrollHeight);
+  useLayoutEffect(showNewest, [entries]);
+  // A narrower window wraps the lines anew, and a phone's keyboard or the bar of a transaction shortens the log.
+  useLayoutEffect(() => new ResizeObserver(showNewest).observe(log.current!), []);
   const run = (line: string): void => {
     input.current?.focus();
     if (line.trim() === '') return;
@@ -163,7 +167,7 @@ function Reply({ line = '', reply }: { readonly line?: string; readonly reply: s
   return <Block bytes={value !== undefined && indented(value) !== undefined ? value : reply} />;
 }
 
-function Exchange({ entry: { line, reply, isError, inTransaction } }: { readonly entry: Entry }) {
+function Exchange({ entry: { line, reply, advice, isError, inTransaction } }: { readonly entry: Entry }) {
   return (
     <div class={inTransaction ? 'entry in-transaction' : 'entry'}>
       {line !== undefined && (
@@ -174,6 +178,11 @@ function Exchange({ entry: { line, reply, isError, inTransaction } }: { readonly
       <div class={isError ? 'reply bad' : 'reply'}>
         {reply === undefined ? '…' : <Reply line={line} reply={reply} />}
       </div>
+      {advice !== undefined && (
+        <div class="muted">
+          <Text bytes={`(${advice})`} />
+        </div>
+      )}
     </div>
   );
 }

@@ -59,6 +59,9 @@ function foldersOf(rows: readonly KeyRow[], prefix: Bytes): Bytes[] {
   return [...new Set(folders)].slice(0, maxFolders);
 }
 
+/** The end of a prefix behind its last slash or colon, with which the name of each folder begins. */
+const partialName = (prefix: Bytes): Bytes => prefix.split(/[/:]/).at(-1)!;
+
 export function KeysView(props: Props) {
   const [typed, setTyped] = useState('');
   const [cursors, setCursors] = useState<readonly Bytes[]>([]);
@@ -97,7 +100,7 @@ export function KeysView(props: Props) {
         <div class="folders">
           {foldersOf(rows, prefix).map((folder) => (
             <button key={folder} type="button" onClick={() => choose(toInput(prefix + folder))}>
-              <Text bytes={folder} />
+              <Text bytes={partialName(prefix) + folder} />
             </button>
           ))}
         </div>
@@ -105,7 +108,9 @@ export function KeysView(props: Props) {
         {page.failure?.code === 'denied' && <Empty title="No permission">Type a prefix that your user may list.</Empty>}
         {page.reply && rows.length === 0 && (
           <Empty title={prefix === '' && cursors.length === 0 ? 'No keys yet' : 'No keys here'}>
-            A key appears as soon as it is written.
+            {prefix.includes('*')
+              ? 'A prefix is no pattern: leave out the *.'
+              : 'A key appears as soon as it is written.'}
           </Empty>
         )}
         {rows.length > 0 && <KeyTable {...{ rows, recent, selected, open }} time={page.time} />}

@@ -14,12 +14,18 @@ export function LocksView({ isShown }: { readonly isShown: boolean }) {
       <h1 class="hidden">Locks</h1>
       <div class="toolbar">
         <PrefixInput value={typed} onInput={setTyped} />
-        {reply?.isComplete === false && <span class="muted">Searching the keys…</span>}
       </div>
+      {typeof reply?.searched === 'number' && (
+        <p class="muted">
+          Searching{reply.isComplete && ' again'}: {count(reply.searched)} keys so far. A lock appears when the search
+          reaches it; a prefix shortens the search.
+        </p>
+      )}
+      {reply?.isCut && <p class="muted">There may be more locks than these. Type a prefix to see others.</p>}
       <Notice>{failure?.message}</Notice>
       {failure?.code === 'denied' && <Empty title="No permission">Type a prefix that your user may list.</Empty>}
       {reply?.isComplete && reply.locks.length === 0 && (
-        <Empty title="No lock is held">
+        <Empty title={reply.searched === null ? 'No lock is held' : 'No lock was found'}>
           <span>Run this in two terminals, and see one wait for the other:</span>
           <code>npx distributed lock report -- sleep 30</code>
         </Empty>
