@@ -21,7 +21,7 @@ import type { ClusterRequest } from '../protocol/cluster.js';
 import { addCert } from './admin/cert.js';
 import { addRecover, addRestore } from './admin/restore-commands.js';
 import { addUser } from './admin/user-commands.js';
-import { defaultAddresses, nodesToTry } from './at.js';
+import { type AtFlags, defaultAddresses, nodesToTry } from './at.js';
 import { helpAsCalled, noteCluster, usualNodes } from './call.js';
 import { addBackup, addMigration } from './data/commands.js';
 import { addPassedFlags, flag, flagOf, flagsOf, option, readFlags } from './flag.js';
@@ -317,7 +317,10 @@ function nodeAddresses(text: string, previous: readonly Address[] | undefined): 
   return values.addresses(text, previous);
 }
 
-interface CliFlags {
+/** For commands whose arguments are addresses, so that the flag of all other commands works too. */
+const atFlag = () => option('--at <list>', 'addresses as host:port,…, like the arguments', values.addressList);
+
+interface CliFlags extends AtFlags {
   readonly raw?: true;
   readonly timeout?: number;
   readonly reconnect: number;
@@ -357,11 +360,13 @@ function addCli(program: Command, finish: (code: number) => void): void {
     .summary('send commands to a cluster, from a terminal or a pipe')
     .description('Sends commands to a cluster and prints the replies.')
     .argument('[addresses...]', nodesToTry, nodeAddresses)
+    .addOption(atFlag())
     .addOption(timeoutFlag())
     .addOption(reconnectFlag())
     .option('--raw', 'on a terminal, show each reply as the line of the protocol')
     .addHelpText('after', cliHelp)
-    .action(async (given: readonly Address[], flags: CliFlags) => {
+    .action(async (args: readonly Address[], flags: CliFlags) => {
+      const given = [...args, ...(flags.at ?? [])];
       const { runCli } = await import('./shell/cli.js');
       const addresses = given.length > 0 ? given : defaultAddresses();
       finish(await runCli({ addresses, timeoutMs: flags.timeout, reconnectMs: flags.reconnect }, flags.raw === true));
@@ -381,9 +386,11 @@ function addStatus(program: Command, finish: (code: number) => void): void {
     .summary('show the members of a cluster')
     .description('Gets the members of a cluster from a node, and then the status of each member.')
     .argument('[addresses...]', nodesToAsk, values.addresses)
+    .addOption(atFlag())
     .option('--json', 'print JSON')
     .addHelpText('after', statusHelp)
-    .action(async (given: readonly Address[], flags: { readonly json?: boolean }) => {
+    .action(async (args: readonly Address[], flags: ClusterFlags) => {
+      const given = [...args, ...(flags.at ?? [])];
       const { runStatus } = await import('./admin/status.js');
       const addresses = given.length > 0 ? given : administrationAddresses();
       finish(await runStatus(addresses, flags.json === true, (text) => process.stdout.write(text), tell));

@@ -74,6 +74,7 @@ describe('a wrong use gets one line of explanation, and exit code 2', () => {
       'cli nowhere',
       /^distributed: 'nowhere' is invalid\. "nowhere" is not an address; it should be host:port, such as 127\.0\.0\.1:8080\.$/,
     ],
+    ['lock a ls -d', /unknown option '-d'; put -- before the command to run$/],
     ['cli --port 8080', /unknown option '--port'/],
     ['status 127.0.0.1:0', /is not an address/],
     [

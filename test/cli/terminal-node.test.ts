@@ -159,3 +159,9 @@ it('lets get show no control character on a terminal', async () => {
   expect(await terminal.exited).toBe(0);
   expect(terminal.screen).toMatch(/^"\\u001b\[2J\S+\\udcff"\n$/);
 });
+
+it.each(['list', 'watch'])('%s tells that its prefix is no pattern', async (verb) => {
+  const terminal = new PseudoTerminal([verb, 'user:*', '--at', address], {}, undefined, undefined, 200);
+  onTestFinished(() => terminal.kill());
+  await terminal.shows('is a prefix, in which * is an ordinary character\n');
+});

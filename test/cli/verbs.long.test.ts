@@ -46,6 +46,11 @@ it.concurrent('a missing key is exit code 1', async () => {
   expect(await shell(script)).toBe('1\n1\n{"deleted":1}\n1\n');
 });
 
+it.concurrent('cli and status take --at too', async () => {
+  const output = await shell('echo PING | d cli --at $DISTRIBUTED_AT; cd /; d status --at $DISTRIBUTED_AT');
+  expect(output).toMatch(new RegExp(`^PONG\n.*\n +1 +${cluster.nodes[0]!.address} +leader`));
+});
+
 it.concurrent('an error is one line and exit code 3', async () => {
   await client.ask('HSET hash a 1');
   const dead = `127.0.0.1:${await freePort()}`;

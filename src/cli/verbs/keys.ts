@@ -8,7 +8,7 @@ import { bare, linesOf, quoted, textOf } from '../display/words.js';
 import { CliError, tell } from '../report.js';
 import { withCluster } from './cluster.js';
 import type { ListFlags, SetFlags, VerbFlags } from './commands.js';
-import { isTerminal, jsonLine, paint, print } from './output.js';
+import { isTerminal, jsonLine, paint, print, warnOfPattern } from './output.js';
 
 export async function runGet(key: string, flags: VerbFlags): Promise<number> {
   const answer = await withCluster(flags, (core) => core.read(['ENTRY', key])).catch((error) => {
@@ -74,15 +74,18 @@ export function runList(prefix: string, flags: ListFlags): Promise<number> {
   const end = endOf(Buffer.from(prefix));
   return withCluster(flags, async (core) => {
     let left = flags.limit ?? Number.POSITIVE_INFINITY;
+    let isEmpty = true;
     for (let from: Page['next'] = Buffer.from(prefix); from !== null && left > 0; ) {
       const words = ['RANGE', from, end, 'LIMIT', `${Math.min(left, pageKeys)}`, ...(flags.values ? ['VALUES'] : [])];
       const page = (await core.read(words)) as unknown as Page;
       const all = page.entries ?? page.keys!.map((key): Row => [key]);
       const rows = all.filter(([key]) => !isLockKey(key.toString('latin1')));
+      isEmpty &&= all.length === 0;
       if (!(await print(listed(rows, flags)))) break;
       left -= rows.length;
       from = page.next;
     }
+    if (isEmpty && !flags.values) warnOfPattern(prefix);
     return 0;
   });
 }

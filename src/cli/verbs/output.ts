@@ -2,6 +2,7 @@
 import { isUtf8 } from 'node:buffer';
 import { type Paint, terminalPaint, uncoloured } from '../display/style.js';
 import { quoted } from '../display/words.js';
+import { tell } from '../report.js';
 
 export const isTerminal = process.stdout.isTTY === true;
 export const paint: Paint = isTerminal ? terminalPaint() : uncoloured;
@@ -12,6 +13,12 @@ export const paint: Paint = isTerminal ? terminalPaint() : uncoloured;
  */
 export const print = (data: string | Buffer): Promise<boolean> =>
   new Promise((resolve) => process.stdout.write(data, (error) => resolve(!error)));
+
+/** For a prefix that no key has. Users of Redis type `user:*`, and would take the silence for an answer. */
+export function warnOfPattern(prefix: string): void {
+  if (process.stderr.isTTY && prefix.includes('*'))
+    tell(`no key begins with ${quoted(prefix)}; the argument is a prefix, in which * is an ordinary character`);
+}
 
 /** A line of JSON. As in an export, bytes that are no text go in base64, and their field is named so. */
 export function jsonLine(

@@ -9,7 +9,7 @@ import { bare, quoted, textOf } from '../display/words.js';
 import { noNode, tell } from '../report.js';
 import { withCluster } from './cluster.js';
 import type { WatchFlags } from './commands.js';
-import { jsonLine, paint, print } from './output.js';
+import { jsonLine, paint, print, warnOfPattern } from './output.js';
 
 type Event = WatchEvent<Buffer>;
 
@@ -24,9 +24,11 @@ const styles: Readonly<Record<Event['type'], Style>> = {
 /** Resolves when the reader of the output has gone. */
 export function runWatch(prefix: string, flags: WatchFlags): Promise<number> {
   return withCluster(flags, async (core: Engine) => {
-    const page = await core.read(['RANGE', prefix, endOf(Buffer.from(prefix)), 'LIMIT', '1']);
-    const after = flags.initial ? undefined : (flags.after ?? (page as { revision: number }).revision);
+    const words = ['RANGE', prefix, endOf(Buffer.from(prefix)), 'LIMIT', '1'];
+    const page = (await core.read(words)) as { revision: number; keys: Buffer[] };
+    const after = flags.initial ? undefined : (flags.after ?? page.revision);
     if (process.stderr.isTTY) tell(`watching ${prefix === '' ? 'all keys' : quoted(prefix)}; Ctrl-C stops`);
+    if (page.keys.length === 0) warnOfPattern(prefix);
     reportOutages(core);
     for await (const event of new Db(core).bytes.watch(prefix, { after }))
       if (!(await print(flags.json ? asJson(event) : asText(event)))) break;
