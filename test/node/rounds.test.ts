@@ -122,6 +122,18 @@ describe('rounds', () => {
     expect(await pipeline(cluster, leader, [incr('other')])).toEqual(['(integer) 1']);
   });
 
+  it('answer the first scripts of a run while later ones have yet to run', async () => {
+    const cluster = await start('early replies');
+    const client = cluster.client(cluster.node(1), 'resp');
+    const runs = vi.spyOn(Keyspace.prototype, 'finish');
+    const slow = script("for i = 1, 50000 do end return redis.call('incr', KEYS[1])", 'n');
+    const ahead = await Promise.all(
+      Array.from({ length: 40 }, (_, i) => client.ask(slow).then(() => runs.mock.calls.length - i)),
+    );
+    runs.mockRestore();
+    expect(Math.max(...ahead)).toBeLessThan(25);
+  });
+
   it('write long replies of a run before its end', async () => {
     const cluster = await start('long replies');
     await pipeline(cluster, cluster.node(2), ['SETRANGE big 500000 x']);

@@ -47,8 +47,7 @@ import { clientLeft, type Waiters } from './waiters.js';
 const publishedTogether = 256;
 /** After so many bytes of its own answers in an EXEC, the node serves other clients. */
 const bytesInRow = 256 * 1024;
-/** Replies of more bytes leave before the end of their run. The run goes on when the client has read them. */
-const maxHeldBytes = 1024 ** 2;
+/** A run pauses while its client does not read, and checks again at this interval. */
 const cloggedMs = 5;
 
 export interface DispatcherHost extends RedisHost {
@@ -89,7 +88,7 @@ export class Dispatcher implements Origin {
     return this.#runs === 0;
   }
 
-  /** Resolves with the replies that it has not yet written itself. */
+  /** Resolves with the last replies. Earlier ones leave at once, so the client works on them during the next round. */
   async execute(client: Client, requests: readonly Submitted[]): Promise<string> {
     const { meters } = this.#host;
     let text = '';
@@ -108,7 +107,7 @@ export class Dispatcher implements Origin {
           meters.replied(reply);
           text += reply;
         }
-        if ((text.length < maxHeldBytes && !calls[0]?.blocked) || at === requests.length) continue;
+        if (at === requests.length) break;
         await this.#writeAhead(client, text);
         text = '';
       }

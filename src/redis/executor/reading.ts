@@ -92,7 +92,7 @@ export class Reading {
         const reply = encoding ? encodeFor(encoding, ran.reply) : ran.reply;
         progress.replies.push(reply);
         for (const message of ran.changes.messages) progress.messages.push(message);
-        // Long replies wait in memory until the whole run is answered.
+        // Long replies wait in memory until the end of the slice.
         if (typeof reply === 'string') slice.count(reply.length >> 2);
         if (slice.isOver) break;
       }
