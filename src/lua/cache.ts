@@ -25,7 +25,7 @@ interface Entry {
 export class ScriptCache {
   readonly #machine: Machine;
   readonly #chunk: string;
-  /** By source, the oldest first. */
+  /** By source, the least recently used first. */
   readonly #entries = new Map<string, Entry>();
   #bytes = 0;
 
@@ -37,7 +37,11 @@ export class ScriptCache {
 
   /** Resets the machine for a run of this script, and returns its function. Throws a LuaError for a syntax error. */
   load(source: string, budget: Budget): LuaFunction {
-    const { main } = this.#entries.get(source) ?? this.#add(source, budget);
+    const entry = this.#entries.get(source) ?? this.#add(source, budget);
+    // This string becomes the key, so that the next lookup compares addresses and not all characters of two copies.
+    this.#entries.delete(source);
+    this.#entries.set(source, entry);
+    const { main } = entry;
     this.#machine.reset(budget);
     if (!main) return compile(source, this.#machine, this.#chunk);
     // The script was compiled as the first chunk of its machine too.
@@ -55,7 +59,6 @@ export class ScriptCache {
       if (!(error instanceof Overrun && budget.steps > freeSteps)) throw error;
     }
     const entry = { main, bytes: bytesPerEntry + source.length + (main ? bytesPerStep * budget.steps : 0) };
-    this.#entries.set(source, entry);
     this.#bytes += entry.bytes;
     for (const [oldest, { bytes }] of this.#entries) {
       if (this.#bytes <= maxBytes) break;

@@ -77,7 +77,7 @@ class Compiler {
     const body = this.#block();
     if (this.#token.kind !== 'eof') this.#fail("'<eof>' expected");
     const { slotCount } = this.#scope;
-    return (...rest) => resultOf(body({ slots: new Array(slotCount), upvalues: [], rest }));
+    return (rest) => resultOf(body({ slots: new Array(slotCount), upvalues: [], rest }));
   }
 
   // tokens
@@ -329,19 +329,13 @@ class Compiler {
     const list = isEmpty ? [] : this.#list();
     // A chunk may be called without the machine.
     const call = list.length === 1 && this.#scope.outer ? list[0]!.call : undefined;
-    return call ? (frame) => this.#machine.callLast(call(frame)) : valuesOf(list);
+    return call ? (frame) => call(frame, 'returned') : valuesOf(list);
   }
 
   #expressionStatement(): Statement {
     const first = this.#suffixed();
     const { call } = first;
-    if (call) {
-      return (frame) => {
-        const { callee, args, line, name } = call(frame);
-        this.#machine.call(callee, args, line, name, false);
-        return undefined;
-      };
-    }
+    if (call) return (frame) => void call(frame, 'dropped');
     const targets: Expression[] = [];
     for (let target = first; ; target = this.#suffixed()) {
       if (!target.assign) this.#fail('syntax error');
@@ -401,9 +395,13 @@ class Compiler {
       case 'or':
         return { one: (frame) => orValue(a, b, frame) };
       case '==':
-        return combining(left, right, (x, y) => machine.isEqual(x, y, line));
-      case '~=':
-        return combining(left, right, (x, y) => !machine.isEqual(x, y, line));
+      case '~=': {
+        const wanted = operator === '==';
+        const fixed = right.constant?.value;
+        // A short constant has no metamethod, and comparing it costs no step.
+        if (right.constant && String(fixed).length <= 64) return { one: (frame) => (a(frame) === fixed) === wanted };
+        return combining(left, right, (x, y) => machine.isEqual(x, y, line) === wanted);
+      }
       case '<':
       case '<=':
         return combining(left, right, (x, y) => machine.isLess(x, y, operator === '<=', line));
@@ -497,7 +495,7 @@ class Compiler {
       one: (outer) => {
         this.#machine.step(12 + scope.upvalues.length);
         const upvalues = scope.capture(outer);
-        return (...args) => {
+        return (args) => {
           const slots: Box[] = new Array(scope.slotCount);
           for (let i = 0; i < count; i++) slots[i] = new Box(args[i]);
           const rest = hasRest ? args.slice(count) : noValues;
@@ -525,7 +523,7 @@ class Compiler {
       else if (this.#takes('[')) {
         const { kind: first, text } = this.#token;
         const key = this.#expression();
-        const isName = first === 'string' && key.isConstant === true;
+        const isName = first === 'string' && key.constant !== undefined;
         left = { ...this.#field(left, key, line), name: `field '${isName ? text : '?'}'` };
         this.#expect(']');
       } else if (this.#takes(':')) left = this.#method(left, this.#name(), line);
@@ -553,8 +551,9 @@ class Compiler {
     }
     const { line } = this.#last;
     const machine = this.#machine;
+    const entry = machine.globals.entryOf(name);
     return {
-      one: () => machine.global(name, line),
+      one: () => entry?.value ?? machine.global(name, line),
       assign: (_, value) => machine.setIndex(machine.globals, name, value, line),
       name: `global '${name}'`,
     };
@@ -571,9 +570,10 @@ class Compiler {
     const machine = this.#machine;
     const { one: table, name = '' } = of;
     const { one: field } = key;
+    const fixed = key.constant?.value;
     return {
-      one: key.isConstant
-        ? (frame) => machine.index(table(frame), field(frame), line, name)
+      one: key.constant
+        ? (frame) => machine.index(table(frame), fixed, line, name)
         : combining(of, key, (a, b) => machine.index(a, b, line, name)).one,
       assignAlone: (frame, one) => {
         const a = table(frame);
@@ -605,7 +605,7 @@ class Compiler {
     const list = this.#arguments();
     const machine = this.#machine;
     const { one, name = '' } = callee;
-    return calling(machine, (frame) => ({ callee: one(frame), args: list(frame), line, name }));
+    return calling((frame, use) => machine.call(one(frame), list(frame), line, name, use));
   }
 
   #method(of: Expression, method: string, line: number): Expression {
@@ -613,9 +613,9 @@ class Compiler {
     const machine = this.#machine;
     const { name = '' } = of;
     const called = `method '${method}'`;
-    return calling(machine, (frame) => {
+    return calling((frame, use) => {
       const self = of.one(frame);
-      return { callee: machine.index(self, method, line, name), args: [self, ...list(frame)], line, name: called };
+      return machine.call(machine.index(self, method, line, name), [self, ...list(frame)], line, called, use);
     });
   }
 }

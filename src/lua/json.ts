@@ -102,7 +102,7 @@ function switchSetting(name: string, args: readonly Value[], at: number): Value 
 }
 
 function setter(name: keyof Settings, settings: () => Settings): LuaFunction {
-  return (...args) => {
+  return (args) => {
     const values: Value[] = settings()[name];
     if (args.length > values.length) throw new BadArgument(values.length + 1, 'found too many arguments');
     for (const [i, old] of values.entries())
@@ -121,8 +121,8 @@ export function jsonLibrary(machine: Machine, settings = machine.perRun(newSetti
   const names = Object.keys(newSettings()) as (keyof Settings)[];
   return LuaTable.from({
     ...Object.fromEntries(names.map((name) => [name, setter(name, settings)])),
-    encode: (...args) => [encode(single(args)[0], machine, settings(), 1)],
-    decode: (...args) => {
+    encode: (args) => [encode(single(args)[0], machine, settings(), 1)],
+    decode: (args) => {
       const { decode_max_depth: depth, decode_invalid_numbers: isLax } = settings();
       return [new JsonReader(textAt(single(args), 1), machine, depth[0], !isLax[0]).read()];
     },

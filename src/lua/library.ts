@@ -37,16 +37,16 @@ function errorFunctions(machine: Machine): Functions {
       (error) => [false, handle(error)],
     );
   return {
-    assert: (...args) => {
+    assert: (args) => {
       if (isTrue(valueAt(args, 1))) return args;
       throw new LuaError(textAt(args, 2, 'assertion failed!'));
     },
-    error: (...args) => {
+    error: (args) => {
       const [value, level] = [args[0], integerAt(args, 2, 1)];
       throw new LuaError(isText(value) && level > 0 ? machine.placeOfCaller(level) + toText(value) : value, true);
     },
-    pcall: (...args) => attempt(args[0], args.slice(1), caughtValue),
-    xpcall: (...args) => {
+    pcall: (args) => attempt(args[0], args.slice(1), caughtValue),
+    xpcall: (args) => {
       const handler = valueAt(args, 2);
       return attempt(args[0], [], ({ value }) =>
         machine.protect(
@@ -74,8 +74,8 @@ function loadFunctions(machine: Machine): Functions {
     );
   };
   return {
-    loadstring: (...args) => compiled(textAt(args, 1), textAt(args, 2, textAt(args, 1))),
-    load: (...args) => {
+    loadstring: (args) => compiled(textAt(args, 1), textAt(args, 2, textAt(args, 1))),
+    load: (args) => {
       for (let source = ''; ; ) {
         const [part] = machine.call(functionAt(args, 1), [], 0);
         if (part === undefined || part === '') return compiled(source, textAt(args, 2, '=(load)'));
@@ -86,13 +86,13 @@ function loadFunctions(machine: Machine): Functions {
   };
 }
 
-const next: LuaFunction = (...args) => {
+const next: LuaFunction = (args) => {
   const table = tableAt(args, 1);
   if (!table.knows(args[1])) throw new LuaError("invalid key to 'next'", true);
   return table.next(args[1])?.slice() ?? [undefined];
 };
 
-const nextElement: LuaFunction = (...args) => {
+const nextElement: LuaFunction = (args) => {
   const at = integerAt(args, 2) + 1;
   const value = tableAt(args, 1).get(at);
   return value === undefined ? [] : [at, value];
@@ -110,20 +110,20 @@ function numberOfBase(text: string, base: number): Value {
 
 const plainFunctions: Functions = {
   next,
-  pairs: (...args) => [next, tableAt(args, 1), undefined],
-  ipairs: (...args) => [nextElement, tableAt(args, 1), 0],
-  type: (...args) => [typeOf(valueAt(args, 1))],
-  tonumber: (...args) => {
+  pairs: (args) => [next, tableAt(args, 1), undefined],
+  ipairs: (args) => [nextElement, tableAt(args, 1), 0],
+  type: (args) => [typeOf(valueAt(args, 1))],
+  tonumber: (args) => {
     const base = integerAt(args, 2, 10);
     return [base === 10 ? toNumber(valueAt(args, 1)) : numberOfBase(textAt(args, 1), base)];
   },
-  select: (...args) => {
+  select: (args) => {
     if (args[0] === '#') return [args.length - 1];
     const n = integerAt(args, 1);
     if (n === 0 || n <= -args.length) throw new BadArgument(1, 'index out of range');
     return args.slice(n);
   },
-  unpack: (...args) => {
+  unpack: (args) => {
     const table = tableAt(args, 1);
     const [from, to] = [integerAt(args, 2, 1), integerAt(args, 3, table.length)];
     if (to - from + args.length >= maxResults) throw new LuaError('too many results to unpack');
@@ -131,15 +131,15 @@ const plainFunctions: Functions = {
     for (let at = from; at <= to; at++) values.push(table.get(at));
     return values;
   },
-  rawequal: (...args) => [valueAt(args, 1) === valueAt(args, 2)],
-  rawget: (...args) => [tableAt(args, 1).get(valueAt(args, 2))],
-  rawset: (...args) => {
+  rawequal: (args) => [valueAt(args, 1) === valueAt(args, 2)],
+  rawget: (args) => [tableAt(args, 1).get(valueAt(args, 2))],
+  rawset: (args) => {
     const [table, key, value] = [changeableAt(args, 1), valueAt(args, 2), valueAt(args, 3)];
     if (key === undefined || Number.isNaN(key)) throw new LuaError(`table index is ${key ?? 'nil'}`, true);
     table.set(key, value);
     return [table];
   },
-  setmetatable: (...args) => {
+  setmetatable: (args) => {
     const [table, meta] = [changeableAt(args, 1), args[1]];
     if (args.length < 2 || !(meta === undefined || meta instanceof LuaTable))
       throw new BadArgument(2, 'nil or table expected');
@@ -148,14 +148,14 @@ const plainFunctions: Functions = {
     return [table];
   },
   // JavaScript collects the garbage.
-  collectgarbage: (option) => [option === 'step' ? true : 0],
+  collectgarbage: ([option]) => [option === 'step' ? true : 0],
   gcinfo: () => [0],
 };
 
 function metaFunctions(machine: Machine): Functions {
   const addressesOfRun = machine.perRun(() => new Map<Value, string>([[null, '(nil)']]));
   return {
-    tostring: (...args) => {
+    tostring: (args) => {
       const value = valueAt(args, 1);
       if (typeof value !== 'object' && typeof value !== 'function') return [toText(value)];
       const handler = value instanceof LuaTable ? value.meta?.get('__tostring') : undefined;
@@ -165,7 +165,7 @@ function metaFunctions(machine: Machine): Functions {
       if (!addresses.has(value)) addresses.set(value, `0x${addresses.size.toString(16).padStart(12, '0')}`);
       return [`${typeOf(value)}: ${addresses.get(value)}`];
     },
-    getmetatable: (...args) => {
+    getmetatable: (args) => {
       const value = valueAt(args, 1);
       if (typeof value === 'string') return [LuaTable.from({ __index: machine.global('string') })];
       return [value instanceof LuaTable ? (value.meta?.get('__metatable') ?? value.meta) : undefined];

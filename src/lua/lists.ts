@@ -128,16 +128,16 @@ const larger = (max: number, key: Value): number => (typeof key === 'number' && 
 
 export function tableFunctions(machine: Machine): Functions {
   return {
-    getn: (...args) => [tableAt(args, 1).length],
+    getn: (args) => [tableAt(args, 1).length],
     setn: () => {
       throw new LuaError("'setn' is obsolete");
     },
-    maxn: (...args) => [tableAt(args, 1).keys().reduce(larger, 0)],
-    concat: (...args) => [concat(machine, args)],
-    insert: (...args) => insert(machine, args),
-    remove: (...args) => remove(machine, args),
-    sort: (...args) => sort(machine, args),
-    foreach: (...args) => visit(machine, args, tableAt(args, 1).keys()),
-    foreachi: (...args) => visit(machine, args, upTo(tableAt(args, 1).length)),
+    maxn: (args) => [tableAt(args, 1).keys().reduce(larger, 0)],
+    concat: (args) => [concat(machine, args)],
+    insert: (args) => insert(machine, args),
+    remove: (args) => remove(machine, args),
+    sort: (args) => sort(machine, args),
+    foreach: (args) => visit(machine, args, tableAt(args, 1).keys()),
+    foreachi: (args) => visit(machine, args, upTo(tableAt(args, 1).length)),
   };
 }

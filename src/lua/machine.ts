@@ -66,7 +66,10 @@ function refusalOf({ at, value }: BadArgument, name: Name): string {
   return `bad argument #${isMethod ? at - 1 : at} to '${called}' (${toText(value)})`;
 }
 
-export interface Call {
+/** What becomes of a call's results. `returned`, for `return f()`: the call begins when its caller has ended. */
+export type Use = 'used' | 'dropped' | 'returned';
+
+interface Call {
   readonly callee: Value;
   readonly args: Value[];
   readonly line: number;
@@ -84,7 +87,7 @@ export class Machine {
   #line = 0;
   /** The places of the calls that are under way. */
   #calls: number[] = [];
-  /** The pending tail call of the function that has just returned. */
+  /** The pending tail call of the function that has just returned. So a chain of such calls needs no stack. */
   #tail: Call | undefined;
 
   constructor(budget: Budget) {
@@ -154,14 +157,18 @@ export class Machine {
     if (bytes > maxStringBytes) throw new LuaError('not enough memory');
   }
 
-  call(callee: Value, args: Value[], line: number, name: Name = '', isHeard = true): Value[] {
-    this.unheard = isHeard ? undefined : callee;
+  call(callee: Value, args: Value[], line: number, name: Name = '', use: Use = 'used'): Value[] {
+    if (use === 'returned') {
+      this.#tail = { callee, args, line, name };
+      return [];
+    }
+    this.unheard = use === 'used' ? undefined : callee;
     for (;;) {
-      const called = this.#callable(callee, args, line, name);
+      const called = typeof callee === 'function' ? callee : this.#handlerOfCall(callee, args, line, name);
       if (this.#calls.push(line) > safeDepth) this.#checkDepth(line);
       if (line > 0) this.#line = line;
       try {
-        const result = called(...args);
+        const result = called(args);
         this.#calls.pop();
         this.step(2 + args.length + result.length);
         if (!this.#tail) return result;
@@ -179,12 +186,6 @@ export class Machine {
     const { thread } = this.#budget;
     if (!thread) throw new Overrun();
     if (this.#calls.length > thread.depth) this.fail(line, 'stack overflow');
-  }
-
-  /** `return f()`: the call begins when the running function has returned, so a chain of them needs no stack. */
-  callLast(call: Call): Value[] {
-    this.#tail = call;
-    return [];
   }
 
   /** Prefixes a library's error with the location of the call. */
@@ -208,8 +209,7 @@ export class Machine {
     }
   }
 
-  #callable(callee: Value, args: Value[], line: number, name: Name): LuaFunction {
-    if (typeof callee === 'function') return callee;
+  #handlerOfCall(callee: Value, args: Value[], line: number, name: Name): LuaFunction {
     const handler = metamethod(callee, '__call');
     if (typeof handler !== 'function') this.fail(line, `attempt to call ${named(name, callee)}`);
     args.unshift(callee);

@@ -52,23 +52,27 @@ class Unpacker {
     this.#machine = machine;
   }
 
-  #take(count: number): string {
+  /** Returns the offset of the bytes that it passes. */
+  #pass(count: number): number {
     if (this.at + count > this.#bytes.length) throw new LuaError('Missing bytes in input.');
     this.at += count;
-    return this.#bytes.slice(this.at - count, this.at);
+    return this.at - count;
+  }
+
+  #take(count: number): string {
+    return this.#bytes.slice(this.#pass(count), this.at);
   }
 
   /** Of up to 4 bytes. */
   #natural(size: number): number {
-    const bytes = this.#take(size);
     let n = 0;
-    for (let i = 0; i < size; i++) n = 256 * n + bytes.charCodeAt(i);
+    for (let at = this.#pass(size); at < this.at; at++) n = 256 * n + this.#bytes.charCodeAt(at);
     return n;
   }
 
   value(): Value {
     this.#machine.step(8);
-    const type = this.#take(1).charCodeAt(0);
+    const type = this.#natural(1);
     if (type < 0x80 || type >= 0xe0) return (type << 24) >> 24;
     if (type < 0xa0) return this.#table(type & 15, type >= 0x90);
     if (type < 0xc0) return this.#take(type & 31);
@@ -106,7 +110,7 @@ function unpacked(bytes: string, limit: number, offset: number, machine: Machine
 
 export function messagePackFunctions(machine: Machine): Functions {
   return {
-    pack: (...args) => {
+    pack: (args) => {
       if (args.length === 0) throw new BadArgument(0, 'MessagePack pack needs input.');
       let bytes = '';
       for (const value of args) {
@@ -115,8 +119,8 @@ export function messagePackFunctions(machine: Machine): Functions {
       }
       return [bytes];
     },
-    unpack: (...args) => unpacked(textAt(args, 1), 0, 0, machine),
-    unpack_one: (...args) => unpacked(textAt(args, 1), 1, longAt(args, 2, 0), machine),
-    unpack_limit: (...args) => unpacked(textAt(args, 1), longAt(args, 2), longAt(args, 3, 0), machine),
+    unpack: (args) => unpacked(textAt(args, 1), 0, 0, machine),
+    unpack_one: (args) => unpacked(textAt(args, 1), 1, longAt(args, 2, 0), machine),
+    unpack_limit: (args) => unpacked(textAt(args, 1), longAt(args, 2), longAt(args, 3, 0), machine),
   };
 }

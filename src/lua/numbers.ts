@@ -23,7 +23,7 @@ class Rand48 {
 function randomFunctions(machine: Machine, unseeded: { float(): number }): Functions {
   const state = machine.perRun(() => ({ source: unseeded }));
   return {
-    random: (...args) => {
+    random: (args) => {
       machine.step(8);
       const n = state().source.float();
       if (args.length === 0) return [n];
@@ -32,7 +32,7 @@ function randomFunctions(machine: Machine, unseeded: { float(): number }): Funct
       if (from > to) throw new BadArgument(args.length, 'interval is empty');
       return [from + Math.floor(n * ((to - from + 1) | 0))];
     },
-    randomseed: (...args) => {
+    randomseed: (args) => {
       state().source = new Rand48(integerAt(args, 1));
       return [];
     },
@@ -51,13 +51,13 @@ function fractionAndPower(n: number): Value[] {
 
 const ofOne =
   (work: (n: number) => number): LuaFunction =>
-  (...args) => [work(numberAt(args, 1))];
+  (args) => [work(numberAt(args, 1))];
 const ofTwo =
   (work: (a: number, b: number) => number): LuaFunction =>
-  (...args) => [work(numberAt(args, 1), numberAt(args, 2))];
+  (args) => [work(numberAt(args, 1), numberAt(args, 2))];
 const ofAll =
   (work: (a: number, b: number) => number, at = numberAt): LuaFunction =>
-  (...args) => {
+  (args) => {
     let result = at(args, 1);
     for (let i = 2; i <= args.length; i++) result = work(result, at(args, i));
     return [result];
@@ -75,8 +75,8 @@ const mathFunctions: Functions = {
   ldexp: ofTwo((n, power) => scaled(n, power | 0)),
   max: ofAll((a, b) => (b > a ? b : a)),
   min: ofAll((a, b) => (b < a ? b : a)),
-  frexp: (...args) => fractionAndPower(numberAt(args, 1)),
-  modf: (...args) => {
+  frexp: (args) => fractionAndPower(numberAt(args, 1)),
+  modf: (args) => {
     const n = numberAt(args, 1);
     return [Math.trunc(n), Number.isFinite(n) ? n % 1 : 1 / n];
   },
@@ -96,7 +96,7 @@ const rounder = 2 ** 52 + 2 ** 51;
 const bitsAt = (args: readonly Value[], at: number): number => (numberAt(args, at) + rounder) | 0;
 const shift =
   (work: (n: number, by: number) => number): LuaFunction =>
-  (...args) => [work(bitsAt(args, 1), bitsAt(args, 2)) | 0];
+  (args) => [work(bitsAt(args, 1), bitsAt(args, 2)) | 0];
 
 export const bitFunctions: Functions = {
   band: ofAll((a, b) => a & b, bitsAt),
@@ -107,13 +107,13 @@ export const bitFunctions: Functions = {
   arshift: shift((n, by) => n >> by),
   rol: shift((n, by) => (n << by) | (n >>> -by)),
   ror: shift((n, by) => (n >>> by) | (n << -by)),
-  tobit: (...args) => [bitsAt(args, 1)],
-  bnot: (...args) => [~bitsAt(args, 1)],
-  bswap: (...args) => {
+  tobit: (args) => [bitsAt(args, 1)],
+  bnot: (args) => [~bitsAt(args, 1)],
+  bswap: (args) => {
     const n = bitsAt(args, 1);
     return [[0, 8, 16, 24].reduce((swapped, by) => (swapped << 8) | ((n >>> by) & 0xff), 0)];
   },
-  tohex: (...args) => {
+  tohex: (args) => {
     const all = (bitsAt(args, 1) >>> 0).toString(16).padStart(8, '0');
     const digits = args.length > 1 ? bitsAt(args, 2) : 8;
     const text = all.slice(Math.max(0, 8 - Math.abs(digits)));

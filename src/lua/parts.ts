@@ -1,5 +1,5 @@
 /** The compiler's output types, and the closures that are built without reading tokens. */
-import type { Call, Machine, Name } from './machine.js';
+import type { Machine, Name, Use } from './machine.js';
 import { isTrue, LuaTable, type Value } from './values.js';
 
 /** A class, so that V8 takes the field for any value. Literals became slow once a sum outgrew the small integers. */
@@ -33,11 +33,11 @@ export interface Expression {
   readonly target?: (frame: Frame) => (value: Value) => void;
   /** The same for a statement that assigns nothing else. */
   readonly assignAlone?: (frame: Frame, value: (frame: Frame) => Value) => void;
-  readonly isConstant?: boolean;
+  readonly constant?: { readonly value: Value };
   /** A local of the running function. Lua reads it last: in `n + f()`, it sees what `f` has assigned to `n`. */
   readonly isLocal?: boolean;
-  /** The function and the arguments of the call that this is. */
-  readonly call?: (frame: Frame) => Call;
+  /** Makes the call that this is. */
+  readonly call?: (frame: Frame, use?: Use) => Value[];
 }
 
 /** The variables of a function while it is compiled. */
@@ -87,12 +87,8 @@ export function resultOf(signal: Signal): Value[] {
   return Array.isArray(signal) ? signal : [];
 }
 
-export function calling(machine: Machine, call: (frame: Frame) => Call): Expression {
-  const many = (frame: Frame): Value[] => {
-    const { callee, args, line, name } = call(frame);
-    return machine.call(callee, args, line, name);
-  };
-  return { one: (frame) => many(frame)[0], many, call };
+export function calling(call: (frame: Frame, use?: Use) => Value[]): Expression {
+  return { one: (frame) => call(frame)[0], many: call, call };
 }
 
 /** `local a, b = …`. Most have one name and one value, and need no list. */
@@ -173,7 +169,7 @@ export const interned = (text: string): string => (text.length > 64 ? text : Obj
 
 export function constant(given: Value): Expression {
   const value = typeof given === 'string' ? interned(given) : given;
-  return { one: () => value, isConstant: true };
+  return { one: () => value, constant: { value } };
 }
 
 /** The values of a list of expressions: one of each, and all of the last. */

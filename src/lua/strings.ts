@@ -88,23 +88,23 @@ export function stringLibrary(machine: Machine): LuaTable {
   };
 
   const functions: Readonly<Record<string, LuaFunction>> = {
-    len: (...args) => [(typeof args[0] === 'string' ? args[0] : textAt(args, 1)).length],
-    lower: (...args) => [inOtherCase(whole(args), 0x41)],
-    upper: (...args) => [inOtherCase(whole(args), 0x61)],
-    reverse: (...args) => [Buffer.from(whole(args), 'latin1').reverse().toString('latin1')],
-    rep: (...args) => {
+    len: (args) => [(typeof args[0] === 'string' ? args[0] : textAt(args, 1)).length],
+    lower: (args) => [inOtherCase(whole(args), 0x41)],
+    upper: (args) => [inOtherCase(whole(args), 0x61)],
+    reverse: (args) => [Buffer.from(whole(args), 'latin1').reverse().toString('latin1')],
+    rep: (args) => {
       const [text, count] = [textAt(args, 1), Math.max(0, integerAt(args, 2))];
       machine.checkStringLength(text.length * count);
       machine.step((text.length * count) >> 4);
       return [text.repeat(count)];
     },
-    sub: (...args) => {
+    sub: (args) => {
       const text = textAt(args, 1);
       const to = longAt(args, 3, -1);
       const from = Math.max(0, offsetOf(longAt(args, 2), text.length));
       return [text.slice(from, to < 0 ? Math.max(0, text.length + to + 1) : to)];
     },
-    byte: (...args) => {
+    byte: (args) => {
       const text = textAt(args, 1);
       const first = longAt(args, 2, 1);
       const from = Math.max(0, offsetOf(first, text.length));
@@ -113,15 +113,15 @@ export function stringLibrary(machine: Machine): LuaTable {
       if (part.length + args.length > maxResults) throw new LuaError('stack overflow (string slice too long)');
       return part.split('').map((char) => char.charCodeAt(0));
     },
-    char: (...args) => [args.map((_, i) => charAt(args, i + 1)).join('')],
-    format: (...args) => [format(args, machine)],
-    find: (...args) => {
+    char: (args) => [args.map((_, i) => charAt(args, i + 1)).join('')],
+    format: (args) => [format(args, machine)],
+    find: (args) => {
       const found = find(args, 'find');
       if (!found) return [undefined];
       return [found.from + 1, found.to, ...(found.hasCaptures ? found.captures : [])];
     },
-    match: (...args) => [...(find(args, 'match')?.captures ?? [undefined])],
-    gmatch: (...args) => {
+    match: (args) => [...(find(args, 'match')?.captures ?? [undefined])],
+    gmatch: (args) => {
       // No anchor here.
       const [text, pattern] = [textAt(args, 1), textAt(args, 2).replace(/^\^/, '%^')];
       let at = 0;
@@ -133,7 +133,7 @@ export function stringLibrary(machine: Machine): LuaTable {
       };
       return [next];
     },
-    gsub: (...args) => {
+    gsub: (args) => {
       const [text, pattern, by] = [textAt(args, 1), textAt(args, 2), args[2]];
       const maxCount = integerAt(args, 4, text.length + 1);
       if (!isText(by) && typeof by !== 'function' && !(by instanceof LuaTable))

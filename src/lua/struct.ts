@@ -152,8 +152,8 @@ function totalSize(format: string, machine: Machine): number {
 
 export function structFunctions(machine: Machine): Functions {
   return {
-    pack: (...args) => [pack(args, machine)],
-    unpack: (...args) => unpack(args, machine),
-    size: (...args) => [totalSize(textAt(args, 1), machine)],
+    pack: (args) => [pack(args, machine)],
+    unpack: (args) => unpack(args, machine),
+    size: (args) => [totalSize(textAt(args, 1), machine)],
   };
 }

@@ -7,7 +7,8 @@
  */
 import { addCost, read } from './deferred-cost.js';
 
-export type LuaFunction = (...args: Value[]) => Value[];
+/** The function owns the list of its arguments, and the caller that of the results. */
+export type LuaFunction = (args: Value[]) => Value[];
 /** null is `cjson.null`, the only userdata. */
 export type Value = undefined | null | boolean | number | string | LuaTable | LuaFunction;
 export type Entry = readonly [key: Value, value: Value];
@@ -42,13 +43,13 @@ const isIndex = (key: Value, max: number): key is number =>
   typeof key === 'number' && key >= 1 && key <= max && Number.isInteger(key);
 
 /** The longest array, of a power of two, that these keys fill by more than half; and how many of them it holds. */
-function arrayFor(keys: readonly Value[]): readonly [size: number, held: number] {
+function arrayFor(keys: readonly Value[]): { readonly size: number; readonly held: number } {
   const counts: number[] = [];
   for (const key of keys) if (isIndex(key, 2 ** 26)) counts[bitsFor(key)] = (counts[bitsFor(key)] ?? 0) + 1;
-  let best: readonly [number, number] = [0, 0];
+  let best = { size: 0, held: 0 };
   for (let bits = 0, held = 0; bits < counts.length; bits++) {
     held += counts[bits] ?? 0;
-    if (2 * held > 1 << bits) best = [1 << bits, held];
+    if (2 * held > 1 << bits) best = { size: 1 << bits, held };
   }
   return best;
 }
@@ -104,6 +105,11 @@ export class LuaTable {
     return isIndex(key, this.#array.length) ? this.#array[key - 1] : this.#byKey?.get(key)?.value;
   }
 
+  /** The place of a name's value, which stays valid at least until that value is nil. */
+  entryOf(name: string): { readonly value: Value } | undefined {
+    return this.#byKey?.get(name);
+  }
+
   set(key: Value, value: Value): void {
     if (isIndex(key, this.#array.length)) {
       this.#array[key - 1] = value;
@@ -138,9 +144,10 @@ export class LuaTable {
     }
     const keys = this.keys();
     keys.push(slot.key);
-    const [size, held] = arrayFor(keys);
+    const { size, held } = arrayFor(keys);
     this.#resize(size, keys.length - held);
-    this.set(slot.key, slot.value);
+    if (isIndex(slot.key, size)) this.#array[slot.key - 1] = slot.value;
+    else this.#add(slot);
   }
 
   #homeOf({ key, hash }: Slot): number {
@@ -175,13 +182,13 @@ export class LuaTable {
 
   #resize(elements: number, others: number): void {
     const old = this.#slots;
-    const cut = this.#array.slice(elements);
+    const cut = elements < this.#array.length ? this.#array.splice(elements) : [];
     addCost(8 + 2 * old.length + (elements >> 1));
-    this.#array.length = elements;
+    while (this.#array.length < elements) this.#array.push(undefined);
     this.#taken = spaceFor(others);
     this.#slots = new Array(this.#taken);
-    for (const [i, value] of cut.entries()) if (value !== undefined) this.set(elements + i + 1, value);
-    for (const slot of old.reverse()) if (slot) this.#move(slot);
+    for (let i = 0; i < cut.length; i++) if (cut[i] !== undefined) this.set(elements + i + 1, cut[i]);
+    for (let i = old.length - 1; i >= 0; i--) if (old[i]) this.#move(old[i]!);
   }
 
   #move(slot: Slot): void {

@@ -30,22 +30,20 @@ export interface Caller {
   call(words: readonly string[], isHeard: boolean): Reply;
 }
 
-/** The words of a command that a script calls. */
-function wordsOf(args: readonly Value[], machine: Machine): readonly string[] | Failure {
+/** Turns the arguments of a call into the words of a command, in place. */
+function wordsOf(args: Value[], machine: Machine): readonly string[] | Failure {
   let bytes = 0;
-  let strings = 0;
-  for (const word of args) {
-    if (typeof word !== 'string') continue;
-    bytes += word.length;
-    strings++;
-  }
+  for (const word of args) if (typeof word === 'string') bytes += word.length;
   // The command may copy all of them before memory is checked again.
   machine.checkStringLength(bytes);
   machine.step(30 + 10 * args.length + (bytes >> 3));
   if (args.length === 0) return new Failure('ERR Please specify at least one argument for this redis lib call');
-  if (strings === args.length) return args as readonly string[];
-  if (!args.every(isText)) return new Failure('ERR Lua redis lib command arguments must be strings or integers');
-  return args.map((value) => (typeof value === 'number' ? showNumber(value, 17) : value));
+  for (let i = 0; i < args.length; i++) {
+    const word = args[i];
+    if (!isText(word)) return new Failure('ERR Lua redis lib command arguments must be strings or integers');
+    if (typeof word === 'number') args[i] = showNumber(word, 17);
+  }
+  return args as string[];
 }
 
 const errorOf = (text: string): LuaTable => LuaTable.from({ err: text });
@@ -55,7 +53,7 @@ function refuse(why: string): never {
 }
 
 function ofText(make: (text: string) => Value): LuaFunction {
-  return (...args) => [
+  return (args) => [
     args.length === 1 && typeof args[0] === 'string' ? make(args[0]) : errorOf('ERR wrong number or type of arguments'),
   ];
 }
@@ -71,12 +69,12 @@ function errorReply(given: string): LuaTable {
 const plainFunctions: Functions = {
   status_reply: ofText((text) => LuaTable.from({ ok: text })),
   error_reply: ofText(errorReply),
-  log: (...args) => {
+  log: (args) => {
     if (args.length < 2) refuse('redis.log() requires two arguments or more.');
     const level = toNumber(args[0]) ?? refuse('First argument must be a number (log level).');
     return level > -1 && level < 4 ? [] : refuse('Invalid debug level.');
   },
-  set_repl: (...args) => {
+  set_repl: (args) => {
     if (args.length !== 1) refuse('redis.set_repl() requires two arguments.');
     const isKnown = ((toNumber(args[0]) ?? 0) & ~3) === 0;
     return isKnown ? [] : refuse('Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.');
@@ -102,7 +100,7 @@ const constants = {
 
 /** `redis.call`, which throws errors, or `redis.pcall`. */
 function calls(machine: Machine, running: () => Caller, throws: boolean): LuaFunction {
-  const call: LuaFunction = (...args) => {
+  const call: LuaFunction = (args) => {
     const caller = running();
     const words = wordsOf(args, machine);
     const isHeard = machine.unheard !== call;
@@ -119,19 +117,19 @@ export function redisLibrary(machine: Machine, running: () => Caller): LuaTable 
     ...constants,
     call: calls(machine, running, true),
     pcall: calls(machine, running, false),
-    sha1hex: (...args) => {
+    sha1hex: (args) => {
       if (args.length !== 1) refuse('wrong number of arguments');
       const text = isText(args[0]) ? toText(args[0]) : '';
       machine.step(200 + text.length);
       return [sha1(text)];
     },
-    setresp: (...args) => {
+    setresp: (args) => {
       if (args.length !== 1) refuse('redis.setresp() requires one argument.');
       const resp = toNumber(args[0]);
       running().resp = resp === 2 || resp === 3 ? resp : refuse('RESP version must be 2 or 3.');
       return [];
     },
-    acl_check_cmd: (...args) => {
+    acl_check_cmd: (args) => {
       const words = wordsOf(args, machine);
       if (words instanceof Failure) throw new LuaError(toValue(words));
       if (!commandNamed(words[0]!)) refuse('Invalid command passed to redis.acl_check_cmd()');

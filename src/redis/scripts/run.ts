@@ -60,7 +60,7 @@ class Interpreter {
     // So they have their slots before the first run, which must not take more steps than later ones.
     for (const name of ['KEYS', 'ARGV']) globals.set(name, false);
     globals.meta = LuaTable.from({
-      __index: (_, name) => {
+      __index: ([, name]) => {
         throw new LuaError(`Script attempted to access nonexistent global variable '${toText(name)}'`);
       },
     });
@@ -85,7 +85,7 @@ class Interpreter {
       main = this.#cache.load(code, budget);
       machine.globals.set('KEYS', LuaTable.of(keys));
       machine.globals.set('ARGV', LuaTable.of(args));
-      return toReply(paidBy(budget, main)[0], this.#running.resp, machine);
+      return toReply(paidBy(budget, () => main!([]))[0], this.#running.resp, machine);
     } catch (error) {
       if (error instanceof LuaError) return main ? failureOf(error, source, machine.line) : syntaxFailure(error);
       throw error;
