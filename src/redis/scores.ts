@@ -58,7 +58,7 @@ function numberOf(text: string): number {
 /** A score or a weight; NaN: the text is none, or its digits overflow or underflow. */
 export function scoreOf(text: string): number {
   const score = numberOf(text);
-  if (score === 0) return /^[+-]?(?:[0.]*[1-9]|0x[0.]*[1-9a-f])/i.test(text) ? Number.NaN : score;
+  if (score === 0 && text.length > 1) return /^[+-]?(?:[0.]*[1-9]|0x[0.]*[1-9a-f])/i.test(text) ? Number.NaN : score;
   return Number.isFinite(score) || /inf/i.test(text) ? score : Number.NaN;
 }
 

@@ -11,6 +11,7 @@ import { PAGE_KEY_BYTES, trashEndKey, typeNames, type ValueType } from './collec
 import { crc32c as crc32cInScript } from './crc32c.js';
 import { isGoodSession, sessionKey } from './session-record.js';
 import { type Batch, EntryType, HEADER_BYTES, MAX_RECORD_BYTES, type Store } from './store.js';
+import type { Latin1Buffer } from './twin/bytes.js';
 
 /** The first data version with rounds. */
 export const ROUND_VERSION = 6;
@@ -143,16 +144,16 @@ class Logged {
   }
 
   /** Writes the effect into zeros. Returns the offset after it. */
-  write(record: Buffer, at: number): number {
+  write(record: Latin1Buffer, at: number): number {
     const end = at + this.bytes;
     record[at] = this.code;
     record[at + 1] = this.flags;
     record[at + 2] = this.type;
     record.writeUInt32LE(this.key.length, at + 4);
     record.writeUInt32LE(this.valueLength, at + 8);
-    let to = at + HEAD_BYTES + record.write(this.key, at + HEAD_BYTES, 'latin1');
+    let to = at + HEAD_BYTES + record.latin1Write(this.key, at + HEAD_BYTES, this.key.length);
     for (const length of this.lengths) to = record.writeUInt32LE(length, to);
-    record.write(this.text, to, 'latin1');
+    if (this.text !== '') record.latin1Write(this.text, to, this.text.length);
     if (this.deadline !== 0) writeU64(record, end - DEADLINE_BYTES, this.deadline);
     return end;
   }
@@ -260,7 +261,7 @@ export class RoundWriter {
   finish(results: Uint8Array): { readonly record: Uint8Array; readonly payloadCrc: number } {
     if (!this.fits([], results.length)) throw new RangeError(`a round has at most ${MAX_RECORD_BYTES} bytes`);
     const resultsAt = this.bytes - this.#keptBytes;
-    const record = Buffer.alloc(resultsAt + results.length);
+    const record = Buffer.alloc(resultsAt + results.length) as Latin1Buffer;
     record[TYPE_AT] = EntryType.round;
     writeU64(record, BASE_AT, this.#base);
     record.writeUInt32LE(this.#batches.length, BATCH_COUNT_AT);

@@ -25,8 +25,10 @@ export class Contents {
     this.pages = new Pages(space, head);
     const start = this.pages.headBytes + 1;
     let end = start;
-    while (end < head.length && head.charCodeAt(end) !== endMark) end = entryEnd(head, end);
-    this.main = new Tree(this.pages, head.slice(start, end), head.charCodeAt(start - 1));
+    let entries = 0;
+    for (; end < head.length && head.charCodeAt(end) !== endMark; entries++) end = entryEnd(head, end);
+    const height = head.charCodeAt(start - 1);
+    this.main = new Tree(this.pages, head.slice(start, end), height, height === 0 ? entries : undefined);
     addCost(15 + (head.length >> 6));
     if (end === head.length) this.side = new Tree(this.pages, '', 0);
     else {

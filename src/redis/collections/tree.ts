@@ -98,10 +98,12 @@ export class Tree {
   #lastKey: string | undefined;
   #lastLeaf: Place | undefined;
 
-  constructor(pages: Pages, root: string, height: number) {
+  /** `size`: if the caller knows it. */
+  constructor(pages: Pages, root: string, height: number, size?: number) {
     this.#pages = pages;
     this.root = root;
     this.height = height;
+    this.#size = size;
   }
 
   get size(): number {

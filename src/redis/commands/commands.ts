@@ -7,6 +7,7 @@
  */
 import { type Permissions, Refusal, refusalOfResp, wordsOf } from '../../protocol/permissions.js';
 import { redisCommands } from '../../protocol/redis-commands.js';
+import type { RedisCommand } from '../../protocol/redis-row.js';
 import type { Keyspace } from '../executor/keyspace.js';
 import { Failure, type Reply } from '../reply.js';
 import { fitsArity, keysOf, subcommandNamed } from '../subcommands.js';
@@ -45,11 +46,13 @@ const functions: Family = {
   ...blockingCommands(callCommand),
 };
 
+const isForScripts = ({ flags }: RedisCommand): boolean => !flags.includes('noscript');
+
 /** Under both usual spellings, which saves most calls a change of case. */
 const byName = new Map(
   redisCommands.flatMap((row, place) => {
     const writes = row.flags.includes('write') || row.needs === 'publish';
-    const entry = { row, place, writes, run: functions[row.name] };
+    const entry = { row, place, writes, run: functions[row.name], isForScripts: isForScripts(row) };
     return [row.name, row.name.toUpperCase()].map((name) => [name, entry] as const);
   }),
 );
@@ -84,7 +87,8 @@ export function callCommand(keyspace: Keyspace, words: readonly string[], isRead
   const row = hasSubcommand ? subcommandNamed(words) : entry.row;
   if (!row) return unknown;
   if (!fitsArity(row, words)) return wrongArity;
-  if (!entry.run || (keyspace.isInScript && row.flags.includes('noscript'))) return notAllowed;
+  if (!entry.run || (keyspace.isInScript && !(hasSubcommand ? isForScripts(row) : entry.isForScripts)))
+    return notAllowed;
   if (isReadOnly && entry.writes) return readOnly;
   // A message is no value: only the limits of its script bound it.
   const problem = entry.row.needs === 'publish' ? undefined : lengthProblem(words);

@@ -70,7 +70,7 @@ function trim(stream: Stream, { threshold, isApproximate, limit = defaultLimit }
   return count;
 }
 
-function xadd(keyspace: Keyspace, words: readonly string[]): Reply {
+function xadd(keyspace: Keyspace, words: readonly string[], isHeard: boolean): Reply {
   const options = optionsOf(words, true);
   const text = words[options.end] ?? '*';
   const lacksSequence = text.endsWith('-*');
@@ -91,7 +91,7 @@ function xadd(keyspace: Keyspace, words: readonly string[]): Reply {
   stream.append(id, packFields(words, options.end + 1));
   trim(stream, options);
   stream.save();
-  return idText(id);
+  return isHeard ? idText(id) : null;
 }
 
 function xtrim(keyspace: Keyspace, words: readonly string[]): Reply {
