@@ -7,6 +7,10 @@ import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { writerOf } from './writers.mjs';
 
+// The sentinel client of node-redis 5 logs an error if an election takes long. Standard output is for the answers.
+const answer = console.log;
+console.log = console.error;
+
 const [titles, ...addresses] = process.argv.slice(2);
 const nodes = addresses.map((address) => {
   const [host, port] = address.split(':');
@@ -102,6 +106,6 @@ const loads = await Promise.all(titles.split(',').map(async (title) => new Load(
 // A client of a single node waits until that is back.
 const searching = loads.filter(({ title }) => !title.includes('single'));
 for await (const _ of createInterface({ input: process.stdin }))
-  console.log(JSON.stringify(await Promise.all(searching.map((load) => load.wentOn()))));
-console.log(JSON.stringify(await Promise.all(loads.map((load) => load.end()))));
+  answer(JSON.stringify(await Promise.all(searching.map((load) => load.wentOn()))));
+answer(JSON.stringify(await Promise.all(loads.map((load) => load.end()))));
 process.exit(0);
