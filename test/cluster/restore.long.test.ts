@@ -1,19 +1,10 @@
 /** `backup restore` and `recover` as an operator runs them: real processes, with a user, also with TLS. */
 import { createHash } from 'node:crypto';
-import { existsSync, mkdirSync, readdirSync, readFileSync, watch } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, it } from 'vitest';
 import { Client } from '../../src/client/client.js';
-import {
-  Cluster,
-  freePort,
-  NodePlace,
-  Program,
-  removeFolder,
-  runProgram,
-  temporaryFolder,
-  until,
-} from '../support/cluster.js';
+import { Cluster, freePort, NodePlace, removeFolder, runProgram, temporaryFolder, until } from '../support/cluster.js';
 import type { LineClient } from '../support/line-client.js';
 import { released, unpack } from '../support/released.js';
 
@@ -72,13 +63,16 @@ async function lose(node: NodePlace): Promise<void> {
   removeFolder(node.directory);
 }
 
-/** Kills the command as soon as it has begun to build the new folder, which is in `watched`. */
+/**
+ * Kills the command as soon as it has begun to build the new folder, which is in `watched`. The command's own process
+ * watches for that, because a signal from here could come after its end.
+ */
 async function killHalfWay(args: readonly string[], watched: string): Promise<void> {
-  const run = new Program(args);
-  const watcher = watch(watched, (_, name) => name === 'restoring' && run.signal('SIGKILL'));
-  const { signal } = await run.finish(deadlineMs);
-  watcher.close();
-  expect(signal, run.stderr).toBe('SIGKILL');
+  const watcher = `import { watch } from 'node:fs';
+    watch(${JSON.stringify(watched)}, (_, name) => name === 'restoring' && process.kill(process.pid, 'SIGKILL')).unref();`;
+  const nodeArgs = ['--import', `data:text/javascript,${encodeURIComponent(watcher)}`];
+  const { signal, stderr } = await runProgram(args, { nodeArgs, deadlineMs });
+  expect(signal, stderr).toBe('SIGKILL');
 }
 
 async function expectRejoined(cluster: Cluster, old: { cluster: string; revision: number }): Promise<void> {

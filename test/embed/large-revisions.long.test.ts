@@ -20,7 +20,6 @@ async function expectLineProtocol(port: number, store: string, revision: number)
   expect(await one.ask('COMMIT')).toMatch(/^ERR conflict/);
   if (store === 'wasm') {
     const [[, own]] = JSON.parse(await one.ask('ENTRY a')).entries;
-    await until('the newest data version', 60_000, async () => JSON.parse(await one.ask('STATUS')).dataVersion >= 6);
     expect(await one.ask(`ATOMIC IFREV a ${own - 2 ** 32} SET a 3`)).toBe('{"failed":0}');
     const stamped = await numberIn(`ATOMIC IFREV a ${own} STAMP a "" 0`);
     expect(await one.ask('GET a')).toBe(`"${String(stamped).padStart(16, '0')}"`);
@@ -48,6 +47,8 @@ it.each([
       store === 'wasm' ? await node.revision() : ((await node.client().status()) as { revision: number }).revision;
     expect(revision).toBeGreaterThan(2 ** 44);
     if (store === 'wasm') {
+      const status = async () => (await node.client().status()) as { dataVersion: number };
+      await until('the data version of locks', 60_000, async () => (await status()).dataVersion >= 6);
       expect(Number(await node.db().withLock('lock', async ({ token }) => token))).toBeGreaterThan(revision);
       const reader = new Reader(await node.reader());
       await reader.atLeast(revision);

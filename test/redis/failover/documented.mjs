@@ -43,6 +43,8 @@ const steps = {
   },
   /** The longest run that a script can have. */
   async script() {
+    // This one starts the thread, which takes seconds on a busy machine.
+    await redis.eval('for i = 1, 3e5 do end', 0);
     return { error: await redis.eval('while true do end', 0).catch(({ message }) => message), closes };
   },
 };
