@@ -14,6 +14,7 @@ import {
   Prose,
   Push,
   Ready,
+  ReadyLine,
   type Reply,
   readyValue,
   Several,
@@ -39,6 +40,7 @@ const tooLong = `UNKNOWN too-large the command has run, but its reply has more t
 
 /** The line without its newline. `isRaw`: the connection has sent REPLIES RAW. */
 export function lineReply(reply: Reply, isRaw: boolean): string {
+  if (reply instanceof ReadyLine) return reply.text;
   const line = sizeOf(reply) > 2 * maxReplyBytes ? tooLong : topLevel(reply, isRaw ? quoteRaw : quote);
   return line.length > maxReplyBytes ? tooLong : line;
 }

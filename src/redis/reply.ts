@@ -17,6 +17,8 @@ export class Status {
     this.text = text;
   }
 }
+/** A whole reply of the line protocol, without its newline. */
+export class ReadyLine extends Status {}
 /** A text for people. RESP3 marks it as such. */
 export class Prose {
   readonly text: string;

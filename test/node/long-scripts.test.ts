@@ -1,6 +1,7 @@
 /** Scripts that run on threads, and all scripts below data version 6, in simulated clusters. */
-import { describe, expect, it, vi } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { sha1 } from '../../src/env/sha1.js';
+import { scriptTask } from '../../src/redis/executor/optimistic/task.js';
 import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
 import { WasmStore } from '../../src/store/wasm-store.js';
 
@@ -52,6 +53,18 @@ function repeat(cluster: SimCluster, node: SimNode, line: string) {
     return done;
   };
 }
+
+it('the thread encodes a reply of the line protocol, so the node gets no object for each element', async () => {
+  const { cluster, follower } = await started('line');
+  const run = vi.spyOn(scriptTask, 'run');
+  onTestFinished(() => run.mockRestore());
+  const client = cluster.client(follower, 'line');
+  const line = `EVAL "${busy(50)} return {'\\\\1', redis.call('incr', 'k')}" 0`;
+  expect(await client.ask(line)).toBe('["\\u0001",1]');
+  await client.ask('REPLIES RAW');
+  expect(await client.ask(line)).toBe('["\x01",2]');
+  expect(run.mock.results.at(-1)!.value.reply.fields).toEqual([['text', '["\x01",2]']]);
+});
 
 it('a script may take seconds, also in an EXEC and with keys that it does not name', async () => {
   const { ask } = await started('seconds');

@@ -200,7 +200,7 @@ export class Optimistic implements OptimisticRunner {
         state: pin.state,
         slot: worker.slot,
         count,
-        isResp: client.speech === 'resp',
+        encoding: { speech: client.speech, isRaw: client.isRaw },
       });
     } catch (error) {
       pin.release();

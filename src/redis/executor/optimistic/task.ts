@@ -5,8 +5,9 @@
 import type { ThreadContext, ThreadTask } from '../../../env/env.js';
 import { Budget } from '../../../lua/budget.js';
 import { PinnedReader, type PinnedState } from '../../../store/pinned.js';
+import { type Encoding, lineReply } from '../../line-reply.js';
 import { type CursorList, Cursors } from '../../listing/cursors.js';
-import { encode, Failure, Ready, type Reply } from '../../reply.js';
+import { encode, Failure, Ready, ReadyLine, type Reply } from '../../reply.js';
 import { type Packed, pack, unpack } from '../../scripts/packed.js';
 import { problemOf } from '../../scripts/run.js';
 import type { Source } from '../keyspace.js';
@@ -21,8 +22,8 @@ interface Order {
   readonly slot: number;
   /** The number of keys in the state. */
   readonly count: number;
-  /** The client speaks RESP. The thread then encodes the reply, which may have very many elements. */
-  readonly isResp: boolean;
+  /** The thread encodes the reply, which may have so many elements that the node's own thread would stall. */
+  readonly encoding: Pick<Encoding, 'speech' | 'isRaw'>;
 }
 
 /** A source alone is only compiled: the reply is its problem, or null. */
@@ -37,8 +38,10 @@ const stepsPerMs = 20_000;
 const maxDepth = 20_000;
 const depthPerMb = 1_000;
 
-function encoded(reply: Reply): Reply {
-  return reply instanceof Failure ? reply : new Ready(encode(reply, false), encode(reply, true));
+function encoded(reply: Reply, { speech, isRaw }: Order['encoding']): Reply {
+  if (reply instanceof Failure) return reply;
+  if (speech === 'line') return new ReadyLine(lineReply(reply, isRaw));
+  return new Ready(encode(reply, false), encode(reply, true));
 }
 
 function runOrder(order: Order, budget: Budget): Output {
@@ -54,10 +57,11 @@ function runOrder(order: Order, budget: Budget): Output {
   const cursors = new Cursors();
   const result = attempt({ ...order.attempt, request }, source, cursors, budget);
   if (result.kind !== 'done') return { ...result, cursors: [] };
-  let { reply } = result;
+  const { reply } = result;
+  const ready = (one: Reply) => encoded(one, order.encoding);
   // The node puts its own replies between those of an EXEC.
-  if (order.isResp) reply = 'parts' in request.program && Array.isArray(reply) ? reply.map(encoded) : encoded(reply);
-  return { ...result, reply: pack(reply), cursors: cursors.all };
+  const packed = pack('parts' in request.program && Array.isArray(reply) ? reply.map(ready) : ready(reply));
+  return { ...result, reply: packed, cursors: cursors.all };
 }
 
 export function runTask(input: Input, context: ThreadContext): Output {
