@@ -26,7 +26,7 @@ const logInFirst = 'The cluster asks for a log-in. Start `distributed ui` again 
 export function errorOf(reply: string): UiError {
   const [kind, code, ...words] = reply.split(' ');
   const text = words.join(' ');
-  if (kind === 'UNKNOWN') return mayHaveHappened(text);
+  if (kind === 'UNKNOWN') return mayHaveHappened(text, code);
   if (code === 'denied')
     return new UiError(
       'denied',
@@ -38,5 +38,5 @@ export function errorOf(reply: string): UiError {
   return new UiError('refused', sentence(`the cluster refused the command: ${text}`), code);
 }
 
-export const mayHaveHappened = (reason: string): UiError =>
-  new UiError('unknown', `The change may have taken effect (${reason}). Read the key again.`);
+export const mayHaveHappened = (reason: string, replyCode?: string): UiError =>
+  new UiError('unknown', `The change may have taken effect (${reason}). Read the key again.`, replyCode);

@@ -186,6 +186,11 @@ describe('keys', () => {
     await expect(write('old', revision, { action: 'delete' })).rejects.toMatchObject({ code: 'conflict' });
   });
 
+  it('come in smaller pages if only their escapes make a reply too long', async () => {
+    for (const field of numbered(2)) await client.command('HSET', 'binary-hash', field, '\0'.repeat(750_000));
+    expect(await allElements('binary-hash')).toMatchObject([[{ name: '0000' }], [{ name: '0001' }]]);
+  });
+
   it('report their changes, and a gap in place of a flood', async () => {
     await served.post('watch', { tab: events.tab, prefix: 'live/' });
     const from = events.all.length;
