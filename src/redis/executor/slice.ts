@@ -8,7 +8,7 @@ import { blockedAsTexts, type Call, noReplies, partsOf, type Stop } from './requ
 import { noChanges, runRequest, shortBudget } from './run-request.js';
 
 /** A few milliseconds. Steps decide, so that a busy machine makes the same rounds as an idle one. */
-const maxSteps = 400_000;
+const maxSteps = 450_000;
 /** What a call costs beside the steps of its scripts. */
 const stepsPerCall = 400;
 /** For work that takes longer than its steps say. */
