@@ -9,7 +9,7 @@ import { LuaError, ScriptEnd, showNumber, type Value } from '../../src/lua/value
 function run(source: string): Value[] {
   const machine = new Machine(new Budget(5_000_000));
   addLibraries(machine, { float: () => 0.5 });
-  return compile(source, machine, 'test')();
+  return compile(source, machine, 'test')([]);
 }
 
 it.each<[string, Value[]]>([
