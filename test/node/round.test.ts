@@ -110,6 +110,15 @@ describe('a round', () => {
     expect(outcomes(roundWith(), batchOf(1, run, incr))).toEqual([':1 overrun', ':2 later']);
   });
 
+  it('returns an EXEC whose replies have very many values, and nothing that it has written', () => {
+    const exec = (count: number): Run => {
+      const lines = ['incr n', 'zadd z 1 a', `zrandmember z -${count} withscores`];
+      return { ...runOf([{ program: { parts: lines.map((line) => line.split(' ')) } }]), encoding: undefined };
+    };
+    const [few, many, next] = outcomes(roundWith(), batchOf(1, exec(100), exec(5_000), incr));
+    expect([few!.startsWith('1,1,'), many, next]).toEqual([true, 'overrun', ':2 later']);
+  });
+
   it('returns what is left when it has used its steps or its bytes', () => {
     for (const task of [lua('for i = 1, 100000 do end'), command('setrange a 600000 x')]) {
       const [first, second] = outcomes(roundWith({ entryBytes: 1e7 }), batchOf(1, runOf(Array(20).fill(task)), incr));

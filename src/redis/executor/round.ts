@@ -21,6 +21,7 @@ import type { SpaceFor } from '../../transport/types.js';
 import { freeTrash } from '../collections/trash.js';
 import { encodeFor, lineReply } from '../line-reply.js';
 import { ok, type Reply, sizeOf } from '../reply.js';
+import { packedValues } from '../scripts/packed.js';
 import { encodedBytes, headOf, originOf, ResultWriter, readBatch } from './batch.js';
 import { effectsOf, RoundPages } from './effects.js';
 import { failure, malformed, tooLarge } from './errors.js';
@@ -36,6 +37,8 @@ const enoughBytes = 1024 ** 2;
 const maxTaskBytes = MAX_RECORD_BYTES - 2 * enoughBytes;
 /** What a message takes beside its texts, at most. */
 const framingBytes = 32;
+/** The replies of an EXEC are logged value by value. So many take tens of milliseconds; a thread makes larger ones. */
+const maxReplyValues = 50_000;
 /** Pages of trash that one round frees: about two milliseconds. */
 const maxFreedPages = 512;
 
@@ -168,6 +171,10 @@ export class Round {
       return outcome.stop;
     }
     const reply = spoken(run, outcome.reply);
+    if (packedValues(reply) > maxReplyValues) {
+      this.#keyspace.undo();
+      return 'overrun';
+    }
     const line = sequenced && ('checks' in task ? task.line : String(reply).slice(0, -1));
     const refusal = this.#keep({ ...outcome, reply }, sequenced && this.#noted(sequenced, line!), progress);
     if (refusal === undefined) return undefined;

@@ -47,6 +47,13 @@ export function pack(reply: Reply): Packed {
   return { kind, fields: Object.entries(reply).map(([name, value]) => [name, pack(value as Reply)]) };
 }
 
+/** How many values `pack` would make, found at a fraction of its cost. */
+export function packedValues(reply: Reply): number {
+  if (reply === null || typeof reply !== 'object') return 1;
+  if (Array.isArray(reply)) return reply.reduce<number>((sum, one) => sum + packedValues(one), 1);
+  return Object.values(reply).reduce<number>((sum, one) => sum + 2 + packedValues(one), 2);
+}
+
 export function unpack(packed: Packed): Reply {
   if (packed === null || typeof packed !== 'object') return packed;
   if (!('kind' in packed)) return packed.map(unpack);
