@@ -38,7 +38,8 @@ function modified(path) {
 
 /**
  * Optimises with one run of Binaryen's own passes. The longer list of asc (`optimizeLevel`), run until nothing changes,
- * takes three times as long and makes no faster kernel, because V8 optimises again.
+ * takes three times as long and makes no faster kernel, because V8 optimises again. Level 1 with one pass of inlining
+ * halves the time of the build, but makes GET and encoding 5 to 10 % slower.
  *
  * The V8 of Node 20 inlines nothing, and loads the memory's address again after each call. Higher limits here gain
  * little, because they inline rare paths too. So the paths of SET and GET ask for it with `inline.always`.
