@@ -33,7 +33,7 @@ import { pageBudget, reserve, SPARE_PAGES } from '../memory/pages';
 import { nodePages } from '../order/tree';
 import { expiryFirst } from '../table/expiry';
 import { hashKey } from '../table/hash';
-import { serveHolders } from '../table/holders';
+import { endShortage, serveHolders } from '../table/holders';
 import { expired, FLAG_SYSTEM } from '../table/record';
 import { growSome, growthPages, locate, locateRecord } from '../table/table';
 import { pagedHeads, pagesId } from '../table/trash';
@@ -231,12 +231,14 @@ export function apply(): u32 {
 /** `applyOperations` returns this when the slice must end because it has produced enough outcomes. */
 const OUTPUT_ENOUGH: i32 = i32.MIN_VALUE;
 
-/** Publishes the results, unless an entry is only partly applied, and frees old versions. */
+/**
+ * Publishes the results, unless an entry is only partly applied. Then judges more old versions than a slice usually
+ * retires, so that freeing keeps up with any load. An entry waits for the rest (sweep.ts) only if it lacks memory.
+ */
 function endSlice(outcome: u32): u32 {
-  if (applyState.phase <= VALIDATED) {
-    if (newest.applied != visible.applied || newest.revision != published()) publishAll();
-    if (outcome == DONE && reclaim(VERSIONS_AFTER)) return MORE;
-  }
+  const isBetweenEntries = applyState.phase <= VALIDATED;
+  if (isBetweenEntries && (newest.applied != visible.applied || newest.revision != published())) publishAll();
+  reclaim(VERSIONS_AFTER);
   return outcome;
 }
 
@@ -244,6 +246,7 @@ function publishAll(): void {
   applyState.publishedCheckpoint = applyState.checkpoint;
   applyState.publishedHash = applyState.checkpointHash;
   publish();
+  endShortage();
   releaseOutcomes();
 }
 

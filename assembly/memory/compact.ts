@@ -42,7 +42,7 @@ import { asRecord, NODE_BYTES, recHash, RecordHeader } from '../table/record';
 import { snapshotReleases } from '../table/snapshot';
 import { sweep } from '../table/sweep';
 import { locateRecord, slotRecord } from '../table/table';
-import { allJudged, moveKept, moveRecord, nextEpoch, openGate, reclaim, removeDeletions } from '../table/version';
+import { allJudged, moveKept, moveRecord, nextEpoch, openGate, removeDeletions } from '../table/version';
 import { snapshotRunning } from '../table/snapshot-state';
 
 @unmanaged
@@ -75,8 +75,6 @@ export const WAIT: u32 = 5;
 
 /** Work of one slice. Each record that moves costs one unit, and so does each 2 KiB of the pages that are emptied. */
 const SLICE_UNITS: i32 = 2000;
-/** Retired versions that one slice judges. */
-const VERSIONS: u32 = 4096;
 /** Extra pages to empty beyond the request, so that not every entry needs a new window. */
 const AHEAD: u32 = 64;
 /** After this many failed attempts, compaction reports that there is no free space. */
@@ -99,7 +97,7 @@ export function compacting(): bool {
  */
 export function makeFreeRun(need: u32): u32 {
   openGate();
-  if (reclaim(VERSIONS) || sweep()) return MORE;
+  if (sweep()) return MORE;
   removeDeletions();
   if (!compacting() && reserve(need)) return endSearch(DONE);
   if (anyReaders()) nextEpoch();

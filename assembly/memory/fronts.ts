@@ -14,6 +14,7 @@ import { addressOf, none } from './memory';
 @unmanaged
 export class Fronts {
   places: u32; // places ever used in the list
+  isShort: u32; // 1: an entry waits for fronts to release revisions, so they get no new ones (table/holders.ts)
   clients: u64; // bytes of the blocks allocated for the clients of all fronts
 }
 export const fronts = changetype<Fronts>(FRONTS_STATE);

@@ -4,7 +4,8 @@
  * no longer holds.
  *
  * When memory runs short, the state half asks the fronts to release them: first those of listings, which begin again,
- * then those of open transactions, beginning with the one that was idle longest.
+ * then those of open transactions, beginning with the one that was idle longest. Fronts get no new revisions
+ * meanwhile, or a listing that begins again could keep the entry waiting for ever.
  */
 import { F_CHANNEL, F_RELEASED } from '../layout';
 import { Channel, channelAt, fronts } from '../memory/fronts';
@@ -32,7 +33,7 @@ function serve(channel: Channel): void {
   for (let i: u32 = channel.unused; i > 0; i--) unpin(channel.revision);
   channel.unused = 0;
   const wanted = channel.wanted;
-  if (wanted == 0) return;
+  if (wanted == 0 || fronts.isShort != 0) return;
   for (let i: u32 = 0; i < wanted; i++) channel.revision = pin();
   channel.time = publishedTime();
   channel.granted = wanted;
@@ -41,6 +42,7 @@ function serve(channel: Channel): void {
 
 /** Asks for the next revisions that clients can do without. False when they hold none. */
 export function requestRelease(): bool {
+  endShortage();
   let chosen: Channel = none<Channel>();
   for (let i: u32 = 0; i < fronts.places; i++) {
     const channel = channelAt(i);
@@ -54,7 +56,13 @@ export function requestRelease(): bool {
 
 function ask(channel: Channel, what: u32): bool {
   channel.asked = what;
+  fronts.isShort = 1;
   return true;
+}
+
+/** Lets fronts hold new revisions again: the entry is applied, or none is left to release. */
+export function endShortage(): void {
+  fronts.isShort = 0;
 }
 
 /** Whether a front has yet to release the revisions that were asked for. */

@@ -1,17 +1,17 @@
 /**
- * Frees the records that a wipe has left behind (wipe.ts), some at a time. What it has not reached yet costs memory,
- * never correctness, so each node does this when it has time for it.
+ * Frees old versions (version.ts) and the records that a wipe has left behind (wipe.ts), some at a time. What it has
+ * not reached yet costs memory, never correctness, so each node does this when it has time for it, or needs the memory.
  *
- * The sweep goes through the table by tags (scan.ts), which no change of the table's size disturbs. It waits until no
- * reader is left at a revision before the wipe; only a snapshot it follows, tag by tag. A record with an older version
- * stays until that one was judged (version.ts); the next pass takes it.
+ * After a wipe it goes through the table by tags (scan.ts), which no change of the table's size disturbs. It waits
+ * until no reader is left at a revision before the wipe; only a snapshot it follows, tag by tag. A record with an older
+ * version stays until that one was judged; the next pass takes it.
  */
 import { SCAN_BASE, SCAN_SIZE } from '../layout';
 import { pinBelow } from './pins';
 import { anyReaders, oldestReader } from './readers';
 import { asRecord, RecordHeader } from './record';
 import { granule, listRange, SCAN_END } from './scan';
-import { nextEpoch, published, removeDeletions, removeLater } from './version';
+import { nextEpoch, published, reclaim, removeDeletions, removeLater } from './version';
 import { isWiped, wipes } from './wipe';
 import { snapshotPassed } from './snapshot-state';
 
@@ -22,6 +22,8 @@ const RANGE: u64 = 64;
 /** One call frees about this many records, or looks at this many ranges. */
 const ENOUGH: u32 = 2048;
 const MAX_RANGES: u32 = 512;
+/** One call judges this many old versions. */
+const VERSIONS: u32 = 4096;
 
 /** Whether a wipe has left records behind. */
 export function sweeping(): bool {
@@ -38,8 +40,12 @@ function unseenTo(): u64 {
   return !pinBelow(pinned.revision) ? snapshotPassed(pinned) : 0;
 }
 
-/** Frees some wiped records. True if there are more that can be freed now. */
+/** Frees some old versions or wiped records. True if there may be more that can be freed now. */
 export function sweep(): bool {
+  return reclaim(VERSIONS) || sweepWiped();
+}
+
+function sweepWiped(): bool {
   if (!sweeping() || wipes.again == published()) return false;
   // Deletions that wait must not be freed while they are in the list below.
   removeDeletions();

@@ -18,7 +18,7 @@
  *   next epoch begins: moving publishes no revision that could tell earlier readers from later ones.
  *
  * A version finds its successor through `next`, so unlinking takes constant time. `reclaim` judges a bounded number of
- * versions; the code that publishes or releases a pin calls it. A version that waits costs memory, never correctness.
+ * versions, after each slice of apply and in the background. A version that waits costs memory, never correctness.
  *
  * A deletion is a record too (`record.ts`), as long as an older version exists. Then it waits for a batch of others
  * (order/keys.ts), with which it is freed, and leaves a tombstone in the slot.

@@ -94,9 +94,8 @@ export class Applier {
     if (!this.#waitsForMemory) throw outOfMemory(`entry ${store.applied + 1}`);
   }
 
-  /** No snapshot keeps old versions any more. */
+  /** No snapshot keeps old versions any more. The node's loop frees them. */
   memoryIsFree(): void {
-    if (!this.#waitsForMemory) return;
     this.#waitsForMemory = false;
     this.#host.wake();
   }

@@ -278,8 +278,9 @@ export class Node {
       if (!this.rounds.isWaiting) this.#expiry.look();
       this.#waits.look();
     }
-    if (more) this.wake();
     this.links.flush();
+    const isSweeping = !this.applier.isBusy && this.store.sweep();
+    if (more || isSweeping) this.wake();
     this.#isIterating = false;
   };
 
@@ -300,15 +301,16 @@ export class Node {
     this.links.flush();
     // Last what is committed by now: applies it, reads, and answers.
     const commit = snapshots.loading ? 0 : Math.min(this.raft?.commit ?? 0, this.log.lastApplicable);
-    const unfinished = this.applier.apply(commit) || (!snapshots.loading && reads.evaluate(now));
+    const hasEntries = this.applier.apply(commit);
+    // Reads see only published state, so they need not wait for the applier, which a flood of writes keeps busy.
+    const unfinished = (!snapshots.loading && reads.evaluate(now)) || hasEntries;
     if (freeSpace.cutOff) reads.refuseBehind();
     snapshots.proceed(now);
     connections.flush();
     // The executor answers when this iteration is over, and the next round must not delay that.
     const hasRead = !snapshots.loading && this.reading.proceed();
     const answers = this.forwarder.takeAnswered() || hasRead;
-    const isSweeping = !this.applier.isBusy && store.sweep();
-    if (unfinished || answers || isSweeping) this.wake();
+    if (unfinished || answers) this.wake();
     const isReady = store.ready && !snapshots.loading;
     return !unfinished && !answers && (isReady || this.#writes.canSend(now) || reads.canStart);
   }

@@ -454,7 +454,7 @@ export interface Store extends Snapshots {
    */
   apply(): 'done' | 'more' | 'no-memory';
 
-  /** Frees memory of keys that were deleted all at once, about 2 ms of work. True: call again. */
+  /** Frees old versions, and keys that were deleted all at once: about 2 ms of work. True: call again. */
   sweep(): boolean;
   /** Index of the last entry that is applied and published. */
   readonly applied: number;

@@ -411,6 +411,7 @@ describe.each(builds)('apply in the %s kernel', (build) => {
       commands: count + 2,
     });
     expect(kernel.scan(kernel.published)).toHaveLength(count + 1);
+    while (kernel.call('sweep') !== 0);
     expect(kernel.records).toBe(count + 2);
   });
 

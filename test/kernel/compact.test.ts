@@ -204,7 +204,7 @@ describe.each(builds)('a %s kernel with little memory', (build) => {
 
   test('takes values of any size, records with deadlines and keys that come again, in any order', () => {
     // Removals of expired records need 192 pages more, and the index of keys some 20.
-    const both = new Both(build, 660, 8_000_000);
+    const both = new Both(build, 620, 8_000_000);
     const dice = new Dice(7);
     const live = new Map<string, number>();
     const pins: bigint[] = [];

@@ -245,11 +245,13 @@ export class TestKernel {
     return true;
   }
 
-  /** Applies all that is staged; the last outcome and the number of slices. */
+  /** Applies all that is staged, and frees old versions; the last outcome and the number of slices. */
   applyAll(): { outcome: number; slices: number } {
     for (let slices = 1; ; slices++) {
       const outcome = this.call('apply');
-      if (outcome !== 1) return { outcome, slices };
+      if (outcome === 1) continue;
+      while (this.call('reclaim', 4_096) !== 0);
+      return { outcome, slices };
     }
   }
 

@@ -290,8 +290,7 @@ describe.each(builds)('a %s store with little memory', (build) => {
           if (entry) h.commit(entry);
           look();
           for (let slices = 0; h.store.apply() === 'more'; slices++) {
-            // A node applies the rest of an entry before it lists more. So memory that a KEYS gives back can serve.
-            if (slices % 4 !== 3) look();
+            look();
             expect(slices).toBeLessThan(10_000);
           }
           h.drain();
