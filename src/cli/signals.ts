@@ -34,13 +34,13 @@ export function ignoreHangup(): void {
 }
 
 /** Calls `stop` on the first signal and `force` on a later one. Returns a function that stops listening. */
-export function onSignals(stop: () => void, force: () => void): () => void {
+export function onSignals(stop: NodeJS.SignalsListener, force: NodeJS.SignalsListener): () => void {
   let firstMs: number | undefined;
-  const handler = () => {
+  const handler = (signal: NodeJS.Signals) => {
     if (firstMs === undefined) {
       firstMs = performance.now();
-      stop();
-    } else if (performance.now() - firstMs > repeatMs) force();
+      stop(signal);
+    } else if (performance.now() - firstMs > repeatMs) force(signal);
   };
   for (const name of stopSignals) process.on(name, handler);
   return () => {

@@ -109,11 +109,20 @@ describe('the output of etcdctl', () => {
     expect(await read('{"header":{"revision":1}}', etcdKeys)).toEqual([]);
   });
 
+  it('may have only empty values, with a warning, because --keys-only looks the same', async () => {
+    const warnings: string[] = [];
+    const reader = (path: string) => etcdKeys(path, (text) => warnings.push(text));
+    const empty = output.replace(/,"value":"[^"]*"/g, '');
+    await read(`${output}${empty}`, reader);
+    expect(warnings).toEqual([]);
+    expect(await read(empty, reader)).toContainEqual({ key: '/config/name', value: '' });
+    expect(warnings).toEqual([expect.stringContaining('--keys-only')]);
+  });
+
   it('is refused if it is incomplete, or if --etcd is missing', async () => {
     await expect(read('', etcdKeys)).rejects.toThrow(/is empty/);
     await expect(read(output.slice(0, output.indexOf(']')), etcdKeys)).rejects.toThrow(/cut short/);
     await expect(read(output.replace('"count"', '"more":true,"count"'), etcdKeys)).rejects.toThrow(/--limit/);
-    await expect(read(output.replace(/,"value":"[^"]*"/g, ''), etcdKeys)).rejects.toThrow(/--keys-only/);
     await expect(read(output)).rejects.toThrow(/pass --etcd/);
   });
 });

@@ -25,16 +25,16 @@ it('names a path that leads through a file', async () => {
 it('logs in to Redis as a user without a password, and escapes its error', async () => {
   let request = '';
   const redis = createServer((socket) =>
-    socket.once('data', (bytes) => {
+    socket.on('data', (bytes) => {
       request = bytes.toString();
-      socket.end('-ERR \x1b[2J\r\n'.repeat(2));
+      socket.write('-ERR \x1b[2J\r\n');
     }),
   );
   const redisPort = await freePort();
   await once(redis.listen(redisPort, '127.0.0.1'), 'listening');
   onTestFinished(() => void redis.close());
   const { stderr } = await run('import', `redis://app@127.0.0.1:${redisPort}`);
-  expect.soft(request).toContain('AUTH\r\n$3\r\napp\r\n');
+  expect.soft(request).toContain('AUTH\r\n$3\r\napp\r\n$0\r\n');
   expect(stderr).toContain('ERR \\u001b[2J');
 });
 

@@ -170,7 +170,12 @@ describe('from Redis', () => {
     const plain = await run(['import', `redis://:p%40ss@127.0.0.1:${port}/2`]);
     const url = `rediss://reader@127.0.0.1:${tlsPort}/2`;
     for (const { stdout } of [plain, await run(['import', url, '--redis-ca', ca], '', { REDISCLI_AUTH: 'read' })])
-      expect(stdout.split('\n').sort()).toEqual([
+      expect(
+        stdout
+          .replace(/^overwrote .*\n/m, '')
+          .split('\n')
+          .sort(),
+      ).toEqual([
         '',
         '  1 with a value above 1 MiB (such as "long")',
         '  1 with an element above 1 MiB (such as "wide")',
@@ -195,7 +200,7 @@ describe('from Redis', () => {
     expect(stderr).toContain('exported 9 keys');
     await client.command('FLUSHALL');
     await client.set('c:list', 'a string');
-    expect((await run(['import', '-'], stdout)).stdout).toBe('copied 9 keys, skipped 0\n');
+    expect((await run(['import', '-'], stdout)).stdout).toBe('copied 9 keys, skipped 0\noverwrote 1 key\n');
     expect(await contents(own)).toEqual(expected);
   });
 
@@ -234,7 +239,7 @@ it('can be killed half-way and repeated, and goes on when its node dies', async 
   const repeated = await importing();
   await leader.kill();
   expect(await repeated.finish(deadlineMs)).toMatchObject({ code: 0 });
-  expect(repeated.stdout).toBe('copied 60,000 keys, skipped 0\n');
+  expect(repeated.stdout).toMatch(/^copied 60,000 keys, skipped 0\noverwrote [\d,]+ keys\n$/);
   await leader.start();
   expect(await exported('many:')).toHaveLength(keys);
 });

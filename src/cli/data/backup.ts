@@ -10,7 +10,7 @@ import { decodeBackup } from '../../node/backup/transfer.js';
 import { CliError, tell } from '../report.js';
 import { onSignals } from '../signals.js';
 import { download } from './download.js';
-import { bytesOf, counted, nameOf, print, whyNoFile, withProgress } from './streams.js';
+import { bytesOf, counted, interruptible, nameOf, print, whyNoFile, withProgress } from './streams.js';
 
 export async function saveBackup(addresses: readonly Address[], path: string): Promise<void> {
   if (path === '-' && process.stdout.isTTY)
@@ -35,8 +35,11 @@ export async function saveBackup(addresses: readonly Address[], path: string): P
   else await print(`${summary} to ${path}\n`);
 }
 
-async function toOutput(backup: Backup): Promise<void> {
-  for await (const bytes of encodeBackup(backup)) await print(bytes);
+function toOutput(backup: Backup): Promise<void> {
+  const work = async (): Promise<void> => {
+    for await (const bytes of encodeBackup(backup)) await print(bytes);
+  };
+  return interruptible(work, () => 'interrupted; the output is incomplete');
 }
 
 const cannotSave = (path: string, why: string): CliError => new CliError(`cannot save to ${path}: ${why}`);

@@ -3,10 +3,13 @@
  * import from Redis read with the same commands, so no code here knows how a node stores a collection.
  */
 import { Failure, type RespValue } from '../../protocol/resp-client.js';
-import { type Part, type Row, reasons, type Section, type Skip, type Words } from './source.js';
+import { type Flaws, type Part, type Row, reasons, type Section, type Skip, type Words } from './source.js';
 
 /** Sends a command. Resolves with its reply in RESP2. */
 export type Ask = (words: Words) => Promise<RespValue>;
+
+/** Resolves with the reply of HTTL: for each field its seconds, -1 or -2. Undefined: the server cannot tell. */
+export type FieldLifetimes = (key: string, fields: Words) => Promise<readonly number[] | undefined>;
 
 type Rows = readonly [section: Section, rows: readonly Row[]];
 
@@ -35,30 +38,46 @@ export function split(rows: readonly Row[]): (readonly Row[])[] {
 
 // Reading
 
-/** The key no longer holds what is being read. */
-const gone = /^(WRONGTYPE|NOGROUP|ERR no such key)/;
+const lengthCommands = { hash: 'HLEN', list: 'LLEN', set: 'SCARD', zset: 'ZCARD', stream: 'XLEN' } as const;
+
+/** Ends the reading of a key that was deleted or replaced, where Redis itself answers without an error. */
+const noSuchKey = new Failure('ERR no such key');
+
+/** The reason to skip a key, if the reply is an error that concerns only this key. */
+export function skippedFor(reply: unknown): string | undefined {
+  if (!(reply instanceof Failure)) return undefined;
+  if (/^(WRONGTYPE|NOGROUP|ERR no such key)/.test(reply.text)) return reasons.gone;
+  return /^NOPERM .*permissions to access/.test(reply.text) ? reasons.denied : undefined;
+}
 
 /**
- * The parts of a collection, or a Skip in place of the rest if it has gone meanwhile. Throws any other Failure that
- * `ask` resolves with.
+ * The parts of a collection, or a Skip in place of the rest if it has gone meanwhile or may not be read. Throws any
+ * other Failure that `ask` resolves with.
  */
 export async function* partsOf(
   ask: Ask,
   about: Pick<Part, 'key' | 'type' | 'expiresMs'>,
+  fieldLifetimes?: FieldLifetimes,
 ): AsyncGenerator<Part | Skip, void> {
+  const reader = new CollectionReader(ask, about.key, fieldLifetimes);
   let held: Omit<Part, 'isLast'> | undefined;
+  let skipped: string | undefined;
   try {
-    for await (const [section, page] of new CollectionReader(ask, about.key).read(about.type))
+    for await (const [section, page] of reader.read(about.type))
       for (const rows of split(page)) {
         if (held) yield { ...held, isLast: false };
         held = { ...about, section, rows, isFirst: !held };
       }
   } catch (error) {
-    if (!(error instanceof Failure && gone.test(error.text))) throw error;
-    held = undefined;
+    skipped = skippedFor(error);
+    if (skipped === undefined) throw error;
   }
-  yield held ? { ...held, isLast: true } : { key: about.key, skipped: reasons.gone };
+  if (held && skipped === undefined) yield { ...held, isLast: true, flaws: reader.flaws };
+  else yield { key: about.key, skipped: skipped ?? reasons.gone };
 }
+
+const sizeOf = (value: RespValue): number =>
+  Array.isArray(value) ? value.reduce((sum: number, one) => sum + sizeOf(one), 0) : String(value).length + 1;
 
 const rowsOf = (words: Words, width: number): Row[] =>
   Array.from({ length: words.length / width }, (_, i) => words.slice(i * width, (i + 1) * width));
@@ -70,29 +89,57 @@ function valuesOf(list: readonly RespValue[], ...names: Words): Row {
   return places.filter((place) => place >= 0).map((place) => String(list[place + 1] ?? -1));
 }
 
+function numberOf(id: string): bigint {
+  const [ms, sequence] = id.split('-').map(BigInt);
+  return (ms! << 64n) + sequence!;
+}
+
 /** The id that follows another one; undefined: there is none. Redis before 6.2 has no exclusive ranges. */
 function idAfter(id: string): string | undefined {
-  const [ms, sequence] = id.split('-').map(BigInt);
-  const next = (ms! << 64n) + sequence! + 1n;
+  const next = numberOf(id) + 1n;
   return next >> 128n > 0n ? undefined : `${next >> 64n}-${BigInt.asUintN(64, next)}`;
 }
 
 class CollectionReader {
+  readonly flaws: Flaws = { expiringFields: 0, hasChanged: false };
   readonly #ask: Ask;
   readonly #key: string;
+  readonly #fieldLifetimes: FieldLifetimes | undefined;
   /** Of the elements to ask for; and of those that the last page was asked for. */
   #count = firstCount;
   #asked = 0;
 
-  constructor(ask: Ask, key: string) {
+  constructor(ask: Ask, key: string, fieldLifetimes: FieldLifetimes | undefined) {
     this.#ask = ask;
     this.#key = key;
+    this.#fieldLifetimes = fieldLifetimes;
   }
 
-  read(type: Part['type']): AsyncGenerator<Rows> {
+  /**
+   * One page shows one moment. After several, the length tells whether the key is still there: a page of a deleted key
+   * looks like the end of a collection.
+   */
+  async *read(type: Part['type']): AsyncGenerator<Rows> {
+    const length = [lengthCommands[type], this.#key];
+    // Not awaited, so that it shares the round trip of the first page, which fails too if this does.
+    const before = this.#ask(length).catch(() => undefined);
+    let pages = 0;
+    for await (const page of this.#pages(type)) {
+      pages++;
+      yield page;
+    }
+    if (pages === 1) return;
+    const after = await this.#call<number>(...length);
+    // Only a stream exists without elements.
+    if (after === 0 && (type !== 'stream' || (await this.#call('TYPE', this.#key)) !== type)) throw noSuchKey;
+    this.flaws.hasChanged = after !== (await before);
+  }
+
+  #pages(type: Part['type']): AsyncGenerator<Rows> {
     if (type === 'list') return this.#list();
     if (type === 'stream') return this.#stream();
-    return type === 'set' ? this.#scan('SSCAN', 1) : this.#scan(type === 'hash' ? 'HSCAN' : 'ZSCAN', 2);
+    if (type === 'hash') return this.#hash();
+    return type === 'set' ? this.#scan('SSCAN', 1) : this.#scan('ZSCAN', 2);
   }
 
   async #call<T>(...words: Words): Promise<T> {
@@ -101,13 +148,13 @@ class CollectionReader {
     return reply as T;
   }
 
-  /** Asks for fewer elements if the reply would be too long, and for more next time while replies are short. */
+  /** Asks for as many elements as would have filled a part last time, and for fewer if the reply would be too long. */
   async #page<T extends readonly RespValue[]>(wordsFor: (count: number) => Words): Promise<T> {
     for (; ; this.#count = Math.ceil(this.#count / 4)) {
       this.#asked = this.#count;
       try {
         const reply = await this.#call<T>(...wordsFor(this.#count));
-        if (String(reply).length < partBytes) this.#count = Math.min(4 * this.#count, partRows);
+        this.#count = Math.min(Math.ceil((this.#count * partBytes) / sizeOf(reply)), 4 * this.#count, partRows);
         return reply;
       } catch (error) {
         if (!(error instanceof Failure && /reply of more than/.test(error.text) && this.#count > 1)) throw error;
@@ -122,6 +169,16 @@ class CollectionReader {
       yield ['value', rowsOf(words, width)];
       cursor = next;
     } while (cursor !== '0');
+  }
+
+  /** Leaves out a field that has gone since its page was read: it may have expired, and its copy never would. */
+  async *#hash(): AsyncGenerator<Rows> {
+    for await (const [section, rows] of this.#scan('HSCAN', 2)) {
+      const fields = rows.map(([field]) => field!);
+      const lifetimes = (fields.length > 0 && (await this.#fieldLifetimes?.(this.#key, fields))) || [];
+      this.flaws.expiringFields += lifetimes.filter((seconds) => seconds >= 0).length;
+      yield [section, rows.filter((_, i) => lifetimes[i] !== -2)];
+    }
   }
 
   async *#list(): AsyncGenerator<Rows> {
@@ -147,10 +204,17 @@ class CollectionReader {
   /** The entries come first: the ids that are read after them cover them, even if the stream grows meanwhile. */
   async *#stream(): AsyncGenerator<Rows> {
     const key = this.#key;
-    for await (const page of this.#byId<[string, Words]>((from, n) => ['XRANGE', key, from, '+', 'COUNT', `${n}`]))
+    let [entries, lastId] = [0, '0-0'];
+    for await (const page of this.#byId<[string, Words]>((from, n) => ['XRANGE', key, from, '+', 'COUNT', `${n}`])) {
+      entries += page.length;
+      lastId = page.at(-1)?.[0] ?? lastId;
       yield ['value', page.map(([id, fields]) => [id, ...fields])];
+    }
     const info = await this.#call<RespValue[]>('XINFO', 'STREAM', key);
-    yield ['ids', [valuesOf(info, 'last-generated-id', 'entries-added', 'max-deleted-entry-id')]];
+    const ids = valuesOf(info, 'last-generated-id', 'entries-added', 'max-deleted-entry-id');
+    // Ids that do not cover the entries are those of a new stream with the same name. XSETID would refuse them.
+    if (numberOf(ids[0]!) < numberOf(lastId) || Number(ids[1] ?? entries) < entries) throw noSuchKey;
+    yield ['ids', [ids]];
     const infos = await this.#call<RespValue[][]>('XINFO', 'GROUPS', key);
     const groups = infos.map((group) => valuesOf(group, 'name', 'last-delivered-id', 'entries-read'));
     yield ['groups', groups];

@@ -4,9 +4,10 @@ import type { Command } from 'commander';
 import { type Address, withoutLogin } from '../../client/address.js';
 import type { TlsOptions } from '../../client/tls.js';
 import { option } from '../flag.js';
-import { CliError } from '../report.js';
+import { CliError, tell } from '../report.js';
 import { addAdministration } from '../tls.js';
 import * as values from '../values.js';
+import type { ImportOptions } from './import.js';
 import type { Source } from './source.js';
 
 const backupHelp = `
@@ -34,20 +35,22 @@ Exit codes: 0 done; 1 error, and the output is incomplete; 2 wrong usage.`;
 
 const importHelp = `
 Keys of the same name are overwritten, and others stay, so an import can be repeated. The last lines
-count what was copied, and what was skipped and why.
+count what was copied and overwritten, and what was skipped and why.
 
 Examples:
   distributed import all.jsonl
+  distributed import all.jsonl --dry-run --strict
   REDISCLI_AUTH=password distributed import redis://127.0.0.1:6379/0
   etcdctl get --prefix "" -w json > etcd.json && distributed import --etcd etcd.json
 
-Exit codes: 0 done, also if keys were skipped; 1 error, reported in one line; 2 wrong usage.`;
+Exit codes: 0 done, also if keys were skipped, unless --strict; 1 error, reported in one line;
+2 wrong usage.`;
 
 interface AtFlags {
   readonly at?: readonly Address[];
 }
 
-interface ImportFlags extends AtFlags {
+interface ImportFlags extends AtFlags, ImportOptions {
   readonly etcd?: boolean;
   readonly redisCa?: string;
   readonly redisCert?: string;
@@ -99,13 +102,15 @@ export function addMigration(program: Command, usual: UsualNodes): void {
     .description('Copies keys into a cluster, with their lifetimes.')
     .argument('<source>', 'a file; - for standard input; or redis[s]://[user@]host[:port][/database]', values.file)
     .option('--etcd', 'the file is the output of: etcdctl get --prefix "" -w json')
+    .option('--dry-run', 'read the source and print the counts, but write nothing')
+    .option('--strict', 'exit with 1 if a key is skipped, or a collection is not copied exactly')
     .addOption(option('--redis-ca <file>', "for rediss://: the authority of Redis's certificate", values.file))
     .addOption(option('--redis-cert <file>', 'a certificate for Redis, if it asks for one', values.file))
     .addOption(option('--redis-key <file>', 'the key of that certificate', values.file))
     .addHelpText('after', importHelp)
     .action(async (source: string, flags: ImportFlags) => {
       const { importKeys } = await import('./import.js');
-      await importKeys(flags.at ?? usual(), await openSource(source, flags));
+      await importKeys(flags.at ?? usual(), () => openSource(source, flags), flags);
     });
 }
 
@@ -128,10 +133,9 @@ async function openFile(path: string, isEtcd: boolean): Promise<Source> {
   // A mistyped address may hold a password.
   if (!exists && /^rediss?:|:.*@|:\d+(\/\d*)?$/i.test(path)) throw noSource(path);
   const { etcdKeys, jsonLines } = await import('./files.js');
-  const read = isEtcd ? etcdKeys : jsonLines;
   const isPipe = path === '-' || (exists && !statSync(path).isFile());
-  if (!isPipe) for await (const _ of read(path));
-  return read(path);
+  if (!isPipe) for await (const _ of isEtcd ? etcdKeys(path, tell) : jsonLines(path));
+  return isEtcd ? etcdKeys(path, isPipe ? tell : undefined) : jsonLines(path);
 }
 
 async function redisTls({ redisCa, redisCert, redisKey }: ImportFlags): Promise<TlsOptions> {

@@ -6,6 +6,7 @@
  * memory until the stream has ended, and are then read by the commands that a node would run.
  */
 import { isUtf8 } from 'node:buffer';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Address } from '../../client/address.js';
 import { dateText } from '../../env/date-text.js';
 import type { BackupHeader } from '../../node/backup/file.js';
@@ -20,7 +21,7 @@ import { CliError, printable, tell } from '../report.js';
 import { type Ask, partsOf } from './collections.js';
 import { download } from './download.js';
 import type { Part } from './source.js';
-import { counted, print, withProgress } from './streams.js';
+import { counted, interruptible, print, withProgress } from './streams.js';
 
 /** The last date that JavaScript can write. */
 const maxDateMs = 8.64e15;
@@ -44,10 +45,15 @@ export async function exportKeys(addresses: readonly Address[], prefix: string):
       if (text.length < printedBytes) continue;
       await print(text);
       text = '';
+      // Writes to a file never wait, and a signal is handled only between loop iterations.
+      await nextTurn();
     }
     if (text !== '') await print(text);
   };
-  await (process.stdout.isTTY ? work() : withProgress(() => `exporting: ${counted(keys, 'key')}`, work));
+  await interruptible(
+    () => (process.stdout.isTTY ? work() : withProgress(() => `exporting: ${counted(keys, 'key')}`, work)),
+    () => 'interrupted; the output is incomplete',
+  );
   const advice = keys === 0 && prefix.endsWith('*') ? '; a prefix is no pattern, so leave out the *' : '';
   tell(`exported ${counted(keys, 'key')} at revision ${header.state.revision}${advice}`);
 }

@@ -147,12 +147,18 @@ function expiryIn(fields: JsonFields): number | undefined {
 
 const etcdCommand = 'etcdctl get --prefix "" -w json';
 
-export async function* etcdKeys(path: string): Source {
-  let isEmpty = true;
-  for await (const outputs of readObjects(path, maxEtcdBytes, etcdItems)) {
-    isEmpty &&= outputs.length === 0;
-    yield* outputs;
-  }
+/** `warn` hears of a file without any value: --keys-only gives the same output as keys whose values are empty. */
+export async function* etcdKeys(path: string, warn?: (text: string) => void): Source {
+  let [isEmpty, hasKeys, hasValues] = [true, false, false];
+  for await (const outputs of readObjects(path, maxEtcdBytes, etcdItems))
+    for (const items of outputs) {
+      isEmpty = false;
+      hasKeys ||= items.some((item) => 'value' in item);
+      hasValues ||= items.some((item) => 'value' in item && item.value !== '');
+      yield items;
+    }
+  if (hasKeys && !hasValues)
+    warn?.(`all values in ${nameOf(path)} are empty; if etcdctl ran with --keys-only, repeat both without that flag`);
   // Even an etcd without keys gives a header.
   if (isEmpty) throw new CliError(`${nameOf(path)} is empty; make it with: ${etcdCommand}`);
 }
@@ -163,8 +169,6 @@ function etcdItems({ header, kvs = [], more }: JsonFields): (Item | Skip)[] {
   if (!isObject(header) || !Array.isArray(kvs) || !kvs.every(isObject))
     throw new BadObject(`this is not the output of: ${etcdCommand}`);
   if (more === true) throw new BadObject('etcd has more keys than this output; run etcdctl without --limit');
-  if (kvs.length > 0 && kvs.every(({ value }) => value === undefined))
-    throw new BadObject('no key has a value; run etcdctl without --keys-only');
   return kvs.map(({ key: encoded, value = '', lease = 0 }, i) => {
     const key = fromBase64(encoded, `kvs[${i}].key`);
     if (Number(lease) !== 0) return { key, skipped: reasons.lease };

@@ -7,6 +7,9 @@
  *
  * The commands that add to a collection cannot be repeated. They follow the SETs of their batch in a retry session, so
  * that each happens once and in order. The first of them deletes the key, so the import as a whole can be repeated.
+ * A collection that the source does not complete is deleted: a part of it must not pass for the whole.
+ *
+ * An EXISTS before each batch counts the keys that it overwrites. A dry run sends nothing else.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Address, formatAddress } from '../../client/address.js';
@@ -21,7 +24,8 @@ import { CliError, printable, refusal } from '../report.js';
 import { reasonOf } from '../shell/cluster-client.js';
 import { bytesIn, commandsOf } from './collections.js';
 import { type Item, type Part, reasons, type Skip, type Source, type Words } from './source.js';
-import { counted, print, withProgress } from './streams.js';
+import { interruptible, print, withProgress } from './streams.js';
+import { shown, Tally } from './tally.js';
 
 /** A node takes this many unanswered commands of one connection. */
 const batchKeys = 4_096;
@@ -35,12 +39,13 @@ const pauseMs = 200;
 /** The longest lifetime that SET takes: over 300 years. */
 const maxTtlMs = 1e13;
 const passes = /^(UNKNOWN|ERR (no-leader|timeout|stopping|lost|busy)) /;
+const isRefusal = (reply: string): boolean => reply !== 'OK' && !passes.test(reply);
 
 /** The keys of `writes` are not among those of `strings`, or come later in the source. */
 class Batch {
   readonly strings: Item[] = [];
-  /** `completes`: the key is copied after these commands. */
-  readonly writes: { key: string; commands: Words[]; expiresMs?: number | undefined; completes?: boolean }[] = [];
+  /** A Skip deletes what was written of its collection. */
+  readonly writes: (Part | Skip)[] = [];
   readonly #collections = new Set<string>();
   #bytes = 0;
 
@@ -53,23 +58,21 @@ class Batch {
     return this.strings.length + this.writes.length < batchKeys && this.#bytes < batchBytes;
   }
 
-  /** A Skip deletes what was written of its collection. */
+  /** The keys whose values this batch replaces. */
+  get replaced(): string[] {
+    return [...this.strings, ...this.writes.filter((one) => 'rows' in one && one.isFirst)].map(({ key }) => key);
+  }
+
   add(item: Item | Part | Skip): void {
-    const { key } = item;
-    this.#bytes += key.length;
+    this.#bytes += item.key.length;
     if ('value' in item) {
       this.strings.push(item);
       this.#bytes += item.value.length;
       return;
     }
-    this.#collections.add(key);
-    if ('skipped' in item) this.writes.push({ key, commands: [['DEL', key]] });
-    else {
-      // With an earlier deadline, the key could expire between two parts, and the later ones would create it again.
-      const expiresMs = item.isLast ? item.expiresMs : undefined;
-      this.writes.push({ key, commands: commandsOf(item), expiresMs, completes: item.isLast });
-      for (const row of item.rows) this.#bytes += bytesIn(row) + rowBytes;
-    }
+    this.#collections.add(item.key);
+    this.writes.push(item);
+    if ('rows' in item) for (const row of item.rows) this.#bytes += bytesIn(row) + rowBytes;
   }
 }
 
@@ -90,44 +93,72 @@ function problemOf(item: Item | Part | Skip): string | undefined {
 
 const lifetimeMs = (expiresMs: number, now: number): number => Math.min(Math.max(1, expiresMs - now), maxTtlMs);
 
-export async function importKeys(addresses: readonly Address[], source: Source): Promise<void> {
-  const importer = new Importer(addresses);
-  await importer.begin();
-  try {
+function commandsFor(write: Part | Skip): Words[] {
+  if ('skipped' in write) return [['DEL', write.key]];
+  const { key, isLast, expiresMs } = write;
+  // With an earlier deadline, the key could expire between two parts, and the later ones would create it again.
+  if (!isLast || expiresMs === undefined) return commandsOf(write);
+  return [...commandsOf(write), ['PEXPIRE', key, `${lifetimeMs(expiresMs, Date.now())}`]];
+}
+
+export interface ImportOptions {
+  /** Reads and counts, but writes nothing. */
+  readonly dryRun?: boolean;
+  /** A copy that is not exact is an error, after all else was copied. */
+  readonly strict?: boolean;
+}
+
+export async function importKeys(
+  addresses: readonly Address[],
+  open: () => Promise<Source>,
+  { dryRun = false, strict = false }: ImportOptions,
+): Promise<void> {
+  const importer = new Importer(addresses, dryRun);
+  const { tally } = importer;
+  const work = async (): Promise<void> => {
+    const source = await open();
+    await importer.begin();
     await withProgress(
-      () => `importing: ${importer.counts}`,
+      () => `importing: ${tally.counts}`,
       () => importer.copy(source),
     );
-  } catch (error) {
-    if (importer.copied === 0) throw error;
-    const done = `${counted(importer.copied, 'key')} ${importer.copied === 1 ? 'was' : 'were'} copied before that`;
-    throw new CliError(`${(error as Error).message} (${done}; the import can be repeated)`);
-  }
-  await print(`${importer.counts}\n${importer.skips}`);
+  };
+  const interrupted = (): string => `interrupted${importer.remains || '; nothing was copied'}`;
+  await interruptible(work, interrupted, () => importer.settle()).catch((error: Error) => {
+    throw importer.remains === '' ? error : new CliError(`${error.message}${importer.remains}`);
+  });
+  await print(tally.report);
+  if (strict && tally.shortfall) throw new CliError(`${tally.shortfall}, which --strict makes an error`);
 }
 
 class Importer {
-  copied = 0;
-  readonly #skipped = new Map<string, { count: number; readonly example: string }>();
+  readonly tally: Tally;
+  readonly #isDryRun: boolean;
   readonly #members: Members;
   #wire: Wire | undefined;
   /** Connects when the first collection comes. */
   #engine: Engine | undefined;
+  /** Of the last batch that was begun. */
+  #writing = Promise.resolve();
+  /** Once this is set, no batch begins. */
+  #settling: Promise<void> | undefined;
+  /** The collections of which some commands were sent, and not all are acknowledged. */
+  readonly #incomplete = new Set<string>();
+  /** Whether SETs were sent whose outcome is not known. */
+  #isInDoubt = false;
 
-  constructor(addresses: readonly Address[]) {
+  constructor(addresses: readonly Address[], isDryRun: boolean) {
+    this.tally = new Tally(isDryRun);
+    this.#isDryRun = isDryRun;
     this.#members = new Members({ platform: realPlatform(Connection.open), addresses, staysWithCluster: true });
   }
 
-  get counts(): string {
-    const skipped = [...this.#skipped.values()].reduce((sum, { count }) => sum + count, 0);
-    return `copied ${counted(this.copied, 'key')}, skipped ${skipped.toLocaleString('en')}`;
-  }
-
-  /** A line for each reason. */
-  get skips(): string {
-    return [...this.#skipped]
-      .map(([reason, { count, example }]) => `  ${count.toLocaleString('en')} ${reason} (such as ${shown(example)})\n`)
-      .join('');
+  /** What an import that has stopped early leaves in the cluster, as the end of a message; empty: nothing. */
+  get remains(): string {
+    const [first, ...others] = this.#incomplete;
+    const rest = others.length > 0 ? ` and ${others.length.toLocaleString('en')} more` : '';
+    const incomplete = first === undefined ? '' : `; ${shown(first)}${rest} may be incomplete`;
+    return `${incomplete}${this.tally.progress}` || (this.#isInDoubt ? '; some keys may have been copied' : '');
   }
 
   /** Connects. A node that is starting, or too busy to check a password in time, is asked again. */
@@ -160,17 +191,25 @@ class Importer {
   }
 
   async copy(source: Source): Promise<void> {
-    let writing = Promise.resolve();
     try {
       for await (const batch of this.#batches(source)) {
-        await writing;
-        writing = this.#write(batch.strings).then(() => this.#writeCollections(batch));
+        await this.#writing;
+        if (this.#settling) break;
+        this.#writing = this.#write(batch);
         // The next `await` reports the failure.
-        writing.catch(() => {});
+        this.#writing.catch(() => {});
       }
     } finally {
-      await writing.finally(() => this.#engine?.close());
+      await this.settle();
     }
+  }
+
+  /** Lets the batch that is under way end, and deletes the collection that it leaves incomplete. */
+  settle(): Promise<void> {
+    this.#settling ??= this.#writing
+      .then(() => this.#writeCollections([...this.#incomplete].map((key) => ({ key, skipped: reasons.gone }))))
+      .finally(() => this.#engine?.close());
+    return this.#settling;
   }
 
   async *#batches(source: Source): AsyncGenerator<Batch> {
@@ -186,7 +225,7 @@ class Importer {
         const skipped = problemOf(item);
         if (earlier !== 'skipped') {
           if (skipped === undefined) batch.add(item);
-          else this.#skip({ key: item.key, skipped });
+          else this.tally.skip({ key: item.key, skipped });
           if (skipped !== undefined && earlier === 'written') batch.add({ key: item.key, skipped });
         }
         if (!('rows' in item) || item.isLast) earlier = undefined;
@@ -196,38 +235,76 @@ class Importer {
     }
   }
 
-  #skip({ key, skipped }: Skip): void {
-    const known = this.#skipped.get(skipped);
-    if (known) known.count++;
-    else this.#skipped.set(skipped, { count: 1, example: key });
+  async #write({ replaced, strings, writes }: Batch): Promise<void> {
+    const overwritten = await this.#countExisting(replaced);
+    if (this.#isDryRun) {
+      this.tally.copied += strings.length;
+      for (const part of writes) if ('rows' in part && part.isLast) this.tally.complete(part);
+    } else {
+      await this.#writeStrings(strings);
+      await this.#writeCollections(writes);
+    }
+    this.tally.overwritten += overwritten;
   }
 
-  async #writeCollections({ writes }: Batch): Promise<void> {
+  /** A key that the batch has twice overwrites itself, as it would in two batches. */
+  async #countExisting(keys: readonly string[]): Promise<number> {
+    if (keys.length === 0) return 0;
+    const distinct = [...new Set(keys)];
+    const [reply] = await this.#ask(() => [`EXISTS ${distinct.map(quoted).join(' ')}\n`]);
+    const count = /^\(integer\) (\d+)$/.exec(reply!)?.[1];
+    if (count !== undefined) return Number(count) + keys.length - distinct.length;
+    // A user may have the permission to write keys, and not to read them.
+    if (!reply!.startsWith('ERR denied ') || refusal(reply!) !== reply) throw new CliError(refusal(reply!));
+    this.tally.knowsOverwritten = false;
+    return 0;
+  }
+
+  async #writeCollections(writes: readonly (Part | Skip)[]): Promise<void> {
     if (writes.length === 0) return;
     const platform = realPlatform(Connection.open);
     this.#engine ??= new Engine({ platform, addresses: this.#members.addresses, timeoutMs: replyMs + patienceMs });
     const engine = this.#engine;
     const write = (words: Words) => engine.write(words.map((word) => Buffer.from(word, 'latin1')));
-    await Promise.all(
-      writes.map(async ({ key, commands, expiresMs, completes }) => {
-        const lifetime = expiresMs === undefined ? [] : [['PEXPIRE', key, `${lifetimeMs(expiresMs, Date.now())}`]];
-        await Promise.all([...commands, ...lifetime].map(write)).catch((error: Error) => {
-          throw new CliError(`cannot write ${shown(key)}: ${printable(error.message)}`);
-        });
-        if (completes) this.copied++;
-      }),
-    );
+    const failed = new Map<string, Error>();
+    const outcomes = writes.map((one) => {
+      this.#incomplete.add(one.key);
+      return Promise.all(commandsFor(one).map(write)).catch((error: Error) => error);
+    });
+    // In order: a collection is complete only if none of its parts has failed.
+    for (const [i, one] of writes.entries()) {
+      const outcome = await outcomes[i];
+      if (outcome instanceof Error && !failed.has(one.key)) failed.set(one.key, outcome);
+      if (failed.has(one.key) || ('rows' in one && !one.isLast)) this.#incomplete.add(one.key);
+      else {
+        this.#incomplete.delete(one.key);
+        if ('rows' in one) this.tally.complete(one);
+      }
+    }
+    for (const [key, { message }] of failed) throw new CliError(`cannot write ${shown(key)}: ${printable(message)}`);
   }
 
-  async #write(batch: readonly Item[]): Promise<void> {
-    if (batch.length === 0) return;
+  async #writeStrings(items: readonly Item[]): Promise<void> {
+    if (items.length === 0) return;
+    this.#isInDoubt = true;
+    const replies = await this.#ask((now) =>
+      items.map(({ key, value, expiresMs }) => {
+        const lifetime = expiresMs === undefined ? '' : ` PX ${lifetimeMs(expiresMs, now)}`;
+        return `SET ${quoted(key)} ${quoted(value)}${lifetime}\n`;
+      }),
+    );
+    this.#isInDoubt = false;
+    this.tally.copied += replies.filter((reply) => reply === 'OK').length;
+    const refused = replies.findIndex(isRefusal);
+    if (refused >= 0) throw new CliError(`cannot write ${shown(items[refused]!.key)}: ${refusal(replies[refused]!)}`);
+  }
+
+  /** Sends the lines, and again until all are carried out or one is refused for good. Resolves with their replies. */
+  async #ask(linesAt: (now: number) => readonly string[]): Promise<readonly string[]> {
     for (let deadline: number | undefined; ; await sleep(pauseMs)) {
-      const replies = await this.#send(batch).catch((error: Error) => [`UNKNOWN ${error.message}`]);
-      const refused = replies.findIndex((reply) => reply !== 'OK' && !passes.test(reply));
-      const failure = replies.find((reply) => reply !== 'OK');
-      if (refused >= 0 || failure === undefined) this.copied += replies.filter((reply) => reply === 'OK').length;
-      if (refused >= 0) throw new CliError(`cannot write ${shown(batch[refused]!.key)}: ${refusal(replies[refused]!)}`);
-      if (failure === undefined) return;
+      const replies = await this.#send(linesAt).catch((error: Error) => [`UNKNOWN ${error.message}`]);
+      const failure = replies.find((reply) => passes.test(reply));
+      if (failure === undefined || replies.some(isRefusal)) return replies;
       this.#leave();
       deadline ??= performance.now() + patienceMs;
       if (performance.now() > deadline)
@@ -235,13 +312,9 @@ class Importer {
     }
   }
 
-  async #send(batch: readonly Item[]): Promise<readonly string[]> {
+  async #send(linesAt: (now: number) => readonly string[]): Promise<readonly string[]> {
     const wire = this.#wire ?? (await this.#connect());
-    const now = Date.now();
-    const lines = batch.map(({ key, value, expiresMs }) => {
-      const lifetime = expiresMs === undefined ? '' : ` PX ${lifetimeMs(expiresMs, now)}`;
-      return `SET ${quoted(key)} ${quoted(value)}${lifetime}\n`;
-    });
+    const lines = linesAt(Date.now());
     return new Promise((resolve, reject) => {
       const replies: string[] = [];
       const fail = (reason: string): void => {
@@ -251,7 +324,7 @@ class Importer {
       };
       const timer = setTimeout(() => fail(`no answer within ${replyMs / 1_000} s`), replyMs);
       const reply = (line: Buffer): void => {
-        if (replies.push(line.toString()) !== batch.length) return;
+        if (replies.push(line.toString()) !== lines.length) return;
         clearTimeout(timer);
         resolve(replies);
       };
@@ -264,7 +337,3 @@ class Importer {
 /** Between quotes only three bytes need an escape (docs/protocol.md). */
 const quoted = (word: string): string =>
   `"${word.replace(/["\\\n]/g, (byte) => (byte === '\n' ? '\\n' : `\\${byte}`))}"`;
-
-/** The beginning of a key, for a message. */
-const shown = (key: string): string =>
-  printable(JSON.stringify(Buffer.from(key.slice(0, 60), 'latin1').toString() + (key.length > 60 ? '…' : '')));

@@ -8,11 +8,12 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { type Address, formatAddress, withoutLogin } from '../../client/address.js';
 import { dial, type TlsOptions } from '../../client/tls.js';
 import { whyClosed } from '../../env/reasons.js';
-import { Failure, type RespValue, respRequest, respValue } from '../../protocol/resp-client.js';
+import { Failure, type RespValue, respRequest } from '../../protocol/resp-client.js';
 import { defaultLimits } from '../../store/store.js';
 import { CliError, printable, tell } from '../report.js';
-import { partsOf } from './collections.js';
+import { partsOf, skippedFor } from './collections.js';
 import { opened, type Read, readerOf } from './download.js';
+import { ReplyDecoder } from './replies.js';
 import { type Item, isCollectionType, type Part, reasons, type Skip, type Source, type Words } from './source.js';
 
 const pageKeys = 2_000;
@@ -40,14 +41,31 @@ function parseUrl(text: string, tls: TlsOptions): RedisUrl {
   } catch {
     // The error below shows the right form.
   }
-  const form = 'redis://[user:password@]host[:port][/database], with special characters percent-encoded';
+  const form = 'redis://[[user:]password@]host[:port][/database], with special characters percent-encoded';
   throw new CliError(`'${withoutLogin(text)}' is not an address of Redis; it should be ${form}`, 2);
 }
+
+/**
+ * The arguments of AUTH to try in turn. A single word before the @ is a password, as for redis-cli, or else a user that
+ * needs none. The password comes first, because Redis logs the name of a user that it refuses.
+ */
+function loginsOf({ user, password }: RedisUrl): Words[] {
+  if (password !== undefined) return [user === undefined ? [password] : [user, password]];
+  return user === undefined ? [] : [[user], [user, '']];
+}
+
+/** By the first word of an error. */
+const remedies: readonly (readonly [RegExp, string])[] = [
+  [/^(NOAUTH|WRONGPASS)/, 'set REDISCLI_AUTH to its password, and put a user in the address: redis://user@host'],
+  [/^NOPERM/, 'its user needs the permissions +@read +select'],
+];
 
 class Redis {
   readonly #name: string;
   readonly #socket: Socket;
   readonly #read: Read;
+  readonly #decoder = new ReplyDecoder();
+  #tellsFieldLifetimes = true;
   /** The commands of `askOne` that have not left yet, and the replies to come to the last that were gathered. */
   #gathered: Words[] = [];
   #replies: Promise<RespValue[]> = Promise.resolve([]);
@@ -66,14 +84,19 @@ class Redis {
       const reason = whyClosed(error);
       throw redis.#failed(reason.includes('authority') ? `${reason}; pass --redis-ca` : reason);
     });
-    const { user, password, database } = url;
-    // A user without a password logs in too: the default user may see other keys.
-    const login = user || password ? [['AUTH', ...(user ? [user] : []), password ?? ''].map(asBytes)] : [];
-    const select = database === 0 ? [] : [['SELECT', String(database)]];
-    const replies = await redis.ask([...login, ...select, ['SCAN', '0', 'COUNT', '1']]).catch((error: Error) => {
-      throw url.tls ? error : new CliError(`${error.message}; if it speaks TLS, use rediss://`);
-    });
-    for (const reply of replies) redis.expect(reply);
+    const ask = (commands: readonly Words[]) =>
+      redis.ask(commands).catch((error: Error) => {
+        throw url.tls ? error : new CliError(`${error.message}; if it speaks TLS, use rediss://`);
+      });
+    let answer: RespValue | undefined;
+    for (const login of loginsOf(url)) {
+      [answer] = await ask([['AUTH', ...login.map(asBytes)]]);
+      if (!(answer instanceof Failure)) break;
+    }
+    // A failed log-in ends the import even if the default user may read, because that user may see other keys.
+    redis.expect(answer);
+    const select = url.database === 0 ? [] : [['SELECT', String(url.database)]];
+    for (const reply of await ask([...select, ['SCAN', '0', 'COUNT', '1']])) redis.expect(reply);
     return redis;
   }
 
@@ -81,17 +104,12 @@ class Redis {
   async ask(commands: readonly Words[]): Promise<RespValue[]> {
     this.#socket.write(commands.map(respRequest).join(''), 'latin1');
     const replies: RespValue[] = [];
-    for (let text = ''; replies.length < commands.length; ) {
+    while (replies.length < commands.length) {
       const bytes = await this.#read().catch((error: Error) => error);
       if (bytes === undefined || bytes instanceof Error) throw this.#failed(whyClosed(bytes));
-      text += bytes.toString('latin1');
-      if (!'+-:$*'.includes(text[0]!)) throw this.#failed('it does not answer as Redis does');
-      let at = 0;
-      for (let found = respValue(text); found; found = respValue(text, at)) {
-        replies.push(found.value);
-        at = found.end;
-      }
-      text = text.slice(at);
+      const decoded = this.#decoder.push(bytes.toString('latin1'));
+      if (!decoded) throw this.#failed('it does not answer as Redis does');
+      replies.push(...decoded);
     }
     return replies;
   }
@@ -104,11 +122,23 @@ class Redis {
     return (await this.#replies)[place]!;
   }
 
+  /** See `FieldLifetimes`. A server without HTTL has no such lifetimes. */
+  async fieldLifetimes(key: string, fields: Words): Promise<readonly number[] | undefined> {
+    if (!this.#tellsFieldLifetimes) return undefined;
+    const reply = await this.askOne(['HTTL', key, 'FIELDS', `${fields.length}`, ...fields]);
+    if (!(reply instanceof Failure)) return (reply ?? undefined) as number[] | undefined;
+    if (skippedFor(reply)) throw reply;
+    if (this.#tellsFieldLifetimes && !/^ERR unknown command/i.test(reply.text))
+      tell(`cannot count the hash fields that lose their lifetimes, which needs HTTL: ${reply.text}`);
+    this.#tellsFieldLifetimes = false;
+    return undefined;
+  }
+
   /** Returns the reply, unless it is an error. */
   expect(reply: RespValue | undefined): RespValue {
     if (!(reply instanceof Failure)) return reply ?? null;
-    const advice = '; set REDISCLI_AUTH to its password, and put a user in the address: redis://user@host';
-    throw this.#failed(`${reply.text.replace(/\.$/, '')}${/^(NOAUTH|WRONGPASS)/.test(reply.text) ? advice : ''}`);
+    const remedy = remedies.find(([error]) => error.test(reply.text));
+    throw this.#failed(`${reply.text.replace(/\.$/, '')}${remedy ? `; ${remedy[1]}` : ''}`);
   }
 
   #failed(reason: string): CliError {
@@ -174,8 +204,9 @@ async function sortOut(redis: Redis, keys: Words): Promise<Sorted> {
   let bytes = groupBytes;
   for (const [i, key] of keys.entries()) {
     if (isWrongType(lengths[i])) continue;
-    const length = Number(redis.expect(lengths[i]));
-    if (length > defaultLimits.maxValue) skips.push({ key, skipped: reasons.longValue });
+    const denied = skippedFor(lengths[i]);
+    const length = denied ? 0 : Number(redis.expect(lengths[i]));
+    if (denied || length > defaultLimits.maxValue) skips.push({ key, skipped: denied ?? reasons.longValue });
     else if (bytes + length < groupBytes) {
       groups.at(-1)!.push(key);
       bytes += length;
@@ -191,9 +222,12 @@ async function sortOut(redis: Redis, keys: Words): Promise<Sorted> {
 async function* fetchCollections(redis: Redis, collections: readonly Typed[]): Source {
   const askedMs = Date.now();
   const lifetimes = await redis.ask(collections.map(({ key }) => ['PTTL', key]));
-  const readers = collections.map((typed, i) => {
+  const readers = collections.map(async function* ({ key, type }, i): AsyncGenerator<Part | Skip, void> {
+    const skipped = skippedFor(lifetimes[i]);
+    if (skipped) return yield { key, skipped };
     const ttlMs = Number(redis.expect(lifetimes[i]));
-    return partsOf((words) => redis.askOne(words), { ...typed, expiresMs: ttlMs === -1 ? undefined : askedMs + ttlMs });
+    const about = { key, type, expiresMs: ttlMs === -1 ? undefined : askedMs + ttlMs };
+    yield* partsOf(redis.askOne.bind(redis), about, redis.fieldLifetimes.bind(redis));
   });
   try {
     const firsts = await Promise.all(readers.map((reader) => reader.next()));
@@ -212,15 +246,21 @@ async function* fetchCollections(redis: Redis, collections: readonly Typed[]): S
   }
 }
 
-/** A node of a Redis Cluster refuses an MGET of keys in different slots. */
-async function fetchGroup(redis: Redis, keys: Words, isCluster: boolean): Promise<(Item | Skip)[]> {
-  const reads = isCluster ? keys.map((key) => ['MGET', key]) : [['MGET', ...keys]];
+/**
+ * `singly`: with an MGET for each key. Redis refuses an MGET as a whole if its keys are in different slots of a
+ * cluster, or if the user may only write one of them, which STRLEN does not reveal.
+ */
+async function fetchGroup(redis: Redis, keys: Words, singly: boolean): Promise<(Item | Skip)[]> {
+  const reads = singly ? keys.map((key) => ['MGET', key]) : [['MGET', ...keys]];
   // Lifetimes count from the request, so that none becomes longer.
   const askedMs = Date.now();
   const replies = await redis.ask([...reads, ...keys.map((key) => ['PTTL', key])]);
-  const values = replies.slice(0, reads.length).flatMap((reply) => redis.expect(reply));
+  if (!singly && replies[0] instanceof Failure) return fetchGroup(redis, keys, true);
+  const values = replies.slice(0, reads.length).flat();
   return keys.map((key, i) => {
-    const [value, ttlMs] = [values[i], Number(redis.expect(replies[reads.length + i]))];
+    const skipped = skippedFor(values[i]);
+    if (skipped) return { key, skipped };
+    const [value, ttlMs] = [redis.expect(values[i]), Number(redis.expect(replies[reads.length + i]))];
     if (typeof value !== 'string' || ttlMs === -2) return { key, skipped: reasons.gone };
     return { key, value, expiresMs: ttlMs === -1 ? undefined : askedMs + ttlMs };
   });

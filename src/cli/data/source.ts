@@ -24,6 +24,16 @@ export interface Part extends Omit<Item, 'value'> {
   readonly rows: readonly Row[];
   readonly isFirst: boolean;
   readonly isLast: boolean;
+  /** In the last part of a collection that was read by commands. */
+  readonly flaws?: Flaws;
+}
+
+/** How the copy of a collection differs from the original. */
+export interface Flaws {
+  /** Fields of a hash that have a lifetime of their own (HEXPIRE), which the copy lacks. */
+  expiringFields: number;
+  /** The length was not the same before the first page and after the last. */
+  hasChanged: boolean;
 }
 
 export const isCollectionType = (type: string): type is Part['type'] => collectionTypes.some((one) => one === type);
@@ -44,5 +54,6 @@ export const reasons = {
   longValue: 'with a value above 1 MiB',
   longElement: 'with an element above 1 MiB',
   gone: 'deleted, expired or replaced during the import',
+  denied: 'that the user of Redis may not read',
   lease: 'with a lease: the file does not say when it ends',
 } as const;

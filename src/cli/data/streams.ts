@@ -1,6 +1,8 @@
-/** Input, output and progress of the commands that move data. */
+/** Input, output, progress and interruption of the commands that move data. */
 import { createReadStream } from 'node:fs';
-import { CliError, cannotWrite } from '../report.js';
+import { constants } from 'node:os';
+import { CliError, cannotWrite, tell } from '../report.js';
+import { onSignals } from '../signals.js';
 
 const fileFaults: Readonly<Record<string, string>> = {
   ENOENT: 'there is no such file or folder',
@@ -38,11 +40,11 @@ export const counted = (count: number, noun: string): string =>
   `${count.toLocaleString('en')} ${noun}${count === 1 ? '' : 's'}`;
 
 const progressMs = 200;
+const show = (text: string): void => void process.stderr.write(`\r\x1b[K${text}`);
 
 /** Does the work, and meanwhile shows `progress` in one line of standard error, if that is a terminal. */
 export async function withProgress<T>(progress: () => string, work: () => Promise<T>): Promise<T> {
   if (!process.stderr.isTTY) return work();
-  const show = (text: string): void => void process.stderr.write(`\r\x1b[K${text}`);
   show(progress());
   const timer = setInterval(() => show(progress()), progressMs);
   try {
@@ -50,5 +52,38 @@ export async function withProgress<T>(progress: () => string, work: () => Promis
   } finally {
     clearInterval(timer);
     show('');
+  }
+}
+
+/** How long an interrupted command may take to leave things in order. */
+const graceMs = 10_000;
+
+/**
+ * Does the work, unless a signal asks the program to stop. Then it waits for `settle`, prints `message`, and ends by
+ * that signal, so that a loop in a shell ends too. A second signal ends the wait.
+ */
+export async function interruptible(
+  work: () => Promise<void>,
+  message: () => string,
+  settle = async (): Promise<void> => {},
+): Promise<void> {
+  let ending: Promise<never> | undefined;
+  const end = (signal: NodeJS.Signals): never => {
+    stopListening();
+    if (process.stderr.isTTY) show('');
+    tell(message());
+    process.kill(process.pid, signal);
+    // The first process of a container outlives its own signal.
+    process.exit(128 + constants.signals[signal]);
+  };
+  const stopListening = onSignals((signal) => {
+    setTimeout(end, graceMs, signal);
+    ending = Promise.allSettled([settle()]).then(() => end(signal));
+  }, end);
+  try {
+    await work();
+  } finally {
+    await ending;
+    stopListening();
   }
 }

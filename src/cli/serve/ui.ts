@@ -38,7 +38,10 @@ export async function servePage(client: ClusterClientOptions, port: number, node
 export async function runUi(client: ClusterClientOptions, port: number): Promise<void> {
   buildPage();
   const stopRequested = new Promise<void>((stop) => {
-    onSignals(stop, () => process.exit(1));
+    onSignals(
+      () => stop(),
+      () => process.exit(1),
+    );
     onOrphaned(stop);
   });
   const server = await servePage(client, port);

@@ -1,0 +1,49 @@
+/** Decodes replies of RESP2 that arrive in pieces, in time linear in their length. Bytes are Latin-1 text. */
+import { type RespValue, respValue } from '../../protocol/resp-client.js';
+
+export class ReplyDecoder {
+  /** Begins with the first string, number or array header that is not decoded yet. */
+  #text = '';
+  /** The length that `#text` needs for its first string. Any search before that would copy all of its pieces. */
+  #needed = 0;
+  /** The arrays that still lack elements, the innermost last. */
+  readonly #open: { readonly count: number; readonly elements: RespValue[] }[] = [];
+
+  /** Returns the replies that this piece completes; undefined: the bytes are not RESP2. */
+  push(piece: string): RespValue[] | undefined {
+    const replies: RespValue[] = [];
+    this.#text += piece;
+    const text = this.#text;
+    if (text.length < this.#needed) return replies;
+    this.#needed = 0;
+    let at = 0;
+    while (at < text.length) {
+      const mark = text[at]!;
+      if (!'+-:$*'.includes(mark)) return undefined;
+      const found = mark === '*' ? undefined : respValue(text, at);
+      if (found) {
+        this.#add(found.value, replies);
+        at = found.end;
+        continue;
+      }
+      const cr = text.indexOf('\r\n', at);
+      if (cr < 0) break;
+      const count = Number(text.slice(at + 1, cr));
+      if (mark === '$') {
+        this.#needed = cr + 2 + count + 2 - at;
+        break;
+      }
+      if (count > 0) this.#open.push({ count, elements: [] });
+      else this.#add(count < 0 ? null : [], replies);
+      at = cr + 2;
+    }
+    this.#text = text.slice(at);
+    return replies;
+  }
+
+  #add(value: RespValue, replies: RespValue[]): void {
+    const array = this.#open.at(-1);
+    if (!array) replies.push(value);
+    else if (array.elements.push(value) === array.count) this.#add(this.#open.pop()!.elements, replies);
+  }
+}

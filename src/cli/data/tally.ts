@@ -1,0 +1,89 @@
+/** What an import has copied, skipped and overwritten, and the lines that report it. */
+import { printable } from '../report.js';
+import type { Part, Skip } from './source.js';
+import { counted } from './streams.js';
+
+/** Counts keys, and remembers the first. */
+class Keys {
+  count = 0;
+  #example = '';
+
+  add(key: string): void {
+    if (this.count++ === 0) this.#example = key;
+  }
+
+  /** Empty if there are no keys. */
+  line(text: string): string {
+    return this.count === 0 ? '' : `${text} (such as ${shown(this.#example)})\n`;
+  }
+}
+
+export class Tally {
+  copied = 0;
+  overwritten = 0;
+  /** False if the user may not read some of the keys that it writes. */
+  knowsOverwritten = true;
+  readonly #isDryRun: boolean;
+  readonly #skipped = new Map<string, Keys>();
+  readonly #changed = new Keys();
+  readonly #expiringHashes = new Keys();
+  #expiringFields = 0;
+
+  constructor(isDryRun: boolean) {
+    this.#isDryRun = isDryRun;
+  }
+
+  skip({ key, skipped }: Skip): void {
+    this.#skipped.set(skipped, this.#skipped.get(skipped) ?? new Keys());
+    this.#skipped.get(skipped)!.add(key);
+  }
+
+  /** Counts a collection as copied, by its last part. */
+  complete({ key, flaws }: Part): void {
+    this.copied++;
+    if (flaws?.hasChanged) this.#changed.add(key);
+    if (flaws?.expiringFields) this.#expiringHashes.add(key);
+    this.#expiringFields += flaws?.expiringFields ?? 0;
+  }
+
+  get #skippedCount(): number {
+    return [...this.#skipped.values()].reduce((sum, { count }) => sum + count, 0);
+  }
+
+  /** Why the copy is not exact; undefined: it is. */
+  get shortfall(): string | undefined {
+    const inexact = this.#changed.count + this.#expiringHashes.count;
+    if (this.#skippedCount > 0) return `${counted(this.#skippedCount, 'key')} cannot be copied`;
+    return inexact > 0 ? 'some collections cannot be copied exactly' : undefined;
+  }
+
+  get counts(): string {
+    const [copied, skipped] = this.#isDryRun ? ['would copy', 'skip'] : ['copied', 'skipped'];
+    return `${copied} ${counted(this.copied, 'key')}, ${skipped} ${this.#skippedCount.toLocaleString('en')}`;
+  }
+
+  /** Scripts read the first line, and the indented ones as the reasons for skipped keys. */
+  get report(): string {
+    const [overwrote, dropped] = this.#isDryRun ? ['would overwrite', 'would drop'] : ['overwrote', 'dropped'];
+    const fields = `${counted(this.#expiringFields, 'hash field')} in ${counted(this.#expiringHashes.count, 'key')}`;
+    return [
+      `${this.counts}\n`,
+      ...[...this.#skipped].map(([reason, keys]) => keys.line(`  ${keys.count.toLocaleString('en')} ${reason}`)),
+      this.overwritten > 0 ? `${overwrote} ${counted(this.overwritten, 'key')}\n` : '',
+      this.knowsOverwritten ? '' : 'cannot count all overwritten keys: the user may not read them\n',
+      this.#expiringHashes.line(`${dropped} the lifetime of ${fields}: fields never expire in Distributed`),
+      this.#changed.line(`${counted(this.#changed.count, 'collection')} changed while being read, and may be inexact`),
+    ].join('');
+  }
+
+  /** Ends the message of an import that has stopped early. */
+  get progress(): string {
+    if (this.#isDryRun || this.copied === 0) return '';
+    const done = `${counted(this.copied, 'key')} ${this.copied === 1 ? 'was' : 'were'} copied before that`;
+    return ` (${done}; the import can be repeated)`;
+  }
+}
+
+/** The beginning of a key, for a message. */
+export const shown = (key: string): string =>
+  printable(JSON.stringify(Buffer.from(key.slice(0, 60), 'latin1').toString() + (key.length > 60 ? '…' : '')));
