@@ -13,6 +13,64 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: distributed, instance: n1 }
             exp_annotations: { summary: 'Prometheus cannot scrape n1.' }
+  # All nodes are down, or have left service discovery.
+  - interval: 1m
+    input_series:
+      - { series: 'up{job="distributed", instance="n1"}', values: '1 0x10' }
+      - { series: 'up{job="distributed", instance="n2"}', values: '1 stale' }
+      - { series: 'up{job="distributed-gone", instance="n1"}', values: '1 stale' }
+      - { series: 'up{job="distributed-healthy", instance="n1"}', values: '1 0x10' }
+      - { series: 'up{job="distributed-healthy", instance="n2"}', values: '1x10' }
+      - { series: 'up{job="other", instance="n1"}', values: '0x10' }
+    alert_rule_test:
+      - alertname: DistributedClusterDown
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: distributed }
+            exp_annotations: { summary: 'No node of distributed answers Prometheus.' }
+          - exp_labels: { severity: critical, job: distributed-gone }
+            exp_annotations: { summary: 'No node of distributed-gone answers Prometheus.' }
+  # The job has no target at all, or another name.
+  - interval: 1m
+    input_series:
+      - { series: 'up{job="other", instance="n1"}', values: '1x10' }
+    alert_rule_test:
+      - alertname: DistributedClusterDown
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: distributed }
+            exp_annotations: { summary: 'No node of distributed answers Prometheus.' }
+  # n3 leaves service discovery. In the healthy job it comes back under another address, and n2 has been removed.
+  - interval: 1m
+    input_series:
+      - { series: 'up{job="distributed", instance="n1"}', values: '1x10' }
+      - { series: 'up{job="distributed", instance="n2"}', values: '1x10' }
+      - { series: 'up{job="distributed", instance="n3"}', values: '1 stale' }
+      - { series: 'distributed_ready{job="distributed", instance="n1"}', values: '1x10' }
+      - { series: 'distributed_voters{job="distributed", instance="n1"}', values: '3x10' }
+      - { series: 'up{job="distributed-healthy", instance="n1"}', values: '1x10' }
+      - { series: 'up{job="distributed-healthy", instance="n2"}', values: '1x10' }
+      - { series: 'up{job="distributed-healthy", instance="n3"}', values: '1x5 stale' }
+      - { series: 'up{job="distributed-healthy", instance="n3-new"}', values: '_x9 1 1' }
+      - { series: 'distributed_ready{job="distributed-healthy", instance="n1"}', values: '1x10' }
+      - { series: 'distributed_voters{job="distributed-healthy", instance="n1"}', values: '3x10' }
+      - { series: 'distributed_ready{job="distributed-healthy", instance="n2"}', values: '0x10' }
+      - { series: 'distributed_voters{job="distributed-healthy", instance="n2"}', values: '5x10' }
+    alert_rule_test:
+      - alertname: DistributedNodeMissing
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: distributed }
+            exp_annotations: { summary: 'A voter of distributed is not among the targets of Prometheus.' }
+  # The leader runs, but is not scraped.
+  - interval: 1m
+    input_series:
+      - { series: 'distributed_is_leader{job="distributed-healthy", instance="n1"}', values: '0x10' }
+      - { series: 'distributed_ready{job="distributed-healthy", instance="n1"}', values: '1x10' }
+    alert_rule_test:
+      - alertname: DistributedNoLeader
+        eval_time: 10m
+        exp_alerts: []
   - interval: 1m
     input_series:
       - { series: 'distributed_is_leader{job="distributed", instance="n1"}', values: '0x10' }
@@ -35,16 +93,21 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: distributed, instance: n1 }
             exp_annotations: { summary: 'n1 is not ready.' }
+  # Five changes; and four, of which n2 sees all after its restart.
   - interval: 1m
     input_series:
-      - { series: 'distributed_leader_changes_total{job="distributed", instance="n1"}', values: '1+1x10' }
-      - { series: 'distributed_leader_changes_total{job="distributed-healthy", instance="n1"}', values: '1 2 3x10' }
+      - { series: 'distributed_leader_changes_total{job="distributed", instance="n1"}', values: '7x20 8 9 10 11 12x20' }
+      - { series: 'distributed_leader_changes_total{job="distributed-healthy", instance="n1"}', values: '7x20 8 9 10 11x20' }
+      - { series: 'distributed_leader_changes_total{job="distributed-healthy", instance="n2"}', values: '7x18 1 1 2 3 4 5x20' }
     alert_rule_test:
       - alertname: DistributedFrequentLeaderChanges
-        eval_time: 10m
+        eval_time: 30m
         exp_alerts:
           - exp_labels: { severity: warning, job: distributed }
             exp_annotations: { summary: 'The leader of distributed changes often.' }
+      - alertname: DistributedFrequentLeaderChanges
+        eval_time: 40m
+        exp_alerts: []
   - interval: 1m
     input_series:
       - { series: 'distributed_peer_lag_entries{job="distributed", instance="n1", peer="2"}', values: '9000x10' }

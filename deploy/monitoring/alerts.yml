@@ -10,8 +10,28 @@ groups:
           severity: warning
         annotations:
           summary: 'Prometheus cannot scrape {{ $labels.instance }}.'
+      # A target that leaves service discovery has no `up` any more. So this rule remembers each job for a day, and
+      # after that it needs at least one job.
+      - alert: DistributedClusterDown
+        expr: >-
+          (group by (job) (last_over_time(up{job=~".*distributed.*"}[1d])) unless on (job) up == 1)
+          or label_replace(absent_over_time(up{job=~".*distributed.*"}[1d]), "job", "distributed", "", "")
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'No node of {{ $labels.job }} answers Prometheus.'
+      # Only ready nodes count the voters, because a removed one keeps an old list.
+      - alert: DistributedNodeMissing
+        expr: count by (job) (up) < max by (job) (distributed_voters and distributed_ready == 1)
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'A voter of {{ $labels.job }} is not among the targets of Prometheus.'
+      # A ready node has a leader, even if Prometheus cannot scrape that one.
       - alert: DistributedNoLeader
-        expr: max by (job) (distributed_is_leader) == 0
+        expr: max by (job) (distributed_is_leader) == 0 unless on (job) distributed_ready == 1
         for: 1m
         labels:
           severity: critical
@@ -24,8 +44,11 @@ groups:
           severity: warning
         annotations:
           summary: '{{ $labels.instance }} is not ready.'
+      # Adds up the growth of each minute. `increase` would extrapolate four to more, and count a restart as a change.
       - alert: DistributedFrequentLeaderChanges
-        expr: max by (job) (increase(distributed_leader_changes_total[15m])) > 4
+        expr: >-
+          max by (job) (sum_over_time(
+          (distributed_leader_changes_total - distributed_leader_changes_total offset 1m > 0)[15m:1m])) > 4
         for: 1m
         labels:
           severity: warning

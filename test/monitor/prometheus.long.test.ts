@@ -20,7 +20,8 @@ it('each alert passes its test, uses metrics that exist, and is explained', () =
   execFileSync('promtool', ['test', 'rules', 'alerts.test.yml'], { cwd: folder });
   const found = (text: string, pattern: RegExp): string[] => text.match(pattern) ?? [];
   const alerts = found(rules, /(?<=alert: Distributed)\w+/g);
-  expect(found(read('deploy/monitoring/alerts.test.yml'), /(?<=alertname: Distributed)\w+/g)).toEqual(alerts);
+  const tested = found(read('deploy/monitoring/alerts.test.yml'), /(?<=alertname: Distributed)\w+/g);
+  expect([...new Set(tested)]).toEqual(alerts);
   expect(found(page, /(?<=^\| `)[A-Z]\w+/gm)).toEqual(alerts);
   const used = found(rules, /distributed_\w+/g).map((name) => name.replace(/_bucket$/, ''));
   expect(metricTable.map(({ name }) => name)).toEqual(expect.arrayContaining([...new Set(used)]));
