@@ -4,11 +4,11 @@
  */
 import { Db, type DbOptions, startEngine } from '../client/db/db.js';
 import type { Env, Socket } from '../env/env.js';
-import '../store/twin/js-store.js';
-import '../store/wasm-store.js';
 import { type RunningNode, StrayError, startNode } from '../node/main.js';
 import type { NodeObserver } from '../node/observer.js';
 import { defaultNodeOptions, type NodeOptions } from '../node/options.js';
+import { JsStore } from '../store/twin/js-store.js';
+import { WasmStore } from '../store/wasm-store.js';
 import { SimClient, type Speech } from './client.js';
 import { clientPlatform } from './client-platform.js';
 import { type CrashMode, SimDisk, type SimDiskOptions } from './disk.js';
@@ -191,7 +191,8 @@ export class SimCluster {
     };
     this.world.unsettled++;
     this.#endStart.set(node, started);
-    startNode(encrypted(node.host.env(node.disk), node.tls ?? this.tlsOf(node)), {
+    const env = encrypted(node.host.env(node.disk), node.tls ?? this.tlsOf(node));
+    const all: NodeOptions = {
       ...defaultNodeOptions,
       id: node.id,
       host: node.host.name,
@@ -204,7 +205,10 @@ export class SimCluster {
       ...this.#options,
       ...this.optionsOf(node),
       ...options,
-    }).then((running) => {
+    };
+    // The node would `import()` its store. Under a module loader, such as Yarn's, that takes real time.
+    const Store = all.store === 'js' ? JsStore : WasmStore;
+    startNode(env, { ...all, makeStore: all.makeStore ?? ((settings) => new Store(settings)) }).then((running) => {
       started();
       if (node.host.life === life) node.running = running;
       return running.failed.then(failed);
