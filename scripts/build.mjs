@@ -8,7 +8,7 @@
  */
 import { spawn } from 'node:child_process';
 import { cpSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, posix, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import {
   allBuilds,
@@ -18,6 +18,7 @@ import {
   filesUnder,
   hashInputs,
   libraryModules,
+  modulesOf,
   outputsOf,
   writeStamp,
 } from './stamp.mjs';
@@ -55,8 +56,9 @@ function removeOrphans() {
 }
 
 /**
- * Copies msgpackr into dist/. As a dependency of the package it would install `msgpackr-extract`, a native addon that
- * the program does not use, and npm would warn every user of its install script.
+ * Copies msgpackr into dist/vendor/. As a dependency of the package it would install `msgpackr-extract`, a native addon
+ * that the program does not use, and npm would warn every user of its install script. Compiled modules import the copy
+ * by its path, because Yarn's Plug'n'Play resolves only the names of declared dependencies.
  */
 function copyPackages() {
   for (const [source, copy] of copiedFiles) cpSync(join(root, source), join(root, copy));
@@ -64,21 +66,41 @@ function copyPackages() {
 
 const tsc = (...flags) => run('tsc', 'node_modules/typescript/lib/tsc.js', '-p', '.', ...flags);
 
+/** Rewrites a compiled module. `edit` gets its code, and the relative path from there to dist/. */
+function rewrite(path, edit) {
+  const code = readFileSync(join(root, path), 'utf8');
+  const edited = edit(code, posix.relative(posix.dirname(path.replaceAll(sep, '/')), 'dist'));
+  if (edited !== code) writeFileSync(join(root, path), edited);
+}
+
+async function compileProgram() {
+  await tsc();
+  for (const name of modulesOf(root))
+    rewrite(`dist/${name}.js`, (code, dist) =>
+      code.replace("from 'msgpackr/pack'", `from '${dist}/vendor/msgpackr/index.js'`),
+    );
+}
+
 /**
  * Compiles the library a second time, into dist/cjs/, for a `require` that cannot load ES modules: that of Jest, and of
  * Node.js before 20.19. `import.meta.url` becomes the URL of the ES module, so both find the same kernel and threads.
+ * The declarations are there too, because their folder tells TypeScript that they describe CommonJS.
  */
 async function compileCommonJs() {
   const format = ['--module', 'commonjs', '--moduleResolution', 'bundler', '--verbatimModuleSyntax', 'false'];
-  await tsc(...format, '--noCheck', '--declaration', 'false', '--removeComments', '--outDir', 'dist/cjs');
+  const flags = [...format, '--noCheck', '--outDir', 'dist/cjs'];
+  await Promise.all([
+    tsc(...flags, '--declaration', 'false', '--removeComments'),
+    tsc(...flags, '--emitDeclarationOnly'),
+  ]);
   writeFileSync(join(root, 'dist/cjs/package.json'), '{ "type": "commonjs" }\n');
-  for (const name of libraryModules(root)) {
-    const path = join(root, `dist/cjs/${name}.js`);
-    const original = JSON.stringify(`${name.replace(/[^/\\]+.?/g, '../')}${name}.js`);
-    const url = `new URL(${original}, require("node:url").pathToFileURL(__filename)).href`;
-    const code = readFileSync(path, 'utf8');
-    if (code.includes('import.meta.url')) writeFileSync(path, code.replaceAll('import.meta.url', url));
-  }
+  for (const name of libraryModules(root))
+    rewrite(`dist/cjs/${name}.js`, (code, dist) => {
+      const url = `new URL(${JSON.stringify(`${dist}/${name}.js`)}, require("node:url").pathToFileURL(__filename)).href`;
+      return code
+        .replaceAll('import.meta.url', url)
+        .replace('require("msgpackr/pack")', `require("${dist}/vendor/msgpackr/index.cjs")`);
+    });
 }
 
 /** Runs a compiler for some of the builds, checks that it made its outputs, and notes that. */
@@ -108,9 +130,9 @@ await Promise.all([
   make(`the kernel (${kernels.join(', ')})`, kernels, () => run('the kernel', 'scripts/build-kernel.mjs', ...kernels)),
   make('the page', page, () => run('the page', 'scripts/build-page.mjs')),
   make('TypeScript', typeScript, async () => {
-    if (names.includes('program')) await tsc();
-    if (names.includes('commonjs')) await compileCommonJs();
     copyPackages();
+    if (names.includes('program')) await compileProgram();
+    if (names.includes('commonjs')) await compileCommonJs();
     removeOrphans();
   }),
 ]);

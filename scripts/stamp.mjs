@@ -75,13 +75,13 @@ export function hashInputs(root, build) {
 
 /** The files of msgpackr that dist/ needs beside those of tsc, as source and copy: see scripts/build.mjs. */
 export const copiedFiles = [
-  ...['LICENSE', 'package.json', 'index.js', 'pack.js', 'unpack.js', 'iterators.js'].map((name) => [name, name]),
-  // `require` looks for dist/node.cjs. The original of that name would load the native addon, and this build does not.
-  ['dist/index.js', 'dist/node.cjs'],
-].map(([source, copy]) => [`node_modules/msgpackr/${source}`, `dist/node_modules/msgpackr/${copy}`]);
+  ...['LICENSE', 'index.js', 'pack.js', 'unpack.js', 'iterators.js'].map((name) => [name, name]),
+  // For `require`. Unlike dist/node.cjs, this build loads no native addon.
+  ['dist/index.js', 'index.cjs'],
+].map(([source, copy]) => [`node_modules/msgpackr/${source}`, `dist/vendor/msgpackr/${copy}`]);
 
 /** The modules of src/, by their paths from there without the ending. */
-const modulesOf = (root) =>
+export const modulesOf = (root) =>
   filesUnder(root, 'src')
     .filter((path) => path.endsWith('.ts') && !path.endsWith('.d.ts') && !isOfPage(path))
     .map((path) => path.slice('src/'.length, -'.ts'.length));
@@ -92,16 +92,13 @@ export const libraryModules = (root) => modulesOf(root).filter((name) => !/^(cli
 /** The files that a build makes, whether or not they exist. */
 export function outputsOf(root, build) {
   if (build === 'page') return pageOutputs;
-  if (build === 'commonjs')
-    return [...libraryModules(root).map((name) => `dist/cjs/${name}.js`), 'dist/cjs/package.json'];
+  const compiled = (folder, names) => names.flatMap((name) => [`${folder}/${name}.js`, `${folder}/${name}.d.ts`]);
+  if (build === 'commonjs') return [...compiled('dist/cjs', libraryModules(root)), 'dist/cjs/package.json'];
   if (build !== 'program') {
     const { outFile, textFile } = targetsOf(root)[build];
     return [outFile, textFile, ...numberModules];
   }
-  return [
-    ...modulesOf(root).flatMap((name) => [`dist/${name}.js`, `dist/${name}.d.ts`]),
-    ...copiedFiles.map(([, copy]) => copy),
-  ];
+  return [...compiled('dist', modulesOf(root)), ...copiedFiles.map(([, copy]) => copy)];
 }
 
 /** Whether the last build finished, and neither its sources nor its outputs have changed since. */

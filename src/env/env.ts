@@ -191,7 +191,7 @@ export interface OpenOptions {
 export class DiskError extends Error {
   readonly code: 'missing' | 'exists' | 'full' | 'io';
   /** `options.cause`: the error of the system. */
-  constructor(code: 'missing' | 'exists' | 'full' | 'io', message: string, options?: ErrorOptions) {
+  constructor(code: 'missing' | 'exists' | 'full' | 'io', message: string, options?: { cause?: unknown }) {
     super(message, options);
     this.code = code;
   }

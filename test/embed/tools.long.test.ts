@@ -1,13 +1,13 @@
-/** The package under tools that load code in their own way: bundlers, and Jest with or without jsdom. */
+/** The package under tools that load code in their own way: bundlers, Jest with or without jsdom, TypeScript and Yarn. */
 import { execFile } from 'node:child_process';
-import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { createRequire, isBuiltin } from 'node:module';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { compileFunction, createContext } from 'node:vm';
 import { build } from 'vite';
-import { afterAll, describe, expect, it } from 'vitest';
-import { removeFolder, temporaryFolder } from '../support/cluster.js';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { freePort, removeFolder, temporaryFolder } from '../support/cluster.js';
 import { read, root } from '../support/sources.js';
 
 const folder = temporaryFolder();
@@ -100,4 +100,70 @@ describe('Jest', () => {
 it('require and import give the same classes where Node.js can require an ES module', async () => {
   const code = `import('distributed').then(({ Client }) => console.log(Client === require('distributed/client').Client))`;
   expect(await node('-e', code)).toBe('true\n');
+});
+
+it('a seed gives the same run under a module loader that takes its time', async () => {
+  const hooks = `export const resolve = (name, context, next) =>
+    new Promise((done) => setTimeout(done, 200)).then(() => next(name, context))`;
+  const code = `import { register } from 'node:module';
+    import { simulate } from 'distributed/sim';
+    const run = () => simulate({}, async (cluster) => console.log(await cluster.ask(cluster.node(1), 'SET a 1')));
+    const plain = await run();
+    register(${JSON.stringify(`data:text/javascript,${encodeURIComponent(hooks)}`)});
+    console.log((await run()).traceHash === plain.traceHash);`;
+  expect(await node('--input-type=module', '-e', code)).toBe('OK\nOK\ntrue\n');
+});
+
+describe('the tools in test/embed/tools', () => {
+  const tool = (name: string): string => join(root, 'test/embed/tools/node_modules/.bin', name);
+  beforeAll(() => node(join(root, 'scripts/packages.mjs'), 'test/embed/tools'));
+
+  it.each(['commonjs', 'node16'])('TypeScript 5.9 compiles a CommonJS program with --module %s', async (module) => {
+    const program = `import { Client as Same, startNode } from 'distributed';
+      import { Client } from 'distributed/client';
+      import { simulate } from 'distributed/sim';
+      const same: typeof Client = Same;
+      // @ts-expect-error: the types are not \`any\`.
+      export const wrong: [number, number, number] = [startNode, simulate, Client];
+      console.log(typeof startNode, typeof simulate, same === Client);`;
+    writeFileSync(join(folder, `${module}.ts`), program);
+    const flags = ['--strict', '--module', module, '--target', 'es2016'];
+    expect(await node(tool('tsc'), ...flags, `${module}.ts`).catch(({ stdout }) => stdout)).toBe('');
+    expect(await node(`${module}.js`)).toBe('function function true\n');
+  });
+
+  it("Yarn 4 runs the program and embedded nodes from its archive, with Plug'n'Play", async () => {
+    const cwd = join(folder, 'yarn');
+    mkdirSync(cwd);
+    const npm = async (...args: readonly string[]) => (await promisify(execFile)('npm', args, { cwd })).stdout.trim();
+    const tarball = await npm('pack', root, '--ignore-scripts', '--silent');
+    writeFileSync(join(cwd, 'package.json'), JSON.stringify({ dependencies: { distributed: `file:./${tarball}` } }));
+    const env = {
+      ...process.env,
+      YARN_NPM_REGISTRY_SERVER: await npm('config', 'get', 'registry'),
+      YARN_GLOBAL_FOLDER: join(cwd, 'global'),
+      YARN_ENABLE_TELEMETRY: 'false',
+      // In CI, Yarn would otherwise refuse to write its lock file.
+      YARN_ENABLE_IMMUTABLE_INSTALLS: 'false',
+      YARN_ENABLE_HARDENED_MODE: 'false',
+    };
+    const yarn = async (...args: readonly string[]) =>
+      (await promisify(execFile)(process.execPath, [tool('yarn'), ...args], { cwd, env })).stdout;
+    await yarn('install');
+    expect(readdirSync(cwd)).toContain('.pnp.cjs');
+    const [port, httpPort] = [await freePort(), await freePort()];
+    const program = `(async ({ startNode }) => {
+      const node = await startNode({ dataDir: 'data', port: ${port}, httpPort: ${httpPort}, log() {} });
+      await node.ready();
+      await node.client().set('a', 'b');
+      const cli = await promisify(exec)('distributed get a --at ' + node.address);
+      console.log(cli.stdout.trim());
+      await node.stop();
+    })`;
+    const esm = "import { exec } from 'node:child_process'; import { promisify } from 'node:util';";
+    writeFileSync(join(cwd, 'app.mjs'), `${esm} ${program}(await import('distributed'))`);
+    const cjs = "const { exec } = require('node:child_process'); const { promisify } = require('node:util');";
+    writeFileSync(join(cwd, 'app.cjs'), `${cjs} ${program}(require('distributed'))`);
+    for (const file of ['app.mjs', 'app.cjs']) expect(await yarn('node', file), file).toBe('b\n');
+  });
 });

@@ -31,6 +31,8 @@ export class DistributedError extends Error {
   readonly code: ErrorCode;
   /** True: nothing happened. False: a write has happened or may still happen, at most once. */
   readonly definite: boolean;
+  /** As in ES2022; repeated for programs that compile with an older `lib`. */
+  declare cause?: unknown;
 
   constructor(code: ErrorCode, message: string, options: { definite?: boolean; cause?: unknown } = {}) {
     super(message, 'cause' in options ? { cause: options.cause } : undefined);
