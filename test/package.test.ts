@@ -66,6 +66,12 @@ describe('the package', () => {
     expect(json('asconfig.json').options).toMatchObject(kernel);
   });
 
+  it('is tested by the workflow on the oldest Node.js that it allows, and on that of the image', () => {
+    const oldest = /\d+/.exec(String(json('package.json').engines!.node))![0];
+    const ofImage = new Set(read('deploy/Dockerfile').match(/(?<=^FROM node:)\d+/gm));
+    expect(read('.github/workflows/ci.yml')).toContain(`node: [${[oldest, ...ofImage].join(', ')}]`);
+  });
+
   it('has an executable test run for CI', () => {
     expect(statSync(join(root, '.ci/run')).mode & 0o111).toBe(0o111);
   });

@@ -12,9 +12,14 @@ jobs:
   test:
     runs-on: ubuntu-latest
     timeout-minutes: 90
+    strategy:
+      fail-fast: false
+      matrix:
+        # The oldest that package.json allows, and that of deploy/Dockerfile.
+        node: [20, 24]
     container:
       # Debian 12 has Redis 7.0, with which the tests compare.
-      image: node:20-bookworm
+      image: node:${{ matrix.node }}-bookworm
       # Some tests create namespaces and mount small disks, and --init reaps the processes that others kill.
       options: --privileged --init
     steps:
