@@ -5,7 +5,8 @@ COPY package.json package-lock.json tsconfig.json asconfig.json ./
 COPY scripts scripts
 COPY assembly assembly
 COPY src src
-RUN node scripts/prepare.mjs --runtime && npm ci --omit=dev --ignore-scripts --no-audit --no-fund
+RUN node scripts/prepare.mjs --page && node scripts/prepare.mjs --runtime \
+  && npm ci --omit=dev --ignore-scripts --no-audit --no-fund
 
 # Debian's image has `flock`, with which a node locks its data folder against other containers.
 FROM node:24-slim
@@ -24,6 +25,7 @@ WORKDIR /var/lib/distributed
 VOLUME /var/lib/distributed
 # A folder below the volume's root, so that the node creates it, for its own user alone.
 ENV DISTRIBUTED_DATA_DIR=/var/lib/distributed/data
-ENV DISTRIBUTED_HOST=0.0.0.0
+# Every address, IPv4 and IPv6.
+ENV DISTRIBUTED_HOST=::
 EXPOSE 8080
 ENTRYPOINT ["distributed"]

@@ -10,6 +10,12 @@ replicas: 3
 # The id of a node: stops all nodes, and starts a pod with that node's volume, for a restore or a recovery.
 maintenance: 0
 
+# If true, an upgrade restarts no pod: each gets the new settings when you delete it. For repairing an unready node.
+manualUpdate: false
+
+# Where the nodes listen. Default: `::`, which is every address of the pod, IPv4 and IPv6.
+host: ''
+
 # The first two are part of the members' recorded addresses, so choose them before the installation.
 clusterDomain: cluster.local
 port: 8080

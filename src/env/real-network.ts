@@ -12,8 +12,14 @@ const BACKLOG = 1024;
 /**
  * `localhost` may resolve to ::1 first, and a server that listens there is not reachable at 127.0.0.1. Clients that use
  * the name try both addresses.
+ *
+ * Without a host, Node.js listens on `::` for IPv4 and IPv6, or on 0.0.0.0 if the kernel has no IPv6. So `::` works on
+ * every machine.
  */
-const bindAddress = (host: string): string => (host === 'localhost' ? '127.0.0.1' : host);
+export function bindAddress(host: string): string | undefined {
+  if (host === '::') return undefined;
+  return host === 'localhost' ? '127.0.0.1' : host;
+}
 
 function listen(host: string, port: number, accept: (socket: Socket) => void): Promise<Listener> {
   return new Promise((resolve, reject) => {

@@ -2,6 +2,7 @@
 import { createServer, type IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { parentPort, workerData } from 'node:worker_threads';
+import { bindAddress } from '../env/real-network.js';
 import { realClock, realTimers } from '../env/real-time.js';
 import { contentType, exposition } from './exposition.js';
 import type { Answer, FromListener, ListenerData, ToListener } from './messages.js';
@@ -68,4 +69,4 @@ server.on('error', ({ code, message }: NodeJS.ErrnoException) => {
       : `cannot listen for HTTP on port ${port} of ${host} (${code ?? message}); check --http-host and --http-port`;
   tell({ type: 'opened', refusal });
 });
-server.listen(port, host, () => tell({ type: 'opened' }));
+server.listen({ host: bindAddress(host), port }, () => tell({ type: 'opened' }));

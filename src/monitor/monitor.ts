@@ -33,7 +33,7 @@ export class Monitor {
     if (port === undefined) return undefined;
     if (port === options.port && host === options.host)
       throw new NodeError(`port ${port} is that of clients and peers; choose another with --http-port`);
-    const monitor = new Monitor({ host: host === 'localhost' ? '127.0.0.1' : host, port });
+    const monitor = new Monitor({ host, port });
     const refusal = await monitor.#listen();
     if (refusal === undefined) return monitor;
     await monitor.close();

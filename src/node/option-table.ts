@@ -109,7 +109,7 @@ export const nodeOptionTable = {
     type: 'host',
     default: '127.0.0.1',
     help: 'address to listen on',
-    docs: 'address or name to listen on; `localhost` means 127.0.0.1',
+    docs: 'address or name to listen on; `localhost` means 127.0.0.1, and `::` every address, IPv4 and IPv6',
   },
   /** The host at which others reach a cluster of one, if `host` stands for all addresses of the machine. */
   publicHost: {

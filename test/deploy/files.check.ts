@@ -113,6 +113,15 @@ describe('deploy/', () => {
     expect(packages.filter((name) => /^(commander|typescript|assemblyscript)$/.test(name))).toEqual(['commander']);
   });
 
+  it('has an image that serves the web page', async () => {
+    const env = { ...image.env, PATH: pathWith(join(image.top, 'usr/local/bin')) };
+    const ui = new Process([...image.entrypoint!, 'ui', '--at', `127.0.0.1:${await freePort()}`], { cwd: folder, env });
+    containers.push(ui);
+    await until('it prints its address', 240_000, () => ui.code !== undefined || ui.stdout.endsWith('\n'));
+    expect(ui.log).toContain('web page at http:');
+    expect(await (await fetch(/http:\S+/.exec(ui.stdout)![0])).text()).toContain('./page.js');
+  });
+
   it('has a compose file whose three nodes become healthy, and take their first user', async () => {
     const place = { cwd: join(folder, 'clone'), env: { PATH: pathWith(join(folder, 'bin')), HOME: folder } };
     installProgram(join(folder, 'bin'));

@@ -42,7 +42,7 @@ interface Container {
   readonly command?: readonly string[];
   readonly args?: readonly string[];
   readonly workingDir?: string;
-  readonly env: readonly Variable[];
+  readonly env?: readonly Variable[];
   readonly ports?: readonly { readonly name: string; readonly containerPort: number }[];
   readonly volumeMounts: readonly { readonly name: string; readonly mountPath: string }[];
   readonly readinessProbe?: Probe;
@@ -89,6 +89,8 @@ export class Kubelet {
   /** The pods that exist, by uid. */
   readonly pods = new Map<string, Running>();
   readonly faults: string[] = [];
+  /** Pods that are not started for now, by name, as if no machine had the resources. */
+  readonly unschedulable = new Set<string>();
   /** The addresses of each name. */
   hosts: Readonly<Record<string, readonly string[]>> = {};
   readonly #plane: ControlPlane;
@@ -143,7 +145,7 @@ export class Kubelet {
   async #sync(pod: Pod): Promise<void> {
     const { name, uid, deletionTimestamp } = pod.metadata;
     const running = this.pods.get(uid);
-    if (!running) return deletionTimestamp ? undefined : this.#start(pod);
+    if (!running) return deletionTimestamp || this.unschedulable.has(name) ? undefined : this.#start(pod);
     const { process } = running;
     if (deletionTimestamp && !running.isStopping) {
       running.isStopping = true;
@@ -179,7 +181,7 @@ export class Kubelet {
       mounts.reduce((text, [inside, outside]) => text.replaceAll(inside, outside), word);
     const variables: Record<string, string> = {};
     const expanded = (word: string) => mounted(word.replace(/\$\((\w+)\)/g, (all, name) => variables[name] ?? all));
-    for (const variable of container.env)
+    for (const variable of container.env ?? [])
       variables[variable.name] = variable.valueFrom ? await this.#valueOf(pod, variable) : expanded(variable.value!);
     // Only a pod that is bound to a machine gets time to stop.
     await this.#plane.call('POST', `${api}/pods/${name}/binding`, { metadata: { name }, target: { name: 'local' } });
@@ -211,11 +213,12 @@ export class Kubelet {
     });
   }
 
-  /** A claim's folder is named by its uid, so a claim that was deleted comes back empty. */
+  /** A claim binds on first use. Its folder is named by its uid, so a claim that was deleted comes back empty. */
   async #mount(podUid: string, { name, persistentVolumeClaim: claim, secret }: Volume): Promise<string> {
     const path = `${api}/persistentvolumeclaims/${claim?.claimName}`;
     const found = claim && (await this.#plane.call<{ metadata: Metadata }>('GET', path)).metadata;
     if (found?.deletionTimestamp) throw new ApiError(409, `${found.name} is being deleted`);
+    if (found) await this.#plane.call('PATCH', `${path}/status`, { status: { phase: 'Bound' } });
     const folder = join(this.#folder, found?.uid ?? podUid + name);
     mkdirSync(folder, { recursive: true });
     if (secret) {

@@ -116,6 +116,25 @@ async function expectIntact(voters: readonly number[]): Promise<void> {
     expect(await until('a node answers', patienceMs, () => missingOn(node, acknowledged))).toEqual([]);
 }
 
+/** The fewest nodes that ran while `action` did. */
+async function minRunningDuring(action: () => Promise<unknown>): Promise<number> {
+  const count = () => nodes().filter(({ isStopping }) => !isStopping).length;
+  let min = count();
+  const watch = setInterval(() => {
+    min = Math.min(min, count());
+  }, 50);
+  await action().finally(() => clearInterval(watch));
+  return min;
+}
+
+/** Stops these pods, and leaves their successors Pending until `kubelet.unschedulable` is cleared. */
+async function takeDown(...names: readonly string[]): Promise<void> {
+  for (const name of names) kubelet.unschedulable.add(name);
+  await run(`kubectl delete pod ${names.join(' ')}`);
+}
+
+const upgrade = (values: string): string => `helm upgrade db deploy/helm --reuse-values --set ${values}`;
+
 beforeAll(async () => {
   port = await freePort();
   installTools(await freePort());
@@ -179,13 +198,37 @@ describe('the chart', () => {
 
   it('replaces one pod at a time in an update, and loses no write', async () => {
     const before = uids();
-    let minRunning = 3;
-    const watch = setInterval(() => {
-      minRunning = Math.min(minRunning, nodes().filter(({ isStopping }) => !isStopping).length);
-    }, 50);
-    await underLoad(() => follow('Update')).finally(() => clearInterval(watch));
-    expect(minRunning).toBe(2);
+    expect(await minRunningDuring(() => underLoad(() => follow('Update')))).toBe(2);
     expect(uids().filter((uid) => before.includes(uid))).toEqual([]);
+    await expectIntact([1, 2, 3]);
+  });
+
+  it('refuses an update while node 1 is down, and keeps the majority while that node is repaired', async () => {
+    await takeDown('db-1');
+    await expect(run(upgrade('image=other'))).rejects.toThrow('would leave 1 of 3 nodes. Not ready: db-1.');
+    await expect(run(upgrade('podAnnotations.a=b'))).rejects.toThrow('would leave 1 of 3 nodes');
+    await run(upgrade('backup.keep=13'));
+    const [hold, ...rest] = documented('Update with an unready node')[0]!.split('\n');
+    const repair = async () => {
+      await run(`${hold}\n${rest[0]}`);
+      kubelet.unschedulable.clear();
+      await run(rest.slice(1).join('\n'));
+    };
+    expect(await minRunningDuring(() => underLoad(repair))).toBe(2);
+    const memory = await run("kubectl get pod db-1 db-2 db-3 -o jsonpath='{..limits.memory}'");
+    expect(memory).toBe('2Gi 2Gi 2Gi');
+    await expectIntact([1, 2, 3]);
+  });
+
+  it('takes an update that follows one whose first pod never started', async () => {
+    kubelet.unschedulable.add('db-3');
+    await run(upgrade('image=wrong'));
+    await until('db-3 has stopped', patienceMs, () => nodes().length === 2);
+    await run(upgrade('image=right'));
+    const image = () => run("kubectl get pod db-3 -o jsonpath='{.spec.containers[0].image}'");
+    await until('db-3 is replaced', patienceMs, async () => (await image()) === 'right');
+    kubelet.unschedulable.clear();
+    await run('kubectl rollout status statefulset/db');
     await expectIntact([1, 2, 3]);
   });
 
@@ -194,6 +237,21 @@ describe('the chart', () => {
     await underLoad(() => follow('Scale up'));
     await expectIntact([1, 2, 3, 4, 5]);
     expect(uids()).toEqual(expect.arrayContaining(before));
+  });
+
+  it('lets an upgrade stop two of five members, and not three', async () => {
+    const attempt = (values: string) => run(`${upgrade(values)} --dry-run=server`);
+    await expect(attempt('replicas=3,image=other')).rejects.toThrow(
+      'would leave 2 of 5 nodes. Still members: db-4, db-5.',
+    );
+    await takeDown('db-1');
+    await attempt('image=other');
+    await expect(attempt('replicas=3')).rejects.toThrow('would leave 2 of 5 nodes');
+    await takeDown('db-2');
+    await expect(attempt('image=other')).rejects.toThrow('Not ready: db-1, db-2.');
+    await attempt('maintenance=1');
+    kubelet.unschedulable.clear();
+    await expectIntact([1, 2, 3, 4, 5]);
   });
 
   it('scales to three, keeps removed members running and unready until then, and loses no write', async () => {
@@ -265,5 +323,19 @@ describe('the chart', () => {
     await until('the pods are gone', patienceMs, () => nodes().length === 0);
     const claims = await run("kubectl get pvc -o jsonpath='{.items[*].metadata.name}'");
     expect(claims).toBe('data-db-1 data-db-2 data-db-3 db-backups');
+  });
+
+  it('upgrades a release of chart 0.1.0, with its values and its Pending claim, and loses no write', async () => {
+    await run(`git -C '${root}' archive --prefix=released/ 1a0d523:deploy/helm | tar x`);
+    await run('kubectl delete pvc db-backups && helm install db released --set image=x');
+    await expectIntact([1, 2, 3]);
+    await takeDown('db-2');
+    await expect(run(upgrade('image=x'))).rejects.toThrow('Not ready: db-2.');
+    await run(`${upgrade('manualUpdate=true')} --server-side=false`);
+    kubelet.unschedulable.clear();
+    await run('kubectl wait --for=condition=ready --timeout=4m pod/db-2');
+    const update = () => run(`${upgrade('manualUpdate=false')} --wait`);
+    expect(await minRunningDuring(() => underLoad(update))).toBe(2);
+    await expectIntact([1, 2, 3]);
   });
 });

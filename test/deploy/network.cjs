@@ -1,12 +1,12 @@
 /**
  * Gives a process of Node.js the network of a container, so that it runs with the flags that it would have there.
- * 0.0.0.0 and 127.0.0.1 both mean the loopback address CONTAINER_ADDRESS. Names come from the JSON file CONTAINER_HOSTS
+ * Wildcards and 127.0.0.1 mean the loopback address CONTAINER_ADDRESS. Names come from the JSON file CONTAINER_HOSTS
  * alone, and no name server is asked.
  */
 const dns = require('node:dns');
 const { readFileSync } = require('node:fs');
 const { syncBuiltinESMExports } = require('node:module');
-const { isIP, Socket } = require('node:net');
+const { isIP, Server, Socket } = require('node:net');
 
 const { CONTAINER_ADDRESS: own, CONTAINER_HOSTS: hostsFile } = process.env;
 const isOwn = (host) => host === '0.0.0.0' || host === '127.0.0.1';
@@ -29,6 +29,12 @@ dns.lookup = (name, ...rest) => {
 
 for (const method of ['resolve4', 'resolve6'])
   dns.promises.Resolver.prototype[method] = (name) => Promise.reject(notFound(name));
+
+const { listen } = Server.prototype;
+Server.prototype.listen = function (...args) {
+  if (args[0]?.port !== undefined) args[0].host ??= own;
+  return listen.apply(this, args);
+};
 
 const { connect } = Socket.prototype;
 Socket.prototype.connect = function (...args) {

@@ -13,6 +13,34 @@ metadata:
     helm.sh/resource-policy: keep
 spec: {{- include "distributed.claim" .Values.backup.storage | nindent 2 }}
 ---
+{{- $pod := include "distributed.pod" . }}
+{{- $container := include "distributed.container" . }}
+# Where storage binds on first use, the claim would be Pending until the first backup, and `helm --wait` would fail.
+# This is no hook, because hooks run after that wait. A Job cannot change, so its name depends on its settings.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ .Release.Name }}-bind-{{ print $pod $container | sha256sum | trunc 8 }}
+  labels: {{- include "distributed.labels" (list . "bind") | nindent 4 }}
+spec:
+  template:
+    metadata:
+      labels: {{- include "distributed.labels" (list . "bind") | nindent 8 }}
+    spec:
+      {{- $pod | nindent 6 }}
+      restartPolicy: Never
+      containers:
+        - name: bind
+          {{- $container | nindent 10 }}
+          command: ['true']
+          volumeMounts:
+            - name: backups
+              mountPath: /var/backups/distributed
+      volumes:
+        - name: backups
+          persistentVolumeClaim:
+            claimName: {{ .Release.Name }}-backups
+---
 apiVersion: batch/v1
 kind: CronJob
 metadata:

@@ -2,9 +2,10 @@
 {{- fail "replicas must be at least 3, because nodes 1 to 3 found the cluster; to stop all nodes, set maintenance=1" }}
 {{- end }}
 {{- $labels := include "distributed.labels" (list . "node") }}
-{{- $peers := list }}
-{{- range $id := list 1 2 3 }}
-{{- $peers = append $peers (printf "%d=%s" $id (include "distributed.address" (list $ $id))) }}
+{{- $spec := include "distributed.node" . }}
+{{- $checksum := list $spec .Values.podAnnotations | toJson | sha256sum }}
+{{- if not (int .Values.maintenance) }}
+{{- include "distributed.checkMajority" (list . $checksum) }}
 {{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -19,6 +20,17 @@ spec:
     start: 1
   # No node is ready before a majority runs, so they have to start together. Updates still go one pod at a time.
   podManagementPolicy: Parallel
+  # The API server refuses OnDelete beside its own default for `rollingUpdate`. A patch removes that by `null`, and a
+  # server-side apply only if it has set it.
+  updateStrategy:
+    {{- if .Values.manualUpdate }}
+    type: OnDelete
+    rollingUpdate: null
+    {{- else }}
+    type: RollingUpdate
+    rollingUpdate:
+      partition: 0
+    {{- end }}
   minReadySeconds: 5
   # Scaling down deletes several pods at once. If they were still members, their volumes may hold the only majority.
   persistentVolumeClaimRetentionPolicy:
@@ -29,80 +41,13 @@ spec:
   template:
     metadata:
       labels: {{- $labels | nindent 8 }}
-      {{- with .Values.podAnnotations }}
-      annotations: {{- toYaml . | nindent 8 }}
-      {{- end }}
-    spec:
-      {{- include "distributed.pod" . | nindent 6 }}
-      affinity:
-        {{- if .Values.affinity }}
-        {{- toYaml .Values.affinity | nindent 8 }}
-        {{- else }}
-        podAntiAffinity:
-          preferredDuringSchedulingIgnoredDuringExecution:
-            - weight: 100
-              podAffinityTerm:
-                topologyKey: kubernetes.io/hostname
-                labelSelector:
-                  matchLabels: {{- $labels | nindent 20 }}
+      annotations:
+        # Tells the next upgrade whether it restarts this pod.
+        checksum/pod: {{ quote $checksum }}
+        {{- with .Values.podAnnotations }}
+        {{- toYaml . | nindent 8 }}
         {{- end }}
-      containers:
-        - name: node
-          {{- include "distributed.container" . | nindent 10 }}
-          # Flags, because `kubectl exec … distributed` would take variables for TLS and peers as its own settings.
-          args:
-            - --host=0.0.0.0
-            - --port={{ .Values.port }}
-            - --http-port={{ .Values.httpPort }}
-            - --advertise={{ include "distributed.address" (list . "$(DISTRIBUTED_ID)") }}
-            # Later nodes join these three. So scaling changes no pod's flags, and restarts none.
-            - --peers={{ join "," $peers }}
-            - --tls-ca=/etc/distributed/{{ .Values.tls.ca }}
-            - --tls-cert=/etc/distributed/{{ .Values.tls.cert }}
-            - --tls-key=/etc/distributed/{{ .Values.tls.key }}
-            - --stay-removed
-            - --log-format=json
-            {{- range .Values.extraArgs }}
-            - {{ quote . }}
-            {{- end }}
-          env:
-            - name: DISTRIBUTED_ID
-              valueFrom:
-                fieldRef:
-                  fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
-            - name: DISTRIBUTED_DATA_DIR
-              value: /var/lib/distributed/data
-          ports:
-            - name: distributed
-              containerPort: {{ .Values.port }}
-            - name: http
-              containerPort: {{ .Values.httpPort }}
-          # /livez answers during a long start and without a majority, so no start-up probe is needed.
-          livenessProbe:
-            httpGet:
-              path: /livez
-              port: http
-            periodSeconds: 10
-            timeoutSeconds: 5
-            failureThreshold: 6
-          readinessProbe:
-            httpGet:
-              path: /readyz
-              port: http
-            periodSeconds: 2
-            timeoutSeconds: 5
-            failureThreshold: 2
-          volumeMounts:
-            - name: data
-              mountPath: /var/lib/distributed
-            - name: tls
-              mountPath: /etc/distributed
-              readOnly: true
-      volumes:
-        - name: tls
-          secret:
-            secretName: {{ include "distributed.tlsSecret" . }}
-            defaultMode: 0440
+    spec: {{- $spec | nindent 6 }}
   volumeClaimTemplates:
     - metadata:
         name: data
