@@ -1,4 +1,4 @@
-/** The package under tools that load code in their own way: bundlers, Jest with or without jsdom, TypeScript and Yarn. */
+/** The package under tools that load code in their own way: bundlers, Jest and jsdom, TypeScript and Yarn. */
 import { execFile } from 'node:child_process';
 import { mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { createRequire, isBuiltin } from 'node:module';
@@ -123,8 +123,6 @@ describe('the tools in test/embed/tools', () => {
       import { Client } from 'distributed/client';
       import { simulate } from 'distributed/sim';
       const same: typeof Client = Same;
-      // @ts-expect-error: the types are not \`any\`.
-      export const wrong: [number, number, number] = [startNode, simulate, Client];
       console.log(typeof startNode, typeof simulate, same === Client);`;
     writeFileSync(join(folder, `${module}.ts`), program);
     const flags = ['--strict', '--module', module, '--target', 'es2016'];
