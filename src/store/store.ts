@@ -95,6 +95,7 @@ import type { Crc32c } from '../log/types.js';
 import type { Permissions } from '../protocol/permissions.js';
 import type { ValueType } from './collections.js';
 import type { Config } from './config.js';
+import type { Packed } from './packed-words.js';
 import type { SnapshotState, Snapshots } from './snapshot.js';
 import type { Tally } from './tally.js';
 
@@ -253,9 +254,9 @@ export interface StoreSink {
   event(kind: StoreEvent, slot: number, arg: number): void;
   /**
    * A command that the node answers. `words` are copies. Those of one connection in one drain are a run, which one
-   * `release` ends. `isRaw`: the connection has sent REPLIES RAW.
+   * `release` ends. `isRaw`: the connection has sent REPLIES RAW. With `packed`, `words` has only the first word.
    */
-  request?(slot: number, words: readonly string[], isRaw: boolean, sequenced?: Sequenced): void;
+  request?(slot: number, words: readonly string[], isRaw: boolean, sequenced?: Sequenced, packed?: Packed): void;
   /** The client in this slot has sent commands to which it has no right, or before a log-in. */
   refused?(slot: number): void;
 }

@@ -15,6 +15,7 @@
 
 import { address, copyBytes, type Kernel, type KernelExports } from '../kernel/kernel.js';
 import { type Permissions, Refusal, refusalOfLine, refusalOfResp, type Words } from '../protocol/permissions.js';
+import { maxWords } from './packed-words.js';
 import { type GiveUp, type Sequenced, type Speech, StoreEvent, type StoreLimits, type StoreSink } from './store.js';
 import { FIRST_PLACE, readTally, type Tally } from './tally.js';
 import { type Latin1Buffer, latin1View } from './twin/bytes.js';
@@ -243,7 +244,7 @@ export class WasmFront {
         if (kind === 0) sink.output(slot, u8, start, stop);
         else if (kind === StoreEvent.request) {
           memory ??= latin1View(u8);
-          handRequest(sink, slot, memory, start);
+          handRequest(sink, slot, memory, start, stop);
         } else sink.event(kind as StoreEvent, slot, u32[start >>> 2]! + u32[(start >>> 2) + 1]! * TWO_32);
       }
       at = address((stop + 3) & ~3);
@@ -342,17 +343,19 @@ export class WasmFront {
 }
 
 /** Passes on a command (layout: assembly/front/output.ts). Its words are Latin-1 text: a character for a byte. */
-function handRequest(sink: StoreSink, slot: number, memory: Latin1Buffer, start: number): void {
+function handRequest(sink: StoreSink, slot: number, memory: Latin1Buffer, start: number, stop: number): void {
   const head = memory.readInt32LE(start);
   const sequenced = (head & REQUEST_SEQUENCED) !== 0 ? sequenceAt(memory, start + 4) : undefined;
   const words: string[] = [];
   let at = start + 4 + (sequenced ? SEQUENCE_BYTES : 0);
-  for (let left = head & (REQUEST_RAW - 1); left > 0; left--) {
+  const count = head & (REQUEST_RAW - 1);
+  const packed = count > maxWords ? { bytes: Buffer.from(memory.subarray(at, stop)), count } : undefined;
+  for (let left = packed ? 1 : count; left > 0; left--) {
     const length = memory.readUInt32LE(at);
     words.push(memory.latin1Slice(at + 4, at + 4 + length));
     at += 4 + ((length + 3) & ~3);
   }
-  sink.request?.(slot, words, (head & REQUEST_RAW) !== 0, sequenced);
+  sink.request?.(slot, words, (head & REQUEST_RAW) !== 0, sequenced, packed);
 }
 
 function sequenceAt(memory: Buffer, at: number): Sequenced {

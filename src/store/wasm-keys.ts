@@ -9,6 +9,8 @@ import { type Latin1Buffer, latin1View } from './twin/bytes.js';
 
 /** The size of the region ARGS, and so of the longest key. */
 const MAX_KEY_BYTES = 65_536;
+/** A loop copies such a key in less time than a call into the runtime takes. */
+const SHORT_KEY_BYTES = 32;
 /** Keys that one call examines at most, and at least. */
 const MAX_EXAMINED = 1_024;
 const MIN_EXAMINED = 16;
@@ -80,7 +82,10 @@ export class WasmKeys {
 
   /** Copies a key, or as much of it as fits, to ARGS. Returns the number of bytes. */
   private putKey(key: string): number {
-    return this.bytes.latin1Write(key, this.argsAt, MAX_KEY_BYTES);
+    const { bytes, argsAt } = this;
+    if (key.length > SHORT_KEY_BYTES) return bytes.latin1Write(key, argsAt, MAX_KEY_BYTES);
+    for (let at = 0; at < key.length; at++) bytes[argsAt + at] = key.charCodeAt(at);
+    return key.length;
   }
 
   private text(at: number, length: number): string {

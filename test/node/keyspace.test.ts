@@ -122,10 +122,7 @@ it.each([
 ])('WATCH after %s in the round', (_, words, kind) => {
   const keyspace = keyspaceOver(new MapSource({ a: '1' }));
   const watching = (revision: number) => {
-    const watched = [
-      { key: 'a', revision },
-      { key: 'absent', revision: 0 },
-    ];
+    const watched = { count: 2, checks: `\x01a${String.fromCharCode(revision)}\x06absent\0` };
     return run(keyspace, { parts: [] }, { watched }).kind;
   };
   done(keyspace, words);

@@ -97,7 +97,7 @@ describe('a round', () => {
   });
 
   it('fails an EXEC whose watched key was written earlier in the round', () => {
-    const exec = runOf([{ program: { parts: [['incr', 'n']] }, watched: [{ key: 'n', revision: 0 }] }]);
+    const exec = runOf([{ program: { parts: [['incr', 'n']] }, watched: { count: 1, checks: '\x01n\0' } }]);
     expect(outcomes(roundWith(), batchOf(1, exec, exec, incr))).toEqual(['*1 later', '*-1 later', ':2 later']);
   });
 
@@ -254,7 +254,7 @@ describe('a batch', () => {
       {
         ...call,
         program: { parts: [['get', 'k'.repeat(130)], { source, keys: [], args: [], isReadOnly: true }] },
-        watched: [{ key: 'k', revision: 2 ** 50 }],
+        watched: { count: 1, checks: `\x01k${'\x80'.repeat(7)}\x02` },
         answers: new Map([['["info"]', [1, 2n, null, 'text']]]),
       },
       { ...commitOf("redis.call('get', 'a') redis.call('set', 'k', 'v', 'px', 9)"), growth: -3, sequenced, line: 'OK' },

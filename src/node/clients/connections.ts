@@ -13,6 +13,7 @@
 import type { Socket } from '../../env/env.js';
 import { respOnlyKernel } from '../../protocol/resp.js';
 import { sniff } from '../../protocol/sniff.js';
+import type { Packed } from '../../store/packed-words.js';
 import {
   type CommandOutcome,
   type Sequenced,
@@ -465,13 +466,13 @@ export class Connections implements StoreSink {
     this.#events[this.#eventNumbers++] = arg;
   }
 
-  request(slot: number, words: readonly string[], isRaw: boolean, sequenced?: Sequenced): void {
+  request(slot: number, words: readonly string[], isRaw: boolean, sequenced?: Sequenced, packed?: Packed): void {
     const client = this.#bySlot[slot]?.client;
     if (!client) return;
     client.isRaw = isRaw;
     if (this.#runs.at(-1)?.client !== client)
       this.event(StoreEvent.request, slot, this.#runs.push({ client, requests: [] }) - 1);
-    this.#runs.at(-1)!.requests.push(sequenced ? { words, sequenced } : { words });
+    this.#runs.at(-1)!.requests.push({ words, sequenced, packed });
   }
 
   refused(slot: number): void {

@@ -12,30 +12,20 @@
  *     part      0 and the list of words; or for a script its flags, its source or digest, keys, arguments
  *     results   a text for each batch of the round. In it, for each run: replies, messages, stop, questions
  *
- * A number has 7 bits in each byte, the lowest first; bit 7 says that more follow. A text or a list begins with its
- * length. A batch holds each source once: later scripts give its position among the sources, from 1.
- *
- * Both sides work on one Latin-1 string, so a word costs a slice and no call into the runtime.
+ * Numbers, texts and lists are those of wire.ts. A batch holds each source once: later scripts give its position among
+ * the sources, from 1.
  */
 
 import { isNumber } from '../../store/session-record.js';
 import { type Batch, HEADER_BYTES, MAX_RECORD_BYTES, type Sequenced } from '../../store/store.js';
 import type { Encoding } from '../line-reply.js';
 import type { Reply } from '../reply.js';
-import { type Packed, pack, unpack } from '../scripts/packed.js';
+import { pack, unpack } from '../scripts/packed.js';
 import type { Script } from '../scripts/run.js';
 import type { Message } from './keyspace.js';
-import {
-  type Call,
-  type Check,
-  type Commit,
-  type KeptScript,
-  type Progress,
-  type Run,
-  stops,
-  type Task,
-} from './request.js';
-import type { Part } from './run-request.js';
+import { type Call, type Commit, type KeptScript, type Progress, type Run, stops, type Task } from './request.js';
+import type { Part, Watched } from './run-request.js';
+import { Reader, readValue, Writer } from './wire.js';
 
 const SEQUENCE_AT = HEADER_BYTES + 24;
 const TASKS_AT = HEADER_BYTES + 32;
@@ -44,7 +34,6 @@ const RUNS_AT = HEADER_BYTES + 40;
 
 const Kind = { end: 0, single: 1, exec: 2, commit: 3 } as const;
 const ScriptFlag = { script: 1, readOnly: 2, digest: 4 } as const;
-const Value = { text: 0, nil: 1, number: 2, bigint: 3, list: 4, object: 5 } as const;
 
 const encodings: readonly (Encoding | undefined)[] = [
   undefined,
@@ -71,93 +60,8 @@ export function headOf(record: Uint8Array): Batch {
   return { origin: record.subarray(HEADER_BYTES, SEQUENCE_AT), sequence };
 }
 
-export class Writer {
-  content = '';
-
-  number(value: number): void {
-    let rest = value;
-    for (; rest >= 128; rest = Math.floor(rest / 128)) this.content += String.fromCharCode(128 + (rest % 128));
-    this.content += String.fromCharCode(rest);
-  }
-
-  text(text: string): void {
-    this.number(text.length);
-    this.content += text;
-  }
-
-  texts(texts: readonly string[]): void {
-    this.number(texts.length);
-    for (const text of texts) this.text(text);
-  }
-
-  value(value: Packed): void {
-    if (value === null) this.number(Value.nil);
-    else if (typeof value !== 'object') {
-      this.number(typeof value === 'string' ? Value.text : typeof value === 'number' ? Value.number : Value.bigint);
-      this.text(String(value));
-    } else if ('kind' in value) {
-      this.number(Value.object + value.kind);
-      this.value(value.fields);
-    } else {
-      this.number(Value.list);
-      this.number(value.length);
-      for (const element of value) this.value(element);
-    }
-  }
-}
-
-/** Throws where the content ends too early. */
-export class Reader {
-  readonly #content: string;
-  #at = 0;
-
-  constructor(content: string) {
-    this.#content = content;
-  }
-
-  get isDone(): boolean {
-    return this.#at === this.#content.length;
-  }
-
-  number(): number {
-    let value = 0;
-    for (let scale = 1; this.#at < this.#content.length; scale *= 128) {
-      const byte = this.#content.charCodeAt(this.#at++);
-      value += (byte & 127) * scale;
-      if (byte >= 128) continue;
-      if (value <= Number.MAX_SAFE_INTEGER) return value;
-      break;
-    }
-    throw new RangeError('a number is cut short or too large');
-  }
-
-  text(): string {
-    const length = this.number();
-    if (this.#at + length > this.#content.length) throw new RangeError('a text is cut short');
-    this.#at += length;
-    return this.#content.slice(this.#at - length, this.#at);
-  }
-
-  list<T>(element: (reader: Reader) => T): T[] {
-    const list: T[] = [];
-    for (let left = this.number(); left > 0; left--) list.push(element(this));
-    return list;
-  }
-}
-
 const readText = (reader: Reader): string => reader.text();
 const readReply = (reader: Reader): Reply => unpack(readValue(reader));
-const readCheck = (reader: Reader): Check => ({ key: reader.text(), revision: reader.number() });
-
-function readValue(reader: Reader): Packed {
-  const kind = reader.number();
-  if (kind === Value.text) return reader.text();
-  if (kind === Value.nil) return null;
-  if (kind === Value.number) return Number(reader.text());
-  if (kind === Value.bigint) return BigInt(reader.text());
-  if (kind === Value.list) return reader.list(readValue);
-  return { kind: kind - Value.object, fields: readValue(reader) as [string, Packed][] };
-}
 
 // Batches
 
@@ -198,7 +102,8 @@ export class BatchWriter extends Writer {
     if ('parts' in program) {
       this.number(program.parts.length);
       for (const part of program.parts) this.#part(part, needsSources);
-      this.#checks(watched ?? []);
+      this.number(watched?.count ?? 0);
+      this.content += watched?.checks ?? '';
     } else this.#part(program, needsSources);
     this.number(answers?.size ?? 0);
     if (answers) for (const answer of answers) this.value(pack(answer));
@@ -221,14 +126,6 @@ export class BatchWriter extends Writer {
     }
     this.texts(part.keys);
     this.texts(part.args);
-  }
-
-  #checks(checks: readonly Check[]): void {
-    this.number(checks.length);
-    for (const { key, revision } of checks) {
-      this.text(key);
-      this.number(revision);
-    }
   }
 
   #commit(commit: Commit): void {
@@ -293,10 +190,20 @@ class BatchReader extends Reader {
   #call(isExec: boolean, sequenced: Sequenced | undefined): Call {
     this.#needsSources = false;
     const program = isExec ? { parts: this.list(() => this.#part()) } : this.#part();
-    const watched = isExec ? this.list(readCheck) : undefined;
+    const watched = isExec ? this.#watched() : undefined;
     const pairs = this.list(readReply) as [string, Reply][];
     const answers = pairs.length > 0 ? new Map(pairs) : undefined;
     return { program, watched, answers, sequenced, needsSources: this.#needsSources };
+  }
+
+  #watched(): Watched {
+    const count = this.number();
+    const from = this.at;
+    for (let left = count; left > 0; left--) {
+      this.skip(this.number());
+      this.number();
+    }
+    return { count, checks: this.since(from) };
   }
 
   #part(): Part {

@@ -4,7 +4,7 @@
  *
  *     reading.ts     it cannot write: here, behind the read barrier
  *     forwarder.ts   in a batch to the leader (leader.ts), whose round (round.ts) this node then applies
- *     optimistic/    it is too long for either, or the data version has no rounds
+ *     optimistic/    it is too long for either or has too many words (bulk.ts), or the data version has no rounds
  *
  * Requests that follow each other go together. When one comes back unexecuted, the rest of its run does too. A
  * blocking command that has found nothing waits here (waiters.ts), and then goes alone.
@@ -15,7 +15,9 @@
 
 import type { Client } from '../../node/clients/client.js';
 import type { Sequenced, Submitted } from '../../node/clients/submitted.js';
+import { PackedWords, takeInSlices } from '../../store/packed-words.js';
 import { ROUND_VERSION } from '../../store/rounds.js';
+import { repliedTo } from '../../store/session-record.js';
 import type { RedisHost } from '../host.js';
 import { type Encoding, encodeFor, lineReply } from '../line-reply.js';
 import { listings } from '../listing/listing.js';
@@ -24,7 +26,8 @@ import { carryOut } from '../requests.js';
 import type { Scripts } from '../scripts/scripts.js';
 import { commandNamed } from '../subcommands.js';
 import { lookUp, pause } from './answers.js';
-import { blockingKeysOf, type Exec, execOf, noScript, onlyReads, partOf, type Words } from './calls.js';
+import { type Replies, splitReplies } from './bulk.js';
+import { blockingKeysOf, callOf, execOf, noScript, onlyReads, type Place, type Words } from './calls.js';
 import { failure } from './errors.js';
 import { type Forwarder, failed } from './forwarder.js';
 import type { Answers, Message, Surroundings } from './keyspace.js';
@@ -41,12 +44,14 @@ import {
   type Run,
 } from './request.js';
 import { execTooLong } from './run-request.js';
+import { maxWeight, waitOf } from './wait.js';
 import { clientLeft, type Waiters } from './waiters.js';
 
 /** So many messages share a round trip to the other members. */
 const publishedTogether = 256;
-/** After so many bytes of its own answers in an EXEC, the node serves other clients. */
+/** After so many bytes of the reply to an EXEC, the node serves other clients. A command counts beside its reply. */
 const bytesInRow = 256 * 1024;
+const commandBytes = 64;
 /** A run pauses while its client does not read, and checks again at this interval. */
 const cloggedMs = 5;
 
@@ -124,9 +129,9 @@ export class Dispatcher implements Origin {
   }
 
   /** The reply to a call that has found nothing. Undefined: its client has left, and its later requests are dropped. */
-  async #wait(client: Client, { program, sequenced, blocked }: Call): Promise<readonly Reply[] | undefined> {
+  async #wait(client: Client, { sequenced, blocked }: Call): Promise<readonly Reply[] | undefined> {
     const { waiters, connections } = this.#host;
-    const waiter = waiters.add(client, blocked!.words ?? (program as Words), blocked!);
+    const waiter = waiters.add(client, blocked!);
     let last: Reply | undefined;
     try {
       for (;;) {
@@ -162,12 +167,14 @@ export class Dispatcher implements Origin {
   #callsFrom(client: Client, requests: readonly Submitted[], first: number): Call[] {
     const calls: Call[] = [];
     for (let at = first; at < requests.length; at++) {
-      const { words, sequenced } = requests[at]!;
+      const { words, packed, sequenced } = requests[at]!;
       const { name } = commandNamed(words[0]!)!;
       if (name === 'exec' || (!sequenced && this.#isListing(client, name))) break;
-      const program = partOf(words, this.#host.scripts);
-      if (program instanceof Failure) break;
-      calls.push({ program, sequenced });
+      if (packed && at > first) break;
+      const call = callOf(requests[at]!, this.#host.scripts);
+      if (call instanceof Failure) break;
+      calls.push(call);
+      if (packed) break;
     }
     return calls;
   }
@@ -178,22 +185,26 @@ export class Dispatcher implements Origin {
   }
 
   /** The bytes of the reply to an EXEC, a listing, or a script that is unknown here or has wrong arguments. */
-  async #alone(client: Client, { words, sequenced }: Submitted): Promise<string> {
+  async #alone(client: Client, request: Submitted): Promise<string> {
     const host = this.#host;
+    const { words, packed, sequenced } = request;
     const { name } = commandNamed(words[0]!)!;
     try {
-      if (name === 'exec') return await this.#exec(client, words);
-      if (Object.hasOwn(listings, name))
-        return spoken(client, await listings[name]!(words, host, host.users.permissionsOf(client.identity)));
-      if (partOf(words, host.scripts) === noScript) await host.scripts.catchUp();
-      const program = partOf(words, host.scripts);
-      if (!(program instanceof Failure))
-        return (await this.#complete(client, client, { program, sequenced })) as string;
-      return await this.#withoutEffects(client, program, sequenced);
+      if (name === 'exec') return await this.#exec(client, request);
+      if (Object.hasOwn(listings, name)) {
+        const all = packed ? await takeInSlices(new PackedWords(packed.bytes), this.#pause) : words;
+        return spoken(client, await listings[name]!(all, host, host.users.permissionsOf(client.identity)));
+      }
+      if (callOf(request, host.scripts) === noScript) await host.scripts.catchUp();
+      const call = callOf(request, host.scripts);
+      if (call instanceof Failure) return await this.#withoutEffects(client, call, sequenced);
+      return (await this.#complete(client, client, call)) as string;
     } catch (error) {
       return spoken(client, asReply(error));
     }
   }
+
+  readonly #pause = (): Promise<void> => pause(this.#host);
 
   async #complete(client: Client, encoding: Encoding | undefined, call: Call): Promise<Reply> {
     const calls = [call];
@@ -206,14 +217,16 @@ export class Dispatcher implements Origin {
   /** Takes the first calls off the list, and returns their replies; or prepares the first one for its next run. */
   async #advance(client: Client, encoding: Encoding | undefined, calls: Call[]): Promise<readonly Reply[]> {
     const run = { identity: client.identity, encoding, tasks: calls };
-    const sent = this.#send(run, !client.isBlocked && this.#willWait(calls[0]!));
+    const sent = calls[0]!.bulk
+      ? this.#beginBulk(calls[0]!)
+      : this.#send(run, !client.isBlocked && this.#willWait(calls[0]!));
     const { replies, messages, stop, questions } = await sent.catch((error) => failed(run, asReply(error)));
     if (messages.length > 0) await this.publish(messages);
     calls.splice(0, replies.length);
     if (stop === 'later' || stop === 'writes') return replies;
     const call = calls[0]!;
     if (stop === 'blocks') {
-      calls[0] = { ...call, blocked: blockedIn(questions) };
+      calls[0] = { ...call, blocked: waitOf(call.program as Words, blockedIn(questions)) };
       return replies;
     }
     let reply: Reply;
@@ -236,12 +249,23 @@ export class Dispatcher implements Origin {
     return [...replies, encoding ? spoken(encoding, reply) : reply];
   }
 
-  /** Whether a new call will probably block: its keys are absent, or older waiters come first. */
+  /** Does for a bulk call what a round does first: a session may have its reply already, and then it must not block. */
+  async #beginBulk({ sequenced }: Call): Promise<Progress> {
+    if (!sequenced) return noProgress('overrun');
+    const { store, reading } = this.#host;
+    const earlier = await reading.behindBarrier(({ logTime }) =>
+      repliedTo(store.session(sequenced.session, logTime), sequenced),
+    );
+    return earlier === undefined ? noProgress('overrun') : { ...noProgress(), replies: [`${earlier}\n`] };
+  }
+
+  /** Whether a new call will probably block: its keys are absent or very many, or older waiters come first. */
   #willWait(call: Call): boolean {
     const { store, waiters, options } = this.#host;
     const keys = blockingKeysOf(call);
     if (!keys || call.sequenced || store.loading || options.read === 'stale') return false;
-    return keys.every((key) => waiters.has(key) || !store.read(key, store.logTime));
+    if (keys.length > maxWeight) return true;
+    return keys.every((key) => waiters.has(key) || store.revisionOf(key, store.logTime) === 0);
   }
 
   /**
@@ -260,10 +284,10 @@ export class Dispatcher implements Origin {
     return run.tasks[0]!.sequenced ? failed(first, failure('oldVersion')) : noProgress('overrun');
   }
 
-  async #runOptimistically(client: Client, { program, watched, answers, sequenced }: Call): Promise<Result> {
+  async #runOptimistically(client: Client, { program, watched, answers, sequenced, bulk }: Call): Promise<Result> {
     const { optimistic, users } = this.#host;
     const permissions = users.permissionsOf(client.identity);
-    const result = await optimistic.run({ program, watched, answers, permissions }, client, sequenced);
+    const result = await optimistic.run({ program, watched, answers, permissions, bulk }, client, sequenced);
     if (!(result.reply instanceof Repeated)) await this.publish(result.messages);
     return result;
   }
@@ -273,7 +297,7 @@ export class Dispatcher implements Origin {
     const { pubsub } = this.#host;
     for (let at = 0; at < messages.length; at += publishedTogether) {
       // A node without peers waits for nothing else here.
-      if (at > 0) await pause(this.#host);
+      if (at > 0) await this.#pause();
       const some = messages.slice(at, at + publishedTogether);
       await Promise.all(some.map(({ kind, channel, text }) => pubsub.publish(kind, channel, text)));
     }
@@ -282,40 +306,43 @@ export class Dispatcher implements Origin {
   // EXEC
 
   /** All that concerns keys is one call. Then the node answers the other commands, each in its place. */
-  async #exec(client: Client, words: Words): Promise<string> {
+  async #exec(client: Client, request: Submitted): Promise<string> {
     const { scripts } = this.#host;
-    let exec = execOf(words, scripts);
+    let exec = await execOf(request, scripts, this.#pause);
     if (exec.places.includes(noScript)) {
       await scripts.catchUp();
-      exec = execOf(words, scripts);
+      exec = await execOf(request, scripts, this.#pause);
     }
-    const { parts, watched } = exec;
-    const call = { program: { parts }, watched };
-    const replies = parts.length + watched.length === 0 ? [] : await this.#complete(client, undefined, call);
-    if (Array.isArray(replies)) return this.#withOwnAnswers(client, exec, replies);
-    const isDone = replies instanceof Failure && replies.text === execTooLong.text;
-    if (isDone) await this.#withOwnAnswers(client, exec, []);
-    return spoken(client, replies);
+    const { call, places } = exec;
+    const reply = call ? await this.#complete(client, undefined, call) : [];
+    // From a thread.
+    if (typeof reply === 'string') return this.#withOwnAnswers(client, places, splitReplies(reply));
+    if (Array.isArray(reply)) return this.#withOwnAnswers(client, places, listed(reply));
+    const isDone = reply instanceof Failure && reply.text === execTooLong.text;
+    if (isDone) await this.#withOwnAnswers(client, places, listed([]));
+    return spoken(client, reply);
   }
 
-  async #withOwnAnswers(client: Client, { commands, places }: Exec, replies: readonly Reply[]): Promise<string> {
+  async #withOwnAnswers(client: Client, places: readonly Place[], replies: Replies): Promise<string> {
     const answer = (words: Words) => carryOut({ node: this.#host, client, words });
-    let bytes = sizeOf(replies);
-    let pauseAt = bytes + bytesInRow;
-    let text = `*${commands.length}\r\n`;
+    let { bytes } = replies;
+    let inRow = 0;
+    let text = `*${places.length}\r\n`;
     const ahead: Reply[] = [];
-    for (let i = 0; i < commands.length; i++) {
+    for (let i = 0; i < places.length; i++) {
       const place = places[i];
+      const isOwn = isWords(place);
       // Even if the reply is too long already: the EXEC has taken effect, and so must its PUBLISH.
-      if (place === undefined && ahead.length === 0)
-        ahead.push(...(await Promise.all(together(commands, i).map(answer))));
-      const reply = place === undefined ? ahead.shift()! : typeof place === 'number' ? (replies[place] ?? null) : place;
-      if (place === undefined) bytes += sizeOf(reply);
+      if (isOwn && ahead.length === 0) ahead.push(...(await Promise.all(together(places, i).map(answer))));
+      const reply = isOwn ? ahead.shift()! : (place ?? replies.each.next().value ?? null);
+      const ownBytes = isOwn ? sizeOf(reply) : 0;
+      bytes += ownBytes;
       // HELLO among them changes the version.
       if (bytes <= maxReplyBytes) text += encode(reply, client.version === 3);
-      if (bytes < pauseAt) continue;
-      await pause(this.#host);
-      pauseAt = bytes + bytesInRow;
+      inRow += commandBytes + ownBytes;
+      if (inRow < bytesInRow) continue;
+      await this.#pause();
+      inRow = 0;
     }
     return bytes > maxReplyBytes ? encode(execTooLong, false) : text;
   }
@@ -342,11 +369,14 @@ export class Dispatcher implements Origin {
   }
 }
 
+const listed = (replies: readonly Reply[]): Replies => ({ bytes: sizeOf(replies), each: replies.values() });
+
+const isWords = (place: Place): place is Words => Array.isArray(place);
+
 /** The command at `first`; after a PUBLISH also those that follow it directly. */
-function together(commands: readonly Words[], first: number): readonly Words[] {
-  const isPublish = (at: number): boolean =>
-    at < commands.length && commandNamed(commands[at]![0]!)!.needs === 'publish';
+function together(places: readonly Place[], first: number): readonly Words[] {
+  const isPublish = (place: Place): boolean => isWords(place) && commandNamed(place[0]!)!.needs === 'publish';
   let end = first + 1;
-  while (end - first < publishedTogether && isPublish(end - 1) && isPublish(end)) end++;
-  return commands.slice(first, end);
+  while (end - first < publishedTogether && isPublish(places[end - 1]) && isPublish(places[end])) end++;
+  return places.slice(first, end) as Words[];
 }

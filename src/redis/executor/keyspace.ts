@@ -17,7 +17,9 @@ import type { Permissions } from '../../protocol/permissions.js';
 import { ID_BYTES, noPages, pageKey, ValueType } from '../../store/collections.js';
 import { logicalSize, type OnSkip, SKIPPED_KEYS } from '../../store/store.js';
 import type { Cursors } from '../listing/cursors.js';
+import { isLong } from '../pubsub/long-names.js';
 import { Failure, type Reply } from '../reply.js';
+import { Reader } from './wire.js';
 
 export const wrongType = new Failure('WRONGTYPE Operation against a key holding the wrong kind of value');
 
@@ -223,6 +225,7 @@ export class Keyspace {
   #read = new Map<string, Stored | null>();
   #readPages = new Map<string, string | null>();
   #readBytes = 0;
+  #longKeys = 0;
   #blocked: Blocked | undefined;
 
   constructor(source: Source, { logTime, wallTime, random, cursors }: Surroundings) {
@@ -358,7 +361,7 @@ export class Keyspace {
     this.#questions = undefined;
     if (this.#read.size > 0) this.#read = new Map();
     if (this.#readPages.size > 0) this.#readPages = new Map();
-    this.#readBytes = 0;
+    this.#readBytes = this.#longKeys = 0;
     this.#blocked = undefined;
   }
 
@@ -382,9 +385,16 @@ export class Keyspace {
     }
   }
 
+  /** `checks`: keys and their revisions, as in a batch. Throws if they are malformed. */
+  hasRevisions(checks: string): boolean {
+    for (const reader = new Reader(checks); !reader.isDone; )
+      if (!this.hasRevision(reader.text(), reader.number())) return false;
+    return true;
+  }
+
   /** For WATCH: whether the key has this revision (0: it is absent), and no earlier request has written it. */
   hasRevision(key: string, revision: number): boolean {
-    if (this.#round.items.has(key)) return false;
+    if (this.#round.items.size > 0 && this.#round.items.has(key)) return false;
     if (this.#round.wipes) return revision === 0;
     return revision === (this.#source.revisionOf?.(key, this.logTime) ?? this.#stored(key)?.revision ?? 0);
   }
@@ -506,6 +516,8 @@ export class Keyspace {
   #stored(key: string): Stored | null {
     const known = this.#read.get(key);
     if (known !== undefined) return known;
+    // A Map compares a long key with each other one of its length (../pubsub/long-names.ts).
+    if (isLong(key)) addCost(++this.#longKeys * (key.length >> 7));
     const stored = this.#source.read(key, this.logTime) ?? null;
     if (this.#countRead(stored?.value.length ?? 0)) this.#read.set(key, stored);
     return stored;

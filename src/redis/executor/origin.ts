@@ -4,15 +4,14 @@ import type { Client } from '../../node/clients/client.js';
 import type { Sequenced } from '../../store/store.js';
 import type { Failure, Reply } from '../reply.js';
 import type { Answers, Surroundings } from './keyspace.js';
-import type { Commit, Result } from './request.js';
-import type { Request } from './run-request.js';
+import type { Commit, LongRequest, Result } from './request.js';
 
 export interface OptimisticRunner {
   /**
    * Runs a request that is too long for the node's thread, or that writes while the data version is below 6. One with a
    * sequence must commit even if it only reads. May reject with a Failure. The dispatcher publishes the messages.
    */
-  run(request: Request, client: Client, sequenced?: Sequenced): Promise<Result>;
+  run(request: LongRequest, client: Client, sequenced?: Sequenced): Promise<Result>;
   /** Why a long source is no script; undefined: it is one. */
   problemOf(source: string): Promise<Failure | undefined>;
   /** Ends the long scripts that run now. False: there is none. */

@@ -5,8 +5,10 @@ import type { Sequenced } from '../../store/store.js';
 import type { Encoding } from '../line-reply.js';
 import { Ready, type Reply } from '../reply.js';
 import type { Script } from '../scripts/run.js';
+import type { Bulk } from './bulk.js';
 import type { Blocked, Changes, Message } from './keyspace.js';
 import type { Program, Request } from './run-request.js';
+import type { Wait } from './wait.js';
 
 /** A key, and its revision when it was read or watched; 0: it was absent. */
 export interface Check {
@@ -22,10 +24,12 @@ export interface KeptScript extends Script {
 /** A request without its permissions, which the node that runs it looks up. */
 export interface Call extends Omit<Request, 'permissions'> {
   readonly sequenced?: Sequenced | undefined;
+  /** All of its words. Then `program` has only the first ones, and must not run. */
+  readonly bulk?: Bulk | undefined;
   /** The leader has not found one of its scripts by the digest. */
   readonly needsSources?: boolean;
   /** It has found nothing, and has to wait before it runs again. */
-  readonly blocked?: Blocked;
+  readonly blocked?: Wait;
 }
 
 /** The keys that were listed from `from` on and before `to` (empty: no end), as in a RANGE of a COMMIT. */
@@ -124,10 +128,13 @@ export interface Result {
   readonly reply: Reply;
   readonly messages: readonly Message[];
   /** It has found nothing, so the reply does not count. */
-  readonly blocked?: Blocked;
+  readonly blocked?: Wait;
 }
 
 /** The reply to an EXEC after a watched key has changed. */
 export const noReplies = new Ready('*-1\r\n');
+
+/** What a thread runs. */
+export interface LongRequest extends Request, Pick<Call, 'bulk'> {}
 
 export const partsOf = (program: Program) => ('parts' in program ? program.parts : [program]);

@@ -23,11 +23,17 @@ export type Part = readonly string[] | Script;
 /** The reply to `parts`, the queue of an EXEC, is an array with the reply to each. */
 export type Program = Part | { readonly parts: readonly Part[] };
 
+/** The keys of WATCH and their revisions, as in a batch; 0: absent. */
+export interface Watched {
+  readonly count: number;
+  readonly checks: string;
+}
+
 export interface Request {
   readonly program: Program;
   readonly permissions: Allowed;
-  /** It runs only if these keys have these revisions; 0: absent. */
-  readonly watched?: readonly { readonly key: string; readonly revision: number }[] | undefined;
+  /** It runs only if these keys have these revisions. */
+  readonly watched?: Watched | undefined;
   /** To the questions of its earlier runs. */
   readonly answers?: Answers | undefined;
 }
@@ -99,7 +105,7 @@ export function runRequest(request: Request, keyspace: Keyspace, budget: Budget)
   forgetCost();
   let outcome: Outcome;
   try {
-    if (watched?.some(({ key, revision }) => !keyspace.hasRevision(key, revision))) return { kind: 'conflict' };
+    if (watched && !keyspace.hasRevisions(watched.checks)) return { kind: 'conflict' };
     const reply = runProgram(program, keyspace, budget);
     const { blocked } = keyspace;
     if (blocked && Array.isArray(program)) {

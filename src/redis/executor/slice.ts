@@ -1,11 +1,12 @@
 /** Calls on the node's own thread, in a round or behind the read barrier: how many run before other events do. */
 
 import type { Clock } from '../../env/env.js';
+import { maxWords } from '../../store/packed-words.js';
 import { refusalInScript } from '../commands/commands.js';
 import { Failure, type Reply } from '../reply.js';
 import type { Allowed, Changes, Keyspace } from './keyspace.js';
 import { blockedAsTexts, type Call, noReplies, partsOf, type Stop } from './request.js';
-import { noChanges, runRequest, shortBudget } from './run-request.js';
+import { noChanges, type Program, runRequest, shortBudget } from './run-request.js';
 
 /** A few milliseconds. Steps decide, so that a busy machine makes the same rounds as an idle one. */
 const maxSteps = 450_000;
@@ -14,7 +15,7 @@ const stepsPerCall = 400;
 /** For work that takes longer than its steps say. */
 const maxMs = 25;
 
-const revoked = new Failure('NOPERM this user no longer has the permissions for this command; nothing was done');
+export const revoked = new Failure('NOPERM this user no longer has the permissions for this command; nothing was done');
 
 export class Slice {
   readonly time: () => number;
@@ -31,8 +32,13 @@ export class Slice {
     return this.#steps >= maxSteps || (this.#steps > 0 && this.time() > this.#until);
   }
 
+  /** Counts a call that has taken so many steps. */
   count(steps: number): void {
-    this.#steps += stepsPerCall + steps;
+    this.spend(stepsPerCall + steps);
+  }
+
+  spend(steps: number): void {
+    this.#steps += steps;
   }
 }
 
@@ -43,7 +49,9 @@ export type Ran =
 /** Runs a call. Until the next one begins, `keyspace.undo()` takes its changes back. */
 export function runCall(call: Call, permissions: Allowed, keyspace: Keyspace, slice: Slice): Ran {
   const { program, watched, answers } = call;
-  if (permissions !== 'all' && isRefused(call, permissions)) {
+  // Only a member with an older program sends so many.
+  if (wordsIn(program) > maxWords) return { stop: 'overrun', questions: [] };
+  if (isRefused(program, permissions)) {
     slice.count(0);
     keyspace.begin(permissions);
     return { reply: revoked, changes: noChanges };
@@ -57,8 +65,14 @@ export function runCall(call: Call, permissions: Allowed, keyspace: Keyspace, sl
   return { stop: outcome.kind, questions: outcome.kind === 'asks' ? outcome.questions : [] };
 }
 
+function wordsIn(program: Program): number {
+  if ('parts' in program) return program.parts.reduce((sum, part) => sum + wordsIn(part), 0);
+  return 'source' in program ? program.keys.length + program.args.length : program.length;
+}
+
 /** The front has checked the call, but the permissions may have changed since then. */
-function isRefused({ program }: Call, permissions: Allowed): boolean {
+export function isRefused(program: Program, permissions: Allowed): boolean {
+  if (permissions === 'all') return false;
   for (const part of partsOf(program)) {
     const words = 'source' in part ? [part.isReadOnly ? 'eval_ro' : 'eval', '', '0'] : part;
     if (refusalInScript(permissions, words)) return true;

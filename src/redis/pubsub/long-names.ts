@@ -2,11 +2,15 @@
  * V8 hashes a string of more than 16,383 characters by its length alone. Long names of one length therefore share a
  * bucket of a Map or Set, and adding them takes quadratic time. So their number is limited where clients choose them.
  */
+import { sha1 } from '../../env/sha1.js';
 import { Failure } from '../reply.js';
 
 const maxHashedBytes = 16_383;
 
-const isLong = (name: string): boolean => name.length > maxHashedBytes;
+export const isLong = (name: string): boolean => name.length > maxHashedBytes;
+
+/** Stands for a text in a Map or Set, where the number of long ones has no limit. */
+export const nameOf = (text: string): string => (text.length < 1_024 ? text : sha1(text).padEnd(1_024));
 
 /** Refuses names if too many are long, together with those that are `held` already. `what` names them in the error. */
 export function tooManyLong(

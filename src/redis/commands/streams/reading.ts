@@ -21,14 +21,13 @@ interface Options {
   end: number;
 }
 
-function optionsOf(keyspace: Keyspace, words: readonly string[], hasGroup: boolean): Options {
+function optionsOf(words: readonly string[], hasGroup: boolean, isInScript: boolean): Options {
   const options: Options = { count: Infinity, consumer: '', needsAck: true, end: 0 };
   for (let i = 1; options.end === 0; i++) {
     const option = words[i]?.toUpperCase();
     const left = words.length - i - 1;
     if (option === 'BLOCK' && left > 0) {
-      if (keyspace.isInScript)
-        throw new Failure(`ERR ${words[0]} command is not allowed with BLOCK option from scripts`);
+      if (isInScript) throw new Failure(`ERR ${words[0]} command is not allowed with BLOCK option from scripts`);
       options.timeoutMs = integer(words[++i]!, badTimeout);
       if (options.timeoutMs < 0) throw new Failure('ERR timeout is negative');
     } else if (option === 'COUNT' && left > 0) options.count = Math.max(0, integer(words[++i]!)) || Infinity;
@@ -115,7 +114,7 @@ function readStream(keyspace: Keyspace, key: string, id: Id, options: Options, l
 
 function read(hasGroup: boolean): Command {
   return (keyspace, words) => {
-    const options = optionsOf(keyspace, words, hasGroup);
+    const options = optionsOf(words, hasGroup, keyspace.isInScript);
     const { end, count, timeoutMs } = options;
     const firstId = (end + 1 + words.length) / 2;
     const keys = words.slice(end + 1, firstId);
@@ -140,6 +139,21 @@ function read(hasGroup: boolean): Command {
     }
     return nullArray;
   };
+}
+
+/** Of a call that has blocked: its group, and its words up to STREAMS with each option once. */
+export function waitingRead(words: readonly string[]): { group: string | undefined; head: readonly string[] } {
+  const { count, group, consumer, needsAck } = optionsOf(words, words[0]!.toLowerCase() === 'xreadgroup', false);
+  const grouping = group === undefined ? [] : ['GROUP', group, consumer, ...(needsAck ? [] : ['NOACK'])];
+  const counting = ['COUNT', String(Math.min(count, Number.MAX_SAFE_INTEGER))];
+  return { group, head: [words[0]!, ...grouping, ...counting, 'BLOCK', '0', 'STREAMS'] };
+}
+
+/** Whether a call would not block: the stream has an entry after `id` or for the group, or has lost that group. */
+export function answersRead(stream: Stream, group: string | undefined, id: Id): boolean {
+  const last = group === undefined ? id : Group.find(stream, group)?.lastId;
+  if (last === undefined) return true;
+  return last < stream.lastId && stream.entries.rank(after(last)) < stream.entries.size;
 }
 
 export const readingCommands: Family = { xread: read(false), xreadgroup: read(true) };

@@ -1,5 +1,6 @@
 /** Bounds how many optimistic runs are under way. Two that name the same key would conflict, so one of them waits. */
 import type { Timers } from '../../../env/env.js';
+import { nameOf } from '../../pubsub/long-names.js';
 import { Failure } from '../../reply.js';
 
 const maxWaiting = 1_000;
@@ -28,8 +29,9 @@ export class Admission {
   }
 
   /** Does work once it is admitted. Rejects with a Failure if it is not. */
-  async run<T>(keys: readonly string[], maxWaitMs: number, work: () => Promise<T>): Promise<T> {
+  async run<T>(named: readonly string[], maxWaitMs: number, work: () => Promise<T>): Promise<T> {
     if (this.#isStopped) throw stopping;
+    const keys = named.map(nameOf);
     const refusal = this.#admit(keys) ? undefined : await this.#wait(keys, maxWaitMs);
     if (refusal) throw refusal;
     try {

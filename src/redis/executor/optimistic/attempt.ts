@@ -3,16 +3,18 @@ import type { Budget } from '../../../lua/budget.js';
 import { ValueType } from '../../../store/collections.js';
 import { Failure, type Reply } from '../../reply.js';
 import { seeded } from '../../scripts/seeded.js';
+import type { Words } from '../calls.js';
 import { failure, tooLarge } from '../errors.js';
 import { type Effect, Keyspace, type Message, type Source, type Surroundings } from '../keyspace.js';
-import type { Encoded } from '../request.js';
-import { type Outcome, type Request, runRequest } from '../run-request.js';
+import type { Encoded, LongRequest } from '../request.js';
+import { type Outcome, runRequest } from '../run-request.js';
+import { type Wait, waitOf } from '../wait.js';
 import { encodeCommit } from './commit.js';
 import type { Write, Writes } from './operations.js';
 import { ReadSet } from './read-set.js';
 
 export interface Attempt extends Pick<Surroundings, 'logTime' | 'wallTime'> {
-  readonly request: Request;
+  readonly request: LongRequest;
   readonly seed: number;
   /** It commits with an entry of data version 5 (operations.ts). */
   readonly isLegacy: boolean;
@@ -28,7 +30,10 @@ export interface Done<Answer = Reply> {
   readonly writes?: Writes;
 }
 
-export type Attempted<Answer = Reply> = Done<Answer> | Exclude<Outcome, { kind: 'done' }>;
+export type Attempted<Answer = Reply> =
+  | Done<Answer>
+  | { readonly kind: 'blocks'; readonly blocked: Wait }
+  | Exclude<Outcome, { kind: 'done' | 'blocks' }>;
 
 /** As for any transaction (docs/formats.md, "What makes an entry malformed"). */
 const maxListedKeys = 1_000_000;
@@ -70,6 +75,7 @@ export function attempt(one: Attempt, source: Source, cursors: Surroundings['cur
   const reads = new ReadSet(source);
   const keyspace = new DelayedKeyspace(reads, { logTime, wallTime, random: seeded(seed), cursors });
   const outcome = runRequest(request, keyspace, budget);
+  if (outcome.kind === 'blocks') return { ...outcome, blocked: waitOf(request.program as Words, outcome.blocked) };
   if (outcome.kind !== 'done') return outcome;
   let { wipes, effects } = outcome.changes;
   const done: Done = { kind: 'done', reply: outcome.reply, messages: outcome.changes.messages };

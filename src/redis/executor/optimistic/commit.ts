@@ -6,10 +6,10 @@
  * thread has computed from the old values, are right whenever the checks hold.
  */
 import { EffectReader, RoundWriter, readRound, requestBytes } from '../../../store/rounds.js';
-import { Reader, Writer } from '../batch.js';
 import { effectsOf } from '../effects.js';
 import type { Changes, Keyspace } from '../keyspace.js';
 import type { Check, Commit, Encoded } from '../request.js';
+import { Writer } from '../wire.js';
 import { listingsHold, type Reads } from './read-set.js';
 
 /** Whether the deadline that a run has given a key comes from a time to live. */
@@ -53,8 +53,7 @@ export function encodeCommit(
 
 /** On the leader: whether all that the run has read would be the same now. Throws if the checks are malformed. */
 export function readsHold(commit: Commit, keyspace: Keyspace): boolean {
-  for (const checks = new Reader(commit.checks); !checks.isDone; )
-    if (!keyspace.hasRevision(checks.text(), checks.number())) return false;
+  if (!keyspace.hasRevisions(commit.checks)) return false;
   return commit.absentPages.every((key) => keyspace.page(key) === undefined) && listingsHold(commit, keyspace);
 }
 

@@ -23,8 +23,8 @@ import { pack, unpack } from '../../scripts/packed.js';
 import { keysOf } from '../../subcommands.js';
 import { failure, refusedFor, tooLarge, unknownFor } from '../errors.js';
 import type { OptimisticRunner, Origin } from '../origin.js';
-import { noReplies, noWrites, partsOf, type Result } from '../request.js';
-import { type Request, shortBudget } from '../run-request.js';
+import { type LongRequest, noReplies, noWrites, partsOf, type Result } from '../request.js';
+import { shortBudget } from '../run-request.js';
 import { Admission, stopping } from './admission.js';
 import { type Attempt, type Attempted, attempt, type Done } from './attempt.js';
 import { operationsOf } from './operations.js';
@@ -55,7 +55,7 @@ export interface OptimisticHost extends PartHost {
 
 interface Job {
   /** With the answers that its runs have asked for. */
-  request: Request;
+  request: LongRequest;
   readonly client: Client;
   readonly sequenced: Sequenced | undefined;
   /** The same for each run, so that the questions are. */
@@ -87,7 +87,7 @@ export class Optimistic implements OptimisticRunner {
     return this.#host.versions.active < ROUND_VERSION;
   }
 
-  async run(request: Request, client: Client, sequenced?: Sequenced): Promise<Result> {
+  async run(request: LongRequest, client: Client, sequenced?: Sequenced): Promise<Result> {
     if (sequenced && this.#isLegacy) throw failure('oldVersion');
     const { env, options } = this.#host;
     const since = this.#now();
@@ -95,7 +95,7 @@ export class Optimistic implements OptimisticRunner {
     const keys = partsOf(request.program).flatMap((part) => ('source' in part ? part.keys : keysOf(part)));
     try {
       const here = () => this.#admission.run(keys, options.requestTimeoutMs, () => this.#short(job));
-      const short = this.#isLegacy ? await here() : 'overrun';
+      const short = this.#isLegacy && !request.bulk ? await here() : 'overrun';
       return short === 'overrun' ? await this.#pool.use(keys, (worker) => this.#long(job, worker)) : short;
     } catch (error) {
       if (error instanceof Ended && 'parts' in request.program)

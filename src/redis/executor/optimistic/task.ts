@@ -10,7 +10,9 @@ import { type CursorList, Cursors } from '../../listing/cursors.js';
 import { encode, Failure, Ready, ReadyLine, type Reply } from '../../reply.js';
 import { type Packed, pack, unpack } from '../../scripts/packed.js';
 import { problemOf } from '../../scripts/run.js';
+import { joinReplies, programOf } from '../bulk.js';
 import type { Source } from '../keyspace.js';
+import { isRefused, revoked } from '../slice.js';
 import { type Attempt, type Attempted, attempt } from './attempt.js';
 
 interface Order {
@@ -53,14 +55,15 @@ function runOrder(order: Order, budget: Budget): Output {
     count: () => order.count,
   };
   const answers = new Map(order.answers.map(([question, answer]) => [question, unpack(answer)]));
-  const request = { ...order.attempt.request, answers };
+  const { bulk, program, permissions } = order.attempt.request;
+  const request = { ...order.attempt.request, answers, program: bulk ? programOf(bulk) : program };
+  if (isRefused(request.program, permissions)) return { kind: 'done', reply: pack(revoked), messages: [], cursors: [] };
   const cursors = new Cursors();
   const result = attempt({ ...order.attempt, request }, source, cursors, budget);
   if (result.kind !== 'done') return { ...result, cursors: [] };
   const { reply } = result;
-  const ready = (one: Reply) => encoded(one, order.encoding);
   // The node puts its own replies between those of an EXEC.
-  const packed = pack('parts' in request.program && Array.isArray(reply) ? reply.map(ready) : ready(reply));
+  const packed = 'parts' in program && Array.isArray(reply) ? joinReplies(reply) : pack(encoded(reply, order.encoding));
   return { ...result, reply: packed, cursors: cursors.all };
 }
 

@@ -1,0 +1,105 @@
+/** Requests with very many words: they get their usual replies, and no node's own thread holds an object for each. */
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { sha1 } from '../../src/env/sha1.js';
+import { Connections } from '../../src/node/clients/connections.js';
+import { Forwarder } from '../../src/redis/executor/forwarder.js';
+import { scriptTask } from '../../src/redis/executor/optimistic/task.js';
+import { maxWords } from '../../src/store/packed-words.js';
+import { array, Queues } from './collections/queues.js';
+
+const many = maxWords + 1;
+const keys = (count: number): string => Array.from({ length: count }, (_, i) => `k${i}`).join(' ');
+
+/** The strings, numbers and objects in a value. A block of bytes is one. */
+function valuesIn(value: unknown): number {
+  if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) return 1;
+  return Object.values(value).reduce<number>((sum, one) => sum + valuesIn(one), 1);
+}
+
+/** What has come from the kernel, gone to the leader, and crossed to and from a thread. */
+let crossed: readonly { readonly mock: { readonly calls: unknown; readonly results: unknown } }[] = [];
+
+beforeEach(() => {
+  crossed = [vi.spyOn(Connections.prototype, 'request'), vi.spyOn(Forwarder.prototype, 'submit')];
+  crossed = [...crossed, vi.spyOn(scriptTask as { run: typeof scriptTask.run }, 'run')];
+});
+
+afterEach(() => {
+  const values = valuesIn(crossed.map(({ mock }) => [mock.calls, mock.results]));
+  vi.restoreAllMocks();
+  expect(values).toBeLessThan(maxWords / 2);
+});
+
+/** The reply to the last of these lines, from a follower. */
+async function lastReply(cluster: Queues, lines: readonly string[]): Promise<string | undefined> {
+  return (await cluster.repliesOf(await cluster.block(2, lines))).at(-1);
+}
+
+describe('a request with very many words', () => {
+  it('runs as a command or a script', async () => {
+    const cluster = await Queues.start('commands');
+    expect(await lastReply(cluster, ['RPUSH l a', `RPUSH l ${keys(many)}`, 'LLEN l'])).toBe(`(integer) ${many + 1}`);
+    const source = 'return{#KEYS,#ARGV,ARGV[#ARGV]}';
+    const reply = JSON.stringify(['(integer) 200', `(integer) ${many - 200}`, `"k${many - 1}"`]);
+    expect(await cluster.run(`EVALSHA ${sha1(source)} 200 ${keys(many)}`, 2)).toContain('NOSCRIPT');
+    expect(await cluster.run(`EVAL ${source} 200 ${keys(many)}`, 2)).toBe(reply);
+    expect(await cluster.run(`EVALSHA ${sha1(source)} 200 ${keys(many)}`, 2)).toBe(reply);
+    expect(await cluster.run(`EVAL ${source} ${many + 1} ${keys(many)}`, 2)).toContain('greater than number of args');
+    expect(await cluster.run(`SCAN 0 ${'MATCH x '.repeat(many / 2)}MATCH l`, 2)).toMatch(/"l\\/);
+  });
+
+  it('runs as an EXEC, with scripts, errors and the answers of the node in their places', async () => {
+    const cluster = await Queues.start('exec');
+    const adds = Array.from({ length: 1_000 }, (_, i) => `SADD s ${i % 500}${' x'.repeat(100)}`);
+    const others = ['SCRIPT LOAD return\t7', `EVALSHA ${sha1('return\t7')} 0`, 'EVALSHA none 0', 'UNWATCH', 'LLEN s'];
+    const lines = ['WATCH w', 'MULTI', ...adds, ...others, `PUBSUB NUMSUB ${keys(150)}`, 'SCARD s', 'EXEC'];
+    const replies = JSON.parse((await lastReply(cluster, lines))!) as readonly string[];
+    expect(replies.slice(0, 2)).toEqual(['(integer) 2', '(integer) 1']);
+    expect(replies.slice(adds.length - 1)).toEqual([
+      '(integer) 0',
+      `"${sha1('return\t7')}"`,
+      '(integer) 7',
+      expect.stringContaining('NOSCRIPT'),
+      'OK',
+      expect.stringContaining('WRONGTYPE'),
+      expect.stringContaining('k149'),
+      '(integer) 501',
+    ]);
+  });
+
+  it('checks the last of very many watched keys', async () => {
+    const cluster = await Queues.start('watch');
+    const client = cluster.client(cluster.node(2), 'resp');
+    for (const [change, reply] of [
+      ['SET other 1', '["(integer) 1"]'],
+      [`SET k${many - 1} 1`, '(nil)'],
+    ] as const) {
+      await client.ask(`WATCH ${keys(many)}`);
+      await cluster.run(change);
+      for (const line of ['MULTI', 'SADD s a']) await client.ask(line);
+      expect(await client.ask('EXEC')).toBe(reply);
+    }
+  });
+
+  it('blocks until its time-out, an element, or the end of its connection', async () => {
+    const cluster = await Queues.start('blocks');
+    expect(await lastReply(cluster, [`BLPOP ${keys(many)} 0.1`])).toBe('(nil)');
+    const [left, served] = [
+      await cluster.block(2, `BLPOP ${keys(many)} 0`),
+      await cluster.block(2, `BLPOP ${keys(many)} 0`),
+    ];
+    while ((await cluster.blockedAt(2)) < 2) await cluster.sleep(50);
+    left.client.close();
+    while ((await cluster.blockedAt(2)) > 1) await cluster.sleep(50);
+    await cluster.run(`RPUSH k${many - 1} a`);
+    expect(await cluster.repliesOf(served)).toEqual([array(`k${many - 1}`, 'a')]);
+  });
+
+  it('does not block when its session has its reply', async () => {
+    const cluster = await Queues.start('session');
+    const client = cluster.client(cluster.node(2));
+    expect(await client.ask('SESSION')).toMatch(/^\(integer\) /);
+    await cluster.run('RPUSH k0 a');
+    for (let i = 0; i < 2; i++) expect(await client.ask(`SEQ 1 BLPOP ${keys(many)} 0`)).toBe('["k0","a"]');
+  });
+});
