@@ -116,3 +116,8 @@ it('PSUBSCRIBE refuses more than 1 MiB of patterns with sets, and keeps long pat
   expect(await replies(`PUBLISH 0${a(5_000)} m`, `PUBLISH 0${a(4_999)}b m`)).toEqual(['(integer) 1', '(integer) 0']);
   subscriber.close();
 });
+
+it('WATCH does not compare each of many long keys with all others', async () => {
+  const names = (from: number) => times(490, (i) => `${a(16_000)}${from + i}${a(16)}`).join(' ');
+  expect(await replies(`WATCH ${names(1_000)}`, `WATCH ${names(2_000)}`)).toEqual(['OK', 'OK']);
+});

@@ -25,6 +25,10 @@ import { equal, pad4 } from '../../memory/memory';
 const CHECK_HEAD: u32 = 12;
 /** Among more keys than these, one that is watched twice is stored twice: the search would take too long. */
 const MAX_SEARCHED: u32 = 1_000;
+/** The same holds once a WATCH has compared so many bytes of keys that begin and end alike. */
+const MAX_COMPARED: u32 = 32 << 20;
+/** Bytes at each end of a key that are compared first. */
+const END_BYTES: u32 = 16;
 /** No key gets this revision, 2^53 - 1, so a check for it fails. */
 const CONFLICT_REVISION: u64 = 0x1f_ffff_ffff_ffff;
 /** In the header of the list of checks: the offset of the first one that `noticeArrivals` covers. */
@@ -35,15 +39,24 @@ export function failWatch(c: Connection): void {
   c.flags |= IS_ABORTED;
 }
 
-/** Whether the connection watches a key already. The revision that it saw first is the one that counts. */
-function isWatched(c: Connection, key: usize, length: u32): bool {
-  if (c.watchedCount > MAX_SEARCHED) return false;
+/**
+ * Bit 0 of the result: the connection watches this key already, and the revision that it saw first counts. The other
+ * bits: the number of keys that differ from it only between their ends.
+ */
+function search(c: Connection, key: usize, length: u32): u32 {
+  if (c.watchedCount > MAX_SEARCHED) return 0;
   const end = listBytes(c.watchedHolder);
   const checks: usize = c.watched + LIST_HEADER;
+  const some = min(length, END_BYTES);
+  let alike: u32 = 0;
   for (let at: u32 = 0; at < end; at += CHECK_HEAD + pad4(load<u32>(checks + at))) {
-    if (load<u32>(checks + at) == length && equal(<u32>(checks + at + CHECK_HEAD), <u32>key, length)) return true;
+    const other = <u32>(checks + at + CHECK_HEAD);
+    if (load<u32>(checks + at) != length || !equal(other, <u32>key, some)) continue;
+    if (!equal(other + length - some, <u32>key + length - some, some)) continue;
+    if (equal(other, <u32>key, length)) return (alike << 1) | 1;
+    alike++;
   }
-  return false;
+  return alike << 1;
 }
 
 /** Notes the published revisions of the keys of a WATCH. Returns 0, or an error. */
@@ -53,9 +66,12 @@ export function noteWatched(request: usize): u32 {
   c.flags |= IS_WATCHING;
   if (c.watchedCount > MAX_SEARCHED)
     store<u32>(c.watched, listBytes(c.watchedHolder), L_COVERED);
+  let compared: u32 = 0;
   for (let key = request + 8; key < end; key += 4 + pad4(load<u32>(key))) {
     const length = load<u32>(key);
-    if (isWatched(c, key + 4, length)) continue;
+    const found = compared < MAX_COMPARED ? search(c, key + 4, length) : 0;
+    compared += (found >> 1) * length;
+    if ((found & 1) != 0) continue;
     const bytes = CHECK_HEAD + pad4(length);
     const at = listReserve(c.watchedHolder, bytes);
     if (at == 0) return ERROR_REQUESTS_FULL;
