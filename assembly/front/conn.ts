@@ -176,6 +176,7 @@ const LARGEST_WINDOW: u32 = 4096;
 /** Lines are read 16 bytes at a time. */
 const SLACK: u32 = 16;
 const LARGEST_HELD: u32 = (64 << 20) - 64;
+const DOUBLED_BYTES: u32 = 256 << 10;
 
 export function conn(slot: u32): Connection {
   return changetype<Connection>(OWN + F_CONN + (slot << CONN_SHIFT));
@@ -276,7 +277,9 @@ function heldSpace(c: Connection, n: u32): bool {
   let buffer = old;
   if (bytes + n > c.heldCapacity || start < bytes) {
     if (n > LARGEST_HELD - bytes) return false;
-    const capacity = min(max((bytes + n) * 2, 256), LARGEST_HELD);
+    // Large buffers grow by a quarter, because many clients may each have one.
+    const needed = bytes + n;
+    const capacity = min(max(needed + max(min(needed, DOUBLED_BYTES), needed >> 2), 256), LARGEST_HELD);
     buffer = heapAllocate(capacity + SLACK);
     if (buffer == 0) return false;
     c.heldCapacity = capacity;

@@ -5,20 +5,32 @@
  */
 import { alloc, free, usable } from '../memory/alloc';
 import { fronts, ownChannel } from '../memory/fronts';
-import { leavesOwed, SPARE_PAGES } from '../memory/pages';
+import { firstHeapPage, heap, leavesOwed, pageBudget, SPARE_PAGES } from '../memory/pages';
 
 /**
  * Limit in bytes for the clients of all fronts together, of the 4 GiB address space. It does not count output, which
  * slices and windows bound.
  */
 const LIMIT: u64 = 1 << 30;
+/** Enough for the largest transaction and the buffer that it grows from. */
+const MIN_LIMIT: u64 = 48 << 20;
+
+/**
+ * An entry that finds the heap full raises its soft limit (pages.ts). Clients would fill that too, again and again. So
+ * from then on they get only the half of the heap that the data leaves.
+ */
+function limitBytes(): u64 {
+  const soft = pageBudget.softLimit;
+  if (soft == 0 || heap.limit <= soft) return LIMIT;
+  return min(LIMIT, max(MIN_LIMIT, (<u64>(soft - firstHeapPage() - pageBudget.regions)) << 15));
+}
 
 /**
  * Allocates at least `bytes` bytes for a client; 0 when clients have reached their limit, or when the rest of memory is
  * in use or reserved for the entry that is being applied.
  */
 export function heapAllocate(bytes: u32): u32 {
-  if (fronts.clients + bytes > LIMIT || !leavesOwed((bytes >> 16) + 2, SPARE_PAGES / 2)) return 0;
+  if (fronts.clients + bytes > limitBytes() || !leavesOwed((bytes >> 16) + 2, SPARE_PAGES / 2)) return 0;
   const block = alloc(bytes);
   if (block != 0) count(usable(block));
   return block;

@@ -4,6 +4,7 @@
  */
 import { alloc, free } from './alloc';
 import { check, FAIL_CHAIN } from './memory';
+import { raiseLimit } from './pages';
 
 /** All zeros when it is empty. */
 @unmanaged
@@ -91,7 +92,9 @@ export function chainAdd(c: usize, n: u32): void {
   const last: usize = asChain(c).last;
   const usual = last == 0 ? FIRST_BLOCK : min(asBlock(last).size * 2, LARGEST_BLOCK);
   const size = max(usual, BLOCK_HEADER + n + SLACK);
-  const block: usize = alloc(size);
+  let block: usize = alloc(size);
+  // A reply cannot be refused half way, so like an entry it may pass the soft limit.
+  while (block == 0 && raiseLimit((size >> 16) + 2)) block = alloc(size);
   check(block != 0, FAIL_CHAIN);
   asBlock(block).next = 0;
   asBlock(block).size = size;

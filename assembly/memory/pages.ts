@@ -9,8 +9,8 @@
  * uses it last.
  *
  * The soft limit is what the host thinks the process can use. Data comes before this limit: memory grows beyond it for
- * a snapshot that is being loaded, and for an entry that finds no free space even after compaction, as long as the
- * system provides pages.
+ * a snapshot that is being loaded, for a reply, and for an entry that finds no free space even after compaction, as
+ * long as the system provides pages.
  *
  * An entry begins only when all pages that it may allocate are free in a row. The kernel applies it in slices, and
  * clients allocate between them. `leavesOwed` refuses a client's allocation that would not leave enough pages for the

@@ -20,6 +20,8 @@
 import { readFileSync } from 'node:fs';
 import { totalmem } from 'node:os';
 import { dirname, join } from 'node:path';
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 
 /** The facts about the system; tests supply their own. */
 interface MemorySources {
@@ -33,6 +35,17 @@ interface MemorySources {
 export function memoryOfProcess(sources: MemorySources = system()): number {
   const limits = [sources.total, sources.constrained, ...groupLimits(sources)];
   return Math.min(...limits.filter((bytes) => bytes > 0));
+}
+
+let collect: (() => void) | undefined;
+
+/** Runs a full garbage collection on this thread, which stops it for about 1 ms for each MiB of live objects. */
+export function collectGarbage(): void {
+  if (!collect) {
+    setFlagsFromString('--expose-gc');
+    collect = runInNewContext('globalThis.gc');
+  }
+  collect?.();
 }
 
 function system(): MemorySources {

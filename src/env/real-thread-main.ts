@@ -1,34 +1,47 @@
 /** The program of a worker thread (real-threads.ts): calls the task for each message, and watches its own heap. */
-import { getHeapStatistics, setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
+import { getHeapStatistics } from 'node:v8';
 import { parentPort, workerData } from 'node:worker_threads';
 import type { ThreadResult, ThreadTask } from './env.js';
+import { collectGarbage } from './memory.js';
 import type { ThreadData } from './real-threads.js';
 
-const { module, name, heapMb, stackMb } = workerData as ThreadData;
+const { module, name, heapMb, stackMb, memoryBytes } = workerData as ThreadData;
 const run = ((await import(module)) as Record<string, ThreadTask<unknown, unknown>['run']>)[name]!;
 
-/** Less than the task asks for in a small container, and with a low --max-old-space-size, which binds all threads. */
-const maxBytes = Math.min(
-  heapMb * 1024 ** 2,
-  (process.constrainedMemory() || Number.POSITIVE_INFINITY) / 16,
-  getHeapStatistics().heap_size_limit / 8,
-);
+const MIB = 1024 ** 2;
+/** Less than the task asks for in a small process, and with a low --max-old-space-size, which binds all threads. */
+const maxBytes = Math.min(heapMb * MIB, Math.max(memoryBytes / 16, 64 * MIB), getHeapStatistics().heap_size_limit / 8);
+/** The rest of the process's memory is for the result, which the node copies, and for growth between two checks. */
+const maxResidentBytes = memoryBytes - Math.max(memoryBytes / 16, 32 * MIB);
+/** A task may always have this much, live and as garbage: it is not the one that has filled the process. */
+const minBytes = 8 * MIB;
 
 const usedBytes = (): number => {
   const heap = getHeapStatistics();
   return heap.used_heap_size + heap.external_memory;
 };
 
-/** Garbage does not count. The margin keeps a task that is just within the limit from collecting all the time. */
+const idleBytes = usedBytes();
+/** The bytes in use after the last collection, or fewer that were seen since. */
+let liveBytes = idleBytes;
+
+/**
+ * Whether the task has more live data than its limit, or than the process has memory for. The margins for garbage keep
+ * a task that is just within either from collecting all the time.
+ */
 function isHeapFull(): boolean {
-  if (usedBytes() < 1.5 * maxBytes) return false;
-  setFlagsFromString('--expose-gc');
-  runInNewContext('globalThis.gc?.()');
-  return usedBytes() > maxBytes;
+  const bytes = usedBytes();
+  liveBytes = Math.min(liveBytes, bytes);
+  const garbage = bytes - liveBytes;
+  if (garbage < minBytes || (garbage < maxBytes / 2 && !isProcessFull())) return false;
+  collectGarbage();
+  liveBytes = usedBytes();
+  return liveBytes > maxBytes || (liveBytes > idleBytes + minBytes && isProcessFull());
 }
 
-parentPort!.on('message', (input: unknown) => {
+const isProcessFull = (): boolean => process.memoryUsage.rss() > maxResidentBytes;
+
+function runTask(input: unknown): void {
   let isFull = false;
   const mayGoOn = (): boolean => {
     isFull ||= isHeapFull();
@@ -36,5 +49,11 @@ parentPort!.on('message', (input: unknown) => {
   };
   const output = run(input, { stackMb, mayGoOn });
   parentPort!.postMessage((isFull ? { end: 'memory' } : { output }) satisfies ThreadResult<unknown>);
+}
+
+parentPort!.on('message', (input: unknown) => {
+  runTask(input);
+  // The node needs the memory now, for the result. An idle thread would keep it.
+  if (usedBytes() > idleBytes + minBytes && process.memoryUsage.rss() > maxResidentBytes / 2) collectGarbage();
 });
 parentPort!.postMessage('started');

@@ -1,12 +1,15 @@
 /** Worker threads for the interface in env.ts. What runs on them is in real-thread-main.ts. */
 import { Worker } from 'node:worker_threads';
 import type { Thread, ThreadEnd, ThreadResult, Threads, ThreadTask } from './env.js';
+import { memoryOfProcess } from './memory.js';
 
 export interface ThreadData {
   readonly module: string;
   readonly name: string;
   readonly heapMb: number;
   readonly stackMb: number;
+  /** What the whole process may use. */
+  readonly memoryBytes: number;
 }
 
 /**
@@ -14,6 +17,9 @@ export interface ThreadData {
  * times higher than the one which the thread checks itself.
  */
 const headroom = 16;
+/** A thread's young objects take this share of the process's memory, up to V8's own maximum. */
+const youngShare = 1 / 64;
+const maxYoungMb = 48;
 /** On a busy machine a thread takes seconds to load its modules. That must not count as time of the task. */
 const maxStartMs = 20_000;
 
@@ -25,8 +31,8 @@ class RealThread<Input, Output> implements Thread<Input, Output> {
   #done: ((result: ThreadResult<Output>) => void) | undefined;
   #timer: NodeJS.Timeout | undefined;
 
-  constructor({ module, run, heapMb, stackMb }: ThreadTask<Input, Output>) {
-    this.#data = { module, name: run.name, heapMb, stackMb };
+  constructor({ module, run, heapMb, stackMb }: ThreadTask<Input, Output>, memoryBytes: number) {
+    this.#data = { module, name: run.name, heapMb, stackMb, memoryBytes };
   }
 
   call(input: Input, maxMs: number, done: (result: ThreadResult<Output>) => void): void {
@@ -49,12 +55,13 @@ class RealThread<Input, Output> implements Thread<Input, Output> {
 
   /** `maxMs`: of the first call. */
   #start(maxMs: number): Worker {
-    const { heapMb, stackMb } = this.#data;
+    const { heapMb, stackMb, memoryBytes } = this.#data;
+    const maxYoungGenerationSizeMb = Math.min(maxYoungMb, Math.ceil((youngShare * memoryBytes) / 1024 ** 2));
     const worker = new Worker(new URL('./real-thread-main.js', import.meta.url), {
       workerData: this.#data,
       // The flags of a program that embeds a node, such as --import and --input-type, are not meant for this thread.
       execArgv: [],
-      resourceLimits: { maxOldGenerationSizeMb: headroom * heapMb, stackSizeMb: stackMb },
+      resourceLimits: { maxOldGenerationSizeMb: headroom * heapMb, maxYoungGenerationSizeMb, stackSizeMb: stackMb },
     });
     worker.on('message', (message: ThreadResult<Output> | 'started') => {
       if (worker !== this.#worker) return;
@@ -89,4 +96,6 @@ function endOf(error: unknown): ThreadEnd {
   return isFull ? { end: 'memory' } : { end: 'error', message: String(error) };
 }
 
-export const realThreads: Threads = { open: (task) => new RealThread(task) };
+export function realThreads(memoryBytes?: number): Threads {
+  return { open: (task) => new RealThread(task, memoryBytes ?? memoryOfProcess()) };
+}

@@ -10,8 +10,9 @@ import type { RealTls } from './tls/real-tls.js';
 
 /**
  * The clock, timers, randomness, sockets and files of this process. It has no state, so several instances may exist.
+ * `memoryBytes`: what the process may use, if that is less than its machine or container has.
  */
-export function realEnv(tls?: RealTls): Env {
+export function realEnv(tls?: RealTls, memoryBytes?: number): Env {
   const network = realNetwork(systemNames, tls);
   return {
     clock: realClock,
@@ -20,6 +21,6 @@ export function realEnv(tls?: RealTls): Env {
     secrets: realSecrets,
     network,
     disk: realDisk(),
-    threads: realThreads,
+    threads: realThreads(memoryBytes),
   };
 }

@@ -9,6 +9,7 @@ import type { Env } from '../env/env.js';
 import { openLog } from '../log/log.js';
 import { type Crc32c, type Founding, type Log, LogError, type LogOptions } from '../log/types.js';
 import { formatAddress, isAddress, isLoopback, parseAddress } from '../protocol/address.js';
+import { logCacheBytes } from './health/memory.js';
 import { describe, samePeers } from './membership/founding.js';
 import { pendingAddress, takesPart } from './membership/members.js';
 import { hasNote, readNote } from './membership/notes.js';
@@ -48,6 +49,7 @@ export async function openFolder(env: Env, options: NodeOptions, checksum: Crc32
       repair: (founding) => hasNote(env.disk, dataDir, 'others') || hasOthers(options, founding),
       onWarning: (message, event) => options.log('warn', message, event),
       nodeId: id,
+      cacheBytes: logCacheBytes(options),
       tailBytes: Math.floor(options.snapshotLogBytes * tailShare),
       segmentBytes: options.segmentBytes ?? segmentBytes(options.snapshotLogBytes),
     });

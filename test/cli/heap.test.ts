@@ -5,8 +5,8 @@ import { expect, it } from 'vitest';
 /** Creates buffers of 24 MiB, drops them, does nothing for up to 10 s, and prints how many MiB are left. */
 const program = `
   import { setTimeout } from 'node:timers/promises';
-  import { collectSeldom, collectWhenQuiet } from './dist/cli/serve/heap.js';
-  collectSeldom();
+  import { boundGarbage, collectWhenQuiet } from './dist/cli/serve/heap.js';
+  boundGarbage(64 * 2 ** 20);
   if (process.argv[1] === 'quiet') collectWhenQuiet(50);
   let buffers = Array.from({ length: 24 }, () => Buffer.alloc(2 ** 20, 1));
   buffers = undefined;

@@ -11,7 +11,7 @@ it.each([
   ['litters', 60_000, { output: 'litters' }],
   ['throws', 60_000, { end: 'error', message: 'Error: on purpose' }],
 ])('a thread tells of a task that %s, and takes the next call', async (how, maxMs, result) => {
-  const thread = realThreads.open({ module, run: misbehave, heapMb: 32, stackMb: 4 });
+  const thread = realThreads().open({ module, run: misbehave, heapMb: 32, stackMb: 4 });
   onTestFinished(() => thread.stop());
   const call = (input: string, ms: number) => new Promise((done) => thread.call(input, ms, done));
   expect(await call(how, maxMs)).toEqual(result);
@@ -20,7 +20,7 @@ it.each([
 
 it('a slow start does not count as time of the task', async () => {
   const slow = `data:text/javascript,await new Promise((go) => setTimeout(go, 1200)); export * from '${module}'`;
-  const thread = realThreads.open({ module: slow, run: misbehave, heapMb: 32, stackMb: 4 });
+  const thread = realThreads().open({ module: slow, run: misbehave, heapMb: 32, stackMb: 4 });
   onTestFinished(() => thread.stop());
   expect(await new Promise((done) => thread.call('returns', 1_000, done))).toEqual({ output: 'returns' });
 });

@@ -1,6 +1,7 @@
 /** Tunes the garbage collector of V8 for a node. */
-import { setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
+import { PerformanceObserver } from 'node:perf_hooks';
+import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
+import { collectGarbage } from '../../env/memory.js';
 
 /** A collection must be expected to free this many bytes of buffers. */
 const worthwhileBytes = 16_777_216;
@@ -8,17 +9,43 @@ const worthwhileBytes = 16_777_216;
 const quietBytes = 1_048_576;
 const sampleMs = 10_000;
 
+/** Bytes of old objects, and of buffers, live or not. */
+function usage() {
+  const old = getHeapSpaceStatistics().filter(({ space_name }) => !space_name.startsWith('new_'));
+  const objects = old.reduce((sum, space) => sum + space.space_used_size, 0);
+  return { objects, buffers: getHeapStatistics().external_memory };
+}
+
 /**
- * Makes V8 run full garbage collections less often: when the objects and buffers created since the last one take eight
- * times as much memory as the heap, instead of half as much.
+ * Makes V8 run a full garbage collection after about `budgetBytes` of new objects and buffers.
  *
- * A node creates few objects (its heap is about 8 MB), but many buffers outside the heap, for socket data and log
- * entries. V8 counts these buffers, too, and would mark the whole heap after every 12 MB of them. Under load that
- * happens several times a second and takes a sixth of the node's time. The price is about 40 MB of memory. This suits
- * only a small heap, so not the store in JavaScript. A version of V8 without this flag prints a warning and continues.
+ * V8 itself waits for a multiple of its live objects, and no fixed multiple suits a node. Plain commands leave few
+ * objects (about 10 MB) but many buffers, for socket data and log entries: V8's default marks the heap after every
+ * 12 MB of them, which takes a sixth of the node's time. A larger multiple allows hundreds of megabytes of garbage
+ * after one large request. So each collection, mostly of young objects, adjusts the multiple, and an idle node does
+ * nothing. This suits only a small heap, so not the store in JavaScript. A version of V8 without the flag prints a
+ * warning and continues.
  */
-export function collectSeldom(): void {
-  setFlagsFromString('--heap-growing-percent=800');
+export function boundGarbage(budgetBytes: number): void {
+  /** What the last full collection has left. Only such a collection makes the old objects fewer. */
+  let live = usage();
+  let last = live;
+  let percent = 0;
+  const adjust = (): void => {
+    const now = usage();
+    if (now.objects < last.objects) live = now;
+    live = { objects: live.objects, buffers: Math.min(live.buffers, now.buffers) };
+    last = now;
+    const objects = now.objects - live.objects;
+    // Objects take more memory than their bytes, and arise so slowly that half of the budget costs little time.
+    const wanted = 10 * Math.ceil((10 * Math.max(budgetBytes / 2, budgetBytes - objects)) / live.objects);
+    if (wanted !== percent) setFlagsFromString(`--heap-growing-percent=${wanted}`);
+    percent = wanted;
+    // V8 has set its limit in the middle of a large request. A forced collection discards compiled code, so it is rare.
+    if (objects + now.buffers - live.buffers > 2 * Math.max(budgetBytes, live.objects / 2)) collectGarbage();
+  };
+  adjust();
+  new PerformanceObserver(adjust).observe({ entryTypes: ['gc'] });
 }
 
 /**
@@ -26,9 +53,6 @@ export function collectSeldom(): void {
  * many new ones are created, which may take days. The collection stops the process for about 10 ms.
  */
 export function collectWhenQuiet(): void {
-  setFlagsFromString('--expose-gc');
-  const collect = runInNewContext('globalThis.gc') as (() => void) | undefined;
-  if (!collect) return;
   /** Bytes of buffers at the last sample, and the minimum since the last collection. */
   let last = 0;
   let minBytes = 0;
@@ -38,7 +62,7 @@ export function collectWhenQuiet(): void {
     last = bytes;
     minBytes = Math.min(minBytes, bytes);
     if (!isQuiet || bytes - minBytes < worthwhileBytes) return;
-    collect();
+    collectGarbage();
     // What remains is in use. V8 may free some of it only after this call, which the next sample will show.
     minBytes = process.memoryUsage().arrayBuffers;
     last = minBytes;

@@ -5,6 +5,7 @@ import { resolve } from 'node:path';
 import { isLoopback, isWildcard, parseAddress } from '../../client/address.js';
 import { realEnv } from '../../env/real.js';
 import { Monitor } from '../../monitor/monitor.js';
+import { garbageBytes } from '../../node/health/memory.js';
 import { NodeError, RemovedError, StrayError, startNode } from '../../node/main.js';
 import { hostFlags, type LogLevel, type NodeLog, type NodeOptions } from '../../node/options.js';
 import type { NodeTls } from '../../node/tls.js';
@@ -13,7 +14,7 @@ import { announce, logLine, logToStderr, printJson, tell } from '../report.js';
 import { onSignals } from '../signals.js';
 import { makeTls } from '../tls.js';
 import { companionsOf, folderOf, usualDataDir } from './folders.js';
-import { collectSeldom, collectWhenQuiet } from './heap.js';
+import { boundGarbage, collectWhenQuiet } from './heap.js';
 import { endReport, lastLine, report } from './node-report.js';
 
 interface NodeCommandOptions extends Omit<NodeOptions, 'log'> {
@@ -64,11 +65,11 @@ async function serve(options: NodeCommandOptions, monitor: Monitor | undefined):
   if (found) log('info', found, { event: 'folder.has-cluster' });
   exitOnBugs(logLevel === 'debug');
   if (options.store !== 'js') {
-    collectSeldom();
+    boundGarbage(garbageBytes(options));
     collectWhenQuiet();
   }
   const stopRequested = untilStopRequested();
-  const env = realEnv(tls && makeTls(tls, nodeOptions.id, log));
+  const env = realEnv(tls && makeTls(tls, nodeOptions.id, log), options.memoryBytes);
   const startUnwatched = () => startNode(env, { ...nodeOptions, log });
   const start = () => monitor?.watch(startUnwatched) ?? startUnwatched();
   let node = await start();

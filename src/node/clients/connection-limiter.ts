@@ -3,6 +3,7 @@
  * were, why there is a bound, and how to raise it. The first message comes within about a second, and further ones at
  * most every ten minutes, however many clients there are.
  */
+import { clientBytes } from '../health/memory.js';
 import type { NodeOptions } from '../options.js';
 import { maxStallSeconds } from './backlog.js';
 
@@ -32,12 +33,12 @@ class Tally {
 export class ConnectionLimiter {
   /** Maximum number of clients connected at once. */
   readonly maxConnections: number;
-  readonly #options: Pick<NodeOptions, 'maxFiles' | 'log'>;
+  readonly #options: Pick<NodeOptions, 'maxFiles' | 'memoryBytes' | 'log'>;
   readonly #turnedAway = new Tally();
   readonly #cutOff = new Tally();
   readonly #subscribersCutOff = new Tally();
 
-  constructor(options: Pick<NodeOptions, 'maxConnections' | 'maxFiles' | 'log'>) {
+  constructor(options: Pick<NodeOptions, 'maxConnections' | 'maxFiles' | 'memoryBytes' | 'log'>) {
     this.maxConnections = options.maxConnections;
     this.#options = options;
   }
@@ -94,10 +95,10 @@ export class ConnectionLimiter {
       );
     const cutOff = this.#cutOff.due(now);
     if (cutOff === 0) return;
-    log(
-      'warn',
-      `connections closed: ${cutOff}; their clients did not read replies; all clients together may leave 256 MiB unread`,
-      { event: 'client.unread-replies', count: cutOff },
-    );
+    const bound = `all clients together may leave ${inMiB(clientBytes(this.#options))} unread`;
+    log('warn', `connections closed: ${cutOff}; their clients did not read replies; ${bound}`, {
+      event: 'client.unread-replies',
+      count: cutOff,
+    });
   }
 }

@@ -15,7 +15,7 @@
 import type { PartHost } from '../host.js';
 import { Backlog, BacklogBudget, maxStallSeconds } from './backlog.js';
 import type { Connection } from './connection.js';
-import { maxWaitingBytes, type Unsent } from './unsent.js';
+import type { Unsent } from './unsent.js';
 
 /** The store gets this many bytes of a connection with a held slot, plus the rest of the last chunk. */
 const aheadBytes = 16_384;
@@ -44,11 +44,11 @@ export class Input {
   /** Connections from whose backlog the store may get the next block. */
   readonly #toReplay = new Set<Connection>();
 
-  constructor(host: PartHost, unsent: Pick<Unsent, 'bytes'>, events: InputEvents) {
+  constructor(host: PartHost, unsent: Pick<Unsent, 'bytes' | 'maxBytes'>, events: InputEvents) {
     this.#host = host;
     this.#unsent = unsent;
     this.#events = events;
-    this.#budget = new BacklogBudget(maxWaitingBytes, host.options.memoryBytes);
+    this.#budget = new BacklogBudget(unsent.maxBytes, host.options.memoryBytes);
   }
 
   receive(connection: Connection, bytes: Uint8Array): void {

@@ -5,21 +5,15 @@
  */
 
 import type { Timer } from '../../env/env.js';
+import { clientBytes } from '../health/memory.js';
 import type { PartHost } from '../host.js';
 import type { Connection } from './connection.js';
 
 /** With more unsent output than this, the node parses no more input of a connection, until the output has drained. */
 const cloggedBytes = 1_048_576;
-/**
- * Maximum unsent output of all clients together. Beyond half of it, the node pauses every connection that has unsent
- * output.
- */
-export const maxWaitingBytes = 268_435_456;
-/**
- * With more unsent output than this, the node answers no deferred reads. If a client takes nothing
- * for `goneMs` meanwhile, the node closes its connection.
- */
-const busyBytes = (maxWaitingBytes * 3) / 4;
+/** What one slice of deferred reads can add: short replies, and the longest one. */
+const sliceBytes = 36 * 1024 ** 2;
+/** While deferred reads wait, the node closes the connection of a client that has taken nothing for this long. */
 const goneMs = 10_000;
 /** The node does not wait for a client that has taken nothing for this long. */
 const idleMs = 1_000;
@@ -29,6 +23,11 @@ const lookAgainMs = 100;
 export class Unsent {
   /** The unsent output of all clients. */
   bytes = 0;
+  readonly maxBytes: number;
+  /** With more than this, the node answers no deferred reads. */
+  readonly #busyBytes: number;
+  /** With more than this, the node pauses every connection that has unsent output. */
+  readonly #pauseBytes: number;
   /** Connections with unsent output, longest waiting first. */
   readonly #withUnsent = new Set<Connection>();
   readonly #host: Pick<PartHost, 'env' | 'wake'>;
@@ -36,8 +35,11 @@ export class Unsent {
   #lookAgain: Timer | undefined;
 
   /** `close` has to destroy the connection, and to count 0 bytes for it. */
-  constructor(host: Pick<PartHost, 'env' | 'wake'>, close: (connection: Connection) => void) {
+  constructor(host: Pick<PartHost, 'env' | 'wake' | 'options'>, close: (connection: Connection) => void) {
     this.#host = host;
+    this.maxBytes = clientBytes(host.options);
+    this.#busyBytes = Math.min((this.maxBytes * 3) / 4, this.maxBytes - sliceBytes);
+    this.#pauseBytes = (this.#busyBytes * 2) / 3;
     this.#close = close;
   }
 
@@ -45,8 +47,8 @@ export class Unsent {
   limit(connection: Connection): boolean {
     this.count(connection, connection.socket.queued);
     if (connection.waiting === 0) return false;
-    if (this.bytes > maxWaitingBytes) this.#closeSlowest();
-    return connection.waiting > cloggedBytes || this.bytes > maxWaitingBytes / 2;
+    if (this.bytes > this.maxBytes) this.#closeSlowest();
+    return connection.waiting > cloggedBytes || this.bytes > this.#pauseBytes;
   }
 
   count(connection: Connection, bytes: number): void {
@@ -66,13 +68,13 @@ export class Unsent {
    * time. The next replies wait while clients take what is there, so no client that reads loses its connection.
    */
   hasSpace(now: number): boolean {
-    if (this.bytes <= maxWaitingBytes / 2) return true;
-    if (this.#countTaken(now) <= maxWaitingBytes / 2) {
+    if (this.bytes <= this.#pauseBytes) return true;
+    if (this.#countTaken(now) <= this.#pauseBytes) {
       for (const connection of this.#withUnsent) {
-        if (this.bytes <= busyBytes) return true;
+        if (this.bytes <= this.#busyBytes) return true;
         if (now - connection.takenMs! >= goneMs) this.#close(connection);
       }
-      if (this.bytes <= busyBytes) return true;
+      if (this.bytes <= this.#busyBytes) return true;
     }
     this.#lookAgain ??= this.#host.env.timers.after(lookAgainMs, () => {
       this.#lookAgain = undefined;
@@ -99,7 +101,7 @@ export class Unsent {
   #closeSlowest(): void {
     for (const connection of this.#withUnsent) this.count(connection, connection.socket.queued);
     for (const connection of this.#withUnsent) {
-      if (this.bytes <= maxWaitingBytes) return;
+      if (this.bytes <= this.maxBytes) return;
       this.#close(connection);
     }
   }

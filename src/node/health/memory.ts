@@ -1,4 +1,18 @@
-/** How the memory of the process bounds the store's heap, and the memory limit of a new cluster. */
+/**
+ * The plan for the memory of the process: the share of the store's heap, the memory limit of a new cluster, and the
+ * budgets of all else that can grow large.
+ *
+ *     outside the store's heap                  MiB         bounded by
+ *     the program, and its young objects        80 to 110
+ *     garbage: old objects, and buffers         24 to 64    `garbageBytes`
+ *     recent entries of the log                 8 to 32     `logCacheBytes`
+ *     the ring of changes                       2 to 32     `ringBytes`
+ *     unread replies and waiting requests       64 to 256   `clientBytes`
+ *     threads of long requests                  the rest    `threadCount`, src/env/real-thread-main.ts
+ *
+ * The lower figures are for 256 MiB. The peaks are not reserved side by side, which would leave a small node no memory
+ * for data. So threads, which may take most, end their request before the process runs out of memory.
+ */
 import { NodeError, type NodeOptions } from '../options.js';
 
 export const MIB = 1024 ** 2;
@@ -20,10 +34,27 @@ export function heapBytes(memoryBytes: number | undefined): number | undefined {
   return bytes < largestHeapBytes ? bytes : undefined;
 }
 
-/** Size of the ring of changes. The default comes out of `ownBytes`, and holds the largest change. */
-export function ringBytes({ changeRingBytes, memoryBytes = Number.POSITIVE_INFINITY }: NodeOptions): number {
-  return changeRingBytes ?? Math.floor(Math.min(Math.max(memoryBytes / 128, 2 * MIB), 32 * MIB));
+type Sized = Pick<NodeOptions, 'memoryBytes'>;
+
+/** A share of the process's memory, from `minMiB` to `maxMiB`, in bytes. */
+function shareOf({ memoryBytes = Number.POSITIVE_INFINITY }: Sized, share: number, minMiB: number, maxMiB: number) {
+  return Math.floor(Math.min(Math.max(memoryBytes * share, minMiB * MIB), maxMiB * MIB));
 }
+
+/** Size of the ring of changes. The default comes out of `ownBytes`, and holds the largest change. */
+export const ringBytes = (options: NodeOptions): number => options.changeRingBytes ?? shareOf(options, 1 / 128, 2, 32);
+
+/** Bytes of entries that the log keeps in memory after they are written. */
+export const logCacheBytes = (options: Sized): number => shareOf(options, 1 / 32, 8, 32);
+
+/** Maximum unsent output of all clients together: more than the longest reply, and `ownShare`. */
+export const clientBytes = (options: Sized): number => 48 * MIB + shareOf(options, ownShare, 16, 208);
+
+/** Threads for long requests: one for each 256 MiB. */
+export const threadCount = (options: Sized): number => Math.floor(shareOf(options, 1 / 256, 1, 4) / MIB);
+
+/** Bytes of objects and buffers that may arise from one full garbage collection to the next. */
+export const garbageBytes = (options: Sized): number => shareOf(options, 1 / 20, 24, 64);
 
 /** A memory limit that fits into this memory whatever the data is; undefined: the memory does not bound the store. */
 export function fittingLimit(memoryBytes: number | undefined): number | undefined {

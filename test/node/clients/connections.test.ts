@@ -56,13 +56,13 @@ class CountingSocket implements Socket {
   end(): void {}
 }
 
-function setUp(tls?: Tls) {
+function setUp(tls?: Tls, sized: { memoryBytes?: number } = {}) {
   const store = new JsStore(testOptions());
   const told: string[] = [];
   const connections = new Connections(
     fake({
       env: { timers: { after: () => ({ cancel() {} }) }, clock: { monotonic: () => 0 }, network: { tls } },
-      options: { maxConnections: 10_000, log: (_, text) => void told.push(text) },
+      options: { ...sized, maxConnections: 10_000, log: (_, text) => void told.push(text) },
       store,
       links: { accept() {} },
       outbox: { decided() {}, fillGap() {} },
@@ -145,6 +145,19 @@ describe('unread replies', () => {
     expect(unread).toBeGreaterThan(128 * mebibyte);
     expect(unread).toBeLessThan(180 * mebibyte);
     expect(limiter.some((socket) => socket.destroyed)).toBe(false);
+  });
+
+  it('stay within the share of a small node', () => {
+    const { connect, say } = setUp(undefined, { memoryBytes: 256 * mebibyte });
+    const clients = Array.from({ length: 12 }, (_, i) => connect(`client ${i}`));
+    for (const socket of clients) {
+      say(socket, `BEGIN\nSET a ${'a'.repeat(mebibyte)}\n`);
+      socket.reads = false;
+      say(socket, 'MGET a a a a a a a\n');
+    }
+    const unread = clients.reduce((sum, one) => sum + (one.destroyed ? 0 : one.queued), 0);
+    expect(unread).toBeGreaterThan(48 * mebibyte);
+    expect(unread).toBeLessThanOrEqual(64 * mebibyte);
   });
 
   it('of more than 256 MiB close the connection of the client that has not read for the longest time', () => {

@@ -12,6 +12,7 @@
  */
 import type { Client } from '../../../node/clients/client.js';
 import type { Outbox } from '../../../node/clients/outbox.js';
+import { threadCount } from '../../../node/health/memory.js';
 import type { PartHost } from '../../../node/host.js';
 import type { Users } from '../../../node/users/users.js';
 import { ROUND_VERSION } from '../../../store/rounds.js';
@@ -79,7 +80,7 @@ export class Optimistic implements OptimisticRunner {
   constructor(host: OptimisticHost, origin: Origin) {
     this.#host = host;
     this.#origin = origin;
-    this.#pool = new WorkerPool(host.env);
+    this.#pool = new WorkerPool(host.env, threadCount(host.options));
     this.#admission = new Admission(host.env.timers, Number.POSITIVE_INFINITY, contended);
   }
 

@@ -4,7 +4,6 @@ import { Failure } from '../../reply.js';
 import { Admission, stopping } from './admission.js';
 import { type Input, type Output, scriptTask } from './task.js';
 
-const threadCount = 4;
 const maxWaitMs = 10_000;
 /** After this time Redis calls itself busy. */
 const maxRunMs = 5_000;
@@ -48,7 +47,7 @@ export class WorkerPool {
   readonly #free: Member[];
   #isStopped = false;
 
-  constructor({ timers, threads }: Pick<Env, 'timers' | 'threads'>) {
+  constructor({ timers, threads }: Pick<Env, 'timers' | 'threads'>, threadCount: number) {
     this.#timers = timers;
     this.#admission = new Admission(timers, threadCount, crowded);
     this.#members = Array.from({ length: threadCount }, () => {

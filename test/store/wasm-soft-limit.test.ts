@@ -1,0 +1,40 @@
+/** Clients at the soft limit of the heap, which a node derives from the memory of its process. */
+import { expect, test } from 'vitest';
+import { WasmStore } from '../../src/store/wasm-store.js';
+import { Harness, testOptions } from './harness.js';
+
+const MIB = 1024 ** 2;
+const value = 'v'.repeat(1_000_000);
+const unfinished = Buffer.from(`SET key ${value}`);
+
+function started(): { h: Harness; client: number; crowd(count: number): void } {
+  const h = new Harness(new WasmStore({ ...testOptions(), heapBytes: 64 * MIB }));
+  const client = h.open();
+  expect(h.send(client, `SET large ${value}\n`)).toBe('OK\n');
+  const crowd = (count: number): void => {
+    for (let i = 0; i < count; i++) h.send(h.open(), unfinished);
+  };
+  return { h, client, crowd };
+}
+
+test('clients do not take the memory by which entries raise the limit', () => {
+  const { h, client, crowd } = started();
+  for (let i = 0; i < 12; i++) {
+    crowd(15);
+    h.commitLimit(32 * MIB + i);
+  }
+  expect(h.store.stats().reservedBytes).toBeLessThan(80 * MIB);
+  expect(h.send(client, 'PING\n')).toBe('PONG\n');
+});
+
+test('a long reply is made although clients have filled the heap', () => {
+  const { h, client, crowd } = started();
+  h.feed(client, `MGET${' large'.repeat(8)}\n`);
+  h.ingest();
+  for (let i = 0; i < 70; i++) {
+    h.feed(h.open(), unfinished);
+    h.ingest();
+  }
+  crowd(1);
+  expect(h.take(client)).toHaveLength(JSON.stringify(Array(8).fill(value)).length + 1);
+});
