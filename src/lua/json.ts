@@ -54,6 +54,8 @@ function numberText(n: number, settings: Settings): string {
 function arrayLength(keys: readonly Value[], settings: Settings): number {
   if (!keys.every((key): key is number => typeof key === 'number' && Number.isInteger(key) && key > 0)) return 0;
   const length = keys.reduce((a, b) => Math.max(a, b), 0);
+  // Redis counts the length in 32 bits. So a table with a larger key, such as a date in ms, is an object there.
+  if (length >= 2 ** 31) return 0;
   const [converts, ratio, safe] = settings.encode_sparse_array;
   if (ratio === 0 || length <= safe || length <= ratio * keys.length) return length;
   if (converts) return 0;

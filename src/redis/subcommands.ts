@@ -62,6 +62,12 @@ export function subcommandProblem(words: readonly string[]): Failure | undefined
 const unknownSubcommand = ([name, sub]: readonly string[]): Failure =>
   new Failure(`ERR unknown subcommand '${shown(sub!)}'. Try ${name!.toUpperCase()} HELP.`);
 
+/** For words that fit the arity of a subcommand, but not its syntax. */
+export function subcommandSyntaxError([name, sub]: readonly string[]): Failure {
+  const help = `Try ${name!.toUpperCase()} HELP.`;
+  return new Failure(`ERR unknown subcommand or wrong number of arguments for '${sub}'. ${help}`);
+}
+
 /** What an error shows of a word: as much as C would of a text. */
 function shown(word: string): string {
   return word.split('\0', 1)[0]!.slice(0, 128);

@@ -2,7 +2,7 @@
 import { reservedChannelError } from '../../protocol/sentinel.js';
 import { globOf } from '../listing/glob.js';
 import { Failure, type Reply } from '../reply.js';
-import { type Handler, type Request, type Subcommands, subcommand } from '../subcommands.js';
+import { type Handler, type Request, type Subcommands, subcommand, subcommandSyntaxError } from '../subcommands.js';
 import type { Kind } from './pubsub.js';
 
 function subscribes(kind: Kind): Handler {
@@ -37,9 +37,7 @@ async function counts({ node, client, words }: Request, kind: Kind): Promise<Rep
 const channels =
   (kind: 'channel' | 'shard'): Handler =>
   (request) =>
-    request.words.length <= 3
-      ? names(request, kind)
-      : new Failure(`ERR unknown subcommand or wrong number of arguments for '${request.words[1]}'. Try PUBSUB HELP.`);
+    request.words.length <= 3 ? names(request, kind) : subcommandSyntaxError(request.words);
 
 export const pubsubSubcommands: Subcommands = {
   channels: channels('channel'),

@@ -13,7 +13,7 @@ import { redisCommands } from '../../protocol/redis-commands.js';
 import { TELL_UNCONFIRMED } from '../../protocol/resp-client.js';
 import type { RedisHost } from '../host.js';
 import { Failure, Fields, ok, type Reply, Status } from '../reply.js';
-import { integerIn, type Request, type Subcommands } from '../subcommands.js';
+import { integerIn, type Request, type Subcommands, subcommandSyntaxError } from '../subcommands.js';
 
 const toBytes = (word: string): Uint8Array => Buffer.from(word, 'latin1');
 /** Names of users are text, and words are bytes. */
@@ -135,6 +135,7 @@ function getUser({ node, words }: Request): Reply {
 }
 
 function category({ words }: Request): Reply {
+  if (words.length > 3) return subcommandSyntaxError(words);
   if (words.length === 2) return Object.keys(categories);
   const bits = categoryBits(words[2]!.toLowerCase());
   if (bits === undefined) return new Failure(`ERR Unknown category '${words[2]}'`);
@@ -144,6 +145,7 @@ function category({ words }: Request): Reply {
 
 /** Random hexadecimal digits. With 256 bits, the usual number, a password needs no slow hash (secrets.ts). */
 function generate({ node, words }: Request): Reply {
+  if (words.length > 3) return subcommandSyntaxError(words);
   const bits = words.length === 2 ? 256 : integerIn(words[2]!);
   if (bits === undefined || bits < 1 || bits > 4_096)
     return new Failure(

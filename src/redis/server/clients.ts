@@ -4,7 +4,7 @@ import type { Timer } from '../../env/env.js';
 import { type Client, typeOf } from '../../node/clients/client.js';
 import type { RedisHost } from '../host.js';
 import { Failure, Fields, nullArray, ok, Prose, type Reply } from '../reply.js';
-import { integerIn, type Request, type Subcommands } from '../subcommands.js';
+import { integerIn, type Request, type Subcommands, subcommandSyntaxError } from '../subcommands.js';
 import { authenticate, bytesOf, textIn } from './acl.js';
 
 /** The version of Redis whose replies and errors RESP connections get. */
@@ -133,7 +133,7 @@ async function list(request: Request): Promise<Reply> {
 const unblocked = new Failure('UNBLOCKED client unblocked via CLIENT UNBLOCK');
 
 function unblock({ node, words }: Request): Reply {
-  if (words.length > 4) return syntaxError;
+  if (words.length > 4) return subcommandSyntaxError(words);
   const reason = words[3]?.toLowerCase() ?? 'timeout';
   if (reason !== 'timeout' && reason !== 'error')
     return new Failure('ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR');

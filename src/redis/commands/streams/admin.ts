@@ -2,17 +2,12 @@
 import type { Keyspace } from '../../executor/keyspace.js';
 import { Failure, Fields, ok, type Reply } from '../../reply.js';
 import { helpOf } from '../../server/docs.js';
-import { subcommandOf } from '../../subcommands.js';
+import { subcommandOf, subcommandSyntaxError } from '../../subcommands.js';
 import type { Command, Family } from '../arguments.js';
 import { integer, type ReplyLimit } from '../elements.js';
 import { Group, unknownCount } from './group.js';
 import { boundOf, idOf, idText } from './ids.js';
 import { exactInteger, replyLimit, runEntries, Stream } from './stream.js';
-
-function badSyntax([name, sub]: readonly string[]): Failure {
-  const help = `Try ${name!.toUpperCase()} HELP.`;
-  return new Failure(`ERR unknown subcommand or wrong number of arguments for '${sub}'. ${help}`);
-}
 
 function groupOf(stream: Stream, [, , key, name]: readonly string[]): Group {
   const group = Group.find(stream, name!);
@@ -41,7 +36,7 @@ function optionsOf(words: readonly string[], mayCreate: boolean) {
     else if (option === 'ENTRIESREAD' && i + 1 < words.length) {
       options.entriesRead = exactInteger(words[++i]!);
       if (options.entriesRead < unknownCount) throw new Failure('ERR value for ENTRIESREAD must be positive or -1');
-    } else throw badSyntax(words);
+    } else throw subcommandSyntaxError(words);
   }
   return options;
 }
@@ -51,7 +46,7 @@ const groupSubcommands: Family = {
     const [, , key, name, id] = words;
     const { creates, entriesRead } = optionsOf(words, true);
     const stream = creates ? new Stream(keyspace, key!) : existing(keyspace, words, noStream);
-    if (words.length > 8) return badSyntax(words);
+    if (words.length > 8) return subcommandSyntaxError(words);
     const group = new Group(stream, name!);
     group.lastId = id === '$' ? stream.lastId : idOf(id!);
     group.entriesRead = entriesRead;
@@ -62,7 +57,7 @@ const groupSubcommands: Family = {
   setid(keyspace, words) {
     const { entriesRead } = optionsOf(words, false);
     const group = groupOf(existing(keyspace, words, noStream), words);
-    if (words.length > 7) return badSyntax(words);
+    if (words.length > 7) return subcommandSyntaxError(words);
     group.lastId = words[4] === '$' ? group.stream.lastId : boundOf(words[4]!);
     group.entriesRead = entriesRead;
     group.save();
@@ -141,7 +136,7 @@ function streamInfo(keyspace: Keyspace, words: readonly string[]): Reply {
     return fields({ ...common, groups: Group.count(stream), 'first-entry': first ?? null, 'last-entry': last ?? null });
   }
   const hasCount = words.length === 6 && words[4]!.toUpperCase() === 'COUNT';
-  if (words[3]!.toUpperCase() !== 'FULL' || (words.length > 4 && !hasCount)) return badSyntax(words);
+  if (words[3]!.toUpperCase() !== 'FULL' || (words.length > 4 && !hasCount)) return subcommandSyntaxError(words);
   const given = hasCount ? integer(words[5]!) : defaultCount;
   const count = given < 0 ? defaultCount : given || Infinity;
   const groups = Array.from(Group.all(stream), (group) => detailsOf(group, count, limit));
