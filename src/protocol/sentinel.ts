@@ -3,11 +3,17 @@
 /** The message is `name old-host old-port new-host new-port`. */
 export const SWITCH_MASTER = '+switch-master';
 
+/**
+ * The message is `slave host:port host port @ name master-host master-port`. Sentinel sends it for the old master after
+ * a switch. node-redis depends on that, because it subscribes to `SWITCH_MASTER` without the plus.
+ */
+export const NEW_REPLICA = '+slave';
+
 /** The channels and patterns that clients for Sentinel subscribe to, or act on. */
 export const sentinelChannels: ReadonlySet<string> = new Set([
   SWITCH_MASTER,
   // node-redis
-  ...['switch-master', '[-+]sdown', '[-+]odown', '+slave', '+sentinel', '+slave-reconf-done'],
+  ...['switch-master', '[-+]sdown', '[-+]odown', NEW_REPLICA, '+sentinel', '+slave-reconf-done'],
   // go-redis
   '+replica-reconf-done',
   // Lettuce picks these from all channels.

@@ -27,20 +27,27 @@ const place = (node: SimNode): string => `${node.host.name} 8080`;
 const fields = (reply: RespValue) =>
   Object.fromEntries((reply as string[]).flatMap((name, i, words) => (i % 2 ? [] : [[name, words[i + 1]]])));
 
-/** The commands on the connection on which each client listens, and the words before the text of a message. */
+const switched = ['message', '+switch-master'] as const;
+
+/** The commands on the connection on which each client listens, and the words before the text of each message. */
 const clients = {
   // JedisSentinelPool.MasterListener
-  Jedis: [['SENTINEL GET-MASTER-ADDR-BY-NAME shop', 'SUBSCRIBE +switch-master'], ['message']],
+  Jedis: [['SENTINEL GET-MASTER-ADDR-BY-NAME shop', 'SUBSCRIBE +switch-master'], [switched]],
   // sentinelFailover.setSentinel
-  'go-redis': [['subscribe +switch-master +replica-reconf-done', 'ping'], ['message']],
-  'older go-redis': [['subscribe +switch-master +slave-reconf-done', 'ping'], ['message']],
+  'go-redis': [['subscribe +switch-master +replica-reconf-done', 'ping'], [switched]],
+  'older go-redis': [['subscribe +switch-master +slave-reconf-done', 'ping'], [switched]],
   // SentinelTopologyRefresh.collectConnections
-  Lettuce: [['PSUBSCRIBE *'], ['pmessage', '*']],
+  Lettuce: [['PSUBSCRIBE *'], ['+switch-master', '+slave'].map((channel) => ['pmessage', '*', channel])],
   // FailoverDetector.subscribe
-  ioredis: [['subscribe +switch-master'], ['message']],
+  ioredis: [['subscribe +switch-master'], [switched]],
+  // RedisSentinelInternal.#createPubSub
+  'node-redis': [
+    ['PSUBSCRIBE switch-master [-+]sdown +slave +sentinel [-+]odown +slave-reconf-done'],
+    [['pmessage', '+slave', '+slave']],
+  ],
 } as const;
 
-describe('+switch-master', () => {
+describe('the announcement of a new leader', () => {
   it.each([
     ['is killed', (cluster: SimCluster, node: SimNode) => cluster.kill(node)],
     ['is frozen', (_: SimCluster, node: SimNode) => node.host.pause()],
@@ -49,8 +56,8 @@ describe('+switch-master', () => {
     const { cluster, leader, followers, ask } = await started(seed, { masterName: 'shop' });
     const listeners = [];
     for (const node of followers)
-      for (const [name, [commands, head]] of Object.entries(clients))
-        listeners.push({ name, head, listener: await listen(cluster, node, login, ...commands) });
+      for (const [name, [commands, heads]] of Object.entries(clients))
+        listeners.push({ name, heads, listener: await listen(cluster, node, login, ...commands) });
     await cluster.sleep(2_000);
     for (const { name, listener } of listeners) {
       expect(JSON.stringify(listener.received.splice(0)), name).not.toMatch(/NOPERM|ERR|message/);
@@ -59,9 +66,12 @@ describe('+switch-master', () => {
     await cluster.sleep(5_000);
     const next = (await ask(followers[0], 'SENTINEL get-master-addr-by-name shop')) as string[];
     expect(followers.map(place)).toContain(next.join(' '));
-    const text = `shop ${place(leader)} ${next.join(' ')}`;
-    for (const { name, head, listener } of listeners)
-      expect(listener.received, name).toEqual([[...head, '+switch-master', text]]);
+    const texts: Readonly<Record<string, string>> = {
+      '+switch-master': `shop ${place(leader)} ${next.join(' ')}`,
+      '+slave': `slave ${leader.host.name}:8080 ${place(leader)} @ shop ${next.join(' ')}`,
+    };
+    for (const { name, heads, listener } of listeners)
+      expect(listener.received, name).toEqual(heads.map((head) => [...head, texts[head.at(-1)!]]));
   });
 
   it('names the master as the connection has, and follows the answers to clients that wait for a leader', async () => {

@@ -14,7 +14,7 @@ import type { Peers, PeersHost } from '../../node/peers/peer-requests.js';
 import type { Users } from '../../node/users/users.js';
 import { mayHear } from '../../protocol/permissions.js';
 import type { RespValue } from '../../protocol/resp-client.js';
-import { SWITCH_MASTER, sentinelChannels } from '../../protocol/sentinel.js';
+import { sentinelChannels } from '../../protocol/sentinel.js';
 import type { Message } from '../executor/keyspace.js';
 import type { Matcher } from '../listing/matcher.js';
 import { type Count, Patterns } from '../listing/matcher.js';
@@ -149,10 +149,10 @@ export class PubSub {
     });
   }
 
-  /** Tells the subscribers of this node of another leader. `textFor` makes the message for one of them. */
-  announce(textFor: (client: Client) => string): void {
+  /** Tells the subscribers of this node of a Sentinel event. `textFor` makes the message for one of them. */
+  announce(channel: string, textFor: (client: Client) => string): void {
     // It does not wait for earlier messages, so costly patterns cannot delay a fail-over.
-    void this.#visit('channel', SWITCH_MASTER, (head, clients) => {
+    void this.#visit('channel', channel, (head, clients) => {
       for (const client of clients)
         this.#host.connections.push(client, encode(new Push([...head, textFor(client)]), client.version === 3));
     });

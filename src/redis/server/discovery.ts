@@ -8,12 +8,13 @@
  * A client asks when it has lost its node, which may have led. If it were told of the dead leader, it would try for a
  * long time to reach that, and after an error it would pause. So the answer waits until a leader can be reached.
  *
- * A client whose node is frozen loses no connection, and some never ask twice. They listen to `+switch-master`.
+ * A client whose node is frozen loses no connection, and some never ask twice. They listen to Sentinel's events.
  */
 
 import type { Timer } from '../../env/env.js';
+import type { Client } from '../../node/clients/client.js';
 import { members } from '../../node/clients/status.js';
-import { isMasterName } from '../../protocol/sentinel.js';
+import { isMasterName, NEW_REPLICA, SWITCH_MASTER } from '../../protocol/sentinel.js';
 import type { RedisHost } from '../host.js';
 import { Failure, Fields, ok, Prose, type Reply } from '../reply.js';
 import type { Handler, Request, Subcommands } from '../subcommands.js';
@@ -208,11 +209,11 @@ export const sentinelCommands: Subcommands = {
  */
 const announceAfterMs = 500;
 
-/** Publishes `+switch-master` to the subscribers of this node when it learns of another leader. */
+/** Publishes Sentinel's events of a fail-over to the subscribers of this node when it learns of another leader. */
 export class LeaderAnnouncer {
   readonly #node: RedisHost;
-  /** `host port` of the last leader that this node has known. */
-  #leader: string | undefined;
+  /** The last leader that this node has known. */
+  #leader: Place | undefined;
   #timer: Timer | undefined;
 
   constructor(node: RedisHost) {
@@ -222,15 +223,20 @@ export class LeaderAnnouncer {
   /** After a change of the leader, and every second: a node may follow a member before it knows the address. */
   look(): void {
     const node = this.#node;
-    const place = places(node)?.[0];
-    if (!place) return;
-    const [old, leader] = [this.#leader, `${place.host} ${place.port}`];
+    const [old, leader] = [this.#leader, places(node)?.[0]];
+    if (!leader) return;
     this.#leader = leader;
-    if (old === undefined || old === leader) return;
-    const announce = () =>
-      node.pubsub.announce(({ masterName }) => `${masterName ?? node.options.masterName} ${old} ${leader}`);
+    if (!old || (old.host === leader.host && old.port === leader.port)) return;
     this.#timer?.cancel();
-    this.#timer = node.env.timers.after(announceAfterMs, () => node.guard(announce));
+    this.#timer = node.env.timers.after(announceAfterMs, () => node.guard(() => this.#announce(old, leader)));
+  }
+
+  #announce(old: Place, leader: Place): void {
+    const { pubsub, options } = this.#node;
+    const nameFor = ({ masterName }: Client): string => masterName ?? options.masterName;
+    const [from, to] = [old, leader].map(({ host, port }) => `${host} ${port}`);
+    pubsub.announce(SWITCH_MASTER, (client) => `${nameFor(client)} ${from} ${to}`);
+    pubsub.announce(NEW_REPLICA, (client) => `slave ${old.host}:${old.port} ${from} @ ${nameFor(client)} ${to}`);
   }
 }
 
