@@ -60,7 +60,8 @@ export class ControlPlane {
       'service-account-signing-key-file': 'server.key',
       'service-cluster-ip-range': '10.96.0.0/24',
     });
-    await this.#answers('/api/v1/namespaces/default');
+    // The controllers wait only 10 s for a healthy API server, and then exit.
+    await this.#answers('/healthz');
     const { kubeconfig } = this;
     this.#run('kube-controller-manager', { kubeconfig, controllers, 'secure-port': 0, 'leader-elect': 'false' });
     await this.#answers('/api/v1/namespaces/default/serviceaccounts/default');
@@ -111,7 +112,10 @@ export class ControlPlane {
     return new Promise((resolve, reject) => {
       request(this.#server + path, { method, headers, ca: this.#ca }, (response) => {
         const { statusCode: status = 0 } = response;
-        const parse = (answer: string) => (status < 300 ? JSON.parse(answer) : reject(new ApiError(status, answer)));
+        const parse = (answer: string) => {
+          if (status >= 300) throw new ApiError(status, answer);
+          return response.headers['content-type'] === 'application/json' ? JSON.parse(answer) : answer;
+        };
         text(response).then(parse).then(resolve, reject);
       })
         .on('error', reject)
