@@ -22,6 +22,8 @@ import '../../scripts/node-version.mjs';
  * load it.
  */
 async function main(): Promise<void> {
+  const { isolateOutputs } = await import('./outputs.js');
+  isolateOutputs(process.argv[2] === 'lock');
   const { run } = await import('./program.js');
   const { noteCall } = await import('./call.js');
   const { watchOutputs, withOutput } = await import('./report.js');

@@ -1,9 +1,10 @@
 /** `get`, `set`, `del`, `list` and `lock`, as a shell script uses them. */
-import { execFile } from 'node:child_process';
+import { execFile, execFileSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { Cluster, freePort, program, quickStart } from '../support/cluster.js';
+import { Cluster, freePort, program, quickStart, until } from '../support/cluster.js';
 import type { LineClient } from '../support/line-client.js';
 
 let cluster: Cluster;
@@ -100,4 +101,31 @@ it.concurrent('lock passes on input, token and exit code, and then releases the 
     'distributed: the lock "job" is taken\n124\n7\ndistributed: cannot run "./none": not found\n127\n',
   );
   expect(await client.ask('COUNT job')).toBe('(integer) 0');
+});
+
+it.concurrent('lock reports a signal that Node.js has no name for', async () => {
+  const script = `for s in 34 64 9; do d lock signal -- sh -c "kill -$s \\$\\$"; echo $?; done`;
+  expect(await shell(script)).toBe('162\n192\n137\n');
+});
+
+/** Prints 0 if the output of the shell is blocking. Otherwise `cat` would fail beside a slow reader. */
+const printMode = 'echo $(( $(sed -n "s/^flags:.//p" /proc/$$/fdinfo/1) & 04000 ))';
+
+it.concurrent.each([
+  ['a waiting lock', 'pipe', 'lock mode1 -- true', 'mode1'],
+  ['a waiting lock', 'socket', 'lock mode2 -- true', 'mode2'],
+  ['another command', 'pipe', 'cli --at $DISTRIBUTED_AT < mode3.commands', 'mode3'],
+])('%s leaves the %s of the holder blocking', async (_, kind, other, name) => {
+  const path = (end: string) => join(cluster.folder, `${name}.${end}`);
+  execFileSync('mkfifo', [path('held'), path('go')]);
+  writeFileSync(path('commands'), `SET ${name}-key 1\nBLPOP ${name}-list 60\n`);
+  const output = shell(`{
+    d lock ${name} -- sh -c 'echo > ${name}.held; read go < ${name}.go; ${printMode}' &
+    read held < ${name}.held; d ${other}; wait
+  } ${kind === 'pipe' ? '2>&1 | cat' : ''}`);
+  await until('both run', 60_000, async () => (await client.ask(`COUNT ${name}`)) === '(integer) 2');
+  await writeFile(path('go'), '\n');
+  await until('the lock is free', 60_000, async () => (await client.ask(`COUNT "${name}\\u0000"`)) === '(integer) 0');
+  await client.ask(`RPUSH ${name}-list end`);
+  expect(await output).toMatch(/^(OK\n)?0\n/);
 });

@@ -4,15 +4,17 @@
  *
  * Arguments: the milliseconds from SIGTERM to SIGKILL, then the command.
  */
-import { spawn } from 'node:child_process';
-import { exitCodeOfSignal, type GuardOrder, type GuardReport, monotonicMs, signalGroup } from './process-group.js';
+import { runChild } from './child.js';
+import { type GuardOrder, type GuardReport, monotonicMs, signalGroup } from './process-group.js';
 
-const [graceText, file, ...args] = process.argv.slice(2);
+const [graceText, ...command] = process.argv.slice(2);
 const graceMs = Number(graceText);
 /** No event tells that a process group is empty. */
 const pollMs = 20;
 
 let group: number | undefined;
+/** Signals for the command that came while it was being started. */
+const earlySignals: NodeJS.Signals[] = [];
 let killAtMs = 0;
 let termTimer: NodeJS.Timeout | undefined;
 let exitCode: number | undefined;
@@ -23,20 +25,16 @@ function finish(report: GuardReport): void {
   process.send!(report, () => process.exit(0));
 }
 
-function start(): void {
-  const failed = (error: NodeJS.ErrnoException) => finish({ spawnError: error.code ?? error.message });
-  try {
-    // Node.js makes a process group only together with a session, which has no controlling terminal.
-    const child = spawn(file!, args, { stdio: 'inherit', detached: true }).once('error', failed);
-    group = child.pid;
-    if (group !== undefined) process.send!({ pid: group }, () => {});
-    child.once('exit', (code, signal) => {
-      exitCode = code ?? exitCodeOfSignal(signal!);
-      endGroup();
-    });
-  } catch (error) {
-    failed(error as NodeJS.ErrnoException);
-  }
+function onChild(news: GuardReport): void {
+  if (news.pid !== undefined) {
+    group = news.pid;
+    process.send!(news, () => {});
+    for (const signal of earlySignals) signalGroup(group, signal);
+    if (isLate || !process.connected) endGroup();
+  } else if (news.exitCode !== undefined) {
+    exitCode = news.exitCode;
+    endGroup();
+  } else finish(news);
 }
 
 function endGroup(): void {
@@ -60,8 +58,8 @@ function onDeadline(atMs: number): void {
   const isFirst = killAtMs === 0;
   killAtMs = atMs;
   const termInMs = atMs - graceMs - monotonicMs();
-  if (isFirst && (termInMs <= 0 || !process.connected)) finish({ isLate: true });
-  else if (isFirst) start();
+  if (isFirst && !process.connected) finish({ isLate: true });
+  else if (isFirst) runChild(command, atMs - graceMs, onChild);
   clearTimeout(termTimer);
   termTimer = setTimeout(onLate, Math.max(0, termInMs));
 }
@@ -73,7 +71,9 @@ function onLate(): void {
 
 process.on('message', (order: GuardOrder) => {
   if ('killAtMs' in order && !isEnding) onDeadline(order.killAtMs);
-  if ('signal' in order && group !== undefined) signalGroup(group, order.signal);
+  if (!('signal' in order)) return;
+  if (group === undefined) earlySignals.push(order.signal);
+  else signalGroup(group, order.signal);
 });
 process.on('disconnect', endGroup);
 // A service manager signals all processes of a service. The parent passes these on, and the guard must stay.

@@ -1,0 +1,79 @@
+/**
+ * Runs the command of `lock` for the guard, and finds out how it has ended.
+ *
+ * Node.js reports a child that a real-time signal has ended as if it had exited with 0, because it has no name for the
+ * signal. Linux shows the true status in /proc, but only until the child is reaped, which the event loop of the
+ * spawning thread does at once. So a second thread spawns the child, and sleeps until the first has read the status.
+ */
+import { spawn } from 'node:child_process';
+import { readFileSync } from 'node:fs';
+import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads';
+import { exitCodeOfSignal, type GuardReport, monotonicMs } from './process-group.js';
+
+interface Task {
+  readonly command: readonly string[];
+  /** By `monotonicMs`. After this the command must not begin. */
+  readonly startByMs: number;
+  /** Becomes 1 when the child may be reaped. */
+  readonly gate: Int32Array;
+}
+
+/** Reports `pid` and later `exitCode`, or else `spawnError` or `isLate`. */
+export function runChild(command: readonly string[], startByMs: number, report: (news: GuardReport) => void): void {
+  const task: Task = { command, startByMs, gate: new Int32Array(new SharedArrayBuffer(4)) };
+  let pid: number | undefined;
+  let signal: number | undefined;
+  const look = (): void => {
+    if (pid === undefined || signal !== undefined) return;
+    signal = endingSignal(pid);
+    if (signal === undefined) return;
+    Atomics.store(task.gate, 0, 1);
+    Atomics.notify(task.gate, 0);
+  };
+  process.on('SIGCHLD', look);
+  // Without outputs of its own, the thread would open those of the process (see outputs.ts).
+  new Worker(new URL(import.meta.url), { workerData: task, stdout: true, stderr: true }).on(
+    'message',
+    (news: GuardReport) => {
+      report(signal && news.exitCode === 0 ? { exitCode: 128 + signal } : news);
+      pid ??= news.pid;
+      look();
+    },
+  );
+}
+
+/** The signal that has ended a child; 0 if none has, or the system does not tell. Undefined while the child runs. */
+function endingSignal(pid: number): number | undefined {
+  try {
+    const stat = readFileSync(`/proc/${pid}/stat`, 'latin1');
+    // The fields from the third on, as in proc(5). The second is the name, which may hold blanks.
+    const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
+    const [state, parent, status] = [fields[0], fields[1], fields[49]];
+    // /proc may be that of another namespace.
+    if (Number(parent) !== process.pid) return 0;
+    return state === 'Z' ? Number(status) & 0x7f : undefined;
+  } catch {
+    return 0;
+  }
+}
+
+function spawnChild({ command: [file, ...args], gate }: Task, post: (news: GuardReport) => void): void {
+  const failed = (error: NodeJS.ErrnoException) => post({ spawnError: error.code ?? error.message });
+  try {
+    // Node.js makes a process group only together with a session, which has no controlling terminal.
+    const child = spawn(file!, args, { stdio: 'inherit', detached: true }).once('error', failed);
+    if (child.pid === undefined) return;
+    child.once('exit', (code, signal) => post({ exitCode: code ?? exitCodeOfSignal(signal!) }));
+    post({ pid: child.pid });
+    Atomics.wait(gate, 0, 0);
+  } catch (error) {
+    failed(error as NodeJS.ErrnoException);
+  }
+}
+
+if (!isMainThread) {
+  const task = workerData as Task;
+  const post = (news: GuardReport): void => parentPort!.postMessage(news);
+  if (monotonicMs() < task.startByMs) spawnChild(task, post);
+  else post({ isLate: true });
+}
