@@ -54,7 +54,7 @@ import {
   sequenceBytes,
   sessionsFull,
 } from './encode';
-import { FLAG_NX, FLAG_TTL, FLAG_XX } from './operation';
+import { FLAG_KEEP, FLAG_NX, FLAG_TTL, FLAG_XX } from './operation';
 import { changesCommand } from './changes/waits';
 import { front } from './front';
 import { leaveGate, mustWait } from './txn/gates';
@@ -145,7 +145,9 @@ import {
   commitRefused, inTransaction, txnCas, txnCommit, txnGet, txnIncr, txnKeys, txnPersist, txnSet, txnTtl,
 } from './txn/transact';
 import { txnDrop } from './txn/txn';
-import { ADD, CLEAR, FIRST_LIFETIME, GIVE_INTEGER, GIVE_STATUS, LIFETIME, PUT } from '../apply/operations/step-format';
+import {
+  ADD, CLEAR, FIRST_LIFETIME, GIVE_INTEGER, GIVE_STATUS, IF_ABSENT, IF_PRESENT, KEEP_DEADLINE, LIFETIME, PUT,
+} from '../apply/operations/step-format';
 import { versionInForce } from '../apply/apply';
 import { OWNER_VERSION } from '../apply/validate';
 import { putWord, word, wordCount } from './input/words';
@@ -157,8 +159,9 @@ const NX: u32 = ascii('NX');
 const XX: u32 = ascii('XX');
 /** The flag for SET with IFEQ. Its STEP has no such flag. */
 const FLAG_IFEQ: u32 = 32;
-/** SET takes at most one of these. */
+/** SET takes at most one of each of these. */
 const CONDITIONS: u32 = FLAG_NX | FLAG_XX | FLAG_IFEQ;
+const DEADLINES: u32 = FLAG_TTL | FLAG_KEEP;
 
 /** Carries out the command whose words are there, at least one. */
 export function runCommand(c: Connection): u32 {
@@ -345,14 +348,16 @@ function setCommand(c: Connection): u32 {
   const old: Word | null = front.setOld;
   if (old != null && tooLong(old, front.maxValue)) return valueError(c, old);
   if (inTransaction(c)) return txnSet(c, flags, ttl, key, value, old);
-  if (old != null && !stepsInForce()) return refuseOldVersion(c);
+  const isStep = (flags & (FLAG_IFEQ | FLAG_KEEP)) != 0;
+  if (isStep && !stepsInForce()) return refuseOldVersion(c);
   if (deletionsOnly()) return constant(c, ERROR_DISK_FULL);
   const cause = inline.always(writeCause(c));
   if (cause != CAUSE_NONE) return cause;
-  if (old == null) inline.always(encodeSet(c, flags, key, value, ttl));
+  if (!isStep) inline.always(encodeSet(c, flags, key, value, ttl));
   else {
-    const effects = PUT | ((ttl == 0 ? CLEAR : LIFETIME) << 4);
-    encodeStep(c, GIVE_STATUS, effects, key, old, value.start, value.length, ttl);
+    const deadline = (flags & FLAG_KEEP) != 0 ? KEEP_DEADLINE : ttl == 0 ? CLEAR : LIFETIME;
+    const condition = (flags & FLAG_NX) != 0 ? IF_ABSENT : (flags & FLAG_XX) != 0 ? IF_PRESENT : 0;
+    encodeStep(c, GIVE_STATUS, PUT | (deadline << 4), key, old, value.start, value.length, ttl, condition);
   }
   return CAUSE_NONE;
 }
@@ -370,7 +375,7 @@ function setOptions(): Word | null {
   const n = wordCount();
   for (let i: u32 = 3; i < n; i++) {
     const flag = setFlag(word(i));
-    const kind = flag == FLAG_TTL ? FLAG_TTL : CONDITIONS;
+    const kind = (flag & DEADLINES) != 0 ? DEADLINES : CONDITIONS;
     const hasWord = flag == FLAG_TTL || flag == FLAG_IFEQ;
     if (flag == 0 || (flags & kind) != 0 || (hasWord && i + 1 == n)) return setFault(MSG_SET_OPTION, word(i));
     flags |= flag;
@@ -391,6 +396,7 @@ function setOptions(): Word | null {
 /** The flag for an option of SET; 0 when the word is none. */
 function setFlag(w: Word): u32 {
   if (isIfeq(w)) return FLAG_IFEQ;
+  if (isOption(w, ascii('KEEPTTL'))) return FLAG_KEEP;
   const option = twoLetters(w);
   if (option == EX || option == PX) return FLAG_TTL;
   return option == NX ? FLAG_NX : option == XX ? FLAG_XX : 0;

@@ -2,11 +2,11 @@
  * Encodes commands as STEPs, the general write operation (docs/formats.md, "Steps"). A cluster has STEPs once all its
  * members know them, that is from a version of the log on.
  */
-import { errorWord, isIfeq, isNumber, keyError, numberIn, tooLong, valueError } from './input/arguments';
+import { errorWord, isIfeq, isNumber, keyError, numberIn, tooLong, twoLetters, valueError } from './input/arguments';
 import { CAUSE_ENTRY, CAUSE_NONE, Connection } from './conn';
 import { commandDone, operationsAt } from './encode';
 import { front } from './front';
-import { MSG_DELEX_OPTION, MSG_EXPIRE_TIME } from './messages';
+import { MSG_DELEX_OPTION, MSG_EXPIRE_CONDITION, MSG_EXPIRE_TIME } from './messages';
 import { putPadding } from './operation';
 import { constant, deletionsOnly, refuseOldVersion, writeCause } from './place';
 import { publishedLength } from './reads/published';
@@ -14,7 +14,9 @@ import { inTransaction, txnDeleteIf, txnExpire } from './txn/transact';
 import { word, wordCount } from './input/words';
 import { versionInForce } from '../apply/apply';
 import { ERROR_DISK_FULL } from '../apply/errors';
-import { DELETE, GIVE_COUNT, IF_EQUAL, LIFETIME, STEP_TIME } from '../apply/operations/step-format';
+import {
+  DELETE, GIVE_COUNT, IF_EARLIER, IF_EQUAL, IF_LATER, IF_SET, IF_SET_EARLIER, IF_UNSET, LIFETIME, STEP_TIME,
+} from '../apply/operations/step-format';
 import { MAX_EXPECTED } from '../apply/seal';
 import { CODE_STEP, HEAD, LARGEST_TTL, STEP_VERSION } from '../apply/validate';
 import { Word } from './input/word';
@@ -41,7 +43,7 @@ export function reserveCarried(c: Connection, published: u32): bool {
 /**
  * Encodes a command as a STEP on `key`. It takes effect if the key has the value `old`, a word; 0: in any case.
  * `effects` are those on value and deadline. The effect on the value has `length` bytes of data, and `ms` counts if the
- * effect on the deadline needs a time.
+ * effect on the deadline needs a time. `conditions` are those without an operand, as in the head of a STEP.
  */
 export function encodeStep(
   c: Connection,
@@ -52,9 +54,10 @@ export function encodeStep(
   data: usize,
   length: u32,
   ms: i64,
+  conditions: u32 = 0,
 ): void {
   const timed = effects >> 4 >= LIFETIME;
-  const condition = old == null ? 0 : IF_EQUAL;
+  const condition = conditions | (old == null ? 0 : IF_EQUAL);
   const flags = (gives << 4) | (timed ? STEP_TIME : 0);
   const keyLength = key.length;
   const oldLength = old == null ? 0 : 4 + old.length;
@@ -85,17 +88,35 @@ export function expireCommand(c: Connection, unit: i64): u32 {
   const key = word(1);
   const time = word(2);
   if (!isNumber(time) || numberIn(time) > <i64>LARGEST_TTL / unit) return errorWord(c, MSG_EXPIRE_TIME, time);
+  let condition: u32 = 0;
+  for (let i: u32 = 3, n = wordCount(); i < n; i++) {
+    condition = withOption(condition, word(i));
+    if (condition == 0) return errorWord(c, MSG_EXPIRE_CONDITION, word(i));
+  }
   if (tooLong(key, front.maxKey)) return keyError(c, key);
   const ms = max(numberIn(time), 0) * unit;
-  if (ms == 0) return deleteIf(c, key, null);
-  if (inTransaction(c)) return txnExpire(c, key, ms);
+  if (ms == 0 && condition == 0) return deleteIf(c, key, null);
+  if (inTransaction(c)) return txnExpire(c, key, ms, condition);
   if (!stepsInForce()) return refuseOldVersion(c);
   if (deletionsOnly()) return constant(c, ERROR_DISK_FULL);
   const cause = writeCause(c);
   if (cause != CAUSE_NONE) return cause;
   if (!reserveCarried(c, publishedLength(key.start, key.length))) return CAUSE_ENTRY;
-  encodeStep(c, GIVE_COUNT, LIFETIME << 4, key, null, 0, 0, ms);
+  encodeStep(c, GIVE_COUNT, LIFETIME << 4, key, null, 0, 0, ms, condition << 4);
   return CAUSE_NONE;
+}
+
+/** The condition on the deadline after one more option of EXPIRE; 0 if the word is none, or does not go with it. */
+function withOption(before: u32, w: Word): u32 {
+  const option = twoLetters(w);
+  let added: u32 = 0;
+  if (option == ascii('NX')) added = IF_UNSET;
+  else if (option == ascii('XX')) added = IF_SET;
+  else if (option == ascii('GT')) added = IF_LATER;
+  else if (option == ascii('LT')) added = IF_EARLIER;
+  if (before == 0) return added;
+  const besideXx = before == IF_SET ? added : added == IF_SET ? before : 0;
+  return besideXx == IF_LATER ? IF_LATER : besideXx == IF_EARLIER ? IF_SET_EARLIER : 0;
 }
 
 /** DELEX key, DELEX key IFEQ value. */

@@ -82,9 +82,9 @@ const rows: readonly Row[] = [
   {
     name: 'SET',
     needs: 'set',
-    usage: 'key value [EX s|PX ms] [NX|XX|IFEQ old]',
+    usage: 'key value [EX s|PX ms|KEEPTTL] [NX|XX|IFEQ old]',
     summary:
-      'Sets a key, for good or for a time; with NX only if it is absent, with XX only if it exists, with IFEQ only if it has the value old.',
+      'Sets a key, for good, for a time, or keeping its deadline; with NX only if it is absent, with XX only if it exists, with IFEQ only if it has the value old.',
     replies: 'OK, or (nil) if the condition did not hold',
   },
   {
@@ -249,17 +249,18 @@ const rows: readonly Row[] = [
     name: 'EXPIRE',
     needs: 'write',
     kernelOnly: true,
-    usage: 'key seconds',
-    summary: 'Gives a key a time to live, in seconds; with 0 or less it deletes the key.',
-    replies: '(integer) 1, or 0 if there is no such key',
+    usage: 'key seconds [NX|XX] [GT|LT]',
+    summary:
+      'Gives a key a time to live, in seconds; with 0 or less it deletes the key. NX: only if it has none; XX: only if it has one; GT, LT: only a longer or a shorter one.',
+    replies: '(integer) 1, or 0 if there is no such key or the condition did not hold',
   },
   {
     name: 'PEXPIRE',
     needs: 'write',
     kernelOnly: true,
-    usage: 'key milliseconds',
-    summary: 'Gives a key a time to live, in milliseconds; with 0 or less it deletes the key.',
-    replies: '(integer) 1, or 0 if there is no such key',
+    usage: 'key milliseconds [NX|XX] [GT|LT]',
+    summary: 'Gives a key a time to live, in milliseconds; otherwise like EXPIRE.',
+    replies: '(integer) 1, or 0 if there is no such key or the condition did not hold',
   },
   {
     name: 'DELEX',
@@ -418,6 +419,7 @@ export const messages = {
     'ERR unsupported this node runs with --store js, which does not have \x01; ask a node without that option',
   expireTime:
     'ERR syntax EXPIRE takes up to 10000000000 seconds and PEXPIRE up to 10000000000000 milliseconds, not \x01',
+  expireCondition: 'ERR syntax EXPIRE and PEXPIRE take NX, XX, GT or LT after the time, or XX with GT or LT, not \x01',
   incrOption: 'ERR syntax INCR takes PX and 1 to 10000000000000 milliseconds at the end, not \x01',
   delexOption: 'ERR syntax DELEX takes IFEQ and a value after the key, not \x01',
   rangeOption:

@@ -107,11 +107,11 @@ describe('completion', () => {
 
 describe('a hint', () => {
   it.each([
-    ['set', ' key value [EX s|PX ms] [NX|XX|IFEQ old]'],
-    ['set ', 'key value [EX s|PX ms] [NX|XX|IFEQ old]'],
-    ['SET a', ' value [EX s|PX ms] [NX|XX|IFEQ old]'],
-    ['SET a b ', '[EX s|PX ms] [NX|XX|IFEQ old]'],
-    ['SET a b NX', ' [EX s|PX ms]'],
+    ['set', ' key value [EX s|PX ms|KEEPTTL] [NX|XX|IFEQ old]'],
+    ['set ', 'key value [EX s|PX ms|KEEPTTL] [NX|XX|IFEQ old]'],
+    ['SET a', ' value [EX s|PX ms|KEEPTTL] [NX|XX|IFEQ old]'],
+    ['SET a b ', '[EX s|PX ms|KEEPTTL] [NX|XX|IFEQ old]'],
+    ['SET a b NX', ' [EX s|PX ms|KEEPTTL]'],
     ['SET a b EX 5', ' [NX|XX|IFEQ old]'],
     ['SET a b EX 5 nx', ''],
     ['KEYS a LIMIT', ' [AFTER key]'],

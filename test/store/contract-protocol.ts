@@ -212,7 +212,7 @@ function lineTests(make: MakeHarness): void {
       'PING x\nSET\nSET a\nSET a b NX EX 5 c d\nGET\nGET a STALE b\nDEL\nEXISTS\nMGET\nINCR\nINCR a 1 PX 2 3\nCAS a b\nCAS a b c d\nTTL\nTTL a b\nPTTL\nPERSIST\nPERSIST a b\n';
     const replies = [
       'PING',
-      ...Array(3).fill('SET key value [EX s|PX ms] [NX|XX|IFEQ old]'),
+      ...Array(3).fill('SET key value [EX s|PX ms|KEEPTTL] [NX|XX|IFEQ old]'),
       'GET key [STALE]',
       'GET key [STALE]',
       'DEL key [key ...]',

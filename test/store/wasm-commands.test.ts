@@ -54,6 +54,60 @@ describe('SET with IFEQ', () => {
   });
 });
 
+describe.each([
+  ['alone', (talk: Talk, lines: string[]) => talk.send(...lines)],
+  ['in a transaction', (talk: Talk, lines: string[]) => talk.send('BEGIN', ...lines, 'COMMIT').slice(1, -1)],
+])('options of deadlines, %s', (_, send) => {
+  test.each([
+    ['SET k 1 EX 50', 'keepttl', '"2"', 50],
+    ['SET k 1', 'KEEPTTL', '"2"', -1],
+    ['DEL k', 'KEEPTTL NX', '"2"', -1],
+    ['DEL k', 'XX KEEPTTL', '(nil)', -2],
+    ['SET k 1 EX 50', 'NX KEEPTTL', '"1"', 50],
+    ['SET k 1 EX 50', 'KEEPTTL IFEQ 1', '"2"', 50],
+  ])('after %s: SET k 2 %s', (before, options, value, ttl) => {
+    for (const isOwn of [false, true]) {
+      const talk = new Talk();
+      if (!isOwn) talk.send(before);
+      send(talk, [...(isOwn ? [before] : []), `SET k 2 ${options}`]);
+      expect(talk.send('GET k', 'TTL k')).toEqual([value, `(integer) ${ttl}`]);
+    }
+  });
+
+  /** The times to live afterwards, of a key without a deadline and of one with 50 s. */
+  test.each([
+    ['10 nx', 10, 50],
+    ['10 XX', -1, 10],
+    ['10 GT', -1, 50],
+    ['90 GT XX', -1, 90],
+    ['10 LT', 10, 10],
+    ['90 LT', 90, 50],
+    ['10 XX LT', -1, 10],
+    ['0 NX', -2, 50],
+    ['-5 GT', -1, 50],
+    ['0 LT', -2, -2],
+  ])('EXPIRE k %s', (words, lasting, expiring) => {
+    const talk = new Talk();
+    talk.send('SET a 1', 'SET b 1 EX 50');
+    const integers = (...all: (number | boolean)[]) => all.map((n) => `(integer) ${Number(n)}`);
+    const lines = ['a', 'b', 'none'].map((key) => `EXPIRE ${key} ${words}`);
+    expect(send(talk, lines)).toEqual(integers(lasting !== -1, expiring !== 50, 0));
+    expect(talk.send('TTL a', 'TTL b')).toEqual(integers(lasting, expiring));
+  });
+
+  test('that contradict each other are refused', () => {
+    const lines = [
+      'SET k 1 EX 5 KEEPTTL',
+      'EXPIRE k 5 NX XX',
+      'PEXPIRE k 5 GT LT',
+      'EXPIRE k 5 NX GT',
+      'EXPIRE k 5 ZZ',
+    ];
+    const blamed = send(new Talk(), lines).map((reply) => /^ERR syntax .*, not "(.*)"$/.exec(reply)?.[1]);
+    expect(blamed).toEqual(['KEEPTTL', 'XX', 'LT', 'GT', 'ZZ']);
+  });
+});
+
 describe('DELEX', () => {
   test('deletes a key, with IFEQ only if it has the value', () => {
     const talk = new Talk();

@@ -6,7 +6,7 @@ import { addElement, beginList, beginPage, endEntries, endList, replyNow } from 
 import { heapFree, heapAllocate } from '../heap';
 import { CAUSE_ENTRY, CAUSE_NONE, Connection, IS_EXPIRED, openTxn } from '../conn';
 import { commandDone, entryFits, operationsAt, sequenceBytes } from '../encode';
-import { FLAG_NX, FLAG_TTL, FLAG_XX, OP_COMMIT, putOperation, putPadding } from '../operation';
+import { FLAG_KEEP, FLAG_NX, FLAG_TTL, FLAG_XX, OP_COMMIT, putOperation, putPadding } from '../operation';
 import { front } from '../front';
 import { keyError, tooLong, valueError } from '../input/arguments';
 import { leaveGate } from './gates';
@@ -18,6 +18,7 @@ import {
   ERROR_DISK_FULL, ERROR_NOT_INTEGER, ERROR_OVERFLOW, ERROR_REQUESTS_FULL, ERROR_WRONG_TYPE,
 } from '../../apply/errors';
 import { formatInteger, isInteger, parseInteger } from '../../apply/operations/integer';
+import { IF_EARLIER, IF_LATER, IF_SET, IF_UNSET } from '../../apply/operations/step-format';
 import { putBytesAt, putDone, putElements, putError, putInteger, putNil, VALUES } from '../../apply/outcomes';
 import { GUARD_HEAD, HEAD, OP_GUARD, TTL_BYTES } from '../../apply/validate';
 import {
@@ -176,9 +177,12 @@ export function txnSet(c: Connection, flags: u32, ttl: u64, key: Word, value: Wo
   if (old != null && seenCollection(e)) return wrongType(c, i, kept);
   const condition = flags & (FLAG_NX | FLAG_XX);
   const does = old != null ? seesValue(txn, e, old) : condition == 0 || seenLive(e) == (condition == FLAG_XX);
-  const depends = condition != 0 || old != null;
-  const expiry = flags & FLAG_TTL;
-  if (!finish(c, i, kept, depends, does, value.start, value.length, expiry, ttl)) return CAUSE_NONE;
+  const keeps = (flags & FLAG_KEEP) != 0;
+  const depends = condition != 0 || old != null || keeps;
+  const expiry = keeps ? keptExpiry(e) : flags & FLAG_TTL;
+  if (!finish(c, i, kept, depends, does, value.start, value.length, expiry, keeps ? keptTtl(e) : ttl)) {
+    return CAUSE_NONE;
+  }
   return answerWrite(c, does);
 }
 
@@ -276,14 +280,25 @@ export function txnPersist(c: Connection, key: Word): u32 {
   return answerInteger(c, does ? 1 : 0);
 }
 
-/** EXPIRE: writes the same value again, with a time to live of `ms`, above 0. */
-export function txnExpire(c: Connection, key: Word, ms: u64): u32 {
+/** Whether a condition of a STEP on the deadline holds for a key that has `left` ms to live, -1 for ever. */
+function allowsLifetime(condition: u32, left: i64, ms: i64): bool {
+  if (condition == 0) return true;
+  if (left < 0) return condition == IF_UNSET || condition == IF_EARLIER;
+  return condition == IF_SET || (condition == IF_LATER ? ms > left : condition != IF_UNSET && ms < left);
+}
+
+/** EXPIRE: writes the same value again, with a time to live of `ms`; 0 deletes the key. */
+export function txnExpire(c: Connection, key: Word, ms: u64, condition: u32): u32 {
   const txn = openTxn(c);
   const kept = txn.entryCount;
   const i = keyEntry(txn, key);
   if (i < 0) return refuse(c, txn, kept, ERROR_REQUESTS_FULL);
   const e = entry(txn, i);
-  const does = seenLive(e);
+  const does = seenLive(e) && allowsLifetime(condition, seenTimeLeft(txn, e, true), ms);
+  if (does && ms == 0) {
+    dropEntries(txn, kept);
+    return txnDeleteIf(c, key, null);
+  }
   if (does && (e.flags & HAS_WRITE) != 0) {
     const removed = ttlBytes(e.flags);
     if (!staysWithinLimit(txn, TTL_BYTES, removed)) return refuse(c, txn, kept, MSG_TRANSACTION_TOO_LARGE);

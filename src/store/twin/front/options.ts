@@ -1,6 +1,6 @@
 /**
- * The options of SET, INCR, KEYS and COUNT. Only the kernel has `SET … IFEQ old`, `INCR … PX ms`, `KEYS … AFTER key`
- * and `COUNT prefix`.
+ * The options of SET, INCR, KEYS and COUNT. Only the kernel has `SET … IFEQ old`, `SET … KEEPTTL`, `INCR … PX ms`,
+ * `KEYS … AFTER key` and `COUNT prefix`.
  */
 import type { MessageName } from '../../../protocol/commands.js';
 import { MAX_TTL_MS, OpFlag } from '../operations.js';
@@ -48,7 +48,7 @@ export function setOptions(words: readonly string[]): SetOptions {
       ttlMs = timeToLive(words[++at]!, unit);
       if (ttlMs === 0) return faulty('setTime', words[at]!);
     } else if (conditions.has(option) && condition === 0) condition = conditions.get(option)!;
-    else return faulty(/^ifeq$/i.test(word) ? 'kernelOnly' : 'setOption', word);
+    else return faulty(/^(?:ifeq|keepttl)$/i.test(word) ? 'kernelOnly' : 'setOption', word);
   }
   return { condition, ttlMs, fault: undefined };
 }
