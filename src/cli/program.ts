@@ -25,6 +25,7 @@ import { type AtFlags, defaultAddresses, nodesToTry } from './at.js';
 import { helpAsCalled, noteCluster, usualNodes } from './call.js';
 import { addBackup, addMigration } from './data/commands.js';
 import { addPassedFlags, flag, flagOf, flagsOf, option, readFlags } from './flag.js';
+import { refuseForeignFlags } from './foreign-flags.js';
 import { chosenFolder, localNodes, logInToOwn } from './login.js';
 import { CliError, exitCodeOf, tell } from './report.js';
 import { addUi } from './serve/ui-command.js';
@@ -82,6 +83,7 @@ export async function run(argv: readonly string[]): Promise<number> {
     const program = makeProgram(finish);
     const words = spellOut(program, argv);
     ignoreForeignVariables(program, words);
+    refuseForeignFlags(program, words.slice(2));
     await program.parseAsync(words);
     return exitCode;
   } catch (error) {
@@ -376,9 +378,9 @@ function addCli(program: Command, finish: (code: number) => void): void {
 const statusHelp = `
 With --json: {"members":[{"id":1,"address":"…","voter":true,"reachable":true,"status":{…}}, …]},
 where status is the node's reply to STATUS. A member without an answer has a reason instead.
-Exit codes: 0 the cluster serves, even if some members are dead (standard error names them); 1 no
-node answers, there is no leader, or two members hold different data after the same entries; 2 wrong
-usage.`;
+Exit codes: 0 the cluster serves, even if some members are dead, or memory or a disk is full
+(standard error says so); 1 no node answers, there is no leader, or two members hold different data
+after the same entries; 2 wrong usage.`;
 
 function addStatus(program: Command, finish: (code: number) => void): void {
   program

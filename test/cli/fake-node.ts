@@ -101,7 +101,7 @@ export class FakeNode {
   }
 
   #sequenced(line: string, own: Own): string {
-    const [, sequence = '', command = ''] = /^SEQ (\d+) FROM \d+ (.*)$/.exec(line)!;
+    const [, sequence = '', command = ''] = /^SEQ (\d+) FROM \d+ (.*)$/s.exec(line)!;
     if (own.answers === undefined) return 'ERR session SEQ needs a session';
     const fenced = command.toUpperCase() === 'COMMIT' && own.transaction === undefined;
     const reply =

@@ -1,8 +1,10 @@
 import { randomBytes } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
+import { adviceFor } from '../../src/cli/shell/advice.js';
 import { Script } from '../../src/cli/shell/script.js';
 import { quote } from '../../src/store/twin/text.js';
 import { cpuMs, minRatio } from '../support/windows.js';
+import { fakeNode, ScriptRun } from './script-run.js';
 
 /** The warnings about a line. */
 function toldOf(line: string): string[] {
@@ -15,6 +17,7 @@ describe('a line of a script', () => {
   it.each([
     'SET a "he says “yes”, \'no\' and {"',
     'SET a "b" NX\r',
+    'SET a "b\rc"',
     "SET it's a[1] b{2}",
     'SET "a \\" \'b" c',
     'SET a "open \'b',
@@ -28,6 +31,7 @@ describe('a line of a script', () => {
     ['SET a\t{"b": 1}', 'a value without quotes'],
     ['SET "a" “b”', '“ is part of the value'],
     ['SET a [1,', '[ is not closed'],
+    ['DEL a\rDEL b', 'a CR without LF'],
   ])('is sent with a warning: %s', (line, warning) => {
     expect(toldOf(line)).toEqual([expect.stringContaining(warning)]);
   });
@@ -47,4 +51,30 @@ describe('a line of a script', () => {
     const json = () => cpuMs(() => void JSON.parse(quoted));
     expect(minRatio(0.5, () => cpuMs(() => void script.command(line)), json)).toBeLessThan(0.5);
   });
+});
+
+describe('a bare CR', () => {
+  it.each([
+    ['# a " comment\rSET a 1\r\r# another\rSET b 2\r', ['SET a 1', 'SET b 2']],
+    ['\ufeff# comment\rSET a 1\rSET b 2\r\n', ['SET a 1', 'SET b 2']],
+    ['SET a 1\rSET b "2\r3"\rGET a', ['SET a 1', 'SET b "2\r3"', 'GET a']],
+    ['SET a 1\n# comment\rSET b 2\n', ['SET a 1', 'SET b 2']],
+    ['SET a 1\rFLUSHALL\nSET b 2\r3', ['SET a 1\rFLUSHALL', 'SET b 2\r3']],
+  ])('ends a line unless it may be data: %j', async (input, commands) => {
+    const { node } = await fakeNode();
+    await new ScriptRun(node).end(input);
+    const received = node.received.filter((line) => !/^(SESSION|MEMBERS|STATUS)/.test(line));
+    expect(received.map((line) => line.replace(/^SEQ \d+ (FROM \d+ )?(ORDERED )?/, ''))).toEqual(commands);
+  });
+});
+
+it.each([
+  ['set t 2 keepttl ex 5', undefined],
+  ['set t 2 ifeq', undefined],
+  ['set t 2 get', expect.stringMatching(/^GET is an option only .*GETSET/)],
+  ['set t "a b" exat 99', expect.stringMatching(/^EXAT is an option only .*EXPIREAT/)],
+  ['delex t ifne 2', expect.stringMatching(/^IFNE is an option only /)],
+  ['set t we get it', 'a value with blanks needs quotes: SET t "we get it"'],
+])('the advice for a refused `%s` puts no option into the value', (line, advice) => {
+  expect(adviceFor(line, 'ERR syntax SET takes EX seconds or more')).toEqual(advice);
 });

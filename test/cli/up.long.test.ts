@@ -405,6 +405,15 @@ describe('distributed up', () => {
     expect(terminal.screen).toContain(`nodes.\n${shown}>`);
     terminal.type('\x1a');
     await terminal.shows('(Ctrl-Z would leave the nodes running unattended; Ctrl-C or Ctrl-D stops all)\n>');
+    terminal.type('BEGIN\r');
+    await terminal.shows('> BEGIN\nOK\n>');
+    terminal.type('\x03');
+    await terminal.shows('(a transaction is open: ROLLBACK drops it; Ctrl-D leaves and stops the nodes)\n>');
+    terminal.type('ROLLBACK\r');
+    await terminal.shows('> ROLLBACK\nOK\n>');
+    // Ctrl-C in a search of the history ends only that.
+    terminal.type('\x12\x03PING\r');
+    await terminal.shows('> PING\nPONG\n>');
     terminal.type('SET dropped');
     await until('it is typed', 5_000, () => terminal.screen.includes('> SET dropped'));
     terminal.type('\x03');

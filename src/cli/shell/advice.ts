@@ -17,6 +17,14 @@ const replacements: readonly (readonly [RegExp, string])[] = [
   [/^[PS]?(?:UN)?SUBSCRIBE$|^MONITOR$/, messages],
 ];
 
+/** For the options of SET and DELEX that the line protocol lacks. */
+const substitutes: Readonly<Record<string, string>> = {
+  GET: 'GETSET key value',
+  EXAT: 'SET, then EXPIREAT',
+  PXAT: 'SET, then PEXPIREAT',
+  IFNE: 'GET and the write, between BEGIN and COMMIT',
+};
+
 export function adviceFor(line: string, reply: string): string | undefined {
   const name = nameOf(line);
   const replacement = replacements.find(([names]) => names.test(name))?.[1];
@@ -27,10 +35,21 @@ export function adviceFor(line: string, reply: string): string | undefined {
     return 'HGETALL reads a hash, LRANGE a list, SMEMBERS a set, ZRANGE a sorted set, and XRANGE a stream';
   if (reply === '[]' && name === 'KEYS') return patternAdvice(/^\s*\S+\s+"?([^\s"]*)"?\s*$/.exec(line)?.[1] ?? '');
   if (name === 'KEYS' && reply.startsWith('[')) return limitAdvice(line, JSON.parse(reply) as string[]);
-  if (!reply.startsWith('ERR syntax SET takes EX seconds ')) return undefined;
-  const [, key, value = ''] = /^\s*set\s+(\S+)\s+([^\s"].*\S)/i.exec(line) ?? [];
-  const hasOptions = /\s(?:ex|px|nx|xx)(?:\s|$)/i.test(value);
-  return value === '' || hasOptions ? undefined : `a value with blanks needs quotes: SET ${key} ${quoted(value)}`;
+  if (/^ERR syntax (?:SET takes EX seconds |usage: SET |DELEX takes )/.test(reply)) return optionAdvice(line);
+  return undefined;
+}
+
+/** For words after the key of SET or DELEX that the node has not understood. */
+function optionAdvice(line: string): string | undefined {
+  const [, name = '', key, rest = ''] = /^\s*(set|delex)\s+(\S+)\s+(.*\S)/i.exec(line) ?? [];
+  const bare = rest.replace(/"[^"]*"/g, '""');
+  const ofRedis = /(?:^(?=ifne )|\s)(get$|get(?= (?:[enpx]x|keepttl)\b)|[ep]xat(?= \d)|ifne(?= ))/i
+    .exec(bare)?.[1]
+    ?.toUpperCase();
+  if (ofRedis) return `${ofRedis} is an option only in a script or a client of Redis; here: ${substitutes[ofRedis]}`;
+  if (name.toUpperCase() !== 'SET' || rest.startsWith('"') || /\s(?:[enpx]x|keepttl|ifeq)(?:\s|$)/i.test(bare))
+    return undefined;
+  return `a value with blanks needs quotes: SET ${key} ${quoted(rest)}`;
 }
 
 const defaultKeysLimit = 1_000;

@@ -139,7 +139,7 @@ export class LineEditor {
   /** Whether the key belongs to the history search. Any other key ends a search, and then edits the line found. */
   #searches(text: string | undefined, key: Key): boolean {
     const search = this.#search;
-    const isCancel = key.ctrl === true && key.name === 'g';
+    const isCancel = key.ctrl === true && (key.name === 'g' || key.name === 'c');
     if (search) {
       if (!search.press(text, key)) this.#search = undefined;
       this.#setLine(isCancel ? search.draft : search.line);

@@ -70,9 +70,8 @@ class Piped {
     await this.#client.start();
     const text = new Utf8();
     const script = new Script(tell);
-    const take = (line: Buffer): void => {
-      const command = script.command(line);
-      if (command) this.#client.send(command);
+    const take = (line: Buffer, isLast = false): void => {
+      for (const command of script.commands(line, isLast)) this.#client.send(command);
     };
     const lines = new LineSplitter(maxLine, {
       line: take,
@@ -98,7 +97,7 @@ class Piped {
       // complete, so the CLI sends the line.
       lines.push(text.end());
       const last = lines.end();
-      if (last) take(last);
+      if (last) take(last, true);
       script.end();
       this.#ended = true;
       this.#endIfAnswered();

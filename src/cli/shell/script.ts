@@ -3,7 +3,7 @@
  *
  * Windows programs put a byte-order mark in front of the text, or save it as UTF-16. Some editors omit the last
  * newline. Users put blank lines and `# comments` between commands. No command looks like any of these, because a
- * command begins with a letter.
+ * command begins with a letter. Some old programs end lines with a bare CR, which in the protocol is part of a word.
  *
  * Each line is one command, in the syntax of the protocol. A line may look as if the user meant something else, such as
  * the single quotes of a shell or JSON over several lines. The CLI still sends it unchanged, because a program may have
@@ -58,6 +58,15 @@ export class Script {
     this.#tell = tell;
   }
 
+  /**
+   * The commands in a text up to the next LF. `isLast`: the input has ended instead. CRs divide the text only where no
+   * program can mean them as data: after a comment, and in an input without any LF.
+   */
+  commands(text: Buffer, isLast = false): Buffer[] {
+    const isDivided = hasInnerCr(text) && ((isLast && this.#lines === 0) || isComment(text.toString('latin1')));
+    return (isDivided ? splitAtCrs(text) : [text]).flatMap((line) => this.command(line) ?? []);
+  }
+
   /** The command in the next line; undefined for a blank line or a comment. */
   command(line: Buffer): Buffer | undefined {
     this.#lines++;
@@ -79,12 +88,43 @@ export class Script {
   }
 }
 
+const hasInnerCr = (line: Buffer): boolean => line.subarray(0, -1).includes('\r');
+/** `line` has one character for each byte. */
+const isComment = (line: string): boolean => /^(?:\xef\xbb\xbf)?\s*#/.test(line);
+
+/** Splits at each CR outside the double quotes of a command. */
+function splitAtCrs(bytes: Buffer): Buffer[] {
+  const text = bytes.toString('latin1');
+  const lines: Buffer[] = [];
+  for (let start = 0; start < text.length; ) {
+    const end = lineEnd(text, start);
+    lines.push(bytes.subarray(start, end));
+    start = end + 1;
+  }
+  return lines;
+}
+
+const crOrQuote = /\r|(?<![^ \t\r])"|$/g;
+
+function lineEnd(text: string, start: number): number {
+  const first = text.indexOf('\r', start);
+  if (first < 0) return text.length;
+  if (isComment(text.slice(start, first))) return first;
+  for (crOrQuote.lastIndex = start; ; ) {
+    const { 0: found, index } = crOrQuote.exec(text)!;
+    if (found !== '"') return index;
+    crOrQuote.lastIndex = Math.max(index, closingQuote(text, index + 1)) + 1;
+  }
+}
+
 /** Fewer commands than on a terminal: scripts may compare the output of a pipe, warnings included. */
 const checkedForJson = /^(?:set|cas|[lr]pushx?|lset|hset|hsetnx|hmset|[sxz]add)$/;
 
 /** A warning if the user probably meant something else than the line says; otherwise undefined. */
 function doubtOf(line: Buffer): string | undefined {
   if (!isUtf8(line)) return 'this is not UTF-8, and is stored byte for byte; if it is text, save the script as UTF-8';
+  if (hasInnerCr(line) && splitAtCrs(line).filter(({ length }) => length > 0).length > 1)
+    return 'a CR without LF does not end a line here, and is part of a word; save the script with LF or CR LF';
   if (!hasOddWord(line.toString('latin1'))) return undefined;
   const text = line.toString().trim();
   const typed = new Typed((command) => checkedForJson.test(command));

@@ -32,8 +32,9 @@ interface TerminalOptions extends ClusterClientOptions {
   /** Shows replies as the lines of the protocol. */
   readonly isRaw?: boolean;
   /**
-   * Whether the program stops the nodes when the user leaves (`distributed up`). If so, Ctrl-C on an empty line leaves,
-   * instead of showing a new prompt. Ctrl-Z does nothing, because the nodes would continue without their supervisor.
+   * Whether the program stops the nodes when the user leaves (`distributed up`). If so, Ctrl-C on an empty line outside
+   * a transaction leaves, instead of showing a new prompt. Ctrl-Z does nothing, because the nodes would continue
+   * without their supervisor.
    */
   readonly wholeCluster?: boolean;
 }
@@ -242,7 +243,9 @@ export class Terminal {
     this.#queue.length = 0;
     this.#typed = new Typed();
     editor.drop('^C');
-    if (isIdle && this.#options.wholeCluster) this.close();
+    if (isIdle && this.#options.wholeCluster && this.#client.lacksCommit)
+      this.#tell('a transaction is open: ROLLBACK drops it; Ctrl-D leaves and stops the nodes');
+    else if (isIdle && this.#options.wholeCluster) this.close();
     else if (this.#command === undefined) this.#prompt();
     else if (!this.#client.unblock()) this.#client.interrupt();
   }

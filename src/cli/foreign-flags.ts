@@ -1,0 +1,51 @@
+/** Explains the flags of redis-cli and etcdctl, which users pass to this program's clients out of habit. */
+import type { Command } from 'commander';
+import { withoutLogin } from '../client/address.js';
+import { CliError } from './report.js';
+
+const hostFlags = ['-h', '--host'];
+const portFlags = ['-p', '--port'];
+const logIn = 'log in with --user NAME, and type the password or set DISTRIBUTED_PASSWORD';
+const hints: Readonly<Record<string, string>> = {
+  '-a': logIn,
+  '--pass': logIn,
+  '--password': logIn,
+  '-u': 'name a node with --at HOST:PORT',
+  '--endpoints': 'name the nodes with --at HOST:PORT,…',
+};
+
+/** Throws a CliError for such a flag, if the command takes `--at` and has no flag of that name. */
+export function refuseForeignFlags(program: Command, args: readonly string[]): void {
+  const [command, words] = commandIn(program, args);
+  const own = command.options.flatMap(({ short, long }) => [short, long]);
+  if (!own.includes('--at')) return;
+  const flags = flagsIn(command, words);
+  // Without a value, -h asks for help.
+  if (flags.get('-h') === undefined) flags.delete('-h');
+  const flag = [...flags.keys()].find(
+    (name) => !own.includes(name) && [...hostFlags, ...portFlags, ...Object.keys(hints)].includes(name),
+  );
+  // The command that `lock` runs has flags of its own.
+  if (flag === undefined || (command.name() === 'lock' && !words.includes('--'))) return;
+  const given = (names: readonly string[]) => names.map((name) => flags.get(name)).find((value) => value);
+  const address = withoutLogin(`${given(hostFlags) ?? '127.0.0.1'}:${given(portFlags) ?? 8080}`);
+  throw new CliError(`unknown option '${flag}'; ${hints[flag] ?? `name the node with --at ${address}`}`, 2);
+}
+
+function commandIn(parent: Command, args: readonly string[]): [Command, readonly string[]] {
+  const command = parent.commands.find((one) => one.name() === args[0]);
+  return command ? commandIn(command, args.slice(1)) : [parent, args];
+}
+
+/** The flags before `--`, each with what may be its value. The value of one of the command's own flags is no flag. */
+function flagsIn(command: Command, words: readonly string[]): Map<string, string | undefined> {
+  const flags = new Map<string, string | undefined>();
+  for (let at = 0; at < words.length && words[at] !== '--'; at++) {
+    const [, name, attached] = /^(--[\w-]+|-\w)=?(.*)$/s.exec(words[at]!) ?? [];
+    if (name === undefined) continue;
+    const next = words[at + 1];
+    flags.set(name, attached || (next?.startsWith('-') ? undefined : next));
+    if (command.options.some(({ long, required }) => required && long === words[at])) at++;
+  }
+  return flags;
+}
