@@ -1,4 +1,5 @@
 /** The open log. log.ts explains the concept and the invariants. */
+import { Alarm } from '../env/alarm.js';
 import { DiskError } from '../env/env.js';
 import type { Entry, LogReader } from '../raft/types.js';
 import { asLogError, join } from './files.js';
@@ -101,7 +102,7 @@ export class DiskLog implements LogReader {
   #closed = false;
   readonly #freeSpace: DiskFreeSpace;
   /** Whether the operator was warned that the disk is full. */
-  #warnedFull = false;
+  readonly #fullAlarm = new Alarm();
   /** The log may drop entries up to this index. */
   #droppable = 0;
   /** The last entry of the snapshot that the folder had when it was opened; 0 if it had none. */
@@ -460,17 +461,16 @@ export class DiskLog implements LogReader {
     );
   }
 
-  /** Warns the operator once when the disk becomes full. */
+  /** Warns the operator once when the disk becomes full, also if it then hovers around that state. */
   #warnIfFull(): void {
     const isFull = !this.hasSpace;
-    if (isFull && !this.#warnedFull) {
+    if (this.#fullAlarm.isNews(Number(isFull), this.#options.clock.monotonic()) && isFull) {
       const { disk, directory, onWarning } = this.#options;
       onWarning(
         `the disk of ${directory} is full: ${this.#freeSpace.describe()}${describeKeptFiles(disk, directory)}`,
         { event: 'disk.full', path: directory },
       );
     }
-    this.#warnedFull = isFull;
   }
 
   /** Called after a write that needed new disk space. `report` tells `#freeSpace` of its result. */

@@ -74,6 +74,7 @@ import { checkDiskSpeed, SlowDisk } from './health/handover.js';
 import { Leaderless } from './health/leaderless.js';
 import { Readiness } from './health/readiness.js';
 import { SelfCheck } from './health/self-check.js';
+import { Shortages } from './health/shortages.js';
 import type { BaseHost } from './host.js';
 import type { Links } from './links.js';
 import { answerRequest } from './membership/admin.js';
@@ -146,6 +147,7 @@ export class Node {
   readonly selfCheck: SelfCheck;
   readonly freeSpace: ClusterSpace;
   readonly capacity: Capacity;
+  readonly shortages = new Shortages(this);
   readonly readiness = new Readiness(this);
   readonly backups = new Backups(this);
   readonly scripts = new Scripts(this);
@@ -607,6 +609,7 @@ export class Node {
     this.changes.recordMoves();
     store.rollBackIdle(now - this.options.transactionIdleMs);
     this.capacity.look(now);
+    this.shortages.look(now);
     snapshots.look();
   };
 

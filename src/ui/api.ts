@@ -6,6 +6,7 @@
  * - `POST api/NAME` takes `Requests[NAME]['request']` as JSON. Status 200 has the `reply`, any other a `Problem`.
  * - `GET api/events` is a stream for `EventSource`. The data of each message is a `ServerEvent` as JSON.
  */
+import type { Shortage } from '../protocol/shortage.js';
 
 /**
  * A key or value. As in the line protocol, a byte that is not part of valid UTF-8 is a lone surrogate, from U+DC80 for
@@ -53,6 +54,9 @@ export interface Cluster {
   readonly members: readonly Member[];
   /** The member that leads in the highest term. */
   readonly leader: number | null;
+  /** The limit of the data, in bytes; absent while no member answers. */
+  readonly memoryLimit?: number;
+  readonly shortages?: readonly Shortage[];
   /** Why the cluster cannot be shown, or does not serve. */
   readonly problem?: string;
 }
@@ -62,6 +66,7 @@ export interface NodeSample {
   /** The mean since the last sample; null if there was no write, or no read. */
   readonly commitMs: number | null;
   readonly readMs: number | null;
+  /** The data, as the memory limit counts it. */
   readonly memoryBytes: number;
   /** The log and the newest snapshot. */
   readonly diskBytes: number;
@@ -172,6 +177,8 @@ type Done = Record<string, never>;
 export interface Requests {
   /** A page of up to 50 keys. `from` is the `next` of the page before. */
   keys: { request: { prefix: Bytes; from?: Bytes }; reply: { rows: readonly KeyRow[]; next: Bytes | null } };
+  /** What follows the prefix in keys, up to a slash or colon. `isCut`: there may be more than these. */
+  folders: { request: { prefix: Bytes }; reply: { folders: readonly Bytes[]; isCut: boolean } };
   /** Null: there is no such key. */
   value: { request: { key: Bytes; cursor?: string }; reply: { value: Value | null } };
   /** Fails with `conflict` if the key has changed since `revision`. Revision 0 creates a key that must be absent. */
@@ -211,7 +218,10 @@ export type ServerEvent =
   | { readonly type: 'sample'; readonly sample: Sample; readonly problem?: string }
   | { readonly type: 'election'; readonly election: Election }
   | { readonly type: 'demo'; readonly demo: Demo }
-  /** At most four a second, with up to 100 changes. `hasGap`: others were left out, so read the keys again. */
+  /**
+   * At most four a second, with up to 100 changes. `hasGap`: others were left out, such as those of locks, so read the
+   * keys again.
+   */
   | {
       readonly type: 'changes';
       readonly prefix: Bytes;

@@ -7,6 +7,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Address } from '../client/address.js';
+import { isLockKey } from '../client/coordination/keys.js';
 import type { Bytes, Change, ServerEvent } from './api.js';
 import { type ChangePage, Link } from './link.js';
 import { isReply, messageOf } from './problem.js';
@@ -56,8 +57,10 @@ export class Feed {
     const hasGap = !page || page.skip !== undefined || all.length > maxChanges || length > largeLength;
     if (hasGap) await this.#jump();
     else this.#revision = page.revision;
-    const changes = all.slice(-maxChanges).map(([type, key, , revision]) => ({ type, key, revision }) as Change);
-    if (hasGap || changes.length > 0) this.#send(changes, hasGap);
+    // Each holder of a lock renews it every few seconds, which would push the changes of data out of sight.
+    const shown = all.filter(([, key]) => !isLockKey(key));
+    const changes = shown.slice(-maxChanges).map(([type, key, , revision]) => ({ type, key, revision }) as Change);
+    if (hasGap || all.length > 0) this.#send(changes, hasGap || shown.length < all.length);
   }
 
   async #jump(): Promise<void> {

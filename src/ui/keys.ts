@@ -9,11 +9,30 @@ const maxElementLength = 4_096;
 /** A page has fewer elements if these are too large for a reply. */
 const pageElements = 50;
 
+const maxFolders = 20;
+/** The search for folders reads at most this many pages, of this many keys. */
+const folderPages = 25;
+const folderPageKeys = 200;
+
 const sizeCommands = { string: 'STRLEN', hash: 'HLEN', list: 'LLEN', set: 'SCARD', zset: 'ZCARD', stream: 'XLEN' };
 
 export async function readKeys(link: Link, prefix: Bytes, from = prefix): Promise<Requests['keys']['reply']> {
   const { keys, next } = await link.read<KeyPage>('RANGE', from, endOf(prefix), 'LIMIT', pageKeys);
   return { rows: await readRows(link, keys), next };
+}
+
+/** Skips the rest of a folder that a page ends in, so a large folder costs one page, and hides no later one. */
+export async function readFolders(link: Link, prefix: Bytes): Promise<Requests['folders']['reply']> {
+  const folders = new Set<Bytes>();
+  let from: Bytes | null = prefix;
+  for (let pages = 0; from !== null && pages < folderPages && folders.size <= maxFolders; pages++) {
+    const { keys, next }: KeyPage = await link.read('RANGE', from, endOf(prefix), 'LIMIT', folderPageKeys);
+    const found = keys.map((key) => /^[^/:\0]*[/:]/.exec(key.slice(prefix.length))?.[0]);
+    for (const folder of found) if (folder !== undefined) folders.add(folder);
+    const last = found.at(-1);
+    from = last !== undefined && next?.startsWith(prefix + last) ? endOf(prefix + last) : next;
+  }
+  return { folders: [...folders].slice(0, maxFolders), isCut: from !== null || folders.size > maxFolders };
 }
 
 /** Leaves out a key that is gone, or has changed its type between the commands. */

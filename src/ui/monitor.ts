@@ -7,6 +7,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Address, formatAddress, parseAddress } from '../client/address.js';
 import type { NodeStatus } from '../node/clients/status.js';
+import { shortagesOf } from '../protocol/shortage.js';
 import type { Cluster, Election, Member, NodeSample, ProcessState, Sample, ServerEvent } from './api.js';
 import type { Link } from './link.js';
 import { Probe } from './probe.js';
@@ -122,7 +123,11 @@ export class Monitor {
     });
     const leader = leaderOf(answering)?.status.id ?? null;
     if (answering.length === 0) return { members, leader, problem: this.#whyNone().message };
-    return { members, leader, problem: leader === null ? whyNoLeader(members) : undefined };
+    const memoryLimit = answering.find(({ status }) => status.applied === highest)!.status.memory.limit;
+    const shortages = shortagesOf(
+      members.flatMap(({ id }) => answering.find(({ status }) => status.id === id)?.status ?? []),
+    );
+    return { members, leader, memoryLimit, shortages, problem: leader === null ? whyNoLeader(members) : undefined };
   }
 
   #whyNone(): UiError {

@@ -19,7 +19,7 @@ interface Metrics {
   readonly distributed_commands_total?: Readonly<Record<string, number>>;
   readonly distributed_commit_seconds: Histogram;
   readonly distributed_read_seconds: Histogram;
-  readonly distributed_memory_used_bytes: number;
+  readonly distributed_memory_logical_bytes: number;
   readonly distributed_log_bytes: number;
   readonly distributed_snapshot_bytes?: number;
 }
@@ -119,7 +119,7 @@ function sampleOf(before: Metrics, now: Metrics, elapsedMs: number): NodeSample 
     commandsPerSecond: Math.round((1_000 * (commandsOf(now) - commandsOf(before))) / elapsedMs),
     commitMs: meanMs(before.distributed_commit_seconds, now.distributed_commit_seconds),
     readMs: meanMs(before.distributed_read_seconds, now.distributed_read_seconds),
-    memoryBytes: now.distributed_memory_used_bytes,
+    memoryBytes: now.distributed_memory_logical_bytes,
     diskBytes: now.distributed_log_bytes + (now.distributed_snapshot_bytes ?? 0),
   };
 }

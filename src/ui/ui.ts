@@ -13,7 +13,7 @@ import type { NodeAction, ProcessState, Requests, ServerEvent } from './api.js';
 import { DemoLoad } from './demo.js';
 import { applyEdit } from './edits.js';
 import { type HttpServer, listen, type Routes } from './http.js';
-import { readKeys, readValue } from './keys.js';
+import { readFolders, readKeys, readValue } from './keys.js';
 import { Locks } from './locks.js';
 import { Monitor } from './monitor.js';
 import { UiError } from './problem.js';
@@ -71,6 +71,7 @@ class Api implements Routes {
       const [prefix, from] = [check.bytes(request, 'prefix'), check.optionalBytes(request, 'from')];
       return readKeys(this.#link(), prefix, from);
     },
+    folders: (request) => readFolders(this.#link(), check.bytes(request, 'prefix')),
     value: async (request) => {
       const [key, cursor] = [check.bytes(request, 'key'), check.optionalBytes(request, 'cursor')];
       return { value: await readValue(this.#link(), key, cursor) };

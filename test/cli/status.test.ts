@@ -67,6 +67,26 @@ describe('distributed status', () => {
     expect({ code, told }).toEqual({ code: 0, told: [told3] });
   });
 
+  it.each([
+    [
+      [{ memory: { logical: 900, limit: 1_000, used: 0 } }],
+      /^the memory limit is near: .* 90 % .*cluster memory-limit/,
+    ],
+    [[{ memory: { logical: 1_020, limit: 1_000, used: 0 } }], /^the memory limit is reached: .* 102 % .*delete keys/],
+    [[{}, { memory: { logical: 700, limit: 1_000, used: 0, level: 'full' } }], /^the memory limit is reached: /],
+    [
+      [{ disk: { full: true, majorityFull: true } }],
+      /^the disk of node 1 is full, and writes .* refused; free some space/,
+    ],
+    [
+      [{ disk: { full: false, majorityFull: false } }, { disk: { full: true, majorityFull: false } }],
+      /^the disk of node 2 is full, and the other members still accept writes; free/,
+    ],
+  ])('warns of a shortage, once for the cluster: %j', async (fields, warning) => {
+    const members = await cluster(fields.map((own, i) => JSON.stringify({ ...JSON.parse(status(i + 1)), ...own })));
+    expect(await show(members)).toMatchObject({ code: 0, told: [expect.stringMatching(warning)] });
+  });
+
   it('prints all answers as JSON', async () => {
     const members = await cluster([status(1), status(2)]);
     const { code, out } = await show([members[1]!], true);

@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net';
 import { type Browser, chromium, type Locator, type Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/client/client.js';
-import { freePort, removeFolder, runProgram, temporaryFolder, until } from '../support/cluster.js';
+import { Cluster, freePort, removeFolder, runProgram, temporaryFolder, until } from '../support/cluster.js';
 import { Served, slowElections } from './served.js';
 
 const deadlineMs = 60_000;
@@ -126,6 +126,25 @@ describe('Cluster', () => {
     await shows(page.getByRole('status'), /No majority\s+Node 1 is frozen. Node 2 is frozen./);
     expect(await page.locator('.picture .frozen').count()).toBe(2);
     for (const id of [1, 2]) await button(`Resume node ${id}`).click();
+    await health('Healthy');
+  });
+});
+
+describe('a shortage', () => {
+  it('of memory is shown with its remedy and the limit, until it ends', async () => {
+    const lone = await Cluster.start({ size: 1, args: ['--memory-limit', '1MiB'] });
+    onTestFinished(() => lone.stop());
+    const [ui, client] = [await Served.start(['ui', '--at', lone.node(1).address]), await lone.node(1).connect()];
+    onTestFinished(async () => void (await ui.stop()));
+    await page.goto(ui.url);
+    await client.ask(`SET a ${'v'.repeat(950_000)}`);
+    await health('Memory low');
+    await shows(region('Memory'), /limit 1 MiB[\s\S]*Node 1\s+9\d\d KiB/);
+    expect(await client.ask(`SET b ${'v'.repeat(200_000)}`)).toMatch(/^ERR out-of-memory/);
+    await health('Memory full');
+    await shows(alerts(), /The memory limit is reached: .* delete keys, or raise it with: distributed cluster/);
+    await client.ask('DEL a');
+    client.close();
     await health('Healthy');
   });
 });

@@ -205,6 +205,26 @@ describe('keys', () => {
     await events.next('changes', ({ changes }) => changes[0]?.type === 'delete', from);
     expect(events.of('changes')).toHaveLength(3);
   });
+
+  it('leave the changes of locks out', async () => {
+    await served.post('watch', { tab: events.tab, prefix: 'quiet/' });
+    const [from, key] = [events.all.length, `quiet/job\0lock:${'0'.repeat(24)}`];
+    await client.set(key, '1');
+    await client.command('PEXPIRE', key, '60000');
+    await client.del(key);
+    await client.set('quiet/a', '1');
+    await events.next('changes', ({ changes }) => changes.at(-1)?.key === 'quiet/a', from);
+    const changes = events.all.slice(from).flatMap((event) => (event.type === 'changes' ? event.changes : []));
+    expect(changes).toMatchObject([{ key: 'quiet/a' }]);
+  });
+
+  it('have prefixes beyond the first page, and the list says when it is cut', async () => {
+    const long = `${'z'.repeat(40)}:`;
+    const keys = [...numbered(1_000).map((n) => `f/big/${n}`), 'f/plain', `f/${long}1`];
+    await client.command('MSET', ...[...keys, ...numbered(30).map((n) => `g/${n}/a`)].flatMap((key) => [key, '1']));
+    expect(await served.post('folders', { prefix: 'f/' })).toEqual({ folders: ['big/', long], isCut: false });
+    expect(await served.post('folders', { prefix: 'g/' })).toMatchObject({ folders: { length: 20 }, isCut: true });
+  });
 });
 
 describe('locks', () => {

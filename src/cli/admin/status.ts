@@ -9,6 +9,8 @@ import { ask as askLine } from '../../client/connection.js';
 import { loginFor } from '../../client/login.js';
 import type { MemberHere, NodeStatus } from '../../node/clients/status.js';
 import { encodeRequest } from '../../protocol/cluster.js';
+import { formatBytes, shortagesOf } from '../../protocol/shortage.js';
+import { noteCluster } from '../call.js';
 import { noNode, refusal, table } from '../report.js';
 
 interface MemberReport extends MemberHere {
@@ -42,7 +44,9 @@ export async function runStatus(
   const rows = [headings, ...reports.map(cells)];
   out(json ? `${JSON.stringify({ members: reports })}\n` : table(rows, (heading) => textColumns.has(heading)));
   for (const { id, reason } of reports) if (reason) tell(`node ${id} does not answer: ${reason}`);
-  for (const text of [...oldLeaders(reports), ...tooSmall(reports)]) tell(text);
+  noteCluster([formatAddress(via)]);
+  const shortages = shortagesOf(reports.flatMap(({ status }) => status ?? [])).map(({ text }) => text);
+  for (const text of [...oldLeaders(reports), ...shortages, ...tooSmall(reports)]) tell(text);
   const faults = [findDivergence(reports), lackOfLeader(reports)].filter((fault) => fault !== undefined);
   for (const fault of faults) tell(fault);
   return faults.length === 0 ? 0 : 1;
@@ -152,12 +156,6 @@ function tooSmall(reports: readonly MemberReport[]): string[] {
 /** The bytes that count towards the memory limit, and the limit. */
 function dataOf({ logical, limit }: NodeStatus['memory']): string {
   return `${formatBytes(logical)} of ${formatBytes(limit)}`;
-}
-
-function formatBytes(bytes: number): string {
-  const units = ['B', 'KiB', 'MiB', 'GiB'];
-  const power = Math.min(units.length - 1, Math.floor(Math.log2(Math.max(bytes, 1)) / 10));
-  return `${(bytes / 1024 ** power).toFixed(power === 0 ? 0 : 1)} ${units[power]}`;
 }
 
 /** A leader that was cut off or paused still reports that it leads, until it learns of a later term. */

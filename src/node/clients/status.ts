@@ -3,6 +3,7 @@
 import { dateText } from '../../env/date-text.js';
 import { toHex } from '../../log/bytes.js';
 import { commands } from '../../protocol/commands.js';
+import type { Shortages } from '../health/shortages.js';
 import type { PartHost } from '../host.js';
 import { isOutgoing, isVoter, takesPart } from '../membership/members.js';
 import type { Roster } from '../membership/roster.js';
@@ -25,6 +26,7 @@ export interface StatusHost extends PartHost {
   readonly roster: Pick<Roster, 'members'>;
   readonly versions: Pick<Versions, 'active' | 'known'>;
   readonly connections: { readonly connected: number };
+  readonly shortages: Pick<Shortages, 'measure'>;
 }
 
 /** The reply to a control command, in one line. */
@@ -61,6 +63,7 @@ function status(node: StatusHost) {
   const { raft, store, log } = node;
   const { tls } = node.env.network;
   const stats = store.stats();
+  const { memory: level, disk } = node.shortages.measure();
   return {
     id: node.options.id,
     role: raft?.role ?? 'follower',
@@ -83,7 +86,9 @@ function status(node: StatusHost) {
       reserved: stats.reservedBytes,
       /** Bytes of data like the present data that the node can hold; 0: not known. */
       capacity: Math.floor(store.capacity()),
+      level,
     },
+    disk,
     transactions: stats.transactions,
     connections: node.connections.connected,
     ...(tls ? { certificateExpires: dateText(tls.expires) } : {}),

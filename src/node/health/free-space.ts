@@ -228,12 +228,6 @@ export class ClusterSpace {
     if (freeSpace.entryBytes === before.entryBytes && freeSpace.deletionBytes === before.deletionBytes) return;
     this.#accepted = freeSpace;
     if (leads) for (const peer of memberIds(this.#host.consensus.membership)) this.#sendReport(peer);
-    const open = freeSpace.entryBytes > 0;
-    const what = open
-      ? 'have free space again: writes are accepted'
-      : 'of a majority are full: only deletions are accepted';
-    if (open !== before.entryBytes > 0)
-      this.#log(open ? 'info' : 'warn', `the disks ${what}`, { event: 'disk.majority-changed', full: !open });
     this.#changed();
   }
 

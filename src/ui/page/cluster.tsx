@@ -170,6 +170,8 @@ function Elections({ elections }: { readonly elections: readonly Election[] }) {
 
 function Plots({ live }: { readonly live: Live }) {
   const [isReads, setReads] = useState(false);
+  const { memoryLimit } = live.cluster;
+  const limitLabel = memoryLimit ? <span class="muted small">limit {size(memoryLimit)}</span> : undefined;
   const toggle = (
     <button type="button" class="quiet" onClick={() => setReads(!isReads)}>
       Show {isReads ? 'writes' : 'reads'}
@@ -186,7 +188,7 @@ function Plots({ live }: { readonly live: Live }) {
         format={(ms) => `${rounded(ms)} ms`}
         aside={toggle}
       />
-      <Plot title="Memory" live={live} metric="memoryBytes" format={size} />
+      <Plot title="Memory" live={live} metric="memoryBytes" format={size} limit={memoryLimit} aside={limitLabel} />
       <Plot title="Disk" live={live} metric="diskBytes" format={size} />
     </div>
   );

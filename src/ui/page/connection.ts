@@ -52,7 +52,7 @@ interface Answer<Reply> {
  * Sends a request whenever its body changes, at `refresh()`, after a failure, and at an interval if there is one. One
  * request is under way at a time, and a reply to another body is never shown.
  */
-export function useQuery<Name extends 'keys' | 'value' | 'locks'>(
+export function useQuery<Name extends 'keys' | 'folders' | 'value' | 'locks'>(
   name: Name,
   body: Requests[Name]['request'],
   { isActive, intervalMs }: { readonly isActive: boolean; readonly intervalMs?: number },

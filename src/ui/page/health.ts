@@ -53,6 +53,16 @@ export function healthOf({ connection, cluster }: Live): Health {
   }
   if (!leader) return { tone: 'warn', word: 'Electing', headline: 'Electing a leader…', detail: say('Writes wait.') };
   const headline = `Node ${leader.id} leads in term ${leader.status?.term}`;
+  const [shortage] = cluster.shortages ?? [];
+  if (shortage && (shortage.refusesWrites || absent.length === 0)) {
+    const tone = shortage.refusesWrites ? 'bad' : 'warn';
+    return {
+      tone,
+      word: shortage.title,
+      headline,
+      detail: shortage.refusesWrites ? say('Reads and deletions work.') : 'Every member answers.',
+    };
+  }
   if (absent.length > 0) {
     const detail = say(`${present} of ${voters.length} voters are a majority, so the cluster serves.`);
     return { tone: 'warn', word: 'Degraded', headline, detail };

@@ -14,7 +14,7 @@ interface Props {
 }
 
 const maxRecent = 200;
-const maxFolders = 8;
+const foldersIntervalMs = 2_000;
 
 /** Watches a prefix while the view is shown. Returns the newest changes, last first, and why there are none. */
 function useChanges({ tab, listeners, isShown }: Props, prefix: Bytes, onChange: () => void) {
@@ -53,14 +53,23 @@ function useChanges({ tab, listeners, isShown }: Props, prefix: Bytes, onChange:
   return { recent, problem, isLive: isStarted && problem === undefined };
 }
 
-/** The longer prefixes, up to a slash or colon, that keys of this page have. */
-function foldersOf(rows: readonly KeyRow[], prefix: Bytes): Bytes[] {
-  const folders = rows.flatMap(({ key }) => /^[^/:\0]{0,30}[/:]/.exec(key.slice(prefix.length)) ?? []);
-  return [...new Set(folders)].slice(0, maxFolders);
-}
-
 /** The end of a prefix behind its last slash or colon, with which the name of each folder begins. */
 const partialName = (prefix: Bytes): Bytes => prefix.split(/[/:]/).at(-1)!;
+
+/** The longer prefixes, up to a slash or colon. Their search takes many reads, so it does not follow each change. */
+function Folders({ prefix, isShown, onChoose }: { prefix: Bytes; isShown: boolean; onChoose: (text: string) => void }) {
+  const { reply } = useQuery('folders', { prefix }, { isActive: isShown, intervalMs: foldersIntervalMs });
+  return (
+    <div class="folders">
+      {reply?.folders.map((folder) => (
+        <button key={folder} type="button" onClick={() => onChoose(toInput(prefix + folder))}>
+          <Text bytes={partialName(prefix) + folder} />
+        </button>
+      ))}
+      {reply?.isCut && <span class="muted small">Not all prefixes are shown: type the start of one.</span>}
+    </div>
+  );
+}
 
 export function KeysView(props: Props) {
   const [typed, setTyped] = useState('');
@@ -97,13 +106,7 @@ export function KeysView(props: Props) {
             New key
           </button>
         </div>
-        <div class="folders">
-          {foldersOf(rows, prefix).map((folder) => (
-            <button key={folder} type="button" onClick={() => choose(toInput(prefix + folder))}>
-              <Text bytes={partialName(prefix) + folder} />
-            </button>
-          ))}
-        </div>
+        <Folders prefix={prefix} isShown={props.isShown} onChoose={choose} />
         <Notice>{page.failure?.message ?? (problem && `Changes are not shown live. ${problem}`)}</Notice>
         {page.failure?.code === 'denied' && <Empty title="No permission">Type a prefix that your user may list.</Empty>}
         {page.reply && rows.length === 0 && (

@@ -55,6 +55,11 @@ function App() {
           {live.connection === 'lost' &&
             'The connection to the server of this page is lost. The page keeps trying. If you have started the program again, open the new address that it printed.'}
         </Notice>
+        {live.cluster.shortages?.map(({ title, text, refusesWrites }) => (
+          <Notice key={title} isWarning={!refusesWrites}>
+            {text[0]!.toUpperCase() + text.slice(1)}
+          </Notice>
+        ))}
         {view === 'Cluster' && <ClusterView live={live} />}
         <div class="view" hidden={view !== 'Keys'}>
           <KeysView tab={live.tab} listeners={listeners} isShown={view === 'Keys'} />

@@ -54,10 +54,10 @@ export function Lifetime({ ttlMs, time }: { readonly ttlMs: number; readonly tim
 }
 
 /** A problem, as a sentence. Renders nothing without one. */
-export function Notice({ children }: Parent) {
+export function Notice({ children, isWarning }: Parent & { readonly isWarning?: boolean }) {
   if (!children) return null;
   return (
-    <p class="notice" role="alert">
+    <p class={isWarning ? 'notice warning' : 'notice'} role="alert">
       {typeof children === 'string' ? marked(children, invisibleInBlock) : children}
     </p>
   );

@@ -13,6 +13,8 @@ interface Props {
   readonly live: Live;
   readonly metric: keyof NodeSample;
   readonly format: (value: number) => string;
+  /** Marked by a line once a value reaches a quarter of it. Before that, the values would be too flat to read. */
+  readonly limit?: number;
   readonly aside?: ComponentChildren;
 }
 
@@ -30,6 +32,18 @@ function markElections({ ctx, bbox }: uPlot, positions: readonly number[]): void
   for (const x of positions) if (x >= bbox.left) ctx.fillRect(Math.round(x), bbox.top, devicePixelRatio, bbox.height);
   ctx.restore();
 }
+
+function markLimit(plot: uPlot, limit: number | undefined): void {
+  if (!limit || limit > plot.scales.y!.max!) return;
+  const { ctx, bbox } = plot;
+  const y = Math.round(plot.valToPos(limit, 'y', true));
+  ctx.save();
+  ctx.fillStyle = colour('--bad');
+  ctx.fillRect(bbox.left, y, bbox.width, devicePixelRatio);
+  ctx.restore();
+}
+
+const topOf = (max: number, limit = 0): number => 1.15 * (4 * max >= limit ? Math.max(max, limit) : max);
 
 /** Leaves out a label that the edge would cut. */
 const timeLabels = (plot: uPlot, times: number[]): string[] =>
@@ -49,7 +63,7 @@ function optionsOf(now: { readonly current: Props }, onCursor: (index: number | 
     cursor: { y: false, drag: { x: false }, points: { show: false } },
     scales: {
       x: { range: (_, min, max) => [Math.max(max - plotSeconds * 1000, Math.min(min, max - minSeconds * 1000)), max] },
-      y: { range: (_, __, max) => [0, max > 0 ? max * 1.15 : 1] },
+      y: { range: (_, __, max) => [0, max > 0 ? topOf(max, now.current.limit) : 1] },
     },
     axes: [
       { ...axis, size: 22, space: 64, grid: { show: false }, values: timeLabels },
@@ -75,6 +89,7 @@ function optionsOf(now: { readonly current: Props }, onCursor: (index: number | 
     hooks: {
       setCursor: [({ cursor }) => onCursor(cursor.idx ?? null)],
       draw: [
+        (plot) => markLimit(plot, now.current.limit),
         (plot) =>
           markElections(
             plot,

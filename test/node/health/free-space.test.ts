@@ -53,6 +53,32 @@ async function writeUntilFull(cluster: SimCluster, node: SimNode): Promise<numbe
 }
 
 describe('a small disk', () => {
+  it.each([
+    100_000, 1_000_000,
+  ])('of a lone node is reported once, while values of %i bytes come and go', async (bytes) => {
+    const cluster = new SimCluster('hovering', ['wasm'], { segmentBytes: 16 * 1024 ** 2 });
+    cluster.node(1).disk.capacity = 12 * 1024 ** 2;
+    cluster.startAll();
+    const node = await cluster.leader();
+    const client = cluster.client(node);
+    const told = (text: string) => node.lines.filter((line) => line.includes(text)).length;
+    let next = 0;
+    for (let round = 0; round < 6; round++) {
+      while ((await client.ask(`SET key${next} ${'v'.repeat(bytes)}`)) === 'OK') next++;
+      await cluster.sleep(2_000);
+      await client.ask(`DEL key${--next} key${--next}`);
+      await cluster.sleep(2_000);
+    }
+    expect([told('refused; free some space'), told('free space again')]).toEqual([1, 0]);
+    expect(told('is full: ')).toBeLessThan(2);
+    fill(node);
+    await writeUntilFull(cluster, node);
+    expect(JSON.parse((await client.ask('STATUS'))!).disk).toEqual({ full: true, majorityFull: true });
+    free(node);
+    await cluster.sleep(100_000);
+    expect(told('free space again')).toBe(1);
+  });
+
   it('does not fill up with the log of a little data: no write is refused', async () => {
     for (const stores of [['wasm'], ['wasm', 'js', 'wasm']] as const) {
       const cluster = new SimCluster(`small ${stores.length}`, stores, { segmentBytes: 16 * 1024 ** 2 });

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { SimCluster, SimNode } from '../../../src/sim/cluster.js';
+import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
 import { change, founders, joining, statusOf, three, voters } from '../clusters.js';
 
 const MiB = 1024 ** 2;
@@ -73,5 +73,43 @@ describe('the memory limit of a running cluster', () => {
         leader: null,
         again: false,
       });
+  });
+});
+
+describe('the log of a lone node', () => {
+  async function lone() {
+    const cluster = new SimCluster('lone', ['wasm'], { memoryLimitBytes: MiB });
+    cluster.startAll();
+    const node = await cluster.leader();
+    const told = () => node.lines.flatMap((line) => /limit is \w+|below the memory limit/.exec(line) ?? []);
+    const level = async () => JSON.parse((await cluster.ask(node, 'STATUS'))!).memory.level;
+    return { cluster, client: cluster.client(node), told, level };
+  }
+
+  it('has one line for each level, however often the data crosses the limit', async () => {
+    const { cluster, client, told, level } = await lone();
+    expect(await client.ask(`SET large ${'v'.repeat(900_000)}`)).toBe('OK');
+    await cluster.sleep(2_000);
+    expect([await level(), told()]).toEqual(['near', ['limit is near']]);
+    await fill(cluster, 0);
+    for (let round = 0; round < 20; round++) {
+      await cluster.sleep(2_000);
+      expect(await level()).toBe('full');
+      await client.ask('DEL key0 key1');
+      await cluster.sleep(2_000);
+      expect(await level()).toBe('near');
+      await fill(cluster, 0);
+    }
+    await client.ask('DEL large');
+    await cluster.sleep(35_000);
+    expect([await level(), told()]).toEqual(['ok', ['limit is near', 'limit is reached', 'below the memory limit']]);
+  });
+
+  it.each(['SET', 'RPUSH'])('tells of a %s that is refused well below the limit', async (command) => {
+    const { cluster, client, told } = await lone();
+    expect(await client.ask(`SET a ${'v'.repeat(600_000)}`)).toBe('OK');
+    expect(await client.ask(`${command} b ${'v'.repeat(600_000)}`)).toMatch(/^ERR out-of-memory /);
+    await cluster.sleep(2_000);
+    expect(told()).toEqual(['limit is reached']);
   });
 });

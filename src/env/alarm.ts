@@ -1,0 +1,20 @@
+/**
+ * Decides when a condition that comes and goes is logged: a worse level at once, and a better one only after it has
+ * lasted for `settleMs`. So a figure that hovers around a threshold makes few lines.
+ */
+const settleMs = 30_000;
+
+export class Alarm {
+  #logged = 0;
+  /** When the level was last as bad as the logged one. */
+  #confirmedAtMs = 0;
+
+  /** Whether this level is to be logged. 0 is healthy, and a higher level is worse. To be called regularly. */
+  isNews(level: number, nowMs: number): boolean {
+    if (level < this.#logged && nowMs - this.#confirmedAtMs < settleMs) return false;
+    const isNew = level !== this.#logged;
+    this.#logged = level;
+    this.#confirmedAtMs = nowMs;
+    return isNew;
+  }
+}

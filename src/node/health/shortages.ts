@@ -1,0 +1,101 @@
+/**
+ * Tells the operator when the data comes near the memory limit or reaches it, when the disks of a majority are full,
+ * and when there is space again.
+ *
+ * A large write is refused while some space is left, so the figures alone do not show that clients get errors. The node
+ * therefore also looks at its counts of such replies.
+ */
+import { Alarm } from '../../env/alarm.js';
+import { diskRemedy, formatBytes, type MemoryLevel, memoryLevelOf, memoryText } from '../../protocol/shortage.js';
+import type { PartHost } from '../host.js';
+import type { ClusterSpace } from './free-space.js';
+import { MIB } from './memory.js';
+
+/** A refusal counts for this long, unless space is freed first: of memory, this share of the limit. */
+const refusalMs = 60_000;
+const freedShare = 0.01;
+/** Any entry fits into this. With so much free, an error has another cause, such as the node's buffers. */
+const ampleBytes = 32 * MIB;
+const levels: readonly MemoryLevel[] = ['ok', 'near', 'full'];
+
+interface ShortageHost extends PartHost {
+  readonly freeSpace: Pick<ClusterSpace, 'accepted' | 'cutOff'>;
+}
+
+/** Follows the count of one kind of error. */
+class Refusals {
+  #count = 0;
+  #freeBytes = Number.POSITIVE_INFINITY;
+  #last: { readonly atMs: number; readonly freeBytes: number } | undefined;
+
+  /** Whether a write was refused lately, with as much free space as there is now, or up to `slackBytes` less. */
+  persist(count: number, freeBytes: number, slackBytes: number, now: number): boolean {
+    // Space may have been freed between the refusal and this call.
+    if (count > this.#count) this.#last = { atMs: now, freeBytes: Math.min(freeBytes, this.#freeBytes) };
+    this.#count = count;
+    this.#freeBytes = freeBytes;
+    if (!this.#last || now - this.#last.atMs >= refusalMs) return false;
+    return freeBytes < ampleBytes && freeBytes <= this.#last.freeBytes + slackBytes;
+  }
+}
+
+export class Shortages {
+  readonly #host: ShortageHost;
+  readonly #memory = { refusals: new Refusals(), alarm: new Alarm() };
+  readonly #disks = { refusals: new Refusals(), alarm: new Alarm() };
+
+  constructor(host: ShortageHost) {
+    this.#host = host;
+  }
+
+  /** `disk.full`: this node's own disk. `disk.majorityFull`: the cluster refuses writes for want of disk space. */
+  measure(): { memory: MemoryLevel; disk: { full: boolean; majorityFull: boolean } } {
+    const { env, store, meters, log, freeSpace } = this.#host;
+    const now = env.clock.monotonic();
+    const errors = store.tally?.().errors;
+    const count = (kind: string): number => (errors?.[kind] ?? 0) + (meters.errors.get(kind) ?? 0);
+    const { logicalBytes, limitBytes } = store.stats();
+    const { entryBytes } = freeSpace.accepted;
+    const left = limitBytes - logicalBytes;
+    const lacksMemory = this.#memory.refusals.persist(count('out-of-memory'), left, freedShare * limitBytes, now);
+    const lacksDisk = this.#disks.refusals.persist(count('disk-full'), entryBytes, 0, now) && !freeSpace.cutOff;
+    // One write that takes half the limit is no sign of a shortage.
+    const isFull = lacksMemory && limitBytes > 0 && left < limitBytes / 2;
+    return {
+      memory: isFull ? 'full' : memoryLevelOf(logicalBytes, limitBytes),
+      disk: {
+        full: log.freeSpace.entryBytes <= (lacksDisk ? entryBytes : 0),
+        majorityFull: entryBytes === 0 || lacksDisk,
+      },
+    };
+  }
+
+  /** To be called every second. */
+  look(now: number): void {
+    const { memory, disk } = this.measure();
+    if (this.#memory.alarm.isNews(levels.indexOf(memory), now)) this.#logMemory(memory);
+    if (this.#disks.alarm.isNews(Number(disk.majorityFull), now)) this.#logDisks(disk.majorityFull);
+  }
+
+  #logMemory(level: MemoryLevel): void {
+    const { log } = this.#host.options;
+    const { logicalBytes, limitBytes } = this.#host.store.stats();
+    const fields = { logicalBytes, limitBytes };
+    if (level === 'ok') {
+      const what = `${formatBytes(logicalBytes)} of ${formatBytes(limitBytes)}`;
+      log('info', `the data is well below the memory limit again: ${what}`, { event: 'memory.freed', ...fields });
+      return;
+    }
+    const text = memoryText(level, logicalBytes, limitBytes);
+    if (level === 'near') log('warn', text, { event: 'memory.near-limit', ...fields });
+    else log('warn', text, { event: 'memory.full', unavailable: true, ...fields });
+  }
+
+  #logDisks(full: boolean): void {
+    const what = full
+      ? `of a majority are full, and writes that do not fit are refused; ${diskRemedy}`
+      : 'have free space again: writes are accepted';
+    const event = { event: 'disk.majority-changed', full, unavailable: full || undefined } as const;
+    this.#host.options.log(full ? 'warn' : 'info', `the disks ${what}`, event);
+  }
+}

@@ -1,0 +1,75 @@
+/** Too little memory or disk space, in the same words for a node's log, `distributed status` and the web page. */
+
+/** How close the data is to the memory limit. `full`: writes are refused. */
+export type MemoryLevel = 'ok' | 'near' | 'full';
+
+/** The same share as in the alert `MemoryNearLimit`. */
+const nearShare = 0.85;
+/** Writes are refused a little below the limit: the last value does not fit. */
+const fullShare = 0.99;
+const maxValueBytes = 1024 ** 2;
+
+/** The part of STATUS that tells of shortages. Nodes of earlier versions lack the optional fields. */
+export interface Resources {
+  readonly id: number;
+  readonly memory: { readonly logical: number; readonly limit: number; readonly level?: MemoryLevel };
+  readonly disk?: { readonly full: boolean; readonly majorityFull: boolean };
+}
+
+export interface Shortage {
+  /** A headline of two or three words. */
+  readonly title: string;
+  /** The cause and the remedy, beginning in lower case. */
+  readonly text: string;
+  readonly refusesWrites: boolean;
+}
+
+/** The level by the figures alone. A node also knows whether it has refused writes. A limit of 0 is none. */
+export function memoryLevelOf(logical: number, limit: number): MemoryLevel {
+  if (limit === 0 || logical < nearShare * limit) return 'ok';
+  return logical >= fullShare * limit && limit - logical < maxValueBytes ? 'full' : 'near';
+}
+
+export function memoryText(level: 'near' | 'full', logical: number, limit: number): string {
+  const share = `the data takes ${Math.round((100 * logical) / limit)} % of ${formatBytes(limit)}`;
+  const what =
+    level === 'full'
+      ? `the memory limit is reached: ${share}, and writes that do not fit are refused`
+      : `the memory limit is near: ${share}, and writes will be refused at the limit`;
+  return `${what}; delete keys, or raise it with: distributed cluster memory-limit SIZE`;
+}
+
+export const diskRemedy = 'free some space on the disk or enlarge it, or delete keys';
+
+/** The shortages of a cluster, from the members that answer. Those that refuse writes come first. */
+export function shortagesOf(members: readonly Resources[]): Shortage[] {
+  const all = [...memoryShortage(members), ...diskShortage(members)];
+  return all.sort((a, b) => Number(b.refusesWrites) - Number(a.refusesWrites));
+}
+
+/** The limit is that of the cluster, so one member speaks for all. */
+function memoryShortage(members: readonly Resources[]): Shortage[] {
+  for (const level of ['full', 'near'] as const) {
+    const { memory } = members.find(({ memory: m }) => (m.level ?? memoryLevelOf(m.logical, m.limit)) === level) ?? {};
+    if (!memory) continue;
+    const title = level === 'full' ? 'Memory full' : 'Memory low';
+    return [{ title, text: memoryText(level, memory.logical, memory.limit), refusesWrites: level === 'full' }];
+  }
+  return [];
+}
+
+function diskShortage(members: readonly Resources[]): Shortage[] {
+  const full = members.filter(({ disk }) => disk?.full).map(({ id }) => id);
+  const refusesWrites = members.some(({ disk }) => disk?.majorityFull);
+  if (full.length === 0 && !refusesWrites) return [];
+  const whose = full.length === 0 ? 'a majority' : `nodes ${full.join(', ')}`;
+  const which = full.length === 1 ? `the disk of node ${full[0]} is` : `the disks of ${whose} are`;
+  const effect = refusesWrites ? 'writes that do not fit are refused' : 'the other members still accept writes';
+  return [{ title: 'Disk full', text: `${which} full, and ${effect}; ${diskRemedy}`, refusesWrites }];
+}
+
+export function formatBytes(bytes: number): string {
+  const units = ['B', 'KiB', 'MiB', 'GiB'];
+  const power = Math.min(units.length - 1, Math.floor(Math.log2(Math.max(bytes, 1)) / 10));
+  return `${(bytes / 1024 ** power).toFixed(power === 0 ? 0 : 1)} ${units[power]}`;
+}
