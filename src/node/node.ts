@@ -458,7 +458,7 @@ export class Node {
 
   /** A client is gone. */
   forget(client: Client): void {
-    this.pubsub.forget(client);
+    void this.pubsub.forget(client);
   }
 
   answerRequest(line: string, answer: (line: string) => void): void {

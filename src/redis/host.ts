@@ -17,7 +17,7 @@ import type { Failure, Reply } from './reply.js';
 export interface RedisHost extends AdministrationHost, StatusHost {
   readonly roster: Roster;
   readonly links: Pick<Links, 'isUp'>;
-  readonly connections: Pick<Connections, 'connected' | 'limiter' | 'clients' | 'kill' | 'isGone'>;
+  readonly connections: Pick<Connections, 'connected' | 'limiter' | 'clients' | 'kill' | 'isGone' | 'writeAhead'>;
   readonly users: Users;
   readonly logins: Pick<Logins, 'check'>;
   readonly journal: Journal;

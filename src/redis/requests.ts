@@ -21,7 +21,7 @@ import { stranger } from '../node/users/users.js';
 import type { RedisHost } from './host.js';
 import { encodeFor } from './line-reply.js';
 import { pubsubCommands } from './pubsub/commands.js';
-import { Failure, ok, type Reply, Status } from './reply.js';
+import { Failure, ok, type Reply, Several, Status } from './reply.js';
 import { script } from './scripts/script-command.js';
 import { auth, lineLogin } from './server/acl.js';
 import { hello, namedClients } from './server/clients.js';
@@ -29,6 +29,7 @@ import { role } from './server/discovery.js';
 import { helpOf } from './server/docs.js';
 import { command, subcommands, tables } from './server/help.js';
 import { info } from './server/info.js';
+import { inSlices, itemsInRow } from './slices.js';
 import {
   commandNamed,
   type Handler,
@@ -43,12 +44,12 @@ const handlers: Readonly<Record<string, Handler>> = {
   hello,
   auth,
   ...pubsubCommands,
-  reset: ({ client, node }) => {
+  reset: async ({ client, node }) => {
+    await node.pubsub.forget(client);
     client.name = '';
     client.identity = stranger;
     client.version = 2;
     client.isReadOnly = false;
-    node.pubsub.forget(client);
     return new Status('RESET');
   },
   info,
@@ -74,13 +75,20 @@ const handlers: Readonly<Record<string, Handler>> = {
 
 /** The bytes of the reply to a command, as Latin-1 text: at once, or later. */
 export function redisReply(node: RedisHost, client: Client, words: readonly string[]): string | Promise<string> {
-  const request = { node, client, words };
+  const request = { node, client, words, writeAhead: (bytes: string) => node.connections.writeAhead(client, bytes) };
   const name = words[0]!.toLowerCase();
   if (name === 'auth' && client.speech === 'line') return lineLogin(node, client, words);
   // From any other client, MULTI comes as a request of the kernel, followed by a command that is being queued.
   const refused = isSubscriber(client) ? toSubscriber(request) : undefined;
   const reply = refused ?? (name === 'multi' ? queued(request) : carryOut(request));
-  return reply instanceof Promise ? reply.then((later) => encodeFor(client, later)) : encodeFor(client, reply);
+  return reply instanceof Promise ? reply.then((later) => encoded(request, later)) : encoded(request, reply);
+}
+
+/** An array may have an element for each argument. */
+function encoded({ node, client }: Request, reply: Reply): string | Promise<string> {
+  if (client.speech === 'line' || !Array.isArray(reply) || reply.length <= itemsInRow) return encodeFor(client, reply);
+  const encoding = inSlices(node, reply, (some) => [encodeFor(client, new Several(some))]);
+  return encoding.then((texts) => `*${reply.length}\r\n${texts.join('')}`);
 }
 
 export function answerMembers(node: RedisHost): void {

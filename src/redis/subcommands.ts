@@ -16,6 +16,8 @@ export interface Request {
   readonly node: RedisHost;
   readonly client: Client;
   readonly words: readonly string[];
+  /** Sends the first bytes of the reply now. A command in an EXEC or a script cannot. */
+  readonly writeAhead?: (bytes: string) => void;
 }
 export type Handler = (request: Request) => Reply | Promise<Reply>;
 

@@ -8,6 +8,7 @@ import { Failure, type Reply, sizeOf } from '../reply.js';
 import { clusterCommands } from '../server/discovery.js';
 import { command } from '../server/help.js';
 import { info } from '../server/info.js';
+import { pause } from '../slices.js';
 import { type Handler, subcommand } from '../subcommands.js';
 import type { Answers } from './keyspace.js';
 
@@ -31,9 +32,6 @@ const tooMany = new Failure(
 );
 /** Bytes of questions that are asked together. The node serves others between such parts. */
 const askedTogether = 1_000;
-
-/** Lets the node's loop, and other clients, run. */
-export const pause = ({ env }: RedisHost): Promise<void> => new Promise((resolve) => env.timers.defer(resolve));
 
 /** The earlier answers, and those to these questions. The script has checked the permissions of its client. */
 export async function lookUp(node: RedisHost, questions: readonly string[], earlier?: Answers): Promise<Answers> {

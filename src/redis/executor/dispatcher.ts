@@ -24,8 +24,9 @@ import { listings } from '../listing/listing.js';
 import { encode, Failure, maxReplyBytes, type Reply, Status, sizeOf } from '../reply.js';
 import { carryOut } from '../requests.js';
 import type { Scripts } from '../scripts/scripts.js';
+import { pause } from '../slices.js';
 import { commandNamed } from '../subcommands.js';
-import { lookUp, pause } from './answers.js';
+import { lookUp } from './answers.js';
 import { type Replies, splitReplies } from './bulk.js';
 import { blockingKeysOf, callOf, execOf, noScript, onlyReads, type Place, type Words } from './calls.js';
 import { failure } from './errors.js';
@@ -62,10 +63,7 @@ export interface DispatcherHost extends RedisHost {
   readonly forwarder: Pick<Forwarder, 'submit'>;
   readonly optimistic: OptimisticRunner;
   readonly freeSpace: { readonly refuses: 'all' | 'data' | undefined };
-  readonly connections: RedisHost['connections'] & {
-    writeAhead(client: Client, bytes: string): boolean;
-    disconnect(client: Client): void;
-  };
+  readonly connections: RedisHost['connections'] & { disconnect(client: Client): void };
 }
 
 /** The line that a session has kept for a sequence. The request has had no effect this time. */

@@ -74,6 +74,18 @@ export class Matcher implements Meter {
 /** A number of subscribers: at once, or when all patterns are matched. */
 export type Count = number | Promise<number>;
 
+/** Why one command may not subscribe to these patterns. */
+export function refusalOfPatterns(patterns: readonly string[]): Failure | undefined {
+  const setBytes = patterns.reduce((sum, pattern) => sum + (pattern.includes('[') ? pattern.length : 0), 0);
+  if (setBytes > maxSetPatternBytes) return tooManySets;
+  for (const pattern of patterns) {
+    // One that is kept compiled is too short to be too complex.
+    const glob = pattern.length > maxCompiledBytes ? globOf(pattern) : undefined;
+    if (glob instanceof Failure) return glob;
+  }
+  return undefined;
+}
+
 /** The patterns to which clients of this node have subscribed. */
 export class Patterns {
   readonly #matcher: Matcher;
@@ -85,18 +97,10 @@ export class Patterns {
     this.#matcher = matcher;
   }
 
-  /** Adds all of these patterns, or none if one is refused. */
-  add(patterns: readonly string[]): Failure | undefined {
-    const setBytes = patterns.reduce((sum, pattern) => sum + (pattern.includes('[') ? pattern.length : 0), 0);
-    if (setBytes > maxSetPatternBytes) return tooManySets;
-    const globs: (Glob | string)[] = [];
-    for (const pattern of patterns) {
-      const glob = globOf(pattern);
-      if (glob instanceof Failure) return glob;
-      globs.push(pattern.length > maxCompiledBytes ? pattern : glob);
-    }
-    for (const [i, glob] of globs.entries()) this.#globs.set(patterns[i]!, glob);
-    return undefined;
+  /** The patterns have passed `refusalOfPatterns`. */
+  add(patterns: readonly string[]): void {
+    for (const pattern of patterns)
+      this.#globs.set(pattern, pattern.length > maxCompiledBytes ? pattern : (globOf(pattern) as Glob));
   }
 
   delete(pattern: string): void {

@@ -1,15 +1,41 @@
 /** The commands of publish and subscribe, over pubsub.ts. */
 import { reservedChannelError } from '../../protocol/sentinel.js';
 import { globOf } from '../listing/glob.js';
-import { Failure, type Reply } from '../reply.js';
+import { encode, Failure, Ready, type Reply, Several } from '../reply.js';
+import { inSlices, itemsInRow } from '../slices.js';
 import { type Handler, type Request, type Subcommands, subcommand, subcommandSyntaxError } from '../subcommands.js';
 import type { Kind } from './pubsub.js';
 
+/**
+ * Changes subscriptions, very many in slices. The confirmations of a slice leave before other clients run, because no
+ * message may precede that of its channel. Those in an EXEC have to wait for their place in its reply.
+ */
+function confirmed(request: Request, names: readonly string[], change: (names: readonly string[]) => Reply) {
+  if (names.length <= itemsInRow) return change(names);
+  const { node, client, writeAhead } = request;
+  const changing = inSlices(node, names, (some) => {
+    if (node.connections.isGone(client)) return [];
+    const bytes = encode(change(some), client.version === 3);
+    writeAhead?.(bytes);
+    return writeAhead ? [] : [new Ready(bytes, bytes)];
+  });
+  return changing.then((replies) => new Several(replies));
+}
+
 function subscribes(kind: Kind): Handler {
-  return ({ node, client, words }) => node.pubsub.subscribe(kind, client, words.slice(1));
+  return (request) => {
+    const { node, client, words } = request;
+    const names = words.slice(1);
+    const subscribe = (some: readonly string[]) => node.pubsub.subscribe(kind, client, some);
+    return node.pubsub.refusalOf(kind, names) ?? confirmed(request, names, subscribe);
+  };
 }
 function unsubscribes(kind: Kind): Handler {
-  return ({ node, client, words }) => node.pubsub.unsubscribe(kind, client, words.slice(1));
+  return (request) => {
+    const { node, client, words } = request;
+    const names = words.length > 1 ? words.slice(1) : [...client.subscriptions[kind]];
+    return confirmed(request, names, (some) => node.pubsub.unsubscribe(kind, client, some));
+  };
 }
 function publishes(kind: 'channel' | 'shard'): Handler {
   return ({ node, words }) => {
@@ -29,9 +55,10 @@ async function names({ node, words }: Request, kind: Kind): Promise<Reply> {
  * and hears 0 there.
  */
 async function counts({ node, client, words }: Request, kind: Kind): Promise<Reply> {
-  const asked = words.slice(2);
-  const found = client.isReadOnly ? asked.map(() => 0) : await node.pubsub.counts(kind, asked);
-  return asked.flatMap((name, i) => [name, found[i]!]);
+  return inSlices(node, words.slice(2), async (asked) => {
+    const found = client.isReadOnly ? asked.map(() => 0) : await node.pubsub.counts(kind, asked);
+    return asked.flatMap((name, i) => [name, found[i]!]);
+  });
 }
 
 const channels =

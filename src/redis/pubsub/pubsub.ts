@@ -17,8 +17,9 @@ import type { RespValue } from '../../protocol/resp-client.js';
 import { sentinelChannels } from '../../protocol/sentinel.js';
 import type { Message } from '../executor/keyspace.js';
 import type { Matcher } from '../listing/matcher.js';
-import { type Count, Patterns } from '../listing/matcher.js';
-import { encode, Push, type Reply, Several } from '../reply.js';
+import { type Count, Patterns, refusalOfPatterns } from '../listing/matcher.js';
+import { encode, type Failure, Push, type Reply, Several } from '../reply.js';
+import { inSlices } from '../slices.js';
 import { tooManyLong } from './long-names.js';
 import { maxBacklogBytes, Relay } from './relay.js';
 import { Window } from './window.js';
@@ -77,11 +78,15 @@ export class PubSub {
     return kind === 'shard' ? shard.size : channel.size + pattern.size;
   }
 
+  /** Why a command may not subscribe to these names. */
+  refusalOf(kind: Kind, names: readonly string[]): Failure | undefined {
+    const tooMany = tooManyLong(`${kind} subscriptions of a node`, 16, names, this.#subscribers[kind].keys());
+    return tooMany ?? (kind === 'pattern' ? refusalOfPatterns(names) : undefined);
+  }
+
+  /** The names have passed `refusalOf`. */
   subscribe(kind: Kind, client: Client, names: readonly string[]): Reply {
-    const refused =
-      tooManyLong(`${kind} subscriptions of a node`, 16, names, this.#subscribers[kind].keys()) ??
-      (kind === 'pattern' && this.#patterns.add(names));
-    if (refused) return refused;
+    if (kind === 'pattern') this.#patterns.add(names);
     return new Several(
       names.map((name) => {
         const all = this.#subscribers[kind];
@@ -94,13 +99,12 @@ export class PubSub {
     );
   }
 
-  /** Without names: ends all subscriptions of this kind. */
+  /** Without names: the client has no subscription of this kind. */
   unsubscribe(kind: Kind, client: Client, names: readonly string[]): Reply {
-    const ended = names.length > 0 ? names : [...client.subscriptions[kind]];
     const { unsubscribe } = kinds[kind];
-    if (ended.length === 0) return new Push([unsubscribe, null, this.#count(client, kind)]);
+    if (names.length === 0) return new Push([unsubscribe, null, this.#count(client, kind)]);
     return new Several(
-      ended.map((name) => {
+      names.map((name) => {
         this.#end(kind, client, name);
         return new Push([unsubscribe, name, this.#count(client, kind)]);
       }),
@@ -114,10 +118,15 @@ export class PubSub {
     client.subscriptions[kind].delete(name);
   }
 
-  /** The client is gone, or has sent RESET. */
-  forget(client: Client): void {
-    for (const [kind, names] of Object.entries(client.subscriptions))
-      for (const name of [...names]) this.#end(kind as Kind, client, name);
+  /** The client is gone, or has sent RESET. Only very many subscriptions outlast the call. */
+  async forget(client: Client): Promise<void> {
+    const ending = Object.entries(client.subscriptions).map(([kind, names]) =>
+      inSlices(this.#host, [...names], (some) => {
+        for (const name of some) this.#end(kind as Kind, client, name);
+        return [];
+      }),
+    );
+    await Promise.all(ending);
   }
 
   /** Tells the subscribers of this node that they have missed messages. Those of Sentinel's channels have not. */

@@ -3,6 +3,7 @@
 import { sha1 } from '../../env/sha1.js';
 import { shortBudget } from '../executor/run-request.js';
 import { Failure, ok, type Reply } from '../reply.js';
+import { inSlices } from '../slices.js';
 import { type Request, subcommandOf } from '../subcommands.js';
 import { overrun, problemOf } from './run.js';
 
@@ -21,10 +22,10 @@ async function answer({ node, words }: Request): Promise<Reply> {
   const { scripts, optimistic } = node;
   const found = subcommandOf(scriptSubcommands, words);
   if (found instanceof Failure) return found;
-  const [, , ...rest] = words;
+  const rest = words.slice(2);
   if (found === scriptSubcommands.exists) {
     await scripts.catchUp();
-    return rest.map((one) => (scripts.source(one.toLowerCase()) === undefined ? 0 : 1));
+    return inSlices(node, rest, (some) => some.map((one) => (scripts.source(one.toLowerCase()) === undefined ? 0 : 1)));
   }
   if (found === scriptSubcommands.kill)
     return optimistic.kill() ? ok : new Failure('NOTBUSY No scripts in execution right now.');
