@@ -1,10 +1,14 @@
 /** Requests with very many words: they get their usual replies, and no node's own thread holds an object for each. */
-import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { sha1 } from '../../src/env/sha1.js';
 import { Connections } from '../../src/node/clients/connections.js';
 import { Forwarder } from '../../src/redis/executor/forwarder.js';
+import { Leader } from '../../src/redis/executor/leader.js';
 import { scriptTask } from '../../src/redis/executor/optimistic/task.js';
+import { PubSub } from '../../src/redis/pubsub/pubsub.js';
+import { itemsInRow } from '../../src/redis/slices.js';
 import { maxWords } from '../../src/store/packed-words.js';
+import { WasmStore } from '../../src/store/wasm-store.js';
 import { array, Queues } from './collections/queues.js';
 
 const many = maxWords + 1;
@@ -81,6 +85,30 @@ describe('a request with very many words', () => {
     }
   });
 
+  it('has its checks looked up in slices', async () => {
+    const cluster = await Queues.start('precheck');
+    const client = cluster.client(cluster.node(2), 'resp');
+    const { revisionOf } = WasmStore.prototype;
+    const { proceed } = Leader.prototype;
+    const counts = { inRow: 0, most: 0 };
+    // A spy would record each call.
+    WasmStore.prototype.revisionOf = function (...args) {
+      counts.most = Math.max(counts.most, ++counts.inRow);
+      return revisionOf.apply(this, args);
+    };
+    onTestFinished(() => {
+      WasmStore.prototype.revisionOf = revisionOf;
+    });
+    vi.spyOn(Leader.prototype, 'proceed').mockImplementation(function (this: Leader) {
+      counts.inRow = 0;
+      proceed.call(this);
+    });
+    await cluster.run('SET lasting 1');
+    for (const line of [`WATCH lasting ${keys(many)}`, 'MULTI', 'SADD s a']) await client.ask(line);
+    expect(await client.ask('EXEC')).toBe('["(integer) 1"]');
+    expect(counts.most).toBeLessThan(many / 4);
+  });
+
   it('blocks until its time-out, an element, or the end of its connection', async () => {
     const cluster = await Queues.start('blocks');
     expect(await lastReply(cluster, [`BLPOP ${keys(many)} 0.1`])).toBe('(nil)');
@@ -102,4 +130,30 @@ describe('a request with very many words', () => {
     await cluster.run('RPUSH k0 a');
     for (let i = 0; i < 2; i++) expect(await client.ask(`SEQ 1 BLPOP ${keys(many)} 0`)).toBe('["k0","a"]');
   });
+});
+
+it('very many subscriptions are confirmed before their messages, and end with RESET or the connection', async () => {
+  const cluster = await Queues.start('subscriptions');
+  const count = 3 * itemsInRow;
+  const subscribe = vi.spyOn(PubSub.prototype, 'subscribe');
+  const heard: string[] = [];
+  const listen = () => {
+    const client = cluster.client(cluster.node(1), 'resp');
+    client.send(`SUBSCRIBE ${keys(count)}`, (reply) => heard.push(reply!));
+    return client;
+  };
+  const numbers = async () => (await cluster.run(`PUBSUB NUMSUB ${keys(count)}`, 2))!.split('(integer) 1').length - 1;
+  const client = listen();
+  while ((await cluster.run('PUBLISH k0 m')) !== '(integer) 1');
+  while ((await numbers()) < count);
+  expect(heard).toEqual([expect.stringMatching(/subscribe.*k0/)]);
+  expect(Math.max(...subscribe.mock.calls.map(([, , names]) => names.length))).toBe(itemsInRow);
+  await client.ask('RESET');
+  expect(await numbers()).toBe(0);
+  const other = listen();
+  await cluster.until(() => heard.length === 2);
+  other.close();
+  await cluster.sleep(100);
+  expect(await numbers()).toBe(0);
+  vi.clearAllMocks();
 });

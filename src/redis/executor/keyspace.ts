@@ -94,6 +94,12 @@ export interface Blocked {
   readonly words?: readonly string[] | undefined;
 }
 
+/** The source is known to pass the checks in the first `length` bytes of `checks` (precheck.ts). */
+export interface Verified {
+  readonly checks: string;
+  readonly length: number;
+}
+
 /** What one request has done. It writes if it wipes or has effects. */
 export interface Changes {
   /** All keys are deleted before the effects. */
@@ -213,6 +219,7 @@ export class Keyspace {
   readonly cursors: Surroundings['cursors'];
   /** Whether a script has called the running command. */
   isInScript = false;
+  verified: Verified | undefined;
   readonly #source: Source;
   readonly #round = new Layer();
   #top = this.#round;
@@ -385,18 +392,23 @@ export class Keyspace {
     }
   }
 
-  /** `checks`: keys and their revisions, as in a batch. Throws if they are malformed. */
+  /**
+   * Whether keys have these revisions (0: absent), and no earlier request has written them. `checks` are as in a batch.
+   * Throws if they are malformed.
+   */
   hasRevisions(checks: string): boolean {
-    for (const reader = new Reader(checks); !reader.isDone; )
-      if (!this.hasRevision(reader.text(), reader.number())) return false;
+    const { items, wipes } = this.#round;
+    const known = checks === this.verified?.checks ? this.verified.length : 0;
+    for (const reader = new Reader(checks); !reader.isDone; ) {
+      const [key, revision] = [reader.text(), reader.number()];
+      if (items.size > 0 && items.has(key)) return false;
+      if (wipes ? revision !== 0 : reader.at > known && revision !== this.#revisionOf(key)) return false;
+    }
     return true;
   }
 
-  /** For WATCH: whether the key has this revision (0: it is absent), and no earlier request has written it. */
-  hasRevision(key: string, revision: number): boolean {
-    if (this.#round.items.size > 0 && this.#round.items.has(key)) return false;
-    if (this.#round.wipes) return revision === 0;
-    return revision === (this.#source.revisionOf?.(key, this.logTime) ?? this.#stored(key)?.revision ?? 0);
+  #revisionOf(key: string): number {
+    return this.#source.revisionOf?.(key, this.logTime) ?? this.#stored(key)?.revision ?? 0;
   }
 
   /** What the request has asked without an answer. */

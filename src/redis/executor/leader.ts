@@ -15,9 +15,11 @@ import type { PartHost } from '../../node/host.js';
 import type { Proposal } from '../../raft/types.js';
 import { ROUND_VERSION } from '../../store/rounds.js';
 import { hasTrash } from '../collections/trash.js';
-import { isBatch, originOf } from './batch.js';
+import { headOf, isBatch, originOf, readBatch } from './batch.js';
 import type { Surroundings } from './keyspace.js';
+import { minPrecheckBytes, Precheck } from './precheck.js';
 import { Round, type RoundHost } from './round.js';
+import { Slice } from './slice.js';
 
 export interface LeaderHost extends PartHost, Omit<RoundHost, 'env'> {
   readonly consensus: Pick<Consensus, 'propose' | 'proposeRound'>;
@@ -36,6 +38,7 @@ export class Leader {
   /** The applied index at which the store was last asked for trash, and whether that trash waits for a round. */
   #askedAt = 0;
   #isTrashDue = false;
+  #precheck: Precheck | undefined;
 
   constructor(host: LeaderHost) {
     this.#host = host;
@@ -91,9 +94,9 @@ export class Leader {
   proceed(): void {
     this.#expectsBatch = false;
     if (!this.isWaiting && !this.#hasTrash) return;
-    if (this.#hasLostTerm) this.#waiting = [];
+    if (this.#hasLostTerm) [this.#waiting, this.#precheck] = [[], undefined];
     if (this.#hasTrash || this.#waiting.some(({ record }) => isBatch(record))) {
-      if (!this.#isApplied) return;
+      if (!this.#isApplied || this.#advancePrecheck()) return;
       this.#runRound();
     }
     this.#takeInOrder((entry) => {
@@ -103,8 +106,24 @@ export class Leader {
     });
   }
 
+  /** Works on the first large batch, unless that is a duplicate. False: the round can begin. */
+  #advancePrecheck(): boolean {
+    const { store, scripts, env } = this.#host;
+    const large = this.#waiting.find(({ record }) => record.length >= minPrecheckBytes && isBatch(record));
+    if (!large) return false;
+    const { origin, sequence } = headOf(large.record);
+    if (sequence <= store.sequenceOf(origin)) return false;
+    if (this.#precheck?.record !== large.record) {
+      const runs = readBatch(large.record, (digest) => scripts.kept.source(digest));
+      this.#precheck = new Precheck(store, large.record, runs);
+    }
+    return this.#precheck.advance(new Slice(env.clock));
+  }
+
   #runRound(): void {
     const { consensus, env, cursors, versions } = this.#host;
+    const precheck = this.#precheck;
+    this.#precheck = undefined;
     // No node sends a batch before it has applied this version.
     if (versions.active < ROUND_VERSION) this.#waiting = this.#waiting.filter(({ record }) => !isBatch(record));
     consensus.proposeRound((logTime, wallTime) => {
@@ -113,7 +132,7 @@ export class Leader {
       this.#isTrashDue = false;
       this.#takeInOrder(({ record }) => {
         if (!isBatch(record) || !round.takesBatch) return false;
-        round.add(record);
+        round.add(record, record === precheck?.record ? precheck : undefined);
         return true;
       });
       return round.finish();

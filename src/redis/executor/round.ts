@@ -27,6 +27,7 @@ import { effectsOf, RoundPages } from './effects.js';
 import { failure, malformed, tooLarge } from './errors.js';
 import { type Allowed, type Changes, Keyspace, type Surroundings } from './keyspace.js';
 import { type EncodedEffects, effectsAt, readsHold } from './optimistic/commit.js';
+import type { Precheck } from './precheck.js';
 import { type Commit, noProgress, type Progress, type Run, type Stop, type Task } from './request.js';
 import { noChanges } from './run-request.js';
 import { runCall, Slice } from './slice.js';
@@ -115,7 +116,7 @@ export class Round {
   }
 
   /** Runs a batch. Ignores a duplicate, and one after a gap, which its origin will send again. */
-  add(record: Uint8Array): void {
+  add(record: Uint8Array, precheck?: Precheck): void {
     const { store, scripts } = this.#host;
     const { origin, sequence } = headOf(record);
     const name = originOf(record);
@@ -123,7 +124,9 @@ export class Round {
     this.#sequences.set(name, sequence);
     this.#writer.origin(origin, sequence);
     const { kept } = scripts;
-    this.#results.batch(readBatch(record, (digest) => kept.source(digest)).map((run) => this.#run(run)));
+    const runs = precheck?.runs ?? readBatch(record, (digest) => kept.source(digest));
+    this.#keyspace.verified = precheck?.verifiedAt(this.#keyspace.logTime);
+    this.#results.batch(runs.map((run) => this.#run(run)));
   }
 
   /** The entry. Undefined: the round has done nothing, or a malformed batch has made it too large. */
