@@ -149,5 +149,7 @@ export const ORIGINS_STATE: u32 = 0x00017700;
 export const ROUND_STATE: u32 = 0x00017b40;
 export const RING_STATE: u32 = 0x00017fc0;
 export const TRASH_STATE: u32 = 0x00018400;
+export const SPACE_STATE: u32 = 0x00018840;
+export const PENDING_STATE: u32 = 0x00018c80;
 /** The last 3.4 KiB. */
 export const ORDER_STATE: u32 = 0x0001f240;

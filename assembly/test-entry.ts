@@ -18,6 +18,7 @@ export * from './apply/operations/command';
 export * from './apply/operations/commit';
 export * from './apply/operations/list';
 export * from './apply/load';
+export * from './apply/space';
 export * from './apply/operations/operate';
 export { RANGE_STATE } from './apply/operations/range';
 export * from './apply/outcomes';

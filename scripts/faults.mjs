@@ -33,6 +33,7 @@ function runTest(copy, fault) {
   rmSync(report, { force: true });
   const suites = {
     debug: fault.test.startsWith('test/store/') ? 'WasmStore, debug.*' : '',
+    release: '',
     'test-debug': 'test-debug.*',
     'test-release': 'test-release.*',
   };

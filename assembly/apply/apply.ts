@@ -4,8 +4,7 @@
  * Each entry goes through these steps:
  *
  * 1. Validate the whole entry before any part of it takes effect.
- * 2. Make sure that memory for its worst case is free, so that nothing can fail half way. If necessary, `compact.ts`
- *    moves records out of sparse pages. A node that still lacks memory stops before the entry, with nothing changed.
+ * 2. Reserve memory, so that nothing can fail half way: for its worst case, or else for one unit at a time (space.ts).
  * 3. Set log time to that of the entry, whatever its type, and even if it is malformed.
  * 4. Remove records that have expired, a bounded number of them, at one revision.
  * 5. Apply the operations, or the effects of a round.
@@ -19,24 +18,23 @@ import { FINISHED, OUTPUT_FULL, OVER_BUDGET, operateSome, operateStart } from '.
 import { allRead, beginSlice, FOR_CALLER, outcomesFull, release, releaseOutcomes, tidyStream } from './outcomes';
 import { noteWall } from './reads';
 import { follows, isOriginKey, isOwn, ORIGIN_VALUE_BYTES, putOrigin, stateOfOrigin } from './origins';
-import { putValue } from './operations/records';
+import { limits, putValue } from './operations/records';
 import { admitRound, applyEffects, endRound, validateEffects, validateRoundStart } from './round';
+import {
+  entryPages, isExclusive, isIncremental, makeEntrySpace, makeRun, makeUnitSpace, releaseSpace, reserveAtOnce,
+} from './space';
 import { stepsBegin } from './operations/step';
 import { beginRequests, endRequests, hasRequests, noteGap } from './undecided';
-import {
-  recordPages, ROUND_VERSION, trashPages, trashRecords, UNFINISHED, VALID, validateSome, validateStart, validation,
-} from './validate';
+import { ROUND_VERSION, UNFINISHED, VALID, validateSome, validateStart, validation } from './validate';
 import { APPLY_STATE, STAGE_BASE, STAGE_SIZE } from '../layout';
-import { compacting, compactStop, DONE, makeFreeRun, MORE, NO_MEMORY, WAIT } from '../memory/compact';
+import { compacting, compactStop, DONE, MORE, NO_MEMORY, WAIT } from '../memory/compact';
 import { check, FAIL_EXPIRY, FAIL_HEADER, FAIL_STAGE, pad4 } from '../memory/memory';
-import { pageBudget, reserve, SPARE_PAGES } from '../memory/pages';
-import { nodePages } from '../order/tree';
 import { expiryFirst } from '../table/expiry';
 import { hashKey } from '../table/hash';
 import { endShortage, serveHolders } from '../table/holders';
 import { expired, FLAG_SYSTEM } from '../table/record';
-import { growSome, growthPages, locate, locateRecord } from '../table/table';
-import { pagedHeads, pagesId } from '../table/trash';
+import { growSome, locate, locateRecord } from '../table/table';
+import { pagesId } from '../table/trash';
 import {
   findCurrent, newest, nextRevision, publish, published, reclaim, removeRecord, setApplied, setTime, visible,
 } from '../table/version';
@@ -98,13 +96,15 @@ const TYPE_ROUND: u32 = 3;
 export const PAYLOAD_HEADER = <u32>offsetof<Payload>();
 
 /**
- * A record of a config entry begins with the lengths of its key and value. The keys `limit`, `members`, `version` and
- * `users` are compared as numbers, and so is what the keys of scripts begin with.
+ * A record of a config entry begins with the lengths of its key and value. The keys of settings are compared as
+ * numbers, and so is what the keys of scripts begin with.
  */
 const CONFIG_HEAD: u32 = 8;
 const MAX_CONFIG_RECORDS: u32 = 16;
 const LIMIT_KEY: u64 = ascii('limit');
 const LIMIT_KEY_BYTES: u32 = 5;
+const EXCESS_KEY: u64 = ascii('excess');
+const EXCESS_KEY_BYTES: u32 = 6;
 const MEMBERS_KEY: u64 = ascii('members');
 const MEMBERS_KEY_BYTES: u32 = 7;
 const MAX_MEMBERS_BYTES: u32 = 65536;
@@ -134,6 +134,8 @@ export const RUN_BUSY: u32 = 4;
  */
 const SLICE_UNITS: i32 = 3000;
 const VALIDATIONS_PER_UNIT: i32 = 16;
+/** Work units for a unit of an incremental entry, with its reservation. */
+const INCREMENTAL_UNITS: i32 = 4;
 const VERSIONS_AFTER: u32 = 4096;
 const CHECKPOINT_ENTRIES: u64 = 1024;
 
@@ -145,17 +147,6 @@ const MAX_REMOVED: u32 = 1024;
 const MAX_REMOVED_BYTES: u32 = 1 << 20;
 /** Work units for one removal. */
 const REMOVAL_UNITS: i32 = 2;
-/**
- * Pages for the deletions that replace removed records while readers can still see those: 1 MiB of keys plus the
- * longest one, blocks of every class, and runs.
- */
-const REMOVAL_PAGES: u64 = 192;
-/**
- * The totals of `validate.ts` leave out system records. Their blocks may need this many more pages, one for each class.
- */
-const SYSTEM_CLASSES: u64 = 2;
-/** Pages for the records of a config entry, each of the largest size. */
-const CONFIG_PAGES: u64 = 2 * MAX_CONFIG_RECORDS;
 
 export function initApply(): void {
   applyState.next = STAGE_BASE;
@@ -192,8 +183,8 @@ export function stageRecord(bytes: u32): void {
 // ---- slices
 
 /**
- * Applies one slice. DONE: all staged entries are applied. MORE: call again. NO_MEMORY: the next entry does not fit,
- * and no part of it was applied.
+ * Applies one slice. DONE: all staged entries are applied. MORE: call again. NO_MEMORY: the state after the next entry
+ * does not fit. No part of that entry is published, unless it is exclusive (space.ts).
  *
  * It applies nothing while a front has outcomes to read, so that these do not pile up.
  */
@@ -214,12 +205,12 @@ export function apply(): u32 {
       const outcome = takeEffect();
       if (outcome != DONE) return endSlice(outcome);
       left -= slow ? SLICE_UNITS : 1;
-    } else if (phase == EXPIRY) {
-      left = expire(left);
-    } else if (applyState.effect == TYPE_ROUND) {
-      left = applyRound(left);
+    } else if (isIncremental()) {
+      const outcome = applyUnit();
+      if (outcome != DONE) return endSlice(outcome);
+      if (!isExclusive()) left -= INCREMENTAL_UNITS;
     } else {
-      left = applyOperations(left);
+      left = advance(left);
       if (left == OUTPUT_ENOUGH) return endSlice(MORE);
     }
   }
@@ -230,6 +221,21 @@ export function apply(): u32 {
 
 /** `applyOperations` returns this when the slice must end because it has produced enough outcomes. */
 const OUTPUT_ENOUGH: i32 = i32.MIN_VALUE;
+
+/** Continues with an entry that has begun. Returns the remaining budget, or OUTPUT_ENOUGH. */
+function advance(budget: i32): i32 {
+  if (applyState.phase == EXPIRY) return expire(budget);
+  return applyState.effect == TYPE_ROUND ? applyRound(budget) : applyOperations(budget);
+}
+
+/** Applies the next unit of an incremental entry. DONE; otherwise the slice must end with this result. */
+function applyUnit(): u32 {
+  const outcome = makeUnitSpace(applyState.phase == OPERATIONS && applyState.effect == TYPE_DATA);
+  if (outcome != DONE || advance(1) != OUTPUT_ENOUGH) return outcome;
+  if (!isExclusive()) return MORE;
+  beginSlice();
+  return DONE;
+}
 
 /**
  * Publishes the results, unless an entry is only partly applied. Then judges more old versions than a slice usually
@@ -302,9 +308,9 @@ function endEntry(): void {
     applyState.checkpoint = index;
     applyState.checkpointHash = newest.hash;
   }
-  pageBudget.owed = 0;
   applyState.phase = NONE;
   applyState.record = min(STAGE_BASE + STAGE_SIZE, (applyState.end + 63) & ~63);
+  if (releaseSpace()) publishAll();
 }
 
 /** Log time after this entry takes effect. */
@@ -411,30 +417,13 @@ function applyOperations(left: i32): i32 {
 
 // ---- memory
 
-/**
- * Makes sure that memory for the worst case of the validated operations is free: records, deletions, trash, tables.
- * `removals`: the entry also removes expired records. DONE, MORE, WAIT or NO_MEMORY.
- */
+/** Reserves memory for the validated entry. `removals`: it also removes expired records. As `makeFreeRun`. */
 function makeSpace(removals: bool): u32 {
-  const operations = validation.operations;
-  const more = (removals ? REMOVAL_PAGES : 0) + (applyState.effect == TYPE_CONFIG ? CONFIG_PAGES : 0);
-  let pages = recordPages() + SYSTEM_CLASSES + <u64>SPARE_PAGES + more;
-  let inserts = operations + 2;
-  if (pagedHeads.count != 0) {
-    const removed = removals ? MAX_REMOVED : 0;
-    pages += trashPages(removed);
-    inserts += trashRecords(removed);
-  }
-  const need = pages + <u64>growthPages(inserts) + <u64>nodePages(operations);
-  if (need >= 65536) return NO_MEMORY;
-  let outcome = DONE;
-  if (compacting() || !reserve(<u32>need)) {
-    // Versions that earlier entries superseded can be freed only after publication.
-    if (newest.applied != visible.applied) publishAll();
-    outcome = makeFreeRun(<u32>need);
-  }
-  if (outcome == DONE) pageBudget.owed = <u32>need;
-  return outcome;
+  const need = entryPages(removals ? MAX_REMOVED : 0, applyState.effect == TYPE_CONFIG);
+  if (reserveAtOnce(need)) return DONE;
+  // Versions that earlier entries superseded can be freed only after publication.
+  if (newest.applied != visible.applied) publishAll();
+  return makeEntrySpace(need);
 }
 
 // ---- config
@@ -467,9 +456,12 @@ function validConfig(payload: u32, bytes: u32): bool {
 
 /** Whether a config entry may set this key to a value of this length. At least 7 bytes must be readable at `key`. */
 function goodSetting(key: u32, keyLen: u32, valueLen: u32): bool {
-  if (isKey(key, keyLen, LIMIT_KEY, LIMIT_KEY_BYTES)) return valueLen == 8;
-  if (isKey(key, keyLen, VERSION_KEY, VERSION_KEY_BYTES)) return valueLen == 8;
-  return valueLen <= MAX_MEMBERS_BYTES && isOfNode(key, keyLen);
+  return holdsNumber(key, keyLen) ? valueLen == 8 : valueLen <= MAX_MEMBERS_BYTES && isOfNode(key, keyLen);
+}
+
+function holdsNumber(key: u32, keyLen: u32): bool {
+  if (isKey(key, keyLen, LIMIT_KEY, LIMIT_KEY_BYTES) || isKey(key, keyLen, EXCESS_KEY, EXCESS_KEY_BYTES)) return true;
+  return isKey(key, keyLen, VERSION_KEY, VERSION_KEY_BYTES);
 }
 
 /** Whether only the node interprets the value of this key. At least 7 bytes must be readable at `key`. */
@@ -494,6 +486,7 @@ function configure(payload: u32): void {
     const valueLen = load<u32>(at, 4);
     putSystem(hashKey(key, keyLen), key, keyLen, key + keyLen, valueLen, revision);
     if (isKey(key, keyLen, LIMIT_KEY, LIMIT_KEY_BYTES)) newest.limit = load<u64>(key, LIMIT_KEY_BYTES);
+    if (isKey(key, keyLen, EXCESS_KEY, EXCESS_KEY_BYTES)) limits.excess = load<u64>(key, EXCESS_KEY_BYTES);
     if (isKey(key, keyLen, VERSION_KEY, VERSION_KEY_BYTES))
       applyState.version = load<u64>(key, VERSION_KEY_BYTES);
     at = key + pad4(keyLen + valueLen);
@@ -516,15 +509,17 @@ export function run(operations: u32, bytes: u32): u32 {
   if (refersToValues()) reclaimAfterRun();
   validateStart(operations, bytes, u64.MAX_VALUE, true);
   if (validateSome(u32.MAX_VALUE) != VALID) return RUN_MALFORMED;
-  for (let outcome = makeSpace(false); outcome != DONE; outcome = makeSpace(false)) {
-    if (outcome == MORE) continue;
+  while (!reserveAtOnce(entryPages(0, false))) {
+    if (newest.applied != visible.applied) publishAll();
+    const outcome = makeRun(entryPages(0, false));
+    if (outcome == DONE || outcome == MORE) continue;
     compactStop();
     return NO_MEMORY;
   }
   stepsBegin(0);
   operateStart(operations, bytes, FOR_RUN);
   check(operateSome(i32.MAX_VALUE) == FINISHED, FAIL_STAGE);
-  pageBudget.owed = 0;
+  releaseSpace();
   publishAll();
   release(FOR_CALLER);
   // Values that outcomes refer to must last until these are read. The next call frees what this one has superseded.
@@ -555,9 +550,10 @@ export function applyFrom(applied: u64, checkpoint: u64, hash: u64): void {
   publishAll();
 }
 
-/** Restores the limit of logical bytes and the version in force from their system records. */
+/** Restores the limit of logical bytes, its excess and the version in force from their system records. */
 export function restoreSettings(): void {
   newest.limit = setting(LIMIT_KEY, LIMIT_KEY_BYTES, 0);
+  limits.excess = setting(EXCESS_KEY, EXCESS_KEY_BYTES, 0);
   applyState.version = setting(VERSION_KEY, VERSION_KEY_BYTES, FIRST_VERSION);
 }
 
@@ -576,7 +572,6 @@ export function goodSystemRecord(key: u32, keyLen: u32, valueLen: u32, deadline:
   if (isSessionKey(key, keyLen)) return deadline != 0 && goodSession(key, key + keyLen, valueLen);
   if (deadline != 0) return false;
   if (isOriginKey(key, keyLen)) return valueLen == ORIGIN_VALUE_BYTES;
-  if (isKey(key, keyLen, LIMIT_KEY, LIMIT_KEY_BYTES)) return valueLen == 8;
-  if (isKey(key, keyLen, VERSION_KEY, VERSION_KEY_BYTES)) return valueLen == 8;
+  if (holdsNumber(key, keyLen)) return valueLen == 8;
   return valueLen <= MAX_MEMBERS_BYTES || !isOfNode(key, keyLen);
 }

@@ -31,6 +31,7 @@ export class Validation {
   moreClasses: u64; // a bit for each of the rest
   persists: u32; // PERSISTs so far
   longest: u32; // maximum bytes of key and value in one of these records so far
+  longestKept: u32; // maximum bytes that one operation may copy from an existing record
   sessions: u32; // SESSIONs and SEQs so far
   answers: u32; // upper bound for the bytes of the answers to the SEQs, if all are in one record
   version: u32; // the version by which the entry is judged
@@ -94,6 +95,8 @@ export const WIPE_VERSION: u64 = 5;
 export const OWNER_VERSION: u64 = 6;
 /** The first version with rounds. */
 export const ROUND_VERSION: u64 = 6;
+/** The first version with a reserve above the memory limit, and in which the limit counts trash (records.ts). */
+export const RESERVE_VERSION: u64 = 7;
 export const OWNER_BYTES: u32 = 8;
 /** The value of a RANGE: u64 seed, u64 sum of hashes, u32 number of keys, u32 1: with revisions, and the key `to`. */
 export const RANGE_NUMBER: u32 = 16;
@@ -202,14 +205,15 @@ function assumedHeads(removals: u32): u32 {
   return removals + min(validation.operations, validation.unexamined);
 }
 
-/**
- * Upper bound for the pages that the new records fill. Blocks fill at least two thirds of a page, and the first one of
- * each size class may need a new page.
- */
+/** Upper bound for the pages that the new records fill. Blocks fill at least two thirds of a page. */
 export function recordPages(): u64 {
-  const classes = popcnt(validation.classes) + popcnt(validation.moreClasses);
   const blocks = (validation.bytes * 3) >> 17;
-  return validation.pages + blocks + classes + carriedPages();
+  return validation.pages + blocks + classPages() + carriedPages();
+}
+
+/** The first new block of each size class may need a new page. */
+export function classPages(): u64 {
+  return popcnt(validation.classes) + popcnt(validation.moreClasses);
 }
 
 /**
@@ -217,7 +221,7 @@ export function recordPages(): u64 {
  * size. A smaller one is rounded up by an eighth, and blocks fill at least two thirds of a page, which is less than
  * twice as well. The first block of each class may need a new page.
  */
-function carriedPages(): u64 {
+export function carriedPages(): u64 {
   const bytes = min(validation.carried, MAX_CARRIED);
   return (bytes >> 15) + <u64>min(validation.carriers, CLASSES);
 }
@@ -342,6 +346,7 @@ function validatePersist(key: u32, keyLen: u32): bool {
   if (record && !record.isDeleted && (record.deadline != 0 || validation.carriers != 0)) {
     data = max(data, record.keyLength + record.valueLength);
   }
+  validation.longestKept = max(validation.longestKept, data);
   addNeed(REC_KEY + data);
   return true;
 }
@@ -509,6 +514,7 @@ function longestValue(at: u32, key: u32): u32 {
 }
 
 function addCarried(bytes: u64): void {
+  validation.longestKept = max(validation.longestKept, <u32>bytes);
   validation.carried += bytes;
   validation.carriers++;
 }

@@ -4,8 +4,8 @@
  *
  *     bytes at SCRATCH: one for each block of the page that is being emptied, 1: the block is free
  *
- * `apply.ts` begins an entry only when as many pages as it may need are free *in a row*, so compaction has to empty
- * sparse pages that are neighbours. It examines all windows of the required length that hold only records and free
+ * The pages that an entry reserves (apply/space.ts) must be free *in a row*, so compaction has to empty sparse
+ * pages that are neighbours. It examines all windows of the required length that hold only records and free
  * pages. Of those whose records fit elsewhere it takes the one with the least to copy, and puts it behind a fence
  * (`alloc.ts`), so that no new block is allocated in it.
  *
@@ -20,8 +20,7 @@
  *
  * When moving records does not free enough memory, compaction asks for the revisions that clients hold (`holders.ts`):
  * first those of listings, then those of open transactions, beginning with the one that was idle longest. After
- * that, compaction waits for the snapshot that is being written, or lets memory grow beyond its soft limit if there is
- * none.
+ * that, compaction waits for the snapshot that is being written.
  *
  * No replicated data contains an address, so compaction changes no reply, no hash and no logical size. It works in
  * slices. Between two slices all invariants hold: clients may allocate, read, and begin transactions and snapshots.
@@ -33,9 +32,10 @@ import { moveNode } from '../order/tree';
 import { IndexNode, NODE_OF_ORDER, UNLINKED_NODE } from '../order/node';
 import { check, FAIL_COMPACT } from './memory';
 import {
-  firstHeapPage, growWhole, KIND_BLOCKS, KIND_FENCED_RUN, KIND_FREE, KIND_HELD, PAGE_BYTES, pageEntry, raiseLimit,
-  reserve, segmentPages, splitFree, totalPages,
+  firstHeapPage, growWhole, KIND_BLOCKS, KIND_FENCED_RUN, KIND_FREE, KIND_HELD, PAGE_BYTES, pageEntry, reserve,
+  segmentPages, splitFree, totalPages,
 } from './pages';
+import { isPending, movePending } from '../table/pending';
 import { anyReaders } from '../table/readers';
 import { requestRelease, askPending } from '../table/holders';
 import { asRecord, NODE_BYTES, recHash, RecordHeader } from '../table/record';
@@ -86,8 +86,7 @@ export function compacting(): bool {
 }
 
 /**
- * Does one slice of the work that makes `need` pages free in a row. The caller is about to begin an entry, and has
- * published all entries before it.
+ * Does one slice of the work that makes `need` pages free in a row. The caller has published everything.
  *
  * - DONE: the pages are free.
  * - MORE: call again.
@@ -96,6 +95,26 @@ export function compacting(): bool {
  * - NO_MEMORY: memory cannot provide the pages.
  */
 export function makeFreeRun(need: u32): u32 {
+  const outcome = freeSome(need);
+  if (outcome != NO_MEMORY) return outcome;
+  if (askPending() || (compaction.waits != 0 && snapshotRunning())) return WAIT;
+  if (beginWindow(need, true)) return MORE;
+  if (requestRelease()) return endSearch(WAIT);
+  endSearch(NO_MEMORY);
+  if (!snapshotRunning()) return NO_MEMORY;
+  compaction.waits = 1;
+  return WAIT;
+}
+
+/** The same for pages that the caller can do without: it takes no revision from a client, and never returns WAIT. */
+export function compactOnly(need: u32): u32 {
+  const outcome = freeSome(need);
+  if (outcome != NO_MEMORY) return outcome;
+  return beginWindow(need, false) ? MORE : endSearch(NO_MEMORY);
+}
+
+/** Frees what no reader sees, and goes on with the current window. DONE, MORE, or NO_MEMORY when that is not enough. */
+function freeSome(need: u32): u32 {
   openGate();
   if (sweep()) return MORE;
   removeDeletions();
@@ -103,14 +122,7 @@ export function makeFreeRun(need: u32): u32 {
   if (anyReaders()) nextEpoch();
   if (!allJudged()) return MORE;
   if (compacting()) return emptySome(need);
-  if (snapshotReleases()) return endSearch(MORE);
-  if (askPending() || (compaction.waits != 0 && snapshotRunning())) return WAIT;
-  if (beginWindow(need)) return MORE;
-  if (requestRelease()) return endSearch(WAIT);
-  endSearch(NO_MEMORY);
-  if (!snapshotRunning()) return raiseLimit(need) ? MORE : NO_MEMORY;
-  compaction.waits = 1;
-  return WAIT;
+  return snapshotReleases() ? endSearch(MORE) : NO_MEMORY;
 }
 
 /** Ends a search for space with the result `code`, so that the next search starts afresh. */
@@ -135,12 +147,16 @@ export function compactStop(): void {
 
 // ---- choosing a window
 
-/** Chooses a window and puts it behind the fence. False when there is none, or after too many failed attempts. */
-function beginWindow(need: u32): bool {
+/**
+ * Chooses a window and puts it behind the fence. False when there is none, or after too many failed attempts.
+ * `insists`: a shorter window is better than none.
+ */
+function beginWindow(need: u32, insists: bool): bool {
   growWhole();
   if (compaction.failed == 0) compaction.longest = u32.MAX_VALUE;
   if (compaction.failed == MAX_FAILED) return false;
-  if (!choose(need + AHEAD, u32.MAX_VALUE) && !choose(need, u32.MAX_VALUE) && !chooseShorter(need)) return false;
+  const isChosen = choose(need + AHEAD, u32.MAX_VALUE) || choose(need, u32.MAX_VALUE);
+  if (!isChosen && !(insists && chooseShorter(need))) return false;
   for (let page = compaction.first; page < compaction.end; ) {
     const pages = segmentPages(page);
     fence(page);
@@ -327,6 +343,7 @@ function moveAny(start: u32): bool {
   const record = asRecord(changetype<TreapNode>(start).marked == NODE_MARK ? start + NODE_BYTES : start);
   // The record has a copy already and waits until no reader can use it.
   if (record.isLoose) return true;
+  if (isPending(record)) return movePending(record);
   return !record.next ? moveNewest(record) : moveKept(record);
 }
 

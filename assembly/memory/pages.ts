@@ -12,7 +12,7 @@
  * a snapshot that is being loaded, for a reply, and for an entry that finds no free space even after compaction, as
  * long as the system provides pages.
  *
- * An entry begins only when all pages that it may allocate are free in a row. The kernel applies it in slices, and
+ * An entry reserves free pages in a row before it allocates (apply/space.ts). The kernel applies it in slices, and
  * clients allocate between them. `leavesOwed` refuses a client's allocation that would not leave enough pages for the
  * entry.
  */
@@ -52,6 +52,7 @@ export const heap = changetype<Heap>(PAGES_STATE);
 @unmanaged
 export class PageBudget {
   owed: u32; // pages that the entry being applied may still allocate; 0: there is no such entry
+  isPerUnit: u32; // 1: they are enough for one operation only (apply/space.ts)
   softLimit: u32; // soft limit in pages, set by the host; 0: none
   hardLimit: u32; // hard limit in pages, for when the soft limit is not enough
   regions: u32; // pages of the fronts' regions, for which the limits do not count

@@ -22,7 +22,7 @@
  * listing takes the order from here, and from the table the version that its revision sees.
  *
  * Nodes change in place, so removing a key never needs memory. Adding one may need a new node on each level.
- * `nodePages` is the bound for which `apply.ts` reserves memory before an entry begins.
+ * `nodePages` is the bound for which apply/space.ts reserves memory.
  *
  * Caveat: nodes change in place, and a search leaves its path in ORDER_STATE. So no front may search while the state
  * half applies an entry. They run on one thread, and a search ends within one call.

@@ -21,7 +21,7 @@
  * there. Below the watermark only the new table counts, although the old slots keep their contents. A reader on another
  * thread loads the watermark first, then searches the new table, then the old one, and ignores a slot that it finds
  * below that watermark. If a key moves in between, the reader finds it at its old place, in a version at least as new
- * as the reader's revision. An entry never moves within a table.
+ * as the reader's revision. Only `purgeTombstones` moves keys within a table, and interrupts readers.
  *
  * A table gets a successor before it is three quarters full, tombstones included. Its number of keys determines the
  * size of the successor, so a table full of tombstones is rebuilt at the same size. A successor has at least a quarter
@@ -321,6 +321,42 @@ export function growthPages(inserts: u32): u32 {
   return pagesFor(inserts >> (log - 5) == 0 ? last : last + 2);
 }
 
+/**
+ * Removes the tombstones in place, if it is only because of them that `inserts` more keys need another table. This is
+ * the last resort when memory cannot hold two tables, because it takes one long step. No snapshot may be running.
+ */
+export function purgeTombstones(inserts: u32): bool {
+  const size = tableSlots();
+  const threshold = growAt(table.log);
+  if (table.old != 0 || table.next != 0 || table.used + inserts < threshold) return false;
+  if (table.keys + inserts + (size >> 6) >= threshold) return false;
+  lockTables();
+  interruptReaders();
+  const slots = table.slots;
+  const mask = (size - 1) << 3;
+  // No search passes an empty slot. So after one, each key moves only towards its home, among the slots already done.
+  let start: u32 = 0;
+  while (load<u64>(slots + start) != 0) start += 8;
+  for (let at = (start + 8) & mask; at != start; at = (at + 8) & mask) {
+    const slot = load<u64>(slots + at);
+    store<u64>(slots + at, 0);
+    if ((slot & SLOT_ADDRESS_MASK) > SLOT_TOMBSTONE) place(slots, <u64>table.log, mask, slot);
+  }
+  table.used = table.keys;
+  table.generation++;
+  unlockTables();
+  return true;
+}
+
+/** Copies a slot to the first empty one from its home on. */
+// @ts-ignore: decorator
+@inline
+function place(slots: u32, log: u64, mask: u32, slot: u64): void {
+  let at = (<u32>(slot >> (64 - log))) << 3;
+  while (load<u64>(slots + at) != 0) at = (at + 8) & mask;
+  store<u64>(slots + at, slot);
+}
+
 /** Does a share of the work of growing. Every write calls it once. */
 // @ts-ignore: decorator
 @inline
@@ -384,9 +420,7 @@ function moveSome(): void {
   for (let i = from; i < to; i++) {
     const slot = load<u64>(old + (i << 3));
     if ((slot & SLOT_ADDRESS_MASK) <= SLOT_TOMBSTONE) continue;
-    let at = (<u32>(slot >> (64 - log))) << 3;
-    while (load<u64>(slots + at) != 0) at = (at + 8) & mask;
-    store<u64>(slots + at, slot);
+    place(slots, log, mask, slot);
     used++;
   }
   table.used = used;

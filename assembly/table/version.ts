@@ -308,13 +308,6 @@ export function wipe(revision: u64): void {
   newest.hash = wipes.hash;
 }
 
-/** Retires a new record that will never be in the table. Its contents last until the next publication. */
-export function dropRecord(record: RecordHeader): void {
-  if (!record.isDeleted && record.deadline != 0) markNode(record);
-  markLoose(record);
-  push(OPEN, record);
-}
-
 /** Puts `record` in front of `old` in the chain, and retires `old`. */
 // @ts-ignore: decorator
 @inline
@@ -382,7 +375,7 @@ function queueAt(record: RecordHeader, isFirst: bool): Pin {
  * Copies a record to another block and makes the next older version point to the copy. Returns the copy; 0 when memory
  * is exhausted.
  */
-function copyOf(record: RecordHeader): RecordHeader {
+export function copyOf(record: RecordHeader): RecordHeader {
   const data = record.keyLength + record.valueLength;
   const timed = !record.isDeleted && record.deadline != 0;
   const copied = newRecord(data, timed);

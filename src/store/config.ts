@@ -10,6 +10,7 @@
  * | key | value |
  * |---|---|
  * | `limit` | u64: the limit of logical bytes |
+ * | `excess` | u64: the logical bytes between the limit and the reserve (reserve.ts); from RESERVE_VERSION on |
  * | `members` | at most 65,536 bytes, which only the node interprets (src/node/membership/members.ts) |
  * | `version` | u64: the version by which nodes apply the entries after this one (src/node/membership/versions.ts) |
  * | `users` | at most 65,536 bytes, which only the node interprets (src/node/users/users.ts) |
@@ -21,6 +22,7 @@
 import { HEADER_BYTES } from './store.js';
 
 export const LIMIT_KEY = 'limit';
+export const EXCESS_KEY = 'excess';
 export const MEMBERS_KEY = 'members';
 export const VERSION_KEY = 'version';
 export const USERS_KEY = 'users';
@@ -38,6 +40,8 @@ const TWO_32 = 4_294_967_296;
 export interface Config {
   /** The replicated limit of logical bytes: 0 … 2^53 - 1; 0: no limit. */
   readonly limitBytes?: number;
+  /** 0 … 2^53 - 1. */
+  readonly excessBytes?: number | undefined;
   /** At most 65,536 bytes. */
   readonly members?: Uint8Array;
   /** 1 … 2^53 - 1. */
@@ -61,9 +65,10 @@ export const scriptKey = (place: number): string => SCRIPT_PREFIX + place.toStri
  * Encodes the record of a config entry: HEADER_BYTES of headroom, then the payload. Throws RangeError for settings that
  * no store would accept.
  */
-export function encodeConfig({ limitBytes, members, version, users, scripts }: Config): Uint8Array {
+export function encodeConfig({ limitBytes, excessBytes, members, version, users, scripts }: Config): Uint8Array {
   const parts: Uint8Array[] = [];
   if (limitBytes !== undefined) parts.push(encodeRecord(LIMIT_KEY, numberValue('the memory limit', limitBytes, 0)));
+  if (excessBytes !== undefined) parts.push(encodeRecord(EXCESS_KEY, numberValue('the excess', excessBytes, 0)));
   if (members !== undefined) parts.push(encodeRecord(MEMBERS_KEY, fitting('the members', members)));
   if (version !== undefined) parts.push(encodeRecord(VERSION_KEY, numberValue('the version', version, 1)));
   if (users !== undefined) parts.push(encodeRecord(USERS_KEY, fitting('the users', users)));
@@ -120,11 +125,11 @@ export function usersOfConfig(payload: Uint8Array): Uint8Array | undefined {
 /** Returns the last `version` in a config entry's payload; undefined as in `membersOfConfig`. */
 export function versionOfConfig(payload: Uint8Array): number | undefined {
   const value = lastOf(payload, VERSION_KEY);
-  return value && versionOf(value);
+  return value && numberOf(value);
 }
 
-/** Decodes the value of a version record. Numbers above the largest safe integer become that integer. */
-export function versionOf(value: Uint8Array): number {
+/** Decodes the value of a record with a number. Numbers above the largest safe integer become that integer. */
+export function numberOf(value: Uint8Array): number {
   const view = new DataView(value.buffer, value.byteOffset, value.length);
   return Math.min(view.getUint32(4, true) * TWO_32 + view.getUint32(0, true), Number.MAX_SAFE_INTEGER);
 }
@@ -157,9 +162,12 @@ export function decodeConfig(payload: Uint8Array): { readonly key: string; reado
 
 /** Whether a config entry may give this key a value of `valueLength` bytes. */
 function isKnown(key: string, valueLength: number): boolean {
-  if (key === LIMIT_KEY || key === VERSION_KEY) return valueLength === 8;
+  if (holdsNumber(key)) return valueLength === 8;
   return isOfNode(key) && valueLength <= MAX_MEMBERS_BYTES;
 }
+
+/** Whether the value of this key is a u64. */
+export const holdsNumber = (key: string): boolean => key === LIMIT_KEY || key === EXCESS_KEY || key === VERSION_KEY;
 
 /** Whether only the node interprets the value of this key. */
 export function isOfNode(key: string): boolean {

@@ -132,7 +132,7 @@ export interface VersionRange {
   readonly newest: number;
 }
 /** The versions by which this program's stores can apply entries. */
-export const versions: VersionRange = { oldest: 1, newest: 6 };
+export const versions: VersionRange = { oldest: 1, newest: 7 };
 
 /** Entry types: byte 48 of the header. */
 export const EntryType = { noop: 0, data: 1, config: 2, round: 3 } as const;
@@ -451,7 +451,7 @@ export interface Store extends Snapshots {
    *
    * `more`: call again. When memory is short, `more` may repeat until the snapshot being written releases some.
    *
-   * `no-memory`: this node has no memory for the next entry and has applied nothing of it. The node must stop.
+   * `no-memory`: the state after the next entry does not fit, and no read sees any part of it. The node must stop.
    */
   apply(): 'done' | 'more' | 'no-memory';
 

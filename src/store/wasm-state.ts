@@ -206,7 +206,10 @@ export class WasmState {
     this.guard.requireNoLoad('apply');
     const outcome = this.exports.apply!();
     if (outcome !== Outcome.noMemory) return outcome === Outcome.done ? 'done' : 'more';
-    return this.releasePins() ? 'more' : 'no-memory';
+    if (this.releasePins()) return 'more';
+    // Half an entry is published. As after half a snapshot, nothing may read this state any more.
+    if (this.exports.isExclusive!() !== 0) this.guard.failLoad('no-memory');
+    return 'no-memory';
   }
 
   /** Keeps the published state for a reader on another thread, which sees it at log time `timeMs`. */

@@ -273,6 +273,11 @@ export class WasmStore extends WasmFront implements Store {
     return this.state.capacity();
   }
 
+  /** The number of entries for which memory ran out half way (assembly/apply/space.ts). */
+  get exclusiveEntries(): number {
+    return this.state.kernel.exports.exclusiveEntries!();
+  }
+
   stats(): StoreStats {
     return this.state.stats(this.counters());
   }

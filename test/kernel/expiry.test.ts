@@ -149,7 +149,7 @@ describe.each(builds)('deadlines (%s)', (build) => {
     expect(kernel.records).toBe(blocks);
   });
 
-  test('PERSISTs of large values: their memory is made sure before the entry begins', () => {
+  test('PERSISTs of large values: they take effect although old and new values do not fit together', () => {
     const timed = new Timed(build, 1_440);
     const value = 'v'.repeat(1_000_000);
     // 20 MB of values, in at most 50 MB of heap: they cannot stand there twice.
@@ -157,10 +157,9 @@ describe.each(builds)('deadlines (%s)', (build) => {
     for (; n < 30 && timed.apply(1, 1, setFor(`k${n}`, value, 1_000_000)).outcome === Outcome.done; n++);
     expect(n).toBe(30);
     const { kernel } = timed;
-    const before = kernel.stats();
     const outcome = timed.apply(2, n, ...Array.from({ length: n }, (_, i) => persist(`k${i}`))).outcome;
-    expect(outcome).toBe(Outcome.noMemory);
-    expect(kernel.stats()).toEqual(before);
+    expect([outcome, kernel.call('exclusiveEntries'), timed.first]).toEqual([Outcome.done, 1, undefined]);
+    expect(kernel.getCurrent('k29') === value).toBe(true);
   });
 
   test('a large COMMIT with deadlines, removals before it, in slices of bounded work', () => {

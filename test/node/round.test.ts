@@ -57,6 +57,7 @@ function roundWith({
     env: { clock: { monotonic: () => 0, wall: () => 0 } },
     store,
     users: { permissionsOf: ({ user }: Identity) => (user === 'gone' ? 'none' : 'all') },
+    versions: { active: 7 },
     freeSpace: { accepted: { entryBytes, deletionBytes: 1e6 } },
     scripts: { kept: { source: () => undefined } },
   } as const;

@@ -162,12 +162,14 @@ describe('the kernel', () => {
         h.commitPayload(new Uint8Array(0), EntryType.noop);
       },
     ],
-  ])('reserves memory for the trash of %s, and stops before the entry if there is none', (_, drop) => {
+  ])('makes the trash of %s, whether or not it fits beside the heads', (_, drop) => {
     const [tight, roomy] = [withHeads(720), withHeads(1_600)];
-    for (const h of [tight, roomy]) drop(h);
-    expect([outcomeOf(tight), tight.store.stats().keys]).toEqual(['no-memory', keys.length]);
-    expect([outcomeOf(roomy), roomy.store.stats().keys]).toEqual(['done', 0]);
-    expect(roomy.store.page(pageKey(trashId, keys.length - 1))).toHaveLength(20_000);
+    for (const h of [tight, roomy]) {
+      drop(h);
+      expect([outcomeOf(h), h.store.stats().keys]).toEqual(['done', 0]);
+      expect(h.store.page(pageKey(trashId, keys.length - 1))).toHaveLength(20_000);
+    }
+    expect([tight, roomy].map(({ store }) => (store as WasmStore).exclusiveEntries)).toEqual([1, 0]);
   });
 
   it('reserves a quarter more than the trash takes, for heads of the size that commands write', () => {

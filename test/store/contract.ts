@@ -16,6 +16,7 @@ import { limitContract } from './contract-limits.js';
 import { outcomeContract } from './contract-outcomes.js';
 import { protocolContract } from './contract-protocol.js';
 import { rangeContract } from './contract-ranges.js';
+import { reserveContract } from './contract-reserve.js';
 import { roundContract } from './contract-rounds.js';
 import { sessionContract } from './contract-sessions.js';
 import { snapshotContract } from './contract-snapshots.js';
@@ -48,5 +49,6 @@ export function contract(name: string, makeStore: (options: StoreOptions) => Sto
     configContract(make);
     roundContract(make);
     collectionContract(make);
+    reserveContract(make);
   });
 }

@@ -13,12 +13,12 @@ import {
 } from './command';
 import { ERROR_OUT_OF_MEMORY, ERROR_WRONG_TYPE } from '../errors';
 import {
-  firstFailed, GOES_ON, keysDeleted, lastError, LIST_DONE, listBegin, listPlace, listSome, putSteps,
+  firstFailed, GOES_ON, isWriting, keysDeleted, lastError, LIST_DONE, listBegin, listPlace, listSome,
 } from './list';
 import { compareRange, isRange, RANGE_FAILS, RANGE_HOLDS } from './range';
-import { committedKind, fits, liveIn, recordIn, sizeOf, writeOperation } from './records';
+import { committedKind, fits, freedBy, liveIn, recordIn, sizeOf, writeOperation } from './records';
 import { isWrongType, stepHolds } from './step';
-import { CODE_SET, HEAD, OP_ATOMIC, OP_GUARD, OP_LIST, operationBytes } from '../validate';
+import { CODE_COMMIT, CODE_SET, HEAD, OP_ATOMIC, OP_GUARD, OP_KEEP_TYPE, OP_LIST, operationBytes } from '../validate';
 import { allocWindow, fillWindow, touchWindow, WINDOW, windowEntry, windowSlot } from './window';
 import { COMMIT_STATE } from '../../layout';
 import { pad4 } from '../../memory/memory';
@@ -129,20 +129,34 @@ function commitBegin(at: u32): bool {
   return false;
 }
 
-/** Ends a COMMIT whose steps are carried out. */
+/** Ends a COMMIT whose steps are carried out. A list of outcomes is written already. */
 function endSteps(at: u32): void {
-  if (<u32>asOperation(at).flags == OP_LIST) {
-    if (endCommand()) putSteps(commandState.stream, commandState.slot);
-  } else if (lastError() != 0) endError(lastError());
+  if (<u32>asOperation(at).flags == OP_LIST) endCommand();
+  else if (lastError() != 0) endError(lastError());
   else if (firstFailed() >= 0) endFailed(<u32>firstFailed());
   else endWritten(newest.revision, keysDeleted());
 }
 
 /** Begins with the operations, which are at `place`. */
 function endChecks(at: u32, place: u32): void {
-  const hasSteps = (<u32>asOperation(at).flags & (OP_LIST | OP_ATOMIC)) != 0;
-  if (hasSteps) listBegin(place, state.end);
-  startPass(hasSteps ? STEPS_PASS : SIZE_PASS, place);
+  if (hasSteps(at)) listBegin(place, state.end, <u32>asOperation(at).flags == OP_LIST);
+  startPass(hasSteps(at) ? STEPS_PASS : SIZE_PASS, place);
+}
+
+function hasSteps(at: u32): bool {
+  return (<u32>asOperation(at).flags & (OP_LIST | OP_ATOMIC)) != 0;
+}
+
+/** The bytes of the steps that the next operation is about to judge; 0 unless it is such a COMMIT. */
+export function stepsAhead(): u32 {
+  const at = commandState.place;
+  if (at == commandState.end || state.pass == STEPS_PASS || <u32>asOperation(at).code != CODE_COMMIT) return 0;
+  return hasSteps(at) ? asOperation(at).valueLength : 0;
+}
+
+/** Whether a COMMIT is judging its steps. Meanwhile no record may move. */
+export function isJudgingSteps(): bool {
+  return state.pass == STEPS_PASS && !isWriting();
 }
 
 function startPass(pass: u32, place: u32): void {
@@ -210,8 +224,11 @@ function measureWindow(at: u32): i32 {
     const keyLen = asOperation(p).keyLength;
     const data = keyLen + asOperation(p).valueLength;
     const slot = windowSlot(entry, p + HEAD, keyLen);
-    if (<u32>asOperation(p).code == CODE_SET) growth += <i64>logicalSize(data) - <i64>sizeOf(recordIn(slot));
-    else growth -= <i64>sizeOf(liveIn(slot));
+    if (<u32>asOperation(p).code != CODE_SET) growth -= <i64>freedBy(liveIn(slot));
+    else {
+      const keepsHead = (<u32>asOperation(p).flags & OP_KEEP_TYPE) != 0;
+      growth += <i64>logicalSize(data) - <i64>(keepsHead ? sizeOf(recordIn(slot)) : freedBy(recordIn(slot)));
+    }
     p += operationBytes(p);
   }
   state.growth = growth;

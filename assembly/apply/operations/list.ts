@@ -9,24 +9,24 @@
  * The first pass goes through the steps. It builds new records but puts none into the table, so it can still refuse the
  * COMMIT. The second pass puts them there. Both can stop after any part of a step and continue in a later slice.
  *
- * The new records are a list in the order of their steps, linked by `prev`. Until it is in the table, a record also
+ * The new records are a list in the order of their steps (table/pending.ts). During the first pass, a record also
  * belongs to a chain of an index, linked by `next`, in which the newest record of a key comes first. It holds the
  * key's hash in place of its state hash. A deletion is such a record too, with the flag of deleted ones.
  *
- * A step that deletes all users' keys empties the index. The records before it never get into the table, but last until
- * the outcomes that hold their values are written.
+ * A step that deletes all users' keys empties the index. The records before it never get into the table.
  *
  * The outcomes take the place of the operations that they come from, which are no longer needed: no operation is
  * shorter than an outcome.
  */
+import { commandState } from './command';
 import { ERROR_OUT_OF_MEMORY, ERROR_VALUES_CARRIED, ERROR_WRONG_TYPE } from '../errors';
 import {
   BYTES, DONE, ERROR, INTEGER, LIST, NIL, putBytes, putDone, putElements, putError, putInteger, putNil,
 } from '../outcomes';
-import { finishRecord, fits, recordIn, sizeOf } from './records';
+import { finishRecord, fitsReserve, FOR_LOCKS, recordIn } from './records';
 import {
-  acceptCarried, carryOutcome, decideStep, FAILED, isWrongType, lengthAfter, newKind, newStepRecord, OUTCOME_BYTES,
-  setOutcome, stepCommand, stepHolds, stepOutcome, StepState, stepState, UNCHANGED, WRITTEN,
+  acceptCarried, carryOutcome, decideStep, FAILED, freedByStep, isWrongType, lengthAfter, newKind, newStepRecord,
+  OUTCOME_BYTES, quartersFor, setOutcome, stepCommand, stepHolds, stepOutcome, StepState, stepState, UNCHANGED, WRITTEN,
 } from './step';
 import { asOperation, DELETE, hasMore, STEP_DATA, valueEffect, WIPE } from './step-format';
 import { listIndexBytes, operationBytes } from '../validate';
@@ -38,8 +38,9 @@ import { hashKey } from '../../table/hash';
 import {
   asRecord, expired, FLAG_DELETED, flagsOf, freeRecord, kindOf, logicalSize, newRecord, RecordHeader,
 } from '../../table/record';
+import { pending } from '../../table/pending';
 import { growSome, locate } from '../../table/table';
-import { anyToWipe, dropRecord, newest, nextRevision, putRecord, removeRecord, wipe } from '../../table/version';
+import { anyToWipe, newest, nextRevision, putRecord, removeRecord, wipe } from '../../table/version';
 import { wipes } from '../../table/wipe';
 
 @unmanaged
@@ -52,14 +53,14 @@ class ListState {
   changed: u32; // keys that the current step has changed
   seen: RecordHeader; // record that its last part saw, or 0
   outcome: u32; // address of the next outcome
-  first: RecordHeader; // first new record, or 0
-  last: RecordHeader; // last new record
   index: u32; // index of the new records
   mask: u32; // its mask
   growth: i64; // logical bytes that the new records add
   revision: u64; // revision of the new records
+  quarters: u32; // quarters of the reserve that all of them may use
   owed: u32; // pages that the entry might still allocate when the COMMIT began
   outcomes: u32; // address of the first outcome
+  repliesEach: u32; // 1: the COMMIT's outcome is the list of those of its steps
   wipes: u32; // 1: a step deletes all users' keys
   wiped: RecordHeader; // last new record before that step, or 0
   held: u32; // parts whose conditions have held, up to the first one of the COMMIT whose conditions have not
@@ -76,8 +77,8 @@ const WRITES: u32 = 3;
 export const GOES_ON: u32 = 0xffffffff;
 export const LIST_DONE: u32 = 0xfffffffe;
 
-/** Begins with the steps between two addresses. */
-export function listBegin(at: u32, end: u32): void {
+/** Begins with the steps between two addresses. `repliesEach`: the command's outcome is the list of theirs. */
+export function listBegin(at: u32, end: u32, repliesEach: bool): void {
   const bytes = listIndexBytes(end - at);
   const index = alloc(bytes);
   check(index != 0, FAIL_MEMORY);
@@ -87,11 +88,13 @@ export function listBegin(at: u32, end: u32): void {
   state.end = end;
   state.outcomes = at;
   state.outcome = at;
-  state.first = none<RecordHeader>();
-  state.last = none<RecordHeader>();
+  state.repliesEach = repliesEach ? 1 : 0;
+  pending.first = none<RecordHeader>();
+  pending.last = none<RecordHeader>();
   state.wipes = 0;
   state.wiped = none<RecordHeader>();
   state.growth = 0;
+  state.quarters = FOR_LOCKS;
   state.held = 0;
   state.anyFailed = 0;
   state.deleted = 0;
@@ -116,13 +119,18 @@ function beginStep(at: u32): void {
 export function listSome(): u32 {
   const at = state.place;
   if (state.phase == WRITES) {
-    if (!state.first) return LIST_DONE;
+    if (!pending.first) return LIST_DONE;
     writeFirst();
     return GOES_ON;
   }
   if (at == state.end) return endSteps();
   if (state.phase == EFFECTS) return carryOut(at);
   return judge(at);
+}
+
+/** Whether the new records are complete, and all that are left will enter the table. */
+export function isWriting(): bool {
+  return state.phase == WRITES && !state.wiped;
 }
 
 /** How far the steps are, as an address. */
@@ -194,8 +202,11 @@ function carryOut(at: u32): u32 {
   }
   if (change != UNCHANGED) {
     const block = change == WRITTEN ? newStepRecord(at, record) : newDeletion(at, keyLen);
-    const growth = (change == WRITTEN ? <i64>logicalSize(keyLen + stepState.length) : 0) - <i64>sizeOf(old);
-    state.growth += growth;
+    state.growth -= <i64>freedByStep(at, change, old);
+    if (change == WRITTEN) {
+      state.growth += <i64>logicalSize(keyLen + stepState.length);
+      state.quarters = min(state.quarters, quartersFor(at));
+    }
     addRecord(hash, block, keyLen | (change == WRITTEN ? flagsOf(newKind(at, record)) : FLAG_DELETED));
     state.changed++;
     if (valueEffect(at) == DELETE) state.deleted++;
@@ -211,11 +222,11 @@ function carryOut(at: u32): u32 {
 
 /** Deletes all users' keys, those that earlier steps have written among them. */
 function wipeAll(): void {
-  if (!state.first && state.wipes == 0 && !anyToWipe()) return;
+  if (!pending.first && state.wipes == 0 && !anyToWipe()) return;
   memory.fill(state.index, 0, (state.mask + 1) << 2);
   state.growth = <i64>(wipes.logical - newest.logical);
   state.wipes = 1;
-  state.wiped = state.last;
+  state.wiped = pending.last;
 }
 
 /** Ends the step that has a part at `at` with an error. None of its parts has had an effect. */
@@ -239,12 +250,14 @@ function endStep(at: u32): void {
 /** Decides the COMMIT after its last step. GOES_ON, or the error if it has no effect. */
 function endSteps(): u32 {
   const growth = state.growth;
-  if (growth > 0 && !fits(0, <u64>growth)) return refuse(ERROR_OUT_OF_MEMORY);
+  if (growth > 0 && !fitsReserve(0, <u64>growth, state.quarters)) return refuse(ERROR_OUT_OF_MEMORY);
   free(state.index);
   acceptCarried();
-  if ((addressOf(state.first) | state.wipes) != 0) {
+  if ((addressOf(pending.first) | state.wipes) != 0) {
     check(nextRevision() == state.revision, FAIL_REVISION);
   }
+  // The outcomes refer to records, which may move or be freed in the second pass (../space.ts).
+  if (state.repliesEach != 0 && commandState.stream != 0) putSteps(commandState.stream, commandState.slot);
   if (state.wipes != 0) wipe(state.revision);
   state.phase = WRITES;
   return GOES_ON;
@@ -253,11 +266,12 @@ function endSteps(): u32 {
 /** Frees all that the steps have built. Returns the error. */
 function refuse(error: u32): u32 {
   free(state.index);
-  for (let record = state.first; record; ) {
+  for (let record = pending.first; record; ) {
     const next = record.prev;
     freeRecord(record);
     record = next;
   }
+  pending.first = none<RecordHeader>();
   pageBudget.owed = state.owed;
   return error;
 }
@@ -298,25 +312,25 @@ function addRecord(hash: u64, record: RecordHeader, keyWord: u32): void {
   const chain = state.index + ((<u32>hash & state.mask) << 2);
   record.next = load<RecordHeader>(chain);
   store<RecordHeader>(chain, record);
-  if (!state.first) state.first = record;
-  else state.last.prev = record;
-  state.last = record;
+  if (!pending.first) pending.first = record;
+  else pending.last.prev = record;
+  pending.last = record;
 }
 
 // ---- the second pass
 
 /** Puts the first record of the list into the table, unless a later step has deleted all keys. */
 function writeFirst(): void {
-  const record = state.first;
+  const record = pending.first;
   if (state.wiped) {
-    state.first = record.prev;
+    pending.first = record.prev;
     if (record == state.wiped) state.wiped = none<RecordHeader>();
-    return dropRecord(record);
+    return freeRecord(record);
   }
   const hash = record.stateHash;
   const keyLen = record.keyLength;
   const revision = state.revision;
-  state.first = record.prev;
+  pending.first = record.prev;
   growSome();
   const slot = locate(hash, record.key, keyLen);
   if (record.isDeleted) {
@@ -333,7 +347,7 @@ function writeFirst(): void {
 const MAX_HEAD: u32 = 12;
 
 /** Writes the outcomes of all steps as a LIST. MAX_CARRIED bounds the values in it. */
-export function putSteps(o: usize, to: u32): void {
+function putSteps(o: usize, to: u32): void {
   const end = state.outcome;
   const steps = (end - state.outcomes) / OUTCOME_BYTES;
   let values: u32 = 0;

@@ -11,11 +11,13 @@ import {
 import { formatInteger, isInteger, parseInteger } from './integer';
 import { BYTES, DONE, INTEGER } from '../outcomes';
 import { isCollection } from '../reads';
-import { deadlineIn, finishRecord, fits, liveIn, putValue, recordIn, sizeOf, writeOperation } from './records';
+import {
+  deadlineIn, finishRecord, fits, fitsReserve, freedBy, liveIn, putValue, recordIn, writeOperation,
+} from './records';
 import { sessionOperation } from './sessions';
 import {
-  acceptCarried, carryOutcome, decideStep, DELETED, FAILED, isWrongType, lengthAfter, newKind, newStepRecord,
-  stepCommand, stepHolds, stepOutcome, stepState, UNCHANGED, WRITTEN,
+  acceptCarried, carryOutcome, decideStep, DELETED, FAILED, freedByStep, isWrongType, lengthAfter, newKind,
+  newStepRecord, quartersFor, stepCommand, stepHolds, stepOutcome, stepState, UNCHANGED, WRITTEN,
 } from './step';
 import { asOperation, valueEffect, WIPE } from './step-format';
 import {
@@ -155,7 +157,7 @@ function setKey(at: u32, hash: u64, slot: u32, block: RecordHeader): void {
   const data = asOperation(at).keyLength + asOperation(at).valueLength;
   const size = logicalSize(data);
   // The record that it replaces matters only near the limit.
-  if (!fits(0, size) && !fits(sizeOf(recordIn(slot)), size)) {
+  if (!fits(0, size) && !fits(freedBy(recordIn(slot)), size)) {
     freeBlank(block, mayExpire(at));
     return endError(ERROR_OUT_OF_MEMORY);
   }
@@ -182,7 +184,7 @@ function deleteKey(at: u32, hash: u64, slot: u32): void {
  */
 function writeValue(at: u32, hash: u64, slot: u32, value: u32, valueLen: u32): bool {
   const keyLen = asOperation(at).keyLength;
-  if (!fits(sizeOf(recordIn(slot)), logicalSize(keyLen + valueLen))) return false;
+  if (!fits(freedBy(recordIn(slot)), logicalSize(keyLen + valueLen))) return false;
   putValue(hash, slot, at + HEAD, keyLen, value, valueLen, 0, nextRevision(), deadlineIn(slot));
   return true;
 }
@@ -218,7 +220,9 @@ function step(at: u32, hash: u64, slot: u32): void {
   }
   if (change == WRITTEN) {
     const keyLen = asOperation(at).keyLength;
-    if (!fits(sizeOf(recordIn(slot)), logicalSize(keyLen + stepState.length))) return endError(ERROR_OUT_OF_MEMORY);
+    const freed = freedByStep(at, change, recordIn(slot));
+    if (!fitsReserve(freed, logicalSize(keyLen + stepState.length), quartersFor(at)))
+      return endError(ERROR_OUT_OF_MEMORY);
     const block = newStepRecord(at, record);
     finishRecord(block, block.key, keyLen, stepState.length, newKind(at, record), nextRevision(), stepState.deadline);
     putRecord(hash, slot, block);

@@ -1,19 +1,30 @@
 /**
  * What operations have in common when they judge and write records: live records, the memory limit, and the header of a
  * new record.
- *
- *     state, at RECORDS_STATE
- *      0  u64  logical bytes reserved for the answer that a session remembers (sessions.ts)
  */
-import { deadlineOf, HEAD, mayExpire, OP_KEEP_TYPE, OP_TTL } from '../validate';
+import { deadlineOf, HEAD, mayExpire, OP_KEEP_TYPE, OP_TTL, RESERVE_VERSION, validation } from '../validate';
 import { RECORDS_STATE } from '../../layout';
 import { check, copy, FAIL_MEMORY, none } from '../../memory/memory';
 import { expired, flagsOf, freeBlank, kindOf, logicalSize, newRecord, RecordHeader } from '../../table/record';
 import { stateHash } from '../../table/statehash';
 import { slotRecord } from '../../table/table';
+import { pagesId } from '../../table/trash';
 import { newest, putRecord } from '../../table/version';
 import { isWiped } from '../../table/wipe';
 import { asOperation } from './step-format';
+
+@unmanaged
+export class Limits {
+  answer: u64; // logical bytes reserved for the answer that a session remembers (sessions.ts)
+  excess: u64; // logical bytes between the memory limit and the reserve above it
+}
+export const limits = changetype<Limits>(RECORDS_STATE);
+
+/** The quarters of the reserve that a write may use (src/store/reserve.ts). */
+export const FOR_LOCKS: u32 = 3;
+export const FOR_SESSIONS: u32 = 4;
+const MIN_QUARTER_BYTES: u64 = 64 << 10;
+const MAX_QUARTER_BYTES: u64 = 8 << 20;
 
 /**
  * The record in a slot that may be 0, expired or not; 0 when the key is absent, deleted or wiped. The replicated totals
@@ -42,9 +53,17 @@ export function sizeOf(record: RecordHeader): u64 {
   return !record ? 0 : <u64>logicalSize(record.keyLength + record.valueLength);
 }
 
+/**
+ * The logical bytes that the memory limit counts as freed when a record that may be 0 is deleted or replaced. A head
+ * with pages frees none, because it lives on as trash. Otherwise each entry could exceed the limit a little more.
+ */
+export function freedBy(record: RecordHeader): u64 {
+  return record && pagesId(record) != 0 && validation.version >= <u32>RESERVE_VERSION ? 0 : sizeOf(record);
+}
+
 /** Reserves logical bytes, which `fits` counts as used. */
 export function reserveLogical(bytes: u64): void {
-  store<u64>(RECORDS_STATE, bytes);
+  limits.answer = bytes;
 }
 
 /**
@@ -58,7 +77,16 @@ export function reserveLogical(bytes: u64): void {
 export function fits(before: u64, after: u64): bool {
   const limit = newest.limit;
   if (limit == 0 || after <= before) return true;
-  return newest.logical + load<u64>(RECORDS_STATE) - before + after <= limit;
+  return newest.logical + limits.answer - before + after <= limit;
+}
+
+/** The same for a write that may use so many quarters of the reserve. */
+export function fitsReserve(before: u64, after: u64, quarters: u32): bool {
+  if (fits(before, after)) return true;
+  if (quarters == 0 || validation.version < <u32>RESERVE_VERSION) return false;
+  const reserve = <u64>quarters * min(max(newest.limit >> 6, MIN_QUARTER_BYTES), MAX_QUARTER_BYTES);
+  const beyond = newest.logical + limits.answer - before + after - newest.limit;
+  return beyond <= reserve || beyond - reserve <= limits.excess;
 }
 
 /** Allocates a record whose key and value have `data` bytes together. `makeSpace` has reserved the memory. */

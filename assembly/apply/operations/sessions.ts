@@ -17,7 +17,7 @@
  * A session that a user has registered names that user as its owner. The front compares the owner with the user of a
  * connection that resumes the session (front/answer.ts), so the log needs it only at the registration.
  *
- * Invariant: the session's record is checked against the memory limit before the command begins, with space for the
+ * Invariant: the session's record is checked against the reserve before the command begins, with space for the
  * longest possible answer. Until the answer is recorded, `fits` counts that space as used.
  */
 import {
@@ -31,7 +31,7 @@ import {
   ERROR_FENCED, ERROR_OUT_OF_MEMORY, ERROR_SESSION_ANSWERED, ERROR_SESSION_ORDER, ERROR_SESSION_UNKNOWN,
   ERROR_SESSION_WINDOW,
 } from '../errors';
-import { fits, liveIn, sizeOf } from './records';
+import { fitsReserve, FOR_SESSIONS, liveIn, sizeOf } from './records';
 import { asOperation, DELETE, valueEffect } from './step-format';
 import {
   CODE_COMMIT, CODE_DEL, CODE_FENCE, CODE_SEQ, CODE_SESSION, CODE_STEP, HEAD, maxAnswer, OP_ATOMIC, OP_CLOSE, OP_MORE,
@@ -64,7 +64,7 @@ function closeSession(number: u64): void {
 /** Creates a session. Its number is the revision of its record. */
 function createSession(owner: u64): void {
   const bytes = headBytes(owner);
-  if (!fits(0, logicalSize(SESSION_KEY_BYTES + bytes))) return endError(ERROR_OUT_OF_MEMORY);
+  if (!fitsReserve(0, logicalSize(SESSION_KEY_BYTES + bytes), FOR_SESSIONS)) return endError(ERROR_OUT_OF_MEMORY);
   const number = nextRevision();
   growSome();
   const slot = findSession(number);
@@ -115,7 +115,7 @@ function beginSequenced(at: u32): void {
   const bytes = keptBytes(value, end, lowest) + maxAnswer(asOperation(command).code);
   const after = <u64>logicalSize(SESSION_KEY_BYTES + bytes);
   const judged = mayBeRefused(command);
-  if (judged && !fits(before, after)) return skipCommand(command, ERROR_OUT_OF_MEMORY, 0);
+  if (judged && !fitsReserve(before, after, FOR_SESSIONS)) return skipCommand(command, ERROR_OUT_OF_MEMORY, 0);
   expectAnswer(number, own, lowest);
   setSequenced(judged && after > before ? after - before : 0);
   commandState.place = at + operationBytes(at);

@@ -6,6 +6,7 @@
  * entry may carry MAX_CARRIED, which bounds the memory that it needs (validate.ts).
  */
 import { formatInteger, isInteger, parseInteger } from './integer';
+import { FOR_LOCKS, freedBy, sizeOf } from './records';
 import { STEP_STATE } from '../../layout';
 import { addressOf, check, copy, equal, FAIL_MEMORY } from '../../memory/memory';
 import { kindOf, newRecord, RecordHeader } from '../../table/record';
@@ -222,6 +223,16 @@ export function newStepRecord(at: u32, record: RecordHeader): RecordHeader {
 /** The kind (table/record.ts) of the record that `newStepRecord` builds: a value that is kept keeps its type. */
 export function newKind(at: u32, record: RecordHeader): u32 {
   return keepsValue(at) ? kindOf(record.keyWord) : 0;
+}
+
+/** The quarters of the reserve for the record that a step writes. A lock is a stamp that expires. */
+export function quartersFor(at: u32): u32 {
+  return valueEffect(at) == STAMP && stepState.deadline != 0 ? FOR_LOCKS : 0;
+}
+
+/** What the memory limit counts as freed of `old`, the record that the step replaces or deletes. */
+export function freedByStep(at: u32, change: u32, old: RecordHeader): u64 {
+  return change == WRITTEN && keepsValue(at) ? sizeOf(old) : freedBy(old);
 }
 
 /** Writes the new value of a stamp at `to`. A command builds its records before it takes its revision. */

@@ -8,6 +8,7 @@ import {
   CODE_COMMIT, CODE_DEL, CODE_FENCE, CODE_RANGE, CODE_SEQ, CODE_SESSION, CODE_SET, HEAD, mayExpire, operationBytes,
 } from '../validate';
 import { SCRATCH_BASE } from '../../layout';
+import { pageBudget } from '../../memory/pages';
 import { hashKey } from '../../table/hash';
 import { freeBlank, RecordHeader } from '../../table/record';
 import { locateFrom } from '../../table/table';
@@ -37,10 +38,10 @@ export function standsAlone(at: u32): bool {
 
 /**
  * Hashes the keys of the operations from `at` on, up to `last`, the end of the window, or an operation that cannot be
- * part of one. Returns the number of operations.
+ * part of one. Returns the number of operations. An incremental entry has memory for only one.
  */
 export function fillWindow(at: u32, last: u32): u32 {
-  const end = min(last, at + WINDOW_BYTES);
+  const end = min(last, at + (pageBudget.isPerUnit != 0 ? 1 : WINDOW_BYTES));
   let p = at;
   let entry = SCRATCH_BASE;
   while (p < end && entry < SCRATCH_BASE + WINDOW * WINDOW_ENTRY) {

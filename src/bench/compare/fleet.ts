@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { freePorts, startBare, startCluster } from '../local-cluster.js';
 import { Program, type Service, serve } from '../program.js';
 import type { LoadProtocol } from '../protocols/protocol.js';
-import { howToInstall, type ProgramName, versionOf } from './programs.js';
+import { howToInstall, numberOf, type ProgramName } from './programs.js';
 
 /** The columns of the comparison. Those of Distributed differ in their number of nodes, or in TLS. */
 export const serviceNames = {
@@ -62,7 +62,7 @@ export class Fleet {
 
   async #start(name: ServiceName): Promise<Service> {
     const program = programOf[name];
-    if (program && versionOf(program) === undefined) throw new Error(howToInstall(program));
+    if (program && numberOf(program) === undefined) throw new Error(howToInstall(program));
     return starters[name]((count) => this.#ports(count));
   }
 

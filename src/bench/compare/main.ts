@@ -16,7 +16,7 @@ import { Fleet, programOf } from './fleet.js';
 import { measureSections } from './measure.js';
 import { htmlPage } from './page.js';
 import { choices, chosen } from './plan.js';
-import { howToInstall, type ProgramName, versionOf } from './programs.js';
+import { howToInstall, numberOf, type ProgramName } from './programs.js';
 import type { Report } from './results.js';
 import { headline, intoPage, markdown, terminalText } from './text.js';
 
@@ -72,7 +72,7 @@ async function measured(flags: Flags): Promise<Report> {
   for (const name of new Set(
     names.flatMap((server): readonly ProgramName[] => (programOf[server] ? [programOf[server]] : [])),
   )) {
-    const version = versionOf(name);
+    const version = numberOf(name);
     if (version === undefined) progress(`${howToInstall(name)}; its columns stay empty`);
     else versions[name] = version;
   }

@@ -6,7 +6,7 @@ const packages = { etcd: 'etcd-server', 'redis-server': 'redis-server' } as cons
 export type ProgramName = keyof typeof packages;
 
 /** The first line that the program says about its version; undefined if it is not on the PATH. */
-export function versionOf(name: ProgramName): string | undefined {
+export function numberOf(name: ProgramName): string | undefined {
   try {
     const text = execFileSync(name, ['--version'], { encoding: 'utf8', stdio: ['ignore', 'pipe', 'ignore'] });
     return /\d+\.\d+(\.\d+)?/.exec(text)?.[0] ?? 'unknown';

@@ -25,10 +25,11 @@
  */
 
 import type { NodeId } from '../../raft/types.js';
+import { excessIn } from '../../store/reserve.js';
 import type { SpaceNotice } from '../../transport/types.js';
 import type { PartHost } from '../host.js';
-import type { Changes } from '../membership/changes.js';
-import { limitGoal } from '../membership/changes.js';
+import type { Changes, Goal } from '../membership/changes.js';
+import { limitGoal, noExcessGoal } from '../membership/changes.js';
 import type { ClusterSpace } from './free-space.js';
 import { inMiB, MIB } from './memory.js';
 
@@ -54,7 +55,8 @@ export class Capacity {
   own = 0;
   /** The limit that this node has already reported as too high for its memory. */
   #warnedOf = 0;
-  #lowering = false;
+  /** A change of the settings is under way. */
+  #isChanging = false;
 
   constructor(host: CapacityHost) {
     this.#host = host;
@@ -93,9 +95,9 @@ export class Capacity {
     }
   }
 
-  /** The leader lowers the limit if the smallest voter needs that. */
+  /** The leader lowers the limit if the smallest voter needs that, and ends an excess that the data no longer has. */
   #limit(logicalBytes: number, limitBytes: number): void {
-    const { options, changes, raft } = this.#host;
+    const { options, store, raft } = this.#host;
     const { voters } = raft!.membership.membership;
     let smallest = { id: options.id, bytes: this.own || Number.POSITIVE_INFINITY };
     for (const id of voters) {
@@ -104,8 +106,11 @@ export class Capacity {
         smallest = { id, bytes: report.bytes };
     }
     const { id, bytes } = smallest;
-    if (this.#lowering || !isAbove(limitBytes, bytes) || logicalBytes < closeShare * bytes) return;
-    this.#lowering = true;
+    if (this.#isChanging) return;
+    if (!isAbove(limitBytes, bytes) || logicalBytes < closeShare * bytes) {
+      if (logicalBytes <= limitBytes && excessIn(store) > 0) this.#change(noExcessGoal(store));
+      return;
+    }
     const raise = 'once it has more, raise the limit with: distributed cluster memory-limit SIZE';
     options.log(
       'warn',
@@ -113,12 +118,14 @@ export class Capacity {
       { event: 'memory.limit-lowered', peer: id, limitBytes: bytes },
     );
     const limit = Math.max(MIB, Math.floor(bytes / MIB) * MIB);
-    changes.add(
-      limitGoal(() => this.#host.store.stats().limitBytes, limit),
-      () => {
-        this.#lowering = false;
-      },
-    );
+    this.#change(limitGoal(store, limit));
+  }
+
+  #change(goal: Goal): void {
+    this.#isChanging = true;
+    this.#host.changes.add(goal, () => {
+      this.#isChanging = false;
+    });
   }
 }
 

@@ -178,7 +178,7 @@ function answerTo(host: AdminHost, request: Change): object {
 }
 
 function goalOf({ id: own, env, store, users, scripts }: AdminHost, raft: Raft, request: Change): Goal {
-  if (request.request === 'limit') return limitGoal(() => store.stats().limitBytes, request.bytes);
+  if (request.request === 'limit') return limitGoal(store, request.bytes);
   if (request.request === 'user') {
     const listNow = () => {
       users.refresh();

@@ -17,6 +17,8 @@ import { isLoopback, parseAddress } from '../../protocol/address.js';
 import type { Raft } from '../../raft/raft.js';
 import type { NodeId } from '../../raft/types.js';
 import type { Config } from '../../store/config.js';
+import { excessIn, excessOver, RESERVE_VERSION } from '../../store/reserve.js';
+import type { Store } from '../../store/store.js';
 import type { Consensus } from '../consensus.js';
 import type { PartHost } from '../host.js';
 import { flagsToListenAt, type PeerAddress } from '../options.js';
@@ -41,6 +43,7 @@ import {
 } from './members.js';
 import type { Moves } from './moves.js';
 import type { Roster } from './roster.js';
+import { versionIn } from './versions.js';
 
 /** The leader gives up a goal after this time. A step of it that is under way still completes. */
 const patienceMs = 12_000;
@@ -55,7 +58,7 @@ type Verdict =
   | { readonly kind: 'step'; readonly next: Members; readonly log: string; readonly settings?: Settings };
 
 /** What a step sets beside the members. */
-type Settings = Pick<Config, 'limitBytes' | 'users' | 'scripts'>;
+type Settings = Pick<Config, 'limitBytes' | 'excessBytes' | 'users' | 'scripts'>;
 
 export type Goal = (members: Members) => Verdict;
 
@@ -282,12 +285,28 @@ export function removeGoal(raft: Raft, own: NodeId, id: number): Goal {
   };
 }
 
-/** Sets the memory limit of the data, in bytes; 0: no limit. The entry leaves the members as they are. */
-export function limitGoal(limitNow: () => number, limitBytes: number): Goal {
-  return (members) =>
-    limitNow() === limitBytes
-      ? reached
-      : { kind: 'step', next: members, log: `the memory limit becomes ${limitBytes}`, settings: { limitBytes } };
+/**
+ * Sets the memory limit of the data, in bytes; 0: no limit. If the data exceeds it, the reserve begins above the data.
+ * The entry leaves the members as they are.
+ */
+export function limitGoal(store: Store, limitBytes: number): Goal {
+  return (members) => {
+    const stats = store.stats();
+    if (stats.limitBytes === limitBytes) return reached;
+    const excess = excessOver(limitBytes, stats.logicalBytes);
+    const excessBytes = versionIn(store) >= RESERVE_VERSION && excess !== excessIn(store) ? excess : undefined;
+    const settings = { limitBytes, excessBytes };
+    return { kind: 'step', next: members, log: `the memory limit becomes ${limitBytes}`, settings };
+  };
+}
+
+/** Moves the reserve back to the memory limit, once the data is within that. */
+export function noExcessGoal(store: Store): Goal {
+  return (members) => {
+    const { logicalBytes, limitBytes } = store.stats();
+    if (excessIn(store) === 0 || excessOver(limitBytes, logicalBytes) > 0) return reached;
+    return { kind: 'step', next: members, log: 'the data is within the memory limit', settings: { excessBytes: 0 } };
+  };
 }
 
 /**

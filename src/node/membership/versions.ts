@@ -32,7 +32,8 @@
 import { RecordOffset } from '../../log/record.js';
 import { memberIds } from '../../raft/membership.js';
 import type { Entry, NodeId } from '../../raft/types.js';
-import { VERSION_KEY, versionOf, versionOfConfig } from '../../store/config.js';
+import { numberOf, VERSION_KEY, versionOfConfig } from '../../store/config.js';
+import { excessOver, RESERVE_VERSION } from '../../store/reserve.js';
 import { EntryType, HEADER_BYTES, type Store, type VersionRange } from '../../store/store.js';
 import type { Consensus } from '../consensus.js';
 import type { PartHost } from '../host.js';
@@ -47,7 +48,7 @@ const firstVersion = 1;
 /** The active version as of the last applied entry. */
 export function versionIn(store: Store): number {
   const value = store.system(VERSION_KEY);
-  return value === undefined ? firstVersion : versionOf(value);
+  return value === undefined ? firstVersion : numberOf(value);
 }
 
 /** Throws NodeError for a version that the store does not support. */
@@ -159,7 +160,9 @@ export class Versions {
     if (role !== 'leader' || !membership?.committed || store.applied < membership.index) return;
     const version = this.#highest(memberIds(membership.membership));
     if (version === undefined || version <= this.active) return;
-    consensus.proposeMembers(membership.membership, { members: formatMembers(roster.members), version });
+    const { limitBytes, logicalBytes } = store.stats();
+    const excessBytes = (version >= RESERVE_VERSION && excessOver(limitBytes, logicalBytes)) || undefined;
+    consensus.proposeMembers(membership.membership, { members: formatMembers(roster.members), version, excessBytes });
   }
 
   /** Whether the cluster may come to this version without another program for one of the linked members. */

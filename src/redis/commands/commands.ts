@@ -48,11 +48,19 @@ const functions: Family = {
 
 const isForScripts = ({ flags }: RedisCommand): boolean => !flags.includes('noscript');
 
+/** The commands with which workers take a job from a queue or complete it, on their own or in a script. */
+const consumers: ReadonlySet<string> = new Set([
+  ...['xreadgroup', 'xautoclaim', 'xclaim', 'xack'],
+  ...['lmove', 'blmove', 'rpoplpush', 'brpoplpush', 'lpop', 'rpop', 'lmpop', 'lrem'],
+  ...['spop', 'smove', 'zpopmin', 'zpopmax', 'zmpop'],
+]);
+
 /** Under both usual spellings, which saves most calls a change of case. */
 const byName = new Map(
   redisCommands.flatMap((row, place) => {
     const writes = row.flags.includes('write') || row.needs === 'publish';
-    const entry = { row, place, writes, run: functions[row.name], isForScripts: isForScripts(row) };
+    const consumes = consumers.has(row.name);
+    const entry = { row, place, writes, consumes, run: functions[row.name], isForScripts: isForScripts(row) };
     return [row.name, row.name.toUpperCase()].map((name) => [name, entry] as const);
   }),
 );
@@ -90,6 +98,7 @@ export function callCommand(keyspace: Keyspace, words: readonly string[], isRead
   if (!entry.run || (keyspace.isInScript && !(hasSubcommand ? isForScripts(row) : entry.isForScripts)))
     return notAllowed;
   if (isReadOnly && entry.writes) return readOnly;
+  if (entry.consumes) keyspace.consumes = true;
   // A message is no value: only the limits of its script bound it.
   const problem = entry.row.needs === 'publish' ? undefined : lengthProblem(words);
   try {

@@ -8,7 +8,7 @@
  *     task      kind; session, or 0; with a session: sequence, lowest, ordered
  *               a call: its part, or for an EXEC its parts and checks; answers
  *               a commit: checks, absent pages, ranges, count + 1 or 0, effects, lifetimes, log time, wipes,
- *               onlyDeletes, growth, line
+ *               intent, growth, line
  *     part      0 and the list of words; or for a script its flags, its source or digest, keys, arguments
  *     results   a text for each batch of the round. In it, for each run: replies, messages, stop, questions
  *
@@ -59,6 +59,9 @@ export function headOf(record: Uint8Array): Batch {
   const sequence = Number(bufferOf(record).readBigUInt64LE(SEQUENCE_AT));
   return { origin: record.subarray(HEADER_BYTES, SEQUENCE_AT), sequence };
 }
+
+/** What a commit does to the data. A leader that does not know `consumes` takes it for `writes`. */
+const Intent = { writes: 0, onlyDeletes: 1, consumes: 2 } as const;
 
 const readText = (reader: Reader): string => reader.text();
 const readReply = (reader: Reader): Reply => unpack(readValue(reader));
@@ -141,7 +144,8 @@ export class BatchWriter extends Writer {
     this.number(count + 1);
     this.text(commit.effects);
     this.text(commit.lifetimes);
-    for (const number of [commit.logTime, commit.wipes, commit.onlyDeletes]) this.number(Number(number));
+    const intent = commit.onlyDeletes ? Intent.onlyDeletes : commit.consumes ? Intent.consumes : Intent.writes;
+    for (const number of [commit.logTime, commit.wipes, intent]) this.number(Number(number));
     // The lowest bit is the sign.
     this.number(2 * Math.abs(commit.growth) + Number(commit.growth < 0));
     this.text(commit.line);
@@ -236,7 +240,7 @@ class BatchReader extends Reader {
       high: this.number(),
     }));
     const [counted, effects, lifetimes] = [this.number(), this.text(), this.text()];
-    const [logTime, wipes, onlyDeletes] = [this.number(), this.number() === 1, this.number() === 1];
+    const [logTime, wipes, intent] = [this.number(), this.number() === 1, this.number()];
     const [signed, line] = [this.number(), this.text()];
     const count = counted === 0 ? undefined : counted - 1;
     const growth = signed % 2 === 0 ? signed / 2 : (1 - signed) / 2;
@@ -249,7 +253,8 @@ class BatchReader extends Reader {
       lifetimes,
       logTime,
       wipes,
-      onlyDeletes,
+      onlyDeletes: intent === Intent.onlyDeletes,
+      consumes: intent === Intent.consumes,
       growth,
       sequenced,
       line,

@@ -115,6 +115,8 @@ export interface Changes {
   readonly growth: number;
   /** It only deletes keys and shrinks collections, so a full disk admits the request. */
   readonly onlyDeletes: boolean;
+  /** It takes work from a queue or completes it, so it may use the reserve above the memory limit. */
+  readonly consumes: boolean;
 }
 
 /** A request keeps so many bytes of the values that it has read, and a script may read no more. */
@@ -225,6 +227,8 @@ export class Keyspace {
   #top = this.#round;
 
   // Of the running request.
+  /** As `Changes` has it. */
+  consumes = false;
   #permissions: Allowed = 'none';
   #answers: Answers | undefined;
   #questions: Set<string> | undefined;
@@ -370,6 +374,7 @@ export class Keyspace {
     if (this.#readPages.size > 0) this.#readPages = new Map();
     this.#readBytes = this.#longKeys = 0;
     this.#blocked = undefined;
+    this.consumes = false;
   }
 
   /** Takes back all that the last request has done. */
@@ -451,12 +456,16 @@ export class Keyspace {
       const old = item && before?.type === type ? before.value : undefined;
       effects.push({ key, value: item ? item.value : null, type, deadline: item?.deadline ?? 0, old, keepsPages });
       totals.add(key, item?.value, before?.value);
+      // A head that becomes trash frees nothing yet.
+      if (id !== undefined && id !== idOf(item) && !keepsPages)
+        totals.growth += logicalSize(key.length, before!.value.length);
       if (item) hasPuts = true;
       if (item && (type === ValueType.string || old === undefined)) mayShrink = false;
     }
     const pages = this.#finishPages(kept, totals);
     const onlyDeletes = !hasPuts || (mayShrink && totals.exactGrowth < 0 && totals.newBytes <= maxRebalancedBytes);
-    return { wipes, effects, pages, messages, bytes: totals.bytes, growth: totals.growth, onlyDeletes };
+    const { bytes, growth } = totals;
+    return { wipes, effects, pages, messages, bytes, growth, onlyDeletes, consumes: this.consumes };
   }
 
   /** The ids in the heads that the request leaves. */

@@ -23,7 +23,6 @@ import { Slice } from './slice.js';
 
 export interface LeaderHost extends PartHost, Omit<RoundHost, 'env'> {
   readonly consensus: Pick<Consensus, 'propose' | 'proposeRound'>;
-  readonly versions: { readonly active: number };
   readonly snapshots: { readonly loading: boolean };
   readonly cursors: Surroundings['cursors'];
 }

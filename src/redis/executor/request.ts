@@ -45,7 +45,7 @@ export interface Listed {
 }
 
 /** What an optimistic run has read and written (optimistic/commit.ts). It takes effect if its reads still hold. */
-export interface Encoded extends Pick<Changes, 'wipes' | 'growth' | 'onlyDeletes'> {
+export interface Encoded extends Pick<Changes, 'wipes' | 'growth' | 'onlyDeletes' | 'consumes'> {
   /** A key and its revision for each check, as in a batch. */
   readonly checks: string;
   /** Other pages need no check: the revision of a head covers its pages. */
@@ -71,6 +71,7 @@ export const noWrites: Encoded = {
   wipes: false,
   growth: 0,
   onlyDeletes: true,
+  consumes: false,
 };
 
 export interface Commit extends Encoded {

@@ -14,6 +14,7 @@
 import type { Env } from '../../env/env.js';
 import type { Users } from '../../node/users/users.js';
 import type { Proposal } from '../../raft/types.js';
+import { ceilingOf, excessIn, Quarters, RESERVE_VERSION } from '../../store/reserve.js';
 import { type Effect, effectBytes, RoundWriter } from '../../store/rounds.js';
 import { repliedTo, sessionSize, withReply } from '../../store/session-record.js';
 import { MAX_RECORD_BYTES, type Sequenced, type Store } from '../../store/store.js';
@@ -47,6 +48,7 @@ export interface RoundHost {
   readonly env: Pick<Env, 'clock'>;
   readonly store: Store;
   readonly users: Pick<Users, 'permissionsOf'>;
+  readonly versions: { readonly active: number };
   readonly freeSpace: { readonly accepted: SpaceFor };
   readonly scripts: { readonly kept: { source(digest: string): string | undefined } };
 }
@@ -91,7 +93,7 @@ export class Round {
     this.#slice = new Slice(host.env.clock);
     this.#writer = new RoundWriter(store.applied, store.crc32c);
     this.#usedBytes = logicalBytes;
-    this.#limitBytes = limitBytes || Number.POSITIVE_INFINITY;
+    this.#limitBytes = limitBytes;
   }
 
   get #bytes(): number {
@@ -191,12 +193,12 @@ export class Round {
 
   /** Undefined: a check has failed. */
   #commit(commit: Commit): Done | undefined {
-    const { checks, ranges, wipes, growth, onlyDeletes } = commit;
+    const { checks, ranges, wipes, growth, onlyDeletes, consumes } = commit;
     this.#slice.count(ranges.reduce((steps, { count }) => steps + 10 * count, checks.length));
     if (!readsHold(commit, this.#keyspace)) return undefined;
     if (commit.effects === '') return { reply: ok, changes: noChanges };
     const encoded = effectsAt(commit, this.#keyspace.logTime);
-    return { reply: ok, changes: { ...noChanges, wipes, growth, onlyDeletes }, encoded };
+    return { reply: ok, changes: { ...noChanges, wipes, growth, onlyDeletes, consumes }, encoded };
   }
 
   /** Makes a task part of the round if memory, entry and disks have space for it. Else returns an error, or a stop. */
@@ -205,7 +207,7 @@ export class Round {
     if (noted) effects.push(noted.effect);
     const growth = changes.growth + (noted?.growth ?? 0);
     const usedBytes = (changes.wipes ? 0 : this.#usedBytes) + growth;
-    if (!changes.onlyDeletes && growth > 0 && usedBytes > this.#limitBytes) return failure('outOfMemory');
+    if (!changes.onlyDeletes && growth > 0 && !this.#fits(usedBytes, changes)) return failure('outOfMemory');
     let messageBytes = 0;
     for (const { channel, text } of changes.messages) messageBytes += framingBytes + channel.length + text.length;
     const bytes = effectBytes(effects) + (encoded?.bytes ?? 0) + encodedBytes(reply) + messageBytes;
@@ -226,6 +228,14 @@ export class Round {
     for (const message of changes.messages) progress.messages.push(message);
     this.#resultBytes += messageBytes;
     return this.#reply(progress, reply);
+  }
+
+  /** Whether a request may leave the state with so many logical bytes. */
+  #fits(usedBytes: number, { growth, consumes }: Changes): boolean {
+    if (usedBytes <= ceilingOf(this.#limitBytes, 0, Quarters.none)) return true;
+    const { store, versions } = this.#host;
+    const quarters = growth <= 0 ? Quarters.sessions : consumes ? Quarters.consumers : Quarters.none;
+    return versions.active >= RESERVE_VERSION && usedBytes <= ceilingOf(this.#limitBytes, excessIn(store), quarters);
   }
 
   #reply(progress: Progress, reply: Reply): undefined {

@@ -7,7 +7,15 @@
  * the operations of an entry are partly carried out.
  */
 import { isUserKind, Kind, PAGE_KEY_BYTES } from '../collections.js';
-import { decodeConfig, isOfNode, LIMIT_KEY, MAX_MEMBERS_BYTES, VERSION_KEY } from '../config.js';
+import {
+  decodeConfig,
+  EXCESS_KEY,
+  holdsNumber,
+  isOfNode,
+  LIMIT_KEY,
+  MAX_MEMBERS_BYTES,
+  VERSION_KEY,
+} from '../config.js';
 import { lastSequence, originBytes } from '../origins.js';
 import { isWellFormed, ROUND_VERSION, type Round, readRound } from '../rounds.js';
 import { isGoodSession, isSessionKey } from '../session-record.js';
@@ -302,7 +310,7 @@ export class Applier {
     const batch = { origin: record.subarray(HEADER_BYTES, sequenceAt), sequence: readU64(record, sequenceAt) };
     if (!this.admit([batch], true)) return false;
     const sink = this.ownSequence > 0 ? this.own.begin(this.ownSequence) : ignoreReplies;
-    this.operations.start(this.payloadAt + ORIGIN_BYTES, this.payloadEnd, readU64(record, WALL_AT), sink);
+    this.operations.start(this.payloadAt + ORIGIN_BYTES, this.payloadEnd, readU64(record, WALL_AT), this.version, sink);
     return true;
   }
 
@@ -350,6 +358,7 @@ export class Applier {
     for (const { key, value } of this.settings) {
       this.system.write(key, Buffer.from(value).toString('latin1'));
       if (key === LIMIT_KEY) this.operations.limitBytes = readU64(value, 0);
+      if (key === EXCESS_KEY) this.operations.excessBytes = readU64(value, 0);
       if (key === VERSION_KEY) this.version = readU64(value, 0);
     }
   }
@@ -403,6 +412,7 @@ export class Applier {
     this.table.revision = revision;
     this.table.time = logTimeMs;
     this.operations.limitBytes = limitBytes;
+    this.operations.excessBytes = this.loadedNumber(EXCESS_KEY);
     this.version = this.loadedNumber(VERSION_KEY) || 1;
     this.index = applied;
     this.lastStaged = applied;
@@ -430,7 +440,7 @@ export class Applier {
     }
     const { commands, checked } = operations;
     table.retain = table.pinned;
-    operations.start(at, at + bytes.length, 0, sink);
+    operations.start(at, at + bytes.length, 0, Number.POSITIVE_INFINITY, sink);
     operations.step(Number.MAX_SAFE_INTEGER);
     operations.commands = commands;
     operations.checked = checked;
@@ -447,7 +457,7 @@ function isGoodRecord(key: string, kind: number, found: Found): boolean {
 function isGoodSystemRecord(key: string, { value, deadline }: Found): boolean {
   if (isSessionKey(key)) return deadline !== 0 && isGoodSession(key, value);
   if (deadline !== 0) return false;
-  if (key === LIMIT_KEY || key === VERSION_KEY) return value.length === 8;
+  if (holdsNumber(key)) return value.length === 8;
   if (isOfNode(key)) return value.length <= MAX_MEMBERS_BYTES;
   return key[0] !== ORIGIN_PREFIX || key.length !== 17 || value.length === ORIGIN_VALUE_BYTES;
 }

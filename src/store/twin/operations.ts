@@ -7,6 +7,7 @@
  * them are known.
  */
 
+import { ceilingOf, Quarters, RESERVE_VERSION } from '../reserve.js';
 import { INTEGER_DATA, MAX_COMMIT_DATA } from '../session-record.js';
 import { type Found, logicalSize } from '../store.js';
 import { EntryView } from './bytes.js';
@@ -88,6 +89,7 @@ export class Operations {
   readonly view = new EntryView();
   /** The replicated limit of logical bytes, as of the entry being applied; 0: none. */
   limitBytes = 0;
+  excessBytes = 0;
   /** Number of keys checked for conflicts, and of commands carried out. */
   checked = 0;
   commands = 0;
@@ -98,6 +100,8 @@ export class Operations {
   private readonly ranges: RangeCheck;
   private readonly hasher = new StateHasher();
   private sink: CommandSink = ignoreReplies;
+  /** Whether the entry is applied by the rules of RESERVE_VERSION. */
+  private hasReserve = false;
   private at = 0;
   private end = 0;
   /** For the current DEL: the number of keys deleted so far (-1: no DEL is under way), and their revision. */
@@ -126,7 +130,8 @@ export class Operations {
    * Prepares to carry out the operations between two offsets of `view`. `wallMs` is the wall clock in the entry's
    * header.
    */
-  start(from: number, end: number, wallMs: number, sink: CommandSink): void {
+  start(from: number, end: number, wallMs: number, version: number, sink: CommandSink): void {
+    this.hasReserve = version >= RESERVE_VERSION;
     this.steps.beginEntry(wallMs);
     this.at = from;
     this.end = end;
@@ -213,7 +218,7 @@ export class Operations {
   }
 
   private register(owner: number): string {
-    if (!this.fits(newSessionSize(owner))) return this.texts.fixed.outOfMemory;
+    if (!this.fits(newSessionSize(owner), Quarters.sessions)) return this.texts.fixed.outOfMemory;
     this.table.revision++;
     const number = this.sessions.register(owner);
     this.sink.session(number);
@@ -242,7 +247,7 @@ export class Operations {
     const isJudged = mayBeRefused(view, this.at);
     if ('reply' in verdict) {
       this.skipCommand(verdict.reply);
-    } else if (isJudged && !this.fits(verdict.growth)) {
+    } else if (isJudged && !this.fits(verdict.growth, Quarters.sessions)) {
       this.skipCommand(this.texts.fixed.outOfMemory);
     } else {
       this.sequenced = true;
@@ -279,13 +284,20 @@ export class Operations {
   /**
    * Whether the state may grow by `growth` logical bytes. The bytes reserved for the note of the outcome count as used.
    */
-  private fits(growth: number): boolean {
-    if (this.limitBytes === 0 || growth <= 0) return true;
-    return this.table.logicalBytes + this.reservedNoteBytes + growth <= this.limitBytes;
+  private fits(growth: number, quarters: Quarters = Quarters.none): boolean {
+    if (growth <= 0) return true;
+    const ceiling = ceilingOf(this.limitBytes, this.excessBytes, this.hasReserve ? quarters : Quarters.none);
+    return this.table.logicalBytes + this.reservedNoteBytes + growth <= ceiling;
+  }
+
+  /** The change of the logical bytes when the key gets a value of that length (-1: is deleted). */
+  private change(key: string, record: TableRecord | undefined, valueLength: number, keepsHead = false): number {
+    const freed = this.table.freedBy(key, record, this.hasReserve && !keepsHead);
+    return (valueLength < 0 ? 0 : logicalSize(key.length, valueLength)) - freed;
   }
 
   private set(key: string, record: TableRecord | undefined, keyAt: number, valueLength: number, flags: number): string {
-    if (!this.fits(change(key, record, valueLength))) return this.texts.fixed.outOfMemory;
+    if (!this.fits(this.change(key, record, valueLength))) return this.texts.fixed.outOfMemory;
     this.table.revision++;
     this.write(key, record, keyAt, valueLength, this.table.revision, flags);
     return OK;
@@ -321,7 +333,7 @@ export class Operations {
 
   /** Writes a value that does not follow its key in the entry. */
   private writeBuilt(key: string, record: TableRecord | undefined, value: string, deadline: number): string {
-    if (!this.fits(change(key, record, value.length))) return this.texts.fixed.outOfMemory;
+    if (!this.fits(this.change(key, record, value.length))) return this.texts.fixed.outOfMemory;
     this.table.write(key, { type: 0, value, revision: ++this.table.revision, deadline });
     return OK;
   }
@@ -386,7 +398,8 @@ export class Operations {
   private endSteps(): string | undefined {
     const { steps, table, texts } = this;
     if (steps.tooManyBytes) return texts.fixed.valuesCarried;
-    if (!this.fits(steps.growth)) return texts.fixed.outOfMemory;
+    const quarters = steps.writesOnlyLocks ? Quarters.locks : Quarters.none;
+    if (!this.fits(steps.growth(this.hasReserve), quarters)) return texts.fixed.outOfMemory;
     steps.accept();
     if (steps.states.size > 0 || steps.wipes) this.commitRevision = ++table.revision;
     if (steps.wipes) table.wipe(table.revision);
@@ -521,7 +534,8 @@ export class Operations {
     this.at = keyAt + ((keyLength + valueLength + 3) & ~3) + ttlBytes(flags);
     const there = isSet || table.live(record) !== undefined;
     if (!there) return;
-    if (this.phase === CommitPhase.judge) this.growth += change(key, record, isSet ? valueLength : -1);
+    const keepsHead = (flags & OpFlag.keepType) !== 0;
+    if (this.phase === CommitPhase.judge) this.growth += this.change(key, record, isSet ? valueLength : -1, keepsHead);
     else if (isSet) this.write(key, record, keyAt, valueLength, this.commitRevision, flags);
     else table.remove(key, record!, this.commitRevision);
   }
@@ -561,11 +575,4 @@ export function ttlBytes(flags: number): number {
 
 export function readU64({ words }: EntryView, at: number): number {
   return (words[at >>> 2]! >>> 0) + (words[(at >>> 2) + 1]! >>> 0) * TWO_32;
-}
-
-/** Returns the change of the logical bytes when the key gets a value of that length (-1: is deleted). */
-function change(key: string, record: TableRecord | undefined, valueLength: number): number {
-  const old = record?.value;
-  const before = old === undefined ? 0 : logicalSize(key.length, old.length);
-  return (valueLength < 0 ? 0 : logicalSize(key.length, valueLength)) - before;
 }

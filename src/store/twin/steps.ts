@@ -73,6 +73,8 @@ export class Steps {
   readonly lines: string[] = [];
   /** The command deletes all keys and pages before it writes `states`. */
   wipes = false;
+  /** All that the command writes are stamps with a deadline. */
+  writesOnlyLocks = true;
   /** The command would exceed the carried bytes of an entry. */
   tooManyBytes = false;
   /** The last step would have read a collection as a string. */
@@ -105,6 +107,7 @@ export class Steps {
   beginCommand(): void {
     this.states.clear();
     this.wipes = false;
+    this.writesOnlyLocks = true;
     this.lines.length = 0;
     this.carried = 0;
     this.tooManyBytes = false;
@@ -115,12 +118,12 @@ export class Steps {
     this.carriedBefore += this.carried;
   }
 
-  /** The change of the logical bytes if the new states are written. */
-  get growth(): number {
-    let growth = this.wipes ? -this.table.wipeableBytes : 0;
+  /** The change of the logical bytes if the new states are written. `countsTrash`: as for `Table.freedBy`. */
+  growth(countsTrash: boolean): number {
+    const { table } = this;
+    let growth = this.wipes ? -table.wipeableBytes : 0;
     for (const [key, state] of this.states) {
-      const old = this.wipes ? undefined : this.table.record(key)?.value;
-      if (old !== undefined) growth -= logicalSize(key.length, old.length);
+      if (!this.wipes) growth -= table.freedBy(key, table.record(key), countsTrash && !isCollection(state));
       if (state !== undefined) growth += logicalSize(key.length, state.value.length);
     }
     return growth;
@@ -228,6 +231,7 @@ export class Steps {
     if (deadline === PAST) return found === undefined ? 'none' : 'delete';
     this.carry(fresh.carried);
     if (this.tooManyBytes) return 'none';
+    if (step.effect !== Effect.stamp || deadline === 0) this.writesOnlyLocks = false;
     const type = keepsValue(step) ? found!.type : 0;
     return { type, value: fresh.build(), revision: this.table.revision + 1, deadline };
   }

@@ -238,6 +238,15 @@ export class Table {
     record.deadline = 0;
   }
 
+  /**
+   * The logical bytes that the memory limit counts as freed when the key's record is deleted or replaced. With
+   * `countsTrash` these are none for a head with pages, because it lives on as trash.
+   */
+  freedBy(key: string, record: TableRecord | undefined, countsTrash: boolean): number {
+    if (record?.value === undefined || (countsTrash && idOf(record.type, record.value) !== noPages)) return 0;
+    return logicalSize(key.length, record.value.length);
+  }
+
   /** The logical bytes of users' records and pages. */
   get wipeableBytes(): number {
     return this.logicalBytes - this.systemBytes;

@@ -24,6 +24,7 @@ import {
 import { isStep } from '../../../src/raft/membership.js';
 import type { Raft } from '../../../src/raft/raft.js';
 import type { PeerStatus } from '../../../src/raft/types.js';
+import type { Store } from '../../../src/store/store.js';
 import { drawing } from '../../log/drawing.js';
 
 const identityOf = (n: number) => new Uint8Array(16).fill(n);
@@ -175,7 +176,7 @@ it('the memory limit is set once, however far the store is behind the log', () =
   } as unknown as ConstructorParameters<typeof Changes>[0]);
   let isDone = false;
   changes.add(
-    limitGoal(() => store.limit, 100),
+    limitGoal({ stats: () => ({ limitBytes: store.limit }), system: () => undefined } as unknown as Store, 100),
     () => {
       isDone = true;
     },

@@ -1,0 +1,181 @@
+/**
+ * Memory for the entry that is being applied. Every replica must apply every committed entry, so an allocation must not
+ * fail half way. But the worst case of a whole entry has no useful bound: one DEL copies the heads of a million
+ * collections into the trash, while readers still see the originals. So an entry is applied in one of three modes,
+ * which all give the same state and the same outcomes:
+ *
+ * - *Whole*, the usual one: pages for the worst case of the entry are free before it begins.
+ * - *Incremental*, if they cannot be had without harm to clients: pages for one *unit* are free before each unit. A
+ *   unit is one operation, one effect, or the removal of one expired record. Judging the steps of a COMMIT is one unit
+ *   too, and needs memory in proportion to the size of the COMMIT.
+ * - *Exclusive*, if memory runs out in an incremental entry: superseded versions can be freed only after publication,
+ *   so the state is published in the middle of the entry, as often as necessary, and then compacted.
+ *
+ * So any entry needs no more than the state that it leaves, and one unit.
+ *
+ * Invariant: no read sees half an entry. In exclusive mode no client, snapshot or thread holds a revision, readers on
+ * other threads wait, and `apply` does not return before the entry has ended.
+ */
+import { isJudgingSteps, stepsAhead } from './operations/commit';
+import { carriedPages, classPages, recordPages, trashPages, trashRecords, validation } from './validate';
+import { SPACE_STATE } from '../layout';
+import { compacting, compactOnly, DONE, makeFreeRun, MORE, NO_MEMORY, WAIT } from '../memory/compact';
+import { check, FAIL_COMPACT } from '../memory/memory';
+import { pageBudget, raiseLimit, reserve, SPARE_PAGES } from '../memory/pages';
+import { nodePages } from '../order/tree';
+import { askPending, requestRelease } from '../table/holders';
+import { markPending } from '../table/pending';
+import { readers, returnReaders, stopReaders } from '../table/readers';
+import { snapshotRunning } from '../table/snapshot-state';
+import { sweep } from '../table/sweep';
+import { growthPages, purgeTombstones } from '../table/table';
+import { pagedHeads } from '../table/trash';
+import { publish } from '../table/version';
+
+@unmanaged
+class SpaceState {
+  isExclusive: u32;
+  exclusiveEntries: u32; // entries that have become exclusive so far
+  cannotCompact: u32; // 1: compaction has failed to free the pages for the whole of the next entry
+}
+const state = changetype<SpaceState>(SPACE_STATE);
+
+/** The longest run that compaction makes for a worst case, in pages: the spare memory of the largest heap. */
+const MAX_RUN: u32 = 4_096;
+/**
+ * Pages for the deletions that replace removed records while readers can still see those: 1 MiB of keys plus the
+ * longest one, blocks of every class, and runs.
+ */
+const REMOVAL_PAGES: u64 = 192;
+/**
+ * The totals of `validate.ts` leave out system records. Their blocks may need this many more pages, one for each class.
+ */
+const SYSTEM_CLASSES: u64 = 2;
+/** Pages for the 16 records of a config entry, each of the largest size. */
+const CONFIG_PAGES: u32 = 32;
+/** Pages for the small records of a unit: a session, the counter of trash, a deletion, or the origins of a round. */
+const SMALL_PAGES: u32 = 8;
+/** Keys that a unit adds at most: the origins of a round. */
+const UNIT_INSERTS: u32 = 1_024;
+/** A record of a step takes at most twice the bytes of the step, and so many more. The debug build has canaries. */
+// @ts-ignore: decorator
+@inline
+const STEP_OVERHEAD: u64 = CHECKS ? 96 : 72;
+
+/** An exclusive entry is incremental too. */
+export function isIncremental(): bool {
+  return pageBudget.isPerUnit != 0;
+}
+
+export function isExclusive(): bool {
+  return state.isExclusive != 0;
+}
+
+export function exclusiveEntries(): u32 {
+  return state.exclusiveEntries;
+}
+
+/** Upper bound for the pages of the validated entry, if it first removes up to `removals` expired records. */
+export function entryPages(removals: u32, isConfig: bool): u32 {
+  const operations = validation.operations;
+  const more = (removals != 0 ? REMOVAL_PAGES : 0) + <u64>(isConfig ? CONFIG_PAGES : 0);
+  let pages = recordPages() + SYSTEM_CLASSES + <u64>SPARE_PAGES + more;
+  let inserts = operations + 2;
+  if (pagedHeads.count != 0) {
+    pages += trashPages(removals);
+    inserts += trashRecords(removals);
+  }
+  // No memory has so many.
+  return <u32>min(pages + <u64>growthPages(inserts) + <u64>nodePages(operations), 65_536);
+}
+
+/**
+ * Upper bound for the pages of any unit of the validated entry, except one that judges steps. A config entry has no
+ * replies, so its records fit into the spare pages.
+ */
+function unitPages(): u32 {
+  // A value that the entry does not contain may be in a new record, and in an outcome.
+  const records = pagesOf(validation.longest) + 2 * pagesOf(validation.longestKept) + pagesOf(pagedHeads.longest);
+  return records + SMALL_PAGES + SPARE_PAGES + growthPages(UNIT_INSERTS) + nodePages(1);
+}
+
+/** Upper bound for the pages of the records, the index and the outcomes of steps that take `bytes` bytes. */
+function stepPages(bytes: u32): u32 {
+  const steps = min(bytes / 12, validation.operations);
+  const pages = ((<u64>bytes * 13) / 4 + <u64>steps * STEP_OVERHEAD) >> 16;
+  return <u32>(pages + carriedPages() + classPages()) + 2;
+}
+
+function pagesOf(bytes: u32): u32 {
+  return (bytes >> 16) + 2;
+}
+
+/** Reserves `need` pages, if they are free in a row. */
+export function reserveAtOnce(need: u32): bool {
+  if (compacting() || !reserve(need)) return false;
+  pageBudget.owed = need;
+  return true;
+}
+
+/**
+ * Does a slice of the work that lets an entry of up to `need` pages begin. All entries before it must be published.
+ * DONE, MORE, WAIT or NO_MEMORY, as for `makeFreeRun`.
+ */
+export function makeEntrySpace(need: u32): u32 {
+  const unit = unitPages();
+  let pages = min(need, MAX_RUN);
+  let outcome = need > unit && pages >= unit && state.cannotCompact == 0 ? compactOnly(pages) : NO_MEMORY;
+  if (outcome == NO_MEMORY) {
+    state.cannotCompact = 1;
+    pages = min(need, unit);
+    outcome = makeRun(pages);
+  }
+  if (outcome != DONE) return outcome;
+  pageBudget.owed = pages;
+  pageBudget.isPerUnit = pages < need ? 1 : 0;
+  return DONE;
+}
+
+/** As `makeFreeRun`. The last resorts are a table without a successor, and memory beyond the soft limit. */
+export function makeRun(need: u32): u32 {
+  const outcome = makeFreeRun(need);
+  if (outcome != NO_MEMORY) return outcome;
+  return purgeTombstones(UNIT_INSERTS) || raiseLimit(need) ? MORE : NO_MEMORY;
+}
+
+/**
+ * Reserves the pages for the next unit of an incremental entry. `hasOperations`: that unit belongs to the operations of
+ * a data entry. DONE; MORE: call again, which is not returned in exclusive mode; NO_MEMORY: threads hold revisions,
+ * which the host must release, or the state itself does not fit.
+ */
+export function makeUnitSpace(hasOperations: bool): u32 {
+  if (hasOperations && isJudgingSteps()) return DONE;
+  const steps = hasOperations ? stepsAhead() : 0;
+  const more = steps == 0 ? 0 : stepPages(steps);
+  if (reserveAtOnce(unitPages() + more)) return DONE;
+  if (!isExclusive()) {
+    if (sweep() || askPending() || requestRelease() || snapshotRunning()) return MORE;
+    if (readers.pins != 0) return NO_MEMORY;
+    state.isExclusive = 1;
+    state.exclusiveEntries++;
+    stopReaders();
+  }
+  markPending();
+  publish();
+  let outcome = MORE;
+  while (outcome == MORE) outcome = makeRun(unitPages() + more);
+  check(outcome != WAIT, FAIL_COMPACT);
+  pageBudget.owed = unitPages() + more;
+  return outcome;
+}
+
+/** The entry has ended. Returns whether it was exclusive: then the caller must publish it at once. */
+export function releaseSpace(): bool {
+  const wasExclusive = isExclusive();
+  if (wasExclusive) returnReaders();
+  pageBudget.owed = 0;
+  pageBudget.isPerUnit = 0;
+  state.isExclusive = 0;
+  state.cannotCompact = 0;
+  return wasExclusive;
+}

@@ -1,0 +1,45 @@
+/**
+ * Pending records: those that a COMMIT of steps has built (apply/operations/list.ts), and that are not in the table
+ * yet. They form a list, linked by `prev`.
+ *
+ * Compaction finds other records through their slot or their pin. To move pending ones, it needs `markPending` first.
+ */
+import { markNode } from './expiry';
+import { freeRecord, RecordHeader } from './record';
+import { copyOf } from './version';
+import { PENDING_STATE } from '../layout';
+import { none } from '../memory/memory';
+
+@unmanaged
+export class PendingRecords {
+  first: RecordHeader; // 0: there are none
+  last: RecordHeader; // valid only while records are added
+}
+export const pending = changetype<PendingRecords>(PENDING_STATE);
+
+/** No record in the table has revision 0. */
+export function isPending(record: RecordHeader): bool {
+  return record.revision == 0;
+}
+
+/** Marks the pending records, and links each to the one before it by `next`. No record may be added afterwards. */
+export function markPending(): void {
+  if (!pending.first || isPending(pending.first)) return;
+  let before = none<RecordHeader>();
+  for (let record = pending.first; record; record = record.prev) {
+    record.revision = 0;
+    record.next = before;
+    if (record.deadline != 0) markNode(record);
+    before = record;
+  }
+}
+
+/** Copies a marked record to another block. False when memory is exhausted. */
+export function movePending(record: RecordHeader): bool {
+  const moved = copyOf(record);
+  if (!moved) return false;
+  if (record == pending.first) pending.first = moved;
+  else record.next.prev = moved;
+  freeRecord(record);
+  return true;
+}

@@ -1,0 +1,35 @@
+/**
+ * The reserve above the memory limit (docs/formats.md, "Logical size, and the memory limit"). It keeps the way out of a
+ * full memory open: a client needs a session to delete a key, a job may need a lock, and a worker has to record what it
+ * takes from a queue. The kernel has the same rules (assembly/apply/operations/records.ts).
+ */
+import { EXCESS_KEY, numberOf } from './config.js';
+
+/** The first version with the reserve, and in which a collection counts until its trash is freed. */
+export const RESERVE_VERSION = 7;
+
+/** The quarters of the reserve that a write may use. So none can take all that those after it in this list need. */
+export const Quarters = { none: 0, consumers: 2, locks: 3, sessions: 4 } as const;
+export type Quarters = (typeof Quarters)[keyof typeof Quarters];
+
+const MIN_QUARTER_BYTES = 64 * 1024;
+const MAX_QUARTER_BYTES = 8 * 1024 ** 2;
+
+/** The logical bytes up to which a write may grow the state. */
+export function ceilingOf(limitBytes: number, excessBytes: number, quarters: Quarters): number {
+  if (limitBytes === 0) return Number.POSITIVE_INFINITY;
+  if (quarters === Quarters.none) return limitBytes;
+  const quarterBytes = Math.min(Math.max(Math.floor(limitBytes / 64), MIN_QUARTER_BYTES), MAX_QUARTER_BYTES);
+  return limitBytes + excessBytes + quarters * quarterBytes;
+}
+
+/** By how much the data exceeded the limit when that was set. The reserve begins above it. */
+export function excessIn(store: { system(key: string): Uint8Array | undefined }): number {
+  const value = store.system(EXCESS_KEY);
+  return value === undefined ? 0 : numberOf(value);
+}
+
+/** The excess of a state under a limit that is set now. */
+export function excessOver(limitBytes: number, logicalBytes: number): number {
+  return limitBytes === 0 ? 0 : Math.max(0, logicalBytes - limitBytes);
+}

@@ -1,0 +1,83 @@
+/** What lets a system drain goes on at the memory limit: deletions, locks and the workers of queues. */
+import { describe, expect, it } from 'vitest';
+import type { SimClient } from '../../../src/sim/client.js';
+import type { SimCluster } from '../../../src/sim/sim.js';
+import { inCluster, tapped } from '../../client/coordination/support.js';
+
+const MiB = 1024 ** 2;
+const value = 'v'.repeat(200);
+
+async function setLimit(cluster: SimCluster, bytes: number): Promise<void> {
+  const request = `@cluster ${JSON.stringify({ request: 'limit', bytes })}`;
+  expect(await cluster.ask(await cluster.leader(), request)).toBe('{"done":true}');
+}
+
+/** Repeats a command, many at a time, until the memory refuses it. Returns how often it has succeeded. */
+async function untilFull(client: SimClient, line: (n: number) => string): Promise<number> {
+  let [sent, done] = [0, 0];
+  for (let last = ''; !/^ERR (OOM|out-of-memory) /.test(last); ) {
+    for (let i = 0; i < 200; i++) client.send(line(sent++), (reply) => void (reply!.startsWith('ERR') || done++));
+    last = (await client.ask(line(sent++)))!;
+    if (!last.startsWith('ERR')) done++;
+    expect(sent).toBeLessThan(50_000);
+  }
+  return done;
+}
+
+/** A backlog in a stream and a list, and then so many keys that not even the smallest one fits. */
+async function fill(cluster: SimCluster, bytes: number): Promise<SimClient> {
+  const client = cluster.client(cluster.node(2), 'resp');
+  await setLimit(cluster, bytes);
+  await client.ask('XGROUP CREATE jobs workers 0 MKSTREAM');
+  await client.ask(`RPUSH waiting ${value} ${value}`);
+  await untilFull(client, () => 'XADD jobs * n 1234567890123456789012345678901234567890123456789012345678901234567890');
+  await untilFull(client, (n) => `SET k${n} 1`);
+  return client;
+}
+
+async function expectWayOut(cluster: SimCluster, client: SimClient): Promise<void> {
+  const { db } = tapped(cluster);
+  expect(await db.withLock('clean-up', () => 'held')).toBe('held');
+  const election = db.election('scheduler');
+  expect((await election.campaign('me')).held).toBe(true);
+  await expect(db.set('more', value)).rejects.toMatchObject({ code: 'out-of-memory' });
+  expect(await client.ask('XREADGROUP GROUP workers ada COUNT 100 STREAMS jobs >')).toContain('1234567890');
+  expect(await client.ask('XAUTOCLAIM jobs workers a-worker-with-a-new-name 0 0')).toContain('1234567890');
+  expect(await client.ask('LMOVE waiting active LEFT RIGHT')).toBe(`"${value}"`);
+  const take = `redis.call('hset','job','state',redis.call('rpoplpush','waiting','active'))return(1)`;
+  expect(await client.ask(`EVAL ${take} 0`)).toBe('(integer) 1');
+  expect(await client.ask(`HSET other state ${value}`)).toMatch(/^ERR OOM /);
+  expect(await tapped(cluster).db.delete('jobs')).toBe(true);
+  await db.close();
+}
+
+describe('at the memory limit', () => {
+  it('a new client deletes, locks and leads, and workers take jobs', () =>
+    inCluster(async (cluster) => expectWayOut(cluster, await fill(cluster, MiB))));
+
+  it('the same holds after the limit was set far below the data, until the data is within it', () =>
+    inCluster(async (cluster) => {
+      const client = await fill(cluster, 2 * MiB);
+      await setLimit(cluster, MiB);
+      await expectWayOut(cluster, client);
+      const leader = await cluster.leader();
+      await cluster.until(() => leader.lines.some((line) => line.includes('the data is within the memory limit')));
+    }));
+
+  it('workers that acknowledge nothing use up their share, and leave that of locks and sessions', () =>
+    inCluster(async (cluster) => {
+      const client = await fill(cluster, MiB);
+      const taken = await untilFull(client, () => 'XREADGROUP GROUP workers ada COUNT 1 STREAMS jobs >');
+      expect(taken).toBeGreaterThan(1_000);
+      const { db } = tapped(cluster);
+      expect(await db.withLock('clean-up', () => db.delete('jobs'))).toBe(true);
+    }));
+
+  it('a script gets no credit for a collection that it turns into trash', () =>
+    inCluster(async (cluster) => {
+      const client = cluster.client(cluster.node(1), 'resp');
+      await client.ask(`HSET h a ${value} b ${value} c ${value} d ${value} e ${value}${value}`);
+      await fill(cluster, MiB);
+      expect(await client.ask(`EVAL return(redis.call('set','h','${value}')) 0`)).toMatch(/^ERR OOM /);
+    }));
+});

@@ -1,0 +1,117 @@
+/** The memory limit from data version 7 on: the reserve above it, and trash. */
+import { describe, expect, test } from 'vitest';
+import { EntryType } from '../../src/store/store.js';
+import type { MakeHarness } from './contract.js';
+import type { Harness } from './harness.js';
+import { commit, configPayload, dataPayload, del, joinAll, operation, peer, session, set, u64 } from './payloads.js';
+import { head, play } from './rounds.js';
+import { load, take } from './snapshots.js';
+import { atomic, list, step } from './steps.js';
+
+const LIMIT = 10_000;
+const QUARTER = 65_536;
+
+function configure(h: Harness, key: string, value: number): void {
+  h.commitPayload(configPayload({ key, value: u64(BigInt(value)) }), EntryType.config);
+  h.applyAll();
+}
+
+/** Applies commands in an entry of a peer. Returns the logical bytes after it. */
+function apply(h: Harness, ...commands: readonly Uint8Array[]): number {
+  h.commitPayload(dataPayload({ ...peer, starts: h.records.length }, 1, commands.length, joinAll(commands)));
+  h.applyAll();
+  return h.store.stats().logicalBytes;
+}
+
+const many = (make: (n: number) => Uint8Array, count = 1_000) => Array.from({ length: count }, (_, n) => make(n));
+const lock = (n: number) => atomic([`lock${n}`, { does: { stamp: 'v'.repeat(300) }, deadline: { lifetime: 1e6 } }]);
+
+/** A store whose limit is just what it holds: a collection with pages, and an origin. */
+function full(make: MakeHarness, version: number): { h: Harness; used: number } {
+  const h = make();
+  configure(h, 'version', version);
+  configure(h, 'limit', 0);
+  play(h, [], [head('h', 'id......'.padEnd(LIMIT, '#'))]);
+  const used = apply(h);
+  configure(h, 'limit', used);
+  return { h, used };
+}
+
+function fillWithSessions(h: Harness): number {
+  for (let n = 0; n < 5; n++) apply(h, ...many(() => session()));
+  return h.store.stats().logicalBytes;
+}
+
+export function reserveContract(make: MakeHarness): void {
+  describe('the reserve', () => reserveTests(make));
+  describe('trash at the memory limit', () => trashTests(make));
+}
+
+function reserveTests(make: MakeHarness): void {
+  test('lets a new client delete once, and write nothing', () => {
+    const { h } = full(make, 7);
+    const c = h.open();
+    expect(h.send(c, 'SESSION\n')).toMatch(/^\(integer\) /);
+    expect(h.send(c, 'SEQ 1 SET a 1\n')).toMatch(/^ERR out-of-memory /);
+    expect(h.send(c, 'BEGIN\nDEL h\nSEQ 2 COMMIT\nCOUNT\n')).toBe('OK\n(integer) 1\nOK\n(integer) 0\n');
+  });
+
+  test('gives locks three quarters, and sessions all of it', () => {
+    const { h, used } = full(make, 7);
+    expect(3 * QUARTER - (apply(h, ...many(lock)) - used)).toSatisfy((left: number) => left >= 0 && left < 400);
+    expect(4 * QUARTER - (fillWithSessions(h) - used)).toSatisfy((left: number) => left >= 0 && left < 80);
+  });
+
+  test.each([
+    ['a stamp without a deadline', atomic(['k', { does: { stamp: '' } }])],
+    ['a put with a deadline', atomic(['k', { does: { put: '' }, deadline: { lifetime: 9 } }])],
+    [
+      'a put beside a lock',
+      atomic(['k', { does: { put: '' } }], ['l', { does: { stamp: '' }, deadline: { lifetime: 9 } }]),
+    ],
+  ])('is not for %s', (_, command) => {
+    const { h, used } = full(make, 7);
+    expect(apply(h, command)).toBe(used);
+  });
+
+  test('does not exist in version 6', () => {
+    const { h, used } = full(make, 6);
+    expect(apply(h, session(), lock(1))).toBe(used);
+  });
+
+  test('begins above the excess, also after a snapshot', () => {
+    const { h } = full(make, 7);
+    configure(h, 'limit', 1);
+    configure(h, 'excess', 50_000);
+    const other = make();
+    expect(load(other.store, take(h.store))).toBe('ok');
+    other.records.push(...h.records);
+    for (const each of [h, other])
+      expect(50_001 + 4 * QUARTER - fillWithSessions(each)).toSatisfy((left: number) => left >= 0 && left < 80);
+  });
+}
+
+function trashTests(make: MakeHarness): void {
+  const value = 'v'.repeat(5_000);
+  test.each([
+    ['SET', set('h', value)],
+    ['a STEP', step('h', { does: { put: value } })],
+    ['a list', list([], step('h', { does: 'delete' }), step('other', { does: { put: value } }))],
+    ['a transaction that replaces it', commit([], set('h', value))],
+    ['a transaction that deletes it', commit([], del('h'), set('other', value))],
+  ])('%s gets no credit for a head that becomes trash, from version 7 on', (_, command) => {
+    const [now, before] = [full(make, 7), full(make, 6)];
+    expect(apply(now.h, command)).toBe(now.used);
+    expect(apply(before.h, command)).toBeGreaterThan(before.used + value.length);
+  });
+
+  test.each([
+    ['a STEP', step('h', { deadline: { lifetime: 1e6 } })],
+    ['a list', list([], step('h', { deadline: { lifetime: 1e6 } }))],
+    ['a transaction', commit([], joinAll([operation(1, 'h', 'id......'.padEnd(LIMIT, '#'), 32 | 8), u64(9n)]))],
+  ])('%s may give a collection a deadline', (_, command) => {
+    const { h } = full(make, 7);
+    apply(h, command);
+    expect(h.store.earliestDeadline).toBeDefined();
+  });
+}

@@ -1,0 +1,201 @@
+/**
+ * Entries whose worst case does not fit the memory (assembly/apply/space.ts). The store here has a hard limit. Its
+ * twin, or a store without a limit, gives the expected state and replies.
+ */
+import { describe, expect, test } from 'vitest';
+import { respRequest } from '../../src/protocol/resp-client.js';
+import { PinnedReader } from '../../src/store/pinned.js';
+import type { Effect } from '../../src/store/rounds.js';
+import { withReply } from '../../src/store/session-record.js';
+import { EntryType, type Store } from '../../src/store/store.js';
+import { JsStore } from '../../src/store/twin/js-store.js';
+import { WasmStore } from '../../src/store/wasm-store.js';
+import { Harness, testOptions } from './harness.js';
+import { commit, dataPayload, del, join, joinAll, peer, persist, session, set, setFor } from './payloads.js';
+import { head, play, put, remove, roundOf, withRounds } from './rounds.js';
+import { load, take } from './snapshots.js';
+import { atomicOf, list, step } from './steps.js';
+
+type Build = 'debug' | 'release';
+/** Where the kernel's heap begins, and its pages. A unit reserves about 150 of them. */
+const HEAP_BEGINS = 608;
+const HEAP = 420;
+const PAGE = 65_536;
+
+const small = (build: Build) => new WasmStore(testOptions(), build, HEAP_BEGINS + HEAP);
+const times = <T>(count: number, make: (n: number) => T): T[] => Array.from({ length: count }, (_, n) => make(n));
+const keys = times(8_000, (n) => `h${String(n).padStart(4, '0')}`);
+const isLast = (n: number) => n === keys.length - 1;
+
+/**
+ * Heads that just fill their blocks, so their trash needs blocks of another class. Strings of the same size stand between
+ * them, so deleting heads empties no page.
+ */
+function fill(h: Harness, build: Build, strings = 4_000): Harness {
+  const length = build === 'debug' ? 959 : 979;
+  const effects = keys.flatMap((key, n): Effect[] => {
+    const collection = head(key, key.padEnd(length, '#'));
+    return n % 2 === 0 && n < 2 * strings ? [collection, put(`s${key.slice(1)}`, 'v'.repeat(length))] : [collection];
+  });
+  withRounds(h);
+  for (let at = 0; at < effects.length; at += 200) play(h, [], effects.slice(at, at + 200));
+  return h;
+}
+
+let sequence = 0;
+function command(h: Harness, commands: number, operations: Uint8Array): void {
+  h.commitPayload(dataPayload({ ...peer, starts: ++sequence }, 1, commands, operations));
+}
+
+const deleteAll = (h: Harness) => command(h, 1, joinAll(keys.map((key, n) => del(key, !isLast(n)))));
+
+function stateOf(store: Store) {
+  const { revision, applied, keys, stateHash, logicalBytes } = store.stats();
+  return { revision, applied, keys, stateHash, logicalBytes };
+}
+
+/** The twin reaches the same state from the same log, and the records are those that the totals describe. */
+function expectRightState({ store, records }: Harness): void {
+  const twin = new Harness(new JsStore(testOptions(2)));
+  for (const record of records) twin.stage(record);
+  twin.applyAll();
+  expect(stateOf(store)).toEqual(stateOf(twin.store));
+  expect(load(new WasmStore(testOptions(3)), take(store))).toBe('ok');
+  expect(store.keys('', '', 1e6, store.logTime)).toEqual(twin.store.keys('', '', 1e6, store.logTime));
+}
+
+const requests: [string, (h: Harness) => void][] = [
+  ['DEL', deleteAll],
+  ['COMMIT', (h) => command(h, 1, commit([], joinAll(keys.map((key) => del(key)))))],
+  ['EXEC', (h) => command(h, 1, list([], joinAll(keys.map((key) => step(key, { does: 'delete' })))))],
+  [
+    'ATOMIC',
+    (h) => {
+      const overwrite = { does: { put: 'v'.repeat(20) }, deadline: { lifetime: 1e6 } };
+      command(h, 1, atomicOf(joinAll(keys.map((key, n) => step(key, { ...overwrite, more: !isLast(n) })))));
+    },
+  ],
+  ['rounds', (h) => h.commit(roundOf(h.records.length, [], [keys.map(remove)]), EntryType.round)],
+  ['SETs', (h) => command(h, keys.length, joinAll(keys.map((key) => set(key, ''))))],
+];
+
+describe.each(['debug', 'release'] as const)('a nearly full WasmStore, %s', (build) => {
+  test.each(requests)('applies %s whose trash does not fit, and shows all of it at once', (_, request) => {
+    const store = small(build);
+    const h = fill(new Harness(store), build);
+    const before = stateOf(store);
+    request(h);
+    let slices = 0;
+    for (; store.stats().applied === before.applied; slices++) {
+      expect(stateOf(store)).toEqual(before);
+      expect(store.apply()).not.toBe('no-memory');
+    }
+    const after = stateOf(store);
+    h.applyAll();
+    expect(stateOf(store)).toEqual(after);
+    expect([slices > 1, store.exclusiveEntries]).toEqual([true, 1]);
+    expectRightState(h);
+  });
+
+  test('gives the replies of an EXEC whose records have moved meanwhile', () => {
+    const reads = times(20, (n) => respRequest(['GETSET', `s${String(2 * n).padStart(4, '0')}`, `${n}`]));
+    const writes = [respRequest(['MSET', ...keys.flatMap((key) => [key, key])]), respRequest(['GET', keys[7]!])];
+    const input = [respRequest(['MULTI']), ...reads, ...writes, respRequest(['EXEC'])].join('');
+    const [store, large] = [small(build), new WasmStore(testOptions(), build)];
+    const [found, expected] = [store, large].map((each) => {
+      const h = fill(new Harness(each), build, 2_000);
+      return h.send(h.open('resp'), input);
+    });
+    expect(found!.endsWith('+OK\r\n$5\r\nh0007\r\n')).toBe(true);
+    expect(found === expected).toBe(true);
+    expect([store.exclusiveEntries, large.exclusiveEntries]).toEqual([1, 0]);
+    expect(stateOf(store)).toEqual(stateOf(large));
+  });
+
+  test('first ends transactions and the pins of threads, and waits for a snapshot', () => {
+    const store = small(build);
+    store.allowReaders();
+    const h = fill(new Harness(store), build);
+    const client = h.open();
+    expect(h.send(client, 'BEGIN\nGET absent\n')).toBe('OK\n(nil)\n');
+    const pin = store.pin(0);
+    const state = store.snapshotBegin();
+    deleteAll(h);
+    for (let slices = 0; slices < 500; slices++) expect(store.apply()).toBe('more');
+    const chunks: Uint8Array[] = [];
+    for (let chunk = store.snapshotNext(PAGE); chunk; chunk = store.snapshotNext(PAGE)) {
+      chunks.push(chunk);
+      expect(store.apply()).toBe('more');
+    }
+    store.snapshotEnd();
+    h.applyAll();
+    expect(load(new JsStore(testOptions(2)), { state, chunks })).toBe('ok');
+    expect(h.send(client, 'GET absent\n')).toMatch(/^ERR aborted /);
+    expect(pin.release()).toBe(false);
+    const reader = new PinnedReader(store.pin(0).state, store.newReaderSlot());
+    expect([reader.read('h0000'), reader.read('s0000')?.value[0]]).toEqual([undefined, 'v']);
+    expectRightState(h);
+  });
+
+  /** Applies an entry that is small beside its worst case. A transaction that is open meanwhile is not disturbed. */
+  function expectIncremental(h: Harness, commands: number, operations: Uint8Array): void {
+    const client = h.open();
+    expect(h.send(client, 'BEGIN\n')).toBe('OK\n');
+    command(h, commands, operations);
+    h.applyAll();
+    expect(h.send(client, 'GET absent\nROLLBACK\n')).toBe('(nil)\nOK\n');
+    expect((h.store as WasmStore).exclusiveEntries).toBe(0);
+    expectRightState(h);
+  }
+
+  test('applies a DEL of 400,000 absent keys, which reserves a table and an index for them', () => {
+    const operations = joinAll(times(400_000, (n) => del(`${n}`, n < 399_999)));
+    expectIncremental(fill(new Harness(small(build)), build), 1, operations);
+  });
+
+  test('applies 64 PERSISTs that might each copy a large value', () => {
+    const h = withRounds(new Harness(small(build)));
+    const operations = [setFor('large', 'v'.repeat(1e6), 1e6), ...times(64, () => persist('large'))];
+    expectIncremental(h, operations.length, joinAll(operations));
+  });
+
+  test('applies 1,024 writes of a large session, whose versions do not fit together', () => {
+    const store = small(build);
+    const h = withRounds(new Harness(store));
+    const number = Number(/\d+/.exec(h.send(h.open(), 'SESSION\n')));
+    let record = store.session(number, 0)!;
+    for (let n = 1; n <= 16; n++)
+      record = withReply(record, { session: number, sequence: n, lowest: 0, ordered: false }, 'r'.repeat(1_024));
+    play(h, [], [{ kind: 'session', number, record }]);
+    command(h, 1_024, joinAll(times(1_024, () => session(number))));
+    h.applyAll();
+    expect(store.exclusiveEntries).toBe(1);
+    expectRightState(h);
+  });
+
+  test('stops reading when the state itself does not fit', () => {
+    const store = small(build);
+    const h = fill(new Harness(store), build);
+    command(h, 8_000, joinAll(times(8_000, (n) => set(`more${n}`, 'v'.repeat(1_000)))));
+    expect(() => h.applyAll()).toThrow('no memory');
+    expect(() => store.read('more0', 0)).toThrow();
+    expect(store.evalReads()).toBe(false);
+  });
+});
+
+test('WasmStore, release: goes on replacing keys when it has no memory for a second table', () => {
+  const store = small('release');
+  const h = withRounds(new Harness(store));
+  const apply = (from: number, make: (n: number) => Uint8Array, each: number) => {
+    command(h, 500 * each, joinAll(times(500, (n) => make(from + n))));
+    h.applyAll();
+  };
+  // So many keys take a table of 32 pages. Tombstones make it due for a successor of 64.
+  const live = 150_000;
+  for (let from = 0; from < live; from += 500) apply(from, (n) => set(`${n}`, ''), 1);
+  let ballast = 0;
+  while (store.stats().usedBytes < (HEAP - 185) * PAGE) apply(0, (n) => set(`ballast${ballast++}`, 'v'.repeat(n)), 1);
+  for (let from = 0; from < live; from += 500) apply(from, (n) => join(del(`${n}`), set(`${n + live}`, '')), 2);
+  expect(store.count(0)).toBe(live + ballast);
+  expect(times(live, (n) => store.revisionOf(`${n + live}`, 0))).not.toContain(0);
+});
