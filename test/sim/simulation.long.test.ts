@@ -45,6 +45,7 @@ describe('a cluster under faults', () => {
       'backups from the log',
       'watch resets',
       'fenced writes refused',
+      'exclusive entries',
     ];
     const names = [
       'locks',
@@ -73,6 +74,7 @@ describe('a cluster under faults', () => {
       'calls answered',
       'calls of unknown outcome',
       'deadlines passed',
+      'exclusive entries',
     ];
     for (const name of names) expect(total('counts', name), name).toBeGreaterThan(rare.includes(name) ? 0 : count);
   });

@@ -29,6 +29,8 @@ export interface Plan {
   readonly isSecure: boolean;
   /** Whether clients also use lists and sorted sets, whose pages make every snapshot larger. */
   readonly hasQueues: boolean;
+  /** Whether the kernels have so little memory that large requests do not fit beside the data. */
+  readonly isNearlyFull: boolean;
   /** The duration of the faults, in simulated ms. */
   readonly ms: number;
   readonly conditions: Conditions;
@@ -78,6 +80,7 @@ export function planOf(seed: number | string, options: PlanOptions): Plan {
   const hasSmallDisks = new SeededRandom(`${seed}/disks`).chance(0.3);
   const isSecure = new SeededRandom(`${seed}/secure`).chance(0.25);
   const hasQueues = new SeededRandom(`${seed}/queues`).chance(0.6);
+  const isNearlyFull = !hasSmallDisks && new SeededRandom(`${seed}/memory`).chance(0.1);
   const appendBytes = new SeededRandom(`${seed}/appends`).integer(0, 2);
   const changeRingBytes = new SeededRandom(`${seed}/ring`).pick([512, 2_048, 65_536]);
   return {
@@ -86,6 +89,7 @@ export function planOf(seed: number | string, options: PlanOptions): Plan {
     founding,
     isSecure,
     hasQueues,
+    isNearlyFull,
     ms,
     conditions: {
       ...calm,

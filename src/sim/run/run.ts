@@ -6,6 +6,7 @@
  * The properties of Raft are checked at every step. The replies to the clients are checked at the end, together with
  * the final values of all keys.
  */
+import type { NodeOptions } from '../../node/options.js';
 import { clientUri, nodeUri } from '../../protocol/certificate-names.js';
 import { RaftChecker } from '../check/raft.js';
 import { Violation } from '../check/violation.js';
@@ -17,6 +18,7 @@ import { observerFor } from './observe.js';
 import type { Plan, PlannedFault } from './plan.js';
 import { folderNumbers, Stage } from './stage.js';
 import { Backups } from './workloads/backups.js';
+import { Bulk } from './workloads/bulk.js';
 import { Calls } from './workloads/calls.js';
 import { Coordination } from './workloads/coordination.js';
 import { Deadlines } from './workloads/deadlines.js';
@@ -92,6 +94,7 @@ class Run {
   readonly #calls: Calls;
   readonly #freshness: Freshness;
   readonly #backups: Backups;
+  readonly #bulk: Bulk;
   readonly #tell: (subject: string, what: string) => void;
   readonly #onFault: (fault: PlannedFault) => void;
   readonly #heals = new Set<() => void>();
@@ -137,6 +140,7 @@ class Run {
     this.#calls = new Calls(this.#works);
     this.#freshness = new Freshness(this.#works);
     this.#backups = new Backups(this.#works, plan.seed);
+    this.#bulk = new Bulk(this.#works);
   }
 
   async run(): Promise<RunReport> {
@@ -146,6 +150,7 @@ class Run {
     this.#lists.start(clients + 1);
     this.#scripts.start(clients + 1);
     if (this.#plan.hasQueues) this.#queues.start();
+    if (this.#plan.isNearlyFull) this.#bulk.start();
     this.#singles.start(clients);
     // The store in JavaScript has no changes to watch.
     if (!this.#plan.stores.includes('js')) this.#coordination.start();
@@ -177,12 +182,9 @@ class Run {
   async #begin(): Promise<void> {
     const cluster = this.#cluster;
     this.#makeSmall();
+    // Foreign nodes get their own options.
+    cluster.optionsOf = (node) => (cluster.nodes.includes(node) ? this.#optionsOf(node) : {});
     if (this.#plan.founding === 'one by one') {
-      // This applies to node 1, too, if it starts again without its folder. Foreign nodes get their own options.
-      cluster.optionsOf = (node) => {
-        const others = cluster.peers.filter((peer) => peer.id !== node.id).map(({ address }) => address);
-        return cluster.nodes.includes(node) ? { peers: undefined, join: others } : {};
-      };
       cluster.start(cluster.node(1), { join: undefined });
       await this.#nodeAnswers(cluster.node(1), 'SET begun 1', 'the cluster has not begun');
       for (const node of cluster.nodes.slice(1)) cluster.start(node);
@@ -190,6 +192,16 @@ class Run {
     await this.#everyNodeAnswers('SET ready 1', 'the cluster has not begun');
     // The store in JavaScript serves only users that may do everything.
     if (this.#plan.isSecure && !this.#plan.stores.includes('js')) await this.#addUser();
+  }
+
+  #optionsOf({ id, store }: SimNode): Partial<NodeOptions> {
+    const { founding, isNearlyFull } = this.#plan;
+    const others = this.#cluster.peers.filter((peer) => peer.id !== id).map(({ address }) => address);
+    return {
+      // This applies to node 1, too, if it starts again without its folder.
+      ...(founding === 'one by one' ? { peers: undefined, join: others } : {}),
+      ...(isNearlyFull && store === 'wasm' ? { makeStore: this.#bulk.makeStore } : {}),
+    };
   }
 
   /** From now on the clients are a user, because their certificate names it, and a node judges each command. */
@@ -394,6 +406,7 @@ class Run {
         ...this.#calls.counts,
         ...this.#raft.counts,
         ...this.#backups.counts,
+        ...this.#bulk.counts,
         'fresh reads': this.#freshness.reads,
       },
     };
