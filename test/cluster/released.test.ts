@@ -5,13 +5,14 @@
  * folder of a cluster of one, as that program left it when it was killed. `expected.json` says what is in it: the
  * number of keys, the state hash, the SHA-1 of values by their key in base64, and a session whose command 1, `INCR
  * once`, had the answer `counted`. Later ones also have a user that `reads` one prefix, and the digest of a stored
- * script that returns the value of its key.
+ * script that returns the value of its key; and collections, with the SHA-1 of what `redis-cli` prints for `replies`.
  */
 import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { Client } from '../../src/client/client.js';
+import { type RespValue, respValue } from '../../src/protocol/resp-client.js';
 import { request } from '../redis/fixtures.js';
 import { RespConnection } from '../redis/play.js';
 import { freePort, NodePlace, removeFolder, type Status, temporaryFolder } from '../support/cluster.js';
@@ -21,6 +22,7 @@ interface Expected {
   readonly version: number;
   readonly user?: { readonly name: string; readonly password: string; readonly reads: string };
   readonly script?: string;
+  readonly replies?: Readonly<Record<string, string>>;
   readonly keys: number;
   readonly stateHash: string;
   readonly session: number;
@@ -70,6 +72,19 @@ async function expectUserAndScript({ port }: NodePlace, { user, script }: Expect
   expect(replies).toEqual(['$1\r\n1\r\n', '+OK\r\n', '$1\r\n1\r\n', expect.stringMatching(/^-NOPERM /)]);
 }
 
+/** As `redis-cli` prints a reply into a pipe. */
+const printed = (value: RespValue): string => (Array.isArray(value) ? value.map(printed).join('\n') : `${value ?? ''}`);
+
+async function expectCollections({ port }: NodePlace, { replies = {} }: Expected): Promise<void> {
+  const redis = new RespConnection(port);
+  for (const [command, digest] of Object.entries(replies)) {
+    redis.send(request(...command.split(' ')));
+    const text = printed(respValue(await redis.reply())!.value).trim();
+    expect(sha1(Buffer.from(text, 'latin1')), command).toBe(digest);
+  }
+  redis.close();
+}
+
 it.each(
   readdirSync(released).flatMap((commit) => ['wasm', 'js'].map((store) => [commit, store] as const)),
 )('a node opens the data folder that %s wrote, finds everything in it, and writes on (store: %s)', async (commit, store) => {
@@ -82,6 +97,7 @@ it.each(
     const values = await client.mget(...keys.map((key) => Buffer.from(key, 'base64')));
     expect(Object.fromEntries(keys.map((key, i) => [key, sha1(values[i]!)]))).toEqual(expected.values);
 
+    if (store === 'wasm') await expectCollections(node, expected);
     if (store === 'wasm') await expectUserAndScript(node, expected);
     expect(await client.session(expected.session)).toBe(expected.session);
     const count = BigInt(expected.counted);

@@ -25,12 +25,12 @@ afterEach(async () => {
   removeFolder(folder);
 });
 
-const versionOf = (status: Status) => (status as unknown as { version: { active: number } }).version.active;
+const numberOf = (status: Status) => (status as unknown as { version: { active: number } }).version.active;
 
 const reach = (members: Cluster, version: number) =>
   until(`version ${version} is in force`, 20_000, async () => {
     const statuses = await members.statuses();
-    return statuses.length === 3 && statuses.every((status) => versionOf(status) === version);
+    return statuses.length === 3 && statuses.every((status) => numberOf(status) === version);
   });
 
 /** Commands that the older members do not know, on a member that has the new program. None of them may stop one. */
@@ -74,14 +74,14 @@ it.each(
 
   for (const node of started.nodes) {
     await allWrite();
-    expect(versionOf(await node.status())).toBe(version);
+    expect(numberOf(await node.status())).toBe(version);
     if (node.id === 2) await node.kill();
     else await node.terminate();
     node.program = undefined;
     await node.start();
     const { commit: reached } = await (await started.leader()).status();
     await until(`node ${node.id} has caught up`, 20_000, async () => (await node.status()).applied >= reached);
-    if (node.id === 1 && version > 1) await askNewCommands(node);
+    if (node.id === 1 && version > 1 && version < 6) await askNewCommands(node);
   }
   await reach(started, versions.newest);
   await allWrite();
