@@ -8,6 +8,8 @@ const worthwhileBytes = 16_777_216;
 /** The process is quiet if the size of its buffers changes by less than this between two looks. */
 const quietBytes = 1_048_576;
 const sampleMs = 10_000;
+/** The space for young objects, once it has grown as far as V8 lets it on a large machine. */
+const youngBytes = 33_554_432;
 
 /** Bytes of old objects, and of buffers, live or not. */
 function usage() {
@@ -41,6 +43,8 @@ export function boundGarbage(budgetBytes: number): void {
     const wanted = 10 * Math.ceil((10 * Math.max(budgetBytes / 2, budgetBytes - objects)) / live.objects);
     if (wanted !== percent) setFlagsFromString(`--heap-growing-percent=${wanted}`);
     percent = wanted;
+    // The space for young objects must not outgrow a small budget. V8 resets this flag whenever a thread starts.
+    if (budgetBytes < youngBytes) setFlagsFromString('--semi-space-growth-factor=1');
     // V8 has set its limit in the middle of a large request. A forced collection discards compiled code, so it is rare.
     if (objects + now.buffers - live.buffers > 2 * Math.max(budgetBytes, live.objects / 2)) collectGarbage();
   };

@@ -3,7 +3,7 @@
  * budgets of all else that can grow large.
  *
  *     outside the store's heap                  MiB         bounded by
- *     the program, and its young objects        80 to 110
+ *     the program, and its young objects        75 to 110
  *     garbage: old objects, and buffers         24 to 64    `garbageBytes`
  *     recent entries of the log                 8 to 32     `logCacheBytes`
  *     the ring of changes                       2 to 32     `ringBytes`

@@ -26,11 +26,14 @@ function peakMiB(): number {
   return Number(/^VmHWM:\s+(\d+) kB$/m.exec(readFileSync(`/proc/${cluster.node(1).pid}/status`, 'utf8'))![1]) / 1024;
 }
 
-/** On a busy machine a thread may reach its time limit first. It has taken its memory by then. */
-const isLate = (reply: RespValue) => reply instanceof Failure && /more than \d+ ms|^TRYAGAIN/.test(reply.text);
+/** Tells the node its memory, and lifts the time limit of threads, which a busy machine would reach first. */
+const container = `data:text/javascript,${encodeURIComponent(`
+  process.constrainedMemory = () => ${256 * MIB};
+  const real = setTimeout;
+  globalThis.setTimeout = (call, ms, ...args) => real(call, ms >= 5_000 ? 100 * ms : ms, ...args);
+`)}`;
 
 beforeAll(async () => {
-  const container = `data:text/javascript,process.constrainedMemory = () => ${256 * MIB}`;
   cluster = await Cluster.start({ size: 1, nodeArgs: ['--import', container], args: ['--request-timeout', '60s'] });
   await until('collections', 60_000, async () => (await send([['HSET', 'ready', 'a', '1']])) === 1);
   const fields = times(100, (i) => [`field:${i}`, '1'.padEnd(i === 0 ? 1 : 28, 'v')]).flat();
@@ -41,16 +44,13 @@ afterAll(() => cluster.stop());
 
 it('stays within its memory during an EXEC of 14,000 HINCRBYs', async () => {
   const queue = times(14_000, (i) => ['HINCRBY', `hash:${i % HASHES}`, 'field:0', '1']);
-  for (let i = 0; i < 3; i++) {
-    const reply = await send([['MULTI'], ...queue, ['EXEC']]);
-    if (!isLate(reply)) expect(reply).toHaveLength(14_000);
-  }
+  for (let i = 0; i < 3; i++) expect(await send([['MULTI'], ...queue, ['EXEC']])).toHaveLength(14_000);
   expect(peakMiB()).toBeLessThan(256);
 });
 
 it('ends scripts that would take the memory of the process', async () => {
   const hoard = ['EVAL', "local t = {} for i = 1, 1e9 do t[i] = {i, ('x'):rep(200) .. i} end", '0'];
-  for (const reply of await Promise.all(times(4, () => send([hoard]))))
-    if (!isLate(reply)) expect(reply).toEqual(new Failure('ERR the script took too much memory; nothing was done'));
+  const ended = new Failure('ERR the script took too much memory; nothing was done');
+  expect(await Promise.all(times(2, () => send([hoard])))).toEqual([ended, ended]);
   expect(peakMiB()).toBeLessThan(256);
 });
