@@ -269,6 +269,13 @@ describe('permissions', () => {
     expect(await importing()).toMatchObject({ code: 1, stderr: expect.stringMatching(/NOPERM.*needs .*\+select\n$/) });
   });
 
+  it('need not include the commands that give a length', async () => {
+    await redis('ACL', 'SETUSER', 'pages', 'on', 'nopass', '~*', '+@read', '-llen');
+    await redis('RPUSH', 'long', ...Array.from({ length: 5_000 }, (_, n) => `${n}`));
+    expect(await run(['import', `redis://pages@${redisAt}`])).toMatchObject({ code: 0 });
+    expect(await own('LLEN', 'long')).toBe(5_000);
+  });
+
   it('to write suffice for keys without pending entries', async () => {
     await own(
       'ACL',

@@ -128,7 +128,8 @@ class CollectionReader {
       pages++;
       yield page;
     }
-    if (pages === 1) return;
+    // A user may have permission for the pages and not for the length.
+    if (pages === 1 || (await before) instanceof Failure) return;
     const after = await this.#call<number>(...length);
     // Only a stream exists without elements.
     if (after === 0 && (type !== 'stream' || (await this.#call('TYPE', this.#key)) !== type)) throw noSuchKey;
