@@ -6,10 +6,12 @@ const sentinels = (process.env.DISTRIBUTED_ADDRESSES ?? '127.0.0.1:8080').split(
   const { hostname, port } = new URL(`redis://${address}`);
   return { host: hostname, port: Number(port) };
 });
+// A frozen leader closes no connection, and does not answer as a sentinel either.
+const failover = { sentinels, name: 'mymaster', failoverDetector: true, sentinelCommandTimeout: 1_000 };
 const pause = () => 100;
 // Commands wait for the next connection. With a limit, a long outage would fail jobs that have run.
 const retries = { retryStrategy: pause, sentinelRetryStrategy: pause, maxRetriesPerRequest: null };
-const connection = { sentinels, name: 'mymaster', ...retries };
+const connection = { ...failover, ...retries };
 const names = process.argv.slice(2);
 
 if (names.length > 0) {

@@ -91,7 +91,7 @@ const programs = [
   [
     ...['ioredis', 'ioredis-5'].flatMap((name) => [`${name} single`, `${name} sentinels`, `${name} cluster`]),
     ...['redis cluster', 'redis sentinels', 'redis-5 cluster', 'redis-5 sentinels', 'redis-4 cluster'],
-    ...['redis cluster connect-redis', 'redis cluster @keyv/redis'],
+    ...['@valkey/valkey-glide cluster', 'redis cluster connect-redis', 'redis cluster @keyv/redis'],
     ...['ioredis sentinels rate-limiter-flexible', 'ioredis sentinels redlock'],
   ],
   ['ioredis sentinels @socket.io/redis-adapter'],

@@ -1,113 +1,86 @@
 /**
- * The settings that docs/redis.md gives for ioredis and redis-py, on real processes whose leader is
- * frozen or killed. The programs in failover/ read those lines from the pages.
+ * Every connection that the README, docs/ and examples/ show, on real processes whose leader is frozen or killed. The
+ * programs in failover/ read the code from those files. secure.long.test.ts runs the connections with TLS.
  */
-import { type ChildProcess, execFile, spawn } from 'node:child_process';
-import { createInterface } from 'node:readline';
+import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
-import { afterEach, beforeAll, expect, it } from 'vitest';
-import { Cluster, type NodePlace, runProgram, until } from '../support/cluster.js';
-import { root } from '../support/sources.js';
-import { expectSpeed } from '../support/speed.js';
-import { allCommands } from './server.js';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { Cluster, type NodePlace, runProgram } from '../support/cluster.js';
+import { filesUnder, read, root } from '../support/sources.js';
+import { expectFailover, faults, javaScript, program, started } from './failover/documented.js';
+import { newestVersion } from './server.js';
 
 const run = promisify(execFile);
-const children: ChildProcess[] = [];
-let cluster: Cluster | undefined;
+let cluster: Cluster;
 
 beforeAll(async () => void (await run(process.execPath, ['scripts/packages.mjs', 'test/redis'], { cwd: root })));
-afterEach(async () => {
-  for (const child of children.splice(0)) child.kill('SIGKILL');
-  await cluster?.stop();
-  cluster = undefined;
-});
 
-/** Runs a step of a program, and resolves with its result. */
-type Client = (step: string) => Promise<unknown>;
-
-function client(command: string, args: readonly string[], nodes: readonly NodePlace[]): Client {
-  const ports = nodes.map(({ port }) => String(port));
-  const child = spawn(command, [...args, ...ports], {
-    cwd: root,
-    stdio: ['pipe', 'pipe', 'inherit'],
-    timeout: 180_000,
+function withCluster(size: number, ...args: readonly string[]): void {
+  beforeAll(async () => {
+    cluster = await Cluster.start({ size, args });
+    await Promise.all(cluster.nodes.map(newestVersion));
   });
-  children.push(child);
-  const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
-  return async (step) => {
-    child.stdin.write(`${step}\n`);
-    const { value } = await lines.next();
-    if (value === undefined) throw new Error(`${args.join(' ')} did not finish the step '${step}'`);
-    return JSON.parse(value);
-  };
+  afterAll(() => cluster?.stop());
 }
-const ioredis = (name: string, nodes: readonly NodePlace[]) =>
-  client(process.execPath, ['test/redis/failover/documented.mjs', name], nodes);
+
 /** Debian's python3-redis is installed for this interpreter alone. */
-const redisPy = (name: string, nodes: readonly NodePlace[]) =>
-  client('/usr/bin/python3', ['test/redis/failover/documented.py', name], nodes);
+const redisPy = (nodes: readonly NodePlace[]) =>
+  started('/usr/bin/python3', ['test/redis/failover/documented.py'], nodes);
 
-const cli = async ({ port }: NodePlace, ...words: readonly string[]) =>
-  (await run('redis-cli', ['-h', '127.0.0.1', '-p', String(port), ...words])).stdout.trim().split('\n');
+describe('three nodes', () => {
+  withCluster(3);
 
-async function write(clients: readonly Client[], limitMs: number): Promise<void> {
-  for (const ms of await Promise.all(clients.map((one) => one('write'))))
-    expectSpeed('time without a write, ms', ms as number, limitMs);
-}
+  it.each(faults)('the documented connections go on after the leader is %s, and make no write twice', async (fault) => {
+    const titles = await expectFailover(cluster, fault, (nodes) => [...javaScript(fault, nodes), redisPy(nodes)]);
+    const pages = ['client', 'collections', 'coordination', 'redis'].map((name) => `docs/${name}.md`);
+    const files = ['README.md', ...pages, ...filesUnder('examples', '.mjs')];
+    expect(titles.map((title) => title.split(' ')[0])).toEqual(expect.arrayContaining(files));
+  });
+});
 
-it('clients leave a frozen and a killed leader, and make no write twice', async () => {
-  cluster = await Cluster.start();
-  await allCommands(cluster.node(1));
-  const frozen = await cluster.leader();
-  // The worst order: the first sentinel that a client asks is the frozen one.
-  const nodes = [frozen, ...cluster.nodes.filter((node) => node !== frozen)];
-  const [six, five, master] = [ioredis('ioredis', nodes), ioredis('ioredis-5', nodes), redisPy('master', nodes)];
-  // A client of a single node waits for that node, and for no other.
-  const singles = nodes.map((node) => redisPy('one', [node]));
-  const singlesWithout = (failed: NodePlace) => singles.filter((_, i) => nodes[i] !== failed);
-  await write([six, five, master, ...singles], Number.POSITIVE_INFINITY);
-  await until('four connections of ioredis that listen to three nodes', 60_000, async () => {
-    return (await cli(frozen, 'PUBSUB', 'NUMSUB', '+switch-master'))[1] === '12';
+describe('one node', () => {
+  withCluster(1);
+
+  it('no page shows a connection that is not run', async () => {
+    expect(await started(process.execPath, [program], [])('untested')).toEqual([]);
+    expect(filesUnder('docs', '.md').filter((page) => read(page).includes('```python'))).toEqual(['docs/redis.md']);
   });
 
-  frozen.pause();
-  const waiting = singles[0]!('write');
-  await Promise.all([write([six, five, ...singlesWithout(frozen)], 6_000), write([master], 13_000)]);
-  frozen.resume();
-  await waiting;
-  const killed = await cluster.leader();
-  await killed.kill();
-  await write([six, master, ...singlesWithout(killed)], 3_000);
-  await killed.start();
-  await write(singles, 3_000);
+  it('clients send a command again only where docs/redis.md says so', async () => {
+    const args = ['test/redis/failover/resending.mjs', String(cluster.node(1).port)];
+    const { stdout } = await run(process.execPath, args, { cwd: root, timeout: 120_000 });
+    const [refused, resent] = [
+      ['TRYAGAIN', 'CLUSTERDOWN'],
+      ['resent', 'resent'],
+    ];
+    const failed = expect.not.stringMatching(/^resent$/);
+    expect(JSON.parse(stdout)).toEqual({
+      'ioredis redis': [...refused, 'Command aborted due to connection close'],
+      'ioredis-5 redis': [...refused, 'Command timed out'],
+      'ioredis cluster': [...resent, failed],
+      'redis sentinel': [...refused, failed],
+      'redis redisCluster': [...refused, failed],
+      '@valkey/valkey-glide glide': [...resent, failed],
+      '@valkey/valkey-glide glideOne': [...refused, failed],
+    });
+  });
 
-  for (const one of [six, master, ...singles]) {
-    const { acknowledged, count, sent } = (await one('count')) as Record<'acknowledged' | 'count' | 'sent', number>;
-    expect(count).toBeGreaterThanOrEqual(acknowledged);
-    expect(count).toBeLessThanOrEqual(sent);
-  }
+  it('the same settings suit the longest script, an idle subscriber, and the usual work of redis-py', async () => {
+    const args = ['test/redis/failover/patient.mjs', String(cluster.node(1).port)];
+    const { stdout } = await run(process.execPath, args, { cwd: root, timeout: 120_000 });
+    expect(JSON.parse(stdout)).toEqual({ error: expect.stringContaining('took more than 5000 ms'), closes: 0 });
+    expect(await redisPy(cluster.nodes)('work')).toEqual({ one: 'done', master: 'done' });
+  });
 });
 
-it('the same settings suit the longest script, an idle subscriber, and the usual work of redis-py', async () => {
-  cluster = await Cluster.start({ size: 1 });
-  await allCommands(cluster.node(1));
-  const { nodes } = cluster;
-  const node = ioredis('ioredis', nodes);
-  expect(await node('script')).toEqual({ error: expect.stringContaining('took more than 5000 ms'), closes: 0 });
-  await write([node], 1_000);
-  for (const name of ['one', 'master']) expect(await redisPy(name, nodes)('work')).toBe('done');
-});
+describe('--master-name', () => {
+  withCluster(1, '--master-name', 'shop');
 
-it('--master-name names the master, and has no blanks', async () => {
-  cluster = await Cluster.start({ size: 1, args: ['--master-name', 'shop'] });
-  expect((await cli(cluster.node(1), 'SENTINEL', 'MASTERS')).slice(0, 2)).toEqual(['name', 'shop']);
-  const { code, stderr } = await runProgram([
-    '--master-name',
-    'my shop',
-    '--port',
-    '0',
-    '--data-dir',
-    cluster.node(1).directory,
-  ]);
-  expect([code, stderr]).toEqual([2, expect.stringContaining('without blanks')]);
+  it('names the master, and has no blanks', async () => {
+    const { port, directory } = cluster.node(1);
+    const { stdout } = await run('redis-cli', ['-h', '127.0.0.1', '-p', String(port), 'SENTINEL', 'MASTERS']);
+    expect(stdout.split('\n').slice(0, 2)).toEqual(['name', 'shop']);
+    const { code, stderr } = await runProgram(['--master-name', 'my shop', '--port', '0', '--data-dir', directory]);
+    expect([code, stderr]).toEqual([2, expect.stringContaining('without blanks')]);
+  });
 });

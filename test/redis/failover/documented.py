@@ -1,23 +1,31 @@
 """
-Runs the lines for redis-py from docs/redis.md: `python3 documented.py CLIENT PORT…`, where CLIENT is the variable
-`one` or `master` of those lines. Each line of the input names a step, and gets a line of JSON.
+Runs the lines for redis-py from docs/redis.md: `python3 documented.py PORT…`. The steps are those of documented.mjs,
+and `work`.
 """
 import json
+import os
 import re
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import redis
 
-name, *ports = sys.argv[1:]
 page = (Path(__file__).parents[3] / 'docs/redis.md').read_text(encoding='utf-8')
-snippet = re.search(r'```python\n(.*?)```', page, re.S)[1]
-made = {}
-exec(re.sub(r'808(\d)', lambda port: ports[int(port[1]) % len(ports)], snippet), made)
-client = made[name]
-counter = f'{name}@{ports[0]}'
-counts = {'sent': 0, 'acknowledged': 0}
+[snippet] = re.findall(r'```python\n(.*?)```', page, re.S)
+
+
+class Client:
+    def __init__(self, name, place):
+        ports = sys.argv[1:] if place == 'first' else sys.argv[:0:-1]
+        self.made = {}
+        exec(re.sub(r'808(\d)', lambda port: ports[int(port[1]) % len(ports)], snippet), self.made)
+        self.name, self.redis = name, self.made[name]
+        self.title = f'docs/redis.md {name} redis-py {place}'
+        self.counter = f'{self.title} {os.getpid()}'
+        self.goes_on = name == 'master' or place == 'last'
+        self.sent = self.acknowledged = 0
 
 
 def until_answered(command):
@@ -32,22 +40,22 @@ def until_answered(command):
         time.sleep(0.05)
 
 
-def write():
+def write(client):
     def incr():
-        counts['sent'] += 1
-        client.incr(counter)
-        counts['acknowledged'] += 1
+        client.sent += 1
+        client.redis.incr(client.counter)
+        client.acknowledged += 1
 
     since = time.monotonic()
     until_answered(incr)
-    return 1000 * (time.monotonic() - since)
+    return round(1000 * (time.monotonic() - since))
 
 
-def count():
-    return {**counts, 'count': int(until_answered(lambda: client.get(counter)))}
+def count(client):
+    return client.acknowledged <= int(until_answered(lambda: client.redis.get(client.counter))) <= client.sent
 
 
-def work():
+def work(client, name, made):
     """The usual calls of a program, each with the reply that Redis gives."""
     key = f'{name}:key'
     assert client.set(key, b'\xff\x00', ex=600) and client.get(key) == b'\xff\x00' and 0 < client.ttl(key) <= 600
@@ -77,5 +85,18 @@ def work():
     return 'done'
 
 
+def each(some, use):
+    with ThreadPoolExecutor(len(some)) as threads:
+        return dict(zip([client.title for client in some], threads.map(use, some)))
+
+
+clients = [Client(name, place) for place in ('first', 'last') for name in ('one', 'master')]
+steps = {
+    'start': lambda: each(clients, write),
+    'write': lambda: each(clients, write),
+    'leave': lambda: each([client for client in clients if client.goes_on], write),
+    'count': lambda: each(clients, count),
+    'work': lambda: {one.name: work(one.redis, one.name, one.made) for one in clients[:2]},
+}
 for step in sys.stdin:
-    print(json.dumps({'write': write, 'count': count, 'work': work}[step.strip()]()), flush=True)
+    print(json.dumps(steps[step.strip()]()), flush=True)

@@ -6,12 +6,12 @@
  */
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { run as evaluate } from './snippets.mjs';
 
 const [name, ...addresses] = process.argv.slice(2);
-const nodes = addresses.map((address) => ({ host: address.split(':')[0], port: Number(address.split(':')[1]) }));
-const pause = () => 100;
-const reconnect = { retryStrategy: pause, maxRetriesPerRequest: null };
-const connection = { sentinels: nodes, name: 'mymaster', sentinelRetryStrategy: pause, ...reconnect };
+const ports = addresses.map((address) => address.split(':')[1]);
+const documented = (variable, options) => evaluate('docs/collections.md', variable, { ports, ...options });
+const connection = await documented('connection');
 /** BullMQ and Bull count an error of the command that completes a job, such as TRYAGAIN, as a failed attempt. */
 const defaultJobOptions = { attempts: 100 };
 const lockMs = 4_000;
@@ -77,7 +77,8 @@ const packages = {
     await crashing.close(true);
     const run = (job) => work(job.id, job.data);
     // Two workers stay with a node each, so `getWorkers` has to ask another node.
-    const pinned = nodes.slice(1).map((node) => ({ ...settings, connection: { ...node, ...reconnect } }));
+    const { sentinels, ...rest } = connection;
+    const pinned = sentinels.slice(1).map((node) => ({ ...settings, connection: { ...node, ...rest } }));
     for (const options of [settings, ...pinned])
       await watched(new Worker('jobs', run, { ...options, concurrency: 5 })).waitUntilReady();
     watched(new Worker('limited', run, { ...settings, limiter: { max: 2, duration: 100 } }));
@@ -107,9 +108,11 @@ const packages = {
   async bull() {
     const { default: Bull } = await import('bull');
     const settings = { lockDuration: lockMs, lockRenewTime: lockMs / 2, stalledInterval: lockMs, maxStalledCount: 100 };
-    const open = (options) => watched(new Bull('jobs', { redis: connection, prefix: 'old', settings, ...options }));
-    const jobs = open({ limiter: { max: 20, duration: 100 }, defaultJobOptions });
-    const crashing = open();
+    const open = (options) => watched(new Bull('jobs', { prefix: 'old', settings, ...options }));
+    const createClient = await documented('createClient');
+    const jobs = open({ createClient, limiter: { max: 20, duration: 100 }, defaultJobOptions });
+    // With clients of its own, which `disconnect` ends.
+    const crashing = open({ redis: connection });
     jobs.on('global:completed', () => note('event'));
     await surely(() => jobs.add(dataOf('stalled'), { jobId: 'abandoned' }));
     const { hasBegun, processor } = hanging();
@@ -131,7 +134,7 @@ const packages = {
   // Its own client knows one node. With `retry_unfulfilled_commands` it resends one command, and forgets the others.
   async 'bee-queue'() {
     const { default: Bee } = await import('bee-queue');
-    const redis = { ...nodes[1], retry_strategy: pause };
+    const redis = await documented('redis', { ports: ports.slice(1) });
     const settings = { redis, stallInterval: lockMs, activateDelayedJobs: true, delayedDebounce: 50 };
     const [jobs, crashing] = [0, 1].map(() => watched(new Bee('jobs', { ...settings, nearTermWindow: lockMs })));
     jobs.on('job succeeded', () => note('event'));

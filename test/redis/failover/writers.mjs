@@ -1,49 +1,19 @@
-/** Clients for Redis, set up as docs/redis.md says, and packages on top of them. Each has `incr`, or `set`, or both. */
-const pause = () => 50;
-// A command whose connection has ended may have happened, so no client may send it again.
-const never = { autoResendUnfulfilledCommands: false, commandTimeout: 5_000, retryStrategy: pause };
-const defaults = { disableOfflineQueue: true, socket: { reconnectStrategy: pause } };
+/** The clients of docs/redis.md, and packages on top of them. Each has `incr`, or `set`, or both. */
+import { run } from './snippets.mjs';
 
-/** Before version 6, node-redis asks for the members only when it connects. */
-function connectsAgain(cluster) {
-  let again;
-  const connect = () => cluster.connect().catch(() => new Promise((wake) => setTimeout(wake, 100)).then(connect));
-  const lost = () => {
-    again ??= cluster
-      .disconnect()
-      .then(connect)
-      .then(() => (again = undefined));
-  };
-  cluster.on('error', lost).on('node-error', lost);
-}
-
-const clients = {
-  'ioredis single': ({ Redis }, [node]) => new Redis({ ...never, ...node }),
-  'ioredis sentinels': ({ Redis }, sentinels) =>
-    new Redis({ ...never, sentinels, name: 'mymaster', sentinelRetryStrategy: pause, connectTimeout: 500 }),
-  'ioredis cluster': ({ Redis }, nodes) =>
-    new Redis.Cluster(nodes, { redisOptions: never, retryDelayOnFailover: 0, clusterRetryStrategy: pause }),
-  'redis cluster': ({ createCluster }, nodes, name) =>
-    createCluster({
-      rootNodes: nodes.map((socket) => ({ socket })),
-      // A node may still name the dead leader. `connectsAgain` goes on only when the attempt to reach that has failed.
-      defaults: name === 'redis' ? defaults : { ...defaults, socket: { reconnectStrategy: false } },
-      topologyRefreshOnReconnectionAttemptStrategy: 1,
-    }),
-  'redis sentinels': ({ createSentinel }, sentinelRootNodes) =>
-    createSentinel({ name: 'mymaster', sentinelRootNodes, maxCommandRediscovers: 0, nodeClientOptions: defaults }),
+/** The variables of the page, by package and by how the client finds its node. */
+const variables = {
+  ioredis: { single: 'one', sentinels: 'redis', cluster: 'cluster' },
+  redis: { sentinels: 'sentinel', cluster: 'redisCluster' },
+  'redis-5': { sentinels: 'sentinel', cluster: 'oldCluster' },
+  'redis-4': { cluster: 'oldCluster' },
+  '@valkey/valkey-glide': { cluster: 'glide' },
 };
 
-async function connect(name, kind, nodes) {
-  const library = await import(name);
-  const client = clients[`${name.split('-')[0]} ${kind}`](
-    library.createCluster || library.Redis ? library : library.default,
-    nodes,
-    name,
-  );
-  client.on('error', () => {});
-  if (name.startsWith('redis')) await client.connect();
-  if (name.startsWith('redis-') && kind === 'cluster') connectsAgain(client);
+async function connect(version, kind, nodes) {
+  const name = (variables[version] ?? variables.ioredis)[kind];
+  const client = await run('docs/redis.md', name, { ports: nodes.map(({ port }) => port), version });
+  client.on?.('error', () => {});
   return client;
 }
 
@@ -82,7 +52,8 @@ const packages = {
       createAdapter(
         client,
         client.duplicate().on('error', () => {}),
-        { requestsTimeout: 500 },
+        // A request that ends early leaves its commands in the connection's queue, which a busy machine never empties.
+        { requestsTimeout: 5_000 },
       );
     const [one, other] = [0, 1].map(() => new Server({ adapter: adapter() }));
     const heard = new Map();

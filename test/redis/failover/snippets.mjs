@@ -1,0 +1,72 @@
+/**
+ * The code by which the README, docs/ and examples/ connect to a cluster, taken from those files.
+ *
+ * A snippet is a `const` with all that it needs: the imports and declarations that it names, from anywhere in its file,
+ * and the statement `await name.….connect();` if there is one. So a page may build on its earlier blocks, and one block
+ * may show several clients.
+ */
+import { readdirSync, readFileSync } from 'node:fs';
+
+const root = new URL('../../../', import.meta.url);
+export const read = (file) => readFileSync(new URL(file, root), 'utf8');
+const filesIn = (folder, ending) =>
+  readdirSync(new URL(folder, root)).flatMap((name) => (name.endsWith(ending) ? [folder + name] : []));
+export const files = ['README.md', ...filesIn('docs/', '.md'), ...filesIn('examples/', '.mjs')];
+
+/** A statement ends with its line, or else with the next line that has its indentation and ends in a semicolon. */
+const statement = /^( *)((?:import|const|let|await) (?:.*;(?= \/\/|$)|.*\n(?:\1 .*\n)*\1\S.*;$))/gm;
+
+export function statementsOf(file) {
+  const text = read(file);
+  const blocks = file.endsWith('.md') ? [...text.matchAll(/^```[jt]s\n(.*?)^```/gms)].map(([, code]) => code) : [text];
+  return [...blocks.join('').matchAll(statement)].flatMap(([, , code]) => {
+    const [, one, several, from] = /^import (?:(\w+)|\{ (.*) \}) from (.*);/.exec(code) ?? [];
+    if (one) return { name: one, code: `const { default: ${one} } = await load(${from});` };
+    if (several) return several.split(', ').map((name) => ({ name, code: `const { ${name} } = await load(${from});` }));
+    return { name: /^(?:const|let) (\w+)/.exec(code)?.[1], code };
+  });
+}
+
+/** The variables that code names: no properties, and no words in quotes. */
+const variablesIn = (code) => code.replace(/'.*?'|`.*?`/g, '').match(/(?<![^.]\.)\b[a-z]\w*\b(?!:)/gi);
+
+/** The code that makes the variable `name` of a file. */
+export function snippet(file, name) {
+  const all = statementsOf(file);
+  const declaration = (variable) => all.find((one) => one.name === variable);
+  if (!declaration(name)) throw new Error(`${file} declares no ${name}`);
+  const connects = all.filter(({ code }) => code.startsWith(`await ${name}.`) && code.endsWith('.connect();'));
+  const needed = new Set([declaration(name), ...connects]);
+  for (const { code } of needed) for (const one of variablesIn(code).map(declaration)) if (one) needed.add(one);
+  return all.flatMap((one) => (needed.has(one) ? one.code : [])).join('\n');
+}
+
+async function library(name) {
+  const loaded = await import(name === 'distributed/client' ? new URL('dist/client/client.js', root) : name);
+  // GLIDE would log to standard output, which is for the answers of the programs.
+  if (name === '@valkey/valkey-glide') loaded.Logger.init('off');
+  return loaded;
+}
+
+const AsyncFunction = (async () => {}).constructor;
+
+/**
+ * Runs a snippet, and resolves with its variable.
+ *
+ * `ports` replace 8080, 8081 and 8082. `version` is a package that replaces the one of its name, as `ioredis-5` does.
+ * `edit` changes the code. `ca` and `password` are for TLS and the user `app`.
+ */
+export async function run(file, name, { ports, version = '', edit = (code) => code, ca, password }) {
+  const code = edit(snippet(file, name))
+    .replace(/\b808([012])\b/g, (_, i) => ports[i % ports.length])
+    .replaceAll('10.0.0.1', '127.0.0.1')
+    .replace('certs/ca.pem', ca);
+  const load = (from) => library(version.startsWith(from) ? version : from);
+  process.env.DISTRIBUTED_ADDRESSES = ports.map((port) => `127.0.0.1:${port}`).join();
+  const scope = { load, password, sendMail() {}, console: { log() {}, error() {} } };
+  const make = new AsyncFunction(...Object.keys(scope), `${code}\nreturn ${name};`);
+  const made = await make(...Object.values(scope));
+  // As docs/redis.md says, an announcement may end a client of this version.
+  if (version === 'ioredis-5' && made.options.sentinels) made.on('end', () => made.connect().catch(() => {}));
+  return made;
+}
