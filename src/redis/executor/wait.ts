@@ -61,12 +61,17 @@ function sourcesOf(keys: Words, ids: Words | undefined): Wait['sources'] {
   const afterOf = (at: number): Id => (ids ? idOf(ids[at]!) : '');
   if (keys.reduce((sum, key) => sum + weightOf(key), 0) <= maxWeight)
     return keys.map((key, order) => ({ key, after: afterOf(order), order }));
-  const writer = new Writer();
-  keys.forEach((key, at) => {
-    writer.text(key);
-    writer.text(afterOf(at));
-  });
-  return { encoded: writer.content, count: keys.length };
+  const pieces: Buffer[] = [];
+  // A string that is joined from millions of small ones would take many times its length.
+  for (let at = 0; at < keys.length; ) {
+    const writer = new Writer();
+    for (const end = Math.min(at + maxWeight, keys.length); at < end; at++) {
+      writer.text(keys[at]!);
+      writer.text(afterOf(at));
+    }
+    pieces.push(Buffer.from(writer.content, 'latin1'));
+  }
+  return { encoded: Buffer.concat(pieces).toString('latin1'), count: keys.length };
 }
 
 /** The command on these of its sources. */

@@ -65,17 +65,17 @@ describe('readers of a stream', () => {
   });
 
   it.each([
-    ['XREAD', '$'],
-    ['XREADGROUP GROUP g c', '>'],
-  ])('cost nothing while %s waits on very many', async (command, id) => {
+    ['XREAD', '$', 40_000],
+    ['XREADGROUP GROUP g c', '>', wide],
+  ])('cost nothing while %s waits on very many', async (command, id, count) => {
     const cluster = await Queues.start(command);
-    await cluster.run(forEach(wide, "'xgroup','create',k,'g','$','mkstream'"));
-    const [blocked] = await blockAll(cluster, [`${command} BLOCK 0 STREAMS ${keys(wide)} ${times(wide, id)}`]);
+    await cluster.run(forEach(count, "'xgroup','create',k,'g','$','mkstream'"));
+    const [blocked] = await blockAll(cluster, [`${command} BLOCK 0 STREAMS ${keys(count)} ${times(count, id)}`]);
     const [reads, probes] = [vi.spyOn(WasmStore.prototype, 'read'), vi.spyOn(Reading.prototype, 'again')];
     await cluster.sleep(3_000);
     expect([reads.mock.calls.length, probes.mock.calls.length]).toEqual([0, 0]);
-    await cluster.run(`XADD k${wide - 1} 5-0 a b`);
-    expect(await cluster.repliesOf(blocked!)).toEqual([expect.stringMatching(`k${wide - 1}.*5-0`)]);
+    await cluster.run(`XADD k${count - 1} 5-0 a b`);
+    expect(await cluster.repliesOf(blocked!)).toEqual([expect.stringMatching(`k${count - 1}.*5-0`)]);
     expect(reads.mock.calls.length).toBeLessThan(2 * maxWeight);
   });
 
