@@ -25,11 +25,10 @@
  */
 
 import type { NodeId } from '../../raft/types.js';
-import { excessIn } from '../../store/reserve.js';
 import type { SpaceNotice } from '../../transport/types.js';
 import type { PartHost } from '../host.js';
 import type { Changes, Goal } from '../membership/changes.js';
-import { limitGoal, noExcessGoal } from '../membership/changes.js';
+import { dueExcess, excessGoal, limitGoal } from '../membership/changes.js';
 import type { ClusterSpace } from './free-space.js';
 import { inMiB, MIB } from './memory.js';
 
@@ -95,7 +94,7 @@ export class Capacity {
     }
   }
 
-  /** The leader lowers the limit if the smallest voter needs that, and ends an excess that the data no longer has. */
+  /** The leader lowers the limit if the smallest voter needs that, and keeps the reserve above the data. */
   #limit(logicalBytes: number, limitBytes: number): void {
     const { options, store, raft } = this.#host;
     const { voters } = raft!.membership.membership;
@@ -108,7 +107,7 @@ export class Capacity {
     const { id, bytes } = smallest;
     if (this.#isChanging) return;
     if (!isAbove(limitBytes, bytes) || logicalBytes < closeShare * bytes) {
-      if (logicalBytes <= limitBytes && excessIn(store) > 0) this.#change(noExcessGoal(store));
+      if (dueExcess(store) !== undefined) this.#change(excessGoal(store));
       return;
     }
     const raise = 'once it has more, raise the limit with: distributed cluster memory-limit SIZE';

@@ -16,8 +16,8 @@ import { equalBytes } from '../../log/bytes.js';
 import { isLoopback, parseAddress } from '../../protocol/address.js';
 import type { Raft } from '../../raft/raft.js';
 import type { NodeId } from '../../raft/types.js';
-import type { Config } from '../../store/config.js';
-import { excessIn, excessOver, RESERVE_VERSION } from '../../store/reserve.js';
+import { type Config, EXCESS_KEY } from '../../store/config.js';
+import { ceilingOf, excessIn, excessOver, Quarters, RESERVE_VERSION } from '../../store/reserve.js';
 import type { Store } from '../../store/store.js';
 import type { Consensus } from '../consensus.js';
 import type { PartHost } from '../host.js';
@@ -300,12 +300,24 @@ export function limitGoal(store: Store, limitBytes: number): Goal {
   };
 }
 
-/** Moves the reserve back to the memory limit, once the data is within that. */
-export function noExcessGoal(store: Store): Goal {
+/**
+ * The excess that the leader has to set apart from a limit; undefined: none. That is 0 once the data is within the
+ * limit; or the first one, for a cluster that was beyond its limit and the reserve before it had one.
+ */
+export function dueExcess(store: Store): number | undefined {
+  const { logicalBytes, limitBytes } = store.stats();
+  const excess = excessOver(limitBytes, logicalBytes);
+  if (excess === 0) return excessIn(store) > 0 ? 0 : undefined;
+  const isFirst = versionIn(store) >= RESERVE_VERSION && store.system(EXCESS_KEY) === undefined;
+  return isFirst && logicalBytes > ceilingOf(limitBytes, 0, Quarters.sessions) ? excess : undefined;
+}
+
+export function excessGoal(store: Store): Goal {
   return (members) => {
-    const { logicalBytes, limitBytes } = store.stats();
-    if (excessIn(store) === 0 || excessOver(limitBytes, logicalBytes) > 0) return reached;
-    return { kind: 'step', next: members, log: 'the data is within the memory limit', settings: { excessBytes: 0 } };
+    const excessBytes = dueExcess(store);
+    if (excessBytes === undefined) return reached;
+    const log = `the data is ${excessBytes === 0 ? 'within' : `${excessBytes} bytes above`} the memory limit`;
+    return { kind: 'step', next: members, log, settings: { excessBytes } };
   };
 }
 

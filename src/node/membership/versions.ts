@@ -33,7 +33,6 @@ import { RecordOffset } from '../../log/record.js';
 import { memberIds } from '../../raft/membership.js';
 import type { Entry, NodeId } from '../../raft/types.js';
 import { numberOf, VERSION_KEY, versionOfConfig } from '../../store/config.js';
-import { excessOver, RESERVE_VERSION } from '../../store/reserve.js';
 import { EntryType, HEADER_BYTES, type Store, type VersionRange } from '../../store/store.js';
 import type { Consensus } from '../consensus.js';
 import type { PartHost } from '../host.js';
@@ -160,9 +159,8 @@ export class Versions {
     if (role !== 'leader' || !membership?.committed || store.applied < membership.index) return;
     const version = this.#highest(memberIds(membership.membership));
     if (version === undefined || version <= this.active) return;
-    const { limitBytes, logicalBytes } = store.stats();
-    const excessBytes = (version >= RESERVE_VERSION && excessOver(limitBytes, logicalBytes)) || undefined;
-    consensus.proposeMembers(membership.membership, { members: formatMembers(roster.members), version, excessBytes });
+    // An older program must be able to read this entry, to stop before it. So the entry has no other setting.
+    consensus.proposeMembers(membership.membership, { members: formatMembers(roster.members), version });
   }
 
   /** Whether the cluster may come to this version without another program for one of the linked members. */

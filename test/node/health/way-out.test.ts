@@ -1,13 +1,15 @@
 /** What lets a system drain goes on at the memory limit: deletions, locks and the workers of queues. */
 import { describe, expect, it } from 'vitest';
 import type { SimClient } from '../../../src/sim/client.js';
-import type { SimCluster } from '../../../src/sim/sim.js';
+import { SimCluster } from '../../../src/sim/cluster.js';
+import { WasmStore } from '../../../src/store/wasm-store.js';
 import { inCluster, tapped } from '../../client/coordination/support.js';
 
+type Simulated = Parameters<typeof tapped>[0];
 const MiB = 1024 ** 2;
 const value = 'v'.repeat(200);
 
-async function setLimit(cluster: SimCluster, bytes: number): Promise<void> {
+async function setLimit(cluster: Pick<SimCluster, 'ask' | 'leader'>, bytes: number): Promise<void> {
   const request = `@cluster ${JSON.stringify({ request: 'limit', bytes })}`;
   expect(await cluster.ask(await cluster.leader(), request)).toBe('{"done":true}');
 }
@@ -25,7 +27,7 @@ async function untilFull(client: SimClient, line: (n: number) => string): Promis
 }
 
 /** A backlog in a stream and a list, and then so many keys that not even the smallest one fits. */
-async function fill(cluster: SimCluster, bytes: number): Promise<SimClient> {
+async function fill(cluster: Simulated, bytes: number): Promise<SimClient> {
   const client = cluster.client(cluster.node(2), 'resp');
   await setLimit(cluster, bytes);
   await client.ask('XGROUP CREATE jobs workers 0 MKSTREAM');
@@ -35,7 +37,7 @@ async function fill(cluster: SimCluster, bytes: number): Promise<SimClient> {
   return client;
 }
 
-async function expectWayOut(cluster: SimCluster, client: SimClient): Promise<void> {
+async function expectWayOut(cluster: Simulated, client: SimClient): Promise<void> {
   const { db } = tapped(cluster);
   expect(await db.withLock('clean-up', () => 'held')).toBe('held');
   const election = db.election('scheduler');
@@ -80,4 +82,22 @@ describe('at the memory limit', () => {
       await fill(cluster, MiB);
       expect(await client.ask(`EVAL return(redis.call('set','h','${value}')) 0`)).toMatch(/^ERR OOM /);
     }));
+});
+
+it('a cluster that was far above its limit gets the reserve after the upgrade, in an entry of its own', async () => {
+  const cluster = new SimCluster('upgraded', ['wasm']);
+  const node = cluster.node(1);
+  const versions = { oldest: 1, newest: 6 };
+  cluster.start(node, { makeStore: (options) => Object.assign(new WasmStore(options), { versions }) });
+  for (let n = 0; n < 3; n++) expect(await cluster.ask(node, `SET k${n} ${'v'.repeat(900_000)}`)).toBe('OK');
+  await setLimit(cluster, MiB);
+  expect(await cluster.ask(node, 'SESSION')).toMatch(/^ERR out-of-memory /);
+  cluster.kill(node);
+  node.host.restart();
+  cluster.start(node);
+  const at = (text: string) => node.lines.findIndex((line) => line.includes(text));
+  await cluster.until(() => at('bytes above the memory limit') >= 0);
+  expect(at('bytes above the memory limit')).toBeGreaterThan(at('version 7 is in force'));
+  await cluster.sleep(100);
+  expect(await cluster.ask(node, 'SESSION')).toMatch(/^\(integer\) /);
 });
