@@ -23,7 +23,7 @@ import { compacting, compactOnly, DONE, makeFreeRun, MORE, NO_MEMORY, WAIT } fro
 import { check, FAIL_COMPACT } from '../memory/memory';
 import { pageBudget, raiseLimit, reserve, SPARE_PAGES } from '../memory/pages';
 import { nodePages } from '../order/tree';
-import { askPending, requestRelease } from '../table/holders';
+import { askPending, awaitGrants, requestRelease } from '../table/holders';
 import { markPending } from '../table/pending';
 import { readers, returnReaders, stopReaders } from '../table/readers';
 import { snapshotRunning } from '../table/snapshot-state';
@@ -154,7 +154,7 @@ export function makeUnitSpace(hasOperations: bool): u32 {
   const more = steps == 0 ? 0 : stepPages(steps);
   if (reserveAtOnce(unitPages() + more)) return DONE;
   if (!isExclusive()) {
-    if (sweep() || askPending() || requestRelease() || snapshotRunning()) return MORE;
+    if (sweep() || askPending() || requestRelease() || awaitGrants() || snapshotRunning()) return MORE;
     if (readers.pins != 0) return NO_MEMORY;
     state.isExclusive = 1;
     state.exclusiveEntries++;

@@ -22,7 +22,7 @@ import {
 import { F_CHANNEL, UNDECIDED_STATE } from '../layout';
 import { Channel, endFront } from '../memory/fronts';
 import { addressOf, check, FAIL_REQUESTS, none } from '../memory/memory';
-import { leavesOwed, SPARE_PAGES } from '../memory/pages';
+import { leavesOwed, pageBudget, SPARE_PAGES } from '../memory/pages';
 import { serveHolders } from '../table/holders';
 
 @unmanaged
@@ -229,7 +229,9 @@ function answerBetween(): bool {
 /** Answers a request between two commands. The blocks of the replies may be half empty. */
 function answerHere(o: usize, request: usize): void {
   const waiting = outcomesWaiting();
-  const full = waiting > MAX_WAITING || !leavesOwed(min(waiting, MAX_OUTCOME_BYTES) >> 15, SPARE_PAGES / 2);
+  // An incremental entry has not reserved the memory for its later writes (space.ts).
+  const maximum = pageBudget.isPerUnit != 0 ? MAX_OUTCOME_BYTES : MAX_WAITING;
+  const full = waiting > maximum || !leavesOwed(min(waiting, MAX_OUTCOME_BYTES) >> 15, SPARE_PAGES / 2);
   if (requestKind(request) == ANSWERED) refuse(o, request, 0, 0, 0);
   else if (full) refuse(o, request, ERROR_REQUESTS_FULL, 0, IS_READ);
   else readCurrent(o, requestSlot(request) | IS_READ, request);

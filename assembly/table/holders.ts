@@ -33,11 +33,12 @@ function serve(channel: Channel): void {
   for (let i: u32 = channel.unused; i > 0; i--) unpin(channel.revision);
   channel.unused = 0;
   const wanted = channel.wanted;
+  // A front asks again at each attempt. A grant for an earlier one would be too old for the reads that get it.
+  channel.wanted = 0;
   if (wanted == 0 || fronts.isShort != 0) return;
   for (let i: u32 = 0; i < wanted; i++) channel.revision = pin();
   channel.time = publishedTime();
   channel.granted = wanted;
-  channel.wanted = 0;
 }
 
 /** Asks for the next revisions that clients can do without. False when they hold none. */
@@ -58,6 +59,16 @@ function ask(channel: Channel, what: u32): bool {
   channel.asked = what;
   fronts.isShort = 1;
   return true;
+}
+
+/** Whether a front is about to hold a revision that it was granted. If so, it gets no more until `endShortage`. */
+export function awaitGrants(): bool {
+  for (let i: u32 = 0; i < fronts.places; i++) {
+    if (!channelAt(i) || channelAt(i).granted == 0) continue;
+    fronts.isShort = 1;
+    return true;
+  }
+  return false;
 }
 
 /** Lets fronts hold new revisions again: the entry is applied, or none is left to release. */

@@ -117,7 +117,7 @@ export class WasmStore extends WasmFront implements Store {
 
   apply(): 'done' | 'more' | 'no-memory' {
     const outcome = this.state.apply();
-    return this.answer() ? outcome : 'more';
+    return this.answer() || this.state.loading ? outcome : 'more';
   }
 
   sweep(): boolean {

@@ -64,6 +64,20 @@ function expectRightState({ store, records }: Harness): void {
   expect(store.keys('', '', 1e6, store.logTime)).toEqual(twin.store.keys('', '', 1e6, store.logTime));
 }
 
+/** One loop iteration of a node. */
+function iterate(h: Harness) {
+  const outcome = h.store.apply();
+  if (h.store.evalReads()) h.store.resumeReads();
+  h.drain();
+  return outcome;
+}
+
+function startReads(h: Harness, client: number, lines: string): void {
+  h.feed(client, lines);
+  h.ingest();
+  h.store.sealReads();
+}
+
 const requests: [string, (h: Harness) => void][] = [
   ['DEL', deleteAll],
   ['COMMIT', (h) => command(h, 1, commit([], joinAll(keys.map((key) => del(key)))))],
@@ -135,6 +149,35 @@ describe.each(['debug', 'release'] as const)('a nearly full WasmStore, %s', (bui
     const reader = new PinnedReader(store.pin(0).state, store.newReaderSlot());
     expect([reader.read('h0000'), reader.read('s0000')?.value[0]]).toEqual([undefined, 'v']);
     expectRightState(h);
+  });
+
+  test('gives no later BEGIN the revision that a listing has asked for meanwhile', () => {
+    const store = small(build);
+    const h = fill(new Harness(store), build);
+    h.send(h.open(), 'BEGIN\n');
+    deleteAll(h);
+    while (store.stats().transactions > 0) iterate(h);
+    const lister = h.open();
+    startReads(h, lister, 'KEYS h LIMIT 100000\n');
+    if (store.evalReads()) store.resumeReads();
+    store.close(lister);
+    while (iterate(h) === 'more');
+    command(h, 1, set('x', 'new'));
+    const client = h.open();
+    startReads(h, client, 'BEGIN\n');
+    iterate(h);
+    expect(h.send(client, 'GET x\n')).toBe('OK\n"new"\n');
+  });
+
+  test('refuses reads in an incremental entry before they take the memory of its later writes', () => {
+    const h = withRounds(new Harness(small(build)));
+    const [writer, client] = [h.open(), h.open()];
+    h.send(writer, `SET timed ${'t'.repeat(1e6)} EX 1000\n`);
+    // Each PERSIST might copy that value, so the entry is incremental.
+    h.feed(writer, `${'PERSIST timed\n'.repeat(30)}SET large ${'l'.repeat(400_000)}\n`);
+    const replies = h.send(client, `SET a 1\n${'GET large\nSET a 2\n'.repeat(60)}`).split('\n');
+    expect(replies.filter((reply) => reply === 'OK')).toHaveLength(61);
+    expect(replies.filter((reply) => reply.startsWith('"l')).length).toBeLessThan(12);
   });
 
   /** Applies an entry that is small beside its worst case. A transaction that is open meanwhile is not disturbed. */
