@@ -4,8 +4,8 @@
  * So one with more than `maxWords` stays packed, and is read in slices or on another thread.
  */
 
-/** About as many as a round can use in its time. */
-export const maxWords = 100_000;
+/** The steps of a round pay for 2^17 arguments of a script. Such a script is short, and must not wait for a thread. */
+export const maxWords = 132_000;
 /** A few milliseconds. */
 const wordsInRow = 16_384;
 

@@ -54,7 +54,7 @@ describe('a request with very many words', () => {
 
   it('runs as an EXEC, with scripts, errors and the answers of the node in their places', async () => {
     const cluster = await Queues.start('exec');
-    const adds = Array.from({ length: 1_000 }, (_, i) => `SADD s ${i % 500}${' x'.repeat(100)}`);
+    const adds = Array.from({ length: 1_000 }, (_, i) => `SADD s ${i % 500}${' x'.repeat(maxWords / 1_000)}`);
     const others = ['SCRIPT LOAD return\t7', `EVALSHA ${sha1('return\t7')} 0`, 'EVALSHA none 0', 'UNWATCH', 'LLEN s'];
     const lines = ['WATCH w', 'MULTI', ...adds, ...others, `PUBSUB NUMSUB ${keys(150)}`, 'SCARD s', 'EXEC'];
     const replies = JSON.parse((await lastReply(cluster, lines))!) as readonly string[];
@@ -130,6 +130,14 @@ describe('a request with very many words', () => {
     await cluster.run('RPUSH k0 a');
     for (let i = 0; i < 2; i++) expect(await client.ask(`SEQ 1 BLPOP ${keys(many)} 0`)).toBe('["k0","a"]');
   });
+});
+
+it('a short script with as many arguments as a round pays for needs no thread', async () => {
+  const cluster = await Queues.start('short');
+  const script = "EVAL return\tredis.call('rpush',KEYS[1],#ARGV) 1 l";
+  expect(await cluster.run(`${script}${' x'.repeat(2 ** 17)}`, 2)).toBe('(integer) 1');
+  expect(scriptTask.run).not.toHaveBeenCalled();
+  vi.clearAllMocks();
 });
 
 it('very many subscriptions are confirmed before their messages, and end with RESET or the connection', async () => {
