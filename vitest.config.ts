@@ -28,7 +28,7 @@ const states = [
   ...named('protocol', 'fuzz'),
   ...named('raft', 'simulation'),
   ...named('redis', 'input'),
-  ...named('store', 'js-store', 'steps', 'wasm-memory', 'wasm-reserve'),
+  ...named('store', 'js-store', 'steps', 'wasm-memory', 'wasm-reserve', 'wasm-space'),
   ...named('transport', 'frame'),
 ];
 /** These files load the machine for most of their time. Two at once use the time in which one waits for an election. */
