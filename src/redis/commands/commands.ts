@@ -8,6 +8,7 @@
 import { type Permissions, Refusal, refusalOfResp, wordsOf } from '../../protocol/permissions.js';
 import { redisCommands } from '../../protocol/redis-commands.js';
 import type { RedisCommand } from '../../protocol/redis-row.js';
+import { Quarters } from '../../store/reserve.js';
 import type { Keyspace } from '../executor/keyspace.js';
 import { Failure, type Reply } from '../reply.js';
 import { fitsArity, keysOf, subcommandNamed } from '../subcommands.js';
@@ -50,17 +51,24 @@ const isForScripts = ({ flags }: RedisCommand): boolean => !flags.includes('nosc
 
 /** The commands with which workers take a job from a queue or complete it, on their own or in a script. */
 const consumers: ReadonlySet<string> = new Set([
-  ...['xreadgroup', 'xautoclaim', 'xclaim', 'xack'],
+  ...['xreadgroup', 'xack'],
   ...['lmove', 'blmove', 'rpoplpush', 'brpoplpush', 'lpop', 'rpop', 'lmpop', 'lrem'],
-  ...['spop', 'smove', 'zpopmin', 'zpopmax', 'zmpop'],
+  ...['spop', 'smove', 'srem', 'zrem', 'zpopmin', 'zpopmax', 'zmpop'],
 ]);
+
+/** These add no pending entry, and rescue those of consumers that have used up their share. */
+const claims: ReadonlySet<string> = new Set(['xautoclaim', 'xclaim']);
 
 /** Under both usual spellings, which saves most calls a change of case. */
 const byName = new Map(
   redisCommands.flatMap((row, place) => {
     const writes = row.flags.includes('write') || row.needs === 'publish';
-    const consumes = consumers.has(row.name);
-    const entry = { row, place, writes, consumes, run: functions[row.name], isForScripts: isForScripts(row) };
+    const quarters = claims.has(row.name)
+      ? Quarters.claims
+      : consumers.has(row.name)
+        ? Quarters.consumers
+        : Quarters.none;
+    const entry = { row, place, writes, quarters, run: functions[row.name], isForScripts: isForScripts(row) };
     return [row.name, row.name.toUpperCase()].map((name) => [name, entry] as const);
   }),
 );
@@ -98,7 +106,7 @@ export function callCommand(keyspace: Keyspace, words: readonly string[], isRead
   if (!entry.run || (keyspace.isInScript && !(hasSubcommand ? isForScripts(row) : entry.isForScripts)))
     return notAllowed;
   if (isReadOnly && entry.writes) return readOnly;
-  if (entry.consumes) keyspace.consumes = true;
+  if (entry.quarters > keyspace.quarters) keyspace.quarters = entry.quarters;
   // A message is no value: only the limits of its script bound it.
   const problem = entry.row.needs === 'publish' ? undefined : lengthProblem(words);
   try {

@@ -16,6 +16,7 @@
  * the sources, from 1.
  */
 
+import { Quarters } from '../../store/reserve.js';
 import { isNumber } from '../../store/session-record.js';
 import { type Batch, HEADER_BYTES, MAX_RECORD_BYTES, type Sequenced } from '../../store/store.js';
 import type { Encoding } from '../line-reply.js';
@@ -60,8 +61,11 @@ export function headOf(record: Uint8Array): Batch {
   return { origin: record.subarray(HEADER_BYTES, SEQUENCE_AT), sequence };
 }
 
-/** What a commit does to the data. A leader that does not know `consumes` takes it for `writes`. */
-const Intent = { writes: 0, onlyDeletes: 1, consumes: 2 } as const;
+/**
+ * The intent of a commit that only deletes. That of any other is its quarters of the reserve, which are never 1.
+ * An older leader takes all those for an ordinary write.
+ */
+const onlyDeletesIntent = 1;
 
 const readText = (reader: Reader): string => reader.text();
 const readReply = (reader: Reader): Reply => unpack(readValue(reader));
@@ -144,7 +148,7 @@ export class BatchWriter extends Writer {
     this.number(count + 1);
     this.text(commit.effects);
     this.text(commit.lifetimes);
-    const intent = commit.onlyDeletes ? Intent.onlyDeletes : commit.consumes ? Intent.consumes : Intent.writes;
+    const intent = commit.onlyDeletes ? onlyDeletesIntent : commit.quarters;
     for (const number of [commit.logTime, commit.wipes, intent]) this.number(Number(number));
     // The lowest bit is the sign.
     this.number(2 * Math.abs(commit.growth) + Number(commit.growth < 0));
@@ -253,8 +257,8 @@ class BatchReader extends Reader {
       lifetimes,
       logTime,
       wipes,
-      onlyDeletes: intent === Intent.onlyDeletes,
-      consumes: intent === Intent.consumes,
+      onlyDeletes: intent === onlyDeletesIntent,
+      quarters: Object.values(Quarters).find((quarters) => quarters === intent) ?? Quarters.none,
       growth,
       sequenced,
       line,

@@ -15,6 +15,7 @@ import { addCost } from '../../lua/deferred-cost.js';
 import { ScriptEnd } from '../../lua/values.js';
 import type { Permissions } from '../../protocol/permissions.js';
 import { ID_BYTES, noPages, pageKey, ValueType } from '../../store/collections.js';
+import { Quarters } from '../../store/reserve.js';
 import { logicalSize, type OnSkip, SKIPPED_KEYS } from '../../store/store.js';
 import type { Cursors } from '../listing/cursors.js';
 import { isLong } from '../pubsub/long-names.js';
@@ -115,8 +116,8 @@ export interface Changes {
   readonly growth: number;
   /** It only deletes keys and shrinks collections, so a full disk admits the request. */
   readonly onlyDeletes: boolean;
-  /** It takes work from a queue or completes it, so it may use the reserve above the memory limit. */
-  readonly consumes: boolean;
+  /** Of the reserve above the memory limit. It has some if it takes work from a queue or completes it. */
+  readonly quarters: Quarters;
 }
 
 /** A request keeps so many bytes of the values that it has read, and a script may read no more. */
@@ -228,7 +229,7 @@ export class Keyspace {
 
   // Of the running request.
   /** As `Changes` has it. */
-  consumes = false;
+  quarters: Quarters = Quarters.none;
   #permissions: Allowed = 'none';
   #answers: Answers | undefined;
   #questions: Set<string> | undefined;
@@ -374,7 +375,7 @@ export class Keyspace {
     if (this.#readPages.size > 0) this.#readPages = new Map();
     this.#readBytes = this.#longKeys = 0;
     this.#blocked = undefined;
-    this.consumes = false;
+    this.quarters = Quarters.none;
   }
 
   /** Takes back all that the last request has done. */
@@ -465,7 +466,7 @@ export class Keyspace {
     const pages = this.#finishPages(kept, totals);
     const onlyDeletes = !hasPuts || (mayShrink && totals.exactGrowth < 0 && totals.newBytes <= maxRebalancedBytes);
     const { bytes, growth } = totals;
-    return { wipes, effects, pages, messages, bytes, growth, onlyDeletes, consumes: this.consumes };
+    return { wipes, effects, pages, messages, bytes, growth, onlyDeletes, quarters: this.quarters };
   }
 
   /** The ids in the heads that the request leaves. */

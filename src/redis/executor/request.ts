@@ -45,7 +45,7 @@ export interface Listed {
 }
 
 /** What an optimistic run has read and written (optimistic/commit.ts). It takes effect if its reads still hold. */
-export interface Encoded extends Pick<Changes, 'wipes' | 'growth' | 'onlyDeletes' | 'consumes'> {
+export interface Encoded extends Pick<Changes, 'wipes' | 'growth' | 'onlyDeletes' | 'quarters'> {
   /** A key and its revision for each check, as in a batch. */
   readonly checks: string;
   /** Other pages need no check: the revision of a head covers its pages. */
@@ -71,7 +71,7 @@ export const noWrites: Encoded = {
   wipes: false,
   growth: 0,
   onlyDeletes: true,
-  consumes: false,
+  quarters: 0,
 };
 
 export interface Commit extends Encoded {

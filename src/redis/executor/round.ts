@@ -193,12 +193,12 @@ export class Round {
 
   /** Undefined: a check has failed. */
   #commit(commit: Commit): Done | undefined {
-    const { checks, ranges, wipes, growth, onlyDeletes, consumes } = commit;
+    const { checks, ranges, wipes, growth, onlyDeletes, quarters } = commit;
     this.#slice.count(ranges.reduce((steps, { count }) => steps + 10 * count, checks.length));
     if (!readsHold(commit, this.#keyspace)) return undefined;
     if (commit.effects === '') return { reply: ok, changes: noChanges };
     const encoded = effectsAt(commit, this.#keyspace.logTime);
-    return { reply: ok, changes: { ...noChanges, wipes, growth, onlyDeletes, consumes }, encoded };
+    return { reply: ok, changes: { ...noChanges, wipes, growth, onlyDeletes, quarters }, encoded };
   }
 
   /** Makes a task part of the round if memory, entry and disks have space for it. Else returns an error, or a stop. */
@@ -231,11 +231,11 @@ export class Round {
   }
 
   /** Whether a request may leave the state with so many logical bytes. */
-  #fits(usedBytes: number, { growth, consumes }: Changes): boolean {
+  #fits(usedBytes: number, { growth, quarters }: Changes): boolean {
     if (usedBytes <= ceilingOf(this.#limitBytes, 0, Quarters.none)) return true;
     const { store, versions } = this.#host;
-    const quarters = growth <= 0 ? Quarters.sessions : consumes ? Quarters.consumers : Quarters.none;
-    return versions.active >= RESERVE_VERSION && usedBytes <= ceilingOf(this.#limitBytes, excessIn(store), quarters);
+    const share = growth <= 0 ? Quarters.sessions : quarters;
+    return versions.active >= RESERVE_VERSION && usedBytes <= ceilingOf(this.#limitBytes, excessIn(store), share);
   }
 
   #reply(progress: Progress, reply: Reply): undefined {

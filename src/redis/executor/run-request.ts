@@ -96,7 +96,7 @@ export const noChanges: Changes = {
   bytes: 0,
   growth: 0,
   onlyDeletes: true,
-  consumes: false,
+  quarters: 0,
 };
 
 /** The scripts of an EXEC share the budget. */

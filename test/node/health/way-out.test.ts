@@ -48,6 +48,9 @@ async function expectWayOut(cluster: Simulated, client: SimClient): Promise<void
   expect(await client.ask('LMOVE waiting active LEFT RIGHT')).toBe(`"${value}"`);
   const take = `redis.call('hset','job','state',redis.call('rpoplpush','waiting','active'))return(1)`;
   expect(await client.ask(`EVAL ${take} 0`)).toBe('(integer) 1');
+  // Bull locks a job in a script of its own.
+  const lock = `redis.call('set','job:lock','${value}')return(redis.call('zrem','priority','job'))`;
+  expect(await client.ask(`EVAL ${lock} 0`)).toBe('(integer) 0');
   expect(await client.ask(`HSET other state ${value}`)).toMatch(/^ERR OOM /);
   expect(await tapped(cluster).db.delete('jobs')).toBe(true);
   await db.close();
@@ -66,11 +69,12 @@ describe('at the memory limit', () => {
       await cluster.until(() => leader.lines.some((line) => line.includes('the data is within the memory limit')));
     }));
 
-  it('workers that acknowledge nothing use up their share, and leave that of locks and sessions', () =>
+  it('workers that acknowledge nothing use up their share, and leave that of claims, locks and sessions', () =>
     inCluster(async (cluster) => {
       const client = await fill(cluster, MiB);
       const taken = await untilFull(client, () => 'XREADGROUP GROUP workers ada COUNT 1 STREAMS jobs >');
       expect(taken).toBeGreaterThan(1_000);
+      expect(await client.ask('XAUTOCLAIM jobs workers a-rescuer 0 0 COUNT 200')).toContain('1234567890');
       const { db } = tapped(cluster);
       expect(await db.withLock('clean-up', () => db.delete('jobs'))).toBe(true);
     }));

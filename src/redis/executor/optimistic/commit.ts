@@ -31,7 +31,7 @@ export function encodeCommit(
   logTime: number,
   isLifetime: IsLifetime,
 ): Encoded | undefined {
-  const { wipes, growth, onlyDeletes, consumes } = changes;
+  const { wipes, growth, onlyDeletes, quarters } = changes;
   const writer = new RoundWriter(0, () => 0);
   writer.request(effectsOf(changes));
   if (!writer.fits([], 0)) return undefined;
@@ -48,7 +48,7 @@ export function encodeCommit(
     wipes,
     growth,
     onlyDeletes,
-    consumes,
+    quarters,
   };
 }
 
