@@ -113,11 +113,11 @@ function outcomeTests(make: MakeHarness): void {
 
   test('after a SEQ, a full memory refuses an ATOMIC only if it may write', () => {
     const h = make();
-    run(h, session(), set('a', '1'));
+    run(h, session(), set('a', '1'), set('more than the reserve', 'v'.repeat(300_000)));
     configure(h, 'limit', 1);
     expect(run(h, seq(1, 1), atomic(remove('a'), put('a')), seq(1, 1), atomic(present('a'), remove('a')))).toEqual([
       expect.stringMatching(/^ERR out-of-memory/),
-      '{"revision":4,"deleted":1}',
+      '{"revision":5,"deleted":1}',
     ]);
   });
 }
