@@ -3,13 +3,14 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { sha1 } from '../../src/env/sha1.js';
 import { scriptTask } from '../../src/redis/executor/optimistic/task.js';
 import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
+import { versions } from '../../src/store/store.js';
 import { WasmStore } from '../../src/store/wasm-store.js';
 
 class OlderStore extends WasmStore {
   override readonly versions = { oldest: 1, newest: 5 };
 }
 
-async function started(seed: string, version = 6) {
+async function started(seed: string, version = versions.newest) {
   const cluster = new SimCluster(seed, ['wasm', 'wasm', 'wasm']);
   cluster.optionsOf = ({ id }) =>
     id === 3 && version === 5 ? { makeStore: (options) => new OlderStore(options) } : {};
@@ -250,7 +251,7 @@ it('a long script with SEQ runs once, also if it is sent again while it runs', a
   expect(await ask('GET k')).toBe('"1"');
 });
 
-describe.each([5, 6])('under data version %i, a long script', (version) => {
+describe.each([5, versions.newest])('under data version %i, a long script', (version) => {
   it.each([
     ['a value', "redis.call('get', 'p1')", 'SET p1 new', 'new'],
     ['a deadline', "redis.call('ttl', 'p1') > 0 and 'new' or 'old'", 'EXPIRE p1 100', 'new'],

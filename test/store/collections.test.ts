@@ -28,12 +28,13 @@ class Workload {
   private readonly steps: RandomSteps;
   private sequence = 0;
 
-  constructor(dice: Dice, pair: Pair) {
+  constructor(dice: Dice, pair: Pair, version: bigint) {
     this.dice = dice;
     this.pair = pair;
     this.steps = new RandomSteps(dice, this.key, this.text);
     this.steps.atomics = true;
-    pair.commitPayload(configPayload({ key: 'version', value: u64(6n) }), EntryType.config, 'version');
+    pair.commitPayload(configPayload({ key: 'version', value: u64(version) }), EntryType.config, 'version');
+    pair.commitPayload(configPayload({ key: 'limit', value: u64(30_000n) }), EntryType.config, 'limit');
   }
 
   private readonly page = () => pageKey(this.dice.of(idOf(1), trashId), this.dice.below(9));
@@ -102,7 +103,7 @@ describe('both stores', () => {
     const make = (n: number) =>
       new Pair(new JsStore(testOptions(n)), new WasmStore(testOptions(n), 'debug', HEAP_BEGINS + 420));
     const pair = make(1);
-    const work = new Workload(dice, pair);
+    const work = new Workload(dice, pair, seed % 3 === 0 ? 6n : 7n);
     let taken: Taken[] | undefined;
     const ends = new Set<string | undefined>();
     for (let i = 0; i < 700; i++) {

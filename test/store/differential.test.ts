@@ -52,10 +52,10 @@ class Session {
       this.peers.push({ origin: { identity, starts: 1, nonce: identity }, sequence: 0 });
     }
     // Version 1 has no steps, version 2 none that deletes all keys, and version 5 no ATOMIC.
-    const version = [1n, 2n, 5n, 6n, 6n][seed % 5]!;
+    const version = [1n, 2n, 5n, 6n, 7n][seed % 5]!;
     const payload = configPayload({ key: 'version', value: u64(version) });
     this.input.steps.wipes = version >= 5n;
-    this.input.steps.atomics = version === 6n;
+    this.input.steps.atomics = version >= 6n;
     if (version > 1n) this.pair.commitPayload(payload, EntryType.config, `version ${version}`);
   }
 

@@ -1,6 +1,7 @@
 /** Commands on large collections in a cluster: those that leave the node's thread, and scans through a fail-over. */
 import { expect, it, onTestFinished } from 'vitest';
 import { SimCluster } from '../../../src/sim/cluster.js';
+import { versions } from '../../../src/store/store.js';
 import { Cluster, type NodePlace, until } from '../../support/cluster.js';
 import { request } from '../fixtures.js';
 import { RespConnection } from '../play.js';
@@ -23,7 +24,7 @@ it('combines and trims large collections on a thread, and refuses a reply that w
   const simulated = new SimCluster('large', ['wasm', 'wasm', 'wasm']);
   simulated.startAll();
   for (const node of simulated.nodes)
-    while (!(await simulated.ask(node, 'STATUS'))?.includes('"active":6')) await simulated.sleep(50);
+    while (!(await simulated.ask(node, 'STATUS'))?.includes(`"active":${versions.newest}`)) await simulated.sleep(50);
   const leader = await simulated.leader();
   const follower = simulated.nodes.find((node) => node !== leader)!;
   const [client, other] = [simulated.client(follower, 'resp'), simulated.client(follower, 'resp')];
