@@ -23,10 +23,8 @@ async function lead() {
       await sleep(1_000, undefined, { signal: term.signal });
     }
   } catch (error) {
-    if (term.held) {
-      console.log(`${me} resigns: ${error}`);
-      await sleep(1_000); // The cause, such as a full memory, may last: do not campaign again at once.
-    }
+    if (term.held) console.log(`${me} resigns: ${error}`);
+    if (term.held) await sleep(1_000); // The cause, such as a full memory, may last: do not campaign again at once.
   } finally {
     console.log(`${me} no longer leads`);
     await election.resign().catch(() => {}); // If the cluster does not answer, the client goes on trying.
