@@ -25,15 +25,17 @@
  * No replicated data contains an address, so compaction changes no reply, no hash and no logical size. It works in
  * slices. Between two slices all invariants hold: clients may allocate, read, and begin transactions and snapshots.
  */
-import { canBeEmptied, CLASSES, classBytes, fence, GUARD_BEFORE, isRecordPage, listClass, unfence } from './alloc';
+import {
+  allocator, canBeEmptied, CLASSES, classBytes, fence, GUARD_BEFORE, isRecordPage, listClass, unfence,
+} from './alloc';
 import { NODE_MARK, TreapNode } from '../table/expiry';
 import { COMPACT_STATE, SCRATCH_BASE } from '../layout';
 import { moveNode } from '../order/tree';
 import { IndexNode, NODE_OF_ORDER, UNLINKED_NODE } from '../order/node';
 import { check, FAIL_COMPACT } from './memory';
 import {
-  firstHeapPage, growWhole, KIND_BLOCKS, KIND_FENCED_RUN, KIND_FREE, KIND_HELD, PAGE_BYTES, pageEntry, reserve,
-  segmentPages, splitFree, totalPages,
+  firstHeapPage, growWhole, heap, KIND_BLOCKS, KIND_FENCED_RUN, KIND_FREE, KIND_HELD, PAGE_BYTES, pageBudget, pageEntry,
+  reserve, segmentPages, splitFree, totalPages,
 } from './pages';
 import { isPending, movePending } from '../table/pending';
 import { anyReaders } from '../table/readers';
@@ -41,7 +43,7 @@ import { requestRelease, askPending } from '../table/holders';
 import { asRecord, NODE_BYTES, recHash, RecordHeader } from '../table/record';
 import { snapshotReleases } from '../table/snapshot';
 import { sweep } from '../table/sweep';
-import { locateRecord, slotRecord } from '../table/table';
+import { locateRecord, slotRecord, tableBytes } from '../table/table';
 import { allJudged, moveKept, moveRecord, nextEpoch, openGate, removeDeletions } from '../table/version';
 import { snapshotRunning } from '../table/snapshot-state';
 
@@ -98,7 +100,7 @@ export function makeFreeRun(need: u32): u32 {
   const outcome = freeSome(need);
   if (outcome != NO_MEMORY) return outcome;
   if (askPending() || (compaction.waits != 0 && snapshotRunning())) return WAIT;
-  if (beginWindow(need, true)) return MORE;
+  if (beginWindow(need)) return MORE;
   if (requestRelease()) return endSearch(WAIT);
   endSearch(NO_MEMORY);
   if (!snapshotRunning()) return NO_MEMORY;
@@ -110,7 +112,8 @@ export function makeFreeRun(need: u32): u32 {
 export function compactOnly(need: u32): u32 {
   const outcome = freeSome(need);
   if (outcome != NO_MEMORY) return outcome;
-  return beginWindow(need, false) ? MORE : endSearch(NO_MEMORY);
+  const used = firstHeapPage() + pageBudget.regions + <u32>((allocator().bytes + tableBytes()) >> 16);
+  return used + need <= heap.limit && beginWindow(need) ? MORE : endSearch(NO_MEMORY);
 }
 
 /** Frees what no reader sees, and goes on with the current window. DONE, MORE, or NO_MEMORY when that is not enough. */
@@ -147,16 +150,12 @@ export function compactStop(): void {
 
 // ---- choosing a window
 
-/**
- * Chooses a window and puts it behind the fence. False when there is none, or after too many failed attempts.
- * `insists`: a shorter window is better than none.
- */
-function beginWindow(need: u32, insists: bool): bool {
+/** Chooses a window and puts it behind the fence. False when there is none, or after too many failed attempts. */
+function beginWindow(need: u32): bool {
   growWhole();
   if (compaction.failed == 0) compaction.longest = u32.MAX_VALUE;
   if (compaction.failed == MAX_FAILED) return false;
-  const isChosen = choose(need + AHEAD, u32.MAX_VALUE) || choose(need, u32.MAX_VALUE);
-  if (!isChosen && !(insists && chooseShorter(need))) return false;
+  if (!choose(need + AHEAD, u32.MAX_VALUE) && !choose(need, u32.MAX_VALUE) && !chooseShorter(need)) return false;
   for (let page = compaction.first; page < compaction.end; ) {
     const pages = segmentPages(page);
     fence(page);
