@@ -188,10 +188,10 @@ describe.each(builds)('a %s store with little memory', (build) => {
 
   test('says that it has no memory for a line, or for a transaction, not that these are too large', () => {
     const h = new Harness(small(build));
-    const [long, other, key] = [h.open(), h.open(), 'k'.repeat(60_000)];
-    for (const c of [long, other]) for (let i = 0; i < 15; i++) h.feed(c, 'x'.repeat(1 << 19));
+    const [clients, key] = [[h.open(), h.open(), h.open()], 'k'.repeat(60_000)];
+    for (const c of clients) for (let i = 0; i < 15; i++) h.feed(c, 'x'.repeat(1 << 19));
     h.run();
-    const replies = [h.take(long), h.take(other)].filter((reply) => reply !== '');
+    const replies = clients.map((c) => h.take(c)).filter((reply) => reply !== '');
     expect(replies).toEqual(Array(replies.length).fill(inputLost));
     expect(replies.length).toBeGreaterThan(0);
     const writer = h.open();

@@ -85,8 +85,14 @@ const requests: [string, (h: Harness) => void][] = [
   [
     'ATOMIC',
     (h) => {
-      const overwrite = { does: { put: 'v'.repeat(20) }, deadline: { lifetime: 1e6 } };
-      command(h, 1, atomicOf(joinAll(keys.map((key, n) => step(key, { ...overwrite, more: !isLast(n) })))));
+      // The last steps write into the gaps of these strings. So their records stand between the heads while those go.
+      const gaps = keys.filter((_, n) => n % 16 === 0).map((key) => `s${key.slice(1)}`);
+      const value = h.store.read(gaps[0]!, 0)!.value.slice(16);
+      play(h, [], gaps.map(remove));
+      const writes = gaps.map((key, n) =>
+        step(key, { does: { put: value }, deadline: { lifetime: 1e6 }, more: n + 1 < gaps.length }),
+      );
+      command(h, 1, atomicOf(joinAll([...keys.map((key) => step(key, { does: 'delete', more: true })), ...writes])));
     },
   ],
   ['rounds', (h) => h.commit(roundOf(h.records.length, [], [keys.map(remove)]), EntryType.round)],
@@ -97,8 +103,8 @@ describe.each(['debug', 'release'] as const)('a nearly full WasmStore, %s', (bui
   test.each(requests)('applies %s whose trash does not fit, and shows all of it at once', (_, request) => {
     const store = small(build);
     const h = fill(new Harness(store), build);
-    const before = stateOf(store);
     request(h);
+    const before = stateOf(store);
     let slices = 0;
     for (; store.stats().applied === before.applied; slices++) {
       expect(stateOf(store)).toEqual(before);
