@@ -10,7 +10,7 @@ export { setOrigin } from './apply/origins';
 export { nextNote } from './apply/outcomes';
 export { limitReads } from './apply/reads';
 export { giveUp, giveUpOpen, seal } from './apply/seal';
-export { exclusiveEntries, isExclusive } from './apply/space';
+export { exclusiveEntries, isExclusive, takeSnapshotWait } from './apply/space';
 export { dismissFront, sealBatch } from './apply/undecided';
 export { capacity } from './memory/capacity';
 export { crc32c } from './memory/crc';

@@ -36,6 +36,7 @@ import { publish } from '../table/version';
 class SpaceState {
   isExclusive: u32;
   exclusiveEntries: u32; // entries that have become exclusive so far
+  awaitsSnapshot: u32; // 1: the last attempt could only wait for the snapshot that is being written
   cannotCompact: u32; // 1: compaction has failed to free the pages for the whole of the next entry
 }
 const state = changetype<SpaceState>(SPACE_STATE);
@@ -69,6 +70,13 @@ export function isIncremental(): bool {
 
 export function isExclusive(): bool {
   return state.isExclusive != 0;
+}
+
+/** Whether the last slice ended because only a snapshot can free more memory. Each call clears this. */
+export function takeSnapshotWait(): bool {
+  const awaited = state.awaitsSnapshot != 0;
+  state.awaitsSnapshot = 0;
+  return awaited;
 }
 
 export function exclusiveEntries(): u32 {
@@ -139,6 +147,7 @@ export function makeEntrySpace(need: u32): u32 {
 /** As `makeFreeRun`. The last resorts are a table without a successor, and memory beyond the soft limit. */
 export function makeRun(need: u32): u32 {
   const outcome = makeFreeRun(need);
+  if (outcome == WAIT && !askPending()) state.awaitsSnapshot = 1;
   if (outcome != NO_MEMORY) return outcome;
   return purgeTombstones(UNIT_INSERTS) || raiseLimit(need) ? MORE : NO_MEMORY;
 }
@@ -154,7 +163,11 @@ export function makeUnitSpace(hasOperations: bool): u32 {
   const more = steps == 0 ? 0 : stepPages(steps);
   if (reserveAtOnce(unitPages() + more)) return DONE;
   if (!isExclusive()) {
-    if (sweep() || askPending() || requestRelease() || awaitGrants() || snapshotRunning()) return MORE;
+    if (sweep() || askPending() || requestRelease() || awaitGrants()) return MORE;
+    if (snapshotRunning()) {
+      state.awaitsSnapshot = 1;
+      return MORE;
+    }
     if (readers.pins != 0) return NO_MEMORY;
     state.isExclusive = 1;
     state.exclusiveEntries++;

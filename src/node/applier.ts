@@ -6,6 +6,7 @@
  * end of that snapshot; otherwise it cannot go on, and stops.
  */
 
+import type { Timer } from '../env/env.js';
 import type { Capacity } from './health/capacity.js';
 import { outOfMemory } from './health/memory.js';
 import type { SelfCheck } from './health/self-check.js';
@@ -16,6 +17,9 @@ import type { Users } from './users/users.js';
 
 /** Maximum bytes of committed entries that the store gets at once. */
 const stageBytes = 4 * 1024 ** 2;
+
+/** How soon an entry that waits for a snapshot looks for memory again. */
+const retryMs = 2;
 
 interface ApplierHost extends PartHost {
   readonly versions: Pick<Versions, 'admits' | 'refuse' | 'applied' | 'refresh'>;
@@ -34,6 +38,7 @@ export class Applier {
   isBusy = false;
   /** The store has no memory for the next entry until a snapshot no longer needs old versions. */
   #waitsForMemory = false;
+  #retry: Timer | undefined;
   /** The entries that the store is applying. */
   readonly #records: Uint8Array[] = [];
 
@@ -50,9 +55,18 @@ export class Applier {
       if (state === 'no-memory') this.#waitForMemory();
       else this.isBusy = state === 'more';
       if (!this.isBusy) this.#applied();
-      else if (!this.#waitsForMemory) return true;
+      else if (!this.#waitsForMemory) return !this.#awaitsSnapshot();
     }
     return false;
+  }
+
+  /** The snapshot needs the disk to go on, so the loop does not spin meanwhile. */
+  #awaitsSnapshot(): boolean {
+    const { store, env, wake } = this.#host;
+    if (!store.takeSnapshotWait?.()) return false;
+    this.#retry?.cancel();
+    this.#retry = env.timers.after(retryMs, wake);
+    return true;
   }
 
   #stage(commit: number): void {

@@ -454,6 +454,8 @@ export interface Store extends Snapshots {
    * `no-memory`: the state after the next entry does not fit, and no read sees any part of it. The node must stop.
    */
   apply(): 'done' | 'more' | 'no-memory';
+  /** After `more`: whether the entry waits for the memory that a snapshot keeps, so the next call can wait. */
+  takeSnapshotWait?(): boolean;
 
   /** Frees old versions, and keys that were deleted all at once: about 2 ms of work. True: call again. */
   sweep(): boolean;

@@ -120,6 +120,10 @@ export class WasmStore extends WasmFront implements Store {
     return this.answer() || this.state.loading ? outcome : 'more';
   }
 
+  takeSnapshotWait(): boolean {
+    return this.state.kernel.exports.takeSnapshotWait!() !== 0;
+  }
+
   sweep(): boolean {
     return this.state.sweep();
   }
