@@ -10,7 +10,7 @@ const run = ((await import(module)) as Record<string, ThreadTask<unknown, unknow
 
 const MIB = 1024 ** 2;
 /** Less than the task asks for in a small process, and with a low --max-old-space-size, which binds all threads. */
-const maxBytes = Math.min(heapMb * MIB, Math.max(memoryBytes / 16, 64 * MIB), getHeapStatistics().heap_size_limit / 8);
+const maxBytes = Math.min(heapMb * MIB, Math.max(memoryBytes / 4, 64 * MIB), getHeapStatistics().heap_size_limit / 8);
 /** The rest of the process's memory is for the result, which the node copies, and for growth between two checks. */
 const maxResidentBytes = memoryBytes - Math.max(memoryBytes / 16, 32 * MIB);
 /** A task may always have this much, live and as garbage: it is not the one that has filled the process. */
