@@ -84,7 +84,8 @@ const rows: readonly Row[] = [
     needs: 'set',
     usage: 'key value [EX s|PX ms|KEEPTTL] [NX|XX|IFEQ old]',
     summary:
-      'Sets a key, for good, for a time, or keeping its deadline; with NX only if it is absent, with XX only if it exists, with IFEQ only if it has the value old.',
+      'Sets a key, for good, for a time, or keeping its deadline; with NX only if it is absent, ' +
+      'with XX only if it exists, with IFEQ only if it has the value old.',
     replies: 'OK, or (nil) if the condition did not hold',
   },
   {
@@ -251,7 +252,8 @@ const rows: readonly Row[] = [
     kernelOnly: true,
     usage: 'key seconds [NX|XX] [GT|LT]',
     summary:
-      'Gives a key a time to live, in seconds; with 0 or less it deletes the key. NX: only if it has none; XX: only if it has one; GT, LT: only a longer or a shorter one.',
+      'Gives a key a time to live, in seconds; with 0 or less it deletes the key. NX: only if it has none; ' +
+      'XX: only if it has one; GT, LT: only a longer or a shorter one.',
     replies: '(integer) 1, or 0 if there is no such key or the condition did not hold',
   },
   {
