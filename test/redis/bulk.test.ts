@@ -71,6 +71,22 @@ describe('a request with very many words', () => {
     ]);
   });
 
+  it('waits for its turn while long scripts keep the threads, and is not refused', async () => {
+    const cluster = await Queues.start('behind scripts');
+    const scripts = [];
+    for (let i = 0; i < 3; i++) {
+      // Each script reaches its time limit of 5 s, without the steps that this would take.
+      vi.mocked(scriptTask.run).mockImplementationOnce((_, context) => {
+        context.mayGoOn(6_000);
+        return { kind: 'overrun', cursors: [] };
+      });
+      scripts.push(await cluster.block(2, 'EVAL while\ttrue\tdo\tend 1 k0'));
+      await cluster.sleep(200);
+    }
+    expect(await lastReply(cluster, [`SREM k0 ${keys(many)}`])).toBe('(integer) 0');
+    for (const script of scripts) expect(await cluster.repliesOf(script)).toEqual([expect.stringContaining('5000 ms')]);
+  });
+
   it('checks the last of very many watched keys', async () => {
     const cluster = await Queues.start('watch');
     const client = cluster.client(cluster.node(2), 'resp');

@@ -28,8 +28,8 @@ export class Admission {
     this.#crowded = crowded;
   }
 
-  /** Does work once it is admitted. Rejects with a Failure if it is not. */
-  async run<T>(named: readonly string[], maxWaitMs: number, work: () => Promise<T>): Promise<T> {
+  /** Does work once it is admitted. Rejects with a Failure if it is not. Without `maxWaitMs` it waits for its turn. */
+  async run<T>(named: readonly string[], maxWaitMs: number | undefined, work: () => Promise<T>): Promise<T> {
     if (this.#isStopped) throw stopping;
     const keys = named.map(nameOf);
     const refusal = this.#admit(keys) ? undefined : await this.#wait(keys, maxWaitMs);
@@ -50,16 +50,16 @@ export class Admission {
     return true;
   }
 
-  async #wait(keys: readonly string[], maxMs: number): Promise<Failure | undefined> {
-    if (this.#waiting.size >= maxWaiting) return this.#crowded;
+  async #wait(keys: readonly string[], maxMs: number | undefined): Promise<Failure | undefined> {
+    if (maxMs !== undefined && this.#waiting.size >= maxWaiting) return this.#crowded;
     return new Promise((resolve) => {
       const leave: Waiter['leave'] = (refusal) => {
-        timer.cancel();
+        timer?.cancel();
         this.#waiting.delete(waiter);
         resolve(refusal);
       };
       const waiter = { keys, leave };
-      const timer = this.#timers.after(maxMs, () => leave(this.#crowded));
+      const timer = maxMs === undefined ? undefined : this.#timers.after(maxMs, () => leave(this.#crowded));
       this.#waiting.add(waiter);
     });
   }

@@ -61,8 +61,8 @@ interface Job {
   readonly sequenced: Sequenced | undefined;
   /** The same for each run, so that the questions are. */
   readonly seed: number;
-  /** When it came here, and when its last run began: ms of the monotonic clock. */
-  readonly since: number;
+  /** When it came here (a bulk request: got its thread), and when its last run began: ms of the monotonic clock. */
+  since: number;
   runSince: number;
 }
 
@@ -96,8 +96,9 @@ export class Optimistic implements OptimisticRunner {
     const keys = partsOf(request.program).flatMap((part) => ('source' in part ? part.keys : keysOf(part)));
     try {
       const here = () => this.#admission.run(keys, options.requestTimeoutMs, () => this.#short(job));
-      const short = this.#isLegacy && !request.bulk ? await here() : 'overrun';
-      return short === 'overrun' ? await this.#pool.use(keys, (worker) => this.#long(job, worker)) : short;
+      const isBulk = request.bulk !== undefined;
+      const short = this.#isLegacy && !isBulk ? await here() : 'overrun';
+      return short === 'overrun' ? await this.#pool.use(keys, (worker) => this.#long(job, worker), isBulk) : short;
     } catch (error) {
       if (error instanceof Ended && 'parts' in request.program)
         throw new Failure(error.text.replace('ERR', 'EXECABORT'));
@@ -144,6 +145,7 @@ export class Optimistic implements OptimisticRunner {
   }
 
   async #long(job: Job, worker: Worker): Promise<Result> {
+    if (job.request.bulk) job.since = this.#now();
     const once = () => this.#try(job, (one) => this.#runOnThread(job, one, worker));
     // The first run shows whether the request writes at all, and whether a lease is long enough for it.
     for (let conflicts = 1, result = await once(); ; conflicts++) {

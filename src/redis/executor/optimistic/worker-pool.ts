@@ -57,9 +57,12 @@ export class WorkerPool {
     this.#free = [...this.#members];
   }
 
-  /** Gives work a thread until it is over. `keys`: those that it names. */
-  use<T>(keys: readonly string[], work: (worker: Worker) => Promise<T>): Promise<T> {
-    return this.#admission.run(keys, maxWaitMs, async () => {
+  /**
+   * Gives work a thread until it is over. `keys`: those that it names. A bulk request (bulk.ts) is here for its size,
+   * and may be cheap: it is never refused because long scripts occupy the threads.
+   */
+  use<T>(keys: readonly string[], work: (worker: Worker) => Promise<T>, isBulk = false): Promise<T> {
+    return this.#admission.run(keys, isBulk ? undefined : maxWaitMs, async () => {
       const member = this.#free.pop()!;
       member.idle?.cancel();
       try {
