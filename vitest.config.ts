@@ -1,15 +1,39 @@
 /**
- * Which tests run when: `npm test` runs the first part, `npm run test:all` both, `npx vitest run FILE` any file.
+ * Which tests run when: `npm test` runs the project `first`, `.ci/run` and `npm run test:all` all projects, and
+ * `npx vitest run FILE` any file.
  *
- * A file is in the first part unless it is listed here as slow by nature: it goes through very many states, loads a
- * cluster, kills nodes for a while, or builds and installs. The first part must take less than four minutes on two
- * cores.
+ * `first` is a choice that covers each feature once, and takes about a minute on two cores. A file that no list names
+ * is in `rest`, so a new test does not slow down the loop of a change. The other projects group slow files by what they
+ * can run beside.
  */
 import { configDefaults, defineConfig } from 'vitest/config';
 
 const named = (folder: string, ...names: readonly string[]): string[] =>
   names.map((name) => `test/${folder}/**/${name}.test.ts`);
 
+/** A name is looked up in the folder and below it. */
+const first = [
+  'test/{docs,docs-events,package,tidy}.test.ts',
+  // Consensus and storage.
+  ...named('raft', 'core', 'golden', 'paper*', 'repair'),
+  ...named('log', 'free-space', 'log', 'real', 'record', 'snapshot'),
+  ...named('transport', 'golden', 'links', 'real'),
+  ...named('kernel', 'hash', 'kernel', 'layout'),
+  ...named('store', 'changes', 'rounds', 'wasm-commands', 'wasm-release'),
+  // Nodes, in the simulation.
+  ...named('node', 'founding', 'members', 'memory-limit', 'reads', 'restart', 'snapshots', 'expiry', 'file'),
+  ...named('node', 'logins', 'permissions', 'tls', 'sentinel', 'lua', 'messages', 'scripts'),
+  ...named('redis', 'commands', 'streams', 'transactions', 'runs'),
+  ...named('protocol', 'cluster', 'sniff'),
+  ...named('sim', 'example', 'raft', 'serializability'),
+  // What users run.
+  ...named('client', 'db', 'locks', 'once', 'watch'),
+  ...named('cli', 'display', 'import-files', 'program', 'status', 'typed'),
+  ...named('monitor', 'metrics'),
+  ...named('ui', 'page'),
+  // Real processes.
+  'test/features.test.ts',
+];
 /** These files start processes or threads, or take much memory. They may run side by side. */
 const slow = [
   // Slow files by their name.
@@ -65,15 +89,15 @@ export default defineConfig({
     // Keeps compiled files for the next run.
     experimental: { fsModuleCache: true, fsModuleCachePath: '.cache/vitest' },
     projects: [
+      // One worker more than a small machine has processors, because tests of terminals and sockets wait more than
+      // they work. Without isolation the files of a worker share their modules, so that it loads them once.
+      { name: 'first', include: first, exclude: except(slow, states), isolate: false, ...group(0, 3) },
       {
-        name: 'first',
+        name: 'rest',
         include: ['test/**/*.test.ts'],
-        exclude: except(slow, states, loads, alone),
-        // One worker more than a small machine has processors, because tests of terminals and sockets wait more than
-        // they work.
-        ...group(0, 3),
-        // The files of a worker share their modules, so that it loads them once.
+        exclude: except(first, slow, states, loads, alone),
         isolate: false,
+        ...group(0, 3),
       },
       { name: 'slow', include: slow, exclude: except(loads, alone), ...group(1, 3) },
       { name: 'states', include: states, isolate: false, ...group(1, 3) },

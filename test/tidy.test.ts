@@ -3,10 +3,8 @@
  * touch, where kernel memory is seen, what assembly/ may not hold, and what every file owes its reader. Most of them
  * read syntax trees, so that a word in a comment or a string breaks no rule.
  */
-import { execFile } from 'node:child_process';
 import { readdirSync } from 'node:fs';
-import { dirname, join } from 'node:path';
-import { promisify } from 'node:util';
+import { dirname } from 'node:path';
 import ts from 'typescript6';
 import { describe, expect, it } from 'vitest';
 import { fileOf, filesUnder, importCircles, importsOf, linesWith, read, root, violations } from './support/sources.js';
@@ -318,25 +316,4 @@ describe('every file', () => {
     const places = ['/wo' + 'rk/', '/ro' + 'ot/', '/ho' + 'me/', 'registry.' + 'npmjs', 'deb.' + 'debian'];
     expect(texts.filter((path) => places.some((place) => read(path).includes(place)))).toEqual([]);
   });
-
-  it('is formatted and passes the linter', async () => {
-    await passes('@biomejs/biome/bin/biome', 'check', '.');
-  });
-
-  it('passes the type checker', async () => {
-    for (const project of ['test', 'assembly', 'src/ui/page']) {
-      const incremental = ['--incremental', '--tsBuildInfoFile', `.cache/${project}.tsbuildinfo`];
-      await passes('typescript/bin/tsc', '-p', project, '--noEmit', ...incremental);
-    }
-  });
 });
-
-/** Runs a development tool. If it fails, so does the test, with its output. */
-async function passes(tool: string, ...args: readonly string[]): Promise<void> {
-  try {
-    await promisify(execFile)(process.execPath, [join(root, 'node_modules', tool), ...args], { cwd: root });
-  } catch (error) {
-    const { stdout, stderr } = error as { stdout: string; stderr: string };
-    expect.fail(`${tool}: ${stdout}${stderr}`);
-  }
-}

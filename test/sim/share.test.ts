@@ -1,4 +1,4 @@
-/** A part of the simulation for `npm test`; simulation.long.test.ts runs hundreds of seeds. */
+/** A few seeds of the simulation, for a quick check; simulation.long.test.ts runs hundreds. */
 import { expect, it } from 'vitest';
 import { simulateSeeds } from '../support/simulate.js';
 
