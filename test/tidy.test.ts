@@ -16,21 +16,22 @@ const imports = sources.flatMap(importsOf);
 /** What each folder of src may use: itself, and these. */
 const layers: Readonly<Record<string, readonly string[]>> = {
   env: [],
+  format: [],
   protocol: [],
   kernel: ['env', 'protocol'],
   raft: [],
   log: ['kernel', 'env'],
-  store: ['kernel', 'env', 'protocol'],
+  store: ['format', 'kernel', 'env', 'protocol'],
   transport: ['kernel', 'env', 'protocol', 'log'],
   lua: ['env'],
-  redis: ['lua', 'node', 'protocol', 'transport', 'store', 'env'],
-  node: ['protocol', 'transport', 'raft', 'log', 'store', 'env'],
+  redis: ['format', 'lua', 'node', 'protocol', 'transport', 'store', 'env'],
+  node: ['format', 'protocol', 'transport', 'raft', 'log', 'store', 'env'],
   client: ['protocol'],
-  reader: ['kernel'],
+  reader: ['format', 'kernel'],
   monitor: ['node', 'env'],
   embed: ['monitor', 'reader', 'client', 'node', 'protocol', 'store', 'kernel', 'env'],
   sim: ['client', 'node', 'protocol', 'transport', 'raft', 'log', 'store', 'kernel', 'env'],
-  bench: ['node', 'protocol', 'transport', 'raft', 'log', 'store', 'kernel', 'env', 'client'],
+  bench: ['format', 'node', 'protocol', 'transport', 'raft', 'log', 'store', 'kernel', 'env', 'client'],
   ui: ['client', 'protocol'],
   cli: [
     'ui',
@@ -72,6 +73,11 @@ describe('imports', () => {
       return !allowed.includes(there);
     });
     expect(wrong).toEqual([]);
+  });
+
+  it('take nothing from the twin but the store itself, for `--store js`, the simulation and the benchmark', () => {
+    const outside = imports.filter(({ path, from }) => from.includes('/twin/') && !path.startsWith('src/store/twin/'));
+    expect(outside.filter(({ from }) => !from.endsWith('/js-store.js'))).toEqual([]);
   });
 
   it.each(['src', 'assembly'])('go in no circle between files of %s', (folder) => {

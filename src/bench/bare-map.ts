@@ -7,12 +7,12 @@
  * COMMIT: there are no versions to compare, so it checks only whether each key exists or is absent, as the operation
  * expects, and then writes. Encoding: splits `SET key value` lines and writes operations without a checksum.
  */
+import { HEAD_BYTES, pad4 } from '../format/format.js';
 import type { Subject } from './store-child.js';
 
 const QUOTE = 0x22;
 const SPACE = 0x20;
 const NEWLINE = 0x0a;
-const OPERATION_HEADER = 12;
 const SET_NAME_BYTES = 4;
 
 export class BareMap implements Subject {
@@ -33,7 +33,7 @@ export class BareMap implements Subject {
       const code = bytes[at]!;
       const keyLength = bytes.readUInt32LE(at + 4);
       const valueLength = bytes.readUInt32LE(at + 8);
-      const body = at + OPERATION_HEADER;
+      const body = at + HEAD_BYTES;
       if (code === 5) {
         this.#reply(this.#commit(bytes, keyLength, body, body + valueLength) ? 'OK\n' : 'ERR conflict\n');
         at = body + valueLength;
@@ -67,14 +67,14 @@ export class BareMap implements Subject {
     for (let i = 0; i < checks; i++) {
       const keyLength = bytes.readUInt32LE(at);
       const absent = bytes.readUInt32LE(at + 4) === 0 && bytes.readUInt32LE(at + 8) === 0;
-      const key = bytes.toString('latin1', at + OPERATION_HEADER, at + OPERATION_HEADER + keyLength);
+      const key = bytes.toString('latin1', at + HEAD_BYTES, at + HEAD_BYTES + keyLength);
       if (this.#map.has(key) === absent) return false;
-      at += OPERATION_HEADER + pad4(keyLength);
+      at += HEAD_BYTES + pad4(keyLength);
     }
     while (at < end) {
       const keyLength = bytes.readUInt32LE(at + 4);
       const valueLength = bytes.readUInt32LE(at + 8);
-      const body = at + OPERATION_HEADER;
+      const body = at + HEAD_BYTES;
       const key = bytes.toString('latin1', body, body + keyLength);
       if (bytes[at] === 1) {
         this.#map.set(key, Buffer.from(bytes.subarray(body + keyLength, body + keyLength + valueLength)));
@@ -124,15 +124,11 @@ export function encodeLines(chunk: Uint8Array): Uint8Array {
     out.writeUInt32LE(1, length);
     out.writeUInt32LE(keyLength, length + 4);
     out.writeUInt32LE(valueLength, length + 8);
-    length += OPERATION_HEADER;
+    length += HEAD_BYTES;
     length += bytes.copy(out, length, keyAt, blank);
     length += bytes.copy(out, length, blank + 1, end);
     for (; length % 4 !== 0; length++) out[length] = 0;
     at = end + 1;
   }
   return out.subarray(0, length);
-}
-
-function pad4(n: number): number {
-  return (n + 3) & ~3;
 }

@@ -5,14 +5,12 @@
  * A list is bounded (LIST_BYTES, LIST_BATCHES), and the benchmark cycles through it. Keys are drawn at random from all
  * keys, so that a list touches memory as the load of a busy server does, which is harder on the CPU cache.
  */
+import { HEAD_BYTES, Op, pad4 } from '../format/format.js';
 import { Sequence } from './statistics.js';
 
 export const benchOperations = ['set', 'get', 'delete', 'mixed', 'txn', 'encode'] as const;
 export type BenchOperation = (typeof benchOperations)[number];
 
-const Code = { set: 1, del: 2, commit: 5, get: 16 } as const;
-const OPERATION_HEADER = 12;
-const CHECK_HEADER = 12;
 const KEY_BYTES = 12;
 const LIST_BYTES = 64 * 1024 * 1024;
 const LIST_BATCHES = 131_072;
@@ -84,15 +82,11 @@ export function makeList(operation: BenchOperation, shape: Shape, batch: number)
 }
 
 function operationBytes(keyLength: number, valueLength: number): number {
-  return OPERATION_HEADER + pad4(keyLength + valueLength);
+  return HEAD_BYTES + pad4(keyLength + valueLength);
 }
 
 function setBytes(shape: Shape): number {
   return operationBytes(KEY_BYTES, shape.valueSize);
-}
-
-function pad4(n: number): number {
-  return (n + 3) & ~3;
 }
 
 /** The number of batches, with `each` bytes per operation: as many operations as there are keys, within the bounds. */
@@ -147,13 +141,13 @@ function deleteList(shape: Shape, batch: number): BatchList {
  * only one COMMIT of the list. So the revisions that one pass over the list expects follow from the pass before.
  */
 function transactionList(shape: Shape, batch: number): BatchList {
-  const body = 2 * (CHECK_HEADER + KEY_BYTES) + 2 * setBytes(shape);
+  const body = 2 * (HEAD_BYTES + KEY_BYTES) + 2 * setBytes(shape);
   const maxBatches = Math.min(LIST_BATCHES, Math.floor(LIST_BYTES / (batch * body)));
   const rounds = Math.max(1, Math.min(maxBatches, Math.floor(shape.keys / 2 / batch)));
   const count = rounds * batch;
   const order = new Sequence(7).permutation(Math.max(shape.keys, 2 * count));
   const values = new Values(shape.valueSize, 8);
-  const writer = new Writer(count * (OPERATION_HEADER + body));
+  const writer = new Writer(count * (HEAD_BYTES + body));
   const touch = new Writer(count * 2 * setBytes(shape));
   const batches: Uint8Array[] = [];
   const touches: Uint8Array[] = [];
@@ -171,7 +165,7 @@ function transactionList(shape: Shape, batch: number): BatchList {
   }
   const expect = (i: number, first: number, second: number) => {
     writer.revision(places[i]!, first);
-    writer.revision(places[i]! + CHECK_HEADER + KEY_BYTES, second);
+    writer.revision(places[i]! + HEAD_BYTES + KEY_BYTES, second);
   };
   return { batches, transactions: { count, expect, touch: touches } };
 }
@@ -214,28 +208,28 @@ class Writer {
   }
 
   set(key: number, values: Values): void {
-    this.#operation(Code.set, keyText(key), values.next());
+    this.#operation(Op.set, keyText(key), values.next());
   }
 
   get(key: number): void {
-    this.#operation(Code.get, keyText(key), '');
+    this.#operation(Op.get, keyText(key), '');
   }
 
   delete(key: number): void {
-    this.#operation(Code.del, keyText(key), '');
+    this.#operation(Op.del, keyText(key), '');
   }
 
   text(text: string): void {
     this.length += this.#buffer.write(text, this.length, 'latin1');
   }
 
-  /** Returns the offset of the first check. The second one is CHECK_HEADER + KEY_BYTES bytes further. */
+  /** Returns the offset of the first check. The second one is HEAD_BYTES + KEY_BYTES bytes further. */
   commit(a: number, b: number, values: Values, bodyBytes: number): number {
-    this.#header(Code.commit, 2, bodyBytes);
+    this.#header(Op.commit, 2, bodyBytes);
     const place = this.length;
     for (const key of [a, b]) {
       this.#buffer.writeUInt32LE(KEY_BYTES, this.length);
-      this.length += CHECK_HEADER;
+      this.length += HEAD_BYTES;
       this.text(keyText(key));
     }
     this.set(a, values);
@@ -259,6 +253,6 @@ class Writer {
     this.#buffer[this.length] = code;
     this.#buffer.writeUInt32LE(keyLength, this.length + 4);
     this.#buffer.writeUInt32LE(valueLength, this.length + 8);
-    this.length += OPERATION_HEADER;
+    this.length += HEAD_BYTES;
   }
 }

@@ -8,9 +8,11 @@
  * Invariant: all values of one call are those of one published revision, which `revision` then tells. It never goes
  * back. What a reader sees is committed, but the node may lag behind its cluster: `atLeast` waits for a revision.
  */
+
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isUint8Array } from 'node:util/types';
 import { markAsUntransferable, threadId } from 'node:worker_threads';
+import { pad4 } from '../format/format.js';
 import { attachKernel, type Kernel, type SharedKernel } from '../kernel/kernel.js';
 
 /** What a thread needs to read. Send it to the thread with `workerData` or `postMessage`; each thread needs its own. */
@@ -241,7 +243,7 @@ export class Reader {
 
   #takeShort(from: number, length: number): Buffer {
     const start = this.#poolUsed;
-    const end = (start + length + 3) & ~3;
+    const end = pad4(start + length);
     if (end >> 2 >= this.#poolInts.length) {
       this.#pool = new ArrayBuffer(POOL_BYTES);
       // As with Node's own pool, moving one value to another thread must not take the others along.

@@ -1,8 +1,8 @@
 /** Encodes a reply as one line of the line protocol (docs/protocol.md, "Commands of Redis"). Text is Latin-1. */
 
+import { quote } from '../format/quote.js';
 import { messageNames, messages } from '../protocol/commands.js';
 import { respTexts } from '../protocol/resp.js';
-import { quote } from '../store/twin/text.js';
 import {
   Elements,
   encode,

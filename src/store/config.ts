@@ -19,6 +19,7 @@
  * Both stores decide in their apply code whether an entry is well-formed. Programs that do not know USERS_VERSION take
  * an entry with users or scripts for malformed. So a leader sets them only when that version is in force, or with it.
  */
+import { pad4 } from '../format/format.js';
 import { HEADER_BYTES } from './store.js';
 
 export const LIMIT_KEY = 'limit';
@@ -100,7 +101,7 @@ function numberValue(what: string, number: number, min: number): Uint8Array {
 }
 
 function encodeRecord(key: string, value: Uint8Array): Uint8Array {
-  const bytes = new Uint8Array((8 + key.length + value.length + 3) & ~3);
+  const bytes = new Uint8Array(pad4(8 + key.length + value.length));
   const view = new DataView(bytes.buffer);
   view.setUint32(0, key.length, true);
   view.setUint32(4, value.length, true);

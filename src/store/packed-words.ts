@@ -3,6 +3,7 @@
  * and padding to a multiple of 4. A request may have four million, whose strings would take the node's thread a second.
  * So one with more than `maxWords` stays packed, and is read in slices or on another thread.
  */
+import { pad4 } from '../format/format.js';
 
 /** The steps of a round pay for 2^17 arguments of a script. Such a script is short, and must not wait for a thread. */
 export const maxWords = 132_000;
@@ -53,7 +54,7 @@ export class PackedWords implements WordStream {
   /** Returns the length of the word. */
   #pass(): number {
     const length = this.#bytes.readUInt32LE(this.#at);
-    this.#at += 4 + ((length + 3) & ~3);
+    this.#at += 4 + pad4(length);
     return length;
   }
 }

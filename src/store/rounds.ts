@@ -6,12 +6,13 @@
  *
  * Invariant: `finish` returns only rounds that every store can stage and finds well-formed.
  */
+import { pad4 } from '../format/format.js';
+import type { Latin1Buffer } from '../format/latin1.js';
 import type { Crc32c } from '../log/types.js';
 import { PAGE_KEY_BYTES, trashEndKey, typeNames, type ValueType } from './collections.js';
 import { crc32c as crc32cInScript } from './crc32c.js';
 import { isGoodSession, sessionKey } from './session-record.js';
 import { type Batch, EntryType, HEADER_BYTES, MAX_RECORD_BYTES, type Store } from './store.js';
-import type { Latin1Buffer } from './twin/bytes.js';
 
 /** The first data version with rounds. */
 export const ROUND_VERSION = 6;
@@ -447,8 +448,4 @@ function readU64(bytes: Buffer, at: number): number {
 function writeU64(bytes: Buffer, at: number, value: number): void {
   bytes.writeUInt32LE(value % TWO_32, at);
   bytes.writeUInt32LE(Math.floor(value / TWO_32), at + 4);
-}
-
-function pad4(bytes: number): number {
-  return 4 * Math.ceil(bytes / 4);
 }

@@ -7,7 +7,7 @@
  * two, and forgetting into deletions. A session's number is the revision of its registration.
  */
 import { defaultLimits, logicalSize, type Sequenced } from './store.js';
-import { Texts } from './twin/text.js';
+import { Texts } from './texts.js';
 
 /** The longest reply that a record keeps, in bytes. */
 export const MAX_KEPT_REPLY = 1_024;

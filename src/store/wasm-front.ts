@@ -13,12 +13,13 @@
  * - A closed connection gets no output: `drain` skips its replies, even those written before the client disconnected.
  */
 
+import { pad4 } from '../format/format.js';
+import { type Latin1Buffer, latin1View } from '../format/latin1.js';
 import { address, copyBytes, type Kernel, type KernelExports } from '../kernel/kernel.js';
 import { type Permissions, Refusal, refusalOfLine, refusalOfResp, type Words } from '../protocol/permissions.js';
 import { maxWords } from './packed-words.js';
 import { type GiveUp, type Sequenced, type Speech, StoreEvent, type StoreLimits, type StoreSink } from './store.js';
 import { FIRST_PLACE, readTally, type Tally } from './tally.js';
-import { type Latin1Buffer, latin1View } from './twin/bytes.js';
 
 const TWO_32 = 4_294_967_296;
 const CONN_BYTES = 128;
@@ -247,7 +248,7 @@ export class WasmFront {
           handRequest(sink, slot, memory, start, stop);
         } else sink.event(kind as StoreEvent, slot, u32[start >>> 2]! + u32[(start >>> 2) + 1]! * TWO_32);
       }
-      at = address((stop + 3) & ~3);
+      at = address(pad4(stop));
     }
   }
 
@@ -353,7 +354,7 @@ function handRequest(sink: StoreSink, slot: number, memory: Latin1Buffer, start:
   for (let left = packed ? 1 : count; left > 0; left--) {
     const length = memory.readUInt32LE(at);
     words.push(memory.latin1Slice(at + 4, at + 4 + length));
-    at += 4 + ((length + 3) & ~3);
+    at += 4 + pad4(length);
   }
   sink.request?.(slot, words, (head & REQUEST_RAW) !== 0, sequenced, packed);
 }

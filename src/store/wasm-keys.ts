@@ -2,10 +2,11 @@
  * Synchronous reads of the kernel's published state, for the executor (assembly/apply/inspect.ts). A read crosses into
  * the kernel once, and makes one string.
  */
+
+import { type Latin1Buffer, latin1View } from '../format/latin1.js';
 import type { Kernel } from '../kernel/kernel.js';
 import type { ValueType } from './collections.js';
 import { type Found, type OnSkip, SKIPPED_KEYS } from './store.js';
-import { type Latin1Buffer, latin1View } from './twin/bytes.js';
 
 /** The size of the region ARGS, and so of the longest key. */
 const MAX_KEY_BYTES = 65_536;

@@ -1,8 +1,9 @@
 /** The records of a backup, without a store: for checking a backup, and for exporting its keys. */
+
+import { HashSum, StateHasher } from '../../format/state-hash.js';
 import { getU32, getU64 } from '../../log/bytes.js';
 import { isUserKind } from '../../store/collections.js';
 import { keyLengthIn, kindIn, SnapshotEntry, type SnapshotState, wholeEntries } from '../../store/snapshot.js';
-import { HashSum, StateHasher } from '../../store/twin/hash.js';
 import { NodeError } from '../options.js';
 import type { Backup } from './file.js';
 

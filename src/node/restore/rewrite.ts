@@ -4,6 +4,8 @@
  * A load checks keys, logical bytes and state hash against the records, and a snapshot file names them before its
  * content. So the store is read twice: once to compute them, and once for the content.
  */
+import { pad4 } from '../../format/format.js';
+import { StateHasher } from '../../format/state-hash.js';
 import { getU32, getU64, putU32, putU64 } from '../../log/bytes.js';
 import { isUserKind, Kind } from '../../store/collections.js';
 import {
@@ -16,7 +18,6 @@ import {
 } from '../../store/snapshot.js';
 import type { Store } from '../../store/store.js';
 import { logicalSize } from '../../store/store.js';
-import { StateHasher } from '../../store/twin/hash.js';
 
 interface Changes extends Pick<SnapshotState, 'revision' | 'logTimeMs' | 'limitBytes'> {
   /** Whether to leave out a system record. Keys have one byte per character. */
@@ -74,7 +75,7 @@ function* chunksOf(store: Store, changes: Changes, added: readonly Uint8Array[],
 
 const kindAt = (chunk: Uint8Array, at: number): number => kindIn(getU32(chunk, at + SnapshotEntry.keyLength));
 const keyLengthAt = (chunk: Uint8Array, at: number): number => keyLengthIn(getU32(chunk, at + SnapshotEntry.keyLength));
-const entryBytes = (keyAndValue: number): number => SnapshotEntry.data + ((keyAndValue + 3) & ~3);
+const entryBytes = (keyAndValue: number): number => SnapshotEntry.data + pad4(keyAndValue);
 
 function endOf(chunk: Uint8Array, at: number): number {
   return at + entryBytes(keyLengthAt(chunk, at) + getU32(chunk, at + SnapshotEntry.valueLength));

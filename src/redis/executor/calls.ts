@@ -1,5 +1,6 @@
 /** Makes calls of the words that a client has sent. */
 
+import { pad4 } from '../../format/format.js';
 import type { Submitted } from '../../node/clients/submitted.js';
 import { isExecutable } from '../../protocol/redis-row.js';
 import { ListedWords, PackedWords, takeInSlices } from '../../store/packed-words.js';
@@ -151,7 +152,7 @@ async function watchedIn(word: string, pause: Pause): Promise<Watched> {
       const length = bytes.readUInt32LE(at);
       writer.text(word.slice(at + 12, at + 12 + length));
       writer.number(bytes.readUInt32LE(at + 4) + bytes.readUInt32LE(at + 8) * 2 ** 32);
-      at += 12 + ((length + 3) & ~3);
+      at += 12 + pad4(length);
     }
     // The copy joins the pieces now, and not those of all slices at once.
     checks += Buffer.from(writer.content, 'latin1').toString('latin1');

@@ -6,6 +6,9 @@
  * are removed. Then the entry's origin is checked, and its operations are carried out. `apply` publishes nothing while
  * the operations of an entry are partly carried out.
  */
+
+import { HEAD_BYTES, ORIGIN_BYTES } from '../../format/format.js';
+import { HashSum, type StateHasher } from '../../format/state-hash.js';
 import { isUserKind, Kind, PAGE_KEY_BYTES } from '../collections.js';
 import {
   decodeConfig,
@@ -21,14 +24,12 @@ import { isWellFormed, ROUND_VERSION, type Round, readRound } from '../rounds.js
 import { isGoodSession, isSessionKey } from '../session-record.js';
 import type { SnapshotState } from '../snapshot.js';
 import { type Batch, EntryType, type Found, HEADER_BYTES, type Origin, originKey } from '../store.js';
-import { ORIGIN_BYTES } from './front/encode.js';
-import { HashSum, type StateHasher } from './hash.js';
-import { type CommandSink, HEAD_BYTES, ignoreReplies, Operations } from './operations.js';
+import type { Texts } from '../texts.js';
+import { type CommandSink, ignoreReplies, Operations } from './operations.js';
 import { Effects } from './round.js';
 import { Sessions } from './sessions.js';
 import { SystemRecords } from './system.js';
 import type { Table } from './table.js';
-import type { Texts } from './text.js';
 import { Validation } from './validate.js';
 
 /** Answers the items of the entries that this store has sealed. */

@@ -33,6 +33,7 @@
  * its own hashes.
  */
 import { getHeapStatistics } from 'node:v8';
+import { allocate } from '../../format/latin1.js';
 import { type Config, encodeConfig } from '../config.js';
 import { crc32c } from '../crc32c.js';
 import { lastSequence, originBytes, sealOperations } from '../origins.js';
@@ -53,8 +54,8 @@ import {
   type StoreStats,
   versions,
 } from '../store.js';
+import { Texts } from '../texts.js';
 import { Applier } from './apply.js';
-import { allocate } from './bytes.js';
 import { Entries } from './front/entries.js';
 import { Front } from './front/front.js';
 import { Reads, type View } from './front/reads.js';
@@ -62,7 +63,6 @@ import { Replies } from './front/replies.js';
 import { TransactionRunner } from './front/transaction.js';
 import { SnapshotLoader, SnapshotWriter } from './snapshot.js';
 import { Table } from './table.js';
-import { Texts } from './text.js';
 
 /** The share of V8's heap that records may take, by the table's estimate. */
 const HEAP_SHARE = 0.85;

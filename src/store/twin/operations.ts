@@ -7,58 +7,19 @@
  * them are known.
  */
 
+import { Effect, HEAD_BYTES, Op, OpFlag, pad4, TTL_BYTES } from '../../format/format.js';
+import { quote } from '../../format/quote.js';
+import { StateHasher } from '../../format/state-hash.js';
 import { ceilingOf, Quarters, RESERVE_VERSION } from '../reserve.js';
 import { INTEGER_DATA, MAX_COMMIT_DATA } from '../session-record.js';
 import { type Found, logicalSize } from '../store.js';
-import { EntryView } from './bytes.js';
-import { StateHasher } from './hash.js';
+import type { Texts } from '../texts.js';
+import { EntryView } from './entry-view.js';
 import { RangeCheck } from './ranges.js';
 import { newSessionSize, type Sessions } from './sessions.js';
-import { Effect, isCollection, Steps } from './steps.js';
+import { isCollection, Steps } from './steps.js';
 import type { Table, TableRecord } from './table.js';
-import { parseInteger, quote, type Texts } from './text.js';
-
-/** Codes of operations. */
-export const Op = {
-  set: 1,
-  del: 2,
-  incr: 3,
-  cas: 4,
-  commit: 5,
-  persist: 6,
-  session: 7,
-  seq: 8,
-  fence: 9,
-  step: 10,
-  range: 11,
-  get: 16,
-} as const;
-/**
- * `ttl`: a time follows the SET or the STEP. `keep`: the SET keeps the deadline of the record that it replaces. `list`:
- * the COMMIT holds steps. `atomic`: it holds one, and replies as ATOMIC does. `guard`: it begins with a condition.
- * `keepType`: a SET in a COMMIT keeps the type of that record. `ordered` belongs to a SEQ, and `close` to a SESSION.
- */
-export const OpFlag = {
-  nx: 1,
-  xx: 2,
-  more: 4,
-  ttl: 8,
-  keep: 16,
-  keepType: 32,
-  list: 32,
-  atomic: 64,
-  guard: 128,
-  ordered: 1,
-  close: 1,
-} as const;
-/** Bytes of a time to live: u64, ms. */
-const TTL_BYTES = 8;
-export const MAX_TTL_MS = 10_000_000_000_000;
-export const MAX_PERSISTS = 64;
-/** Largest number of SESSIONs and SEQs in an entry. */
-export const MAX_SESSIONS = 1_024;
-/** Bytes of an operation's head, and of a check's. */
-export const HEAD_BYTES = 12;
+import { parseInteger } from './text.js';
 
 /** Receives the progress of each command, in order. */
 export interface CommandSink {
@@ -174,7 +135,7 @@ export class Operations {
       this.reply(this.endSteps() ?? this.steps.lines[0]!);
       return;
     }
-    this.at = at + HEAD_BYTES + ((keyLength + valueLength + 3) & ~3) + ttlBytes(flags);
+    this.at = at + HEAD_BYTES + pad4(keyLength + valueLength) + ttlBytes(flags);
     if (code === Op.del) {
       this.del(at, keyLength, flags);
       return;
@@ -263,7 +224,7 @@ export class Operations {
       const flags = (head >>> 8) & 0xff;
       const isCommit = (head & 0xff) === Op.commit;
       const keyLength = isCommit ? 0 : words[(this.at >>> 2) + 1]!;
-      this.at += HEAD_BYTES + ((keyLength + words[(this.at >>> 2) + 2]! + 3) & ~3) + ttlBytes(flags);
+      this.at += HEAD_BYTES + pad4(keyLength + words[(this.at >>> 2) + 2]!) + ttlBytes(flags);
       more = (flags & OpFlag.more) !== 0;
     }
     this.reply(line);
@@ -314,7 +275,7 @@ export class Operations {
   ): void {
     const { bytes, words } = this.view;
     const valueAt = keyAt + key.length;
-    const deadline = this.deadline(record, flags, (valueAt + valueLength + 3) & ~3);
+    const deadline = this.deadline(record, flags, pad4(valueAt + valueLength));
     const type = (flags & OpFlag.keepType) === 0 ? 0 : (this.table.live(record)?.type ?? 0);
     this.hasher.hash(words, keyAt >>> 2, key.length, valueLength, 2 * type, revision, deadline);
     const value = bytes.latin1Slice(valueAt, valueAt + valueLength);
@@ -503,14 +464,14 @@ export class Operations {
       this.endCommit(this.texts.word('conflict', key), key);
       return;
     }
-    this.at = at + HEAD_BYTES + ((keyLength + 3) & ~3);
+    this.at = at + HEAD_BYTES + pad4(keyLength);
   }
 
   private compareRange(keyLength: number, valueLength: number): void {
     const keyAt = this.at + HEAD_BYTES;
     const isJudged = this.phase === CommitPhase.judge;
     const isSame = isJudged ? this.ranges.step(this.view, keyAt, keyLength, valueLength, RANGE_KEYS) : true;
-    if (isSame) this.at = keyAt + ((keyLength + valueLength + 3) & ~3);
+    if (isSame) this.at = keyAt + pad4(keyLength + valueLength);
     if (isSame !== false) return;
     const from = this.view.bytes.latin1Slice(keyAt, keyAt + keyLength);
     this.endCommit(this.texts.word('conflict', from), from);
@@ -531,7 +492,7 @@ export class Operations {
     const keyAt = at + HEAD_BYTES;
     const key = bytes.latin1Slice(keyAt, keyAt + keyLength);
     const record = table.record(key);
-    this.at = keyAt + ((keyLength + valueLength + 3) & ~3) + ttlBytes(flags);
+    this.at = keyAt + pad4(keyLength + valueLength) + ttlBytes(flags);
     const there = isSet || table.live(record) !== undefined;
     if (!there) return;
     const keepsHead = (flags & OpFlag.keepType) !== 0;
@@ -555,7 +516,7 @@ function mayBeRefused({ words }: EntryView, at: number): boolean {
   for (let part = at + HEAD_BYTES; part < end; ) {
     const effects = words[part >>> 2]! >>> 24;
     if (effects !== 0 && effects !== Effect.delete) return true;
-    part += HEAD_BYTES + ((words[(part >>> 2) + 1]! + words[(part >>> 2) + 2]! + 3) & ~3);
+    part += HEAD_BYTES + pad4(words[(part >>> 2) + 1]! + words[(part >>> 2) + 2]!);
   }
   return false;
 }

@@ -1,6 +1,7 @@
 /** RANGE in a COMMIT: whether the keys of a range are still the same (docs/formats.md, "Ranges"). */
-import { allocate, type EntryView } from './bytes.js';
-import { HashSum, StateHasher } from './hash.js';
+import { allocate } from '../../format/latin1.js';
+import { HashSum, StateHasher } from '../../format/state-hash.js';
+import type { EntryView } from './entry-view.js';
 import type { Table } from './table.js';
 
 /** Bytes of the value of a RANGE before the key `to`. */

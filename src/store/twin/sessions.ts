@@ -2,6 +2,8 @@
  * Session records: which sequences have been answered, and how (docs/formats.md, "System records").
  * assembly/apply/operations/sessions.ts explains the reasons for the rules.
  */
+
+import { quote } from '../../format/quote.js';
 import {
   head,
   i64,
@@ -19,9 +21,9 @@ import {
   withAnswer,
 } from '../session-record.js';
 import type { Sequenced } from '../store.js';
+import type { Texts } from '../texts.js';
 import type { SystemRecords } from './system.js';
 import type { Table } from './table.js';
-import { quote, type Texts } from './text.js';
 
 /** A session's lifetime after its last write, in ms of log time. */
 const SESSION_MS = 3_600_000;

@@ -2,6 +2,9 @@
  * Writes and loads snapshots of the twin. ../snapshot.ts defines the interface and its rules.
  */
 
+import { pad4 } from '../../format/format.js';
+import { allocate } from '../../format/latin1.js';
+import { StateHasher } from '../../format/state-hash.js';
 import { isUserKind, Kind, type ValueType } from '../collections.js';
 import {
   isState,
@@ -15,8 +18,7 @@ import {
 } from '../snapshot.js';
 import type { Found } from '../store.js';
 import type { Applier } from './apply.js';
-import { allocate, EntryView, pad4 } from './bytes.js';
-import { StateHasher } from './hash.js';
+import { EntryView } from './entry-view.js';
 import type { Table } from './table.js';
 
 const TWO_32 = 4_294_967_296;
@@ -166,8 +168,7 @@ export class SnapshotLoader {
     const keyLength = keyLengthIn(words[word]!);
     const valueLength = words[word + 1]! >>> 0;
     const data = at + SnapshotEntry.data;
-    // `pad4` would overflow: these lengths are not validated yet.
-    const size = SnapshotEntry.data + 4 * Math.ceil((keyLength + valueLength) / 4);
+    const size = SnapshotEntry.data + pad4(keyLength + valueLength);
     if (size > remaining) return 0;
     const revision = (words[word + 3]! >>> 0) * TWO_32 + (words[word + 2]! >>> 0);
     const deadline = (words[word + 5]! >>> 0) * TWO_32 + (words[word + 4]! >>> 0);

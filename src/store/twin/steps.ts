@@ -4,17 +4,22 @@
  * or none.
  */
 
+import {
+  Condition,
+  DeadlineCondition,
+  DeadlineEffect,
+  Effect,
+  HEAD_BYTES,
+  Outcome,
+  pad4,
+} from '../../format/format.js';
+import type { Latin1Buffer } from '../../format/latin1.js';
+import { quote } from '../../format/quote.js';
 import { type Found, logicalSize } from '../store.js';
-import type { EntryView, Latin1Buffer } from './bytes.js';
+import type { Texts } from '../texts.js';
+import type { EntryView } from './entry-view.js';
 import type { Table } from './table.js';
-import { parseInteger, quote, type Texts } from './text.js';
-
-/** Codes of conditions, effects and outcomes. */
-export const Condition = { none: 0, absent: 1, present: 2, equal: 3, different: 4, revision: 5 } as const;
-export const DeadlineCondition = { none: 0, unset: 1, set: 2, later: 3, earlier: 4, setEarlier: 5 } as const;
-export const Effect = { keep: 0, put: 1, delete: 2, add: 3, splice: 4, wipe: 5, stamp: 6 } as const;
-export const DeadlineEffect = { keep: 0, clear: 1, lifetime: 2, moment: 3, logTime: 4, firstLifetime: 5 } as const;
-export const Outcome = { status: 0, count: 1, integer: 2, length: 3, value: 4, timeLeft: 5, date: 6 } as const;
+import { parseInteger } from './text.js';
 
 /** Carried bytes that an entry may have. */
 export const MAX_CARRIED = 16_777_216;
@@ -24,7 +29,6 @@ const AT_END = 4_294_967_295;
 const PAST = -1;
 /** Digits of the revision in a stamp. */
 const STAMP_DIGITS = 16;
-const HEAD_BYTES = 12;
 const TWO_32 = 4_294_967_296;
 /** Flags, as bits of the first word of a STEP. */
 const MORE = 4 << 8;
@@ -310,7 +314,7 @@ function readStep({ bytes, words }: EntryView, start: number): Step {
   const keyAt = start + HEAD_BYTES;
   const keyEnd = keyAt + words[(start >>> 2) + 1]!;
   const valueEnd = keyEnd + words[(start >>> 2) + 2]!;
-  const timeAt = (valueEnd + 3) & ~3;
+  const timeAt = pad4(valueEnd);
   const hasTime = (head & TIME) !== 0;
   const [condition, effect] = [(head >>> 16) & 15, (head >>> 24) & 15];
   const compares = condition === Condition.equal || condition === Condition.different;

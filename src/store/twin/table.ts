@@ -29,10 +29,11 @@
  *
  * For a string above 16 KiB, V8 uses the length as the hash. So many keys of that size and of equal length collide.
  */
+
+import { HashSum, StateHasher } from '../../format/state-hash.js';
 import { ID_BYTES, Kind, noPages, pageKey, trashEndKey, trashId, type ValueType } from '../collections.js';
 import { type Found, logicalSize } from '../store.js';
 import { type Due, ExpiryIndex } from './expiry.js';
-import { HashSum, StateHasher } from './hash.js';
 
 /** The newest state of a key. `value` is undefined while the key is deleted but has older versions. */
 export class TableRecord {

@@ -1,20 +1,23 @@
 /** Whether the operations of a data entry are well-formed: docs/formats.md, "What makes an entry malformed". */
 
-import { isNumber } from '../session-record.js';
-import type { EntryView } from './bytes.js';
 import {
+  Condition,
+  DeadlineCondition,
+  DeadlineEffect,
+  Effect,
   HEAD_BYTES,
   MAX_PERSISTS,
   MAX_SESSIONS,
   MAX_TTL_MS,
   Op,
   OpFlag,
-  readU64,
-  ttlBytes,
-  unitsOf,
-} from './operations.js';
+  Outcome,
+  pad4,
+} from '../../format/format.js';
+import { isNumber } from '../session-record.js';
+import type { EntryView } from './entry-view.js';
+import { readU64, ttlBytes, unitsOf } from './operations.js';
 import { maxRanged, RANGE_HEAD } from './ranges.js';
-import { Condition, DeadlineCondition, DeadlineEffect, Effect, Outcome } from './steps.js';
 
 export class Validation {
   private readonly view: EntryView;
@@ -87,7 +90,7 @@ export class Validation {
   private check(): boolean {
     const { view, at, bodyEnd } = this;
     if (bodyEnd - at < HEAD_BYTES) return false;
-    const length = HEAD_BYTES + padded(view.words[at >>> 2]! >>> 0);
+    const length = HEAD_BYTES + pad4(view.words[at >>> 2]! >>> 0);
     if (length > bodyEnd - at) return false;
     this.at += length;
     this.checks--;
@@ -109,7 +112,7 @@ export class Validation {
     if (code === Op.commit) return this.commit(flags, keyLength, valueLength);
     if (code === Op.session && flags === OpFlag.close && keyLength === 0) return false;
     if (sessionCodes.has(code)) return this.session(code, limit, keyLength, valueLength);
-    const data = HEAD_BYTES + padded(keyLength + valueLength);
+    const data = HEAD_BYTES + pad4(keyLength + valueLength);
     const length = data + ttlBytes(flags);
     if (length > limit - at || !this.valueFits(code, keyLength, valueLength)) return false;
     if (length > data && !isTtl(readU64(view, at + data))) return false;
@@ -183,7 +186,7 @@ export class Validation {
     if (this.version < 2 || (inBody ? this.list === 0 : this.more)) return false;
     const flags = (head >>> 8) & 15;
     const time = ttlBytes(flags);
-    const length = HEAD_BYTES + padded(keyLength + valueLength) + time;
+    const length = HEAD_BYTES + pad4(keyLength + valueLength) + time;
     if (length > limit - at || !codesFit(head, keyLength)) return false;
     if (!dataFits(view, head, at + HEAD_BYTES + keyLength, valueLength)) return false;
     if (time > 0 && !isTime(view, at + length - time)) return false;
@@ -220,7 +223,7 @@ export class Validation {
     const head = Op.step | (Condition.equal << 16);
     if (body < HEAD_BYTES || view.words[at >>> 2] !== head) return false;
     const [keyLength, valueLength] = [view.words[(at >>> 2) + 1]! >>> 0, view.words[(at >>> 2) + 2]! >>> 0];
-    const length = HEAD_BYTES + padded(keyLength + valueLength);
+    const length = HEAD_BYTES + pad4(keyLength + valueLength);
     this.at += length;
     return length <= body && dataFits(view, head, at + HEAD_BYTES + keyLength, valueLength);
   }
@@ -284,9 +287,4 @@ function dataFits(view: EntryView, head: number, valueAt: number, length: number
 function isTime({ words }: EntryView, at: number): boolean {
   const high = words[(at >>> 2) + 1]!;
   return high >= -0x200000 && high < 0x200000 && (high !== -0x200000 || words[at >>> 2] !== 0);
-}
-
-/** `pad4` for lengths that may not fit into 32 bits. */
-function padded(length: number): number {
-  return Math.ceil(length / 4) * 4;
 }

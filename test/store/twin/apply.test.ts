@@ -3,10 +3,10 @@ import { expect, test } from 'vitest';
 import { RECORD_HEADER_BYTES, writeRecordHeader } from '../../../src/log/record.js';
 import { crc32c } from '../../../src/store/crc32c.js';
 import { defaultLimits, EntryType } from '../../../src/store/store.js';
+import { Texts } from '../../../src/store/texts.js';
 import { Applier } from '../../../src/store/twin/apply.js';
 import { ignoreReplies } from '../../../src/store/twin/operations.js';
 import { Table } from '../../../src/store/twin/table.js';
-import { Texts } from '../../../src/store/twin/text.js';
 import { testOptions } from '../harness.js';
 import { dataPayload, peer, set } from '../payloads.js';
 

@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
-import { quote, splitWords } from '../../../src/store/twin/text.js';
+import { quote } from '../../../src/format/quote.js';
+import { splitWords } from '../../../src/store/twin/text.js';
 import { cpuMs, minRatio } from '../../support/windows.js';
 
 describe('a value of 1 MiB', () => {

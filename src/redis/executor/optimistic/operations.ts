@@ -3,6 +3,7 @@
  * COMMIT"). Only a COMMIT of steps has exact deadlines and a wipe, and only the other kind has ranges.
  */
 
+import { DeadlineEffect, Effect, HEAD_BYTES, MAX_TTL_MS, Op, OpFlag, pad4, TTL_BYTES } from '../../../format/format.js';
 import type { Check, Listed } from '../request.js';
 import type { Reads } from './read-set.js';
 
@@ -20,27 +21,29 @@ export interface Writes extends Reads {
   readonly effects: readonly Write[];
 }
 
-const Code = { set: 1, del: 2, commit: 5, step: 10, range: 11 } as const;
-const Flag = { time: 8, keep: 16, list: 32 } as const;
 /** Byte 3 of a STEP: its effects on the value and on the deadline. */
-const StepEffect = { put: 0x11, putFor: 0x21, putUntil: 0x41, delete: 0x02, wipe: 0x05 } as const;
-const headBytes = 12;
-const maxLifetimeMs = 1e13;
+const StepEffect = {
+  put: Effect.put | (DeadlineEffect.clear << 4),
+  putFor: Effect.put | (DeadlineEffect.lifetime << 4),
+  putUntil: Effect.put | (DeadlineEffect.logTime << 4),
+  delete: Effect.delete,
+  wipe: Effect.wipe,
+} as const;
 
 /** Checks and operations both have three words, and then padded bytes. */
 class Body {
   #bytes = Buffer.alloc(1_024);
-  #end = headBytes;
+  #end = HEAD_BYTES;
 
   #add(first: number, second: number, third: number, text: string, time?: number): void {
     const at = this.#end;
-    this.#end += headBytes + ((text.length + 3) & ~3) + (time === undefined ? 0 : 8);
+    this.#end += HEAD_BYTES + pad4(text.length) + (time === undefined ? 0 : TTL_BYTES);
     if (this.#end > this.#bytes.length) this.#bytes = Buffer.concat([this.#bytes], 2 * this.#end);
     this.#bytes.writeUInt32LE(first, at);
     this.#bytes.writeUInt32LE(second, at + 4);
     this.#bytes.writeUInt32LE(third, at + 8);
-    this.#bytes.write(text, at + headBytes, 'latin1');
-    if (time !== undefined) this.#bytes.writeBigUInt64LE(BigInt(time), this.#end - 8);
+    this.#bytes.write(text, at + HEAD_BYTES, 'latin1');
+    if (time !== undefined) this.#bytes.writeBigUInt64LE(BigInt(time), this.#end - TTL_BYTES);
   }
 
   check({ key, revision }: Check): void {
@@ -49,11 +52,11 @@ class Body {
 
   /** `head`: the operation's first four bytes, without the flag for a time. */
   operation(head: number, key: string, value = '', time?: number): void {
-    this.#add(head | (time === undefined ? 0 : Flag.time << 8), key.length, value.length, key + value, time);
+    this.#add(head | (time === undefined ? 0 : OpFlag.ttl << 8), key.length, value.length, key + value, time);
   }
 
   step(effect: number, key: string, value?: string, time?: number): void {
-    this.operation(Code.step | (effect << 24), key, value, time);
+    this.operation(Op.step | (effect << 24), key, value, time);
   }
 
   range({ from, to, count, seed, low, high }: Listed): void {
@@ -62,13 +65,13 @@ class Body {
     head.writeUInt32LE(low, 8);
     head.writeUInt32LE(high, 12);
     head.writeUInt32LE(count, 16);
-    this.operation(Code.range, from, head.toString('latin1') + to);
+    this.operation(Op.range, from, head.toString('latin1') + to);
   }
 
   finish(flags: number, checks: number): Uint8Array {
-    this.#bytes.writeUInt32LE(Code.commit | (flags << 8), 0);
+    this.#bytes.writeUInt32LE(Op.commit | (flags << 8), 0);
     this.#bytes.writeUInt32LE(checks, 4);
-    this.#bytes.writeUInt32LE(this.#end - headBytes, 8);
+    this.#bytes.writeUInt32LE(this.#end - HEAD_BYTES, 8);
     return this.#bytes.subarray(0, this.#end);
   }
 }
@@ -82,7 +85,7 @@ function commitOfSteps({ checks, wipes, effects }: Writes): Uint8Array {
     else if (expiry === 'never') body.step(StepEffect.put, key, value);
     else body.step(expiry === 'after' ? StepEffect.putFor : StepEffect.putUntil, key, value, ms);
   }
-  return body.finish(Flag.list, checks.length);
+  return body.finish(OpFlag.list, checks.length);
 }
 
 /** A new date becomes a time to live, from `timeMs`: about the log time of the commit. */
@@ -91,11 +94,11 @@ function commitWithRanges({ checks, ranges, effects }: Writes, timeMs: number): 
   for (const check of checks) body.check(check);
   for (const range of ranges) body.range(range);
   for (const { key, value, expiry, ms } of effects) {
-    const lifetime = Math.min(Math.max(Math.round(expiry === 'after' ? ms : ms - timeMs), 1), maxLifetimeMs);
-    if (value === null) body.operation(Code.del, key);
-    else if (expiry === 'never') body.operation(Code.set, key, value);
-    else if (expiry === 'kept') body.operation(Code.set | (Flag.keep << 8), key, value);
-    else body.operation(Code.set, key, value, lifetime);
+    const lifetime = Math.min(Math.max(Math.round(expiry === 'after' ? ms : ms - timeMs), 1), MAX_TTL_MS);
+    if (value === null) body.operation(Op.del, key);
+    else if (expiry === 'never') body.operation(Op.set, key, value);
+    else if (expiry === 'kept') body.operation(Op.set | (OpFlag.keep << 8), key, value);
+    else body.operation(Op.set, key, value, lifetime);
   }
   return body.finish(0, checks.length);
 }

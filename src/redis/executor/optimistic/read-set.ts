@@ -3,8 +3,9 @@
  * deadline. A page of a listing stands for all keys between its bounds, by their number and the sum of their hashes, as
  * in a RANGE of a COMMIT (docs/formats.md, "Ranges").
  */
+
+import { HashSum, StateHasher } from '../../../format/state-hash.js';
 import type { OnSkip } from '../../../store/store.js';
-import { HashSum, StateHasher } from '../../../store/twin/hash.js';
 import type { Keyspace, Source, Stored } from '../keyspace.js';
 import type { Check, Encoded, Listed } from '../request.js';
 

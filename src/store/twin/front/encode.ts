@@ -1,15 +1,14 @@
 /**
  * The open entry. Commands are encoded into it as they arrive, after the space for the leader's header and the origin.
  */
+import { HEAD_BYTES, Op, OpFlag, ORIGIN_BYTES, pad4 } from '../../../format/format.js';
+import { allocate, type Latin1Buffer } from '../../../format/latin1.js';
 import { crc32c } from '../../crc32c.js';
 import { HEADER_BYTES, MAX_RECORD_BYTES, type Origin, type SealedEntry } from '../../store.js';
-import { allocate, type Latin1Buffer, pad4 } from '../bytes.js';
-import { HEAD_BYTES, Op, OpFlag, ttlBytes } from '../operations.js';
+import { ttlBytes } from '../operations.js';
 import { ItemList } from './items.js';
 import { type Transaction, writeFlags } from './transaction.js';
 
-/** Bytes of a data entry's payload before its operations: origin (24), sequence (8), commands (4), reserved (4). */
-export const ORIGIN_BYTES = 40;
 const OPERATIONS_AT = HEADER_BYTES + ORIGIN_BYTES;
 const FIRST_BYTES = 65_536;
 /** A larger buffer is released when its entry is sealed. */

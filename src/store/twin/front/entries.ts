@@ -8,9 +8,9 @@
 
 import type { Origin } from '../../store.js';
 import { CommandOutcome, type GiveUp, type SealedEntry, StoreEvent } from '../../store.js';
+import type { Texts } from '../../texts.js';
 import type { OwnEntries } from '../apply.js';
 import { type CommandSink, ignoreReplies } from '../operations.js';
-import type { Texts } from '../text.js';
 import type { Connection } from './connection.js';
 import { OpenEntry } from './encode.js';
 import { ItemKind, ItemList } from './items.js';

@@ -1,17 +1,18 @@
 /**
- * Parses the input of connections and dispatches each command. store.ts, "Connections", has the rules. `JsStore` adds
- * the state behind it.
+ * Parses connections' input and dispatches each command, as in store.ts, "Connections". `JsStore` adds the state.
  *
  * A line leaves the input only when its command has been dispatched. A command that must wait is parsed again later.
  * The connection notes the reason, so that the command is not parsed again too early.
  */
+
+import { HEAD_BYTES, MAX_PERSISTS, MAX_SESSIONS, OpFlag, pad4 } from '../../../format/format.js';
+import { latin1View } from '../../../format/latin1.js';
 import { type Command, usageError } from '../../../protocol/commands.js';
 import { isNumber } from '../../session-record.js';
 import { type GiveUp, StoreEvent, type StoreLimits } from '../../store.js';
-import { latin1View, pad4 } from '../bytes.js';
-import { HEAD_BYTES, MAX_PERSISTS, MAX_SESSIONS, OpFlag } from '../operations.js';
+import type { Texts } from '../../texts.js';
 import type { Table } from '../table.js';
-import { commandNamed, helpReply, parseInteger, splitWords, type Texts } from '../text.js';
+import { commandNamed, helpReply, parseInteger, splitWords } from '../text.js';
 import { Connection, Mode, Wait } from './connection.js';
 import { type OpenEntry, SEQUENCE_BYTES, type Sequence } from './encode.js';
 import type { Entries } from './entries.js';
@@ -24,10 +25,7 @@ import { Transaction, type TransactionRunner } from './transaction.js';
 const MAX_CONNECTIONS = 65_535;
 /** `feed` parses at once when this many unparsed bytes are staged. */
 const STAGING_BYTES = 4_194_304;
-/**
- * Once the replies to the reads in the open entry are expected to have this many bytes, further reads wait until their
- * connection is idle.
- */
+/** Once the open entry's reads are expected to reply so many bytes, further reads wait for an idle connection. */
 const MAX_REPLIES = 4_194_304;
 const KEYS_LIMIT = 1_000;
 /** Commands that still work in an expired transaction. */

@@ -2,8 +2,9 @@
  * KEYS, in slices. A scan pins a revision, visits all keys, and keeps the LIMIT smallest ones with the prefix in a heap
  * whose root is the largest. Then it empties the heap, largest key first, and writes the reply.
  */
+
+import { quote } from '../../../format/quote.js';
 import type { Table } from '../table.js';
-import { quote } from '../text.js';
 
 /** A heap of at most `limit` keys, ordered by their bytes. */
 class SmallestKeys {

@@ -2,8 +2,9 @@
  * The options of SET, INCR, KEYS and COUNT. Only the kernel has `SET … IFEQ old`, `SET … KEEPTTL`, `INCR … PX ms`,
  * `KEYS … AFTER key` and `COUNT prefix`.
  */
+
+import { MAX_TTL_MS, OpFlag } from '../../../format/format.js';
 import type { MessageName } from '../../../protocol/commands.js';
-import { MAX_TTL_MS, OpFlag } from '../operations.js';
 import { parseInteger } from '../text.js';
 
 /** The first invalid word of a command, and the message about it. */

@@ -3,8 +3,8 @@
  * when they are handed out.
  */
 
+import { allocate } from '../../../format/latin1.js';
 import type { StoreEvent, StoreSink } from '../../store.js';
-import { allocate } from '../bytes.js';
 import type { Connection } from './connection.js';
 
 /** The slot that is passed with events about entries. */

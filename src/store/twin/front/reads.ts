@@ -3,10 +3,11 @@
  * the reads that joined an entry.
  */
 
+import { quote } from '../../../format/quote.js';
 import type { Found, GiveUp } from '../../store.js';
+import type { Texts } from '../../texts.js';
 import { isCollection } from '../steps.js';
 import type { Table } from '../table.js';
-import { quote, type Texts } from '../text.js';
 import type { Connection } from './connection.js';
 import { DeferredReads, lineOf } from './deferred-reads.js';
 import { type ItemArgs, ItemKind, ItemList, type KeysQuery } from './items.js';

@@ -3,7 +3,7 @@
  * connection is dropped.
  */
 
-import type { Texts } from '../text.js';
+import type { Texts } from '../../texts.js';
 import type { Connection } from './connection.js';
 import { Output } from './output.js';
 

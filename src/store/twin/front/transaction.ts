@@ -4,13 +4,16 @@
  * A transaction has a size limit. So the runner first works out what a command would add, and records that only if the
  * transaction stays within the limit. A command is recorded completely or refused.
  */
+
+import { HEAD_BYTES, OpFlag, pad4 } from '../../../format/format.js';
+import { allocate } from '../../../format/latin1.js';
 import type { Command } from '../../../protocol/commands.js';
 import type { Found, StoreLimits } from '../../store.js';
-import { allocate, pad4 } from '../bytes.js';
-import { HEAD_BYTES, OpFlag, ttlBytes } from '../operations.js';
+import type { Texts } from '../../texts.js';
+import { ttlBytes } from '../operations.js';
 import { isCollection } from '../steps.js';
 import type { Table } from '../table.js';
-import { parseInteger, type Texts } from '../text.js';
+import { parseInteger } from '../text.js';
 import { type SetOptions, setOptions } from './options.js';
 import { timeLeft, valueLine, valueList } from './reads.js';
 

@@ -1,25 +1,4 @@
-/**
- * Conversion between bytes and latin1 strings. It uses Node's own methods of `Buffer`, which need not look up an
- * encoding by name.
- */
-
-export interface Latin1Buffer extends Buffer {
-  latin1Slice(start?: number, end?: number): string;
-  latin1Write(text: string, offset?: number, length?: number): number;
-}
-
-export function allocate(length: number): Latin1Buffer {
-  return Buffer.allocUnsafeSlow(length) as Latin1Buffer;
-}
-
-/** Returns a view of the same bytes. */
-export function latin1View(bytes: Uint8Array): Latin1Buffer {
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length) as Latin1Buffer;
-}
-
-export function pad4(length: number): number {
-  return (length + 3) & ~3;
-}
+import { allocate, type Latin1Buffer } from '../../format/latin1.js';
 
 /**
  * Views of the whole buffer that contains an entry: as bytes, and as words in the machine's byte order (little-endian).

@@ -1,0 +1,66 @@
+/**
+ * The codes, flags and sizes of the operations in a data entry (docs/formats.md, "Operation" and "Steps"). TypeScript
+ * has them only here, for the twin, the executor and the benchmarks. Beside this file are the other encodings that
+ * several parts share: Latin-1 texts, quoted bytes, and the state hash.
+ *
+ * Invariant: released logs hold these numbers, so none of them changes. A new one needs a new data version.
+ *
+ * Caveat: the kernel has its own constants. The differential tests feed both stores the same entries.
+ */
+
+/** Rounds up to a multiple of 4. It does not overflow, so a length need not be validated first. */
+export function pad4(length: number): number {
+  return length + (-length & 3);
+}
+
+/** Bytes of a data entry's payload before its operations: origin (24), sequence (8), commands (4), reserved (4). */
+export const ORIGIN_BYTES = 40;
+
+/** Codes of operations. */
+export const Op = {
+  set: 1,
+  del: 2,
+  incr: 3,
+  cas: 4,
+  commit: 5,
+  persist: 6,
+  session: 7,
+  seq: 8,
+  fence: 9,
+  step: 10,
+  range: 11,
+  get: 16,
+} as const;
+/**
+ * `ttl`: a time follows the SET or the STEP. `keep`: the SET keeps the deadline of the record that it replaces. `list`:
+ * the COMMIT holds steps. `atomic`: it holds one, and replies as ATOMIC does. `guard`: it begins with a condition.
+ * `keepType`: a SET in a COMMIT keeps the type of that record. `ordered` belongs to a SEQ, and `close` to a SESSION.
+ */
+export const OpFlag = {
+  nx: 1,
+  xx: 2,
+  more: 4,
+  ttl: 8,
+  keep: 16,
+  keepType: 32,
+  list: 32,
+  atomic: 64,
+  guard: 128,
+  ordered: 1,
+  close: 1,
+} as const;
+/** Bytes of a time to live: u64, ms. */
+export const TTL_BYTES = 8;
+export const MAX_TTL_MS = 10_000_000_000_000;
+export const MAX_PERSISTS = 64;
+/** Largest number of SESSIONs and SEQs in an entry. */
+export const MAX_SESSIONS = 1_024;
+/** Bytes of an operation's head, and of a check's. */
+export const HEAD_BYTES = 12;
+
+/** Codes of a STEP's conditions, effects and outcomes. */
+export const Condition = { none: 0, absent: 1, present: 2, equal: 3, different: 4, revision: 5 } as const;
+export const DeadlineCondition = { none: 0, unset: 1, set: 2, later: 3, earlier: 4, setEarlier: 5 } as const;
+export const Effect = { keep: 0, put: 1, delete: 2, add: 3, splice: 4, wipe: 5, stamp: 6 } as const;
+export const DeadlineEffect = { keep: 0, clear: 1, lifetime: 2, moment: 3, logTime: 4, firstLifetime: 5 } as const;
+export const Outcome = { status: 0, count: 1, integer: 2, length: 3, value: 4, timeLeft: 5, date: 6 } as const;

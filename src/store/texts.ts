@@ -1,0 +1,34 @@
+/** The texts of the line protocol's errors. A string holds bytes, one Latin-1 character each. */
+import { quote } from '../format/quote.js';
+import { type MessageName, messageNames, messages } from '../protocol/commands.js';
+import type { StoreLimits } from './store.js';
+
+/** Maximum bytes of a client's word that a message quotes. */
+const MESSAGE_WORD_BYTES = 64;
+
+function shortQuote(word: string): string {
+  if (word.length <= MESSAGE_WORD_BYTES) return quote(word);
+  return `${quote(word.slice(0, MESSAGE_WORD_BYTES)).slice(0, -1)}..."`;
+}
+
+/** The messages, with the numbers of the limits inserted. */
+export class Texts {
+  readonly fixed: Readonly<Record<MessageName, string>>;
+
+  constructor(limits: StoreLimits) {
+    const numbers: Readonly<Record<string, number>> = { ...limits };
+    const filled = messageNames.map((name) => [
+      name,
+      messages[name].replace(/\{(\w+)\}/g, (_, limit: string) => String(numbers[limit])),
+    ]);
+    this.fixed = Object.fromEntries(filled) as Record<MessageName, string>;
+  }
+
+  word(name: MessageName, word: string): string {
+    return this.fixed[name].replace('\x01', () => shortQuote(word));
+  }
+
+  number(name: MessageName, value: number): string {
+    return this.fixed[name].replace('\x02', String(value));
+  }
+}
