@@ -25,14 +25,14 @@ import {
 
 /** How a client wants its replies. A `Client` has these fields. */
 export interface Encoding {
-  readonly speech: 'line' | 'resp';
+  readonly protocol: 'line' | 'resp';
   readonly version: 2 | 3;
   readonly isRaw: boolean;
 }
 
 /** The bytes of a reply in the protocol of a client. */
-export function encodeFor({ speech, version, isRaw }: Encoding, reply: Reply): string {
-  return speech === 'line' ? `${lineReply(reply, isRaw)}\n` : encode(reply, version === 3);
+export function encodeFor({ protocol, version, isRaw }: Encoding, reply: Reply): string {
+  return protocol === 'line' ? `${lineReply(reply, isRaw)}\n` : encode(reply, version === 3);
 }
 
 /** Not ERR, which would say that nothing has happened. */

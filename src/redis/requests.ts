@@ -77,7 +77,7 @@ const handlers: Readonly<Record<string, Handler>> = {
 export function redisReply(node: RedisHost, client: Client, words: readonly string[]): string | Promise<string> {
   const request = { node, client, words, writeAhead: (bytes: string) => node.connections.writeAhead(client, bytes) };
   const name = words[0]!.toLowerCase();
-  if (name === 'auth' && client.speech === 'line') return lineLogin(node, client, words);
+  if (name === 'auth' && client.protocol === 'line') return lineLogin(node, client, words);
   // From any other client, MULTI comes as a request of the kernel, followed by a command that is being queued.
   const refused = isSubscriber(client) ? toSubscriber(request) : undefined;
   const reply = refused ?? (name === 'multi' ? queued(request) : carryOut(request));
@@ -86,7 +86,8 @@ export function redisReply(node: RedisHost, client: Client, words: readonly stri
 
 /** An array may have an element for each argument. */
 function encoded({ node, client }: Request, reply: Reply): string | Promise<string> {
-  if (client.speech === 'line' || !Array.isArray(reply) || reply.length <= itemsInRow) return encodeFor(client, reply);
+  if (client.protocol === 'line' || !Array.isArray(reply) || reply.length <= itemsInRow)
+    return encodeFor(client, reply);
   const encoding = inSlices(node, reply, (some) => [encodeFor(client, new Several(some))]);
   return encoding.then((texts) => `*${reply.length}\r\n${texts.join('')}`);
 }

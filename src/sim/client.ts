@@ -7,7 +7,7 @@ type Answered = (reply: string | undefined) => void;
 /** Runs the world until a condition holds: `World.play`. */
 export type Play = (condition: () => boolean, deadlineMs: number) => Promise<boolean>;
 
-export type Speech = 'line' | 'resp';
+export type Protocol = 'line' | 'resp';
 
 /** The reply as text of the line protocol. The elements of an array are such texts. */
 function asLine(value: RespValue): string {
@@ -24,20 +24,20 @@ export class SimClient {
   readonly #play: Play;
   readonly #socket: Socket;
   readonly #waiting: { readonly answered: Answered; readonly deadline: number }[] = [];
-  readonly #speech: Speech;
+  readonly #protocol: Protocol;
   #rest = '';
   #watching = false;
   closed = false;
   /** Longer than the request time-out of a node, so only a dead connection or a blocking command reaches it. */
   patienceMs = 7_000;
 
-  constructor(env: Env, play: Play, host: string, port = 8080, speech: Speech = 'line') {
-    this.#speech = speech;
+  constructor(env: Env, play: Play, host: string, port = 8080, protocol: Protocol = 'line') {
+    this.#protocol = protocol;
     this.#env = env;
     this.#play = play;
     this.#socket = env.network.dial(host, port, () => {});
     this.#socket.on({
-      data: (bytes) => this.#data(Buffer.from(bytes).toString(speech === 'line' ? 'utf8' : 'latin1')),
+      data: (bytes) => this.#data(Buffer.from(bytes).toString(protocol === 'line' ? 'utf8' : 'latin1')),
       end: () => this.close(),
       drain: () => {},
       close: () => this.#lost(),
@@ -50,7 +50,7 @@ export class SimClient {
   }
 
   #data(text: string): void {
-    if (this.#speech === 'resp') {
+    if (this.#protocol === 'resp') {
       this.#rest += text;
       for (let found = respValue(this.#rest); found; found = respValue(this.#rest)) {
         this.#rest = this.#rest.slice(found.end);
@@ -94,7 +94,7 @@ export class SimClient {
     }
     this.#waiting.push({ answered, deadline: this.#env.clock.monotonic() + this.patienceMs });
     this.#watch();
-    this.#socket.write(Buffer.from(this.#speech === 'line' ? `${line}\n` : respRequest(line.split(' '))));
+    this.#socket.write(Buffer.from(this.#protocol === 'line' ? `${line}\n` : respRequest(line.split(' '))));
   }
 
   /** Sends raw bytes and ignores the replies. Do not use `send` or `ask` on the same connection. */

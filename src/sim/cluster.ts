@@ -9,7 +9,7 @@ import type { NodeObserver } from '../node/observer.js';
 import { defaultNodeOptions, type NodeOptions } from '../node/options.js';
 import { JsStore } from '../store/twin/js-store.js';
 import { WasmStore } from '../store/wasm-store.js';
-import { SimClient, type Speech } from './client.js';
+import { type Protocol, SimClient } from './client.js';
 import { clientPlatform } from './client-platform.js';
 import { type CrashMode, SimDisk, type SimDiskOptions } from './disk.js';
 import { SeededRandom } from './random.js';
@@ -293,8 +293,8 @@ export class SimCluster {
   }
 
   /** Opens a client connection to a node. */
-  client(node: SimNode, speech?: Speech): SimClient {
-    return this.connect(node.host.name, speech);
+  client(node: SimNode, protocol?: Protocol): SimClient {
+    return this.connect(node.host.name, protocol);
   }
 
   /** Opens a connection to a node, for a client that speaks neither the line protocol nor RESP. */
@@ -303,18 +303,18 @@ export class SimCluster {
   }
 
   /** Opens a client connection from the node's own machine. */
-  localClient({ host, disk }: SimNode, speech?: Speech): SimClient {
-    return this.connect(host.name, speech, host.env(disk));
+  localClient({ host, disk }: SimNode, protocol?: Protocol): SimClient {
+    return this.connect(host.name, protocol, host.env(disk));
   }
 
   /** Opens a client connection to a host by its name. `from`: the machine of the client. */
-  connect(host: string, speech?: Speech, from = this.#clientEnv): SimClient {
+  connect(host: string, protocol?: Protocol, from = this.#clientEnv): SimClient {
     return new SimClient(
       encrypted(from, this.clientTls),
       (condition, deadlineMs) => this.world.play(condition, deadlineMs),
       host,
       port,
-      speech,
+      protocol,
     );
   }
 

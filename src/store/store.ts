@@ -262,7 +262,7 @@ export interface StoreSink {
 }
 
 /** A connection's protocol: the line protocol, or RESP, which only the kernel has. */
-export type Speech = 'line' | 'resp';
+export type Protocol = 'line' | 'resp';
 
 export interface SealedEntry {
   /** The entry's number within this incarnation, from 1. */
@@ -308,7 +308,7 @@ export interface Store extends Snapshots {
   readonly crc32c: Crc32c;
 
   /** Returns the slot of a new connection (0 … 65,534), or -1 when all slots are taken. */
-  open(speech?: Speech): number;
+  open(protocol?: Protocol): number;
   /**
    * While `on`, the version in force may be older than the cluster's. A command that needs a later one waits, instead
    * of being refused.

@@ -18,7 +18,7 @@ import { type Latin1Buffer, latin1View } from '../format/latin1.js';
 import { address, copyBytes, type Kernel, type KernelExports } from '../kernel/kernel.js';
 import { type Permissions, Refusal, refusalOfLine, refusalOfResp, type Words } from '../protocol/permissions.js';
 import { maxWords } from './packed-words.js';
-import { type GiveUp, type Sequenced, type Speech, StoreEvent, type StoreLimits, type StoreSink } from './store.js';
+import { type GiveUp, type Protocol, type Sequenced, StoreEvent, type StoreLimits, type StoreSink } from './store.js';
 import { FIRST_PLACE, readTally, type Tally } from './tally.js';
 
 const TWO_32 = 4_294_967_296;
@@ -92,8 +92,8 @@ export class WasmFront {
 
   // ---- connections
 
-  open(speech: Speech = 'line'): number {
-    return this.exports.connOpen!(speech === 'resp' ? 1 : 0);
+  open(protocol: Protocol = 'line'): number {
+    return this.exports.connOpen!(protocol === 'resp' ? 1 : 0);
   }
 
   catchingUp(on: boolean): void {

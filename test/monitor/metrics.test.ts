@@ -26,8 +26,13 @@ const counts = (node: SimNode, name: string) =>
   );
 
 /** Sends the commands in one go. */
-async function pipeline(cluster: SimCluster, node: SimNode, lines: readonly string[], speech?: 'resp'): Promise<void> {
-  const client = cluster.client(node, speech);
+async function pipeline(
+  cluster: SimCluster,
+  node: SimNode,
+  lines: readonly string[],
+  protocol?: 'resp',
+): Promise<void> {
+  const client = cluster.client(node, protocol);
   for (const line of lines) client.send(line, () => {});
   await cluster.until(() => client.waiting === 0);
 }

@@ -265,10 +265,10 @@ beforeAll(async () => {
 });
 
 /** Whether each user may run a command after these others. Their letters, in the order of `users`. */
-async function allowed(speech: 'line' | 'resp', before: readonly string[], command: string): Promise<string> {
+async function allowed(protocol: 'line' | 'resp', before: readonly string[], command: string): Promise<string> {
   let may = '';
   for (const letter of Object.keys(users) as Letter[]) {
-    const client = cluster.client(node, speech);
+    const client = cluster.client(node, protocol);
     if (letter !== 'S') expect(await client.ask(`AUTH ${letter} ${token(letter)}`)).toBe('OK');
     for (const one of before) await client.ask(one);
     const reply = await client.ask(command);
@@ -285,13 +285,13 @@ const wanted = ({ command, may }: Row): string => {
 };
 
 async function matrix(
-  speech: 'line' | 'resp',
+  protocol: 'line' | 'resp',
   rows: readonly Row[],
   before: readonly string[],
   as = (text: string) => text,
 ) {
   const found: string[] = [];
-  for (const { command } of rows) found.push(`${command}: ${await allowed(speech, before, as(command))}`);
+  for (const { command } of rows) found.push(`${command}: ${await allowed(protocol, before, as(command))}`);
   return found;
 }
 
@@ -343,11 +343,11 @@ describe('the commands of collections', () => {
     expect(await matrix('resp', familyRows, [])).toEqual(familyRows.map(wanted));
   });
 
-  it.each(['resp', 'line'] as const)('are refused if any key is outside the prefix (%s)', async (speech) => {
-    const client = cluster.client(node, speech);
+  it.each(['resp', 'line'] as const)('are refused if any key is outside the prefix (%s)', async (protocol) => {
+    const client = cluster.client(node, protocol);
     await client.ask(`AUTH O ${token('O')}`);
     // The line protocol need not have the blocking commands.
-    for (const { command } of familyRows.filter((row) => speech === 'resp' || !/^B[LRZ]/.test(row.command)))
+    for (const { command } of familyRows.filter((row) => protocol === 'resp' || !/^B[LRZ]/.test(row.command)))
       for (const { index } of command.matchAll(/a:/g)) {
         const outside = `${command.slice(0, index)}b${command.slice(index + 1)}`;
         expect(await client.ask(outside), outside).toMatch(refused);

@@ -7,7 +7,7 @@ import { type Permissions, Refusal, refusalOfResp, wordsOf } from '../../src/pro
 import { redisCommands } from '../../src/protocol/redis-commands.js';
 import type { SimClient } from '../../src/sim/client.js';
 import { SimCluster } from '../../src/sim/cluster.js';
-import { type Speech, type StoreOptions, versions } from '../../src/store/store.js';
+import { type Protocol, type StoreOptions, versions } from '../../src/store/store.js';
 import { WasmStore } from '../../src/store/wasm-store.js';
 import { localLogin } from './local-admin.js';
 
@@ -38,8 +38,8 @@ async function started(users: Readonly<Record<string, string>>, isOld = false) {
   const admin = cluster.client(cluster.node(1), 'resp');
   for (const [name, rules] of Object.entries(users))
     expect(await admin.ask(`ACL SETUSER ${name} on nopass ${rules}`)).toBe('OK');
-  const as = async (name: string, speech: Speech = 'resp', id = 2) => {
-    const client = cluster.client(cluster.node(id), speech);
+  const as = async (name: string, protocol: Protocol = 'resp', id = 2) => {
+    const client = cluster.client(cluster.node(id), protocol);
     expect(await client.ask(`AUTH ${name} any`)).toBe('OK');
     return client;
   };

@@ -24,7 +24,7 @@ const command = (line: string): Task => ({ program: line.split(' ') });
 const lua = (source: string) => ({ program: { source, keys: [], args: [], isReadOnly: false } });
 const runOf = (tasks: readonly Task[], user = 'default'): Run => ({
   identity: { user, isProved: true },
-  encoding: { speech: 'resp', version: 2, isRaw: false },
+  encoding: { protocol: 'resp', version: 2, isRaw: false },
   tasks,
 });
 
@@ -249,7 +249,7 @@ describe('a batch', () => {
   const call = { watched: undefined, answers: undefined, sequenced: undefined, needsSources: false };
   const run: Run = {
     identity: { user: 'zoë', isProved: true },
-    encoding: { speech: 'line', version: 2, isRaw: true },
+    encoding: { protocol: 'line', version: 2, isRaw: true },
     tasks: [
       { ...call, program: { source, keys: ['\xff'], args: [''], isReadOnly: false }, sequenced },
       {

@@ -2,17 +2,17 @@
 import { expect, it } from 'vitest';
 import { Access, EVERY_CATEGORY } from '../../src/protocol/needs.js';
 import { respRequest } from '../../src/protocol/resp-client.js';
-import { EntryType, type Speech, versions } from '../../src/store/store.js';
+import { EntryType, type Protocol, versions } from '../../src/store/store.js';
 import { configPayload, u64 } from '../store/payloads.js';
 import { withSteps } from './harness.js';
 
-function connect(speech: Speech, version: number = versions.newest) {
+function connect(protocol: Protocol, version: number = versions.newest) {
   const harness = withSteps();
   harness.commitPayload(configPayload({ key: 'version', value: u64(BigInt(version)) }), EntryType.config);
   harness.applyAll();
   const { store } = harness;
-  const slot = harness.open(speech);
-  const encode = (command: string) => (speech === 'resp' ? respRequest(command.split(' ')) : `${command}\n`);
+  const slot = harness.open(protocol);
+  const encode = (command: string) => (protocol === 'resp' ? respRequest(command.split(' ')) : `${command}\n`);
   const feed = (commands: readonly string[]) => harness.feed(slot, commands.map(encode).join(''));
   /** The requests of the next drain. The connection stays held. */
   const nextRun = (): string[] => {
@@ -60,8 +60,8 @@ it.each([
   expect(connect('resp').runOf('COPY a b', command, 'COPY b c')).toEqual(['COPY a b']));
 
 it('has runs of PUBLISH on both protocols', () => {
-  for (const speech of ['resp', 'line'] as const)
-    expect(connect(speech).runOf('PUBLISH c 1', 'SPUBLISH c 2', 'COPY a b')).toEqual(['PUBLISH c 1', 'SPUBLISH c 2']);
+  for (const protocol of ['resp', 'line'] as const)
+    expect(connect(protocol).runOf('PUBLISH c 1', 'SPUBLISH c 2', 'COPY a b')).toEqual(['PUBLISH c 1', 'SPUBLISH c 2']);
 });
 
 it('bounds a run in commands and in bytes', () => {
@@ -75,8 +75,8 @@ it('leaves the reads of a connection that watches keys to the kernel', () => {
   expect(runOf('COPY a b', 'COPY b c', 'GET a')).toEqual(['COPY a b', 'COPY b c']);
 });
 
-it.each(['resp', 'line'] as const)('ends a run before a command that the user may not run: %s', (speech) => {
-  const { store, slot, runOf, replies } = connect(speech);
+it.each(['resp', 'line'] as const)('ends a run before a command that the user may not run: %s', (protocol) => {
+  const { store, slot, runOf, replies } = connect(protocol);
   const rules = [{ access: Access.read | Access.write, prefix: Buffer.from('a') }];
   store.allow(slot, { categories: EVERY_CATEGORY, rules });
   expect(runOf('COPY a1 a2', 'DECR a1', 'DECR b')).toEqual(['COPY a1 a2', 'DECR a1']);

@@ -1,6 +1,6 @@
 /** Clients whose transactions fail again and again on one key wait in a contention queue (assembly/front/txn/gates.ts). */
 import { describe, expect, test } from 'vitest';
-import { EntryType, type Speech } from '../../src/store/store.js';
+import { EntryType, type Protocol } from '../../src/store/store.js';
 import { WasmStore } from '../../src/store/wasm-store.js';
 import { Harness, testOptions } from './harness.js';
 import { configPayload, u64 } from './payloads.js';
@@ -8,17 +8,19 @@ import { configPayload, u64 } from './payloads.js';
 const conflict = 'ERR conflict key "hot" has changed since BEGIN; nothing was written\n';
 
 /** A store, and two clients that have lost three transactions each. */
-function contested(speech: Speech = 'line'): { h: Harness; one: number; two: number } {
+function contested(protocol: Protocol = 'line'): { h: Harness; one: number; two: number } {
   const h = new Harness(new WasmStore(testOptions(), 'debug'));
   h.commitPayload(configPayload({ key: 'version', value: u64(2n) }), EntryType.config);
   h.applyAll();
-  const [winner, one, two] = [h.open(), h.open(speech), h.open(speech)];
+  const [winner, one, two] = [h.open(), h.open(protocol), h.open(protocol)];
   for (const slot of [one, two])
     for (let i = 0; i < 3; i++) {
-      const begin = speech === 'line' ? 'BEGIN\nGET hot\nSET hot 1\n' : 'WATCH hot\r\nMULTI\r\nSET hot 1\r\n';
+      const begin = protocol === 'line' ? 'BEGIN\nGET hot\nSET hot 1\n' : 'WATCH hot\r\nMULTI\r\nSET hot 1\r\n';
       h.send(slot, begin);
       h.send(winner, `SET hot ${i}\n`);
-      expect(h.send(slot, speech === 'line' ? 'COMMIT\n' : 'EXEC\r\n')).toBe(speech === 'line' ? conflict : '*-1\r\n');
+      expect(h.send(slot, protocol === 'line' ? 'COMMIT\n' : 'EXEC\r\n')).toBe(
+        protocol === 'line' ? conflict : '*-1\r\n',
+      );
     }
   return { h, one, two };
 }

@@ -8,8 +8,8 @@
 import { RECORD_HEADER_BYTES, writeRecordHeader } from '../../src/log/record.js';
 import {
   EntryType,
+  type Protocol,
   type SealedEntry,
-  type Speech,
   type Store,
   StoreEvent,
   type StoreSink,
@@ -102,8 +102,8 @@ export class Harness {
     return this.counted.get(slot) ?? 0;
   }
 
-  open(speech?: Speech): number {
-    const slot = this.store.open(speech);
+  open(protocol?: Protocol): number {
+    const slot = this.store.open(protocol);
     if (slot >= 0) this.outputs.delete(slot);
     return slot;
   }

@@ -1,25 +1,25 @@
 /** Clients that send thousands of commands at once leave space in each entry for others (assembly/front/input/ingest.ts). */
 import { expect, test } from 'vitest';
-import type { Speech } from '../../src/store/store.js';
+import type { Protocol } from '../../src/store/store.js';
 import { WasmStore } from '../../src/store/wasm-store.js';
 import { Harness, testOptions } from './harness.js';
 
-test.each<[Speech, string, string]>([
+test.each<[Protocol, string, string]>([
   ['line', `SET flood ${'x'.repeat(100)}\n`, 'SET one 1\n'],
   [
     'resp',
     `*3\r\n$3\r\nSET\r\n$5\r\nflood\r\n$100\r\n${'x'.repeat(100)}\r\n`,
     '*3\r\n$3\r\nSET\r\n$3\r\none\r\n$1\r\n1\r\n',
   ],
-])('one command waits for one entry, however much others have sent before it: %s', (speech, flood, one) => {
+])('one command waits for one entry, however much others have sent before it: %s', (protocol, flood, one) => {
   const h = new Harness(new WasmStore(testOptions(), 'debug'));
-  const ok = h.send(h.open(speech), one);
-  const floods = Array.from({ length: 40 }, () => h.open(speech));
+  const ok = h.send(h.open(protocol), one);
+  const floods = Array.from({ length: 40 }, () => h.open(protocol));
   // A new connection may have few commands under way, until its first ones are answered.
   for (const slot of floods) h.send(slot, one);
   for (const slot of floods) h.feed(slot, flood.repeat(500));
   h.ingest();
-  const late = h.open(speech);
+  const late = h.open(protocol);
   h.feed(late, one);
   h.ingest();
   // The entry was full before the command came.

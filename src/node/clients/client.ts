@@ -1,7 +1,7 @@
 /** What the node knows of a client: its user, the settings of its connection, and its subscriptions. */
 import { categories } from '../../protocol/needs.js';
 import { mayHear, type Permissions } from '../../protocol/permissions.js';
-import type { Speech } from '../../store/store.js';
+import type { Protocol } from '../../store/store.js';
 import type { Identity } from '../users/users.js';
 
 export interface Client {
@@ -12,7 +12,7 @@ export interface Client {
   /** When it connected, ms of the monotonic clock. */
   readonly since: number;
   /** What it speaks. */
-  readonly speech: Speech;
+  readonly protocol: Protocol;
   identity: Identity;
   name: string;
   /** Set by CLIENT SETINFO. */
@@ -46,13 +46,13 @@ const newSubscriptions = () => ({
 /** Clients of the line protocol have none, and share these. */
 const none = newSubscriptions();
 
-export function newClient(id: number, remote: string, since: number, speech: Speech, identity: Identity): Client {
-  const subscriptions = speech === 'line' ? none : newSubscriptions();
+export function newClient(id: number, remote: string, since: number, protocol: Protocol, identity: Identity): Client {
+  const subscriptions = protocol === 'line' ? none : newSubscriptions();
   return {
     id,
     remote,
     since,
-    speech,
+    protocol,
     identity,
     name: '',
     libraryName: '',

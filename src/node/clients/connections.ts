@@ -16,8 +16,8 @@ import { sniff } from '../../protocol/sniff.js';
 import type { Packed } from '../../store/packed-words.js';
 import {
   type CommandOutcome,
+  type Protocol,
   type Sequenced,
-  type Speech,
   type Store,
   StoreEvent,
   type StoreSink,
@@ -231,17 +231,17 @@ export class Connections implements StoreSink {
     tls!.accept(socket, head, ready, failed);
   }
 
-  #begin(connection: Connection, head: Uint8Array, speech: Speech): void {
+  #begin(connection: Connection, head: Uint8Array, protocol: Protocol): void {
     const refused = connection.excess && this.#bounded > this.limiter.maxConnections;
-    if (!refused) connection.slot = this.#store.open(speech);
+    if (!refused) connection.slot = this.#store.open(protocol);
     if (connection.slot < 0) {
-      this.#turnAway(connection, speech === 'resp' ? respBusy : busy);
+      this.#turnAway(connection, protocol === 'resp' ? respBusy : busy);
       return;
     }
     const { env, users } = this.#host;
     const { socket } = connection;
     const identity = identityOf(socket, users);
-    const client = newClient(++this.#lastClient, socket.remote, env.clock.monotonic(), speech, identity);
+    const client = newClient(++this.#lastClient, socket.remote, env.clock.monotonic(), protocol, identity);
     connection.client = client;
     // A node that is behind may not have known the user of a certificate when the client connected.
     const owner = () => users.sessionOwner(client.identity.isProved ? client.identity : identityOf(socket, users));
@@ -321,7 +321,7 @@ export class Connections implements StoreSink {
   /** The clients that speak RESP. */
   *clients(): IterableIterator<Client> {
     for (const connection of this.#all)
-      if (connection.client?.speech === 'resp' && this.#isServed(connection)) yield connection.client;
+      if (connection.client?.protocol === 'resp' && this.#isServed(connection)) yield connection.client;
   }
 
   /** Whether the connection of a client has ended. */
@@ -419,7 +419,7 @@ export class Connections implements StoreSink {
   #forget(connection: Connection): void {
     const { client } = connection;
     this.#left(connection);
-    if (client && this.#byClient.delete(client) && client.speech === 'resp') this.#host.forget(client);
+    if (client && this.#byClient.delete(client) && client.protocol === 'resp') this.#host.forget(client);
   }
 
   #closed(connection: Connection): void {
@@ -593,7 +593,7 @@ export class Connections implements StoreSink {
   }
 
   #reply(connection: Connection, client: Client, reply: string): void {
-    if (client.speech === 'resp') this.#store.speak(connection.slot, client.version, isSubscriber(client));
+    if (client.protocol === 'resp') this.#store.speak(connection.slot, client.version, isSubscriber(client));
     if (client.abortsExec) this.#store.spoilExec(connection.slot);
     client.abortsExec = false;
     this.#judge(connection);

@@ -38,15 +38,15 @@ const ScriptFlag = { script: 1, readOnly: 2, digest: 4 } as const;
 
 const encodings: readonly (Encoding | undefined)[] = [
   undefined,
-  { speech: 'resp', version: 2, isRaw: false },
-  { speech: 'resp', version: 3, isRaw: false },
-  { speech: 'line', version: 2, isRaw: false },
-  { speech: 'line', version: 2, isRaw: true },
+  { protocol: 'resp', version: 2, isRaw: false },
+  { protocol: 'resp', version: 3, isRaw: false },
+  { protocol: 'line', version: 2, isRaw: false },
+  { protocol: 'line', version: 2, isRaw: true },
 ];
 
 function codeOf(encoding: Encoding | undefined): number {
   if (encoding === undefined) return 0;
-  return encoding.speech === 'resp' ? encoding.version - 1 : 3 + Number(encoding.isRaw);
+  return encoding.protocol === 'resp' ? encoding.version - 1 : 3 + Number(encoding.isRaw);
 }
 
 const bufferOf = (bytes: Uint8Array): Buffer => Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);

@@ -146,7 +146,7 @@ export class Dispatcher implements Origin {
       waiters.remove(waiter);
     }
     if (last === clientLeft) {
-      if (client.speech === 'line') connections.writeAhead(client, spoken(client, last));
+      if (client.protocol === 'line') connections.writeAhead(client, spoken(client, last));
       connections.disconnect(client);
       return undefined;
     }

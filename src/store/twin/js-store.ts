@@ -46,8 +46,8 @@ import {
   type GiveUp,
   HEADER_BYTES,
   originKey,
+  type Protocol,
   type SealedEntry,
-  type Speech,
   type Store,
   type StoreOptions,
   type StoreSink,
@@ -94,8 +94,8 @@ export class JsStore extends Front implements Store {
     this.applier = new Applier(table, texts, options, entries, this.heapLimitBytes);
   }
 
-  override open(speech: Speech = 'line'): number {
-    if (speech !== 'line') throw new Error('JsStore speaks the line protocol alone');
+  override open(protocol: Protocol = 'line'): number {
+    if (protocol !== 'line') throw new Error('JsStore speaks the line protocol alone');
     return super.open();
   }
 

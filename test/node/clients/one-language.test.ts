@@ -125,8 +125,8 @@ it('shares the sequences of a session with the commands of the line protocol', a
 
 it('refuses a long key among the commands of a run, on both protocols', async () => {
   const lines = ['COPY none other', `DECR ${'k'.repeat(65_537)}`, 'STRLEN none'];
-  for (const speech of ['line', 'resp'] as const)
-    expect(await all(cluster, cluster.client(cluster.node(1), speech), lines)).toEqual([
+  for (const protocol of ['line', 'resp'] as const)
+    expect(await all(cluster, cluster.client(cluster.node(1), protocol), lines)).toEqual([
       '(integer) 0',
       expect.stringMatching(/ERR (too-large )?key of 65537 bytes/),
       '(integer) 0',

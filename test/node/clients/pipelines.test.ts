@@ -64,8 +64,8 @@ async function expectAll(cluster: SimCluster, client: BlockingClient, output: st
   expect(client.text === output).toBe(true);
 }
 
-describe.each(['line', 'resp'] as const)('a pipeline that is written before it is read (%s)', (speech) => {
-  const format = formats[speech];
+describe.each(['line', 'resp'] as const)('a pipeline that is written before it is read (%s)', (protocol) => {
+  const format = formats[protocol];
 
   it('gets all its replies in order, if its values are long', async () => {
     const cluster = await started('long');

@@ -1,5 +1,5 @@
 /** A simulated cluster for tests of blocked clients. */
-import type { SimClient, Speech } from '../../../src/sim/client.js';
+import type { Protocol, SimClient } from '../../../src/sim/client.js';
 import { SimCluster } from '../../../src/sim/cluster.js';
 import { versions } from '../../../src/store/store.js';
 
@@ -29,8 +29,8 @@ export class Queues extends SimCluster {
   }
 
   /** Sends lines, and gives the node time to answer or block. */
-  async block(id: number, lines: string | readonly string[], speech: Speech = 'resp'): Promise<Blocked> {
-    const blocked: Blocked = { client: this.client(this.node(id), speech), replies: [] };
+  async block(id: number, lines: string | readonly string[], protocol: Protocol = 'resp'): Promise<Blocked> {
+    const blocked: Blocked = { client: this.client(this.node(id), protocol), replies: [] };
     blocked.client.patienceMs = 600_000;
     for (const line of [lines].flat()) blocked.client.send(line, (reply) => blocked.replies.push(reply));
     await this.sleep(50);

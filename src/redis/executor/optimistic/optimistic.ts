@@ -203,7 +203,7 @@ export class Optimistic implements OptimisticRunner {
         state: pin.state,
         slot: worker.slot,
         count,
-        encoding: { speech: client.speech, isRaw: client.isRaw },
+        encoding: { protocol: client.protocol, isRaw: client.isRaw },
       });
     } catch (error) {
       pin.release();

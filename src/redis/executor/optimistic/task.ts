@@ -25,7 +25,7 @@ interface Order {
   /** The number of keys in the state. */
   readonly count: number;
   /** The thread encodes the reply, which may have so many elements that the node's own thread would stall. */
-  readonly encoding: Pick<Encoding, 'speech' | 'isRaw'>;
+  readonly encoding: Pick<Encoding, 'protocol' | 'isRaw'>;
 }
 
 /** A source alone is only compiled: the reply is its problem, or null. */
@@ -40,9 +40,9 @@ const stepsPerMs = 20_000;
 const maxDepth = 20_000;
 const depthPerMb = 1_000;
 
-function encoded(reply: Reply, { speech, isRaw }: Order['encoding']): Reply {
+function encoded(reply: Reply, { protocol, isRaw }: Order['encoding']): Reply {
   if (reply instanceof Failure) return reply;
-  if (speech === 'line') return new ReadyLine(lineReply(reply, isRaw));
+  if (protocol === 'line') return new ReadyLine(lineReply(reply, isRaw));
   return new Ready(encode(reply, false), encode(reply, true));
 }
 

@@ -2,7 +2,7 @@
  * A client of a workload. It sends bursts of commands on one connection, with pauses in between, and moves to another
  * node when the connection breaks.
  */
-import type { SimClient, Speech } from '../../client.js';
+import type { Protocol, SimClient } from '../../client.js';
 import type { SeededRandom } from '../../random.js';
 import type { Stage } from '../stage.js';
 
@@ -37,9 +37,9 @@ export function outcomeOf(reply: string | undefined): 'acknowledged' | 'refused'
 export function work(
   works: Works,
   burst: (client: SimClient, done: () => void) => void,
-  speech: Speech = 'line',
+  protocol: Protocol = 'line',
   restMs = works.restMs,
-  needsKernel = speech === 'resp',
+  needsKernel = protocol === 'resp',
 ): void {
   const { stage, random } = works;
   const nodes = stage.nodes.filter(({ store }) => !needsKernel || store !== 'js');
@@ -55,7 +55,7 @@ export function work(
     }
     if (!client || client.closed || random.chance(0.02)) {
       client?.close();
-      client = stage.cluster.client(random.pick(nodes), speech);
+      client = stage.cluster.client(random.pick(nodes), protocol);
     }
     burst(client, () => timers.after(random.between(0, 2 * restMs), next));
   };
