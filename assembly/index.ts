@@ -76,7 +76,7 @@ export {
 export { waitsDue, watchWork } from './front/changes/waits';
 export { readChannel } from './front/channel';
 export { gatesHold } from './front/txn/gates';
-export { spoilExec } from './front/redis/hosted';
+export { markExecAborted } from './front/redis/hosted';
 export { ingest, addInput, stagedFin, maxStaging, reserveInput } from './front/input/ingest';
 export { evalReads, readsShowTime, sealReads } from './front/reads/reads';
 export { TALLY_COMMANDS, TALLY_ERRORS } from './front/tally';

@@ -320,7 +320,7 @@ export interface Store extends Snapshots {
    */
   speak(slot: number, version: 2 | 3, subscribes: boolean): void;
   /** The node refuses a command between MULTI and EXEC: the EXEC of this RESP connection carries out nothing. */
-  spoilExec(slot: number): void;
+  markExecAborted(slot: number): void;
   /**
    * One of the published keys, as Latin-1 text, chosen by a number from 0 up to 1. Undefined when it found none,
    * although there may be some among very many that were deleted. Only the kernel can do this.

@@ -104,8 +104,8 @@ export class WasmFront {
     this.exports.speak!(slot, version, subscribes ? 1 : 0);
   }
 
-  spoilExec(slot: number): void {
-    this.exports.spoilExec!(slot);
+  markExecAborted(slot: number): void {
+    this.exports.markExecAborted!(slot);
   }
 
   allow(slot: number, permissions: Permissions | 'all' | 'none'): void {

@@ -1,6 +1,6 @@
 /**
  * Commands between MULTI and EXEC that the host answers. It also checks one with a subcommand when that is queued: it
- * gets the command with the word MULTI before it, and reports whether it refuses it (`spoilExec`).
+ * gets the command with the word MULTI before it, and reports whether it refuses it (`markExecAborted`).
  *
  * No step does what such a command does. So that its place among the others counts, the host then carries out EXEC as a
  * whole. For this the words of all queued commands are kept too, in `queuedWords`. EXEC is for the host:
@@ -93,6 +93,6 @@ export function execHosted(c: Connection): u32 {
 }
 
 /** The host refuses a command that is being queued: EXEC carries out nothing. */
-export function spoilExec(slot: u32): void {
+export function markExecAborted(slot: u32): void {
   conn(slot).flags |= IS_ABORTED;
 }

@@ -69,7 +69,7 @@ export interface DispatcherHost extends RedisHost {
 /** The line that a session has kept for a sequence. The request has had no effect this time. */
 class Repeated extends Status {}
 
-const spoken = (encoding: Encoding, reply: Reply): string =>
+const encodeReply = (encoding: Encoding, reply: Reply): string =>
   reply instanceof Repeated ? `${reply.text}\n` : encodeFor(encoding, reply);
 
 /** A Failure is the reply. Any other error is a bug, and stops the node. */
@@ -146,7 +146,7 @@ export class Dispatcher implements Origin {
       waiters.remove(waiter);
     }
     if (last === clientLeft) {
-      if (client.protocol === 'line') connections.writeAhead(client, spoken(client, last));
+      if (client.protocol === 'line') connections.writeAhead(client, encodeReply(client, last));
       connections.disconnect(client);
       return undefined;
     }
@@ -157,8 +157,8 @@ export class Dispatcher implements Origin {
 
   /** The bytes of a reply that this node has decided. A session keeps it, so that a late copy gets it too. */
   async #withoutEffects(client: Client, reply: Reply, sequenced: Sequenced | undefined): Promise<string> {
-    if (!sequenced) return spoken(client, reply);
-    return spoken(client, (await this.commit({ ...noWrites, sequenced }, reply, client))!);
+    if (!sequenced) return encodeReply(client, reply);
+    return encodeReply(client, (await this.commit({ ...noWrites, sequenced }, reply, client))!);
   }
 
   /** The requests from `first` on that can go together. None: that request has to go alone. */
@@ -191,14 +191,14 @@ export class Dispatcher implements Origin {
       if (name === 'exec') return await this.#exec(client, request);
       if (Object.hasOwn(listings, name)) {
         const all = packed ? await takeInSlices(new PackedWords(packed.bytes), this.#pause) : words;
-        return spoken(client, await listings[name]!(all, host, host.users.permissionsOf(client.identity)));
+        return encodeReply(client, await listings[name]!(all, host, host.users.permissionsOf(client.identity)));
       }
       if (callOf(request, host.scripts) === noScript) await host.scripts.catchUp();
       const call = callOf(request, host.scripts);
       if (call instanceof Failure) return await this.#withoutEffects(client, call, sequenced);
       return (await this.#complete(client, client, call)) as string;
     } catch (error) {
-      return spoken(client, asReply(error));
+      return encodeReply(client, asReply(error));
     }
   }
 
@@ -244,7 +244,7 @@ export class Dispatcher implements Origin {
       reply = asReply(error);
     }
     calls.shift();
-    return [...replies, encoding ? spoken(encoding, reply) : reply];
+    return [...replies, encoding ? encodeReply(encoding, reply) : reply];
   }
 
   /** Does for a bulk call what a round does first: a session may have its reply already, and then it must not block. */
@@ -318,7 +318,7 @@ export class Dispatcher implements Origin {
     if (Array.isArray(reply)) return this.#withOwnAnswers(client, places, listed(reply));
     const isDone = reply instanceof Failure && reply.text === execTooLong.text;
     if (isDone) await this.#withOwnAnswers(client, places, listed([]));
-    return spoken(client, reply);
+    return encodeReply(client, reply);
   }
 
   async #withOwnAnswers(client: Client, places: readonly Place[], replies: Replies): Promise<string> {

@@ -158,7 +158,7 @@ export class Round {
       return this.#decide(task, run, permissions, progress);
     } catch {
       this.#keyspace.undo();
-      return this.#reply(progress, spoken(run, malformed));
+      return this.#reply(progress, encodeReply(run, malformed));
     }
   }
 
@@ -175,7 +175,7 @@ export class Round {
       this.#resultBytes += sizeOf(outcome.questions);
       return outcome.stop;
     }
-    const reply = spoken(run, outcome.reply);
+    const reply = encodeReply(run, outcome.reply);
     if (packedValues(reply) > maxReplyValues) {
       this.#keyspace.undo();
       return 'overrun';
@@ -186,7 +186,7 @@ export class Round {
     this.#keyspace.undo();
     if (typeof refusal === 'string') return refusal;
     // A session keeps the refusal if it can, so that a late copy of the request gets it too.
-    const refused = { reply: spoken(run, refusal), changes: noChanges };
+    const refused = { reply: encodeReply(run, refusal), changes: noChanges };
     const isKept = sequenced && !this.#keep(refused, this.#noted(sequenced, lineReply(refusal, false)), progress);
     return isKept ? undefined : this.#reply(progress, refused.reply);
   }
@@ -256,4 +256,4 @@ export class Round {
   }
 }
 
-const spoken = ({ encoding }: Run, reply: Reply): Reply => (encoding ? encodeFor(encoding, reply) : reply);
+const encodeReply = ({ encoding }: Run, reply: Reply): Reply => (encoding ? encodeFor(encoding, reply) : reply);

@@ -107,7 +107,7 @@ export class JsStore extends Front implements Store {
     throw new Error('JsStore speaks the line protocol alone');
   }
 
-  spoilExec(): void {
+  markExecAborted(): void {
     this.speak();
   }
 
