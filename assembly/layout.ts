@@ -87,7 +87,7 @@ export const F_SCRATCH: usize = 0x00001098;
 /** Hash table of the names of RESP commands (redis/names.ts). */
 export const F_REDIS_NAMES: usize = 0x00002098;
 export const F_STEP: usize = 0x00002498;
-export const F_SHAPE: usize = 0x000024d8;
+export const F_TRANSFORM: usize = 0x000024d8;
 /** The state of CHANGES (changes/). */
 export const F_POLLS: usize = 0x00002600;
 export const F_SCAN: usize = 0x00002640;

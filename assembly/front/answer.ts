@@ -20,7 +20,7 @@ import {
 import { front } from './front';
 import { noteApplied, noteLoss } from './txn/gates';
 import { entriesEnd, lineReply, listBegin, listElement, listEnd, pageBegin, pageEnd } from './line/reply';
-import { redisReply } from './redis/shapes';
+import { redisReply } from './redis/transforms';
 import { respElement, respListEnd } from './resp/reply';
 import { draftBegin, draftReply, replyBegin, replyBytes, replyDrop, replyEnd, sliceBegin, sliceFull } from './output';
 import { ownOutcome } from './local-reply';

@@ -68,12 +68,12 @@ export class Connection {
   requestBytes: v128;
   /** Requests answered so far, modulo 2^32. */
   answered: u32;
-  /** RESP: list of the shapes of replies (redis/shapes.ts), and the offset of the first one that is left. */
-  shapes: u32;
-  shapesAt: u32;
-  /** MULTI: lists of the queued steps and of the shapes of their replies (redis/multi.ts); number of commands. */
+  /** RESP: list of the transforms of replies (redis/transforms.ts), and the offset of the first one that is left. */
+  transforms: u32;
+  transformsAt: u32;
+  /** MULTI: lists of the queued steps and of the transforms of their replies (redis/multi.ts); number of commands. */
   queued: u32;
-  queuedShapes: u32;
+  queuedTransforms: u32;
   queuedCount: u32;
   /** WATCH: list of checks, and their number. */
   watched: u32;
@@ -85,10 +85,10 @@ export class Connection {
 
   // The addresses of the lists' fields, for lists.ts.
   get queuedHolder(): usize { return changetype<usize>(this) + offsetof<Connection>('queued'); }
-  get queuedShapesHolder(): usize { return changetype<usize>(this) + offsetof<Connection>('queuedShapes'); }
+  get queuedTransformsHolder(): usize { return changetype<usize>(this) + offsetof<Connection>('queuedTransforms'); }
   get queuedWordsHolder(): usize { return changetype<usize>(this) + offsetof<Connection>('queuedWords'); }
   get watchedHolder(): usize { return changetype<usize>(this) + offsetof<Connection>('watched'); }
-  get shapesHolder(): usize { return changetype<usize>(this) + offsetof<Connection>('shapes'); }
+  get transformsHolder(): usize { return changetype<usize>(this) + offsetof<Connection>('transforms'); }
   get deferredHolder(): usize { return changetype<usize>(this) + offsetof<Connection>('deferred'); }
 }
 
@@ -129,8 +129,8 @@ export const IS_IN_READ_QUEUE: u32 = 131072;
 export const IS_RESP: u32 = 262144;
 /** The client has chosen RESP3 with HELLO. */
 export const IS_RESP3: u32 = 524288;
-/** Some unanswered request has a shape of its own for its reply. */
-export const IS_SHAPED: u32 = 1048576;
+/** Some unanswered request has a transform of its own for its reply. */
+export const HAS_TRANSFORMS: u32 = 1048576;
 /** Commands are queued, from MULTI on. */
 export const IS_MULTI: u32 = 2097152;
 /** The client has subscriptions, and RESP2: the host answers all its commands. */

@@ -47,7 +47,7 @@ import { draftDrop, draftStart, outputAt, takeBlock } from './output';
 import { failReads } from './reads/reads';
 import { endMulti } from './redis/multi';
 import { redisNamesInit } from './redis/names';
-import { dropShapes } from './redis/shapes';
+import { dropTransforms } from './redis/transforms';
 import { textsInit } from './text';
 import { txnCount, txnDrop, txnRevoke, rollBackIdle } from './txn/txn';
 import { ERROR_STOPPING } from '../apply/errors';
@@ -91,7 +91,7 @@ export function connClose(slot: u32): void {
   leaveGate(c);
   if ((c.flags & IS_RESP) != 0) {
     endMulti(c);
-    dropShapes(c);
+    dropTransforms(c);
   }
   if (dropWatcher(c)) connAnswered(c);
   dropDeferred(c);

@@ -28,7 +28,7 @@ import { pad4 } from '../memory/memory';
 import { BYTES, putBytesAt, putDone, putError, putErrorNumber, putErrorWord, putTextAt } from '../apply/outcomes';
 import { listBytes, listReserve, listAdvance } from './lists';
 import { MSG_OLD_VERSION } from './messages';
-import { shapeFits, shapeNext } from './redis/shapes';
+import { transformFits, assignCurrentTransform } from './redis/transforms';
 import { ANSWERED, BEGIN, MAX_REQUESTS, showsTime } from '../apply/requests';
 import { versionInForce } from '../apply/apply';
 import { ATOMIC_VERSION } from '../apply/validate';
@@ -92,8 +92,8 @@ export function deletionsOnly(): bool {
  */
 export function joinRequest(c: Connection, kind: u32, bytes: u32): usize {
   const writing = (c.flags & IS_WRITING) != 0;
-  const isShaped = (c.flags & IS_RESP) != 0 && kind != ANSWERED;
-  if (isShaped && !shapeFits(c)) return 0;
+  const hasTransform = (c.flags & IS_RESP) != 0 && kind != ANSWERED;
+  if (hasTransform && !transformFits(c)) return 0;
   const holder = writing ? openRequests() : front.gatheringHolder;
   const request = listReserve(holder, bytes);
   if (request == 0) return 0;
@@ -107,7 +107,7 @@ export function joinRequest(c: Connection, kind: u32, bytes: u32): usize {
     if (kind == BEGIN) front.gatheringBegins++;
   }
   store<u32>(request, connSlot(c) | (kind << 16));
-  if (isShaped) shapeNext(c);
+  if (hasTransform) assignCurrentTransform(c);
   connJoined(c, writing ? IS_WRITING : IS_READING);
   return request;
 }

@@ -3,7 +3,7 @@ import { Connection } from './conn';
 import { Front } from './front';
 import { Words } from './input/words';
 import { Output } from './output';
-import { CurrentShape } from './redis/shapes';
+import { CurrentTransform } from './redis/transforms';
 import { Step } from './redis/step';
 import { PartialRequest } from './resp/request';
 
@@ -16,7 +16,7 @@ export const F_STATE_END = offsetof<Front>();
 export const F_OUTPUT_END = offsetof<Output>();
 export const F_WORDS_END = offsetof<Words>();
 export const F_STEP_END = offsetof<Step>();
-export const F_SHAPE_END = offsetof<CurrentShape>();
+export const F_TRANSFORM_END = offsetof<CurrentTransform>();
 
 export const RQ_BYTES = offsetof<PartialRequest>();
 export const RQ_REST = offsetof<PartialRequest>('rest');

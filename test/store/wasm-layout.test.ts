@@ -19,8 +19,8 @@ test.each([
   ['F_STATE', 'F_OUTPUT_CHAIN'],
   ['F_OUTPUT', 'F_WORDS'],
   ['F_WORDS', 'F_LOCAL_REPLY'],
-  ['F_STEP', 'F_SHAPE'],
-  ['F_SHAPE', 'F_GATES'],
+  ['F_STEP', 'F_TRANSFORM'],
+  ['F_TRANSFORM', 'F_GATES'],
 ])('the class at %s ends before %s', (part, next) => {
   expect(kernel.constant(`${part}_END`)).toBeGreaterThan(kernel.constant(part));
   expect(kernel.constant(`${part}_END`)).toBeLessThanOrEqual(kernel.constant(next));

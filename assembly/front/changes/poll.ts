@@ -11,7 +11,7 @@ import { front } from '../front';
 import { ownOutcome } from '../local-reply';
 import { mayReadAll } from '../permissions';
 import { joinRequest } from '../place';
-import { shapePlain } from '../redis/shapes';
+import { clearTransform } from '../redis/transforms';
 import { putChanges } from './reply';
 import { scan, scanRing } from './scan';
 import { advance, listen, NOW, POLL_BYTES, PollRequest, polls, stopListening, Watcher, watcherOf } from './watcher';
@@ -63,7 +63,7 @@ function park(w: Watcher): bool {
 
 /** Moves the poll to the gathering reads. */
 function confirm(c: Connection, w: Watcher): bool {
-  shapePlain();
+  clearTransform();
   const at = joinRequest(c, CHANGES, POLL_BYTES);
   if (at == 0) return refuse(c, ERROR_REQUESTS_FULL);
   // It is counted already.

@@ -14,7 +14,7 @@ import {
 } from '../resp/messages';
 import { word, wordCount } from '../input/words';
 import { shortWord } from './names';
-import { addCurrent, PRESENT, SECONDS, shapeAs, TYPE_NAME } from './shapes';
+import { addCurrent, PRESENT, SECONDS, setTransform, TYPE_NAME } from './transforms';
 import { EMPTY_KEY, queuePart, queueStep, sendStep, step, stepIfDeadline, stepTime } from './step';
 import { versionInForce } from '../../apply/apply';
 import { ERROR_NOT_INTEGER } from '../../apply/errors';
@@ -73,8 +73,8 @@ export function keysCommand(c: Connection, deletes: bool): u32 {
     else step(word(i), GIVE_TIME_LEFT, KEEP_VALUE, KEEP_DEADLINE);
     if (!queuePart(c, more)) return CAUSE_AGAIN;
   }
-  if (!deletes) shapeAs(PRESENT, n - 1);
-  return addCurrent(c.queuedShapesHolder) ? CAUSE_NONE : CAUSE_AGAIN;
+  if (!deletes) setTransform(PRESENT, n - 1);
+  return addCurrent(c.queuedTransformsHolder) ? CAUSE_NONE : CAUSE_AGAIN;
 }
 
 /** FLUSHDB and FLUSHALL, with SYNC or ASYNC: there is no difference between these here. */
@@ -94,11 +94,11 @@ export function flushCommand(c: Connection): u32 {
 
 /** No step gives a type, so the host answers TYPE between MULTI and EXEC. */
 export function typeCommand(c: Connection): u32 {
-  shapeAs(TYPE_NAME);
+  setTransform(TYPE_NAME);
   return keyRead(c, TYPE);
 }
 
-/** Queues a read of the key's deadline, for the shape of the current command. */
+/** Queues a read of the key's deadline, for the transform of the current command. */
 function queueRead(c: Connection, gives: u32): u32 {
   if (tooLong(word(1), front.maxKey)) return keyError(c, word(1));
   step(word(1), gives, KEEP_VALUE, KEEP_DEADLINE);
@@ -107,13 +107,13 @@ function queueRead(c: Connection, gives: u32): u32 {
 
 /** TTL and PTTL. */
 export function timeCommand(c: Connection, inSeconds: bool): u32 {
-  if (inSeconds) shapeAs(SECONDS);
+  if (inSeconds) setTransform(SECONDS);
   return isQueueing() ? queueRead(c, GIVE_TIME_LEFT) : keyRead(c, PTTL);
 }
 
 /** EXPIRETIME and PEXPIRETIME. */
 export function dateCommand(c: Connection, inSeconds: bool): u32 {
-  if (inSeconds) shapeAs(SECONDS);
+  if (inSeconds) setTransform(SECONDS);
   return isQueueing() ? queueRead(c, GIVE_DATE) : keyRead(c, EXPIRES);
 }
 

@@ -1,6 +1,6 @@
 /**
  * MULTI, EXEC and WATCH. Between MULTI and EXEC a connection's commands are checked and queued: their steps in one list
- * (`queued`), encoded already, and the shapes of their replies in another (`queuedShapes`). EXEC makes one COMMIT of
+ * (`queued`), encoded already, and the transforms of their replies in another (`queuedTransforms`). EXEC makes one COMMIT of
  * them, so they take effect at one place in one entry, and their replies are those of that place.
  */
 import { keyError, tooLong } from '../input/arguments';
@@ -38,7 +38,7 @@ import {
 import { reserveCarried, stepsInForce } from '../steps';
 import { putWord, word, wordCount } from '../input/words';
 import { execHosted, keepWords } from './hosted';
-import { EXEC, assignShape, reserveShape } from './shapes';
+import { EXEC, assignTransform, reserveTransform } from './transforms';
 import { carries, storesData } from './step';
 import { ERROR_DISK_FULL, ERROR_REPLY_TOO_LONG, ERROR_REQUESTS_FULL } from '../../apply/errors';
 import { asList, LIST_HEADER, WATCH } from '../../apply/requests';
@@ -65,9 +65,9 @@ export function beginQueueing(): void {
 
 /**
  * Ends queueing a command, and replies. `cause` is not CAUSE_NONE if there was no memory for it, which may last. Then
- * the command is refused, and the lists are again as they were, with `steps` and `shapes` bytes.
+ * the command is refused, and the lists are again as they were, with `steps` and `transforms` bytes.
  */
-export function endQueueing(c: Connection, cause: u32, steps: u32, shapes: u32): u32 {
+export function endQueueing(c: Connection, cause: u32, steps: u32, transforms: u32): u32 {
   front.queueing = 0;
   const words = listBytes(c.queuedWordsHolder);
   let message = MSG_QUEUED;
@@ -79,14 +79,14 @@ export function endQueueing(c: Connection, cause: u32, steps: u32, shapes: u32):
     return CAUSE_NONE;
   }
   shorten(c.queuedHolder, steps);
-  shorten(c.queuedShapesHolder, shapes);
+  shorten(c.queuedTransformsHolder, transforms);
   shorten(c.queuedWordsHolder, words);
   if (waits == CAUSE_NONE) c.flags |= IS_ABORTED;
   return waits;
 }
 
 function queuedBytes(c: Connection): u32 {
-  const steps = listBytes(c.queuedHolder) + listBytes(c.queuedShapesHolder) + listBytes(c.watchedHolder);
+  const steps = listBytes(c.queuedHolder) + listBytes(c.queuedTransformsHolder) + listBytes(c.watchedHolder);
   return max(steps, listBytes(c.queuedWordsHolder));
 }
 
@@ -109,7 +109,7 @@ export function discardCommand(c: Connection): u32 {
 /** Ends MULTI, and forgets the watched keys. */
 export function endMulti(c: Connection): void {
   drop(c.queuedHolder);
-  drop(c.queuedShapesHolder);
+  drop(c.queuedTransformsHolder);
   drop(c.queuedWordsHolder);
   c.queuedCount = 0;
   c.flags &= ~(IS_MULTI | IS_ABORTED | IS_HOSTED);
@@ -182,7 +182,7 @@ export function execCommand(c: Connection): u32 {
 function execute(c: Connection): u32 {
   const steps = listBytes(c.queuedHolder);
   const checks = listBytes(c.watchedHolder);
-  if (!reserveShape(c, listBytes(c.queuedShapesHolder))) return constant(c, ERROR_REQUESTS_FULL);
+  if (!reserveTransform(c, listBytes(c.queuedTransformsHolder))) return constant(c, ERROR_REQUESTS_FULL);
   // Nothing depends on the state: the replies are known.
   if (steps + checks == 0) return answerKnown(c);
   if (!stepsInForce()) return refuseOldVersion(c);
@@ -193,7 +193,7 @@ function execute(c: Connection): u32 {
   const cause = writeCause(c);
   if (cause != CAUSE_NONE) return cause;
   if (!entryFits(bytes) || (carried != 0 && !reserveCarried(c, carried - 1))) return CAUSE_ENTRY;
-  assignExecShape(c);
+  assignExecTransform(c);
   let at = putOperation(operationsAt(c), OP_COMMIT, OP_LIST, c.watchedCount, checks + steps);
   at = copyList(at, c.watchedHolder, checks);
   commandDone(c, copyList(at, c.queuedHolder, steps));
@@ -205,16 +205,16 @@ function copyList(at: usize, holder: usize, bytes: u32): usize {
   return at + bytes;
 }
 
-/** Gives the next request the shape of all queued commands together. */
-function assignExecShape(c: Connection): void {
-  const bytes = listBytes(c.queuedShapesHolder);
-  copyList(assignShape(c, EXEC, c.queuedCount, bytes), c.queuedShapesHolder, bytes);
+/** Gives the next request the transform of all queued commands together. */
+function assignExecTransform(c: Connection): void {
+  const bytes = listBytes(c.queuedTransformsHolder);
+  copyList(assignTransform(c, EXEC, c.queuedCount, bytes), c.queuedTransformsHolder, bytes);
 }
 
-/** Replies to an EXEC without a step. It needs its shape first, and must be idle so that it cannot fail after that. */
+/** Replies to an EXEC without a step. It needs its transform first, and must be idle so that it cannot fail after that. */
 function answerKnown(c: Connection): u32 {
   if (!connIdle(c)) return CAUSE_IDLE;
-  assignExecShape(c);
+  assignExecTransform(c);
   return constantDone(c);
 }
 

@@ -1,7 +1,7 @@
 /** Queues commands between MULTI and EXEC whose replies are known already (multi.ts). */
 import { CAUSE_AGAIN, CAUSE_NONE, Connection } from '../conn';
 import { front } from '../front';
-import { addShape, LOCAL_REPLY } from './shapes';
+import { addTransform, LOCAL_REPLY } from './transforms';
 import { BYTES } from '../../apply/outcomes';
 import { F_LOCAL_REPLY_BYTES, OWN } from '../../layout';
 import { pad4 } from '../../memory/memory';
@@ -15,7 +15,7 @@ export function isQueueing(): bool {
 
 /** Queues a command whose reply is known: the outcome of `bytes` bytes that the front has just written. */
 export function queueLocalReply(c: Connection, bytes: u32): u32 {
-  const data = addShape(c.queuedShapesHolder, LOCAL_REPLY, 0, bytes);
+  const data = addTransform(c.queuedTransformsHolder, LOCAL_REPLY, 0, bytes);
   if (data == 0) return CAUSE_AGAIN;
   memory.copy(data, OWN + F_LOCAL_REPLY_BYTES, bytes);
   return CAUSE_NONE;
@@ -23,7 +23,7 @@ export function queueLocalReply(c: Connection, bytes: u32): u32 {
 
 /** Queues a command whose reply is this word. */
 export function queueWord(c: Connection, w: Word): u32 {
-  const data = addShape(c.queuedShapesHolder, LOCAL_REPLY, 0, 8 + pad4(w.length));
+  const data = addTransform(c.queuedTransformsHolder, LOCAL_REPLY, 0, 8 + pad4(w.length));
   if (data == 0) return CAUSE_AGAIN;
   store<u32>(data, BYTES << 16);
   store<u32>(data, w.length, 4);

@@ -113,7 +113,7 @@ import {
   watchCommand,
 } from './multi';
 import { arityFits, placeOf, redisCommand, shortWord } from './names';
-import { shapePlain } from './shapes';
+import { clearTransform } from './transforms';
 import {
   addCommand,
   appendCommand,
@@ -148,7 +148,7 @@ export function runRequest(c: Connection): u32 {
   const place = FIRST_PLACE + placeOf(command);
   noteCommand(place);
   if (!arityFits(command)) return wrongArity(c, command);
-  shapePlain();
+  clearTransform();
   front.command = command;
   const refusal = refusalOf(c, place);
   if (refusal != 0) return markAborted(c, refuseFor(c, refusal, command.name, command.nameLength));
@@ -158,9 +158,9 @@ export function runRequest(c: Connection): u32 {
   if (code == DO_CHANGES) return markAborted(c, constant(c, MSG_CHANGES_IN_MULTI));
   if (code == 0 || code == DO_DBSIZE || code == DO_TYPE) return queueHosted(c, command.hasSubcommands);
   const steps = listBytes(c.queuedHolder);
-  const shapes = listBytes(c.queuedShapesHolder);
+  const transforms = listBytes(c.queuedTransformsHolder);
   beginQueueing();
-  return endQueueing(c, dispatch(c, code), steps, shapes);
+  return endQueueing(c, dispatch(c, code), steps, transforms);
 }
 
 /** Refuses the command whose words are there, because it has waited for too long. */

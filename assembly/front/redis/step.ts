@@ -10,7 +10,7 @@ import { putPadding } from '../operation';
 import { constant, deletionsOnly, refuseOldVersion, writeCause } from '../place';
 import { publishedLength } from '../reads/published';
 import { reserveCarried, stepsInForce } from '../steps';
-import { shapeFits, shapeNext, addCurrent } from './shapes';
+import { transformFits, assignCurrentTransform, addCurrent } from './transforms';
 import { ERROR_DISK_FULL } from '../../apply/errors';
 import {
   CLEAR,
@@ -163,18 +163,18 @@ export function sendStep(c: Connection): u32 {
   if (deletionsOnly() && storesData(effects)) return constant(c, ERROR_DISK_FULL);
   const cause = writeCause(c);
   if (cause != CAUSE_NONE) return cause;
-  if (!shapeFits(c)) return CAUSE_AGAIN;
+  if (!transformFits(c)) return CAUSE_AGAIN;
   if (carries(current.gives, effects)) {
     if (!reserveCarried(c, publishedLength(key.start, key.length))) return CAUSE_ENTRY;
   }
-  shapeNext(c);
+  assignCurrentTransform(c);
   commandDone(c, putStep(operationsAt(c), false));
   return CAUSE_NONE;
 }
 
 /** Queues the step, which is the whole command. */
 export function queueStep(c: Connection): u32 {
-  return queuePart(c, false) && addCurrent(c.queuedShapesHolder) ? CAUSE_NONE : CAUSE_AGAIN;
+  return queuePart(c, false) && addCurrent(c.queuedTransformsHolder) ? CAUSE_NONE : CAUSE_AGAIN;
 }
 
 /** Queues a step of a command with several. `more`: it is one step with the next. False when memory is exhausted. */

@@ -1,4 +1,4 @@
-/** RESP commands on strings: each is a read with a shape for its reply (shapes.ts), or a step (step.ts). */
+/** RESP commands on strings: each is a read with a transform for its reply (transforms.ts), or a step (step.ts). */
 import { isNumber, keyError, numberIn, tooLong } from '../input/arguments';
 import { CAUSE_AGAIN, CAUSE_ENTRY, CAUSE_NONE, Connection } from '../conn';
 import { keyRead, keysRead } from '../commands';
@@ -20,12 +20,12 @@ import {
   IN_LIST,
   LENGTH,
   PLAIN,
-  shapeAs,
-  shapeFits,
-  shapeNext,
-  shapeRange,
-  shapeRefusal,
-} from './shapes';
+  setTransform,
+  transformFits,
+  assignCurrentTransform,
+  setRangeTransform,
+  setRefusalTransform,
+} from './transforms';
 import { queuePart, queueStep, putStep, sendStep, step, stepBytes, stepData, stepHead, stepIf, stepTime } from './step';
 import { ERROR_DISK_FULL, ERROR_NOT_INTEGER, ERROR_VALUE_GROWN } from '../../apply/errors';
 import { GET, MGET } from '../../apply/requests';
@@ -103,14 +103,14 @@ export function getCommand(c: Connection): u32 {
 
 export function strlenCommand(c: Connection): u32 {
   if (isQueueing()) return queueRead(c, GIVE_LENGTH);
-  shapeAs(LENGTH);
+  setTransform(LENGTH);
   return keyRead(c, GET);
 }
 
 /** GETRANGE and SUBSTR. */
 export function rangeCommand(c: Connection): u32 {
   if (!isNumber(word(2)) || !isNumber(word(3))) return constant(c, ERROR_NOT_INTEGER);
-  shapeRange(numberIn(word(2)), numberIn(word(3)));
+  setRangeTransform(numberIn(word(2)), numberIn(word(3)));
   return getCommand(c);
 }
 
@@ -123,8 +123,8 @@ export function mgetCommand(c: Connection): u32 {
     step(word(i), GIVE_VALUE, KEEP_VALUE, KEEP_DEADLINE);
     if (!queuePart(c, false)) return CAUSE_AGAIN;
   }
-  shapeAs(ARRAY, wordCount() - 1);
-  return addCurrent(c.queuedShapesHolder) ? CAUSE_NONE : CAUSE_AGAIN;
+  setTransform(ARRAY, wordCount() - 1);
+  return addCurrent(c.queuedTransformsHolder) ? CAUSE_NONE : CAUSE_AGAIN;
 }
 
 // ---- options of SET and GETEX
@@ -251,8 +251,8 @@ export function getexCommand(c: Connection): u32 {
   step(word(1), GIVE_VALUE, KEEP_VALUE, (options & HAS_PERSIST) != 0 ? CLEAR : isMoment ? MOMENT : LIFETIME);
   const problem = optionTime();
   if (problem == 0) return sendStep(c);
-  if (problem == BAD_TIME) shapeRefusal(MSG_EXPIRE_TIME, front.command.name, front.command.nameLength);
-  else shapeRefusal(problem, 0, 0);
+  if (problem == BAD_TIME) setRefusalTransform(MSG_EXPIRE_TIME, front.command.name, front.command.nameLength);
+  else setRefusalTransform(problem, 0, 0);
   return getCommand(c);
 }
 
@@ -265,7 +265,7 @@ export function delexCommand(c: Connection): u32 {
   // There are no digests here, and Redis' error for other words would recommend these two.
   if (option == IFDEQ || option == IFDNE) return constant(c, MSG_SYNTAX_ERROR);
   if (option != IFEQ && option != IFNE) {
-    shapeAs(BAD_CONDITION);
+    setTransform(BAD_CONDITION);
     return getCommand(c);
   }
   stepIf(option == IFEQ ? IF_EQUAL : IF_DIFFERENT, word(3));
@@ -288,12 +288,12 @@ export function msetCommand(c: Connection, ifAbsent: bool): u32 {
   if (!stepsInForce()) return refuseOldVersion(c);
   if (deletionsOnly()) return constant(c, ERROR_DISK_FULL);
   if (!entryCanHold(bytes)) return constant(c, MSG_TRANSACTION_TOO_LARGE);
-  shapeAs(IN_LIST | (ifAbsent ? ANY : PLAIN));
+  setTransform(IN_LIST | (ifAbsent ? ANY : PLAIN));
   const cause = writeCause(c);
   if (cause != CAUSE_NONE) return cause;
-  if (!shapeFits(c)) return CAUSE_AGAIN;
+  if (!transformFits(c)) return CAUSE_AGAIN;
   if (!entryFits(bytes)) return CAUSE_ENTRY;
-  shapeNext(c);
+  assignCurrentTransform(c);
   let at = putOperation(operationsAt(c), OP_COMMIT, OP_LIST, 0, <u32>bytes - 12);
   for (let i: u32 = 1; i < n; i += 2) {
     msetPart(i, ifAbsent);
@@ -315,8 +315,8 @@ function queueMset(c: Connection, ifAbsent: bool): u32 {
     msetPart(i, ifAbsent);
     if (!queuePart(c, i + 2 < n)) return CAUSE_AGAIN;
   }
-  if (ifAbsent) shapeAs(ANY);
-  return addCurrent(c.queuedShapesHolder) ? CAUSE_NONE : CAUSE_AGAIN;
+  if (ifAbsent) setTransform(ANY);
+  return addCurrent(c.queuedTransformsHolder) ? CAUSE_NONE : CAUSE_AGAIN;
 }
 
 // ---- changes of a value

@@ -1,14 +1,14 @@
 /**
- * Shapes: what a reply makes of an outcome, where it is not simply the outcome. So STRLEN is a read of the value, of
- * which the reply shows the length.
+ * Reply transforms: a transform derives a reply from an outcome. For example, STRLEN reads the value, and its transform
+ * replies with the length.
  *
- * A connection's shapes are a list in the order of its requests (`shapes`), from the first one that is left
- * (`shapesAt`). Most requests have none. A connection with shapes has IS_SHAPED.
+ * A connection lists its transforms in the order of its requests (`transforms`), from the first unused one
+ * (`transformsAt`). Most requests have none. A connection with transforms has HAS_TRANSFORMS.
  *
- * The outcome of a COMMIT with steps is a list. The reply to EXEC has a shape for each queued command, which takes as
- * many elements of that list as the command has steps.
+ * The outcome of a COMMIT with steps is a list. The reply to EXEC has a transform for each queued command, which
+ * consumes as many elements of that list as the command has steps.
  */
-import { Connection, IS_RESP3, IS_SHAPED } from '../conn';
+import { Connection, IS_RESP3, HAS_TRANSFORMS } from '../conn';
 import { FAIL_TEXTS } from '../front';
 import { heapFree } from '../heap';
 import { listReserve, listAdvance } from '../lists';
@@ -32,42 +32,42 @@ import {
   putErrorWord,
 } from '../../apply/outcomes';
 import { asList, LIST_HEADER, listEnd } from '../../apply/requests';
-import { F_LOCAL_REPLY_BYTES, F_SHAPE, OWN } from '../../layout';
+import { F_LOCAL_REPLY_BYTES, F_TRANSFORM, OWN } from '../../layout';
 import { check } from '../../memory/memory';
 import { ownOutcome, localReplyBytes } from '../local-reply';
 
 /** At a multiple of 4, and followed by its data. */
 @unmanaged
-class Shape {
+class Transform {
   /** Number of the request among all of its connection, modulo 2^32. */
   request: u32;
   kind: u32;
   bytes: u32;
   elements: u32;
 
-  get data(): usize { return changetype<usize>(this) + SHAPE_HEAD; }
+  get data(): usize { return changetype<usize>(this) + TRANSFORM_HEAD; }
   get end(): usize { return this.data + this.bytes; }
 }
 
-/** The shape of the current command. */
-@unmanaged @at(F_SHAPE)
-export class CurrentShape {
+/** The transform of the current command. */
+@unmanaged @at(F_TRANSFORM)
+export class CurrentTransform {
   kind: u32;
   elements: u32;
   /** The data of a RANGE. That of a REFUSAL takes the same bytes. */
   first: i64;
   last: i64;
 
-  get data(): usize { return OWN + offsetof<CurrentShape>('first'); }
+  get data(): usize { return OWN + offsetof<CurrentTransform>('first'); }
 }
 
-const current = changetype<CurrentShape>(OWN);
-const SHAPE_HEAD = <u32>offsetof<Shape>();
+const current = changetype<CurrentTransform>(OWN);
+const TRANSFORM_HEAD = <u32>offsetof<Transform>();
 
 export const PLAIN: u32 = 0;
 /** The reply is known: data holds an outcome. */
 export const LOCAL_REPLY: u32 = 1;
-/** Data holds a shape for each element. */
+/** Data holds a transform for each element. */
 export const EXEC: u32 = 2;
 /** The length of a value. */
 export const LENGTH: u32 = 3;
@@ -92,33 +92,33 @@ export const IN_LIST: u32 = 256;
 
 /** The time left that stands for an absent key. */
 const ABSENT: i64 = -2;
-/** Bytes of data that the current command's shape can have. */
+/** Bytes of data that the current command's transform can have. */
 const DATA: u32 = 16;
-/** A buffer of this size is kept for the next shapes. */
+/** A buffer of this size is kept for the next transforms. */
 const KEPT: u32 = 4096;
 
-// ---- the shape of the current command
+// ---- the transform of the current command
 
 // @ts-ignore: decorator
 @inline
-export function shapePlain(): void {
+export function clearTransform(): void {
   current.kind = PLAIN;
 }
 
-export function shapeAs(kind: u32, elements: u32 = 0): void {
+export function setTransform(kind: u32, elements: u32 = 0): void {
   current.kind = kind;
   current.elements = elements;
 }
 
-export function shapeRange(first: i64, last: i64): void {
-  shapeAs(RANGE);
+export function setRangeTransform(first: i64, last: i64): void {
+  setTransform(RANGE);
   current.first = first;
   current.last = last;
 }
 
 /** The error of `message`, with a short word if it has one, if the key is there. */
-export function shapeRefusal(message: u32, word: usize, length: u32): void {
-  shapeAs(REFUSAL);
+export function setRefusalTransform(message: u32, word: usize, length: u32): void {
+  setTransform(REFUSAL);
   if (length == 0) putError(ownOutcome(), 0, message);
   else putErrorWord(ownOutcome(), 0, message, word, length);
   check(localReplyBytes() <= DATA, FAIL_TEXTS);
@@ -131,105 +131,105 @@ function isPlain(): bool {
   return current.kind == PLAIN;
 }
 
-/** Adds a shape with space for `bytes` bytes of data to a list. Returns the address of the data; 0: no memory. */
-export function addShape(holder: usize, kind: u32, elements: u32, bytes: u32): usize {
-  const at = listReserve(holder, SHAPE_HEAD + bytes);
+/** Adds a transform with `bytes` bytes for data to a list. Returns the address of the data; 0: no memory. */
+export function addTransform(holder: usize, kind: u32, elements: u32, bytes: u32): usize {
+  const at = listReserve(holder, TRANSFORM_HEAD + bytes);
   if (at == 0) return 0;
-  listAdvance(holder, SHAPE_HEAD + bytes);
-  const shape = changetype<Shape>(at);
-  shape.kind = kind;
-  shape.bytes = bytes;
-  shape.elements = elements;
-  return shape.data;
+  listAdvance(holder, TRANSFORM_HEAD + bytes);
+  const transform = changetype<Transform>(at);
+  transform.kind = kind;
+  transform.bytes = bytes;
+  transform.elements = elements;
+  return transform.data;
 }
 
-/** Adds the shape of the current command to a list. False when memory is exhausted. */
+/** Adds the transform of the current command to a list. False when memory is exhausted. */
 export function addCurrent(holder: usize): bool {
   const kind = current.kind;
   const bytes: u32 = kind == RANGE || kind == REFUSAL ? DATA : 0;
-  const data = addShape(holder, kind, current.elements, bytes);
+  const data = addTransform(holder, kind, current.elements, bytes);
   if (data == 0) return false;
   memory.copy(data, current.data, bytes);
   return true;
 }
 
-// ---- the shapes of a connection
+// ---- the transforms of a connection
 
-/** Makes sure that the next request of the connection can have a shape of `bytes` bytes of data. */
-export function reserveShape(c: Connection, bytes: u32): bool {
-  return listReserve(c.shapesHolder, SHAPE_HEAD + bytes) != 0;
+/** Makes sure that the next request of the connection can have a transform of `bytes` bytes of data. */
+export function reserveTransform(c: Connection, bytes: u32): bool {
+  return listReserve(c.transformsHolder, TRANSFORM_HEAD + bytes) != 0;
 }
 
-/** Whether there is memory for the shape of the current command. */
+/** Whether there is memory for the transform of the current command. */
 // @ts-ignore: decorator
 @inline
-export function shapeFits(c: Connection): bool {
-  return isPlain() || reserveShape(c, DATA);
+export function transformFits(c: Connection): bool {
+  return isPlain() || reserveTransform(c, DATA);
 }
 
-/** Gives the shape of the current command to the next request of the connection. `shapeFits` must have been true. */
+/** Assigns the current command's transform to the connection's next request. Requires `transformFits`. */
 // @ts-ignore: decorator
 @inline
-export function shapeNext(c: Connection): void {
+export function assignCurrentTransform(c: Connection): void {
   if (!isPlain()) assignCurrent(c);
 }
 
 function assignCurrent(c: Connection): void {
   const before = listEndOf(c);
-  addCurrent(c.shapesHolder);
-  numberShape(c, before);
+  addCurrent(c.transformsHolder);
+  numberTransform(c, before);
 }
 
 /**
- * Gives the next request of the connection a shape. Returns the address of its data. `reserveShape` must have been
+ * Gives the next request of the connection a transform. Returns the address of its data. `reserveTransform` must have been
  * true.
  */
-export function assignShape(c: Connection, kind: u32, elements: u32, bytes: u32): usize {
+export function assignTransform(c: Connection, kind: u32, elements: u32, bytes: u32): usize {
   const before = listEndOf(c);
-  addShape(c.shapesHolder, kind, elements, bytes);
-  numberShape(c, before);
-  // The list may have been packed, but the shape is still the last one.
-  return listEnd(c.shapes) - bytes;
+  addTransform(c.transformsHolder, kind, elements, bytes);
+  numberTransform(c, before);
+  // The list may have been packed, but the transform is still the last one.
+  return listEnd(c.transforms) - bytes;
 }
 
 function listEndOf(c: Connection): u32 {
-  const list: usize = c.shapes;
+  const list: usize = c.transforms;
   return list == 0 ? LIST_HEADER : asList(list).end;
 }
 
-function numberShape(c: Connection, offset: u32): void {
-  changetype<Shape>(c.shapes + offset).request = c.answered + c.unanswered;
-  if ((c.flags & IS_SHAPED) == 0) c.shapesAt = offset;
-  c.flags |= IS_SHAPED;
-  packShapes(c);
+function numberTransform(c: Connection, offset: u32): void {
+  changetype<Transform>(c.transforms + offset).request = c.answered + c.unanswered;
+  if ((c.flags & HAS_TRANSFORMS) == 0) c.transformsAt = offset;
+  c.flags |= HAS_TRANSFORMS;
+  packTransforms(c);
 }
 
-/** Removes the shapes that are used when they are more than half of the list, so that it does not grow for ever. */
-function packShapes(c: Connection): void {
-  const list: usize = c.shapes;
-  const at = c.shapesAt;
+/** Removes the used transforms once they fill half of the list, which would otherwise grow without bound. */
+function packTransforms(c: Connection): void {
+  const list: usize = c.transforms;
+  const at = c.transformsAt;
   const left = asList(list).end - at;
   if (at - LIST_HEADER <= left) return;
   memory.copy(list + LIST_HEADER, list + at, left);
   asList(list).end = LIST_HEADER + left;
-  c.shapesAt = LIST_HEADER;
+  c.transformsAt = LIST_HEADER;
 }
 
-/** Removes the first shape that is left. */
-function dropFirst(c: Connection, shape: Shape): void {
-  const list: usize = c.shapes;
-  const next = shape.end;
-  c.shapesAt = <u32>(next - list);
+/** Removes the first transform that is left. */
+function dropFirst(c: Connection, transform: Transform): void {
+  const list: usize = c.transforms;
+  const next = transform.end;
+  c.transformsAt = <u32>(next - list);
   if (next < listEnd(list)) return;
-  c.flags &= ~IS_SHAPED;
-  if (asList(list).capacity > KEPT) dropShapes(c);
+  c.flags &= ~HAS_TRANSFORMS;
+  if (asList(list).capacity > KEPT) dropTransforms(c);
   else asList(list).end = LIST_HEADER;
 }
 
-export function dropShapes(c: Connection): void {
-  if (c.shapes != 0) heapFree(c.shapes);
-  c.shapes = 0;
-  c.flags &= ~IS_SHAPED;
+export function dropTransforms(c: Connection): void {
+  if (c.transforms != 0) heapFree(c.transforms);
+  c.transforms = 0;
+  c.flags &= ~HAS_TRANSFORMS;
 }
 
 // ---- replies
@@ -238,13 +238,13 @@ export function dropShapes(c: Connection): void {
 export function redisReply(c: Connection, at: usize): usize {
   const flags = c.flags;
   const isThree = (flags & IS_RESP3) != 0;
-  if ((flags & IS_SHAPED) == 0) return respReply(at, isThree);
-  const shape = changetype<Shape>(c.shapes + c.shapesAt);
-  if (shape.request != c.answered) return respReply(at, isThree);
+  if ((flags & HAS_TRANSFORMS) == 0) return respReply(at, isThree);
+  const transform = changetype<Transform>(c.transforms + c.transformsAt);
+  if (transform.request != c.answered) return respReply(at, isThree);
   const next = afterOutcome(at);
-  putShaped(shape, at, isThree);
-  respEnd(shape.kind == EXEC ? MSG_EXEC_REPLY_TOO_LONG : ERROR_REPLY_TOO_LONG);
-  dropFirst(c, shape);
+  putTransformed(transform, at, isThree);
+  respEnd(transform.kind == EXEC ? MSG_EXEC_REPLY_TOO_LONG : ERROR_REPLY_TOO_LONG);
+  dropFirst(c, transform);
   return next;
 }
 
@@ -253,23 +253,23 @@ function isError(at: usize): bool {
   return kind == ERROR || kind == ERROR_WORD || kind == ERROR_NUMBER;
 }
 
-/** Writes what the shape makes of the outcome at `at`, or of some from there on. Returns the address after them. */
-function putShaped(shape: Shape, at: usize, isThree: bool): usize {
-  let kind = shape.kind;
+/** Applies a transform to the outcome at `at`, or to several from there on. Returns the address after them. */
+function putTransformed(transform: Transform, at: usize, isThree: bool): usize {
+  let kind = transform.kind;
   if (kind == LOCAL_REPLY) {
-    respElement(shape.data, isThree);
+    respElement(transform.data, isThree);
     return at;
   }
-  if (kind == EXEC) return putExec(shape, at, isThree);
-  if (kind == ARRAY) return putArray(shape.elements, at, isThree);
-  if (kind == PRESENT) return putPresent(shape.elements, at);
+  if (kind == EXEC) return putExec(transform, at, isThree);
+  if (kind == ARRAY) return putArray(transform.elements, at, isThree);
+  if (kind == PRESENT) return putPresent(transform.elements, at);
   if (kind >= IN_LIST && outcomeKind(at) == LIST) at += 8;
   kind &= ~IN_LIST;
   if (kind == PLAIN || isError(at)) return respElement(at, isThree);
-  if (kind == REFUSAL) respElement(outcomeKind(at) == NIL ? at : shape.data, isThree);
+  if (kind == REFUSAL) respElement(outcomeKind(at) == NIL ? at : transform.data, isThree);
   else if (kind == BAD_CONDITION) putBadCondition(at);
   else if (kind == LENGTH) putHead(COLON, valueLength(at));
-  else if (kind == RANGE) putRange(at, load<i64>(shape.data), load<i64>(shape.data, 8));
+  else if (kind == RANGE) putRange(at, load<i64>(transform.data), load<i64>(transform.data, 8));
   else putNumber(kind, load<i64>(at, 4));
   return afterOutcome(at);
 }
@@ -279,7 +279,7 @@ function putBadCondition(at: usize): void {
   else putMessage(MSG_BAD_CONDITION);
 }
 
-/** Writes what a shape makes of a number. */
+/** Applies a transform to a number. */
 function putNumber(kind: u32, n: i64): void {
   if (kind == TYPE_NAME) putMessage(MSG_TYPE_STRING + <u32>n);
   else if (kind == SECONDS) putHead(COLON, n < 0 ? n : (n + 500) / 1000);
@@ -307,16 +307,16 @@ function putPresent(elements: u32, at: usize): usize {
 }
 
 /** The reply to EXEC. A conflict with WATCH gives no list, any other error stands for itself. */
-function putExec(shape: Shape, at: usize, isThree: bool): usize {
+function putExec(transform: Transform, at: usize, isThree: bool): usize {
   if (isError(at)) {
     if (outcomeError(at) != ERROR_CONFLICT) return respElement(at, isThree);
     putNoList(isThree);
     return afterOutcome(at);
   }
-  putHead(STAR, shape.elements);
+  putHead(STAR, transform.elements);
   let next = outcomeKind(at) == DONE ? at : at + 8;
-  for (let one = shape.data, end = shape.end; one < end; one = changetype<Shape>(one).end) {
-    next = putShaped(changetype<Shape>(one), next, isThree);
+  for (let one = transform.data, end = transform.end; one < end; one = changetype<Transform>(one).end) {
+    next = putTransformed(changetype<Transform>(one), next, isThree);
   }
   return next;
 }
