@@ -132,13 +132,13 @@ it.each([
   expect(watching(1)).toBe(kind);
 });
 
-it('a request that needs answers of the node comes back with all of its questions, and has changed nothing', () => {
+it('a request that needs answers of the node comes back with all of its server calls, and has changed nothing', () => {
   const keyspace = keyspaceOver();
   const script = scriptOf(`redis.call('publish', 'unheard', 'm')
     return {redis.call('incr', 'n'), redis.call('publish', 'a', 'm'), redis.call('publish', 'b', 'm')}`);
-  const questions = ['["publish","a"]', '["publish","b"]'];
-  expect(run(keyspace, script)).toEqual({ kind: 'asks', questions });
-  const { reply, changes } = done(keyspace, script, { answers: new Map(questions.map((one, i) => [one, i + 5])) });
+  const serverCalls = ['["publish","a"]', '["publish","b"]'];
+  expect(run(keyspace, script)).toEqual({ kind: 'asks', serverCalls });
+  const { reply, changes } = done(keyspace, script, { answers: new Map(serverCalls.map((one, i) => [one, i + 5])) });
   expect([reply, changes.messages.length]).toEqual([[1, 5, 6], 3]);
 });
 

@@ -16,8 +16,8 @@ import { dataCommand } from './random-requests.js';
 
 /** The answers of a cluster in which no node knows any cursor. */
 class NoCursors extends Map<string, number> {
-  override get(question: string): number | undefined {
-    return question.startsWith('["scan"') ? 0 : undefined;
+  override get(serverCall: string): number | undefined {
+    return serverCall.startsWith('["scan"') ? 0 : undefined;
   }
 }
 

@@ -1,4 +1,4 @@
-/** The commands without keys that scripts can call: messages, the time, and questions to the node. */
+/** The commands without keys that scripts can call: messages, the time, and server calls (executor/answers.ts). */
 import { reservedChannelError } from '../../protocol/sentinel.js';
 import type { Message } from '../executor/keyspace.js';
 import { Failure, Status } from '../reply.js';
@@ -10,7 +10,7 @@ function publish(kind: Message['kind']): Command {
     const reserved = reservedChannelError(channel!);
     if (reserved) return new Failure(reserved);
     keyspace.publish({ kind, channel: channel!, text: text! });
-    // To count the subscribers takes a question to every node, and one more run.
+    // To count the subscribers takes a request to every node, and one more run.
     return isHeard ? keyspace.answer([name!, channel!]) : 0;
   };
 }

@@ -1,4 +1,4 @@
-/** What scripts can ask about the node, subscribers and cursors. Their node looks it up between two runs. */
+/** Resolves a script's *server calls*, which read the node's state, subscribers or cursors. The script then reruns. */
 
 import { newClient } from '../../node/clients/client.js';
 import { stranger } from '../../node/users/users.js';
@@ -25,36 +25,36 @@ const handlers: Readonly<Record<string, Handler>> = {
 
 /** The node's own thread makes all answers, and copies them for each run. */
 const maxBytes = 2 * 1024 ** 2;
-/** A question may cost a run, so this also ends a script that asks something new each time. */
-const maxQuestions = 2_000;
+/** A server call may cost a run, so this also ends a script that makes a new one in each run. */
+const maxServerCalls = 2_000;
 const tooMany = new Failure(
-  `ERR a script may use ${maxBytes} bytes of questions to the node and their answers, and ${maxQuestions} questions; nothing was done`,
+  `ERR a script may use ${maxBytes} bytes of questions to the node and their answers, and ${maxServerCalls} questions; nothing was done`,
 );
-/** Bytes of questions that are asked together. The node serves others between such parts. */
-const askedTogether = 1_000;
+/** Bytes of server calls that are resolved together. The node serves other clients between such groups. */
+const resolvedTogether = 1_000;
 
-/** The earlier answers, and those to these questions. The script has checked the permissions of its client. */
-export async function lookUp(node: RedisHost, questions: readonly string[], earlier?: Answers): Promise<Answers> {
+/** The earlier answers, and those to these server calls. The script has checked the permissions of its client. */
+export async function lookUp(node: RedisHost, serverCalls: readonly string[], earlier?: Answers): Promise<Answers> {
   const answers = new Map(earlier);
-  if (answers.size + questions.length > maxQuestions) throw tooMany;
+  if (answers.size + serverCalls.length > maxServerCalls) throw tooMany;
   const client = newClient(0, '', 0, 'resp', stranger);
   let bytes = sizeOf([...answers]);
-  const answer = async (question: string): Promise<void> => {
-    const words = JSON.parse(question) as string[];
+  const answer = async (serverCall: string): Promise<void> => {
+    const words = JSON.parse(serverCall) as string[];
     const reply: Reply = await handlers[words[0]!.toLowerCase()]!({ node, words, client });
-    bytes += sizeOf([question, reply]);
+    bytes += sizeOf([serverCall, reply]);
     if (bytes > maxBytes) throw tooMany;
-    answers.set(question, reply);
+    answers.set(serverCall, reply);
   };
   const open: Promise<void>[] = [];
   let openBytes = 0;
-  for (const question of questions) {
-    if (openBytes >= askedTogether) {
+  for (const serverCall of serverCalls) {
+    if (openBytes >= resolvedTogether) {
       await Promise.all([...open.splice(0), pause(node)]);
       openBytes = 0;
     }
-    open.push(answer(question));
-    openBytes += question.length;
+    open.push(answer(serverCall));
+    openBytes += serverCall.length;
   }
   await Promise.all(open);
   return answers;

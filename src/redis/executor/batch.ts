@@ -10,7 +10,7 @@
  *               a commit: checks, absent pages, ranges, count + 1 or 0, effects, lifetimes, log time, wipes,
  *               intent, growth, line
  *     part      0 and the list of words; or for a script its flags, its source or digest, keys, arguments
- *     results   a text for each batch of the round. In it, for each run: replies, messages, stop, questions
+ *     results   a text for each batch of the round. In it, for each run: replies, messages, stop, details
  *
  * Numbers, texts and lists are those of wire.ts. A batch holds each source once: later scripts give its position among
  * the sources, from 1.
@@ -291,12 +291,12 @@ export function encodedBytes(reply: Reply): number {
 export class ResultWriter extends Writer {
   batch(runs: readonly Progress[]): void {
     const writer = new Writer();
-    for (const { replies, messages, stop, questions } of runs) {
+    for (const { replies, messages, stop, details } of runs) {
       writer.value(pack(replies));
       writer.number(messages.length);
       for (const { kind, channel, text } of messages) writer.texts([kind, channel, text]);
       writer.number(stops.indexOf(stop));
-      writer.texts(questions);
+      writer.texts(details);
     }
     this.text(writer.content);
   }
@@ -320,7 +320,7 @@ export function readResults(batch: string): readonly Progress[] {
   const runs: Progress[] = [];
   while (!reader.isDone) {
     const [replies, messages] = [readReply(reader) as Reply[], reader.list(readMessage)];
-    runs.push({ replies, messages, stop: stops[reader.number()]!, questions: reader.list(readText) });
+    runs.push({ replies, messages, stop: stops[reader.number()]!, details: reader.list(readText) });
   }
   return runs;
 }

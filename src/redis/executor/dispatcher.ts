@@ -218,19 +218,19 @@ export class Dispatcher implements Origin {
     const sent = calls[0]!.bulk
       ? this.#beginBulk(calls[0]!)
       : this.#send(run, !client.isBlocked && this.#willWait(calls[0]!));
-    const { replies, messages, stop, questions } = await sent.catch((error) => failed(run, asReply(error)));
+    const { replies, messages, stop, details } = await sent.catch((error) => failed(run, asReply(error)));
     if (messages.length > 0) await this.publish(messages);
     calls.splice(0, replies.length);
     if (stop === 'later' || stop === 'writes') return replies;
     const call = calls[0]!;
     if (stop === 'blocks') {
-      calls[0] = { ...call, blocked: waitOf(call.program as Words, blockedIn(questions)) };
+      calls[0] = { ...call, blocked: waitOf(call.program as Words, blockedIn(details)) };
       return replies;
     }
     let reply: Reply;
     try {
       if (stop !== 'overrun') {
-        const more = stop === 'asks' ? { answers: await this.answer(questions, call.answers) } : { needsSources: true };
+        const more = stop === 'asks' ? { answers: await this.answer(details, call.answers) } : { needsSources: true };
         calls[0] = { ...call, ...more };
         return replies;
       }
@@ -362,8 +362,8 @@ export class Dispatcher implements Origin {
     return outcome === null ? undefined : (outcome ?? failure('diskFull'));
   }
 
-  answer(questions: readonly string[], earlier: Answers | undefined): Promise<Answers> {
-    return lookUp(this.#host, questions, earlier);
+  answer(serverCalls: readonly string[], earlier: Answers | undefined): Promise<Answers> {
+    return lookUp(this.#host, serverCalls, earlier);
   }
 }
 

@@ -58,7 +58,7 @@ export interface Surroundings {
 
 export type Allowed = Permissions | 'all' | 'none';
 
-/** What the node has answered, by question. A question is the JSON of a command's words. */
+/** The node's answers to server calls (answers.ts), by the JSON of each call's words. */
 export type Answers = ReadonlyMap<string, Reply>;
 
 export interface Message {
@@ -122,8 +122,8 @@ export interface Changes {
 
 /** A request keeps so many bytes of the values that it has read, and a script may read no more. */
 export const maxReadBytes = 64 * 1024 ** 2;
-/** Some questions go to every node. */
-const maxQuestions = 1_000;
+/** Some server calls go to every node. */
+const maxServerCalls = 1_000;
 const maxPageKeys = 1_000;
 /**
  * A removal may split a few pages. More new bytes are large elements that replace larger ones, or move. Those must not
@@ -232,7 +232,7 @@ export class Keyspace {
   quarters: Quarters = Quarters.none;
   #permissions: Allowed = 'none';
   #answers: Answers | undefined;
-  #questions: Set<string> | undefined;
+  #serverCalls: Set<string> | undefined;
   /** What it has read of the source, so that no value is copied twice. */
   #read = new Map<string, Stored | null>();
   #readPages = new Map<string, string | null>();
@@ -351,14 +351,14 @@ export class Keyspace {
 
   /**
    * The node's reply to a command that is not about keys. If the request has not brought it along, nothing that the
-   * request does counts. It goes on with 0, to find its other questions in the same run.
+   * request does counts. It goes on with 0, to find its other server calls in the same run.
    */
   answer(words: readonly string[]): Reply {
-    const question = JSON.stringify(words);
-    const answer = this.#answers?.get(question);
+    const serverCall = JSON.stringify(words);
+    const answer = this.#answers?.get(serverCall);
     if (answer !== undefined) return answer;
-    this.#questions ??= new Set();
-    if (this.#questions.add(question).size >= maxQuestions) throw new ScriptEnd('too many questions');
+    this.#serverCalls ??= new Set();
+    if (this.#serverCalls.add(serverCall).size >= maxServerCalls) throw new ScriptEnd('too many questions');
     return 0;
   }
 
@@ -370,7 +370,7 @@ export class Keyspace {
     this.#top = new Layer(this.#round);
     this.#permissions = permissions;
     this.#answers = answers;
-    this.#questions = undefined;
+    this.#serverCalls = undefined;
     if (this.#read.size > 0) this.#read = new Map();
     if (this.#readPages.size > 0) this.#readPages = new Map();
     this.#readBytes = this.#longKeys = 0;
@@ -418,8 +418,8 @@ export class Keyspace {
   }
 
   /** What the request has asked without an answer. */
-  get questions(): readonly string[] | undefined {
-    return this.#questions && [...this.#questions];
+  get serverCalls(): readonly string[] | undefined {
+    return this.#serverCalls && [...this.#serverCalls];
   }
 
   /** What the last command of the request that found nothing would wait for. */

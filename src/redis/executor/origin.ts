@@ -27,6 +27,6 @@ export interface Origin {
   behindBarrier<T>(read: (surroundings: Surroundings) => T): Promise<T>;
   /** Resolves with `reply`, the earlier reply of its session, or a Failure. Undefined: a check has failed. */
   commit(commit: Omit<Commit, 'line'>, reply: Reply, client: Client): Promise<Reply | undefined>;
-  /** Adds the answers to a script's questions to those that it had. Rejects with a Failure if they are too many. */
-  answer(questions: readonly string[], earlier: Answers | undefined): Promise<Answers>;
+  /** Resolves a script's server calls, and keeps the earlier answers. Rejects with a Failure if they are too many. */
+  answer(serverCalls: readonly string[], earlier: Answers | undefined): Promise<Answers>;
 }

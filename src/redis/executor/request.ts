@@ -111,10 +111,10 @@ export interface Progress {
   readonly messages: Message[];
   stop: Stop;
   /** With `asks`: the JSON of each command that the node must answer first. With `blocks`: `blockedAsTexts`. */
-  questions: readonly string[];
+  details: readonly string[];
 }
 
-export const noProgress = (stop: Stop = 'later'): Progress => ({ replies: [], messages: [], stop, questions: [] });
+export const noProgress = (stop: Stop = 'later'): Progress => ({ replies: [], messages: [], stop, details: [] });
 
 export function blockedAsTexts({ timeoutMs, keys, words = [] }: Blocked): readonly string[] {
   return [String(timeoutMs), String(keys.length), ...keys, ...words];

@@ -171,8 +171,8 @@ export class Round {
     const outcome = 'checks' in task ? this.#commit(task) : runCall(task, permissions, this.#keyspace, this.#slice);
     if (outcome === undefined) return this.#reply(progress, null);
     if ('stop' in outcome) {
-      progress.questions = outcome.questions;
-      this.#resultBytes += sizeOf(outcome.questions);
+      progress.details = outcome.details;
+      this.#resultBytes += sizeOf(outcome.details);
       return outcome.stop;
     }
     const reply = encodeReply(run, outcome.reply);

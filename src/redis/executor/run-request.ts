@@ -34,7 +34,7 @@ export interface Request {
   readonly permissions: Allowed;
   /** It runs only if these keys have these revisions. */
   readonly watched?: Watched | undefined;
-  /** To the questions of its earlier runs. */
+  /** To the server calls of its earlier runs. */
   readonly answers?: Answers | undefined;
 }
 
@@ -47,8 +47,8 @@ export type Outcome =
   | { readonly kind: 'overrun' }
   /** It is a blocking command on its own, and has found nothing. */
   | { readonly kind: 'blocks'; readonly blocked: Blocked }
-  /** It has to run again with answers to these questions, and with those that it had. */
-  | { readonly kind: 'asks'; readonly questions: readonly string[] };
+  /** It has to run again with answers to these server calls, and with those that it had. */
+  | { readonly kind: 'asks'; readonly serverCalls: readonly string[] };
 
 /** Ends a request with this error, and without changes. A Source may throw it too. */
 export class Refused extends ScriptEnd {
@@ -123,10 +123,10 @@ export function runRequest(request: Request, keyspace: Keyspace, budget: Budget)
       ? { kind: 'overrun' }
       : { kind: 'done', reply: failureOf(error), changes: noChanges };
   }
-  const { questions } = keyspace;
-  if (!questions) return outcome;
+  const { serverCalls } = keyspace;
+  if (!serverCalls) return outcome;
   keyspace.undo();
-  return { kind: 'asks', questions };
+  return { kind: 'asks', serverCalls };
 }
 
 /** An error must not pass for a refusal if the request has had effects. */

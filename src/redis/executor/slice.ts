@@ -44,13 +44,13 @@ export class Slice {
 
 export type Ran =
   | { readonly reply: Reply; readonly changes: Changes }
-  | { readonly stop: Stop; readonly questions: readonly string[] };
+  | { readonly stop: Stop; readonly details: readonly string[] };
 
 /** Runs a call. Until the next one begins, `keyspace.undo()` takes its changes back. */
 export function runCall(call: Call, permissions: Allowed, keyspace: Keyspace, slice: Slice): Ran {
   const { program, watched, answers } = call;
   // Only a member with an older program sends so many.
-  if (wordsIn(program) > maxWords) return { stop: 'overrun', questions: [] };
+  if (wordsIn(program) > maxWords) return { stop: 'overrun', details: [] };
   if (isRefused(program, permissions)) {
     slice.count(0);
     keyspace.begin(permissions);
@@ -61,8 +61,8 @@ export function runCall(call: Call, permissions: Allowed, keyspace: Keyspace, sl
   slice.count(budget.steps);
   if (outcome.kind === 'done') return outcome;
   if (outcome.kind === 'conflict') return { reply: noReplies, changes: noChanges };
-  if (outcome.kind === 'blocks') return { stop: 'blocks', questions: blockedAsTexts(outcome.blocked) };
-  return { stop: outcome.kind, questions: outcome.kind === 'asks' ? outcome.questions : [] };
+  if (outcome.kind === 'blocks') return { stop: 'blocks', details: blockedAsTexts(outcome.blocked) };
+  return { stop: outcome.kind, details: outcome.kind === 'asks' ? outcome.serverCalls : [] };
 }
 
 function wordsIn(program: Program): number {

@@ -132,9 +132,9 @@ it('asks its node for a cursor that another node gave', () => {
   const [first, second] = [new Database(cursors), new Database()].map((database) => database.fill(numbers(200)));
   const [cursor] = first!.call('hscan h 0') as [string];
   second!.call(`hscan h ${cursor}`);
-  const [question] = second!.keyspace.questions!;
-  const [, scope, asked] = JSON.parse(question!) as string[];
-  second!.keyspace.begin('all', new Map([[question!, cursors.get(scope!, asked!)!]]));
+  const [serverCall] = second!.keyspace.serverCalls!;
+  const [, scope, asked] = JSON.parse(serverCall!) as string[];
+  second!.keyspace.begin('all', new Map([[serverCall!, cursors.get(scope!, asked!)!]]));
   const [, page] = callCommand(second!.keyspace, ['hscan', 'h', cursor]) as Reply[];
   expect(page).toEqual((first!.call(`hscan h ${cursor}`) as Reply[])[1]);
 });

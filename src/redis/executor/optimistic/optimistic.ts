@@ -59,7 +59,7 @@ interface Job {
   request: LongRequest;
   readonly client: Client;
   readonly sequenced: Sequenced | undefined;
-  /** The same for each run, so that the questions are. */
+  /** The same for each run, so that each run makes the same server calls. */
   readonly seed: number;
   /** When it came here (a bulk request: got its thread), and when its last run began: ms of the monotonic clock. */
   since: number;
@@ -182,7 +182,7 @@ export class Optimistic implements OptimisticRunner {
       if (ran.kind === 'blocks') return { reply: null, messages: [], blocked: ran.blocked };
       if (ran.kind === 'conflict') return { reply: noReplies, messages: [] };
       if (ran.kind === 'done') return isLegacy ? this.#commitEntry(job, ran, logTime) : this.#commitTask(job, ran);
-      job.request = { ...job.request, answers: await this.#origin.answer(ran.questions, job.request.answers) };
+      job.request = { ...job.request, answers: await this.#origin.answer(ran.serverCalls, job.request.answers) };
     }
   }
 
@@ -199,7 +199,7 @@ export class Optimistic implements OptimisticRunner {
     try {
       output = await worker.call({
         attempt: { ...one, request },
-        answers: Array.from(answers, ([question, answer]) => [question, pack(answer)]),
+        answers: Array.from(answers, ([serverCall, answer]) => [serverCall, pack(answer)]),
         state: pin.state,
         slot: worker.slot,
         count,

@@ -18,7 +18,7 @@ import { type Attempt, type Attempted, attempt } from './attempt.js';
 interface Order {
   /** Its request has no answers: they would lose their classes. */
   readonly attempt: Attempt;
-  readonly answers: readonly (readonly [question: string, answer: Packed])[];
+  readonly answers: readonly (readonly [serverCall: string, answer: Packed])[];
   readonly state: PinnedState;
   /** The reader slot of the thread. */
   readonly slot: number;
@@ -54,7 +54,7 @@ function runOrder(order: Order, budget: Budget): Output {
     keys: (from, to, limit) => reader.keys(from, to, limit),
     count: () => order.count,
   };
-  const answers = new Map(order.answers.map(([question, answer]) => [question, unpack(answer)]));
+  const answers = new Map(order.answers.map(([serverCall, answer]) => [serverCall, unpack(answer)]));
   const { bulk, program, permissions } = order.attempt.request;
   const request = { ...order.attempt.request, answers, program: bulk ? programOf(bulk) : program };
   if (isRefused(request.program, permissions)) return { kind: 'done', reply: pack(revoked), messages: [], cursors: [] };
