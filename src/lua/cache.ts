@@ -16,7 +16,7 @@ const maxBytes = 32 * 1024 ** 2;
 const bytesPerStep = 4;
 const bytesPerEntry = 1_024;
 
-interface Entry {
+interface CachedScript {
   /** undefined: the script is too long to be free. */
   readonly main: LuaFunction | undefined;
   readonly bytes: number;
@@ -26,7 +26,7 @@ export class ScriptCache {
   readonly #machine: Machine;
   readonly #chunk: string;
   /** By source, the least recently used first. */
-  readonly #entries = new Map<string, Entry>();
+  readonly #entries = new Map<string, CachedScript>();
   #bytes = 0;
 
   /** `chunk`: what errors call a script. */
@@ -49,7 +49,7 @@ export class ScriptCache {
     return main;
   }
 
-  #add(source: string, { isLate }: Budget): Entry {
+  #add(source: string, { isLate }: Budget): CachedScript {
     const budget = new Budget(freeSteps, undefined, isLate);
     let main: LuaFunction | undefined;
     try {

@@ -69,7 +69,7 @@ function refusalOf({ at, value }: BadArgument, name: Name): string {
 /** What becomes of a call's results. `returned`, for `return f()`: the call begins when its caller has ended. */
 export type Use = 'used' | 'dropped' | 'returned';
 
-interface Call {
+interface PendingCall {
   readonly callee: Value;
   readonly args: Value[];
   readonly line: number;
@@ -88,7 +88,7 @@ export class Machine {
   /** The places of the calls that are under way. */
   #calls: number[] = [];
   /** The pending tail call of the function that has just returned. So a chain of such calls needs no stack. */
-  #tail: Call | undefined;
+  #tail: PendingCall | undefined;
 
   constructor(budget: Budget) {
     this.#budget = budget;

@@ -11,7 +11,7 @@ import { addCost, read } from './deferred-cost.js';
 export type LuaFunction = (args: Value[]) => Value[];
 /** null is `cjson.null`, the only userdata. */
 export type Value = undefined | null | boolean | number | string | LuaTable | LuaFunction;
-export type Entry = readonly [key: Value, value: Value];
+export type Pair = readonly [key: Value, value: Value];
 
 /** A slot keeps its key when the value becomes nil, so that `next` can go on from there. */
 interface Slot {
@@ -204,7 +204,7 @@ export class LuaTable {
   }
 
   /** The entry after that of a key; undefined: the first one. The key may have been removed since `next` gave it. */
-  next(key: Value): Entry | undefined {
+  next(key: Value): Pair | undefined {
     const size = this.#array.length;
     const from = key === undefined ? 0 : isIndex(key, size) ? key : size + this.#byKey!.get(key)!.at + 1;
     const end = size + this.#slots.length;

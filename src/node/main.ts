@@ -34,7 +34,7 @@ export type { NodeOptions } from './options.js';
 export { defaultNodeOptions, NodeError, RemovedError, StrayError, WrongPortError } from './options.js';
 
 export type RunningNode = Pick<
-  Run,
+  NodeRuntime,
   | 'address'
   | 'listens'
   | 'settled'
@@ -85,7 +85,7 @@ export async function startNode(env: Env, options: NodeOptions): Promise<Running
     checksum = store.crc32c;
     await restoreAll(store, log, env.timers);
     const { settings, users } = await scanMembers(log, env.timers);
-    const run = new Run({ env, options: withJoin(options, log), log, store, nonce, listener, settings, users });
+    const run = new NodeRuntime({ env, options: withJoin(options, log), log, store, nonce, listener, settings, users });
     accept = (socket) => run.accept(socket);
     for (const socket of waiting) {
       run.accept(socket);
@@ -132,7 +132,7 @@ async function listen(env: Env, options: NodeOptions, accept: (socket: Socket) =
   }
 }
 
-interface RunParts extends Pick<Run, 'env' | 'options' | 'log' | 'store' | 'nonce'> {
+interface RuntimeParts extends Pick<NodeRuntime, 'env' | 'options' | 'log' | 'store' | 'nonce'> {
   readonly listener: Listener;
   /** The entries of the log that set the members. */
   readonly settings: Scan['settings'];
@@ -140,7 +140,7 @@ interface RunParts extends Pick<Run, 'env' | 'options' | 'log' | 'store' | 'nonc
   readonly users: LoggedUsers | undefined;
 }
 
-export class Run {
+export class NodeRuntime {
   readonly env: Env;
   readonly options: NodeOptions;
   readonly log: Log;
@@ -165,7 +165,7 @@ export class Run {
   #stopping: Promise<void> | undefined;
   #reportFailure: (error: Error) => void = () => {};
 
-  constructor({ env, options, log, store, nonce, listener, settings, users }: RunParts) {
+  constructor({ env, options, log, store, nonce, listener, settings, users }: RuntimeParts) {
     this.env = env;
     this.options = options;
     this.log = log;

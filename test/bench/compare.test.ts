@@ -4,11 +4,11 @@ import { roundTicks } from '../../src/bench/compare/chart.js';
 import { microsOfStat } from '../../src/bench/compare/cpu.js';
 import { htmlPage } from '../../src/bench/compare/page.js';
 import { choices, chosen, workText } from '../../src/bench/compare/plan.js';
-import { type Cell, type Report, type Run, ratiosOf, summaryOf } from '../../src/bench/compare/results.js';
+import { type Cell, type Measurement, type Report, ratiosOf, summaryOf } from '../../src/bench/compare/results.js';
 import { headline, intoPage, markdown, terminalText } from '../../src/bench/compare/text.js';
 
 /** A run whose requests all took the same time. */
-const run = (perSecond: number, millis: number, more: Partial<Run> = {}): Run => ({
+const run = (perSecond: number, millis: number, more: Partial<Measurement> = {}): Measurement => ({
   perSecond,
   latencies: [[millis * 1000, perSecond]],
   errors: 0,

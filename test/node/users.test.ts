@@ -1,6 +1,6 @@
 /** Users, their passwords and permissions, on the nodes of a simulated cluster. */
 import { beforeAll, describe, expect, it, vi } from 'vitest';
-import type { Run } from '../../src/node/main.js';
+import type { NodeRuntime } from '../../src/node/main.js';
 import type { NodeOptions } from '../../src/node/options.js';
 import { respRequest } from '../../src/protocol/resp-client.js';
 import type { SimClient } from '../../src/sim/client.js';
@@ -183,7 +183,7 @@ describe('a cluster with users', () => {
     const client = cluster.client(one, 'resp');
     expect(await client.ask('AUTH late any')).toBe('OK');
     // The command enters the store just before the round that applies the change.
-    const { store, log, consensus } = (one.running as Run).node;
+    const { store, log, consensus } = (one.running as NodeRuntime).node;
     const [feed, ingest, last] = [vi.spyOn(store, 'feed'), store.ingest.bind(store), log.lastIndex()];
     await client.ask('PING');
     const [slot] = feed.mock.lastCall!;

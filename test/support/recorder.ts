@@ -4,7 +4,7 @@
  * Some keys hold text (get, set with unique values, set-if-absent, compare-and-set, del), the others numbers (get,
  * incr, del).
  */
-import type { Call, Operation } from '../../src/sim/check/linearizability.js';
+import type { Invocation, Operation } from '../../src/sim/check/linearizability.js';
 import { answerOf } from '../../src/sim/run/workloads/registers.js';
 import { type Reply, think } from './roaming-client.js';
 
@@ -58,7 +58,7 @@ export class Recorder {
     await think(this.#random() * 3);
   }
 
-  #choose(): { key: string; call: Call } {
+  #choose(): { key: string; call: Invocation } {
     const dice = this.#random();
     const place = Math.floor(this.#random() * (textKeys.length + numberKeys.length));
     const number = numberKeys[place - textKeys.length];
@@ -77,7 +77,7 @@ export class Recorder {
   }
 }
 
-function lineOf(key: string, call: Call): string {
+function lineOf(key: string, call: Invocation): string {
   switch (call.kind) {
     case 'get':
       return `GET ${key}`;

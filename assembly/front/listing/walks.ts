@@ -27,7 +27,7 @@ import { EQUAL, firstDifference, isBefore } from '../../order/word';
 import { RecordHeader } from '../../table/record';
 import { published, publishedTime } from '../../table/version';
 import { ownOutcome } from '../local-reply';
-import { Entry, Transaction } from '../txn/structures';
+import { TxnKey, Transaction } from '../txn/structures';
 
 /** The request of a listing (apply/requests.ts). `from`, pad4, `to`, pad4 follow it. */
 @unmanaged
@@ -174,7 +174,7 @@ export function walkKeys(request: Listing, walk: Walk, maxKeys: u32): u32 {
   let many = FIRST;
   while (true) {
     const some = min(min(many, left), max(request.limit - walk.found, FIRST));
-    const own: Entry | null = txn == null ? null : nextWrite(txn, key, length, start);
+    const own: TxnKey | null = txn == null ? null : nextWrite(txn, key, length, start);
     const n = listKeys(key, length, start, some, walk.revision, walk.time);
     const last = lastExamined();
     countExamined(some);
@@ -194,11 +194,11 @@ export function walkKeys(request: Listing, walk: Walk, maxKeys: u32): u32 {
  * Takes the `n` records that `listKeys` has found, up to `last`, the last one that it has examined, and the own writes
  * among them from `first` on.
  */
-function takeSome(request: Listing, walk: Walk, n: u32, last: RecordHeader, first: Entry | null, maxKeys: u32): u32 {
+function takeSome(request: Listing, walk: Walk, n: u32, last: RecordHeader, first: TxnKey | null, maxKeys: u32): u32 {
   const down = (request.what & REVERSE) != 0;
   // Only a transaction has own writes, and `own` is used only where `order` shows that there is one.
   const txn = changetype<Transaction>(transactionOf(request));
-  let own = changetype<Entry>(first);
+  let own = changetype<TxnKey>(first);
   let passed: u32 = 0;
   let i: u32 = 0;
   while (true) {
@@ -223,7 +223,7 @@ function takeSome(request: Listing, walk: Walk, n: u32, last: RecordHeader, firs
     if (isFull(request, walk)) return stopAt(walk, key, length, STOPPED);
     if (order == LATER) continue;
     if (++passed == maxKeys) return stopAt(walk, key, length, GOES_ON);
-    own = changetype<Entry>(nextWrite(txn, key, length, down ? BEFORE : AFTER));
+    own = changetype<TxnKey>(nextWrite(txn, key, length, down ? BEFORE : AFTER));
   }
 }
 
@@ -233,7 +233,7 @@ function isListed(request: Listing, isCollection: bool): bool {
 }
 
 /** Whether an own write comes before a record in the direction of the walk, or has the same key. */
-function orderOf(txn: Transaction, own: Entry, record: RecordHeader, down: bool): u32 {
+function orderOf(txn: Transaction, own: TxnKey, record: RecordHeader, down: bool): u32 {
   if (!record) return EARLIER;
   const key = <u32>entryKey(txn, own);
   const length = own.keyBytes;
@@ -316,7 +316,7 @@ export function findNext(request: Listing, walk: Walk): u32 {
   const start = down ? BEFORE : AFTER;
   listKeys(at, length, start, 1, walk.revision, walk.time);
   const next = lastExamined();
-  const own: Entry | null = txn == null ? null : nextWrite(txn, at, length, start);
+  const own: TxnKey | null = txn == null ? null : nextWrite(txn, at, length, start);
   let key: u32;
   let bytes: u32;
   if (txn != null && own != null && orderOf(txn, own, next, down) == EARLIER) {

@@ -1,7 +1,7 @@
 /**
  * MULTI, EXEC and WATCH. Between MULTI and EXEC a connection's commands are checked and queued: their steps in one list
- * (`queued`), encoded already, and the transforms of their replies in another (`queuedTransforms`). EXEC makes one COMMIT of
- * them, so they take effect at one place in one entry, and their replies are those of that place.
+ * (`queued`), encoded already, and the transforms of their replies in another (`queuedTransforms`). EXEC makes one
+ * COMMIT of them, so they take effect at one place in one entry, and their replies are those of that place.
  */
 import { keyError, tooLong } from '../input/arguments';
 import {
@@ -211,7 +211,7 @@ function assignExecTransform(c: Connection): void {
   copyList(assignTransform(c, EXEC, c.queuedCount, bytes), c.queuedTransformsHolder, bytes);
 }
 
-/** Replies to an EXEC without a step. It needs its transform first, and must be idle so that it cannot fail after that. */
+/** Replies to an EXEC without a step. It needs its transform first, and must be idle so that it cannot fail later. */
 function answerKnown(c: Connection): u32 {
   if (!connIdle(c)) return CAUSE_IDLE;
   assignExecTransform(c);

@@ -180,10 +180,7 @@ function assignCurrent(c: Connection): void {
   numberTransform(c, before);
 }
 
-/**
- * Gives the next request of the connection a transform. Returns the address of its data. `reserveTransform` must have been
- * true.
- */
+/** Assigns a transform to the connection's next request. Returns its data's address. Requires `reserveTransform`. */
 export function assignTransform(c: Connection, kind: u32, elements: u32, bytes: u32): usize {
   const before = listEndOf(c);
   addTransform(c.transformsHolder, kind, elements, bytes);

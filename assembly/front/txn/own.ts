@@ -8,7 +8,7 @@
 import { entry, entryKey } from './txn';
 import { AFTER, BEFORE, LAST_KEY } from '../../order/walk';
 import { isBefore } from '../../order/word';
-import { Entry, Transaction } from './structures';
+import { TxnKey, Transaction } from './structures';
 
 /** Puts up to `maxWrites` more writes in order. False when there are more. */
 export function orderWrites(txn: Transaction, maxWrites: u32): bool {
@@ -30,8 +30,8 @@ class Link {
   target: u32;
 }
 
-function child(e: Entry, isLeft: bool): Link {
-  return changetype<Link>(changetype<usize>(e) + (isLeft ? offsetof<Entry>('left') : offsetof<Entry>('right')));
+function child(e: TxnKey, isLeft: bool): Link {
+  return changetype<Link>(changetype<usize>(e) + (isLeft ? offsetof<TxnKey>('left') : offsetof<TxnKey>('right')));
 }
 
 /** Inserts write number `n` where all above it have higher hashes, and divides what was there by its key. */
@@ -62,7 +62,7 @@ function insert(txn: Transaction, n: u32): void {
   greater.target = 0;
 }
 
-function isLess(txn: Transaction, a: Entry, b: Entry): bool {
+function isLess(txn: Transaction, a: TxnKey, b: TxnKey): bool {
   return isBefore(<u32>entryKey(txn, a), a.keyBytes, <u32>entryKey(txn, b), b.keyBytes);
 }
 
@@ -70,8 +70,8 @@ function isLess(txn: Transaction, a: Entry, b: Entry): bool {
  * The entry of the write that comes next from a key on, after it or before it (`start`, see order/walk.ts); null: there
  * is none. All writes must be in order.
  */
-export function nextWrite(txn: Transaction, key: u32, length: u32, start: u32): Entry | null {
-  let found: Entry | null = null;
+export function nextWrite(txn: Transaction, key: u32, length: u32, start: u32): TxnKey | null {
+  let found: TxnKey | null = null;
   let at = txn.treeRoot;
   while (at != 0) {
     const e = entry(txn, at - 1);

@@ -50,7 +50,7 @@ export class Transaction {
 
 /** What a transaction knows of one key. */
 @unmanaged
-export class Entry {
+export class TxnKey {
   hash: u32;
   /** Offset in the arena, like `value`. */
   key: u32;

@@ -55,7 +55,7 @@ import {
 import { putWord, word, wordCount } from '../input/words';
 import { F_SCRATCH, OWN } from '../../layout';
 import { ownOutcome } from '../local-reply';
-import { Entry, Transaction } from './structures';
+import { TxnKey, Transaction } from './structures';
 import { Word } from '../input/word';
 
 export function inTransaction(c: Connection): bool {
@@ -80,7 +80,7 @@ function answerWrite(c: Connection, does: bool): u32 {
 }
 
 /** Writes the value that the transaction sees as an outcome; nil for a collection. */
-function putValueOutcome(txn: Transaction, e: Entry): void {
+function putValueOutcome(txn: Transaction, e: TxnKey): void {
   if (seenLive(e) && !seenCollection(e)) putBytesAt(ownOutcome(), 0, seenValue(txn, e), seenLength(e));
   else putNil(ownOutcome(), 0);
 }
@@ -157,12 +157,12 @@ function wrongType(c: Connection, i: u32, kept: u32): u32 {
 }
 
 /** The flag of a write that keeps the value seen. */
-function keptType(e: Entry): u32 {
+function keptType(e: TxnKey): u32 {
   return seenCollection(e) ? IS_HEAD : 0;
 }
 
 /** Whether the transaction sees this value, a word. */
-function seesValue(txn: Transaction, e: Entry, value: Word): bool {
+function seesValue(txn: Transaction, e: TxnKey, value: Word): bool {
   const length = value.length;
   return seenLive(e) && seenLength(e) == length && equal(<u32>seenValue(txn, e), <u32>value.start, length);
 }
@@ -245,7 +245,7 @@ export function txnIncr(c: Connection, key: Word, by: i64, ttl: u64): u32 {
 }
 
 /** The `ttl` that belongs to `keptExpiry`: the time to live of the transaction's own write, or the deadline to keep. */
-function keptTtl(e: Entry): u64 {
+function keptTtl(e: TxnKey): u64 {
   return (e.flags & HAS_WRITE) != 0 ? e.ttl : seenLive(e) ? seenDeadline(e) : 0;
 }
 
@@ -398,7 +398,7 @@ function readKeys(c: Connection, txn: Transaction, code: u32, entries: u32, n: u
 }
 
 /** The outcome of ENTRY for one key. An own write has no revision yet, and shows 0. */
-function putEntryOutcome(txn: Transaction, e: Entry): void {
+function putEntryOutcome(txn: Transaction, e: TxnKey): void {
   const element = ownOutcome();
   if (!seenLive(e)) return putNil(element, 0);
   putElements(element, 0, VALUES, 3, 0);

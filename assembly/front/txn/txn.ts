@@ -26,10 +26,10 @@ import {
   LAST_DEADLINE, OP_KEEP_TYPE, RANGE_HEAD, RANGE_NUMBER, RANGE_REVISIONS, TTL_BYTES,
 } from '../../apply/validate';
 import { findAt } from '../../table/version';
-import { Entry, Transaction } from './structures';
+import { TxnKey, Transaction } from './structures';
 
 const TXN_BYTES = <u32>offsetof<Transaction>();
-const ENTRY = <u32>offsetof<Entry>();
+const ENTRY = <u32>offsetof<TxnKey>();
 const FIRST_ENTRIES: u32 = 8;
 const FIRST_ARENA: u32 = 512;
 const LARGEST: u32 = (64 << 20) - 64;
@@ -152,11 +152,11 @@ export function txnRevoke(c: Connection): void {
 
 // ---- entries
 
-export function entry(txn: Transaction, i: u32): Entry {
-  return changetype<Entry>(txn.entries + i * ENTRY);
+export function entry(txn: Transaction, i: u32): TxnKey {
+  return changetype<TxnKey>(txn.entries + i * ENTRY);
 }
 
-export function entryKey(txn: Transaction, e: Entry): usize {
+export function entryKey(txn: Transaction, e: TxnKey): usize {
   return txn.arena + e.key;
 }
 
@@ -177,7 +177,7 @@ function findEntry(txn: Transaction, hash: u32, key: usize, length: u32): i32 {
   }
 }
 
-function isKey(txn: Transaction, e: Entry, hash: u32, key: usize, length: u32): bool {
+function isKey(txn: Transaction, e: TxnKey, hash: u32, key: usize, length: u32): bool {
   return e.hash == hash && e.keyBytes == length && equal(<u32>entryKey(txn, e), <u32>key, length);
 }
 
@@ -324,34 +324,34 @@ export function commandBegin(txn: Transaction): void {
 }
 
 /** Whether the current command has not counted this key yet. Marks it as counted. */
-export function countOnce(txn: Transaction, e: Entry): bool {
+export function countOnce(txn: Transaction, e: TxnKey): bool {
   if (e.command == txn.command) return false;
   e.command = txn.command;
   return true;
 }
 
 /** Looks up a key at the pinned revision and its log time, unless the transaction has written it. */
-export function lookUpKey(txn: Transaction, e: Entry): void {
+export function lookUpKey(txn: Transaction, e: TxnKey): void {
   if ((e.flags & HAS_WRITE) != 0) return;
   e.record = findAt(<u32>entryKey(txn, e), e.keyBytes, 0, txn.revision, txn.time);
 }
 
 /** Whether the key exists for the transaction. Call `lookUpKey` first. */
-export function seenLive(e: Entry): bool {
+export function seenLive(e: TxnKey): bool {
   return (e.flags & HAS_WRITE) != 0 ? (e.flags & IS_DEL) == 0 : !!e.record;
 }
 
 /** Whether the key holds a collection for the transaction. Call `lookUpKey` first. */
-export function seenCollection(e: Entry): bool {
+export function seenCollection(e: TxnKey): bool {
   return (e.flags & HAS_WRITE) != 0 ? (e.flags & IS_HEAD) != 0 : isCollection(e.record);
 }
 
 /** The value that the transaction sees. The key must exist for it. */
-export function seenValue(txn: Transaction, e: Entry): usize {
+export function seenValue(txn: Transaction, e: TxnKey): usize {
   return (e.flags & HAS_WRITE) != 0 ? txn.arena + e.value : e.record.value;
 }
 
-export function seenLength(e: Entry): u32 {
+export function seenLength(e: TxnKey): u32 {
   return (e.flags & HAS_WRITE) != 0 ? e.valueBytes : e.record.valueLength;
 }
 
@@ -359,7 +359,7 @@ export function seenLength(e: Entry): u32 {
  * The deadline that the transaction sees; 0: none. The key must exist for it, and must not have an own write with a
  * time to live.
  */
-export function seenDeadline(e: Entry): u64 {
+export function seenDeadline(e: TxnKey): u64 {
   const flags = e.flags;
   if ((flags & HAS_WRITE) != 0) return (flags & KEEPS) == 0 ? 0 : e.ttl;
   return e.record.deadline;
@@ -369,7 +369,7 @@ export function seenDeadline(e: Entry): u64 {
  * The time to live that the transaction sees. After an own write with a time to live, it is that whole time, which
  * begins at COMMIT. Otherwise it is the time left at BEGIN.
  */
-export function seenTimeLeft(txn: Transaction, e: Entry, inMs: bool): i64 {
+export function seenTimeLeft(txn: Transaction, e: TxnKey, inMs: bool): i64 {
   if ((e.flags & HAS_TTL) != 0) return timeLeft(true, e.ttl, 0, inMs);
   return timeLeft(seenLive(e), seenLive(e) ? seenDeadline(e) : 0, txn.time, inMs);
 }
@@ -378,7 +378,7 @@ export function seenTimeLeft(txn: Transaction, e: Entry, inMs: bool): i64 {
  * How a new value can keep the expiry of the value seen: HAS_TTL (the same time to live), KEEPS (the same deadline), or
  * 0 when there is none.
  */
-export function keptExpiry(e: Entry): u32 {
+export function keptExpiry(e: TxnKey): u32 {
   const flags = e.flags;
   if ((flags & HAS_WRITE) != 0) return flags & (HAS_TTL | KEEPS);
   const record = e.record;
@@ -391,12 +391,12 @@ export function ttlBytes(flags: u32): u32 {
 }
 
 /** Bytes that a check of the key would add. */
-export function checkCost(e: Entry): u32 {
+export function checkCost(e: TxnKey): u32 {
   return (e.flags & (HAS_CHECK | HAS_WRITE)) != 0 ? 0 : 12 + pad4(e.keyBytes);
 }
 
 /** Bytes that the present write of the key takes. */
-export function writeCost(e: Entry): u32 {
+export function writeCost(e: TxnKey): u32 {
   const flags = e.flags;
   if ((flags & HAS_WRITE) == 0) return 0;
   return 12 + pad4(e.keyBytes + e.valueBytes) + ttlBytes(flags);

@@ -11,7 +11,7 @@ import { cpuMicros, residentMebibytes } from './cpu.js';
 import { type Fleet, protocolOf, type ServiceName, serviceNames } from './fleet.js';
 import { type BackgroundLoad, DEFAULT_VALUE, type Row, type Section, type Work, workText } from './plan.js';
 import { isQueueLoad } from './queues.js';
-import type { Cell, RowResult, Run, SectionResult } from './results.js';
+import type { Cell, Measurement, RowResult, SectionResult } from './results.js';
 
 interface MeasureOptions {
   readonly rounds: number;
@@ -50,7 +50,7 @@ export async function measureSections(
 }
 
 async function measureRow({ servers, ...row }: Row, fleet: Fleet, options: MeasureOptions): Promise<RowResult> {
-  const runs = new Map<ServiceName, Run[]>(servers.map((server) => [server, []]));
+  const runs = new Map<ServiceName, Measurement[]>(servers.map((server) => [server, []]));
   const missing = new Map<ServiceName, string>();
   for (let round = 0; round < options.rounds; round++) {
     for (const server of servers) {
@@ -78,7 +78,7 @@ async function measure(
   fleet: Fleet,
   options: MeasureOptions,
   isFirstRound: boolean,
-): Promise<Run> {
+): Promise<Measurement> {
   const { service, isNew } = await fleet.get(server);
   if (isNew) await warmUp(server, service, options, 'SET', 'GET');
   // One client alone makes too few calls for V8 to compile the path of scripts.

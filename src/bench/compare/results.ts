@@ -5,7 +5,7 @@ import type { ServiceName } from './fleet.js';
 import type { Row, Section } from './plan.js';
 
 /** One measurement of one server. */
-export interface Run {
+export interface Measurement {
   readonly perSecond: number;
   /** Latencies in microseconds. */
   readonly latencies: Buckets;
@@ -21,7 +21,7 @@ export interface Run {
 
 export interface Cell {
   readonly server: ServiceName;
-  readonly runs: readonly Run[];
+  readonly runs: readonly Measurement[];
   /** Why there are no figures. */
   readonly missing?: string;
 }
@@ -65,7 +65,7 @@ export function summaryOf(cell: Cell) {
   const speeds = cell.runs.map((run) => run.perSecond);
   const histogram = latenciesOf(cell);
   const millis = (quantile: number) => histogram.quantile(quantile) / 1000;
-  const known = (of: (run: Run) => number | null) => {
+  const known = (of: (run: Measurement) => number | null) => {
     const values = cell.runs.flatMap((run) => of(run) ?? []);
     return values.length === 0 ? null : median(values);
   };

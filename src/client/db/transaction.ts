@@ -44,11 +44,11 @@ type Body<R> = (tx: Transaction) => R | PromiseLike<R>;
 export function transact<R>(engine: Engine, body: Body<R>, options: TransactionOptions | undefined): Promise<R> {
   if (typeof body !== 'function') throw wrong('the first argument of transaction', 'a function', body);
   checkOptions('transaction', options, 'fence');
-  return new Run(engine, body, fenceOf(options)).start(options);
+  return new TransactionCall(engine, body, fenceOf(options)).start(options);
 }
 
 /** One call of `transaction`, with all its attempts. */
-class Run<R> {
+class TransactionCall<R> {
   readonly #engine: Engine;
   readonly #body: Body<R>;
   readonly #fence: Fence | undefined;

@@ -35,7 +35,7 @@ import { ConnectionLimiter } from './connection-limiter.js';
 import { faultOfClient, faultOfHello } from './encryption.js';
 import { Input } from './input.js';
 import type { Outbox } from './outbox.js';
-import { answerRun, type Run, type RunHost } from './submitted.js';
+import { answerRun, type RunHost, type SubmittedRun } from './submitted.js';
 import { Unsent } from './unsent.js';
 
 /** A subscriber with more unsent output than this loses its connection, as in Redis. */
@@ -86,7 +86,7 @@ export class Connections implements StoreSink {
   /** How many numbers in `#events` are valid. The array never shrinks, to avoid allocations. */
   #eventNumbers = 0;
   /** Runs of requests among those events, by the argument of their event. */
-  #runs: Run[] = [];
+  #runs: SubmittedRun[] = [];
   readonly #killed = new Set<Client>();
   #lastClient = 0;
 
@@ -536,7 +536,7 @@ export class Connections implements StoreSink {
     this.#store.release(connection.slot);
   }
 
-  #answer(connection: Connection, run: Run): void {
+  #answer(connection: Connection, run: SubmittedRun): void {
     const reply = answerRun(this.#host, run);
     if (typeof reply === 'string') this.#reply(connection, run.client, reply);
     else void this.#replyLater(connection, run.client, reply);

@@ -21,7 +21,7 @@ export interface Submitted {
 }
 
 /** The requests of one connection in one drain of the store: at least one. */
-export interface Run {
+export interface SubmittedRun {
   readonly client: Client;
   readonly requests: Submitted[];
 }
@@ -37,7 +37,7 @@ export interface RunHost {
 }
 
 /** The replies to a run. Its first request tells where it is answered. */
-export function answerRun(host: RunHost, { client, requests }: Run): string | Promise<string> {
+export function answerRun(host: RunHost, { client, requests }: SubmittedRun): string | Promise<string> {
   const row = redisRows.get(requests[0]!.words[0]!.toLowerCase())!;
   if ((isExecutable(row) || row.name === 'exec') && !isSubscriber(client)) return host.execute(client, requests);
   // Messages leave in order, and their round trips to the other nodes overlap.

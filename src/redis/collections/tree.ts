@@ -31,7 +31,7 @@ import {
 } from './entries.js';
 import type { Pages } from './pages.js';
 
-export interface Entry {
+export interface TreeItem {
   readonly key: string;
   readonly value: string;
 }
@@ -153,13 +153,13 @@ export class Tree {
 
   // By rank
 
-  at(rank: number): Entry {
+  at(rank: number): TreeItem {
     const { page, at } = this.#byRank(rank, this.size - 1);
     return this.#entry(page, at);
   }
 
   /** The entries with ranks from `from` on and before `to`. The caller writes nothing until it has stopped. */
-  *entries(from: number, to: number, isReverse = false): Generator<Entry> {
+  *entries(from: number, to: number, isReverse = false): Generator<TreeItem> {
     let [low, high] = [Math.max(from, 0), Math.min(to, this.size)];
     while (low < high) {
       const { page, at } = this.#byRank(isReverse ? high - 1 : low, high - 1);
@@ -211,7 +211,7 @@ export class Tree {
 
   // Searching
 
-  #entry(page: string, at: number): Entry {
+  #entry(page: string, at: number): TreeItem {
     addCost(6);
     return { key: this.#pages.key(page, at), value: this.#pages.value(page, at) };
   }

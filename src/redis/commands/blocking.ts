@@ -10,7 +10,7 @@ import type { Command, Family } from './arguments.js';
 
 type Words = readonly string[];
 /** Calls another command. */
-type Call = (keyspace: Keyspace, words: Words) => Reply;
+type CommandCaller = (keyspace: Keyspace, words: Words) => Reply;
 
 const notTimeout = new Failure('ERR timeout is not a float or out of range');
 const negativeTimeout = new Failure('ERR timeout is negative');
@@ -26,7 +26,7 @@ function timeoutOf(text: string): number | Failure {
 
 const isNothing = (reply: Reply): boolean => reply === null || reply === nullArray;
 
-export function blockingCommands(call: Call): Family {
+export function blockingCommands(call: CommandCaller): Family {
   /** `command key… timeout`. The reply is the first key that has an element, and what `pop` says. */
   const popFirst =
     (pop: string): Command =>

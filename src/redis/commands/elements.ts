@@ -3,7 +3,7 @@
  * scans. Every function throws its errors as Failures.
  */
 import { addCost } from '../../lua/deferred-cost.js';
-import { type Entry, separator, type Tree } from '../collections/tree.js';
+import { separator, type Tree, type TreeItem } from '../collections/tree.js';
 import type { Keyspace } from '../executor/keyspace.js';
 import type { Meter } from '../listing/glob.js';
 import { endOf, type Scan, scanOf, scopeOf } from '../listing/listing.js';
@@ -105,7 +105,7 @@ export function collect<T>(
   tree: Tree,
   [from, to]: Span,
   remedy: string,
-  show: (entry: Entry, limit: ReplyLimit) => T,
+  show: (entry: TreeItem, limit: ReplyLimit) => T,
   isReverse = false,
 ): T[] {
   const limit = new ReplyLimit(remedy, to - from);
@@ -118,7 +118,7 @@ export function collect<T>(
 
 const randomBelow = ({ random }: Keyspace, bound: number): number => Math.floor(random.float() * bound);
 
-export const randomEntry = (keyspace: Keyspace, tree: Tree): Entry | undefined =>
+export const randomEntry = (keyspace: Keyspace, tree: Tree): TreeItem | undefined =>
   tree.size === 0 ? undefined : tree.at(randomBelow(keyspace, tree.size));
 
 /** The arguments of SRANDMEMBER, HRANDFIELD and ZRANDMEMBER from the count on. `option` asks for pairs. */
@@ -139,7 +139,7 @@ export function sample<T>(
   tree: Tree,
   count: number,
   remedy: string,
-  show: (entry: Entry, limit: ReplyLimit) => T,
+  show: (entry: TreeItem, limit: ReplyLimit) => T,
 ): T[] {
   const { size } = tree;
   if (size === 0 || count >= size) return collect(tree, [0, size], remedy, show);
@@ -171,7 +171,7 @@ function scanIn(words: readonly string[]): Scan {
   return scan;
 }
 
-const isShort = ({ key, value }: Entry): boolean => key.length <= 64 && value.length <= 64;
+const isShort = ({ key, value }: TreeItem): boolean => key.length <= 64 && value.length <= 64;
 
 /** What HSCAN, SSCAN and ZSCAN differ in. */
 export interface Scanned {
@@ -179,9 +179,9 @@ export interface Scanned {
   readonly tree: Tree;
   /** Up to so many entries come in one page, whatever COUNT says, if each is one that Redis stores compactly. */
   readonly maxWhole: number;
-  readonly isCompact?: (entry: Entry) => boolean;
+  readonly isCompact?: (entry: TreeItem) => boolean;
   /** The texts of a page. */
-  show(entries: Entry[]): Reply;
+  show(entries: TreeItem[]): Reply;
 }
 
 /**
@@ -205,7 +205,7 @@ export function scanPage(keyspace: Keyspace, words: readonly string[], open: () 
   const { prefix } = glob;
   const from = tree.rank(start > prefix ? start : prefix);
   const to = Math.min(...[bound, endOf(prefix)].map((end) => (end === '' ? size : tree.rank(end))));
-  const page: Entry[] = [];
+  const page: TreeItem[] = [];
   let [next, bytes, isWhole] = ['0', 0, size <= maxWhole];
   for (const entry of tree.entries(from, to)) {
     isWhole &&= isCompact(entry);

@@ -8,7 +8,7 @@
 import { addCost, read } from '../../lua/deferred-cost.js';
 import { ValueType } from '../../store/collections.js';
 import { type Collection, open } from '../collections/collection.js';
-import type { Entry } from '../collections/tree.js';
+import type { TreeItem } from '../collections/tree.js';
 import type { Keyspace } from '../executor/keyspace.js';
 import { add, format, isFiniteNumber, parse } from '../long-double.js';
 import { Failure, Fields, ok, Pairs, type Reply } from '../reply.js';
@@ -120,11 +120,11 @@ function hmget(keyspace: Keyspace, words: readonly string[]): Reply {
   });
 }
 
-const showField = ({ key }: Entry, limit: ReplyLimit): string => limit.add(key);
-const showValue = ({ value }: Entry, limit: ReplyLimit): string => limit.add(value);
-const showPair = ({ key, value }: Entry, limit: ReplyLimit) => [limit.add(key), limit.add(value)] as const;
+const showField = ({ key }: TreeItem, limit: ReplyLimit): string => limit.add(key);
+const showValue = ({ value }: TreeItem, limit: ReplyLimit): string => limit.add(value);
+const showPair = ({ key, value }: TreeItem, limit: ReplyLimit) => [limit.add(key), limit.add(value)] as const;
 
-function all<T>(keyspace: Keyspace, key: string, show: (entry: Entry, limit: ReplyLimit) => T): T[] {
+function all<T>(keyspace: Keyspace, key: string, show: (entry: TreeItem, limit: ReplyLimit) => T): T[] {
   const { main, meta } = openHash(keyspace, key);
   const byRank = collect(main, [0, main.size], 'use HSCAN', show);
   if (meta === '') return byRank;
@@ -145,7 +145,7 @@ function hrandfield(keyspace: Keyspace, words: readonly string[]): Reply {
 function hscan(keyspace: Keyspace, words: readonly string[]): Reply {
   return scanPage(keyspace, words, () => {
     const { main, meta } = openHash(keyspace, words[1]!);
-    const show = (entries: Entry[]) => {
+    const show = (entries: TreeItem[]) => {
       const placed = entries.map((entry) => ({ entry, place: meta ? meta.charCodeAt(main.rank(entry.key)) : 0 }));
       return placed.sort((a, b) => a.place - b.place).flatMap(({ entry }) => [entry.key, entry.value]);
     };

@@ -2,7 +2,7 @@
 import { addCost } from '../../lua/deferred-cost.js';
 import { ValueType } from '../../store/collections.js';
 import { type Collection, open } from '../collections/collection.js';
-import type { Entry, Tree } from '../collections/tree.js';
+import type { Tree, TreeItem } from '../collections/tree.js';
 import type { Keyspace } from '../executor/keyspace.js';
 import { Failure, nullArray, ok, type Reply } from '../reply.js';
 import { wrongNumber } from '../subcommands.js';
@@ -21,7 +21,7 @@ import {
 } from './elements.js';
 
 const openList = (keyspace: Keyspace, key: string): Collection => open(keyspace, key, ValueType.list);
-const showValue = ({ value }: Entry, limit: ReplyLimit): string => limit.add(value);
+const showValue = ({ value }: TreeItem, limit: ReplyLimit): string => limit.add(value);
 
 const listEnd = (word: string): End => endNamed(word, 'LEFT', 'RIGHT');
 

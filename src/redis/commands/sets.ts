@@ -5,7 +5,7 @@
 import { addCost } from '../../lua/deferred-cost.js';
 import { ValueType } from '../../store/collections.js';
 import { type Collection, open, replace } from '../collections/collection.js';
-import type { Entry, Tree } from '../collections/tree.js';
+import type { Tree, TreeItem } from '../collections/tree.js';
 import type { Keyspace } from '../executor/keyspace.js';
 import { Elements, Failure, type Reply } from '../reply.js';
 import { scoreIn } from '../scores.js';
@@ -24,7 +24,7 @@ import {
 } from './elements.js';
 
 const openSet = (keyspace: Keyspace, key: string): Collection => open(keyspace, key, ValueType.set);
-const showMember = ({ key }: Entry, limit: ReplyLimit): string => limit.add(key);
+const showMember = ({ key }: TreeItem, limit: ReplyLimit): string => limit.add(key);
 
 /** Programs rely on Redis listing up to so many integers in numeric order. */
 const maxOrdered = 512;
@@ -95,8 +95,8 @@ function srandmember(keyspace: Keyspace, words: readonly string[]): Reply {
 }
 
 function sscan(keyspace: Keyspace, words: readonly string[]): Reply {
-  const show = (entries: Entry[]) => ordered(entries.map(({ key }) => key));
-  const isCompact = ({ key }: Entry) => integerOf(key) !== undefined;
+  const show = (entries: TreeItem[]) => ordered(entries.map(({ key }) => key));
+  const isCompact = ({ key }: TreeItem) => integerOf(key) !== undefined;
   return scanPage(keyspace, words, () => {
     return { tree: openSet(keyspace, words[1]!).main, maxWhole: maxOrdered, isCompact, show };
   });
@@ -139,7 +139,7 @@ export class ResultBuilder {
   }
 }
 
-const entriesOf = ({ tree }: Operand): Iterable<Entry> => tree.entries(0, tree.size);
+const entriesOf = ({ tree }: Operand): Iterable<TreeItem> => tree.entries(0, tree.size);
 const weighted = ({ weight }: Operand, value: string): number => weight * (value === '' ? 1 : scoreIn(value));
 /** Infinity times 0, and the sum of both infinities, count as 0. */
 export const zeroIfNaN = (score: number): number => (Number.isNaN(score) ? 0 : score);

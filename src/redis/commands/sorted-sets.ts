@@ -7,7 +7,7 @@
 import { addCost } from '../../lua/deferred-cost.js';
 import { ValueType } from '../../store/collections.js';
 import { type Collection, open, replace } from '../collections/collection.js';
-import type { Entry, Tree } from '../collections/tree.js';
+import type { Tree, TreeItem } from '../collections/tree.js';
 import type { Keyspace } from '../executor/keyspace.js';
 import { endOf } from '../listing/listing.js';
 import { double, Failure, Pairs, type Reply, type Typed } from '../reply.js';
@@ -48,13 +48,13 @@ import {
 const openSorted = (keyspace: Keyspace, key: string): Collection => open(keyspace, key, ValueType.zset);
 
 // An entry of either tree: only those of the side tree have a value.
-const memberIn = ({ key, value }: Entry): string => (value === '' ? key.slice(SCORE_BYTES) : key);
-const scoreAt = ({ key, value }: Entry): number => scoreIn(value === '' ? key : value);
+const memberIn = ({ key, value }: TreeItem): string => (value === '' ? key.slice(SCORE_BYTES) : key);
+const scoreAt = ({ key, value }: TreeItem): number => scoreIn(value === '' ? key : value);
 
 type Scored = readonly [member: string, score: Typed];
 
-const showMember = (entry: Entry, limit: ReplyLimit): string => limit.add(memberIn(entry));
-const showPair = (entry: Entry, limit: ReplyLimit): Scored => [
+const showMember = (entry: TreeItem, limit: ReplyLimit): string => limit.add(memberIn(entry));
+const showPair = (entry: TreeItem, limit: ReplyLimit): Scored => [
   showMember(entry, limit),
   double(limit.add(showScore(scoreAt(entry)))),
 ];
@@ -309,7 +309,7 @@ function zrandmember(keyspace: Keyspace, words: readonly string[]): Reply {
 
 /** It goes by member, so a change of score hides none. Each page is sorted by score, as a small set is in Redis. */
 function zscan(keyspace: Keyspace, words: readonly string[]): Reply {
-  const show = (entries: Entry[]) =>
+  const show = (entries: TreeItem[]) =>
     entries
       .sort((a, b) => Number(a.value > b.value) - Number(a.value < b.value))
       .flatMap(({ key, value }) => [key, showScore(scoreIn(value))]);

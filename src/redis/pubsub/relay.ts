@@ -32,7 +32,7 @@ const batchBytes = 512 * 1024;
 
 const sizeOf = ({ channel, text }: Message): number => overheadBytes + channel.length + text.length;
 
-interface Entry {
+interface QueuedMessage {
   readonly message: Message;
   /** When it was published, ms of the monotonic clock. */
   readonly at: number;
@@ -45,7 +45,7 @@ class Backlog {
   /** Tells the numbers of this backlog from those of an earlier one, as before a restart. */
   readonly stream: string;
   isSending = false;
-  readonly #entries = new Map<number, Entry>();
+  readonly #entries = new Map<number, QueuedMessage>();
   #first = 0;
   #bytes = 0;
   /** When the newest dropped message was published. */
@@ -59,13 +59,13 @@ class Backlog {
     return this.#entries.size === 0;
   }
 
-  add(entry: Entry): void {
+  add(entry: QueuedMessage): void {
     this.#entries.set(this.#first + this.#entries.size, entry);
     this.#bytes += sizeOf(entry.message);
     while (this.#bytes > maxBacklogBytes) this.#droppedAt = this.#shift(0).at;
   }
 
-  #shift(count: number): Entry {
+  #shift(count: number): QueuedMessage {
     const entry = this.#entries.get(this.#first)!;
     this.#entries.delete(this.#first++);
     this.#bytes -= sizeOf(entry.message);
@@ -147,12 +147,12 @@ export class Relay {
     // Only a script can make such a message. A peer would close the link each time that it was sent.
     if (sizeOf(message) > MAX_QUESTION_BYTES) return [];
     const at = env.clock.monotonic();
-    const entries: Entry[] = [];
+    const entries: QueuedMessage[] = [];
     const counts: Promise<number>[] = [];
     for (const { id } of roster.peers) {
       const backlog = this.#backlogs.get(id) ?? new Backlog(String(env.random.float()));
       this.#backlogs.set(id, backlog);
-      const entry: Entry = { message, at, settle: undefined };
+      const entry: QueuedMessage = { message, at, settle: undefined };
       if (this.#reaches(id)) counts.push(new Promise((resolve) => (entry.settle = resolve)));
       entries.push(entry);
       backlog.add(entry);

@@ -28,7 +28,7 @@
  * The checker does not depend on the product: calls and replies are plain values, and the recorder supplies the times.
  */
 
-export type Call =
+export type Invocation =
   | { readonly kind: 'get' }
   | { readonly kind: 'set'; readonly value: string }
   | { readonly kind: 'setnx'; readonly value: string }
@@ -46,7 +46,7 @@ export type Answer = string | number | boolean | null;
 export interface Operation {
   readonly client: number;
   readonly key: string;
-  readonly call: Call;
+  readonly call: Invocation;
   /** Any monotonic number; equal times count as overlapping. */
   readonly invoked: number;
   /** Undefined: the outcome is unknown. It may take effect at any time after `invoked`, or never. */
@@ -67,7 +67,7 @@ type Verdict =
     };
 
 /** The reference: a single-threaded map. */
-export function model(state: string | null, call: Call): { state: string | null; answer: Answer } {
+export function model(state: string | null, call: Invocation): { state: string | null; answer: Answer } {
   switch (call.kind) {
     case 'get':
       return { state, answer: state };
@@ -124,7 +124,7 @@ interface Event {
 class KeySearch {
   largestSet = 1;
   readonly #operations: readonly Operation[];
-  readonly #shapes: Call[] = [];
+  readonly #shapes: Invocation[] = [];
   readonly #shapeOf = new Map<string, number>();
   /** The number of operations with an unknown outcome that were called so far, by kind of call. */
   readonly #available: number[] = [];
@@ -166,7 +166,7 @@ class KeySearch {
     return events.sort((a, b) => a.time - b.time || Number(a.isReturn) - Number(b.isReturn));
   }
 
-  #addUnknown(call: Call): void {
+  #addUnknown(call: Invocation): void {
     if (call.kind === 'get') return; // an unanswered read shows nothing and changes nothing
     const text = JSON.stringify(call);
     let shape = this.#shapeOf.get(text);

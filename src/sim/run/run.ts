@@ -74,10 +74,10 @@ function encrypt(cluster: SimCluster): void {
 
 /** Runs a plan. Throws a Violation that describes the first error. */
 export function runPlan(plan: Plan, options: RunOptions = {}): Promise<RunReport> {
-  return new Run(plan, options).run();
+  return new SeedRun(plan, options).run();
 }
 
-class Run {
+class SeedRun {
   readonly #plan: Plan;
   readonly #cluster: SimCluster;
   readonly #stage: Stage;

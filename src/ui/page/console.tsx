@@ -4,7 +4,7 @@ import { failureOf, request } from './connection.js';
 import { indented, unquoted } from './format.js';
 import { Block, Empty, Text, verbatim } from './parts.js';
 
-interface Entry {
+interface Exchange {
   readonly id: number;
   /** Absent for a note of the page. */
   readonly line?: string;
@@ -27,11 +27,11 @@ const examples = ['SET greeting hello', 'GET greeting', 'BEGIN', 'STATUS', 'HELP
 const secret = /^\s*["']?(AUTH|ACL["']?\s+["']?SETUSER)["']?(?=\s)/i;
 
 function useConsole({ tab, inTransaction, onTransaction }: Props) {
-  const [entries, setEntries] = useState<readonly Entry[]>([]);
+  const [entries, setEntries] = useState<readonly Exchange[]>([]);
   const nextId = useRef(0);
   // Lines that are typed ahead run in their order.
   const queue = useRef(Promise.resolve());
-  const add = (entry: Omit<Entry, 'id'>): number => {
+  const add = (entry: Omit<Exchange, 'id'>): number => {
     const id = nextId.current++;
     setEntries((old) => [...old.slice(1 - maxEntries), { ...entry, id }]);
     return id;
@@ -41,7 +41,7 @@ function useConsole({ tab, inTransaction, onTransaction }: Props) {
     add({ inTransaction, reply: 'The connection was lost, so the transaction has ended.', isError: true });
     onTransaction(false);
   }, [tab]);
-  const ask = async (line: string): Promise<Partial<Entry>> => {
+  const ask = async (line: string): Promise<Partial<Exchange>> => {
     if (tab === undefined) return { reply: 'The page is not connected, so nothing was sent.', isError: true };
     try {
       const answer = await request('console', { tab, line });
@@ -167,7 +167,7 @@ function Reply({ line = '', reply }: { readonly line?: string; readonly reply: s
   return <Block bytes={value !== undefined && indented(value) !== undefined ? value : reply} />;
 }
 
-function Exchange({ entry: { line, reply, advice, isError, inTransaction } }: { readonly entry: Entry }) {
+function Exchange({ entry: { line, reply, advice, isError, inTransaction } }: { readonly entry: Exchange }) {
   return (
     <div class={inTransaction ? 'entry in-transaction' : 'entry'}>
       {line !== undefined && (

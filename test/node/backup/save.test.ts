@@ -1,7 +1,7 @@
 /** A node sends its state for a backup: from any member, on a full disk, to slow readers, to administrators only. */
 import { describe, expect, it } from 'vitest';
 import { maxTransfers } from '../../../src/node/backup/backups.js';
-import type { Run } from '../../../src/node/main.js';
+import type { NodeRuntime } from '../../../src/node/main.js';
 import type { NodeOptions } from '../../../src/node/options.js';
 import type { Login } from '../../../src/protocol/cluster.js';
 import { BackupClient } from '../../../src/sim/backup-client.js';
@@ -24,7 +24,7 @@ async function save(cluster: SimCluster, node: SimNode, login?: Login): Promise<
   return client;
 }
 
-const partsOf = (node: SimNode) => (node.running as Run).node;
+const partsOf = (node: SimNode) => (node.running as NodeRuntime).node;
 
 describe('a backup', () => {
   it('comes from every member, and counts as saved once the client says so', async () => {

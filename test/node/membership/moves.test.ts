@@ -1,6 +1,6 @@
 /** `--moved`: members at new addresses, and copies of folders that must not pass for them. */
 import { describe, expect, it } from 'vitest';
-import type { Run } from '../../../src/node/main.js';
+import type { NodeRuntime } from '../../../src/node/main.js';
 import type { NodeObserver } from '../../../src/node/observer.js';
 import type { NodeOptions } from '../../../src/node/options.js';
 import { ForgottenError } from '../../../src/raft/invariant.js';
@@ -152,7 +152,7 @@ describe('a moved node', () => {
     cluster.world.observe = (_time, _host, what) => void packets.push(what);
     cluster.start(copy, { moved: true, peers: undefined, join: ['nowhere:8080'] });
     await cluster.until(() => copy.running !== undefined);
-    (copy.running as Run).node.fail(new ForgottenError());
+    (copy.running as NodeRuntime).node.fail(new ForgottenError());
     expect(await failureOf(cluster, copy)).toContain('lacks entries');
     expect(packets.filter((what) => /drill2 node/.test(what))).toEqual([]);
   });

@@ -1,6 +1,6 @@
 /** What commands on a large collection read and log, counted on the kernel's store. */
 import { expect, it } from 'vitest';
-import type { Entry } from '../../../src/redis/collections/tree.js';
+import type { TreeItem } from '../../../src/redis/collections/tree.js';
 import { minId, u64 } from '../../../src/redis/commands/streams/ids.js';
 import { packFields } from '../../../src/redis/commands/streams/stream.js';
 import { ok } from '../../../src/redis/reply.js';
@@ -16,7 +16,7 @@ type Words = readonly (string | number)[];
 /** Distinct names of 14 bytes, in no order. */
 const member = (i: number): string => `member${(Math.imul(i, 0x9e3779b1) >>> 0).toString(16).padStart(8, '0')}`;
 const score = (i: number): number => (i * 7_919) % 1_000_003;
-const sorted = (entries: Entry[]): Entry[] => entries.sort((a, b) => (a.key < b.key ? -1 : 1));
+const sorted = (entries: TreeItem[]): TreeItem[] => entries.sort((a, b) => (a.key < b.key ? -1 : 1));
 
 interface Kind {
   readonly type: string;

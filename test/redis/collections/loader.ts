@@ -1,7 +1,13 @@
 /** Builds the pages of a large collection from the bottom up, in a small part of the time that commands take. */
 import { Contents } from '../../../src/redis/collections/collection.js';
 import { childEntry, emptyField, entryOf } from '../../../src/redis/collections/entries.js';
-import { type Entry, maxPageBytes, maxRootBytes, separator, type Tree } from '../../../src/redis/collections/tree.js';
+import {
+  maxPageBytes,
+  maxRootBytes,
+  separator,
+  type Tree,
+  type TreeItem,
+} from '../../../src/redis/collections/tree.js';
 import { seeded } from '../../../src/redis/scripts/seeded.js';
 import { type CollectionType, noPages } from '../../../src/store/collections.js';
 import type { Effect } from '../../../src/store/rounds.js';
@@ -9,8 +15,8 @@ import type { Effect } from '../../../src/store/rounds.js';
 export interface Loaded {
   readonly type: CollectionType;
   /** In order, with keys and values that are not large. */
-  readonly main: readonly Entry[];
-  readonly side?: readonly Entry[];
+  readonly main: readonly TreeItem[];
+  readonly side?: readonly TreeItem[];
   readonly meta?: string;
   /** Appending leaves full pages. Adding in no order leaves them between half full and full. */
   readonly isAppended: boolean;
@@ -57,7 +63,7 @@ export function load(key: string, loaded: Loaded, log: (effects: readonly Effect
     return parents;
   }
 
-  function build(tree: Tree, entries: readonly Entry[]): void {
+  function build(tree: Tree, entries: readonly TreeItem[]): void {
     let level = parentsOf(entries.length, (i) => ({
       count: 1,
       low: () => separator(entries[i - 1]?.key ?? '', entries[i]!.key),

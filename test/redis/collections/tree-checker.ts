@@ -1,12 +1,12 @@
 /** Reads a collection by docs/formats.md, "Pages of collections", without its code, and asserts every invariant. */
 import assert from 'node:assert/strict';
-import type { Entry } from '../../../src/redis/collections/tree.js';
+import type { TreeItem } from '../../../src/redis/collections/tree.js';
 import { noPages, pageKey } from '../../../src/store/collections.js';
 import { logicalSize } from '../../../src/store/store.js';
 
 export interface Checked {
-  readonly main: readonly Entry[];
-  readonly side: readonly Entry[];
+  readonly main: readonly TreeItem[];
+  readonly side: readonly TreeItem[];
   readonly meta: string;
   /** Of the main tree. */
   readonly height: number;
@@ -34,8 +34,8 @@ export function check(head: string, source: { page(key: string): string | undefi
   }
 
   /** Returns the entries up to the end or its mark, and the offset of that. */
-  function parse(page: string, from = 0): [Entry[], number] {
-    const entries: Entry[] = [];
+  function parse(page: string, from = 0): [TreeItem[], number] {
+    const entries: TreeItem[] = [];
     let at = from;
     const take = (length: number, prefix: number): string => {
       const start = at;
@@ -54,7 +54,7 @@ export function check(head: string, source: { page(key: string): string | undefi
     return [entries, at];
   }
 
-  function leavesOf(entries: Entry[], height: number): Entry[] {
+  function leavesOf(entries: TreeItem[], height: number): TreeItem[] {
     if (height === 0) return entries;
     assert.equal(entries[0]!.key, '');
     let last = '';
@@ -70,7 +70,7 @@ export function check(head: string, source: { page(key: string): string | undefi
     });
   }
 
-  function tree(at: number): [Entry[], number] {
+  function tree(at: number): [TreeItem[], number] {
     const [root, end] = parse(head, at + 1);
     assert(end - at - 1 <= (head.charCodeAt(at) === 0 ? 1_024 : 64));
     return [leavesOf(root, head.charCodeAt(at)), end];

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { type Collection, open } from '../../../src/redis/collections/collection.js';
-import type { Entry, Tree } from '../../../src/redis/collections/tree.js';
+import type { Tree, TreeItem } from '../../../src/redis/collections/tree.js';
 import { Failure } from '../../../src/redis/reply.js';
 import { seeded } from '../../../src/redis/scripts/seeded.js';
 import { ValueType } from '../../../src/store/collections.js';
@@ -55,7 +55,7 @@ const steps = fc.array(
 );
 type Step = (typeof steps extends fc.Arbitrary<infer T> ? T : never)[number];
 
-function byKey(tree: Tree, model: Entry[], { kind, keyBytes }: Step, n: number, value: string): void {
+function byKey(tree: Tree, model: TreeItem[], { kind, keyBytes }: Step, n: number, value: string): void {
   const key = kind === 'add' || n % 7 === 0 ? textOf(n, keyBytes) : (model[n % model.length]?.key ?? '');
   const next = model.findIndex((entry) => entry.key >= key);
   const rank = next < 0 ? model.length : next;
@@ -67,7 +67,7 @@ function byKey(tree: Tree, model: Entry[], { kind, keyBytes }: Step, n: number, 
   model.splice(rank, old === undefined ? 0 : 1, ...(kind === 'delete' ? [] : [{ key, value }]));
 }
 
-function byRank(tree: Tree, model: Entry[], { kind, isSide }: Step, n: number, value: string): void {
+function byRank(tree: Tree, model: TreeItem[], { kind, isSide }: Step, n: number, value: string): void {
   const size = model.length + (kind === 'add' ? 1 : 0);
   if (size === 0) return;
   const rank = n % 3 === 0 ? n % size : isSide ? 0 : size - 1;
@@ -77,7 +77,7 @@ function byRank(tree: Tree, model: Entry[], { kind, isSide }: Step, n: number, v
   model.splice(rank, kind === 'add' ? 0 : 1, ...(kind === 'delete' ? [] : [{ key: '', value }]));
 }
 
-function play(tree: Tree, model: Entry[], step: Step, edit: typeof byKey): void {
+function play(tree: Tree, model: TreeItem[], step: Step, edit: typeof byKey): void {
   const { kind, count, start, stride, valueBytes } = step;
   const from = start % (model.length + 1);
   if (kind === 'range') {
@@ -98,7 +98,7 @@ describe('the tree', () => {
     let height = 0;
     const property = fc.property(steps, (all) => {
       const subject = new Subject();
-      const models = { main: [] as Entry[], side: [] as Entry[] };
+      const models = { main: [] as TreeItem[], side: [] as TreeItem[] };
       for (const step of all) {
         const name = step.isSide && step.start % 2 === 0 ? 'side' : 'main';
         const meta = textOf(step.start, step.keyBytes % 200);

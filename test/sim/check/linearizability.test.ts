@@ -2,15 +2,15 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   type Answer,
-  type Call,
   checkLinearizable,
+  type Invocation,
   model,
   type Operation,
 } from '../../../src/sim/check/linearizability.js';
 import { expectSpeed } from '../../support/speed.js';
 
 /** An operation of client `client` on key k, with its times. */
-function op(client: number, call: Call, answer: Answer, invoked: number, returned?: number): Operation {
+function op(client: number, call: Invocation, answer: Answer, invoked: number, returned?: number): Operation {
   return { client, key: 'k', call, invoked, returned, answer };
 }
 const get = (client: number, answer: string | null, invoked: number, returned?: number) =>
@@ -38,7 +38,7 @@ describe('the checker accepts', () => {
   });
 
   it('two increments with unknown outcomes, of which one took effect', () => {
-    const incr: Call = { kind: 'incr', by: 1 };
+    const incr: Invocation = { kind: 'incr', by: 1 };
     expect(verdict([op(1, incr, null, 1), op(2, incr, null, 2), get(3, '1', 3, 4)])).toBe(true);
     expect(verdict([op(1, incr, null, 1), op(2, incr, null, 2), get(3, '2', 3, 4)])).toBe(true);
   });
@@ -54,7 +54,7 @@ describe('the checker finds', () => {
   });
 
   it('a lost update', () => {
-    const incr: Call = { kind: 'incr', by: 1 };
+    const incr: Invocation = { kind: 'incr', by: 1 };
     expect(verdict([op(1, incr, 1, 1, 5), op(2, incr, 1, 2, 6)])).toBe(false);
     expect(verdict([op(1, incr, 1, 1, 2), op(2, incr, 2, 3, 4), get(3, '1', 5, 6)])).toBe(false);
   });
@@ -74,7 +74,7 @@ describe('the checker finds', () => {
   });
 
   it('a compare-and-set that two clients both won, and a resend that took effect twice', () => {
-    const cas = (value: string): Call => ({ kind: 'cas', expected: 'a', value });
+    const cas = (value: string): Invocation => ({ kind: 'cas', expected: 'a', value });
     expect(verdict([set(1, 'a', 1, 2), op(1, cas('b'), true, 3, 9), op(2, cas('c'), true, 4, 8)])).toBe(false);
     expect(verdict([op(1, { kind: 'incr', by: 1 }, null, 1), get(2, '2', 3, 4)])).toBe(false);
   });
@@ -108,7 +108,7 @@ function plausible(seed: number, count: number, keys: number, clients: number, u
     const at = Math.max(i * 10, free[client]! + 1);
     const key = `k${Math.floor(next() * keys)}`;
     const kind = next();
-    const call: Call =
+    const call: Invocation =
       kind < 0.5
         ? { kind: 'get' }
         : kind < 0.8
@@ -167,18 +167,18 @@ function bruteForce(history: readonly Operation[]): boolean {
   return search(null, history);
 }
 
-const smallCall: fc.Arbitrary<Call> = fc.oneof(
-  fc.constant<Call>({ kind: 'get' }),
-  fc.constantFrom('0', '1', '2').map((value): Call => ({ kind: 'set', value })),
-  fc.constantFrom('0', '1').map((value): Call => ({ kind: 'setnx', value })),
-  fc.constant<Call>({ kind: 'del' }),
-  fc.constantFrom('0', '1').map((expected): Call => ({ kind: 'delif', expected })),
-  fc.constant<Call>({ kind: 'incr', by: 1 }),
+const smallCall: fc.Arbitrary<Invocation> = fc.oneof(
+  fc.constant<Invocation>({ kind: 'get' }),
+  fc.constantFrom('0', '1', '2').map((value): Invocation => ({ kind: 'set', value })),
+  fc.constantFrom('0', '1').map((value): Invocation => ({ kind: 'setnx', value })),
+  fc.constant<Invocation>({ kind: 'del' }),
+  fc.constantFrom('0', '1').map((expected): Invocation => ({ kind: 'delif', expected })),
+  fc.constant<Invocation>({ kind: 'incr', by: 1 }),
   fc
     .tuple(fc.constantFrom('0', '1', '2'), fc.constantFrom('0', '1', '2'))
-    .map(([expected, value]): Call => ({ kind: 'cas', expected, value })),
+    .map(([expected, value]): Invocation => ({ kind: 'cas', expected, value })),
 );
-const answers: Record<Call['kind'], readonly Answer[]> = {
+const answers: Record<Invocation['kind'], readonly Answer[]> = {
   get: [null, '0', '1', '2'],
   set: [true],
   setnx: [true, false],

@@ -9,7 +9,7 @@
  *
  * Invariant: each `p` record has exactly one `o` record, under its consumer, and that consumer has a `c` record.
  */
-import type { Entry, Tree } from '../../collections/tree.js';
+import type { Tree, TreeItem } from '../../collections/tree.js';
 import { Failure } from '../../reply.js';
 import { maxKeyBytes } from '../arguments.js';
 import { after, type Id, i64At, idBytes, increment, maxId, minId, u64, u64At } from './ids.js';
@@ -35,7 +35,7 @@ const delimited = (name: string): string => u64(name.length).slice(5) + name;
 
 const spanOf = (tree: Tree, prefix: string): Span => ({ from: tree.rank(prefix), to: tree.rank(increment(prefix)) });
 
-const entriesIn = (tree: Tree, { from, to }: Span): Iterable<Entry> => (from < to ? tree.entries(from, to) : []);
+const entriesIn = (tree: Tree, { from, to }: Span): Iterable<TreeItem> => (from < to ? tree.entries(from, to) : []);
 
 function checkName(kind: string, { length }: string): void {
   if (length > maxKeyBytes) throw new Failure(`ERR ${kind} name of ${length} bytes; the limit is ${maxKeyBytes}`);

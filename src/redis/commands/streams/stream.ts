@@ -9,7 +9,7 @@
 import { addCost } from '../../../lua/deferred-cost.js';
 import { ValueType } from '../../../store/collections.js';
 import { type Collection, open } from '../../collections/collection.js';
-import type { Entry, Tree } from '../../collections/tree.js';
+import type { Tree, TreeItem } from '../../collections/tree.js';
 import type { Keyspace } from '../../executor/keyspace.js';
 import { Failure, type Reply } from '../../reply.js';
 import { integerOf, maxValueBytes, notInteger } from '../arguments.js';
@@ -50,7 +50,7 @@ function unpackFields(packed: string): readonly string[] {
 
 export const replyLimit = (): ReplyLimit => new ReplyLimit('ask for fewer entries at a time, with COUNT');
 
-export function entryReply({ key, value }: Entry, limit: ReplyLimit): Reply {
+export function entryReply({ key, value }: TreeItem, limit: ReplyLimit): Reply {
   const fields = unpackFields(value);
   for (const text of fields) limit.add(text);
   addCost(10 + fields.length);

@@ -1,5 +1,5 @@
 /** Workload: reads and writes of single keys by many clients. Checked for linearizability. */
-import { type Answer, type Call, checkLinearizable, type Operation } from '../../check/linearizability.js';
+import { type Answer, checkLinearizable, type Invocation, type Operation } from '../../check/linearizability.js';
 import { Violation } from '../../check/violation.js';
 import type { SimClient } from '../../client.js';
 import { countdown, tally, type Works, work } from './worker.js';
@@ -82,7 +82,7 @@ export class Registers {
   #inTransaction(
     id: number,
     key: string,
-    call: Call,
+    call: Invocation,
     record: (reply: string | undefined, outcome: 'acknowledged' | 'refused' | 'unknown') => void,
   ): void {
     const { stage, random, counts } = this.#works;
@@ -114,7 +114,7 @@ export class Registers {
   #rival(id: number, key: string, done: () => void): void {
     const { stage, random } = this.#works;
     const client = stage.cluster.client(random.pick(stage.nodes));
-    const call: Call = random.chance(0.5) ? { kind: 'del' } : { kind: 'set', value: String(++this.#values) };
+    const call: Invocation = random.chance(0.5) ? { kind: 'del' } : { kind: 'set', value: String(++this.#values) };
     const end = (): void => {
       client.close();
       done();
@@ -122,7 +122,7 @@ export class Registers {
     this.#operation(id, client, end, key, call);
   }
 
-  #call(): Call {
+  #call(): Invocation {
     const { random } = this.#works;
     const value = String(++this.#values);
     const recent = () => String(Math.max(1, this.#values - random.integer(0, 12)));
@@ -158,7 +158,7 @@ export class Registers {
  * The command for a call. Those that a node with `--store js` does not have are refused there, so the history does not
  * have them.
  */
-function lineOf(key: string, call: Call): string {
+function lineOf(key: string, call: Invocation): string {
   switch (call.kind) {
     case 'get':
       return `GET ${key}`;
@@ -180,7 +180,7 @@ function lineOf(key: string, call: Call): string {
 }
 
 /** Converts a reply into the form of the checker's model. */
-export function answerOf(call: Call, reply: string): Answer {
+export function answerOf(call: Invocation, reply: string): Answer {
   const integer = /^\(integer\) (-?\d+)$/.exec(reply);
   if (call.kind === 'get') {
     if (reply === '(nil)') return null;
