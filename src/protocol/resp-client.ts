@@ -1,10 +1,15 @@
 /** RESP from the client's side: encodes requests, and decodes replies of RESP2. Bytes are Latin-1 text. */
 
-/** An error. Its first word tells clients what to do (resp.ts). */
+/** An error. */
 export class Failure {
   readonly text: string;
   constructor(text: string) {
     this.text = text;
+  }
+
+  /** The first word, which tells clients what to do (resp.ts). */
+  get code(): string {
+    return this.text.split(' ', 1)[0]!;
   }
 }
 

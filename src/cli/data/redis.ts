@@ -147,8 +147,7 @@ class Redis {
 }
 
 const asBytes = (text: string): string => Buffer.from(text).toString('latin1');
-const isWrongType = (reply: RespValue | undefined): boolean =>
-  reply instanceof Failure && /^WRONGTYPE/.test(reply.text);
+const isWrongType = (reply: RespValue | undefined): boolean => reply instanceof Failure && reply.code === 'WRONGTYPE';
 
 /** Connects and logs in. The connection ends with the process. */
 export async function redisKeys(text: string, tls: TlsOptions): Promise<Source> {

@@ -151,7 +151,7 @@ export class Dispatcher implements Origin {
       return undefined;
     }
     // A refusal by this node leaves the number free for another node.
-    const isRefusal = last instanceof Failure && last.text.startsWith('CLUSTERDOWN');
+    const isRefusal = last instanceof Failure && last.code === 'CLUSTERDOWN';
     return [await this.#withoutEffects(client, last, isRefusal ? undefined : sequenced)];
   }
 

@@ -10,6 +10,7 @@
  * Invariant: only a conflict leads to another commit, so a request takes effect at most once. Its messages are returned
  * only by the run that took effect.
  */
+
 import type { Client } from '../../../node/clients/client.js';
 import type { Outbox } from '../../../node/clients/outbox.js';
 import { threadCount } from '../../../node/health/memory.js';
@@ -29,8 +30,9 @@ import { shortBudget } from '../run-request.js';
 import { Admission, stopping } from './admission.js';
 import { type Attempt, type Attempted, attempt, type Done } from './attempt.js';
 import { operationsOf } from './operations.js';
+import { ended, RunFailure } from './run-failure.js';
 import type { Output } from './task.js';
-import { Ended, outOfMemory, type Worker, WorkerPool } from './worker-pool.js';
+import { outOfMemory, type Worker, WorkerPool } from './worker-pool.js';
 import { leaseMs, type WriteLease } from './write-lease.js';
 
 /** Runs on a thread that may end in a conflict. Those that outlast a lease have fewer. */
@@ -42,9 +44,9 @@ const maxBackOffMs = 100;
 /** The data version of the last release, whose entries operations.ts makes. */
 const legacyVersion = 5;
 
-const contended = new Failure('TRYAGAIN keys of the script changed each time while it ran; nothing was done');
+const contended = new RunFailure('TRYAGAIN', (subject) => `keys of the ${subject} changed each time while it ran`);
 const revoked = new Failure('NOPERM the permissions of this user changed while the request ran; nothing was done');
-const tooSlow = new Ended(`took more than ${maxMs} ms in all of its runs`);
+const tooSlow = ended(`took more than ${maxMs} ms in all of its runs`);
 
 export interface OptimisticHost extends PartHost {
   readonly versions: { readonly active: number };
@@ -100,11 +102,7 @@ export class Optimistic implements OptimisticRunner {
       const short = this.#isLegacy && !isBulk ? await here() : 'overrun';
       return short === 'overrun' ? await this.#pool.use(keys, (worker) => this.#long(job, worker), isBulk) : short;
     } catch (error) {
-      if (error instanceof Ended && 'parts' in request.program)
-        throw new Failure(error.text.replace('ERR', 'EXECABORT'));
-      if (error instanceof Failure && Array.isArray(request.program) && error.text.includes(' script'))
-        throw new Failure(error.text.replace(' script', ' command'));
-      throw error;
+      throw error instanceof RunFailure ? error.of(request.program) : error;
     }
   }
 
@@ -115,7 +113,7 @@ export class Optimistic implements OptimisticRunner {
   }
 
   kill(): boolean {
-    return this.#pool.end(new Ended('was ended by SCRIPT KILL'));
+    return this.#pool.end(ended('was ended by SCRIPT KILL'));
   }
 
   stop(): void {

@@ -1,7 +1,9 @@
 /** The threads for long scripts, and the bounded queue in front of them. */
+
 import type { Env, Thread, ThreadEnd, Timer } from '../../../env/env.js';
-import { Failure } from '../../reply.js';
+import type { Failure } from '../../reply.js';
 import { Admission, stopping } from './admission.js';
+import { ended, RunFailure } from './run-failure.js';
 import { type Input, type Output, scriptTask } from './task.js';
 
 const maxWaitMs = 10_000;
@@ -10,19 +12,12 @@ const maxRunMs = 5_000;
 /** An unused thread ends, and frees its memory. */
 const idleMs = 10_000;
 
-/** A script was ended from outside. */
-export class Ended extends Failure {
-  constructor(how: string) {
-    super(`ERR the script ${how}; nothing was done`);
-  }
-}
-
-export const outOfMemory = new Ended('took too much memory');
-const crowded = new Failure('TRYAGAIN too many long scripts wait on this node; nothing was done');
+export const outOfMemory = ended('took too much memory');
+const crowded = new RunFailure('TRYAGAIN', (subject) => `too many long ${subject}s wait on this node`);
 
 function failureOf(result: ThreadEnd): Failure {
-  if (result.end === 'error') return new Ended(`failed on its thread (${result.message})`);
-  return result.end === 'time' ? new Ended(`took more than ${maxRunMs} ms`) : outOfMemory;
+  if (result.end === 'error') return ended(`failed on its thread (${result.message})`);
+  return result.end === 'time' ? ended(`took more than ${maxRunMs} ms`) : outOfMemory;
 }
 
 export interface Worker {
