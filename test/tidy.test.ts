@@ -84,12 +84,13 @@ describe('imports', () => {
     expect(importCircles(filesUnder(folder, '.ts'))).toEqual([]);
   });
 
+  it('go in no circle of types either, except in the simulated world and the front of the twin', () => {
+    const files = sources.filter((path) => !/^src\/(sim\/(world|socket)\.ts|store\/twin\/front\/)/.test(path));
+    expect(importCircles(files, { withTypes: true })).toEqual([]);
+  });
+
   describe('in src/node and src/redis', () => {
     const files = sources.filter((path) => ['node', 'redis'].includes(folderOf(path)));
-
-    it('go in no circle, types included', () => {
-      expect(importCircles(files, { withTypes: true })).toEqual([]);
-    });
 
     it('lead from no part to node.ts or main.ts, which compose the parts', () => {
       const composing = ['src/node/node.ts', 'src/node/main.ts'];

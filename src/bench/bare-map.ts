@@ -8,7 +8,7 @@
  * expects, and then writes. Encoding: splits `SET key value` lines and writes operations without a checksum.
  */
 import { HEAD_BYTES, pad4 } from '../format/format.js';
-import type { Subject } from './store-child.js';
+import type { Subject } from './workload.js';
 
 const QUOTE = 0x22;
 const SPACE = 0x20;

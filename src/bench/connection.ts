@@ -1,18 +1,13 @@
 /** One connection of the load generator: it sends a round of requests, waits for the replies, and sends the next. */
+
 import type { Socket } from 'node:net';
 import { type Address, formatAddress } from '../client/address.js';
 import { dial } from '../client/tls.js';
 import { encodeLine } from '../client/words.js';
 import type { OpenLoop, Sender } from './open-loop.js';
-import { type LoadProtocol, type Talk, talkOf } from './protocols/protocol.js';
-import type { Tally } from './tally.js';
-
-/** The requests of one round, their number, and how many of them are GETs. */
-export interface Round {
-  readonly bytes: Buffer;
-  readonly count: number;
-  readonly gets: number;
-}
+import { type LoadProtocol, talkOf } from './protocols/protocol.js';
+import type { Talk } from './protocols/talk.js';
+import type { Round, Tally } from './tally.js';
 
 export class Connection implements Sender {
   readonly #tally: Tally;

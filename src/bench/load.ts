@@ -9,14 +9,16 @@
  * due, to the arrival of the chunk that completes the reply.
  */
 import type { Address } from '../client/address.js';
-import type { QueueLoad } from './compare/queues.js';
-import { Connection, type Round } from './connection.js';
+import { Connection } from './connection.js';
 import { OpenLoop, pace } from './open-loop.js';
 import { type LoadProtocol, requestOf } from './protocols/protocol.js';
 import { type LoadScript, scriptLoad, scriptRequest } from './scripts.js';
 import { type Histogram, Sequence } from './statistics.js';
-import { Tally } from './tally.js';
+import { type Round, Tally } from './tally.js';
 import { Values } from './workload.js';
+
+/** The loads that only the comparison runs (compare/queues.ts). */
+export type QueueLoad = 'BullMQ add' | 'BullMQ addBulk' | 'BullMQ process';
 
 export interface LoadOptions {
   readonly targets: readonly Address[];

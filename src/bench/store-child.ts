@@ -3,12 +3,13 @@
  * code of one do not affect another. It handles the requests of its parent (store.ts) one at a time and is idle between
  * them.
  */
+
 import { createHash } from 'node:crypto';
 import { writeRecordHeader } from '../log/record.js';
 import type { Store, StoreOptions } from '../store/store.js';
 import { BareMap } from './bare-map.js';
 import { Histogram } from './statistics.js';
-import { type BatchList, type BenchOperation, fillBatches, makeList, type Shape } from './workload.js';
+import { type BatchList, type BenchOperation, fillBatches, makeList, type Shape, type Subject } from './workload.js';
 
 export type StoreKind = 'wasm' | 'js' | 'map';
 
@@ -35,19 +36,6 @@ export interface Measured {
   readonly opsPerSecond: number;
   readonly p99Micros: number;
   readonly maxPauseMs: number;
-}
-
-/** The interface between the benchmark and the store that it measures. */
-export interface Subject {
-  run(operations: Uint8Array): Uint8Array;
-  /** Encodes lines of SETs as an entry of the log. */
-  encode(lines: Uint8Array): Uint8Array;
-  /** Discards the entry after `encode`. Not part of the measured time. */
-  discard(): void;
-  revision(): number;
-  stateHash(): string;
-  /** Bytes of memory that V8 does not count. */
-  bytesOutsideV8(): number;
 }
 
 /**

@@ -1,6 +1,12 @@
 /** What the connections of a load have done, and how long it took. */
-import type { Round } from './connection.js';
 import { Histogram } from './statistics.js';
+
+/** The requests of one round, their number, and how many of them are GETs. */
+export interface Round {
+  readonly bytes: Buffer;
+  readonly count: number;
+  readonly gets: number;
+}
 
 export class Tally {
   /** Latencies in microseconds. */

@@ -256,3 +256,16 @@ class Writer {
     this.length += HEAD_BYTES;
   }
 }
+
+/** The interface between the benchmark and the store that it measures. */
+export interface Subject {
+  run(operations: Uint8Array): Uint8Array;
+  /** Encodes lines of SETs as an entry of the log. */
+  encode(lines: Uint8Array): Uint8Array;
+  /** Discards the entry after `encode`. Not part of the measured time. */
+  discard(): void;
+  revision(): number;
+  stateHash(): string;
+  /** Bytes of memory that V8 does not count. */
+  bytesOutsideV8(): number;
+}

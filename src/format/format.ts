@@ -13,6 +13,8 @@ export function pad4(length: number): number {
   return length + (-length & 3);
 }
 
+/** Bytes reserved for the leader's header before every payload. */
+export const HEADER_BYTES = 64;
 /** Bytes of a data entry's payload before its operations: origin (24), sequence (8), commands (4), reserved (4). */
 export const ORIGIN_BYTES = 40;
 

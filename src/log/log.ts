@@ -74,8 +74,11 @@ import {
 import { SnapshotFile } from './snapshots/snapshot-file.js';
 import { type FoundSnapshots, readSnapshots } from './snapshots/snapshots.js';
 import { minFree, spaceOf } from './space/space.js';
-import { type Crc32c, type FolderIdentity, type Log, LogError, type LogOptions } from './types.js';
+import { type Crc32c, type FolderIdentity, LogError, type LogOptions } from './types.js';
 import { readVotes, VoteFiles } from './vote.js';
+
+/** An open log. Only `openLog` makes one. */
+export type Log = DiskLog;
 
 const MIB = 1024 * 1024;
 const DEFAULT_SEGMENT_BYTES = 16 * MIB;

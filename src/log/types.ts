@@ -191,5 +191,3 @@ export interface LogSpace {
   /** There is no space for the next segment, but a newer snapshot would free space. */
   readonly pressed: boolean;
 }
-
-export type { DiskLog as Log } from './disk-log.js';

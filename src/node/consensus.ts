@@ -8,11 +8,12 @@
  * of the payload. So no byte of a payload is read twice.
  */
 
+import { HEADER_BYTES } from '../format/format.js';
 import { writeRecordHeader } from '../log/record.js';
 import { Raft } from '../raft/raft.js';
 import type { Membership, MembershipRefusal, NodeId, Proposal, Ready } from '../raft/types.js';
 import { type Config, USERS_VERSION } from '../store/config.js';
-import { EntryType, HEADER_BYTES } from '../store/store.js';
+import { EntryType } from '../store/store.js';
 import type { PeerMessage } from '../transport/types.js';
 import { foundingLimit } from './health/memory.js';
 import type { PartHost } from './host.js';

@@ -6,8 +6,8 @@
  * flags that lead to a cluster.
  */
 import type { Env } from '../env/env.js';
-import { openLog } from '../log/log.js';
-import { type Crc32c, type Founding, type Log, LogError, type LogOptions } from '../log/types.js';
+import { type Log, openLog } from '../log/log.js';
+import { type Crc32c, type Founding, LogError, type LogOptions } from '../log/types.js';
 import { formatAddress, isAddress, isLoopback, parseAddress } from '../protocol/address.js';
 import { logCacheBytes } from './health/memory.js';
 import { describe, samePeers } from './membership/founding.js';

@@ -4,7 +4,7 @@
  */
 
 import type { Env } from '../env/env.js';
-import type { Log } from '../log/types.js';
+import type { Log } from '../log/log.js';
 import type { Raft } from '../raft/raft.js';
 import type { NodeId } from '../raft/types.js';
 import type { Store } from '../store/store.js';

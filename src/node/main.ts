@@ -9,7 +9,8 @@
  */
 import type { Env, Listener, Socket } from '../env/env.js';
 import { ListenError } from '../env/env.js';
-import type { Crc32c, Log } from '../log/types.js';
+import type { Log } from '../log/log.js';
+import type { Crc32c } from '../log/types.js';
 import { formatAddress } from '../protocol/address.js';
 import { ForgottenError } from '../raft/invariant.js';
 import { crc32c } from '../store/crc32c.js';

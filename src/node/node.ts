@@ -37,7 +37,8 @@
  */
 
 import type { Env, Socket, Timer } from '../env/env.js';
-import type { Log } from '../log/types.js';
+import { HEADER_BYTES } from '../format/format.js';
+import type { Log } from '../log/log.js';
 import type { Raft } from '../raft/raft.js';
 import type { Message as RaftMessage, Ready } from '../raft/types.js';
 import { isBatch } from '../redis/executor/batch.js';
@@ -54,7 +55,7 @@ import { PubSub } from '../redis/pubsub/pubsub.js';
 import { answerMembers, redisReply } from '../redis/requests.js';
 import { Scripts } from '../redis/scripts/scripts.js';
 import { LeaderAnnouncer } from '../redis/server/discovery.js';
-import { HEADER_BYTES, MAX_RECORD_BYTES, type SealedEntry, type Store } from '../store/store.js';
+import { MAX_RECORD_BYTES, type SealedEntry, type Store } from '../store/store.js';
 import type { Forward, PeerMessage } from '../transport/types.js';
 import { Applier } from './applier.js';
 import { Backups } from './backup/backups.js';

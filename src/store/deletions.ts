@@ -2,9 +2,8 @@
  * Decides whether an entry only checks keys, deletes data or manages sessions, from its encoded operations
  * (docs/formats.md, "Operation"). The node asks only while disks are full.
  */
-import { Effect, HEAD_BYTES, Op, OpFlag, ORIGIN_BYTES, pad4 } from '../format/format.js';
+import { Effect, HEAD_BYTES, HEADER_BYTES, Op, OpFlag, ORIGIN_BYTES, pad4 } from '../format/format.js';
 import { isRound, readRound } from './rounds.js';
-import { HEADER_BYTES } from './store.js';
 
 /** The effects of a STEP that only checks, and of one that deletes. Neither has a time. */
 const freeingEffects: ReadonlySet<number> = new Set([Effect.keep, Effect.delete]);

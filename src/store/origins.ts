@@ -1,6 +1,8 @@
 /** What both stores know of origins and their sequences (docs/formats.md, "System records"). */
+
+import { HEADER_BYTES } from '../format/format.js';
 import type { Crc32c } from '../log/types.js';
-import { type Batch, HEADER_BYTES, MAX_RECORD_BYTES, type Origin, type SealedEntry } from './store.js';
+import { type Batch, MAX_RECORD_BYTES, type Origin, type SealedEntry } from './store.js';
 
 const STARTS_AT = 16;
 const NONCE_AT = 20;

@@ -6,13 +6,13 @@
  *
  * Invariant: `finish` returns only rounds that every store can stage and finds well-formed.
  */
-import { pad4 } from '../format/format.js';
+import { HEADER_BYTES, pad4 } from '../format/format.js';
 import type { Latin1Buffer } from '../format/latin1.js';
 import type { Crc32c } from '../log/types.js';
 import { PAGE_KEY_BYTES, trashEndKey, typeNames, type ValueType } from './collections.js';
 import { crc32c as crc32cInScript } from './crc32c.js';
 import { isGoodSession, sessionKey } from './session-record.js';
-import { type Batch, EntryType, HEADER_BYTES, MAX_RECORD_BYTES, type Store } from './store.js';
+import { type Batch, EntryType, MAX_RECORD_BYTES, type Store } from './store.js';
 
 /** The first data version with rounds. */
 export const ROUND_VERSION = 6;

@@ -91,6 +91,7 @@
  *
  * docs/formats.md defines the layouts of entries, logical sizes and the state hash.
  */
+import { HEADER_BYTES } from '../format/format.js';
 import type { Crc32c } from '../log/types.js';
 import type { Permissions } from '../protocol/permissions.js';
 import type { ValueType } from './collections.js';
@@ -98,9 +99,6 @@ import type { Config } from './config.js';
 import type { Packed } from './packed-words.js';
 import type { SnapshotState, Snapshots } from './snapshot.js';
 import type { Tally } from './tally.js';
-
-/** Bytes reserved for the leader's header before every payload. */
-export const HEADER_BYTES = 64;
 
 /** Largest record, header and payload, in bytes: every store can stage it, so no store seals a larger one. */
 export const MAX_RECORD_BYTES = 33_554_432 - 4_096;

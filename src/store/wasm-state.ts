@@ -8,6 +8,8 @@
  * the regions at fixed addresses once. For memory beyond these regions it asks for a view after the call that returned
  * the address.
  */
+
+import { HEADER_BYTES } from '../format/format.js';
 import { address, copyBytes, type Kernel, type KernelExports, loadKernel, Outcome } from '../kernel/kernel.js';
 import type { Crc32c } from '../log/types.js';
 import { type Config, encodeConfig } from './config.js';
@@ -26,7 +28,6 @@ import {
   type Batch,
   type Found,
   type GiveUp,
-  HEADER_BYTES,
   type OnSkip,
   type SealedEntry,
   StoreEvent,

@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
+import { HEADER_BYTES } from '../../src/format/format.js';
 import type { Effect } from '../../src/store/rounds.js';
 import { head, withReply } from '../../src/store/session-record.js';
-import { HEADER_BYTES } from '../../src/store/store.js';
 import { configPayload, u64 } from '../store/payloads.js';
 import { put, retime, roundOf } from '../store/rounds.js';
 import { type StepFields, step } from '../store/steps.js';

@@ -3,9 +3,9 @@
  * has to move anything.
  */
 import { describe, expect, test } from 'vitest';
+import { HEADER_BYTES } from '../../src/format/format.js';
 import { pageKey } from '../../src/store/collections.js';
 import type { Effect } from '../../src/store/rounds.js';
-import { HEADER_BYTES } from '../../src/store/store.js';
 import { configPayload, u64 } from '../store/payloads.js';
 import { head, page, remove, roundOf } from '../store/rounds.js';
 import {

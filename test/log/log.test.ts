@@ -1,6 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { type Log, LogError } from '../../src/log/types.js';
+import type { Log } from '../../src/log/log.js';
+import { LogError } from '../../src/log/types.js';
 import { VOTE_FILES } from '../../src/log/vote.js';
 import type { Entry } from '../../src/raft/types.js';
 import { SimDisk } from '../../src/sim/disk.js';

@@ -1,7 +1,8 @@
 import { describe, expect, it } from 'vitest';
+import type { Log } from '../../src/log/log.js';
 import { fillPattern } from '../../src/log/segments/sector.js';
 import { BLOCK_BYTES, BLOCK_CONTENT } from '../../src/log/snapshots/snapshot-file.js';
-import { type Log, LogError, type NewSnapshot, type SnapshotInfo } from '../../src/log/types.js';
+import { LogError, type NewSnapshot, type SnapshotInfo } from '../../src/log/types.js';
 import type { SimDisk } from '../../src/sim/disk.js';
 import {
   contents,

@@ -5,7 +5,8 @@
  * the model, has it.
  */
 import { expect } from 'vitest';
-import { type Founding, type Log, LogError, type LogOptions, type VoteState } from '../../src/log/types.js';
+import type { Log } from '../../src/log/log.js';
+import { type Founding, LogError, type LogOptions, type VoteState } from '../../src/log/types.js';
 import type { Entry } from '../../src/raft/types.js';
 import type { SimDisk } from '../../src/sim/disk.js';
 import { seeded } from '../sim/seeded.js';

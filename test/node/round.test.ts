@@ -1,6 +1,7 @@
 /** One round on a store: what the leader decides for each task, and the batches that it reads. */
 import fc from 'fast-check';
 import { describe, expect, it, vi } from 'vitest';
+import { HEADER_BYTES } from '../../src/format/format.js';
 import { Budget } from '../../src/lua/budget.js';
 import type { Identity } from '../../src/node/users/users.js';
 import { callCommand } from '../../src/redis/commands/commands.js';
@@ -13,7 +14,7 @@ import { Cursors } from '../../src/redis/listing/cursors.js';
 import { Fields } from '../../src/redis/reply.js';
 import { seeded } from '../../src/redis/scripts/seeded.js';
 import { EffectCode, EffectReader, readRound } from '../../src/store/rounds.js';
-import { EntryType, HEADER_BYTES } from '../../src/store/store.js';
+import { EntryType } from '../../src/store/store.js';
 import { JsStore } from '../../src/store/twin/js-store.js';
 import { Harness } from '../store/harness.js';
 import { withRounds } from '../store/rounds.js';

@@ -1,12 +1,13 @@
 /** Collections in both stores at once, and what only the kernel has for them: reserved memory and the change feed. */
 import { describe, expect, it } from 'vitest';
+import { HEADER_BYTES } from '../../src/format/format.js';
 import type { BackupHeader } from '../../src/node/backup/file.js';
 import { checked } from '../../src/node/backup/records.js';
 import { rewrite } from '../../src/node/restore/rewrite.js';
 import { noPages, pageKey, trashEndKey, trashId, type ValueType } from '../../src/store/collections.js';
 import { onlyDeletes } from '../../src/store/deletions.js';
 import { type Effect, effectBytes, RoundWriter } from '../../src/store/rounds.js';
-import { EntryType, HEADER_BYTES } from '../../src/store/store.js';
+import { EntryType } from '../../src/store/store.js';
 import { JsStore } from '../../src/store/twin/js-store.js';
 import { WasmStore } from '../../src/store/wasm-store.js';
 import { Dice } from './dice.js';

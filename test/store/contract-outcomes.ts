@@ -1,6 +1,7 @@
 /** Sealing, giving up, gaps, failed reads: what commands are told that get no result. */
 import { describe, expect, test } from 'vitest';
-import { type GiveUp, HEADER_BYTES, StoreEvent } from '../../src/store/store.js';
+import { HEADER_BYTES } from '../../src/format/format.js';
+import { type GiveUp, StoreEvent } from '../../src/store/store.js';
 import type { MakeHarness } from './contract.js';
 import { bytesOf } from './harness.js';
 import { dataPayload, peer, set } from './payloads.js';

@@ -1,10 +1,11 @@
 /** Rounds, batches and the executor's reads (docs/formats.md, "Payload of a round"). */
 import { describe, expect, it } from 'vitest';
+import { HEADER_BYTES } from '../../src/format/format.js';
 import { messages } from '../../src/protocol/commands.js';
 import { pageKey, trashEndKey, trashId } from '../../src/store/collections.js';
 import { type Effect, EffectCode, firstRevision } from '../../src/store/rounds.js';
 import { Outcome, repliedTo, sessionKey, withAnswer, withReply } from '../../src/store/session-record.js';
-import { CommandOutcome, EntryType, HEADER_BYTES, MAX_RECORD_BYTES, StoreEvent } from '../../src/store/store.js';
+import { CommandOutcome, EntryType, MAX_RECORD_BYTES, StoreEvent } from '../../src/store/store.js';
 import type { MakeHarness } from './contract.js';
 import type { Harness } from './harness.js';
 import { commit, incr, join, operation, set, u32, u64 } from './payloads.js';

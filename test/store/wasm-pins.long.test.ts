@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
+import { HEADER_BYTES } from '../../src/format/format.js';
 import { writeRecordHeader } from '../../src/log/record.js';
-import { EntryType, HEADER_BYTES } from '../../src/store/store.js';
+import { EntryType } from '../../src/store/store.js';
 import { WasmStore } from '../../src/store/wasm-store.js';
 import { Harness, testOptions } from './harness.js';
 import { dataPayload, peer, set } from './payloads.js';

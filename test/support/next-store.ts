@@ -1,9 +1,11 @@
 /** A store of a future program. It also knows the next version, by which it stores `new` for every written `old`. */
+
+import { HEADER_BYTES } from '../../src/format/format.js';
 import { RecordOffset } from '../../src/log/record.js';
 import { versionIn } from '../../src/node/membership/versions.js';
 import { versionOfConfig } from '../../src/store/config.js';
 import type { SnapshotState } from '../../src/store/snapshot.js';
-import { EntryType, HEADER_BYTES, type StoreOptions, type VersionRange, versions } from '../../src/store/store.js';
+import { EntryType, type StoreOptions, type VersionRange, versions } from '../../src/store/store.js';
 import { JsStore } from '../../src/store/twin/js-store.js';
 
 /** The version after the newest one that this program knows. */

@@ -2,10 +2,12 @@
  * What the comparison measures. A row is one work, done by several servers in turn. The rows of the first section have
  * numbers; each other section varies one thing, and can be chosen by its name.
  */
+
+import type { QueueLoad } from '../load.js';
 import type { LoadProtocol } from '../protocols/protocol.js';
 import type { LoadScript } from '../scripts.js';
 import type { ServiceName } from './fleet.js';
-import { BULK_JOBS, type QueueLoad } from './queues.js';
+import { BULK_JOBS } from './queues.js';
 
 export interface Work {
   readonly command: 'SET' | 'GET' | LoadScript | QueueLoad;

@@ -1,10 +1,10 @@
 /** Loads of BullMQ, through the package itself. It is among the packages of test/redis, and no dependency of ours. */
+
 import { createRequire } from 'node:module';
 import { Connection } from '../connection.js';
-import { type LoadOptions, type LoadResult, resultOf, startUsage } from '../load.js';
+import { type LoadOptions, type LoadResult, type QueueLoad, resultOf, startUsage } from '../load.js';
 import { Tally } from '../tally.js';
 
-export type QueueLoad = 'BullMQ add' | 'BullMQ addBulk' | 'BullMQ process';
 export const isQueueLoad = (command: string): command is QueueLoad => command.startsWith('BullMQ');
 
 export const BULK_JOBS = 1_000;

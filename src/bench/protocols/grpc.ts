@@ -9,7 +9,7 @@
  * - It does not read the headers of a reply. A server sends a message only with a good reply (gRPC over HTTP/2,
  *   "Responses"), so a stream that ends without one has failed.
  */
-import type { Talk, TalkHost } from './protocol.js';
+import type { Talk, TalkHost } from './talk.js';
 
 const Frame = { data: 0, headers: 1, reset: 3, settings: 4, ping: 6, goAway: 7, windowUpdate: 8 } as const;
 const END_STREAM = 1;

@@ -1,5 +1,5 @@
 /** The line protocol (docs/protocol.md) for the load generator: each reply is a line. */
-import type { Talk, TalkHost } from './protocol.js';
+import type { Talk, TalkHost } from './talk.js';
 
 const NEWLINE = 10;
 /** Where a line is longer than this, a call that searches is faster than a loop. */

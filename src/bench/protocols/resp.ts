@@ -1,6 +1,6 @@
 /** RESP, the protocol of Redis, for the load generator. It knows the replies of GET and SET, and errors. */
 import { respRequest } from '../../protocol/resp-client.js';
-import type { Talk, TalkHost } from './protocol.js';
+import type { Talk, TalkHost } from './talk.js';
 
 const NEWLINE = 10;
 const MINUS = 45;

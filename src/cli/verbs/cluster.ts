@@ -8,7 +8,7 @@ import { loginFor } from '../../client/login.js';
 import { usualTls } from '../../client/tls.js';
 import { addressesOf } from '../at.js';
 import { CliError, noNode, refusal } from '../report.js';
-import type { VerbFlags } from './commands.js';
+import type { VerbFlags } from './flags.js';
 
 /** Runs `work` with a client, and closes it. If no address can be reached at the start, that is an error at once. */
 export async function withCluster<R>(flags: VerbFlags, work: (core: Engine) => Promise<R>): Promise<R> {

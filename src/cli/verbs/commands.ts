@@ -1,35 +1,11 @@
 /** The command lines of the commands for shell scripts: `get`, `set`, `del`, `list`, `watch` and `lock`. */
+
 import { type Command, InvalidArgumentError } from 'commander';
-import { type AtFlags, addAt } from '../at.js';
+import { addAt } from '../at.js';
 import { option } from '../flag.js';
 import { exitOnErrorWith } from '../report.js';
 import * as values from '../values.js';
-
-export interface VerbFlags extends AtFlags {
-  readonly timeout: number;
-  readonly json?: true;
-}
-
-export interface SetFlags extends VerbFlags {
-  readonly ttl?: number;
-  readonly ifAbsent?: true;
-}
-
-export interface ListFlags extends VerbFlags {
-  readonly values?: true;
-  readonly null?: true;
-  readonly limit?: number;
-}
-
-export interface WatchFlags extends VerbFlags {
-  readonly after?: number;
-  readonly initial?: true;
-}
-
-export interface LockFlags extends VerbFlags {
-  readonly ttl: number;
-  readonly wait?: number;
-}
+import type { ListFlags, LockFlags, SetFlags, VerbFlags, WatchFlags } from './flags.js';
 
 type Finish = (code: number) => void;
 

@@ -7,7 +7,7 @@ import { indentJson } from '../display/json.js';
 import { bare, linesOf, quoted, textOf } from '../display/words.js';
 import { CliError, tell } from '../report.js';
 import { withCluster } from './cluster.js';
-import type { ListFlags, SetFlags, VerbFlags } from './commands.js';
+import type { ListFlags, SetFlags, VerbFlags } from './flags.js';
 import { isTerminal, jsonLine, paint, print, warnOfPattern } from './output.js';
 
 export async function runGet(key: string, flags: VerbFlags): Promise<number> {

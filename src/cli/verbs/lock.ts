@@ -24,7 +24,7 @@ import { quoted } from '../display/words.js';
 import { CliError, tell } from '../report.js';
 import { stopSignals } from '../signals.js';
 import { withCluster } from './cluster.js';
-import type { LockFlags } from './commands.js';
+import type { LockFlags } from './flags.js';
 import { exitCodeOfSignal, type GuardOrder, type GuardReport, monotonicMs, signalGroup } from './process-group.js';
 
 const exitCodes = { lockLost: 123, lockTaken: 124, cannotRun: 126, notFound: 127 } as const;

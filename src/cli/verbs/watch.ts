@@ -8,7 +8,7 @@ import type { Style } from '../display/style.js';
 import { bare, quoted, textOf } from '../display/words.js';
 import { noNode, tell } from '../report.js';
 import { withCluster } from './cluster.js';
-import type { WatchFlags } from './commands.js';
+import type { WatchFlags } from './flags.js';
 import { jsonLine, paint, print, warnOfPattern } from './output.js';
 
 type Event = WatchEvent<Buffer>;

@@ -17,10 +17,10 @@
  * origins send them again in the next one (outbox.ts).
  */
 
+import { HEADER_BYTES } from '../../format/format.js';
 import { getU32 } from '../../log/bytes.js';
 import type { Raft } from '../../raft/raft.js';
 import type { Proposal } from '../../raft/types.js';
-import { HEADER_BYTES } from '../../store/store.js';
 import type { Forward } from '../../transport/types.js';
 import type { Consensus } from '../consensus.js';
 import type { PartHost } from '../host.js';

@@ -25,7 +25,9 @@
  * not fill in that header again: it proposes a copy. An entry that is given up keeps its number, without commands;
  * otherwise all later ones would stay no-ops.
  */
-import { type CommandOutcome, type GiveUp, HEADER_BYTES, type SealedEntry, type Store } from '../../store/store.js';
+
+import { HEADER_BYTES } from '../../format/format.js';
+import type { CommandOutcome, GiveUp, SealedEntry, Store } from '../../store/store.js';
 import type { Meters } from '../metrics/meters.js';
 
 /** So many entries may be undecided, whatever their size. */

@@ -17,12 +17,14 @@
  */
 
 import type { Timer, Timers } from '../../env/env.js';
+import { HEADER_BYTES } from '../../format/format.js';
 import { equalBytes } from '../../log/bytes.js';
+import type { Log } from '../../log/log.js';
 import { RecordOffset } from '../../log/record.js';
-import type { Founding, Log } from '../../log/types.js';
+import type { Founding } from '../../log/types.js';
 import type { Entry, Membership, MembershipAt, NodeId } from '../../raft/types.js';
 import { MEMBERS_KEY, membersOfConfig, usersOfConfig } from '../../store/config.js';
-import { EntryType, HEADER_BYTES, type Store } from '../../store/store.js';
+import { EntryType, type Store } from '../../store/store.js';
 import { type Refusal, refuse, refuseForNow } from '../../transport/refusal.js';
 import type { Hello, PeerMessage } from '../../transport/types.js';
 import type { BaseHost } from '../host.js';

@@ -29,11 +29,12 @@
  * moment when the leader raises the version, that member stops.
  */
 
+import { HEADER_BYTES } from '../../format/format.js';
 import { RecordOffset } from '../../log/record.js';
 import { memberIds } from '../../raft/membership.js';
 import type { Entry, NodeId } from '../../raft/types.js';
 import { numberOf, VERSION_KEY, versionOfConfig } from '../../store/config.js';
-import { EntryType, HEADER_BYTES, type Store, type VersionRange } from '../../store/store.js';
+import { EntryType, type Store, type VersionRange } from '../../store/store.js';
 import type { Consensus } from '../consensus.js';
 import type { PartHost } from '../host.js';
 import type { Links } from '../links.js';

@@ -4,7 +4,8 @@
  * slices may have other boundaries than those chunks.
  */
 import type { Timers } from '../../env/env.js';
-import type { Log, SnapshotReader } from '../../log/types.js';
+import type { Log } from '../../log/log.js';
+import type { SnapshotReader } from '../../log/types.js';
 import { type SnapshotState, wholeEntries } from '../../store/snapshot.js';
 import type { Store } from '../../store/store.js';
 import { outOfMemory } from '../health/memory.js';

@@ -9,8 +9,8 @@
  * too early.
  */
 import type { Clock } from '../../env/env.js';
+import type { Log } from '../../log/log.js';
 import { readHeader } from '../../log/record.js';
-import type { Log } from '../../log/types.js';
 
 /** The wall clock of entries may be ahead by this many ms before they take it again. */
 const wallJitterMs = 10;

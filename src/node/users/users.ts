@@ -9,8 +9,8 @@
  * may never be committed, so that ends as soon as the store has reached the entry, or one of a later leader.
  */
 import type { Env } from '../../env/env.js';
+import type { Log } from '../../log/log.js';
 import { RecordOffset } from '../../log/record.js';
-import type { Log } from '../../log/types.js';
 import { LOCAL_USER } from '../../protocol/local-admin.js';
 import type { Permissions } from '../../protocol/permissions.js';
 import type { Entry } from '../../raft/types.js';

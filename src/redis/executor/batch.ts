@@ -16,9 +16,10 @@
  * the sources, from 1.
  */
 
+import { HEADER_BYTES } from '../../format/format.js';
 import { Quarters } from '../../store/reserve.js';
 import { isNumber } from '../../store/session-record.js';
-import { type Batch, HEADER_BYTES, MAX_RECORD_BYTES, type Sequenced } from '../../store/store.js';
+import { type Batch, MAX_RECORD_BYTES, type Sequenced } from '../../store/store.js';
 import type { Encoding } from '../line-reply.js';
 import type { Reply } from '../reply.js';
 import { pack, unpack } from '../scripts/packed.js';

@@ -5,10 +5,11 @@
  * Invariant: a run learns its results only when this node applies the round that has them.
  */
 
+import { HEADER_BYTES } from '../../format/format.js';
 import type { Outbox } from '../../node/clients/outbox.js';
 import type { PartHost } from '../../node/host.js';
 import { readRound } from '../../store/rounds.js';
-import { type GiveUp, HEADER_BYTES } from '../../store/store.js';
+import type { GiveUp } from '../../store/store.js';
 import { encodeFor } from '../line-reply.js';
 import { type Failure, Status } from '../reply.js';
 import { BatchWriter, readResults, splitResults } from './batch.js';

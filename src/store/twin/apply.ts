@@ -7,7 +7,7 @@
  * the operations of an entry are partly carried out.
  */
 
-import { HEAD_BYTES, ORIGIN_BYTES } from '../../format/format.js';
+import { HEAD_BYTES, HEADER_BYTES, ORIGIN_BYTES } from '../../format/format.js';
 import { HashSum, type StateHasher } from '../../format/state-hash.js';
 import { isUserKind, Kind, PAGE_KEY_BYTES } from '../collections.js';
 import {
@@ -23,7 +23,7 @@ import { lastSequence, originBytes } from '../origins.js';
 import { isWellFormed, ROUND_VERSION, type Round, readRound } from '../rounds.js';
 import { isGoodSession, isSessionKey } from '../session-record.js';
 import type { SnapshotState } from '../snapshot.js';
-import { type Batch, EntryType, type Found, HEADER_BYTES, type Origin, originKey } from '../store.js';
+import { type Batch, EntryType, type Found, type Origin, originKey } from '../store.js';
 import type { Texts } from '../texts.js';
 import { type CommandSink, ignoreReplies, Operations } from './operations.js';
 import { Effects } from './round.js';

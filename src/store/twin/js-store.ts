@@ -33,6 +33,7 @@
  * its own hashes.
  */
 import { getHeapStatistics } from 'node:v8';
+import { HEADER_BYTES } from '../../format/format.js';
 import { allocate } from '../../format/latin1.js';
 import { type Config, encodeConfig } from '../config.js';
 import { crc32c } from '../crc32c.js';
@@ -44,7 +45,6 @@ import {
   defaultLimits,
   type Found,
   type GiveUp,
-  HEADER_BYTES,
   originKey,
   type Protocol,
   type SealedEntry,

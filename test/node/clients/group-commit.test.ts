@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
+import { HEADER_BYTES } from '../../../src/format/format.js';
 import { putU32 } from '../../../src/log/bytes.js';
 import { GroupCommit } from '../../../src/node/clients/group-commit.js';
 import type { Node } from '../../../src/node/node.js';
-import { HEADER_BYTES } from '../../../src/store/store.js';
 import type { Forward } from '../../../src/transport/types.js';
 
 /** A node whose first round took `roundMs`. Its second one, of `commands` as well, is under way at the time 5. */

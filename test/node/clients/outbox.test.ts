@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
+import { HEADER_BYTES } from '../../../src/format/format.js';
 import { Outbox } from '../../../src/node/clients/outbox.js';
-import { HEADER_BYTES, type SealedEntry, type Store } from '../../../src/store/store.js';
+import type { SealedEntry, Store } from '../../../src/store/store.js';
 
 /** The part of a store that an outbox uses. */
 class Sealer {

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import type { Founding, Log } from '../../../src/log/types.js';
+import type { Log } from '../../../src/log/log.js';
+import type { Founding } from '../../../src/log/types.js';
 import { FirstStart } from '../../../src/node/membership/founding.js';
 import { Incarnations } from '../../../src/node/membership/incarnations.js';
 import { Roster } from '../../../src/node/membership/roster.js';

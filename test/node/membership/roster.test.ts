@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
+import type { Log } from '../../../src/log/log.js';
 import { RECORD_HEADER_BYTES, writeRecordHeader } from '../../../src/log/record.js';
-import type { Founding, Log } from '../../../src/log/types.js';
+import type { Founding } from '../../../src/log/types.js';
 import {
   formatMembers,
   foundingMembers,

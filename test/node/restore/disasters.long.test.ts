@@ -4,7 +4,7 @@
  */
 import { describe, expect, it } from 'vitest';
 import { toHex } from '../../../src/log/bytes.js';
-import type { Log } from '../../../src/log/types.js';
+import type { Log } from '../../../src/log/log.js';
 import type { NodeObserver } from '../../../src/node/observer.js';
 import type { SimCluster, SimNode } from '../../../src/sim/cluster.js';
 import { voters } from '../clusters.js';

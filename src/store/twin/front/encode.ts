@@ -1,10 +1,10 @@
 /**
  * The open entry. Commands are encoded into it as they arrive, after the space for the leader's header and the origin.
  */
-import { HEAD_BYTES, Op, OpFlag, ORIGIN_BYTES, pad4 } from '../../../format/format.js';
+import { HEAD_BYTES, HEADER_BYTES, Op, OpFlag, ORIGIN_BYTES, pad4 } from '../../../format/format.js';
 import { allocate, type Latin1Buffer } from '../../../format/latin1.js';
 import { crc32c } from '../../crc32c.js';
-import { HEADER_BYTES, MAX_RECORD_BYTES, type Origin, type SealedEntry } from '../../store.js';
+import { MAX_RECORD_BYTES, type Origin, type SealedEntry } from '../../store.js';
 import { ttlBytes } from '../operations.js';
 import { ItemList } from './items.js';
 import { type Transaction, writeFlags } from './transaction.js';

@@ -1,0 +1,28 @@
+/** The parsed flags of the commands in commands.ts. */
+import type { AtFlags } from '../at.js';
+
+export interface VerbFlags extends AtFlags {
+  readonly timeout: number;
+  readonly json?: true;
+}
+
+export interface SetFlags extends VerbFlags {
+  readonly ttl?: number;
+  readonly ifAbsent?: true;
+}
+
+export interface ListFlags extends VerbFlags {
+  readonly values?: true;
+  readonly null?: true;
+  readonly limit?: number;
+}
+
+export interface WatchFlags extends VerbFlags {
+  readonly after?: number;
+  readonly initial?: true;
+}
+
+export interface LockFlags extends VerbFlags {
+  readonly ttl: number;
+  readonly wait?: number;
+}
