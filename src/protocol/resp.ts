@@ -90,17 +90,6 @@ export const FIRST_RESP_MESSAGE = 128;
 export const respOnlyKernel =
   '-ERR this node runs with --store js, which does not speak RESP; ask a node without that option';
 
-/**
- * Translates an error of the line protocol into one of RESP, without the mark of its type.
- * Only the errors on which clients act have other words.
- */
-export function respErrorFor(lineError: string): string {
-  const refused = /^ERR (no-leader|timeout|stopping|lost|out-of-memory|disk-full) /;
-  if (!refused.test(lineError)) return lineError;
-  const name = messageNames.find((each) => messages[each] === lineError);
-  return (name && shared[name]?.slice(1)) ?? lineError.replace(refused, 'TRYAGAIN ');
-}
-
 /** All texts by their number. */
 export function respTexts(): string[] {
   const texts = messageNames.map((name) => shared[name] ?? `-${messages[name]}`);
