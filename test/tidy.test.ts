@@ -140,7 +140,7 @@ describe('the tree', () => {
 
   it('has no word in a file name that the glossary of CONTRIBUTING.md replaces', () => {
     const oldWords =
-      /\b(desk|lane|crowd|standing|aside|said|debt|hush|spoil|room|rights|take|give|exchange|most|least|turn)s?\b/;
+      /\b(desk|lane|crowd|standing|aside|said|debt|hush|spoil|shape|speech|room|rights|take|give|exchange|most|least|turn)s?\b/;
     const files = [...code, ...filesUnder('test', '.ts', '.mjs'), ...filesUnder('docs', '.md')];
     expect(files.filter((path) => oldWords.test(path))).toEqual([]);
   });
