@@ -22,10 +22,10 @@ describe('the package', () => {
       build: 'node scripts/build.mjs',
       prepare: 'node scripts/prepare.mjs --package',
     });
-    for (const script of ['start', 'sim'])
-      expect(scripts![`pre${script}`], script).toBe('node scripts/prepare.mjs --runtime');
+    const firstStep = (script: string) => scripts![`pre${script}`] ?? scripts![script]!.split(' && ')[0];
+    for (const script of ['start', 'sim']) expect(firstStep(script), script).toBe('node scripts/prepare.mjs --runtime');
     for (const script of ['test', 'test:all', 'soak', 'faults', 'mutants'])
-      expect(scripts![`pre${script}`], script).toBe('node scripts/prepare.mjs');
+      expect(firstStep(script), script).toBe('node scripts/prepare.mjs');
   });
 
   it('tells an old Node.js that it is too old, before that fails on newer syntax', async () => {
