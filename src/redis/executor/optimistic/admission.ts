@@ -9,6 +9,8 @@ export const stopping = new Failure('TRYAGAIN this node is stopping; nothing was
 
 interface Waiter {
   readonly keys: readonly string[];
+  /** It has no time limit, so no later work may overtake it: it could starve. */
+  readonly isPatient: boolean;
   /** Undefined: it is admitted. */
   leave(refusal: Failure | undefined): void;
 }
@@ -32,14 +34,18 @@ export class Admission {
   async run<T>(named: readonly string[], maxWaitMs: number | undefined, work: () => Promise<T>): Promise<T> {
     if (this.#isStopped) throw stopping;
     const keys = named.map(nameOf);
-    const refusal = this.#admit(keys) ? undefined : await this.#wait(keys, maxWaitMs);
+    const isFirst = ![...this.#waiting].some(({ isPatient }) => isPatient);
+    const refusal = isFirst && this.#admit(keys) ? undefined : await this.#wait(keys, maxWaitMs);
     if (refusal) throw refusal;
     try {
       return await work();
     } finally {
       this.#free++;
       for (const key of keys) this.#keysInUse.delete(key);
-      for (const waiter of this.#waiting) if (this.#admit(waiter.keys)) waiter.leave(undefined);
+      for (const waiter of this.#waiting) {
+        if (this.#admit(waiter.keys)) waiter.leave(undefined);
+        else if (waiter.isPatient) break;
+      }
     }
   }
 
@@ -51,14 +57,14 @@ export class Admission {
   }
 
   async #wait(keys: readonly string[], maxMs: number | undefined): Promise<Failure | undefined> {
-    if (maxMs !== undefined && this.#waiting.size >= maxWaiting) return this.#crowded;
+    if (this.#waiting.size >= maxWaiting) return this.#crowded;
     return new Promise((resolve) => {
       const leave: Waiter['leave'] = (refusal) => {
         timer?.cancel();
         this.#waiting.delete(waiter);
         resolve(refusal);
       };
-      const waiter = { keys, leave };
+      const waiter = { keys, isPatient: maxMs === undefined, leave };
       const timer = maxMs === undefined ? undefined : this.#timers.after(maxMs, () => leave(this.#crowded));
       this.#waiting.add(waiter);
     });

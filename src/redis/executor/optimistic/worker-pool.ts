@@ -54,7 +54,7 @@ export class WorkerPool {
 
   /**
    * Gives work a thread until it is over. `keys`: those that it names. A bulk request (bulk.ts) is here for its size,
-   * and may be cheap: it is never refused because long scripts occupy the threads.
+   * and may be cheap: it waits for its turn, however long scripts occupy the threads.
    */
   use<T>(keys: readonly string[], work: (worker: Worker) => Promise<T>, isBulk = false): Promise<T> {
     return this.#admission.run(keys, isBulk ? undefined : maxWaitMs, async () => {
