@@ -7,6 +7,7 @@
  */
 
 import type { Timer } from '../env/env.js';
+import type { Application } from './application.js';
 import type { Capacity } from './health/capacity.js';
 import { outOfMemory } from './health/memory.js';
 import type { SelfCheck } from './health/self-check.js';
@@ -27,7 +28,7 @@ interface ApplierHost extends PartHost {
   readonly selfCheck: Pick<SelfCheck, 'passed' | 'own' | 'reset'>;
   readonly snapshots: Pick<Snapshots, 'stages' | 'applied' | 'pinned'>;
   readonly capacity: Pick<Capacity, 'look'>;
-  readonly waiters: { readonly size: number; applied(record: Uint8Array): void; loaded(): void };
+  readonly application: Pick<Application, 'applied' | 'loaded'>;
 }
 
 export class Applier {
@@ -92,11 +93,11 @@ export class Applier {
   }
 
   #applied(): void {
-    const { options, store, versions, selfCheck, snapshots, capacity, users, waiters } = this.#host;
+    const { options, store, versions, selfCheck, snapshots, capacity, users, application } = this.#host;
     options.observer?.applied(store);
     versions.applied();
     users.applied();
-    if (waiters.size > 0) for (const record of this.#records) waiters.applied(record);
+    application.applied(this.#records);
     this.#records.length = 0;
     if (selfCheck.passed(store.applied)) selfCheck.own(store.stats().checkpoint);
     if (snapshots.applied()) capacity.look(this.#host.now());
@@ -116,11 +117,11 @@ export class Applier {
 
   /** The store has loaded a snapshot. The entries after `index` come next. */
   loaded(index: number): void {
-    const { options, store, versions, selfCheck, users, waiters } = this.#host;
+    const { options, store, versions, selfCheck, users, application } = this.#host;
     this.staged = index;
     versions.refresh();
     users.refresh();
-    waiters.loaded();
+    application.loaded();
     selfCheck.reset(store.stats().checkpoint.index);
     options.observer?.applied(store);
   }

@@ -33,7 +33,7 @@ interface LinksHost extends BaseHost {
     readonly rejoining: { readonly withholds: boolean; readonly toDial: readonly PeerAddress[] };
     readonly firstStart: { forget(id: NodeId): void };
   };
-  readonly node: {
+  readonly replica: {
     receive(message: PeerMessage): void;
     link(peer: NodeId, up: boolean): void;
     readonly versions: { greeted(peer: NodeId, range: VersionRange): void };
@@ -142,7 +142,7 @@ export class Links {
         linked: (hello) => this.#linked(hello),
         lost: (hello, why) => this.#lost(hello, why),
         message: (message) => {
-          if (this.#passes(message)) this.#host.node.receive(message);
+          if (this.#passes(message)) this.#host.replica.receive(message);
         },
         log: options.log,
       },
@@ -180,12 +180,12 @@ export class Links {
   }
 
   #judge(hello: Hello): Refusal | undefined {
-    const { options, address, log, roster, moves, choice, node } = this.#host;
+    const { options, address, log, roster, moves, choice, replica } = this.#host;
     if (log.founding && !this.#isMember) return refuseForNow(`node ${options.id} is about to begin`);
     const refusal = moves.judge(hello) ?? choice.judge(hello);
     if (refusal === undefined) {
       moves.accepted(hello);
-      node.versions.greeted(hello.id, hello.versions);
+      replica.versions.greeted(hello.id, hello.versions);
       return undefined;
     }
     // A node that waits with --peers for a cluster that has already started without it would wait for ever.
@@ -219,7 +219,7 @@ export class Links {
       peer: id,
     });
     this.#refusals.clear();
-    this.#host.node.link(id, true);
+    this.#host.replica.link(id, true);
   }
 
   #lost({ id, founding }: Hello, why: string): void {
@@ -230,6 +230,6 @@ export class Links {
       reason: why,
     });
     this.#host.choice.firstStart.forget(id);
-    this.#host.node.link(id, false);
+    this.#host.replica.link(id, false);
   }
 }

@@ -5,8 +5,9 @@
  *     folder.ts                      opens the data folder, and compares it with the flags
  *     membership/cluster-choice.ts   which cluster the node belongs to
  *     links.ts                       the links to the other members
- *     node.ts                        serves
+ *     node.ts                        the replica, and the server above it
  */
+
 import type { Env, Listener, Socket } from '../env/env.js';
 import { ListenError } from '../env/env.js';
 import type { Log } from '../log/log.js';
@@ -28,6 +29,7 @@ import { Roster, type Scan, scanMembers } from './membership/roster.js';
 import { type Metrics, readMetrics } from './metrics/table.js';
 import { Node } from './node.js';
 import { addressConflict, NodeError, type NodeOptions } from './options.js';
+import type { Replica } from './replica.js';
 import { restoreAll } from './snapshots/restore.js';
 import type { LoggedUsers } from './users/users.js';
 
@@ -162,6 +164,7 @@ export class NodeRuntime {
   readonly arrival: Arrival | undefined;
   readonly loggedUsers: LoggedUsers | undefined;
   readonly node: Node;
+  readonly replica: Replica;
   readonly #listener: Listener;
   #stopping: Promise<void> | undefined;
   #reportFailure: (error: Error) => void = () => {};
@@ -187,6 +190,7 @@ export class NodeRuntime {
     this.links = new Links(this);
     this.loggedUsers = users;
     this.node = new Node(this);
+    this.replica = this.node.replica;
     this.node.localAdmin.begin();
     if (options.moved) this.arrival = new Arrival(this, () => this.#beginMoved());
     else this.choice.begin();
@@ -195,7 +199,7 @@ export class NodeRuntime {
   /** Starts the Raft of a moved node, whose links are up already. */
   #beginMoved(): void {
     this.choice.begin();
-    for (const { id } of this.links.up) this.node.link(id, true);
+    for (const { id } of this.links.up) this.replica.link(id, true);
   }
 
   /** Resolves when a cluster has admitted this node; immediately if it does not ask for that. */

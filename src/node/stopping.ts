@@ -29,26 +29,26 @@ interface StoppingHost extends HandoverHost {
   readonly reading: Stoppable;
 }
 
-/** The node's loop. */
+/** The replica's loop. */
 interface Loop {
-  isStopped(): boolean;
+  readonly isStopped: boolean;
   /** No client waits for an answer. */
-  isIdle(): boolean;
+  readonly isIdle: boolean;
   halt(): void;
 }
 
 export async function stopGracefully(host: StoppingHost, loop: Loop): Promise<void> {
-  if (loop.isStopped()) return;
+  if (loop.isStopped) return;
   const { raft, connections, dispatcher } = host;
   host.readiness.end('this node is stopping');
   if (raft?.role === 'leader' && raft.chooseSuccessor() !== 0) await handOver(host, 0, handOverMs);
-  if (loop.isStopped()) return;
+  if (loop.isStopped) return;
   host.optimistic.stop();
   host.waiters.stop();
   connections.stop();
   const deadline = host.now() + graceMs;
   host.wake();
-  await until(host, () => loop.isStopped() || (loop.isIdle() && host.store.aside === 0), deadline);
+  await until(host, () => loop.isStopped || (loop.isIdle && host.store.aside === 0), deadline);
   host.guard(() => {
     for (const part of [host.outbox, host.reads, host.forwarder, host.reading]) part.stop();
   });

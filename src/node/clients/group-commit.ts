@@ -20,8 +20,8 @@
 import { HEADER_BYTES } from '../../format/format.js';
 import { getU32 } from '../../log/bytes.js';
 import type { Raft } from '../../raft/raft.js';
-import type { Proposal } from '../../raft/types.js';
 import type { Forward } from '../../transport/types.js';
+import type { Application } from '../application.js';
 import type { Consensus } from '../consensus.js';
 import type { PartHost } from '../host.js';
 import type { Outbox } from './outbox.js';
@@ -42,14 +42,7 @@ interface GroupCommitHost extends PartHost {
   readonly consensus: Pick<Consensus, 'propose'>;
   /** Whether the disks have space for an entry. A batch always passes: the leader judges each of its requests. */
   accepts(record: Uint8Array): boolean;
-  readonly forwarder: { readonly canSeal: boolean; seal(): number };
-  readonly rounds: {
-    readonly canProceed: boolean;
-    expectBatch(): void;
-    wants(record: Uint8Array): boolean;
-    add(entry: Proposal): void;
-    proceed(): void;
-  };
+  readonly application: Pick<Application, 'forwarder' | 'rounds'>;
 }
 
 /** Up to this index, the node has done its part of all cycles. */
@@ -81,13 +74,15 @@ export class GroupCommit {
 
   /** Whether `send` would begin a cycle now. */
   canSend(now: number): boolean {
-    const { outbox, forwarder, rounds } = this.#host;
+    const { outbox, application } = this.#host;
+    const { forwarder, rounds } = application;
     return rounds.canProceed || ((this.hasForwarded || forwarder.canSeal || outbox.canSeal(now)) && !this.#waits(now));
   }
 
   /** Passes on all writes that need not wait. */
   send(now: number): void {
-    const { store, outbox, raft, forwarder, rounds } = this.#host;
+    const { store, outbox, raft, application } = this.#host;
+    const { forwarder, rounds } = application;
     if (!this.#waits(now)) {
       // Batches first: behind a plain entry of its origin, a batch would have to wait for the next round.
       const tasks = forwarder.seal();
@@ -109,7 +104,8 @@ export class GroupCommit {
   /** Returns the number of commands. */
   #proposeForwarded(): number {
     if (!this.hasForwarded) return 0;
-    const { raft, rounds, consensus } = this.#host;
+    const { raft, consensus, application } = this.#host;
+    const { rounds } = application;
     let commands = 0;
     for (const entry of this.#forwarded) {
       commands += getU32(entry.record, COMMANDS_AT);

@@ -20,6 +20,7 @@
 
 import type { NodeId } from '../../raft/types.js';
 import type { GiveUp, Store } from '../../store/store.js';
+import type { Clients } from '../application.js';
 import type { Consensus } from '../consensus.js';
 import type { PartHost } from '../host.js';
 import type { PassingTime } from '../time/passing-time.js';
@@ -31,7 +32,7 @@ export interface ReadBarrierHost extends PartHost {
   readonly consensus: Consensus;
   readonly rejoining: { readonly withholds: boolean };
   readonly passingTime: Pick<PassingTime, 'wanted' | 'maxAgeMs'>;
-  readonly connections: { flush(): void; hasSpace(now: number): boolean };
+  readonly application: { readonly connections: Pick<Clients, 'flush' | 'hasSpace'> };
 }
 
 /** A read that the node evaluates itself. Once it has passed, it may use any state that is published later. */
@@ -202,7 +203,7 @@ export class ReadBarrier {
       this.#inFlight = undefined;
       for (const reader of batch.readers) reader.passed();
     }
-    const { connections } = this.#host;
+    const { connections } = this.#host.application;
     // What is answered already, writes above all, does not wait for the next slice of listings and long replies.
     if (this.#store.aside > 0) connections.flush();
     return connections.hasSpace(now) && !this.#store.resumeReads();

@@ -56,7 +56,7 @@ interface ArrivalHost extends BaseHost {
   readonly nonce: number;
   readonly stopping: boolean;
   readonly links: { isUp(peer: number): boolean };
-  readonly node: { guard(action: () => void): void };
+  readonly replica: { guard(action: () => void): void };
 }
 
 type Position = NonNullable<ClusterStatus['position']>;
@@ -101,13 +101,13 @@ export class Arrival {
   }
 
   #round(): void {
-    const { env, node, links, moves, roster } = this.#host;
+    const { env, replica, links, moves, roster } = this.#host;
     if (this.#host.stopping) return;
     // Members that have dialled this node need not be among its hints.
     for (const { id, address } of moves.locate(roster.peers)) if (links.isUp(id)) this.#addresses.add(address);
     const reports: Report[] = [];
     let unanswered = this.#addresses.size;
-    const conclude = (): void => node.guard(() => this.#conclude(reports));
+    const conclude = (): void => replica.guard(() => this.#conclude(reports));
     if (unanswered === 0) env.timers.defer(conclude);
     for (const at of this.#addresses)
       askStatus(env, at, askMs, (status, failure) => {

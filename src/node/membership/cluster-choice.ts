@@ -53,7 +53,7 @@ interface ClusterChoiceHost extends BaseHost {
   readonly roster: Roster;
   readonly moves: Pick<Moves, 'locate'>;
   readonly links: Pick<Links, 'dialFounders' | 'joined' | 'beginAnew' | 'connectSoon'>;
-  readonly node: RejoiningHost['node'] & { begin(): void };
+  readonly replica: RejoiningHost['replica'] & { begin(): void };
   readonly stopping: boolean;
 }
 
@@ -94,7 +94,7 @@ export class ClusterChoice {
     if (this.#host.log.founding) {
       this.#endNewLater();
       this.#settle();
-      this.#host.node.begin();
+      this.#host.replica.begin();
       this.rejoining.begin();
       return;
     }
@@ -198,7 +198,7 @@ export class ClusterChoice {
       this.#host.links.beginAnew();
       // No caller would catch an error here, and it would end the process without a message for the user.
       try {
-        this.#host.node.begin();
+        this.#host.replica.begin();
       } catch (error) {
         this.fail(error as Error);
       }
@@ -227,12 +227,12 @@ export class ClusterChoice {
    * started before the others, with another folder than the one they know, and founded a cluster of its own.
    */
   stray(address: string, cluster: string): void {
-    const { env, options, log, store, roster, node } = this.#host;
+    const { env, options, log, store, roster, replica } = this.#host;
     const { id, dataDir, peers } = options;
     // Invited and removed nodes stay in the record, so a single entry means that there never was another member.
     const isAlone = roster.members.length === 1;
     // Only a store that has applied the whole log shows whether anything was written. After a start it has not.
-    const isReady = !isAlone || (node.raft?.role === 'leader' && store.applied === log.lastIndex());
+    const isReady = !isAlone || (replica.raft?.role === 'leader' && store.applied === log.lastIndex());
     // A restored node that does not serve yet stops by itself, and leaves no note.
     if (!isReady || log.damaged || this.rejoining.withholds) return;
     const known = `the cluster of the node at ${address} (${cluster}) knows node ${id} at ${this.#host.address} with another data folder`;
@@ -280,7 +280,7 @@ export class ClusterChoice {
 
   /** This node must stop because of this error. */
   fail(error: Error): void {
-    this.#host.node.fail(error);
+    this.#host.replica.fail(error);
   }
 
   stop(): void {

@@ -50,7 +50,7 @@ const conflictMs = 1_500;
 export interface RejoiningHost extends BaseHost {
   readonly roster: Roster;
   readonly links: { connectSoon(): void };
-  readonly node: {
+  readonly replica: {
     readonly raft: Raft | undefined;
     readonly changes: Pick<Changes, 'add'>;
     guard(action: () => void): void;
@@ -132,7 +132,7 @@ export class Rejoining {
 
   begin(): void {
     if (this.#phase === undefined) return;
-    const { env, options, address: own, node } = this.#host;
+    const { env, options, address: own, replica } = this.#host;
     for (const { id, address } of this.#otherPeers) {
       this.#wanted.set(id, address);
       this.#contacts.set(address, { source: 'peers' });
@@ -147,7 +147,7 @@ export class Rejoining {
       });
     }
     this.#since = env.clock.monotonic();
-    this.#timer = env.timers.every(lookMs, () => node.guard(() => this.#look()));
+    this.#timer = env.timers.every(lookMs, () => replica.guard(() => this.#look()));
   }
 
   stop(): void {
@@ -161,8 +161,8 @@ export class Rejoining {
   }
 
   #look(): void {
-    const { roster, node } = this.#host;
-    const hasVoters = !roster.isSoleVoter && node.raft?.membership.committed === true;
+    const { roster, replica } = this.#host;
+    const hasVoters = !roster.isSoleVoter && replica.raft?.membership.committed === true;
     if (hasVoters && this.#phase !== 'joined') this.#enter('joined');
     else if (this.#phase === 'new' && this.#otherPeers.length === 0 && this.#isClear) this.#enter('alone');
     for (const [address, contact] of this.#contacts) {
@@ -182,14 +182,14 @@ export class Rejoining {
   }
 
   #enter(phase: 'alone' | 'joined'): void {
-    const { options, node } = this.#host;
+    const { options, replica } = this.#host;
     if (this.withholds)
       options.log('info', `cluster ${this.#cluster} begins to serve`, {
         event: 'restore.serving',
         cluster: this.#cluster,
       });
     this.#write([phase, ...this.#note.slice(1)]);
-    node.wake();
+    replica.wake();
   }
 
   #write(note: readonly string[]): void {
@@ -199,10 +199,10 @@ export class Rejoining {
   }
 
   #invite(id: number, address: string): void {
-    const { node, options } = this.#host;
-    if (this.#isInviting || node.raft?.role !== 'leader') return;
+    const { replica, options } = this.#host;
+    if (this.#isInviting || replica.raft?.role !== 'leader') return;
     this.#isInviting = true;
-    node.changes.add(addGoal(id, address), (outcome) => {
+    replica.changes.add(addGoal(id, address), (outcome) => {
       this.#isInviting = false;
       if (outcome.ok || outcome.again) return;
       this.#wanted.delete(id);
@@ -217,7 +217,7 @@ export class Rejoining {
     contact.isAsking = true;
     askStatus(this.#host.env, address, askMs, (status) => {
       contact.isAsking = false;
-      if (this.#timer) this.#host.node.guard(() => this.#heard(address, contact, status));
+      if (this.#timer) this.#host.replica.guard(() => this.#heard(address, contact, status));
     });
   }
 
@@ -250,7 +250,7 @@ export class Rejoining {
   }
 
   #conflict(address: string, contact: Contact, { id, cluster }: ClusterStatus): void {
-    const { env, options, node } = this.#host;
+    const { env, options, replica } = this.#host;
     const now = env.clock.monotonic();
     contact.conflictSince ??= now;
     if (contact.isReported || now - contact.conflictSince < conflictMs) return;
@@ -258,7 +258,8 @@ export class Rejoining {
     const advice = 'restore or recover one folder only, and start the other nodes after it, with empty data folders';
     const alone = 'to run this one apart from them, pass --peers with only itself, at an address that they do not know';
     contact.isReported = true;
-    if (this.withholds) node.fail(new NodeError(`node ${options.id} stops: ${fact}; ${advice}; ${alone}`, 'no-place'));
+    if (this.withholds)
+      replica.fail(new NodeError(`node ${options.id} stops: ${fact}; ${advice}; ${alone}`, 'no-place'));
     else options.log('warn', `${fact}; ${advice}`, { event: 'restore.other-cluster', peer: id });
   }
 }

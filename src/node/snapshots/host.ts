@@ -1,4 +1,5 @@
 /** What the files of this folder need of the node. */
+import type { Clients } from '../application.js';
 import type { Consensus } from '../consensus.js';
 import type { PartHost } from '../host.js';
 import type { Roster } from '../membership/roster.js';
@@ -12,6 +13,6 @@ export interface SnapshotsHost extends PartHost {
     loaded(index: number): void;
     memoryIsFree(): void;
   };
-  readonly connections: { hold(on: boolean): void };
+  readonly application: { readonly connections: Pick<Clients, 'hold'> };
   settle(): boolean;
 }

@@ -73,7 +73,7 @@ export class Snapshots {
   #distrust(): void {
     this.#taking.suspend();
     this.#sending.fail();
-    this.#host.connections.hold(true);
+    this.#host.application.connections.hold(true);
     this.#host.wake();
   }
 
@@ -195,7 +195,7 @@ export class Snapshots {
   /** The snapshot is durable. Raft continues after it at once; the store loads it when it can. */
   installed(info: SnapshotInfo, { members }: SnapshotContents): void {
     const { index, term } = info;
-    const { options, log, roster, consensus, applier, connections } = this.#host;
+    const { options, log, roster, consensus, applier, application } = this.#host;
     options.observer?.installed(index, term);
     this.#host.meters.snapshotsInstalled++;
     consensus.raftForInput()?.installed(index, term, roster.installed(index, members));
@@ -204,7 +204,7 @@ export class Snapshots {
       event: 'snapshot.installed',
       index,
     });
-    if (this.isBeingLoaded) connections.hold(true);
+    if (this.isBeingLoaded) application.connections.hold(true);
     else this.#taking.resume();
     // Immediately: until Raft's answer renews the roster, it would present its old members as those of the new
     // snapshot.
@@ -239,13 +239,13 @@ export class Snapshots {
     this.isBeingLoaded = false;
     this.#rebuild.over();
     this.#taking.resume();
-    const { options, applier, connections, wake } = this.#host;
+    const { options, applier, application, wake } = this.#host;
     options.log('info', `loaded the snapshot of entry ${restore.index}`, {
       event: 'snapshot.loaded',
       index: restore.index,
     });
     applier.loaded(restore.index);
-    connections.hold(false);
+    application.connections.hold(false);
     wake();
   }
 }

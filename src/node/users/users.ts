@@ -8,6 +8,7 @@
  * A node that starts knows the newest record from its log before it has applied it, and goes by that. Its entry
  * may never be committed, so that ends as soon as the store has reached the entry, or one of a later leader.
  */
+
 import type { Env } from '../../env/env.js';
 import type { Log } from '../../log/log.js';
 import { RecordOffset } from '../../log/record.js';
@@ -16,6 +17,7 @@ import type { Permissions } from '../../protocol/permissions.js';
 import type { Entry } from '../../raft/types.js';
 import { USERS_KEY } from '../../store/config.js';
 import { EntryType, type Store } from '../../store/store.js';
+import type { Clients } from '../application.js';
 import {
   allUsers,
   closedUsers,
@@ -50,7 +52,7 @@ interface UsersHost {
   readonly store: Pick<Store, 'system' | 'applied'>;
   readonly log: Pick<Log, 'founding' | 'firstIndex' | 'lastIndex' | 'term'>;
   /** The permissions of connections may have changed. */
-  readonly connections: { judgeAll(): void };
+  readonly application: { readonly connections: Pick<Clients, 'judgeAll'> };
 }
 
 export class Users {
@@ -90,7 +92,7 @@ export class Users {
     if (this.#isStale || this.#hasPassedLogged) this.refresh();
     if (this.#wasUnknown && !this.#isUnknown) {
       this.#wasUnknown = false;
-      this.#host.connections.judgeAll();
+      this.#host.application.connections.judgeAll();
     }
     if (this.#waiting.length === 0) return;
     const { applied } = this.#host.store;
@@ -108,7 +110,7 @@ export class Users {
   /** The store's state may have been replaced. */
   refresh(): void {
     this.#isStale = false;
-    if (this.#read()) this.#host.connections.judgeAll();
+    if (this.#read()) this.#host.application.connections.judgeAll();
   }
 
   /** The logged entry is applied, or never will be: terms do not go down along a log. */

@@ -74,7 +74,7 @@ function setUp(tls?: Tls, sized: { memoryBytes?: number } = {}) {
           env: { network: {}, secrets: realSecrets },
           store,
           log: { founding: undefined, firstIndex: () => 1, lastIndex: () => 0, term: () => 0 },
-          connections: { judgeAll() {} },
+          application: { connections: { judgeAll() {} } },
         },
         undefined,
       ),
@@ -198,7 +198,7 @@ describe('unread replies', () => {
         consensus: { raftForInput: () => ({ leader: 1, readIndex: (id) => reads.answer(id, 0, undefined) }) },
         meters: { read() {} },
         passingTime: { maxAgeMs: 100, wanted() {} },
-        connections,
+        application: { connections },
       }),
     );
     const clients = Array.from({ length: 450 }, (_, i) => connect(`client ${i}`));

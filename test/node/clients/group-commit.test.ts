@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { HEADER_BYTES } from '../../../src/format/format.js';
 import { putU32 } from '../../../src/log/bytes.js';
 import { GroupCommit } from '../../../src/node/clients/group-commit.js';
-import type { Node } from '../../../src/node/node.js';
+import type { Replica } from '../../../src/node/replica.js';
 import type { Forward } from '../../../src/transport/types.js';
 
 /** A node whose first round took `roundMs`. Its second one, of `commands` as well, is under way at the time 5. */
@@ -28,9 +28,11 @@ function setUp({ role = 'leader', roundMs = 1, commands = 10 } = {}) {
     outbox,
     consensus,
     accepts: () => true,
-    forwarder: { canSeal: false, seal: () => 0 },
-    rounds: { canProceed: false, wants: () => false, proceed: () => {} },
-  } as unknown as Node);
+    application: {
+      forwarder: { canSeal: false, seal: () => 0 },
+      rounds: { canProceed: false, wants: () => false, proceed: () => {} },
+    },
+  } as unknown as Replica);
   const write = (now: number, count = 1): void => {
     store.openCommands += count;
     group.send(now);

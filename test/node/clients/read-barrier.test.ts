@@ -40,7 +40,7 @@ function setUp() {
       consensus: { raftForInput: () => ({ leader: 1, readIndex: (id) => asked.push(id) }) },
       meters: { read() {} },
       passingTime: { maxAgeMs: 100, wanted: () => store.log.push('time wanted') },
-      connections: { hasSpace: () => true, flush: () => store.log.push('flushed') },
+      application: { connections: { hasSpace: () => true, flush: () => store.log.push('flushed') } },
     }),
   );
   return { store, barrier, asked };

@@ -152,7 +152,7 @@ describe('a moved node', () => {
     cluster.world.observe = (_time, _host, what) => void packets.push(what);
     cluster.start(copy, { moved: true, peers: undefined, join: ['nowhere:8080'] });
     await cluster.until(() => copy.running !== undefined);
-    (copy.running as NodeRuntime).node.fail(new ForgottenError());
+    (copy.running as NodeRuntime).replica.fail(new ForgottenError());
     expect(await failureOf(cluster, copy)).toContain('lacks entries');
     expect(packets.filter((what) => /drill2 node/.test(what))).toEqual([]);
   });

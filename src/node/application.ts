@@ -1,0 +1,74 @@
+/**
+ * What runs above a replica: the server, with its clients and its executor. The replica reaches upwards only through
+ * this interface, and calls it only from its own loop.
+ */
+
+import type { NodeId, Proposal } from '../raft/types.js';
+import type { GiveUp } from '../store/store.js';
+
+/** The receivers of the store's replies. */
+export interface Clients {
+  /** Drains the store. Its events about this node's own entries have to reach the replica's `outbox`. */
+  flush(): void;
+  /** Whether the store may make more long replies. */
+  hasSpace(now: number): boolean;
+  /** While the store loads a snapshot, it takes no input. */
+  hold(on: boolean): void;
+  /** The users have changed. */
+  judgeAll(): void;
+}
+
+/** The source of this node's *batches*: records that go to the leader as entries do, but never enter the log. */
+export interface Batches {
+  readonly canSeal: boolean;
+  /** Adds batches to the outbox. Returns the number of their requests. */
+  seal(): number;
+  /** Refuses the requests that are in no batch, and have waited since `placeBy` or earlier. */
+  refuse(placeBy: number, why: GiveUp): void;
+}
+
+/** On the leader: turns batches into entries, and holds other entries back meanwhile. */
+export interface Rounds {
+  readonly isWaiting: boolean;
+  readonly canProceed: boolean;
+  expectBatch(): void;
+  /** Whether a record has to go through `add`. The replica proposes any other one. */
+  wants(record: Uint8Array): boolean;
+  add(entry: Proposal): void;
+  proceed(): void;
+}
+
+/** Lets the application pause writes. */
+export interface WriteGate {
+  readonly pausesWrites: boolean;
+  /** Calls `accept`, now or later, for an entry that another member has forwarded. */
+  admit(from: NodeId, accept: () => void): void;
+}
+
+export interface Application {
+  readonly connections: Clients;
+  readonly forwarder: Batches;
+  readonly rounds: Rounds;
+  readonly lease: WriteGate;
+  /** No request is under way above the replica. */
+  readonly isIdle: boolean;
+  isBatch(record: Uint8Array): boolean;
+
+  /** The store has applied these committed entries, in this order. The list is valid only during the call. */
+  applied(records: readonly Uint8Array[]): void;
+  /** The store has loaded a snapshot, in place of entries. */
+  loaded(): void;
+  /** The last step of each pass of the loop. Returns true if replies are due, which the next pass must not delay. */
+  proceed(): boolean;
+  /** An iteration of the loop ends. Not called while the store loads a snapshot. */
+  endIteration(): void;
+  everySecond(now: number): void;
+  /** Leader, term or role have changed. */
+  roleChanged(): void;
+  /** The link to a member is up. */
+  linked(peer: NodeId): void;
+  /** The loop has stopped for good. */
+  halted(): void;
+  /** An error has stopped the loop. Follows `halted`. */
+  failed(error: Error): void;
+}
