@@ -24,13 +24,14 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   store: ['format', 'kernel', 'env', 'protocol'],
   transport: ['kernel', 'env', 'protocol', 'log'],
   lua: ['env'],
-  redis: ['format', 'lua', 'node', 'protocol', 'transport', 'store', 'env'],
-  node: ['format', 'protocol', 'transport', 'raft', 'log', 'store', 'env'],
+  replica: ['format', 'protocol', 'transport', 'raft', 'log', 'store', 'env'],
+  redis: ['format', 'lua', 'node', 'replica', 'protocol', 'transport', 'store', 'env'],
+  node: ['replica', 'protocol', 'raft', 'log', 'store', 'env'],
   client: ['protocol'],
   reader: ['format', 'kernel'],
-  monitor: ['node', 'env'],
-  embed: ['monitor', 'reader', 'client', 'node', 'protocol', 'store', 'kernel', 'env'],
-  sim: ['client', 'node', 'protocol', 'transport', 'raft', 'log', 'store', 'kernel', 'env'],
+  monitor: ['node', 'replica', 'env'],
+  embed: ['monitor', 'reader', 'client', 'node', 'replica', 'protocol', 'store', 'kernel', 'env'],
+  sim: ['client', 'node', 'replica', 'protocol', 'transport', 'raft', 'log', 'store', 'kernel', 'env'],
   bench: ['format', 'node', 'protocol', 'transport', 'raft', 'log', 'store', 'kernel', 'env', 'client'],
   ui: ['client', 'protocol'],
   cli: [
@@ -40,6 +41,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
     'sim',
     'client',
     'node',
+    'replica',
     'redis',
     'protocol',
     'transport',
@@ -89,11 +91,11 @@ describe('imports', () => {
     expect(importCircles(files, { withTypes: true })).toEqual([]);
   });
 
-  describe('in src/node and src/redis', () => {
-    const files = sources.filter((path) => ['node', 'redis'].includes(folderOf(path)));
+  describe('in src/replica, src/node and src/redis', () => {
+    const files = sources.filter((path) => ['replica', 'node', 'redis'].includes(folderOf(path)));
 
-    it('lead from no part to node.ts or main.ts, which compose the parts', () => {
-      const composing = ['src/node/node.ts', 'src/node/main.ts'];
+    it('lead from no part to the files that compose the parts', () => {
+      const composing = ['src/replica/replica.ts', 'src/node/node.ts', 'src/node/main.ts'];
       const ofParts = files.filter((path) => !composing.includes(path)).flatMap(importsOf);
       expect(ofParts.filter((found) => composing.includes(fileOf(found)))).toEqual([]);
     });

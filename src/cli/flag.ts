@@ -1,7 +1,7 @@
-/** Makes commander's options, among them those for the rows of src/node/option-table.ts, and reads their values. */
+/** Makes commander's options, among them those for the rows of src/replica/option-table.ts, and reads their values. */
 import { type Command, Option } from 'commander';
 import { formatAddress } from '../client/address.js';
-import type { OptionRow, OptionTable, OptionValues } from '../node/option-table.js';
+import type { OptionRow, OptionTable, OptionValues } from '../replica/option-table.js';
 import { CliError } from './report.js';
 import * as values from './values.js';
 

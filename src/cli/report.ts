@@ -1,7 +1,7 @@
 /** What the program prints on standard error: its log, and one line for each error. */
 import type { LogEvent } from '../env/log-event.js';
-import { logLevels } from '../node/option-table.js';
-import type { LogLevel, NodeLog } from '../node/options.js';
+import { logLevels } from '../replica/option-table.js';
+import type { LogLevel, NodeLog } from '../replica/options.js';
 import { asCalled } from './call.js';
 
 /** An error that ends the program with one line on standard error. `exitCode`: 2 for wrong usage, else 1. */

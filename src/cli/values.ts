@@ -5,8 +5,8 @@
 import { isIPv6 } from 'node:net';
 import { InvalidArgumentError } from 'commander';
 import { type Address, AddressError, formatAddress, isGroup, isWildcard, parseAddress } from '../client/address.js';
-import type { PeerAddress } from '../node/options.js';
 import { isMasterName, masterNameForm } from '../protocol/sentinel.js';
+import type { PeerAddress } from '../replica/options.js';
 
 /** A whole number in a range. */
 export function integer(min: number, max: number): (text: string) => number {

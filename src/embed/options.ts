@@ -1,7 +1,7 @@
 /**
  * The options of an embedded node. They are checked at run time, because most programs that pass them are JavaScript: a
  * wrong value would otherwise stop the node later, or found a cluster where the node should join one. The options
- * and their bounds are the rows of src/node/option-table.ts.
+ * and their bounds are the rows of src/replica/option-table.ts.
  */
 import { isIPv6 } from 'node:net';
 import { hostname } from 'node:os';
@@ -10,6 +10,9 @@ import { inspect } from 'node:util';
 import { isLoopback, isWildcard, parseAddress } from '../client/address.js';
 import { connectionLimit } from '../env/descriptors.js';
 import { memoryOfProcess } from '../env/memory.js';
+import { policyOf } from '../node/tls.js';
+import { MAX_LIMIT_BYTES } from '../protocol/cluster.js';
+import { isMasterName, masterNameForm } from '../protocol/sentinel.js';
 import {
   type EmbeddedTls,
   type launchOptionTable,
@@ -18,11 +21,8 @@ import {
   optionTable,
   type TlsMode,
   tlsModes,
-} from '../node/option-table.js';
-import { defaultNodeOptions, type NodeLog } from '../node/options.js';
-import { policyOf } from '../node/tls.js';
-import { MAX_LIMIT_BYTES } from '../protocol/cluster.js';
-import { isMasterName, masterNameForm } from '../protocol/sentinel.js';
+} from '../replica/option-table.js';
+import { defaultNodeOptions, type NodeLog } from '../replica/options.js';
 import type { PlainOptions, ThreadOptions } from './messages.js';
 
 type LaunchOptions = OptionValues<typeof launchOptionTable, { api: unknown }>;

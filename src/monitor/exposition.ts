@@ -1,7 +1,7 @@
 /** Turns the figures of a node into the text format of Prometheus, by prom-client. */
 import { AggregatorRegistry, Registry } from 'prom-client';
-import type { Distribution } from '../node/metrics/meters.js';
-import { type Figure, type MetricRow, type Metrics, metricTable } from '../node/metrics/table.js';
+import type { Distribution } from '../replica/metrics/meters.js';
+import { type Figure, type MetricRow, type Metrics, metricTable } from '../replica/metrics/table.js';
 
 export const contentType = Registry.PROMETHEUS_CONTENT_TYPE;
 

@@ -1,5 +1,5 @@
 /** What the thread of the HTTP listener and that of the node tell each other. Questions are answered in order. */
-import type { Metrics } from '../node/metrics/table.js';
+import type { Metrics } from '../replica/metrics/table.js';
 
 export interface ListenerData {
   readonly host: string;

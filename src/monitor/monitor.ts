@@ -11,7 +11,7 @@
 import { Worker } from 'node:worker_threads';
 import { packageFile } from '../env/package-files.js';
 import type { RunningNode } from '../node/main.js';
-import { NodeError, type NodeOptions } from '../node/options.js';
+import { NodeError, type NodeOptions } from '../replica/options.js';
 import type { Answer, FromListener, ListenerData, Question, ToListener } from './messages.js';
 
 type Watched = Pick<RunningNode, 'obstacle' | 'metrics'>;

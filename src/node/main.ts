@@ -14,27 +14,27 @@ import type { Log } from '../log/log.js';
 import type { Crc32c } from '../log/types.js';
 import { formatAddress } from '../protocol/address.js';
 import { ForgottenError } from '../raft/invariant.js';
+import { checkFlags, isInUse, openFolder, ownAddress, whenFree, withJoin } from '../replica/folder.js';
+import { heapBytes, ringBytes } from '../replica/health/memory.js';
+import { Links } from '../replica/links.js';
+import { Arrival } from '../replica/membership/arrival.js';
+import { judgeCertificate } from '../replica/membership/certificates.js';
+import { ClusterChoice } from '../replica/membership/cluster-choice.js';
+import { describe } from '../replica/membership/founding.js';
+import { isOutgoing, isVoter } from '../replica/membership/members.js';
+import { Moves } from '../replica/membership/moves.js';
+import { Roster, type Scan, scanMembers } from '../replica/membership/roster.js';
+import { type Metrics, readMetrics } from '../replica/metrics/table.js';
+import { addressConflict, NodeError, type NodeOptions } from '../replica/options.js';
+import type { Replica } from '../replica/replica.js';
+import { restoreAll } from '../replica/snapshots/restore.js';
+import type { LoggedUsers } from '../replica/users/users.js';
 import { crc32c } from '../store/crc32c.js';
 import type { Store, StoreOptions } from '../store/store.js';
-import { checkFlags, isInUse, openFolder, ownAddress, whenFree, withJoin } from './folder.js';
-import { heapBytes, ringBytes } from './health/memory.js';
-import { Links } from './links.js';
-import { Arrival } from './membership/arrival.js';
-import { judgeCertificate } from './membership/certificates.js';
-import { ClusterChoice } from './membership/cluster-choice.js';
-import { describe } from './membership/founding.js';
-import { isOutgoing, isVoter } from './membership/members.js';
-import { Moves } from './membership/moves.js';
-import { Roster, type Scan, scanMembers } from './membership/roster.js';
-import { type Metrics, readMetrics } from './metrics/table.js';
 import { Node } from './node.js';
-import { addressConflict, NodeError, type NodeOptions } from './options.js';
-import type { Replica } from './replica.js';
-import { restoreAll } from './snapshots/restore.js';
-import type { LoggedUsers } from './users/users.js';
 
-export type { NodeOptions } from './options.js';
-export { defaultNodeOptions, NodeError, RemovedError, StrayError, WrongPortError } from './options.js';
+export type { NodeOptions } from '../replica/options.js';
+export { defaultNodeOptions, NodeError, RemovedError, StrayError, WrongPortError } from '../replica/options.js';
 
 export type RunningNode = Pick<
   NodeRuntime,

@@ -3,10 +3,10 @@
  * answers it without an outcome.
  */
 
+import { type HandoverHost, handOver } from '../replica/health/handover.js';
+import type { Readiness } from '../replica/health/readiness.js';
+import { graceMs } from '../replica/options.js';
 import type { Connections } from './clients/connections.js';
-import { type HandoverHost, handOver } from './health/handover.js';
-import type { Readiness } from './health/readiness.js';
-import { graceMs } from './options.js';
 
 /** How long a stopping leader waits for another node to lead. */
 const handOverMs = 1_000;

@@ -3,8 +3,8 @@ import { CredentialError, type CredentialFiles, Credentials } from '../env/tls/c
 import { urisOf } from '../env/tls/peer-certificate.js';
 import { RealTls, type TlsPolicy } from '../env/tls/real-tls.js';
 import { nodeUri, OWN_PREFIX } from '../protocol/certificate-names.js';
-import type { TlsMode } from './option-table.js';
-import { NodeError, type NodeLog } from './options.js';
+import type { TlsMode } from '../replica/option-table.js';
+import { NodeError, type NodeLog } from '../replica/options.js';
 
 /** What a node needs to make its TLS. */
 export interface NodeTls {

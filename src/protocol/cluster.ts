@@ -14,7 +14,7 @@
  * {"request":"report","id":2}   the reply to STATUS of a member that the caller cannot ask itself
  * {"request":"user","name":"app","rules":["on","~app:*"]}   changes a user; without rules, removes it
  * {"request":"script","source":"cmV0dXJuIDE="}   keeps a script of Redis, its bytes in base64; without one, forgets all
- * {"request":"backup"}   the node's state follows the answer (src/node/backup/transfer.ts)
+ * {"request":"backup"}   the node's state follows the answer (src/replica/backup/transfer.ts)
  *
  * A request may have the field "login":{"user":"root","password":"…"}.
  *
@@ -171,7 +171,7 @@ export function readStatus(fields: Fields) {
     /** Index of the entry that set the newest membership in the node's log, and whether it is known to be committed. */
     asOf: fields.integer('asOf', 0, Number.MAX_SAFE_INTEGER),
     committed: fields.boolean('committed'),
-    /** The version in force, and those that the answering node's program knows (src/node/membership/versions.ts). */
+    /** The version in force, and those that the answering node's program knows (src/replica/membership/versions.ts). */
     version: fields.integer('version', 1, Number.MAX_SAFE_INTEGER),
     oldestVersion: fields.integer('oldestVersion', 1, Number.MAX_SAFE_INTEGER),
     newestVersion: fields.integer('newestVersion', 1, Number.MAX_SAFE_INTEGER),
@@ -187,7 +187,9 @@ export function readStatus(fields: Fields) {
   };
 }
 
-/** What a restored node and an old member have to know (src/node/membership/rejoining.ts). Older programs omit it. */
+/**
+ * What a restored node and an old member have to know (src/replica/membership/rejoining.ts). Older programs omit it.
+ */
 function readRestoreFacts(fields: Fields) {
   return {
     /** The address that the node announces. */
@@ -199,7 +201,7 @@ function readRestoreFacts(fields: Fields) {
   };
 }
 
-/** What a node with `--moved` has to know of a member (src/node/membership/arrival.ts). Older programs omit it. */
+/** What a node with `--moved` has to know of a member (src/replica/membership/arrival.ts). Older programs omit it. */
 function readPosition(fields: Fields) {
   const count = (name: string) => fields.integer(name, 0, Number.MAX_SAFE_INTEGER);
   return {

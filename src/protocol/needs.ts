@@ -12,7 +12,7 @@ export const categories = {
   scripting: 16,
   connection: 32,
   admin: 64,
-  /** Commands that delete all keys. As in Redis, rules that name it mean `admin` too (src/node/users/rules.ts). */
+  /** Commands that delete all keys. As in Redis, rules that name it mean `admin` too (src/replica/users/rules.ts). */
   dangerous: 128,
 } as const;
 export type Category = keyof typeof categories;

@@ -3,12 +3,12 @@
 import type { Client } from '../node/clients/client.js';
 import type { Connections } from '../node/clients/connections.js';
 import type { StatusHost } from '../node/clients/status.js';
-import type { Links } from '../node/links.js';
-import type { Roster } from '../node/membership/roster.js';
 import type { AdministrationHost } from '../node/users/administer.js';
 import type { Journal } from '../node/users/journal.js';
 import type { Logins } from '../node/users/logins.js';
-import type { Users } from '../node/users/users.js';
+import type { Links } from '../replica/links.js';
+import type { Roster } from '../replica/membership/roster.js';
+import type { Users } from '../replica/users/users.js';
 import type { ClusterCursors } from './listing/cursors.js';
 import type { Matcher } from './listing/matcher.js';
 import type { PubSub } from './pubsub/pubsub.js';

@@ -17,7 +17,7 @@
 
 import type { Client } from '../node/clients/client.js';
 import { isSubscriber } from '../node/clients/client.js';
-import { stranger } from '../node/users/users.js';
+import { stranger } from '../replica/users/users.js';
 import type { RedisHost } from './host.js';
 import { encodeFor } from './line-reply.js';
 import { pubsubCommands } from './pubsub/commands.js';

@@ -1,9 +1,9 @@
 /** A client of a simulated cluster that asks one node for a backup, as `distributed backup save` does. */
 import type { Socket } from '../env/env.js';
-import { type Backup, type BackupHeader, FrameDecoder, FrameKind } from '../node/backup/file.js';
-import { isLiveKey, recordsIn } from '../node/backup/records.js';
-import { receiveBackup, SAVED } from '../node/backup/transfer.js';
 import { encodeRequest, type Login } from '../protocol/cluster.js';
+import { type Backup, type BackupHeader, FrameDecoder, FrameKind } from '../replica/backup/file.js';
+import { isLiveKey, recordsIn } from '../replica/backup/records.js';
+import { receiveBackup, SAVED } from '../replica/backup/transfer.js';
 import { Kind } from '../store/collections.js';
 import { JsStore } from '../store/twin/js-store.js';
 import type { SimCluster, SimNode } from './cluster.js';

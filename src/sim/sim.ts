@@ -37,7 +37,7 @@
  */
 /// <reference types="node" preserve="true" />
 import { packageFile } from '../env/package-files.js';
-import { defaultNodeOptions, type NodeOptions } from '../node/options.js';
+import { defaultNodeOptions, type NodeOptions } from '../replica/options.js';
 import { SimCluster, type StoreKind } from './cluster.js';
 
 export { SimClient } from './client.js';

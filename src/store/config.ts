@@ -11,9 +11,9 @@
  * |---|---|
  * | `limit` | u64: the limit of logical bytes |
  * | `excess` | u64: the logical bytes between the limit and the reserve (reserve.ts); from RESERVE_VERSION on |
- * | `members` | at most 65,536 bytes, which only the node interprets (src/node/membership/members.ts) |
- * | `version` | u64: the version by which nodes apply the entries after this one (src/node/membership/versions.ts) |
- * | `users` | at most 65,536 bytes, which only the node interprets (src/node/users/users.ts) |
+ * | `members` | at most 65,536 bytes, which only the node interprets (src/replica/membership/members.ts) |
+ * | `version` | u64: the version by which nodes apply the entries after this one (src/replica/membership/versions.ts) |
+ * | `users` | at most 65,536 bytes, which only the node interprets (src/replica/users/users.ts) |
  * | `script` and one more byte | at most 65,536 bytes, which only the node interprets (src/redis/scripts/) |
  *
  * Both stores decide in their apply code whether an entry is well-formed. Programs that do not know USERS_VERSION take

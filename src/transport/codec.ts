@@ -33,7 +33,7 @@
  * During an upgrade of a cluster, older and newer versions of the program exchange messages. So a new field must come
  * last and have a default, and a reader ignores fields after those that it knows. Every other change needs another
  * PROTOCOL_VERSION. That includes a field that an older version must not ignore. A new kind of message may go only to
- * members whose program knows it: all do, from a version of the log on (src/node/membership/versions.ts).
+ * members whose program knows it: all do, from a version of the log on (src/replica/membership/versions.ts).
  */
 import { RECORD_HEADER_BYTES } from '../log/record.js';
 import type { Crc32c, Founding } from '../log/types.js';

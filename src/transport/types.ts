@@ -76,7 +76,7 @@ export interface SpaceNotice extends Addressed {
   /** Only the leader's value counts; other nodes send true. */
   readonly majority: boolean;
   /**
-   * Logical bytes that the sender's memory can hold (src/node/health/capacity.ts); 0: not known, or the limit is far
+   * Logical bytes that the sender's memory can hold (src/replica/health/capacity.ts); 0: not known, or the limit is far
    * away. Older versions of the program neither send nor read this field.
    */
   readonly holds: number;
@@ -104,8 +104,8 @@ export interface RebuildRequest extends Addressed {
 export const MAX_QUESTION_BYTES = 8_388_608;
 
 /**
- * What a client's command asks of another node, and the answer (src/node/peers/peer-requests.ts). Programs know both if
- * they know data version 2.
+ * What a client's command asks of another node, and the answer (src/replica/peers/peer-requests.ts). Programs know both
+ * if they know data version 2.
  */
 export interface Question extends Addressed {
   readonly type: 'question';

@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { realDisk } from '../../src/env/real-disk.js';
-import { BackupReader } from '../../src/node/backup/file.js';
+import { BackupReader } from '../../src/replica/backup/file.js';
 import { freePort, NodePlace, removeFolder, runProgram, temporaryFolder } from '../support/cluster.js';
 
 it('restore names the date at which the backup was saved', async () => {

@@ -8,7 +8,7 @@ import { afterEach, describe, expect, it, vi } from 'vitest';
 import { type EmbeddedNode, type EmbeddedOptions, NotReadyError, Reader, startNode } from '../../dist/embed/embed.js';
 import { checkedOptions } from '../../src/embed/options.js';
 import { realEnv } from '../../src/env/real.js';
-import { recoverFolder } from '../../src/node/restore/from-folder.js';
+import { recoverFolder } from '../../src/replica/restore/from-folder.js';
 import { freePort, removeFolder, temporaryFolder } from '../support/cluster.js';
 import { root } from '../support/sources.js';
 

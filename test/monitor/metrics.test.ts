@@ -2,9 +2,9 @@
 import { join } from 'node:path';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { exposition } from '../../src/monitor/exposition.js';
-import { type Distribution, Histogram } from '../../src/node/metrics/meters.js';
-import { type Metrics, metricTable } from '../../src/node/metrics/table.js';
-import type { NodeOptions } from '../../src/node/options.js';
+import { type Distribution, Histogram } from '../../src/replica/metrics/meters.js';
+import { type Metrics, metricTable } from '../../src/replica/metrics/table.js';
+import type { NodeOptions } from '../../src/replica/options.js';
 import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
 import { read, root } from '../support/sources.js';
 

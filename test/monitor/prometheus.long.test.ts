@@ -5,7 +5,7 @@ import { copyFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { startNode } from '../../dist/embed/embed.js';
-import { metricTable } from '../../src/node/metrics/table.js';
+import { metricTable } from '../../src/replica/metrics/table.js';
 import { authority, certificateOf, filesOf } from '../support/certificates.js';
 import { Cluster, freePort, removeFolder, runProgram, temporaryFolder, until, watchOver } from '../support/cluster.js';
 import { read, root } from '../support/sources.js';

@@ -3,8 +3,8 @@ import { expect, it } from 'vitest';
 import type { Secrets } from '../../src/env/env.js';
 import { realSecrets } from '../../src/env/real-secrets.js';
 import { Logins } from '../../src/node/users/logins.js';
-import { newUser, type User } from '../../src/node/users/record.js';
-import { digestOf, secretOf } from '../../src/node/users/secrets.js';
+import { newUser, type User } from '../../src/replica/users/record.js';
+import { digestOf, secretOf } from '../../src/replica/users/secrets.js';
 
 const bytes = (text: string): Uint8Array => Buffer.from(text);
 const random = { bytes: (n: number) => new Uint8Array(n).fill(7), float: () => 0 };

@@ -1,10 +1,10 @@
 /** What one user must not do to another: delete all keys, use its sessions, or run half of a script. */
 import { describe, expect, it } from 'vitest';
 import { realNetwork } from '../../src/env/real-network.js';
-import { newUser, permissionsOf } from '../../src/node/users/record.js';
 import { categories, EVERY_CATEGORY } from '../../src/protocol/needs.js';
 import { type Permissions, Refusal, refusalOfResp, wordsOf } from '../../src/protocol/permissions.js';
 import { redisCommands } from '../../src/protocol/redis-commands.js';
+import { newUser, permissionsOf } from '../../src/replica/users/record.js';
 import type { SimClient } from '../../src/sim/client.js';
 import { SimCluster } from '../../src/sim/cluster.js';
 import { type Protocol, type StoreOptions, versions } from '../../src/store/store.js';

@@ -1,9 +1,9 @@
 /** The leader's lookups before a round save it only those whose result is certain. */
 import { expect, it } from 'vitest';
-import { stranger } from '../../src/node/users/users.js';
 import { minPrecheckBytes, Precheck } from '../../src/redis/executor/precheck.js';
 import { noWrites } from '../../src/redis/executor/request.js';
 import { Slice } from '../../src/redis/executor/slice.js';
+import { stranger } from '../../src/replica/users/users.js';
 import { keyspaceOver, MapSource } from '../support/keyspace.js';
 
 /** Checks that the key `a` is absent, and then that `b` has revision 7. */

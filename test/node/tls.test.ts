@@ -1,7 +1,7 @@
 /** TLS between nodes and for their clients, in a simulated world (src/sim/tls.ts). */
 import { describe, expect, it } from 'vitest';
 import type { Network } from '../../src/env/env.js';
-import { CertificateExpiry } from '../../src/node/health/certificate-expiry.js';
+import { CertificateExpiry } from '../../src/replica/health/certificate-expiry.js';
 import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
 import type { SimCertificate, SimTls } from '../../src/sim/tls.js';
 import { aloneOptions, joining, kinds } from './clusters.js';

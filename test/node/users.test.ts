@@ -1,8 +1,8 @@
 /** Users, their passwords and permissions, on the nodes of a simulated cluster. */
 import { beforeAll, describe, expect, it, vi } from 'vitest';
 import type { NodeRuntime } from '../../src/node/main.js';
-import type { NodeOptions } from '../../src/node/options.js';
 import { respRequest } from '../../src/protocol/resp-client.js';
+import type { NodeOptions } from '../../src/replica/options.js';
 import type { SimClient } from '../../src/sim/client.js';
 import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
 import type { StoreOptions } from '../../src/store/store.js';

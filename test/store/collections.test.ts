@@ -1,9 +1,9 @@
 /** Collections in both stores at once, and what only the kernel has for them: reserved memory and the change feed. */
 import { describe, expect, it } from 'vitest';
 import { HEADER_BYTES } from '../../src/format/format.js';
-import type { BackupHeader } from '../../src/node/backup/file.js';
-import { checked } from '../../src/node/backup/records.js';
-import { rewrite } from '../../src/node/restore/rewrite.js';
+import type { BackupHeader } from '../../src/replica/backup/file.js';
+import { checked } from '../../src/replica/backup/records.js';
+import { rewrite } from '../../src/replica/restore/rewrite.js';
 import { noPages, pageKey, trashEndKey, trashId, type ValueType } from '../../src/store/collections.js';
 import { onlyDeletes } from '../../src/store/deletions.js';
 import { type Effect, effectBytes, RoundWriter } from '../../src/store/rounds.js';

@@ -2,7 +2,7 @@
 
 import { HEADER_BYTES } from '../../src/format/format.js';
 import { RecordOffset } from '../../src/log/record.js';
-import { versionIn } from '../../src/node/membership/versions.js';
+import { versionIn } from '../../src/replica/membership/versions.js';
 import { versionOfConfig } from '../../src/store/config.js';
 import type { SnapshotState } from '../../src/store/snapshot.js';
 import { EntryType, type StoreOptions, type VersionRange, versions } from '../../src/store/store.js';

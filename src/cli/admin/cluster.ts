@@ -2,8 +2,8 @@
 import { type Address, formatAddress, isLoopback, parseAddress } from '../../client/address.js';
 import { askCluster } from '../../client/cluster.js';
 import { tlsFor } from '../../client/tls.js';
-import { flagsToListenAt } from '../../node/options.js';
 import { type ClusterRequest, type ClusterStatus, type Fields, readStatus } from '../../protocol/cluster.js';
+import { flagsToListenAt } from '../../replica/options.js';
 import { asCalled } from '../call.js';
 import { table, tell } from '../report.js';
 import { inUnits } from '../values.js';

@@ -1,6 +1,6 @@
 /** The command line of `backup restore` and `recover`. */
 import type { Command } from 'commander';
-import { launchOptionTable, nodeOptionTable } from '../../node/option-table.js';
+import { launchOptionTable, nodeOptionTable } from '../../replica/option-table.js';
 import { flagOf, option } from '../flag.js';
 import * as values from '../values.js';
 import type { RecoverFlags, RestoreFlags } from './restore.js';

@@ -1,4 +1,4 @@
-/** Gets the state of a cluster from the first node that can send it (src/node/backup/transfer.ts). */
+/** Gets the state of a cluster from the first node that can send it (src/replica/backup/transfer.ts). */
 import { randomBytes } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -6,9 +6,9 @@ import { type Address, formatAddress } from '../../client/address.js';
 import { loginFor } from '../../client/login.js';
 import { dial } from '../../client/tls.js';
 import { whyClosed } from '../../env/reasons.js';
-import type { Backup } from '../../node/backup/file.js';
-import { receiveBackup, SAVED } from '../../node/backup/transfer.js';
 import { CLUSTER_REPLY_BYTES, ClusterFormatError, encodeRequest, parseReply } from '../../protocol/cluster.js';
+import type { Backup } from '../../replica/backup/file.js';
+import { receiveBackup, SAVED } from '../../replica/backup/transfer.js';
 import type { Store } from '../../store/store.js';
 import { CliError } from '../report.js';
 

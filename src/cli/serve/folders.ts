@@ -26,7 +26,7 @@ export function foundingOf(dataDir: string, id: number): Founding | undefined {
 
 /**
  * Whether the folder of the node holds writes that its cluster does not know. The node does not serve until the
- * operator has decided what to do with them (src/node/membership/notes.ts).
+ * operator has decided what to do with them (src/replica/membership/notes.ts).
  */
 export const hasStrayed = (dataDir: string, id: number): boolean => existsSync(join(folderOf(dataDir, id), 'stray'));
 

@@ -20,7 +20,7 @@ import { createServer } from 'node:net';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { toHex } from '../../log/bytes.js';
-import type { LogLevel } from '../../node/options.js';
+import type { LogLevel } from '../../replica/options.js';
 import type { NodeAction, ProcessState } from '../../ui/api.js';
 import { CliError, isWarning, toldIn } from '../report.js';
 import { folderOf, foundingOf, hasStrayed, membersBeyond } from './folders.js';

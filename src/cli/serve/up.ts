@@ -1,6 +1,6 @@
 /** Runs `distributed up` (`npm start`): a cluster on this machine, and on a terminal also the CLI. */
 import { parseAddress } from '../../client/address.js';
-import type { LogLevel } from '../../node/options.js';
+import type { LogLevel } from '../../replica/options.js';
 import type { HttpServer } from '../../ui/http.js';
 import { asCalled, noteCluster } from '../call.js';
 import { announce } from '../report.js';

@@ -1,8 +1,8 @@
 /** What the node knows of a client: its user, the settings of its connection, and its subscriptions. */
 import { categories } from '../../protocol/needs.js';
 import { mayHear, type Permissions } from '../../protocol/permissions.js';
+import type { Identity } from '../../replica/users/users.js';
 import type { Protocol } from '../../store/store.js';
-import type { Identity } from '../users/users.js';
 
 export interface Client {
   /** Unique among all connections since the node began. */

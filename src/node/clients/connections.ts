@@ -13,6 +13,10 @@
 import type { Socket } from '../../env/env.js';
 import { respOnlyKernel } from '../../protocol/resp.js';
 import { sniff } from '../../protocol/sniff.js';
+import type { PartHost } from '../../replica/host.js';
+import type { Links } from '../../replica/links.js';
+import type { Outbox } from '../../replica/outbox.js';
+import type { Users } from '../../replica/users/users.js';
 import type { Packed } from '../../store/packed-words.js';
 import {
   type CommandOutcome,
@@ -22,19 +26,15 @@ import {
   StoreEvent,
   type StoreSink,
 } from '../../store/store.js';
-import type { PartHost } from '../host.js';
-import type { Links } from '../links.js';
 import { hostOf, identityOf } from '../users/gate.js';
 import type { Journal } from '../users/journal.js';
 import { loginMs } from '../users/logins.js';
-import type { Users } from '../users/users.js';
 import type { Client } from './client.js';
 import { isSubscriber, keepsSubscriptions, newClient } from './client.js';
 import { type Connection, newConnection } from './connection.js';
 import { ConnectionLimiter } from './connection-limiter.js';
 import { faultOfClient, faultOfHello } from './encryption.js';
 import { Input } from './input.js';
-import type { Outbox } from './outbox.js';
 import { answerRun, type RunHost, type SubmittedRun } from './submitted.js';
 import { Unsent } from './unsent.js';
 

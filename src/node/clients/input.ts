@@ -12,7 +12,7 @@
  * while it holds the slot.
  */
 
-import type { PartHost } from '../host.js';
+import type { PartHost } from '../../replica/host.js';
 import { Backlog, BacklogBudget, maxStallSeconds } from './backlog.js';
 import type { Connection } from './connection.js';
 import type { Unsent } from './unsent.js';

@@ -3,12 +3,12 @@
 import { dateText } from '../../env/date-text.js';
 import { toHex } from '../../log/bytes.js';
 import { commands } from '../../protocol/commands.js';
-import type { Shortages } from '../health/shortages.js';
-import type { PartHost } from '../host.js';
-import { isOutgoing, isVoter, takesPart } from '../membership/members.js';
-import type { Roster } from '../membership/roster.js';
-import type { Versions } from '../membership/versions.js';
-import { type MetricsHost, readMetrics } from '../metrics/table.js';
+import type { Shortages } from '../../replica/health/shortages.js';
+import type { PartHost } from '../../replica/host.js';
+import { isOutgoing, isVoter, takesPart } from '../../replica/membership/members.js';
+import type { Roster } from '../../replica/membership/roster.js';
+import type { Versions } from '../../replica/membership/versions.js';
+import { type MetricsHost, readMetrics } from '../../replica/metrics/table.js';
 
 const code = (name: string): number => commands.find((c) => c.name === name)!.code;
 const statusCode = code('STATUS');

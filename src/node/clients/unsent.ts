@@ -5,8 +5,8 @@
  */
 
 import type { Timer } from '../../env/env.js';
-import { clientBytes } from '../health/memory.js';
-import type { PartHost } from '../host.js';
+import { clientBytes } from '../../replica/health/memory.js';
+import type { PartHost } from '../../replica/host.js';
 import type { Connection } from './connection.js';
 
 /** With more unsent output than this, the node parses no more input of a connection, until the output has drained. */

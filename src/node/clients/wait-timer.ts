@@ -1,7 +1,7 @@
 /** Wakes the node when the wait of a CHANGES is over. Waiting clients keep the node no busier than this one timer. */
 
 import type { Timer } from '../../env/env.js';
-import type { PartHost } from '../host.js';
+import type { PartHost } from '../../replica/host.js';
 
 export class WaitTimer {
   readonly #host: PartHost;

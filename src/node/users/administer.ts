@@ -2,11 +2,11 @@
 
 import { type ClusterRequest, encodeRequest } from '../../protocol/cluster.js';
 import type { NodeId } from '../../raft/types.js';
-import type { Consensus } from '../consensus.js';
-import type { PartHost } from '../host.js';
-import type { Roster } from '../membership/roster.js';
-import type { Peers } from '../peers/peer-requests.js';
-import type { Users } from './users.js';
+import type { Consensus } from '../../replica/consensus.js';
+import type { PartHost } from '../../replica/host.js';
+import type { Roster } from '../../replica/membership/roster.js';
+import type { Peers } from '../../replica/peers/peer-requests.js';
+import type { Users } from '../../replica/users/users.js';
 
 /** How long a node looks for a leader that answers. */
 const patienceMs = 10_000;

@@ -12,11 +12,11 @@ import { CLIENT_PREFIX, NODE_PREFIX, OWN_PREFIX } from '../../protocol/certifica
 import { ClusterFormatError, type ClusterRequest, type Login, parseRequest } from '../../protocol/cluster.js';
 import { categories } from '../../protocol/needs.js';
 import type { Permissions } from '../../protocol/permissions.js';
+import { type Identity, stranger, type Users } from '../../replica/users/users.js';
 import type { AdministrationHost } from './administer.js';
 import { askLeader } from './administer.js';
 import type { Logins } from './logins.js';
 import { loginMs } from './logins.js';
-import { type Identity, stranger, type Users } from './users.js';
 
 interface GateHost extends AdministrationHost {
   readonly users: Users;

@@ -8,7 +8,7 @@
 
 import type { Clock } from '../../env/env.js';
 import type { LogEvent } from '../../env/log-event.js';
-import type { LogLevel, NodeLog } from '../options.js';
+import type { LogLevel, NodeLog } from '../../replica/options.js';
 
 const quietMs = 60_000;
 /** The oldest of more goes. */

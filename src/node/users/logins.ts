@@ -15,10 +15,10 @@
  */
 import type { Clock, Random, Secrets, Timer, Timers } from '../../env/env.js';
 import { LOCAL_USER } from '../../protocol/local-admin.js';
+import { digestOf, isOf, isSlow, isToken } from '../../replica/users/secrets.js';
+import type { Users } from '../../replica/users/users.js';
 import { CheckQueue, keep } from './check-queue.js';
 import type { LocalAdmin } from './local-admin.js';
-import { digestOf, isOf, isSlow, isToken } from './secrets.js';
-import type { Users } from './users.js';
 
 /** A client that has to log in first has this long for it. */
 export const loginMs = 10_000;

@@ -1,7 +1,7 @@
 /** Resolves a script's *server calls*, which read the node's state, subscribers or cursors. The script then reruns. */
 
 import { newClient } from '../../node/clients/client.js';
-import { stranger } from '../../node/users/users.js';
+import { stranger } from '../../replica/users/users.js';
 import type { RedisHost } from '../host.js';
 import { pubsubCommands } from '../pubsub/commands.js';
 import { Failure, type Reply, sizeOf } from '../reply.js';

@@ -6,8 +6,8 @@
  */
 
 import { HEADER_BYTES } from '../../format/format.js';
-import type { Outbox } from '../../node/clients/outbox.js';
-import type { PartHost } from '../../node/host.js';
+import type { PartHost } from '../../replica/host.js';
+import type { Outbox } from '../../replica/outbox.js';
 import { readRound } from '../../store/rounds.js';
 import type { GiveUp } from '../../store/store.js';
 import { encodeFor } from '../line-reply.js';

@@ -10,9 +10,9 @@
  * arrived; their origins send them again in the next one (outbox.ts).
  */
 
-import type { Consensus } from '../../node/consensus.js';
-import type { PartHost } from '../../node/host.js';
 import type { Proposal } from '../../raft/types.js';
+import type { Consensus } from '../../replica/consensus.js';
+import type { PartHost } from '../../replica/host.js';
 import { ROUND_VERSION } from '../../store/rounds.js';
 import { hasTrash } from '../collections/trash.js';
 import { headOf, isBatch, originOf, readBatch } from './batch.js';

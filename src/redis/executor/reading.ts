@@ -4,9 +4,9 @@
  * kernel's reads do: so a key that one read has found expired never comes back.
  */
 
-import type { ReadBarrier } from '../../node/clients/read-barrier.js';
-import type { PartHost } from '../../node/host.js';
-import type { LogTime } from '../../node/time/log-time.js';
+import type { PartHost } from '../../replica/host.js';
+import type { ReadBarrier } from '../../replica/read-barrier.js';
+import type { LogTime } from '../../replica/time/log-time.js';
 import { encodeFor } from '../line-reply.js';
 import { refusedFor } from './errors.js';
 import { type Allowed, Keyspace, type Surroundings } from './keyspace.js';

@@ -1,6 +1,6 @@
 /** What the node that was asked hands on to be run, and what comes back. */
 
-import type { Identity } from '../../node/users/users.js';
+import type { Identity } from '../../replica/users/users.js';
 import type { Sequenced } from '../../store/store.js';
 import type { Encoding } from '../line-reply.js';
 import { Ready, type Reply } from '../reply.js';

@@ -12,8 +12,8 @@
  */
 
 import type { Env } from '../../env/env.js';
-import type { Users } from '../../node/users/users.js';
 import type { Proposal } from '../../raft/types.js';
+import type { Users } from '../../replica/users/users.js';
 import { ceilingOf, excessIn, Quarters, RESERVE_VERSION } from '../../store/reserve.js';
 import { type Effect, effectBytes, RoundWriter } from '../../store/rounds.js';
 import { repliedTo, sessionSize, withReply } from '../../store/session-record.js';

@@ -24,8 +24,8 @@
 
 import type { Timer } from '../../env/env.js';
 import type { Client } from '../../node/clients/client.js';
-import type { PartHost } from '../../node/host.js';
-import type { Users } from '../../node/users/users.js';
+import type { PartHost } from '../../replica/host.js';
+import type { Users } from '../../replica/users/users.js';
 import { ValueType } from '../../store/collections.js';
 import { EffectCode, EffectReader, isRound, readRound } from '../../store/rounds.js';
 import { answersRead } from '../commands/streams/reading.js';

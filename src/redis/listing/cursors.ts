@@ -8,8 +8,8 @@
  */
 
 import type { Random } from '../../env/env.js';
-import type { Peers, PeersHost } from '../../node/peers/peer-requests.js';
 import type { RespValue } from '../../protocol/resp-client.js';
+import type { Peers, PeersHost } from '../../replica/peers/peer-requests.js';
 
 export type CursorList = readonly (readonly [scope: string, cursor: string, key: string])[];
 

@@ -10,11 +10,11 @@
 
 import type { Client } from '../../node/clients/client.js';
 import type { Connections } from '../../node/clients/connections.js';
-import type { Peers, PeersHost } from '../../node/peers/peer-requests.js';
-import type { Users } from '../../node/users/users.js';
 import { mayHear } from '../../protocol/permissions.js';
 import type { RespValue } from '../../protocol/resp-client.js';
 import { sentinelChannels } from '../../protocol/sentinel.js';
+import type { Peers, PeersHost } from '../../replica/peers/peer-requests.js';
+import type { Users } from '../../replica/users/users.js';
 import type { Message } from '../executor/keyspace.js';
 import type { Matcher } from '../listing/matcher.js';
 import { type Count, Patterns, refusalOfPatterns } from '../listing/matcher.js';

@@ -14,10 +14,10 @@
  * Caveat: backlogs are in memory. If the publisher's node stops, its backlogs are lost, and no subscriber is told.
  */
 
-import type { Peers, PeersHost } from '../../node/peers/peer-requests.js';
-import { leaseClock } from '../../node/time/lease-clock.js';
 import type { RespValue } from '../../protocol/resp-client.js';
 import type { NodeId } from '../../raft/types.js';
+import type { Peers, PeersHost } from '../../replica/peers/peer-requests.js';
+import { leaseClock } from '../../replica/time/lease-clock.js';
 import { MAX_QUESTION_BYTES } from '../../transport/types.js';
 import type { Message } from '../executor/keyspace.js';
 import type { Count } from '../listing/matcher.js';

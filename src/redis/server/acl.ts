@@ -3,14 +3,14 @@
 import type { Client } from '../../node/clients/client.js';
 import { changeUser, unconfirmed } from '../../node/users/administer.js';
 import { hostOf } from '../../node/users/gate.js';
-import { DEFAULT_USER, findUser, isUserName, newUser, type User } from '../../node/users/record.js';
-import { applyRules, categoryBits, describeCommands, describeRules, describeUser } from '../../node/users/rules.js';
-import { digestOf, isOf, isSlow, isToken, secretOf } from '../../node/users/secrets.js';
 import { LOCAL_USER } from '../../protocol/local-admin.js';
 import { categories, type Need } from '../../protocol/needs.js';
 import { needCategory } from '../../protocol/permissions.js';
 import { redisCommands } from '../../protocol/redis-commands.js';
 import { TELL_UNCONFIRMED } from '../../protocol/resp-client.js';
+import { DEFAULT_USER, findUser, isUserName, newUser, type User } from '../../replica/users/record.js';
+import { applyRules, categoryBits, describeCommands, describeRules, describeUser } from '../../replica/users/rules.js';
+import { digestOf, isOf, isSlow, isToken, secretOf } from '../../replica/users/secrets.js';
 import type { RedisHost } from '../host.js';
 import { Failure, Fields, ok, type Reply, Status } from '../reply.js';
 import { integerIn, type Request, type Subcommands, subcommandSyntaxError } from '../subcommands.js';

@@ -1,7 +1,7 @@
 /** Reports the steps of a node to the Raft checker. If the checker finds an error, the run fails, not the node. */
 import { getU32 } from '../../log/bytes.js';
-import type { NodeObserver } from '../../node/observer.js';
 import type { Entry, Membership } from '../../raft/types.js';
+import type { NodeObserver } from '../../replica/observer.js';
 import type { EntryMark, RaftChecker } from '../check/raft.js';
 import type { SimNode } from '../cluster.js';
 import type { Stage } from './stage.js';

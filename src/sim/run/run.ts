@@ -6,8 +6,9 @@
  * The properties of Raft are checked at every step. The replies to the clients are checked at the end, together with
  * the final values of all keys.
  */
-import type { NodeOptions } from '../../node/options.js';
+
 import { clientUri, nodeUri } from '../../protocol/certificate-names.js';
+import type { NodeOptions } from '../../replica/options.js';
 import { RaftChecker } from '../check/raft.js';
 import { Violation } from '../check/violation.js';
 import { SimCluster, type SimNode } from '../cluster.js';

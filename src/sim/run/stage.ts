@@ -8,7 +8,7 @@
  * at any time, and a node that has forgotten its promises never returns under its identity. `mayDamage` tells whether
  * another disk may be damaged.
  */
-import type { NodeObserver } from '../../node/observer.js';
+import type { NodeObserver } from '../../replica/observer.js';
 import type { SimCluster, SimNode } from '../cluster.js';
 import type { CrashMode } from '../disk.js';
 import type { SeededRandom } from '../random.js';

@@ -1,10 +1,10 @@
 /** Collections with pages, and trash that is half freed, through all that copies or reloads a node's state. */
 import { describe, expect, it } from 'vitest';
-import { encodeBackup } from '../../../src/node/backup/file.js';
+import { encodeBackup } from '../../../src/replica/backup/file.js';
 import { BackupClient } from '../../../src/sim/backup-client.js';
 import type { SimCluster, SimNode } from '../../../src/sim/cluster.js';
 import { aloneOptions } from '../../node/clusters.js';
-import { lose, recover, restore, running, stop } from '../../node/restore/fixtures.js';
+import { lose, recover, restore, running, stop } from '../../replica/restore/fixtures.js';
 import { agreed, all, files, told } from '../../support/snapshots.js';
 
 const names = Array.from({ length: 60 }, (_, i) => `${i}`.padEnd(i % 20 === 0 ? 400 : 50, '.'));

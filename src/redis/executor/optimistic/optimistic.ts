@@ -12,10 +12,10 @@
  */
 
 import type { Client } from '../../../node/clients/client.js';
-import type { Outbox } from '../../../node/clients/outbox.js';
-import { threadCount } from '../../../node/health/memory.js';
-import type { PartHost } from '../../../node/host.js';
-import type { Users } from '../../../node/users/users.js';
+import { threadCount } from '../../../replica/health/memory.js';
+import type { PartHost } from '../../../replica/host.js';
+import type { Outbox } from '../../../replica/outbox.js';
+import type { Users } from '../../../replica/users/users.js';
 import { ROUND_VERSION } from '../../../store/rounds.js';
 import { CommandOutcome, defaultLimits, MAX_RECORD_BYTES, type Sequenced } from '../../../store/store.js';
 import type { WasmStore } from '../../../store/wasm-store.js';

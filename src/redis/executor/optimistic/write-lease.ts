@@ -8,7 +8,7 @@
  * Other writes wait `leaseMs` at most. The next lease begins half as long after one as that has lasted.
  */
 import type { Env, Timer } from '../../../env/env.js';
-import type { Peers } from '../../../node/peers/peer-requests.js';
+import type { Peers } from '../../../replica/peers/peer-requests.js';
 
 export const leaseMs = 300;
 /** So many times, 1 ms apart, a node looks whether earlier writes are applied. */

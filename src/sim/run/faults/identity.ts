@@ -4,7 +4,7 @@
  */
 
 import { openLog } from '../../../log/log.js';
-import type { NodeObserver } from '../../../node/observer.js';
+import type { NodeObserver } from '../../../replica/observer.js';
 import { crc32c } from '../../../store/crc32c.js';
 import { SimNode } from '../../cluster.js';
 import { SimDisk } from '../../disk.js';

@@ -1,0 +1,257 @@
+/**
+ * Full disks: the cluster accepts clients' writes only while a majority has space for them.
+ *
+ *     member  tells the leader how large an entry its own disk has space for
+ *     leader  tells all members how large an entry a majority has space for, and accepts no larger one with commands
+ *     all     refuse their clients' writes meanwhile: ERR disk-full
+ *
+ * Commands that only delete are accepted for longer than commands that store data. Otherwise a cluster whose data has
+ * outgrown its disks could never recover.
+ *
+ * A member with a full disk continues as long as it can store what the leader sends. After that it is *cut off*: it
+ * receives nothing new until it has free space. So it immediately refuses writes, and reads that need entries that it
+ * lacks, instead of letting each wait for its time-out.
+ *
+ * Nodes send both reports when they change, when a link comes up, and every second while there is less free space than
+ * the largest entry takes, because a message may be lost. A member also reports to each new leader, which answers with
+ * its own report.
+ *
+ * ## Invariants
+ *
+ * - Entries without commands are always accepted. The log reserves some space for them, so that a leader can still
+ *   commit, and reads continue.
+ * - Safety does not depend on these checks: an entry that gets past them waits in the log, unacknowledged, until there
+ *   is free space.
+ */
+
+import type { LogEvent } from '../../env/log-event.js';
+import { memberIds } from '../../raft/membership.js';
+import type { NodeId } from '../../raft/types.js';
+import { onlyDeletes } from '../../store/deletions.js';
+import { hasCommands } from '../../store/store.js';
+import type { SpaceFor, SpaceNotice } from '../../transport/types.js';
+import type { Consensus } from '../consensus.js';
+import type { PartHost } from '../host.js';
+import type { LogLevel } from '../options.js';
+import type { Outbox } from '../outbox.js';
+import type { ReadBarrier } from '../read-barrier.js';
+
+/** Size of the largest possible entry. */
+const maxBytes = 32 * 1024 ** 2;
+const unlimited: SpaceFor = { entryBytes: maxBytes, deletionBytes: maxBytes };
+const none: SpaceFor = { entryBytes: 0, deletionBytes: 0 };
+
+/** A leader hands over to a member with free space after its own disk has been full for this long. */
+const handOverAfterMs = 1_000;
+/** A leader that has handed over within this time first gives up sending old snapshots, which take space too. */
+const handOverAgainMs = 600_000;
+/** A member without free space is cut off after waiting this long for entries that the others have committed. */
+const cutOffAfterMs = 2_000;
+
+export interface SpaceHost extends PartHost {
+  readonly consensus: Consensus;
+  readonly outbox: Pick<Outbox, 'since'>;
+  readonly reads: Pick<ReadBarrier, 'behindSince'>;
+  readonly capacity: { readonly own: number };
+}
+
+export class ClusterSpace {
+  readonly #host: SpaceHost;
+  /** What members have reported; a member without a report has space for everything. */
+  readonly #reports = new Map<NodeId, SpaceFor>();
+  /** Members without a link. */
+  readonly #down = new Set<NodeId>();
+  #leader: NodeId = 0;
+  /** What a majority has space for, according to the leader. */
+  #fromLeader = unlimited;
+  /** What a majority has space for, as this node applies it. */
+  #accepted = unlimited;
+  /** This node will not apply anything new until its disk has free space. */
+  cutOff = false;
+  /** The last applied entry that `#checkCutOff` saw, and when it saw a new one last. */
+  #applied = 0;
+  #movedAt = 0;
+  #ownFullSince: number | undefined;
+  #handedOverAt = Number.NEGATIVE_INFINITY;
+
+  constructor(host: SpaceHost) {
+    this.#host = host;
+  }
+
+  /** Whether this node accepts the entry. */
+  accepts(record: Uint8Array): boolean {
+    if (!hasCommands(record)) return true;
+    if (this.cutOff) return false;
+    const { entryBytes, deletionBytes } = this.#accepted;
+    return record.length <= entryBytes || (record.length <= deletionBytes && onlyDeletes(record));
+  }
+
+  /** How large an entry a majority has space for. */
+  get accepted(): SpaceFor {
+    return this.#accepted;
+  }
+
+  /** What this node refuses: `all` writes, or `data`, which means all except deletions. */
+  get refuses(): 'all' | 'data' | undefined {
+    if (this.cutOff) return 'all';
+    if (this.#accepted.entryBytes > 0) return undefined;
+    return this.#accepted.deletionBytes > 0 ? 'data' : 'all';
+  }
+
+  /** Sends this node's report to the leader, if another node leads. */
+  tellLeader(): void {
+    if (this.#leader !== this.#host.id) this.#sendReport(this.#leader);
+  }
+
+  get #hasOwnSpace(): boolean {
+    return this.#host.log.freeSpace.entryBytes > 0;
+  }
+
+  /** The free space on this node's disk has changed. */
+  ownChanged(): void {
+    this.tellLeader();
+    this.#look();
+    if (this.#hasOwnSpace) this.#endCutOff('its own disk has free space again: it catches up');
+  }
+
+  /** The leader, the term or the membership may have changed. */
+  roleChanged(): void {
+    const { leader } = this.#host.consensus;
+    if (leader !== this.#leader) {
+      this.#leader = leader;
+      this.#fromLeader = unlimited;
+      this.#ownFullSince = undefined;
+      if (leader === this.#host.id) this.#endCutOff('this node leads now, and accepts writes');
+      this.tellLeader();
+    }
+    this.#look();
+  }
+
+  link(peer: NodeId, up: boolean): void {
+    if (up) this.#down.delete(peer);
+    else this.#down.add(peer);
+    this.#look();
+    if (up) this.#sendReport(peer);
+  }
+
+  /**
+   * Another member's report. The leader answers with its own, because the member may not have known the leader when
+   * that was sent last. It answers only within its term, which has no second leader: two leaders would answer each
+   * other without end.
+   */
+  heard({ from, term, own, majority, freeSpace }: SpaceNotice): void {
+    const isLeader = from === this.#leader;
+    const report = freeSpace ?? ((isLeader ? majority : own) ? unlimited : none);
+    if (isLeader) this.#fromLeader = report;
+    else this.#reports.set(from, report);
+    this.#look();
+    const { raft } = this.#host.consensus;
+    if (raft?.role === 'leader' && raft.term === term) this.#sendReport(from);
+  }
+
+  /** Repeats reports, and checks for a full disk. To be called every second. */
+  repeat(now: number): void {
+    const { id, consensus, log } = this.#host;
+    const hasOwn = this.#hasOwnSpace;
+    const isShort = Math.min(this.#accepted.entryBytes, log.freeSpace.entryBytes) < maxBytes;
+    if (isShort) for (const peer of memberIds(consensus.membership)) this.#sendReport(peer);
+    this.#checkCutOff(now);
+    this.#ownFullSince = this.#leader === id && !hasOwn ? (this.#ownFullSince ?? now) : undefined;
+    if (this.#ownFullSince !== undefined && now - this.#ownFullSince >= handOverAfterMs) this.#handOver(now);
+  }
+
+  /**
+   * Hands over to a member that has free space. If that has happened before, the members may have equally small disks,
+   * and each is full because it sends a snapshot: they would pass the leadership around.
+   */
+  #handOver(now: number): void {
+    const { consensus, log } = this.#host;
+    if (now - this.#handedOverAt < handOverAgainMs && log.reclaim()) return;
+    // While leadership is handed over, no client can write: so only to a member that can take it at once.
+    const hasSpace = (peer: NodeId): boolean => this.#spaceOf(peer).entryBytes > 0 && !this.#down.has(peer);
+    const successor = consensus.raft?.chooseSuccessor(hasSpace) ?? 0;
+    if (successor === 0) return;
+    this.#handedOverAt = now;
+    consensus.raftForInput()?.transfer(successor);
+  }
+
+  #checkCutOff(now: number): void {
+    const { id, store, outbox, reads } = this.#host;
+    if (store.applied !== this.#applied) {
+      this.#applied = store.applied;
+      this.#movedAt = now;
+      this.#endCutOff('this node receives new entries again, and accepts writes');
+    }
+    const since = outbox.since ?? reads.behindSince;
+    if (this.cutOff || this.#hasOwnSpace || since === undefined || now - Math.max(since, this.#movedAt) < cutOffAfterMs)
+      return;
+    if (this.#leader === 0 || this.#leader === id) return;
+    this.cutOff = true;
+    this.#log(
+      'warn',
+      'its own disk is full, and it has fallen behind: writes are refused here until there is free space',
+      { event: 'disk.cut-off' },
+    );
+    this.#changed();
+  }
+
+  #endCutOff(why: string): void {
+    if (!this.cutOff) return;
+    this.cutOff = false;
+    this.#log('info', why, { event: 'disk.cut-off-ended' });
+    this.#changed();
+  }
+
+  #log(level: LogLevel, text: string, event: LogEvent): void {
+    this.#host.options.log(level, text, event);
+  }
+
+  /** What this node accepts, or `cutOff`, has changed. */
+  #changed(): void {
+    this.#host.store.acceptOnlyDeletions(this.refuses === 'data');
+    this.#host.wake();
+  }
+
+  #sendReport(peer: NodeId): void {
+    const { id, log, consensus, capacity } = this.#host;
+    const leads = this.#leader === id;
+    if (peer === 0 || peer === id || (peer !== this.#leader && !leads)) return;
+    const freeSpace = leads ? this.#accepted : log.freeSpace;
+    const majority = !leads || freeSpace.entryBytes > 0;
+    consensus.tell(peer, { type: 'freeSpace', own: this.#hasOwnSpace, majority, freeSpace, holds: capacity.own });
+  }
+
+  #look(): void {
+    const leads = this.#leader === this.#host.id;
+    const freeSpace = leads ? this.#majority() : this.#fromLeader;
+    const before = this.#accepted;
+    if (freeSpace.entryBytes === before.entryBytes && freeSpace.deletionBytes === before.deletionBytes) return;
+    this.#accepted = freeSpace;
+    if (leads) for (const peer of memberIds(this.#host.consensus.membership)) this.#sendReport(peer);
+    this.#changed();
+  }
+
+  #spaceOf(peer: NodeId): SpaceFor {
+    return peer === this.#host.id ? this.#host.log.freeSpace : (this.#reports.get(peer) ?? unlimited);
+  }
+
+  #majority(): SpaceFor {
+    const { voters = [], outgoing = [] } = this.#host.consensus.membership ?? {};
+    const largest = (of: (freeSpace: SpaceFor) => number): number =>
+      Math.min(this.#ofMajority(voters, of), this.#ofMajority(outgoing, of));
+    return {
+      entryBytes: largest((freeSpace) => freeSpace.entryBytes),
+      deletionBytes: largest((freeSpace) => freeSpace.deletionBytes),
+    };
+  }
+
+  /**
+   * The largest entry that a majority has space for. A member without a link has no known state: it counts as full,
+   * unless every voter's last report says that it has free space.
+   */
+  #ofMajority(voters: readonly NodeId[], of: (freeSpace: SpaceFor) => number): number {
+    const all = Math.min(maxBytes, ...voters.map((voter) => of(this.#spaceOf(voter))));
+    const up = voters.filter((voter) => !this.#down.has(voter)).map((voter) => of(this.#spaceOf(voter)));
+    return Math.max(all, up.sort((a, b) => b - a)[Math.floor(voters.length / 2)] ?? 0);
+  }
+}

@@ -1,0 +1,370 @@
+/**
+ * Changes of the membership, as the leader carries them out: the requests, one after another, and by itself the
+ * promotion of learners that have caught up.
+ *
+ * A request is a *goal*: a function that looks at the members, and says that the goal is reached, that it is
+ * impossible, or what the next step is. So a goal that takes several entries (remove the lost folder, add the new one)
+ * has no state of its own. A caller without an answer can ask for it again, and another leader can continue it. The
+ * leader takes a step only when the one before is committed.
+ *
+ * The second half of a joint change is not a goal. Raft asks for it (`Ready.leaveJoint`), so a new leader that knows
+ * nothing of the request still finishes the change.
+ */
+
+import { sha1 } from '../../env/sha1.js';
+import { equalBytes } from '../../log/bytes.js';
+import { isLoopback, parseAddress } from '../../protocol/address.js';
+import type { Raft } from '../../raft/raft.js';
+import type { NodeId } from '../../raft/types.js';
+import { type Config, EXCESS_KEY } from '../../store/config.js';
+import { ceilingOf, excessIn, excessOver, Quarters, RESERVE_VERSION } from '../../store/reserve.js';
+import type { Store } from '../../store/store.js';
+import type { Consensus } from '../consensus.js';
+import type { PartHost } from '../host.js';
+import { flagsToListenAt, type PeerAddress } from '../options.js';
+import { findUser, formatUsers, newUser, type UserList, withUser } from '../users/record.js';
+import { applyRules } from '../users/rules.js';
+import {
+  atAddress,
+  findMember,
+  formatMembers,
+  isVoter,
+  Kind,
+  leftJoint,
+  type Member,
+  type Members,
+  membershipOf,
+  promoted,
+  withAddresses,
+  withInvited,
+  withLearner,
+  withMember,
+  without,
+} from './members.js';
+import type { Moves } from './moves.js';
+import type { Roster } from './roster.js';
+import { versionIn } from './versions.js';
+
+/** The leader gives up a goal after this time. A step of it that is under way still completes. */
+const patienceMs = 12_000;
+
+/** Maximum bytes of the members' record, which must also fit into the metadata of a snapshot. */
+const maxRecordBytes = 60_000;
+
+/** What a goal says about the present members. `again`: the obstacle may pass, so the caller may retry. */
+type Verdict =
+  | { readonly kind: 'reached' }
+  | { readonly kind: 'refused'; readonly error: string; readonly again: boolean }
+  | { readonly kind: 'step'; readonly next: Members; readonly log: string; readonly settings?: Settings };
+
+/** What a step sets beside the members. */
+type Settings = Pick<Config, 'limitBytes' | 'excessBytes' | 'users' | 'scripts'>;
+
+export type Goal = (members: Members) => Verdict;
+
+const reached: Verdict = { kind: 'reached' };
+const refused = (error: string, again = false): Verdict => ({ kind: 'refused', error, again });
+const step = (next: Members, log: string): Verdict => ({ kind: 'step', next, log });
+
+interface ChangesHost extends PartHost {
+  readonly roster: Roster;
+  readonly moves: Pick<Moves, 'unrecorded'>;
+  readonly consensus: Pick<Consensus, 'raft' | 'proposeMembers'>;
+  readonly rejoining: { mayPromote(next: Members): boolean };
+}
+
+/** How a goal ended. `again`: the caller may retry. */
+type Outcome = { readonly ok: true } | { readonly ok: false; readonly error: string; readonly again: boolean };
+
+interface Pending {
+  readonly goal: Goal;
+  readonly deadline: number;
+  readonly done: (outcome: Outcome) => void;
+}
+
+export class Changes {
+  /** Addresses of nodes that ask to join, and that this leader is dialling now. */
+  readonly pendingJoins = new Set<string>();
+  readonly #host: ChangesHost;
+  readonly #pending: Pending[] = [];
+
+  constructor(host: ChangesHost) {
+    this.#host = host;
+  }
+
+  /** There are requests, or learners to promote. */
+  get waiting(): boolean {
+    return this.#pending.length > 0 || this.#host.roster.hasLearners;
+  }
+
+  add(goal: Goal, done: (outcome: Outcome) => void): void {
+    this.#pending.push({ goal, deadline: this.#host.now() + patienceMs, done });
+    this.look();
+  }
+
+  /** Every second: the leader records the addresses of members that have moved. */
+  recordMoves(): void {
+    const { raft, moves } = this.#host;
+    if (raft?.role !== 'leader' || moves.unrecorded.length === 0) return;
+    this.add(moveGoal(moves), () => {});
+    this.#host.wake();
+  }
+
+  /** Takes the next step if the one before is committed. To be called with each tick, and after each loop iteration. */
+  look(): void {
+    if (!this.waiting) return;
+    const { raft } = this.#host.consensus;
+    if (raft?.role !== 'leader') {
+      this.#giveUp(() => true, 'the node that was asked does not lead any more');
+      return;
+    }
+    const { index, membership, committed } = raft.membership;
+    const { roster, store } = this.#host;
+    // A goal that sets a record looks at the one that is applied.
+    const settled = committed && membership.outgoing.length === 0 && index === roster.index && store.applied >= index;
+    if (settled) this.#advance(raft);
+    const now = this.#host.now();
+    this.#giveUp(({ deadline }) => now >= deadline, 'it takes too long; it goes on, and may be asked for again');
+  }
+
+  #giveUp(test: (pending: Pending) => boolean, error: string): void {
+    for (const pending of this.#pending.filter(test)) {
+      this.#pending.splice(this.#pending.indexOf(pending), 1);
+      pending.done({ ok: false, error, again: true });
+    }
+  }
+
+  /** No change of the members is under way. */
+  #advance(raft: Raft): void {
+    const { roster } = this.#host;
+    for (let first = this.#pending[0]; first !== undefined; first = this.#pending[0]) {
+      const verdict = first.goal(roster.members);
+      if (verdict.kind === 'step' && this.#propose(verdict.next, verdict.log, verdict.settings)) return;
+      this.#pending.shift();
+      if (verdict.kind === 'reached') first.done({ ok: true });
+      else if (verdict.kind === 'refused') first.done({ ok: false, error: verdict.error, again: verdict.again });
+      else first.done({ ok: false, error: 'the record of the members would be too large', again: false });
+    }
+    this.#promote(raft);
+  }
+
+  #promote(raft: Raft): void {
+    const { members } = this.#host.roster;
+    const ready = members.filter(({ id, kind }) => kind === Kind.learner && raft.caughtUp(id)).map(({ id }) => id);
+    if (ready.length === 0) return;
+    const next = promoted(members, ready);
+    if (lacksMajority(raft, this.#host.id, next) === undefined && this.#host.rejoining.mayPromote(next))
+      this.#propose(next, `node ${ready.join(' and ')} has caught up and becomes a voter`);
+  }
+
+  /** A joint change is committed: appends the entry that ends it. */
+  leaveJoint(): void {
+    const { roster } = this.#host;
+    if (this.#host.consensus.raft?.membership.index === roster.index)
+      this.#propose(leftJoint(roster.members), undefined);
+  }
+
+  /** Returns false if the record would be too large. If Raft refuses the entry now, the next `look` tries again. */
+  #propose(members: Members, log: string | undefined, settings?: Settings): boolean {
+    const next = this.#withOwnAddress(members);
+    const record = formatMembers(next);
+    if (record.length > maxRecordBytes) return false;
+    const index = this.#host.consensus.proposeMembers(membershipOf(next), { members: record, ...settings });
+    if (index === 'not-a-step') throw new Error('a change of the members is no step from what is now');
+    if (typeof index === 'number' && log)
+      this.#host.options.log('info', log, { event: 'members.change-proposed', index });
+    return true;
+  }
+
+  /** A cluster of one may be started at a new address. Its record then still has the old one. */
+  #withOwnAddress(members: Members): Members {
+    const { id, address } = this.#host;
+    const own = findMember(members, id);
+    const alone = this.#host.roster.members.filter(isVoter).length === 1;
+    return alone && own && own.address !== address ? withMember(members, { ...own, address }) : members;
+  }
+}
+
+/**
+ * Why the voters after a change could not commit entries; undefined if the leader has just heard from a majority of
+ * them, and they may vote.
+ */
+function lacksMajority(raft: Raft, own: NodeId, next: Members): string | undefined {
+  // A node that repairs its log does not count towards a majority, and its repair itself needs committed entries.
+  const active = new Set(raft.peers().flatMap(({ id, active, abstains }) => (active && !abstains ? [id] : [])));
+  const voters = next.filter(isVoter);
+  const heard = voters.filter(({ id }) => id === own || active.has(id)).length;
+  if (heard > voters.length / 2) return undefined;
+  return `of the ${voters.length} voters that there would be only ${heard} can be reached and count, which is no majority`;
+}
+
+const name = ({ id, address }: Pick<Member, 'id' | 'address'>): string => `node ${id} at ${address}`;
+
+/** The node with this folder becomes a member, at first as a learner. It replaces a member whose folder was lost. */
+export function joinGoal(
+  raft: Raft,
+  own: NodeId,
+  id: number,
+  address: string,
+  identity: Uint8Array,
+  requiresTls?: boolean,
+): Goal {
+  return (members) => {
+    const other = atAddress(members, address);
+    if (other && other.id !== id) return refused(`${address} is the address of node ${other.id}, which is a member`);
+    const member = findMember(members, id);
+    const learner = step(withLearner(members, id, address, identity), `${name({ id, address })} joins as a learner`);
+    if (member === undefined) return learner;
+    if (member.kind === Kind.removed)
+      return refused(
+        `node ${id} was removed from the cluster; invite it with: distributed cluster add ${id} ${address}, or choose another --id`,
+      );
+    if (member.address !== address)
+      return refused(
+        member.kind === Kind.invited
+          ? invitedElsewhere(member, address, requiresTls)
+          : `node ${id} is a member at ${member.address}; choose another --id, or remove that one first; to move it, start it on its own data folder with --moved`,
+      );
+    if (member.kind === Kind.invited) return learner;
+    if (equalBytes(member.identity, identity)) return reached;
+    return replaceLost(raft, own, members, member);
+  };
+}
+
+/** A node on another machine cannot be invited at a loopback address, so the text does not advise it. */
+function invitedElsewhere({ id, address: invited }: Member, address: string, requiresTls?: boolean): string {
+  const isHidden = isLoopback(parseAddress(address).host) && !isLoopback(parseAddress(invited).host);
+  const other = isHidden ? '' : `, or invite it at ${address}: distributed cluster add ${id} ${address}`;
+  return `node ${id} is invited at ${invited}; start it with ${flagsToListenAt(invited, requiresTls)}${other}`;
+}
+
+function replaceLost(raft: Raft, own: NodeId, members: Members, member: Member): Verdict {
+  const { id } = member;
+  if (id === own) return refused(`node ${id} leads the cluster, with another data folder`);
+  if (raft.peers().some((peer) => peer.id === id && peer.active))
+    return refused(`node ${id} was heard of just now, with another data folder`, true);
+  const next = without(members, id, 'invited');
+  const lack = lacksMajority(raft, own, next);
+  if (lack) return refused(`node ${id} has lost its data folder, and cannot be replaced: ${lack}`, true);
+  return step(next, `${name(member)} has lost its data folder, and is replaced by the new one`);
+}
+
+function moveGoal(moves: { readonly unrecorded: readonly PeerAddress[] }): Goal {
+  return (members) => {
+    const next = withAddresses(members, moves.unrecorded);
+    const moved = next.filter((member, i) => member.address !== members[i]!.address);
+    return moved.length === 0 ? reached : step(next, `records the move of ${moved.map(name).join(', ')}`);
+  };
+}
+
+/** Allows an id to join at this address, even if it was removed before. */
+export function addGoal(id: number, address: string): Goal {
+  return (members) => {
+    const other = atAddress(members, address);
+    if (other && other.id !== id) return refused(`${address} is the address of node ${other.id}, which is a member`);
+    const member = findMember(members, id);
+    if (member?.kind === Kind.invited && member.address === address) return reached;
+    if (member && member.kind !== Kind.invited && member.kind !== Kind.removed)
+      return member.address === address
+        ? reached
+        : refused(`node ${id} is a member at ${member.address}; remove that one first`);
+    return step(withInvited(members, id, address), `${name({ id, address })} is invited to join`);
+  };
+}
+
+export function removeGoal(raft: Raft, own: NodeId, id: number): Goal {
+  return (members) => {
+    const member = findMember(members, id);
+    if (member === undefined) return refused(`the cluster has no member ${id}`);
+    if (member.kind === Kind.removed) return reached;
+    const next = without(members, id, 'removed');
+    if (!next.some(isVoter)) return refused(`node ${id} is the last voter, which cannot be removed`);
+    const lack = isVoter(member) ? lacksMajority(raft, own, next) : undefined;
+    if (lack) return refused(`node ${id} cannot be removed now: ${lack}`, true);
+    return step(next, `${name(member)} is removed`);
+  };
+}
+
+/**
+ * Sets the memory limit of the data, in bytes; 0: no limit. If the data exceeds it, the reserve begins above the data.
+ * The entry leaves the members as they are.
+ */
+export function limitGoal(store: Store, limitBytes: number): Goal {
+  return (members) => {
+    const stats = store.stats();
+    if (stats.limitBytes === limitBytes) return reached;
+    const excess = excessOver(limitBytes, stats.logicalBytes);
+    const excessBytes = versionIn(store) >= RESERVE_VERSION && excess !== excessIn(store) ? excess : undefined;
+    const settings = { limitBytes, excessBytes };
+    return { kind: 'step', next: members, log: `the memory limit becomes ${limitBytes}`, settings };
+  };
+}
+
+/**
+ * The excess that the leader has to set apart from a limit; undefined: none. That is 0 once the data is within the
+ * limit; or the first one, for a cluster that was beyond its limit and the reserve before it had one.
+ */
+export function dueExcess(store: Store): number | undefined {
+  const { logicalBytes, limitBytes } = store.stats();
+  const excess = excessOver(limitBytes, logicalBytes);
+  if (excess === 0) return excessIn(store) > 0 ? 0 : undefined;
+  const isFirst = versionIn(store) >= RESERVE_VERSION && store.system(EXCESS_KEY) === undefined;
+  return isFirst && logicalBytes > ceilingOf(limitBytes, 0, Quarters.sessions) ? excess : undefined;
+}
+
+export function excessGoal(store: Store): Goal {
+  return (members) => {
+    const excessBytes = dueExcess(store);
+    if (excessBytes === undefined) return reached;
+    const log = `the data is ${excessBytes === 0 ? 'within' : `${excessBytes} bytes above`} the memory limit`;
+    return { kind: 'step', next: members, log, settings: { excessBytes } };
+  };
+}
+
+/**
+ * Changes a user by rules (src/replica/users/rules.ts), or removes it. The entry leaves the members as they are. Rules
+ * are applied once: by another name for the same, a second time could fail.
+ */
+export function userGoal(listNow: () => UserList, name: string, rules: readonly string[] | undefined): Goal {
+  let wanted: string | undefined;
+  return (members) => {
+    const list = listNow();
+    const user = findUser(list, name);
+    const text = JSON.stringify(user);
+    if (rules ? wanted !== undefined && text === wanted : !list.some((one) => one.name === name)) return reached;
+    const changed = rules && applyRules(user ?? newUser(name), rules);
+    if (typeof changed === 'string') return refused(changed);
+    wanted = JSON.stringify(changed);
+    if (text === wanted) return reached;
+    const next = changed ? withUser(list, changed) : list.filter((one) => one.name !== name);
+    const users = formatUsers(next);
+    if (users.length > maxRecordBytes) return refused('there is no room for more users');
+    return { kind: 'step', next: members, log: '', settings: { users } };
+  };
+}
+
+/** The replicated scripts (src/redis/scripts/kept.ts). */
+export interface KeptScripts {
+  /** Grows with each SCRIPT FLUSH. */
+  readonly first: number;
+  source(digest: string): string | undefined;
+  /** The record that adds a script; undefined: the script is too long. */
+  with(source: string): Settings['scripts'];
+  without(): Settings['scripts'];
+}
+
+/**
+ * Keeps a script, bytes as Latin-1 text, or forgets all scripts (`source`: undefined). The entry leaves the members as
+ * they are.
+ */
+export function scriptGoal(keptNow: () => KeptScripts, source: string | undefined): Goal {
+  let first: number | undefined;
+  return (members) => {
+    const kept = keptNow();
+    first ??= kept.first;
+    if (source === undefined ? kept.first > first : kept.source(sha1(source)) !== undefined) return reached;
+    const scripts = source === undefined ? kept.without() : kept.with(source);
+    if (!scripts) return refused('the script is too long to be kept');
+    return { kind: 'step', next: members, log: '', settings: { scripts } };
+  };
+}

@@ -1,0 +1,265 @@
+/**
+ * The entries that this node has sealed from its clients' commands, and whose outcome is open ("Forwarding with exact
+ * outcomes").
+ *
+ * The store numbers its own entries 1, 2, 3 … within an incarnation. When a node applies an entry, it turns every entry
+ * that is not the next one of its origin into a no-op. So this node may send undecided entries again as often as it
+ * likes, in order from the first, and each takes effect once. It does so whenever the leader, the term or the link to
+ * the leader changes, and when an entry became a no-op because one before it was missing.
+ *
+ * A batch of the executor, or an entry that the node has encoded itself, takes its number from the same sequence, and
+ * waits here in the same way. Its `Owner` answers for it, where the store answers the commands of an entry.
+ *
+ * ## Time-outs
+ *
+ * The store answers all commands of an entry at once. So when the oldest command of an entry times out, the whole entry
+ * times out, younger commands included. Therefore the node seals an entry soon after its first command has arrived,
+ * even while earlier entries wait for the disk. The log writes all waiting entries together, so small ones cost little.
+ *
+ * Large entries are different. The disks may be slow because of their bytes, and the less is under way, the more can
+ * still be refused with a definite error. So only two of them are undecided, and the next one grows meanwhile.
+ *
+ * ## Invariants
+ *
+ * Entries are decided in order. If this node led and filled in a record's header, the record is in its log, and it must
+ * not fill in that header again: it proposes a copy. An entry that is given up keeps its number, without commands;
+ * otherwise all later ones would stay no-ops.
+ */
+
+import { HEADER_BYTES } from '../format/format.js';
+import type { CommandOutcome, GiveUp, SealedEntry, Store } from '../store/store.js';
+import type { Meters } from './metrics/meters.js';
+
+/** So many entries may be undecided, whatever their size. */
+const maxInFlight = 2;
+/** One more is sealed when its first command has waited this long, and all together have less than `smallBytes`. */
+const patienceMs = 20;
+const smallBytes = 262_144;
+/** Never more than this many, so that sending all of them again stays cheap. */
+const maxSmallInFlight = 128;
+/** After this time without progress the node sends all undecided entries again; then after twice as long, and so on. */
+const firstNudgeMs = 1_000;
+
+export interface Owner {
+  /** The number is decided, even if it was given up. `outcome`: that of an entry's command, if it has taken place. */
+  decided(outcome: CommandOutcome | undefined): void;
+  givenUp(why: GiveUp, mayHaveLeft: boolean): void;
+}
+
+interface Undecided {
+  readonly owner: Owner | undefined;
+  outcome: CommandOutcome | undefined;
+  sequence: number;
+  record: Uint8Array;
+  payloadCrc: number;
+  /** When the entry's first command arrived, ms of the monotonic clock. */
+  readonly since: number;
+  /** The entry was proposed, or sent to a leader. From then on this node can no longer say that nothing happened. */
+  mayHaveLeft: boolean;
+  /** The header in `record` belongs to an entry in this node's log. */
+  headerUsed: boolean;
+  givenUp: boolean;
+}
+
+/**
+ * Proposes an entry, or sends it to the leader. `no-leader`: there is none in reach; `full`: the disks have no space
+ * for it.
+ */
+export type Dispatch = (entry: SealedEntry) => 'proposed' | 'sent' | 'no-leader' | 'full';
+
+export class Outbox {
+  readonly #store: Store;
+  readonly #dispatch: Dispatch;
+  readonly #meters: Pick<Meters, 'committed'>;
+  readonly #isPaused: () => boolean;
+  readonly #undecided: Undecided[] = [];
+  /** Position of the first undecided entry that was not yet sent to the present leader. */
+  #unsent = 0;
+  /** How many undecided entries have an owner, which bounds their number itself. */
+  #owned = 0;
+  #nudgeAt: number | undefined;
+  #nudgeMs = firstNudgeMs;
+  /** The first undecided entry for which a gap was answered since all were last sent again for another reason. */
+  #filledFor: number | undefined;
+  /** Whether an entry was decided since the last `giveUp`, and the `placeBy` of the last one of which that was true. */
+  #hasMoved = false;
+  #movedAt = Number.NEGATIVE_INFINITY;
+
+  /** While `isPaused`, the open entry stays open. */
+  constructor(store: Store, dispatch: Dispatch, meters: Pick<Meters, 'committed'>, isPaused = () => false) {
+    this.#isPaused = isPaused;
+    this.#meters = meters;
+    this.#store = store;
+    this.#dispatch = dispatch;
+  }
+
+  get undecided(): number {
+    return this.#undecided.length;
+  }
+
+  /** When the first command of the oldest undecided entry arrived; undefined: no entry is undecided. */
+  get since(): number | undefined {
+    return this.#undecided[0]?.since;
+  }
+
+  /** Whether the open entry can be sealed now. */
+  canSeal(now: number): boolean {
+    const { openCommands, openSince, openBytes } = this.#store;
+    if (openCommands === 0 || this.#isPaused()) return false;
+    if (this.#undecided.length - this.#owned < maxInFlight) return true;
+    if (this.#undecided.length >= maxSmallInFlight) return false;
+    if (now - openSince < patienceMs) return false;
+    return this.#undecided.reduce((bytes, { record }) => bytes + record.length, openBytes) < smallBytes;
+  }
+
+  /** Seals entries, and sends those that were not sent yet. */
+  send(now: number): void {
+    while (this.canSeal(now)) {
+      const since = this.#store.openSince;
+      const entry = this.#store.seal();
+      if (!entry) break;
+      this.add(entry, since);
+    }
+    this.#sendUnsent();
+  }
+
+  /** Takes the entry with the next number, which the next `send` sends. `since`: when its first command arrived. */
+  add({ sequence, record, payloadCrc }: SealedEntry, since: number, owner?: Owner): void {
+    if (owner) this.#owned++;
+    this.#undecided.push({
+      owner,
+      outcome: undefined,
+      sequence,
+      record,
+      payloadCrc,
+      since,
+      mayHaveLeft: false,
+      headerUsed: false,
+      givenUp: false,
+    });
+  }
+
+  #sendUnsent(): void {
+    for (; this.#unsent < this.#undecided.length; this.#unsent++) {
+      const entry = this.#undecided[this.#unsent]!;
+      if (entry.headerUsed) {
+        entry.record = withFreshHeader(entry.record);
+        entry.headerUsed = false;
+      }
+      let way = this.#dispatch(entry);
+      if (way === 'full' && !entry.mayHaveLeft) {
+        // A definite refusal, because no other node has seen the entry. An entry that was sent waits for space, or for
+        // its time-out.
+        this.#giveUp(entry, 'disk-full');
+        way = this.#dispatch(entry);
+      }
+      if (way === 'no-leader' || way === 'full') return;
+      entry.mayHaveLeft = true;
+      entry.headerUsed = way === 'proposed';
+    }
+  }
+
+  /** Sends all undecided entries again, from the first: the leader, the term or the link has changed. */
+  sendAgain(): void {
+    this.#filledFor = undefined;
+    this.#unsent = 0;
+    this.#sendUnsent();
+  }
+
+  /**
+   * An entry became a no-op because one before it is missing from the log: sends all undecided ones again. Every entry
+   * after the gap reports it, so only the first report counts. If the missing one gets lost again, `nudge` repeats it.
+   */
+  fillGap(): void {
+    const first = this.#undecided[0]?.sequence;
+    if (first === undefined || first === this.#filledFor) return;
+    this.sendAgain();
+    this.#filledFor = first;
+  }
+
+  /** Sends entries without progress again, with growing pauses, because a full queue drops messages silently. */
+  nudge(now: number): void {
+    // Entries in this node's own log need no repetition while it leads, and are sent again when it no longer does.
+    const first = this.#undecided[0];
+    if (first === undefined || first.headerUsed) this.#nudgeAt = undefined;
+    else if (this.#nudgeAt === undefined) this.#nudgeAt = now + this.#nudgeMs;
+    else if (now >= this.#nudgeAt) {
+      this.#nudgeMs *= 2;
+      this.#nudgeAt = now + this.#nudgeMs;
+      this.sendAgain();
+    }
+  }
+
+  /** The command of an entry with an owner has this outcome. `decided` follows. */
+  noteOutcome(sequence: number, outcome: CommandOutcome): void {
+    const entry = this.#undecided.find((one) => one.sequence === sequence);
+    if (entry) entry.outcome = outcome;
+  }
+
+  /** Own entry `sequence` was applied. */
+  decided(sequence: number): void {
+    const first = this.#undecided.shift();
+    if (first?.sequence !== sequence)
+      throw new Error(`own entries are decided in order: ${sequence} came before ${first?.sequence}`);
+    if (!first.givenUp) this.#meters.committed(first.since);
+    if (this.#unsent > 0) this.#unsent--;
+    if (first.owner) this.#owned--;
+    first.owner?.decided(first.outcome);
+    this.#hasMoved = true;
+    this.#nudgeAt = undefined;
+    this.#nudgeMs = firstNudgeMs;
+  }
+
+  /**
+   * Answers commands that have waited since before `deadline` without an outcome, and sends empty entries in place of
+   * those that it gives up.
+   *
+   * Commands that are in no entry yet are refused if they have waited since before `placeBy`, which is later than
+   * `deadline`. In an overload the queue for an entry is as long as this wait allows. If commands could wait there for
+   * the whole time-out, each entry would contain one whose time is nearly over. The node would give up the whole entry,
+   * although it is committed a moment later. If entries were decided meanwhile, these commands wait because there are
+   * too many of them, and their clients learn that. Returns the reason that such commands get.
+   */
+  giveUp(deadline: number, placeBy: number, hasLeader: boolean): GiveUp {
+    this.#undecided.forEach((entry, position) => {
+      if (entry.givenUp || entry.since > deadline) return;
+      this.#giveUp(entry, hasLeader ? 'timeout' : 'no-leader');
+      // The original may be lost or still on its way. So the empty entry is sent too, and the one that comes first in
+      // the log counts.
+      this.#unsent = Math.min(this.#unsent, position);
+    });
+    this.#sendUnsent();
+    if (this.#hasMoved) this.#movedAt = placeBy;
+    this.#hasMoved = false;
+    const why = !hasLeader ? 'no-leader' : this.#movedAt > deadline ? 'overloaded' : 'timeout';
+    if (this.#store.openCommands > 0 && this.#store.openSince <= deadline) this.#store.giveUpOpen(why);
+    this.#store.refuseHeld(placeBy, why);
+    return why;
+  }
+
+  /** The node stops, and answers all commands now. */
+  stop(): void {
+    for (const entry of this.#undecided) if (!entry.givenUp) this.#giveUp(entry, 'stopping');
+    this.#store.giveUpOpen('stopping');
+  }
+
+  /** The disks are full: refuses the commands that are not sealed yet. */
+  refuseOpen(): void {
+    if (this.#store.openCommands > 0) this.#store.giveUpOpen('disk-full');
+  }
+
+  #giveUp(entry: Undecided, why: GiveUp): void {
+    const { record, payloadCrc }: SealedEntry = this.#store.giveUp(entry.sequence, why, entry.mayHaveLeft);
+    entry.record = record;
+    entry.payloadCrc = payloadCrc;
+    entry.headerUsed = false;
+    entry.givenUp = true;
+    entry.owner?.givenUp(why, entry.mayHaveLeft);
+  }
+}
+
+export function withFreshHeader(record: Uint8Array): Uint8Array {
+  const copy = new Uint8Array(record.length);
+  copy.set(record.subarray(HEADER_BYTES), HEADER_BYTES);
+  return copy;
+}

@@ -1,0 +1,254 @@
+/**
+ * Linearizable reads by ReadIndex (dissertation §6.4). Reads that arrive while one round is under way share the next.
+ *
+ * Invariants: one batch is in flight. The node seals a batch before it asks for the read index, so the index covers
+ * every write that was acknowledged before any of the batch's reads arrived. The node evaluates the batch once it has
+ * applied that index. At most one request for an index is open for a batch, and any answer with the batch's number came
+ * after it was sealed.
+ *
+ * A batch holds the reads that the store has gathered, and those of the node itself (`Reader`).
+ *
+ * Some reads show log time (TTL, PTTL, BEGIN). A batch with such reads also waits until the applied state is recent
+ * enough, by the leader's log time that came with the index (passing-time.ts). A leader with an older program does not
+ * send its time. Then the batch waits for any entry after the index, which that leader appends on request; one request
+ * serves all batches for a while.
+ *
+ * Reads must continue where writes cannot, on full or slow disks. So a batch neither waits long nor fails because no
+ * recent entry comes. After `patienceMs` it shows the log time that there is, and so do all later batches until the
+ * node applies something new.
+ */
+
+import type { NodeId } from '../raft/types.js';
+import type { GiveUp, Store } from '../store/store.js';
+import type { Clients } from './application.js';
+import type { Consensus } from './consensus.js';
+import type { PartHost } from './host.js';
+import type { PassingTime } from './time/passing-time.js';
+
+/** How long a batch waits for a recent entry: longer than most elections take. */
+const patienceMs = 2_000;
+
+export interface ReadBarrierHost extends PartHost {
+  readonly consensus: Consensus;
+  readonly rejoining: { readonly withholds: boolean };
+  readonly passingTime: Pick<PassingTime, 'wanted' | 'maxAgeMs'>;
+  readonly application: { readonly connections: Pick<Clients, 'flush' | 'hasSpace'> };
+}
+
+/** A read that the node evaluates itself. Once it has passed, it may use any state that is published later. */
+export interface Reader {
+  /** When it arrived, ms of the monotonic clock. */
+  readonly since: number;
+  readonly showsTime: boolean;
+  passed(): void;
+  failed(why: GiveUp): void;
+}
+
+interface Batch {
+  readonly id: number;
+  readonly since: number;
+  readonly hasStoreReads: boolean;
+  readonly readers: readonly Reader[];
+  /** The batch shows log time, and the applied state may be too old for that. */
+  wantsTime: boolean;
+  asked: number;
+  open: boolean;
+  index: number | undefined;
+  /** The leader's log time when it answered. */
+  leaderTime: number | undefined;
+  /** The batch waits only for a more recent entry, which this node has requested. */
+  awaitsTime: boolean;
+  /** When this node first requested that entry. */
+  awaitsSince: number | undefined;
+}
+
+export class ReadBarrier {
+  readonly #store: Store;
+  readonly #host: ReadBarrierHost;
+  #lastId = 0;
+  #inFlight: Batch | undefined;
+  readonly #gathered: Reader[] = [];
+  /** Until then the log time counts as recent, although the leader does not send its own. */
+  #recentUntil = Number.NEGATIVE_INFINITY;
+  /** While this entry is the last applied one, reads show its log time, although it is old. */
+  #oldTimeAt: number | undefined;
+
+  constructor(host: ReadBarrierHost) {
+    this.#store = host.store;
+    this.#host = host;
+  }
+
+  get idle(): boolean {
+    return this.#inFlight === undefined && !this.canStart;
+  }
+
+  get canStart(): boolean {
+    return this.#inFlight === undefined && this.#store.gathered + this.#gathered.length > 0;
+  }
+
+  /** Since when reads have waited for an index that this node has not applied. */
+  get behindSince(): number | undefined {
+    return this.#isBehind ? this.#inFlight?.since : undefined;
+  }
+
+  get #isBehind(): boolean {
+    const index = this.#inFlight?.index;
+    return index !== undefined && this.#store.applied < index;
+  }
+
+  /** Refuses reads whose index this node cannot apply until its disk has free space. */
+  refuseBehind(): void {
+    if (this.#isBehind) this.#fail('disk-full');
+  }
+
+  #fail(why: GiveUp): void {
+    const readers = this.#inFlight?.readers ?? [];
+    this.#store.failReads(why);
+    this.#inFlight = undefined;
+    for (const reader of readers) reader.failed(why);
+  }
+
+  /** Adds a read to the next batch. */
+  add(reader: Reader): void {
+    this.#gathered.push(reader);
+    this.#host.wake();
+  }
+
+  /** A number for a request for a read index that no other request has. */
+  newId(): number {
+    return ++this.#lastId;
+  }
+
+  /** Seals the waiting reads as a batch, and asks for its index, if no batch is in flight. */
+  start(now: number): void {
+    if (!this.canStart) return;
+    const { gatheredSince } = this.#store;
+    const hasStoreReads = this.#store.sealReads();
+    const readers = this.#gathered.splice(0);
+    if (!hasStoreReads && readers.length === 0) return;
+    this.#inFlight = {
+      id: this.newId(),
+      since: Math.min(hasStoreReads ? gatheredSince : now, readers[0]?.since ?? now),
+      hasStoreReads,
+      readers,
+      wantsTime: (hasStoreReads && this.#store.readsShowTime) || readers.some(({ showsTime }) => showsTime),
+      asked: now,
+      open: true,
+      index: undefined,
+      leaderTime: undefined,
+      awaitsTime: false,
+      awaitsSince: undefined,
+    };
+    this.#ask(this.#inFlight, now);
+  }
+
+  #ask(batch: Batch, now: number): void {
+    batch.asked = now;
+    batch.open = true;
+    batch.index = undefined;
+    batch.awaitsTime = false;
+    const raft = this.#host.consensus.raftForInput();
+    if (this.#isStale(batch, raft?.leader ?? 0)) this.answer(batch.id, this.#store.applied, this.#store.logTime);
+    else if (raft) raft.readIndex(batch.id);
+    else this.answer(batch.id, -1, undefined);
+  }
+
+  /**
+   * With `--read stale` the node asks the leader only for the time, which stands still without a leader. But a
+   * restarted node that has loaded nothing yet needs a read index, or it would deny keys that are on its disk.
+   */
+  #isStale({ wantsTime }: Batch, leader: NodeId): boolean {
+    const { options, log, rejoining } = this.#host;
+    if (options.read !== 'stale' || (this.#store.applied === 0 && log.vote.starts > 1)) return false;
+    return (!wantsTime || leader === 0) && !rejoining.withholds;
+  }
+
+  /**
+   * Raft's answer; -1: no node could answer, and `repeat` asks again. `leaderTime`: the leader's log time, if known.
+   */
+  answer(id: number, index: number, leaderTime: number | undefined): void {
+    const batch = this.#inFlight;
+    if (batch?.id !== id || batch.index !== undefined) return;
+    batch.open = false;
+    if (index < 0) return;
+    batch.index = index;
+    batch.leaderTime = leaderTime;
+  }
+
+  /**
+   * Repeats a request without an answer, after a pause, or at once with `force` (there is a new leader). The same holds
+   * for a request for a recent entry, because that entry may be lost. A new leader's log time may be behind the one
+   * that the old leader sent, so with `force` a batch that shows time asks for a new index.
+   */
+  repeat(now: number, force: boolean): void {
+    const batch = this.#inFlight;
+    if (batch === undefined || batch.open) return;
+    if (!force && now - batch.asked < this.#host.options.heartbeatMs) return;
+    if (batch.index === undefined || (force && batch.wantsTime)) this.#ask(batch, now);
+    else if (batch.awaitsTime) {
+      batch.asked = now;
+      this.#host.passingTime.wanted();
+    }
+  }
+
+  /**
+   * Evaluates the batch if its index is applied, and answers the store's deferred reads. Returns true if work
+   * is left for another loop iteration.
+   */
+  evaluate(now: number): boolean {
+    const batch = this.#inFlight;
+    if (batch !== undefined && this.#isDue(batch, now)) {
+      if (batch.hasStoreReads && !this.#store.evalReads()) return true;
+      this.#host.meters.read(batch.since);
+      this.#inFlight = undefined;
+      for (const reader of batch.readers) reader.passed();
+    }
+    const { connections } = this.#host.application;
+    // What is answered already, writes above all, does not wait for the next slice of listings and long replies.
+    if (this.#store.aside > 0) connections.flush();
+    return connections.hasSpace(now) && !this.#store.resumeReads();
+  }
+
+  /** Whether the batch's index is applied, and the log time is recent enough for it. */
+  #isDue(batch: Batch, now: number): boolean {
+    if (batch.index === undefined || this.#store.applied < batch.index) return false;
+    if (batch.wantsTime && !this.#isRecent(batch, now)) {
+      if (!batch.awaitsTime) this.#host.passingTime.wanted();
+      batch.awaitsTime = true;
+      batch.awaitsSince ??= now;
+      if (now - batch.awaitsSince >= patienceMs) this.#oldTimeAt = this.#store.applied;
+      if (this.#oldTimeAt !== this.#store.applied) return false;
+    }
+    batch.wantsTime = false;
+    batch.awaitsTime = false;
+    return true;
+  }
+
+  /** Whether the applied state is recent enough to show its log time. */
+  #isRecent(batch: Batch, now: number): boolean {
+    const { maxAgeMs } = this.#host.passingTime;
+    if (batch.leaderTime !== undefined) return this.#store.logTime >= batch.leaderTime - maxAgeMs;
+    if (this.#store.applied > batch.index!) this.#recentUntil = batch.asked + maxAgeMs;
+    return this.#store.applied > batch.index! || now < this.#recentUntil;
+  }
+
+  /** Fails reads that have waited since before `deadline`. */
+  giveUp(deadline: number, hasLeader: boolean): void {
+    const batch = this.#inFlight;
+    if (batch === undefined || batch.since > deadline) return;
+    if (batch.index !== undefined && this.#store.applied >= batch.index) {
+      // The batch only waits for its evaluation, or for a recent entry, which it no longer needs.
+      if (batch.awaitsTime) this.#oldTimeAt = this.#store.applied;
+      return;
+    }
+    this.#host.consensus.raft?.cancelRead(batch.id);
+    this.#fail(hasLeader ? 'timeout' : 'no-leader');
+  }
+
+  /** The node stops, and fails all reads. */
+  stop(): void {
+    this.#fail('stopping');
+    if (this.#store.sealReads()) this.#store.failReads('stopping');
+    for (const reader of this.#gathered.splice(0)) reader.failed('stopping');
+  }
+}

@@ -1,0 +1,549 @@
+/**
+ * The replica: one loop that connects store, Raft, log and transport. It knows no commands. To its application
+ * (application.ts) it offers `outbox` to propose, `reads` as the read barrier, applied entries, and `peers` for
+ * requests to other members.
+ *
+ * ## Concept
+ *
+ * The node only takes in what arrives: clients' bytes, members' messages, completed disk writes, ticks. One *iteration*
+ * of its loop, deferred until the event loop has delivered pending I/O, then handles all of it: first Raft's messages,
+ * so that disk and network start early; then parse, seal and propose; then apply and answer. Under load an iteration
+ * handles everything that arrived in the meantime. So batches grow by themselves (group-commit.ts), and no step handles
+ * one command. While only heartbeats and their answers arrive, the node handles them immediately: an idle node wakes up
+ * rarely, and does little.
+ *
+ *     clients → store.ingest → outbox: seal → Raft or the leader
+ *     Raft → log (one write in flight) and peers → commit → applier: store.apply → replies
+ *
+ * consensus.ts runs Raft, and applier.ts brings what is committed into the store. `Replica` itself only decides
+ * what happens when. Each part declares in a `Host` interface what it uses of the replica (host.ts), and none imports
+ * this file.
+ *
+ * The members of the cluster are a record in the log (members.ts). roster.ts decides which of them this node connects
+ * to. The leader changes the record (changes.ts); requests for that come through admin.ts, ask.ts and joining.ts.
+ *
+ * ## Invariants
+ *
+ * - The node carries out each `Ready` in its order: it makes the hard state durable, synchronously, before it sends any
+ *   message of the same Ready.
+ * - The store gets each entry once, in the order of the indexes, and only when it is committed.
+ * - While a snapshot replaces the log, Raft gets nothing that makes it append. While the store loads a snapshot, the
+ *   node neither parses into it, nor applies to it, nor reads from it (snapshots.ts).
+ * - The node acknowledges only entries that its disk has stored: `persisted` comes from the log alone.
+ * - A failed assertion or disk write stops the node, which then answers no more requests.
+ *
+ * ## Caveats
+ *
+ * Entries travel as buffers of the JavaScript heap. The node copies them out of the store's memory once, and back in
+ * once to apply them, so that no socket or disk write reads memory that the store reuses.
+ */
+
+import type { Env, Timer } from '../env/env.js';
+import { HEADER_BYTES } from '../format/format.js';
+import type { Log } from '../log/log.js';
+import type { Raft } from '../raft/raft.js';
+import type { Message as RaftMessage, Ready } from '../raft/types.js';
+import { MAX_RECORD_BYTES, type SealedEntry, type Store } from '../store/store.js';
+import type { Forward, PeerMessage } from '../transport/types.js';
+import type { Application } from './application.js';
+import { Applier } from './applier.js';
+import { Backups } from './backup/backups.js';
+import { Consensus } from './consensus.js';
+import { GroupCommit } from './group-commit.js';
+import { Capacity } from './health/capacity.js';
+import { CertificateExpiry } from './health/certificate-expiry.js';
+import { ClusterSpace } from './health/free-space.js';
+import { checkDiskSpeed, SlowDisk } from './health/handover.js';
+import { Leaderless } from './health/leaderless.js';
+import { Readiness } from './health/readiness.js';
+import { SelfCheck } from './health/self-check.js';
+import { Shortages } from './health/shortages.js';
+import type { BaseHost } from './host.js';
+import type { Links } from './links.js';
+import { Changes } from './membership/changes.js';
+import { Kind } from './membership/members.js';
+import type { Moves } from './membership/moves.js';
+import type { Rejoining } from './membership/rejoining.js';
+import { isRequest, type Roster } from './membership/roster.js';
+import { Versions } from './membership/versions.js';
+import { Meters } from './metrics/meters.js';
+import { type NodeOptions, outError } from './options.js';
+import { type Dispatch, Outbox, withFreshHeader } from './outbox.js';
+import { Peers } from './peers/peer-requests.js';
+import { ReadBarrier } from './read-barrier.js';
+import { Snapshots } from './snapshots/snapshots.js';
+import { ExpiryClock } from './time/expiry.js';
+import { PassingTime } from './time/passing-time.js';
+import { Ticker } from './time/ticker.js';
+import type { LoggedUsers } from './users/users.js';
+import { Users } from './users/users.js';
+
+/** Maximum passes of an iteration before other events can run. */
+const maxPasses = 8;
+/** No pass begins later than this after the start of its iteration. */
+const maxIterationMs = 20;
+
+export interface ReplicaHost extends BaseHost {
+  readonly roster: Roster;
+  readonly links: Links;
+  readonly choice: { readonly rejoining: Rejoining };
+  readonly moves: Moves;
+  readonly loggedUsers: LoggedUsers | undefined;
+}
+
+export class Replica {
+  readonly application: Application;
+  readonly env: Env;
+  readonly options: NodeOptions;
+  readonly address: string;
+  readonly store: Store;
+  readonly log: Log;
+  readonly roster: Roster;
+  readonly links: Links;
+  readonly rejoining: Rejoining;
+  readonly moves: Moves;
+
+  readonly meters: Meters;
+  readonly consensus: Consensus;
+  readonly applier: Applier;
+  readonly users: Users;
+  readonly peers: Peers;
+  readonly outbox: Outbox;
+  readonly reads: ReadBarrier;
+  readonly passingTime: PassingTime;
+  readonly changes: Changes;
+  readonly versions: Versions;
+  readonly snapshots: Snapshots;
+  readonly selfCheck: SelfCheck;
+  readonly freeSpace: ClusterSpace;
+  readonly capacity: Capacity;
+  readonly shortages = new Shortages(this);
+  readonly readiness = new Readiness(this);
+  readonly backups = new Backups(this);
+  readonly #writes = new GroupCommit(this);
+  readonly #expiry: ExpiryClock;
+  readonly #certificateExpiry: CertificateExpiry;
+  readonly #leaderless: Leaderless;
+  readonly #slowDisk = new SlowDisk();
+  readonly #ticker: Ticker;
+  readonly #everySecond: Timer;
+
+  #isScheduled = false;
+  #isIterating = false;
+  #stopped = false;
+
+  /** The constructor does not use `application`, so the application may make its replica first. */
+  constructor(host: ReplicaHost, application: Application) {
+    const { env, options, store, log } = host;
+    this.application = application;
+    this.env = env;
+    this.options = options;
+    this.address = host.address;
+    this.store = store;
+    this.log = log;
+    this.roster = host.roster;
+    this.links = host.links;
+    this.rejoining = host.choice.rejoining;
+    this.meters = new Meters(env.clock);
+    this.moves = host.moves;
+    this.consensus = new Consensus(this);
+    this.applier = new Applier(this);
+    this.users = new Users(this, host.loggedUsers);
+    this.peers = new Peers(this);
+    this.outbox = new Outbox(store, this.#dispatch, this.meters, () => application.lease.pausesWrites);
+    this.reads = new ReadBarrier(this);
+    this.passingTime = new PassingTime(this);
+    this.changes = new Changes(this);
+    this.versions = new Versions(this);
+    this.snapshots = new Snapshots(this);
+    this.selfCheck = new SelfCheck(this);
+    this.freeSpace = new ClusterSpace(this);
+    this.capacity = new Capacity(this);
+    this.#expiry = new ExpiryClock(this);
+    this.#certificateExpiry = new CertificateExpiry(env, options.log);
+    this.#leaderless = new Leaderless(options.log);
+    log.onSpace = () => this.guard(this.#spaceChanged);
+    log.onPersisted = (index, term) => this.#persisted(index, term);
+    log.onWritten = (ms) => this.meters.diskWrites.add(ms);
+    log.onFailed = (error) => this.fail(error);
+    this.#ticker = new Ticker(env.timers, options.heartbeatMs, () => this.guard(this.#tick));
+    this.#everySecond = env.timers.every(1_000, () => this.guard(this.#lookAround));
+  }
+
+  get id(): number {
+    return this.options.id;
+  }
+  get raft(): Raft | undefined {
+    return this.consensus.raft;
+  }
+
+  now(): number {
+    return this.env.clock.monotonic();
+  }
+
+  /** Starts Raft. The folder belongs to a cluster, the log is durable, and the store has its snapshot. */
+  begin(): void {
+    this.consensus.begin(this.applier.staged);
+    this.snapshots.begin();
+    this.wake();
+  }
+
+  // When the node works
+
+  /** Runs the handler of an event; an error in it stops the node, not the process that contains it. */
+  readonly guard = (action: () => void): void => this.guardWith(action, undefined);
+
+  /** Like `guard`, but needs no new closure for each event. */
+  readonly guardWith = <T>(action: (argument: T) => void, argument: T): void => {
+    if (this.#stopped) return;
+    try {
+      action(argument);
+    } catch (error) {
+      this.fail(error instanceof Error ? error : new Error(String(error)));
+    }
+  };
+
+  /** Schedules an iteration, to run after pending I/O. */
+  readonly wake = (): void => {
+    if (this.#isScheduled || this.#stopped) return;
+    this.#isScheduled = true;
+    this.env.timers.defer(this.#deferred);
+  };
+
+  readonly #deferred = (): void => {
+    this.#isScheduled = false;
+    this.guard(this.#iterate);
+  };
+
+  /** Handles everything that has arrived: in one pass, or in several while the node has more to do at once. */
+  readonly #iterate = (): void => {
+    if (this.#isIterating) throw new Error('an iteration began inside an iteration');
+    this.#isIterating = true;
+    const began = this.now();
+    let more = this.#pass();
+    for (let passes = 1; more && passes < maxPasses && this.now() - began < maxIterationMs; passes++)
+      more = this.#pass();
+    this.changes.look();
+    if (!this.snapshots.loading) {
+      // A round removes expired keys too, and empty entries would keep it waiting.
+      if (!this.application.rounds.isWaiting) this.#expiry.look();
+      this.application.endIteration();
+    }
+    this.links.flush();
+    const isSweeping = !this.applier.isBusy && this.store.sweep();
+    if (more || isSweeping) this.wake();
+    this.#isIterating = false;
+  };
+
+  /** Takes in what clients sent, replicates, applies and answers. Returns true if another pass can follow at once. */
+  #pass(): boolean {
+    const { store, outbox, reads, freeSpace, snapshots, application } = this;
+    // What members sent comes first, so that disk and network start early. But an append that follows at
+    // once tells the followers the commit index as well.
+    if (!this.#writes.hasForwarded) this.settle();
+    // Then what clients sent: parses it, seals it into an entry, and asks for the index of the reads.
+    const now = this.now();
+    if (!snapshots.loading) store.ingest(now);
+    if (freeSpace.refuses === 'all') outbox.refuseOpen();
+    this.#writes.send(now);
+    reads.start(now);
+    this.settle();
+    this.log.flush();
+    this.links.flush();
+    // Last what is committed by now: applies it, reads, and answers.
+    const commit = snapshots.loading ? 0 : Math.min(this.raft?.commit ?? 0, this.log.lastApplicable);
+    const hasEntries = this.applier.apply(commit);
+    // Reads see only published state, so they need not wait for the applier, which a flood of writes keeps busy.
+    const unfinished = (!snapshots.loading && reads.evaluate(now)) || hasEntries;
+    if (freeSpace.cutOff) reads.refuseBehind();
+    snapshots.proceed(now);
+    application.connections.flush();
+    // The application answers when this iteration is over, and the next round must not delay that.
+    const answers = application.proceed();
+    if (unfinished || answers) this.wake();
+    const isReady = store.ready && !snapshots.loading;
+    return !unfinished && !answers && (isReady || this.#writes.canSend(now) || reads.canStart);
+  }
+
+  // What Raft asks for
+
+  /** Carries out what Raft asks for, until there is nothing more. Returns true if there was anything. */
+  settle(): boolean {
+    let worked = false;
+    for (let ready = this.consensus.ready(); ready; ready = this.consensus.ready()) {
+      this.#carryOut(this.raft!, ready);
+      worked = true;
+    }
+    return worked;
+  }
+
+  #carryOut(raft: Raft, ready: Ready): void {
+    const { options, log } = this;
+    options.observer?.ready(raft, ready);
+    if (ready.hardState) log.saveVote({ ...ready.hardState, starts: log.vote.starts });
+    options.observer?.saved(raft);
+    if (ready.entries.length > 0) {
+      log.append(ready.entries);
+      log.flush();
+    }
+    if (ready.membershipChanged)
+      for (const change of this.roster.renew(raft.membership.index, raft.settledMembershipIndex))
+        options.log('info', change, { event: 'members.changed', index: raft.membership.index });
+    if (ready.leaveJoint) this.changes.leaveJoint();
+    this.#sendMessages(ready);
+    this.snapshots.carryOut(raft, ready);
+    if (ready.changed || ready.membershipChanged) this.freeSpace.roleChanged();
+    if (ready.changed) this.#roleChanged(raft);
+  }
+
+  /** The log holds everything up to this entry on disk. */
+  #persisted(index: number, term: number): void {
+    this.options.observer?.persisted(index, term);
+    this.guard(() => this.consensus.raftForInput()?.persisted(index, term));
+    this.wake();
+  }
+
+  /** Sends messages to the members, and read indexes to this node's own reads. */
+  #sendMessages({ messages, reads }: Ready): void {
+    const logTime = this.passingTime.now;
+    const { withholds } = this.rejoining;
+    for (let i = 0; i < messages.length; i++) {
+      const message = messages[i]!;
+      if (message.type !== 'readable' || message.index < 0) this.links.send(message);
+      else this.links.send(withholds ? { ...message, index: -1 } : { ...message, logTime });
+    }
+    for (let i = 0; i < reads.length; i++) {
+      const read = withholds ? { ...reads[i]!, index: -1 } : reads[i]!;
+      this.backups.answer(read.id, read.index, read.logTime ?? logTime);
+      if (read.id < 0) this.readiness.answer(read.id, read.index);
+      else this.reads.answer(read.id, read.index, read.logTime ?? logTime);
+    }
+  }
+
+  /** Leader, term or role have changed, or the node has repaired its log. */
+  #roleChanged(raft: Raft): void {
+    const { log } = this.options;
+    if (this.log.damaged && !raft.abstaining) {
+      this.log.repaired();
+      log('info', 'the data folder is repaired: this node votes and acknowledges again', { event: 'log.repaired' });
+    }
+    this.#ticker.pace(raft.role);
+    this.meters.follows(raft.leader, raft.term);
+    if (raft.role === 'leader')
+      log('info', `leader of term ${raft.term}`, { event: 'leader.elected', term: raft.term });
+    else if (raft.leader !== 0)
+      log('info', `follows node ${raft.leader} in term ${raft.term}`, {
+        event: 'leader.followed',
+        leader: raft.leader,
+        term: raft.term,
+      });
+    this.application.roleChanged();
+    this.readiness.look(this.now());
+    this.#sendAgain();
+  }
+
+  /** The leader, or the link to it, is a new one: repeats what the old one may not have had. */
+  #sendAgain(): void {
+    this.outbox.sendAgain();
+    this.reads.repeat(this.now(), true);
+  }
+
+  /** Proposes an entry with clients' commands, or sends it to the leader. */
+  readonly #dispatch: Dispatch = (entry: SealedEntry) => {
+    const { raft, links, application } = this;
+    if (!raft || raft.leader === 0 || this.rejoining.withholds) return 'no-leader';
+    if (!this.accepts(entry.record)) return 'full';
+    if (raft.role === 'leader' && application.rounds.wants(entry.record)) {
+      // A copy, because the outbox replaces the record of an entry that it gives up.
+      const record = application.isBatch(entry.record) ? entry.record : withFreshHeader(entry.record);
+      application.rounds.add({ ...entry, record });
+      return 'sent';
+    }
+    if (raft.role === 'leader') return this.consensus.propose(entry) === undefined ? 'no-leader' : 'proposed';
+    if (!links.isUp(raft.leader)) return 'no-leader';
+    const { sequence, record, payloadCrc } = entry;
+    links.send({ type: 'forward', from: this.id, to: raft.leader, term: raft.term, sequence, record, payloadCrc });
+    return 'sent';
+  };
+
+  /** Whether this node has applied all writes that it has sealed, or accepted as the leader. */
+  isSettled(): boolean {
+    const isWaiting = this.outbox.undecided > 0 || this.#writes.hasForwarded || this.application.rounds.isWaiting;
+    return !isWaiting && this.store.applied >= (this.raft?.lastIndex ?? 0);
+  }
+
+  accepts(record: Uint8Array): boolean {
+    return this.application.isBatch(record) || this.freeSpace.accepts(record);
+  }
+
+  // What arrives from other members
+
+  /** Handles a message from another member, which the transport has checked. */
+  receive(message: PeerMessage): void {
+    this.guardWith(this.#step, message);
+  }
+
+  readonly #step = (message: PeerMessage): void => {
+    const raft = this.consensus.raftForInput();
+    if (!raft) return;
+    if (this.roster.isStranger(message.from) && !isRequest(message)) return;
+    if (message.type === 'forward') {
+      // Otherwise the node drops it: after an answer the sender would only repeat it, before it can know of another
+      // leader.
+      if (raft.role === 'leader' && message.term === raft.term) this.#forwarded(message);
+    } else if (message.type === 'state') this.selfCheck.heard(message.from, message.index, message.hash);
+    else if (message.type === 'rebuild') this.snapshots.requested(message);
+    else if (message.type === 'freeSpace') this.capacity.heard(message);
+    else if (message.type === 'question' || message.type === 'answer') this.peers.receive(message);
+    else if (message.type === 'offer' || message.type === 'want' || message.type === 'chunk' || message.type === 'done')
+      this.snapshots.receive(message);
+    else if (!this.snapshots.drops(message)) this.#hand(raft, message);
+    const isBeat = message.type === 'heartbeat' || (message.type === 'heartbeatResponse' && message.round === 0);
+    if (!isBeat || this.#isScheduled || !this.#settleInline()) this.wake();
+  };
+
+  /** A committed entry that is too large for the store would stop every node. No store makes such an entry. */
+  #forwarded(entry: Forward): void {
+    const { length } = entry.record;
+    if (this.rejoining.withholds) return;
+    if (length === HEADER_BYTES) this.passingTime.wanted();
+    else if (length <= MAX_RECORD_BYTES) this.application.lease.admit(entry.from, () => this.#writes.add(entry));
+  }
+
+  /** Passes a message to Raft, with the membership that its entries set. */
+  #hand(raft: Raft, message: RaftMessage): void {
+    this.options.observer?.received(message);
+    if (message.type !== 'append') {
+      raft.step(message);
+      if (message.type === 'heartbeat' && message.from === raft.leader) this.consensus.logTime.heard();
+      return;
+    }
+    const entries = this.roster.note(message.entries);
+    raft.step(entries === message.entries ? message : { ...message, entries });
+  }
+
+  /** Carries out what Raft asks for. Returns false if the caller must run an iteration for other work. */
+  #settleInline(): boolean {
+    if (!this.#needsNoIteration) return false;
+    if (this.settle()) this.links.flush();
+    return this.#needsNoIteration;
+  }
+
+  get #needsNoIteration(): boolean {
+    return this.isIdle && !this.applier.isBusy && (this.raft?.commit ?? 0) <= this.applier.staged;
+  }
+
+  /** No client waits for an answer. */
+  get isIdle(): boolean {
+    const { outbox, store, reads } = this;
+    const hasWrites = outbox.undecided > 0 || store.openCommands > 0 || this.#writes.hasForwarded;
+    return !hasWrites && reads.idle && !store.delaying && this.application.isIdle;
+  }
+
+  link(peer: number, up: boolean): void {
+    this.guard(() => {
+      const raft = this.consensus.raftForInput();
+      if (!raft) return;
+      if (up) {
+        raft.reachable(peer);
+        this.peers.linked(peer);
+        this.application.linked(peer);
+      } else {
+        raft.unreachable(peer);
+        this.peers.lost(peer);
+        this.snapshots.lost(peer);
+      }
+      this.freeSpace.link(peer, up);
+      if (up && peer === raft.leader) this.#sendAgain();
+      this.wake();
+    });
+  }
+
+  // What happens with time
+
+  readonly #tick = (): void => {
+    const raft = this.consensus.raftForInput();
+    this.changes.look();
+    this.#stopIfOut(raft);
+    if (this.#stopped) return;
+    const now = this.now();
+    this.meters.loopDelays.add(this.#ticker.pass(raft, now));
+    if (raft?.role === 'leader') this.consensus.logTime.heard();
+    this.snapshots.tick(now);
+    if (this.#settleInline()) return;
+    this.#giveUpLate(now);
+    this.#iterate();
+  };
+
+  /** Repeats requests without an answer, and answers clients that have waited for too long. */
+  #giveUpLate(now: number): void {
+    const { requestTimeoutMs } = this.options;
+    const deadline = now - requestTimeoutMs;
+    const hasLeader = this.consensus.leader !== 0 && !this.rejoining.withholds;
+    this.reads.repeat(now, false);
+    const placeBy = now - requestTimeoutMs / 2;
+    this.application.forwarder.refuse(placeBy, this.outbox.giveUp(deadline, placeBy, hasLeader));
+    this.outbox.nudge(now);
+    this.reads.giveUp(deadline, hasLeader);
+  }
+
+  /** Stops a removed node once its removal is committed and it does not lead. */
+  #stopIfOut(raft: Raft | undefined): void {
+    const { roster } = this;
+    if (!raft || !roster.isOut || raft.role === 'leader' || !raft.membership.committed) return;
+    const taken = roster.members.some((member) => member.id === this.id && member.kind !== Kind.removed);
+    this.fail(outError(this.options, taken));
+  }
+
+  /** Every second: looks after disk, memory, members and idle transactions. */
+  readonly #lookAround = (): void => {
+    const { log, links, snapshots, store } = this;
+    const now = this.now();
+    log.checkAlone();
+    log.checkSpace();
+    checkDiskSpeed(this, this.#slowDisk, now);
+    this.freeSpace.repeat(now);
+    this.#certificateExpiry.look();
+    this.readiness.look(now);
+    this.application.everySecond(now);
+    this.#leaderless.look(now, this.raft, this.id, (peer) => links.isUp(peer));
+    if (snapshots.loading) return;
+    this.versions.look();
+    this.changes.recordMoves();
+    store.rollBackIdle(now - this.options.transactionIdleMs);
+    this.capacity.look(now);
+    this.shortages.look(now);
+    snapshots.look();
+  };
+
+  /** The free space on the disk has changed. The log may need a snapshot at once, to free some. */
+  readonly #spaceChanged = (): void => {
+    this.freeSpace.ownChanged();
+    if (this.log.freeSpace.pressed) this.env.timers.defer(() => this.guard(() => this.snapshots.look()));
+  };
+
+  // The end
+
+  /** Stops at once, without answering clients. */
+  fail(error: Error): void {
+    if (this.#stopped) return;
+    this.halt();
+    this.readiness.end(error.message);
+    this.application.failed(error);
+  }
+
+  get isStopped(): boolean {
+    return this.#stopped;
+  }
+
+  /** Ends the loop and its timers. */
+  halt(): void {
+    this.#stopped = true;
+    this.#ticker.stop();
+    this.#everySecond.cancel();
+    this.#expiry.stop();
+    this.backups.stop();
+    this.snapshots.stop();
+    this.application.halted();
+  }
+}

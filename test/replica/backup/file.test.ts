@@ -1,0 +1,80 @@
+/** The backup file: its bytes stay readable, every damage is found, and it gets its name only when it is complete. */
+import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, expect, it } from 'vitest';
+import { realDisk } from '../../../src/env/real-disk.js';
+import { type Backup, BackupReader, encodeBackup, writeBackup } from '../../../src/replica/backup/file.js';
+import { decodeBackup } from '../../../src/replica/backup/transfer.js';
+import { NodeError } from '../../../src/replica/options.js';
+import { versions } from '../../../src/store/store.js';
+
+/** Written by `backup save` in format 1. Never write it anew: later programs must read these bytes. */
+const golden = readFileSync(new URL('./format-1.backup', import.meta.url));
+const folder = mkdtempSync(join(tmpdir(), 'distributed-backup-'));
+afterAll(() => rmSync(folder, { recursive: true }));
+
+async function all(chunks: Backup['chunks']): Promise<Uint8Array[]> {
+  const found: Uint8Array[] = [];
+  for await (const chunk of chunks) found.push(chunk);
+  return found;
+}
+
+async function decode(...pieces: Uint8Array[]) {
+  const { header, chunks } = await decodeBackup(pieces, 'it');
+  return { header, chunks: await all(chunks) };
+}
+
+const encode = async (backup: Backup) => Buffer.concat(await all(encodeBackup(backup)));
+
+it('reads a file of format 1, in any pieces, and writes the same bytes', async () => {
+  const backup = await decode(golden);
+  expect(backup.header).toMatchObject({ dataVersion: 6, state: { keys: 2 } });
+  expect(await decode(...[...golden].map((byte) => Uint8Array.of(byte)))).toEqual(backup);
+  expect(await encode(backup)).toEqual(golden);
+});
+
+it('finds every changed byte, every cut, and bytes after the end', async () => {
+  for (let at = 0; at < golden.length; at++) {
+    const changed = Buffer.from(golden);
+    changed[at]! ^= 1 << (at % 8);
+    await expect(decode(changed), `byte ${at}`).rejects.toThrow(/^it (is damaged|is not a backup|has backup format)/);
+    await expect(decode(golden.subarray(0, at))).rejects.toThrow(at === 0 ? /is empty/ : /is cut short/);
+  }
+  await expect(decode(golden, golden)).rejects.toThrow(/more bytes follow/);
+});
+
+it('finds a frame that is missing, and records that are not those of the header', async () => {
+  const { header, chunks } = await decode(golden);
+  const frames = await all(encodeBackup({ header, chunks }));
+  await expect(decode(frames[0]!, frames.at(-1)!)).rejects.toThrow(/checksum/);
+  await expect(decode(await encode({ header, chunks: [] }))).rejects.toThrow(/has 0 keys/);
+  const state = { ...header.state, stateHash: '0'.repeat(16) };
+  await expect(decode(await encode({ header: { ...header, state }, chunks }))).rejects.toThrow(/state hash/);
+});
+
+it('names a newer format, and a newer data version', async () => {
+  const newer = Buffer.from(golden);
+  newer[12] = 2;
+  await expect(decode(newer)).rejects.toThrow(/backup format 2.*newer release/);
+  const { header, chunks } = await decode(golden);
+  const bytes = await encode({ header: { ...header, dataVersion: versions.newest + 1 }, chunks });
+  await expect(decode(bytes)).rejects.toThrow(/data version \d+.*newer release/);
+});
+
+it('replaces a file only by a complete one, which only its owner may read', async () => {
+  const [disk, path] = [realDisk(), join(folder, 'backup')];
+  const { header, chunks } = await decode(golden);
+  writeFileSync(path, 'older');
+  function* failing() {
+    yield* chunks;
+    throw new NodeError('lost');
+  }
+  await expect(writeBackup(disk, path, `${path}.part`, { header, chunks: failing() })).rejects.toThrow('lost');
+  expect([readdirSync(folder), readFileSync(path, 'utf8')]).toEqual([['backup'], 'older']);
+  await writeBackup(disk, path, `${path}.part`, { header, chunks });
+  expect(statSync(path).mode & 0o777).toBe(0o600);
+  const reader = new BackupReader(disk, path);
+  expect([reader.header, reader.next(), reader.next()]).toEqual([header, ...chunks, undefined]);
+  reader.close();
+});

@@ -1,0 +1,147 @@
+/** A node sends its state for a backup: from any member, on a full disk, to slow readers, to administrators only. */
+import { describe, expect, it } from 'vitest';
+import type { NodeRuntime } from '../../../src/node/main.js';
+import type { Login } from '../../../src/protocol/cluster.js';
+import { maxTransfers } from '../../../src/replica/backup/backups.js';
+import type { NodeOptions } from '../../../src/replica/options.js';
+import { BackupClient } from '../../../src/sim/backup-client.js';
+import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
+
+async function start(seed: string, options: Partial<NodeOptions> = {}): Promise<SimCluster> {
+  const cluster = new SimCluster(seed, ['wasm', 'js', 'wasm'], { segmentBytes: 65_536, ...options });
+  cluster.startAll();
+  await set(cluster, 'begun', '1');
+  return cluster;
+}
+
+async function set(cluster: SimCluster, key: string, value: string): Promise<void> {
+  expect(await cluster.ask(await cluster.leader(), `SET ${key} ${value}`)).toBe('OK');
+}
+
+async function save(cluster: SimCluster, node: SimNode, login?: Login): Promise<BackupClient> {
+  const client = new BackupClient(cluster, node, undefined, login);
+  await cluster.until(() => client.isOver);
+  return client;
+}
+
+const partsOf = (node: SimNode) => (node.running as NodeRuntime).node;
+
+describe('a backup', () => {
+  it('comes from every member, and counts as saved once the client says so', async () => {
+    const cluster = await start('any');
+    for (const node of cluster.nodes) {
+      await set(cluster, 'last', `${node.id}`);
+      expect(partsOf(node).backups.lastSavedMs).toBeUndefined();
+      const { values, isFromLog } = await (await save(cluster, node)).state();
+      expect([Object.fromEntries(values), isFromLog]).toEqual([{ begun: '1', last: `${node.id}` }, false]);
+      await cluster.until(() => partsOf(node).backups.lastSavedMs !== undefined);
+    }
+  });
+
+  it('does not come from a member that is cut off, even with stale reads', async () => {
+    const cluster = await start('cut off', { read: 'stale' });
+    const old = await cluster.leader();
+    cluster.partition(old);
+    const { answer, isComplete } = await save(cluster, old);
+    expect([JSON.parse(answer!), isComplete]).toEqual([
+      { error: 'it reaches no leader with a majority', leader: null, again: true },
+      false,
+    ]);
+  });
+
+  it('has the date of its log time, which stands still in an idle cluster', async () => {
+    const cluster = await start('idle');
+    await cluster.sleep(2_000);
+    await set(cluster, 'last', '1');
+    await cluster.sleep(20_000);
+    for (const node of cluster.nodes) {
+      const { header } = await (await save(cluster, node)).state();
+      expect(Math.abs(header.savedMs! - header.dateMs - 20_000)).toBeLessThan(1_000);
+    }
+  });
+
+  it.each([
+    ['no snapshot', false],
+    ['an older snapshot', true],
+  ])('comes from full disks with %s', async (seed, hasSnapshot) => {
+    const cluster = await start(seed);
+    await set(cluster, 'large', 'v'.repeat(600_000));
+    await set(cluster, 'gone', '1');
+    if (hasSnapshot) for (const node of cluster.nodes) await save(cluster, node);
+    await cluster.ask(cluster.node(1), 'DEL gone');
+    await set(cluster, 'last', '2');
+    for (const node of cluster.nodes) node.disk.capacity = 0;
+    for (const node of cluster.nodes) {
+      const { values, isFromLog } = await (await save(cluster, node)).state();
+      expect([[...values.keys()].sort(), values.get('large')!.length]).toEqual([['begun', 'large', 'last'], 600_000]);
+      expect(isFromLog).toBe(true);
+    }
+    cluster.assertHealthy();
+  });
+});
+
+describe('a reader that stalls', () => {
+  async function stalled(seed: string) {
+    const cluster = await start(seed, { snapshotLogBytes: 65_536 });
+    for (let i = 0; i < 6; i++) await set(cluster, `key${i}`, 'a'.repeat(500_000));
+    const node = cluster.node(1);
+    const client = new BackupClient(cluster, node);
+    client.socket.pause();
+    await cluster.sleep(1_000);
+    return { cluster, node, client };
+  }
+
+  it('pins no revision and keeps no log, and still gets its moment', async () => {
+    const { cluster, node, client } = await stalled('stall');
+    const { log, snapshots, store } = partsOf(node);
+    const { applied } = store;
+    expect(snapshots.pinned).toBe(false);
+    for (let i = 0; log.firstIndex() <= applied + 1 && i < 100; i++) await set(cluster, 'key0', 'b'.repeat(500_000));
+    expect(log.firstIndex()).toBeGreaterThan(applied + 1);
+    client.socket.resume();
+    await cluster.until(() => client.isOver);
+    expect((await client.state()).values.get('key0')![0]).toBe('a');
+  });
+
+  it('gives way to new backups: the node has not sent it everything', async () => {
+    const { cluster, node, client } = await stalled('many');
+    for (let i = 1; i < maxTransfers; i++) new BackupClient(cluster, node).socket.pause();
+    await cluster.sleep(1_000);
+    expect((await save(cluster, node)).isComplete).toBe(true);
+    client.socket.resume();
+    await cluster.until(() => client.isOver);
+    await expect(client.state()).rejects.toThrow(/did not send the whole backup/);
+  });
+});
+
+describe('the permission for a backup', () => {
+  async function addUsers(cluster: SimCluster, node: SimNode): Promise<void> {
+    const admin = cluster.client(node, 'resp');
+    for (const rules of ['root on >secret ~* &* +@all', 'app on >secret ~* +@all -@admin', 'default off'])
+      expect(await admin.ask(`ACL SETUSER ${rules}`)).toMatch(/OK/);
+  }
+
+  it('is that of an administrator, on either store', async () => {
+    const cluster = await start('users');
+    await addUsers(cluster, cluster.node(1));
+    for (const node of [cluster.node(1), cluster.node(2)]) {
+      expect((await save(cluster, node)).answer).toMatch(/log in first/);
+      expect((await save(cluster, node, { user: 'app', password: 'secret' })).answer).toMatch(/may not administer/);
+      expect((await save(cluster, node, { user: 'root', password: 'secret' })).isComplete).toBe(true);
+    }
+    expect((await save(cluster, cluster.node(1), { user: 'root', password: 'typo' })).answer).toMatch(/are wrong/);
+  });
+
+  it('is checked again by a member that learns of the users while it catches up', async () => {
+    const cluster = await start('behind');
+    await cluster.sleep(2_000);
+    cluster.partition(cluster.node(3));
+    await cluster.sleep(3_000);
+    await addUsers(cluster, cluster.node(1));
+    const client = new BackupClient(cluster, cluster.node(3));
+    await cluster.sleep(100);
+    cluster.heal();
+    await cluster.until(() => client.isOver);
+    expect(client.answer).toMatch(/log in first/);
+  });
+});

@@ -1,0 +1,114 @@
+/** Members whose memory holds less than that of the others, or less than the cluster's limit. */
+import { readFileSync } from 'node:fs';
+import { describe, expect, it } from 'vitest';
+import { foundingLimit, heapBytes } from '../../../src/replica/health/memory.js';
+import { defaultNodeOptions, type NodeOptions } from '../../../src/replica/options.js';
+import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
+import { JsStore } from '../../../src/store/twin/js-store.js';
+import { change, founders, statusOf } from '../../node/clusters.js';
+
+const MiB = 1024 ** 2;
+const GiB = 1024 ** 3;
+
+/** A store with a given capacity. */
+class SmallStore extends JsStore {
+  static holds = 3 * MiB;
+  override capacity(): number {
+    return SmallStore.holds;
+  }
+}
+
+async function limitAt(cluster: SimCluster, node: SimNode): Promise<number> {
+  return (JSON.parse((await cluster.ask(node, 'STATUS'))!) as { memory: { limit: number } }).memory.limit;
+}
+
+describe('a member that has too little memory for the limit', () => {
+  it.each([
+    ['another member leads', 1],
+    ['it leads itself', 3],
+  ])('warns, and the limit is lowered when the data comes close to its capacity, where %s', async (_, first) => {
+    SmallStore.holds = 3 * MiB;
+    const cluster = new SimCluster('small', ['wasm', 'wasm', 'js'], { memoryLimitBytes: 64 * MiB });
+    const small = cluster.node(3);
+    for (const node of cluster.nodes) {
+      const makeStore: Partial<NodeOptions> = node === small ? { makeStore: (options) => new SmallStore(options) } : {};
+      cluster.start(node, { ...founders(cluster), ...makeStore });
+    }
+    await cluster.leader();
+    expect(await change(cluster, { request: 'transfer', to: first })).toEqual({ leader: first });
+    const client = cluster.client(cluster.node(1));
+    let taken = 0;
+    let reply = await client.ask('SET first 1');
+    for (; reply === 'OK'; taken++) {
+      reply = await client.ask(`SET key${taken} ${'v'.repeat(30_000)}`);
+      // Slow enough for the leader, which looks every second.
+      await cluster.sleep(200);
+    }
+    expect(reply).toMatch(/^ERR out-of-memory the memory limit is reached; delete keys/);
+    expect(taken).toBeGreaterThan(80);
+    expect(taken).toBeLessThan(105);
+    for (const node of cluster.nodes) expect(await limitAt(cluster, node)).toBe(3 * MiB);
+    expect(small.lines.join('\n')).toContain(
+      "this node has memory for about 3MiB of such data, less than the cluster's",
+    );
+    const leader = await cluster.leader();
+    expect(leader.lines.join('\n')).toContain(
+      'node 3 has memory for 3MiB of data: the memory limit is lowered to that',
+    );
+    // Keys can be deleted.
+    expect(await client.ask('DEL key1 key2')).toBe('(integer) 2');
+    expect(await client.ask('SET again 1')).toBe('OK');
+    // The member now has more memory.
+    SmallStore.holds = 64 * MiB;
+    await cluster.sleep(6_000);
+    expect(await change(cluster, { request: 'limit', bytes: 32 * MiB })).toEqual({ done: true });
+    await cluster.sleep(3_000);
+    expect(await limitAt(cluster, small)).toBe(32 * MiB);
+    expect((await statusOf(cluster, leader)).members).toHaveLength(3);
+    cluster.assertHealthy();
+  });
+});
+
+describe('the memory limit of a new cluster', () => {
+  const lines: string[] = [];
+  const founded = (memoryBytes: number | undefined, memoryLimitBytes: number = defaultNodeOptions.memoryLimitBytes) => {
+    const log = (_: string, text: string) => lines.push(text);
+    const options = { ...defaultNodeOptions, dataDir: '/data', log, memoryLimitBytes };
+    return foundingLimit(memoryBytes === undefined ? options : { ...options, memoryBytes });
+  };
+
+  it('is the one in the options if the process has enough memory', () => {
+    expect(founded(undefined)).toBe(2 * GiB);
+    expect(founded(16 * GiB)).toBe(2 * GiB);
+    expect(founded(16 * GiB, 3 * GiB)).toBe(3 * GiB);
+    expect(founded(GiB, 100 * MiB)).toBe(100 * MiB);
+    expect(lines).toEqual([]);
+  });
+
+  it('is otherwise what safely fits into that memory, and the log says so', () => {
+    const limit = founded(GiB);
+    expect(limit).toBeGreaterThan(350 * MiB);
+    expect(limit).toBeLessThan(heapBytes(GiB)! / 1.9);
+    expect(lines).toEqual([
+      `the memory limit of the new cluster is ${limit / MiB}MiB, not 2048MiB: this process may use 1024MiB`,
+    ]);
+  });
+
+  it('is what docs/configuration.md says', () => {
+    const bytes = (size: string, unit: string) => Number(size.replace(',', '')) * (unit === 'GiB' ? GiB : MiB);
+    const rows = readFileSync('docs/configuration.md', 'utf8').matchAll(
+      /^\| ([\d.]+) ([MG]iB).* \| ([\d,]+) ([MG]iB) \|$/gm,
+    );
+    const stated = [...rows].map(([, memory, unit, limit, limitUnit]) => [
+      bytes(memory!, unit!),
+      bytes(limit!, limitUnit!),
+    ]);
+    expect(stated).toHaveLength(6);
+    for (const [memory, limit] of stated) expect(founded(memory)).toBe(limit);
+  });
+
+  it('leaves some memory to the process itself', () => {
+    for (const memory of [GiB / 2, GiB, 3 * GiB]) expect(heapBytes(memory)).toBeLessThan(memory - 192 * MiB);
+    expect(heapBytes(16 * GiB)).toBeUndefined();
+  });
+});

@@ -1,0 +1,445 @@
+/**
+ * Full disks: the cluster refuses writes with a definite error while a majority has no space. Reads go on, and the
+ * cluster recovers by itself.
+ */
+import { describe, expect, it } from 'vitest';
+import { SECTOR } from '../../../src/log/segments/sector.js';
+import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
+import { change } from '../../node/clusters.js';
+import { files } from '../../support/snapshots.js';
+
+const value = 'v'.repeat(900);
+
+function three(seed: string, options = {}): { cluster: SimCluster; nodes: [SimNode, SimNode, SimNode] } {
+  const cluster = new SimCluster(seed, ['wasm', 'js', 'wasm'], { segmentBytes: 65_536, ...options });
+  cluster.startAll();
+  return { cluster, nodes: cluster.nodes as [SimNode, SimNode, SimNode] };
+}
+
+function fill(node: SimNode): void {
+  node.disk.capacity = 0;
+}
+
+function free(node: SimNode): void {
+  node.disk.capacity = Number.POSITIVE_INFINITY;
+}
+
+/** Leaves this many bytes free. */
+function leave(node: SimNode, bytes: number): void {
+  const much = 2 ** 40;
+  node.disk.capacity = much;
+  node.disk.capacity = much - node.disk.free('/data') + bytes;
+}
+
+/** Bytes at the end of the last segment that still hold the pattern with which the log fills a new one. */
+function unusedBytes(node: SimNode): number {
+  const bytes = Buffer.from(node.disk.content(`/data/${files(node, '.seg').at(-1)}`));
+  let end = bytes.length;
+  while (bytes.toString('latin1', end - SECTOR, end - SECTOR + 4) === 'DLFP') end -= SECTOR;
+  return bytes.length - end;
+}
+
+/** Writes until the node refuses. Returns the number of writes that it accepted. */
+async function writeUntilFull(cluster: SimCluster, node: SimNode): Promise<number> {
+  const client = cluster.client(node);
+  for (let taken = 0; taken < 1_000; taken++) {
+    const reply = await client.ask(`SET key${taken} ${value}`, 20_000);
+    if (reply === 'OK') continue;
+    expect(reply).toMatch(/^ERR disk-full /);
+    client.close();
+    return taken;
+  }
+  throw new Error('no write was refused');
+}
+
+describe('a small disk', () => {
+  it.each([
+    100_000, 1_000_000,
+  ])('of a lone node is reported once, while values of %i bytes come and go', async (bytes) => {
+    const cluster = new SimCluster('hovering', ['wasm'], { segmentBytes: 16 * 1024 ** 2 });
+    cluster.node(1).disk.capacity = 12 * 1024 ** 2;
+    cluster.startAll();
+    const node = await cluster.leader();
+    const client = cluster.client(node);
+    const told = (text: string) => node.lines.filter((line) => line.includes(text)).length;
+    let next = 0;
+    for (let round = 0; round < 6; round++) {
+      while ((await client.ask(`SET key${next} ${'v'.repeat(bytes)}`)) === 'OK') next++;
+      await cluster.sleep(2_000);
+      await client.ask(`DEL key${--next} key${--next}`);
+      await cluster.sleep(2_000);
+    }
+    expect([told('refused; free some space'), told('free space again')]).toEqual([1, 0]);
+    expect(told('is full: ')).toBeLessThan(2);
+    fill(node);
+    await writeUntilFull(cluster, node);
+    expect(JSON.parse((await client.ask('STATUS'))!).disk).toEqual({ full: true, majorityFull: true });
+    free(node);
+    await cluster.sleep(100_000);
+    expect(told('free space again')).toBe(1);
+  });
+
+  it('does not fill up with the log of a little data: no write is refused', async () => {
+    for (const stores of [['wasm'], ['wasm', 'js', 'wasm']] as const) {
+      const cluster = new SimCluster(`small ${stores.length}`, stores, { segmentBytes: 16 * 1024 ** 2 });
+      for (const node of cluster.nodes) node.disk.capacity = 8.5 * 1024 ** 2;
+      cluster.startAll();
+      const client = cluster.client(await cluster.leader());
+      const large = 'v'.repeat(10_000);
+      for (let i = 0; i < 1_500; i++) expect(await client.ask(`SET key${i % 10} ${i}${large}`, 20_000)).toBe('OK');
+      for (const node of cluster.nodes) expect(await cluster.ask(node, 'GET key9')).toBe(`"1499${large}"`);
+      cluster.assertHealthy();
+    }
+  });
+
+  it('lets a follower catch up on more entries than the disk holds', async () => {
+    const { cluster, nodes } = three('backlog', { segmentBytes: 16 * 1024 ** 2 });
+    const leader = await cluster.leader();
+    const small = nodes.find((node) => node !== leader)!;
+    cluster.kill(small);
+    const client = cluster.client(leader);
+    for (let i = 0; i < 200; i++) expect(await client.ask(`SET key${i % 8} ${'v'.repeat(60_000)}`)).toBe('OK');
+    small.disk.capacity = 6 * 1024 ** 2;
+    cluster.restart(small);
+    await cluster.sleep(5_000);
+    // Now a majority needs its disk.
+    cluster.kill(nodes.find((node) => node !== leader && node !== small)!);
+    expect(await cluster.ask(small, 'SET after 1', 20_000)).toBe('OK');
+    cluster.assertHealthy();
+  });
+});
+
+describe('a small disk that hangs', () => {
+  it('does not keep its node from serving what the others have stored', async () => {
+    const { cluster, nodes } = three('hangs', { segmentBytes: 16 * 1024 ** 2 });
+    const leader = await cluster.leader();
+    const small = nodes.find((node) => node !== leader)!;
+    leave(small, 16 * 1024 ** 2);
+    await cluster.sleep(2_000);
+    small.slowDisk(60_000, 60_000);
+    expect(await cluster.ask(small, 'SET k v')).toBe('OK');
+    expect(await cluster.ask(small, 'GET k')).toBe('"v"');
+  });
+});
+
+describe('a member that receives a snapshot', () => {
+  it('frees space for it by shortening its own log', async () => {
+    const { cluster, nodes } = three('brought', { segmentBytes: 1_048_576 });
+    const leader = await cluster.leader();
+    const far = nodes.find((node) => node !== leader)!;
+    const client = cluster.client(leader);
+    for (let i = 0; i < 1_000; i++) expect(await client.ask(`SET key${i % 10} ${value}`, 20_000)).toBe('OK');
+    cluster.kill(far);
+    for (let i = 0; i < 1_500; i++) expect(await client.ask(`SET more${i} ${value}`, 20_000)).toBe('OK');
+    // The snapshot has 1.4 MB. There is less space than that, even without the spare segment, until the node shortens
+    // its log of a megabyte.
+    leave(far, 200_000);
+    leave(leader, 2_500_000);
+    await cluster.until(() => leader.lines.some((text) => text.includes('took a snapshot')));
+    cluster.restart(far);
+    await cluster.until(() => far.lines.some((text) => text.includes('loaded the snapshot')));
+    await cluster.sleep(2_000);
+    expect((await cluster.status(far)).stateHash).toBe((await cluster.status(leader)).stateHash);
+    cluster.assertHealthy();
+  });
+});
+
+describe('a disk that is too small for the data', () => {
+  it('refuses writes that store more, and accepts deletions, until there is free space again', async () => {
+    for (const stores of [['js'], ['wasm', 'js', 'wasm']] as const) {
+      const cluster = new SimCluster(`outgrown ${stores.length}`, stores, { segmentBytes: 65_536 });
+      for (const node of cluster.nodes) node.disk.capacity = 2_200_000;
+      cluster.startAll();
+      const client = cluster.client(await cluster.leader());
+      const ask = (line: string): Promise<string | undefined> => client.ask(line, 20_000);
+      for (let round = 0; round < 2; round++) {
+        let taken = 0;
+        while ((await ask(`SET ${round}-${taken} ${value}`)) === 'OK') taken++;
+        expect(taken).toBeGreaterThan(300);
+        await cluster.sleep(5_000);
+        let more = 0;
+        for (; (await ask(`SET ${round}-more${more} ${value}`)) === 'OK'; more++) expect(more).toBeLessThan(1_000);
+        // One by one, as users do, and keys that do not exist too.
+        for (let i = 0; i < taken; i++) expect(await ask(`DEL ${round}-${i}`)).toBe('(integer) 1');
+        for (let i = 0; i < 300; i++) expect(await ask(`DEL absent${i}`)).toBe('(integer) 0');
+        expect(await ask(`DEL ${Array.from({ length: more }, (_, i) => `${round}-more${i}`).join(' ')} x`)).toMatch(
+          /^\(/,
+        );
+        await cluster.sleep(1_000);
+        expect(await ask(`SET a${round} 1`)).toBe('OK');
+      }
+      expect(await ask('COUNT')).toBe('(integer) 2');
+      cluster.assertHealthy();
+    }
+  });
+});
+
+describe('disks with space for small entries only', () => {
+  it('make every member refuse a larger write at once, whichever node leads', async () => {
+    const { cluster, nodes } = three('small entries');
+    await cluster.leader();
+    for (const node of nodes) leave(node, 700_000);
+    // In the second round each leader already knows what the others have space for.
+    for (const to of [1, 2, 3, 1, 2, 3]) {
+      expect(await change(cluster, { request: 'transfer', to })).toEqual({ leader: to });
+      await cluster.sleep(2_000);
+      for (const node of nodes) {
+        expect(await cluster.ask(node, `SET large ${'v'.repeat(900_000)}`, 20_000)).toMatch(/^ERR disk-full /);
+        expect(await cluster.ask(node, 'SET small 1')).toBe('OK');
+      }
+    }
+    cluster.assertHealthy();
+  });
+});
+
+describe('a quota that the system does not report', () => {
+  it('is noticed and respected: the node refuses more data, and deletions free space', async () => {
+    const cluster = new SimCluster('quota', ['js'], { segmentBytes: 1_048_576 });
+    const [node] = cluster.nodes as [SimNode];
+    node.disk.capacity = 8_000_000;
+    node.disk.free = () => 1e12;
+    cluster.startAll();
+    const client = cluster.client(await cluster.leader());
+    const ask = (line: string): Promise<string | undefined> => client.ask(line, 20_000);
+    for (let i = 0; i < 1_000; i++) expect(await ask(`SET key${i % 10} ${value.repeat(20)}`)).toBe('OK');
+    let taken = 0;
+    while ((await ask(`SET more${taken} ${value}`)) === 'OK') taken++;
+    expect(taken).toBeGreaterThan(2_000);
+    for (let i = 0; i < taken / 2; i++) expect(await ask(`DEL more${i}`)).toBe('(integer) 1');
+    await cluster.sleep(2_000);
+    expect(await ask('SET a 1')).toBe('OK');
+    cluster.assertHealthy();
+  });
+});
+
+describe('a full disk', () => {
+  it('lets a node start and serve although its last segment is used up', async () => {
+    const cluster = new SimCluster('used up', ['wasm'], { segmentBytes: 16 * 1024 ** 2 });
+    const node = cluster.node(1);
+    node.disk.capacity = 16 * 1024 ** 2;
+    cluster.startAll();
+    const client = cluster.client(await cluster.leader());
+    for (let i = 0; i < 250; i++) expect(await client.ask(`SET key${i} ${'v'.repeat(20_000)}`)).toBe('OK');
+    await cluster.sleep(1_500);
+    leave(node, 300_000);
+    await cluster.sleep(2_500);
+    for (let left = unusedBytes(node); left >= 2 * SECTOR; left = unusedBytes(node))
+      for (let i = 0; i < left / (4 * SECTOR); i++) expect(await client.ask('DEL absent')).toBe('(integer) 0');
+    cluster.kill(node);
+    cluster.restart(node);
+    await cluster.sleep(10_000);
+    expect(await cluster.ask(node, 'DEL key1')).toBe('(integer) 1');
+    cluster.assertHealthy();
+  });
+
+  it('that another program filled for a moment: writes go on afterwards', async () => {
+    const cluster = new SimCluster('a moment', ['wasm']);
+    const [node] = cluster.nodes as [SimNode];
+    cluster.startAll();
+    const client = cluster.client(await cluster.leader());
+    for (let i = 0; i < 200; i++) expect(await client.ask(`SET key${i} ${value}`)).toBe('OK');
+    await cluster.sleep(3_000);
+    // The write that was under way ends with an error when there is plenty of free space again.
+    node.diskDelayMs = [20, 20];
+    Object.assign(node.disk, { capacity: 0, copies: true });
+    const reply = client.ask('SET a 1', 20_000);
+    await cluster.sleep(10);
+    Object.assign(node.disk, { capacity: 2 ** 40, copies: false });
+    expect(await reply).toBe('OK');
+    await cluster.sleep(3_000);
+    expect(await client.ask('SET a 2', 20_000)).toBe('OK');
+    cluster.assertHealthy();
+  });
+
+  it('of a majority: every node refuses writes, reads go on, and writes are accepted again when there is free space', async () => {
+    const { cluster, nodes } = three('all full');
+    expect(await cluster.ask(nodes[0], 'SET a 1')).toBe('OK');
+    const leader = await cluster.leader();
+    nodes.forEach(fill);
+    const taken = await writeUntilFull(cluster, nodes.find((node) => node !== leader)!);
+    for (const node of nodes) {
+      expect(await cluster.ask(node, 'SET b 1')).toMatch(/^ERR disk-full /);
+      expect(await cluster.ask(node, `GET key${taken - 1}`)).toBe(`"${value}"`);
+      expect(await cluster.ask(node, 'GET b')).toBe('(nil)');
+    }
+    // Far longer than the time-out of a request: the cluster stays as it is.
+    await cluster.sleep(30_000);
+    expect(await cluster.ask(nodes[1], 'SET b 1')).toMatch(/^ERR disk-full /);
+    nodes.forEach(free);
+    await cluster.sleep(3_000);
+    for (const node of nodes) expect(await cluster.ask(node, `SET b ${node.id}`)).toBe('OK');
+    expect(await cluster.ask(nodes[0], 'COUNT')).toBe(`(integer) ${taken + 2}`);
+    cluster.assertHealthy();
+  });
+
+  it('of a majority that can write nothing at all: reads go on, also beside reads that show the time', async () => {
+    const { cluster, nodes } = three('not even in place');
+    expect(await cluster.ask(nodes[0], 'SET a 1 PX 3600000')).toBe('OK');
+    for (const { disk } of nodes) Object.assign(disk, { capacity: 0, copies: true });
+    await cluster.sleep(20_000);
+    let shown = 3_600_000;
+    let slowest = 0;
+    for (let i = 0; i < 9; i++) {
+      const asked = cluster.now;
+      const node = nodes[i % 3]!;
+      const [left, value, begun] = await Promise.all(
+        ['PTTL a', 'GET a', 'BEGIN'].map((line) => cluster.ask(node, line)),
+      );
+      expect([value, begun]).toEqual(['"1"', 'OK']);
+      const now = Number(/^\(integer\) (\d+)$/.exec(left!)![1]);
+      expect(now).toBeLessThanOrEqual(shown);
+      shown = now;
+      if (i >= 3) slowest = Math.max(slowest, cluster.now - asked);
+    }
+    expect(slowest).toBeLessThan(250);
+    nodes.forEach(free);
+    await cluster.sleep(3_000);
+    expect(await cluster.ask(nodes[1], 'PTTL a')).toMatch(/^\(integer\) 35[67]\d{4}$/);
+    cluster.assertHealthy();
+  });
+
+  it('of one follower delays no client, and the follower catches up when it has free space', async () => {
+    const { cluster, nodes } = three('one full');
+    const leader = await cluster.leader();
+    const full = nodes.find((node) => node !== leader)!;
+    fill(full);
+    const client = cluster.client(full);
+    for (let i = 0; i < 300; i++) expect(await client.ask(`SET key${i} ${value}`, 20_000)).toBe('OK');
+    free(full);
+    await cluster.sleep(5_000);
+    const [one, other] = [await cluster.status(full), await cluster.status(leader)];
+    expect(one.stateHash).toBe(other.stateHash);
+    cluster.assertHealthy();
+  });
+
+  it('of one follower for a long time: the follower refuses writes at once, serves the reads that it can, and catches up later', async () => {
+    const { cluster, nodes } = three('cut off', { snapshotLogBytes: 1_000_000 });
+    const leader = await cluster.leader();
+    const full = nodes.find((node) => node !== leader)!;
+    fill(full);
+    const client = cluster.client(full);
+    const replies: (string | undefined)[] = [];
+    let slowest = 0;
+    while (!replies.at(-1)?.startsWith('ERR ')) {
+      replies.push(await client.ask(`SET key${replies.length % 300} ${value}`, 20_000));
+      expect(replies.length).toBeLessThan(5_000);
+    }
+    // Writes that were under way may take effect. Later ones get an error at once, and take no effect.
+    expect(replies.filter((reply) => reply !== 'OK').length).toBeLessThanOrEqual(3);
+    expect(await cluster.ask(leader, 'SET news 1')).toBe('OK');
+    for (const line of ['SET a 1', 'GET news', 'BEGIN', 'INCR a']) {
+      const asked = cluster.now;
+      expect(await client.ask(line, 20_000)).toMatch(/^ERR disk-full the disk of this node/);
+      slowest = Math.max(slowest, cluster.now - asked);
+    }
+    expect(slowest).toBeLessThan(250);
+    expect(await client.ask('GET key1 STALE')).toContain(value);
+    await cluster.sleep(60_000);
+    const told = (node: SimNode) => node.lines.filter((line) => /snapshot of entry/.test(line) && !/debug/.test(line));
+    expect(told(full).length + told(leader).length).toBeLessThan(12);
+    free(full);
+    await cluster.sleep(5_000);
+    expect(await client.ask('GET news')).toBe('"1"');
+    expect(await client.ask('INCR a')).toBe('(integer) 1');
+    expect((await cluster.status(full)).stateHash).toBe((await cluster.status(leader)).stateHash);
+    cluster.assertHealthy();
+  });
+
+  it('of one follower that keeps up refuses nothing, even after other members have delayed it', async () => {
+    const { cluster, nodes } = three('held up');
+    const leader = await cluster.leader();
+    const [full, other] = nodes.filter((node) => node !== leader) as [SimNode, SimNode];
+    fill(full);
+    const client = cluster.client(full);
+    for (let i = 0; i < 200; i++) expect(await client.ask(`SET key${i} ${value}`, 20_000)).toBe('OK');
+    other.diskDelayMs = [4_500, 4_500];
+    const slow = client.ask('SET slow 1', 20_000);
+    await cluster.sleep(1_000);
+    other.diskDelayMs = [0.1, 0.5];
+    expect(await slow).toBe('OK');
+    expect(full.lines.join('\n')).toContain('it has fallen behind');
+    await cluster.sleep(2_000);
+    expect(await client.ask('INCR a', 20_000)).toBe('(integer) 1');
+    expect(await client.ask('GET slow', 20_000)).toBe('"1"');
+    cluster.assertHealthy();
+  });
+
+  it('of the leader makes it hand over to a member that has free space', async () => {
+    const { cluster, nodes } = three('leader full');
+    const leader = await cluster.leader();
+    fill(leader);
+    const client = cluster.client(nodes.find((node) => node !== leader)!);
+    const replies = new Set<string | undefined>();
+    for (let i = 0; i < 300; i++) replies.add(await client.ask(`SET key${i} ${value}`, 20_000));
+    await cluster.sleep(5_000);
+    expect((await cluster.status(leader)).role).toBe('follower');
+    expect([...replies]).toEqual(['OK']);
+    free(leader);
+    await cluster.sleep(5_000);
+    const hashes = new Set(await Promise.all(nodes.map(async (node) => (await cluster.status(node)).stateHash)));
+    expect(hashes.size).toBe(1);
+    cluster.assertHealthy();
+  });
+
+  it('of two members, with the third down, is reported as such, and nothing acknowledged is lost', async () => {
+    const { cluster, nodes } = three('two full');
+    const leader = await cluster.leader();
+    const [follower, down] = nodes.filter((node) => node !== leader) as [SimNode, SimNode];
+    expect(await cluster.ask(leader, 'SET a 1')).toBe('OK');
+    cluster.kill(down);
+    await cluster.sleep(3_000);
+    fill(follower);
+    const taken = await writeUntilFull(cluster, leader);
+    cluster.restart(down);
+    await cluster.sleep(5_000);
+    expect(await cluster.ask(leader, 'SET b 1')).toBe('OK');
+    expect(await cluster.ask(down, 'COUNT')).toBe(`(integer) ${taken + 2}`);
+    cluster.assertHealthy();
+  });
+
+  it('that had no space for a snapshot takes one as soon as there is free space, before the log uses what was freed', async () => {
+    const cluster = new SimCluster('room for a snapshot', ['wasm'], { segmentBytes: 65_536, snapshotLogBytes: 65_536 });
+    cluster.startAll();
+    const [node] = cluster.nodes as [SimNode];
+    const client = cluster.client(await cluster.leader());
+    let written = 0;
+    const write = (): Promise<string | undefined> => client.ask(`SET key${written++ % 400} ${value}`, 20_000);
+    while (written < 1_000) expect(await write()).toBe('OK');
+    const busy = cluster.until(() => node.disk.list('/data').some((name) => /snap.*tmp$/.test(name)));
+    let taking = false;
+    void busy.then(() => {
+      taking = true;
+      fill(node);
+    });
+    while (!taking) await write();
+    await cluster.until(() => node.lines.some((text) => text.includes('no space for a snapshot')));
+    await cluster.sleep(1_000);
+    expect(await write()).toMatch(/^ERR disk-full /);
+    leave(node, 1_000_000);
+    const freed = cluster.now;
+    await cluster.sleep(1_200);
+    while (cluster.now < freed + 12_000) {
+      expect(await write()).toBe('OK');
+      await cluster.sleep(10);
+    }
+    cluster.assertHealthy();
+  });
+
+  it('keeps no log for a member that receives a snapshot: the leader drops it, and goes on', async () => {
+    const { cluster, nodes } = three('kept log', { snapshotLogBytes: 65_536 });
+    const leader = await cluster.leader();
+    const [away, other] = nodes.filter((node) => node !== leader) as [SimNode, SimNode];
+    const client = cluster.client(other);
+    const line = (i: number): string => `SET key${i % 100} ${value}`;
+    cluster.kill(away);
+    for (let i = 0; i < 1_000; i++) expect(await client.ask(line(i), 20_000)).toBe('OK');
+    cluster.restart(away);
+    const brought = (node: SimNode): boolean => node.lines.some((text) => text.includes('loaded the snapshot'));
+    for (let i = 0; !brought(away); i++) expect(await client.ask(line(i), 20_000)).toBe('OK');
+    leave(leader, 700_000);
+    const end = cluster.now + 9_000;
+    for (let i = 0; cluster.now < end; i++) expect(await client.ask(line(i), 20_000)).toBe('OK');
+    expect((await cluster.status(leader)).role).toBe('leader');
+    cluster.assertHealthy();
+  });
+});

@@ -1,0 +1,90 @@
+import { describe, expect, it } from 'vitest';
+import { Readiness } from '../../../src/replica/health/readiness.js';
+import type { NodeOptions } from '../../../src/replica/options.js';
+import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
+import { change } from '../../node/clusters.js';
+import { fake } from '../../node/fake.js';
+
+const probed = { httpPort: 9090 };
+const obstacleOf = (node: SimNode): string | undefined => node.running!.obstacle;
+const isReady = (node: SimNode): boolean => node.running !== undefined && obstacleOf(node) === undefined;
+
+async function ready(seed: string, options: Partial<NodeOptions> = {}) {
+  const cluster = new SimCluster(seed, ['wasm', 'js', 'wasm'], { ...probed, ...options });
+  cluster.startAll();
+  const nodes = [1, 2, 3].map((id) => cluster.node(id));
+  await cluster.until(() => nodes.every(isReady), 120_000);
+  const leader = await cluster.leader();
+  return { cluster, nodes, leader, follower: nodes.find((node) => node !== leader)! };
+}
+
+describe('readiness', () => {
+  it('lasts in an idle cluster, which writes nothing for it', async () => {
+    const { cluster, nodes, leader } = await ready('idle');
+    await cluster.sleep(5_000);
+    const { commit } = await cluster.status(leader);
+    for (let i = 0; i < 120; i++) {
+      await cluster.sleep(170);
+      expect(nodes.map(obstacleOf)).toEqual([undefined, undefined, undefined]);
+    }
+    expect((await cluster.status(leader)).commit).toBe(commit);
+  });
+
+  it.each([
+    ['leader', 'quorum'],
+    ['follower', 'quorum'],
+    ['leader', 'lease'],
+    ['follower', 'stale'],
+  ] as const)('ends within 5 s on a %s that is cut off, with --read %s, and returns', async (role, read) => {
+    const { cluster, nodes, ...roles } = await ready(`cut-${role}-${read}`, { read });
+    const cut = roles[role];
+    cluster.partition(cut);
+    await cluster.sleep(5_000);
+    expect(obstacleOf(cut)).toMatch(/^no majority was confirmed within 5 s/);
+    expect(nodes.filter(isReady)).toEqual(nodes.filter((node) => node !== cut));
+    cluster.heal();
+    await cluster.until(() => isReady(cut), 10_000);
+  });
+
+  it('ends within 5 s on a leader that steps down much later', async () => {
+    const { cluster, leader } = await ready('patient', { electionMs: [9_000, 10_000] });
+    cluster.partition(leader);
+    await cluster.sleep(5_000);
+    expect((await cluster.status(leader)).role).toBe('leader');
+    expect(obstacleOf(leader)).toBe('no majority was confirmed within 5 s');
+  });
+
+  it('needs a vote, a sound state, and all that a majority has confirmed', () => {
+    const raft = { isVoter: true, abstaining: false, leader: 1, readIndex: (id: number) => readiness.answer(id, 9) };
+    const [store, snapshots] = [{ applied: 8 }, { wrong: false, loading: false }];
+    const parts = { raft, store, snapshots, consensus: { raftForInput: () => raft }, rejoining: { withholds: false } };
+    const readiness: Readiness = new Readiness(fake({ ...parts, options: probed, now: () => 0, wake() {} }));
+    readiness.look(0);
+    expect(readiness.obstacle).toBe('this node catches up: it has applied entry 8 of 9');
+    store.applied = 9;
+    expect(readiness.obstacle).toBeUndefined();
+    parts.rejoining.withholds = true;
+    expect(readiness.obstacle).toBe('this node was restored, and waits for the other nodes');
+    parts.rejoining.withholds = false;
+    snapshots.loading = true;
+    expect(readiness.obstacle).toBe('this node loads a snapshot');
+    snapshots.wrong = true;
+    expect(readiness.obstacle).toBe('the state of this node differs from that of the majority');
+    raft.abstaining = true;
+    expect(readiness.obstacle).toBe('this node repairs its log');
+    raft.isVoter = false;
+    expect(readiness.obstacle).toBe('this node is not a voter');
+  });
+
+  it('is denied to a node without a cluster, and to a removed one', async () => {
+    const lonely = new SimCluster('lonely', ['wasm', 'wasm', 'wasm'], probed);
+    lonely.start(lonely.node(2));
+    await lonely.sleep(2_000);
+    expect(obstacleOf(lonely.node(2))).toBe('this node belongs to no cluster yet');
+
+    const { cluster, follower } = await ready('removed');
+    const running = follower.running!;
+    await change(cluster, { request: 'remove', id: follower.id });
+    await cluster.until(() => /was removed/.test(running.obstacle ?? ''));
+  });
+});

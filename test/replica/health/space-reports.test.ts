@@ -1,0 +1,72 @@
+/** The reports by which a leader and its members tell each other how much space their disks have. */
+import { beforeEach, describe, expect, it } from 'vitest';
+import { ClusterSpace, type SpaceHost } from '../../../src/replica/health/free-space.js';
+import type { SpaceNotice } from '../../../src/transport/types.js';
+
+/** Reports on their way. */
+let sent: SpaceNotice[];
+
+beforeEach(() => {
+  sent = [];
+});
+
+/** Node 1 or 2 of a cluster of two, whose disk has space for entries of `bytes`. */
+class Member {
+  leader = 0;
+  term = 0;
+  readonly id: number;
+  readonly freeSpace: ClusterSpace;
+
+  constructor(id: number, bytes: number) {
+    this.id = id;
+    const tell = (to: number, content: object): void => {
+      sent.push({ ...content, from: id, to, term: this.term } as SpaceNotice);
+    };
+    const raft = (): object => ({ term: this.term, role: this.leader === id ? 'leader' : 'follower' });
+    const leader = (): number => this.leader;
+    const consensus = { membership: { voters: [1, 2], outgoing: [], learners: [] }, tell };
+    Object.defineProperties(consensus, { raft: { get: raft }, leader: { get: leader } });
+    this.freeSpace = new ClusterSpace({
+      ...{ id, options: { log: () => {} }, wake: () => {}, consensus, capacity: { own: 0 }, outbox: {}, reads: {} },
+      log: { freeSpace: { entryBytes: bytes, deletionBytes: bytes } },
+      store: { applied: 0, acceptOnlyDeletions: () => {} },
+    } as unknown as SpaceHost);
+  }
+
+  follow(leader: number, term: number): void {
+    Object.assign(this, { leader, term });
+    this.freeSpace.roleChanged();
+  }
+}
+
+/** Delivers reports until no more are sent. Returns their number. */
+function deliver(...members: Member[]): number {
+  for (let count = 0; ; count++) {
+    const report = sent.shift();
+    if (!report) return count;
+    expect(count, 'reports without end').toBeLessThan(20);
+    members[report.to - 1]!.freeSpace.heard(report);
+  }
+}
+
+const entry = new Uint8Array(100_000);
+
+describe('reports of free space', () => {
+  it('that are lost are repeated every second, also when there is space for small entries', () => {
+    const [one, two] = [new Member(1, 65_536), new Member(2, 65_536)];
+    for (const member of [one, two]) member.follow(1, 1);
+    sent = [];
+    expect(two.freeSpace.accepts(entry)).toBe(true);
+    for (const member of [one, two]) member.freeSpace.repeat(1_000);
+    deliver(one, two);
+    expect(two.freeSpace.accepts(entry)).toBe(false);
+  });
+
+  it('come to an end between two nodes that both consider themselves the leader', () => {
+    const [one, two] = [new Member(1, 65_536), new Member(2, 65_536)];
+    one.follow(1, 1);
+    two.follow(2, 2);
+    for (const member of [one, two]) member.freeSpace.link(3 - member.id, true);
+    expect(deliver(one, two)).toBeGreaterThan(1);
+  });
+});

@@ -1,0 +1,252 @@
+import { describe, expect, it } from 'vitest';
+import type { Log } from '../../../src/log/log.js';
+import type { Founding } from '../../../src/log/types.js';
+import { FirstStart } from '../../../src/replica/membership/founding.js';
+import { Incarnations } from '../../../src/replica/membership/incarnations.js';
+import { Roster } from '../../../src/replica/membership/roster.js';
+import { SimDisk } from '../../../src/sim/disk.js';
+import { originKey } from '../../../src/store/store.js';
+import { refuseForNow } from '../../../src/transport/refusal.js';
+import type { Hello } from '../../../src/transport/types.js';
+import { fake } from '../../node/fake.js';
+
+const peers = [1, 2, 3].map((id) => ({ id, address: `127.0.0.1:${8079 + id}` }));
+const identityOf = (id: number, folder = 0) => new Uint8Array(16).fill(id * 16 + folder);
+
+interface MemberOptions {
+  folder?: number;
+  peers?: typeof peers | undefined;
+  joining?: boolean;
+  damaged?: boolean;
+  /** The system records about incarnations in the store, by key. */
+  origins?: Map<string, Uint8Array>;
+}
+
+function member(id: number, options: MemberOptions = {}) {
+  const { joining = false } = options;
+  const own = 'peers' in options ? options.peers : peers;
+  const log = {
+    folder: { format: 1, nodeId: id, identity: identityOf(id, options.folder) },
+    founding: undefined as Founding | undefined,
+    damaged: options.damaged ?? false,
+    found(founding: Founding): void {
+      if (log.founding) throw new Error('founded twice');
+      log.founding = founding;
+    },
+  };
+  const events: string[] = [];
+  const address = `127.0.0.1:${8079 + id}`;
+  const roster = new Roster(
+    fake({
+      options: { id },
+      env: { timers: { after: () => ({ cancel() {} }) } },
+      log: log as unknown as Log,
+      store: { system: () => undefined },
+      links: { connectSoon() {}, review() {} },
+    }),
+    [],
+  );
+  const membership = new FirstStart(
+    fake({
+      env: { random: { float: () => 0, bytes: (n) => new Uint8Array(n).fill(7) } },
+      options: { id, peers: own },
+      address,
+      log: log as unknown as Log,
+      store: { system: (key) => options.origins?.get(key) },
+      roster,
+    }),
+    {
+      joining,
+      heardOf: (address) => events.push(`heard of ${address}`),
+      founded: () => {
+        events.push('founded');
+        roster.begin();
+      },
+      clusterDiscovery: {
+        foreign: (address) => events.push(`foreign ${address}`),
+        claimed: (address, members) => events.push(`claimed by ${address}; asks ${members.join()}`),
+      },
+      fail: (error) => events.push(`failed: ${error.message}`),
+    },
+    new Map(),
+  );
+  const hello = (extra: Partial<Hello> = {}): Hello => ({
+    protocol: 1,
+    id,
+    address,
+    identity: log.folder.identity,
+    starts: 1,
+    nonce: id,
+    founding: log.founding,
+    peers: own ?? [],
+    members: 0,
+    versions: { oldest: 1, newest: 1 },
+    ...extra,
+  });
+  return { membership, log, events, hello };
+}
+
+describe('the first start', () => {
+  it('founds the cluster on the node with the lowest id once all members have said that they are empty', () => {
+    const [one, two, three] = [member(1), member(2), member(3)];
+    expect(one.membership.judge(two.hello())).toBeUndefined();
+    expect(one.log.founding).toBeUndefined();
+    expect(one.membership.judge(three.hello())).toBeUndefined();
+    expect(one.events).toEqual(['founded']);
+    expect(one.log.founding?.members).toEqual(peers.map((p) => ({ ...p, identity: identityOf(p.id) })));
+  });
+
+  it('founds no cluster on any other node', () => {
+    const [one, two, three] = [member(1), member(2), member(3)];
+    two.membership.judge(one.hello());
+    two.membership.judge(three.hello());
+    expect(two.log.founding).toBeUndefined();
+  });
+
+  it('adopts the record at any time from any node that has it, if the record lists this folder', () => {
+    const [one, two, three] = [member(1), member(2), member(3)];
+    one.membership.judge(two.hello());
+    one.membership.judge(three.hello());
+    expect(two.membership.judge(one.hello())).toBeUndefined();
+    expect(three.membership.judge(two.hello())).toBeUndefined();
+    expect(three.log.founding).toEqual(one.log.founding);
+    expect([two.events, three.events]).toEqual([['founded'], ['founded']]);
+  });
+
+  it('adopts it even while the node asks to join, unless it lists another folder, or this folder has lost its record', () => {
+    const [one, two, three] = [member(1), member(2), member(3)];
+    one.membership.judge(two.hello());
+    one.membership.judge(three.hello());
+    const asks = member(2, { joining: true });
+    expect(asks.membership.judge(one.hello())).toBeUndefined();
+    expect(asks.log.founding).toEqual(one.log.founding);
+    for (const options of [{ folder: 1 }, { damaged: true }]) {
+      const other = member(2, { joining: true, ...options });
+      const refusal = other.membership.judge(one.hello());
+      expect(refusal?.reason).toContain('has asked to join the cluster');
+      expect(refusal?.isTemporary).toBe(true);
+      expect(other.log.founding).toBeUndefined();
+    }
+  });
+
+  it('accepts a member that got a new folder before the founding, and founds with that folder', () => {
+    const [one, two, three] = [member(1), member(2), member(3)];
+    one.membership.judge(two.hello({ starts: 4 }));
+    one.membership.forget(2);
+    one.membership.judge(three.hello());
+    expect(one.log.founding).toBeUndefined();
+    expect(one.membership.judge(member(2, { folder: 1 }).hello())).toBeUndefined();
+    expect(one.log.founding?.members[1]?.identity).toEqual(identityOf(2, 1));
+  });
+
+  it('stops the node when it cannot make the record durable', () => {
+    const [one, two, three] = [member(1), member(2), member(3)];
+    one.log.found = () => {
+      throw new Error('disk');
+    };
+    one.membership.judge(two.hello());
+    one.membership.judge(three.hello());
+    expect(one.events).toEqual(['failed: disk']);
+  });
+
+  it('refuses a member with other --peers, and names both lists', () => {
+    const refusal = member(1).membership.judge(member(2, { peers: peers.slice(0, 2) }).hello());
+    expect(refusal?.reason).toContain('2=127.0.0.1:8081)');
+    expect(refusal?.reason).toContain('3=127.0.0.1:8082');
+  });
+
+  it('founds no cluster when a member already belongs to one', () => {
+    const [one, two, three] = [member(1), member(2), member(3)];
+    one.membership.judge(two.hello());
+    one.membership.judge(three.hello());
+    const again = member(1, { folder: 1 });
+    again.membership.judge(two.hello());
+    const refusal = again.membership.judge(three.hello({ founding: one.log.founding }));
+    expect(refusal?.reason).toContain('not a member');
+    expect(again.log.founding).toBeUndefined();
+    expect(again.events[0]).toContain('asks 127.0.0.1:8082,');
+  });
+});
+
+describe('the judgement of a hello', () => {
+  const founded = () => {
+    const nodes = [member(1), member(2), member(3)] as const;
+    nodes[0].membership.judge(nodes[1].hello());
+    nodes[0].membership.judge(nodes[2].hello());
+    nodes[1].membership.judge(nodes[0].hello());
+    nodes[2].membership.judge(nodes[0].hello());
+    return nodes;
+  };
+
+  it('refuses a member that lost its folder, because it has forgotten its votes', () => {
+    const [one] = founded();
+    expect(one.membership.judge(member(2, { folder: 1 }).hello())?.reason).toContain('data folder of node 2');
+  });
+
+  it('accepts a listed member that has not adopted the record yet', () => {
+    const [one] = founded();
+    expect(one.membership.judge(member(3).hello())).toBeUndefined();
+  });
+
+  it('refuses another cluster and an unknown id', () => {
+    const [one, two] = founded();
+    const other: Founding = { ...one.log.founding!, clusterId: new Uint8Array(16).fill(9) };
+    expect(one.membership.judge(two.hello({ founding: other }))?.reason).toContain('another cluster');
+    // It may have joined a moment ago.
+    expect(one.membership.judge(two.hello({ id: 9 }))).toEqual(refuseForNow('the cluster has no member 9'));
+  });
+
+  it('refuses an older incarnation, and a second process of the present one', () => {
+    const [one, two] = founded();
+    expect(one.membership.judge(two.hello({ starts: 5, nonce: 1 }))).toBeUndefined();
+    expect(one.membership.judge(two.hello({ starts: 5, nonce: 1 }))).toBeUndefined();
+    expect(one.membership.judge(two.hello({ starts: 4, nonce: 1 }))?.reason).toContain('old copy');
+    expect(one.membership.judge(two.hello({ starts: 5, nonce: 2 }))?.reason).toContain('second process');
+    expect(one.membership.judge(two.hello({ starts: 6, nonce: 2 }))).toBeUndefined();
+  });
+
+  it('refuses an older incarnation that it knows only from applied entries', () => {
+    const origins = new Map([[originKey(identityOf(2)), Uint8Array.of(5, 0, 0, 0, 1, 0, 0, 0)]]);
+    const one = member(1, { origins });
+    const [, two] = founded();
+    one.membership.judge(two.hello());
+    const judge = (fields: Partial<Hello>) => one.membership.judge(two.hello(fields));
+    expect(judge({ starts: 4, nonce: 1 })?.reason).toContain('old copy');
+    expect(judge({ starts: 5, nonce: 2 })?.reason).toContain('second process');
+    expect(judge({ starts: 6, nonce: 2 })?.reason ?? '').not.toContain('old copy');
+  });
+
+  it('remembers accepted incarnations over a restart and a power failure, and starts again without a damaged file', () => {
+    const disk = new SimDisk({ schedule: () => {}, random: () => 0 });
+    disk.mkdir('/data');
+    disk.syncDir('/');
+    const warnings: string[] = [];
+    const log = (_level: string, text: string) => warnings.push(text);
+    const made = () => new Incarnations(fake({ env: { disk }, options: { dataDir: '/data', log } }));
+    const key = (n: number) => n.toString(16).padStart(32, '0');
+    const first = made();
+    expect(first.get(key(1))).toBeUndefined();
+    for (let n = 1; n <= 1_025; n++) first.set(key(n), { starts: n, nonce: 2 ** 32 - n });
+    disk.crash('drop');
+    const next = made();
+    expect([1, 2, 1_025].map((n) => next.get(key(n)))).toEqual([
+      undefined,
+      { starts: 2, nonce: 2 ** 32 - 2 },
+      { starts: 1_025, nonce: 2 ** 32 - 1_025 },
+    ]);
+    expect(warnings).toEqual([]);
+    disk.flipBit('/data/seen-incarnations', 500);
+    expect(made().get(key(2))).toBeUndefined();
+    expect(warnings.join()).toContain('is damaged, and starts again empty');
+  });
+
+  it('lets a single node found a cluster, unless a member knows its address with another folder', () => {
+    const alone = member(1, { peers: undefined });
+    alone.membership.foundAlone();
+    expect(alone.log.founding?.members).toHaveLength(1);
+    const lost = member(1, { peers: undefined, folder: 1 });
+    const [, two] = founded();
+    lost.membership.judge(two.hello());
+    expect(lost.events[0]).toContain('claimed by 127.0.0.1:8081');
+  });
+});

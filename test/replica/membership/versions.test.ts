@@ -1,0 +1,280 @@
+/**
+ * Rolling upgrades: members with different programs have the same state at every index
+ * (src/replica/membership/versions.ts).
+ */
+import { describe, expect, it } from 'vitest';
+import type { Raft } from '../../../src/raft/raft.js';
+import { Versions } from '../../../src/replica/membership/versions.js';
+import type { NodeOptions } from '../../../src/replica/options.js';
+import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
+import { type Store, type VersionRange, versions } from '../../../src/store/store.js';
+import { WasmStore } from '../../../src/store/wasm-store.js';
+import { fake } from '../../node/fake.js';
+import { NextStore, nextVersion } from '../../support/next-store.js';
+
+const next: Partial<NodeOptions> = { makeStore: (options) => new NextStore(options) };
+/** A later program, which no longer knows earlier versions. */
+const later: Partial<NodeOptions> = {
+  makeStore: (options) => new NextStore(options, { oldest: nextVersion, newest: nextVersion }),
+};
+/** A program of the first version. */
+class FirstStore extends WasmStore {
+  override readonly versions = { oldest: 1, newest: 1 };
+}
+const first: Partial<NodeOptions> = { makeStore: (options) => new FirstStore(options) };
+const small = { snapshotLogBytes: 65_536, segmentBytes: 16_384 };
+
+interface Found {
+  readonly applied: number;
+  readonly stateHash: string;
+  readonly version: { readonly active: number; readonly oldest: number; readonly newest: number };
+}
+
+async function three(seed: string, options: Partial<NodeOptions> = {}): Promise<SimCluster> {
+  const cluster = new SimCluster(seed, ['wasm', 'js', 'wasm', 'js'], options);
+  const peers = cluster.peers.slice(0, 3);
+  for (const id of [1, 2, 3]) cluster.start(cluster.node(id), { peers });
+  expect(await cluster.ask(cluster.node(1), 'SET begun 1')).toBe('OK');
+  return cluster;
+}
+
+/** Restarts the node with another program. */
+async function exchange(cluster: SimCluster, node: SimNode, program: Partial<NodeOptions>): Promise<void> {
+  cluster.kill(node);
+  node.host.restart();
+  cluster.start(node, { peers: cluster.peers.slice(0, 3), ...program });
+  await cluster.until(() => node.host.state === 'running' || node.failure !== undefined);
+}
+
+/** Waits until all have applied the same entries, and checks that they have the same state. */
+async function settled(cluster: SimCluster, ids = [1, 2, 3]): Promise<Found> {
+  for (const end = cluster.now + 10_000; cluster.now < end; await cluster.sleep(50)) {
+    const all: Found[] = [];
+    for (const id of ids) all.push(JSON.parse((await cluster.ask(cluster.node(id), 'STATUS')) ?? '{}') as Found);
+    const [first] = all as [Found];
+    if (!all.every(({ applied }) => applied === first.applied)) continue;
+    expect(new Set(all.map(({ stateHash }) => stateHash)).size, `at ${first.applied}`).toBe(1);
+    expect(new Set(all.map(({ version }) => version.active)).size).toBe(1);
+    return first;
+  }
+  throw new Error('they do not come to the same index');
+}
+
+/** Clients of all nodes write until the returned function is called. */
+function writing(cluster: SimCluster): () => Promise<number> {
+  let over = false;
+  let written = 0;
+  const loops = [1, 2, 3].map(async (id) => {
+    for (let n = 0; !over; n++) {
+      const node = cluster.node(id);
+      if (node.host.state !== 'running') await cluster.sleep(20);
+      else if ((await cluster.ask(node, `SET key${(n % 50) * 3 + id} old-${n}-${'x'.repeat(200)}`, 20_000)) === 'OK')
+        written++;
+    }
+  });
+  return async () => {
+    over = true;
+    await Promise.all(loops);
+    return written;
+  };
+}
+
+describe('a program with another version', () => {
+  it.each([
+    ['from the log', {}],
+    ['from snapshots', small],
+  ])('replaces the old one member by member, under writes, and states agree at every index, also after a restart %s', async (_, options) => {
+    const cluster = await three(`rolling ${Object.keys(options).length}`, options);
+    const stop = writing(cluster);
+    await cluster.sleep(2_000);
+    for (const id of [1, 2, 3]) {
+      expect(await cluster.ask(cluster.node(id === 3 ? 2 : 3), `SET before${id} old`)).toBe('OK');
+      await exchange(cluster, cluster.node(id), { ...next, ...options });
+      await cluster.sleep(3_000);
+    }
+    await cluster.sleep(3_000);
+    expect(await cluster.ask(cluster.node(1), 'SET after old')).toBe('OK');
+    expect(await stop()).toBeGreaterThan(500);
+    expect((await settled(cluster)).version).toEqual({ active: nextVersion, oldest: 1, newest: nextVersion });
+    const { stateHash } = await settled(cluster);
+    for (const id of [1, 2, 3]) {
+      expect(await cluster.ask(cluster.node(id), 'MGET before1 before2 before3 after')).toBe(
+        '["old","old","old","new"]',
+      );
+      expect(
+        cluster.node(id).lines.filter((line) => line.includes(`version ${nextVersion} is in force`)).length,
+      ).toBeGreaterThan(0);
+    }
+    for (const id of [1, 2, 3]) cluster.kill(cluster.node(id));
+    for (const id of [1, 2, 3]) {
+      cluster.node(id).host.restart();
+      cluster.start(cluster.node(id), { peers: cluster.peers.slice(0, 3), ...next, ...options });
+    }
+    await cluster.leader();
+    expect(await settled(cluster)).toMatchObject({ stateHash, version: { active: nextVersion } });
+    cluster.assertHealthy();
+  });
+
+  it('can be taken back until all members have it: while one is away, the version does not rise', async () => {
+    const cluster = await three('back');
+    for (const id of [1, 2]) await exchange(cluster, cluster.node(id), next);
+    await cluster.sleep(5_000);
+    cluster.kill(cluster.node(3));
+    await cluster.sleep(5_000);
+    expect(await cluster.ask(cluster.node(1), 'SET a old')).toBe('OK');
+    expect((await settled(cluster, [1, 2])).version.active).toBe(versions.newest);
+    await exchange(cluster, cluster.node(2), {});
+    await exchange(cluster, cluster.node(3), next);
+    await cluster.sleep(5_000);
+    expect((await settled(cluster)).version.active).toBe(versions.newest);
+    expect(await cluster.ask(cluster.node(2), 'GET a')).toBe('"old"');
+    await exchange(cluster, cluster.node(2), next);
+    await cluster.sleep(5_000);
+    expect((await settled(cluster)).version.active).toBe(nextVersion);
+    cluster.assertHealthy();
+  });
+
+  it.each([
+    ['its log', {}, false],
+    ['a snapshot of its own', small, false],
+    ['entries that it receives', {}, true],
+    ['a snapshot that it receives', small, true],
+  ])('is required once its version is active: an older program stops, and says why, before it applies %s', async (what, options, away) => {
+    const cluster = await three(`older, ${what}`, options);
+    const program = { ...next, ...options };
+    for (const id of [1, 2, 3]) await exchange(cluster, cluster.node(id), program);
+    const leader = await cluster.leader();
+    const laggard = cluster.node(leader.id === 3 ? 2 : 3);
+    const here = [1, 2, 3].filter((id) => !away || id !== laggard.id);
+    if (away) {
+      // The node says that it knows the version, and is cut off before it learns that this version is active.
+      await exchange(cluster, laggard, program);
+      const links = leader.lines.length;
+      await cluster.until(() =>
+        leader.lines.slice(links).some((line) => line.includes(`linked to node ${laggard.id}`)),
+      );
+      cluster.partition(laggard);
+    }
+    await cluster.sleep(4_000);
+    for (let n = 0; n < 400; n++)
+      expect(await cluster.ask(cluster.node(1), `SET key${n % 40} old-${'x'.repeat(400)}`)).toBe('OK');
+    expect((await settled(cluster, here)).version.active).toBe(nextVersion);
+    cluster.heal();
+    await exchange(cluster, laggard, options);
+    await cluster.until(() => laggard.failure !== undefined);
+    expect(laggard.failure).toContain(
+      `Error: the cluster is at version ${nextVersion}, and this program knows 1 to ${versions.newest}: ` +
+        'start this node with a newer program, nothing is lost\n',
+    );
+    expect(laggard.lines.some((line) => line.includes('in place of its log'))).toBe(away && options === small);
+    await exchange(cluster, laggard, program);
+    await settled(cluster);
+    cluster.assertHealthy();
+  });
+
+  it('stops, and says why, where a cluster still has a version that it no longer knows', async () => {
+    const cluster = await three('forgotten');
+    const second = cluster.node(2);
+    await exchange(cluster, second, later);
+    await cluster.until(() => second.failure !== undefined);
+    expect(second.failure).toContain(
+      `Error: the cluster is at version ${versions.newest}, and this program knows ${nextVersion}: ` +
+        'start this node with an older program, nothing is lost\n',
+    );
+    await exchange(cluster, second, next);
+    await settled(cluster);
+    cluster.assertHealthy();
+  });
+
+  it('refuses a node with an older program that asks to join', async () => {
+    const cluster = await three('joiner');
+    for (const id of [1, 2, 3]) await exchange(cluster, cluster.node(id), next);
+    await cluster.sleep(5_000);
+    const joiner = cluster.node(4);
+    cluster.start(joiner, { peers: undefined, join: ['node1:8080'] });
+    await cluster.until(() => joiner.failure !== undefined);
+    expect(joiner.failure).toContain(
+      `the cluster is at version ${nextVersion}, which the program of node 4 does not know`,
+    );
+  });
+});
+
+/** The versions of node 1, whose program knows some and which has links to the peers in `up`. */
+function versionsOf(known: VersionRange, up: ReadonlySet<number>) {
+  const store = { versions: known, system: () => undefined, applied: 9, catchingUp() {} };
+  const proposed: number[] = [];
+  const members = { voters: [1, 2, 3], outgoing: [], learners: [] };
+  const raft = { role: 'leader', membership: { index: 10, membership: members, committed: true } };
+  const node = new Versions(
+    fake({
+      id: 1,
+      options: { log: () => {} },
+      store: store as unknown as Store,
+      roster: { members: [] },
+      consensus: { raft: raft as unknown as Raft, proposeMembers: (_, { version }) => proposed.push(version!) },
+      links: { isUp: (peer) => up.has(peer) },
+    }),
+  );
+  return { node, proposed, store };
+}
+
+describe('this program', () => {
+  it('takes over from one of the first version, and has its new commands once all members run it', async () => {
+    const cluster = new SimCluster('first', ['wasm', 'wasm', 'wasm'], { ...first, ...small });
+    const peers = cluster.peers.slice(0, 3);
+    for (const id of [1, 2, 3]) cluster.start(cluster.node(id), { peers });
+    const stop = writing(cluster);
+    await cluster.sleep(2_000);
+    for (const id of [1, 2, 3]) {
+      const status = await cluster.ask(cluster.node(id), 'STATUS');
+      expect(JSON.parse(status!)).toMatchObject({ version: { active: 1, newest: 1 } });
+      await exchange(cluster, cluster.node(id), { makeStore: (options) => new WasmStore(options), ...small });
+      expect(await cluster.ask(cluster.node(id), `SET lock${id} me`)).toBe('OK');
+      if (id < 3) expect(await cluster.ask(cluster.node(id), `EXPIRE lock${id} 5`)).toMatch(/^ERR unsupported /);
+    }
+    await cluster.sleep(5_000);
+    expect(await stop()).toBeGreaterThan(100);
+    expect((await settled(cluster)).version).toEqual({ active: versions.newest, ...versions });
+    for (const id of [1, 2, 3]) {
+      expect(await cluster.ask(cluster.node(id), `DELEX lock${id} IFEQ you`)).toBe('(integer) 0');
+      expect(await cluster.ask(cluster.node(id), `DELEX lock${id} IFEQ me`)).toBe('(integer) 1');
+    }
+    await settled(cluster);
+    cluster.assertHealthy();
+  });
+});
+
+describe('a leader', () => {
+  it('raises the version as far as all members know it, once it has applied the last change of the members', () => {
+    const up = new Set([2, 3]);
+    const { node, proposed, store } = versionsOf({ oldest: 1, newest: 3 }, up);
+    node.greeted(2, { oldest: 1, newest: 3 });
+    node.greeted(3, { oldest: 1, newest: 2 });
+    node.look();
+    expect(proposed).toEqual([]);
+    store.applied = 10;
+    // A member without a link may come back with another program.
+    up.delete(3);
+    node.look();
+    expect(proposed).toEqual([]);
+    up.add(3);
+    node.look();
+    expect(proposed).toEqual([2]);
+  });
+});
+
+describe('a new cluster', () => {
+  it('starts with the highest version that all its members know', () => {
+    const { node } = versionsOf({ oldest: 1, newest: 4 }, new Set([2, 3]));
+    expect(node.founding([1])).toBe(4);
+    node.greeted(2, { oldest: 1, newest: 3 });
+    expect(node.founding([1, 2])).toBe(3);
+    node.greeted(3, { oldest: 1, newest: 1 });
+    expect(node.founding([1, 2, 3])).toBeUndefined();
+  });
+
+  it('starts with the oldest that this program knows if a member has no link', () => {
+    expect(versionsOf({ oldest: 1, newest: 4 }, new Set()).node.founding([1, 2])).toBeUndefined();
+    expect(versionsOf({ oldest: 3, newest: 4 }, new Set()).node.founding([1, 2])).toBe(3);
+  });
+});

@@ -1,0 +1,94 @@
+/** Questions between members, around the restart of one of them. */
+
+import { expect, it } from 'vitest';
+import { realRandom } from '../../src/env/real-time.js';
+import { newClient } from '../../src/node/clients/client.js';
+import { Matcher } from '../../src/redis/listing/matcher.js';
+import { PubSub, type PubSubHost } from '../../src/redis/pubsub/pubsub.js';
+import { Peers, type PeersHost } from '../../src/replica/peers/peer-requests.js';
+import { stranger } from '../../src/replica/users/users.js';
+import { SimCluster } from '../../src/sim/cluster.js';
+import type { Answer, Question } from '../../src/transport/types.js';
+
+it('PUBLISH does not wait for the time-out while a node that is back has its links in one direction', async () => {
+  const cluster = new SimCluster('back', ['wasm', 'wasm', 'wasm']);
+  cluster.startAll();
+  while ((await cluster.ask(cluster.node(1), 'PEXPIRE nothing 1')) !== '(integer) 0') await cluster.sleep(50);
+  const leader = await cluster.leader();
+  const follower = cluster.nodes.find((node) => node !== leader)!;
+  for (let round = 0; round < 5; round++) {
+    cluster.kill(follower);
+    await cluster.sleep(1_000 + 130 * round);
+    cluster.restart(follower);
+    await cluster.until(() => follower.running !== undefined);
+    const clients = cluster.nodes.map((node) => cluster.client(node, 'resp'));
+    for (const end = cluster.now + 500; cluster.now < end; await cluster.sleep(1)) {
+      const since = cluster.now;
+      await Promise.all(clients.map((client) => client.ask('PUBLISH c m')));
+      expect(cluster.now - since).toBeLessThan(1_500);
+    }
+  }
+});
+
+/** One of two members, which answers with the first word of the question. Its messages stay in `sent`. */
+function member(id: number) {
+  const sent: (Question | Answer)[] = [];
+  const timers: (() => void)[] = [];
+  const after = (_: number, callback: () => void) => {
+    timers.push(callback);
+    return { cancel() {} };
+  };
+  const host = {
+    id,
+    env: { random: realRandom, clock: { wall: () => 0, monotonic: () => 0 }, timers: { after, defer() {} } },
+    options: {},
+    store: { crc32c: () => 0 },
+    roster: { peers: [{ id: 3 - id }] },
+    versions: { active: 2 },
+    links: { send: (message: Question | Answer) => sent.push(message), isUp: () => true, flush() {} },
+  };
+  const peers = new Peers(host as unknown as PeersHost);
+  for (const word of ['old', 'new', 'again']) peers.on(word, () => word);
+  return { sent, timers, host, peers };
+}
+
+it('a node does not take the answer to a question from before its restart', async () => {
+  const [before, after, asked] = [member(1), member(1), member(2)];
+  void before.peers.askOne(2, ['old']);
+  const answer = after.peers.askOne(2, ['new']);
+  for (const question of [...before.sent, ...after.sent]) asked.peers.receive(question);
+  for (const reply of asked.sent) after.peers.receive(reply);
+  expect(await answer).toBe('new');
+});
+
+it('a question that is lost on a link that stays up is repeated', async () => {
+  const [asking, asked] = [member(1), member(2)];
+  const answer = asking.peers.askUntilAnswered(2, ['again']);
+  asking.timers[0]!();
+  asked.peers.receive(asking.sent[1]!);
+  asking.peers.receive(asked.sent[0]!);
+  expect(await answer).toBe('again');
+});
+
+it('a question has one handler, and an unknown one gets an empty list', async () => {
+  const [asking, asked] = [member(1), member(2)];
+  expect(() => asked.peers.on('old', () => 0)).toThrow('has a handler already');
+  const answer = asking.peers.askOne(2, ['unknown']);
+  asked.peers.receive(asking.sent[0]!);
+  asking.peers.receive(asked.sent[0]!);
+  expect(await answer).toEqual([]);
+});
+
+it("a message on one of Sentinel's channels is not taken from a member with an older program", () => {
+  const older = member(1);
+  const pushed: string[] = [];
+  const connections = { push: (_: unknown, bytes: string) => pushed.push(bytes) };
+  const matcher = new Matcher({ defer: () => {} });
+  const { host, peers } = member(2);
+  const pubsub = new PubSub({ ...host, peers, connections, matcher } as unknown as PubSubHost);
+  const channels = ['+switch-master', 'news'];
+  pubsub.subscribe('channel', newClient(1, '', 0, 'resp', stranger), channels);
+  for (const channel of channels) void older.peers.ask(['publish', 'channel', channel, 'text']);
+  for (const question of older.sent) peers.receive(question);
+  expect(pushed).toEqual([expect.stringContaining('news')]);
+});

@@ -1,0 +1,231 @@
+import { describe, expect, it } from 'vitest';
+import { ReadBarrier } from '../../src/replica/read-barrier.js';
+import type { Store } from '../../src/store/store.js';
+import { fake } from '../node/fake.js';
+
+function setUp() {
+  const store = {
+    gathered: 0,
+    gatheredSince: 0,
+    applied: 0,
+    logTime: 0,
+    readsShowTime: false,
+    slices: 1,
+    aside: 0,
+    log: [] as string[],
+    sealReads(): boolean {
+      if (this.gathered === 0) return false;
+      this.log.push(`sealed ${this.gathered}`);
+      this.gathered = 0;
+      return true;
+    },
+    evalReads(): boolean {
+      this.log.push('evaluated');
+      return --this.slices <= 0;
+    },
+    resumeReads(): boolean {
+      if (this.aside === 0) return true;
+      this.log.push('resumed');
+      return --this.aside === 0;
+    },
+    failReads(why: string): void {
+      this.log.push(`failed ${why}`);
+    },
+  };
+  const asked: number[] = [];
+  const barrier = new ReadBarrier(
+    fake({
+      options: { read: 'quorum', heartbeatMs: 100 },
+      store: store as unknown as Store,
+      consensus: { raftForInput: () => ({ leader: 1, readIndex: (id) => asked.push(id) }) },
+      meters: { read() {} },
+      passingTime: { maxAgeMs: 100, wanted: () => store.log.push('time wanted') },
+      application: { connections: { hasSpace: () => true, flush: () => store.log.push('flushed') } },
+    }),
+  );
+  return { store, barrier, asked };
+}
+
+describe('the read barrier', () => {
+  it('asks for an index after it has sealed the batch, and gathers the next batch meanwhile (dissertation §6.4)', () => {
+    const { store, barrier, asked } = setUp();
+    store.gathered = 3;
+    barrier.start(0);
+    store.gathered = 2;
+    barrier.start(1);
+    expect(store.log).toEqual(['sealed 3']);
+    expect(asked).toEqual([1]);
+  });
+
+  it('continues with deferred reads, and the next batch does not wait for them', () => {
+    const { store, barrier, asked } = setUp();
+    store.gathered = 1;
+    store.aside = 3;
+    barrier.start(0);
+    expect(barrier.evaluate(0)).toBe(true);
+    barrier.answer(1, 0, undefined);
+    expect(barrier.evaluate(0)).toBe(true);
+    store.gathered = 1;
+    barrier.start(1);
+    expect(asked).toEqual([1, 2]);
+    expect(barrier.evaluate(0)).toBe(false);
+    // What is answered already does not wait for them either.
+    const resumed = ['flushed', 'resumed'];
+    expect(store.log).toEqual(['sealed 1', ...resumed, 'evaluated', ...resumed, 'sealed 1', ...resumed]);
+  });
+
+  it('evaluates a batch only when its read index is applied', () => {
+    const { store, barrier } = setUp();
+    store.gathered = 1;
+    store.applied = 6;
+    barrier.start(0);
+    expect(barrier.evaluate(0)).toBe(false);
+    barrier.answer(1, 7, 0);
+    barrier.evaluate(0);
+    expect(store.log).not.toContain('evaluated');
+    store.applied = 7;
+    barrier.evaluate(0);
+    expect(store.log).toContain('evaluated');
+    expect(barrier.idle).toBe(true);
+  });
+
+  it('ignores the answer to an earlier request', () => {
+    const { store, barrier } = setUp();
+    store.gathered = 1;
+    barrier.start(0);
+    barrier.giveUp(0, false);
+    store.gathered = 1;
+    barrier.start(1);
+    barrier.answer(1, 0, 0);
+    barrier.evaluate(0);
+    expect(store.log).not.toContain('evaluated');
+  });
+
+  it('asks again when no node could answer: after a pause, or at once when there is a new leader', () => {
+    const { store, barrier, asked } = setUp();
+    store.gathered = 1;
+    barrier.start(0);
+    barrier.answer(1, -1, 0);
+    barrier.repeat(50, false);
+    expect(asked).toEqual([1]);
+    barrier.repeat(100, false);
+    expect(asked).toEqual([1, 1]);
+    // Raft itself repeats an open request.
+    barrier.repeat(300, true);
+    expect(asked).toEqual([1, 1]);
+    barrier.answer(1, -1, 0);
+    barrier.repeat(301, true);
+    expect(asked).toEqual([1, 1, 1]);
+    barrier.answer(1, 0, 0);
+    barrier.repeat(900, true);
+    expect(asked).toHaveLength(3);
+  });
+
+  it('asks for another loop iteration while the evaluation is not finished', () => {
+    const { store, barrier } = setUp();
+    store.gathered = 1;
+    store.slices = 3;
+    barrier.start(0);
+    barrier.answer(1, 0, 0);
+    expect([barrier.evaluate(0), barrier.evaluate(0), barrier.evaluate(0)]).toEqual([true, true, false]);
+  });
+
+  it('counts the time-out of a batch from its first read, even while another batch is stuck', () => {
+    const { store, barrier } = setUp();
+    store.gathered = 1;
+    barrier.start(0);
+    Object.assign(store, { gathered: 1, gatheredSince: 10 });
+    barrier.start(10);
+    barrier.giveUp(5, false);
+    expect(store.log.pop()).toBe('failed no-leader');
+    barrier.start(500);
+    barrier.giveUp(9, true);
+    expect(store.log.pop()).toBe('sealed 1');
+    barrier.giveUp(10, true);
+    expect(store.log.pop()).toBe('failed timeout');
+  });
+
+  it('evaluates a batch that shows log time when the applied state is recent, and requests one entry for that', () => {
+    const { store, barrier } = setUp();
+    Object.assign(store, { gathered: 1, applied: 7, logTime: 400, readsShowTime: true });
+    barrier.start(0);
+    barrier.answer(1, 7, 501);
+    for (const now of [0, 1, 2]) barrier.evaluate(now);
+    expect(store.log).toEqual(['sealed 1', 'time wanted']);
+    // The request may be lost.
+    barrier.repeat(100, false);
+    expect(store.log.pop()).toBe('time wanted');
+    store.logTime = 401;
+    barrier.evaluate(101);
+    expect(store.log.pop()).toBe('evaluated');
+  });
+
+  it('does not wait for the time of a leader that no longer leads', () => {
+    const { store, barrier, asked } = setUp();
+    Object.assign(store, { gathered: 1, applied: 7, logTime: 400, readsShowTime: true });
+    barrier.start(0);
+    barrier.answer(1, 7, 9_000);
+    barrier.evaluate(0);
+    barrier.repeat(10, true);
+    expect(asked).toEqual([1, 1]);
+    barrier.answer(1, 7, 450);
+    barrier.evaluate(11);
+    expect(store.log.pop()).toBe('evaluated');
+  });
+
+  it('waits for any entry after the index when the leader does not send its time, once for all batches of a while', () => {
+    const { store, barrier } = setUp();
+    Object.assign(store, { gathered: 1, applied: 7, slices: 9, readsShowTime: true });
+    const ask = (id: number, now: number) => {
+      store.gathered = 1;
+      store.slices = 1;
+      barrier.start(now);
+      barrier.answer(id, store.applied, undefined);
+      barrier.evaluate(now);
+    };
+    ask(1, 0);
+    expect(store.log.pop()).toBe('time wanted');
+    store.applied = 8;
+    barrier.evaluate(5);
+    expect(store.log.pop()).toBe('evaluated');
+    ask(2, 99);
+    expect(store.log.pop()).toBe('evaluated');
+    ask(3, 100);
+    expect(store.log.pop()).toBe('time wanted');
+  });
+
+  it('shows the present log time when no entry comes, and does not wait again until one does', () => {
+    const { store, barrier } = setUp();
+    const ask = (id: number, now: number) => {
+      Object.assign(store, { gathered: 1, slices: 1, readsShowTime: true });
+      barrier.start(now);
+      barrier.answer(id, store.applied, 9_000);
+      barrier.evaluate(now);
+    };
+    ask(1, 0);
+    // Another leader does not start the wait again.
+    barrier.repeat(1_000, true);
+    barrier.answer(1, 0, 9_000);
+    for (const now of [1_001, 1_999]) barrier.evaluate(now);
+    expect(store.log).not.toContain('evaluated');
+    barrier.evaluate(2_000);
+    expect(store.log.pop()).toBe('evaluated');
+    ask(2, 2_001);
+    expect(store.log.pop()).toBe('evaluated');
+    store.applied = 1;
+    ask(3, 2_002);
+    expect(store.log.pop()).toBe('time wanted');
+  });
+
+  it('fails no read because no recent entry comes', () => {
+    const { store, barrier } = setUp();
+    Object.assign(store, { gathered: 1, readsShowTime: true });
+    barrier.start(0);
+    barrier.answer(1, 0, 9_000);
+    barrier.evaluate(0);
+    barrier.giveUp(0, true);
+    expect(store.log.pop()).toBe('time wanted');
+    barrier.evaluate(1);
+    expect(store.log.pop()).toBe('evaluated');
+  });
+});

@@ -1,0 +1,100 @@
+import { describe, expect, it } from 'vitest';
+import { LogError } from '../../../src/log/types.js';
+import type { SnapshotsHost } from '../../../src/replica/snapshots/host.js';
+import { minShare, SnapshotTaking } from '../../../src/replica/snapshots/snapshot-taking.js';
+import { SnapshotEntry } from '../../../src/store/snapshot.js';
+import { logicalSize } from '../../../src/store/store.js';
+import { JsStore } from '../../../src/store/twin/js-store.js';
+import { fake } from '../../node/fake.js';
+
+/** The node's log has a snapshot of entry 100, and a few entries after it. */
+function taking(hasSpace: boolean) {
+  const compacted: number[] = [];
+  const store = { applied: 50, stats: () => ({ logicalBytes: 1_000 }) };
+  const log = {
+    snapshot: { index: 100, size: 1_000 },
+    logBytes: 10,
+    hasSpace,
+    freeSpace: { entryBytes: hasSpace ? 1 : 0, logBytes: 10_000, pressed: false },
+    reserve: () => {},
+    compact: (upTo: number) => compacted.push(upTo),
+  };
+  const host = fake<SnapshotsHost>({ store, log, options: { snapshotLogBytes: 10_000 } });
+  return { store, compacted, look: () => new SnapshotTaking(host, () => Number.POSITIVE_INFINITY).look() };
+}
+
+it.each([
+  ['there is free space', true],
+  ['there is hardly any', false],
+])('the log keeps the entries that are not applied yet, even behind an installed snapshot, where %s', (_, hasSpace) => {
+  const { store, compacted, look } = taking(hasSpace);
+  look();
+  expect(compacted).toEqual([50]);
+  store.applied = 120;
+  look();
+  expect(compacted).toEqual([50, 100]);
+});
+
+describe('On a disk with little free space', () => {
+  it('a snapshot has less than the logical bytes, and more than the least share of them', () => {
+    for (let data = 1; data < 300_000; data++) {
+      const entry = SnapshotEntry.data + 4 * Math.ceil(data / 4);
+      const share = entry / logicalSize(data, 0);
+      if (share < minShare || share > 1) expect.fail(`a record of ${data} bytes: ${share}`);
+    }
+  });
+
+  /** Of a node on whose disk every snapshot fails; `tries` is how many it has begun within so many seconds. */
+  function nearlyFull() {
+    let now = 0;
+    let begun = 0;
+    const disk = { free: 1_000 };
+    const store = new JsStore({ identity: new Uint8Array(16), starts: 1, nonce: 1, seed: new Uint8Array(16) });
+    store.stats = () => ({ ...JsStore.prototype.stats.call(store), logicalBytes: 1_000 });
+    Object.defineProperty(store, 'applied', { value: 5 });
+    const log = {
+      folder: { identity: new Uint8Array(16) },
+      snapshot: undefined,
+      term: () => 1,
+      beginSnapshot: () => {
+        begun++;
+        throw new LogError('full', 'no space left');
+      },
+    };
+    const env = {
+      clock: { monotonic: () => now },
+      random: { float: () => 0, bytes: (n: number) => new Uint8Array(n) },
+      disk: { free: () => disk.free },
+    };
+    const options = { dataDir: '/data', log: () => {} };
+    const host = { env, options, store, log, roster: { applied: [] }, applier: { memoryIsFree: () => {} } };
+    const taking = new SnapshotTaking(fake(host), () => 0);
+    const tries = (seconds: number): number => {
+      const before = begun;
+      for (let i = 0; i < seconds; i++) {
+        now += 1_000;
+        taking.take();
+      }
+      return begun - before;
+    };
+    return { disk, tries };
+  }
+
+  it('no snapshot begins that cannot fit', () => {
+    const { disk, tries } = nearlyFull();
+    disk.free = 1_000 * minShare - 1;
+    expect(tries(600)).toBe(0);
+    disk.free = 1_000 * minShare;
+    expect(tries(1)).toBe(1);
+  });
+
+  it('one that found none is tried again once, then when there is more, and otherwise once a minute', () => {
+    const { disk, tries } = nearlyFull();
+    expect([tries(1), tries(1), tries(30)]).toEqual([1, 1, 0]);
+    disk.free = 1_050;
+    expect(tries(10)).toBe(0);
+    disk.free = 1_101;
+    expect(tries(10)).toBe(1);
+    expect(tries(600)).toBe(10);
+  });
+});

@@ -1,0 +1,68 @@
+import { describe, expect, it } from 'vitest';
+import { HEADER_BYTES } from '../../../src/format/format.js';
+import { writeRecordHeader } from '../../../src/log/record.js';
+import { LogTime } from '../../../src/replica/time/log-time.js';
+import { plainCrc32c } from '../../log/crc32c.js';
+
+/** A log whose last entry can be set, and the log time of a node with that log. */
+function setUp() {
+  const state = { now: 1_000, index: 0, term: 0, logTime: 0 };
+  const entries = () => {
+    const bytes = new Uint8Array(HEADER_BYTES);
+    const { index, term, logTime } = state;
+    writeRecordHeader(bytes, { index, term, logTime, wall: 0, type: 0 }, 0, plainCrc32c);
+    return [{ index, term, bytes }];
+  };
+  const log = {
+    firstIndex: () => 1,
+    lastIndex: () => state.index,
+    term: () => state.term,
+    entries,
+    snapshot: undefined,
+  };
+  const time = new LogTime({ monotonic: () => state.now, wall: () => 0 }, log);
+  const hears = (forMs: number) => {
+    for (let ms = 0; ms <= forMs; ms += 100, state.now += 100) time.heard();
+  };
+  return { state, time, hears };
+}
+
+it("the wall clock of entries keeps one distance to log time, and is never behind the leader's", () => {
+  for (let phase = 0; phase < 1; phase += 0.1) {
+    let now = 1_000;
+    const wall = () => Math.floor(1e12 + now + phase);
+    const log = { firstIndex: () => 1, lastIndex: () => 0, term: () => 0, entries: () => [], snapshot: undefined };
+    const time = new LogTime({ monotonic: () => now, wall }, log);
+    const gaps = new Set<number>();
+    for (; now < 1_020; now += 0.13) {
+      gaps.add(time.stamp(1) - time.wall());
+      expect([0, 1, 2]).toContain(time.wall() - wall());
+    }
+    expect(gaps.size).toBe(1);
+  }
+});
+
+describe('the log time of a new leader', () => {
+  it('continues the time of the previous leader, up to the last contact with it', () => {
+    const { state, time, hears } = setUp();
+    Object.assign(state, { index: 5, term: 2, logTime: 70_000 });
+    hears(9_000);
+    // Time without a leader.
+    state.now += 60_000;
+    expect(time.stamp(3)).toBe(79_000);
+    state.now += 10;
+    expect([time.now(3), time.age(3)]).toEqual([79_010, 10]);
+  });
+
+  it('counts from the arrival of the last entry, even if that replaced another one', () => {
+    const { state, time, hears } = setUp();
+    Object.assign(state, { index: 5, term: 2, logTime: 70_000 });
+    hears(9_000);
+    Object.assign(state, { term: 3, logTime: 75_000 });
+    hears(1_000);
+    expect(time.stamp(4)).toBe(76_000);
+    // An entry that arrived after the last contact: only its own log time is known.
+    Object.assign(state, { index: 6, term: 4, logTime: 80_000 });
+    expect(time.stamp(5)).toBe(80_000);
+  });
+});

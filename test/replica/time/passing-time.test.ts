@@ -1,0 +1,66 @@
+import { describe, expect, it } from 'vitest';
+import type { Raft } from '../../../src/raft/raft.js';
+import { PassingTime } from '../../../src/replica/time/passing-time.js';
+import { fake } from '../../node/fake.js';
+
+function setUp(role: 'leader' | 'follower', leader = 1) {
+  const state = { age: 0, hasSpace: true, commit: 7, did: [] as string[] };
+  const consensus = {
+    get raft() {
+      return { role, leader, term: 3, commit: state.commit, lastIndex: 7 } as unknown as Raft;
+    },
+    logTime: { age: () => state.age },
+    leading: () => (role === 'leader' ? { term: 3, logTime: 5_000 } : undefined),
+    proposeEmpty: () => state.did.push('appended'),
+    tell: (to: number) => state.did.push(`asked ${to}`),
+  };
+  const freeSpace = {
+    get refuses() {
+      return state.hasSpace ? undefined : 'all';
+    },
+  };
+  const time = new PassingTime(fake({ consensus, freeSpace }));
+  return { state, time };
+}
+
+describe('an empty entry that lets log time pass', () => {
+  it('is appended by the leader when its last entry is old, however many requests come', () => {
+    const { state, time } = setUp('leader');
+    for (state.age of [0, 50, 100]) time.wanted();
+    expect(state.did).toEqual([]);
+    state.age = 101;
+    time.wanted();
+    expect(state.did).toEqual(['appended']);
+    expect(time.now).toBe(5_000);
+  });
+
+  it('is not appended after one that is not committed yet', () => {
+    const { state, time } = setUp('leader');
+    Object.assign(state, { age: 60_000, commit: 6 });
+    time.wanted();
+    expect(state.did).toEqual([]);
+    state.commit = 7;
+    time.wanted();
+    expect(state.did).toEqual(['appended']);
+  });
+
+  it('is rare while the disks are full, because more important entries need the remaining space', () => {
+    const { state, time } = setUp('leader');
+    state.hasSpace = false;
+    state.age = 9_000;
+    time.wanted();
+    expect([time.maxAgeMs, state.did]).toEqual([10_000, []]);
+    state.age = 10_001;
+    time.wanted();
+    expect(state.did).toEqual(['appended']);
+  });
+
+  it('is requested from the leader by other nodes, and not without a leader', () => {
+    const { state, time } = setUp('follower', 2);
+    time.wanted();
+    expect([time.now, state.did]).toEqual([undefined, ['asked 2']]);
+    const alone = setUp('follower', 0);
+    alone.time.wanted();
+    expect(alone.state.did).toEqual([]);
+  });
+});
