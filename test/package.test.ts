@@ -22,7 +22,7 @@ describe('the package', () => {
       build: 'node scripts/build.mjs',
       prepare: 'node scripts/prepare.mjs --package',
     });
-    const firstStep = (script: string) => scripts![`pre${script}`] ?? scripts![script]!.split(' && ')[0];
+    const firstStep = (script: string) => scripts![`pre${script}`] ?? String(scripts![script]).split(' && ')[0];
     for (const script of ['start', 'sim']) expect(firstStep(script), script).toBe('node scripts/prepare.mjs --runtime');
     for (const script of ['test', 'test:all', 'soak', 'faults', 'mutants'])
       expect(firstStep(script), script).toBe('node scripts/prepare.mjs');
