@@ -11,6 +11,9 @@ import { configDefaults, defineConfig } from 'vitest/config';
 const named = (folder: string, ...names: readonly string[]): string[] =>
   names.map((name) => `test/${folder}/**/${name}.test.ts`);
 
+/** The folders of the tests of a whole node. */
+const node = '{commands,executor,server,replica}';
+
 /** A name is looked up in the folder and below it. */
 const first = [
   'test/{docs,docs-events,package,tidy}.test.ts',
@@ -21,20 +24,10 @@ const first = [
   ...named('kernel', 'hash', 'kernel', 'layout'),
   ...named('store', 'changes', 'rounds', 'wasm-commands', 'wasm-release'),
   // Nodes, in the simulation.
-  ...named(
-    '{node,replica}',
-    'replica',
-    'founding',
-    'members',
-    'memory-limit',
-    'reads',
-    'restart',
-    'snapshots',
-    'expiry',
-    'file',
-  ),
-  ...named('{node,replica}', 'logins', 'permissions', 'tls', 'sentinel', 'lua', 'messages', 'scripts'),
-  ...named('redis', 'commands', 'streams', 'transactions', 'runs'),
+  ...named(node, 'replica', 'founding', 'members', 'memory-limit', 'reads', 'restart', 'snapshots', 'expiry', 'file'),
+  ...named(node, 'logins', 'permissions', 'tls', 'sentinel', 'lua', 'messages', 'scripts'),
+  ...named('redis', 'commands', 'transactions', 'runs'),
+  ...named('commands/collections', 'commands', 'streams'),
   ...named('protocol', 'cluster', 'sniff'),
   ...named('sim', 'example', 'raft', 'serializability'),
   // What users run.
@@ -58,16 +51,8 @@ const slow = [
 const states = [
   ...named('kernel', 'apply', 'compact', 'order', 'readers', 'table'),
   ...named('log', 'crash', 'crash-states', 'flips', 'repair', 'rot'),
-  ...named(
-    '{node,replica}',
-    'exactly-once',
-    'free-space',
-    'self-check',
-    'snapshot-transfer',
-    'cluster-discovery',
-    'versions',
-  ),
-  ...named('{node,replica}', 'connections', 'membership', 'redis-commands', 'request-timeout'),
+  ...named(node, 'exactly-once', 'free-space', 'self-check', 'snapshot-transfer', 'cluster-discovery', 'versions'),
+  ...named(node, 'connections', 'membership', 'redis-commands', 'request-timeout'),
   ...named('protocol', 'fuzz'),
   ...named('raft', 'simulation'),
   ...named('redis', 'input'),

@@ -25,14 +25,15 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   transport: ['kernel', 'env', 'protocol', 'log'],
   lua: ['env'],
   replica: ['format', 'protocol', 'transport', 'raft', 'log', 'store', 'env'],
-  redis: ['format', 'lua', 'node', 'replica', 'protocol', 'transport', 'store', 'env'],
-  node: ['replica', 'protocol', 'raft', 'log', 'store', 'env'],
+  commands: ['format', 'lua', 'protocol', 'store', 'env'],
+  executor: ['server', 'commands', 'replica', 'format', 'lua', 'protocol', 'store', 'env'],
+  server: ['executor', 'commands', 'replica', 'protocol', 'transport', 'raft', 'log', 'store', 'env'],
   client: ['protocol'],
   reader: ['format', 'kernel'],
-  monitor: ['node', 'replica', 'env'],
-  embed: ['monitor', 'reader', 'client', 'node', 'replica', 'protocol', 'store', 'kernel', 'env'],
-  sim: ['client', 'node', 'replica', 'protocol', 'transport', 'raft', 'log', 'store', 'kernel', 'env'],
-  bench: ['format', 'node', 'protocol', 'transport', 'raft', 'log', 'store', 'kernel', 'env', 'client'],
+  monitor: ['server', 'replica', 'env'],
+  embed: ['monitor', 'reader', 'client', 'server', 'replica', 'protocol', 'store', 'kernel', 'env'],
+  sim: ['client', 'server', 'replica', 'protocol', 'transport', 'raft', 'log', 'store', 'kernel', 'env'],
+  bench: ['format', 'server', 'protocol', 'transport', 'raft', 'log', 'store', 'kernel', 'env', 'client'],
   ui: ['client', 'protocol'],
   cli: [
     'ui',
@@ -40,9 +41,9 @@ const layers: Readonly<Record<string, readonly string[]>> = {
     'bench',
     'sim',
     'client',
-    'node',
+    'server',
     'replica',
-    'redis',
+    'commands',
     'protocol',
     'transport',
     'raft',
@@ -57,11 +58,9 @@ const seams: Readonly<Record<string, readonly string[]>> = {
   log: ['raft', 'store'],
   store: ['log', 'raft'],
   transport: ['raft', 'store'],
-  redis: ['raft'],
-  ui: ['node'],
+  executor: ['raft', 'transport'],
+  ui: ['server'],
 };
-/** These files may also use a higher folder, whose parts they compose. */
-const composed: Readonly<Record<string, string>> = { 'src/node/node.ts': 'redis' };
 
 /** What the program shares with the scripts that build it. */
 const nodeVersion = '../../scripts/node-version.mjs';
@@ -71,7 +70,7 @@ describe('imports', () => {
     const wrong = imports.filter(({ path, from, typeOnly }) => {
       if (!from.startsWith('.') || from === nodeVersion) return false;
       const [here, there] = [folderOf(path), folderOf(fileOf({ path, from, typeOnly }))];
-      const allowed = [here, composed[path], ...(layers[here] ?? []), ...(typeOnly ? (seams[here] ?? []) : [])];
+      const allowed = [here, ...(layers[here] ?? []), ...(typeOnly ? (seams[here] ?? []) : [])];
       return !allowed.includes(there);
     });
     expect(wrong).toEqual([]);
@@ -91,11 +90,11 @@ describe('imports', () => {
     expect(importCircles(files, { withTypes: true })).toEqual([]);
   });
 
-  describe('in src/replica, src/node and src/redis', () => {
-    const files = sources.filter((path) => ['replica', 'node', 'redis'].includes(folderOf(path)));
+  describe('in the layers of a node', () => {
+    const files = sources.filter((path) => ['replica', 'commands', 'executor', 'server'].includes(folderOf(path)));
 
     it('lead from no part to the files that compose the parts', () => {
-      const composing = ['src/replica/replica.ts', 'src/node/node.ts', 'src/node/main.ts'];
+      const composing = ['src/replica/replica.ts', 'src/server/node.ts', 'src/server/main.ts'];
       const ofParts = files.filter((path) => !composing.includes(path)).flatMap(importsOf);
       expect(ofParts.filter((found) => composing.includes(fileOf(found)))).toEqual([]);
     });
@@ -118,7 +117,8 @@ describe('a folder', () => {
   /** The main file, where it has another name than the folder. */
   const mains: Readonly<Record<string, string>> = {
     lua: 'compiler',
-    redis: 'requests',
+    executor: 'dispatcher',
+    server: 'node',
     protocol: 'commands',
     bench: 'bench',
     cli: 'main',
@@ -157,7 +157,7 @@ describe('the checkers of the simulation', () => {
 });
 
 describe('the deterministic parts', () => {
-  const parts = ['raft', 'log', 'store', 'protocol', 'transport', 'node', 'redis', 'lua'];
+  const parts = ['raft', 'log', 'store', 'protocol', 'transport', 'server', 'redis', 'lua'];
   const files = sources.filter((path) => parts.includes(folderOf(path)));
 
   it('import no module of Node.js', () => {

@@ -3,7 +3,7 @@
  * it is not there either. A password is never an argument, because other users of the machine see those.
  *
  * Commands that administer a cluster need none of that on the machine of a node, if they may read its data folder
- * (src/node/users/local-admin.ts).
+ * (src/server/users/local-admin.ts).
  */
 import { createHmac, randomBytes } from 'node:crypto';
 import { readdirSync, readFileSync, statSync } from 'node:fs';

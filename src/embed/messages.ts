@@ -3,9 +3,9 @@
 import type { MessagePort } from 'node:worker_threads';
 import type { LogEvent } from '../env/log-event.js';
 import type { SharedKernel } from '../kernel/kernel.js';
-import type { NodeTls } from '../node/tls.js';
 import type { Metrics } from '../replica/metrics/table.js';
 import type { LogLevel, NodeOptions } from '../replica/options.js';
+import type { NodeTls } from '../server/tls.js';
 
 /** Options of a node that can travel to another thread. */
 export type PlainOptions = Omit<NodeOptions, 'log' | 'makeStore' | 'observer'>;

@@ -10,7 +10,6 @@ import { inspect } from 'node:util';
 import { isLoopback, isWildcard, parseAddress } from '../client/address.js';
 import { connectionLimit } from '../env/descriptors.js';
 import { memoryOfProcess } from '../env/memory.js';
-import { policyOf } from '../node/tls.js';
 import { MAX_LIMIT_BYTES } from '../protocol/cluster.js';
 import { isMasterName, masterNameForm } from '../protocol/sentinel.js';
 import {
@@ -23,6 +22,7 @@ import {
   tlsModes,
 } from '../replica/option-table.js';
 import { defaultNodeOptions, type NodeLog } from '../replica/options.js';
+import { policyOf } from '../server/tls.js';
 import type { PlainOptions, ThreadOptions } from './messages.js';
 
 type LaunchOptions = OptionValues<typeof launchOptionTable, { api: unknown }>;

@@ -19,7 +19,7 @@
  * snapshot's last entry. recovery.ts explains what a crash may leave behind, and how recovery tells that from
  * corruption. `DiskLog` (disk-log.ts) is the open log; this file opens it.
  *
- * The *host* is the code that uses the log: src/node.
+ * The *host* is the code that uses the log: src/server.
  *
  * ## Invariants
  *

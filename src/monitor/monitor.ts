@@ -10,8 +10,8 @@
  */
 import { Worker } from 'node:worker_threads';
 import { packageFile } from '../env/package-files.js';
-import type { RunningNode } from '../node/main.js';
 import { NodeError, type NodeOptions } from '../replica/options.js';
+import type { RunningNode } from '../server/main.js';
 import type { Answer, FromListener, ListenerData, Question, ToListener } from './messages.js';
 
 type Watched = Pick<RunningNode, 'obstacle' | 'metrics'>;

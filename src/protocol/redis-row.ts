@@ -7,7 +7,7 @@ type Change = readonly [version: string, text: string];
 
 /** A command of RESP, or a subcommand. Flags, tips, categories, groups and versions are those of Redis. */
 export interface RedisCommand {
-  /** The number in the kernel. 0: the kernel hands the command over (src/redis). */
+  /** The number in the kernel. 0: the kernel hands the command over (src/server). */
   readonly code: number;
   /**
    * Where the command runs when it comes alone. `executor`: it computes on keys. `node`: it is about the connection,

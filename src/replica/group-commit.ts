@@ -11,7 +11,7 @@
  *
  * Nothing waits where that would only add latency: with few commands, with slow cycles, or with many bytes.
  *
- * The executor's batches go the same way, until the leader makes a round of them (src/redis/executor/leader.ts).
+ * The executor's batches go the same way, until the leader makes a round of them (src/executor/leader.ts).
  *
  * Invariants: forwarded entries keep their order, and are appended only in the term for which they were sent. Their
  * origins send them again in the next one (outbox.ts).

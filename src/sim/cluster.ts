@@ -4,9 +4,9 @@
  */
 import { Db, type DbOptions, startEngine } from '../client/db/db.js';
 import type { Env, Socket } from '../env/env.js';
-import { type RunningNode, StrayError, startNode } from '../node/main.js';
 import type { NodeObserver } from '../replica/observer.js';
 import { defaultNodeOptions, type NodeOptions } from '../replica/options.js';
+import { type RunningNode, StrayError, startNode } from '../server/main.js';
 import { JsStore } from '../store/twin/js-store.js';
 import { WasmStore } from '../store/wasm-store.js';
 import { type Protocol, SimClient } from './client.js';

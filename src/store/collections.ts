@@ -1,6 +1,6 @@
 /**
  * What stores know of collections (docs/formats.md, "Collections"): the type of a record, the names of pages, and the
- * queue of trash. Only src/redis/collections/ knows what is inside heads and pages.
+ * queue of trash. Only src/commands/collections/ knows what is inside heads and pages.
  */
 
 /** By their numbers in records. The names are those of TYPE. */

@@ -14,7 +14,7 @@
  * | `members` | at most 65,536 bytes, which only the node interprets (src/replica/membership/members.ts) |
  * | `version` | u64: the version by which nodes apply the entries after this one (src/replica/membership/versions.ts) |
  * | `users` | at most 65,536 bytes, which only the node interprets (src/replica/users/users.ts) |
- * | `script` and one more byte | at most 65,536 bytes, which only the node interprets (src/redis/scripts/) |
+ * | `script` and one more byte | at most 65,536 bytes, which only the node interprets (src/commands/scripts/) |
  *
  * Both stores decide in their apply code whether an entry is well-formed. Programs that do not know USERS_VERSION take
  * an entry with users or scripts for malformed. So a leader sets them only when that version is in force, or with it.

@@ -6,8 +6,8 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Address, formatAddress, parseAddress } from '../client/address.js';
-import type { NodeStatus } from '../node/clients/status.js';
 import { shortagesOf } from '../protocol/shortage.js';
+import type { NodeStatus } from '../server/clients/status.js';
 import type { Cluster, Election, Member, NodeSample, ProcessState, Sample, ServerEvent } from './api.js';
 import type { Link } from './link.js';
 import { Probe } from './probe.js';

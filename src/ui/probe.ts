@@ -1,6 +1,6 @@
 /** What is known of the node at one address. A probe has one request of each kind under way at most. */
 import type { Address } from '../client/address.js';
-import type { NodeStatus } from '../node/clients/status.js';
+import type { NodeStatus } from '../server/clients/status.js';
 import type { NodeSample } from './api.js';
 import { Link } from './link.js';
 import { messageOf, UiError } from './problem.js';

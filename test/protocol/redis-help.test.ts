@@ -1,10 +1,10 @@
 /** What the recorded replies of `COMMAND DOCS` in test/redis/cases do not hold. */
 import { expect, it } from 'vitest';
+import { encode } from '../../src/commands/replies/reply.js';
+import { docsOf, helpOf } from '../../src/commands/table/docs.js';
 import { redisCommands, redisRows } from '../../src/protocol/redis-commands.js';
 import { argumentsIn } from '../../src/protocol/redis-usage.js';
-import { encode } from '../../src/redis/reply.js';
-import { docsOf, helpOf } from '../../src/redis/server/docs.js';
-import { tables } from '../../src/redis/server/help.js';
+import { tables } from '../../src/server/requests/help.js';
 import { readCases } from '../redis/fixtures.js';
 import { elementsOf, withoutSentences } from '../redis/replies.js';
 

@@ -1,15 +1,15 @@
 /** Requests with very many words: they get their usual replies, and no node's own thread holds an object for each. */
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { sha1 } from '../../src/env/sha1.js';
-import { Connections } from '../../src/node/clients/connections.js';
-import { Forwarder } from '../../src/redis/executor/forwarder.js';
-import { Leader } from '../../src/redis/executor/leader.js';
-import { scriptTask } from '../../src/redis/executor/optimistic/task.js';
-import { PubSub } from '../../src/redis/pubsub/pubsub.js';
-import { itemsInRow } from '../../src/redis/slices.js';
+import { Forwarder } from '../../src/executor/forwarder.js';
+import { Leader } from '../../src/executor/leader.js';
+import { scriptTask } from '../../src/executor/optimistic/task.js';
+import { itemsInRow } from '../../src/executor/pause.js';
+import { Connections } from '../../src/server/clients/connections.js';
+import { PubSub } from '../../src/server/pubsub/pubsub.js';
 import { maxWords } from '../../src/store/packed-words.js';
 import { WasmStore } from '../../src/store/wasm-store.js';
-import { array, Queues } from './collections/queues.js';
+import { array, Queues } from '../commands/collections/queues.js';
 
 const many = maxWords + 1;
 const keys = (count: number): string => Array.from({ length: count }, (_, i) => `k${i}`).join(' ');

@@ -1,13 +1,13 @@
 /** The functions of commands reply as Redis does in the recorded cases, and do what the kernel's fast path does. */
 import { expect, it } from 'vitest';
+import { callCommand, hasFunction } from '../../src/commands/commands.js';
+import type { Item } from '../../src/commands/keyspace.js';
+import { encode, Failure } from '../../src/commands/replies/reply.js';
+import { commandNamed, fitsArity, keysOf } from '../../src/commands/table/lookup.js';
+import { runRequest } from '../../src/executor/run-request.js';
 import { Budget } from '../../src/lua/budget.js';
 import { redisCommands } from '../../src/protocol/redis-commands.js';
 import { respRequest } from '../../src/protocol/resp-client.js';
-import { callCommand, hasFunction } from '../../src/redis/commands/commands.js';
-import type { Item } from '../../src/redis/executor/keyspace.js';
-import { runRequest } from '../../src/redis/executor/run-request.js';
-import { encode, Failure } from '../../src/redis/reply.js';
-import { commandNamed, fitsArity, keysOf } from '../../src/redis/subcommands.js';
 import { Dice } from '../store/dice.js';
 import { keyspaceOver, MapSource } from '../support/keyspace.js';
 import { type Case, fixtureFiles, isRight, listed, readCases, titleOf, wordsOf } from './fixtures.js';

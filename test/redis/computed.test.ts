@@ -1,9 +1,9 @@
 /** The limits of bit commands, LCS and SORT, which Redis does not have. cases/ holds what is as in Redis. */
 import { expect, it } from 'vitest';
+import { callCommand } from '../../src/commands/commands.js';
+import { encode } from '../../src/commands/replies/reply.js';
+import { runRequest } from '../../src/executor/run-request.js';
 import { Budget } from '../../src/lua/budget.js';
-import { callCommand } from '../../src/redis/commands/commands.js';
-import { runRequest } from '../../src/redis/executor/run-request.js';
-import { encode } from '../../src/redis/reply.js';
 import { keyspaceOver, MapSource } from '../support/keyspace.js';
 
 function caller(values: Readonly<Record<string, string>> = {}) {

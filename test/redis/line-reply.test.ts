@@ -1,7 +1,7 @@
 /** Replies of the commands of Redis as lines, and what the client makes of them. */
 import { expect, it } from 'vitest';
 import { parseReply, ServerError } from '../../src/client/words.js';
-import { lineReply } from '../../src/redis/line-reply.js';
+import { lineReply } from '../../src/commands/replies/line-reply.js';
 import {
   double,
   Failure,
@@ -13,7 +13,7 @@ import {
   type Reply,
   Status,
   Typed,
-} from '../../src/redis/reply.js';
+} from '../../src/commands/replies/reply.js';
 
 it.each<[Reply, string, string]>([
   [ok, 'OK', 'text'],

@@ -1,9 +1,9 @@
 /** The rows in src/protocol/redis-rows/ against a real `redis-server`: COMMAND INFO, DOCS and GETKEYS. */
 import { expect, it } from 'vitest';
+import { encode, type Reply } from '../../src/commands/replies/reply.js';
 import { redisCommands } from '../../src/protocol/redis-commands.js';
-import { encode, type Reply } from '../../src/redis/reply.js';
-import { command } from '../../src/redis/server/help.js';
-import type { Request } from '../../src/redis/subcommands.js';
+import type { Request } from '../../src/server/requests/handler.js';
+import { command } from '../../src/server/requests/help.js';
 import { freePort } from '../support/cluster.js';
 import { request } from './fixtures.js';
 import { RespConnection } from './play.js';

@@ -2,11 +2,11 @@
 
 import { expect, it } from 'vitest';
 import { realRandom } from '../../src/env/real-time.js';
-import { newClient } from '../../src/node/clients/client.js';
-import { Matcher } from '../../src/redis/listing/matcher.js';
-import { PubSub, type PubSubHost } from '../../src/redis/pubsub/pubsub.js';
+import { Matcher } from '../../src/executor/listing/matcher.js';
 import { Peers, type PeersHost } from '../../src/replica/peers/peer-requests.js';
 import { stranger } from '../../src/replica/users/users.js';
+import { newClient } from '../../src/server/clients/client.js';
+import { PubSub, type PubSubHost } from '../../src/server/pubsub/pubsub.js';
 import { SimCluster } from '../../src/sim/cluster.js';
 import type { Answer, Question } from '../../src/transport/types.js';
 

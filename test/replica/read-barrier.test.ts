@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { ReadBarrier } from '../../src/replica/read-barrier.js';
 import type { Store } from '../../src/store/store.js';
-import { fake } from '../node/fake.js';
+import { fake } from '../support/fake.js';
 
 function setUp() {
   const store = {

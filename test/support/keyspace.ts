@@ -1,7 +1,7 @@
 /** A Keyspace without a store. */
-import { Keyspace, type Source, type Stored, type Surroundings } from '../../src/redis/executor/keyspace.js';
-import { Cursors } from '../../src/redis/listing/cursors.js';
-import type { Script } from '../../src/redis/scripts/run.js';
+import { Keyspace, type Source, type Stored, type Surroundings } from '../../src/commands/keyspace.js';
+import { Cursors } from '../../src/commands/listing/cursors.js';
+import type { Script } from '../../src/commands/scripts/run.js';
 
 export class MapSource implements Source {
   readonly records = new Map<string, Stored>();

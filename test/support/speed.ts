@@ -3,7 +3,7 @@
  * does, on a machine that has nothing else to do; `npm run soak -- --speed` does nothing else.
  *
  * Only times belong here. A wrong result always fails its test, and a time that the docs promise is also asserted in
- * simulated time (test/node/failover.test.ts).
+ * simulated time (test/server/failover.test.ts).
  */
 import { expect } from 'vitest';
 

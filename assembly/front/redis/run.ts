@@ -5,7 +5,7 @@
  * Functions that return a cause are as in commands.ts: CAUSE_NONE when the command is finished, and otherwise the cause
  * for which it must wait. In the second case nothing has changed, and the request will be split again later.
  *
- * What programs send all day is carried out here. The other commands have no code: the host answers them (src/redis/),
+ * What programs send all day is carried out here. The other commands have no code: the host answers them (src/server/),
  * in order, alone or in runs (runs.ts).
  */
 import { isNumber, numberIn } from '../input/arguments';

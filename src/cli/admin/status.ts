@@ -7,9 +7,9 @@
 import { type Address, Client, formatAddress, parseAddress } from '../../client/client.js';
 import { ask as askLine } from '../../client/connection.js';
 import { loginFor } from '../../client/login.js';
-import type { MemberHere, NodeStatus } from '../../node/clients/status.js';
 import { encodeRequest } from '../../protocol/cluster.js';
 import { formatBytes, shortagesOf } from '../../protocol/shortage.js';
+import type { MemberHere, NodeStatus } from '../../server/clients/status.js';
 import { noteCluster } from '../call.js';
 import { noNode, refusal, table } from '../report.js';
 

@@ -8,12 +8,12 @@
 import { isUtf8 } from 'node:buffer';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Address } from '../../client/address.js';
+import { callCommand } from '../../commands/commands.js';
+import { Keyspace, type Source } from '../../commands/keyspace.js';
+import { Cursors } from '../../commands/listing/cursors.js';
+import { encode } from '../../commands/replies/reply.js';
 import { dateText } from '../../env/date-text.js';
 import { Failure, respValue } from '../../protocol/resp-client.js';
-import { callCommand } from '../../redis/commands/commands.js';
-import { Keyspace, type Source } from '../../redis/executor/keyspace.js';
-import { Cursors } from '../../redis/listing/cursors.js';
-import { encode } from '../../redis/reply.js';
 import type { BackupHeader } from '../../replica/backup/file.js';
 import { isLiveKey, recordsIn } from '../../replica/backup/records.js';
 import { Kind, typeNames, ValueType } from '../../store/collections.js';

@@ -343,7 +343,7 @@ export function userGoal(listNow: () => UserList, name: string, rules: readonly 
   };
 }
 
-/** The replicated scripts (src/redis/scripts/kept.ts). */
+/** The replicated scripts (src/executor/scripts/kept.ts). */
 export interface KeptScripts {
   /** Grows with each SCRIPT FLUSH. */
   readonly first: number;

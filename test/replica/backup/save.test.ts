@@ -1,9 +1,9 @@
 /** A node sends its state for a backup: from any member, on a full disk, to slow readers, to administrators only. */
 import { describe, expect, it } from 'vitest';
-import type { NodeRuntime } from '../../../src/node/main.js';
 import type { Login } from '../../../src/protocol/cluster.js';
 import { maxTransfers } from '../../../src/replica/backup/backups.js';
 import type { NodeOptions } from '../../../src/replica/options.js';
+import type { NodeRuntime } from '../../../src/server/main.js';
 import { BackupClient } from '../../../src/sim/backup-client.js';
 import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
 

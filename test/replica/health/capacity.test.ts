@@ -5,7 +5,7 @@ import { foundingLimit, heapBytes } from '../../../src/replica/health/memory.js'
 import { defaultNodeOptions, type NodeOptions } from '../../../src/replica/options.js';
 import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
 import { JsStore } from '../../../src/store/twin/js-store.js';
-import { change, founders, statusOf } from '../../node/clusters.js';
+import { change, founders, statusOf } from '../../support/sim-clusters.js';
 
 const MiB = 1024 ** 2;
 const GiB = 1024 ** 3;

@@ -5,7 +5,7 @@
 import { describe, expect, it } from 'vitest';
 import { SECTOR } from '../../../src/log/segments/sector.js';
 import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
-import { change } from '../../node/clusters.js';
+import { change } from '../../support/sim-clusters.js';
 import { files } from '../../support/snapshots.js';
 
 const value = 'v'.repeat(900);

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { type Follower, Leaderless } from '../../../src/replica/health/leaderless.js';
 import type { SimNode } from '../../../src/sim/cluster.js';
-import { three } from '../../node/clusters.js';
+import { three } from '../../support/sim-clusters.js';
 
 const told = (node: SimNode): string[] =>
   node.lines.filter((line) => line.includes('no leader: ')).map((line) => line.replace(/^\S+ /, ''));

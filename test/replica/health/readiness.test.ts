@@ -2,8 +2,8 @@ import { describe, expect, it } from 'vitest';
 import { Readiness } from '../../../src/replica/health/readiness.js';
 import type { NodeOptions } from '../../../src/replica/options.js';
 import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
-import { change } from '../../node/clusters.js';
-import { fake } from '../../node/fake.js';
+import { fake } from '../../support/fake.js';
+import { change } from '../../support/sim-clusters.js';
 
 const probed = { httpPort: 9090 };
 const obstacleOf = (node: SimNode): string | undefined => node.running!.obstacle;

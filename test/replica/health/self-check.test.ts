@@ -11,8 +11,8 @@ import { Rebuild } from '../../../src/replica/snapshots/rebuild.js';
 import { SimCluster, type SimNode, type StoreKind } from '../../../src/sim/cluster.js';
 import { SimDisk } from '../../../src/sim/disk.js';
 import type { Store } from '../../../src/store/store.js';
-import { fake } from '../../node/fake.js';
 import { set } from '../../store/payloads.js';
+import { fake } from '../../support/fake.js';
 import { overwrite } from '../../support/snapshots.js';
 
 afterEach(() => vi.restoreAllMocks());

@@ -14,7 +14,7 @@ import {
   three,
   voters,
   wipe,
-} from '../../node/clusters.js';
+} from '../../support/sim-clusters.js';
 
 /** A cluster of four whose node 4 is gone for good, and an empty machine at its address. */
 async function elsewhere(seed: string): Promise<{ cluster: SimCluster; node: SimNode }> {

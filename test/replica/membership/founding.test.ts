@@ -8,7 +8,7 @@ import { SimDisk } from '../../../src/sim/disk.js';
 import { originKey } from '../../../src/store/store.js';
 import { refuseForNow } from '../../../src/transport/refusal.js';
 import type { Hello } from '../../../src/transport/types.js';
-import { fake } from '../../node/fake.js';
+import { fake } from '../../support/fake.js';
 
 const peers = [1, 2, 3].map((id) => ({ id, address: `127.0.0.1:${8079 + id}` }));
 const identityOf = (id: number, folder = 0) => new Uint8Array(16).fill(id * 16 + folder);

@@ -14,7 +14,7 @@ import {
   statusOf,
   three,
   voters,
-} from '../../node/clusters.js';
+} from '../../support/sim-clusters.js';
 
 describe('joining', () => {
   it('two nodes join at once, under load: they are learners first, voters within 5 s, and no request fails', async () => {

@@ -12,7 +12,7 @@ import {
   three,
   voters,
   wipe,
-} from '../../node/clusters.js';
+} from '../../support/sim-clusters.js';
 
 describe('removal', () => {
   it('makes a follower stop and say why; it may come back only after an invitation', async () => {

@@ -1,13 +1,13 @@
 /** `--moved`: members at new addresses, and copies of folders that must not pass for them. */
 import { describe, expect, it } from 'vitest';
-import type { NodeRuntime } from '../../../src/node/main.js';
 import { ForgottenError } from '../../../src/raft/invariant.js';
 import type { NodeObserver } from '../../../src/replica/observer.js';
 import type { NodeOptions } from '../../../src/replica/options.js';
+import type { NodeRuntime } from '../../../src/server/main.js';
 import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
 import { SimDisk } from '../../../src/sim/disk.js';
-import { statusOf, wipe } from '../../node/clusters.js';
 import { idleObserver } from '../../support/observer.js';
+import { statusOf, wipe } from '../../support/sim-clusters.js';
 import { addressesOf, copyOf, hasLogged, movedAmong, relocate, startAgain } from './moving.js';
 
 async function begun(seed: string, size = 3, prepare?: (cluster: SimCluster) => void): Promise<SimCluster> {

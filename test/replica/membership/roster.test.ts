@@ -18,7 +18,7 @@ import { EntryType, type Store } from '../../../src/store/store.js';
 import { type Refusal, refuse, refuseForNow } from '../../../src/transport/refusal.js';
 import type { Hello } from '../../../src/transport/types.js';
 import { plainCrc32c } from '../../log/crc32c.js';
-import { fake } from '../../node/fake.js';
+import { fake } from '../../support/fake.js';
 
 const identityOf = (id: number, folder = 0) => new Uint8Array(16).fill(id * 16 + folder);
 const addressOf = (id: number) => `host${id}:80`;

@@ -9,7 +9,7 @@ import type { NodeOptions } from '../../../src/replica/options.js';
 import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
 import { type Store, type VersionRange, versions } from '../../../src/store/store.js';
 import { WasmStore } from '../../../src/store/wasm-store.js';
-import { fake } from '../../node/fake.js';
+import { fake } from '../../support/fake.js';
 import { NextStore, nextVersion } from '../../support/next-store.js';
 
 const next: Partial<NodeOptions> = { makeStore: (options) => new NextStore(options) };

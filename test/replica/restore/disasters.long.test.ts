@@ -7,7 +7,7 @@ import { toHex } from '../../../src/log/bytes.js';
 import type { Log } from '../../../src/log/log.js';
 import type { NodeObserver } from '../../../src/replica/observer.js';
 import type { SimCluster, SimNode } from '../../../src/sim/cluster.js';
-import { voters } from '../../node/clusters.js';
+import { voters } from '../../support/sim-clusters.js';
 import { backupOf, dataDir, filesIn, lose, observerOf, recover, restore, running, stop } from './fixtures.js';
 
 /** Watches all nodes. It notes the first value of each fact, and a violation if another one follows. */

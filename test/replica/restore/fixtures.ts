@@ -11,7 +11,7 @@ import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
 import type { SimDisk } from '../../../src/sim/disk.js';
 import type { Store } from '../../../src/store/store.js';
 import { JsStore } from '../../../src/store/twin/js-store.js';
-import { kinds, statusOf, wipe } from '../../node/clusters.js';
+import { kinds, statusOf, wipe } from '../../support/sim-clusters.js';
 
 export const dataDir = '/data';
 const file = '/backups/file';

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { writeNote } from '../../../src/replica/membership/notes.js';
 import type { NodeOptions } from '../../../src/replica/options.js';
 import type { SimCluster, SimNode } from '../../../src/sim/cluster.js';
-import { aloneOptions, change, joining, statusOf, voters } from '../../node/clusters.js';
+import { aloneOptions, change, joining, statusOf, voters } from '../../support/sim-clusters.js';
 import { movedAmong, relocate } from '../membership/moving.js';
 import { backupOf, dataDir, filesIn, lose, recover, restore, revisionAt, running, stop } from './fixtures.js';
 

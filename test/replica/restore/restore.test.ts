@@ -4,7 +4,7 @@ import { writeWhole } from '../../../src/log/files.js';
 import { BackupReader, encodeBackup } from '../../../src/replica/backup/file.js';
 import type { SimCluster, SimNode } from '../../../src/sim/cluster.js';
 import type { SimDisk } from '../../../src/sim/disk.js';
-import { aloneOptions, change, statusOf } from '../../node/clusters.js';
+import { aloneOptions, change, statusOf } from '../../support/sim-clusters.js';
 import { backupOf, dataDir, filesIn, lose, recover, restore, revisionAt, running, stop } from './fixtures.js';
 
 async function savedAndLost(seed: string, ...commands: readonly string[]) {

@@ -5,7 +5,7 @@ import { minShare, SnapshotTaking } from '../../../src/replica/snapshots/snapsho
 import { SnapshotEntry } from '../../../src/store/snapshot.js';
 import { logicalSize } from '../../../src/store/store.js';
 import { JsStore } from '../../../src/store/twin/js-store.js';
-import { fake } from '../../node/fake.js';
+import { fake } from '../../support/fake.js';
 
 /** The node's log has a snapshot of entry 100, and a few entries after it. */
 function taking(hasSpace: boolean) {

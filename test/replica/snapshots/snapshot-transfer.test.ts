@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { SimCluster, SimNode } from '../../../src/sim/cluster.js';
-import { change } from '../../node/clusters.js';
+import { change } from '../../support/sim-clusters.js';
 import { agreed, all, files, folder, overwrite, started, told } from '../../support/snapshots.js';
 
 const stores = ['wasm', 'js', 'wasm'] as const;

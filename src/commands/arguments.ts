@@ -1,0 +1,83 @@
+/** What the families of commands have in common. Words are bytes as Latin-1 text. */
+import { read } from '../lua/deferred-cost.js';
+import type { Keyspace } from './keyspace.js';
+import { Failure, maxReplyBytes, type Reply } from './replies/reply.js';
+
+export { wrongType } from './keyspace.js';
+
+/**
+ * `words` fit the arity in the command's row, and begin with its name. `isHeard`: the caller uses the reply.
+ * A command may throw its Failure, but only before its first write.
+ */
+export type Command = (keyspace: Keyspace, words: readonly string[], isHeard: boolean) => Reply;
+
+/** Commands by their names in lower case. */
+export type Family = Readonly<Record<string, Command>>;
+
+export const maxKeyBytes = 65_536;
+export const maxValueBytes = 1_048_576;
+
+export const notInteger = new Failure('ERR value is not an integer or out of range');
+export const syntaxError = new Failure('ERR syntax error');
+export const replyTooLong = new Failure(`ERR reply of more than ${maxReplyBytes} bytes; ask for less at a time`);
+
+/** Sums of two integers of so many characters are exact as numbers. */
+const shortDigits = 15;
+
+/** A 64-bit integer in canonical form, as a number if it is short; undefined: the text is none. */
+export function integerOf(text: string): number | bigint | undefined {
+  if (text.length <= shortDigits) {
+    const number = Number(text);
+    return Number.isSafeInteger(number) && String(number) === text ? number : undefined;
+  }
+  if (!/^-?[1-9]\d{0,18}$/.test(read(text))) return undefined;
+  const value = BigInt(text);
+  return BigInt.asIntN(64, value) === value ? value : undefined;
+}
+
+/** How an argument gives a deadline. */
+export interface TimeUnit {
+  readonly ms: number;
+  /** It counts from the Unix epoch, not from now. */
+  readonly isDate: boolean;
+}
+
+/** By the names of the options of SET. */
+export const timeUnits = {
+  EX: { ms: 1_000, isDate: false },
+  PX: { ms: 1, isDate: false },
+  EXAT: { ms: 1_000, isDate: true },
+  PXAT: { ms: 1, isDate: true },
+} as const satisfies Record<string, TimeUnit>;
+
+export const maxInteger = 2n ** 63n - 1n;
+export const minInteger = -(2n ** 63n);
+/** Redis adds the date to a lifetime, and refuses a sum that overflows. */
+const maxLifetime = maxInteger - 1_700_000_000_000n;
+
+/** The deadline that an argument of the command `name` gives. `isPositive`: the time must be. */
+export function deadlineOf(
+  keyspace: Keyspace,
+  text: string,
+  unit: TimeUnit,
+  name: string,
+  isPositive: boolean,
+): number | Failure {
+  const time = integerOf(text);
+  if (time === undefined) return notInteger;
+  const ms = typeof time === 'number' ? time * unit.ms : time * BigInt(unit.ms);
+  const overflows = typeof ms === 'bigint' && (ms > (unit.isDate ? maxInteger : maxLifetime) || ms < minInteger);
+  if (overflows || (isPositive && time <= 0))
+    return new Failure(`ERR invalid expire time in '${name.toLowerCase()}' command`);
+  const bounded = Math.min(Number(ms), Number.MAX_SAFE_INTEGER);
+  return unit.isDate ? keyspace.deadlineAt(bounded) : keyspace.deadlineIn(bounded);
+}
+
+/** There is one database, 0. */
+export function databaseProblem(word: string): Failure | undefined {
+  const number = integerOf(word);
+  if (number === undefined) return notInteger;
+  if (number < -(2 ** 31) || number >= 2 ** 31)
+    return new Failure('ERR value is out of range, value must between -2147483648 and 2147483647');
+  return number === 0 ? undefined : new Failure('ERR DB index is out of range');
+}

@@ -1,0 +1,242 @@
+/** The commands on the bits of a string. Bits count from the highest one of the first byte. */
+import { addCost, read } from '../lua/deferred-cost.js';
+import { type Command, type Family, integerOf, maxValueBytes, notInteger, syntaxError } from './arguments.js';
+import type { Keyspace } from './keyspace.js';
+import { Failure, type Reply } from './replies/reply.js';
+
+const badOffset = new Failure('ERR bit offset is not an integer or out of range');
+const tooLong = new Failure(
+  `ERR string exceeds maximum allowed size: a value has up to 1 MiB, so the last bit offset is ${8 * maxValueBytes - 1}`,
+);
+
+function valueAt(keyspace: Keyspace, key: string): string | undefined {
+  const value = keyspace.string(key)?.value;
+  return value && read(value);
+}
+
+function integer(text: string): number | bigint {
+  const value = integerOf(text);
+  if (value === undefined) throw notInteger;
+  return value;
+}
+
+/** An offset in units of so many bits. Offsets up to Redis' limit can be read. */
+function offsetOf(text: string, unit = 1): number {
+  const offset = Number(integerOf(text) ?? -1) * unit;
+  if (offset < 0 || offset >= 2 ** 32) throw badOffset;
+  return offset;
+}
+
+/** Beyond its end a value has zeros. */
+const bitAt = (value: string, offset: number): number => (value.charCodeAt(offset >>> 3) >> (7 - (offset & 7))) & 1;
+
+/** Changes the bytes of a value, which first grows to hold the bit `last`. Writes it only if it has changed. */
+function change<T>(keyspace: Keyspace, key: string, last: number, edit: (bytes: Buffer) => T): T {
+  const old = valueAt(keyspace, key);
+  if (last >= 8 * maxValueBytes) throw tooLong;
+  const bytes = Buffer.alloc(Math.max(old?.length ?? 0, (last >>> 3) + 1));
+  bytes.write(old ?? '', 'latin1');
+  addCost(bytes.length >> 4);
+  const result = edit(bytes);
+  const value = bytes.toString('latin1');
+  if (value !== old) keyspace.put(key, value, keyspace.get(key)?.deadline ?? 0);
+  return result;
+}
+
+function getbit(keyspace: Keyspace, [, key, text]: readonly string[]): Reply {
+  const offset = offsetOf(text!);
+  return bitAt(valueAt(keyspace, key!) ?? '', offset);
+}
+
+function setbit(keyspace: Keyspace, [, key, text, bit]: readonly string[]): Reply {
+  const offset = offsetOf(text!);
+  if (bit !== '0' && bit !== '1') return new Failure('ERR bit is not an integer or out of range');
+  const field = { offset, bits: 1, isSigned: false };
+  return change(keyspace, key!, offset, (bytes) => {
+    const old = fieldIn(bytes, field);
+    putField(bytes, field, BigInt(bit));
+    return Number(old);
+  });
+}
+
+// Ranges
+
+/** The bits in a unit of BITCOUNT and BITPOS. */
+function unitOf(word = 'BYTE'): number {
+  if (!/^(bit|byte)$/i.test(word)) throw syntaxError;
+  return word.length === 3 ? 1 : 8;
+}
+
+/** The bits from the first on and before the second. Negative indexes count from the end. */
+function rangeOf(value: string, start: number, end: number, unit: number): readonly [from: number, to: number] {
+  const length = (8 * value.length) / unit;
+  const at = (index: number) => Math.max(index < 0 ? index + length : index, 0);
+  addCost(value.length >> 3);
+  return [at(start) * unit, Math.min(at(end) + 1, length) * unit];
+}
+
+const onesIn = Uint8Array.from({ length: 256 }, (_, byte) => byte.toString(2).replaceAll('0', '').length);
+
+function bitcount(keyspace: Keyspace, words: readonly string[]): Reply {
+  const value = valueAt(keyspace, words[1]!);
+  if (value === undefined) return 0;
+  if (words.length === 3 || words.length > 5) return syntaxError;
+  const [start, end] = [integer(words[2] ?? '0'), integer(words[3] ?? '-1')];
+  if (start < 0 && start > end) return 0;
+  const [from, to] = rangeOf(value, Number(start), Number(end), unitOf(words[4]));
+  let count = 0;
+  for (let at = from; at < to; ) {
+    const isWholeByte = (at & 7) === 0 && at + 8 <= to;
+    count += isWholeByte ? onesIn[value.charCodeAt(at >>> 3)]! : bitAt(value, at);
+    at += isWholeByte ? 8 : 1;
+  }
+  return count;
+}
+
+function bitpos(keyspace: Keyspace, words: readonly string[]): Reply {
+  const bit = integer(words[2]!);
+  if (bit !== 0 && bit !== 1) return new Failure('ERR The bit argument must be 1 or 0.');
+  const value = valueAt(keyspace, words[1]!);
+  if (value === undefined) return bit === 1 ? -1 : 0;
+  if (words.length > 6) return syntaxError;
+  const [start, unit, end] = [integer(words[3] ?? '0'), unitOf(words[5]), integer(words[4] ?? '-1')];
+  const [from, to] = rangeOf(value, Number(start), Number(end), unit);
+  const without = bit === 1 ? 0 : 0xff;
+  for (let at = from; at < to; at++) {
+    if (value.charCodeAt(at >>> 3) === without) at |= 7;
+    else if (bitAt(value, at) === bit) return at;
+  }
+  // A range without an end goes on into the zeros after the value.
+  return bit === 0 && words.length < 5 && from < to ? to : -1;
+}
+
+// BITOP
+
+type Operator = (a: number, b: number) => number;
+const operators = new Map<string, Operator>([
+  ['AND', (a, b) => a & b],
+  ['OR', (a, b) => a | b],
+  ['XOR', (a, b) => a ^ b],
+  ['NOT', (_, b) => ~b],
+]);
+
+function bitop(keyspace: Keyspace, [, word, destination, ...keys]: readonly string[]): Reply {
+  const name = word!.toUpperCase();
+  const operator = operators.get(name);
+  if (!operator) return syntaxError;
+  if (name === 'NOT' && keys.length > 1) return new Failure('ERR BITOP NOT must be called with a single source key.');
+  const length = keys.reduce((most, key) => Math.max(most, valueAt(keyspace, key)?.length ?? 0), 0);
+  const result = Buffer.alloc(length, name === 'AND' ? 0xff : 0);
+  for (const key of keys) {
+    const value = valueAt(keyspace, key) ?? '';
+    for (let at = 0; at < value.length; at++) result[at] = operator(result[at]!, value.charCodeAt(at));
+    if (name === 'AND') result.fill(0, value.length);
+    addCost((value.length >> 2) + (length >> 8));
+  }
+  if (length === 0) keyspace.delete(destination!);
+  else keyspace.put(destination!, result.toString('latin1'), 0);
+  return length;
+}
+
+// BITFIELD
+
+interface Field {
+  readonly offset: number;
+  readonly bits: number;
+  readonly isSigned: boolean;
+}
+
+interface Operation extends Field {
+  readonly name: string;
+  readonly operand: bigint;
+  /** WRAP, SAT or FAIL. */
+  readonly overflow: string;
+}
+
+const wrapped = ({ bits, isSigned }: Field, value: bigint): bigint =>
+  isSigned ? BigInt.asIntN(bits, value) : BigInt.asUintN(bits, value);
+
+function fieldIn(bytes: Uint8Array, field: Field): bigint {
+  const end = field.offset + field.bits;
+  let value = 0n;
+  for (let at = field.offset >>> 3; 8 * at < end; at++) value = (value << 8n) | BigInt(bytes[at] ?? 0);
+  return wrapped(field, value >> BigInt(-end & 7));
+}
+
+function putField(bytes: Uint8Array, field: Field, value: bigint): void {
+  const end = field.offset + field.bits;
+  let flips = BigInt.asUintN(field.bits, value ^ fieldIn(bytes, field)) << BigInt(-end & 7);
+  for (let at = (end - 1) >>> 3; flips !== 0n; at--, flips >>= 8n) bytes[at]! ^= Number(flips & 0xffn);
+}
+
+function fieldOf(type: string, offset: string): Field {
+  const [isSigned, bits] = [type[0] === 'i', Number(type.slice(1))];
+  if (!/^[iu][1-9]\d?$/.test(type) || bits > (isSigned ? 64 : 63))
+    throw new Failure(
+      'ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is.',
+    );
+  return { isSigned, bits, offset: offset[0] === '#' ? offsetOf(offset.slice(1), bits) : offsetOf(offset) };
+}
+
+/** The number of words of each part of BITFIELD. */
+const lengths = new Map(Object.entries({ GET: 3, SET: 4, INCRBY: 4, OVERFLOW: 2 }));
+
+function operationsOf(words: readonly string[]): readonly Operation[] {
+  const operations: Operation[] = [];
+  let overflow = 'WRAP';
+  for (let i = 2; i < words.length; ) {
+    const name = words[i]!.toUpperCase();
+    const end = i + (lengths.get(name) ?? words.length);
+    if (end > words.length) throw syntaxError;
+    const [first, offset, operand = '0'] = words.slice(i + 1, end);
+    if (name === 'OVERFLOW') overflow = first!.toUpperCase();
+    else operations.push({ ...fieldOf(first!, offset!), name, operand: BigInt(integer(operand)), overflow });
+    if (!/^(WRAP|SAT|FAIL)$/.test(overflow)) throw new Failure('ERR Invalid OVERFLOW type specified');
+    addCost(30);
+    i = end;
+  }
+  return operations;
+}
+
+function perform(bytes: Uint8Array, operation: Operation): Reply {
+  const { name, operand, overflow, bits, isSigned } = operation;
+  addCost(30);
+  const old = fieldIn(bytes, operation);
+  if (name === 'GET') return old;
+  // Redis takes a negative value for an unsigned field as a large one.
+  const exact = name === 'INCRBY' ? old + operand : isSigned ? operand : BigInt.asUintN(64, operand);
+  let value = wrapped(operation, exact);
+  if (value !== exact && overflow === 'FAIL') return null;
+  if (value !== exact && overflow === 'SAT') {
+    const least = isSigned ? -1n << BigInt(bits - 1) : 0n;
+    value = exact < 0n ? least : least + (1n << BigInt(bits)) - 1n;
+  }
+  putField(bytes, operation, value);
+  return name === 'SET' ? old : value;
+}
+
+function bitfield(isReadOnly: boolean): Command {
+  return (keyspace, words) => {
+    const operations = operationsOf(words);
+    const performAll = (bytes: Uint8Array) => operations.map((operation) => perform(bytes, operation));
+    const writes = operations.filter(({ name }) => name !== 'GET');
+    if (writes.length === 0) {
+      const value = valueAt(keyspace, words[1]!) ?? '';
+      addCost(value.length >> 6);
+      return performAll(Buffer.from(value, 'latin1'));
+    }
+    if (isReadOnly) return new Failure('ERR BITFIELD_RO only supports the GET subcommand');
+    const last = writes.reduce((most, { offset, bits }) => Math.max(most, offset + bits - 1), 0);
+    return change(keyspace, words[1]!, last, performAll);
+  };
+}
+
+export const bitCommands: Family = {
+  getbit,
+  setbit,
+  bitcount,
+  bitpos,
+  bitop,
+  bitfield: bitfield(false),
+  bitfield_ro: bitfield(true),
+};

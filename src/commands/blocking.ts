@@ -1,0 +1,74 @@
+/**
+ * The blocking pops. Each is its plain command, and asks to wait if that finds nothing. The node that was asked does
+ * the waiting (../executor/waiters.ts).
+ */
+
+import type { Command, Family } from './arguments.js';
+import { type Keyspace, wrongType } from './keyspace.js';
+import { parse } from './numbers/long-double.js';
+import { Failure, nullArray, type Reply } from './replies/reply.js';
+import { keysOf } from './table/lookup.js';
+
+type Words = readonly string[];
+/** Calls another command. */
+type CommandCaller = (keyspace: Keyspace, words: Words) => Reply;
+
+const notTimeout = new Failure('ERR timeout is not a float or out of range');
+const negativeTimeout = new Failure('ERR timeout is negative');
+
+/** A time-out in seconds, as whole ms. Redis takes one beyond 64 bits for negative. */
+function timeoutOf(text: string): number | Failure {
+  const seconds = parse(text);
+  if (seconds === undefined) return notTimeout;
+  const ms = Math.ceil(Number(seconds.mantissa) * 2 ** seconds.exponent * 1_000);
+  if (!(ms >= 0 && ms < 2 ** 63)) return negativeTimeout;
+  return Math.max(ms, seconds.mantissa > 0n ? 1 : 0);
+}
+
+const isNothing = (reply: Reply): boolean => reply === null || reply === nullArray;
+
+export function blockingCommands(call: CommandCaller): Family {
+  /** `command key… timeout`. The reply is the first key that has an element, and what `pop` says. */
+  const popFirst =
+    (pop: string): Command =>
+    (keyspace, words) => {
+      const timeoutMs = timeoutOf(words.at(-1)!);
+      if (timeoutMs instanceof Failure) return timeoutMs;
+      const keys = words.slice(1, -1);
+      const key = keys.find((one) => keyspace.get(one));
+      if (key === undefined) {
+        keyspace.block({ keys, timeoutMs });
+        return nullArray;
+      }
+      const popped = call(keyspace, [pop, key]);
+      return popped instanceof Failure ? popped : [key, ...(Array.isArray(popped) ? popped : [popped])];
+    };
+
+  /** The plain command has the same words, without the time-out at `at`. It waits for its first `sources` keys. */
+  const withTimeout =
+    (name: string, at: 1 | -1, sources?: number): Command =>
+    (keyspace, words) => {
+      const plain = [name, ...(at === 1 ? words.slice(2) : words.slice(1, -1))];
+      const timeoutMs = timeoutOf(words.at(at)!);
+      // Redis checks the other arguments first, and the keys last. A throw takes back what the command has done.
+      if (timeoutMs instanceof Failure)
+        return keyspace.atomically(() => {
+          const reply = call(keyspace, plain);
+          throw reply instanceof Failure && reply !== wrongType ? reply : timeoutMs;
+        });
+      const reply = call(keyspace, plain);
+      if (isNothing(reply)) keyspace.block({ keys: keysOf(plain).slice(0, sources), timeoutMs });
+      return reply;
+    };
+
+  return {
+    blpop: popFirst('lpop'),
+    brpop: popFirst('rpop'),
+    bzpopmin: popFirst('zpopmin'),
+    bzpopmax: popFirst('zpopmax'),
+    blmove: withTimeout('lmove', -1, 1),
+    brpoplpush: withTimeout('rpoplpush', -1, 1),
+    blmpop: withTimeout('lmpop', 1),
+    bzmpop: withTimeout('zmpop', 1),
+  };
+}

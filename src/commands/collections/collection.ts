@@ -1,0 +1,106 @@
+/**
+ * A hash, list, set, sorted set or stream, opened for one command: two trees and a few more bytes. The head has the
+ * roots of the trees, so a small collection is one record (docs/formats.md, "Pages of collections").
+ *
+ * Invariant: nothing reaches the keyspace before `save`. A key has one open Collection at a time.
+ */
+import { addCost } from '../../lua/deferred-cost.js';
+import { type CollectionType, noPages, ValueType } from '../../store/collections.js';
+import { type Item, type Keyspace, wrongType } from '../keyspace.js';
+import { endMark, entryEnd } from './entries.js';
+import { type PageSpace, Pages } from './pages.js';
+import { Tree } from './tree.js';
+
+const emptyHead = `${noPages}\0`;
+const maxMetaBytes = 255;
+
+/** What a head holds. */
+export class Contents {
+  readonly pages: Pages;
+  readonly main: Tree;
+  readonly side: Tree;
+  #meta = '';
+
+  constructor(space: PageSpace, head: string) {
+    this.pages = new Pages(space, head);
+    const start = this.pages.headBytes + 1;
+    let end = start;
+    let entries = 0;
+    for (; end < head.length && head.charCodeAt(end) !== endMark; entries++) end = entryEnd(head, end);
+    const height = head.charCodeAt(start - 1);
+    this.main = new Tree(this.pages, head.slice(start, end), height, height === 0 ? entries : undefined);
+    addCost(15 + (head.length >> 6));
+    if (end === head.length) this.side = new Tree(this.pages, '', 0);
+    else {
+      const sideAt = end + 2 + head.charCodeAt(end + 1);
+      this.#meta = head.slice(end + 2, sideAt);
+      this.side = new Tree(this.pages, head.slice(sideAt + 1), head.charCodeAt(sideAt));
+    }
+  }
+
+  /** Bytes for the commands of the type, such as the last id of a stream. */
+  get meta(): string {
+    return this.#meta;
+  }
+
+  set meta(meta: string) {
+    if (meta.length > maxMetaBytes) throw new Error(`a head cannot hold ${meta.length} bytes beside its trees`);
+    if (meta !== this.#meta) this.pages.isChanged = true;
+    this.#meta = meta;
+  }
+
+  /** Writes the changed pages, and returns the head. */
+  flush(): string {
+    const { main, side, meta } = this;
+    const head = this.pages.flush() + String.fromCharCode(main.height) + main.root;
+    if (meta === '' && side.root === '') return head;
+    return head + String.fromCharCode(endMark, meta.length) + meta + String.fromCharCode(side.height) + side.root;
+  }
+}
+
+export class Collection extends Contents {
+  /** Whether the key existed when it was opened. */
+  readonly exists: boolean;
+  readonly #keyspace: Keyspace;
+  readonly #key: string;
+  readonly #type: CollectionType;
+  readonly #deadline: number;
+
+  constructor(keyspace: Keyspace, key: string, type: CollectionType, item?: Item) {
+    super(keyspace, item?.value ?? emptyHead);
+    this.exists = item !== undefined;
+    this.#keyspace = keyspace;
+    this.#key = key;
+    this.#type = type;
+    this.#deadline = item?.deadline ?? 0;
+  }
+
+  /** Writes the changes, if there are any. Only a stream exists without entries. */
+  save(): void {
+    if (!this.pages.isChanged) return;
+    const head = this.flush();
+    if (this.main.root === '' && this.#type !== ValueType.stream) this.#keyspace.delete(this.#key);
+    else this.#keyspace.put(this.#key, head, this.#deadline, this.#type);
+  }
+}
+
+/** An absent key gives an empty collection. Throws `wrongType`. */
+export function open(keyspace: Keyspace, key: string, type: CollectionType): Collection {
+  const item = keyspace.get(key);
+  if (item && item.type !== type) throw wrongType;
+  return new Collection(keyspace, key, type, item);
+}
+
+/** An empty collection without a deadline, whose `save` replaces whatever the key holds. */
+export function replace(keyspace: Keyspace, key: string, type: CollectionType): Collection {
+  const collection = new Collection(keyspace, key, type);
+  collection.pages.isChanged = true;
+  return collection;
+}
+
+/** Copies the pages of a collection, and returns the head of the copy, which the caller puts under a key. */
+export function copyOf(keyspace: Keyspace, head: string): string {
+  const contents = new Contents(keyspace, head);
+  contents.pages.copy(contents.main.numbers(), contents.side.numbers());
+  return contents.flush();
+}

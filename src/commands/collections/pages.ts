@@ -1,0 +1,187 @@
+/**
+ * The pages of one open collection. Changes stay here until `flush`, so a command that fails has written nothing.
+ *
+ * Invariant: page 0 exists as long as any page of the id does, if need be empty. No other page is empty.
+ */
+import { addCost, read } from '../../lua/deferred-cost.js';
+import { ID_BYTES, noPages, PAGE_KEY_BYTES, pageKey, trashId } from '../../store/collections.js';
+import { logicalSize } from '../../store/store.js';
+import type { Keyspace } from '../keyspace.js';
+import { Failure } from '../replies/reply.js';
+import {
+  hasLargeKey,
+  hasLargeValue,
+  keyEnd,
+  largeMark,
+  maxShortBytes,
+  prefixBytes,
+  referenceBytes,
+  u24,
+  u24At,
+  u32,
+  u32At,
+} from './entries.js';
+
+export type PageSpace = Pick<Keyspace, 'page' | 'putPage' | 'random'>;
+
+/** As for all writes of a request. */
+const maxWrittenBytes = 16 * 1024 ** 2;
+export const maxChangedPages = 100_000;
+const tooLarge = new Failure(
+  `ERR too-large change of a collection: more than ${maxWrittenBytes} bytes or ${maxChangedPages} pages; change fewer elements at a time`,
+);
+
+/** After the id in a head that has pages: the next number, u32, and the logical bytes of the pages, u48. */
+const stateBytes = 10;
+const lastNumber = 2 ** 32 - 1;
+
+const sizeOf = (length: number): number => (length === 0 ? 0 : logicalSize(PAGE_KEY_BYTES, length));
+
+export class Pages {
+  /** The logical bytes of all pages that are not empty. */
+  bytes = 0;
+  /** Whether an entry has been written since the last `flush`, in a page or in a root. */
+  isChanged = false;
+  readonly #space: PageSpace;
+  #id = noPages;
+  #next = 0;
+  /** null: freed. */
+  #changed: Map<number, string | null> | undefined;
+  #changedBytes = 0;
+
+  constructor(space: PageSpace, head: string) {
+    this.#space = space;
+    if (head.startsWith(noPages)) return;
+    this.#id = head.slice(0, ID_BYTES);
+    this.#next = u32At(head, ID_BYTES);
+    this.bytes = u24At(head, ID_BYTES + 4) + u24At(head, ID_BYTES + 7) * 2 ** 24;
+  }
+
+  /** Of the part of the head that `flush` makes. */
+  get headBytes(): number {
+    return this.#id === noPages ? ID_BYTES : ID_BYTES + stateBytes;
+  }
+
+  get changedCount(): number {
+    return this.#changed?.size ?? 0;
+  }
+
+  read(number: number): string {
+    const page = this.#find(number);
+    if (!page) throw new Error(`page ${number} of a collection is missing`);
+    return page;
+  }
+
+  #find(number: number): string | null | undefined {
+    const page = this.#changed?.get(number);
+    return page !== undefined || this.#id === noPages ? page : this.#space.page(pageKey(this.#id, number));
+  }
+
+  /** Returns the number of a new page. Numbers wrap around, and then pass over those that are still in use. */
+  add(page: string): number {
+    for (;;) {
+      const number = this.#next;
+      this.#next = number === lastNumber ? 1 : number + 1;
+      if (this.#find(number)) continue;
+      this.write(number, page, 0);
+      return number;
+    }
+  }
+
+  /** null frees the page. */
+  write(number: number, page: string | null, oldLength: number): void {
+    const length = page?.length ?? 0;
+    this.#changed ??= new Map();
+    this.#changedBytes += length - (this.#changed.get(number)?.length ?? 0);
+    this.#changed.set(number, page);
+    this.bytes += sizeOf(length) - sizeOf(oldLength);
+    addCost(15 + (length >> 7));
+    if (this.#changedBytes > maxWrittenBytes || this.#changed.size > maxChangedPages) throw tooLarge;
+  }
+
+  /** Makes these pages, which are all there are, those of a new collection. */
+  copy(...trees: Iterable<number>[]): void {
+    for (const numbers of trees) {
+      for (const number of numbers) {
+        const page = this.read(number);
+        this.write(number, page, page.length);
+      }
+    }
+    if (this.#changed && !this.#changed.has(0)) this.#changed.set(0, null);
+    this.#id = noPages;
+  }
+
+  /** Hands the changes on, and returns the beginning of the head. */
+  flush(): string {
+    const changed = this.#changed;
+    const hasPages = this.bytes > 0;
+    if (changed && (hasPages || this.#id !== noPages)) {
+      if (this.#id === noPages) this.#id = this.#newId();
+      if (!hasPages || changed.get(0) === null) changed.set(0, hasPages ? '' : null);
+      for (const [number, page] of changed) this.#space.putPage(pageKey(this.#id, number), page);
+    }
+    this.#changed = undefined;
+    this.#changedBytes = 0;
+    this.isChanged = false;
+    if (hasPages) return this.#id + u32(this.#next) + u24(this.bytes % 2 ** 24) + u24(this.bytes / 2 ** 24);
+    this.#id = noPages;
+    this.#next = 0;
+    return noPages;
+  }
+
+  #newId(): string {
+    const { random } = this.#space;
+    const high = u32(random.float() * 2 ** 32);
+    for (let low = random.float() * 2 ** 32; ; low++) {
+      const id = u32(low) + high;
+      if (id !== noPages && id !== trashId && this.#space.page(pageKey(id, 0)) === undefined) return id;
+    }
+  }
+
+  // Keys and values, which may be large. `at` is the offset of an entry.
+
+  /** The field for a key or a value. The entry that gets it owns the page of a large one. */
+  field(text: string, isKey: boolean): string {
+    if (text.length <= maxShortBytes) return String.fromCharCode(text.length) + text;
+    const prefix = isKey ? read(text).slice(0, prefixBytes) : '';
+    return String.fromCharCode(largeMark) + prefix + u32(this.add(text)) + u24(text.length);
+  }
+
+  key(page: string, at: number): string {
+    const end = keyEnd(page, at);
+    return hasLargeKey(page, at) ? this.read(u32At(page, end - referenceBytes)) : page.slice(at + 2, end);
+  }
+
+  value(page: string, at: number): string {
+    const start = keyEnd(page, at);
+    return hasLargeValue(page, at) ? this.read(u32At(page, start)) : page.slice(start, start + page.charCodeAt(at + 1));
+  }
+
+  /** Negative, zero or positive as the entry's key is smaller than `key`, equal to it or greater. */
+  compare(page: string, at: number, key: string): number {
+    const isLarge = hasLargeKey(page, at);
+    const length = isLarge ? prefixBytes : page.charCodeAt(at);
+    const common = Math.min(length, key.length);
+    for (let i = 0; i < common; i++) {
+      const difference = page.charCodeAt(at + 2 + i) - key.charCodeAt(i);
+      if (difference !== 0) return difference;
+    }
+    if (!isLarge) return length - key.length;
+    if (key.length <= length) return 1;
+    const whole = this.key(page, at);
+    addCost(Math.min(whole.length, key.length) >> 8);
+    return whole === key ? 0 : whole < key ? -1 : 1;
+  }
+
+  freeKey(page: string, at: number): void {
+    if (hasLargeKey(page, at)) this.#free(page, keyEnd(page, at) - referenceBytes);
+  }
+
+  freeValue(page: string, at: number): void {
+    if (hasLargeValue(page, at)) this.#free(page, keyEnd(page, at));
+  }
+
+  #free(page: string, referenceAt: number): void {
+    this.write(u32At(page, referenceAt), null, u24At(page, referenceAt + 4));
+  }
+}

@@ -1,0 +1,142 @@
+/**
+ * The commands of the executor. Each is a row of src/protocol/redis-commands.ts and a function over a Keyspace, in the
+ * file of its family. That function serves a plain call, MULTI, scripts and both protocols.
+ *
+ * The kernel has a fast path for plain string commands (assembly/front/redis/). Where both have a command, replies and
+ * effects are the same: test/redis/commands.test.ts compares them.
+ */
+import { type Permissions, Refusal, refusalOfResp, wordsOf } from '../protocol/permissions.js';
+import { redisCommands } from '../protocol/redis-commands.js';
+import type { RedisCommand } from '../protocol/redis-row.js';
+import { Quarters } from '../store/reserve.js';
+import { type Family, maxKeyBytes, maxValueBytes } from './arguments.js';
+import { bitCommands } from './bits.js';
+import { blockingCommands } from './blocking.js';
+import { databaseCommands } from './database.js';
+import { hashCommands } from './hashes.js';
+import { hyperLogLogCommands } from './hyperloglog.js';
+import { keyCommands } from './keys.js';
+import type { Keyspace } from './keyspace.js';
+import { lcsCommands } from './lcs.js';
+import { listCommands } from './lists.js';
+import { objectCommands } from './objects.js';
+import { Failure, type Reply } from './replies/reply.js';
+import { serverCommands } from './server.js';
+import { setCommands } from './sets.js';
+import { sortCommands } from './sort.js';
+import { sortedSetCommands } from './sorted-sets.js';
+import { streamCommands } from './streams/streams.js';
+import { stringCommands } from './strings.js';
+import { fitsArity, keysOf, subcommandNamed } from './table/lookup.js';
+
+const functions: Family = {
+  ...stringCommands,
+  ...bitCommands,
+  ...hyperLogLogCommands,
+  ...lcsCommands,
+  ...hashCommands,
+  ...listCommands,
+  ...setCommands,
+  ...sortedSetCommands,
+  ...streamCommands,
+  ...sortCommands,
+  ...keyCommands,
+  ...objectCommands,
+  ...databaseCommands,
+  ...serverCommands,
+  ...blockingCommands(callCommand),
+};
+
+const isForScripts = ({ flags }: RedisCommand): boolean => !flags.includes('noscript');
+
+/** The commands with which workers take a job from a queue or complete it, on their own or in a script. */
+const consumers: ReadonlySet<string> = new Set([
+  ...['xreadgroup', 'xack'],
+  ...['lmove', 'blmove', 'rpoplpush', 'brpoplpush', 'lpop', 'rpop', 'lmpop', 'lrem'],
+  ...['spop', 'smove', 'srem', 'zrem', 'zpopmin', 'zpopmax', 'zmpop'],
+]);
+
+/** These add no pending entry, and rescue those of consumers that have used up their share. */
+const claims: ReadonlySet<string> = new Set(['xautoclaim', 'xclaim']);
+
+/** Under both usual spellings, which saves most calls a change of case. */
+const byName = new Map(
+  redisCommands.flatMap((row, place) => {
+    const writes = row.flags.includes('write') || row.needs === 'publish';
+    const quarters = claims.has(row.name)
+      ? Quarters.claims
+      : consumers.has(row.name)
+        ? Quarters.consumers
+        : Quarters.none;
+    const entry = { row, place, writes, quarters, run: functions[row.name], isForScripts: isForScripts(row) };
+    return [row.name, row.name.toUpperCase()].map((name) => [name, entry] as const);
+  }),
+);
+
+const entryOf = (name: string) => byName.get(name) ?? byName.get(name.toLowerCase());
+
+/** Whether a command has a function here. */
+export const hasFunction = (name: string): boolean => entryOf(name)?.run !== undefined;
+
+const unknown = new Failure('ERR Unknown Redis command called from script');
+const wrongArity = new Failure('ERR Wrong number of args calling Redis command from script');
+const notAllowed = new Failure('ERR This Redis command is not allowed from script');
+const readOnly = new Failure('ERR Write commands are not allowed from read-only scripts.');
+
+/** Ends a script, which `pcall` cannot prevent. */
+export class KeyTooLong extends Failure {}
+
+function lengthProblem(words: readonly string[]): Failure | undefined {
+  if (words.every(({ length }) => length <= maxKeyBytes)) return undefined;
+  const key = keysOf(words).find(({ length }) => length > maxKeyBytes);
+  if (key !== undefined) return new KeyTooLong(`ERR key of ${key.length} bytes; the limit is ${maxKeyBytes}`);
+  const value = words.find(({ length }) => length > maxValueBytes);
+  if (value !== undefined) return new Failure(`ERR value of ${value.length} bytes; the limit is ${maxValueBytes}`);
+  return undefined;
+}
+
+/** Runs a command. The front has checked name and arity of those that clients send, so such errors speak of scripts. */
+export function callCommand(keyspace: Keyspace, words: readonly string[], isReadOnly = false, isHeard = true): Reply {
+  const entry = entryOf(words[0]!);
+  if (!entry) return unknown;
+  const hasSubcommand = keyspace.isInScript && entry.row.subcommands.length > 0 && words.length > 1;
+  const row = hasSubcommand ? subcommandNamed(words) : entry.row;
+  if (!row) return unknown;
+  if (!fitsArity(row, words)) return wrongArity;
+  if (!entry.run || (keyspace.isInScript && !(hasSubcommand ? isForScripts(row) : entry.isForScripts)))
+    return notAllowed;
+  if (isReadOnly && entry.writes) return readOnly;
+  if (entry.quarters > keyspace.quarters) keyspace.quarters = entry.quarters;
+  // A message is no value: only the limits of its script bound it.
+  const problem = entry.row.needs === 'publish' ? undefined : lengthProblem(words);
+  try {
+    return problem ?? entry.run(keyspace, words, isHeard);
+  } catch (error) {
+    if (error instanceof Failure) return error;
+    throw error;
+  }
+}
+
+// Permissions
+
+const denied = (what: string): Failure => new Failure(`ERR The user executing the script can't ${what}`);
+export const keyRefusal = denied('access at least one of the keys mentioned in the command arguments');
+const refusals = {
+  [Refusal.login]: denied('run this command or subcommand'),
+  [Refusal.command]: denied('run this command or subcommand'),
+  [Refusal.key]: keyRefusal,
+  [Refusal.listing]: keyRefusal,
+  [Refusal.channel]: denied('publish to the channel mentioned in the command'),
+};
+
+/** Why the client that has sent a script may not carry out a command; undefined: it may. */
+export function refusalInScript(
+  permissions: Permissions | 'all' | 'none',
+  words: readonly string[],
+): Failure | undefined {
+  if (permissions === 'all') return undefined;
+  const entry = entryOf(words[0]!);
+  if (!entry) return undefined;
+  const refusal = refusalOfResp(permissions === 'none' ? undefined : permissions, entry.place, wordsOf(words));
+  return refusal === Refusal.none ? undefined : refusals[refusal];
+}

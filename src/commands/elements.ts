@@ -1,0 +1,222 @@
+/**
+ * What the commands on hashes, lists, sets and sorted sets share: arguments, the limit of replies, random picks and
+ * scans. Every function throws its errors as Failures.
+ */
+
+import { addCost } from '../lua/deferred-cost.js';
+import { type Command, integerOf, maxInteger, minInteger, notInteger, syntaxError } from './arguments.js';
+import { separator, type Tree, type TreeItem } from './collections/tree.js';
+import type { Keyspace } from './keyspace.js';
+import type { Meter } from './listing/glob.js';
+import { endOf, type Scan, scanOf, scopeOf } from './listing/scan.js';
+import { Failure, maxReplyBytes, nullArray, type Reply } from './replies/reply.js';
+
+// Arguments
+
+/** A 64-bit integer of at least `min`. Beyond 2^53 it is rounded, which no index or count notices. */
+export function integer(word: string, failure = notInteger, min = Number.NEGATIVE_INFINITY): number {
+  const value = integerOf(word);
+  if (value === undefined || value < min) throw failure;
+  return Number(value);
+}
+
+const notPositive = new Failure('ERR value is out of range, must be positive');
+export const badKeyCount = new Failure('ERR numkeys should be greater than 0');
+const badCount = new Failure('ERR count should be greater than 0');
+
+/** The count of a pop. */
+export const popCount = (word: string): number => integer(word, notPositive, 0);
+
+/** The ranks from ≤ r < to. */
+export type Span = readonly [from: number, to: number];
+
+/** The ranks between two inclusive indexes, which count from the end if they are negative. */
+export function spanOf(first: number, last: number, size: number): Span {
+  const from = Math.max(first < 0 ? first + size : first, 0);
+  const to = Math.min((last < 0 ? last + size : last) + 1, size);
+  return from < to ? [from, to] : [0, 0];
+}
+
+// Pops
+
+/** The left or right end of a list; the lowest or highest score. */
+export type End = 'first' | 'last';
+
+/** Up to `count` ranks at one end. */
+export const spanAt = (end: End, count: number, size: number): Span =>
+  end === 'first' ? [0, Math.min(count, size)] : [Math.max(size - count, 0), size];
+
+export function endNamed(word: string, first: string, last: string): End {
+  const name = word.toUpperCase();
+  if (name !== first && name !== last) throw syntaxError;
+  return name === first ? 'first' : 'last';
+}
+
+/** LMPOP and ZMPOP, which pop from the first key that exists. `pop` returns undefined if there is no such key. */
+export function multiPop(
+  endIn: (word: string) => End,
+  pop: (keyspace: Keyspace, key: string, end: End, count: number) => Reply | undefined,
+): Command {
+  return (keyspace, words) => {
+    const endAt = 2 + integer(words[1]!, badKeyCount, 1);
+    if (endAt >= words.length) return syntaxError;
+    const end = endIn(words[endAt]!);
+    const hasCount = words.length > endAt + 2 && words[endAt + 1]!.toUpperCase() === 'COUNT';
+    const count = hasCount ? integer(words[endAt + 2]!, badCount, 1) : 1;
+    if (words.length > endAt + (hasCount ? 3 : 1)) return syntaxError;
+    for (const key of words.slice(2, endAt)) {
+      const elements = pop(keyspace, key, end, count);
+      if (elements !== undefined) return [key, elements];
+    }
+    return nullArray;
+  };
+}
+
+// Long replies
+
+/** What RESP adds to a text, at least. */
+const framingBytes = 6;
+
+/** Counts the texts of a reply while it is made, so that a long one is refused before it takes memory. */
+export class ReplyLimit {
+  readonly #remedy: string;
+  #bytes = 0;
+
+  /** `count`: the number of texts, or fewer. `remedy` ends the error. */
+  constructor(remedy: string, count = 0) {
+    this.#remedy = remedy;
+    if (count * framingBytes > maxReplyBytes) this.#refuse();
+  }
+
+  add(text: string): string {
+    this.#bytes += framingBytes + text.length;
+    if (this.#bytes > maxReplyBytes) this.#refuse();
+    return text;
+  }
+
+  #refuse(): never {
+    throw new Failure(`ERR reply of more than ${maxReplyBytes} bytes; ${this.#remedy}`);
+  }
+}
+
+export const smallerCount = 'use a smaller count';
+
+/** What `show` makes of each entry of a span. It passes the texts of the reply through the limit. */
+export function collect<T>(
+  tree: Tree,
+  [from, to]: Span,
+  remedy: string,
+  show: (entry: TreeItem, limit: ReplyLimit) => T,
+  isReverse = false,
+): T[] {
+  const limit = new ReplyLimit(remedy, to - from);
+  const shown: T[] = [];
+  for (const entry of tree.entries(from, to, isReverse)) shown.push(show(entry, limit));
+  return shown;
+}
+
+// Random picks
+
+const randomBelow = ({ random }: Keyspace, bound: number): number => Math.floor(random.float() * bound);
+
+export const randomEntry = (keyspace: Keyspace, tree: Tree): TreeItem | undefined =>
+  tree.size === 0 ? undefined : tree.at(randomBelow(keyspace, tree.size));
+
+/** The arguments of SRANDMEMBER, HRANDFIELD and ZRANDMEMBER from the count on. `option` asks for pairs. */
+export function sampleOf(words: readonly string[], option?: string): { count: number; hasPairs: boolean } {
+  const count = integerOf(words[2]!);
+  if (count === undefined) throw notInteger;
+  if (count === minInteger)
+    throw new Failure(`ERR value is out of range, value must between ${-maxInteger} and ${maxInteger}`);
+  const hasPairs = words.length > 3;
+  if (words.length > 4 || (hasPairs && words[3]!.toUpperCase() !== option)) throw syntaxError;
+  if (hasPairs && (count > maxInteger / 2n || count < -maxInteger / 2n)) throw new Failure('ERR value is out of range');
+  return { count: Number(count), hasPairs };
+}
+
+/** Up to `count` distinct entries, or for a negative count exactly so many, which may repeat. Each is as likely. */
+export function sample<T>(
+  keyspace: Keyspace,
+  tree: Tree,
+  count: number,
+  remedy: string,
+  show: (entry: TreeItem, limit: ReplyLimit) => T,
+): T[] {
+  const { size } = tree;
+  if (size === 0 || count >= size) return collect(tree, [0, size], remedy, show);
+  const limit = new ReplyLimit(remedy, Math.abs(count));
+  const shown: T[] = [];
+  // A Fisher-Yates shuffle of the ranks that stores only those which have moved.
+  const moved = new Map<number, number>();
+  for (let i = 0; i < Math.abs(count); i++) {
+    const place = count < 0 ? randomBelow(keyspace, size) : i + randomBelow(keyspace, size - i);
+    shown.push(show(tree.at(moved.get(place) ?? place), limit));
+    if (count > 0) moved.set(place, moved.get(i) ?? i);
+    addCost(4);
+  }
+  return shown;
+}
+
+// Scans
+
+const meter: Meter = { spend: (work) => addCost(work / 4) };
+/** A page ends when its entries have more bytes. */
+const maxPageBytes = 4 * 1024 ** 2;
+/** A cursor keeps so much of the last key. */
+const boundBytes = 255;
+
+/** `words`: a cursor and options. TYPE belongs to SCAN alone. */
+function scanIn(words: readonly string[]): Scan {
+  const scan = scanOf(['', ...words.map((word, i) => (i % 2 === 1 && /^type$/i.test(word) ? '' : word))], meter);
+  if (scan instanceof Failure) throw scan;
+  return scan;
+}
+
+const isShort = ({ key, value }: TreeItem): boolean => key.length <= 64 && value.length <= 64;
+
+/** What HSCAN, SSCAN and ZSCAN differ in. */
+export interface Scanned {
+  /** Its keys are the fields or members. */
+  readonly tree: Tree;
+  /** Up to so many entries come in one page, whatever COUNT says, if each is one that Redis stores compactly. */
+  readonly maxWhole: number;
+  readonly isCompact?: (entry: TreeItem) => boolean;
+  /** The texts of a page. */
+  show(entries: TreeItem[]): Reply;
+}
+
+/**
+ * One page of a scan in the order of keys. Its cursor (listing/cursors.ts) stands for the keys that are left: from the
+ * next one up to the last one at the scan's start. So the scan misses no entry that stays, and it ends although others
+ * append entries. With a cursor that no node knows, the scan begins again.
+ */
+export function scanPage(keyspace: Keyspace, words: readonly string[], open: () => Scanned): Reply {
+  // Redis checks the cursor, then the key, then the options.
+  scanIn([words[2]!]);
+  const { tree, maxWhole, isCompact = isShort, show } = open();
+  const { size } = tree;
+  if (size === 0) return ['0', []];
+  const { cursor, count, glob } = scanIn(words.slice(2));
+  const scope = `elements ${scopeOf(keyspace.permissions).name}`;
+  const left = cursor && (keyspace.cursors.get(scope, cursor) ?? keyspace.answer(['scan', scope, cursor]));
+  const isKnown = typeof left === 'string';
+  const startAt = isKnown ? 1 + left.charCodeAt(0) : 0;
+  const start = isKnown ? left.slice(startAt) : '';
+  const bound = isKnown ? left.slice(1, startAt) : endOf(tree.at(size - 1).key.slice(0, boundBytes));
+  const { prefix } = glob;
+  const from = tree.rank(start > prefix ? start : prefix);
+  const to = Math.min(...[bound, endOf(prefix)].map((end) => (end === '' ? size : tree.rank(end))));
+  const page: TreeItem[] = [];
+  let [next, bytes, isWhole] = ['0', 0, size <= maxWhole];
+  for (const entry of tree.entries(from, to)) {
+    isWhole &&= isCompact(entry);
+    if ((page.length >= count && !isWhole) || bytes > maxPageBytes) {
+      const rest = String.fromCharCode(bound.length) + bound + separator(page.at(-1)!.key, entry.key);
+      next = keyspace.cursors.add(scope, rest, keyspace.random);
+      break;
+    }
+    page.push(entry);
+    bytes += entry.key.length + entry.value.length;
+  }
+  return [next, show(page.filter(({ key }) => glob.matches(key, meter)))];
+}

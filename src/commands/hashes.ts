@@ -1,0 +1,173 @@
+/**
+ * The commands on hashes. The main tree maps each field to its value.
+ *
+ * Programs rely on Redis listing a small hash in the order of insertion. So `meta` has a byte for each field, by rank:
+ * the field's place in that order. A hash that outgrows `maxOrdered` drops `meta` for good, and is listed by field.
+ * Invariant: `meta` is empty or a permutation of the ranks.
+ */
+import { addCost, read } from '../lua/deferred-cost.js';
+import { ValueType } from '../store/collections.js';
+import { type Family, integerOf, notInteger } from './arguments.js';
+import { type Collection, open } from './collections/collection.js';
+import type { TreeItem } from './collections/tree.js';
+import { collect, ReplyLimit, randomEntry, sample, sampleOf, scanPage } from './elements.js';
+import type { Keyspace } from './keyspace.js';
+import { add, format, isFiniteNumber, parse } from './numbers/long-double.js';
+import { Failure, Fields, ok, Pairs, type Reply } from './replies/reply.js';
+import { wrongNumber } from './table/lookup.js';
+
+const maxOrdered = 128;
+
+const openHash = (keyspace: Keyspace, key: string): Collection => open(keyspace, key, ValueType.hash);
+const fieldAt = (keyspace: Keyspace, words: readonly string[]): string | undefined =>
+  openHash(keyspace, words[1]!).main.get(words[2]!);
+
+// Writing
+
+/** Returns whether the field is new. */
+function put(hash: Collection, field: string, value: string): boolean {
+  const { main, meta } = hash;
+  const rank = main.size === meta.length && main.size < maxOrdered ? main.rank(field) : undefined;
+  if (main.set(field, value) !== undefined) return false;
+  hash.meta = rank === undefined ? '' : meta.slice(0, rank) + String.fromCharCode(meta.length) + meta.slice(rank);
+  return true;
+}
+
+/** Returns whether there was such a field. */
+function remove(hash: Collection, field: string): boolean {
+  const { main, meta } = hash;
+  if (main.delete(field) === undefined) return false;
+  if (meta === '') return true;
+  const gone = meta.charCodeAt(main.rank(field));
+  let rest = '';
+  for (let rank = 0; rank < meta.length; rank++) {
+    const place = meta.charCodeAt(rank);
+    if (place !== gone) rest += String.fromCharCode(place > gone ? place - 1 : place);
+  }
+  addCost(meta.length >> 2);
+  hash.meta = rest;
+  return true;
+}
+
+function hset(keyspace: Keyspace, words: readonly string[]): number {
+  if (words.length % 2 === 1) throw wrongNumber(words[0]!);
+  const hash = openHash(keyspace, words[1]!);
+  let added = 0;
+  for (let i = 2; i < words.length; i += 2) if (put(hash, words[i]!, words[i + 1]!)) added++;
+  hash.save();
+  return added;
+}
+
+function hmset(keyspace: Keyspace, words: readonly string[]): Reply {
+  hset(keyspace, words);
+  return ok;
+}
+
+function hsetnx(keyspace: Keyspace, [, key, field, value]: readonly string[]): Reply {
+  const hash = openHash(keyspace, key!);
+  if (hash.main.get(field!) !== undefined) return 0;
+  put(hash, field!, value!);
+  hash.save();
+  return 1;
+}
+
+function hdel(keyspace: Keyspace, words: readonly string[]): Reply {
+  const hash = openHash(keyspace, words[1]!);
+  let removed = 0;
+  for (let i = 2; i < words.length; i++) if (remove(hash, words[i]!)) removed++;
+  hash.save();
+  return removed;
+}
+
+function hincrby(keyspace: Keyspace, [, key, field, word]: readonly string[]): Reply {
+  const by = integerOf(word!);
+  if (by === undefined) return notInteger;
+  const hash = openHash(keyspace, key!);
+  const old = integerOf(hash.main.get(field!) ?? '0');
+  if (old === undefined) return new Failure('ERR hash value is not an integer');
+  const sum = typeof old === 'number' && typeof by === 'number' ? old + by : BigInt(old) + BigInt(by);
+  if (typeof sum === 'bigint' && BigInt.asIntN(64, sum) !== sum)
+    return new Failure('ERR increment or decrement would overflow');
+  put(hash, field!, String(sum));
+  hash.save();
+  return sum;
+}
+
+function hincrbyfloat(keyspace: Keyspace, [, key, field, word]: readonly string[]): Reply {
+  addCost(400);
+  const by = parse(word!);
+  if (!by) return new Failure('ERR value is not a valid float');
+  if (!isFiniteNumber(by)) return new Failure('ERR value is NaN or Infinity');
+  const hash = openHash(keyspace, key!);
+  const old = parse(read(hash.main.get(field!) ?? '0'));
+  if (!old) return new Failure('ERR hash value is not a float');
+  const sum = isFiniteNumber(old) ? add(old, by) : old;
+  if (!isFiniteNumber(sum)) return new Failure('ERR increment would produce NaN or Infinity');
+  const text = format(sum);
+  put(hash, field!, text);
+  hash.save();
+  return text;
+}
+
+// Reading
+
+function hmget(keyspace: Keyspace, words: readonly string[]): Reply {
+  const { main } = openHash(keyspace, words[1]!);
+  const limit = new ReplyLimit('ask for fewer fields, or use HSCAN');
+  return words.slice(2).map((field) => {
+    const value = main.get(field);
+    return value === undefined ? null : limit.add(value);
+  });
+}
+
+const showField = ({ key }: TreeItem, limit: ReplyLimit): string => limit.add(key);
+const showValue = ({ value }: TreeItem, limit: ReplyLimit): string => limit.add(value);
+const showPair = ({ key, value }: TreeItem, limit: ReplyLimit) => [limit.add(key), limit.add(value)] as const;
+
+function all<T>(keyspace: Keyspace, key: string, show: (entry: TreeItem, limit: ReplyLimit) => T): T[] {
+  const { main, meta } = openHash(keyspace, key);
+  const byRank = collect(main, [0, main.size], 'use HSCAN', show);
+  if (meta === '') return byRank;
+  const ordered = byRank.slice();
+  for (let rank = 0; rank < meta.length; rank++) ordered[meta.charCodeAt(rank)] = byRank[rank]!;
+  return ordered;
+}
+
+function hrandfield(keyspace: Keyspace, words: readonly string[]): Reply {
+  if (words.length === 2) return randomEntry(keyspace, openHash(keyspace, words[1]!).main)?.key ?? null;
+  const { count, hasPairs } = sampleOf(words, 'WITHVALUES');
+  const { main } = openHash(keyspace, words[1]!);
+  const remedy = 'use a smaller count, or HSCAN';
+  if (hasPairs) return new Pairs(sample(keyspace, main, count, remedy, showPair));
+  return sample(keyspace, main, count, remedy, showField);
+}
+
+function hscan(keyspace: Keyspace, words: readonly string[]): Reply {
+  return scanPage(keyspace, words, () => {
+    const { main, meta } = openHash(keyspace, words[1]!);
+    const show = (entries: TreeItem[]) => {
+      const placed = entries.map((entry) => ({ entry, place: meta ? meta.charCodeAt(main.rank(entry.key)) : 0 }));
+      return placed.sort((a, b) => a.place - b.place).flatMap(({ entry }) => [entry.key, entry.value]);
+    };
+    return { tree: main, maxWhole: maxOrdered, show };
+  });
+}
+
+export const hashCommands: Family = {
+  hset,
+  hmset,
+  hsetnx,
+  hdel,
+  hincrby,
+  hincrbyfloat,
+  hget: (keyspace, words) => fieldAt(keyspace, words) ?? null,
+  hexists: (keyspace, words) => (fieldAt(keyspace, words) === undefined ? 0 : 1),
+  hstrlen: (keyspace, words) => fieldAt(keyspace, words)?.length ?? 0,
+  hlen: (keyspace, words) => openHash(keyspace, words[1]!).main.size,
+  hmget,
+  hgetall: (keyspace, words) => new Fields(all(keyspace, words[1]!, showPair)),
+  hkeys: (keyspace, words) => all(keyspace, words[1]!, showField),
+  hvals: (keyspace, words) => all(keyspace, words[1]!, showValue),
+  hrandfield,
+  hscan,
+};

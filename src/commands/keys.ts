@@ -1,0 +1,129 @@
+/** The commands on single keys, whatever their values: existence, deadlines and names. */
+import { typeName, ValueType } from '../store/collections.js';
+import {
+  type Command,
+  databaseProblem,
+  deadlineOf,
+  type Family,
+  syntaxError,
+  type TimeUnit,
+  timeUnits,
+} from './arguments.js';
+import { copyOf } from './collections/collection.js';
+import type { Keyspace } from './keyspace.js';
+import { Failure, ok, type Reply, Status } from './replies/reply.js';
+
+/** Counts the keys of a command for which `does` is true. */
+function counting(does: (keyspace: Keyspace, key: string) => boolean): Command {
+  return (keyspace, words) => {
+    let count = 0;
+    for (let i = 1; i < words.length; i++) if (does(keyspace, words[i]!)) count++;
+    return count;
+  };
+}
+
+const del = counting((keyspace, key) => keyspace.delete(key));
+const exists = counting((keyspace, key) => keyspace.get(key) !== undefined);
+
+// Deadlines
+
+/** The conditions of EXPIRE on the old deadline, and the next one. */
+const conditions = new Map<string, (old: number, next: number) => boolean>([
+  ['NX', (old) => old === 0],
+  ['XX', (old) => old !== 0],
+  ['GT', (old, next) => old !== 0 && next > old],
+  ['LT', (old, next) => old === 0 || next < old],
+]);
+
+function expire(unit: TimeUnit): Command {
+  return (keyspace, words) => {
+    const [name, key, time] = words;
+    const options = words.slice(3).map((option) => option.toUpperCase());
+    const wrong = options.findIndex((option) => !conditions.has(option));
+    if (wrong >= 0) return new Failure(`ERR Unsupported option ${words[3 + wrong]}`);
+    if (options.includes('NX') && options.some((option) => option !== 'NX'))
+      return new Failure('ERR NX and XX, GT or LT options at the same time are not compatible');
+    if (options.includes('GT') && options.includes('LT'))
+      return new Failure('ERR GT and LT options at the same time are not compatible');
+    const deadline = deadlineOf(keyspace, time!, unit, name!, false);
+    if (deadline instanceof Failure) return deadline;
+    const item = keyspace.get(key!);
+    if (!item || !options.every((option) => conditions.get(option)!(item.deadline, deadline))) return 0;
+    keyspace.expire(key!, deadline);
+    return 1;
+  };
+}
+
+/** TTL, PTTL, EXPIRETIME and PEXPIRETIME. */
+function showDeadline(unit: TimeUnit): Command {
+  return (keyspace, [, key]) => {
+    const item = keyspace.get(key!);
+    if (!item) return -2;
+    if (item.deadline === 0) return -1;
+    const left = item.deadline - keyspace.logTime;
+    const more = (unit.isDate ? keyspace.wallTime : 0) + (unit.ms >> 1);
+    // The latest deadlines are dates beyond the exact numbers.
+    return left < 2 ** 50 ? Math.floor((left + more) / unit.ms) : (BigInt(left) + BigInt(more)) / BigInt(unit.ms);
+  };
+}
+
+function persist(keyspace: Keyspace, [, key]: readonly string[]): Reply {
+  const item = keyspace.get(key!);
+  if (!item || item.deadline === 0) return 0;
+  keyspace.expire(key!, 0);
+  return 1;
+}
+
+// Names
+
+function rename(ifFree: boolean): Command {
+  return (keyspace, [, from, to]) => {
+    const item = keyspace.get(from!);
+    if (!item) return new Failure('ERR no such key');
+    if (ifFree && keyspace.get(to!)) return 0;
+    if (from !== to) {
+      keyspace.put(to!, item.value, item.deadline, item.type);
+      keyspace.delete(from!);
+    }
+    return ifFree ? 1 : ok;
+  };
+}
+
+/** COPY source destination [DB 0] [REPLACE]. */
+function copy(keyspace: Keyspace, [, from, to, ...options]: readonly string[]): Reply {
+  let replaces = false;
+  for (let i = 0; i < options.length; i++) {
+    const option = options[i]!.toUpperCase();
+    if (option === 'REPLACE') replaces = true;
+    else if (option === 'DB' && i + 1 < options.length) {
+      const problem = databaseProblem(options[++i]!);
+      if (problem) return problem;
+    } else return syntaxError;
+  }
+  if (from === to) return new Failure('ERR source and destination objects are the same');
+  const item = keyspace.get(from!);
+  if (!item || (!replaces && keyspace.get(to!))) return 0;
+  const value = item.type === ValueType.string ? item.value : copyOf(keyspace, item.value);
+  keyspace.put(to!, value, item.deadline, item.type);
+  return 1;
+}
+
+export const keyCommands: Family = {
+  del,
+  unlink: del,
+  exists,
+  touch: exists,
+  type: (keyspace, [, key]) => new Status(typeName(keyspace.get(key!)?.type)),
+  expire: expire(timeUnits.EX),
+  pexpire: expire(timeUnits.PX),
+  expireat: expire(timeUnits.EXAT),
+  pexpireat: expire(timeUnits.PXAT),
+  ttl: showDeadline(timeUnits.EX),
+  pttl: showDeadline(timeUnits.PX),
+  expiretime: showDeadline(timeUnits.EXAT),
+  pexpiretime: showDeadline(timeUnits.PXAT),
+  persist,
+  rename: rename(false),
+  renamenx: rename(true),
+  copy,
+};

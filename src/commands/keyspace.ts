@@ -1,0 +1,558 @@
+/**
+ * All that a command can do. A Keyspace is a write buffer over a state that does not change meanwhile, and lasts one
+ * round: each request sees what those before it have written, and all of them see the same time.
+ *
+ * The buffer is a stack of layers: the earlier requests of the round, the running request, and a script within its
+ * EXEC. To undo is to drop a layer. Invariant: a dropped layer leaves no trace in what later requests see.
+ *
+ * The pages of collections (src/commands/collections/) are a second namespace in the same layers.
+ *
+ * Keys and values are bytes as Latin-1 text. A deadline is a log time, ms; 0: none.
+ */
+
+import type { Random } from '../env/env.js';
+import { addCost } from '../lua/deferred-cost.js';
+import { ScriptEnd } from '../lua/values.js';
+import type { Permissions } from '../protocol/permissions.js';
+import { ID_BYTES, noPages, pageKey, ValueType } from '../store/collections.js';
+import { Quarters } from '../store/reserve.js';
+import { logicalSize, type OnSkip, SKIPPED_KEYS } from '../store/store.js';
+import type { Cursors } from './listing/cursors.js';
+import { isLong } from './long-names.js';
+import { Failure, type Reply } from './replies/reply.js';
+import { Reader } from './replies/wire.js';
+
+export const wrongType = new Failure('WRONGTYPE Operation against a key holding the wrong kind of value');
+
+export interface Item {
+  /** A string, or the head of a collection. */
+  readonly value: string;
+  readonly type: ValueType;
+  readonly deadline: number;
+}
+
+export interface Stored extends Item {
+  readonly revision: number;
+}
+
+/** The state below the buffer. Keys that have expired at `timeMs` are absent. */
+export interface Source {
+  read(key: string, timeMs: number): Stored | undefined;
+  /** The revision that `read` would give, or 0, where that is cheaper without the value. */
+  revisionOf?(key: string, timeMs: number): number;
+  page(key: string): string | undefined;
+  /** Sorted, from `from` on and before `to` (empty: no end). Fewer than `limit` only if there are no more. */
+  keys(from: string, to: string, limit: number, timeMs: number, onSkip?: OnSkip): readonly string[];
+  count(timeMs: number): number;
+}
+
+/** What a round takes from its node. */
+export interface Surroundings {
+  readonly logTime: number;
+  /** The wall clock at that log time, ms. */
+  readonly wallTime: number;
+  readonly random: Pick<Random, 'float'>;
+  /** SCAN looks its cursor up here, and adds the next one. */
+  readonly cursors: Pick<Cursors, 'get' | 'add'>;
+}
+
+export type Allowed = Permissions | 'all' | 'none';
+
+/** The node's answers to server calls (answers.ts), by the JSON of each call's words. */
+export type Answers = ReadonlyMap<string, Reply>;
+
+export interface Message {
+  readonly kind: 'channel' | 'shard';
+  readonly channel: string;
+  readonly text: string;
+}
+
+export interface Effect {
+  readonly key: string;
+  /** null: the key is deleted. */
+  readonly value: string | null;
+  readonly type: ValueType;
+  readonly deadline: number;
+  /** The value that the key had, if it was of the same type. */
+  readonly old?: string | undefined;
+  /** The key had a head whose pages are no trash: another key has them now, or the request has deleted them. */
+  readonly keepsPages?: boolean;
+}
+
+export interface PageEffect {
+  readonly key: string;
+  /** null: the page is deleted. */
+  readonly value: string | null;
+  readonly old?: string | undefined;
+}
+
+/** What a blocking command that has found nothing waits for. */
+export interface Blocked {
+  readonly keys: readonly string[];
+  /** 0: for ever. */
+  readonly timeoutMs: number;
+  /** The command to send in its place from now on. */
+  readonly words?: readonly string[] | undefined;
+}
+
+/** The source is known to pass the checks in the first `length` bytes of `checks` (precheck.ts). */
+export interface Verified {
+  readonly checks: string;
+  readonly length: number;
+}
+
+/** What one request has done. It writes if it wipes or has effects. */
+export interface Changes {
+  /** All keys are deleted before the effects. */
+  readonly wipes: boolean;
+  /** One for each key. */
+  readonly effects: readonly Effect[];
+  /** One for each page. The head of its collection is among `effects`. */
+  readonly pages: readonly PageEffect[];
+  readonly messages: readonly Message[];
+  /** Of the keys and values in `effects` and `pages`. */
+  readonly bytes: number;
+  /** Logical bytes that the state gains; negative: loses. What a wipe frees is not counted. */
+  readonly growth: number;
+  /** It only deletes keys and shrinks collections, so a full disk admits the request. */
+  readonly onlyDeletes: boolean;
+  /** Of the reserve above the memory limit. It has some if it takes work from a queue or completes it. */
+  readonly quarters: Quarters;
+}
+
+/** A request keeps so many bytes of the values that it has read, and a script may read no more. */
+export const maxReadBytes = 64 * 1024 ** 2;
+/** Some server calls go to every node. */
+const maxServerCalls = 1_000;
+const maxPageKeys = 1_000;
+/**
+ * A removal may split a few pages. More new bytes are large elements that replace larger ones, or move. Those must not
+ * use up the space that a full disk keeps for deletions.
+ */
+const maxRebalancedBytes = 8 * 1024;
+
+class Layer {
+  /** null: deleted. */
+  readonly items = new Map<string, Item | null>();
+  /** Most layers have none. */
+  pages: Map<string, string | null> | undefined;
+  readonly messages: Message[] = [];
+  /** The layers below, and the source, have no keys any more. */
+  wipes = false;
+  /** Of the keys, values, pages and messages here. */
+  bytes = 0;
+  readonly below: Layer | undefined;
+
+  constructor(below?: Layer) {
+    this.below = below;
+  }
+
+  set(key: string, item: Item | null): void {
+    const old = this.items.get(key);
+    this.bytes += (item?.value.length ?? 0) + (old === undefined ? key.length : -(old?.value.length ?? 0));
+    this.items.set(key, item);
+  }
+
+  setPage(key: string, value: string | null): void {
+    this.pages ??= new Map();
+    const old = this.pages.get(key);
+    this.bytes += (value?.length ?? 0) + (old === undefined ? key.length : -(old?.length ?? 0));
+    this.pages.set(key, value);
+  }
+
+  wipe(): void {
+    for (const [key, value] of this.pages ?? []) this.bytes -= key.length + (value?.length ?? 0);
+    this.pages = undefined;
+    for (const [key, item] of this.items) this.bytes -= key.length + (item?.value.length ?? 0);
+    this.items.clear();
+    this.wipes = true;
+  }
+
+  publish(message: Message): void {
+    this.messages.push(message);
+    this.bytes += message.channel.length + message.text.length;
+  }
+
+  /** Takes over the writes of the layer above. */
+  absorb({ wipes, items, pages }: Layer): void {
+    if (wipes) this.wipe();
+    for (const [key, item] of items) this.set(key, item);
+    if (pages) for (const [key, value] of pages) this.setPage(key, value);
+  }
+}
+
+/** The id of an item's pages; undefined: it has none. */
+function idOf(item: Item | null): string | undefined {
+  if (!item || item.type === ValueType.string || item.value.startsWith(noPages)) return undefined;
+  return item.value.slice(0, ID_BYTES);
+}
+
+/** Deleted keys cost steps too, so a request that lists past very many of them continues on a thread. */
+const chargeSkipped: OnSkip = () => {
+  addCost(4 * SKIPPED_KEYS);
+  return false;
+};
+
+/** The sums of a request's effects. */
+class Totals {
+  bytes = 0;
+  growth = 0;
+  /** As `growth`, without the rounding to sizes of blocks, which hides small changes. */
+  exactGrowth = 0;
+  /** Of the records that did not exist, which the log takes whole. */
+  newBytes = 0;
+
+  add(key: string, value: string | undefined, old: string | undefined): void {
+    this.bytes += key.length + (value?.length ?? 0);
+    if (value !== undefined) this.#count(1, key, value);
+    if (old !== undefined) this.#count(-1, key, old);
+    else this.newBytes += value?.length ?? 0;
+  }
+
+  #count(sign: number, key: string, value: string): void {
+    this.growth += sign * logicalSize(key.length, value.length);
+    this.exactGrowth += sign * (key.length + value.length);
+  }
+}
+
+export class Keyspace {
+  readonly logTime: number;
+  readonly wallTime: number;
+  readonly random: Surroundings['random'];
+  readonly cursors: Surroundings['cursors'];
+  /** Whether a script has called the running command. */
+  isInScript = false;
+  verified: Verified | undefined;
+  readonly #source: Source;
+  readonly #round = new Layer();
+  #top = this.#round;
+
+  // Of the running request.
+  /** As `Changes` has it. */
+  quarters: Quarters = Quarters.none;
+  #permissions: Allowed = 'none';
+  #answers: Answers | undefined;
+  #serverCalls: Set<string> | undefined;
+  /** What it has read of the source, so that no value is copied twice. */
+  #read = new Map<string, Stored | null>();
+  #readPages = new Map<string, string | null>();
+  #readBytes = 0;
+  #longKeys = 0;
+  #blocked: Blocked | undefined;
+
+  constructor(source: Source, { logTime, wallTime, random, cursors }: Surroundings) {
+    this.#source = source;
+    this.logTime = logTime;
+    this.wallTime = Math.floor(wallTime);
+    this.random = random;
+    this.cursors = cursors;
+  }
+
+  // For commands
+
+  get permissions(): Allowed {
+    return this.#permissions;
+  }
+
+  get(key: string): Item | undefined {
+    return this.#find(key, this.#top) ?? undefined;
+  }
+
+  /** Throws `wrongType` for a collection. */
+  string(key: string): Item | undefined {
+    const item = this.get(key);
+    if (item && item.type !== ValueType.string) throw wrongType;
+    return item;
+  }
+
+  /** A deadline that has passed deletes the key. */
+  put(key: string, value: string, deadline: number, type: ValueType = ValueType.string): void {
+    addCost(40);
+    this.#top.set(key, deadline !== 0 && deadline <= this.logTime ? null : { value, type, deadline });
+  }
+
+  /** Changes the deadline of a key, if there is such a key. */
+  expire(key: string, deadline: number): void {
+    const item = this.get(key);
+    if (item) this.put(key, item.value, deadline, item.type);
+  }
+
+  page(key: string): string | undefined {
+    return this.#findPage(key, this.#top) ?? undefined;
+  }
+
+  /** null deletes the page. The caller also puts the head of the collection, or deletes it with all of its pages. */
+  putPage(key: string, value: string | null): void {
+    this.#top.setPage(key, value);
+  }
+
+  /** A blocking command has found nothing. It returns the reply of a time-out, which stands in scripts and MULTI. */
+  block(blocked: Blocked): void {
+    this.#blocked = blocked;
+  }
+
+  /** Returns whether there was such a key. */
+  delete(key: string): boolean {
+    if (!this.get(key)) return false;
+    addCost(40);
+    this.#top.set(key, null);
+    return true;
+  }
+
+  /** Deletes all keys. */
+  clear(): void {
+    this.#top.wipe();
+  }
+
+  /**
+   * The keys from `from` on and before `to` (empty: no end), sorted. The caller expects to use `expected` of them, and
+   * writes nothing until it has stopped.
+   */
+  *range(from: string, to: string, expected = maxPageKeys): Generator<string> {
+    const { items, wipes } = this.#buffered((key) => key >= from && (to === '' || key < to));
+    const added = [...items.keys()].filter((key) => items.get(key)).sort();
+    addCost(8 * added.length);
+    let next = 0;
+    for (let start = from, limit = Math.min(expected, maxPageKeys); !wipes; limit = Math.min(2 * limit, maxPageKeys)) {
+      const page = this.#source.keys(start, to, limit, this.logTime, chargeSkipped);
+      addCost(20 + page.reduce((sum, key) => sum + 4 + (key.length >> 6), 0));
+      for (const key of page) {
+        while (next < added.length && added[next]! < key) yield added[next++]!;
+        if (!items.has(key)) yield key;
+      }
+      if (page.length < limit) break;
+      start = `${page.at(-1)}\0`;
+    }
+    yield* added.slice(next);
+  }
+
+  /** The number of all keys. */
+  count(): number {
+    const { items, wipes } = this.#buffered(() => true);
+    let count = wipes ? 0 : this.#source.count(this.logTime);
+    for (const [key, item] of items) count += (item ? 1 : 0) - (!wipes && this.#stored(key) ? 1 : 0);
+    return count;
+  }
+
+  /** The deadline that is so many ms away. A past one is never 0, which would mean none. */
+  deadlineIn(ms: number): number {
+    return ms <= 0 ? -1 : Math.min(this.logTime + ms, Number.MAX_SAFE_INTEGER);
+  }
+
+  /** The deadline at a date of the wall clock, ms. */
+  deadlineAt(date: number): number {
+    return this.deadlineIn(date - this.wallTime);
+  }
+
+  /** The message leaves when the request has taken effect. */
+  publish(message: Message): void {
+    this.#top.publish(message);
+  }
+
+  /**
+   * The node's reply to a command that is not about keys. If the request has not brought it along, nothing that the
+   * request does counts. It goes on with 0, to find its other server calls in the same run.
+   */
+  answer(words: readonly string[]): Reply {
+    const serverCall = JSON.stringify(words);
+    const answer = this.#answers?.get(serverCall);
+    if (answer !== undefined) return answer;
+    this.#serverCalls ??= new Set();
+    if (this.#serverCalls.add(serverCall).size >= maxServerCalls) throw new ScriptEnd('too many questions');
+    return 0;
+  }
+
+  // For the executor
+
+  /** Begins the next request. The one before it can no longer be undone. */
+  begin(permissions: Allowed, answers?: Answers): void {
+    if (this.#top !== this.#round) this.#round.absorb(this.#top);
+    this.#top = new Layer(this.#round);
+    this.#permissions = permissions;
+    this.#answers = answers;
+    this.#serverCalls = undefined;
+    if (this.#read.size > 0) this.#read = new Map();
+    if (this.#readPages.size > 0) this.#readPages = new Map();
+    this.#readBytes = this.#longKeys = 0;
+    this.#blocked = undefined;
+    this.quarters = Quarters.none;
+  }
+
+  /** Takes back all that the last request has done. */
+  undo(): void {
+    this.#top = this.#round;
+  }
+
+  /** Runs a part of the request. If it throws, the part has done nothing. */
+  atomically<T>(part: () => T): T {
+    const outer = this.#top;
+    const inner = new Layer(outer);
+    this.#top = inner;
+    try {
+      const result = part();
+      outer.absorb(inner);
+      for (const message of inner.messages) outer.publish(message);
+      return result;
+    } finally {
+      this.#top = outer;
+    }
+  }
+
+  /**
+   * Whether keys have these revisions (0: absent), and no earlier request has written them. `checks` are as in a batch.
+   * Throws if they are malformed.
+   */
+  hasRevisions(checks: string): boolean {
+    const { items, wipes } = this.#round;
+    const known = checks === this.verified?.checks ? this.verified.length : 0;
+    for (const reader = new Reader(checks); !reader.isDone; ) {
+      const [key, revision] = [reader.text(), reader.number()];
+      if (items.size > 0 && items.has(key)) return false;
+      if (wipes ? revision !== 0 : reader.at > known && revision !== this.#revisionOf(key)) return false;
+    }
+    return true;
+  }
+
+  #revisionOf(key: string): number {
+    return this.#source.revisionOf?.(key, this.logTime) ?? this.#stored(key)?.revision ?? 0;
+  }
+
+  /** What the request has asked without an answer. */
+  get serverCalls(): readonly string[] | undefined {
+    return this.#serverCalls && [...this.#serverCalls];
+  }
+
+  /** What the last command of the request that found nothing would wait for. */
+  get blocked(): Blocked | undefined {
+    return this.#blocked;
+  }
+
+  /** What the request has used so far. A key that several of its layers have written counts for each. */
+  get usage() {
+    const usage = { readKeys: this.#read.size, readBytes: this.#readBytes, keys: 0, messages: 0, bytes: 0 };
+    for (let layer = this.#top; layer.below; layer = layer.below) {
+      usage.keys += layer.items.size;
+      usage.messages += layer.messages.length;
+      usage.bytes += layer.bytes;
+    }
+    return usage;
+  }
+
+  /** Ends the request. */
+  finish(): Changes {
+    const { items, wipes, messages } = this.#top;
+    const effects: Effect[] = [];
+    const totals = new Totals();
+    const kept = this.#keptIds();
+    let [hasPuts, mayShrink] = [false, true];
+    for (const [key, item] of items) {
+      const before = wipes ? null : this.#find(key, this.#round);
+      if (!item && !before) {
+        items.delete(key);
+        continue;
+      }
+      const id = idOf(before);
+      const keepsPages = id !== undefined && id !== idOf(item) && (kept?.has(id) === true || this.#isFreed(id));
+      const type = item?.type ?? ValueType.string;
+      const old = item && before?.type === type ? before.value : undefined;
+      effects.push({ key, value: item ? item.value : null, type, deadline: item?.deadline ?? 0, old, keepsPages });
+      totals.add(key, item?.value, before?.value);
+      // A head that becomes trash frees nothing yet.
+      if (id !== undefined && id !== idOf(item) && !keepsPages)
+        totals.growth += logicalSize(key.length, before!.value.length);
+      if (item) hasPuts = true;
+      if (item && (type === ValueType.string || old === undefined)) mayShrink = false;
+    }
+    const pages = this.#finishPages(kept, totals);
+    const onlyDeletes = !hasPuts || (mayShrink && totals.exactGrowth < 0 && totals.newBytes <= maxRebalancedBytes);
+    const { bytes, growth } = totals;
+    return { wipes, effects, pages, messages, bytes, growth, onlyDeletes, quarters: this.quarters };
+  }
+
+  /** The ids in the heads that the request leaves. */
+  #keptIds(): ReadonlySet<string> | undefined {
+    let ids: Set<string> | undefined;
+    for (const item of this.#top.items.values()) {
+      const id = idOf(item);
+      if (id !== undefined) ids = (ids ?? new Set<string>()).add(id);
+    }
+    return ids;
+  }
+
+  /** Whether the request has deleted all pages of an id. Page 0 is the last one to go. */
+  #isFreed(id: string): boolean {
+    return this.#top.pages?.get(pageKey(id, 0)) === null;
+  }
+
+  /**
+   * Forgets the writes to the pages of a collection that the request has dropped afterwards. The store makes trash of
+   * the head from before the request, so the pages have to stay as that head knows them.
+   */
+  #finishPages(kept: ReadonlySet<string> | undefined, totals: Totals): PageEffect[] {
+    const { pages, wipes } = this.#top;
+    const effects: PageEffect[] = [];
+    if (!pages) return effects;
+    for (const [key, value] of pages) {
+      const id = key.slice(0, ID_BYTES);
+      if (!kept?.has(id) && !this.#isFreed(id)) {
+        pages.delete(key);
+        continue;
+      }
+      const old = wipes ? null : this.#findPage(key, this.#round);
+      if (value === old) continue;
+      effects.push({ key, value, old: value === null ? undefined : (old ?? undefined) });
+      totals.add(key, value ?? undefined, old ?? undefined);
+    }
+    return effects;
+  }
+
+  #findPage(key: string, top: Layer): string | null {
+    for (let layer: Layer | undefined = top; layer; layer = layer.below) {
+      const value = layer.pages?.get(key);
+      if (value !== undefined) return value;
+      if (layer.wipes) return null;
+    }
+    const known = this.#readPages.get(key);
+    if (known !== undefined) return known;
+    const stored = this.#source.page(key) ?? null;
+    if (this.#countRead(stored?.length ?? 0)) this.#readPages.set(key, stored);
+    return stored;
+  }
+
+  /** Returns whether the request may keep what it has read. */
+  #countRead(bytes: number): boolean {
+    this.#readBytes += bytes;
+    addCost(10 + (bytes >> 8));
+    return this.#readBytes <= maxReadBytes;
+  }
+
+  #find(key: string, top: Layer): Item | null {
+    for (let layer: Layer | undefined = top; layer; layer = layer.below) {
+      const item = layer.items.get(key);
+      if (item !== undefined) return item;
+      if (layer.wipes) return null;
+    }
+    return this.#stored(key);
+  }
+
+  #stored(key: string): Stored | null {
+    const known = this.#read.get(key);
+    if (known !== undefined) return known;
+    // A Map compares a long key with each other one of its length (./long-names.ts).
+    if (isLong(key)) addCost(++this.#longKeys * (key.length >> 7));
+    const stored = this.#source.read(key, this.logTime) ?? null;
+    if (this.#countRead(stored?.value.length ?? 0)) this.#read.set(key, stored);
+    return stored;
+  }
+
+  /** The newest write of each key that passes a test, and whether the source is hidden. */
+  #buffered(test: (key: string) => boolean): Pick<Layer, 'items' | 'wipes'> {
+    const items = new Map<string, Item | null>();
+    for (let layer: Layer | undefined = this.#top; layer; layer = layer.below) {
+      addCost(4 * layer.items.size);
+      for (const [key, item] of layer.items) if (test(key) && !items.has(key)) items.set(key, item);
+      if (layer.wipes) return { items, wipes: true };
+    }
+    return { items, wipes: false };
+  }
+}

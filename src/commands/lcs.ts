@@ -1,0 +1,97 @@
+/** LCS: the longest common subsequence of two strings. Of several, it finds the one that Redis does. */
+import { addCost, read } from '../lua/deferred-cost.js';
+import { ValueType } from '../store/collections.js';
+import { type Family, integerOf, notInteger, syntaxError } from './arguments.js';
+import type { Keyspace } from './keyspace.js';
+import { Failure, Fields, type Reply } from './replies/reply.js';
+
+/** The limit of Redis too: about a second of work, and 16 MiB here. */
+const maxCells = 2 ** 27;
+const tooLarge = new Failure(`ERR too-large LCS takes values whose lengths have a product of up to ${maxCells}`);
+
+/** Bytes that follow each other in both values, by their first positions. */
+interface Match {
+  a: number;
+  b: number;
+  length: number;
+}
+
+/** A bit for each pair of positions whose bytes differ: the subsequence is longer without the byte of `a`. */
+function directionsOf(a: string, b: string): Uint8Array {
+  const directions = new Uint8Array((a.length * b.length + 7) >>> 3);
+  const lengths = new Uint16Array(b.length);
+  for (let i = 0, cell = 0; i < a.length; i++) {
+    addCost(1 + (b.length >> 2));
+    const byte = a.charCodeAt(i);
+    for (let j = 0, left = 0, diagonal = 0; j < b.length; j++, cell++) {
+      const above = lengths[j]!;
+      if (byte === b.charCodeAt(j)) left = diagonal + 1;
+      else if (above > left) {
+        left = above;
+        directions[cell >>> 3]! |= 1 << (cell & 7);
+      }
+      lengths[j] = left;
+      diagonal = above;
+    }
+  }
+  return directions;
+}
+
+/** The last match comes first. */
+function matchesOf(a: string, b: string): readonly Match[] {
+  const directions = directionsOf(a, b);
+  const matches: Match[] = [];
+  for (let [i, j] = [a.length - 1, b.length - 1]; i >= 0 && j >= 0; ) {
+    const cell = i * b.length + j;
+    if (a[i] === b[j]) {
+      const last = matches.at(-1);
+      const length = last?.a === i + 1 && last.b === j + 1 ? matches.pop()!.length + 1 : 1;
+      matches.push({ a: i--, b: j--, length });
+    } else if (directions[cell >>> 3]! & (1 << (cell & 7))) i--;
+    else j--;
+  }
+  return matches;
+}
+
+function optionsOf(words: readonly string[]) {
+  const flags = new Set<string>();
+  let minLength: number | bigint | undefined = 0;
+  for (let i = 3; i < words.length; i++) {
+    const option = words[i]!.toUpperCase();
+    if (option === 'MINMATCHLEN' && i + 1 < words.length) minLength = integerOf(words[++i]!);
+    else if (/^(IDX|LEN|WITHMATCHLEN)$/.test(option)) flags.add(option);
+    else throw syntaxError;
+    if (minLength === undefined) throw notInteger;
+  }
+  if (flags.has('IDX') && flags.has('LEN'))
+    throw new Failure('ERR If you want both the length and indexes, please just use IDX.');
+  return { flags, minLength };
+}
+
+function stringAt(keyspace: Keyspace, key: string): string {
+  const item = keyspace.get(key);
+  if (item && item.type !== ValueType.string) throw new Failure('ERR The specified keys must contain string values');
+  return read(item?.value ?? '');
+}
+
+function lcs(keyspace: Keyspace, words: readonly string[]): Reply {
+  const [first, second] = [stringAt(keyspace, words[1]!), stringAt(keyspace, words[2]!)];
+  const { flags, minLength } = optionsOf(words);
+  if (first.length * second.length > maxCells) return tooLarge;
+  const matches = matchesOf(first, second);
+  const common = matches.reduce((text, { a, length }) => first.slice(a, a + length) + text, '');
+  if (!flags.has('IDX')) return flags.has('LEN') ? common.length : common;
+  const shown = matches
+    .filter(({ length }) => length >= minLength)
+    .map(({ a, b, length }) => [
+      [a, a + length - 1],
+      [b, b + length - 1],
+      ...(flags.has('WITHMATCHLEN') ? [length] : []),
+    ]);
+  return new Fields([
+    ['matches', shown],
+    ['len', common.length],
+  ]);
+}
+
+export const lcsCommands: Family = { lcs };

@@ -1,0 +1,195 @@
+/**
+ * The glob patterns of Redis: `*`, `?`, `[abc]`, `[a-c]`, `[^a]`, and `\` before a byte that stands for itself.
+ * Patterns and names are bytes as Latin-1 text.
+ *
+ * The stars split a pattern into parts of fixed length. The first part must begin the name and the last must end it.
+ * Each part between them takes its leftmost occurrence, which leaves the longest rest for the next part. So a match
+ * never backtracks.
+ *
+ * Invariant: compiling is linear in the length of the pattern, and matching in the length of the name. No simple linear
+ * search exists for a part with `?` or a set, so `maxSearchedItems` bounds those.
+ */
+import { Failure } from '../replies/reply.js';
+
+/** Counts work. A unit is about the time to compare one byte. */
+export interface Meter {
+  spend(work: number): void;
+}
+
+/** A bit for each of the 256 bytes, in eight words. */
+type ByteSet = readonly number[];
+/** What one byte of a name must be. */
+type Item = number | ByteSet;
+/** A part without `?` and sets is a string. */
+type Part = string | readonly Item[];
+
+/** The total length of the parts that lie between two stars and hold `?` or a set. */
+const maxSearchedItems = 256;
+const tooComplex = new Failure(
+  `ERR pattern too complex: its parts between two * that hold ? or [ may match ${maxSearchedItems} bytes in all; shorten them`,
+);
+/** The work of a match beside its comparisons. */
+const workPerMatch = 16;
+/** The work of a search for each byte that it passes, at worst. */
+const workPerByte = 4;
+
+const anyByte: ByteSet = new Array<number>(8).fill(-1);
+
+const accepts = (item: Item, byte: number): boolean =>
+  typeof item === 'number' ? item === byte : (item[byte >> 5]! & (1 << byte)) !== 0;
+
+// Compiling
+
+/** The set that begins at `at`, after its bracket, and the offset after it. As in Redis, it need not be closed. */
+function setAt(pattern: string, at: number): readonly [set: ByteSet, end: number] {
+  const set = [0, 0, 0, 0, 0, 0, 0, 0];
+  const isNegated = pattern[at] === '^';
+  let i = isNegated ? at + 1 : at;
+  for (; i < pattern.length && pattern[i] !== ']'; i++) {
+    const isEscaped = pattern[i] === '\\' && i + 1 < pattern.length;
+    if (isEscaped) i++;
+    const first = pattern.charCodeAt(i);
+    if (!isEscaped && pattern[i + 1] === '-' && i + 2 < pattern.length) i += 2;
+    const from = Math.min(first, pattern.charCodeAt(i));
+    const to = Math.max(first, pattern.charCodeAt(i));
+    for (let word = from >> 5; word <= to >> 5; word++)
+      set[word]! |= (word === from >> 5 ? -1 << from : -1) & (word === to >> 5 ? -1 >>> (31 - to) : -1);
+  }
+  return [isNegated ? set.map((word) => ~word) : set, i + 1];
+}
+
+/** The part that begins at `start`, and the offset of the star after it; beyond the pattern if there is none. */
+function partAt(pattern: string, start: number): readonly [part: Part, end: number] {
+  let at = start;
+  while (at < pattern.length && !'*?[\\'.includes(pattern[at]!)) at++;
+  if (at === pattern.length || pattern[at] === '*') return [pattern.slice(start, at), at];
+  const items: Item[] = [];
+  for (at = start; at < pattern.length && pattern[at] !== '*'; ) {
+    if (pattern[at] === '[') {
+      const [set, end] = setAt(pattern, at + 1);
+      items.push(set);
+      at = end;
+    } else if (pattern[at] === '\\' && at + 1 < pattern.length) {
+      items.push(pattern.charCodeAt(at + 1));
+      at += 2;
+    } else items.push(pattern[at++] === '?' ? anyByte : pattern.charCodeAt(at - 1));
+  }
+  return [items.every((item) => typeof item === 'number') ? Buffer.from(items).toString('latin1') : items, at];
+}
+
+/** Compiles a pattern, or refuses it. */
+export function globOf(pattern: string, meter?: Meter): Glob | Failure {
+  meter?.spend(workPerMatch * (4 + pattern.length));
+  const parts: Part[] = [];
+  for (let at = 0; at <= pattern.length; ) {
+    const [part, end] = partAt(pattern, at);
+    if (part !== '' || at === 0 || end >= pattern.length) parts.push(part);
+    at = end + 1;
+  }
+  const searched = parts.slice(1, -1).reduce((sum, part) => sum + (typeof part === 'string' ? 0 : part.length), 0);
+  return searched > maxSearchedItems ? tooComplex : new Glob(pattern, parts);
+}
+
+// Matching
+
+function isAt(part: Part, name: string, at: number): boolean {
+  if (typeof part === 'string') return name.startsWith(part, at);
+  return part.every((item, i) => accepts(item, name.charCodeAt(at + i)));
+}
+
+/** With a longer string, `indexOf` can take the product of both lengths. */
+const maxNativeSearch = 200;
+
+/** How much of a string is matched after one more byte. `borders` says where to go on after a mismatch. */
+function extended(part: string, borders: Int32Array, matched: number, byte: number): number {
+  let length = matched;
+  while (length > 0 && part.charCodeAt(length) !== byte) length = borders[length - 1]!;
+  return part.charCodeAt(length) === byte ? length + 1 : 0;
+}
+
+/** The offset after the first occurrence of a string from an offset on, or -1 (Knuth, Morris and Pratt). */
+function findString(part: string, name: string, from: number): number {
+  if (part.length <= maxNativeSearch) {
+    const at = name.indexOf(part, from);
+    return at < 0 ? -1 : at + part.length;
+  }
+  const borders = new Int32Array(part.length);
+  for (let i = 1; i < part.length; i++) borders[i] = extended(part, borders, borders[i - 1]!, part.charCodeAt(i));
+  for (let at = from, matched = 0; at < name.length; at++) {
+    matched = extended(part, borders, matched, name.charCodeAt(at));
+    if (matched === part.length) return at + 1;
+  }
+  return -1;
+}
+
+/** Scratch space of `findItems`. Tables of their own would make short patterns take much memory. */
+const masks = new Int32Array((256 * maxSearchedItems) / 32);
+const hasMask = new Uint8Array(256);
+const states = new Int32Array(maxSearchedItems / 32);
+
+/**
+ * The same for items (Shift-And). Bit i of `states` says that the last i + 1 bytes match the first i + 1 items. The
+ * mask of a byte has a bit for each item that accepts it, and is computed when the byte first occurs.
+ */
+function findItems(part: readonly Item[], name: string, from: number, meter?: Meter): number {
+  const words = (part.length + 31) >> 5;
+  hasMask.fill(0);
+  states.fill(0);
+  for (let at = from; at < name.length; at++) {
+    const byte = name.charCodeAt(at);
+    const mask = byte * words;
+    if (hasMask[byte] === 0) {
+      hasMask[byte] = 1;
+      for (let word = 0; word < words; word++) masks[mask + word] = 0;
+      for (let i = 0; i < part.length; i++) if (accepts(part[i]!, byte)) masks[mask + (i >> 5)]! |= 1 << i;
+      meter?.spend(part.length);
+    }
+    for (let word = 0, carry = 1; word < words; word++) {
+      const state = states[word]!;
+      states[word] = ((state << 1) | carry) & masks[mask + word]!;
+      carry = state >>> 31;
+    }
+    if ((states[words - 1]! & (1 << (part.length - 1))) !== 0) return at + 1;
+  }
+  return -1;
+}
+
+export class Glob {
+  readonly pattern: string;
+  /** One more than there are runs of stars. Only the first and the last can be empty. */
+  readonly #parts: readonly Part[];
+  readonly #minLength: number;
+
+  constructor(pattern: string, parts: readonly Part[]) {
+    this.pattern = pattern;
+    this.#parts = parts;
+    this.#minLength = parts.reduce((sum, part) => sum + part.length, 0);
+  }
+
+  /** What all matching names begin with. */
+  get prefix(): string {
+    return /^[^*?[\\]*/.exec(this.pattern)![0];
+  }
+
+  matches(name: string, meter?: Meter): boolean {
+    const parts = this.#parts;
+    const first = parts[0]!;
+    const last = parts[parts.length - 1]!;
+    const fits = parts.length === 1 ? name.length === this.#minLength : name.length >= this.#minLength;
+    meter?.spend(workPerMatch + (fits ? this.#minLength : 0));
+    if (!fits || !isAt(first, name, 0)) return false;
+    if (parts.length === 1) return true;
+    const end = name.length - last.length;
+    if (!isAt(last, name, end)) return false;
+    for (let i = 1, at = first.length; i < parts.length - 1; i++) {
+      const part = parts[i]!;
+      const isString = typeof part === 'string';
+      const next = isString ? findString(part, name, at) : findItems(part, name, at, meter);
+      const passed = (next < 0 ? name.length : next) - at;
+      meter?.spend(workPerMatch + passed * (workPerByte + (isString ? 0 : part.length >> 4)));
+      if (next < 0 || next > end) return false;
+      at = next;
+    }
+    return true;
+  }
+}

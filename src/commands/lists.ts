@@ -1,0 +1,218 @@
+/** The commands on lists. A list is the values of the main tree, by rank. */
+import { addCost } from '../lua/deferred-cost.js';
+import { ValueType } from '../store/collections.js';
+import { type Command, type Family, syntaxError } from './arguments.js';
+import { type Collection, open } from './collections/collection.js';
+import type { Tree, TreeItem } from './collections/tree.js';
+import {
+  collect,
+  type End,
+  endNamed,
+  integer,
+  multiPop,
+  popCount,
+  ReplyLimit,
+  smallerCount,
+  spanAt,
+  spanOf,
+} from './elements.js';
+import type { Keyspace } from './keyspace.js';
+import { Failure, nullArray, ok, type Reply } from './replies/reply.js';
+import { wrongNumber } from './table/lookup.js';
+
+const openList = (keyspace: Keyspace, key: string): Collection => open(keyspace, key, ValueType.list);
+const showValue = ({ value }: TreeItem, limit: ReplyLimit): string => limit.add(value);
+
+const listEnd = (word: string): End => endNamed(word, 'LEFT', 'RIGHT');
+
+// The ends
+
+const insert = (tree: Tree, end: End, value: string): void => tree.insertAt(end === 'first' ? 0 : tree.size, value);
+
+function push(end: End, mustExist: boolean): Command {
+  return (keyspace, words) => {
+    const list = openList(keyspace, words[1]!);
+    if (mustExist && !list.exists) return 0;
+    for (let i = 2; i < words.length; i++) insert(list.main, end, words[i]!);
+    const { size } = list.main;
+    list.save();
+    return size;
+  };
+}
+
+function remove(tree: Tree, end: End, count: number): string[] {
+  if (count === 1) return [tree.deleteAt(end === 'first' ? 0 : tree.size - 1)];
+  const span = spanAt(end, count, tree.size);
+  const values = collect(tree, span, smallerCount, showValue, end === 'last');
+  tree.deleteRange(span[0], span[1]);
+  return values;
+}
+
+/** Removes up to `count` elements, the outermost first; undefined: there is no such key. */
+function popList(keyspace: Keyspace, key: string, end: End, count: number): string[] | undefined {
+  const list = openList(keyspace, key);
+  if (!list.exists) return undefined;
+  const values = remove(list.main, end, count);
+  list.save();
+  return values;
+}
+
+function pop(end: End): Command {
+  return (keyspace, words) => {
+    if (words.length > 3) return wrongNumber(words[0]!);
+    if (words.length === 2) return popList(keyspace, words[1]!, end, 1)?.[0] ?? null;
+    return popList(keyspace, words[1]!, end, popCount(words[2]!)) ?? nullArray;
+  };
+}
+
+/** Returns the element; null: there is no source. */
+function moveElement(keyspace: Keyspace, source: string, destination: string, from: End, to: End): string | null {
+  const list = openList(keyspace, source);
+  if (!list.exists) return null;
+  const target = destination === source ? list : openList(keyspace, destination);
+  const value = remove(list.main, from, 1)[0]!;
+  insert(target.main, to, value);
+  list.save();
+  if (target !== list) target.save();
+  return value;
+}
+
+// By index
+
+/** undefined: the index is outside the list. */
+function rankAt({ size }: Tree, word: string): number | undefined {
+  const index = integer(word);
+  return index < -size || index >= size ? undefined : index < 0 ? index + size : index;
+}
+
+function lindex(keyspace: Keyspace, [, key, index]: readonly string[]): Reply {
+  const { exists, main } = openList(keyspace, key!);
+  const rank = exists ? rankAt(main, index!) : undefined;
+  return rank === undefined ? null : main.at(rank).value;
+}
+
+function lset(keyspace: Keyspace, [, key, index, value]: readonly string[]): Reply {
+  const list = openList(keyspace, key!);
+  if (!list.exists) return new Failure('ERR no such key');
+  const rank = rankAt(list.main, index!);
+  if (rank === undefined) return new Failure('ERR index out of range');
+  list.main.setAt(rank, value!);
+  list.save();
+  return ok;
+}
+
+function lrange(keyspace: Keyspace, [, key, start, stop]: readonly string[]): Reply {
+  const [first, last] = [integer(start!), integer(stop!)];
+  const { main } = openList(keyspace, key!);
+  return collect(main, spanOf(first, last, main.size), 'use LRANGE with a shorter range', showValue);
+}
+
+function ltrim(keyspace: Keyspace, [, key, start, stop]: readonly string[]): Reply {
+  const [first, last] = [integer(start!), integer(stop!)];
+  const list = openList(keyspace, key!);
+  const { main } = list;
+  const [from, to] = spanOf(first, last, main.size);
+  // The pages of a deleted key are freed in the background.
+  if (from === to) keyspace.delete(key!);
+  else {
+    main.deleteRange(to, main.size);
+    main.deleteRange(0, from);
+    list.save();
+  }
+  return ok;
+}
+
+// By value
+
+/** The ranks of a value among the `count` elements at one end, the outermost first. */
+function* ranksOf(tree: Tree, value: string, end: End, count = tree.size): Generator<number> {
+  const [from, to] = spanAt(end, count, tree.size);
+  let rank = end === 'first' ? from : to - 1;
+  for (const entry of tree.entries(from, to, end === 'last')) {
+    if (entry.value.length === value.length) addCost(value.length >> 8);
+    if (entry.value === value) yield rank;
+    rank += end === 'first' ? 1 : -1;
+  }
+}
+
+function linsert(keyspace: Keyspace, [, key, where, pivot, value]: readonly string[]): Reply {
+  const offset = endNamed(where!, 'BEFORE', 'AFTER') === 'first' ? 0 : 1;
+  const list = openList(keyspace, key!);
+  if (!list.exists) return 0;
+  const [rank] = ranksOf(list.main, pivot!, 'first');
+  if (rank === undefined) return -1;
+  list.main.insertAt(rank + offset, value!);
+  const { size } = list.main;
+  list.save();
+  return size;
+}
+
+function lrem(keyspace: Keyspace, [, key, word, value]: readonly string[]): Reply {
+  const count = integer(word!);
+  const list = openList(keyspace, key!);
+  const ranks: number[] = [];
+  for (const rank of ranksOf(list.main, value!, count < 0 ? 'last' : 'first'))
+    if (ranks.push(rank) === Math.abs(count)) break;
+  if (count >= 0) ranks.reverse();
+  // From the highest rank down, so that the others stay valid, and neighbours at once.
+  for (let i = 0; i < ranks.length; i++) {
+    const to = ranks[i]! + 1;
+    while (ranks[i + 1] === ranks[i]! - 1) i++;
+    list.main.deleteRange(ranks[i]!, to);
+  }
+  list.save();
+  return ranks.length;
+}
+
+const zeroRank = new Failure(
+  "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... or use negative to start from the end of the list",
+);
+
+function lposOptions(words: readonly string[]) {
+  const options = { RANK: 1, COUNT: -1, MAXLEN: 0 };
+  for (let i = 3; i < words.length; i += 2) {
+    const [name, word] = [words[i]!.toUpperCase(), words[i + 1]];
+    if (word === undefined) throw syntaxError;
+    if (name === 'RANK') options.RANK = integer(word);
+    else if (name === 'COUNT' || name === 'MAXLEN')
+      options[name] = integer(word, new Failure(`ERR ${name} can't be negative`), 0);
+    else throw syntaxError;
+    if (options.RANK === 0) throw zeroRank;
+  }
+  return options;
+}
+
+function lpos(keyspace: Keyspace, words: readonly string[]): Reply {
+  const { RANK: nth, COUNT: count, MAXLEN: maxLength } = lposOptions(words);
+  const { main } = openList(keyspace, words[1]!);
+  const limit = new ReplyLimit('use LPOS with a smaller COUNT');
+  const found: number[] = [];
+  let matches = 0;
+  for (const rank of ranksOf(main, words[2]!, nth < 0 ? 'last' : 'first', maxLength || main.size)) {
+    if (++matches < Math.abs(nth)) continue;
+    if (count < 0) return rank;
+    limit.add('');
+    if (found.push(rank) === count) break;
+  }
+  return count < 0 ? null : found;
+}
+
+export const listCommands: Family = {
+  lpush: push('first', false),
+  rpush: push('last', false),
+  lpushx: push('first', true),
+  rpushx: push('last', true),
+  lpop: pop('first'),
+  rpop: pop('last'),
+  lmpop: multiPop(listEnd, popList),
+  lmove: (keyspace, words) => moveElement(keyspace, words[1]!, words[2]!, listEnd(words[3]!), listEnd(words[4]!)),
+  rpoplpush: (keyspace, words) => moveElement(keyspace, words[1]!, words[2]!, 'last', 'first'),
+  llen: (keyspace, words) => openList(keyspace, words[1]!).main.size,
+  lindex,
+  lset,
+  lrange,
+  ltrim,
+  linsert,
+  lrem,
+  lpos,
+};

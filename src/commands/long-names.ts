@@ -1,0 +1,29 @@
+/**
+ * V8 hashes a string of more than 16,383 characters by its length alone. Long names of one length therefore share a
+ * bucket of a Map or Set, and adding them takes quadratic time. So their number is limited where clients choose them.
+ */
+import { sha1 } from '../env/sha1.js';
+import { Failure } from './replies/reply.js';
+
+const maxHashedBytes = 16_383;
+
+export const isLong = (name: string): boolean => name.length > maxHashedBytes;
+
+/** Stands for a text in a Map or Set, where the number of long ones has no limit. */
+export const nameOf = (text: string): string => (text.length < 1_024 ? text : sha1(text).padEnd(1_024));
+
+/** Refuses names if too many are long, together with those that are `held` already. `what` names them in the error. */
+export function tooManyLong(
+  what: string,
+  max: number,
+  names: readonly string[],
+  held: Iterable<string> = [],
+): Failure | undefined {
+  const long = names.filter(isLong);
+  if (long.length === 0) return undefined;
+  const distinct = new Set([...held].filter(isLong));
+  for (const name of long)
+    if (distinct.add(name).size > max)
+      return new Failure(`ERR at most ${max} ${what} may be longer than ${maxHashedBytes} bytes; use shorter names`);
+  return undefined;
+}

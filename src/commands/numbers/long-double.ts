@@ -1,0 +1,103 @@
+/**
+ * Numbers as INCRBYFLOAT of Redis has them: `long double` of x86, with 64 bits of mantissa, read by `strtold` and shown
+ * with up to 17 decimals. JavaScript's numbers have 53 bits, so sums would show other digits.
+ */
+
+import { addCost } from '../../lua/deferred-cost.js';
+
+/** The number `mantissa * 2 ** exponent`. An infinite one has an infinite exponent. */
+export interface LongDouble {
+  readonly mantissa: bigint;
+  readonly exponent: number;
+}
+
+const mantissaBits = 64;
+/** 2 to this power is beyond the largest number. */
+const beyond = 16_384;
+/** 2 to this power is the smallest number above 0. */
+const smallest = -16_445;
+const decimals = 17;
+/** Longer texts are no numbers. */
+const longestText = 5_119;
+/** Powers of ten beyond this make every number infinite or 0, and are not computed. */
+const maxTens = 10_000;
+
+const infinite = (sign: bigint): LongDouble => ({ mantissa: sign, exponent: Number.POSITIVE_INFINITY });
+
+export function isFiniteNumber({ exponent }: LongDouble): boolean {
+  return exponent !== Number.POSITIVE_INFINITY;
+}
+
+function bitsOf(n: bigint): number {
+  const bits = n === 0n ? 0 : (n < 0n ? -n : n).toString(2).length;
+  // A short text such as 1e4900 makes numbers of thousands of bits, and each of them is measured here.
+  addCost(2 * bits);
+  return bits;
+}
+
+/** `n / d`, rounded to the nearest integer, and to the even one of two. Neither is negative. */
+function divide(n: bigint, d: bigint): bigint {
+  const quotient = n / d;
+  const twice = 2n * (n % d);
+  return twice > d || (twice === d && quotient % 2n === 1n) ? quotient + 1n : quotient;
+}
+
+/** The nearest number to `sign * n / d * 2 ** exponent`. */
+function nearest(sign: bigint, n: bigint, d: bigint, exponent: number): LongDouble {
+  if (n === 0n) return { mantissa: 0n, exponent: 0 };
+  const estimate = bitsOf(n) - bitsOf(d) - mantissaBits;
+  // The quotient has as many bits as the mantissa, or one more.
+  const scale = (by: number) => (by > 0 ? divide(n, d << BigInt(by)) : divide(n << BigInt(-by), d));
+  let by = estimate;
+  if (bitsOf(by > 0 ? n / (d << BigInt(by)) : (n << BigInt(-by)) / d) > mantissaBits) by++;
+  const mantissa = scale(by);
+  if (bitsOf(mantissa) + by + exponent > beyond) return infinite(sign);
+  return { mantissa: sign * mantissa, exponent: by + exponent };
+}
+
+/** The number that a text shows; undefined: it is none. */
+export function parse(text: string): LongDouble | undefined {
+  if (text.length > longestText) return undefined;
+  const [, minus, rest] = /^(?:\+|(-))?(.+)$/s.exec(text) ?? [];
+  if (rest === undefined) return undefined;
+  const sign = minus === undefined ? 1n : -1n;
+  if (/^inf(inity)?$/i.test(rest)) return infinite(sign);
+  const hex = /^0x([\da-f]*)(?:\.([\da-f]*))?(?:p([+-]?\d+))?$/i.exec(rest);
+  const [, whole = '', part = '', power = '0'] = hex ?? /^(\d*)(?:\.(\d*))?(?:e([+-]?\d+))?$/i.exec(rest) ?? [];
+  const digits = whole + part;
+  if (digits === '') return undefined;
+  const n = BigInt(hex ? `0x${digits}` : digits);
+  if (hex) return inRange(nearest(sign, n, 1n, bounded(Number(power)) - 4 * part.length));
+  const tens = bounded(Number(power)) - part.length;
+  return inRange(tens < 0 ? nearest(sign, n, 10n ** BigInt(-tens), 0) : nearest(sign, n * 10n ** BigInt(tens), 1n, 0));
+}
+
+/** For Redis, digits that stand for a number too large or too small are no number. */
+function inRange(number: LongDouble): LongDouble | undefined {
+  const isTooSmall = number.mantissa !== 0n && bitsOf(number.mantissa) + number.exponent < smallest;
+  return isFiniteNumber(number) && !isTooSmall ? number : undefined;
+}
+
+function bounded(power: number): number {
+  return Math.max(-maxTens, Math.min(maxTens, power));
+}
+
+/** The nearest number to the sum of two finite ones. */
+export function add(a: LongDouble, b: LongDouble): LongDouble {
+  const exponent = Math.min(a.exponent, b.exponent);
+  const sum = shifted(a, exponent) + shifted(b, exponent);
+  return sum < 0n ? nearest(-1n, -sum, 1n, exponent) : nearest(1n, sum, 1n, exponent);
+}
+
+function shifted({ mantissa, exponent }: LongDouble, to: number): bigint {
+  return mantissa << BigInt(exponent - to);
+}
+
+/** A finite number with up to 17 decimals, without zeros at its end. */
+export function format({ mantissa, exponent }: LongDouble): string {
+  const scaled = (mantissa < 0n ? -mantissa : mantissa) * 10n ** BigInt(decimals);
+  const rounded = exponent >= 0 ? scaled << BigInt(exponent) : divide(scaled, 1n << BigInt(-exponent));
+  const digits = rounded.toString().padStart(decimals + 1, '0');
+  const text = digits.slice(0, -decimals) + `.${digits.slice(-decimals)}`.replace(/\.?0+$/, '');
+  return mantissa < 0n && text !== '0' ? `-${text}` : text;
+}

@@ -1,0 +1,69 @@
+/** The commands that describe how a key is stored. */
+import { ValueType } from '../store/collections.js';
+import { logicalSize } from '../store/store.js';
+import { type Command, type Family, integerOf, notInteger, syntaxError } from './arguments.js';
+import { Contents } from './collections/collection.js';
+import type { Item, Keyspace } from './keyspace.js';
+import { Failure, type Reply } from './replies/reply.js';
+import { helpOf } from './table/docs.js';
+import { subcommandOf } from './table/lookup.js';
+
+/** The names that Redis has for a small and for a large collection. Here a small one has no pages. */
+const encodings = {
+  [ValueType.list]: ['quicklist', 'quicklist'],
+  [ValueType.set]: ['hashtable', 'hashtable'],
+  [ValueType.zset]: ['listpack', 'skiplist'],
+  [ValueType.hash]: ['listpack', 'hashtable'],
+  [ValueType.stream]: ['stream', 'stream'],
+} as const;
+const maxEmbeddedBytes = 44;
+
+const notCounted = new Failure(
+  'ERR An LFU maxmemory policy is not selected: no key is evicted, so uses are not counted',
+);
+
+const pageBytes = (keyspace: Keyspace, { type, value }: Item): number =>
+  type === ValueType.string ? 0 : new Contents(keyspace, value).pages.bytes;
+
+function encoding(item: Item, keyspace: Keyspace): string {
+  if (item.type !== ValueType.string) return encodings[item.type][pageBytes(keyspace, item) > 0 ? 1 : 0];
+  if (item.value.length > maxEmbeddedBytes) return 'raw';
+  return integerOf(item.value) === undefined ? 'embstr' : 'int';
+}
+
+function describing(describe: (item: Item, keyspace: Keyspace) => Reply): Command {
+  return (keyspace, [, , key]) => {
+    const item = keyspace.get(key!);
+    return item ? describe(item, keyspace) : null;
+  };
+}
+
+/** The head knows the bytes of all pages, so SAMPLES changes nothing. */
+function usage(keyspace: Keyspace, [, , key, ...options]: readonly string[]): Reply {
+  for (let i = 0; i < options.length; i += 2) {
+    if (options[i]!.toUpperCase() !== 'SAMPLES' || i + 1 === options.length) return syntaxError;
+    const count = integerOf(options[i + 1]!);
+    if (count === undefined) return notInteger;
+    if (count < 0) return syntaxError;
+  }
+  const item = keyspace.get(key!);
+  return item ? logicalSize(key!.length, item.value.length) + pageBytes(keyspace, item) : null;
+}
+
+function withSubcommands(table: Family): Command {
+  return (keyspace, words, isHeard) => {
+    const run = subcommandOf(table, words);
+    return run instanceof Failure ? run : run(keyspace, words, isHeard);
+  };
+}
+
+export const objectCommands: Family = {
+  object: withSubcommands({
+    encoding: describing(encoding),
+    refcount: describing(() => 1),
+    idletime: describing(() => 0),
+    freq: describing(() => notCounted),
+    help: () => helpOf('object'),
+  }),
+  memory: withSubcommands({ usage, help: () => helpOf('memory') }),
+};

@@ -1,0 +1,130 @@
+/** Encodes a reply as one line of the line protocol (docs/protocol.md, "Commands of Redis"). Text is Latin-1. */
+
+import { quote } from '../../format/quote.js';
+import { messageNames, messages } from '../../protocol/commands.js';
+import { respTexts } from '../../protocol/resp.js';
+import {
+  Elements,
+  encode,
+  Failure,
+  FailureAfterEffects,
+  Fields,
+  maxReplyBytes,
+  Pairs,
+  Prose,
+  Push,
+  Ready,
+  ReadyLine,
+  type Reply,
+  readyValue,
+  Several,
+  Status,
+  sizeOf,
+  Typed,
+} from './reply.js';
+
+/** How a client wants its replies. A `Client` has these fields. */
+export interface Encoding {
+  readonly protocol: 'line' | 'resp';
+  readonly version: 2 | 3;
+  readonly isRaw: boolean;
+}
+
+/** The bytes of a reply in the protocol of a client. */
+export function encodeFor({ protocol, version, isRaw }: Encoding, reply: Reply): string {
+  return protocol === 'line' ? `${lineReply(reply, isRaw)}\n` : encode(reply, version === 3);
+}
+
+/** Not ERR, which would say that nothing has happened. */
+const tooLong = `UNKNOWN too-large the command has run, but its reply has more than ${maxReplyBytes} bytes`;
+
+/** The line without its newline. `isRaw`: the connection has sent REPLIES RAW. */
+export function lineReply(reply: Reply, isRaw: boolean): string {
+  if (reply instanceof ReadyLine) return reply.text;
+  const line = sizeOf(reply) > 2 * maxReplyBytes ? tooLong : topLevel(reply, isRaw ? quoteRaw : quote);
+  return line.length > maxReplyBytes ? tooLong : line;
+}
+
+type Quote = (bytes: string) => string;
+
+const rawEscapes: Readonly<Record<string, string>> = { '"': '\\"', '\\': '\\\\', '\n': '\\n', '\r': '\\r' };
+const quoteRaw: Quote = (bytes) => `"${bytes.replace(/["\\\n\r]/g, (byte) => rawEscapes[byte]!)}"`;
+
+function topLevel(reply: Reply, string: Quote): string {
+  if (reply === null) return '(nil)';
+  if (typeof reply === 'number' || typeof reply === 'bigint') return `(integer) ${reply}`;
+  if (reply instanceof FailureAfterEffects) return failedAfterEffects(reply.text);
+  if (reply instanceof Failure) return lineError(reply.text);
+  if (reply instanceof Typed) return topLevel(reply.plain, string);
+  if (reply instanceof Ready) return topLevel(readyValue(reply), string);
+  // Clients know a status by its capital letters.
+  if (reply instanceof Status && /^(?!ERR$|UNKNOWN$)[A-Z]+$/.test(reply.text)) return reply.text;
+  return json(reply, string);
+}
+
+function json(reply: Reply, string: Quote): string {
+  if (typeof reply === 'string') return string(reply);
+  if (reply === null || typeof reply !== 'object') return String(reply);
+  if (reply instanceof Failure) return `{"error":${string(lineError(reply.text))}}`;
+  if (reply instanceof Status || reply instanceof Prose) return string(reply.text);
+  if (reply instanceof Typed) return json(reply.plain, string);
+  if (reply instanceof Ready) return json(readyValue(reply), string);
+  if (reply instanceof Pairs) return json(reply.entries, string);
+  if (reply instanceof Fields)
+    return `{${reply.entries.map(([name, value]) => `${nameOf(name, string)}:${json(value, string)}`).join(',')}}`;
+  if (reply instanceof Several) return json(reply.replies, string);
+  const values = reply instanceof Elements || reply instanceof Push ? reply.values : reply;
+  return `[${values.map((value) => json(value, string)).join(',')}]`;
+}
+
+/** JSON has only strings as names, while a script may return a map with others. */
+function nameOf(name: Reply, string: Quote): string {
+  const text = json(name, string);
+  return text.startsWith('"') ? text : string(text);
+}
+
+/** The errors that both protocols have in other words, by their text in RESP. */
+const shared = new Map(
+  respTexts()
+    .slice(0, messageNames.length)
+    .map((text, at) => [text.slice(1), messages[messageNames[at]!]] as const)
+    .filter(([, line]) => /^(ERR|UNKNOWN) [^{\x01\x02]*$/.test(line) && line !== messages.notInteger),
+);
+
+/** The code of any other error is that of the first pattern that matches. */
+const codes: readonly (readonly [RegExp, string])[] = [
+  // An error inside a script.
+  [/ script: [0-9a-f]{40}/, 'failed'],
+  [/^(CLUSTERDOWN|TRYAGAIN) this node is stopping/, 'stopping'],
+  [/^CLUSTERDOWN /, 'no-leader'],
+  [/^TRYAGAIN /, 'timeout'],
+  [/^OOM /, 'out-of-memory'],
+  [/^MISCONF /, 'disk-full'],
+  [/^(NOAUTH|NOPERM|WRONGPASS) /, 'denied'],
+  [/^NOSCRIPT /, 'no-script'],
+  [/^WRONGTYPE /, 'wrong-type'],
+  [/^ERR (syntax error|wrong number of arg|unknown subcommand|invalid (expire time|cursor))/, 'syntax'],
+  [/^ERR (hash )?\w+ is not an integer/, 'not-an-integer'],
+  [/^ERR decrement would overflow/, 'overflow'],
+  [/^ERR ((key|value) of \d+ bytes|reply of more than|string exceeds maximum)/, 'too-large'],
+];
+
+/** Errors that are in the form of the line protocol already. */
+const hasCode = /^(ERR (session|order|unsupported|too-large)|UNKNOWN (timeout|stopping|lost)) /;
+
+const oneLine = (error: string): string => error.replace(/[\x00-\x1f\x7f]/g, ' ');
+
+/** Not ERR, which would say that nothing has happened; and never a code that makes a client send it again. */
+const failedAfterEffects = (error: string): string =>
+  `UNKNOWN failed the script's earlier writes and messages stay: ${oneLine(error).replace(/^ERR /, '')}`;
+
+/** Makes `ERR code …` or `UNKNOWN code …` of an error of RESP. */
+function lineError(error: string): string {
+  const text = oneLine(error);
+  const known = hasCode.test(text) ? text : shared.get(text);
+  if (known !== undefined) return known;
+  const rest = text.slice(text.indexOf(' ') + 1);
+  if (text.startsWith('UNKNOWN ')) return `UNKNOWN ${text.includes('is stopping') ? 'stopping' : 'timeout'} ${rest}`;
+  const code = codes.find(([pattern]) => pattern.test(text))?.[1] ?? 'failed';
+  return `ERR ${code} ${code === 'failed' && !text.startsWith('ERR ') ? text : rest}`;
+}

@@ -1,0 +1,62 @@
+/** Replies on their way between threads, where objects lose their classes. */
+import {
+  Elements,
+  Failure,
+  FailureAfterEffects,
+  Fields,
+  NestedFields,
+  Pairs,
+  Prose,
+  Push,
+  Ready,
+  ReadyLine,
+  type Reply,
+  Several,
+  Status,
+  Typed,
+} from './reply.js';
+
+/** A class comes before the one that it extends. */
+const classes = [
+  Elements,
+  FailureAfterEffects,
+  Failure,
+  NestedFields,
+  Fields,
+  Prose,
+  Push,
+  Ready,
+  ReadyLine,
+  Several,
+  Status,
+  Typed,
+  Pairs,
+];
+
+interface PackedObject {
+  readonly kind: number;
+  readonly fields: readonly (readonly [name: string, value: Packed])[];
+}
+
+export type Packed = null | number | bigint | string | PackedObject | readonly Packed[];
+
+export function pack(reply: Reply): Packed {
+  if (reply === null || typeof reply !== 'object') return reply;
+  if (Array.isArray(reply)) return reply.map(pack);
+  const kind = classes.findIndex((one) => reply instanceof one);
+  return { kind, fields: Object.entries(reply).map(([name, value]) => [name, pack(value as Reply)]) };
+}
+
+/** How many values `pack` would make, found at a fraction of its cost. */
+export function packedValues(reply: Reply): number {
+  if (reply === null || typeof reply !== 'object') return 1;
+  if (Array.isArray(reply)) return reply.reduce<number>((sum, one) => sum + packedValues(one), 1);
+  return Object.values(reply).reduce<number>((sum, one) => sum + 2 + packedValues(one), 2);
+}
+
+export function unpack(packed: Packed): Reply {
+  if (packed === null || typeof packed !== 'object') return packed;
+  if (!('kind' in packed)) return packed.map(unpack);
+  const fields = Object.fromEntries(packed.fields.map(([name, value]) => [name, unpack(value)]));
+  return Object.setPrototypeOf(fields, classes[packed.kind]!.prototype) as Reply;
+}

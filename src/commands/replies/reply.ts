@@ -1,0 +1,182 @@
+/**
+ * Replies of RESP that the node makes itself, as values. The replies to what programs send all day come from the kernel
+ * (assembly/front/resp/reply.ts). All text here, and in the other files of this folder, is Latin-1: a character for a
+ * byte.
+ */
+
+import { Failure, respValue } from '../../protocol/resp-client.js';
+
+export { Failure };
+
+/** The error of a script whose earlier writes and messages stay. Only the line protocol tells it from other errors. */
+export class FailureAfterEffects extends Failure {}
+/** A short text that is no data: `+OK`. */
+export class Status {
+  readonly text: string;
+  constructor(text: string) {
+    this.text = text;
+  }
+}
+/** A whole reply of the line protocol, without its newline. */
+export class ReadyLine extends Status {}
+/** A text for people. RESP3 marks it as such. */
+export class Prose {
+  readonly text: string;
+  /** Three characters. */
+  readonly format: string;
+  constructor(text: string, format = 'txt') {
+    this.text = text;
+    this.format = format;
+  }
+}
+/** What has a type of its own only in RESP3: a double (`,`), a boolean (`#`) or a large integer (`(`). */
+export class Typed {
+  readonly mark: ',' | '#' | '(';
+  readonly text: string;
+  /** The reply in RESP2. */
+  readonly plain: Reply;
+  constructor(mark: Typed['mark'], text: string, plain: Reply) {
+    this.mark = mark;
+    this.text = text;
+    this.plain = plain;
+  }
+}
+/** Names and values. RESP2 has them one after the other in an array. */
+export class Fields {
+  readonly entries: readonly (readonly [name: Reply, value: Reply])[];
+  constructor(entries: readonly (readonly [name: Reply, value: Reply])[]) {
+    this.entries = entries;
+  }
+}
+/** Names and values of which RESP2 has an array for each pair: the reply of XREAD. */
+export class NestedFields extends Fields {}
+/** Members with their scores or values. RESP2 has them one after the other, and RESP3 an array for each pair. */
+export class Pairs {
+  readonly entries: Fields['entries'];
+  constructor(entries: Fields['entries']) {
+    this.entries = entries;
+  }
+}
+/** Elements without order, which only RESP3 tells from an array. */
+export class Elements {
+  readonly values: readonly Reply[];
+  constructor(values: readonly Reply[]) {
+    this.values = values;
+  }
+}
+/** What a subscriber gets: RESP3 tells it from replies, RESP2 from arrays by its first element alone. */
+export class Push {
+  readonly values: readonly Reply[];
+  constructor(values: readonly Reply[]) {
+    this.values = values;
+  }
+}
+/** Several replies to one command. */
+export class Several {
+  readonly replies: readonly Reply[];
+  constructor(replies: readonly Reply[]) {
+    this.replies = replies;
+  }
+}
+/** A reply of the kernel as it is in RESP2, in Latin-1 text. */
+export class Ready {
+  readonly text: string;
+  /** The same in RESP3; empty: only what is absent differs there. */
+  readonly three: string;
+  constructor(text: string, three = '') {
+    this.text = text;
+    this.three = three;
+  }
+}
+export type Reply =
+  | null
+  | number
+  | bigint
+  | string
+  | Status
+  | Failure
+  | Prose
+  | Typed
+  | Fields
+  | Pairs
+  | Elements
+  | Push
+  | Several
+  | Ready
+  | readonly Reply[];
+
+export const ok = new Status('OK');
+export const nullArray = new Ready('*-1\r\n');
+export const double = (text: string): Typed => new Typed(',', text, text);
+
+/** As for the replies of the kernel. */
+export const maxReplyBytes = 8 * 1024 ** 2;
+
+/** About the bytes of a reply, found without making it: it may hold one long text very many times. */
+export function sizeOf(reply: Reply): number {
+  if (typeof reply === 'string') return 6 + reply.length;
+  if (reply === null || typeof reply !== 'object') return 3;
+  if ('text' in reply) return 3 + reply.text.length;
+  if (reply instanceof Fields || reply instanceof Pairs) return sizeOf(reply.entries);
+  if (reply instanceof Several) return sizeOf(reply.replies);
+  if (reply instanceof Elements || reply instanceof Push) return sizeOf(reply.values);
+  return reply.reduce<number>((sum, one) => sum + sizeOf(one), 4);
+}
+
+function bulk(mark: string, bytes: string): string {
+  return `${mark}${bytes.length}\r\n${bytes}\r\n`;
+}
+
+/** A line end in the text would end the reply. In Redis it is a text of C, which a zero byte ends. */
+function line(mark: string, text: string): string {
+  return `${mark}${text.replace(/\0.*$/s, '').replace(/[\r\n]/g, ' ')}\r\n`;
+}
+
+/** The bytes of a reply as Latin-1 text. */
+export function encode(reply: Reply, isThree: boolean): string {
+  if (reply === null) return isThree ? '_\r\n' : '$-1\r\n';
+  if (typeof reply === 'number' || typeof reply === 'bigint') return `:${reply}\r\n`;
+  if (typeof reply === 'string') return bulk('$', reply);
+  if (reply instanceof Status) return line('+', reply.text);
+  if (reply instanceof Failure) return line('-', reply.text);
+  if (reply instanceof Prose) return isThree ? bulk('=', `${reply.format}:${reply.text}`) : bulk('$', reply.text);
+  if (reply instanceof Typed) return isThree ? line(reply.mark, reply.text) : encode(reply.plain, false);
+  if (reply instanceof NestedFields && !isThree) return encode(reply.entries, false);
+  if (reply instanceof Fields) return fields(reply, isThree);
+  if (reply instanceof Pairs) return encode(isThree ? reply.entries : reply.entries.flat(), isThree);
+  if (reply instanceof Ready) return isThree ? reply.three || inThree(reply.text) : reply.text;
+  if (reply instanceof Several) return reply.replies.map((one) => encode(one, isThree)).join('');
+  const values = reply instanceof Elements || reply instanceof Push ? reply.values : reply;
+  const mark = !isThree || Array.isArray(reply) ? '*' : reply instanceof Push ? '>' : '~';
+  return `${mark}${values.length}\r\n${values.map((value) => encode(value, isThree)).join('')}`;
+}
+
+/** The same reply in RESP3, where only what is absent differs. */
+function inThree(text: string): string {
+  if (text === '$-1\r\n' || text === '*-1\r\n') return '_\r\n';
+  if (!text.startsWith('*')) return text;
+  const head = text.indexOf('\n') + 1;
+  return text.slice(0, head) + elementsIn(text).map(inThree).join('');
+}
+
+/** The value that a ready reply stands for. */
+export function readyValue({ text }: Ready): Reply {
+  if (text[0] === '+') return new Status(text.slice(1, -2));
+  return text[0] === ':' ? BigInt(text.slice(1, -2)) : respValue(text)!.value;
+}
+
+/** The elements of an array in RESP2. */
+export function elementsIn(text: string): readonly string[] {
+  const elements: string[] = [];
+  for (let at = text.indexOf('\n') + 1; at < text.length; ) {
+    const { end } = respValue(text, at)!;
+    elements.push(text.slice(at, end));
+    at = end;
+  }
+  return elements;
+}
+
+function fields({ entries }: Fields, isThree: boolean): string {
+  const parts = entries.map(([name, value]) => encode(name, isThree) + encode(value, isThree));
+  return `${isThree ? `%${entries.length}` : `*${entries.length * 2}`}\r\n${parts.join('')}`;
+}

@@ -1,0 +1,26 @@
+/** The first line of a script of Redis 7: `#!lua`, perhaps with `flags=`. */
+import { Failure } from '../replies/reply.js';
+
+export interface Head {
+  /** The script without it, from the end of that line on, so that lines keep their numbers. */
+  readonly code: string;
+  /** Undefined: the script has no such line. */
+  readonly isReadOnly: boolean | undefined;
+}
+
+/** Those besides `no-writes` change nothing here. */
+const flags = /^(no-writes|allow-oom|allow-stale|no-cluster|allow-cross-slot-keys)?$/;
+
+export function headOf(source: string): Head | Failure {
+  if (!source.startsWith('#!')) return { code: source, isReadOnly: undefined };
+  const end = source.indexOf('\n');
+  if (end < 0) return new Failure('ERR Invalid script shebang');
+  const [engine, ...options] = source.slice(0, end).split(' ').filter(Boolean);
+  if (engine !== '#!lua') return new Failure(`ERR Unexpected engine in script shebang: ${engine}`);
+  const other = options.find((option) => !option.startsWith('flags='));
+  if (other !== undefined) return new Failure(`ERR Unknown lua shebang option: ${other}`);
+  const given = options.flatMap((option) => option.slice('flags='.length).split(','));
+  const unknown = given.find((flag) => !flags.test(flag));
+  if (unknown !== undefined) return new Failure(`ERR Unexpected flag in script shebang: ${unknown}`);
+  return { code: source.slice(end), isReadOnly: given.includes('no-writes') };
+}

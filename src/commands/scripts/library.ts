@@ -1,0 +1,138 @@
+/** The library `redis` of scripts. */
+
+import { sha1 } from '../../env/sha1.js';
+import type { Functions } from '../../lua/arguments.js';
+import { addCost } from '../../lua/deferred-cost.js';
+import type { Machine } from '../../lua/machine.js';
+import {
+  isText,
+  LuaError,
+  type LuaFunction,
+  LuaTable,
+  showNumber,
+  toNumber,
+  toText,
+  type Value,
+} from '../../lua/values.js';
+import type { Permissions } from '../../protocol/permissions.js';
+import { refusalInScript } from '../commands.js';
+import { Failure, type Reply } from '../replies/reply.js';
+import { commandNamed, redisVersion } from '../table/lookup.js';
+import { toValue } from './values.js';
+
+/** The script that runs now. */
+export interface Caller {
+  /** The version of RESP that the script has chosen. */
+  resp: number;
+  readonly permissions: Permissions | 'all' | 'none';
+  /** `isHeard`: the script uses the reply. */
+  call(words: readonly string[], isHeard: boolean): Reply;
+}
+
+/** Turns the arguments of a call into the words of a command, in place. */
+function wordsOf(args: Value[], machine: Machine): readonly string[] | Failure {
+  let bytes = 0;
+  for (const word of args) if (typeof word === 'string') bytes += word.length;
+  // The command may copy all of them before memory is checked again.
+  machine.checkStringLength(bytes);
+  machine.step(30 + 10 * args.length + (bytes >> 3));
+  if (args.length === 0) return new Failure('ERR Please specify at least one argument for this redis lib call');
+  for (let i = 0; i < args.length; i++) {
+    const word = args[i];
+    if (!isText(word)) return new Failure('ERR Lua redis lib command arguments must be strings or integers');
+    if (typeof word === 'number') args[i] = showNumber(word, 17);
+  }
+  return args as string[];
+}
+
+const errorOf = (text: string): LuaTable => LuaTable.from({ err: text });
+
+function refuse(why: string): never {
+  throw new LuaError(errorOf(`ERR ${why}`));
+}
+
+function ofText(make: (text: string) => Value): LuaFunction {
+  return (args) => [
+    args.length === 1 && typeof args[0] === 'string' ? make(args[0]) : errorOf('ERR wrong number or type of arguments'),
+  ];
+}
+
+/** The first of several words is the code of the error. */
+function errorReply(given: string): LuaTable {
+  addCost(given.length >> 2);
+  const [, code = 'ERR ', rest] = /^-?([^ ]* )?[\r\n]*(.*)$/s.exec(given)!;
+  return errorOf(code + rest!.replace(/(?<![\r\n])[\r\n]+$/, ''));
+}
+
+/** All writes are replicated, and scripts write nothing into the node's log. So most of these only check. */
+const plainFunctions: Functions = {
+  status_reply: ofText((text) => LuaTable.from({ ok: text })),
+  error_reply: ofText(errorReply),
+  log: (args) => {
+    if (args.length < 2) refuse('redis.log() requires two arguments or more.');
+    const level = toNumber(args[0]) ?? refuse('First argument must be a number (log level).');
+    return level > -1 && level < 4 ? [] : refuse('Invalid debug level.');
+  },
+  set_repl: (args) => {
+    if (args.length !== 1) refuse('redis.set_repl() requires two arguments.');
+    const isKnown = ((toNumber(args[0]) ?? 0) & ~3) === 0;
+    return isKnown ? [] : refuse('Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.');
+  },
+  replicate_commands: () => [true],
+  breakpoint: () => [false],
+  debug: () => [],
+};
+
+const constants = {
+  LOG_DEBUG: 0,
+  LOG_VERBOSE: 1,
+  LOG_NOTICE: 2,
+  LOG_WARNING: 3,
+  REPL_NONE: 0,
+  REPL_AOF: 1,
+  REPL_SLAVE: 2,
+  REPL_REPLICA: 2,
+  REPL_ALL: 3,
+  REDIS_VERSION: redisVersion,
+  REDIS_VERSION_NUM: redisVersion.split('.').reduce((sum, part) => sum * 256 + Number(part), 0),
+};
+
+/** `redis.call`, which throws errors, or `redis.pcall`. */
+function calls(machine: Machine, running: () => Caller, throws: boolean): LuaFunction {
+  const call: LuaFunction = (args) => {
+    const caller = running();
+    const words = wordsOf(args, machine);
+    const isHeard = machine.unheard !== call;
+    const reply = words instanceof Failure ? words : caller.call(words, isHeard);
+    if (throws && reply instanceof Failure) throw new LuaError(toValue(reply));
+    return isHeard ? [toValue(reply, caller.resp)] : [];
+  };
+  return call;
+}
+
+export function redisLibrary(machine: Machine, running: () => Caller): LuaTable {
+  return LuaTable.from({
+    ...plainFunctions,
+    ...constants,
+    call: calls(machine, running, true),
+    pcall: calls(machine, running, false),
+    sha1hex: (args) => {
+      if (args.length !== 1) refuse('wrong number of arguments');
+      const text = isText(args[0]) ? toText(args[0]) : '';
+      machine.step(200 + text.length);
+      return [sha1(text)];
+    },
+    setresp: (args) => {
+      if (args.length !== 1) refuse('redis.setresp() requires one argument.');
+      const resp = toNumber(args[0]);
+      running().resp = resp === 2 || resp === 3 ? resp : refuse('RESP version must be 2 or 3.');
+      return [];
+    },
+    acl_check_cmd: (args) => {
+      const words = wordsOf(args, machine);
+      if (words instanceof Failure) throw new LuaError(toValue(words));
+      if (!commandNamed(words[0]!)) refuse('Invalid command passed to redis.acl_check_cmd()');
+      return [refusalInScript(running().permissions, words) === undefined];
+    },
+  });
+}

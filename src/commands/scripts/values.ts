@@ -1,0 +1,134 @@
+/** How replies become values of Lua in scripts, and the other way round. */
+import type { Machine } from '../../lua/machine.js';
+import { LuaTable, ScriptEnd, showNumber, toInteger, type Value } from '../../lua/values.js';
+import {
+  Elements,
+  Failure,
+  Fields,
+  maxReplyBytes,
+  NestedFields,
+  ok,
+  Pairs,
+  Prose,
+  Ready,
+  type Reply,
+  readyValue,
+  Status,
+  sizeOf,
+  Typed,
+} from '../replies/reply.js';
+
+const tooDeep = new Failure('ERR reached lua stack limit');
+
+/** `resp`: the version that the script has chosen with redis.setresp. */
+export function toValue(result: Reply, resp = 2): Value {
+  if (result === null) return resp === 3 ? undefined : false;
+  if (typeof result === 'bigint') return Number(result);
+  if (typeof result !== 'object') return result;
+  const inner = (one: Reply) => toValue(one, resp);
+  if (Array.isArray(result)) return LuaTable.of(result.map(inner));
+  if (result instanceof Status) return LuaTable.from({ ok: result.text });
+  if (result instanceof Failure) return LuaTable.from({ err: result.text });
+  if (result instanceof Typed)
+    return resp === 3 && result.mark === ','
+      ? LuaTable.from({ double: Number(result.text.replace('inf', 'Infinity')) })
+      : inner(result.plain);
+  if (result instanceof Pairs) return inner(resp === 3 ? result.entries : flat(result.entries));
+  if (result instanceof NestedFields && resp === 2) return inner(result.entries);
+  if (result instanceof Ready) return inner(readyValue(result));
+  if (result instanceof Prose)
+    return resp === 3
+      ? LuaTable.from({ verbatim_string: LuaTable.from({ string: result.text, format: result.format }) })
+      : result.text;
+  if (result instanceof Fields)
+    return resp === 3
+      ? typedValue(
+          'map',
+          result.entries.map((entry) => entry.map(inner)),
+        )
+      : inner(flat(result.entries));
+  const { values } = result as Elements;
+  if (resp === 2) return inner(values);
+  return typedValue(
+    'set',
+    values.map((one) => [inner(one), true]),
+  );
+}
+
+/** Several times as fast as `Array.prototype.flat`. */
+function flat(pairs: readonly (readonly Reply[])[]): Reply[] {
+  const all: Reply[] = [];
+  for (const pair of pairs) all.push(pair[0]!, pair[1]!);
+  return all;
+}
+
+function typedValue(type: 'map' | 'set', entries: readonly (readonly Value[])[]): LuaTable {
+  const table = new LuaTable();
+  for (const [key, value] of entries) table.set(key, value);
+  return LuaTable.from({ [type]: table });
+}
+
+const textFields = ['ok', 'err', 'big_number'];
+const lengthOf = (value: Value): number => (typeof value === 'string' ? value.length : 0);
+
+/** The length of a text, or of the texts that a table may stand for. */
+function bytesOf(value: Value): number {
+  if (!(value instanceof LuaTable)) return lengthOf(value);
+  const verbatim = value.get('verbatim_string');
+  const inner = verbatim instanceof LuaTable ? lengthOf(verbatim.get('string')) : 0;
+  return textFields.reduce((sum, name) => sum + lengthOf(value.get(name)), inner);
+}
+
+/** It counts as it goes: a table may hold itself, or the same long string many times. */
+export function toReply(result: Value, resp: number, machine: Machine): Reply {
+  let minBytes = 0;
+  const reply = replyOf(result, resp, 0, (value) => {
+    const bytes = bytesOf(value);
+    machine.step((value instanceof LuaTable ? 30 : 10) + (bytes >> 2));
+    minBytes += 4 + bytes;
+    checkSize(minBytes);
+  });
+  checkSize(sizeOf(reply));
+  return reply;
+}
+
+function checkSize(bytes: number): void {
+  if (bytes > maxReplyBytes) throw new ScriptEnd(`reply of more than ${maxReplyBytes} bytes; nothing was done`);
+}
+
+function replyOf(value: Value, resp: number, depth: number, count: (value: Value) => void): Reply {
+  count(depth > 100 ? tooDeep.text : value);
+  if (depth > 100) return tooDeep;
+  if (typeof value === 'string') return value;
+  if (typeof value === 'number') return Number.isSafeInteger(value) ? value : toInteger(value);
+  if (typeof value === 'boolean' && resp === 3) return new Typed('#', value ? 't' : 'f', value ? 1 : 0);
+  if (value === true) return 1;
+  if (!(value instanceof LuaTable)) return null;
+  const [status, failure] = [value.get('ok'), value.get('err')];
+  if (typeof failure === 'string') return new Failure(failure);
+  if (typeof status === 'string') return status === 'OK' ? ok : new Status(status);
+  const inner = (one: Value) => replyOf(one, resp, depth + 1, count);
+  const elements: Reply[] = [];
+  for (let i = 1; value.get(i) !== undefined; i++) elements.push(inner(value.get(i)));
+  return typedReply(value, inner) ?? elements;
+}
+
+/** A table whose only field names a type of RESP3. */
+function typedReply(table: LuaTable, inner: (value: Value) => Reply): Reply | undefined {
+  const [double, map, set] = [table.get('double'), table.get('map'), table.get('set')];
+  const [large, verbatim] = [table.get('big_number'), table.get('verbatim_string')];
+  if (typeof double === 'number') {
+    const text = showNumber(double, 17);
+    return new Typed(',', text, text);
+  }
+  if (map instanceof LuaTable) return new Fields(map.keys().map((key) => [inner(key), inner(map.get(key))]));
+  if (set instanceof LuaTable) return new Elements(set.keys().map(inner));
+  if (typeof large === 'string') {
+    const text = large.replace(/[\r\n]/g, ' ');
+    return new Typed('(', text, text);
+  }
+  if (!(verbatim instanceof LuaTable)) return undefined;
+  const [format, text] = [verbatim.get('format'), verbatim.get('string')];
+  if (typeof format !== 'string' || typeof text !== 'string') return undefined;
+  return new Prose(text, format.slice(0, 3).padEnd(3));
+}

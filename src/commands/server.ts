@@ -1,0 +1,30 @@
+/** The commands without keys that scripts can call: messages, the time, and server calls (executor/answers.ts). */
+import { reservedChannelError } from '../protocol/sentinel.js';
+import type { Command, Family } from './arguments.js';
+import type { Message } from './keyspace.js';
+import { Failure, Status } from './replies/reply.js';
+import { wrongNumber } from './table/lookup.js';
+
+function publish(kind: Message['kind']): Command {
+  return (keyspace, [name, channel, text], isHeard) => {
+    const reserved = reservedChannelError(channel!);
+    if (reserved) return new Failure(reserved);
+    keyspace.publish({ kind, channel: channel!, text: text! });
+    // To count the subscribers takes a request to every node, and one more run.
+    return isHeard ? keyspace.answer([name!, channel!]) : 0;
+  };
+}
+
+const ask: Command = (keyspace, words) => keyspace.answer(words);
+
+export const serverCommands: Family = {
+  publish: publish('channel'),
+  spublish: publish('shard'),
+  ping: (_, [, text, more]) => (more === undefined ? (text ?? new Status('PONG')) : wrongNumber('ping')),
+  echo: (_, [, text]) => text!,
+  time: ({ wallTime }) => [String(Math.floor(wallTime / 1_000)), String((wallTime % 1_000) * 1_000)],
+  info: ask,
+  command: ask,
+  cluster: ask,
+  pubsub: ask,
+};

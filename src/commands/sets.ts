@@ -1,0 +1,262 @@
+/**
+ * The commands on sets, and the unions, intersections and differences that sorted sets share with them. The members of
+ * a set are the keys of its main tree.
+ */
+import { addCost } from '../lua/deferred-cost.js';
+import { ValueType } from '../store/collections.js';
+import { type Command, type Family, integerOf, syntaxError } from './arguments.js';
+import { type Collection, open, replace } from './collections/collection.js';
+import type { Tree, TreeItem } from './collections/tree.js';
+import {
+  badKeyCount,
+  collect,
+  integer,
+  popCount,
+  ReplyLimit,
+  randomEntry,
+  sample,
+  sampleOf,
+  scanPage,
+  smallerCount,
+} from './elements.js';
+import type { Keyspace } from './keyspace.js';
+import { scoreIn } from './numbers/scores.js';
+import { Elements, Failure, type Reply } from './replies/reply.js';
+
+const openSet = (keyspace: Keyspace, key: string): Collection => open(keyspace, key, ValueType.set);
+const showMember = ({ key }: TreeItem, limit: ReplyLimit): string => limit.add(key);
+
+/** Programs rely on Redis listing up to so many integers in numeric order. */
+const maxOrdered = 512;
+
+function ordered(members: string[]): string[] {
+  if (members.length > maxOrdered || members.some((member) => integerOf(member) === undefined)) return members;
+  addCost(8 * members.length);
+  const numbers = members.map((member) => integerOf(member)!);
+  return numbers.sort((a, b) => (a < b ? -1 : 1)).map(String);
+}
+
+// One set
+
+/** SADD and SREM. `change` returns whether it has changed the tree. */
+function changeEach(change: (tree: Tree, member: string) => boolean): Command {
+  return (keyspace, words) => {
+    const set = openSet(keyspace, words[1]!);
+    let changed = 0;
+    for (let i = 2; i < words.length; i++) if (change(set.main, words[i]!)) changed++;
+    set.save();
+    return changed;
+  };
+}
+
+const has = (tree: Tree, member: string): boolean => tree.get(member) !== undefined;
+/** A member that is there already must not count as a write, which WATCH would see. */
+const add = (tree: Tree, member: string): boolean => !has(tree, member) && tree.set(member, '') === undefined;
+const remove = (tree: Tree, member: string): boolean => tree.delete(member) !== undefined;
+
+function smove(keyspace: Keyspace, [, source, destination, member]: readonly string[]): Reply {
+  if (!keyspace.get(source!)) return 0;
+  const set = openSet(keyspace, source!);
+  if (source === destination) return Number(has(set.main, member!));
+  const target = openSet(keyspace, destination!);
+  if (!remove(set.main, member!)) return 0;
+  add(target.main, member!);
+  set.save();
+  target.save();
+  return 1;
+}
+
+function smismember(keyspace: Keyspace, words: readonly string[]): Reply {
+  const { main } = openSet(keyspace, words[1]!);
+  return words.slice(2).map((member) => Number(has(main, member)));
+}
+
+function smembers(keyspace: Keyspace, [, key]: readonly string[]): Reply {
+  const { main } = openSet(keyspace, key!);
+  return new Elements(ordered(collect(main, [0, main.size], 'use SSCAN', showMember)));
+}
+
+function spop(keyspace: Keyspace, words: readonly string[]): Reply {
+  if (words.length > 3) return syntaxError;
+  const count = words.length === 3 ? popCount(words[2]!) : 1;
+  const set = openSet(keyspace, words[1]!);
+  const members = sample(keyspace, set.main, count, smallerCount, showMember);
+  if (members.length === set.main.size) keyspace.delete(words[1]!);
+  else for (const member of members) remove(set.main, member);
+  set.save();
+  return words.length === 3 ? new Elements(members) : (members[0] ?? null);
+}
+
+function srandmember(keyspace: Keyspace, words: readonly string[]): Reply {
+  if (words.length > 3) return syntaxError;
+  if (words.length === 2) return randomEntry(keyspace, openSet(keyspace, words[1]!).main)?.key ?? null;
+  const { count } = sampleOf(words);
+  return sample(keyspace, openSet(keyspace, words[1]!).main, count, 'use a smaller count, or SSCAN', showMember);
+}
+
+function sscan(keyspace: Keyspace, words: readonly string[]): Reply {
+  const show = (entries: TreeItem[]) => ordered(entries.map(({ key }) => key));
+  const isCompact = ({ key }: TreeItem) => integerOf(key) !== undefined;
+  return scanPage(keyspace, words, () => {
+    return { tree: openSet(keyspace, words[1]!).main, maxWhole: maxOrdered, isCompact, show };
+  });
+}
+
+// Several sets or sorted sets
+
+export interface Operand {
+  /** Its keys are the members. Its values are the bytes of scores; a set has none, and each member counts 1. */
+  readonly tree: Tree;
+  readonly weight: number;
+}
+
+/** Members and their scores. */
+export type Result = Map<string, number>;
+export type Aggregate = (sum: number, score: number) => number;
+export type Operation = (operands: readonly Operand[], aggregate: Aggregate) => Result;
+
+/** Storing so many takes about half of the time that a request has on a thread. */
+const maxResultMembers = 200_000;
+const maxResultBytes = 8 * 1024 ** 2;
+const resultTooLarge = new Failure(
+  `ERR result of more than ${maxResultMembers} members or ${maxResultBytes} bytes; build it in parts, with SSCAN or ZSCAN`,
+);
+
+/** A result is built in memory and stored by one request, so it is refused as soon as it is known to be too large. */
+export class ResultBuilder {
+  readonly result: Result = new Map();
+  #bytes = 0;
+
+  /** `count`: the number of members, or fewer. */
+  constructor(count = 0) {
+    if (count > maxResultMembers) throw resultTooLarge;
+  }
+
+  add(member: string, score: number): void {
+    addCost(8 + (member.length >> 6));
+    this.#bytes += member.length;
+    if (this.result.set(member, score).size > maxResultMembers || this.#bytes > maxResultBytes) throw resultTooLarge;
+  }
+}
+
+const entriesOf = ({ tree }: Operand): Iterable<TreeItem> => tree.entries(0, tree.size);
+const weighted = ({ weight }: Operand, value: string): number => weight * (value === '' ? 1 : scoreIn(value));
+/** Infinity times 0, and the sum of both infinities, count as 0. */
+export const zeroIfNaN = (score: number): number => (Number.isNaN(score) ? 0 : score);
+/** The smallest first. Sums of doubles depend on this order, which is that of Redis. */
+const bySize = (operands: readonly Operand[]): Operand[] => operands.toSorted((a, b) => a.tree.size - b.tree.size);
+
+export const union: Operation = (operands, aggregate) => {
+  const sorted = bySize(operands);
+  const builder = new ResultBuilder(sorted.at(-1)!.tree.size);
+  const { result } = builder;
+  for (const operand of sorted) {
+    for (const { key, value } of entriesOf(operand)) {
+      const [old, score] = [result.get(key), zeroIfNaN(weighted(operand, value))];
+      if (old === undefined) builder.add(key, score);
+      else result.set(key, aggregate(old, score));
+    }
+  }
+  return result;
+};
+
+function* common(operands: readonly Operand[], aggregate: Aggregate): Generator<readonly [string, number]> {
+  const [smallest, ...others] = bySize(operands);
+  for (const { key, value } of entriesOf(smallest!)) {
+    let score = zeroIfNaN(weighted(smallest!, value));
+    const isInAll = others.every((other) => {
+      const found = other.tree.get(key);
+      if (found !== undefined) score = aggregate(score, weighted(other, found));
+      return found !== undefined;
+    });
+    if (isInAll) yield [key, score];
+  }
+}
+
+export const intersection: Operation = (operands, aggregate) => {
+  const builder = new ResultBuilder();
+  for (const [member, score] of common(operands, aggregate)) builder.add(member, score);
+  return builder.result;
+};
+
+export const badLimit = new Failure("ERR LIMIT can't be negative");
+
+/** `limit` 0: none. */
+export function countCommon(operands: readonly Operand[], limit: number): number {
+  let count = 0;
+  for (const _ of common(operands, Math.min)) if (++count === limit) break;
+  return count;
+}
+
+export const difference: Operation = ([first, ...rest]) => {
+  const others = bySize(rest);
+  const largest = others.pop()?.tree;
+  const builder = new ResultBuilder(first!.tree.size - (largest?.size ?? 0));
+  const { result } = builder;
+  for (const { key, value } of entriesOf(first!))
+    if (!largest || !has(largest, key)) builder.add(key, weighted(first!, value));
+  // Each further operand costs no more than its own size.
+  for (const other of others) {
+    if (other.tree.size < result.size) for (const { key } of entriesOf(other)) result.delete(key);
+    else for (const member of result.keys()) if (has(other.tree, member)) result.delete(member);
+  }
+  return result;
+};
+
+/** The members of a result in byte order, in which a tree takes them fastest. */
+export function membersOf(result: Result): string[] {
+  addCost(8 * result.size);
+  return [...result.keys()].sort();
+}
+
+const setsAt = (keyspace: Keyspace, keys: readonly string[]): Operand[] =>
+  keys.map((key) => ({ tree: openSet(keyspace, key).main, weight: 1 }));
+
+function combine(operation: Operation): Command {
+  return (keyspace, words) => {
+    const members = membersOf(operation(setsAt(keyspace, words.slice(1)), Math.min));
+    const limit = new ReplyLimit(`use ${words[0]!.toUpperCase()}STORE and SSCAN`);
+    return new Elements(ordered(members.map((member) => limit.add(member))));
+  };
+}
+
+function store(operation: Operation): Command {
+  return (keyspace, words) => {
+    const members = membersOf(operation(setsAt(keyspace, words.slice(2)), Math.min));
+    const set = replace(keyspace, words[1]!, ValueType.set);
+    for (const member of members) set.main.set(member, '');
+    set.save();
+    return members.length;
+  };
+}
+
+function sintercard(keyspace: Keyspace, words: readonly string[]): Reply {
+  const end = 2 + integer(words[1]!, badKeyCount, 1);
+  if (end > words.length) return new Failure("ERR Number of keys can't be greater than number of args");
+  let limit = 0;
+  for (let i = end; i < words.length; i += 2) {
+    if (words[i]!.toUpperCase() !== 'LIMIT' || i + 1 === words.length) return syntaxError;
+    limit = integer(words[i + 1]!, badLimit, 0);
+  }
+  return countCommon(setsAt(keyspace, words.slice(2, end)), limit);
+}
+
+export const setCommands: Family = {
+  sadd: changeEach(add),
+  srem: changeEach(remove),
+  smove,
+  scard: (keyspace, words) => openSet(keyspace, words[1]!).main.size,
+  sismember: (keyspace, words) => Number(has(openSet(keyspace, words[1]!).main, words[2]!)),
+  smismember,
+  smembers,
+  spop,
+  srandmember,
+  sscan,
+  sunion: combine(union),
+  sinter: combine(intersection),
+  sdiff: combine(difference),
+  sunionstore: store(union),
+  sinterstore: store(intersection),
+  sdiffstore: store(difference),
+  sintercard,
+};

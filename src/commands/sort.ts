@@ -1,0 +1,153 @@
+/** SORT and SORT_RO. ALPHA compares bytes, as Redis does in the C locale. */
+
+import { addCost, read } from '../lua/deferred-cost.js';
+import { ValueType } from '../store/collections.js';
+import { type Command, type Family, maxKeyBytes, syntaxError } from './arguments.js';
+import { open, replace } from './collections/collection.js';
+import { integer, ReplyLimit } from './elements.js';
+import { type Keyspace, wrongType } from './keyspace.js';
+import { scopeOf } from './listing/scan.js';
+import { SCORE_BYTES, scoreOf } from './numbers/scores.js';
+import { Failure, type Reply } from './replies/reply.js';
+
+// Sorting holds all elements in memory, with the values of BY.
+const maxElements = 1_000_000;
+const maxBytes = 64 * 1024 ** 2;
+const tooLarge = new Failure(
+  `ERR too-large SORT takes up to ${maxElements} elements of ${maxBytes} bytes in all; keep them in a sorted set`,
+);
+
+/** What a pattern finds for an element. */
+type Lookup = (element: string) => string | null;
+
+/** `prefix*suffix` names a string, and `prefix*suffix->field` a field of a hash. `option` is BY or GET. */
+function lookupOf(keyspace: Keyspace, option: string, pattern: string): Lookup {
+  const star = read(pattern).indexOf('*');
+  if (star < 0) return (element) => (pattern === '#' ? element : null);
+  const prefix = pattern.slice(0, star);
+  // No key specification covers these keys, so the user has to read every key that the pattern can name.
+  if (!scopeOf(keyspace.permissions).prefixes.some((one) => prefix.startsWith(one)))
+    throw new Failure(`ERR ${option} option of SORT denied due to insufficient ACL permissions.`);
+  const arrow = pattern.indexOf('->', star);
+  const field = arrow < 0 ? '' : pattern.slice(arrow + 2);
+  const suffix = pattern.slice(star + 1, field === '' ? undefined : arrow);
+  return (element) => {
+    const key = prefix + element + suffix;
+    addCost(key.length >> 4);
+    const item = key.length > maxKeyBytes ? undefined : keyspace.get(key);
+    if (field === '') return item?.type === ValueType.string ? item.value : null;
+    return (item?.type === ValueType.hash ? open(keyspace, key, ValueType.hash).main.get(field) : null) ?? null;
+  };
+}
+
+interface Options {
+  isDescending: boolean;
+  isAlpha: boolean;
+  /** A BY without a star keeps the order of the collection. */
+  sorts: boolean;
+  by: Lookup;
+  readonly gets: Lookup[];
+  offset: number;
+  /** Negative: all. */
+  count: number;
+  destination: string | undefined;
+}
+
+const itself: Lookup = (element) => element;
+
+/** The key specification of STORE (src/protocol/redis-keys.ts) steps through the options in the same way. */
+function optionsOf(keyspace: Keyspace, words: readonly string[], mayStore: boolean): Options {
+  const options: Options = {
+    isDescending: false,
+    isAlpha: false,
+    sorts: true,
+    by: itself,
+    gets: [],
+    offset: 0,
+    count: -1,
+    destination: undefined,
+  };
+  for (let i = 2; i < words.length; i++) {
+    const [name, left] = [words[i]!.toUpperCase(), words.length - i - 1];
+    if (name === 'ASC' || name === 'DESC') options.isDescending = name === 'DESC';
+    else if (name === 'ALPHA') options.isAlpha = true;
+    else if (name === 'LIMIT' && left >= 2)
+      [options.offset, options.count] = [integer(words[++i]!), integer(words[++i]!)];
+    else if (name === 'STORE' && left >= 1 && mayStore) options.destination = words[++i];
+    else if (name === 'GET' && left >= 1) options.gets.push(lookupOf(keyspace, name, words[++i]!));
+    else if (name === 'BY' && left >= 1) {
+      options.by = lookupOf(keyspace, name, words[++i]!);
+      options.sorts &&= words[i]!.includes('*');
+    } else throw syntaxError;
+  }
+  return options;
+}
+
+/** As C reads a number: up to a zero byte, after spaces, and nothing as 0. */
+function numberOf(text: string | null): number {
+  const digits = read(text ?? '').split('\0', 1)[0]!;
+  const number = digits === '' ? 0 : scoreOf(digits.replace(/^[ \t-\r]+/, ''));
+  if (Number.isNaN(number)) throw new Failure("ERR One or more scores can't be converted into double");
+  return number;
+}
+
+function sorted(elements: Iterable<string>, { by, isAlpha, isDescending }: Options): readonly string[] {
+  let bytes = 0;
+  const rows = Array.from(elements, (element) => {
+    const value = by(element);
+    bytes += element.length + (by === itself ? 0 : (value?.length ?? 0));
+    if (bytes > maxBytes) throw tooLarge;
+    // With ALPHA an absent value comes first. Equal numbers go by their elements.
+    return isAlpha
+      ? { element, number: value === null ? 0 : 1, text: value ?? '' }
+      : { element, number: numberOf(value), text: element };
+  });
+  const sign = isDescending ? -1 : 1;
+  rows.sort((a, b) => {
+    addCost(2 + (a.text.length >> 6));
+    if (a.number !== b.number) return a.number < b.number ? -sign : sign;
+    return a.text === b.text ? 0 : a.text < b.text ? -sign : sign;
+  });
+  return rows.map(({ element }) => element);
+}
+
+/** The elements that LIMIT selects, in their order. */
+function selected(keyspace: Keyspace, key: string, options: Options): Iterable<string> {
+  const type = keyspace.get(key)?.type ?? ValueType.list;
+  if (type !== ValueType.list && type !== ValueType.set && type !== ValueType.zset) throw wrongType;
+  const { main } = open(keyspace, key, type);
+  function* elements(from: number, to: number, isReverse: boolean): Generator<string> {
+    for (const entry of main.entries(from, to, isReverse))
+      yield type === ValueType.list ? entry.value : entry.key.slice(type === ValueType.zset ? SCORE_BYTES : 0);
+  }
+  const { size } = main;
+  const from = Math.min(Math.max(options.offset, 0), size);
+  const to = options.count < 0 ? size : Math.min(from + options.count, size);
+  if (!options.sorts) return options.isDescending ? elements(size - to, size - from, true) : elements(from, to, false);
+  if (size > maxElements) throw tooLarge;
+  return sorted(elements(0, size, false), options).slice(from, to);
+}
+
+function sort(mayStore: boolean): Command {
+  return (keyspace, words): Reply => {
+    const options = optionsOf(keyspace, words, mayStore);
+    const gets = options.gets.length > 0 ? options.gets : [itself];
+    const limit = new ReplyLimit('use LIMIT');
+    const values: (string | null)[] = [];
+    for (const element of selected(keyspace, words[1]!, options)) {
+      addCost(2 * gets.length);
+      for (const get of gets) {
+        const value = get(element);
+        limit.add(value ?? '');
+        values.push(value);
+      }
+    }
+    if (options.destination === undefined) return values;
+    const list = replace(keyspace, options.destination, ValueType.list);
+    for (const value of values) list.main.insertAt(list.main.size, value ?? '');
+    list.save();
+    return values.length;
+  };
+}
+
+export const sortCommands: Family = { sort: sort(true), sort_ro: sort(false) };

@@ -1,0 +1,427 @@
+/**
+ * The commands on sorted sets. The keys of the main tree are the bytes of a score (scores.ts) followed by a member, so
+ * its ranks are those of the set. The side tree maps each member to those bytes, and serves ranges by member.
+ *
+ * Invariant: both trees have the same members with the same scores.
+ */
+
+import { addCost } from '../lua/deferred-cost.js';
+import { ValueType } from '../store/collections.js';
+import { type Command, type Family, syntaxError } from './arguments.js';
+import { type Collection, open, replace } from './collections/collection.js';
+import type { Tree, TreeItem } from './collections/tree.js';
+import {
+  collect,
+  type End,
+  endNamed,
+  integer,
+  multiPop,
+  popCount,
+  ReplyLimit,
+  randomEntry,
+  type Span,
+  sample,
+  sampleOf,
+  scanPage,
+  smallerCount,
+  spanAt,
+  spanOf,
+} from './elements.js';
+import type { Keyspace } from './keyspace.js';
+import { endOf } from './listing/scan.js';
+import { boundOf, SCORE_BYTES, scoreBytes, scoreIn, scoreOf, showScore } from './numbers/scores.js';
+import { double, Failure, Pairs, type Reply, type Typed } from './replies/reply.js';
+import {
+  type Aggregate,
+  badLimit,
+  countCommon,
+  difference,
+  intersection,
+  membersOf,
+  type Operand,
+  type Operation,
+  type Result,
+  ResultBuilder,
+  union,
+  zeroIfNaN,
+} from './sets.js';
+
+const openSorted = (keyspace: Keyspace, key: string): Collection => open(keyspace, key, ValueType.zset);
+
+// An entry of either tree: only those of the side tree have a value.
+const memberIn = ({ key, value }: TreeItem): string => (value === '' ? key.slice(SCORE_BYTES) : key);
+const scoreAt = ({ key, value }: TreeItem): number => scoreIn(value === '' ? key : value);
+
+type Scored = readonly [member: string, score: Typed];
+
+const showMember = (entry: TreeItem, limit: ReplyLimit): string => limit.add(memberIn(entry));
+const showPair = (entry: TreeItem, limit: ReplyLimit): Scored => [
+  showMember(entry, limit),
+  double(limit.add(showScore(scoreAt(entry)))),
+];
+const scoreReply = (bytes: string | undefined): Reply =>
+  bytes === undefined ? null : double(showScore(scoreIn(bytes)));
+
+function score(word: string, failure: Failure): number {
+  const number = scoreOf(word);
+  if (Number.isNaN(number)) throw failure;
+  return number;
+}
+
+// Single members
+
+const notFloat = new Failure('ERR value is not a valid float');
+const addOptions: ReadonlySet<string> = new Set(['NX', 'XX', 'GT', 'LT', 'CH', 'INCR']);
+
+/** The options of ZADD, and where its pairs begin. */
+function addOptionsOf(words: readonly string[], isIncrement: boolean) {
+  const options = { NX: false, XX: false, GT: false, LT: false, CH: false, INCR: isIncrement, at: 2 };
+  // No option begins with a digit, as nearly all scores do.
+  for (; options.at < words.length && words[options.at]! > '9'; options.at++) {
+    const name = words[options.at]!.toUpperCase();
+    if (!addOptions.has(name)) break;
+    options[name as 'NX'] = true;
+  }
+  const { NX, XX, GT, LT, INCR, at } = options;
+  if (at === words.length || (words.length - at) % 2 === 1) throw syntaxError;
+  if (NX && XX) throw new Failure('ERR XX and NX options at the same time are not compatible');
+  if ((GT && LT) || (NX && (GT || LT)))
+    throw new Failure('ERR GT, LT, and/or NX options at the same time are not compatible');
+  if (INCR && words.length - at > 2) throw new Failure('ERR INCR option supports a single increment-element pair');
+  return options;
+}
+
+/** ZADD and ZINCRBY. */
+function zadd(isIncrement: boolean): Command {
+  return (keyspace, words) => {
+    const { NX, XX, GT, LT, CH, INCR, at } = addOptionsOf(words, isIncrement);
+    const scores: number[] = [];
+    for (let i = at; i < words.length; i += 2) scores.push(score(words[i]!, notFloat));
+    const set = openSorted(keyspace, words[1]!);
+    let counted = 0;
+    let last: number | undefined;
+    for (let i = 0; i < scores.length; i++) {
+      const member = words[at + 2 * i + 1]!;
+      const oldBytes = set.side.get(member);
+      if (oldBytes === undefined ? XX : NX) continue;
+      const old = oldBytes === undefined ? undefined : scoreIn(oldBytes);
+      const next = INCR && old !== undefined ? old + scores[i]! : scores[i]!;
+      if (Number.isNaN(next)) return new Failure('ERR resulting score is not a number (NaN)');
+      if (old !== undefined && ((GT && next <= old) || (LT && next >= old))) continue;
+      last = next;
+      if (next === old) continue;
+      if (oldBytes !== undefined) set.main.delete(oldBytes + member);
+      const bytes = scoreBytes(next);
+      set.main.set(bytes + member, '');
+      set.side.set(member, bytes);
+      if (CH || old === undefined) counted++;
+    }
+    set.save();
+    if (!INCR) return counted;
+    return last === undefined ? null : double(showScore(last));
+  };
+}
+
+function zrem(keyspace: Keyspace, words: readonly string[]): Reply {
+  const set = openSorted(keyspace, words[1]!);
+  let removed = 0;
+  for (let i = 2; i < words.length; i++) {
+    const bytes = set.side.delete(words[i]!);
+    if (bytes === undefined) continue;
+    set.main.delete(bytes + words[i]);
+    removed++;
+  }
+  set.save();
+  return removed;
+}
+
+function zmscore(keyspace: Keyspace, words: readonly string[]): Reply {
+  const { side } = openSorted(keyspace, words[1]!);
+  return words.slice(2).map((member) => scoreReply(side.get(member)));
+}
+
+function zrank(isReverse: boolean): Command {
+  return (keyspace, [, key, member]) => {
+    const { main, side } = openSorted(keyspace, key!);
+    const bytes = side.get(member!);
+    if (bytes === undefined) return null;
+    const rank = main.rank(bytes + member);
+    return isReverse ? main.size - 1 - rank : rank;
+  };
+}
+
+// Ranges
+
+type By = 'RANK' | 'BYSCORE' | 'BYLEX';
+
+const treeOf = (set: Collection, by: By): Tree => (by === 'BYLEX' ? set.side : set.main);
+
+/** The key before which a bound cuts its tree; undefined: after all keys. */
+type Cut = string | undefined;
+
+function scoreCut(word: string, isMax: boolean): Cut {
+  const isExclusive = word[0] === '(';
+  const bound = boundOf(isExclusive ? word.slice(1) : word);
+  if (Number.isNaN(bound)) throw new Failure('ERR min or max is not a float');
+  return isExclusive === isMax ? scoreBytes(bound) : endOf(scoreBytes(bound));
+}
+
+function memberCut(word: string, isMax: boolean): Cut {
+  if (/^[+-](?:\0|$)/.test(word)) return word[0] === '-' ? '' : undefined;
+  if (word[0] !== '(' && word[0] !== '[') throw new Failure('ERR min or max not valid string range item');
+  return (word[0] === '(') === isMax ? word.slice(1) : `${word.slice(1)}\0`;
+}
+
+/** Checks the bounds of a range, and returns how to find its ranks. */
+function rangeOf(by: By, min: string, max: string): (tree: Tree) => Span {
+  if (by === 'RANK') {
+    const [first, last] = [integer(min), integer(max)];
+    return ({ size }) => spanOf(first, last, size);
+  }
+  const cutOf = by === 'BYSCORE' ? scoreCut : memberCut;
+  const [low, high] = [cutOf(min, false), cutOf(max, true)];
+  return (tree) => {
+    const from = low === undefined ? tree.size : tree.rank(low);
+    return [from, Math.max(from, high === undefined ? tree.size : tree.rank(high))];
+  };
+}
+
+/** What the name of a command has decided already. ZRANGE leaves both to its options. */
+interface Form {
+  readonly by?: By;
+  readonly isReverse?: boolean;
+}
+
+/** `at`: where the options begin. */
+function rangeOptionsOf(words: readonly string[], at: number, { by, isReverse }: Form, isStore: boolean) {
+  let [hasScores, offset, count] = [false, 0, -1];
+  for (let i = at; i < words.length; i++) {
+    const name = words[i]!.toUpperCase();
+    if (name === 'WITHSCORES' && !isStore) hasScores = true;
+    else if (name === 'LIMIT' && i + 2 < words.length) [offset, count] = [integer(words[++i]!), integer(words[++i]!)];
+    else if (name === 'REV' && isReverse === undefined) isReverse = true;
+    else if ((name === 'BYSCORE' || name === 'BYLEX') && by === undefined) by = name;
+    else throw syntaxError;
+  }
+  by ??= 'RANK';
+  if (by === 'RANK' && count !== -1)
+    throw new Failure('ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX');
+  if (by === 'BYLEX' && hasScores)
+    throw new Failure('ERR syntax error, WITHSCORES not supported in combination with BYLEX');
+  return { by, isReverse: isReverse ?? false, hasScores, offset, count };
+}
+
+/** The entries that ZRANGE and its relatives select. `at`: where the key is. */
+function select(keyspace: Keyspace, words: readonly string[], at: number, form: Form) {
+  const { by, isReverse, hasScores, offset, count } = rangeOptionsOf(words, at + 3, form, at > 1);
+  const swaps = isReverse && by !== 'RANK';
+  const find = rangeOf(by, words[swaps ? at + 2 : at + 1]!, words[swaps ? at + 1 : at + 2]!);
+  const tree = treeOf(openSorted(keyspace, words[at]!), by);
+  let [from, to] = find(tree);
+  if (by === 'RANK') {
+    if (isReverse) [from, to] = [tree.size - to, tree.size - from];
+  } else {
+    const skipped = offset < 0 ? to - from : Math.min(offset, to - from);
+    const length = Math.min(to - from - skipped, count < 0 ? tree.size : count);
+    from = isReverse ? to - skipped - length : from + skipped;
+    to = from + length;
+  }
+  return { tree, span: [from, to] as Span, isReverse, hasScores };
+}
+
+function zrange(form: Form): Command {
+  return (keyspace, words) => {
+    const { tree, span, isReverse, hasScores } = select(keyspace, words, 1, form);
+    const remedy = 'use a shorter range, LIMIT or ZSCAN';
+    if (hasScores) return new Pairs(collect(tree, span, remedy, showPair, isReverse));
+    return collect(tree, span, remedy, showMember, isReverse);
+  };
+}
+
+function zrangestore(keyspace: Keyspace, words: readonly string[]): Reply {
+  const { tree, span } = select(keyspace, words, 2, {});
+  const builder = new ResultBuilder(span[1] - span[0]);
+  for (const entry of tree.entries(...span)) builder.add(memberIn(entry), scoreAt(entry));
+  return store(keyspace, words[1]!, builder.result);
+}
+
+function zcount(by: By): Command {
+  return (keyspace, [, key, min, max]) => {
+    const find = rangeOf(by, min!, max!);
+    const [from, to] = find(treeOf(openSorted(keyspace, key!), by));
+    return to - from;
+  };
+}
+
+/** Removes a span of one tree, and its members from the other tree. */
+function removeSpan(set: Collection, tree: Tree, [from, to]: Span): void {
+  for (const { key, value } of tree.entries(from, to)) {
+    if (tree === set.main) set.side.delete(key.slice(SCORE_BYTES));
+    else set.main.delete(value + key);
+  }
+  tree.deleteRange(from, to);
+  set.save();
+}
+
+function zremrange(by: By): Command {
+  return (keyspace, [, key, min, max]) => {
+    const find = rangeOf(by, min!, max!);
+    const set = openSorted(keyspace, key!);
+    const tree = treeOf(set, by);
+    const span = find(tree);
+    const count = span[1] - span[0];
+    // The pages of a deleted key are freed in the background.
+    if (count === tree.size) keyspace.delete(key!);
+    else removeSpan(set, tree, span);
+    return count;
+  };
+}
+
+// Pops
+
+/** Removes up to `count` members, the outermost first; undefined: there is no such key. */
+function popSorted(keyspace: Keyspace, key: string, end: End, count: number): Scored[] | undefined {
+  const set = openSorted(keyspace, key);
+  if (!set.exists) return undefined;
+  const span = spanAt(end, count, set.main.size);
+  const popped = collect(set.main, span, smallerCount, showPair, end === 'last');
+  removeSpan(set, set.main, span);
+  return popped;
+}
+
+function zpop(end: End): Command {
+  return (keyspace, words) => {
+    if (words.length > 3) return syntaxError;
+    if (words.length === 2) return popSorted(keyspace, words[1]!, end, 1)?.[0] ?? [];
+    return new Pairs(popSorted(keyspace, words[1]!, end, popCount(words[2]!)) ?? []);
+  };
+}
+
+// Random picks and scans
+
+function zrandmember(keyspace: Keyspace, words: readonly string[]): Reply {
+  if (words.length === 2) return randomEntry(keyspace, openSorted(keyspace, words[1]!).side)?.key ?? null;
+  const { count, hasPairs } = sampleOf(words, 'WITHSCORES');
+  const { main } = openSorted(keyspace, words[1]!);
+  const remedy = 'use a smaller count, or ZSCAN';
+  if (hasPairs) return new Pairs(sample(keyspace, main, count, remedy, showPair));
+  return sample(keyspace, main, count, remedy, showMember);
+}
+
+/** It goes by member, so a change of score hides none. Each page is sorted by score, as a small set is in Redis. */
+function zscan(keyspace: Keyspace, words: readonly string[]): Reply {
+  const show = (entries: TreeItem[]) =>
+    entries
+      .sort((a, b) => Number(a.value > b.value) - Number(a.value < b.value))
+      .flatMap(({ key, value }) => [key, showScore(scoreIn(value))]);
+  return scanPage(keyspace, words, () => ({ tree: openSorted(keyspace, words[1]!).side, maxWhole: 128, show }));
+}
+
+// Several sets
+
+const aggregates: ReadonlyMap<string, Aggregate> = new Map<string, Aggregate>([
+  ['SUM', (sum, next) => zeroIfNaN(sum + next)],
+  ['MIN', (min, next) => (next < min ? next : min)],
+  ['MAX', (max, next) => (next > max ? next : max)],
+]);
+const badWeight = new Failure('ERR weight value is not a float');
+
+function membersAt(keyspace: Keyspace, key: string): Tree {
+  const isSet = keyspace.get(key)?.type === ValueType.set;
+  return isSet ? open(keyspace, key, ValueType.set).main : openSorted(keyspace, key).side;
+}
+
+/** The keys and options of ZUNION and its relatives. `at`: where numkeys is. `allowed`: the command's options. */
+function operandsOf(keyspace: Keyspace, words: readonly string[], at: number, allowed: readonly string[]) {
+  const count = integer(words[at]!);
+  if (count < 1) throw new Failure(`ERR at least 1 input key is needed for '${words[0]!.toLowerCase()}' command`);
+  if (at + count >= words.length) throw syntaxError;
+  const trees = words.slice(at + 1, at + 1 + count).map((key) => membersAt(keyspace, key));
+  let weights: readonly number[] = [];
+  let [aggregate, hasScores, limit] = [aggregates.get('SUM'), false, 0];
+  for (let i = at + 1 + count; i < words.length; i++) {
+    const name = words[i]!.toUpperCase();
+    const operands = name === 'WEIGHTS' ? count : name === 'WITHSCORES' ? 0 : 1;
+    if (!allowed.includes(name) || i + operands >= words.length) throw syntaxError;
+    if (name === 'WEIGHTS') weights = trees.map(() => score(words[++i]!, badWeight));
+    else if (name === 'AGGREGATE') aggregate = aggregates.get(words[++i]!.toUpperCase());
+    else if (name === 'LIMIT') limit = integer(words[++i]!, badLimit, 0);
+    else hasScores = true;
+    if (!aggregate) throw syntaxError;
+  }
+  const operands = trees.map((tree, i): Operand => ({ tree, weight: weights[i] ?? 1 }));
+  return { operands, aggregate: aggregate!, hasScores, limit };
+}
+
+/** The keys that a result has in a main tree, in order. */
+function rankedKeys(result: Result): string[] {
+  addCost(16 * result.size);
+  return Array.from(result, ([member, number]) => scoreBytes(number) + member).sort();
+}
+
+/** Replaces a key with a result, and returns its size. */
+function store(keyspace: Keyspace, key: string, result: Result): number {
+  const set = replace(keyspace, key, ValueType.zset);
+  for (const ranked of rankedKeys(result)) set.main.set(ranked, '');
+  for (const member of membersOf(result)) set.side.set(member, scoreBytes(result.get(member)!));
+  set.save();
+  return result.size;
+}
+
+function combine(operation: Operation, ...options: readonly string[]): Command {
+  return (keyspace, words) => {
+    const { operands, aggregate, hasScores } = operandsOf(keyspace, words, 1, [...options, 'WITHSCORES']);
+    const result = operation(operands, aggregate);
+    const limit = new ReplyLimit(`use ${words[0]!.toUpperCase()}STORE and ZSCAN`);
+    const members = rankedKeys(result).map((key) => limit.add(key.slice(SCORE_BYTES)));
+    if (!hasScores) return members;
+    return new Pairs(members.map((member) => [member, double(limit.add(showScore(result.get(member)!)))]));
+  };
+}
+
+function combineAndStore(operation: Operation, ...options: readonly string[]): Command {
+  return (keyspace, words) => {
+    const { operands, aggregate } = operandsOf(keyspace, words, 2, options);
+    return store(keyspace, words[1]!, operation(operands, aggregate));
+  };
+}
+
+function zintercard(keyspace: Keyspace, words: readonly string[]): Reply {
+  const { operands, limit } = operandsOf(keyspace, words, 1, ['LIMIT']);
+  return countCommon(operands, limit);
+}
+
+export const sortedSetCommands: Family = {
+  zadd: zadd(false),
+  zincrby: zadd(true),
+  zrem,
+  zcard: (keyspace, words) => openSorted(keyspace, words[1]!).main.size,
+  zscore: (keyspace, words) => scoreReply(openSorted(keyspace, words[1]!).side.get(words[2]!)),
+  zmscore,
+  zrank: zrank(false),
+  zrevrank: zrank(true),
+  zrange: zrange({}),
+  zrevrange: zrange({ by: 'RANK', isReverse: true }),
+  zrangebyscore: zrange({ by: 'BYSCORE', isReverse: false }),
+  zrevrangebyscore: zrange({ by: 'BYSCORE', isReverse: true }),
+  zrangebylex: zrange({ by: 'BYLEX', isReverse: false }),
+  zrevrangebylex: zrange({ by: 'BYLEX', isReverse: true }),
+  zrangestore,
+  zcount: zcount('BYSCORE'),
+  zlexcount: zcount('BYLEX'),
+  zremrangebyrank: zremrange('RANK'),
+  zremrangebyscore: zremrange('BYSCORE'),
+  zremrangebylex: zremrange('BYLEX'),
+  zpopmin: zpop('first'),
+  zpopmax: zpop('last'),
+  zmpop: multiPop((word) => endNamed(word, 'MIN', 'MAX'), popSorted),
+  zrandmember,
+  zscan,
+  zunion: combine(union, 'WEIGHTS', 'AGGREGATE'),
+  zinter: combine(intersection, 'WEIGHTS', 'AGGREGATE'),
+  zdiff: combine(difference),
+  zunionstore: combineAndStore(union, 'WEIGHTS', 'AGGREGATE'),
+  zinterstore: combineAndStore(intersection, 'WEIGHTS', 'AGGREGATE'),
+  zdiffstore: combineAndStore(difference),
+  zintercard,
+};

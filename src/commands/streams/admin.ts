@@ -1,0 +1,169 @@
+/** XGROUP and XINFO. */
+
+import type { Command, Family } from '../arguments.js';
+import { integer, type ReplyLimit } from '../elements.js';
+import type { Keyspace } from '../keyspace.js';
+import { Failure, Fields, ok, type Reply } from '../replies/reply.js';
+import { helpOf } from '../table/docs.js';
+import { subcommandOf, subcommandSyntaxError } from '../table/lookup.js';
+import { Group, unknownCount } from './group.js';
+import { boundOf, idOf, idText } from './ids.js';
+import { exactInteger, replyLimit, runEntries, Stream } from './stream.js';
+
+function groupOf(stream: Stream, [, , key, name]: readonly string[]): Group {
+  const group = Group.find(stream, name!);
+  if (!group) throw new Failure(`NOGROUP No such consumer group '${name}' for key name '${key}'`);
+  return group;
+}
+
+function existing(keyspace: Keyspace, [, , key]: readonly string[], absent: Failure): Stream {
+  const stream = new Stream(keyspace, key!);
+  if (!stream.exists) throw absent;
+  return stream;
+}
+
+// XGROUP
+
+const noStream = new Failure(
+  'ERR The XGROUP subcommand requires the key to exist. ' +
+    'Note that for CREATE you may want to use the MKSTREAM option to create an empty stream automatically.',
+);
+
+function optionsOf(words: readonly string[], mayCreate: boolean) {
+  const options = { creates: false, entriesRead: unknownCount };
+  for (let i = 5; i < words.length; i++) {
+    const option = words[i]!.toUpperCase();
+    if (option === 'MKSTREAM' && mayCreate) options.creates = true;
+    else if (option === 'ENTRIESREAD' && i + 1 < words.length) {
+      options.entriesRead = exactInteger(words[++i]!);
+      if (options.entriesRead < unknownCount) throw new Failure('ERR value for ENTRIESREAD must be positive or -1');
+    } else throw subcommandSyntaxError(words);
+  }
+  return options;
+}
+
+const groupSubcommands: Family = {
+  create(keyspace, words) {
+    const [, , key, name, id] = words;
+    const { creates, entriesRead } = optionsOf(words, true);
+    const stream = creates ? new Stream(keyspace, key!) : existing(keyspace, words, noStream);
+    if (words.length > 8) return subcommandSyntaxError(words);
+    const group = new Group(stream, name!);
+    group.lastId = id === '$' ? stream.lastId : idOf(id!);
+    group.entriesRead = entriesRead;
+    if (Group.find(stream, name!)) return new Failure('BUSYGROUP Consumer Group name already exists');
+    group.save();
+    return ok;
+  },
+  setid(keyspace, words) {
+    const { entriesRead } = optionsOf(words, false);
+    const group = groupOf(existing(keyspace, words, noStream), words);
+    if (words.length > 7) return subcommandSyntaxError(words);
+    group.lastId = words[4] === '$' ? group.stream.lastId : boundOf(words[4]!);
+    group.entriesRead = entriesRead;
+    group.save();
+    return ok;
+  },
+  destroy(keyspace, words) {
+    const group = Group.find(existing(keyspace, words, noStream), words[3]!);
+    group?.destroy();
+    return group ? 1 : 0;
+  },
+  createconsumer(keyspace, words) {
+    const group = groupOf(existing(keyspace, words, noStream), words);
+    if (group.hasConsumer(words[4]!)) return 0;
+    group.touch(words[4]!, keyspace.wallTime);
+    group.save();
+    return 1;
+  },
+  delconsumer(keyspace, words) {
+    const group = groupOf(existing(keyspace, words, noStream), words);
+    const count = group.deleteConsumer(words[4]!);
+    group.save();
+    return count;
+  },
+  help: () => helpOf('xgroup'),
+};
+
+// XINFO
+
+const noKey = new Failure('ERR no such key');
+const defaultCount = 10;
+
+const fields = (record: Readonly<Record<string, Reply>>): Reply => new Fields(Object.entries(record));
+
+const progressOf = ({ lastId, entriesRead, lag }: Group) => ({
+  'last-delivered-id': idText(lastId),
+  'entries-read': entriesRead === unknownCount ? null : entriesRead,
+  lag,
+});
+
+/** A group for XINFO STREAM FULL, with up to `count` pending entries in each list. */
+function detailsOf(group: Group, count: number, limit: ReplyLimit): Reply {
+  const list = (consumer: string | undefined) =>
+    Array.from(group.pending(consumer, count), ({ id, consumer: owner, time, deliveries }) => {
+      const texts = consumer === undefined ? [idText(id), owner] : [idText(id)];
+      return [...texts.map((text) => limit.add(text)), time, deliveries];
+    });
+  return fields({
+    name: group.name,
+    ...progressOf(group),
+    'pel-count': group.pendingCount(),
+    pending: list(undefined),
+    consumers: Array.from(group.consumers(), ({ name, seenTime }) =>
+      fields({ name, 'seen-time': seenTime, 'pel-count': group.pendingCount(name), pending: list(name) }),
+    ),
+  });
+}
+
+/** XINFO STREAM key [FULL [COUNT count]]. */
+function streamInfo(keyspace: Keyspace, words: readonly string[]): Reply {
+  const stream = existing(keyspace, words, noKey);
+  const { size } = stream.entries;
+  const [all, limit] = [{ from: 0, to: size }, replyLimit()];
+  // There is no radix tree. Tools expect the fields, so they count the runs that `~` trims.
+  const runs = Math.ceil(size / runEntries);
+  const common = {
+    length: size,
+    'radix-tree-keys': runs,
+    'radix-tree-nodes': runs + 1,
+    'last-generated-id': idText(stream.lastId),
+    'max-deleted-entry-id': idText(stream.maxDeletedId),
+    'entries-added': stream.added,
+    'recorded-first-entry-id': idText(stream.firstId),
+  };
+  if (words.length === 3) {
+    const [first, last] = [false, true].map((isReverse) => stream.read(all, 1, limit, isReverse)[0]);
+    return fields({ ...common, groups: Group.count(stream), 'first-entry': first ?? null, 'last-entry': last ?? null });
+  }
+  const hasCount = words.length === 6 && words[4]!.toUpperCase() === 'COUNT';
+  if (words[3]!.toUpperCase() !== 'FULL' || (words.length > 4 && !hasCount)) return subcommandSyntaxError(words);
+  const given = hasCount ? integer(words[5]!) : defaultCount;
+  const count = given < 0 ? defaultCount : given || Infinity;
+  const groups = Array.from(Group.all(stream), (group) => detailsOf(group, count, limit));
+  return fields({ ...common, entries: stream.read(all, count, limit), groups });
+}
+
+const infoSubcommands: Family = {
+  stream: streamInfo,
+  groups: (keyspace, words) =>
+    Array.from(Group.all(existing(keyspace, words, noKey)), (group) =>
+      fields({ name: group.name, consumers: group.consumerCount, pending: group.pendingCount(), ...progressOf(group) }),
+    ),
+  consumers(keyspace, words) {
+    const group = groupOf(existing(keyspace, words, noKey), words);
+    return Array.from(group.consumers(), ({ name, seenTime }) =>
+      fields({ name, pending: group.pendingCount(name), idle: Math.max(0, keyspace.wallTime - seenTime) }),
+    );
+  },
+  help: () => helpOf('xinfo'),
+};
+
+function dispatch(table: Family): Command {
+  return (keyspace, words, isHeard) => {
+    const found = subcommandOf(table, words);
+    return found instanceof Failure ? found : found(keyspace, words, isHeard);
+  };
+}
+
+export const adminCommands: Family = { xgroup: dispatch(groupSubcommands), xinfo: dispatch(infoSubcommands) };

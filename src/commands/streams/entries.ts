@@ -1,0 +1,175 @@
+/** The commands that add, list and remove the entries of a stream. */
+
+import { type Command, type Family, syntaxError } from '../arguments.js';
+import { integer } from '../elements.js';
+import type { Keyspace } from '../keyspace.js';
+import { Failure, nullArray, ok, type Reply } from '../replies/reply.js';
+import { wrongNumber } from '../table/lookup.js';
+import { endOf, type Id, idOf, idText, increment, maxId, minId, nextId, startOf } from './ids.js';
+import { exactInteger, packFields, replyLimit, runEntries, Stream } from './stream.js';
+
+/** The LIMIT of `~`. */
+const defaultLimit = 100 * runEntries;
+
+/** Of XADD and XTRIM. */
+interface Options {
+  /** MAXLEN or MINID. */
+  threshold: number | Id | undefined;
+  isApproximate: boolean;
+  /** 0: none. */
+  limit: number | undefined;
+  creates: boolean;
+  /** The index of the first word that is no option. */
+  end: number;
+}
+
+function notNegative(option: string, text: string): number {
+  const value = integer(text);
+  if (value < 0) throw new Failure(`ERR The ${option} argument must be >= 0.`);
+  return value;
+}
+
+const badSyntax = (reason: string): Failure => new Failure(`ERR syntax error, ${reason}`);
+
+function optionsOf(words: readonly string[], isAdd: boolean): Options {
+  const options: Options = { threshold: undefined, isApproximate: false, limit: undefined, creates: true, end: 2 };
+  let i = 2;
+  for (; i < words.length; i++) {
+    const option = words[i]!.toUpperCase();
+    const hasValue = i + 1 < words.length;
+    if ((option === 'MAXLEN' || option === 'MINID') && hasValue) {
+      if (options.threshold !== undefined)
+        throw badSyntax('MAXLEN and MINID options at the same time are not compatible');
+      if (i + 2 < words.length && (words[i + 1] === '~' || words[i + 1] === '='))
+        options.isApproximate = words[++i] === '~';
+      options.threshold = option === 'MINID' ? idOf(words[++i]!) : notNegative(option, words[++i]!);
+    } else if (option === 'LIMIT' && hasValue) options.limit = notNegative(option, words[++i]!);
+    else if (!isAdd) throw syntaxError;
+    else if (option === 'NOMKSTREAM') options.creates = false;
+    else break;
+  }
+  options.end = i;
+  return options;
+}
+
+function checkTrimming({ threshold, isApproximate, limit }: Options, isRequired: boolean): void {
+  if (limit && threshold === undefined) throw badSyntax('LIMIT cannot be used without specifying a trimming strategy');
+  if (isRequired && threshold === undefined) throw badSyntax('XTRIM must be called with a trimming strategy');
+  if (limit !== undefined && !isApproximate) throw badSyntax('LIMIT cannot be used without the special ~ option');
+}
+
+/** Returns how many entries it has removed. */
+function trim(stream: Stream, { threshold, isApproximate, limit = defaultLimit }: Options): number {
+  if (threshold === undefined) return 0;
+  const { entries } = stream;
+  let count = typeof threshold === 'number' ? Math.max(0, entries.size - threshold) : entries.rank(threshold);
+  if (isApproximate) {
+    if (limit > 0) count = Math.min(count, limit);
+    if (count < entries.size) count = Math.max(0, count - ((stream.removed + count) % runEntries));
+  }
+  if (count > 0) entries.deleteRange(0, count);
+  return count;
+}
+
+function xadd(keyspace: Keyspace, words: readonly string[], isHeard: boolean): Reply {
+  const options = optionsOf(words, true);
+  const text = words[options.end] ?? '*';
+  const lacksSequence = text.endsWith('-*');
+  const given = text === '*' ? undefined : idOf(lacksSequence ? `${text.slice(0, -1)}0` : text);
+  checkTrimming(options, false);
+  const fieldWords = words.length - options.end - 1;
+  if (fieldWords < 2 || fieldWords % 2 === 1) return wrongNumber('xadd');
+  if (given === minId && !lacksSequence) return new Failure('ERR The ID specified in XADD must be greater than 0-0');
+  const stream = new Stream(keyspace, words[1]!);
+  if (!stream.exists && !options.creates) return null;
+  const { lastId } = stream;
+  if (lastId === maxId)
+    return new Failure('ERR The stream has exhausted the last possible ID, unable to add more items');
+  let id = given ?? nextId(lastId, keyspace.wallTime);
+  if (lacksSequence && id <= lastId && increment(lastId).startsWith(id.slice(0, 8))) id = increment(lastId);
+  if (id <= lastId)
+    return new Failure('ERR The ID specified in XADD is equal or smaller than the target stream top item');
+  stream.append(id, packFields(words, options.end + 1));
+  trim(stream, options);
+  stream.save();
+  return isHeard ? idText(id) : null;
+}
+
+function xtrim(keyspace: Keyspace, words: readonly string[]): Reply {
+  const options = optionsOf(words, false);
+  checkTrimming(options, true);
+  const stream = new Stream(keyspace, words[1]!);
+  const count = trim(stream, options);
+  if (count > 0) stream.save();
+  return count;
+}
+
+function xdel(keyspace: Keyspace, [, key, ...texts]: readonly string[]): Reply {
+  const stream = new Stream(keyspace, key!);
+  if (!stream.exists) return 0;
+  let count = 0;
+  for (const id of texts.map((text) => idOf(text))) {
+    if (stream.entries.delete(id) === undefined) continue;
+    if (id > stream.maxDeletedId) stream.maxDeletedId = id;
+    count++;
+  }
+  stream.save();
+  return count;
+}
+
+function range(isReverse: boolean): Command {
+  return (keyspace, words) => {
+    const start = startOf(words[isReverse ? 3 : 2]!);
+    const end = endOf(words[isReverse ? 2 : 3]!);
+    let count = Infinity;
+    for (let i = 4; i < words.length; i += 2) {
+      if (words[i]!.toUpperCase() !== 'COUNT' || i + 1 === words.length) return syntaxError;
+      count = integer(words[i + 1]!);
+    }
+    const stream = new Stream(keyspace, words[1]!);
+    if (!stream.exists) return [];
+    if (count <= 0) return nullArray;
+    const span = { from: stream.entries.rank(start), to: stream.entries.rank(end) };
+    return stream.read(span, count, replyLimit(), isReverse);
+  };
+}
+
+const tooSmall = (what: string, than: string): Failure =>
+  new Failure(`ERR The ${what} specified in XSETID is smaller than the ${than}`);
+
+/** XSETID key id [ENTRIESADDED count] [MAXDELETEDID id]. */
+function xsetid(keyspace: Keyspace, words: readonly string[]): Reply {
+  const id = idOf(words[2]!);
+  let added: bigint | undefined;
+  let maxDeletedId = minId;
+  for (let i = 3; i < words.length; i += 2) {
+    const [option, value] = [words[i]!.toUpperCase(), words[i + 1]];
+    if (option === 'ENTRIESADDED' && value !== undefined) {
+      added = exactInteger(value);
+      if (added < 0n) return new Failure('ERR entries_added must be positive');
+    } else if (option === 'MAXDELETEDID' && value !== undefined) {
+      maxDeletedId = idOf(value);
+      if (id < maxDeletedId) return tooSmall('ID', 'provided max_deleted_entry_id');
+    } else return syntaxError;
+  }
+  const stream = new Stream(keyspace, words[1]!);
+  if (!stream.exists) return new Failure('ERR no such key');
+  const { size } = stream.entries;
+  if (size > 0 && id < stream.entries.at(size - 1).key) return tooSmall('ID', 'target stream top item');
+  if (added !== undefined && added < size) return tooSmall('entries_added', 'target stream length');
+  stream.lastId = id;
+  if (added !== undefined) stream.added = added;
+  if (maxDeletedId !== minId) stream.maxDeletedId = maxDeletedId;
+  stream.save();
+  return ok;
+}
+
+export const entryCommands: Family = {
+  xadd,
+  xtrim,
+  xdel,
+  xrange: range(false),
+  xrevrange: range(true),
+  xlen: (keyspace, [, key]) => new Stream(keyspace, key!).entries.size,
+  xsetid,
+};

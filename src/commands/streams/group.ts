@@ -1,0 +1,223 @@
+/**
+ * The consumer groups of a stream, in its side tree. G and C are the names of a group and a consumer, each after its
+ * length, so that neither is a prefix of another. The tree counts, so no count is stored.
+ *
+ *     g group       → last delivered id (16)  entries read (i64; -1: unknown)
+ *     c G consumer  → time last seen (u64)
+ *     p G id        → delivery time (u64)  deliveries (i64)  consumer
+ *     o G C id      → nothing
+ *
+ * Invariant: each `p` record has exactly one `o` record, under its consumer, and that consumer has a `c` record.
+ */
+
+import { maxKeyBytes } from '../arguments.js';
+import type { Tree, TreeItem } from '../collections/tree.js';
+import { Failure } from '../replies/reply.js';
+import { after, type Id, i64At, idBytes, increment, maxId, minId, u64, u64At } from './ids.js';
+import type { Span, Stream } from './stream.js';
+
+/** An entry that was delivered and not acknowledged. */
+export interface Pending {
+  readonly id: Id;
+  readonly consumer: string;
+  /** Of the last delivery, ms of the wall clock. */
+  readonly time: number;
+  readonly deliveries: bigint;
+}
+
+export interface Consumer {
+  readonly name: string;
+  readonly seenTime: number;
+}
+
+export const unknownCount = -1n;
+
+const delimited = (name: string): string => u64(name.length).slice(5) + name;
+
+const spanOf = (tree: Tree, prefix: string): Span => ({ from: tree.rank(prefix), to: tree.rank(increment(prefix)) });
+
+const entriesIn = (tree: Tree, { from, to }: Span): Iterable<TreeItem> => (from < to ? tree.entries(from, to) : []);
+
+function checkName(kind: string, { length }: string): void {
+  if (length > maxKeyBytes) throw new Failure(`ERR ${kind} name of ${length} bytes; the limit is ${maxKeyBytes}`);
+}
+
+function pendingOf(id: Id, record: string): Pending {
+  return { id, time: Number(u64At(record, 0)), deliveries: i64At(record, 8), consumer: record.slice(16) };
+}
+
+export class Group {
+  readonly stream: Stream;
+  readonly name: string;
+  lastId: Id = minId;
+  /** How many entries were ever added up to `lastId`. */
+  entriesRead = unknownCount;
+  readonly #tree: Tree;
+  readonly #prefix: string;
+
+  /** A new group exists once it is saved. */
+  constructor(stream: Stream, name: string, record?: string) {
+    checkName('group', name);
+    this.stream = stream;
+    this.name = name;
+    this.#tree = stream.side;
+    this.#prefix = delimited(name);
+    if (record === undefined) return;
+    this.lastId = record.slice(0, idBytes);
+    this.entriesRead = i64At(record, idBytes);
+  }
+
+  static find(stream: Stream, name: string): Group | undefined {
+    const record = stream.side.get(`g${name}`);
+    return record === undefined ? undefined : new Group(stream, name, record);
+  }
+
+  static count(stream: Stream): number {
+    const { from, to } = spanOf(stream.side, 'g');
+    return to - from;
+  }
+
+  static *all(stream: Stream): Generator<Group> {
+    for (const { key, value } of entriesIn(stream.side, spanOf(stream.side, 'g')))
+      yield new Group(stream, key.slice(1), value);
+  }
+
+  /** Saves the stream too. */
+  save(): void {
+    this.#update(`g${this.name}`, this.lastId + u64(this.entriesRead));
+    this.stream.save();
+  }
+
+  destroy(): void {
+    this.#tree.delete(`g${this.name}`);
+    for (const kind of 'cpo') this.#deleteAll(kind + this.#prefix);
+    this.stream.save();
+  }
+
+  // Consumers
+
+  get consumerCount(): number {
+    const { from, to } = spanOf(this.#tree, `c${this.#prefix}`);
+    return to - from;
+  }
+
+  *consumers(): Generator<Consumer> {
+    const prefix = `c${this.#prefix}`;
+    for (const { key, value } of entriesIn(this.#tree, spanOf(this.#tree, prefix)))
+      yield { name: key.slice(prefix.length), seenTime: Number(u64At(value, 0)) };
+  }
+
+  hasConsumer(name: string): boolean {
+    return this.#tree.get(`c${this.#prefix}${name}`) !== undefined;
+  }
+
+  /** Notes when a consumer was seen, and creates it if it is new. */
+  touch(consumer: string, time: number): void {
+    checkName('consumer', consumer);
+    this.#update(`c${this.#prefix}${consumer}`, u64(time));
+  }
+
+  /** Returns how many pending entries go with the consumer. */
+  deleteConsumer(name: string): number {
+    const ids = Array.from(entriesIn(this.#tree, this.#pendingSpan(name)), ({ key }) => key.slice(-idBytes));
+    for (const id of ids) this.#tree.delete(this.#pendingPrefix() + id);
+    this.#deleteAll(this.#pendingPrefix(name));
+    this.#tree.delete(`c${this.#prefix}${name}`);
+    return ids.length;
+  }
+
+  // Pending entries: those of a consumer, or without one those of the whole group
+
+  pendingCount(consumer?: string): number {
+    const { from, to } = this.#pendingSpan(consumer);
+    return to - from;
+  }
+
+  /** The first `count` with ids from `start` on and less than `end`. The caller writes nothing until it has stopped. */
+  *pending(consumer: string | undefined, count: number, start = minId, end = after(maxId)): Generator<Pending> {
+    const { from, to } = this.#pendingSpan(consumer, start, end);
+    for (const { key, value } of entriesIn(this.#tree, { from, to: Math.min(to, from + count) })) {
+      const id = key.slice(-idBytes);
+      yield consumer === undefined ? pendingOf(id, value) : this.findPending(id)!;
+    }
+  }
+
+  /** The least and the greatest pending id. There must be one. */
+  pendingBounds(): readonly Id[] {
+    const { from, to } = this.#pendingSpan();
+    return [from, to - 1].map((rank) => this.#tree.at(rank).key.slice(-idBytes));
+  }
+
+  findPending(id: Id): Pending | undefined {
+    const record = this.#tree.get(this.#pendingPrefix() + id);
+    return record === undefined ? undefined : pendingOf(id, record);
+  }
+
+  /** Takes the entry from its former consumer, if any. The new one must exist. */
+  assign({ id, consumer, time, deliveries }: Pending): void {
+    const former = this.#tree.set(this.#pendingPrefix() + id, u64(time) + u64(deliveries) + consumer)?.slice(16);
+    if (former === consumer) return;
+    if (former !== undefined) this.#tree.delete(this.#pendingPrefix(former) + id);
+    this.#tree.set(this.#pendingPrefix(consumer) + id, '');
+  }
+
+  /** Returns whether the entry was pending. */
+  acknowledge(id: Id): boolean {
+    const record = this.#tree.delete(this.#pendingPrefix() + id);
+    if (record !== undefined) this.#tree.delete(this.#pendingPrefix(record.slice(16)) + id);
+    return record !== undefined;
+  }
+
+  // Progress. The rules are those of Redis, which cannot count the entries of a range.
+
+  /** Moves on to the next entries of the stream. */
+  advance(ids: readonly Id[]): void {
+    const { added, firstId } = this.stream;
+    for (const id of ids) {
+      if (this.#isCountValid(id, firstId)) this.entriesRead++;
+      else if (added !== 0n) this.entriesRead = this.#addedUpTo(id, firstId);
+      this.lastId = id;
+    }
+  }
+
+  /** How many entries are still to be delivered; null: unknown. */
+  get lag(): bigint | null {
+    const { added, firstId } = this.stream;
+    if (added === 0n) return 0n;
+    const read = this.#isCountValid(this.lastId, firstId) ? this.entriesRead : this.#addedUpTo(this.lastId, firstId);
+    return read === unknownCount ? null : BigInt.asIntN(64, added - read);
+  }
+
+  /** Whether `entriesRead` is known, and XDEL has left no gap from `id` on. */
+  #isCountValid(id: Id, firstId: Id): boolean {
+    const { entries, maxDeletedId } = this.stream;
+    return this.entriesRead !== unknownCount && (entries.size === 0 || maxDeletedId < firstId || maxDeletedId < id);
+  }
+
+  /** How many entries were ever added up to an id. That is known only at the ends of the stream. */
+  #addedUpTo(id: Id, firstId: Id): bigint {
+    const { added, entries, lastId, maxDeletedId } = this.stream;
+    if (id === lastId || (entries.size === 0 && id < lastId)) return added;
+    if (id > firstId || maxDeletedId >= firstId) return unknownCount;
+    return added - BigInt(entries.size) + (id === firstId ? 1n : 0n);
+  }
+
+  #pendingPrefix(consumer?: string): string {
+    return consumer === undefined ? `p${this.#prefix}` : `o${this.#prefix}${delimited(consumer)}`;
+  }
+
+  #pendingSpan(consumer?: string, start = minId, end = after(maxId)): Span {
+    const prefix = this.#pendingPrefix(consumer);
+    return { from: this.#tree.rank(prefix + start), to: this.#tree.rank(prefix + end) };
+  }
+
+  /** A command that changes nothing is no write. */
+  #update(key: string, value: string): void {
+    if (this.#tree.get(key) !== value) this.#tree.set(key, value);
+  }
+
+  #deleteAll(prefix: string): void {
+    const { from, to } = spanOf(this.#tree, prefix);
+    if (from < to) this.#tree.deleteRange(from, to);
+  }
+}

@@ -1,0 +1,104 @@
+/**
+ * The ids of stream entries. An id is 16 bytes, the ms and the sequence number as big-endian u64, so ids compare as
+ * strings and are the keys of a tree as they are.
+ */
+import { Failure } from '../replies/reply.js';
+
+export type Id = string;
+
+export const idBytes = 16;
+const zero = '\0'.repeat(8);
+const max = '\xff'.repeat(8);
+export const minId: Id = zero + zero;
+export const maxId: Id = max + max;
+
+const u32 = (n: number): string => String.fromCharCode(n >>> 24, (n >>> 16) & 255, (n >>> 8) & 255, n & 255);
+
+/** A big-endian u64. A negative bigint is stored as its two's complement. */
+export function u64(value: number | bigint): string {
+  const isNumber = typeof value === 'number';
+  const high = isNumber ? Math.floor(value / 2 ** 32) : Number(BigInt.asUintN(32, value >> 32n));
+  const low = isNumber ? value >>> 0 : Number(BigInt.asUintN(32, value));
+  return u32(high) + u32(low);
+}
+
+function u32At(bytes: string, at: number): number {
+  const low = (bytes.charCodeAt(at + 1) << 16) | (bytes.charCodeAt(at + 2) << 8) | bytes.charCodeAt(at + 3);
+  return bytes.charCodeAt(at) * 2 ** 24 + low;
+}
+
+/** A number if that is exact. */
+export function u64At(bytes: string, at: number): number | bigint {
+  const high = u32At(bytes, at);
+  const low = u32At(bytes, at + 4);
+  return high < 2 ** 21 ? high * 2 ** 32 + low : (BigInt(high) << 32n) | BigInt(low);
+}
+
+export const i64At = (bytes: string, at: number): bigint => BigInt.asIntN(64, BigInt(u64At(bytes, at)));
+
+/** Adds 1 to a big-endian number of any length, which wraps around. */
+export function increment(bytes: string): string {
+  let at = bytes.length - 1;
+  while (bytes.charCodeAt(at) === 255) at--;
+  const zeros = '\0'.repeat(bytes.length - 1 - at);
+  return at < 0 ? zeros : bytes.slice(0, at) + String.fromCharCode(bytes.charCodeAt(at) + 1) + zeros;
+}
+
+export const idText = (id: Id): string => `${u64At(id, 0)}-${u64At(id, 8)}`;
+
+/** The id that follows `last` at a time, ms. It is greater even if the clock has gone back (not for `maxId`). */
+export function nextId(last: Id, time: number): Id {
+  return time > u64At(last, 0) ? u64(time) + zero : increment(last);
+}
+
+/** Accepts what `strtoull` does, as Redis: also a sign, and leading blanks and zeros. */
+function halfOf(text: string): string | undefined {
+  if (/^\d{1,15}$/.test(text)) return u64(Number(text));
+  if (!/^[ \t-\r]*[+-]?\d+$/.test(text)) return undefined;
+  const value = BigInt(text);
+  const isNegativeInteger = /^-[1-9]/.test(text) && value >= -(2n ** 63n);
+  return isNegativeInteger || value >= 2n ** 64n || value <= -(2n ** 64n) ? undefined : u64(value);
+}
+
+const maxIdText = 127;
+
+/** `ms-sequence`, or `ms` alone; undefined: the text is no id. */
+export function parseId(text: string, missingSequence = zero): Id | undefined {
+  if (text.length > maxIdText) return undefined;
+  const dash = text.indexOf('-');
+  const ms = halfOf(dash < 0 ? text : text.slice(0, dash));
+  const sequence = dash < 0 ? missingSequence : halfOf(text.slice(dash + 1));
+  return ms && sequence && ms + sequence;
+}
+
+const invalidId = new Failure('ERR Invalid stream ID specified as stream command argument');
+
+export function idOf(text: string, missingSequence = zero): Id {
+  const id = parseId(text, missingSequence);
+  if (id === undefined) throw invalidId;
+  return id;
+}
+
+/** An id, `-` or `+`. */
+export function boundOf(text: string, missingSequence = zero): Id {
+  return text === '-' ? minId : text === '+' ? maxId : idOf(text, missingSequence);
+}
+
+/** The first id of a range. `(` excludes the id that follows it. */
+export function startOf(text: string): Id {
+  if (!text.startsWith('(')) return boundOf(text);
+  const id = idOf(text.slice(1));
+  if (id === maxId) throw new Failure('ERR invalid start ID for the interval');
+  return increment(id);
+}
+
+/** The least string above an id, and below the next id. */
+export const after = (id: Id): string => `${id}\0`;
+
+/** The bound that the ids of a range are less than. */
+export function endOf(text: string): string {
+  if (!text.startsWith('(')) return after(boundOf(text, max));
+  const id = idOf(text.slice(1), max);
+  if (id === minId) throw new Failure('ERR invalid end ID for the interval');
+  return id;
+}

@@ -1,0 +1,137 @@
+/**
+ * A stream as a collection. The main tree maps ids to packed fields; the side tree holds the groups (group.ts).
+ *
+ *     meta:    last id (16)  greatest deleted id (16)  entries ever added (u64)
+ *     fields:  for each field and value, its length (u8, or 255 and a big-endian u24) and its bytes
+ *
+ * Invariant: no entry has an id above the last id.
+ */
+import { addCost } from '../../lua/deferred-cost.js';
+import { ValueType } from '../../store/collections.js';
+import { integerOf, maxValueBytes, notInteger } from '../arguments.js';
+import { type Collection, open } from '../collections/collection.js';
+import type { Tree, TreeItem } from '../collections/tree.js';
+import { ReplyLimit } from '../elements.js';
+import type { Keyspace } from '../keyspace.js';
+import { Failure, type Reply } from '../replies/reply.js';
+import { type Id, i64At, idBytes, idText, increment, minId, u64, u64At } from './ids.js';
+
+/** A value of full size fits beside a short field. */
+const maxEntryBytes = maxValueBytes + 64;
+const longLength = 255;
+/** Trimming with `~` removes entries in runs of so many, so that most calls leave the first page alone. */
+export const runEntries = 100;
+
+/** Packs the words from `from` on. */
+export function packFields(words: readonly string[], from: number): string {
+  let packed = '';
+  for (let i = from; i < words.length; i++) {
+    const { length } = words[i]!;
+    if (length < longLength) packed += String.fromCharCode(length);
+    else packed += String.fromCharCode(longLength, length >>> 16, (length >>> 8) & 255, length & 255);
+    packed += words[i];
+    if (packed.length > maxEntryBytes)
+      throw new Failure(`ERR stream entry of more than ${maxEntryBytes} bytes; spread its fields over several entries`);
+  }
+  return packed;
+}
+
+function unpackFields(packed: string): readonly string[] {
+  const words: string[] = [];
+  for (let at = 0; at < packed.length; ) {
+    let length = packed.charCodeAt(at++);
+    if (length === longLength)
+      length = (packed.charCodeAt(at++) << 16) | (packed.charCodeAt(at++) << 8) | packed.charCodeAt(at++);
+    words.push(packed.slice(at, at + length));
+    at += length;
+  }
+  return words;
+}
+
+export const replyLimit = (): ReplyLimit => new ReplyLimit('ask for fewer entries at a time, with COUNT');
+
+export function entryReply({ key, value }: TreeItem, limit: ReplyLimit): Reply {
+  const fields = unpackFields(value);
+  for (const text of fields) limit.add(text);
+  addCost(10 + fields.length);
+  return [limit.add(idText(key)), fields];
+}
+
+/** Ranks `from` ≤ r < `to`. */
+export interface Span {
+  readonly from: number;
+  readonly to: number;
+}
+
+/** A 64-bit integer argument that replies show again, so it is not rounded. */
+export function exactInteger(text: string, failure = notInteger): bigint {
+  const value = integerOf(text);
+  if (value === undefined) throw failure;
+  return BigInt(value);
+}
+
+const emptyMeta = minId + minId + u64(0);
+
+export class Stream {
+  readonly exists: boolean;
+  readonly entries: Tree;
+  lastId: Id;
+  maxDeletedId: Id;
+  /** As bytes, so that XADD needs no bigint. */
+  #added: string;
+  readonly #collection: Collection;
+
+  /** Throws for a key of another type. */
+  constructor(keyspace: Keyspace, key: string) {
+    this.#collection = open(keyspace, key, ValueType.stream);
+    this.exists = this.#collection.exists;
+    this.entries = this.#collection.main;
+    const meta = this.#collection.meta || emptyMeta;
+    this.lastId = meta.slice(0, idBytes);
+    this.maxDeletedId = meta.slice(idBytes, 2 * idBytes);
+    this.#added = meta.slice(2 * idBytes);
+  }
+
+  get side(): Tree {
+    return this.#collection.side;
+  }
+
+  get added(): bigint {
+    return i64At(this.#added, 0);
+  }
+
+  set added(count: bigint) {
+    this.#added = u64(count);
+  }
+
+  /** How many entries were trimmed or deleted. */
+  get removed(): number {
+    return Number(u64At(this.#added, 0)) - this.entries.size;
+  }
+
+  /** `minId` without entries. */
+  get firstId(): Id {
+    return this.entries.size > 0 ? this.entries.at(0).key : minId;
+  }
+
+  append(id: Id, packed: string): void {
+    this.entries.append(id, packed);
+    this.lastId = id;
+    this.#added = increment(this.#added);
+  }
+
+  /** The first `count` entries of a span as replies, or the last in reverse order. */
+  read({ from, to }: Span, count: number, limit: ReplyLimit, isReverse = false): readonly Reply[] {
+    const replies: Reply[] = [];
+    if (from >= to) return replies;
+    const [start, end] = isReverse ? [Math.max(from, to - count), to] : [from, Math.min(to, from + count)];
+    for (const entry of this.entries.entries(start, end, isReverse)) replies.push(entryReply(entry, limit));
+    return replies;
+  }
+
+  /** Creates the key if it is absent. */
+  save(): void {
+    this.#collection.meta = this.lastId + this.maxDeletedId + this.#added;
+    this.#collection.save();
+  }
+}

@@ -1,0 +1,245 @@
+/** The commands on strings. */
+import { addCost, noteJoined, read } from '../lua/deferred-cost.js';
+import { respMessages } from '../protocol/resp.js';
+import { ValueType } from '../store/collections.js';
+import {
+  type Command,
+  deadlineOf,
+  type Family,
+  integerOf,
+  maxValueBytes,
+  minInteger,
+  notInteger,
+  replyTooLong,
+  syntaxError,
+  type TimeUnit,
+  timeUnits,
+} from './arguments.js';
+import { type Keyspace, maxReadBytes } from './keyspace.js';
+import { add, format, isFiniteNumber, parse } from './numbers/long-double.js';
+import { Failure, ok, type Reply } from './replies/reply.js';
+import { wrongNumber } from './table/lookup.js';
+
+const overflow = new Failure('ERR increment or decrement would overflow');
+const tooLong = new Failure('ERR string exceeds maximum allowed size (proto-max-bulk-len)');
+
+const valueAt = (keyspace: Keyspace, key: string): string | null => keyspace.string(key)?.value ?? null;
+
+/** Changes the value of a key and keeps its deadline. */
+function rewrite(keyspace: Keyspace, key: string, value: string): void {
+  keyspace.put(key, value, keyspace.get(key)?.deadline ?? 0);
+}
+
+// Getting and setting
+
+interface Options {
+  /** KEEPTTL, PERSIST, or an option with a time. */
+  expiry: string | undefined;
+  unit: TimeUnit | undefined;
+  time: string;
+  condition: string | undefined;
+  operand: string;
+  gets: boolean;
+}
+
+const units: ReadonlyMap<string, TimeUnit> = new Map(Object.entries(timeUnits));
+const conditions: ReadonlySet<string> = new Set(['NX', 'XX', 'IFEQ', 'IFNE']);
+
+/** The options of SET, or of GETEX. */
+function optionsOf(name: 'set' | 'getex', words: readonly string[]): Options | Failure {
+  const isSet = name === 'set';
+  const options: Options = {
+    expiry: undefined,
+    unit: undefined,
+    time: '',
+    condition: undefined,
+    operand: '',
+    gets: false,
+  };
+  for (let i = isSet ? 3 : 2; i < words.length; i++) {
+    const option = words[i]!.toUpperCase();
+    if (units.has(option) || option === (isSet ? 'KEEPTTL' : 'PERSIST')) {
+      if ((options.expiry ?? option) !== option) return syntaxError;
+      options.expiry = option;
+      options.unit = units.get(option);
+      if (options.unit) options.time = words[++i] ?? '';
+    } else if (isSet && conditions.has(option) && (options.condition ?? option) === option) {
+      options.condition = option;
+      if (option.startsWith('IF')) options.operand = words[++i] ?? '';
+    } else if (isSet && option === 'GET') options.gets = true;
+    else return syntaxError;
+    if (i >= words.length) return syntaxError;
+  }
+  return options;
+}
+
+function holds(keyspace: Keyspace, key: string, condition: string | undefined, operand: string): boolean {
+  if (condition === 'NX') return !keyspace.get(key);
+  if (condition === 'XX') return keyspace.get(key) !== undefined;
+  if (condition === 'IFEQ') return valueAt(keyspace, key) === operand;
+  return condition !== 'IFNE' || valueAt(keyspace, key) !== operand;
+}
+
+function set(keyspace: Keyspace, words: readonly string[]): Reply {
+  const [, key, value] = words;
+  const options = optionsOf('set', words);
+  if (options instanceof Failure) return options;
+  const { expiry, unit, time, condition, operand, gets } = options;
+  const deadline = unit ? deadlineOf(keyspace, time, unit, 'set', true) : 0;
+  if (deadline instanceof Failure) return deadline;
+  const old = gets ? valueAt(keyspace, key!) : null;
+  const isDone = holds(keyspace, key!, condition, operand);
+  if (isDone && expiry === 'KEEPTTL') rewrite(keyspace, key!, value!);
+  else if (isDone) keyspace.put(key!, value!, deadline);
+  return gets ? old : isDone ? ok : null;
+}
+
+function setex(unit: TimeUnit): Command {
+  return (keyspace, [name, key, time, value]) => {
+    const deadline = deadlineOf(keyspace, time!, unit, name!, true);
+    if (deadline instanceof Failure) return deadline;
+    keyspace.put(key!, value!, deadline);
+    return ok;
+  };
+}
+
+function getex(keyspace: Keyspace, words: readonly string[]): Reply {
+  const options = optionsOf('getex', words);
+  if (options instanceof Failure) return options;
+  const item = keyspace.string(words[1]!);
+  if (!item || options.expiry === undefined) return item?.value ?? null;
+  const deadline = options.unit ? deadlineOf(keyspace, options.time, options.unit, 'getex', true) : 0;
+  if (deadline instanceof Failure) return deadline;
+  if (deadline !== 0 || item.deadline !== 0) keyspace.put(words[1]!, item.value, deadline);
+  return item.value;
+}
+
+function getdel(keyspace: Keyspace, [, key]: readonly string[]): Reply {
+  const value = valueAt(keyspace, key!);
+  keyspace.delete(key!);
+  return value;
+}
+
+function delex(keyspace: Keyspace, words: readonly string[]): Reply {
+  if (words.length !== 2 && words.length !== 4) return wrongNumber('delex');
+  const [, key, option, operand = ''] = words;
+  const condition = option?.toUpperCase();
+  if (condition === 'IFDEQ' || condition === 'IFDNE') return syntaxError;
+  if (condition !== undefined && condition !== 'IFEQ' && condition !== 'IFNE')
+    return keyspace.get(key!) ? new Failure(respMessages.badCondition.slice(1)) : 0;
+  return holds(keyspace, key!, condition, operand) && keyspace.delete(key!) ? 1 : 0;
+}
+
+function mget(keyspace: Keyspace, words: readonly string[]): Reply {
+  const values: (string | null)[] = [];
+  for (let i = 1, bytes = 0; i < words.length; i++) {
+    const item = keyspace.get(words[i]!);
+    const value = item?.type === ValueType.string ? item.value : null;
+    bytes += value?.length ?? 0;
+    if (bytes > maxReadBytes) return replyTooLong;
+    values.push(value);
+  }
+  return values;
+}
+
+/** MSET, and MSETNX, which sets all or none. */
+function mset(ifAbsent: boolean): Command {
+  return (keyspace, words) => {
+    if (words.length % 2 === 0) return wrongNumber(words[0]!);
+    if (ifAbsent && words.some((key, i) => i % 2 === 1 && keyspace.get(key))) return 0;
+    for (let i = 1; i < words.length; i += 2) keyspace.put(words[i]!, words[i + 1]!, 0);
+    return ifAbsent ? 1 : ok;
+  };
+}
+
+// Numbers
+
+/** INCR, DECR, INCRBY and DECRBY. */
+function increment(sign: 1 | -1): Command {
+  return (keyspace, words) => {
+    const by = words.length > 2 ? integerOf(words[2]!) : 1;
+    if (by === undefined) return notInteger;
+    if (sign < 0 && by === minInteger) return new Failure('ERR decrement would overflow');
+    const item = keyspace.string(words[1]!);
+    const old = item ? integerOf(item.value) : 0;
+    if (old === undefined) return notInteger;
+    const isShort = typeof old === 'number' && typeof by === 'number';
+    const sum = isShort ? old + sign * by : BigInt(old) + BigInt(sign) * BigInt(by);
+    if (typeof sum === 'bigint' && BigInt.asIntN(64, sum) !== sum) return overflow;
+    keyspace.put(words[1]!, String(sum), item?.deadline ?? 0);
+    return sum;
+  };
+}
+
+function incrByFloat(keyspace: Keyspace, [, key, by]: readonly string[]): Reply {
+  addCost(400);
+  const [old, number] = [parse(read(valueAt(keyspace, key!) ?? '0')), parse(by!)];
+  if (!old || !number) return new Failure('ERR value is not a valid float');
+  const sum = isFiniteNumber(old) && isFiniteNumber(number) ? add(old, number) : undefined;
+  if (!sum || !isFiniteNumber(sum)) return new Failure('ERR increment would produce NaN or Infinity');
+  const text = format(sum);
+  rewrite(keyspace, key!, text);
+  return text;
+}
+
+// Parts of a value
+
+function getrange(keyspace: Keyspace, [, key, first, last]: readonly string[]): Reply {
+  const [a, b] = [integerOf(first!), integerOf(last!)];
+  if (a === undefined || b === undefined) return notInteger;
+  const value = valueAt(keyspace, key!) ?? '';
+  if (a < 0 && b < 0 && a > b) return '';
+  const at = (n: number | bigint) => Math.max(Number(n) + (n < 0 ? value.length : 0), 0);
+  return read(value).slice(at(a), at(b) + 1);
+}
+
+/** Writes bytes at an offset, after zeros if the value is shorter. Returns the new length. */
+function splice(keyspace: Keyspace, key: string, at: number, bytes: string): number {
+  const old = valueAt(keyspace, key) ?? '';
+  const value = old.slice(0, at).padEnd(at, '\0') + bytes + old.slice(at + bytes.length);
+  addCost(value.length >> 4);
+  rewrite(keyspace, key, value);
+  return value.length;
+}
+
+function setrange(keyspace: Keyspace, [, key, offset, bytes]: readonly string[]): Reply {
+  const from = integerOf(offset!);
+  if (from === undefined) return notInteger;
+  if (from < 0) return new Failure('ERR offset is out of range');
+  const length = valueAt(keyspace, key!)?.length ?? 0;
+  if (bytes === '') return length;
+  return Number(from) + bytes!.length > maxValueBytes ? tooLong : splice(keyspace, key!, Number(from), bytes!);
+}
+
+function append(keyspace: Keyspace, [, key, bytes]: readonly string[]): Reply {
+  const value = (valueAt(keyspace, key!) ?? '') + bytes;
+  if (value.length > maxValueBytes) return tooLong;
+  noteJoined(value.length);
+  rewrite(keyspace, key!, value);
+  return value.length;
+}
+
+export const stringCommands: Family = {
+  get: (keyspace, words) => valueAt(keyspace, words[1]!),
+  set,
+  setex: setex(timeUnits.EX),
+  psetex: setex(timeUnits.PX),
+  setnx: (keyspace, words) => (set(keyspace, [...words, 'NX']) === null ? 0 : 1),
+  getset: (keyspace, words) => set(keyspace, [...words, 'GET']),
+  getdel,
+  getex,
+  delex,
+  mget,
+  mset: mset(false),
+  msetnx: mset(true),
+  incr: increment(1),
+  decr: increment(-1),
+  incrby: increment(1),
+  decrby: increment(-1),
+  incrbyfloat: incrByFloat,
+  strlen: (keyspace, [, key]) => valueAt(keyspace, key!)?.length ?? 0,
+  getrange,
+  substr: getrange,
+  setrange,
+  append,
+};

@@ -1,0 +1,67 @@
+/** The replies of `COMMAND DOCS` and of `HELP` subcommands. redis-cli builds its hints and `help` from the former. */
+import { redisRows } from '../../protocol/redis-commands.js';
+import type { RedisCommand } from '../../protocol/redis-row.js';
+import { type Argument, argumentsIn, argumentText } from '../../protocol/redis-usage.js';
+import { Elements, Fields, type Reply, Status } from '../replies/reply.js';
+
+export const statusSet = (texts: readonly string[]): Reply => new Elements(texts.map((text) => new Status(text)));
+
+/** A map of the values that are defined. */
+export function fields(values: Readonly<Record<string, Reply | undefined>>): Reply {
+  return new Fields(Object.entries(values).flatMap(([name, value]) => (value === undefined ? [] : [[name, value]])));
+}
+
+/** Unknown names are left out, and so are repeated ones, with which a short request would get a huge reply. */
+export function docsOf(names: readonly string[]): Reply {
+  const known = [...new Set(names.filter((name) => redisRows.has(name)))];
+  return new Fields(known.map((name) => [name, commandDocs(redisRows.get(name)!)]));
+}
+
+function commandDocs(row: RedisCommand): Reply {
+  const { summary, since, group, complexity, usage, history, successor, subcommands } = row;
+  return fields({
+    summary,
+    since,
+    group,
+    complexity,
+    ...(successor && {
+      doc_flags: statusSet(['deprecated']),
+      deprecated_since: successor[0],
+      replaced_by: successor[1],
+    }),
+    history: history && new Elements(history),
+    arguments: argumentDocs(argumentsIn(usage), row.keys.length, []),
+    subcommands: subcommands.length > 0 ? docsOf(subcommands.map(({ name }) => name)) : undefined,
+  });
+}
+
+/** `keys` gathers the arguments that are keys: the first has the first of the `specs`, and a second has the last. */
+function argumentDocs(all: readonly Argument[], specs: number, keys: Argument[]): Reply | undefined {
+  if (all.length === 0) return undefined;
+  return all.map((one) => {
+    const flags = [
+      one.isOptional && 'optional',
+      one.repeats && 'multiple',
+      one.repeatsToken && 'multiple_token',
+    ].filter((flag) => flag !== false);
+    return fields({
+      name: one.name,
+      type: one.type,
+      key_spec_index: one.type === 'key' ? (keys.push(one) === 1 ? 0 : specs - 1) : undefined,
+      token: one.token,
+      since: one.since,
+      deprecated_since: one.deprecatedSince,
+      flags: flags.length > 0 ? statusSet(flags) : undefined,
+      arguments: argumentDocs(one.parts, specs, keys),
+    });
+  });
+}
+
+export function helpOf(parent: string): Reply {
+  const head = `${parent.toUpperCase()} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:`;
+  const lines = redisRows.get(parent)!.subcommands.flatMap(({ name, usage, summary }) => {
+    const words = [name.slice(parent.length + 1).toUpperCase(), ...argumentsIn(usage).map(argumentText)];
+    return [words.join(' '), `    ${summary}.`];
+  });
+  return [head, ...lines].map((text) => new Status(text));
+}

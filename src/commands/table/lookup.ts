@@ -1,0 +1,65 @@
+/** Looks up commands and subcommands in the table (src/protocol/redis-commands.ts), and checks their arity. */
+
+import { redisCommands, redisRows } from '../../protocol/redis-commands.js';
+import { keysIn } from '../../protocol/redis-keys.js';
+import type { RedisCommand } from '../../protocol/redis-row.js';
+import { Failure } from '../replies/reply.js';
+
+/** Under both usual spellings, which saves most calls a change of case. */
+const byName = new Map(redisCommands.flatMap((row) => [row.name, row.name.toUpperCase()].map((name) => [name, row])));
+
+export const commandNamed = (name: string): RedisCommand | undefined =>
+  byName.get(name) ?? byName.get(name.toLowerCase());
+
+export const fitsArity = ({ arity }: RedisCommand, { length }: readonly string[]): boolean =>
+  arity >= 0 ? length === arity : length >= -arity;
+
+/** The keys that a known command names. */
+export const keysOf = (words: readonly string[]): readonly string[] => keysIn(commandNamed(words[0]!)!.keys, words);
+
+export const subcommandNamed = ([name, sub]: readonly string[]): RedisCommand | undefined =>
+  redisRows.get(`${name}|${sub}`.toLowerCase());
+
+/** The entry of `table` for the subcommand that a request names. */
+export function subcommandOf<T extends object>(
+  table: Readonly<Record<string, T>>,
+  words: readonly string[],
+): T | Failure {
+  return subcommandProblem(words) ?? table[words[1]!.toLowerCase()] ?? unknownSubcommand(words);
+}
+
+/** The error for a subcommand that does not exist, or has the wrong number of words. */
+export function subcommandProblem(words: readonly string[]): Failure | undefined {
+  const row = subcommandNamed(words);
+  if (!row) return unknownSubcommand(words);
+  return fitsArity(row, words) ? undefined : wrongNumber(row.name);
+}
+
+const unknownSubcommand = ([name, sub]: readonly string[]): Failure =>
+  new Failure(`ERR unknown subcommand '${shown(sub!)}'. Try ${name!.toUpperCase()} HELP.`);
+
+/** For words that fit the arity of a subcommand, but not its syntax. */
+export function subcommandSyntaxError([name, sub]: readonly string[]): Failure {
+  const help = `Try ${name!.toUpperCase()} HELP.`;
+  return new Failure(`ERR unknown subcommand or wrong number of arguments for '${sub}'. ${help}`);
+}
+
+/** What an error shows of a word: as much as C would of a text. */
+function shown(word: string): string {
+  return word.split('\0', 1)[0]!.slice(0, 128);
+}
+
+export function wrongNumber(name: string): Failure {
+  return new Failure(`ERR wrong number of arguments for '${name.toLowerCase()}' command`);
+}
+
+/** A 64-bit integer in canonical form; undefined: the word is none. */
+export function integerIn(word: string): number | undefined {
+  if (!/^(0|-?[1-9]\d{0,18})$/.test(word)) return undefined;
+  if (word.length < 16) return Number(word);
+  const value = BigInt(word);
+  return BigInt.asIntN(64, value) === value ? Number(value) : undefined;
+}
+
+/** The version of Redis whose replies and errors RESP connections get. */
+export const redisVersion = '7.0.15';

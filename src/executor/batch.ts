@@ -1,0 +1,332 @@
+/**
+ * A batch: the requests that a node sends to the leader under one number of its sequence; and the results with which a
+ * round answers it. A batch travels like a data entry, but never enters the log.
+ *
+ *     batch      0  24 B  origin           32  u32  number of tasks
+ *               24  u64   sequence         36  u32  1, where a data entry has 0       40  runs
+ *     run       encoding, isProved, user, tasks, 0
+ *     task      kind; session, or 0; with a session: sequence, lowest, ordered
+ *               a call: its part, or for an EXEC its parts and checks; answers
+ *               a commit: checks, absent pages, ranges, count + 1 or 0, effects, lifetimes, log time, wipes,
+ *               intent, growth, line
+ *     part      0 and the list of words; or for a script its flags, its source or digest, keys, arguments
+ *     results   a text for each batch of the round. In it, for each run: replies, messages, stop, details
+ *
+ * Numbers, texts and lists are those of wire.ts. A batch holds each source once: later scripts give its position among
+ * the sources, from 1.
+ */
+
+import type { Message } from '../commands/keyspace.js';
+import type { Encoding } from '../commands/replies/line-reply.js';
+import { pack, unpack } from '../commands/replies/packed.js';
+import type { Reply } from '../commands/replies/reply.js';
+import { Reader, readValue, Writer } from '../commands/replies/wire.js';
+import type { Script } from '../commands/scripts/run.js';
+import { HEADER_BYTES } from '../format/format.js';
+import { Quarters } from '../store/reserve.js';
+import { isNumber } from '../store/session-record.js';
+import { type Batch, MAX_RECORD_BYTES, type Sequenced } from '../store/store.js';
+import { type Call, type Commit, type KeptScript, type Progress, type Run, stops, type Task } from './request.js';
+import type { Part, Watched } from './run-request.js';
+
+const SEQUENCE_AT = HEADER_BYTES + 24;
+const TASKS_AT = HEADER_BYTES + 32;
+const MARK_AT = HEADER_BYTES + 36;
+const RUNS_AT = HEADER_BYTES + 40;
+
+const Kind = { end: 0, single: 1, exec: 2, commit: 3 } as const;
+const ScriptFlag = { script: 1, readOnly: 2, digest: 4 } as const;
+
+const encodings: readonly (Encoding | undefined)[] = [
+  undefined,
+  { protocol: 'resp', version: 2, isRaw: false },
+  { protocol: 'resp', version: 3, isRaw: false },
+  { protocol: 'line', version: 2, isRaw: false },
+  { protocol: 'line', version: 2, isRaw: true },
+];
+
+function codeOf(encoding: Encoding | undefined): number {
+  if (encoding === undefined) return 0;
+  return encoding.protocol === 'resp' ? encoding.version - 1 : 3 + Number(encoding.isRaw);
+}
+
+const bufferOf = (bytes: Uint8Array): Buffer => Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+
+export const isBatch = (record: Uint8Array): boolean => record.length >= RUNS_AT && record[MARK_AT] === 1;
+
+/** The origin of a batch or a data entry, as a key for maps. */
+export const originOf = (record: Uint8Array): string => bufferOf(record).toString('latin1', HEADER_BYTES, SEQUENCE_AT);
+
+export function headOf(record: Uint8Array): Batch {
+  const sequence = Number(bufferOf(record).readBigUInt64LE(SEQUENCE_AT));
+  return { origin: record.subarray(HEADER_BYTES, SEQUENCE_AT), sequence };
+}
+
+/**
+ * The intent of a commit that only deletes. That of any other is its quarters of the reserve, which are never 1.
+ * An older leader takes all those for an ordinary write.
+ */
+const onlyDeletesIntent = 1;
+
+const readText = (reader: Reader): string => reader.text();
+const readReply = (reader: Reader): Reply => unpack(readValue(reader));
+
+// Batches
+
+export class BatchWriter extends Writer {
+  tasks = 0;
+  readonly #sources = new Map<string, number>();
+
+  /** Adds the first tasks of a run, until the batch has `maxBytes`. Returns their number; 0: the first is too large. */
+  run({ identity, encoding, tasks }: Run, maxBytes: number): number {
+    const before = this.content;
+    this.number(codeOf(encoding));
+    this.number(Number(identity.isProved));
+    this.text(encodeURIComponent(identity.user));
+    let count = 0;
+    do {
+      const [content, sources] = [this.content, this.#sources.size];
+      this.#task(tasks[count]!);
+      if (RUNS_AT + this.content.length < MAX_RECORD_BYTES) continue;
+      this.content = count === 0 ? before : content;
+      for (const [name, position] of this.#sources) if (position > sources) this.#sources.delete(name);
+      break;
+    } while (++count < tasks.length && this.content.length < maxBytes);
+    if (count > 0) this.number(Kind.end);
+    this.tasks += count;
+    return count;
+  }
+
+  #task(task: Task): void {
+    const { sequenced } = task;
+    this.number('checks' in task ? Kind.commit : 'parts' in task.program ? Kind.exec : Kind.single);
+    this.number(sequenced?.session ?? 0);
+    if (sequenced) for (const n of [sequenced.sequence, sequenced.lowest, Number(sequenced.ordered)]) this.number(n);
+    if ('checks' in task) this.#commit(task);
+    else this.#call(task);
+  }
+
+  #call({ program, watched, answers, needsSources = false }: Call): void {
+    if ('parts' in program) {
+      this.number(program.parts.length);
+      for (const part of program.parts) this.#part(part, needsSources);
+      this.number(watched?.count ?? 0);
+      this.content += watched?.checks ?? '';
+    } else this.#part(program, needsSources);
+    this.number(answers?.size ?? 0);
+    if (answers) for (const answer of answers) this.value(pack(answer));
+  }
+
+  #part(part: Part | KeptScript, needsSource: boolean): void {
+    if (!('source' in part)) {
+      this.number(0);
+      this.texts(part);
+      return;
+    }
+    const digest = 'digest' in part && !needsSource ? part.digest : undefined;
+    this.number(ScriptFlag.script | (part.isReadOnly ? ScriptFlag.readOnly : 0) | (digest ? ScriptFlag.digest : 0));
+    const name = digest ?? part.source;
+    const position = this.#sources.get(name);
+    this.number(position ?? 0);
+    if (position === undefined) {
+      this.#sources.set(name, this.#sources.size + 1);
+      this.text(name);
+    }
+    this.texts(part.keys);
+    this.texts(part.args);
+  }
+
+  #commit(commit: Commit): void {
+    const { ranges, count = -1 } = commit;
+    this.text(commit.checks);
+    this.texts(commit.absentPages);
+    this.number(ranges.length);
+    for (const range of ranges) {
+      this.text(range.from);
+      this.text(range.to);
+      for (const number of [range.count, range.seed, range.low, range.high]) this.number(number);
+    }
+    this.number(count + 1);
+    this.text(commit.effects);
+    this.text(commit.lifetimes);
+    const intent = commit.onlyDeletes ? onlyDeletesIntent : commit.quarters;
+    for (const number of [commit.logTime, commit.wipes, intent]) this.number(Number(number));
+    // The lowest bit is the sign.
+    this.number(2 * Math.abs(commit.growth) + Number(commit.growth < 0));
+    this.text(commit.line);
+  }
+
+  finish({ origin, sequence }: Batch): Uint8Array {
+    const record = Buffer.allocUnsafe(RUNS_AT + this.content.length).fill(0, 0, RUNS_AT);
+    record.set(origin, HEADER_BYTES);
+    record.writeBigUInt64LE(BigInt(sequence), SEQUENCE_AT);
+    record.writeUInt32LE(this.tasks, TASKS_AT);
+    record[MARK_AT] = 1;
+    record.write(this.content, RUNS_AT, 'latin1');
+    return record;
+  }
+}
+
+class BatchReader extends Reader {
+  readonly #sourceOf: (digest: string) => string | undefined;
+  readonly #names: string[] = [];
+  #needsSources = false;
+
+  constructor(record: Uint8Array, sourceOf: (digest: string) => string | undefined) {
+    super(bufferOf(record).toString('latin1', RUNS_AT));
+    this.#sourceOf = sourceOf;
+  }
+
+  run(): Run {
+    const encoding = encodings[this.number()];
+    const identity = { isProved: this.number() === 1, user: decodeURIComponent(this.text()) };
+    const tasks: Task[] = [];
+    for (let kind = this.number(); kind !== Kind.end; kind = this.number()) {
+      const sequenced = this.#sequenced();
+      tasks.push(kind === Kind.commit ? this.#commit(sequenced) : this.#call(kind === Kind.exec, sequenced));
+    }
+    return { identity, encoding, tasks };
+  }
+
+  #sequenced(): Sequenced | undefined {
+    const session = this.number();
+    if (session === 0) return undefined;
+    const [sequence, lowest, ordered] = [this.number(), this.number(), this.number() === 1];
+    if (!isNumber(sequence) || lowest > sequence) throw new RangeError('a sequence is out of range');
+    return { session, sequence, lowest, ordered };
+  }
+
+  #call(isExec: boolean, sequenced: Sequenced | undefined): Call {
+    this.#needsSources = false;
+    const program = isExec ? { parts: this.list(() => this.#part()) } : this.#part();
+    const watched = isExec ? this.#watched() : undefined;
+    const pairs = this.list(readReply) as [string, Reply][];
+    const answers = pairs.length > 0 ? new Map(pairs) : undefined;
+    return { program, watched, answers, sequenced, needsSources: this.#needsSources };
+  }
+
+  #watched(): Watched {
+    const count = this.number();
+    const from = this.at;
+    for (let left = count; left > 0; left--) {
+      this.skip(this.number());
+      this.number();
+    }
+    return { count, checks: this.since(from) };
+  }
+
+  #part(): Part {
+    const flags = this.number();
+    if (flags !== 0) return this.#script(flags);
+    const words = this.list(readText);
+    if (words.length === 0) throw new RangeError('a command has no name');
+    return words;
+  }
+
+  #script(flags: number): Script {
+    // A copy, because the cache of compiled scripts would keep the whole batch alive through a slice.
+    const position = this.number() || this.#names.push(Buffer.from(this.text(), 'latin1').toString('latin1'));
+    const name = this.#names[position - 1];
+    if (name === undefined) throw new RangeError('a script has no source');
+    const source = flags & ScriptFlag.digest ? this.#sourceOf(name) : name;
+    this.#needsSources ||= source === undefined;
+    const isReadOnly = (flags & ScriptFlag.readOnly) !== 0;
+    return { source: source ?? '', keys: this.list(readText), args: this.list(readText), isReadOnly };
+  }
+
+  #commit(sequenced: Sequenced | undefined): Commit {
+    const [checks, absentPages] = [this.text(), this.list(readText)];
+    const ranges = this.list(() => ({
+      from: this.text(),
+      to: this.text(),
+      count: this.number(),
+      seed: this.number(),
+      low: this.number(),
+      high: this.number(),
+    }));
+    const [counted, effects, lifetimes] = [this.number(), this.text(), this.text()];
+    const [logTime, wipes, intent] = [this.number(), this.number() === 1, this.number()];
+    const [signed, line] = [this.number(), this.text()];
+    const count = counted === 0 ? undefined : counted - 1;
+    const growth = signed % 2 === 0 ? signed / 2 : (1 - signed) / 2;
+    return {
+      checks,
+      absentPages,
+      ranges,
+      count,
+      effects,
+      lifetimes,
+      logTime,
+      wipes,
+      onlyDeletes: intent === onlyDeletesIntent,
+      quarters: Object.values(Quarters).find((quarters) => quarters === intent) ?? Quarters.none,
+      growth,
+      sequenced,
+      line,
+    };
+  }
+}
+
+/** The runs of a batch. A malformed one has none. `sourceOf` finds a script that every node keeps. */
+export function readBatch(record: Uint8Array, sourceOf: (digest: string) => string | undefined): readonly Run[] {
+  const reader = new BatchReader(record, sourceOf);
+  const runs: Run[] = [];
+  try {
+    while (!reader.isDone) runs.push(reader.run());
+  } catch {
+    return [];
+  }
+  return runs;
+}
+
+// Results
+
+/** What a reply adds to the results. */
+export function encodedBytes(reply: Reply): number {
+  if (typeof reply === 'string') return 5 + reply.length;
+  const writer = new Writer();
+  writer.value(pack(reply));
+  return writer.content.length;
+}
+
+export class ResultWriter extends Writer {
+  batch(runs: readonly Progress[]): void {
+    const writer = new Writer();
+    for (const { replies, messages, stop, details } of runs) {
+      writer.value(pack(replies));
+      writer.number(messages.length);
+      for (const { kind, channel, text } of messages) writer.texts([kind, channel, text]);
+      writer.number(stops.indexOf(stop));
+      writer.texts(details);
+    }
+    this.text(writer.content);
+  }
+
+  finish(): Uint8Array {
+    return Buffer.from(this.content, 'latin1');
+  }
+}
+
+/** The results of a round, still encoded, by the positions of its batches. */
+export function splitResults(results: Uint8Array): readonly string[] {
+  const reader = new Reader(bufferOf(results).toString('latin1'));
+  const batches: string[] = [];
+  while (!reader.isDone) batches.push(reader.text());
+  return batches;
+}
+
+/** How far each run of a batch has got. */
+export function readResults(batch: string): readonly Progress[] {
+  const reader = new Reader(batch);
+  const runs: Progress[] = [];
+  while (!reader.isDone) {
+    const [replies, messages] = [readReply(reader) as Reply[], reader.list(readMessage)];
+    runs.push({ replies, messages, stop: stops[reader.number()]!, details: reader.list(readText) });
+  }
+  return runs;
+}
+
+function readMessage(reader: Reader): Message {
+  const [kind, channel, text] = reader.list(readText);
+  return { kind: kind as Message['kind'], channel: channel!, text: text! };
+}

@@ -1,0 +1,78 @@
+/**
+ * A *bulk* request has too many words for the node's own thread (src/store/packed-words.ts), which therefore sees only
+ * the beginning of its program. It runs on another thread, and crosses in both directions as a few blocks of bytes: an
+ * object for each word or reply would cost the node's thread as much as the run.
+ */
+
+import { encode, Ready, type Reply, sizeOf } from '../commands/replies/reply.js';
+import { Reader, Writer } from '../commands/replies/wire.js';
+import type { Script } from '../commands/scripts/run.js';
+import { commandNamed } from '../commands/table/lookup.js';
+import { PackedWords, type WordStream } from '../store/packed-words.js';
+import type { Part, Program } from './run-request.js';
+
+export interface Bulk {
+  readonly packed: Uint8Array;
+  /** Of an EXEC: for each queued command, 1 if it is a part of the program. */
+  readonly isPart?: Uint8Array;
+  /** Of the scripts that it names by their digests. */
+  readonly sources: ReadonlyMap<string, string>;
+}
+
+/** The script of an EVAL or its like, whose number of keys has been checked. */
+export function scriptIn(name: string, words: readonly string[], source: string): Script {
+  const argsAt = 3 + Number(words[2]);
+  return { source, keys: words.slice(3, argsAt), args: words.slice(argsAt), isReadOnly: name.endsWith('_ro') };
+}
+
+/** The number of words of the next queued command of an EXEC (assembly/front/redis/hosted.ts). */
+export function queuedLength(stream: WordStream): number {
+  const word = stream.take(1)[0]!;
+  return word.charCodeAt(0) | (word.charCodeAt(1) << 8) | (word.charCodeAt(2) << 16) | (word.charCodeAt(3) << 24);
+}
+
+export function programOf({ packed, isPart, sources }: Bulk): Program {
+  const stream = new PackedWords(packed);
+  const partOf = (words: readonly string[]): Part => {
+    const { name, needs } = commandNamed(words[0]!)!;
+    if (needs !== 'script') return words;
+    return scriptIn(name, words, name.startsWith('evalsha') ? sources.get(words[1]!.toLowerCase())! : words[1]!);
+  };
+  if (!isPart) return partOf(stream.take(Infinity));
+  const parts: Part[] = [];
+  stream.skip(2);
+  for (let at = 0; !stream.isDone; at++) {
+    if (isPart[at]) parts.push(partOf(stream.take(queuedLength(stream))));
+    else stream.skip(queuedLength(stream));
+  }
+  return { parts };
+}
+
+/** The replies to the parts of an EXEC, and their size as `sizeOf` has it. */
+export interface Replies {
+  readonly bytes: number;
+  readonly each: Iterator<Reply, undefined>;
+}
+
+/** One text with the replies to the parts of an EXEC, in both versions of RESP. */
+export function joinReplies(replies: readonly Reply[]): string {
+  const writer = new Writer();
+  writer.number(sizeOf(replies));
+  for (const reply of replies) {
+    const [two, three] = [encode(reply, false), encode(reply, true)];
+    writer.text(two);
+    writer.text(three === two ? '' : three);
+  }
+  return writer.content;
+}
+
+export function splitReplies(joined: string): Replies {
+  const reader = new Reader(joined);
+  function* each(): Generator<Reply, undefined> {
+    while (!reader.isDone) {
+      const two = reader.text();
+      yield new Ready(two, reader.text() || two);
+    }
+  }
+  return { bytes: reader.number(), each: each() };
+}

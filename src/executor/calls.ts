@@ -1,0 +1,161 @@
+/** Makes calls of the words that a client has sent. */
+
+import { hasFunction } from '../commands/commands.js';
+import { Failure, ok, type Status } from '../commands/replies/reply.js';
+import { Writer } from '../commands/replies/wire.js';
+import { headOf } from '../commands/scripts/head.js';
+import type { Script } from '../commands/scripts/run.js';
+import { commandNamed, integerIn, keysOf } from '../commands/table/lookup.js';
+import { pad4 } from '../format/format.js';
+import { isExecutable } from '../protocol/redis-row.js';
+import type { Submitted } from '../server/clients/submitted.js';
+import { ListedWords, PackedWords, takeInSlices } from '../store/packed-words.js';
+import { queuedLength, scriptIn } from './bulk.js';
+import { type Call, type KeptScript, partsOf } from './request.js';
+import type { Part, Watched } from './run-request.js';
+import type { Scripts } from './scripts/scripts.js';
+
+export type Words = readonly string[];
+
+export const noScript = new Failure('NOSCRIPT No matching script. Please use EVAL.');
+
+/** The node's thread sees so many words of a command of a bulk request, and so many parts: enough for their keys. */
+const firstWords = 100;
+const firstParts = 300;
+/** Between so many words, or bytes, other clients are served. */
+const wordsInRow = 8_192;
+const bytesInRow = 256 * 1024;
+
+type Pause = () => Promise<void>;
+
+/** A command as the executor runs it, or why it cannot. It has `length` words, of which `words` are the first. */
+function partOf(words: Words, scripts: Scripts, length = words.length): Part | Failure {
+  const { name, needs } = commandNamed(words[0]!)!;
+  return needs === 'script' ? scriptOf(name, words, length, scripts) : words;
+}
+
+function scriptOf(name: string, words: Words, length: number, scripts: Scripts): Script | KeptScript | Failure {
+  const count = integerIn(words[2]!);
+  if (count === undefined) return new Failure('ERR value is not an integer or out of range');
+  if (count > length - 3) return new Failure("ERR Number of keys can't be greater than number of args");
+  if (count < 0) return new Failure("ERR Number of keys can't be negative");
+  if (!name.startsWith('evalsha')) {
+    scripts.add(words[1]!);
+    return scriptIn(name, words, words[1]!);
+  }
+  const digest = words[1]!.toLowerCase();
+  const kept = scripts.kept.source(digest);
+  if (kept !== undefined) return { ...scriptIn(name, words, kept), digest };
+  const source = scripts.source(digest);
+  if (source === undefined) return noScript;
+  scripts.share(digest, source);
+  return scriptIn(name, words, source);
+}
+
+/** Notes the source of a script that a command names by its digest. */
+function noteSource(sources: Map<string, string>, words: Words, part: Part): void {
+  if ('source' in part && /^evalsha/i.test(words[0]!)) sources.set(words[1]!.toLowerCase(), part.source);
+}
+
+/** The call for a request other than EXEC, or why there is none. */
+export function callOf({ words, packed, sequenced }: Submitted, scripts: Scripts): Call | Failure {
+  if (!packed) {
+    const program = partOf(words, scripts);
+    return program instanceof Failure ? program : { program, sequenced };
+  }
+  const stream = new PackedWords(packed.bytes);
+  const first = stream.take(firstWords);
+  const program = partOf(first, scripts, packed.count);
+  if (program instanceof Failure) return program;
+  const sources = new Map<string, string>();
+  noteSource(sources, first, program);
+  return { program, sequenced, bulk: { packed: packed.bytes, sources } };
+}
+
+/** Whether a call cannot write, so that it needs no round. */
+export function onlyReads({ program, sequenced }: Call): boolean {
+  return sequenced === undefined && partsOf(program).every(isReading);
+}
+
+function isReading(part: Part): boolean {
+  if (!('source' in part)) return !commandNamed(part[0]!)!.flags.includes('write');
+  if (part.isReadOnly) return true;
+  const head = headOf(part.source);
+  return head instanceof Failure || head.isReadOnly === true;
+}
+
+/** The keys of a blocking command on its own; undefined for any other call. */
+export function blockingKeysOf({ program }: Call): Words | undefined {
+  if ('parts' in program || 'source' in program) return undefined;
+  return commandNamed(program[0]!)!.flags.includes('blocking') ? keysOf(program) : undefined;
+}
+
+// EXEC
+
+/** An EXEC as the kernel hands it over (assembly/front/redis/hosted.ts). */
+export interface Exec {
+  /** Undefined: it has no part, and watches no key. */
+  readonly call: Call | undefined;
+  /** For each command: its words if the node answers it, its reply, or undefined if it is the next part. */
+  readonly places: readonly Place[];
+}
+
+export type Place = Words | Status | Failure | undefined;
+
+export async function execOf({ words, packed }: Submitted, scripts: Scripts, pause: Pause): Promise<Exec> {
+  const stream = packed ? new PackedWords(packed.bytes) : new ListedWords(words);
+  const watched = await watchedIn(stream.take(2)[1]!, pause);
+  const bulk = packed && { packed: packed.bytes, isPart: new Uint8Array(packed.count >> 1), sources: new Map() };
+  const parts: Part[] = [];
+  const places: Place[] = [];
+  for (let inRow = 0; !stream.isDone; ) {
+    const length = queuedLength(stream);
+    let command = stream.take(bulk ? Math.min(length, firstWords) : length);
+    const rest = length - command.length;
+    if (commandNamed(command[0]!)!.runs !== 'node') stream.skip(rest);
+    else if (rest > 0) command = command.concat(await takeInSlices(stream, pause, rest));
+    const { part, place } = placeOf(command, length, scripts);
+    if (part && bulk) {
+      bulk.isPart[places.length] = 1;
+      noteSource(bulk.sources, command, part);
+    }
+    if (part && (!bulk || parts.length < firstParts)) parts.push(part);
+    places.push(place);
+    // Finding the source of a script may take a compilation.
+    inRow += length + (part && 'source' in part ? 20 + (part.source.length >> 2) : 0);
+    if (inRow < wordsInRow) continue;
+    await pause();
+    inRow = 0;
+  }
+  return { call: parts.length + watched.count > 0 ? { program: { parts }, watched, bulk } : undefined, places };
+}
+
+function placeOf(command: Words, length: number, scripts: Scripts): { part?: Part; place?: Place } {
+  const row = commandNamed(command[0]!)!;
+  // The node answers SCRIPT LOAD after the others, but a later EVALSHA needs the script now.
+  if (row.name === 'script' && /^load$/i.test(command[1]!)) scripts.add(command[2]!);
+  if (row.runs === 'node') return { place: command };
+  // UNWATCH, which has nothing left to do.
+  if (!isExecutable(row) && !hasFunction(row.name)) return { place: ok };
+  const part = partOf(command, scripts, length);
+  return part instanceof Failure ? { place: part } : { part };
+}
+
+/** Each check is as in a COMMIT (docs/formats.md). */
+async function watchedIn(word: string, pause: Pause): Promise<Watched> {
+  const bytes = Buffer.from(word, 'latin1');
+  let [count, checks] = [0, ''];
+  for (let at = 0; at < bytes.length; ) {
+    if (at > 0) await pause();
+    const writer = new Writer();
+    for (const end = Math.min(at + bytesInRow, bytes.length); at < end; count++) {
+      const length = bytes.readUInt32LE(at);
+      writer.text(word.slice(at + 12, at + 12 + length));
+      writer.number(bytes.readUInt32LE(at + 4) + bytes.readUInt32LE(at + 8) * 2 ** 32);
+      at += 12 + pad4(length);
+    }
+    // The copy joins the pieces now, and not those of all slices at once.
+    checks += Buffer.from(writer.content, 'latin1').toString('latin1');
+  }
+  return { count, checks };
+}

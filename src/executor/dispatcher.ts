@@ -1,0 +1,380 @@
+/**
+ * The executor, on the node that was asked. The front hands it a *run*: consecutive requests of one connection, which
+ * it holds until they are answered. Each request goes one of these ways:
+ *
+ *     reading.ts     it cannot write: here, behind the read barrier
+ *     forwarder.ts   in a batch to the leader (leader.ts), whose round (round.ts) this node then applies
+ *     optimistic/    it is too long for either or has too many words (bulk.ts), or the data version has no rounds
+ *
+ * Requests that follow each other go together. When one comes back unexecuted, the rest of its run does too. A
+ * blocking command that has found nothing waits here (waiters.ts), and then goes alone.
+ *
+ * Invariants: a request begins only when those before it are decided, or in the same batch. Its messages leave once,
+ * after it has taken effect and before its reply.
+ */
+
+import type { Answers, Message, Surroundings } from '../commands/keyspace.js';
+import { type Encoding, encodeFor, lineReply } from '../commands/replies/line-reply.js';
+import { encode, Failure, maxReplyBytes, type Reply, Status, sizeOf } from '../commands/replies/reply.js';
+import { commandNamed } from '../commands/table/lookup.js';
+import type { Client } from '../server/clients/client.js';
+import type { Sequenced, Submitted } from '../server/clients/submitted.js';
+import type { RedisHost } from '../server/requests/host.js';
+import { carryOut } from '../server/requests/requests.js';
+import { lookUp } from '../server/requests/server-calls.js';
+import { PackedWords, takeInSlices } from '../store/packed-words.js';
+import { ROUND_VERSION } from '../store/rounds.js';
+import { repliedTo } from '../store/session-record.js';
+import { type Replies, splitReplies } from './bulk.js';
+import { blockingKeysOf, callOf, execOf, noScript, onlyReads, type Place, type Words } from './calls.js';
+import { failure } from './errors.js';
+import { type Forwarder, failed } from './forwarder.js';
+import { listings } from './listing/listing.js';
+import type { OptimisticRunner, Origin } from './origin.js';
+import { pause } from './pause.js';
+import type { Reading } from './reading.js';
+import {
+  blockedIn,
+  type Call,
+  type Commit,
+  noProgress,
+  noWrites,
+  type Progress,
+  type Result,
+  type Run,
+} from './request.js';
+import { execTooLong } from './run-request.js';
+import type { Scripts } from './scripts/scripts.js';
+import { maxWeight, waitOf } from './wait.js';
+import { clientLeft, type Waiters } from './waiters.js';
+
+/** So many messages share a round trip to the other members. */
+const publishedTogether = 256;
+/** After so many bytes of the reply to an EXEC, the node serves other clients. A command counts beside its reply. */
+const bytesInRow = 256 * 1024;
+const commandBytes = 64;
+/** A run pauses while its client does not read, and checks again at this interval. */
+const cloggedMs = 5;
+
+export interface DispatcherHost extends RedisHost {
+  readonly scripts: Scripts;
+  readonly reading: Reading;
+  readonly waiters: Waiters;
+  readonly forwarder: Pick<Forwarder, 'submit'>;
+  readonly optimistic: OptimisticRunner;
+  readonly freeSpace: { readonly refuses: 'all' | 'data' | undefined };
+  readonly connections: RedisHost['connections'] & { disconnect(client: Client): void };
+}
+
+/** The line that a session has kept for a sequence. The request has had no effect this time. */
+class Repeated extends Status {}
+
+const encodeReply = (encoding: Encoding, reply: Reply): string =>
+  reply instanceof Repeated ? `${reply.text}\n` : encodeFor(encoding, reply);
+
+/** A Failure is the reply. Any other error is a bug, and stops the node. */
+function asReply(error: unknown): Failure {
+  if (error instanceof Failure) return error;
+  throw error;
+}
+
+export class Dispatcher implements Origin {
+  readonly #host: DispatcherHost;
+  /** Without those whose clients are blocked. */
+  #runs = 0;
+
+  constructor(host: DispatcherHost) {
+    this.#host = host;
+  }
+
+  get isIdle(): boolean {
+    return this.#runs === 0;
+  }
+
+  /** Resolves with the last replies. Earlier ones leave at once, so the client works on them during the next round. */
+  async execute(client: Client, requests: readonly Submitted[]): Promise<string> {
+    const { meters } = this.#host;
+    let text = '';
+    this.#runs++;
+    try {
+      let calls: Call[] = [];
+      for (let at = 0; at < requests.length; ) {
+        if (calls.length === 0) calls = this.#callsFrom(client, requests, at);
+        let replies: readonly Reply[] | undefined;
+        if (calls.length === 0) replies = [await this.#alone(client, requests[at]!)];
+        else if (calls[0]!.blocked) replies = await this.#wait(client, calls.shift()!);
+        else replies = await this.#advance(client, client, calls);
+        if (replies === undefined) break;
+        at += replies.length;
+        for (const reply of replies as readonly string[]) {
+          meters.replied(reply);
+          text += reply;
+        }
+        if (at === requests.length) break;
+        await this.#writeAhead(client, text);
+        text = '';
+      }
+      return text;
+    } finally {
+      this.#runs--;
+    }
+  }
+
+  async #writeAhead(client: Client, text: string): Promise<void> {
+    const { connections, env } = this.#host;
+    for (let bytes = text; !connections.writeAhead(client, bytes); bytes = '')
+      await new Promise<void>((resolve) => env.timers.after(cloggedMs, resolve));
+  }
+
+  /** The reply to a call that has found nothing. Undefined: its client has left, and its later requests are dropped. */
+  async #wait(client: Client, { sequenced, blocked }: Call): Promise<readonly Reply[] | undefined> {
+    const { waiters, connections } = this.#host;
+    const waiter = waiters.add(client, blocked!);
+    let last: Reply | undefined;
+    try {
+      for (;;) {
+        this.#runs--;
+        last = await waiters.sleep(waiter);
+        this.#runs++;
+        if (last !== undefined) break;
+        for (const calls: Call[] = [{ program: waiter.words, sequenced }]; !calls[0]!.blocked; ) {
+          const replies = await this.#advance(client, client, calls);
+          if (replies.length > 0) return replies;
+        }
+      }
+    } finally {
+      waiters.remove(waiter);
+    }
+    if (last === clientLeft) {
+      if (client.protocol === 'line') connections.writeAhead(client, encodeReply(client, last));
+      connections.disconnect(client);
+      return undefined;
+    }
+    // A refusal by this node leaves the number free for another node.
+    const isRefusal = last instanceof Failure && last.code === 'CLUSTERDOWN';
+    return [await this.#withoutEffects(client, last, isRefusal ? undefined : sequenced)];
+  }
+
+  /** The bytes of a reply that this node has decided. A session keeps it, so that a late copy gets it too. */
+  async #withoutEffects(client: Client, reply: Reply, sequenced: Sequenced | undefined): Promise<string> {
+    if (!sequenced) return encodeReply(client, reply);
+    return encodeReply(client, (await this.commit({ ...noWrites, sequenced }, reply, client))!);
+  }
+
+  /** The requests from `first` on that can go together. None: that request has to go alone. */
+  #callsFrom(client: Client, requests: readonly Submitted[], first: number): Call[] {
+    const calls: Call[] = [];
+    for (let at = first; at < requests.length; at++) {
+      const { words, packed, sequenced } = requests[at]!;
+      const { name } = commandNamed(words[0]!)!;
+      if (name === 'exec' || (!sequenced && this.#isListing(client, name))) break;
+      if (packed && at > first) break;
+      const call = callOf(requests[at]!, this.#host.scripts);
+      if (call instanceof Failure) break;
+      calls.push(call);
+      if (packed) break;
+    }
+    return calls;
+  }
+
+  /** A listing on its own takes as many slices as it needs, where a call would be too long. */
+  #isListing({ identity }: Client, name: string): boolean {
+    return name === 'dbsize' ? this.#host.users.permissionsOf(identity) !== 'all' : Object.hasOwn(listings, name);
+  }
+
+  /** The bytes of the reply to an EXEC, a listing, or a script that is unknown here or has wrong arguments. */
+  async #alone(client: Client, request: Submitted): Promise<string> {
+    const host = this.#host;
+    const { words, packed, sequenced } = request;
+    const { name } = commandNamed(words[0]!)!;
+    try {
+      if (name === 'exec') return await this.#exec(client, request);
+      if (Object.hasOwn(listings, name)) {
+        const all = packed ? await takeInSlices(new PackedWords(packed.bytes), this.#pause) : words;
+        return encodeReply(client, await listings[name]!(all, host, host.users.permissionsOf(client.identity)));
+      }
+      if (callOf(request, host.scripts) === noScript) await host.scripts.catchUp();
+      const call = callOf(request, host.scripts);
+      if (call instanceof Failure) return await this.#withoutEffects(client, call, sequenced);
+      return (await this.#complete(client, client, call)) as string;
+    } catch (error) {
+      return encodeReply(client, asReply(error));
+    }
+  }
+
+  readonly #pause = (): Promise<void> => pause(this.#host);
+
+  async #complete(client: Client, encoding: Encoding | undefined, call: Call): Promise<Reply> {
+    const calls = [call];
+    for (;;) {
+      const [reply] = await this.#advance(client, encoding, calls);
+      if (reply !== undefined) return reply;
+    }
+  }
+
+  /** Takes the first calls off the list, and returns their replies; or prepares the first one for its next run. */
+  async #advance(client: Client, encoding: Encoding | undefined, calls: Call[]): Promise<readonly Reply[]> {
+    const run = { identity: client.identity, encoding, tasks: calls };
+    const sent = calls[0]!.bulk
+      ? this.#beginBulk(calls[0]!)
+      : this.#send(run, !client.isBlocked && this.#willWait(calls[0]!));
+    const { replies, messages, stop, details } = await sent.catch((error) => failed(run, asReply(error)));
+    if (messages.length > 0) await this.publish(messages);
+    calls.splice(0, replies.length);
+    if (stop === 'later' || stop === 'writes') return replies;
+    const call = calls[0]!;
+    if (stop === 'blocks') {
+      calls[0] = { ...call, blocked: waitOf(call.program as Words, blockedIn(details)) };
+      return replies;
+    }
+    let reply: Reply;
+    try {
+      if (stop !== 'overrun') {
+        const more = stop === 'asks' ? { answers: await this.answer(details, call.answers) } : { needsSources: true };
+        calls[0] = { ...call, ...more };
+        return replies;
+      }
+      const result = await this.#runOptimistically(client, call);
+      if (result.blocked) {
+        calls[0] = { ...call, blocked: result.blocked };
+        return replies;
+      }
+      reply = result.reply;
+    } catch (error) {
+      reply = asReply(error);
+    }
+    calls.shift();
+    return [...replies, encoding ? encodeReply(encoding, reply) : reply];
+  }
+
+  /** Does for a bulk call what a round does first: a session may have its reply already, and then it must not block. */
+  async #beginBulk({ sequenced }: Call): Promise<Progress> {
+    if (!sequenced) return noProgress('overrun');
+    const { store, reading } = this.#host;
+    const earlier = await reading.behindBarrier(({ logTime }) =>
+      repliedTo(store.session(sequenced.session, logTime), sequenced),
+    );
+    return earlier === undefined ? noProgress('overrun') : { ...noProgress(), replies: [`${earlier}\n`] };
+  }
+
+  /** Whether a new call will probably block: its keys are absent or very many, or older waiters come first. */
+  #willWait(call: Call): boolean {
+    const { store, waiters, options } = this.#host;
+    const keys = blockingKeysOf(call);
+    if (!keys || call.sequenced || store.loading || options.read === 'stale') return false;
+    if (keys.length > maxWeight) return true;
+    return keys.every((key) => waiters.has(key) || store.revisionOf(key, store.logTime) === 0);
+  }
+
+  /**
+   * Without rounds, or while the disks are full, only a call that turns out to write goes on from here. The same holds
+   * for one that `willWait`, so that idle workers add nothing to the log.
+   */
+  async #send(run: Run & { readonly tasks: readonly Call[] }, willWait: boolean): Promise<Progress> {
+    const { reading, forwarder, freeSpace, versions, users } = this.#host;
+    if (versions.active >= ROUND_VERSION && !freeSpace.refuses && !willWait && !run.tasks.every(onlyReads))
+      return forwarder.submit(run);
+    const progress = await reading.run(run, users.permissionsOf(run.identity));
+    if (progress.stop !== 'writes' || progress.replies.length > 0) return progress;
+    const first = { ...run, tasks: run.tasks.slice(0, 1) };
+    if (freeSpace.refuses === 'all') return failed(first, failure('diskFull'));
+    if (versions.active >= ROUND_VERSION) return forwarder.submit(run);
+    return run.tasks[0]!.sequenced ? failed(first, failure('oldVersion')) : noProgress('overrun');
+  }
+
+  async #runOptimistically(client: Client, { program, watched, answers, sequenced, bulk }: Call): Promise<Result> {
+    const { optimistic, users } = this.#host;
+    const permissions = users.permissionsOf(client.identity);
+    const result = await optimistic.run({ program, watched, answers, permissions, bulk }, client, sequenced);
+    if (!(result.reply instanceof Repeated)) await this.publish(result.messages);
+    return result;
+  }
+
+  /** Sends messages in their order. */
+  async publish(messages: readonly Message[]): Promise<void> {
+    const { pubsub } = this.#host;
+    for (let at = 0; at < messages.length; at += publishedTogether) {
+      // A node without peers waits for nothing else here.
+      if (at > 0) await this.#pause();
+      const some = messages.slice(at, at + publishedTogether);
+      await Promise.all(some.map(({ kind, channel, text }) => pubsub.publish(kind, channel, text)));
+    }
+  }
+
+  // EXEC
+
+  /** All that concerns keys is one call. Then the node answers the other commands, each in its place. */
+  async #exec(client: Client, request: Submitted): Promise<string> {
+    const { scripts } = this.#host;
+    let exec = await execOf(request, scripts, this.#pause);
+    if (exec.places.includes(noScript)) {
+      await scripts.catchUp();
+      exec = await execOf(request, scripts, this.#pause);
+    }
+    const { call, places } = exec;
+    const reply = call ? await this.#complete(client, undefined, call) : [];
+    // From a thread.
+    if (typeof reply === 'string') return this.#withOwnAnswers(client, places, splitReplies(reply));
+    if (Array.isArray(reply)) return this.#withOwnAnswers(client, places, listed(reply));
+    const isDone = reply instanceof Failure && reply.text === execTooLong.text;
+    if (isDone) await this.#withOwnAnswers(client, places, listed([]));
+    return encodeReply(client, reply);
+  }
+
+  async #withOwnAnswers(client: Client, places: readonly Place[], replies: Replies): Promise<string> {
+    const answer = (words: Words) => carryOut({ node: this.#host, client, words });
+    let { bytes } = replies;
+    let inRow = 0;
+    let text = `*${places.length}\r\n`;
+    const ahead: Reply[] = [];
+    for (let i = 0; i < places.length; i++) {
+      const place = places[i];
+      const isOwn = isWords(place);
+      // Even if the reply is too long already: the EXEC has taken effect, and so must its PUBLISH.
+      if (isOwn && ahead.length === 0) ahead.push(...(await Promise.all(together(places, i).map(answer))));
+      const reply = isOwn ? ahead.shift()! : (place ?? replies.each.next().value ?? null);
+      const ownBytes = isOwn ? sizeOf(reply) : 0;
+      bytes += ownBytes;
+      // HELLO among them changes the version.
+      if (bytes <= maxReplyBytes) text += encode(reply, client.version === 3);
+      inRow += commandBytes + ownBytes;
+      if (inRow < bytesInRow) continue;
+      await this.#pause();
+      inRow = 0;
+    }
+    return bytes > maxReplyBytes ? encode(execTooLong, false) : text;
+  }
+
+  // For the optimistic path
+
+  behindBarrier<T>(read: (surroundings: Surroundings) => T): Promise<T> {
+    return this.#host.reading.behindBarrier(read);
+  }
+
+  async commit(commit: Omit<Commit, 'line'>, reply: Reply, client: Client): Promise<Reply | undefined> {
+    const { forwarder, versions } = this.#host;
+    if (versions.active < ROUND_VERSION) return failure('oldVersion');
+    const tasks = [{ ...commit, line: commit.sequenced ? lineReply(reply, client.isRaw) : '' }];
+    const [outcome] = (await forwarder.submit({ identity: client.identity, encoding: undefined, tasks })).replies;
+    if (typeof outcome === 'string') return new Repeated(outcome);
+    if (outcome instanceof Status) return reply;
+    // A commit that writes nothing comes back if the disks have no space even for that.
+    return outcome === null ? undefined : (outcome ?? failure('diskFull'));
+  }
+
+  answer(serverCalls: readonly string[], earlier: Answers | undefined): Promise<Answers> {
+    return lookUp(this.#host, serverCalls, earlier);
+  }
+}
+
+const listed = (replies: readonly Reply[]): Replies => ({ bytes: sizeOf(replies), each: replies.values() });
+
+const isWords = (place: Place): place is Words => Array.isArray(place);
+
+/** The command at `first`; after a PUBLISH also those that follow it directly. */
+function together(places: readonly Place[], first: number): readonly Words[] {
+  const isPublish = (place: Place): boolean => isWords(place) && commandNamed(place[0]!)!.needs === 'publish';
+  let end = first + 1;
+  while (end - first < publishedTogether && isPublish(places[end - 1]) && isPublish(places[end])) end++;
+  return places.slice(first, end) as Words[];
+}

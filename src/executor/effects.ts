@@ -1,0 +1,55 @@
+/** The changes of a request, as a round logs them. */
+
+import type { Changes } from '../commands/keyspace.js';
+import { type Effect, effectBytes } from '../store/rounds.js';
+
+export function effectsOf({ wipes, effects, pages }: Changes): Effect[] {
+  const all: Effect[] = wipes ? [{ kind: 'wipe' }] : [];
+  for (const { key, value, type, deadline, old, keepsPages = false } of effects) {
+    if (value === null) all.push({ kind: 'delete', key, keepsPages });
+    else all.push({ kind: 'put', key, value, deadline, type, keepsPages, old });
+  }
+  for (const { key, value, old } of pages) all.push({ kind: 'page', key, value, old });
+  return all;
+}
+
+type PageWrite = Effect & { readonly kind: 'page' };
+
+/**
+ * The pages that the requests of a round have written. The round logs each page once, after those requests, because no
+ * reader sees a state within a round. So all pushes to a queue cost every node one write of its last page.
+ */
+export class RoundPages {
+  /** Upper bound for what `take` adds to a round. */
+  bytes = 0;
+  readonly #writes = new Map<string, PageWrite>();
+
+  /** Keeps the effects on pages, and returns the others. */
+  keep(effects: readonly Effect[]): Effect[] {
+    const others: Effect[] = [];
+    for (const effect of effects) {
+      if (effect.kind === 'wipe') this.take();
+      if (effect.kind === 'page') this.#add(effect);
+      else others.push(effect);
+    }
+    return others;
+  }
+
+  #add(write: PageWrite): void {
+    const { key, value } = write;
+    const before = this.#writes.get(key);
+    const merged: PageWrite = before
+      ? { kind: 'page', key, value, old: value === null ? undefined : before.old }
+      : write;
+    this.bytes += effectBytes([merged]) - (before ? effectBytes([before]) : 0);
+    this.#writes.set(key, merged);
+  }
+
+  /** The effect on each page, from before the first write to after the last. It may delete a page that is absent. */
+  take(): Effect[] {
+    const effects = [...this.#writes.values()];
+    this.#writes.clear();
+    this.bytes = 0;
+    return effects;
+  }
+}

@@ -1,0 +1,31 @@
+/** The errors with which the executor refuses or gives up a request: those that the kernel has for a plain command. */
+
+import { Failure } from '../commands/replies/reply.js';
+import type { MessageName } from '../protocol/commands.js';
+import { messageNames } from '../protocol/commands.js';
+import { respTexts } from '../protocol/resp.js';
+import { type GiveUp, MAX_RECORD_BYTES } from '../store/store.js';
+
+const texts = respTexts();
+
+export const failure = (name: MessageName): Failure => new Failure(texts[messageNames.indexOf(name)]!.slice(1));
+
+const refusals: Readonly<Record<GiveUp, MessageName>> = {
+  'no-leader': 'noLeader',
+  timeout: 'readTimeout',
+  stopping: 'stopping',
+  'disk-full': 'diskFull',
+  overloaded: 'overloaded',
+};
+
+/** The error of a request that has had no effect, and never will. */
+export const refusedFor = (why: GiveUp): Failure => failure(refusals[why]);
+
+/** The error of a request that may still take effect. */
+export const unknownFor = (why: GiveUp): Failure => failure(why === 'stopping' ? 'stoppingUnknown' : 'writeTimeout');
+
+export const malformed = new Failure('ERR the leader could not read the request; nothing was done');
+
+export const tooLarge = new Failure(
+  `ERR too-large request, or its writes, reply and messages, of more than ${MAX_RECORD_BYTES} bytes; nothing was done`,
+);

@@ -1,0 +1,180 @@
+/**
+ * This node's runs on their way through the leader. Those that arrive together share a batch, which takes a number of
+ * the node's sequence: so the outbox sends it again and gives it up as it does an entry, and it takes effect once.
+ *
+ * Invariant: a run learns its results only when this node applies the round that has them.
+ */
+
+import type { Message } from '../commands/keyspace.js';
+import { encodeFor } from '../commands/replies/line-reply.js';
+import { type Failure, Status } from '../commands/replies/reply.js';
+import { HEADER_BYTES } from '../format/format.js';
+import type { PartHost } from '../replica/host.js';
+import type { Outbox } from '../replica/outbox.js';
+import { readRound } from '../store/rounds.js';
+import type { GiveUp } from '../store/store.js';
+import { BatchWriter, readResults, splitResults } from './batch.js';
+import { failure, malformed, refusedFor, tooLarge, unknownFor } from './errors.js';
+import { noProgress, type Progress, type Run } from './request.js';
+
+/** So many batches may be undecided, with about as many tasks as a round takes: plain entries wait behind them. */
+const maxBatches = 4;
+const maxTasks = 512;
+/** A batch ends with the task that reaches this many bytes. */
+const enoughBytes = 1024 ** 2;
+
+export interface ForwarderHost extends PartHost {
+  readonly lease: { readonly pausesWrites: boolean };
+  readonly outbox: Pick<Outbox, 'add'>;
+  readonly dispatcher: { publish(messages: readonly Message[]): Promise<void> };
+}
+
+interface Waiting {
+  run: Run;
+  readonly since: number;
+  readonly resolve: (progress: Progress) => void;
+}
+
+export class Forwarder {
+  readonly #host: ForwarderHost;
+  #waiting: Waiting[] = [];
+  #batches = 0;
+  #tasks = 0;
+  /** That of this node's batches; undefined before the first one. */
+  #origin: Uint8Array | undefined;
+  /** From the round that was applied last, by sequence. */
+  readonly #results = new Map<number, string>();
+  #hasAnswered = false;
+  #isStopped = false;
+
+  constructor(host: ForwarderHost) {
+    this.#host = host;
+  }
+
+  /** Resolves with at least one reply, or with the reason why the leader has returned the first task. */
+  submit(run: Run): Promise<Progress> {
+    return new Promise((resolve) => {
+      this.#waiting.push({ run, since: this.#host.now(), resolve });
+      if (this.#isStopped) this.stop();
+      this.#host.wake();
+    });
+  }
+
+  /** Whether a run has got its results since the last call. */
+  takeAnswered(): boolean {
+    const hasAnswered = this.#hasAnswered;
+    this.#hasAnswered = false;
+    return hasAnswered;
+  }
+
+  /** During a write lease, only commits go on. */
+  readonly #mayGo = ({ run }: Waiting): boolean => !this.#host.lease.pausesWrites || 'checks' in run.tasks[0]!;
+
+  get canSeal(): boolean {
+    const hasSpace = this.#batches < maxBatches && this.#tasks < maxTasks;
+    return hasSpace && this.#waiting.some(this.#mayGo) && !this.#host.store.loading;
+  }
+
+  /** Puts waiting runs into the outbox. Returns the number of their tasks. */
+  seal(): number {
+    const before = this.#tasks;
+    while (this.canSeal) {
+      const writer = new BatchWriter();
+      const runs: Waiting[] = [];
+      const taken = new Set<Waiting>();
+      for (const waiting of this.#waiting.filter(this.#mayGo)) {
+        if (this.#tasks + writer.tasks >= maxTasks || writer.content.length >= enoughBytes) break;
+        const { run } = waiting;
+        const count = writer.run(run, enoughBytes);
+        if (count === 0 && runs.length > 0) break;
+        taken.add(waiting);
+        if (count < run.tasks.length) waiting.run = { ...run, tasks: run.tasks.slice(0, Math.max(count, 1)) };
+        if (count === 0) fail(waiting, tooLarge);
+        else runs.push(waiting);
+      }
+      this.#waiting = this.#waiting.filter((waiting) => !taken.has(waiting));
+      if (runs.length > 0) this.#send(writer, runs);
+    }
+    return this.#tasks - before;
+  }
+
+  #send(writer: BatchWriter, runs: readonly Waiting[]): void {
+    const { store, outbox } = this.#host;
+    const { origin, sequence } = store.sealBatch();
+    const record = writer.finish({ origin, sequence });
+    const { tasks } = writer;
+    let isGivenUp = false;
+    this.#origin = origin;
+    this.#batches++;
+    this.#tasks += tasks;
+    const since = runs.reduce((first, { since }) => Math.min(first, since), Number.POSITIVE_INFINITY);
+    outbox.add({ sequence, record, payloadCrc: store.crc32c(record.subarray(HEADER_BYTES)) }, since, {
+      givenUp: (why, mayHaveLeft) => {
+        isGivenUp = true;
+        for (const waiting of runs) fail(waiting, mayHaveLeft ? unknownFor(why) : refusedFor(why));
+      },
+      decided: () => {
+        const text = this.#results.get(sequence);
+        const results = text === undefined ? undefined : readResults(text);
+        this.#results.delete(sequence);
+        this.#batches--;
+        this.#tasks -= tasks;
+        if (!isGivenUp) this.#answer(runs, results);
+        // Its clients have got UNKNOWN, but it has taken effect.
+        else if (results) void this.#host.dispatcher.publish(results.flatMap((one, at) => messagesOf(runs[at]!, one)));
+      },
+    });
+  }
+
+  /** `results` undefined: the round is part of a snapshot. */
+  #answer(runs: readonly Waiting[], results: readonly Progress[] | undefined): void {
+    const returned: Waiting[] = [];
+    runs.forEach((waiting, at) => {
+      const progress = results?.[at];
+      if (!progress) fail(waiting, results ? malformed : failure('writeLost'));
+      else if (progress.replies.length === 0 && progress.stop === 'later') returned.push(waiting);
+      else waiting.resolve(progress);
+    });
+    // They go first in the next batch, so that each run makes progress.
+    if (returned.length > 0) this.#waiting = [...returned, ...this.#waiting];
+    this.#hasAnswered = true;
+  }
+
+  /** The round at this index has taken effect, and decides batches of this node. */
+  applied(index: number): void {
+    const { log } = this.#host;
+    if (index < log.firstIndex() || this.#origin === undefined) return;
+    const { origins, results } = readRound(log.entries(index, index, 1)[0]!.bytes)!;
+    const texts = splitResults(results);
+    origins.forEach(({ origin, sequence }, at) => {
+      if (Buffer.compare(origin, this.#origin!) === 0) this.#results.set(sequence, texts[at] ?? '');
+    });
+  }
+
+  /** Refuses the runs that are in no batch, and have waited since `placeBy` or earlier (outbox.ts, `giveUp`). */
+  refuse(placeBy: number, why: GiveUp): void {
+    if (this.#waiting.length === 0) return;
+    for (const waiting of this.#waiting) if (waiting.since <= placeBy) fail(waiting, refusedFor(why));
+    this.#waiting = this.#waiting.filter(({ since }) => since > placeBy);
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.refuse(Number.POSITIVE_INFINITY, 'stopping');
+  }
+}
+
+/** What a run has published. A commit is alone in its run. */
+function messagesOf({ run }: Waiting, { replies, messages }: Progress): readonly Message[] {
+  // The dispatcher removes calls from their run when it has their replies.
+  const [task] = run.tasks;
+  return task && 'checks' in task && replies[0] instanceof Status ? (task.messages ?? []) : messages;
+}
+
+/** Answers all tasks of a run with one error. */
+export function failed({ encoding, tasks }: Run, error: Failure): Progress {
+  const reply = encoding ? encodeFor(encoding, error) : error;
+  return { ...noProgress(), replies: tasks.map(() => reply) };
+}
+
+const fail = ({ run, resolve }: Waiting, error: Failure): void => resolve(failed(run, error));

@@ -1,0 +1,156 @@
+/**
+ * When the leader runs rounds. A round needs the state after the last entry of the log, so the leader runs one only
+ * when it has applied its whole log. While a batch waits for that, plain entries wait too, and then follow the round:
+ *
+ *     … applied │ round, plain entries … applied │ round, plain entries …
+ *
+ * So neither kind starves, and without batches no entry waits. Trash asks for a round as a batch does.
+ *
+ * Invariants: the batches and entries of an origin keep their order. They are appended only in the term in which they
+ * arrived; their origins send them again in the next one (outbox.ts).
+ */
+
+import { hasTrash } from '../commands/collections/trash.js';
+import type { Surroundings } from '../commands/keyspace.js';
+import type { Proposal } from '../raft/types.js';
+import type { Consensus } from '../replica/consensus.js';
+import type { PartHost } from '../replica/host.js';
+import { ROUND_VERSION } from '../store/rounds.js';
+import { headOf, isBatch, originOf, readBatch } from './batch.js';
+import { minPrecheckBytes, Precheck } from './precheck.js';
+import { Round, type RoundHost } from './round.js';
+import { Slice } from './slice.js';
+
+export interface LeaderHost extends PartHost, Omit<RoundHost, 'env'> {
+  readonly consensus: Pick<Consensus, 'propose' | 'proposeRound'>;
+  readonly snapshots: { readonly loading: boolean };
+  readonly cursors: Surroundings['cursors'];
+}
+
+export class Leader {
+  readonly #host: LeaderHost;
+  /** Batches and plain entries, in the order of their arrival. */
+  #waiting: Proposal[] = [];
+  #term = 0;
+  /** A batch is among the entries that arrive before the next `proceed`. */
+  #expectsBatch = false;
+  /** The applied index at which the store was last asked for trash, and whether that trash waits for a round. */
+  #askedAt = 0;
+  #isTrashDue = false;
+  #precheck: Precheck | undefined;
+
+  constructor(host: LeaderHost) {
+    this.#host = host;
+  }
+
+  get isWaiting(): boolean {
+    return this.#waiting.length > 0;
+  }
+
+  /** Whether `proceed` has something to do. */
+  get canProceed(): boolean {
+    return this.isWaiting ? this.#hasLostTerm || this.#isApplied : this.#hasTrash && this.#isApplied;
+  }
+
+  /** Each state gets one round at most, so a round that cannot be appended is not tried again and again. */
+  get #hasTrash(): boolean {
+    const { raft, store, snapshots, versions, freeSpace } = this.#host;
+    if (raft?.role !== 'leader' || snapshots.loading || versions.active < ROUND_VERSION) return false;
+    if (freeSpace.accepted.deletionBytes === 0) return false;
+    if (this.#askedAt !== store.applied) this.#isTrashDue = hasTrash(store);
+    this.#askedAt = store.applied;
+    return this.#isTrashDue;
+  }
+
+  get #hasLostTerm(): boolean {
+    const { raft } = this.#host;
+    return raft?.role !== 'leader' || raft.term !== this.#term;
+  }
+
+  get #isApplied(): boolean {
+    const { raft, store, snapshots } = this.#host;
+    return !snapshots.loading && store.applied === raft!.lastIndex;
+  }
+
+  /** Keeps plain entries from going ahead of a batch that arrives with them: it would wait for their commit. */
+  expectBatch(): void {
+    this.#expectsBatch = true;
+  }
+
+  /** Whether an entry has to go through `add`. The caller proposes any other one. */
+  wants(record: Uint8Array): boolean {
+    return this.#expectsBatch || this.isWaiting || isBatch(record) || this.#hasTrash;
+  }
+
+  /** Takes a batch or a plain entry of the present term. It may fill in the header of the record. */
+  add(entry: Proposal): void {
+    if (this.#hasLostTerm) this.#waiting = [];
+    this.#term = this.#host.raft!.term;
+    this.#waiting.push(entry);
+  }
+
+  /** Appends a round, and the plain entries that have waited, if it is time for that. */
+  proceed(): void {
+    this.#expectsBatch = false;
+    if (!this.isWaiting && !this.#hasTrash) return;
+    if (this.#hasLostTerm) [this.#waiting, this.#precheck] = [[], undefined];
+    if (this.#hasTrash || this.#waiting.some(({ record }) => isBatch(record))) {
+      if (!this.#isApplied || this.#advancePrecheck()) return;
+      this.#runRound();
+    }
+    this.#takeInOrder((entry) => {
+      if (isBatch(entry.record)) return false;
+      this.#host.consensus.propose(entry);
+      return true;
+    });
+  }
+
+  /** Works on the first large batch, unless that is a duplicate. False: the round can begin. */
+  #advancePrecheck(): boolean {
+    const { store, scripts, env } = this.#host;
+    const large = this.#waiting.find(({ record }) => record.length >= minPrecheckBytes && isBatch(record));
+    if (!large) return false;
+    const { origin, sequence } = headOf(large.record);
+    if (sequence <= store.sequenceOf(origin)) return false;
+    if (this.#precheck?.record !== large.record) {
+      const runs = readBatch(large.record, (digest) => scripts.kept.source(digest));
+      this.#precheck = new Precheck(store, large.record, runs);
+    }
+    return this.#precheck.advance(new Slice(env.clock));
+  }
+
+  #runRound(): void {
+    const { consensus, env, cursors, versions } = this.#host;
+    const precheck = this.#precheck;
+    this.#precheck = undefined;
+    // No node sends a batch before it has applied this version.
+    if (versions.active < ROUND_VERSION) this.#waiting = this.#waiting.filter(({ record }) => !isBatch(record));
+    consensus.proposeRound((logTime, wallTime) => {
+      const round = new Round(this.#host, { logTime, wallTime, random: env.random, cursors });
+      if (this.#hasTrash) round.freeTrash(this.#reportDamage);
+      this.#isTrashDue = false;
+      this.#takeInOrder(({ record }) => {
+        if (!isBatch(record) || !round.takesBatch) return false;
+        round.add(record, record === precheck?.record ? precheck : undefined);
+        return true;
+      });
+      return round.finish();
+    });
+  }
+
+  readonly #reportDamage = ({ message }: Error): void =>
+    this.#host.options.log('warn', `the memory of a deleted collection cannot be freed: ${message}`, {
+      event: 'collection.damaged',
+    });
+
+  /** Offers each waiting entry, unless an earlier one of its origin was left. */
+  #takeInOrder(take: (entry: Proposal) => boolean): void {
+    const blocked = new Set<string>();
+    this.#waiting = this.#waiting.filter((entry) => {
+      const origin = originOf(entry.record);
+      if (!blocked.has(origin) && take(entry)) return false;
+      blocked.add(origin);
+      return true;
+    });
+  }
+}

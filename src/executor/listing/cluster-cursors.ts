@@ -1,0 +1,48 @@
+/** Finds a cursor of SCAN on whichever node has made it. */
+
+import { Cursors } from '../../commands/listing/cursors.js';
+import type { RespValue } from '../../protocol/resp-client.js';
+import type { Peers, PeersHost } from '../../replica/peers/peer-requests.js';
+
+/** Members know the question `cursor` from this data version on. */
+const firstVersion = 6;
+
+interface CursorHost extends PeersHost {
+  readonly peers: Pick<Peers, 'on' | 'askOne'>;
+  readonly consensus: { readonly leader: number };
+}
+
+/** The cursors of this node, and the search for those of other nodes. */
+export class ClusterCursors extends Cursors {
+  readonly #host: CursorHost;
+
+  constructor(host: CursorHost) {
+    super();
+    this.#host = host;
+    host.peers.on('cursor', (words) => this.#answer(words));
+  }
+
+  /** The key of a cursor, from whichever node has it. */
+  async find(scope: string, cursor: string): Promise<string | undefined> {
+    const { id, versions, roster, links, consensus } = this.#host;
+    const own = this.get(scope, cursor);
+    if (own !== undefined || versions.active < firstVersion) return own;
+    const others = roster.peers.map((peer) => peer.id).filter((peer) => peer !== id);
+    // The leader may reach a node that this one cannot. It does not relay the question any further.
+    const needsRelay = others.some((peer) => !links.isUp(peer));
+    const answers = others.map(async (peer) => {
+      const reach = needsRelay && peer === consensus.leader ? 'relay' : 'own';
+      const key = await this.#host.peers.askOne(peer, ['cursor', reach, scope, cursor]);
+      return typeof key === 'string' ? key : Promise.reject(key);
+    });
+    // The first key decides, so a frozen node delays only scans that need it.
+    return Promise.any(answers).catch(() => undefined);
+  }
+
+  /** Answers another member with the key of a cursor, or 0. */
+  async #answer([, reach, scope, cursor]: readonly string[]): Promise<RespValue> {
+    const { id, consensus } = this.#host;
+    const relays = reach === 'relay' && consensus.leader === id;
+    return (relays ? await this.find(scope!, cursor!) : this.get(scope!, cursor!)) ?? 0;
+  }
+}

@@ -1,0 +1,167 @@
+/**
+ * KEYS, SCAN, DBSIZE and RANDOMKEY outside scripts and EXEC. They read the store behind the read barrier, a page at a
+ * time, so that the node serves others meanwhile.
+ *
+ * Invariant: only keys that the client may read are ever listed, not filtered out afterwards. So no other key affects a
+ * reply, be it through a cursor, the size of a page or a limit.
+ */
+
+import type { Allowed } from '../../commands/keyspace.js';
+import { globOf } from '../../commands/listing/glob.js';
+import { endOf, maxFoundBytes, scanOf, scopeOf, visible } from '../../commands/listing/scan.js';
+import { Failure, type Reply } from '../../commands/replies/reply.js';
+import type { RedisHost } from '../../server/requests/host.js';
+import { typeName } from '../../store/collections.js';
+
+/** Keys are bytes as Latin-1 text. */
+export interface Page {
+  readonly keys: readonly string[];
+  readonly isLast: boolean;
+}
+
+interface Tools {
+  readonly node: RedisHost;
+  /** Those of the client. */
+  readonly permissions: Allowed;
+}
+
+/** Rejects with a Failure if the node cannot read. */
+type Listing = (words: readonly string[], node: RedisHost, permissions: Allowed) => Promise<Reply>;
+
+function listing(list: (words: readonly string[], tools: Tools) => Promise<Reply>): Listing {
+  return async (words, node, permissions) => {
+    await node.reading.behindBarrier(() => {}, false);
+    return list(words, { node, permissions });
+  };
+}
+
+export const listings: Readonly<Record<string, Listing>> = {
+  keys: listing(keys),
+  scan: listing(scan),
+  dbsize: listing(dbsize),
+  randomkey: listing(randomKey),
+};
+
+const foundTooMuch = new Failure(`ERR reply of more than ${maxFoundBytes} bytes; use SCAN`);
+/** Keys that one listing examines. */
+const pageKeys = 1_000;
+/** A page of SCAN that has more bytes of keys does not go on into the client's next prefix. */
+const maxPageBytes = 1024 ** 2;
+
+/** A page ends at this many bytes of keys. So many keys are read at once, which long ones make a few MiB. */
+const enoughBytes = 4 * 1024 ** 2;
+const keysAtOnce = 100;
+
+/**
+ * The next keys with a prefix, sorted, after this one; undefined: from the first one on. They are of one state, unless
+ * very many deleted keys lie between them: then the node serves others meanwhile.
+ */
+async function nextKeys({ store, reading }: RedisHost, prefix: string, after: string | undefined, limit: number) {
+  const keys: string[] = [];
+  let from = after === undefined || after < prefix ? prefix : `${after}\0`;
+  let bytes = 0;
+  /** Undefined: the page is not complete yet. */
+  const readSome = (): Page | undefined => {
+    while (keys.length < limit && bytes < enoughBytes) {
+      const wanted = Math.min(keysAtOnce, limit - keys.length);
+      let isPaused = false;
+      const some = store.keys(from, endOf(prefix), wanted, store.logTime, (next) => {
+        from = next;
+        isPaused = true;
+        return true;
+      });
+      for (const key of some) bytes += key.length;
+      keys.push(...some);
+      if (isPaused) return undefined;
+      if (some.length < wanted) return { keys, isLast: true };
+      from = `${keys.at(-1)}\0`;
+    }
+    return { keys, isLast: false };
+  };
+  for (;;) {
+    const page = await reading.again(readSome);
+    if (page) return page;
+  }
+}
+
+/** All keys with a prefix, page by page. */
+async function* allKeys({ node }: Tools, prefix: string): AsyncGenerator<readonly string[]> {
+  let after: string | undefined;
+  for (;;) {
+    const page = await nextKeys(node, prefix, after, pageKeys);
+    yield page.keys;
+    if (page.isLast) return;
+    after = page.keys.at(-1);
+  }
+}
+
+/** All keys with a prefix that the client may read, page by page. */
+async function* visibleKeys(tools: Tools, prefix: string): AsyncGenerator<readonly string[]> {
+  for (const part of visible(scopeOf(tools.permissions), prefix)) yield* allKeys(tools, part);
+}
+
+async function keys([, pattern]: readonly string[], tools: Tools): Promise<Reply> {
+  const glob = globOf(pattern!, tools.node.matcher);
+  if (glob instanceof Failure) return glob;
+  const found: string[] = [];
+  let bytes = 0;
+  for await (const page of visibleKeys(tools, glob.prefix)) {
+    for (const key of await tools.node.matcher.names(glob, page)) {
+      bytes += key.length;
+      found.push(key);
+    }
+    if (bytes > maxFoundBytes) return foundTooMuch;
+  }
+  return found;
+}
+
+/** DBSIZE of a client that may not read all keys. The kernel answers the others. */
+async function dbsize(_: readonly string[], tools: Tools): Promise<Reply> {
+  let count = 0;
+  for await (const page of visibleKeys(tools, '')) count += page.length;
+  return count;
+}
+
+/** Any key. A client that may not read all keys gets one of the first thousand that it may read. */
+async function randomKey(_: readonly string[], tools: Tools): Promise<Reply> {
+  const { store, reading, env } = tools.node;
+  const key = tools.permissions === 'all' ? await reading.again(() => store.randomKey(env.random.float())) : undefined;
+  if (key !== undefined) return key;
+  for await (const page of visibleKeys(tools, ''))
+    if (page.length > 0) return page[Math.floor(env.random.float() * page.length)]!;
+  return null;
+}
+
+// SCAN
+
+/** Up to `count` keys that have one of these prefixes and follow `after`. */
+async function pageOf(tools: Tools, parts: readonly string[], after: string | undefined, count: number): Promise<Page> {
+  let keys: readonly string[] = [];
+  let bytes = 0;
+  for (const part of parts) {
+    if (after !== undefined && part < after && !after.startsWith(part)) continue;
+    if (bytes > maxPageBytes) return { keys, isLast: false };
+    const page = await nextKeys(tools.node, part, after, count - keys.length);
+    keys = keys.concat(page.keys);
+    if (!page.isLast) return { keys, isLast: false };
+    for (const key of page.keys) bytes += key.length;
+  }
+  return { keys, isLast: true };
+}
+
+function ofType({ store, reading }: RedisHost, keys: readonly string[], name: string): Promise<string[]> {
+  return reading.again(() => keys.filter((key) => typeName(store.typeOf(key, store.logTime)) === name));
+}
+
+async function scan(words: readonly string[], tools: Tools): Promise<Reply> {
+  const what = scanOf(words, tools.node.matcher);
+  if (what instanceof Failure) return what;
+  const { cursor, count, glob, type } = what;
+  const scope = scopeOf(tools.permissions);
+  const after = cursor === undefined ? undefined : await tools.node.cursors.find(scope.name, cursor);
+  const page = await pageOf(tools, visible(scope, glob.prefix), after, count);
+  const names = await tools.node.matcher.names(glob, page.keys);
+  const found = type === undefined ? names : await ofType(tools.node, names, type);
+  const { cursors, env } = tools.node;
+  return [page.isLast ? '0' : cursors.add(scope.name, page.keys.at(-1)!, env.random), found];
+}

@@ -1,0 +1,133 @@
+/**
+ * Matches many names against a pattern, or many patterns against a name. Each match is linear (glob.ts), but the stored
+ * keys and subscriptions decide how many there are. So all clients of a node share one budget of work for each
+ * iteration of the event loop, and jobs that exceed it continue round-robin in later iterations.
+ */
+
+import { type Glob, globOf, type Meter } from '../../commands/listing/glob.js';
+import { Failure } from '../../commands/replies/reply.js';
+import type { Timers } from '../../env/env.js';
+
+/** Some milliseconds. */
+const workPerIteration = 2_000_000;
+/** The work of sending a message to one subscriber. */
+const workPerSubscriber = 2_000;
+
+/** A compiled set takes some 100 bytes. So a longer pattern is kept as text, and compiled for each match. */
+const maxCompiledBytes = 64;
+/** Sets are slow to compile, and one command compiles its patterns without a pause. */
+const maxSetPatternBytes = 1024 ** 2;
+const tooManySets = new Failure(
+  `ERR the patterns with [ of one command may have ${maxSetPatternBytes} bytes in all; subscribe in several commands`,
+);
+
+export class Matcher implements Meter {
+  readonly #timers: Pick<Timers, 'defer'>;
+  #work = 0;
+  /** Unfinished jobs. Each works until the budget is spent, and returns whether it is done. */
+  readonly #jobs: (() => boolean)[] = [];
+
+  constructor(timers: Pick<Timers, 'defer'>) {
+    this.#timers = timers;
+  }
+
+  spend(work: number): void {
+    this.#work += work;
+  }
+
+  /** The names that match a pattern. */
+  async names(glob: Glob, names: readonly string[]): Promise<readonly string[]> {
+    const found: string[] = [];
+    await this.each(names, (name) => {
+      if (glob.matches(name, this)) found.push(name);
+    });
+    return found;
+  }
+
+  /** Calls `use` for each item; it reports its work to this matcher. Returns undefined if the budget was enough. */
+  each<T>(items: readonly T[], use: (item: T) => void): Promise<void> | undefined {
+    let at = 0;
+    const advance = (): boolean => {
+      while (at < items.length && this.#work < workPerIteration) use(items[at++]!);
+      return at === items.length;
+    };
+    if (advance()) return undefined;
+    return new Promise((resolve) => {
+      if (this.#jobs.length === 0) this.#timers.defer(() => this.#resume());
+      this.#jobs.push(() => {
+        const isDone = advance();
+        if (isDone) resolve();
+        return isDone;
+      });
+    });
+  }
+
+  #resume(): void {
+    this.#work = 0;
+    while (this.#jobs.length > 0 && this.#work < workPerIteration) {
+      const job = this.#jobs.shift()!;
+      if (!job()) this.#jobs.push(job);
+    }
+    if (this.#jobs.length > 0) this.#timers.defer(() => this.#resume());
+  }
+}
+
+/** A number of subscribers: at once, or when all patterns are matched. */
+export type Count = number | Promise<number>;
+
+/** Why one command may not subscribe to these patterns. */
+export function refusalOfPatterns(patterns: readonly string[]): Failure | undefined {
+  const setBytes = patterns.reduce((sum, pattern) => sum + (pattern.includes('[') ? pattern.length : 0), 0);
+  if (setBytes > maxSetPatternBytes) return tooManySets;
+  for (const pattern of patterns) {
+    // One that is kept compiled is too short to be too complex.
+    const glob = pattern.length > maxCompiledBytes ? globOf(pattern) : undefined;
+    if (glob instanceof Failure) return glob;
+  }
+  return undefined;
+}
+
+/** The patterns to which clients of this node have subscribed. */
+export class Patterns {
+  readonly #matcher: Matcher;
+  readonly #globs = new Map<string, Glob | string>();
+  /** The last call of `inOrder`, while it is unfinished. */
+  #last: Promise<unknown> | undefined;
+
+  constructor(matcher: Matcher) {
+    this.#matcher = matcher;
+  }
+
+  /** The patterns have passed `refusalOfPatterns`. */
+  add(patterns: readonly string[]): void {
+    for (const pattern of patterns)
+      this.#globs.set(pattern, pattern.length > maxCompiledBytes ? pattern : (globOf(pattern) as Glob));
+  }
+
+  delete(pattern: string): void {
+    this.#globs.delete(pattern);
+  }
+
+  /** Calls `each` with every pattern that matches a channel, and adds the subscribers that it counts to `initial`. */
+  sum(channel: string, initial: number, each: (pattern: string) => number): Count {
+    let sum = initial;
+    const done = this.#matcher.each([...this.#globs.values()], (kept) => {
+      const glob = typeof kept === 'string' ? (globOf(kept, this.#matcher) as Glob) : kept;
+      const count = glob.matches(channel, this.#matcher) ? each(glob.pattern) : 0;
+      this.#matcher.spend(count * workPerSubscriber);
+      sum += count;
+    });
+    return done?.then(() => sum) ?? sum;
+  }
+
+  /** Runs a delivery when the earlier ones are complete, so that no message overtakes another. */
+  inOrder(run: () => Count): Count {
+    const result = this.#last ? this.#last.then(run) : run();
+    if (!(result instanceof Promise)) return result;
+    const last = result.then(() => {
+      if (this.#last === last) this.#last = undefined;
+    });
+    this.#last = last;
+    return result;
+  }
+}

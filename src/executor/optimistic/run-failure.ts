@@ -1,0 +1,24 @@
+/** The errors of requests that could not run to their end outside a round. Their text names the kind of request. */
+import { Failure } from '../../commands/replies/reply.js';
+import type { Program } from '../run-request.js';
+
+type Subject = 'script' | 'command';
+
+export class RunFailure extends Failure {
+  readonly #reason: (subject: Subject) => string;
+
+  /** `ERR` ends a run, and `TRYAGAIN` refuses one. The text is that for a script; `of` gives it for any request. */
+  constructor(code: 'ERR' | 'TRYAGAIN', reason: (subject: Subject) => string) {
+    super(`${code} ${reason('script')}; nothing was done`);
+    this.#reason = reason;
+  }
+
+  /** The error as the reply to this program. */
+  of(program: Program): Failure {
+    const code = 'parts' in program && this.code === 'ERR' ? 'EXECABORT' : this.code;
+    return new Failure(`${code} ${this.#reason(Array.isArray(program) ? 'command' : 'script')}; nothing was done`);
+  }
+}
+
+/** The run was ended from outside. */
+export const ended = (how: string): RunFailure => new RunFailure('ERR', (subject) => `the ${subject} ${how}`);

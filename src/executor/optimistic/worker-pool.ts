@@ -1,0 +1,104 @@
+/** The threads for long scripts, and the bounded queue in front of them. */
+
+import type { Failure } from '../../commands/replies/reply.js';
+import type { Env, Thread, ThreadEnd, Timer } from '../../env/env.js';
+import { Admission, stopping } from './admission.js';
+import { ended, RunFailure } from './run-failure.js';
+import { type Input, type Output, scriptTask } from './task.js';
+
+const maxWaitMs = 10_000;
+/** After this time Redis calls itself busy. */
+const maxRunMs = 5_000;
+/** An unused thread ends, and frees its memory. */
+const idleMs = 10_000;
+
+export const outOfMemory = ended('took too much memory');
+const crowded = new RunFailure('TRYAGAIN', (subject) => `too many long ${subject}s wait on this node`);
+
+function failureOf(result: ThreadEnd): Failure {
+  if (result.end === 'error') return ended(`failed on its thread (${result.message})`);
+  return result.end === 'time' ? ended(`took more than ${maxRunMs} ms`) : outOfMemory;
+}
+
+export interface Worker {
+  /** The reader slot of its thread, once a script has needed one; else 0. */
+  slot: number;
+  /** One run on the thread. Rejects with a Failure. */
+  call(input: Input): Promise<Output>;
+}
+
+interface Member extends Worker {
+  readonly thread: Thread<Input, Output>;
+  /** Rejects the call that is under way. */
+  fail?: ((failure: Failure) => void) | undefined;
+  idle?: Timer;
+}
+
+export class WorkerPool {
+  readonly #timers: Env['timers'];
+  readonly #admission: Admission;
+  readonly #members: readonly Member[];
+  /** The last one was used last, so its thread is the most likely to be running. */
+  readonly #free: Member[];
+  #isStopped = false;
+
+  constructor({ timers, threads }: Pick<Env, 'timers' | 'threads'>, threadCount: number) {
+    this.#timers = timers;
+    this.#admission = new Admission(timers, threadCount, crowded);
+    this.#members = Array.from({ length: threadCount }, () => {
+      const member: Member = { thread: threads.open(scriptTask), slot: 0, call: (input) => this.#call(member, input) };
+      return member;
+    });
+    this.#free = [...this.#members];
+  }
+
+  /**
+   * Gives work a thread until it is over. `keys`: those that it names. A bulk request (bulk.ts) is here for its size,
+   * and may be cheap: it waits for its turn, however long scripts occupy the threads.
+   */
+  use<T>(keys: readonly string[], work: (worker: Worker) => Promise<T>, isBulk = false): Promise<T> {
+    return this.#admission.run(keys, isBulk ? undefined : maxWaitMs, async () => {
+      const member = this.#free.pop()!;
+      member.idle?.cancel();
+      try {
+        return await work(member);
+      } finally {
+        this.#free.push(member);
+        if (!this.#isStopped) member.idle = this.#timers.after(idleMs, () => member.thread.stop());
+      }
+    });
+  }
+
+  async #call(member: Member, input: Input): Promise<Output> {
+    if (this.#isStopped) throw stopping;
+    return new Promise((resolve, reject) => {
+      member.fail = reject;
+      member.thread.call(input, maxRunMs, (result) => {
+        member.fail = undefined;
+        if ('end' in result) reject(failureOf(result));
+        else resolve(result.output);
+      });
+    });
+  }
+
+  /** Ends the runs that are under way. False: there is none. */
+  end(failure: Failure): boolean {
+    const busy = this.#members.filter(({ fail }) => fail);
+    for (const member of busy) {
+      member.thread.stop();
+      member.fail!(failure);
+      member.fail = undefined;
+    }
+    return busy.length > 0;
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#admission.stop();
+    this.end(stopping);
+    for (const { thread, idle } of this.#members) {
+      idle?.cancel();
+      thread.stop();
+    }
+  }
+}

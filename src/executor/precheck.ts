@@ -1,0 +1,78 @@
+/**
+ * A commit or an EXEC may have a million checks, which would hold the leader's thread for longer than an election
+ * time-out. So the leader looks them up in slices before the round. No entry of a client is appended meanwhile.
+ *
+ * Invariant: a precheck only saves the round lookups whose result is certain. The round makes all others itself: after
+ * any write, after `validMs`, and from the first check on that has failed or whose key expires by then.
+ */
+
+import type { Verified } from '../commands/keyspace.js';
+import { Reader } from '../commands/replies/wire.js';
+import type { Store } from '../store/store.js';
+import type { Run, Task } from './request.js';
+import type { Slice } from './slice.js';
+
+/** Checks of fewer bytes take some milliseconds. */
+export const minPrecheckBytes = 256 * 1024;
+/** Of log time. */
+const validMs = 10_000;
+
+interface State extends Pick<Store, 'logTime' | 'revisionOf'> {
+  stats(): { readonly revision: number };
+}
+
+const checksOf = (task: Task): string => ('checks' in task ? task.checks : (task.watched?.checks ?? ''));
+
+/** Of the longest checks in one batch, on one state. */
+export class Precheck {
+  readonly record: Uint8Array;
+  readonly runs: readonly Run[];
+  readonly #revision: number;
+  readonly #store: State;
+  readonly #untilTime: number;
+  readonly #checks: string;
+  #length = 0;
+  #isOver: boolean;
+
+  constructor(store: State, record: Uint8Array, runs: readonly Run[]) {
+    this.record = record;
+    this.runs = runs;
+    this.#revision = store.stats().revision;
+    this.#store = store;
+    this.#untilTime = store.logTime + validMs;
+    const all = runs.flatMap(({ tasks }) => tasks.map(checksOf));
+    this.#checks = all.reduce((longest, one) => (one.length > longest.length ? one : longest), '');
+    this.#isOver = this.#checks.length < minPrecheckBytes;
+  }
+
+  get #isUnchanged(): boolean {
+    return this.#store.stats().revision === this.#revision;
+  }
+
+  /** Looks up the next checks. False: there was nothing left to do. */
+  advance(slice: Slice): boolean {
+    // It does not begin again after a write, so nothing can keep the round waiting.
+    if (this.#isOver || !this.#isUnchanged) return false;
+    const { logTime } = this.#store;
+    const reader = new Reader(this.#checks, this.#length);
+    try {
+      while (!slice.isOver && !this.#isOver) {
+        const [key, revision] = [reader.text(), reader.number()];
+        // An absent key stays absent, and a present one has to outlive the precheck.
+        const holds = this.#store.revisionOf(key, revision === 0 ? logTime : this.#untilTime) === revision;
+        if (holds) this.#length = reader.at;
+        this.#isOver = !holds || reader.isDone;
+        slice.spend(20 + (key.length >> 4));
+      }
+    } catch {
+      // The round refuses malformed checks.
+      this.#isOver = true;
+    }
+    return true;
+  }
+
+  /** What a round at this log time need not look up. */
+  verifiedAt(logTime: number): Verified | undefined {
+    return this.#isUnchanged && logTime <= this.#untilTime ? { checks: this.#checks, length: this.#length } : undefined;
+  }
+}

@@ -1,0 +1,107 @@
+/**
+ * Reads of the store by the node itself. They wait behind the read barrier, and then run in the node's loop, a slice
+ * at a time and never while a snapshot is being loaded. They see the log time of the last applied entry, as the
+ * kernel's reads do: so a key that one read has found expired never comes back.
+ */
+
+import { type Allowed, Keyspace, type Surroundings } from '../commands/keyspace.js';
+import { encodeFor } from '../commands/replies/line-reply.js';
+import type { PartHost } from '../replica/host.js';
+import type { ReadBarrier } from '../replica/read-barrier.js';
+import type { LogTime } from '../replica/time/log-time.js';
+import { refusedFor } from './errors.js';
+import { type Call, noProgress, type Progress, type Run } from './request.js';
+import { runCall, Slice } from './slice.js';
+
+export interface ReadingHost extends PartHost {
+  readonly reads: Pick<ReadBarrier, 'add'>;
+  readonly consensus: { readonly logTime: Pick<LogTime, 'wallAt'> };
+  readonly cursors: Surroundings['cursors'];
+}
+
+type Read<T> = (surroundings: Surroundings, slice: Slice) => T;
+
+interface Job {
+  readonly read: Read<void>;
+  readonly reject: (error: unknown) => void;
+}
+
+export class Reading {
+  readonly #host: ReadingHost;
+  /** Past the barrier. */
+  #ready: Job[] = [];
+  #isStopped = false;
+
+  constructor(host: ReadingHost) {
+    this.#host = host;
+  }
+
+  /** Reads once this node has applied all that was committed before. Rejects with a Failure. */
+  behindBarrier<T>(read: Read<T>, showsTime = true): Promise<T> {
+    return new Promise((resolve, reject) => {
+      if (this.#isStopped) throw refusedFor('stopping');
+      this.#host.reads.add({
+        since: this.#host.now(),
+        showsTime,
+        passed: () => this.#ready.push({ read: (...given) => resolve(read(...given)), reject }),
+        failed: (why) => reject(refusedFor(why)),
+      });
+    });
+  }
+
+  /** Reads for a request that has passed the barrier before. */
+  again<T>(read: Read<T>): Promise<T> {
+    return new Promise((resolve, reject) => {
+      if (this.#isStopped) throw refusedFor('stopping');
+      this.#ready.push({ read: (...given) => resolve(read(...given)), reject });
+      this.#host.wake();
+    });
+  }
+
+  /** Runs a slice of the reads that are due. Returns false if there were none. */
+  proceed(): boolean {
+    if (this.#ready.length === 0) return false;
+    const { env, store, cursors, consensus } = this.#host;
+    const { applied, logTime } = store;
+    const surroundings = { logTime, wallTime: consensus.logTime.wallAt(applied), random: env.random, cursors };
+    const slice = new Slice(env.clock);
+    let done = 0;
+    for (; done < this.#ready.length && !slice.isOver; done++) {
+      const { read, reject } = this.#ready[done]!;
+      try {
+        read(surroundings, slice);
+      } catch (error) {
+        reject(error);
+      }
+      slice.count(0);
+    }
+    this.#ready = this.#ready.slice(done);
+    return true;
+  }
+
+  /** Runs the first calls of a run, up to one that writes. */
+  run({ encoding, tasks }: Run, permissions: Allowed): Promise<Progress> {
+    return this.behindBarrier((surroundings, slice) => {
+      const keyspace = new Keyspace(this.#host.store, surroundings);
+      const progress = noProgress();
+      for (const call of tasks as readonly Call[]) {
+        if (call.sequenced) return { ...progress, stop: 'writes' };
+        const ran = runCall(call, permissions, keyspace, slice);
+        if ('stop' in ran) return { ...progress, ...ran };
+        if (ran.changes.wipes || ran.changes.effects.length > 0) return { ...progress, stop: 'writes' };
+        const reply = encoding ? encodeFor(encoding, ran.reply) : ran.reply;
+        progress.replies.push(reply);
+        for (const message of ran.changes.messages) progress.messages.push(message);
+        // Long replies wait in memory until the end of the slice.
+        if (typeof reply === 'string') slice.count(reply.length >> 2);
+        if (slice.isOver) break;
+      }
+      return progress;
+    });
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    for (const { reject } of this.#ready.splice(0)) reject(refusedFor('stopping'));
+  }
+}

@@ -1,0 +1,141 @@
+/** What the node that was asked hands on to be run, and what comes back. */
+
+import type { Blocked, Changes, Message } from '../commands/keyspace.js';
+import type { Encoding } from '../commands/replies/line-reply.js';
+import { Ready, type Reply } from '../commands/replies/reply.js';
+import type { Script } from '../commands/scripts/run.js';
+import type { Identity } from '../replica/users/users.js';
+import type { Sequenced } from '../store/store.js';
+import type { Bulk } from './bulk.js';
+import type { Program, Request } from './run-request.js';
+import type { Wait } from './wait.js';
+
+/** A key, and its revision when it was read or watched; 0: it was absent. */
+export interface Check {
+  readonly key: string;
+  readonly revision: number;
+}
+
+/** A script that every node keeps, so that a batch carries only its digest. */
+export interface KeptScript extends Script {
+  readonly digest: string;
+}
+
+/** A request without its permissions, which the node that runs it looks up. */
+export interface Call extends Omit<Request, 'permissions'> {
+  readonly sequenced?: Sequenced | undefined;
+  /** All of its words. Then `program` has only the first ones, and must not run. */
+  readonly bulk?: Bulk | undefined;
+  /** The leader has not found one of its scripts by the digest. */
+  readonly needsSources?: boolean;
+  /** It has found nothing, and has to wait before it runs again. */
+  readonly blocked?: Wait;
+}
+
+/** The keys that were listed from `from` on and before `to` (empty: no end), as in a RANGE of a COMMIT. */
+export interface Listed {
+  readonly from: string;
+  readonly to: string;
+  readonly count: number;
+  /** Of the hashes, so that no client can prepare keys with the same sum. */
+  readonly seed: number;
+  /** The halves of the sum of the hashes. */
+  readonly low: number;
+  readonly high: number;
+}
+
+/** What an optimistic run has read and written (optimistic/commit.ts). It takes effect if its reads still hold. */
+export interface Encoded extends Pick<Changes, 'wipes' | 'growth' | 'onlyDeletes' | 'quarters'> {
+  /** A key and its revision for each check, as in a batch. */
+  readonly checks: string;
+  /** Other pages need no check: the revision of a head covers its pages. */
+  readonly absentPages: readonly string[];
+  readonly ranges: readonly Listed[];
+  /** The number of all keys, if it was read. */
+  readonly count: number | undefined;
+  /** As a round has them. */
+  readonly effects: string;
+  /** For each effect with a deadline: `1` if that is a time to live from `logTime` on, else `0`. */
+  readonly lifetimes: string;
+  readonly logTime: number;
+}
+
+export const noWrites: Encoded = {
+  checks: '',
+  absentPages: [],
+  ranges: [],
+  count: undefined,
+  effects: '',
+  lifetimes: '',
+  logTime: 0,
+  wipes: false,
+  growth: 0,
+  onlyDeletes: true,
+  quarters: 0,
+};
+
+export interface Commit extends Encoded {
+  readonly sequenced?: Sequenced | undefined;
+  /** With a sequence: the reply that the session keeps, as a line without its end. */
+  readonly line: string;
+  /** What the run has published. It stays on the node that was asked. */
+  readonly messages?: readonly Message[];
+}
+
+export type Task = Call | Commit;
+
+/** Consecutive requests of one connection. They take effect in order, and none does before an earlier one. */
+export interface Run {
+  readonly identity: Identity;
+  /** Undefined: the node that was asked wants the replies as values. */
+  readonly encoding: Encoding | undefined;
+  readonly tasks: readonly Task[];
+}
+
+/**
+ * Why the first task without a reply was not run. `later`: there is none, or no time or space was left for it.
+ * `writes`: it was tried outside a round. `overrun`: it is too long for the node's thread. `blocks`: it has
+ * found nothing, and waits (waiters.ts).
+ */
+export const stops = ['later', 'writes', 'overrun', 'asks', 'needs-sources', 'blocks'] as const;
+export type Stop = (typeof stops)[number];
+
+/** How far a run has got. */
+export interface Progress {
+  /**
+   * To its first tasks: with an encoding, their bytes. As a value, the reply to a commit is OK, null for a conflict, a
+   * Failure, or the line that its session has kept.
+   */
+  readonly replies: Reply[];
+  /** What these tasks have published. The node that was asked sends them. */
+  readonly messages: Message[];
+  stop: Stop;
+  /** With `asks`: the JSON of each command that the node must answer first. With `blocks`: `blockedAsTexts`. */
+  details: readonly string[];
+}
+
+export const noProgress = (stop: Stop = 'later'): Progress => ({ replies: [], messages: [], stop, details: [] });
+
+export function blockedAsTexts({ timeoutMs, keys, words = [] }: Blocked): readonly string[] {
+  return [String(timeoutMs), String(keys.length), ...keys, ...words];
+}
+
+export function blockedIn([timeoutMs, count, ...rest]: readonly string[]): Blocked {
+  const words = rest.splice(Number(count));
+  return { timeoutMs: Number(timeoutMs), keys: rest, words: words.length > 0 ? words : undefined };
+}
+
+export interface Result {
+  readonly reply: Reply;
+  readonly messages: readonly Message[];
+  /** It has found nothing, so the reply does not count. */
+  readonly blocked?: Wait;
+}
+
+/** The reply to an EXEC after a watched key has changed. */
+export const noReplies = new Ready('*-1\r\n');
+
+/** What a thread runs. */
+export interface LongRequest extends Request, Pick<Call, 'bulk'> {}
+
+export const partsOf = (program: Program) => ('parts' in program ? program.parts : [program]);

@@ -1,0 +1,259 @@
+/**
+ * One round: the leader runs the tasks of batches one after the other, on its applied state and a write buffer, and
+ * makes one entry of their effects and results. Nothing else changes, so a round that is not committed never happened.
+ *
+ * Invariants:
+ *
+ * - A round takes only the batch that is the next one of its origin, and decides all of it: each task gets a reply, or
+ *   is returned with the rest of its run.
+ * - Each task is judged on its own. One that is refused or returned leaves no trace.
+ * - No task follows a commit that writes, because the write buffer does not have its effects.
+ * - A round is never larger than a store can stage.
+ */
+
+import { freeTrash } from '../commands/collections/trash.js';
+import { type Allowed, type Changes, Keyspace, type Surroundings } from '../commands/keyspace.js';
+import { encodeFor, lineReply } from '../commands/replies/line-reply.js';
+import { packedValues } from '../commands/replies/packed.js';
+import { ok, type Reply, sizeOf } from '../commands/replies/reply.js';
+import type { Env } from '../env/env.js';
+import type { Proposal } from '../raft/types.js';
+import type { Users } from '../replica/users/users.js';
+import { ceilingOf, excessIn, Quarters, RESERVE_VERSION } from '../store/reserve.js';
+import { type Effect, effectBytes, RoundWriter } from '../store/rounds.js';
+import { repliedTo, sessionSize, withReply } from '../store/session-record.js';
+import { MAX_RECORD_BYTES, type Sequenced, type Store } from '../store/store.js';
+import type { SpaceFor } from '../transport/types.js';
+import { encodedBytes, headOf, originOf, ResultWriter, readBatch } from './batch.js';
+import { effectsOf, RoundPages } from './effects.js';
+import { failure, malformed, tooLarge } from './errors.js';
+import { type EncodedEffects, effectsAt, readsHold } from './optimistic/commit.js';
+import type { Precheck } from './precheck.js';
+import { type Commit, noProgress, type Progress, type Run, type Stop, type Task } from './request.js';
+import { noChanges } from './run-request.js';
+import { runCall, Slice } from './slice.js';
+
+/** A round takes no further task once it has so many bytes. */
+const enoughBytes = 1024 ** 2;
+/** What a task may add to that. The rest is for the marks of the runs that are returned. */
+const maxTaskBytes = MAX_RECORD_BYTES - 2 * enoughBytes;
+/** What a message takes beside its texts, at most. */
+const framingBytes = 32;
+/** The replies of an EXEC are logged value by value. So many take tens of milliseconds; a thread makes larger ones. */
+const maxReplyValues = 50_000;
+/** Pages of trash that one round frees: about two milliseconds. */
+const maxFreedPages = 512;
+
+export interface RoundHost {
+  readonly env: Pick<Env, 'clock'>;
+  readonly store: Store;
+  readonly users: Pick<Users, 'permissionsOf'>;
+  readonly versions: { readonly active: number };
+  readonly freeSpace: { readonly accepted: SpaceFor };
+  readonly scripts: { readonly kept: { source(digest: string): string | undefined } };
+}
+
+/** A task that has run, and may still be taken back. */
+interface Done {
+  /** As `Progress` has it. */
+  readonly reply: Reply;
+  readonly changes: Changes;
+  /** The effects of a commit. Then `changes` has only their sums. */
+  readonly encoded?: EncodedEffects | undefined;
+}
+
+/** The new record of a task's session. */
+interface Noted {
+  readonly effect: Effect & { readonly kind: 'session' };
+  readonly growth: number;
+}
+
+export class Round {
+  readonly #host: RoundHost;
+  readonly #keyspace: Keyspace;
+  readonly #slice: Slice;
+  readonly #writer: RoundWriter;
+  readonly #pages = new RoundPages();
+  readonly #results = new ResultWriter();
+  #resultBytes = 0;
+  #isClosed = false;
+  #hasFreed = false;
+  /** The last sequence of each origin, and the record of each session, that this round has changed. */
+  readonly #sequences = new Map<string, number>();
+  readonly #sessions = new Map<number, string>();
+  /** Logical bytes of the state with the writes so far, and their limit. */
+  #usedBytes: number;
+  readonly #limitBytes: number;
+
+  constructor(host: RoundHost, surroundings: Surroundings) {
+    const { store } = host;
+    const { logicalBytes, limitBytes } = store.stats();
+    this.#host = host;
+    this.#keyspace = new Keyspace(store, surroundings);
+    this.#slice = new Slice(host.env.clock);
+    this.#writer = new RoundWriter(store.applied, store.crc32c);
+    this.#usedBytes = logicalBytes;
+    this.#limitBytes = limitBytes;
+  }
+
+  get #bytes(): number {
+    return this.#writer.bytes + this.#pages.bytes + this.#resultBytes;
+  }
+
+  get #isFull(): boolean {
+    return this.#isClosed || this.#slice.isOver || this.#bytes >= enoughBytes;
+  }
+
+  get takesBatch(): boolean {
+    return this.#writer.takesBatch && !this.#isFull;
+  }
+
+  /** Frees pages of dropped collections. Only before the first batch, whose requests may wipe them. */
+  freeTrash(report: (error: Error) => void): void {
+    const { store, freeSpace } = this.#host;
+    const { deletionBytes } = freeSpace.accepted;
+    const effects = freeTrash(store, Math.min(maxFreedPages, deletionBytes / 256), report);
+    this.#hasFreed = effects.length > 0 && effectBytes(effects) <= deletionBytes;
+    if (this.#hasFreed) this.#writer.request(effects, true);
+  }
+
+  /** Runs a batch. Ignores a duplicate, and one after a gap, which its origin will send again. */
+  add(record: Uint8Array, precheck?: Precheck): void {
+    const { store, scripts } = this.#host;
+    const { origin, sequence } = headOf(record);
+    const name = originOf(record);
+    if (sequence !== (this.#sequences.get(name) ?? store.sequenceOf(origin)) + 1) return;
+    this.#sequences.set(name, sequence);
+    this.#writer.origin(origin, sequence);
+    const { kept } = scripts;
+    const runs = precheck?.runs ?? readBatch(record, (digest) => kept.source(digest));
+    this.#keyspace.verified = precheck?.verifiedAt(this.#keyspace.logTime);
+    this.#results.batch(runs.map((run) => this.#run(run)));
+  }
+
+  /** The entry. Undefined: the round has done nothing, or a malformed batch has made it too large. */
+  finish(): Proposal | undefined {
+    this.#writer.extend(this.#pages.take());
+    const results = this.#results.finish();
+    const hasWorked = this.#sequences.size > 0 || this.#hasFreed;
+    return hasWorked && this.#writer.fits([], results.length) ? this.#writer.finish(results) : undefined;
+  }
+
+  #run(run: Run): Progress {
+    const progress = noProgress();
+    const permissions = this.#host.users.permissionsOf(run.identity);
+    for (const task of run.tasks) {
+      const stop = this.#isFull ? 'later' : this.#decideOrRefuse(task, run, permissions, progress);
+      if (stop === undefined) continue;
+      progress.stop = stop;
+      break;
+    }
+    return progress;
+  }
+
+  /** Only what a malformed batch has brought along can throw, and it does so before the round keeps anything of it. */
+  #decideOrRefuse(task: Task, run: Run, permissions: Allowed, progress: Progress): Stop | undefined {
+    this.#keyspace.begin(permissions);
+    try {
+      return this.#decide(task, run, permissions, progress);
+    } catch {
+      this.#keyspace.undo();
+      return this.#reply(progress, encodeReply(run, malformed));
+    }
+  }
+
+  /** Adds the task's reply to `progress`, or says why the task is returned. */
+  #decide(task: Task, run: Run, permissions: Allowed, progress: Progress): Stop | undefined {
+    const { sequenced } = task;
+    const earlier = sequenced && repliedTo(this.#session(sequenced), sequenced);
+    if (earlier !== undefined) return this.#reply(progress, run.encoding ? `${earlier}\n` : earlier);
+    if ('program' in task && task.needsSources) return 'needs-sources';
+    const outcome = 'checks' in task ? this.#commit(task) : runCall(task, permissions, this.#keyspace, this.#slice);
+    if (outcome === undefined) return this.#reply(progress, null);
+    if ('stop' in outcome) {
+      progress.details = outcome.details;
+      this.#resultBytes += sizeOf(outcome.details);
+      return outcome.stop;
+    }
+    const reply = encodeReply(run, outcome.reply);
+    if (packedValues(reply) > maxReplyValues) {
+      this.#keyspace.undo();
+      return 'overrun';
+    }
+    const line = sequenced && ('checks' in task ? task.line : String(reply).slice(0, -1));
+    const refusal = this.#keep({ ...outcome, reply }, sequenced && this.#noted(sequenced, line!), progress);
+    if (refusal === undefined) return undefined;
+    this.#keyspace.undo();
+    if (typeof refusal === 'string') return refusal;
+    // A session keeps the refusal if it can, so that a late copy of the request gets it too.
+    const refused = { reply: encodeReply(run, refusal), changes: noChanges };
+    const isKept = sequenced && !this.#keep(refused, this.#noted(sequenced, lineReply(refusal, false)), progress);
+    return isKept ? undefined : this.#reply(progress, refused.reply);
+  }
+
+  /** Undefined: a check has failed. */
+  #commit(commit: Commit): Done | undefined {
+    const { checks, ranges, wipes, growth, onlyDeletes, quarters } = commit;
+    this.#slice.count(ranges.reduce((steps, { count }) => steps + 10 * count, checks.length));
+    if (!readsHold(commit, this.#keyspace)) return undefined;
+    if (commit.effects === '') return { reply: ok, changes: noChanges };
+    const encoded = effectsAt(commit, this.#keyspace.logTime);
+    return { reply: ok, changes: { ...noChanges, wipes, growth, onlyDeletes, quarters }, encoded };
+  }
+
+  /** Makes a task part of the round if memory, entry and disks have space for it. Else returns an error, or a stop. */
+  #keep({ reply, changes, encoded }: Done, noted: Noted | undefined, progress: Progress) {
+    const effects = encoded ? [] : effectsOf(changes);
+    if (noted) effects.push(noted.effect);
+    const growth = changes.growth + (noted?.growth ?? 0);
+    const usedBytes = (changes.wipes ? 0 : this.#usedBytes) + growth;
+    if (!changes.onlyDeletes && growth > 0 && !this.#fits(usedBytes, changes)) return failure('outOfMemory');
+    let messageBytes = 0;
+    for (const { channel, text } of changes.messages) messageBytes += framingBytes + channel.length + text.length;
+    const bytes = effectBytes(effects) + (encoded?.bytes ?? 0) + encodedBytes(reply) + messageBytes;
+    if (bytes > maxTaskBytes) return tooLarge;
+    const { entryBytes, deletionBytes } = this.#host.freeSpace.accepted;
+    const space = changes.onlyDeletes ? deletionBytes : entryBytes;
+    // What writes nothing needs no entry: the node that was asked can run it.
+    if (bytes > space) return encoded || effects.length > 0 ? failure('diskFull') : 'overrun';
+    if (this.#resultBytes > 0 && this.#bytes + bytes > space) return 'later';
+    this.#writer.request(this.#pages.keep(effects), changes.onlyDeletes);
+    if (encoded) {
+      this.#writer.extend(this.#pages.take());
+      this.#writer.encodedRequest(encoded.effects, encoded.bytes, changes.onlyDeletes);
+    }
+    this.#isClosed = encoded !== undefined;
+    this.#usedBytes = usedBytes;
+    if (noted) this.#sessions.set(noted.effect.number, noted.effect.record);
+    for (const message of changes.messages) progress.messages.push(message);
+    this.#resultBytes += messageBytes;
+    return this.#reply(progress, reply);
+  }
+
+  /** Whether a request may leave the state with so many logical bytes. */
+  #fits(usedBytes: number, { growth, quarters }: Changes): boolean {
+    if (usedBytes <= ceilingOf(this.#limitBytes, 0, Quarters.none)) return true;
+    const { store, versions } = this.#host;
+    const share = growth <= 0 ? Quarters.sessions : quarters;
+    return versions.active >= RESERVE_VERSION && usedBytes <= ceilingOf(this.#limitBytes, excessIn(store), share);
+  }
+
+  #reply(progress: Progress, reply: Reply): undefined {
+    progress.replies.push(reply);
+    this.#resultBytes += encodedBytes(reply);
+    return undefined;
+  }
+
+  #session({ session }: Sequenced): string | undefined {
+    return this.#sessions.get(session) ?? this.#host.store.session(session, this.#keyspace.logTime);
+  }
+
+  #noted(sequenced: Sequenced, line: string): Noted {
+    const before = this.#session(sequenced)!;
+    const record = withReply(before, sequenced, line);
+    const growth = sessionSize(record.length) - sessionSize(before.length);
+    return { effect: { kind: 'session', number: sequenced.session, record }, growth };
+  }
+}
+
+const encodeReply = ({ encoding }: Run, reply: Reply): Reply => (encoding ? encodeFor(encoding, reply) : reply);

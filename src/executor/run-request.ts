@@ -1,0 +1,238 @@
+/**
+ * Runs one request on a Keyspace: a command, a script, or the queue of an EXEC. Requests are plain data, and run in the
+ * same way on any thread.
+ *
+ * Invariant: `runRequest` does not throw, and a request that is not `done` has changed nothing.
+ */
+
+import { replyTooLong } from '../commands/arguments.js';
+import { callCommand, KeyTooLong, keyRefusal, refusalInScript } from '../commands/commands.js';
+import { foundTooMuch } from '../commands/database.js';
+import {
+  type Allowed,
+  type Answers,
+  type Blocked,
+  type Changes,
+  type Keyspace,
+  maxReadBytes,
+} from '../commands/keyspace.js';
+import { maxFoundBytes } from '../commands/listing/scan.js';
+import { tooManyLong } from '../commands/long-names.js';
+import { Failure, FailureAfterEffects, maxReplyBytes, type Reply, sizeOf } from '../commands/replies/reply.js';
+import { isOverrun, runLua, type Script } from '../commands/scripts/run.js';
+import { keysOf } from '../commands/table/lookup.js';
+import { Budget } from '../lua/budget.js';
+import { forgetCost, paidBy, takeDeferredCost } from '../lua/deferred-cost.js';
+import { ScriptEnd } from '../lua/values.js';
+
+/** The words of a command, whose permissions the front has checked; or a script. */
+export type Part = readonly string[] | Script;
+
+/** The reply to `parts`, the queue of an EXEC, is an array with the reply to each. */
+export type Program = Part | { readonly parts: readonly Part[] };
+
+/** The keys of WATCH and their revisions, as in a batch; 0: absent. */
+export interface Watched {
+  readonly count: number;
+  readonly checks: string;
+}
+
+export interface Request {
+  readonly program: Program;
+  readonly permissions: Allowed;
+  /** It runs only if these keys have these revisions. */
+  readonly watched?: Watched | undefined;
+  /** To the server calls of its earlier runs. */
+  readonly answers?: Answers | undefined;
+}
+
+export type Outcome =
+  /** The reply may be an error. Until the next request begins, `keyspace.undo()` takes the changes back. */
+  | { readonly kind: 'done'; readonly reply: Reply; readonly changes: Changes }
+  /** A watched key has changed. */
+  | { readonly kind: 'conflict' }
+  /** The budget, or the stack of this thread, was too small. */
+  | { readonly kind: 'overrun' }
+  /** It is a blocking command on its own, and has found nothing. */
+  | { readonly kind: 'blocks'; readonly blocked: Blocked }
+  /** It has to run again with answers to these server calls, and with those that it had. */
+  | { readonly kind: 'asks'; readonly serverCalls: readonly string[] };
+
+/** Ends a request with this error, and without changes. A Source may throw it too. */
+export class Refused extends ScriptEnd {
+  readonly failure: Failure;
+  constructor(failure: Failure) {
+    super(failure.text);
+    this.failure = failure;
+  }
+}
+
+/** Some milliseconds, in which the node's own thread does nothing else. */
+const shortSteps = 250_000;
+/** Some work takes longer than its steps say. Then the clock sends the script to a thread, long before an election. */
+const shortMs = 150;
+
+/** The budget of a run on the node's thread that begins now. `time`: the monotonic clock, ms. */
+export function shortBudget(time: () => number): Budget {
+  const until = time() + shortMs;
+  return new Budget(shortSteps, undefined, () => time() > until);
+}
+
+/** As for any transaction. */
+const maxWrittenBytes = 16 * 1024 ** 2;
+/** What a request may hold before its end. Commands such as SETRANGE make much of few bytes. */
+const maxChangedBytes = 2 * maxWrittenBytes;
+/** MGET and KEYS may exceed the limit of other replies when they come alone, as in the kernel. */
+const maxPlainReplyBytes = 32 * 1024 ** 2;
+const maxReadKeys = 200_000;
+const maxChangedKeys = 100_000;
+const maxMessages = 100_000;
+
+const tooLarge = new Failure(`ERR too-large transaction of more than ${maxWrittenBytes} bytes; nothing was done`);
+const readTooMuch = new Failure(`ERR a script may read ${maxReadBytes} bytes of values; nothing was done`);
+const listedTooMuch = new Failure(
+  `ERR scripts, and commands between MULTI and EXEC, can list 1000000 keys of ${maxFoundBytes} bytes in all, and here are more; nothing was done`,
+);
+const execTooLarge = new Failure(`EXECABORT the commands made more than ${maxChangedBytes} bytes; nothing was done`);
+export const execTooLong = new Failure(`UNKNOWN EXEC took effect, but its reply has more than ${maxReplyBytes} bytes`);
+
+export const noChanges: Changes = {
+  wipes: false,
+  effects: [],
+  pages: [],
+  messages: [],
+  bytes: 0,
+  growth: 0,
+  onlyDeletes: true,
+  quarters: 0,
+};
+
+/** The scripts of an EXEC share the budget. */
+export function runRequest(request: Request, keyspace: Keyspace, budget: Budget): Outcome {
+  const { program, permissions, watched, answers } = request;
+  keyspace.begin(permissions, answers);
+  forgetCost();
+  let outcome: Outcome;
+  try {
+    if (watched && !keyspace.hasRevisions(watched.checks)) return { kind: 'conflict' };
+    const reply = runProgram(program, keyspace, budget);
+    const { blocked } = keyspace;
+    if (blocked && Array.isArray(program)) {
+      keyspace.undo();
+      return { kind: 'blocks', blocked };
+    }
+    // It reads the old values of keys that were only written, which may be long.
+    const changes = byClock(budget, () => keyspace.finish());
+    if (changes.bytes > maxWrittenBytes) throw new Refused(tooLarge);
+    outcome = { kind: 'done', reply: marked(reply, changes), changes };
+  } catch (error) {
+    keyspace.undo();
+    outcome = isOverrun(error, budget)
+      ? { kind: 'overrun' }
+      : { kind: 'done', reply: failureOf(error), changes: noChanges };
+  }
+  const { serverCalls } = keyspace;
+  if (!serverCalls) return outcome;
+  keyspace.undo();
+  return { kind: 'asks', serverCalls };
+}
+
+/** An error must not pass for a refusal if the request has had effects. */
+function marked(reply: Reply, { wipes, effects, messages }: Changes): Reply {
+  const hasEffects = wipes || effects.length + messages.length > 0;
+  return hasEffects && reply instanceof Failure ? new FailureAfterEffects(reply.text) : reply;
+}
+
+function failureOf(error: unknown): Failure {
+  if (error instanceof DeclaredKeyRefused) return noPermission;
+  return error instanceof Refused ? error.failure : new Failure(`ERR ${(error as Error).message}`);
+}
+
+function runProgram(program: Program, keyspace: Keyspace, budget: Budget): Reply {
+  if ('parts' in program) return runQueue(program.parts, keyspace, budget);
+  if ('source' in program) return longKeysIn(program.keys) ?? evaluate(program, keyspace, budget, 'ERR');
+  const reply = runCommand(program, keyspace, budget);
+  return sizeOf(reply) > maxPlainReplyBytes ? replyTooLong : reply;
+}
+
+const longKeysIn = (keys: readonly string[]): Failure | undefined => tooManyLong('keys of a script or EXEC', 128, keys);
+
+function runQueue(parts: readonly Part[], keyspace: Keyspace, budget: Budget): Reply {
+  const refusal = longKeysIn(parts.flatMap((part) => ('source' in part ? part.keys : keysOf(part))));
+  if (refusal) return refusal;
+  const replies: Reply[] = [];
+  const before = budget.steps;
+  let bytes = 0;
+  for (const part of parts) {
+    // Each of many commands may be too short to look at the budget itself. A few cheap ones stay, however late.
+    if (budget.steps - before + replies.length > 1_000) budget.checkClock();
+    const reply = 'source' in part ? evaluateQueued(part, keyspace, budget) : runCommand(part, keyspace, budget);
+    if (reply === foundTooMuch) throw new Refused(listedTooMuch);
+    if (keyspace.usage.bytes > maxChangedBytes) throw new Refused(execTooLarge);
+    bytes += sizeOf(reply);
+    if (bytes <= maxReplyBytes) replies.push(reply);
+  }
+  return bytes > maxReplyBytes ? execTooLong : replies;
+}
+
+/** Runs work that has no limit of steps: only the clock ends it. */
+const byClock = <T>(budget: Budget, work: () => T): T => paidBy({ settle: () => budget.settle(0) }, work);
+
+/** A command outside a script may take some tens of milliseconds, before it leaves the round for a thread. */
+const commandShare = 1 / 4;
+
+function runCommand(words: readonly string[], keyspace: Keyspace, budget: Budget): Reply {
+  keyspace.isInScript = false;
+  const reply = paidBy({ settle: (steps) => budget.settle(commandShare * steps) }, () => callCommand(keyspace, words));
+  budget.steps += commandShare * takeDeferredCost();
+  return reply;
+}
+
+// Scripts
+
+/** Ends a script that was refused a key which it has declared. Redis would not have started it. */
+class DeclaredKeyRefused extends ScriptEnd {}
+const noPermission = new Failure('NOPERM this user has no permissions to access one of the keys used as arguments');
+
+/** A script that is ended takes back its own writes, and the EXEC goes on unless the request has passed a limit. */
+function evaluateQueued(script: Script, keyspace: Keyspace, budget: Budget): Reply {
+  try {
+    return keyspace.atomically(() => evaluate(script, keyspace, budget, 'EXECABORT'));
+  } catch (error) {
+    if (error instanceof Refused || isOverrun(error, budget)) throw error;
+    return failureOf(error);
+  }
+}
+
+/** `code`: that of the errors of limits. */
+function evaluate(script: Script, keyspace: Keyspace, budget: Budget, code: string): Reply {
+  const { permissions, random } = keyspace;
+  let declared: ReadonlySet<string> | undefined;
+  const call = (words: readonly string[], isHeard: boolean, isReadOnly: boolean): Reply => {
+    budget.checkClock();
+    const refusal = refusalInScript(permissions, words);
+    if (refusal === keyRefusal) {
+      declared ??= new Set(script.keys);
+      if (keysOf(words).some((key) => declared!.has(key))) throw new DeclaredKeyRefused();
+    }
+    const reply = refusal ?? callCommand(keyspace, words, isReadOnly, isHeard);
+    if (reply === foundTooMuch) throw new Refused(listedTooMuch);
+    if (reply instanceof KeyTooLong) throw new Refused(reply);
+    const excess = excessOf(keyspace, budget);
+    if (excess) throw new Refused(new Failure(`${code} the script ${excess}; nothing was done`));
+    return reply;
+  };
+  keyspace.isInScript = true;
+  return runLua(script, { permissions, random, call }, budget);
+}
+
+function excessOf({ usage }: Keyspace, { thread }: Budget): string | undefined {
+  if (usage.readBytes > maxReadBytes) throw new Refused(readTooMuch);
+  if (usage.readKeys > maxReadKeys) return `used more than ${maxReadKeys} keys`;
+  if (usage.keys > maxChangedKeys) return `changed more than ${maxChangedKeys} keys`;
+  if (usage.messages > maxMessages) return `published more than ${maxMessages} messages`;
+  // In the steps of a short script only writes, such as copies, make so many bytes.
+  if (usage.bytes > maxChangedBytes && !thread) throw new Refused(tooLarge);
+  if (usage.bytes > maxChangedBytes) return `made more than ${maxChangedBytes} bytes of keys, values and messages`;
+  return undefined;
+}

@@ -1,0 +1,111 @@
+/**
+ * The sources of scripts, by their digests.
+ *
+ * Scripts that clients load, or run by their digests, are replicated (kept.ts). A node that does not know a digest
+ * first waits until it has applied what the leader had committed, so NOSCRIPT means that no node has kept it. Besides,
+ * a node remembers the scripts that it was sent whole. A batch carries the source of such a script.
+ */
+
+import { Failure } from '../../commands/replies/reply.js';
+import { overrun, problemOf } from '../../commands/scripts/run.js';
+import { sha1 } from '../../env/sha1.js';
+import { type AdministrationHost, askLeader } from '../../server/users/administer.js';
+import type { Reading } from '../reading.js';
+import { shortBudget } from '../run-request.js';
+import { KeptScripts } from './kept.js';
+import { Recent } from './recent.js';
+
+export interface ScriptsHost extends AdministrationHost {
+  readonly snapshots: { readonly loading: boolean };
+  readonly reading: Pick<Reading, 'behindBarrier'>;
+}
+
+const notKept = new Failure('CLUSTERDOWN no leader has kept the script within the time-out; send it again');
+
+const maxShared = 10_000;
+
+export class Scripts {
+  readonly #host: ScriptsHost;
+  readonly #sent = new Recent(10_000, 64 * 1024 ** 2);
+  /** The newest of those. A client that sends one script again and again then costs no digests. */
+  #last: string | undefined;
+  readonly #kept = new KeptScripts();
+  /** The index of the config entry as of which `#kept` was read. */
+  #asOf = -1;
+  /** Digests of scripts that this node has handed to the leader by itself. */
+  readonly #shared = new Set<string>();
+
+  constructor(host: ScriptsHost) {
+    this.#host = host;
+  }
+
+  /** The replicated scripts, as of the last applied entry. */
+  get kept(): KeptScripts {
+    this.#refresh();
+    return this.#kept;
+  }
+
+  #refresh(): void {
+    const { raft, store, snapshots } = this.#host;
+    const index = raft?.membership.index ?? 0;
+    if (index === this.#asOf || snapshots.loading) return;
+    const { first } = this.#kept;
+    this.#kept.read((key) => store.system(key));
+    if (store.applied >= index) this.#asOf = index;
+    // After SCRIPT FLUSH on any node.
+    if (this.#kept.first !== first) this.#forgetSent();
+  }
+
+  /** Remembers a source on this node alone. */
+  add(source: string): void {
+    // A flush that this node has applied must not take a later source with it.
+    this.#refresh();
+    if (source === this.#last) return;
+    this.#last = source;
+    this.#sent.add(sha1(source), source);
+  }
+
+  /** `digest` is in lower case. A source that was sent counts if it compiles, which only the leader may have tried. */
+  source(digest: string): string | undefined {
+    const kept = this.kept.source(digest);
+    const sent = kept === undefined ? this.#sent.get(digest) : undefined;
+    if (sent === undefined || this.#shared.has(digest)) return kept ?? sent;
+    const problem = problemOf(
+      sent,
+      shortBudget(() => this.#host.now()),
+    );
+    return problem === undefined || problem === overrun ? sent : undefined;
+  }
+
+  /** Resolves when this node knows the scripts that any node has kept by now. Rejects with a Failure. */
+  catchUp(): Promise<void> {
+    return this.#host.reading.behindBarrier(() => {}, false);
+  }
+
+  #forgetSent(): void {
+    this.#sent.clear();
+    this.#shared.clear();
+    this.#last = undefined;
+  }
+
+  /** A client runs by its digest a script that is not kept, and will do so on other nodes. */
+  share(digest: string, source: string): void {
+    if (this.#shared.has(digest)) return;
+    if (this.#shared.size >= maxShared) this.#shared.clear();
+    this.#shared.add(digest);
+    this.keep(source).catch(() => this.#shared.delete(digest));
+  }
+
+  /** Resolves when all nodes know a script, or have forgotten every script (`source`: undefined). */
+  async keep(source: string | undefined): Promise<void> {
+    const text = source === undefined ? {} : { source: Buffer.from(source, 'latin1').toString('base64') };
+    const { requestTimeoutMs } = this.#host.options;
+    const answer = await askLeader(this.#host, { request: 'script', ...text }, requestTimeoutMs);
+    const { again = false, index = 0 } = JSON.parse(answer) as { readonly again?: boolean; readonly index?: number };
+    if (again) throw notKept;
+    if (index > 0) await this.#host.users.until(index);
+    // The leader refuses what has no room in a record, and all of it while an older program is a member.
+    else if (source === undefined) this.#forgetSent();
+    else this.add(source);
+  }
+}

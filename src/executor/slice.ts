@@ -1,0 +1,81 @@
+/** Calls on the node's own thread, in a round or behind the read barrier: how many run before other events do. */
+
+import { refusalInScript } from '../commands/commands.js';
+import type { Allowed, Changes, Keyspace } from '../commands/keyspace.js';
+import { Failure, type Reply } from '../commands/replies/reply.js';
+import type { Clock } from '../env/env.js';
+import { maxWords } from '../store/packed-words.js';
+import { blockedAsTexts, type Call, noReplies, partsOf, type Stop } from './request.js';
+import { noChanges, type Program, runRequest, shortBudget } from './run-request.js';
+
+/** A few milliseconds. Steps decide, so that a busy machine makes the same rounds as an idle one. */
+const maxSteps = 450_000;
+/** What a call costs beside the steps of its scripts. */
+const stepsPerCall = 400;
+/** For work that takes longer than its steps say. */
+const maxMs = 25;
+
+export const revoked = new Failure('NOPERM this user no longer has the permissions for this command; nothing was done');
+
+export class Slice {
+  readonly time: () => number;
+  readonly #until: number;
+  #steps = 0;
+
+  constructor(clock: Pick<Clock, 'monotonic'>) {
+    this.time = () => clock.monotonic();
+    this.#until = this.time() + maxMs;
+  }
+
+  /** Never before the first call, so each slice makes progress. */
+  get isOver(): boolean {
+    return this.#steps >= maxSteps || (this.#steps > 0 && this.time() > this.#until);
+  }
+
+  /** Counts a call that has taken so many steps. */
+  count(steps: number): void {
+    this.spend(stepsPerCall + steps);
+  }
+
+  spend(steps: number): void {
+    this.#steps += steps;
+  }
+}
+
+export type Ran =
+  | { readonly reply: Reply; readonly changes: Changes }
+  | { readonly stop: Stop; readonly details: readonly string[] };
+
+/** Runs a call. Until the next one begins, `keyspace.undo()` takes its changes back. */
+export function runCall(call: Call, permissions: Allowed, keyspace: Keyspace, slice: Slice): Ran {
+  const { program, watched, answers } = call;
+  // Only a member with an older program sends so many.
+  if (wordsIn(program) > maxWords) return { stop: 'overrun', details: [] };
+  if (isRefused(program, permissions)) {
+    slice.count(0);
+    keyspace.begin(permissions);
+    return { reply: revoked, changes: noChanges };
+  }
+  const budget = shortBudget(slice.time);
+  const outcome = runRequest({ program, permissions, watched, answers }, keyspace, budget);
+  slice.count(budget.steps);
+  if (outcome.kind === 'done') return outcome;
+  if (outcome.kind === 'conflict') return { reply: noReplies, changes: noChanges };
+  if (outcome.kind === 'blocks') return { stop: 'blocks', details: blockedAsTexts(outcome.blocked) };
+  return { stop: outcome.kind, details: outcome.kind === 'asks' ? outcome.serverCalls : [] };
+}
+
+function wordsIn(program: Program): number {
+  if ('parts' in program) return program.parts.reduce((sum, part) => sum + wordsIn(part), 0);
+  return 'source' in program ? program.keys.length + program.args.length : program.length;
+}
+
+/** The front has checked the call, but the permissions may have changed since then. */
+export function isRefused(program: Program, permissions: Allowed): boolean {
+  if (permissions === 'all') return false;
+  for (const part of partsOf(program)) {
+    const words = 'source' in part ? [part.isReadOnly ? 'eval_ro' : 'eval', '', '0'] : part;
+    if (refusalInScript(permissions, words)) return true;
+  }
+  return false;
+}

@@ -1,0 +1,160 @@
+/**
+ * What a blocked command waits for, as plain data: its *sources*, and the words around them. So the command can be put
+ * together again from all of its sources, or from some.
+ *
+ * A *wide* wait has too many sources for an object each. They stay in one string, which a `SourceTable` indexes.
+ */
+
+import type { Blocked } from '../commands/keyspace.js';
+import { Reader, Writer } from '../commands/replies/wire.js';
+import { type Id, idOf, idText } from '../commands/streams/ids.js';
+import { waitingRead } from '../commands/streams/reading.js';
+import { ValueType } from '../store/collections.js';
+
+type Words = readonly string[];
+
+export interface Source {
+  readonly key: string;
+  /** For XREAD, the id after which it reads. Otherwise empty. */
+  readonly after: Id;
+  /** Ascends in the order of the command. */
+  readonly order: number;
+}
+
+export interface Wait {
+  /** 0: for ever. */
+  readonly timeoutMs: number;
+  /** A key of another type does not wake it. */
+  readonly type: ValueType;
+  /** Of XREADGROUP. */
+  readonly group: string | undefined;
+  /** The words before the keys and their number, and those after the keys and their ids. */
+  readonly head: Words;
+  readonly tail: Words;
+  readonly hasCount: boolean;
+  readonly sources: readonly Source[] | WideSources;
+}
+
+interface WideSources {
+  /** Key and id of each, as the texts of a batch. */
+  readonly encoded: string;
+  readonly count: number;
+}
+
+/** Sources of this weight take a few milliseconds. More make a wait wide. */
+export const maxWeight = 2_000;
+export const weightOf = (key: string): number => 1 + (key.length >> 7);
+
+/** `sent`: the command that has found nothing. */
+export function waitOf(sent: Words, { timeoutMs, keys, words = sent }: Blocked): Wait {
+  const name = words[0]!.toLowerCase();
+  const sources = sourcesOf(keys, name === 'xread' ? words.slice(-keys.length) : undefined);
+  if (name.startsWith('x'))
+    return { ...waitingRead(words), timeoutMs, type: ValueType.stream, tail: [], hasCount: false, sources };
+  const hasCount = name.endsWith('mpop');
+  const [head, tail] = [words.slice(0, hasCount ? 2 : 1), words.slice((hasCount ? 3 : 1) + keys.length)];
+  const type = name.startsWith('bz') ? ValueType.zset : ValueType.list;
+  return { timeoutMs, type, group: undefined, head, tail, hasCount, sources };
+}
+
+function sourcesOf(keys: Words, ids: Words | undefined): Wait['sources'] {
+  const afterOf = (at: number): Id => (ids ? idOf(ids[at]!) : '');
+  if (keys.reduce((sum, key) => sum + weightOf(key), 0) <= maxWeight)
+    return keys.map((key, order) => ({ key, after: afterOf(order), order }));
+  const pieces: Buffer[] = [];
+  // A string that is joined from millions of small ones would take many times its length.
+  for (let at = 0; at < keys.length; ) {
+    const writer = new Writer();
+    for (const end = Math.min(at + maxWeight, keys.length); at < end; at++) {
+      writer.text(keys[at]!);
+      writer.text(afterOf(at));
+    }
+    pieces.push(Buffer.from(writer.content, 'latin1'));
+  }
+  return { encoded: Buffer.concat(pieces).toString('latin1'), count: keys.length };
+}
+
+/** The command on these of its sources. */
+export function commandOf({ type, group, head, tail, hasCount }: Wait, sources: readonly Source[]): Words {
+  const keys = sources.map(({ key }) => key);
+  const ids = type === ValueType.stream ? sources.map(({ after }) => (group === undefined ? idText(after) : '>')) : [];
+  return [...head, ...(hasCount ? [String(keys.length)] : []), ...keys, ...ids, ...tail];
+}
+
+/** V8's own hash is of no use here: it sees only the length of a long key. */
+export function hashOf(key: string, seed: number): number {
+  let hash = seed;
+  for (let at = 0; at < key.length; at++) {
+    hash = Math.imul(hash ^ key.charCodeAt(at), 0x5bd1e995);
+    hash ^= hash >>> 15;
+  }
+  return hash;
+}
+
+function sourceFrom(reader: Reader): Source {
+  const order = reader.at;
+  return { key: reader.text(), after: reader.text(), order };
+}
+
+/** The sources of a wide wait: a hash table that a *scan* fills, one source at a time. */
+export class SourceTable {
+  readonly #sources: WideSources;
+  readonly #seed: number;
+  /** Open addressing. The offset of a source, plus 1; 0: free. */
+  readonly #slots: Int32Array;
+  /** The scan goes round, so one that is often prolonged still reaches every source. */
+  #scan: Reader;
+  #unscanned: number;
+
+  constructor(sources: WideSources, seed: number) {
+    this.#sources = sources;
+    this.#seed = seed;
+    this.#slots = new Int32Array(2 ** Math.ceil(Math.log2(2 * sources.count)));
+    this.#scan = new Reader(sources.encoded);
+    this.#unscanned = sources.count;
+  }
+
+  get isScanned(): boolean {
+    return this.#unscanned === 0;
+  }
+
+  /** Lets the scan visit every source once more. */
+  scanAgain(): void {
+    this.#unscanned = this.#sources.count;
+  }
+
+  /** The next source of the scan. `find` knows its key from now on. */
+  scanNext(): Source {
+    if (this.#scan.isDone) this.#scan = new Reader(this.#sources.encoded);
+    this.#unscanned--;
+    const source = sourceFrom(this.#scan);
+    const slot = this.#slotOf(source.key, hashOf(source.key, this.#seed));
+    const known = this.#sourceIn(slot);
+    // Of two sources with one key, that with the lower id finds whatever the other one would.
+    if (known && known.after <= source.after) return known;
+    this.#slots[slot] = source.order + 1;
+    return source;
+  }
+
+  /** `hash`: of the key, with the seed of this table. */
+  find(key: string, hash: number): Source | undefined {
+    return this.#sourceIn(this.#slotOf(key, hash));
+  }
+
+  *[Symbol.iterator](): Generator<Source> {
+    for (const reader = new Reader(this.#sources.encoded); !reader.isDone; ) yield sourceFrom(reader);
+  }
+
+  /** The slot that has the key, or else the free one for it. */
+  #slotOf(key: string, hash: number): number {
+    const mask = this.#slots.length - 1;
+    let slot = hash & mask;
+    while (this.#slots[slot] !== 0 && this.#sourceIn(slot)!.key !== key) slot = (slot + 1) & mask;
+    return slot;
+  }
+
+  #sourceIn(slot: number): Source | undefined {
+    const offset = this.#slots[slot]! - 1;
+    return offset < 0 ? undefined : sourceFrom(new Reader(this.#sources.encoded, offset));
+  }
+}

@@ -1,0 +1,505 @@
+/**
+ * Blocked clients. A blocking command that has found nothing comes back to the node that was asked, and waits here. No
+ * other node knows of it, so a change of leader does not concern it.
+ *
+ * Waiters that need the same of a key share a *queue*: an element, an entry after one id, or an entry for one group.
+ * When this node applies a round that touches a key, it *probes* the key's queues. While a queue is *ready*, its
+ * waiters run their commands, oldest first, on one write buffer over the node's state, which is then discarded. Those
+ * that have found something make an *attempt*: their command goes the way of any other. So one element wakes one
+ * waiter at the cost of one, and a hundred elements wake a hundred in one batch. An attempt finds nothing if a client
+ * of another node was quicker; its waiter keeps its place.
+ *
+ * A wide waiter (wait.ts) would take too long to join its queues, or to run its command. It is a *guest* only in those
+ * queues that a round has touched or its scan has found ready, until they are not ready. It attempts only their keys.
+ *
+ * Invariants:
+ *
+ * - A waiter is probed after each attempt, and after each later round that touches its key. The scan of a wide waiter
+ *   looks at each key that its table did not know at that round, or whose queue it could not join. So no waiter misses
+ *   a change.
+ * - A queue is not probed while one of its waiters makes an attempt. So none overtakes an older one.
+ * - Only the result of an attempt ends it: a time-out is nil only if no attempt can still take effect.
+ * - No attempt begins for a client that has left.
+ */
+
+import { type Allowed, Keyspace, type Surroundings } from '../commands/keyspace.js';
+import { nameOf } from '../commands/long-names.js';
+import { Failure, nullArray, type Reply } from '../commands/replies/reply.js';
+import { answersRead } from '../commands/streams/reading.js';
+import { Stream } from '../commands/streams/stream.js';
+import type { Timer } from '../env/env.js';
+import type { PartHost } from '../replica/host.js';
+import type { Users } from '../replica/users/users.js';
+import type { Client } from '../server/clients/client.js';
+import { ValueType } from '../store/collections.js';
+import { EffectCode, EffectReader, isRound, readRound } from '../store/rounds.js';
+import { refusedFor } from './errors.js';
+import type { Reading } from './reading.js';
+import { runCall, type Slice } from './slice.js';
+import { commandOf, hashOf, maxWeight, type Source, SourceTable, type Wait, weightOf } from './wait.js';
+
+/** So many waiters of a queue compete in one probe. The next ones follow when their attempts are over. */
+const maxWave = 256;
+/** A probe takes no further queue once it has looked at so many queues and waiters. */
+const maxProbed = 2_000;
+/** The effects of a larger round are read in slices. */
+const maxEffectBytes = 64 * 1024;
+/** How often the node looks for deleted streams, and whether it is cut off. */
+const lookMs = 100;
+/** So many streams of group readers are looked at each time. */
+const streamsPerLook = 2_000;
+/** How often it has a majority confirm that it is not. */
+const confirmMs = 1_000;
+/** Timers of Node.js take no longer time. */
+const maxTimerMs = 2 ** 31 - 1;
+
+const streamGone = new Failure('UNBLOCKED the stream key no longer exists');
+export const clientLeft = new Failure('UNBLOCKED the client has closed its side of the connection; nothing was done');
+
+export interface WaitersHost extends PartHost {
+  readonly reading: Pick<Reading, 'again' | 'behindBarrier'>;
+  readonly users: Pick<Users, 'permissionsOf'>;
+  readonly connections: { readOn(client: Client): void };
+}
+
+/** What a waiter needs of one key. */
+interface Need extends Pick<Wait, 'type' | 'group'>, Pick<Source, 'key' | 'after'> {}
+
+interface Queue extends Need {
+  /** Its names among keys, and among the queues of its key. */
+  readonly keyName: string;
+  readonly name: string;
+  /** Oldest first. */
+  readonly waiters: Set<Waiter>;
+  readonly guests: Set<Waiter>;
+  attempts: number;
+}
+
+export interface Waiter {
+  readonly number: number;
+  readonly client: Client;
+  readonly wait: Wait;
+  /** Of a wide waiter. */
+  readonly table: SourceTable | undefined;
+  /** Those that it is in, and the weight of their keys. */
+  readonly queues: Map<Queue, Source>;
+  weight: number;
+  /** The command of its attempt. */
+  words: readonly string[];
+  timer: Timer | undefined;
+  isAttempting: boolean;
+  /** Its reply, unless an attempt under way finds something. */
+  last: Reply | undefined;
+  /** Set while it sleeps. */
+  wake: ((last: Reply | undefined) => void) | undefined;
+}
+
+/** XREAD, which leaves what it finds to others. */
+const takesNothing = ({ type, group }: Pick<Need, 'type' | 'group'>) =>
+  type === ValueType.stream && group === undefined;
+
+/** What it costs to look at a key. */
+const stepsFor = (key: string): number => 100 + key.length;
+
+/** The write buffer of one probe. */
+class Preview {
+  readonly #keyspace: Keyspace;
+  /** The stream that was opened last, because the queues of a key follow each other. */
+  #opened: { readonly key: string; readonly stream: Stream } | undefined;
+
+  constructor(keyspace: Keyspace) {
+    this.#keyspace = keyspace;
+  }
+
+  /** XREADGROUP fails when its stream is deleted. */
+  isGone({ key, group }: Need): boolean {
+    return group !== undefined && this.#keyspace.get(key)?.type !== ValueType.stream;
+  }
+
+  /** Whether a command with this need would not block. */
+  isReady({ key, type, group, after }: Need): boolean {
+    if (this.#keyspace.get(key)?.type !== type) return group !== undefined;
+    if (type !== ValueType.stream) return true;
+    try {
+      if (this.#opened?.key !== key) this.#opened = { key, stream: new Stream(this.#keyspace, key) };
+      return answersRead(this.#opened.stream, group, after);
+    } catch {
+      // The stream is damaged, which the attempt tells the client.
+      return true;
+    }
+  }
+
+  /** Takes what a command would take. */
+  run(words: readonly string[], permissions: Allowed, slice: Slice): void {
+    this.#opened = undefined;
+    runCall({ program: words }, permissions, this.#keyspace, slice);
+  }
+}
+
+export class Waiters {
+  readonly #host: WaitersHost;
+  readonly #byClient = new Map<Client, Waiter>();
+  readonly #wide = new Set<Waiter>();
+  /** Of all their tables. */
+  #seed: number | undefined;
+  /** By the name of their key, and by their own. */
+  readonly #queues = new Map<string, Map<string, Queue>>();
+  readonly #ofGroups = new Set<Queue>();
+  /** What the next probe has to look at: queues, large rounds, and wide waiters whose scan can go on. */
+  readonly #touched = new Set<Queue>();
+  #unread: EffectReader[] = [];
+  readonly #scanning = new Set<Waiter>();
+  #willProbe = false;
+  #lastNumber = 0;
+  /** Runs while there are waiters. */
+  #looking: Timer | undefined;
+  /** The search for deleted streams that is under way, and the revision at which the last one began. */
+  #search: Iterator<void> | undefined;
+  #searchedAt = 0;
+  #confirmedAt = 0;
+  #isConfirming = false;
+  #isStopped = false;
+
+  constructor(host: WaitersHost) {
+    this.#host = host;
+  }
+
+  get size(): number {
+    return this.#byClient.size;
+  }
+
+  has(key: string): boolean {
+    return this.#queues.has(nameOf(key));
+  }
+
+  /** A command has found nothing. The caller calls `sleep` until it has a reply, and then `remove`. */
+  add(client: Client, wait: Wait): Waiter {
+    const { env, connections } = this.#host;
+    const { sources, timeoutMs } = wait;
+    const isWide = 'encoded' in sources;
+    if (isWide) this.#seed ??= Math.floor(env.random.float() * 2 ** 31);
+    const waiter: Waiter = {
+      number: ++this.#lastNumber,
+      client,
+      wait,
+      table: isWide ? new SourceTable(sources, this.#seed!) : undefined,
+      queues: new Map(),
+      weight: 0,
+      words: isWide ? [] : commandOf(wait, sources),
+      timer: undefined,
+      isAttempting: false,
+      last: client.hasLeft ? clientLeft : this.#isStopped ? refusedFor('stopping') : undefined,
+      wake: undefined,
+    };
+    this.#byClient.set(client, waiter);
+    if (timeoutMs > 0) this.#endAt(waiter, this.#host.now() + timeoutMs);
+    if (this.#looking === undefined) {
+      this.#confirmedAt = this.#host.now();
+      this.#looking = env.timers.every(lookMs, () => this.#host.guard(() => this.#look()));
+    }
+    client.isBlocked = true;
+    connections.readOn(client);
+    if (isWide) this.#wide.add(waiter);
+    else for (const source of sources) this.#join(waiter, source);
+    this.#resumeScan(waiter);
+    return waiter;
+  }
+
+  /** Puts a waiter into the queue for a source, and has that probed. */
+  #join(waiter: Waiter, source: Source): void {
+    const queue = this.#queueFor(waiter.wait, source);
+    this.#touch(queue);
+    if (waiter.queues.has(queue)) return;
+    (waiter.table ? queue.guests : queue.waiters).add(waiter);
+    waiter.queues.set(queue, source);
+    waiter.weight += weightOf(queue.key);
+    if (waiter.isAttempting) queue.attempts++;
+  }
+
+  #queueFor({ type, group }: Wait, { key, after }: Source): Queue {
+    const [keyName, name] = [nameOf(key), group === undefined ? `${type}${after}` : `g${nameOf(group)}`];
+    const queues = this.#queues.get(keyName) ?? new Map<string, Queue>();
+    let queue = queues.get(name);
+    if (queue) return queue;
+    queue = { key, type, group, after, keyName, name, waiters: new Set(), guests: new Set(), attempts: 0 };
+    this.#queues.set(keyName, queues.set(name, queue));
+    if (group !== undefined) this.#ofGroups.add(queue);
+    return queue;
+  }
+
+  /** The waiter makes no attempt. */
+  #leave(waiter: Waiter, queue: Queue): void {
+    waiter.queues.delete(queue);
+    waiter.weight -= weightOf(queue.key);
+    (waiter.table ? queue.guests : queue.waiters).delete(waiter);
+    if (queue.waiters.size + queue.guests.size > 0) return;
+    const queues = this.#queues.get(queue.keyName)!;
+    queues.delete(queue.name);
+    if (queues.size === 0) this.#queues.delete(queue.keyName);
+    this.#ofGroups.delete(queue);
+    this.#touched.delete(queue);
+  }
+
+  /** Resolves with undefined when it is time for an attempt, or with the reply of a waiter that gets no element. */
+  sleep(waiter: Waiter): Promise<Reply | undefined> {
+    this.#attempted(waiter);
+    if (waiter.last !== undefined) return Promise.resolve(waiter.last);
+    return new Promise((resolve) => {
+      waiter.wake = resolve;
+    });
+  }
+
+  remove(waiter: Waiter): void {
+    this.#attempted(waiter);
+    waiter.timer?.cancel();
+    waiter.client.isBlocked = false;
+    this.#byClient.delete(waiter.client);
+    this.#wide.delete(waiter);
+    this.#scanning.delete(waiter);
+    for (const queue of waiter.queues.keys()) this.#leave(waiter, queue);
+    if (this.size > 0) return;
+    this.#looking?.cancel();
+    this.#looking = undefined;
+    // A search that is under way holds on to its waiter.
+    this.#search = undefined;
+    this.#unread = [];
+  }
+
+  /** The keys may have been touched during the attempt, or it has failed and left its element to the next waiter. */
+  #attempted(waiter: Waiter): void {
+    if (!waiter.isAttempting) return;
+    waiter.isAttempting = false;
+    for (const queue of waiter.queues.keys()) if (--queue.attempts === 0) this.#touch(queue);
+  }
+
+  // What ends a wait without an element
+
+  /** Makes a client's command reply with `last`. False: the client is not blocked. */
+  unblock(client: Client, last: Reply): boolean {
+    const waiter = this.#byClient.get(client);
+    if (!waiter) return false;
+    if (waiter.last === undefined || last === clientLeft) waiter.last = last;
+    this.#wake(waiter);
+    return true;
+  }
+
+  left(client: Client): void {
+    this.unblock(client, clientLeft);
+  }
+
+  #wake(waiter: Waiter): void {
+    waiter.wake?.(waiter.last);
+    waiter.wake = undefined;
+  }
+
+  #endAt(waiter: Waiter, deadline: number): void {
+    const ms = Math.ceil(deadline - this.#host.now());
+    if (ms <= 0) this.unblock(waiter.client, nullArray);
+    else waiter.timer = this.#host.env.timers.after(Math.min(ms, maxTimerMs), () => this.#endAt(waiter, deadline));
+  }
+
+  #endAll(last: Failure): void {
+    for (const client of this.#byClient.keys()) this.unblock(client, last);
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#endAll(refusedFor('stopping'));
+    this.#looking?.cancel();
+    for (const { timer } of this.#byClient.values()) timer?.cancel();
+  }
+
+  #look(): void {
+    const { store, options } = this.#host;
+    if (!store.loading) this.#lookForDeleted();
+    const unconfirmedMs = this.#host.now() - this.#confirmedAt;
+    if (unconfirmedMs > confirmMs + options.requestTimeoutMs) this.#endAll(refusedFor('no-leader'));
+    else if (unconfirmedMs >= confirmMs && !this.#isConfirming) void this.#confirm();
+  }
+
+  /** Plain entries and expiry create no collection, but they delete streams. An idle store needs no search. */
+  #lookForDeleted(): void {
+    if (this.#ofGroups.size + this.#wide.size === 0) return;
+    const { revision } = this.#host.store.stats();
+    if (!this.#search && revision === this.#searchedAt) return;
+    if (!this.#search) [this.#search, this.#searchedAt] = [this.#searchForDeleted(), revision];
+    for (let n = 0; n <= streamsPerLook && this.#search; n++) if (this.#search.next().done) this.#search = undefined;
+  }
+
+  /** Pauses after each stream. It leaves out later waiters, which are probed or scanned, so that it ends. */
+  *#searchForDeleted(): Generator<void> {
+    const { store } = this.#host;
+    const isGone = (key: string): boolean => store.read(key, store.logTime)?.type !== ValueType.stream;
+    const wide = [...this.#wide].filter(({ wait }) => wait.group !== undefined);
+    for (const queue of [...this.#ofGroups]) {
+      if (isGone(queue.key)) this.#touch(queue);
+      yield;
+    }
+    for (const waiter of wide)
+      for (const source of waiter.table!) {
+        if (!this.#wide.has(waiter)) break;
+        if (isGone(source.key)) this.#invite(waiter, source);
+        yield;
+      }
+  }
+
+  /** A node that is cut off would never see an element. With `--read stale` the barrier passes without a leader. */
+  async #confirm(): Promise<void> {
+    const host = this.#host;
+    this.#isConfirming = true;
+    const isConfirmed = await host.reading.behindBarrier(() => Boolean(host.raft?.leader), false).catch(() => false);
+    if (isConfirmed) this.#confirmedAt = host.now();
+    this.#isConfirming = false;
+  }
+
+  // What wakes a waiter
+
+  /** The store has applied this entry. */
+  applied(record: Uint8Array): void {
+    const round = isRound(record) ? readRound(record) : undefined;
+    if (!round) return;
+    if (round.effects.length > maxEffectBytes) {
+      this.#unread.push(new EffectReader(Buffer.from(round.effects)));
+      this.#probeSoon();
+    } else for (const effect = new EffectReader(round.effects); effect.next(); ) this.#notice(effect);
+  }
+
+  #notice(effect: EffectReader): void {
+    if (effect.code !== EffectCode.put && effect.code !== EffectCode.delete) return;
+    const { key } = effect;
+    const queues = this.#queues.get(nameOf(key));
+    if (queues) for (const queue of queues.values()) this.#touch(queue);
+    if (this.#wide.size === 0) return;
+    const hash = hashOf(key, this.#seed!);
+    for (const waiter of this.#wide) {
+      const source = waiter.table!.find(key, hash);
+      if (source) this.#invite(waiter, source);
+    }
+  }
+
+  /** Makes a wide waiter a guest of a source's queue. One that is in too many leaves the source to its scan. */
+  #invite(waiter: Waiter, source: Source): void {
+    if (waiter.weight < maxWeight) this.#join(waiter, source);
+    else waiter.table!.scanAgain();
+  }
+
+  /** The store has loaded a snapshot. */
+  loaded(): void {
+    for (const queues of this.#queues.values()) for (const queue of queues.values()) this.#touch(queue);
+    for (const waiter of this.#wide) {
+      waiter.table!.scanAgain();
+      this.#resumeScan(waiter);
+    }
+  }
+
+  #resumeScan(waiter: Waiter): void {
+    if (!waiter.table || waiter.table.isScanned) return;
+    this.#scanning.add(waiter);
+    this.#probeSoon();
+  }
+
+  #touch(queue: Queue): void {
+    this.#touched.add(queue);
+    this.#probeSoon();
+  }
+
+  #probeSoon(): void {
+    if (this.#willProbe || this.#isStopped) return;
+    this.#willProbe = true;
+    const probing = this.#host.reading.again((surroundings, slice) => this.#probe(surroundings, slice));
+    probing.catch((error) =>
+      this.#host.guard(() => {
+        if (!this.#isStopped) throw error;
+      }),
+    );
+  }
+
+  #probe(surroundings: Surroundings, slice: Slice): void {
+    const { store } = this.#host;
+    const preview = new Preview(new Keyspace(store, surroundings));
+    // A scan must not see what the commands take: their attempts may fail.
+    this.#readOn(slice);
+    this.#scan(preview, slice);
+    this.#serve(this.#collect(preview), preview, slice);
+    this.#willProbe = false;
+    if (this.#touched.size + this.#unread.length + this.#scanning.size > 0) this.#probeSoon();
+  }
+
+  #readOn(slice: Slice): void {
+    while (this.#unread.length > 0 && !slice.isOver) {
+      const effect = this.#unread[0]!;
+      if (effect.next()) this.#notice(effect);
+      else this.#unread.shift();
+      slice.spend(20 + effect.keyLength + 10 * this.#wide.size);
+    }
+  }
+
+  #scan(preview: Preview, slice: Slice): void {
+    for (const waiter of this.#scanning) {
+      const { wait, table } = waiter;
+      this.#scanning.delete(waiter);
+      while (!table!.isScanned && waiter.weight < maxWeight) {
+        // It goes last in the next probe.
+        if (slice.isOver) return void this.#scanning.add(waiter);
+        const source = table!.scanNext();
+        const { key, after } = source;
+        if (preview.isReady({ key, after, type: wait.type, group: wait.group })) this.#join(waiter, source);
+        slice.spend(stepsFor(key));
+      }
+    }
+  }
+
+  /** The waiters that the touched queues may serve, oldest first. */
+  #collect(preview: Preview): readonly (readonly [Waiter, Queue])[] {
+    const due: [Waiter, Queue][] = [];
+    let looked = 0;
+    for (const queue of this.#touched) {
+      if (due.length + looked++ >= maxProbed) break;
+      this.#touched.delete(queue);
+      if (queue.attempts > 0) continue;
+      const isReady = preview.isReady(queue);
+      for (const guest of queue.guests) {
+        if (isReady) due.push([guest, queue]);
+        else {
+          this.#leave(guest, queue);
+          this.#resumeScan(guest);
+        }
+      }
+      if (!isReady) continue;
+      let left = takesNothing(queue) || preview.isGone(queue) ? queue.waiters.size : maxWave;
+      for (const waiter of queue.waiters) if (waiter.wake && due.push([waiter, queue]) && --left === 0) break;
+    }
+    return due.sort(([a], [b]) => a.number - b.number);
+  }
+
+  #serve(due: readonly (readonly [Waiter, Queue])[], preview: Preview, slice: Slice): void {
+    // The attempts that have emptied a queue touch it again, even if they fail.
+    const emptied = new Set<Queue>();
+    let hasServed = false;
+    for (const [waiter, queue] of due) {
+      if (!waiter.wake || emptied.has(queue)) continue;
+      if (hasServed && slice.isOver) this.#touched.add(queue);
+      else if (preview.isReady(queue)) {
+        this.#serveOne(waiter, preview, slice);
+        hasServed = true;
+        // It has left its element to a waiter that may be in a later wave.
+        if (!waiter.isAttempting) this.#touched.add(queue);
+      } else emptied.add(queue);
+    }
+  }
+
+  #serveOne(waiter: Waiter, preview: Preview, slice: Slice): void {
+    const { client, wait, queues } = waiter;
+    slice.spend(100 * waiter.weight);
+    if ([...queues.keys()].some((queue) => preview.isGone(queue))) return void this.unblock(client, streamGone);
+    if (waiter.table) {
+      const ready = [...queues].flatMap(([queue, source]) => (preview.isReady(queue) ? [source] : []));
+      ready.sort((a, b) => a.order - b.order);
+      waiter.words = commandOf(wait, ready);
+    }
+    if (!takesNothing(wait)) preview.run(waiter.words, this.#host.users.permissionsOf(client.identity), slice);
+    waiter.isAttempting = true;
+    for (const queue of queues.keys()) queue.attempts++;
+    this.#wake(waiter);
+  }
+}

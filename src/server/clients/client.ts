@@ -1,0 +1,88 @@
+/** What the node knows of a client: its user, the settings of its connection, and its subscriptions. */
+import { categories } from '../../protocol/needs.js';
+import { mayHear, type Permissions } from '../../protocol/permissions.js';
+import type { Identity } from '../../replica/users/users.js';
+import type { Protocol } from '../../store/store.js';
+
+export interface Client {
+  /** Unique among all connections since the node began. */
+  readonly id: number;
+  /** `host:port` of the client. */
+  readonly remote: string;
+  /** When it connected, ms of the monotonic clock. */
+  readonly since: number;
+  /** What it speaks. */
+  readonly protocol: Protocol;
+  identity: Identity;
+  name: string;
+  /** Set by CLIENT SETINFO. */
+  libraryName: string;
+  libraryVersion: string;
+  /** The version of RESP that it has chosen. */
+  version: 2 | 3;
+  /** On the line protocol: it had sent REPLIES RAW before its last request. */
+  isRaw: boolean;
+  /** A command that was to be queued since MULTI is refused, so its EXEC will carry out nothing. */
+  abortsExec: boolean;
+  /** READONLY was its last word on that: it treats this node as a replica. */
+  isReadOnly: boolean;
+  /** It waits for an element (src/executor/waiters.ts). */
+  isBlocked: boolean;
+  /** It has sent FIN, or its connection has ended. */
+  hasLeft: boolean;
+  /** Its pattern `*` stands only for the channels that its user may hear. */
+  hasFilteredWildcard: boolean;
+  /** The name by which it has last asked for the master with SENTINEL. */
+  masterName: string | undefined;
+  /** The names of what it has subscribed to (pubsub.ts), by their kind. */
+  readonly subscriptions: Readonly<Record<'channel' | 'pattern' | 'shard', Set<string>>>;
+}
+
+const newSubscriptions = () => ({
+  channel: new Set<string>(),
+  pattern: new Set<string>(),
+  shard: new Set<string>(),
+});
+/** Clients of the line protocol have none, and share these. */
+const none = newSubscriptions();
+
+export function newClient(id: number, remote: string, since: number, protocol: Protocol, identity: Identity): Client {
+  const subscriptions = protocol === 'line' ? none : newSubscriptions();
+  return {
+    id,
+    remote,
+    since,
+    protocol,
+    identity,
+    name: '',
+    libraryName: '',
+    libraryVersion: '',
+    version: 2,
+    isRaw: false,
+    abortsExec: false,
+    isReadOnly: false,
+    isBlocked: false,
+    hasLeft: false,
+    hasFilteredWildcard: false,
+    masterName: undefined,
+    subscriptions,
+  };
+}
+
+/** Whether a client may still hear what it has subscribed to. */
+export function keepsSubscriptions(client: Client, permissions: Permissions | 'all' | 'none'): boolean {
+  if (permissions === 'all') return true;
+  const { channel, pattern, shard } = client.subscriptions;
+  if (permissions === 'none' || (permissions.categories & categories.pubsub) === 0) return typeOf(client) === 'normal';
+  const patterns = [...pattern].filter((name) => name !== '*' || !client.hasFilteredWildcard);
+  return [...channel, ...shard, ...patterns].every((name) => mayHear(permissions, name));
+}
+
+/** Whether only some commands are allowed. RESP3 tells messages from replies, so it allows all. */
+export function isSubscriber(client: Client): boolean {
+  return client.version === 2 && typeOf(client) === 'pubsub';
+}
+
+export function typeOf({ subscriptions: { channel, pattern, shard } }: Client): 'normal' | 'pubsub' {
+  return channel.size + pattern.size + shard.size > 0 ? 'pubsub' : 'normal';
+}

@@ -1,0 +1,89 @@
+/** The commands of publish and subscribe, over pubsub.ts. */
+
+import { globOf } from '../../commands/listing/glob.js';
+import { encode, Failure, Ready, type Reply, Several } from '../../commands/replies/reply.js';
+import { subcommandSyntaxError } from '../../commands/table/lookup.js';
+import { inSlices, itemsInRow } from '../../executor/pause.js';
+import { reservedChannelError } from '../../protocol/sentinel.js';
+import { type Handler, type Request, type Subcommands, subcommand } from '../requests/handler.js';
+import type { Kind } from './pubsub.js';
+
+/**
+ * Changes subscriptions, very many in slices. The confirmations of a slice leave before other clients run, because no
+ * message may precede that of its channel. Those in an EXEC have to wait for their place in its reply.
+ */
+function confirmed(request: Request, names: readonly string[], change: (names: readonly string[]) => Reply) {
+  if (names.length <= itemsInRow) return change(names);
+  const { node, client, writeAhead } = request;
+  const changing = inSlices(node, names, (some) => {
+    if (node.connections.isGone(client)) return [];
+    const bytes = encode(change(some), client.version === 3);
+    writeAhead?.(bytes);
+    return writeAhead ? [] : [new Ready(bytes, bytes)];
+  });
+  return changing.then((replies) => new Several(replies));
+}
+
+function subscribes(kind: Kind): Handler {
+  return (request) => {
+    const { node, client, words } = request;
+    const names = words.slice(1);
+    const subscribe = (some: readonly string[]) => node.pubsub.subscribe(kind, client, some);
+    return node.pubsub.refusalOf(kind, names) ?? confirmed(request, names, subscribe);
+  };
+}
+function unsubscribes(kind: Kind): Handler {
+  return (request) => {
+    const { node, client, words } = request;
+    const names = words.length > 1 ? words.slice(1) : [...client.subscriptions[kind]];
+    return confirmed(request, names, (some) => node.pubsub.unsubscribe(kind, client, some));
+  };
+}
+function publishes(kind: 'channel' | 'shard'): Handler {
+  return ({ node, words }) => {
+    const [, name, message] = words;
+    const error = reservedChannelError(name!);
+    return error ? new Failure(error) : node.pubsub.publish(kind, name!, message!);
+  };
+}
+
+async function names({ node, words }: Request, kind: Kind): Promise<Reply> {
+  const glob = globOf(words[2] ?? '*');
+  return glob instanceof Failure ? glob : node.matcher.names(glob, await node.pubsub.names(kind));
+}
+
+/**
+ * Counts of the whole cluster. A program that adds up what it hears from every node asks the replicas with READONLY,
+ * and hears 0 there.
+ */
+async function counts({ node, client, words }: Request, kind: Kind): Promise<Reply> {
+  return inSlices(node, words.slice(2), async (asked) => {
+    const found = client.isReadOnly ? asked.map(() => 0) : await node.pubsub.counts(kind, asked);
+    return asked.flatMap((name, i) => [name, found[i]!]);
+  });
+}
+
+const channels =
+  (kind: 'channel' | 'shard'): Handler =>
+  (request) =>
+    request.words.length <= 3 ? names(request, kind) : subcommandSyntaxError(request.words);
+
+export const pubsubSubcommands: Subcommands = {
+  channels: channels('channel'),
+  numsub: (request) => counts(request, 'channel'),
+  numpat: async ({ node }) => (await node.pubsub.names('pattern')).length,
+  shardchannels: channels('shard'),
+  shardnumsub: (request) => counts(request, 'shard'),
+};
+
+export const pubsubCommands: Readonly<Record<string, Handler>> = {
+  subscribe: subscribes('channel'),
+  psubscribe: subscribes('pattern'),
+  ssubscribe: subscribes('shard'),
+  unsubscribe: unsubscribes('channel'),
+  punsubscribe: unsubscribes('pattern'),
+  sunsubscribe: unsubscribes('shard'),
+  publish: publishes('channel'),
+  spublish: publishes('shard'),
+  pubsub: async (request) => subcommand(pubsubSubcommands, request),
+};

@@ -1,0 +1,253 @@
+/**
+ * Publish and subscribe across the members, without the disk.
+ *
+ * A message goes to every member, and each gives it to its own subscribers. So a subscription is in force on all nodes
+ * when it is answered. The messages of a publisher arrive in its order, also after a link was down (relay.ts). PUBLISH
+ * is answered when all members that can be reached have the message, with the number of clients that got it.
+ *
+ * Invariant: only `announce` sends on Sentinel's channels (src/protocol/sentinel.ts).
+ */
+
+import type { Message } from '../../commands/keyspace.js';
+import { tooManyLong } from '../../commands/long-names.js';
+import { encode, type Failure, Push, type Reply, Several } from '../../commands/replies/reply.js';
+import type { Matcher } from '../../executor/listing/matcher.js';
+import { type Count, Patterns, refusalOfPatterns } from '../../executor/listing/matcher.js';
+import { inSlices } from '../../executor/pause.js';
+import { mayHear } from '../../protocol/permissions.js';
+import type { RespValue } from '../../protocol/resp-client.js';
+import { sentinelChannels } from '../../protocol/sentinel.js';
+import type { Peers, PeersHost } from '../../replica/peers/peer-requests.js';
+import type { Users } from '../../replica/users/users.js';
+import type { Client } from '../clients/client.js';
+import type { Connections } from '../clients/connections.js';
+import { maxBacklogBytes, Relay } from './relay.js';
+import { Window } from './window.js';
+
+/** Names are bytes as Latin-1 text. */
+type Subscribers = Map<string, Set<Client>>;
+
+/** What a client can subscribe to. The messages and replies of each kind have their own names. */
+const kinds = {
+  channel: { subscribe: 'subscribe', unsubscribe: 'unsubscribe', message: 'message' },
+  pattern: { subscribe: 'psubscribe', unsubscribe: 'punsubscribe', message: 'pmessage' },
+  shard: { subscribe: 'ssubscribe', unsubscribe: 'sunsubscribe', message: 'smessage' },
+} as const;
+export type Kind = keyof typeof kinds;
+
+export interface PubSubHost extends PeersHost {
+  readonly peers: Peers;
+  readonly connections: Pick<Connections, 'push' | 'disconnect'>;
+  readonly users: Pick<Users, 'permissionsOf'>;
+  readonly matcher: Matcher;
+}
+
+/**
+ * Maximum bytes of messages that are on their way to the other members. A link drops what does not fit in its queue
+ * (src/transport/queue.ts), where the log needs space too.
+ */
+const windowBytes = 4 * 1024 ** 2;
+/** What a message counts beside its channel and text. */
+const messageBytes = 1_024;
+
+export class PubSub {
+  readonly relay: Relay;
+  readonly #window = new Window(windowBytes);
+  readonly #host: PubSubHost;
+  readonly #patterns: Patterns;
+  readonly #subscribers: Readonly<Record<Kind, Subscribers>> = {
+    channel: new Map(),
+    pattern: new Map(),
+    shard: new Map(),
+  };
+
+  constructor(host: PubSubHost) {
+    this.#host = host;
+    this.#patterns = new Patterns(host.matcher);
+    for (const name of ['publish', 'audience', 'names', 'counts']) host.peers.on(name, (words) => this.#asked(words));
+    this.relay = new Relay(host, host.peers, {
+      deliver: (message) => this.#deliver(message),
+      missed: (from) => this.#disconnectSubscribers(from),
+    });
+  }
+
+  // Subscriptions
+
+  /** The number in the reply: shards count by themselves. */
+  #count({ subscriptions: { channel, pattern, shard } }: Client, kind: Kind): number {
+    return kind === 'shard' ? shard.size : channel.size + pattern.size;
+  }
+
+  /** Why a command may not subscribe to these names. */
+  refusalOf(kind: Kind, names: readonly string[]): Failure | undefined {
+    const tooMany = tooManyLong(`${kind} subscriptions of a node`, 16, names, this.#subscribers[kind].keys());
+    return tooMany ?? (kind === 'pattern' ? refusalOfPatterns(names) : undefined);
+  }
+
+  /** The names have passed `refusalOf`. */
+  subscribe(kind: Kind, client: Client, names: readonly string[]): Reply {
+    if (kind === 'pattern') this.#patterns.add(names);
+    return new Several(
+      names.map((name) => {
+        const all = this.#subscribers[kind];
+        const of = all.get(name) ?? new Set();
+        all.set(name, of.add(client));
+        client.subscriptions[kind].add(name);
+        if (kind === 'pattern' && name === '*') client.hasFilteredWildcard = !this.#mayHear(client, name);
+        return new Push([kinds[kind].subscribe, name, this.#count(client, kind)]);
+      }),
+    );
+  }
+
+  /** Without names: the client has no subscription of this kind. */
+  unsubscribe(kind: Kind, client: Client, names: readonly string[]): Reply {
+    const { unsubscribe } = kinds[kind];
+    if (names.length === 0) return new Push([unsubscribe, null, this.#count(client, kind)]);
+    return new Several(
+      names.map((name) => {
+        this.#end(kind, client, name);
+        return new Push([unsubscribe, name, this.#count(client, kind)]);
+      }),
+    );
+  }
+
+  #end(kind: Kind, client: Client, name: string): void {
+    const of = this.#subscribers[kind].get(name);
+    if (of?.delete(client) && of.size === 0) this.#subscribers[kind].delete(name);
+    if (kind === 'pattern' && of?.size === 0) this.#patterns.delete(name);
+    client.subscriptions[kind].delete(name);
+  }
+
+  /** The client is gone, or has sent RESET. Only very many subscriptions outlast the call. */
+  async forget(client: Client): Promise<void> {
+    const ending = Object.entries(client.subscriptions).map(([kind, names]) =>
+      inSlices(this.#host, [...names], (some) => {
+        for (const name of some) this.#end(kind as Kind, client, name);
+        return [];
+      }),
+    );
+    await Promise.all(ending);
+  }
+
+  /** Tells the subscribers of this node that they have missed messages. Those of Sentinel's channels have not. */
+  #disconnectSubscribers(from: number): void {
+    const clients = new Set<Client>();
+    for (const byName of Object.values(this.#subscribers))
+      for (const [name, of] of byName) if (!sentinelChannels.has(name)) for (const client of of) clients.add(client);
+    if (clients.size === 0) return;
+    const cause = `node ${from} had more than ${maxBacklogBytes / 1024 ** 2} MiB of messages for this node, and dropped some`;
+    this.#host.options.log('warn', `${cause}: disconnects all subscribers (${clients.size})`, {
+      event: 'pubsub.subscribers-disconnected',
+      count: clients.size,
+    });
+    for (const client of clients) this.#host.connections.disconnect(client);
+  }
+
+  // Messages
+
+  /** Messages leave in the order of these calls. */
+  publish(kind: 'channel' | 'shard', channel: string, text: string): Promise<number> {
+    const message = { kind, channel, text };
+    const own = this.#deliver(message);
+    return this.#window.run(messageBytes + channel.length + text.length, async () => {
+      // Older programs get each message by itself, and miss it while their link is down.
+      const others = await (this.relay.isActive
+        ? this.relay.send(message)
+        : this.#host.peers.ask(['publish', kind, channel, text]));
+      return others.reduce<number>((sum, count) => sum + Number(count), await own);
+    });
+  }
+
+  /** Tells the subscribers of this node of a Sentinel event. `textFor` makes the message for one of them. */
+  announce(channel: string, textFor: (client: Client) => string): void {
+    // It does not wait for earlier messages, so costly patterns cannot delay a fail-over.
+    void this.#visit('channel', channel, (head, clients) => {
+      for (const client of clients)
+        this.#host.connections.push(client, encode(new Push([...head, textFor(client)]), client.version === 3));
+    });
+  }
+
+  /** How many clients on all nodes would get a message now. */
+  async audience(kind: 'channel' | 'shard', name: string): Promise<number> {
+    const others = await this.#host.peers.ask(['audience', kind, name]);
+    return others.reduce<number>((sum, count) => sum + Number(count), await this.#ownAudience(kind, name));
+  }
+
+  #ownAudience(kind: Message['kind'], name: string): Count {
+    return this.#visit(kind, name, () => {});
+  }
+
+  /**
+   * Calls `use` with the subscribers of a channel on this node, grouped by the words that precede the text of their
+   * message. Returns their number.
+   */
+  #visit(
+    kind: Message['kind'],
+    name: string,
+    use: (head: readonly string[], clients: Iterable<Client>) => void,
+  ): Count {
+    const visit = (head: readonly string[], clients: ReadonlySet<Client> | undefined): number => {
+      const count = clients?.size ?? 0;
+      if (clients) use(head, clients);
+      return count;
+    };
+    const direct = visit([kinds[kind].message, name], this.#subscribers[kind].get(name));
+    if (kind === 'shard') return direct;
+    const hears = (client: Client): boolean => !client.hasFilteredWildcard || this.#mayHear(client, name);
+    return this.#patterns.sum(name, direct, (pattern) => {
+      const of = this.#subscribers.pattern.get(pattern);
+      return visit([kinds.pattern.message, pattern, name], of && pattern === '*' ? new Set([...of].filter(hears)) : of);
+    });
+  }
+
+  #mayHear({ identity }: Client, name: string): boolean {
+    const permissions = this.#host.users.permissionsOf(identity);
+    return permissions === 'all' || (permissions !== 'none' && mayHear(permissions, name));
+  }
+
+  /** Gives a client's message to the subscribers of this node. Returns how many it had. */
+  #deliver({ kind, channel, text }: Message): Count {
+    // A member with an older program accepts any channel from its clients.
+    if (sentinelChannels.has(channel)) return 0;
+    const send = (head: readonly string[], clients: Iterable<Client>): void => {
+      const texts = { 2: '', 3: '' };
+      for (const client of clients) {
+        texts[client.version] ||= encode(new Push([...head, text]), client.version === 3);
+        this.#host.connections.push(client, texts[client.version]);
+      }
+    };
+    return this.#patterns.inOrder(() => this.#visit(kind, channel, send));
+  }
+
+  // PUBSUB
+
+  /** Answers a question of another member: a message, or what this node's clients have subscribed to. */
+  #asked([what, kind, ...words]: readonly string[]): RespValue | Promise<RespValue> {
+    if (what === 'publish')
+      return this.#deliver({ kind: kind as Message['kind'], channel: words[0]!, text: words[1]! });
+    if (what === 'audience') return this.#ownAudience(kind as Message['kind'], words[0]!);
+    const of = this.#subscribers[kind as Kind];
+    if (what === 'names') return [...of.keys()];
+    return words.map((name) => of.get(name)?.size ?? 0);
+  }
+
+  /** The names of all nodes, without repetition. */
+  async names(kind: Kind): Promise<readonly string[]> {
+    const question = ['names', kind];
+    const answers = [
+      this.#asked(question),
+      ...(await this.#host.peers.ask(question)),
+    ] as readonly (readonly string[])[];
+    return [...new Set(answers.flat())];
+  }
+
+  /** How many clients on all nodes have subscribed to each name. */
+  async counts(kind: Kind, names: readonly string[]): Promise<readonly number[]> {
+    const question = ['counts', kind, ...names];
+    const answers = [
+      this.#asked(question),
+      ...(await this.#host.peers.ask(question)),
+    ] as readonly (readonly number[])[];
+    return names.map((_, i) => answers.reduce((sum, counts) => sum + counts[i]!, 0));
+  }
+}

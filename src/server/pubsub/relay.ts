@@ -1,0 +1,218 @@
+/**
+ * Carries published messages to the other members: once, in order, and also after a link was down.
+ *
+ * A node numbers its messages, and keeps each in a backlog for each peer until that peer acknowledges it. One batch is
+ * in flight to a peer at a time, and begins with the oldest message of the backlog. The receiver skips the numbers that
+ * it has seen. A full backlog drops its oldest messages. The receiver then finds numbers missing, and disconnects its
+ * subscribers, which is how clients of Redis learn of a gap.
+ *
+ *     messages  stream  number of the first  age of the last dropped one, or -1  (kind  channel  text  age)…
+ *
+ * Ages are ms. They let a node ignore what was published before it started, or before it disconnected its subscribers:
+ * none of its present subscribers existed then. Time in transit only makes a message seem newer, so it hides none.
+ *
+ * Caveat: backlogs are in memory. If the publisher's node stops, its backlogs are lost, and no subscriber is told.
+ */
+
+import type { Message } from '../../commands/keyspace.js';
+import type { Count } from '../../executor/listing/matcher.js';
+import type { RespValue } from '../../protocol/resp-client.js';
+import type { NodeId } from '../../raft/types.js';
+import type { Peers, PeersHost } from '../../replica/peers/peer-requests.js';
+import { leaseClock } from '../../replica/time/lease-clock.js';
+import { MAX_QUESTION_BYTES } from '../../transport/types.js';
+
+/** Programs that know this data version know the question `messages`. */
+const firstVersion = 6;
+export const maxBacklogBytes = 16 * 1024 ** 2;
+/** What a message counts in a backlog beside its channel and text. */
+const overheadBytes = 256;
+/** The largest batch, unless it has only one message. So a batch has at most 2,048 messages. */
+const batchBytes = 512 * 1024;
+
+const sizeOf = ({ channel, text }: Message): number => overheadBytes + channel.length + text.length;
+
+interface QueuedMessage {
+  readonly message: Message;
+  /** When it was published, ms of the monotonic clock. */
+  readonly at: number;
+  /** Gives a waiting publisher the number of subscribers that the peer had. Only the first call counts. */
+  settle: ((count: number) => void) | undefined;
+}
+
+/** The messages that one peer has not acknowledged. Their numbers have no holes. */
+class Backlog {
+  /** Tells the numbers of this backlog from those of an earlier one, as before a restart. */
+  readonly stream: string;
+  isSending = false;
+  readonly #entries = new Map<number, QueuedMessage>();
+  #first = 0;
+  #bytes = 0;
+  /** When the newest dropped message was published. */
+  #droppedAt: number | undefined;
+
+  constructor(stream: string) {
+    this.stream = stream;
+  }
+
+  get isEmpty(): boolean {
+    return this.#entries.size === 0;
+  }
+
+  add(entry: QueuedMessage): void {
+    this.#entries.set(this.#first + this.#entries.size, entry);
+    this.#bytes += sizeOf(entry.message);
+    while (this.#bytes > maxBacklogBytes) this.#droppedAt = this.#shift(0).at;
+  }
+
+  #shift(count: number): QueuedMessage {
+    const entry = this.#entries.get(this.#first)!;
+    this.#entries.delete(this.#first++);
+    this.#bytes -= sizeOf(entry.message);
+    entry.settle?.(count);
+    return entry;
+  }
+
+  /** The question with the oldest messages, and the number of the first one. */
+  batch(now: number): { readonly first: number; readonly words: readonly string[] } {
+    const first = this.#first;
+    const age = (at: number | undefined): string => String(at === undefined ? -1 : Math.floor(now - at));
+    const words = ['messages', this.stream, String(first), age(this.#droppedAt)];
+    for (let i = 0, bytes = 0; i < this.#entries.size; i++) {
+      const { message, at } = this.#entries.get(first + i)!;
+      bytes += sizeOf(message);
+      if (i > 0 && bytes > batchBytes) break;
+      words.push(message.kind, message.channel, message.text, age(at));
+    }
+    return { first, words };
+  }
+
+  /** The peer has answered a batch, of which some messages may have been dropped meanwhile. */
+  acknowledge(first: number, counts: readonly number[]): void {
+    while (this.#first < first + counts.length) this.#shift(counts[this.#first - first]!);
+  }
+
+  /** Lets the publishers go on without this peer. The messages stay. */
+  release(): void {
+    for (const entry of this.#entries.values()) {
+      entry.settle?.(0);
+      entry.settle = undefined;
+    }
+  }
+}
+
+/** The subscribers of this node. */
+export interface LocalSubscribers {
+  /** Returns how many subscribers got the message. */
+  deliver(message: Message): Count;
+  /** Messages of this member are lost. */
+  missed(from: NodeId): void;
+}
+
+export class Relay {
+  readonly #host: PeersHost;
+  readonly #peers: Peers;
+  readonly #subscribers: LocalSubscribers;
+  readonly #backlogs = new Map<NodeId, Backlog>();
+  /** For each sender, the number of the next message to deliver. */
+  readonly #expected = new Map<NodeId, { readonly stream: string; readonly next: number }>();
+  /** Counts the time of a suspended machine too, as the ages from other members do. */
+  readonly #clock: () => number;
+  /** No subscriber of this node is older than this time of `#clock`. */
+  #horizon: number;
+
+  constructor(host: PeersHost, peers: Peers, subscribers: LocalSubscribers) {
+    this.#host = host;
+    this.#peers = peers;
+    peers.on('messages', (words, from) => this.#receive(words, from));
+    this.#subscribers = subscribers;
+    this.#clock = leaseClock(host.env.clock);
+    this.#horizon = this.#clock();
+  }
+
+  // Sending
+
+  /** Whether `send` may be used. A node that has applied nothing does not know the version yet, and keeps messages. */
+  get isActive(): boolean {
+    return this.#host.versions.active >= firstVersion || this.#host.store.applied === 0;
+  }
+
+  #reaches(peer: NodeId): boolean {
+    return this.#host.versions.active >= firstVersion && this.#host.links.isUp(peer);
+  }
+
+  /** Resolves with the number of subscribers on each member that has answered within the request time-out. */
+  async send(message: Message): Promise<readonly number[]> {
+    const { env, options, roster } = this.#host;
+    // Only a script can make such a message. A peer would close the link each time that it was sent.
+    if (sizeOf(message) > MAX_QUESTION_BYTES) return [];
+    const at = env.clock.monotonic();
+    const entries: QueuedMessage[] = [];
+    const counts: Promise<number>[] = [];
+    for (const { id } of roster.peers) {
+      const backlog = this.#backlogs.get(id) ?? new Backlog(String(env.random.float()));
+      this.#backlogs.set(id, backlog);
+      const entry: QueuedMessage = { message, at, settle: undefined };
+      if (this.#reaches(id)) counts.push(new Promise((resolve) => (entry.settle = resolve)));
+      entries.push(entry);
+      backlog.add(entry);
+      this.resume(id);
+    }
+    if (counts.length === 0) return [];
+    const timer = env.timers.after(options.requestTimeoutMs, () => {
+      for (const { settle } of entries) settle?.(0);
+    });
+    return Promise.all(counts).finally(() => timer.cancel());
+  }
+
+  /** Sends the backlog of a peer, if that can be reached. */
+  resume(peer: NodeId): void {
+    const backlog = this.#backlogs.get(peer);
+    if (!backlog || backlog.isSending || backlog.isEmpty || !this.#reaches(peer)) return;
+    backlog.isSending = true;
+    void this.#drain(peer, backlog);
+  }
+
+  async #drain(peer: NodeId, backlog: Backlog): Promise<void> {
+    // Messages that are published together share the first batch.
+    await undefined;
+    while (!backlog.isEmpty && this.#reaches(peer) && this.#backlogs.get(peer) === backlog) {
+      const { first, words } = backlog.batch(this.#host.env.clock.monotonic());
+      const counts = await this.#peers.askUntilAnswered(peer, words);
+      if (counts !== undefined) backlog.acknowledge(first, counts as readonly number[]);
+    }
+    backlog.release();
+    backlog.isSending = false;
+  }
+
+  /** Every second: forgets former members, and sends what was kept until the version was known. */
+  look(): void {
+    const { peers } = this.#host.roster;
+    for (const peer of this.#backlogs.keys()) {
+      if (this.isActive && peers.some(({ id }) => id === peer)) this.resume(peer);
+      else this.#backlogs.delete(peer);
+    }
+  }
+
+  // Receiving
+
+  /** Answers a batch with the number of subscribers for each message. */
+  #receive(words: readonly string[], from: NodeId): Promise<RespValue> {
+    const [stream, first, droppedAge] = [words[1]!, Number(words[2]), Number(words[3])];
+    const now = this.#clock();
+    const known = this.#expected.get(from);
+    const next = known?.stream === stream ? known.next : 0;
+    if (first > next && droppedAge >= 0 && now - droppedAge >= this.#horizon) {
+      this.#horizon = now;
+      this.#subscribers.missed(from);
+    }
+    const counts: Count[] = [];
+    for (let at = 4; at < words.length; at += 4) {
+      const isDue = first + counts.length >= next && now - Number(words[at + 3]) >= this.#horizon;
+      const message = { kind: words[at] as Message['kind'], channel: words[at + 1]!, text: words[at + 2]! };
+      counts.push(isDue ? this.#subscribers.deliver(message) : 0);
+    }
+    this.#expected.set(from, { stream, next: Math.max(next, first + counts.length) });
+    return Promise.all(counts);
+  }
+}

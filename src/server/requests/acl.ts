@@ -1,0 +1,170 @@
+/** Log-ins, and the commands about users: AUTH and ACL. */
+
+import { Failure, Fields, ok, type Reply, Status } from '../../commands/replies/reply.js';
+import { integerIn, subcommandSyntaxError } from '../../commands/table/lookup.js';
+import { LOCAL_USER } from '../../protocol/local-admin.js';
+import { categories, type Need } from '../../protocol/needs.js';
+import { needCategory } from '../../protocol/permissions.js';
+import { redisCommands } from '../../protocol/redis-commands.js';
+import { TELL_UNCONFIRMED } from '../../protocol/resp-client.js';
+import { DEFAULT_USER, findUser, isUserName, newUser, type User } from '../../replica/users/record.js';
+import { applyRules, categoryBits, describeCommands, describeRules, describeUser } from '../../replica/users/rules.js';
+import { digestOf, isOf, isSlow, isToken, secretOf } from '../../replica/users/secrets.js';
+import type { Client } from '../clients/client.js';
+import { changeUser, unconfirmed } from '../users/administer.js';
+import { hostOf } from '../users/gate.js';
+import type { Request, Subcommands } from './handler.js';
+import type { RedisHost } from './host.js';
+
+const toBytes = (word: string): Uint8Array => Buffer.from(word, 'latin1');
+/** Names of users are text, and words are bytes. */
+export const textIn = (word: string): string => Buffer.from(word, 'latin1').toString();
+export const bytesOf = (name: string): string => Buffer.from(name).toString('latin1');
+
+const wrongPassword = new Failure('WRONGPASS invalid username-password pair or user is disabled.');
+const noPassword = new Failure(
+  'ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?',
+);
+
+/** Logs a client in. Returns false if user or password are wrong; then nothing changes. */
+export async function logIn(node: RedisHost, client: Client, name: string, password: Uint8Array): Promise<boolean> {
+  const host = hostOf(client.remote);
+  const isRight = await node.logins.check(name, password, host, () => node.connections.isGone(client));
+  if (isRight === undefined) return false;
+  if (isRight) client.identity = { user: name, isProved: true };
+  if (name === LOCAL_USER || node.users.find(name)) node.journal.note(isRight ? 'in' : 'wrong', name, host);
+  else node.journal.noteUnknown(host);
+  return isRight;
+}
+
+/** AUTH [user] password, and the same words in HELLO. */
+export async function authenticate({ node, client }: Request, words: readonly string[]): Promise<Failure | undefined> {
+  const name = words.length === 2 ? textIn(words[0]!) : DEFAULT_USER;
+  if (words.length === 1 && node.users.find(DEFAULT_USER)?.isOpen) return noPassword;
+  return (await logIn(node, client, name, toBytes(words.at(-1)!))) ? undefined : wrongPassword;
+}
+
+export async function auth(request: Request): Promise<Reply> {
+  const { words } = request;
+  if (words.length > 3) return new Failure('ERR syntax error');
+  return (await authenticate(request, words.slice(1))) ?? ok;
+}
+
+/** AUTH of the line protocol. */
+export async function lineLogin(
+  node: RedisHost,
+  client: Client,
+  [, name, password]: readonly string[],
+): Promise<string> {
+  const isRight = await logIn(node, client, textIn(name!), toBytes(password!));
+  return isRight ? 'OK\n' : 'ERR denied user or password are wrong, or the user is turned off\n';
+}
+
+// ACL
+
+/** The secrets of a user that are of this password. There can be several, each with a salt of its own. */
+async function secretsOf({ env }: RedisHost, user: User, password: Uint8Array): Promise<string[]> {
+  const digest = digestOf(env.secrets, password);
+  // Of a token only the digest is ever kept, and one command may bring hundreds.
+  if (isToken(password)) return user.secrets.filter((secret) => secret === digest);
+  const found: string[] = [];
+  for (const secret of user.secrets)
+    if (secret === digest || (isSlow(secret) && (await isOf(env.secrets, secret, password)))) found.push(secret);
+  return found;
+}
+
+/** A rule with a password becomes rules with what is kept of it. */
+async function withoutPassword(node: RedisHost, user: User, rule: string): Promise<string[]> {
+  if (rule[0] !== '>' && rule[0] !== '<') return [rule];
+  const password = toBytes(rule.slice(1));
+  const kept = await secretsOf(node, user, password);
+  if (rule[0] === '>') return [`#${kept[0] ?? (await secretOf(node.env, password, node.versions.active))}`];
+  return (kept.length > 0 ? kept : [digestOf(node.env.secrets, password)]).map((secret) => `!${secret}`);
+}
+
+/** The reply to an administrator, which names the members that may still apply the old permissions. */
+function done(outcome: Failure | readonly number[], reply: Reply): Reply {
+  if (outcome instanceof Failure || outcome.length === 0) return outcome instanceof Failure ? outcome : reply;
+  return new Status(`OK, ${unconfirmed(outcome)}`);
+}
+
+async function setUser({ node, client, words }: Request): Promise<Reply> {
+  const name = textIn(words[2]!);
+  if (!isUserName(name))
+    return new Failure('ERR a name of a user has 1 to 128 printable characters, no blanks, and no @ at its beginning');
+  let user = findUser(node.users.list, name) ?? newUser(name);
+  const rules: string[] = [];
+  for (const word of words.slice(3)) {
+    const plain = await withoutPassword(node, user, word);
+    rules.push(...plain);
+    // A rule meets the passwords that those before it have left. The leader tells which rule is wrong.
+    const next = applyRules(user, plain);
+    if (typeof next !== 'string') user = next;
+  }
+  return done(await change(node, client.identity.user, name, rules), ok);
+}
+
+async function change(...request: Parameters<typeof changeUser>): Promise<Failure | readonly number[]> {
+  const outcome = await changeUser(...request);
+  return typeof outcome === 'string' ? new Failure(outcome.startsWith('ERR ') ? outcome : `ERR ${outcome}`) : outcome;
+}
+
+async function deleteUsers({ node, client, words }: Request): Promise<Reply> {
+  const names = [...new Set(words.slice(2).map(textIn))];
+  if (names.includes(DEFAULT_USER)) return new Failure("ERR The 'default' user cannot be removed");
+  const known = names.filter((name) => node.users.list.some((user) => user.name === name));
+  // A member that has confirmed the last removal has all before it.
+  let outcome: Failure | readonly number[] = [];
+  for (const name of known) {
+    outcome = await change(node, client.identity.user, name, undefined);
+    if (outcome instanceof Failure) return outcome;
+  }
+  return names.includes(TELL_UNCONFIRMED) ? done(outcome, known.length) : known.length;
+}
+
+function getUser({ node, words }: Request): Reply {
+  const user = findUser(node.users.list, textIn(words[2]!));
+  if (!user) return null;
+  return new Fields([
+    ['flags', [user.isOn ? 'on' : 'off', ...(user.isOpen ? ['nopass'] : [])]],
+    ['passwords', [...user.secrets]],
+    ['commands', describeCommands(user)],
+    ['keys', describeRules(user, false)],
+    ['channels', describeRules(user, true)],
+    ['selectors', []],
+  ]);
+}
+
+function category({ words }: Request): Reply {
+  if (words.length > 3) return subcommandSyntaxError(words);
+  if (words.length === 2) return Object.keys(categories);
+  const bits = categoryBits(words[2]!.toLowerCase());
+  if (bits === undefined) return new Failure(`ERR Unknown category '${words[2]}'`);
+  const categoriesOf = (need: Need) => needCategory(need) | (need === 'flush' ? categories.write : 0);
+  return redisCommands.filter(({ needs }) => (categoriesOf(needs) & bits) !== 0).map(({ name }) => name);
+}
+
+/** Random hexadecimal digits. With 256 bits, the usual number, a password needs no slow hash (secrets.ts). */
+function generate({ node, words }: Request): Reply {
+  if (words.length > 3) return subcommandSyntaxError(words);
+  const bits = words.length === 2 ? 256 : integerIn(words[2]!);
+  if (bits === undefined || bits < 1 || bits > 4_096)
+    return new Failure(
+      'ERR ACL GENPASS argument must be the number of bits for the output password, a positive number up to 4096',
+    );
+  const digits = Math.ceil(bits / 4);
+  return Buffer.from(node.env.random.bytes(Math.ceil(digits / 2)))
+    .toString('hex')
+    .slice(0, digits);
+}
+
+export const aclCommands: Subcommands = {
+  whoami: ({ client }) => bytesOf(client.identity.user),
+  cat: category,
+  genpass: generate,
+  users: ({ node }) => node.users.all.map(({ name }) => bytesOf(name)),
+  list: ({ node }) => node.users.all.map((user) => describeUser({ ...user, name: bytesOf(user.name) })),
+  getuser: getUser,
+  setuser: setUser,
+  deluser: deleteUsers,
+};

@@ -1,0 +1,229 @@
+/** The commands about clients: HELLO and CLIENT. */
+
+import { Failure, Fields, nullArray, ok, Prose, type Reply } from '../../commands/replies/reply.js';
+import { integerIn, redisVersion, subcommandSyntaxError } from '../../commands/table/lookup.js';
+import type { Timer } from '../../env/env.js';
+import { type Client, typeOf } from '../clients/client.js';
+import { authenticate, bytesOf, textIn } from './acl.js';
+import type { Request, Subcommands } from './handler.js';
+import type { RedisHost } from './host.js';
+
+const badName = new Failure('ERR Client names cannot contain spaces, newlines or special characters.');
+const logInFirst = new Failure(
+  'NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time',
+);
+const syntaxError = new Failure('ERR syntax error');
+
+function isName(name: string): boolean {
+  return /^[!-~]*$/.test(name);
+}
+
+export function roleOf({ node }: Pick<Request, 'node'>): 'master' | 'slave' {
+  return node.raft?.role === 'leader' ? 'master' : 'slave';
+}
+
+// HELLO
+
+export async function hello(request: Request): Promise<Reply> {
+  const { client, words } = request;
+  let version: number | undefined = client.version;
+  if (words.length > 1) version = integerIn(words[1]!);
+  if (version === undefined) return new Failure('ERR Protocol version is not an integer or out of range');
+  if (version !== 2 && version !== 3) return new Failure('NOPROTO unsupported protocol version');
+  let { name } = client;
+  let login: readonly string[] | undefined;
+  for (let i = 2; i < words.length; i++) {
+    const option = words[i]!.toUpperCase();
+    const left = words.length - i - 1;
+    if (option === 'AUTH' && left >= 2) {
+      login = words.slice(i + 1, i + 3);
+      i += 2;
+    } else if (option === 'SETNAME' && left >= 1) {
+      name = words[++i]!;
+      if (!isName(name)) return badName;
+    } else return new Failure(`ERR Syntax error in HELLO option '${words[i]}'`);
+  }
+  const refused = login && (await authenticate(request, login));
+  if (refused) return refused;
+  if (!login && request.node.users.permissionsOf(client.identity) === 'none') return logInFirst;
+  client.version = version;
+  client.name = name;
+  return new Fields([
+    ['server', 'redis'],
+    ['version', redisVersion],
+    ['proto', version],
+    ['id', client.id],
+    ['mode', 'standalone'],
+    ['role', roleOf(request) === 'master' ? 'master' : 'replica'],
+    ['modules', []],
+  ]);
+}
+
+// CLIENT
+
+/** A line of `CLIENT LIST`. What this node has no figure for is 0, and the last command of others is NULL. */
+function describe(client: Client, node: RedisHost, id = client.id, command = 'NULL'): string {
+  const seconds = Math.floor((node.now() - client.since) / 1_000);
+  const flags = `${typeOf(client) === 'pubsub' ? 'P' : ''}${client.isBlocked ? 'b' : ''}` || 'N';
+  const { channel, pattern, shard } = client.subscriptions;
+  return (
+    `id=${id} addr=${client.remote} laddr=${node.address} fd=0 name=${client.name} age=${seconds} idle=0 flags=${flags} ` +
+    `db=0 sub=${channel.size} psub=${pattern.size} ssub=${shard.size} multi=-1 qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 ` +
+    `tot-mem=0 events=r cmd=${command} user=${bytesOf(client.identity.user)} redir=-1 resp=${client.version} ` +
+    `lib-name=${client.libraryName} lib-ver=${client.libraryVersion}\n`
+  );
+}
+
+function describeOwn(client: Client, { node, words, client: asking }: Request): string {
+  return describe(client, node, client.id, client === asking ? `client|${words[1]!.toLowerCase()}` : 'NULL');
+}
+
+/**
+ * What this node adds to `CLIENT LIST` on the others; `type` is empty for all types. Job queues find their workers by
+ * these names. Each node numbers its own clients, so the id is 0, which no command takes for another client.
+ */
+export function namedClients(node: RedisHost, type: string): string {
+  const named = [...node.connections.clients()].filter((one) => one.name && (!type || typeOf(one) === type));
+  return named.map((client) => describe(client, node, 0)).join('');
+}
+
+/** `CLIENT LIST` leaves out a member that has not answered in this time. */
+const listMs = 1_000;
+
+async function clientsOfOthers({ id, env, roster, peers }: RedisHost, type: string): Promise<string> {
+  let timer: Timer | undefined;
+  const late = new Promise<void>((resolve) => {
+    timer = env.timers.after(listMs, resolve);
+  });
+  const others = roster.peers.filter((peer) => peer.id !== id);
+  // A member of data version 5 answers an unknown question of two words with an empty list. A third word stops it.
+  const answers = await Promise.all(
+    others.map((peer) => Promise.race([peers.askOne(peer.id, ['clients', type]), late])),
+  );
+  timer?.cancel();
+  return answers.filter((answer) => typeof answer === 'string').join('');
+}
+
+function unknownType(type: string): Failure {
+  return new Failure(`ERR Unknown client type '${type}'`);
+}
+const types = ['normal', 'master', 'replica', 'slave', 'pubsub'];
+
+async function list(request: Request): Promise<Reply> {
+  const [, , option, ...values] = request.words;
+  let clients = [...request.node.connections.clients()];
+  /** Undefined: the other members have no such clients. */
+  let type: string | undefined = '';
+  if (option?.toUpperCase() === 'TYPE' && values.length === 1) {
+    type = values[0]!.toLowerCase();
+    if (!types.includes(type)) return unknownType(values[0]!);
+    clients = clients.filter((client) => typeOf(client) === type);
+  } else if (option?.toUpperCase() === 'ID' && values.length > 0) {
+    const ids = values.map(integerIn);
+    if (ids.includes(undefined)) return new Failure('ERR Invalid client ID');
+    clients = clients.filter(({ id }) => ids.includes(id));
+    type = undefined;
+  } else if (option !== undefined) return syntaxError;
+  const own = clients.map((client) => describeOwn(client, request)).join('');
+  return new Prose(type === undefined ? own : own + (await clientsOfOthers(request.node, type)));
+}
+
+const unblocked = new Failure('UNBLOCKED client unblocked via CLIENT UNBLOCK');
+
+function unblock({ node, words }: Request): Reply {
+  if (words.length > 4) return subcommandSyntaxError(words);
+  const reason = words[3]?.toLowerCase() ?? 'timeout';
+  if (reason !== 'timeout' && reason !== 'error')
+    return new Failure('ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR');
+  const id = integerIn(words[2]!);
+  if (id === undefined) return new Failure('ERR value is not an integer or out of range');
+  const client = [...node.connections.clients()].find((one) => one.id === id);
+  return Number(client !== undefined && node.waiters.unblock(client, reason === 'error' ? unblocked : nullArray));
+}
+
+type Filter = (client: Client) => boolean;
+
+/** The filter for an option of CLIENT KILL, or what is wrong with it. */
+function filterOf(option: string, value: string, { node }: Request): Filter | Failure {
+  const name = option.toUpperCase();
+  if (name === 'ID') {
+    const id = integerIn(value);
+    return id === undefined || id <= 0
+      ? new Failure('ERR client-id should be greater than 0')
+      : (client) => client.id === id;
+  }
+  if (name === 'TYPE') {
+    const type = value.toLowerCase();
+    return types.includes(type) ? (client) => typeOf(client) === type : unknownType(value);
+  }
+  if (name === 'ADDR') return (client) => client.remote === value;
+  if (name === 'LADDR') return () => node.address === value;
+  if (name === 'USER')
+    return node.users.find(textIn(value))
+      ? (client) => client.identity.user === textIn(value)
+      : new Failure(`ERR No such user '${value}'`);
+  return syntaxError;
+}
+
+/** CLIENT KILL address, or CLIENT KILL with options, which answers how many it has ended. */
+function kill(request: Request): Reply {
+  const { client, words, node } = request;
+  const options = words.slice(2);
+  if (options.length === 1) {
+    const found = [...node.connections.clients()].find(({ remote }) => remote === options[0]);
+    if (!found) return new Failure('ERR No such client');
+    node.connections.kill(found);
+    return ok;
+  }
+  if (options.length % 2 !== 0) return syntaxError;
+  let skipsItself = true;
+  const filters: Filter[] = [];
+  for (let i = 0; i < options.length; i += 2) {
+    const [option, value] = [options[i]!, options[i + 1]!];
+    if (option.toUpperCase() === 'SKIPME' && /^(yes|no)$/i.test(value)) {
+      skipsItself = value.toLowerCase() === 'yes';
+      continue;
+    }
+    const filter = filterOf(option, value, request);
+    if (filter instanceof Failure) return filter;
+    filters.push(filter);
+  }
+  let killed = 0;
+  for (const other of node.connections.clients()) {
+    if ((skipsItself && other === client) || !filters.every((filter) => filter(other))) continue;
+    node.connections.kill(other);
+    killed++;
+  }
+  return killed;
+}
+
+function setInfo({ client, words: [, , field, value] }: Request): Reply {
+  if (!/^lib-(name|ver)$/i.test(field!)) return new Failure(`ERR Unrecognized option '${field}'`);
+  if (!isName(value!)) return new Failure(`ERR ${field} cannot contain spaces, newlines or special characters.`);
+  client[field!.toLowerCase() === 'lib-name' ? 'libraryName' : 'libraryVersion'] = value!;
+  return ok;
+}
+
+/** An option that has no effect here, with the words that it takes. */
+function switches(...words: readonly string[]): (request: Request) => Reply {
+  return (request) => (words.includes(request.words[2]!.toLowerCase()) ? ok : syntaxError);
+}
+
+export const clientCommands: Subcommands = {
+  id: ({ client }) => client.id,
+  getname: ({ client }) => client.name || null,
+  setname: ({ client, words }) => {
+    if (!isName(words[2]!)) return badName;
+    client.name = words[2]!;
+    return ok;
+  },
+  setinfo: setInfo,
+  info: (request) => new Prose(describeOwn(request.client, request)),
+  list,
+  kill,
+  unblock,
+  'no-evict': switches('on', 'off'),
+  'no-touch': switches('on', 'off'),
+  tracking: (request) => (request.words.length === 3 ? switches('off')(request) : syntaxError),
+  reply: switches('on'),
+};

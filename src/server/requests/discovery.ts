@@ -1,0 +1,251 @@
+/**
+ * How clients of Redis find another node: `CLUSTER` for those that are made for Redis Cluster, `SENTINEL` for those
+ * that ask sentinels. Both are told of the members as they are.
+ *
+ * Every node serves every key. Clients see one range of slots, of which the leader is the master and the others are
+ * replicas, so they send their writes where these are replicated from. They may send them to any other node too.
+ *
+ * A client asks when it has lost its node, which may have led. If it were told of the dead leader, it would try for a
+ * long time to reach that, and after an error it would pause. So the answer waits until a leader can be reached.
+ *
+ * A client whose node is frozen loses no connection, and some never ask twice. They listen to Sentinel's events.
+ */
+
+import { Failure, Fields, ok, Prose, type Reply } from '../../commands/replies/reply.js';
+import type { Timer } from '../../env/env.js';
+import { isMasterName, NEW_REPLICA, SWITCH_MASTER } from '../../protocol/sentinel.js';
+import type { Client } from '../clients/client.js';
+import { members } from '../clients/status.js';
+import type { Handler, Request, Subcommands } from './handler.js';
+import type { RedisHost } from './host.js';
+import { keySlot, SLOTS } from './slots.js';
+
+interface Place {
+  readonly id: string;
+  readonly host: string;
+  readonly port: number;
+  readonly isMaster: boolean;
+  readonly isSelf: boolean;
+  /** This node reaches it. */
+  readonly isUp: boolean;
+}
+
+/** What has no effect until a leader is known. Clients ask another node, or again. */
+const noLeader = new Failure('CLUSTERDOWN no leader is known here now; nothing was done');
+
+/** The members, the leader first; undefined: no leader is known. */
+function places(node: RedisHost): readonly Place[] | undefined {
+  const leader = node.consensus.leader;
+  const found = members(node).map(({ id, address }) => {
+    const colon = address.lastIndexOf(':');
+    const host = address.slice(0, colon).replace(/^\[|\]$/g, '');
+    return {
+      id: id.toString(16).padStart(40, '0'),
+      host,
+      port: Number(address.slice(colon + 1)),
+      isMaster: id === leader,
+      isSelf: id === node.id,
+      isUp: id === node.id || node.links.isUp(id),
+    };
+  });
+  return found.some(({ isMaster }) => isMaster)
+    ? found.sort((a, b) => Number(b.isMaster) - Number(a.isMaster))
+    : undefined;
+}
+
+/** How often a node looks whether there is a leader, ms. */
+const lookMs = 10;
+
+/** A node that hears of no leader for so many elections is cut off, and its clients go on to another. */
+const maxElections = 3;
+
+/** The look for a leader that is under way on a node. Thousands of clients may wait for it, during an election. */
+const looks = new WeakMap<RedisHost, Promise<void>>();
+
+/** Resolves when there is a leader that this node can reach, or after some elections. */
+function leaderFound(node: RedisHost): Promise<void> {
+  const look = looks.get(node) ?? lookForLeader(node).finally(() => looks.delete(node));
+  looks.set(node, look);
+  return look;
+}
+
+async function lookForLeader(node: RedisHost): Promise<void> {
+  const { consensus, links, env, options } = node;
+  const deadline = node.now() + maxElections * options.electionMs[1];
+  const isThere = () => consensus.leader === node.id || links.isUp(consensus.leader);
+  while (!isThere() && node.now() < deadline)
+    await new Promise((resolve) => void env.timers.after(lookMs, () => resolve(undefined)));
+}
+
+/** Answers from the members, if there is a leader. */
+function told(tell: (all: readonly Place[], request: Request) => Reply, leaderless: Reply = noLeader): Handler {
+  return async (request) => {
+    await leaderFound(request.node);
+    const all = places(request.node);
+    return all ? tell(all, request) : leaderless;
+  };
+}
+
+// CLUSTER
+
+function slots(all: readonly Place[]): Reply {
+  const found = all.filter(({ isMaster, isUp }) => isMaster || isUp);
+  return [[0, SLOTS - 1, ...found.map(({ host, port, id }) => [host, port, id, []])]];
+}
+
+function shards(all: readonly Place[]): Reply {
+  const nodes = all.map(
+    ({ id, host, port, isMaster, isUp }) =>
+      new Fields([
+        ['id', id],
+        ['port', port],
+        ['ip', host],
+        ['endpoint', host],
+        ['role', isMaster ? 'master' : 'replica'],
+        ['replication-offset', 0],
+        ['health', isUp ? 'online' : 'fail'],
+      ]),
+  );
+  return [
+    new Fields([
+      ['slots', [0, SLOTS - 1]],
+      ['nodes', nodes],
+    ]),
+  ];
+}
+
+function nodes(all: readonly Place[]): Reply {
+  const master = all[0]!.id;
+  const lines = all.map(({ id, host, port, isMaster, isSelf, isUp }) => {
+    const flags = `${isSelf ? 'myself,' : ''}${isMaster ? 'master' : 'slave'}${isUp ? '' : ',fail'}`;
+    const range = isMaster ? ` 0-${SLOTS - 1}` : '';
+    return `${id} ${host}:${port}@${port} ${flags} ${isMaster ? '-' : master} 0 0 1 ${isUp ? '' : 'dis'}connected${range}\n`;
+  });
+  return new Prose(lines.join(''));
+}
+
+function clusterInfo({ node }: Request): Reply {
+  const all = places(node);
+  const lines = [
+    `cluster_state:${all ? 'ok' : 'fail'}`,
+    `cluster_slots_assigned:${SLOTS}`,
+    `cluster_slots_ok:${all ? SLOTS : 0}`,
+    'cluster_slots_pfail:0',
+    `cluster_slots_fail:${all ? 0 : SLOTS}`,
+    `cluster_known_nodes:${members(node).length}`,
+    'cluster_size:1',
+    `cluster_current_epoch:${node.raft?.term ?? 0}`,
+    `cluster_my_epoch:${node.raft?.term ?? 0}`,
+  ];
+  return new Prose(`${lines.join('\r\n')}\r\n`);
+}
+
+export const clusterCommands: Subcommands = {
+  info: clusterInfo,
+  slots: told(slots),
+  shards: told(shards),
+  nodes: told(nodes),
+  myid: ({ node }) => node.id.toString(16).padStart(40, '0'),
+  keyslot: ({ words }) => keySlot(words[2]!),
+};
+
+// SENTINEL. There is one master, and it has whatever name the client asks for. If a client names none, it has
+// that of the option `masterName`.
+
+type Field = readonly [name: string, value: string];
+
+function described({ host, port, id, isUp }: Place, name: string, kind: string, more: readonly Field[] = []): Reply {
+  return new Fields([
+    ['name', name],
+    ['ip', host],
+    ['port', String(port)],
+    ['runid', id],
+    ['flags', isUp ? kind : `${kind},s_down,disconnected`],
+    ['link-pending-commands', '0'],
+    ['link-refcount', '1'],
+    ...more,
+  ]);
+}
+
+function master(all: readonly Place[], name: string): Reply {
+  const others = String(all.length - 1);
+  return described(all[0]!, name, 'master', [
+    ['quorum', '1'],
+    ['num-slaves', others],
+    ['num-other-sentinels', others],
+  ]);
+}
+
+/** Jedis asks on the connection on which it then subscribes, and ignores a switch of a master with another name. */
+function masterAddress([leader]: readonly Place[], { client, words }: Request): Reply {
+  client.masterName = isMasterName(words[2]) ? words[2] : undefined;
+  return [leader!.host, String(leader!.port)];
+}
+
+function replicas(all: readonly Place[]): Reply {
+  return all
+    .filter(({ isMaster }) => !isMaster)
+    .map((place) => described(place, `${place.host}:${place.port}`, 'slave'));
+}
+
+function sentinels(all: readonly Place[]): Reply {
+  return all.filter(({ isSelf }) => !isSelf).map((place) => described(place, place.id, 'sentinel'));
+}
+
+export const sentinelCommands: Subcommands = {
+  'get-master-addr-by-name': told(masterAddress),
+  master: told((all, { words }) => master(all, words[2]!)),
+  // redis-py asks the next sentinel after an empty list, but not after an error.
+  masters: told((all, { node }) => [master(all, node.options.masterName)], []),
+  replicas: told(replicas),
+  slaves: told(replicas),
+  sentinels: told(sentinels),
+  ping: () => ok,
+};
+
+/**
+ * How long a node waits before it announces a new leader. Clients that have lost their connection are asking for the
+ * leader meanwhile, and ioredis 5 ends for good if the announcement interrupts that.
+ */
+const announceAfterMs = 500;
+
+/** Publishes Sentinel's events of a fail-over to the subscribers of this node when it learns of another leader. */
+export class LeaderAnnouncer {
+  readonly #node: RedisHost;
+  /** The last leader that this node has known. */
+  #leader: Place | undefined;
+  #timer: Timer | undefined;
+
+  constructor(node: RedisHost) {
+    this.#node = node;
+  }
+
+  /** After a change of the leader, and every second: a node may follow a member before it knows the address. */
+  look(): void {
+    const node = this.#node;
+    const [old, leader] = [this.#leader, places(node)?.[0]];
+    if (!leader) return;
+    this.#leader = leader;
+    if (!old || (old.host === leader.host && old.port === leader.port)) return;
+    this.#timer?.cancel();
+    this.#timer = node.env.timers.after(announceAfterMs, () => node.guard(() => this.#announce(old, leader)));
+  }
+
+  #announce(old: Place, leader: Place): void {
+    const { pubsub, options } = this.#node;
+    const nameFor = ({ masterName }: Client): string => masterName ?? options.masterName;
+    const [from, to] = [old, leader].map(({ host, port }) => `${host} ${port}`);
+    pubsub.announce(SWITCH_MASTER, (client) => `${nameFor(client)} ${from} ${to}`);
+    pubsub.announce(NEW_REPLICA, (client) => `slave ${old.host}:${old.port} ${from} @ ${nameFor(client)} ${to}`);
+  }
+}
+
+// ROLE. The offset of this node is its applied index; those of the others are 0, as in CLUSTER SHARDS.
+
+export function role({ node }: Request): Reply {
+  const [leader, ...others] = places(node) ?? [];
+  const offset = node.store.applied;
+  if (!leader) return ['slave', '?', 0, 'connect', -1];
+  if (!leader.isSelf) return ['slave', leader.host, leader.port, leader.isUp ? 'connected' : 'connect', offset];
+  return ['master', offset, others.filter(({ isUp }) => isUp).map(({ host, port }) => [host, String(port), '0'])];
+}

@@ -1,0 +1,32 @@
+/** A command that the server answers is a function from its arguments to a reply; subcommands are a table of those. */
+
+import { Failure, type Reply } from '../../commands/replies/reply.js';
+import { subcommandNamed, subcommandOf } from '../../commands/table/lookup.js';
+import { categories } from '../../protocol/needs.js';
+import type { Client } from '../clients/client.js';
+import type { RedisHost } from './host.js';
+
+/** What a command can use. */
+export interface Request {
+  readonly node: RedisHost;
+  readonly client: Client;
+  readonly words: readonly string[];
+  /** Sends the first bytes of the reply now. A command in an EXEC or a script cannot. */
+  readonly writeAhead?: (bytes: string) => void;
+}
+export type Handler = (request: Request) => Reply | Promise<Reply>;
+
+export type Subcommands = Readonly<Record<string, Handler>>;
+
+export function subcommand(table: Subcommands, request: Request): Reply | Promise<Reply> {
+  const found = subcommandOf(table, request.words);
+  if (found instanceof Failure) return found;
+  const { name, needs } = subcommandNamed(request.words)!;
+  if (needs !== 'admin' || isAdministrator(request)) return found(request);
+  return new Failure(`NOPERM this user has no permissions to run the '${name}' command`);
+}
+
+function isAdministrator({ node, client }: Request): boolean {
+  const permissions = node.users.permissionsOf(client.identity);
+  return permissions === 'all' || (permissions !== 'none' && (permissions.categories & categories.admin) !== 0);
+}

@@ -1,0 +1,156 @@
+/** COMMAND, from the command table. */
+
+import { globOf } from '../../commands/listing/glob.js';
+import { Elements, Failure, type Reply } from '../../commands/replies/reply.js';
+import { docsOf, fields, statusSet } from '../../commands/table/docs.js';
+import { commandNamed, fitsArity } from '../../commands/table/lookup.js';
+import { redisCommands, redisRows } from '../../protocol/redis-commands.js';
+import { type KeyPlace, type KeySpec, keysIn } from '../../protocol/redis-keys.js';
+import type { RedisCommand } from '../../protocol/redis-row.js';
+import { pubsubSubcommands } from '../pubsub/commands.js';
+import { aclCommands } from './acl.js';
+import { clientCommands } from './clients.js';
+import { clusterCommands, sentinelCommands } from './discovery.js';
+import { type Handler, type Request, type Subcommands, subcommand } from './handler.js';
+import { configCommands } from './info.js';
+import { scriptSubcommands } from './script.js';
+
+/** COMMAND lists subcommands in the order of their handlers, which is not always that of HELP. */
+function subcommandsOf({ name, subcommands }: RedisCommand): readonly RedisCommand[] {
+  const table = tables[name];
+  if (!table) return subcommands;
+  return [...Object.keys(table), 'help'].map((sub) => redisRows.get(`${name}|${sub}`)!);
+}
+
+/** All ACL categories of Redis, in the order of its replies. */
+const categoryOrder =
+  `keyspace read write set sortedset list hash string bitmap hyperloglog geo stream pubsub admin fast
+  slow blocking dangerous connection transaction scripting`.split(/\s+/);
+
+function categoriesOf({ flags, categories, group }: RedisCommand): readonly string[] {
+  const found = new Set([...categories, ...flags]);
+  if (found.has('readonly') && group !== 'scripting') found.add('read');
+  if (found.has('admin')) found.add('dangerous');
+  if (!found.has('fast')) found.add('slow');
+  return categoryOrder.flatMap((category) => (found.has(category) ? [`@${category}`] : []));
+}
+
+const search = (type: string, spec: Readonly<Record<string, Reply>> = {}): Reply =>
+  fields({ type, spec: fields(spec) });
+
+/** Where the search for keys begins, and how it finds them. */
+function searchesOf({ kind, first, last, step }: KeyPlace): readonly [begin: Reply, find: Reply] {
+  const index = search('index', { index: first });
+  if (kind === 'range')
+    return [index, search('range', { lastkey: last < 0 ? last : last - first, keystep: step, limit: 0 })];
+  if (kind === 'counted') return [index, search('keynum', { keynumidx: 0, firstkey: 1, keystep: 1 })];
+  if (kind !== 'streams') return [search('unknown'), search('unknown')];
+  return [
+    search('keyword', { keyword: 'STREAMS', startfrom: first }),
+    search('range', { lastkey: -1, keystep: 1, limit: 2 }),
+  ];
+}
+
+function describeKeys({ place, flags, note }: KeySpec): Reply {
+  const [begin, find] = searchesOf(place);
+  return fields({ notes: note, flags: statusSet(flags.split(' ')), begin_search: begin, find_keys: find });
+}
+
+/** The first key, the last one and the step, as far as positions alone tell them. */
+function rangeOf(keys: readonly KeySpec[]): readonly number[] {
+  const ranges = keys.map(({ place }) => place).filter(({ kind }) => kind === 'range');
+  return ranges[0] ? [ranges[0].first, ranges.at(-1)!.last, ranges[0].step] : [0, 0, 0];
+}
+
+function describe(one: RedisCommand): Reply {
+  const { name, arity, flags, keys, tips } = one;
+  const subs = subcommandsOf(one).map(describe);
+  const traits = [statusSet(categoriesOf(one)), new Elements(tips), new Elements(keys.map(describeKeys))];
+  return [name, arity, statusSet(flags), ...rangeOf(keys), ...traits, subs.length > 0 ? subs : new Elements([])];
+}
+
+/** Several times the number of rows. A request may name one command very often, and each gets a long reply. */
+const maxDescriptions = 2_000;
+const tooMany = new Failure(`ERR reply of more than ${maxDescriptions} commands and subcommands; ask for fewer`);
+
+function infoOf(names: readonly string[]): Reply {
+  const found = names.length === 0 ? commands : names.map((name) => byName.get(name.toLowerCase()));
+  let count = 0;
+  const isTooLong = found.some((one) => {
+    if (one) count += 1 + one.subcommands.length;
+    return count > maxDescriptions;
+  });
+  return isTooLong ? tooMany : found.map((one) => (one ? describe(one) : null));
+}
+
+function named(pattern: string): readonly RedisCommand[] | Failure {
+  const glob = globOf(pattern);
+  return glob instanceof Failure ? glob : withSubcommands.filter(({ name }) => glob.matches(name));
+}
+
+const filters = new Map<string, (word: string) => readonly RedisCommand[] | Failure>([
+  ['module', () => []],
+  ['aclcat', (word) => withSubcommands.filter((one) => categoriesOf(one).includes(`@${word}`))],
+  ['pattern', named],
+]);
+
+/** COMMAND LIST [FILTERBY kind word]. */
+function list({ words }: Request): Reply {
+  const [, , option, kind, word] = words.map((one) => one.toLowerCase());
+  const filter = words.length === 5 && option === 'filterby' ? filters.get(kind!) : undefined;
+  if (!filter && words.length > 2) return new Failure('ERR syntax error');
+  const found = filter?.(word!) ?? withSubcommands;
+  return found instanceof Failure ? found : found.map(({ name }) => name);
+}
+
+function getKeys({ words }: Request): Reply {
+  const given = words.slice(2);
+  const parent = commandNamed(given[0]!);
+  const known = parent?.subcommands.length ? redisRows.get(`${parent.name}|${given[1]!.toLowerCase()}`) : parent;
+  if (!known) return new Failure('ERR Invalid command specified');
+  if (known.keys.length === 0 || known.flags.includes('pubsub'))
+    return new Failure('ERR The command has no key arguments');
+  if (!fitsArity(known, given)) return new Failure('ERR Invalid number of arguments specified for command');
+  const keys = keysIn(known.keys, given);
+  const mayHaveNone = known.flags.includes('no_mandatory_keys');
+  return keys.length > 0 || mayHaveNone ? keys : new Failure('ERR Invalid arguments specified for command');
+}
+
+function docs({ words }: Request): Reply {
+  return docsOf(words.length > 2 ? words.slice(2).map((name) => name.toLowerCase()) : commands.map(({ name }) => name));
+}
+
+const commandCommands: Subcommands = {
+  count: () => redisCommands.length,
+  list,
+  info: ({ words }) => infoOf(words.slice(2)),
+  docs,
+  getkeys: getKeys,
+};
+
+export const command: Handler = (request) =>
+  request.words.length === 1 ? infoOf([]) : subcommand(commandCommands, request);
+
+/** Commands that do nothing but choose among their subcommands. */
+export const subcommands: Readonly<Record<string, Subcommands>> = {
+  acl: aclCommands,
+  client: clientCommands,
+  config: configCommands,
+  cluster: clusterCommands,
+  sentinel: sentinelCommands,
+};
+
+/** All commands that have subcommands. */
+export const tables: Readonly<Record<string, Readonly<Record<string, object>>>> = {
+  ...subcommands,
+  command: commandCommands,
+  pubsub: pubsubSubcommands,
+  script: scriptSubcommands,
+};
+
+/** A command that needs a subcommand shows no flags, categories or keys of its own. */
+const commands: readonly RedisCommand[] = redisCommands.map((one) =>
+  one.subcommands.length > 0 && one.arity < -1 ? { ...one, flags: [], categories: [], keys: [] } : one,
+);
+const withSubcommands = commands.flatMap((one) => [one, ...subcommandsOf(one)]);
+const byName = new Map(withSubcommands.map((one) => [one.name, one]));

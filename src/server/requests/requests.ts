@@ -1,0 +1,130 @@
+/**
+ * The commands of Redis that the kernel hands over. Those on keys go to the executor. This file answers the others:
+ * about connections, the node and the cluster. The kernel has checked name and number of words against the command
+ * table, and holds the connection until the answer is there. So these commands are answered in order, one at a time,
+ * and may be slow. Only PUBLISH commands that follow each other come together.
+ *
+ * Invariant: arguments and replies are bytes as Latin-1 text.
+ */
+
+import { encodeFor } from '../../commands/replies/line-reply.js';
+import { Failure, ok, type Reply, Several, Status } from '../../commands/replies/reply.js';
+import { helpOf } from '../../commands/table/docs.js';
+import { commandNamed, integerIn, subcommandProblem, wrongNumber } from '../../commands/table/lookup.js';
+import { inSlices, itemsInRow } from '../../executor/pause.js';
+import { stranger } from '../../replica/users/users.js';
+import type { Client } from '../clients/client.js';
+import { isSubscriber } from '../clients/client.js';
+import { pubsubCommands } from '../pubsub/commands.js';
+import { auth, lineLogin } from './acl.js';
+import { hello, namedClients } from './clients.js';
+import { role } from './discovery.js';
+import { type Handler, type Request, subcommand } from './handler.js';
+import { command, subcommands, tables } from './help.js';
+import type { RedisHost } from './host.js';
+import { info } from './info.js';
+import { script } from './script.js';
+
+const handlers: Readonly<Record<string, Handler>> = {
+  hello,
+  auth,
+  ...pubsubCommands,
+  reset: async ({ client, node }) => {
+    await node.pubsub.forget(client);
+    client.name = '';
+    client.identity = stranger;
+    client.version = 2;
+    client.isReadOnly = false;
+    return new Status('RESET');
+  },
+  info,
+  role,
+  time: ({ node }) => {
+    const now = node.env.clock.wall();
+    return [String(Math.floor(now / 1_000)), String((now % 1_000) * 1_000)];
+  },
+  wait,
+  ...Object.fromEntries(
+    Object.entries(subcommands).map(([name, table]) => [name, (request: Request) => subcommand(table, request)]),
+  ),
+  command,
+  script,
+  // Every node serves every key, so there is nothing to allow.
+  readonly: ({ client }) => readOnly(client, true),
+  readwrite: ({ client }) => readOnly(client, false),
+  asking: () => ok,
+  // The kernel answers these two itself on RESP.
+  echo: ({ words }) => words[1]!,
+  select: ({ words }) => (words[1] === '0' ? ok : new Failure('ERR DB index is out of range')),
+};
+
+/** The bytes of the reply to a command, as Latin-1 text: at once, or later. */
+export function redisReply(node: RedisHost, client: Client, words: readonly string[]): string | Promise<string> {
+  const request = { node, client, words, writeAhead: (bytes: string) => node.connections.writeAhead(client, bytes) };
+  const name = words[0]!.toLowerCase();
+  if (name === 'auth' && client.protocol === 'line') return lineLogin(node, client, words);
+  // From any other client, MULTI comes as a request of the kernel, followed by a command that is being queued.
+  const refused = isSubscriber(client) ? toSubscriber(request) : undefined;
+  const reply = refused ?? (name === 'multi' ? queued(request) : carryOut(request));
+  return reply instanceof Promise ? reply.then((later) => encoded(request, later)) : encoded(request, reply);
+}
+
+/** An array may have an element for each argument. */
+function encoded({ node, client }: Request, reply: Reply): string | Promise<string> {
+  if (client.protocol === 'line' || !Array.isArray(reply) || reply.length <= itemsInRow)
+    return encodeFor(client, reply);
+  const encoding = inSlices(node, reply, (some) => [encodeFor(client, new Several(some))]);
+  return encoding.then((texts) => `*${reply.length}\r\n${texts.join('')}`);
+}
+
+export function answerMembers(node: RedisHost): void {
+  node.peers.on('clients', ([, type]) => namedClients(node, type!));
+  // Members of an earlier release ask the leader to run a script (0: it has not), and for a write lease (1: go on).
+  node.peers.on('run', () => 0);
+  node.peers.on('turn', () => 1);
+}
+
+/** Answers a command that is not about keys. */
+export function carryOut(request: Request): Reply | Promise<Reply> {
+  const name = request.words[0]!.toLowerCase();
+  if (asksForHelp(request.words)) return helpOf(name);
+  const handler = handlers[name];
+  if (!handler) throw new Error(`no answer to ${name}, which the command table leaves to the node`);
+  return handler(request);
+}
+
+const asksForHelp = (words: readonly string[]): boolean =>
+  words.length === 2 && Object.hasOwn(tables, words[0]!.toLowerCase()) && words[1]!.toLowerCase() === 'help';
+
+/** The reply to a command that follows the word MULTI: it is queued, unless it has a subcommand that does not exist. */
+function queued({ client, words }: Request): Reply {
+  const [, ...command] = words;
+  const problem = command.length > 1 ? subcommandProblem(command) : undefined;
+  client.abortsExec = problem !== undefined;
+  return problem ?? new Status('QUEUED');
+}
+
+/** Refuses other commands while a client of RESP2 has subscriptions: it could not tell replies from messages. */
+function toSubscriber({ words }: Request): Reply | undefined {
+  const name = words[0]!.toLowerCase();
+  if (commandNamed(name)?.forSubscribers) return undefined;
+  if (name === 'ping') return words.length <= 2 ? ['pong', words[1] ?? ''] : wrongNumber(name);
+  const code = name === 'exec' ? 'EXECABORT Transaction discarded because of:' : 'ERR';
+  return new Failure(
+    `${code} Can't execute '${name}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context`,
+  );
+}
+
+function readOnly(client: Client, is: boolean): Reply {
+  client.isReadOnly = is;
+  return ok;
+}
+
+/** Every acknowledged write is on a majority, so there is nothing to wait for. */
+function wait({ node, words }: Request): Reply {
+  const [, replicas, timeout] = words.map(integerIn);
+  if (replicas === undefined) return new Failure('ERR value is not an integer or out of range');
+  if (timeout === undefined) return new Failure('ERR timeout is not an integer or out of range');
+  if (timeout < 0) return new Failure('ERR timeout is negative');
+  return Math.floor((node.raft?.membership.membership.voters.length ?? 1) / 2);
+}

@@ -1,0 +1,61 @@
+/** Resolves a script's *server calls*, which read the node's state, subscribers or cursors. The script then reruns. */
+
+import type { Answers } from '../../commands/keyspace.js';
+import { Failure, type Reply, sizeOf } from '../../commands/replies/reply.js';
+import { pause } from '../../executor/pause.js';
+import { stranger } from '../../replica/users/users.js';
+import { newClient } from '../clients/client.js';
+import { pubsubCommands } from '../pubsub/commands.js';
+import { clusterCommands } from './discovery.js';
+import { type Handler, subcommand } from './handler.js';
+import { command } from './help.js';
+import type { RedisHost } from './host.js';
+import { info } from './info.js';
+
+/** A message leaves after the commit. Here it is only counted how many clients would get it. */
+const handlers: Readonly<Record<string, Handler>> = {
+  publish: ({ node, words }) => node.pubsub.audience('channel', words[1]!),
+  spublish: ({ node, words }) => node.pubsub.audience('shard', words[1]!),
+  pubsub: pubsubCommands.pubsub!,
+  cluster: (request) => subcommand(clusterCommands, request),
+  command,
+  scan: async ({ node, words }) => (await node.cursors.find(words[1]!, words[2]!)) ?? 0,
+  info,
+};
+
+/** The node's own thread makes all answers, and copies them for each run. */
+const maxBytes = 2 * 1024 ** 2;
+/** A server call may cost a run, so this also ends a script that makes a new one in each run. */
+const maxServerCalls = 2_000;
+const tooMany = new Failure(
+  `ERR a script may use ${maxBytes} bytes of questions to the node and their answers, and ${maxServerCalls} questions; nothing was done`,
+);
+/** Bytes of server calls that are resolved together. The node serves other clients between such groups. */
+const resolvedTogether = 1_000;
+
+/** The earlier answers, and those to these server calls. The script has checked the permissions of its client. */
+export async function lookUp(node: RedisHost, serverCalls: readonly string[], earlier?: Answers): Promise<Answers> {
+  const answers = new Map(earlier);
+  if (answers.size + serverCalls.length > maxServerCalls) throw tooMany;
+  const client = newClient(0, '', 0, 'resp', stranger);
+  let bytes = sizeOf([...answers]);
+  const answer = async (serverCall: string): Promise<void> => {
+    const words = JSON.parse(serverCall) as string[];
+    const reply: Reply = await handlers[words[0]!.toLowerCase()]!({ node, words, client });
+    bytes += sizeOf([serverCall, reply]);
+    if (bytes > maxBytes) throw tooMany;
+    answers.set(serverCall, reply);
+  };
+  const open: Promise<void>[] = [];
+  let openBytes = 0;
+  for (const serverCall of serverCalls) {
+    if (openBytes >= resolvedTogether) {
+      await Promise.all([...open.splice(0), pause(node)]);
+      openBytes = 0;
+    }
+    open.push(answer(serverCall));
+    openBytes += serverCall.length;
+  }
+  await Promise.all(open);
+  return answers;
+}

@@ -1,0 +1,105 @@
+/** Requests as the leader runs them, in rounds on a real store and without a node. */
+import assert from 'node:assert/strict';
+import { freeTrash, hasTrash } from '../../../src/commands/collections/trash.js';
+import { type Changes, Keyspace, type Source } from '../../../src/commands/keyspace.js';
+import type { Reply } from '../../../src/commands/replies/reply.js';
+import { seeded } from '../../../src/commands/scripts/seeded.js';
+import { effectsOf, RoundPages } from '../../../src/executor/effects.js';
+import { type Program, runRequest } from '../../../src/executor/run-request.js';
+import { Budget } from '../../../src/lua/budget.js';
+import { trashEndKey, trashStartKey } from '../../../src/store/collections.js';
+import type { Effect } from '../../../src/store/rounds.js';
+import { EntryType, logicalSize, type Store } from '../../../src/store/store.js';
+import { Harness } from '../../store/harness.js';
+import { roundOf, withRounds } from '../../store/rounds.js';
+import { surroundings } from '../../support/keyspace.js';
+import { type Loaded, load } from './loader.js';
+
+export interface Ran {
+  readonly reply: Reply;
+  readonly changes: Changes;
+  /** Pages that it has read. */
+  readonly reads: number;
+  /** Bytes that its effects add to the log. */
+  readonly logged: number;
+}
+
+export class RoundsOnStore {
+  readonly store: Store;
+  readonly #harness: Harness;
+  readonly #random = seeded(0.25);
+  readonly #emptyBytes: number;
+
+  constructor(store: Store) {
+    this.store = store;
+    this.#harness = withRounds(new Harness(store));
+    this.#emptyBytes = store.stats().logicalBytes;
+  }
+
+  /** Logical bytes, without the two numbers of the trash, which stay. */
+  get bytes(): number {
+    const numbers = [trashStartKey, trashEndKey].filter((key) => this.store.page(key) !== undefined);
+    return this.store.stats().logicalBytes - this.#emptyBytes - numbers.length * logicalSize(12, 4);
+  }
+
+  call(...words: readonly (string | number)[]): Ran {
+    return this.run(words.map(String));
+  }
+
+  run(program: Program): Ran {
+    const { store } = this;
+    let reads = 0;
+    const source: Source = {
+      read: (key, timeMs) => store.read(key, timeMs),
+      keys: (...range) => store.keys(...range),
+      count: (timeMs) => store.count(timeMs),
+      page: (key) => {
+        reads++;
+        return store.page(key);
+      },
+    };
+    const keyspace = new Keyspace(source, surroundings({ logTime: this.#harness.logTime + 1, random: this.#random }));
+    const outcome = runRequest({ program, permissions: 'all' }, keyspace, new Budget(Number.POSITIVE_INFINITY));
+    assert(outcome.kind === 'done');
+    return { ...outcome, reads, logged: this.#log(effectsOf(outcome.changes)) };
+  }
+
+  /** One round that frees some trash and then takes the requests that `work` returns. */
+  round(maxPages: number, work: (keyspace: Keyspace) => readonly Changes[]): void {
+    const logTime = this.#harness.logTime + 1;
+    const keyspace = new Keyspace(this.store, surroundings({ logTime, wallTime: logTime, random: this.#random }));
+    const trash = freeTrash(this.store, maxPages, assert.fail);
+    const pages = new RoundPages();
+    const requests = work(keyspace).map((changes) => pages.keep(effectsOf(changes)));
+    requests.findLast((effects) => effects.length > 0)?.push(...pages.take());
+    this.#log(trash, ...requests);
+  }
+
+  load(key: string, loaded: Loaded): void {
+    load(key, loaded, (effects) => this.#log(effects));
+  }
+
+  /** Lets log time pass. */
+  wait(ms: number): void {
+    this.#harness.logTime += ms;
+    this.#log([]);
+  }
+
+  /** Returns the number of effects of each step. */
+  freeTrash(maxPages: number, maxSteps = Number.POSITIVE_INFINITY): number[] {
+    const steps: number[] = [];
+    while (hasTrash(this.store) && steps.length < maxSteps) {
+      const effects = freeTrash(this.store, maxPages, assert.fail);
+      this.#log(effects);
+      steps.push(effects.length);
+    }
+    return steps;
+  }
+
+  #log(...requests: readonly (readonly Effect[])[]): number {
+    const round = roundOf(this.#harness.records.length, [], requests);
+    this.#harness.commit(round, EntryType.round);
+    this.#harness.applyAll();
+    return round.record.length - roundOf(0, [], []).record.length;
+  }
+}

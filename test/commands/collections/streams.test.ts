@@ -1,0 +1,192 @@
+import { describe, expect, test } from 'vitest';
+import { callCommand } from '../../../src/commands/commands.js';
+import type { Changes, Keyspace } from '../../../src/commands/keyspace.js';
+import { encode, Failure, NestedFields, nullArray, ok, type Reply } from '../../../src/commands/replies/reply.js';
+import { Dice } from '../../store/dice.js';
+import { keyspaceOver, MapSource } from '../../support/keyspace.js';
+
+/** Runs each command as a request of its own, at a time that the test sets. */
+class Server {
+  time = 1_000;
+  keyspace!: Keyspace;
+  changes!: Changes;
+  readonly #source = new MapSource();
+
+  call(...words: readonly (string | number)[]): Reply {
+    this.keyspace = keyspaceOver(this.#source, { wallTime: this.time });
+    this.keyspace.begin('all');
+    const reply = callCommand(this.keyspace, words.map(String));
+    this.changes = this.keyspace.finish();
+    const { records, pages } = this.#source;
+    for (const { key, value, type, deadline } of this.changes.effects)
+      if (value === null) records.delete(key);
+      else records.set(key, { value, type, deadline, revision: 1 });
+    for (const { key, value } of this.changes.pages)
+      if (value === null) pages.delete(key);
+      else pages.set(key, value);
+    return reply;
+  }
+}
+
+interface Delivery {
+  readonly consumer: string;
+  readonly time: number;
+  readonly count: number;
+}
+
+/** Ids are numbers here: n stands for `n-0`. */
+class Model {
+  lastId = 0;
+  readonly entries = new Map<number, readonly string[]>();
+  /** One name is a prefix of another, and one ends with the highest byte. */
+  readonly groups = ['', 'g', 'g\xff'].map((name) => ({ name, lastId: 0, pending: new Map<number, Delivery>() }));
+
+  show = (id: number): Reply => [`${id}-0`, this.entries.get(id) ?? nullArray];
+}
+
+interface Turn {
+  readonly dice: Dice;
+  readonly model: Model;
+  readonly group: Model['groups'][number];
+  readonly consumer: string;
+  readonly id: number;
+  readonly count: number;
+  readonly time: number;
+}
+
+/** Changes the model, and returns a command with the reply that it must get. */
+type Step = (turn: Turn) => readonly [readonly (string | number)[], Reply];
+
+const sorted = (ids: Iterable<number>): number[] => [...ids].sort((a, b) => a - b);
+const fromStream = (entries: Reply): Reply => new NestedFields([['s', entries]]);
+
+const add: Step = ({ dice, model }) => {
+  const fields = dice.many(1, 3, () => ['f', 'v'.repeat(dice.of(0, 20, 254, 255, dice.once(20) ? 20_000 : 1))]).flat();
+  model.lastId += 1 + dice.below(3);
+  model.entries.set(model.lastId, fields);
+  return [['XADD', 's', model.lastId, ...fields], `${model.lastId}-0`];
+};
+
+const steps: readonly Step[] = [
+  ...Array<Step>(8).fill(add),
+  ({ model, id }) => [['XDEL', 's', id], Number(model.entries.delete(id))],
+  ({ dice, model }) => {
+    const length = Math.max(0, model.entries.size - (dice.once(60) ? 150 : dice.below(3)));
+    const gone = [...model.entries.keys()].slice(0, model.entries.size - length);
+    for (const id of gone) model.entries.delete(id);
+    return [['XTRIM', 's', 'MAXLEN', length], gone.length];
+  },
+  ({ model, id, count }) => {
+    const ids = [...model.entries.keys()].filter((one) => one > id).slice(0, count);
+    return [['XRANGE', 's', `(${id}`, '+', 'COUNT', count], ids.map(model.show)];
+  },
+  ({ model, id, count }) => {
+    const ids = [...model.entries.keys()].filter((one) => one <= id).reverse();
+    return [['XREVRANGE', 's', id, '-', 'COUNT', count], ids.slice(0, count).map(model.show)];
+  },
+  ({ model, group, consumer, count, time }) => {
+    const ids = [...model.entries.keys()].filter((id) => id > group.lastId).slice(0, count);
+    for (const id of ids) group.pending.set(id, { consumer, time, count: 1 });
+    group.lastId = ids.at(-1) ?? group.lastId;
+    const reply = ids.length > 0 ? fromStream(ids.map(model.show)) : nullArray;
+    return [['XREADGROUP', 'GROUP', group.name, consumer, 'COUNT', count, 'STREAMS', 's', '>'], reply];
+  },
+  ({ model, group: { name, pending }, consumer, id, time }) => {
+    const ids = sorted(pending.keys()).filter((one) => one > id && pending.get(one)!.consumer === consumer);
+    for (const one of ids)
+      if (model.entries.has(one)) pending.set(one, { consumer, time, count: pending.get(one)!.count + 1 });
+    return [['XREADGROUP', 'GROUP', name, consumer, 'STREAMS', 's', id], fromStream(ids.map(model.show))];
+  },
+  ({ group, id }) => [['XACK', 's', group.name, id], Number(group.pending.delete(id))],
+  ({ dice, model, group: { name, pending }, consumer, id, time }) => {
+    const idle = dice.below(2_000);
+    const old = pending.get(id);
+    const isClaimed = model.entries.has(id) && old !== undefined && time - old.time >= idle;
+    if (isClaimed) pending.set(id, { consumer, time, count: old.count + 1 });
+    if (!model.entries.has(id)) pending.delete(id);
+    return [['XCLAIM', 's', name, consumer, idle, id], isClaimed ? [model.show(id)] : []];
+  },
+  ({ dice, group: { name, pending }, consumer, time }) => {
+    const ids = sorted(pending.keys()).filter((id) => pending.get(id)!.consumer === consumer);
+    if (dice.once(8)) {
+      for (const id of ids) pending.delete(id);
+      return [['XGROUP', 'DELCONSUMER', 's', name, consumer], ids.length];
+    }
+    const reply = ids.map((id) => [`${id}-0`, consumer, time - pending.get(id)!.time, pending.get(id)!.count]);
+    return [['XPENDING', 's', name, '-', '+', 1e6, consumer], reply];
+  },
+];
+
+test('a stream with groups behaves as its model', () => {
+  const [dice, model, server] = [new Dice(1), new Model(), new Server()];
+  for (const { name } of model.groups) server.call('XGROUP', 'CREATE', 's', name, 0, 'MKSTREAM');
+  for (let i = 0; i < 2_000; i++) {
+    server.time += dice.below(5);
+    const { time } = server;
+    const [group, consumer] = [dice.of(...model.groups), dice.of('', 'c', 'c\xff')];
+    const turn = { dice, model, group, consumer, time, id: dice.below(model.lastId + 2), count: 1 + dice.below(40) };
+    const [words, reply] = dice.of(...steps)(turn);
+    expect(encode(server.call(...words), true), `step ${i}: ${words[0]}`).toBe(encode(reply, true));
+  }
+  expect(server.call('XRANGE', 's', '-', '+')).toEqual([...model.entries.keys()].map(model.show));
+  for (const { name, pending } of model.groups) {
+    expect((server.call('XPENDING', 's', name) as Reply[])[0]).toBe(pending.size);
+    expect(server.call('XGROUP', 'DESTROY', 's', name)).toBe(1);
+    server.call('XGROUP', 'CREATE', 's', name, 0);
+    expect(server.call('XPENDING', 's', name)).toEqual([0, null, null, nullArray]);
+    expect(server.call('XINFO', 'CONSUMERS', 's', name)).toEqual([]);
+  }
+});
+
+describe('streams', () => {
+  test('ids go on when the clock goes back, also in an empty stream', () => {
+    const server = new Server();
+    expect(server.call('XADD', 's', 'MAXLEN', 0, '*', 'f', 'v')).toBe('1000-0');
+    server.time = 900;
+    expect(server.call('XADD', 's', '*', 'f', 'v')).toBe('1000-1');
+    server.time = 1_800_000_000_000;
+    expect(server.call('XADD', 's', '*', 'f', 'v')).toBe('1800000000000-0');
+  });
+
+  test('~ trims in runs of 100 entries, up to LIMIT', () => {
+    const server = new Server();
+    const lengths = Array.from({ length: 950 }, () => {
+      server.call('XADD', 's', 'MAXLEN', '~', 300, '*', 'f', 'v');
+      return server.call('XLEN', 's');
+    });
+    expect(lengths.slice(398, 401)).toEqual([399, 300, 301]);
+    expect(server.call('XTRIM', 's', 'MAXLEN', '~', 0, 'LIMIT', 199)).toBe(100);
+    expect(server.call('XTRIM', 's', 'MAXLEN', '~', 0)).toBe(250);
+    expect(server.changes.onlyDeletes).toBe(true);
+  });
+
+  test('a blocked read writes nothing, and names the id that $ has meant', () => {
+    const server = new Server();
+    server.call('XADD', 's', '5-1', 'f', 'v');
+    server.call('XGROUP', 'CREATE', 's', 'g', '$');
+    expect(server.call('XREAD', 'BLOCK', 20, 'COUNT', 1, 'STREAMS', 's', 't', '$', '$')).toBe(nullArray);
+    const words = ['XREAD', 'BLOCK', '20', 'COUNT', '1', 'STREAMS', 's', 't', '5-1', '0-0'];
+    expect(server.keyspace.blocked).toMatchObject({ keys: ['s', 't'], timeoutMs: 20, words });
+    expect(server.call('XREADGROUP', 'GROUP', 'g', 'c', 'BLOCK', 0, 'STREAMS', 's', '>')).toBe(nullArray);
+    expect(server.keyspace.blocked).toMatchObject({ keys: ['s'], timeoutMs: 0 });
+    expect(server.changes.effects).toEqual([]);
+  });
+
+  test('an entry holds one value of full size, and not two', () => {
+    const [server, value] = [new Server(), 'v'.repeat(1024 ** 2)];
+    expect(server.call('XADD', 's', 1, 'field', value)).toBe('1-0');
+    expect(encode(server.call('XADD', 's', 2, 'a', value, 'b', value), false)).toMatch(/^-ERR stream entry of more/);
+    expect(server.call('XRANGE', 's', '-', '+')).toEqual([['1-0', ['field', value]]]);
+  });
+
+  test('a reply that is too long delivers nothing, from any of its streams', () => {
+    const server = new Server();
+    for (const key of ['s', 't']) {
+      expect(server.call('XGROUP', 'CREATE', key, 'g', 0, 'MKSTREAM')).toBe(ok);
+      for (let i = 0; i < 5; i++) server.call('XADD', key, '*', 'f', 'v'.repeat(1e6));
+    }
+    const reply = server.call('XREADGROUP', 'GROUP', 'g', 'c', 'STREAMS', 's', 't', '>', '>');
+    expect(reply).toEqual(new Failure(expect.stringContaining('with COUNT')));
+    expect(server.changes.effects).toEqual([]);
+  });
+});

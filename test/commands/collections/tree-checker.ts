@@ -1,0 +1,87 @@
+/** Reads a collection by docs/formats.md, "Pages of collections", without its code, and asserts every invariant. */
+import assert from 'node:assert/strict';
+import type { TreeItem } from '../../../src/commands/collections/tree.js';
+import { noPages, pageKey } from '../../../src/store/collections.js';
+import { logicalSize } from '../../../src/store/store.js';
+
+export interface Checked {
+  readonly main: readonly TreeItem[];
+  readonly side: readonly TreeItem[];
+  readonly meta: string;
+  /** Of the main tree. */
+  readonly height: number;
+  /** The keys of all its pages. */
+  readonly pages: ReadonlySet<string>;
+  /** The logical bytes of these. */
+  readonly bytes: number;
+}
+
+const numberAt = (text: string, at: number, bytes: number): number =>
+  Buffer.from(text.slice(at, at + bytes), 'latin1').readUIntLE(0, bytes);
+
+export function check(head: string, source: { page(key: string): string | undefined }): Checked {
+  const id = head.slice(0, 8);
+  const pages = new Set<string>();
+  let bytes = 0;
+
+  function visit(number: number): string {
+    const key = pageKey(id, number);
+    const page = source.page(key);
+    assert(page !== undefined && !pages.has(key), `page ${number} is missing, or has two references`);
+    pages.add(key);
+    bytes += logicalSize(12, page.length);
+    return page;
+  }
+
+  /** Returns the entries up to the end or its mark, and the offset of that. */
+  function parse(page: string, from = 0): [TreeItem[], number] {
+    const entries: TreeItem[] = [];
+    let at = from;
+    const take = (length: number, prefix: number): string => {
+      const start = at;
+      at += length === 255 ? prefix + 7 : length;
+      if (length !== 255) return page.slice(start, at);
+      const text = visit(numberAt(page, at - 7, 4));
+      assert(text.length > 253 && text.length === numberAt(page, at - 3, 3));
+      assert(text.startsWith(page.slice(start, start + prefix)));
+      return text;
+    };
+    while (at < page.length && page.charCodeAt(at) !== 254) {
+      const [keyLength, valueLength] = [page.charCodeAt(at++), page.charCodeAt(at++)];
+      entries.push({ key: take(keyLength, 32), value: take(valueLength, 0) });
+    }
+    assert(at <= page.length);
+    return [entries, at];
+  }
+
+  function leavesOf(entries: TreeItem[], height: number): TreeItem[] {
+    if (height === 0) return entries;
+    assert.equal(entries[0]!.key, '');
+    let last = '';
+    return entries.flatMap(({ key, value }) => {
+      const page = visit(numberAt(value, 0, 4));
+      const [children, end] = parse(page);
+      assert(end === page.length && end > 0 && end <= 1_996, `a page has ${page.length} bytes`);
+      const below = leavesOf(children, height - 1);
+      assert.equal(below.length, numberAt(value, 4, 4));
+      assert((last < key || last + key === '') && key <= below[0]!.key, 'a separator is out of order');
+      last = below.at(-1)!.key;
+      return below;
+    });
+  }
+
+  function tree(at: number): [TreeItem[], number] {
+    const [root, end] = parse(head, at + 1);
+    assert(end - at - 1 <= (head.charCodeAt(at) === 0 ? 1_024 : 64));
+    return [leavesOf(root, head.charCodeAt(at)), end];
+  }
+
+  const mainAt = id === noPages ? 8 : 18;
+  const [main, end] = tree(mainAt);
+  const meta = head.slice(end + 2, end + 2 + head.charCodeAt(end + 1));
+  const side = end === head.length ? [] : tree(end + 2 + meta.length)[0];
+  assert.equal(id === noPages, pages.size === 0);
+  if (id !== noPages) assert.equal(numberAt(head, 12, 6), bytes);
+  if (id !== noPages && !pages.has(pageKey(id, 0))) assert.equal(visit(0), '');
+  return { main, side, meta, height: head.charCodeAt(mainAt), pages, bytes };
+}

@@ -1,0 +1,183 @@
+/** The tree against arrays, with its invariants and its pages checked after each command. */
+import assert from 'node:assert/strict';
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
+import { type Collection, open } from '../../../src/commands/collections/collection.js';
+import type { Tree, TreeItem } from '../../../src/commands/collections/tree.js';
+import { Failure } from '../../../src/commands/replies/reply.js';
+import { seeded } from '../../../src/commands/scripts/seeded.js';
+import { ValueType } from '../../../src/store/collections.js';
+import { keyspaceOver, MapSource } from '../../support/keyspace.js';
+import { type Checked, check } from './tree-checker.js';
+
+/** One collection, which stays when it is empty. */
+class Subject {
+  readonly source = new MapSource();
+
+  get head(): string {
+    return this.source.records.get('key')?.value ?? '\0'.repeat(9);
+  }
+
+  set head(value: string) {
+    this.source.records.set('key', { value, type: ValueType.stream, deadline: 0, revision: 1 });
+  }
+
+  change(work: (collection: Collection) => void): Checked {
+    const { pages } = this.source;
+    const keyspace = keyspaceOver(this.source, { random: seeded(0.5) });
+    keyspace.begin('all');
+    const collection = open(keyspace, 'key', ValueType.stream);
+    work(collection);
+    collection.save();
+    const changes = keyspace.finish();
+    for (const { value } of changes.effects) this.head = value!;
+    for (const { key, value } of changes.pages) value === null ? pages.delete(key) : pages.set(key, value);
+    const checked = check(this.head, this.source);
+    assert.equal(pages.size, checked.pages.size, 'pages have leaked');
+    return checked;
+  }
+}
+
+/** Lengths around those at which the format changes. Long keys differ only at their end, so separators are long. */
+const length = fc.constantFrom(0, 5, 31, 33, 120, 248, 249, 253, 254, 700);
+const textOf = (n: number, bytes: number): string => (bytes === 0 ? '' : String(n).padStart(bytes, '\xfe'));
+const steps = fc.array(
+  fc.record({
+    kind: fc.constantFrom('add', 'add', 'add', 'change', 'delete', 'range'),
+    isSide: fc.boolean(),
+    count: fc.oneof(fc.nat(4), fc.nat(250)),
+    start: fc.nat(999),
+    stride: fc.constantFrom(0, 1, 999, 377),
+    keyBytes: length,
+    valueBytes: length,
+  }),
+  { maxLength: 25, size: 'max' },
+);
+type Step = (typeof steps extends fc.Arbitrary<infer T> ? T : never)[number];
+
+function byKey(tree: Tree, model: TreeItem[], { kind, keyBytes }: Step, n: number, value: string): void {
+  const key = kind === 'add' || n % 7 === 0 ? textOf(n, keyBytes) : (model[n % model.length]?.key ?? '');
+  const next = model.findIndex((entry) => entry.key >= key);
+  const rank = next < 0 ? model.length : next;
+  const old = model[rank]?.key === key ? model[rank].value : undefined;
+  assert.equal(tree.rank(key), rank);
+  assert.equal(tree.get(key), old);
+  if (kind === 'add' && next < 0 && n % 2 === 0) tree.append(key, value);
+  else assert.equal(kind === 'delete' ? tree.delete(key) : tree.set(key, value), old);
+  model.splice(rank, old === undefined ? 0 : 1, ...(kind === 'delete' ? [] : [{ key, value }]));
+}
+
+function byRank(tree: Tree, model: TreeItem[], { kind, isSide }: Step, n: number, value: string): void {
+  const size = model.length + (kind === 'add' ? 1 : 0);
+  if (size === 0) return;
+  const rank = n % 3 === 0 ? n % size : isSide ? 0 : size - 1;
+  if (kind === 'add') tree.insertAt(rank, value);
+  else if (kind === 'change') tree.setAt(rank, value);
+  else assert.equal(tree.deleteAt(rank), model[rank]!.value);
+  model.splice(rank, kind === 'add' ? 0 : 1, ...(kind === 'delete' ? [] : [{ key: '', value }]));
+}
+
+function play(tree: Tree, model: TreeItem[], step: Step, edit: typeof byKey): void {
+  const { kind, count, start, stride, valueBytes } = step;
+  const from = start % (model.length + 1);
+  if (kind === 'range') {
+    tree.deleteRange(from, from + count);
+    model.splice(from, count);
+  } else for (let i = 0; i < count; i++) edit(tree, model, step, (start + i * stride) % 1_000, textOf(i, valueBytes));
+  assert.equal(tree.size, model.length);
+  assert.deepEqual([...tree.entries(from, from + count)], model.slice(from, from + count));
+  assert.deepEqual([...tree.entries(from, from + count, true)], model.slice(from, from + count).reverse());
+  if (from < model.length) assert.deepEqual(tree.at(from), model[from]);
+}
+
+describe('the tree', () => {
+  it.each([
+    ['key', byKey],
+    ['rank', byRank],
+  ])('is an array by %s, and leaks no page', (_, edit) => {
+    let height = 0;
+    const property = fc.property(steps, (all) => {
+      const subject = new Subject();
+      const models = { main: [] as TreeItem[], side: [] as TreeItem[] };
+      for (const step of all) {
+        const name = step.isSide && step.start % 2 === 0 ? 'side' : 'main';
+        const meta = textOf(step.start, step.keyBytes % 200);
+        const checked = subject.change((collection) => {
+          play(collection[name], models[name], step, edit);
+          collection.meta = meta;
+        });
+        assert.deepEqual([checked.main, checked.side, checked.meta], [models.main, models.side, meta]);
+        height = Math.max(height, checked.height);
+      }
+      const emptied = subject.change(({ main, side }) => {
+        for (const tree of [main, side]) tree.deleteRange(0, tree.size);
+      });
+      assert.equal(emptied.pages.size, 0);
+    });
+    fc.assert(property, { seed: 1, numRuns: 30 });
+    expect(height).toBeGreaterThanOrEqual(edit === byKey ? 3 : 2);
+  });
+
+  const numbered = (i: number) => String(i).padStart(14, '0');
+  const count = 20_000;
+
+  it.each<[string, (tree: Tree, i: number) => unknown, number]>([
+    ['at its end', (tree, i) => tree.insertAt(i, numbered(i)), 17.5],
+    ['at its start', (tree, i) => tree.insertAt(0, numbered(i)), 17.5],
+    ['by rising keys', (tree, i) => tree.set(numbered(i), ''), 17.5],
+    ['by falling keys', (tree, i) => tree.set(numbered(count - i), ''), 17.5],
+    ['in its middle', (tree, i) => tree.insertAt(i >> 1, numbered(i)), 36],
+  ])('fills its pages when it grows %s', (_, add, bytesEach) => {
+    const { bytes } = new Subject().change(({ main }) => {
+      for (let i = 0; i < count; i++) add(main, i);
+    });
+    expect(bytes / count).toBeLessThan(bytesEach);
+  });
+
+  it('merges pages as it shrinks, and moves back into the head', () => {
+    const subject = new Subject();
+    const keep = (every: number) =>
+      subject.change(({ main }) => {
+        for (let i = 0; i < count; i++) if (i % every !== 0) main.delete(numbered(i));
+      });
+    const full = subject.change(({ main }) => {
+      for (let i = 0; i < count; i++) main.set(numbered(i), '');
+    });
+    expect(keep(20).bytes).toBeLessThan(full.bytes / 8);
+    expect(keep(2_000).pages.size).toBe(0);
+  });
+
+  it('orders keys of 1 MiB that differ only in their last byte', () => {
+    const keyOf = (i: number) => `${'k'.repeat(1024 ** 2 - 1)}${String.fromCharCode(i)}`;
+    const subject = new Subject();
+    for (let from = 0; from < 60; from += 10)
+      subject.change(({ main }) => {
+        for (let i = from; i < from + 10; i++) main.set(keyOf((i * 7) % 60), '');
+      });
+    const { main } = subject.change(({ main }) => expect(main.rank(keyOf(41))).toBe(41));
+    expect(main.map(({ key }) => key.charCodeAt(key.length - 1))).toEqual([...Array(60).keys()]);
+  });
+
+  it('passes over the pages in use when its numbers wrap around', () => {
+    const subject = new Subject();
+    const values = Array.from({ length: 20 }, (_, i) => textOf(i, 300));
+    const push = (some: string[]) =>
+      subject.change(({ main }) => {
+        for (const value of some) main.insertAt(main.size, value);
+      });
+    push(values.slice(0, 10));
+    subject.head = `${subject.head.slice(0, 8)}\xfd\xff\xff\xff${subject.head.slice(12)}`;
+    expect(push(values.slice(10)).main.map(({ value }) => value)).toEqual(values);
+  });
+
+  it('refuses a change of more than 16 MiB before it has written anything', () => {
+    const keyspace = keyspaceOver();
+    keyspace.begin('all');
+    const { main } = open(keyspace, 'key', ValueType.list);
+    const fill = () => {
+      for (let i = 0; i < 17; i++) main.insertAt(0, 'v'.repeat(1024 ** 2));
+    };
+    assert.throws(fill, (error) => error instanceof Failure && error.text.startsWith('ERR too-large change'));
+    expect(keyspace.usage.bytes).toBe(0);
+  });
+});

@@ -1,0 +1,172 @@
+/** Requests that share a round: what each one sees, what it reports as its changes, and its limits. */
+import { describe, expect, it } from 'vitest';
+import type { Keyspace } from '../../src/commands/keyspace.js';
+import { encode } from '../../src/commands/replies/reply.js';
+import { type Outcome, type Program, type Request, runRequest } from '../../src/executor/run-request.js';
+import { Budget } from '../../src/lua/budget.js';
+import { logicalSize } from '../../src/store/store.js';
+import { Dice } from '../store/dice.js';
+import { keyspaceOver, MapSource, scriptOf } from '../support/keyspace.js';
+
+/** That of a thread, where alone a script has the steps to reach most limits. */
+const longBudget = () => new Budget(1e9, { depth: 200, mayGoOn: () => true });
+
+const run = (keyspace: Keyspace, program: Program, more: Partial<Request> = {}): Outcome =>
+  runRequest({ program, permissions: 'all', ...more }, keyspace, longBudget());
+
+function done(keyspace: Keyspace, program: Program, more: Partial<Request> = {}) {
+  const outcome = run(keyspace, program, more);
+  if (outcome.kind !== 'done') expect.fail(outcome.kind);
+  return outcome;
+}
+
+const errorOf = (keyspace: Keyspace, program: Program): string => encode(done(keyspace, program).reply, false);
+
+describe('the changes of a request', () => {
+  it('are its own last writes, with their growth', () => {
+    const keyspace = keyspaceOver(new MapSource({ old: 'x'.repeat(100), gone: '1' }));
+    done(keyspace, ['SET', 'earlier', '1']);
+    const lines = [
+      'SET old y',
+      'INCR earlier',
+      'INCR earlier',
+      'DEL gone',
+      'SET brief 1',
+      'DEL brief',
+      'SET t 1 PX 50',
+    ];
+    expect(done(keyspace, { parts: lines.map((line) => line.split(' ')) }).changes).toMatchObject({
+      wipes: false,
+      effects: [
+        { key: 'old', value: 'y', deadline: 0 },
+        { key: 'earlier', value: '3', deadline: 0 },
+        { key: 'gone', value: null, deadline: 0 },
+        { key: 't', value: '1', deadline: keyspace.logTime + 50 },
+      ],
+      messages: [],
+      bytes: 18,
+      growth: logicalSize(3, 1) - logicalSize(3, 100) - logicalSize(4, 1) + logicalSize(1, 1),
+      onlyDeletes: false,
+    });
+  });
+
+  it('only delete if no value stays', () => {
+    const keyspace = keyspaceOver(new MapSource({ a: '1', b: '1' }));
+    const source = "redis.call('incr', 'a') redis.call('del', 'a') redis.call('pexpireat', 'b', 1)";
+    expect(done(keyspace, scriptOf(source)).changes).toMatchObject({ onlyDeletes: true, effects: { length: 2 } });
+  });
+
+  it('stay up to an error of Lua, with the messages', () => {
+    const { changes } = done(
+      keyspaceOver(),
+      scriptOf("redis.call('incr', 'a') redis.call('publish', 'c', 'm') error()"),
+    );
+    expect([changes.effects.length, changes.messages]).toEqual([1, [{ kind: 'channel', channel: 'c', text: 'm' }]]);
+  });
+
+  it('leave out a script of an EXEC that was ended', () => {
+    const ended = scriptOf("redis.call('flushall') redis.call('publish', 'c', 'm') return ('x'):rep(9e6)");
+    const { reply, changes } = done(keyspaceOver(), { parts: [['INCR', 'a'], ended, ['INCR', 'a']] });
+    expect(encode(reply, false)).toMatch(/^\*3\r\n:1\r\n-ERR reply of more than .*\r\n:2\r\n$/);
+    expect(changes).toMatchObject({ wipes: false, messages: [], effects: [{ key: 'a', value: '2' }] });
+  });
+});
+
+it('reads, listings and counts agree with a model, through writes, wipes and undoing', () => {
+  const dice = new Dice(1);
+  const names = ['', 'a', 'a\0', 'ab', 'a\xff', 'b', 'c', 'd', '\xff', '\xff\xff'];
+  for (let round = 0; round < 100; round++) {
+    let model = new Set(names.filter(() => dice.once(2)));
+    const keyspace = keyspaceOver(new MapSource(Object.fromEntries([...model].map((name) => [name, '1']))));
+    for (let request = 0; request < 10; request++) {
+      const next = new Set(model);
+      const parts = dice.many(1, 3, () => {
+        const key = dice.of(...names);
+        if (dice.once(20)) next.clear();
+        else if (dice.once(2)) return next.add(key) && ['SET', key, '1'];
+        else if (next.delete(key)) return ['DEL', key];
+        return next.size === 0 ? ['FLUSHALL'] : ['DEL', key];
+      });
+      done(keyspace, { parts });
+      if (dice.once(4)) keyspace.undo();
+      else model = next;
+      const all = [...model].sort();
+      const prefix = dice.of('a', '\xff');
+      const reads = [['KEYS', '*'], ['KEYS', `${prefix}*`], ['DBSIZE'], ['EXISTS', ...names]];
+      const expected = [all, all.filter((key) => key.startsWith(prefix)), all.length, all.length];
+      expect(done(keyspace, { parts: reads }).reply).toEqual(expected);
+      expect(scanned(keyspace)).toEqual(all);
+      expect(all.length > 0 ? all : [null]).toContain(done(keyspace, ['RANDOMKEY']).reply);
+    }
+  }
+});
+
+function scanned(keyspace: Keyspace, cursor = '0'): readonly string[] {
+  const [next, keys] = done(keyspace, ['SCAN', cursor, 'COUNT', '2']).reply as [string, string[]];
+  return next === '0' ? keys : [...keys, ...scanned(keyspace, next)];
+}
+
+it('a request reads a key once, and a page of SCAN lists little more than its keys', () => {
+  const source = new MapSource(Object.fromEntries(Array.from({ length: 500 }, (_, i) => [`k${i}`, '1'])));
+  done(keyspaceOver(source), scriptOf("for i = 1, 9 do redis.call('incr', 'k1') end redis.call('scan', 0)"));
+  expect([source.reads, source.listed]).toEqual([1, 11]);
+});
+
+it.each([
+  ['nothing', ['GET', 'a'], 'done'],
+  ['a write of another key', ['SET', 'other', '1'], 'done'],
+  ['a write of the same value', ['SET', 'a', '1'], 'conflict'],
+  ['a deletion', ['DEL', 'a'], 'conflict'],
+  ['a write of the absent key', ['SET', 'absent', '1'], 'conflict'],
+  ['a wipe', ['FLUSHALL'], 'conflict'],
+])('WATCH after %s in the round', (_, words, kind) => {
+  const keyspace = keyspaceOver(new MapSource({ a: '1' }));
+  const watching = (revision: number) => {
+    const watched = { count: 2, checks: `\x01a${String.fromCharCode(revision)}\x06absent\0` };
+    return run(keyspace, { parts: [] }, { watched }).kind;
+  };
+  done(keyspace, words);
+  keyspace.undo();
+  expect([watching(1), watching(2)]).toEqual(['done', 'conflict']);
+  done(keyspace, words);
+  expect(watching(1)).toBe(kind);
+});
+
+it('a request that needs answers of the node comes back with all of its server calls, and has changed nothing', () => {
+  const keyspace = keyspaceOver();
+  const script = scriptOf(`redis.call('publish', 'unheard', 'm')
+    return {redis.call('incr', 'n'), redis.call('publish', 'a', 'm'), redis.call('publish', 'b', 'm')}`);
+  const serverCalls = ['["publish","a"]', '["publish","b"]'];
+  expect(run(keyspace, script)).toEqual({ kind: 'asks', serverCalls });
+  const { reply, changes } = done(keyspace, script, { answers: new Map(serverCalls.map((one, i) => [one, i + 5])) });
+  expect([reply, changes.messages.length]).toEqual([[1, 5, 6], 3]);
+});
+
+describe('a request beyond a limit', () => {
+  const fill = (count: number) => `for i = 1, ${count} do redis.call('setrange', i, 1e6, 'x') end`;
+
+  it.each([
+    [fill(17), /^-ERR too-large transaction of more than 16777216 bytes; nothing/],
+    [fill(40), /^-ERR the script made more than 33554432 bytes/],
+    ["for i = 1, 40 do redis.call('publish', 'c', ('m'):rep(1e6)) end", /^-ERR the script made more than 33554432/],
+    ["for i = 1, 100001 do redis.call('set', i, 1) end", /^-ERR the script changed more than 100000 keys/],
+    ["for i = 1, 200001 do redis.call('get', i) end", /^-ERR the script used more than 200000 keys/],
+    ["for i = 0, 1e5 do redis.call('publish', 'c', 'm') end", /^-ERR the script published more than 100000 messages/],
+    ["for i = 1, 70 do redis.call('get', 'big' .. i) end", /^-ERR a script may read 67108864 bytes of values/],
+  ])('%s', (source, error) => {
+    const big = 'v'.repeat(1e6);
+    const keyspace = keyspaceOver(
+      new MapSource(Object.fromEntries(Array.from({ length: 71 }, (_, i) => [`big${i}`, big]))),
+    );
+    expect(errorOf(keyspace, scriptOf(`redis.call('set', 'first', 1) pcall(function() ${source} end)`))).toMatch(error);
+    expect(done(keyspace, ['EXISTS', 'first']).reply).toBe(0);
+  });
+
+  it('takes its whole EXEC with it', () => {
+    const keyspace = keyspaceOver();
+    const commands = Array.from({ length: 40 }, (_, i) => ['SETRANGE', `${i}`, '1000000', 'x']);
+    expect(errorOf(keyspace, { parts: [['INCR', 'n'], scriptOf(fill(40))] })).toMatch(/^-EXECABORT the script made/);
+    expect(errorOf(keyspace, { parts: commands })).toMatch(/^-EXECABORT the commands made/);
+    expect(done(keyspace, ['DBSIZE']).reply).toBe(0);
+  });
+});

@@ -1,0 +1,201 @@
+/** All work of a script counts as steps, so that it leaves the node's thread in time. */
+
+import { expect, it } from 'vitest';
+import type { Keyspace } from '../../src/commands/keyspace.js';
+import { encode } from '../../src/commands/replies/reply.js';
+import { type Program, runRequest, shortBudget } from '../../src/executor/run-request.js';
+import { Budget } from '../../src/lua/budget.js';
+import { keyspaceOver, MapSource, scriptOf } from '../support/keyspace.js';
+
+const keys = Array.from({ length: 1_000 }, (_, i) => `key:${i}`);
+const longKeys = keys.slice(0, 50).map((key) => key + 'k'.repeat(60_000));
+
+const holding = (names = keys): Keyspace =>
+  keyspaceOver(new MapSource(Object.fromEntries(names.map((name) => [name, '1']))));
+
+/** The start of the reply, or the kind of another outcome. */
+function reply(program: string | Program, keyspace = holding(), budget = new Budget(5_000_000)): string {
+  const request = { program: typeof program === 'string' ? scriptOf(program) : program, permissions: 'all' } as const;
+  const outcome = runRequest(request, keyspace, budget);
+  return outcome.kind === 'done' ? encode(outcome.reply, false).slice(0, 200) : outcome.kind;
+}
+
+function stepsIn(source: string, budget = new Budget(5_000_000)): number {
+  reply(source, holding(), budget);
+  return budget.steps;
+}
+
+/** The steps of one more round of a loop. */
+function stepsOf(body: string): number {
+  const loop = (rounds: number) => stepsIn(`local s, t = ('x'):rep(16000), {} for i = 1, ${rounds} do ${body} end`);
+  return loop(2) - loop(1);
+}
+
+it.each([
+  [`i = i${' + i'.repeat(50)}`, 50],
+  ["s = s .. 'x' s:sub(-1)", 1_000],
+  ['i = t[s .. i]', 1_000],
+  ["i = s .. i < 'a'", 1_000],
+  ['tonumber(s, 16)', 1_000],
+  ['s:upper()', 16_000],
+  ['s:format()', 16_000],
+  ["s:find('[%d%p%c]')", 100_000],
+  ["s:find(s:sub(1, 4000) .. 'y' .. s:sub(1, 4000), 1, true)", 100_000],
+  ["redis.acl_check_cmd('get', s)", 1_000],
+  ["string.gsub('a', '.', s)", 1_000],
+  ["cjson.encode(('/'):rep(1000))", 5_000],
+  ["pcall(struct.unpack, 's', s)", 650],
+  ['redis.error_reply(s)', 1_000],
+  ["redis.call('publish', 'c', s)", 1_000],
+  ["redis.call('setrange', 'k', 16000, 'x')", 1_000],
+  ["redis.call('incrbyfloat', 'k', '0.1')", 400],
+  ["redis.call('scan', 0, 'count', 500)", 2_000],
+  ["redis.call('flushall') redis.call('set', s, 1) redis.call('keys', '*' .. ('x?'):rep(100) .. 'y*')", 40_000],
+  ["redis.call('keys', ('[]'):rep(8000))", 40_000],
+  ["redis.call('incrbyfloat', 'k', '1e4900')", 40_000],
+  ["(''):find('[' .. s .. ']')", 4_000],
+])('%s counts as more than %i steps', (body, least) => {
+  expect(stepsOf(body)).toBeGreaterThan(least);
+});
+
+it.each(["s = s .. 'x'", 's:sub(i, i)'])('%s copies nothing, and is cheap', (body) => {
+  expect(stepsOf(body)).toBeLessThan(20);
+});
+
+it.each([
+  "for i = 1, 100 do redis.call('incr', 'k') end",
+  "redis.call('incr', 'k') for i = 1, 2e5 do end",
+])("%s leaves the node's thread if its few steps take long, and has changed nothing", (source) => {
+  const replyAt = (msALook: number, keyspace = holding()) => {
+    let now = 0;
+    const time = () => (now += msALook);
+    return [reply(source, keyspace, shortBudget(time)), keyspace.get('k') !== undefined];
+  };
+  expect(replyAt(1)).toEqual(['$-1\r\n', true]);
+  expect(replyAt(40)).toEqual(['overrun', false]);
+});
+
+it.each([
+  ['a costly pattern', [['KEYS', `*${'k?'.repeat(127)}y*`]]],
+  ['writes into a long value', new Array(300).fill(['SETRANGE', 'k', '1000000', 'x'])],
+  ['very large numbers', new Array(300).fill(['INCRBYFLOAT', 'k', '1e4900'])],
+])("an EXEC with %s leaves the node's thread when it is late", (_, parts: readonly (readonly string[])[]) => {
+  const late = new Budget(250_000, undefined, () => true);
+  const keyspace = holding(longKeys);
+  expect(reply({ parts: [['SET', 'first', '1'], ...parts] }, keyspace, late)).toBe('overrun');
+  expect([keyspace.get('first'), keyspace.get('k')]).toEqual([undefined, undefined]);
+  expect(reply({ parts: [['KEYS', 'key:7k*y']] }, keyspace, late)).toBe('*1\r\n*0\r\n');
+});
+
+/** 100 strings of 1 MB, which take no memory until they are read. */
+const unread = "local s, t = ('0'):rep(1e6), {} for i = 1, 100 do t[i] = s .. i end";
+
+it.each([
+  'math.max(unpack(t))',
+  "struct.pack(('c1'):rep(100), unpack(t))",
+])('%s ends amid its arguments when the steps are used up', (call) => {
+  expect(stepsIn(`${unread} ${call}`, new Budget(250_000))).toBeLessThan(500_000);
+});
+
+it.each([
+  "redis.call('mget', unpack(t))",
+  "redis.acl_check_cmd('mget', unpack(t))",
+  'cmsgpack.pack(unpack(t))',
+])('%s does not copy more than a string can hold', (call) => {
+  expect(reply(`${unread} ${call}`)).toMatch(/^-ERR .*not enough memory/);
+});
+
+it('a thread checks its memory while strings are read whose steps were counted long before', () => {
+  const looksOf = (source: string): number => {
+    let looks = 0;
+    stepsIn(source, new Budget(5_000_000, { depth: 200, mayGoOn: () => ++looks > 0 }));
+    return looks;
+  };
+  const made = "local t = {} for i = 1, 8 do t[i] = ('x'):rep(5e6) end";
+  expect(looksOf(`${made} for i = 1, 8 do t[i]:byte() end`) - looksOf(made)).toBe(8);
+});
+
+it('a long text is found behind places where it nearly is', () => {
+  const source = "local a = ('a'):rep(300) return {(a .. 'c' .. a .. 'ab'):find(a .. 'b', 2, true)}";
+  expect(reply(source)).toBe('*2\r\n:303\r\n:603\r\n');
+});
+
+// Replies of Redis.
+it.each([
+  ['local n=0 for i=1,1000000 do n=n+i end return n', ':500000500000\r\n'],
+  ['local function f(n,s) if n==0 then return s end return f(n-1,s+n) end return f(50000,0)', ':1250025000\r\n'],
+  [
+    `return #cjson.decode('['..('{"id":12345,"name":"some name","tags":["a","b"],"ok":true,"n":1.5},'):rep(15000)..'1]')`,
+    ':15001\r\n',
+  ],
+  [
+    `math.randomseed(1) local r={} for n=1,150 do local t={}
+     for i=1,n do local k=math.random(-3,n) if math.random(4)==1 then k='k'..k end
+     t[k]=math.random(4)>1 and i or nil end
+     r[#r+1]=#t for k in pairs(t) do r[#r+1]=k end end
+     return redis.sha1hex(table.concat(r,','))`,
+    '$40\r\ned33334734fd667f3846d498348fa045476d336c\r\n',
+  ],
+  [
+    `math.randomseed(2) local r={} for n=0,60 do local t={}
+     for i=1,n do t[i]={math.random(5),i} end
+     table.sort(t,function(a,b) return a[1]<b[1] end)
+     for i=1,n do r[#r+1]=t[i][2] end end
+     return redis.sha1hex(table.concat(r,','))`,
+    '$40\r\n4ec34416343994af8755988705dced4607ec0bc2\r\n',
+  ],
+  [
+    `local t,m={},{} for i=1,300 do t[i]=i m['k'..i]=-i end
+     local p=cmsgpack.pack(t,m,('x'):rep(300),('y'):rep(70000))
+     return {redis.sha1hex(p),redis.sha1hex(cmsgpack.pack(cmsgpack.unpack(p)))}`,
+    '*2\r\n$40\r\n75f500bd7bd8c32a8ecacb933f43815e2d2a6ddf\r\n$40\r\n73df6740138d588eb1c60b0a75c2761e13d623ee\r\n',
+  ],
+])('the steps of a medium script are enough for %s', (source, result) => {
+  expect(reply(source)).toBe(result);
+});
+
+it.each([
+  's',
+  '{ok = s}',
+  '{err = s}',
+  '{big_number = s}',
+  "{verbatim_string = {format = 'txt', string = s}}",
+])('a reply of many times %s is refused', (element) => {
+  const of = (count: number) => `local s, t = ('x'):rep(1e6), {} for i = 1, ${count} do t[i] = ${element} end return t`;
+  expect(reply(of(9))).toMatch(/^-ERR reply of more than/);
+  expect(reply(of(600))).toMatch(/^-ERR reply of more than/);
+});
+
+it('the scripts of an EXEC share their steps, and take back that EXEC alone', () => {
+  const keyspace = holding();
+  const long = scriptOf("redis.call('incr', 'k') for i = 1, 15e4 do end");
+  const short = () => shortBudget(() => 0);
+  expect(reply({ parts: [long] }, keyspace, short())).toBe('*1\r\n$-1\r\n');
+  expect(reply({ parts: [['incr', 'k'], long, long, ['incr', 'k']] }, keyspace, short())).toBe('overrun');
+  expect(keyspace.get('k')?.value).toBe('1');
+});
+
+it("an EXEC that lists keys again and again leaves the node's thread, and has changed nothing", () => {
+  const keyspace = holding();
+  let now = 0;
+  const budget = shortBudget(() => (now += 40));
+  const parts = [['incr', 'k'], ...Array.from({ length: 100 }, () => ['keys', '*'])];
+  expect([reply({ parts }, keyspace, budget), keyspace.get('k')]).toEqual(['overrun', undefined]);
+});
+
+it("an EXEC of cheap commands stays on the node's thread, however late it is", () => {
+  const late = new Budget(250_000, undefined, () => true);
+  expect(reply({ parts: [['incr', 'k'], ['dbsize']] }, holding(), late)).toBe('*2\r\n:1\r\n:1001\r\n');
+});
+
+it("a command that overwrites many long values leaves the node's thread when it is late", () => {
+  const long = 'v'.repeat(1e6);
+  const keyspace = keyspaceOver(new MapSource(Object.fromEntries(keys.map((key) => [key, long]))));
+  const words = ['MSET', ...keys.slice(0, 100).flatMap((key) => [key, '1'])];
+  expect(reply(words, keyspace, new Budget(250_000, undefined, () => true))).toBe('overrun');
+});
+
+it('an EXEC makes no reply that is longer than a string can be', () => {
+  const gets = Array.from({ length: 600 }, () => ['get', 'k']);
+  expect(reply({ parts: [['set', 'k', 'x'.repeat(1e6)], ['dbsize'], ...gets] })).toMatch(/^-UNKNOWN/);
+});

@@ -1,0 +1,369 @@
+/** Scripts that run on threads, and all scripts below data version 6, in simulated clusters. */
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { sha1 } from '../../src/env/sha1.js';
+import { scriptTask } from '../../src/executor/optimistic/task.js';
+import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
+import { versions } from '../../src/store/store.js';
+import { WasmStore } from '../../src/store/wasm-store.js';
+
+class OlderStore extends WasmStore {
+  override readonly versions = { oldest: 1, newest: 5 };
+}
+
+async function started(seed: string, version = versions.newest) {
+  const cluster = new SimCluster(seed, ['wasm', 'wasm', 'wasm']);
+  cluster.optionsOf = ({ id }) =>
+    id === 3 && version === 5 ? { makeStore: (options) => new OlderStore(options) } : {};
+  cluster.startAll();
+  for (const node of cluster.nodes)
+    while (!(await cluster.ask(node, 'STATUS'))?.includes(`"active":${version}`)) await cluster.sleep(50);
+  const leader = await cluster.leader();
+  const follower = cluster.nodes.find((node) => node !== leader)!;
+  /** The last reply to these commands on a new connection to the follower. */
+  const ask = async (...lines: readonly string[]) => {
+    const client = cluster.client(follower, 'resp');
+    return (await Promise.all(lines.map((line) => client.ask(line)))).at(-1);
+  };
+  return { cluster, leader, follower, ask };
+}
+
+/** Counts as so much simulated time, and takes next to no real one. */
+const busy = (ms: number) => `for _ = 1, ${ms / 50} do string.rep('x', 16e6) end`;
+const endless = busy(1e9);
+const script = (source: string, ...keys: readonly string[]) =>
+  ['EVAL', source.replaceAll(' ', '\t'), keys.length, ...keys].join(' ');
+const incr = (ms: number) => script(`local n = redis.call('incr', 'k') ${busy(ms)} return n`, 'k');
+
+/** Sends a command again and again, until the function that this returns is called. */
+function repeat(cluster: SimCluster, node: SimNode, line: string) {
+  const client = cluster.client(node, 'resp');
+  let isOver = false;
+  const loop = async () => {
+    let [count, longestMs] = [0, 0];
+    for (; !isOver; count++) {
+      const since = cluster.now;
+      expect(await client.ask(line)).toMatch(/^\(integer\)/);
+      longestMs = Math.max(longestMs, cluster.now - since);
+      await cluster.sleep(40);
+    }
+    return { count, longestMs };
+  };
+  const done = loop();
+  return () => {
+    isOver = true;
+    return done;
+  };
+}
+
+it('the thread encodes a reply of the line protocol, so the node gets no object for each element', async () => {
+  const { cluster, follower } = await started('line');
+  const run = vi.spyOn(scriptTask, 'run');
+  onTestFinished(() => run.mockRestore());
+  const client = cluster.client(follower, 'line');
+  const line = `EVAL "${busy(50)} return {'\\\\1', redis.call('incr', 'k')}" 0`;
+  expect(await client.ask(line)).toBe('["\\u0001",1]');
+  await client.ask('REPLIES RAW');
+  expect(await client.ask(line)).toBe('["\x01",2]');
+  expect(run.mock.results.at(-1)!.value.reply.fields).toEqual([['text', '["\x01",2]']]);
+});
+
+it('a script may take seconds, also in an EXEC and with keys that it does not name', async () => {
+  const { ask } = await started('seconds');
+  expect(await ask(incr(4_500))).toBe('(integer) 1');
+  const unnamed = script(`${busy(1_000)} return redis.call('incr', 'k')`);
+  const replies = await ask('MULTI', 'INCR k', unnamed, 'EVALSHA 0 0', 'PUBLISH c m', 'GET none', 'EXEC');
+  expect(JSON.parse(replies!).join()).toMatch(/^\(integer\) 2,\(integer\) 3,ERR NOSCRIPT.*,\(integer\) 0,\(nil\)$/);
+});
+
+it('scripts without an end change nothing, and hold up neither short nor medium ones', async () => {
+  const { cluster, follower, ask } = await started('endless');
+  const source = `redis.call('set', 'k', 'lost') ${endless}`;
+  const stop = repeat(cluster, follower, incr(0));
+  const ends = Promise.all([ask(script(source, 'k')), ask('MULTI', 'SET j lost', script(source), 'EXEC')]);
+  await cluster.sleep(500);
+  expect(await Promise.race([ends, ask(script(`${busy(100)} return 1`))])).toBe('(integer) 1');
+  const { count, longestMs } = await stop();
+  const why = 'the script took more than 5000 ms; nothing was done';
+  expect(await ends).toEqual([`ERR ${why}`, `ERR EXECABORT ${why}`]);
+  expect(longestMs).toBeLessThan(100);
+  expect(await ask('GET k')).toBe(`"${count}"`);
+  expect(await ask('GET j')).toBe('(nil)');
+});
+
+it.each([
+  ['commands', 'INCR k'],
+  ['scripts', incr(0)],
+])('beside %s that write its key, a medium script gets through, and a long one is refused', async (name, line) => {
+  const { cluster, leader, ask } = await started(name);
+  const stops = cluster.nodes.map((node) => repeat(cluster, node, line));
+  expect(await ask(incr(200))).toMatch(/^\(integer\)/);
+  expect(await cluster.client(leader, 'resp').ask(incr(200))).toMatch(/^\(integer\)/);
+  expect(await ask(incr(300))).toMatch(/TRYAGAIN keys of the script changed/);
+  const writers = await Promise.all(stops.map((stop) => stop()));
+  expect(await ask('GET k')).toBe(`"${writers.reduce((sum, { count }) => sum + count, 2)}"`);
+  for (const { longestMs } of writers) expect(longestMs).toBeLessThan(400);
+});
+
+it('a long script that only reads sees one moment beside writers', async () => {
+  const { cluster, leader, ask } = await started('reader');
+  await ask('MSET a 0 b 0');
+  const stop = repeat(cluster, leader, script("redis.call('incr', 'a') return redis.call('incr', 'b')", 'a', 'b'));
+  const source = `local a = redis.call('get', 'a') ${busy(300)} return a - redis.call('get', 'b')`;
+  expect(await ask(script(source, 'a'))).toBe('(integer) 0');
+  await stop();
+});
+
+it('a write during a run makes the script run again and publish once, and fails a WATCH', async () => {
+  const { cluster, leader, ask } = await started('conflict');
+  const subscriber = cluster.client(leader, 'resp');
+  await subscriber.ask('SUBSCRIBE c');
+  const replies = Promise.all([
+    ask(script(`redis.call('publish', 'c', redis.call('incr', 'k')) ${busy(1_000)}`, 'k')),
+    ask('WATCH k', 'MULTI', script(`redis.call('publish', 'c', redis.call('incr', 'j')) ${busy(1_000)}`), 'EXEC'),
+  ]);
+  await cluster.sleep(700);
+  await ask('SET k 41');
+  subscriber.pause();
+  expect(await replies).toEqual(['(nil)', '(nil)']);
+  subscriber.resume();
+  const heard = await Promise.all([subscriber.ask('PING'), subscriber.ask('PING')]);
+  expect(heard).toEqual([expect.stringContaining('42'), expect.stringContaining('pong')]);
+});
+
+it('a script on a thread has the rights of its client, answers of the node, and cursors', async () => {
+  const { ask } = await started('tools');
+  const late = (source: string) => script(`${busy(50)} return ${source}`);
+  await ask('MSET a 1 b 2 c 3', 'ACL SETUSER app on nopass ~a* +@all');
+  expect(await ask('AUTH app x', late("{redis.call('get', 'a'), redis.pcall('get', 'b')}"))).toMatch(/1.*can't access/);
+  expect(await ask(late("redis.call('info')"))).toContain('redis_version');
+  const cursorIn = (reply: string | undefined) => /\d+/.exec(reply!)![0];
+  const first = cursorIn(await ask('SCAN 0 COUNT 1'));
+  const second = cursorIn(await ask(late(`redis.call('scan', '${first}', 'count', 1)`)));
+  expect((await ask(`SCAN ${second}`))!.replace(/\W/g, '')).toBe('0c');
+  expect(await ask(late("redis.call('incr', math.random())"))).toBe('(integer) 1');
+});
+
+it('a script on a thread commits nothing after its user has lost the permissions', async () => {
+  const { cluster, ask } = await started('revoked');
+  await ask('ACL SETUSER app on nopass ~k* +@all');
+  const reply = ask('AUTH app x', incr(2_000));
+  await cluster.sleep(1_000);
+  expect(await ask('ACL SETUSER app resetkeys ~other*')).toBe('OK');
+  expect(await reply).toMatch(/NOPERM .*nothing was done/);
+  expect(await ask('EXISTS k')).toBe('(integer) 0');
+});
+
+it('a script writes thousands of keys that it does not name, and computes with them', async () => {
+  const { ask } = await started('many');
+  const sum = (loop: string, term: string) => ask(script(`local n = 0 for ${loop} do n = n + ${term} end return n`));
+  await ask(script("for i = 1, 1200 do redis.call('mset', 'n' .. i, 2, 'j' .. i, '[3]') end"));
+  expect(await sum('i = 1, 1200', "redis.call('get', 'n' .. i)")).toBe('(integer) 2400');
+  const listed = "_, key in ipairs(redis.call('keys', 'j*'))";
+  expect(await sum(listed, "cjson.decode(redis.call('get', key))[1]")).toBe('(integer) 3600');
+  expect(await sum('i = 1, 1200', "cjson.decode(redis.call('get', 'j' .. i))[1]")).toBe('(integer) 3600');
+  const large = "for i = 1, 40 do redis.call('set', 'n' .. i, string.rep('x', 1e6)) end";
+  expect(await ask(script(large))).toMatch(/^ERR the script made more than \d+ bytes/);
+});
+
+it('a long source is compiled on a thread', async () => {
+  const { ask } = await started('source');
+  const source = `return#{${'1,'.repeat(5_000)}}`;
+  expect(await ask(`SCRIPT LOAD ${source}`, `EVALSHA ${sha1(source)} 0`)).toBe('(integer) 5000');
+  expect(await ask(`SCRIPT LOAD ${source}}`)).toMatch(/^ERR Error compiling script .*near '}'/);
+});
+
+it('SCRIPT KILL ends a long script, also one that has written', async () => {
+  const { cluster, ask } = await started('kill');
+  const reply = ask(incr(1e9));
+  await cluster.sleep(1_000);
+  expect(await ask('SCRIPT KILL')).toBe('OK');
+  expect(await reply).toBe('ERR the script was ended by SCRIPT KILL; nothing was done');
+  expect(await ask('SCRIPT KILL')).toMatch(/NOTBUSY/);
+  expect(await ask(incr(300))).toBe('(integer) 1');
+});
+
+it('a node that stops answers the scripts on its threads', async () => {
+  const { cluster, follower, ask } = await started('stop');
+  const replies = [ask(incr(1e9)), ask(script(`redis.call('dbsize') ${endless}`))];
+  await cluster.sleep(1_000);
+  void follower.running!.stop();
+  for (const reply of replies) expect(await reply).toBe('ERR TRYAGAIN this node is stopping; nothing was done');
+});
+
+it('the node keeps only so many answers for a script', async () => {
+  const { ask } = await started('answers');
+  const asks = (times: number, bytes: number) =>
+    ask(
+      script(`for i = 1, ${times} do redis.call('info', i .. ('x'):rep(${bytes})) end return redis.call('incr', 'k')`),
+    );
+  expect(await asks(30, 1e5)).toMatch(/^ERR a script may use \d+ bytes of questions/);
+  expect(await asks(120, 1)).toBe('(integer) 1');
+});
+
+it('a script that asks the node something new in each run is ended', async () => {
+  const { ask } = await started('new questions');
+  const asks = "redis.call('info', table.concat(redis.call('time')) .. ('x'):rep(1e5))";
+  const reply = await ask(script(`redis.call('incr', 'k') ${asks}`));
+  expect([reply, await ask('GET k')]).toEqual([expect.stringMatching(/^ERR a script may use \d+ bytes of/), '(nil)']);
+});
+
+it('a long script publishes if its commit takes effect after the request time-out', async () => {
+  const { cluster, follower, ask } = await started('late');
+  const subscriber = cluster.client(follower, 'resp');
+  await subscriber.ask('SUBSCRIBE c');
+  subscriber.pause();
+  const reply = ask(script(`redis.call('incr', 'k') redis.call('publish', 'c', 'late') ${busy(500)}`));
+  await cluster.sleep(300);
+  const ends = cluster.nodes.map((node) => node.slowDisk(8_000, 8_000));
+  expect(await reply).toMatch(/^UNKNOWN /);
+  for (const end of ends) end();
+  await cluster.sleep(15_000);
+  expect(await ask('GET k')).toBe('"1"');
+  subscriber.resume();
+  expect(await subscriber.ask('PING')).toContain('late');
+});
+
+it('a key whose date passes while a long script runs is absent after the commit', async () => {
+  const { cluster, ask } = await started('past');
+  await ask(script(`redis.call('set', 'k', 1, 'exat', redis.call('time')[1] + 2) ${busy(3_000)}`));
+  expect([await ask('GET k'), await ask('DBSIZE')]).toEqual(['(nil)', '(integer) 0']);
+  cluster.assertHealthy();
+});
+
+it('writes wait only for the lease of a script that outlasts it', async () => {
+  const { cluster, ask } = await started('outlast');
+  const stops = cluster.nodes.map((node) => repeat(cluster, node, 'INCR k'));
+  expect(await ask(incr(550))).toMatch(/TRYAGAIN keys of the script changed/);
+  for (const { longestMs } of await Promise.all(stops.map((stop) => stop()))) {
+    expect(longestMs).toBeGreaterThan(200);
+    expect(longestMs).toBeLessThan(400);
+  }
+});
+
+it('a long script with SEQ runs once, also if it is sent again while it runs', async () => {
+  const { cluster, leader, follower, ask } = await started('sequence');
+  const [first, second] = [cluster.client(follower), cluster.client(leader)];
+  const session = /\d+/.exec((await first.ask('SESSION'))!)![0];
+  await second.ask(`SESSION ${session}`);
+  const line = `SEQ 1 EVAL "${busy(500)} return redis.call('incr', 'k')" 0`;
+  const replies = await Promise.all([first.ask(line), second.ask(line)]);
+  expect([...replies, await first.ask(line)]).toEqual(Array(3).fill('(integer) 1'));
+  expect(await ask('GET k')).toBe('"1"');
+});
+
+describe.each([5, versions.newest])('under data version %i, a long script', (version) => {
+  it.each([
+    ['a value', "redis.call('get', 'p1')", 'SET p1 new', 'new'],
+    ['a deadline', "redis.call('ttl', 'p1') > 0 and 'new' or 'old'", 'EXPIRE p1 100', 'new'],
+    ['an absent key', "redis.call('exists', 'p3')", 'SET p3 1', '1'],
+    ['a listing', "table.concat(redis.call('keys', 'p*'))", 'RENAME p2 p3', 'p1p3'],
+    ['the count', "redis.call('dbsize')", 'SET other 1', '3'],
+  ])('runs again when %s has changed meanwhile', async (name, read, write, seen) => {
+    const { cluster, ask } = await started(name, version);
+    await ask('MSET p1 old p2 old');
+    const reply = ask(script(`local seen = ${read} ${busy(1_000)} return redis.call('set', 'seen', seen)`));
+    await cluster.sleep(700);
+    await ask(write);
+    expect([await reply, await ask('GET seen')]).toEqual(['OK', `"${seen}"`]);
+  });
+
+  it.each([
+    "'dbsize'",
+    "'ping'",
+  ])('moves no date of expiry after %s, and its lifetimes begin at the commit', async (first) => {
+    const { ask } = await started('dates', version);
+    const date = 4e12;
+    const dates = `redis.call('set', 'a', 1, 'pxat', ${date}) redis.call('rename', 'old', 'b') redis.call('incr', 'c')`;
+    const source = `redis.call(${first}) ${dates} redis.call('set', 'lock', 1, 'px', 1000) ${busy(3_000)}`;
+    await ask(`SET old 1 PXAT ${date}`, `SET c 1 PXAT ${date}`, script(source));
+    const numberOf = async (line: string) => Number((await ask(line))!.split(' ')[1]);
+    expect(Math.abs((await numberOf('PTTL lock')) - 900)).toBeLessThanOrEqual(100);
+    for (const key of ['a', 'b', 'c'])
+      expect(Math.abs((await numberOf(`PEXPIRETIME ${key}`)) - date)).toBeLessThan(200);
+  });
+
+  it.each(["'ping'", "'keys', 'a*'"])('deletes all keys after %s, and keeps what it writes then', async (first) => {
+    const { ask } = await started('wipe', version);
+    const source = `redis.call(${first}) redis.call('flushall') redis.call('set', 'b', 'new') ${busy(50)}`;
+    await ask('MSET a 1 b 2 c 3', script(source));
+    expect([await ask('DBSIZE'), await ask('GET b')]).toEqual(['(integer) 1', '"new"']);
+  });
+});
+
+describe('a long script on collections of many pages', () => {
+  const fill = (command: string, key: string, more = '') =>
+    `for i = 1, 2000 do redis.call('${command}', '${key}', ${more} ('x'):rep(40) .. i) end`;
+  const element = (i: number) => `"${'x'.repeat(40)}${i}"`;
+
+  it('creates, edits, renames and deletes them, and all nodes agree', async () => {
+    const { cluster, ask } = await started('pages');
+    const creates = [fill('rpush', 'l'), fill('hset', 'h', 'i,'), fill('zadd', 'z', '-i,'), fill('sadd', 's')];
+    expect(await ask(script(`${creates.join(' ')} redis.call('pexpire', 'h', 1000) ${busy(2_000)}`))).toBe('(nil)');
+    expect([await ask('HGET h 1234'), await ask('TTL h')]).toEqual([element(1234), '(integer) 1']);
+    const edits = `redis.call('persist', 'h') redis.call('lset', 'l', 999, 'new') redis.call('lpop', 'l', 500)
+      redis.call('rename', 'z', 'y') redis.call('zadd', 'y', 0, 'last') redis.call('del', 's') ${busy(100)}`;
+    expect(await ask(script(edits.replace('\n', '')))).toBe('(nil)');
+    await cluster.sleep(2_000);
+    const reads = ['LINDEX l 499', 'LINDEX l 500', 'HGET h 2000', 'ZRANK y last', 'ZRANGE y 0 0', 'EXISTS s z'];
+    const expected = ['"new"', element(1001), element(2000), '(integer) 2000', JSON.stringify([element(2000)])];
+    expect(await Promise.all(reads.map((line) => ask(line)))).toEqual([...expected, '(integer) 0']);
+    const statuses = await Promise.all(cluster.nodes.map((node) => cluster.status(node)));
+    expect(new Set(statuses.map(({ stateHash }) => stateHash)).size).toBe(1);
+    cluster.assertHealthy();
+  });
+
+  it.each([
+    ['a page that it has read', 'LSET l 1000 new', '"new"', 2_001],
+    ['the page that it writes', 'RPUSH l other', element(1001), 2_002],
+    ['the key', 'DEL l', '(nil)', 1],
+    ['the database', 'FLUSHALL', '(nil)', 1],
+    ['the name of the key', 'RENAME l other', '(nil)', 1],
+  ])('runs again when %s has changed meanwhile', async (name, write, seen, length) => {
+    const { cluster, ask } = await started(name);
+    await ask(script(fill('rpush', 'l')));
+    const source = `local seen = redis.call('lindex', 'l', 1000) redis.call('rpush', 'l', 'own') ${busy(1_000)}`;
+    const reply = ask(script(`${source} return seen`));
+    await cluster.sleep(700);
+    await ask(write);
+    expect([await reply, await ask('LLEN l'), await ask('LINDEX l -1')]).toEqual([
+      seen,
+      `(integer) ${length}`,
+      '"own"',
+    ]);
+  });
+
+  it('wakes a client that waits for its list', async () => {
+    const { cluster, leader, ask } = await started('wakes');
+    const popped = cluster.client(leader, 'resp').ask('BLPOP l 0');
+    await ask(script(`${fill('rpush', 'l')} ${busy(100)}`));
+    expect(JSON.parse((await popped)!)).toEqual(['"l"', element(1)]);
+  });
+
+  it('is like a long plain command, which also runs on a thread, and again after a conflict', async () => {
+    const { cluster, ask } = await started('plain');
+    const members = (from: number) => Array.from({ length: 10_000 }, (_, i) => from + i).join(' ');
+    await ask(...[0, 1, 2, 3].map((part) => `SADD ${part < 2 ? 'a' : 'b'} ${members(10_000 * part)}`));
+    const runs = vi.spyOn(WasmStore.prototype, 'pin');
+    const reply = ask('SUNIONSTORE all a b');
+    await cluster.until(() => runs.mock.calls.length > 0);
+    await ask('SADD a late');
+    expect([await reply, await ask('SISMEMBER all late')]).toEqual(['(integer) 40001', '(integer) 1']);
+    expect(runs).toHaveBeenCalledTimes(2);
+    runs.mockRestore();
+  });
+
+  it('is refused below data version 6, as a short command is', async () => {
+    const { ask } = await started('no collections', 5);
+    for (const line of [script(`redis.call('set', 'k', 1) ${fill('rpush', 'l')}`), 'HSET h a b'])
+      expect(await ask(line)).toMatch(/older program/);
+    expect(await ask('DBSIZE')).toBe('(integer) 0');
+  });
+});
+
+it('below data version 6, short scripts of all nodes on one key take effect once each', async () => {
+  const { cluster, ask } = await started('older', 5);
+  const clients = cluster.nodes.flatMap((node) => Array.from({ length: 10 }, () => cluster.client(node, 'resp')));
+  const replies = await Promise.all(clients.flatMap((client) => [client.ask(incr(0)), client.ask(incr(0))]));
+  expect(new Set(replies)).toEqual(new Set(replies.map((_, i) => `(integer) ${i + 1}`)));
+  expect(await ask('GET k')).toBe('"60"');
+});

@@ -1,0 +1,46 @@
+/** The leader's lookups before a round save it only those whose result is certain. */
+import { expect, it } from 'vitest';
+import { minPrecheckBytes, Precheck } from '../../src/executor/precheck.js';
+import { noWrites } from '../../src/executor/request.js';
+import { Slice } from '../../src/executor/slice.js';
+import { stranger } from '../../src/replica/users/users.js';
+import { keyspaceOver, MapSource } from '../support/keyspace.js';
+
+/** Checks that the key `a` is absent, and then that `b` has revision 7. */
+const absent = '\x01a\0'.repeat(minPrecheckBytes / 2);
+const checks = `${absent}\x01b\x07`;
+
+function prechecked(deadlineOfB: number, deadlineOfA = 0) {
+  const revisionOf = (key: string, time: number) => (time < (key === 'b' ? deadlineOfB : deadlineOfA) ? 7 : 0);
+  const stats = { revision: 7 };
+  const store = { stats: () => stats, logTime: 1_000, revisionOf };
+  const run = { identity: stranger, encoding: undefined, tasks: [{ ...noWrites, checks, line: '' }] };
+  const precheck = new Precheck(store, new Uint8Array(0), [run]);
+  while (precheck.advance(new Slice({ monotonic: () => 0 })));
+  return { stats, precheck };
+}
+
+it('verifies no key that may expire before the round', () => {
+  expect(prechecked(Infinity).precheck.verifiedAt(1_100)?.length).toBe(checks.length);
+  expect(prechecked(1_050).precheck.verifiedAt(1_100)?.length).toBe(absent.length);
+  expect(prechecked(Infinity, 1_200).precheck.verifiedAt(1_100)?.length).toBe(0);
+});
+
+it('verifies nothing for a much later round, or after a write', () => {
+  const { stats, precheck } = prechecked(Infinity);
+  expect(precheck.verifiedAt(60_000)).toBeUndefined();
+  stats.revision++;
+  expect(precheck.verifiedAt(1_100)).toBeUndefined();
+});
+
+it('leaves to the round the checks after those, and the writes of its earlier requests', () => {
+  const keyspace = keyspaceOver(new MapSource({}));
+  keyspace.verified = { checks, length: absent.length };
+  expect(keyspace.hasRevisions(checks)).toBe(false);
+  keyspace.verified = { checks, length: checks.length };
+  expect(keyspace.hasRevisions(checks)).toBe(true);
+  keyspace.begin('all');
+  keyspace.put('b', '1', 0);
+  keyspace.begin('all');
+  expect(keyspace.hasRevisions(checks)).toBe(false);
+});

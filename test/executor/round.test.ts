@@ -1,0 +1,280 @@
+/** One round on a store: what the leader decides for each task, and the batches that it reads. */
+import fc from 'fast-check';
+import { describe, expect, it, vi } from 'vitest';
+import { callCommand } from '../../src/commands/commands.js';
+import { Keyspace } from '../../src/commands/keyspace.js';
+import { Cursors } from '../../src/commands/listing/cursors.js';
+import { Fields } from '../../src/commands/replies/reply.js';
+import { seeded } from '../../src/commands/scripts/seeded.js';
+import { BatchWriter, readBatch, readResults, splitResults } from '../../src/executor/batch.js';
+import { attempt, type Done } from '../../src/executor/optimistic/attempt.js';
+import type { Commit, Run, Task } from '../../src/executor/request.js';
+import { Round } from '../../src/executor/round.js';
+import { HEADER_BYTES } from '../../src/format/format.js';
+import { Budget } from '../../src/lua/budget.js';
+import type { Identity } from '../../src/replica/users/users.js';
+import { EffectCode, EffectReader, readRound } from '../../src/store/rounds.js';
+import { EntryType } from '../../src/store/store.js';
+import { JsStore } from '../../src/store/twin/js-store.js';
+import { Harness } from '../store/harness.js';
+import { withRounds } from '../store/rounds.js';
+import { keyspaceOver } from '../support/keyspace.js';
+
+const origin = new Uint8Array(24).fill(1);
+const command = (line: string): Task => ({ program: line.split(' ') });
+const lua = (source: string) => ({ program: { source, keys: [], args: [], isReadOnly: false } });
+const runOf = (tasks: readonly Task[], user = 'default'): Run => ({
+  identity: { user, isProved: true },
+  encoding: { protocol: 'resp', version: 2, isRaw: false },
+  tasks,
+});
+
+function batchOf(sequence: number, ...runs: readonly Run[]): Uint8Array {
+  const writer = new BatchWriter();
+  for (const run of runs) writer.run(run, 1e6);
+  return writer.finish({ origin, sequence });
+}
+
+const emptyStore = () => new JsStore({ identity: new Uint8Array(16), starts: 1, nonce: 1, seed: new Uint8Array(16) });
+
+/** The commit of an optimistic run on an empty store, at log time 1 and wall time 1. */
+function commitOf(source: string): Commit {
+  const one = { request: { ...lua(source), permissions: 'all' as const }, seed: 0.5, logTime: 1, wallTime: 1 };
+  const done = attempt({ ...one, isLegacy: false }, emptyStore(), new Cursors(), new Budget(1e9)) as Done;
+  return { ...done.commit!, line: '' };
+}
+
+/** A round on an empty store. The user `gone` has no permissions. */
+function roundWith({
+  limitBytes = 0,
+  entryBytes = 1e6,
+  logTime = 1,
+  store = emptyStore(),
+  random = { float: (): number => 0.5 },
+} = {}): Round {
+  const stats = { ...store.stats(), limitBytes };
+  store.stats = () => stats;
+  const host = {
+    env: { clock: { monotonic: () => 0, wall: () => 0 } },
+    store,
+    users: { permissionsOf: ({ user }: Identity) => (user === 'gone' ? 'none' : 'all') },
+    versions: { active: 7 },
+    freeSpace: { accepted: { entryBytes, deletionBytes: 1e6 } },
+    scripts: { kept: { source: () => undefined } },
+  } as const;
+  return new Round(host, { logTime, wallTime: 1, random, cursors: new Cursors() });
+}
+
+/** For each run of the batches: its replies, each up to the first blank, and why it has stopped. */
+function outcomes(round: Round, ...batches: readonly Uint8Array[]): readonly string[] {
+  for (const batch of batches) round.add(batch);
+  const runs = splitResults(readRound(round.finish()!.record)!.results).flatMap(readResults);
+  return runs.map(({ replies, stop }) => [...replies.map((reply) => String(reply).split(/\s/)[0]), stop].join(' '));
+}
+
+describe('a round', () => {
+  const incr = runOf([command('incr n')]);
+
+  it('takes the batches of an origin once and without gaps', () => {
+    const batches = [2, 1, 1, 3, 2].map((sequence) => batchOf(sequence, incr));
+    expect(outcomes(roundWith(), ...batches)).toEqual([':1 later', ':2 later']);
+  });
+
+  it('takes back the one request that exceeds the memory limit, and counts what earlier ones have freed', () => {
+    const large = lua("redis.call('incr', 'n') return redis.call('setrange', 'b', 600, 'x')");
+    const run = runOf([
+      command('setrange a 600 x'),
+      large,
+      command('incr n'),
+      command('del a'),
+      large,
+      command('incr n'),
+    ]);
+    expect(outcomes(roundWith({ limitBytes: 1_000 }), batchOf(1, run))).toEqual([':601 -OOM :1 :1 :601 :3 later']);
+  });
+
+  it('refuses on full disks only what stores data', () => {
+    const run = runOf([command('incr n'), command('exists n'), lua("return redis.call('flushall')")]);
+    expect(outcomes(roundWith({ entryBytes: 0 }), batchOf(1, run))).toEqual(['-MISCONF :0 +OK later']);
+  });
+
+  it('fails an EXEC whose watched key was written earlier in the round', () => {
+    const exec = runOf([{ program: { parts: [['incr', 'n']] }, watched: { count: 1, checks: '\x01n\0' } }]);
+    expect(outcomes(roundWith(), batchOf(1, exec, exec, incr))).toEqual(['*1 later', '*-1 later', ':2 later']);
+  });
+
+  it('goes by the permissions that the leader knows', () => {
+    expect(outcomes(roundWith(), batchOf(1, runOf(incr.tasks, 'gone'), incr))).toEqual(['-NOPERM later', ':1 later']);
+  });
+
+  it('returns a script that is too long with the rest of its run, and nothing that it has written', () => {
+    const run = runOf([command('incr n'), lua("redis.call('incr', 'n') while true do end"), command('incr n')]);
+    expect(outcomes(roundWith(), batchOf(1, run, incr))).toEqual([':1 overrun', ':2 later']);
+  });
+
+  it('returns an EXEC whose replies have very many values, and nothing that it has written', () => {
+    const exec = (count: number): Run => {
+      const lines = ['incr n', 'zadd z 1 a', `zrandmember z -${count} withscores`];
+      return { ...runOf([{ program: { parts: lines.map((line) => line.split(' ')) } }]), encoding: undefined };
+    };
+    const [few, many, next] = outcomes(roundWith(), batchOf(1, exec(100), exec(5_000), incr));
+    expect([few!.startsWith('1,1,'), many, next]).toEqual([true, 'overrun', ':2 later']);
+  });
+
+  it('returns what is left when it has used its steps or its bytes', () => {
+    for (const task of [lua('for i = 1, 100000 do end'), command('setrange a 600000 x')]) {
+      const [first, second] = outcomes(roundWith({ entryBytes: 1e7 }), batchOf(1, runOf(Array(20).fill(task)), incr));
+      expect(first!.split(' ').length).toBeLessThan(10);
+      expect(second).toBe('later');
+    }
+  });
+
+  it('refuses a task whose answers are no replies, and goes on', () => {
+    const asks = { program: ['info'], answers: new Map([['["info"]', new Fields([])]]) };
+    const record = Buffer.from(batchOf(1, runOf([asks]), incr));
+    record.write('E', record.indexOf('entries'));
+    expect(outcomes(roundWith(), record)).toEqual(['-ERR later', ':1 later']);
+  });
+});
+
+describe('the pages of a round', () => {
+  const push = (key: string, i: number) => command(`rpush ${key} ${String(i).padStart(100, '0')}`);
+  const pushes = (count: number) => Array.from({ length: count }, (_, i) => push('l', i));
+
+  it('are logged once each, however many requests write them', () => {
+    const round = roundWith();
+    round.add(batchOf(1, runOf(pushes(100))));
+    const keys: string[] = [];
+    for (const effect = new EffectReader(readRound(round.finish()!.record)!.effects); effect.next(); )
+      if (effect.code === EffectCode.page) keys.push(effect.key);
+    expect(keys.length).toBeGreaterThan(5);
+    expect(new Set(keys).size).toBe(keys.length);
+  });
+
+  it('end up as if each request had a round of its own', () => {
+    const lines = ['lpop l 15', 'rpop l 30', 'lmove l m left right', 'rename l m', 'rename m l', 'del m', 'flushall'];
+    const some = fc.oneof(
+      { arbitrary: fc.nat(40).map(pushes), weight: 2 },
+      fc.constantFrom(...lines).map((line) => [command(line)]),
+    );
+    const play = (rounds: readonly (readonly Task[])[]) => {
+      const store = emptyStore();
+      const harness = withRounds(new Harness(store));
+      const random = seeded(0.5);
+      for (const [i, tasks] of rounds.entries()) {
+        const round = roundWith({ store, random, entryBytes: 1e7 });
+        round.add(batchOf(i + 1, runOf(tasks)));
+        harness.commit(round.finish()!, EntryType.round);
+        harness.applyAll();
+      }
+      const keyspace = keyspaceOver(store);
+      return [
+        store.stats().logicalBytes,
+        ...['l', 'm'].map((key) => callCommand(keyspace, ['lrange', key, '0', '-1'])),
+      ];
+    };
+    const property = fc.property(fc.array(fc.array(some, { minLength: 1, maxLength: 4 }), { maxLength: 5 }), (all) => {
+      const rounds = all.map((parts) => [command('incr n'), ...parts.flat()]);
+      expect(play(rounds)).toEqual(play(rounds.flat().map((task) => [task])));
+    });
+    fc.assert(property, { seed: 1, numRuns: 20 });
+  });
+});
+
+describe('the commit of a long script', () => {
+  const incr = runOf([command('incr n')]);
+  const set = runOf([commitOf("redis.call('set', 'n', 5)")]);
+
+  it('conflicts with an earlier request of its round only on its own keys, and ends the round', () => {
+    expect(outcomes(roundWith(), batchOf(1, incr, set, incr))).toEqual([':1 later', 'null later', ':2 later']);
+    const other = runOf([command('incr m')]);
+    expect(outcomes(roundWith(), batchOf(1, other, set, incr))).toEqual([':1 later', '+OK later', 'later']);
+  });
+
+  it('costs the leader one look at a revision for each key, and no value, buffered write or object', () => {
+    const commit = commitOf("for i = 1, 5000 do redis.call('set', 'k' .. i, i, 'px', 9) end");
+    const record = batchOf(1, runOf([commit]));
+    const objectsIn = (value: unknown): number =>
+      value && typeof value === 'object' ? Object.values(value).reduce((sum, one) => sum + objectsIn(one), 1) : 0;
+    expect(objectsIn([commit, readBatch(record, () => undefined)])).toBeLessThan(20);
+    const store = emptyStore();
+    const looks = vi.spyOn(store, 'revisionOf').mockReturnValue(0);
+    const others = [vi.spyOn(store, 'read'), vi.spyOn(Keyspace.prototype, 'put')];
+    expect(outcomes(roundWith({ store }), record)).toEqual(['+OK later']);
+    expect([looks, ...others].map(({ mock }) => mock.calls.length)).toEqual([5000, 0, 0]);
+    vi.restoreAllMocks();
+  });
+
+  it('begins a time to live at the round, and keeps a date', () => {
+    const source = "redis.call('set', 'a', 1, 'pxat', 70) redis.call('set', 'b', 1) redis.call('set', 'c', 1, 'px', 9)";
+    const round = roundWith({ logTime: 50 });
+    round.add(batchOf(1, runOf([commitOf(source)])));
+    const deadlines: number[] = [];
+    for (const effect = new EffectReader(readRound(round.finish()!.record)!.effects); effect.next(); )
+      deadlines.push(effect.deadline);
+    expect(deadlines).toEqual([70, 0, 59]);
+  });
+
+  it('conflicts if another collection has taken the id of its new one', () => {
+    const batch = batchOf(1, runOf([commitOf("for i = 1, 50 do redis.call('rpush', 'l', ('x'):rep(1000)) end")]));
+    expect(outcomes(roundWith(), batch)).toEqual(['+OK later']);
+    const store = emptyStore();
+    store.page = () => 'taken';
+    expect(outcomes(roundWith({ store }), batch)).toEqual(['null later']);
+  });
+
+  it('is refused at the memory limit and on full disks, unless it only deletes', () => {
+    const batch = batchOf(1, set, runOf([commitOf("redis.call('flushall')")]));
+    expect(outcomes(roundWith({ limitBytes: 1 }), batch)).toEqual(['-OOM later', '+OK later']);
+    expect(outcomes(roundWith({ entryBytes: 0 }), batch)).toEqual(['-MISCONF later', '+OK later']);
+  });
+
+  it('is refused alone if its checks or effects are malformed', () => {
+    const { checks, effects } = set.tasks[0] as Commit;
+    const damages = [
+      { checks: checks.slice(0, -1) },
+      { effects: effects.slice(0, -1) },
+      { effects: `\x7f${effects.slice(1)}` },
+      { effects: `${effects[0]}\0${effects.slice(2)}` },
+    ];
+    for (const damage of damages) {
+      const run = runOf([{ ...(set.tasks[0] as Commit), ...damage }]);
+      expect(outcomes(roundWith(), batchOf(1, run, incr))).toEqual(['-ERR later', ':1 later']);
+    }
+  });
+});
+
+describe('a batch', () => {
+  const source = 'return 1';
+  const sequenced = { session: 2 ** 40, sequence: 300, lowest: 299, ordered: true };
+  const call = { watched: undefined, answers: undefined, sequenced: undefined, needsSources: false };
+  const run: Run = {
+    identity: { user: 'zoë', isProved: true },
+    encoding: { protocol: 'line', version: 2, isRaw: true },
+    tasks: [
+      { ...call, program: { source, keys: ['\xff'], args: [''], isReadOnly: false }, sequenced },
+      {
+        ...call,
+        program: { parts: [['get', 'k'.repeat(130)], { source, keys: [], args: [], isReadOnly: true }] },
+        watched: { count: 1, checks: `\x01k${'\x80'.repeat(7)}\x02` },
+        answers: new Map([['["info"]', [1, 2n, null, 'text']]]),
+      },
+      { ...commitOf("redis.call('get', 'a') redis.call('set', 'k', 'v', 'px', 9)"), growth: -3, sequenced, line: 'OK' },
+    ],
+  };
+  const writer = new BatchWriter();
+  writer.run(run, 1_000);
+  const record = writer.finish({ origin, sequence: 1 });
+
+  it('arrives as it was written, with each source once', () => {
+    expect(readBatch(record, () => undefined)).toEqual([run]);
+    expect(Buffer.from(record).toString().split(source)).toHaveLength(2);
+  });
+
+  it('has no runs if it is cut short, and never makes a round throw', () => {
+    for (let at = HEADER_BYTES + 40; at < record.length; at++) {
+      expect(readBatch(record.subarray(0, at), () => undefined)).toEqual([]);
+      for (const byte of [0, 5, 255]) outcomes(roundWith(), Uint8Array.from(record).fill(byte, at, at + 1));
+    }
+  });
+});

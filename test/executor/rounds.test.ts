@@ -1,0 +1,145 @@
+/** The executor across nodes: batches, the leader's rounds, and what the node that was asked makes of them. */
+import { describe, expect, it, vi } from 'vitest';
+import { Keyspace } from '../../src/commands/keyspace.js';
+import { SimCluster, type SimNode, type StoreKind } from '../../src/sim/cluster.js';
+import { versions } from '../../src/store/store.js';
+
+const script = (source: string, ...keys: readonly string[]) =>
+  ['EVAL', source.replaceAll(' ', '\t'), keys.length, ...keys].join(' ');
+const incr = (key: string) => script("return redis.call('incr', KEYS[1])", key);
+const integers = (count: number) => Array.from({ length: count }, (_, i) => `(integer) ${i + 1}`);
+
+/** Three nodes, of which the first leads. */
+async function start(name: string, store: StoreKind = 'wasm'): Promise<SimCluster> {
+  const cluster = new SimCluster(name, [store, 'wasm', 'wasm']);
+  for (const node of cluster.nodes) cluster.start(node, node.id === 1 ? {} : { electionMs: [20_000, 30_000] });
+  for (const node of cluster.nodes)
+    while (!(await cluster.ask(node, 'STATUS'))?.includes(`"version":{"active":${versions.newest}`))
+      await cluster.sleep(50);
+  return cluster;
+}
+
+function pipeline(cluster: SimCluster, node: SimNode, lines: readonly string[]) {
+  const client = cluster.client(node, 'resp');
+  return Promise.all(lines.map((line) => client.ask(line)));
+}
+
+const entries = async (cluster: SimCluster) => (await cluster.status(cluster.node(1))).commit;
+
+describe('rounds', () => {
+  it.each([
+    ['the leader', 1, 'wasm'],
+    ['a follower', 2, 'wasm'],
+    ['a follower of the TypeScript store', 2, 'js'],
+  ] as const)('take 1,000 scripts on one key from %s in fewer than 50 entries, each once', async (name, id, store) => {
+    const cluster = await start(name, store);
+    const before = await entries(cluster);
+    const runs = vi.spyOn(Keyspace.prototype, 'finish');
+    const lines = Array.from({ length: 1_000 }, () => incr('hot'));
+    expect(await pipeline(cluster, cluster.node(id), lines)).toEqual(integers(1_000));
+    expect(runs).toHaveBeenCalledTimes(1_000);
+    runs.mockRestore();
+    expect((await entries(cluster)) - before).toBeLessThan(50);
+    expect(await cluster.ask(cluster.node(3), 'GET hot')).toBe('"1000"');
+    cluster.assertHealthy();
+  });
+
+  it('keep the order of a pipeline that takes many of them, beside plain writes of every node', async () => {
+    const cluster = await start('order');
+    const slow = script("for i = 1, 20000 do end return redis.call('incr', KEYS[1])", 'own');
+    const lines = Array.from({ length: 200 }, (_, i) => (i % 3 === 2 ? 'INCR own' : slow));
+    const before = await entries(cluster);
+    const [replies, ...plain] = await Promise.all([
+      pipeline(cluster, cluster.node(2), lines),
+      ...cluster.nodes.map(async (node) => {
+        const client = cluster.client(node, 'resp');
+        for (let i = 0; i < 3; i++) await client.ask('INCR plain');
+        return client.ask('GET own');
+      }),
+    ]);
+    expect(replies).toEqual(integers(200));
+    expect((await entries(cluster)) - before).toBeGreaterThan(6);
+    // The plain writers have not waited for the end of the scripts.
+    expect(plain).not.toContain('"200"');
+  });
+
+  it('are not needed by what only reads', async () => {
+    const cluster = await start('reads');
+    await cluster.ask(cluster.node(1), 'SET key value');
+    const get = script("return redis.call('get', KEYS[1])", 'key').replace('EVAL', 'EVAL_RO');
+    const before = await entries(cluster);
+    const client = cluster.client(cluster.node(3), 'resp');
+    for (let i = 0; i < 20; i++) expect(await client.ask(get)).toBe('"value"');
+    // Some empty entries let log time pass.
+    expect((await entries(cluster)) - before).toBeLessThan(5);
+  });
+
+  it('return a script that counts subscribers with the rest of its run', async () => {
+    const cluster = await start('questions');
+    const subscriber = cluster.client(cluster.node(3), 'resp');
+    await subscriber.ask('SUBSCRIBE news');
+    const counts = script("redis.call('incr', 'n') return redis.call('publish', 'news', 'one') + 100");
+    const replies = await pipeline(cluster, cluster.node(2), [incr('n'), counts, incr('n')]);
+    expect(replies).toEqual(['(integer) 1', '(integer) 101', '(integer) 3']);
+  });
+
+  it('answer a sequence again without running it, on any node', async () => {
+    const cluster = await start('sessions');
+    const [first, second] = [cluster.client(cluster.node(2)), cluster.client(cluster.node(3))];
+    const session = (await first.ask('SESSION'))!.split(' ')[1];
+    await second.ask(`SESSION ${session}`);
+    const line = (sequence: number, source: string) => `SEQ ${sequence} EVAL "${source}" 0`;
+    const short = line(1, "return redis.call('incr', 'n')");
+    const long = line(2, "redis.call('incr', 'n') return ('x'):rep(2000)");
+    expect([await first.ask(short), await second.ask(short)]).toEqual(['(integer) 1', '(integer) 1']);
+    expect(await first.ask(long)).toHaveLength(2_002);
+    expect(await second.ask(long)).toMatch(/^UNKNOWN lost /);
+    expect(await second.ask('SEQ 3 EVALSHA 00 0')).toMatch(/^ERR no-script /);
+    expect(await second.ask('SEQ 4 ORDERED DECR n')).toBe('(integer) 1');
+  });
+
+  it('leave a script unknown that may have reached the leader, and refuse one that has not', async () => {
+    const cluster = await start('outcomes');
+    const client = cluster.client(cluster.node(1), 'resp');
+    cluster.partition(cluster.node(1));
+    expect(await client.ask(incr('n'))).toMatch(/^UNKNOWN /);
+    expect(await client.ask(incr('never'))).toMatch(/^ERR CLUSTERDOWN .*nothing was done$/);
+    cluster.heal();
+    await cluster.leader(60_000);
+    expect(await client.ask(incr('never'))).toBe('(integer) 1');
+  });
+
+  it('go on after the leader has given up its own batch while that waited for a round', async () => {
+    const cluster = await start('given up');
+    const leader = cluster.node(1);
+    const ends = cluster.nodes.map((node) => node.slowDisk(8_000, 8_000));
+    void cluster.ask(leader, 'SET slow 1');
+    await cluster.sleep(50);
+    for (const end of ends) end();
+    expect(await pipeline(cluster, leader, [incr('n')])).toEqual([expect.stringMatching(/^UNKNOWN /)]);
+    await cluster.sleep(10_000);
+    cluster.assertHealthy();
+    expect(await pipeline(cluster, leader, [incr('other')])).toEqual(['(integer) 1']);
+  });
+
+  it('answer the first scripts of a run while later ones have yet to run', async () => {
+    const cluster = await start('early replies');
+    const client = cluster.client(cluster.node(1), 'resp');
+    const runs = vi.spyOn(Keyspace.prototype, 'finish');
+    const slow = script("for i = 1, 50000 do end return redis.call('incr', KEYS[1])", 'n');
+    const ahead = await Promise.all(
+      Array.from({ length: 40 }, (_, i) => client.ask(slow).then(() => runs.mock.calls.length - i)),
+    );
+    runs.mockRestore();
+    expect(Math.max(...ahead)).toBeLessThan(25);
+  });
+
+  it('write long replies of a run before its end', async () => {
+    const cluster = await start('long replies');
+    await pipeline(cluster, cluster.node(2), ['SETRANGE big 500000 x']);
+    const lines = Array.from({ length: 12 }, () => script("return redis.call('get', 'big')"));
+    const replies = await pipeline(cluster, cluster.node(2), [...lines, incr('n')]);
+    expect(new Set(replies.slice(0, -1)).size).toBe(1);
+    expect(replies.at(-1)).toBe('(integer) 1');
+  });
+});

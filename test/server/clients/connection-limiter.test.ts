@@ -1,0 +1,42 @@
+/** The log messages about clients that a node has turned away. */
+import { expect, it } from 'vitest';
+import { ConnectionLimiter } from '../../../src/server/clients/connection-limiter.js';
+import { three } from '../../support/sim-clusters.js';
+
+it('one line reports thousands of clients that were turned away, and the next comes after ten minutes', () => {
+  const lines: string[] = [];
+  const log = (_: string, text: string) => void lines.push(text);
+  const limiter = new ConnectionLimiter({ maxConnections: 192, maxFiles: 256, log });
+  limiter.look(0);
+  for (let second = 0; second <= 1_200; second++) {
+    for (let i = 0; i < 5; i++) limiter.turnAway();
+    limiter.look(second * 1_000);
+  }
+  const bound = 'this node serves 192 at once; the system lets it open 256 files';
+  const advice = "which a higher 'ulimit -n' changes (systemd: LimitNOFILE=)";
+  expect(lines).toEqual([5, 3_000, 3_000].map((n) => `clients turned away: ${n}; ${bound}, ${advice}`));
+});
+
+it('the report counts clients that were closed without a word, that got ERR busy, and that sent nothing', async () => {
+  const cluster = await three('crowd', { maxConnections: 2 });
+  const node = cluster.node(1);
+  await cluster.until(() => node.running?.connections === 0);
+  const clients = Array.from({ length: 42 }, () => cluster.client(node));
+  await cluster.until(() => clients.filter((client) => client.closed).length === 24);
+  const refused = clients.filter((client) => !client.closed)[5]!;
+  expect(await refused.ask('GET a')).toMatch(/^ERR busy /);
+  await cluster.sleep(3_000);
+  const told = node.lines.filter((line) => line.includes('turned away'));
+  expect(told).toHaveLength(1);
+  expect(told[0]).toContain('this node serves 2 at once; use the other nodes too');
+});
+
+it('a client that is served has all commands while there is no space for another one', async () => {
+  const cluster = await three('full', { maxConnections: 2 });
+  const node = cluster.node(1);
+  await cluster.until(() => node.running?.connections === 0);
+  const [client, other] = [cluster.client(node, 'resp'), cluster.client(node, 'resp')];
+  while ((await other!.ask('PEXPIRE nothing 1')) !== '(integer) 0') await cluster.sleep(50);
+  expect(await client!.ask('INCRBYFLOAT sum 1')).toBe('"1"');
+  expect(node.running?.connections).toBe(2);
+});

@@ -1,0 +1,223 @@
+/** The bound on replies that clients do not read. The sockets only count the bytes that they get. */
+import { describe, expect, it } from 'vitest';
+import type { Socket, SocketHandlers, Tls } from '../../../src/env/env.js';
+import { realSecrets } from '../../../src/env/real-secrets.js';
+import { ReadBarrier } from '../../../src/replica/read-barrier.js';
+import { Users } from '../../../src/replica/users/users.js';
+import { Connections } from '../../../src/server/clients/connections.js';
+import { JsStore } from '../../../src/store/twin/js-store.js';
+import { Harness, testOptions } from '../../store/harness.js';
+import { fake } from '../../support/fake.js';
+
+const mebibyte = 1_048_576;
+
+class CountingSocket implements Socket {
+  readonly remote: string;
+  queued = 0;
+  got = 0;
+  destroyed = false;
+  reads = true;
+  handlers!: SocketHandlers;
+
+  constructor(remote: string) {
+    this.remote = remote;
+  }
+
+  write(bytes: Uint8Array): void {
+    this.got += bytes.length;
+    if (!this.reads) this.queued += bytes.length;
+  }
+
+  writeCopy(bytes: Uint8Array, start: number, end: number): void {
+    this.write(Buffer.from(bytes.subarray(start, end)));
+  }
+
+  writeLatin1(text: string): void {
+    this.write(Buffer.from(text, 'latin1'));
+  }
+
+  /** The client begins to read. */
+  drain(): void {
+    this.reads = true;
+    this.queued = 0;
+    this.handlers.drain();
+  }
+
+  on(handlers: SocketHandlers): void {
+    this.handlers = handlers;
+  }
+
+  destroy(): void {
+    this.destroyed = true;
+  }
+
+  pause(): void {}
+  resume(): void {}
+  end(): void {}
+}
+
+function setUp(tls?: Tls, sized: { memoryBytes?: number } = {}) {
+  const store = new JsStore(testOptions());
+  const told: string[] = [];
+  const connections = new Connections(
+    fake({
+      env: { timers: { after: () => ({ cancel() {} }) }, clock: { monotonic: () => 0 }, network: { tls } },
+      options: { ...sized, maxConnections: 10_000, log: (_, text) => void told.push(text) },
+      store,
+      links: { accept() {} },
+      outbox: { decided() {}, fillGap() {} },
+      waiters: { left() {} },
+      guardWith: (action, argument) => action(argument),
+      wake() {},
+      users: new Users(
+        {
+          env: { network: {}, secrets: realSecrets },
+          store,
+          log: { founding: undefined, firstIndex: () => 1, lastIndex: () => 0, term: () => 0 },
+          application: { connections: { judgeAll() {} } },
+        },
+        undefined,
+      ),
+      journal: { note() {}, noteFault() {} },
+      answerClient() {},
+      controlReply: () => ({ reply: '{}', quit: false }),
+      redisReply: () => '',
+      execute: async () => '',
+      forget() {},
+    }),
+  );
+  const connect = (name: string): CountingSocket => {
+    const socket = new CountingSocket(name);
+    connections.accept(socket);
+    return socket;
+  };
+  const say = (socket: CountingSocket, text: string): void => {
+    socket.handlers.data(Buffer.from(text));
+    let more: boolean;
+    do {
+      store.ingest(1);
+      store.sealReads();
+      more = !store.evalReads() || !store.resumeReads();
+      connections.flush();
+    } while (more || store.ready);
+  };
+  return { store, connections, told, connect, say };
+}
+
+/** Has a reply of some length, and needs no data in the store. */
+const help = 'HELP\n';
+
+describe('a node that stops', () => {
+  it('does not wait for TLS handshakes', () => {
+    const tls: Tls = { dials: true, isRequired: true, asksClients: false, fingerprint: '', expires: 0, accept() {} };
+    const { connect, connections } = setUp(tls);
+    const [securing, silent] = [connect('securing'), connect('silent')];
+    securing.handlers.data(Buffer.from([0x16, 3, 1]));
+    connections.stop();
+    expect([securing.destroyed, silent.destroyed]).toEqual([true, false]);
+  });
+});
+
+describe('unread replies', () => {
+  it('of more than 1 MiB pause their own connection, and no other', () => {
+    const { connect, say } = setUp();
+    const [slow, other] = [connect('slow'), connect('other')];
+    slow.reads = false;
+    for (let i = 0; i < 100; i++) say(slow, help.repeat(1_000));
+    expect(slow.queued).toBeGreaterThan(mebibyte);
+    expect(slow.queued).toBeLessThan(2 * mebibyte);
+    say(other, 'PING\n');
+    expect(other.got).toBe(5);
+    const before = slow.got;
+    slow.drain();
+    say(slow, help);
+    expect(slow.got).toBeGreaterThan(before + mebibyte);
+  });
+
+  it('stay below 180 MiB for 400 clients together when each reply is short', () => {
+    const { connect, say } = setUp();
+    const limiter = Array.from({ length: 400 }, (_, i) => connect(`client ${i}`));
+    for (const socket of limiter) {
+      socket.reads = false;
+      say(socket, help.repeat(1_000));
+    }
+    const unread = limiter.reduce((sum, socket) => sum + socket.queued, 0);
+    expect(unread).toBeGreaterThan(128 * mebibyte);
+    expect(unread).toBeLessThan(180 * mebibyte);
+    expect(limiter.some((socket) => socket.destroyed)).toBe(false);
+  });
+
+  it('stay within the share of a small node', () => {
+    const { connect, say } = setUp(undefined, { memoryBytes: 256 * mebibyte });
+    const clients = Array.from({ length: 12 }, (_, i) => connect(`client ${i}`));
+    for (const socket of clients) {
+      say(socket, `BEGIN\nSET a ${'a'.repeat(mebibyte)}\n`);
+      socket.reads = false;
+      say(socket, 'MGET a a a a a a a\n');
+    }
+    const unread = clients.reduce((sum, one) => sum + (one.destroyed ? 0 : one.queued), 0);
+    expect(unread).toBeGreaterThan(48 * mebibyte);
+    expect(unread).toBeLessThanOrEqual(64 * mebibyte);
+  });
+
+  it('of more than 256 MiB close the connection of the client that has not read for the longest time', () => {
+    const { connect, say, connections, told } = setUp();
+    const limiter = Array.from({ length: 60 }, (_, i) => connect(`client ${i}`));
+    const late = limiter[0]!;
+    const long = 'MGET a a a a a a a\n';
+    for (const [i, socket] of limiter.entries()) {
+      say(socket, `BEGIN\nSET a ${'a'.repeat(mebibyte)}\n`);
+      socket.reads = false;
+      say(socket, long);
+      const unread = limiter.reduce((sum, one) => sum + (one.destroyed ? 0 : one.queued), 0);
+      expect(unread).toBeLessThanOrEqual(256 * mebibyte);
+      // This client reads late, but it does read.
+      if (i % 20 === 19) {
+        late.drain();
+        late.reads = false;
+        say(late, long);
+      }
+    }
+    const gone = limiter.filter((socket) => socket.destroyed);
+    expect(gone.length).toBeGreaterThan(20);
+    expect(gone).toEqual(limiter.slice(1, 1 + gone.length));
+    connections.limiter.look(1_000);
+    expect(told).toEqual([
+      expect.stringMatching(`^connections closed: ${gone.length}; their clients did not read replies`),
+    ]);
+  });
+
+  it('close no connection of a client that reads late, however many ask for a long value at the same moment', () => {
+    const { store, connections, connect } = setUp();
+    const writer = new Harness(store);
+    expect(writer.send(writer.open(), `SET big ${'v'.repeat(mebibyte)}\n`)).toBe('OK\n');
+    const reads: ReadBarrier = new ReadBarrier(
+      fake({
+        options: { read: 'quorum', heartbeatMs: 100 },
+        store,
+        consensus: { raftForInput: () => ({ leader: 1, readIndex: (id) => reads.answer(id, 0, undefined) }) },
+        meters: { read() {} },
+        passingTime: { maxAgeMs: 100, wanted() {} },
+        application: { connections },
+      }),
+    );
+    const clients = Array.from({ length: 450 }, (_, i) => connect(`client ${i}`));
+    for (const client of clients) {
+      client.reads = false;
+      client.handlers.data(Buffer.from('GET big\n'));
+    }
+    const whole = mebibyte + '""\n'.length;
+    for (let now = 0; clients.some(({ got }) => got < whole); now += 100) {
+      store.ingest(now);
+      reads.start(now);
+      while (reads.evaluate(now)) connections.flush();
+      connections.flush();
+      expect(clients.reduce((sum, client) => sum + client.queued, 0)).toBeLessThanOrEqual(256 * mebibyte);
+      // Ten clients read what they have got, beginning with those that asked last.
+      const waiting = clients.filter(({ queued }) => queued > 0);
+      for (const client of waiting.slice(-10)) client.drain();
+      expect(now).toBeLessThan(10_000);
+    }
+    expect(clients.some(({ destroyed }) => destroyed)).toBe(false);
+  });
+});

@@ -1,0 +1,253 @@
+/** TLS between nodes and for their clients, in a simulated world (src/sim/tls.ts). */
+import { describe, expect, it } from 'vitest';
+import type { Network } from '../../src/env/env.js';
+import { CertificateExpiry } from '../../src/replica/health/certificate-expiry.js';
+import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
+import type { SimCertificate, SimTls } from '../../src/sim/tls.js';
+import { admit } from '../support/local-admin.js';
+import { aloneOptions, joining, kinds } from '../support/sim-clusters.js';
+
+const ofNode = (id: number): SimCertificate => ({
+  holder: `node ${id}`,
+  uris: [`distributed://node/${id}`],
+  hosts: [],
+});
+const ofHost = (host: string): SimCertificate => ({ holder: host, uris: [], hosts: [host] });
+const ofClient: SimCertificate = { holder: 'app', uris: ['distributed://client/app'], hosts: [] };
+
+const accept = { dials: false, isRequired: false, asksClients: false, expires: Date.UTC(2030, 0) };
+const dial = { ...accept, dials: true };
+const require = { ...dial, isRequired: true, asksClients: true };
+const client: SimTls = { ...require, certificate: ofClient };
+
+/** Three nodes with these certificates, or with those that were made for them. */
+function three(seed: string, certificates: readonly (SimCertificate | undefined)[] = [1, 2, 3].map(ofNode)) {
+  const cluster = new SimCluster(seed, ['wasm', 'js', 'wasm']);
+  certificates.forEach((certificate, at) => {
+    cluster.node(at + 1).tls = { ...require, certificate };
+  });
+  cluster.clientTls = client;
+  return cluster;
+}
+
+const linesOf = (node: SimNode): string => node.lines.join('\n');
+
+describe('a cluster with TLS', () => {
+  it('serves clients whose certificate names a user at every node, and no others', async () => {
+    const cluster = three('serves');
+    cluster.startAll();
+    await admit(cluster, cluster.node(1), 'app');
+    expect(await cluster.ask(cluster.node(1), 'SET a 1')).toBe('OK');
+    expect(await cluster.ask(cluster.node(2), 'GET a')).toBe('"1"');
+    const refusals: (string | undefined)[] = [];
+    for (const tls of [
+      undefined,
+      { ...client, certificate: undefined },
+      { ...client, certificate: { ...ofClient, fault: 'has expired' } },
+      { ...client, certificate: { ...ofClient, uris: ['distributed://client/other'] } },
+    ]) {
+      cluster.clientTls = tls;
+      refusals.push(await cluster.ask(cluster.node(3), 'GET a'));
+    }
+    expect(refusals).toEqual([
+      expect.stringMatching(/^ERR protocol this node takes connections with TLS only/),
+      'ERR denied log in first: AUTH user password',
+      'ERR protocol the certificate of this client has expired',
+      'ERR denied log in first: AUTH user password',
+    ]);
+    expect(linesOf(cluster.node(3))).toMatch(/a client at clients was refused: .* with TLS only/);
+    expect(linesOf(cluster.node(3))).toMatch(/a client at clients was refused: .* has expired/);
+    cluster.assertHealthy();
+  });
+
+  it('serves clients of Redis too, also with commands for which the node asks itself', async () => {
+    const cluster = three('redis');
+    cluster.startAll();
+    await admit(cluster, cluster.node(1), 'app');
+    const ask = (line: string) => cluster.client(cluster.node(1), 'resp').ask(line);
+    while ((await ask('PEXPIRE nothing 1')) !== '(integer) 0') await cluster.sleep(50);
+    expect([await ask('SET a 1'), await ask('INCRBYFLOAT a 0.5'), await ask('KEYS *')]).toEqual([
+      'OK',
+      '"1.5"',
+      '["\\"a\\""]',
+    ]);
+    cluster.assertHealthy();
+  });
+
+  it('takes certificates that were made for the hosts of its members', async () => {
+    const cluster = three('hosts', ['node1', 'node2', 'node3'].map(ofHost));
+    cluster.startAll();
+    await admit(cluster, cluster.node(1), 'app');
+    expect(await cluster.ask(cluster.node(2), 'SET a 1')).toBe('OK');
+    cluster.assertHealthy();
+  });
+
+  it.each([
+    ['of another node', ofNode(3), 'the certificate of node 3 is not for node 2 at node2'],
+    ['of another host', ofHost('elsewhere'), 'the certificate of elsewhere is not for node 2 at node2'],
+    ['of a client', ofClient, 'the certificate of app is not for node 2 at node2'],
+    ['that has expired', { ...ofNode(2), fault: 'has expired' }, 'the certificate of node 2 has expired'],
+    ['that is missing', undefined, 'node 2 shows no certificate'],
+  ])('has no link with a node whose certificate is one %s', async (_, certificate, reason) => {
+    const cluster = three(`wrong ${reason}`, [ofNode(1), certificate, ofNode(3)]);
+    cluster.startAll();
+    const [one, two, three_] = cluster.nodes as [SimNode, SimNode, SimNode];
+    await cluster.until(() =>
+      [one, three_].every((node) => linesOf(node).includes(`refused node 2 at node2:8080: ${reason}`)),
+    );
+    await cluster.until(() => linesOf(two).includes(reason));
+    await cluster.sleep(5_000);
+    expect(linesOf(one)).not.toContain('linked to node 2');
+  });
+
+  it('refuses a node without TLS, and says so to both', async () => {
+    const cluster = three('plain');
+    cluster.node(2).tls = undefined;
+    cluster.startAll();
+    await cluster.until(() => linesOf(cluster.node(2)).includes('this node links with TLS only'));
+    expect(linesOf(cluster.node(1))).toMatch(/refused node 2 at node2:8080: this node links with TLS only/);
+  });
+
+  it('admits a node that joins with a certificate', async () => {
+    const cluster = new SimCluster('joins', kinds);
+    for (const node of cluster.nodes) node.tls = { ...require, certificate: ofNode(node.id) };
+    cluster.clientTls = client;
+    cluster.start(cluster.node(1), aloneOptions);
+    await admit(cluster, cluster.node(1), 'app');
+    expect(await cluster.ask(cluster.node(1), 'SET a 1')).toBe('OK');
+    cluster.start(cluster.node(2), joining(1));
+    await cluster.until(() => cluster.node(2).running !== undefined);
+    // Until it has the users, it serves none.
+    await cluster.sleep(1_000);
+    expect(await cluster.ask(cluster.node(2), 'GET a')).toBe('"1"');
+    // An address at which another certificate answers is not asked.
+    cluster.node(1).tls = { ...require, certificate: ofClient };
+    cluster.kill(cluster.node(1));
+    cluster.restart(cluster.node(1));
+    cluster.start(cluster.node(3), joining(1));
+    await cluster.until(() => linesOf(cluster.node(3)).includes('the certificate of app is not for a node at node1'));
+  });
+});
+
+describe('the certificate of a node', () => {
+  it('shows in STATUS when it expires', async () => {
+    const cluster = three('expires');
+    cluster.startAll();
+    await admit(cluster, cluster.node(1), 'app');
+    expect(await cluster.status(cluster.node(1))).toMatchObject({ certificateExpires: '2030-01-01T00:00:00.000Z' });
+  });
+
+  it('makes the node warn once a day from four weeks before', () => {
+    const dayMs = 86_400_000;
+    const network = { tls: { expires: 100 * dayMs } } as unknown as Network;
+    let now = 0;
+    const lines: string[] = [];
+    const clock = { monotonic: () => now, wall: () => now };
+    const expiry = new CertificateExpiry({ clock, network }, (_, text) => lines.push(text));
+    for (; now < 102 * dayMs; now += dayMs / 4) expiry.look();
+    expect(lines).toHaveLength(30);
+    expect(lines[0]).toBe(
+      'the certificate of this node expires on 1970-04-11T00:00:00.000Z; replace its files, which the node reads again by itself',
+    );
+    expect(lines[29]).toContain('expired on 1970-04-11');
+  });
+
+  it('makes the node name the authority that expires before it', () => {
+    const network = { tls: { expires: 1_000, expiringAuthority: 'company' } } as unknown as Network;
+    const lines: string[] = [];
+    const clock = { monotonic: () => 0, wall: () => 0 };
+    new CertificateExpiry({ clock, network }, (_, text) => lines.push(text)).look();
+    expect(lines).toEqual([expect.stringMatching(/^the certificate of company, an authority of this node, expires/)]);
+  });
+});
+
+/** Adds 1 to a counter again and again, each time exactly once, through whichever node answers. */
+class Counter {
+  readonly #cluster: SimCluster;
+  added = 0;
+  #isOver = false;
+
+  constructor(cluster: SimCluster) {
+    this.#cluster = cluster;
+  }
+
+  async run(session: string): Promise<void> {
+    for (let sequence = 1; !this.#isOver; sequence++) {
+      while (!(await this.#add(session, sequence))) await this.#cluster.sleep(20);
+      this.added++;
+    }
+  }
+
+  async #add(session: string, sequence: number): Promise<boolean> {
+    const node = this.#cluster.nodes[Math.floor(this.#cluster.random.float() * 3)]!;
+    if (node.host.state !== 'running') return false;
+    const connection = this.#cluster.client(node);
+    try {
+      if ((await connection.ask(`SESSION ${session}`)) !== 'OK') return false;
+      return (await connection.ask(`SEQ ${sequence} INCR counter`))?.startsWith('(integer) ') === true;
+    } finally {
+      connection.close();
+    }
+  }
+
+  stop(): void {
+    this.#isOver = true;
+  }
+}
+
+describe('a running cluster', () => {
+  it('changes to TLS in three steps, member by member, and loses and repeats no write', async () => {
+    const cluster = new SimCluster('migration', ['wasm', 'wasm', 'wasm']);
+    cluster.startAll();
+    const session = (await cluster.ask(cluster.node(1), 'SESSION'))!.replace('(integer) ', '');
+    const counter = new Counter(cluster);
+    const running = counter.run(session);
+    for (const policy of [accept, dial, require]) {
+      for (const node of cluster.nodes) {
+        await cluster.leader();
+        node.tls = { ...policy, certificate: ofNode(node.id) };
+        cluster.kill(node);
+        cluster.restart(node);
+        const { added } = counter;
+        await cluster.until(() => node.running !== undefined && counter.added > added + 5);
+      }
+      // Clients use TLS once every node accepts it.
+      cluster.clientTls = client;
+    }
+    counter.stop();
+    await running;
+    expect(counter.added).toBeGreaterThan(45);
+    expect(await cluster.ask(cluster.node(2), 'GET counter')).toBe(`"${counter.added}"`);
+    // A client without a certificate is served at no moment, also while a node does not know the users yet.
+    const [node] = cluster.nodes as [SimNode];
+    cluster.kill(node);
+    cluster.restart(node);
+    cluster.clientTls = { ...client, certificate: undefined };
+    const early = cluster.client(node);
+    const replies: (string | undefined)[] = [];
+    for (let i = 0; i < 50; i++) {
+      replies.push(await early.ask('GET counter'), await cluster.ask(node, 'GET counter'));
+      await cluster.sleep(50);
+    }
+    expect(replies.filter((reply) => reply?.startsWith('"'))).toEqual([]);
+    cluster.clientTls = client;
+    expect(await cluster.ask(node, 'GET counter')).toBe(`"${counter.added}"`);
+    cluster.assertHealthy();
+  });
+});
+
+it("a certificate's user resumes its session at a node that did not know the user when the client connected", async () => {
+  const cluster = new SimCluster('late user', ['wasm']);
+  const node = cluster.node(1);
+  node.tls = { ...require, asksClients: false, certificate: ofNode(1) };
+  cluster.clientTls = client;
+  cluster.startAll();
+  await cluster.leader();
+  const early = cluster.client(node);
+  expect(await early.ask('SET a 1')).toBe('OK');
+  await admit(cluster, node, 'app');
+  const session = /\d+/.exec((await cluster.ask(node, 'SESSION'))!)![0];
+  expect(await early.ask(`SESSION ${session}`)).toBe('OK');
+  cluster.clientTls = { ...client, certificate: undefined };
+  expect(await cluster.ask(node, `SESSION ${session}`)).toMatch(/^ERR session /);
+});
