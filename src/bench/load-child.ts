@@ -3,8 +3,12 @@
  * message, replies with the result, and ends.
  */
 
-import { runQueueLoad } from './compare/queues.js';
 import { type LoadOptions, runLoad } from './load.js';
+
+async function run(options: LoadOptions, ready: () => Promise<void>) {
+  const load: { runLoad: typeof runLoad } = options.module ? await import(options.module) : { runLoad };
+  return load.runLoad(options, ready);
+}
 
 process.once('message', (options: LoadOptions) => {
   const ready = () =>
@@ -12,7 +16,7 @@ process.once('message', (options: LoadOptions) => {
       process.once('message', () => resolve());
       process.send?.({ ready: true });
     });
-  (options.queue ? runQueueLoad(options.queue, options, ready) : runLoad(options, ready)).then(
+  run(options, ready).then(
     (result) => process.send?.({ result }, () => process.exit(0)),
     (error: unknown) => {
       const message = error instanceof Error ? error.message : String(error);

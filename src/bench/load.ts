@@ -17,9 +17,6 @@ import { type Histogram, Sequence } from './statistics.js';
 import { type Round, Tally } from './tally.js';
 import { Values } from './workload.js';
 
-/** The loads that only the comparison runs (compare/queues.ts). */
-export type QueueLoad = 'BullMQ add' | 'BullMQ addBulk' | 'BullMQ process';
-
 export interface LoadOptions {
   readonly targets: readonly Address[];
   /** Default: the line protocol. */
@@ -34,8 +31,8 @@ export interface LoadOptions {
   readonly readRatio: number;
   /** A script that each request runs, in place of GETs and SETs. Needs RESP. */
   readonly script?: LoadScript;
-  /** In place of all these requests: a load of compare/queues.ts. */
-  readonly queue?: QueueLoad;
+  /** The URL of a module whose `runLoad` a load process calls instead of this one's. */
+  readonly module?: string;
   readonly seconds: number;
   readonly valueSize: number;
   readonly keys: number;

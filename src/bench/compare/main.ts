@@ -10,6 +10,7 @@ import { cpus } from 'node:os';
 import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { Command, InvalidArgumentError } from 'commander';
+import { packageFile } from '../../env/package-files.js';
 import { machine } from '../machine.js';
 import { progress } from '../statistics.js';
 import { Fleet, programOf } from './fleet.js';
@@ -20,7 +21,7 @@ import { howToInstall, numberOf, type ProgramName } from './programs.js';
 import type { Report } from './results.js';
 import { headline, intoPage, markdown, terminalText } from './text.js';
 
-const root = fileURLToPath(new URL('../../..', import.meta.url));
+const root = fileURLToPath(packageFile('.'));
 const [readme, documentation] = [join(root, 'README.md'), join(root, 'docs', 'benchmarks.md')];
 
 interface Flags {

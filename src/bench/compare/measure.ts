@@ -10,7 +10,7 @@ import { progress, short } from '../statistics.js';
 import { cpuMicros, residentMebibytes } from './cpu.js';
 import { type Fleet, protocolOf, type ServiceName, serviceNames } from './fleet.js';
 import { type BackgroundLoad, DEFAULT_VALUE, type Row, type Section, type Work, workText } from './plan.js';
-import { isQueueLoad } from './queues.js';
+import { isQueueLoad, queueOptions } from './queues.js';
 import type { Cell, Measurement, RowResult, SectionResult } from './results.js';
 
 interface MeasureOptions {
@@ -136,7 +136,11 @@ function loadOf(server: ServiceName, { targets }: Service, work: Work, options: 
     valueSize,
     ...(rate === undefined ? {} : { rate }),
     readRatio: command === 'GET' ? 1 : 0,
-    ...(command === 'GET' || command === 'SET' ? {} : isQueueLoad(command) ? { queue: command } : { script: command }),
+    ...(command === 'GET' || command === 'SET'
+      ? {}
+      : isQueueLoad(command)
+        ? queueOptions(command)
+        : { script: command }),
     keys: command === 'script of 100,000 GETs' ? 100_000 : keys,
     seconds: options.seconds,
     warmupSeconds: WARM_UP_SECONDS,

@@ -3,11 +3,10 @@
  * numbers; each other section varies one thing, and can be chosen by its name.
  */
 
-import type { QueueLoad } from '../load.js';
 import type { LoadProtocol } from '../protocols/protocol.js';
 import type { LoadScript } from '../scripts.js';
 import type { ServiceName } from './fleet.js';
-import { BULK_JOBS } from './queues.js';
+import { BULK_JOBS, type QueueLoad } from './queues.js';
 
 export interface Work {
   readonly command: 'SET' | 'GET' | LoadScript | QueueLoad;

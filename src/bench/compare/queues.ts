@@ -1,11 +1,17 @@
 /** Loads of BullMQ, through the package itself. It is among the packages of test/redis, and no dependency of ours. */
 
 import { createRequire } from 'node:module';
+import { packageFile } from '../../env/package-files.js';
 import { Connection } from '../connection.js';
-import { type LoadOptions, type LoadResult, type QueueLoad, resultOf, startUsage } from '../load.js';
+import { type LoadOptions, type LoadResult, resultOf, startUsage } from '../load.js';
 import { Tally } from '../tally.js';
 
+export type QueueLoad = 'BullMQ add' | 'BullMQ addBulk' | 'BullMQ process';
+
 export const isQueueLoad = (command: string): command is QueueLoad => command.startsWith('BullMQ');
+
+/** The options that make a load process run this module. */
+export const queueOptions = (queue: QueueLoad) => ({ module: import.meta.url, queue });
 
 export const BULK_JOBS = 1_000;
 
@@ -30,7 +36,7 @@ interface BullMq {
 
 function bullMq(): BullMq {
   try {
-    return createRequire(new URL('../../../test/redis/', import.meta.url))('bullmq') as BullMq;
+    return createRequire(packageFile('test/redis/'))('bullmq') as BullMq;
   } catch {
     throw new Error('bullmq is not installed (node scripts/packages.mjs test/redis)');
   }
@@ -80,8 +86,8 @@ async function measure(load: QueueLoad, options: LoadOptions, ready: () => Promi
 }
 
 /** Ends with FLUSHALL, so that each measurement begins without jobs: only for servers of the benchmark's own. */
-export async function runQueueLoad(load: QueueLoad, options: LoadOptions, ready: () => Promise<void>) {
-  const result = await measure(load, options, ready);
+export async function runLoad(options: LoadOptions & { readonly queue: QueueLoad }, ready: () => Promise<void>) {
+  const result = await measure(options.queue, options, ready);
   const connection = new Connection(new Tally(), 'resp');
   await connection.open(options.targets[0]!, Buffer.alloc(1_024));
   const requests = [{ bytes: Buffer.from('*1\r\n$8\r\nFLUSHALL\r\n'), count: 1, gets: 0 }];
