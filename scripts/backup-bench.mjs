@@ -19,7 +19,7 @@ import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { freePorts, startCluster } from '../dist/bench/local-cluster.js';
 import { Program } from '../dist/bench/program.js';
-import { printTable } from './plant.mjs';
+import { printTable } from '../tools/plant.mjs';
 
 const valueBytes = 100;
 const writesPerSecond = 5_000;

@@ -1,7 +1,8 @@
 #!/usr/bin/env node
 /**
  * `node scripts/build.mjs [build ...]` runs the named builds (scripts/stamp.mjs lists them), by default all: TypeScript
- * by tsc and the web page by Vite into dist/, and kernels by asc (scripts/build-kernel.mjs) into build/, all at once.
+ * by tsc and the web page by Vite into dist/, and tools by tsc and kernels by asc (scripts/build-kernel.mjs) into
+ * build/, all at once.
  *
  * It fails if one fails or makes no output, because asc can fail without a message. It overwrites outputs in place,
  * so that a program that starts meanwhile finds them, and removes outputs without a source at the end.
@@ -50,9 +51,9 @@ function run(what, script, ...args) {
 }
 
 /** tsc leaves the outputs of deleted sources in place, where an import would still find them. */
-function removeOrphans() {
-  const alive = new Set(distBuilds.flatMap((build) => outputsOf(root, build)));
-  for (const path of filesUnder(root, 'dist')) if (!alive.has(path)) rmSync(join(root, path));
+function removeOrphans(folder, builds) {
+  const alive = new Set(builds.flatMap((build) => outputsOf(root, build)));
+  for (const path of filesUnder(root, folder)) if (!alive.has(path)) rmSync(join(root, path));
 }
 
 /**
@@ -64,7 +65,7 @@ function copyPackages() {
   for (const [source, copy] of copiedFiles) cpSync(join(root, source), join(root, copy));
 }
 
-const tsc = (...flags) => run('tsc', 'node_modules/typescript/lib/tsc.js', '-p', '.', ...flags);
+const tsc = (project, ...flags) => run('tsc', 'node_modules/typescript/lib/tsc.js', '-p', project, ...flags);
 
 /** Rewrites a compiled module. `edit` gets its code, and the relative path from there to dist/. */
 function rewrite(path, edit) {
@@ -74,7 +75,7 @@ function rewrite(path, edit) {
 }
 
 async function compileProgram() {
-  await tsc();
+  await tsc('.');
   for (const name of modulesOf(root))
     rewrite(`dist/${name}.js`, (code, dist) =>
       code.replace("from 'msgpackr/pack'", `from '${dist}/vendor/msgpackr/index.js'`),
@@ -90,8 +91,8 @@ async function compileCommonJs() {
   const format = ['--module', 'commonjs', '--moduleResolution', 'bundler', '--verbatimModuleSyntax', 'false'];
   const flags = [...format, '--noCheck', '--outDir', 'dist/cjs'];
   await Promise.all([
-    tsc(...flags, '--declaration', 'false', '--removeComments'),
-    tsc(...flags, '--emitDeclarationOnly'),
+    tsc('.', ...flags, '--declaration', 'false', '--removeComments'),
+    tsc('.', ...flags, '--emitDeclarationOnly'),
   ]);
   writeFileSync(join(root, 'dist/cjs/package.json'), '{ "type": "commonjs" }\n');
   for (const name of libraryModules(root))
@@ -101,6 +102,17 @@ async function compileCommonJs() {
         .replaceAll('import.meta.url', url)
         .replace('require("msgpackr/pack")', `require("${dist}/vendor/msgpackr/index.cjs")`);
     });
+}
+
+/**
+ * Compiles tools/ alone, and points its imports of src/ at dist/: a tool runs the same modules as the program, with any
+ * mutant that is planted there. `npm run typecheck` checks its types.
+ */
+async function compileTools() {
+  await tsc('tools', '--noEmit', 'false', '--noCheck', '--noResolve', '--outDir', 'build');
+  for (const path of outputsOf(root, 'tools'))
+    rewrite(path, (code, dist) => code.replace(/(?<=from ')(\.\.\/)+src(?=\/)/g, dist));
+  removeOrphans('build/tools', ['tools']);
 }
 
 /** Runs a compiler for some of the builds, checks that it made its outputs, and notes that. */
@@ -123,9 +135,9 @@ const names = process.argv.length > 2 ? process.argv.slice(2) : allBuilds(root);
 const unknown = names.find((name) => !allBuilds(root).includes(name));
 if (unknown !== undefined) fail(`there is no build '${unknown}', only ${allBuilds(root).join(', ')}`);
 
-const typeScript = names.filter((name) => name === 'program' || name === 'commonjs');
+const typeScript = names.filter((name) => ['program', 'commonjs', 'tools'].includes(name));
 const page = names.filter((name) => name === 'page');
-const kernels = names.filter((name) => !distBuilds.includes(name));
+const kernels = names.filter((name) => !typeScript.includes(name) && !page.includes(name));
 await Promise.all([
   make(`the kernel (${kernels.join(', ')})`, kernels, () => run('the kernel', 'scripts/build-kernel.mjs', ...kernels)),
   make('the page', page, () => run('the page', 'scripts/build-page.mjs')),
@@ -133,6 +145,7 @@ await Promise.all([
     copyPackages();
     if (names.includes('program')) await compileProgram();
     if (names.includes('commonjs')) await compileCommonJs();
-    removeOrphans();
+    if (names.includes('tools')) await compileTools();
+    removeOrphans('dist', distBuilds);
   }),
 ]);

@@ -9,7 +9,7 @@ import { createRequire } from 'node:module';
 import { parseArgs } from 'node:util';
 import { startCluster } from '../dist/bench/local-cluster.js';
 import { connect } from '../dist/client/client.js';
-import { printTable } from './plant.mjs';
+import { printTable } from '../tools/plant.mjs';
 
 const inFlight = 100;
 const keys = 100_000;

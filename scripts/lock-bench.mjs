@@ -9,9 +9,9 @@
  */
 import { createRequire } from 'node:module';
 import { parseArgs } from 'node:util';
-import { Fleet } from '../dist/bench/compare/fleet.js';
+import { Fleet } from '../build/tools/compare/fleet.js';
 import { connect } from '../dist/client/client.js';
-import { printTable } from './plant.mjs';
+import { printTable } from '../tools/plant.mjs';
 
 const { Etcd3, EtcdLockFailedError } = createRequire(new URL('../test/bench/etcd/', import.meta.url))('etcd3');
 

@@ -1,8 +1,8 @@
 /**
  * Makes a clone ready: installs and builds what is missing or outdated. If nothing is, it takes well under half a
  * second. It runs before `npm start` and `npm test`, so it uses only Node.js itself. With `--runtime` it installs and
- * builds only what a node needs to run, in a third of the time. With `--page` it builds the web page, with
- * `--package` what the package holds, and without a flag all. For these it installs everything.
+ * builds only what a node needs to run, in a third of the time, and with `--tools` also tools/. With `--page` it builds
+ * the web page, with `--package` what the package holds, and without a flag all. For these it installs everything.
  *
  * Contents decide what is outdated, never the times of files, because a check-out, a copy or another clock changes
  * those:
@@ -30,8 +30,14 @@ function wasJustInstalled() {
 }
 
 const [flag] = process.argv.slice(2);
-const isNeeded = flag === '--runtime' ? needsRuntime : needsAll;
-const wanted = { '--runtime': runtimeBuilds, '--page': ['page'], '--package': packageBuilds }[flag] ?? allBuilds(root);
+const isNeeded = flag === '--runtime' || flag === '--tools' ? needsRuntime : needsAll;
+const buildsByFlag = {
+  '--runtime': runtimeBuilds,
+  '--tools': [...runtimeBuilds, 'tools'],
+  '--page': ['page'],
+  '--package': packageBuilds,
+};
+const wanted = buildsByFlag[flag] ?? allBuilds(root);
 const stale = () => wanted.filter((build) => !isBuilt(root, build));
 
 if (wasJustInstalled() && !isInstalled(root, isNeeded)) {

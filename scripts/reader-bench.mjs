@@ -11,9 +11,9 @@ import { mkdtempSync, readFileSync, readlinkSync, rmSync } from 'node:fs';
 import { availableParallelism, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { isMainThread, parentPort, receiveMessageOnPort, Worker, workerData } from 'node:worker_threads';
-import { microsOfStat } from '../dist/bench/compare/cpu.js';
+import { microsOfStat } from '../build/tools/compare/cpu.js';
 import { Reader, startNode } from '../dist/embed/embed.js';
-import { printTable } from './plant.mjs';
+import { printTable } from '../tools/plant.mjs';
 
 /** The records of the first number fit into a processor's cache, those of the second do not. */
 const sizes = [10_000, 200_000];

@@ -15,7 +15,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import { printTable } from './plant.mjs';
+import { printTable } from '../tools/plant.mjs';
 
 const clients = 50;
 const keys = 100_000;

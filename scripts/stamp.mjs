@@ -3,8 +3,8 @@
  * changed source, a deleted or edited output and an interrupted build all show.
  *
  * There are several builds, each with a stamp of its own in build/, so that a changed line of TypeScript compiles no
- * kernel: `program` is dist/ and `commonjs` is dist/cjs/, by tsc; `page` is the web page in dist/ui/page/, by Vite;
- * each target of asconfig.json is a kernel in build/, by asc.
+ * kernel: `program` is dist/, `commonjs` is dist/cjs/, and `tools` is build/tools/, by tsc; `page` is the web page
+ * in dist/ui/page/, by Vite; each target of asconfig.json is a kernel in build/, by asc.
  */
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -31,11 +31,12 @@ const isOfPage = (path) => path.startsWith(join(pageSources, '/'));
 /** Files and folders that determine the outputs of a build, relative to the root. */
 const programInputs = ['src', 'tsconfig.json', 'package.json', 'package-lock.json', 'scripts/build.mjs'];
 const pageInputs = [pageSources, 'package-lock.json', 'scripts/build-page.mjs'];
+const toolInputs = ['tools', 'tsconfig.json', 'package-lock.json', 'scripts/build.mjs'];
 const kernelInputs = ['assembly', 'asconfig.json', 'package-lock.json', 'scripts/build-kernel.mjs'];
 
 const targetsOf = (root) => JSON.parse(readFileSync(join(root, 'asconfig.json'), 'utf8')).targets;
 
-export const allBuilds = (root) => [...distBuilds, ...Object.keys(targetsOf(root))];
+export const allBuilds = (root) => [...distBuilds, 'tools', ...Object.keys(targetsOf(root))];
 
 const stampPath = (root, build) => join(root, 'build', `${build}.stamp.json`);
 
@@ -67,9 +68,8 @@ function hashOf(root, paths) {
 
 export function hashInputs(root, build) {
   const ofKernel = [...kernelInputs, 'scripts/numbers.mjs', ...commandTables];
-  const files = ({ program: programInputs, commonjs: programInputs, page: pageInputs }[build] ?? ofKernel).flatMap(
-    (path) => filesUnder(root, path),
-  );
+  const inputs = { program: programInputs, commonjs: programInputs, page: pageInputs, tools: toolInputs };
+  const files = (inputs[build] ?? ofKernel).flatMap((path) => filesUnder(root, path));
   return hashOf(root, build === 'page' ? files : files.filter((path) => !isOfPage(path)));
 }
 
@@ -87,11 +87,15 @@ export const modulesOf = (root) =>
     .map((path) => path.slice('src/'.length, -'.ts'.length));
 
 /** The modules that exist as CommonJS too: all but the programs, which no export of the package leads to. */
-export const libraryModules = (root) => modulesOf(root).filter((name) => !/^(cli|ui|bench|sim.run)\b/.test(name));
+export const libraryModules = (root) => modulesOf(root).filter((name) => !/^(cli|ui|bench)\b/.test(name));
 
 /** The files that a build makes, whether or not they exist. */
 export function outputsOf(root, build) {
   if (build === 'page') return pageOutputs;
+  if (build === 'tools')
+    return filesUnder(root, 'tools')
+      .filter((path) => path.endsWith('.ts'))
+      .map((path) => join('build', path.replace(/\.ts$/, '.js')));
   const compiled = (folder, names) => names.flatMap((name) => [`${folder}/${name}.js`, `${folder}/${name}.d.ts`]);
   if (build === 'commonjs') return [...compiled('dist/cjs', libraryModules(root)), 'dist/cjs/package.json'];
   if (build !== 'program') {

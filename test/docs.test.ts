@@ -11,7 +11,7 @@ describe('the reader', () => {
 
   it('finds every file that a page names', () => {
     const named = pages.flatMap((page) =>
-      [...read(page).matchAll(/`((?:src|test|assembly|scripts|build|docs)\/[^`*]*)`/g)].map(([, path]) => path!),
+      [...read(page).matchAll(/`((?:src|test|assembly|scripts|tools|build|docs)\/[^`*]*)`/g)].map(([, path]) => path!),
     );
     expect(named.length).toBeGreaterThan(60);
     expect(named.filter((path) => !existsSync(join(root, path)))).toEqual([]);

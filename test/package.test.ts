@@ -23,7 +23,9 @@ describe('the package', () => {
       prepare: 'node scripts/prepare.mjs --package',
     });
     const firstStep = (script: string) => scripts![`pre${script}`] ?? String(scripts![script]).split(' && ')[0];
-    for (const script of ['start', 'sim']) expect(firstStep(script), script).toBe('node scripts/prepare.mjs --runtime');
+    expect(firstStep('start')).toBe('node scripts/prepare.mjs --runtime');
+    for (const script of ['sim', 'bench:compare'])
+      expect(firstStep(script), script).toBe('node scripts/prepare.mjs --tools');
     for (const script of ['test', 'test:all', 'soak', 'faults', 'mutants'])
       expect(firstStep(script), script).toBe('node scripts/prepare.mjs');
   });

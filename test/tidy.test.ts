@@ -11,6 +11,7 @@ import { fileOf, filesUnder, importCircles, importsOf, linesWith, read, root, vi
 
 const folderOf = (path: string): string => path.split('/')[1]!;
 const sources = filesUnder('src', '.ts', '.tsx');
+const tools = filesUnder('tools', '.ts');
 const imports = sources.flatMap(importsOf);
 
 /** What each folder of src may use: itself, and these. */
@@ -76,17 +77,28 @@ describe('imports', () => {
     expect(wrong).toEqual([]);
   });
 
+  it('lead from src to no tool, and from the modules of tools to no test', () => {
+    const leaving = (files: readonly string[], allowed: RegExp) =>
+      files.flatMap(importsOf).filter((one) => one.from.startsWith('.') && !allowed.test(fileOf(one)));
+    expect(leaving(sources, /^(src|scripts)\//)).toEqual([]);
+    expect(leaving(tools, /^(src|tools)\//)).toEqual([]);
+  });
+
   it('take nothing from the twin but the store itself, for `--store js`, the simulation and the benchmark', () => {
-    const outside = imports.filter(({ path, from }) => from.includes('/twin/') && !path.startsWith('src/store/twin/'));
+    const outside = [...imports, ...tools.flatMap(importsOf)].filter(
+      ({ path, from }) => from.includes('/twin/') && !path.startsWith('src/store/twin/'),
+    );
     expect(outside.filter(({ from }) => !from.endsWith('/js-store.js'))).toEqual([]);
   });
 
-  it.each(['src', 'assembly'])('go in no circle between files of %s', (folder) => {
+  it.each(['src', 'assembly', 'tools'])('go in no circle between files of %s', (folder) => {
     expect(importCircles(filesUnder(folder, '.ts'))).toEqual([]);
   });
 
   it('go in no circle of types either, except in the simulated world and the front of the twin', () => {
-    const files = sources.filter((path) => !/^src\/(sim\/(world|socket)\.ts|store\/twin\/front\/)/.test(path));
+    const files = [...sources, ...tools].filter(
+      (path) => !/^src\/(sim\/(world|socket)\.ts|store\/twin\/front\/)/.test(path),
+    );
     expect(importCircles(files, { withTypes: true })).toEqual([]);
   });
 
@@ -132,7 +144,7 @@ describe('a folder', () => {
 });
 
 describe('the tree', () => {
-  const code = ['src', 'assembly'].flatMap((folder) => filesUnder(folder, '.ts', '.tsx'));
+  const code = ['src', 'assembly', 'tools'].flatMap((folder) => filesUnder(folder, '.ts', '.tsx'));
 
   it('has at most 20 files side by side', () => {
     const folders = code.map(dirname);
@@ -150,7 +162,7 @@ describe('the tree', () => {
 
 describe('the checkers of the simulation', () => {
   it('share no code with the product', () => {
-    const files = sources.filter((path) => path.startsWith('src/sim/check/'));
+    const files = tools.filter((path) => path.startsWith('tools/sim/check/'));
     expect(files.length).toBeGreaterThan(3);
     expect(files.flatMap(importsOf).filter(({ from }) => !/^\.\/[a-z]+\.js$/.test(from))).toEqual([]);
   });
@@ -188,7 +200,7 @@ describe('the deterministic parts', () => {
 
 describe('kernel memory', () => {
   it('has views that src/kernel makes, and no others', () => {
-    const wrong = sources
+    const wrong = [...sources, ...tools]
       .filter((path) => folderOf(path) !== 'kernel')
       .flatMap((path) =>
         violations(path, (node) => {
@@ -262,7 +274,9 @@ describe('the kernel', () => {
 });
 
 describe('every file', () => {
-  const code = ['src', 'assembly', 'test', 'scripts'].flatMap((folder) => filesUnder(folder, '.ts', '.tsx', '.mjs'));
+  const code = ['src', 'assembly', 'test', 'scripts', 'tools'].flatMap((folder) =>
+    filesUnder(folder, '.ts', '.tsx', '.mjs'),
+  );
   const texts = [
     ...code,
     ...filesUnder('docs', '.md'),

@@ -32,8 +32,8 @@
  * ## Parts
  *
  * world.ts has the events, hosts and clocks; network.ts and socket.ts the network; disk.ts the disks; cluster.ts the
- * nodes; client.ts the clients. The checkers in check/ share no code with the product. run/ is the simulation that
- * tests the product itself (`npm run sim`).
+ * nodes; client.ts the clients. The simulation that tests the product itself (`npm run sim`) and its checkers are in
+ * tools/sim/.
  */
 /// <reference types="node" preserve="true" />
 import { packageFile } from '../env/package-files.js';

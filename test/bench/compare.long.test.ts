@@ -11,7 +11,7 @@ const folder = mkdtempSync(join(tmpdir(), 'distributed-compare-'));
 afterAll(() => rmSync(folder, { recursive: true }));
 
 const compare = (...args: readonly string[]) =>
-  promisify(execFile)(process.execPath, [join(root, 'dist/bench/compare/main.js'), ...args, '--out', folder], {
+  promisify(execFile)(process.execPath, [join(root, 'build/tools/compare/main.js'), ...args, '--out', folder], {
     env: { ...process.env, PATH: folder },
   });
 

@@ -1,11 +1,11 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { roundTicks } from '../../src/bench/compare/chart.js';
-import { microsOfStat } from '../../src/bench/compare/cpu.js';
-import { htmlPage } from '../../src/bench/compare/page.js';
-import { choices, chosen, workText } from '../../src/bench/compare/plan.js';
-import { type Cell, type Measurement, type Report, ratiosOf, summaryOf } from '../../src/bench/compare/results.js';
-import { headline, intoPage, markdown, terminalText } from '../../src/bench/compare/text.js';
+import { roundTicks } from '../../tools/compare/chart.js';
+import { microsOfStat } from '../../tools/compare/cpu.js';
+import { htmlPage } from '../../tools/compare/page.js';
+import { choices, chosen, workText } from '../../tools/compare/plan.js';
+import { type Cell, type Measurement, type Report, ratiosOf, summaryOf } from '../../tools/compare/results.js';
+import { headline, intoPage, markdown, terminalText } from '../../tools/compare/text.js';
 
 /** A run whose requests all took the same time. */
 const run = (perSecond: number, millis: number, more: Partial<Measurement> = {}): Measurement => ({

@@ -239,6 +239,7 @@ describe('a fresh clone', () => {
     const forPage = [
       'dist/ui/page',
       'dist/cjs',
+      'build/tools',
       ...['vite', 'preact', 'uplot', 'playwright-core'].map((name) => `node_modules/${name}`),
     ];
     expect(forPage.filter((path) => existsSync(join(clone, path)))).toEqual([]);

@@ -53,11 +53,12 @@ console.log(answer);
 function project(): string {
   const folder = temporaryFolder();
   folders.push(folder);
-  for (const path of ['scripts', 'src/cli', 'src/ui/page', 'assembly'])
+  for (const path of ['scripts', 'src/cli', 'src/ui/page', 'assembly', 'tools'])
     mkdirSync(join(folder, path), { recursive: true });
   for (const name of ['distributed', 'node-version', 'prepare', 'make-ready', 'packages', 'build', 'lock', 'stamp'])
     copyFileSync(join(root, `scripts/${name}.mjs`), join(folder, `scripts/${name}.mjs`));
-  for (const path of ['package.json', 'package-lock.json']) copyFileSync(join(root, path), join(folder, path));
+  for (const path of ['package.json', 'package-lock.json', 'tools/tsconfig.json'])
+    copyFileSync(join(root, path), join(folder, path));
   const { compilerOptions } = JSON.parse(readFileSync(join(root, 'tsconfig.json'), 'utf8'));
   // Without the types of Node.js and most of the language, which take most of the time.
   const few = { ...compilerOptions, types: [], lib: ['ES5'] };
@@ -68,6 +69,7 @@ function project(): string {
   writeFileSync(join(folder, 'scripts/build-kernel.mjs'), kernelBuild);
   writeFileSync(join(folder, 'scripts/build-page.mjs'), pageBuild);
   writeFileSync(join(folder, 'src/cli/main.ts'), mainFile);
+  writeFileSync(join(folder, 'tools/tool.ts'), "export { answer } from '../src/cli/main.js';\n");
   writeFileSync(join(folder, 'assembly/index.ts'), '// nothing\n');
   symlinkSync(join(root, 'node_modules'), join(folder, 'node_modules'));
   return folder;
@@ -179,6 +181,16 @@ describe('prepare', () => {
     expect(await prepare(folder, '--page')).toMatchObject({ code: 0, text: '' });
     await prepare(folder, '--package');
     expect(extras()).toEqual([true, true]);
+  });
+
+  it('builds the tools only on request, outside dist/, and on the modules of dist/', async () => {
+    const folder = project();
+    await prepare(folder, '--runtime');
+    expect(existsSync(join(folder, 'build/tools'))).toBe(false);
+    expect((await prepare(folder, '--tools')).code).toBe(0);
+    expect(readFileSync(join(folder, 'build/tools/tool.js'), 'utf8')).toContain("from '../../dist/cli/main.js'");
+    expect(existsSync(join(folder, 'build/src'))).toBe(false);
+    expect(await prepare(folder, '--tools')).toMatchObject({ code: 0, text: '' });
   });
 
   it('builds the kernel again if a table of commands has changed, or its generated numbers are missing', async () => {

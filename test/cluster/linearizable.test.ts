@@ -1,5 +1,5 @@
 import { afterEach, expect, it } from 'vitest';
-import { checkLinearizable } from '../../src/sim/check/linearizability.js';
+import { checkLinearizable } from '../../tools/sim/check/linearizability.js';
 import { Cluster } from '../support/cluster.js';
 import { recordHistory } from '../support/history.js';
 import { soak } from '../support/soak.js';

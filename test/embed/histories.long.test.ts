@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
 import { afterEach, expect, test } from 'vitest';
 import type { EmbeddedNode, ReaderHandle } from '../../dist/embed/embed.js';
-import { checkLinearizable, type Operation } from '../../src/sim/check/linearizability.js';
+import { checkLinearizable, type Operation } from '../../tools/sim/check/linearizability.js';
 import { seeded } from '../sim/seeded.js';
 import { until } from '../support/cluster.js';
 import { LocalClient, LocalCluster, type Place } from '../support/local-cluster.js';

@@ -8,7 +8,7 @@ interface Fault {
   readonly test: string;
   readonly title: string;
 }
-const faults = JSON.parse(readFileSync('scripts/faults.json', 'utf8')) as Fault[];
+const faults = JSON.parse(readFileSync('tools/faults.json', 'utf8')) as Fault[];
 
 const tests = filesUnder('test', '.ts').map(read);
 

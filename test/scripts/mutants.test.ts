@@ -5,7 +5,7 @@ interface Mutant {
   readonly name: string;
   readonly edits: readonly { readonly file: string; readonly search: string; readonly replace: string }[];
 }
-const mutants = JSON.parse(readFileSync('scripts/mutants.json', 'utf8')) as Mutant[];
+const mutants = JSON.parse(readFileSync('tools/mutants.json', 'utf8')) as Mutant[];
 
 describe('the mutants that `npm run mutants` plants', () => {
   it('are at least 25, each with a name of its own', () => {

@@ -3,7 +3,7 @@
  * same way. SIM_SEEDS sets the number of seeds (720, which are ten simulated hours), SIM_FIRST the first one.
  */
 import { describe, expect, it } from 'vitest';
-import { faultKinds } from '../../src/sim/run/faults/faults.js';
+import { faultKinds } from '../../tools/sim/faults/faults.js';
 import { simulateSeeds } from '../support/simulate.js';
 
 const whole = 720;

@@ -1,5 +1,5 @@
 /** Records what clients on all nodes see, for the linearizability checker, while leaders are killed and stopped. */
-import type { Operation } from '../../src/sim/check/linearizability.js';
+import type { Operation } from '../../tools/sim/check/linearizability.js';
 import { type Cluster, until } from './cluster.js';
 import { Recorder } from './recorder.js';
 import { Gate, RoamingClient, think } from './roaming-client.js';

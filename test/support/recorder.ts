@@ -4,8 +4,8 @@
  * Some keys hold text (get, set with unique values, set-if-absent, compare-and-set, del), the others numbers (get,
  * incr, del).
  */
-import type { Invocation, Operation } from '../../src/sim/check/linearizability.js';
-import { answerOf } from '../../src/sim/run/workloads/registers.js';
+import type { Invocation, Operation } from '../../tools/sim/check/linearizability.js';
+import { answerOf } from '../../tools/sim/workloads/registers.js';
 import { type Reply, think } from './roaming-client.js';
 
 const names = (kind: string, count: number): string[] => Array.from({ length: count }, (_, i) => `${kind}-${i}`);

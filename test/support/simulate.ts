@@ -17,7 +17,7 @@ export interface Totals {
 
 /** A broken promise fails the test, with the report of the simulation. */
 export async function simulateSeeds(from: number, to: number): Promise<Totals> {
-  const args = [...flags, 'scripts/sim.mjs', '--seeds', `${from}-${to}`, '--json'];
+  const args = [...flags, 'tools/sim.mjs', '--seeds', `${from}-${to}`, '--json'];
   const { stdout } = await promisify(execFile)(process.execPath, args, { maxBuffer: 1 << 28 }).catch(
     (error: { stdout: string; stderr: string }) => expect.fail(error.stdout.slice(-8_000) + error.stderr),
   );

@@ -1,6 +1,6 @@
 /**
  * How long the tests of whole clusters run: shortly by default, for any time if `npm run soak` sets these variables
- * (scripts/soak.mjs).
+ * (tools/soak.mjs).
  */
 const { SOAK_ROUNDS, SOAK_SECONDS, SOAK_FACTOR, SOAK_IDLE_SECONDS, SOAK_LOAD_SECONDS, SOAK_LEADER_DEATHS } =
   process.env;

@@ -6,9 +6,9 @@ import { expect, it } from 'vitest';
 import type { NodeObserver } from '../../../src/replica/observer.js';
 import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
 import { SeededRandom } from '../../../src/sim/random.js';
-import { networkFaults } from '../../../src/sim/run/faults/network.js';
-import { processFaults } from '../../../src/sim/run/faults/process.js';
-import { Stage } from '../../../src/sim/run/stage.js';
+import { networkFaults } from '../../../tools/sim/faults/network.js';
+import { processFaults } from '../../../tools/sim/faults/process.js';
+import { Stage } from '../../../tools/sim/stage.js';
 import { idleObserver } from '../../support/observer.js';
 import { copyOf, movedAmong, startAgain } from './moving.js';
 

@@ -6,7 +6,7 @@ import {
   type Invocation,
   model,
   type Operation,
-} from '../../../src/sim/check/linearizability.js';
+} from '../../../tools/sim/check/linearizability.js';
 import { expectSpeed } from '../../support/speed.js';
 
 /** An operation of client `client` on key k, with its times. */

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { checkSerializable, type Step, type Transaction } from '../../../src/sim/check/serializability.js';
+import { checkSerializable, type Step, type Transaction } from '../../../tools/sim/check/serializability.js';
 import { seeded } from '../seeded.js';
 
 const append = (key: string, value: number): Step => ({ kind: 'append', key, value });

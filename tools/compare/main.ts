@@ -1,0 +1,119 @@
+/**
+ * `npm run bench:compare`: measures Distributed beside etcd, Redis and a bare Node.js server, in turn within one run.
+ *
+ * `etcd` and `redis-server` come from the PATH; without one of them, its columns stay empty. All servers, their disks
+ * and the load generator share this machine. Standard output gets the tables; a folder gets the report as JSON and as a
+ * page with plots, from which the tables can be made again.
+ */
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { cpus } from 'node:os';
+import { join, resolve } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { Command, InvalidArgumentError } from 'commander';
+import { machine } from '../../src/bench/machine.js';
+import { progress } from '../../src/bench/statistics.js';
+import { packageFile } from '../../src/env/package-files.js';
+import { Fleet, programOf } from './fleet.js';
+import { measureSections } from './measure.js';
+import { htmlPage } from './page.js';
+import { choices, chosen } from './plan.js';
+import { howToInstall, numberOf, type ProgramName } from './programs.js';
+import type { Report } from './results.js';
+import { headline, intoPage, markdown, terminalText } from './text.js';
+
+const root = fileURLToPath(packageFile('.'));
+const [readme, documentation] = [join(root, 'README.md'), join(root, 'docs', 'benchmarks.md')];
+
+interface Flags {
+  readonly rows?: readonly string[];
+  readonly quick?: true;
+  readonly rounds: number;
+  readonly seconds: number;
+  readonly loadProcesses: number;
+  readonly port?: number;
+  readonly out: string;
+  readonly from?: string;
+  readonly docs?: true;
+}
+
+function number(min: number, max: number, isWhole = true) {
+  return (text: string): number => {
+    const value = Number(text);
+    if (value >= min && value <= max && (!isWhole || Number.isInteger(value))) return value;
+    throw new InvalidArgumentError(`It must be ${isWhole ? 'an integer' : 'a number'} from ${min} to ${max}.`);
+  };
+}
+
+function rowsOf(text: string): readonly string[] {
+  const names = text.split(',').map((name) => name.trim());
+  const wrong = names.find((name) => !choices.includes(name));
+  if (wrong === undefined) return names;
+  throw new InvalidArgumentError(`There is no "${wrong}". The rows are: ${choices.join(', ')}.`);
+}
+
+const program = new Command('npm run bench:compare --')
+  .description('Measures Distributed beside etcd and Redis from the PATH, alternately, all on this machine.')
+  .option('--rows <list>', `only some of ${choices.join(', ')}`, rowsOf)
+  .option('--quick', 'one short measurement of the rows 1 to 7: for a first look, not for comparisons')
+  .option('--rounds <n>', 'measurements for each figure', number(1, 100), 2)
+  .option('--seconds <n>', 'time of each measurement', number(0.1, 3_600, false), 1.5)
+  .option('--load-processes <n>', 'processes of the load generator', number(1, 64), Math.ceil(cpus().length / 8))
+  .option('--port <n>', 'the servers take the ports from this one on (default: free ones)', number(1, 65_000))
+  .option('--out <folder>', 'where report.json and report.html go', join(root, '.cache', 'bench'))
+  .option('--from <file>', 'measure nothing, and read the report from this JSON')
+  .option('--docs', 'also put the tables into docs/benchmarks.md, and the headline into README.md')
+  .addHelpText('after', '\nAll rows take about ten minutes.');
+
+async function measured(flags: Flags): Promise<Report> {
+  const { quick, rows = quick ? ['table'] : choices, loadProcesses } = flags;
+  const settings = quick ? { rounds: 1, seconds: 1 } : { rounds: flags.rounds, seconds: flags.seconds };
+  const sections = chosen(rows);
+  const names = sections.flatMap((section) => section.rows.flatMap(({ servers }) => servers));
+  const versions: Record<string, string> = { Distributed: ownVersion() };
+  for (const name of new Set(
+    names.flatMap((server): readonly ProgramName[] => (programOf[server] ? [programOf[server]] : [])),
+  )) {
+    const version = numberOf(name);
+    if (version === undefined) progress(`${howToInstall(name)}; its columns stay empty`);
+    else versions[name] = version;
+  }
+  const fleet = new Fleet(flags.port);
+  try {
+    const results = await measureSections(sections, fleet, { ...settings, loadProcesses });
+    return { machine: machine(), versions, ...settings, loadProcesses, sections: results };
+  } finally {
+    await fleet.keep(new Set());
+  }
+}
+
+function ownVersion(): string {
+  return (JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as { version: string }).version;
+}
+
+function document(report: Report): void {
+  const put = (path: string, text: string) => writeFileSync(path, intoPage(readFileSync(path, 'utf8'), text));
+  put(documentation, markdown(report));
+  const first = headline(report);
+  if (first === undefined) progress('README.md stays as it is: its table needs the rows 1 and 4, with etcd');
+  else put(readme, first);
+}
+
+async function main(): Promise<void> {
+  program.parse();
+  const flags = program.opts<Flags>();
+  const report = flags.from ? (JSON.parse(readFileSync(flags.from, 'utf8')) as Report) : await measured(flags);
+  const out = resolve(flags.out);
+  mkdirSync(out, { recursive: true });
+  if (!flags.from) writeFileSync(join(out, 'report.json'), `${JSON.stringify(report)}\n`);
+  writeFileSync(join(out, 'report.html'), htmlPage(report));
+  process.stdout.write(`${terminalText(report)}\n`);
+  if (flags.docs) document(report);
+  progress(`plots: ${join(out, 'report.html')}`);
+}
+
+// Servers end with this process, by its handlers for `exit`.
+for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.once(signal, () => process.exit(130));
+main().catch((error: Error) => {
+  process.stderr.write(`bench:compare: ${error.message}\n`);
+  process.exitCode = 1;
+});

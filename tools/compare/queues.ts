@@ -1,0 +1,134 @@
+/** Loads of BullMQ, through the package itself. It is among the packages of test/redis, and no dependency of ours. */
+
+import { createRequire } from 'node:module';
+import { Connection } from '../../src/bench/connection.js';
+import { type LoadOptions, type LoadResult, resultOf, startUsage } from '../../src/bench/load.js';
+import { Tally } from '../../src/bench/tally.js';
+import { packageFile } from '../../src/env/package-files.js';
+
+export type QueueLoad = 'BullMQ add' | 'BullMQ addBulk' | 'BullMQ process';
+
+export const isQueueLoad = (command: string): command is QueueLoad => command.startsWith('BullMQ');
+
+/** The options that make a load process run this module. */
+export const queueOptions = (queue: QueueLoad) => ({ module: import.meta.url, queue });
+
+export const BULK_JOBS = 1_000;
+
+interface Queue {
+  add(name: string, data: object): Promise<unknown>;
+  addBulk(jobs: readonly object[]): Promise<unknown>;
+  waitUntilReady(): Promise<unknown>;
+}
+
+interface Worker {
+  on(event: 'completed', listener: (job: unknown, since: number) => void): void;
+  on(event: 'error', listener: (error: Error) => void): void;
+  waitUntilReady(): Promise<unknown>;
+  run(): Promise<void>;
+  close(): Promise<void>;
+}
+
+interface BullMq {
+  Queue: new (name: string, options: object) => Queue;
+  Worker: new (name: string, processor: () => Promise<number>, options: object) => Worker;
+}
+
+function bullMq(): BullMq {
+  try {
+    return createRequire(packageFile('test/redis/'))('bullmq') as BullMq;
+  } catch {
+    throw new Error('bullmq is not installed (node scripts/packages.mjs test/redis)');
+  }
+}
+
+/** Jobs that wait for a worker, for each second of its run. If it needs fewer seconds, the measurement ends early. */
+const backlogOf = (concurrency: number): number => Math.min(3_000 * Math.sqrt(concurrency), 10_000);
+
+/**
+ * One client on the first target, with `pipeline` calls or jobs under way. It counts jobs. A worker's latency is from
+ * the start of a job to the reply that it is complete.
+ */
+async function measure(load: QueueLoad, options: LoadOptions, ready: () => Promise<void>): Promise<LoadResult> {
+  const { Queue, Worker } = bullMq();
+  const { targets, pipeline, seconds, warmupSeconds } = options;
+  const [name, connection] = [`bench-${process.pid}`, { host: targets[0]!.host, port: targets[0]!.port }];
+  const data = { text: 'x'.repeat(options.valueSize) };
+  const bulk = Array.from({ length: BULK_JOBS }, () => ({ name: 'job', data }));
+  const queue = new Queue(name, { connection });
+  await queue.waitUntilReady();
+
+  if (load !== 'BullMQ process') {
+    await ready();
+    const meter = new Meter(options, Number.POSITIVE_INFINITY);
+    const add = async () => {
+      for (let since = performance.now(); !meter.isOver; since = performance.now()) {
+        await (load === 'BullMQ add' ? queue.add('job', data) : queue.addBulk(bulk));
+        meter.count(load === 'BullMQ add' ? 1 : BULK_JOBS, since);
+      }
+    };
+    await Promise.all(Array.from({ length: pipeline }, add));
+    return await meter.result;
+  }
+
+  let jobs = 0;
+  for (; jobs < backlogOf(pipeline) * (warmupSeconds + seconds); jobs += BULK_JOBS) await queue.addBulk(bulk);
+  const worker = new Worker(name, async () => performance.now(), { connection, concurrency: pipeline, autorun: false });
+  await worker.waitUntilReady();
+  await ready();
+  const meter = new Meter(options, jobs);
+  worker.on('completed', (_, since) => meter.count(1, since));
+  const failed = new Promise<never>((_, reject) => worker.on('error', reject));
+  const running = worker.run();
+  const result = await Promise.race([meter.result, failed]);
+  await Promise.all([worker.close(), running]);
+  return result;
+}
+
+/** Ends with FLUSHALL, so that each measurement begins without jobs: only for servers of the benchmark's own. */
+export async function runLoad(options: LoadOptions & { readonly queue: QueueLoad }, ready: () => Promise<void>) {
+  const result = await measure(options.queue, options, ready);
+  const connection = new Connection(new Tally(), 'resp');
+  await connection.open(options.targets[0]!, Buffer.alloc(1_024));
+  const requests = [{ bytes: Buffer.from('*1\r\n$8\r\nFLUSHALL\r\n'), count: 1, gets: 0 }];
+  await connection.run(() => requests.pop());
+  return result;
+}
+
+/** Warm-up and measurement begin and end with a reply, so that a large call counts whole or not at all. */
+class Meter {
+  isOver = false;
+  readonly result: Promise<LoadResult>;
+  readonly #tally = new Tally();
+  readonly #options: LoadOptions;
+  readonly #maxJobs: number;
+  #since = 0;
+  #usage = startUsage();
+  #resolve: (result: LoadResult) => void = () => {};
+
+  constructor(options: LoadOptions, maxJobs: number) {
+    this.#options = options;
+    this.#maxJobs = maxJobs;
+    this.result = new Promise((resolve) => {
+      this.#resolve = resolve;
+    });
+  }
+
+  count(jobs: number, since: number): void {
+    if (this.isOver) return;
+    const tally = this.#tally;
+    // A worker takes its first jobs one by one, and completes none meanwhile.
+    if (tally.sets === 0) this.#since = performance.now();
+    tally.sets += jobs;
+    tally.replied(jobs, since);
+    const seconds = (performance.now() - this.#since) / 1000;
+    if (tally.measuring) {
+      this.isOver = seconds >= this.#options.seconds || tally.sets >= this.#maxJobs;
+      if (this.isOver) this.#resolve(resultOf(tally, this.#usage()));
+    } else if (seconds >= this.#options.warmupSeconds || tally.sets >= this.#maxJobs / 2) {
+      tally.measuring = true;
+      this.#since = performance.now();
+      this.#usage = startUsage();
+    }
+  }
+}

@@ -1,0 +1,95 @@
+/** What a comparison has found. The table, the page and the documentation are made from this alone. */
+import type { Machine } from '../../src/bench/machine.js';
+import { type Buckets, Histogram, median } from '../../src/bench/statistics.js';
+import type { ServiceName } from './fleet.js';
+import type { Row, Section } from './plan.js';
+
+/** One measurement of one server. */
+export interface Measurement {
+  readonly perSecond: number;
+  /** Latencies in microseconds. */
+  readonly latencies: Buckets;
+  readonly errors: number;
+  readonly firstErrors: readonly string[];
+  /** CPU time of all processes of the server, in microseconds a command; null if it is not known. */
+  readonly cpuPerCommand: number | null;
+  /** Memory of all processes of the server at the end; null if it is not known. */
+  readonly mebibytes: number | null;
+  /** CPU use of the busiest process of the load generator, as a fraction of a core. */
+  readonly loadCpu: number;
+}
+
+export interface Cell {
+  readonly server: ServiceName;
+  readonly runs: readonly Measurement[];
+  /** Why there are no figures. */
+  readonly missing?: string;
+}
+
+export interface RowResult extends Omit<Row, 'servers'> {
+  readonly cells: readonly Cell[];
+}
+
+export interface SectionResult extends Omit<Section, 'rows'> {
+  readonly rows: readonly RowResult[];
+}
+
+export interface Report {
+  readonly machine: Machine;
+  /** The versions of the programs, by name. */
+  readonly versions: Readonly<Record<string, string>>;
+  readonly rounds: number;
+  readonly seconds: number;
+  readonly loadProcesses: number;
+  readonly sections: readonly SectionResult[];
+}
+
+/** The figures of one cell over its runs. */
+export type Summary = NonNullable<ReturnType<typeof summaryOf>>;
+
+/** From this share of a core on, the load generator has measured itself. */
+const LIMIT = 0.9;
+
+export function latenciesOf(cell: Cell): Histogram {
+  const histogram = new Histogram();
+  for (const { latencies } of cell.runs) {
+    const sum = latencies.reduce((total, [micros, count]) => total + micros * count, 0);
+    histogram.merge(latencies, sum, latencies.at(-1)?.[0] ?? 0);
+  }
+  return histogram;
+}
+
+/** Undefined if the server was not measured. */
+export function summaryOf(cell: Cell) {
+  if (cell.runs.length === 0) return undefined;
+  const speeds = cell.runs.map((run) => run.perSecond);
+  const histogram = latenciesOf(cell);
+  const millis = (quantile: number) => histogram.quantile(quantile) / 1000;
+  const known = (of: (run: Measurement) => number | null) => {
+    const values = cell.runs.flatMap((run) => of(run) ?? []);
+    return values.length === 0 ? null : median(values);
+  };
+  return {
+    perSecond: median(speeds),
+    slowest: Math.min(...speeds),
+    fastest: Math.max(...speeds),
+    /** Latencies of all runs together, in milliseconds. */
+    millis: { p50: millis(0.5), p99: millis(0.99), p999: millis(0.999) },
+    cpuPerCommand: known((run) => run.cpuPerCommand),
+    mebibytes: known((run) => run.mebibytes),
+    errors: cell.runs.reduce((sum, run) => sum + run.errors, 0),
+    /** Whether the load generator had no more time to send requests, so that the server may be faster. */
+    isLoadLimited: cell.runs.some((run) => run.loadCpu >= LIMIT),
+  };
+}
+
+/** The speed of the row's first server divided by that of each other one, by server. */
+export function ratiosOf(row: RowResult): ReadonlyMap<ServiceName, number> {
+  const [first, ...others] = row.cells.map((cell) => ({ server: cell.server, summary: summaryOf(cell) }));
+  const ratios = new Map<ServiceName, number>();
+  for (const { server, summary } of others) {
+    if (first?.summary && summary && summary.perSecond > 0)
+      ratios.set(server, first.summary.perSecond / summary.perSecond);
+  }
+  return ratios;
+}

@@ -1,0 +1,164 @@
+/** A report as text: tables for the terminal, and sections of Markdown for docs/benchmarks.md. */
+import { machineLine } from '../../src/bench/machine.js';
+import { table } from '../../src/bench/statistics.js';
+import { type ServiceName, serviceNames } from './fleet.js';
+import { workText } from './plan.js';
+import { type Cell, type Report, type RowResult, ratiosOf, type SectionResult, summaryOf } from './results.js';
+
+/** Three digits, and commas between thousands. */
+export const figure = (value: number): string =>
+  value.toLocaleString('en', value >= 100 ? { maximumFractionDigits: 0 } : { maximumSignificantDigits: 2 });
+
+const rounded = (value: number): number => Number(value.toPrecision(3));
+
+/** `5,400 to 5,500/s`, or one figure if both are the same. */
+export function speedText({ slowest, fastest }: { readonly slowest: number; readonly fastest: number }): string {
+  const [low, high] = [slowest, fastest].map((value) => figure(rounded(value)));
+  return low === high ? `${low}/s` : `${low} to ${high}/s`;
+}
+
+export const versionsText = ({ versions }: Report): string =>
+  Object.entries(versions)
+    .map(([name, version]) => `${name} ${version}`)
+    .join(', ');
+
+// ── For the terminal ─────────────────────────────────────────────────────────────────────────────────────────────────
+
+export function terminalText(report: Report): string {
+  const { machine, rounds, seconds } = report;
+  const head = `${machineLine(machine)}\n${versionsText(report)}\n${rounds} x ${seconds} s for each figure\n`;
+  return (
+    head + report.sections.map((section) => `\n${section.title}\n${sectionTable(section)}`).join('') + notes(report)
+  );
+}
+
+function sectionTable({ rows }: SectionResult): string {
+  const lines = [['', 'a second', 'ratio', 'p50 ms', 'p99', 'p99.9', 'CPU µs a command', 'MiB', 'errors']];
+  for (const row of rows) {
+    const ratios = ratiosOf(row);
+    lines.push([(/^\d+$/.test(row.name) ? `${row.name}  ` : '') + workText(row.work)]);
+    for (const cell of row.cells) lines.push(cellLine(cell, ratios.get(cell.server)));
+  }
+  return table(lines);
+}
+
+const known = (value: number | null): string => (value === null ? '–' : figure(value));
+
+/** Speed, latencies, CPU time, memory and errors; empty if the server was not measured. */
+export function figuresOf(cell: Cell): readonly string[] {
+  const summary = summaryOf(cell);
+  if (!summary) return [];
+  const { millis, cpuPerCommand, mebibytes, errors } = summary;
+  const times = [millis.p50, millis.p99, millis.p999].map(figure);
+  const speed = speedText(summary) + (summary.isLoadLimited ? ' *' : '');
+  return [speed, ...times, known(cpuPerCommand), known(mebibytes), `${errors}`];
+}
+
+function cellLine(cell: Cell, ratio: number | undefined): string[] {
+  const [speed = '–', ...others] = figuresOf(cell);
+  return [`   ${serviceNames[cell.server]}`, speed, ratio?.toFixed(2) ?? '', ...others];
+}
+
+/** What a reader of the figures has to know: what is missing, and what is no limit of the server. */
+export function notesOf({ sections }: Report): readonly string[] {
+  const cells = sections.flatMap(({ rows }) => rows.flatMap((row) => row.cells));
+  const missing = cells.flatMap(({ server, missing }) => (missing ? [`${serviceNames[server]}: ${missing}`] : []));
+  const errors = cells.flatMap(({ server, runs }) =>
+    runs.flatMap(({ firstErrors }) => firstErrors.map((text) => `${serviceNames[server]} replied: ${text}`)),
+  );
+  const limited = cells.some((cell) => summaryOf(cell)?.isLoadLimited)
+    ? ['* The load generator had no CPU time left: the server may be faster.']
+    : [];
+  const blind = cells.every((cell) => (summaryOf(cell)?.mebibytes ?? null) === null)
+    ? ['This system does not tell CPU time and memory of other processes (Linux does, in /proc).']
+    : [];
+  return [...new Set([...limited, ...blind, ...missing, ...errors])];
+}
+
+const notes = (report: Report): string =>
+  notesOf(report)
+    .map((note, i) => `${i === 0 ? '\n' : ''}${note}\n`)
+    .join('');
+
+// ── For the documentation ────────────────────────────────────────────────────────────────────────────────────────────
+
+const marks = ['<!-- bench:compare -->', '<!-- /bench:compare -->'] as const;
+
+/** Puts a text between the marks of a page. Throws if the page has none. */
+export function intoPage(page: string, text: string): string {
+  const [start, end] = marks.map((mark) => page.indexOf(mark)) as [number, number];
+  if (start < 0 || end < start) throw new Error(`the page has no ${marks.join(' and ')}`);
+  return `${page.slice(0, start + marks[0].length)}\n${text}${page.slice(end)}`;
+}
+
+export function markdown(report: Report): string {
+  const { machine, rounds, seconds } = report;
+  const notes = notesOf(report);
+  return [
+    `${machineLine(machine)}; ${versionsText(report)}. Each figure comes from ${rounds} measurements of ${seconds} s.\n`,
+    ...report.sections.map((section) => `\n## ${section.title}\n\n${markdownTable(section)}`),
+    notes.length > 0 ? `\n${notes.map((note) => `- ${escapeCell(note)}\n`).join('')}` : '',
+    '\n',
+  ].join('');
+}
+
+/** The table for the README: SET and GET beside etcd. Undefined if the report does not have them. */
+export function headline({ sections, versions }: Report): string | undefined {
+  const rows = sections.find(({ name }) => name === 'table')?.rows ?? [];
+  const lines = ['1', '4'].map((name) => {
+    const { work, cells = [] } = rows.find((row) => row.name === name) ?? {};
+    const [own, etcd] = (['three', 'etcd'] as const).map((server) => {
+      const cell = cells.find((one) => one.server === server);
+      return cell && summaryOf(cell);
+    });
+    if (!work || !own || !etcd) return undefined;
+    const speeds = [etcd, own].map(({ perSecond }) => `${figure(rounded(perSecond))}/s`);
+    return [work.command === 'GET' ? 'linearizable GET' : work.command, ...speeds];
+  });
+  const known = lines.flatMap((line) => (line ? [line] : []));
+  if (known.length < lines.length) return undefined;
+  return markdownOf([['', `etcd ${versions.etcd?.replace(/^(\d+\.\d+)\..*/, '$1')}`, 'Distributed'], ...known]);
+}
+
+function markdownOf(rows: readonly (readonly string[])[]): string {
+  const [head, ...body] = rows.map((cells) => `| ${cells.map(escapeCell).join(' | ')} |\n`);
+  return `${head}|${'---|'.repeat(rows[0]!.length)}\n${body.join('')}`;
+}
+
+function markdownTable(section: SectionResult): string {
+  const servers = [...new Set(section.rows.flatMap(({ cells }) => cells.map(({ server }) => server)))];
+  const isPairs = section.rows.some(({ cells }) => cells.length < servers.length);
+  return markdownOf(isPairs ? pairs(section.rows) : columns(section.rows, servers));
+}
+
+/** One line for each two servers that are compared. */
+function pairs(rows: readonly RowResult[]): readonly string[][] {
+  const first = serviceNames[rows[0]!.cells[0]!.server];
+  const lines = rows.flatMap((row) => {
+    const [own, ...others] = row.cells;
+    return others.map((other) => [
+      workText(row.work),
+      cellText(own!),
+      `${serviceNames[other.server]}: ${cellText(other)}`,
+      ratiosOf(row).get(other.server)?.toFixed(2) ?? '',
+    ]);
+  });
+  return [['', first, 'beside it', 'ratio'], ...lines];
+}
+
+function columns(rows: readonly RowResult[], servers: readonly ServiceName[]): readonly string[][] {
+  return [
+    ['', ...servers.map((name) => serviceNames[name])],
+    ...rows.map((row) => [workText(row.work), ...row.cells.map(cellText)]),
+  ];
+}
+
+function cellText(cell: Cell): string {
+  const summary = summaryOf(cell);
+  if (!summary) return '–';
+  const { millis, cpuPerCommand, isLoadLimited } = summary;
+  const cpu = cpuPerCommand === null ? '' : `, ${figure(cpuPerCommand)} µs CPU`;
+  return `${speedText(summary)}${isLoadLimited ? ' *' : ''}, p50 ${figure(millis.p50)} ms, p99 ${figure(millis.p99)} ms${cpu}`;
+}
+
+const escapeCell = (text: string): string => text.replaceAll('|', '\\|').replace(/\s+/g, ' ').replace(/^\*/, '\\*');

@@ -1,0 +1,39 @@
+/** A fault begins at a planned time, and is healed when its time is over or the run ends. */
+import type { SimNode } from '../../../src/sim/cluster.js';
+import type { SeededRandom } from '../../../src/sim/random.js';
+import type { Stage } from '../stage.js';
+
+export type Heal = () => void;
+
+/**
+ * Begins the fault, with random choices from `random`. Returns a function that heals it; undefined if the fault is
+ * impossible now.
+ */
+type Inject = (stage: Stage, random: SeededRandom) => Heal | undefined;
+
+export interface FaultKind {
+  readonly name: string;
+  /** The fault counts itself when it takes effect. Otherwise it counts when it begins. */
+  readonly countsItself?: boolean;
+  /** The fault counts at its end, and only if one of these failures has occurred meanwhile (`World.struck`). */
+  readonly strikes?: readonly string[];
+  /** Stale reads are most likely during this fault, so additional clients check for them (freshness.ts). */
+  readonly alarms?: boolean;
+  readonly inject: Inject;
+}
+
+/** A fault of one random node that runs. */
+export function ofNode(
+  name: string,
+  inject: (stage: Stage, random: SeededRandom, node: SimNode) => Heal | undefined,
+  more: Omit<FaultKind, 'name' | 'inject'> = {},
+): FaultKind {
+  return {
+    name,
+    ...more,
+    inject: (stage, random) => {
+      const node = stage.running(random);
+      return node && inject(stage, random, node);
+    },
+  };
+}

@@ -1,0 +1,195 @@
+/**
+ * Faults of the network. TCP hides lost, repeated and reordered packets, so what remains are delays, stalls and broken
+ * connections.
+ */
+import type { Conditions } from '../../../src/sim/network.js';
+import type { SeededRandom } from '../../../src/sim/random.js';
+import type { SimHost } from '../../../src/sim/world.js';
+import type { Stage } from '../stage.js';
+import type { FaultKind, Heal } from './fault.js';
+
+type Way = readonly [SimHost, SimHost];
+
+function cut(stage: Stage, ways: readonly Way[]): Heal {
+  const { network } = stage.world;
+  for (const [from, to] of ways) network.cut(from, to);
+  return () => {
+    for (const [from, to] of ways) network.open(from, to);
+  };
+}
+
+const both = (a: SimHost, b: SimHost): Way[] => [
+  [a, b],
+  [b, a],
+];
+
+/** A fault between two random members, in random order. */
+function ofPair(
+  name: string,
+  strikes: string,
+  inject: (stage: Stage, way: Way, random: SeededRandom) => Heal,
+): FaultKind {
+  return {
+    name,
+    strikes: [strikes],
+    inject: (stage, random) => {
+      if (stage.nodes.length < 2) return undefined;
+      const one = random.pick(stage.nodes);
+      return inject(stage, [one.host, stage.other(random, one)!.host], random);
+    },
+  };
+}
+
+/** All members in two random groups, neither of them empty. */
+function groups(stage: Stage, random: SeededRandom): [SimHost[], SimHost[]] | undefined {
+  const hosts = stage.nodes.map(({ host }) => host);
+  if (hosts.length < 2) return undefined;
+  const first = hosts.filter(() => random.chance(0.5));
+  if (first.length === 0 || first.length === hosts.length) first.splice(0, first.length, hosts[0]!);
+  return [first, hosts.filter((host) => !first.includes(host))];
+}
+
+/** A fault between the leader and all other members. */
+function ofLeader(
+  name: string,
+  inject: (stage: Stage, leader: SimHost, rest: readonly SimHost[], random: SeededRandom) => Heal,
+): FaultKind {
+  return {
+    name,
+    strikes: ['cut'],
+    alarms: true,
+    inject: (stage, random) => {
+      const leader = stage.nodes.find((node) => stage.leads(node))?.host;
+      const rest = stage.nodes.map(({ host }) => host).filter((host) => host !== leader);
+      return leader && rest.length > 0 ? inject(stage, leader, rest, random) : undefined;
+    },
+  };
+}
+
+/** Changes the conditions on some routes until the fault ends. */
+function weather(stage: Stage, ways: readonly Way[], change: Partial<Conditions>): Heal {
+  const { network } = stage.world;
+  for (const [from, to] of ways) network.between(from, to, { ...network.conditions, ...change });
+  return () => {
+    for (const [from, to] of ways) network.between(from, to, undefined);
+  };
+}
+
+/** The routes between all hosts including the clients, or all routes of one host, or a single route. */
+function someWays(stage: Stage, random: SeededRandom): Way[] {
+  const hosts = [...stage.nodes.map(({ host }) => host), stage.cluster.clients];
+  const all = hosts.flatMap((from) => hosts.filter((to) => to !== from).map((to): Way => [from, to]));
+  const which = random.integer(0, 2);
+  if (which === 0) return all;
+  const one = random.pick(hosts);
+  if (which === 1) return all.filter((way) => way.includes(one));
+  return [random.pick(all)];
+}
+
+const bad = (
+  name: string,
+  change: (random: SeededRandom) => Partial<Conditions>,
+  strikes?: readonly string[],
+): FaultKind => ({
+  name,
+  ...(strikes ? { strikes } : {}),
+  inject: (stage, random) => weather(stage, someWays(stage, random), change(random)),
+});
+
+function flap(stage: Stage, random: SeededRandom, ways: readonly Way[]): Heal {
+  let over = false;
+  let open: Heal | undefined;
+  const flip = (): void => {
+    if (over) return;
+    if (open) {
+      open();
+      open = undefined;
+    } else open = cut(stage, ways);
+    stage.world.schedule(random.between(20, 300), undefined, 'flap', flip);
+  };
+  flip();
+  return () => {
+    over = true;
+    open?.();
+  };
+}
+
+export const networkFaults: readonly FaultKind[] = [
+  ofPair('one-way cut', 'cut', (stage, way) => cut(stage, [way])),
+  ofPair('link cut', 'cut', (stage, way) => cut(stage, both(...way))),
+  {
+    name: 'partition',
+    strikes: ['cut'],
+    alarms: true,
+    inject: (stage, random) => {
+      const sides = groups(stage, random);
+      return (
+        sides &&
+        cut(
+          stage,
+          sides[0].flatMap((a) => sides[1].flatMap((b) => both(a, b))),
+        )
+      );
+    },
+  },
+  ofLeader('leader cut off', (stage, leader, rest, random) => {
+    const ways = rest.flatMap((host) => both(leader, host));
+    const open = cut(stage, ways);
+    // Half of these cuts end while the old leader may still believe that it leads.
+    if (random.chance(0.5)) stage.world.schedule(random.between(300, 900), undefined, 'leader is back', open);
+    return open;
+  }),
+  ofLeader('deaf leader', (stage, leader, rest) => {
+    const ways = rest.map((host): Way => [host, leader]);
+    return cut(stage, ways);
+  }),
+  {
+    // A follower with missing entries is connected again at the moment at which the leader dies.
+    name: 'laggard at an election',
+    alarms: true,
+    inject: (stage, random) => {
+      const followers = stage.nodes.filter((node) => node.host.up && !stage.leads(node));
+      const laggard = followers[random.integer(0, followers.length - 1)];
+      if (!laggard || stage.nodes.length < 3) return undefined;
+      const rest = stage.nodes.filter((node) => node !== laggard);
+      const open = cut(
+        stage,
+        rest.flatMap(({ host }) => both(laggard.host, host)),
+      );
+      return () => {
+        const leader = rest.find((node) => stage.leads(node));
+        if (leader) stage.crash(leader, 'kill');
+        open();
+        stage.world.schedule(random.between(300, 1_500), undefined, 'leader comes back', () => {
+          if (leader) stage.revive(leader);
+        });
+      };
+    },
+  },
+  {
+    name: 'clients cut off',
+    strikes: ['cut'],
+    inject: (stage, random) => {
+      const node = random.pick(stage.nodes);
+      const ways = both(node.host, stage.cluster.clients);
+      return cut(stage, random.chance(0.5) ? ways : [ways[random.integer(0, 1)]!]);
+    },
+  },
+  ofPair('flapping link', 'cut', (stage, way, random) => flap(stage, random, both(...way))),
+  ofPair('broken connections', 'break', (stage, way) => {
+    stage.world.network.breakConnections(...way);
+    return () => {};
+  }),
+  ofPair('half-open connections', 'half-open', (stage, way) => {
+    stage.world.network.forgetConnections(...way);
+    return () => {};
+  }),
+  bad('lost packets', (random) => ({ lossChance: random.between(0.01, 0.3) }), ['loss']),
+  bad('resets', (random) => ({ resetChance: random.between(0.001, 0.03) }), ['reset']),
+  bad('slow link', (random) => ({ delayMs: [20, random.between(50, 400)] })),
+  bad('jitter', (random) => ({ delayMs: [0.1, random.between(20, 200)] })),
+  bad('split chunks', () => ({ splitChance: 0.95 })),
+  bad('joined chunks', () => ({ joinChance: 0.95 })),
+  bad('narrow window', (random) => ({ windowBytes: random.integer(64, 4_096) })),
+  bad('narrow link', (random) => ({ bytesPerMs: random.between(1, 50) })),
+];

@@ -1,0 +1,89 @@
+/** Reports the steps of a node to the Raft checker. If the checker finds an error, the run fails, not the node. */
+import { getU32 } from '../../src/log/bytes.js';
+import type { Entry, Membership } from '../../src/raft/types.js';
+import type { NodeObserver } from '../../src/replica/observer.js';
+import type { SimNode } from '../../src/sim/cluster.js';
+import type { EntryMark, RaftChecker } from './check/raft.js';
+import type { Stage } from './stage.js';
+
+/** The offset of a record's checksum. It covers the header, which includes the checksum of the payload. */
+const CRC_AT = 4;
+
+function mark({ index, term, bytes }: Entry): EntryMark {
+  return { index, term, id: getU32(bytes, CRC_AT) };
+}
+
+export function observerFor(node: SimNode, checker: RaftChecker, stage: Stage): NodeObserver {
+  const id = stage.knownAs(node);
+  const watched = (look: () => void): void => {
+    try {
+      look();
+    } catch (error) {
+      stage.fail(error as Error);
+    }
+  };
+  let abstains = false;
+  /** The membership from which `deciders` was derived. */
+  let decided: Membership | undefined;
+  let deciders: readonly (readonly number[])[] = [];
+  return {
+    began: (raft, log) => {
+      // Outside of `watched`: if a read fails, the node must handle the error.
+      const [first, last] = [log.firstIndex(), log.lastIndex()];
+      const entries = last < first ? [] : log.entries(first, last, Number.POSITIVE_INFINITY);
+      watched(() => {
+        stage.leaders.delete(node);
+        stage.joint.delete(node);
+        checker.began(id, entries.map(mark), raft.term, raft.vote, first - 1, raft.abstaining);
+        abstains = raft.abstaining;
+      });
+    },
+    ready: (raft, ready) =>
+      watched(() => {
+        const leads = raft.role === 'leader';
+        const { membership, committed } = raft.membership;
+        const joint = membership.outgoing.length > 0;
+        if (leads) stage.leaders.add(node);
+        else stage.leaders.delete(node);
+        if (leads && joint) stage.joint.add(node);
+        else stage.joint.delete(node);
+        if (abstains && !raft.abstaining) {
+          abstains = false;
+          checker.remembers(id);
+          stage.count('repaired');
+        }
+        if (raft.isVoter && committed && !joint) stage.votes(node);
+        const before = checker.lastOf(id);
+        if (ready.entries.length > 0) checker.appended(id, ready.entries.map(mark), raft.term, leads);
+        if (ready.hardState?.vote === node.id) checker.granted(id, raft.term, id, before);
+        for (const message of ready.messages) {
+          const { type, term, to } = message;
+          if (type === 'vote' && !message.pre) checker.asked(id, term, message.lastIndex, message.lastTerm);
+          if (type === 'voted' && message.granted && !message.pre)
+            checker.granted(id, term, stage.folderOf(to), before);
+          // The receiver may have lost its folder since it led this term, so the leader is looked up by the term.
+          if (type === 'appended' && message.ok)
+            checker.vouched(id, checker.leaderOf(term) ?? stage.folderOf(to), term, message.index, raft.commit);
+        }
+        if (membership !== decided) {
+          decided = membership;
+          deciders = joint ? [membership.voters, membership.outgoing] : [membership.voters];
+        }
+        checker.state(id, { term: raft.term, leads, commit: raft.commit, deciders });
+      }),
+    received: (message) =>
+      watched(() => {
+        if (message.type !== 'append') return;
+        const { term, prevIndex, prevTerm, entries } = message;
+        checker.received(id, term, prevIndex, prevTerm, prevIndex + entries.length);
+      }),
+    saved: ({ term, vote }) => checker.saved(id, term, vote),
+    persisted: (index, term) => watched(() => checker.persisted(id, index, term)),
+    installed: (index, term) => watched(() => checker.installed(id, index, term)),
+    applied: (store) =>
+      watched(() => {
+        const { applied, stateHash } = store.stats();
+        checker.applied(id, applied, stateHash);
+      }),
+  };
+}

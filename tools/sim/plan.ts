@@ -1,0 +1,135 @@
+/**
+ * Plans a run. The seed determines everything in advance, as plain data: the members, options, network conditions and
+ * the schedule of faults. So a failing schedule can be reduced: each fault makes its random choices from a seed of its
+ * own, and if one is left out, the others still make the same choices.
+ *
+ * Runs differ on purpose ("swarm testing", Groce et al. 2012): each uses only some kinds of faults, at its own rate. An
+ * effect that is rare when all kinds occur together is common when few others do.
+ */
+import { type Conditions, calm } from '../../src/sim/network.js';
+import { SeededRandom } from '../../src/sim/random.js';
+
+export interface PlannedFault {
+  /** Its position in the whole schedule, which identifies it for `--only`. */
+  readonly number: number;
+  readonly kind: string;
+  /** The time of its begin, in ms after the faults of the run begin, and its duration in ms. */
+  readonly at: number;
+  readonly lasts: number;
+  /** The seed for its random choices. */
+  readonly seed: number;
+}
+
+export interface Plan {
+  readonly seed: number | string;
+  readonly stores: readonly ('js' | 'wasm')[];
+  /** Whether all nodes found the cluster together, or node 1 does and the others join it. */
+  readonly founding: 'together' | 'one by one';
+  /** Whether nodes and clients speak TLS, and the clients are a user whose permissions are checked. */
+  readonly isSecure: boolean;
+  /** Whether clients also use lists and sorted sets, whose pages make every snapshot larger. */
+  readonly hasQueues: boolean;
+  /** Whether the kernels have so little memory that large requests do not fit beside the data. */
+  readonly isNearlyFull: boolean;
+  /** The duration of the faults, in simulated ms. */
+  readonly ms: number;
+  readonly conditions: Conditions;
+  readonly options: {
+    readonly heartbeatMs: number;
+    readonly electionMs: readonly [number, number];
+    readonly requestTimeoutMs: number;
+    readonly transactionIdleMs: number;
+    readonly segmentBytes: number;
+    readonly snapshotLogBytes: number;
+    readonly appendBytes: number;
+    readonly changeRingBytes: number;
+    readonly read: 'quorum' | 'lease';
+  };
+  /** The size of each disk in log segments; 0: unlimited. */
+  readonly diskSegments: number;
+  /** The number of clients of each kind, and the average pause of a client between two bursts, in ms. */
+  readonly clients: number;
+  readonly restMs: number;
+  readonly faults: readonly PlannedFault[];
+}
+
+interface PlanOptions {
+  /** The duration of the faults, in simulated ms. Default: random. */
+  readonly ms?: number;
+  readonly kinds: readonly string[];
+  /** The numbers of the faults to keep. Default: all. */
+  readonly only?: readonly number[];
+  readonly store?: 'js' | 'wasm';
+}
+
+export function planOf(seed: number | string, options: PlanOptions): Plan {
+  const random = new SeededRandom(`${seed}/plan`);
+  const pick = <T>(...values: readonly T[]): T => random.pick(values);
+  const size = pick(1, 3, 3, 3, 3, 3, 5);
+  const drawn = pick<'js' | 'wasm' | 'mixed'>('js', 'wasm', 'mixed', 'mixed');
+  const kind = options.store ?? drawn;
+  const stores = Array.from({ length: size }, () => (kind === 'mixed' ? pick('js' as const, 'wasm' as const) : kind));
+  const drawnMs = pick(20_000, 40_000, 60_000, 100_000);
+  // A run with five nodes takes as much real time as one of twice the duration with three.
+  const ms = options.ms ?? (size === 5 ? drawnMs / 2 : drawnMs);
+  const heartbeatMs = pick(50, 100, 100, 100);
+  const faults = schedule(random, ms, swarm(random, options.kinds));
+  // These values have random streams of their own, so that they do not change the rest of the plan.
+  const snapshotLogBytes = new SeededRandom(`${seed}/snapshots`).integer(0, 3);
+  const founding = new SeededRandom(`${seed}/founding`).chance(0.3) ? 'one by one' : 'together';
+  const hasSmallDisks = new SeededRandom(`${seed}/disks`).chance(0.3);
+  const isSecure = new SeededRandom(`${seed}/secure`).chance(0.25);
+  const hasQueues = new SeededRandom(`${seed}/queues`).chance(0.6);
+  const isNearlyFull = !hasSmallDisks && new SeededRandom(`${seed}/memory`).chance(0.1);
+  const appendBytes = new SeededRandom(`${seed}/appends`).integer(0, 2);
+  const changeRingBytes = new SeededRandom(`${seed}/ring`).pick([512, 2_048, 65_536]);
+  return {
+    seed,
+    stores,
+    founding,
+    isSecure,
+    hasQueues,
+    isNearlyFull,
+    ms,
+    conditions: {
+      ...calm,
+      delayMs: pick([0.1, 1] as const, [0.1, 1] as const, [0.5, 8] as const, [5, 20] as const),
+      splitChance: pick(0, 0.1, 0.3),
+      joinChance: pick(0, 0.1, 0.3),
+    },
+    options: {
+      heartbeatMs,
+      electionMs: [heartbeatMs * 4, heartbeatMs * 8],
+      requestTimeoutMs: pick(1_000, 2_000, 5_000),
+      transactionIdleMs: pick(2_000, 30_000),
+      segmentBytes: pick(8_192, 16_384, 65_536),
+      snapshotLogBytes: [8_192, 16_384, 65_536, 67_108_864][snapshotLogBytes]!,
+      // With few entries in each append, a follower that catches up stops briefly after almost every entry.
+      appendBytes: [1, 600, 4_194_304][appendBytes]!,
+      changeRingBytes,
+      read: pick('quorum', 'quorum', 'lease'),
+    },
+    diskSegments: hasSmallDisks ? 64 : 0,
+    clients: pick(1, 1, 2),
+    restMs: pick(300, 1_000, 2_000),
+    faults: options.only ? faults.filter(({ number }) => options.only!.includes(number)) : faults,
+  };
+}
+
+/** Chooses a random part of the kinds. */
+function swarm(random: SeededRandom, kinds: readonly string[]): string[] {
+  const share = random.between(0.15, 1);
+  const chosen = kinds.filter(() => random.chance(share));
+  return chosen.length > 0 ? chosen : [...kinds];
+}
+
+function schedule(random: SeededRandom, ms: number, kinds: readonly string[]): PlannedFault[] {
+  const faults: PlannedFault[] = [];
+  const pauseMs = random.between(300, 2_500);
+  const longest = random.between(500, 5_000);
+  for (let at = random.between(0, pauseMs); at < ms; at += random.between(0, 2 * pauseMs)) {
+    const kind = random.pick(kinds);
+    faults.push({ number: faults.length, kind, at, lasts: random.between(50, longest), seed: random.word() });
+  }
+  return faults;
+}

@@ -1,0 +1,415 @@
+/**
+ * Runs a plan: a cluster, clients on all of its nodes, and the planned faults; then it checks the results.
+ *
+ *     cluster begins → clients and faults → faults end → every node answers → replicas agree → results are checked
+ *
+ * The properties of Raft are checked at every step. The replies to the clients are checked at the end, together with
+ * the final values of all keys.
+ */
+
+import { clientUri, nodeUri } from '../../src/protocol/certificate-names.js';
+import type { NodeOptions } from '../../src/replica/options.js';
+import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
+import { SeededRandom } from '../../src/sim/random.js';
+import type { SimTls } from '../../src/sim/tls.js';
+import { RaftChecker } from './check/raft.js';
+import { Violation } from './check/violation.js';
+import { faultKind } from './faults/faults.js';
+import { observerFor } from './observe.js';
+import type { Plan, PlannedFault } from './plan.js';
+import { folderNumbers, Stage } from './stage.js';
+import { Backups } from './workloads/backups.js';
+import { Bulk } from './workloads/bulk.js';
+import { Calls } from './workloads/calls.js';
+import { Coordination } from './workloads/coordination.js';
+import { Deadlines } from './workloads/deadlines.js';
+import { Freshness } from './workloads/freshness.js';
+import { Lists } from './workloads/lists.js';
+import { Queues } from './workloads/queues.js';
+import { Registers } from './workloads/registers.js';
+import { Retries } from './workloads/retries.js';
+import { Scripts } from './workloads/scripts.js';
+import { Singles } from './workloads/singles.js';
+import { textOf, type Works } from './workloads/worker.js';
+
+/** After the faults, all requests must have a reply, and all replicas must agree, within this time. */
+const calmMs = 30_000;
+const sliceMs = 20;
+/** With more events than this in a slice, the nodes keep each other busy without progress. */
+const stormEvents = 20_000;
+/** The number of clients that send each command with a sequence until it is answered. */
+const retriers = 2;
+/** The number of clients of `connect`. */
+const callers = 2;
+/** The number of keys to read at once. */
+const readsAtOnce = 100;
+
+export interface RunReport {
+  readonly plan: Plan;
+  readonly simulatedMs: number;
+  readonly traceHash: string;
+  /** The number of faults that took effect, by kind. */
+  readonly faults: Readonly<Record<string, number>>;
+  /** The numbers of replies by outcome, and of events in the cluster. */
+  readonly counts: Readonly<Record<string, number>>;
+}
+
+interface RunOptions {
+  /** Gets each line of the story of the run. `subject`: the part of the simulation that the line is about. */
+  readonly tell?: (timeMs: number, subject: string, what: string) => void;
+  /** Called when a fault begins. */
+  readonly onFault?: (fault: PlannedFault) => void;
+}
+
+const userName = 'app';
+
+function encrypt(cluster: SimCluster): void {
+  const policy = { dials: true, isRequired: true, asksClients: false, expires: Date.UTC(2100, 0) };
+  const ofHolder = (holder: string, uri: string): SimTls => ({
+    ...policy,
+    certificate: { holder, uris: [uri], hosts: [] },
+  });
+  cluster.tlsOf = ({ id }) => ofHolder(`node ${id}`, nodeUri(id));
+  cluster.clientTls = ofHolder(userName, clientUri(userName));
+}
+
+/** Runs a plan. Throws a Violation that describes the first error. */
+export function runPlan(plan: Plan, options: RunOptions = {}): Promise<RunReport> {
+  return new SeedRun(plan, options).run();
+}
+
+class SeedRun {
+  readonly #plan: Plan;
+  readonly #cluster: SimCluster;
+  readonly #stage: Stage;
+  readonly #raft: RaftChecker;
+  readonly #works: Works;
+  readonly #coordination: Coordination;
+  readonly #registers: Registers;
+  readonly #lists: Lists;
+  readonly #scripts: Scripts;
+  readonly #queues: Queues;
+  readonly #singles: Singles;
+  readonly #deadlines: Deadlines;
+  readonly #retries: Retries;
+  readonly #calls: Calls;
+  readonly #freshness: Freshness;
+  readonly #backups: Backups;
+  readonly #bulk: Bulk;
+  readonly #tell: (subject: string, what: string) => void;
+  readonly #onFault: (fault: PlannedFault) => void;
+  readonly #heals = new Set<() => void>();
+  #failure: Error | undefined;
+
+  constructor(plan: Plan, { tell, onFault = () => {} }: RunOptions) {
+    this.#plan = plan;
+    this.#onFault = onFault;
+    this.#cluster = new SimCluster(plan.seed, plan.stores, plan.options);
+    const { world } = this.#cluster;
+    this.#tell = tell ? (subject, what) => tell(world.now, subject, what) : () => {};
+    world.network.conditions = plan.conditions;
+    if (plan.isSecure) encrypt(this.#cluster);
+    this.#stage = new Stage({
+      cluster: this.#cluster,
+      random: new SeededRandom(`${plan.seed}/stage`),
+      // Leases assume that two clocks differ by less than a tenth.
+      maxDrift: plan.options.read === 'lease' ? 0.04 : 0.2,
+      tell: this.#tell,
+      fail: (error) => {
+        this.#failure ??= error instanceof Violation ? error : new Violation('node', error.message);
+      },
+    });
+    this.#raft = new RaftChecker(plan.stores.length, (node) => node % folderNumbers);
+    this.#stage.onLost = (node) => this.#raft.forget(node.id);
+    this.#cluster.observe = (node) => this.#stage.observerOf(node) ?? observerFor(node, this.#raft, this.#stage);
+    this.#works = {
+      stage: this.#stage,
+      random: new SeededRandom(`${plan.seed}/work`),
+      restMs: plan.restMs,
+      counts: { acknowledged: 0, refused: 0, unknown: 0 },
+      over: false,
+      active: 0,
+    };
+    this.#coordination = new Coordination(this.#works, !plan.faults.some(({ kind }) => kind === 'clock drifts'));
+    this.#registers = new Registers(this.#works);
+    this.#lists = new Lists(this.#works);
+    this.#scripts = new Scripts(this.#works, this.#lists);
+    this.#queues = new Queues(this.#works);
+    this.#singles = new Singles(this.#works);
+    this.#deadlines = new Deadlines(this.#works);
+    this.#retries = new Retries(this.#works);
+    this.#calls = new Calls(this.#works);
+    this.#freshness = new Freshness(this.#works);
+    this.#backups = new Backups(this.#works, plan.seed);
+    this.#bulk = new Bulk(this.#works);
+  }
+
+  async run(): Promise<RunReport> {
+    const { clients, ms, faults } = this.#plan;
+    await this.#begin();
+    this.#registers.start(clients + 1);
+    this.#lists.start(clients + 1);
+    this.#scripts.start(clients + 1);
+    if (this.#plan.hasQueues) this.#queues.start();
+    if (this.#plan.isNearlyFull) this.#bulk.start();
+    this.#singles.start(clients);
+    // The store in JavaScript has no changes to watch.
+    if (!this.#plan.stores.includes('js')) this.#coordination.start();
+    // Each expiry makes the leader write an additional entry, so only some runs have them.
+    if (this.#works.random.chance(0.4)) this.#deadlines.start();
+    this.#retries.start(retriers);
+    this.#backups.start();
+    this.#calls.start(callers);
+    for (const fault of faults) this.#schedule(fault);
+    await this.#go(ms);
+    this.#endFaults();
+    await this.#finish();
+    return this.#report();
+  }
+
+  /**
+   * Limits the size of the disks. A node may stop because its disk is full: the damaged files that it keeps as evidence
+   * can fill a small disk.
+   */
+  #makeSmall(): void {
+    const { diskSegments, options } = this.#plan;
+    if (diskSegments === 0) return;
+    for (const node of this.#cluster.nodes) {
+      node.disk.capacity = diskSegments * options.segmentBytes;
+      this.#stage.excuse(node, /no space left/);
+    }
+  }
+
+  async #begin(): Promise<void> {
+    const cluster = this.#cluster;
+    this.#makeSmall();
+    // Foreign nodes get their own options.
+    cluster.optionsOf = (node) => (cluster.nodes.includes(node) ? this.#optionsOf(node) : {});
+    if (this.#plan.founding === 'one by one') {
+      cluster.start(cluster.node(1), { join: undefined });
+      await this.#nodeAnswers(cluster.node(1), 'SET begun 1', 'the cluster has not begun');
+      for (const node of cluster.nodes.slice(1)) cluster.start(node);
+    } else cluster.startAll();
+    await this.#everyNodeAnswers('SET ready 1', 'the cluster has not begun');
+    // The store in JavaScript serves only users that may do everything.
+    if (this.#plan.isSecure && !this.#plan.stores.includes('js')) await this.#addUser();
+  }
+
+  #optionsOf({ id, store }: SimNode): Partial<NodeOptions> {
+    const { founding, isNearlyFull } = this.#plan;
+    const others = this.#cluster.peers.filter((peer) => peer.id !== id).map(({ address }) => address);
+    return {
+      // This applies to node 1, too, if it starts again without its folder.
+      ...(founding === 'one by one' ? { peers: undefined, join: others } : {}),
+      ...(isNearlyFull && store === 'wasm' ? { makeStore: this.#bulk.makeStore } : {}),
+    };
+  }
+
+  /** From now on the clients are a user, because their certificate names it, and a node judges each command. */
+  async #addUser(): Promise<void> {
+    const admin = this.#cluster.client(this.#cluster.node(1), 'resp');
+    const reply = await admin.ask(`ACL SETUSER ${userName} on ~* +@all -@pubsub`);
+    if (!reply?.startsWith('OK')) throw new Violation('users', `the user was not made: ${reply}`);
+    admin.close();
+  }
+
+  /** Runs the world for `ms`, and throws at the first error. */
+  async #go(ms: number): Promise<void> {
+    const until = this.#cluster.world.now + ms;
+    while (this.#cluster.world.now < until) {
+      const { world } = this.#cluster;
+      world.mostEvents = world.events + stormEvents;
+      await world.go(Math.min(sliceMs, until - world.now));
+      if (this.#failure) throw this.#failure;
+    }
+  }
+
+  /** Runs the world until the condition holds. Throws if it does not hold before the deadline. */
+  async #goUntil(condition: () => boolean, deadline: number, what: () => string): Promise<void> {
+    while (!condition()) {
+      if (this.#cluster.world.now >= deadline) throw new Violation('liveness', what());
+      await this.#go(sliceMs);
+    }
+  }
+
+  // Faults
+
+  #schedule(fault: PlannedFault): void {
+    const { world } = this.#cluster;
+    world.schedule(fault.at, undefined, 'fault', () => {
+      const kind = faultKind(fault.kind);
+      const strikes = () => (kind.strikes ?? []).reduce((sum, what) => sum + (world.struck.get(what) ?? 0), 0);
+      const before = strikes();
+      this.#onFault(fault);
+      this.#tell('fault', `${fault.number} ${fault.kind}`);
+      const heal = kind.inject(this.#stage, new SeededRandom(`fault ${fault.seed}`));
+      if (heal === undefined) {
+        this.#tell('fault', `${fault.number} ${fault.kind} cannot be now`);
+        return;
+      }
+      if (!kind.countsItself && !kind.strikes) this.#stage.count(fault.kind);
+      if (kind.strikes?.includes('full')) this.#backups.diskIsFull(fault.lasts);
+      if (kind.alarms) this.#stage.onAlarm(fault.lasts);
+      const end = (): void => {
+        if (!this.#heals.delete(end)) return;
+        this.#tell('fault', `${fault.number} ${fault.kind} ends`);
+        heal();
+        if (strikes() > before) this.#stage.count(fault.kind);
+      };
+      this.#heals.add(end);
+      world.schedule(fault.lasts, undefined, 'fault ends', end);
+    });
+  }
+
+  #endFaults(): void {
+    this.#tell('run', 'all faults end');
+    this.#stage.end();
+    for (const heal of [...this.#heals]) heal();
+    this.#cluster.world.network.heal();
+    for (const node of this.#stage.members) {
+      node.disk.capacity = Number.POSITIVE_INFINITY;
+      node.host.resume();
+      this.#stage.revive(node);
+    }
+  }
+
+  // The end
+
+  async #finish(): Promise<void> {
+    const { world } = this.#cluster;
+    const stage = this.#stage;
+    this.#works.over = true;
+    await this.#goUntil(
+      () => stage.awaited.length === 0,
+      world.now + calmMs,
+      () => `not over ${calmMs} ms after the faults ended: ${stage.awaited.join(', ')}`,
+    );
+    const deadline = world.now + calmMs;
+    await this.#goUntil(
+      () => this.#works.active === 0,
+      deadline,
+      () => `${this.#works.active} clients still wait ${calmMs} ms after the faults ended`,
+    );
+    await this.#everyNodeAnswers('SET settled 1', 'after the faults');
+    await this.#agree(deadline);
+    await this.#judge();
+    await this.#queues.finish((condition, what) => this.#goUntil(condition, world.now + calmMs, what));
+  }
+
+  /** Waits until each member has carried out the command. */
+  async #everyNodeAnswers(line: string, what: string): Promise<void> {
+    const deadline = this.#cluster.world.now + calmMs;
+    for (const node of this.#stage.members) await this.#nodeAnswers(node, line, what, deadline);
+  }
+
+  async #nodeAnswers(
+    node: SimNode,
+    line: string,
+    what: string,
+    deadline = this.#cluster.world.now + calmMs,
+  ): Promise<void> {
+    let reply: string | undefined;
+    let open = false;
+    await this.#goUntil(
+      () => {
+        if (reply === 'OK') return true;
+        if (open) return false;
+        open = true;
+        const client = this.#cluster.client(node);
+        client.send(line, (answer) => {
+          open = false;
+          reply = answer;
+          client.close();
+        });
+        return false;
+      },
+      deadline,
+      () => `${what}: node ${node.id} answers ${line} with ${reply ?? 'nothing'}`,
+    );
+  }
+
+  async #agree(deadline: number): Promise<void> {
+    let states: string[] = [];
+    const applied = new Map<SimNode, number>();
+    for (;;) {
+      states = [];
+      for (const node of this.#stage.members) {
+        const status = JSON.parse((await this.#ask(node, ['STATUS']))[0] ?? '{}');
+        applied.set(node, status.applied);
+        states.push(`${status.applied} ${status.stateHash}`);
+      }
+      if (states.every((state) => state === states[0])) return;
+      if (this.#cluster.world.now >= deadline)
+        throw new Violation('liveness', `the replicas do not catch up with each other: ${states.join(', ')}`);
+      if (new Set(applied.values()).size === 1)
+        throw new Violation('state hash', `the replicas differ: ${states.join(', ')}`);
+      await this.#go(100);
+    }
+  }
+
+  /** Sends lines to a node, which must answer all of them. */
+  async #ask(node: SimNode, lines: readonly string[]): Promise<(string | undefined)[]> {
+    const client = this.#cluster.client(node);
+    const replies: (string | undefined)[] = [];
+    for (const line of lines) client.send(line, (reply) => replies.push(reply));
+    await this.#goUntil(
+      () => replies.length === lines.length,
+      this.#cluster.world.now + calmMs,
+      () => `node ${node.id} does not answer ${lines[replies.length]}`,
+    );
+    client.close();
+    return replies;
+  }
+
+  async #judge(): Promise<void> {
+    for (const workload of [this.#registers, this.#singles, this.#retries, this.#calls])
+      for (const [key, value] of await this.#read(workload.keys)) workload.final(key, value);
+    this.#registers.judge();
+    this.#scripts.endSequenced();
+    this.#lists.judge(await this.#read(this.#lists.keys));
+  }
+
+  /** Reads the values of keys, from different members. */
+  async #read(keys: readonly string[]): Promise<Map<string, string | null>> {
+    const { members } = this.#stage;
+    const found = new Map<string, string | null>();
+    for (let at = 0; at < keys.length; at += readsAtOnce) {
+      const some = keys.slice(at, at + readsAtOnce);
+      const node = members[Math.floor(at / readsAtOnce) % members.length]!;
+      const replies = await this.#ask(
+        node,
+        some.map((key) => `GET ${key}`),
+      );
+      replies.forEach((reply, i) => {
+        const text = textOf(reply);
+        if (text === undefined) throw new Violation('liveness', `GET ${some[i]} was answered ${reply}`);
+        found.set(some[i]!, text);
+      });
+    }
+    return found;
+  }
+
+  #report(): RunReport {
+    const { world } = this.#cluster;
+    return {
+      plan: this.#plan,
+      simulatedMs: world.now,
+      traceHash: world.traceHash,
+      faults: this.#stage.counts,
+      counts: {
+        ...this.#works.counts,
+        ...this.#coordination.counts,
+        ...this.#deadlines.counts,
+        ...this.#lists.outcomes,
+        ...this.#scripts.counts,
+        ...this.#queues.counts,
+        ...this.#retries.outcomes,
+        ...this.#calls.counts,
+        ...this.#raft.counts,
+        ...this.#backups.counts,
+        ...this.#bulk.counts,
+        'fresh reads': this.#freshness.reads,
+      },
+    };
+  }
+}

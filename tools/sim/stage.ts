@@ -1,0 +1,282 @@
+/**
+ * The state that faults and workloads share: the cluster, its damaged disks, and the nodes that must stay down.
+ *
+ * ## The limit of damage
+ *
+ * A fault may do only what the product promises to survive. Crashes, pauses and cuts may affect all nodes at once,
+ * because acknowledged data is on disk. But only a minority of the disks may be damaged or have lost acknowledged data
+ * at any time, and a node that has forgotten its promises never returns under its identity. `mayDamage` tells whether
+ * another disk may be damaged.
+ */
+import type { NodeObserver } from '../../src/replica/observer.js';
+import type { SimCluster, SimNode } from '../../src/sim/cluster.js';
+import type { CrashMode } from '../../src/sim/disk.js';
+import type { SeededRandom } from '../../src/sim/random.js';
+import type { World } from '../../src/sim/world.js';
+
+/** The range of the time after which a node that stopped because of a fault starts again, in ms. */
+const reviveMs = [200, 1_500] as const;
+const heardOfMs = 6_000;
+/** All ids of members are below this. */
+export const folderNumbers = 100_000;
+
+interface StageOptions {
+  readonly cluster: SimCluster;
+  readonly random: SeededRandom;
+  /** The largest drift of a clock, as a part of its time. */
+  readonly maxDrift: number;
+  /** Gets each line of the story: the part of the simulation that it is about, and the event. */
+  readonly tell: (subject: string, what: string) => void;
+  /** Called when the run has failed. */
+  readonly fail: (error: Error) => void;
+}
+
+export class Stage {
+  readonly cluster: SimCluster;
+  readonly tell: StageOptions['tell'];
+  readonly fail: StageOptions['fail'];
+  readonly maxDrift: number;
+  /** The number of faults that took effect, by kind. */
+  readonly counts: Record<string, number> = {};
+  /** The probabilities that clients misbehave. Faults set them. */
+  readonly rude = { vanishInCommit: 0, idleInTransaction: 0 };
+  /** The nodes that led at their last report. */
+  readonly leaders = new Set<SimNode>();
+  /** Called when a period begins in which stale reads are most likely, with its length. */
+  onAlarm: (ms: number) => void = () => {};
+  /** Called when a node's disk has forgotten what it acknowledged. */
+  onLost: (node: SimNode) => void = () => {};
+  /** Called before a node goes down, for whatever reason. */
+  readonly onCrash = new Set<(node: SimNode) => void>();
+  readonly #random: SeededRandom;
+  /** For each node: the reasons why it must stay down. */
+  readonly #holds = new Map<SimNode, Set<string>>();
+  /** For each node: patterns of errors with which it may stop, because of a fault. */
+  readonly #excuses = new Map<SimNode, Set<RegExp>>();
+  readonly #damaged = new Set<SimNode>();
+  readonly #lost = new Set<SimNode>();
+  /** For each id of a member: the number of new folders that it has had. */
+  readonly #folders = new Map<number, number>();
+  /** The members whose new folder has no vote yet, each with a function to call when it has. */
+  readonly #renewing = new Map<SimNode, () => void>();
+  /** Observers that replace the checkers for a node that does not act as a member. */
+  readonly #observers = new Map<SimNode, NodeObserver>();
+  /** For `id life` of a member: the lives of other members to which it has had a link. */
+  readonly #met = new Map<string, Set<string>>();
+  readonly #awaited = new Set<{ what: string }>();
+  #lastForeignId = folderNumbers;
+  #over = false;
+
+  constructor({ cluster, random, maxDrift, tell, fail }: StageOptions) {
+    this.cluster = cluster;
+    this.maxDrift = maxDrift;
+    this.#random = random;
+    this.tell = tell;
+    this.fail = fail;
+    cluster.onFailure = (node) => this.#failed(node);
+    cluster.onLine = (node, level, text) => {
+      this.#note(node, text);
+      if (level !== 'debug') tell(this.nameOf(node), `${level === 'info' ? '' : `${level}: `}${text}`);
+    };
+  }
+
+  nameOf(node: SimNode): string {
+    return this.nodes.includes(node) ? `node ${node.id}` : node.host.name;
+  }
+
+  get world(): World {
+    return this.cluster.world;
+  }
+
+  get nodes(): readonly SimNode[] {
+    return this.cluster.nodes;
+  }
+
+  /** The members that can return, and so take part at the end. */
+  get members(): SimNode[] {
+    return this.nodes.filter((node) => !this.#lost.has(node));
+  }
+
+  count(name: string): void {
+    this.counts[name] = (this.counts[name] ?? 0) + 1;
+  }
+
+  // Up and down
+
+  crash(node: SimNode, mode: CrashMode): void {
+    if (!node.host.up) return;
+    for (const act of [...this.onCrash]) act(node);
+    this.cluster.crash(node, mode);
+  }
+
+  /** Starts a node, unless it runs or must stay down. */
+  revive(node: SimNode): void {
+    if (node.host.up || (this.#holds.get(node)?.size ?? 0) > 0 || this.#lost.has(node)) return;
+    node.host.restart();
+    this.cluster.start(node);
+  }
+
+  /** Keeps a node down after its next crash, until `letGo` with the same reason. */
+  hold(node: SimNode, why: string): void {
+    const holds = this.#holds.get(node) ?? new Set();
+    this.#holds.set(node, holds.add(why));
+  }
+
+  letGo(node: SimNode, why: string): void {
+    this.#holds.get(node)?.delete(why);
+  }
+
+  /**
+   * Allows a node to stop with an error that matches the pattern. The returned function ends that, after a short delay.
+   */
+  excuse(node: SimNode, pattern: RegExp): () => void {
+    const excuses = this.#excuses.get(node) ?? new Set();
+    this.#excuses.set(node, excuses.add(pattern));
+    // The error of a node may arrive a little later than the end of the fault.
+    return () => void this.world.schedule(heardOfMs, undefined, 'no excuse', () => excuses.delete(pattern));
+  }
+
+  #failed(node: SimNode): void {
+    const text = node.failure ?? '';
+    const first = text.split('\n')[0]!;
+    const excused = [...(this.#excuses.get(node) ?? [])].some((pattern) => pattern.test(text));
+    if (!excused) {
+      this.fail(new Error(`${this.nameOf(node)} stopped by itself: ${text}`));
+      return;
+    }
+    this.tell(this.nameOf(node), `stopped: ${first}`);
+    this.count('stopped by itself');
+    if (!this.nodes.includes(node)) return;
+    this.world.schedule(0, undefined, 'bury', () => {
+      this.crash(node, 'kill');
+      this.#reviveLater(node);
+    });
+  }
+
+  #reviveLater(node: SimNode): void {
+    const { life } = node.host;
+    this.world.schedule(this.#random.between(...reviveMs), undefined, 'revive', () => {
+      if (node.host.life === life) this.revive(node);
+    });
+  }
+
+  // Damage
+
+  get #maxDamaged(): number {
+    return Math.floor((this.nodes.length - 1) / 2);
+  }
+
+  /** The number of disks that are damaged or have lost data. */
+  get hurt(): number {
+    return new Set([...this.#damaged, ...this.#lost]).size;
+  }
+
+  /** Whether the disk of this node may be damaged now. */
+  mayDamage(node: SimNode): boolean {
+    const hurt = new Set([...this.#damaged, ...this.#lost, node]);
+    return !this.#over && !this.#damaged.has(node) && !this.#lost.has(node) && hurt.size <= this.#maxDamaged;
+  }
+
+  damage(node: SimNode): void {
+    this.#damaged.add(node);
+  }
+
+  repaired(node: SimNode): void {
+    this.#damaged.delete(node);
+  }
+
+  /** A member starts with an empty folder. `done` is called when that folder has a vote in a committed membership. */
+  renew(node: SimNode, done: () => void): void {
+    this.#folders.set(node.id, (this.#folders.get(node.id) ?? 0) + 1);
+    this.#renewing.set(node, done);
+  }
+
+  /** The node has a vote in a committed membership. */
+  votes(node: SimNode): void {
+    this.#renewing.get(node)?.();
+    this.#renewing.delete(node);
+  }
+
+  /** The id by which the checkers know the present folder of a member. A new folder has a new id. */
+  folderOf(id: number): number {
+    return id + folderNumbers * (this.#folders.get(id) ?? 0);
+  }
+
+  /**
+   * The id by which the checkers know a node. A node that is no member gets a new id at each start, which has no vote.
+   */
+  knownAs(node: SimNode): number {
+    return this.nodes.includes(node) ? this.folderOf(node.id) : --this.#lastForeignId;
+  }
+
+  /** The disk of the node has forgotten acknowledged data, so the node never returns. */
+  lose(node: SimNode): void {
+    this.#lost.add(node);
+    this.onLost(node);
+    this.tell(`node ${node.id}`, 'has a disk that forgot what it promised, and does not come back');
+  }
+
+  isLost(node: SimNode): boolean {
+    return this.#lost.has(node);
+  }
+
+  /** Replaces the checkers by an observer for the next starts of a node. Undefined: the checkers observe it again. */
+  watch(node: SimNode, observer: NodeObserver | undefined): void {
+    if (observer) this.#observers.set(node, observer);
+    else this.#observers.delete(node);
+  }
+
+  observerOf(node: SimNode): NodeObserver | undefined {
+    return this.#observers.get(node);
+  }
+
+  /** The leaders whose membership is joint. */
+  readonly joint = new Set<SimNode>();
+
+  /** Makes the end of the run wait for a fault that takes effect later. The returned function ends the wait. */
+  await(what: string): () => void {
+    const token = { what };
+    this.#awaited.add(token);
+    return () => void this.#awaited.delete(token);
+  }
+
+  /** The faults for which the end of the run waits. */
+  get awaited(): string[] {
+    return [...this.#awaited].map(({ what }) => what);
+  }
+
+  /** Allows no further damage. */
+  end(): void {
+    this.#over = true;
+  }
+
+  /** Whether member `one` has had a link to the present life of `other`, in its own present life. */
+  hasMet(one: SimNode, other: SimNode): boolean {
+    return this.#met.get(`${one.id} ${one.host.life}`)?.has(`${other.id} ${other.host.life}`) ?? false;
+  }
+
+  #note(node: SimNode, text: string): void {
+    const linked = /^linked to node (\d+)/.exec(text)?.[1];
+    const other = linked === undefined ? undefined : this.nodes[Number(linked) - 1];
+    if (other === undefined || !this.nodes.includes(node)) return;
+    const key = `${node.id} ${node.host.life}`;
+    const met = this.#met.get(key) ?? new Set();
+    this.#met.set(key, met.add(`${other.id} ${other.host.life}`));
+  }
+
+  leads(node: SimNode): boolean {
+    return node.host.up && this.leaders.has(node);
+  }
+
+  // Choices that faults make
+
+  running(random: SeededRandom): SimNode | undefined {
+    const up = this.nodes.filter((node) => node.host.state === 'running');
+    return up.length > 0 ? random.pick(up) : undefined;
+  }
+
+  other(random: SeededRandom, node: SimNode): SimNode | undefined {
+    const rest = this.nodes.filter((each) => each !== node);
+    return rest.length > 0 ? random.pick(rest) : undefined;
+  }
+}

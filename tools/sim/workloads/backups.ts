@@ -1,0 +1,99 @@
+/**
+ * Workload: backups from any node, while a client writes numbers to a ring of keys (../check/backups.ts). A backup
+ * may fail, but one that arrives must be right. Some readers stall for a while.
+ */
+import { BackupClient } from '../../../src/sim/backup-client.js';
+import type { SimNode } from '../../../src/sim/cluster.js';
+import { SeededRandom } from '../../../src/sim/random.js';
+import { checkBackup } from '../check/backups.js';
+import { Violation } from '../check/violation.js';
+import { tally, type Works, work } from './worker.js';
+
+const ringSize = 5;
+const keyAt = (position: number): string => `backup-${position}`;
+/** The average pause between two writes, and between two backups. */
+const writeRestMs = 150;
+const backupRestMs = 1_200;
+/** A machine that lost power does not close its connections. */
+const patienceMs = 8_000;
+
+export class Backups {
+  readonly counts = { backups: 0, 'backups from the log': 0 };
+  readonly #works: Works;
+  readonly #random: SeededRandom;
+  #acknowledged = 0;
+  #isOn = false;
+
+  constructor(works: Works, seed: number | string) {
+    this.#works = works;
+    this.#random = new SeededRandom(`${seed}/backups`);
+  }
+
+  /** Each backup makes a node take a snapshot, so only some runs have them. */
+  start(): void {
+    this.#isOn = this.#random.chance(0.4);
+    if (!this.#isOn) return;
+    const works = this.#works;
+    work(
+      works,
+      (client, done) => {
+        // With its condition, a write whose outcome is unknown can be sent again, and cannot come back later.
+        const n = this.#acknowledged + 1;
+        const key = keyAt(n % ringSize);
+        client.send(n <= ringSize ? `SET ${key} ${n} NX` : `CAS ${key} ${n - ringSize} ${n}`, (reply) => {
+          if (tally(works.counts, reply) === 'acknowledged') this.#acknowledged = n;
+          done();
+        });
+      },
+      'line',
+      writeRestMs,
+    );
+    works.active++;
+    this.#rest();
+  }
+
+  #rest(): void {
+    this.#works.stage.cluster.clients.timers.after(this.#random.between(0, 2 * backupRestMs), () => {
+      if (this.#works.over) this.#works.active--;
+      else this.#save(this.#random.pick(this.#works.stage.nodes), () => this.#rest());
+    });
+  }
+
+  /** A disk is full for `ms`. Its node sends a backup in another way, and chance alone would rarely ask it. */
+  diskIsFull(ms: number): void {
+    if (!this.#isOn) return;
+    const works = this.#works;
+    const node = works.stage.nodes.reduce((a, b) => (b.disk.capacity < a.disk.capacity ? b : a));
+    for (const share of [0.2, 0.5, 0.8]) {
+      works.active++;
+      works.stage.cluster.clients.timers.after(share * ms, () => this.#save(node, () => works.active--));
+    }
+  }
+
+  #save(node: SimNode, done: () => void): void {
+    const { stage } = this.#works;
+    const { timers } = stage.cluster.clients;
+    const name = `the backup of node ${node.id} that began at ${stage.world.now.toFixed(1)}`;
+    const acknowledged = this.#acknowledged;
+    const timer = timers.after(patienceMs, () => client.close());
+    const client = new BackupClient(stage.cluster, node, () => {
+      timer.cancel();
+      if (client.isComplete) this.#check(client, name, acknowledged).catch(stage.fail);
+      done();
+    });
+    if (!this.#random.chance(0.2)) return;
+    client.socket.pause();
+    timers.after(this.#random.between(0, 3_000), () => client.socket.resume());
+  }
+
+  async #check(client: BackupClient, name: string, acknowledged: number): Promise<void> {
+    const sent = this.#acknowledged + 1;
+    const { values, isFromLog } = await client.state().catch((error: Error) => {
+      throw new Violation('backup', `${name}: ${error.message}`);
+    });
+    const ring = Array.from({ length: ringSize }, (_, at) => Number(values.get(keyAt(at)) ?? 0));
+    checkBackup({ name, ring, acknowledged, sent });
+    this.counts.backups++;
+    if (isFromLog) this.counts['backups from the log']++;
+  }
+}

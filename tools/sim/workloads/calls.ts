@@ -1,0 +1,157 @@
+/**
+ * Workload: clients of `connect`, with pipelined increments, pipelined writes to one key, and transactions. Some calls
+ * have short deadlines or are cancelled, so that writes are given up in the middle of a pipeline.
+ */
+import type { CallOptions } from '../../../src/client/core/core.js';
+import { hasCode } from '../../../src/client/core/errors.js';
+import type { Db } from '../../../src/client/db/db.js';
+import { SeededRandom } from '../../../src/sim/random.js';
+import { CallChecker } from '../check/calls.js';
+import { Violation } from '../check/violation.js';
+import type { Works } from './worker.js';
+
+/** All transactions write this key too, so that they conflict. */
+const sharedKey = 'called-shared';
+const maxAtOnce = 6;
+
+type Outcome<T> = { readonly value: T } | 'refused' | 'unknown';
+
+interface Counts {
+  'calls answered': number;
+  'calls of unknown outcome': number;
+  'transactions run again': number;
+}
+
+class Caller {
+  readonly checker: CallChecker;
+  readonly counter: string;
+  readonly register: string;
+  readonly #works: Works;
+  readonly #random: SeededRandom;
+  readonly #counts: Counts;
+  readonly #db: Db;
+  #written = 0;
+
+  constructor(works: Works, name: string, counts: Counts) {
+    const { stage } = works;
+    this.checker = new CallChecker(name);
+    this.counter = `${name}-counter`;
+    this.register = `${name}-register`;
+    this.#works = works;
+    this.#random = new SeededRandom(`${stage.world.seed}/${name}`);
+    this.#counts = counts;
+    const first = this.#random.pick(stage.nodes);
+    this.#db = stage.cluster.db({ nodes: [first, ...stage.nodes.filter((node) => node !== first)] });
+  }
+
+  async run(): Promise<void> {
+    const works = this.#works;
+    works.active++;
+    while (!works.over) {
+      await new Promise<void>((resolve) => this.#after(this.#random.between(0, 2 * works.restMs), resolve));
+      const choice = this.#random.float();
+      await (choice < 0.3 ? this.#increment() : choice < 0.7 ? this.#write() : this.#transact());
+    }
+    await this.#db.close();
+    works.active--;
+  }
+
+  #after(ms: number, callback: () => void): void {
+    const { cluster, world } = this.#works.stage;
+    cluster.clients.timers.after(ms, () => {
+      world.settlesNext = true;
+      callback();
+    });
+  }
+
+  async #increment(): Promise<void> {
+    const calls = this.#several(() => this.#call((options) => this.#db.increment(this.counter, 1, options)));
+    for (const outcome of await Promise.all(calls)) this.#counted('exactly once', outcome);
+  }
+
+  /** The read is called before any write has its reply. */
+  async #write(): Promise<void> {
+    const writes = this.#several(async () => {
+      const value = String(++this.#written);
+      return { value, outcome: await this.#call((options) => this.#db.set(this.register, value, options)) };
+    });
+    const read = this.#call((options) => this.#db.get(this.register, options));
+    const [written, seen] = await Promise.all([Promise.all(writes), read]);
+    for (const { value, outcome } of written) {
+      if (outcome === 'unknown') this.checker.mayHaveWritten(value);
+      else if (outcome !== 'refused') this.checker.wrote(value);
+    }
+    if (typeof seen === 'object') this.checker.readValue(seen.value ?? null);
+  }
+
+  async #transact(): Promise<void> {
+    let runs = 0;
+    const outcome = await this.#call((options) =>
+      this.#db.transaction(async (tx) => {
+        if (++runs > 1) this.#counts['transactions run again']++;
+        const [count] = await Promise.all([tx.increment(this.counter), tx.increment(sharedKey)]);
+        return count;
+      }, options),
+    );
+    this.#counted('commits once', outcome);
+  }
+
+  #counted(checker: 'exactly once' | 'commits once', outcome: Outcome<number>): void {
+    if (outcome === 'unknown') this.checker.mayHaveCounted();
+    else if (outcome !== 'refused') this.checker.counted(checker, outcome.value);
+  }
+
+  #several<T>(make: () => T): T[] {
+    return Array.from({ length: this.#random.integer(1, maxAtOnce) }, make);
+  }
+
+  async #call<T>(make: (options: CallOptions) => Promise<T>): Promise<Outcome<T>> {
+    const { clock } = this.#works.stage.cluster.clients;
+    const random = this.#random;
+    const timeoutMs = random.chance(0.15) ? random.pick([2, 30, 500, 2_500]) : 10_000;
+    const controller = random.chance(0.05) ? new AbortController() : undefined;
+    if (controller) this.#after(random.between(0, 50), () => controller.abort());
+    const startMs = clock.monotonic();
+    try {
+      const value = await make({ timeoutMs, signal: controller?.signal });
+      this.#counts['calls answered']++;
+      return { value };
+    } catch (error) {
+      if (!hasCode(error, 'unreachable', 'cancelled', 'conflict', 'disk-full'))
+        throw new Violation('replies', `a call of connect was rejected with ${String(error)}`);
+      if (!error.definite) this.#counts['calls of unknown outcome']++;
+      return error.definite ? 'refused' : 'unknown';
+    } finally {
+      this.checker.ended(timeoutMs, clock.monotonic() - startMs);
+    }
+  }
+}
+
+export class Calls {
+  readonly counts: Counts = { 'calls answered': 0, 'calls of unknown outcome': 0, 'transactions run again': 0 };
+  readonly #works: Works;
+  readonly #callers: Caller[] = [];
+
+  constructor(works: Works) {
+    this.#works = works;
+  }
+
+  start(clients: number): void {
+    for (let id = 0; id < clients; id++) {
+      const caller = new Caller(this.#works, `called-${id}`, this.counts);
+      this.#callers.push(caller);
+      caller.run().catch(this.#works.stage.fail);
+    }
+  }
+
+  get keys(): string[] {
+    return this.#callers.flatMap(({ counter, register }) => [counter, register]);
+  }
+
+  final(key: string, value: string | null): void {
+    for (const { counter, register, checker } of this.#callers) {
+      if (key === counter) checker.readCount(Number(value ?? 0));
+      if (key === register) checker.readValue(value);
+    }
+  }
+}

@@ -1,0 +1,95 @@
+/**
+ * Workload: keys with a time to live, each written once by one client.
+ *
+ * Checks that no key disappears before its time, that no key returns after it has disappeared, and that the remaining
+ * time, on whichever node it is read, never increases from one read to the next. The state hashes show that all
+ * replicas remove a key at the same entry.
+ */
+import { Violation } from '../check/violation.js';
+import { countdown, tally, type Works, work } from './worker.js';
+
+/** The highest speed of a leader's clock relative to the clock of the world. The fault "clock drifts" goes as far. */
+export const fastest = 1.2;
+/** The range of the times to live, in ms. */
+const lives = [30, 5_000] as const;
+
+interface Key {
+  readonly name: string;
+  /**
+   * The time at which the write was sent, by the clock of the world; and the time to live, which counts from when a
+   * node applies the write.
+   */
+  readonly sentAt: number;
+  readonly livesMs: number;
+  gone: boolean;
+  /** The lowest remaining time that a node has reported, in ms. */
+  left: number;
+}
+
+const reads = ['GET', 'TTL', 'PTTL'] as const;
+
+export class Deadlines {
+  readonly #works: Works;
+  #written = 0;
+  readonly counts = { 'deadlines passed': 0, 'times to live shown': 0 };
+
+  constructor(works: Works) {
+    this.#works = works;
+  }
+
+  start(): void {
+    const keys: Key[] = [];
+    work(this.#works, (client, done) => {
+      const { random, stage, counts } = this.#works;
+      const { world } = stage;
+      const one = countdown(2, done);
+      const livesMs = Math.round(random.between(...lives));
+      const name = `short-${++this.#written}`;
+      const sentAt = world.now;
+      client.send(`SET ${name} ${livesMs} PX ${livesMs}`, (reply) => {
+        if (tally(counts, reply) === 'acknowledged') keys.push({ name, sentAt, livesMs, gone: false, left: livesMs });
+        if (keys.length > 20) keys.shift();
+        one();
+      });
+      const key = keys[random.integer(0, Math.max(0, keys.length - 1))];
+      const read = random.pick(reads);
+      const before = key?.left ?? 0;
+      client.send(key === undefined ? 'PING' : `${read} ${key.name}`, (reply) => {
+        if (tally(counts, reply) === 'acknowledged' && key !== undefined) {
+          if (read === 'GET') this.#judge(key, reply !== '(nil)', reply!, world.now);
+          else this.#judgeTime(key, reply!, read === 'TTL' ? 1_000 : 1, before);
+        }
+        one();
+      });
+    });
+  }
+
+  /** Checks a reported remaining time. `before`: the lowest one that was known when the command was sent. */
+  #judgeTime(key: Key, reply: string, unitMs: number, before: number): void {
+    const shown = Number(/^\(integer\) (-2|\d+)$/.exec(reply)?.[1]);
+    if (Number.isNaN(shown)) throw new Violation('replies', `the time to live of ${key.name} is ${reply}`);
+    this.#judge(key, shown !== -2, reply, this.#works.stage.world.now);
+    if (shown === -2) return;
+    // Seconds are rounded up.
+    const left = (shown - 1) * unitMs + 1;
+    if (left > before)
+      throw new Violation(
+        'expiry',
+        `${key.name} has ${reply} of ${unitMs} ms to live, and had ${before} ms before that`,
+      );
+    key.left = Math.min(key.left, shown * unitMs);
+    this.counts['times to live shown']++;
+  }
+
+  #judge(key: Key, isThere: boolean, reply: string, now: number): void {
+    const age = (now - key.sentAt) * fastest;
+    if (isThere) {
+      if (key.gone) throw new Violation('expiry', `${key.name} was gone, and reads ${reply} now`);
+      return;
+    }
+    if (age < key.livesMs)
+      throw new Violation('expiry', `${key.name}, which lives ${key.livesMs} ms, is gone after ${now - key.sentAt} ms`);
+    if (!key.gone) this.counts['deadlines passed']++;
+    key.gone = true;
+  }
+}

@@ -1,0 +1,292 @@
+/**
+ * Workload: transactions that read lists and append to them, and single commands on the same lists. scripts.ts adds
+ * scripts and the transactions of Redis. All are checked together for strict serializability.
+ */
+
+import type { SimClient } from '../../../src/sim/client.js';
+import { checkSerializable, type Step, type Transaction } from '../check/serializability.js';
+import { Violation } from '../check/violation.js';
+import { outcomeOf, tally, textOf, type Works, work } from './worker.js';
+
+const keysAtOnce = 4;
+/** The approximate length at which another list takes the place of a list. */
+const valuesOfKey = 40;
+
+/** A list is stored as text: its values, separated by commas. APPEND leaves one at the beginning. */
+export const parse = (text: string | null): number[] => (text ?? '').split(',').filter(Boolean).map(Number);
+export const format = (list: readonly number[]): string => list.join(',');
+
+interface Under {
+  readonly id: number;
+  readonly client: SimClient;
+  readonly steps: Step[];
+  readonly invoked: number;
+  began: number;
+  /** The keys that the transaction will use. A key may occur twice. */
+  readonly keys: readonly string[];
+  /** The lists as the transaction sees them, including its own appends. */
+  readonly lists: Map<string, number[]>;
+  readonly done: () => void;
+}
+
+export class Lists {
+  readonly history: Transaction[] = [];
+  readonly outcomes = { commits: 0, conflicts: 0, snapshots: 0, ranges: 0 };
+  readonly #works: Works;
+  readonly #slots = Array.from({ length: keysAtOnce }, () => ({ generation: 0, values: 0 }));
+  #values = 0;
+
+  constructor(works: Works) {
+    this.#works = works;
+  }
+
+  start(clients: number): void {
+    for (let id = 0; id < clients; id++) {
+      work(this.#works, (client, done) => {
+        const dice = this.#works.random.float();
+        if (dice < 0.6) this.#transaction(id, client, done);
+        else if (dice < 0.8) this.#snapshot(id, client, done);
+        else if (dice < 0.9) this.#read(id, client, done);
+        else this.#append(id, client, done);
+      });
+    }
+  }
+
+  /** Picks one of the lists that are in use. */
+  key(): string {
+    const number = this.#works.random.integer(0, keysAtOnce - 1);
+    return `list-${number}-${this.#slots[number]!.generation}`;
+  }
+
+  /** Returns a new value to append to a list. */
+  value(key: string): number {
+    const slot = this.#slots[Number(key.split('-')[1])]!;
+    if (++slot.values > valuesOfKey) {
+      slot.values = 0;
+      slot.generation++;
+    }
+    return ++this.#values;
+  }
+
+  get keys(): string[] {
+    return this.#slots.flatMap(({ generation }, number) =>
+      Array.from({ length: generation + 1 }, (_, each) => `list-${number}-${each}`),
+    );
+  }
+
+  get #now(): number {
+    return this.#works.stage.world.now;
+  }
+
+  #record(id: number, invoked: number, began: number, steps: readonly Step[], outcome: Transaction['outcome']): void {
+    const returned = outcome === 'unknown' ? undefined : this.#now;
+    this.history.push({ client: id, steps: [...steps], invoked, began, returned, outcome });
+  }
+
+  // Transactions of several commands
+
+  #transaction(id: number, client: SimClient, done: () => void): void {
+    const { random, stage } = this.#works;
+    const keys = Array.from({ length: random.integer(1, 4) }, () => this.key());
+    const under: Under = {
+      id,
+      client,
+      steps: [],
+      invoked: this.#now,
+      began: Number.POSITIVE_INFINITY,
+      keys,
+      lists: new Map(),
+      done,
+    };
+    client.send('BEGIN', (reply) => {
+      if (reply !== 'OK') {
+        tally(this.#works.counts, reply);
+        this.#leave(under);
+        return;
+      }
+      under.began = this.#now;
+      const begin = (): void => this.#step(under, 0);
+      if (random.chance(stage.rude.idleInTransaction)) {
+        stage.count('idle transactions');
+        stage.cluster.clients.timers.after(random.between(1_000, 4_000), begin);
+      } else begin();
+    });
+  }
+
+  /**
+   * Reads all lists of one place, also those that do not exist yet: a range without a key says that it is absent. Then
+   * goes on with the key at `position`.
+   */
+  #range(under: Under, position: number): void {
+    const number = this.#works.random.integer(0, keysAtOnce - 1);
+    under.client.send(`RANGE list-${number}- list-${number}. VALUES`, (reply) => {
+      if (reply === undefined) {
+        this.#abandon(under, reply);
+        return;
+      }
+      if (reply.startsWith('{')) {
+        const { entries } = JSON.parse(reply) as { entries: readonly (readonly [string, string])[] };
+        const found = new Map(entries);
+        const { generation } = this.#slots[number]!;
+        for (let each = 0; each <= generation + 1; each++) {
+          const key = `list-${number}-${each}`;
+          under.steps.push({ kind: 'read', key, list: parse(found.get(key) ?? null) });
+        }
+        this.outcomes.ranges++;
+      } else if (!reply.startsWith('ERR unsupported ')) {
+        this.#abandon(under, reply);
+        return;
+      }
+      this.#use(under, position);
+    });
+  }
+
+  /** Continues with the key at `position`, possibly after a range. */
+  #step(under: Under, position: number): void {
+    if (this.#works.random.chance(0.2)) this.#range(under, position);
+    else this.#use(under, position);
+  }
+
+  /** Reads the list of one key, possibly appends to it, and continues with the next key. */
+  #use(under: Under, position: number): void {
+    const { random } = this.#works;
+    const key = under.keys[position];
+    if (key === undefined) {
+      this.#commit(under);
+      return;
+    }
+    under.client.send(`GET ${key}`, (reply) => {
+      const text = textOf(reply);
+      if (text === undefined) {
+        this.#abandon(under, reply);
+        return;
+      }
+      const list = parse(text);
+      under.steps.push({ kind: 'read', key, list });
+      if (random.chance(0.4)) {
+        this.#step(under, position + 1);
+        return;
+      }
+      const value = this.value(key);
+      under.client.send(`SET ${key} ${format([...list, value])}`, (set) => {
+        if (set !== 'OK') {
+          this.#abandon(under, set);
+          return;
+        }
+        under.steps.push({ kind: 'append', key, value });
+        this.#step(under, position + 1);
+      });
+    });
+  }
+
+  /**
+   * A command before COMMIT was refused, or the connection broke. The transaction did not happen, but its reads must
+   * still be consistent.
+   */
+  #abandon(under: Under, reply: string | undefined): void {
+    if (outcomeOf(reply) === 'acknowledged') throw new Violation('replies', `in a transaction: ${reply}`);
+    tally(this.#works.counts, reply);
+    this.#record(under.id, under.invoked, under.began, under.steps, 'aborted');
+    this.#leave(under);
+  }
+
+  #leave({ client, done }: Under): void {
+    // The transaction may still be open on this connection, so it is not used again.
+    client.close();
+    done();
+  }
+
+  #commit(under: Under): void {
+    const { random, stage, counts } = this.#works;
+    const vanishes = random.chance(stage.rude.vanishInCommit);
+    under.client.send('COMMIT', (reply) => {
+      if (reply?.startsWith('ERR conflict')) {
+        this.outcomes.conflicts++;
+        this.#record(under.id, under.invoked, under.began, under.steps, 'aborted');
+        under.done();
+        return;
+      }
+      const outcome = tally(counts, reply);
+      if (outcome === 'acknowledged') this.outcomes.commits++;
+      const known = outcome === 'acknowledged' ? 'committed' : outcome === 'refused' ? 'aborted' : 'unknown';
+      this.#record(under.id, under.invoked, under.began, under.steps, known);
+      under.done();
+    });
+    if (!vanishes) return;
+    stage.count('client vanishes in COMMIT');
+    stage.cluster.clients.timers.after(random.between(0, 5), () => under.client.close());
+  }
+
+  /** Reads several lists in a read-only transaction. */
+  #snapshot(id: number, client: SimClient, done: () => void): void {
+    const keys = [...new Set(Array.from({ length: 4 }, () => this.key()))];
+    const invoked = this.#now;
+    let began = Number.POSITIVE_INFINITY;
+    const steps: Step[] = [];
+    client.send('BEGIN', (reply) => {
+      if (reply === 'OK') began = this.#now;
+    });
+    for (const key of keys) {
+      client.send(`GET ${key}`, (reply) => {
+        const text = textOf(reply);
+        if (text !== undefined && began !== Number.POSITIVE_INFINITY)
+          steps.push({ kind: 'read', key, list: parse(text) });
+      });
+    }
+    client.send('COMMIT', (reply) => {
+      const outcome = tally(this.#works.counts, reply);
+      if (outcome === 'acknowledged' && steps.length < keys.length)
+        throw new Violation('replies', `COMMIT was answered ${reply}, and not all reads before it`);
+      if (steps.length > 0) {
+        this.outcomes.snapshots++;
+        this.#record(id, invoked, began, steps, outcome === 'acknowledged' ? 'committed' : 'aborted');
+      }
+      done();
+    });
+  }
+
+  // Single commands
+
+  #read(id: number, client: SimClient, done: () => void): void {
+    const key = this.key();
+    const invoked = this.#now;
+    client.send(`GET ${key}`, (reply) => {
+      tally(this.#works.counts, reply);
+      const text = textOf(reply);
+      if (text !== undefined)
+        this.#record(id, invoked, this.#now, [{ kind: 'read', key, list: parse(text) }], 'committed');
+      done();
+    });
+  }
+
+  /** Appends with a single command: CAS takes effect only if the list has not changed since the read. */
+  #append(id: number, client: SimClient, done: () => void): void {
+    const key = this.key();
+    client.send(`GET ${key}`, (reply) => {
+      const text = textOf(reply);
+      if (text === undefined) {
+        tally(this.#works.counts, reply);
+        done();
+        return;
+      }
+      const list = parse(text);
+      const value = this.value(key);
+      const next = format([...list, value]);
+      const invoked = this.#now;
+      const steps: Step[] = [
+        { kind: 'read', key, list },
+        { kind: 'append', key, value },
+      ];
+      client.send(text === null ? `SET ${key} ${next} NX` : `CAS ${key} ${text} ${next}`, (answer) => {
+        const isUnknown = tally(this.#works.counts, answer) === 'unknown';
+        const outcome = answer === 'OK' ? 'committed' : isUnknown ? 'unknown' : 'aborted';
+        this.#record(id, invoked, Number.POSITIVE_INFINITY, outcome === 'aborted' ? steps.slice(1) : steps, outcome);
+        done();
+      });
+    });
+  }
+
+  judge(final: ReadonlyMap<string, string | null>): void {
+    checkSerializable(this.history, new Map([...final].map(([key, text]) => [key, parse(text)])));
+  }
+}
