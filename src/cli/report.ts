@@ -1,4 +1,7 @@
 /** What the program prints on standard error: its log, and one line for each error. */
+import { formatAddress } from '../client/address.js';
+import type { Failure } from '../client/core/greeting.js';
+import type { ErrorReply } from '../client/error-reply.js';
 import type { LogEvent } from '../env/log-event.js';
 import { logLevels } from '../replica/option-table.js';
 import type { LogLevel, NodeLog } from '../replica/options.js';
@@ -23,15 +26,24 @@ export function exitOnErrorWith(code: number): void {
 export const exitCodeOf = (error: unknown): number =>
   error instanceof CliError && error.exitCode === 2 ? 2 : errorCode;
 
-/** A refusal for want of a user, as it concerns the caller of this program; any other reply as it is. */
-export const refusal = (reply: string): string =>
-  reply.startsWith('ERR denied log in first') ? 'log in first: pass --user and the name of a user' : reply;
+export const logInFirst = 'log in first: pass --user and the name of a user';
 
-/** Why no node could be used. `reasons`: one for each address. A node that refuses the user has answered. */
-export function noNode(reasons: readonly string[]): string {
-  const isRefused = reasons.some((reason) => /: (ERR denied |log in first)/.test(reason));
-  return `${isRefused ? 'no node serves this user' : 'no node answers'}: ${reasons.join('; ')}`;
+/** A refusal for want of a user, as it concerns the caller of this program; any other reply as it is. */
+export const refusal = ({ subcode, line }: ErrorReply): string => (subcode === 'no-login' ? logInFirst : line);
+
+/** Why no node could be used. `failures`: one for each address. A node that refuses the user has answered. */
+export function noNode(failures: readonly Pick<Failure, 'text' | 'refusal'>[]): string {
+  const isRefused = failures.some((one) => one.refusal?.code === 'denied');
+  return `${isRefused ? 'no node serves this user' : 'no node answers'}: ${failures.map(({ text }) => text).join('; ')}`;
 }
+
+/** Like `noNode`, with the remedy for a missing log-in. */
+export const reasonOf = (failures: readonly Failure[]): string =>
+  noNode(
+    failures.map((one) =>
+      one.refusal ? { ...one, text: `${formatAddress(one.address)}: ${refusal(one.refusal)}` } : one,
+    ),
+  );
 
 /**
  * Escapes the characters that a terminal would obey, or that reorder the text around them. JSON keeps its meaning; it

@@ -5,6 +5,7 @@
 import type { Duplex } from 'node:stream';
 import { setImmediate } from 'node:timers';
 import { type Address, formatAddress } from './address.js';
+import { type ErrorReply, isErrorReply, parseError } from './error-reply.js';
 import { LineSplitter } from './lines.js';
 import { type Login, loginFor, loginMs } from './login.js';
 import { dial } from './tls.js';
@@ -30,6 +31,27 @@ interface ConnectionHandlers {
   closed(reason: string): void;
 }
 
+/** A node could not be reached, has refused the log-in, or has not answered. The message begins with its address. */
+export class ConnectionError extends Error {
+  /** The message without the address. */
+  readonly reason: string;
+  /** The node's error reply, if that is the reason. */
+  readonly refusal: ErrorReply | undefined;
+  /** Whether the node has accepted the connection, and then has not answered in time. */
+  readonly isSilent: boolean;
+
+  constructor(
+    address: Address,
+    reason: string,
+    details: { cause?: unknown; refusal?: ErrorReply | undefined; isSilent?: true } = {},
+  ) {
+    super(`${formatAddress(address)}: ${reason}`, 'cause' in details ? { cause: details.cause } : undefined);
+    this.reason = reason;
+    this.refusal = details.refusal;
+    this.isSilent = details.isSilent ?? false;
+  }
+}
+
 export class Connection {
   readonly address: Address;
   readonly #socket: Duplex;
@@ -43,7 +65,7 @@ export class Connection {
   /** Time at which the last bytes arrived, by `performance.now()`. */
   heardMs = performance.now();
 
-  /** Connects, and logs in if the address or the process has a user. Rejects with an Error that gives the reason. */
+  /** Connects, and logs in if the address or the process has a user. Rejects with a ConnectionError. */
   static async open(address: Address, timeoutMs: number, loginTimeoutMs = loginMs): Promise<Connection> {
     const login = loginFor(address);
     const connection = await Connection.dial(address, timeoutMs);
@@ -63,7 +85,7 @@ export class Connection {
       const fail = (error: NodeJS.ErrnoException) => {
         clearTimeout(timer);
         socket.destroy();
-        reject(new Error(`${formatAddress(address)}: ${explain(error)}`, { cause: error }));
+        reject(new ConnectionError(address, explain(error), { cause: error }));
       };
       // If the application was busy, the timer may fire although the connection exists. So let the event loop process
       // the socket first.
@@ -116,8 +138,9 @@ export class Connection {
 
   async #logIn({ user, password, isOptional }: Login, timeoutMs: number): Promise<void> {
     try {
-      const [reply] = await this.exchange(encodeLine(['AUTH', user, password]), timeoutMs);
-      if (reply !== 'OK' && !isOptional) throw new Error(`${formatAddress(this.address)}: ${reply}`);
+      const [reply = ''] = await this.exchange(encodeLine(['AUTH', user, password]), timeoutMs);
+      if (reply === 'OK' || isOptional) return;
+      throw new ConnectionError(this.address, reply, { refusal: isErrorReply(reply) ? parseError(reply) : undefined });
     } catch (error) {
       this.close();
       throw error;
@@ -125,27 +148,26 @@ export class Connection {
   }
 
   /**
-   * Sends lines, and resolves with the replies as soon as these are all. Rejects with an Error that begins with the
-   * address. The owner must set its handlers after that.
+   * Sends lines, and resolves with the replies as soon as these are all. Rejects with a ConnectionError. The owner
+   * must set its handlers after that.
    */
   async exchange(
     lines: Uint8Array,
     timeoutMs: number,
     areComplete: (replies: readonly string[]) => boolean = () => true,
   ): Promise<readonly string[]> {
-    const name = formatAddress(this.address);
     const replies: string[] = [];
     let timer: NodeJS.Timeout | undefined;
     try {
       return await new Promise((resolve, reject) => {
-        const late = new Error(`${name}: no answer within ${timeoutMs} ms`);
+        const late = new ConnectionError(this.address, `no answer within ${timeoutMs} ms`, { isSilent: true });
         timer = setTimeout(() => reject(late), Math.min(timeoutMs, longestTimerMs));
         this.on({
           reply: (line) => {
             replies.push(line.toString());
             if (areComplete(replies)) resolve(replies);
           },
-          closed: (reason) => reject(new Error(`${name}: ${reason}`)),
+          closed: (reason) => reject(new ConnectionError(this.address, reason)),
         });
         this.send(lines);
       });

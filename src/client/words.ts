@@ -2,6 +2,7 @@
  * Encodes commands and parses replies of the line protocol (docs/protocol.md). Keys and values are bytes (strings.ts).
  */
 import { isUint8Array } from 'node:util/types';
+import { isErrorReply, parseError } from './error-reply.js';
 import { decodeList, decodePage, decodeString, encodeBytes, type Page } from './strings.js';
 
 /** Bytes, or a string that stands for its UTF-8. */
@@ -73,10 +74,10 @@ export class ServerError extends Error {
   /** True if the command had no effect; false for UNKNOWN. */
   readonly definite: boolean;
   constructor(line: string) {
-    const [kind, code = '', ...rest] = line.split(' ');
-    super(`${code}: ${rest.join(' ')}`);
+    const { code, text, definite } = parseError(line);
+    super(`${code}: ${text}`);
     this.code = code;
-    this.definite = kind === 'ERR';
+    this.definite = definite;
   }
 }
 
@@ -92,7 +93,7 @@ export function parseReply(line: Buffer): Reply {
   const page = decodePage(line);
   if (page) return { kind: 'page', page };
   const text = line.toString();
-  if (text.startsWith('ERR ') || text.startsWith('UNKNOWN ')) throw new ServerError(text);
+  if (isErrorReply(text)) throw new ServerError(text);
   if (text === '(nil)') return { kind: 'nil' };
   const integer = /^\(integer\) (-?\d+)$/.exec(text);
   if (integer) return { kind: 'integer', integer: BigInt(integer[1]!) };

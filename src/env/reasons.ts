@@ -36,6 +36,10 @@ const faults: Readonly<Record<string, string>> = {
 /** Why a certificate is invalid, to follow its name in a sentence. `code`: the one of OpenSSL. */
 export const faultOfCertificate = (code: string): string | undefined => faults[code];
 
+/** Whether the error means that the authority of a certificate, or its root, is not among the trusted ones. */
+export const lacksAuthority = ({ code = '' }: NodeJS.ErrnoException): boolean =>
+  faults[code] === foreign || code === 'UNABLE_TO_GET_ISSUER_CERT';
+
 /** `error`: the error with which the socket was closed. */
 export function whyClosed(error: NodeJS.ErrnoException | undefined): string {
   if (error === undefined) return 'closed by the other side';

@@ -3,6 +3,8 @@
  * `Bytes` of the API, so keys and values pass through without conversion.
  */
 import { type Address, Client, formatAddress } from '../client/client.js';
+import { ConnectionError } from '../client/connection.js';
+import { isErrorReply, parseError } from '../client/error-reply.js';
 import type { Bytes } from './api.js';
 import { errorOf, mayHaveHappened, messageOf, sentence, UiError } from './problem.js';
 
@@ -14,7 +16,7 @@ const replyMs = 12_000;
 
 export class Link {
   readonly address: Address;
-  #client: Promise<Client> | undefined;
+  #current: { readonly client: Promise<Client>; isGivenUp: boolean } | undefined;
 
   constructor(address: Address) {
     this.address = address;
@@ -32,26 +34,27 @@ export class Link {
 
   /** Fails the commands that wait. The next command opens another connection. */
   close(): void {
-    this.#client?.then(
+    if (!this.#current) return;
+    this.#current.isGivenUp = true;
+    this.#current.client.then(
       (client) => client.close(),
       () => {},
     );
-    this.#client = undefined;
+    this.#current = undefined;
   }
 
   async #send<T>(words: Words, lost: (reason: string) => UiError): Promise<T> {
-    this.#client ??= Client.connect(this.address, connectMs, replyMs);
-    const opening = this.#client;
-    const failWith = (explain: (reason: string) => UiError) => (error: unknown) => {
-      if (this.#client === opening) this.#client = undefined;
-      const reason = messageOf(error).replace(`${formatAddress(this.address)}: `, '');
-      throw explain(reason.replace('the client was closed', 'the connection was given up'));
+    this.#current ??= { client: Client.connect(this.address, connectMs, replyMs), isGivenUp: false };
+    const current = this.#current;
+    const fail = (error: UiError): never => {
+      if (this.#current === current) this.#current = undefined;
+      throw error;
     };
-    const client = await opening.catch(
-      failWith((reason) => (reason.startsWith('ERR ') ? errorOf(reason) : this.#unreachable(reason))),
-    );
-    const reply = await client.line(words.map((word) => JSON.stringify(word)).join(' ')).catch(failWith(lost));
-    if (/^(ERR|UNKNOWN) /.test(reply)) throw errorOf(reply);
+    const client = await current.client.catch((error: unknown) => fail(this.#notConnected(error)));
+    const reply = await client
+      .line(words.map((word) => JSON.stringify(word)).join(' '))
+      .catch((error: unknown) => fail(lost(current.isGivenUp ? 'the connection was given up' : messageOf(error))));
+    if (isErrorReply(reply)) throw errorOf(parseError(reply));
     if (reply === 'OK') return reply as T;
     try {
       return JSON.parse(reply === '(nil)' ? 'null' : reply.replace(/^\(integer\) /, '')) as T;
@@ -59,6 +62,11 @@ export class Link {
       this.close();
       throw this.#unreachable('it is not a node of Distributed');
     }
+  }
+
+  #notConnected(error: unknown): UiError {
+    if (!(error instanceof ConnectionError)) return this.#unreachable(messageOf(error));
+    return error.refusal?.definite ? errorOf(error.refusal) : this.#unreachable(error.reason);
   }
 
   #unreachable(reason: string): UiError {

@@ -1,4 +1,5 @@
 /** Errors as the page shows them: a sentence and a code. */
+import type { ErrorReply } from '../client/error-reply.js';
 import type { Problem } from './api.js';
 
 export class UiError extends Error {
@@ -22,17 +23,10 @@ export const messageOf = (error: unknown): string => (error instanceof Error ? e
 
 const logInFirst = 'The cluster asks for a log-in. Start `distributed ui` again with --user and the name of a user.';
 
-/** Explains a reply that begins with ERR or UNKNOWN. */
-export function errorOf(reply: string): UiError {
-  const [kind, code, ...words] = reply.split(' ');
-  const text = words.join(' ');
-  if (kind === 'UNKNOWN') return mayHaveHappened(text, code);
-  if (code === 'denied')
-    return new UiError(
-      'denied',
-      text.startsWith('log in first') ? logInFirst : sentence(`access denied: ${text}`),
-      code,
-    );
+export function errorOf({ definite, code, text, subcode }: ErrorReply): UiError {
+  if (!definite) return mayHaveHappened(text, code);
+  if (subcode === 'no-login') return new UiError('denied', logInFirst, code);
+  if (code === 'denied') return new UiError('denied', sentence(`access denied: ${text}`), code);
   if (code === 'no-leader' || code === 'timeout' || code === 'stopping')
     return new UiError('unreachable', sentence(`the cluster does not serve at present: ${text}`), code);
   return new UiError('refused', sentence(`the cluster refused the command: ${text}`), code);

@@ -5,7 +5,9 @@
  * only get a line on standard error. Without a leader it does not serve, however many members answer.
  */
 import { type Address, Client, formatAddress, parseAddress } from '../../client/client.js';
-import { ask as askLine } from '../../client/connection.js';
+import { ask as askLine, ConnectionError } from '../../client/connection.js';
+import type { Failure } from '../../client/core/greeting.js';
+import { parseError } from '../../client/error-reply.js';
 import { loginFor } from '../../client/login.js';
 import { encodeRequest } from '../../protocol/cluster.js';
 import { formatBytes, shortagesOf } from '../../protocol/shortage.js';
@@ -54,18 +56,20 @@ export async function runStatus(
 
 async function findMembers(
   addresses: readonly Address[],
-): Promise<{ members?: readonly MemberHere[]; via?: Address; reasons: string[] }> {
-  const reasons: string[] = [];
+): Promise<{ members?: readonly MemberHere[]; via?: Address; reasons: Failure[] }> {
+  const reasons: Failure[] = [];
   let alone: { members: readonly MemberHere[]; via: Address } | undefined;
   for (const address of addresses) {
     try {
       const members = (await ask(address, 'MEMBERS')) as readonly MemberHere[];
-      if (!Array.isArray(members)) reasons.push(`${formatAddress(address)}: not a node of Distributed`);
+      if (!Array.isArray(members))
+        reasons.push({ address, text: `${formatAddress(address)}: not a node of Distributed` });
       // A node with an empty folder lists only itself, without a vote.
       else if (members.some((member) => member.voter)) return { members, via: address, reasons };
       else alone ??= { members, via: address };
     } catch (error) {
-      reasons.push((error as Error).message);
+      const refused = error instanceof ConnectionError ? error.refusal : undefined;
+      reasons.push({ address, text: (error as Error).message, refusal: refused });
     }
   }
   return { ...alone, reasons };
@@ -93,25 +97,20 @@ async function askThrough(via: Address, id: number): Promise<NodeStatus | undefi
   }
 }
 
-/** Sends a command to a node and returns its JSON reply. Rejects with an Error that begins with the address. */
+/** Sends a command to a node and returns its JSON reply. Rejects with a ConnectionError. */
 async function ask(address: Address, command: string): Promise<unknown> {
   const client = await Client.connect(address, timeoutMs, timeoutMs);
-  try {
-    return parse(await client.line(command));
-  } catch (error) {
-    throw new Error(`${formatAddress(address)}: ${(error as Error).message}`);
-  } finally {
-    client.close();
-  }
-}
-
-function parse(line: string): unknown {
+  const line = await client
+    .line(command)
+    .catch((error: Error) => Promise.reject(new ConnectionError(address, error.message)))
+    .finally(() => client.close());
   try {
     return JSON.parse(line) as unknown;
   } catch {
     // If a node cannot serve this connection, its reply is an error.
-    if (line.startsWith('ERR ')) throw new Error(refusal(line));
-    throw new Error(`not a node of Distributed (it answered ${JSON.stringify(line.slice(0, 60))})`);
+    const reply = parseError(line);
+    if (reply.definite) throw new ConnectionError(address, refusal(reply), { refusal: reply });
+    throw new ConnectionError(address, `not a node of Distributed (it answered ${JSON.stringify(line.slice(0, 60))})`);
   }
 }
 

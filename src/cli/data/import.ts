@@ -19,9 +19,9 @@ import { Members } from '../../client/core/members.js';
 import type { Wire } from '../../client/core/platform.js';
 import { realPlatform } from '../../client/core/real-platform.js';
 import { isFound } from '../../client/core/search.js';
+import { parseError } from '../../client/error-reply.js';
 import { defaultLimits } from '../../store/store.js';
-import { CliError, printable, refusal } from '../report.js';
-import { reasonOf } from '../shell/cluster-client.js';
+import { CliError, printable, reasonOf, refusal } from '../report.js';
 import { bytesIn, commandsOf } from './collections.js';
 import { type Item, type Part, reasons, type Skip, type Source, type Words } from './source.js';
 import { interruptible, print, withProgress } from './streams.js';
@@ -165,7 +165,7 @@ class Importer {
   async begin(): Promise<void> {
     for (const deadline = performance.now() + patienceMs; !this.#wire; )
       await this.#connect().catch((error: Error) => {
-        if (!/no answer within|no cluster yet/.test(error.message) || performance.now() > deadline) throw error;
+        if (!this.#members.failures?.some(({ isUnready }) => isUnready) || performance.now() > deadline) throw error;
         return sleep(pauseMs);
       });
   }
@@ -255,7 +255,8 @@ class Importer {
     const count = /^\(integer\) (\d+)$/.exec(reply!)?.[1];
     if (count !== undefined) return Number(count) + keys.length - distinct.length;
     // A user may have the permission to write keys, and not to read them.
-    if (!reply!.startsWith('ERR denied ') || refusal(reply!) !== reply) throw new CliError(refusal(reply!));
+    const error = parseError(reply!);
+    if (error.code !== 'denied' || error.subcode === 'no-login') throw new CliError(refusal(error));
     this.tally.knowsOverwritten = false;
     return 0;
   }
@@ -296,7 +297,8 @@ class Importer {
     this.#isInDoubt = false;
     this.tally.copied += replies.filter((reply) => reply === 'OK').length;
     const refused = replies.findIndex(isRefusal);
-    if (refused >= 0) throw new CliError(`cannot write ${shown(items[refused]!.key)}: ${refusal(replies[refused]!)}`);
+    if (refused >= 0)
+      throw new CliError(`cannot write ${shown(items[refused]!.key)}: ${refusal(parseError(replies[refused]!))}`);
   }
 
   /** Sends the lines, and again until all are carried out or one is refused for good. Resolves with their replies. */

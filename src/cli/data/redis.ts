@@ -7,7 +7,7 @@ import { connect, type Socket } from 'node:net';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { type Address, formatAddress, withoutLogin } from '../../client/address.js';
 import { dial, type TlsOptions } from '../../client/tls.js';
-import { whyClosed } from '../../env/reasons.js';
+import { lacksAuthority, whyClosed } from '../../env/reasons.js';
 import { Failure, type RespValue, respRequest } from '../../protocol/resp-client.js';
 import { defaultLimits } from '../../store/store.js';
 import { CliError, printable, tell } from '../report.js';
@@ -81,8 +81,7 @@ class Redis {
     const { socket, opens } = url.tls ? dial(url) : { socket: connect(url.port, url.host), opens: 'connect' };
     const redis = new Redis(`Redis at ${formatAddress(url)}`, socket.setNoDelay());
     await opened(socket, opens).catch((error: Error) => {
-      const reason = whyClosed(error);
-      throw redis.#failed(reason.includes('authority') ? `${reason}; pass --redis-ca` : reason);
+      throw redis.#failed(`${whyClosed(error)}${lacksAuthority(error) ? '; pass --redis-ca' : ''}`);
     });
     const ask = (commands: readonly Words[]) =>
       redis.ask(commands).catch((error: Error) => {

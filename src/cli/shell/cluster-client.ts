@@ -51,14 +51,15 @@ import {
   waitMsOf,
 } from '../../client/command-kind.js';
 import { Connection } from '../../client/connection.js';
-import type { Failure, Found } from '../../client/core/greeting.js';
+import type { Found } from '../../client/core/greeting.js';
 import { Link } from '../../client/core/link.js';
 import { Members } from '../../client/core/members.js';
 import { realPlatform } from '../../client/core/real-platform.js';
 import { isFound } from '../../client/core/search.js';
+import { type ErrorReply, parseError } from '../../client/error-reply.js';
 import { saysNothingOfEarlier } from '../../client/sequences.js';
 import { messages } from '../../protocol/commands.js';
-import { refusal as explained, noNode } from '../report.js';
+import { reasonOf } from '../report.js';
 import { Sequencer } from './sequencer.js';
 
 export interface ClusterClientOptions {
@@ -341,7 +342,7 @@ export class ClusterClient {
     this.#leaderlessNodes = 0;
     const { sequence } = this.#items[this.#head]!;
     // This node cannot say what became of the write. Another member can, because the write has a sequence.
-    if (sequence !== undefined && line[0] === 0x55 && othersKnow.test(line.toString())) {
+    if (sequence !== undefined && line[0] === 0x55 && othersKnow(parseError(line.toString()))) {
       this.#lost(this.#link.wire!.address, line.toString());
       return;
     }
@@ -590,15 +591,12 @@ export class ClusterClient {
   }
 }
 
-/** Why a search found no node. */
-export const reasonOf = (failures: readonly Failure[]): string =>
-  noNode(failures.map((one) => (one.refusal ? `${formatAddress(one.address)}: ${explained(one.refusal)}` : one.text)));
-
 /** Replies of a node that has no leader or no connection to a majority, or that is about to stop. */
 const lacksLeader = /^(?:ERR (?:no-leader|timeout|stopping|lost)|UNKNOWN timeout) /;
 
 /** Replies in place of which another member has the outcome. A reply that the session has not kept is lost on all. */
-const othersKnow = /^UNKNOWN (?:lost this node|stopping) /;
+const othersKnow = ({ code, subcode }: ErrorReply): boolean =>
+  code === 'stopping' || (code === 'lost' && subcode !== 'not-kept');
 
 const isDefinite = (reply: Buffer | undefined): boolean => reply?.toString('latin1', 0, 4) === 'ERR ';
 

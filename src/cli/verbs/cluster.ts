@@ -2,21 +2,21 @@
 import { type Address, formatAddress } from '../../client/address.js';
 import { Connection } from '../../client/connection.js';
 import { Engine } from '../../client/core/engine.js';
-import { DistributedError } from '../../client/core/errors.js';
+import { DistributedError, hasCode, replyOf } from '../../client/core/errors.js';
 import { realPlatform } from '../../client/core/real-platform.js';
 import { loginFor } from '../../client/login.js';
 import { usualTls } from '../../client/tls.js';
 import { addressesOf } from '../at.js';
-import { CliError, noNode, refusal } from '../report.js';
+import { CliError, logInFirst, noNode } from '../report.js';
 import type { VerbFlags } from './flags.js';
 
 /** Runs `work` with a client, and closes it. If no address can be reached at the start, that is an error at once. */
 export async function withCluster<R>(flags: VerbFlags, work: (core: Engine) => Promise<R>): Promise<R> {
   const addresses = addressesOf(flags);
-  const failures = new Map<string, string>();
+  const failures = new Map<string, { text: string }>();
   const open = (address: Address, timeoutMs: number): Promise<Connection> =>
     Connection.dial(address, timeoutMs, { tls: usualTls() }).catch((error: Error) => {
-      failures.set(formatAddress(address), error.message);
+      failures.set(formatAddress(address), { text: error.message });
       if (!core.wasReached && addresses.every((one) => failures.has(formatAddress(one))))
         core.end(new DistributedError('unreachable', noNode([...failures.values()])));
       throw error;
@@ -26,8 +26,8 @@ export async function withCluster<R>(flags: VerbFlags, work: (core: Engine) => P
   try {
     return await work(core);
   } catch (error) {
-    const isAnonymous = error instanceof DistributedError && error.message.includes('log in first');
-    throw isAnonymous ? new CliError(refusal('ERR denied log in first')) : error;
+    const refusals = hasCode(error, 'unreachable') ? core.failures?.map(({ refusal }) => refusal) : [replyOf(error)];
+    throw refusals?.some((one) => one?.subcode === 'no-login') ? new CliError(logInFirst) : error;
   } finally {
     await core.close();
   }

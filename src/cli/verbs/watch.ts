@@ -1,6 +1,5 @@
 /** `watch`: the watch of the client library, which misses and repeats no change when it moves to another node. */
 import type { WatchEvent } from '../../client/coordination/watch.js';
-import type { Core } from '../../client/core/core.js';
 import type { Engine } from '../../client/core/engine.js';
 import { Db } from '../../client/db/db.js';
 import { endOf } from '../../client/db/keys.js';
@@ -53,12 +52,12 @@ function asText(event: Event): string {
 const outageCheckMs = 500;
 
 /** Silence must not look like keys that do not change. */
-function reportOutages(core: Core): void {
+function reportOutages(core: Engine): void {
   let wasDown = false;
   setInterval(() => {
-    const { trouble } = core;
-    if (wasDown === (trouble !== undefined)) return;
+    const { failures } = core;
+    if (wasDown === (failures !== undefined)) return;
     wasDown = !wasDown;
-    tell(trouble === undefined ? 'connected again' : `${noNode([trouble])}; still trying`);
+    tell(failures ? `${noNode(failures)}; still trying` : 'connected again');
   }, outageCheckMs).unref();
 }

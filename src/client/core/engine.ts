@@ -9,6 +9,7 @@ import type { Word } from '../words.js';
 import { onAbort } from './abort.js';
 import type { CallOptions, Channel, Core, RequestOptions } from './core.js';
 import { cancelled, DistributedError } from './errors.js';
+import type { Failure } from './greeting.js';
 import { Members, type MembersOptions } from './members.js';
 import { Pipeline, type PipelineHost } from './pipeline.js';
 import type { Platform, Timer } from './platform.js';
@@ -88,6 +89,11 @@ export class Engine implements Core {
 
   get trouble(): string | undefined {
     return this.#host.members.trouble;
+  }
+
+  /** The reasons in `trouble`, one for each address. */
+  get failures(): readonly Failure[] | undefined {
+    return this.#host.members.failures;
   }
 
   delayClose(giveUp: () => void): () => void {

@@ -1,4 +1,5 @@
 /** The one class of errors of a `connect` client. docs/client.md says what each code means. */
+import { type ErrorReply, parseError } from '../error-reply.js';
 
 /** The client's own codes, and those with which a node refuses a command for good. */
 export type ErrorCode =
@@ -47,15 +48,29 @@ export const hasCode = (error: unknown, ...codes: readonly ErrorCode[]): error i
 export const cancelled = (signal: AbortSignal): DistributedError =>
   new DistributedError('cancelled', 'the signal of the call was aborted', { cause: signal.reason });
 
+/** Beside the errors, because the fields of DistributedError are public API. */
+const replies = new WeakMap<DistributedError, ErrorReply>();
+
+/** The reply of a node that has caused this error, if one has. */
+export const replyOf = (error: unknown): ErrorReply | undefined =>
+  error instanceof DistributedError ? replies.get(error) : undefined;
+
+export function causedBy(reply: ErrorReply | undefined, error: DistributedError): DistributedError {
+  if (reply) replies.set(error, reply);
+  return error;
+}
+
 /** The same error for a write that was sent, and whose outcome the client has not learned. */
-export const withUnknownOutcome = ({ code, message, cause }: DistributedError): DistributedError =>
-  new DistributedError(code, `${message.replace(/; nothing was done.*/, '')}; the write may have taken effect`, {
-    definite: false,
-    ...(cause === undefined ? {} : { cause }),
-  });
+export function withUnknownOutcome(error: DistributedError): DistributedError {
+  const { code, message, cause } = error;
+  const options = { definite: false, ...(cause === undefined ? {} : { cause }) };
+  // A message may quote replies. Their assurance does not hold for an earlier sending.
+  const [reason] = message.split('; nothing was done');
+  return causedBy(replyOf(error), new DistributedError(code, `${reason}; the write may have taken effect`, options));
+}
 
 /** The error for a line `ERR code message`. */
 export function refusalOf(line: string): DistributedError {
-  const [, code = '', ...words] = line.split(' ');
-  return new DistributedError(code as ErrorCode, words.join(' '));
+  const reply = parseError(line);
+  return causedBy(reply, new DistributedError(reply.code as ErrorCode, reply.text));
 }

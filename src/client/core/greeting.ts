@@ -1,5 +1,6 @@
 /** The first lines on a connection, which show whether a node of Distributed listens there, and what it knows. */
 import { type Address, AddressError, formatAddress, parseAddress } from '../address.js';
+import { type ErrorReply, parseError } from '../error-reply.js';
 import type { Login } from '../login.js';
 import { encodeLine } from '../words.js';
 import type { ErrorCode } from './errors.js';
@@ -33,7 +34,9 @@ export interface Failure {
   /** It begins with the address. */
   readonly text: string;
   /** The node's error reply, if that is the reason. */
-  readonly refusal?: string;
+  readonly refusal?: ErrorReply | undefined;
+  /** A program listens there, but is silent or belongs to no cluster yet: a node that is starting, or is busy. */
+  readonly isUnready?: boolean;
   /** Set if trying again does not help. */
   readonly code?: ErrorCode | undefined;
 }
@@ -78,9 +81,10 @@ function found(wire: Wire, [members = '', status = '', replies]: readonly string
 function refused(address: Address, line: string): Failure {
   const name = formatAddress(address);
   if (line.startsWith('ERR ')) {
-    const code = (['denied', 'protocol', 'unsupported'] as const).find((one) => line.startsWith(`ERR ${one} `));
+    const refusal = parseError(line);
+    const code = (['denied', 'protocol', 'unsupported'] as const).find((one) => one === refusal.code);
     // A node refuses a connection with `protocol` if that lacks TLS or a certificate.
-    return { address, text: `${name}: ${line}`, refusal: line, code: code === 'protocol' ? 'tls' : code };
+    return { address, text: `${name}: ${line}`, refusal, code: code === 'protocol' ? 'tls' : code };
   }
   const answer = JSON.stringify(line.length > 60 ? `${line.slice(0, 60)}…` : line);
   return foreign(address, ` (it answered ${answer})`);

@@ -5,7 +5,7 @@
  * reason, whatever answers at a listed address proves nothing until a node of the cluster has answered there.
  */
 import { type Address, formatAddress } from '../address.js';
-import { DistributedError } from './errors.js';
+import { causedBy, DistributedError } from './errors.js';
 import type { Failure, Found } from './greeting.js';
 import { isFound, type Outcome, Search, type SearchOptions } from './search.js';
 
@@ -25,14 +25,19 @@ export class Members {
   readonly #trusted: Set<string>;
   #cluster: string | undefined;
   wasReached = false;
-  /** Why the last search found no node. */
-  trouble: string | undefined;
+  /** Why the last search found no node; undefined if it found one. */
+  failures: readonly Failure[] | undefined;
 
   constructor(options: MembersOptions) {
     this.options = options;
     this.addresses = options.addresses;
-    this.trouble = `${options.addresses.map(formatAddress).join(', ')}: no answer yet`;
     this.#trusted = new Set(options.addresses.map(formatAddress));
+  }
+
+  /** `failures` as text. Before the first search has ended, it names the addresses. */
+  get trouble(): string | undefined {
+    if (this.failures) return this.failures.map(({ text }) => text).join('; ');
+    return this.wasReached ? undefined : `${this.options.addresses.map(formatAddress).join(', ')}: no answer yet`;
   }
 
   /** Looks for a node among these addresses, and learns the members from it. */
@@ -40,7 +45,7 @@ export class Members {
     const objection = (found: Found) => this.#objection(found);
     return new Search(this.options, { addresses, needsLeader, objection }, (outcome) => {
       if (isFound(outcome)) this.#learn(outcome);
-      this.trouble = isFound(outcome) ? undefined : outcome.map(({ text }) => text).join('; ');
+      this.failures = isFound(outcome) ? undefined : outcome;
       done(outcome);
     });
   }
@@ -64,13 +69,13 @@ export class Members {
     const failure =
       lasting.find(({ code }) => code === 'cluster-changed') ??
       lasting.find(({ code }) => isConclusive || code === 'denied');
-    return failure && new DistributedError(failure.code!, failure.text);
+    return failure && causedBy(failure.refusal, new DistributedError(failure.code!, failure.text));
   }
 
   #objection({ wire: { address }, cluster }: Found): Failure | undefined {
     if (!this.options.staysWithCluster) return undefined;
     const name = formatAddress(address);
-    if (cluster === null) return { address, text: `${name}: it belongs to no cluster yet` };
+    if (cluster === null) return { address, text: `${name}: it belongs to no cluster yet`, isUnready: true };
     if (cluster === undefined || this.#cluster === undefined || cluster === this.#cluster) return undefined;
     const text = `${name} belongs to the cluster ${cluster}, not to ${this.#cluster}, as after a restore; connect anew`;
     return { address, text, code: 'cluster-changed' };

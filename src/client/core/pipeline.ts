@@ -18,6 +18,7 @@
  * - Without open calls, the pipeline has no timer, and begins no search for a node.
  */
 import { formatAddress } from '../address.js';
+import { type ErrorReply, isErrorReply, parseError } from '../error-reply.js';
 import { saysNothingOfEarlier } from '../sequences.js';
 import type { Word } from '../words.js';
 import { onAbort } from './abort.js';
@@ -55,8 +56,10 @@ const unorderedMs = 10_000;
 const maxTimerMs = 3_600_000;
 
 /** Replies that another node, or a later moment, may not give. */
-const isTransient = /^(?:UNKNOWN|ERR (?:no-leader|timeout|stopping|lost)) |; closing the connection$/;
-const isError = (line: Buffer): boolean => line[0] === 0x45 || line[0] === 0x55;
+const isTransient = ({ definite, code, subcode }: ErrorReply): boolean =>
+  !definite || subcode === 'closing' || ['no-leader', 'timeout', 'stopping', 'lost'].includes(code);
+/** The first byte decides for all results, so that these are not decoded twice. */
+const isError = (line: Buffer): boolean => (line[0] === 0x45 || line[0] === 0x55) && isErrorReply(line.toString());
 
 export class Pipeline {
   /** Whether a write has ended as unknown, and no later one has fenced it. */
@@ -283,7 +286,7 @@ export class Pipeline {
     if (call === undefined || call === 'ping') return;
     this.wake();
     if (call === 'session') this.#onSession(line.toString());
-    else if (isError(line)) this.#onError(call, line.toString(), isDropped);
+    else if (isError(line)) this.#onError(call, parseError(line.toString()), isDropped);
     else if (!isDropped) this.#onResult(call, line);
   }
 
@@ -298,31 +301,32 @@ export class Pipeline {
     this.#closed(call);
   }
 
-  #onError(call: Call, reply: string, isDropped: boolean): void {
-    const isStored = !reply.startsWith('UNKNOWN ') && !saysNothingOfEarlier(reply);
-    if (reply.startsWith('ERR ') && !reply.endsWith('; closing the connection')) call.sendings--;
+  #onError(call: Call, reply: ErrorReply, isDropped: boolean): void {
+    const { line, definite, code } = reply;
+    const isStored = definite && !saysNothingOfEarlier(line);
+    if (definite && reply.subcode !== 'closing') call.sendings--;
     if (isDropped) return;
     // Only a node that has fallen behind refuses a read for its full disk, so another one can answer.
-    if (isTransient.test(reply) || (!call.isWrite && reply.startsWith('ERR disk-full '))) this.leave(reply);
-    else if (call.isWrite && this.#needsAnotherForm(reply)) this.#rewind();
-    else if (call.kind === 'fence' && reply.startsWith('ERR aborted ')) this.#onResult(call, Buffer.from('OK'));
+    if (isTransient(reply) || (!call.isWrite && code === 'disk-full')) this.leave(line);
+    else if (call.isWrite && this.#needsAnotherForm(code)) this.#rewind();
+    else if (call.kind === 'fence' && code === 'aborted') this.#onResult(call, Buffer.from('OK'));
     else {
       // A node of an earlier release says `syntax` to a command that another node may have carried out.
-      const isSyntax = reply.startsWith('ERR syntax ');
+      const isSyntax = code === 'syntax';
       if (isStored && !isSyntax) call.sendings = 0;
       this.#answered(call, isStored && !isSyntax);
-      this.#fail(call, isSyntax && this.#node!.replies?.startsWith('ERR syntax') ? this.#tooOld() : refusalOf(reply));
+      this.#fail(call, isSyntax && this.#node!.replies?.startsWith('ERR syntax') ? this.#tooOld() : refusalOf(line));
     }
   }
 
   /** Whether the node has refused how a write was sent, rather than the write. Then the next sending differs. */
-  #needsAnotherForm(reply: string): boolean {
-    if (reply.startsWith('ERR session ')) {
+  #needsAnotherForm(code: string): boolean {
+    if (code === 'session') {
       this.#session.state = 'none';
       return true;
     }
     const nowMs = this.#platform.now();
-    if (!reply.startsWith('ERR unsupported ') || nowMs < this.#orderedFromMs) return reply.startsWith('ERR order');
+    if (code !== 'unsupported' || nowMs < this.#orderedFromMs) return code === 'order';
     this.#orderedFromMs = nowMs + unorderedMs;
     return true;
   }
@@ -343,7 +347,7 @@ export class Pipeline {
   #onSession(reply: string): void {
     const outcome = this.#session.answered(reply);
     if (outcome === 'has') return;
-    if (isTransient.test(reply)) {
+    if (isErrorReply(reply) && isTransient(parseError(reply))) {
       this.leave(reply);
       return;
     }

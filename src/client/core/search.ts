@@ -1,5 +1,6 @@
 /** Tries addresses in order until a node answers that knows a leader. */
 import { type Address, formatAddress } from '../address.js';
+import { ConnectionError } from '../connection.js';
 import { loginMs } from '../login.js';
 import { type Failure, type Found, type Greeting, greet } from './greeting.js';
 import type { Platform, Timer, Wire } from './platform.js';
@@ -73,7 +74,9 @@ export class Search {
   async #try(address: Address, position: number): Promise<void> {
     const { platform } = this.#options;
     const wire = await platform.open(address, greetMs).catch((error: Error) => {
-      this.#failed({ address, text: error.message, code: isOfTls(error.cause) ? 'tls' : undefined }, position);
+      const details = error instanceof ConnectionError && { refusal: error.refusal, isUnready: error.isSilent };
+      const code = isOfTls(error.cause) ? 'tls' : undefined;
+      this.#failed({ address, text: error.message, code, ...details }, position);
     });
     if (!wire) return;
     if (!this.#done) return wire.close();
@@ -83,7 +86,7 @@ export class Search {
     };
     const limitMs = this.#options.login ? loginMs : greetMs;
     const text = `${formatAddress(address)}: no answer within ${limitMs} ms`;
-    const timer = platform.after(limitMs, () => fail({ address, text }));
+    const timer = platform.after(limitMs, () => fail({ address, text, isUnready: true }));
     this.#wires.set(wire, timer);
     greet(wire, this.#options, (result) => {
       timer.cancel();

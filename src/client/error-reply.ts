@@ -1,0 +1,36 @@
+/** Parses `ERR code text` and `UNKNOWN code text`. Callers branch on the result, never on the text. */
+import { messages } from '../protocol/commands.js';
+
+export interface ErrorReply {
+  /** The whole reply, to show to the user. */
+  readonly line: string;
+  /** `ERR`: nothing happened. `UNKNOWN`: the command may have taken effect. */
+  readonly definite: boolean;
+  readonly code: string;
+  readonly text: string;
+  /** Tells apart replies that share a code on the wire. */
+  readonly subcode: Subcode | undefined;
+}
+
+/**
+ * - `no-login`: `denied` because the connection has no user, not because its user lacks a permission.
+ * - `not-kept`: `lost` on all members, not only on this one: the reply was too long for the session to keep.
+ * - `closing`: the node closes the connection after this reply, whichever command it answers.
+ */
+type Subcode = 'no-login' | 'not-kept' | 'closing';
+
+/** Only the first clause counts, so that another release may give other advice after it. */
+const begins = (line: string, message: string): boolean => line.startsWith(message.split(/[:;]/)[0]!);
+
+function subcodeOf(line: string): Subcode | undefined {
+  if (begins(line, messages.notLoggedIn)) return 'no-login';
+  if (begins(line, messages.replyLost)) return 'not-kept';
+  return line.endsWith('; closing the connection') ? 'closing' : undefined;
+}
+
+export const isErrorReply = (line: string): boolean => line.startsWith('ERR ') || line.startsWith('UNKNOWN ');
+
+export function parseError(line: string): ErrorReply {
+  const [kind, code = '', ...words] = line.split(' ');
+  return { line, definite: kind === 'ERR', code, text: words.join(' '), subcode: subcodeOf(line) };
+}
