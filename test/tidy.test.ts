@@ -27,7 +27,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   lua: ['env'],
   replica: ['format', 'protocol', 'transport', 'raft', 'log', 'store', 'env'],
   commands: ['format', 'lua', 'protocol', 'store', 'env'],
-  executor: ['server', 'commands', 'replica', 'format', 'lua', 'protocol', 'store', 'env'],
+  executor: ['commands', 'replica', 'format', 'lua', 'protocol', 'store', 'env'],
   server: ['executor', 'commands', 'replica', 'protocol', 'transport', 'raft', 'log', 'store', 'env'],
   client: ['protocol'],
   reader: ['format', 'kernel'],
@@ -95,21 +95,18 @@ describe('imports', () => {
     expect(importCircles(filesUnder(folder, '.ts'))).toEqual([]);
   });
 
-  it('go in no circle of types either, except in the simulated world and the front of the twin', () => {
-    const files = [...sources, ...tools].filter(
-      (path) => !/^src\/(sim\/(world|socket)\.ts|store\/twin\/front\/)/.test(path),
-    );
+  /** Each of these files lists the parts of one layer. A part reaches the others through it, and imports its type. */
+  const composing = ['src/replica/host.ts', 'src/replica/replica.ts', 'src/executor/executor.ts', 'src/server/node.ts'];
+
+  it('go in no other circle of types, except in the simulated world and the front of the twin', () => {
+    const others = /^src\/(sim\/(world|socket)\.ts|store\/twin\/front\/)/;
+    const files = [...sources, ...tools].filter((path) => !composing.includes(path) && !others.test(path));
     expect(importCircles(files, { withTypes: true })).toEqual([]);
   });
 
-  describe('in the layers of a node', () => {
-    const files = sources.filter((path) => ['replica', 'commands', 'executor', 'server'].includes(folderOf(path)));
-
-    it('lead from no part to the files that compose the parts', () => {
-      const composing = ['src/replica/replica.ts', 'src/server/node.ts', 'src/server/main.ts'];
-      const ofParts = files.filter((path) => !composing.includes(path)).flatMap(importsOf);
-      expect(ofParts.filter((found) => composing.includes(fileOf(found)))).toEqual([]);
-    });
+  it('take only types from a file that composes a layer, except to compose the next one', () => {
+    const values = imports.filter((found) => !found.typeOnly && composing.includes(fileOf(found)));
+    expect([...new Set(values.map(({ path }) => path))]).toEqual(['src/server/main.ts', 'src/server/node.ts']);
   });
 
   it('have a layer for every folder', () => {
@@ -129,7 +126,6 @@ describe('a folder', () => {
   /** The main file, where it has another name than the folder. */
   const mains: Readonly<Record<string, string>> = {
     lua: 'compiler',
-    executor: 'dispatcher',
     server: 'node',
     protocol: 'commands',
     bench: 'bench',

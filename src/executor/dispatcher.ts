@@ -1,10 +1,10 @@
 /**
- * The executor, on the node that was asked. The front hands it a *run*: consecutive requests of one connection, which
+ * The front hands the node that was asked a *run*: consecutive requests of one connection, which
  * it holds until they are answered. Each request goes one of these ways:
  *
  *     reading.ts     it cannot write: here, behind the read barrier
  *     forwarder.ts   in a batch to the leader (leader.ts), whose round (round.ts) this node then applies
- *     optimistic/    it is too long for either or has too many words (bulk.ts), or the data version has no rounds
+ *     optimistic/    it is too long for either or has too many words (bulk.ts)
  *
  * Requests that follow each other go together. When one comes back unexecuted, the rest of its run does too. A
  * blocking command that has found nothing waits here (waiters.ts), and then goes alone.
@@ -13,40 +13,26 @@
  * after it has taken effect and before its reply.
  */
 
-import type { Answers, Message, Surroundings } from '../commands/keyspace.js';
-import { type Encoding, encodeFor, lineReply } from '../commands/replies/line-reply.js';
-import { encode, Failure, maxReplyBytes, type Reply, Status, sizeOf } from '../commands/replies/reply.js';
+import type { Message } from '../commands/keyspace.js';
+import { type Encoding, encodeFor } from '../commands/replies/line-reply.js';
+import { encode, Failure, maxReplyBytes, type Reply, sizeOf } from '../commands/replies/reply.js';
 import { commandNamed } from '../commands/table/lookup.js';
-import type { Client } from '../server/clients/client.js';
-import type { Sequenced, Submitted } from '../server/clients/submitted.js';
-import type { RedisHost } from '../server/requests/host.js';
-import { carryOut } from '../server/requests/requests.js';
-import { lookUp } from '../server/requests/server-calls.js';
 import { PackedWords, takeInSlices } from '../store/packed-words.js';
-import { ROUND_VERSION } from '../store/rounds.js';
 import { repliedTo } from '../store/session-record.js';
+import type { Sequenced } from '../store/store.js';
 import { type Replies, splitReplies } from './bulk.js';
 import { blockingKeysOf, callOf, execOf, noScript, onlyReads, type Place, type Words } from './calls.js';
-import { failure } from './errors.js';
-import { type Forwarder, failed } from './forwarder.js';
+import type { Client, Submitted } from './client.js';
+import { failure, Undecided } from './errors.js';
+import type { Executor } from './executor.js';
+import { failed } from './forwarder.js';
 import { listings } from './listing/listing.js';
-import type { OptimisticRunner, Origin } from './origin.js';
 import { pause } from './pause.js';
-import type { Reading } from './reading.js';
-import {
-  blockedIn,
-  type Call,
-  type Commit,
-  noProgress,
-  noWrites,
-  type Progress,
-  type Result,
-  type Run,
-} from './request.js';
+import { blockedIn, type Call, noProgress, noWrites, type Progress, type Result, type Run } from './request.js';
 import { execTooLong } from './run-request.js';
-import type { Scripts } from './scripts/scripts.js';
 import { maxWeight, waitOf } from './wait.js';
-import { clientLeft, type Waiters } from './waiters.js';
+import { clientLeft } from './waiters.js';
+import { Repeated } from './write-path.js';
 
 /** So many messages share a round trip to the other members. */
 const publishedTogether = 256;
@@ -55,19 +41,6 @@ const bytesInRow = 256 * 1024;
 const commandBytes = 64;
 /** A run pauses while its client does not read, and checks again at this interval. */
 const cloggedMs = 5;
-
-export interface DispatcherHost extends RedisHost {
-  readonly scripts: Scripts;
-  readonly reading: Reading;
-  readonly waiters: Waiters;
-  readonly forwarder: Pick<Forwarder, 'submit'>;
-  readonly optimistic: OptimisticRunner;
-  readonly freeSpace: { readonly refuses: 'all' | 'data' | undefined };
-  readonly connections: RedisHost['connections'] & { disconnect(client: Client): void };
-}
-
-/** The line that a session has kept for a sequence. The request has had no effect this time. */
-class Repeated extends Status {}
 
 const encodeReply = (encoding: Encoding, reply: Reply): string =>
   reply instanceof Repeated ? `${reply.text}\n` : encodeFor(encoding, reply);
@@ -78,13 +51,13 @@ function asReply(error: unknown): Failure {
   throw error;
 }
 
-export class Dispatcher implements Origin {
-  readonly #host: DispatcherHost;
+export class Dispatcher {
+  readonly #executor: Executor;
   /** Without those whose clients are blocked. */
   #runs = 0;
 
-  constructor(host: DispatcherHost) {
-    this.#host = host;
+  constructor(executor: Executor) {
+    this.#executor = executor;
   }
 
   get isIdle(): boolean {
@@ -93,7 +66,7 @@ export class Dispatcher implements Origin {
 
   /** Resolves with the last replies. Earlier ones leave at once, so the client works on them during the next round. */
   async execute(client: Client, requests: readonly Submitted[]): Promise<string> {
-    const { meters } = this.#host;
+    const { meters } = this.#executor.replica;
     let text = '';
     this.#runs++;
     try {
@@ -121,14 +94,16 @@ export class Dispatcher implements Origin {
   }
 
   async #writeAhead(client: Client, text: string): Promise<void> {
-    const { connections, env } = this.#host;
+    const { env } = this.#executor.replica;
+    const { connections } = this.#executor.server;
     for (let bytes = text; !connections.writeAhead(client, bytes); bytes = '')
       await new Promise<void>((resolve) => env.timers.after(cloggedMs, resolve));
   }
 
   /** The reply to a call that has found nothing. Undefined: its client has left, and its later requests are dropped. */
   async #wait(client: Client, { sequenced, blocked }: Call): Promise<readonly Reply[] | undefined> {
-    const { waiters, connections } = this.#host;
+    const { waiters } = this.#executor;
+    const { connections } = this.#executor.server;
     const waiter = waiters.add(client, blocked!);
     let last: Reply | undefined;
     try {
@@ -158,7 +133,8 @@ export class Dispatcher implements Origin {
   /** The bytes of a reply that this node has decided. A session keeps it, so that a late copy gets it too. */
   async #withoutEffects(client: Client, reply: Reply, sequenced: Sequenced | undefined): Promise<string> {
     if (!sequenced) return encodeReply(client, reply);
-    return encodeReply(client, (await this.commit({ ...noWrites, sequenced }, reply, client))!);
+    const kept = await this.#executor.writePath.submitCommit({ ...noWrites, sequenced }, reply, client);
+    return encodeReply(client, kept!);
   }
 
   /** The requests from `first` on that can go together. None: that request has to go alone. */
@@ -169,7 +145,7 @@ export class Dispatcher implements Origin {
       const { name } = commandNamed(words[0]!)!;
       if (name === 'exec' || (!sequenced && this.#isListing(client, name))) break;
       if (packed && at > first) break;
-      const call = callOf(requests[at]!, this.#host.scripts);
+      const call = callOf(requests[at]!, this.#executor.scripts);
       if (call instanceof Failure) break;
       calls.push(call);
       if (packed) break;
@@ -179,22 +155,27 @@ export class Dispatcher implements Origin {
 
   /** A listing on its own takes as many slices as it needs, where a call would be too long. */
   #isListing({ identity }: Client, name: string): boolean {
-    return name === 'dbsize' ? this.#host.users.permissionsOf(identity) !== 'all' : Object.hasOwn(listings, name);
+    return name === 'dbsize'
+      ? this.#executor.replica.users.permissionsOf(identity) !== 'all'
+      : Object.hasOwn(listings, name);
   }
 
   /** The bytes of the reply to an EXEC, a listing, or a script that is unknown here or has wrong arguments. */
   async #alone(client: Client, request: Submitted): Promise<string> {
-    const host = this.#host;
+    const executor = this.#executor;
     const { words, packed, sequenced } = request;
     const { name } = commandNamed(words[0]!)!;
     try {
       if (name === 'exec') return await this.#exec(client, request);
       if (Object.hasOwn(listings, name)) {
         const all = packed ? await takeInSlices(new PackedWords(packed.bytes), this.#pause) : words;
-        return encodeReply(client, await listings[name]!(all, host, host.users.permissionsOf(client.identity)));
+        return encodeReply(
+          client,
+          await listings[name]!(all, executor, executor.replica.users.permissionsOf(client.identity)),
+        );
       }
-      if (callOf(request, host.scripts) === noScript) await host.scripts.catchUp();
-      const call = callOf(request, host.scripts);
+      if (callOf(request, executor.scripts) === noScript) await executor.scripts.catchUp();
+      const call = callOf(request, executor.scripts);
       if (call instanceof Failure) return await this.#withoutEffects(client, call, sequenced);
       return (await this.#complete(client, client, call)) as string;
     } catch (error) {
@@ -202,7 +183,7 @@ export class Dispatcher implements Origin {
     }
   }
 
-  readonly #pause = (): Promise<void> => pause(this.#host);
+  readonly #pause = (): Promise<void> => pause(this.#executor.replica);
 
   async #complete(client: Client, encoding: Encoding | undefined, call: Call): Promise<Reply> {
     const calls = [call];
@@ -230,7 +211,10 @@ export class Dispatcher implements Origin {
     let reply: Reply;
     try {
       if (stop !== 'overrun') {
-        const more = stop === 'asks' ? { answers: await this.answer(details, call.answers) } : { needsSources: true };
+        const more =
+          stop === 'asks'
+            ? { answers: await this.#executor.server.resolveServerCalls(details, call.answers) }
+            : { needsSources: true };
         calls[0] = { ...call, ...more };
         return replies;
       }
@@ -250,7 +234,8 @@ export class Dispatcher implements Origin {
   /** Does for a bulk call what a round does first: a session may have its reply already, and then it must not block. */
   async #beginBulk({ sequenced }: Call): Promise<Progress> {
     if (!sequenced) return noProgress('overrun');
-    const { store, reading } = this.#host;
+    const { reading } = this.#executor;
+    const { store } = this.#executor.replica;
     const earlier = await reading.behindBarrier(({ logTime }) =>
       repliedTo(store.session(sequenced.session, logTime), sequenced),
     );
@@ -259,7 +244,8 @@ export class Dispatcher implements Origin {
 
   /** Whether a new call will probably block: its keys are absent or very many, or older waiters come first. */
   #willWait(call: Call): boolean {
-    const { store, waiters, options } = this.#host;
+    const { waiters } = this.#executor;
+    const { store, options } = this.#executor.replica;
     const keys = blockingKeysOf(call);
     if (!keys || call.sequenced || store.loading || options.read === 'stale') return false;
     if (keys.length > maxWeight) return true;
@@ -267,23 +253,23 @@ export class Dispatcher implements Origin {
   }
 
   /**
-   * Without rounds, or while the disks are full, only a call that turns out to write goes on from here. The same holds
-   * for one that `willWait`, so that idle workers add nothing to the log.
+   * While the disks are full, only a call that turns out to write goes on from here. The same holds for one that
+   * `willWait`, so that idle workers add nothing to the log.
    */
   async #send(run: Run & { readonly tasks: readonly Call[] }, willWait: boolean): Promise<Progress> {
-    const { reading, forwarder, freeSpace, versions, users } = this.#host;
-    if (versions.active >= ROUND_VERSION && !freeSpace.refuses && !willWait && !run.tasks.every(onlyReads))
-      return forwarder.submit(run);
-    const progress = await reading.run(run, users.permissionsOf(run.identity));
+    const executor = this.#executor;
+    const { freeSpace, users } = executor.replica;
+    if (!executor.writePath.triesLocally && !freeSpace.refuses && !willWait && !run.tasks.every(onlyReads))
+      return executor.writePath.submit(run);
+    const progress = await executor.reading.run(run, users.permissionsOf(run.identity));
     if (progress.stop !== 'writes' || progress.replies.length > 0) return progress;
-    const first = { ...run, tasks: run.tasks.slice(0, 1) };
-    if (freeSpace.refuses === 'all') return failed(first, failure('diskFull'));
-    if (versions.active >= ROUND_VERSION) return forwarder.submit(run);
-    return run.tasks[0]!.sequenced ? failed(first, failure('oldVersion')) : noProgress('overrun');
+    if (freeSpace.refuses === 'all') return failed({ ...run, tasks: run.tasks.slice(0, 1) }, failure('diskFull'));
+    return executor.writePath.submit(run);
   }
 
   async #runOptimistically(client: Client, { program, watched, answers, sequenced, bulk }: Call): Promise<Result> {
-    const { optimistic, users } = this.#host;
+    const { optimistic } = this.#executor;
+    const { users } = this.#executor.replica;
     const permissions = users.permissionsOf(client.identity);
     const result = await optimistic.run({ program, watched, answers, permissions, bulk }, client, sequenced);
     if (!(result.reply instanceof Repeated)) await this.publish(result.messages);
@@ -292,7 +278,7 @@ export class Dispatcher implements Origin {
 
   /** Sends messages in their order. */
   async publish(messages: readonly Message[]): Promise<void> {
-    const { pubsub } = this.#host;
+    const { pubsub } = this.#executor.server;
     for (let at = 0; at < messages.length; at += publishedTogether) {
       // A node without peers waits for nothing else here.
       if (at > 0) await this.#pause();
@@ -305,7 +291,7 @@ export class Dispatcher implements Origin {
 
   /** All that concerns keys is one call. Then the node answers the other commands, each in its place. */
   async #exec(client: Client, request: Submitted): Promise<string> {
-    const { scripts } = this.#host;
+    const { scripts } = this.#executor;
     let exec = await execOf(request, scripts, this.#pause);
     if (exec.places.includes(noScript)) {
       await scripts.catchUp();
@@ -316,13 +302,14 @@ export class Dispatcher implements Origin {
     // From a thread.
     if (typeof reply === 'string') return this.#withOwnAnswers(client, places, splitReplies(reply));
     if (Array.isArray(reply)) return this.#withOwnAnswers(client, places, listed(reply));
-    const isDone = reply instanceof Failure && reply.text === execTooLong.text;
+    // The leader and threads know the outcome. Their UNKNOWN says that the EXEC took effect, and its reply is too long.
+    const isDone = reply instanceof Failure && reply.code === 'UNKNOWN' && !(reply instanceof Undecided);
     if (isDone) await this.#withOwnAnswers(client, places, listed([]));
     return encodeReply(client, reply);
   }
 
   async #withOwnAnswers(client: Client, places: readonly Place[], replies: Replies): Promise<string> {
-    const answer = (words: Words) => carryOut({ node: this.#host, client, words });
+    const answer = (words: Words) => this.#executor.server.carryOut(client, words);
     let { bytes } = replies;
     let inRow = 0;
     let text = `*${places.length}\r\n`;
@@ -343,27 +330,6 @@ export class Dispatcher implements Origin {
       inRow = 0;
     }
     return bytes > maxReplyBytes ? encode(execTooLong, false) : text;
-  }
-
-  // For the optimistic path
-
-  behindBarrier<T>(read: (surroundings: Surroundings) => T): Promise<T> {
-    return this.#host.reading.behindBarrier(read);
-  }
-
-  async commit(commit: Omit<Commit, 'line'>, reply: Reply, client: Client): Promise<Reply | undefined> {
-    const { forwarder, versions } = this.#host;
-    if (versions.active < ROUND_VERSION) return failure('oldVersion');
-    const tasks = [{ ...commit, line: commit.sequenced ? lineReply(reply, client.isRaw) : '' }];
-    const [outcome] = (await forwarder.submit({ identity: client.identity, encoding: undefined, tasks })).replies;
-    if (typeof outcome === 'string') return new Repeated(outcome);
-    if (outcome instanceof Status) return reply;
-    // A commit that writes nothing comes back if the disks have no space even for that.
-    return outcome === null ? undefined : (outcome ?? failure('diskFull'));
-  }
-
-  answer(serverCalls: readonly string[], earlier: Answers | undefined): Promise<Answers> {
-    return lookUp(this.#host, serverCalls, earlier);
   }
 }
 

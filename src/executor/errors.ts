@@ -8,7 +8,9 @@ import { type GiveUp, MAX_RECORD_BYTES } from '../store/store.js';
 
 const texts = respTexts();
 
-export const failure = (name: MessageName): Failure => new Failure(texts[messageNames.indexOf(name)]!.slice(1));
+const textOf = (name: MessageName): string => texts[messageNames.indexOf(name)]!.slice(1);
+
+export const failure = (name: MessageName): Failure => new Failure(textOf(name));
 
 const refusals: Readonly<Record<GiveUp, MessageName>> = {
   'no-leader': 'noLeader',
@@ -21,8 +23,14 @@ const refusals: Readonly<Record<GiveUp, MessageName>> = {
 /** The error of a request that has had no effect, and never will. */
 export const refusedFor = (why: GiveUp): Failure => failure(refusals[why]);
 
-/** The error of a request that may still take effect. */
-export const unknownFor = (why: GiveUp): Failure => failure(why === 'stopping' ? 'stoppingUnknown' : 'writeTimeout');
+/** The error of a request whose outcome this node has not learned. */
+export class Undecided extends Failure {}
+
+export const unknownFor = (why: GiveUp): Failure =>
+  new Undecided(textOf(why === 'stopping' ? 'stoppingUnknown' : 'writeTimeout'));
+
+/** The outcome is part of a snapshot that this node has loaded. */
+export const writeLost = new Undecided(textOf('writeLost'));
 
 export const malformed = new Failure('ERR the leader could not read the request; nothing was done');
 

@@ -9,12 +9,11 @@ import type { Message } from '../commands/keyspace.js';
 import { encodeFor } from '../commands/replies/line-reply.js';
 import { type Failure, Status } from '../commands/replies/reply.js';
 import { HEADER_BYTES } from '../format/format.js';
-import type { PartHost } from '../replica/host.js';
-import type { Outbox } from '../replica/outbox.js';
 import { readRound } from '../store/rounds.js';
 import type { GiveUp } from '../store/store.js';
 import { BatchWriter, readResults, splitResults } from './batch.js';
-import { failure, malformed, refusedFor, tooLarge, unknownFor } from './errors.js';
+import { malformed, refusedFor, tooLarge, unknownFor, writeLost } from './errors.js';
+import type { Executor } from './executor.js';
 import { noProgress, type Progress, type Run } from './request.js';
 
 /** So many batches may be undecided, with about as many tasks as a round takes: plain entries wait behind them. */
@@ -23,12 +22,6 @@ const maxTasks = 512;
 /** A batch ends with the task that reaches this many bytes. */
 const enoughBytes = 1024 ** 2;
 
-export interface ForwarderHost extends PartHost {
-  readonly lease: { readonly pausesWrites: boolean };
-  readonly outbox: Pick<Outbox, 'add'>;
-  readonly dispatcher: { publish(messages: readonly Message[]): Promise<void> };
-}
-
 interface Waiting {
   run: Run;
   readonly since: number;
@@ -36,7 +29,7 @@ interface Waiting {
 }
 
 export class Forwarder {
-  readonly #host: ForwarderHost;
+  readonly #executor: Executor;
   #waiting: Waiting[] = [];
   #batches = 0;
   #tasks = 0;
@@ -47,16 +40,16 @@ export class Forwarder {
   #hasAnswered = false;
   #isStopped = false;
 
-  constructor(host: ForwarderHost) {
-    this.#host = host;
+  constructor(executor: Executor) {
+    this.#executor = executor;
   }
 
   /** Resolves with at least one reply, or with the reason why the leader has returned the first task. */
   submit(run: Run): Promise<Progress> {
     return new Promise((resolve) => {
-      this.#waiting.push({ run, since: this.#host.now(), resolve });
+      this.#waiting.push({ run, since: this.#executor.replica.now(), resolve });
       if (this.#isStopped) this.stop();
-      this.#host.wake();
+      this.#executor.replica.wake();
     });
   }
 
@@ -68,11 +61,11 @@ export class Forwarder {
   }
 
   /** During a write lease, only commits go on. */
-  readonly #mayGo = ({ run }: Waiting): boolean => !this.#host.lease.pausesWrites || 'checks' in run.tasks[0]!;
+  readonly #mayGo = ({ run }: Waiting): boolean => !this.#executor.lease.pausesWrites || 'checks' in run.tasks[0]!;
 
   get canSeal(): boolean {
     const hasSpace = this.#batches < maxBatches && this.#tasks < maxTasks;
-    return hasSpace && this.#waiting.some(this.#mayGo) && !this.#host.store.loading;
+    return hasSpace && this.#waiting.some(this.#mayGo) && !this.#executor.replica.store.loading;
   }
 
   /** Puts waiting runs into the outbox. Returns the number of their tasks. */
@@ -99,7 +92,7 @@ export class Forwarder {
   }
 
   #send(writer: BatchWriter, runs: readonly Waiting[]): void {
-    const { store, outbox } = this.#host;
+    const { store, outbox } = this.#executor.replica;
     const { origin, sequence } = store.sealBatch();
     const record = writer.finish({ origin, sequence });
     const { tasks } = writer;
@@ -121,7 +114,8 @@ export class Forwarder {
         this.#tasks -= tasks;
         if (!isGivenUp) this.#answer(runs, results);
         // Its clients have got UNKNOWN, but it has taken effect.
-        else if (results) void this.#host.dispatcher.publish(results.flatMap((one, at) => messagesOf(runs[at]!, one)));
+        else if (results)
+          void this.#executor.dispatcher.publish(results.flatMap((one, at) => messagesOf(runs[at]!, one)));
       },
     });
   }
@@ -131,7 +125,7 @@ export class Forwarder {
     const returned: Waiting[] = [];
     runs.forEach((waiting, at) => {
       const progress = results?.[at];
-      if (!progress) fail(waiting, results ? malformed : failure('writeLost'));
+      if (!progress) fail(waiting, results ? malformed : writeLost);
       else if (progress.replies.length === 0 && progress.stop === 'later') returned.push(waiting);
       else waiting.resolve(progress);
     });
@@ -142,7 +136,7 @@ export class Forwarder {
 
   /** The round at this index has taken effect, and decides batches of this node. */
   applied(index: number): void {
-    const { log } = this.#host;
+    const { log } = this.#executor.replica;
     if (index < log.firstIndex() || this.#origin === undefined) return;
     const { origins, results } = readRound(log.entries(index, index, 1)[0]!.bytes)!;
     const texts = splitResults(results);

@@ -11,24 +11,16 @@
  */
 
 import { hasTrash } from '../commands/collections/trash.js';
-import type { Surroundings } from '../commands/keyspace.js';
 import type { Proposal } from '../raft/types.js';
-import type { Consensus } from '../replica/consensus.js';
-import type { PartHost } from '../replica/host.js';
 import { ROUND_VERSION } from '../store/rounds.js';
 import { headOf, isBatch, originOf, readBatch } from './batch.js';
+import type { Executor } from './executor.js';
 import { minPrecheckBytes, Precheck } from './precheck.js';
-import { Round, type RoundHost } from './round.js';
+import { Round } from './round.js';
 import { Slice } from './slice.js';
 
-export interface LeaderHost extends PartHost, Omit<RoundHost, 'env'> {
-  readonly consensus: Pick<Consensus, 'propose' | 'proposeRound'>;
-  readonly snapshots: { readonly loading: boolean };
-  readonly cursors: Surroundings['cursors'];
-}
-
 export class Leader {
-  readonly #host: LeaderHost;
+  readonly #executor: Executor;
   /** Batches and plain entries, in the order of their arrival. */
   #waiting: Proposal[] = [];
   #term = 0;
@@ -39,8 +31,8 @@ export class Leader {
   #isTrashDue = false;
   #precheck: Precheck | undefined;
 
-  constructor(host: LeaderHost) {
-    this.#host = host;
+  constructor(executor: Executor) {
+    this.#executor = executor;
   }
 
   get isWaiting(): boolean {
@@ -54,7 +46,7 @@ export class Leader {
 
   /** Each state gets one round at most, so a round that cannot be appended is not tried again and again. */
   get #hasTrash(): boolean {
-    const { raft, store, snapshots, versions, freeSpace } = this.#host;
+    const { raft, store, snapshots, versions, freeSpace } = this.#executor.replica;
     if (raft?.role !== 'leader' || snapshots.loading || versions.active < ROUND_VERSION) return false;
     if (freeSpace.accepted.deletionBytes === 0) return false;
     if (this.#askedAt !== store.applied) this.#isTrashDue = hasTrash(store);
@@ -63,12 +55,12 @@ export class Leader {
   }
 
   get #hasLostTerm(): boolean {
-    const { raft } = this.#host;
+    const { raft } = this.#executor.replica;
     return raft?.role !== 'leader' || raft.term !== this.#term;
   }
 
   get #isApplied(): boolean {
-    const { raft, store, snapshots } = this.#host;
+    const { raft, store, snapshots } = this.#executor.replica;
     return !snapshots.loading && store.applied === raft!.lastIndex;
   }
 
@@ -85,7 +77,7 @@ export class Leader {
   /** Takes a batch or a plain entry of the present term. It may fill in the header of the record. */
   add(entry: Proposal): void {
     if (this.#hasLostTerm) this.#waiting = [];
-    this.#term = this.#host.raft!.term;
+    this.#term = this.#executor.replica.raft!.term;
     this.#waiting.push(entry);
   }
 
@@ -100,14 +92,15 @@ export class Leader {
     }
     this.#takeInOrder((entry) => {
       if (isBatch(entry.record)) return false;
-      this.#host.consensus.propose(entry);
+      this.#executor.replica.consensus.propose(entry);
       return true;
     });
   }
 
   /** Works on the first large batch, unless that is a duplicate. False: the round can begin. */
   #advancePrecheck(): boolean {
-    const { store, scripts, env } = this.#host;
+    const { scripts } = this.#executor;
+    const { store, env } = this.#executor.replica;
     const large = this.#waiting.find(({ record }) => record.length >= minPrecheckBytes && isBatch(record));
     if (!large) return false;
     const { origin, sequence } = headOf(large.record);
@@ -120,13 +113,14 @@ export class Leader {
   }
 
   #runRound(): void {
-    const { consensus, env, cursors, versions } = this.#host;
+    const { cursors } = this.#executor;
+    const { consensus, env, versions } = this.#executor.replica;
     const precheck = this.#precheck;
     this.#precheck = undefined;
     // No node sends a batch before it has applied this version.
     if (versions.active < ROUND_VERSION) this.#waiting = this.#waiting.filter(({ record }) => !isBatch(record));
     consensus.proposeRound((logTime, wallTime) => {
-      const round = new Round(this.#host, { logTime, wallTime, random: env.random, cursors });
+      const round = new Round(this.#executor, { logTime, wallTime, random: env.random, cursors });
       if (this.#hasTrash) round.freeTrash(this.#reportDamage);
       this.#isTrashDue = false;
       this.#takeInOrder(({ record }) => {
@@ -139,7 +133,7 @@ export class Leader {
   }
 
   readonly #reportDamage = ({ message }: Error): void =>
-    this.#host.options.log('warn', `the memory of a deleted collection cannot be freed: ${message}`, {
+    this.#executor.replica.options.log('warn', `the memory of a deleted collection cannot be freed: ${message}`, {
       event: 'collection.damaged',
     });
 

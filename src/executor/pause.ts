@@ -1,26 +1,23 @@
-/** Work on the arguments of a command that the node answers. There may be a million, so it pauses for other clients. */
+/** Work on the arguments of a command. There may be a million, so it pauses for other clients. */
 
 import type { Env } from '../env/env.js';
 
 /** Some milliseconds. */
 export const itemsInRow = 4_096;
 
-interface Host {
-  readonly env: Pick<Env, 'timers'>;
-}
-
 /** Lets the node's loop, and other clients, run. */
-export const pause = ({ env }: Host): Promise<void> => new Promise((resolve) => env.timers.defer(resolve));
+export const pause = ({ env }: { readonly env: Env }): Promise<void> =>
+  new Promise((resolve) => env.timers.defer(resolve));
 
 /** The results of `work` on consecutive slices of the items. The first one begins before this returns. */
 export async function inSlices<T, R>(
-  host: Host,
+  node: { readonly env: Env },
   items: readonly T[],
   work: (some: readonly T[]) => readonly R[] | Promise<readonly R[]>,
 ): Promise<R[]> {
   const results: R[] = [];
   for (let at = 0; at < items.length; at += itemsInRow) {
-    if (at > 0) await pause(host);
+    if (at > 0) await pause(node);
     results.push(...(await work(items.slice(at, at + itemsInRow))));
   }
   return results;

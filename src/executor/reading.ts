@@ -6,18 +6,10 @@
 
 import { type Allowed, Keyspace, type Surroundings } from '../commands/keyspace.js';
 import { encodeFor } from '../commands/replies/line-reply.js';
-import type { PartHost } from '../replica/host.js';
-import type { ReadBarrier } from '../replica/read-barrier.js';
-import type { LogTime } from '../replica/time/log-time.js';
 import { refusedFor } from './errors.js';
+import type { Executor } from './executor.js';
 import { type Call, noProgress, type Progress, type Run } from './request.js';
 import { runCall, Slice } from './slice.js';
-
-export interface ReadingHost extends PartHost {
-  readonly reads: Pick<ReadBarrier, 'add'>;
-  readonly consensus: { readonly logTime: Pick<LogTime, 'wallAt'> };
-  readonly cursors: Surroundings['cursors'];
-}
 
 type Read<T> = (surroundings: Surroundings, slice: Slice) => T;
 
@@ -27,21 +19,21 @@ interface Job {
 }
 
 export class Reading {
-  readonly #host: ReadingHost;
+  readonly #executor: Executor;
   /** Past the barrier. */
   #ready: Job[] = [];
   #isStopped = false;
 
-  constructor(host: ReadingHost) {
-    this.#host = host;
+  constructor(executor: Executor) {
+    this.#executor = executor;
   }
 
   /** Reads once this node has applied all that was committed before. Rejects with a Failure. */
   behindBarrier<T>(read: Read<T>, showsTime = true): Promise<T> {
     return new Promise((resolve, reject) => {
       if (this.#isStopped) throw refusedFor('stopping');
-      this.#host.reads.add({
-        since: this.#host.now(),
+      this.#executor.replica.reads.add({
+        since: this.#executor.replica.now(),
         showsTime,
         passed: () => this.#ready.push({ read: (...given) => resolve(read(...given)), reject }),
         failed: (why) => reject(refusedFor(why)),
@@ -54,14 +46,15 @@ export class Reading {
     return new Promise((resolve, reject) => {
       if (this.#isStopped) throw refusedFor('stopping');
       this.#ready.push({ read: (...given) => resolve(read(...given)), reject });
-      this.#host.wake();
+      this.#executor.replica.wake();
     });
   }
 
   /** Runs a slice of the reads that are due. Returns false if there were none. */
   proceed(): boolean {
     if (this.#ready.length === 0) return false;
-    const { env, store, cursors, consensus } = this.#host;
+    const { cursors } = this.#executor;
+    const { env, store, consensus } = this.#executor.replica;
     const { applied, logTime } = store;
     const surroundings = { logTime, wallTime: consensus.logTime.wallAt(applied), random: env.random, cursors };
     const slice = new Slice(env.clock);
@@ -82,7 +75,7 @@ export class Reading {
   /** Runs the first calls of a run, up to one that writes. */
   run({ encoding, tasks }: Run, permissions: Allowed): Promise<Progress> {
     return this.behindBarrier((surroundings, slice) => {
-      const keyspace = new Keyspace(this.#host.store, surroundings);
+      const keyspace = new Keyspace(this.#executor.replica.store, surroundings);
       const progress = noProgress();
       for (const call of tasks as readonly Call[]) {
         if (call.sequenced) return { ...progress, stop: 'writes' };

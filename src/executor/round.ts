@@ -16,17 +16,15 @@ import { type Allowed, type Changes, Keyspace, type Surroundings } from '../comm
 import { encodeFor, lineReply } from '../commands/replies/line-reply.js';
 import { packedValues } from '../commands/replies/packed.js';
 import { ok, type Reply, sizeOf } from '../commands/replies/reply.js';
-import type { Env } from '../env/env.js';
 import type { Proposal } from '../raft/types.js';
-import type { Users } from '../replica/users/users.js';
 import { ceilingOf, excessIn, Quarters, RESERVE_VERSION } from '../store/reserve.js';
 import { type Effect, effectBytes, RoundWriter } from '../store/rounds.js';
 import { repliedTo, sessionSize, withReply } from '../store/session-record.js';
-import { MAX_RECORD_BYTES, type Sequenced, type Store } from '../store/store.js';
-import type { SpaceFor } from '../transport/types.js';
+import { MAX_RECORD_BYTES, type Sequenced } from '../store/store.js';
 import { encodedBytes, headOf, originOf, ResultWriter, readBatch } from './batch.js';
 import { effectsOf, RoundPages } from './effects.js';
 import { failure, malformed, tooLarge } from './errors.js';
+import type { Executor } from './executor.js';
 import { type EncodedEffects, effectsAt, readsHold } from './optimistic/commit.js';
 import type { Precheck } from './precheck.js';
 import { type Commit, noProgress, type Progress, type Run, type Stop, type Task } from './request.js';
@@ -44,15 +42,6 @@ const maxReplyValues = 50_000;
 /** Pages of trash that one round frees: about two milliseconds. */
 const maxFreedPages = 512;
 
-export interface RoundHost {
-  readonly env: Pick<Env, 'clock'>;
-  readonly store: Store;
-  readonly users: Pick<Users, 'permissionsOf'>;
-  readonly versions: { readonly active: number };
-  readonly freeSpace: { readonly accepted: SpaceFor };
-  readonly scripts: { readonly kept: { source(digest: string): string | undefined } };
-}
-
 /** A task that has run, and may still be taken back. */
 interface Done {
   /** As `Progress` has it. */
@@ -69,7 +58,7 @@ interface Noted {
 }
 
 export class Round {
-  readonly #host: RoundHost;
+  readonly #executor: Executor;
   readonly #keyspace: Keyspace;
   readonly #slice: Slice;
   readonly #writer: RoundWriter;
@@ -85,12 +74,12 @@ export class Round {
   #usedBytes: number;
   readonly #limitBytes: number;
 
-  constructor(host: RoundHost, surroundings: Surroundings) {
-    const { store } = host;
+  constructor(executor: Executor, surroundings: Surroundings) {
+    const { store } = executor.replica;
     const { logicalBytes, limitBytes } = store.stats();
-    this.#host = host;
+    this.#executor = executor;
     this.#keyspace = new Keyspace(store, surroundings);
-    this.#slice = new Slice(host.env.clock);
+    this.#slice = new Slice(executor.replica.env.clock);
     this.#writer = new RoundWriter(store.applied, store.crc32c);
     this.#usedBytes = logicalBytes;
     this.#limitBytes = limitBytes;
@@ -110,7 +99,7 @@ export class Round {
 
   /** Frees pages of dropped collections. Only before the first batch, whose requests may wipe them. */
   freeTrash(report: (error: Error) => void): void {
-    const { store, freeSpace } = this.#host;
+    const { store, freeSpace } = this.#executor.replica;
     const { deletionBytes } = freeSpace.accepted;
     const effects = freeTrash(store, Math.min(maxFreedPages, deletionBytes / 256), report);
     this.#hasFreed = effects.length > 0 && effectBytes(effects) <= deletionBytes;
@@ -119,7 +108,8 @@ export class Round {
 
   /** Runs a batch. Ignores a duplicate, and one after a gap, which its origin will send again. */
   add(record: Uint8Array, precheck?: Precheck): void {
-    const { store, scripts } = this.#host;
+    const { scripts } = this.#executor;
+    const { store } = this.#executor.replica;
     const { origin, sequence } = headOf(record);
     const name = originOf(record);
     if (sequence !== (this.#sequences.get(name) ?? store.sequenceOf(origin)) + 1) return;
@@ -141,7 +131,7 @@ export class Round {
 
   #run(run: Run): Progress {
     const progress = noProgress();
-    const permissions = this.#host.users.permissionsOf(run.identity);
+    const permissions = this.#executor.replica.users.permissionsOf(run.identity);
     for (const task of run.tasks) {
       const stop = this.#isFull ? 'later' : this.#decideOrRefuse(task, run, permissions, progress);
       if (stop === undefined) continue;
@@ -212,7 +202,7 @@ export class Round {
     for (const { channel, text } of changes.messages) messageBytes += framingBytes + channel.length + text.length;
     const bytes = effectBytes(effects) + (encoded?.bytes ?? 0) + encodedBytes(reply) + messageBytes;
     if (bytes > maxTaskBytes) return tooLarge;
-    const { entryBytes, deletionBytes } = this.#host.freeSpace.accepted;
+    const { entryBytes, deletionBytes } = this.#executor.replica.freeSpace.accepted;
     const space = changes.onlyDeletes ? deletionBytes : entryBytes;
     // What writes nothing needs no entry: the node that was asked can run it.
     if (bytes > space) return encoded || effects.length > 0 ? failure('diskFull') : 'overrun';
@@ -233,7 +223,7 @@ export class Round {
   /** Whether a request may leave the state with so many logical bytes. */
   #fits(usedBytes: number, { growth, quarters }: Changes): boolean {
     if (usedBytes <= ceilingOf(this.#limitBytes, 0, Quarters.none)) return true;
-    const { store, versions } = this.#host;
+    const { store, versions } = this.#executor.replica;
     const share = growth <= 0 ? Quarters.sessions : quarters;
     return versions.active >= RESERVE_VERSION && usedBytes <= ceilingOf(this.#limitBytes, excessIn(store), share);
   }
@@ -245,7 +235,7 @@ export class Round {
   }
 
   #session({ session }: Sequenced): string | undefined {
-    return this.#sessions.get(session) ?? this.#host.store.session(session, this.#keyspace.logTime);
+    return this.#sessions.get(session) ?? this.#executor.replica.store.session(session, this.#keyspace.logTime);
   }
 
   #noted(sequenced: Sequenced, line: string): Noted {

@@ -28,13 +28,11 @@ import { Failure, nullArray, type Reply } from '../commands/replies/reply.js';
 import { answersRead } from '../commands/streams/reading.js';
 import { Stream } from '../commands/streams/stream.js';
 import type { Timer } from '../env/env.js';
-import type { PartHost } from '../replica/host.js';
-import type { Users } from '../replica/users/users.js';
-import type { Client } from '../server/clients/client.js';
 import { ValueType } from '../store/collections.js';
 import { EffectCode, EffectReader, isRound, readRound } from '../store/rounds.js';
+import type { Client } from './client.js';
 import { refusedFor } from './errors.js';
-import type { Reading } from './reading.js';
+import type { Executor } from './executor.js';
 import { runCall, type Slice } from './slice.js';
 import { commandOf, hashOf, maxWeight, type Source, SourceTable, type Wait, weightOf } from './wait.js';
 
@@ -55,12 +53,6 @@ const maxTimerMs = 2 ** 31 - 1;
 
 const streamGone = new Failure('UNBLOCKED the stream key no longer exists');
 export const clientLeft = new Failure('UNBLOCKED the client has closed its side of the connection; nothing was done');
-
-export interface WaitersHost extends PartHost {
-  readonly reading: Pick<Reading, 'again' | 'behindBarrier'>;
-  readonly users: Pick<Users, 'permissionsOf'>;
-  readonly connections: { readOn(client: Client): void };
-}
 
 /** What a waiter needs of one key. */
 interface Need extends Pick<Wait, 'type' | 'group'>, Pick<Source, 'key' | 'after'> {}
@@ -137,7 +129,7 @@ class Preview {
 }
 
 export class Waiters {
-  readonly #host: WaitersHost;
+  readonly #executor: Executor;
   readonly #byClient = new Map<Client, Waiter>();
   readonly #wide = new Set<Waiter>();
   /** Of all their tables. */
@@ -160,8 +152,8 @@ export class Waiters {
   #isConfirming = false;
   #isStopped = false;
 
-  constructor(host: WaitersHost) {
-    this.#host = host;
+  constructor(executor: Executor) {
+    this.#executor = executor;
   }
 
   get size(): number {
@@ -174,7 +166,8 @@ export class Waiters {
 
   /** A command has found nothing. The caller calls `sleep` until it has a reply, and then `remove`. */
   add(client: Client, wait: Wait): Waiter {
-    const { env, connections } = this.#host;
+    const { env } = this.#executor.replica;
+    const { connections } = this.#executor.server;
     const { sources, timeoutMs } = wait;
     const isWide = 'encoded' in sources;
     if (isWide) this.#seed ??= Math.floor(env.random.float() * 2 ** 31);
@@ -192,10 +185,10 @@ export class Waiters {
       wake: undefined,
     };
     this.#byClient.set(client, waiter);
-    if (timeoutMs > 0) this.#endAt(waiter, this.#host.now() + timeoutMs);
+    if (timeoutMs > 0) this.#endAt(waiter, this.#executor.replica.now() + timeoutMs);
     if (this.#looking === undefined) {
-      this.#confirmedAt = this.#host.now();
-      this.#looking = env.timers.every(lookMs, () => this.#host.guard(() => this.#look()));
+      this.#confirmedAt = this.#executor.replica.now();
+      this.#looking = env.timers.every(lookMs, () => this.#executor.replica.guard(() => this.#look()));
     }
     client.isBlocked = true;
     connections.readOn(client);
@@ -293,9 +286,12 @@ export class Waiters {
   }
 
   #endAt(waiter: Waiter, deadline: number): void {
-    const ms = Math.ceil(deadline - this.#host.now());
+    const ms = Math.ceil(deadline - this.#executor.replica.now());
     if (ms <= 0) this.unblock(waiter.client, nullArray);
-    else waiter.timer = this.#host.env.timers.after(Math.min(ms, maxTimerMs), () => this.#endAt(waiter, deadline));
+    else
+      waiter.timer = this.#executor.replica.env.timers.after(Math.min(ms, maxTimerMs), () =>
+        this.#endAt(waiter, deadline),
+      );
   }
 
   #endAll(last: Failure): void {
@@ -310,9 +306,9 @@ export class Waiters {
   }
 
   #look(): void {
-    const { store, options } = this.#host;
+    const { store, options } = this.#executor.replica;
     if (!store.loading) this.#lookForDeleted();
-    const unconfirmedMs = this.#host.now() - this.#confirmedAt;
+    const unconfirmedMs = this.#executor.replica.now() - this.#confirmedAt;
     if (unconfirmedMs > confirmMs + options.requestTimeoutMs) this.#endAll(refusedFor('no-leader'));
     else if (unconfirmedMs >= confirmMs && !this.#isConfirming) void this.#confirm();
   }
@@ -320,7 +316,7 @@ export class Waiters {
   /** Plain entries and expiry create no collection, but they delete streams. An idle store needs no search. */
   #lookForDeleted(): void {
     if (this.#ofGroups.size + this.#wide.size === 0) return;
-    const { revision } = this.#host.store.stats();
+    const { revision } = this.#executor.replica.store.stats();
     if (!this.#search && revision === this.#searchedAt) return;
     if (!this.#search) [this.#search, this.#searchedAt] = [this.#searchForDeleted(), revision];
     for (let n = 0; n <= streamsPerLook && this.#search; n++) if (this.#search.next().done) this.#search = undefined;
@@ -328,7 +324,7 @@ export class Waiters {
 
   /** Pauses after each stream. It leaves out later waiters, which are probed or scanned, so that it ends. */
   *#searchForDeleted(): Generator<void> {
-    const { store } = this.#host;
+    const { store } = this.#executor.replica;
     const isGone = (key: string): boolean => store.read(key, store.logTime)?.type !== ValueType.stream;
     const wide = [...this.#wide].filter(({ wait }) => wait.group !== undefined);
     for (const queue of [...this.#ofGroups]) {
@@ -345,10 +341,12 @@ export class Waiters {
 
   /** A node that is cut off would never see an element. With `--read stale` the barrier passes without a leader. */
   async #confirm(): Promise<void> {
-    const host = this.#host;
+    const executor = this.#executor;
     this.#isConfirming = true;
-    const isConfirmed = await host.reading.behindBarrier(() => Boolean(host.raft?.leader), false).catch(() => false);
-    if (isConfirmed) this.#confirmedAt = host.now();
+    const isConfirmed = await executor.reading
+      .behindBarrier(() => Boolean(executor.replica.raft?.leader), false)
+      .catch(() => false);
+    if (isConfirmed) this.#confirmedAt = executor.replica.now();
     this.#isConfirming = false;
   }
 
@@ -406,16 +404,16 @@ export class Waiters {
   #probeSoon(): void {
     if (this.#willProbe || this.#isStopped) return;
     this.#willProbe = true;
-    const probing = this.#host.reading.again((surroundings, slice) => this.#probe(surroundings, slice));
+    const probing = this.#executor.reading.again((surroundings, slice) => this.#probe(surroundings, slice));
     probing.catch((error) =>
-      this.#host.guard(() => {
+      this.#executor.replica.guard(() => {
         if (!this.#isStopped) throw error;
       }),
     );
   }
 
   #probe(surroundings: Surroundings, slice: Slice): void {
-    const { store } = this.#host;
+    const { store } = this.#executor.replica;
     const preview = new Preview(new Keyspace(store, surroundings));
     // A scan must not see what the commands take: their attempts may fail.
     this.#readOn(slice);
@@ -497,7 +495,8 @@ export class Waiters {
       ready.sort((a, b) => a.order - b.order);
       waiter.words = commandOf(wait, ready);
     }
-    if (!takesNothing(wait)) preview.run(waiter.words, this.#host.users.permissionsOf(client.identity), slice);
+    if (!takesNothing(wait))
+      preview.run(waiter.words, this.#executor.replica.users.permissionsOf(client.identity), slice);
     waiter.isAttempting = true;
     for (const queue of queues.keys()) queue.attempts++;
     this.#wake(waiter);

@@ -5,9 +5,12 @@
 
 import type { NodeId, Proposal } from '../raft/types.js';
 import type { GiveUp } from '../store/store.js';
+import type { KeptScripts } from './membership/changes.js';
 
 /** The receivers of the store's replies. */
 export interface Clients {
+  readonly connected: number;
+  readonly limiter: { readonly maxConnections: number };
   /** Drains the store. Its events about this node's own entries have to reach the replica's `outbox`. */
   flush(): void;
   /** Whether the store may make more long replies. */
@@ -52,7 +55,11 @@ export interface Application {
   readonly lease: WriteGate;
   /** No request is under way above the replica. */
   readonly isIdle: boolean;
+  /** The scripts in the replicated records, which the leader changes on request. */
+  readonly keptScripts: KeptScripts;
   isBatch(record: Uint8Array): boolean;
+  /** The reply to STATUS of a member, or why there is none, as JSON. */
+  reportOf(id: NodeId): Promise<string>;
 
   /** The store has applied these committed entries, in this order. The list is valid only during the call. */
   applied(records: readonly Uint8Array[]): void;

@@ -7,14 +7,8 @@
  */
 
 import type { Timer } from '../env/env.js';
-import type { Application } from './application.js';
-import type { Capacity } from './health/capacity.js';
 import { outOfMemory } from './health/memory.js';
-import type { SelfCheck } from './health/self-check.js';
-import type { PartHost } from './host.js';
-import type { Versions } from './membership/versions.js';
-import type { Snapshots } from './snapshots/snapshots.js';
-import type { Users } from './users/users.js';
+import type { Replica } from './replica.js';
 
 /** Maximum bytes of committed entries that the store gets at once. */
 const stageBytes = 4 * 1024 ** 2;
@@ -22,17 +16,8 @@ const stageBytes = 4 * 1024 ** 2;
 /** How soon an entry that waits for a snapshot looks for memory again. */
 const retryMs = 2;
 
-interface ApplierHost extends PartHost {
-  readonly versions: Pick<Versions, 'admits' | 'refuse' | 'applied' | 'refresh'>;
-  readonly users: Pick<Users, 'staged' | 'applied' | 'refresh'>;
-  readonly selfCheck: Pick<SelfCheck, 'passed' | 'own' | 'reset'>;
-  readonly snapshots: Pick<Snapshots, 'stages' | 'applied' | 'pinned'>;
-  readonly capacity: Pick<Capacity, 'look'>;
-  readonly application: Pick<Application, 'applied' | 'loaded'>;
-}
-
 export class Applier {
-  readonly #host: ApplierHost;
+  readonly #replica: Replica;
   /** Index of the last entry that the store received. */
   staged: number;
   /** The store has not finished the entries that it received. */
@@ -43,16 +28,16 @@ export class Applier {
   /** The entries that the store is applying. */
   readonly #records: Uint8Array[] = [];
 
-  constructor(host: ApplierHost) {
-    this.#host = host;
-    this.staged = host.store.applied;
+  constructor(replica: Replica) {
+    this.#replica = replica;
+    this.staged = replica.store.applied;
   }
 
   /** Applies entries up to `commit`. Returns true if work is left, and other events should run first. */
   apply(commit: number): boolean {
     while (!this.#waitsForMemory && (this.isBusy || this.staged < commit)) {
       if (!this.isBusy) this.#stage(commit);
-      const state = this.#host.store.apply();
+      const state = this.#replica.store.apply();
       if (state === 'no-memory') this.#waitForMemory();
       else this.isBusy = state === 'more';
       if (!this.isBusy) this.#applied();
@@ -63,7 +48,7 @@ export class Applier {
 
   /** The snapshot needs the disk to go on, so the loop does not spin meanwhile. */
   #awaitsSnapshot(): boolean {
-    const { store, env, wake } = this.#host;
+    const { store, env, wake } = this.#replica;
     if (!store.takeSnapshotWait?.()) return false;
     this.#retry?.cancel();
     this.#retry = env.timers.after(retryMs, wake);
@@ -71,7 +56,7 @@ export class Applier {
   }
 
   #stage(commit: number): void {
-    const { store, log, versions, snapshots, users } = this.#host;
+    const { store, log, versions, snapshots, users } = this.#replica;
     const entries = log.entries(this.staged + 1, commit, stageBytes);
     for (let i = 0; i < entries.length; i++) {
       const entry = entries[i]!;
@@ -93,18 +78,18 @@ export class Applier {
   }
 
   #applied(): void {
-    const { options, store, versions, selfCheck, snapshots, capacity, users, application } = this.#host;
+    const { options, store, versions, selfCheck, snapshots, capacity, users, application } = this.#replica;
     options.observer?.applied(store);
     versions.applied();
     users.applied();
     application.applied(this.#records);
     this.#records.length = 0;
     if (selfCheck.passed(store.applied)) selfCheck.own(store.stats().checkpoint);
-    if (snapshots.applied()) capacity.look(this.#host.now());
+    if (snapshots.applied()) capacity.look(this.#replica.now());
   }
 
   #waitForMemory(): void {
-    const { snapshots, store } = this.#host;
+    const { snapshots, store } = this.#replica;
     this.#waitsForMemory = snapshots.pinned;
     if (!this.#waitsForMemory) throw outOfMemory(`entry ${store.applied + 1}`);
   }
@@ -112,12 +97,12 @@ export class Applier {
   /** No snapshot keeps old versions any more. The node's loop frees them. */
   memoryIsFree(): void {
     this.#waitsForMemory = false;
-    this.#host.wake();
+    this.#replica.wake();
   }
 
   /** The store has loaded a snapshot. The entries after `index` come next. */
   loaded(index: number): void {
-    const { options, store, versions, selfCheck, users, application } = this.#host;
+    const { options, store, versions, selfCheck, users, application } = this.#replica;
     this.staged = index;
     versions.refresh();
     users.refresh();

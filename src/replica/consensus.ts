@@ -16,10 +16,8 @@ import { type Config, USERS_VERSION } from '../store/config.js';
 import { EntryType } from '../store/store.js';
 import type { PeerMessage } from '../transport/types.js';
 import { foundingLimit } from './health/memory.js';
-import type { PartHost } from './host.js';
-import type { Links } from './links.js';
 import { formatMembers, foundingMembers } from './membership/members.js';
-import type { Roster } from './membership/roster.js';
+import type { Replica } from './replica.js';
 import { leaseClock } from './time/lease-clock.js';
 import { LogTime } from './time/log-time.js';
 import { ticksPerHeartbeat } from './time/ticker.js';
@@ -31,12 +29,6 @@ const maxInflightBytes = 16 * 1024 ** 2;
 /** A lease is this much shorter than the shortest election time-out, because clocks may differ in speed. */
 const leaseDrift = 0.1;
 
-interface ConsensusHost extends PartHost {
-  readonly roster: Pick<Roster, 'begin'>;
-  readonly links: Pick<Links, 'send'>;
-  readonly versions: { founding(members: readonly NodeId[]): number | undefined };
-}
-
 /** An entry without a payload, which changes nothing but log time. */
 export const emptyEntry = (): Proposal => ({ record: new Uint8Array(HEADER_BYTES), payloadCrc: 0 });
 
@@ -45,16 +37,16 @@ type Content<M> = M extends PeerMessage ? Omit<M, 'from' | 'to' | 'term'> : neve
 
 export class Consensus {
   readonly logTime: LogTime;
-  readonly #host: ConsensusHost;
+  readonly #replica: Replica;
   #raft: Raft | undefined;
   /** Raft has begun, or received an input, since it last had nothing to do. */
   #hasInput = false;
   /** The times with which the round that is being proposed was computed. */
   #computedAt: { readonly logTime: number; readonly wall: number } | undefined;
 
-  constructor(host: ConsensusHost) {
-    this.#host = host;
-    this.logTime = new LogTime(host.env.clock, host.log);
+  constructor(replica: Replica) {
+    this.#replica = replica;
+    this.logTime = new LogTime(replica.env.clock, replica.log);
   }
 
   /** Undefined until the node belongs to a cluster. */
@@ -78,7 +70,7 @@ export class Consensus {
 
   /** Starts Raft, from the log and with everything up to `commit` applied. */
   begin(commit: number): void {
-    const { options, env, log, roster } = this.#host;
+    const { options, env, log, roster } = this.#replica;
     const tickMs = options.heartbeatMs / ticksPerHeartbeat;
     const ticks = (ms: number) => Math.max(1, Math.round(ms / tickMs));
     const electionTicks = [ticks(options.electionMs[0]), ticks(options.electionMs[1])] as const;
@@ -139,27 +131,27 @@ export class Consensus {
   /** Appends an empty entry, which lets log time pass. Returns its index; undefined if this node does not lead. */
   proposeEmpty(): number | undefined {
     const index = this.propose(emptyEntry());
-    if (index !== undefined) this.#host.wake();
+    if (index !== undefined) this.#replica.wake();
     return index;
   }
 
   /** Appends an entry that sets these members, and what else `config` has. Returns its index, or why there is none. */
   proposeMembers(membership: Membership, config: Config): number | MembershipRefusal {
-    const index = this.raftForInput()?.proposeMembership(this.#host.store.configRecord(config), membership);
-    if (typeof index === 'number') this.#host.wake();
+    const index = this.raftForInput()?.proposeMembership(this.#replica.store.configRecord(config), membership);
+    if (typeof index === 'number') this.#replica.wake();
     return index ?? 'not-leader';
   }
 
   /** Sends another member a message of the node itself, beside those of Raft. */
   tell(to: NodeId, content: Content<PeerMessage>): void {
-    const { links, options, wake } = this.#host;
+    const { links, options, wake } = this.#replica;
     links.send({ ...content, from: options.id, to, term: this.#raft?.term ?? 0 });
     wake();
   }
 
   /** The leader's header. Entry 1 configures the cluster; later terms begin with a no-op (§5.4.2). */
   #seal(index: number, term: number, proposal: Proposal | undefined, membership: Membership | undefined): Uint8Array {
-    const { store } = this.#host;
+    const { store } = this.#replica;
     const isFirst = proposal === undefined && index === 1;
     const { record, payloadCrc } = isFirst ? this.#foundingRecord() : (proposal ?? emptyEntry());
     const filled = this.#computedAt ? EntryType.round : EntryType.data;
@@ -171,7 +163,7 @@ export class Consensus {
   }
 
   #foundingRecord(): Proposal {
-    const { env, store, log, options, versions } = this.#host;
+    const { env, store, log, options, versions } = this.#replica;
     const founders = log.founding!.members;
     const members = formatMembers(foundingMembers(founders));
     const limitBytes = foundingLimit(options);

@@ -21,10 +21,7 @@ import { HEADER_BYTES } from '../format/format.js';
 import { getU32 } from '../log/bytes.js';
 import type { Raft } from '../raft/raft.js';
 import type { Forward } from '../transport/types.js';
-import type { Application } from './application.js';
-import type { Consensus } from './consensus.js';
-import type { PartHost } from './host.js';
-import type { Outbox } from './outbox.js';
+import type { Replica } from './replica.js';
 
 /** The node is under load for `loadedMs` after so many commands went on together. */
 const manyCommands = 4;
@@ -37,19 +34,11 @@ const manyBytes = 262_144;
 /** Where a record has the number of its commands (docs/formats.md, "Payload of a data entry"). */
 const COMMANDS_AT = HEADER_BYTES + 32;
 
-interface GroupCommitHost extends PartHost {
-  readonly outbox: Pick<Outbox, 'canSeal' | 'send'>;
-  readonly consensus: Pick<Consensus, 'propose'>;
-  /** Whether the disks have space for an entry. A batch always passes: the leader judges each of its requests. */
-  accepts(record: Uint8Array): boolean;
-  readonly application: Pick<Application, 'forwarder' | 'rounds'>;
-}
-
 /** Up to this index, the node has done its part of all cycles. */
 const doneBy = (raft: Raft): number => (raft.role === 'leader' ? raft.commit : raft.lastPersisted);
 
 export class GroupCommit {
-  readonly #host: GroupCommitHost;
+  readonly #replica: Replica;
   #forwarded: Forward[] = [];
   #forwardedBytes = 0;
   #loadedUntil = Number.NEGATIVE_INFINITY;
@@ -58,8 +47,8 @@ export class GroupCommit {
   #timedIndex = 0;
   #timedSince = 0;
 
-  constructor(host: GroupCommitHost) {
-    this.#host = host;
+  constructor(replica: Replica) {
+    this.#replica = replica;
   }
 
   get hasForwarded(): boolean {
@@ -74,14 +63,14 @@ export class GroupCommit {
 
   /** Whether `send` would begin a cycle now. */
   canSend(now: number): boolean {
-    const { outbox, application } = this.#host;
+    const { outbox, application } = this.#replica;
     const { forwarder, rounds } = application;
     return rounds.canProceed || ((this.hasForwarded || forwarder.canSeal || outbox.canSeal(now)) && !this.#waits(now));
   }
 
   /** Passes on all writes that need not wait. */
   send(now: number): void {
-    const { store, outbox, raft, application } = this.#host;
+    const { store, outbox, raft, application } = this.#replica;
     const { forwarder, rounds } = application;
     if (!this.#waits(now)) {
       // Batches first: behind a plain entry of its origin, a batch would have to wait for the next round.
@@ -96,7 +85,7 @@ export class GroupCommit {
   }
 
   #waits(now: number): boolean {
-    const { raft, store } = this.#host;
+    const { raft, store } = this.#replica;
     if (!raft || now >= this.#loadedUntil || now >= this.#quickUntil) return false;
     return doneBy(raft) < raft.lastIndex && this.#forwardedBytes + store.openBytes < manyBytes;
   }
@@ -104,12 +93,12 @@ export class GroupCommit {
   /** Returns the number of commands. */
   #proposeForwarded(): number {
     if (!this.hasForwarded) return 0;
-    const { raft, consensus, application } = this.#host;
+    const { raft, consensus, application } = this.#replica;
     const { rounds } = application;
     let commands = 0;
     for (const entry of this.#forwarded) {
       commands += getU32(entry.record, COMMANDS_AT);
-      if (entry.term !== raft?.term || !this.#host.accepts(entry.record)) continue;
+      if (entry.term !== raft?.term || !this.#replica.accepts(entry.record)) continue;
       if (rounds.wants(entry.record)) rounds.add(entry);
       else consensus.propose(entry);
     }

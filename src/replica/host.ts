@@ -1,17 +1,18 @@
-/**
- * The members that most parts need of their host. A part extends one of these interfaces with the other parts that it
- * uses: a lower part by its type, a higher one by the few members that it calls. So imports form no circle.
- */
+/** What a replica is built on. These parts exist before it, and while the node still looks for its cluster. */
 
 import type { Env } from '../env/env.js';
 import type { Log } from '../log/log.js';
-import type { Raft } from '../raft/raft.js';
-import type { NodeId } from '../raft/types.js';
 import type { Store } from '../store/store.js';
-import type { Meters } from './metrics/meters.js';
+import type { Links } from './links.js';
+import type { Arrival } from './membership/arrival.js';
+import type { ClusterChoice } from './membership/cluster-choice.js';
+import type { Moves } from './membership/moves.js';
+import type { Roster } from './membership/roster.js';
 import type { NodeOptions } from './options.js';
+import type { Replica } from './replica.js';
+import type { LoggedUsers } from './users/users.js';
 
-/** Available from the start, before the node has a cluster. */
+/** An opened data folder. */
 export interface BaseHost {
   readonly env: Env;
   readonly options: NodeOptions;
@@ -21,16 +22,17 @@ export interface BaseHost {
   readonly address: string;
 }
 
-/** What the node's loop offers its parts. */
-export interface PartHost extends BaseHost {
-  readonly id: NodeId;
-  /** Undefined until the node belongs to a cluster. Read-only: input goes through `Consensus.raftForInput`. */
-  readonly raft: Raft | undefined;
-  readonly meters: Meters;
-  /** The monotonic clock, ms. */
-  now(): number;
-  /** Schedules an iteration of the loop. */
-  wake(): void;
-  /** Runs the handler of an event; an error in it stops the node. */
-  guard(action: () => void): void;
+/** The folder, and the parts that connect it with its cluster. */
+export interface ReplicaHost extends BaseHost {
+  /** The random part of this node's incarnation. */
+  readonly nonce: number;
+  readonly stopping: boolean;
+  readonly roster: Roster;
+  readonly choice: ClusterChoice;
+  readonly moves: Moves;
+  readonly links: Links;
+  /** Undefined without `--moved`. */
+  readonly arrival: Arrival | undefined;
+  readonly loggedUsers: LoggedUsers | undefined;
+  readonly replica: Replica;
 }

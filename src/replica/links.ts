@@ -8,40 +8,18 @@
 
 import type { Encryption, Socket } from '../env/env.js';
 import type { NodeId } from '../raft/types.js';
-import type { VersionRange } from '../store/store.js';
 import { type Refusal, refuseForNow } from '../transport/refusal.js';
 import { createTransport } from '../transport/transport.js';
 import type { Hello, PeerMessage, Transport } from '../transport/types.js';
-import type { BaseHost } from './host.js';
-import type { Arrival } from './membership/arrival.js';
+import type { ReplicaHost } from './host.js';
 import { judgeCertificate } from './membership/certificates.js';
 import { pendingAddress, takesPart } from './membership/members.js';
-import { isMoved, type Moves } from './membership/moves.js';
+import { isMoved } from './membership/moves.js';
 import { hasNote, writeNote } from './membership/notes.js';
-import type { Roster } from './membership/roster.js';
 import type { PeerAddress } from './options.js';
 
-interface LinksHost extends BaseHost {
-  readonly roster: Roster;
-  readonly moves: Moves;
-  readonly arrival: Arrival | undefined;
-  readonly nonce: number;
-  readonly stopping: boolean;
-  readonly choice: {
-    judge(hello: Hello): Refusal | undefined;
-    readonly clusterDiscovery: { refused(address: string): void };
-    readonly rejoining: { readonly withholds: boolean; readonly toDial: readonly PeerAddress[] };
-    readonly firstStart: { forget(id: NodeId): void };
-  };
-  readonly replica: {
-    receive(message: PeerMessage): void;
-    link(peer: NodeId, up: boolean): void;
-    readonly versions: { greeted(peer: NodeId, range: VersionRange): void };
-  };
-}
-
 export class Links {
-  readonly #host: LinksHost;
+  readonly #host: ReplicaHost;
   #transport: Transport;
   /** The links are those of a member: the node had its founding record when it made them. */
   #isMember: boolean;
@@ -53,7 +31,7 @@ export class Links {
   /** The hello of each peer when its link last came up. */
   readonly #hellos = new Map<NodeId, Hello>();
 
-  constructor(host: LinksHost) {
+  constructor(host: ReplicaHost) {
     this.#host = host;
     this.#isMember = host.log.founding !== undefined;
     this.#transport = this.#open();

@@ -20,20 +20,10 @@
 
 import type { NodeId } from '../raft/types.js';
 import type { GiveUp, Store } from '../store/store.js';
-import type { Clients } from './application.js';
-import type { Consensus } from './consensus.js';
-import type { PartHost } from './host.js';
-import type { PassingTime } from './time/passing-time.js';
+import type { Replica } from './replica.js';
 
 /** How long a batch waits for a recent entry: longer than most elections take. */
 const patienceMs = 2_000;
-
-export interface ReadBarrierHost extends PartHost {
-  readonly consensus: Consensus;
-  readonly rejoining: { readonly withholds: boolean };
-  readonly passingTime: Pick<PassingTime, 'wanted' | 'maxAgeMs'>;
-  readonly application: { readonly connections: Pick<Clients, 'flush' | 'hasSpace'> };
-}
 
 /** A read that the node evaluates itself. Once it has passed, it may use any state that is published later. */
 export interface Reader {
@@ -64,7 +54,7 @@ interface Batch {
 
 export class ReadBarrier {
   readonly #store: Store;
-  readonly #host: ReadBarrierHost;
+  readonly #replica: Replica;
   #lastId = 0;
   #inFlight: Batch | undefined;
   readonly #gathered: Reader[] = [];
@@ -73,9 +63,9 @@ export class ReadBarrier {
   /** While this entry is the last applied one, reads show its log time, although it is old. */
   #oldTimeAt: number | undefined;
 
-  constructor(host: ReadBarrierHost) {
-    this.#store = host.store;
-    this.#host = host;
+  constructor(replica: Replica) {
+    this.#store = replica.store;
+    this.#replica = replica;
   }
 
   get idle(): boolean {
@@ -111,7 +101,7 @@ export class ReadBarrier {
   /** Adds a read to the next batch. */
   add(reader: Reader): void {
     this.#gathered.push(reader);
-    this.#host.wake();
+    this.#replica.wake();
   }
 
   /** A number for a request for a read index that no other request has. */
@@ -147,7 +137,7 @@ export class ReadBarrier {
     batch.open = true;
     batch.index = undefined;
     batch.awaitsTime = false;
-    const raft = this.#host.consensus.raftForInput();
+    const raft = this.#replica.consensus.raftForInput();
     if (this.#isStale(batch, raft?.leader ?? 0)) this.answer(batch.id, this.#store.applied, this.#store.logTime);
     else if (raft) raft.readIndex(batch.id);
     else this.answer(batch.id, -1, undefined);
@@ -158,7 +148,7 @@ export class ReadBarrier {
    * restarted node that has loaded nothing yet needs a read index, or it would deny keys that are on its disk.
    */
   #isStale({ wantsTime }: Batch, leader: NodeId): boolean {
-    const { options, log, rejoining } = this.#host;
+    const { options, log, rejoining } = this.#replica;
     if (options.read !== 'stale' || (this.#store.applied === 0 && log.vote.starts > 1)) return false;
     return (!wantsTime || leader === 0) && !rejoining.withholds;
   }
@@ -183,11 +173,11 @@ export class ReadBarrier {
   repeat(now: number, force: boolean): void {
     const batch = this.#inFlight;
     if (batch === undefined || batch.open) return;
-    if (!force && now - batch.asked < this.#host.options.heartbeatMs) return;
+    if (!force && now - batch.asked < this.#replica.options.heartbeatMs) return;
     if (batch.index === undefined || (force && batch.wantsTime)) this.#ask(batch, now);
     else if (batch.awaitsTime) {
       batch.asked = now;
-      this.#host.passingTime.wanted();
+      this.#replica.passingTime.wanted();
     }
   }
 
@@ -199,11 +189,11 @@ export class ReadBarrier {
     const batch = this.#inFlight;
     if (batch !== undefined && this.#isDue(batch, now)) {
       if (batch.hasStoreReads && !this.#store.evalReads()) return true;
-      this.#host.meters.read(batch.since);
+      this.#replica.meters.read(batch.since);
       this.#inFlight = undefined;
       for (const reader of batch.readers) reader.passed();
     }
-    const { connections } = this.#host.application;
+    const { connections } = this.#replica.application;
     // What is answered already, writes above all, does not wait for the next slice of listings and long replies.
     if (this.#store.aside > 0) connections.flush();
     return connections.hasSpace(now) && !this.#store.resumeReads();
@@ -213,7 +203,7 @@ export class ReadBarrier {
   #isDue(batch: Batch, now: number): boolean {
     if (batch.index === undefined || this.#store.applied < batch.index) return false;
     if (batch.wantsTime && !this.#isRecent(batch, now)) {
-      if (!batch.awaitsTime) this.#host.passingTime.wanted();
+      if (!batch.awaitsTime) this.#replica.passingTime.wanted();
       batch.awaitsTime = true;
       batch.awaitsSince ??= now;
       if (now - batch.awaitsSince >= patienceMs) this.#oldTimeAt = this.#store.applied;
@@ -226,7 +216,7 @@ export class ReadBarrier {
 
   /** Whether the applied state is recent enough to show its log time. */
   #isRecent(batch: Batch, now: number): boolean {
-    const { maxAgeMs } = this.#host.passingTime;
+    const { maxAgeMs } = this.#replica.passingTime;
     if (batch.leaderTime !== undefined) return this.#store.logTime >= batch.leaderTime - maxAgeMs;
     if (this.#store.applied > batch.index!) this.#recentUntil = batch.asked + maxAgeMs;
     return this.#store.applied > batch.index! || now < this.#recentUntil;
@@ -241,7 +231,7 @@ export class ReadBarrier {
       if (batch.awaitsTime) this.#oldTimeAt = this.#store.applied;
       return;
     }
-    this.#host.consensus.raft?.cancelRead(batch.id);
+    this.#replica.consensus.raft?.cancelRead(batch.id);
     this.#fail(hasLeader ? 'timeout' : 'no-leader');
   }
 

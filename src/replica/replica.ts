@@ -16,8 +16,7 @@
  *     Raft → log (one write in flight) and peers → commit → applier: store.apply → replies
  *
  * consensus.ts runs Raft, and applier.ts brings what is committed into the store. `Replica` itself only decides
- * what happens when. Each part declares in a `Host` interface what it uses of the replica (host.ts), and none imports
- * this file.
+ * what happens when. A part reaches the other parts through the replica, of which it imports only the type.
  *
  * The members of the cluster are a record in the log (members.ts). roster.ts decides which of them this node connects
  * to. The leader changes the record (changes.ts); requests for that come through admin.ts, ask.ts and joining.ts.
@@ -58,7 +57,7 @@ import { Leaderless } from './health/leaderless.js';
 import { Readiness } from './health/readiness.js';
 import { SelfCheck } from './health/self-check.js';
 import { Shortages } from './health/shortages.js';
-import type { BaseHost } from './host.js';
+import type { ReplicaHost } from './host.js';
 import type { Links } from './links.js';
 import { Changes } from './membership/changes.js';
 import { Kind } from './membership/members.js';
@@ -75,21 +74,12 @@ import { Snapshots } from './snapshots/snapshots.js';
 import { ExpiryClock } from './time/expiry.js';
 import { PassingTime } from './time/passing-time.js';
 import { Ticker } from './time/ticker.js';
-import type { LoggedUsers } from './users/users.js';
 import { Users } from './users/users.js';
 
 /** Maximum passes of an iteration before other events can run. */
 const maxPasses = 8;
 /** No pass begins later than this after the start of its iteration. */
 const maxIterationMs = 20;
-
-export interface ReplicaHost extends BaseHost {
-  readonly roster: Roster;
-  readonly links: Links;
-  readonly choice: { readonly rejoining: Rejoining };
-  readonly moves: Moves;
-  readonly loggedUsers: LoggedUsers | undefined;
-}
 
 export class Replica {
   readonly application: Application;

@@ -16,6 +16,7 @@ import { formatAddress } from '../protocol/address.js';
 import { ForgottenError } from '../raft/invariant.js';
 import { checkFlags, isInUse, openFolder, ownAddress, whenFree, withJoin } from '../replica/folder.js';
 import { heapBytes, ringBytes } from '../replica/health/memory.js';
+import type { ReplicaHost } from '../replica/host.js';
 import { Links } from '../replica/links.js';
 import { Arrival } from '../replica/membership/arrival.js';
 import { judgeCertificate } from '../replica/membership/certificates.js';
@@ -143,7 +144,7 @@ interface RuntimeParts extends Pick<NodeRuntime, 'env' | 'options' | 'log' | 'st
   readonly users: LoggedUsers | undefined;
 }
 
-export class NodeRuntime {
+export class NodeRuntime implements ReplicaHost {
   readonly env: Env;
   readonly options: NodeOptions;
   readonly log: Log;
@@ -189,7 +190,7 @@ export class NodeRuntime {
     this.moves = new Moves(this);
     this.links = new Links(this);
     this.loggedUsers = users;
-    this.node = new Node(this);
+    this.node = new Node(this, this.listens, (error) => this.#fail(error));
     this.replica = this.node.replica;
     this.node.localAdmin.begin();
     if (options.moved) this.arrival = new Arrival(this, () => this.#beginMoved());
@@ -216,7 +217,7 @@ export class NodeRuntime {
   get obstacle(): string | undefined {
     if (this.arrival?.isCleared === false && !this.stopping)
       return 'this node has moved, and waits for the other members';
-    return this.node.readiness.obstacle;
+    return this.replica.readiness.obstacle;
   }
 
   /** The node was restored, and serves no client yet. Once this is false, it stays so. */
@@ -225,7 +226,7 @@ export class NodeRuntime {
   }
 
   metrics(): Metrics {
-    return readMetrics(this.node);
+    return readMetrics(this.replica);
   }
 
   get stopping(): boolean {
@@ -238,7 +239,7 @@ export class NodeRuntime {
   }
 
   /** The node has stopped because of this error. */
-  fail(error: Error): void {
+  #fail(error: Error): void {
     if (!(error instanceof ForgottenError)) {
       this.#end(error);
       return;

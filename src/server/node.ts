@@ -1,155 +1,83 @@
 /**
- * The node: a replica, and the server above it.
+ * The node: the server, which composes the layers below it.
  *
  *     clients/, users/      connections and log-ins
- *     src/redis/            the commands that the kernel hands over, and their executor
+ *     requests/, pubsub/    the commands that are not about keys; subscriptions
+ *     src/executor/         where a request on keys runs; src/commands/ has what it does
  *     src/replica/          the loop, Raft, the log, applying, snapshots, membership
  *
- * `Node` composes these parts. It is the replica's `Application`, and passes the replica's events on to the other
- * parts. Each part declares in a `Host` interface what it uses of the node, and none imports this file.
+ * `Node` is the replica's `Application` and the executor's `Server`, and passes their events on to its parts. A part
+ * reaches the other parts through the node, of which it imports only the type.
  *
  * Invariant: the parts run inside the replica's loop or its `guard`, so an error in any of them stops the whole node.
  */
 
-import type { Socket } from '../env/env.js';
+import type { Answers } from '../commands/keyspace.js';
+import type { Reply } from '../commands/replies/reply.js';
+import type { Env, Socket } from '../env/env.js';
 import { isBatch } from '../executor/batch.js';
-import { Dispatcher } from '../executor/dispatcher.js';
-import { Forwarder } from '../executor/forwarder.js';
-import { Leader } from '../executor/leader.js';
-import { ClusterCursors } from '../executor/listing/cluster-cursors.js';
-import { Matcher } from '../executor/listing/matcher.js';
-import { Optimistic } from '../executor/optimistic/optimistic.js';
-import { WriteLease } from '../executor/optimistic/write-lease.js';
-import { Reading } from '../executor/reading.js';
-import { Scripts } from '../executor/scripts/scripts.js';
-import { Waiters } from '../executor/waiters.js';
-import type { Raft } from '../raft/raft.js';
+import type { Client, Submitted } from '../executor/client.js';
+import { Executor, type Server } from '../executor/executor.js';
+import type { ClusterRequest } from '../protocol/cluster.js';
 import type { NodeId } from '../raft/types.js';
-import type { Application } from '../replica/application.js';
+import type { Application, Batches, Rounds, WriteGate } from '../replica/application.js';
+import type { ReplicaHost } from '../replica/host.js';
 import { answerRequest } from '../replica/membership/admin.js';
-import { Replica, type ReplicaHost } from '../replica/replica.js';
-import type { Client } from './clients/client.js';
+import type { KeptScripts } from '../replica/membership/changes.js';
+import type { NodeOptions } from '../replica/options.js';
+import { Replica } from '../replica/replica.js';
 import { Connections } from './clients/connections.js';
 import { controlReply, statusReply } from './clients/status.js';
-import type { Submitted } from './clients/submitted.js';
 import { WaitTimer } from './clients/wait-timer.js';
 import { PubSub } from './pubsub/pubsub.js';
 import { LeaderAnnouncer } from './requests/discovery.js';
-import { answerMembers, redisReply } from './requests/requests.js';
+import { answerMembers, carryOut, redisReply } from './requests/requests.js';
+import { lookUp } from './requests/server-calls.js';
 import { stopGracefully } from './stopping.js';
-import { answerAdministration, reportOf } from './users/administer.js';
+import { answerAdministration, askLeader, reportOf } from './users/administer.js';
 import { answerClient } from './users/gate.js';
 import { Journal } from './users/journal.js';
 import { LocalAdmin } from './users/local-admin.js';
 import { Logins } from './users/logins.js';
 
-interface NodeHost extends ReplicaHost {
+export class Node implements Application, Server {
+  readonly env: Env;
+  readonly options: NodeOptions;
+  /** host:port at which commands on this machine reach the node. */
   readonly listens: string;
-  fail(error: Error): void;
-}
-
-export class Node implements Application {
   readonly replica: Replica;
+  readonly executor: Executor;
   readonly localAdmin: LocalAdmin;
   readonly logins: Logins;
   readonly journal: Journal;
   readonly connections: Connections;
-  readonly matcher: Matcher;
-  readonly cursors: ClusterCursors;
   readonly pubsub: PubSub;
-  readonly scripts = new Scripts(this);
-  readonly reading = new Reading(this);
-  readonly waiters = new Waiters(this);
-  readonly forwarder = new Forwarder(this);
-  readonly rounds = new Leader(this);
-  readonly dispatcher = new Dispatcher(this);
-  readonly optimistic: Optimistic;
-  readonly lease: WriteLease;
+  readonly forwarder: Batches;
+  readonly rounds: Rounds;
+  readonly lease: WriteGate;
   readonly isBatch = isBatch;
-  readonly #waits = new WaitTimer(this);
+  readonly #waits: WaitTimer;
   readonly #announcer = new LeaderAnnouncer(this);
-  readonly #host: NodeHost;
+  readonly #onFailure: (error: Error) => void;
 
-  // What the parts use of the replica.
-  readonly id: Replica['id'];
-  readonly env: Replica['env'];
-  readonly options: Replica['options'];
-  readonly address: Replica['address'];
-  readonly store: Replica['store'];
-  readonly log: Replica['log'];
-  readonly roster: Replica['roster'];
-  readonly links: Replica['links'];
-  readonly rejoining: Replica['rejoining'];
-  readonly meters: Replica['meters'];
-  readonly consensus: Replica['consensus'];
-  readonly users: Replica['users'];
-  readonly peers: Replica['peers'];
-  readonly outbox: Replica['outbox'];
-  readonly reads: Replica['reads'];
-  readonly changes: Replica['changes'];
-  readonly versions: Replica['versions'];
-  readonly snapshots: Replica['snapshots'];
-  readonly freeSpace: Replica['freeSpace'];
-  readonly shortages: Replica['shortages'];
-  readonly readiness: Replica['readiness'];
-  readonly backups: Replica['backups'];
-  readonly wake: Replica['wake'];
-  readonly guard: Replica['guard'];
-  readonly guardWith: Replica['guardWith'];
-
-  constructor(host: NodeHost) {
-    const { env, options } = host;
-    const replica = new Replica(host, this);
-    this.#host = host;
-    this.replica = replica;
-    this.id = replica.id;
-    this.env = replica.env;
-    this.options = replica.options;
-    this.address = replica.address;
-    this.store = replica.store;
-    this.log = replica.log;
-    this.roster = replica.roster;
-    this.links = replica.links;
-    this.rejoining = replica.rejoining;
-    this.meters = replica.meters;
-    this.consensus = replica.consensus;
-    this.users = replica.users;
-    this.peers = replica.peers;
-    this.outbox = replica.outbox;
-    this.reads = replica.reads;
-    this.changes = replica.changes;
-    this.versions = replica.versions;
-    this.snapshots = replica.snapshots;
-    this.freeSpace = replica.freeSpace;
-    this.shortages = replica.shortages;
-    this.readiness = replica.readiness;
-    this.backups = replica.backups;
-    this.wake = replica.wake;
-    this.guard = replica.guard;
-    this.guardWith = replica.guardWith;
-    this.localAdmin = new LocalAdmin({ env, options, listens: host.listens });
+  constructor(host: ReplicaHost, listens: string, onFailure: (error: Error) => void) {
+    this.env = host.env;
+    this.options = host.options;
+    this.listens = listens;
+    this.#onFailure = onFailure;
+    this.replica = new Replica(host, this);
+    this.executor = new Executor(this.replica, this);
+    this.forwarder = this.executor.forwarder;
+    this.rounds = this.executor.rounds;
+    this.lease = this.executor.lease;
+    this.localAdmin = new LocalAdmin(this);
     this.logins = new Logins(this);
-    this.journal = new Journal({ env, options });
+    this.journal = new Journal(this.replica);
     this.connections = new Connections(this);
-    this.matcher = new Matcher(env.timers);
-    this.cursors = new ClusterCursors(this);
     this.pubsub = new PubSub(this);
-    this.lease = new WriteLease(this);
-    this.optimistic = new Optimistic(this, this.dispatcher);
+    this.#waits = new WaitTimer(this.replica);
     answerAdministration(this);
     answerMembers(this);
-  }
-
-  get raft(): Raft | undefined {
-    return this.replica.raft;
-  }
-
-  now(): number {
-    return this.replica.now();
-  }
-
-  isSettled(): boolean {
-    return this.replica.isSettled();
   }
 
   // What clients ask of the node itself
@@ -165,13 +93,13 @@ export class Node implements Application {
    */
   redisReply(client: Client, words: readonly string[]): string | Promise<string> {
     const reply = redisReply(this, client, words);
-    this.meters.replied(reply);
+    this.replica.meters.replied(reply);
     return reply;
   }
 
   /** Runs a connection's requests on keys, in their order. Resolves with all replies. */
   execute(client: Client, requests: readonly Submitted[]): Promise<string> {
-    return this.dispatcher.execute(client, requests);
+    return this.executor.dispatcher.execute(client, requests);
   }
 
   statusReply(): string {
@@ -188,7 +116,7 @@ export class Node implements Application {
   }
 
   answerRequest(line: string, answer: (line: string) => void): void {
-    answerRequest(this, line, answer);
+    answerRequest(this.replica, line, answer);
   }
 
   /** Answers a request of the cluster exchange with one line, now or later. */
@@ -196,23 +124,42 @@ export class Node implements Application {
     answerClient(this, line, socket, answer, release).catch((error: Error) => this.replica.fail(error));
   }
 
-  // The replica's events
+  // For the executor
+
+  carryOut(client: Client, words: readonly string[]): Reply | Promise<Reply> {
+    return carryOut({ node: this, client, words });
+  }
+
+  resolveServerCalls(serverCalls: readonly string[], earlier: Answers | undefined): Promise<Answers> {
+    return lookUp(this, serverCalls, earlier);
+  }
+
+  askLeader(request: ClusterRequest, patienceMs: number): Promise<string> {
+    return askLeader(this, request, patienceMs);
+  }
+
+  // For the replica
+
+  get keptScripts(): KeptScripts {
+    return this.executor.scripts.kept;
+  }
 
   get isIdle(): boolean {
-    return this.dispatcher.isIdle && !this.rounds.isWaiting;
+    return this.executor.isIdle;
   }
 
   applied(records: readonly Uint8Array[]): void {
-    if (this.waiters.size > 0) for (const record of records) this.waiters.applied(record);
+    const { waiters } = this.executor;
+    if (waiters.size > 0) for (const record of records) waiters.applied(record);
   }
 
   loaded(): void {
-    this.waiters.loaded();
+    this.executor.waiters.loaded();
   }
 
   proceed(): boolean {
-    const hasRead = !this.snapshots.loading && this.reading.proceed();
-    return this.forwarder.takeAnswered() || hasRead;
+    const hasRead = !this.replica.snapshots.loading && this.executor.reading.proceed();
+    return this.executor.forwarder.takeAnswered() || hasRead;
   }
 
   endIteration(): void {
@@ -236,18 +183,17 @@ export class Node implements Application {
 
   halted(): void {
     this.#waits.stop();
-    this.waiters.stop();
+    this.executor.interrupt();
     this.logins.stop();
-    this.optimistic.stop();
   }
 
   failed(error: Error): void {
     this.connections.destroy();
-    this.#host.fail(error);
+    this.#onFailure(error);
   }
 
   /** Hands over, accepts no new work, and finishes the rest (stopping.ts). */
   stop(): Promise<void> {
-    return stopGracefully(this, this.replica);
+    return stopGracefully(this);
   }
 }

@@ -1,4 +1,5 @@
 /** One round on a store: what the leader decides for each task, and the batches that it reads. */
+
 import fc from 'fast-check';
 import { describe, expect, it, vi } from 'vitest';
 import { callCommand } from '../../src/commands/commands.js';
@@ -18,6 +19,7 @@ import { EntryType } from '../../src/store/store.js';
 import { JsStore } from '../../src/store/twin/js-store.js';
 import { Harness } from '../store/harness.js';
 import { withRounds } from '../store/rounds.js';
+import { fake } from '../support/fake.js';
 import { keyspaceOver } from '../support/keyspace.js';
 
 const origin = new Uint8Array(24).fill(1);
@@ -40,7 +42,7 @@ const emptyStore = () => new JsStore({ identity: new Uint8Array(16), starts: 1, 
 /** The commit of an optimistic run on an empty store, at log time 1 and wall time 1. */
 function commitOf(source: string): Commit {
   const one = { request: { ...lua(source), permissions: 'all' as const }, seed: 0.5, logTime: 1, wallTime: 1 };
-  const done = attempt({ ...one, isLegacy: false }, emptyStore(), new Cursors(), new Budget(1e9)) as Done;
+  const done = attempt({ ...one, format: 'round' }, emptyStore(), new Cursors(), new Budget(1e9)) as Done;
   return { ...done.commit!, line: '' };
 }
 
@@ -54,15 +56,19 @@ function roundWith({
 } = {}): Round {
   const stats = { ...store.stats(), limitBytes };
   store.stats = () => stats;
-  const host = {
+  const replica = {
     env: { clock: { monotonic: () => 0, wall: () => 0 } },
     store,
     users: { permissionsOf: ({ user }: Identity) => (user === 'gone' ? 'none' : 'all') },
     versions: { active: 7 },
     freeSpace: { accepted: { entryBytes, deletionBytes: 1e6 } },
-    scripts: { kept: { source: () => undefined } },
   } as const;
-  return new Round(host, { logTime, wallTime: 1, random, cursors: new Cursors() });
+  return new Round(fake({ replica, scripts: { kept: { source: () => undefined } } }), {
+    logTime,
+    wallTime: 1,
+    random,
+    cursors: new Cursors(),
+  });
 }
 
 /** For each run of the batches: its replies, each up to the first blank, and why it has stopped. */

@@ -1,12 +1,13 @@
 /** SCAN across nodes, and listings of users that may read only some keys. */
+
 import { beforeAll, describe, expect, it } from 'vitest';
 import { Cursors } from '../../src/commands/listing/cursors.js';
+import type { Executor } from '../../src/executor/executor.js';
 import { ClusterCursors } from '../../src/executor/listing/cluster-cursors.js';
 import { listings } from '../../src/executor/listing/listing.js';
 import { runRequest, shortBudget } from '../../src/executor/run-request.js';
 import { Budget } from '../../src/lua/budget.js';
-import type { Node } from '../../src/server/node.js';
-import type { RedisHost } from '../../src/server/requests/host.js';
+import type { Replica } from '../../src/replica/replica.js';
 import type { SimClient } from '../../src/sim/client.js';
 import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
 import { SKIPPED_KEYS } from '../../src/store/store.js';
@@ -154,7 +155,7 @@ it.each([
   // A released member does not know the question.
   const peers = { on() {}, askOne: async () => 'key' };
   const host = { id: 1, versions: { active }, roster: { peers: [{ id: 2 }] }, links: { isUp: () => true }, peers };
-  expect(await new ClusterCursors(host as unknown as Node).find('', '7')).toBe(expected);
+  expect(await new ClusterCursors(host as unknown as Replica).find('', '7')).toBe(expected);
 });
 
 it('the scans of one user evict its own cursors, not those of another', () => {
@@ -189,8 +190,12 @@ describe('a listing past very many keys that are deleted but not freed', () => {
       return read();
     };
     const matcher = { spend() {}, names: async (_: unknown, names: readonly string[]) => names };
-    const node = { store, matcher, reading: { behindBarrier: async () => {}, again } } as unknown as RedisHost;
-    expect(await listings[words[0]!]!(words, node, 'all')).toEqual(reply);
+    const executor = {
+      replica: { store },
+      matcher,
+      reading: { behindBarrier: async () => {}, again },
+    } as unknown as Executor;
+    expect(await listings[words[0]!]!(words, executor, 'all')).toEqual(reply);
     expect(slices).toBeGreaterThan(deleted / (SKIPPED_KEYS + 1_024));
   });
 

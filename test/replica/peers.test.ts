@@ -2,11 +2,13 @@
 
 import { expect, it } from 'vitest';
 import { realRandom } from '../../src/env/real-time.js';
+import { newClient } from '../../src/executor/client.js';
 import { Matcher } from '../../src/executor/listing/matcher.js';
-import { Peers, type PeersHost } from '../../src/replica/peers/peer-requests.js';
+import { Peers } from '../../src/replica/peers/peer-requests.js';
+import type { Replica } from '../../src/replica/replica.js';
 import { stranger } from '../../src/replica/users/users.js';
-import { newClient } from '../../src/server/clients/client.js';
-import { PubSub, type PubSubHost } from '../../src/server/pubsub/pubsub.js';
+import type { Node } from '../../src/server/node.js';
+import { PubSub } from '../../src/server/pubsub/pubsub.js';
 import { SimCluster } from '../../src/sim/cluster.js';
 import type { Answer, Question } from '../../src/transport/types.js';
 
@@ -47,7 +49,7 @@ function member(id: number) {
     versions: { active: 2 },
     links: { send: (message: Question | Answer) => sent.push(message), isUp: () => true, flush() {} },
   };
-  const peers = new Peers(host as unknown as PeersHost);
+  const peers = new Peers(host as unknown as Replica);
   for (const word of ['old', 'new', 'again']) peers.on(word, () => word);
   return { sent, timers, host, peers };
 }
@@ -85,7 +87,12 @@ it("a message on one of Sentinel's channels is not taken from a member with an o
   const connections = { push: (_: unknown, bytes: string) => pushed.push(bytes) };
   const matcher = new Matcher({ defer: () => {} });
   const { host, peers } = member(2);
-  const pubsub = new PubSub({ ...host, peers, connections, matcher } as unknown as PubSubHost);
+  const pubsub = new PubSub({
+    ...host,
+    replica: { ...host, peers },
+    connections,
+    executor: { matcher },
+  } as unknown as Node);
   const channels = ['+switch-master', 'news'];
   pubsub.subscribe('channel', newClient(1, '', 0, 'resp', stranger), channels);
   for (const channel of channels) void older.peers.ask(['publish', 'channel', channel, 'text']);

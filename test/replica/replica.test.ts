@@ -1,4 +1,5 @@
 /** Three replicas in the simulated world, without the server: no connection of a client, and no command. */
+
 import { expect, it } from 'vitest';
 import type { Env, Socket } from '../../src/env/env.js';
 import { HEAD_BYTES, Op, pad4 } from '../../src/format/format.js';
@@ -16,6 +17,7 @@ import { World } from '../../src/sim/world.js';
 import { crc32c } from '../../src/store/crc32c.js';
 import { type Store, StoreEvent, versions } from '../../src/store/store.js';
 import { JsStore } from '../../src/store/twin/js-store.js';
+import { fake } from '../support/fake.js';
 
 const peers = [1, 2, 3].map((id) => ({ id, address: `node${id}:8080` }));
 const nothing = (): void => {};
@@ -66,12 +68,21 @@ class Member {
     };
     const no = () => false;
     return {
-      connections: { flush, hasSpace: () => true, hold: nothing, judgeAll: nothing },
+      connections: {
+        connected: 0,
+        limiter: { maxConnections: 0 },
+        flush,
+        hasSpace: () => true,
+        hold: nothing,
+        judgeAll: nothing,
+      },
       forwarder: { canSeal: false, seal: () => 0, refuse: nothing },
       rounds: { isWaiting: false, canProceed: false, expectBatch: nothing, wants: no, add: nothing, proceed: nothing },
       lease: { pausesWrites: false, admit: (_, accept) => accept() },
       isIdle: true,
+      keptScripts: fake({}),
       isBatch: no,
+      reportOf: async () => '',
       applied: (records) => {
         for (const record of records)
           this.payloads.push(

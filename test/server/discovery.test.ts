@@ -52,7 +52,7 @@ it('however many clients wait for a leader, a node looks for it once at a time',
     now += ms;
     setImmediate(callback);
   };
-  const node = {
+  const replica = {
     id: 1,
     now: () => now,
     consensus: { leader: 0 },
@@ -61,7 +61,8 @@ it('however many clients wait for a leader, a node looks for it once at a time',
     roster: { members: [] },
     options: { id: 1, electionMs: [100, 200] },
     address: 'a:1',
-  } as unknown as Node;
+  };
+  const node = { ...replica, replica } as unknown as Node;
   const request = { node, words: ['CLUSTER', 'SLOTS'] } as unknown as Request;
   const replies = await Promise.all(Array.from({ length: 1_000 }, () => clusterCommands.slots!(request)));
   expect(new Set(replies).size).toBe(1);

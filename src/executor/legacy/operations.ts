@@ -103,7 +103,7 @@ function commitWithRanges({ checks, ranges, effects }: Writes, timeMs: number): 
   return body.finish(0, checks.length);
 }
 
-/** The writes must have no count, and no wipe beside ranges (attempt.ts). */
+/** The writes must have no count, and no wipe beside ranges (writes.ts). */
 export function operationsOf(writes: Writes, timeMs: number): Uint8Array {
   return writes.ranges.length === 0 ? commitOfSteps(writes) : commitWithRanges(writes, timeMs);
 }

@@ -2,29 +2,24 @@
 
 import { Cursors } from '../../commands/listing/cursors.js';
 import type { RespValue } from '../../protocol/resp-client.js';
-import type { Peers, PeersHost } from '../../replica/peers/peer-requests.js';
+import type { Replica } from '../../replica/replica.js';
 
 /** Members know the question `cursor` from this data version on. */
 const firstVersion = 6;
 
-interface CursorHost extends PeersHost {
-  readonly peers: Pick<Peers, 'on' | 'askOne'>;
-  readonly consensus: { readonly leader: number };
-}
-
 /** The cursors of this node, and the search for those of other nodes. */
 export class ClusterCursors extends Cursors {
-  readonly #host: CursorHost;
+  readonly #replica: Replica;
 
-  constructor(host: CursorHost) {
+  constructor(replica: Replica) {
     super();
-    this.#host = host;
-    host.peers.on('cursor', (words) => this.#answer(words));
+    this.#replica = replica;
+    replica.peers.on('cursor', (words) => this.#answer(words));
   }
 
   /** The key of a cursor, from whichever node has it. */
   async find(scope: string, cursor: string): Promise<string | undefined> {
-    const { id, versions, roster, links, consensus } = this.#host;
+    const { id, versions, roster, links, consensus } = this.#replica;
     const own = this.get(scope, cursor);
     if (own !== undefined || versions.active < firstVersion) return own;
     const others = roster.peers.map((peer) => peer.id).filter((peer) => peer !== id);
@@ -32,7 +27,7 @@ export class ClusterCursors extends Cursors {
     const needsRelay = others.some((peer) => !links.isUp(peer));
     const answers = others.map(async (peer) => {
       const reach = needsRelay && peer === consensus.leader ? 'relay' : 'own';
-      const key = await this.#host.peers.askOne(peer, ['cursor', reach, scope, cursor]);
+      const key = await this.#replica.peers.askOne(peer, ['cursor', reach, scope, cursor]);
       return typeof key === 'string' ? key : Promise.reject(key);
     });
     // The first key decides, so a frozen node delays only scans that need it.
@@ -41,7 +36,7 @@ export class ClusterCursors extends Cursors {
 
   /** Answers another member with the key of a cursor, or 0. */
   async #answer([, reach, scope, cursor]: readonly string[]): Promise<RespValue> {
-    const { id, consensus } = this.#host;
+    const { id, consensus } = this.#replica;
     const relays = reach === 'relay' && consensus.leader === id;
     return (relays ? await this.find(scope!, cursor!) : this.get(scope!, cursor!)) ?? 0;
   }

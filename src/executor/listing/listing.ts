@@ -10,8 +10,8 @@ import type { Allowed } from '../../commands/keyspace.js';
 import { globOf } from '../../commands/listing/glob.js';
 import { endOf, maxFoundBytes, scanOf, scopeOf, visible } from '../../commands/listing/scan.js';
 import { Failure, type Reply } from '../../commands/replies/reply.js';
-import type { RedisHost } from '../../server/requests/host.js';
 import { typeName } from '../../store/collections.js';
+import type { Executor } from '../executor.js';
 
 /** Keys are bytes as Latin-1 text. */
 export interface Page {
@@ -20,18 +20,18 @@ export interface Page {
 }
 
 interface Tools {
-  readonly node: RedisHost;
+  readonly executor: Executor;
   /** Those of the client. */
   readonly permissions: Allowed;
 }
 
 /** Rejects with a Failure if the node cannot read. */
-type Listing = (words: readonly string[], node: RedisHost, permissions: Allowed) => Promise<Reply>;
+type Listing = (words: readonly string[], executor: Executor, permissions: Allowed) => Promise<Reply>;
 
 function listing(list: (words: readonly string[], tools: Tools) => Promise<Reply>): Listing {
-  return async (words, node, permissions) => {
-    await node.reading.behindBarrier(() => {}, false);
-    return list(words, { node, permissions });
+  return async (words, executor, permissions) => {
+    await executor.reading.behindBarrier(() => {}, false);
+    return list(words, { executor, permissions });
   };
 }
 
@@ -56,7 +56,8 @@ const keysAtOnce = 100;
  * The next keys with a prefix, sorted, after this one; undefined: from the first one on. They are of one state, unless
  * very many deleted keys lie between them: then the node serves others meanwhile.
  */
-async function nextKeys({ store, reading }: RedisHost, prefix: string, after: string | undefined, limit: number) {
+async function nextKeys({ replica, reading }: Executor, prefix: string, after: string | undefined, limit: number) {
+  const { store } = replica;
   const keys: string[] = [];
   let from = after === undefined || after < prefix ? prefix : `${after}\0`;
   let bytes = 0;
@@ -85,10 +86,10 @@ async function nextKeys({ store, reading }: RedisHost, prefix: string, after: st
 }
 
 /** All keys with a prefix, page by page. */
-async function* allKeys({ node }: Tools, prefix: string): AsyncGenerator<readonly string[]> {
+async function* allKeys({ executor }: Tools, prefix: string): AsyncGenerator<readonly string[]> {
   let after: string | undefined;
   for (;;) {
-    const page = await nextKeys(node, prefix, after, pageKeys);
+    const page = await nextKeys(executor, prefix, after, pageKeys);
     yield page.keys;
     if (page.isLast) return;
     after = page.keys.at(-1);
@@ -101,12 +102,12 @@ async function* visibleKeys(tools: Tools, prefix: string): AsyncGenerator<readon
 }
 
 async function keys([, pattern]: readonly string[], tools: Tools): Promise<Reply> {
-  const glob = globOf(pattern!, tools.node.matcher);
+  const glob = globOf(pattern!, tools.executor.matcher);
   if (glob instanceof Failure) return glob;
   const found: string[] = [];
   let bytes = 0;
   for await (const page of visibleKeys(tools, glob.prefix)) {
-    for (const key of await tools.node.matcher.names(glob, page)) {
+    for (const key of await tools.executor.matcher.names(glob, page)) {
       bytes += key.length;
       found.push(key);
     }
@@ -124,7 +125,8 @@ async function dbsize(_: readonly string[], tools: Tools): Promise<Reply> {
 
 /** Any key. A client that may not read all keys gets one of the first thousand that it may read. */
 async function randomKey(_: readonly string[], tools: Tools): Promise<Reply> {
-  const { store, reading, env } = tools.node;
+  const { reading } = tools.executor;
+  const { store, env } = tools.executor.replica;
   const key = tools.permissions === 'all' ? await reading.again(() => store.randomKey(env.random.float())) : undefined;
   if (key !== undefined) return key;
   for await (const page of visibleKeys(tools, ''))
@@ -141,7 +143,7 @@ async function pageOf(tools: Tools, parts: readonly string[], after: string | un
   for (const part of parts) {
     if (after !== undefined && part < after && !after.startsWith(part)) continue;
     if (bytes > maxPageBytes) return { keys, isLast: false };
-    const page = await nextKeys(tools.node, part, after, count - keys.length);
+    const page = await nextKeys(tools.executor, part, after, count - keys.length);
     keys = keys.concat(page.keys);
     if (!page.isLast) return { keys, isLast: false };
     for (const key of page.keys) bytes += key.length;
@@ -149,19 +151,20 @@ async function pageOf(tools: Tools, parts: readonly string[], after: string | un
   return { keys, isLast: true };
 }
 
-function ofType({ store, reading }: RedisHost, keys: readonly string[], name: string): Promise<string[]> {
+function ofType({ replica, reading }: Executor, keys: readonly string[], name: string): Promise<string[]> {
+  const { store } = replica;
   return reading.again(() => keys.filter((key) => typeName(store.typeOf(key, store.logTime)) === name));
 }
 
 async function scan(words: readonly string[], tools: Tools): Promise<Reply> {
-  const what = scanOf(words, tools.node.matcher);
+  const what = scanOf(words, tools.executor.matcher);
   if (what instanceof Failure) return what;
   const { cursor, count, glob, type } = what;
   const scope = scopeOf(tools.permissions);
-  const after = cursor === undefined ? undefined : await tools.node.cursors.find(scope.name, cursor);
+  const after = cursor === undefined ? undefined : await tools.executor.cursors.find(scope.name, cursor);
   const page = await pageOf(tools, visible(scope, glob.prefix), after, count);
-  const names = await tools.node.matcher.names(glob, page.keys);
-  const found = type === undefined ? names : await ofType(tools.node, names, type);
-  const { cursors, env } = tools.node;
-  return [page.isLast ? '0' : cursors.add(scope.name, page.keys.at(-1)!, env.random), found];
+  const names = await tools.executor.matcher.names(glob, page.keys);
+  const found = type === undefined ? names : await ofType(tools.executor, names, type);
+  const { cursors, replica } = tools.executor;
+  return [page.isLast ? '0' : cursors.add(scope.name, page.keys.at(-1)!, replica.env.random), found];
 }

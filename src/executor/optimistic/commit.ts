@@ -6,15 +6,47 @@
  * thread has computed from the old values, are right whenever the checks hold.
  */
 
-import type { Changes, Keyspace } from '../../commands/keyspace.js';
+import { type Changes, Keyspace, type Source } from '../../commands/keyspace.js';
+import { Failure } from '../../commands/replies/reply.js';
 import { Writer } from '../../commands/replies/wire.js';
+import type { Budget } from '../../lua/budget.js';
 import { EffectReader, RoundWriter, readRound, requestBytes } from '../../store/rounds.js';
 import { effectsOf } from '../effects.js';
+import { tooLarge } from '../errors.js';
 import type { Check, Commit, Encoded } from '../request.js';
-import { listingsHold, type Reads } from './read-set.js';
+import { listingsHold, type ReadSet } from './read-set.js';
 
-/** Whether the deadline that a run has given a key comes from a time to live. */
-export type IsLifetime = (key: string, deadline: number) => boolean;
+/** For a run that takes effect later than its log time: a time to live begins at the commit, and a date stays. */
+export class DelayedKeyspace extends Keyspace {
+  /** The deadlines that commands have made from a time to live. */
+  readonly #fromLifetimes = new Set<number>();
+
+  override deadlineIn(ms: number): number {
+    const deadline = super.deadlineIn(ms);
+    this.#fromLifetimes.add(deadline);
+    return deadline;
+  }
+
+  override deadlineAt(date: number): number {
+    return super.deadlineIn(date - this.wallTime);
+  }
+
+  /** Whether a deadline comes from a time to live. `before`: the deadline that the key had. */
+  isLifetime(deadline: number, before: number): boolean {
+    return deadline !== before && this.#fromLifetimes.has(deadline);
+  }
+}
+
+/** A run that has ended, and has written. */
+export interface Ended {
+  readonly changes: Changes;
+  readonly reads: ReadSet;
+  readonly keyspace: DelayedKeyspace;
+  readonly source: Source;
+  readonly budget: Budget;
+  /** For the hashes of listings. */
+  readonly seed: number;
+}
 
 function encodeChecks(checks: readonly Check[]): string {
   const writer = new Writer();
@@ -25,32 +57,30 @@ function encodeChecks(checks: readonly Check[]): string {
   return writer.content;
 }
 
-/** `logTime`: that of the run. Undefined: the effects are too large for a round. */
-export function encodeCommit(
-  reads: Reads,
-  changes: Changes,
-  logTime: number,
-  isLifetime: IsLifetime,
-): Encoded | undefined {
+export function roundWrites({ changes, reads, keyspace, seed }: Ended): { readonly commit: Encoded } | Failure {
+  const read = reads.finish(seed);
+  if (read instanceof Failure) return read;
   const { wipes, growth, onlyDeletes, quarters } = changes;
   const writer = new RoundWriter(0, () => 0);
   writer.request(effectsOf(changes));
-  if (!writer.fits([], 0)) return undefined;
+  if (!writer.fits([], 0)) return tooLarge;
   const { effects } = readRound(writer.finish(new Uint8Array(0)).record)!;
   let lifetimes = '';
   for (const effect = new EffectReader(effects); effect.next(); )
-    if (effect.deadline !== 0) lifetimes += isLifetime(effect.key, effect.deadline) ? '1' : '0';
-  return {
-    ...reads,
-    checks: encodeChecks(reads.checks),
+    if (effect.deadline !== 0)
+      lifetimes += keyspace.isLifetime(effect.deadline, reads.deadlineOf(effect.key)) ? '1' : '0';
+  const commit: Encoded = {
+    ...read,
+    checks: encodeChecks(read.checks),
     effects: Buffer.from(effects.buffer, effects.byteOffset, effects.length).toString('latin1'),
     lifetimes,
-    logTime,
+    logTime: keyspace.logTime,
     wipes,
     growth,
     onlyDeletes,
     quarters,
   };
+  return { commit };
 }
 
 /** On the leader: whether all that the run has read would be the same now. Throws if the checks are malformed. */

@@ -5,6 +5,7 @@
  */
 
 import type { Keyspace, Source, Stored } from '../../commands/keyspace.js';
+import { Failure } from '../../commands/replies/reply.js';
 import { HashSum, StateHasher } from '../../format/state-hash.js';
 import type { OnSkip } from '../../store/store.js';
 import type { Check, Encoded, Listed } from '../request.js';
@@ -31,6 +32,12 @@ export interface Reads extends Pick<Encoded, 'absentPages' | 'ranges' | 'count'>
 }
 
 /** A Source that notes what is read of another one. */
+/** As for any transaction (docs/formats.md, "What makes an entry malformed"). */
+export const maxListedKeys = 1_000_000;
+export const listedTooMany = new Failure(
+  `ERR a script or EXEC that writes can list ${maxListedKeys} keys; nothing was done`,
+);
+
 export class ReadSet implements Source {
   readonly #source: Source;
   readonly #keys = new Map<string, Pick<Stored, 'revision' | 'deadline'>>();
@@ -82,11 +89,13 @@ export class ReadSet implements Source {
   }
 
   /** `seed`: of the hashes of listings. */
-  finish(seed: number): Reads {
+  finish(seed: number): Reads | Failure {
+    const pages = [...this.#pages.values()];
+    if (pages.reduce((sum, { keys }) => sum + keys.length, 0) > maxListedKeys) return listedTooMany;
     return {
       checks: Array.from(this.#keys, ([key, { revision }]) => ({ key, revision })),
       absentPages: [...this.#absentPages],
-      ranges: Array.from(this.#pages.values(), ({ from, to, keys }) => listed(from, to, keys, seed)),
+      ranges: pages.map(({ from, to, keys }) => listed(from, to, keys, seed)),
       count: this.counted,
     };
   }

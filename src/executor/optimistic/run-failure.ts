@@ -22,3 +22,8 @@ export class RunFailure extends Failure {
 
 /** The run was ended from outside. */
 export const ended = (how: string): RunFailure => new RunFailure('ERR', (subject) => `the ${subject} ${how}`);
+
+export const contended = new RunFailure(
+  'TRYAGAIN',
+  (subject) => `keys of the ${subject} changed each time while it ran`,
+);

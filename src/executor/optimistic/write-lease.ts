@@ -7,24 +7,13 @@
  *
  * Other writes wait `leaseMs` at most. The next lease begins half as long after one as that has lasted.
  */
-import type { Env, Timer } from '../../env/env.js';
-import type { Peers } from '../../replica/peers/peer-requests.js';
+
+import type { Timer } from '../../env/env.js';
+import type { Replica } from '../../replica/replica.js';
 
 export const leaseMs = 300;
 /** So many times, 1 ms apart, a node looks whether earlier writes are applied. */
 const maxLooks = 50;
-
-export interface LeaseHost {
-  readonly id: number;
-  readonly env: Pick<Env, 'clock' | 'timers'>;
-  readonly consensus: { readonly leader: number };
-  readonly peers: Pick<Peers, 'on' | 'askOne'>;
-  /** Whether this node has applied all writes that it has sealed, or accepted as the leader. */
-  isSettled(): boolean;
-  wake(): void;
-  /** Runs the handler of an event. */
-  guard(action: () => void): void;
-}
 
 interface Lease {
   readonly node: number;
@@ -34,7 +23,7 @@ interface Lease {
 }
 
 export class WriteLease {
-  readonly #host: LeaseHost;
+  readonly #replica: Replica;
   #lastNumber = 0;
   /** The leases that this node holds, as far as it knows. */
   readonly #held = new Set<number>();
@@ -45,9 +34,9 @@ export class WriteLease {
   readonly #kept: (() => void)[] = [];
   #isResting = false;
 
-  constructor(host: LeaseHost) {
-    this.#host = host;
-    host.peers.on('lease', ([, what, number], from) => {
+  constructor(replica: Replica) {
+    this.#replica = replica;
+    replica.peers.on('lease', ([, what, number], from) => {
       if (what === 'take') return this.#take(from, Number(number)).then(() => 1);
       if (what === 'settle') return this.#settled().then(() => 1);
       this.#end(from, Number(number));
@@ -68,7 +57,7 @@ export class WriteLease {
 
   /** Does work under the lease, if the leader grants it. The work may outlast the lease. */
   async during<T>(work: () => Promise<T>): Promise<T> {
-    const { id, consensus, peers, env } = this.#host;
+    const { id, consensus, peers, env } = this.#replica;
     const { leader } = consensus;
     const number = ++this.#lastNumber;
     await (leader === id ? this.#take(id, number) : peers.askOne(leader, ['lease', 'take', String(number)]));
@@ -77,23 +66,23 @@ export class WriteLease {
       if (!this.#held.delete(number)) return;
       if (leader === id) this.#end(id, number);
       else void peers.askOne(leader, ['lease', 'end', String(number)]);
-      this.#host.wake();
+      this.#replica.wake();
     };
-    const timer = env.timers.after(leaseMs, () => this.#host.guard(release));
+    const timer = env.timers.after(leaseMs, () => this.#replica.guard(release));
     try {
       await this.#settled();
       if (leader !== id) await peers.askOne(leader, ['lease', 'settle']);
       return await work();
     } finally {
       timer.cancel();
-      this.#host.guard(release);
+      this.#replica.guard(release);
     }
   }
 
   /** Writes that were under way when the lease began would only be conflicts. */
   async #settled(): Promise<void> {
-    for (let looks = 0; looks < maxLooks && !this.#host.isSettled(); looks++)
-      await new Promise<void>((resolve) => this.#host.env.timers.after(1, resolve));
+    for (let looks = 0; looks < maxLooks && !this.#replica.isSettled(); looks++)
+      await new Promise<void>((resolve) => this.#replica.env.timers.after(1, resolve));
   }
 
   #take(node: number, number: number): Promise<void> {
@@ -106,8 +95,8 @@ export class WriteLease {
   #grantNext(): void {
     const next = this.#granted || this.#isResting ? undefined : this.#waiting.shift();
     if (!next) return;
-    const { clock, timers } = this.#host.env;
-    const timer = timers.after(leaseMs, () => this.#host.guard(() => this.#end(next.node, next.number)));
+    const { clock, timers } = this.#replica.env;
+    const timer = timers.after(leaseMs, () => this.#replica.guard(() => this.#end(next.node, next.number)));
     this.#granted = { ...next, since: clock.monotonic(), timer };
     next.grant();
   }
@@ -119,7 +108,7 @@ export class WriteLease {
     this.#waiting = this.#waiting.filter((lease) => !isIt(lease));
     const granted = this.#granted;
     if (!granted || !isIt(granted)) return;
-    const { clock, timers } = this.#host.env;
+    const { clock, timers } = this.#replica.env;
     granted.timer.cancel();
     this.#granted = undefined;
     this.#isResting = true;
@@ -128,6 +117,6 @@ export class WriteLease {
       this.#grantNext();
     });
     for (const accept of this.#kept.splice(0)) accept();
-    this.#host.wake();
+    this.#replica.wake();
   }
 }

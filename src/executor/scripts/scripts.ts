@@ -9,23 +9,17 @@
 import { Failure } from '../../commands/replies/reply.js';
 import { overrun, problemOf } from '../../commands/scripts/run.js';
 import { sha1 } from '../../env/sha1.js';
-import { type AdministrationHost, askLeader } from '../../server/users/administer.js';
-import type { Reading } from '../reading.js';
+import type { Executor } from '../executor.js';
 import { shortBudget } from '../run-request.js';
 import { KeptScripts } from './kept.js';
 import { Recent } from './recent.js';
-
-export interface ScriptsHost extends AdministrationHost {
-  readonly snapshots: { readonly loading: boolean };
-  readonly reading: Pick<Reading, 'behindBarrier'>;
-}
 
 const notKept = new Failure('CLUSTERDOWN no leader has kept the script within the time-out; send it again');
 
 const maxShared = 10_000;
 
 export class Scripts {
-  readonly #host: ScriptsHost;
+  readonly #executor: Executor;
   readonly #sent = new Recent(10_000, 64 * 1024 ** 2);
   /** The newest of those. A client that sends one script again and again then costs no digests. */
   #last: string | undefined;
@@ -35,8 +29,8 @@ export class Scripts {
   /** Digests of scripts that this node has handed to the leader by itself. */
   readonly #shared = new Set<string>();
 
-  constructor(host: ScriptsHost) {
-    this.#host = host;
+  constructor(executor: Executor) {
+    this.#executor = executor;
   }
 
   /** The replicated scripts, as of the last applied entry. */
@@ -46,7 +40,7 @@ export class Scripts {
   }
 
   #refresh(): void {
-    const { raft, store, snapshots } = this.#host;
+    const { raft, store, snapshots } = this.#executor.replica;
     const index = raft?.membership.index ?? 0;
     if (index === this.#asOf || snapshots.loading) return;
     const { first } = this.#kept;
@@ -72,14 +66,14 @@ export class Scripts {
     if (sent === undefined || this.#shared.has(digest)) return kept ?? sent;
     const problem = problemOf(
       sent,
-      shortBudget(() => this.#host.now()),
+      shortBudget(() => this.#executor.replica.now()),
     );
     return problem === undefined || problem === overrun ? sent : undefined;
   }
 
   /** Resolves when this node knows the scripts that any node has kept by now. Rejects with a Failure. */
   catchUp(): Promise<void> {
-    return this.#host.reading.behindBarrier(() => {}, false);
+    return this.#executor.reading.behindBarrier(() => {}, false);
   }
 
   #forgetSent(): void {
@@ -99,11 +93,11 @@ export class Scripts {
   /** Resolves when all nodes know a script, or have forgotten every script (`source`: undefined). */
   async keep(source: string | undefined): Promise<void> {
     const text = source === undefined ? {} : { source: Buffer.from(source, 'latin1').toString('base64') };
-    const { requestTimeoutMs } = this.#host.options;
-    const answer = await askLeader(this.#host, { request: 'script', ...text }, requestTimeoutMs);
+    const { requestTimeoutMs } = this.#executor.replica.options;
+    const answer = await this.#executor.server.askLeader({ request: 'script', ...text }, requestTimeoutMs);
     const { again = false, index = 0 } = JSON.parse(answer) as { readonly again?: boolean; readonly index?: number };
     if (again) throw notKept;
-    if (index > 0) await this.#host.users.until(index);
+    if (index > 0) await this.#executor.replica.users.until(index);
     // The leader refuses what has no room in a record, and all of it while an older program is a member.
     else if (source === undefined) this.#forgetSent();
     else this.add(source);

@@ -14,15 +14,15 @@
  *   pins no revision and keeps no entry in the log. If the log needs what it has not read yet, its backup fails.
  * - The permission is checked again before each step, because a node that was behind may not have known the users.
  */
+
 import type { Socket, Timer } from '../../env/env.js';
 import { toHex } from '../../log/bytes.js';
 import { BLOCK_CONTENT } from '../../log/snapshots/snapshot-file.js';
 import { LogError, type SnapshotReader } from '../../log/types.js';
 import type { SnapshotState } from '../../store/snapshot.js';
-import type { Consensus } from '../consensus.js';
-import type { PartHost } from '../host.js';
 import { versionIn } from '../membership/versions.js';
 import { NodeError } from '../options.js';
+import type { Replica } from '../replica.js';
 import { decodeSnapshotMeta } from '../snapshots/snapshot-meta.js';
 import { FrameEncoder, FrameKind } from './file.js';
 import { SAVED } from './transfer.js';
@@ -36,32 +36,25 @@ const aliveMs = 1_000;
 /** After this time without a new snapshot, the node sends the last one and its log. */
 const snapshotPatienceMs = 120_000;
 
-export interface BackupsHost extends PartHost {
-  readonly consensus: Pick<Consensus, 'raftForInput'>;
-  readonly reads: { newId(): number };
-  readonly applier: { readonly isBusy: boolean };
-  readonly snapshots: { readonly wrong: boolean; readonly loading: boolean; readonly isTaking: boolean; take(): void };
-}
-
 /** Why the client may not have the state; undefined if it may. */
 type Refusal = () => string | undefined;
 
 export class Backups {
-  readonly #host: BackupsHost;
+  readonly #replica: Replica;
   readonly #transfers = new Set<Transfer>();
   #isStopped = false;
   /** The wall clock when a client last reported that it had stored a backup of this node; undefined: none has. */
   lastSavedMs: number | undefined;
 
-  constructor(host: BackupsHost) {
-    this.#host = host;
+  constructor(replica: Replica) {
+    this.#replica = replica;
   }
 
   /** Takes over a connection that has asked for a backup. `client` names it in the log. */
   serve(socket: Socket, client: string, refusal: Refusal): void {
-    const { env, options } = this.#host;
+    const { env, options } = this.#replica;
     if (this.#transfers.size >= maxTransfers) [...this.#transfers].sort((a, b) => a.movedAt - b.movedAt)[0]!.close();
-    const transfer = new Transfer(this.#host, socket, client, refusal, (isSaved) => {
+    const transfer = new Transfer(this.#replica, socket, client, refusal, (isSaved) => {
       this.#transfers.delete(transfer);
       if (!isSaved) return;
       this.lastSavedMs = env.clock.wall();
@@ -98,7 +91,7 @@ const lineOf = (value: object): Uint8Array => Buffer.from(`${JSON.stringify(valu
 class Transfer {
   /** When the socket last took bytes. */
   movedAt: number;
-  readonly #host: BackupsHost;
+  readonly #replica: Replica;
   readonly #socket: Socket;
   readonly #client: string;
   readonly #refusal: Refusal;
@@ -115,13 +108,13 @@ class Transfer {
   /** The beginning of what the client has sent after its request. */
   #heard = '';
 
-  constructor(host: BackupsHost, socket: Socket, client: string, refusal: Refusal, closed: (isSaved: boolean) => void) {
-    this.#host = host;
+  constructor(replica: Replica, socket: Socket, client: string, refusal: Refusal, closed: (isSaved: boolean) => void) {
+    this.#replica = replica;
     this.#socket = socket;
     this.#client = client;
     this.#refusal = refusal;
     this.#closed = closed;
-    this.movedAt = host.now();
+    this.movedAt = replica.now();
     socket.on({
       data: (bytes) => this.#hear(bytes),
       end: () => this.close(),
@@ -129,13 +122,13 @@ class Transfer {
       close: () => this.close(),
     });
     socket.resume();
-    host.env.timers.defer(this.#next);
+    replica.env.timers.defer(this.#next);
   }
 
   answer(id: number, index: number, logTime: number | undefined): void {
     if (id !== this.#readId) return;
     this.#readId = undefined;
-    const { env, store } = this.#host;
+    const { env, store } = this.#replica;
     if (index >= 0)
       this.#barrier = { index, wallMs: Math.floor(env.clock.wall()), logTimeMs: logTime ?? store.logTime };
   }
@@ -161,12 +154,12 @@ class Transfer {
     this.#timer?.cancel();
     this.#reader?.close();
     this.#reader = undefined;
-    if (this.#readId !== undefined) this.#host.raft?.cancelRead(this.#readId);
+    if (this.#readId !== undefined) this.#replica.raft?.cancelRead(this.#readId);
   }
 
   readonly #next = (): void => {
     this.#awaitsDrain = false;
-    if (!this.#isOver) this.#host.guard(() => this.#step());
+    if (!this.#isOver) this.#replica.guard(() => this.#step());
   };
 
   #step(): void {
@@ -176,29 +169,29 @@ class Transfer {
       return;
     }
     try {
-      if (this.#host.snapshots.wrong) throw new NodeError('its state differs from that of the other members');
+      if (this.#replica.snapshots.wrong) throw new NodeError('its state differs from that of the other members');
       const { done, value } = this.#steps.next();
       if (done) this.#end('sent');
       else if (value) this.#send(value);
-      else this.#timer = this.#host.env.timers.after(pollMs, this.#next);
+      else this.#timer = this.#replica.env.timers.after(pollMs, this.#next);
     } catch (error) {
       if (!(error instanceof NodeError || error instanceof LogError)) throw error;
       // The next attempt must not find the same damaged file.
-      if (error instanceof LogError && error.code === 'corrupt') this.#host.snapshots.take();
+      if (error instanceof LogError && error.code === 'corrupt') this.#replica.snapshots.take();
       this.#fail(error.message, true);
     }
   }
 
   #send(bytes: Uint8Array): void {
-    this.movedAt = this.#host.now();
+    this.movedAt = this.#replica.now();
     this.#socket.write(bytes);
     this.#awaitsDrain = this.#socket.queued > 0;
-    if (!this.#awaitsDrain) this.#host.env.timers.defer(this.#next);
+    if (!this.#awaitsDrain) this.#replica.env.timers.defer(this.#next);
   }
 
   /** `again`: another attempt, or another node, may succeed. */
   #fail(error: string, again: boolean): void {
-    this.#host.options.log('warn', `no backup for ${this.#client}: ${error}`, {
+    this.#replica.options.log('warn', `no backup for ${this.#client}: ${error}`, {
       event: 'backup.failed',
       client: this.#client,
     });
@@ -214,7 +207,7 @@ class Transfer {
     this.#phase = 'frames';
     yield lineOf({ done: true });
     yield* this.#awaitSnapshot(barrier.index);
-    this.#reader = this.#host.log.openSnapshot();
+    this.#reader = this.#replica.log.openSnapshot();
     const contents = this.#reader && decodeSnapshotMeta(this.#reader.info);
     if (contents && contents.state.applied >= barrier.index) {
       yield this.#header(contents.state, contents.version, barrier);
@@ -227,15 +220,15 @@ class Transfer {
 
   /** Waits until this node has applied all that was acknowledged before the request. */
   *#catchUp(): Steps<Barrier> {
-    const host = this.#host;
-    const deadline = host.now() + host.options.requestTimeoutMs;
-    while (!this.#barrier || host.store.applied < this.#barrier.index || host.snapshots.loading) {
-      if (host.now() > deadline)
+    const replica = this.#replica;
+    const deadline = replica.now() + replica.options.requestTimeoutMs;
+    while (!this.#barrier || replica.store.applied < this.#barrier.index || replica.snapshots.loading) {
+      if (replica.now() > deadline)
         throw new NodeError(this.#barrier ? 'it is behind the other members' : 'it reaches no leader with a majority');
-      if (!this.#barrier && this.#readId === undefined && host.raft) {
-        this.#readId = host.reads.newId();
-        host.consensus.raftForInput()?.readIndex(this.#readId);
-        host.wake();
+      if (!this.#barrier && this.#readId === undefined && replica.raft) {
+        this.#readId = replica.reads.newId();
+        replica.consensus.raftForInput()?.readIndex(this.#readId);
+        replica.wake();
       }
       yield;
     }
@@ -244,21 +237,21 @@ class Transfer {
 
   /** Waits until the disk has a snapshot that includes entry `index`, or cannot get one. */
   *#awaitSnapshot(index: number): Steps {
-    const host = this.#host;
-    const { log, snapshots, store, env, options } = host;
-    const deadline = host.now() + snapshotPatienceMs;
-    while ((log.snapshot?.index ?? 0) < index && host.now() < deadline) {
-      if (!snapshots.isTaking && !host.applier.isBusy) {
+    const replica = this.#replica;
+    const { log, snapshots, store, env, options } = replica;
+    const deadline = replica.now() + snapshotPatienceMs;
+    while ((log.snapshot?.index ?? 0) < index && replica.now() < deadline) {
+      if (!snapshots.isTaking && !replica.applier.isBusy) {
         // A snapshot that may not fit would take the space that the log needs.
         if (log.hasSpace && env.disk.free(options.dataDir) >= store.stats().logicalBytes) snapshots.take();
         if (!snapshots.isTaking) return;
       }
-      yield host.now() - this.movedAt >= aliveMs ? this.#encoder.frame(FrameKind.alive) : undefined;
+      yield replica.now() - this.movedAt >= aliveMs ? this.#encoder.frame(FrameKind.alive) : undefined;
     }
   }
 
   #header(state: SnapshotState, dataVersion: number, { wallMs, logTimeMs }: Barrier): Uint8Array {
-    const { env, log } = this.#host;
+    const { env, log } = this.#replica;
     // Log time stands still between entries, so the state of an idle cluster has the date of its last entry.
     const dateMs = Math.floor(Math.min(wallMs + state.logTimeMs - logTimeMs, env.clock.wall()));
     const cluster = toHex(log.founding!.clusterId);
@@ -274,7 +267,7 @@ class Transfer {
 
   /** `base`: the state of the last snapshot; undefined if the node has taken none yet. */
   *#snapshotAndLog(base: SnapshotState | undefined, barrier: Barrier): Steps {
-    const { store, log } = this.#host;
+    const { store, log } = this.#replica;
     const { applied, revision, stateHash, keys, logicalBytes, limitBytes, checkpoint } = store.stats();
     const state = {
       applied,

@@ -26,10 +26,9 @@
 
 import type { NodeId } from '../../raft/types.js';
 import type { SpaceNotice } from '../../transport/types.js';
-import type { PartHost } from '../host.js';
-import type { Changes, Goal } from '../membership/changes.js';
+import type { Goal } from '../membership/changes.js';
 import { dueExcess, excessGoal, limitGoal } from '../membership/changes.js';
-import type { ClusterSpace } from './free-space.js';
+import type { Replica } from '../replica.js';
 import { inMiB, MIB } from './memory.js';
 
 /** From this share of the capacity on, the leader lowers the limit. */
@@ -41,13 +40,8 @@ const tolerance = 1.05;
 /** How long a member's report counts. */
 const reportValidMs = 5_000;
 
-interface CapacityHost extends PartHost {
-  readonly changes: Pick<Changes, 'add'>;
-  readonly freeSpace: Pick<ClusterSpace, 'heard' | 'tellLeader'>;
-}
-
 export class Capacity {
-  readonly #host: CapacityHost;
+  readonly #replica: Replica;
   readonly #reports = new Map<NodeId, { readonly bytes: number; readonly at: number }>();
   #now = 0;
   /** Logical bytes that this node can hold; 0: unknown, or far more than there are. */
@@ -57,14 +51,14 @@ export class Capacity {
   /** A change of the settings is under way. */
   #isChanging = false;
 
-  constructor(host: CapacityHost) {
-    this.#host = host;
+  constructor(replica: Replica) {
+    this.#replica = replica;
   }
 
   /** Notes a member's report. */
   heard(notice: SpaceNotice): void {
     const { from, holds } = notice;
-    this.#host.freeSpace.heard(notice);
+    this.#replica.freeSpace.heard(notice);
     if (holds > 0) this.#reports.set(from, { bytes: holds, at: this.#now });
     else this.#reports.delete(from);
   }
@@ -72,13 +66,13 @@ export class Capacity {
   /** To be called every second, and after every few megabytes of entries. */
   look(now: number): void {
     this.#now = now;
-    const { store, raft } = this.#host;
+    const { store, raft } = this.#replica;
     const { logicalBytes, limitBytes } = store.stats();
     const capacity = Math.floor(store.capacity());
     this.own = logicalBytes > capacity / 2 ? capacity : 0;
     if (this.own > 0) this.#warn(limitBytes);
     if (raft?.role === 'leader') this.#limit(logicalBytes, limitBytes);
-    else if (this.own > 0) this.#host.freeSpace.tellLeader();
+    else if (this.own > 0) this.#replica.freeSpace.tellLeader();
   }
 
   #warn(limitBytes: number): void {
@@ -86,7 +80,7 @@ export class Capacity {
     else if (this.#warnedOf !== limitBytes) {
       this.#warnedOf = limitBytes;
       const what = `this node has memory for about ${inMiB(this.own)} of such data, less than the cluster's memory limit`;
-      this.#host.options.log(
+      this.#replica.options.log(
         'warn',
         `${what}: give it more, or the limit will be lowered when the data comes close to that`,
         { event: 'memory.below-limit', capacityBytes: this.own, limitBytes },
@@ -96,7 +90,7 @@ export class Capacity {
 
   /** The leader lowers the limit if the smallest voter needs that, and keeps the reserve above the data. */
   #limit(logicalBytes: number, limitBytes: number): void {
-    const { options, store, raft } = this.#host;
+    const { options, store, raft } = this.#replica;
     const { voters } = raft!.membership.membership;
     let smallest = { id: options.id, bytes: this.own || Number.POSITIVE_INFINITY };
     for (const id of voters) {
@@ -122,7 +116,7 @@ export class Capacity {
 
   #change(goal: Goal): void {
     this.#isChanging = true;
-    this.#host.changes.add(goal, () => {
+    this.#replica.changes.add(goal, () => {
       this.#isChanging = false;
     });
   }

@@ -30,11 +30,8 @@ import type { NodeId } from '../../raft/types.js';
 import { onlyDeletes } from '../../store/deletions.js';
 import { hasCommands } from '../../store/store.js';
 import type { SpaceFor, SpaceNotice } from '../../transport/types.js';
-import type { Consensus } from '../consensus.js';
-import type { PartHost } from '../host.js';
 import type { LogLevel } from '../options.js';
-import type { Outbox } from '../outbox.js';
-import type { ReadBarrier } from '../read-barrier.js';
+import type { Replica } from '../replica.js';
 
 /** Size of the largest possible entry. */
 const maxBytes = 32 * 1024 ** 2;
@@ -48,15 +45,8 @@ const handOverAgainMs = 600_000;
 /** A member without free space is cut off after waiting this long for entries that the others have committed. */
 const cutOffAfterMs = 2_000;
 
-export interface SpaceHost extends PartHost {
-  readonly consensus: Consensus;
-  readonly outbox: Pick<Outbox, 'since'>;
-  readonly reads: Pick<ReadBarrier, 'behindSince'>;
-  readonly capacity: { readonly own: number };
-}
-
 export class ClusterSpace {
-  readonly #host: SpaceHost;
+  readonly #replica: Replica;
   /** What members have reported; a member without a report has space for everything. */
   readonly #reports = new Map<NodeId, SpaceFor>();
   /** Members without a link. */
@@ -74,8 +64,8 @@ export class ClusterSpace {
   #ownFullSince: number | undefined;
   #handedOverAt = Number.NEGATIVE_INFINITY;
 
-  constructor(host: SpaceHost) {
-    this.#host = host;
+  constructor(replica: Replica) {
+    this.#replica = replica;
   }
 
   /** Whether this node accepts the entry. */
@@ -100,11 +90,11 @@ export class ClusterSpace {
 
   /** Sends this node's report to the leader, if another node leads. */
   tellLeader(): void {
-    if (this.#leader !== this.#host.id) this.#sendReport(this.#leader);
+    if (this.#leader !== this.#replica.id) this.#sendReport(this.#leader);
   }
 
   get #hasOwnSpace(): boolean {
-    return this.#host.log.freeSpace.entryBytes > 0;
+    return this.#replica.log.freeSpace.entryBytes > 0;
   }
 
   /** The free space on this node's disk has changed. */
@@ -116,12 +106,12 @@ export class ClusterSpace {
 
   /** The leader, the term or the membership may have changed. */
   roleChanged(): void {
-    const { leader } = this.#host.consensus;
+    const { leader } = this.#replica.consensus;
     if (leader !== this.#leader) {
       this.#leader = leader;
       this.#fromLeader = unlimited;
       this.#ownFullSince = undefined;
-      if (leader === this.#host.id) this.#endCutOff('this node leads now, and accepts writes');
+      if (leader === this.#replica.id) this.#endCutOff('this node leads now, and accepts writes');
       this.tellLeader();
     }
     this.#look();
@@ -145,13 +135,13 @@ export class ClusterSpace {
     if (isLeader) this.#fromLeader = report;
     else this.#reports.set(from, report);
     this.#look();
-    const { raft } = this.#host.consensus;
+    const { raft } = this.#replica.consensus;
     if (raft?.role === 'leader' && raft.term === term) this.#sendReport(from);
   }
 
   /** Repeats reports, and checks for a full disk. To be called every second. */
   repeat(now: number): void {
-    const { id, consensus, log } = this.#host;
+    const { id, consensus, log } = this.#replica;
     const hasOwn = this.#hasOwnSpace;
     const isShort = Math.min(this.#accepted.entryBytes, log.freeSpace.entryBytes) < maxBytes;
     if (isShort) for (const peer of memberIds(consensus.membership)) this.#sendReport(peer);
@@ -165,7 +155,7 @@ export class ClusterSpace {
    * and each is full because it sends a snapshot: they would pass the leadership around.
    */
   #handOver(now: number): void {
-    const { consensus, log } = this.#host;
+    const { consensus, log } = this.#replica;
     if (now - this.#handedOverAt < handOverAgainMs && log.reclaim()) return;
     // While leadership is handed over, no client can write: so only to a member that can take it at once.
     const hasSpace = (peer: NodeId): boolean => this.#spaceOf(peer).entryBytes > 0 && !this.#down.has(peer);
@@ -176,7 +166,7 @@ export class ClusterSpace {
   }
 
   #checkCutOff(now: number): void {
-    const { id, store, outbox, reads } = this.#host;
+    const { id, store, outbox, reads } = this.#replica;
     if (store.applied !== this.#applied) {
       this.#applied = store.applied;
       this.#movedAt = now;
@@ -203,17 +193,17 @@ export class ClusterSpace {
   }
 
   #log(level: LogLevel, text: string, event: LogEvent): void {
-    this.#host.options.log(level, text, event);
+    this.#replica.options.log(level, text, event);
   }
 
   /** What this node accepts, or `cutOff`, has changed. */
   #changed(): void {
-    this.#host.store.acceptOnlyDeletions(this.refuses === 'data');
-    this.#host.wake();
+    this.#replica.store.acceptOnlyDeletions(this.refuses === 'data');
+    this.#replica.wake();
   }
 
   #sendReport(peer: NodeId): void {
-    const { id, log, consensus, capacity } = this.#host;
+    const { id, log, consensus, capacity } = this.#replica;
     const leads = this.#leader === id;
     if (peer === 0 || peer === id || (peer !== this.#leader && !leads)) return;
     const freeSpace = leads ? this.#accepted : log.freeSpace;
@@ -222,21 +212,21 @@ export class ClusterSpace {
   }
 
   #look(): void {
-    const leads = this.#leader === this.#host.id;
+    const leads = this.#leader === this.#replica.id;
     const freeSpace = leads ? this.#majority() : this.#fromLeader;
     const before = this.#accepted;
     if (freeSpace.entryBytes === before.entryBytes && freeSpace.deletionBytes === before.deletionBytes) return;
     this.#accepted = freeSpace;
-    if (leads) for (const peer of memberIds(this.#host.consensus.membership)) this.#sendReport(peer);
+    if (leads) for (const peer of memberIds(this.#replica.consensus.membership)) this.#sendReport(peer);
     this.#changed();
   }
 
   #spaceOf(peer: NodeId): SpaceFor {
-    return peer === this.#host.id ? this.#host.log.freeSpace : (this.#reports.get(peer) ?? unlimited);
+    return peer === this.#replica.id ? this.#replica.log.freeSpace : (this.#reports.get(peer) ?? unlimited);
   }
 
   #majority(): SpaceFor {
-    const { voters = [], outgoing = [] } = this.#host.consensus.membership ?? {};
+    const { voters = [], outgoing = [] } = this.#replica.consensus.membership ?? {};
     const largest = (of: (freeSpace: SpaceFor) => number): number =>
       Math.min(this.#ofMajority(voters, of), this.#ofMajority(outgoing, of));
     return {

@@ -5,8 +5,7 @@
 
 import type { WriteLatency } from '../../log/types.js';
 import type { NodeId } from '../../raft/types.js';
-import type { Consensus } from '../consensus.js';
-import type { PartHost } from '../host.js';
+import type { Replica } from '../replica.js';
 
 const lookMs = 20;
 
@@ -23,26 +22,22 @@ const coolDownMs = 60_000;
 
 type Handover = { readonly ok: true; readonly leader: NodeId } | { readonly ok: false; readonly error: string };
 
-export interface HandoverHost extends PartHost {
-  readonly consensus: Pick<Consensus, 'raftForInput'>;
-}
-
 /**
  * Hands over to `to`, or to the most suitable voter if that is 0. Waits up to `patienceMs` for another node to lead.
  */
-export async function handOver(host: HandoverHost, to: NodeId, patienceMs: number): Promise<Handover> {
-  const raft = host.consensus.raftForInput();
+export async function handOver(replica: Replica, to: NodeId, patienceMs: number): Promise<Handover> {
+  const raft = replica.consensus.raftForInput();
   if (raft?.role !== 'leader') return { ok: false, error: 'this node does not lead' };
   const successor = to === 0 ? raft.chooseSuccessor() : to;
   if (successor === 0) return { ok: false, error: 'there is no other voter that could lead' };
   if (raft.transfer(successor) === 'not-eligible')
     return { ok: false, error: `node ${successor} is no voter that could lead; see: distributed cluster status` };
-  host.wake();
+  replica.wake();
   for (let waited = 0; waited < patienceMs; waited += lookMs) {
-    await new Promise<void>((resolve) => host.env.timers.after(lookMs, resolve));
-    if (raft.leader !== 0 && raft.leader !== host.id) return { ok: true, leader: raft.leader };
+    await new Promise<void>((resolve) => replica.env.timers.after(lookMs, resolve));
+    if (raft.leader !== 0 && raft.leader !== replica.id) return { ok: true, leader: raft.leader };
   }
-  return { ok: false, error: `node ${successor} did not take over; node ${host.id} may still lead` };
+  return { ok: false, error: `node ${successor} did not take over; node ${replica.id} may still lead` };
 }
 
 /** Watches the disk of a leader. */
@@ -62,17 +57,17 @@ export class SlowDisk {
 }
 
 /** Hands over the leadership if this disk is slow enough to slow down the cluster. To be called each second. */
-export function checkDiskSpeed(host: HandoverHost, disk: SlowDisk, now: number): void {
-  const { raft } = host;
-  const latency = host.log.writeLatency();
+export function checkDiskSpeed(replica: Replica, disk: SlowDisk, now: number): void {
+  const { raft } = replica;
+  const latency = replica.log.writeLatency();
   if (!raft || !disk.look(raft.role === 'leader', latency, now)) return;
   const to = raft.chooseSuccessor();
-  if (to === 0 || host.consensus.raftForInput()?.transfer(to) !== undefined) return;
+  if (to === 0 || replica.consensus.raftForInput()?.transfer(to) !== undefined) return;
   const ms = Math.max(latency.medianMs, latency.inFlightMs).toFixed(0);
-  host.options.log('warn', `the disk takes ${ms} ms for a write: hands leadership over to node ${to}`, {
+  replica.options.log('warn', `the disk takes ${ms} ms for a write: hands leadership over to node ${to}`, {
     event: 'disk.slow',
     ms: Number(ms),
     peer: to,
   });
-  host.wake();
+  replica.wake();
 }

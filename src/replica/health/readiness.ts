@@ -7,19 +7,12 @@
  *
  * Invariant: a proof counts from its question, not from its answer. So no node is ready 5 s after it was cut off.
  */
-import type { Consensus } from '../consensus.js';
-import type { PartHost } from '../host.js';
+import type { Replica } from '../replica.js';
 
 /** How long a proof holds. */
 const validMs = 5_000;
 /** A lease answers without asking anyone. A longer one than this would leave a proof too little time. */
 const maxLeaseMs = 2_000;
-
-interface ReadinessHost extends PartHost {
-  readonly consensus: Pick<Consensus, 'raftForInput'>;
-  readonly rejoining: { readonly withholds: boolean };
-  readonly snapshots: { readonly wrong: boolean; readonly loading: boolean };
-}
 
 interface Probe {
   /** Negative, so that it is not the number of a batch of reads (read-barrier.ts). */
@@ -30,18 +23,18 @@ interface Probe {
 }
 
 export class Readiness {
-  readonly #host: ReadinessHost;
+  readonly #replica: Replica;
   #probes: Probe[] = [];
   #lastId = 0;
   #ended: string | undefined;
 
-  constructor(host: ReadinessHost) {
-    this.#host = host;
+  constructor(replica: Replica) {
+    this.#replica = replica;
   }
 
   /** Asks for a new proof. To be called every second, and for a new leader. Does nothing without an HTTP listener. */
   look(now: number): void {
-    const { options, consensus } = this.#host;
+    const { options, consensus } = this.#replica;
     if (options.httpPort === undefined) return;
     const raft = consensus.raftForInput();
     for (const { id, validUntil } of this.#probes) if (validUntil <= now) raft?.cancelRead(id);
@@ -49,7 +42,7 @@ export class Readiness {
     const leaseMs = options.read === 'lease' ? Math.min(options.electionMs[0], maxLeaseMs) : 0;
     this.#probes.push({ id: --this.#lastId, validUntil: now + validMs - leaseMs, index: undefined });
     raft?.readIndex(this.#lastId);
-    this.#host.wake();
+    this.#replica.wake();
   }
 
   /** Raft's answer; -1: no node could answer. */
@@ -65,15 +58,15 @@ export class Readiness {
 
   /** Why the node is not ready; undefined if it is. */
   get obstacle(): string | undefined {
-    const { raft, snapshots, store } = this.#host;
+    const { raft, snapshots, store } = this.#replica;
     if (this.#ended !== undefined) return this.#ended;
     if (!raft) return 'this node belongs to no cluster yet';
-    if (this.#host.rejoining.withholds) return 'this node was restored, and waits for the other nodes';
+    if (this.#replica.rejoining.withholds) return 'this node was restored, and waits for the other nodes';
     if (!raft.isVoter) return 'this node is not a voter';
     if (raft.abstaining) return 'this node repairs its log';
     if (snapshots.wrong) return 'the state of this node differs from that of the majority';
     if (snapshots.loading) return 'this node loads a snapshot';
-    const now = this.#host.now();
+    const now = this.#replica.now();
     const indexes = this.#probes.flatMap(({ index, validUntil }) => (validUntil > now ? (index ?? []) : []));
     if (indexes.length === 0)
       return `no majority was confirmed within 5 s${raft.leader === 0 ? ': this node knows no leader' : ''}`;

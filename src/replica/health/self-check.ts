@@ -12,30 +12,23 @@
 
 import { memberIds } from '../../raft/membership.js';
 import type { NodeId } from '../../raft/types.js';
-import type { Consensus } from '../consensus.js';
-import type { PartHost } from '../host.js';
-import type { Snapshots } from '../snapshots/snapshots.js';
+import type { Replica } from '../replica.js';
 
 /** Entries between two comparisons. */
 const interval = 1_024;
 /** Comparisons that a node remembers, for itself or members that are far behind. */
 const maxIndexes = 64;
 
-interface SelfCheckHost extends PartHost {
-  readonly consensus: Pick<Consensus, 'membership' | 'tell'>;
-  readonly snapshots: Pick<Snapshots, 'wrong' | 'diverged'>;
-}
-
 export class SelfCheck {
-  readonly #host: SelfCheckHost;
+  readonly #replica: Replica;
   /** Index of an entry → each member's hash of the state after it. */
   readonly #hashes = new Map<number, Map<NodeId, string>>();
   /** Entries whose difference the log has reported. */
   readonly #reported = new Set<number>();
   #own = 0;
 
-  constructor(host: SelfCheckHost) {
-    this.#host = host;
+  constructor(replica: Replica) {
+    this.#replica = replica;
   }
 
   /** Whether the store, now at `applied`, has passed a new entry to compare. */
@@ -47,7 +40,7 @@ export class SelfCheck {
   own({ index, stateHash }: { readonly index: number; readonly stateHash: string }): void {
     if (index <= this.#own) return;
     this.#own = index;
-    const { id, consensus } = this.#host;
+    const { id, consensus } = this.#replica;
     for (const to of memberIds(consensus.membership))
       if (to !== id) consensus.tell(to, { type: 'state', index, hash: stateHash });
     this.heard(id, index, stateHash);
@@ -63,18 +56,18 @@ export class SelfCheck {
     }
     const differed = this.#differs(hashes);
     hashes.set(from, hash);
-    if (!differed && this.#differs(hashes)) this.#host.meters.hashMismatches++;
+    if (!differed && this.#differs(hashes)) this.#replica.meters.hashMismatches++;
     this.#judge(index, hashes);
   }
 
   /** This node has loaded another state, so its earlier hashes say nothing about it. */
   reset(index: number): void {
     this.#own = index;
-    for (const hashes of this.#hashes.values()) hashes.delete(this.#host.id);
+    for (const hashes of this.#hashes.values()) hashes.delete(this.#replica.id);
   }
 
   #differs(hashes: Map<NodeId, string>): boolean {
-    return hashes.has(this.#host.id) && new Set(hashes.values()).size > 1;
+    return hashes.has(this.#replica.id) && new Set(hashes.values()).size > 1;
   }
 
   #forget(index: number): void {
@@ -83,15 +76,15 @@ export class SelfCheck {
   }
 
   #judge(index: number, hashes: Map<NodeId, string>): void {
-    const voters = this.#host.consensus.membership?.voters ?? [];
-    const own = hashes.get(this.#host.id);
+    const voters = this.#replica.consensus.membership?.voters ?? [];
+    const own = hashes.get(this.#replica.id);
     // A node in a wrong state applies nothing and has no newer hash. The others' hashes tell it which members to ask.
-    const wrong = this.#host.snapshots.wrong;
+    const wrong = this.#replica.snapshots.wrong;
     if (!wrong && !this.#differs(hashes)) return;
     const votersWith = (hash: string): NodeId[] => voters.filter((voter) => hashes.get(voter) === hash);
     const majority = [...new Set(hashes.values())].map(votersWith).find((ids) => ids.length > voters.length / 2);
     if (majority && hashes.get(majority[0]!) !== own) {
-      this.#host.snapshots.diverged(index, majority);
+      this.#replica.snapshots.diverged(index, majority);
       return;
     }
     if (wrong || this.#reported.has(index)) return;
@@ -99,6 +92,6 @@ export class SelfCheck {
     const each = [...hashes].sort(([a], [b]) => a - b).map(([id, hash]) => `node ${id} ${hash}`);
     const then = majority ? 'a majority agrees with this node' : 'there is no majority';
     const what = `the state after entry ${index} is not the same everywhere: ${each.join(', ')}; ${then}`;
-    this.#host.options.log('error', what, { event: 'state.mismatch', index });
+    this.#replica.options.log('error', what, { event: 'state.mismatch', index });
   }
 }

@@ -5,10 +5,10 @@
  * A large write is refused while some space is left, so the figures alone do not show that clients get errors. The node
  * therefore also looks at its counts of such replies.
  */
+
 import { Alarm } from '../../env/alarm.js';
 import { diskRemedy, formatBytes, type MemoryLevel, memoryLevelOf, memoryText } from '../../protocol/shortage.js';
-import type { PartHost } from '../host.js';
-import type { ClusterSpace } from './free-space.js';
+import type { Replica } from '../replica.js';
 import { MIB } from './memory.js';
 
 /** A refusal counts for this long, unless space is freed first: of memory, this share of the limit. */
@@ -17,10 +17,6 @@ const freedShare = 0.01;
 /** Any entry fits into this. With so much free, an error has another cause, such as the node's buffers. */
 const ampleBytes = 32 * MIB;
 const levels: readonly MemoryLevel[] = ['ok', 'near', 'full'];
-
-interface ShortageHost extends PartHost {
-  readonly freeSpace: Pick<ClusterSpace, 'accepted' | 'cutOff'>;
-}
 
 /** Follows the count of one kind of error. */
 class Refusals {
@@ -40,17 +36,17 @@ class Refusals {
 }
 
 export class Shortages {
-  readonly #host: ShortageHost;
+  readonly #replica: Replica;
   readonly #memory = { refusals: new Refusals(), alarm: new Alarm() };
   readonly #disks = { refusals: new Refusals(), alarm: new Alarm() };
 
-  constructor(host: ShortageHost) {
-    this.#host = host;
+  constructor(replica: Replica) {
+    this.#replica = replica;
   }
 
   /** `disk.full`: this node's own disk. `disk.majorityFull`: the cluster refuses writes for want of disk space. */
   measure(): { memory: MemoryLevel; disk: { full: boolean; majorityFull: boolean } } {
-    const { env, store, meters, log, freeSpace } = this.#host;
+    const { env, store, meters, log, freeSpace } = this.#replica;
     const now = env.clock.monotonic();
     const errors = store.tally?.().errors;
     const count = (kind: string): number => (errors?.[kind] ?? 0) + (meters.errors.get(kind) ?? 0);
@@ -78,8 +74,8 @@ export class Shortages {
   }
 
   #logMemory(level: MemoryLevel): void {
-    const { log } = this.#host.options;
-    const { logicalBytes, limitBytes } = this.#host.store.stats();
+    const { log } = this.#replica.options;
+    const { logicalBytes, limitBytes } = this.#replica.store.stats();
     const fields = { logicalBytes, limitBytes };
     if (level === 'ok') {
       const what = `${formatBytes(logicalBytes)} of ${formatBytes(limitBytes)}`;
@@ -96,6 +92,6 @@ export class Shortages {
       ? `of a majority are full, and writes that do not fit are refused; ${diskRemedy}`
       : 'have free space again: writes are accepted';
     const event = { event: 'disk.majority-changed', full, unavailable: full || undefined } as const;
-    this.#host.options.log(full ? 'warn' : 'info', `the disks ${what}`, event);
+    this.#replica.options.log(full ? 'warn' : 'info', `the disks ${what}`, event);
   }
 }

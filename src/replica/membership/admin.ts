@@ -18,28 +18,13 @@ import {
 import type { Raft } from '../../raft/raft.js';
 import type { NodeId } from '../../raft/types.js';
 import { USERS_VERSION } from '../../store/config.js';
-import type { Hello } from '../../transport/types.js';
-import type { HandoverHost } from '../health/handover.js';
 import { handOver } from '../health/handover.js';
+import type { Replica } from '../replica.js';
 import { hasParameters, PARAMETERS_VERSION } from '../users/secrets.js';
-import type { Users } from '../users/users.js';
 import { askStatus } from './ask.js';
-import {
-  addGoal,
-  type Changes,
-  type Goal,
-  joinGoal,
-  type KeptScripts,
-  limitGoal,
-  removeGoal,
-  scriptGoal,
-  userGoal,
-} from './changes.js';
+import { addGoal, type Goal, joinGoal, limitGoal, removeGoal, scriptGoal, userGoal } from './changes.js';
 import { originIn } from './incarnations.js';
 import { findMember, Kind, type Member, pendingAddress, takesPart } from './members.js';
-import type { Rejoining } from './rejoining.js';
-import type { Roster } from './roster.js';
-import type { Versions } from './versions.js';
 
 /**
  * Raft gives up a transfer after an election time-out. If no other node leads after this time, the transfer has failed.
@@ -50,19 +35,8 @@ const findMs = 2_000;
 /** Maximum number of joining nodes that the leader dials at once. Any program can ask to join, and name any address. */
 const maxPendingJoins = 16;
 
-interface AdminHost extends HandoverHost {
-  readonly roster: Roster;
-  readonly rejoining: Pick<Rejoining, 'withholds' | 'isTentative'>;
-  readonly links: { readonly up: readonly Hello[] };
-  readonly changes: Pick<Changes, 'pendingJoins' | 'add'>;
-  readonly versions: Pick<Versions, 'active' | 'mayReach' | 'known'>;
-  readonly users: Pick<Users, 'refresh' | 'list'>;
-  readonly scripts: { readonly kept: KeptScripts };
-  reportOf(id: NodeId): Promise<string>;
-}
-
 /** Calls `answer` once, now or later, with one line without its newline. */
-export function answerRequest(host: AdminHost, line: string, answer: (line: string) => void): void {
+export function answerRequest(replica: Replica, line: string, answer: (line: string) => void): void {
   const reply = (value: object): void => answer(JSON.stringify(value));
   let request: ClusterRequest;
   try {
@@ -72,17 +46,18 @@ export function answerRequest(host: AdminHost, line: string, answer: (line: stri
     reply(failure(`the request makes no sense: ${error.message}`, null, false));
     return;
   }
-  const { raft } = host;
-  if (request.request === 'status') reply(status(host));
-  else if (request.request === 'report') void host.reportOf(request.id).then(answer);
+  const { raft } = replica;
+  if (request.request === 'status') reply(status(replica));
+  else if (request.request === 'report') void replica.application.reportOf(request.id).then(answer);
   else if (request.request === 'backup') reply(failure('a backup needs a connection of its own', null, false));
-  else if (raft?.role !== 'leader') reply(elsewhere(host));
-  else if (request.request === 'join') join(host, raft, request, reply);
-  else if (/^(user|script|limit)$/.test(request.request) && host.rejoining.withholds) reply(notServing);
-  else if (/^(user|script)$/.test(request.request) && host.versions.active < USERS_VERSION) reply(withoutUsers(host));
-  else if (hasNewHash(request) && host.versions.active < PARAMETERS_VERSION) reply(withoutParameters);
-  else if (request.request === 'transfer') void transfer(host, request.to ?? 0, reply);
-  else change(host, raft, request, reply);
+  else if (raft?.role !== 'leader') reply(elsewhere(replica));
+  else if (request.request === 'join') join(replica, raft, request, reply);
+  else if (/^(user|script|limit)$/.test(request.request) && replica.rejoining.withholds) reply(notServing);
+  else if (/^(user|script)$/.test(request.request) && replica.versions.active < USERS_VERSION)
+    reply(withoutUsers(replica));
+  else if (hasNewHash(request) && replica.versions.active < PARAMETERS_VERSION) reply(withoutParameters);
+  else if (request.request === 'transfer') void transfer(replica, request.to ?? 0, reply);
+  else change(replica, raft, request, reply);
 }
 
 const hasNewHash = (request: ClusterRequest): boolean =>
@@ -97,7 +72,7 @@ const withoutParameters = failure(
 );
 
 /** A new cluster has its version within a second after all nodes are linked, so the request is worth repeating. */
-function withoutUsers({ versions }: AdminHost): ClusterError {
+function withoutUsers({ versions }: Replica): ClusterError {
   const isOld = !versions.mayReach(USERS_VERSION);
   const why = isOld
     ? 'a member of the cluster runs an older program, which knows no users; upgrade all members first'
@@ -113,14 +88,14 @@ function failure(error: string, leader: string | null, again: boolean): ClusterE
  * Admits a node only after the leader has reached it at its address. A node that the others cannot reach would be of no
  * use, and a new node must not take the place of one that is still running.
  */
-function join(host: AdminHost, raft: Raft, request: JoinRequest, reply: (value: object) => void): void {
+function join(replica: Replica, raft: Raft, request: JoinRequest, reply: (value: object) => void): void {
   const { id, address, identity } = request;
-  const verdict = goalOf(host, raft, request)(host.roster.members);
+  const verdict = goalOf(replica, raft, request)(replica.roster.members);
   if (raft.membership.committed && verdict.kind === 'refused' && !verdict.again) {
     reply(failure(verdict.error, null, false));
     return;
   }
-  const { pendingJoins } = host.changes;
+  const { pendingJoins } = replica.changes;
   if (pendingJoins.has(address) || pendingJoins.size >= maxPendingJoins) {
     const busy = pendingJoins.has(address)
       ? `is looking for node ${id} at ${address} already`
@@ -129,11 +104,11 @@ function join(host: AdminHost, raft: Raft, request: JoinRequest, reply: (value: 
     return;
   }
   pendingJoins.add(address);
-  askStatus(host.env, address, findMs, (found, failed) => {
+  askStatus(replica.env, address, findMs, (found, failed) => {
     pendingJoins.delete(address);
     if (found?.id === id && found.folder === identity) {
-      const { active } = host.versions;
-      if (active <= found.newestVersion && active >= found.oldestVersion) change(host, raft, request, reply);
+      const { active } = replica.versions;
+      if (active <= found.newestVersion && active >= found.oldestVersion) change(replica, raft, request, reply);
       else
         reply(
           failure(`the cluster is at version ${active}, which the program of node ${id} does not know`, null, false),
@@ -146,7 +121,7 @@ function join(host: AdminHost, raft: Raft, request: JoinRequest, reply: (value: 
 }
 
 /** Refuses the request, and names the leader if this node knows it. */
-function elsewhere({ id, raft, roster }: AdminHost): ClusterError {
+function elsewhere({ id, raft, roster }: Replica): ClusterError {
   if (!raft) return failure(`node ${id} belongs to no cluster yet`, null, true);
   const leader = raft.leader === id ? undefined : findMember(roster.members, raft.leader);
   if (!leader) return failure(`node ${id} does not lead, and knows of no leader`, null, true);
@@ -155,29 +130,29 @@ function elsewhere({ id, raft, roster }: AdminHost): ClusterError {
 
 type Change = Exclude<ClusterRequest, { readonly request: 'status' | 'report' | 'transfer' | 'backup' }>;
 
-function change(host: AdminHost, raft: Raft, request: Change, reply: (value: object) => void): void {
-  host.changes.add(goalOf(host, raft, request), (outcome) => {
-    if (outcome.ok) reply(answerTo(host, request));
-    else if (host.raft?.role !== 'leader' && outcome.again) reply(elsewhere(host));
+function change(replica: Replica, raft: Raft, request: Change, reply: (value: object) => void): void {
+  replica.changes.add(goalOf(replica, raft, request), (outcome) => {
+    if (outcome.ok) reply(answerTo(replica, request));
+    else if (replica.raft?.role !== 'leader' && outcome.again) reply(elsewhere(replica));
     else reply(failure(outcome.error, null, outcome.again));
   });
-  host.wake();
+  replica.wake();
 }
 
 /**
  * The answer to a request that is done. For `add` it includes the member's kind, because the node may have been a
  * member already.
  */
-function answerTo(host: AdminHost, request: Change): object {
-  if (request.request === 'join') return joinAnswer(host);
+function answerTo(replica: Replica, request: Change): object {
+  if (request.request === 'join') return joinAnswer(replica);
   if (request.request === 'user' || request.request === 'script')
-    return { done: true, index: host.raft?.membership.index ?? 0 };
+    return { done: true, index: replica.raft?.membership.index ?? 0 };
   if (request.request !== 'add') return { done: true };
-  const member = findMember(host.roster.members, request.id);
+  const member = findMember(replica.roster.members, request.id);
   return { done: true, kind: kindNames[member && takesPart(member) ? member.kind : Kind.invited] };
 }
 
-function goalOf({ id: own, env, store, users, scripts }: AdminHost, raft: Raft, request: Change): Goal {
+function goalOf({ id: own, env, store, users, application }: Replica, raft: Raft, request: Change): Goal {
   if (request.request === 'limit') return limitGoal(store, request.bytes);
   if (request.request === 'user') {
     const listNow = () => {
@@ -188,7 +163,7 @@ function goalOf({ id: own, env, store, users, scripts }: AdminHost, raft: Raft, 
   }
   if (request.request === 'script') {
     const source = request.source && Buffer.from(request.source, 'base64').toString('latin1');
-    return scriptGoal(() => scripts.kept, source);
+    return scriptGoal(() => application.keptScripts, source);
   }
   const { id } = request;
   if (request.request === 'remove') return removeGoal(raft, own, id);
@@ -197,16 +172,16 @@ function goalOf({ id: own, env, store, users, scripts }: AdminHost, raft: Raft, 
   return joinGoal(raft, own, id, request.address, identity, env.network.tls?.isRequired);
 }
 
-async function transfer(host: AdminHost, to: NodeId, reply: (value: object) => void): Promise<void> {
-  if (to === host.id) {
-    reply({ leader: host.id });
+async function transfer(replica: Replica, to: NodeId, reply: (value: object) => void): Promise<void> {
+  if (to === replica.id) {
+    reply({ leader: replica.id });
     return;
   }
-  const outcome = await handOver(host, to, transferMs);
+  const outcome = await handOver(replica, to, transferMs);
   reply(outcome.ok ? { leader: outcome.leader } : failure(outcome.error, null, false));
 }
 
-function joinAnswer({ id, address, log, roster }: AdminHost): JoinAnswer {
+function joinAnswer({ id, address, log, roster }: Replica): JoinAnswer {
   const { clusterId, members } = log.founding!;
   const here = (member: Member) => ({ id: member.id, address: member.id === id ? address : member.address });
   return {
@@ -230,7 +205,7 @@ const kindNames: Readonly<Record<Kind, MemberKind>> = {
   [Kind.removed]: 'removed',
 };
 
-function status({ id, address, log, store, rejoining, raft, roster, versions, links }: AdminHost): ClusterStatus {
+function status({ id, address, log, store, rejoining, raft, roster, versions, links }: Replica): ClusterStatus {
   const lastIndex = log.damaged ? 0 : log.lastIndex();
   const list = (member: Member): ListedMember => ({
     id: member.id,

@@ -28,16 +28,15 @@
  * This covers one false assertion. Copies of running members clear each other, and an original that is restarted with
  * `--moved` takes its place back. Then there may be two clusters; no node can tell that from a move.
  */
+
 import { toHex } from '../../log/bytes.js';
 import type { ClusterStatus } from '../../protocol/cluster.js';
 import type { VoteRequest } from '../../raft/types.js';
-import type { BaseHost } from '../host.js';
+import type { ReplicaHost } from '../host.js';
 import { NodeError } from '../options.js';
 import { askStatus } from './ask.js';
 import { atAddress, isOutgoing, isVoter, takesPart } from './members.js';
-import type { Moves } from './moves.js';
 import { writeNote } from './notes.js';
-import type { Roster } from './roster.js';
 
 const askMs = 2_000;
 /** The pause between two rounds, before and after the node is cleared. */
@@ -50,15 +49,6 @@ const aliveMs = 5_000;
 /** An obstacle that lasts for less than this is part of an ordinary move, and is not logged. */
 const usualMs = 3_000;
 
-interface ArrivalHost extends BaseHost {
-  readonly roster: Roster;
-  readonly moves: Moves;
-  readonly nonce: number;
-  readonly stopping: boolean;
-  readonly links: { isUp(peer: number): boolean };
-  readonly replica: { guard(action: () => void): void };
-}
-
 type Position = NonNullable<ClusterStatus['position']>;
 type LogEnd = Pick<Position, 'lastTerm' | 'lastIndex'>;
 /** The status of a member of this cluster whose program knows moves, and where it answered. */
@@ -67,7 +57,7 @@ type Report = ClusterStatus & { readonly position: Position; readonly at: string
 const compare = (a: LogEnd, b: LogEnd): number => a.lastTerm - b.lastTerm || a.lastIndex - b.lastIndex;
 
 export class Arrival {
-  readonly #host: ArrivalHost;
+  readonly #host: ReplicaHost;
   readonly #since: number;
   /** The hints, and the addresses to which they have had links. */
   readonly #addresses: Set<string>;
@@ -81,7 +71,7 @@ export class Arrival {
   #isRecorded = false;
   readonly #logged = new Set<string>();
 
-  constructor(host: ArrivalHost, begin: () => void) {
+  constructor(host: ReplicaHost, begin: () => void) {
     this.#host = host;
     this.#begin = begin;
     this.#since = host.env.clock.monotonic();

@@ -19,9 +19,8 @@ import type { NodeId } from '../../raft/types.js';
 import { type Config, EXCESS_KEY } from '../../store/config.js';
 import { ceilingOf, excessIn, excessOver, Quarters, RESERVE_VERSION } from '../../store/reserve.js';
 import type { Store } from '../../store/store.js';
-import type { Consensus } from '../consensus.js';
-import type { PartHost } from '../host.js';
 import { flagsToListenAt, type PeerAddress } from '../options.js';
+import type { Replica } from '../replica.js';
 import { findUser, formatUsers, newUser, type UserList, withUser } from '../users/record.js';
 import { applyRules } from '../users/rules.js';
 import {
@@ -41,8 +40,6 @@ import {
   withMember,
   without,
 } from './members.js';
-import type { Moves } from './moves.js';
-import type { Roster } from './roster.js';
 import { versionIn } from './versions.js';
 
 /** The leader gives up a goal after this time. A step of it that is under way still completes. */
@@ -66,13 +63,6 @@ const reached: Verdict = { kind: 'reached' };
 const refused = (error: string, again = false): Verdict => ({ kind: 'refused', error, again });
 const step = (next: Members, log: string): Verdict => ({ kind: 'step', next, log });
 
-interface ChangesHost extends PartHost {
-  readonly roster: Roster;
-  readonly moves: Pick<Moves, 'unrecorded'>;
-  readonly consensus: Pick<Consensus, 'raft' | 'proposeMembers'>;
-  readonly rejoining: { mayPromote(next: Members): boolean };
-}
-
 /** How a goal ended. `again`: the caller may retry. */
 type Outcome = { readonly ok: true } | { readonly ok: false; readonly error: string; readonly again: boolean };
 
@@ -85,45 +75,45 @@ interface Pending {
 export class Changes {
   /** Addresses of nodes that ask to join, and that this leader is dialling now. */
   readonly pendingJoins = new Set<string>();
-  readonly #host: ChangesHost;
+  readonly #replica: Replica;
   readonly #pending: Pending[] = [];
 
-  constructor(host: ChangesHost) {
-    this.#host = host;
+  constructor(replica: Replica) {
+    this.#replica = replica;
   }
 
   /** There are requests, or learners to promote. */
   get waiting(): boolean {
-    return this.#pending.length > 0 || this.#host.roster.hasLearners;
+    return this.#pending.length > 0 || this.#replica.roster.hasLearners;
   }
 
   add(goal: Goal, done: (outcome: Outcome) => void): void {
-    this.#pending.push({ goal, deadline: this.#host.now() + patienceMs, done });
+    this.#pending.push({ goal, deadline: this.#replica.now() + patienceMs, done });
     this.look();
   }
 
   /** Every second: the leader records the addresses of members that have moved. */
   recordMoves(): void {
-    const { raft, moves } = this.#host;
+    const { raft, moves } = this.#replica;
     if (raft?.role !== 'leader' || moves.unrecorded.length === 0) return;
     this.add(moveGoal(moves), () => {});
-    this.#host.wake();
+    this.#replica.wake();
   }
 
   /** Takes the next step if the one before is committed. To be called with each tick, and after each loop iteration. */
   look(): void {
     if (!this.waiting) return;
-    const { raft } = this.#host.consensus;
+    const { raft } = this.#replica.consensus;
     if (raft?.role !== 'leader') {
       this.#giveUp(() => true, 'the node that was asked does not lead any more');
       return;
     }
     const { index, membership, committed } = raft.membership;
-    const { roster, store } = this.#host;
+    const { roster, store } = this.#replica;
     // A goal that sets a record looks at the one that is applied.
     const settled = committed && membership.outgoing.length === 0 && index === roster.index && store.applied >= index;
     if (settled) this.#advance(raft);
-    const now = this.#host.now();
+    const now = this.#replica.now();
     this.#giveUp(({ deadline }) => now >= deadline, 'it takes too long; it goes on, and may be asked for again');
   }
 
@@ -136,7 +126,7 @@ export class Changes {
 
   /** No change of the members is under way. */
   #advance(raft: Raft): void {
-    const { roster } = this.#host;
+    const { roster } = this.#replica;
     for (let first = this.#pending[0]; first !== undefined; first = this.#pending[0]) {
       const verdict = first.goal(roster.members);
       if (verdict.kind === 'step' && this.#propose(verdict.next, verdict.log, verdict.settings)) return;
@@ -149,18 +139,18 @@ export class Changes {
   }
 
   #promote(raft: Raft): void {
-    const { members } = this.#host.roster;
+    const { members } = this.#replica.roster;
     const ready = members.filter(({ id, kind }) => kind === Kind.learner && raft.caughtUp(id)).map(({ id }) => id);
     if (ready.length === 0) return;
     const next = promoted(members, ready);
-    if (lacksMajority(raft, this.#host.id, next) === undefined && this.#host.rejoining.mayPromote(next))
+    if (lacksMajority(raft, this.#replica.id, next) === undefined && this.#replica.rejoining.mayPromote(next))
       this.#propose(next, `node ${ready.join(' and ')} has caught up and becomes a voter`);
   }
 
   /** A joint change is committed: appends the entry that ends it. */
   leaveJoint(): void {
-    const { roster } = this.#host;
-    if (this.#host.consensus.raft?.membership.index === roster.index)
+    const { roster } = this.#replica;
+    if (this.#replica.consensus.raft?.membership.index === roster.index)
       this.#propose(leftJoint(roster.members), undefined);
   }
 
@@ -169,18 +159,18 @@ export class Changes {
     const next = this.#withOwnAddress(members);
     const record = formatMembers(next);
     if (record.length > maxRecordBytes) return false;
-    const index = this.#host.consensus.proposeMembers(membershipOf(next), { members: record, ...settings });
+    const index = this.#replica.consensus.proposeMembers(membershipOf(next), { members: record, ...settings });
     if (index === 'not-a-step') throw new Error('a change of the members is no step from what is now');
     if (typeof index === 'number' && log)
-      this.#host.options.log('info', log, { event: 'members.change-proposed', index });
+      this.#replica.options.log('info', log, { event: 'members.change-proposed', index });
     return true;
   }
 
   /** A cluster of one may be started at a new address. Its record then still has the old one. */
   #withOwnAddress(members: Members): Members {
-    const { id, address } = this.#host;
+    const { id, address } = this.#replica;
     const own = findMember(members, id);
-    const alone = this.#host.roster.members.filter(isVoter).length === 1;
+    const alone = this.#replica.roster.members.filter(isVoter).length === 1;
     return alone && own && own.address !== address ? withMember(members, { ...own, address }) : members;
   }
 }

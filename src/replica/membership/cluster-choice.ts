@@ -22,17 +22,14 @@ import { isAddress } from '../../protocol/address.js';
 import type { Refusal } from '../../transport/refusal.js';
 import type { Hello } from '../../transport/types.js';
 import { addressesToAsk } from '../folder.js';
-import type { BaseHost } from '../host.js';
-import type { Links } from '../links.js';
+import type { ReplicaHost } from '../host.js';
 import { NodeError, type NodeErrorCode, outError, type PeerAddress, StrayError } from '../options.js';
 import { ClusterDiscovery } from './cluster-discovery.js';
 import { describe, FirstStart } from './founding.js';
 import { Incarnations, originIn } from './incarnations.js';
 import { Joining } from './joining.js';
-import type { Moves } from './moves.js';
 import { decided, readNote, writeNote, writeStray } from './notes.js';
-import { Rejoining, type RejoiningHost } from './rejoining.js';
-import type { Roster } from './roster.js';
+import { Rejoining } from './rejoining.js';
 
 /** How long a new node waits for members that know its address before it founds a cluster of one. */
 const foundAloneAfterMs = 1_000;
@@ -49,14 +46,6 @@ const implicitJoinAfterMs = 700;
 /** The node gives up if the default first node has not answered after this time. */
 const implicitJoinMs = 10_000;
 
-interface ClusterChoiceHost extends BaseHost {
-  readonly roster: Roster;
-  readonly moves: Pick<Moves, 'locate'>;
-  readonly links: Pick<Links, 'dialFounders' | 'joined' | 'beginAnew' | 'connectSoon'>;
-  readonly replica: RejoiningHost['replica'] & { begin(): void };
-  readonly stopping: boolean;
-}
-
 export class ClusterChoice {
   /** Resolves when a cluster has admitted this node; immediately if it does not ask for that. */
   readonly settled: Promise<void>;
@@ -65,13 +54,13 @@ export class ClusterChoice {
   readonly clusterDiscovery: ClusterDiscovery;
   /** Gets the other members back after a restore or a recovery. */
   readonly rejoining: Rejoining;
-  readonly #host: ClusterChoiceHost;
+  readonly #host: ReplicaHost;
   #settle: () => void = () => {};
   #joining: Joining | undefined;
   #newTimer: Timer | undefined;
   #warnedOfStray = false;
 
-  constructor(host: ClusterChoiceHost) {
+  constructor(host: ReplicaHost) {
     this.#host = host;
     this.settled = new Promise((resolve) => {
       this.#settle = resolve;

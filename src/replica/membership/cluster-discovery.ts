@@ -32,25 +32,17 @@ import { equalBytes, toHex } from '../../log/bytes.js';
 import { parseAddress } from '../../protocol/address.js';
 import type { ClusterStatus } from '../../protocol/cluster.js';
 import type { Hello } from '../../transport/types.js';
-import type { BaseHost } from '../host.js';
+import type { ReplicaHost } from '../host.js';
 import { hostFlags, NodeError } from '../options.js';
 import { askStatus } from './ask.js';
 import { succeeds } from './lineage.js';
 import { findMember } from './members.js';
-import type { Moves } from './moves.js';
 import { decided, writeNote, writeStray } from './notes.js';
-import type { Roster } from './roster.js';
 
 /** How long to wait for an answer. */
 const askMs = 5_000;
 /** Pause before the next question to the same node. */
 const askAgainMs = 1_000;
-
-interface DiscoveryHost extends BaseHost {
-  readonly roster: Roster;
-  readonly moves: Pick<Moves, 'locate'>;
-  readonly stopping: boolean;
-}
 
 /** What the node does with the answers. */
 interface DiscoveryActions {
@@ -62,7 +54,7 @@ interface DiscoveryActions {
 }
 
 export class ClusterDiscovery {
-  readonly #host: DiscoveryHost;
+  readonly #host: ReplicaHost;
   readonly #choice: DiscoveryActions;
   /**
    * Addresses of members that dialled this node before it had a cluster. True once the member has said that it does not
@@ -76,7 +68,7 @@ export class ClusterDiscovery {
   /** What this node does once it is clear that no cluster claims it. */
   #goOn: (() => void) | undefined;
 
-  constructor(host: DiscoveryHost, choice: DiscoveryActions) {
+  constructor(host: ReplicaHost, choice: DiscoveryActions) {
     this.#host = host;
     this.#choice = choice;
   }

@@ -17,15 +17,10 @@ import { equalBytes, toHex } from '../../log/bytes.js';
 import type { Founding } from '../../log/types.js';
 import { type Refusal, refuse, refuseForNow } from '../../transport/refusal.js';
 import type { Hello } from '../../transport/types.js';
-import type { BaseHost } from '../host.js';
+import type { ReplicaHost } from '../host.js';
 import type { PeerAddress } from '../options.js';
 import type { ClusterDiscovery } from './cluster-discovery.js';
 import { type Incarnation, type Incarnations, originIn } from './incarnations.js';
-import type { Roster } from './roster.js';
-
-interface FoundingHost extends BaseHost {
-  readonly roster: Pick<Roster, 'judge'>;
-}
 
 /** What the node does with what it learns. */
 interface FoundingActions {
@@ -37,14 +32,14 @@ interface FoundingActions {
 }
 
 export class FirstStart {
-  readonly #host: FoundingHost;
+  readonly #host: ReplicaHost;
   readonly #choice: FoundingActions;
   /** The newest incarnation of each folder whose hello this node accepted. */
   readonly #incarnations: Pick<Incarnations, 'get' | 'set'>;
   /** Members that said that they are empty, and the folder identity of each. */
   readonly #empty = new Map<number, Uint8Array>();
 
-  constructor(host: FoundingHost, choice: FoundingActions, incarnations: Pick<Incarnations, 'get' | 'set'>) {
+  constructor(host: ReplicaHost, choice: FoundingActions, incarnations: Pick<Incarnations, 'get' | 'set'>) {
     this.#host = host;
     this.#choice = choice;
     this.#incarnations = incarnations;

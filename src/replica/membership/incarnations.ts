@@ -30,13 +30,11 @@ export function originIn(store: Pick<Store, 'system'>, identity: Uint8Array): In
   return { starts: view.getUint32(0, true), nonce: view.getUint32(4, true) };
 }
 
-type IncarnationsHost = Pick<BaseHost, 'env' | 'options'>;
-
 export class Incarnations {
-  readonly #host: IncarnationsHost;
+  readonly #host: BaseHost;
   readonly #seen = new Map<string, Incarnation>();
 
-  constructor(host: IncarnationsHost) {
+  constructor(host: BaseHost) {
     this.#host = host;
     this.#try(() => this.#read());
   }

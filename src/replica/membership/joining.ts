@@ -29,8 +29,6 @@ const whichMs = 5_000;
 const maxRedirects = 3;
 const maxAddresses = 32;
 
-type JoinHost = Omit<BaseHost, 'store'>;
-
 interface JoinOrder {
   readonly addresses: readonly string[];
   /** The only cluster that this node may join, 32 hexadecimal digits; undefined: any. */
@@ -44,7 +42,7 @@ interface JoinOrder {
 }
 
 export class Joining {
-  readonly #host: JoinHost;
+  readonly #host: BaseHost;
   readonly #order: JoinOrder;
   readonly #addresses: string[];
   readonly #since: number;
@@ -58,7 +56,7 @@ export class Joining {
   #cancel: () => void = () => {};
 
   /** Begins to ask the addresses, in turn. */
-  constructor(host: JoinHost, order: JoinOrder) {
+  constructor(host: BaseHost, order: JoinOrder) {
     this.#host = host;
     this.#order = order;
     const { env, options, address } = host;

@@ -18,19 +18,14 @@
  * - Only a hello with `--moved` changes a recorded address of a cluster with several members.
  * - A node with `--moved` dials no address merely because its folder had recorded it.
  */
+
 import { equalBytes, toHex } from '../../log/bytes.js';
 import { type Refusal, refuse, refuseForNow } from '../../transport/refusal.js';
 import type { Hello } from '../../transport/types.js';
-import type { BaseHost } from '../host.js';
+import type { ReplicaHost } from '../host.js';
 import type { PeerAddress } from '../options.js';
 import { findMember, type Member, pendingAddress, takesPart } from './members.js';
 import { readNote, writeNote } from './notes.js';
-import type { Roster } from './roster.js';
-
-interface MovesHost extends BaseHost {
-  readonly roster: Roster;
-  readonly links: { readonly up: readonly Hello[]; connectSoon(): void };
-}
 
 /** Where a member was found. That counts until the record has another address for it than `recorded`. */
 interface Sighting {
@@ -42,14 +37,14 @@ interface Sighting {
 export const isMoved = ({ movedAt, starts }: Hello): boolean => movedAt === starts;
 
 export class Moves {
-  readonly #host: MovesHost;
+  readonly #host: ReplicaHost;
   readonly #sightings = new Map<number, Sighting>();
   /** For the identity of each folder that has moved, the address that it left, and at which of its starts. */
   readonly #left = new Map<string, { readonly address: string; readonly movedAt: number }>();
   /** For this node's hello; 0: it has never moved. */
   readonly movedAt: number;
 
-  constructor(host: MovesHost) {
+  constructor(host: ReplicaHost) {
     this.#host = host;
     const { env, options, log } = host;
     this.movedAt = options.moved ? log.vote.starts : Number(readNote(env.disk, options.dataDir, 'moved')[0]) >>> 0;

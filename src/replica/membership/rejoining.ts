@@ -23,21 +23,20 @@
  *   belongs to one cluster.
  * - While it withholds, it stops if a node that it asks, or one that dials it, stays in another cluster.
  */
+
 import type { Timer } from '../../env/env.js';
 import { toHex } from '../../log/bytes.js';
 import { isAddress } from '../../protocol/address.js';
 import type { ClusterStatus } from '../../protocol/cluster.js';
-import type { Raft } from '../../raft/raft.js';
 import { addressesToAsk } from '../folder.js';
-import type { BaseHost } from '../host.js';
+import type { ReplicaHost } from '../host.js';
 import { NodeError, type PeerAddress } from '../options.js';
 import { askStatus } from './ask.js';
-import { addGoal, type Changes } from './changes.js';
+import { addGoal } from './changes.js';
 import { describe } from './founding.js';
 import { areSiblings, succeeds } from './lineage.js';
 import { findMember, isVoter, Kind, type Members } from './members.js';
 import { readNote, writeNote } from './notes.js';
-import type { Roster } from './roster.js';
 
 /** Well below the time after which an empty node founds a cluster of one. */
 const lookMs = 250;
@@ -46,18 +45,6 @@ const askMs = 2_000;
 const listenMs = 1_000;
 /** Within this time an old member that meets this node has stopped by itself. */
 const conflictMs = 1_500;
-
-export interface RejoiningHost extends BaseHost {
-  readonly roster: Roster;
-  readonly links: { connectSoon(): void };
-  readonly replica: {
-    readonly raft: Raft | undefined;
-    readonly changes: Pick<Changes, 'add'>;
-    guard(action: () => void): void;
-    wake(): void;
-    fail(error: Error): void;
-  };
-}
 
 /** What this node knows of the node at an address. */
 interface Contact {
@@ -71,7 +58,7 @@ interface Contact {
 }
 
 export class Rejoining {
-  readonly #host: RejoiningHost;
+  readonly #host: ReplicaHost;
   /** The lines of the note; empty if there is none. */
   #note: readonly string[];
   readonly #contacts = new Map<string, Contact>();
@@ -82,7 +69,7 @@ export class Rejoining {
   #since = 0;
   #timer: Timer | undefined;
 
-  constructor(host: RejoiningHost) {
+  constructor(host: ReplicaHost) {
     this.#host = host;
     this.#note = host.log.founding ? readNote(host.env.disk, host.options.dataDir, 'restored') : [];
     host.store.refuseStaleReads(this.withholds);

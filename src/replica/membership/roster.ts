@@ -27,7 +27,7 @@ import { MEMBERS_KEY, membersOfConfig, usersOfConfig } from '../../store/config.
 import { EntryType, type Store } from '../../store/store.js';
 import { type Refusal, refuse, refuseForNow } from '../../transport/refusal.js';
 import type { Hello, PeerMessage } from '../../transport/types.js';
-import type { BaseHost } from '../host.js';
+import type { ReplicaHost } from '../host.js';
 import type { PeerAddress } from '../options.js';
 import {
   describeMembers,
@@ -111,12 +111,8 @@ function membersIn(store: Store): Members | undefined {
   return value && parseMembers(value);
 }
 
-interface RosterHost extends Omit<BaseHost, 'address'> {
-  readonly links: { review(): void; connectSoon(): void };
-}
-
 export class Roster {
-  readonly #host: RosterHost;
+  readonly #host: ReplicaHost;
   readonly #settings: readonly Setting[];
   /** The record in force. It includes invited and removed nodes. */
   members: Members;
@@ -136,7 +132,7 @@ export class Roster {
   readonly #moved = new Map<NodeId, Pick<Hello, 'address' | 'members'>>();
 
   /** `settings`: what `scanMembers` found in the log. */
-  constructor(host: RosterHost, settings: readonly Setting[]) {
+  constructor(host: ReplicaHost, settings: readonly Setting[]) {
     this.#host = host;
     this.#settings = settings;
     this.members = settings.at(-1)?.members ?? this.applied;

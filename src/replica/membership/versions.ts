@@ -35,12 +35,9 @@ import { memberIds } from '../../raft/membership.js';
 import type { Entry, NodeId } from '../../raft/types.js';
 import { numberOf, VERSION_KEY, versionOfConfig } from '../../store/config.js';
 import { EntryType, type Store, type VersionRange } from '../../store/store.js';
-import type { Consensus } from '../consensus.js';
-import type { PartHost } from '../host.js';
-import type { Links } from '../links.js';
 import { NodeError } from '../options.js';
+import type { Replica } from '../replica.js';
 import { formatMembers } from './members.js';
-import type { Roster } from './roster.js';
 
 /** The version of a cluster whose log sets none. */
 const firstVersion = 1;
@@ -61,14 +58,8 @@ export function checkVersion(version: number, { oldest, newest }: VersionRange):
   );
 }
 
-interface VersionsHost extends PartHost {
-  readonly roster: Pick<Roster, 'members'>;
-  readonly consensus: Pick<Consensus, 'raft' | 'proposeMembers'>;
-  readonly links: Pick<Links, 'isUp'>;
-}
-
 export class Versions {
-  readonly #host: VersionsHost;
+  readonly #replica: Replica;
   /** The active version as of the last applied entry. */
   active: number;
   /** The store has received an entry that sets the version. */
@@ -80,15 +71,15 @@ export class Versions {
   /** The versions that each peer supports, from its last accepted hello. */
   readonly #supported = new Map<NodeId, VersionRange>();
 
-  constructor(host: VersionsHost) {
-    this.#host = host;
-    this.active = versionIn(host.store);
+  constructor(replica: Replica) {
+    this.#replica = replica;
+    this.active = versionIn(replica.store);
     this.#isCatchingUp = this.active < this.known.newest;
-    host.store.catchingUp(this.#isCatchingUp);
+    replica.store.catchingUp(this.#isCatchingUp);
   }
 
   get known(): VersionRange {
-    return this.#host.store.versions;
+    return this.#replica.store.versions;
   }
 
   /**
@@ -131,11 +122,11 @@ export class Versions {
   #checkCatchUp(): void {
     if (!this.#isCatchingUp || (this.active < this.known.newest && !this.#hasCaughtUp)) return;
     this.#isCatchingUp = false;
-    this.#host.store.catchingUp(false);
+    this.#replica.store.catchingUp(false);
   }
 
   get #hasCaughtUp(): boolean {
-    const { consensus, store, log } = this.#host;
+    const { consensus, store, log } = this.#replica;
     const { raft } = consensus;
     return raft !== undefined && store.applied === raft.commit && log.term(store.applied) === raft.term;
   }
@@ -143,17 +134,20 @@ export class Versions {
   /** The store's state may have been replaced. */
   refresh(): void {
     this.#stale = false;
-    const active = versionIn(this.#host.store);
+    const active = versionIn(this.#replica.store);
     if (active === this.active) return;
     this.active = active;
     if (!this.#isFounding)
-      this.#host.options.log('info', `version ${active} is in force`, { event: 'version.in-force', version: active });
+      this.#replica.options.log('info', `version ${active} is in force`, {
+        event: 'version.in-force',
+        version: active,
+      });
   }
 
   /** Every second: the leader raises the version as far as all members support it. */
   look(): void {
     this.#checkCatchUp();
-    const { consensus, roster, store } = this.#host;
+    const { consensus, roster, store } = this.#replica;
     const { role, membership } = consensus.raft ?? { role: 'follower' };
     // The entry counts as a change of the members, to the same ones, and only one may be under way. This node learns
     // the version that an entry sets when it applies the entry.
@@ -166,7 +160,7 @@ export class Versions {
 
   /** Whether the cluster may come to this version without another program for one of the linked members. */
   mayReach(version: number): boolean {
-    const { id, links, roster } = this.#host;
+    const { id, links, roster } = this.#replica;
     return roster.members.every((member) => {
       const range = member.id === id ? this.known : links.isUp(member.id) ? this.#supported.get(member.id) : undefined;
       return range === undefined || range.newest >= version;
@@ -177,8 +171,8 @@ export class Versions {
   #highest(members: readonly NodeId[]): number | undefined {
     let highest = this.known.newest;
     for (const member of members) {
-      if (member === this.#host.id) continue;
-      const range = this.#host.links.isUp(member) ? this.#supported.get(member) : undefined;
+      if (member === this.#replica.id) continue;
+      const range = this.#replica.links.isUp(member) ? this.#supported.get(member) : undefined;
       if (range === undefined) return undefined;
       highest = Math.min(highest, range.newest);
     }

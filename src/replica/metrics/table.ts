@@ -7,22 +7,12 @@
  * Invariant: the values of a label come from a table of the program or are ids of members. No client chooses one, so
  * none is a key or the name of a user, and their number is bounded.
  */
+
 import { memberIds } from '../../raft/membership.js';
-import type { NodeId } from '../../raft/types.js';
 import type { StoreStats } from '../../store/store.js';
 import type { Tally } from '../../store/tally.js';
-import type { PartHost } from '../host.js';
-import type { Distribution, Meters } from './meters.js';
-
-export interface MetricsHost extends PartHost {
-  readonly meters: Meters;
-  readonly readiness: { readonly obstacle: string | undefined };
-  readonly backups: { readonly lastSavedMs: number | undefined };
-  readonly links: { isUp(peer: NodeId): boolean };
-  readonly versions: { readonly active: number };
-  readonly freeSpace: { readonly refuses: string | undefined };
-  readonly connections: { readonly connected: number; readonly limiter: { readonly maxConnections: number } };
-}
+import type { Replica } from '../replica.js';
+import type { Distribution } from './meters.js';
 
 /** A number, a number for each value of the metric's label, or a histogram. */
 export type Figure = number | Readonly<Record<string, number>> | Distribution;
@@ -35,7 +25,7 @@ interface Sample {
   readonly tally: Tally | undefined;
 }
 
-type Read<T> = (node: MetricsHost, sample: Sample) => T | undefined;
+type Read<T> = (node: Replica, sample: Sample) => T | undefined;
 
 export interface MetricRow {
   readonly name: string;
@@ -67,19 +57,19 @@ const histogram = (name: string, help: string, read: Read<Distribution>): Metric
 const seconds = (ms: number | undefined): number | undefined => (ms === undefined ? undefined : ms / 1_000);
 const finite = (value: number): number | undefined => (Number.isFinite(value) ? value : undefined);
 
-function peersUp({ raft, id, links }: MetricsHost): Record<string, number> {
+function peersUp({ raft, id, links }: Replica): Record<string, number> {
   const peers = memberIds(raft?.membership.membership).filter((peer) => peer !== id);
   return Object.fromEntries(peers.map((peer) => [peer, Number(links.isUp(peer))]));
 }
 
-function errors({ meters }: MetricsHost, { tally }: Sample): Record<string, number> {
+function errors({ meters }: Replica, { tally }: Sample): Record<string, number> {
   const sums = { ...tally?.errors };
   for (const [kind, count] of meters.errors) sums[kind] = (sums[kind] ?? 0) + count;
   return sums;
 }
 
 /** A folder that has vanished must not take the other figures with it. */
-function freeBytes({ env, options }: MetricsHost): number | undefined {
+function freeBytes({ env, options }: Replica): number | undefined {
   try {
     return finite(env.disk.free(options.dataDir));
   } catch {
@@ -117,11 +107,11 @@ export const metricTable: readonly MetricRow[] = [
 
   labelled('commands_total', 'command', 'Commands of clients, in both protocols.', (_, { tally }) => tally?.commands),
   labelled('errors_total', 'kind', 'Errors in replies.', errors),
-  metric('connections', 'Connected clients.', ({ connections }) => connections.connected),
+  metric('connections', 'Connected clients.', ({ application }) => application.connections.connected),
   metric(
     'connections_limit',
     'Clients that may be connected.',
-    ({ connections }) => connections.limiter.maxConnections,
+    ({ application }) => application.connections.limiter.maxConnections,
   ),
   metric('transactions', 'Open transactions.', (_, { stats }) => stats.transactions),
 
@@ -162,7 +152,7 @@ export const metricTable: readonly MetricRow[] = [
   ),
 ];
 
-export function readMetrics(node: MetricsHost): Metrics {
+export function readMetrics(node: Replica): Metrics {
   const sample = { stats: node.store.stats(), tally: node.store.tally?.() };
   const figures = metricTable.map(({ name, read }) => [name, read(node, sample)] as const);
   return Object.fromEntries(figures.flatMap(([name, figure]) => (figure === undefined ? [] : [[name, figure]])));

@@ -16,10 +16,7 @@ import type { Timer } from '../../env/env.js';
 import { type RespValue, respRequest, respValue } from '../../protocol/resp-client.js';
 import type { NodeId } from '../../raft/types.js';
 import { type Answer, MAX_QUESTION_BYTES, type Question } from '../../transport/types.js';
-import type { PartHost } from '../host.js';
-import type { Links } from '../links.js';
-import type { Roster } from '../membership/roster.js';
-import type { Versions } from '../membership/versions.js';
+import type { Replica } from '../replica.js';
 
 /** Programs that know this version of the log know questions. */
 const firstVersion = 2;
@@ -42,14 +39,8 @@ interface Held {
 /** Answers a question of another member, now or later. Words and values are bytes as Latin-1 text. */
 export type Answering = (words: readonly string[], from: number) => RespValue | Promise<RespValue>;
 
-export interface PeersHost extends PartHost {
-  readonly roster: Pick<Roster, 'peers'>;
-  readonly versions: Pick<Versions, 'active'>;
-  readonly links: Pick<Links, 'send' | 'isUp' | 'flush'>;
-}
-
 export class Peers {
-  readonly #host: PeersHost;
+  readonly #replica: Replica;
   readonly #handlers = new Map<string, Answering>();
   readonly #open = new Map<number, Open>();
   /** Answers that wait for their link, until the request time-out. */
@@ -57,9 +48,9 @@ export class Peers {
   #lastId: number;
   #willFlush = false;
 
-  constructor(host: PeersHost) {
-    this.#host = host;
-    this.#lastId = Math.floor(host.env.random.float() * 2 ** 52);
+  constructor(replica: Replica) {
+    this.#replica = replica;
+    this.#lastId = Math.floor(replica.env.random.float() * 2 ** 52);
   }
 
   /** Registers the handler of the questions that begin with this word. */
@@ -70,13 +61,13 @@ export class Peers {
 
   /** Whether a question can be asked of another member now. */
   takes(peer: number, words: readonly string[]): boolean {
-    const { links, versions } = this.#host;
+    const { links, versions } = this.#replica;
     return versions.active >= firstVersion && links.isUp(peer) && respRequest(words).length <= MAX_QUESTION_BYTES;
   }
 
   /** The answers of all other members that can be reached, or of one of them alone. */
   async ask(words: readonly string[], only?: number): Promise<readonly RespValue[]> {
-    const { id, env, options, links, roster, versions } = this.#host;
+    const { id, env, options, links, roster, versions } = this.#replica;
     if (versions.active < firstVersion) return [];
     const peers = roster.peers.filter((peer) => peer.id !== id && (only ?? peer.id) === peer.id && links.isUp(peer.id));
     const question = respRequest(words);
@@ -109,7 +100,7 @@ export class Peers {
    * idempotent.
    */
   async askUntilAnswered(peer: NodeId, words: readonly string[]): Promise<RespValue | undefined> {
-    const { env, links } = this.#host;
+    const { env, links } = this.#replica;
     const id = ++this.#lastId;
     const question = respRequest(words);
     const answer = new Promise<RespValue | undefined>((answered) => this.#open.set(id, { to: peer, answered }));
@@ -131,7 +122,7 @@ export class Peers {
   }
 
   #send(type: 'question' | 'answer', to: number, id: number, text: string): void {
-    const { env, links, store, raft, id: from } = this.#host;
+    const { env, links, store, raft, id: from } = this.#replica;
     const bytes = Buffer.from(text, 'latin1');
     links.send({ type, from, to, term: raft?.term ?? 0, id, crc: store.crc32c(bytes) >>> 0, bytes });
     if (this.#willFlush) return;
@@ -158,7 +149,7 @@ export class Peers {
   }
 
   #reply(to: NodeId, id: number, answer: RespValue): void {
-    const { env, links, options } = this.#host;
+    const { env, links, options } = this.#replica;
     if (!links.isUp(to)) {
       const timer = env.timers.after(options.requestTimeoutMs, () => this.#held.delete(held));
       const held: Held = { to, id, answer, timer };

@@ -18,8 +18,8 @@ import { DiskError } from '../../env/env.js';
 import { readWhole, writeWhole } from '../../log/files.js';
 import { memberIds } from '../../raft/membership.js';
 import type { NodeId } from '../../raft/types.js';
+import type { Replica } from '../replica.js';
 import { saveState } from './evidence.js';
-import type { SnapshotsHost } from './host.js';
 
 /** Pause between two requests. */
 const askAgainMs = 1_000;
@@ -38,7 +38,7 @@ interface Mark {
 }
 
 export class Rebuild {
-  readonly #host: SnapshotsHost;
+  readonly #replica: Replica;
   #majority: readonly NodeId[] | undefined;
   /** The newest entry after which a majority agreed on a state that is not this node's. */
   #agreedAt = 0;
@@ -49,8 +49,8 @@ export class Rebuild {
   #asked = 0;
   readonly #times: number[] = [];
 
-  constructor(host: SnapshotsHost) {
-    this.#host = host;
+  constructor(replica: Replica) {
+    this.#replica = replica;
   }
 
   /** The state is known to be wrong. */
@@ -85,7 +85,7 @@ export class Rebuild {
     const what = `the state after entry ${index} is not that of nodes ${majority.join(', ')}`;
     if (this.#times.length > maxRebuilds)
       throw new Error(`${what}, for the ${this.#times.length}th time in an hour: memory or processor may be broken`);
-    this.#host.options.log(
+    this.#replica.options.log(
       'error',
       `${what}, a majority: this node stops serving, and replaces its state with that of one of them`,
       { event: 'state.diverged', index },
@@ -96,7 +96,7 @@ export class Rebuild {
   }
 
   #readMark(): Mark | undefined {
-    const { env, options } = this.#host;
+    const { env, options } = this.#replica;
     const bytes = readWhole(env.disk, `${options.dataDir}/${DIVERGED_FILE}`);
     if (bytes === undefined) return undefined;
     try {
@@ -111,8 +111,8 @@ export class Rebuild {
 
   /** Writes or deletes the mark. On a full disk the node goes on without it. */
   #mark(mark: Mark | undefined): void {
-    const { disk } = this.#host.env;
-    const { dataDir: directory, log } = this.#host.options;
+    const { disk } = this.#replica.env;
+    const { dataDir: directory, log } = this.#replica.options;
     const path = `${directory}/${DIVERGED_FILE}`;
     const error = diskFailure(() => {
       if (mark) writeWhole(disk, directory, DIVERGED_FILE, new TextEncoder().encode(`${JSON.stringify(mark)}\n`));
@@ -127,18 +127,18 @@ export class Rebuild {
 
   /** Takes the next step. To be called in each loop iteration and with each tick. */
   proceed(now: number): void {
-    if (this.#majority === undefined || this.#host.applier.isBusy) return;
+    if (this.#majority === undefined || this.#replica.applier.isBusy) return;
     if (this.#evidence === 'due') void this.#keep();
     else if (this.#evidence === 'being saved') return;
     else if (now >= this.#askAt) this.#ask(this.#majority, now);
   }
 
   async #keep(): Promise<void> {
-    const { options, guard, wake } = this.#host;
+    const { options, guard, wake } = this.#replica;
     this.#evidence = 'being saved';
     let outcome: string;
     try {
-      outcome = `keeps its state as evidence in ${await saveState(this.#host, () => this.#stopped)}`;
+      outcome = `keeps its state as evidence in ${await saveState(this.#replica, () => this.#stopped)}`;
     } catch (error) {
       if (!(error instanceof DiskError))
         guard(() => {
@@ -154,7 +154,7 @@ export class Rebuild {
 
   #ask(majority: readonly NodeId[], now: number): void {
     this.#askAt = now + askAgainMs;
-    const { id, store, log, consensus } = this.#host;
+    const { id, store, log, consensus } = this.#replica;
     const { leader } = consensus;
     if (leader !== 0 && leader !== id && (majority.length === 0 || majority.includes(leader))) {
       consensus.tell(leader, { type: 'rebuild', least: Math.max(store.applied, log.snapshot?.index ?? 0) });

@@ -21,7 +21,7 @@
 import { LogError, type SnapshotInfo, type SnapshotReceiver } from '../../log/types.js';
 import type { NodeId } from '../../raft/types.js';
 import type { SnapshotChunk, SnapshotOffer } from '../../transport/types.js';
-import type { SnapshotsHost } from './host.js';
+import type { Replica } from '../replica.js';
 import { decodeSnapshotMeta, type SnapshotContents } from './snapshot-meta.js';
 import { chunkBytes } from './snapshot-sending.js';
 
@@ -72,7 +72,7 @@ class Incoming {
 }
 
 export class SnapshotReceiving {
-  readonly #host: SnapshotsHost;
+  readonly #replica: Replica;
   readonly #owner: Owner;
   #incoming: Incoming | undefined;
   /** A snapshot is replacing the log. */
@@ -83,19 +83,19 @@ export class SnapshotReceiving {
    */
   #lastFailedKey: number | undefined;
 
-  constructor(host: SnapshotsHost, owner: Owner) {
-    this.#host = host;
+  constructor(replica: Replica, owner: Owner) {
+    this.#replica = replica;
     this.#owner = owner;
   }
 
   #follows(from: NodeId, term: number): boolean {
-    const { raft } = this.#host.consensus;
+    const { raft } = this.#replica.consensus;
     return raft !== undefined && raft.leader === from && raft.term === term && raft.role !== 'leader';
   }
 
   /** A snapshot must have more entries than this. A wrong state needs one of the last applied entry too. */
   get #commit(): number {
-    const { consensus, store } = this.#host;
+    const { consensus, store } = this.#replica;
     return this.#owner.wrong ? store.applied - 1 : (consensus.raft?.commit ?? 0);
   }
 
@@ -106,7 +106,7 @@ export class SnapshotReceiving {
       this.#done(message, true);
       return;
     }
-    const now = this.#host.now();
+    const now = this.#replica.now();
     const incoming = this.#incoming;
     if (incoming?.from === from && incoming.key === key && incoming.info.index === info.index) {
       incoming.term = term;
@@ -117,7 +117,7 @@ export class SnapshotReceiving {
     this.stop();
     const contents = decodeSnapshotMeta(info);
     if (!contents) {
-      this.#host.options.log('warn', `node ${from} offers a snapshot of entry ${info.index} with invalid metadata`, {
+      this.#replica.options.log('warn', `node ${from} offers a snapshot of entry ${info.index} with invalid metadata`, {
         event: 'snapshot.invalid-offer',
         peer: from,
         index: info.index,
@@ -131,7 +131,7 @@ export class SnapshotReceiving {
   #begin(offer: SnapshotOffer, contents: SnapshotContents, now: number): void {
     const incoming = new Incoming(offer, contents, now);
     this.#incoming = incoming;
-    const { log, guard } = this.#host;
+    const { log, guard } = this.#replica;
     log.receiveSnapshot(offer.info).then(
       (receiver) => {
         if (this.#incoming === incoming) guard(() => this.#open(incoming, receiver));
@@ -151,7 +151,7 @@ export class SnapshotReceiving {
     const { info, from } = incoming;
     const begins = verified > 0 ? `goes on with byte ${verified} of` : 'gets';
     const level = incoming.key === this.#lastFailedKey ? 'debug' : 'info';
-    this.#host.options.log(
+    this.#replica.options.log(
       level,
       `${begins} the snapshot of entry ${info.index} from node ${from}: ${info.size} bytes`,
       { event: 'snapshot.receiving', peer: from, index: info.index, bytes: info.size },
@@ -165,7 +165,7 @@ export class SnapshotReceiving {
     if (!incoming.receiver || this.installing) return;
     // Not the next chunk: it came twice, or one before it was lost.
     if (offset !== incoming.received || offset + bytes.length > incoming.info.size) return;
-    const now = this.#host.now();
+    const now = this.#replica.now();
     incoming.received += bytes.length;
     incoming.heardAt = now;
     incoming.pauseMs = firstPauseMs;
@@ -187,7 +187,7 @@ export class SnapshotReceiving {
     incoming.writing = true;
     receiver!.write(bytes, (error) => {
       if (this.#incoming !== incoming) return;
-      this.#host.guard(() => {
+      this.#replica.guard(() => {
         incoming.writing = false;
         if (error) {
           this.#failed(incoming, error);
@@ -203,7 +203,7 @@ export class SnapshotReceiving {
     const { from, info, key } = incoming;
     const end = Math.min(info.size, incoming.written + windowBytes);
     for (; incoming.asked < end; incoming.asked += chunkBytes)
-      this.#host.consensus.tell(from, { type: 'want', index: info.index, key, offset: incoming.asked });
+      this.#replica.consensus.tell(from, { type: 'want', index: info.index, key, offset: incoming.asked });
   }
 
   #askAgain(incoming: Incoming, now: number): void {
@@ -235,7 +235,7 @@ export class SnapshotReceiving {
 
   #install(incoming: Incoming): void {
     const { from, term, info, contents, receiver } = incoming;
-    this.#host.settle();
+    this.#replica.settle();
     if (this.#incoming !== incoming) return;
     if (!this.#follows(from, term) || info.index <= this.#commit) {
       if (info.index <= this.#commit) this.#done(incoming, true);
@@ -246,7 +246,7 @@ export class SnapshotReceiving {
     this.#owner.installs();
     receiver!.install((error) => {
       this.installing = false;
-      this.#host.guard(() => {
+      this.#replica.guard(() => {
         if (error) {
           this.#owner.notInstalled();
           this.#failed(incoming, error);
@@ -270,7 +270,7 @@ export class SnapshotReceiving {
     if (error.code === 'disk') return;
     const level = incoming.key === this.#lastFailedKey ? 'debug' : 'warn';
     this.#lastFailedKey = incoming.key;
-    this.#host.options.log(level, `cannot take the snapshot of entry ${incoming.info.index}: ${error.message}`, {
+    this.#replica.options.log(level, `cannot take the snapshot of entry ${incoming.info.index}: ${error.message}`, {
       event: 'snapshot.receiving-failed',
       index: incoming.info.index,
     });
@@ -278,6 +278,6 @@ export class SnapshotReceiving {
   }
 
   #done({ from, info, key }: Pick<Incoming, 'from' | 'info' | 'key'>, ok: boolean): void {
-    this.#host.consensus.tell(from, { type: 'done', index: info.index, key, ok });
+    this.#replica.consensus.tell(from, { type: 'done', index: info.index, key, ok });
   }
 }

@@ -25,7 +25,7 @@ import { BLOCK_CONTENT } from '../../log/snapshots/snapshot-file.js';
 import { LogError, type SnapshotInfo, type SnapshotReader } from '../../log/types.js';
 import type { NodeId, SnapshotOrder } from '../../raft/types.js';
 import type { SnapshotDone, SnapshotWant } from '../../transport/types.js';
-import type { SnapshotsHost } from './host.js';
+import type { Replica } from '../replica.js';
 
 /** Bytes of content in one chunk: a block, so that each is read and verified once, and written once. */
 export const chunkBytes = BLOCK_CONTENT;
@@ -60,7 +60,7 @@ interface Owner {
 }
 
 export class SnapshotSending {
-  readonly #host: SnapshotsHost;
+  readonly #replica: Replica;
   readonly #snapshots: Owner;
   /** The term in which this node leads; 0: it does not lead. */
   #term = 0;
@@ -72,8 +72,8 @@ export class SnapshotSending {
   readonly #announced = new Map<NodeId, number>();
   readonly #arrived = new Map<NodeId, { readonly index: number; readonly until: number }>();
 
-  constructor(host: SnapshotsHost, snapshots: Owner) {
-    this.#host = host;
+  constructor(replica: Replica, snapshots: Owner) {
+    this.#replica = replica;
     this.#snapshots = snapshots;
   }
 
@@ -82,7 +82,7 @@ export class SnapshotSending {
    * arrived a moment ago.
    */
   get needed(): number {
-    const now = this.#host.now();
+    const now = this.#replica.now();
     let oldest = Number.POSITIVE_INFINITY;
     for (const { what } of this.#sendings.values()) oldest = Math.min(oldest, what?.info.index ?? oldest);
     for (const { index, until } of this.#arrived.values()) if (now < until) oldest = Math.min(oldest, index);
@@ -104,7 +104,7 @@ export class SnapshotSending {
   /** Raft orders a snapshot for a member. */
   order({ to, least }: SnapshotOrder, ordered = true): void {
     this.#drop(to);
-    const now = this.#host.now();
+    const now = this.#replica.now();
     const sending = {
       to,
       least,
@@ -127,7 +127,7 @@ export class SnapshotSending {
 
   #proceed(sending: Sending, now: number): void {
     if (now - sending.movedAt >= patienceMs) {
-      this.#host.options.log('warn', `gave up sending node ${sending.to} a snapshot: no progress`, {
+      this.#replica.options.log('warn', `gave up sending node ${sending.to} a snapshot: no progress`, {
         event: 'snapshot.sending-stalled',
         peer: sending.to,
       });
@@ -139,12 +139,12 @@ export class SnapshotSending {
     sending.pauseMs = Math.min(2 * sending.pauseMs, longestPauseMs);
     if (sending.what === undefined && !this.#open(sending)) return;
     const { info, key } = sending.what!;
-    this.#host.consensus.tell(sending.to, { type: 'offer', index: info.index, key, info });
+    this.#replica.consensus.tell(sending.to, { type: 'offer', index: info.index, key, info });
   }
 
   /** Opens the newest snapshot if it is new enough; otherwise takes a newer one first. */
   #open(sending: Sending): boolean {
-    const { log, store, options } = this.#host;
+    const { log, store, options } = this.#replica;
     if (this.#snapshots.wrong) return false;
     const newest = log.snapshot?.index ?? 0;
     if (newest < Math.max(1, sending.least)) {
@@ -172,8 +172,8 @@ export class SnapshotSending {
     if (!sending) return;
     const { offset } = message;
     const { info, key, reader } = sending.what!;
-    const { consensus, store } = this.#host;
-    const now = this.#host.now();
+    const { consensus, store } = this.#replica;
+    const now = this.#replica.now();
     if (offset >= info.size) return;
     if (offset !== sending.offset) {
       sending.offset = offset;
@@ -217,12 +217,12 @@ export class SnapshotSending {
 
   #answer(sending: Sending, ok: boolean): void {
     const index = sending.what?.info.index ?? 0;
-    const until = this.#host.now() + afterwardsMs;
+    const until = this.#replica.now() + afterwardsMs;
     if (sending.what) this.#arrived.set(sending.to, { index, until });
     this.#drop(sending.to);
     if (!sending.ordered) return;
-    this.#host.consensus.raftForInput()?.snapshotSent(sending.to, ok, index);
-    this.#host.wake();
+    this.#replica.consensus.raftForInput()?.snapshotSent(sending.to, ok, index);
+    this.#replica.wake();
   }
 
   #drop(to: NodeId): void {
@@ -236,7 +236,7 @@ export class SnapshotSending {
       return read();
     } catch (error) {
       if (!(error instanceof LogError) || error.code === 'disk') throw error;
-      const { log } = this.#host.options;
+      const { log } = this.#replica.options;
       if (error.code === 'superseded') {
         log(
           'info',

@@ -31,7 +31,7 @@
 
 import { LogError, type NewSnapshot, type SnapshotWriter } from '../../log/types.js';
 import { versionIn } from '../membership/versions.js';
-import type { SnapshotsHost } from './host.js';
+import type { Replica } from '../replica.js';
 import { encodeSnapshotMeta, NONCE_BYTES } from './snapshot-meta.js';
 
 /** Maximum bytes of one chunk, which is one write. */
@@ -65,7 +65,7 @@ interface Taking {
 }
 
 export class SnapshotTaking {
-  readonly #host: SnapshotsHost;
+  readonly #replica: Replica;
   readonly #needed: () => number;
   /** Bytes of entries that the store received since the last `look`. */
   bytesSinceCheck = 0;
@@ -79,8 +79,8 @@ export class SnapshotTaking {
   #pauseMs = pauseMs;
 
   /** `needed`: the log must keep all entries after this index. */
-  constructor(host: SnapshotsHost, needed: () => number) {
-    this.#host = host;
+  constructor(replica: Replica, needed: () => number) {
+    this.#replica = replica;
     this.#needed = needed;
   }
 
@@ -95,7 +95,7 @@ export class SnapshotTaking {
 
   /** Enough entries have been applied since the last `look` for another one. */
   get hasGrown(): boolean {
-    const { log, options } = this.#host;
+    const { log, options } = this.#replica;
     const logBytes = Math.min(options.snapshotLogBytes, log.freeSpace.logBytes);
     return this.bytesSinceCheck >= Math.min(checkBytes, checkShare * logBytes);
   }
@@ -104,7 +104,7 @@ export class SnapshotTaking {
   look(): void {
     this.bytesSinceCheck = 0;
     if (this.#suspended) return;
-    const { log, store, options } = this.#host;
+    const { log, store, options } = this.#replica;
     // Keeps space on the disk for one snapshot, whose size is at most the logical bytes of all records.
     log.reserve(store.stats().logicalBytes);
     this.#compact();
@@ -122,7 +122,7 @@ export class SnapshotTaking {
    * not be in the middle of an entry.
    */
   take(): void {
-    const { log, store, env, roster } = this.#host;
+    const { log, store, env, roster } = this.#replica;
     const now = env.clock.monotonic();
     if (this.#taking || this.#suspended || !this.#mayFit(now)) return;
     if (store.applied < Math.max(1, log.snapshot?.index ?? 0)) return;
@@ -145,7 +145,7 @@ export class SnapshotTaking {
 
   /** The free space on the disk, as a share of the logical bytes. */
   get #freeShare(): number {
-    const { env, options, store } = this.#host;
+    const { env, options, store } = this.#replica;
     return env.disk.free(options.dataDir) / Math.max(1, store.stats().logicalBytes);
   }
 
@@ -174,13 +174,13 @@ export class SnapshotTaking {
 
   /** Writes the next chunk after pending I/O. */
   #next(taking: Taking): void {
-    this.#host.env.timers.defer(() => {
-      if (this.#taking === taking) this.#host.guard(() => this.#step(taking));
+    this.#replica.env.timers.defer(() => {
+      if (this.#taking === taking) this.#replica.guard(() => this.#step(taking));
     });
   }
 
   #step(taking: Taking): void {
-    const chunk = this.#host.store.snapshotNext(chunkBytes);
+    const chunk = this.#replica.store.snapshotNext(chunkBytes);
     if (chunk === undefined) this.#finish(taking);
     else if (chunk.length === 0) this.#next(taking);
     else taking.writer.write(chunk, (error) => this.#done(taking, error, () => this.#next(taking)));
@@ -193,8 +193,8 @@ export class SnapshotTaking {
       this.#done(taking, error, () => {
         this.#over(taking);
         this.#failures = 0;
-        this.#host.meters.snapshotsTaken++;
-        const { log, env, options } = this.#host;
+        this.#replica.meters.snapshotsTaken++;
+        const { log, env, options } = this.#replica;
         const ms = Math.round(env.clock.monotonic() - taking.since);
         options.log('info', `took a snapshot of entry ${info.index}: ${log.snapshot?.size} bytes in ${ms} ms`, {
           event: 'snapshot.taken',
@@ -210,7 +210,7 @@ export class SnapshotTaking {
   /** The writer has finished a step. */
   #done(taking: Taking, error: LogError | undefined, next: () => void): void {
     if (this.#taking !== taking) return;
-    this.#host.guard(() => {
+    this.#replica.guard(() => {
       if (!error) {
         next();
         return;
@@ -228,8 +228,8 @@ export class SnapshotTaking {
   #unpin(taking: Taking): void {
     if (!taking.pinned) return;
     taking.pinned = false;
-    this.#host.store.snapshotEnd();
-    this.#host.applier.memoryIsFree();
+    this.#replica.store.snapshotEnd();
+    this.#replica.applier.memoryIsFree();
   }
 
   /** A full disk, or a newer snapshot from another member, is no failure. Other errors stop the node. */
@@ -237,10 +237,10 @@ export class SnapshotTaking {
     if (!(error instanceof LogError)) throw error;
     if (error.code === 'full') {
       this.#failures++;
-      this.#failedAt = this.#host.env.clock.monotonic();
+      this.#failedAt = this.#replica.env.clock.monotonic();
       this.#failedShare = this.#freeShare;
-      this.#pauseMs = pauseMs * (1 + this.#host.env.random.float());
-      this.#host.options.log('warn', `no space for a snapshot, will try again when there is: ${error.message}`, {
+      this.#pauseMs = pauseMs * (1 + this.#replica.env.random.float());
+      this.#replica.options.log('warn', `no space for a snapshot, will try again when there is: ${error.message}`, {
         event: 'snapshot.no-space',
       });
     } else if (error.code !== 'superseded') throw error;
@@ -251,7 +251,7 @@ export class SnapshotTaking {
    * after a snapshot.
    */
   #compact(): void {
-    const { log, store } = this.#host;
+    const { log, store } = this.#replica;
     // A snapshot from another member may be ahead of the store, which then gets there by the log.
     const newest = Math.min(log.snapshot?.index ?? 0, store.applied);
     // Without space, drops the entries that a member needs too: the leader sends it a newer snapshot. Otherwise one

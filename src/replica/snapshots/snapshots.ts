@@ -28,7 +28,7 @@ import type { SnapshotInfo } from '../../log/types.js';
 import type { Raft } from '../../raft/raft.js';
 import type { NodeId, Message as RaftMessage, Ready } from '../../raft/types.js';
 import type { RebuildRequest, SnapshotMessage } from '../../transport/types.js';
-import type { SnapshotsHost } from './host.js';
+import type { Replica } from '../replica.js';
 import { Rebuild } from './rebuild.js';
 import { Restore } from './restore.js';
 import type { SnapshotContents } from './snapshot-meta.js';
@@ -37,7 +37,7 @@ import { SnapshotSending } from './snapshot-sending.js';
 import { SnapshotTaking } from './snapshot-taking.js';
 
 export class Snapshots {
-  readonly #host: SnapshotsHost;
+  readonly #replica: Replica;
   readonly #taking: SnapshotTaking;
   readonly #sending: SnapshotSending;
   readonly #receiving: SnapshotReceiving;
@@ -46,23 +46,23 @@ export class Snapshots {
   isBeingLoaded = false;
   #restore: Restore | undefined;
 
-  constructor(host: SnapshotsHost) {
-    this.#host = host;
-    this.#taking = new SnapshotTaking(host, () => this.#sending.needed);
-    this.#sending = new SnapshotSending(host, this);
-    this.#receiving = new SnapshotReceiving(host, this);
-    this.#rebuild = new Rebuild(host);
+  constructor(replica: Replica) {
+    this.#replica = replica;
+    this.#taking = new SnapshotTaking(replica, () => this.#sending.needed);
+    this.#sending = new SnapshotSending(replica, this);
+    this.#receiving = new SnapshotReceiving(replica, this);
+    this.#rebuild = new Rebuild(replica);
   }
 
   /** Raft has begun. */
   begin(): void {
-    if (this.#rebuild.resume(this.#host.now())) this.#distrust();
+    if (this.#rebuild.resume(this.#replica.now())) this.#distrust();
   }
 
   /** This node's state differs from that of these members, which are a majority. */
   diverged(index: number, majority: readonly NodeId[]): void {
     if (this.isBeingLoaded && !this.wrong) return;
-    if (this.#rebuild.begin(index, majority, this.#host.now())) this.#distrust();
+    if (this.#rebuild.begin(index, majority, this.#replica.now())) this.#distrust();
   }
 
   /** This node's state is known to be wrong. */
@@ -73,8 +73,8 @@ export class Snapshots {
   #distrust(): void {
     this.#taking.suspend();
     this.#sending.fail();
-    this.#host.application.connections.hold(true);
-    this.#host.wake();
+    this.#replica.application.connections.hold(true);
+    this.#replica.wake();
   }
 
   /**
@@ -87,13 +87,13 @@ export class Snapshots {
       this.#sending.request({ to: from, least });
       return;
     }
-    const { index, stateHash: hash } = this.#host.store.stats().checkpoint;
-    if (index > 0) this.#host.consensus.tell(from, { type: 'state', index, hash });
+    const { index, stateHash: hash } = this.#replica.store.stats().checkpoint;
+    if (index > 0) this.#replica.consensus.tell(from, { type: 'state', index, hash });
   }
 
   /** Takes a snapshot now, unless the store is in the middle of an entry. */
   take(): void {
-    if (!this.#host.applier.isBusy) this.#taking.take();
+    if (!this.#replica.applier.isBusy) this.#taking.take();
   }
 
   get isTaking(): boolean {
@@ -123,7 +123,7 @@ export class Snapshots {
    * every second, and after enough applied entries.
    */
   look(): void {
-    const { applier, log, store } = this.#host;
+    const { applier, log, store } = this.#replica;
     if (this.loading || applier.isBusy) return;
     log.noteApplied(store.applied);
     this.#taking.look();
@@ -195,9 +195,9 @@ export class Snapshots {
   /** The snapshot is durable. Raft continues after it at once; the store loads it when it can. */
   installed(info: SnapshotInfo, { members }: SnapshotContents): void {
     const { index, term } = info;
-    const { options, log, roster, consensus, applier, application } = this.#host;
+    const { options, log, roster, consensus, applier, application } = this.#replica;
     options.observer?.installed(index, term);
-    this.#host.meters.snapshotsInstalled++;
+    this.#replica.meters.snapshotsInstalled++;
     consensus.raftForInput()?.installed(index, term, roster.installed(index, members));
     this.isBeingLoaded = this.#rebuild.underWay || log.firstIndex() > applier.staged + 1;
     options.log('info', `has the snapshot of entry ${index} in place of its log`, {
@@ -208,8 +208,8 @@ export class Snapshots {
     else this.#taking.resume();
     // Immediately: until Raft's answer renews the roster, it would present its old members as those of the new
     // snapshot.
-    this.#host.settle();
-    this.#host.wake();
+    this.#replica.settle();
+    this.#replica.wake();
   }
 
   /**
@@ -218,15 +218,15 @@ export class Snapshots {
    */
   proceed(now: number): void {
     this.#goOnRebuilding(now);
-    if (!this.isBeingLoaded || this.#rebuild.keeps || this.#restore || this.#host.applier.isBusy) return;
-    const { store, log } = this.#host;
+    if (!this.isBeingLoaded || this.#rebuild.keeps || this.#restore || this.#replica.applier.isBusy) return;
+    const { store, log } = this.#replica;
     this.#restore = new Restore(store, log);
     this.#next(this.#restore);
   }
 
   #next(restore: Restore): void {
-    this.#host.env.timers.defer(() => {
-      if (this.#restore === restore) this.#host.guard(() => this.#step(restore));
+    this.#replica.env.timers.defer(() => {
+      if (this.#restore === restore) this.#replica.guard(() => this.#step(restore));
     });
   }
 
@@ -239,7 +239,7 @@ export class Snapshots {
     this.isBeingLoaded = false;
     this.#rebuild.over();
     this.#taking.resume();
-    const { options, applier, application, wake } = this.#host;
+    const { options, applier, application, wake } = this.#replica;
     options.log('info', `loaded the snapshot of entry ${restore.index}`, {
       event: 'snapshot.loaded',
       index: restore.index,

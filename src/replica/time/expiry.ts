@@ -8,23 +8,18 @@
  */
 
 import type { Timer } from '../../env/env.js';
-import type { Consensus } from '../consensus.js';
-import type { PartHost } from '../host.js';
+import type { Replica } from '../replica.js';
 
 /** Longest run of a timer: a deadline may be centuries away. */
 const longestMs = 3_600_000;
 
-interface ExpiryHost extends PartHost {
-  readonly consensus: Pick<Consensus, 'leading' | 'proposeEmpty'>;
-}
-
 export class ExpiryClock {
-  readonly #host: ExpiryHost;
+  readonly #replica: Replica;
   #underWay: { readonly term: number; readonly index: number } | undefined;
   #timer: { readonly handle: Timer; readonly deadline: number } | undefined;
 
-  constructor(host: ExpiryHost) {
-    this.#host = host;
+  constructor(replica: Replica) {
+    this.#replica = replica;
   }
 
   /**
@@ -32,7 +27,7 @@ export class ExpiryClock {
    * it.
    */
   look(): void {
-    const { store, consensus } = this.#host;
+    const { store, consensus } = this.#replica;
     const deadline = store.earliestDeadline;
     const leading = deadline === undefined ? undefined : consensus.leading();
     if (deadline === undefined || leading === undefined) return;
@@ -50,9 +45,9 @@ export class ExpiryClock {
   #wait(deadline: number, ms: number): void {
     if (this.#timer !== undefined && this.#timer.deadline <= deadline) return;
     this.stop();
-    const handle = this.#host.env.timers.after(Math.min(ms, longestMs), () => {
+    const handle = this.#replica.env.timers.after(Math.min(ms, longestMs), () => {
       this.#timer = undefined;
-      this.#host.wake();
+      this.#replica.wake();
     });
     this.#timer = { handle, deadline };
   }

@@ -11,38 +11,34 @@
  * `maxAgeMs` or not committed, however many requests come. That entry then serves the request too, or the node that
  * asked asks again.
  */
-import type { Consensus } from '../consensus.js';
+
 import { emptyEntry } from '../consensus.js';
+import type { Replica } from '../replica.js';
 
 const maxAgeMs = 100;
 /** While the disks are full, the log keeps its remaining space for more important entries. */
 const maxAgeOnFullDisksMs = 10_000;
 
-export interface PassingTimeHost {
-  readonly consensus: Consensus;
-  readonly freeSpace: { readonly refuses: 'all' | 'data' | undefined };
-}
-
 export class PassingTime {
-  readonly #host: PassingTimeHost;
+  readonly #replica: Replica;
 
-  constructor(host: PassingTimeHost) {
-    this.#host = host;
+  constructor(replica: Replica) {
+    this.#replica = replica;
   }
 
   /** How far the time that a client sees may lag behind the leader's log time, ms. */
   get maxAgeMs(): number {
-    return this.#host.freeSpace.refuses === undefined ? maxAgeMs : maxAgeOnFullDisksMs;
+    return this.#replica.freeSpace.refuses === undefined ? maxAgeMs : maxAgeOnFullDisksMs;
   }
 
   /** The leader's present log time, if this node leads. */
   get now(): number | undefined {
-    return this.#host.consensus.leading()?.logTime;
+    return this.#replica.consensus.leading()?.logTime;
   }
 
   /** A read on this node, or on one that has asked this node, waits for an entry younger than `maxAgeMs`. */
   wanted(): void {
-    const { consensus } = this.#host;
+    const { consensus } = this.#replica;
     const { raft, logTime } = consensus;
     if (raft === undefined || raft.leader === 0) return;
     if (raft.role !== 'leader') consensus.tell(raft.leader, { type: 'forward', sequence: 1, ...emptyEntry() });

@@ -9,15 +9,13 @@
  * may never be committed, so that ends as soon as the store has reached the entry, or one of a later leader.
  */
 
-import type { Env } from '../../env/env.js';
-import type { Log } from '../../log/log.js';
 import { RecordOffset } from '../../log/record.js';
 import { LOCAL_USER } from '../../protocol/local-admin.js';
 import type { Permissions } from '../../protocol/permissions.js';
 import type { Entry } from '../../raft/types.js';
 import { USERS_KEY } from '../../store/config.js';
-import { EntryType, type Store } from '../../store/store.js';
-import type { Clients } from '../application.js';
+import { EntryType } from '../../store/store.js';
+import type { Replica } from '../replica.js';
 import {
   allUsers,
   closedUsers,
@@ -47,16 +45,8 @@ export interface LoggedUsers {
 
 const textOf = ({ categories, rules }: User): string => JSON.stringify([categories, rules]);
 
-interface UsersHost {
-  readonly env: { readonly network: Pick<Env['network'], 'tls'>; readonly secrets: Pick<Env['secrets'], 'digest'> };
-  readonly store: Pick<Store, 'system' | 'applied'>;
-  readonly log: Pick<Log, 'founding' | 'firstIndex' | 'lastIndex' | 'term'>;
-  /** The permissions of connections may have changed. */
-  readonly application: { readonly connections: Pick<Clients, 'judgeAll'> };
-}
-
 export class Users {
-  readonly #host: UsersHost;
+  readonly #replica: Replica;
   /** Undefined once the store has passed it. */
   #logged: LoggedUsers | undefined;
   #isStale = false;
@@ -69,8 +59,8 @@ export class Users {
   /** The same by user, because each request of the executor asks. */
   #ofUser = new WeakMap<User, Permissions | 'all'>();
 
-  constructor(host: UsersHost, logged: LoggedUsers | undefined) {
-    this.#host = host;
+  constructor(replica: Replica, logged: LoggedUsers | undefined) {
+    this.#replica = replica;
     this.#logged = logged;
     this.#read();
     this.#wasUnknown = this.#isUnknown;
@@ -92,10 +82,10 @@ export class Users {
     if (this.#isStale || this.#hasPassedLogged) this.refresh();
     if (this.#wasUnknown && !this.#isUnknown) {
       this.#wasUnknown = false;
-      this.#host.application.connections.judgeAll();
+      this.#replica.application.connections.judgeAll();
     }
     if (this.#waiting.length === 0) return;
-    const { applied } = this.#host.store;
+    const { applied } = this.#replica.store;
     const reached = this.#waiting.filter(({ index }) => index <= applied);
     this.#waiting = this.#waiting.filter(({ index }) => index > applied);
     for (const { resolve } of reached) resolve();
@@ -103,20 +93,20 @@ export class Users {
 
   /** Resolves when this node has applied entry `index`. */
   until(index: number): Promise<void> {
-    if (index <= this.#host.store.applied) return Promise.resolve();
+    if (index <= this.#replica.store.applied) return Promise.resolve();
     return new Promise((resolve) => void this.#waiting.push({ index, resolve }));
   }
 
   /** The store's state may have been replaced. */
   refresh(): void {
     this.#isStale = false;
-    if (this.#read()) this.#host.application.connections.judgeAll();
+    if (this.#read()) this.#replica.application.connections.judgeAll();
   }
 
   /** The logged entry is applied, or never will be: terms do not go down along a log. */
   get #hasPassedLogged(): boolean {
     if (!this.#logged) return false;
-    const { store, log } = this.#host;
+    const { store, log } = this.#replica;
     const { applied } = store;
     // A snapshot replaces the log before the store has loaded it.
     const isInLog = applied >= log.firstIndex() - 1 && applied <= log.lastIndex();
@@ -125,7 +115,7 @@ export class Users {
 
   /** Returns false if nothing has changed. */
   #read(): boolean {
-    const { store } = this.#host;
+    const { store } = this.#replica;
     if (this.#hasPassedLogged) this.#logged = undefined;
     const value = this.#logged?.value ?? store.system(USERS_KEY);
     const isSame = this.#value === undefined ? value === undefined : value && Buffer.compare(value, this.#value) === 0;
@@ -144,7 +134,7 @@ export class Users {
 
   /** Before a node on a network knows its cluster, it does not know whether that is open to everybody. */
   get #isUnknown(): boolean {
-    const { env, store, log } = this.#host;
+    const { env, store, log } = this.#replica;
     return this.#value === undefined && env.network.tls?.asksClients === true && (!log.founding || store.applied === 0);
   }
 
@@ -171,7 +161,7 @@ export class Users {
    */
   sessionOwner({ user }: Identity): number {
     if (user === DEFAULT_USER ? this.find(user)?.isOpen : user === LOCAL_USER && this.isOpen) return 0;
-    const digest = Buffer.from(this.#host.env.secrets.digest(Buffer.from(user)));
+    const digest = Buffer.from(this.#replica.env.secrets.digest(Buffer.from(user)));
     return Number(digest.readBigUInt64LE() % 2n ** 52n) + 1;
   }
 

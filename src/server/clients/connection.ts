@@ -1,9 +1,9 @@
 /** A connection as `Connections` keeps it (connections.ts). */
 
 import type { Socket, Timer } from '../../env/env.js';
+import type { Client } from '../../executor/client.js';
 import type { Permissions } from '../../protocol/permissions.js';
 import type { Backlog } from './backlog.js';
-import type { Client } from './client.js';
 
 export interface Connection {
   readonly socket: Socket;

@@ -11,12 +11,10 @@
  */
 
 import type { Socket } from '../../env/env.js';
+import type { Client } from '../../executor/client.js';
+import { isSubscriber, keepsSubscriptions, newClient } from '../../executor/client.js';
 import { respOnlyKernel } from '../../protocol/resp.js';
 import { sniff } from '../../protocol/sniff.js';
-import type { PartHost } from '../../replica/host.js';
-import type { Links } from '../../replica/links.js';
-import type { Outbox } from '../../replica/outbox.js';
-import type { Users } from '../../replica/users/users.js';
 import type { Packed } from '../../store/packed-words.js';
 import {
   type CommandOutcome,
@@ -26,16 +24,14 @@ import {
   StoreEvent,
   type StoreSink,
 } from '../../store/store.js';
+import type { Node } from '../node.js';
 import { hostOf, identityOf } from '../users/gate.js';
-import type { Journal } from '../users/journal.js';
 import { loginMs } from '../users/logins.js';
-import type { Client } from './client.js';
-import { isSubscriber, keepsSubscriptions, newClient } from './client.js';
 import { type Connection, newConnection } from './connection.js';
 import { ConnectionLimiter } from './connection-limiter.js';
 import { faultOfClient, faultOfHello } from './encryption.js';
 import { Input } from './input.js';
-import { answerRun, type RunHost, type SubmittedRun } from './submitted.js';
+import { answerRun, type SubmittedRun } from './submitted.js';
 import { Unsent } from './unsent.js';
 
 /** A subscriber with more unsent output than this loses its connection, as in Redis. */
@@ -53,24 +49,10 @@ const jsKnowsNoUsers =
 /** How long a client may take to close after the node has sent FIN. */
 const lingerMs = 10_000;
 
-export interface ConnectionHost extends PartHost, RunHost {
-  readonly links: Pick<Links, 'accept'>;
-  readonly outbox: Pick<Outbox, 'decided' | 'fillGap' | 'noteOutcome'>;
-  readonly forwarder: { applied(index: number): void };
-  readonly waiters: { left(client: Client): void };
-  readonly users: Users;
-  readonly journal: Journal;
-  guardWith<T>(action: (argument: T) => void, argument: T): void;
-  /** `release` hands the socket over instead of an answer; false: it has closed. */
-  answerClient(line: string, socket: Socket, answer: (line: string) => void, release: () => boolean): void;
-  controlReply(code: number): { reply: string; quit: boolean };
-  forget(client: Client): void;
-}
-
 export class Connections implements StoreSink {
   readonly limiter: ConnectionLimiter;
   readonly #store: Store;
-  readonly #host: ConnectionHost;
+  readonly #node: Node;
   readonly #bySlot: (Connection | undefined)[] = [];
   readonly #all = new Set<Connection>();
   /** How many are clients of the program around an embedded node, which take no file descriptor. */
@@ -90,15 +72,15 @@ export class Connections implements StoreSink {
   readonly #killed = new Set<Client>();
   #lastClient = 0;
 
-  constructor(host: ConnectionHost) {
-    this.#store = host.store;
-    this.#host = host;
-    this.limiter = new ConnectionLimiter(host.options);
-    this.#unsent = new Unsent(host, (connection) => {
+  constructor(node: Node) {
+    this.#store = node.replica.store;
+    this.#node = node;
+    this.limiter = new ConnectionLimiter(node.options);
+    this.#unsent = new Unsent(node.replica, (connection) => {
       this.limiter.cutOff();
       this.#closeUnread(connection);
     });
-    this.#input = new Input(host, this.#unsent, {
+    this.#input = new Input(node.replica, this.#unsent, {
       finished: (connection) => this.#finish(connection),
       stalled: (connection, budgetBytes) => {
         this.limiter.logStalled(connection.socket.remote, connection.backlog!.bytes, budgetBytes);
@@ -137,9 +119,9 @@ export class Connections implements StoreSink {
     const connection = newConnection(socket, !isEmbedded && this.#bounded >= this.limiter.maxConnections, isEmbedded);
     this.#all.add(connection);
     if (isEmbedded) this.#embedded++;
-    if (connection.excess) connection.linger = this.#host.env.timers.after(extraMs, () => this.#turnAway(connection));
+    if (connection.excess) connection.linger = this.#node.env.timers.after(extraMs, () => this.#turnAway(connection));
     this.#judge(connection);
-    const host = this.#host;
+    const node = this.#node;
     // Created once for each connection, so that a chunk needs no new closure.
     const data = (bytes: Uint8Array): void =>
       connection.slot >= 0 ? this.#receive(connection, bytes) : this.#first(connection, bytes);
@@ -148,12 +130,12 @@ export class Connections implements StoreSink {
     const close = (of: Connection): void => this.#closed(of);
     socket.on({
       borrows: true,
-      data: (bytes) => host.guardWith(data, bytes),
-      end: () => host.guardWith(end, connection),
-      drain: () => host.guardWith(drain, connection),
+      data: (bytes) => node.replica.guardWith(data, bytes),
+      end: () => node.replica.guardWith(end, connection),
+      drain: () => node.replica.guardWith(drain, connection),
       close: () => {
         this.#release(connection);
-        host.guardWith(close, connection);
+        node.replica.guardWith(close, connection);
       },
     });
   }
@@ -182,14 +164,14 @@ export class Connections implements StoreSink {
       // The links decide about a member's certificate.
       case 'peer':
         this.#release(connection);
-        this.#host.links.accept(connection.socket, head);
+        this.#node.replica.links.accept(connection.socket, head);
         return;
       case 'reject':
         this.#refuse(connection, what.reply);
         return;
     }
     const fault = this.#faultOf(connection);
-    if (fault !== undefined) this.#host.journal.noteFault(hostOf(connection.socket.remote), fault);
+    if (fault !== undefined) this.#node.journal.noteFault(hostOf(connection.socket.remote), fault);
     if (what.kind === 'resp') this.#beginResp(connection, head, fault);
     else if (fault !== undefined) this.#refuse(connection, fault);
     else if (what.kind === 'cluster') this.#clusterRequest(connection, what.line);
@@ -205,11 +187,11 @@ export class Connections implements StoreSink {
   /** Goes on with TLS. The connection counts until the encrypted one takes its place after the handshake. */
   #encrypt(connection: Connection, head: Uint8Array): void {
     const { socket } = connection;
-    const { tls } = this.#host.env.network;
-    const { log } = this.#host.options;
+    const { tls } = this.#node.env.network;
+    const { log } = this.#node.options;
     const fault = faultOfHello(socket, tls);
     if (fault !== undefined) {
-      this.#host.journal.noteFault(hostOf(socket.remote), fault);
+      this.#node.journal.noteFault(hostOf(socket.remote), fault);
       this.#refuse(connection, fault);
       return;
     }
@@ -238,7 +220,8 @@ export class Connections implements StoreSink {
       this.#turnAway(connection, protocol === 'resp' ? respBusy : busy);
       return;
     }
-    const { env, users } = this.#host;
+    const { env } = this.#node;
+    const { users } = this.#node.replica;
     const { socket } = connection;
     const identity = identityOf(socket, users);
     const client = newClient(++this.#lastClient, socket.remote, env.clock.monotonic(), protocol, identity);
@@ -259,7 +242,8 @@ export class Connections implements StoreSink {
   #faultOf({ socket, isEmbedded }: Connection): string | undefined {
     // Nothing is between the node and the clients of the program around it.
     if (isEmbedded) return undefined;
-    const { env, users } = this.#host;
+    const { env } = this.#node;
+    const { users } = this.#node.replica;
     return faultOfClient(socket, env.network.tls, users.isOpen);
   }
 
@@ -267,7 +251,7 @@ export class Connections implements StoreSink {
   #judge(connection: Connection): void {
     const { client, slot } = connection;
     if (connection.ended) return;
-    const { users } = this.#host;
+    const { users } = this.#node.replica;
     const permissions = users.permissionsOf(client?.identity ?? identityOf(connection.socket, users));
     this.#awaitLogin(connection, permissions === 'none' || (!client && this.#faultOf(connection) !== undefined));
     if (!client || permissions === connection.permissions) return;
@@ -294,7 +278,7 @@ export class Connections implements StoreSink {
       connection.loginDeadline = undefined;
       return;
     }
-    connection.loginDeadline ??= this.#host.env.timers.after(loginMs, () => {
+    connection.loginDeadline ??= this.#node.env.timers.after(loginMs, () => {
       if (!connection.ended) this.#end(connection);
     });
   }
@@ -302,7 +286,7 @@ export class Connections implements StoreSink {
   /** The users have changed. */
   judgeAll(): void {
     for (const connection of this.#all) this.#judge(connection);
-    this.#host.wake();
+    this.#node.replica.wake();
   }
 
   /** Serves a request of the cluster exchange. Ignores further input on the connection. */
@@ -315,7 +299,7 @@ export class Connections implements StoreSink {
       connection.socket.write(Buffer.from(`${answer}\n`, 'utf8'));
       this.#sendFin(connection);
     };
-    this.#host.answerClient(line, connection.socket, reply, () => this.#release(connection));
+    this.#node.answerClient(line, connection.socket, reply, () => this.#release(connection));
   }
 
   /** The clients that speak RESP. */
@@ -345,7 +329,7 @@ export class Connections implements StoreSink {
     this.#input.dropBacklog(connection);
     connection.socket.resume();
     connection.socket.end();
-    connection.linger = this.#host.env.timers.after(connection.excess ? extraMs : lingerMs, () =>
+    connection.linger = this.#node.env.timers.after(connection.excess ? extraMs : lingerMs, () =>
       connection.socket.destroy(),
     );
   }
@@ -382,7 +366,7 @@ export class Connections implements StoreSink {
       return;
     }
     this.#store.finish(connection.slot);
-    this.#host.wake();
+    this.#node.replica.wake();
   }
 
   #drained(connection: Connection): void {
@@ -393,7 +377,7 @@ export class Connections implements StoreSink {
     if (connection.slot < 0) return;
     this.#store.pause(connection.slot, false);
     this.#input.read(connection);
-    this.#host.wake();
+    this.#node.replica.wake();
   }
 
   /**
@@ -413,13 +397,13 @@ export class Connections implements StoreSink {
   #left({ client }: Connection): void {
     if (!client) return;
     client.hasLeft = true;
-    this.#host.waiters.left(client);
+    this.#node.executor.waiters.left(client);
   }
 
   #forget(connection: Connection): void {
     const { client } = connection;
     this.#left(connection);
-    if (client && this.#byClient.delete(client) && client.protocol === 'resp') this.#host.forget(client);
+    if (client && this.#byClient.delete(client) && client.protocol === 'resp') this.#node.forget(client);
   }
 
   #closed(connection: Connection): void {
@@ -429,7 +413,7 @@ export class Connections implements StoreSink {
     this.#input.dropBacklog(connection);
     if (connection.slot < 0) return;
     this.#freeSlot(connection);
-    this.#host.wake();
+    this.#node.replica.wake();
   }
 
   output(slot: number, bytes: Uint8Array, start: number, end: number): void {
@@ -477,7 +461,7 @@ export class Connections implements StoreSink {
 
   refused(slot: number): void {
     const client = this.#bySlot[slot]?.client;
-    if (client) this.#host.journal.note('refused', client.identity.user, hostOf(client.remote));
+    if (client) this.#node.journal.note('refused', client.identity.user, hostOf(client.remote));
   }
 
   /** Writes the store's replies, then handles its events in order. */
@@ -491,12 +475,12 @@ export class Connections implements StoreSink {
   }
 
   #act(kind: StoreEvent, slot: number, arg: number): void {
-    if (kind === StoreEvent.applied) this.#host.outbox.decided(arg);
-    else if (kind === StoreEvent.round) this.#host.forwarder.applied(arg);
-    else if (kind === StoreEvent.outcome) this.#host.outbox.noteOutcome(arg, slot as CommandOutcome);
+    if (kind === StoreEvent.applied) this.#node.replica.outbox.decided(arg);
+    else if (kind === StoreEvent.round) this.#node.executor.forwarder.applied(arg);
+    else if (kind === StoreEvent.outcome) this.#node.replica.outbox.noteOutcome(arg, slot as CommandOutcome);
     else if (kind === StoreEvent.gap) {
-      this.#host.outbox.fillGap();
-      this.#host.wake();
+      this.#node.replica.outbox.fillGap();
+      this.#node.replica.wake();
     } else {
       const connection = this.#bySlot[slot];
       if (connection && !connection.ended) this.#actOn(connection, kind, arg);
@@ -526,7 +510,7 @@ export class Connections implements StoreSink {
   }
 
   #control(connection: Connection, code: number): void {
-    const { reply, quit } = this.#host.controlReply(code);
+    const { reply, quit } = this.#node.controlReply(code);
     connection.socket.write(Buffer.from(`${reply}\n`, 'utf8'));
     if (quit) {
       this.#end(connection);
@@ -537,7 +521,7 @@ export class Connections implements StoreSink {
   }
 
   #answer(connection: Connection, run: SubmittedRun): void {
-    const reply = answerRun(this.#host, run);
+    const reply = answerRun(this.#node, run);
     if (typeof reply === 'string') this.#reply(connection, run.client, reply);
     else void this.#replyLater(connection, run.client, reply);
     this.#endKilled();
@@ -584,11 +568,11 @@ export class Connections implements StoreSink {
 
   async #replyLater(connection: Connection, client: Client, coming: Promise<string>): Promise<void> {
     const reply = await coming.catch((error: Error) => error);
-    this.#host.guardWith((of) => {
+    this.#node.replica.guardWith((of) => {
       if (typeof reply !== 'string') throw reply;
       if (of.slot >= 0 && !of.ended) this.#reply(of, client, reply);
       this.#endKilled();
-      this.#host.wake();
+      this.#node.replica.wake();
     }, connection);
   }
 

@@ -12,7 +12,7 @@
  * while it holds the slot.
  */
 
-import type { PartHost } from '../../replica/host.js';
+import type { Replica } from '../../replica/replica.js';
 import { Backlog, BacklogBudget, maxStallSeconds } from './backlog.js';
 import type { Connection } from './connection.js';
 import type { Unsent } from './unsent.js';
@@ -36,7 +36,7 @@ export class Input {
   /** The node reads nothing from clients: for a while, or for good. */
   isHolding = false;
   isStopped = false;
-  readonly #host: PartHost;
+  readonly #replica: Replica;
   readonly #unsent: Pick<Unsent, 'bytes'>;
   readonly #events: InputEvents;
   readonly #budget: BacklogBudget;
@@ -44,11 +44,11 @@ export class Input {
   /** Connections from whose backlog the store may get the next block. */
   readonly #toReplay = new Set<Connection>();
 
-  constructor(host: PartHost, unsent: Pick<Unsent, 'bytes' | 'maxBytes'>, events: InputEvents) {
-    this.#host = host;
+  constructor(replica: Replica, unsent: Pick<Unsent, 'bytes' | 'maxBytes'>, events: InputEvents) {
+    this.#replica = replica;
     this.#unsent = unsent;
     this.#events = events;
-    this.#budget = new BacklogBudget(unsent.maxBytes, host.options.memoryBytes);
+    this.#budget = new BacklogBudget(unsent.maxBytes, replica.options.memoryBytes);
   }
 
   receive(connection: Connection, bytes: Uint8Array): void {
@@ -64,12 +64,12 @@ export class Input {
   }
 
   #feed(connection: Connection, bytes: Uint8Array): void {
-    this.#host.store.feed(connection.slot, bytes);
+    this.#replica.store.feed(connection.slot, bytes);
     if (connection.held) {
       connection.ahead += bytes.length;
       if (hasEnough(connection)) this.read(connection);
     }
-    this.#host.wake();
+    this.#replica.wake();
   }
 
   /** Feeds the store one block of each backlog. The next pass shows whether the store can take more. */
@@ -124,6 +124,6 @@ export class Input {
     else socket.pause();
     if (!wantsInput || !backlog) return;
     this.#toReplay.add(connection);
-    this.#host.wake();
+    this.#replica.wake();
   }
 }

@@ -3,12 +3,9 @@
 import { dateText } from '../../env/date-text.js';
 import { toHex } from '../../log/bytes.js';
 import { commands } from '../../protocol/commands.js';
-import type { Shortages } from '../../replica/health/shortages.js';
-import type { PartHost } from '../../replica/host.js';
 import { isOutgoing, isVoter, takesPart } from '../../replica/membership/members.js';
-import type { Roster } from '../../replica/membership/roster.js';
-import type { Versions } from '../../replica/membership/versions.js';
-import { type MetricsHost, readMetrics } from '../../replica/metrics/table.js';
+import { readMetrics } from '../../replica/metrics/table.js';
+import type { Node } from '../node.js';
 
 const code = (name: string): number => commands.find((c) => c.name === name)!.code;
 const statusCode = code('STATUS');
@@ -22,26 +19,20 @@ export interface MemberHere {
   readonly voter: boolean;
 }
 
-export interface StatusHost extends PartHost {
-  readonly roster: Pick<Roster, 'members'>;
-  readonly versions: Pick<Versions, 'active' | 'known'>;
-  readonly connections: { readonly connected: number };
-  readonly shortages: Pick<Shortages, 'measure'>;
-}
-
 /** The reply to a control command, in one line. */
-export function controlReply(command: number, node: StatusHost & MetricsHost): { reply: string; quit: boolean } {
+export function controlReply(command: number, node: Node): { reply: string; quit: boolean } {
   if (command === statusCode) return { reply: statusReply(node), quit: false };
   if (command === membersCode) return { reply: JSON.stringify(members(node)), quit: false };
-  if (command === metricsCode) return { reply: JSON.stringify(readMetrics(node)), quit: false };
+  if (command === metricsCode) return { reply: JSON.stringify(readMetrics(node.replica)), quit: false };
   if (command === quitCode) return { reply: 'OK', quit: true };
   throw new Error(`the kernel left command ${command} to the node, which does not know it`);
 }
 
-export const statusReply = (node: StatusHost): string => JSON.stringify(status(node));
+export const statusReply = (node: Node): string => JSON.stringify(status(node));
 
 /** The present voters and learners. Before the cluster is founded: the nodes that will found it. */
-export function members({ roster, options, address: own }: StatusHost): MemberHere[] {
+export function members({ replica }: Node): MemberHere[] {
+  const { roster, options, address: own } = replica;
   const here = roster.members.filter(takesPart);
   if (here.length === 0) {
     const { id, peers } = options;
@@ -59,11 +50,11 @@ export function members({ roster, options, address: own }: StatusHost): MemberHe
 export type NodeStatus = ReturnType<typeof status>;
 
 /** The state hash and the applied index are from the same moment. */
-function status(node: StatusHost) {
-  const { raft, store, log } = node;
+function status(node: Node) {
+  const { raft, store, log } = node.replica;
   const { tls } = node.env.network;
   const stats = store.stats();
-  const { memory: level, disk } = node.shortages.measure();
+  const { memory: level, disk } = node.replica.shortages.measure();
   return {
     id: node.options.id,
     role: raft?.role ?? 'follower',
@@ -78,7 +69,7 @@ function status(node: StatusHost) {
     store: store.kind,
     read: node.options.read,
     requestTimeoutMs: node.options.requestTimeoutMs,
-    version: { active: node.versions.active, ...node.versions.known },
+    version: { active: node.replica.versions.active, ...node.replica.versions.known },
     memory: {
       logical: stats.logicalBytes,
       limit: stats.limitBytes,
@@ -98,6 +89,6 @@ function status(node: StatusHost) {
     cluster: log.founding ? toHex(log.founding.clusterId) : null,
     /** The last entry of this node's log, committed or not. */
     lastIndex: log.lastIndex(),
-    dataVersion: node.versions.active,
+    dataVersion: node.replica.versions.active,
   };
 }

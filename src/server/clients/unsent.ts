@@ -6,7 +6,7 @@
 
 import type { Timer } from '../../env/env.js';
 import { clientBytes } from '../../replica/health/memory.js';
-import type { PartHost } from '../../replica/host.js';
+import type { Replica } from '../../replica/replica.js';
 import type { Connection } from './connection.js';
 
 /** With more unsent output than this, the node parses no more input of a connection, until the output has drained. */
@@ -30,14 +30,14 @@ export class Unsent {
   readonly #pauseBytes: number;
   /** Connections with unsent output, longest waiting first. */
   readonly #withUnsent = new Set<Connection>();
-  readonly #host: Pick<PartHost, 'env' | 'wake'>;
+  readonly #replica: Replica;
   readonly #close: (connection: Connection) => void;
   #lookAgain: Timer | undefined;
 
   /** `close` has to destroy the connection, and to count 0 bytes for it. */
-  constructor(host: Pick<PartHost, 'env' | 'wake' | 'options'>, close: (connection: Connection) => void) {
-    this.#host = host;
-    this.maxBytes = clientBytes(host.options);
+  constructor(replica: Replica, close: (connection: Connection) => void) {
+    this.#replica = replica;
+    this.maxBytes = clientBytes(replica.options);
     this.#busyBytes = Math.min((this.maxBytes * 3) / 4, this.maxBytes - sliceBytes);
     this.#pauseBytes = (this.#busyBytes * 2) / 3;
     this.#close = close;
@@ -76,9 +76,9 @@ export class Unsent {
       }
       if (this.bytes <= this.#busyBytes) return true;
     }
-    this.#lookAgain ??= this.#host.env.timers.after(lookAgainMs, () => {
+    this.#lookAgain ??= this.#replica.env.timers.after(lookAgainMs, () => {
       this.#lookAgain = undefined;
-      this.#host.wake();
+      this.#replica.wake();
     });
     return false;
   }

@@ -49,7 +49,7 @@ function publishes(kind: 'channel' | 'shard'): Handler {
 
 async function names({ node, words }: Request, kind: Kind): Promise<Reply> {
   const glob = globOf(words[2] ?? '*');
-  return glob instanceof Failure ? glob : node.matcher.names(glob, await node.pubsub.names(kind));
+  return glob instanceof Failure ? glob : node.executor.matcher.names(glob, await node.pubsub.names(kind));
 }
 
 /**

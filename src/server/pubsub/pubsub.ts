@@ -11,16 +11,13 @@
 import type { Message } from '../../commands/keyspace.js';
 import { tooManyLong } from '../../commands/long-names.js';
 import { encode, type Failure, Push, type Reply, Several } from '../../commands/replies/reply.js';
-import type { Matcher } from '../../executor/listing/matcher.js';
+import type { Client } from '../../executor/client.js';
 import { type Count, Patterns, refusalOfPatterns } from '../../executor/listing/matcher.js';
 import { inSlices } from '../../executor/pause.js';
 import { mayHear } from '../../protocol/permissions.js';
 import type { RespValue } from '../../protocol/resp-client.js';
 import { sentinelChannels } from '../../protocol/sentinel.js';
-import type { Peers, PeersHost } from '../../replica/peers/peer-requests.js';
-import type { Users } from '../../replica/users/users.js';
-import type { Client } from '../clients/client.js';
-import type { Connections } from '../clients/connections.js';
+import type { Node } from '../node.js';
 import { maxBacklogBytes, Relay } from './relay.js';
 import { Window } from './window.js';
 
@@ -35,13 +32,6 @@ const kinds = {
 } as const;
 export type Kind = keyof typeof kinds;
 
-export interface PubSubHost extends PeersHost {
-  readonly peers: Peers;
-  readonly connections: Pick<Connections, 'push' | 'disconnect'>;
-  readonly users: Pick<Users, 'permissionsOf'>;
-  readonly matcher: Matcher;
-}
-
 /**
  * Maximum bytes of messages that are on their way to the other members. A link drops what does not fit in its queue
  * (src/transport/queue.ts), where the log needs space too.
@@ -53,7 +43,7 @@ const messageBytes = 1_024;
 export class PubSub {
   readonly relay: Relay;
   readonly #window = new Window(windowBytes);
-  readonly #host: PubSubHost;
+  readonly #node: Node;
   readonly #patterns: Patterns;
   readonly #subscribers: Readonly<Record<Kind, Subscribers>> = {
     channel: new Map(),
@@ -61,11 +51,12 @@ export class PubSub {
     shard: new Map(),
   };
 
-  constructor(host: PubSubHost) {
-    this.#host = host;
-    this.#patterns = new Patterns(host.matcher);
-    for (const name of ['publish', 'audience', 'names', 'counts']) host.peers.on(name, (words) => this.#asked(words));
-    this.relay = new Relay(host, host.peers, {
+  constructor(node: Node) {
+    this.#node = node;
+    this.#patterns = new Patterns(node.executor.matcher);
+    for (const name of ['publish', 'audience', 'names', 'counts'])
+      node.replica.peers.on(name, (words) => this.#asked(words));
+    this.relay = new Relay(node.replica, node.replica.peers, {
       deliver: (message) => this.#deliver(message),
       missed: (from) => this.#disconnectSubscribers(from),
     });
@@ -121,7 +112,7 @@ export class PubSub {
   /** The client is gone, or has sent RESET. Only very many subscriptions outlast the call. */
   async forget(client: Client): Promise<void> {
     const ending = Object.entries(client.subscriptions).map(([kind, names]) =>
-      inSlices(this.#host, [...names], (some) => {
+      inSlices(this.#node, [...names], (some) => {
         for (const name of some) this.#end(kind as Kind, client, name);
         return [];
       }),
@@ -136,11 +127,11 @@ export class PubSub {
       for (const [name, of] of byName) if (!sentinelChannels.has(name)) for (const client of of) clients.add(client);
     if (clients.size === 0) return;
     const cause = `node ${from} had more than ${maxBacklogBytes / 1024 ** 2} MiB of messages for this node, and dropped some`;
-    this.#host.options.log('warn', `${cause}: disconnects all subscribers (${clients.size})`, {
+    this.#node.options.log('warn', `${cause}: disconnects all subscribers (${clients.size})`, {
       event: 'pubsub.subscribers-disconnected',
       count: clients.size,
     });
-    for (const client of clients) this.#host.connections.disconnect(client);
+    for (const client of clients) this.#node.connections.disconnect(client);
   }
 
   // Messages
@@ -153,7 +144,7 @@ export class PubSub {
       // Older programs get each message by itself, and miss it while their link is down.
       const others = await (this.relay.isActive
         ? this.relay.send(message)
-        : this.#host.peers.ask(['publish', kind, channel, text]));
+        : this.#node.replica.peers.ask(['publish', kind, channel, text]));
       return others.reduce<number>((sum, count) => sum + Number(count), await own);
     });
   }
@@ -163,13 +154,13 @@ export class PubSub {
     // It does not wait for earlier messages, so costly patterns cannot delay a fail-over.
     void this.#visit('channel', channel, (head, clients) => {
       for (const client of clients)
-        this.#host.connections.push(client, encode(new Push([...head, textFor(client)]), client.version === 3));
+        this.#node.connections.push(client, encode(new Push([...head, textFor(client)]), client.version === 3));
     });
   }
 
   /** How many clients on all nodes would get a message now. */
   async audience(kind: 'channel' | 'shard', name: string): Promise<number> {
-    const others = await this.#host.peers.ask(['audience', kind, name]);
+    const others = await this.#node.replica.peers.ask(['audience', kind, name]);
     return others.reduce<number>((sum, count) => sum + Number(count), await this.#ownAudience(kind, name));
   }
 
@@ -201,7 +192,7 @@ export class PubSub {
   }
 
   #mayHear({ identity }: Client, name: string): boolean {
-    const permissions = this.#host.users.permissionsOf(identity);
+    const permissions = this.#node.replica.users.permissionsOf(identity);
     return permissions === 'all' || (permissions !== 'none' && mayHear(permissions, name));
   }
 
@@ -213,7 +204,7 @@ export class PubSub {
       const texts = { 2: '', 3: '' };
       for (const client of clients) {
         texts[client.version] ||= encode(new Push([...head, text]), client.version === 3);
-        this.#host.connections.push(client, texts[client.version]);
+        this.#node.connections.push(client, texts[client.version]);
       }
     };
     return this.#patterns.inOrder(() => this.#visit(kind, channel, send));
@@ -236,7 +227,7 @@ export class PubSub {
     const question = ['names', kind];
     const answers = [
       this.#asked(question),
-      ...(await this.#host.peers.ask(question)),
+      ...(await this.#node.replica.peers.ask(question)),
     ] as readonly (readonly string[])[];
     return [...new Set(answers.flat())];
   }
@@ -246,7 +237,7 @@ export class PubSub {
     const question = ['counts', kind, ...names];
     const answers = [
       this.#asked(question),
-      ...(await this.#host.peers.ask(question)),
+      ...(await this.#node.replica.peers.ask(question)),
     ] as readonly (readonly number[])[];
     return names.map((_, i) => answers.reduce((sum, counts) => sum + counts[i]!, 0));
   }

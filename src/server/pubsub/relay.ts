@@ -18,7 +18,8 @@ import type { Message } from '../../commands/keyspace.js';
 import type { Count } from '../../executor/listing/matcher.js';
 import type { RespValue } from '../../protocol/resp-client.js';
 import type { NodeId } from '../../raft/types.js';
-import type { Peers, PeersHost } from '../../replica/peers/peer-requests.js';
+import type { Peers } from '../../replica/peers/peer-requests.js';
+import type { Replica } from '../../replica/replica.js';
 import { leaseClock } from '../../replica/time/lease-clock.js';
 import { MAX_QUESTION_BYTES } from '../../transport/types.js';
 
@@ -110,7 +111,7 @@ export interface LocalSubscribers {
 }
 
 export class Relay {
-  readonly #host: PeersHost;
+  readonly #replica: Replica;
   readonly #peers: Peers;
   readonly #subscribers: LocalSubscribers;
   readonly #backlogs = new Map<NodeId, Backlog>();
@@ -121,12 +122,12 @@ export class Relay {
   /** No subscriber of this node is older than this time of `#clock`. */
   #horizon: number;
 
-  constructor(host: PeersHost, peers: Peers, subscribers: LocalSubscribers) {
-    this.#host = host;
+  constructor(replica: Replica, peers: Peers, subscribers: LocalSubscribers) {
+    this.#replica = replica;
     this.#peers = peers;
     peers.on('messages', (words, from) => this.#receive(words, from));
     this.#subscribers = subscribers;
-    this.#clock = leaseClock(host.env.clock);
+    this.#clock = leaseClock(replica.env.clock);
     this.#horizon = this.#clock();
   }
 
@@ -134,16 +135,16 @@ export class Relay {
 
   /** Whether `send` may be used. A node that has applied nothing does not know the version yet, and keeps messages. */
   get isActive(): boolean {
-    return this.#host.versions.active >= firstVersion || this.#host.store.applied === 0;
+    return this.#replica.versions.active >= firstVersion || this.#replica.store.applied === 0;
   }
 
   #reaches(peer: NodeId): boolean {
-    return this.#host.versions.active >= firstVersion && this.#host.links.isUp(peer);
+    return this.#replica.versions.active >= firstVersion && this.#replica.links.isUp(peer);
   }
 
   /** Resolves with the number of subscribers on each member that has answered within the request time-out. */
   async send(message: Message): Promise<readonly number[]> {
-    const { env, options, roster } = this.#host;
+    const { env, options, roster } = this.#replica;
     // Only a script can make such a message. A peer would close the link each time that it was sent.
     if (sizeOf(message) > MAX_QUESTION_BYTES) return [];
     const at = env.clock.monotonic();
@@ -177,7 +178,7 @@ export class Relay {
     // Messages that are published together share the first batch.
     await undefined;
     while (!backlog.isEmpty && this.#reaches(peer) && this.#backlogs.get(peer) === backlog) {
-      const { first, words } = backlog.batch(this.#host.env.clock.monotonic());
+      const { first, words } = backlog.batch(this.#replica.env.clock.monotonic());
       const counts = await this.#peers.askUntilAnswered(peer, words);
       if (counts !== undefined) backlog.acknowledge(first, counts as readonly number[]);
     }
@@ -187,7 +188,7 @@ export class Relay {
 
   /** Every second: forgets former members, and sends what was kept until the version was known. */
   look(): void {
-    const { peers } = this.#host.roster;
+    const { peers } = this.#replica.roster;
     for (const peer of this.#backlogs.keys()) {
       if (this.isActive && peers.some(({ id }) => id === peer)) this.resume(peer);
       else this.#backlogs.delete(peer);

@@ -2,6 +2,7 @@
 
 import { Failure, Fields, ok, type Reply, Status } from '../../commands/replies/reply.js';
 import { integerIn, subcommandSyntaxError } from '../../commands/table/lookup.js';
+import type { Client } from '../../executor/client.js';
 import { LOCAL_USER } from '../../protocol/local-admin.js';
 import { categories, type Need } from '../../protocol/needs.js';
 import { needCategory } from '../../protocol/permissions.js';
@@ -10,11 +11,10 @@ import { TELL_UNCONFIRMED } from '../../protocol/resp-client.js';
 import { DEFAULT_USER, findUser, isUserName, newUser, type User } from '../../replica/users/record.js';
 import { applyRules, categoryBits, describeCommands, describeRules, describeUser } from '../../replica/users/rules.js';
 import { digestOf, isOf, isSlow, isToken, secretOf } from '../../replica/users/secrets.js';
-import type { Client } from '../clients/client.js';
+import type { Node } from '../node.js';
 import { changeUser, unconfirmed } from '../users/administer.js';
 import { hostOf } from '../users/gate.js';
 import type { Request, Subcommands } from './handler.js';
-import type { RedisHost } from './host.js';
 
 const toBytes = (word: string): Uint8Array => Buffer.from(word, 'latin1');
 /** Names of users are text, and words are bytes. */
@@ -27,12 +27,12 @@ const noPassword = new Failure(
 );
 
 /** Logs a client in. Returns false if user or password are wrong; then nothing changes. */
-export async function logIn(node: RedisHost, client: Client, name: string, password: Uint8Array): Promise<boolean> {
+export async function logIn(node: Node, client: Client, name: string, password: Uint8Array): Promise<boolean> {
   const host = hostOf(client.remote);
   const isRight = await node.logins.check(name, password, host, () => node.connections.isGone(client));
   if (isRight === undefined) return false;
   if (isRight) client.identity = { user: name, isProved: true };
-  if (name === LOCAL_USER || node.users.find(name)) node.journal.note(isRight ? 'in' : 'wrong', name, host);
+  if (name === LOCAL_USER || node.replica.users.find(name)) node.journal.note(isRight ? 'in' : 'wrong', name, host);
   else node.journal.noteUnknown(host);
   return isRight;
 }
@@ -40,7 +40,7 @@ export async function logIn(node: RedisHost, client: Client, name: string, passw
 /** AUTH [user] password, and the same words in HELLO. */
 export async function authenticate({ node, client }: Request, words: readonly string[]): Promise<Failure | undefined> {
   const name = words.length === 2 ? textIn(words[0]!) : DEFAULT_USER;
-  if (words.length === 1 && node.users.find(DEFAULT_USER)?.isOpen) return noPassword;
+  if (words.length === 1 && node.replica.users.find(DEFAULT_USER)?.isOpen) return noPassword;
   return (await logIn(node, client, name, toBytes(words.at(-1)!))) ? undefined : wrongPassword;
 }
 
@@ -51,11 +51,7 @@ export async function auth(request: Request): Promise<Reply> {
 }
 
 /** AUTH of the line protocol. */
-export async function lineLogin(
-  node: RedisHost,
-  client: Client,
-  [, name, password]: readonly string[],
-): Promise<string> {
+export async function lineLogin(node: Node, client: Client, [, name, password]: readonly string[]): Promise<string> {
   const isRight = await logIn(node, client, textIn(name!), toBytes(password!));
   return isRight ? 'OK\n' : 'ERR denied user or password are wrong, or the user is turned off\n';
 }
@@ -63,7 +59,7 @@ export async function lineLogin(
 // ACL
 
 /** The secrets of a user that are of this password. There can be several, each with a salt of its own. */
-async function secretsOf({ env }: RedisHost, user: User, password: Uint8Array): Promise<string[]> {
+async function secretsOf({ env }: Node, user: User, password: Uint8Array): Promise<string[]> {
   const digest = digestOf(env.secrets, password);
   // Of a token only the digest is ever kept, and one command may bring hundreds.
   if (isToken(password)) return user.secrets.filter((secret) => secret === digest);
@@ -74,11 +70,11 @@ async function secretsOf({ env }: RedisHost, user: User, password: Uint8Array): 
 }
 
 /** A rule with a password becomes rules with what is kept of it. */
-async function withoutPassword(node: RedisHost, user: User, rule: string): Promise<string[]> {
+async function withoutPassword(node: Node, user: User, rule: string): Promise<string[]> {
   if (rule[0] !== '>' && rule[0] !== '<') return [rule];
   const password = toBytes(rule.slice(1));
   const kept = await secretsOf(node, user, password);
-  if (rule[0] === '>') return [`#${kept[0] ?? (await secretOf(node.env, password, node.versions.active))}`];
+  if (rule[0] === '>') return [`#${kept[0] ?? (await secretOf(node.env, password, node.replica.versions.active))}`];
   return (kept.length > 0 ? kept : [digestOf(node.env.secrets, password)]).map((secret) => `!${secret}`);
 }
 
@@ -92,7 +88,7 @@ async function setUser({ node, client, words }: Request): Promise<Reply> {
   const name = textIn(words[2]!);
   if (!isUserName(name))
     return new Failure('ERR a name of a user has 1 to 128 printable characters, no blanks, and no @ at its beginning');
-  let user = findUser(node.users.list, name) ?? newUser(name);
+  let user = findUser(node.replica.users.list, name) ?? newUser(name);
   const rules: string[] = [];
   for (const word of words.slice(3)) {
     const plain = await withoutPassword(node, user, word);
@@ -112,7 +108,7 @@ async function change(...request: Parameters<typeof changeUser>): Promise<Failur
 async function deleteUsers({ node, client, words }: Request): Promise<Reply> {
   const names = [...new Set(words.slice(2).map(textIn))];
   if (names.includes(DEFAULT_USER)) return new Failure("ERR The 'default' user cannot be removed");
-  const known = names.filter((name) => node.users.list.some((user) => user.name === name));
+  const known = names.filter((name) => node.replica.users.list.some((user) => user.name === name));
   // A member that has confirmed the last removal has all before it.
   let outcome: Failure | readonly number[] = [];
   for (const name of known) {
@@ -123,7 +119,7 @@ async function deleteUsers({ node, client, words }: Request): Promise<Reply> {
 }
 
 function getUser({ node, words }: Request): Reply {
-  const user = findUser(node.users.list, textIn(words[2]!));
+  const user = findUser(node.replica.users.list, textIn(words[2]!));
   if (!user) return null;
   return new Fields([
     ['flags', [user.isOn ? 'on' : 'off', ...(user.isOpen ? ['nopass'] : [])]],
@@ -162,8 +158,8 @@ export const aclCommands: Subcommands = {
   whoami: ({ client }) => bytesOf(client.identity.user),
   cat: category,
   genpass: generate,
-  users: ({ node }) => node.users.all.map(({ name }) => bytesOf(name)),
-  list: ({ node }) => node.users.all.map((user) => describeUser({ ...user, name: bytesOf(user.name) })),
+  users: ({ node }) => node.replica.users.all.map(({ name }) => bytesOf(name)),
+  list: ({ node }) => node.replica.users.all.map((user) => describeUser({ ...user, name: bytesOf(user.name) })),
   getuser: getUser,
   setuser: setUser,
   deluser: deleteUsers,

@@ -3,10 +3,10 @@
 import { Failure, Fields, nullArray, ok, Prose, type Reply } from '../../commands/replies/reply.js';
 import { integerIn, redisVersion, subcommandSyntaxError } from '../../commands/table/lookup.js';
 import type { Timer } from '../../env/env.js';
-import { type Client, typeOf } from '../clients/client.js';
+import { type Client, typeOf } from '../../executor/client.js';
+import type { Node } from '../node.js';
 import { authenticate, bytesOf, textIn } from './acl.js';
 import type { Request, Subcommands } from './handler.js';
-import type { RedisHost } from './host.js';
 
 const badName = new Failure('ERR Client names cannot contain spaces, newlines or special characters.');
 const logInFirst = new Failure(
@@ -19,7 +19,7 @@ function isName(name: string): boolean {
 }
 
 export function roleOf({ node }: Pick<Request, 'node'>): 'master' | 'slave' {
-  return node.raft?.role === 'leader' ? 'master' : 'slave';
+  return node.replica.raft?.role === 'leader' ? 'master' : 'slave';
 }
 
 // HELLO
@@ -45,7 +45,7 @@ export async function hello(request: Request): Promise<Reply> {
   }
   const refused = login && (await authenticate(request, login));
   if (refused) return refused;
-  if (!login && request.node.users.permissionsOf(client.identity) === 'none') return logInFirst;
+  if (!login && request.node.replica.users.permissionsOf(client.identity) === 'none') return logInFirst;
   client.version = version;
   client.name = name;
   return new Fields([
@@ -62,12 +62,12 @@ export async function hello(request: Request): Promise<Reply> {
 // CLIENT
 
 /** A line of `CLIENT LIST`. What this node has no figure for is 0, and the last command of others is NULL. */
-function describe(client: Client, node: RedisHost, id = client.id, command = 'NULL'): string {
-  const seconds = Math.floor((node.now() - client.since) / 1_000);
+function describe(client: Client, node: Node, id = client.id, command = 'NULL'): string {
+  const seconds = Math.floor((node.replica.now() - client.since) / 1_000);
   const flags = `${typeOf(client) === 'pubsub' ? 'P' : ''}${client.isBlocked ? 'b' : ''}` || 'N';
   const { channel, pattern, shard } = client.subscriptions;
   return (
-    `id=${id} addr=${client.remote} laddr=${node.address} fd=0 name=${client.name} age=${seconds} idle=0 flags=${flags} ` +
+    `id=${id} addr=${client.remote} laddr=${node.replica.address} fd=0 name=${client.name} age=${seconds} idle=0 flags=${flags} ` +
     `db=0 sub=${channel.size} psub=${pattern.size} ssub=${shard.size} multi=-1 qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 ` +
     `tot-mem=0 events=r cmd=${command} user=${bytesOf(client.identity.user)} redir=-1 resp=${client.version} ` +
     `lib-name=${client.libraryName} lib-ver=${client.libraryVersion}\n`
@@ -82,7 +82,7 @@ function describeOwn(client: Client, { node, words, client: asking }: Request): 
  * What this node adds to `CLIENT LIST` on the others; `type` is empty for all types. Job queues find their workers by
  * these names. Each node numbers its own clients, so the id is 0, which no command takes for another client.
  */
-export function namedClients(node: RedisHost, type: string): string {
+export function namedClients(node: Node, type: string): string {
   const named = [...node.connections.clients()].filter((one) => one.name && (!type || typeOf(one) === type));
   return named.map((client) => describe(client, node, 0)).join('');
 }
@@ -90,7 +90,8 @@ export function namedClients(node: RedisHost, type: string): string {
 /** `CLIENT LIST` leaves out a member that has not answered in this time. */
 const listMs = 1_000;
 
-async function clientsOfOthers({ id, env, roster, peers }: RedisHost, type: string): Promise<string> {
+async function clientsOfOthers({ replica }: Node, type: string): Promise<string> {
+  const { id, env, roster, peers } = replica;
   let timer: Timer | undefined;
   const late = new Promise<void>((resolve) => {
     timer = env.timers.after(listMs, resolve);
@@ -138,7 +139,9 @@ function unblock({ node, words }: Request): Reply {
   const id = integerIn(words[2]!);
   if (id === undefined) return new Failure('ERR value is not an integer or out of range');
   const client = [...node.connections.clients()].find((one) => one.id === id);
-  return Number(client !== undefined && node.waiters.unblock(client, reason === 'error' ? unblocked : nullArray));
+  return Number(
+    client !== undefined && node.executor.waiters.unblock(client, reason === 'error' ? unblocked : nullArray),
+  );
 }
 
 type Filter = (client: Client) => boolean;
@@ -157,9 +160,9 @@ function filterOf(option: string, value: string, { node }: Request): Filter | Fa
     return types.includes(type) ? (client) => typeOf(client) === type : unknownType(value);
   }
   if (name === 'ADDR') return (client) => client.remote === value;
-  if (name === 'LADDR') return () => node.address === value;
+  if (name === 'LADDR') return () => node.replica.address === value;
   if (name === 'USER')
-    return node.users.find(textIn(value))
+    return node.replica.users.find(textIn(value))
       ? (client) => client.identity.user === textIn(value)
       : new Failure(`ERR No such user '${value}'`);
   return syntaxError;

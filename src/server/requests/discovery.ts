@@ -13,11 +13,11 @@
 
 import { Failure, Fields, ok, Prose, type Reply } from '../../commands/replies/reply.js';
 import type { Timer } from '../../env/env.js';
+import type { Client } from '../../executor/client.js';
 import { isMasterName, NEW_REPLICA, SWITCH_MASTER } from '../../protocol/sentinel.js';
-import type { Client } from '../clients/client.js';
 import { members } from '../clients/status.js';
+import type { Node } from '../node.js';
 import type { Handler, Request, Subcommands } from './handler.js';
-import type { RedisHost } from './host.js';
 import { keySlot, SLOTS } from './slots.js';
 
 interface Place {
@@ -34,8 +34,8 @@ interface Place {
 const noLeader = new Failure('CLUSTERDOWN no leader is known here now; nothing was done');
 
 /** The members, the leader first; undefined: no leader is known. */
-function places(node: RedisHost): readonly Place[] | undefined {
-  const leader = node.consensus.leader;
+function places(node: Node): readonly Place[] | undefined {
+  const leader = node.replica.consensus.leader;
   const found = members(node).map(({ id, address }) => {
     const colon = address.lastIndexOf(':');
     const host = address.slice(0, colon).replace(/^\[|\]$/g, '');
@@ -44,8 +44,8 @@ function places(node: RedisHost): readonly Place[] | undefined {
       host,
       port: Number(address.slice(colon + 1)),
       isMaster: id === leader,
-      isSelf: id === node.id,
-      isUp: id === node.id || node.links.isUp(id),
+      isSelf: id === node.replica.id,
+      isUp: id === node.replica.id || node.replica.links.isUp(id),
     };
   });
   return found.some(({ isMaster }) => isMaster)
@@ -60,20 +60,21 @@ const lookMs = 10;
 const maxElections = 3;
 
 /** The look for a leader that is under way on a node. Thousands of clients may wait for it, during an election. */
-const looks = new WeakMap<RedisHost, Promise<void>>();
+const looks = new WeakMap<Node, Promise<void>>();
 
 /** Resolves when there is a leader that this node can reach, or after some elections. */
-function leaderFound(node: RedisHost): Promise<void> {
+function leaderFound(node: Node): Promise<void> {
   const look = looks.get(node) ?? lookForLeader(node).finally(() => looks.delete(node));
   looks.set(node, look);
   return look;
 }
 
-async function lookForLeader(node: RedisHost): Promise<void> {
-  const { consensus, links, env, options } = node;
-  const deadline = node.now() + maxElections * options.electionMs[1];
-  const isThere = () => consensus.leader === node.id || links.isUp(consensus.leader);
-  while (!isThere() && node.now() < deadline)
+async function lookForLeader(node: Node): Promise<void> {
+  const { env, options } = node;
+  const { consensus, links } = node.replica;
+  const deadline = node.replica.now() + maxElections * options.electionMs[1];
+  const isThere = () => consensus.leader === node.replica.id || links.isUp(consensus.leader);
+  while (!isThere() && node.replica.now() < deadline)
     await new Promise((resolve) => void env.timers.after(lookMs, () => resolve(undefined)));
 }
 
@@ -134,8 +135,8 @@ function clusterInfo({ node }: Request): Reply {
     `cluster_slots_fail:${all ? 0 : SLOTS}`,
     `cluster_known_nodes:${members(node).length}`,
     'cluster_size:1',
-    `cluster_current_epoch:${node.raft?.term ?? 0}`,
-    `cluster_my_epoch:${node.raft?.term ?? 0}`,
+    `cluster_current_epoch:${node.replica.raft?.term ?? 0}`,
+    `cluster_my_epoch:${node.replica.raft?.term ?? 0}`,
   ];
   return new Prose(`${lines.join('\r\n')}\r\n`);
 }
@@ -145,7 +146,7 @@ export const clusterCommands: Subcommands = {
   slots: told(slots),
   shards: told(shards),
   nodes: told(nodes),
-  myid: ({ node }) => node.id.toString(16).padStart(40, '0'),
+  myid: ({ node }) => node.replica.id.toString(16).padStart(40, '0'),
   keyslot: ({ words }) => keySlot(words[2]!),
 };
 
@@ -211,12 +212,12 @@ const announceAfterMs = 500;
 
 /** Publishes Sentinel's events of a fail-over to the subscribers of this node when it learns of another leader. */
 export class LeaderAnnouncer {
-  readonly #node: RedisHost;
+  readonly #node: Node;
   /** The last leader that this node has known. */
   #leader: Place | undefined;
   #timer: Timer | undefined;
 
-  constructor(node: RedisHost) {
+  constructor(node: Node) {
     this.#node = node;
   }
 
@@ -228,7 +229,7 @@ export class LeaderAnnouncer {
     this.#leader = leader;
     if (!old || (old.host === leader.host && old.port === leader.port)) return;
     this.#timer?.cancel();
-    this.#timer = node.env.timers.after(announceAfterMs, () => node.guard(() => this.#announce(old, leader)));
+    this.#timer = node.env.timers.after(announceAfterMs, () => node.replica.guard(() => this.#announce(old, leader)));
   }
 
   #announce(old: Place, leader: Place): void {
@@ -244,7 +245,7 @@ export class LeaderAnnouncer {
 
 export function role({ node }: Request): Reply {
   const [leader, ...others] = places(node) ?? [];
-  const offset = node.store.applied;
+  const offset = node.replica.store.applied;
   if (!leader) return ['slave', '?', 0, 'connect', -1];
   if (!leader.isSelf) return ['slave', leader.host, leader.port, leader.isUp ? 'connected' : 'connect', offset];
   return ['master', offset, others.filter(({ isUp }) => isUp).map(({ host, port }) => [host, String(port), '0'])];

@@ -2,13 +2,13 @@
 
 import { Failure, type Reply } from '../../commands/replies/reply.js';
 import { subcommandNamed, subcommandOf } from '../../commands/table/lookup.js';
+import type { Client } from '../../executor/client.js';
 import { categories } from '../../protocol/needs.js';
-import type { Client } from '../clients/client.js';
-import type { RedisHost } from './host.js';
+import type { Node } from '../node.js';
 
 /** What a command can use. */
 export interface Request {
-  readonly node: RedisHost;
+  readonly node: Node;
   readonly client: Client;
   readonly words: readonly string[];
   /** Sends the first bytes of the reply now. A command in an EXEC or a script cannot. */
@@ -27,6 +27,6 @@ export function subcommand(table: Subcommands, request: Request): Reply | Promis
 }
 
 function isAdministrator({ node, client }: Request): boolean {
-  const permissions = node.users.permissionsOf(client.identity);
+  const permissions = node.replica.users.permissionsOf(client.identity);
   return permissions === 'all' || (permissions !== 'none' && (permissions.categories & categories.admin) !== 0);
 }

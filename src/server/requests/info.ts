@@ -12,15 +12,15 @@ const sections: Readonly<Record<string, Section>> = {
   server: ({ node }) => [
     ['redis_version', redisVersion],
     ['redis_mode', 'standalone'],
-    ['tcp_port', node.address.slice(node.address.lastIndexOf(':') + 1)],
+    ['tcp_port', node.replica.address.slice(node.replica.address.lastIndexOf(':') + 1)],
   ],
   clients: ({ node }) => [
     ['connected_clients', node.connections.connected],
     ['maxclients', node.connections.limiter.maxConnections],
-    ['blocked_clients', node.waiters.size],
+    ['blocked_clients', node.executor.waiters.size],
   ],
   memory: ({ node }) => {
-    const { usedBytes, limitBytes } = node.store.stats();
+    const { usedBytes, limitBytes } = node.replica.store.stats();
     return [
       ['used_memory', usedBytes],
       ['maxmemory', limitBytes],
@@ -29,19 +29,19 @@ const sections: Readonly<Record<string, Section>> = {
   },
   persistence: () => [['loading', 0]],
   stats: ({ node }) => {
-    const { reads, encoded } = node.store.stats().counters;
+    const { reads, encoded } = node.replica.store.stats().counters;
     return [['total_commands_processed', reads + encoded]];
   },
   replication: (request) => [
     ['role', roleOf(request)],
     [
       'connected_slaves',
-      roleOf(request) === 'master' ? (request.node.raft?.membership.membership.voters.length ?? 1) - 1 : 0,
+      roleOf(request) === 'master' ? (request.node.replica.raft?.membership.membership.voters.length ?? 1) - 1 : 0,
     ],
   ],
   cluster: () => [['cluster_enabled', 0]],
   keyspace: ({ node }) => {
-    const { keys, expiringKeys } = node.store.stats();
+    const { keys, expiringKeys } = node.replica.store.stats();
     return keys === 0 ? [] : [['db0', `keys=${keys},expires=${expiringKeys},avg_ttl=0`]];
   },
 };
@@ -63,7 +63,7 @@ function settings({ node }: Request): Readonly<Record<string, string>> {
   return {
     appendonly: 'yes',
     databases: '1',
-    maxmemory: String(node.store.stats().limitBytes),
+    maxmemory: String(node.replica.store.stats().limitBytes),
     'maxmemory-policy': 'noeviction',
     'notify-keyspace-events': '',
     save: '',
@@ -72,7 +72,7 @@ function settings({ node }: Request): Readonly<Record<string, string>> {
 
 /** A setting that is asked for by its name is shown with the name that was given. */
 async function configGet(request: Request): Promise<Reply> {
-  const { matcher } = request.node;
+  const { matcher } = request.node.executor;
   const found = new Map<string, string>();
   const all = Object.entries(settings(request));
   let refused: Failure | undefined;

@@ -11,17 +11,17 @@ import { encodeFor } from '../../commands/replies/line-reply.js';
 import { Failure, ok, type Reply, Several, Status } from '../../commands/replies/reply.js';
 import { helpOf } from '../../commands/table/docs.js';
 import { commandNamed, integerIn, subcommandProblem, wrongNumber } from '../../commands/table/lookup.js';
+import type { Client } from '../../executor/client.js';
+import { isSubscriber } from '../../executor/client.js';
 import { inSlices, itemsInRow } from '../../executor/pause.js';
 import { stranger } from '../../replica/users/users.js';
-import type { Client } from '../clients/client.js';
-import { isSubscriber } from '../clients/client.js';
+import type { Node } from '../node.js';
 import { pubsubCommands } from '../pubsub/commands.js';
 import { auth, lineLogin } from './acl.js';
 import { hello, namedClients } from './clients.js';
 import { role } from './discovery.js';
 import { type Handler, type Request, subcommand } from './handler.js';
 import { command, subcommands, tables } from './help.js';
-import type { RedisHost } from './host.js';
 import { info } from './info.js';
 import { script } from './script.js';
 
@@ -59,7 +59,7 @@ const handlers: Readonly<Record<string, Handler>> = {
 };
 
 /** The bytes of the reply to a command, as Latin-1 text: at once, or later. */
-export function redisReply(node: RedisHost, client: Client, words: readonly string[]): string | Promise<string> {
+export function redisReply(node: Node, client: Client, words: readonly string[]): string | Promise<string> {
   const request = { node, client, words, writeAhead: (bytes: string) => node.connections.writeAhead(client, bytes) };
   const name = words[0]!.toLowerCase();
   if (name === 'auth' && client.protocol === 'line') return lineLogin(node, client, words);
@@ -77,11 +77,8 @@ function encoded({ node, client }: Request, reply: Reply): string | Promise<stri
   return encoding.then((texts) => `*${reply.length}\r\n${texts.join('')}`);
 }
 
-export function answerMembers(node: RedisHost): void {
-  node.peers.on('clients', ([, type]) => namedClients(node, type!));
-  // Members of an earlier release ask the leader to run a script (0: it has not), and for a write lease (1: go on).
-  node.peers.on('run', () => 0);
-  node.peers.on('turn', () => 1);
+export function answerMembers(node: Node): void {
+  node.replica.peers.on('clients', ([, type]) => namedClients(node, type!));
 }
 
 /** Answers a command that is not about keys. */
@@ -126,5 +123,5 @@ function wait({ node, words }: Request): Reply {
   if (replicas === undefined) return new Failure('ERR value is not an integer or out of range');
   if (timeout === undefined) return new Failure('ERR timeout is not an integer or out of range');
   if (timeout < 0) return new Failure('ERR timeout is negative');
-  return Math.floor((node.raft?.membership.membership.voters.length ?? 1) / 2);
+  return Math.floor((node.replica.raft?.membership.membership.voters.length ?? 1) / 2);
 }

@@ -20,7 +20,7 @@ export function script(request: Request): Promise<Reply> {
 }
 
 async function answer({ node, words }: Request): Promise<Reply> {
-  const { scripts, optimistic } = node;
+  const { scripts, optimistic } = node.executor;
   const found = subcommandOf(scriptSubcommands, words);
   if (found instanceof Failure) return found;
   const rest = words.slice(2);
@@ -34,7 +34,7 @@ async function answer({ node, words }: Request): Promise<Reply> {
     const source = rest[0]!;
     const early = problemOf(
       source,
-      shortBudget(() => node.now()),
+      shortBudget(() => node.replica.now()),
     );
     const problem = early === overrun ? await optimistic.problemOf(source) : early;
     if (problem) return problem;

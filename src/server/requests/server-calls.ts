@@ -2,14 +2,14 @@
 
 import type { Answers } from '../../commands/keyspace.js';
 import { Failure, type Reply, sizeOf } from '../../commands/replies/reply.js';
+import { newClient } from '../../executor/client.js';
 import { pause } from '../../executor/pause.js';
 import { stranger } from '../../replica/users/users.js';
-import { newClient } from '../clients/client.js';
+import type { Node } from '../node.js';
 import { pubsubCommands } from '../pubsub/commands.js';
 import { clusterCommands } from './discovery.js';
 import { type Handler, subcommand } from './handler.js';
 import { command } from './help.js';
-import type { RedisHost } from './host.js';
 import { info } from './info.js';
 
 /** A message leaves after the commit. Here it is only counted how many clients would get it. */
@@ -19,7 +19,7 @@ const handlers: Readonly<Record<string, Handler>> = {
   pubsub: pubsubCommands.pubsub!,
   cluster: (request) => subcommand(clusterCommands, request),
   command,
-  scan: async ({ node, words }) => (await node.cursors.find(words[1]!, words[2]!)) ?? 0,
+  scan: async ({ node, words }) => (await node.executor.cursors.find(words[1]!, words[2]!)) ?? 0,
   info,
 };
 
@@ -34,7 +34,7 @@ const tooMany = new Failure(
 const resolvedTogether = 1_000;
 
 /** The earlier answers, and those to these server calls. The script has checked the permissions of its client. */
-export async function lookUp(node: RedisHost, serverCalls: readonly string[], earlier?: Answers): Promise<Answers> {
+export async function lookUp(node: Node, serverCalls: readonly string[], earlier?: Answers): Promise<Answers> {
   const answers = new Map(earlier);
   if (answers.size + serverCalls.length > maxServerCalls) throw tooMany;
   const client = newClient(0, '', 0, 'resp', stranger);

@@ -6,7 +6,7 @@
  * from an address that has sent several wrong passwords and no right one. The first right one ends that, also for what
  * waits already.
  */
-import type { Clock, Timer, Timers } from '../../env/env.js';
+import type { Env, Timer } from '../../env/env.js';
 
 const maxAtOnce = 2;
 /** After a check that was probably in vain, the next one waits this many times as long as it took. */
@@ -19,11 +19,6 @@ const maxKept = 10_000;
 type Check = () => Promise<void>;
 /** Checks that wait, by address. The first address is served next. */
 type Waiting = Map<string, Check[]>;
-
-interface QueueHost {
-  readonly clock: Pick<Clock, 'monotonic'>;
-  readonly timers: Pick<Timers, 'after'>;
-}
 
 function add(waiting: Waiting, address: string, check: Check): void {
   const queue = waiting.get(address);
@@ -50,7 +45,7 @@ export function keep<V>(map: Map<string, V>, key: string, value: V): void {
 }
 
 export class CheckQueue {
-  readonly #host: QueueHost;
+  readonly #env: Env;
   readonly #waiting: Waiting = new Map();
   readonly #suspects: Waiting = new Map();
   /** How many wrong passwords each address has sent. A right one makes it minus infinity, and so it stays. */
@@ -61,8 +56,8 @@ export class CheckQueue {
   #rest: Timer | undefined;
   #isStopped = false;
 
-  constructor(host: QueueHost) {
-    this.#host = host;
+  constructor(env: Env) {
+    this.#env = env;
   }
 
   /** Notes a right password that needed no check. */
@@ -114,7 +109,7 @@ export class CheckQueue {
   }
 
   async #doSlowly(check: Check): Promise<void> {
-    const { clock, timers } = this.#host;
+    const { clock, timers } = this.#env;
     this.#isResting = true;
     const began = clock.monotonic();
     await this.#do(check);

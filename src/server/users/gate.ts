@@ -13,16 +13,9 @@ import { ClusterFormatError, type ClusterRequest, type Login, parseRequest } fro
 import { categories } from '../../protocol/needs.js';
 import type { Permissions } from '../../protocol/permissions.js';
 import { type Identity, stranger, type Users } from '../../replica/users/users.js';
-import type { AdministrationHost } from './administer.js';
+import type { Node } from '../node.js';
 import { askLeader } from './administer.js';
-import type { Logins } from './logins.js';
 import { loginMs } from './logins.js';
-
-interface GateHost extends AdministrationHost {
-  readonly users: Users;
-  readonly logins: Pick<Logins, 'check'>;
-  readonly backups: { serve(socket: Socket, client: string, refusal: () => string | undefined): void };
-}
 
 /** The host in `host:port`. */
 export const hostOf = (remote: string): string => remote.replace(/:\d+$/, '');
@@ -43,7 +36,7 @@ function decoded(text: string): string | undefined {
 }
 
 /** Whether this may be another node. A company's certificate does not say what it is for. */
-function mayBeNode(node: GateHost, encryption: Encryption | undefined, { request }: ClusterRequest): boolean {
+function mayBeNode(node: Node, encryption: Encryption | undefined, { request }: ClusterRequest): boolean {
   const isPeerRequest = request === 'status' || request === 'join';
   if (!node.env.network.tls?.isRequired) return isPeerRequest;
   if (!encryption?.certificate?.isOfNodes) return false;
@@ -55,11 +48,11 @@ function mayBeNode(node: GateHost, encryption: Encryption | undefined, { request
 }
 
 /** The user of a request, or why its log-in has failed. */
-async function identify(node: GateHost, socket: Socket, login: Login | undefined): Promise<Identity | string> {
-  if (!login) return identityOf(socket, node.users);
+async function identify(node: Node, socket: Socket, login: Login | undefined): Promise<Identity | string> {
+  if (!login) return identityOf(socket, node.replica.users);
   // The node reads no more from this connection, so it would not notice its end.
-  const deadline = node.now() + loginMs;
-  const isLate = () => node.now() > deadline;
+  const deadline = node.replica.now() + loginMs;
+  const isLate = () => node.replica.now() > deadline;
   const isRight = await node.logins.check(login.user, Buffer.from(login.password), hostOf(socket.remote), isLate);
   if (isRight === undefined) return 'too many wrong passwords have come from this address; try again later';
   return isRight ? { user: login.user, isProved: true } : 'user or password are wrong';
@@ -67,7 +60,7 @@ async function identify(node: GateHost, socket: Socket, login: Login | undefined
 
 /** Answers a request of the cluster exchange that came in on a connection of its own. */
 export async function answerClient(
-  node: GateHost,
+  node: Node,
   line: string,
   socket: Socket,
   answer: (line: string) => void,
@@ -82,7 +75,7 @@ export async function answerClient(
     return;
   }
   const { login, ...plain } = request;
-  const needsNoUser = (): boolean => node.users.isOpen || mayBeNode(node, socket.encryption, plain);
+  const needsNoUser = (): boolean => node.replica.users.isOpen || mayBeNode(node, socket.encryption, plain);
   if (needsNoUser() && plain.request !== 'backup') {
     node.answerRequest(line, answer);
     return;
@@ -98,7 +91,7 @@ export async function answerClient(
   };
   const judge = (): string | undefined => {
     if (needsNoUser()) return undefined;
-    return typeof identity === 'string' ? identity : refusalOf(node.users, identity, plain);
+    return typeof identity === 'string' ? identity : refusalOf(node.replica.users, identity, plain);
   };
   const refusal = judge();
   if (refusal !== undefined) return refuse(refusal);
@@ -112,7 +105,7 @@ export async function answerClient(
     remote: socket.remote,
   });
   if (plain.request !== 'backup') answer(await askLeader(node, plain));
-  else if (release()) node.backups.serve(socket, client, judge);
+  else if (release()) node.replica.backups.serve(socket, client, judge);
 }
 
 /** Whether it changes nothing. Every user that has logged in may ask. */

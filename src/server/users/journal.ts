@@ -6,9 +6,9 @@
  * times since the last one.
  */
 
-import type { Clock } from '../../env/env.js';
 import type { LogEvent } from '../../env/log-event.js';
-import type { LogLevel, NodeLog } from '../../replica/options.js';
+import type { LogLevel } from '../../replica/options.js';
+import type { Replica } from '../../replica/replica.js';
 
 const quietMs = 60_000;
 /** The oldest of more goes. */
@@ -20,37 +20,35 @@ const events = {
   refused: ['warn', 'has sent commands for which it has no permission', { event: 'user.denied' }],
 } as const;
 
-interface JournalHost {
-  readonly env: { readonly clock: Pick<Clock, 'monotonic'> };
-  readonly options: { readonly log: NodeLog };
-}
-
 export class Journal {
-  readonly #host: JournalHost;
+  readonly #replica: Replica;
   readonly #lines = new Map<string, { readonly at: number; more: number }>();
 
-  constructor(host: JournalHost) {
-    this.#host = host;
+  constructor(replica: Replica) {
+    this.#replica = replica;
   }
 
-  note(event: keyof typeof events, user: string, host: string): void {
+  note(event: keyof typeof events, user: string, replica: string): void {
     const [level, what, named] = events[event];
     const name = user.slice(0, 64);
-    this.#write(level, `user ${JSON.stringify(name)} at ${host} ${what}`, { ...named, user: name, remote: host });
+    this.#write(level, `user ${JSON.stringify(name)} at ${replica} ${what}`, { ...named, user: name, remote: replica });
   }
 
   /** A log-in names no user of the cluster. The name stays out: with swapped arguments, it is the password. */
-  noteUnknown(host: string): void {
-    this.#write('warn', `a client at ${host} was refused: no such user`, { event: 'user.unknown', remote: host });
+  noteUnknown(replica: string): void {
+    this.#write('warn', `a client at ${replica} was refused: no such user`, { event: 'user.unknown', remote: replica });
   }
 
   /** A client is refused for its TLS, or the lack of it. Many clients of Redis show such a reply to no user. */
-  noteFault(host: string, reply: string): void {
-    this.#write('warn', `a client at ${host} was refused: ${reply}`, { event: 'client.tls-refused', remote: host });
+  noteFault(replica: string, reply: string): void {
+    this.#write('warn', `a client at ${replica} was refused: ${reply}`, {
+      event: 'client.tls-refused',
+      remote: replica,
+    });
   }
 
   #write(level: LogLevel, line: string, event: LogEvent): void {
-    const { env, options } = this.#host;
+    const { env, options } = this.#replica;
     const now = env.clock.monotonic();
     const last = this.#lines.get(line);
     if (last && now - last.at < quietMs) {

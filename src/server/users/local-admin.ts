@@ -5,42 +5,32 @@
  * The file has a secret of this start, which is never sent. A command proves that it knows it (`proofOf`), and the node
  * takes each proof once, for a short time, and only from an address of this machine.
  */
+
 import { diskFailure } from '../../env/disk-errors.js';
-import type { Clock, Env, Secrets } from '../../env/env.js';
 import { writeWhole } from '../../log/files.js';
 import { ADMIN_FILE, type AdminFile, adminProof } from '../../protocol/local-admin.js';
+import type { Node } from '../node.js';
 
 /** How old a proof may be. Both clocks are that of this machine. */
 const validMs = 30_000;
 const SECRET_BYTES = 32;
 
-interface LocalAdminHost {
-  readonly env: Pick<Env, 'disk' | 'random'> & {
-    readonly clock: Pick<Clock, 'wall'>;
-    readonly secrets: Pick<Secrets, 'sign' | 'equal'>;
-    readonly network: Pick<Env['network'], 'tls' | 'isOwnAddress'>;
-  };
-  readonly options: { readonly dataDir: string };
-  /** host:port at which commands on this machine reach the node. */
-  readonly listens: string;
-}
-
 export class LocalAdmin {
-  readonly #host: LocalAdminHost;
+  readonly #node: Node;
   readonly #secret: Uint8Array;
   /** Proofs that were taken, with their times. */
   readonly #used = new Map<string, number>();
   /** The certificate that the file names. */
   #written: string | null | undefined;
 
-  constructor(host: LocalAdminHost) {
-    this.#host = host;
-    this.#secret = Uint8Array.from(host.env.random.bytes(SECRET_BYTES));
+  constructor(node: Node) {
+    this.#node = node;
+    this.#secret = Uint8Array.from(node.env.random.bytes(SECRET_BYTES));
   }
 
   /** Writes the file. On a full disk the node runs without it. */
   begin(): void {
-    const { env, options, listens } = this.#host;
+    const { env, options, listens } = this.#node;
     const fingerprint = env.network.tls?.fingerprint ?? null;
     const file: AdminFile = { address: listens, secret: Buffer.from(this.#secret).toString('hex'), fingerprint };
     const bytes = Buffer.from(`${JSON.stringify(file)}\n`);
@@ -50,18 +40,18 @@ export class LocalAdmin {
 
   /** Every second: the certificate may have been rotated. Commands on this machine know the node by it. */
   look(): void {
-    if (this.#written !== (this.#host.env.network.tls?.fingerprint ?? null)) this.begin();
+    if (this.#written !== (this.#node.env.network.tls?.fingerprint ?? null)) this.begin();
   }
 
   /** The node stops. */
   end(): void {
-    const { env, options } = this.#host;
+    const { env, options } = this.#node;
     diskFailure(() => env.disk.unlink(`${options.dataDir}/${ADMIN_FILE}`));
   }
 
   /** `address`: the host of the client. */
   isRight(proof: string, address: string): boolean {
-    const { clock, secrets, network } = this.#host.env;
+    const { clock, secrets, network } = this.#node.env;
     const now = clock.wall();
     const [time = '', nonce = ''] = proof.split('.');
     const isFresh = Math.abs(now - Number(time)) <= validMs && !this.#used.has(nonce);

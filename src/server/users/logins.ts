@@ -13,12 +13,12 @@
  * token, which is too long for that, waits just for the pause under way: programs with an old one must not keep out
  * those with the new one. A password that was taken from its user in the meantime is wrong.
  */
-import type { Clock, Random, Secrets, Timer, Timers } from '../../env/env.js';
+
+import type { Timer } from '../../env/env.js';
 import { LOCAL_USER } from '../../protocol/local-admin.js';
 import { digestOf, isOf, isSlow, isToken } from '../../replica/users/secrets.js';
-import type { Users } from '../../replica/users/users.js';
+import type { Node } from '../node.js';
 import { CheckQueue, keep } from './check-queue.js';
-import type { LocalAdmin } from './local-admin.js';
 
 /** A client that has to log in first has this long for it. */
 export const loginMs = 10_000;
@@ -37,17 +37,6 @@ interface Failures {
   readonly untilMs: number;
 }
 
-interface LoginsHost {
-  readonly users: Pick<Users, 'find'>;
-  readonly localAdmin: Pick<LocalAdmin, 'isRight'>;
-  readonly env: {
-    readonly secrets: Secrets;
-    readonly random: Pick<Random, 'bytes'>;
-    readonly clock: Pick<Clock, 'monotonic'>;
-    readonly timers: Pick<Timers, 'after'>;
-  };
-}
-
 /** A password that a user tries from an address. */
 interface Attempt {
   readonly name: string;
@@ -63,7 +52,7 @@ interface Attempt {
 type Outcome = Promise<boolean | undefined>;
 
 export class Logins {
-  readonly #host: LoginsHost;
+  readonly #node: Node;
   /** Hides passwords in marks, which stand for a password and a secret of it. */
   readonly #key: Uint8Array;
   /** Marks of right passwords. */
@@ -79,16 +68,16 @@ export class Logins {
   readonly #pauses = new Set<Timer>();
   #isStopped = false;
 
-  constructor(host: LoginsHost) {
-    this.#host = host;
-    this.#key = Uint8Array.from(host.env.random.bytes(32));
-    this.#queue = new CheckQueue(host.env);
+  constructor(node: Node) {
+    this.#node = node;
+    this.#key = Uint8Array.from(node.env.random.bytes(32));
+    this.#queue = new CheckQueue(node.env);
   }
 
   /** Whether this is a password of the user. `address`: the host of the client. */
   async check(name: string, password: Uint8Array, address: string, isGone = () => false): Outcome {
-    if (name === LOCAL_USER) return this.#host.localAdmin.isRight(Buffer.from(password).toString('latin1'), address);
-    const pair = JSON.stringify([this.#host.users.find(name)?.name ?? '', address]);
+    if (name === LOCAL_USER) return this.#node.localAdmin.isRight(Buffer.from(password).toString('latin1'), address);
+    const pair = JSON.stringify([this.#node.replica.users.find(name)?.name ?? '', address]);
     if (this.#pauseLeft(pair) <= 0 && this.#goesFirst(name, password)) return this.#decided(pair, true);
     return this.#try({ name, password, address, pair, clients: [isGone] });
   }
@@ -102,13 +91,16 @@ export class Logins {
 
   /** Whether the password is right, as far as that shows without scrypt. */
   #isPlainlyRight(name: string, password: Uint8Array): boolean {
-    const user = this.#host.users.find(name);
-    return user?.isOn === true && (user.isOpen || user.secrets.includes(digestOf(this.#host.env.secrets, password)));
+    const user = this.#node.replica.users.find(name);
+    return user?.isOn === true && (user.isOpen || user.secrets.includes(digestOf(this.#node.env.secrets, password)));
   }
 
   /** Whether the password is right, and no guess can have found it: it is a token, or any password does. */
   #goesFirst(name: string, password: Uint8Array): boolean {
-    return (isToken(password) || this.#host.users.find(name)?.isOpen === true) && this.#isPlainlyRight(name, password);
+    return (
+      (isToken(password) || this.#node.replica.users.find(name)?.isOpen === true) &&
+      this.#isPlainlyRight(name, password)
+    );
   }
 
   #decided(pair: string, isRight: boolean): boolean {
@@ -158,13 +150,13 @@ export class Logins {
   }
 
   #slowSecrets(name: string): readonly string[] {
-    const user = this.#host.users.find(name);
+    const user = this.#node.replica.users.find(name);
     return user?.isOn ? user.secrets.filter(isSlow) : [];
   }
 
   #mark(text: string, password: Uint8Array): string {
     const bytes = Buffer.concat([Buffer.from(`${text} `), password]);
-    return Buffer.from(this.#host.env.secrets.sign(this.#key, bytes)).toString('latin1');
+    return Buffer.from(this.#node.env.secrets.sign(this.#key, bytes)).toString('latin1');
   }
 
   /** The secret that is of this password. */
@@ -179,7 +171,7 @@ export class Logins {
     if (this.#known.has(mark)) return Promise.resolve(true);
     const underWay = this.#checks.get(mark);
     if (underWay) return underWay;
-    const check = isOf(this.#host.env.secrets, secret, password).then((isRight) => {
+    const check = isOf(this.#node.env.secrets, secret, password).then((isRight) => {
       this.#checks.delete(mark);
       if (isRight) keep(this.#known, mark, true);
       return isRight;
@@ -189,7 +181,7 @@ export class Logins {
   }
 
   #pauseLeft(pair: string): number {
-    return (this.#failures.get(pair)?.untilMs ?? 0) - this.#host.env.clock.monotonic();
+    return (this.#failures.get(pair)?.untilMs ?? 0) - this.#node.env.clock.monotonic();
   }
 
   /** Waits as long as the last wrong password of this user from this address asks for. */
@@ -198,7 +190,7 @@ export class Logins {
     if (left <= 0) return Promise.resolve();
     return new Promise((resolve) => {
       if (this.#isStopped) return;
-      const timer = this.#host.env.timers.after(left, () => {
+      const timer = this.#node.env.timers.after(left, () => {
         this.#pauses.delete(timer);
         resolve();
       });
@@ -207,7 +199,7 @@ export class Logins {
   }
 
   #fail(pair: string): void {
-    const now = this.#host.env.clock.monotonic();
+    const now = this.#node.env.clock.monotonic();
     const before = this.#failures.get(pair);
     const count = before && now - before.lastMs < forgetMs ? before.count + 1 : 1;
     const pauseMs = Math.min(firstPauseMs * 2 ** (count - 1), longestPauseMs);

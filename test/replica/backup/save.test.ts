@@ -31,10 +31,10 @@ describe('a backup', () => {
     const cluster = await start('any');
     for (const node of cluster.nodes) {
       await set(cluster, 'last', `${node.id}`);
-      expect(partsOf(node).backups.lastSavedMs).toBeUndefined();
+      expect(partsOf(node).replica.backups.lastSavedMs).toBeUndefined();
       const { values, isFromLog } = await (await save(cluster, node)).state();
       expect([Object.fromEntries(values), isFromLog]).toEqual([{ begun: '1', last: `${node.id}` }, false]);
-      await cluster.until(() => partsOf(node).backups.lastSavedMs !== undefined);
+      await cluster.until(() => partsOf(node).replica.backups.lastSavedMs !== undefined);
     }
   });
 
@@ -93,7 +93,7 @@ describe('a reader that stalls', () => {
 
   it('pins no revision and keeps no log, and still gets its moment', async () => {
     const { cluster, node, client } = await stalled('stall');
-    const { log, snapshots, store } = partsOf(node);
+    const { log, snapshots, store } = partsOf(node).replica;
     const { applied } = store;
     expect(snapshots.pinned).toBe(false);
     for (let i = 0; log.firstIndex() <= applied + 1 && i < 100; i++) await set(cluster, 'key0', 'b'.repeat(500_000));

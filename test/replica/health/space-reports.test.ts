@@ -1,6 +1,8 @@
 /** The reports by which a leader and its members tell each other how much space their disks have. */
+
 import { beforeEach, describe, expect, it } from 'vitest';
-import { ClusterSpace, type SpaceHost } from '../../../src/replica/health/free-space.js';
+import { ClusterSpace } from '../../../src/replica/health/free-space.js';
+import type { Replica } from '../../../src/replica/replica.js';
 import type { SpaceNotice } from '../../../src/transport/types.js';
 
 /** Reports on their way. */
@@ -30,7 +32,7 @@ class Member {
       ...{ id, options: { log: () => {} }, wake: () => {}, consensus, capacity: { own: 0 }, outbox: {}, reads: {} },
       log: { freeSpace: { entryBytes: bytes, deletionBytes: bytes } },
       store: { applied: 0, acceptOnlyDeletions: () => {} },
-    } as unknown as SpaceHost);
+    } as unknown as Replica);
   }
 
   follow(leader: number, term: number): void {

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { LogError } from '../../../src/log/types.js';
-import type { SnapshotsHost } from '../../../src/replica/snapshots/host.js';
+import type { Replica } from '../../../src/replica/replica.js';
 import { minShare, SnapshotTaking } from '../../../src/replica/snapshots/snapshot-taking.js';
 import { SnapshotEntry } from '../../../src/store/snapshot.js';
 import { logicalSize } from '../../../src/store/store.js';
@@ -19,7 +19,7 @@ function taking(hasSpace: boolean) {
     reserve: () => {},
     compact: (upTo: number) => compacted.push(upTo),
   };
-  const host = fake<SnapshotsHost>({ store, log, options: { snapshotLogBytes: 10_000 } });
+  const host = fake<Replica>({ store, log, options: { snapshotLogBytes: 10_000 } });
   return { store, compacted, look: () => new SnapshotTaking(host, () => Number.POSITIVE_INFINITY).look() };
 }
 

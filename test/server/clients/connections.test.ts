@@ -1,8 +1,10 @@
 /** The bound on replies that clients do not read. The sockets only count the bytes that they get. */
+
 import { describe, expect, it } from 'vitest';
 import type { Socket, SocketHandlers, Tls } from '../../../src/env/env.js';
 import { realSecrets } from '../../../src/env/real-secrets.js';
 import { ReadBarrier } from '../../../src/replica/read-barrier.js';
+import type { Replica } from '../../../src/replica/replica.js';
 import { Users } from '../../../src/replica/users/users.js';
 import { Connections } from '../../../src/server/clients/connections.js';
 import { JsStore } from '../../../src/store/twin/js-store.js';
@@ -59,25 +61,31 @@ class CountingSocket implements Socket {
 function setUp(tls?: Tls, sized: { memoryBytes?: number } = {}) {
   const store = new JsStore(testOptions());
   const told: string[] = [];
+  const users = new Users(
+    fake({
+      env: { network: {}, secrets: realSecrets },
+      store,
+      log: { founding: undefined, firstIndex: () => 1, lastIndex: () => 0, term: () => 0 },
+      application: { connections: { judgeAll() {} } },
+    }),
+    undefined,
+  );
+  const replica = fake<Replica>({
+    env: { timers: { after: () => ({ cancel() {} }) }, clock: { monotonic: () => 0 }, network: { tls } },
+    options: { ...sized, maxConnections: 10_000, log: (_, text) => void told.push(text) },
+    store,
+    links: { accept() {} },
+    outbox: { decided() {}, fillGap() {} },
+    guardWith: (action, argument) => action(argument),
+    wake() {},
+    users,
+  });
   const connections = new Connections(
     fake({
-      env: { timers: { after: () => ({ cancel() {} }) }, clock: { monotonic: () => 0 }, network: { tls } },
-      options: { ...sized, maxConnections: 10_000, log: (_, text) => void told.push(text) },
-      store,
-      links: { accept() {} },
-      outbox: { decided() {}, fillGap() {} },
-      waiters: { left() {} },
-      guardWith: (action, argument) => action(argument),
-      wake() {},
-      users: new Users(
-        {
-          env: { network: {}, secrets: realSecrets },
-          store,
-          log: { founding: undefined, firstIndex: () => 1, lastIndex: () => 0, term: () => 0 },
-          application: { connections: { judgeAll() {} } },
-        },
-        undefined,
-      ),
+      env: replica.env,
+      options: replica.options,
+      replica,
+      executor: { waiters: { left() {} } },
       journal: { note() {}, noteFault() {} },
       answerClient() {},
       controlReply: () => ({ reply: '{}', quit: false }),

@@ -1,10 +1,12 @@
 /** Checks of passwords: two at a time, shared by equal log-ins, and round-robin between users and addresses. */
+
 import { expect, it } from 'vitest';
 import type { Secrets } from '../../../src/env/env.js';
 import { realSecrets } from '../../../src/env/real-secrets.js';
 import { newUser, type User } from '../../../src/replica/users/record.js';
 import { digestOf, secretOf } from '../../../src/replica/users/secrets.js';
 import { Logins } from '../../../src/server/users/logins.js';
+import { fake } from '../../support/fake.js';
 
 const bytes = (text: string): Uint8Array => Buffer.from(text);
 const random = { bytes: (n: number) => new Uint8Array(n).fill(7), float: () => 0 };
@@ -28,11 +30,13 @@ function setUp(users: readonly User[]) {
     return { cancel: () => clearImmediate(immediate) };
   };
   const kept = [...users];
-  const logins = new Logins({
-    users: { find: (name) => kept.find((user) => user.name === name) },
-    localAdmin: { isRight: () => false },
-    env: { secrets, random, clock: { monotonic: () => 0 }, timers: { after } },
-  });
+  const logins = new Logins(
+    fake({
+      replica: { users: { find: (name) => kept.find((user) => user.name === name) } },
+      localAdmin: { isRight: () => false },
+      env: { secrets, random, clock: { monotonic: () => 0 }, timers: { after } },
+    }),
+  );
   return { logins, checks, pauses, kept };
 }
 

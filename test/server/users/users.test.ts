@@ -183,7 +183,7 @@ describe('a cluster with users', () => {
     const client = cluster.client(one, 'resp');
     expect(await client.ask('AUTH late any')).toBe('OK');
     // The command enters the store just before the round that applies the change.
-    const { store, log, consensus } = (one.running as NodeRuntime).node;
+    const { store, log, consensus } = (one.running as NodeRuntime).node.replica;
     const [feed, ingest, last] = [vi.spyOn(store, 'feed'), store.ingest.bind(store), log.lastIndex()];
     await client.ask('PING');
     const [slot] = feed.mock.lastCall!;

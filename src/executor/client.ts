@@ -1,8 +1,10 @@
 /** What the node knows of a client: its user, the settings of its connection, and its subscriptions. */
-import { categories } from '../../protocol/needs.js';
-import { mayHear, type Permissions } from '../../protocol/permissions.js';
-import type { Identity } from '../../replica/users/users.js';
-import type { Protocol } from '../../store/store.js';
+
+import { categories } from '../protocol/needs.js';
+import { mayHear, type Permissions } from '../protocol/permissions.js';
+import type { Identity } from '../replica/users/users.js';
+import type { Packed } from '../store/packed-words.js';
+import type { Protocol, Sequenced } from '../store/store.js';
 
 export interface Client {
   /** Unique among all connections since the node began. */
@@ -36,6 +38,17 @@ export interface Client {
   masterName: string | undefined;
   /** The names of what it has subscribed to (pubsub.ts), by their kind. */
   readonly subscriptions: Readonly<Record<'channel' | 'pattern' | 'shard', Set<string>>>;
+}
+
+/**
+ * A request of a client. The kernel has checked its name, the number of its words, their length against the limit of
+ * a value, and the user's permissions. EXEC is one request, with its queued commands (assembly/front/redis/hosted.ts).
+ */
+export interface Submitted {
+  /** Bytes as Latin-1 text. With `packed`, only the first word. */
+  readonly words: readonly string[];
+  readonly sequenced?: Sequenced | undefined;
+  readonly packed?: Packed | undefined;
 }
 
 const newSubscriptions = () => ({

@@ -1,0 +1,94 @@
+/**
+ * The executor decides where a request on keys runs, and carries its effects into the log. It builds on the commands,
+ * which say what a request does, and on the replica.
+ *
+ *     dispatcher.ts   on the node that was asked: chooses the way of each request
+ *     reading.ts      reads, behind the read barrier; listing/ has KEYS and SCAN
+ *     forwarder.ts    writes, in batches to the leader, which runs them in rounds (leader.ts, round.ts)
+ *     optimistic/     long requests, on threads
+ *     waiters.ts      blocked clients
+ *     scripts/        the sources of scripts
+ *     legacy/         writes while the cluster has a data version without rounds
+ *
+ * `Executor` only composes these parts. A part reaches the others through it, and the server only through `Server`.
+ */
+
+import type { Answers, Message } from '../commands/keyspace.js';
+import type { Reply } from '../commands/replies/reply.js';
+import type { ClusterRequest } from '../protocol/cluster.js';
+import type { Replica } from '../replica/replica.js';
+import type { Client } from './client.js';
+import { Dispatcher } from './dispatcher.js';
+import { Forwarder } from './forwarder.js';
+import { Leader } from './leader.js';
+import { LegacyWrites } from './legacy/legacy.js';
+import { ClusterCursors } from './listing/cluster-cursors.js';
+import { Matcher } from './listing/matcher.js';
+import { Optimistic } from './optimistic/optimistic.js';
+import { WriteLease } from './optimistic/write-lease.js';
+import { Reading } from './reading.js';
+import { Scripts } from './scripts/scripts.js';
+import { Waiters } from './waiters.js';
+import { RoundWrites, type WritePath } from './write-path.js';
+
+/** What the executor needs of the server above it. Replies are bytes as Latin-1 text. */
+export interface Server {
+  readonly connections: {
+    /** Sends the first bytes of a reply. False: the client does not read. */
+    writeAhead(client: Client, bytes: string): boolean;
+    /** Goes on reading from a blocked client, to notice when it leaves. */
+    readOn(client: Client): void;
+    disconnect(client: Client): void;
+  };
+  readonly pubsub: { publish(kind: Message['kind'], channel: string, text: string): unknown };
+  /** Answers a command of an EXEC that is not about keys. */
+  carryOut(client: Client, words: readonly string[]): Reply | Promise<Reply>;
+  /** Resolves a script's server calls, and keeps the earlier answers. Rejects with a Failure if they are too many. */
+  resolveServerCalls(serverCalls: readonly string[], earlier: Answers | undefined): Promise<Answers>;
+  /** Sends a request of the cluster exchange to the leader. Resolves with its answer, a line. */
+  askLeader(request: ClusterRequest, patienceMs: number): Promise<string>;
+}
+
+export class Executor {
+  readonly replica: Replica;
+  readonly server: Server;
+  readonly scripts = new Scripts(this);
+  readonly reading = new Reading(this);
+  readonly waiters = new Waiters(this);
+  readonly forwarder = new Forwarder(this);
+  readonly rounds = new Leader(this);
+  readonly dispatcher = new Dispatcher(this);
+  readonly matcher: Matcher;
+  readonly cursors: ClusterCursors;
+  readonly lease: WriteLease;
+  readonly optimistic: Optimistic;
+  readonly #roundWrites = new RoundWrites(this);
+  readonly #legacyWrites: LegacyWrites;
+
+  constructor(replica: Replica, server: Server) {
+    this.replica = replica;
+    this.server = server;
+    this.matcher = new Matcher(replica.env.timers);
+    this.cursors = new ClusterCursors(replica);
+    this.lease = new WriteLease(replica);
+    this.optimistic = new Optimistic(this);
+    this.#legacyWrites = new LegacyWrites(this);
+  }
+
+  /** How writes reach the log at the cluster's data version. That version may rise while a request waits. */
+  get writePath(): WritePath {
+    return this.#legacyWrites.isInForce ? this.#legacyWrites : this.#roundWrites;
+  }
+
+  /** No request is under way, except those of blocked clients. */
+  get isIdle(): boolean {
+    return this.dispatcher.isIdle && !this.rounds.isWaiting;
+  }
+
+  /** Ends the requests that could wait or run for long. */
+  interrupt(): void {
+    this.#legacyWrites.stop();
+    this.optimistic.stop();
+    this.waiters.stop();
+  }
+}

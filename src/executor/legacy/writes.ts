@@ -1,0 +1,47 @@
+/** The writes of an attempt, within what a COMMIT of data version 5 can check and do (operations.ts). */
+
+import type { Effect } from '../../commands/keyspace.js';
+import { Failure } from '../../commands/replies/reply.js';
+import { ValueType } from '../../store/collections.js';
+import { failure } from '../errors.js';
+import type { Ended } from '../optimistic/commit.js';
+import { listedTooMany, maxListedKeys } from '../optimistic/read-set.js';
+import type { Write, Writes } from './operations.js';
+
+/** `overrun`: this needs a thread. */
+export function entryWrites(ended: Ended): { readonly writes: Writes } | Failure | 'overrun' {
+  const { reads, keyspace, source, budget, seed } = ended;
+  const { logTime } = keyspace;
+  let { wipes, effects } = ended.changes;
+  if (effects.some(({ type }) => type !== ValueType.string)) return failure('oldVersion');
+  // That version cannot check a count, nor wipe beside a range. A listing of all keys does for both.
+  if (reads.counted !== undefined || (wipes && reads.hasListed)) {
+    if (!budget.thread) return 'overrun';
+    if (source.count(logTime) > maxListedKeys) return listedTooMany;
+    const all = reads.listAll(logTime);
+    reads.counted = undefined;
+    if (wipes) [wipes, effects] = [false, withDeletions(effects, all)];
+  }
+  const read = reads.finish(seed);
+  if (read instanceof Failure) return read;
+  return { writes: { ...read, wipes, effects: effects.map((effect) => writeOf(ended, effect)) } };
+}
+
+function writeOf({ reads, keyspace }: Ended, { key, value, deadline }: Effect): Write {
+  const before = reads.deadlineOf(key);
+  if (deadline === 0) return { key, value, expiry: 'never', ms: 0 };
+  if (deadline === before) return { key, value, expiry: 'kept', ms: deadline };
+  if (keyspace.isLifetime(deadline, before)) return { key, value, expiry: 'after', ms: deadline - keyspace.logTime };
+  return { key, value, expiry: 'at', ms: deadline };
+}
+
+/** The effects, and a deletion for each other one of these keys. */
+function withDeletions(effects: readonly Effect[], keys: readonly string[]): readonly Effect[] {
+  const written = new Set(effects.map(({ key }) => key));
+  return [
+    ...keys
+      .filter((key) => !written.has(key))
+      .map((key) => ({ key, value: null, type: ValueType.string, deadline: 0 })),
+    ...effects,
+  ];
+}
