@@ -15,14 +15,15 @@ export const runtimeBuilds = ['program', 'release'];
 export const distBuilds = ['program', 'commonjs', 'page'];
 export const packageBuilds = [...distBuilds, 'release'];
 
-/** The tables of commands and messages, and the modules that scripts/numbers.mjs generates from them for the kernel. */
+/** The tables of commands, messages and operations, and the modules that scripts/numbers.mjs generates from them. */
 const families = ['bits', 'hashes', 'lists', 'others', 'sets', 'sorted-sets', 'streams'].map(
   (name) => `redis-rows/${name}`,
 );
-export const commandTables = ['commands', 'redis-commands', 'redis-keys', 'redis-row', 'resp', ...families].map(
+const commandTables = ['commands', 'redis-commands', 'redis-keys', 'redis-row', 'resp', ...families].map(
   (name) => `src/protocol/${name}.ts`,
 );
-const numberModules = ['errors', 'line', 'resp'].map((name) => `build/numbers/${name}.ts`);
+export const numberTables = [...commandTables, 'src/format/format.ts'];
+const numberModules = ['errors', 'format', 'line', 'resp'].map((name) => `build/numbers/${name}.ts`);
 
 const pageSources = 'src/ui/page';
 const pageOutputs = ['index.html', 'page.js', 'page.css', 'licenses.md'].map((name) => `dist/ui/page/${name}`);
@@ -67,7 +68,7 @@ function hashOf(root, paths) {
 }
 
 export function hashInputs(root, build) {
-  const ofKernel = [...kernelInputs, 'scripts/numbers.mjs', ...commandTables];
+  const ofKernel = [...kernelInputs, 'scripts/numbers.mjs', ...numberTables];
   const inputs = { program: programInputs, commonjs: programInputs, page: pageInputs, tools: toolInputs };
   const files = (inputs[build] ?? ofKernel).flatMap((path) => filesUnder(root, path));
   return hashOf(root, build === 'page' ? files : files.filter((path) => !isOfPage(path)));

@@ -245,14 +245,18 @@ describe('the kernel', () => {
     for (const path of texts) expect(/^\s*\(data\b/m.test(read(path)), path).toBe(false);
   });
 
-  it('writes no number of a command or message twice: the build generates them from the tables', () => {
-    const generated = filesUnder('build/numbers', '.ts').flatMap((path) => read(path).match(/(?<=const )\w+/g) ?? []);
-    expect(generated.length).toBeGreaterThan(172);
+  it('writes no number of a command, message or operation twice: the build generates them from the tables', () => {
+    const text = filesUnder('build/numbers', '.ts').map(read).join('');
+    const namespaces: string[] = text.match(/(?<=namespace )\w+/g) ?? [];
+    expect(text.split(' const ').length).toBeGreaterThan(300);
+    const errors = /namespace Err \{[^}]+/.exec(text)![0].match(/(?<=const )\w+/g)!;
+    const isCopy = (name: string): boolean =>
+      /^(MSG|CMD|DO|OP)_/.test(name) || errors.some((error) => name === `ERROR_${error}`);
     const wrong = [...files, ...sources].flatMap((path) =>
       violations(path, (node) => {
+        if (ts.isModuleDeclaration(node) && namespaces.includes(node.name.text)) return node.name.text;
         if (!ts.isVariableDeclaration(node) && !ts.isEnumMember(node)) return undefined;
-        const name = node.name.getText();
-        return generated.includes(name) || /^(MSG|CMD|DO)_/.test(name) ? name : undefined;
+        return isCopy(node.name.getText()) ? node.name.getText() : undefined;
       }),
     );
     expect(wrong).toEqual([]);

@@ -31,7 +31,7 @@
  *
  * Invariant: an outcome never extends over two blocks, a list with its elements included.
  */
-import { ERROR_CONFLICT, ERROR_OUT_OF_MEMORY } from './errors';
+import { Err } from './errors';
 import { ARGS_BASE, OUTCOMES_STATE } from '../layout';
 import {
   asStream, BLOCK_HEADER, blockEnd, chainAt, chainBytes, chainFirst, chainReserve, chainWrote, clearLast, dropFirst,
@@ -279,8 +279,8 @@ export function nextNote(): u32 {
 function commandOutcome(at: usize): u32 {
   const kind = outcomeKind(at);
   if (kind != ERROR && kind != ERROR_WORD && kind != ERROR_NUMBER) return kind == NIL ? COMMAND_NIL : COMMAND_DONE;
-  if (outcomeError(at) == ERROR_CONFLICT) return COMMAND_CONFLICT;
-  return outcomeError(at) == ERROR_OUT_OF_MEMORY ? COMMAND_OUT_OF_MEMORY : COMMAND_REFUSED;
+  if (outcomeError(at) == Err.CONFLICT) return COMMAND_CONFLICT;
+  return outcomeError(at) == Err.OUT_OF_MEMORY ? COMMAND_OUT_OF_MEMORY : COMMAND_REFUSED;
 }
 
 // ---- streams, for the state half

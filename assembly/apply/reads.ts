@@ -2,7 +2,7 @@
  * Reads: looks up what a read request asks for, either in the published state, or in the state that the entry which is
  * being applied has produced so far (*current*).
  */
-import { ERROR_REPLY_TOO_LONG, ERROR_REQUESTS_FULL, ERROR_WRONG_TYPE } from './errors';
+import { Err } from './errors';
 import {
   MAX_OUTCOME_BYTES, putBytes, putError, putElements, putInteger, putNil, putRevision, VALUES,
 } from './outcomes';
@@ -110,7 +110,7 @@ export function readCurrent(o: usize, to: u32, request: usize): void {
 
 function putValue(o: usize, to: u32, record: RecordHeader): void {
   if (!record) putNil(o, to);
-  else if (record.type != 0) putError(o, to, ERROR_WRONG_TYPE);
+  else if (record.type != 0) putError(o, to, Err.WRONG_TYPE);
   else putBytes(o, to, record.value, record.valueLength);
 }
 
@@ -131,15 +131,15 @@ function readMany(o: usize, to: u32, request: usize, asEntries: bool): void {
   let bytes: u32 = 0;
   for (let key = request + 8; key < end; key += 4 + pad4(load<u32>(key))) {
     const record = lookUp(key + 4, load<u32>(key), true);
-    if (asEntries && isCollection(record)) return putError(o, to, ERROR_WRONG_TYPE);
+    if (asEntries && isCollection(record)) return putError(o, to, Err.WRONG_TYPE);
     elements++;
     bytes += !record || record.type != 0 ? 1 : record.valueLength + 1;
     if (asEntries && record) entries++;
-    if (bytes > state.maxBytes) return putError(o, to, ERROR_REPLY_TOO_LONG);
+    if (bytes > state.maxBytes) return putError(o, to, Err.REPLY_TOO_LONG);
   }
   bytes += 12 * (elements - entries) + ENTRY_BYTES * entries;
   // Many short values make an outcome that is much larger than its reply, and than the spare pages.
-  if (bytes > MAX_OUTCOME_BYTES && !leavesOwed((bytes >> 16) + 2, 0)) return putError(o, to, ERROR_REQUESTS_FULL);
+  if (bytes > MAX_OUTCOME_BYTES && !leavesOwed((bytes >> 16) + 2, 0)) return putError(o, to, Err.REQUESTS_FULL);
   if (asEntries) putRevision(o, to, newest.revision, 8 + bytes);
   putElements(o, to, VALUES, elements, bytes);
   for (let key = request + 8; key < end; key += 4 + pad4(load<u32>(key))) {

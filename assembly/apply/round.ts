@@ -12,9 +12,10 @@ import { follows, isOwn, ORIGIN_BYTES, ORIGIN_RECORD_BYTES, putOrigin, sequenceO
 import { FOR_HOST, NO_SLOT, putNote, ROUND } from './outcomes';
 import { decideUpTo, noteGap } from './undecided';
 import {
-  addHeadTrash, addRecord, addTrash, HEAD, HEAD_RESERVED, inRange, MALFORMED, OP_TTL, operationBytes, padded,
-  TTL_BYTES, UNFINISHED, VALID, validateStart, validation, ROUND_VERSION,
+  addHeadTrash, addRecord, addTrash, HEAD, HEAD_RESERVED, inRange, MALFORMED, operationBytes, padded, ROUND_VERSION,
+  TTL_BYTES, UNFINISHED, VALID, validateStart, validation,
 } from './validate';
+import { OpFlag } from '../format';
 import { ROUND_STATE, STAGE_SIZE } from '../layout';
 import { addressOf, copy, equal } from '../memory/memory';
 import { expiryWork } from '../table/expiry';
@@ -127,9 +128,9 @@ function goodEffect(at: u32): bool {
   if (isSplice(at) && (value < SPLICE_HEAD || keptBytes(at) > spliceOf(at).oldLength)) return false;
   if (namespaceOf(at) == KIND_PAGE && (key != PAGE_KEY_BYTES || isTrashEnd(at + HEAD))) return false;
   const rest = flags & ~FIRST;
-  if (code == EFFECT_PUT) return (rest & ~(SPLICED | NO_TRASH | OP_TTL)) == 0;
+  if (code == EFFECT_PUT) return (rest & ~(SPLICED | NO_TRASH | OpFlag.TTL)) == 0;
   if (code == EFFECT_DELETE) return (rest & ~NO_TRASH) == 0 && value == 0;
-  if (code == EFFECT_DEADLINE) return (rest & ~OP_TTL) == 0 && value == 4;
+  if (code == EFFECT_DEADLINE) return (rest & ~OpFlag.TTL) == 0 && value == 4;
   if (code == EFFECT_PAGE) return (rest & ~SPLICED) == 0;
   return code == EFFECT_DELETE_PAGE && rest == 0 && value == 0;
 }
@@ -166,7 +167,7 @@ function newLength(at: u32): u32 {
 }
 
 function isTimed(at: u32): bool {
-  return (<u32>asOperation(at).flags & OP_TTL) != 0;
+  return (<u32>asOperation(at).flags & OpFlag.TTL) != 0;
 }
 
 function deadlineAfter(at: u32): u64 {

@@ -16,10 +16,7 @@
  */
 import { asPayload, PAYLOAD_HEADER } from './apply';
 import { ownOrigin } from './origins';
-import {
-  ERROR_DISK_FULL, ERROR_NO_LEADER, ERROR_OVERLOADED, ERROR_READ_TIMEOUT, ERROR_STOPPING, ERROR_STOPPING_UNKNOWN,
-  ERROR_WRITE_TIMEOUT,
-} from './errors';
+import { Err } from './errors';
 import { enqueue, giveUpSealed, giveUpUnsealed, lastSequence, nextSequence } from './undecided';
 import { MAX_CARRIED, MAX_PERSISTS, MAX_SESSIONS } from './validate';
 import { ARGS_BASE, F_CHANNEL, F_ENTRY, SEAL_STATE, STAGE_SIZE } from '../layout';
@@ -123,9 +120,9 @@ function describe(sequence: u64, commands: u32, parts: u32): void {
  * 4 overloaded.
  */
 export function refusal(why: u32): u32 {
-  if (why == 4) return ERROR_OVERLOADED;
-  if (why == 3) return ERROR_DISK_FULL;
-  return why == 0 ? ERROR_NO_LEADER : why == 1 ? ERROR_READ_TIMEOUT : ERROR_STOPPING;
+  if (why == 4) return Err.OVERLOADED;
+  if (why == 3) return Err.DISK_FULL;
+  return why == 0 ? Err.NO_LEADER : why == 1 ? Err.READ_TIMEOUT : Err.STOPPING;
 }
 
 /**
@@ -135,7 +132,7 @@ export function refusal(why: u32): u32 {
 export function giveUp(sequence: f64, why: u32, mayHaveLeft: u32): void {
   const number = <u64>sequence;
   check(number > 0 && number <= lastSequence(), FAIL_SEQUENCE);
-  const unknown = why == 2 ? ERROR_STOPPING_UNKNOWN : ERROR_WRITE_TIMEOUT;
+  const unknown = why == 2 ? Err.STOPPING_UNKNOWN : Err.WRITE_TIMEOUT;
   giveUpSealed(number, refusal(why), mayHaveLeft != 0 ? unknown : refusal(why));
   store<u32>(PARTS, SEAL_STATE + SL_EMPTY);
   store<u32>(PARTS, OPERATIONS, 4);

@@ -10,7 +10,7 @@
  *
  * A list is in the memory of its front, which gets it back when the entry is decided.
  */
-import { ERROR_READ_LOST, ERROR_REQUESTS_FULL, ERROR_WRITE_LOST } from './errors';
+import { Err } from './errors';
 import {
   allReleased, APPLIED, dropStream, MAX_OUTCOME_BYTES, FOR_HOST, GAP, IS_READ, NO_SLOT, outcomesFull, outcomesWaiting,
   putCopy, putError, putNote, releaseOutcomes, UNDONE,
@@ -182,7 +182,7 @@ export function giveUpUnsealed(list: RequestList, channel: Channel, error: u32):
 export function decideUpTo(sequence: u64): void {
   while (state.first && state.first.sequence <= sequence) {
     const list = state.first;
-    if (list.state == UNDECIDED) refuseAll(list, ERROR_READ_LOST, ERROR_WRITE_LOST, 0);
+    if (list.state == UNDECIDED) refuseAll(list, Err.READ_LOST, Err.WRITE_LOST, 0);
     else if (list.state == GIVEN_UP) refuseAll(list, list.forReads, list.forWrites, 0);
     returnFirst();
   }
@@ -233,7 +233,7 @@ function answerHere(o: usize, request: usize): void {
   const maximum = pageBudget.isPerUnit != 0 ? MAX_OUTCOME_BYTES : MAX_WAITING;
   const full = waiting > maximum || !leavesOwed(min(waiting, MAX_OUTCOME_BYTES) >> 15, SPARE_PAGES / 2);
   if (requestKind(request) == ANSWERED) refuse(o, request, 0, 0, 0);
-  else if (full) refuse(o, request, ERROR_REQUESTS_FULL, 0, IS_READ);
+  else if (full) refuse(o, request, Err.REQUESTS_FULL, 0, IS_READ);
   else readCurrent(o, requestSlot(request) | IS_READ, request);
 }
 

@@ -8,9 +8,10 @@ import { VALIDATE_STATE } from '../layout';
 import { hashKey } from '../table/hash';
 import { none, pad4 } from '../memory/memory';
 import {
-  ADD, asOperation, AT_END, dataOf, DELETE, GIVE_STATUS, GIVE_VALUE, goodStep, hasMore, IF_EQUAL, keepsValue,
-  outcomeOf, PUT, SPLICE, SPLICE_BYTES, SPLICE_LONGEST, STAMP, STAMP_DIGITS, valueEffect, valueEnd, WIPE,
+  asOperation, AT_END, dataOf, goodStep, hasMore, keepsValue, outcomeOf, SPLICE_BYTES, SPLICE_LONGEST, STAMP_DIGITS,
+  valueEffect, valueEnd,
 } from './operations/step-format';
+import { Condition, Effect, Op, OpFlag, Outcome } from '../format';
 import { FLAG_SYSTEM, NODE_BYTES, REC_KEY, RecordHeader } from '../table/record';
 import { locate, slotRecord } from '../table/table';
 import { COUNTER_BYTES, PAGE_KEY_BYTES, pagedHeads, pagesId } from '../table/trash';
@@ -22,7 +23,7 @@ export class Validation {
   commands: u32; // commands so far
   bodyEnd: u32; // end address of the current COMMIT's body, or 0 outside of a COMMIT
   checks: u32; // checks of that COMMIT that remain
-  more: u32; // what must come next: OP_MORE a DEL of the same command, AFTER_SEQ a command, 0 any operation
+  more: u32; // what must come next: OpFlag.MORE a DEL of the same command, AFTER_SEQ a command, 0 any operation
   reads: u32; // 1: GET is allowed (`run` only)
   operations: u32; // operations so far, including those in COMMITs
   bytes: u64; // upper bound for the bytes of the new records, without those in runs of their own
@@ -37,7 +38,7 @@ export class Validation {
   version: u32; // the version by which the entry is judged
   carried: u64; // upper bound for the carried bytes: those of new values that the entry does not contain
   carriers: u32; // STEPs that may carry any
-  list: u32; // OP_LIST or OP_ATOMIC if the current COMMIT holds STEPs, otherwise 0
+  list: u32; // OpFlag.LIST or OpFlag.ATOMIC if the current COMMIT holds STEPs, otherwise 0
   ranged: u32; // keys in the RANGEs of the current COMMIT so far
   unexamined: u32; // so many operations are assumed to drop the longest head; the keys of later ones are looked up
   heads: u32; // heads with pages that these look-ups have found
@@ -51,39 +52,9 @@ const VA_SESSION_KEY = <u32>offsetof<Validation>();
 /** Size of an operation's head, and offset of the two bytes in it that only a STEP uses. */
 export const HEAD: u32 = 12;
 export const HEAD_RESERVED: u32 = 2;
-export const CODE_SET: u32 = 1;
-export const CODE_DEL: u32 = 2;
-export const CODE_INCR: u32 = 3;
-export const CODE_CAS: u32 = 4;
-export const CODE_COMMIT: u32 = 5;
-export const CODE_PERSIST: u32 = 6;
-export const CODE_SESSION: u32 = 7;
-export const CODE_SEQ: u32 = 8;
-export const CODE_FENCE: u32 = 9;
-export const CODE_STEP: u32 = 10;
-export const CODE_RANGE: u32 = 11;
-export const CODE_GET: u32 = 16;
-export const OP_NX: u32 = 1;
-export const OP_XX: u32 = 2;
-export const OP_MORE: u32 = 4;
-/** Flags of a SET: its time to live follows it; it keeps the deadline of the record that it replaces. */
-export const OP_TTL: u32 = 8;
-export const OP_KEEP: u32 = 16;
-/** Flag of a SET in a COMMIT: it keeps the type of the record that it replaces, whose revision the COMMIT checks. */
-export const OP_KEEP_TYPE: u32 = 32;
-/** Flag of a COMMIT: it holds STEPs, and its outcome is the list of theirs. */
-export const OP_LIST: u32 = 32;
-/** Flag of a COMMIT: it holds one step, and its outcome is its revision or the condition that did not hold. */
-export const OP_ATOMIC: u32 = 64;
-/** Flag of a COMMIT: its body begins with a guard, a STEP that only compares a value. */
-export const OP_GUARD: u32 = 128;
-/** Flag of a SEQ: the sequence before it must be decided. */
-export const OP_ORDERED: u32 = 1;
-/** Flag of a SESSION: it ends the session. */
-export const OP_CLOSE: u32 = 1;
 /** The first word of a guard. */
-export const GUARD_HEAD: u32 = CODE_STEP | (IF_EQUAL << 16);
-/** The first version with these four flags, and with stamps. */
+export const GUARD_HEAD: u32 = Op.STEP | (Condition.EQUAL << 16);
+/** The first version with the flags ATOMIC, GUARD, ORDERED and CLOSE, and with stamps. */
 export const ATOMIC_VERSION: u64 = 6;
 /** The first version with STEPs. */
 export const STEP_VERSION: u64 = 2;
@@ -260,8 +231,8 @@ function validatePlain(maximum: u32): u32 {
     const value = asOperation(at).valueLength;
     const bytes = HEAD + padded(<u64>key + <u64>value);
     if (bytes > end - at) break;
-    if (code == CODE_SET || (code == CODE_DEL && value == 0)) inline.always(addRecord(key + value));
-    else if (code != CODE_GET || value != 0 || validation.reads == 0) break;
+    if (code == Op.SET || (code == Op.DEL && value == 0)) inline.always(addRecord(key + value));
+    else if (code != Op.GET || value != 0 || validation.reads == 0) break;
     at += <u32>bytes;
   }
   validation.place = at;
@@ -272,12 +243,12 @@ function validatePlain(maximum: u32): u32 {
 /** Size in bytes of a well-formed operation with its data; not for a COMMIT. */
 export function operationBytes(at: u32): u32 {
   const bytes = HEAD + pad4(asOperation(at).keyLength + asOperation(at).valueLength);
-  return (<u32>asOperation(at).flags & OP_TTL) == 0 ? bytes : bytes + TTL_BYTES;
+  return (<u32>asOperation(at).flags & OpFlag.TTL) == 0 ? bytes : bytes + TTL_BYTES;
 }
 
 /** Whether a SET may give its record a deadline. */
 export function mayExpire(at: u32): bool {
-  return (<u32>asOperation(at).flags & (OP_TTL | OP_KEEP)) != 0;
+  return (<u32>asOperation(at).flags & (OpFlag.TTL | OpFlag.KEEP)) != 0;
 }
 
 /** The deadline that a SET with a time to live gives its key at log time `time`. */
@@ -309,26 +280,26 @@ function validateOperation(): bool {
   const flags = <u32>asOperation(at).flags;
   const key = asOperation(at).keyLength;
   const value = asOperation(at).valueLength;
-  if (code == CODE_STEP) return validateStep(at, rest, flags, key, value);
+  if (code == Op.STEP) return validateStep(at, rest, flags, key, value);
   if (load<u16>(at, HEAD_RESERVED) != 0 || !allowed(code, flags, bodyEnd != 0)) return false;
-  if (code == CODE_COMMIT) return validateCommit(at, rest, flags, key, value);
-  if (code == CODE_SESSION || code == CODE_SEQ || code == CODE_FENCE) {
+  if (code == Op.COMMIT) return validateCommit(at, rest, flags, key, value);
+  if (code == Op.SESSION || code == Op.SEQ || code == Op.FENCE) {
     return validateSession(at, code, rest, key, value);
   }
-  const timed = code == CODE_SET && (flags & OP_TTL) != 0;
+  const timed = code == Op.SET && (flags & OpFlag.TTL) != 0;
   const data = HEAD + padded(<u64>key + <u64>value);
   const bytes = timed ? data + TTL_BYTES : data;
   if (bytes > rest || !valueFits(code, at + HEAD + key, value)) return false;
   if (timed && load<u64>(at + <u32>data) - 1 >= LARGEST_TTL) return false;
-  if (code == CODE_RANGE) return validateRange(at, <u32>bytes);
-  const more = flags & OP_MORE;
+  if (code == Op.RANGE) return validateRange(at, <u32>bytes);
+  const more = flags & OpFlag.MORE;
   validation.more = more;
   if (bodyEnd == 0 && more == 0) validation.commands++;
   validation.place = at + <u32>bytes;
   addTrash(at + HEAD, key);
-  if ((flags & OP_KEEP_TYPE) != 0) addHeadTrash(value);
-  if (code == CODE_PERSIST) return validatePersist(at + HEAD, key);
-  if (code != CODE_GET) addRecord(key + (code == CODE_INCR ? INTEGER_BYTES : value));
+  if ((flags & OpFlag.KEEP_TYPE) != 0) addHeadTrash(value);
+  if (code == Op.PERSIST) return validatePersist(at + HEAD, key);
+  if (code != Op.GET) addRecord(key + (code == Op.INCR ? INTEGER_BYTES : value));
   return true;
 }
 
@@ -353,36 +324,37 @@ function validatePersist(key: u32, keyLen: u32): bool {
 
 function allowed(code: u32, flags: u32, inBody: bool): bool {
   if (inBody && validation.list != 0) return false;
-  if (inBody && code == CODE_RANGE) return flags == 0 && validation.version >= <u32>RANGE_VERSION;
-  if (inBody && code == CODE_SET && validation.version >= <u32>ROUND_VERSION) flags &= ~OP_KEEP_TYPE;
-  if (inBody) return code == CODE_SET ? setFlags(flags & (OP_NX | OP_XX), flags) : flags == 0 && code == CODE_DEL;
+  if (inBody && code == Op.RANGE) return flags == 0 && validation.version >= <u32>RANGE_VERSION;
+  if (inBody && code == Op.SET && validation.version >= <u32>ROUND_VERSION) flags &= ~OpFlag.KEEP_TYPE;
+  if (inBody) return code == Op.SET ? setFlags(flags & (OpFlag.NX | OpFlag.XX), flags) : flags == 0 && code == Op.DEL;
   const must = validation.more;
-  if (must == OP_MORE && code != CODE_DEL) return false;
-  if (code == CODE_FENCE) return flags == 0 && must == AFTER_SEQ;
-  if (code == CODE_GET) return flags == 0 && must == 0 && validation.reads != 0;
+  if (must == OpFlag.MORE && code != Op.DEL) return false;
+  if (code == Op.FENCE) return flags == 0 && must == AFTER_SEQ;
+  if (code == Op.GET) return flags == 0 && must == 0 && validation.reads != 0;
   const hasAtomic = validation.version >= <u32>ATOMIC_VERSION;
-  if (code == CODE_SESSION) return must == 0 && (flags == 0 || (hasAtomic && flags == OP_CLOSE));
-  if (code == CODE_SEQ) return must == 0 && (flags == 0 || (hasAtomic && flags == OP_ORDERED));
-  if (code == CODE_COMMIT && (flags == OP_ATOMIC || flags == OP_GUARD)) return hasAtomic;
-  if (code == CODE_SET) return setFlags(0, flags);
-  if (code == CODE_DEL) return flags == 0 || flags == OP_MORE;
+  if (code == Op.SESSION) return must == 0 && (flags == 0 || (hasAtomic && flags == OpFlag.CLOSE));
+  if (code == Op.SEQ) return must == 0 && (flags == 0 || (hasAtomic && flags == OpFlag.ORDERED));
+  if (code == Op.COMMIT && (flags == OpFlag.ATOMIC || flags == OpFlag.GUARD)) return hasAtomic;
+  if (code == Op.SET) return setFlags(0, flags);
+  if (code == Op.DEL) return flags == 0 || flags == OpFlag.MORE;
   if (flags != 0)
-    return code == CODE_COMMIT && flags == OP_LIST && must == 0 && validation.version >= <u32>STEP_VERSION;
-  return code == CODE_INCR || code == CODE_CAS || code == CODE_PERSIST || code == CODE_COMMIT;
+    return code == Op.COMMIT && flags == OpFlag.LIST && must == 0 && validation.version >= <u32>STEP_VERSION;
+  return code == Op.INCR || code == Op.CAS || code == Op.PERSIST || code == Op.COMMIT;
 }
 
 /** Whether the flags of a SET are valid: at most one of NX and XX, at most one of TTL and KEEP. `banned` must be 0. */
 function setFlags(banned: u32, flags: u32): bool {
-  if (banned != 0 || (flags & ~(OP_NX | OP_XX | OP_TTL | OP_KEEP)) != 0) return false;
-  return (flags & (OP_NX | OP_XX)) != (OP_NX | OP_XX) && (flags & (OP_TTL | OP_KEEP)) != (OP_TTL | OP_KEEP);
+  if (banned != 0 || (flags & ~(OpFlag.NX | OpFlag.XX | OpFlag.TTL | OpFlag.KEEP)) != 0) return false;
+  return (flags & (OpFlag.NX | OpFlag.XX)) != (OpFlag.NX | OpFlag.XX) &&
+    (flags & (OpFlag.TTL | OpFlag.KEEP)) != (OpFlag.TTL | OpFlag.KEEP);
 }
 
 /** Whether a value of `value` bytes at `at` suits the operation. All its bytes must be within the operations. */
 function valueFits(code: u32, at: u32, value: u32): bool {
-  if (code == CODE_SET) return true;
-  if (code == CODE_RANGE) return value >= RANGE_HEAD;
-  if (code == CODE_INCR) return value == 8;
-  if (code == CODE_CAS) return value >= 4 && load<u32>(at) <= value - 4;
+  if (code == Op.SET) return true;
+  if (code == Op.RANGE) return value >= RANGE_HEAD;
+  if (code == Op.INCR) return value == 8;
+  if (code == Op.CAS) return value >= 4 && load<u32>(at) <= value - 4;
   return value == 0;
 }
 
@@ -408,8 +380,8 @@ function validateCommit(at: u32, rest: u32, flags: u32, checks: u32, body: u32):
   validation.more = 0;
   validation.checks = checks;
   validation.ranged = 0;
-  validation.list = flags & (OP_LIST | OP_ATOMIC);
-  if (flags == OP_ATOMIC && (checks != 0 || body == 0)) return false;
+  validation.list = flags & (OpFlag.LIST | OpFlag.ATOMIC);
+  if (flags == OpFlag.ATOMIC && (checks != 0 || body == 0)) return false;
   if (validation.list != 0) {
     addNeed(listIndexBytes(body));
     // The outcomes, besides the values in them: none is longer than its operation.
@@ -417,7 +389,7 @@ function validateCommit(at: u32, rest: u32, flags: u32, checks: u32, body: u32):
   }
   validation.bodyEnd = body == 0 ? 0 : at + HEAD + body;
   validation.place = at + HEAD;
-  return flags != OP_GUARD || validateGuard(at + HEAD, body);
+  return flags != OpFlag.GUARD || validateGuard(at + HEAD, body);
 }
 
 /** Validates the guard at the start of a body of `body` bytes. */
@@ -432,7 +404,8 @@ function validateGuard(at: u32, body: u32): bool {
 /** Whether a STEP may be a part of an ATOMIC: one step without outcomes of its own, none of whose parts can fail. */
 function fitsAtomic(at: u32, isLast: bool): bool {
   const effect = valueEffect(at);
-  return (effect <= DELETE || effect == STAMP) && outcomeOf(at) == GIVE_STATUS && hasMore(at) != isLast;
+  return (effect <= Effect.DELETE || effect == Effect.STAMP) && outcomeOf(at) == Outcome.STATUS &&
+    hasMore(at) != isLast;
 }
 
 /** Size in bytes of the index that `list.ts` needs for a body of `body` bytes: a power of two. */
@@ -447,16 +420,16 @@ function validateStep(at: u32, rest: u32, flags: u32, key: u32, value: u32): boo
   if (validation.version < <u32>STEP_VERSION) return false;
   if (inBody ? validation.list == 0 : (must & ~AFTER_SEQ) != 0) return false;
   const data = HEAD + padded(<u64>key + <u64>value);
-  const bytes = (flags & OP_TTL) == 0 ? data : data + TTL_BYTES;
+  const bytes = (flags & OpFlag.TTL) == 0 ? data : data + TTL_BYTES;
   if (bytes > rest || !goodStep(at)) return false;
   const effect = valueEffect(at);
-  if (effect == WIPE && (must != 0 || validation.version < <u32>WIPE_VERSION)) return false;
-  if (effect == STAMP && validation.version < <u32>ATOMIC_VERSION) return false;
-  if (inBody && validation.list == OP_ATOMIC && !fitsAtomic(at, bytes == rest)) return false;
-  if (must == AFTER_EFFECT && (effect == ADD || effect == SPLICE)) return false;
-  if (must == AFTER_SEQ && outcomeOf(at) == GIVE_VALUE) return false;
+  if (effect == Effect.WIPE && (must != 0 || validation.version < <u32>WIPE_VERSION)) return false;
+  if (effect == Effect.STAMP && validation.version < <u32>ATOMIC_VERSION) return false;
+  if (inBody && validation.list == OpFlag.ATOMIC && !fitsAtomic(at, bytes == rest)) return false;
+  if (must == AFTER_EFFECT && (effect == Effect.ADD || effect == Effect.SPLICE)) return false;
+  if (must == AFTER_SEQ && outcomeOf(at) == Outcome.VALUE) return false;
   if (hasMore(at)) {
-    if (!inBody || outcomeOf(at) != GIVE_STATUS) return false;
+    if (!inBody || outcomeOf(at) != Outcome.STATUS) return false;
     validation.more = must == AFTER_EFFECT || asOperation(at).effects != 0 ? AFTER_EFFECT : AFTER_PART;
   } else {
     validation.more = 0;
@@ -475,16 +448,16 @@ function validateStep(at: u32, rest: u32, flags: u32, key: u32, value: u32): boo
 function addStep(at: u32, key: u32, effect: u32): void {
   const longest = longestValue(at, key);
   addTrash(at + HEAD, key);
-  if (outcomeOf(at) == GIVE_VALUE) addCarried(longest);
-  if (asOperation(at).effects == 0 || effect == WIPE) return;
+  if (outcomeOf(at) == Outcome.VALUE) addCarried(longest);
+  if (asOperation(at).effects == 0 || effect == Effect.WIPE) return;
   const data = valueEnd(at) - dataOf(at);
-  if (effect == PUT) return addRecord(key + data);
-  if (effect == STAMP) return addRecord(key + STAMP_DIGITS + data);
-  if (effect == ADD) return addRecord(key + INTEGER_BYTES);
-  const brought: u32 = effect == SPLICE ? data - SPLICE_BYTES : 0;
+  if (effect == Effect.PUT) return addRecord(key + data);
+  if (effect == Effect.STAMP) return addRecord(key + STAMP_DIGITS + data);
+  if (effect == Effect.ADD) return addRecord(key + INTEGER_BYTES);
+  const brought: u32 = effect == Effect.SPLICE ? data - SPLICE_BYTES : 0;
   addRecord(key + brought);
   addRecord(key + brought);
-  if (effect == DELETE) return;
+  if (effect == Effect.DELETE) return;
   if (keepsValue(at)) return addCarried(longest);
   const carried = carriedBySplice(at, longest, brought);
   addCarried(carried);
@@ -524,28 +497,28 @@ function addCarried(bytes: u64): void {
  * value. SEQ has the session's number, its own sequence, and the lowest unanswered sequence or 0. FENCE has no data.
  */
 function validateSession(at: u32, code: u32, rest: u32, key: u32, value: u32): bool {
-  const isSeq = code == CODE_SEQ;
-  const hasOwner = code == CODE_SESSION && key == 0 && value == OWNER_BYTES && validation.version >= <u32>OWNER_VERSION;
+  const isSeq = code == Op.SEQ;
+  const hasOwner = code == Op.SESSION && key == 0 && value == OWNER_BYTES && validation.version >= <u32>OWNER_VERSION;
   if (!hasOwner && value != (isSeq ? 16 : 0)) return false;
   if (key == 0 && asOperation(at).flags != 0) return false;
-  if ((key != 8 && (key != 0 || isSeq)) || (code == CODE_FENCE && key != 0)) return false;
+  if ((key != 8 && (key != 0 || isSeq)) || (code == Op.FENCE && key != 0)) return false;
   if (HEAD + key + value > rest || (key + value != 0 && !inRange(load<u64>(at, HEAD)))) return false;
   if (isSeq && (!inRange(load<u64>(at, HEAD + 8)) || load<u64>(at, HEAD + 16) > load<u64>(at, HEAD + 8))) return false;
   validation.place = at + HEAD + key + value;
   validation.more = isSeq ? AFTER_SEQ : 0;
   if (!isSeq) validation.commands++;
-  if (code == CODE_FENCE) return true;
+  if (code == Op.FENCE) return true;
   validation.sessions++;
   if (validation.sessions > MAX_SESSIONS) return false;
-  if (isSeq) validation.answers += maxAnswer(rest > HEAD + 24 ? load<u8>(at, HEAD + 24) : CODE_COMMIT);
+  if (isSeq) validation.answers += maxAnswer(rest > HEAD + 24 ? load<u8>(at, HEAD + 24) : Op.COMMIT);
   addNeed(NODE_BYTES + REC_KEY + sessionBytes(key == 0 ? 0 : load<u64>(at, HEAD)));
   return true;
 }
 
 /** Upper bound for the size of an answer to a command with this code, in its session's record. */
 export function maxAnswer(code: u32): u32 {
-  if (code == CODE_COMMIT) return 67;
-  return code == CODE_DEL || code == CODE_INCR || code == CODE_PERSIST || code == CODE_STEP ? 10 : 2;
+  if (code == Op.COMMIT) return 67;
+  return code == Op.DEL || code == Op.INCR || code == Op.PERSIST || code == Op.STEP ? 10 : 2;
 }
 
 /** Upper bound for the bytes of key and value in a session's record, after the SEQs so far. `number` 0: a new one. */

@@ -5,18 +5,7 @@
  *
  * Replies are counted here, one for each request. So a connection becomes idle when all its requests have theirs.
  */
-import {
-  CAUSE_NONE,
-  conn,
-  connAnswered,
-  connClosed,
-  Connection,
-  connOwner,
-  connReplied,
-  connSlot,
-  IS_RESP,
-  IS_RESP3,
-} from './conn';
+import { Cause, conn, connAnswered, connClosed, Connection, connOwner, connReplied, connSlot, Flag } from './conn';
 import { front } from './front';
 import { noteApplied, noteLoss } from './txn/gates';
 import { entriesEnd, lineReply, listBegin, listElement, listEnd, pageBegin, pageEnd } from './line/reply';
@@ -24,7 +13,7 @@ import { redisReply } from './redis/transforms';
 import { respElement, respListEnd } from './resp/reply';
 import { draftBegin, draftReply, replyBegin, replyBytes, replyDrop, replyEnd, sliceBegin, sliceFull } from './output';
 import { ownOutcome } from './local-reply';
-import { ERROR_CONFLICT, ERROR_SESSION_UNKNOWN } from '../apply/errors';
+import { Err } from '../apply/errors';
 import {
   afterOutcome,
   ERROR_WORD,
@@ -46,15 +35,15 @@ import { F_CHANNEL, F_LOCAL_REPLY_BYTES, OWN } from '../layout';
 
 /** Writes the reply that the connection's protocol makes of the outcome at `at`. Returns the address after that. */
 function putReply(c: Connection, at: usize): usize {
-  return (c.flags & IS_RESP) == 0 ? lineReply(at) : redisReply(c, at);
+  return (c.flags & Flag.RESP) == 0 ? lineReply(at) : redisReply(c, at);
 }
 
-/** Replies with the outcome written last to a command that is answered as soon as it is parsed. Returns CAUSE_NONE. */
+/** Replies with the outcome written last to a command that is answered as soon as it is parsed. Returns Cause.NONE. */
 export function replyNow(c: Connection): u32 {
   replyBegin(connSlot(c));
   putReply(c, OWN + F_LOCAL_REPLY_BYTES);
   replyEnd();
-  return CAUSE_NONE;
+  return Cause.NONE;
 }
 
 // ---- requests
@@ -89,13 +78,13 @@ export function sendLocalReply(slot: u32, done: bool): void {
 /** Begins a reply that is a list. The connection must not be closed. */
 export function beginList(c: Connection): void {
   replyBegin(connSlot(c));
-  if ((c.flags & IS_RESP) == 0) listBegin();
+  if ((c.flags & Flag.RESP) == 0) listBegin();
 }
 
 /** Adds the outcome written last to the list, as element number `i`. */
 export function addElement(c: Connection | null, i: u32): void {
-  if (c == null || (c.flags & IS_RESP) == 0) listElement(i, OWN + F_LOCAL_REPLY_BYTES);
-  else respElement(OWN + F_LOCAL_REPLY_BYTES, (c.flags & IS_RESP3) != 0);
+  if (c == null || (c.flags & Flag.RESP) == 0) listElement(i, OWN + F_LOCAL_REPLY_BYTES);
+  else respElement(OWN + F_LOCAL_REPLY_BYTES, (c.flags & Flag.RESP3) != 0);
 }
 
 /** Removes the list that was begun. */
@@ -105,7 +94,7 @@ export function dropList(): void {
 
 /** Ends the list, which has `elements` elements. */
 export function endList(c: Connection, elements: u32): void {
-  if ((c.flags & IS_RESP) == 0) listEnd();
+  if ((c.flags & Flag.RESP) == 0) listEnd();
   else respListEnd(elements);
   replyEnd();
 }
@@ -156,7 +145,7 @@ function takeOutcome(at: usize): usize {
   const flags = (<u32>load<u8>(at, 2)) << 16;
   const c = conn(slot);
   if ((flags & IS_READ) != 0 && !connClosed(c)) front.reads++;
-  if (outcomeKind(at) == ERROR_WORD && outcomeError(at) == ERROR_CONFLICT && !connClosed(c))
+  if (outcomeKind(at) == ERROR_WORD && outcomeError(at) == Err.CONFLICT && !connClosed(c))
     noteLoss(c, at + 8, load<u32>(at, 4));
   const next = replyTo(slot, at, (flags & UNDONE) == 0);
   if (c.gate != 0) noteApplied(c);
@@ -171,7 +160,7 @@ function takeSession(slot: u32, at: usize): usize {
     conn(slot).session = number;
     return at + SESSION_NOTE_BYTES;
   }
-  putErrorNumber(ownOutcome(), 0, ERROR_SESSION_UNKNOWN, number);
+  putErrorNumber(ownOutcome(), 0, Err.SESSION_UNKNOWN, number);
   sendLocalReply(slot, true);
   return afterOutcome(at + SESSION_NOTE_BYTES);
 }

@@ -92,82 +92,88 @@ export class Connection {
   get deferredHolder(): usize { return changetype<usize>(this) + offsetof<Connection>('deferred'); }
 }
 
-export const IS_OPEN: u32 = 1;
-/** The client has disconnected, so replies are discarded. */
-export const IS_CLOSED: u32 = 2;
-/** The unanswered requests are reads, gathering or in flight. */
-export const IS_READING: u32 = 4;
-/** The unanswered requests belong to the open entry or to sealed ones. */
-export const IS_WRITING: u32 = 8;
-/** The only unanswered request is a BEGIN, a listing or a SESSION. No line is parsed before its reply. */
-export const IS_BARRIER: u32 = 16;
-/** A control command waits for `release`. */
-export const IS_CONTROL: u32 = 32;
-export const IS_PAUSED: u32 = 64;
-/** The client has sent FIN. */
-export const IS_FINISHED: u32 = 128;
-/** A line was too long, and its error message still waits for earlier replies. */
-export const IS_OVERLONG: u32 = 256;
-/** No more input is accepted: a line was too long or the last one incomplete, and its error message is in place. */
-export const IS_OVER: u32 = 512;
-export const IS_CLOSING: u32 = 1024;
-/** The host has received `hold`, and no `unhold` since. */
-export const IS_HELD: u32 = 2048;
-/** The connection is in the ready list or the waiting list. */
-export const IS_LISTED: u32 = 4096;
-/** The transaction was rolled back because it was idle for too long. COMMIT or ROLLBACK clears this flag. */
-export const IS_EXPIRED: u32 = 8192;
-/** The transaction was rolled back because the node ran short of memory, not because it was idle. */
-export const IS_BROKEN: u32 = 16384;
-/** Input was lost because there was no memory for it. IS_OVERLONG is set too. */
-export const IS_STARVED: u32 = 32768;
-/** The connection has deferred reads (deferred.ts). */
-export const IS_DEFERRED: u32 = 65536;
-/** The connection is in the queue of those with deferred reads. */
-export const IS_IN_READ_QUEUE: u32 = 131072;
-/** The connection speaks RESP, not the line protocol. */
-export const IS_RESP: u32 = 262144;
-/** The client has chosen RESP3 with HELLO. */
-export const IS_RESP3: u32 = 524288;
-/** Some unanswered request has a transform of its own for its reply. */
-export const HAS_TRANSFORMS: u32 = 1048576;
-/** Commands are queued, from MULTI on. */
-export const IS_MULTI: u32 = 2097152;
-/** The client has subscriptions, and RESP2: the host answers all its commands. */
-export const IS_SUBSCRIBER: u32 = 8388608;
-/** A command since MULTI was refused, so EXEC will carry out none. */
-export const IS_ABORTED: u32 = 4194304;
-/** The host answers a command that is queued since MULTI, and so EXEC. */
-export const IS_HOSTED: u32 = 16777216;
-/** The host judges each command, because the user is restricted (permissions.ts). */
-export const IS_GUARDED: u32 = 67108864;
-/** The transaction was rolled back because the permissions of the user have changed. IS_EXPIRED is set too. */
-export const IS_REVOKED: u32 = 134217728;
-/** The connection has sent WATCH, so its reads need `noticeArrivals` (redis/watch.ts). */
-export const IS_WATCHING: u32 = 268435456;
-/** The host has a run of the connection's commands (redis/runs.ts). IS_CONTROL is set too. */
-export const IS_IN_RUN: u32 = 536870912;
-/** The client has sent REPLIES RAW (line/json.ts). */
-export const IS_RAW: u32 = 1073741824;
+/** The bits of `Connection.flags`. */
+export namespace Flag {
+  export const OPEN: u32 = 1;
+  /** The client has disconnected, so replies are discarded. */
+  export const CLOSED: u32 = 2;
+  /** The unanswered requests are reads, gathering or in flight. */
+  export const READING: u32 = 4;
+  /** The unanswered requests belong to the open entry or to sealed ones. */
+  export const WRITING: u32 = 8;
+  /** The only unanswered request is a BEGIN, a listing or a SESSION. No line is parsed before its reply. */
+  export const BARRIER: u32 = 16;
+  /** A control command waits for `release`. */
+  export const CONTROL: u32 = 32;
+  export const PAUSED: u32 = 64;
+  /** The client has sent FIN. */
+  export const FINISHED: u32 = 128;
+  /** A line was too long, and its error message still waits for earlier replies. */
+  export const OVERLONG: u32 = 256;
+  /** No more input is accepted: a line was too long or the last one incomplete, and its error message is in place. */
+  export const OVER: u32 = 512;
+  export const CLOSING: u32 = 1024;
+  /** The host has received `hold`, and no `unhold` since. */
+  export const HELD: u32 = 2048;
+  /** The connection is in the ready list or the waiting list. */
+  export const LISTED: u32 = 4096;
+  /** The transaction was rolled back because it was idle for too long. COMMIT or ROLLBACK clears this flag. */
+  export const EXPIRED: u32 = 8192;
+  /** The transaction was rolled back because the node ran short of memory, not because it was idle. */
+  export const BROKEN: u32 = 16384;
+  /** Input was lost because there was no memory for it. OVERLONG is set too. */
+  export const STARVED: u32 = 32768;
+  /** The connection has deferred reads (deferred.ts). */
+  export const DEFERRED: u32 = 65536;
+  /** The connection is in the queue of those with deferred reads. */
+  export const IN_READ_QUEUE: u32 = 131072;
+  /** The connection speaks RESP, not the line protocol. */
+  export const RESP: u32 = 262144;
+  /** The client has chosen RESP3 with HELLO. */
+  export const RESP3: u32 = 524288;
+  /** Some unanswered request has a transform of its own for its reply. */
+  export const HAS_TRANSFORMS: u32 = 1048576;
+  /** Commands are queued, from MULTI on. */
+  export const MULTI: u32 = 2097152;
+  /** The client has subscriptions, and RESP2: the host answers all its commands. */
+  export const SUBSCRIBER: u32 = 8388608;
+  /** A command since MULTI was refused, so EXEC will carry out none. */
+  export const ABORTED: u32 = 4194304;
+  /** The host answers a command that is queued since MULTI, and so EXEC. */
+  export const HOSTED: u32 = 16777216;
+  /** The host judges each command, because the user is restricted (permissions.ts). */
+  export const GUARDED: u32 = 67108864;
+  /** The transaction was rolled back because the permissions of the user have changed. EXPIRED is set too. */
+  export const REVOKED: u32 = 134217728;
+  /** The connection has sent WATCH, so its reads need `noticeArrivals` (redis/watch.ts). */
+  export const WATCHING: u32 = 268435456;
+  /** The host has a run of the connection's commands (redis/runs.ts). CONTROL is set too. */
+  export const IN_RUN: u32 = 536870912;
+  /** The client has sent REPLIES RAW (line/json.ts). */
+  export const RAW: u32 = 1073741824;
+}
 
-/** Also the result of a function that has finished a command: the connection need not wait for anything. */
-export const CAUSE_NONE: u32 = 0;
-/** Wait until the connection has no unanswered requests. */
-export const CAUSE_IDLE: u32 = 1;
-/** Wait until the connection has fewer unanswered requests. */
-export const CAUSE_WINDOW: u32 = 2;
-export const CAUSE_PAUSE: u32 = 3;
-export const CAUSE_CONTROL: u32 = 4;
-/** Wait until the open entry is sealed. */
-export const CAUSE_ENTRY: u32 = 5;
-/** Wait until the gathering reads are sealed. */
-export const CAUSE_READS: u32 = 6;
-/** The line has waited for longer than a request may. `ingest` refuses it and continues with the next one. */
-export const CAUSE_LATE: u32 = 8;
-/** Wait until the gate of a contested key admits the connection (gates.ts). */
-export const CAUSE_GATE: u32 = 9;
-/** Wait until the next `ingest`: the host must first take output, or a buffer could not grow. */
-export const CAUSE_AGAIN: u32 = 7;
+/** Why the input of a connection waits. */
+export namespace Cause {
+  /** Also the result of a function that has finished a command: the connection need not wait for anything. */
+  export const NONE: u32 = 0;
+  /** Wait until the connection has no unanswered requests. */
+  export const IDLE: u32 = 1;
+  /** Wait until the connection has fewer unanswered requests. */
+  export const WINDOW: u32 = 2;
+  export const PAUSE: u32 = 3;
+  export const CONTROL: u32 = 4;
+  /** Wait until the open entry is sealed. */
+  export const ENTRY: u32 = 5;
+  /** Wait until the gathering reads are sealed. */
+  export const READS: u32 = 6;
+  /** The line has waited for longer than a request may. `ingest` refuses it and continues with the next one. */
+  export const LATE: u32 = 8;
+  /** Wait until the gate of a contested key admits the connection (gates.ts). */
+  export const GATE: u32 = 9;
+  /** Wait until the next `ingest`: the host must first take output, or a buffer could not grow. */
+  export const AGAIN: u32 = 7;
+}
 
 const FIRST_WINDOW: u32 = 128;
 const WINDOW_BYTES: u32 = 8 << 20;
@@ -201,7 +207,7 @@ export function connOwner(c: Connection): u64 {
 }
 
 export function connClosed(c: Connection): bool {
-  return (c.flags & IS_CLOSED) != 0;
+  return (c.flags & Flag.CLOSED) != 0;
 }
 
 /** Arrival of the command that is being parsed, in ms. */
@@ -221,7 +227,7 @@ export function connIdle(c: Connection): bool {
   return c.unanswered == 0;
 }
 
-/** Counts a request that joined the gathering reads (`mode` IS_READING) or an entry (IS_WRITING). */
+/** Counts a request that joined the gathering reads (`mode` Flag.READING) or an entry (Flag.WRITING). */
 export function connJoined(c: Connection, mode: u32): void {
   c.flags |= mode;
   c.unanswered++;
@@ -306,7 +312,7 @@ export function connOpen(speaksResp: u32): i32 {
   }
   const c = conn(slot);
   memory.fill(changetype<usize>(c), 0, 1 << CONN_SHIFT);
-  c.flags = IS_OPEN | (speaksResp != 0 ? IS_RESP : 0);
+  c.flags = Flag.OPEN | (speaksResp != 0 ? Flag.RESP : 0);
   c.window = FIRST_WINDOW;
   store<u32>(OWN + F_WATCHERS + (slot << 2), 0);
   return slot;
@@ -314,7 +320,7 @@ export function connOpen(speaksResp: u32): i32 {
 
 /** Puts the slot of a closed connection on the list of slots to reuse, if no request and no list refers to it. */
 export function connRetire(c: Connection): void {
-  if ((c.flags & (IS_CLOSED | IS_LISTED | IS_IN_READ_QUEUE)) != IS_CLOSED || !connIdle(c)) return;
+  if ((c.flags & (Flag.CLOSED | Flag.LISTED | Flag.IN_READ_QUEUE)) != Flag.CLOSED || !connIdle(c)) return;
   c.flags = 0;
   c.next = front.limbo;
   front.limbo = connSlot(c) + 1;
@@ -338,7 +344,7 @@ export function connReuse(): void {
 /** Links the connection behind the `last` one of a list that begins with `first`. Returns its own link. */
 export function connAppend(first: u32, last: u32, c: Connection): u32 {
   const link = connSlot(c) + 1;
-  c.flags |= IS_LISTED;
+  c.flags |= Flag.LISTED;
   c.next = 0;
   if (first != 0) conn(last - 1).next = link;
   return link;
@@ -346,7 +352,7 @@ export function connAppend(first: u32, last: u32, c: Connection): u32 {
 
 /** Adds the connection to the ready list, for the next `ingest`. */
 export function connWake(c: Connection): void {
-  if ((c.flags & IS_LISTED) != 0) return;
+  if ((c.flags & Flag.LISTED) != 0) return;
   front.readyLast = connAppend(front.readyFirst, front.readyLast, c);
   if (front.readyFirst == 0) front.readyFirst = front.readyLast;
 }
@@ -357,7 +363,7 @@ export function connNextReady(): Connection | null {
   if (first == 0) return null;
   const c = conn(first - 1);
   front.readyFirst = c.next;
-  c.flags &= ~IS_LISTED;
+  c.flags &= ~Flag.LISTED;
   return c;
 }
 
@@ -374,10 +380,10 @@ export function connWakeWaiting(): void {
 /** Records the cause for which the connection's input waits, and arranges for a later `ingest` to continue with it. */
 export function connHold(c: Connection, cause: u32): void {
   c.cause = <u16>cause;
-  if (cause == CAUSE_NONE) return;
+  if (cause == Cause.NONE) return;
   if (c.since == 0) c.since = front.now;
-  if (cause == CAUSE_AGAIN) connWake(c);
-  else if (cause == CAUSE_ENTRY || cause == CAUSE_READS) {
+  if (cause == Cause.AGAIN) connWake(c);
+  else if (cause == Cause.ENTRY || cause == Cause.READS) {
     front.waitingLast = connAppend(front.waitingFirst, front.waitingLast, c);
     if (front.waitingFirst == 0) front.waitingFirst = front.waitingLast;
   }
@@ -388,14 +394,14 @@ export function connHold(c: Connection, cause: u32): void {
  * replies are complete.
  */
 export function connTell(c: Connection): void {
-  const held = c.cause != CAUSE_NONE;
+  const held = c.cause != Cause.NONE;
   if (!held) c.since = 0;
-  const told = (c.flags & IS_HELD) != 0;
+  const told = (c.flags & Flag.HELD) != 0;
   if (held && !told) {
-    c.flags |= IS_HELD;
+    c.flags |= Flag.HELD;
     emit(EVENT_HOLD, connSlot(c), 0);
   } else if (!held && told) {
-    c.flags &= ~IS_HELD;
+    c.flags &= ~Flag.HELD;
     emit(EVENT_UNHOLD, connSlot(c), 0);
   }
   connFinish(c);
@@ -404,9 +410,9 @@ export function connTell(c: Connection): void {
 /** Emits `close` when the connection accepts no more input and has no unanswered requests. */
 function connFinish(c: Connection): void {
   const flags = c.flags;
-  if ((flags & (IS_FINISHED | IS_OVER)) == 0 || (flags & (IS_CLOSING | IS_CLOSED | IS_CONTROL)) != 0) return;
-  if (!connIdle(c) || c.cause != CAUSE_NONE || ((flags & IS_OVER) == 0 && heldBytes(c) != 0)) return;
-  c.flags |= IS_CLOSING | IS_OVER;
+  if ((flags & (Flag.FINISHED | Flag.OVER)) == 0 || (flags & (Flag.CLOSING | Flag.CLOSED | Flag.CONTROL)) != 0) return;
+  if (!connIdle(c) || c.cause != Cause.NONE || ((flags & Flag.OVER) == 0 && heldBytes(c) != 0)) return;
+  c.flags |= Flag.CLOSING | Flag.OVER;
   emit(EVENT_CLOSE, connSlot(c), 0);
 }
 
@@ -432,17 +438,17 @@ export function connAnswered(c: Connection): void {
   c.answered++;
   const cause = c.cause;
   if (left == 0) {
-    c.flags &= ~(IS_READING | IS_WRITING | IS_BARRIER);
+    c.flags &= ~(Flag.READING | Flag.WRITING | Flag.BARRIER);
     c.longestWrite = 0;
-    if ((c.flags & IS_CLOSED) != 0) return connRetire(c);
-    if (cause == CAUSE_IDLE || cause == CAUSE_WINDOW) causeGone(c);
-    else if (cause == CAUSE_NONE) connFinish(c);
-  } else if (cause == CAUSE_WINDOW && left <= c.window) causeGone(c);
+    if ((c.flags & Flag.CLOSED) != 0) return connRetire(c);
+    if (cause == Cause.IDLE || cause == Cause.WINDOW) causeGone(c);
+    else if (cause == Cause.NONE) connFinish(c);
+  } else if (cause == Cause.WINDOW && left <= c.window) causeGone(c);
 }
 
 /** Wakes a connection whose cause to wait is gone, unless it is also paused. */
 function causeGone(c: Connection): void {
-  if ((c.flags & IS_PAUSED) != 0) c.cause = <u16>CAUSE_PAUSE;
+  if ((c.flags & Flag.PAUSED) != 0) c.cause = <u16>Cause.PAUSE;
   else connWake(c);
 }
 
@@ -453,9 +459,9 @@ export function connOverWindow(c: Connection): bool {
 
 export function connRelease(slot: u32): void {
   const c = conn(slot);
-  if ((c.flags & (IS_CONTROL | IS_CLOSED)) != IS_CONTROL) return;
-  if ((c.flags & IS_IN_RUN) != 0 && c.since != 0) c.since = front.now;
-  c.flags &= ~(IS_CONTROL | IS_IN_RUN);
-  if (c.cause == CAUSE_CONTROL) causeGone(c);
-  else if (c.cause == CAUSE_NONE) connFinish(c);
+  if ((c.flags & (Flag.CONTROL | Flag.CLOSED)) != Flag.CONTROL) return;
+  if ((c.flags & Flag.IN_RUN) != 0 && c.since != 0) c.since = front.now;
+  c.flags &= ~(Flag.CONTROL | Flag.IN_RUN);
+  if (c.cause == Cause.CONTROL) causeGone(c);
+  else if (c.cause == Cause.NONE) connFinish(c);
 }

@@ -13,7 +13,7 @@
  *
  * Invariant: all checks on a command come before its first byte is written, so a refused command leaves no trace.
  */
-import { Connection, connJoined, connSince, connSlot, IS_WRITING } from './conn';
+import { Connection, connJoined, connSince, connSlot, Flag } from './conn';
 import { FAIL_ENTRY_REGION, front, openRequests } from './front';
 import { listReserve, listAdvance } from './lists';
 import { COMMAND } from '../apply/requests';
@@ -21,21 +21,9 @@ import { PAYLOAD_HEADER } from '../apply/apply';
 import { MAX_OPERATIONS, OPERATIONS } from '../apply/seal';
 import { F_ENTRY, F_ENTRY_SIZE, OWN } from '../layout';
 import { check } from '../memory/memory';
-import {
-  OP_SET,
-  OP_DEL,
-  OP_INCR,
-  OP_CAS,
-  OP_PERSIST,
-  OP_SESSION,
-  OP_SEQ,
-  OP_FENCE,
-  FLAG_MORE,
-  FLAG_TTL,
-  putOperation,
-  putPadding,
-} from './operation';
-import { MAX_PERSISTS, MAX_SESSIONS, OP_CLOSE } from '../apply/validate';
+import { putOperation, putPadding } from './operation';
+import { Op, OpFlag } from '../format';
+import { MAX_PERSISTS, MAX_SESSIONS } from '../apply/validate';
 import { putWord } from './input/words';
 import { Word } from './input/word';
 import { ownChannel } from '../memory/fronts';
@@ -76,7 +64,7 @@ export function operationsAt(c: Connection): usize {
 }
 
 function putSequence(c: Connection): usize {
-  const at = putOperation(entryAt(), OP_SEQ, front.seqFlags, 8, 16);
+  const at = putOperation(entryAt(), Op.SEQ, front.seqFlags, 8, 16);
   store<u64>(at, c.session);
   store<u64>(at, front.seq, 8);
   store<u64>(at, front.seqFrom, 16);
@@ -108,16 +96,16 @@ export function commandDone(c: Connection, end: usize): void {
   ownChannel().commands++;
   store<u32>(listReserve(openRequests(), 4), connSlot(c) | (COMMAND << 16));
   listAdvance(openRequests(), 4);
-  connJoined(c, IS_WRITING);
+  connJoined(c, Flag.WRITING);
   front.encoded++;
 }
 
 /** SET key value; `ttl` counts only with the flag TTL. */
 export function encodeSet(c: Connection, flags: u32, key: Word, value: Word, ttl: u64): void {
-  let at = putOperation(operationsAt(c), OP_SET, flags, key.length, value.length);
+  let at = putOperation(operationsAt(c), Op.SET, flags, key.length, value.length);
   at = putWord(at, key);
   at = putPadding(putWord(at, value));
-  if ((flags & FLAG_TTL) != 0) {
+  if ((flags & OpFlag.TTL) != 0) {
     store<u64>(at, ttl);
     at += 8;
   }
@@ -127,7 +115,7 @@ export function encodeSet(c: Connection, flags: u32, key: Word, value: Word, ttl
 /** PERSIST key. */
 export function encodePersist(c: Connection, key: Word): void {
   ownChannel().persists++;
-  commandDone(c, putPadding(putWord(putOperation(operationsAt(c), OP_PERSIST, 0, key.length, 0), key)));
+  commandDone(c, putPadding(putWord(putOperation(operationsAt(c), Op.PERSIST, 0, key.length, 0), key)));
 }
 
 /** Whether the open entry holds as many PERSISTs as an entry may. */
@@ -137,7 +125,7 @@ export function persistsFull(): bool {
 
 /** INCR key by. */
 export function encodeIncr(c: Connection, key: Word, by: i64): void {
-  const at = putWord(putOperation(operationsAt(c), OP_INCR, 0, key.length, 8), key);
+  const at = putWord(putOperation(operationsAt(c), Op.INCR, 0, key.length, 8), key);
   store<i64>(at, by);
   commandDone(c, putPadding(at + 8));
 }
@@ -145,7 +133,7 @@ export function encodeIncr(c: Connection, key: Word, by: i64): void {
 /** CAS key expected new. */
 export function encodeCas(c: Connection, key: Word, expected: Word, value: Word): void {
   const bytes = 4 + expected.length + value.length;
-  let at = putWord(putOperation(operationsAt(c), OP_CAS, 0, key.length, bytes), key);
+  let at = putWord(putOperation(operationsAt(c), Op.CAS, 0, key.length, bytes), key);
   store<u32>(at, expected.length);
   at = putWord(at + 4, expected);
   at = putWord(at, value);
@@ -154,7 +142,7 @@ export function encodeCas(c: Connection, key: Word, expected: Word, value: Word)
 
 /** Resumes the session `number`, or registers one (0) for `owner` (0: none). At least one of them is 0. */
 export function encodeSession(c: Connection, number: u64, owner: u64): void {
-  let at = putOperation(entryAt(), OP_SESSION, 0, number == 0 ? 0 : 8, owner == 0 ? 0 : 8);
+  let at = putOperation(entryAt(), Op.SESSION, 0, number == 0 ? 0 : 8, owner == 0 ? 0 : 8);
   if ((number | owner) != 0) {
     store<u64>(at, number | owner);
     at += 8;
@@ -165,7 +153,7 @@ export function encodeSession(c: Connection, number: u64, owner: u64): void {
 
 /** Ends the session `number`. */
 export function encodeClose(c: Connection, number: u64): void {
-  const at = putOperation(entryAt(), OP_SESSION, OP_CLOSE, 8, 0);
+  const at = putOperation(entryAt(), Op.SESSION, OpFlag.CLOSE, 8, 0);
   store<u64>(at, number);
   ownChannel().sessions++;
   commandDone(c, at + 8);
@@ -173,10 +161,10 @@ export function encodeClose(c: Connection, number: u64): void {
 
 /** FENCE: uses up the line's sequence in place of a COMMIT that did not happen. */
 export function encodeFence(c: Connection): void {
-  commandDone(c, putOperation(operationsAt(c), OP_FENCE, 0, 0, 0));
+  commandDone(c, putOperation(operationsAt(c), Op.FENCE, 0, 0, 0));
 }
 
 /** Writes one key of a DEL at `at`. Returns the address after it. */
 export function encodeDelKey(at: usize, key: Word, more: bool): usize {
-  return putPadding(putWord(putOperation(at, OP_DEL, more ? FLAG_MORE : 0, key.length, 0), key));
+  return putPadding(putWord(putOperation(at, Op.DEL, more ? OpFlag.MORE : 0, key.length, 0), key));
 }

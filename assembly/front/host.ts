@@ -12,31 +12,7 @@ import { answerApplied, draftOutcomes } from './answer';
 import { dropWatcher, endAllWaits, failParked, judgePollAgain, noticeChanges, pollsInit } from './changes/waits';
 import { dropDeferred, failAllDeferred, joinQueue } from './reads/deferred';
 import {
-  CAUSE_CONTROL,
-  CAUSE_IDLE,
-  CAUSE_NONE,
-  CAUSE_PAUSE,
-  CAUSE_WINDOW,
-  conn,
-  connAnswered,
-  connOverWindow,
-  connRetire,
-  connReuse,
-  connWake,
-  connWakeWaiting,
-  heldDrop,
-  IS_ABORTED,
-  IS_DEFERRED,
-  IS_BARRIER,
-  IS_CLOSED,
-  IS_CONTROL,
-  IS_GUARDED,
-  IS_MULTI,
-  IS_OPEN,
-  IS_PAUSED,
-  IS_RESP,
-  IS_RESP3,
-  IS_SUBSCRIBER,
+  Cause, conn, connAnswered, connOverWindow, connRetire, connReuse, connWake, connWakeWaiting, Flag, heldDrop,
 } from './conn';
 import { FAIL_CONNECTION, front } from './front';
 import { leaveGate } from './txn/gates';
@@ -50,7 +26,7 @@ import { redisNamesInit } from './redis/names';
 import { dropTransforms } from './redis/transforms';
 import { textsInit } from './text';
 import { txnCount, txnDrop, txnRevoke, rollBackIdle } from './txn/txn';
-import { ERROR_STOPPING } from '../apply/errors';
+import { Err } from '../apply/errors';
 import { FOR_CALLER } from '../apply/outcomes';
 import { PAYLOAD_HEADER } from '../apply/apply';
 import { refusal } from '../apply/seal';
@@ -59,8 +35,8 @@ import { check } from '../memory/memory';
 import { ownChannel } from '../memory/fronts';
 
 /** The bits in a connection's flags that show whether its client is connected: open, and not closed. */
-export const CONN_ALIVE_MASK: u32 = IS_OPEN | IS_CLOSED;
-export const CONN_ALIVE: u32 = IS_OPEN;
+export const CONN_ALIVE_MASK: u32 = Flag.OPEN | Flag.CLOSED;
+export const CONN_ALIVE: u32 = Flag.OPEN;
 
 /** Call this once, after copying the text blob to TEXT_BASE. */
 export function frontInit(): void {
@@ -82,14 +58,14 @@ export function letGo(): void {
 /** Ends a connection whose client has disconnected. Discards its input, transaction and deferred reads. */
 export function connClose(slot: u32): void {
   const c = conn(slot);
-  check((c.flags & (IS_OPEN | IS_CLOSED)) == IS_OPEN, FAIL_CONNECTION);
-  c.flags |= IS_CLOSED;
-  c.flags &= ~IS_CONTROL;
-  c.cause = <u16>CAUSE_NONE;
+  check((c.flags & (Flag.OPEN | Flag.CLOSED)) == Flag.OPEN, FAIL_CONNECTION);
+  c.flags |= Flag.CLOSED;
+  c.flags &= ~Flag.CONTROL;
+  c.cause = <u16>Cause.NONE;
   heldDrop(c);
   if (c.txn != null) txnDrop(c);
   leaveGate(c);
-  if ((c.flags & IS_RESP) != 0) {
+  if ((c.flags & Flag.RESP) != 0) {
     endMulti(c);
     dropTransforms(c);
   }
@@ -103,9 +79,9 @@ export function connClose(slot: u32): void {
  * subscriptions, among whose messages a client of version 2 could not find its replies.
  */
 export function speak(slot: u32, version: u32, subscribes: u32): void {
-  conn(slot).flags &= ~(IS_RESP3 | IS_SUBSCRIBER);
-  if (version == 3) conn(slot).flags |= IS_RESP3;
-  else if (subscribes != 0) conn(slot).flags |= IS_SUBSCRIBER;
+  conn(slot).flags &= ~(Flag.RESP3 | Flag.SUBSCRIBER);
+  if (version == 3) conn(slot).flags |= Flag.RESP3;
+  else if (subscribes != 0) conn(slot).flags |= Flag.SUBSCRIBER;
 }
 
 /**
@@ -114,9 +90,9 @@ export function speak(slot: u32, version: u32, subscribes: u32): void {
  */
 export function guard(slot: u32, isGuarded: u32): void {
   const c = conn(slot);
-  c.flags &= ~IS_GUARDED;
-  if (isGuarded != 0) c.flags |= IS_GUARDED;
-  if ((c.flags & IS_MULTI) != 0) c.flags |= IS_ABORTED;
+  c.flags &= ~Flag.GUARDED;
+  if (isGuarded != 0) c.flags |= Flag.GUARDED;
+  if ((c.flags & Flag.MULTI) != 0) c.flags |= Flag.ABORTED;
   txnRevoke(c);
   judgePollAgain(slot);
 }
@@ -124,20 +100,20 @@ export function guard(slot: u32, isGuarded: u32): void {
 /** Stops (`on`) or resumes replies to a client, when its socket is full or has drained. */
 export function connPause(slot: u32, on: bool): void {
   const c = conn(slot);
-  if ((c.flags & (IS_OPEN | IS_CLOSED)) != IS_OPEN) return;
+  if ((c.flags & (Flag.OPEN | Flag.CLOSED)) != Flag.OPEN) return;
   if (on) {
-    c.flags |= IS_PAUSED;
+    c.flags |= Flag.PAUSED;
     return;
   }
-  c.flags &= ~IS_PAUSED;
+  c.flags &= ~Flag.PAUSED;
   // The client did not read, so the time of the pause does not count as waiting time.
   c.since = 0;
-  if ((c.flags & IS_DEFERRED) != 0) joinQueue(c);
-  if (c.cause != CAUSE_PAUSE) return;
+  if ((c.flags & Flag.DEFERRED) != 0) joinQueue(c);
+  if (c.cause != Cause.PAUSE) return;
   // Other causes may remain besides the pause. The connection becomes ready only when none does.
-  if ((c.flags & IS_CONTROL) != 0) c.cause = <u16>CAUSE_CONTROL;
-  else if ((c.flags & IS_BARRIER) != 0) c.cause = <u16>CAUSE_IDLE;
-  else if (connOverWindow(c)) c.cause = <u16>CAUSE_WINDOW;
+  if ((c.flags & Flag.CONTROL) != 0) c.cause = <u16>Cause.CONTROL;
+  else if ((c.flags & Flag.BARRIER) != 0) c.cause = <u16>Cause.IDLE;
+  else if (connOverWindow(c)) c.cause = <u16>Cause.WINDOW;
   else connWake(c);
 }
 
@@ -196,8 +172,8 @@ export function refuseStaleReads(on: u32): void {
 export function giveUpReads(why: u32): void {
   // Deferred reads wait for their client, not for the cluster. So only a stopping node gives them up.
   if (why == 2) {
-    failAllDeferred(ERROR_STOPPING);
-    failParked(ERROR_STOPPING);
+    failAllDeferred(Err.STOPPING);
+    failParked(Err.STOPPING);
   }
   failReads(refusal(why));
 }

@@ -1,11 +1,9 @@
 /**
  * Asks the host whether the user of a connection may carry out a command (src/protocol/permissions.ts). Only
- * connections with IS_GUARDED ask. Unrestricted users skip permission checks.
+ * connections with Flag.GUARDED ask. Unrestricted users skip permission checks.
  */
-import { Connection, connSlot, IS_GUARDED } from './conn';
-import {
-  CMD_MGET, MSG_MAY_NOT_LIST, MSG_MAY_NOT_RUN, MSG_MAY_NOT_USE_CHANNEL, MSG_MAY_NOT_USE_KEY, MSG_NOT_LOGGED_IN,
-} from './messages';
+import { Connection, connSlot, Flag } from './conn';
+import { Cmd, Msg } from './messages';
 import { constant, constantWord } from './place';
 import { word, wordCount } from './input/words';
 import { Word } from './input/word';
@@ -28,18 +26,18 @@ const NOT_LISTING: u32 = 5;
  * place for RESP.
  */
 export function refusalOf(c: Connection, command: u32): u32 {
-  return (c.flags & IS_GUARDED) == 0 ? 0 : judge(connSlot(c), command, word(0), wordCount());
+  return (c.flags & Flag.GUARDED) == 0 ? 0 : judge(connSlot(c), command, word(0), wordCount());
 }
 
 /** Whether the user may read all keys that begin with one of the words after the first. It may if it may read these. */
 export function mayReadAll(c: Connection, words: Word, count: u32): bool {
-  return (c.flags & IS_GUARDED) == 0 || judge(connSlot(c), CMD_MGET, words, count) == 0;
+  return (c.flags & Flag.GUARDED) == 0 || judge(connSlot(c), Cmd.MGET, words, count) == 0;
 }
 
 /** Replies why the command is refused. Returns a cause, as the functions of commands.ts do. */
 export function refuseFor(c: Connection, refusal: u32, name: usize, length: u32): u32 {
-  if (refusal == NOT_COMMAND) return constantWord(c, MSG_MAY_NOT_RUN, name, length);
-  if (refusal == NOT_LOGGED_IN) return constant(c, MSG_NOT_LOGGED_IN);
-  if (refusal == NOT_LISTING) return constant(c, MSG_MAY_NOT_LIST);
-  return constant(c, refusal == NOT_KEY ? MSG_MAY_NOT_USE_KEY : MSG_MAY_NOT_USE_CHANNEL);
+  if (refusal == NOT_COMMAND) return constantWord(c, Msg.MAY_NOT_RUN, name, length);
+  if (refusal == NOT_LOGGED_IN) return constant(c, Msg.NOT_LOGGED_IN);
+  if (refusal == NOT_LISTING) return constant(c, Msg.MAY_NOT_LIST);
+  return constant(c, refusal == NOT_KEY ? Msg.MAY_NOT_USE_KEY : Msg.MAY_NOT_USE_CHANNEL);
 }

@@ -1,33 +1,16 @@
 /**
  * Decides where a command of a connection goes: it gets its reply at once, or it joins the gathering reads or the open
- * entry (src/store/store.ts, "Connections"). The functions that return a cause return CAUSE_NONE when that is done, and
+ * entry (src/store/store.ts, "Connections"). The functions that return a cause return Cause.NONE when that is done, and
  * otherwise the cause for which the command must wait. In the second case nothing has changed.
  */
 import { replyNow } from './answer';
-import {
-  CAUSE_AGAIN,
-  CAUSE_ENTRY,
-  CAUSE_IDLE,
-  CAUSE_LATE,
-  CAUSE_NONE,
-  CAUSE_READS,
-  Connection,
-  connIdle,
-  connJoined,
-  connLate,
-  connSince,
-  connSlot,
-  IS_READING,
-  IS_RESP,
-  IS_WATCHING,
-  IS_WRITING,
-} from './conn';
+import { Cause, Connection, connIdle, connJoined, connLate, connSince, connSlot, Flag } from './conn';
 import { reserveCommand, entryFull, sessionsFull } from './encode';
 import { front, openRequests } from './front';
 import { pad4 } from '../memory/memory';
 import { BYTES, putBytesAt, putDone, putError, putErrorNumber, putErrorWord, putTextAt } from '../apply/outcomes';
 import { listBytes, listReserve, listAdvance } from './lists';
-import { MSG_OLD_VERSION } from './messages';
+import { Msg } from './messages';
 import { transformFits, assignCurrentTransform } from './redis/transforms';
 import { ANSWERED, BEGIN, MAX_REQUESTS, showsTime } from '../apply/requests';
 import { versionInForce } from '../apply/apply';
@@ -45,29 +28,29 @@ const MAX_REPLIES: u32 = 4 << 20;
 
 /** The cause for which a read cannot become a request now. */
 export function readCause(c: Connection): u32 {
-  return connLate(c) ? CAUSE_LATE : requestCause(c);
+  return connLate(c) ? Cause.LATE : requestCause(c);
 }
 
 /** The cause for which a read or a constant reply cannot become a request now. */
 function requestCause(c: Connection): u32 {
-  if ((c.flags & IS_WRITING) == 0) return listBytes(front.gatheringHolder) >= MAX_REQUESTS ? CAUSE_READS : CAUSE_NONE;
-  if ((c.flags & IS_WATCHING) != 0) return CAUSE_IDLE;
-  if (ownChannel().commands == 0 || front.openReplies >= MAX_REPLIES) return CAUSE_IDLE;
-  return listBytes(openRequests()) >= MAX_REQUESTS ? CAUSE_ENTRY : CAUSE_NONE;
+  if ((c.flags & Flag.WRITING) == 0) return listBytes(front.gatheringHolder) >= MAX_REQUESTS ? Cause.READS : Cause.NONE;
+  if ((c.flags & Flag.WATCHING) != 0) return Cause.IDLE;
+  if (ownChannel().commands == 0 || front.openReplies >= MAX_REPLIES) return Cause.IDLE;
+  return listBytes(openRequests()) >= MAX_REQUESTS ? Cause.ENTRY : Cause.NONE;
 }
 
 /** The cause for which a write cannot join the open entry now. */
 export function writeCause(c: Connection): u32 {
-  if (connLate(c)) return CAUSE_LATE;
-  if ((c.flags & IS_READING) != 0) return CAUSE_IDLE;
-  if (entryFull() || (front.seq != 0 && sessionsFull())) return CAUSE_ENTRY;
-  return reserveCommand() ? CAUSE_NONE : CAUSE_AGAIN;
+  if (connLate(c)) return Cause.LATE;
+  if ((c.flags & Flag.READING) != 0) return Cause.IDLE;
+  if (entryFull() || (front.seq != 0 && sessionsFull())) return Cause.ENTRY;
+  return reserveCommand() ? Cause.NONE : Cause.AGAIN;
 }
 
 /** The cause for which a command must wait that depends on the version: a node that starts has applied an old one. */
 export function versionCause(c: Connection): u32 {
-  if (front.catchingUp == 0) return CAUSE_NONE;
-  return connLate(c) ? CAUSE_LATE : CAUSE_ENTRY;
+  if (front.catchingUp == 0) return Cause.NONE;
+  return connLate(c) ? Cause.LATE : Cause.ENTRY;
 }
 
 /** Whether every member knows ATOMIC, guards of COMMITs, ordered sequences and the closing of sessions. */
@@ -78,21 +61,21 @@ export function atomicInForce(): bool {
 /** Refuses a command that needs a later version than the one in force, or lets it wait. Returns a cause. */
 export function refuseOldVersion(c: Connection): u32 {
   const cause = versionCause(c);
-  return cause != CAUSE_NONE ? cause : constant(c, MSG_OLD_VERSION);
+  return cause != Cause.NONE ? cause : constant(c, Msg.OLD_VERSION);
 }
 
-/** Whether the store accepts only writes that delete, and refuses all others with ERROR_DISK_FULL. */
+/** Whether the store accepts only writes that delete, and refuses all others with Err.DISK_FULL. */
 export function deletionsOnly(): bool {
   return front.deletionsOnly != 0;
 }
 
 /**
  * Appends a request of `bytes` bytes to the open entry or to the gathering reads, depending on the state of the
- * connection. `readCause` must have returned CAUSE_NONE. Returns the request's address; 0 when memory is exhausted.
+ * connection. `readCause` must have returned Cause.NONE. Returns the request's address; 0 when memory is exhausted.
  */
 export function joinRequest(c: Connection, kind: u32, bytes: u32): usize {
-  const writing = (c.flags & IS_WRITING) != 0;
-  const hasTransform = (c.flags & IS_RESP) != 0 && kind != ANSWERED;
+  const writing = (c.flags & Flag.WRITING) != 0;
+  const hasTransform = (c.flags & Flag.RESP) != 0 && kind != ANSWERED;
   if (hasTransform && !transformFits(c)) return 0;
   const holder = writing ? openRequests() : front.gatheringHolder;
   const request = listReserve(holder, bytes);
@@ -108,7 +91,7 @@ export function joinRequest(c: Connection, kind: u32, bytes: u32): usize {
   }
   store<u32>(request, connSlot(c) | (kind << 16));
   if (hasTransform) assignCurrentTransform(c);
-  connJoined(c, writing ? IS_WRITING : IS_READING);
+  connJoined(c, writing ? Flag.WRITING : Flag.READING);
   return request;
 }
 
@@ -122,13 +105,13 @@ function constantLocal(c: Connection): u32 {
   if (isQueueing()) return queueLocalReply(c, localReplyBytes());
   if (connIdle(c)) return replyNow(c);
   const cause = requestCause(c);
-  if (cause != CAUSE_NONE) return cause;
+  if (cause != Cause.NONE) return cause;
   const bytes = localReplyBytes();
   const request = joinRequest(c, ANSWERED, 8 + bytes);
-  if (request == 0) return CAUSE_AGAIN;
+  if (request == 0) return Cause.AGAIN;
   store<u32>(request, bytes, 4);
   memory.copy(request + 8, OWN + F_LOCAL_REPLY_BYTES, bytes);
-  return CAUSE_NONE;
+  return Cause.NONE;
 }
 
 /** Replies with bytes that are valid only now. */
@@ -138,15 +121,15 @@ export function constantBytes(c: Connection, p: usize, length: u32): u32 {
     return replyNow(c);
   }
   const cause = requestCause(c);
-  if (cause != CAUSE_NONE) return cause;
+  if (cause != Cause.NONE) return cause;
   const bytes = 8 + pad4(length);
   const request = joinRequest(c, ANSWERED, 8 + bytes);
-  if (request == 0) return CAUSE_AGAIN;
+  if (request == 0) return Cause.AGAIN;
   store<u32>(request, bytes, 4);
   store<u32>(request, BYTES << 16, 8);
   store<u32>(request, length, 12);
   memory.copy(request + 16, p, length);
-  return CAUSE_NONE;
+  return Cause.NONE;
 }
 
 export function constantDone(c: Connection): u32 {

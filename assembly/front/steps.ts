@@ -3,22 +3,20 @@
  * members know them, that is from a version of the log on.
  */
 import { errorWord, isIfeq, isNumber, keyError, numberIn, tooLong, twoLetters, valueError } from './input/arguments';
-import { CAUSE_ENTRY, CAUSE_NONE, Connection } from './conn';
+import { Cause, Connection } from './conn';
 import { commandDone, operationsAt } from './encode';
 import { front } from './front';
-import { MSG_DELEX_OPTION, MSG_EXPIRE_CONDITION, MSG_EXPIRE_TIME } from './messages';
+import { Msg } from './messages';
 import { putPadding } from './operation';
 import { constant, deletionsOnly, refuseOldVersion, writeCause } from './place';
 import { publishedLength } from './reads/published';
 import { inTransaction, txnDeleteIf, txnExpire } from './txn/transact';
 import { word, wordCount } from './input/words';
 import { versionInForce } from '../apply/apply';
-import { ERROR_DISK_FULL } from '../apply/errors';
-import {
-  DELETE, GIVE_COUNT, IF_EARLIER, IF_EQUAL, IF_LATER, IF_SET, IF_SET_EARLIER, IF_UNSET, LIFETIME, STEP_TIME,
-} from '../apply/operations/step-format';
+import { Err } from '../apply/errors';
+import { Condition, DeadlineCondition, DeadlineEffect, Effect, Op, OpFlag, Outcome } from '../format';
 import { MAX_EXPECTED } from '../apply/seal';
-import { CODE_STEP, HEAD, LARGEST_TTL, STEP_VERSION } from '../apply/validate';
+import { HEAD, LARGEST_TTL, STEP_VERSION } from '../apply/validate';
 import { Word } from './input/word';
 import { ownChannel } from '../memory/fronts';
 
@@ -56,13 +54,13 @@ export function encodeStep(
   ms: i64,
   conditions: u32 = 0,
 ): void {
-  const timed = effects >> 4 >= LIFETIME;
-  const condition = conditions | (old == null ? 0 : IF_EQUAL);
-  const flags = (gives << 4) | (timed ? STEP_TIME : 0);
+  const timed = effects >> 4 >= DeadlineEffect.LIFETIME;
+  const condition = conditions | (old == null ? 0 : Condition.EQUAL);
+  const flags = (gives << 4) | (timed ? OpFlag.TTL : 0);
   const keyLength = key.length;
   const oldLength = old == null ? 0 : 4 + old.length;
   let at = operationsAt(c);
-  store<u32>(at, CODE_STEP | (flags << 8) | (condition << 16) | (effects << 24));
+  store<u32>(at, Op.STEP | (flags << 8) | (condition << 16) | (effects << 24));
   store<u32>(at, keyLength, 4);
   store<u32>(at, oldLength + length, 8);
   memory.copy(at + HEAD, key.start, keyLength);
@@ -87,43 +85,44 @@ export function encodeStep(
 export function expireCommand(c: Connection, unit: i64): u32 {
   const key = word(1);
   const time = word(2);
-  if (!isNumber(time) || numberIn(time) > <i64>LARGEST_TTL / unit) return errorWord(c, MSG_EXPIRE_TIME, time);
+  if (!isNumber(time) || numberIn(time) > <i64>LARGEST_TTL / unit) return errorWord(c, Msg.EXPIRE_TIME, time);
   let condition: u32 = 0;
   for (let i: u32 = 3, n = wordCount(); i < n; i++) {
     condition = withOption(condition, word(i));
-    if (condition == 0) return errorWord(c, MSG_EXPIRE_CONDITION, word(i));
+    if (condition == 0) return errorWord(c, Msg.EXPIRE_CONDITION, word(i));
   }
   if (tooLong(key, front.maxKey)) return keyError(c, key);
   const ms = max(numberIn(time), 0) * unit;
   if (ms == 0 && condition == 0) return deleteIf(c, key, null);
   if (inTransaction(c)) return txnExpire(c, key, ms, condition);
   if (!stepsInForce()) return refuseOldVersion(c);
-  if (deletionsOnly()) return constant(c, ERROR_DISK_FULL);
+  if (deletionsOnly()) return constant(c, Err.DISK_FULL);
   const cause = writeCause(c);
-  if (cause != CAUSE_NONE) return cause;
-  if (!reserveCarried(c, publishedLength(key.start, key.length))) return CAUSE_ENTRY;
-  encodeStep(c, GIVE_COUNT, LIFETIME << 4, key, null, 0, 0, ms, condition << 4);
-  return CAUSE_NONE;
+  if (cause != Cause.NONE) return cause;
+  if (!reserveCarried(c, publishedLength(key.start, key.length))) return Cause.ENTRY;
+  encodeStep(c, Outcome.COUNT, DeadlineEffect.LIFETIME << 4, key, null, 0, 0, ms, condition << 4);
+  return Cause.NONE;
 }
 
 /** The condition on the deadline after one more option of EXPIRE; 0 if the word is none, or does not go with it. */
 function withOption(before: u32, w: Word): u32 {
   const option = twoLetters(w);
   let added: u32 = 0;
-  if (option == ascii('NX')) added = IF_UNSET;
-  else if (option == ascii('XX')) added = IF_SET;
-  else if (option == ascii('GT')) added = IF_LATER;
-  else if (option == ascii('LT')) added = IF_EARLIER;
+  if (option == ascii('NX')) added = DeadlineCondition.UNSET;
+  else if (option == ascii('XX')) added = DeadlineCondition.SET;
+  else if (option == ascii('GT')) added = DeadlineCondition.LATER;
+  else if (option == ascii('LT')) added = DeadlineCondition.EARLIER;
   if (before == 0) return added;
-  const besideXx = before == IF_SET ? added : added == IF_SET ? before : 0;
-  return besideXx == IF_LATER ? IF_LATER : besideXx == IF_EARLIER ? IF_SET_EARLIER : 0;
+  const besideXx = before == DeadlineCondition.SET ? added : added == DeadlineCondition.SET ? before : 0;
+  return besideXx == DeadlineCondition.LATER ? DeadlineCondition.LATER
+    : besideXx == DeadlineCondition.EARLIER ? DeadlineCondition.SET_EARLIER : 0;
 }
 
 /** DELEX key, DELEX key IFEQ value. */
 export function delexCommand(c: Connection): u32 {
   const key = word(1);
   const old: Word | null = wordCount() == 4 ? word(3) : null;
-  if (wordCount() > 2 && (old == null || !isIfeq(word(2)))) return errorWord(c, MSG_DELEX_OPTION, word(2));
+  if (wordCount() > 2 && (old == null || !isIfeq(word(2)))) return errorWord(c, Msg.DELEX_OPTION, word(2));
   if (tooLong(key, front.maxKey)) return keyError(c, key);
   if (old != null && tooLong(old, front.maxValue)) return valueError(c, old);
   return deleteIf(c, key, old);
@@ -134,6 +133,6 @@ function deleteIf(c: Connection, key: Word, old: Word | null): u32 {
   if (inTransaction(c)) return txnDeleteIf(c, key, old);
   if (!stepsInForce()) return refuseOldVersion(c);
   const cause = writeCause(c);
-  if (cause == CAUSE_NONE) encodeStep(c, GIVE_COUNT, DELETE, key, old, 0, 0, 0);
+  if (cause == Cause.NONE) encodeStep(c, Outcome.COUNT, Effect.DELETE, key, old, 0, 0, 0);
   return cause;
 }

@@ -1,11 +1,11 @@
 /**
- * The codes, flags and sizes of the operations in a data entry (docs/formats.md, "Operation" and "Steps"). TypeScript
- * has them only here, for the twin, the executor and the benchmarks. Beside this file are the other encodings that
- * several parts share: Latin-1 texts, quoted bytes, and the state hash.
+ * The codes, flags and sizes of the operations in a data entry (docs/formats.md, "Operation" and "Steps"). The build
+ * generates the kernel's codes and flags from this file (scripts/numbers.mjs), which therefore imports nothing. Beside
+ * it are the other encodings that several parts share: Latin-1 texts, quoted bytes, and the state hash.
  *
  * Invariant: released logs hold these numbers, so none of them changes. A new one needs a new data version.
  *
- * Caveat: the kernel has its own constants. The differential tests feed both stores the same entries.
+ * Caveat: the kernel has its own sizes and limits. test/kernel/layout.test.ts compares them with these.
  */
 
 /** Rounds up to a multiple of 4. It does not overflow, so a length need not be validated first. */
@@ -36,7 +36,8 @@ export const Op = {
 /**
  * `ttl`: a time follows the SET or the STEP. `keep`: the SET keeps the deadline of the record that it replaces. `list`:
  * the COMMIT holds steps. `atomic`: it holds one, and replies as ATOMIC does. `guard`: it begins with a condition.
- * `keepType`: a SET in a COMMIT keeps the type of that record. `ordered` belongs to a SEQ, and `close` to a SESSION.
+ * `keepType`: a SET in a COMMIT keeps the type of that record. `ordered`: the sequence before the SEQ must be decided.
+ * `close`: the SESSION ends its session.
  */
 export const OpFlag = {
   nx: 1,
@@ -60,7 +61,10 @@ export const MAX_SESSIONS = 1_024;
 /** Bytes of an operation's head, and of a check's. */
 export const HEAD_BYTES = 12;
 
-/** Codes of a STEP's conditions, effects and outcomes. */
+/**
+ * Codes of a STEP's conditions, effects and outcomes. `wipe` deletes all users' keys. `stamp` puts the revision of the
+ * write as decimal digits, followed by the data.
+ */
 export const Condition = { none: 0, absent: 1, present: 2, equal: 3, different: 4, revision: 5 } as const;
 export const DeadlineCondition = { none: 0, unset: 1, set: 2, later: 3, earlier: 4, setEarlier: 5 } as const;
 export const Effect = { keep: 0, put: 1, delete: 2, add: 3, splice: 4, wipe: 5, stamp: 6 } as const;

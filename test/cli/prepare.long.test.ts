@@ -34,7 +34,7 @@ import { appendFileSync, mkdirSync, writeFileSync } from 'node:fs';
 const targets = process.argv.slice(2);
 appendFileSync('runs', targets + '\\n');
 mkdirSync('build/numbers', { recursive: true });
-for (const name of ['errors', 'line', 'resp']) writeFileSync('build/numbers/' + name + '.ts', 'made');
+for (const name of ['errors', 'format', 'line', 'resp']) writeFileSync('build/numbers/' + name + '.ts', 'made');
 for (const name of targets) for (const ending of ['.wasm', '.wat']) writeFileSync('build/' + name + ending, 'made');
 `;
 

@@ -1,6 +1,7 @@
 /** The address map against the constants that the code uses, and each structure against the size of its region. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
+import * as format from '../../src/format/format.js';
 import { loadKernel } from '../../src/kernel/kernel.js';
 
 const assembly = new URL('../../assembly/', import.meta.url);
@@ -55,6 +56,21 @@ describe('a structure', () => {
     expect(sizeOf('ReaderSlot')).toBeLessThanOrEqual(constant('READER_RECORDS'));
     expect(sizeOf('RequestList')).toBeLessThanOrEqual(constant('LIST_HEADER'));
   });
+});
+
+test.each([
+  ['HEADER', format.HEADER_BYTES],
+  ['HEADROOM', format.HEADER_BYTES],
+  ['PAYLOAD_HEADER', format.ORIGIN_BYTES],
+  ['HEAD', format.HEAD_BYTES],
+  ['STEP_DATA', format.HEAD_BYTES],
+  ['TTL_BYTES', format.TTL_BYTES],
+  ['LARGEST_TTL', format.MAX_TTL_MS],
+  ['MAX_PERSISTS', format.MAX_PERSISTS],
+  ['MAX_SESSIONS', format.MAX_SESSIONS],
+])('%s is what src/format says', (name, expected) => {
+  // `constant` would cut a u64 to 32 bits.
+  expect(Number((kernel.exports[name] as unknown as { value: number | bigint }).value)).toBe(expected);
 });
 
 describe('the address map', () => {

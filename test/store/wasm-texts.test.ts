@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
+import { Condition, DeadlineCondition, DeadlineEffect, Effect, Op, OpFlag, Outcome } from '../../src/format/format.js';
 import { commands, messageNames, messages, usageError } from '../../src/protocol/commands.js';
 import { helpLines } from '../../src/protocol/line-commands.js';
 import { redisCommands } from '../../src/protocol/redis-commands.js';
@@ -20,6 +21,13 @@ function constantsOf(file: string, prefix: string): Map<string, number> {
   const source = readFileSync(new URL(`../../${file}`, import.meta.url), 'utf8');
   const pattern = new RegExp(`^export const ${prefix}_(\\w+): u32 = (\\d+);$`, 'gm');
   return new Map([...source.matchAll(pattern)].map((match) => [match[1]!, Number(match[2])]));
+}
+
+/** The constants of a namespace that the build generates. */
+function generated(module: string, namespace: string): [string, number][] {
+  const source = readFileSync(new URL(`../../build/numbers/${module}.ts`, import.meta.url), 'utf8');
+  const body = new RegExp(`^export namespace ${namespace} \\{([^}]+)\\}`, 'm').exec(source)![1]!;
+  return [...body.matchAll(/export const (\w+): u32 = (\d+);/g)].map((match) => [match[1]!, Number(match[2])]);
 }
 
 function constantCase(name: string): string {
@@ -60,21 +68,29 @@ describe('the text blob', () => {
 describe('constants of the kernel', () => {
   test('the numbers of messages are the order of the table', () => {
     const expected = messageNames.map((name, i) => [constantCase(name), i]);
-    expect([...constantsOf('build/numbers/line.ts', 'MSG')]).toEqual(expected);
-    expect(expected).toEqual(expect.arrayContaining([...constantsOf('build/numbers/errors.ts', 'ERROR')]));
+    expect(generated('line', 'Msg')).toEqual(expected);
+    expect(expected).toEqual(expect.arrayContaining(generated('errors', 'Err')));
   });
 
   test('the codes of commands are those of the table', () => {
-    expect([...constantsOf('build/numbers/line.ts', 'CMD')]).toEqual(commands.map(({ name, code }) => [name, code]));
+    expect(generated('line', 'Cmd')).toEqual(commands.map(({ name, code }) => [name, code]));
   });
 
   test('the numbers and codes of RESP are those of its tables', () => {
     const numbers = respMessageNames.map((name, i) => [constantCase(name), FIRST_RESP_MESSAGE + i]);
-    expect([...constantsOf('build/numbers/resp.ts', 'MSG')]).toEqual(numbers);
+    expect(generated('resp', 'RespMsg')).toEqual(numbers);
     const ofKernel = redisCommands.filter(({ code }) => code !== 0);
     const codes = ofKernel.map(({ name, code }) => [name.toUpperCase(), code]);
-    expect([...constantsOf('build/numbers/resp.ts', 'DO')]).toEqual(codes);
+    expect(generated('resp', 'RespCmd')).toEqual(codes);
     expect(ofKernel.map(({ code }) => code)).toEqual(ofKernel.map((_, i) => i + 1));
+  });
+
+  test('the codes and flags of operations are those of the format', () => {
+    const tables = { Op, OpFlag, Condition, DeadlineCondition, Effect, DeadlineEffect, Outcome };
+    for (const [namespace, table] of Object.entries(tables)) {
+      const expected = Object.entries(table).map(([name, code]) => [constantCase(name), code]);
+      expect(generated('format', namespace), namespace).toEqual(expected);
+    }
   });
 
   test('the numbers of events that concern a connection are those of the store', async () => {

@@ -19,10 +19,7 @@
  *   most LONG_LINES_BYTES together. That bounds the size of a record.
  * - The record of a session always has a deadline, SESSION_MS of log time after its last write.
  */
-import {
-  ERROR_CONFLICT, ERROR_FENCED, ERROR_NOT_INTEGER, ERROR_OUT_OF_MEMORY, ERROR_OVERFLOW, ERROR_REPLY_LOST,
-  ERROR_VALUE_GROWN, ERROR_VALUES_CARRIED, ERROR_WRONG_TYPE,
-} from '../errors';
+import { Err } from '../errors';
 import {
   putDone, putError, putErrorWord, putInteger, putLine, putNil, putNote, putWritten, SHOWN, UNMET,
 } from '../outcomes';
@@ -80,14 +77,14 @@ const SHORT_LINE: u32 = 63;
 
 /** The code for an error; `length` is that of the key in a conflict. */
 export function errorAnswer(error: u32, length: u32): u32 {
-  if (error == ERROR_NOT_INTEGER) return ANSWER_NOT_INTEGER;
-  if (error == ERROR_OVERFLOW) return ANSWER_OVERFLOW;
-  if (error == ERROR_OUT_OF_MEMORY) return ANSWER_OUT_OF_MEMORY;
-  if (error == ERROR_FENCED) return ANSWER_FENCED;
-  if (error == ERROR_VALUE_GROWN) return ANSWER_VALUE_GROWN;
-  if (error == ERROR_VALUES_CARRIED) return ANSWER_VALUES_CARRIED;
-  if (error == ERROR_WRONG_TYPE) return ANSWER_WRONG_TYPE;
-  check(error == ERROR_CONFLICT, FAIL_SESSION);
+  if (error == Err.NOT_INTEGER) return ANSWER_NOT_INTEGER;
+  if (error == Err.OVERFLOW) return ANSWER_OVERFLOW;
+  if (error == Err.OUT_OF_MEMORY) return ANSWER_OUT_OF_MEMORY;
+  if (error == Err.FENCED) return ANSWER_FENCED;
+  if (error == Err.VALUE_GROWN) return ANSWER_VALUE_GROWN;
+  if (error == Err.VALUES_CARRIED) return ANSWER_VALUES_CARRIED;
+  if (error == Err.WRONG_TYPE) return ANSWER_WRONG_TYPE;
+  check(error == Err.CONFLICT, FAIL_SESSION);
   return length > SHOWN ? ANSWER_CONFLICT_LONG : ANSWER_CONFLICT;
 }
 
@@ -98,8 +95,8 @@ export function putAnswer(o: usize, to: u32, answer: u32): void {
   if (code == ANSWER_DONE) putDone(o, to);
   else if (code == ANSWER_NIL) putNil(o, to);
   else if (code == ANSWER_INTEGER) putInteger(o, to, load<i64>(data));
-  else if (code == ANSWER_CONFLICT) putErrorWord(o, to, ERROR_CONFLICT, data + 1, load<u8>(data));
-  else if (code == ANSWER_CONFLICT_LONG) putErrorWord(o, to, ERROR_CONFLICT, data, SHOWN + 1);
+  else if (code == ANSWER_CONFLICT) putErrorWord(o, to, Err.CONFLICT, data + 1, load<u8>(data));
+  else if (code == ANSWER_CONFLICT_LONG) putErrorWord(o, to, Err.CONFLICT, data, SHOWN + 1);
   else if (code == ANSWER_WRITTEN) putWritten(o, to, load<u64>(data), load<u32>(data, 8));
   else if (code == ANSWER_FAILED) putNote(o, to, UNMET, load<u64>(data));
   else if (code == ANSWER_LINE) putLine(o, to, data + 2, load<u16>(data));
@@ -108,13 +105,13 @@ export function putAnswer(o: usize, to: u32, answer: u32): void {
 
 /** The error that a code stands for, if it has no word. */
 function errorOf(code: u32): u32 {
-  if (code == ANSWER_NOT_INTEGER) return ERROR_NOT_INTEGER;
-  if (code == ANSWER_OVERFLOW) return ERROR_OVERFLOW;
-  if (code == ANSWER_OUT_OF_MEMORY) return ERROR_OUT_OF_MEMORY;
-  if (code == ANSWER_VALUE_GROWN) return ERROR_VALUE_GROWN;
-  if (code == ANSWER_WRONG_TYPE) return ERROR_WRONG_TYPE;
-  if (code == ANSWER_LOST) return ERROR_REPLY_LOST;
-  return code == ANSWER_VALUES_CARRIED ? ERROR_VALUES_CARRIED : ERROR_FENCED;
+  if (code == ANSWER_NOT_INTEGER) return Err.NOT_INTEGER;
+  if (code == ANSWER_OVERFLOW) return Err.OVERFLOW;
+  if (code == ANSWER_OUT_OF_MEMORY) return Err.OUT_OF_MEMORY;
+  if (code == ANSWER_VALUE_GROWN) return Err.VALUE_GROWN;
+  if (code == ANSWER_WRONG_TYPE) return Err.WRONG_TYPE;
+  if (code == ANSWER_LOST) return Err.REPLY_LOST;
+  return code == ANSWER_VALUES_CARRIED ? Err.VALUES_CARRIED : Err.FENCED;
 }
 
 function answerBytes(answer: u32): u32 {

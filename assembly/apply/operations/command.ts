@@ -5,7 +5,7 @@
 import {
   ANSWER_DONE, ANSWER_FAILED, ANSWER_INTEGER, ANSWER_NIL, ANSWER_WRITTEN, errorAnswer, putAnswer, recordAnswer,
 } from './answers';
-import { ERROR_CONFLICT } from '../errors';
+import { Err } from '../errors';
 import {
   FOR_CALLER, FOR_HOST, NO_SLOT, putBytes, putBytesAt, putDone, putError, putErrorNumber, putErrorWord, putInteger,
   putNil, putNote, putSessionNote, putWritten, UNMET,
@@ -133,8 +133,8 @@ export function endFailed(position: u32): void {
 
 /** Ends a COMMIT with a conflict on a key. */
 export function endConflict(key: u32, length: u32): void {
-  if (commandState.sequenced != 0) remember(errorAnswer(ERROR_CONFLICT, length), 0, key, length);
-  if (endCommand()) putErrorWord(commandState.stream, commandState.slot, ERROR_CONFLICT, key, length);
+  if (commandState.sequenced != 0) remember(errorAnswer(Err.CONFLICT, length), 0, key, length);
+  if (endCommand()) putErrorWord(commandState.stream, commandState.slot, Err.CONFLICT, key, length);
 }
 
 /** Ends a command that has no sequence with a copy of a value. */

@@ -11,14 +11,15 @@
 import {
   commandState, countChecks, endCommand, endConflict, endDone, endError, endFailed, endNil, endWritten,
 } from './command';
-import { ERROR_OUT_OF_MEMORY, ERROR_WRONG_TYPE } from '../errors';
+import { Err } from '../errors';
 import {
   firstFailed, GOES_ON, isWriting, keysDeleted, lastError, LIST_DONE, listBegin, listPlace, listSome,
 } from './list';
 import { compareRange, isRange, RANGE_FAILS, RANGE_HOLDS } from './range';
 import { committedKind, fits, freedBy, liveIn, recordIn, sizeOf, writeOperation } from './records';
 import { isWrongType, stepHolds } from './step';
-import { CODE_COMMIT, CODE_SET, HEAD, OP_ATOMIC, OP_GUARD, OP_KEEP_TYPE, OP_LIST, operationBytes } from '../validate';
+import { HEAD, operationBytes } from '../validate';
+import { Op, OpFlag } from '../../format';
 import { allocWindow, fillWindow, touchWindow, WINDOW, windowEntry, windowSlot } from './window';
 import { COMMIT_STATE } from '../../layout';
 import { pad4 } from '../../memory/memory';
@@ -102,7 +103,7 @@ export function commitSome(at: u32, budget: i32): i32 {
       startPass(WRITE_PASS, state.operations);
     } else {
       endCommit(at);
-      endError(ERROR_OUT_OF_MEMORY);
+      endError(Err.OUT_OF_MEMORY);
       return left - 1;
     }
     if (state.place > before) left -= <i32>((state.place - before) >> 10);
@@ -116,7 +117,7 @@ function commitBegin(at: u32): bool {
   state.end = at + HEAD + asOperation(at).valueLength;
   state.growth = 0;
   const body = at + HEAD;
-  const isGuarded = <u32>asOperation(at).flags == OP_GUARD;
+  const isGuarded = <u32>asOperation(at).flags == OpFlag.GUARD;
   startPass(CHECKS_PASS, isGuarded ? body + operationBytes(body) : body);
   if (!isGuarded) return true;
   const keyLen = asOperation(body).keyLength;
@@ -124,14 +125,14 @@ function commitBegin(at: u32): bool {
   const isWrong = isWrongType(body, record);
   if (!isWrong && stepHolds(body, record)) return true;
   endCommit(at);
-  if (isWrong) endError(ERROR_WRONG_TYPE);
+  if (isWrong) endError(Err.WRONG_TYPE);
   else endNil();
   return false;
 }
 
 /** Ends a COMMIT whose steps are carried out. A list of outcomes is written already. */
 function endSteps(at: u32): void {
-  if (<u32>asOperation(at).flags == OP_LIST) endCommand();
+  if (<u32>asOperation(at).flags == OpFlag.LIST) endCommand();
   else if (lastError() != 0) endError(lastError());
   else if (firstFailed() >= 0) endFailed(<u32>firstFailed());
   else endWritten(newest.revision, keysDeleted());
@@ -139,18 +140,18 @@ function endSteps(at: u32): void {
 
 /** Begins with the operations, which are at `place`. */
 function endChecks(at: u32, place: u32): void {
-  if (hasSteps(at)) listBegin(place, state.end, <u32>asOperation(at).flags == OP_LIST);
+  if (hasSteps(at)) listBegin(place, state.end, <u32>asOperation(at).flags == OpFlag.LIST);
   startPass(hasSteps(at) ? STEPS_PASS : SIZE_PASS, place);
 }
 
 function hasSteps(at: u32): bool {
-  return (<u32>asOperation(at).flags & (OP_LIST | OP_ATOMIC)) != 0;
+  return (<u32>asOperation(at).flags & (OpFlag.LIST | OpFlag.ATOMIC)) != 0;
 }
 
 /** The bytes of the steps that the next operation is about to judge; 0 unless it is such a COMMIT. */
 export function stepsAhead(): u32 {
   const at = commandState.place;
-  if (at == commandState.end || state.pass == STEPS_PASS || <u32>asOperation(at).code != CODE_COMMIT) return 0;
+  if (at == commandState.end || state.pass == STEPS_PASS || <u32>asOperation(at).code != Op.COMMIT) return 0;
   return hasSteps(at) ? asOperation(at).valueLength : 0;
 }
 
@@ -224,9 +225,9 @@ function measureWindow(at: u32): i32 {
     const keyLen = asOperation(p).keyLength;
     const data = keyLen + asOperation(p).valueLength;
     const slot = windowSlot(entry, p + HEAD, keyLen);
-    if (<u32>asOperation(p).code != CODE_SET) growth -= <i64>freedBy(liveIn(slot));
+    if (<u32>asOperation(p).code != Op.SET) growth -= <i64>freedBy(liveIn(slot));
     else {
-      const keepsHead = (<u32>asOperation(p).flags & OP_KEEP_TYPE) != 0;
+      const keepsHead = (<u32>asOperation(p).flags & OpFlag.KEEP_TYPE) != 0;
       growth += <i64>logicalSize(data) - <i64>(keepsHead ? sizeOf(recordIn(slot)) : freedBy(recordIn(slot)));
     }
     p += operationBytes(p);
@@ -248,7 +249,7 @@ function writeWindow(at: u32): i32 {
     const hash = entry.hash;
     growSome();
     const slot = windowSlot(entry, p + HEAD, asOperation(p).keyLength);
-    if (<u32>asOperation(p).code == CODE_SET) {
+    if (<u32>asOperation(p).code == Op.SET) {
       writeOperation(p, hash, slot, entry.block, committedKind(p, slot), revision);
     } else if (liveIn(slot)) removeRecord(hash, slot, revision);
     p += operationBytes(p);

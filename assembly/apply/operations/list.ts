@@ -19,7 +19,7 @@
  * shorter than an outcome.
  */
 import { commandState } from './command';
-import { ERROR_OUT_OF_MEMORY, ERROR_VALUES_CARRIED, ERROR_WRONG_TYPE } from '../errors';
+import { Err } from '../errors';
 import {
   BYTES, DONE, ERROR, INTEGER, LIST, NIL, putBytes, putDone, putElements, putError, putInteger, putNil,
 } from '../outcomes';
@@ -28,7 +28,8 @@ import {
   acceptCarried, carryOutcome, decideStep, FAILED, freedByStep, isWrongType, lengthAfter, newKind, newStepRecord,
   OUTCOME_BYTES, quartersFor, setOutcome, stepCommand, stepHolds, stepOutcome, StepState, stepState, UNCHANGED, WRITTEN,
 } from './step';
-import { asOperation, DELETE, hasMore, STEP_DATA, valueEffect, WIPE } from './step-format';
+import { asOperation, hasMore, STEP_DATA, valueEffect } from './step-format';
+import { Effect } from '../../format';
 import { listIndexBytes, operationBytes } from '../validate';
 import { LIST_STATE, STEP_STATE } from '../../layout';
 import { alloc, free } from '../../memory/alloc';
@@ -162,7 +163,7 @@ export function keysDeleted(): u32 {
 function judge(at: u32): u32 {
   const keyLen = asOperation(at).keyLength;
   const record = live(currentRecord(hashKey(at + STEP_DATA, keyLen), at + STEP_DATA, keyLen));
-  if (isWrongType(at, record)) return failStep(at, ERROR_WRONG_TYPE);
+  if (isWrongType(at, record)) return failStep(at, Err.WRONG_TYPE);
   if (!stepHolds(at, record)) {
     state.failed = 1;
     state.anyFailed = 1;
@@ -171,7 +172,7 @@ function judge(at: u32): u32 {
     state.place = at + operationBytes(at);
     return GOES_ON;
   }
-  if (!carryOutcome(at, record)) return refuse(ERROR_VALUES_CARRIED);
+  if (!carryOutcome(at, record)) return refuse(Err.VALUES_CARRIED);
   state.seen = record;
   if (state.failed == 0) {
     state.place = state.step;
@@ -185,7 +186,7 @@ function judge(at: u32): u32 {
 
 /** Carries out a part of a step whose conditions hold. GOES_ON, or an error if this refuses the whole COMMIT. */
 function carryOut(at: u32): u32 {
-  if (valueEffect(at) == WIPE) {
+  if (valueEffect(at) == Effect.WIPE) {
     wipeAll();
     setOutcome(DONE, 0);
     endStep(at);
@@ -198,7 +199,7 @@ function carryOut(at: u32): u32 {
   const change = decideStep(at, record);
   if ((change & FAILED) != 0) {
     const error = change & ~FAILED;
-    return error == ERROR_VALUES_CARRIED ? refuse(error) : failStep(at, error);
+    return error == Err.VALUES_CARRIED ? refuse(error) : failStep(at, error);
   }
   if (change != UNCHANGED) {
     const block = change == WRITTEN ? newStepRecord(at, record) : newDeletion(at, keyLen);
@@ -209,7 +210,7 @@ function carryOut(at: u32): u32 {
     }
     addRecord(hash, block, keyLen | (change == WRITTEN ? flagsOf(newKind(at, record)) : FLAG_DELETED));
     state.changed++;
-    if (valueEffect(at) == DELETE) state.deleted++;
+    if (valueEffect(at) == Effect.DELETE) state.deleted++;
   }
   if (hasMore(at)) {
     state.place = at + operationBytes(at);
@@ -250,7 +251,7 @@ function endStep(at: u32): void {
 /** Decides the COMMIT after its last step. GOES_ON, or the error if it has no effect. */
 function endSteps(): u32 {
   const growth = state.growth;
-  if (growth > 0 && !fitsReserve(0, <u64>growth, state.quarters)) return refuse(ERROR_OUT_OF_MEMORY);
+  if (growth > 0 && !fitsReserve(0, <u64>growth, state.quarters)) return refuse(Err.OUT_OF_MEMORY);
   free(state.index);
   acceptCarried();
   if ((addressOf(pending.first) | state.wipes) != 0) {

@@ -5,9 +5,7 @@ import {
   beginCommand, commandState, endBytes, endDone, endError, endInteger, endNil, endValue, isRun, place, startCommands,
 } from './command';
 import { commitSome } from './commit';
-import {
-  ERROR_NOT_INTEGER, ERROR_OUT_OF_MEMORY, ERROR_OVERFLOW, ERROR_VALUES_CARRIED, ERROR_WRONG_TYPE,
-} from '../errors';
+import { Err } from '../errors';
 import { formatInteger, isInteger, parseInteger } from './integer';
 import { BYTES, DONE, INTEGER } from '../outcomes';
 import { isCollection } from '../reads';
@@ -19,11 +17,9 @@ import {
   acceptCarried, carryOutcome, decideStep, DELETED, FAILED, freedByStep, isWrongType, lengthAfter, newKind,
   newStepRecord, quartersFor, stepCommand, stepHolds, stepOutcome, stepState, UNCHANGED, WRITTEN,
 } from './step';
-import { asOperation, valueEffect, WIPE } from './step-format';
-import {
-  CODE_CAS, CODE_COMMIT, CODE_DEL, CODE_GET, CODE_INCR, CODE_PERSIST, CODE_SET, CODE_STEP, HEAD, mayExpire, OP_MORE,
-  OP_NX, OP_XX, operationBytes,
-} from '../validate';
+import { asOperation, valueEffect } from './step-format';
+import { Effect, Op, OpFlag } from '../../format';
+import { HEAD, mayExpire, operationBytes } from '../validate';
 import {
   allocWindow, dropBlocks, fillWindow, onlyDeletes, standsAlone, touchWindow, WINDOW_ENTRY, windowEntry, windowSlot,
 } from './window';
@@ -70,7 +66,7 @@ export function operateSome(budget: i32): u32 {
     const before = place();
     if (standsAlone(before)) {
       if (!beginCommand()) return OUTPUT_FULL;
-      if (<u32>asOperation(before).code == CODE_COMMIT) left = commitSome(before, left);
+      if (<u32>asOperation(before).code == Op.COMMIT) left = commitSome(before, left);
       else {
         sessionOperation(before);
         left -= SESSION_UNITS + <i32>((place() - before) >> 10);
@@ -126,20 +122,20 @@ function deleteWindow(operations: u32): i32 {
 @inline
 function operation(at: u32, hash: u64, slot: u32, block: RecordHeader): void {
   const code = <u32>asOperation(at).code;
-  if (code == CODE_SET) {
-    const condition = <u32>asOperation(at).flags & (OP_NX | OP_XX);
-    if (condition != 0 && (condition == OP_NX) == (!!liveIn(slot))) {
+  if (code == Op.SET) {
+    const condition = <u32>asOperation(at).flags & (OpFlag.NX | OpFlag.XX);
+    if (condition != 0 && (condition == OpFlag.NX) == (!!liveIn(slot))) {
       freeBlank(block, mayExpire(at));
       endNil();
     } else setKey(at, hash, slot, block);
     return;
   }
-  if (code == CODE_GET) return getKey(liveIn(slot));
-  if (code == CODE_DEL) return deleteKey(at, hash, slot);
-  if (code == CODE_INCR) return increment(at, hash, slot);
-  if (code == CODE_PERSIST) return persist(hash, slot);
-  if (code == CODE_STEP) return step(at, hash, slot);
-  check(code == CODE_CAS, FAIL_MEMORY);
+  if (code == Op.GET) return getKey(liveIn(slot));
+  if (code == Op.DEL) return deleteKey(at, hash, slot);
+  if (code == Op.INCR) return increment(at, hash, slot);
+  if (code == Op.PERSIST) return persist(hash, slot);
+  if (code == Op.STEP) return step(at, hash, slot);
+  check(code == Op.CAS, FAIL_MEMORY);
   compareAndSet(at, hash, slot);
 }
 
@@ -147,7 +143,7 @@ function operation(at: u32, hash: u64, slot: u32, block: RecordHeader): void {
 @inline
 function getKey(record: RecordHeader): void {
   if (!record) endNil();
-  else if (record.type != 0) endError(ERROR_WRONG_TYPE);
+  else if (record.type != 0) endError(Err.WRONG_TYPE);
   else endValue(record.value, record.valueLength);
 }
 
@@ -159,7 +155,7 @@ function setKey(at: u32, hash: u64, slot: u32, block: RecordHeader): void {
   // The record that it replaces matters only near the limit.
   if (!fits(0, size) && !fits(freedBy(recordIn(slot)), size)) {
     freeBlank(block, mayExpire(at));
-    return endError(ERROR_OUT_OF_MEMORY);
+    return endError(Err.OUT_OF_MEMORY);
   }
   inline.always(writeOperation(at, hash, slot, block, 0, nextRevision()));
   inline.always(endDone());
@@ -173,7 +169,7 @@ function deleteKey(at: u32, hash: u64, slot: u32): void {
     const revision = state.delRevision;
     inline.always(removeRecord(hash, slot, revision));
   }
-  const more = (<u32>asOperation(at).flags & OP_MORE) != 0;
+  const more = (<u32>asOperation(at).flags & OpFlag.MORE) != 0;
   state.deleted = more ? deleted + live : 0;
   if (!more) inline.always(endInteger(deleted + live));
 }
@@ -203,26 +199,26 @@ function persist(hash: u64, slot: u32): void {
 
 /** STEP: one that is a command of its own. `list.ts` carries out those of a COMMIT. */
 function step(at: u32, hash: u64, slot: u32): void {
-  if (valueEffect(at) == WIPE) {
+  if (valueEffect(at) == Effect.WIPE) {
     if (anyToWipe()) wipe(nextRevision());
     return endDone();
   }
   const record = liveIn(slot);
-  if (isWrongType(at, record)) return endError(ERROR_WRONG_TYPE);
+  if (isWrongType(at, record)) return endError(Err.WRONG_TYPE);
   const holds = stepHolds(at, record);
   stepCommand();
-  if (!carryOutcome(at, record)) return endError(ERROR_VALUES_CARRIED);
+  if (!carryOutcome(at, record)) return endError(Err.VALUES_CARRIED);
   const change = holds ? decideStep(at, record) : UNCHANGED;
   if ((change & FAILED) != 0) {
     const error = change & ~FAILED;
-    if (error != ERROR_VALUES_CARRIED) acceptCarried();
+    if (error != Err.VALUES_CARRIED) acceptCarried();
     return endError(error);
   }
   if (change == WRITTEN) {
     const keyLen = asOperation(at).keyLength;
     const freed = freedByStep(at, change, recordIn(slot));
     if (!fitsReserve(freed, logicalSize(keyLen + stepState.length), quartersFor(at)))
-      return endError(ERROR_OUT_OF_MEMORY);
+      return endError(Err.OUT_OF_MEMORY);
     const block = newStepRecord(at, record);
     finishRecord(block, block.key, keyLen, stepState.length, newKind(at, record), nextRevision(), stepState.deadline);
     putRecord(hash, slot, block);
@@ -241,25 +237,25 @@ function endStep(kind: u32, payload: i64): void {
 
 function compareAndSet(at: u32, hash: u64, slot: u32): void {
   const record = liveIn(slot);
-  if (isCollection(record)) return endError(ERROR_WRONG_TYPE);
+  if (isCollection(record)) return endError(Err.WRONG_TYPE);
   const value = at + HEAD + asOperation(at).keyLength;
   const expected = load<u32>(value);
   if (!record || record.valueLength != expected || !equal(record.value, value + 4, expected)) return endNil();
   const fresh = value + 4 + expected;
   if (!writeValue(at, hash, slot, fresh, value + asOperation(at).valueLength - fresh))
-    return endError(ERROR_OUT_OF_MEMORY);
+    return endError(Err.OUT_OF_MEMORY);
   endDone();
 }
 
 function increment(at: u32, hash: u64, slot: u32): void {
   const record = liveIn(slot);
-  if (isCollection(record)) return endError(ERROR_WRONG_TYPE);
-  if (record && !isInteger(record.value, record.valueLength)) return endError(ERROR_NOT_INTEGER);
+  if (isCollection(record)) return endError(Err.WRONG_TYPE);
+  if (record && !isInteger(record.value, record.valueLength)) return endError(Err.NOT_INTEGER);
   const old = !record ? 0 : parseInteger(record.value, record.valueLength);
   const by = load<i64>(at + HEAD + asOperation(at).keyLength);
   const sum = old + by;
-  if (((old ^ sum) & (by ^ sum)) < 0) return endError(ERROR_OVERFLOW);
+  if (((old ^ sum) & (by ^ sum)) < 0) return endError(Err.OVERFLOW);
   const n = formatInteger(sum, OPERATE_STATE + OS_INTEGER);
-  if (!writeValue(at, hash, slot, OPERATE_STATE + OS_INTEGER, n)) return endError(ERROR_OUT_OF_MEMORY);
+  if (!writeValue(at, hash, slot, OPERATE_STATE + OS_INTEGER, n)) return endError(Err.OUT_OF_MEMORY);
   endInteger(sum);
 }

@@ -1,7 +1,8 @@
 /**
  * RANGE in a COMMIT: whether the keys of a range are still those that the transaction saw (docs/formats.md, "Ranges").
  */
-import { CODE_RANGE, HEAD, RANGE_HEAD, RANGE_NUMBER, RANGE_REVISIONS } from '../validate';
+import { HEAD, RANGE_HEAD, RANGE_NUMBER, RANGE_REVISIONS } from '../validate';
+import { Op } from '../../format';
 import { COMMIT_STATE, RANGE_KEY, RANGE_KEY_SIZE } from '../../layout';
 import { copy } from '../../memory/memory';
 import { Digest, digestKeys } from '../../order/digest';
@@ -28,7 +29,7 @@ export const RANGE_FAILS: u32 = 1;
 export const RANGE_GOES_ON: u32 = 2;
 
 export function isRange(at: u32): bool {
-  return <u32>asOperation(at).code == CODE_RANGE;
+  return <u32>asOperation(at).code == Op.RANGE;
 }
 
 /** Compares some keys of the RANGE at `at` with the current state. */

@@ -2,7 +2,8 @@
  * What operations have in common when they judge and write records: live records, the memory limit, and the header of a
  * new record.
  */
-import { deadlineOf, HEAD, mayExpire, OP_KEEP_TYPE, OP_TTL, RESERVE_VERSION, validation } from '../validate';
+import { deadlineOf, HEAD, mayExpire, RESERVE_VERSION, validation } from '../validate';
+import { OpFlag } from '../../format';
 import { RECORDS_STATE } from '../../layout';
 import { check, copy, FAIL_MEMORY, none } from '../../memory/memory';
 import { expired, flagsOf, freeBlank, kindOf, logicalSize, newRecord, RecordHeader } from '../../table/record';
@@ -153,13 +154,13 @@ export function writeOperation(at: u32, hash: u64, slot: u32, blank: RecordHeade
 
 /** The kind of the record that a SET in a COMMIT writes. */
 export function committedKind(at: u32, slot: u32): u32 {
-  if ((<u32>asOperation(at).flags & OP_KEEP_TYPE) == 0) return 0;
+  if ((<u32>asOperation(at).flags & OpFlag.KEEP_TYPE) == 0) return 0;
   const record = liveIn(slot);
   return !record ? 0 : kindOf(record.keyWord);
 }
 
 /** The deadline that a SET gives its key; 0: none. */
 function newDeadline(at: u32, slot: u32): u64 {
-  if ((<u32>asOperation(at).flags & OP_TTL) != 0) return deadlineOf(at, newest.time);
+  if ((<u32>asOperation(at).flags & OpFlag.TTL) != 0) return deadlineOf(at, newest.time);
   return deadlineIn(slot);
 }

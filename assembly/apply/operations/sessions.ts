@@ -27,16 +27,11 @@ import {
 import {
   commandState, endDone, endError, endInteger, endRefused, endRepeated, offerSession, setSequenced,
 } from './command';
-import {
-  ERROR_FENCED, ERROR_OUT_OF_MEMORY, ERROR_SESSION_ANSWERED, ERROR_SESSION_ORDER, ERROR_SESSION_UNKNOWN,
-  ERROR_SESSION_WINDOW,
-} from '../errors';
+import { Err } from '../errors';
 import { fitsReserve, FOR_SESSIONS, liveIn, sizeOf } from './records';
-import { asOperation, DELETE, valueEffect } from './step-format';
-import {
-  CODE_COMMIT, CODE_DEL, CODE_FENCE, CODE_SEQ, CODE_SESSION, CODE_STEP, HEAD, maxAnswer, OP_ATOMIC, OP_CLOSE, OP_MORE,
-  OP_ORDERED, operationBytes, SESSION_WINDOW,
-} from '../validate';
+import { asOperation, valueEffect } from './step-format';
+import { Effect, Op, OpFlag } from '../../format';
+import { HEAD, maxAnswer, operationBytes, SESSION_WINDOW } from '../validate';
 import { copy } from '../../memory/memory';
 import { logicalSize } from '../../table/record';
 import { growSome } from '../../table/table';
@@ -45,11 +40,11 @@ import { nextRevision } from '../../table/version';
 /** Applies the SESSION, SEQ or FENCE at `at`. The command has begun already. */
 export function sessionOperation(at: u32): void {
   const code = <u32>asOperation(at).code;
-  if (code == CODE_SEQ) return beginSequenced(at);
+  if (code == Op.SEQ) return beginSequenced(at);
   commandState.place = at + operationBytes(at);
-  if (code != CODE_SESSION) return endError(ERROR_FENCED);
+  if (code != Op.SESSION) return endError(Err.FENCED);
   if (asOperation(at).keyLength == 0) createSession(asOperation(at).valueLength == 0 ? 0 : load<u64>(at, HEAD));
-  else if (<u32>asOperation(at).flags == OP_CLOSE) closeSession(load<u64>(at, HEAD));
+  else if (<u32>asOperation(at).flags == OpFlag.CLOSE) closeSession(load<u64>(at, HEAD));
   else continueSession(load<u64>(at, HEAD));
 }
 
@@ -64,7 +59,7 @@ function closeSession(number: u64): void {
 /** Creates a session. Its number is the revision of its record. */
 function createSession(owner: u64): void {
   const bytes = headBytes(owner);
-  if (!fitsReserve(0, logicalSize(SESSION_KEY_BYTES + bytes), FOR_SESSIONS)) return endError(ERROR_OUT_OF_MEMORY);
+  if (!fitsReserve(0, logicalSize(SESSION_KEY_BYTES + bytes), FOR_SESSIONS)) return endError(Err.OUT_OF_MEMORY);
   const number = nextRevision();
   growSome();
   const slot = findSession(number);
@@ -80,7 +75,7 @@ function continueSession(number: u64): void {
   growSome();
   const slot = findSession(number);
   const record = liveIn(slot);
-  if (!record) return endRefused(ERROR_SESSION_UNKNOWN, number);
+  if (!record) return endRefused(Err.SESSION_UNKNOWN, number);
   const bytes = record.valueLength;
   const owner = ownerOf(record.value);
   const block = newSessionRecord(bytes);
@@ -97,25 +92,25 @@ function beginSequenced(at: u32): void {
   const command = at + operationBytes(at);
   growSome();
   const record = liveIn(findSession(number));
-  if (!record) return skipCommand(command, ERROR_SESSION_UNKNOWN, number);
+  if (!record) return skipCommand(command, Err.SESSION_UNKNOWN, number);
   const value = record.value;
   const lowest = max(lowestOf(value), load<u64>(at, HEAD + 16));
-  if (own < lowest) return skipCommand(command, ERROR_SESSION_ANSWERED, own);
-  if (own - lowest >= <u64>SESSION_WINDOW) return skipCommand(command, ERROR_SESSION_WINDOW, own);
+  if (own < lowest) return skipCommand(command, Err.SESSION_ANSWERED, own);
+  if (own - lowest >= <u64>SESSION_WINDOW) return skipCommand(command, Err.SESSION_WINDOW, own);
   const end = value + record.valueLength;
   const answer = findAnswer(value, end, own);
   if (answer != 0) {
     commandState.place = afterCommand(command);
     return endRepeated(answer);
   }
-  if (<u32>asOperation(at).flags == OP_ORDERED && own != lowest && findAnswer(value, end, own - 1) == 0) {
-    return skipCommand(command, ERROR_SESSION_ORDER, own);
+  if (<u32>asOperation(at).flags == OpFlag.ORDERED && own != lowest && findAnswer(value, end, own - 1) == 0) {
+    return skipCommand(command, Err.SESSION_ORDER, own);
   }
   const before = sizeOf(record);
   const bytes = keptBytes(value, end, lowest) + maxAnswer(asOperation(command).code);
   const after = <u64>logicalSize(SESSION_KEY_BYTES + bytes);
   const judged = mayBeRefused(command);
-  if (judged && !fitsReserve(before, after, FOR_SESSIONS)) return skipCommand(command, ERROR_OUT_OF_MEMORY, 0);
+  if (judged && !fitsReserve(before, after, FOR_SESSIONS)) return skipCommand(command, Err.OUT_OF_MEMORY, 0);
   expectAnswer(number, own, lowest);
   setSequenced(judged && after > before ? after - before : 0);
   commandState.place = at + operationBytes(at);
@@ -127,15 +122,15 @@ function beginSequenced(at: u32): void {
  */
 function mayBeRefused(at: u32): bool {
   const code = <u32>asOperation(at).code;
-  if (code == CODE_STEP) return valueEffect(at) != DELETE;
-  if (code == CODE_COMMIT) return <u32>asOperation(at).flags != OP_ATOMIC || mayWrite(at + HEAD, afterCommand(at));
-  return code != CODE_DEL && code != CODE_FENCE;
+  if (code == Op.STEP) return valueEffect(at) != Effect.DELETE;
+  if (code == Op.COMMIT) return <u32>asOperation(at).flags != OpFlag.ATOMIC || mayWrite(at + HEAD, afterCommand(at));
+  return code != Op.DEL && code != Op.FENCE;
 }
 
 /** Whether one of the STEPs between two addresses does more than check or delete. */
 function mayWrite(from: u32, end: u32): bool {
   for (let at = from; at < end; at += operationBytes(at)) {
-    if (asOperation(at).effects != 0 && valueEffect(at) != DELETE) return true;
+    if (asOperation(at).effects != 0 && valueEffect(at) != Effect.DELETE) return true;
   }
   return false;
 }
@@ -143,14 +138,14 @@ function mayWrite(from: u32, end: u32): bool {
 /** Ends the command at `command` with an error, without applying any of its operations. */
 function skipCommand(command: u32, error: u32, number: u64): void {
   commandState.place = afterCommand(command);
-  if (error == ERROR_OUT_OF_MEMORY) endError(error);
+  if (error == Err.OUT_OF_MEMORY) endError(error);
   else endRefused(error, number);
 }
 
 /** The address after all operations of the command at `p`. */
 function afterCommand(p: u32): u32 {
-  if (<u32>asOperation(p).code == CODE_COMMIT) return p + HEAD + asOperation(p).valueLength;
+  if (<u32>asOperation(p).code == Op.COMMIT) return p + HEAD + asOperation(p).valueLength;
   let at = p;
-  while ((<u32>asOperation(at).flags & OP_MORE) != 0) at += operationBytes(at);
+  while ((<u32>asOperation(at).flags & OpFlag.MORE) != 0) at += operationBytes(at);
   return at + operationBytes(at);
 }

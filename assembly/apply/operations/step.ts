@@ -11,13 +11,11 @@ import { STEP_STATE } from '../../layout';
 import { addressOf, check, copy, equal, FAIL_MEMORY } from '../../memory/memory';
 import { kindOf, newRecord, RecordHeader } from '../../table/record';
 import {
-  ADD, asOperation, AT_END, CLEAR, dataOf, deadlineCondition, deadlineEffect, DELETE, FIRST_LIFETIME, GIVE_COUNT,
-  GIVE_DATE, GIVE_LENGTH, GIVE_STATUS, GIVE_TIME_LEFT, GIVE_VALUE, IF_ABSENT, IF_DIFFERENT, IF_EARLIER, IF_EQUAL,
-  IF_LATER, IF_PRESENT, IF_SET, IF_UNSET, KEEP_DEADLINE, keepsValue, LOG_TIME, MOMENT, operandOf, outcomeOf, PUT,
-  SPLICE, SPLICE_BYTES, SPLICE_LONGEST, STAMP, STAMP_DIGITS, STEP_DATA, timeOf, valueCondition, valueEffect,
-  valueEnd,
+  asOperation, AT_END, dataOf, deadlineCondition, deadlineEffect, keepsValue, operandOf, outcomeOf, SPLICE_BYTES,
+  SPLICE_LONGEST, STAMP_DIGITS, STEP_DATA, timeOf, valueCondition, valueEffect, valueEnd,
 } from './step-format';
-import { ERROR_NOT_INTEGER, ERROR_OVERFLOW, ERROR_VALUE_GROWN, ERROR_VALUES_CARRIED } from '../errors';
+import { Condition, DeadlineCondition, DeadlineEffect, Effect, Outcome } from '../../format';
+import { Err } from '../errors';
 import { BYTES, DONE, INTEGER, NIL } from '../outcomes';
 import { dateOf, isCollection, timeLeft } from '../reads';
 import { LAST_DEADLINE, MAX_CARRIED } from '../validate';
@@ -77,9 +75,9 @@ export function acceptCarried(): void {
  */
 export function isWrongType(at: u32, record: RecordHeader): bool {
   if (!isCollection(record)) return false;
-  if (outcomeOf(at) == GIVE_VALUE || outcomeOf(at) == GIVE_LENGTH) return true;
-  if (valueCondition(at) == IF_EQUAL || valueCondition(at) == IF_DIFFERENT) return true;
-  return valueEffect(at) == ADD || valueEffect(at) == SPLICE;
+  if (outcomeOf(at) == Outcome.VALUE || outcomeOf(at) == Outcome.LENGTH) return true;
+  if (valueCondition(at) == Condition.EQUAL || valueCondition(at) == Condition.DIFFERENT) return true;
+  return valueEffect(at) == Effect.ADD || valueEffect(at) == Effect.SPLICE;
 }
 
 /** Whether the conditions of the STEP at `at` hold. `record` is the live record of its key, or 0. */
@@ -90,13 +88,13 @@ export function stepHolds(at: u32, record: RecordHeader): bool {
 function valueHolds(at: u32, record: RecordHeader): bool {
   const condition = valueCondition(at);
   if (condition == 0) return true;
-  if (condition == IF_ABSENT) return !record;
-  if (condition == IF_PRESENT) return !!record;
+  if (condition == Condition.ABSENT) return !record;
+  if (condition == Condition.PRESENT) return !!record;
   const operand = operandOf(at);
-  if (condition == IF_EQUAL || condition == IF_DIFFERENT) {
+  if (condition == Condition.EQUAL || condition == Condition.DIFFERENT) {
     const length = load<u32>(operand);
     const same = !!record && record.valueLength == length && equal(record.value, operand + 4, length);
-    return same == (condition == IF_EQUAL);
+    return same == (condition == Condition.EQUAL);
   }
   return (!record ? 0 : record.revision) == load<u64>(operand);
 }
@@ -106,31 +104,31 @@ function deadlineHolds(at: u32, record: RecordHeader): bool {
   if (condition == 0) return true;
   if (!record) return false;
   const deadline = <i64>record.deadline;
-  if (condition == IF_UNSET) return deadline == 0;
-  if (condition == IF_EARLIER && deadline == 0) return true;
-  if (condition == IF_SET || deadline == 0) return deadline != 0;
+  if (condition == DeadlineCondition.UNSET) return deadline == 0;
+  if (condition == DeadlineCondition.EARLIER && deadline == 0) return true;
+  if (condition == DeadlineCondition.SET || deadline == 0) return deadline != 0;
   const fresh = deadlineAfter(at, record);
-  return condition == IF_LATER ? fresh > deadline : fresh < deadline;
+  return condition == DeadlineCondition.LATER ? fresh > deadline : fresh < deadline;
 }
 
 // ---- effects
 
 function keepsDeadline(at: u32, record: RecordHeader): bool {
   const effect = deadlineEffect(at);
-  if (effect == KEEP_DEADLINE) return true;
+  if (effect == DeadlineEffect.KEEP) return true;
   if (!record) return false;
-  return effect == FIRST_LIFETIME || (effect == CLEAR && record.deadline == 0);
+  return effect == DeadlineEffect.FIRST_LIFETIME || (effect == DeadlineEffect.CLEAR && record.deadline == 0);
 }
 
 /** The deadline that the step gives its key. 0: none; PAST: one that is not after log time. */
 function deadlineAfter(at: u32, record: RecordHeader): i64 {
   if (keepsDeadline(at, record)) return !record ? 0 : <i64>record.deadline;
   const effect = deadlineEffect(at);
-  if (effect == CLEAR) return 0;
+  if (effect == DeadlineEffect.CLEAR) return 0;
   const now = <i64>newest.time;
   let deadline = timeOf(at);
-  if (effect == MOMENT) deadline -= <i64>stepState.wall;
-  if (effect != LOG_TIME) deadline += now;
+  if (effect == DeadlineEffect.MOMENT) deadline -= <i64>stepState.wall;
+  if (effect != DeadlineEffect.LOG_TIME) deadline += now;
   return deadline <= now ? PAST : min(deadline, <i64>LAST_DEADLINE);
 }
 
@@ -140,7 +138,7 @@ function deadlineAfter(at: u32, record: RecordHeader): i64 {
  */
 export function decideStep(at: u32, record: RecordHeader): u32 {
   const effect = valueEffect(at);
-  if (effect == DELETE) return !record ? UNCHANGED : DELETED;
+  if (effect == Effect.DELETE) return !record ? UNCHANGED : DELETED;
   const keeps = keepsValue(at);
   if (keeps && (!record || keepsDeadline(at, record))) return UNCHANGED;
   const problem = keeps ? keepLength(record) : measure(at, record, effect);
@@ -148,8 +146,8 @@ export function decideStep(at: u32, record: RecordHeader): u32 {
   const deadline = deadlineAfter(at, record);
   if (deadline == PAST) return !record ? UNCHANGED : DELETED;
   stepState.deadline = <u64>deadline;
-  const brought = effect == SPLICE ? valueEnd(at) - dataOf(at) - SPLICE_BYTES : stepState.length;
-  return carry(stepState.length - (keeps ? 0 : brought)) ? WRITTEN : FAILED | ERROR_VALUES_CARRIED;
+  const brought = effect == Effect.SPLICE ? valueEnd(at) - dataOf(at) - SPLICE_BYTES : stepState.length;
+  return carry(stepState.length - (keeps ? 0 : brought)) ? WRITTEN : FAILED | Err.VALUES_CARRIED;
 }
 
 function keepLength(record: RecordHeader): u32 {
@@ -161,19 +159,19 @@ function keepLength(record: RecordHeader): u32 {
 function measure(at: u32, record: RecordHeader, effect: u32): u32 {
   const data = dataOf(at);
   const bytes = valueEnd(at) - data;
-  let length = <u64>bytes + (effect == STAMP ? STAMP_DIGITS : 0);
-  if (effect == ADD) {
-    if (record && !isInteger(record.value, record.valueLength)) return FAILED | ERROR_NOT_INTEGER;
+  let length = <u64>bytes + (effect == Effect.STAMP ? STAMP_DIGITS : 0);
+  if (effect == Effect.ADD) {
+    if (record && !isInteger(record.value, record.valueLength)) return FAILED | Err.NOT_INTEGER;
     const old = !record ? 0 : parseInteger(record.value, record.valueLength);
     const by = load<i64>(data);
     const sum = old + by;
-    if (((old ^ sum) & (by ^ sum)) < 0) return FAILED | ERROR_OVERFLOW;
+    if (((old ^ sum) & (by ^ sum)) < 0) return FAILED | Err.OVERFLOW;
     stepState.sum = sum;
     length = formatInteger(sum, STEP_STATE + ST_TEXT);
-  } else if (effect == SPLICE) {
+  } else if (effect == Effect.SPLICE) {
     const before: u32 = !record ? 0 : record.valueLength;
     length = max(<u64>before, <u64>spliceOffset(data, before) + <u64>(bytes - SPLICE_BYTES));
-    if (length > <u64>load<u32>(data, SPLICE_LONGEST)) return FAILED | ERROR_VALUE_GROWN;
+    if (length > <u64>load<u32>(data, SPLICE_LONGEST)) return FAILED | Err.VALUE_GROWN;
   }
   stepState.length = <u32>length;
   return 0;
@@ -197,7 +195,7 @@ function carry(bytes: u32): bool {
  * False if there are too many carried bytes.
  */
 export function carryOutcome(at: u32, seen: RecordHeader): bool {
-  return outcomeOf(at) != GIVE_VALUE || !seen || carry(seen.valueLength);
+  return outcomeOf(at) != Outcome.VALUE || !seen || carry(seen.valueLength);
 }
 
 /**
@@ -213,9 +211,9 @@ export function newStepRecord(at: u32, record: RecordHeader): RecordHeader {
   const to = block.key + keyLen;
   const effect = valueEffect(at);
   if (keepsValue(at)) copy(to, record.value, length);
-  else if (effect == PUT) copy(to, dataOf(at), length);
-  else if (effect == ADD) copy(to, STEP_STATE + ST_TEXT, length);
-  else if (effect == STAMP) stamp(at, to);
+  else if (effect == Effect.PUT) copy(to, dataOf(at), length);
+  else if (effect == Effect.ADD) copy(to, STEP_STATE + ST_TEXT, length);
+  else if (effect == Effect.STAMP) stamp(at, to);
   else splice(at, record, to);
   return block;
 }
@@ -227,7 +225,7 @@ export function newKind(at: u32, record: RecordHeader): u32 {
 
 /** The quarters of the reserve for the record that a step writes. A lock is a stamp that expires. */
 export function quartersFor(at: u32): u32 {
-  return valueEffect(at) == STAMP && stepState.deadline != 0 ? FOR_LOCKS : 0;
+  return valueEffect(at) == Effect.STAMP && stepState.deadline != 0 ? FOR_LOCKS : 0;
 }
 
 /** What the memory limit counts as freed of `old`, the record that the step replaces or deletes. */
@@ -275,16 +273,16 @@ export function setOutcome(kind: u32, payload: i64): void {
  */
 export function stepOutcome(at: u32, seen: RecordHeader, length: u32, holds: bool, changed: u32): void {
   const gives = outcomeOf(at);
-  if (gives == GIVE_STATUS) return setOutcome(holds ? DONE : NIL, 0);
-  if (gives == GIVE_COUNT) return setOutcome(INTEGER, changed);
-  if (gives == GIVE_LENGTH) return setOutcome(INTEGER, length);
-  if (gives == GIVE_TIME_LEFT)
+  if (gives == Outcome.STATUS) return setOutcome(holds ? DONE : NIL, 0);
+  if (gives == Outcome.COUNT) return setOutcome(INTEGER, changed);
+  if (gives == Outcome.LENGTH) return setOutcome(INTEGER, length);
+  if (gives == Outcome.TIME_LEFT)
     return setOutcome(INTEGER, timeLeft(!!seen, !seen ? 0 : seen.deadline, newest.time, true));
-  if (gives == GIVE_DATE) {
+  if (gives == Outcome.DATE) {
     const gap = <i64>stepState.wall - <i64>newest.time;
     return setOutcome(INTEGER, dateOf(!!seen, !seen ? 0 : seen.deadline, gap));
   }
-  if (gives == GIVE_VALUE && seen) return setOutcome(BYTES, addressOf(seen));
-  if (gives == GIVE_VALUE || !holds) return setOutcome(NIL, 0);
+  if (gives == Outcome.VALUE && seen) return setOutcome(BYTES, addressOf(seen));
+  if (gives == Outcome.VALUE || !holds) return setOutcome(NIL, 0);
   setOutcome(INTEGER, stepState.sum);
 }

@@ -4,9 +4,8 @@
  * new record.
  */
 import { newBlock } from './records';
-import {
-  CODE_COMMIT, CODE_DEL, CODE_FENCE, CODE_RANGE, CODE_SEQ, CODE_SESSION, CODE_SET, HEAD, mayExpire, operationBytes,
-} from '../validate';
+import { HEAD, mayExpire, operationBytes } from '../validate';
+import { Op } from '../../format';
 import { SCRATCH_BASE } from '../../layout';
 import { pageBudget } from '../../memory/pages';
 import { hashKey } from '../../table/hash';
@@ -23,7 +22,7 @@ export const WINDOW_ENTRY: u32 = LOOKUP;
 const WINDOW_BYTES: u32 = 64 << 10;
 
 /** A bit for each code of an operation that cannot be part of a window. */
-const ALONE: u32 = (1 << CODE_COMMIT) | (1 << CODE_SESSION) | (1 << CODE_SEQ) | (1 << CODE_FENCE) | (1 << CODE_RANGE);
+const ALONE: u32 = (1 << Op.COMMIT) | (1 << Op.SESSION) | (1 << Op.SEQ) | (1 << Op.FENCE) | (1 << Op.RANGE);
 
 // @ts-ignore: decorator
 @inline
@@ -63,7 +62,7 @@ export function touchWindow(operations: u32): void {
 /** Whether all operations of the window are DELs. */
 export function onlyDeletes(operations: u32): bool {
   for (let i: u32 = 0; i < operations; i++) {
-    if (<u32>load<u8>(windowEntry(i).operation) != CODE_DEL) return false;
+    if (<u32>load<u8>(windowEntry(i).operation) != Op.DEL) return false;
   }
   return true;
 }
@@ -82,7 +81,7 @@ export function allocWindow(operations: u32): u32 {
   for (let entry = SCRATCH_BASE; entry < end; entry += WINDOW_ENTRY) {
     const at = asLookup(entry).operation;
     let block: RecordHeader = none<RecordHeader>();
-    if (<u32>asOperation(at).code == CODE_SET) {
+    if (<u32>asOperation(at).code == Op.SET) {
       const data = asOperation(at).keyLength + asOperation(at).valueLength;
       block = inline.always(newBlock(data, mayExpire(at)));
       sets++;

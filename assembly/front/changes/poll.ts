@@ -15,7 +15,7 @@ import { clearTransform } from '../redis/transforms';
 import { putChanges } from './reply';
 import { scan, scanRing } from './scan';
 import { advance, listen, NOW, POLL_BYTES, PollRequest, polls, stopListening, Watcher, watcherOf } from './watcher';
-import { ERROR_COMPACTED, ERROR_MAY_NOT_WATCH, ERROR_REPLY_TOO_LONG, ERROR_REQUESTS_FULL } from '../../apply/errors';
+import { Err } from '../../apply/errors';
 import { putError, putErrorNumber } from '../../apply/outcomes';
 import { CHANGES, requestSlot } from '../../apply/requests';
 import { ring } from '../../table/ring';
@@ -27,14 +27,14 @@ export function pollSlice(request: usize): bool {
   const w = watcherOf(c);
   const isConfirmed = changetype<PollRequest>(request).isConfirmed != 0;
   stopListening(w);
-  if (!w.isJudged && !mayReadAll(c, w.word(0), w.count + 1)) return refuse(c, ERROR_MAY_NOT_WATCH);
+  if (!w.isJudged && !mayReadAll(c, w.word(0), w.count + 1)) return refuse(c, Err.MAY_NOT_WATCH);
   w.isJudged = true;
   if (w.after == NOW) {
     if (!isConfirmed) return confirm(c, w);
     w.after = published();
   }
   if (w.after < ring.floor) {
-    putErrorNumber(ownOutcome(), 0, ERROR_COMPACTED, ring.floor);
+    putErrorNumber(ownOutcome(), 0, Err.COMPACTED, ring.floor);
     return sendOutcome(c);
   }
   scanRing(w);
@@ -65,7 +65,7 @@ function park(w: Watcher): bool {
 function confirm(c: Connection, w: Watcher): bool {
   clearTransform();
   const at = joinRequest(c, CHANGES, POLL_BYTES);
-  if (at == 0) return refuse(c, ERROR_REQUESTS_FULL);
+  if (at == 0) return refuse(c, Err.REQUESTS_FULL);
   // It is counted already.
   c.unanswered--;
   changetype<PollRequest>(at).bytes = POLL_BYTES - 8;
@@ -75,7 +75,7 @@ function confirm(c: Connection, w: Watcher): bool {
 }
 
 function reply(c: Connection, w: Watcher): bool {
-  if (!putChanges(c, w)) return refuse(c, ERROR_REPLY_TOO_LONG);
+  if (!putChanges(c, w)) return refuse(c, Err.REPLY_TOO_LONG);
   countReply(c, true);
   front.reads++;
   return true;

@@ -2,11 +2,11 @@
  * Writes the reply to CHANGES from the last scan: a JSON object in the line protocol, a map in RESP3, and a list of
  * names and values in RESP2 (docs/changes.md).
  */
-import { Connection, connSlot, IS_RESP, IS_RESP3 } from '../conn';
+import { Connection, connSlot, Flag } from '../conn';
 import { putJsonString } from '../line/json';
 import { putByte, putInteger, replyBegin, replyDrop, replyEnd, replyOver, reserve, wrote } from '../output';
 import { COLON, putBulk, putHead, putNull, STAR } from '../resp/reply';
-import { MSG_TYPE_STRING } from '../resp/messages';
+import { RespMsg } from '../resp/messages';
 import { respText, respTextLength } from '../resp/texts';
 import { isFor, scan } from './scan';
 import { Watcher } from './watcher';
@@ -21,8 +21,8 @@ const PERCENT: u32 = ascii('%');
 /** False when the reply would be too long; then nothing is written. */
 export function putChanges(c: Connection, w: Watcher): bool {
   replyBegin(connSlot(c));
-  const isResp = (c.flags & IS_RESP) != 0;
-  const isThree = (c.flags & IS_RESP3) != 0;
+  const isResp = (c.flags & Flag.RESP) != 0;
+  const isThree = (c.flags & Flag.RESP3) != 0;
   if (isResp) beginResp(isThree);
   else beginLine();
   for (let change = scan.first, i: u32 = 0; i < scan.count; change = nextChange(change)) {
@@ -41,7 +41,7 @@ export function putChanges(c: Connection, w: Watcher): bool {
 
 /** The reply of TYPE for the collection that has changed, whose text is a mark and the name; 0: it is no collection. */
 function typeMessage(change: Change): u32 {
-  return change.type > CHANGE_HEAD_BASE ? MSG_TYPE_STRING + change.type - CHANGE_HEAD_BASE : 0;
+  return change.type > CHANGE_HEAD_BASE ? RespMsg.TYPE_STRING + change.type - CHANGE_HEAD_BASE : 0;
 }
 
 function nameOf(type: u32): u64 {

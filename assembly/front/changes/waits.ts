@@ -2,19 +2,19 @@
  * CHANGES: begins a poll, and ends its wait. To *resume* a parked poll is to put it among the deferred reads, where
  * poll.ts decides anew what becomes of it. So resuming one without need is harmless.
  */
-import { CAUSE_NONE, conn, Connection, connJoined, IS_BARRIER, IS_READING } from '../conn';
+import { Cause, conn, Connection, connJoined, Flag } from '../conn';
 import { front } from '../front';
 import { errorWord, isNumber, isOption, keyError, numberIn, tooLong } from '../input/arguments';
 import { Word } from '../input/word';
 import { word, wordCount } from '../input/words';
 import { barrierCause } from '../listing/ranges';
-import { MSG_CHANGES_OPTION, MSG_TOO_MANY_PREFIXES } from '../messages';
+import { Msg } from '../messages';
 import { constant } from '../place';
 import { deferRead } from '../reads/deferred';
 import { refuseRead } from '../reads/published';
 import { allPrefixes, firstPrefixOf, nextPrefixOf, prefixes, prefixesInit } from './prefixes';
 import { advance, freeWatcher, NOW, POLL_BYTES, PollRequest, polls, Watcher, watcherFor, watcherOf } from './watcher';
-import { ERROR_REQUESTS_FULL } from '../../apply/errors';
+import { Err } from '../../apply/errors';
 import { CHANGES } from '../../apply/requests';
 import { F_SCRATCH, OWN } from '../../layout';
 import { Change, CHANGE_FLUSH, CHANGE_TOUCH, changeAfter, nextChange, ring } from '../../table/ring';
@@ -32,24 +32,24 @@ export function pollsInit(): void {
 
 /** CHANGES AFTER revision [SKIP n] [WAIT ms] prefix [prefix ...]. */
 export function changesCommand(c: Connection): u32 {
-  if (!isOption(word(1), ascii('AFTER'))) return errorWord(c, MSG_CHANGES_OPTION, word(1));
+  if (!isOption(word(1), ascii('AFTER'))) return errorWord(c, Msg.CHANGES_OPTION, word(1));
   const isNow = isOption(word(2), ascii('NOW'));
-  if (!isNow && !isUpTo(word(2), i64.MAX_VALUE)) return errorWord(c, MSG_CHANGES_OPTION, word(2));
+  if (!isNow && !isUpTo(word(2), i64.MAX_VALUE)) return errorWord(c, Msg.CHANGES_OPTION, word(2));
   let first: u32 = 3;
   let skip: u32 = 0;
   let wait: f64 = 0;
   if (hasOption(first, ascii('SKIP'))) {
-    if (!isUpTo(word(first + 1), isNow ? 0 : u32.MAX_VALUE)) return errorWord(c, MSG_CHANGES_OPTION, word(first + 1));
+    if (!isUpTo(word(first + 1), isNow ? 0 : u32.MAX_VALUE)) return errorWord(c, Msg.CHANGES_OPTION, word(first + 1));
     skip = <u32>numberIn(word(first + 1));
     first += 2;
   }
   if (hasOption(first, ascii('WAIT'))) {
-    if (!isUpTo(word(first + 1), MAX_WAIT)) return errorWord(c, MSG_CHANGES_OPTION, word(first + 1));
+    if (!isUpTo(word(first + 1), MAX_WAIT)) return errorWord(c, Msg.CHANGES_OPTION, word(first + 1));
     wait = <f64>numberIn(word(first + 1));
     first += 2;
   }
-  if (first == wordCount()) return errorWord(c, MSG_CHANGES_OPTION, word(first - 1));
-  if (wordCount() - first > MAX_PREFIXES) return constant(c, MSG_TOO_MANY_PREFIXES);
+  if (first == wordCount()) return errorWord(c, Msg.CHANGES_OPTION, word(first - 1));
+  if (wordCount() - first > MAX_PREFIXES) return constant(c, Msg.TOO_MANY_PREFIXES);
   for (let i = first; i < wordCount(); i++) if (tooLong(word(i), front.maxKey)) return keyError(c, word(i));
   return beginPoll(c, first, isNow ? NOW : <u64>numberIn(word(2)), skip, wait);
 }
@@ -65,16 +65,16 @@ function isUpTo(w: Word, maximum: i64): bool {
 /** The prefixes are the command's words from `first` on. */
 function beginPoll(c: Connection, first: u32, after: u64, skip: u32, wait: f64): u32 {
   const cause = barrierCause(c);
-  if (cause != CAUSE_NONE) return cause;
+  if (cause != Cause.NONE) return cause;
   const w = watcherFor(c, first);
-  if (!w) return constant(c, ERROR_REQUESTS_FULL);
+  if (!w) return constant(c, Err.REQUESTS_FULL);
   w.after = after;
   w.skip = skip;
   w.deadline = wait == 0 ? 0 : front.now + wait;
   w.isJudged = false;
-  connJoined(c, IS_READING | IS_BARRIER);
+  connJoined(c, Flag.READING | Flag.BARRIER);
   deferRead(requestOf(w));
-  return CAUSE_NONE;
+  return Cause.NONE;
 }
 
 /** Writes the request of a watcher's poll to the scratch area. */

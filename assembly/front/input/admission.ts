@@ -1,18 +1,5 @@
 /** Whether a connection may go on with its input now, in whatever protocol it came. */
-import {
-  CAUSE_AGAIN,
-  CAUSE_CONTROL,
-  CAUSE_IDLE,
-  CAUSE_NONE,
-  CAUSE_PAUSE,
-  CAUSE_WINDOW,
-  Connection,
-  connOverWindow,
-  IS_BARRIER,
-  IS_CONTROL,
-  IS_EXPIRED,
-  IS_PAUSED,
-} from '../conn';
+import { Cause, Connection, connOverWindow, Flag } from '../conn';
 import { QUOTA_BYTES } from '../reads/deferred';
 import { front } from '../front';
 import { MAX_OUTPUT_BYTES, outputBytes } from '../output';
@@ -26,13 +13,13 @@ import { txnDrop } from '../txn/txn';
  */
 export function blockedCause(c: Connection, before: u32): u32 {
   const flags = c.flags;
-  if ((flags & (IS_PAUSED | IS_CONTROL | IS_BARRIER)) != 0) {
-    return (flags & IS_PAUSED) != 0 ? CAUSE_PAUSE : (flags & IS_CONTROL) != 0 ? CAUSE_CONTROL : CAUSE_IDLE;
+  if ((flags & (Flag.PAUSED | Flag.CONTROL | Flag.BARRIER)) != 0) {
+    return (flags & Flag.PAUSED) != 0 ? Cause.PAUSE : (flags & Flag.CONTROL) != 0 ? Cause.CONTROL : Cause.IDLE;
   }
-  if (connOverWindow(c)) return CAUSE_WINDOW;
+  if (connOverWindow(c)) return Cause.WINDOW;
   const made = outputBytes();
   const isFull = max(made, front.ingested) >= MAX_OUTPUT_BYTES;
-  return isFull || made - before >= QUOTA_BYTES ? CAUSE_AGAIN : CAUSE_NONE;
+  return isFull || made - before >= QUOTA_BYTES ? Cause.AGAIN : Cause.NONE;
 }
 
 /**
@@ -41,9 +28,9 @@ export function blockedCause(c: Connection, before: u32): u32 {
  */
 export function refuseLate(c: Connection): u32 {
   const cause = constant(c, front.refusedWhy);
-  if (cause != CAUSE_NONE) return cause;
+  if (cause != Cause.NONE) return cause;
   if (c.txn != null) txnDrop(c);
   if (inMulti(c)) endMulti(c);
-  c.flags &= ~IS_EXPIRED;
-  return CAUSE_NONE;
+  c.flags &= ~Flag.EXPIRED;
+  return Cause.NONE;
 }

@@ -1,5 +1,5 @@
 /** Arguments of commands: errors about them, options and numbers. */
-import { MSG_KEY_TOO_LONG, MSG_VALUE_TOO_LONG } from '../messages';
+import { Msg } from '../messages';
 import { constantNumber, constantWord } from '../place';
 import { isInteger, parseInteger } from '../../apply/operations/integer';
 import { LARGEST_TTL } from '../../apply/validate';
@@ -21,11 +21,11 @@ export function tooLong(w: Word, maxLength: u32): bool {
 }
 
 export function keyError(c: Connection, w: Word): u32 {
-  return constantNumber(c, MSG_KEY_TOO_LONG, w.length);
+  return constantNumber(c, Msg.KEY_TOO_LONG, w.length);
 }
 
 export function valueError(c: Connection, w: Word): u32 {
-  return constantNumber(c, MSG_VALUE_TOO_LONG, w.length);
+  return constantNumber(c, Msg.VALUE_TOO_LONG, w.length);
 }
 
 // ---- options

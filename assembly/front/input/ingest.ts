@@ -16,33 +16,8 @@
  * any other line.
  */
 import {
-  CAUSE_ENTRY,
-  CAUSE_LATE,
-  CAUSE_NONE,
-  CAUSE_READS,
-  conn,
-  Connection,
-  connHold,
-  connLate,
-  connNextReady,
-  connRetire,
-  connReuse,
-  connTell,
-  heldAppend,
-  heldAt,
-  heldBytes,
-  heldDrop,
-  heldEnd,
-  heldConsume,
-  IS_CLOSED,
-  IS_CONTROL,
-  IS_FINISHED,
-  IS_OPEN,
-  IS_OVER,
-  IS_OVERLONG,
-  IS_RESP,
-  IS_STARVED,
-  openTxn,
+  Cause, conn, Connection, connHold, connLate, connNextReady, connRetire, connReuse, connTell, Flag, heldAppend, heldAt,
+  heldBytes, heldConsume, heldDrop, heldEnd, openTxn,
 } from '../conn';
 import { endWait, lookAtWaits } from '../changes/waits';
 import { entryFull } from '../encode';
@@ -53,7 +28,7 @@ import { front } from '../front';
 import { lookAtGates } from '../txn/gates';
 import { pad4 } from '../../memory/memory';
 import { F_STAGING, F_STAGING_SIZE, OWN } from '../../layout';
-import { MSG_CUT_LINE, MSG_EMPTY_LINE, MSG_INPUT_LOST, MSG_LINE_TOO_LONG } from '../messages';
+import { Msg } from '../messages';
 import { outputBytes } from '../output';
 import { runCommand } from '../commands';
 import { noteCommand, tallyNoted } from '../tally';
@@ -136,33 +111,33 @@ export function ingest(now: f64): void {
 
 /** Continues with the input of a connection from the ready list. */
 function resumeInput(c: Connection): void {
-  if ((c.flags & IS_CLOSED) != 0) return connRetire(c);
+  if ((c.flags & Flag.CLOSED) != 0) return connRetire(c);
   const cause = c.cause;
   // Other connections have used the free space. Continue to wait, without parsing the line again.
   if (!connLate(c)) {
-    if (cause == CAUSE_ENTRY && entryFull()) return connHold(c, CAUSE_ENTRY);
-    if (cause == CAUSE_READS && listBytes(front.gatheringHolder) >= MAX_REQUESTS) return connHold(c, CAUSE_READS);
+    if (cause == Cause.ENTRY && entryFull()) return connHold(c, Cause.ENTRY);
+    if (cause == Cause.READS && listBytes(front.gatheringHolder) >= MAX_REQUESTS) return connHold(c, Cause.READS);
   }
-  connHold(c, CAUSE_NONE);
+  connHold(c, Cause.NONE);
   const limit = front.maxEntry;
-  if (cause == CAUSE_ENTRY) front.full = min(limit, ownChannel().bytes + PAYLOAD_HEADER + SHARE);
+  if (cause == Cause.ENTRY) front.full = min(limit, ownChannel().bytes + PAYLOAD_HEADER + SHARE);
   parseHeld(c);
   front.full = limit;
   endParsing(c);
 }
 
 function finishInput(c: Connection): void {
-  if ((c.flags & (IS_OPEN | IS_CLOSED)) != IS_OPEN) return;
-  c.flags |= IS_FINISHED;
+  if ((c.flags & (Flag.OPEN | Flag.CLOSED)) != Flag.OPEN) return;
+  c.flags |= Flag.FINISHED;
   endParsing(c);
 }
 
 /** Processes a chunk of a connection's input. */
 function takeChunk(c: Connection, p: usize, end: usize): void {
   const flags = c.flags;
-  if ((flags & (IS_OPEN | IS_CLOSED)) != IS_OPEN || (flags & (IS_OVERLONG | IS_OVER)) != 0) return;
-  if (c.cause != CAUSE_NONE) return bufferInput(c, p, end);
-  if ((flags & IS_RESP) != 0) return takeRequests(c, p, end);
+  if ((flags & (Flag.OPEN | Flag.CLOSED)) != Flag.OPEN || (flags & (Flag.OVERLONG | Flag.OVER)) != 0) return;
+  if (c.cause != Cause.NONE) return bufferInput(c, p, end);
+  if ((flags & Flag.RESP) != 0) return takeRequests(c, p, end);
   if (heldBytes(c) != 0) {
     const newline = findNewline(p, end);
     const line = newline == end ? end : newline + 1;
@@ -170,12 +145,12 @@ function takeChunk(c: Connection, p: usize, end: usize): void {
     p = line;
     if (newline == end) return checkUnfinished(c);
     parseHeld(c);
-    if (c.cause != CAUSE_NONE) bufferInput(c, p, end);
-    if (c.cause != CAUSE_NONE || (c.flags & IS_OVERLONG) != 0) return endParsing(c);
+    if (c.cause != Cause.NONE) bufferInput(c, p, end);
+    if (c.cause != Cause.NONE || (c.flags & Flag.OVERLONG) != 0) return endParsing(c);
   }
   p = parseRange(c, p, end);
-  if ((c.flags & IS_OVERLONG) == 0) bufferInput(c, p, end);
-  if (c.cause == CAUSE_NONE) checkUnfinished(c);
+  if ((c.flags & Flag.OVERLONG) == 0) bufferInput(c, p, end);
+  if (c.cause == Cause.NONE) checkUnfinished(c);
   else endParsing(c);
 }
 
@@ -197,7 +172,7 @@ function takeRequests(c: Connection, p: usize, end: usize): void {
  */
 function bufferInput(c: Connection, p: usize, end: usize): void {
   if (heldAppend(c, p, <u32>(end - p))) return;
-  c.flags |= IS_OVERLONG | IS_STARVED;
+  c.flags |= Flag.OVERLONG | Flag.STARVED;
   heldDrop(c);
 }
 
@@ -205,7 +180,7 @@ function bufferInput(c: Connection, p: usize, end: usize): void {
 function checkUnfinished(c: Connection): void {
   // The limit plus one: the last byte may be the \r of the line's end.
   if (heldBytes(c) > front.maxLine + 1) {
-    c.flags |= IS_OVERLONG;
+    c.flags |= Flag.OVERLONG;
     heldDrop(c);
   }
   endParsing(c);
@@ -213,10 +188,10 @@ function checkUnfinished(c: Connection): void {
 
 /** Parses the complete lines or requests in the connection's buffer. */
 function parseHeld(c: Connection): void {
-  if ((c.flags & IS_RESP) != 0) return heldConsume(c, parseRequests(c, heldAt(c), heldEnd(c)));
+  if ((c.flags & Flag.RESP) != 0) return heldConsume(c, parseRequests(c, heldAt(c), heldEnd(c)));
   if (heldBytes(c) == 0) return;
   const at = parseRange(c, heldAt(c), heldEnd(c));
-  if ((c.flags & IS_OVERLONG) != 0) return heldDrop(c);
+  if ((c.flags & Flag.OVERLONG) != 0) return heldDrop(c);
   heldConsume(c, at);
 }
 
@@ -231,23 +206,23 @@ function parseRange(c: Connection, p: usize, end: usize): usize {
     const newline = findNewline(p, end);
     if (newline == end) return p;
     let cause = inline.always(blockedCause(c, before));
-    if (cause == CAUSE_NONE) {
+    if (cause == Cause.NONE) {
       const stop = newline > p && load<u8>(newline - 1) == 13 ? newline - 1 : newline;
       if (stop - p > front.maxLine) {
-        c.flags |= IS_OVERLONG;
+        c.flags |= Flag.OVERLONG;
         return p;
       }
       front.ingested += <u32>(stop - p);
       cause = parseLine(c, p, stop);
-      if (cause == CAUSE_LATE) cause = refuseLate(c);
+      if (cause == Cause.LATE) cause = refuseLate(c);
     }
-    if (cause != CAUSE_NONE) {
+    if (cause != Cause.NONE) {
       connHold(c, cause);
       return p;
     }
     front.parsed++;
     tallyNoted();
-    p = (c.flags & IS_CONTROL) == 0 ? newline + 1 : extendRun(c, newline + 1, end);
+    p = (c.flags & Flag.CONTROL) == 0 ? newline + 1 : extendRun(c, newline + 1, end);
   }
   return p;
 }
@@ -259,7 +234,7 @@ function parseLine(c: Connection, p: usize, end: usize): u32 {
   if (c.txn != null) txnUsed(openTxn(c));
   noteCommand(0);
   let bad = inline.always(splitLine(p, end));
-  if (bad == 0 && wordCount() == 0) bad = MSG_EMPTY_LINE;
+  if (bad == 0 && wordCount() == 0) bad = Msg.EMPTY_LINE;
   const cause = bad == 0 ? inline.always(runCommand(c)) : constant(c, bad);
   endWords();
   return cause;
@@ -272,21 +247,21 @@ function parseLine(c: Connection, p: usize, end: usize): u32 {
 function endParsing(c: Connection): void {
   const flags = c.flags;
   // A client that ends in the middle of a request has not sent it.
-  if ((flags & (IS_RESP | IS_FINISHED)) == (IS_RESP | IS_FINISHED) && c.cause == CAUSE_NONE) heldDrop(c);
-  if (c.cause == CAUSE_NONE && (flags & IS_OVER) == 0) {
-    if ((flags & IS_OVERLONG) != 0) endInput(c, (flags & IS_STARVED) != 0 ? MSG_INPUT_LOST : MSG_LINE_TOO_LONG);
-    else if ((flags & IS_FINISHED) != 0 && heldBytes(c) != 0) endInput(c, MSG_CUT_LINE);
+  if ((flags & (Flag.RESP | Flag.FINISHED)) == (Flag.RESP | Flag.FINISHED) && c.cause == Cause.NONE) heldDrop(c);
+  if (c.cause == Cause.NONE && (flags & Flag.OVER) == 0) {
+    if ((flags & Flag.OVERLONG) != 0) endInput(c, (flags & Flag.STARVED) != 0 ? Msg.INPUT_LOST : Msg.LINE_TOO_LONG);
+    else if ((flags & Flag.FINISHED) != 0 && heldBytes(c) != 0) endInput(c, Msg.CUT_LINE);
   }
-  if (c.cause != CAUSE_NONE || (flags & (IS_FINISHED | IS_OVERLONG)) != 0) endWait(c);
+  if (c.cause != Cause.NONE || (flags & (Flag.FINISHED | Flag.OVERLONG)) != 0) endWait(c);
   connTell(c);
 }
 
 /** Replies to the last line of the connection with an error, in order, and accepts no more input. */
 function endInput(c: Connection, message: u32): void {
   let cause = blockedCause(c, outputBytes());
-  if (cause == CAUSE_NONE) cause = constant(c, message);
-  if (cause != CAUSE_NONE) return connHold(c, cause);
+  if (cause == Cause.NONE) cause = constant(c, message);
+  if (cause != Cause.NONE) return connHold(c, cause);
   front.parsed++;
   heldDrop(c);
-  c.flags |= IS_OVER;
+  c.flags |= Flag.OVER;
 }

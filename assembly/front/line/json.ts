@@ -14,7 +14,7 @@
  * After REPLIES RAW only the quote, the backslash, LF and CR are escaped. The encoder looks at the mode when it meets
  * the first special byte, so plain strings do not pay for it.
  */
-import { conn, IS_RAW } from '../conn';
+import { conn, Flag } from '../conn';
 import { NO_SLOT, putByte, replyOver, replySlot, reserve, wrote } from '../output';
 import { loadShort } from '../../memory/memory';
 
@@ -42,7 +42,7 @@ export function putJsonString(p: usize, length: u32): void {
 /** Writes the rest of a string that is long or has special bytes, and its closing quote. */
 function putRest(p: usize, end: usize): void {
   const slot = replySlot();
-  const isRaw = slot != NO_SLOT && (conn(slot).flags & IS_RAW) != 0;
+  const isRaw = slot != NO_SLOT && (conn(slot).flags & Flag.RAW) != 0;
   while (p < end) {
     const piece = min(<u32>(end - p), PIECE);
     const at = reserve(6 * piece + 32);

@@ -2,13 +2,13 @@
  * Commands of the Redis table on the line protocol (src/protocol/line-commands.ts). The front checks them in the order
  * of docs/protocol.md and hands them to the host, which answers in one line. Causes are as in commands.ts.
  */
-import { CAUSE_IDLE, CAUSE_NONE, Connection, connIdle, connSlot, IS_CONTROL, IS_EXPIRED, IS_RAW } from '../conn';
+import { Cause, Connection, connIdle, connSlot, Flag } from '../conn';
 import { front } from '../front';
 import { errorWord, tooLong, valueError } from '../input/arguments';
 import { Word } from '../input/word';
 import { allWordsBytes, putAllWords, word, wordCount } from '../input/words';
 import { goneMessage } from '../listing/listing';
-import { CMD_SEQ, MSG_NO_SESSION, MSG_NOT_IN_TRANSACTION, MSG_SEQ_COMMAND, MSG_UNKNOWN_COMMAND } from '../messages';
+import { Cmd, Msg } from '../messages';
 import { REQUEST_RAW, REQUEST_SEQUENCED, requestSpace, SEQUENCE_BYTES } from '../output';
 import { FIRST_PLACE, refusalOf, refuseFor } from '../permissions';
 import { atomicInForce, constant, constantText, constantWord, refuseOldVersion } from '../place';
@@ -26,14 +26,14 @@ function commandNamed(w: Word): RedisCommand | null {
 /** HELP for a name that the table of the line protocol lacks. */
 export function redisHelp(c: Connection): u32 {
   const command = commandNamed(word(1));
-  if (command == null) return errorWord(c, MSG_UNKNOWN_COMMAND, word(1));
+  if (command == null) return errorWord(c, Msg.UNKNOWN_COMMAND, word(1));
   return constantText(c, command.help, command.helpLength);
 }
 
 /** Carries out a command whose name the table of the line protocol lacks. `front.seq` holds its sequence, if any. */
 export function redisLine(c: Connection): u32 {
   const command = commandNamed(word(0));
-  if (command == null) return errorWord(c, MSG_UNKNOWN_COMMAND, word(0));
+  if (command == null) return errorWord(c, Msg.UNKNOWN_COMMAND, word(0));
   const place = FIRST_PLACE + placeOf(command);
   noteCommand(place);
   if (!arityFits(command)) return constantText(c, command.usage, command.usageLength);
@@ -41,26 +41,26 @@ export function redisLine(c: Connection): u32 {
   if (refusal != 0) return refuseFor(c, refusal, command.upperName, command.nameLength);
   const isSequenced = front.seq != 0;
   if (isSequenced && command.run != RUN_OF_EXECUTOR) {
-    return constantWord(c, MSG_SEQ_COMMAND, command.upperName, command.nameLength);
+    return constantWord(c, Msg.SEQ_COMMAND, command.upperName, command.nameLength);
   }
-  if ((c.flags & IS_EXPIRED) != 0) return constant(c, goneMessage(c));
-  if (c.txn != null) return constantWord(c, MSG_NOT_IN_TRANSACTION, command.upperName, command.nameLength);
-  if (isSequenced && c.session == 0) return constant(c, MSG_NO_SESSION);
+  if ((c.flags & Flag.EXPIRED) != 0) return constant(c, goneMessage(c));
+  if (c.txn != null) return constantWord(c, Msg.NOT_IN_TRANSACTION, command.upperName, command.nameLength);
+  if (isSequenced && c.session == 0) return constant(c, Msg.NO_SESSION);
   if (isSequenced && !atomicInForce()) return refuseOldVersion(c);
   const long = longWord();
   if (long != null) return valueError(c, long);
-  if (!connIdle(c)) return CAUSE_IDLE;
-  c.flags |= IS_CONTROL;
+  if (!connIdle(c)) return Cause.IDLE;
+  c.flags |= Flag.CONTROL;
   handOver(c);
-  return CAUSE_NONE;
+  return Cause.NONE;
 }
 
 /** Hands over the line whose words are there, if it belongs to a run of this kind and `redisLine` would accept it. */
 export function lineInRun(c: Connection, run: u32): bool {
   const first = findCommand(word(0).start, word(0).length);
   if (first != null) {
-    if (first.code != CMD_SEQ || run != RUN_OF_EXECUTOR || c.session == 0 || !atomicInForce()) return false;
-    if (wordCount() < 3 || refusalOf(c, CMD_SEQ) != 0 || takeSequence() != 0) return false;
+    if (first.code != Cmd.SEQ || run != RUN_OF_EXECUTOR || c.session == 0 || !atomicInForce()) return false;
+    if (wordCount() < 3 || refusalOf(c, Cmd.SEQ) != 0 || takeSequence() != 0) return false;
   }
   const joins = joinRun(c, run);
   front.seq = 0;
@@ -85,7 +85,7 @@ function longWord(): Word | null {
 
 function handOver(c: Connection): void {
   const before = front.seq != 0 ? SEQUENCE_BYTES : 0;
-  const marks = (before != 0 ? REQUEST_SEQUENCED : 0) | ((c.flags & IS_RAW) != 0 ? REQUEST_RAW : 0);
+  const marks = (before != 0 ? REQUEST_SEQUENCED : 0) | ((c.flags & Flag.RAW) != 0 ? REQUEST_RAW : 0);
   const at = requestSpace(connSlot(c), wordCount() | marks, before + allWordsBytes());
   if (before != 0) {
     store<f64>(at, <f64>c.session);

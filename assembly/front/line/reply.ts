@@ -4,14 +4,11 @@
  * A list can also be written element by element, so that a long one needs no outcome that holds all of it.
  */
 import { putJsonString } from './json';
-import {
-  MSG_ATOMIC_DELETED, MSG_ATOMIC_FAILED, MSG_ATOMIC_WRITTEN, MSG_NIL, MSG_OK, MSG_PAGE_ENTRIES, MSG_PAGE_KEYS,
-  MSG_PAGE_NEXT, MSG_STALE_REPLY,
-} from '../messages';
+import { Msg } from '../messages';
 import { putByte, putInteger, putText, replyOver, replyRestart, reserve, wrote } from '../output';
 import { tallied } from '../tally';
 import { messageLength, messageText } from '../text';
-import { ERROR_REPLY_TOO_LONG, ERROR_UNKNOWN_COMMAND } from '../../apply/errors';
+import { Err } from '../../apply/errors';
 import {
   BYTES,
   BYTES_AT,
@@ -55,7 +52,7 @@ export function lineReply(at: usize): usize {
 function lineEnd(): void {
   if (replyOver()) {
     replyRestart();
-    putMessage(tallied(ERROR_REPLY_TOO_LONG));
+    putMessage(tallied(Err.REPLY_TOO_LONG));
   }
   putByte(NEWLINE);
 }
@@ -63,13 +60,13 @@ function lineEnd(): void {
 function lineText(at: usize): usize {
   switch (outcomeKind(at)) {
     case DONE:
-      inline.always(putMessage(MSG_OK));
+      inline.always(putMessage(Msg.OK));
       return at + 4;
     case BYTES_AT:
       inline.always(putJsonString(load<u32>(at, 8), load<u32>(at, 4)));
       return at + 12;
     case NIL:
-      putMessage(MSG_NIL);
+      putMessage(Msg.NIL);
       return at + 4;
     case INTEGER:
       putIntegerReply(load<i64>(at, 4));
@@ -86,11 +83,11 @@ function lineText(at: usize): usize {
     case REVISION:
       return putAtRevision(at);
     case MET:
-      putNumberMessage(MSG_ATOMIC_WRITTEN, load<u64>(at, 4));
-      putNumberMessage(MSG_ATOMIC_DELETED, load<u32>(at, 12));
+      putNumberMessage(Msg.ATOMIC_WRITTEN, load<u64>(at, 4));
+      putNumberMessage(Msg.ATOMIC_DELETED, load<u32>(at, 12));
       return at + 16;
     case UNMET:
-      putNumberMessage(MSG_ATOMIC_FAILED, load<u64>(at, 4));
+      putNumberMessage(Msg.ATOMIC_FAILED, load<u64>(at, 4));
       return at + 12;
     case LIST:
       return putList(at);
@@ -99,7 +96,7 @@ function lineText(at: usize): usize {
       return at + 8 + pad4(load<u32>(at, 4));
     case TEXT_AT:
       // The usage of a command has no number of its own, and counts with another error of syntax. Help is a list.
-      if (load<u8>(load<u32>(at, 8)) != OPEN_LIST) tallied(ERROR_UNKNOWN_COMMAND);
+      if (load<u8>(load<u32>(at, 8)) != OPEN_LIST) tallied(Err.UNKNOWN_COMMAND);
       putText(load<u32>(at, 8), load<u32>(at, 4));
       return at + 12;
     default:
@@ -171,14 +168,14 @@ export function listEnd(): void {
 
 /** Begins a line that holds a page of a range: an object with the revision and a list. */
 export function pageBegin(withValues: bool, revision: u64): void {
-  putNumberMessage(withValues ? MSG_PAGE_ENTRIES : MSG_PAGE_KEYS, revision);
+  putNumberMessage(withValues ? Msg.PAGE_ENTRIES : Msg.PAGE_KEYS, revision);
   listBegin();
 }
 
 /** Ends a line that holds a page. The outcome at `at` is the key where the next page begins, or NIL. */
 export function pageEnd(at: usize): void {
   putByte(CLOSE_LIST);
-  putMessage(MSG_PAGE_NEXT);
+  putMessage(Msg.PAGE_NEXT);
   putJson(at);
   putByte(CLOSE_OBJECT);
   lineEnd();
@@ -193,7 +190,7 @@ export function entriesEnd(): void {
 
 /** The reply to GET STALE or ENTRY: an object with the revision, and the value or the entries. */
 function putAtRevision(at: usize): usize {
-  putNumberMessage(outcomeKind(at + 12) == VALUES ? MSG_PAGE_ENTRIES : MSG_STALE_REPLY, load<u64>(at, 4));
+  putNumberMessage(outcomeKind(at + 12) == VALUES ? Msg.PAGE_ENTRIES : Msg.STALE_REPLY, load<u64>(at, 4));
   const next = putJson(at + 12);
   putByte(CLOSE_OBJECT);
   return next;

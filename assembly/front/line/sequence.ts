@@ -3,7 +3,8 @@ import { front } from '../front';
 import { beginsWith, isNumber, isOption, numberIn } from '../input/arguments';
 import { Word } from '../input/word';
 import { skipWords, word, wordCount } from '../input/words';
-import { inRange, OP_ORDERED } from '../../apply/validate';
+import { inRange } from '../../apply/validate';
+import { OpFlag } from '../../format';
 
 /** A result of `takeSequence`: no command follows. */
 export const NO_COMMAND: u32 = 0xffff;
@@ -31,7 +32,7 @@ export function takeSequence(): u32 {
   const isOrdered = isOption(word(before), ascii('ORDERED'));
   if (isOrdered && ++before == wordCount()) return NO_COMMAND;
   skipWords(before);
-  front.seqFlags = isOrdered ? OP_ORDERED : 0;
+  front.seqFlags = isOrdered ? OpFlag.ORDERED : 0;
   front.seq = number;
   front.seqFrom = lowest;
   return 0;

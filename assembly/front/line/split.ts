@@ -7,9 +7,9 @@
  * The code reads lines 16 bytes at a time, so every buffer for lines has at least 16 readable bytes after its end.
  */
 import { copyLoose } from '../front';
-import { MSG_AFTER_QUOTE, MSG_BAD_ESCAPE, MSG_UNTERMINATED_QUOTE } from '../messages';
+import { Msg } from '../messages';
 import { addWord, clearWords, textSpace, textEnd } from '../input/words';
-import { ERROR_REQUESTS_FULL } from '../../apply/errors';
+import { Err } from '../../apply/errors';
 
 const QUOTE: u32 = 34;
 const BACKSLASH: u32 = 92;
@@ -67,7 +67,7 @@ export function splitLine(p: usize, end: usize): u32 {
       const start = p;
       p = findBlank(p, end);
       if (p == start) continue;
-      if (!inline.always(addWord(start, <u32>(p - start)))) return ERROR_REQUESTS_FULL;
+      if (!inline.always(addWord(start, <u32>(p - start)))) return Err.REQUESTS_FULL;
     }
   }
   return 0;
@@ -76,32 +76,32 @@ export function splitLine(p: usize, end: usize): u32 {
 /** Adds the word after an opening quote. Returns the address after its closing quote, or the message for a bad word. */
 function quotedWord(start: usize, end: usize): usize {
   const q = findQuoteOrEscape(start, end);
-  if (q == end) return MSG_UNTERMINATED_QUOTE;
+  if (q == end) return Msg.UNTERMINATED_QUOTE;
   if (load<u8>(q) == BACKSLASH) return escapedWord(start, q, end);
-  if (q + 1 < end && !isBlank(load<u8>(q + 1))) return MSG_AFTER_QUOTE;
-  return addWord(start, <u32>(q - start)) ? q + 1 : ERROR_REQUESTS_FULL;
+  if (q + 1 < end && !isBlank(load<u8>(q + 1))) return Msg.AFTER_QUOTE;
+  return addWord(start, <u32>(q - start)) ? q + 1 : Err.REQUESTS_FULL;
 }
 
 /** The same for a word whose first escape is at `q`. */
 function escapedWord(start: usize, q: usize, end: usize): usize {
   const text = textSpace(<u32>(end - start));
-  if (text == 0) return ERROR_REQUESTS_FULL;
+  if (text == 0) return Err.REQUESTS_FULL;
   let to = text;
   while (true) {
     copyLoose(to, start, <u32>(q - start));
     to += q - start;
     if (load<u8>(q) == QUOTE) break;
-    if (q + 1 == end) return MSG_UNTERMINATED_QUOTE;
+    if (q + 1 == end) return Msg.UNTERMINATED_QUOTE;
     const read = escapeAt(q, end);
-    if (read == 0) return MSG_BAD_ESCAPE;
+    if (read == 0) return Msg.BAD_ESCAPE;
     to = putCharacter(to, escapedCharacter(q, read));
     start = q + read;
     q = findQuoteOrEscape(start, end);
-    if (q == end) return MSG_UNTERMINATED_QUOTE;
+    if (q == end) return Msg.UNTERMINATED_QUOTE;
   }
-  if (q + 1 < end && !isBlank(load<u8>(q + 1))) return MSG_AFTER_QUOTE;
+  if (q + 1 < end && !isBlank(load<u8>(q + 1))) return Msg.AFTER_QUOTE;
   textEnd(to);
-  return addWord(text, <u32>(to - text)) ? q + 1 : ERROR_REQUESTS_FULL;
+  return addWord(text, <u32>(to - text)) ? q + 1 : Err.REQUESTS_FULL;
 }
 
 /** Length of the escape at the backslash `p`: 2, 6, or 12 for a pair of surrogates; 0 for an invalid one. */

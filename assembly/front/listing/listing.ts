@@ -9,10 +9,10 @@
  * In a transaction all see the state of its BEGIN, and its own writes. They proceed in the same slices there.
  */
 import { beginList, beginPage, countReply, dropList, endList, endPage, sendLocalReply } from '../answer';
-import { conn, Connection, IS_DEFERRED, IS_BROKEN, IS_REVOKED } from '../conn';
+import { conn, Connection, Flag } from '../conn';
 import { front } from '../front';
 import { heapFree, heapAllocate } from '../heap';
-import { MSG_PERMISSIONS_CHANGED, MSG_TRANSACTION_BROKEN, MSG_TRANSACTION_EXPIRED } from '../messages';
+import { Msg } from '../messages';
 import { draftBeginFor, draftDrop, draftStart, outputAt, putText } from '../output';
 import { orderWrites } from '../txn/own';
 import { txnUsed } from '../txn/txn';
@@ -33,7 +33,7 @@ import {
   walkKeys,
   WITH_VALUES,
 } from './walks';
-import { ERROR_REQUESTS_FULL } from '../../apply/errors';
+import { Err } from '../../apply/errors';
 import { putBytesAt, putError, putInteger, putNil } from '../../apply/outcomes';
 import { KEYS, listEnd, requestKind } from '../../apply/requests';
 import { ownChannel } from '../../memory/fronts';
@@ -65,8 +65,8 @@ export function listingSlice(request: Listing): bool {
 
 /** The error for a command of a transaction that the node has rolled back. */
 export function goneMessage(c: Connection): u32 {
-  if ((c.flags & IS_REVOKED) != 0) return MSG_PERMISSIONS_CHANGED;
-  return (c.flags & IS_BROKEN) != 0 ? MSG_TRANSACTION_BROKEN : MSG_TRANSACTION_EXPIRED;
+  if ((c.flags & Flag.REVOKED) != 0) return Msg.PERMISSIONS_CHANGED;
+  return (c.flags & Flag.BROKEN) != 0 ? Msg.TRANSACTION_BROKEN : Msg.TRANSACTION_EXPIRED;
 }
 
 function finish(request: Listing): bool {
@@ -84,7 +84,7 @@ function refuse(request: Listing, error: u32): bool {
 
 /** Ends the walk of a connection that is not served for now, if it has one. */
 export function walkLeave(c: Connection): void {
-  if ((c.flags & IS_DEFERRED) == 0) return;
+  if ((c.flags & Flag.DEFERRED) == 0) return;
   const list: usize = c.deferred;
   const request = list + c.deferredAt;
   if (request < listEnd(list) && requestKind(request) == KEYS) walkDrop(changetype<Listing>(request));
@@ -107,7 +107,7 @@ function walkSlice(request: Listing, walk: Walk): bool {
   if (!counts && !replyKeep(walk)) outcome = NO_SPACE;
   const isOver = walk.replyBytes > front.maxReply;
   const goesOn = outcome == GOES_ON && !isOver;
-  let problem = ERROR_REQUESTS_FULL;
+  let problem = Err.REQUESTS_FULL;
   if (goesOn) problem = boundDigest(request, walk);
   else if (outcome != NO_SPACE) problem = noteWalk(request, walk, outcome == GOES_ON ? STOPPED : outcome);
   if (problem != 0) return refuse(request, problem);
@@ -159,7 +159,7 @@ function pageSlice(c: Connection, request: Listing, walk: Walk): bool {
   beginPage(c, (request.what & WITH_VALUES) != 0, walk.revision);
   let outcome = walkKeys(request, walk, PAGE_KEYS);
   if (outcome == GOES_ON || outcome == STOPPED) outcome = findNext(request, walk);
-  const problem = outcome == NO_SPACE ? ERROR_REQUESTS_FULL : noteWalk(request, walk, outcome);
+  const problem = outcome == NO_SPACE ? Err.REQUESTS_FULL : noteWalk(request, walk, outcome);
   if (problem != 0) {
     dropList();
     return refuse(request, problem);

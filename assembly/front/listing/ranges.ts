@@ -4,25 +4,15 @@
  */
 import { beginsWith, errorWord, isNumber, isOption, keyError, numberIn, tooLong } from '../input/arguments';
 import { deferRead } from '../reads/deferred';
-import {
-  CAUSE_AGAIN,
-  CAUSE_IDLE,
-  CAUSE_NONE,
-  Connection,
-  connIdle,
-  connJoined,
-  connSlot,
-  IS_BARRIER,
-  IS_READING,
-} from '../conn';
+import { Cause, Connection, connIdle, connJoined, connSlot, Flag } from '../conn';
 import { front } from '../front';
 import { heapFree, heapAllocate } from '../heap';
-import { MSG_KEYS_LIMIT, MSG_RANGE_OPTION } from '../messages';
+import { Msg } from '../messages';
 import { constant, joinRequest, readCause } from '../place';
 import { COUNTS, IN_TRANSACTION, Listing, MAY_BE_STALE, PAGE, REVERSE, WITH_REVISIONS, WITH_VALUES } from './walks';
 import { putWord, word, wordCount } from '../input/words';
 import { isUnloaded } from '../../apply/origins';
-import { ERROR_REQUESTS_FULL } from '../../apply/errors';
+import { Err } from '../../apply/errors';
 import { COUNT, KEYS } from '../../apply/requests';
 import { pad4 } from '../../memory/memory';
 import { isBefore } from '../../order/word';
@@ -41,7 +31,7 @@ const UPPER_CASE: u64 = 0xdfdfdfdfdfdfdfdf;
 
 /** The cause for which a BEGIN or a listing, before which the connection must be idle, has to wait. */
 export function barrierCause(c: Connection): u32 {
-  return connIdle(c) ? readCause(c) : CAUSE_IDLE;
+  return connIdle(c) ? readCause(c) : Cause.IDLE;
 }
 
 /** KEYS [prefix] [AFTER key] [LIMIT n]. */
@@ -55,9 +45,9 @@ export function keysCommand(c: Connection): u32 {
     if (after == null && isOption(word(i), AFTER)) after = word(i + 1);
     else if (limit == 0 && isOption(word(i), LIMIT)) {
       limit = limitIn(word(i + 1));
-      if (limit == 0) return errorWord(c, MSG_KEYS_LIMIT, word(i + 1));
+      if (limit == 0) return errorWord(c, Msg.KEYS_LIMIT, word(i + 1));
       // The first word that is no option is the prefix.
-    } else return errorWord(c, MSG_KEYS_LIMIT, word(i == 1 ? 2 : i));
+    } else return errorWord(c, Msg.KEYS_LIMIT, word(i == 1 ? 2 : i));
   }
   if (prefix != null && tooLong(prefix, front.maxKey)) return keyError(c, prefix);
   if (after != null && tooLong(after, front.maxKey)) return keyError(c, after);
@@ -74,8 +64,8 @@ export function countCommand(c: Connection): u32 {
     return listing(c, COUNTS, u32.MAX_VALUE, prefix, false, prefix, true);
   }
   const cause = readCause(c);
-  if (cause != CAUSE_NONE) return cause;
-  return joinRequest(c, COUNT, 4) == 0 ? CAUSE_AGAIN : CAUSE_NONE;
+  if (cause != Cause.NONE) return cause;
+  return joinRequest(c, COUNT, 4) == 0 ? Cause.AGAIN : Cause.NONE;
 }
 
 /** RANGE from to [LIMIT n] [REVERSE] [VALUES] [REVISIONS] [STALE]. */
@@ -90,8 +80,8 @@ export function rangeCommand(c: Connection): u32 {
     else if ((what & MAY_BE_STALE) == 0 && isOption(option, STALE)) what |= MAY_BE_STALE;
     else if (limit == 0 && i + 1 < n && isOption(option, LIMIT)) {
       limit = limitIn(word(++i));
-      if (limit == 0) return errorWord(c, MSG_RANGE_OPTION, word(i));
-    } else return errorWord(c, MSG_RANGE_OPTION, option);
+      if (limit == 0) return errorWord(c, Msg.RANGE_OPTION, word(i));
+    } else return errorWord(c, Msg.RANGE_OPTION, option);
   }
   if (tooLong(word(1), front.maxKey)) return keyError(c, word(1));
   if (tooLong(word(2), front.maxKey)) return keyError(c, word(2));
@@ -134,16 +124,16 @@ function listing(
   let at: usize;
   if (needsIndex) {
     const cause = barrierCause(c);
-    if (cause != CAUSE_NONE) return cause;
+    if (cause != Cause.NONE) return cause;
     at = joinRequest(c, KEYS, bytes);
-    if (at == 0) return CAUSE_AGAIN;
+    if (at == 0) return Cause.AGAIN;
   } else {
     // A connection never sees a state that is older than its own writes.
-    if (txn == null && !connIdle(c)) return CAUSE_IDLE;
+    if (txn == null && !connIdle(c)) return Cause.IDLE;
     at = heapAllocate(bytes + SLACK);
-    if (at == 0) return constant(c, ERROR_REQUESTS_FULL);
+    if (at == 0) return constant(c, Err.REQUESTS_FULL);
     store<u32>(at, connSlot(c) | (KEYS << 16));
-    connJoined(c, IS_READING);
+    connJoined(c, Flag.READING);
   }
   const request = changetype<Listing>(at);
   request.bytes = bytes - 8;
@@ -151,11 +141,11 @@ function listing(
   request.what = txn == null ? what : what | IN_TRANSACTION;
   request.walk = null;
   putRange(request, from, after, to, isPrefix);
-  c.flags |= IS_BARRIER;
-  if (needsIndex) return CAUSE_NONE;
+  c.flags |= Flag.BARRIER;
+  if (needsIndex) return Cause.NONE;
   deferRead(at);
   heapFree(<u32>at);
-  return CAUSE_NONE;
+  return Cause.NONE;
 }
 
 function lengthOf(w: Word | null): u32 {

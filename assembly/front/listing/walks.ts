@@ -10,12 +10,12 @@ import { SCAN_BASE } from '../../layout';
 import { front } from '../front';
 import { heapFree, heapAllocate } from '../heap';
 import { heldTime, holdRevision, releaseRevision } from '../txn/holding';
-import { MSG_OLD_VERSION, MSG_RANGES_TOO_LARGE } from '../messages';
+import { Msg } from '../messages';
 import { replyBytes, replyOver } from '../output';
 import { nextWrite } from '../txn/own';
 import { entryKey, IS_DEL, IS_HEAD, noteRange, rangeSeed, seenLength, seenTimeLeft, seenValue } from '../txn/txn';
 import { versionInForce } from '../../apply/apply';
-import { ERROR_REQUESTS_FULL } from '../../apply/errors';
+import { Err } from '../../apply/errors';
 import { putBytesAt, putElements, putInteger, VALUES } from '../../apply/outcomes';
 import { timeLeft } from '../../apply/reads';
 import { maxRanged, RANGE_VERSION } from '../../apply/validate';
@@ -119,14 +119,14 @@ export function holdsSoon(request: Listing): bool {
 export function walkBegin(request: Listing): u32 {
   const txn = conn(request.slot).txn;
   const isOld = txn != null && versionInForce() < RANGE_VERSION;
-  if (txn != null && isOld && txn.writeCount != 0) return MSG_OLD_VERSION;
+  if (txn != null && isOld && txn.writeCount != 0) return Msg.OLD_VERSION;
   const block = heapAllocate(WALK_BYTES);
-  if (block == 0) return ERROR_REQUESTS_FULL;
+  if (block == 0) return Err.REQUESTS_FULL;
   memory.fill(block, 0, WALK_BYTES);
   const walk = changetype<Walk>(block);
   request.walk = walk;
   if (txn != null) {
-    if (isOld) txn.readOnly = MSG_OLD_VERSION;
+    if (isOld) txn.readOnly = Msg.OLD_VERSION;
     walk.revision = txn.revision;
     walk.time = txn.time;
     if (txn.readOnly == 0) walk.seed = rangeSeed(txn);
@@ -354,7 +354,7 @@ export function boundDigest(request: Listing, walk: Walk): u32 {
   if (txn == null || walk.seed == 0) return 0;
   if (txn.rangedKeys + walk.number <= maxRanged(versionInForce())) return 0;
   walk.seed = 0;
-  return barWrites(txn, MSG_RANGES_TOO_LARGE);
+  return barWrites(txn, Msg.RANGES_TOO_LARGE);
 }
 
 /**

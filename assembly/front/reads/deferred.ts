@@ -10,25 +10,15 @@
  * long reply. So for a client that does not read, the store keeps commands instead of replies, and a client that asks
  * for much delays others by one reply at most.
  *
- * Invariants: a connection with deferred reads has IS_DEFERRED, and all its later reads are deferred too. It is
+ * Invariants: a connection with deferred reads has Flag.DEFERRED, and all its later reads are deferred too. It is
  * either in the queue or paused. Only the first read of a connection in the queue can have a walk under way
  * (listing.ts).
  */
-import {
-  conn,
-  connAnswered,
-  Connection,
-  connRetire,
-  connSlot,
-  IS_DEFERRED,
-  IS_CLOSED,
-  IS_IN_READ_QUEUE,
-  IS_PAUSED,
-} from '../conn';
+import { conn, connAnswered, Connection, connRetire, connSlot, Flag } from '../conn';
 import { pollSlice } from '../changes/poll';
 import { front } from '../front';
 import { heapFree } from '../heap';
-import { ERROR_REQUESTS_FULL } from '../../apply/errors';
+import { Err } from '../../apply/errors';
 import { listReserve, listAdvance } from '../lists';
 import {
   BEGIN, CHANGES, KEYS, LIST_HEADER, listEnd, requestBytes, requestKind, requestSlot,
@@ -64,16 +54,16 @@ export const QUOTA_BYTES: u32 = 64 << 10;
 export function deferRead(request: usize): void {
   const c = conn(requestSlot(request));
   const bytes = requestBytes(request);
-  if ((c.flags & IS_DEFERRED) != 0) packDeferred(c);
+  if ((c.flags & Flag.DEFERRED) != 0) packDeferred(c);
   const at = listReserve(c.deferredHolder, bytes);
   if (at == 0) {
-    failDeferred(c, ERROR_REQUESTS_FULL);
-    return refuseRead(request, ERROR_REQUESTS_FULL, true);
+    failDeferred(c, Err.REQUESTS_FULL);
+    return refuseRead(request, Err.REQUESTS_FULL, true);
   }
   memory.copy(at, request, bytes);
   listAdvance(c.deferredHolder, bytes);
-  if ((c.flags & IS_DEFERRED) != 0) return;
-  c.flags |= IS_DEFERRED;
+  if ((c.flags & Flag.DEFERRED) != 0) return;
+  c.flags |= Flag.DEFERRED;
   c.deferredAt = LIST_HEADER;
   front.deferred++;
   joinQueue(c);
@@ -95,9 +85,9 @@ function packDeferred(c: Connection): void {
 
 /** Adds the connection to the end of the queue, unless it is paused or already there. */
 export function joinQueue(c: Connection): void {
-  if ((c.flags & (IS_PAUSED | IS_IN_READ_QUEUE)) != 0) return;
+  if ((c.flags & (Flag.PAUSED | Flag.IN_READ_QUEUE)) != 0) return;
   const slot = connSlot(c) + 1;
-  c.flags |= IS_IN_READ_QUEUE;
+  c.flags |= Flag.IN_READ_QUEUE;
   c.nextDeferred = 0;
   if (front.deferredFirst == 0) front.deferredFirst = slot;
   else conn(front.deferredLast - 1).nextDeferred = slot;
@@ -109,7 +99,7 @@ function detach(c: Connection): usize {
   const list: usize = c.deferred;
   walkLeave(c);
   c.deferred = 0;
-  c.flags &= ~IS_DEFERRED;
+  c.flags &= ~Flag.DEFERRED;
   front.deferred--;
   return list;
 }
@@ -128,12 +118,12 @@ function resumeSome(): u32 {
     if (left <= 0 || sliceFull()) return SOME;
     const c = conn(front.deferredFirst - 1);
     const flags = c.flags;
-    const answers = (flags & (IS_CLOSED | IS_PAUSED | IS_DEFERRED)) == IS_DEFERRED;
+    const answers = (flags & (Flag.CLOSED | Flag.PAUSED | Flag.DEFERRED)) == Flag.DEFERRED;
     if (answers && needsRevision(c) && !mayHold(front.deferred)) return ASK;
     front.deferredFirst = c.nextDeferred;
-    c.flags &= ~IS_IN_READ_QUEUE;
-    if ((flags & IS_CLOSED) != 0) connRetire(c);
-    else if ((flags & IS_PAUSED) != 0) walkLeave(c);
+    c.flags &= ~Flag.IN_READ_QUEUE;
+    if ((flags & Flag.CLOSED) != 0) connRetire(c);
+    else if ((flags & Flag.PAUSED) != 0) walkLeave(c);
     else if (answers) left -= answerDeferred(c);
   }
   return ALL;
@@ -176,7 +166,7 @@ function answerDeferred(c: Connection): i32 {
 
 /** Answers all deferred reads for a connection with an error. */
 function failDeferred(c: Connection, error: u32): void {
-  if ((c.flags & IS_DEFERRED) == 0) return;
+  if ((c.flags & Flag.DEFERRED) == 0) return;
   const at = c.deferredAt;
   const list = detach(c);
   const end = listEnd(list);
@@ -191,7 +181,7 @@ export function failAllDeferred(error: u32): void {
 
 /** Discards the deferred reads for a connection whose client has disconnected. */
 export function dropDeferred(c: Connection): void {
-  if ((c.flags & IS_DEFERRED) == 0) return;
+  if ((c.flags & Flag.DEFERRED) == 0) return;
   const at = c.deferredAt;
   const list = detach(c);
   const end = listEnd(list);

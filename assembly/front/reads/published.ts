@@ -3,11 +3,11 @@ import {
   addElement, beginList, beginPage, countReply, dropList, endEntries, endList, replyNow, sendLocalReply, replyTo,
 } from '../answer';
 import { abandonPoll } from '../changes/watcher';
-import { conn, Connection, IS_WRITING } from '../conn';
+import { conn, Connection, Flag } from '../conn';
 import { front } from '../front';
 import { replyBytes, replyOver } from '../output';
 import { txnBegin } from '../txn/txn';
-import { ERROR_READ_LOST, ERROR_REPLY_TOO_LONG, ERROR_REQUESTS_FULL, ERROR_WRONG_TYPE } from '../../apply/errors';
+import { Err } from '../../apply/errors';
 import {
   putBytesAt, putDone, putElements, putError, putInteger, putNil, putNote, REVISION, VALUES,
 } from '../../apply/outcomes';
@@ -25,7 +25,7 @@ import { failWatch, noteWatched } from '../redis/watch';
 /** Writes the value of a record as an outcome, nil for 0, or the error for a collection. */
 function putValueOutcome(o: usize, record: RecordHeader): void {
   if (!record) putNil(o, 0);
-  else if (record.type != 0) putError(o, 0, ERROR_WRONG_TYPE);
+  else if (record.type != 0) putError(o, 0, Err.WRONG_TYPE);
   else putBytesAt(o, 0, record.value, record.valueLength);
 }
 
@@ -56,7 +56,7 @@ export function answerRead(request: usize, maxBytes: u32): bool {
     replyBegun(slot);
     sendLocalReply(slot, true);
     return true;
-  } else if (kind == EXPIRES && !wallKnown()) putError(ownOutcome(), 0, ERROR_READ_LOST);
+  } else if (kind == EXPIRES && !wallKnown()) putError(ownOutcome(), 0, Err.READ_LOST);
   else putInteger(ownOutcome(), 0, readInteger(request, false));
   front.reads++;
   sendLocalReply(slot, true);
@@ -65,7 +65,7 @@ export function answerRead(request: usize, maxBytes: u32): bool {
 
 function replyBegun(slot: u32): void {
   if (txnBegin(conn(slot))) putDone(ownOutcome(), 0);
-  else putError(ownOutcome(), 0, ERROR_REQUESTS_FULL);
+  else putError(ownOutcome(), 0, Err.REQUESTS_FULL);
 }
 
 /** MGET and ENTRY. The connection must not be closed. */
@@ -81,7 +81,7 @@ function answerMany(slot: u32, request: usize, maxBytes: u32, asEntries: bool): 
       // To ENTRY, nil would mean that the key is absent, and that a write with IFREV 0 can succeed.
       if (asEntries) {
         dropList();
-        refuseRead(request, ERROR_WRONG_TYPE, true);
+        refuseRead(request, Err.WRONG_TYPE, true);
         return true;
       }
       record = none<RecordHeader>();
@@ -98,7 +98,7 @@ function answerMany(slot: u32, request: usize, maxBytes: u32, asEntries: bool): 
   }
   if (isLong(c, replyBytes())) {
     dropList();
-    if (!answerLong(c, request + 8, end)) refuseRead(request, ERROR_REPLY_TOO_LONG, true);
+    if (!answerLong(c, request + 8, end)) refuseRead(request, Err.REPLY_TOO_LONG, true);
   } else {
     if (asEntries) endEntries();
     else endList(c, i);
@@ -132,7 +132,7 @@ export function answerStale(c: Connection, key: usize, length: u32): u32 {
 
 /** The expected bytes of a value, if its read will join the open entry because the connection is writing; else 0. */
 export function expectedBytes(c: Connection, key: usize, length: u32): u32 {
-  if ((c.flags & IS_WRITING) == 0) return 0;
+  if ((c.flags & Flag.WRITING) == 0) return 0;
   // The connection may have just written the value itself.
   return max(c.longestWrite, publishedLength(key, length));
 }

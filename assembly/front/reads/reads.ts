@@ -7,16 +7,7 @@
  * waits while another one lists many keys.
  */
 import { ALL, ASK, LOOKUPS, deferRead, SOME } from './deferred';
-import {
-  conn,
-  connAnswered,
-  Connection,
-  connWakeWaiting,
-  IS_DEFERRED,
-  IS_CLOSED,
-  IS_PAUSED,
-  IS_WATCHING,
-} from '../conn';
+import { conn, connAnswered, Connection, connWakeWaiting, Flag } from '../conn';
 import { front } from '../front';
 import { mayHold, releaseUnused } from '../txn/holding';
 import { sliceBegin, sliceFull } from '../output';
@@ -141,12 +132,12 @@ function answerGroup(from: usize, to: usize): u32 {
     const c = conn(requestSlot(request));
     const flags = c.flags;
     // Once is enough for the reads of a pipeline: nothing is published between them.
-    if ((flags & IS_WATCHING) != 0 && c != watcher) {
+    if ((flags & Flag.WATCHING) != 0 && c != watcher) {
       watcher = c;
       lookups += noticeArrivals(c);
     }
-    if ((flags & IS_CLOSED) != 0) connAnswered(c);
-    else if ((flags & (IS_PAUSED | IS_DEFERRED)) != 0 || !answerRead(request, SHORT)) deferRead(request);
+    if ((flags & Flag.CLOSED) != 0) connAnswered(c);
+    else if ((flags & (Flag.PAUSED | Flag.DEFERRED)) != 0 || !answerRead(request, SHORT)) deferRead(request);
     request += bytes;
     front.flightAt = <u32>request;
   }
@@ -165,7 +156,7 @@ export function failReads(error: u32): void {
 /** Answers a read with an error, after the connection's deferred reads. */
 function failRead(request: usize, error: u32): void {
   const slot = requestSlot(request);
-  if ((conn(slot).flags & IS_DEFERRED) == 0) return refuseRead(request, error, false);
+  if ((conn(slot).flags & Flag.DEFERRED) == 0) return refuseRead(request, error, false);
   if (requestKind(request) == ANSWERED) return deferRead(request);
   putError(ownOutcome(), 0, error);
   const bytes = localReplyBytes();

@@ -11,7 +11,7 @@ export class RedisCommand {
   high: u64;
   /** Number of words, with the name; negative: the minimum. */
   arity: i32;
-  /** One of DO_…; 0: the host answers the command. */
+  /** A `RespCmd`; 0: the host answers the command. */
   code: u16;
   /** Commands with the same kind of run go to the host together (runs.ts); 0: the command goes alone. */
   run: u8;

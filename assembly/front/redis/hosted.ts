@@ -11,25 +11,14 @@
  * then for each queued command: a word with the number of its words, u32; and its words
  * ```
  */
-import {
-  CAUSE_AGAIN,
-  CAUSE_IDLE,
-  CAUSE_NONE,
-  conn,
-  Connection,
-  connIdle,
-  connSlot,
-  IS_CONTROL,
-  IS_HOSTED,
-  IS_ABORTED,
-} from '../conn';
+import { Cause, conn, Connection, connIdle, connSlot, Flag } from '../conn';
 import { front } from '../front';
 import { listBytes, listReserve, listAdvance } from '../lists';
-import { MSG_TRANSACTION_TOO_LARGE } from '../messages';
+import { Msg } from '../messages';
 import { requestSpace } from '../output';
 import { constant } from '../place';
 import { allWordsBytes, putAllWords, wordCount } from '../input/words';
-import { MSG_QUEUED } from '../resp/messages';
+import { RespMsg } from '../resp/messages';
 import { asList, LIST_HEADER } from '../../apply/requests';
 import { pad4 } from '../../memory/memory';
 
@@ -50,32 +39,32 @@ export function keepWords(c: Connection): bool {
 
 /** Queues a command that the host answers. The host checks a subcommand, which the front does not know. */
 export function queueHosted(c: Connection, hasSubcommands: bool): u32 {
-  if (hasSubcommands && !connIdle(c)) return CAUSE_IDLE;
+  if (hasSubcommands && !connIdle(c)) return Cause.IDLE;
   const before = listBytes(c.queuedWordsHolder);
   if (before + allWordsBytes() > front.maxTransaction) {
-    const cause = constant(c, MSG_TRANSACTION_TOO_LARGE);
-    if (cause == CAUSE_NONE) c.flags |= IS_ABORTED;
+    const cause = constant(c, Msg.TRANSACTION_TOO_LARGE);
+    if (cause == Cause.NONE) c.flags |= Flag.ABORTED;
     return cause;
   }
-  if (!keepWords(c)) return CAUSE_AGAIN;
-  const cause = hasSubcommands ? askHost(c) : constant(c, MSG_QUEUED);
-  if (cause == CAUSE_NONE) c.flags |= IS_HOSTED;
+  if (!keepWords(c)) return Cause.AGAIN;
+  const cause = hasSubcommands ? askHost(c) : constant(c, RespMsg.QUEUED);
+  if (cause == Cause.NONE) c.flags |= Flag.HOSTED;
   else asList(c.queuedWords).end = LIST_HEADER + before;
   return cause;
 }
 
 function askHost(c: Connection): u32 {
-  c.flags |= IS_CONTROL;
+  c.flags |= Flag.CONTROL;
   const at = requestSpace(connSlot(c), wordCount() + 1, 12 + allWordsBytes());
   store<u32>(at, 5);
   store<u64>(at, MULTI, 4);
   putAllWords(at + 12);
-  return CAUSE_NONE;
+  return Cause.NONE;
 }
 
 /** Hands EXEC to the host. */
 export function execHosted(c: Connection): u32 {
-  if (!connIdle(c)) return CAUSE_IDLE;
+  if (!connIdle(c)) return Cause.IDLE;
   const checks = listBytes(c.watchedHolder);
   const words = listBytes(c.queuedWordsHolder);
   const kept: usize = c.queuedWords + LIST_HEADER;
@@ -88,11 +77,11 @@ export function execHosted(c: Connection): u32 {
   to += 12;
   if (checks != 0) memory.copy(to, c.watched + LIST_HEADER, checks);
   memory.copy(to + checks, kept, words);
-  c.flags |= IS_CONTROL;
-  return CAUSE_NONE;
+  c.flags |= Flag.CONTROL;
+  return Cause.NONE;
 }
 
 /** The host refuses a command that is being queued: EXEC carries out nothing. */
 export function markExecAborted(slot: u32): void {
-  conn(slot).flags |= IS_ABORTED;
+  conn(slot).flags |= Flag.ABORTED;
 }

@@ -1,42 +1,19 @@
 /** RESP commands on keys of any type: deletion, existence, and deadlines. */
 import { isNumber, keyError, numberIn, tooLong } from '../input/arguments';
-import { CAUSE_AGAIN, CAUSE_NONE, Connection, IS_ABORTED } from '../conn';
+import { Cause, Connection, Flag } from '../conn';
 import { delCommand, keyRead, keysRead } from '../commands';
 import { front } from '../front';
-import { CMD_EXISTS } from '../messages';
+import { Cmd } from '../messages';
 import { constant, constantWord, refuseOldVersion, versionCause } from '../place';
-import {
-  MSG_EXPIRE_BOTH,
-  MSG_EXPIRE_EXCLUSIVE,
-  MSG_EXPIRE_OPTION,
-  MSG_EXPIRE_TIME,
-  MSG_SYNTAX_ERROR,
-} from '../resp/messages';
+import { RespMsg } from '../resp/messages';
 import { word, wordCount } from '../input/words';
 import { shortWord } from './names';
 import { addCurrent, PRESENT, SECONDS, setTransform, TYPE_NAME } from './transforms';
 import { EMPTY_KEY, queuePart, queueStep, sendStep, step, stepIfDeadline, stepTime } from './step';
 import { versionInForce } from '../../apply/apply';
-import { ERROR_NOT_INTEGER } from '../../apply/errors';
+import { Err } from '../../apply/errors';
 import { EXISTS, EXPIRES, PTTL, TYPE } from '../../apply/requests';
-import {
-  CLEAR,
-  DELETE,
-  GIVE_COUNT,
-  GIVE_DATE,
-  GIVE_STATUS,
-  GIVE_TIME_LEFT,
-  IF_EARLIER,
-  IF_LATER,
-  IF_SET,
-  IF_SET_EARLIER,
-  IF_UNSET,
-  KEEP_DEADLINE,
-  KEEP_VALUE,
-  LIFETIME,
-  MOMENT,
-  WIPE,
-} from '../../apply/operations/step-format';
+import { DeadlineCondition, DeadlineEffect, Effect, Outcome } from '../../format';
 import { WIPE_VERSION } from '../../apply/validate';
 import { isQueueing } from './queue';
 import { Word } from '../input/word';
@@ -57,36 +34,36 @@ export const WALL: i64 = 1_700_000_000_000;
 
 /** An error with the name of the current command. */
 export function expireError(c: Connection): u32 {
-  return constantWord(c, MSG_EXPIRE_TIME, front.command.name, front.command.nameLength);
+  return constantWord(c, RespMsg.EXPIRE_TIME, front.command.name, front.command.nameLength);
 }
 
 // ---- several keys
 
 /** DEL and UNLINK, or EXISTS and TOUCH. */
 export function keysCommand(c: Connection, deletes: bool): u32 {
-  if (!isQueueing()) return deletes ? delCommand(c) : keysRead(c, CMD_EXISTS, EXISTS);
+  if (!isQueueing()) return deletes ? delCommand(c) : keysRead(c, Cmd.EXISTS, EXISTS);
   const n = wordCount();
   for (let i: u32 = 1; i < n; i++) if (tooLong(word(i), front.maxKey)) return keyError(c, word(i));
   for (let i: u32 = 1; i < n; i++) {
     const more = deletes && i + 1 < n;
-    if (deletes) step(word(i), more ? GIVE_STATUS : GIVE_COUNT, DELETE, KEEP_DEADLINE);
-    else step(word(i), GIVE_TIME_LEFT, KEEP_VALUE, KEEP_DEADLINE);
-    if (!queuePart(c, more)) return CAUSE_AGAIN;
+    if (deletes) step(word(i), more ? Outcome.STATUS : Outcome.COUNT, Effect.DELETE, DeadlineEffect.KEEP);
+    else step(word(i), Outcome.TIME_LEFT, Effect.KEEP, DeadlineEffect.KEEP);
+    if (!queuePart(c, more)) return Cause.AGAIN;
   }
   if (!deletes) setTransform(PRESENT, n - 1);
-  return addCurrent(c.queuedTransformsHolder) ? CAUSE_NONE : CAUSE_AGAIN;
+  return addCurrent(c.queuedTransformsHolder) ? Cause.NONE : Cause.AGAIN;
 }
 
 /** FLUSHDB and FLUSHALL, with SYNC or ASYNC: there is no difference between these here. */
 export function flushCommand(c: Connection): u32 {
   const mode = wordCount() == 1 ? SYNC : shortWord(word(1));
-  if (wordCount() > 2 || (mode != SYNC && mode != ASYNC)) return constant(c, MSG_SYNTAX_ERROR);
+  if (wordCount() > 2 || (mode != SYNC && mode != ASYNC)) return constant(c, RespMsg.SYNTAX_ERROR);
   if (versionInForce() < WIPE_VERSION) {
     // EXEC must not carry out the other commands without this one.
-    if (isQueueing() && versionCause(c) == CAUSE_NONE) c.flags |= IS_ABORTED;
+    if (isQueueing() && versionCause(c) == Cause.NONE) c.flags |= Flag.ABORTED;
     return refuseOldVersion(c);
   }
-  step(EMPTY_KEY, GIVE_STATUS, WIPE, KEEP_DEADLINE);
+  step(EMPTY_KEY, Outcome.STATUS, Effect.WIPE, DeadlineEffect.KEEP);
   return sendStep(c);
 }
 
@@ -101,24 +78,24 @@ export function typeCommand(c: Connection): u32 {
 /** Queues a read of the key's deadline, for the transform of the current command. */
 function queueRead(c: Connection, gives: u32): u32 {
   if (tooLong(word(1), front.maxKey)) return keyError(c, word(1));
-  step(word(1), gives, KEEP_VALUE, KEEP_DEADLINE);
+  step(word(1), gives, Effect.KEEP, DeadlineEffect.KEEP);
   return queueStep(c);
 }
 
 /** TTL and PTTL. */
 export function timeCommand(c: Connection, inSeconds: bool): u32 {
   if (inSeconds) setTransform(SECONDS);
-  return isQueueing() ? queueRead(c, GIVE_TIME_LEFT) : keyRead(c, PTTL);
+  return isQueueing() ? queueRead(c, Outcome.TIME_LEFT) : keyRead(c, PTTL);
 }
 
 /** EXPIRETIME and PEXPIRETIME. */
 export function dateCommand(c: Connection, inSeconds: bool): u32 {
   if (inSeconds) setTransform(SECONDS);
-  return isQueueing() ? queueRead(c, GIVE_DATE) : keyRead(c, EXPIRES);
+  return isQueueing() ? queueRead(c, Outcome.DATE) : keyRead(c, EXPIRES);
 }
 
 export function persistCommand(c: Connection): u32 {
-  step(word(1), GIVE_COUNT, KEEP_VALUE, CLEAR);
+  step(word(1), Outcome.COUNT, Effect.KEEP, DeadlineEffect.CLEAR);
   return sendStep(c);
 }
 
@@ -127,17 +104,17 @@ export function expireCommand(c: Connection, unit: i64, isMoment: bool): u32 {
   let options: u32 = 0;
   for (let i: u32 = 3, n = wordCount(); i < n; i++) {
     const option = expireOption(word(i));
-    if (option == 0) return constantWord(c, MSG_EXPIRE_OPTION, word(i).start, word(i).length);
+    if (option == 0) return constantWord(c, RespMsg.EXPIRE_OPTION, word(i).start, word(i).length);
     options |= option;
   }
-  if ((options & HAS_NX) != 0 && options != HAS_NX) return constant(c, MSG_EXPIRE_EXCLUSIVE);
-  if ((options & HAS_GT) != 0 && (options & HAS_LT) != 0) return constant(c, MSG_EXPIRE_BOTH);
+  if ((options & HAS_NX) != 0 && options != HAS_NX) return constant(c, RespMsg.EXPIRE_EXCLUSIVE);
+  if ((options & HAS_GT) != 0 && (options & HAS_LT) != 0) return constant(c, RespMsg.EXPIRE_BOTH);
   const time = word(2);
-  if (!isNumber(time)) return constant(c, ERROR_NOT_INTEGER);
+  if (!isNumber(time)) return constant(c, Err.NOT_INTEGER);
   const n = numberIn(time);
   if (n > i64.MAX_VALUE / unit || n < i64.MIN_VALUE / unit) return expireError(c);
   if (!isMoment && n * unit > i64.MAX_VALUE - WALL) return expireError(c);
-  step(word(1), GIVE_COUNT, KEEP_VALUE, isMoment ? MOMENT : LIFETIME);
+  step(word(1), Outcome.COUNT, Effect.KEEP, isMoment ? DeadlineEffect.MOMENT : DeadlineEffect.LIFETIME);
   stepTime(n * unit);
   if (options != 0) stepIfDeadline(deadlineCondition(options));
   return sendStep(c);
@@ -151,8 +128,9 @@ function expireOption(w: Word): u32 {
 }
 
 function deadlineCondition(options: u32): u32 {
-  if ((options & HAS_NX) != 0) return IF_UNSET;
-  if ((options & HAS_GT) != 0) return IF_LATER;
-  if ((options & HAS_LT) != 0) return (options & HAS_XX) != 0 ? IF_SET_EARLIER : IF_EARLIER;
-  return IF_SET;
+  if ((options & HAS_NX) != 0) return DeadlineCondition.UNSET;
+  if ((options & HAS_GT) != 0) return DeadlineCondition.LATER;
+  if ((options & HAS_LT) != 0)
+    return (options & HAS_XX) != 0 ? DeadlineCondition.SET_EARLIER : DeadlineCondition.EARLIER;
+  return DeadlineCondition.SET;
 }

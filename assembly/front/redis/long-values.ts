@@ -6,7 +6,7 @@
  * gets a block of its size only if enough memory remains for entries. It is written at once, so its values are of one
  * moment. The node does nothing else meanwhile, and then holds the reply whole: that is why it too has a limit.
  */
-import { Connection, connReplied, connSlot, IS_RESP, IS_RESP3 } from '../conn';
+import { Connection, connReplied, connSlot, Flag } from '../conn';
 import { front } from '../front';
 import { replyBegin, replyEnd, reserve } from '../output';
 import { HEAD, putBulk, putHead, putNull, STAR } from '../resp/reply';
@@ -23,7 +23,7 @@ const SLACK: u32 = 128;
 
 /** Whether elements of so many bytes need `answerLong`. */
 export function isLong(c: Connection, bytes: u64): bool {
-  return bytes + HEAD > front.maxReply && (c.flags & IS_RESP) != 0;
+  return bytes + HEAD > front.maxReply && (c.flags & Flag.RESP) != 0;
 }
 
 /** Answers with the published values of the keys from `first` to `end`. False: too long, or no memory for it. */
@@ -45,7 +45,7 @@ export function answerLong(c: Connection, first: usize, end: usize): bool {
   for (let key = first; key < end; key += 4 + pad4(load<u32>(key))) {
     const record = lookUpString(key + 4, load<u32>(key), false);
     replyBegin(connSlot(c));
-    if (!record) putNull((c.flags & IS_RESP3) != 0);
+    if (!record) putNull((c.flags & Flag.RESP3) != 0);
     else putBulk(record.value, record.valueLength);
     replyEnd();
   }

@@ -4,52 +4,33 @@
  * COMMIT of them, so they take effect at one place in one entry, and their replies are those of that place.
  */
 import { keyError, tooLong } from '../input/arguments';
-import {
-  CAUSE_AGAIN,
-  CAUSE_ENTRY,
-  CAUSE_GATE,
-  CAUSE_IDLE,
-  CAUSE_NONE,
-  Connection,
-  connIdle,
-  IS_BARRIER,
-  IS_HOSTED,
-  IS_MULTI,
-  IS_ABORTED,
-  IS_WATCHING,
-} from '../conn';
+import { Cause, Connection, connIdle, Flag } from '../conn';
 import { commandDone, entryCanHold, entryFits, operationsAt } from '../encode';
 import { front } from '../front';
 import { mustWait } from '../txn/gates';
 import { heapFree } from '../heap';
 import { listBytes } from '../lists';
-import { MSG_TRANSACTION_TOO_LARGE } from '../messages';
-import { OP_COMMIT, putOperation } from '../operation';
+import { Msg } from '../messages';
+import { putOperation } from '../operation';
+import { Op, OpFlag, Outcome } from '../../format';
 import { constant, constantDone, deletionsOnly, joinRequest, readCause, refuseOldVersion, writeCause } from '../place';
 import { publishedLength } from '../reads/published';
-import {
-  MSG_DISCARD_WITHOUT_MULTI,
-  MSG_EXEC_ABORTED,
-  MSG_EXEC_WITHOUT_MULTI,
-  MSG_MULTI_NESTED,
-  MSG_QUEUED,
-  MSG_WATCH_IN_MULTI,
-} from '../resp/messages';
+import { RespMsg } from '../resp/messages';
 import { reserveCarried, stepsInForce } from '../steps';
 import { putWord, word, wordCount } from '../input/words';
 import { execHosted, keepWords } from './hosted';
 import { EXEC, assignTransform, reserveTransform } from './transforms';
 import { carries, storesData } from './step';
-import { ERROR_DISK_FULL, ERROR_REPLY_TOO_LONG, ERROR_REQUESTS_FULL } from '../../apply/errors';
+import { Err } from '../../apply/errors';
 import { asList, LIST_HEADER, WATCH } from '../../apply/requests';
-import { asOperation, GIVE_VALUE, outcomeOf, STEP_DATA } from '../../apply/operations/step-format';
-import { OP_LIST, operationBytes } from '../../apply/validate';
+import { asOperation, outcomeOf, STEP_DATA } from '../../apply/operations/step-format';
+import { operationBytes } from '../../apply/validate';
 import { pad4 } from '../../memory/memory';
 import { isQueueing } from './queue';
 import { failWatch } from './watch';
 
 export function inMulti(c: Connection): bool {
-  return (c.flags & IS_MULTI) != 0;
+  return (c.flags & Flag.MULTI) != 0;
 }
 
 // ---- queueing
@@ -64,24 +45,24 @@ export function beginQueueing(): void {
 }
 
 /**
- * Ends queueing a command, and replies. `cause` is not CAUSE_NONE if there was no memory for it, which may last. Then
+ * Ends queueing a command, and replies. `cause` is not Cause.NONE if there was no memory for it, which may last. Then
  * the command is refused, and the lists are again as they were, with `steps` and `transforms` bytes.
  */
 export function endQueueing(c: Connection, cause: u32, steps: u32, transforms: u32): u32 {
   front.queueing = 0;
   const words = listBytes(c.queuedWordsHolder);
-  let message = MSG_QUEUED;
-  if (cause != CAUSE_NONE || !keepWords(c)) message = ERROR_REQUESTS_FULL;
-  else if (queuedBytes(c) > front.maxTransaction) message = MSG_TRANSACTION_TOO_LARGE;
+  let message = RespMsg.QUEUED;
+  if (cause != Cause.NONE || !keepWords(c)) message = Err.REQUESTS_FULL;
+  else if (queuedBytes(c) > front.maxTransaction) message = Msg.TRANSACTION_TOO_LARGE;
   const waits = constant(c, message);
-  if (waits == CAUSE_NONE && message == MSG_QUEUED) {
+  if (waits == Cause.NONE && message == RespMsg.QUEUED) {
     c.queuedCount++;
-    return CAUSE_NONE;
+    return Cause.NONE;
   }
   shorten(c.queuedHolder, steps);
   shorten(c.queuedTransformsHolder, transforms);
   shorten(c.queuedWordsHolder, words);
-  if (waits == CAUSE_NONE) c.flags |= IS_ABORTED;
+  if (waits == Cause.NONE) c.flags |= Flag.ABORTED;
   return waits;
 }
 
@@ -93,16 +74,16 @@ function queuedBytes(c: Connection): u32 {
 // ---- commands
 
 export function multiCommand(c: Connection): u32 {
-  if (inMulti(c)) return constant(c, MSG_MULTI_NESTED);
+  if (inMulti(c)) return constant(c, RespMsg.MULTI_NESTED);
   const cause = constantDone(c);
-  if (cause == CAUSE_NONE) c.flags |= IS_MULTI;
+  if (cause == Cause.NONE) c.flags |= Flag.MULTI;
   return cause;
 }
 
 export function discardCommand(c: Connection): u32 {
-  if (!inMulti(c)) return constant(c, MSG_DISCARD_WITHOUT_MULTI);
+  if (!inMulti(c)) return constant(c, RespMsg.DISCARD_WITHOUT_MULTI);
   const cause = constantDone(c);
-  if (cause == CAUSE_NONE) endMulti(c);
+  if (cause == Cause.NONE) endMulti(c);
   return cause;
 }
 
@@ -112,7 +93,7 @@ export function endMulti(c: Connection): void {
   drop(c.queuedTransformsHolder);
   drop(c.queuedWordsHolder);
   c.queuedCount = 0;
-  c.flags &= ~(IS_MULTI | IS_ABORTED | IS_HOSTED);
+  c.flags &= ~(Flag.MULTI | Flag.ABORTED | Flag.HOSTED);
   unwatch(c);
 }
 
@@ -124,14 +105,14 @@ function drop(holder: usize): void {
 function unwatch(c: Connection): void {
   drop(c.watchedHolder);
   c.watchedCount = 0;
-  c.flags &= ~IS_WATCHING;
+  c.flags &= ~Flag.WATCHING;
 }
 
 export function unwatchCommand(c: Connection): u32 {
   const cause = constantDone(c);
-  if (cause == CAUSE_NONE && !isQueueing()) {
+  if (cause == Cause.NONE && !isQueueing()) {
     unwatch(c);
-    c.flags &= ~IS_ABORTED;
+    c.flags &= ~Flag.ABORTED;
   }
   return cause;
 }
@@ -141,22 +122,22 @@ export function unwatchCommand(c: Connection): u32 {
  * because EXEC depends on what it finds.
  */
 export function watchCommand(c: Connection): u32 {
-  if (inMulti(c)) return constant(c, MSG_WATCH_IN_MULTI);
+  if (inMulti(c)) return constant(c, RespMsg.WATCH_IN_MULTI);
   let bytes: u32 = 0;
   for (let i: u32 = 1, n = wordCount(); i < n; i++) {
     if (tooLong(word(i), front.maxKey)) {
       const cause = keyError(c, word(i));
-      if (cause == CAUSE_NONE) failWatch(c);
+      if (cause == Cause.NONE) failWatch(c);
       return cause;
     }
     bytes += 4 + pad4(word(i).length);
   }
-  if (!connIdle(c)) return CAUSE_IDLE;
+  if (!connIdle(c)) return Cause.IDLE;
   const cause = readCause(c);
-  if (cause != CAUSE_NONE) return cause;
-  if (mustWait(c)) return CAUSE_GATE;
+  if (cause != Cause.NONE) return cause;
+  if (mustWait(c)) return Cause.GATE;
   const request = joinRequest(c, WATCH, 8 + bytes);
-  if (request == 0) return CAUSE_AGAIN;
+  if (request == 0) return Cause.AGAIN;
   store<u32>(request, bytes, 4);
   let to = request + 8;
   for (let i: u32 = 1, n = wordCount(); i < n; i++) {
@@ -164,40 +145,40 @@ export function watchCommand(c: Connection): u32 {
     putWord(to + 4, word(i));
     to += 4 + pad4(word(i).length);
   }
-  c.flags |= IS_BARRIER;
-  return CAUSE_NONE;
+  c.flags |= Flag.BARRIER;
+  return Cause.NONE;
 }
 
 // ---- EXEC
 
 export function execCommand(c: Connection): u32 {
-  if (!inMulti(c)) return constant(c, MSG_EXEC_WITHOUT_MULTI);
+  if (!inMulti(c)) return constant(c, RespMsg.EXEC_WITHOUT_MULTI);
   const flags = c.flags;
-  const isRefused = (flags & IS_ABORTED) != 0;
-  const cause = isRefused ? constant(c, MSG_EXEC_ABORTED) : (flags & IS_HOSTED) != 0 ? execHosted(c) : execute(c);
-  if (cause == CAUSE_NONE) endMulti(c);
+  const isRefused = (flags & Flag.ABORTED) != 0;
+  const cause = isRefused ? constant(c, RespMsg.EXEC_ABORTED) : (flags & Flag.HOSTED) != 0 ? execHosted(c) : execute(c);
+  if (cause == Cause.NONE) endMulti(c);
   return cause;
 }
 
 function execute(c: Connection): u32 {
   const steps = listBytes(c.queuedHolder);
   const checks = listBytes(c.watchedHolder);
-  if (!reserveTransform(c, listBytes(c.queuedTransformsHolder))) return constant(c, ERROR_REQUESTS_FULL);
+  if (!reserveTransform(c, listBytes(c.queuedTransformsHolder))) return constant(c, Err.REQUESTS_FULL);
   // Nothing depends on the state: the replies are known.
   if (steps + checks == 0) return answerKnown(c);
   if (!stepsInForce()) return refuseOldVersion(c);
   const bytes = 12 + checks + steps;
-  if (!entryCanHold(bytes)) return constant(c, MSG_TRANSACTION_TOO_LARGE);
+  if (!entryCanHold(bytes)) return constant(c, Msg.TRANSACTION_TOO_LARGE);
   const carried = measure(c, steps);
   if (carried >= REFUSED) return constant(c, carried - REFUSED);
   const cause = writeCause(c);
-  if (cause != CAUSE_NONE) return cause;
-  if (!entryFits(bytes) || (carried != 0 && !reserveCarried(c, carried - 1))) return CAUSE_ENTRY;
+  if (cause != Cause.NONE) return cause;
+  if (!entryFits(bytes) || (carried != 0 && !reserveCarried(c, carried - 1))) return Cause.ENTRY;
   assignExecTransform(c);
-  let at = putOperation(operationsAt(c), OP_COMMIT, OP_LIST, c.watchedCount, checks + steps);
+  let at = putOperation(operationsAt(c), Op.COMMIT, OpFlag.LIST, c.watchedCount, checks + steps);
   at = copyList(at, c.watchedHolder, checks);
   commandDone(c, copyList(at, c.queuedHolder, steps));
-  return CAUSE_NONE;
+  return Cause.NONE;
 }
 
 function copyList(at: usize, holder: usize, bytes: u32): usize {
@@ -213,7 +194,7 @@ function assignExecTransform(c: Connection): void {
 
 /** Replies to an EXEC without a step. It needs its transform first, and must be idle so that it cannot fail later. */
 function answerKnown(c: Connection): u32 {
-  if (!connIdle(c)) return CAUSE_IDLE;
+  if (!connIdle(c)) return Cause.IDLE;
   assignExecTransform(c);
   return constantDone(c);
 }
@@ -232,12 +213,12 @@ function measure(c: Connection, steps: u32): u32 {
   let shown: u32 = 0;
   for (let at = from; at < from + steps; at += operationBytes(<u32>at)) {
     const effects: u32 = asOperation(at).effects;
-    if (deletionsOnly() && storesData(effects)) return REFUSED | ERROR_DISK_FULL;
+    if (deletionsOnly() && storesData(effects)) return REFUSED | Err.DISK_FULL;
     if (!carries(outcomeOf(<u32>at), effects)) continue;
     const length = publishedLength(at + STEP_DATA, asOperation(at).keyLength);
     carried = min(max(carried, 1) + length, REFUSED / 2);
-    if (outcomeOf(<u32>at) == GIVE_VALUE) shown += length;
-    if (shown > front.maxReply) return REFUSED | ERROR_REPLY_TOO_LONG;
+    if (outcomeOf(<u32>at) == Outcome.VALUE) shown += length;
+    if (shown > front.maxReply) return REFUSED | Err.REPLY_TOO_LONG;
   }
   return carried;
 }

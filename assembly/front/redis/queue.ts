@@ -1,5 +1,5 @@
 /** Queues commands between MULTI and EXEC whose replies are known already (multi.ts). */
-import { CAUSE_AGAIN, CAUSE_NONE, Connection } from '../conn';
+import { Cause, Connection } from '../conn';
 import { front } from '../front';
 import { addTransform, LOCAL_REPLY } from './transforms';
 import { BYTES } from '../../apply/outcomes';
@@ -16,17 +16,17 @@ export function isQueueing(): bool {
 /** Queues a command whose reply is known: the outcome of `bytes` bytes that the front has just written. */
 export function queueLocalReply(c: Connection, bytes: u32): u32 {
   const data = addTransform(c.queuedTransformsHolder, LOCAL_REPLY, 0, bytes);
-  if (data == 0) return CAUSE_AGAIN;
+  if (data == 0) return Cause.AGAIN;
   memory.copy(data, OWN + F_LOCAL_REPLY_BYTES, bytes);
-  return CAUSE_NONE;
+  return Cause.NONE;
 }
 
 /** Queues a command whose reply is this word. */
 export function queueWord(c: Connection, w: Word): u32 {
   const data = addTransform(c.queuedTransformsHolder, LOCAL_REPLY, 0, 8 + pad4(w.length));
-  if (data == 0) return CAUSE_AGAIN;
+  if (data == 0) return Cause.AGAIN;
   store<u32>(data, BYTES << 16);
   store<u32>(data, w.length, 4);
   memory.copy(data + 8, w.start, w.length);
-  return CAUSE_NONE;
+  return Cause.NONE;
 }

@@ -2,91 +2,22 @@
  * Carries out the commands of RESP connections, with the replies and errors of Redis 7. A command is checked in the
  * order in which Redis does: its name, the number of its words, whether it fits MULTI, its arguments.
  *
- * Functions that return a cause are as in commands.ts: CAUSE_NONE when the command is finished, and otherwise the cause
+ * Functions that return a cause are as in commands.ts: Cause.NONE when the command is finished, and otherwise the cause
  * for which it must wait. In the second case nothing has changed, and the request will be split again later.
  *
  * What programs send all day is carried out here. The other commands have no code: the host answers them (src/server/),
  * in order, alone or in runs (runs.ts).
  */
 import { isNumber, numberIn } from '../input/arguments';
-import {
-  CAUSE_IDLE,
-  CAUSE_NONE,
-  Connection,
-  connIdle,
-  connSlot,
-  IS_CONTROL,
-  IS_GUARDED,
-  IS_MULTI,
-  IS_OVER,
-  IS_RESP3,
-  IS_ABORTED,
-  IS_SUBSCRIBER,
-} from '../conn';
+import { Cause, Connection, connIdle, connSlot, Flag } from '../conn';
 import { changesCommand } from '../changes/waits';
 import { countCommand } from '../listing/ranges';
 import { front } from '../front';
 import { listBytes } from '../lists';
-import { MSG_PONG } from '../messages';
+import { Msg } from '../messages';
 import { emitWords, putText, replyBegin, replyEnd, reserve, wrote } from '../output';
 import { constant, constantDone, constantWord } from '../place';
-import {
-  DO_APPEND,
-  DO_CHANGES,
-  DO_DBSIZE,
-  DO_DECR,
-  DO_DECRBY,
-  DO_DEL,
-  DO_DELEX,
-  DO_DISCARD,
-  DO_ECHO,
-  DO_EXEC,
-  DO_EXISTS,
-  DO_EXPIRE,
-  DO_EXPIREAT,
-  DO_EXPIRETIME,
-  DO_FLUSHALL,
-  DO_FLUSHDB,
-  DO_GET,
-  DO_GETDEL,
-  DO_GETEX,
-  DO_GETRANGE,
-  DO_GETSET,
-  DO_INCR,
-  DO_INCRBY,
-  DO_MGET,
-  DO_MSET,
-  DO_MSETNX,
-  DO_MULTI,
-  DO_PERSIST,
-  DO_PEXPIRE,
-  DO_PEXPIREAT,
-  DO_PEXPIRETIME,
-  DO_PING,
-  DO_PSETEX,
-  DO_PTTL,
-  DO_QUIT,
-  DO_RESET,
-  DO_SELECT,
-  DO_SET,
-  DO_SETEX,
-  DO_SETNX,
-  DO_SETRANGE,
-  DO_STRLEN,
-  DO_SUBSTR,
-  DO_TOUCH,
-  DO_TTL,
-  DO_TYPE,
-  DO_UNLINK,
-  DO_UNWATCH,
-  DO_WATCH,
-  MSG_CHANGES_IN_MULTI,
-  MSG_DATABASE_RANGE,
-  MSG_EXEC_ARITY,
-  MSG_INT_RANGE,
-  MSG_UNKNOWN_COMMAND,
-  MSG_WRONG_ARITY,
-} from '../resp/messages';
+import { RespCmd, RespMsg } from '../resp/messages';
 import { respText, respTextLength } from '../resp/texts';
 import { FIRST_PLACE, refusalOf, refuseFor } from '../permissions';
 import { noteCommand, tallied } from '../tally';
@@ -131,7 +62,7 @@ import {
   setrangeCommand,
   strlenCommand,
 } from './strings';
-import { ERROR_NOT_INTEGER } from '../../apply/errors';
+import { Err } from '../../apply/errors';
 import { failWatch } from './watch';
 import { Word } from '../input/word';
 import { RedisCommand } from './command';
@@ -153,10 +84,10 @@ export function runRequest(c: Connection): u32 {
   const refusal = refusalOf(c, place);
   if (refusal != 0) return markAborted(c, refuseFor(c, refusal, command.name, command.nameLength));
   const code: u32 = command.code;
-  if ((c.flags & IS_SUBSCRIBER) != 0 && code != DO_QUIT) return hostCommand(c, code == DO_RESET);
-  if ((c.flags & IS_MULTI) == 0 || runsInMulti(code)) return inline.always(dispatch(c, code));
-  if (code == DO_CHANGES) return markAborted(c, constant(c, MSG_CHANGES_IN_MULTI));
-  if (code == 0 || code == DO_DBSIZE || code == DO_TYPE) return queueHosted(c, command.hasSubcommands);
+  if ((c.flags & Flag.SUBSCRIBER) != 0 && code != RespCmd.QUIT) return hostCommand(c, code == RespCmd.RESET);
+  if ((c.flags & Flag.MULTI) == 0 || runsInMulti(code)) return inline.always(dispatch(c, code));
+  if (code == RespCmd.CHANGES) return markAborted(c, constant(c, RespMsg.CHANGES_IN_MULTI));
+  if (code == 0 || code == RespCmd.DBSIZE || code == RespCmd.TYPE) return queueHosted(c, command.hasSubcommands);
   const steps = listBytes(c.queuedHolder);
   const transforms = listBytes(c.queuedTransformsHolder);
   beginQueueing();
@@ -166,58 +97,58 @@ export function runRequest(c: Connection): u32 {
 /** Refuses the command whose words are there, because it has waited for too long. */
 export function refuseRequest(c: Connection): u32 {
   const cause = refuseLate(c);
-  if (cause == CAUSE_NONE && front.command.code == DO_WATCH) failWatch(c);
+  if (cause == Cause.NONE && front.command.code == RespCmd.WATCH) failWatch(c);
   return cause;
 }
 
 /** Whether a command is carried out between MULTI and EXEC, not queued. */
 function runsInMulti(code: u32): bool {
-  if (code == DO_EXEC || code == DO_DISCARD || code == DO_MULTI || code == DO_WATCH) return true;
-  return code == DO_QUIT || code == DO_RESET;
+  if (code == RespCmd.EXEC || code == RespCmd.DISCARD || code == RespCmd.MULTI || code == RespCmd.WATCH) return true;
+  return code == RespCmd.QUIT || code == RespCmd.RESET;
 }
 
 function dispatch(c: Connection, code: u32): u32 {
   switch (code) {
-    case DO_GET:
+    case RespCmd.GET:
       return getCommand(c);
-    case DO_SET:
+    case RespCmd.SET:
       return setCommand(c);
-    case DO_SETEX:
+    case RespCmd.SETEX:
       return setexCommand(c, 1000);
-    case DO_PSETEX:
+    case RespCmd.PSETEX:
       return setexCommand(c, 1);
-    case DO_SETNX:
+    case RespCmd.SETNX:
       return setnxCommand(c);
-    case DO_GETSET:
+    case RespCmd.GETSET:
       return replaceCommand(c, false);
-    case DO_GETDEL:
+    case RespCmd.GETDEL:
       return replaceCommand(c, true);
-    case DO_GETEX:
+    case RespCmd.GETEX:
       return getexCommand(c);
-    case DO_MGET:
+    case RespCmd.MGET:
       return mgetCommand(c);
-    case DO_MSET:
+    case RespCmd.MSET:
       return msetCommand(c, false);
-    case DO_MSETNX:
+    case RespCmd.MSETNX:
       return msetCommand(c, true);
-    case DO_APPEND:
+    case RespCmd.APPEND:
       return appendCommand(c);
-    case DO_STRLEN:
+    case RespCmd.STRLEN:
       return strlenCommand(c);
-    case DO_GETRANGE:
-    case DO_SUBSTR:
+    case RespCmd.GETRANGE:
+    case RespCmd.SUBSTR:
       return rangeCommand(c);
-    case DO_SETRANGE:
+    case RespCmd.SETRANGE:
       return setrangeCommand(c);
-    case DO_INCR:
+    case RespCmd.INCR:
       return addCommand(c, false, 1);
-    case DO_DECR:
+    case RespCmd.DECR:
       return addCommand(c, false, -1);
-    case DO_INCRBY:
+    case RespCmd.INCRBY:
       return addCommand(c, true, 1);
-    case DO_DECRBY:
+    case RespCmd.DECRBY:
       return addCommand(c, true, -1);
-    case DO_DELEX:
+    case RespCmd.DELEX:
       return delexCommand(c);
     default:
       return dispatchKeys(c, code);
@@ -226,39 +157,39 @@ function dispatch(c: Connection, code: u32): u32 {
 
 function dispatchKeys(c: Connection, code: u32): u32 {
   switch (code) {
-    case DO_DEL:
-    case DO_UNLINK:
+    case RespCmd.DEL:
+    case RespCmd.UNLINK:
       return keysCommand(c, true);
-    case DO_EXISTS:
-    case DO_TOUCH:
+    case RespCmd.EXISTS:
+    case RespCmd.TOUCH:
       return keysCommand(c, false);
-    case DO_TYPE:
+    case RespCmd.TYPE:
       return typeCommand(c);
-    case DO_TTL:
+    case RespCmd.TTL:
       return timeCommand(c, true);
-    case DO_PTTL:
+    case RespCmd.PTTL:
       return timeCommand(c, false);
-    case DO_EXPIRETIME:
+    case RespCmd.EXPIRETIME:
       return dateCommand(c, true);
-    case DO_PEXPIRETIME:
+    case RespCmd.PEXPIRETIME:
       return dateCommand(c, false);
-    case DO_PERSIST:
+    case RespCmd.PERSIST:
       return persistCommand(c);
-    case DO_EXPIRE:
+    case RespCmd.EXPIRE:
       return expireCommand(c, 1000, false);
-    case DO_PEXPIRE:
+    case RespCmd.PEXPIRE:
       return expireCommand(c, 1, false);
-    case DO_EXPIREAT:
+    case RespCmd.EXPIREAT:
       return expireCommand(c, 1000, true);
-    case DO_PEXPIREAT:
+    case RespCmd.PEXPIREAT:
       return expireCommand(c, 1, true);
-    case DO_FLUSHDB:
-    case DO_FLUSHALL:
+    case RespCmd.FLUSHDB:
+    case RespCmd.FLUSHALL:
       return flushCommand(c);
-    case DO_CHANGES:
+    case RespCmd.CHANGES:
       return changesCommand(c);
-    case DO_DBSIZE:
-      return (c.flags & IS_GUARDED) != 0 ? hostCommand(c, false) : countCommand(c);
+    case RespCmd.DBSIZE:
+      return (c.flags & Flag.GUARDED) != 0 ? hostCommand(c, false) : countCommand(c);
     default:
       return dispatchConnection(c, code);
   }
@@ -266,27 +197,27 @@ function dispatchKeys(c: Connection, code: u32): u32 {
 
 function dispatchConnection(c: Connection, code: u32): u32 {
   switch (code) {
-    case DO_PING:
-      if (wordCount() > 2) return constantWord(c, MSG_WRONG_ARITY, front.command.name, front.command.nameLength);
-      return wordCount() == 1 ? constant(c, MSG_PONG) : replyWord(c, word(1));
-    case DO_ECHO:
+    case RespCmd.PING:
+      if (wordCount() > 2) return constantWord(c, RespMsg.WRONG_ARITY, front.command.name, front.command.nameLength);
+      return wordCount() == 1 ? constant(c, Msg.PONG) : replyWord(c, word(1));
+    case RespCmd.ECHO:
       return replyWord(c, word(1));
-    case DO_MULTI:
+    case RespCmd.MULTI:
       return multiCommand(c);
-    case DO_EXEC:
+    case RespCmd.EXEC:
       return execCommand(c);
-    case DO_DISCARD:
+    case RespCmd.DISCARD:
       return discardCommand(c);
-    case DO_WATCH:
+    case RespCmd.WATCH:
       return watchCommand(c);
-    case DO_UNWATCH:
+    case RespCmd.UNWATCH:
       return unwatchCommand(c);
-    case DO_SELECT:
+    case RespCmd.SELECT:
       return selectCommand(c);
-    case DO_QUIT:
+    case RespCmd.QUIT:
       return quitCommand(c);
     default:
-      return hostCommand(c, code == DO_RESET);
+      return hostCommand(c, code == RespCmd.RESET);
   }
 }
 
@@ -294,17 +225,17 @@ function dispatchConnection(c: Connection, code: u32): u32 {
 
 /** After a command that was refused, EXEC carries out nothing. */
 export function markAborted(c: Connection, cause: u32): u32 {
-  if (cause == CAUSE_NONE && (c.flags & IS_MULTI) != 0) c.flags |= IS_ABORTED;
+  if (cause == Cause.NONE && (c.flags & Flag.MULTI) != 0) c.flags |= Flag.ABORTED;
   return cause;
 }
 
 function wrongArity(c: Connection, command: RedisCommand): u32 {
-  if (command.code == DO_EXEC) {
-    const cause = constant(c, MSG_EXEC_ARITY);
-    if (cause == CAUSE_NONE) endMulti(c);
+  if (command.code == RespCmd.EXEC) {
+    const cause = constant(c, RespMsg.EXEC_ARITY);
+    if (cause == Cause.NONE) endMulti(c);
     return cause;
   }
-  return markAborted(c, constantWord(c, MSG_WRONG_ARITY, command.name, command.nameLength));
+  return markAborted(c, constantWord(c, RespMsg.WRONG_ARITY, command.name, command.nameLength));
 }
 
 /**
@@ -315,11 +246,11 @@ function unknownCommand(c: Connection): u32 {
   const name = shortWord(word(0));
   if (name == POST || name == HOST) {
     endInput(c);
-    return CAUSE_NONE;
+    return Cause.NONE;
   }
-  if (!connIdle(c)) return CAUSE_IDLE;
-  const text = respText(tallied(MSG_UNKNOWN_COMMAND));
-  const length = respTextLength(MSG_UNKNOWN_COMMAND);
+  if (!connIdle(c)) return Cause.IDLE;
+  const text = respText(tallied(RespMsg.UNKNOWN_COMMAND));
+  const length = respTextLength(RespMsg.UNKNOWN_COMMAND);
   let before: u32 = 0;
   while (load<u8>(text + before) != 1) before++;
   replyBegin(connSlot(c));
@@ -334,7 +265,7 @@ function unknownCommand(c: Connection): u32 {
   }
   putMark(ascii('\r\n'), 2);
   replyEnd();
-  return markAborted(c, CAUSE_NONE);
+  return markAborted(c, Cause.NONE);
 }
 
 function putMark(mark: u32, bytes: u32): void {
@@ -360,31 +291,31 @@ function putShown(w: Word, maxLength: u32): u32 {
 
 /** Accepts no more input. The connection is closed when all its replies are there. */
 function endInput(c: Connection): void {
-  c.flags |= IS_OVER;
+  c.flags |= Flag.OVER;
 }
 
 function quitCommand(c: Connection): u32 {
   const cause = constantDone(c);
-  if (cause == CAUSE_NONE) endInput(c);
+  if (cause == Cause.NONE) endInput(c);
   return cause;
 }
 
 function selectCommand(c: Connection): u32 {
   const w = word(1);
-  if (!isNumber(w)) return constant(c, ERROR_NOT_INTEGER);
+  if (!isNumber(w)) return constant(c, Err.NOT_INTEGER);
   const n = numberIn(w);
-  if (n < i32.MIN_VALUE || n > i32.MAX_VALUE) return constant(c, MSG_INT_RANGE);
-  return n == 0 ? constantDone(c) : constant(c, MSG_DATABASE_RANGE);
+  if (n < i32.MIN_VALUE || n > i32.MAX_VALUE) return constant(c, RespMsg.INT_RANGE);
+  return n == 0 ? constantDone(c) : constant(c, RespMsg.DATABASE_RANGE);
 }
 
 /** Lets the host answer. The connection waits for `release`. RESET also forgets what the front knows of the client. */
 function hostCommand(c: Connection, resets: bool): u32 {
-  if (!connIdle(c)) return CAUSE_IDLE;
+  if (!connIdle(c)) return Cause.IDLE;
   if (resets) {
     endMulti(c);
-    c.flags &= ~IS_RESP3;
+    c.flags &= ~Flag.RESP3;
   }
-  c.flags |= IS_CONTROL;
+  c.flags |= Flag.CONTROL;
   emitWords(connSlot(c));
-  return CAUSE_NONE;
+  return Cause.NONE;
 }

@@ -9,7 +9,7 @@
  * Invariant: a command joins only if the front has no error for it. Any other command ends the run, unchanged, and is
  * parsed again after the release.
  */
-import { Connection, connSlot, IS_IN_RUN, IS_MULTI, IS_RESP, IS_SUBSCRIBER, IS_WATCHING } from '../conn';
+import { Connection, connSlot, Flag } from '../conn';
 import { front } from '../front';
 import { emitWords } from '../output';
 import { FIRST_PLACE, refusalOf } from '../permissions';
@@ -30,14 +30,14 @@ const MAX_BYTES: u32 = 256 << 10;
  * address of the next command.
  */
 export function extendRun(c: Connection, first: usize, end: usize): usize {
-  if (notedCommand() < FIRST_PLACE || (c.flags & (IS_MULTI | IS_SUBSCRIBER)) != 0) return first;
+  if (notedCommand() < FIRST_PLACE || (c.flags & (Flag.MULTI | Flag.SUBSCRIBER)) != 0) return first;
   const run: u32 = commandInPlace(notedCommand() - FIRST_PLACE).run;
   if (run == 0) return first;
-  c.flags |= IS_IN_RUN;
+  c.flags |= Flag.IN_RUN;
   const stop = first + min(<u32>(end - first), MAX_BYTES);
   let p = first;
   for (let n: u32 = 1; n < MAX_COMMANDS && p < stop; n++) {
-    const after = (c.flags & IS_RESP) != 0 ? joinRequest(c, run, p, stop) : joinLine(c, run, p, stop);
+    const after = (c.flags & Flag.RESP) != 0 ? joinRequest(c, run, p, stop) : joinLine(c, run, p, stop);
     endWords();
     if (after == 0) break;
     front.parsed++;
@@ -56,7 +56,7 @@ function joinRequest(c: Connection, run: u32, p: usize, end: usize): usize {
   const command = isWhole ? redisCommand(word(0)) : null;
   if (command == null || command.run != run || !arityFits(command)) return 0;
   // Only the kernel's own reads notice that a watched key has come (watch.ts).
-  if (command.code != 0 && (c.flags & IS_WATCHING) != 0) return 0;
+  if (command.code != 0 && (c.flags & Flag.WATCHING) != 0) return 0;
   if (refusalOf(c, FIRST_PLACE + placeOf(command)) != 0) return 0;
   emitWords(connSlot(c));
   tallyCommand(FIRST_PLACE + placeOf(command));

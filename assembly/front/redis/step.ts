@@ -3,7 +3,7 @@
  * sends it: into the open entry, or, between MULTI and EXEC, into the connection's queue (multi.ts).
  */
 import { keyError, tooLong } from '../input/arguments';
-import { CAUSE_AGAIN, CAUSE_ENTRY, CAUSE_NONE, Connection } from '../conn';
+import { Cause, Connection } from '../conn';
 import { commandDone, operationsAt } from '../encode';
 import { front } from '../front';
 import { putPadding } from '../operation';
@@ -11,22 +11,9 @@ import { constant, deletionsOnly, refuseOldVersion, writeCause } from '../place'
 import { publishedLength } from '../reads/published';
 import { reserveCarried, stepsInForce } from '../steps';
 import { transformFits, assignCurrentTransform, addCurrent } from './transforms';
-import { ERROR_DISK_FULL } from '../../apply/errors';
-import {
-  CLEAR,
-  DELETE,
-  GIVE_VALUE,
-  IF_DIFFERENT,
-  IF_EQUAL,
-  KEEP_DEADLINE,
-  KEEP_VALUE,
-  LIFETIME,
-  SPLICE,
-  STEP_MORE,
-  STEP_TIME,
-  WIPE,
-} from '../../apply/operations/step-format';
-import { CODE_STEP, HEAD } from '../../apply/validate';
+import { Err } from '../../apply/errors';
+import { Condition, DeadlineEffect, Effect, Op, OpFlag, Outcome } from '../../format';
+import { HEAD } from '../../apply/validate';
 import { F_STEP, OWN } from '../../layout';
 import { pad4 } from '../../memory/memory';
 import { listReserve, listAdvance } from '../lists';
@@ -80,7 +67,7 @@ export function stepHead(head: u64): void {
   current.dataHead = head;
 }
 
-/** Adds a condition on the value. `operand` is the word that IF_EQUAL and IF_DIFFERENT compare with. */
+/** Adds a condition on the value. `operand` is the word that Condition.EQUAL and Condition.DIFFERENT compare with. */
 export function stepIf(condition: u32, operand: Word | null = null): void {
   current.conditions |= condition;
   current.operand = operand;
@@ -97,12 +84,12 @@ export function stepTime(ms: i64): void {
 // ---- writing it
 
 function isTimed(): bool {
-  return current.effects >> 4 >= LIFETIME;
+  return current.effects >> 4 >= DeadlineEffect.LIFETIME;
 }
 
 function valueBytes(): u32 {
   const condition = current.conditions & 15;
-  const compares = condition == IF_EQUAL || condition == IF_DIFFERENT;
+  const compares = condition == Condition.EQUAL || condition == Condition.DIFFERENT;
   const operand = compares ? 4 + changetype<Word>(current.operand).length : 0;
   return operand + current.headBytes + current.dataBytes;
 }
@@ -115,11 +102,11 @@ export function stepBytes(): u32 {
 /** Writes the step at `at`. `more`: the next one belongs to the same step. Returns the address after it. */
 export function putStep(at: usize, more: bool): usize {
   const key = current.key;
-  const flags = (current.gives << 4) | (isTimed() ? STEP_TIME : 0) | (more ? STEP_MORE : 0);
+  const flags = (current.gives << 4) | (isTimed() ? OpFlag.TTL : 0) | (more ? OpFlag.MORE : 0);
   const value = valueBytes();
   const headBytes = current.headBytes;
   const dataBytes = current.dataBytes;
-  store<u32>(at, CODE_STEP | (flags << 8) | (current.conditions << 16) | (current.effects << 24));
+  store<u32>(at, Op.STEP | (flags << 8) | (current.conditions << 16) | (current.effects << 24));
   store<u32>(at, key.length, 4);
   store<u32>(at, value, 8);
   at += HEAD;
@@ -145,12 +132,14 @@ export function putStep(at: usize, more: bool): usize {
 /** Whether the outcome or the new value has bytes that the entry does not contain. */
 export function carries(gives: u32, effects: u32): bool {
   const value = effects & 15;
-  return gives == GIVE_VALUE || value == SPLICE || (value == KEEP_VALUE && effects >> 4 >= CLEAR);
+  return gives == Outcome.VALUE || value == Effect.SPLICE ||
+    (value == Effect.KEEP && effects >> 4 >= DeadlineEffect.CLEAR);
 }
 
 /** Whether a step with these effects needs free space on the disks: it is neither a read nor a deletion. */
 export function storesData(effects: u32): bool {
-  return effects != (KEEP_VALUE | (KEEP_DEADLINE << 4)) && (effects & 15) != DELETE && effects != WIPE;
+  return effects != (Effect.KEEP | (DeadlineEffect.KEEP << 4)) && (effects & 15) != Effect.DELETE &&
+    effects != Effect.WIPE;
 }
 
 /** Sends the step, which is the whole command. Returns the cause for which it must wait. */
@@ -160,21 +149,21 @@ export function sendStep(c: Connection): u32 {
   if (front.queueing != 0) return queueStep(c);
   if (!stepsInForce()) return refuseOldVersion(c);
   const effects = current.effects;
-  if (deletionsOnly() && storesData(effects)) return constant(c, ERROR_DISK_FULL);
+  if (deletionsOnly() && storesData(effects)) return constant(c, Err.DISK_FULL);
   const cause = writeCause(c);
-  if (cause != CAUSE_NONE) return cause;
-  if (!transformFits(c)) return CAUSE_AGAIN;
+  if (cause != Cause.NONE) return cause;
+  if (!transformFits(c)) return Cause.AGAIN;
   if (carries(current.gives, effects)) {
-    if (!reserveCarried(c, publishedLength(key.start, key.length))) return CAUSE_ENTRY;
+    if (!reserveCarried(c, publishedLength(key.start, key.length))) return Cause.ENTRY;
   }
   assignCurrentTransform(c);
   commandDone(c, putStep(operationsAt(c), false));
-  return CAUSE_NONE;
+  return Cause.NONE;
 }
 
 /** Queues the step, which is the whole command. */
 export function queueStep(c: Connection): u32 {
-  return queuePart(c, false) && addCurrent(c.queuedTransformsHolder) ? CAUSE_NONE : CAUSE_AGAIN;
+  return queuePart(c, false) && addCurrent(c.queuedTransformsHolder) ? Cause.NONE : Cause.AGAIN;
 }
 
 /** Queues a step of a command with several. `more`: it is one step with the next. False when memory is exhausted. */

@@ -1,13 +1,14 @@
 /** RESP commands on strings: each is a read with a transform for its reply (transforms.ts), or a step (step.ts). */
 import { isNumber, keyError, numberIn, tooLong } from '../input/arguments';
-import { CAUSE_AGAIN, CAUSE_ENTRY, CAUSE_NONE, Connection } from '../conn';
+import { Cause, Connection } from '../conn';
 import { keyRead, keysRead } from '../commands';
 import { commandDone, encodeIncr, encodeSet, entryCanHold, entryFits, operationsAt } from '../encode';
 import { front } from '../front';
-import { CMD_MGET, MSG_TRANSACTION_TOO_LARGE } from '../messages';
-import { OP_COMMIT, putOperation } from '../operation';
+import { Cmd, Msg } from '../messages';
+import { putOperation } from '../operation';
+import { Condition, DeadlineEffect, Effect, Op, OpFlag, Outcome } from '../../format';
 import { constant, constantBytes, constantWord, deletionsOnly, refuseOldVersion, writeCause } from '../place';
-import { MSG_DECREMENT, MSG_EXPIRE_TIME, MSG_OFFSET_RANGE, MSG_SYNTAX_ERROR, MSG_WRONG_ARITY } from '../resp/messages';
+import { RespMsg } from '../resp/messages';
 import { stepsInForce } from '../steps';
 import { word, wordCount } from '../input/words';
 import { expireError, WALL } from './keys';
@@ -27,30 +28,9 @@ import {
   setRefusalTransform,
 } from './transforms';
 import { queuePart, queueStep, putStep, sendStep, step, stepBytes, stepData, stepHead, stepIf, stepTime } from './step';
-import { ERROR_DISK_FULL, ERROR_NOT_INTEGER, ERROR_VALUE_GROWN } from '../../apply/errors';
+import { Err } from '../../apply/errors';
 import { GET, MGET } from '../../apply/requests';
-import {
-  ADD,
-  AT_END,
-  CLEAR,
-  DELETE,
-  GIVE_COUNT,
-  GIVE_INTEGER,
-  GIVE_LENGTH,
-  GIVE_STATUS,
-  GIVE_VALUE,
-  IF_ABSENT,
-  IF_DIFFERENT,
-  IF_EQUAL,
-  IF_PRESENT,
-  KEEP_DEADLINE,
-  KEEP_VALUE,
-  LIFETIME,
-  MOMENT,
-  PUT,
-  SPLICE,
-} from '../../apply/operations/step-format';
-import { OP_LIST } from '../../apply/validate';
+import { AT_END } from '../../apply/operations/step-format';
 import { isQueueing, queueWord } from './queue';
 import { Word } from '../input/word';
 
@@ -93,38 +73,38 @@ export function replyWord(c: Connection, w: Word): u32 {
 
 /** Queues a read of the key between MULTI and EXEC. */
 function queueRead(c: Connection, gives: u32): u32 {
-  step(word(1), gives, KEEP_VALUE, KEEP_DEADLINE);
+  step(word(1), gives, Effect.KEEP, DeadlineEffect.KEEP);
   return sendStep(c);
 }
 
 export function getCommand(c: Connection): u32 {
-  return isQueueing() ? queueRead(c, GIVE_VALUE) : keyRead(c, GET);
+  return isQueueing() ? queueRead(c, Outcome.VALUE) : keyRead(c, GET);
 }
 
 export function strlenCommand(c: Connection): u32 {
-  if (isQueueing()) return queueRead(c, GIVE_LENGTH);
+  if (isQueueing()) return queueRead(c, Outcome.LENGTH);
   setTransform(LENGTH);
   return keyRead(c, GET);
 }
 
 /** GETRANGE and SUBSTR. */
 export function rangeCommand(c: Connection): u32 {
-  if (!isNumber(word(2)) || !isNumber(word(3))) return constant(c, ERROR_NOT_INTEGER);
+  if (!isNumber(word(2)) || !isNumber(word(3))) return constant(c, Err.NOT_INTEGER);
   setRangeTransform(numberIn(word(2)), numberIn(word(3)));
   return getCommand(c);
 }
 
 export function mgetCommand(c: Connection): u32 {
-  if (!isQueueing()) return keysRead(c, CMD_MGET, MGET);
+  if (!isQueueing()) return keysRead(c, Cmd.MGET, MGET);
   for (let i: u32 = 1, n = wordCount(); i < n; i++) {
     if (tooLong(word(i), front.maxKey)) return keyError(c, word(i));
   }
   for (let i: u32 = 1, n = wordCount(); i < n; i++) {
-    step(word(i), GIVE_VALUE, KEEP_VALUE, KEEP_DEADLINE);
-    if (!queuePart(c, false)) return CAUSE_AGAIN;
+    step(word(i), Outcome.VALUE, Effect.KEEP, DeadlineEffect.KEEP);
+    if (!queuePart(c, false)) return Cause.AGAIN;
   }
   setTransform(ARRAY, wordCount() - 1);
-  return addCurrent(c.queuedTransformsHolder) ? CAUSE_NONE : CAUSE_AGAIN;
+  return addCurrent(c.queuedTransformsHolder) ? Cause.NONE : Cause.AGAIN;
 }
 
 // ---- options of SET and GETEX
@@ -163,9 +143,9 @@ function optionOf(w: Word, isSet: bool): u32 {
   return option == IFEQ ? HAS_IFEQ : option == IFNE ? HAS_IFNE : 0;
 }
 
-/** Takes the time of a step from a word in units of `unit` ms. Returns CAUSE_NONE, or what `isWrong` is for. */
+/** Takes the time of a step from a word in units of `unit` ms. Returns Cause.NONE, or what `isWrong` is for. */
 function takeTime(w: Word, unit: i64, isMoment: bool): u32 {
-  if (!isNumber(w)) return ERROR_NOT_INTEGER;
+  if (!isNumber(w)) return Err.NOT_INTEGER;
   const n = numberIn(w);
   if (n <= 0 || n > i64.MAX_VALUE / unit) return BAD_TIME;
   if (!isMoment && n * unit > i64.MAX_VALUE - WALL) return BAD_TIME;
@@ -191,12 +171,13 @@ function optionTime(): u32 {
 
 export function setCommand(c: Connection): u32 {
   if (wordCount() == 3 && !isQueueing()) return plainSet(c);
-  if (!takeOptions(3, true)) return constant(c, MSG_SYNTAX_ERROR);
+  if (!takeOptions(3, true)) return constant(c, RespMsg.SYNTAX_ERROR);
   const options = front.options;
-  let deadline = CLEAR;
-  if ((options & HAS_KEEPTTL) != 0) deadline = KEEP_DEADLINE;
-  else if (front.timeWord != null) deadline = (options & MOMENTS) != 0 ? MOMENT : LIFETIME;
-  step(word(1), (options & HAS_GET) != 0 ? GIVE_VALUE : GIVE_STATUS, PUT, deadline);
+  let deadline = DeadlineEffect.CLEAR;
+  if ((options & HAS_KEEPTTL) != 0) deadline = DeadlineEffect.KEEP;
+  else if (front.timeWord != null)
+    deadline = (options & MOMENTS) != 0 ? DeadlineEffect.MOMENT : DeadlineEffect.LIFETIME;
+  step(word(1), (options & HAS_GET) != 0 ? Outcome.VALUE : Outcome.STATUS, Effect.PUT, deadline);
   stepData(word(2));
   const problem = optionTime();
   if (problem != 0) return timeError(c, problem);
@@ -206,69 +187,71 @@ export function setCommand(c: Connection): u32 {
 
 function takeCondition(options: u32): void {
   const old: Word | null = front.oldWord;
-  if ((options & HAS_NX) != 0) stepIf(IF_ABSENT);
-  else if ((options & HAS_XX) != 0) stepIf(IF_PRESENT);
-  else if ((options & HAS_IFEQ) != 0) stepIf(IF_EQUAL, old);
-  else if ((options & HAS_IFNE) != 0) stepIf(IF_DIFFERENT, old);
+  if ((options & HAS_NX) != 0) stepIf(Condition.ABSENT);
+  else if ((options & HAS_XX) != 0) stepIf(Condition.PRESENT);
+  else if ((options & HAS_IFEQ) != 0) stepIf(Condition.EQUAL, old);
+  else if ((options & HAS_IFNE) != 0) stepIf(Condition.DIFFERENT, old);
 }
 
 /** SET key value, which needs no STEP. */
 function plainSet(c: Connection): u32 {
   if (tooLong(word(1), front.maxKey)) return keyError(c, word(1));
-  if (deletionsOnly()) return constant(c, ERROR_DISK_FULL);
+  if (deletionsOnly()) return constant(c, Err.DISK_FULL);
   const cause = writeCause(c);
-  if (cause == CAUSE_NONE) encodeSet(c, 0, word(1), word(2), 0);
+  if (cause == Cause.NONE) encodeSet(c, 0, word(1), word(2), 0);
   return cause;
 }
 
 /** SETEX and PSETEX. */
 export function setexCommand(c: Connection, unit: i64): u32 {
-  step(word(1), GIVE_STATUS, PUT, LIFETIME);
+  step(word(1), Outcome.STATUS, Effect.PUT, DeadlineEffect.LIFETIME);
   stepData(word(3));
   const problem = takeTime(word(2), unit, false);
   return problem != 0 ? timeError(c, problem) : sendStep(c);
 }
 
 export function setnxCommand(c: Connection): u32 {
-  step(word(1), GIVE_COUNT, PUT, CLEAR);
+  step(word(1), Outcome.COUNT, Effect.PUT, DeadlineEffect.CLEAR);
   stepData(word(2));
-  stepIf(IF_ABSENT);
+  stepIf(Condition.ABSENT);
   return sendStep(c);
 }
 
 /** GETSET, and GETDEL, which `deletes`. */
 export function replaceCommand(c: Connection, deletes: bool): u32 {
-  step(word(1), GIVE_VALUE, deletes ? DELETE : PUT, deletes ? KEEP_DEADLINE : CLEAR);
+  step(word(1), Outcome.VALUE, deletes ? Effect.DELETE : Effect.PUT,
+    deletes ? DeadlineEffect.KEEP : DeadlineEffect.CLEAR);
   if (!deletes) stepData(word(2));
   return sendStep(c);
 }
 
 export function getexCommand(c: Connection): u32 {
-  if (!takeOptions(2, false)) return constant(c, MSG_SYNTAX_ERROR);
+  if (!takeOptions(2, false)) return constant(c, RespMsg.SYNTAX_ERROR);
   const options = front.options;
   if (options == 0) return getCommand(c);
   const isMoment = (options & MOMENTS) != 0;
-  step(word(1), GIVE_VALUE, KEEP_VALUE, (options & HAS_PERSIST) != 0 ? CLEAR : isMoment ? MOMENT : LIFETIME);
+  step(word(1), Outcome.VALUE, Effect.KEEP,
+    (options & HAS_PERSIST) != 0 ? DeadlineEffect.CLEAR : isMoment ? DeadlineEffect.MOMENT : DeadlineEffect.LIFETIME);
   const problem = optionTime();
   if (problem == 0) return sendStep(c);
-  if (problem == BAD_TIME) setRefusalTransform(MSG_EXPIRE_TIME, front.command.name, front.command.nameLength);
+  if (problem == BAD_TIME) setRefusalTransform(RespMsg.EXPIRE_TIME, front.command.name, front.command.nameLength);
   else setRefusalTransform(problem, 0, 0);
   return getCommand(c);
 }
 
 /** DELEX key, DELEX key IFEQ value, DELEX key IFNE value. */
 export function delexCommand(c: Connection): u32 {
-  step(word(1), GIVE_COUNT, DELETE, KEEP_DEADLINE);
+  step(word(1), Outcome.COUNT, Effect.DELETE, DeadlineEffect.KEEP);
   if (wordCount() == 2) return sendStep(c);
-  if (wordCount() != 4) return constantWord(c, MSG_WRONG_ARITY, front.command.name, front.command.nameLength);
+  if (wordCount() != 4) return constantWord(c, RespMsg.WRONG_ARITY, front.command.name, front.command.nameLength);
   const option = shortWord(word(2));
   // There are no digests here, and Redis' error for other words would recommend these two.
-  if (option == IFDEQ || option == IFDNE) return constant(c, MSG_SYNTAX_ERROR);
+  if (option == IFDEQ || option == IFDNE) return constant(c, RespMsg.SYNTAX_ERROR);
   if (option != IFEQ && option != IFNE) {
     setTransform(BAD_CONDITION);
     return getCommand(c);
   }
-  stepIf(option == IFEQ ? IF_EQUAL : IF_DIFFERENT, word(3));
+  stepIf(option == IFEQ ? Condition.EQUAL : Condition.DIFFERENT, word(3));
   return sendStep(c);
 }
 
@@ -277,7 +260,7 @@ export function delexCommand(c: Connection): u32 {
 /** MSET, and MSETNX, which sets all or none: one step with a part for each key. */
 export function msetCommand(c: Connection, ifAbsent: bool): u32 {
   const n = wordCount();
-  if ((n & 1) == 0) return constantWord(c, MSG_WRONG_ARITY, front.command.name, front.command.nameLength);
+  if ((n & 1) == 0) return constantWord(c, RespMsg.WRONG_ARITY, front.command.name, front.command.nameLength);
   let bytes: u64 = 12;
   for (let i: u32 = 1; i < n; i += 2) {
     if (tooLong(word(i), front.maxKey)) return keyError(c, word(i));
@@ -286,55 +269,55 @@ export function msetCommand(c: Connection, ifAbsent: bool): u32 {
   }
   if (isQueueing()) return queueMset(c, ifAbsent);
   if (!stepsInForce()) return refuseOldVersion(c);
-  if (deletionsOnly()) return constant(c, ERROR_DISK_FULL);
-  if (!entryCanHold(bytes)) return constant(c, MSG_TRANSACTION_TOO_LARGE);
+  if (deletionsOnly()) return constant(c, Err.DISK_FULL);
+  if (!entryCanHold(bytes)) return constant(c, Msg.TRANSACTION_TOO_LARGE);
   setTransform(IN_LIST | (ifAbsent ? ANY : PLAIN));
   const cause = writeCause(c);
-  if (cause != CAUSE_NONE) return cause;
-  if (!transformFits(c)) return CAUSE_AGAIN;
-  if (!entryFits(bytes)) return CAUSE_ENTRY;
+  if (cause != Cause.NONE) return cause;
+  if (!transformFits(c)) return Cause.AGAIN;
+  if (!entryFits(bytes)) return Cause.ENTRY;
   assignCurrentTransform(c);
-  let at = putOperation(operationsAt(c), OP_COMMIT, OP_LIST, 0, <u32>bytes - 12);
+  let at = putOperation(operationsAt(c), Op.COMMIT, OpFlag.LIST, 0, <u32>bytes - 12);
   for (let i: u32 = 1; i < n; i += 2) {
     msetPart(i, ifAbsent);
     at = putStep(at, i + 2 < n);
   }
   commandDone(c, at);
-  return CAUSE_NONE;
+  return Cause.NONE;
 }
 
 function msetPart(i: u32, ifAbsent: bool): void {
   const isLast = i + 2 == wordCount();
-  step(word(i), ifAbsent && isLast ? GIVE_COUNT : GIVE_STATUS, PUT, CLEAR);
+  step(word(i), ifAbsent && isLast ? Outcome.COUNT : Outcome.STATUS, Effect.PUT, DeadlineEffect.CLEAR);
   stepData(word(i + 1));
-  if (ifAbsent) stepIf(IF_ABSENT);
+  if (ifAbsent) stepIf(Condition.ABSENT);
 }
 
 function queueMset(c: Connection, ifAbsent: bool): u32 {
   for (let i: u32 = 1, n = wordCount(); i < n; i += 2) {
     msetPart(i, ifAbsent);
-    if (!queuePart(c, i + 2 < n)) return CAUSE_AGAIN;
+    if (!queuePart(c, i + 2 < n)) return Cause.AGAIN;
   }
   if (ifAbsent) setTransform(ANY);
-  return addCurrent(c.queuedTransformsHolder) ? CAUSE_NONE : CAUSE_AGAIN;
+  return addCurrent(c.queuedTransformsHolder) ? Cause.NONE : Cause.AGAIN;
 }
 
 // ---- changes of a value
 
 /** INCR, DECR, INCRBY and DECRBY. `sign` is 1 or -1; `hasBy`: the number to add is in the request. */
 export function addCommand(c: Connection, hasBy: bool, sign: i64): u32 {
-  if (hasBy && !isNumber(word(2))) return constant(c, ERROR_NOT_INTEGER);
+  if (hasBy && !isNumber(word(2))) return constant(c, Err.NOT_INTEGER);
   const by = hasBy ? numberIn(word(2)) : 1;
-  if (sign < 0 && by == i64.MIN_VALUE) return constant(c, MSG_DECREMENT);
+  if (sign < 0 && by == i64.MIN_VALUE) return constant(c, RespMsg.DECREMENT);
   if (isQueueing()) {
-    step(word(1), GIVE_INTEGER, ADD, KEEP_DEADLINE);
+    step(word(1), Outcome.INTEGER, Effect.ADD, DeadlineEffect.KEEP);
     stepHead(by * sign);
     return queueAdd(c);
   }
   if (tooLong(word(1), front.maxKey)) return keyError(c, word(1));
-  if (deletionsOnly()) return constant(c, ERROR_DISK_FULL);
+  if (deletionsOnly()) return constant(c, Err.DISK_FULL);
   const cause = writeCause(c);
-  if (cause == CAUSE_NONE) encodeIncr(c, word(1), by * sign);
+  if (cause == Cause.NONE) encodeIncr(c, word(1), by * sign);
   return cause;
 }
 
@@ -344,7 +327,7 @@ function queueAdd(c: Connection): u32 {
 
 /** Describes a step that writes a word into the value at an offset. */
 function splice(w: Word, offset: u32): void {
-  step(word(1), GIVE_LENGTH, SPLICE, KEEP_DEADLINE);
+  step(word(1), Outcome.LENGTH, Effect.SPLICE, DeadlineEffect.KEEP);
   stepHead((<u64>front.maxValue << 32) | offset);
   stepData(w);
 }
@@ -355,11 +338,11 @@ export function appendCommand(c: Connection): u32 {
 }
 
 export function setrangeCommand(c: Connection): u32 {
-  if (!isNumber(word(2))) return constant(c, ERROR_NOT_INTEGER);
+  if (!isNumber(word(2))) return constant(c, Err.NOT_INTEGER);
   const offset = numberIn(word(2));
-  if (offset < 0) return constant(c, MSG_OFFSET_RANGE);
+  if (offset < 0) return constant(c, RespMsg.OFFSET_RANGE);
   if (word(3).length == 0) return strlenCommand(c);
-  if (offset > <i64>front.maxValue) return constant(c, ERROR_VALUE_GROWN);
+  if (offset > <i64>front.maxValue) return constant(c, Err.VALUE_GROWN);
   splice(word(3), <u32>offset);
   return sendStep(c);
 }

@@ -3,20 +3,20 @@
  * replies with the length.
  *
  * A connection lists its transforms in the order of its requests (`transforms`), from the first unused one
- * (`transformsAt`). Most requests have none. A connection with transforms has HAS_TRANSFORMS.
+ * (`transformsAt`). Most requests have none. A connection with transforms has Flag.HAS_TRANSFORMS.
  *
  * The outcome of a COMMIT with steps is a list. The reply to EXEC has a transform for each queued command, which
  * consumes as many elements of that list as the command has steps.
  */
-import { Connection, IS_RESP3, HAS_TRANSFORMS } from '../conn';
+import { Connection, Flag } from '../conn';
 import { FAIL_TEXTS } from '../front';
 import { heapFree } from '../heap';
 import { listReserve, listAdvance } from '../lists';
-import { MSG_BAD_CONDITION, MSG_EXEC_REPLY_TOO_LONG, MSG_TYPE_STRING } from '../resp/messages';
+import { RespMsg } from '../resp/messages';
 import {
   COLON, putBulk, putHead, putMessage, putNoList, putNull, respElement, respEnd, respReply, STAR,
 } from '../resp/reply';
-import { ERROR_CONFLICT, ERROR_REPLY_TOO_LONG } from '../../apply/errors';
+import { Err } from '../../apply/errors';
 import {
   afterOutcome,
   BYTES,
@@ -196,8 +196,8 @@ function listEndOf(c: Connection): u32 {
 
 function numberTransform(c: Connection, offset: u32): void {
   changetype<Transform>(c.transforms + offset).request = c.answered + c.unanswered;
-  if ((c.flags & HAS_TRANSFORMS) == 0) c.transformsAt = offset;
-  c.flags |= HAS_TRANSFORMS;
+  if ((c.flags & Flag.HAS_TRANSFORMS) == 0) c.transformsAt = offset;
+  c.flags |= Flag.HAS_TRANSFORMS;
   packTransforms(c);
 }
 
@@ -218,7 +218,7 @@ function dropFirst(c: Connection, transform: Transform): void {
   const next = transform.end;
   c.transformsAt = <u32>(next - list);
   if (next < listEnd(list)) return;
-  c.flags &= ~HAS_TRANSFORMS;
+  c.flags &= ~Flag.HAS_TRANSFORMS;
   if (asList(list).capacity > KEPT) dropTransforms(c);
   else asList(list).end = LIST_HEADER;
 }
@@ -226,7 +226,7 @@ function dropFirst(c: Connection, transform: Transform): void {
 export function dropTransforms(c: Connection): void {
   if (c.transforms != 0) heapFree(c.transforms);
   c.transforms = 0;
-  c.flags &= ~HAS_TRANSFORMS;
+  c.flags &= ~Flag.HAS_TRANSFORMS;
 }
 
 // ---- replies
@@ -234,13 +234,13 @@ export function dropTransforms(c: Connection): void {
 /** Writes the connection's next reply, which is made of the outcome at `at`. Returns the address after the outcome. */
 export function redisReply(c: Connection, at: usize): usize {
   const flags = c.flags;
-  const isThree = (flags & IS_RESP3) != 0;
-  if ((flags & HAS_TRANSFORMS) == 0) return respReply(at, isThree);
+  const isThree = (flags & Flag.RESP3) != 0;
+  if ((flags & Flag.HAS_TRANSFORMS) == 0) return respReply(at, isThree);
   const transform = changetype<Transform>(c.transforms + c.transformsAt);
   if (transform.request != c.answered) return respReply(at, isThree);
   const next = afterOutcome(at);
   putTransformed(transform, at, isThree);
-  respEnd(transform.kind == EXEC ? MSG_EXEC_REPLY_TOO_LONG : ERROR_REPLY_TOO_LONG);
+  respEnd(transform.kind == EXEC ? RespMsg.EXEC_REPLY_TOO_LONG : Err.REPLY_TOO_LONG);
   dropFirst(c, transform);
   return next;
 }
@@ -273,12 +273,12 @@ function putTransformed(transform: Transform, at: usize, isThree: bool): usize {
 
 function putBadCondition(at: usize): void {
   if (outcomeKind(at) == NIL) putHead(COLON, 0);
-  else putMessage(MSG_BAD_CONDITION);
+  else putMessage(RespMsg.BAD_CONDITION);
 }
 
 /** Applies a transform to a number. */
 function putNumber(kind: u32, n: i64): void {
-  if (kind == TYPE_NAME) putMessage(MSG_TYPE_STRING + <u32>n);
+  if (kind == TYPE_NAME) putMessage(RespMsg.TYPE_STRING + <u32>n);
   else if (kind == SECONDS) putHead(COLON, n < 0 ? n : (n + 500) / 1000);
   else putHead(COLON, n > 0 ? 1 : n);
 }
@@ -306,7 +306,7 @@ function putPresent(elements: u32, at: usize): usize {
 /** The reply to EXEC. A conflict with WATCH gives no list, any other error stands for itself. */
 function putExec(transform: Transform, at: usize, isThree: bool): usize {
   if (isError(at)) {
-    if (outcomeError(at) != ERROR_CONFLICT) return respElement(at, isThree);
+    if (outcomeError(at) != Err.CONFLICT) return respElement(at, isThree);
     putNoList(isThree);
     return afterOutcome(at);
   }

@@ -13,10 +13,10 @@
  *
  * The cost of that is bounded: beyond MAX_SEARCHED watched keys, it covers those of the last WATCH.
  */
-import { conn, Connection, IS_ABORTED, IS_WATCHING } from '../conn';
+import { conn, Connection, Flag } from '../conn';
 import { listBytes, listReserve, listAdvance } from '../lists';
 import { putPadding } from '../operation';
-import { ERROR_REQUESTS_FULL } from '../../apply/errors';
+import { Err } from '../../apply/errors';
 import { lookUp } from '../../apply/reads';
 import { LIST_HEADER, requestSlot } from '../../apply/requests';
 import { equal, pad4 } from '../../memory/memory';
@@ -36,7 +36,7 @@ const L_COVERED: usize = 12;
 
 /** Refuses the next EXEC, because a WATCH has failed. */
 export function failWatch(c: Connection): void {
-  c.flags |= IS_ABORTED;
+  c.flags |= Flag.ABORTED;
 }
 
 /**
@@ -63,7 +63,7 @@ function search(c: Connection, key: usize, length: u32): u32 {
 export function noteWatched(request: usize): u32 {
   const c = conn(requestSlot(request));
   const end = request + 8 + load<u32>(request, 4);
-  c.flags |= IS_WATCHING;
+  c.flags |= Flag.WATCHING;
   if (c.watchedCount > MAX_SEARCHED)
     store<u32>(c.watched, listBytes(c.watchedHolder), L_COVERED);
   let compared: u32 = 0;
@@ -74,7 +74,7 @@ export function noteWatched(request: usize): u32 {
     if ((found & 1) != 0) continue;
     const bytes = CHECK_HEAD + pad4(length);
     const at = listReserve(c.watchedHolder, bytes);
-    if (at == 0) return ERROR_REQUESTS_FULL;
+    if (at == 0) return Err.REQUESTS_FULL;
     const record = lookUp(key + 4, length, false);
     store<u32>(at, length);
     store<u64>(at, !record ? 0 : record.revision, 4);

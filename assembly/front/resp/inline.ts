@@ -9,11 +9,11 @@
  *
  * A word without quotes stays where it is. Others are put together in a buffer (`textSpace`).
  */
-import { MSG_BAD_INLINE_LENGTH, MSG_BAD_QUOTES } from './messages';
+import { RespMsg } from './messages';
 import { copyLoose } from '../front';
 import { findNewline } from '../line/split';
 import { addWord, textSpace, textEnd } from '../input/words';
-import { ERROR_REQUESTS_FULL } from '../../apply/errors';
+import { Err } from '../../apply/errors';
 import { LONGEST_LINE, MORE, PartialRequest, skip } from './request';
 
 const DOUBLE: u32 = 34;
@@ -23,14 +23,14 @@ const BACKSLASH: u32 = 92;
 /** As `splitRequest`, for a request that is no array. Of a line without its end, only new bytes are examined. */
 export function splitInline(r: PartialRequest, p: usize, end: usize): usize {
   const newline = findNewline(p + r.rest, end);
-  if (newline - p > LONGEST_LINE) return MSG_BAD_INLINE_LENGTH;
+  if (newline - p > LONGEST_LINE) return RespMsg.BAD_INLINE_LENGTH;
   r.rest = newline == end ? <u32>(end - p) : 0;
   if (newline == end) return MORE;
   const stop = newline > p && load<u8>(newline - 1) == 13 ? newline - 1 : newline;
   while (p < stop) {
     if (isBlank(load<u8>(p))) p++;
     else p = splitWord(r, p, stop);
-    if (p == MSG_BAD_QUOTES) return p;
+    if (p == RespMsg.BAD_QUOTES) return p;
   }
   return newline + 1;
 }
@@ -40,14 +40,14 @@ function isBlank(byte: u32): bool {
   return byte == 32 || byte - 9 < 5;
 }
 
-/** Adds the word at `p`. Returns the address after it, or MSG_BAD_QUOTES. */
+/** Adds the word at `p`. Returns the address after it, or RespMsg.BAD_QUOTES. */
 function splitWord(r: PartialRequest, p: usize, stop: usize): usize {
   const start = p;
   for (; p < stop && !isBlank(load<u8>(p)); p++) {
     const byte: u32 = load<u8>(p);
     if (byte == DOUBLE || byte == SINGLE) return quotedWord(r, start, p, stop);
   }
-  if (!addWord(start, <u32>(p - start))) skip(r, ERROR_REQUESTS_FULL, 0);
+  if (!addWord(start, <u32>(p - start))) skip(r, Err.REQUESTS_FULL, 0);
   return p;
 }
 
@@ -55,7 +55,7 @@ function splitWord(r: PartialRequest, p: usize, stop: usize): usize {
 function quotedWord(r: PartialRequest, start: usize, q: usize, stop: usize): usize {
   const text = textSpace(<u32>(stop - start));
   if (text == 0) {
-    skip(r, ERROR_REQUESTS_FULL, 0);
+    skip(r, Err.REQUESTS_FULL, 0);
     return stop;
   }
   copyLoose(text, start, <u32>(q - start));
@@ -67,9 +67,9 @@ function quotedWord(r: PartialRequest, start: usize, q: usize, stop: usize): usi
     store<u8>(to, read == 0 ? load<u8>(p) : escapedByte(p, read));
     p += max(read, 1);
   }
-  if (p == stop || (p + 1 < stop && !isBlank(load<u8>(p + 1)))) return MSG_BAD_QUOTES;
+  if (p == stop || (p + 1 < stop && !isBlank(load<u8>(p + 1)))) return RespMsg.BAD_QUOTES;
   textEnd(to);
-  if (!addWord(text, <u32>(to - text))) skip(r, ERROR_REQUESTS_FULL, 0);
+  if (!addWord(text, <u32>(to - text))) skip(r, Err.REQUESTS_FULL, 0);
   return p + 1;
 }
 

@@ -3,7 +3,7 @@
  * lines (ingest.ts), a chunk is parsed in place, and only the rest is copied into the connection's own buffer. Of a
  * request that is skipped nothing is kept.
  */
-import { CAUSE_LATE, CAUSE_NONE, Connection, connHold, IS_CONTROL, IS_OVER } from '../conn';
+import { Cause, Connection, connHold, Flag } from '../conn';
 import { front } from '../front';
 import { outputBytes } from '../output';
 import { constant, constantNumber, constantWord } from '../place';
@@ -12,9 +12,9 @@ import { extendRun } from '../redis/runs';
 import { noteCommand, tallyNoted } from '../tally';
 import { blockedCause } from '../input/admission';
 import { endWords, wordCount } from '../input/words';
-import { MSG_BAD_MARK } from './messages';
+import { RespMsg } from './messages';
 import { splitRequest } from './split';
-import { MSG_VALUE_TOO_LONG } from '../messages';
+import { Msg } from '../messages';
 import { LAST_MESSAGE, MORE, PartialRequest } from './request';
 
 /**
@@ -27,7 +27,7 @@ export function parseRequests(c: Connection, p: usize, end: usize): usize {
   while (p < end || isSkipOver(r)) {
     noteCommand(0);
     let cause = inline.always(blockedCause(c, before));
-    if (cause == CAUSE_NONE && !isSkipOver(r)) {
+    if (cause == Cause.NONE && !isSkipOver(r)) {
       const after = inline.always(splitRequest(r, p, end));
       if (after == MORE) {
         endWords();
@@ -35,26 +35,26 @@ export function parseRequests(c: Connection, p: usize, end: usize): usize {
       }
       if (after <= LAST_MESSAGE) {
         cause = endBadInput(c, r, p, <u32>after);
-        if (cause == CAUSE_NONE) return end;
+        if (cause == Cause.NONE) return end;
       } else {
         front.ingested += <u32>(after - p);
         if (r.skipped != 0) p = after;
         else {
           if (wordCount() > 0) cause = inline.always(runRequest(c));
-          if (cause == CAUSE_LATE) cause = refuseRequest(c);
-          if (cause == CAUSE_NONE) p = (c.flags & IS_CONTROL) == 0 ? after : extendRun(c, after, end);
+          if (cause == Cause.LATE) cause = refuseRequest(c);
+          if (cause == Cause.NONE) p = (c.flags & Flag.CONTROL) == 0 ? after : extendRun(c, after, end);
         }
       }
       endWords();
     }
-    if (cause == CAUSE_NONE && isSkipOver(r)) cause = answerSkipped(c, r);
-    if (cause != CAUSE_NONE) {
+    if (cause == Cause.NONE && isSkipOver(r)) cause = answerSkipped(c, r);
+    if (cause != Cause.NONE) {
       connHold(c, cause);
       return p;
     }
     front.parsed++;
     tallyNoted();
-    if ((c.flags & IS_OVER) != 0) return end;
+    if ((c.flags & Flag.OVER) != 0) return end;
   }
   return p;
 }
@@ -68,8 +68,8 @@ function isSkipOver(r: PartialRequest): bool {
 function answerSkipped(c: Connection, r: PartialRequest): u32 {
   const message = r.skipped;
   const shown = r.shown;
-  const cause = message == MSG_VALUE_TOO_LONG ? constantNumber(c, message, shown) : constant(c, message);
-  if (cause == CAUSE_NONE) r.skipped = r.shown = 0;
+  const cause = message == Msg.VALUE_TOO_LONG ? constantNumber(c, message, shown) : constant(c, message);
+  if (cause == Cause.NONE) r.skipped = r.shown = 0;
   return markAborted(c, cause);
 }
 
@@ -83,9 +83,9 @@ function dropSkipped(r: PartialRequest, p: usize, end: usize): usize {
 
 /** Replies to bytes that are no request. Nothing tells where the next one would begin, so the connection ends. */
 function endBadInput(c: Connection, r: PartialRequest, p: usize, message: u32): u32 {
-  const cause = message == MSG_BAD_MARK ? constantWord(c, message, p + r.rest, 1) : constant(c, message);
-  if (cause != CAUSE_NONE) return cause;
+  const cause = message == RespMsg.BAD_MARK ? constantWord(c, message, p + r.rest, 1) : constant(c, message);
+  if (cause != Cause.NONE) return cause;
   front.parsed++;
-  c.flags |= IS_OVER;
-  return CAUSE_NONE;
+  c.flags |= Flag.OVER;
+  return Cause.NONE;
 }

@@ -16,8 +16,8 @@
  */
 import { respText, respTextLength } from './texts';
 import { putInteger, putText, replyBytes, replyOver, replyRestart, reserve, wrote } from '../output';
-import { MSG_OK } from '../messages';
-import { ERROR_REPLY_TOO_LONG } from '../../apply/errors';
+import { Msg } from '../messages';
+import { Err } from '../../apply/errors';
 import {
   BYTES,
   BYTES_AT,
@@ -52,7 +52,7 @@ export const HEAD: u32 = 23;
 /** Writes the reply for an outcome. Returns the address after the outcome. */
 export function respReply(at: usize, isThree: bool): usize {
   const next = respElement(at, isThree);
-  respEnd(ERROR_REPLY_TOO_LONG);
+  respEnd(Err.REPLY_TOO_LONG);
   return next;
 }
 
@@ -67,7 +67,7 @@ export function respEnd(error: u32): void {
 export function respElement(at: usize, isThree: bool): usize {
   switch (outcomeKind(at)) {
     case DONE:
-      putMessage(MSG_OK);
+      putMessage(Msg.OK);
       return at + 4;
     case NIL:
       putNull(isThree);
@@ -130,7 +130,7 @@ export function respListEnd(elements: u32): void {
   replyRestart();
   putHead(STAR, elements);
   wrote(end + head);
-  respEnd(ERROR_REPLY_TOO_LONG);
+  respEnd(Err.REPLY_TOO_LONG);
 }
 
 // ---- parts

@@ -18,20 +18,13 @@
  * Limits, checks and their order are those of Redis 7.0. So is this: the two bytes at the end of a line or a word are
  * counted and not compared.
  */
-import {
-  MSG_BAD_COUNT,
-  MSG_BAD_COUNT_LENGTH,
-  MSG_BAD_LENGTH,
-  MSG_BAD_LENGTH_LENGTH,
-  MSG_BAD_MARK,
-  MSG_REQUEST_TOO_LONG,
-} from './messages';
+import { RespMsg } from './messages';
 import { splitInline } from './inline';
 import { front } from '../front';
-import { MSG_VALUE_TOO_LONG } from '../messages';
+import { Msg } from '../messages';
 import { addWord, clearWords } from '../input/words';
 import { isInteger, parseInteger } from '../../apply/operations/integer';
-import { ERROR_REQUESTS_FULL } from '../../apply/errors';
+import { Err } from '../../apply/errors';
 import { MORE, LAST_MESSAGE, LONGEST_LINE, PartialRequest, skip } from './request';
 
 const MAX_WORDS: i64 = i32.MAX_VALUE;
@@ -44,7 +37,7 @@ const STAR: u32 = 42;
 
 /**
  * Makes the words of the request that begins at `p`. Returns the address after it, MORE if `end` comes first, or the
- * number of the message for a protocol error; MSG_BAD_MARK shows the byte at RQ_REST. `r` is the request under way.
+ * number of the message for a protocol error; RespMsg.BAD_MARK shows the byte at RQ_REST. `r` is the request under way.
  *
  * A request without words is valid, and gets no reply. If RQ_SKIPPED is set after the end, the request was skipped.
  */
@@ -70,9 +63,9 @@ function splitArray(r: PartialRequest, p: usize, end: usize): usize {
   const few = end - p >= 4 && load<u8>(p, 2) == CR ? <u32>load<u8>(p, 1) - 48 : 0;
   if (few >= 1 && few <= 9) return splitWords(r, p, p + 4, end, few);
   const cr = lineEnd(p, end);
-  if (cr == 0) return end - p > LONGEST_LINE ? MSG_BAD_COUNT_LENGTH : <u32>MORE;
+  if (cr == 0) return end - p > LONGEST_LINE ? RespMsg.BAD_COUNT_LENGTH : <u32>MORE;
   const count = numberIn(p + 1, cr);
-  if (count > MAX_WORDS) return MSG_BAD_COUNT;
+  if (count > MAX_WORDS) return RespMsg.BAD_COUNT;
   return count <= 0 ? cr + 2 : splitWords(r, p, cr + 2, end, <u32>count);
 }
 
@@ -86,11 +79,11 @@ function splitWords(r: PartialRequest, p: usize, at: usize, end: usize, left: u3
       const cr = lineEnd(at, end);
       if (cr == 0 || load<u8>(at) != DOLLAR) {
         pause(r, at - p, left);
-        if (cr != 0) return MSG_BAD_MARK;
-        return end - at > LONGEST_LINE ? MSG_BAD_LENGTH_LENGTH : <u32>MORE;
+        if (cr != 0) return RespMsg.BAD_MARK;
+        return end - at > LONGEST_LINE ? RespMsg.BAD_LENGTH_LENGTH : <u32>MORE;
       }
       const length = numberIn(at + 1, cr);
-      if (length < 0 || length > LONGEST_WORD) return MSG_BAD_LENGTH;
+      if (length < 0 || length > LONGEST_WORD) return RespMsg.BAD_LENGTH;
       at = cr + 2;
       bytes = <u32>length;
     }
@@ -129,9 +122,9 @@ function pause(r: PartialRequest, rest: usize, words: u32): usize {
 
 /** Adds a word of `bytes` bytes, or begins to skip the request. `whole` is the length of the request up to its end. */
 function keepWord(r: PartialRequest, at: usize, bytes: u32, whole: u32): void {
-  if (bytes > front.maxValue) skip(r, MSG_VALUE_TOO_LONG, bytes);
-  else if (whole > front.maxLine) skip(r, MSG_REQUEST_TOO_LONG, 0);
-  else if (!inline.always(addWord(at, bytes))) skip(r, ERROR_REQUESTS_FULL, 0);
+  if (bytes > front.maxValue) skip(r, Msg.VALUE_TOO_LONG, bytes);
+  else if (whole > front.maxLine) skip(r, RespMsg.REQUEST_TOO_LONG, 0);
+  else if (!inline.always(addWord(at, bytes))) skip(r, Err.REQUESTS_FULL, 0);
 }
 
 /** The address of the \r that ends the line from `p` on; 0 when it and one more byte are not there. */

@@ -11,11 +11,11 @@
  * An admitted client that goes on slowly or not at all delays the others for `IDLE_MS`, and never for longer than
  * `LONGEST_MS`.
  *
- * Invariants: a connection that waits has CAUSE_GATE and is in the list of one gate, linked by `next`. The connection
+ * Invariants: a connection that waits has Cause.GATE and is in the list of one gate, linked by `next`. The connection
  * that a gate has admitted has its number in `gate`.
  */
 import { conn, connAppend, Connection, connRetire, connSlot } from '../conn';
-import { connWake, IS_CLOSED, IS_LISTED } from '../conn';
+import { connWake, Flag } from '../conn';
 import { front } from '../front';
 import { SHOWN } from '../../apply/outcomes';
 import { F_GATES, OWN } from '../../layout';
@@ -83,8 +83,8 @@ function nextWaiting(g: Gate): Connection | null {
   while (g.waiting != 0) {
     const c = conn(g.waiting - 1);
     g.waiting = c.next;
-    c.flags &= ~IS_LISTED;
-    if ((c.flags & IS_CLOSED) == 0) return c;
+    c.flags &= ~Flag.LISTED;
+    if ((c.flags & Flag.CLOSED) == 0) return c;
     connRetire(c);
   }
   return null;

@@ -4,23 +4,21 @@
  */
 import { addElement, beginList, beginPage, endEntries, endList, replyNow } from '../answer';
 import { heapFree, heapAllocate } from '../heap';
-import { CAUSE_ENTRY, CAUSE_NONE, Connection, IS_EXPIRED, openTxn } from '../conn';
+import { Cause, Connection, Flag, openTxn } from '../conn';
 import { commandDone, entryFits, operationsAt, sequenceBytes } from '../encode';
-import { FLAG_KEEP, FLAG_NX, FLAG_TTL, FLAG_XX, OP_COMMIT, putOperation, putPadding } from '../operation';
+import { putOperation, putPadding } from '../operation';
+import { DeadlineCondition, Op, OpFlag } from '../../format';
 import { front } from '../front';
 import { keyError, tooLong, valueError } from '../input/arguments';
 import { leaveGate } from './gates';
 import { equal, pad4 } from '../../memory/memory';
-import { CMD_DEL, CMD_ENTRY, CMD_EXISTS, MSG_TRANSACTION_TOO_LARGE } from '../messages';
+import { Cmd, Msg } from '../messages';
 import { replyOver } from '../output';
 import { atomicInForce, constant, constantDone, deletionsOnly, refuseOldVersion, writeCause } from '../place';
-import {
-  ERROR_DISK_FULL, ERROR_NOT_INTEGER, ERROR_OVERFLOW, ERROR_REQUESTS_FULL, ERROR_WRONG_TYPE,
-} from '../../apply/errors';
+import { Err } from '../../apply/errors';
 import { formatInteger, isInteger, parseInteger } from '../../apply/operations/integer';
-import { IF_EARLIER, IF_LATER, IF_SET, IF_UNSET } from '../../apply/operations/step-format';
 import { putBytesAt, putDone, putElements, putError, putInteger, putNil, VALUES } from '../../apply/outcomes';
-import { GUARD_HEAD, HEAD, OP_GUARD, TTL_BYTES } from '../../apply/validate';
+import { GUARD_HEAD, HEAD, TTL_BYTES } from '../../apply/validate';
 import {
   addBytes,
   HAS_TTL,
@@ -102,11 +100,11 @@ export function txnGet(c: Connection, key: Word): u32 {
   const txn = openTxn(c);
   const kept = txn.entryCount;
   const i = keyEntry(txn, key);
-  if (i < 0) return refuse(c, txn, kept, ERROR_REQUESTS_FULL);
+  if (i < 0) return refuse(c, txn, kept, Err.REQUESTS_FULL);
   const e = entry(txn, i);
   if (seenCollection(e)) return wrongType(c, i, kept);
   const added = checkCost(e);
-  if (!staysWithinLimit(txn, added, 0)) return refuse(c, txn, kept, MSG_TRANSACTION_TOO_LARGE);
+  if (!staysWithinLimit(txn, added, 0)) return refuse(c, txn, kept, Msg.TRANSACTION_TOO_LARGE);
   noteCheck(txn, i);
   addBytes(txn, added, 0);
   putValueOutcome(txn, e);
@@ -138,11 +136,11 @@ function finish(
     removed = writeCost(e);
   }
   if (!staysWithinLimit(txn, added, removed)) {
-    refuse(c, txn, kept, MSG_TRANSACTION_TOO_LARGE);
+    refuse(c, txn, kept, Msg.TRANSACTION_TOO_LARGE);
     return false;
   }
   if (does && !reserveValue(txn, i, length)) {
-    refuse(c, txn, kept, ERROR_REQUESTS_FULL);
+    refuse(c, txn, kept, Err.REQUESTS_FULL);
     return false;
   }
   if (depends) noteCheck(txn, i);
@@ -153,7 +151,7 @@ function finish(
 
 /** Answers a command that needs a string and has found a collection. The transaction depends on that finding. */
 function wrongType(c: Connection, i: u32, kept: u32): u32 {
-  return finish(c, i, kept, true, false, 0, 0, 0, 0) ? answerError(c, ERROR_WRONG_TYPE) : CAUSE_NONE;
+  return finish(c, i, kept, true, false, 0, 0, 0, 0) ? answerError(c, Err.WRONG_TYPE) : Cause.NONE;
 }
 
 /** The flag of a write that keeps the value seen. */
@@ -172,16 +170,16 @@ export function txnSet(c: Connection, flags: u32, ttl: u64, key: Word, value: Wo
   const txn = openTxn(c);
   const kept = txn.entryCount;
   const i = keyEntry(txn, key);
-  if (i < 0) return refuse(c, txn, kept, ERROR_REQUESTS_FULL);
+  if (i < 0) return refuse(c, txn, kept, Err.REQUESTS_FULL);
   const e = entry(txn, i);
   if (old != null && seenCollection(e)) return wrongType(c, i, kept);
-  const condition = flags & (FLAG_NX | FLAG_XX);
-  const does = old != null ? seesValue(txn, e, old) : condition == 0 || seenLive(e) == (condition == FLAG_XX);
-  const keeps = (flags & FLAG_KEEP) != 0;
+  const condition = flags & (OpFlag.NX | OpFlag.XX);
+  const does = old != null ? seesValue(txn, e, old) : condition == 0 || seenLive(e) == (condition == OpFlag.XX);
+  const keeps = (flags & OpFlag.KEEP) != 0;
   const depends = condition != 0 || old != null || keeps;
-  const expiry = keeps ? keptExpiry(e) : flags & FLAG_TTL;
+  const expiry = keeps ? keptExpiry(e) : flags & OpFlag.TTL;
   if (!finish(c, i, kept, depends, does, value.start, value.length, expiry, keeps ? keptTtl(e) : ttl)) {
-    return CAUSE_NONE;
+    return Cause.NONE;
   }
   return answerWrite(c, does);
 }
@@ -190,12 +188,12 @@ export function txnCas(c: Connection, key: Word, expected: Word, value: Word): u
   const txn = openTxn(c);
   const kept = txn.entryCount;
   const i = keyEntry(txn, key);
-  if (i < 0) return refuse(c, txn, kept, ERROR_REQUESTS_FULL);
+  if (i < 0) return refuse(c, txn, kept, Err.REQUESTS_FULL);
   const e = entry(txn, i);
   if (seenCollection(e)) return wrongType(c, i, kept);
   const does = seesValue(txn, e, expected);
   if (!finish(c, i, kept, true, does, value.start, value.length, keptExpiry(e), keptTtl(e))) {
-    return CAUSE_NONE;
+    return Cause.NONE;
   }
   return answerWrite(c, does);
 }
@@ -205,13 +203,13 @@ export function txnDeleteIf(c: Connection, key: Word, old: Word | null): u32 {
   const txn = openTxn(c);
   const kept = txn.entryCount;
   const i = keyEntry(txn, key);
-  if (i < 0) return refuse(c, txn, kept, ERROR_REQUESTS_FULL);
+  if (i < 0) return refuse(c, txn, kept, Err.REQUESTS_FULL);
   const e = entry(txn, i);
   if (old != null && seenCollection(e)) return wrongType(c, i, kept);
   const does = old == null ? seenLive(e) : seesValue(txn, e, old);
   const added = checkCost(e) + (does ? 12 + pad4(e.keyBytes) : 0);
   const removed = does ? writeCost(e) : 0;
-  if (!staysWithinLimit(txn, added, removed)) return refuse(c, txn, kept, MSG_TRANSACTION_TOO_LARGE);
+  if (!staysWithinLimit(txn, added, removed)) return refuse(c, txn, kept, Msg.TRANSACTION_TOO_LARGE);
   noteCheck(txn, i);
   if (does) noteDel(txn, i);
   addBytes(txn, added, removed);
@@ -223,24 +221,24 @@ export function txnIncr(c: Connection, key: Word, by: i64, ttl: u64): u32 {
   const txn = openTxn(c);
   const kept = txn.entryCount;
   const i = keyEntry(txn, key);
-  if (i < 0) return refuse(c, txn, kept, ERROR_REQUESTS_FULL);
+  if (i < 0) return refuse(c, txn, kept, Err.REQUESTS_FULL);
   const e = entry(txn, i);
   if (seenCollection(e)) return wrongType(c, i, kept);
   let problem: u32 = 0;
   let sum: i64 = by;
   if (seenLive(e)) {
-    if (!isInteger(<u32>seenValue(txn, e), seenLength(e))) problem = ERROR_NOT_INTEGER;
+    if (!isInteger(<u32>seenValue(txn, e), seenLength(e))) problem = Err.NOT_INTEGER;
     else {
       const old = parseInteger(<u32>seenValue(txn, e), seenLength(e));
       sum = old + by;
-      if (((old ^ sum) & (by ^ sum)) < 0) problem = ERROR_OVERFLOW;
+      if (((old ^ sum) & (by ^ sum)) < 0) problem = Err.OVERFLOW;
     }
   }
   const length = formatInteger(sum, <u32>(OWN + F_SCRATCH));
   const begins = ttl != 0 && !seenLive(e);
   const expiry = begins ? HAS_TTL : keptExpiry(e);
   const deadline = begins ? ttl : keptTtl(e);
-  if (!finish(c, i, kept, true, problem == 0, OWN + F_SCRATCH, length, expiry, deadline)) return CAUSE_NONE;
+  if (!finish(c, i, kept, true, problem == 0, OWN + F_SCRATCH, length, expiry, deadline)) return Cause.NONE;
   return problem != 0 ? answerError(c, problem) : answerInteger(c, sum);
 }
 
@@ -254,9 +252,9 @@ export function txnTtl(c: Connection, key: Word, inMs: bool): u32 {
   const txn = openTxn(c);
   const kept = txn.entryCount;
   const i = keyEntry(txn, key);
-  if (i < 0) return refuse(c, txn, kept, ERROR_REQUESTS_FULL);
+  if (i < 0) return refuse(c, txn, kept, Err.REQUESTS_FULL);
   const e = entry(txn, i);
-  if (!finish(c, i, kept, true, false, 0, 0, 0, 0)) return CAUSE_NONE;
+  if (!finish(c, i, kept, true, false, 0, 0, 0, 0)) return Cause.NONE;
   return answerInteger(c, seenTimeLeft(txn, e, inMs));
 }
 
@@ -265,7 +263,7 @@ export function txnPersist(c: Connection, key: Word): u32 {
   const txn = openTxn(c);
   const kept = txn.entryCount;
   const i = keyEntry(txn, key);
-  if (i < 0) return refuse(c, txn, kept, ERROR_REQUESTS_FULL);
+  if (i < 0) return refuse(c, txn, kept, Err.REQUESTS_FULL);
   const e = entry(txn, i);
   const does = seenLive(e) && keptExpiry(e) != 0;
   if ((e.flags & HAS_WRITE) != 0) {
@@ -275,7 +273,7 @@ export function txnPersist(c: Connection, key: Word): u32 {
     }
   } else {
     const value = does ? seenValue(txn, e) : 0;
-    if (!finish(c, i, kept, true, does, value, does ? seenLength(e) : 0, keptType(e), 0)) return CAUSE_NONE;
+    if (!finish(c, i, kept, true, does, value, does ? seenLength(e) : 0, keptType(e), 0)) return Cause.NONE;
   }
   return answerInteger(c, does ? 1 : 0);
 }
@@ -283,8 +281,9 @@ export function txnPersist(c: Connection, key: Word): u32 {
 /** Whether a condition of a STEP on the deadline holds for a key that has `left` ms to live, -1 for ever. */
 function allowsLifetime(condition: u32, left: i64, ms: i64): bool {
   if (condition == 0) return true;
-  if (left < 0) return condition == IF_UNSET || condition == IF_EARLIER;
-  return condition == IF_SET || (condition == IF_LATER ? ms > left : condition != IF_UNSET && ms < left);
+  if (left < 0) return condition == DeadlineCondition.UNSET || condition == DeadlineCondition.EARLIER;
+  return condition == DeadlineCondition.SET ||
+    (condition == DeadlineCondition.LATER ? ms > left : condition != DeadlineCondition.UNSET && ms < left);
 }
 
 /** EXPIRE: writes the same value again, with a time to live of `ms`; 0 deletes the key. */
@@ -292,7 +291,7 @@ export function txnExpire(c: Connection, key: Word, ms: u64, condition: u32): u3
   const txn = openTxn(c);
   const kept = txn.entryCount;
   const i = keyEntry(txn, key);
-  if (i < 0) return refuse(c, txn, kept, ERROR_REQUESTS_FULL);
+  if (i < 0) return refuse(c, txn, kept, Err.REQUESTS_FULL);
   const e = entry(txn, i);
   const does = seenLive(e) && allowsLifetime(condition, seenTimeLeft(txn, e, true), ms);
   if (does && ms == 0) {
@@ -301,13 +300,13 @@ export function txnExpire(c: Connection, key: Word, ms: u64, condition: u32): u3
   }
   if (does && (e.flags & HAS_WRITE) != 0) {
     const removed = ttlBytes(e.flags);
-    if (!staysWithinLimit(txn, TTL_BYTES, removed)) return refuse(c, txn, kept, MSG_TRANSACTION_TOO_LARGE);
+    if (!staysWithinLimit(txn, TTL_BYTES, removed)) return refuse(c, txn, kept, Msg.TRANSACTION_TOO_LARGE);
     addBytes(txn, TTL_BYTES, removed);
     e.flags = (e.flags & ~KEEPS) | HAS_TTL;
     e.ttl = ms;
   } else {
     const value = does ? seenValue(txn, e) : 0;
-    if (!finish(c, i, kept, true, does, value, does ? seenLength(e) : 0, HAS_TTL | keptType(e), ms)) return CAUSE_NONE;
+    if (!finish(c, i, kept, true, does, value, does ? seenLength(e) : 0, HAS_TTL | keptType(e), ms)) return Cause.NONE;
   }
   return answerInteger(c, does ? 1 : 0);
 }
@@ -318,13 +317,13 @@ export function txnKeys(c: Connection, code: u32): u32 {
   const n = wordCount() - 1;
   const kept = txn.entryCount;
   const entries = heapAllocate(n * 4);
-  if (entries == 0) return answerError(c, ERROR_REQUESTS_FULL);
+  if (entries == 0) return answerError(c, Err.REQUESTS_FULL);
   const problem = planKeys(txn, code, entries, n);
   if (problem != 0) refuse(c, txn, kept, problem);
-  else if (code == CMD_DEL) delKeys(c, txn, entries, n);
+  else if (code == Cmd.DEL) delKeys(c, txn, entries, n);
   else readKeys(c, txn, code, entries, n);
   heapFree(entries);
-  return CAUSE_NONE;
+  return Cause.NONE;
 }
 
 /**
@@ -336,20 +335,20 @@ function planKeys(txn: Transaction, code: u32, entries: u32, n: u32): u32 {
   commandBegin(txn);
   for (let k: u32 = 0; k < n; k++) {
     const i = keyEntry(txn, word(k + 1));
-    if (i < 0) return ERROR_REQUESTS_FULL;
+    if (i < 0) return Err.REQUESTS_FULL;
     store<u32>(entries + k * 4, i);
     const e = entry(txn, i);
     if (!countOnce(txn, e)) continue;
     added += checkCost(e);
-    if (code == CMD_DEL && seenLive(e)) {
+    if (code == Cmd.DEL && seenLive(e)) {
       added += 12 + pad4(e.keyBytes);
       removed += writeCost(e);
     }
     // A DEL can still free all bytes of the transaction, so allow for that. Later keys never reduce the cost of earlier
     // ones.
-    if (!staysWithinLimit(txn, added, code == CMD_DEL ? txn.bytes : 0)) return MSG_TRANSACTION_TOO_LARGE;
+    if (!staysWithinLimit(txn, added, code == Cmd.DEL ? txn.bytes : 0)) return Msg.TRANSACTION_TOO_LARGE;
   }
-  if (!staysWithinLimit(txn, added, removed)) return MSG_TRANSACTION_TOO_LARGE;
+  if (!staysWithinLimit(txn, added, removed)) return Msg.TRANSACTION_TOO_LARGE;
   addBytes(txn, <u32>added, <u32>removed);
   return 0;
 }
@@ -377,23 +376,23 @@ function readKeys(c: Connection, txn: Transaction, code: u32, entries: u32, n: u
     if (seenLive(entry(txn, i))) live++;
     if (seenCollection(entry(txn, i))) hasCollection = true;
   }
-  if (code == CMD_ENTRY && hasCollection) {
-    answerError(c, ERROR_WRONG_TYPE);
+  if (code == Cmd.ENTRY && hasCollection) {
+    answerError(c, Err.WRONG_TYPE);
     return;
   }
-  if (code == CMD_EXISTS) {
+  if (code == Cmd.EXISTS) {
     answerInteger(c, live);
     return;
   }
-  if (code == CMD_ENTRY) beginPage(c, true, txn.revision);
+  if (code == Cmd.ENTRY) beginPage(c, true, txn.revision);
   else beginList(c);
   for (let k: u32 = 0; k < n && !replyOver(); k++) {
     const e = entry(txn, load<u32>(entries + k * 4));
-    if (code == CMD_ENTRY) putEntryOutcome(txn, e);
+    if (code == Cmd.ENTRY) putEntryOutcome(txn, e);
     else putValueOutcome(txn, e);
     addElement(c, k);
   }
-  if (code == CMD_ENTRY) endEntries();
+  if (code == Cmd.ENTRY) endEntries();
   else endList(c, n);
 }
 
@@ -409,10 +408,10 @@ function putEntryOutcome(txn: Transaction, e: TxnKey): void {
 
 /** Ends the transaction of a COMMIT that is refused, if it has one. `cause` is that of the reply, and is returned. */
 export function commitRefused(c: Connection, cause: u32): u32 {
-  if (cause != CAUSE_NONE) return cause;
+  if (cause != Cause.NONE) return cause;
   if (c.txn != null) txnDrop(c);
-  c.flags &= ~IS_EXPIRED;
-  return CAUSE_NONE;
+  c.flags &= ~Flag.EXPIRED;
+  return Cause.NONE;
 }
 
 /** COMMIT [IFVALUE key value]: adds one command to the open entry. Without writes, guard and SEQ, it adds nothing. */
@@ -429,18 +428,18 @@ export function txnCommit(c: Connection): u32 {
     leaveGate(c);
     return constantDone(c);
   }
-  if (deletionsOnly() && !txnOnlyDeletes(txn)) return commitRefused(c, constant(c, ERROR_DISK_FULL));
+  if (deletionsOnly() && !txnOnlyDeletes(txn)) return commitRefused(c, constant(c, Err.DISK_FULL));
   const cause = writeCause(c);
-  if (cause != CAUSE_NONE) return cause;
+  if (cause != Cause.NONE) return cause;
   const body = (isGuarded ? HEAD + pad4(word(2).length + 4 + word(3).length) : 0) + (writes ? txn.bytes : 0);
-  if (!entryFits(sequenceBytes() + HEAD + body)) return CAUSE_ENTRY;
+  if (!entryFits(sequenceBytes() + HEAD + body)) return Cause.ENTRY;
   // With a sequence, even a COMMIT without writes goes to the log, without its checks, so that a repetition gets the
   // same reply.
-  let at = putOperation(operationsAt(c), OP_COMMIT, isGuarded ? OP_GUARD : 0, writes ? txn.checkCount : 0, body);
+  let at = putOperation(operationsAt(c), Op.COMMIT, isGuarded ? OpFlag.GUARD : 0, writes ? txn.checkCount : 0, body);
   if (isGuarded) at = putGuard(at, word(2), word(3));
   commandDone(c, writes ? putCommitBody(at, txn) : at);
   txnDrop(c);
-  return CAUSE_NONE;
+  return Cause.NONE;
 }
 
 /** Writes the STEP that compares a key with a value. Returns the address after it. */

@@ -13,18 +13,17 @@
  */
 import { heapFree, heapAllocate } from '../heap';
 import { heldTime, holdRevision, releaseRevision } from './holding';
-import { conn, Connection, connSlot, IS_BROKEN, IS_EXPIRED, IS_REVOKED, openTxn } from '../conn';
-import { FLAG_KEEP, FLAG_TTL, OP_DEL, OP_RANGE, OP_SET, putOperation, putPadding } from '../operation';
+import { conn, Connection, connSlot, Flag, openTxn } from '../conn';
+import { putOperation, putPadding } from '../operation';
+import { Op, OpFlag } from '../../format';
 import { FAIL_TRANSACTION, front } from '../front';
-import { MSG_TRANSACTION_TOO_LARGE } from '../messages';
-import { ERROR_REQUESTS_FULL } from '../../apply/errors';
+import { Msg } from '../messages';
+import { Err } from '../../apply/errors';
 import { isCollection, timeLeft } from '../../apply/reads';
 import { hashKey } from '../../table/hash';
 import { ownChannel } from '../../memory/fronts';
 import { check, equal, pad4 } from '../../memory/memory';
-import {
-  LAST_DEADLINE, OP_KEEP_TYPE, RANGE_HEAD, RANGE_NUMBER, RANGE_REVISIONS, TTL_BYTES,
-} from '../../apply/validate';
+import { LAST_DEADLINE, RANGE_HEAD, RANGE_NUMBER, RANGE_REVISIONS, TTL_BYTES } from '../../apply/validate';
 import { findAt } from '../../table/version';
 import { TxnKey, Transaction } from './structures';
 
@@ -41,13 +40,13 @@ export const HAS_CHECK: u32 = 1;
 export const HAS_WRITE: u32 = 2;
 export const IS_DEL: u32 = 4;
 /** These bits equal the flags of a SET. */
-export const HAS_TTL: u32 = FLAG_TTL;
-export const KEEPS: u32 = FLAG_KEEP;
+export const HAS_TTL: u32 = OpFlag.TTL;
+export const KEEPS: u32 = OpFlag.KEEP;
 /**
  * The write is the head of a collection as it was read, with another deadline. Invariant: such an entry has a check.
  * Each change of a collection rewrites its head, so COMMIT never writes a head whose pages have changed.
  */
-export const IS_HEAD: u32 = OP_KEEP_TYPE;
+export const IS_HEAD: u32 = OpFlag.KEEP_TYPE;
 
 export function txnCount(): u32 {
   return ownChannel().transactions;
@@ -131,23 +130,23 @@ export function rollBackIdle(since: f64): void {
 /** Rolls back the transaction that has been idle for the longest time, to free memory. */
 export function txnBreak(): void {
   const txn = front.oldestTxn;
-  if (txn != null) rollBack(txn, IS_BROKEN);
+  if (txn != null) rollBack(txn, Flag.BROKEN);
 }
 
-/** `why` is IS_BROKEN if memory is short, and 0 if the transaction was idle for too long. */
+/** `why` is Flag.BROKEN if memory is short, and 0 if the transaction was idle for too long. */
 function rollBack(txn: Transaction, why: u32): void {
   const c = conn(txn.slot);
   txnDrop(c);
-  c.flags &= ~(IS_BROKEN | IS_REVOKED);
-  c.flags |= IS_EXPIRED | why;
+  c.flags &= ~(Flag.BROKEN | Flag.REVOKED);
+  c.flags |= Flag.EXPIRED | why;
 }
 
 /** Rolls back the transaction of a connection, if it has one, because its user's permissions have changed. */
 export function txnRevoke(c: Connection): void {
   if (c.txn == null) return;
   txnDrop(c);
-  c.flags &= ~IS_BROKEN;
-  c.flags |= IS_EXPIRED | IS_REVOKED;
+  c.flags &= ~Flag.BROKEN;
+  c.flags |= Flag.EXPIRED | Flag.REVOKED;
 }
 
 // ---- entries
@@ -476,10 +475,10 @@ export function noteRange(
   number: u32,
 ): u32 {
   const bytes = 12 + pad4(length + RANGE_HEAD + toLength);
-  if (!staysWithinLimit(txn, bytes, 0)) return MSG_TRANSACTION_TOO_LARGE;
+  if (!staysWithinLimit(txn, bytes, 0)) return Msg.TRANSACTION_TOO_LARGE;
   const at = rangeSpace(txn, bytes);
-  if (at == 0) return ERROR_REQUESTS_FULL;
-  const data = putOperation(at, OP_RANGE, 0, length, RANGE_HEAD + toLength) + length;
+  if (at == 0) return Err.REQUESTS_FULL;
+  const data = putOperation(at, Op.RANGE, 0, length, RANGE_HEAD + toLength) + length;
   memory.copy(at + 12, from, length);
   store<u64>(data, seed);
   store<u64>(data, sum, 8);
@@ -539,7 +538,7 @@ export function putCommitBody(body: usize, txn: Transaction): usize {
   for (let i = txn.firstWrite; i != 0; ) {
     const e = entry(txn, i - 1);
     const value = e.valueBytes;
-    const code = (e.flags & IS_DEL) != 0 ? OP_DEL : OP_SET;
+    const code = (e.flags & IS_DEL) != 0 ? Op.DEL : Op.SET;
     const expiry = e.flags & (HAS_TTL | KEEPS);
     check((e.flags & (IS_HEAD | HAS_CHECK)) != IS_HEAD, FAIL_TRANSACTION);
     at = putOperation(at, code, expiry | (e.flags & IS_HEAD), e.keyBytes, value);
