@@ -20,9 +20,7 @@ import { noteWall } from './reads';
 import { follows, isOriginKey, isOwn, ORIGIN_VALUE_BYTES, putOrigin, stateOfOrigin } from './origins';
 import { limits, putValue } from './operations/records';
 import { admitRound, applyEffects, endRound, validateEffects, validateRoundStart } from './round';
-import {
-  entryPages, isExclusive, isIncremental, makeEntrySpace, makeRun, makeUnitSpace, releaseSpace, reserveAtOnce,
-} from './space';
+import * as space from './space';
 import { stepsBegin } from './operations/step';
 import { beginRequests, endRequests, hasRequests, noteGap } from './undecided';
 import { ROUND_VERSION, UNFINISHED, VALID, validateSome, validateStart, validation } from './validate';
@@ -205,10 +203,10 @@ export function apply(): u32 {
       const outcome = takeEffect();
       if (outcome != DONE) return endSlice(outcome);
       left -= slow ? SLICE_UNITS : 1;
-    } else if (isIncremental()) {
+    } else if (space.isIncremental()) {
       const outcome = applyUnit();
       if (outcome != DONE) return endSlice(outcome);
-      if (!isExclusive()) left -= INCREMENTAL_UNITS;
+      if (!space.isExclusive()) left -= INCREMENTAL_UNITS;
     } else {
       left = advance(left);
       if (left == OUTPUT_ENOUGH) return endSlice(MORE);
@@ -230,9 +228,9 @@ function advance(budget: i32): i32 {
 
 /** Applies the next unit of an incremental entry. DONE; otherwise the slice must end with this result. */
 function applyUnit(): u32 {
-  const outcome = makeUnitSpace(applyState.phase == OPERATIONS && applyState.effect == TYPE_DATA);
+  const outcome = space.makeUnitSpace(applyState.phase == OPERATIONS && applyState.effect == TYPE_DATA);
   if (outcome != DONE || advance(1) != OUTPUT_ENOUGH) return outcome;
-  if (!isExclusive()) return MORE;
+  if (!space.isExclusive()) return MORE;
   beginSlice();
   return DONE;
 }
@@ -310,7 +308,7 @@ function endEntry(): void {
   }
   applyState.phase = NONE;
   applyState.record = min(STAGE_BASE + STAGE_SIZE, (applyState.end + 63) & ~63);
-  if (releaseSpace()) publishAll();
+  if (space.releaseSpace()) publishAll();
 }
 
 /** Log time after this entry takes effect. */
@@ -419,11 +417,11 @@ function applyOperations(left: i32): i32 {
 
 /** Reserves memory for the validated entry. `removals`: it also removes expired records. As `makeFreeRun`. */
 function makeSpace(removals: bool): u32 {
-  const need = entryPages(removals ? MAX_REMOVED : 0, applyState.effect == TYPE_CONFIG);
-  if (reserveAtOnce(need)) return DONE;
+  const need = space.entryPages(removals ? MAX_REMOVED : 0, applyState.effect == TYPE_CONFIG);
+  if (space.reserveAtOnce(need)) return DONE;
   // Versions that earlier entries superseded can be freed only after publication.
   if (newest.applied != visible.applied) publishAll();
-  return makeEntrySpace(need);
+  return space.makeEntrySpace(need);
 }
 
 // ---- config
@@ -509,9 +507,9 @@ export function run(operations: u32, bytes: u32): u32 {
   if (refersToValues()) reclaimAfterRun();
   validateStart(operations, bytes, u64.MAX_VALUE, true);
   if (validateSome(u32.MAX_VALUE) != VALID) return RUN_MALFORMED;
-  while (!reserveAtOnce(entryPages(0, false))) {
+  while (!space.reserveAtOnce(space.entryPages(0, false))) {
     if (newest.applied != visible.applied) publishAll();
-    const outcome = makeRun(entryPages(0, false));
+    const outcome = space.makeRun(space.entryPages(0, false));
     if (outcome == DONE || outcome == MORE) continue;
     compactStop();
     return NO_MEMORY;
@@ -519,7 +517,7 @@ export function run(operations: u32, bytes: u32): u32 {
   stepsBegin(0);
   operateStart(operations, bytes, FOR_RUN);
   check(operateSome(i32.MAX_VALUE) == FINISHED, FAIL_STAGE);
-  releaseSpace();
+  space.releaseSpace();
   publishAll();
   release(FOR_CALLER);
   // Values that outcomes refer to must last until these are read. The next call frees what this one has superseded.

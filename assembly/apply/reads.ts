@@ -3,9 +3,7 @@
  * being applied has produced so far (*current*).
  */
 import { Err } from './errors';
-import {
-  MAX_OUTCOME_BYTES, putBytes, putError, putElements, putInteger, putNil, putRevision, VALUES,
-} from './outcomes';
+import * as outcomes from './outcomes';
 import { COUNT, ENTRY, EXISTS, EXPIRES, GET, MGET, PTTL, requestKind, TYPE } from './requests';
 import { READS_STATE } from '../layout';
 import { none, pad4 } from '../memory/memory';
@@ -105,13 +103,13 @@ export function readCurrent(o: usize, to: u32, request: usize): void {
   const kind = requestKind(request);
   if (kind == GET) putValue(o, to, lookUp(request + 8, load<u32>(request, 4), true));
   else if (kind == MGET || kind == ENTRY) readMany(o, to, request, kind == ENTRY);
-  else putInteger(o, to, readInteger(request, true));
+  else outcomes.putInteger(o, to, readInteger(request, true));
 }
 
 function putValue(o: usize, to: u32, record: RecordHeader): void {
-  if (!record) putNil(o, to);
-  else if (record.type != 0) putError(o, to, Err.WRONG_TYPE);
-  else putBytes(o, to, record.value, record.valueLength);
+  if (!record) outcomes.putNil(o, to);
+  else if (record.type != 0) outcomes.putError(o, to, Err.WRONG_TYPE);
+  else outcomes.putBytes(o, to, record.value, record.valueLength);
 }
 
 /** Bytes of an entry's outcome besides its value: a list, the head of the value with its padding, and two integers. */
@@ -119,8 +117,8 @@ const ENTRY_BYTES: u32 = 8 + 12 + 24;
 
 /** Writes what follows the value in an entry: the revision of a record, and its time to live at log time `time`. */
 export function putRevisionAndTtl(o: usize, record: RecordHeader, time: u64): void {
-  putInteger(o, 0, <i64>record.revision);
-  putInteger(o, 0, timeLeft(true, record.deadline, time, true));
+  outcomes.putInteger(o, 0, <i64>record.revision);
+  outcomes.putInteger(o, 0, timeLeft(true, record.deadline, time, true));
 }
 
 /** MGET and ENTRY: first adds up the values, because the whole outcome must be in one block. */
@@ -131,20 +129,21 @@ function readMany(o: usize, to: u32, request: usize, asEntries: bool): void {
   let bytes: u32 = 0;
   for (let key = request + 8; key < end; key += 4 + pad4(load<u32>(key))) {
     const record = lookUp(key + 4, load<u32>(key), true);
-    if (asEntries && isCollection(record)) return putError(o, to, Err.WRONG_TYPE);
+    if (asEntries && isCollection(record)) return outcomes.putError(o, to, Err.WRONG_TYPE);
     elements++;
     bytes += !record || record.type != 0 ? 1 : record.valueLength + 1;
     if (asEntries && record) entries++;
-    if (bytes > state.maxBytes) return putError(o, to, Err.REPLY_TOO_LONG);
+    if (bytes > state.maxBytes) return outcomes.putError(o, to, Err.REPLY_TOO_LONG);
   }
   bytes += 12 * (elements - entries) + ENTRY_BYTES * entries;
   // Many short values make an outcome that is much larger than its reply, and than the spare pages.
-  if (bytes > MAX_OUTCOME_BYTES && !leavesOwed((bytes >> 16) + 2, 0)) return putError(o, to, Err.REQUESTS_FULL);
-  if (asEntries) putRevision(o, to, newest.revision, 8 + bytes);
-  putElements(o, to, VALUES, elements, bytes);
+  if (bytes > outcomes.MAX_OUTCOME_BYTES && !leavesOwed((bytes >> 16) + 2, 0))
+    return outcomes.putError(o, to, Err.REQUESTS_FULL);
+  if (asEntries) outcomes.putRevision(o, to, newest.revision, 8 + bytes);
+  outcomes.putElements(o, to, outcomes.VALUES, elements, bytes);
   for (let key = request + 8; key < end; key += 4 + pad4(load<u32>(key))) {
     const record = lookUpString(key + 4, load<u32>(key), true);
-    if (asEntries && record) putElements(o, 0, VALUES, 3, 0);
+    if (asEntries && record) outcomes.putElements(o, 0, outcomes.VALUES, 3, 0);
     putValue(o, 0, record);
     if (asEntries && record) putRevisionAndTtl(o, record, newest.time);
   }

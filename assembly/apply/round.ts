@@ -23,9 +23,7 @@ import { hashKey } from '../table/hash';
 import { flagsOf, KIND_PAGE, KIND_SYSTEM, MAX_TYPE, RecordHeader } from '../table/record';
 import { growSome, locate } from '../table/table';
 import { isTrashEnd, PAGE_KEY_BYTES } from '../table/trash';
-import {
-  anyToWipe, CHANGES_PAGES, KEEPS_PAGES, newest, nextRevision, putRecord, removeRecord, wipe,
-} from '../table/version';
+import * as versions from '../table/version';
 
 /** Begins the value of a splice. The bytes that stand between the old value's prefix and suffix follow. */
 @unmanaged
@@ -187,7 +185,7 @@ export function admitRound(index: u64): bool {
   for (let batch = head.firstBatch; isNext && batch < end; batch += BATCH_BYTES) {
     isNext = follows(stateBefore(batch), batch);
   }
-  if (isNext) nextRevision();
+  if (isNext) versions.nextRevision();
   state.own = 0;
   for (let batch = head.firstBatch; batch < end; batch += BATCH_BYTES) {
     if (isNext) putOrigin(batch);
@@ -224,9 +222,9 @@ export function applyEffects(budget: i32): i32 {
 /** Returns the bytes that it has written. */
 function applyEffect(at: u32): u32 {
   const code = <u32>asOperation(at).code;
-  const revision = (<u32>asOperation(at).flags & FIRST) != 0 ? nextRevision() : newest.revision;
+  const revision = (<u32>asOperation(at).flags & FIRST) != 0 ? versions.nextRevision() : versions.newest.revision;
   if (code == EFFECT_WIPE) {
-    if (anyToWipe()) wipe(revision);
+    if (versions.anyToWipe()) versions.wipe(revision);
     return 0;
   }
   const key = at + HEAD;
@@ -236,9 +234,9 @@ function applyEffect(at: u32): u32 {
   growSome();
   const slot = locate(hash, key, keyLen | flagsOf(space));
   const live = liveIn(slot);
-  const options = live && (<u32>asOperation(at).flags & NO_TRASH) != 0 ? KEEPS_PAGES : 0;
+  const options = live && (<u32>asOperation(at).flags & NO_TRASH) != 0 ? versions.KEEPS_PAGES : 0;
   if (code == EFFECT_DELETE || code == EFFECT_DELETE_PAGE) {
-    if (live) removeRecord(hash, slot, revision, options);
+    if (live) versions.removeRecord(hash, slot, revision, options);
     return keyLen;
   }
   const keepsAll = code == EFFECT_DEADLINE;
@@ -251,7 +249,7 @@ function applyEffect(at: u32): u32 {
   else copy(block.key + keyLen, keepsAll ? live.value : key + keyLen, length);
   const kind = space | ((keepsAll ? live.type : typeOf(at)) << 1);
   finishRecord(block, block.key, keyLen, length, kind, revision, deadline);
-  putRecord(hash, slot, block, keepsAll ? 0 : options | CHANGES_PAGES);
+  versions.putRecord(hash, slot, block, keepsAll ? 0 : options | versions.CHANGES_PAGES);
   return keyLen + length;
 }
 

@@ -11,14 +11,9 @@
  * A list is in the memory of its front, which gets it back when the entry is decided.
  */
 import { Err } from './errors';
-import {
-  allReleased, APPLIED, dropStream, MAX_OUTCOME_BYTES, FOR_HOST, GAP, IS_READ, NO_SLOT, outcomesFull, outcomesWaiting,
-  putCopy, putError, putNote, releaseOutcomes, UNDONE,
-} from './outcomes';
+import * as outcomes from './outcomes';
 import { readCurrent } from './reads';
-import {
-  ANSWERED, asList, COMMAND, LIST_HEADER, listEnd, requestBytes, requestKind, RequestList, requestSlot,
-} from './requests';
+import * as requests from './requests';
 import { F_CHANNEL, UNDECIDED_STATE } from '../layout';
 import { Channel, endFront } from '../memory/fronts';
 import { addressOf, check, FAIL_REQUESTS, none } from '../memory/memory';
@@ -27,9 +22,9 @@ import { serveHolders } from '../table/holders';
 
 @unmanaged
 class UndecidedState {
-  first: RequestList;
-  last: RequestList;
-  applying: RequestList; // list whose requests are being answered, 0: none
+  first: requests.RequestList;
+  last: requests.RequestList;
+  applying: requests.RequestList; // list whose requests are being answered, 0: none
   request: u32; // next request in that list
   sequence: u64; // sequence of the last sealed entry
   decided: u64; // sequence of the last own entry or batch that has taken effect
@@ -69,7 +64,7 @@ export function sealBatch(): f64 {
 }
 
 /** Puts the list of a front's requests at the end of the queue. */
-export function enqueue(list: RequestList, channel: Channel, sequence: u64): void {
+export function enqueue(list: requests.RequestList, channel: Channel, sequence: u64): void {
   check(!!list, FAIL_REQUESTS);
   list.sequence = sequence;
   list.channel = channel;
@@ -84,14 +79,14 @@ function returnFirst(): void {
   const list = state.first;
   const channel = list.channel;
   state.first = list.next;
-  list.next = asList(channel.returned);
+  list.next = requests.asList(channel.returned);
   channel.returned = addressOf(list);
   channel.lists--;
   endFront(channel);
 }
 
 /** The stream for the outcomes of a list; 0 if its front has ended. */
-function streamOf(list: RequestList): usize {
+function streamOf(list: requests.RequestList): usize {
   const channel = list.channel;
   return channel.ended != 0 ? 0 : addressOf(channel);
 }
@@ -103,7 +98,7 @@ function streamOf(list: RequestList): usize {
 export function dismissFront(region: u32): void {
   const channel = changetype<Channel>(<usize>region + F_CHANNEL);
   serveHolders();
-  dropStream(addressOf(channel));
+  outcomes.dropStream(addressOf(channel));
   channel.commands = 0;
   channel.ended = 1;
   endFront(channel);
@@ -113,17 +108,18 @@ export function dismissFront(region: u32): void {
 
 /** Ends a request with an error instead of carrying it out. One that the front has answered keeps that answer. */
 function refuse(o: usize, request: usize, forReads: u32, forWrites: u32, flags: u32): void {
-  const kind = requestKind(request);
-  const to = requestSlot(request) | flags;
-  if (kind == ANSWERED) putCopy(o, to, request + 8, load<u32>(request, 4));
-  else putError(o, to, kind == COMMAND ? forWrites : forReads);
+  const kind = requests.requestKind(request);
+  const to = requests.requestSlot(request) | flags;
+  if (kind == requests.ANSWERED) outcomes.putCopy(o, to, request + 8, load<u32>(request, 4));
+  else outcomes.putError(o, to, kind == requests.COMMAND ? forWrites : forReads);
 }
 
-function refuseAll(list: RequestList, forReads: u32, forWrites: u32, flags: u32): void {
+function refuseAll(list: requests.RequestList, forReads: u32, forWrites: u32, flags: u32): void {
   const o = streamOf(list);
   if (o == 0) return;
-  const end = listEnd(addressOf(list));
-  for (let request: usize = addressOf(list) + LIST_HEADER; request < end; request += requestBytes(request)) {
+  const end = requests.listEnd(addressOf(list));
+  const first: usize = addressOf(list) + requests.LIST_HEADER;
+  for (let request = first; request < end; request += requests.requestBytes(request)) {
     refuse(o, request, forReads, forWrites, flags);
   }
 }
@@ -133,7 +129,7 @@ function settle(): void {
   let list = state.first;
   for (; list && list.state != UNDECIDED; list = list.next) {
     if (list.state == SETTLED) continue;
-    refuseAll(list, list.forReads, list.forWrites, UNDONE);
+    refuseAll(list, list.forReads, list.forWrites, outcomes.UNDONE);
     list.state = SETTLED;
   }
   while (state.first) {
@@ -143,7 +139,7 @@ function settle(): void {
   }
 }
 
-function markGivenUp(list: RequestList, forReads: u32, forWrites: u32): void {
+function markGivenUp(list: requests.RequestList, forReads: u32, forWrites: u32): void {
   list.state = GIVEN_UP;
   list.forReads = forReads;
   list.forWrites = forWrites;
@@ -151,9 +147,9 @@ function markGivenUp(list: RequestList, forReads: u32, forWrites: u32): void {
 
 /** Settles what was given up between two slices. If no outcome waits for publication, the new ones need not either. */
 function settleNow(): void {
-  const released = allReleased();
+  const released = outcomes.allReleased();
   settle();
-  if (released) releaseOutcomes();
+  if (released) outcomes.releaseOutcomes();
 }
 
 /** Gives up the sealed entry `sequence`: its requests end with an error, after the requests before them. */
@@ -168,7 +164,7 @@ export function giveUpSealed(sequence: u64, forReads: u32, forWrites: u32): void
 }
 
 /** Gives up the requests of an open entry, which has no sequence yet. */
-export function giveUpUnsealed(list: RequestList, channel: Channel, error: u32): void {
+export function giveUpUnsealed(list: requests.RequestList, channel: Channel, error: u32): void {
   enqueue(list, channel, 0);
   markGivenUp(list, error, error);
   settleNow();
@@ -186,7 +182,8 @@ export function decideUpTo(sequence: u64): void {
     else if (list.state == GIVEN_UP) refuseAll(list, list.forReads, list.forWrites, 0);
     returnFirst();
   }
-  while (state.decided < min(sequence, lastSequence())) putNote(FOR_HOST, NO_SLOT, APPLIED, ++state.decided);
+  while (state.decided < min(sequence, lastSequence()))
+    outcomes.putNote(outcomes.FOR_HOST, outcomes.NO_SLOT, outcomes.APPLIED, ++state.decided);
   settle();
 }
 
@@ -202,7 +199,7 @@ export function hasRequests(sequence: u64): bool {
 export function beginRequests(): bool {
   const list = state.first;
   state.applying = list;
-  state.request = addressOf(list) + LIST_HEADER;
+  state.request = addressOf(list) + requests.LIST_HEADER;
   return list.state == UNDECIDED;
 }
 
@@ -214,13 +211,13 @@ export function currentStream(): usize {
 /** Answers the requests before the next COMMAND in the current list. False when the slice has enough outcomes. */
 function answerBetween(): bool {
   const list = state.applying;
-  const end = listEnd(addressOf(list));
+  const end = requests.listEnd(addressOf(list));
   const o = streamOf(list);
   let request: usize = state.request;
-  while (request < end && requestKind(request) != COMMAND) {
-    if (outcomesFull()) return false;
+  while (request < end && requests.requestKind(request) != requests.COMMAND) {
+    if (outcomes.outcomesFull()) return false;
     if (o != 0) answerHere(o, request);
-    request += requestBytes(request);
+    request += requests.requestBytes(request);
     state.request = <u32>request;
   }
   return true;
@@ -228,13 +225,13 @@ function answerBetween(): bool {
 
 /** Answers a request between two commands. The blocks of the replies may be half empty. */
 function answerHere(o: usize, request: usize): void {
-  const waiting = outcomesWaiting();
+  const waiting = outcomes.outcomesWaiting();
   // An incremental entry has not reserved the memory for its later writes (space.ts).
-  const maximum = pageBudget.isPerUnit != 0 ? MAX_OUTCOME_BYTES : MAX_WAITING;
-  const full = waiting > maximum || !leavesOwed(min(waiting, MAX_OUTCOME_BYTES) >> 15, SPARE_PAGES / 2);
-  if (requestKind(request) == ANSWERED) refuse(o, request, 0, 0, 0);
-  else if (full) refuse(o, request, Err.REQUESTS_FULL, 0, IS_READ);
-  else readCurrent(o, requestSlot(request) | IS_READ, request);
+  const maximum = pageBudget.isPerUnit != 0 ? outcomes.MAX_OUTCOME_BYTES : MAX_WAITING;
+  const full = waiting > maximum || !leavesOwed(min(waiting, outcomes.MAX_OUTCOME_BYTES) >> 15, SPARE_PAGES / 2);
+  if (requests.requestKind(request) == requests.ANSWERED) refuse(o, request, 0, 0, 0);
+  else if (full) refuse(o, request, Err.REQUESTS_FULL, 0, outcomes.IS_READ);
+  else readCurrent(o, requests.requestSlot(request) | outcomes.IS_READ, request);
 }
 
 /**
@@ -243,13 +240,13 @@ function answerHere(o: usize, request: usize): void {
  */
 export function nextCommandSlot(): u32 {
   if (!answerBetween()) return YIELD;
-  while (state.request == <u32>listEnd(addressOf(state.applying))) {
+  while (state.request == <u32>requests.listEnd(addressOf(state.applying))) {
     endList();
     if (!answerBetween()) return YIELD;
   }
   const request: usize = state.request;
   state.request = <u32>request + 4;
-  return requestSlot(request);
+  return requests.requestSlot(request);
 }
 
 /** Goes on from the current list, whose requests all have their outcomes, to the next one of the same entry. */
@@ -259,7 +256,7 @@ function endList(): void {
   const next = state.first;
   check(!!next && next.sequence == sequence, FAIL_REQUESTS);
   state.applying = next;
-  state.request = addressOf(next) + LIST_HEADER;
+  state.request = addressOf(next) + requests.LIST_HEADER;
 }
 
 /**
@@ -269,11 +266,11 @@ export function endRequests(): bool {
   const list = state.applying;
   if (list && list.state == UNDECIDED) {
     if (!answerBetween()) return false;
-    check(state.request == <u32>listEnd(addressOf(list)), FAIL_REQUESTS);
+    check(state.request == <u32>requests.listEnd(addressOf(list)), FAIL_REQUESTS);
   }
   const sequence = ++state.decided;
-  putNote(FOR_HOST, NO_SLOT, APPLIED, sequence);
-  state.applying = none<RequestList>();
+  outcomes.putNote(outcomes.FOR_HOST, outcomes.NO_SLOT, outcomes.APPLIED, sequence);
+  state.applying = none<requests.RequestList>();
   while (state.first && state.first.sequence == sequence) returnFirst();
   settle();
   return true;
@@ -281,5 +278,6 @@ export function endRequests(): bool {
 
 /** Tells the host that an own entry became a no-op over a gap, if the entry is still undecided. */
 export function noteGap(sequence: u64): void {
-  if (sequence > state.decided && sequence <= lastSequence()) putNote(FOR_HOST, NO_SLOT, GAP, sequence);
+  if (sequence > state.decided && sequence <= lastSequence())
+    outcomes.putNote(outcomes.FOR_HOST, outcomes.NO_SLOT, outcomes.GAP, sequence);
 }

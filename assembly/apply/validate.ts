@@ -7,10 +7,7 @@ import { CLASSES, GUARD_AFTER, GUARD_BEFORE, LARGEST_BLOCK, classBytes, classOf 
 import { VALIDATE_STATE } from '../layout';
 import { hashKey } from '../table/hash';
 import { none, pad4 } from '../memory/memory';
-import {
-  asOperation, AT_END, dataOf, goodStep, hasMore, keepsValue, outcomeOf, SPLICE_BYTES, SPLICE_LONGEST, STAMP_DIGITS,
-  valueEffect, valueEnd,
-} from './operations/step-format';
+import * as stepFormat from './operations/step-format';
 import { Condition, Effect, Op, OpFlag, Outcome } from '../format';
 import { FLAG_SYSTEM, NODE_BYTES, REC_KEY, RecordHeader } from '../table/record';
 import { locate, slotRecord } from '../table/table';
@@ -227,8 +224,8 @@ function validatePlain(maximum: u32): u32 {
     if (end - at < HEAD) break;
     // With the flags and the reserved bytes, which must be 0.
     const code = load<u32>(at);
-    const key = asOperation(at).keyLength;
-    const value = asOperation(at).valueLength;
+    const key = stepFormat.asOperation(at).keyLength;
+    const value = stepFormat.asOperation(at).valueLength;
     const bytes = HEAD + padded(<u64>key + <u64>value);
     if (bytes > end - at) break;
     if (code == Op.SET || (code == Op.DEL && value == 0)) inline.always(addRecord(key + value));
@@ -242,13 +239,13 @@ function validatePlain(maximum: u32): u32 {
 
 /** Size in bytes of a well-formed operation with its data; not for a COMMIT. */
 export function operationBytes(at: u32): u32 {
-  const bytes = HEAD + pad4(asOperation(at).keyLength + asOperation(at).valueLength);
-  return (<u32>asOperation(at).flags & OpFlag.TTL) == 0 ? bytes : bytes + TTL_BYTES;
+  const bytes = HEAD + pad4(stepFormat.asOperation(at).keyLength + stepFormat.asOperation(at).valueLength);
+  return (<u32>stepFormat.asOperation(at).flags & OpFlag.TTL) == 0 ? bytes : bytes + TTL_BYTES;
 }
 
 /** Whether a SET may give its record a deadline. */
 export function mayExpire(at: u32): bool {
-  return (<u32>asOperation(at).flags & (OpFlag.TTL | OpFlag.KEEP)) != 0;
+  return (<u32>stepFormat.asOperation(at).flags & (OpFlag.TTL | OpFlag.KEEP)) != 0;
 }
 
 /** The deadline that a SET with a time to live gives its key at log time `time`. */
@@ -277,9 +274,9 @@ function validateOperation(): bool {
   const rest = (bodyEnd == 0 ? validation.end : bodyEnd) - at;
   if (rest < HEAD) return false;
   const code = <u32>load<u8>(at);
-  const flags = <u32>asOperation(at).flags;
-  const key = asOperation(at).keyLength;
-  const value = asOperation(at).valueLength;
+  const flags = <u32>stepFormat.asOperation(at).flags;
+  const key = stepFormat.asOperation(at).keyLength;
+  const value = stepFormat.asOperation(at).valueLength;
   if (code == Op.STEP) return validateStep(at, rest, flags, key, value);
   if (load<u16>(at, HEAD_RESERVED) != 0 || !allowed(code, flags, bodyEnd != 0)) return false;
   if (code == Op.COMMIT) return validateCommit(at, rest, flags, key, value);
@@ -364,7 +361,7 @@ export function maxRanged(version: u64): u32 {
 }
 
 function validateRange(at: u32, bytes: u32): bool {
-  const data = at + HEAD + asOperation(at).keyLength;
+  const data = at + HEAD + stepFormat.asOperation(at).keyLength;
   const number = load<u32>(data, RANGE_NUMBER);
   if (load<u32>(data, RANGE_REVISIONS) > 1 || number > maxRanged(validation.version) - validation.ranged) return false;
   if (load<u64>(data) > LAST_DEADLINE) return false;
@@ -395,17 +392,17 @@ function validateCommit(at: u32, rest: u32, flags: u32, checks: u32, body: u32):
 /** Validates the guard at the start of a body of `body` bytes. */
 function validateGuard(at: u32, body: u32): bool {
   if (body < HEAD || load<u32>(at) != GUARD_HEAD) return false;
-  const bytes = HEAD + padded(<u64>asOperation(at).keyLength + <u64>asOperation(at).valueLength);
-  if (bytes > body || !goodStep(at)) return false;
+  const bytes = HEAD + padded(<u64>stepFormat.asOperation(at).keyLength + <u64>stepFormat.asOperation(at).valueLength);
+  if (bytes > body || !stepFormat.goodStep(at)) return false;
   validation.place = at + <u32>bytes;
   return true;
 }
 
 /** Whether a STEP may be a part of an ATOMIC: one step without outcomes of its own, none of whose parts can fail. */
 function fitsAtomic(at: u32, isLast: bool): bool {
-  const effect = valueEffect(at);
-  return (effect <= Effect.DELETE || effect == Effect.STAMP) && outcomeOf(at) == Outcome.STATUS &&
-    hasMore(at) != isLast;
+  const effect = stepFormat.valueEffect(at);
+  return (effect <= Effect.DELETE || effect == Effect.STAMP) && stepFormat.outcomeOf(at) == Outcome.STATUS &&
+    stepFormat.hasMore(at) != isLast;
 }
 
 /** Size in bytes of the index that `list.ts` needs for a body of `body` bytes: a power of two. */
@@ -421,16 +418,16 @@ function validateStep(at: u32, rest: u32, flags: u32, key: u32, value: u32): boo
   if (inBody ? validation.list == 0 : (must & ~AFTER_SEQ) != 0) return false;
   const data = HEAD + padded(<u64>key + <u64>value);
   const bytes = (flags & OpFlag.TTL) == 0 ? data : data + TTL_BYTES;
-  if (bytes > rest || !goodStep(at)) return false;
-  const effect = valueEffect(at);
+  if (bytes > rest || !stepFormat.goodStep(at)) return false;
+  const effect = stepFormat.valueEffect(at);
   if (effect == Effect.WIPE && (must != 0 || validation.version < <u32>WIPE_VERSION)) return false;
   if (effect == Effect.STAMP && validation.version < <u32>ATOMIC_VERSION) return false;
   if (inBody && validation.list == OpFlag.ATOMIC && !fitsAtomic(at, bytes == rest)) return false;
   if (must == AFTER_EFFECT && (effect == Effect.ADD || effect == Effect.SPLICE)) return false;
-  if (must == AFTER_SEQ && outcomeOf(at) == Outcome.VALUE) return false;
-  if (hasMore(at)) {
-    if (!inBody || outcomeOf(at) != Outcome.STATUS) return false;
-    validation.more = must == AFTER_EFFECT || asOperation(at).effects != 0 ? AFTER_EFFECT : AFTER_PART;
+  if (must == AFTER_SEQ && stepFormat.outcomeOf(at) == Outcome.VALUE) return false;
+  if (stepFormat.hasMore(at)) {
+    if (!inBody || stepFormat.outcomeOf(at) != Outcome.STATUS) return false;
+    validation.more = must == AFTER_EFFECT || stepFormat.asOperation(at).effects != 0 ? AFTER_EFFECT : AFTER_PART;
   } else {
     validation.more = 0;
   }
@@ -448,17 +445,17 @@ function validateStep(at: u32, rest: u32, flags: u32, key: u32, value: u32): boo
 function addStep(at: u32, key: u32, effect: u32): void {
   const longest = longestValue(at, key);
   addTrash(at + HEAD, key);
-  if (outcomeOf(at) == Outcome.VALUE) addCarried(longest);
-  if (asOperation(at).effects == 0 || effect == Effect.WIPE) return;
-  const data = valueEnd(at) - dataOf(at);
+  if (stepFormat.outcomeOf(at) == Outcome.VALUE) addCarried(longest);
+  if (stepFormat.asOperation(at).effects == 0 || effect == Effect.WIPE) return;
+  const data = stepFormat.valueEnd(at) - stepFormat.dataOf(at);
   if (effect == Effect.PUT) return addRecord(key + data);
-  if (effect == Effect.STAMP) return addRecord(key + STAMP_DIGITS + data);
+  if (effect == Effect.STAMP) return addRecord(key + stepFormat.STAMP_DIGITS + data);
   if (effect == Effect.ADD) return addRecord(key + INTEGER_BYTES);
-  const brought: u32 = effect == Effect.SPLICE ? data - SPLICE_BYTES : 0;
+  const brought: u32 = effect == Effect.SPLICE ? data - stepFormat.SPLICE_BYTES : 0;
   addRecord(key + brought);
   addRecord(key + brought);
   if (effect == Effect.DELETE) return;
-  if (keepsValue(at)) return addCarried(longest);
+  if (stepFormat.keepsValue(at)) return addCarried(longest);
   const carried = carriedBySplice(at, longest, brought);
   addCarried(carried);
   validation.longest = max(validation.longest, key + brought + <u32>carried);
@@ -469,10 +466,10 @@ function addStep(at: u32, key: u32, effect: u32): void {
  * that would carry more than an entry may has no effect.
  */
 function carriedBySplice(at: u32, longest: u32, brought: u32): u64 {
-  const data = dataOf(at);
+  const data = stepFormat.dataOf(at);
   const offset = <u64>load<u32>(data);
-  const length = offset == AT_END ? <u64>longest + brought : max(<u64>longest, offset + brought);
-  const maximum = min(length, <u64>load<u32>(data, SPLICE_LONGEST));
+  const length = offset == stepFormat.AT_END ? <u64>longest + brought : max(<u64>longest, offset + brought);
+  const maximum = min(length, <u64>load<u32>(data, stepFormat.SPLICE_LONGEST));
   return min(maximum - min(maximum, <u64>brought), MAX_CARRIED);
 }
 
@@ -500,7 +497,7 @@ function validateSession(at: u32, code: u32, rest: u32, key: u32, value: u32): b
   const isSeq = code == Op.SEQ;
   const hasOwner = code == Op.SESSION && key == 0 && value == OWNER_BYTES && validation.version >= <u32>OWNER_VERSION;
   if (!hasOwner && value != (isSeq ? 16 : 0)) return false;
-  if (key == 0 && asOperation(at).flags != 0) return false;
+  if (key == 0 && stepFormat.asOperation(at).flags != 0) return false;
   if ((key != 8 && (key != 0 || isSeq)) || (code == Op.FENCE && key != 0)) return false;
   if (HEAD + key + value > rest || (key + value != 0 && !inRange(load<u64>(at, HEAD)))) return false;
   if (isSeq && (!inRange(load<u64>(at, HEAD + 8)) || load<u64>(at, HEAD + 16) > load<u64>(at, HEAD + 8))) return false;

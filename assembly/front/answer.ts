@@ -15,19 +15,8 @@ import { draftBegin, draftReply, replyBegin, replyBytes, replyDrop, replyEnd, sl
 import { ownOutcome } from './local-reply';
 import { Err } from '../apply/errors';
 import {
-  afterOutcome,
-  ERROR_WORD,
-  IS_READ,
-  nextOutcome,
-  outcomeError,
-  outcomeKind,
-  outcomesEnd,
-  outcomesRead,
-  outcomeSlot,
-  putErrorNumber,
-  SESSION,
-  SESSION_NOTE_BYTES,
-  UNDONE,
+  afterOutcome, ERROR_WORD, IS_READ, nextOutcome, outcomeError, outcomeKind, outcomesEnd, outcomesRead, outcomeSlot,
+  putErrorNumber, SESSION, SESSION_NOTE_BYTES, UNDONE,
 } from '../apply/outcomes';
 import { F_CHANNEL, F_LOCAL_REPLY_BYTES, OWN } from '../layout';
 

@@ -7,37 +7,13 @@
  * must wait. In the second case nothing has changed, and the input will be split again later.
  */
 import {
-  beginsWith,
-  EX,
-  errorWord,
-  isIfeq,
-  isNumber,
-  isOption,
-  keyError,
-  numberIn,
-  PX,
-  timeToLive,
-  tooLong,
-  twoLetters,
+  beginsWith, EX, errorWord, isIfeq, isNumber, isOption, keyError, numberIn, PX, timeToLive, tooLong, twoLetters,
   valueError,
 } from './input/arguments';
 import { Cause, Connection, connIdle, connOwner, connSlot, Flag, openTxn } from './conn';
 import {
-  commandDone,
-  encodeCas,
-  encodeClose,
-  encodeDelKey,
-  encodeFence,
-  encodeIncr,
-  encodePersist,
-  encodeSession,
-  encodeSet,
-  entryCanHold,
-  entryFits,
-  operationsAt,
-  persistsFull,
-  sequenceBytes,
-  sessionsFull,
+  commandDone, encodeCas, encodeClose, encodeDelKey, encodeFence, encodeIncr, encodePersist, encodeSession, encodeSet,
+  entryCanHold, entryFits, operationsAt, persistsFull, sequenceBytes, sessionsFull,
 } from './encode';
 import { Condition, DeadlineEffect, Effect, OpFlag, Outcome } from '../format';
 import { changesCommand } from './changes/waits';
@@ -50,18 +26,8 @@ import { BEGIN, ENTRY, EXISTS, GET, MGET, PTTL, TTL } from '../apply/requests';
 import { Cmd, Msg } from './messages';
 import { EVENT_CONTROL, emit, emitWords } from './output';
 import {
-  atomicInForce,
-  constant,
-  constantDone,
-  constantNumber,
-  constantText,
-  constantWord,
-  deletionsOnly,
-  joinRequest,
-  readCause,
-  refuseOldVersion,
-  versionCause,
-  writeCause,
+  atomicInForce, constant, constantDone, constantNumber, constantText, constantWord, deletionsOnly, joinRequest,
+  readCause, refuseOldVersion, versionCause, writeCause,
 } from './place';
 import { noteCommand } from './tally';
 import { Command, findCommand, helpLength, helpText } from './text';
@@ -74,9 +40,7 @@ import { atomicCommand } from './line/atomic';
 import { redisHelp, redisLine } from './line/redis';
 import { NO_COMMAND, numberAt, takeSequence } from './line/sequence';
 import { delexCommand, encodeStep, expireCommand, stepsInForce } from './steps';
-import {
-  commitRefused, inTransaction, txnCas, txnCommit, txnGet, txnIncr, txnKeys, txnPersist, txnSet, txnTtl,
-} from './txn/transact';
+import * as transact from './txn/transact';
 import { txnDrop } from './txn/txn';
 import { versionInForce } from '../apply/apply';
 import { OWNER_VERSION } from '../apply/validate';
@@ -121,7 +85,7 @@ function argumentsFit(command: Command): bool {
 /** Replies that the user may not do this. A client takes any well-formed COMMIT for the end of its transaction. */
 function refuseCommand(c: Connection, refusal: u32, command: Command): u32 {
   const cause = refuseFor(c, refusal, command.name, command.nameLength);
-  return command.code == Cmd.COMMIT ? commitRefused(c, cause) : cause;
+  return command.code == Cmd.COMMIT ? transact.commitRefused(c, cause) : cause;
 }
 
 /** The command that a word names, or 0. */
@@ -145,7 +109,7 @@ function inTransactionCommand(c: Connection, command: Command): u32 {
   if (!command.inTransaction) {
     return constantWord(c, Msg.NOT_IN_TRANSACTION, command.name, command.nameLength);
   }
-  if (code == Cmd.COMMIT) return txnCommit(c);
+  if (code == Cmd.COMMIT) return transact.txnCommit(c);
   const bar = openTxn(c).readOnly;
   if (bar != 0 && command.writes) return constant(c, bar);
   if (code != Cmd.ROLLBACK) return dispatch(c, code);
@@ -277,7 +241,7 @@ function setCommand(c: Connection): u32 {
   const ttl = front.setTtl;
   const old: Word | null = front.setOld;
   if (old != null && tooLong(old, front.maxValue)) return valueError(c, old);
-  if (inTransaction(c)) return txnSet(c, flags, ttl, key, value, old);
+  if (transact.inTransaction(c)) return transact.txnSet(c, flags, ttl, key, value, old);
   const isStep = (flags & (FLAG_IFEQ | OpFlag.KEEP)) != 0;
   if (isStep && !stepsInForce()) return refuseOldVersion(c);
   if (deletionsOnly()) return constant(c, Err.DISK_FULL);
@@ -341,7 +305,7 @@ function setFault(message: u32, w: Word): Word {
 function persistCommand(c: Connection): u32 {
   const key = word(1);
   if (tooLong(key, front.maxKey)) return keyError(c, key);
-  if (inTransaction(c)) return txnPersist(c, key);
+  if (transact.inTransaction(c)) return transact.txnPersist(c, key);
   if (deletionsOnly()) return constant(c, Err.DISK_FULL);
   const cause = writeCause(c);
   if (cause != Cause.NONE) return cause;
@@ -366,7 +330,7 @@ function incrCommand(c: Connection): u32 {
     if (ttl == 0) return errorWord(c, Msg.INCR_OPTION, twoLetters(word(n - 2)) == PX ? word(n - 1) : word(n - 2));
   }
   if (tooLong(key, front.maxKey)) return keyError(c, key);
-  if (inTransaction(c)) return txnIncr(c, key, by, ttl);
+  if (transact.inTransaction(c)) return transact.txnIncr(c, key, by, ttl);
   if (ttl != 0 && !stepsInForce()) return refuseOldVersion(c);
   if (deletionsOnly()) return constant(c, Err.DISK_FULL);
   const cause = writeCause(c);
@@ -387,7 +351,7 @@ function casCommand(c: Connection): u32 {
   if (tooLong(key, front.maxKey)) return keyError(c, key);
   if (tooLong(expected, front.maxValue)) return valueError(c, expected);
   if (tooLong(value, front.maxValue)) return valueError(c, value);
-  if (inTransaction(c)) return txnCas(c, key, expected, value);
+  if (transact.inTransaction(c)) return transact.txnCas(c, key, expected, value);
   if (deletionsOnly()) return constant(c, Err.DISK_FULL);
   const cause = writeCause(c);
   if (cause == Cause.NONE) encodeCas(c, key, expected, value);
@@ -397,7 +361,7 @@ function casCommand(c: Connection): u32 {
 export function delCommand(c: Connection): u32 {
   const long = longKey();
   if (long != 0) return constantNumber(c, Msg.KEY_TOO_LONG, long);
-  if (inTransaction(c)) return txnKeys(c, Cmd.DEL);
+  if (transact.inTransaction(c)) return transact.txnKeys(c, Cmd.DEL);
   const bytes = keysBytes(12);
   if (!entryCanHold(bytes + sequenceBytes())) return constant(c, Msg.TRANSACTION_TOO_LARGE);
   const cause = writeCause(c);
@@ -471,9 +435,9 @@ function afterSequence(c: Connection): u32 {
     if (c.txn != null) return constant(c, Msg.SEQ_IN_TRANSACTION);
   }
   if (c.session == 0) return constant(c, Msg.NO_SESSION);
-  if (front.seqFlags != 0 && !atomicInForce()) return commitRefused(c, refuseOldVersion(c));
+  if (front.seqFlags != 0 && !atomicInForce()) return transact.commitRefused(c, refuseOldVersion(c));
   if (code != Cmd.COMMIT) return dispatch(c, code);
-  return c.txn != null ? txnCommit(c) : fenceCommand(c);
+  return c.txn != null ? transact.txnCommit(c) : fenceCommand(c);
 }
 
 /** A COMMIT without an open transaction here: either the COMMIT has happened already, or it never will. */
@@ -491,7 +455,7 @@ function fenceCommand(c: Connection): u32 {
 export function keyRead(c: Connection, kind: u32): u32 {
   const key = word(1);
   if (tooLong(key, front.maxKey)) return keyError(c, key);
-  if (inTransaction(c)) return kind == GET ? txnGet(c, key) : txnTtl(c, key, kind == PTTL);
+  if (transact.inTransaction(c)) return kind == GET ? transact.txnGet(c, key) : transact.txnTtl(c, key, kind == PTTL);
   const cause = readCause(c);
   if (cause != Cause.NONE) return cause;
   const request = joinRequest(c, kind, 8 + pad4(key.length));
@@ -511,7 +475,7 @@ function staleRead(c: Connection): u32 {
   const key = word(1);
   if (!isStale(option)) return errorWord(c, Msg.GET_OPTION, option);
   if (tooLong(key, front.maxKey)) return keyError(c, key);
-  if (inTransaction(c)) return errorWord(c, Msg.NOT_IN_TRANSACTION, option);
+  if (transact.inTransaction(c)) return errorWord(c, Msg.NOT_IN_TRANSACTION, option);
   if (!connIdle(c)) return Cause.IDLE;
   if (front.refusesStale != 0) return constant(c, Msg.NO_LEADER);
   if (isUnloaded()) return constant(c, Msg.NOT_LOADED);
@@ -526,7 +490,7 @@ function isStale(w: Word): bool {
 export function keysRead(c: Connection, code: u32, kind: u32): u32 {
   const long = longKey();
   if (long != 0) return constantNumber(c, Msg.KEY_TOO_LONG, long);
-  if (inTransaction(c)) return txnKeys(c, code);
+  if (transact.inTransaction(c)) return transact.txnKeys(c, code);
   const cause = readCause(c);
   if (cause != Cause.NONE) return cause;
   const expected = kind == EXISTS ? 0 : expectedOfKeys(c);

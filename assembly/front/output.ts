@@ -19,15 +19,7 @@
 import { copyLoose, front } from './front';
 import { formatInteger } from '../apply/operations/integer';
 import {
-  BLOCK_HEADER,
-  chainAdd,
-  chainAt,
-  chainBytes,
-  chainFirst,
-  chainHasSpace,
-  chainWrote,
-  detachBlocks,
-  dropFirst,
+  BLOCK_HEADER, chainAdd, chainAt, chainBytes, chainFirst, chainHasSpace, chainWrote, detachBlocks, dropFirst,
   freeBlock,
 } from '../memory/chain';
 import { F_OUTPUT, F_OUTPUT_CHAIN, OWN } from '../layout';

@@ -25,9 +25,7 @@
  * No replicated data contains an address, so compaction changes no reply, no hash and no logical size. It works in
  * slices. Between two slices all invariants hold: clients may allocate, read, and begin transactions and snapshots.
  */
-import {
-  allocator, canBeEmptied, CLASSES, classBytes, fence, GUARD_BEFORE, isRecordPage, listClass, unfence,
-} from './alloc';
+import * as alloc from './alloc';
 import { NODE_MARK, TreapNode } from '../table/expiry';
 import { COMPACT_STATE, SCRATCH_BASE } from '../layout';
 import { moveNode } from '../order/tree';
@@ -112,7 +110,7 @@ export function makeFreeRun(need: u32): u32 {
 export function compactOnly(need: u32): u32 {
   const outcome = freeSome(need);
   if (outcome != NO_MEMORY) return outcome;
-  const used = firstHeapPage() + pageBudget.regions + <u32>((allocator().bytes + tableBytes()) >> 16);
+  const used = firstHeapPage() + pageBudget.regions + <u32>((alloc.allocator().bytes + tableBytes()) >> 16);
   return used + need <= heap.limit && beginWindow(need) ? MORE : endSearch(NO_MEMORY);
 }
 
@@ -143,7 +141,7 @@ export function compactStop(): void {
   compaction.first = 0;
   while (page < end) {
     const pages = segmentPages(page);
-    unfence(page);
+    alloc.unfence(page);
     page += pages;
   }
 }
@@ -158,7 +156,7 @@ function beginWindow(need: u32): bool {
   if (!choose(need + AHEAD, u32.MAX_VALUE) && !choose(need, u32.MAX_VALUE) && !chooseShorter(need)) return false;
   for (let page = compaction.first; page < compaction.end; ) {
     const pages = segmentPages(page);
-    fence(page);
+    alloc.fence(page);
     page += pages;
   }
   compaction.at = compaction.first;
@@ -190,7 +188,7 @@ function choose(need: u32, runLimit: u32): bool {
   let end = first;
   while (end < total) {
     const pages = segmentPages(end);
-    if (pages >= runLimit || !canBeEmptied(end, compaction.longest)) {
+    if (pages >= runLimit || !alloc.canBeEmptied(end, compaction.longest)) {
       while (first < end) first = countSegment(first, -1);
       first = end + pages;
       end = first;
@@ -224,18 +222,18 @@ function classAt(c: u32): u32 {
 function countSpace(runLimit: u32): u32 {
   let free: u32 = 0;
   const counts = <u32>offsetof<CompactState>('free');
-  memory.fill(COMPACT_STATE + counts, 0, CO_CLASSES - counts + 4 * CLASSES);
+  memory.fill(COMPACT_STATE + counts, 0, CO_CLASSES - counts + 4 * alloc.CLASSES);
   for (let page = firstHeapPage(), pages: u32 = 0; page < totalPages(); page += pages) {
     const entry = pageEntry(page);
     const kind = entry.kind;
     pages = segmentPages(page);
     if (kind == KIND_FREE && pages < runLimit) free += pages;
-    if (kind != KIND_BLOCKS || !isRecordPage(entry)) continue;
-    const c = listClass(<u32>entry.list);
-    store<u32>(classAt(c), load<u32>(classAt(c)) + PAGE_BYTES / classBytes(c) - <u32>entry.used);
+    if (kind != KIND_BLOCKS || !alloc.isRecordPage(entry)) continue;
+    const c = alloc.listClass(<u32>entry.list);
+    store<u32>(classAt(c), load<u32>(classAt(c)) + PAGE_BYTES / alloc.classBytes(c) - <u32>entry.used);
   }
-  for (let c: u32 = 0; c < CLASSES; c++) {
-    store<u32>(classAt(c), load<u32>(classAt(c)) / (PAGE_BYTES / classBytes(c)));
+  for (let c: u32 = 0; c < alloc.CLASSES; c++) {
+    store<u32>(classAt(c), load<u32>(classAt(c)) / (PAGE_BYTES / alloc.classBytes(c)));
   }
   return free;
 }
@@ -252,12 +250,12 @@ function countSegment(page: u32, sign: i32): u32 {
   else if (kind != KIND_BLOCKS) {
     compaction.runs += sign * pages;
     compaction.cost += sign * (pages << 12);
-  } else if (isRecordPage(entry)) {
-    const c = listClass(<u32>entry.list);
+  } else if (alloc.isRecordPage(entry)) {
+    const c = alloc.listClass(<u32>entry.list);
     const left = load<i32>(classAt(c));
     store<i32>(classAt(c), left - sign);
     if (min(left, left - sign) < 0) compaction.newPages += sign;
-    compaction.cost += sign * ((<u32>entry.used * classBytes(c)) >> 4);
+    compaction.cost += sign * ((<u32>entry.used * alloc.classBytes(c)) >> 4);
   }
   return page + pages;
 }
@@ -310,7 +308,7 @@ function emptySegment(page: u32): bool {
   const base = page << 16;
   if (kind == KIND_HELD) return true;
   if (kind == KIND_FENCED_RUN) return moveBlock(base);
-  const bytes = classBytes(listClass(<u32>entry.list));
+  const bytes = alloc.classBytes(alloc.listClass(<u32>entry.list));
   const bump = entry.bump;
   const end = bump != 0 ? bump : base + (PAGE_BYTES / bytes) * bytes;
   memory.fill(SCRATCH_BASE, 0, PAGE_BYTES / bytes);
@@ -325,7 +323,7 @@ function emptySegment(page: u32): bool {
 
 /** Moves what is in a block. False when memory for the copy is lacking. */
 function moveBlock(block: u32): bool {
-  const start = CHECKS ? block + GUARD_BEFORE : block;
+  const start = CHECKS ? block + alloc.GUARD_BEFORE : block;
   const kind = changetype<IndexNode>(start).kind;
   if (!(kind == NODE_OF_ORDER || kind == UNLINKED_NODE ? moveOrderNode(start, kind) : moveAny(start))) return false;
   compaction.moved++;

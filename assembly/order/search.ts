@@ -20,10 +20,7 @@ import { addressOf, check, FAIL_ORDER } from '../memory/memory';
 import { namedRecord } from '../table/table';
 import { EXACT, exactWord, isExact, LOW, setWordAt, storedOffset } from './entry';
 import { hasSkipped, headAt, headOf, laneBits, lastNotGreater, makeHeads } from './heads';
-import {
-  childAt, IndexNode, MAX_ENTRIES, N_MORE, N_NAMES, N_SKIP, N_WORDS, nameAt, NO_HEADS, Order, order, setPath,
-  storedWord,
-} from './node';
+import * as nodes from './node';
 import { EQUAL, firstDifference, laterWord, symbolAt, UNKNOWN, wordOf } from './word';
 
 /** `lookAt` returns this if the key is less than the entry. */
@@ -42,29 +39,29 @@ const BEFORE_ALL: i32 = -2;
  */
 export function findKey(key: u32, length: u32): void {
   const leaf = findLeaf(key, length);
-  setPath(0, leaf, findIn(leaf, key, length, order.differs));
+  nodes.setPath(0, leaf, findIn(leaf, key, length, nodes.order.differs));
 }
 
 /**
  * The leaf where a key belongs. Leaves the path above it, and in `order.differs` how the key differs from its first
  * one.
  */
-export function findLeaf(key: u32, length: u32): IndexNode {
-  let node = order.root;
-  order.differs = length == 0 ? EQUAL : 0;
+export function findLeaf(key: u32, length: u32): nodes.IndexNode {
+  let node = nodes.order.root;
+  nodes.order.differs = length == 0 ? EQUAL : 0;
   for (let level = <u32>node.level; level != 0; level--) {
-    const at = findChild(node, key, length, order.differs);
-    setPath(level, node, at);
-    node = childAt(node, at);
+    const at = findChild(node, key, length, nodes.order.differs);
+    nodes.setPath(level, node, at);
+    node = nodes.childAt(node, at);
   }
   return node;
 }
 
 /** The position of a key that must be in this leaf. No two keys have the same name, so this looks at no key. */
-export function findName(leaf: IndexNode, name: u32): u32 {
+export function findName(leaf: nodes.IndexNode, name: u32): u32 {
   const own = i32x4.splat(name);
   const hits = sameNames(leaf, 0, own) | sameNames(leaf, 16, own) | sameNames(leaf, 32, own);
-  const at = <u32>ctz(hits | sameNames(leaf, MAX_ENTRIES - 16, own));
+  const at = <u32>ctz(hits | sameNames(leaf, nodes.MAX_ENTRIES - 16, own));
   check(at < leaf.count, FAIL_ORDER);
   return at;
 }
@@ -72,8 +69,8 @@ export function findName(leaf: IndexNode, name: u32): u32 {
 /** Compares sixteen names. Returns the bits of the positions that have this one. */
 // @ts-ignore: decorator
 @inline
-function sameNames(leaf: IndexNode, first: u32, own: v128): u64 {
-  const at = addressOf(leaf) + N_NAMES + (first << 2);
+function sameNames(leaf: nodes.IndexNode, first: u32, own: v128): u64 {
+  const at = addressOf(leaf) + nodes.N_NAMES + (first << 2);
   const same = laneBits(
     i32x4.eq(v128.load(at), own),
     i32x4.eq(v128.load(at, 16), own),
@@ -84,16 +81,16 @@ function sameNames(leaf: IndexNode, first: u32, own: v128): u64 {
 }
 
 /** The same as `findIn` for an inner node, mostly by its heads alone. `order.next` means nothing after it. */
-export function findChild(node: IndexNode, key: u32, length: u32, differs: u32): u32 {
+export function findChild(node: nodes.IndexNode, key: u32, length: u32, differs: u32): u32 {
   if (differs == EQUAL) return found(0, EQUAL, SAME_WORD);
-  let skip = load<u32>(addressOf(node), N_SKIP);
-  if (skip == NO_HEADS) skip = makeHeads(node);
+  let skip = load<u32>(addressOf(node), nodes.N_SKIP);
+  if (skip == nodes.NO_HEADS) skip = makeHeads(node);
   if (!hasSkipped(node, key, length, skip, differs)) {
-    const at = nameAt(node, 0) == 0 ? apartFrom(nameAt(node, 1), key, length, skip) : <i32>differs;
+    const at = nodes.nameAt(node, 0) == 0 ? apartFrom(nodes.nameAt(node, 1), key, length, skip) : <i32>differs;
     if (at == BEFORE_ALL) return found(0, differs, SAME_WORD);
     if (at != BETWEEN) return found(<u32>node.count - 1, at, SAME_WORD);
   }
-  const at = childByHeads(node, key, length, skip, differs, ORDER_STATE + <u32>offsetof<Order>('differs'));
+  const at = childByHeads(node, key, length, skip, differs, ORDER_STATE + <u32>offsetof<nodes.Order>('differs'));
   return at == UNDECIDED ? findIn(node, key, length, differs) : at;
 }
 
@@ -103,7 +100,7 @@ export function findChild(node: IndexNode, key: u32, length: u32, differs: u32):
  */
 // @ts-ignore: decorator
 @inline
-export function childByHeads(node: IndexNode, key: u32, length: u32, skip: u32, differs: u32, result: u32): u32 {
+export function childByHeads(node: nodes.IndexNode, key: u32, length: u32, skip: u32, differs: u32, result: u32): u32 {
   const own = headOf(key, length, skip);
   const at = lastNotGreater(node, own);
   const apart = <u32>(headAt(node, at) ^ own);
@@ -131,14 +128,14 @@ function apartFrom(name: u32, key: u32, length: u32, skip: u32): i32 {
  * The position of the last entry in a node that is not greater than the key. The first entry never is, and `differs` is
  * the offset at which the key first differs from it.
  */
-export function findIn(node: IndexNode, key: u32, length: u32, differs: u32): u32 {
+export function findIn(node: nodes.IndexNode, key: u32, length: u32, differs: u32): u32 {
   const n = <u32>node.count;
   const base = <u32>node.base;
   let d = differs;
   if (d == EQUAL) return found(0, d, SAME_WORD);
   let own = ownBytes(key, d, base);
   for (let i = firstNotLess(node, 1, n, own); i < n; i = firstNotLess(node, i + 1, n, own)) {
-    const word = storedWord(node, i);
+    const word = nodes.storedWord(node, i);
     // The entry differs earlier from the one before it, or in the same byte but has a greater one.
     if (word >> 16 != own >> 16) return found(i - 1, d, SAME_WORD);
     const offset = word >> 24;
@@ -149,7 +146,7 @@ export function findIn(node: IndexNode, key: u32, length: u32, differs: u32): u3
     else {
       const equal = exact ? d : offset == LOW ? 0 : base + EXACT;
       const result = lookAt(node, i, key, length, equal, exact);
-      if (result == LESS) return found(i - 1, d, order.next);
+      if (result == LESS) return found(i - 1, d, nodes.order.next);
       d = result;
       if (d == EQUAL) return found(i, d, SAME_WORD);
     }
@@ -163,8 +160,8 @@ export function findIn(node: IndexNode, key: u32, length: u32, differs: u32): u3
 // @ts-ignore: decorator
 @inline
 function found(at: u32, differs: u32, next: u64): u32 {
-  order.differs = differs;
-  order.next = next;
+  nodes.order.differs = differs;
+  nodes.order.next = next;
   return at;
 }
 
@@ -179,16 +176,16 @@ function ownBytes(key: u32, at: u32, base: u32): u32 {
 /** The first entry from position `from` on whose word is not less than `own`; `n` if there is none. */
 // @ts-ignore: decorator
 @inline
-function firstNotLess(node: IndexNode, from: u32, n: u32, own: u32): u32 {
+function firstNotLess(node: nodes.IndexNode, from: u32, n: u32, own: u32): u32 {
   const minimum = i32x4.splat(own);
   for (let i = from; i < n; i += 16) {
     // The last words may extend into the names, where contents do not matter.
     const at = addressOf(node) + (i << 2);
     const hits = laneBits(
-      v128.ge<u32>(v128.load(at, N_WORDS), minimum),
-      v128.ge<u32>(v128.load(at, N_WORDS + 16), minimum),
-      v128.ge<u32>(v128.load(at, N_WORDS + 32), minimum),
-      v128.ge<u32>(v128.load(at, N_WORDS + 48), minimum),
+      v128.ge<u32>(v128.load(at, nodes.N_WORDS), minimum),
+      v128.ge<u32>(v128.load(at, nodes.N_WORDS + 16), minimum),
+      v128.ge<u32>(v128.load(at, nodes.N_WORDS + 32), minimum),
+      v128.ge<u32>(v128.load(at, nodes.N_WORDS + 48), minimum),
     );
     if (hits != 0) return min(i + <u32>ctz(hits), n);
   }
@@ -201,12 +198,12 @@ function firstNotLess(node: IndexNode, from: u32, n: u32, own: u32): u32 {
  */
 // @ts-ignore: decorator
 @inline
-function symbolApart(node: IndexNode, i: u32, key: u32, length: u32, at: u32): i32 {
-  let symbols = storedWord(node, i) << 16;
+function symbolApart(node: nodes.IndexNode, i: u32, key: u32, length: u32, at: u32): i32 {
+  let symbols = nodes.storedWord(node, i) << 16;
   for (let j: i32 = 1; j <= 5; j++) {
     if (j == 3) {
       if (node.level == 0) return 0;
-      symbols = load<u32>(addressOf(node) + (i << 2), N_MORE);
+      symbols = load<u32>(addressOf(node) + (i << 2), nodes.N_MORE);
     }
     const theirs = symbols >> 24;
     const own = symbolAt(key, length, at + j);
@@ -225,14 +222,14 @@ function symbolApart(node: IndexNode, i: u32, key: u32, length: u32, at: u32): i
  * If the entry's word is stored exactly, `from` is its offset. Then it gets back the symbols that it has lost to keys
  * which came before the entry, so that the next search need not look again.
  */
-function lookAt(node: IndexNode, i: u32, key: u32, length: u32, from: u32, exact: bool): u32 {
-  order.looked++;
-  const record = namedRecord(nameAt(node, i));
+function lookAt(node: nodes.IndexNode, i: u32, key: u32, length: u32, from: u32, exact: bool): u32 {
+  nodes.order.looked++;
+  const record = namedRecord(nodes.nameAt(node, i));
   const other = record.key;
   const otherLength = record.keyLength;
   if (exact) setWordAt(node, i, wordOf(other, otherLength, from));
   const at = firstDifference(key, length, other, otherLength, from);
   if (at == EQUAL || at == otherLength || (at < length && load<u8>(key + at) > load<u8>(other + at))) return at;
-  order.next = wordOf(other, otherLength, at);
+  nodes.order.next = wordOf(other, otherLength, at);
   return LESS;
 }

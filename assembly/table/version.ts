@@ -25,28 +25,20 @@
  */
 import { expiredUsers, expiringUsers, expiryAdd, expiryRemove, expiryReset, expiryWipe, markNode } from './expiry';
 import { hashKey } from './hash';
-import {
-  addWaiting, keyEnters, keyLeaves, keyStays, keyWillLeave, leavingKeys, leavingRecord, removeLeaving,
-} from '../order/keys';
+import * as keyIndex from '../order/keys';
 import { freeUnlinkedNodes } from '../order/node';
 import { VERSION_STATE } from '../layout';
 import { free } from '../memory/alloc';
 import { addressOf, check, copy, equal, FAIL_MEMORY, FAIL_REVISION, FAIL_VERSIONS, none } from '../memory/memory';
 import { addPin, dropPin, Pin, pinBelow, pinCount, tidyPins } from './pins';
-import {
-  advanceUnlinking, anyReaders, beginEpoch, epochIsOver, oldestReader, outlastEpoch, storeShared32, storeShared64,
-} from './readers';
+import * as readers from './readers';
 import {
   asDeletion, asRecord, asRetired, expired, FLAG_DELETED, FLAG_LOOSE, flagsOf, freeRecord, KIND_PAGE, LENGTH_MASK,
   logicalSize, NAMESPACE, newRecord, REC_KEY, recBlock, RecordHeader, TYPE_MASK,
 } from './record';
-import {
-  CHANGE_DELETE, CHANGE_EXPIRE, CHANGE_FLUSH, CHANGE_HEAD_BASE, CHANGE_SET, CHANGE_TOUCH, noteChange,
-} from './ring';
+import * as ring from './ring';
 import { clearSlot, insertSlot, locate, setSlot, slotName, slotOf, slotRecord, tableKeys } from './table';
-import {
-  counterKey, forgetHeads, headEnters, headLeaves, newCounter, newTrash, numberIn, PAGE_KEY_BYTES, pagesId,
-} from './trash';
+import * as trash from './trash';
 import { countSystem, isWiped, isWipedAt, publishMark, resetWipe, setMark, wipes } from './wipe';
 import { snapshotHasPassed, snapshotMoved } from './snapshot-state';
 
@@ -135,7 +127,7 @@ export function resetVersions(): void {
   memory.fill(changetype<usize>(newest), 0, offsetof<Totals>());
   newest.time = 0;
   resetWipe();
-  forgetHeads();
+  trash.forgetHeads();
   expiryReset();
   OPEN.first = none<RecordHeader>();
   WAITING.first = none<RecordHeader>();
@@ -193,12 +185,12 @@ export function putRecord(hash: u64, slot: u32, record: RecordHeader, options: u
   if (slot == 0) {
     record.prev = none<RecordHeader>();
     const placed = insertSlot(hash, record);
-    if (user != 0) keyEnters(record, slotName(placed));
+    if (user != 0) keyIndex.keyEnters(record, slotName(placed));
     newest.keys += user;
   } else {
     const old = slotRecord(slot);
     if (old.isDeleted || isWiped(old)) {
-      if (old.isDeleted && !old.prev) keyStays(old);
+      if (old.isDeleted && !old.prev) keyIndex.keyStays(old);
       newest.keys += user;
     } else {
       logical -= logicalSize(old.keyLength + old.valueLength);
@@ -214,12 +206,12 @@ export function putRecord(hash: u64, slot: u32, record: RecordHeader, options: u
   newest.logical += logical;
   newest.hash += sum;
   if (keyWord <= LENGTH_MASK) {
-    if (isTouch) noteKey(CHANGE_TOUCH, record.revision, record);
-    else noteChange(CHANGE_SET, record.revision, record.key, keyWord, record.valueLength);
+    if (isTouch) noteKey(ring.CHANGE_TOUCH, record.revision, record);
+    else ring.noteChange(ring.CHANGE_SET, record.revision, record.key, keyWord, record.valueLength);
   } else if (record.isSystem) countSystem(logical, sum);
   else if (user != 0) {
-    headEnters(record);
-    const type = isTouch && (options & CHANGES_PAGES) == 0 ? CHANGE_TOUCH : CHANGE_HEAD_BASE + record.type;
+    trash.headEnters(record);
+    const type = isTouch && (options & CHANGES_PAGES) == 0 ? ring.CHANGE_TOUCH : ring.CHANGE_HEAD_BASE + record.type;
     noteKey(type, record.revision, record);
   }
 }
@@ -229,21 +221,21 @@ export function putRecord(hash: u64, slot: u32, record: RecordHeader, options: u
  * pages. This may add keys to the table, but moves no slot.
  */
 function dropHead(head: RecordHeader, successor: RecordHeader, revision: u64, options: u32): void {
-  if (!headLeaves(head) || (options & KEEPS_PAGES) != 0) return;
-  if (successor && pagesId(successor) == pagesId(head)) return;
-  const number = numberIn(findCurrent(counterKey(), PAGE_KEY_BYTES, KIND_PAGE));
-  putPage(newCounter(number + 1, revision));
-  putPage(newTrash(number, head, revision));
+  if (!trash.headLeaves(head) || (options & KEEPS_PAGES) != 0) return;
+  if (successor && trash.pagesId(successor) == trash.pagesId(head)) return;
+  const number = trash.numberIn(findCurrent(trash.counterKey(), trash.PAGE_KEY_BYTES, KIND_PAGE));
+  putPage(trash.newCounter(number + 1, revision));
+  putPage(trash.newTrash(number, head, revision));
 }
 
 function putPage(page: RecordHeader): void {
-  const hash = hashKey(page.key, PAGE_KEY_BYTES);
+  const hash = hashKey(page.key, trash.PAGE_KEY_BYTES);
   putRecord(hash, locate(hash, page.key, page.keyWord), page);
 }
 
 /** Records a change that has no value in the ring. */
 function noteKey(type: u32, revision: u64, record: RecordHeader): void {
-  noteChange(type, revision, record.key, record.keyLength, 0);
+  ring.noteChange(type, revision, record.key, record.keyLength, 0);
 }
 
 /** Whether a key is live in `old`, and has the same type and value in `record`. */
@@ -263,7 +255,7 @@ export function removeRecord(hash: u64, slot: u32, revision: u64, options: u32 =
   if (old.isSystem) countSystem(-logical, -old.stateHash);
   else if (!old.isPage) {
     newest.keys--;
-    noteKey(expired(old, newest.time) ? CHANGE_EXPIRE : CHANGE_DELETE, revision, old);
+    noteKey(expired(old, newest.time) ? ring.CHANGE_EXPIRE : ring.CHANGE_DELETE, revision, old);
   }
   if (old.deadline != 0) expiryRemove(old);
   if (old.revision > published() && !old.prev) return removeUnseen(slot, old);
@@ -286,7 +278,7 @@ export function removeRecord(hash: u64, slot: u32, revision: u64, options: u32 =
 
 /** Removes a key of which no version was published. */
 function removeUnseen(slot: u32, record: RecordHeader): void {
-  if (record.isUser) keyLeaves(record, slotName(slot));
+  if (record.isUser) keyIndex.keyLeaves(record, slotName(slot));
   clearSlot(slot);
   markLoose(record);
   push(OPEN, record);
@@ -299,10 +291,10 @@ export function anyToWipe(): bool {
 
 /** Deletes all users' keys and all pages at `revision` (wipe.ts). Records of that revision stay. */
 export function wipe(revision: u64): void {
-  noteChange(CHANGE_FLUSH, revision, 0, 0, 0);
+  ring.noteChange(ring.CHANGE_FLUSH, revision, 0, 0, 0);
   setMark(revision);
   expiryWipe();
-  forgetHeads();
+  trash.forgetHeads();
   newest.keys = 0;
   newest.logical = wipes.logical;
   newest.hash = wipes.hash;
@@ -390,7 +382,7 @@ export function copyOf(record: RecordHeader): RecordHeader {
 
 /** Frees a record to which nothing points any more, at once or when the next epoch begins. */
 function freeReplaced(record: RecordHeader): void {
-  if (!anyReaders()) {
+  if (!readers.anyReaders()) {
     freeRecord(record);
     return;
   }
@@ -410,7 +402,7 @@ export function allJudged(): bool {
  * reader that needs several words of the same moment compares the sequence lock before and after loading them.
  */
 export function publish(): void {
-  addWaiting();
+  keyIndex.addWaiting();
   advanceLock();
   visible.applied = newest.applied;
   visible.hash = newest.hash;
@@ -420,20 +412,20 @@ export function publish(): void {
   newest.publishedExpiring = expiringUsers(newest.time);
   visible.time = newest.time;
   publishMark();
-  storeShared64(VERSION_STATE + <u32>offsetof<Published>('revision'), newest.revision);
+  readers.storeShared64(VERSION_STATE + <u32>offsetof<Published>('revision'), newest.revision);
   advanceLock();
   openGate();
-  if (anyReaders() && epochIsOver(published())) nextEpoch();
+  if (readers.anyReaders() && readers.epochIsOver(published())) nextEpoch();
 }
 
 function advanceLock(): void {
-  if (anyReaders()) atomic.add<u32>(VERSION_STATE, 1, offsetof<Published>('lock'));
+  if (readers.anyReaders()) atomic.add<u32>(VERSION_STATE, 1, offsetof<Published>('lock'));
   else visible.lock++;
 }
 
 /** Begins a new epoch, and frees what no reader of this one can find. */
 export function nextEpoch(): void {
-  beginEpoch(published());
+  readers.beginEpoch(published());
   judge(MOVED, u32.MAX_VALUE);
   freeUnlinkedNodes();
 }
@@ -471,20 +463,20 @@ export function judgeAgain(revision: u64): void {
  */
 export function openGate(): void {
   const first = OPEN.first;
-  if (!first || (WAITING.first && anyReaders())) return;
+  if (!first || (WAITING.first && readers.anyReaders())) return;
   splice(WAITING, first, OPEN.last);
   WAITING.gate = published();
   OPEN.first = none<RecordHeader>();
-  if (anyReaders()) outlastEpoch(published());
+  if (readers.anyReaders()) readers.outlastEpoch(published());
 }
 
 /** Judges up to `maximum` retired versions. True when there may be more to judge now. */
 export function reclaim(maximum: u32): bool {
-  const oldest = oldestReader();
+  const oldest = readers.oldestReader();
   let left = maximum;
   if (oldest >= WAITING.gate) left = judge(WAITING, left);
   if (oldest >= DROPPED.gate) left = judge(DROPPED, left);
-  if (leavingKeys() * KEYS_PER_WAITING >= tableKeys()) removeDeletions();
+  if (keyIndex.leavingKeys() * KEYS_PER_WAITING >= tableKeys()) removeDeletions();
   return left == 0;
 }
 
@@ -492,14 +484,14 @@ function judge(queue: Queue, maximum: u32): u32 {
   let left = maximum;
   let record = queue.first;
   if (!record) return left;
-  advanceUnlinking();
+  readers.advanceUnlinking();
   for (; record && left > 0; left--) {
     const following = asRetired(record).after;
     if (record.isLoose) freeRecord(record);
     else keepOrFree(record);
     record = following;
   }
-  advanceUnlinking();
+  readers.advanceUnlinking();
   queue.first = record;
   return left;
 }
@@ -518,7 +510,7 @@ function keepOrFree(record: RecordHeader): void {
   }
   const older = record.prev;
   const block = recBlock(record);
-  storeShared32(addressOf(next) + <u32>offsetof<RecordHeader>('prev'), addressOf(older));
+  readers.storeShared32(addressOf(next) + <u32>offsetof<RecordHeader>('prev'), addressOf(older));
   inline.always(free(block));
   if (older) older.next = next;
   else if (next.isDeleted && !next.next) removeLater(next);
@@ -537,16 +529,16 @@ function pinThatSees(record: RecordHeader): Pin {
  * that no reader sees. `removeDeletions` must follow before records move, and for a wiped one before the next write.
  */
 export function removeLater(record: RecordHeader): void {
-  if (keyWillLeave(record)) removeDeletions();
+  if (keyIndex.keyWillLeave(record)) removeDeletions();
 }
 
 /** Removes the records that `removeLater` has noted. */
 export function removeDeletions(): void {
-  const n = leavingKeys();
+  const n = keyIndex.leavingKeys();
   if (n == 0) return;
-  removeLeaving();
-  for (let i: u32 = 0; i < n; i++) clearSlot(slotOf(leavingRecord(i)));
-  for (let i: u32 = 0; i < n; i++) inline.always(freeReplaced(leavingRecord(i)));
+  keyIndex.removeLeaving();
+  for (let i: u32 = 0; i < n; i++) clearSlot(slotOf(keyIndex.leavingRecord(i)));
+  for (let i: u32 = 0; i < n; i++) inline.always(freeReplaced(keyIndex.leavingRecord(i)));
 }
 
 // ---- queues linked through the records

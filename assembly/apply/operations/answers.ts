@@ -20,9 +20,7 @@
  * - The record of a session always has a deadline, SESSION_MS of log time after its last write.
  */
 import { Err } from '../errors';
-import {
-  putDone, putError, putErrorWord, putInteger, putLine, putNil, putNote, putWritten, SHOWN, UNMET,
-} from '../outcomes';
+import * as outcomes from '../outcomes';
 import { finishRecord, newBlock, recordIn } from './records';
 import { inRange, LAST_DEADLINE, LONG_LINES_BYTES, LONGEST_LINE, OWNER_BYTES, SESSION_PREFIX } from '../validate';
 import { SESSION_STATE } from '../../layout';
@@ -85,22 +83,22 @@ export function errorAnswer(error: u32, length: u32): u32 {
   if (error == Err.VALUES_CARRIED) return ANSWER_VALUES_CARRIED;
   if (error == Err.WRONG_TYPE) return ANSWER_WRONG_TYPE;
   check(error == Err.CONFLICT, FAIL_SESSION);
-  return length > SHOWN ? ANSWER_CONFLICT_LONG : ANSWER_CONFLICT;
+  return length > outcomes.SHOWN ? ANSWER_CONFLICT_LONG : ANSWER_CONFLICT;
 }
 
 /** Writes the outcome that an answer stands for. */
 export function putAnswer(o: usize, to: u32, answer: u32): void {
   const code = <u32>load<u8>(answer, A_CODE);
   const data = answer + A_DATA;
-  if (code == ANSWER_DONE) putDone(o, to);
-  else if (code == ANSWER_NIL) putNil(o, to);
-  else if (code == ANSWER_INTEGER) putInteger(o, to, load<i64>(data));
-  else if (code == ANSWER_CONFLICT) putErrorWord(o, to, Err.CONFLICT, data + 1, load<u8>(data));
-  else if (code == ANSWER_CONFLICT_LONG) putErrorWord(o, to, Err.CONFLICT, data, SHOWN + 1);
-  else if (code == ANSWER_WRITTEN) putWritten(o, to, load<u64>(data), load<u32>(data, 8));
-  else if (code == ANSWER_FAILED) putNote(o, to, UNMET, load<u64>(data));
-  else if (code == ANSWER_LINE) putLine(o, to, data + 2, load<u16>(data));
-  else putError(o, to, errorOf(code));
+  if (code == ANSWER_DONE) outcomes.putDone(o, to);
+  else if (code == ANSWER_NIL) outcomes.putNil(o, to);
+  else if (code == ANSWER_INTEGER) outcomes.putInteger(o, to, load<i64>(data));
+  else if (code == ANSWER_CONFLICT) outcomes.putErrorWord(o, to, Err.CONFLICT, data + 1, load<u8>(data));
+  else if (code == ANSWER_CONFLICT_LONG) outcomes.putErrorWord(o, to, Err.CONFLICT, data, outcomes.SHOWN + 1);
+  else if (code == ANSWER_WRITTEN) outcomes.putWritten(o, to, load<u64>(data), load<u32>(data, 8));
+  else if (code == ANSWER_FAILED) outcomes.putNote(o, to, outcomes.UNMET, load<u64>(data));
+  else if (code == ANSWER_LINE) outcomes.putLine(o, to, data + 2, load<u16>(data));
+  else outcomes.putError(o, to, errorOf(code));
 }
 
 /** The error that a code stands for, if it has no word. */
@@ -124,7 +122,7 @@ function answerBytes(answer: u32): u32 {
 function dataBytes(code: u32, length: u32): u32 {
   if (code == ANSWER_INTEGER || code == ANSWER_FAILED) return 8;
   if (code == ANSWER_WRITTEN) return 12;
-  return code == ANSWER_CONFLICT ? 1 + length : code == ANSWER_CONFLICT_LONG ? SHOWN : 0;
+  return code == ANSWER_CONFLICT ? 1 + length : code == ANSWER_CONFLICT_LONG ? outcomes.SHOWN : 0;
 }
 
 export function lowestOf(value: u32): u64 {
@@ -212,7 +210,7 @@ export function recordAnswer(code: u32, integer: i64, word: u32, length: u32): v
   } else if (code == ANSWER_CONFLICT) {
     store<u8>(to, <u8>length);
     copy(to + 1, word, length);
-  } else if (code == ANSWER_CONFLICT_LONG) copy(to, word, SHOWN);
+  } else if (code == ANSWER_CONFLICT_LONG) copy(to, word, outcomes.SHOWN);
   to += dataBytes(code, length);
   for (; answer < end; answer += answerBytes(answer)) to = putKept(to, answer, moved);
   check(to == valueOf(block) + bytes, FAIL_SESSION);
@@ -294,7 +292,8 @@ export function goodSession(key: u32, value: u32, bytes: u32): bool {
       if (length > SHORT_LINE) longBytes += length;
       if (length > LONGEST_LINE || longBytes > LONG_LINES_BYTES) return false;
     }
-    if (code == ANSWER_CONFLICT && (end - answer == A_DATA || <u32>load<u8>(answer, A_DATA) > SHOWN)) return false;
+    if (code == ANSWER_CONFLICT && (end - answer == A_DATA || <u32>load<u8>(answer, A_DATA) > outcomes.SHOWN))
+      return false;
     if (answerBytes(answer) > end - answer) return false;
     minimum = above + 1;
   }

@@ -2,14 +2,9 @@
  * The command that is being applied: its place among the operations, the connection that sent it, and its outcome. Each
  * command ends with exactly one of the functions whose names begin with `end`.
  */
-import {
-  ANSWER_DONE, ANSWER_FAILED, ANSWER_INTEGER, ANSWER_NIL, ANSWER_WRITTEN, errorAnswer, putAnswer, recordAnswer,
-} from './answers';
+import * as answers from './answers';
 import { Err } from '../errors';
-import {
-  FOR_CALLER, FOR_HOST, NO_SLOT, putBytes, putBytesAt, putDone, putError, putErrorNumber, putErrorWord, putInteger,
-  putNil, putNote, putSessionNote, putWritten, UNMET,
-} from '../outcomes';
+import * as outcomes from '../outcomes';
 import { reserveLogical } from './records';
 import { currentStream, nextCommandSlot, YIELD } from '../undecided';
 import { COMMAND_STATE } from '../../layout';
@@ -66,8 +61,8 @@ export function isRun(): bool {
 export function beginCommand(): bool {
   if (commandState.underWay != 0) return true;
   const to = commandState.to;
-  let slot = NO_SLOT;
-  let stream: usize = to == FOR_RUN ? FOR_CALLER : to == FOR_NODE ? FOR_HOST : 0;
+  let slot = outcomes.NO_SLOT;
+  let stream: usize = to == FOR_RUN ? outcomes.FOR_CALLER : to == FOR_NODE ? outcomes.FOR_HOST : 0;
   if (to == FOR_REQUESTS) {
     slot = nextCommandSlot();
     if (slot == YIELD) return false;
@@ -96,56 +91,56 @@ export function setSequenced(bytes: u64): void {
 function remember(code: u32, integer: i64, word: u32, length: u32): void {
   commandState.sequenced = 0;
   reserveLogical(0);
-  recordAnswer(code, integer, word, length);
+  answers.recordAnswer(code, integer, word, length);
 }
 
 export function endDone(): void {
-  if (commandState.sequenced != 0) remember(ANSWER_DONE, 0, 0, 0);
-  if (endCommand()) putDone(commandState.stream, commandState.slot);
+  if (commandState.sequenced != 0) remember(answers.ANSWER_DONE, 0, 0, 0);
+  if (endCommand()) outcomes.putDone(commandState.stream, commandState.slot);
 }
 
 export function endNil(): void {
-  if (commandState.sequenced != 0) remember(ANSWER_NIL, 0, 0, 0);
-  if (endCommand()) putNil(commandState.stream, commandState.slot);
+  if (commandState.sequenced != 0) remember(answers.ANSWER_NIL, 0, 0, 0);
+  if (endCommand()) outcomes.putNil(commandState.stream, commandState.slot);
 }
 
 export function endInteger(integer: i64): void {
-  if (commandState.sequenced != 0) remember(ANSWER_INTEGER, integer, 0, 0);
-  if (endCommand()) putInteger(commandState.stream, commandState.slot, integer);
+  if (commandState.sequenced != 0) remember(answers.ANSWER_INTEGER, integer, 0, 0);
+  if (endCommand()) outcomes.putInteger(commandState.stream, commandState.slot, integer);
 }
 
 export function endError(error: u32): void {
-  if (commandState.sequenced != 0) remember(errorAnswer(error, 0), 0, 0, 0);
-  if (endCommand()) putError(commandState.stream, commandState.slot, error);
+  if (commandState.sequenced != 0) remember(answers.errorAnswer(error, 0), 0, 0, 0);
+  if (endCommand()) outcomes.putError(commandState.stream, commandState.slot, error);
 }
 
 /** Ends an ATOMIC whose conditions hold. */
 export function endWritten(revision: u64, deleted: u32): void {
-  if (commandState.sequenced != 0) remember(ANSWER_WRITTEN, <i64>revision, 0, deleted);
-  if (endCommand()) putWritten(commandState.stream, commandState.slot, revision, deleted);
+  if (commandState.sequenced != 0) remember(answers.ANSWER_WRITTEN, <i64>revision, 0, deleted);
+  if (endCommand()) outcomes.putWritten(commandState.stream, commandState.slot, revision, deleted);
 }
 
 /** Ends an ATOMIC with the position of the first condition that does not hold. */
 export function endFailed(position: u32): void {
-  if (commandState.sequenced != 0) remember(ANSWER_FAILED, position, 0, 0);
-  if (endCommand()) putNote(commandState.stream, commandState.slot, UNMET, position);
+  if (commandState.sequenced != 0) remember(answers.ANSWER_FAILED, position, 0, 0);
+  if (endCommand()) outcomes.putNote(commandState.stream, commandState.slot, outcomes.UNMET, position);
 }
 
 /** Ends a COMMIT with a conflict on a key. */
 export function endConflict(key: u32, length: u32): void {
-  if (commandState.sequenced != 0) remember(errorAnswer(Err.CONFLICT, length), 0, key, length);
-  if (endCommand()) putErrorWord(commandState.stream, commandState.slot, Err.CONFLICT, key, length);
+  if (commandState.sequenced != 0) remember(answers.errorAnswer(Err.CONFLICT, length), 0, key, length);
+  if (endCommand()) outcomes.putErrorWord(commandState.stream, commandState.slot, Err.CONFLICT, key, length);
 }
 
 /** Ends a command that has no sequence with a copy of a value. */
 export function endBytes(p: u32, length: u32): void {
-  if (endCommand()) putBytes(commandState.stream, commandState.slot, p, length);
+  if (endCommand()) outcomes.putBytes(commandState.stream, commandState.slot, p, length);
 }
 
 /** Ends a GET of `run` with a value, which stays where it is until the outcome is read. */
 export function endValue(p: u32, length: u32): void {
   commandState.refers = 1;
-  if (endCommand()) putBytesAt(commandState.stream, commandState.slot, p, length);
+  if (endCommand()) outcomes.putBytesAt(commandState.stream, commandState.slot, p, length);
 }
 
 /** Whether outcomes since `startCommands` refer to the values of records. */
@@ -155,16 +150,16 @@ export function refersToValues(): bool {
 
 /** Ends a command about a session with an error that names a number. No session remembers it. */
 export function endRefused(error: u32, number: u64): void {
-  if (endCommand()) putErrorNumber(commandState.stream, commandState.slot, error, number);
+  if (endCommand()) outcomes.putErrorNumber(commandState.stream, commandState.slot, error, number);
 }
 
 /** Ends a repeated command with the answer that its session remembers. */
 export function endRepeated(answer: u32): void {
-  if (endCommand()) putAnswer(commandState.stream, commandState.slot, answer);
+  if (endCommand()) answers.putAnswer(commandState.stream, commandState.slot, answer);
 }
 
 /** Offers this session to the connection that sent the current command. The command's outcome must follow. */
 export function offerSession(number: u64, owner: u64): void {
   if (commandState.to != FOR_REQUESTS || commandState.stream == 0) return;
-  putSessionNote(commandState.stream, commandState.slot, number, owner);
+  outcomes.putSessionNote(commandState.stream, commandState.slot, number, owner);
 }

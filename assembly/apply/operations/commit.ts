@@ -8,13 +8,9 @@
  *
  * A guard comes before all passes: a client that has lost its lock must learn that, and not try again after a conflict.
  */
-import {
-  commandState, countChecks, endCommand, endConflict, endDone, endError, endFailed, endNil, endWritten,
-} from './command';
+import * as command from './command';
 import { Err } from '../errors';
-import {
-  firstFailed, GOES_ON, isWriting, keysDeleted, lastError, LIST_DONE, listBegin, listPlace, listSome,
-} from './list';
+import * as list from './list';
 import { compareRange, isRange, RANGE_FAILS, RANGE_HOLDS } from './range';
 import { committedKind, fits, freedBy, liveIn, recordIn, sizeOf, writeOperation } from './records';
 import { isWrongType, stepHolds } from './step';
@@ -64,15 +60,15 @@ export function commitSome(at: u32, budget: i32): i32 {
     const before = state.place;
     const pass = state.pass;
     if (pass == STEPS_PASS) {
-      const outcome = listSome();
-      if (outcome != GOES_ON) {
+      const outcome = list.listSome();
+      if (outcome != list.GOES_ON) {
         endCommit(at);
-        if (outcome != LIST_DONE) endError(outcome);
+        if (outcome != list.LIST_DONE) command.endError(outcome);
         else endSteps(at);
         return left - 1;
       }
       left--;
-      state.place = listPlace();
+      state.place = list.listPlace();
     } else if (pass == CHECKS_PASS) {
       if (state.checks == 0) endChecks(at, before);
       else {
@@ -87,7 +83,7 @@ export function commitSome(at: u32, budget: i32): i32 {
       const outcome = pass == SIZE_PASS ? compareRange(before) : RANGE_HOLDS;
       if (outcome == RANGE_FAILS) {
         endCommit(at);
-        endConflict(before + HEAD, asOperation(before).keyLength);
+        command.endConflict(before + HEAD, asOperation(before).keyLength);
         return left - 1;
       }
       if (outcome == RANGE_HOLDS) state.place = before + operationBytes(before);
@@ -96,14 +92,14 @@ export function commitSome(at: u32, budget: i32): i32 {
       left -= pass == SIZE_PASS ? measureWindow(before) : writeWindow(before);
     } else if (pass == WRITE_PASS) {
       endCommit(at);
-      endDone();
+      command.endDone();
       return left - 1;
     } else if (withinLimit()) {
       state.revision = nextRevision();
       startPass(WRITE_PASS, state.operations);
     } else {
       endCommit(at);
-      endError(Err.OUT_OF_MEMORY);
+      command.endError(Err.OUT_OF_MEMORY);
       return left - 1;
     }
     if (state.place > before) left -= <i32>((state.place - before) >> 10);
@@ -125,22 +121,22 @@ function commitBegin(at: u32): bool {
   const isWrong = isWrongType(body, record);
   if (!isWrong && stepHolds(body, record)) return true;
   endCommit(at);
-  if (isWrong) endError(Err.WRONG_TYPE);
-  else endNil();
+  if (isWrong) command.endError(Err.WRONG_TYPE);
+  else command.endNil();
   return false;
 }
 
 /** Ends a COMMIT whose steps are carried out. A list of outcomes is written already. */
 function endSteps(at: u32): void {
-  if (<u32>asOperation(at).flags == OpFlag.LIST) endCommand();
-  else if (lastError() != 0) endError(lastError());
-  else if (firstFailed() >= 0) endFailed(<u32>firstFailed());
-  else endWritten(newest.revision, keysDeleted());
+  if (<u32>asOperation(at).flags == OpFlag.LIST) command.endCommand();
+  else if (list.lastError() != 0) command.endError(list.lastError());
+  else if (list.firstFailed() >= 0) command.endFailed(<u32>list.firstFailed());
+  else command.endWritten(newest.revision, list.keysDeleted());
 }
 
 /** Begins with the operations, which are at `place`. */
 function endChecks(at: u32, place: u32): void {
-  if (hasSteps(at)) listBegin(place, state.end, <u32>asOperation(at).flags == OpFlag.LIST);
+  if (hasSteps(at)) list.listBegin(place, state.end, <u32>asOperation(at).flags == OpFlag.LIST);
   startPass(hasSteps(at) ? STEPS_PASS : SIZE_PASS, place);
 }
 
@@ -150,14 +146,14 @@ function hasSteps(at: u32): bool {
 
 /** The bytes of the steps that the next operation is about to judge; 0 unless it is such a COMMIT. */
 export function stepsAhead(): u32 {
-  const at = commandState.place;
-  if (at == commandState.end || state.pass == STEPS_PASS || <u32>asOperation(at).code != Op.COMMIT) return 0;
+  const at = command.commandState.place;
+  if (at == command.commandState.end || state.pass == STEPS_PASS || <u32>asOperation(at).code != Op.COMMIT) return 0;
   return hasSteps(at) ? asOperation(at).valueLength : 0;
 }
 
 /** Whether a COMMIT is judging its steps. Meanwhile no record may move. */
 export function isJudgingSteps(): bool {
-  return state.pass == STEPS_PASS && !isWriting();
+  return state.pass == STEPS_PASS && !list.isWriting();
 }
 
 function startPass(pass: u32, place: u32): void {
@@ -169,7 +165,7 @@ function startPass(pass: u32, place: u32): void {
 /** Ends the COMMIT at `at` and goes on to the operation after it. */
 function endCommit(at: u32): void {
   state.pass = NONE;
-  commandState.place = at + HEAD + asOperation(at).valueLength;
+  command.commandState.place = at + HEAD + asOperation(at).valueLength;
 }
 
 /** Ends the COMMIT at `at` with a conflict on the key of the check at `failed`. */
@@ -177,7 +173,7 @@ function conflict(at: u32, failed: u32): void {
   const key = failed + HEAD;
   const length = load<u32>(failed);
   endCommit(at);
-  endConflict(key, length);
+  command.endConflict(key, length);
 }
 
 function withinLimit(): bool {
@@ -202,7 +198,7 @@ function checkWindow(at: u32): i32 {
     const check = entry.operation;
     const keyLen = load<u32>(check);
     const record = liveIn(windowSlot(entry, check + HEAD, keyLen));
-    countChecks(1);
+    command.countChecks(1);
     if ((!record ? 0 : record.revision) != load<u64>(check, CHECK_REVISION)) {
       state.place = check;
       return -1;

@@ -20,9 +20,7 @@
  */
 import { commandState } from './command';
 import { Err } from '../errors';
-import {
-  BYTES, DONE, ERROR, INTEGER, LIST, NIL, putBytes, putDone, putElements, putError, putInteger, putNil,
-} from '../outcomes';
+import * as outcomes from '../outcomes';
 import { finishRecord, fitsReserve, FOR_LOCKS, recordIn } from './records';
 import {
   acceptCarried, carryOutcome, decideStep, FAILED, freedByStep, isWrongType, lengthAfter, newKind, newStepRecord,
@@ -188,7 +186,7 @@ function judge(at: u32): u32 {
 function carryOut(at: u32): u32 {
   if (valueEffect(at) == Effect.WIPE) {
     wipeAll();
-    setOutcome(DONE, 0);
+    setOutcome(outcomes.DONE, 0);
     endStep(at);
     return GOES_ON;
   }
@@ -234,7 +232,7 @@ function wipeAll(): void {
 function failStep(at: u32, error: u32): u32 {
   let part = at;
   while (hasMore(part)) part += operationBytes(part);
-  setOutcome(ERROR | (error << 8), 0);
+  setOutcome(outcomes.ERROR | (error << 8), 0);
   endStep(part);
   return GOES_ON;
 }
@@ -353,16 +351,17 @@ function putSteps(o: usize, to: u32): void {
   const steps = (end - state.outcomes) / OUTCOME_BYTES;
   let values: u32 = 0;
   for (let at = state.outcomes; at < end; at += OUTCOME_BYTES) {
-    if (load<u32>(at) == BYTES) values += asRecord(load<u32>(at, 4)).valueLength;
+    if (load<u32>(at) == outcomes.BYTES) values += asRecord(load<u32>(at, 4)).valueLength;
   }
-  putElements(o, to, LIST, steps, values + steps * MAX_HEAD);
+  outcomes.putElements(o, to, outcomes.LIST, steps, values + steps * MAX_HEAD);
   for (let at = state.outcomes; at < end; at += OUTCOME_BYTES) putStep(o, load<u32>(at), load<i64>(at, 4));
 }
 
 function putStep(o: usize, kind: u32, payload: i64): void {
-  if (kind == DONE) putDone(o, 0);
-  else if (kind == NIL) putNil(o, 0);
-  else if (kind == INTEGER) putInteger(o, 0, payload);
-  else if (kind == BYTES) putBytes(o, 0, asRecord(<u32>payload).value, asRecord(<u32>payload).valueLength);
-  else putError(o, 0, kind >> 8);
+  if (kind == outcomes.DONE) outcomes.putDone(o, 0);
+  else if (kind == outcomes.NIL) outcomes.putNil(o, 0);
+  else if (kind == outcomes.INTEGER) outcomes.putInteger(o, 0, payload);
+  else if (kind == outcomes.BYTES)
+    outcomes.putBytes(o, 0, asRecord(<u32>payload).value, asRecord(<u32>payload).valueLength);
+  else outcomes.putError(o, 0, kind >> 8);
 }

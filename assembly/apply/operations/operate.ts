@@ -1,9 +1,7 @@
 /**
  * Applies operations that `validate.ts` has found well-formed, one window (window.ts) after the other.
  */
-import {
-  beginCommand, commandState, endBytes, endDone, endError, endInteger, endNil, endValue, isRun, place, startCommands,
-} from './command';
+import * as command from './command';
 import { commitSome } from './commit';
 import { Err } from '../errors';
 import { formatInteger, isInteger, parseInteger } from './integer';
@@ -20,9 +18,7 @@ import {
 import { asOperation, valueEffect } from './step-format';
 import { Effect, Op, OpFlag } from '../../format';
 import { HEAD, mayExpire, operationBytes } from '../validate';
-import {
-  allocWindow, dropBlocks, fillWindow, onlyDeletes, standsAlone, touchWindow, WINDOW_ENTRY, windowEntry, windowSlot,
-} from './window';
+import * as window from './window';
 import { OPERATE_STATE, SCRATCH_BASE } from '../../layout';
 import { check, equal, FAIL_MEMORY } from '../../memory/memory';
 import { expiryWork } from '../../table/expiry';
@@ -53,7 +49,7 @@ export const OUTPUT_FULL: u32 = 2;
 
 /** Begins with the `bytes` bytes of operations at `at`. `to` is the destination of their outcomes (command.ts). */
 export function operateStart(at: u32, bytes: u32, to: u32): void {
-  startCommands(at, bytes, to);
+  command.startCommands(at, bytes, to);
   state.deleted = 0;
   expiryWork();
 }
@@ -61,20 +57,20 @@ export function operateStart(at: u32, bytes: u32, to: u32): void {
 /** Does about `budget` units of work. An operation costs one unit, plus one for each KiB of its data. */
 export function operateSome(budget: i32): u32 {
   let left = budget;
-  while (place() != commandState.end) {
+  while (command.place() != command.commandState.end) {
     if (left <= 0) return OVER_BUDGET;
-    const before = place();
-    if (standsAlone(before)) {
-      if (!beginCommand()) return OUTPUT_FULL;
+    const before = command.place();
+    if (window.standsAlone(before)) {
+      if (!command.beginCommand()) return OUTPUT_FULL;
       if (<u32>asOperation(before).code == Op.COMMIT) left = commitSome(before, left);
       else {
         sessionOperation(before);
-        left -= SESSION_UNITS + <i32>((place() - before) >> 10);
+        left -= SESSION_UNITS + <i32>((command.place() - before) >> 10);
       }
     } else {
-      const operations = fillWindow(before, commandState.end);
-      const done = onlyDeletes(operations) ? deleteWindow(operations) : workWindow(operations);
-      left -= done + <i32>((place() - before) >> 10);
+      const operations = window.fillWindow(before, command.commandState.end);
+      const done = window.onlyDeletes(operations) ? deleteWindow(operations) : workWindow(operations);
+      left -= done + <i32>((command.place() - before) >> 10);
       if (done < <i32>operations) return OUTPUT_FULL;
     }
     left -= DEADLINE_UNITS * <i32>expiryWork();
@@ -84,36 +80,36 @@ export function operateSome(budget: i32): u32 {
 
 /** Applies the operations of the window until the slice has enough outcomes. Returns the number applied. */
 function workWindow(operations: u32): i32 {
-  const sets = allocWindow(operations);
-  touchWindow(operations);
-  if (isRun() && sets < operations) touchValues(SCRATCH_BASE, SCRATCH_BASE + operations * WINDOW_ENTRY);
+  const sets = window.allocWindow(operations);
+  window.touchWindow(operations);
+  if (command.isRun() && sets < operations) touchValues(SCRATCH_BASE, SCRATCH_BASE + operations * window.WINDOW_ENTRY);
   for (let i: u32 = 0; i < operations; i++) {
-    const entry = windowEntry(i);
-    if (!inline.always(beginCommand())) {
-      dropBlocks(i, operations);
+    const entry = window.windowEntry(i);
+    if (!inline.always(command.beginCommand())) {
+      window.dropBlocks(i, operations);
       return <i32>i;
     }
     const at = entry.operation;
     growSome();
-    const slot = windowSlot(entry, at + HEAD, asOperation(at).keyLength);
+    const slot = window.windowSlot(entry, at + HEAD, asOperation(at).keyLength);
     operation(at, entry.hash, slot, entry.block);
-    commandState.place = at + operationBytes(at);
+    command.commandState.place = at + operationBytes(at);
   }
   return <i32>operations;
 }
 
 /** The same for a window of DELs, which need no new records and less of the old ones. */
 function deleteWindow(operations: u32): i32 {
-  touchKeys(SCRATCH_BASE, SCRATCH_BASE + operations * WINDOW_ENTRY);
+  touchKeys(SCRATCH_BASE, SCRATCH_BASE + operations * window.WINDOW_ENTRY);
   for (let i: u32 = 0; i < operations; i++) {
-    if (!inline.always(beginCommand())) return <i32>i;
-    const entry = windowEntry(i);
+    if (!inline.always(command.beginCommand())) return <i32>i;
+    const entry = window.windowEntry(i);
     const at = entry.operation;
     growSome();
     const hash = entry.hash;
-    const slot = windowSlot(entry, at + HEAD, asOperation(at).keyLength);
+    const slot = window.windowSlot(entry, at + HEAD, asOperation(at).keyLength);
     inline.always(deleteKey(at, hash, slot));
-    commandState.place = at + operationBytes(at);
+    command.commandState.place = at + operationBytes(at);
   }
   return <i32>operations;
 }
@@ -126,7 +122,7 @@ function operation(at: u32, hash: u64, slot: u32, block: RecordHeader): void {
     const condition = <u32>asOperation(at).flags & (OpFlag.NX | OpFlag.XX);
     if (condition != 0 && (condition == OpFlag.NX) == (!!liveIn(slot))) {
       freeBlank(block, mayExpire(at));
-      endNil();
+      command.endNil();
     } else setKey(at, hash, slot, block);
     return;
   }
@@ -142,9 +138,9 @@ function operation(at: u32, hash: u64, slot: u32, block: RecordHeader): void {
 // @ts-ignore: decorator
 @inline
 function getKey(record: RecordHeader): void {
-  if (!record) endNil();
-  else if (record.type != 0) endError(Err.WRONG_TYPE);
-  else endValue(record.value, record.valueLength);
+  if (!record) command.endNil();
+  else if (record.type != 0) command.endError(Err.WRONG_TYPE);
+  else command.endValue(record.value, record.valueLength);
 }
 
 // @ts-ignore: decorator
@@ -155,10 +151,10 @@ function setKey(at: u32, hash: u64, slot: u32, block: RecordHeader): void {
   // The record that it replaces matters only near the limit.
   if (!fits(0, size) && !fits(freedBy(recordIn(slot)), size)) {
     freeBlank(block, mayExpire(at));
-    return endError(Err.OUT_OF_MEMORY);
+    return command.endError(Err.OUT_OF_MEMORY);
   }
   inline.always(writeOperation(at, hash, slot, block, 0, nextRevision()));
-  inline.always(endDone());
+  inline.always(command.endDone());
 }
 
 function deleteKey(at: u32, hash: u64, slot: u32): void {
@@ -171,7 +167,7 @@ function deleteKey(at: u32, hash: u64, slot: u32): void {
   }
   const more = (<u32>asOperation(at).flags & OpFlag.MORE) != 0;
   state.deleted = more ? deleted + live : 0;
-  if (!more) inline.always(endInteger(deleted + live));
+  if (!more) inline.always(command.endInteger(deleted + live));
 }
 
 /**
@@ -190,35 +186,35 @@ function writeValue(at: u32, hash: u64, slot: u32, value: u32, valueLen: u32): b
  * one sees a conflict.
  */
 function persist(hash: u64, slot: u32): void {
-  if (deadlineIn(slot) == 0) return endInteger(0);
+  if (deadlineIn(slot) == 0) return command.endInteger(0);
   const record = liveIn(slot);
   const kind = kindOf(record.keyWord);
   putValue(hash, slot, record.key, record.keyLength, record.value, record.valueLength, kind, nextRevision(), 0);
-  endInteger(1);
+  command.endInteger(1);
 }
 
 /** STEP: one that is a command of its own. `list.ts` carries out those of a COMMIT. */
 function step(at: u32, hash: u64, slot: u32): void {
   if (valueEffect(at) == Effect.WIPE) {
     if (anyToWipe()) wipe(nextRevision());
-    return endDone();
+    return command.endDone();
   }
   const record = liveIn(slot);
-  if (isWrongType(at, record)) return endError(Err.WRONG_TYPE);
+  if (isWrongType(at, record)) return command.endError(Err.WRONG_TYPE);
   const holds = stepHolds(at, record);
   stepCommand();
-  if (!carryOutcome(at, record)) return endError(Err.VALUES_CARRIED);
+  if (!carryOutcome(at, record)) return command.endError(Err.VALUES_CARRIED);
   const change = holds ? decideStep(at, record) : UNCHANGED;
   if ((change & FAILED) != 0) {
     const error = change & ~FAILED;
     if (error != Err.VALUES_CARRIED) acceptCarried();
-    return endError(error);
+    return command.endError(error);
   }
   if (change == WRITTEN) {
     const keyLen = asOperation(at).keyLength;
     const freed = freedByStep(at, change, recordIn(slot));
     if (!fitsReserve(freed, logicalSize(keyLen + stepState.length), quartersFor(at)))
-      return endError(Err.OUT_OF_MEMORY);
+      return command.endError(Err.OUT_OF_MEMORY);
     const block = newStepRecord(at, record);
     finishRecord(block, block.key, keyLen, stepState.length, newKind(at, record), nextRevision(), stepState.deadline);
     putRecord(hash, slot, block);
@@ -229,33 +225,33 @@ function step(at: u32, hash: u64, slot: u32): void {
 }
 
 function endStep(kind: u32, payload: i64): void {
-  if (kind == DONE) endDone();
-  else if (kind == INTEGER) endInteger(payload);
-  else if (kind == BYTES) endBytes(asRecord(<u32>payload).value, asRecord(<u32>payload).valueLength);
-  else endNil();
+  if (kind == DONE) command.endDone();
+  else if (kind == INTEGER) command.endInteger(payload);
+  else if (kind == BYTES) command.endBytes(asRecord(<u32>payload).value, asRecord(<u32>payload).valueLength);
+  else command.endNil();
 }
 
 function compareAndSet(at: u32, hash: u64, slot: u32): void {
   const record = liveIn(slot);
-  if (isCollection(record)) return endError(Err.WRONG_TYPE);
+  if (isCollection(record)) return command.endError(Err.WRONG_TYPE);
   const value = at + HEAD + asOperation(at).keyLength;
   const expected = load<u32>(value);
-  if (!record || record.valueLength != expected || !equal(record.value, value + 4, expected)) return endNil();
+  if (!record || record.valueLength != expected || !equal(record.value, value + 4, expected)) return command.endNil();
   const fresh = value + 4 + expected;
   if (!writeValue(at, hash, slot, fresh, value + asOperation(at).valueLength - fresh))
-    return endError(Err.OUT_OF_MEMORY);
-  endDone();
+    return command.endError(Err.OUT_OF_MEMORY);
+  command.endDone();
 }
 
 function increment(at: u32, hash: u64, slot: u32): void {
   const record = liveIn(slot);
-  if (isCollection(record)) return endError(Err.WRONG_TYPE);
-  if (record && !isInteger(record.value, record.valueLength)) return endError(Err.NOT_INTEGER);
+  if (isCollection(record)) return command.endError(Err.WRONG_TYPE);
+  if (record && !isInteger(record.value, record.valueLength)) return command.endError(Err.NOT_INTEGER);
   const old = !record ? 0 : parseInteger(record.value, record.valueLength);
   const by = load<i64>(at + HEAD + asOperation(at).keyLength);
   const sum = old + by;
-  if (((old ^ sum) & (by ^ sum)) < 0) return endError(Err.OVERFLOW);
+  if (((old ^ sum) & (by ^ sum)) < 0) return command.endError(Err.OVERFLOW);
   const n = formatInteger(sum, OPERATE_STATE + OS_INTEGER);
-  if (!writeValue(at, hash, slot, OPERATE_STATE + OS_INTEGER, n)) return endError(Err.OUT_OF_MEMORY);
-  endInteger(sum);
+  if (!writeValue(at, hash, slot, OPERATE_STATE + OS_INTEGER, n)) return command.endError(Err.OUT_OF_MEMORY);
+  command.endInteger(sum);
 }

@@ -20,10 +20,7 @@
  * Invariant: the session's record is checked against the reserve before the command begins, with space for the
  * longest possible answer. Until the answer is recorded, `fits` counts that space as used.
  */
-import {
-  expectAnswer, findAnswer, findSession, headBytes, keptBytes, lowestOf, newSessionRecord, ownerOf, putHead, putSession,
-  removeSession, SESSION_KEY_BYTES, valueOf,
-} from './answers';
+import * as answers from './answers';
 import {
   commandState, endDone, endError, endInteger, endRefused, endRepeated, offerSession, setSequenced,
 } from './command';
@@ -51,21 +48,21 @@ export function sessionOperation(at: u32): void {
 /** Ends a session, unless it has ended already. No later one has its number, because that is a revision. */
 function closeSession(number: u64): void {
   growSome();
-  const slot = findSession(number);
-  if (liveIn(slot)) removeSession(slot);
+  const slot = answers.findSession(number);
+  if (liveIn(slot)) answers.removeSession(slot);
   endDone();
 }
 
 /** Creates a session. Its number is the revision of its record. */
 function createSession(owner: u64): void {
-  const bytes = headBytes(owner);
-  if (!fitsReserve(0, logicalSize(SESSION_KEY_BYTES + bytes), FOR_SESSIONS)) return endError(Err.OUT_OF_MEMORY);
+  const bytes = answers.headBytes(owner);
+  if (!fitsReserve(0, logicalSize(answers.SESSION_KEY_BYTES + bytes), FOR_SESSIONS)) return endError(Err.OUT_OF_MEMORY);
   const number = nextRevision();
   growSome();
-  const slot = findSession(number);
-  const block = newSessionRecord(bytes);
-  putHead(valueOf(block), 1, owner);
-  putSession(block, slot, bytes, number);
+  const slot = answers.findSession(number);
+  const block = answers.newSessionRecord(bytes);
+  answers.putHead(answers.valueOf(block), 1, owner);
+  answers.putSession(block, slot, bytes, number);
   offerSession(number, owner);
   endInteger(<i64>number);
 }
@@ -73,14 +70,14 @@ function createSession(owner: u64): void {
 /** Continues a session on this connection, and renews its deadline. */
 function continueSession(number: u64): void {
   growSome();
-  const slot = findSession(number);
+  const slot = answers.findSession(number);
   const record = liveIn(slot);
   if (!record) return endRefused(Err.SESSION_UNKNOWN, number);
   const bytes = record.valueLength;
-  const owner = ownerOf(record.value);
-  const block = newSessionRecord(bytes);
-  copy(valueOf(block), record.value, bytes);
-  putSession(block, slot, bytes, nextRevision());
+  const owner = answers.ownerOf(record.value);
+  const block = answers.newSessionRecord(bytes);
+  copy(answers.valueOf(block), record.value, bytes);
+  answers.putSession(block, slot, bytes, nextRevision());
   offerSession(number, owner);
   endDone();
 }
@@ -91,27 +88,27 @@ function beginSequenced(at: u32): void {
   const own = load<u64>(at, HEAD + 8);
   const command = at + operationBytes(at);
   growSome();
-  const record = liveIn(findSession(number));
+  const record = liveIn(answers.findSession(number));
   if (!record) return skipCommand(command, Err.SESSION_UNKNOWN, number);
   const value = record.value;
-  const lowest = max(lowestOf(value), load<u64>(at, HEAD + 16));
+  const lowest = max(answers.lowestOf(value), load<u64>(at, HEAD + 16));
   if (own < lowest) return skipCommand(command, Err.SESSION_ANSWERED, own);
   if (own - lowest >= <u64>SESSION_WINDOW) return skipCommand(command, Err.SESSION_WINDOW, own);
   const end = value + record.valueLength;
-  const answer = findAnswer(value, end, own);
+  const answer = answers.findAnswer(value, end, own);
   if (answer != 0) {
     commandState.place = afterCommand(command);
     return endRepeated(answer);
   }
-  if (<u32>asOperation(at).flags == OpFlag.ORDERED && own != lowest && findAnswer(value, end, own - 1) == 0) {
+  if (<u32>asOperation(at).flags == OpFlag.ORDERED && own != lowest && answers.findAnswer(value, end, own - 1) == 0) {
     return skipCommand(command, Err.SESSION_ORDER, own);
   }
   const before = sizeOf(record);
-  const bytes = keptBytes(value, end, lowest) + maxAnswer(asOperation(command).code);
-  const after = <u64>logicalSize(SESSION_KEY_BYTES + bytes);
+  const bytes = answers.keptBytes(value, end, lowest) + maxAnswer(asOperation(command).code);
+  const after = <u64>logicalSize(answers.SESSION_KEY_BYTES + bytes);
   const judged = mayBeRefused(command);
   if (judged && !fitsReserve(before, after, FOR_SESSIONS)) return skipCommand(command, Err.OUT_OF_MEMORY, 0);
-  expectAnswer(number, own, lowest);
+  answers.expectAnswer(number, own, lowest);
   setSequenced(judged && after > before ? after - before : 0);
   commandState.place = at + operationBytes(at);
 }

@@ -105,8 +105,8 @@ function codesFit(at: u32): bool {
   if (valueEffect(at) > Effect.STAMP || deadlineEffect(at) > DeadlineEffect.FIRST_LIFETIME) return false;
   const timed = deadlineEffect(at) >= DeadlineEffect.LIFETIME;
   if (timed != ((flags & OpFlag.TTL) != 0)) return false;
-  if (deadlineCondition(at) >= DeadlineCondition.LATER && (!timed || deadlineEffect(at) == DeadlineEffect.FIRST_LIFETIME))
-    return false;
+  if (deadlineCondition(at) >= DeadlineCondition.LATER &&
+    (!timed || deadlineEffect(at) == DeadlineEffect.FIRST_LIFETIME)) return false;
   if (valueEffect(at) == Effect.DELETE && deadlineEffect(at) != DeadlineEffect.KEEP) return false;
   return outcomeOf(at) != Outcome.INTEGER || valueEffect(at) == Effect.ADD;
 }

@@ -11,9 +11,7 @@ import { respText, respTextLength } from '../resp/texts';
 import { isFor, scan } from './scan';
 import { Watcher } from './watcher';
 import { F_SCRATCH, OWN } from '../../layout';
-import {
-  Change, CHANGE_DELETE, CHANGE_EXPIRE, CHANGE_HEAD_BASE, CHANGE_SET, CHANGE_TOUCH, nextChange,
-} from '../../table/ring';
+import * as ring from '../../table/ring';
 
 const COMMA: u32 = ascii(',');
 const PERCENT: u32 = ascii('%');
@@ -25,7 +23,7 @@ export function putChanges(c: Connection, w: Watcher): bool {
   const isThree = (c.flags & Flag.RESP3) != 0;
   if (isResp) beginResp(isThree);
   else beginLine();
-  for (let change = scan.first, i: u32 = 0; i < scan.count; change = nextChange(change)) {
+  for (let change = scan.first, i: u32 = 0; i < scan.count; change = ring.nextChange(change)) {
     if (!isFor(w, change)) continue;
     if (isResp) putRespChange(change, isThree);
     else putLineChange(change, i);
@@ -40,16 +38,16 @@ export function putChanges(c: Connection, w: Watcher): bool {
 }
 
 /** The reply of TYPE for the collection that has changed, whose text is a mark and the name; 0: it is no collection. */
-function typeMessage(change: Change): u32 {
-  return change.type > CHANGE_HEAD_BASE ? RespMsg.TYPE_STRING + change.type - CHANGE_HEAD_BASE : 0;
+function typeMessage(change: ring.Change): u32 {
+  return change.type > ring.CHANGE_HEAD_BASE ? RespMsg.TYPE_STRING + change.type - ring.CHANGE_HEAD_BASE : 0;
 }
 
 function nameOf(type: u32): u64 {
-  if (type > CHANGE_HEAD_BASE) return ascii('modify');
-  if (type == CHANGE_SET) return ascii('set');
-  if (type == CHANGE_DELETE) return ascii('delete');
-  if (type == CHANGE_EXPIRE) return ascii('expire');
-  return type == CHANGE_TOUCH ? ascii('touch') : ascii('flush');
+  if (type > ring.CHANGE_HEAD_BASE) return ascii('modify');
+  if (type == ring.CHANGE_SET) return ascii('set');
+  if (type == ring.CHANGE_DELETE) return ascii('delete');
+  if (type == ring.CHANGE_EXPIRE) return ascii('expire');
+  return type == ring.CHANGE_TOUCH ? ascii('touch') : ascii('flush');
 }
 
 /** The length of a text of up to 8 characters. */
@@ -80,7 +78,7 @@ function beginLine(): void {
   put(ascii('['));
 }
 
-function putLineChange(change: Change, i: u32): void {
+function putLineChange(change: ring.Change, i: u32): void {
   if (i != 0) putByte(COMMA);
   put(ascii('["'));
   put(nameOf(change.type));
@@ -88,7 +86,7 @@ function putLineChange(change: Change, i: u32): void {
   putJsonString(change.key, change.keyLength);
   putByte(COMMA);
   const message = typeMessage(change);
-  if (change.type == CHANGE_SET) putJsonString(change.key + change.keyLength, change.valueLength);
+  if (change.type == ring.CHANGE_SET) putJsonString(change.key + change.keyLength, change.valueLength);
   else if (message != 0) putJsonString(respText(message) + 1, respTextLength(message) - 1);
   else put(ascii('null'));
   putByte(COMMA);
@@ -125,12 +123,12 @@ function beginResp(isThree: bool): void {
   putHead(STAR, scan.count);
 }
 
-function putRespChange(change: Change, isThree: bool): void {
+function putRespChange(change: ring.Change, isThree: bool): void {
   putHead(STAR, 4);
   putRespName(nameOf(change.type));
   putBulk(change.key, change.keyLength);
   const message = typeMessage(change);
-  if (change.type == CHANGE_SET) putBulk(change.key + change.keyLength, change.valueLength);
+  if (change.type == ring.CHANGE_SET) putBulk(change.key + change.keyLength, change.valueLength);
   else if (message != 0) putBulk(respText(message) + 1, respTextLength(message) - 1);
   else putNull(isThree);
   putHead(COLON, change.revision);

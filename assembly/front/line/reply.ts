@@ -9,26 +9,7 @@ import { putByte, putInteger, putText, replyOver, replyRestart, reserve, wrote }
 import { tallied } from '../tally';
 import { messageLength, messageText } from '../text';
 import { Err } from '../../apply/errors';
-import {
-  BYTES,
-  BYTES_AT,
-  DONE,
-  ERROR,
-  ERROR_NUMBER,
-  ERROR_WORD,
-  INTEGER,
-  LINE,
-  LIST,
-  MET,
-  NIL,
-  outcomeError,
-  outcomeKind,
-  REVISION,
-  SHOWN,
-  TEXT_AT,
-  UNMET,
-  VALUES,
-} from '../../apply/outcomes';
+import * as outcomes from '../../apply/outcomes';
 import { pad4 } from '../../memory/memory';
 
 const NEWLINE: u32 = 10;
@@ -58,43 +39,43 @@ function lineEnd(): void {
 }
 
 function lineText(at: usize): usize {
-  switch (outcomeKind(at)) {
-    case DONE:
+  switch (outcomes.outcomeKind(at)) {
+    case outcomes.DONE:
       inline.always(putMessage(Msg.OK));
       return at + 4;
-    case BYTES_AT:
+    case outcomes.BYTES_AT:
       inline.always(putJsonString(load<u32>(at, 8), load<u32>(at, 4)));
       return at + 12;
-    case NIL:
+    case outcomes.NIL:
       putMessage(Msg.NIL);
       return at + 4;
-    case INTEGER:
+    case outcomes.INTEGER:
       putIntegerReply(load<i64>(at, 4));
       return at + 12;
-    case ERROR:
-      putMessage(tallied(outcomeError(at)));
+    case outcomes.ERROR:
+      putMessage(tallied(outcomes.outcomeError(at)));
       return at + 4;
-    case ERROR_WORD:
-      putWordMessage(tallied(outcomeError(at)), at + 8, load<u32>(at, 4));
-      return at + 8 + pad4(min(load<u32>(at, 4), SHOWN));
-    case ERROR_NUMBER:
-      putNumberMessage(tallied(outcomeError(at)), load<u64>(at, 4));
+    case outcomes.ERROR_WORD:
+      putWordMessage(tallied(outcomes.outcomeError(at)), at + 8, load<u32>(at, 4));
+      return at + 8 + pad4(min(load<u32>(at, 4), outcomes.SHOWN));
+    case outcomes.ERROR_NUMBER:
+      putNumberMessage(tallied(outcomes.outcomeError(at)), load<u64>(at, 4));
       return at + 12;
-    case REVISION:
+    case outcomes.REVISION:
       return putAtRevision(at);
-    case MET:
+    case outcomes.MET:
       putNumberMessage(Msg.ATOMIC_WRITTEN, load<u64>(at, 4));
       putNumberMessage(Msg.ATOMIC_DELETED, load<u32>(at, 12));
       return at + 16;
-    case UNMET:
+    case outcomes.UNMET:
       putNumberMessage(Msg.ATOMIC_FAILED, load<u64>(at, 4));
       return at + 12;
-    case LIST:
+    case outcomes.LIST:
       return putList(at);
-    case LINE:
+    case outcomes.LINE:
       putText(<u32>at + 8, load<u32>(at, 4));
       return at + 8 + pad4(load<u32>(at, 4));
-    case TEXT_AT:
+    case outcomes.TEXT_AT:
       // The usage of a command has no number of its own, and counts with another error of syntax. Help is a list.
       if (load<u8>(load<u32>(at, 8)) != OPEN_LIST) tallied(Err.UNKNOWN_COMMAND);
       putText(load<u32>(at, 8), load<u32>(at, 4));
@@ -108,17 +89,17 @@ function lineText(at: usize): usize {
 
 /** Writes a value or a list of values as JSON. Returns the address after the outcome. */
 function putJson(at: usize): usize {
-  switch (outcomeKind(at)) {
-    case BYTES:
+  switch (outcomes.outcomeKind(at)) {
+    case outcomes.BYTES:
       putJsonString(at + 8, load<u32>(at, 4));
       return at + 8 + pad4(load<u32>(at, 4));
-    case BYTES_AT:
+    case outcomes.BYTES_AT:
       putJsonString(load<u32>(at, 8), load<u32>(at, 4));
       return at + 12;
-    case INTEGER:
+    case outcomes.INTEGER:
       putInteger(load<i64>(at, 4));
       return at + 12;
-    case VALUES:
+    case outcomes.VALUES:
       return putValues(at);
     default:
       store<u32>(reserve(4), NULL);
@@ -190,7 +171,8 @@ export function entriesEnd(): void {
 
 /** The reply to GET STALE or ENTRY: an object with the revision, and the value or the entries. */
 function putAtRevision(at: usize): usize {
-  putNumberMessage(outcomeKind(at + 12) == VALUES ? Msg.PAGE_ENTRIES : Msg.STALE_REPLY, load<u64>(at, 4));
+  putNumberMessage(outcomes.outcomeKind(at + 12) == outcomes.VALUES ? Msg.PAGE_ENTRIES : Msg.STALE_REPLY,
+    load<u64>(at, 4));
   const next = putJson(at + 12);
   putByte(CLOSE_OBJECT);
   return next;
@@ -223,8 +205,8 @@ function putWordMessage(id: u32, word: usize, length: u32): void {
   const whole = messageLength(id);
   const before = beforeMark(text, whole, 1);
   putText(text, before);
-  putJsonString(word, min(length, SHOWN));
-  if (length > SHOWN) {
+  putJsonString(word, min(length, outcomes.SHOWN));
+  if (length > outcomes.SHOWN) {
     const at = reserve(4);
     store<u32>(at - 1, CUT);
     wrote(at + 3);

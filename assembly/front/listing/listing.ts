@@ -17,21 +17,8 @@ import { draftBeginFor, draftDrop, draftStart, outputAt, putText } from '../outp
 import { orderWrites } from '../txn/own';
 import { txnUsed } from '../txn/txn';
 import {
-  boundDigest,
-  COUNTS,
-  findNext,
-  GOES_ON,
-  IN_TRANSACTION,
-  Listing,
-  NO_SPACE,
-  noteWalk,
-  PAGE,
-  STOPPED,
-  Walk,
-  walkBegin,
-  walkDrop,
-  walkKeys,
-  WITH_VALUES,
+  boundDigest, COUNTS, findNext, GOES_ON, IN_TRANSACTION, Listing, NO_SPACE, noteWalk, PAGE, STOPPED, Walk, walkBegin,
+  walkDrop, walkKeys, WITH_VALUES,
 } from './walks';
 import { Err } from '../../apply/errors';
 import { putBytesAt, putError, putInteger, putNil } from '../../apply/outcomes';

@@ -20,9 +20,7 @@ import { front } from '../front';
 import { heapFree } from '../heap';
 import { Err } from '../../apply/errors';
 import { listReserve, listAdvance } from '../lists';
-import {
-  BEGIN, CHANGES, KEYS, LIST_HEADER, listEnd, requestBytes, requestKind, requestSlot,
-} from '../../apply/requests';
+import * as requests from '../../apply/requests';
 import { mayHold, releaseUnused } from '../txn/holding';
 import { listingSlice, walkLeave } from '../listing/listing';
 import { outputBytes, sliceBegin, sliceFull } from '../output';
@@ -52,8 +50,8 @@ export const QUOTA_BYTES: u32 = 64 << 10;
 
 /** Appends a copy of a read to the deferred reads of its connection. */
 export function deferRead(request: usize): void {
-  const c = conn(requestSlot(request));
-  const bytes = requestBytes(request);
+  const c = conn(requests.requestSlot(request));
+  const bytes = requests.requestBytes(request);
   if ((c.flags & Flag.DEFERRED) != 0) packDeferred(c);
   const at = listReserve(c.deferredHolder, bytes);
   if (at == 0) {
@@ -64,7 +62,7 @@ export function deferRead(request: usize): void {
   listAdvance(c.deferredHolder, bytes);
   if ((c.flags & Flag.DEFERRED) != 0) return;
   c.flags |= Flag.DEFERRED;
-  c.deferredAt = LIST_HEADER;
+  c.deferredAt = requests.LIST_HEADER;
   front.deferred++;
   joinQueue(c);
 }
@@ -76,11 +74,11 @@ export function deferRead(request: usize): void {
 function packDeferred(c: Connection): void {
   const list: usize = c.deferred;
   const at = c.deferredAt;
-  const left = <u32>(listEnd(list) - list) - at;
-  if (at - LIST_HEADER <= left) return;
-  memory.copy(list + LIST_HEADER, list + at, left);
-  store<u32>(list, LIST_HEADER + left, 4);
-  c.deferredAt = LIST_HEADER;
+  const left = <u32>(requests.listEnd(list) - list) - at;
+  if (at - requests.LIST_HEADER <= left) return;
+  memory.copy(list + requests.LIST_HEADER, list + at, left);
+  store<u32>(list, requests.LIST_HEADER + left, 4);
+  c.deferredAt = requests.LIST_HEADER;
 }
 
 /** Adds the connection to the end of the queue, unless it is paused or already there. */
@@ -132,8 +130,8 @@ function resumeSome(): u32 {
 /** Whether the next read of a connection holds a revision from now on. */
 function needsRevision(c: Connection): bool {
   const request = c.deferred + c.deferredAt;
-  const kind = requestKind(request);
-  return kind == BEGIN || (kind == KEYS && holdsSoon(changetype<Listing>(request)));
+  const kind = requests.requestKind(request);
+  return kind == requests.BEGIN || (kind == requests.KEYS && holdsSoon(changetype<Listing>(request)));
 }
 
 /** Answers reads of one connection until its quota is used. Returns the approximate number of keys looked up. */
@@ -145,18 +143,18 @@ function answerDeferred(c: Connection): i32 {
   while (lookups < DEFERRED_LOOKUPS && outputBytes() - before < QUOTA_BYTES) {
     const list: usize = c.deferred;
     const request = list + c.deferredAt;
-    const next = request + requestBytes(request);
-    lookups += 1 + (requestBytes(request) >> 4);
-    const kind = requestKind(request);
-    if (kind != KEYS && kind != CHANGES) answerRead(request, u32.MAX_VALUE);
+    const next = request + requests.requestBytes(request);
+    lookups += 1 + (requests.requestBytes(request) >> 4);
+    const kind = requests.requestKind(request);
+    if (kind != requests.KEYS && kind != requests.CHANGES) answerRead(request, u32.MAX_VALUE);
     else {
       front.examined = 0;
-      const isDone = kind == KEYS ? listingSlice(changetype<Listing>(request)) : pollSlice(request);
+      const isDone = kind == requests.KEYS ? listingSlice(changetype<Listing>(request)) : pollSlice(request);
       lookups += front.examined * LOOKUPS_EACH;
       if (!isDone) break;
     }
     c.deferredAt = <u32>(next - list);
-    if (next < listEnd(list)) continue;
+    if (next < requests.listEnd(list)) continue;
     heapFree(<u32>detach(c));
     return <i32>(watched + lookups);
   }
@@ -169,8 +167,9 @@ function failDeferred(c: Connection, error: u32): void {
   if ((c.flags & Flag.DEFERRED) == 0) return;
   const at = c.deferredAt;
   const list = detach(c);
-  const end = listEnd(list);
-  for (let request = list + at; request < end; request += requestBytes(request)) refuseRead(request, error, true);
+  const end = requests.listEnd(list);
+  for (let request = list + at; request < end; request += requests.requestBytes(request))
+    refuseRead(request, error, true);
   heapFree(<u32>list);
 }
 
@@ -184,8 +183,8 @@ export function dropDeferred(c: Connection): void {
   if ((c.flags & Flag.DEFERRED) == 0) return;
   const at = c.deferredAt;
   const list = detach(c);
-  const end = listEnd(list);
-  for (let request = list + at; request < end; request += requestBytes(request)) connAnswered(c);
+  const end = requests.listEnd(list);
+  for (let request = list + at; request < end; request += requests.requestBytes(request)) connAnswered(c);
   heapFree(<u32>list);
 }
 

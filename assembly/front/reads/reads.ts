@@ -15,22 +15,7 @@ import { answerRead, refuseRead } from './published';
 import { noticeArrivals } from '../redis/watch';
 import { putError } from '../../apply/outcomes';
 import { listBytes } from '../lists';
-import {
-  ANSWERED,
-  ENTRY,
-  EXISTS,
-  EXPIRES,
-  GET,
-  LIST_HEADER,
-  listEnd,
-  MGET,
-  MAX_REQUESTS,
-  PTTL,
-  requestBytes,
-  requestKind,
-  requestSlot,
-  TTL,
-} from '../../apply/requests';
+import * as requests from '../../apply/requests';
 import { heapFree } from '../heap';
 import { pad4 } from '../../memory/memory';
 import { hashKey } from '../../table/hash';
@@ -47,9 +32,9 @@ export function sealReads(): bool {
   const list = front.gathering;
   if (list == 0 || front.flight != 0) return false;
   // Connections wait for free space only when the batch is full.
-  if (listBytes(front.gatheringHolder) >= MAX_REQUESTS) connWakeWaiting();
+  if (listBytes(front.gatheringHolder) >= requests.MAX_REQUESTS) connWakeWaiting();
   front.flight = list;
-  front.flightAt = list + LIST_HEADER;
+  front.flightAt = list + requests.LIST_HEADER;
   front.flightTime = front.gatheringTime;
   front.flightBegins = front.gatheringBegins;
   front.gathering = 0;
@@ -71,7 +56,7 @@ export function evalReads(): u32 {
   const begins = front.flightBegins;
   if (begins != 0 && !mayHold(begins)) return ASK;
   sliceBegin();
-  const end = listEnd(list);
+  const end = requests.listEnd(list);
   let lookups: u32 = 0;
   while (front.flightAt < <u32>end) {
     const from: usize = front.flightAt;
@@ -95,10 +80,12 @@ function touchGroup(from: usize, end: usize): usize {
   let lookup = first;
   let request = from;
   for (let i: u32 = 0; i < GROUP && request < end; i++) {
-    const kind = requestKind(request);
-    if (kind == GET || kind == TTL || kind == PTTL || kind == EXPIRES) lookup = addLookup(lookup, request + 4);
-    else if (kind == MGET || kind == EXISTS || kind == ENTRY) lookup = addLookups(lookup, request);
-    request += requestBytes(request);
+    const kind = requests.requestKind(request);
+    if (kind == requests.GET || kind == requests.TTL || kind == requests.PTTL || kind == requests.EXPIRES)
+      lookup = addLookup(lookup, request + 4);
+    else if (kind == requests.MGET || kind == requests.EXISTS || kind == requests.ENTRY)
+      lookup = addLookups(lookup, request);
+    request += requests.requestBytes(request);
   }
   touchRecords(first, lookup);
   touchValues(first, lookup);
@@ -127,9 +114,9 @@ function answerGroup(from: usize, to: usize): u32 {
   let lookups: u32 = 0;
   let watcher: Connection | null = null;
   for (let request = from; request < to && !sliceFull(); ) {
-    const bytes = requestBytes(request);
+    const bytes = requests.requestBytes(request);
     lookups += 1 + (bytes >> 4);
-    const c = conn(requestSlot(request));
+    const c = conn(requests.requestSlot(request));
     const flags = c.flags;
     // Once is enough for the reads of a pipeline: nothing is published between them.
     if ((flags & Flag.WATCHING) != 0 && c != watcher) {
@@ -148,19 +135,19 @@ function answerGroup(from: usize, to: usize): u32 {
 export function failReads(error: u32): void {
   const list: usize = front.flight;
   if (list == 0) return;
-  const end = listEnd(list);
-  for (let read: usize = front.flightAt; read < end; read += requestBytes(read)) failRead(read, error);
+  const end = requests.listEnd(list);
+  for (let read: usize = front.flightAt; read < end; read += requests.requestBytes(read)) failRead(read, error);
   endFlight(list);
 }
 
 /** Answers a read with an error, after the connection's deferred reads. */
 function failRead(request: usize, error: u32): void {
-  const slot = requestSlot(request);
+  const slot = requests.requestSlot(request);
   if ((conn(slot).flags & Flag.DEFERRED) == 0) return refuseRead(request, error, false);
-  if (requestKind(request) == ANSWERED) return deferRead(request);
+  if (requests.requestKind(request) == requests.ANSWERED) return deferRead(request);
   putError(ownOutcome(), 0, error);
   const bytes = localReplyBytes();
-  store<u32>(OWN, slot | (ANSWERED << 16), F_SCRATCH);
+  store<u32>(OWN, slot | (requests.ANSWERED << 16), F_SCRATCH);
   store<u32>(OWN, bytes, F_SCRATCH + 4);
   memory.copy(OWN + F_SCRATCH + 8, OWN + F_LOCAL_REPLY_BYTES, bytes);
   deferRead(OWN + F_SCRATCH);

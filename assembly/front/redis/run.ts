@@ -23,45 +23,12 @@ import { FIRST_PLACE, refusalOf, refuseFor } from '../permissions';
 import { noteCommand, tallied } from '../tally';
 import { refuseLate } from '../input/admission';
 import { word, wordCount } from '../input/words';
-import {
-  dateCommand,
-  expireCommand,
-  flushCommand,
-  keysCommand,
-  persistCommand,
-  timeCommand,
-  typeCommand,
-} from './keys';
+import * as keys from './keys';
 import { queueHosted } from './hosted';
-import {
-  beginQueueing,
-  discardCommand,
-  endMulti,
-  endQueueing,
-  execCommand,
-  multiCommand,
-  unwatchCommand,
-  watchCommand,
-} from './multi';
+import * as multi from './multi';
 import { arityFits, placeOf, redisCommand, shortWord } from './names';
 import { clearTransform } from './transforms';
-import {
-  addCommand,
-  appendCommand,
-  delexCommand,
-  getCommand,
-  getexCommand,
-  mgetCommand,
-  msetCommand,
-  rangeCommand,
-  replaceCommand,
-  replyWord,
-  setCommand,
-  setexCommand,
-  setnxCommand,
-  setrangeCommand,
-  strlenCommand,
-} from './strings';
+import * as strings from './strings';
 import { Err } from '../../apply/errors';
 import { failWatch } from './watch';
 import { Word } from '../input/word';
@@ -90,8 +57,8 @@ export function runRequest(c: Connection): u32 {
   if (code == 0 || code == RespCmd.DBSIZE || code == RespCmd.TYPE) return queueHosted(c, command.hasSubcommands);
   const steps = listBytes(c.queuedHolder);
   const transforms = listBytes(c.queuedTransformsHolder);
-  beginQueueing();
-  return endQueueing(c, dispatch(c, code), steps, transforms);
+  multi.beginQueueing();
+  return multi.endQueueing(c, dispatch(c, code), steps, transforms);
 }
 
 /** Refuses the command whose words are there, because it has waited for too long. */
@@ -110,46 +77,46 @@ function runsInMulti(code: u32): bool {
 function dispatch(c: Connection, code: u32): u32 {
   switch (code) {
     case RespCmd.GET:
-      return getCommand(c);
+      return strings.getCommand(c);
     case RespCmd.SET:
-      return setCommand(c);
+      return strings.setCommand(c);
     case RespCmd.SETEX:
-      return setexCommand(c, 1000);
+      return strings.setexCommand(c, 1000);
     case RespCmd.PSETEX:
-      return setexCommand(c, 1);
+      return strings.setexCommand(c, 1);
     case RespCmd.SETNX:
-      return setnxCommand(c);
+      return strings.setnxCommand(c);
     case RespCmd.GETSET:
-      return replaceCommand(c, false);
+      return strings.replaceCommand(c, false);
     case RespCmd.GETDEL:
-      return replaceCommand(c, true);
+      return strings.replaceCommand(c, true);
     case RespCmd.GETEX:
-      return getexCommand(c);
+      return strings.getexCommand(c);
     case RespCmd.MGET:
-      return mgetCommand(c);
+      return strings.mgetCommand(c);
     case RespCmd.MSET:
-      return msetCommand(c, false);
+      return strings.msetCommand(c, false);
     case RespCmd.MSETNX:
-      return msetCommand(c, true);
+      return strings.msetCommand(c, true);
     case RespCmd.APPEND:
-      return appendCommand(c);
+      return strings.appendCommand(c);
     case RespCmd.STRLEN:
-      return strlenCommand(c);
+      return strings.strlenCommand(c);
     case RespCmd.GETRANGE:
     case RespCmd.SUBSTR:
-      return rangeCommand(c);
+      return strings.rangeCommand(c);
     case RespCmd.SETRANGE:
-      return setrangeCommand(c);
+      return strings.setrangeCommand(c);
     case RespCmd.INCR:
-      return addCommand(c, false, 1);
+      return strings.addCommand(c, false, 1);
     case RespCmd.DECR:
-      return addCommand(c, false, -1);
+      return strings.addCommand(c, false, -1);
     case RespCmd.INCRBY:
-      return addCommand(c, true, 1);
+      return strings.addCommand(c, true, 1);
     case RespCmd.DECRBY:
-      return addCommand(c, true, -1);
+      return strings.addCommand(c, true, -1);
     case RespCmd.DELEX:
-      return delexCommand(c);
+      return strings.delexCommand(c);
     default:
       return dispatchKeys(c, code);
   }
@@ -159,33 +126,33 @@ function dispatchKeys(c: Connection, code: u32): u32 {
   switch (code) {
     case RespCmd.DEL:
     case RespCmd.UNLINK:
-      return keysCommand(c, true);
+      return keys.keysCommand(c, true);
     case RespCmd.EXISTS:
     case RespCmd.TOUCH:
-      return keysCommand(c, false);
+      return keys.keysCommand(c, false);
     case RespCmd.TYPE:
-      return typeCommand(c);
+      return keys.typeCommand(c);
     case RespCmd.TTL:
-      return timeCommand(c, true);
+      return keys.timeCommand(c, true);
     case RespCmd.PTTL:
-      return timeCommand(c, false);
+      return keys.timeCommand(c, false);
     case RespCmd.EXPIRETIME:
-      return dateCommand(c, true);
+      return keys.dateCommand(c, true);
     case RespCmd.PEXPIRETIME:
-      return dateCommand(c, false);
+      return keys.dateCommand(c, false);
     case RespCmd.PERSIST:
-      return persistCommand(c);
+      return keys.persistCommand(c);
     case RespCmd.EXPIRE:
-      return expireCommand(c, 1000, false);
+      return keys.expireCommand(c, 1000, false);
     case RespCmd.PEXPIRE:
-      return expireCommand(c, 1, false);
+      return keys.expireCommand(c, 1, false);
     case RespCmd.EXPIREAT:
-      return expireCommand(c, 1000, true);
+      return keys.expireCommand(c, 1000, true);
     case RespCmd.PEXPIREAT:
-      return expireCommand(c, 1, true);
+      return keys.expireCommand(c, 1, true);
     case RespCmd.FLUSHDB:
     case RespCmd.FLUSHALL:
-      return flushCommand(c);
+      return keys.flushCommand(c);
     case RespCmd.CHANGES:
       return changesCommand(c);
     case RespCmd.DBSIZE:
@@ -199,19 +166,19 @@ function dispatchConnection(c: Connection, code: u32): u32 {
   switch (code) {
     case RespCmd.PING:
       if (wordCount() > 2) return constantWord(c, RespMsg.WRONG_ARITY, front.command.name, front.command.nameLength);
-      return wordCount() == 1 ? constant(c, Msg.PONG) : replyWord(c, word(1));
+      return wordCount() == 1 ? constant(c, Msg.PONG) : strings.replyWord(c, word(1));
     case RespCmd.ECHO:
-      return replyWord(c, word(1));
+      return strings.replyWord(c, word(1));
     case RespCmd.MULTI:
-      return multiCommand(c);
+      return multi.multiCommand(c);
     case RespCmd.EXEC:
-      return execCommand(c);
+      return multi.execCommand(c);
     case RespCmd.DISCARD:
-      return discardCommand(c);
+      return multi.discardCommand(c);
     case RespCmd.WATCH:
-      return watchCommand(c);
+      return multi.watchCommand(c);
     case RespCmd.UNWATCH:
-      return unwatchCommand(c);
+      return multi.unwatchCommand(c);
     case RespCmd.SELECT:
       return selectCommand(c);
     case RespCmd.QUIT:
@@ -232,7 +199,7 @@ export function markAborted(c: Connection, cause: u32): u32 {
 function wrongArity(c: Connection, command: RedisCommand): u32 {
   if (command.code == RespCmd.EXEC) {
     const cause = constant(c, RespMsg.EXEC_ARITY);
-    if (cause == Cause.NONE) endMulti(c);
+    if (cause == Cause.NONE) multi.endMulti(c);
     return cause;
   }
   return markAborted(c, constantWord(c, RespMsg.WRONG_ARITY, command.name, command.nameLength));
@@ -312,7 +279,7 @@ function selectCommand(c: Connection): u32 {
 function hostCommand(c: Connection, resets: bool): u32 {
   if (!connIdle(c)) return Cause.IDLE;
   if (resets) {
-    endMulti(c);
+    multi.endMulti(c);
     c.flags &= ~Flag.RESP3;
   }
   c.flags |= Flag.CONTROL;

@@ -14,18 +14,8 @@ import { word, wordCount } from '../input/words';
 import { expireError, WALL } from './keys';
 import { shortWord } from './names';
 import {
-  addCurrent,
-  ANY,
-  ARRAY,
-  BAD_CONDITION,
-  IN_LIST,
-  LENGTH,
-  PLAIN,
-  setTransform,
-  transformFits,
-  assignCurrentTransform,
-  setRangeTransform,
-  setRefusalTransform,
+  addCurrent, ANY, ARRAY, BAD_CONDITION, IN_LIST, LENGTH, PLAIN, setTransform, transformFits, assignCurrentTransform,
+  setRangeTransform, setRefusalTransform,
 } from './transforms';
 import { queuePart, queueStep, putStep, sendStep, step, stepBytes, stepData, stepHead, stepIf, stepTime } from './step';
 import { Err } from '../../apply/errors';

@@ -13,24 +13,9 @@ import { FAIL_TEXTS } from '../front';
 import { heapFree } from '../heap';
 import { listReserve, listAdvance } from '../lists';
 import { RespMsg } from '../resp/messages';
-import {
-  COLON, putBulk, putHead, putMessage, putNoList, putNull, respElement, respEnd, respReply, STAR,
-} from '../resp/reply';
+import * as resp from '../resp/reply';
 import { Err } from '../../apply/errors';
-import {
-  afterOutcome,
-  BYTES,
-  DONE,
-  ERROR,
-  ERROR_NUMBER,
-  ERROR_WORD,
-  LIST,
-  NIL,
-  outcomeError,
-  outcomeKind,
-  putError,
-  putErrorWord,
-} from '../../apply/outcomes';
+import * as outcomes from '../../apply/outcomes';
 import { asList, LIST_HEADER, listEnd } from '../../apply/requests';
 import { F_LOCAL_REPLY_BYTES, F_TRANSFORM, OWN } from '../../layout';
 import { check } from '../../memory/memory';
@@ -119,8 +104,8 @@ export function setRangeTransform(first: i64, last: i64): void {
 /** The error of `message`, with a short word if it has one, if the key is there. */
 export function setRefusalTransform(message: u32, word: usize, length: u32): void {
   setTransform(REFUSAL);
-  if (length == 0) putError(ownOutcome(), 0, message);
-  else putErrorWord(ownOutcome(), 0, message, word, length);
+  if (length == 0) outcomes.putError(ownOutcome(), 0, message);
+  else outcomes.putErrorWord(ownOutcome(), 0, message, word, length);
   check(localReplyBytes() <= DATA, FAIL_TEXTS);
   memory.copy(current.data, OWN + F_LOCAL_REPLY_BYTES, DATA);
 }
@@ -235,60 +220,60 @@ export function dropTransforms(c: Connection): void {
 export function redisReply(c: Connection, at: usize): usize {
   const flags = c.flags;
   const isThree = (flags & Flag.RESP3) != 0;
-  if ((flags & Flag.HAS_TRANSFORMS) == 0) return respReply(at, isThree);
+  if ((flags & Flag.HAS_TRANSFORMS) == 0) return resp.respReply(at, isThree);
   const transform = changetype<Transform>(c.transforms + c.transformsAt);
-  if (transform.request != c.answered) return respReply(at, isThree);
-  const next = afterOutcome(at);
+  if (transform.request != c.answered) return resp.respReply(at, isThree);
+  const next = outcomes.afterOutcome(at);
   putTransformed(transform, at, isThree);
-  respEnd(transform.kind == EXEC ? RespMsg.EXEC_REPLY_TOO_LONG : Err.REPLY_TOO_LONG);
+  resp.respEnd(transform.kind == EXEC ? RespMsg.EXEC_REPLY_TOO_LONG : Err.REPLY_TOO_LONG);
   dropFirst(c, transform);
   return next;
 }
 
 function isError(at: usize): bool {
-  const kind = outcomeKind(at);
-  return kind == ERROR || kind == ERROR_WORD || kind == ERROR_NUMBER;
+  const kind = outcomes.outcomeKind(at);
+  return kind == outcomes.ERROR || kind == outcomes.ERROR_WORD || kind == outcomes.ERROR_NUMBER;
 }
 
 /** Applies a transform to the outcome at `at`, or to several from there on. Returns the address after them. */
 function putTransformed(transform: Transform, at: usize, isThree: bool): usize {
   let kind = transform.kind;
   if (kind == LOCAL_REPLY) {
-    respElement(transform.data, isThree);
+    resp.respElement(transform.data, isThree);
     return at;
   }
   if (kind == EXEC) return putExec(transform, at, isThree);
   if (kind == ARRAY) return putArray(transform.elements, at, isThree);
   if (kind == PRESENT) return putPresent(transform.elements, at);
-  if (kind >= IN_LIST && outcomeKind(at) == LIST) at += 8;
+  if (kind >= IN_LIST && outcomes.outcomeKind(at) == outcomes.LIST) at += 8;
   kind &= ~IN_LIST;
-  if (kind == PLAIN || isError(at)) return respElement(at, isThree);
-  if (kind == REFUSAL) respElement(outcomeKind(at) == NIL ? at : transform.data, isThree);
+  if (kind == PLAIN || isError(at)) return resp.respElement(at, isThree);
+  if (kind == REFUSAL) resp.respElement(outcomes.outcomeKind(at) == outcomes.NIL ? at : transform.data, isThree);
   else if (kind == BAD_CONDITION) putBadCondition(at);
-  else if (kind == LENGTH) putHead(COLON, valueLength(at));
+  else if (kind == LENGTH) resp.putHead(resp.COLON, valueLength(at));
   else if (kind == RANGE) putRange(at, load<i64>(transform.data), load<i64>(transform.data, 8));
   else putNumber(kind, load<i64>(at, 4));
-  return afterOutcome(at);
+  return outcomes.afterOutcome(at);
 }
 
 function putBadCondition(at: usize): void {
-  if (outcomeKind(at) == NIL) putHead(COLON, 0);
-  else putMessage(RespMsg.BAD_CONDITION);
+  if (outcomes.outcomeKind(at) == outcomes.NIL) resp.putHead(resp.COLON, 0);
+  else resp.putMessage(RespMsg.BAD_CONDITION);
 }
 
 /** Applies a transform to a number. */
 function putNumber(kind: u32, n: i64): void {
-  if (kind == TYPE_NAME) putMessage(RespMsg.TYPE_STRING + <u32>n);
-  else if (kind == SECONDS) putHead(COLON, n < 0 ? n : (n + 500) / 1000);
-  else putHead(COLON, n > 0 ? 1 : n);
+  if (kind == TYPE_NAME) resp.putMessage(RespMsg.TYPE_STRING + <u32>n);
+  else if (kind == SECONDS) resp.putHead(resp.COLON, n < 0 ? n : (n + 500) / 1000);
+  else resp.putHead(resp.COLON, n > 0 ? 1 : n);
 }
 
 function putArray(elements: u32, at: usize, isThree: bool): usize {
-  putHead(STAR, elements);
+  resp.putHead(resp.STAR, elements);
   for (let left = elements; left > 0; left--) {
-    if (isError(at)) putNull(isThree);
-    else respElement(at, isThree);
-    at = afterOutcome(at);
+    if (isError(at)) resp.putNull(isThree);
+    else resp.respElement(at, isThree);
+    at = outcomes.afterOutcome(at);
   }
   return at;
 }
@@ -297,21 +282,21 @@ function putPresent(elements: u32, at: usize): usize {
   let present = 0;
   for (let left = elements; left > 0; left--) {
     if (load<i64>(at, 4) != ABSENT) present++;
-    at = afterOutcome(at);
+    at = outcomes.afterOutcome(at);
   }
-  putHead(COLON, present);
+  resp.putHead(resp.COLON, present);
   return at;
 }
 
 /** The reply to EXEC. A conflict with WATCH gives no list, any other error stands for itself. */
 function putExec(transform: Transform, at: usize, isThree: bool): usize {
   if (isError(at)) {
-    if (outcomeError(at) != Err.CONFLICT) return respElement(at, isThree);
-    putNoList(isThree);
-    return afterOutcome(at);
+    if (outcomes.outcomeError(at) != Err.CONFLICT) return resp.respElement(at, isThree);
+    resp.putNoList(isThree);
+    return outcomes.afterOutcome(at);
   }
-  putHead(STAR, transform.elements);
-  let next = outcomeKind(at) == DONE ? at : at + 8;
+  resp.putHead(resp.STAR, transform.elements);
+  let next = outcomes.outcomeKind(at) == outcomes.DONE ? at : at + 8;
   for (let one = transform.data, end = transform.end; one < end; one = changetype<Transform>(one).end) {
     next = putTransformed(changetype<Transform>(one), next, isThree);
   }
@@ -321,7 +306,7 @@ function putExec(transform: Transform, at: usize, isThree: bool): usize {
 // ---- values
 
 function valueLength(at: usize): u32 {
-  return outcomeKind(at) == NIL ? 0 : load<u32>(at, 4);
+  return outcomes.outcomeKind(at) == outcomes.NIL ? 0 : load<u32>(at, 4);
 }
 
 /** Writes the bytes from `first` to `last` of a value. Negative numbers count from its end. */
@@ -330,7 +315,7 @@ function putRange(at: usize, first: i64, last: i64): void {
   const isEmpty = first < 0 && last < 0 && first > last;
   const from = max(first < 0 ? first + length : first, 0);
   const to = min(max(last < 0 ? last + length : last, 0), length - 1);
-  if (isEmpty || from > to || length == 0) return putBulk(at, 0);
-  const value: usize = outcomeKind(at) == BYTES ? at + 8 : load<u32>(at, 8);
-  putBulk(value + <usize>from, <u32>(to - from + 1));
+  if (isEmpty || from > to || length == 0) return resp.putBulk(at, 0);
+  const value: usize = outcomes.outcomeKind(at) == outcomes.BYTES ? at + 8 : load<u32>(at, 8);
+  resp.putBulk(value + <usize>from, <u32>(to - from + 1));
 }

@@ -18,22 +18,7 @@ import { respText, respTextLength } from './texts';
 import { putInteger, putText, replyBytes, replyOver, replyRestart, reserve, wrote } from '../output';
 import { Msg } from '../messages';
 import { Err } from '../../apply/errors';
-import {
-  BYTES,
-  BYTES_AT,
-  DONE,
-  ERROR,
-  ERROR_NUMBER,
-  ERROR_WORD,
-  INTEGER,
-  LIST,
-  NIL,
-  outcomeError,
-  outcomeKind,
-  REVISION,
-  SHOWN,
-  VALUES,
-} from '../../apply/outcomes';
+import * as outcomes from '../../apply/outcomes';
 import { tallied } from '../tally';
 import { formatInteger } from '../../apply/operations/integer';
 import { copy, pad4 } from '../../memory/memory';
@@ -65,26 +50,26 @@ export function respEnd(error: u32): void {
 
 /** Writes an outcome as a part of a reply. Returns the address after the outcome. */
 export function respElement(at: usize, isThree: bool): usize {
-  switch (outcomeKind(at)) {
-    case DONE:
+  switch (outcomes.outcomeKind(at)) {
+    case outcomes.DONE:
       putMessage(Msg.OK);
       return at + 4;
-    case NIL:
+    case outcomes.NIL:
       putNull(isThree);
       return at + 4;
-    case INTEGER:
+    case outcomes.INTEGER:
       putHead(COLON, load<i64>(at, 4));
       return at + 12;
-    case BYTES:
+    case outcomes.BYTES:
       putBulk(at + 8, load<u32>(at, 4));
       return at + 8 + pad4(load<u32>(at, 4));
-    case BYTES_AT:
+    case outcomes.BYTES_AT:
       putBulk(load<u32>(at, 8), load<u32>(at, 4));
       return at + 12;
-    case VALUES:
-    case LIST:
+    case outcomes.VALUES:
+    case outcomes.LIST:
       return putElements(at, isThree);
-    case REVISION:
+    case outcomes.REVISION:
       return respElement(at + 12, isThree);
     default:
       return putError(at);
@@ -100,15 +85,15 @@ function putElements(at: usize, isThree: bool): usize {
 }
 
 function putError(at: usize): usize {
-  const message = outcomeError(at);
-  switch (outcomeKind(at)) {
-    case ERROR:
+  const message = outcomes.outcomeError(at);
+  switch (outcomes.outcomeKind(at)) {
+    case outcomes.ERROR:
       putMessage(tallied(message));
       return at + 4;
-    case ERROR_WORD:
-      putWordMessage(tallied(message), at + 8, min(load<u32>(at, 4), SHOWN));
-      return at + 8 + pad4(min(load<u32>(at, 4), SHOWN));
-    case ERROR_NUMBER:
+    case outcomes.ERROR_WORD:
+      putWordMessage(tallied(message), at + 8, min(load<u32>(at, 4), outcomes.SHOWN));
+      return at + 8 + pad4(min(load<u32>(at, 4), outcomes.SHOWN));
+    case outcomes.ERROR_NUMBER:
       putNumberMessage(tallied(message), load<u64>(at, 4));
       return at + 12;
     default:

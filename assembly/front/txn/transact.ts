@@ -20,35 +20,9 @@ import { formatInteger, isInteger, parseInteger } from '../../apply/operations/i
 import { putBytesAt, putDone, putElements, putError, putInteger, putNil, VALUES } from '../../apply/outcomes';
 import { GUARD_HEAD, HEAD, TTL_BYTES } from '../../apply/validate';
 import {
-  addBytes,
-  HAS_TTL,
-  HAS_WRITE,
-  IS_HEAD,
-  KEEPS,
-  checkCost,
-  commandBegin,
-  dropEntries,
-  entry,
-  countOnce,
-  keptExpiry,
-  noteCheck,
-  noteDel,
-  noteSet,
-  putCommitBody,
-  lookUpKey,
-  reserveValue,
-  seenCollection,
-  seenDeadline,
-  seenLength,
-  seenLive,
-  seenTimeLeft,
-  seenValue,
-  ensureEntry,
-  ttlBytes,
-  txnDrop,
-  txnOnlyDeletes,
-  staysWithinLimit,
-  writeCost,
+  addBytes, HAS_TTL, HAS_WRITE, IS_HEAD, KEEPS, checkCost, commandBegin, dropEntries, entry, countOnce, keptExpiry,
+  noteCheck, noteDel, noteSet, putCommitBody, lookUpKey, reserveValue, seenCollection, seenDeadline, seenLength,
+  seenLive, seenTimeLeft, seenValue, ensureEntry, ttlBytes, txnDrop, txnOnlyDeletes, staysWithinLimit, writeCost,
 } from './txn';
 import { putWord, word, wordCount } from '../input/words';
 import { F_SCRATCH, OWN } from '../../layout';
