@@ -1,9 +1,9 @@
 /**
  * Answers clients: the only place where outcomes become replies. An outcome comes from an applied entry, from a read of
- * the published state, or from the front itself (local-reply.ts). The encoder of the connection's protocol makes bytes
- * of it: line/reply.ts or resp/reply.ts.
+ * the published state, or from the front itself (local-reply.ts). The encoder of the connection's protocol serialises
+ * the outcome: line/reply.ts or resp/reply.ts.
  *
- * Replies are counted here, one for each request. So a connection becomes idle when all its requests have theirs.
+ * Replies are counted here, one for each request. So a connection becomes idle when all its requests have a reply.
  */
 import { Cause, conn, connAnswered, connClosed, Connection, connOwner, connReplied, connSlot, Flag } from './conn';
 import { front } from './front';
@@ -12,7 +12,7 @@ import { entriesEnd, lineReply, listBegin, listElement, listEnd, pageBegin, page
 import { redisReply } from './redis/transforms';
 import { respElement, respListEnd } from './resp/reply';
 import { draftBegin, draftReply, replyBegin, replyBytes, replyDrop, replyEnd, sliceBegin, sliceFull } from './output';
-import { ownOutcome } from './local-reply';
+import { localOutcome } from './local-reply';
 import { Err } from '../apply/errors';
 import {
   afterOutcome, ERROR_WORD, IS_READ, nextOutcome, outcomeError, outcomeKind, outcomesEnd, outcomesRead, outcomeSlot,
@@ -22,7 +22,7 @@ import { F_CHANNEL, F_LOCAL_REPLY_BYTES, OWN } from '../layout';
 
 // ---- local replies
 
-/** Writes the reply that the connection's protocol makes of the outcome at `at`. Returns the address after that. */
+/** Encodes the outcome at `at` in the connection's protocol. Returns the address after the outcome. */
 function putReply(c: Connection, at: usize): usize {
   return (c.flags & Flag.RESP) == 0 ? lineReply(at) : redisReply(c, at);
 }
@@ -37,7 +37,7 @@ export function replyNow(c: Connection): u32 {
 
 // ---- requests
 
-/** Counts a request as answered by the current reply. `done`: it was carried out. */
+/** Counts a request as answered by the current reply. `done`: the request was executed. */
 export function countReply(c: Connection, done: bool): void {
   // The end of the line is not part of the reply's length.
   connReplied(c, replyBytes() - 1, done);
@@ -120,17 +120,17 @@ export function answerApplied(): bool {
   sliceBegin();
   for (let at = nextOutcome(outcomes); at != 0; at = nextOutcome(outcomes)) {
     const end = outcomesEnd(outcomes);
-    while (at < end && !sliceFull()) at = inline.always(takeOutcome(at));
+    while (at < end && !sliceFull()) at = inline.always(deliverOutcome(at));
     outcomesRead(outcomes, at);
     if (at < end) return false;
   }
   return true;
 }
 
-/** Hands on an outcome to its connection. Returns the address after it. */
-function takeOutcome(at: usize): usize {
+/** Delivers an outcome to its connection. Returns the address after it. */
+function deliverOutcome(at: usize): usize {
   const slot = outcomeSlot(at);
-  if (outcomeKind(at) == SESSION) return takeSession(slot, at);
+  if (outcomeKind(at) == SESSION) return attachSession(slot, at);
   const flags = (<u32>load<u8>(at, 2)) << 16;
   const c = conn(slot);
   if ((flags & IS_READ) != 0 && !connClosed(c)) front.reads++;
@@ -141,15 +141,15 @@ function takeOutcome(at: usize): usize {
   return next;
 }
 
-/** Gives the connection a session. The session of another user gets the same reply as one that does not exist. */
-function takeSession(slot: u32, at: usize): usize {
+/** Attaches a session to the connection. The session of another user gets the same reply as one that does not exist. */
+function attachSession(slot: u32, at: usize): usize {
   const number = load<u64>(at, 4);
   const owner = load<u64>(at, 12);
   if (owner == 0 || owner == connOwner(conn(slot))) {
     conn(slot).session = number;
     return at + SESSION_NOTE_BYTES;
   }
-  putErrorNumber(ownOutcome(), 0, Err.SESSION_UNKNOWN, number);
+  putErrorNumber(localOutcome(), 0, Err.SESSION_UNKNOWN, number);
   sendLocalReply(slot, true);
   return afterOutcome(at + SESSION_NOTE_BYTES);
 }

@@ -1,9 +1,9 @@
-/** What the state half tells the front in its channel (memory/fronts.ts). */
+/** Reads the state half's messages to the front from the channel (memory/fronts.ts). */
 import { connWakeWaiting } from './conn';
 import { front } from './front';
 import { heapFree } from './heap';
-import { leaveAll } from './listing/listing';
-import { txnBreak } from './txn/txn';
+import { dropAllWalks } from './listing/listing';
+import { rollBackOldest } from './txn/txn';
 import { asList } from '../apply/requests';
 import { ownChannel } from '../memory/fronts';
 import { ASKED_LISTING } from '../table/holders';
@@ -32,7 +32,7 @@ function freeReturned(): void {
 
 /** Releases revisions that the state half asks for, because memory is short. */
 function releaseAsked(): void {
-  if (ownChannel().asked == ASKED_LISTING) leaveAll();
-  else txnBreak();
+  if (ownChannel().asked == ASKED_LISTING) dropAllWalks();
+  else rollBackOldest();
   ownChannel().asked = 0;
 }

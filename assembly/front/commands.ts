@@ -1,7 +1,7 @@
 /**
- * Carries out commands. A command is a row of words (words.ts), in whatever protocol it came. It is checked for errors
- * in the order that docs/protocol.md defines. Then it gets its reply, joins the gathering reads or the open entry, or
- * waits.
+ * Executes commands. A command is a sequence of words (words.ts), in whatever protocol it came. It is checked for
+ * errors in the order that docs/protocol.md defines. Then it gets its reply, joins the gathering reads or the open
+ * entry, or waits.
  *
  * Functions that return a cause return Cause.NONE when the command is finished, and otherwise the cause for which it
  * must wait. In the second case nothing has changed, and the input will be split again later.
@@ -26,19 +26,19 @@ import { BEGIN, ENTRY, EXISTS, GET, MGET, PTTL, TTL } from '../apply/requests';
 import { Cmd, Msg } from './messages';
 import { EVENT_CONTROL, emit, emitWords } from './output';
 import {
-  atomicInForce, constant, constantDone, constantNumber, constantText, constantWord, deletionsOnly, joinRequest,
+  atomicInForce, replyWith, replyDone, replyWithNumber, replyText, replyWithWord, deletionsOnly, joinRequest,
   readCause, refuseOldVersion, versionCause, writeCause,
 } from './place';
 import { noteCommand } from './tally';
 import { Command, findCommand, helpLength, helpText } from './text';
-import { goneMessage } from './listing/listing';
+import { rollbackMessage } from './listing/listing';
 import { answerStale, expectedBytes, expectReply } from './reads/published';
 import { FRAME, isLong } from './redis/long-values';
 import { barrierCause, countCommand, keysCommand, rangeCommand } from './listing/ranges';
 import { refusalOf, refuseFor } from './permissions';
 import { atomicCommand } from './line/atomic';
 import { redisHelp, redisLine } from './line/redis';
-import { NO_COMMAND, numberAt, takeSequence } from './line/sequence';
+import { NO_COMMAND, numberAt, parseSequence } from './line/sequence';
 import { delexCommand, encodeStep, expireCommand, stepsInForce } from './steps';
 import * as transact from './txn/transact';
 import { txnDrop } from './txn/txn';
@@ -57,19 +57,19 @@ const FLAG_IFEQ: u32 = 32;
 const CONDITIONS: u32 = OpFlag.NX | OpFlag.XX | FLAG_IFEQ;
 const DEADLINES: u32 = OpFlag.TTL | OpFlag.KEEP;
 
-/** Carries out the command whose words are there, at least one. */
+/** Executes the command that was just split, which has at least one word. */
 export function runCommand(c: Connection): u32 {
   const command = commandAt(word(0));
   if (command == null) return redisLine(c);
   noteCommand(command.code);
-  if (!argumentsFit(command)) return constantText(c, command.usage, command.usageLength);
+  if (!argumentsFit(command)) return replyText(c, command.usage, command.usageLength);
   const code = command.code;
   const refusal = refusalOf(c, code);
   if (refusal != 0) return refuseCommand(c, refusal, command);
   if (code == Cmd.SEQ) return sequencedCommand(c, command);
   if (c.txn != null || (c.flags & Flag.EXPIRED) != 0) return inTransactionCommand(c, command);
   if (code == Cmd.COMMIT || code == Cmd.ROLLBACK) {
-    return constantWord(c, Msg.NO_TRANSACTION, command.name, command.nameLength);
+    return replyWithWord(c, Msg.NO_TRANSACTION, command.name, command.nameLength);
   }
   // The most frequent write saves a call.
   return code == Cmd.SET ? setCommand(c) : dispatch(c, code);
@@ -82,7 +82,7 @@ function argumentsFit(command: Command): bool {
   return given >= command.minArguments && (given <= maximum || maximum == ANY);
 }
 
-/** Replies that the user may not do this. A client takes any well-formed COMMIT for the end of its transaction. */
+/** Replies that the user may not do this. A client treats any well-formed COMMIT as the end of its transaction. */
 function refuseCommand(c: Connection, refusal: u32, command: Command): u32 {
   const cause = refuseFor(c, refusal, command.name, command.nameLength);
   return command.code == Cmd.COMMIT ? transact.commitRefused(c, cause) : cause;
@@ -93,29 +93,29 @@ function commandAt(w: Word): Command | null {
   return findCommand(w.start, w.length);
 }
 
-/** Carries out a command of a connection whose transaction is open, or was rolled back by the node. */
+/** Executes a command of a connection whose transaction is open, or was rolled back by the node. */
 function inTransactionCommand(c: Connection, command: Command): u32 {
   const code = command.code;
   if ((c.flags & Flag.EXPIRED) != 0) {
     if (code == Cmd.ROLLBACK) {
       c.flags &= ~Flag.EXPIRED;
-      return constantDone(c);
+      return replyDone(c);
     }
     if (answersWhenExpired(code)) return dispatch(c, code);
     if (code == Cmd.COMMIT) c.flags &= ~Flag.EXPIRED;
-    return constant(c, goneMessage(c));
+    return replyWith(c, rollbackMessage(c));
   }
-  if (code == Cmd.BEGIN) return constant(c, Msg.IN_TRANSACTION);
+  if (code == Cmd.BEGIN) return replyWith(c, Msg.IN_TRANSACTION);
   if (!command.inTransaction) {
-    return constantWord(c, Msg.NOT_IN_TRANSACTION, command.name, command.nameLength);
+    return replyWithWord(c, Msg.NOT_IN_TRANSACTION, command.name, command.nameLength);
   }
   if (code == Cmd.COMMIT) return transact.txnCommit(c);
-  const bar = openTxn(c).readOnly;
-  if (bar != 0 && command.writes) return constant(c, bar);
+  const readOnly = openTxn(c).readOnly;
+  if (readOnly != 0 && command.writes) return replyWith(c, readOnly);
   if (code != Cmd.ROLLBACK) return dispatch(c, code);
   txnDrop(c);
   leaveGate(c);
-  return constantDone(c);
+  return replyDone(c);
 }
 
 function answersWhenExpired(code: u32): bool {
@@ -129,7 +129,7 @@ function dispatch(c: Connection, code: u32): u32 {
     case Cmd.GET:
       return wordCount() == 3 ? staleRead(c) : keyRead(c, GET);
     case Cmd.PING:
-      return constant(c, Msg.PONG);
+      return replyWith(c, Msg.PONG);
     case Cmd.DEL:
       return delCommand(c);
     case Cmd.EXISTS:
@@ -179,13 +179,13 @@ function dispatch(c: Connection, code: u32): u32 {
   }
 }
 
-// ---- constants and control
+// ---- local replies and control commands
 
 function helpCommand(c: Connection): u32 {
-  if (wordCount() == 1) return constantText(c, helpText(), helpLength());
+  if (wordCount() == 1) return replyText(c, helpText(), helpLength());
   const command = commandAt(word(1));
   if (command == null) return redisHelp(c);
-  return constantText(c, command.help, command.helpLength);
+  return replyText(c, command.help, command.helpLength);
 }
 
 /** REPLIES RAW|JSON. It waits for all earlier replies, which keep the mode in which they were asked for. */
@@ -194,7 +194,7 @@ function repliesCommand(c: Connection): u32 {
   if (!isRaw && !isOption(word(1), ascii('JSON'))) return errorWord(c, Msg.REPLIES_OPTION, word(1));
   if (!connIdle(c)) return Cause.IDLE;
   c.flags = isRaw ? c.flags | Flag.RAW : c.flags & ~Flag.RAW;
-  return constantDone(c);
+  return replyDone(c);
 }
 
 /** STATUS, MEMBERS, METRICS, QUIT: the host replies to them. */
@@ -244,7 +244,7 @@ function setCommand(c: Connection): u32 {
   if (transact.inTransaction(c)) return transact.txnSet(c, flags, ttl, key, value, old);
   const isStep = (flags & (FLAG_IFEQ | OpFlag.KEEP)) != 0;
   if (isStep && !stepsInForce()) return refuseOldVersion(c);
-  if (deletionsOnly()) return constant(c, Err.DISK_FULL);
+  if (deletionsOnly()) return replyWith(c, Err.DISK_FULL);
   const cause = inline.always(writeCause(c));
   if (cause != Cause.NONE) return cause;
   if (!isStep) inline.always(encodeSet(c, flags, key, value, ttl));
@@ -259,7 +259,7 @@ function setCommand(c: Connection): u32 {
 
 /**
  * Parses the options of a SET, in any order and at most one of each kind. Returns null, with them in `setFlags`,
- * `setTtl` and `setOld` of the front. After an error it returns the word at fault, with the message in `setFlags`.
+ * `setTtl` and `setOld` of the front. After an error it returns the offending word, with the message in `setFlags`.
  */
 // @ts-ignore: decorator
 @inline
@@ -306,7 +306,7 @@ function persistCommand(c: Connection): u32 {
   const key = word(1);
   if (tooLong(key, front.maxKey)) return keyError(c, key);
   if (transact.inTransaction(c)) return transact.txnPersist(c, key);
-  if (deletionsOnly()) return constant(c, Err.DISK_FULL);
+  if (deletionsOnly()) return replyWith(c, Err.DISK_FULL);
   const cause = writeCause(c);
   if (cause != Cause.NONE) return cause;
   if (persistsFull()) return Cause.ENTRY;
@@ -332,7 +332,7 @@ function incrCommand(c: Connection): u32 {
   if (tooLong(key, front.maxKey)) return keyError(c, key);
   if (transact.inTransaction(c)) return transact.txnIncr(c, key, by, ttl);
   if (ttl != 0 && !stepsInForce()) return refuseOldVersion(c);
-  if (deletionsOnly()) return constant(c, Err.DISK_FULL);
+  if (deletionsOnly()) return replyWith(c, Err.DISK_FULL);
   const cause = writeCause(c);
   if (cause != Cause.NONE) return cause;
   if (ttl == 0) encodeIncr(c, key, by);
@@ -352,7 +352,7 @@ function casCommand(c: Connection): u32 {
   if (tooLong(expected, front.maxValue)) return valueError(c, expected);
   if (tooLong(value, front.maxValue)) return valueError(c, value);
   if (transact.inTransaction(c)) return transact.txnCas(c, key, expected, value);
-  if (deletionsOnly()) return constant(c, Err.DISK_FULL);
+  if (deletionsOnly()) return replyWith(c, Err.DISK_FULL);
   const cause = writeCause(c);
   if (cause == Cause.NONE) encodeCas(c, key, expected, value);
   return cause;
@@ -360,10 +360,10 @@ function casCommand(c: Connection): u32 {
 
 export function delCommand(c: Connection): u32 {
   const long = longKey();
-  if (long != 0) return constantNumber(c, Msg.KEY_TOO_LONG, long);
+  if (long != 0) return replyWithNumber(c, Msg.KEY_TOO_LONG, long);
   if (transact.inTransaction(c)) return transact.txnKeys(c, Cmd.DEL);
   const bytes = keysBytes(12);
-  if (!entryCanHold(bytes + sequenceBytes())) return constant(c, Msg.TRANSACTION_TOO_LARGE);
+  if (!entryCanHold(bytes + sequenceBytes())) return replyWith(c, Msg.TRANSACTION_TOO_LARGE);
   const cause = writeCause(c);
   if (cause != Cause.NONE) return cause;
   if (!entryFits(bytes + sequenceBytes())) return Cause.ENTRY;
@@ -398,7 +398,7 @@ function sessionCommand(c: Connection): u32 {
 
 /** SESSION CLOSE. */
 function closeCommand(c: Connection): u32 {
-  if (c.session == 0) return constant(c, Msg.NOTHING_TO_CLOSE);
+  if (c.session == 0) return replyWith(c, Msg.NOTHING_TO_CLOSE);
   if (!atomicInForce()) return refuseOldVersion(c);
   const cause = writeCause(c);
   if (cause != Cause.NONE) return cause;
@@ -408,33 +408,33 @@ function closeCommand(c: Connection): u32 {
   return Cause.NONE;
 }
 
-/** SEQ n [FROM m] [ORDERED] and a command, which is carried out while `front.seq` holds the sequence. */
+/** SEQ n [FROM m] [ORDERED] and a command, which is executed while `front.seq` holds the sequence. */
 function sequencedCommand(c: Connection, seq: Command): u32 {
-  const fault = takeSequence();
-  if (fault == NO_COMMAND) return constantText(c, seq.usage, seq.usageLength);
+  const fault = parseSequence();
+  if (fault == NO_COMMAND) return replyText(c, seq.usage, seq.usageLength);
   if (fault != 0) return errorWord(c, Msg.SEQ_NUMBER, word(fault));
   const cause = afterSequence(c);
   front.seq = 0;
   return cause;
 }
 
-/** Carries out the command after SEQ and its arguments. */
+/** Executes the command after SEQ and its arguments. */
 function afterSequence(c: Connection): u32 {
   const command = commandAt(word(0));
   if (command == null) return redisLine(c);
   noteCommand(command.code);
-  if (!argumentsFit(command)) return constantText(c, command.usage, command.usageLength);
+  if (!argumentsFit(command)) return replyText(c, command.usage, command.usageLength);
   const code = command.code;
   const refusal = refusalOf(c, code);
   if (refusal != 0) return refuseCommand(c, refusal, command);
   if (!command.takesSequence) {
-    return constantWord(c, Msg.SEQ_COMMAND, command.name, command.nameLength);
+    return replyWithWord(c, Msg.SEQ_COMMAND, command.name, command.nameLength);
   }
   if (code != Cmd.COMMIT) {
-    if ((c.flags & Flag.EXPIRED) != 0) return constant(c, goneMessage(c));
-    if (c.txn != null) return constant(c, Msg.SEQ_IN_TRANSACTION);
+    if ((c.flags & Flag.EXPIRED) != 0) return replyWith(c, rollbackMessage(c));
+    if (c.txn != null) return replyWith(c, Msg.SEQ_IN_TRANSACTION);
   }
-  if (c.session == 0) return constant(c, Msg.NO_SESSION);
+  if (c.session == 0) return replyWith(c, Msg.NO_SESSION);
   if (front.seqFlags != 0 && !atomicInForce()) return transact.commitRefused(c, refuseOldVersion(c));
   if (code != Cmd.COMMIT) return dispatch(c, code);
   return c.txn != null ? transact.txnCommit(c) : fenceCommand(c);
@@ -477,8 +477,8 @@ function staleRead(c: Connection): u32 {
   if (tooLong(key, front.maxKey)) return keyError(c, key);
   if (transact.inTransaction(c)) return errorWord(c, Msg.NOT_IN_TRANSACTION, option);
   if (!connIdle(c)) return Cause.IDLE;
-  if (front.refusesStale != 0) return constant(c, Msg.NO_LEADER);
-  if (isUnloaded()) return constant(c, Msg.NOT_LOADED);
+  if (front.refusesStale != 0) return replyWith(c, Msg.NO_LEADER);
+  if (isUnloaded()) return replyWith(c, Msg.NOT_LOADED);
   return answerStale(c, key.start, key.length);
 }
 
@@ -489,7 +489,7 @@ function isStale(w: Word): bool {
 /** EXISTS, MGET and ENTRY. */
 export function keysRead(c: Connection, code: u32, kind: u32): u32 {
   const long = longKey();
-  if (long != 0) return constantNumber(c, Msg.KEY_TOO_LONG, long);
+  if (long != 0) return replyWithNumber(c, Msg.KEY_TOO_LONG, long);
   if (transact.inTransaction(c)) return transact.txnKeys(c, code);
   const cause = readCause(c);
   if (cause != Cause.NONE) return cause;

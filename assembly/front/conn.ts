@@ -37,7 +37,7 @@ export class Connection {
   flags: u32;
   /** Why its input waits. */
   cause: u16;
-  /** The transactions that it has lost: see txn/gates.ts. */
+  /** Its recent conflicts: see txn/gates.ts. */
   gate: u16;
   /** Number of unanswered requests, and the limit on that number. */
   unanswered: u32;
@@ -127,7 +127,7 @@ export namespace Flag {
   export const DEFERRED: u32 = 65536;
   /** The connection is in the queue of those with deferred reads. */
   export const IN_READ_QUEUE: u32 = 131072;
-  /** The connection speaks RESP, not the line protocol. */
+  /** The connection uses RESP, not the line protocol. */
   export const RESP: u32 = 262144;
   /** The client has chosen RESP3 with HELLO. */
   export const RESP3: u32 = 524288;
@@ -137,15 +137,15 @@ export namespace Flag {
   export const MULTI: u32 = 2097152;
   /** The client has subscriptions, and RESP2: the host answers all its commands. */
   export const SUBSCRIBER: u32 = 8388608;
-  /** A command since MULTI was refused, so EXEC will carry out none. */
+  /** A command since MULTI was refused, so EXEC will execute none. */
   export const ABORTED: u32 = 4194304;
   /** The host answers a command that is queued since MULTI, and so EXEC. */
   export const HOSTED: u32 = 16777216;
-  /** The host judges each command, because the user is restricted (permissions.ts). */
+  /** The host authorizes each command, because the user is restricted (permissions.ts). */
   export const GUARDED: u32 = 67108864;
   /** The transaction was rolled back because the permissions of the user have changed. EXPIRED is set too. */
   export const REVOKED: u32 = 134217728;
-  /** The connection has sent WATCH, so its reads need `noticeArrivals` (redis/watch.ts). */
+  /** The connection has sent WATCH, so its reads need `detectCreatedKeys` (redis/watch.ts). */
   export const WATCHING: u32 = 268435456;
   /** The host has a run of the connection's commands (redis/runs.ts). CONTROL is set too. */
   export const IN_RUN: u32 = 536870912;
@@ -298,8 +298,8 @@ function heldSpace(c: Connection, n: u32): bool {
   return true;
 }
 
-/** Assigns a slot to a new connection, which speaks RESP or the line protocol. Returns it, or -1 when there is none. */
-export function connOpen(speaksResp: u32): i32 {
+/** Assigns a slot to a new connection, which uses RESP or the line protocol. Returns it, or -1 when there is none. */
+export function connOpen(isResp: u32): i32 {
   let slot: u32;
   const first = front.free;
   if (first != 0) {
@@ -312,7 +312,7 @@ export function connOpen(speaksResp: u32): i32 {
   }
   const c = conn(slot);
   memory.fill(changetype<usize>(c), 0, 1 << CONN_SHIFT);
-  c.flags = Flag.OPEN | (speaksResp != 0 ? Flag.RESP : 0);
+  c.flags = Flag.OPEN | (isResp != 0 ? Flag.RESP : 0);
   c.window = FIRST_WINDOW;
   store<u32>(OWN + F_WATCHERS + (slot << 2), 0);
   return slot;
@@ -322,15 +322,15 @@ export function connOpen(speaksResp: u32): i32 {
 export function connRetire(c: Connection): void {
   if ((c.flags & (Flag.CLOSED | Flag.LISTED | Flag.IN_READ_QUEUE)) != Flag.CLOSED || !connIdle(c)) return;
   c.flags = 0;
-  c.next = front.limbo;
-  front.limbo = connSlot(c) + 1;
+  c.next = front.retired;
+  front.retired = connSlot(c) + 1;
   connReuse();
 }
 
 /** Frees the slots of closed connections, unless the output or the staged input may still hold bytes of one. */
 export function connReuse(): void {
-  if (front.limbo == 0 || front.staged != 0 || !outputIdle()) return;
-  let slot = front.limbo;
+  if (front.retired == 0 || front.staged != 0 || !outputIdle()) return;
+  let slot = front.retired;
   while (slot != 0) {
     const c = conn(slot - 1);
     const next = c.next;
@@ -338,7 +338,7 @@ export function connReuse(): void {
     front.free = slot;
     slot = next;
   }
-  front.limbo = 0;
+  front.retired = 0;
 }
 
 /** Links the connection behind the `last` one of a list that begins with `first`. Returns its own link. */
@@ -393,14 +393,14 @@ export function connHold(c: Connection, cause: u32): void {
  * Tells the host to stop or to resume reading from the socket, if that has changed, and to close it when input and
  * replies are complete.
  */
-export function connTell(c: Connection): void {
+export function connNotify(c: Connection): void {
   const held = c.cause != Cause.NONE;
   if (!held) c.since = 0;
-  const told = (c.flags & Flag.HELD) != 0;
-  if (held && !told) {
+  const notified = (c.flags & Flag.HELD) != 0;
+  if (held && !notified) {
     c.flags |= Flag.HELD;
     emit(EVENT_HOLD, connSlot(c), 0);
-  } else if (!held && told) {
+  } else if (!held && notified) {
     c.flags &= ~Flag.HELD;
     emit(EVENT_UNHOLD, connSlot(c), 0);
   }
@@ -417,8 +417,8 @@ function connFinish(c: Connection): void {
 }
 
 /**
- * Counts a request as answered by a reply of `bytes` bytes. `done`: it was carried out. When the connection becomes
- * idle, its window is set according to its longest reply since it was idle before.
+ * Counts a request as answered by a reply of `bytes` bytes. `done`: the request was executed. When the connection
+ * becomes idle, its window is set according to its longest reply since it was idle before.
  */
 export function connReplied(c: Connection, bytes: u32, done: bool): void {
   if (c.since != 0 && done) c.since = front.now;
@@ -441,13 +441,13 @@ export function connAnswered(c: Connection): void {
     c.flags &= ~(Flag.READING | Flag.WRITING | Flag.BARRIER);
     c.longestWrite = 0;
     if ((c.flags & Flag.CLOSED) != 0) return connRetire(c);
-    if (cause == Cause.IDLE || cause == Cause.WINDOW) causeGone(c);
+    if (cause == Cause.IDLE || cause == Cause.WINDOW) unblock(c);
     else if (cause == Cause.NONE) connFinish(c);
-  } else if (cause == Cause.WINDOW && left <= c.window) causeGone(c);
+  } else if (cause == Cause.WINDOW && left <= c.window) unblock(c);
 }
 
-/** Wakes a connection whose cause to wait is gone, unless it is also paused. */
-function causeGone(c: Connection): void {
+/** Wakes a connection that no longer has to wait, unless it is also paused. */
+function unblock(c: Connection): void {
   if ((c.flags & Flag.PAUSED) != 0) c.cause = <u16>Cause.PAUSE;
   else connWake(c);
 }
@@ -462,6 +462,6 @@ export function connRelease(slot: u32): void {
   if ((c.flags & (Flag.CONTROL | Flag.CLOSED)) != Flag.CONTROL) return;
   if ((c.flags & Flag.IN_RUN) != 0 && c.since != 0) c.since = front.now;
   c.flags &= ~(Flag.CONTROL | Flag.IN_RUN);
-  if (c.cause == Cause.CONTROL) causeGone(c);
+  if (c.cause == Cause.CONTROL) unblock(c);
   else if (c.cause == Cause.NONE) connFinish(c);
 }

@@ -1,5 +1,5 @@
 /**
- * The fixed state of a front: what the parser, the connections and the reads need besides buffers of their own. It is
+ * The fixed state of a front: the variables of the parser, the connections and the reads, without their buffers. It is
  * in the front's region (layout.ts), and all zeros before `frontInit`. The state half sees only the front's channel
  * (memory/fronts.ts), which includes the open entry.
  */
@@ -32,18 +32,18 @@ export class Front {
   /** Slots ever used. */
   slots: u32;
   /** The list of closed slots that cannot be reused yet. */
-  limbo: u32;
+  retired: u32;
   readyFirst: u32;
   readyLast: u32;
   /** The list of connections that wait for free space in the open entry or in the gathering reads. */
   waitingFirst: u32;
   waitingLast: u32;
   /** `ingest` refuses buffered input with this error if it has waited since `refusedSince`, or longer. */
-  refusedWhy: u32;
+  refusalError: u32;
   refusedSince: f64;
   /** 1: the disks are full, so the store accepts only writes that delete. */
   deletionsOnly: u32;
-  /** 1: the node serves no client yet, so the front refuses GET key STALE, which asks no one else. */
+  /** 1: the node serves no client yet, so the front refuses GET key STALE, which consults no other node. */
   refusesStale: u32;
 
   /** The current SET of the line protocol: flags, time to live, and the word after IFEQ. */
@@ -112,7 +112,7 @@ export const front = changetype<Front>(OWN);
 /** The number of words that fit at F_FEW_WORDS. */
 export const FEW_WORDS: u32 = 64;
 
-/** Bytes that the longest outcome of the front's own takes. */
+/** Size in bytes of the longest local outcome. */
 export const LOCAL_REPLY_CAPACITY: u32 = 96;
 
 /** Codes of failed checks in a front: 200 … 299. */

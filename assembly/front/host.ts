@@ -9,7 +9,7 @@
  * ```
  */
 import { answerApplied, draftOutcomes } from './answer';
-import { dropWatcher, endAllWaits, failParked, judgePollAgain, noticeChanges, pollsInit } from './changes/waits';
+import { dropWatcher, endAllWaits, failParked, reauthorizePoll, noticeChanges, pollsInit } from './changes/waits';
 import { dropDeferred, failAllDeferred, joinQueue } from './reads/deferred';
 import {
   Cause, conn, connAnswered, connOverWindow, connRetire, connReuse, connWake, connWakeWaiting, Flag, heldDrop,
@@ -18,8 +18,8 @@ import { FAIL_CONNECTION, front } from './front';
 import { leaveGate } from './txn/gates';
 import { readChannel } from './channel';
 import { releaseUnused } from './txn/holding';
-import { leaveAll } from './listing/listing';
-import { draftDrop, draftStart, outputAt, takeBlock } from './output';
+import { dropAllWalks } from './listing/listing';
+import { draftDrop, draftStart, outputAt, nextOutputBlock } from './output';
 import { failReads } from './reads/reads';
 import { endMulti } from './redis/multi';
 import { redisNamesInit } from './redis/names';
@@ -50,7 +50,7 @@ export function frontInit(): void {
 /** Releases all revisions that clients hold: transactions are rolled back, listings will begin again, waits end. */
 export function letGo(): void {
   rollBackIdle(Infinity);
-  leaveAll();
+  dropAllWalks();
   endAllWaits();
   releaseUnused();
 }
@@ -85,7 +85,7 @@ export function speak(slot: u32, version: u32, subscribes: u32): void {
 }
 
 /**
- * The permissions of a connection have changed. From now on the host judges each of its commands (`isGuarded`), or
+ * The permissions of a connection have changed. From now on the host authorizes each of its commands (`isGuarded`), or
  * none. A transaction that has begun with other permissions ends.
  */
 export function guard(slot: u32, isGuarded: u32): void {
@@ -94,7 +94,7 @@ export function guard(slot: u32, isGuarded: u32): void {
   if (isGuarded != 0) c.flags |= Flag.GUARDED;
   if ((c.flags & Flag.MULTI) != 0) c.flags |= Flag.ABORTED;
   txnRevoke(c);
-  judgePollAgain(slot);
+  reauthorizePoll(slot);
 }
 
 /** Stops (`on`) or resumes replies to a client, when its socket is full or has drained. */
@@ -153,9 +153,9 @@ export function gathered(): u32 {
 }
 
 /** Makes the next `ingest` refuse buffered input that has waited since `since` or longer. */
-export function refuseHeld(since: f64, why: u32): void {
+export function refuseHeld(since: f64, reason: u32): void {
   front.refusedSince = since;
-  front.refusedWhy = refusal(why);
+  front.refusalError = refusal(reason);
   connWakeWaiting();
 }
 
@@ -169,13 +169,13 @@ export function refuseStaleReads(on: u32): void {
   front.refusesStale = on;
 }
 
-export function giveUpReads(why: u32): void {
-  // Deferred reads wait for their client, not for the cluster. So only a stopping node gives them up.
-  if (why == 2) {
+export function giveUpReads(reason: u32): void {
+  // Deferred reads wait for their client, not for the cluster. So only a stopping node fails them.
+  if (reason == 2) {
     failAllDeferred(Err.STOPPING);
     failParked(Err.STOPPING);
   }
-  failReads(refusal(why));
+  failReads(refusal(reason));
 }
 
 export function frontStats(): void {
@@ -204,10 +204,10 @@ export function draft(): void {
 
 /** Returns the next block of output, and frees the one that the host had; 0 when there is none. */
 export function outputNext(): u32 {
-  let next = takeBlock();
+  let next = nextOutputBlock();
   if (next == 0) {
     answerApplied();
-    next = takeBlock();
+    next = nextOutputBlock();
   }
   if (next == 0) connReuse();
   return <u32>next;

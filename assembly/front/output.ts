@@ -11,7 +11,7 @@
  *       ORDERED; then for each word u32 length, the word, pad4
  * ```
  *
- * A reply is written piece by piece, in whatever protocol its connection speaks. Consecutive replies to one connection
+ * A reply is written piece by piece, in its connection's protocol. Consecutive replies to one connection
  * share a record. A *draft* is not for a connection: its bytes are copied elsewhere, or handed to the caller of `run`.
  *
  * Invariant: a reply never extends over two blocks. When a block is full, the current reply moves to the next one.
@@ -40,7 +40,7 @@ export const SEQUENCE_BYTES: u32 = 28;
 export const NO_SLOT: u32 = 0xffff;
 const RECORD_HEADER: u32 = 8;
 /** Space for the header of a record and the shortest replies. */
-const LITTLE: u32 = 64;
+const MIN_SPACE: u32 = 64;
 /**
  * A call that has produced this many bytes ends its slice, so that the host can send them. `ingest` also ends after
  * lines of this many bytes. So even when many clients send long lines, one call takes no longer than for one of them.
@@ -135,7 +135,7 @@ export function putInteger(n: i64): void {
 
 /** Begins a reply to this connection. */
 export function replyBegin(slot: u32): void {
-  if (!chainHasSpace(OWN + F_OUTPUT_CHAIN, LITTLE)) grow(LITTLE);
+  if (!chainHasSpace(OWN + F_OUTPUT_CHAIN, MIN_SPACE)) grow(MIN_SPACE);
   const record: usize = output.record;
   if (record == 0 || load<u32>(record) != slot) beginRecord(slot);
   output.reply = <u32>chainAt(OWN + F_OUTPUT_CHAIN);
@@ -158,7 +158,7 @@ export function replyOver(): bool {
   return replyBytes() > front.maxReply;
 }
 
-/** Removes what was written of the current reply, which begins again. */
+/** Discards the bytes of the current reply, so that it can be written again. */
 export function replyRestart(): void {
   chainWrote(OWN + F_OUTPUT_CHAIN, output.reply);
 }
@@ -180,7 +180,7 @@ export function replyEnd(): void {
 /** Begins a draft. All its bytes stay in one block. */
 export function draftBegin(): void {
   output.draftFor = NO_SLOT;
-  if (!chainHasSpace(OWN + F_OUTPUT_CHAIN, LITTLE)) grow(LITTLE);
+  if (!chainHasSpace(OWN + F_OUTPUT_CHAIN, MIN_SPACE)) grow(MIN_SPACE);
   beginRecord(NO_SLOT);
   output.keep = <u32>chainAt(OWN + F_OUTPUT_CHAIN);
   draftReply();
@@ -263,7 +263,7 @@ export function outputIdle(): bool {
  * Frees the block that the host had, and returns the next one, or 0. Output that is written from now on goes to other
  * blocks.
  */
-export function takeBlock(): usize {
+export function nextOutputBlock(): usize {
   const handed: usize = output.handed;
   let next: usize = handed == 0 ? 0 : freeBlock(handed);
   if (next == 0) {

@@ -1,17 +1,17 @@
 /**
- * Asks the host whether the user of a connection may carry out a command (src/protocol/permissions.ts). Only
+ * Asks the host whether the user of a connection may execute a command (src/protocol/permissions.ts). Only
  * connections with Flag.GUARDED ask. Unrestricted users skip permission checks.
  */
 import { Connection, connSlot, Flag } from './conn';
 import { Cmd, Msg } from './messages';
-import { constant, constantWord } from './place';
+import { replyWith, replyWithWord } from './place';
 import { word, wordCount } from './input/words';
 import { Word } from './input/word';
 
-/** The host tells commands of RESP by their place in the table, from this number on. */
-export const FIRST_PLACE: u32 = 256;
+/** The host identifies a RESP command by this number plus its index in the table. */
+export const RESP_BASE: u32 = 256;
 
-/** The host returns one of the `Refusal`s of src/protocol/permissions.ts; 0: the user may. */
+/** The host returns one of the `Refusal`s of src/protocol/permissions.ts; 0: allowed. */
 // @ts-ignore: decorator
 @external("env", "judge")
 declare function judge(slot: u32, command: u32, words: Word, count: u32): u32;
@@ -22,22 +22,25 @@ const NOT_KEY: u32 = 3;
 const NOT_LISTING: u32 = 5;
 
 /**
- * Whether the user lacks a right for the command whose words are there. `command`: its code, or FIRST_PLACE and its
- * place for RESP.
+ * Why the user may not run the current command; 0: allowed. `command` is its code, or for RESP its index plus
+ * RESP_BASE.
  */
 export function refusalOf(c: Connection, command: u32): u32 {
   return (c.flags & Flag.GUARDED) == 0 ? 0 : judge(connSlot(c), command, word(0), wordCount());
 }
 
-/** Whether the user may read all keys that begin with one of the words after the first. It may if it may read these. */
+/**
+ * Whether the user may read all keys that begin with one of the words after the first. Permission to read the prefixes
+ * themselves implies that.
+ */
 export function mayReadAll(c: Connection, words: Word, count: u32): bool {
   return (c.flags & Flag.GUARDED) == 0 || judge(connSlot(c), Cmd.MGET, words, count) == 0;
 }
 
 /** Replies why the command is refused. Returns a cause, as the functions of commands.ts do. */
 export function refuseFor(c: Connection, refusal: u32, name: usize, length: u32): u32 {
-  if (refusal == NOT_COMMAND) return constantWord(c, Msg.MAY_NOT_RUN, name, length);
-  if (refusal == NOT_LOGGED_IN) return constant(c, Msg.NOT_LOGGED_IN);
-  if (refusal == NOT_LISTING) return constant(c, Msg.MAY_NOT_LIST);
-  return constant(c, refusal == NOT_KEY ? Msg.MAY_NOT_USE_KEY : Msg.MAY_NOT_USE_CHANNEL);
+  if (refusal == NOT_COMMAND) return replyWithWord(c, Msg.MAY_NOT_RUN, name, length);
+  if (refusal == NOT_LOGGED_IN) return replyWith(c, Msg.NOT_LOGGED_IN);
+  if (refusal == NOT_LISTING) return replyWith(c, Msg.MAY_NOT_LIST);
+  return replyWith(c, refusal == NOT_KEY ? Msg.MAY_NOT_USE_KEY : Msg.MAY_NOT_USE_CHANNEL);
 }

@@ -16,7 +16,7 @@ import { ANSWERED, BEGIN, MAX_REQUESTS, showsTime } from '../apply/requests';
 import { versionInForce } from '../apply/apply';
 import { ATOMIC_VERSION } from '../apply/validate';
 import { F_LOCAL_REPLY_BYTES, OWN } from '../layout';
-import { ownOutcome, localReplyBytes } from './local-reply';
+import { localOutcome, localReplyBytes } from './local-reply';
 import { isQueueing, queueLocalReply } from './redis/queue';
 import { ownChannel } from '../memory/fronts';
 
@@ -31,7 +31,7 @@ export function readCause(c: Connection): u32 {
   return connLate(c) ? Cause.LATE : requestCause(c);
 }
 
-/** The cause for which a read or a constant reply cannot become a request now. */
+/** The cause for which a read or a local reply cannot become a request now. */
 function requestCause(c: Connection): u32 {
   if ((c.flags & Flag.WRITING) == 0) return listBytes(front.gatheringHolder) >= MAX_REQUESTS ? Cause.READS : Cause.NONE;
   if ((c.flags & Flag.WATCHING) != 0) return Cause.IDLE;
@@ -47,13 +47,16 @@ export function writeCause(c: Connection): u32 {
   return reserveCommand() ? Cause.NONE : Cause.AGAIN;
 }
 
-/** The cause for which a command must wait that depends on the version: a node that starts has applied an old one. */
+/**
+ * The cause for which a command must wait that depends on the version: a starting node may not have applied the current
+ * version yet.
+ */
 export function versionCause(c: Connection): u32 {
   if (front.catchingUp == 0) return Cause.NONE;
   return connLate(c) ? Cause.LATE : Cause.ENTRY;
 }
 
-/** Whether every member knows ATOMIC, guards of COMMITs, ordered sequences and the closing of sessions. */
+/** Whether every member supports ATOMIC, guards of COMMITs, ordered sequences and the closing of sessions. */
 export function atomicInForce(): bool {
   return versionInForce() >= ATOMIC_VERSION;
 }
@@ -61,7 +64,7 @@ export function atomicInForce(): bool {
 /** Refuses a command that needs a later version than the one in force, or lets it wait. Returns a cause. */
 export function refuseOldVersion(c: Connection): u32 {
   const cause = versionCause(c);
-  return cause != Cause.NONE ? cause : constant(c, Msg.OLD_VERSION);
+  return cause != Cause.NONE ? cause : replyWith(c, Msg.OLD_VERSION);
 }
 
 /** Whether the store accepts only writes that delete, and refuses all others with Err.DISK_FULL. */
@@ -98,10 +101,10 @@ export function joinRequest(c: Connection, kind: u32, bytes: u32): usize {
 // ---- replies that need no state
 
 /**
- * Replies with the outcome that the front has just written (`ownOutcome`): at once if the connection is idle, and
+ * Replies with the outcome that the front has just written (`localOutcome`): at once if the connection is idle, and
  * otherwise after its earlier requests.
  */
-function constantLocal(c: Connection): u32 {
+function replyInOrder(c: Connection): u32 {
   if (isQueueing()) return queueLocalReply(c, localReplyBytes());
   if (connIdle(c)) return replyNow(c);
   const cause = requestCause(c);
@@ -115,9 +118,9 @@ function constantLocal(c: Connection): u32 {
 }
 
 /** Replies with bytes that are valid only now. */
-export function constantBytes(c: Connection, p: usize, length: u32): u32 {
+export function replyWithBytes(c: Connection, p: usize, length: u32): u32 {
   if (connIdle(c)) {
-    putBytesAt(ownOutcome(), 0, p, length);
+    putBytesAt(localOutcome(), 0, p, length);
     return replyNow(c);
   }
   const cause = requestCause(c);
@@ -132,30 +135,30 @@ export function constantBytes(c: Connection, p: usize, length: u32): u32 {
   return Cause.NONE;
 }
 
-export function constantDone(c: Connection): u32 {
-  putDone(ownOutcome(), 0);
-  return constantLocal(c);
+export function replyDone(c: Connection): u32 {
+  putDone(localOutcome(), 0);
+  return replyInOrder(c);
 }
 
 /** Replies with an error or another message without parameters. */
-export function constant(c: Connection, message: u32): u32 {
-  putError(ownOutcome(), 0, message);
-  return constantLocal(c);
+export function replyWith(c: Connection, message: u32): u32 {
+  putError(localOutcome(), 0, message);
+  return replyInOrder(c);
 }
 
 /** Replies with a text of the table (text.ts). */
-export function constantText(c: Connection, text: usize, length: u32): u32 {
-  putTextAt(ownOutcome(), 0, text, length);
-  return constantLocal(c);
+export function replyText(c: Connection, text: usize, length: u32): u32 {
+  putTextAt(localOutcome(), 0, text, length);
+  return replyInOrder(c);
 }
 
 /** Replies with a message that contains a word. Only the first 64 bytes at `word` have to be readable. */
-export function constantWord(c: Connection, message: u32, word: usize, length: u32): u32 {
-  putErrorWord(ownOutcome(), 0, message, word, length);
-  return constantLocal(c);
+export function replyWithWord(c: Connection, message: u32, word: usize, length: u32): u32 {
+  putErrorWord(localOutcome(), 0, message, word, length);
+  return replyInOrder(c);
 }
 
-export function constantNumber(c: Connection, message: u32, n: u64): u32 {
-  putErrorNumber(ownOutcome(), 0, message, n);
-  return constantLocal(c);
+export function replyWithNumber(c: Connection, message: u32, n: u64): u32 {
+  putErrorNumber(localOutcome(), 0, message, n);
+  return replyInOrder(c);
 }

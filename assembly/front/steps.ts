@@ -1,6 +1,6 @@
 /**
  * Encodes commands as STEPs, the general write operation (docs/formats.md, "Steps"). A cluster has STEPs once all its
- * members know them, that is from a version of the log on.
+ * members support them, that is from a version of the log on.
  */
 import { errorWord, isIfeq, isNumber, keyError, numberIn, tooLong, twoLetters, valueError } from './input/arguments';
 import { Cause, Connection } from './conn';
@@ -8,7 +8,7 @@ import { commandDone, operationsAt } from './encode';
 import { front } from './front';
 import { Msg } from './messages';
 import { putPadding } from './operation';
-import { constant, deletionsOnly, refuseOldVersion, writeCause } from './place';
+import { replyWith, deletionsOnly, refuseOldVersion, writeCause } from './place';
 import { publishedLength } from './reads/published';
 import { inTransaction, txnDeleteIf, txnExpire } from './txn/transact';
 import { word, wordCount } from './input/words';
@@ -20,15 +20,15 @@ import { HEAD, LARGEST_TTL, STEP_VERSION } from '../apply/validate';
 import { Word } from './input/word';
 import { ownChannel } from '../memory/fronts';
 
-/** Whether every member knows STEPs. */
+/** Whether every member supports STEPs. */
 export function stepsInForce(): bool {
   return versionInForce() >= STEP_VERSION;
 }
 
 /**
- * Whether the open entry still takes a command that keeps values, or whose outcome holds them. If so, it counts them.
- * They have `published` bytes now, but the connection may have just written a longer one itself. An entry without such
- * a command takes any values.
+ * Whether the open entry still accepts a command that keeps values, or whose outcome holds them. If so, counts their
+ * bytes. They have `published` bytes now, but the connection may have just written a longer one itself. An entry
+ * without such a command accepts values of any size.
  */
 export function reserveCarried(c: Connection, published: u32): bool {
   const carried = ownChannel().carried;
@@ -45,7 +45,7 @@ export function reserveCarried(c: Connection, published: u32): bool {
  */
 export function encodeStep(
   c: Connection,
-  gives: u32,
+  outcome: u32,
   effects: u32,
   key: Word,
   old: Word | null,
@@ -56,7 +56,7 @@ export function encodeStep(
 ): void {
   const timed = effects >> 4 >= DeadlineEffect.LIFETIME;
   const condition = conditions | (old == null ? 0 : Condition.EQUAL);
-  const flags = (gives << 4) | (timed ? OpFlag.TTL : 0);
+  const flags = (outcome << 4) | (timed ? OpFlag.TTL : 0);
   const keyLength = key.length;
   const oldLength = old == null ? 0 : 4 + old.length;
   let at = operationsAt(c);
@@ -96,7 +96,7 @@ export function expireCommand(c: Connection, unit: i64): u32 {
   if (ms == 0 && condition == 0) return deleteIf(c, key, null);
   if (inTransaction(c)) return txnExpire(c, key, ms, condition);
   if (!stepsInForce()) return refuseOldVersion(c);
-  if (deletionsOnly()) return constant(c, Err.DISK_FULL);
+  if (deletionsOnly()) return replyWith(c, Err.DISK_FULL);
   const cause = writeCause(c);
   if (cause != Cause.NONE) return cause;
   if (!reserveCarried(c, publishedLength(key.start, key.length))) return Cause.ENTRY;

@@ -1,10 +1,11 @@
 /**
  * Counts commands and errors for the node's metrics. The counts are f64, which the host reads in place
- * (src/store/tally.ts), by the numbers of the tables in src/protocol. So a new command or error is counted by itself.
+ * (src/store/tally.ts), by the numbers of the tables in src/protocol. So a new command or error is counted
+ * automatically.
  *
  * ```
  * F_TALLY +    0  u32  the command that is being parsed
- *              8  f64  512 commands: 0 for input that names none, a code of the line protocol, or FIRST_PLACE + a place
+ *              8  f64  512 commands: 0 for input that names none, a code of the line protocol, or RESP_BASE + an index
  *           4104  f64  256 messages
  * ```
  */

@@ -85,13 +85,13 @@ export function findCommand(word: usize, length: u32): Command | null {
   if (length == 0 || length > 8) return null;
   const mask = length == 8 ? <u64>-1 : ((<u64>1) << ((<u64>length) << 3)) - 1;
   const name = load<u64>(word) & mask & 0xdfdfdfdfdfdfdfdf;
-  let place = home(name);
+  let slot = home(name);
   while (true) {
-    const entry = OWN + F_NAMES + (place << 4);
+    const entry = OWN + F_NAMES + (slot << 4);
     const command = load<Command | null>(entry, 8);
     if (command == null) return null;
     if (load<u64>(entry) == name) return command;
-    place = (place + 1) & NAMES_MASK;
+    slot = (slot + 1) & NAMES_MASK;
   }
 }
 
@@ -106,9 +106,9 @@ export function textsInit(): void {
     const command = changetype<Command>(COMMANDS + i * COMMAND_BYTES);
     check(command.code == i + 1, FAIL_TEXTS);
     const name = command.letters;
-    let place = home(name);
-    while (load<u32>(OWN + F_NAMES + (place << 4), 8) != 0) place = (place + 1) & NAMES_MASK;
-    store<u64>(OWN + F_NAMES + (place << 4), name);
-    store<Command>(OWN + F_NAMES + (place << 4), command, 8);
+    let slot = home(name);
+    while (load<u32>(OWN + F_NAMES + (slot << 4), 8) != 0) slot = (slot + 1) & NAMES_MASK;
+    store<u64>(OWN + F_NAMES + (slot << 4), name);
+    store<Command>(OWN + F_NAMES + (slot << 4), command, 8);
   }
 }

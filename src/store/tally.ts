@@ -4,7 +4,7 @@ import { redisCommands } from '../protocol/redis-commands.js';
 import { FIRST_RESP_MESSAGE, respMessageNames, respMessages } from '../protocol/resp.js';
 
 /** As in assembly/front/permissions.ts. */
-export const FIRST_PLACE = 256;
+export const RESP_BASE = 256;
 
 export interface Tally {
   /** By the name in lower case, for both protocols together. Commands that no client has sent are left out. */
@@ -40,7 +40,7 @@ type Names = readonly (readonly [at: number, name: string | undefined])[];
 const commandNames: Names = [
   [0, 'invalid'],
   ...commands.map(({ code, name }) => [code, name.toLowerCase()] as const),
-  ...redisCommands.map(({ name }, place) => [FIRST_PLACE + place, name] as const),
+  ...redisCommands.map(({ name }, place) => [RESP_BASE + place, name] as const),
 ];
 const errorNames: Names = [
   ...messageNames.map((name, at) => [at, kindInTable(messages[name])] as const),

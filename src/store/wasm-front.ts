@@ -19,7 +19,7 @@ import { address, copyBytes, type Kernel, type KernelExports } from '../kernel/k
 import { type Permissions, Refusal, refusalOfLine, refusalOfResp, type Words } from '../protocol/permissions.js';
 import { maxWords } from './packed-words.js';
 import { type GiveUp, type Protocol, type Sequenced, StoreEvent, type StoreLimits, type StoreSink } from './store.js';
-import { FIRST_PLACE, readTally, type Tally } from './tally.js';
+import { RESP_BASE, readTally, type Tally } from './tally.js';
 
 const TWO_32 = 4_294_967_296;
 const CONN_BYTES = 128;
@@ -125,9 +125,9 @@ export class WasmFront {
     this.words.count = count;
     const permissions = this.permissions[slot];
     const refusal =
-      command < FIRST_PLACE
+      command < RESP_BASE
         ? refusalOfLine(permissions, command, this.words)
-        : refusalOfResp(permissions, command - FIRST_PLACE, this.words);
+        : refusalOfResp(permissions, command - RESP_BASE, this.words);
     if (refusal !== Refusal.none) this.refused.add(slot);
     return refusal;
   }

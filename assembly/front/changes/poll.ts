@@ -1,14 +1,14 @@
 /**
- * Serves a poll among the deferred reads (watcher.ts has the whole picture).
+ * Serves a poll among the deferred reads (watcher.ts has the overview).
  *
  * Changes are committed facts, so a reply that has some needs no read barrier. A reply without any says that the
- * client is up to date, which a node that is cut off cannot know. So it leaves only after a barrier that began when
- * the wait had ended.
+ * client is up to date, which a partitioned node cannot know. So an empty reply is sent only after a barrier that began
+ * when the wait had ended.
  */
 import { countReply, sendLocalReply } from '../answer';
 import { conn, Connection, connSlot } from '../conn';
 import { front } from '../front';
-import { ownOutcome } from '../local-reply';
+import { localOutcome } from '../local-reply';
 import { mayReadAll } from '../permissions';
 import { joinRequest } from '../place';
 import { clearTransform } from '../redis/transforms';
@@ -21,20 +21,23 @@ import { CHANGES, requestSlot } from '../../apply/requests';
 import { ring } from '../../table/ring';
 import { published } from '../../table/version';
 
-/** Does one slice of a poll. True when it leaves the deferred reads: it is answered, parked or in a batch of reads. */
+/**
+ * Does one slice of a poll. True when the poll leaves the deferred reads: it is answered, parked or in a batch of
+ * reads.
+ */
 export function pollSlice(request: usize): bool {
   const c = conn(requestSlot(request));
   const w = watcherOf(c);
   const isConfirmed = changetype<PollRequest>(request).isConfirmed != 0;
   stopListening(w);
-  if (!w.isJudged && !mayReadAll(c, w.word(0), w.count + 1)) return refuse(c, Err.MAY_NOT_WATCH);
-  w.isJudged = true;
+  if (!w.isAuthorized && !mayReadAll(c, w.word(0), w.count + 1)) return refuse(c, Err.MAY_NOT_WATCH);
+  w.isAuthorized = true;
   if (w.after == NOW) {
     if (!isConfirmed) return confirm(c, w);
     w.after = published();
   }
   if (w.after < ring.floor) {
-    putErrorNumber(ownOutcome(), 0, Err.COMPACTED, ring.floor);
+    putErrorNumber(localOutcome(), 0, Err.COMPACTED, ring.floor);
     return sendOutcome(c);
   }
   scanRing(w);
@@ -66,7 +69,7 @@ function confirm(c: Connection, w: Watcher): bool {
   clearTransform();
   const at = joinRequest(c, CHANGES, POLL_BYTES);
   if (at == 0) return refuse(c, Err.REQUESTS_FULL);
-  // It is counted already.
+  // The poll is counted already.
   c.unanswered--;
   changetype<PollRequest>(at).bytes = POLL_BYTES - 8;
   changetype<PollRequest>(at).isConfirmed = 1;
@@ -82,7 +85,7 @@ function reply(c: Connection, w: Watcher): bool {
 }
 
 function refuse(c: Connection, error: u32): bool {
-  putError(ownOutcome(), 0, error);
+  putError(localOutcome(), 0, error);
   return sendOutcome(c);
 }
 

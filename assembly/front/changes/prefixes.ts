@@ -2,8 +2,8 @@
  * Sets of prefixes: hash tables that find the prefixes of a key in one pass over its bytes, however many they hold.
  * The hash grows byte by byte, and the table is probed only at the lengths that its prefixes have.
  *
- * Each watcher has a set of its own, and the front has one of all watchers' prefixes. In that one, equal prefixes are
- * *twins*. Only one of them is in the chain of its bucket, so many clients on one prefix slow down no other key.
+ * Each watcher has a set of its own, and the front has one of all watchers' prefixes. In the front's set, only one of
+ * several duplicates is in the chain of its bucket, so many clients on one prefix slow down no other key.
  */
 import { heapAllocate, heapFree } from '../heap';
 import { F_PREFIXES, OWN } from '../../layout';
@@ -16,12 +16,12 @@ export class Prefix {
   hash: u32;
   start: u32;
   length: u32;
-  /** In the front's set: the address of its watcher, and the circle of its twins. */
+  /** In the front's set: the address of its watcher, and the circular list of its duplicates. */
   owner: u32;
-  twin: Prefix;
-  twinBefore: Prefix;
-  /** When the twins were last told of a change (waits.ts). */
-  told: u64;
+  duplicate: Prefix;
+  prevDuplicate: Prefix;
+  /** The pass in which the duplicates were last notified of a change (waits.ts). */
+  notified: u64;
 }
 
 @unmanaged
@@ -30,7 +30,7 @@ export class PrefixSet {
   maxLength: u32; // no prefix is longer
   buckets: u32;
   mask: u32;
-  count: u32; // without twins
+  count: u32; // without duplicates
 }
 
 @unmanaged @at(F_PREFIXES)
@@ -38,13 +38,13 @@ export class Prefixes {
   seed: u64;
   /** Statistics: prefixes that were added to a set, or found for a key. */
   work: u64;
-  /** Where `nextPrefixOf` goes on: the hash of the key's first `length` bytes. */
+  /** Where `nextPrefixOf` continues: the hash of the key's first `length` bytes. */
   hash: u64;
   length: u32;
 }
 export const prefixes = changetype<Prefixes>(OWN);
 
-/** Behind that state: the front's set, then for each of its 64 bits of lengths the number of prefixes. */
+/** After `Prefixes`: the front's set, then for each of its 64 bits of lengths the number of prefixes. */
 const ALL: usize = F_PREFIXES + 32;
 const LENGTH_COUNTS: usize = ALL + 32;
 const FIRST_BUCKETS: u32 = 256;
@@ -53,7 +53,7 @@ export function allPrefixes(): PrefixSet {
   return changetype<PrefixSet>(OWN + ALL);
 }
 
-/** Draws the seed from that of the table, so that clients cannot choose prefixes that share a bucket. */
+/** Derives the seed from the table's seed, so that clients cannot choose prefixes that share a bucket. */
 export function prefixesInit(): void {
   prefixes.seed = hashKey(<u32>(OWN + F_PREFIXES), 8);
 }
@@ -81,16 +81,16 @@ function link(set: PrefixSet, prefix: Prefix): void {
 /** Adds a prefix unless the set has an equal one. Returns that one, or 0. */
 function add(set: PrefixSet, prefix: Prefix): Prefix {
   prefixes.work++;
-  const twin = find(set, prefix.hash, prefix.start, prefix.length);
-  if (twin) return twin;
+  const duplicate = find(set, prefix.hash, prefix.start, prefix.length);
+  if (duplicate) return duplicate;
   link(set, prefix);
   set.count++;
   set.lengths |= (<u64>1) << prefix.length;
   set.maxLength = max(set.maxLength, prefix.length);
-  return twin;
+  return duplicate;
 }
 
-/** Adds the bytes at `start` to a watcher's own set, as `prefix`. False when it has them already. */
+/** Adds the bytes at `start` to a watcher's own set, as `prefix`. False for a duplicate. */
 export function addOwn(set: PrefixSet, prefix: Prefix, start: u32, length: u32): bool {
   let hash = prefixes.seed;
   for (let i: u32 = 0; i < length; i++) hash = mix(hash, load<u8>(start + i));
@@ -171,24 +171,24 @@ export function addShared(prefix: Prefix, own: Prefix, owner: u32): void {
   memory.copy(addressOf(prefix), addressOf(own), offsetof<Prefix>());
   prefix.owner = owner;
   countLength(prefix.length, 1);
-  const twin = add(allPrefixes(), prefix);
-  prefix.twin = twin ? twin : prefix;
-  prefix.twinBefore = twin ? twin.twinBefore : prefix;
-  prefix.twin.twinBefore = prefix;
-  prefix.twinBefore.twin = prefix;
+  const duplicate = add(allPrefixes(), prefix);
+  prefix.duplicate = duplicate ? duplicate : prefix;
+  prefix.prevDuplicate = duplicate ? duplicate.prevDuplicate : prefix;
+  prefix.duplicate.prevDuplicate = prefix;
+  prefix.prevDuplicate.duplicate = prefix;
 }
 
 export function removeShared(prefix: Prefix): void {
   const set = allPrefixes();
-  const twin = prefix.twin;
-  twin.twinBefore = prefix.twinBefore;
-  prefix.twinBefore.twin = twin;
+  const duplicate = prefix.duplicate;
+  duplicate.prevDuplicate = prefix.prevDuplicate;
+  prefix.prevDuplicate.duplicate = duplicate;
   if (countLength(prefix.length, -1) == 0) set.lengths &= ~((<u64>1) << prefix.length);
   let before = bucketOf(set, prefix.hash);
   while (before.next && before.next != prefix) before = before.next;
   if (!before.next) return;
   before.next = prefix.next;
-  if (twin != prefix) link(set, twin);
+  if (duplicate != prefix) link(set, duplicate);
   else if (--set.count == 0) {
     heapFree(set.buckets);
     memory.fill(addressOf(set), 0, offsetof<PrefixSet>());

@@ -20,12 +20,12 @@ const PERCENT: u32 = ascii('%');
 export function putChanges(c: Connection, w: Watcher): bool {
   replyBegin(connSlot(c));
   const isResp = (c.flags & Flag.RESP) != 0;
-  const isThree = (c.flags & Flag.RESP3) != 0;
-  if (isResp) beginResp(isThree);
+  const isResp3 = (c.flags & Flag.RESP3) != 0;
+  if (isResp) beginResp(isResp3);
   else beginLine();
   for (let change = scan.first, i: u32 = 0; i < scan.count; change = ring.nextChange(change)) {
     if (!isFor(w, change)) continue;
-    if (isResp) putRespChange(change, isThree);
+    if (isResp) putRespChange(change, isResp3);
     else putLineChange(change, i);
     i++;
   }
@@ -115,21 +115,21 @@ function putRespField(name: u64, n: u64): void {
   putHead(COLON, n);
 }
 
-function beginResp(isThree: bool): void {
+function beginResp(isResp3: bool): void {
   const fields = scan.skip == 0 ? 2 : 3;
-  putHead(isThree ? PERCENT : STAR, isThree ? fields : 2 * fields);
+  putHead(isResp3 ? PERCENT : STAR, isResp3 ? fields : 2 * fields);
   putRespField(ascii('revision'), scan.after);
   putRespName(ascii('changes'));
   putHead(STAR, scan.count);
 }
 
-function putRespChange(change: ring.Change, isThree: bool): void {
+function putRespChange(change: ring.Change, isResp3: bool): void {
   putHead(STAR, 4);
   putRespName(nameOf(change.type));
   putBulk(change.key, change.keyLength);
   const message = typeMessage(change);
   if (change.type == ring.CHANGE_SET) putBulk(change.key + change.keyLength, change.valueLength);
   else if (message != 0) putBulk(respText(message) + 1, respTextLength(message) - 1);
-  else putNull(isThree);
+  else putNull(isResp3);
   putHead(COLON, change.revision);
 }

@@ -10,20 +10,20 @@ import { published } from '../../table/version';
 /** The result of the last scan. */
 @unmanaged @at(F_SCAN)
 export class Scan {
-  /** The position at which it ended. */
+  /** The position at which the scan ended. */
   after: u64;
   skip: u32;
   /** The number of changes for the watcher, and the first of them. */
   count: u32;
   first: Change;
-  /** It stopped at a limit, before the published revision. */
+  /** The scan stopped at a limit, before the published revision. */
   isCut: bool;
   /** Some change is more than a touch. */
   endsWait: bool;
 }
 export const scan = changetype<Scan>(OWN);
 
-/** A scan examines at most this many changes. Looking at 16 takes as long as listing a key. */
+/** A scan examines at most this many changes. Examining 16 takes as long as listing a key. */
 const MAX_EXAMINED: u32 = 16_384;
 const CHANGES_PER_KEY: u32 = 16;
 /** A reply takes no further change that would bring its keys and values to more bytes than this. */
@@ -46,7 +46,7 @@ function changeAt(w: Watcher): Change {
  */
 export function scanRing(w: Watcher): void {
   const last = published();
-  // An escape makes up to six bytes of one.
+  // Escaping expands a byte to at most six.
   const maxBytes = min(MAX_BYTES, front.maxReply >> 3);
   let count: u32 = 0;
   let bytes: u32 = 0;

@@ -1,6 +1,6 @@
 /**
  * CHANGES: begins a poll, and ends its wait. To *resume* a parked poll is to put it among the deferred reads, where
- * poll.ts decides anew what becomes of it. So resuming one without need is harmless.
+ * poll.ts evaluates it again. So resuming one without need is harmless.
  */
 import { Cause, conn, Connection, connJoined, Flag } from '../conn';
 import { front } from '../front';
@@ -9,7 +9,7 @@ import { Word } from '../input/word';
 import { word, wordCount } from '../input/words';
 import { barrierCause } from '../listing/ranges';
 import { Msg } from '../messages';
-import { constant } from '../place';
+import { replyWith } from '../place';
 import { deferRead } from '../reads/deferred';
 import { refuseRead } from '../reads/published';
 import { allPrefixes, firstPrefixOf, nextPrefixOf, prefixes, prefixesInit } from './prefixes';
@@ -22,8 +22,8 @@ import { published } from '../../table/version';
 
 const MAX_WAIT: i64 = 60_000;
 const MAX_PREFIXES: u32 = 100_000;
-/** The front looks at the deadlines of at most this many listeners for each ms, so with many a wait ends later. */
-const LOOKS_PER_MS: f64 = 128;
+/** The front checks the deadlines of at most this many listeners per ms, so with many listeners a wait ends later. */
+const CHECKS_PER_MS: f64 = 128;
 
 export function pollsInit(): void {
   prefixesInit();
@@ -49,7 +49,7 @@ export function changesCommand(c: Connection): u32 {
     first += 2;
   }
   if (first == wordCount()) return errorWord(c, Msg.CHANGES_OPTION, word(first - 1));
-  if (wordCount() - first > MAX_PREFIXES) return constant(c, Msg.TOO_MANY_PREFIXES);
+  if (wordCount() - first > MAX_PREFIXES) return replyWith(c, Msg.TOO_MANY_PREFIXES);
   for (let i = first; i < wordCount(); i++) if (tooLong(word(i), front.maxKey)) return keyError(c, word(i));
   return beginPoll(c, first, isNow ? NOW : <u64>numberIn(word(2)), skip, wait);
 }
@@ -67,11 +67,11 @@ function beginPoll(c: Connection, first: u32, after: u64, skip: u32, wait: f64):
   const cause = barrierCause(c);
   if (cause != Cause.NONE) return cause;
   const w = watcherFor(c, first);
-  if (!w) return constant(c, Err.REQUESTS_FULL);
+  if (!w) return replyWith(c, Err.REQUESTS_FULL);
   w.after = after;
   w.skip = skip;
   w.deadline = wait == 0 ? 0 : front.now + wait;
-  w.isJudged = false;
+  w.isAuthorized = false;
   connJoined(c, Flag.READING | Flag.BARRIER);
   deferRead(requestOf(w));
   return Cause.NONE;
@@ -95,7 +95,7 @@ function resume(w: Watcher): void {
 
 // ---- new changes
 
-/** Tells the listeners of the changes that were published since the last call. */
+/** Notifies the listeners of the changes that were published since the last call. */
 export function noticeChanges(): void {
   const last = published();
   if (!polls.listeners || last == polls.noticed) return;
@@ -108,9 +108,9 @@ export function noticeChanges(): void {
 }
 
 function noticeUpTo(last: u64): void {
-  polls.round += 2;
+  polls.pass += 2;
   for (let change = changeAfter(polls.noticed); change && change.revision <= last; change = nextChange(change)) {
-    // Every listener scans from here on, so later changes need no look.
+    // Every listener scans from here on, so later changes need not be examined.
     if (change.type == CHANGE_FLUSH) return notifyAll(change.revision);
     notice(change);
   }
@@ -121,24 +121,25 @@ function notifyAll(revision: u64): void {
 }
 
 /**
- * This work is not done in slices. So in one round the twins of a prefix are told only of its first change, and of the
- * first one that ends a wait. That includes listeners that are ahead of this node: they hear of no later one.
+ * This work is not done in slices. So in one pass the duplicates of a prefix are notified only of its first change, and
+ * of the first one that ends a wait. That includes listeners that are ahead of this node: they are notified of no later
+ * change.
  */
 function notice(change: Change): void {
   const endsWait = change.type != CHANGE_TOUCH;
-  const told = polls.round + (endsWait ? 1 : 0);
+  const notified = polls.pass + (endsWait ? 1 : 0);
   const set = allPrefixes();
   const key = change.key;
   const length = change.keyLength;
   for (let found = firstPrefixOf(set, key, length); found; found = nextPrefixOf(set, key, length)) {
-    if (found.told >= told) continue;
-    found.told = told;
-    let twin = found;
+    if (found.notified >= notified) continue;
+    found.notified = notified;
+    let duplicate = found;
     do {
-      const w = changetype<Watcher>(twin.owner);
+      const w = changetype<Watcher>(duplicate.owner);
       if (w.isListening) notify(w, change.revision, endsWait);
-      twin = twin.twin;
-    } while (twin != found);
+      duplicate = duplicate.duplicate;
+    } while (duplicate != found);
   }
 }
 
@@ -152,19 +153,19 @@ function notify(w: Watcher, revision: u64, endsWait: bool): void {
 
 // ---- other ends of a wait
 
-/** Resumes the polls whose time is over. */
-export function lookAtWaits(): void {
+/** Resumes the polls that have timed out. */
+export function expireWaits(): void {
   if (front.now < polls.due) return;
   let due: f64 = Infinity;
-  let looks: f64 = 0;
-  for (let w = polls.listeners; w; w = w.next, looks++) {
+  let checked: f64 = 0;
+  for (let w = polls.listeners; w; w = w.next, checked++) {
     if (w.deadline <= front.now) resume(w);
     else due = min(due, w.deadline);
   }
-  polls.due = max(due, front.now + looks / LOOKS_PER_MS);
+  polls.due = max(due, front.now + checked / CHECKS_PER_MS);
 }
 
-/** The time from which `ingest` may end a wait, in ms; infinite when none is under way. */
+/** The time from which `ingest` may end a wait, in ms; infinite when no poll waits. */
 export function waitsDue(): f64 {
   return polls.due;
 }
@@ -194,11 +195,11 @@ export function failParked(error: u32): void {
   }
 }
 
-/** The permissions of a connection have changed. Its poll is judged again before it reports anything. */
-export function judgePollAgain(slot: u32): void {
+/** The permissions of a connection have changed. Its poll is authorized again before it reports anything. */
+export function reauthorizePoll(slot: u32): void {
   const w = watcherOf(conn(slot));
   if (!w) return;
-  w.isJudged = false;
+  w.isAuthorized = false;
   resume(w);
 }
 
@@ -210,7 +211,7 @@ export function dropWatcher(c: Connection): bool {
   return wasParked;
 }
 
-/** Statistics: how often a prefix was indexed or found for a key, or a listener was told of a change. */
+/** Statistics: how often a prefix was indexed or found for a key, or a listener was notified of a change. */
 export function watchWork(): f64 {
   return <f64>prefixes.work;
 }

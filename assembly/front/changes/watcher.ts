@@ -1,5 +1,5 @@
 /**
- * Watchers: what the front keeps for a connection that has sent CHANGES. A watcher outlasts its poll, until the
+ * Watchers: the front's state for a connection that has sent CHANGES. A watcher outlasts its poll, until the
  * connection ends or asks for other prefixes. So a client that polls again pays for a comparison, not for an index.
  *
  * ```
@@ -13,7 +13,7 @@
  * - in a batch of reads, when it has nothing to report and its wait is over.
  *
  * A watcher *listens* from when its scan has reached the published revision until its next scan. Meanwhile the front
- * looks at each new change once for all listeners. So the position of a listener on quiet prefixes advances at no cost.
+ * examines each new change once for all listeners. So the position of a listener on quiet prefixes advances at no cost.
  */
 import { Connection, connSlot } from '../conn';
 import { heapAllocate, heapFree } from '../heap';
@@ -26,7 +26,7 @@ import { published } from '../../table/version';
 
 @unmanaged
 export class Watcher {
-  /** Its position: all changes up to the revision `after` are dealt with, and `skip` changes of the next one. */
+  /** Its position: all changes up to the revision `after` are processed, and `skip` changes of the next one. */
   after: u64;
   /** When its wait ends, in ms; 0: it has ended. */
   deadline: f64;
@@ -40,10 +40,10 @@ export class Watcher {
   distinct: u32;
   isListening: bool;
   isParked: bool;
-  /** A change for it follows its position, which therefore stays. */
+  /** A matching change follows its position, so the position does not advance. */
   hasChange: bool;
   /** The host has checked the prefixes against the present permissions. */
-  isJudged: bool;
+  isAuthorized: bool;
 
   get set(): PrefixSet { return changetype<PrefixSet>(addressOf(this) + WATCHER_BYTES); }
   /** Word 0 is unused, as the name of a command would be. */
@@ -62,10 +62,10 @@ export const NOW: u64 = u64.MAX_VALUE;
 export class Polls {
   /** Listeners know of all changes up to this revision. */
   noticed: u64;
-  /** `ring.aged` at the last look at all listeners. */
+  /** `ring.aged` when all listeners were last checked. */
   aged: u64;
-  /** Rises by two whenever the front looks at new changes. */
-  round: u64;
+  /** Increases by two whenever the front examines new changes. */
+  pass: u64;
   /** No wait ends before this time, in ms. */
   due: f64;
   listeners: Watcher;
@@ -77,18 +77,18 @@ export const polls = changetype<Polls>(OWN);
 export class PollRequest {
   head: u32;
   bytes: u32;
-  /** 1: it was in a batch of reads, so the published state has all that was acknowledged before. */
+  /** 1: it was in a batch of reads, so the published state includes every write acknowledged before. */
   isConfirmed: u32;
 }
 export const POLL_BYTES = <u32>offsetof<PollRequest>();
 
-function placeOf(c: Connection): usize {
+function watcherAddress(c: Connection): usize {
   return OWN + F_WATCHERS + (connSlot(c) << 2);
 }
 
 /** The watcher of a connection; 0: it has none. */
 export function watcherOf(c: Connection): Watcher {
-  return load<Watcher>(placeOf(c));
+  return load<Watcher>(watcherAddress(c));
 }
 
 /** The connection's watcher for the prefixes in the command's words from `first` on; 0 when memory is exhausted. */
@@ -114,7 +114,7 @@ export function watcherFor(c: Connection, first: u32): Watcher {
   w.set.buckets = addressOf(w.prefix(2 * count));
   w.set.mask = buckets - 1;
   addPrefixes(w, first, block + head);
-  store<Watcher>(placeOf(c), w);
+  store<Watcher>(watcherAddress(c), w);
   return w;
 }
 
@@ -147,7 +147,7 @@ export function freeWatcher(c: Connection): void {
   stopListening(w);
   for (let i: u32 = 0; i < w.distinct; i++) removeShared(w.prefix(2 * i + 1));
   heapFree(addressOf(w));
-  store<u32>(placeOf(c), 0);
+  store<u32>(watcherAddress(c), 0);
 }
 
 // ---- listening
@@ -172,14 +172,14 @@ export function stopListening(w: Watcher): void {
   else polls.listeners = w.next;
 }
 
-/** Moves the position of a listener to a revision, up to which no new change was for it. */
+/** Moves the position of a listener to a revision, up to which no new change matched its prefixes. */
 export function advance(w: Watcher, revision: u64): void {
   if (w.hasChange || revision <= w.after) return;
   w.after = revision;
   w.skip = 0;
 }
 
-/** The poll of a connection gets an error. */
+/** Stops listening, because the connection's poll gets an error. */
 export function abandonPoll(c: Connection): void {
   const w = watcherOf(c);
   if (w) stopListening(w);

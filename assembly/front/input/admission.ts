@@ -1,9 +1,9 @@
-/** Whether a connection may go on with its input now, in whatever protocol it came. */
+/** Whether a connection may continue with its input now, in either protocol. */
 import { Cause, Connection, connOverWindow, Flag } from '../conn';
 import { QUOTA_BYTES } from '../reads/deferred';
 import { front } from '../front';
 import { MAX_OUTPUT_BYTES, outputBytes } from '../output';
-import { constant } from '../place';
+import { replyWith } from '../place';
 import { endMulti, inMulti } from '../redis/multi';
 import { txnDrop } from '../txn/txn';
 
@@ -27,7 +27,7 @@ export function blockedCause(c: Connection, before: u32): u32 {
  * transaction, and none of its writes takes effect.
  */
 export function refuseLate(c: Connection): u32 {
-  const cause = constant(c, front.refusedWhy);
+  const cause = replyWith(c, front.refusalError);
   if (cause != Cause.NONE) return cause;
   if (c.txn != null) txnDrop(c);
   if (inMulti(c)) endMulti(c);

@@ -1,6 +1,6 @@
 /** Arguments of commands: errors about them, options and numbers. */
 import { Msg } from '../messages';
-import { constantNumber, constantWord } from '../place';
+import { replyWithNumber, replyWithWord } from '../place';
 import { isInteger, parseInteger } from '../../apply/operations/integer';
 import { LARGEST_TTL } from '../../apply/validate';
 import { Connection } from '../conn';
@@ -13,7 +13,7 @@ const IFEQ: u32 = ascii('IFEQ');
 // ---- errors
 
 export function errorWord(c: Connection, message: u32, w: Word): u32 {
-  return constantWord(c, message, w.start, w.length);
+  return replyWithWord(c, message, w.start, w.length);
 }
 
 export function tooLong(w: Word, maxLength: u32): bool {
@@ -21,11 +21,11 @@ export function tooLong(w: Word, maxLength: u32): bool {
 }
 
 export function keyError(c: Connection, w: Word): u32 {
-  return constantNumber(c, Msg.KEY_TOO_LONG, w.length);
+  return replyWithNumber(c, Msg.KEY_TOO_LONG, w.length);
 }
 
 export function valueError(c: Connection, w: Word): u32 {
-  return constantNumber(c, Msg.VALUE_TOO_LONG, w.length);
+  return replyWithNumber(c, Msg.VALUE_TOO_LONG, w.length);
 }
 
 // ---- options

@@ -16,23 +16,23 @@
  * any other line.
  */
 import {
-  Cause, conn, Connection, connHold, connLate, connNextReady, connRetire, connReuse, connTell, Flag, heldAppend, heldAt,
-  heldBytes, heldConsume, heldDrop, heldEnd, openTxn,
+  Cause, conn, Connection, connHold, connLate, connNextReady, connNotify, connRetire, connReuse, Flag, heldAppend,
+  heldAt, heldBytes, heldConsume, heldDrop, heldEnd, openTxn,
 } from '../conn';
-import { endWait, lookAtWaits } from '../changes/waits';
+import { endWait, expireWaits } from '../changes/waits';
 import { entryFull } from '../encode';
 import { PAYLOAD_HEADER } from '../../apply/apply';
 import { listBytes } from '../lists';
 import { MAX_REQUESTS } from '../../apply/requests';
 import { front } from '../front';
-import { lookAtGates } from '../txn/gates';
+import { checkGates } from '../txn/gates';
 import { pad4 } from '../../memory/memory';
 import { F_STAGING, F_STAGING_SIZE, OWN } from '../../layout';
 import { Msg } from '../messages';
 import { outputBytes } from '../output';
 import { runCommand } from '../commands';
 import { noteCommand, tallyNoted } from '../tally';
-import { constant } from '../place';
+import { replyWith } from '../place';
 import { txnUsed } from '../txn/txn';
 import { blockedCause, refuseLate } from './admission';
 import { endWords, wordCount } from './words';
@@ -47,7 +47,7 @@ const FIN: u32 = 0xffffffff;
  * After an entry was full, each connection that waits may put so many bytes into the next one. Clients that send
  * thousands of commands at once would otherwise fill it, and a client with one command would wait for many entries.
  */
-const SHARE: u32 = 8192;
+const ENTRY_QUOTA: u32 = 8192;
 
 /**
  * The address for the data of the next chunk; 0 when it does not fit, and `ingest` must process the staged chunks
@@ -85,8 +85,8 @@ export function ingest(now: f64): void {
   readChannel();
   front.now = now;
   front.ingested = 0;
-  lookAtGates();
-  lookAtWaits();
+  checkGates();
+  expireWaits();
   const last = front.readyLast;
   for (let c = connNextReady(); c != null; c = connNextReady()) {
     resumeInput(c);
@@ -101,7 +101,7 @@ export function ingest(now: f64): void {
       finishInput(c);
       at = from;
     } else {
-      takeChunk(c, from, from + bytes);
+      processChunk(c, from, from + bytes);
       at = from + pad4(bytes);
     }
   }
@@ -120,7 +120,7 @@ function resumeInput(c: Connection): void {
   }
   connHold(c, Cause.NONE);
   const limit = front.maxEntry;
-  if (cause == Cause.ENTRY) front.full = min(limit, ownChannel().bytes + PAYLOAD_HEADER + SHARE);
+  if (cause == Cause.ENTRY) front.full = min(limit, ownChannel().bytes + PAYLOAD_HEADER + ENTRY_QUOTA);
   parseHeld(c);
   front.full = limit;
   endParsing(c);
@@ -133,11 +133,11 @@ function finishInput(c: Connection): void {
 }
 
 /** Processes a chunk of a connection's input. */
-function takeChunk(c: Connection, p: usize, end: usize): void {
+function processChunk(c: Connection, p: usize, end: usize): void {
   const flags = c.flags;
   if ((flags & (Flag.OPEN | Flag.CLOSED)) != Flag.OPEN || (flags & (Flag.OVERLONG | Flag.OVER)) != 0) return;
   if (c.cause != Cause.NONE) return bufferInput(c, p, end);
-  if ((flags & Flag.RESP) != 0) return takeRequests(c, p, end);
+  if ((flags & Flag.RESP) != 0) return processRequests(c, p, end);
   if (heldBytes(c) != 0) {
     const newline = findNewline(p, end);
     const line = newline == end ? end : newline + 1;
@@ -155,7 +155,7 @@ function takeChunk(c: Connection, p: usize, end: usize): void {
 }
 
 /** Processes a chunk of a RESP connection's input. */
-function takeRequests(c: Connection, p: usize, end: usize): void {
+function processRequests(c: Connection, p: usize, end: usize): void {
   if (heldBytes(c) != 0) {
     bufferInput(c, p, end);
     parseHeld(c);
@@ -227,7 +227,7 @@ function parseRange(c: Connection, p: usize, end: usize): usize {
   return p;
 }
 
-/** Carries out the command in the line from `p` to `end`. Returns the cause for which it must wait. */
+/** Executes the command in the line from `p` to `end`. Returns the cause for which it must wait. */
 // @ts-ignore: decorator
 @inline
 function parseLine(c: Connection, p: usize, end: usize): u32 {
@@ -235,14 +235,14 @@ function parseLine(c: Connection, p: usize, end: usize): u32 {
   noteCommand(0);
   let bad = inline.always(splitLine(p, end));
   if (bad == 0 && wordCount() == 0) bad = Msg.EMPTY_LINE;
-  const cause = bad == 0 ? inline.always(runCommand(c)) : constant(c, bad);
+  const cause = bad == 0 ? inline.always(runCommand(c)) : replyWith(c, bad);
   endWords();
   return cause;
 }
 
 /**
- * Sends the error for a line that was too long or incomplete, once earlier replies are sent, and tells the host what
- * has changed.
+ * Sends the error for a line that was too long or incomplete, once earlier replies are sent, and notifies the host of
+ * the connection's state.
  */
 function endParsing(c: Connection): void {
   const flags = c.flags;
@@ -253,13 +253,13 @@ function endParsing(c: Connection): void {
     else if ((flags & Flag.FINISHED) != 0 && heldBytes(c) != 0) endInput(c, Msg.CUT_LINE);
   }
   if (c.cause != Cause.NONE || (flags & (Flag.FINISHED | Flag.OVERLONG)) != 0) endWait(c);
-  connTell(c);
+  connNotify(c);
 }
 
 /** Replies to the last line of the connection with an error, in order, and accepts no more input. */
 function endInput(c: Connection, message: u32): void {
   let cause = blockedCause(c, outputBytes());
-  if (cause == Cause.NONE) cause = constant(c, message);
+  if (cause == Cause.NONE) cause = replyWith(c, message);
   if (cause != Cause.NONE) return connHold(c, cause);
   front.parsed++;
   heldDrop(c);

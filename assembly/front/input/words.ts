@@ -1,6 +1,6 @@
 /**
  * The words of the command that is being parsed: pairs of address and length, whatever protocol the command came in. A
- * splitter (line/split.ts) makes them once, and the command reads only them.
+ * splitter (line/split.ts) produces them once, and the command reads only them.
  *
  * A few words fit in the fixed state. For more, and for the texts, memory is allocated as for any client, so a
  * command whose words do not fit is refused with an error. `endWords` frees unusually large buffers.
@@ -65,7 +65,7 @@ export function putAllWords(at: usize): usize {
   return at;
 }
 
-/** Makes the command begin `n` words later. */
+/** Skips the first `n` words of the command. */
 export function skipWords(n: u32): void {
   words.first += n;
 }

@@ -14,7 +14,7 @@ import { putWord, word, wordCount } from '../input/words';
 import { Msg } from '../messages';
 import { putOperation, putPadding } from '../operation';
 import { Condition, DeadlineEffect, Effect, Op, OpFlag } from '../../format';
-import { atomicInForce, constant, constantNumber, deletionsOnly, refuseOldVersion, writeCause } from '../place';
+import { atomicInForce, replyWith, replyWithNumber, deletionsOnly, refuseOldVersion, writeCause } from '../place';
 import { publishedLength } from '../reads/published';
 import { reserveCarried } from '../steps';
 import { Err } from '../../apply/errors';
@@ -96,16 +96,16 @@ export function atomicCommand(c: Connection): u32 {
     }
     if (tooLong(key, front.maxKey)) return keyError(c, key);
     const length: u32 = (clause & HAS_VALUE) == 0 ? 0 : word(i + 2).length + (stamps ? STAMP_DIGITS : 0);
-    if (length > front.maxValue) return constantNumber(c, Msg.VALUE_TOO_LONG, length);
+    if (length > front.maxValue) return replyWithNumber(c, Msg.VALUE_TOO_LONG, length);
     bytes += HEAD + pad4(key.length + dataBytes(clause, i)) + (timeIn(clause, i) == 0 ? 0 : TTL_BYTES);
     hasEffect = !isCondition(clause);
     if (hasEffect && effectOf(clause) != Effect.DELETE) writes = true;
     if (hasEffect && effectOf(clause) == Effect.KEEP) carried += 1 + publishedLength(key.start, key.length);
     i = next;
   }
-  if (bytes > front.maxTransaction) return constant(c, Msg.ATOMIC_TOO_LARGE);
+  if (bytes > front.maxTransaction) return replyWith(c, Msg.ATOMIC_TOO_LARGE);
   if (!atomicInForce()) return refuseOldVersion(c);
-  if (writes && deletionsOnly()) return constant(c, Err.DISK_FULL);
+  if (writes && deletionsOnly()) return replyWith(c, Err.DISK_FULL);
   return joinEntry(c, <u32>bytes, <u32>min(carried, MAX_CARRIED));
 }
 

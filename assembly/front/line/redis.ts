@@ -7,16 +7,16 @@ import { front } from '../front';
 import { errorWord, tooLong, valueError } from '../input/arguments';
 import { Word } from '../input/word';
 import { allWordsBytes, putAllWords, word, wordCount } from '../input/words';
-import { goneMessage } from '../listing/listing';
+import { rollbackMessage } from '../listing/listing';
 import { Cmd, Msg } from '../messages';
 import { REQUEST_RAW, REQUEST_SEQUENCED, requestSpace, SEQUENCE_BYTES } from '../output';
-import { FIRST_PLACE, refusalOf, refuseFor } from '../permissions';
-import { atomicInForce, constant, constantText, constantWord, refuseOldVersion } from '../place';
+import { RESP_BASE, refusalOf, refuseFor } from '../permissions';
+import { atomicInForce, replyWith, replyText, replyWithWord, refuseOldVersion } from '../place';
 import { RedisCommand, RUN_OF_EXECUTOR } from '../redis/command';
-import { arityFits, placeOf, redisCommand } from '../redis/names';
+import { arityFits, indexOf, redisCommand } from '../redis/names';
 import { noteCommand, tallyCommand } from '../tally';
 import { findCommand } from '../text';
-import { takeSequence } from './sequence';
+import { parseSequence } from './sequence';
 
 function commandNamed(w: Word): RedisCommand | null {
   const command = redisCommand(w);
@@ -27,40 +27,40 @@ function commandNamed(w: Word): RedisCommand | null {
 export function redisHelp(c: Connection): u32 {
   const command = commandNamed(word(1));
   if (command == null) return errorWord(c, Msg.UNKNOWN_COMMAND, word(1));
-  return constantText(c, command.help, command.helpLength);
+  return replyText(c, command.help, command.helpLength);
 }
 
-/** Carries out a command whose name the table of the line protocol lacks. `front.seq` holds its sequence, if any. */
+/** Executes a command whose name the table of the line protocol lacks. `front.seq` holds its sequence, if any. */
 export function redisLine(c: Connection): u32 {
   const command = commandNamed(word(0));
   if (command == null) return errorWord(c, Msg.UNKNOWN_COMMAND, word(0));
-  const place = FIRST_PLACE + placeOf(command);
-  noteCommand(place);
-  if (!arityFits(command)) return constantText(c, command.usage, command.usageLength);
-  const refusal = refusalOf(c, place);
+  const id = RESP_BASE + indexOf(command);
+  noteCommand(id);
+  if (!arityFits(command)) return replyText(c, command.usage, command.usageLength);
+  const refusal = refusalOf(c, id);
   if (refusal != 0) return refuseFor(c, refusal, command.upperName, command.nameLength);
   const isSequenced = front.seq != 0;
   if (isSequenced && command.run != RUN_OF_EXECUTOR) {
-    return constantWord(c, Msg.SEQ_COMMAND, command.upperName, command.nameLength);
+    return replyWithWord(c, Msg.SEQ_COMMAND, command.upperName, command.nameLength);
   }
-  if ((c.flags & Flag.EXPIRED) != 0) return constant(c, goneMessage(c));
-  if (c.txn != null) return constantWord(c, Msg.NOT_IN_TRANSACTION, command.upperName, command.nameLength);
-  if (isSequenced && c.session == 0) return constant(c, Msg.NO_SESSION);
+  if ((c.flags & Flag.EXPIRED) != 0) return replyWith(c, rollbackMessage(c));
+  if (c.txn != null) return replyWithWord(c, Msg.NOT_IN_TRANSACTION, command.upperName, command.nameLength);
+  if (isSequenced && c.session == 0) return replyWith(c, Msg.NO_SESSION);
   if (isSequenced && !atomicInForce()) return refuseOldVersion(c);
   const long = longWord();
   if (long != null) return valueError(c, long);
   if (!connIdle(c)) return Cause.IDLE;
   c.flags |= Flag.CONTROL;
-  handOver(c);
+  sendToHost(c);
   return Cause.NONE;
 }
 
-/** Hands over the line whose words are there, if it belongs to a run of this kind and `redisLine` would accept it. */
+/** Sends the current line to the host, if it belongs to a run of this kind and `redisLine` would accept it. */
 export function lineInRun(c: Connection, run: u32): bool {
   const first = findCommand(word(0).start, word(0).length);
   if (first != null) {
     if (first.code != Cmd.SEQ || run != RUN_OF_EXECUTOR || c.session == 0 || !atomicInForce()) return false;
-    if (wordCount() < 3 || refusalOf(c, Cmd.SEQ) != 0 || takeSequence() != 0) return false;
+    if (wordCount() < 3 || refusalOf(c, Cmd.SEQ) != 0 || parseSequence() != 0) return false;
   }
   const joins = joinRun(c, run);
   front.seq = 0;
@@ -70,20 +70,20 @@ export function lineInRun(c: Connection, run: u32): bool {
 function joinRun(c: Connection, run: u32): bool {
   const command = commandNamed(word(0));
   if (command == null || command.run != run || !arityFits(command) || longWord() != null) return false;
-  const place = FIRST_PLACE + placeOf(command);
-  if (refusalOf(c, place) != 0) return false;
-  handOver(c);
-  tallyCommand(place);
+  const id = RESP_BASE + indexOf(command);
+  if (refusalOf(c, id) != 0) return false;
+  sendToHost(c);
+  tallyCommand(id);
   return true;
 }
 
-/** The first word that is longer than a value may be. The splitter of RESP lets no such word through either. */
+/** The first word that is longer than a value may be. The splitter of RESP rejects such a word too. */
 function longWord(): Word | null {
   for (let i: u32 = 1, n = wordCount(); i < n; i++) if (tooLong(word(i), front.maxValue)) return word(i);
   return null;
 }
 
-function handOver(c: Connection): void {
+function sendToHost(c: Connection): void {
   const before = front.seq != 0 ? SEQUENCE_BYTES : 0;
   const marks = (before != 0 ? REQUEST_SEQUENCED : 0) | ((c.flags & Flag.RAW) != 0 ? REQUEST_RAW : 0);
   const at = requestSpace(connSlot(c), wordCount() | marks, before + allWordsBytes());

@@ -6,7 +6,7 @@ import { skipWords, word, wordCount } from '../input/words';
 import { inRange } from '../../apply/validate';
 import { OpFlag } from '../../format';
 
-/** A result of `takeSequence`: no command follows. */
+/** A result of `parseSequence`: no command follows. */
 export const NO_COMMAND: u32 = 0xffff;
 
 /** The number of a session or a sequence in a word; 0 when the word is not a valid one. */
@@ -18,7 +18,7 @@ export function numberAt(w: Word): u64 {
  * Moves SEQ and its arguments from the words, at least three, into `front.seq`, which the caller clears after the
  * command. Returns 0; or, with nothing changed, NO_COMMAND or the index of a bad number.
  */
-export function takeSequence(): u32 {
+export function parseSequence(): u32 {
   const number = numberAt(word(1));
   if (number == 0) return 1;
   let before: u32 = 2;

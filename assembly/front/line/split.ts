@@ -1,5 +1,5 @@
 /**
- * The splitter of the line protocol: makes the words of a command from a line (docs/protocol.md, "Lines and words").
+ * The splitter of the line protocol: splits a line into the words of a command (docs/protocol.md, "Lines and words").
  *
  * A word without escapes stays where it is. The escapes of other words are resolved into a buffer (`textSpace`), so the
  * line itself does not change, and can be split again when its command has to wait.
@@ -58,7 +58,7 @@ function isBlank(byte: u32): bool {
 /** Splits the line from `p` to `end`. Returns 0, or the message for the first bad word. */
 export function splitLine(p: usize, end: usize): u32 {
   clearWords();
-  // Each round ends at a blank or at the end of the line.
+  // Each iteration ends at a blank or at the end of the line.
   for (; p < end; p++) {
     if (load<u8>(p) == QUOTE) {
       p = quotedWord(p + 1, end);

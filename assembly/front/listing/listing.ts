@@ -1,12 +1,12 @@
 /**
- * Listings: KEYS, COUNT and RANGE. Each walks through a range of the index of keys (walks.ts), so it costs what it
- * examines, not what the table holds.
+ * Listings: KEYS, COUNT and RANGE. Each walks through a range of the index of keys (walks.ts), so its cost depends on
+ * the keys examined, not on the size of the table.
  *
- * RANGE gives a page: what one slice finds, the revision of that state, and where the next page begins. KEYS and COUNT
- * are complete, however many keys that takes. So they hold a revision while they walk, one slice each time their
- * connection is served (deferred.ts), and any number of them are under way at the same time.
+ * RANGE returns a page: the keys that one slice finds, the revision of that state, and where the next page begins. KEYS
+ * and COUNT are complete, however many keys that takes. So they hold a revision while they walk, one slice each time
+ * their connection is served (deferred.ts), and any number of them run concurrently.
  *
- * In a transaction all see the state of its BEGIN, and its own writes. They proceed in the same slices there.
+ * In a transaction all listings see the state of its BEGIN, and its own writes. They proceed in the same slices there.
  */
 import { beginList, beginPage, countReply, dropList, endList, endPage, sendLocalReply } from '../answer';
 import { conn, Connection, Flag } from '../conn';
@@ -17,14 +17,14 @@ import { draftBeginFor, draftDrop, draftStart, outputAt, putText } from '../outp
 import { orderWrites } from '../txn/own';
 import { txnUsed } from '../txn/txn';
 import {
-  boundDigest, COUNTS, findNext, GOES_ON, IN_TRANSACTION, Listing, NO_SPACE, noteWalk, PAGE, STOPPED, Walk, walkBegin,
-  walkDrop, walkKeys, WITH_VALUES,
+  boundDigest, COUNTS, findNext, IN_TRANSACTION, Listing, NO_SPACE, noteWalk, PAGE, STOPPED, UNFINISHED, Walk,
+  walkBegin, walkDrop, walkKeys, WITH_VALUES,
 } from './walks';
 import { Err } from '../../apply/errors';
 import { putBytesAt, putError, putInteger, putNil } from '../../apply/outcomes';
 import { KEYS, listEnd, requestKind } from '../../apply/requests';
 import { ownChannel } from '../../memory/fronts';
-import { ownOutcome } from '../local-reply';
+import { localOutcome } from '../local-reply';
 
 /** Maximum number of keys that one slice of KEYS or COUNT examines. */
 const SLICE: u32 = 1_000;
@@ -35,9 +35,9 @@ const SLACK: u32 = 32;
 /** Does one slice of a listing. False when it is not finished. */
 export function listingSlice(request: Listing): bool {
   const c = conn(request.slot);
-  if ((request.what & IN_TRANSACTION) != 0) {
+  if ((request.flags & IN_TRANSACTION) != 0) {
     const txn = c.txn;
-    if (txn == null) return refuse(request, goneMessage(c));
+    if (txn == null) return refuse(request, rollbackMessage(c));
     txnUsed(txn);
     if (!orderWrites(txn, SLICE)) {
       front.examined = SLICE;
@@ -47,11 +47,11 @@ export function listingSlice(request: Listing): bool {
   const problem = request.walk == null ? walkBegin(request) : 0;
   if (problem != 0) return refuse(request, problem);
   const walk = changetype<Walk>(request.walk);
-  return (request.what & PAGE) != 0 ? pageSlice(c, request, walk) : walkSlice(request, walk);
+  return (request.flags & PAGE) != 0 ? pageSlice(c, request, walk) : walkSlice(request, walk);
 }
 
 /** The error for a command of a transaction that the node has rolled back. */
-export function goneMessage(c: Connection): u32 {
+export function rollbackMessage(c: Connection): u32 {
   if ((c.flags & Flag.REVOKED) != 0) return Msg.PERMISSIONS_CHANGED;
   return (c.flags & Flag.BROKEN) != 0 ? Msg.TRANSACTION_BROKEN : Msg.TRANSACTION_EXPIRED;
 }
@@ -64,13 +64,13 @@ function finish(request: Listing): bool {
 
 /** Answers a listing with an error. */
 function refuse(request: Listing, error: u32): bool {
-  putError(ownOutcome(), 0, error);
+  putError(localOutcome(), 0, error);
   sendLocalReply(request.slot, true);
   return finish(request);
 }
 
 /** Ends the walk of a connection that is not served for now, if it has one. */
-export function walkLeave(c: Connection): void {
+export function dropWalkOf(c: Connection): void {
   if ((c.flags & Flag.DEFERRED) == 0) return;
   const list: usize = c.deferred;
   const request = list + c.deferredAt;
@@ -78,9 +78,9 @@ export function walkLeave(c: Connection): void {
 }
 
 /** Ends all walks that hold a revision. They begin again. */
-export function leaveAll(): void {
+export function dropAllWalks(): void {
   for (let slot: u32 = 0; ownChannel().listing != 0 && slot < front.slots; slot++) {
-    walkLeave(conn(slot));
+    dropWalkOf(conn(slot));
   }
 }
 
@@ -88,17 +88,17 @@ export function leaveAll(): void {
 
 /** Does one slice of KEYS or COUNT. */
 function walkSlice(request: Listing, walk: Walk): bool {
-  const counts = (request.what & COUNTS) != 0;
+  const counts = (request.flags & COUNTS) != 0;
   if (!counts) draftBeginFor(request.slot);
   let outcome = walkKeys(request, walk, SLICE);
   if (!counts && !replyKeep(walk)) outcome = NO_SPACE;
   const isOver = walk.replyBytes > front.maxReply;
-  const goesOn = outcome == GOES_ON && !isOver;
+  const continues = outcome == UNFINISHED && !isOver;
   let problem = Err.REQUESTS_FULL;
-  if (goesOn) problem = boundDigest(request, walk);
-  else if (outcome != NO_SPACE) problem = noteWalk(request, walk, outcome == GOES_ON ? STOPPED : outcome);
+  if (continues) problem = boundDigest(request, walk);
+  else if (outcome != NO_SPACE) problem = noteWalk(request, walk, outcome == UNFINISHED ? STOPPED : outcome);
   if (problem != 0) return refuse(request, problem);
-  if (goesOn) return false;
+  if (continues) return false;
   answerWalk(request, walk);
   return finish(request);
 }
@@ -125,11 +125,11 @@ function replyKeep(walk: Walk): bool {
   return true;
 }
 
-/** Replies with what a walk has found. */
+/** Replies with the result of a walk. */
 function answerWalk(request: Listing, walk: Walk): void {
   const slot = request.slot;
-  if ((request.what & COUNTS) != 0) {
-    putInteger(ownOutcome(), 0, walk.found);
+  if ((request.flags & COUNTS) != 0) {
+    putInteger(localOutcome(), 0, walk.found);
     return sendLocalReply(slot, true);
   }
   const c = conn(slot);
@@ -143,16 +143,16 @@ function answerWalk(request: Listing, walk: Walk): void {
 
 /** Replies with a page. */
 function pageSlice(c: Connection, request: Listing, walk: Walk): bool {
-  beginPage(c, (request.what & WITH_VALUES) != 0, walk.revision);
+  beginPage(c, (request.flags & WITH_VALUES) != 0, walk.revision);
   let outcome = walkKeys(request, walk, PAGE_KEYS);
-  if (outcome == GOES_ON || outcome == STOPPED) outcome = findNext(request, walk);
+  if (outcome == UNFINISHED || outcome == STOPPED) outcome = findNext(request, walk);
   const problem = outcome == NO_SPACE ? Err.REQUESTS_FULL : noteWalk(request, walk, outcome);
   if (problem != 0) {
     dropList();
     return refuse(request, problem);
   }
-  if (outcome == STOPPED) putBytesAt(ownOutcome(), 0, walk.at, walk.atLength);
-  else putNil(ownOutcome(), 0);
+  if (outcome == STOPPED) putBytesAt(localOutcome(), 0, walk.at, walk.atLength);
+  else putNil(localOutcome(), 0);
   endPage();
   countReply(c, true);
   return finish(request);

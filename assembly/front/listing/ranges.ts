@@ -1,6 +1,6 @@
 /**
  * The commands that list keys: KEYS, COUNT and RANGE. They become requests of the gathering reads (listing.ts). In a
- * transaction, and with STALE, the state that they see is there already, so they join the deferred reads at once.
+ * transaction, and with STALE, the state that they see is available already, so they join the deferred reads at once.
  */
 import { beginsWith, errorWord, isNumber, isOption, keyError, numberIn, tooLong } from '../input/arguments';
 import { deferRead } from '../reads/deferred';
@@ -8,7 +8,7 @@ import { Cause, Connection, connIdle, connJoined, connSlot, Flag } from '../conn
 import { front } from '../front';
 import { heapFree, heapAllocate } from '../heap';
 import { Msg } from '../messages';
-import { constant, joinRequest, readCause } from '../place';
+import { replyWith, joinRequest, readCause } from '../place';
 import { COUNTS, IN_TRANSACTION, Listing, MAY_BE_STALE, PAGE, REVERSE, WITH_REVISIONS, WITH_VALUES } from './walks';
 import { putWord, word, wordCount } from '../input/words';
 import { isUnloaded } from '../../apply/origins';
@@ -29,7 +29,7 @@ const VALUES: u64 = ascii('VALUES');
 const STALE: u64 = ascii('STALE');
 const UPPER_CASE: u64 = 0xdfdfdfdfdfdfdfdf;
 
-/** The cause for which a BEGIN or a listing, before which the connection must be idle, has to wait. */
+/** The cause for which a BEGIN or a listing has to wait. Both need an idle connection. */
 export function barrierCause(c: Connection): u32 {
   return connIdle(c) ? readCause(c) : Cause.IDLE;
 }
@@ -70,14 +70,14 @@ export function countCommand(c: Connection): u32 {
 
 /** RANGE from to [LIMIT n] [REVERSE] [VALUES] [REVISIONS] [STALE]. */
 export function rangeCommand(c: Connection): u32 {
-  let what = PAGE;
+  let flags = PAGE;
   let limit: u32 = 0;
   for (let i: u32 = 3, n = wordCount(); i < n; i++) {
     const option = word(i);
-    if ((what & REVERSE) == 0 && isOption(option, REVERSED)) what |= REVERSE;
-    else if ((what & WITH_VALUES) == 0 && isOption(option, VALUES)) what |= WITH_VALUES;
-    else if ((what & WITH_REVISIONS) == 0 && isRevisions(option)) what |= WITH_REVISIONS;
-    else if ((what & MAY_BE_STALE) == 0 && isOption(option, STALE)) what |= MAY_BE_STALE;
+    if ((flags & REVERSE) == 0 && isOption(option, REVERSED)) flags |= REVERSE;
+    else if ((flags & WITH_VALUES) == 0 && isOption(option, VALUES)) flags |= WITH_VALUES;
+    else if ((flags & WITH_REVISIONS) == 0 && isRevisions(option)) flags |= WITH_REVISIONS;
+    else if ((flags & MAY_BE_STALE) == 0 && isOption(option, STALE)) flags |= MAY_BE_STALE;
     else if (limit == 0 && i + 1 < n && isOption(option, LIMIT)) {
       limit = limitIn(word(++i));
       if (limit == 0) return errorWord(c, Msg.RANGE_OPTION, word(i));
@@ -86,8 +86,8 @@ export function rangeCommand(c: Connection): u32 {
   if (tooLong(word(1), front.maxKey)) return keyError(c, word(1));
   if (tooLong(word(2), front.maxKey)) return keyError(c, word(2));
   if (limit == 0) limit = DEFAULT_LIMIT;
-  if ((what & WITH_REVISIONS) != 0) what |= WITH_VALUES;
-  return listing(c, what, limit, word(1), false, word(2), false);
+  if ((flags & WITH_REVISIONS) != 0) flags |= WITH_VALUES;
+  return listing(c, flags, limit, word(1), false, word(2), false);
 }
 
 /** The word has one letter more than `isOption` compares. */
@@ -111,7 +111,7 @@ function isLess(a: Word, b: Word): bool {
  */
 function listing(
   c: Connection,
-  what: u32,
+  flags: u32,
   limit: u32,
   from: Word | null,
   after: bool,
@@ -120,7 +120,7 @@ function listing(
 ): u32 {
   const bytes = <u32>offsetof<Listing>() + pad4(lengthOf(from) + (after ? 1 : 0)) + pad4(lengthOf(to));
   const txn = c.txn;
-  const needsIndex = txn == null && ((what & MAY_BE_STALE) == 0 || isUnloaded() || front.refusesStale != 0);
+  const needsIndex = txn == null && ((flags & MAY_BE_STALE) == 0 || isUnloaded() || front.refusesStale != 0);
   let at: usize;
   if (needsIndex) {
     const cause = barrierCause(c);
@@ -131,14 +131,14 @@ function listing(
     // A connection never sees a state that is older than its own writes.
     if (txn == null && !connIdle(c)) return Cause.IDLE;
     at = heapAllocate(bytes + SLACK);
-    if (at == 0) return constant(c, Err.REQUESTS_FULL);
+    if (at == 0) return replyWith(c, Err.REQUESTS_FULL);
     store<u32>(at, connSlot(c) | (KEYS << 16));
     connJoined(c, Flag.READING);
   }
   const request = changetype<Listing>(at);
   request.bytes = bytes - 8;
   request.limit = limit;
-  request.what = txn == null ? what : what | IN_TRANSACTION;
+  request.flags = txn == null ? flags : flags | IN_TRANSACTION;
   request.walk = null;
   putRange(request, from, after, to, isPrefix);
   c.flags |= Flag.BARRIER;

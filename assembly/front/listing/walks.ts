@@ -26,7 +26,7 @@ import { AFTER, BEFORE, FROM, LAST_KEY, lastExamined, listKeys } from '../../ord
 import { EQUAL, firstDifference, isBefore } from '../../order/word';
 import { RecordHeader } from '../../table/record';
 import { published, publishedTime } from '../../table/version';
-import { ownOutcome } from '../local-reply';
+import { localOutcome } from '../local-reply';
 import { TxnKey, Transaction } from '../txn/structures';
 
 /** The request of a listing (apply/requests.ts). `from`, pad4, `to`, pad4 follow it. */
@@ -38,8 +38,8 @@ export class Listing {
   bytes: u32;
   /** Maximum number of keys to list. */
   limit: u32;
-  /** What is asked for: the flags below. */
-  what: u32;
+  /** The options of the listing: the flags below. */
+  flags: u32;
   /** Null until it has begun. */
   walk: Walk | null;
   fromLength: u32;
@@ -64,13 +64,13 @@ export class Walk {
   reply: u32;
   replyBytes: u32;
   replyCapacity: u32;
-  /** The digest of the committed keys (order/digest.ts): seed (0: it makes none), sum of their hashes, their number. */
+  /** The digest of the committed keys (order/digest.ts): seed (0: no digest), sum of their hashes, their number. */
   seed: u64;
   sum: u64;
   number: u32;
 }
 
-/** What a request asks for. KEYS has none of these. */
+/** The bits of `Listing.flags`. KEYS has none of these. */
 export const COUNTS: u32 = 1;
 export const PAGE: u32 = 2;
 export const REVERSE: u32 = 4;
@@ -90,15 +90,15 @@ const FIRST: u32 = 32;
 /** A page that has this many bytes ends. */
 const PAGE_BYTES: u32 = 1 << 20;
 
-/** What a slice has come to: its bound, the end of the range, the limit of the listing, or the end of memory. */
-export const GOES_ON: u32 = 0;
+/** Why a slice ended: it reached its budget, the end of the range or the limit of the listing, or memory ran out. */
+export const UNFINISHED: u32 = 0;
 export const ENDED: u32 = 1;
 export const STOPPED: u32 = 2;
 export const NO_SPACE: u32 = 3;
-/** All that was examined so far is taken, and the slice goes on. */
-const ALL_TAKEN: u32 = 4;
+/** All keys examined so far are merged, and the slice continues. */
+const BATCH_DONE: u32 = 4;
 
-/** The place of an own write beside a record. */
+/** The order of a buffered write relative to a record. */
 const EARLIER: u32 = 0;
 const SAME: u32 = 1;
 const LATER: u32 = 2;
@@ -107,15 +107,15 @@ const LATER: u32 = 2;
 
 /** Whether a listing holds a revision of its own while it walks. A page is done in one slice. */
 function holds(request: Listing): bool {
-  return (request.what & (PAGE | IN_TRANSACTION)) == 0;
+  return (request.flags & (PAGE | IN_TRANSACTION)) == 0;
 }
 
 /** Whether a listing holds a revision from its next slice on. */
-export function holdsSoon(request: Listing): bool {
+export function needsPin(request: Listing): bool {
   return holds(request) && request.walk == null;
 }
 
-/** Begins a walk. Returns 0, or the error for which there can be none. */
+/** Begins a walk. Returns 0, or an error. */
 export function walkBegin(request: Listing): u32 {
   const txn = conn(request.slot).txn;
   const isOld = txn != null && versionInForce() < RANGE_VERSION;
@@ -141,7 +141,10 @@ export function walkBegin(request: Listing): u32 {
   return 0;
 }
 
-/** Ends a walk and frees what it holds. If the request has no reply yet, a new walk begins with its next slice. */
+/**
+ * Ends a walk, and frees its memory and revision. If the request has no reply yet, a new walk begins with its next
+ * slice.
+ */
 export function walkDrop(request: Listing): void {
   const walk = request.walk;
   if (walk == null) return;
@@ -157,9 +160,9 @@ export function walkDrop(request: Listing): void {
 
 // ---- walking
 
-/** Goes through about `maxKeys` keys, and writes those that the listing finds to the current reply. */
+/** Examines about `maxKeys` keys, and writes those that the listing finds to the current reply. */
 export function walkKeys(request: Listing, walk: Walk, maxKeys: u32): u32 {
-  const down = (request.what & REVERSE) != 0;
+  const down = (request.flags & REVERSE) != 0;
   const txn = transactionOf(request);
   let key = walk.at;
   let length = walk.atLength;
@@ -178,24 +181,24 @@ export function walkKeys(request: Listing, walk: Walk, maxKeys: u32): u32 {
     const n = listKeys(key, length, start, some, walk.revision, walk.time);
     const last = lastExamined();
     countExamined(some);
-    const outcome = takeSome(request, walk, n, last, own, maxKeys);
-    if (outcome != ALL_TAKEN) return outcome;
+    const outcome = mergeBatch(request, walk, n, last, own, maxKeys);
+    if (outcome != BATCH_DONE) return outcome;
     if (!last || !isWithin(request, last.key, last.keyLength)) return ENDED;
     left -= some;
     key = last.key;
     length = last.keyLength;
     start = down ? BEFORE : AFTER;
-    if (left == 0) return stopAt(walk, key, length, GOES_ON);
+    if (left == 0) return stopAt(walk, key, length, UNFINISHED);
     many = min(many * 4, maxKeys);
   }
 }
 
 /**
- * Takes the `n` records that `listKeys` has found, up to `last`, the last one that it has examined, and the own writes
+ * Merges the `n` records that `listKeys` has found, up to `last`, the last one that it has examined, and the own writes
  * among them from `first` on.
  */
-function takeSome(request: Listing, walk: Walk, n: u32, last: RecordHeader, first: TxnKey | null, maxKeys: u32): u32 {
-  const down = (request.what & REVERSE) != 0;
+function mergeBatch(request: Listing, walk: Walk, n: u32, last: RecordHeader, first: TxnKey | null, maxKeys: u32): u32 {
+  const down = (request.flags & REVERSE) != 0;
   // Only a transaction has own writes, and `own` is used only where `order` shows that there is one.
   const txn = changetype<Transaction>(transactionOf(request));
   let own = changetype<TxnKey>(first);
@@ -204,7 +207,7 @@ function takeSome(request: Listing, walk: Walk, n: u32, last: RecordHeader, firs
   while (true) {
     const record = i < n ? load<RecordHeader>(SCAN_BASE + (i << 2)) : none<RecordHeader>();
     const order = !own ? LATER : orderOf(txn, own, record ? record : last, down);
-    if (order == LATER && !record) return ALL_TAKEN;
+    if (order == LATER && !record) return BATCH_DONE;
     const key = order == LATER ? record.key : <u32>entryKey(txn, own);
     const length = order == LATER ? record.keyLength : own.keyBytes;
     if (!isWithin(request, key, length)) return ENDED;
@@ -222,14 +225,14 @@ function takeSome(request: Listing, walk: Walk, n: u32, last: RecordHeader, firs
     }
     if (isFull(request, walk)) return stopAt(walk, key, length, STOPPED);
     if (order == LATER) continue;
-    if (++passed == maxKeys) return stopAt(walk, key, length, GOES_ON);
+    if (++passed == maxKeys) return stopAt(walk, key, length, UNFINISHED);
     own = changetype<TxnKey>(nextWrite(txn, key, length, down ? BEFORE : AFTER));
   }
 }
 
 /** A listing with values leaves out collections. Its digest still covers them. */
 function isListed(request: Listing, isCollection: bool): bool {
-  return !isCollection || (request.what & WITH_VALUES) == 0;
+  return !isCollection || (request.flags & WITH_VALUES) == 0;
 }
 
 /** Whether an own write comes before a record in the direction of the walk, or has the same key. */
@@ -243,19 +246,19 @@ function orderOf(txn: Transaction, own: TxnKey, record: RecordHeader, down: bool
 
 /** The transaction that a listing belongs to, which must be open. */
 function transactionOf(request: Listing): Transaction | null {
-  return (request.what & IN_TRANSACTION) == 0 ? null : conn(request.slot).txn;
+  return (request.flags & IN_TRANSACTION) == 0 ? null : conn(request.slot).txn;
 }
 
 /** Whether a key is not beyond the end of the range towards which the walk goes. */
 function isWithin(request: Listing, key: u32, length: u32): bool {
-  if ((request.what & REVERSE) != 0) {
+  if ((request.flags & REVERSE) != 0) {
     return !isBefore(key, length, <u32>request.from, request.fromLength);
   }
   const end = request.toLength;
   return end == 0 || isBefore(key, length, <u32>request.to, end);
 }
 
-/** Counts a key that the listing has found, and writes it to the reply, with what else is asked for. */
+/** Counts a key that the listing has found, and writes it to the reply, with the requested fields. */
 function putFound(
   request: Listing,
   walk: Walk,
@@ -268,29 +271,29 @@ function putFound(
 ): void {
   const found = walk.found;
   walk.found = found + 1;
-  const what = request.what;
-  if ((what & COUNTS) != 0) return;
-  const reply = ownOutcome();
-  if ((what & WITH_VALUES) != 0) putElements(reply, 0, VALUES, (what & WITH_REVISIONS) != 0 ? 4 : 2, 0);
+  const flags = request.flags;
+  if ((flags & COUNTS) != 0) return;
+  const reply = localOutcome();
+  if ((flags & WITH_VALUES) != 0) putElements(reply, 0, VALUES, (flags & WITH_REVISIONS) != 0 ? 4 : 2, 0);
   putBytesAt(reply, 0, key, length);
-  if ((what & WITH_VALUES) != 0) putBytesAt(reply, 0, value, bytes);
-  if ((what & WITH_REVISIONS) != 0) {
+  if ((flags & WITH_VALUES) != 0) putBytesAt(reply, 0, value, bytes);
+  if ((flags & WITH_REVISIONS) != 0) {
     putInteger(reply, 0, <i64>revision);
     putInteger(reply, 0, ttl);
   }
   addElement(null, found);
 }
 
-/** Whether the listing has all that it may find. */
+/** Whether the listing has reached its limit of keys or bytes. */
 function isFull(request: Listing, walk: Walk): bool {
-  const what = request.what;
+  const flags = request.flags;
   if (walk.found == request.limit) return true;
-  return (what & COUNTS) == 0 && ((what & PAGE) != 0 ? replyBytes() >= PAGE_BYTES : replyOver());
+  return (flags & COUNTS) == 0 && ((flags & PAGE) != 0 ? replyBytes() >= PAGE_BYTES : replyOver());
 }
 
 /**
- * Notes the key after which the walk goes on, and a zero behind it, which makes it the key that follows first. Returns
- * the outcome, or NO_SPACE when memory is exhausted.
+ * Notes the key after which the walk continues, followed by a zero byte, which makes the key's immediate successor.
+ * Returns the outcome, or NO_SPACE when memory is exhausted.
  */
 function stopAt(walk: Walk, key: u32, length: u32, outcome: u32): u32 {
   const copied = heapAllocate(length + SLACK);
@@ -304,12 +307,12 @@ function stopAt(walk: Walk, key: u32, length: u32, outcome: u32): u32 {
 }
 
 /**
- * Moves the place of a page that has stopped to the key that the next page takes: the next key there is, as `from` is
- * part of a range; but the last one of this page in the other direction, as `to` is not. Returns STOPPED, ENDED if
- * there is no next page, or NO_SPACE.
+ * Moves the cursor of a stopped page to the bound of the next page. Ascending, that is the next existing key, because
+ * `from` is inclusive. Descending, it is the last key of this page, because `to` is exclusive. Returns STOPPED, ENDED
+ * if there is no next page, or NO_SPACE.
  */
 export function findNext(request: Listing, walk: Walk): u32 {
-  const down = (request.what & REVERSE) != 0;
+  const down = (request.flags & REVERSE) != 0;
   const txn = transactionOf(request);
   const at = walk.at;
   const length = walk.atLength;
@@ -335,12 +338,12 @@ function countExamined(n: u32): void {
   front.examined += n;
 }
 
-// ---- what COMMIT checks
+// ---- range checks for COMMIT
 
 function digest(request: Listing, walk: Walk, record: RecordHeader): void {
   const seed = walk.seed;
   if (seed == 0) return;
-  const hash = rangeHash(record, seed, (request.what & WITH_VALUES) != 0);
+  const hash = rangeHash(record, seed, (request.flags & WITH_VALUES) != 0);
   walk.sum += hash;
   walk.number++;
 }
@@ -354,7 +357,7 @@ export function boundDigest(request: Listing, walk: Walk): u32 {
   if (txn == null || walk.seed == 0) return 0;
   if (txn.rangedKeys + walk.number <= maxRanged(versionInForce())) return 0;
   walk.seed = 0;
-  return barWrites(txn, Msg.RANGES_TOO_LARGE);
+  return makeReadOnly(txn, Msg.RANGES_TOO_LARGE);
 }
 
 /**
@@ -365,30 +368,30 @@ export function noteWalk(request: Listing, walk: Walk, outcome: u32): u32 {
   const problem = boundDigest(request, walk);
   const txn = transactionOf(request);
   if (txn == null || walk.seed == 0) return problem;
-  const what = request.what;
+  const flags = request.flags;
   let from = request.from;
   let length = request.fromLength;
   let to = request.to;
   let toLength = request.toLength;
-  if (outcome == STOPPED && (what & REVERSE) != 0) {
+  if (outcome == STOPPED && (flags & REVERSE) != 0) {
     from = walk.at;
     length = walk.atLength;
   } else if (outcome == STOPPED) {
     // A page ends before the next one. KEYS ends after its last key.
     to = walk.at;
-    toLength = walk.atLength + ((what & PAGE) != 0 ? 0 : 1);
+    toLength = walk.atLength + ((flags & PAGE) != 0 ? 0 : 1);
   }
-  const withValues = (what & WITH_VALUES) != 0;
+  const withValues = (flags & WITH_VALUES) != 0;
   const refused = noteRange(txn, from, length, to, toLength, withValues, walk.seed, walk.sum, walk.number);
-  return refused == 0 ? 0 : barWrites(txn, refused);
+  return refused == 0 ? 0 : makeReadOnly(txn, refused);
 }
 
 /**
- * Refuses the writes of a transaction from now on, as COMMIT could not check what it has read. If it has written
+ * Refuses the writes of a transaction from now on, because COMMIT could not validate its reads. If it has written
  * already, the listing has to be refused: returns the error for that, otherwise 0.
  */
-function barWrites(txn: Transaction, why: u32): u32 {
-  if (txn.writeCount != 0) return why;
-  txn.readOnly = why;
+function makeReadOnly(txn: Transaction, reason: u32): u32 {
+  if (txn.writeCount != 0) return reason;
+  txn.readOnly = reason;
   return 0;
 }

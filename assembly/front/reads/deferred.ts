@@ -11,7 +11,7 @@
  * for much delays others by one reply at most.
  *
  * Invariants: a connection with deferred reads has Flag.DEFERRED, and all its later reads are deferred too. It is
- * either in the queue or paused. Only the first read of a connection in the queue can have a walk under way
+ * either in the queue or paused. Only the first read of a connection in the queue can have a walk in progress
  * (listing.ts).
  */
 import { conn, connAnswered, Connection, connRetire, connSlot, Flag } from '../conn';
@@ -22,11 +22,11 @@ import { Err } from '../../apply/errors';
 import { listReserve, listAdvance } from '../lists';
 import * as requests from '../../apply/requests';
 import { mayHold, releaseUnused } from '../txn/holding';
-import { listingSlice, walkLeave } from '../listing/listing';
+import { listingSlice, dropWalkOf } from '../listing/listing';
 import { outputBytes, sliceBegin, sliceFull } from '../output';
 import { answerRead, refuseRead } from './published';
-import { noticeArrivals } from '../redis/watch';
-import { holdsSoon, Listing } from '../listing/walks';
+import { detectCreatedKeys } from '../redis/watch';
+import { needsPin, Listing } from '../listing/walks';
 
 /**
  * Results of `evalReads` and `resumeReads`: all reads are done; some are left, call again; the state half must pin
@@ -38,11 +38,11 @@ export const ASK: u32 = 2;
 
 /** Maximum number of keys that one slice looks up. */
 export const LOOKUPS: u32 = 16_384;
-/** What it takes to examine a key of a listing, in lookups. */
+/** The cost of examining a key of a listing, in lookups. */
 const LOOKUPS_EACH: u32 = 4;
 /**
- * A slice of the deferred reads looks up as many keys as it takes to list 1,000 keys. The node takes in and answers
- * writes between two slices, so this is what they wait for, however many clients list keys.
+ * A slice of the deferred reads looks up as many keys as it takes to list 1,000 keys. The node accepts and answers
+ * writes between two slices, so one slice bounds their delay, however many clients list keys.
  */
 const DEFERRED_LOOKUPS: u32 = 1_000 * LOOKUPS_EACH;
 /** A connection's quota: after replies of this many bytes, the next connection is served. */
@@ -95,7 +95,7 @@ export function joinQueue(c: Connection): void {
 /** Detaches the list of reads from the connection. The caller must free it. */
 function detach(c: Connection): usize {
   const list: usize = c.deferred;
-  walkLeave(c);
+  dropWalkOf(c);
   c.deferred = 0;
   c.flags &= ~Flag.DEFERRED;
   front.deferred--;
@@ -121,7 +121,7 @@ function resumeSome(): u32 {
     front.deferredFirst = c.nextDeferred;
     c.flags &= ~Flag.IN_READ_QUEUE;
     if ((flags & Flag.CLOSED) != 0) connRetire(c);
-    else if ((flags & Flag.PAUSED) != 0) walkLeave(c);
+    else if ((flags & Flag.PAUSED) != 0) dropWalkOf(c);
     else if (answers) left -= answerDeferred(c);
   }
   return ALL;
@@ -131,14 +131,14 @@ function resumeSome(): u32 {
 function needsRevision(c: Connection): bool {
   const request = c.deferred + c.deferredAt;
   const kind = requests.requestKind(request);
-  return kind == requests.BEGIN || (kind == requests.KEYS && holdsSoon(changetype<Listing>(request)));
+  return kind == requests.BEGIN || (kind == requests.KEYS && needsPin(changetype<Listing>(request)));
 }
 
 /** Answers reads of one connection until its quota is used. Returns the approximate number of keys looked up. */
 function answerDeferred(c: Connection): i32 {
   const before = outputBytes();
   // This counts for the slice and not for the quota, which must cover at least one read.
-  const watched = noticeArrivals(c);
+  const watched = detectCreatedKeys(c);
   let lookups: u32 = 0;
   while (lookups < DEFERRED_LOOKUPS && outputBytes() - before < QUOTA_BYTES) {
     const list: usize = c.deferred;

@@ -12,7 +12,7 @@ import * as requests from '../../apply/requests';
 import { none, pad4 } from '../../memory/memory';
 import { RecordHeader } from '../../table/record';
 import { published, publishedTime } from '../../table/version';
-import { ownOutcome } from '../local-reply';
+import { localOutcome } from '../local-reply';
 import { answerLong, isLong } from '../redis/long-values';
 import { failWatch, noteWatched } from '../redis/watch';
 
@@ -33,7 +33,7 @@ export function answerRead(request: usize, maxBytes: u32): bool {
   if (kind == requests.GET) {
     const record = lookUp(request + 8, load<u32>(request, 4), false);
     if (record && record.valueLength > maxBytes) return false;
-    putValueOutcome(ownOutcome(), record);
+    putValueOutcome(localOutcome(), record);
   } else if (kind == requests.KEYS || kind == requests.CHANGES) return false;
   else if (kind == requests.MGET || kind == requests.ENTRY)
     return answerMany(slot, request, maxBytes, kind == requests.ENTRY);
@@ -43,7 +43,7 @@ export function answerRead(request: usize, maxBytes: u32): bool {
   } else if (kind == requests.WATCH) {
     const problem = noteWatched(request);
     if (problem == 0) {
-      outcomes.putDone(ownOutcome(), 0);
+      outcomes.putDone(localOutcome(), 0);
       answer.sendLocalReply(slot, true);
     } else refuseRead(request, problem, true);
     return true;
@@ -51,16 +51,16 @@ export function answerRead(request: usize, maxBytes: u32): bool {
     replyBegun(slot);
     answer.sendLocalReply(slot, true);
     return true;
-  } else if (kind == requests.EXPIRES && !wallKnown()) outcomes.putError(ownOutcome(), 0, Err.READ_LOST);
-  else outcomes.putInteger(ownOutcome(), 0, readInteger(request, false));
+  } else if (kind == requests.EXPIRES && !wallKnown()) outcomes.putError(localOutcome(), 0, Err.READ_LOST);
+  else outcomes.putInteger(localOutcome(), 0, readInteger(request, false));
   front.reads++;
   answer.sendLocalReply(slot, true);
   return true;
 }
 
 function replyBegun(slot: u32): void {
-  if (txnBegin(conn(slot))) outcomes.putDone(ownOutcome(), 0);
-  else outcomes.putError(ownOutcome(), 0, Err.REQUESTS_FULL);
+  if (txnBegin(conn(slot))) outcomes.putDone(localOutcome(), 0);
+  else outcomes.putError(localOutcome(), 0, Err.REQUESTS_FULL);
 }
 
 /** MGET and ENTRY. The connection must not be closed. */
@@ -85,7 +85,7 @@ function answerMany(slot: u32, request: usize, maxBytes: u32, asEntries: bool): 
       answer.dropList();
       return false;
     }
-    const element = ownOutcome();
+    const element = localOutcome();
     if (asEntries && record) outcomes.putElements(element, 0, outcomes.VALUES, 3, 0);
     putValueOutcome(element, record);
     if (asEntries && record) putRevisionAndTtl(element, record, publishedTime());
@@ -111,13 +111,13 @@ export function refuseRead(request: usize, error: u32, done: bool): void {
   }
   if (requests.requestKind(request) == requests.WATCH) failWatch(conn(requests.requestSlot(request)));
   if (requests.requestKind(request) == requests.CHANGES) abandonPoll(conn(requests.requestSlot(request)));
-  outcomes.putError(ownOutcome(), 0, error);
+  outcomes.putError(localOutcome(), 0, error);
   answer.sendLocalReply(requests.requestSlot(request), done);
 }
 
 /** GET key STALE: replies at once with the published value and the published revision. */
 export function answerStale(c: Connection, key: usize, length: u32): u32 {
-  const reply = ownOutcome();
+  const reply = localOutcome();
   const record = lookUp(key, length, false);
   if (!isCollection(record)) outcomes.putNote(reply, 0, outcomes.REVISION, published());
   putValueOutcome(reply, record);

@@ -12,7 +12,7 @@ import { front } from '../front';
 import { mayHold, releaseUnused } from '../txn/holding';
 import { sliceBegin, sliceFull } from '../output';
 import { answerRead, refuseRead } from './published';
-import { noticeArrivals } from '../redis/watch';
+import { detectCreatedKeys } from '../redis/watch';
 import { putError } from '../../apply/outcomes';
 import { listBytes } from '../lists';
 import * as requests from '../../apply/requests';
@@ -21,7 +21,7 @@ import { pad4 } from '../../memory/memory';
 import { hashKey } from '../../table/hash';
 import { LOOKUP, touchRecords, touchValues } from '../../table/touch';
 import { F_LOCAL_REPLY_BYTES, F_LOOKUPS, F_SCRATCH, OWN } from '../../layout';
-import { localReplyBytes, ownOutcome } from '../local-reply';
+import { localReplyBytes, localOutcome } from '../local-reply';
 
 export const GROUP: u32 = 64;
 /** A read with a longer reply than this, in bytes, is deferred, so that short replies go first. */
@@ -121,7 +121,7 @@ function answerGroup(from: usize, to: usize): u32 {
     // Once is enough for the reads of a pipeline: nothing is published between them.
     if ((flags & Flag.WATCHING) != 0 && c != watcher) {
       watcher = c;
-      lookups += noticeArrivals(c);
+      lookups += detectCreatedKeys(c);
     }
     if ((flags & Flag.CLOSED) != 0) connAnswered(c);
     else if ((flags & (Flag.PAUSED | Flag.DEFERRED)) != 0 || !answerRead(request, SHORT)) deferRead(request);
@@ -145,7 +145,7 @@ function failRead(request: usize, error: u32): void {
   const slot = requests.requestSlot(request);
   if ((conn(slot).flags & Flag.DEFERRED) == 0) return refuseRead(request, error, false);
   if (requests.requestKind(request) == requests.ANSWERED) return deferRead(request);
-  putError(ownOutcome(), 0, error);
+  putError(localOutcome(), 0, error);
   const bytes = localReplyBytes();
   store<u32>(OWN, slot | (requests.ANSWERED << 16), F_SCRATCH);
   store<u32>(OWN, bytes, F_SCRATCH + 4);

@@ -16,7 +16,10 @@ export class RedisCommand {
   /** Commands with the same kind of run go to the host together (runs.ts); 0: the command goes alone. */
   run: u8;
   hasSubcommands: bool;
-  /** On the line protocol: the error for a wrong number of words, and the reply to HELP. Zeros: it is not there. */
+  /**
+   * On the line protocol: the error for a wrong number of words, and the reply to HELP. Zeros: the line protocol lacks
+   * the command.
+   */
   usageOffset: u32;
   usageLength: u32;
   helpOffset: u32;

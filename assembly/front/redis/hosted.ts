@@ -2,8 +2,8 @@
  * Commands between MULTI and EXEC that the host answers. It also checks one with a subcommand when that is queued: it
  * gets the command with the word MULTI before it, and reports whether it refuses it (`markExecAborted`).
  *
- * No step does what such a command does. So that its place among the others counts, the host then carries out EXEC as a
- * whole. For this the words of all queued commands are kept too, in `queuedWords`. EXEC is for the host:
+ * These commands have no STEP encoding. To keep the order of the queue, the host then executes the whole EXEC. For
+ * that, the words of all queued commands are kept too, in `queuedWords`. The host receives EXEC in this form:
  *
  * ```
  * word 0       EXEC
@@ -16,7 +16,7 @@ import { front } from '../front';
 import { listBytes, listReserve, listAdvance } from '../lists';
 import { Msg } from '../messages';
 import { requestSpace } from '../output';
-import { constant } from '../place';
+import { replyWith } from '../place';
 import { allWordsBytes, putAllWords, wordCount } from '../input/words';
 import { RespMsg } from '../resp/messages';
 import { asList, LIST_HEADER } from '../../apply/requests';
@@ -42,12 +42,12 @@ export function queueHosted(c: Connection, hasSubcommands: bool): u32 {
   if (hasSubcommands && !connIdle(c)) return Cause.IDLE;
   const before = listBytes(c.queuedWordsHolder);
   if (before + allWordsBytes() > front.maxTransaction) {
-    const cause = constant(c, Msg.TRANSACTION_TOO_LARGE);
+    const cause = replyWith(c, Msg.TRANSACTION_TOO_LARGE);
     if (cause == Cause.NONE) c.flags |= Flag.ABORTED;
     return cause;
   }
   if (!keepWords(c)) return Cause.AGAIN;
-  const cause = hasSubcommands ? askHost(c) : constant(c, RespMsg.QUEUED);
+  const cause = hasSubcommands ? askHost(c) : replyWith(c, RespMsg.QUEUED);
   if (cause == Cause.NONE) c.flags |= Flag.HOSTED;
   else asList(c.queuedWords).end = LIST_HEADER + before;
   return cause;
@@ -81,7 +81,7 @@ export function execHosted(c: Connection): u32 {
   return Cause.NONE;
 }
 
-/** The host refuses a command that is being queued: EXEC carries out nothing. */
+/** The host refuses a command that is being queued: EXEC executes nothing. */
 export function markExecAborted(slot: u32): void {
   conn(slot).flags |= Flag.ABORTED;
 }

@@ -4,7 +4,7 @@ import { Cause, Connection, Flag } from '../conn';
 import { delCommand, keyRead, keysRead } from '../commands';
 import { front } from '../front';
 import { Cmd } from '../messages';
-import { constant, constantWord, refuseOldVersion, versionCause } from '../place';
+import { replyWith, replyWithWord, refuseOldVersion, versionCause } from '../place';
 import { RespMsg } from '../resp/messages';
 import { word, wordCount } from '../input/words';
 import { shortWord } from './names';
@@ -34,7 +34,7 @@ export const WALL: i64 = 1_700_000_000_000;
 
 /** An error with the name of the current command. */
 export function expireError(c: Connection): u32 {
-  return constantWord(c, RespMsg.EXPIRE_TIME, front.command.name, front.command.nameLength);
+  return replyWithWord(c, RespMsg.EXPIRE_TIME, front.command.name, front.command.nameLength);
 }
 
 // ---- several keys
@@ -57,9 +57,9 @@ export function keysCommand(c: Connection, deletes: bool): u32 {
 /** FLUSHDB and FLUSHALL, with SYNC or ASYNC: there is no difference between these here. */
 export function flushCommand(c: Connection): u32 {
   const mode = wordCount() == 1 ? SYNC : shortWord(word(1));
-  if (wordCount() > 2 || (mode != SYNC && mode != ASYNC)) return constant(c, RespMsg.SYNTAX_ERROR);
+  if (wordCount() > 2 || (mode != SYNC && mode != ASYNC)) return replyWith(c, RespMsg.SYNTAX_ERROR);
   if (versionInForce() < WIPE_VERSION) {
-    // EXEC must not carry out the other commands without this one.
+    // EXEC must not execute the other commands without this one.
     if (isQueueing() && versionCause(c) == Cause.NONE) c.flags |= Flag.ABORTED;
     return refuseOldVersion(c);
   }
@@ -69,16 +69,16 @@ export function flushCommand(c: Connection): u32 {
 
 // ---- one key
 
-/** No step gives a type, so the host answers TYPE between MULTI and EXEC. */
+/** No STEP returns a type, so the host answers TYPE between MULTI and EXEC. */
 export function typeCommand(c: Connection): u32 {
   setTransform(TYPE_NAME);
   return keyRead(c, TYPE);
 }
 
 /** Queues a read of the key's deadline, for the transform of the current command. */
-function queueRead(c: Connection, gives: u32): u32 {
+function queueRead(c: Connection, outcome: u32): u32 {
   if (tooLong(word(1), front.maxKey)) return keyError(c, word(1));
-  step(word(1), gives, Effect.KEEP, DeadlineEffect.KEEP);
+  step(word(1), outcome, Effect.KEEP, DeadlineEffect.KEEP);
   return queueStep(c);
 }
 
@@ -104,13 +104,13 @@ export function expireCommand(c: Connection, unit: i64, isMoment: bool): u32 {
   let options: u32 = 0;
   for (let i: u32 = 3, n = wordCount(); i < n; i++) {
     const option = expireOption(word(i));
-    if (option == 0) return constantWord(c, RespMsg.EXPIRE_OPTION, word(i).start, word(i).length);
+    if (option == 0) return replyWithWord(c, RespMsg.EXPIRE_OPTION, word(i).start, word(i).length);
     options |= option;
   }
-  if ((options & HAS_NX) != 0 && options != HAS_NX) return constant(c, RespMsg.EXPIRE_EXCLUSIVE);
-  if ((options & HAS_GT) != 0 && (options & HAS_LT) != 0) return constant(c, RespMsg.EXPIRE_BOTH);
+  if ((options & HAS_NX) != 0 && options != HAS_NX) return replyWith(c, RespMsg.EXPIRE_EXCLUSIVE);
+  if ((options & HAS_GT) != 0 && (options & HAS_LT) != 0) return replyWith(c, RespMsg.EXPIRE_BOTH);
   const time = word(2);
-  if (!isNumber(time)) return constant(c, Err.NOT_INTEGER);
+  if (!isNumber(time)) return replyWith(c, Err.NOT_INTEGER);
   const n = numberIn(time);
   if (n > i64.MAX_VALUE / unit || n < i64.MIN_VALUE / unit) return expireError(c);
   if (!isMoment && n * unit > i64.MAX_VALUE - WALL) return expireError(c);

@@ -2,9 +2,9 @@
  * MGET whose reply is longer than others may be. Programs written for Redis ask for all their keys at once, and do not
  * expect a limit.
  *
- * Output takes for granted that there is memory for a reply within the limit. So a longer one is measured first, and
- * gets a block of its size only if enough memory remains for entries. It is written at once, so its values are of one
- * moment. The node does nothing else meanwhile, and then holds the reply whole: that is why it too has a limit.
+ * The output code assumes that there is memory for a reply within the limit. So a longer one is measured first, and
+ * gets a block of its size only if enough memory remains for entries. It is written at once, so its values are from one
+ * revision. The node does nothing else meanwhile, and then holds the reply whole: that is why it too has a limit.
  */
 import { Connection, connReplied, connSlot, Flag } from '../conn';
 import { front } from '../front';
@@ -14,8 +14,8 @@ import { lookUpString } from '../../apply/reads';
 import { pad4 } from '../../memory/memory';
 import { owedPages, reserve as reservePages, SPARE_PAGES } from '../../memory/pages';
 
-/** How many times as long as another reply it may be. */
-const TIMES: u64 = 4;
+/** The limit for such a reply, as a multiple of the usual limit. */
+const LIMIT_FACTOR: u64 = 4;
 /** Maximum number of bytes around a value in a reply. */
 export const FRAME: u32 = 13;
 /** Output asks for a little more space than it fills. */
@@ -34,7 +34,7 @@ export function answerLong(c: Connection, first: usize, end: usize): bool {
     const record = lookUpString(key + 4, load<u32>(key), false);
     bytes += FRAME + (!record ? 0 : record.valueLength);
     elements++;
-    if (bytes > TIMES * front.maxReply) return false;
+    if (bytes > LIMIT_FACTOR * front.maxReply) return false;
   }
   if (!reservePages(<u32>(bytes >> 16) + 2 + owedPages() + SPARE_PAGES)) return false;
   reserve(<u32>bytes + SLACK);

@@ -1,7 +1,7 @@
 /**
  * MULTI, EXEC and WATCH. Between MULTI and EXEC a connection's commands are checked and queued: their steps in one list
  * (`queued`), encoded already, and the transforms of their replies in another (`queuedTransforms`). EXEC makes one
- * COMMIT of them, so they take effect at one place in one entry, and their replies are those of that place.
+ * COMMIT of them, so they take effect atomically, and their replies reflect the state at that point of the log.
  */
 import { keyError, tooLong } from '../input/arguments';
 import { Cause, Connection, connIdle, Flag } from '../conn';
@@ -13,7 +13,7 @@ import { listBytes } from '../lists';
 import { Msg } from '../messages';
 import { putOperation } from '../operation';
 import { Op, OpFlag, Outcome } from '../../format';
-import { constant, constantDone, deletionsOnly, joinRequest, readCause, refuseOldVersion, writeCause } from '../place';
+import { replyWith, replyDone, deletionsOnly, joinRequest, readCause, refuseOldVersion, writeCause } from '../place';
 import { publishedLength } from '../reads/published';
 import { RespMsg } from '../resp/messages';
 import { reserveCarried, stepsInForce } from '../steps';
@@ -45,7 +45,7 @@ export function beginQueueing(): void {
 }
 
 /**
- * Ends queueing a command, and replies. `cause` is not Cause.NONE if there was no memory for it, which may last. Then
+ * Ends queueing a command, and replies. `cause` is not Cause.NONE if memory ran out, which may persist. Then
  * the command is refused, and the lists are again as they were, with `steps` and `transforms` bytes.
  */
 export function endQueueing(c: Connection, cause: u32, steps: u32, transforms: u32): u32 {
@@ -54,7 +54,7 @@ export function endQueueing(c: Connection, cause: u32, steps: u32, transforms: u
   let message = RespMsg.QUEUED;
   if (cause != Cause.NONE || !keepWords(c)) message = Err.REQUESTS_FULL;
   else if (queuedBytes(c) > front.maxTransaction) message = Msg.TRANSACTION_TOO_LARGE;
-  const waits = constant(c, message);
+  const waits = replyWith(c, message);
   if (waits == Cause.NONE && message == RespMsg.QUEUED) {
     c.queuedCount++;
     return Cause.NONE;
@@ -74,15 +74,15 @@ function queuedBytes(c: Connection): u32 {
 // ---- commands
 
 export function multiCommand(c: Connection): u32 {
-  if (inMulti(c)) return constant(c, RespMsg.MULTI_NESTED);
-  const cause = constantDone(c);
+  if (inMulti(c)) return replyWith(c, RespMsg.MULTI_NESTED);
+  const cause = replyDone(c);
   if (cause == Cause.NONE) c.flags |= Flag.MULTI;
   return cause;
 }
 
 export function discardCommand(c: Connection): u32 {
-  if (!inMulti(c)) return constant(c, RespMsg.DISCARD_WITHOUT_MULTI);
-  const cause = constantDone(c);
+  if (!inMulti(c)) return replyWith(c, RespMsg.DISCARD_WITHOUT_MULTI);
+  const cause = replyDone(c);
   if (cause == Cause.NONE) endMulti(c);
   return cause;
 }
@@ -109,7 +109,7 @@ function unwatch(c: Connection): void {
 }
 
 export function unwatchCommand(c: Connection): u32 {
-  const cause = constantDone(c);
+  const cause = replyDone(c);
   if (cause == Cause.NONE && !isQueueing()) {
     unwatch(c);
     c.flags &= ~Flag.ABORTED;
@@ -119,10 +119,10 @@ export function unwatchCommand(c: Connection): u32 {
 
 /**
  * WATCH reads the revisions of its keys. It waits until its connection is idle, and holds back the next command,
- * because EXEC depends on what it finds.
+ * because EXEC depends on these revisions.
  */
 export function watchCommand(c: Connection): u32 {
-  if (inMulti(c)) return constant(c, RespMsg.WATCH_IN_MULTI);
+  if (inMulti(c)) return replyWith(c, RespMsg.WATCH_IN_MULTI);
   let bytes: u32 = 0;
   for (let i: u32 = 1, n = wordCount(); i < n; i++) {
     if (tooLong(word(i), front.maxKey)) {
@@ -152,10 +152,11 @@ export function watchCommand(c: Connection): u32 {
 // ---- EXEC
 
 export function execCommand(c: Connection): u32 {
-  if (!inMulti(c)) return constant(c, RespMsg.EXEC_WITHOUT_MULTI);
+  if (!inMulti(c)) return replyWith(c, RespMsg.EXEC_WITHOUT_MULTI);
   const flags = c.flags;
   const isRefused = (flags & Flag.ABORTED) != 0;
-  const cause = isRefused ? constant(c, RespMsg.EXEC_ABORTED) : (flags & Flag.HOSTED) != 0 ? execHosted(c) : execute(c);
+  const cause = isRefused ? replyWith(c, RespMsg.EXEC_ABORTED)
+    : (flags & Flag.HOSTED) != 0 ? execHosted(c) : execute(c);
   if (cause == Cause.NONE) endMulti(c);
   return cause;
 }
@@ -163,14 +164,14 @@ export function execCommand(c: Connection): u32 {
 function execute(c: Connection): u32 {
   const steps = listBytes(c.queuedHolder);
   const checks = listBytes(c.watchedHolder);
-  if (!reserveTransform(c, listBytes(c.queuedTransformsHolder))) return constant(c, Err.REQUESTS_FULL);
+  if (!reserveTransform(c, listBytes(c.queuedTransformsHolder))) return replyWith(c, Err.REQUESTS_FULL);
   // Nothing depends on the state: the replies are known.
   if (steps + checks == 0) return answerKnown(c);
   if (!stepsInForce()) return refuseOldVersion(c);
   const bytes = 12 + checks + steps;
-  if (!entryCanHold(bytes)) return constant(c, Msg.TRANSACTION_TOO_LARGE);
+  if (!entryCanHold(bytes)) return replyWith(c, Msg.TRANSACTION_TOO_LARGE);
   const carried = measure(c, steps);
-  if (carried >= REFUSED) return constant(c, carried - REFUSED);
+  if (carried >= REFUSED) return replyWith(c, carried - REFUSED);
   const cause = writeCause(c);
   if (cause != Cause.NONE) return cause;
   if (!entryFits(bytes) || (carried != 0 && !reserveCarried(c, carried - 1))) return Cause.ENTRY;
@@ -196,7 +197,7 @@ function assignExecTransform(c: Connection): void {
 function answerKnown(c: Connection): u32 {
   if (!connIdle(c)) return Cause.IDLE;
   assignExecTransform(c);
-  return constantDone(c);
+  return replyDone(c);
 }
 
 /** Added to the number of an error in the result of `measure`. */

@@ -1,11 +1,11 @@
 /**
- * The names of the RESP commands, and what the front has to know of each. They are in the text blob, behind the texts
+ * The names and metadata of the RESP commands. They are in the text blob, behind the texts
  * of RESP replies (resp/texts.ts): u32 number of commands, u32 0, then a RedisCommand for each.
  *
  * A name has only letters and underscores, and at most 16 of them. Setting bit 5 of each byte of a word turns exactly
  * the upper-case letters into lower case, and no other byte into a letter. It changes an underscore too, so the few
  * names with one are found at the second attempt. A hash table of 1,024 bytes at F_REDIS_NAMES maps names to
- * commands: each byte is a place in the table plus 1, or 0. At most a quarter is in use, so searches are short.
+ * commands: each byte is an index into the table plus 1, or 0. At most a quarter is in use, so searches are short.
  */
 import { FAIL_TEXTS } from '../front';
 import { wordCount } from '../input/words';
@@ -24,15 +24,15 @@ function commands(): usize {
   return TEXT_BASE + load<u32>(TEXT_BASE, 24) + (load<u32>(TEXT_BASE, 28) << 3);
 }
 
-// ---- what is known of a command
+// ---- metadata
 
-/** Its place in the table. */
-export function placeOf(command: RedisCommand): u32 {
+/** The command's index in the table. */
+export function indexOf(command: RedisCommand): u32 {
   return <u32>(changetype<usize>(command) - commands() - 8) / COMMAND_BYTES;
 }
 
-export function commandInPlace(place: u32): RedisCommand {
-  return changetype<RedisCommand>(commands() + 8 + place * COMMAND_BYTES);
+export function commandAtIndex(slot: u32): RedisCommand {
+  return changetype<RedisCommand>(commands() + 8 + slot * COMMAND_BYTES);
 }
 
 /** Whether the command that is being parsed has as many words as this one takes. */
@@ -44,7 +44,7 @@ export function arityFits(command: RedisCommand): bool {
   return arity >= 0 ? words == arity : words >= -arity;
 }
 
-// ---- finding one
+// ---- lookup
 
 /** The first 8 bytes of a text of `length` bytes in lower case, zeros after it. */
 // @ts-ignore: decorator
@@ -87,13 +87,13 @@ function underscores(word: u64, text: usize): u64 {
 // @ts-ignore: decorator
 @inline
 function find(low: u64, high: u64): RedisCommand | null {
-  let place = home(low, high);
+  let slot = home(low, high);
   while (true) {
-    const entry: u32 = load<u8>(OWN + F_REDIS_NAMES + place);
+    const entry: u32 = load<u8>(OWN + F_REDIS_NAMES + slot);
     if (entry == 0) return null;
-    const command = commandInPlace(entry - 1);
+    const command = commandAtIndex(entry - 1);
     if (command.low == low && command.high == high) return command;
-    place = (place + 1) & MASK;
+    slot = (slot + 1) & MASK;
   }
 }
 
@@ -103,9 +103,9 @@ export function redisNamesInit(): void {
   check(count <= MAX_COMMANDS, FAIL_TEXTS);
   memory.fill(OWN + F_REDIS_NAMES, 0, MASK + 1);
   for (let i: u32 = 0; i < count; i++) {
-    const command = commandInPlace(i);
-    let place = home(command.low, command.high);
-    while (load<u8>(OWN + F_REDIS_NAMES + place) != 0) place = (place + 1) & MASK;
-    store<u8>(OWN + F_REDIS_NAMES + place, i + 1);
+    const command = commandAtIndex(i);
+    let slot = home(command.low, command.high);
+    while (load<u8>(OWN + F_REDIS_NAMES + slot) != 0) slot = (slot + 1) & MASK;
+    store<u8>(OWN + F_REDIS_NAMES + slot, i + 1);
   }
 }

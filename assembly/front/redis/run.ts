@@ -1,11 +1,11 @@
 /**
- * Carries out the commands of RESP connections, with the replies and errors of Redis 7. A command is checked in the
+ * Executes the commands of RESP connections, with the replies and errors of Redis 7. A command is checked in the
  * order in which Redis does: its name, the number of its words, whether it fits MULTI, its arguments.
  *
  * Functions that return a cause are as in commands.ts: Cause.NONE when the command is finished, and otherwise the cause
  * for which it must wait. In the second case nothing has changed, and the request will be split again later.
  *
- * What programs send all day is carried out here. The other commands have no code: the host answers them (src/server/),
+ * The most frequent commands run here. The other commands have no code: the host answers them (src/server/),
  * in order, alone or in runs (runs.ts).
  */
 import { isNumber, numberIn } from '../input/arguments';
@@ -16,17 +16,17 @@ import { front } from '../front';
 import { listBytes } from '../lists';
 import { Msg } from '../messages';
 import { emitWords, putText, replyBegin, replyEnd, reserve, wrote } from '../output';
-import { constant, constantDone, constantWord } from '../place';
+import { replyWith, replyDone, replyWithWord } from '../place';
 import { RespCmd, RespMsg } from '../resp/messages';
 import { respText, respTextLength } from '../resp/texts';
-import { FIRST_PLACE, refusalOf, refuseFor } from '../permissions';
+import { RESP_BASE, refusalOf, refuseFor } from '../permissions';
 import { noteCommand, tallied } from '../tally';
 import { refuseLate } from '../input/admission';
 import { word, wordCount } from '../input/words';
 import * as keys from './keys';
 import { queueHosted } from './hosted';
 import * as multi from './multi';
-import { arityFits, placeOf, redisCommand, shortWord } from './names';
+import { arityFits, indexOf, redisCommand, shortWord } from './names';
 import { clearTransform } from './transforms';
 import * as strings from './strings';
 import { Err } from '../../apply/errors';
@@ -39,21 +39,21 @@ const HOST: u64 = ascii('host:');
 /** An error names this many bytes of an unknown command, and of its arguments. */
 const SHOWN: u32 = 128;
 
-/** Carries out the command whose words are there, at least one. */
+/** Executes the command that was just split, which has at least one word. */
 export function runRequest(c: Connection): u32 {
   const command = inline.always(redisCommand(word(0)));
   if (command == null) return unknownCommand(c);
-  const place = FIRST_PLACE + placeOf(command);
-  noteCommand(place);
+  const id = RESP_BASE + indexOf(command);
+  noteCommand(id);
   if (!arityFits(command)) return wrongArity(c, command);
   clearTransform();
   front.command = command;
-  const refusal = refusalOf(c, place);
+  const refusal = refusalOf(c, id);
   if (refusal != 0) return markAborted(c, refuseFor(c, refusal, command.name, command.nameLength));
   const code: u32 = command.code;
   if ((c.flags & Flag.SUBSCRIBER) != 0 && code != RespCmd.QUIT) return hostCommand(c, code == RespCmd.RESET);
   if ((c.flags & Flag.MULTI) == 0 || runsInMulti(code)) return inline.always(dispatch(c, code));
-  if (code == RespCmd.CHANGES) return markAborted(c, constant(c, RespMsg.CHANGES_IN_MULTI));
+  if (code == RespCmd.CHANGES) return markAborted(c, replyWith(c, RespMsg.CHANGES_IN_MULTI));
   if (code == 0 || code == RespCmd.DBSIZE || code == RespCmd.TYPE) return queueHosted(c, command.hasSubcommands);
   const steps = listBytes(c.queuedHolder);
   const transforms = listBytes(c.queuedTransformsHolder);
@@ -61,14 +61,14 @@ export function runRequest(c: Connection): u32 {
   return multi.endQueueing(c, dispatch(c, code), steps, transforms);
 }
 
-/** Refuses the command whose words are there, because it has waited for too long. */
+/** Refuses the current command, because it has waited for too long. */
 export function refuseRequest(c: Connection): u32 {
   const cause = refuseLate(c);
   if (cause == Cause.NONE && front.command.code == RespCmd.WATCH) failWatch(c);
   return cause;
 }
 
-/** Whether a command is carried out between MULTI and EXEC, not queued. */
+/** Whether a command is executed between MULTI and EXEC, not queued. */
 function runsInMulti(code: u32): bool {
   if (code == RespCmd.EXEC || code == RespCmd.DISCARD || code == RespCmd.MULTI || code == RespCmd.WATCH) return true;
   return code == RespCmd.QUIT || code == RespCmd.RESET;
@@ -165,8 +165,8 @@ function dispatchKeys(c: Connection, code: u32): u32 {
 function dispatchConnection(c: Connection, code: u32): u32 {
   switch (code) {
     case RespCmd.PING:
-      if (wordCount() > 2) return constantWord(c, RespMsg.WRONG_ARITY, front.command.name, front.command.nameLength);
-      return wordCount() == 1 ? constant(c, Msg.PONG) : strings.replyWord(c, word(1));
+      if (wordCount() > 2) return replyWithWord(c, RespMsg.WRONG_ARITY, front.command.name, front.command.nameLength);
+      return wordCount() == 1 ? replyWith(c, Msg.PONG) : strings.replyWord(c, word(1));
     case RespCmd.ECHO:
       return strings.replyWord(c, word(1));
     case RespCmd.MULTI:
@@ -190,7 +190,7 @@ function dispatchConnection(c: Connection, code: u32): u32 {
 
 // ---- errors
 
-/** After a command that was refused, EXEC carries out nothing. */
+/** After a command that was refused, EXEC executes nothing. */
 export function markAborted(c: Connection, cause: u32): u32 {
   if (cause == Cause.NONE && (c.flags & Flag.MULTI) != 0) c.flags |= Flag.ABORTED;
   return cause;
@@ -198,11 +198,11 @@ export function markAborted(c: Connection, cause: u32): u32 {
 
 function wrongArity(c: Connection, command: RedisCommand): u32 {
   if (command.code == RespCmd.EXEC) {
-    const cause = constant(c, RespMsg.EXEC_ARITY);
+    const cause = replyWith(c, RespMsg.EXEC_ARITY);
     if (cause == Cause.NONE) multi.endMulti(c);
     return cause;
   }
-  return markAborted(c, constantWord(c, RespMsg.WRONG_ARITY, command.name, command.nameLength));
+  return markAborted(c, replyWithWord(c, RespMsg.WRONG_ARITY, command.name, command.nameLength));
 }
 
 /**
@@ -262,20 +262,20 @@ function endInput(c: Connection): void {
 }
 
 function quitCommand(c: Connection): u32 {
-  const cause = constantDone(c);
+  const cause = replyDone(c);
   if (cause == Cause.NONE) endInput(c);
   return cause;
 }
 
 function selectCommand(c: Connection): u32 {
   const w = word(1);
-  if (!isNumber(w)) return constant(c, Err.NOT_INTEGER);
+  if (!isNumber(w)) return replyWith(c, Err.NOT_INTEGER);
   const n = numberIn(w);
-  if (n < i32.MIN_VALUE || n > i32.MAX_VALUE) return constant(c, RespMsg.INT_RANGE);
-  return n == 0 ? constantDone(c) : constant(c, RespMsg.DATABASE_RANGE);
+  if (n < i32.MIN_VALUE || n > i32.MAX_VALUE) return replyWith(c, RespMsg.INT_RANGE);
+  return n == 0 ? replyDone(c) : replyWith(c, RespMsg.DATABASE_RANGE);
 }
 
-/** Lets the host answer. The connection waits for `release`. RESET also forgets what the front knows of the client. */
+/** Lets the host answer. The connection waits for `release`. RESET also clears the front's state for the client. */
 function hostCommand(c: Connection, resets: bool): u32 {
   if (!connIdle(c)) return Cause.IDLE;
   if (resets) {

@@ -4,7 +4,7 @@
  * after the last reply.
  *
  * A run begins with a command that an idle connection hands over. The commands after it join as long as they have the
- * same kind of run (command.ts), even those that the kernel could carry out itself.
+ * same kind of run (command.ts), even those that the kernel could execute itself.
  *
  * Invariant: a command joins only if the front has no error for it. Any other command ends the run, unchanged, and is
  * parsed again after the release.
@@ -12,26 +12,26 @@
 import { Connection, connSlot, Flag } from '../conn';
 import { front } from '../front';
 import { emitWords } from '../output';
-import { FIRST_PLACE, refusalOf } from '../permissions';
+import { RESP_BASE, refusalOf } from '../permissions';
 import { notedCommand, tallyCommand } from '../tally';
 import { endWords, word, wordCount } from '../input/words';
 import { lineInRun } from '../line/redis';
 import { findNewline, splitLine } from '../line/split';
 import { LAST_MESSAGE, PartialRequest } from '../resp/request';
 import { splitRequest } from '../resp/split';
-import { arityFits, commandInPlace, placeOf, redisCommand } from './names';
+import { arityFits, commandAtIndex, indexOf, redisCommand } from './names';
 
 const MAX_COMMANDS: u32 = 256;
 /** Bytes of input after the first command. */
 const MAX_BYTES: u32 = 256 << 10;
 
 /**
- * The host has just got the noted command. Hands it those from `first` on that belong to the same run. Returns the
- * address of the next command.
+ * The host has just received the noted command. Sends the host the commands from `first` on that belong to the same
+ * run. Returns the address of the next command.
  */
 export function extendRun(c: Connection, first: usize, end: usize): usize {
-  if (notedCommand() < FIRST_PLACE || (c.flags & (Flag.MULTI | Flag.SUBSCRIBER)) != 0) return first;
-  const run: u32 = commandInPlace(notedCommand() - FIRST_PLACE).run;
+  if (notedCommand() < RESP_BASE || (c.flags & (Flag.MULTI | Flag.SUBSCRIBER)) != 0) return first;
+  const run: u32 = commandAtIndex(notedCommand() - RESP_BASE).run;
   if (run == 0) return first;
   c.flags |= Flag.IN_RUN;
   const stop = first + min(<u32>(end - first), MAX_BYTES);
@@ -55,11 +55,11 @@ function joinRequest(c: Connection, run: u32, p: usize, end: usize): usize {
   memory.fill(changetype<usize>(r), 0, offsetof<PartialRequest>());
   const command = isWhole ? redisCommand(word(0)) : null;
   if (command == null || command.run != run || !arityFits(command)) return 0;
-  // Only the kernel's own reads notice that a watched key has come (watch.ts).
+  // Only the kernel's own reads detect that a watched key was created (watch.ts).
   if (command.code != 0 && (c.flags & Flag.WATCHING) != 0) return 0;
-  if (refusalOf(c, FIRST_PLACE + placeOf(command)) != 0) return 0;
+  if (refusalOf(c, RESP_BASE + indexOf(command)) != 0) return 0;
   emitWords(connSlot(c));
-  tallyCommand(FIRST_PLACE + placeOf(command));
+  tallyCommand(RESP_BASE + indexOf(command));
   return after;
 }
 

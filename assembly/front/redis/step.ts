@@ -1,5 +1,5 @@
 /**
- * What RESP commands do to a key, as STEPs (docs/formats.md, "Steps"). A command describes its step here, and then
+ * Encodes the writes of RESP commands as STEPs (docs/formats.md, "Steps"). A command describes its step here, and then
  * sends it: into the open entry, or, between MULTI and EXEC, into the connection's queue (multi.ts).
  */
 import { keyError, tooLong } from '../input/arguments';
@@ -7,7 +7,7 @@ import { Cause, Connection } from '../conn';
 import { commandDone, operationsAt } from '../encode';
 import { front } from '../front';
 import { putPadding } from '../operation';
-import { constant, deletionsOnly, refuseOldVersion, writeCause } from '../place';
+import { replyWith, deletionsOnly, refuseOldVersion, writeCause } from '../place';
 import { publishedLength } from '../reads/published';
 import { reserveCarried, stepsInForce } from '../steps';
 import { transformFits, assignCurrentTransform, addCurrent } from './transforms';
@@ -22,8 +22,8 @@ import { Word } from '../input/word';
 @unmanaged @at(F_STEP)
 export class Step {
   /** The kind of outcome. */
-  gives: u32;
-  /** Each has that for the value in its low 4 bits, and that for the deadline in the next 4. */
+  outcome: u32;
+  /** In both, bits 0 to 3 concern the value, and bits 4 to 7 the deadline. */
   conditions: u32;
   effects: u32;
   key: Word;
@@ -49,9 +49,9 @@ const LARGEST_TIME: i64 = ((<i64>1) << 53) - 1;
 // ---- describing a step
 
 /** Begins with a step on a key that has no condition, data or time. */
-export function step(key: Word, gives: u32, value: u32, deadline: u32): void {
+export function step(key: Word, outcome: u32, value: u32, deadline: u32): void {
   memory.fill(OWN + F_STEP, 0, offsetof<Step>() - F_STEP);
-  current.gives = gives;
+  current.outcome = outcome;
   current.effects = value | (deadline << 4);
   current.key = key;
 }
@@ -81,7 +81,7 @@ export function stepTime(ms: i64): void {
   current.time = min(max(ms, -LARGEST_TIME), LARGEST_TIME);
 }
 
-// ---- writing it
+// ---- encoding a step
 
 function isTimed(): bool {
   return current.effects >> 4 >= DeadlineEffect.LIFETIME;
@@ -102,7 +102,7 @@ export function stepBytes(): u32 {
 /** Writes the step at `at`. `more`: the next one belongs to the same step. Returns the address after it. */
 export function putStep(at: usize, more: bool): usize {
   const key = current.key;
-  const flags = (current.gives << 4) | (isTimed() ? OpFlag.TTL : 0) | (more ? OpFlag.MORE : 0);
+  const flags = (current.outcome << 4) | (isTimed() ? OpFlag.TTL : 0) | (more ? OpFlag.MORE : 0);
   const value = valueBytes();
   const headBytes = current.headBytes;
   const dataBytes = current.dataBytes;
@@ -127,12 +127,12 @@ export function putStep(at: usize, more: bool): usize {
   return at + 8;
 }
 
-// ---- sending it
+// ---- sending a step
 
 /** Whether the outcome or the new value has bytes that the entry does not contain. */
-export function carries(gives: u32, effects: u32): bool {
+export function carries(outcome: u32, effects: u32): bool {
   const value = effects & 15;
-  return gives == Outcome.VALUE || value == Effect.SPLICE ||
+  return outcome == Outcome.VALUE || value == Effect.SPLICE ||
     (value == Effect.KEEP && effects >> 4 >= DeadlineEffect.CLEAR);
 }
 
@@ -149,11 +149,11 @@ export function sendStep(c: Connection): u32 {
   if (front.queueing != 0) return queueStep(c);
   if (!stepsInForce()) return refuseOldVersion(c);
   const effects = current.effects;
-  if (deletionsOnly() && storesData(effects)) return constant(c, Err.DISK_FULL);
+  if (deletionsOnly() && storesData(effects)) return replyWith(c, Err.DISK_FULL);
   const cause = writeCause(c);
   if (cause != Cause.NONE) return cause;
   if (!transformFits(c)) return Cause.AGAIN;
-  if (carries(current.gives, effects)) {
+  if (carries(current.outcome, effects)) {
     if (!reserveCarried(c, publishedLength(key.start, key.length))) return Cause.ENTRY;
   }
   assignCurrentTransform(c);

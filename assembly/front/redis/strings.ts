@@ -7,7 +7,7 @@ import { front } from '../front';
 import { Cmd, Msg } from '../messages';
 import { putOperation } from '../operation';
 import { Condition, DeadlineEffect, Effect, Op, OpFlag, Outcome } from '../../format';
-import { constant, constantBytes, constantWord, deletionsOnly, refuseOldVersion, writeCause } from '../place';
+import { replyWith, replyWithBytes, replyWithWord, deletionsOnly, refuseOldVersion, writeCause } from '../place';
 import { RespMsg } from '../resp/messages';
 import { stepsInForce } from '../steps';
 import { word, wordCount } from '../input/words';
@@ -56,14 +56,14 @@ const IN_SECONDS: u32 = HAS_EX | HAS_EXAT;
 
 /** Replies with a word of the request. */
 export function replyWord(c: Connection, w: Word): u32 {
-  return isQueueing() ? queueWord(c, w) : constantBytes(c, w.start, w.length);
+  return isQueueing() ? queueWord(c, w) : replyWithBytes(c, w.start, w.length);
 }
 
 // ---- reads
 
 /** Queues a read of the key between MULTI and EXEC. */
-function queueRead(c: Connection, gives: u32): u32 {
-  step(word(1), gives, Effect.KEEP, DeadlineEffect.KEEP);
+function queueRead(c: Connection, outcome: u32): u32 {
+  step(word(1), outcome, Effect.KEEP, DeadlineEffect.KEEP);
   return sendStep(c);
 }
 
@@ -79,7 +79,7 @@ export function strlenCommand(c: Connection): u32 {
 
 /** GETRANGE and SUBSTR. */
 export function rangeCommand(c: Connection): u32 {
-  if (!isNumber(word(2)) || !isNumber(word(3))) return constant(c, Err.NOT_INTEGER);
+  if (!isNumber(word(2)) || !isNumber(word(3))) return replyWith(c, Err.NOT_INTEGER);
   setRangeTransform(numberIn(word(2)), numberIn(word(3)));
   return getCommand(c);
 }
@@ -100,7 +100,7 @@ export function mgetCommand(c: Connection): u32 {
 // ---- options of SET and GETEX
 
 /** Parses the options from word `first` on. False: a syntax error. */
-function takeOptions(first: u32, isSet: bool): bool {
+function parseOptions(first: u32, isSet: bool): bool {
   let found: u32 = 0;
   front.timeWord = null;
   for (let i = first, n = wordCount(); i < n; i++) {
@@ -133,8 +133,8 @@ function optionOf(w: Word, isSet: bool): u32 {
   return option == IFEQ ? HAS_IFEQ : option == IFNE ? HAS_IFNE : 0;
 }
 
-/** Takes the time of a step from a word in units of `unit` ms. Returns Cause.NONE, or what `isWrong` is for. */
-function takeTime(w: Word, unit: i64, isMoment: bool): u32 {
+/** Parses the time of a step from a word in units of `unit` ms. Returns 0, or an error for `timeError`. */
+function parseTime(w: Word, unit: i64, isMoment: bool): u32 {
   if (!isNumber(w)) return Err.NOT_INTEGER;
   const n = numberIn(w);
   if (n <= 0 || n > i64.MAX_VALUE / unit) return BAD_TIME;
@@ -143,25 +143,25 @@ function takeTime(w: Word, unit: i64, isMoment: bool): u32 {
   return 0;
 }
 
-/** What `takeTime` returns for a number that is no time. */
+/** The result of `parseTime` for a number that is out of range. */
 const BAD_TIME: u32 = 1000;
 
 function timeError(c: Connection, problem: u32): u32 {
-  return problem == BAD_TIME ? expireError(c) : constant(c, problem);
+  return problem == BAD_TIME ? expireError(c) : replyWith(c, problem);
 }
 
-/** Takes the time that the options name. 0: there is none, or it is good. */
+/** Parses the time in the options, if any. Returns 0, or an error for `timeError`. */
 function optionTime(): u32 {
   const options = front.options;
   const w: Word | null = front.timeWord;
-  return w == null ? 0 : takeTime(w, (options & IN_SECONDS) != 0 ? 1000 : 1, (options & MOMENTS) != 0);
+  return w == null ? 0 : parseTime(w, (options & IN_SECONDS) != 0 ? 1000 : 1, (options & MOMENTS) != 0);
 }
 
-// ---- SET and its kin
+// ---- SET and its variants
 
 export function setCommand(c: Connection): u32 {
   if (wordCount() == 3 && !isQueueing()) return plainSet(c);
-  if (!takeOptions(3, true)) return constant(c, RespMsg.SYNTAX_ERROR);
+  if (!parseOptions(3, true)) return replyWith(c, RespMsg.SYNTAX_ERROR);
   const options = front.options;
   let deadline = DeadlineEffect.CLEAR;
   if ((options & HAS_KEEPTTL) != 0) deadline = DeadlineEffect.KEEP;
@@ -171,11 +171,11 @@ export function setCommand(c: Connection): u32 {
   stepData(word(2));
   const problem = optionTime();
   if (problem != 0) return timeError(c, problem);
-  takeCondition(options);
+  addCondition(options);
   return sendStep(c);
 }
 
-function takeCondition(options: u32): void {
+function addCondition(options: u32): void {
   const old: Word | null = front.oldWord;
   if ((options & HAS_NX) != 0) stepIf(Condition.ABSENT);
   else if ((options & HAS_XX) != 0) stepIf(Condition.PRESENT);
@@ -186,7 +186,7 @@ function takeCondition(options: u32): void {
 /** SET key value, which needs no STEP. */
 function plainSet(c: Connection): u32 {
   if (tooLong(word(1), front.maxKey)) return keyError(c, word(1));
-  if (deletionsOnly()) return constant(c, Err.DISK_FULL);
+  if (deletionsOnly()) return replyWith(c, Err.DISK_FULL);
   const cause = writeCause(c);
   if (cause == Cause.NONE) encodeSet(c, 0, word(1), word(2), 0);
   return cause;
@@ -196,7 +196,7 @@ function plainSet(c: Connection): u32 {
 export function setexCommand(c: Connection, unit: i64): u32 {
   step(word(1), Outcome.STATUS, Effect.PUT, DeadlineEffect.LIFETIME);
   stepData(word(3));
-  const problem = takeTime(word(2), unit, false);
+  const problem = parseTime(word(2), unit, false);
   return problem != 0 ? timeError(c, problem) : sendStep(c);
 }
 
@@ -216,7 +216,7 @@ export function replaceCommand(c: Connection, deletes: bool): u32 {
 }
 
 export function getexCommand(c: Connection): u32 {
-  if (!takeOptions(2, false)) return constant(c, RespMsg.SYNTAX_ERROR);
+  if (!parseOptions(2, false)) return replyWith(c, RespMsg.SYNTAX_ERROR);
   const options = front.options;
   if (options == 0) return getCommand(c);
   const isMoment = (options & MOMENTS) != 0;
@@ -233,10 +233,10 @@ export function getexCommand(c: Connection): u32 {
 export function delexCommand(c: Connection): u32 {
   step(word(1), Outcome.COUNT, Effect.DELETE, DeadlineEffect.KEEP);
   if (wordCount() == 2) return sendStep(c);
-  if (wordCount() != 4) return constantWord(c, RespMsg.WRONG_ARITY, front.command.name, front.command.nameLength);
+  if (wordCount() != 4) return replyWithWord(c, RespMsg.WRONG_ARITY, front.command.name, front.command.nameLength);
   const option = shortWord(word(2));
   // There are no digests here, and Redis' error for other words would recommend these two.
-  if (option == IFDEQ || option == IFDNE) return constant(c, RespMsg.SYNTAX_ERROR);
+  if (option == IFDEQ || option == IFDNE) return replyWith(c, RespMsg.SYNTAX_ERROR);
   if (option != IFEQ && option != IFNE) {
     setTransform(BAD_CONDITION);
     return getCommand(c);
@@ -250,7 +250,7 @@ export function delexCommand(c: Connection): u32 {
 /** MSET, and MSETNX, which sets all or none: one step with a part for each key. */
 export function msetCommand(c: Connection, ifAbsent: bool): u32 {
   const n = wordCount();
-  if ((n & 1) == 0) return constantWord(c, RespMsg.WRONG_ARITY, front.command.name, front.command.nameLength);
+  if ((n & 1) == 0) return replyWithWord(c, RespMsg.WRONG_ARITY, front.command.name, front.command.nameLength);
   let bytes: u64 = 12;
   for (let i: u32 = 1; i < n; i += 2) {
     if (tooLong(word(i), front.maxKey)) return keyError(c, word(i));
@@ -259,8 +259,8 @@ export function msetCommand(c: Connection, ifAbsent: bool): u32 {
   }
   if (isQueueing()) return queueMset(c, ifAbsent);
   if (!stepsInForce()) return refuseOldVersion(c);
-  if (deletionsOnly()) return constant(c, Err.DISK_FULL);
-  if (!entryCanHold(bytes)) return constant(c, Msg.TRANSACTION_TOO_LARGE);
+  if (deletionsOnly()) return replyWith(c, Err.DISK_FULL);
+  if (!entryCanHold(bytes)) return replyWith(c, Msg.TRANSACTION_TOO_LARGE);
   setTransform(IN_LIST | (ifAbsent ? ANY : PLAIN));
   const cause = writeCause(c);
   if (cause != Cause.NONE) return cause;
@@ -296,16 +296,16 @@ function queueMset(c: Connection, ifAbsent: bool): u32 {
 
 /** INCR, DECR, INCRBY and DECRBY. `sign` is 1 or -1; `hasBy`: the number to add is in the request. */
 export function addCommand(c: Connection, hasBy: bool, sign: i64): u32 {
-  if (hasBy && !isNumber(word(2))) return constant(c, Err.NOT_INTEGER);
+  if (hasBy && !isNumber(word(2))) return replyWith(c, Err.NOT_INTEGER);
   const by = hasBy ? numberIn(word(2)) : 1;
-  if (sign < 0 && by == i64.MIN_VALUE) return constant(c, RespMsg.DECREMENT);
+  if (sign < 0 && by == i64.MIN_VALUE) return replyWith(c, RespMsg.DECREMENT);
   if (isQueueing()) {
     step(word(1), Outcome.INTEGER, Effect.ADD, DeadlineEffect.KEEP);
     stepHead(by * sign);
     return queueAdd(c);
   }
   if (tooLong(word(1), front.maxKey)) return keyError(c, word(1));
-  if (deletionsOnly()) return constant(c, Err.DISK_FULL);
+  if (deletionsOnly()) return replyWith(c, Err.DISK_FULL);
   const cause = writeCause(c);
   if (cause == Cause.NONE) encodeIncr(c, word(1), by * sign);
   return cause;
@@ -328,11 +328,11 @@ export function appendCommand(c: Connection): u32 {
 }
 
 export function setrangeCommand(c: Connection): u32 {
-  if (!isNumber(word(2))) return constant(c, Err.NOT_INTEGER);
+  if (!isNumber(word(2))) return replyWith(c, Err.NOT_INTEGER);
   const offset = numberIn(word(2));
-  if (offset < 0) return constant(c, RespMsg.OFFSET_RANGE);
+  if (offset < 0) return replyWith(c, RespMsg.OFFSET_RANGE);
   if (word(3).length == 0) return strlenCommand(c);
-  if (offset > <i64>front.maxValue) return constant(c, Err.VALUE_GROWN);
+  if (offset > <i64>front.maxValue) return replyWith(c, Err.VALUE_GROWN);
   splice(word(3), <u32>offset);
   return sendStep(c);
 }

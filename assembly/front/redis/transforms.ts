@@ -19,7 +19,7 @@ import * as outcomes from '../../apply/outcomes';
 import { asList, LIST_HEADER, listEnd } from '../../apply/requests';
 import { F_LOCAL_REPLY_BYTES, F_TRANSFORM, OWN } from '../../layout';
 import { check } from '../../memory/memory';
-import { ownOutcome, localReplyBytes } from '../local-reply';
+import { localOutcome, localReplyBytes } from '../local-reply';
 
 /** At a multiple of 4, and followed by its data. */
 @unmanaged
@@ -39,7 +39,7 @@ class Transform {
 export class CurrentTransform {
   kind: u32;
   elements: u32;
-  /** The data of a RANGE. That of a REFUSAL takes the same bytes. */
+  /** The data of a RANGE. The data of a REFUSAL uses the same bytes. */
   first: i64;
   last: i64;
 
@@ -101,11 +101,11 @@ export function setRangeTransform(first: i64, last: i64): void {
   current.last = last;
 }
 
-/** The error of `message`, with a short word if it has one, if the key is there. */
+/** The error of `message`, with a short word if it has one, if the key exists. */
 export function setRefusalTransform(message: u32, word: usize, length: u32): void {
   setTransform(REFUSAL);
-  if (length == 0) outcomes.putError(ownOutcome(), 0, message);
-  else outcomes.putErrorWord(ownOutcome(), 0, message, word, length);
+  if (length == 0) outcomes.putError(localOutcome(), 0, message);
+  else outcomes.putErrorWord(localOutcome(), 0, message, word, length);
   check(localReplyBytes() <= DATA, FAIL_TEXTS);
   memory.copy(current.data, OWN + F_LOCAL_REPLY_BYTES, DATA);
 }
@@ -219,12 +219,12 @@ export function dropTransforms(c: Connection): void {
 /** Writes the connection's next reply, which is made of the outcome at `at`. Returns the address after the outcome. */
 export function redisReply(c: Connection, at: usize): usize {
   const flags = c.flags;
-  const isThree = (flags & Flag.RESP3) != 0;
-  if ((flags & Flag.HAS_TRANSFORMS) == 0) return resp.respReply(at, isThree);
+  const isResp3 = (flags & Flag.RESP3) != 0;
+  if ((flags & Flag.HAS_TRANSFORMS) == 0) return resp.respReply(at, isResp3);
   const transform = changetype<Transform>(c.transforms + c.transformsAt);
-  if (transform.request != c.answered) return resp.respReply(at, isThree);
+  if (transform.request != c.answered) return resp.respReply(at, isResp3);
   const next = outcomes.afterOutcome(at);
-  putTransformed(transform, at, isThree);
+  putTransformed(transform, at, isResp3);
   resp.respEnd(transform.kind == EXEC ? RespMsg.EXEC_REPLY_TOO_LONG : Err.REPLY_TOO_LONG);
   dropFirst(c, transform);
   return next;
@@ -236,19 +236,19 @@ function isError(at: usize): bool {
 }
 
 /** Applies a transform to the outcome at `at`, or to several from there on. Returns the address after them. */
-function putTransformed(transform: Transform, at: usize, isThree: bool): usize {
+function putTransformed(transform: Transform, at: usize, isResp3: bool): usize {
   let kind = transform.kind;
   if (kind == LOCAL_REPLY) {
-    resp.respElement(transform.data, isThree);
+    resp.respElement(transform.data, isResp3);
     return at;
   }
-  if (kind == EXEC) return putExec(transform, at, isThree);
-  if (kind == ARRAY) return putArray(transform.elements, at, isThree);
+  if (kind == EXEC) return putExec(transform, at, isResp3);
+  if (kind == ARRAY) return putArray(transform.elements, at, isResp3);
   if (kind == PRESENT) return putPresent(transform.elements, at);
   if (kind >= IN_LIST && outcomes.outcomeKind(at) == outcomes.LIST) at += 8;
   kind &= ~IN_LIST;
-  if (kind == PLAIN || isError(at)) return resp.respElement(at, isThree);
-  if (kind == REFUSAL) resp.respElement(outcomes.outcomeKind(at) == outcomes.NIL ? at : transform.data, isThree);
+  if (kind == PLAIN || isError(at)) return resp.respElement(at, isResp3);
+  if (kind == REFUSAL) resp.respElement(outcomes.outcomeKind(at) == outcomes.NIL ? at : transform.data, isResp3);
   else if (kind == BAD_CONDITION) putBadCondition(at);
   else if (kind == LENGTH) resp.putHead(resp.COLON, valueLength(at));
   else if (kind == RANGE) putRange(at, load<i64>(transform.data), load<i64>(transform.data, 8));
@@ -268,11 +268,11 @@ function putNumber(kind: u32, n: i64): void {
   else resp.putHead(resp.COLON, n > 0 ? 1 : n);
 }
 
-function putArray(elements: u32, at: usize, isThree: bool): usize {
+function putArray(elements: u32, at: usize, isResp3: bool): usize {
   resp.putHead(resp.STAR, elements);
   for (let left = elements; left > 0; left--) {
-    if (isError(at)) resp.putNull(isThree);
-    else resp.respElement(at, isThree);
+    if (isError(at)) resp.putNull(isResp3);
+    else resp.respElement(at, isResp3);
     at = outcomes.afterOutcome(at);
   }
   return at;
@@ -288,17 +288,17 @@ function putPresent(elements: u32, at: usize): usize {
   return at;
 }
 
-/** The reply to EXEC. A conflict with WATCH gives no list, any other error stands for itself. */
-function putExec(transform: Transform, at: usize, isThree: bool): usize {
+/** The reply to EXEC. A conflict with WATCH gives no list, any other error is the whole reply. */
+function putExec(transform: Transform, at: usize, isResp3: bool): usize {
   if (isError(at)) {
-    if (outcomes.outcomeError(at) != Err.CONFLICT) return resp.respElement(at, isThree);
-    resp.putNoList(isThree);
+    if (outcomes.outcomeError(at) != Err.CONFLICT) return resp.respElement(at, isResp3);
+    resp.putNoList(isResp3);
     return outcomes.afterOutcome(at);
   }
   resp.putHead(resp.STAR, transform.elements);
   let next = outcomes.outcomeKind(at) == outcomes.DONE ? at : at + 8;
   for (let one = transform.data, end = transform.end; one < end; one = changetype<Transform>(one).end) {
-    next = putTransformed(changetype<Transform>(one), next, isThree);
+    next = putTransformed(changetype<Transform>(one), next, isResp3);
   }
   return next;
 }

@@ -3,13 +3,13 @@
  *
  * WATCH notes the revision of each key, in the format in which a COMMIT checks it (`watched`). So a change of the value
  * or of the deadline is a conflict, and the steps have no effect. The check is part of the entry, and holds on
- * whichever node the other client wrote. After a WATCH that failed, EXEC carries out nothing until UNWATCH: a client
+ * whichever node the other client wrote. After a WATCH that failed, EXEC executes nothing until UNWATCH: a client
  * that has sent both together relies on the check.
  *
- * An absent key has revision 0, so one that comes and goes again would pass its check. That is harmless only if the
- * client has not seen it in between: two clients would both take an item that one has deleted. So before the front
- * answers a read of a watching connection, it makes the checks of absent keys fail if the keys exist now. Such reads
- * never join an entry (place.ts), where they could see a key that is never published.
+ * An absent key has revision 0, so a key that is created and deleted again would pass its check. That is harmless only
+ * if the client has not seen it in between: two clients would both take an item that one has deleted. So before the
+ * front answers a read of a watching connection, it makes the checks of absent keys fail if the keys exist now. Such
+ * reads never join an entry (place.ts), where they could see a key that is never published.
  *
  * The cost of that is bounded: beyond MAX_SEARCHED watched keys, it covers those of the last WATCH.
  */
@@ -31,7 +31,7 @@ const MAX_COMPARED: u32 = 32 << 20;
 const END_BYTES: u32 = 16;
 /** No key gets this revision, 2^53 - 1, so a check for it fails. */
 const CONFLICT_REVISION: u64 = 0x1f_ffff_ffff_ffff;
-/** In the header of the list of checks: the offset of the first one that `noticeArrivals` covers. */
+/** In the header of the list of checks: the offset of the first one that `detectCreatedKeys` covers. */
 const L_COVERED: usize = 12;
 
 /** Refuses the next EXEC, because a WATCH has failed. */
@@ -87,14 +87,14 @@ export function noteWatched(request: usize): u32 {
 }
 
 /** Fails the checks of absent keys that are in the published state now. Returns the number of checks examined. */
-export function noticeArrivals(c: Connection): u32 {
+export function detectCreatedKeys(c: Connection): u32 {
   const list: usize = c.watched;
   if (list == 0) return 0;
   const end = list + LIST_HEADER + listBytes(c.watchedHolder);
   let checks: u32 = 0;
   for (let at = list + LIST_HEADER + load<u32>(list, L_COVERED); at < end; at += CHECK_HEAD + pad4(load<u32>(at))) {
-    const hasCome = load<u64>(at, 4) == 0 && !!lookUp(at + CHECK_HEAD, load<u32>(at), false);
-    if (hasCome) store<u64>(at, CONFLICT_REVISION, 4);
+    const wasCreated = load<u64>(at, 4) == 0 && !!lookUp(at + CHECK_HEAD, load<u32>(at), false);
+    if (wasCreated) store<u64>(at, CONFLICT_REVISION, 4);
     checks++;
   }
   return checks;

@@ -7,7 +7,7 @@
  * '\''                 the only escape in single quotes
  * ```
  *
- * A word without quotes stays where it is. Others are put together in a buffer (`textSpace`).
+ * A word without quotes stays where it is. Others are assembled in a buffer (`textSpace`).
  */
 import { RespMsg } from './messages';
 import { copyLoose } from '../front';
@@ -35,7 +35,7 @@ export function splitInline(r: PartialRequest, p: usize, end: usize): usize {
   return newline + 1;
 }
 
-/** What C calls a space. */
+/** As `isspace` of C. */
 function isBlank(byte: u32): bool {
   return byte == 32 || byte - 9 < 5;
 }

@@ -6,7 +6,7 @@
 import { Cause, Connection, connHold, Flag } from '../conn';
 import { front } from '../front';
 import { outputBytes } from '../output';
-import { constant, constantNumber, constantWord } from '../place';
+import { replyWith, replyWithNumber, replyWithWord } from '../place';
 import { refuseRequest, runRequest, markAborted } from '../redis/run';
 import { extendRun } from '../redis/runs';
 import { noteCommand, tallyNoted } from '../tally';
@@ -18,7 +18,7 @@ import { Msg } from '../messages';
 import { LAST_MESSAGE, MORE, PartialRequest } from './request';
 
 /**
- * Carries out requests from `p` on, until one is not complete or must wait. In the second case it records the cause.
+ * Executes requests from `p` on, until one is not complete or must wait. In the second case it records the cause.
  * Returns the address at which it stopped.
  */
 export function parseRequests(c: Connection, p: usize, end: usize): usize {
@@ -68,12 +68,12 @@ function isSkipOver(r: PartialRequest): bool {
 function answerSkipped(c: Connection, r: PartialRequest): u32 {
   const message = r.skipped;
   const shown = r.shown;
-  const cause = message == Msg.VALUE_TOO_LONG ? constantNumber(c, message, shown) : constant(c, message);
+  const cause = message == Msg.VALUE_TOO_LONG ? replyWithNumber(c, message, shown) : replyWith(c, message);
   if (cause == Cause.NONE) r.skipped = r.shown = 0;
   return markAborted(c, cause);
 }
 
-/** Drops what has arrived of a request that is skipped, up to the part that has to be examined. */
+/** Drops the received bytes of a skipped request, up to the part that has to be examined. */
 function dropSkipped(r: PartialRequest, p: usize, end: usize): usize {
   const rest = r.rest;
   const dropped = min(rest, <u32>(end - p));
@@ -81,9 +81,9 @@ function dropSkipped(r: PartialRequest, p: usize, end: usize): usize {
   return p + dropped;
 }
 
-/** Replies to bytes that are no request. Nothing tells where the next one would begin, so the connection ends. */
+/** Replies to bytes that are no request. The start of the next request is unknown, so the connection ends. */
 function endBadInput(c: Connection, r: PartialRequest, p: usize, message: u32): u32 {
-  const cause = message == RespMsg.BAD_MARK ? constantWord(c, message, p + r.rest, 1) : constant(c, message);
+  const cause = message == RespMsg.BAD_MARK ? replyWithWord(c, message, p + r.rest, 1) : replyWith(c, message);
   if (cause != Cause.NONE) return cause;
   front.parsed++;
   c.flags |= Flag.OVER;

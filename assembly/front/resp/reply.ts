@@ -1,5 +1,5 @@
 /**
- * The encoder of RESP: makes a reply of each outcome, in the version that its connection has chosen with HELLO.
+ * The encoder of RESP: encodes each outcome as a reply, in the version that its connection has chosen with HELLO.
  *
  * ```
  * outcome             RESP2              RESP3
@@ -35,8 +35,8 @@ const NULL_3: u32 = ascii('_\r\n');
 export const HEAD: u32 = 23;
 
 /** Writes the reply for an outcome. Returns the address after the outcome. */
-export function respReply(at: usize, isThree: bool): usize {
-  const next = respElement(at, isThree);
+export function respReply(at: usize, isResp3: bool): usize {
+  const next = respElement(at, isResp3);
   respEnd(Err.REPLY_TOO_LONG);
   return next;
 }
@@ -49,13 +49,13 @@ export function respEnd(error: u32): void {
 }
 
 /** Writes an outcome as a part of a reply. Returns the address after the outcome. */
-export function respElement(at: usize, isThree: bool): usize {
+export function respElement(at: usize, isResp3: bool): usize {
   switch (outcomes.outcomeKind(at)) {
     case outcomes.DONE:
       putMessage(Msg.OK);
       return at + 4;
     case outcomes.NIL:
-      putNull(isThree);
+      putNull(isResp3);
       return at + 4;
     case outcomes.INTEGER:
       putHead(COLON, load<i64>(at, 4));
@@ -68,19 +68,19 @@ export function respElement(at: usize, isThree: bool): usize {
       return at + 12;
     case outcomes.VALUES:
     case outcomes.LIST:
-      return putElements(at, isThree);
+      return putElements(at, isResp3);
     case outcomes.REVISION:
-      return respElement(at + 12, isThree);
+      return respElement(at + 12, isResp3);
     default:
       return putError(at);
   }
 }
 
-function putElements(at: usize, isThree: bool): usize {
+function putElements(at: usize, isResp3: bool): usize {
   const elements = load<u32>(at, 4);
   putHead(STAR, elements);
   let next = at + 8;
-  for (let i: u32 = 0; i < elements; i++) next = respElement(next, isThree);
+  for (let i: u32 = 0; i < elements; i++) next = respElement(next, isResp3);
   return next;
 }
 
@@ -159,15 +159,15 @@ export function putBulk(p: usize, length: u32): void {
   wrote(at + length + 2);
 }
 
-export function putNull(isThree: bool): void {
+export function putNull(isResp3: bool): void {
   const at = reserve(8);
-  store<u64>(at, isThree ? NULL_3 : NULL_2);
-  wrote(at + (isThree ? 3 : 5));
+  store<u64>(at, isResp3 ? NULL_3 : NULL_2);
+  wrote(at + (isResp3 ? 3 : 5));
 }
 
-/** Writes that there is no list, which RESP2 tells from an absent value. */
-export function putNoList(isThree: bool): void {
-  if (isThree) return putNull(true);
+/** Writes a null array, which RESP2 distinguishes from a null string. */
+export function putNoList(isResp3: bool): void {
+  if (isResp3) return putNull(true);
   const at = reserve(8);
   store<u64>(at, NO_LIST_2);
   wrote(at + 5);
@@ -190,7 +190,7 @@ function putBefore(id: u32): u32 {
   return before;
 }
 
-/** Writes what follows the parameter. */
+/** Writes the text after the parameter. */
 function putAfter(id: u32, before: u32): void {
   const length = respTextLength(id);
   if (before < length) putText(respText(id) + before + 1, length - before - 1);

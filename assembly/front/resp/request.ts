@@ -1,4 +1,4 @@
-/** What the splitters of RESP know of a request that has arrived in part. */
+/** The state of the RESP splitters for a partly received request. */
 
 /** All zeros between requests. */
 @unmanaged
@@ -9,17 +9,17 @@ export class PartialRequest {
   words: u32;
   /** Why the request is skipped, as the number of a message; 0: it is not. */
   skipped: u32;
-  /** What that message shows: the length of the value. */
+  /** The parameter of that message: the length of the value. */
   shown: u32;
 }
 
-/** What `splitRequest` returns when the request is not complete. No address is so low, nor that of a message. */
+/** The result of `splitRequest` for an incomplete request. No address is so low, nor that of a message. */
 export const MORE: usize = 0;
 export const LAST_MESSAGE: usize = 255;
 /** Maximum length of a line: a count, a length or an inline command. */
 export const LONGEST_LINE: u32 = 64 << 10;
 
-/** Begins to skip the request, because of which the client gets this message. */
+/** Begins to skip the request, for which the client gets this message. */
 export function skip(r: PartialRequest, message: u32, shown: u32): void {
   r.skipped = message;
   r.shown = shown;

@@ -1,22 +1,22 @@
 /**
- * The splitter of RESP: makes the words of a command from an array of bulk strings, or from an inline command.
+ * The splitter of RESP: splits an array of bulk strings, or an inline command, into the words of a command.
  *
  * ```
  * *2 \r\n  $3 \r\n GET \r\n  $1 \r\n k \r\n        array: the number of words, then the length of each and its bytes
  * GET k \r\n                                       inline: words with blanks between them, in quotes if need be
  * ```
  *
- * A request may arrive in pieces. Its bytes stay where they are until all of it is there, and what is known of it is in
+ * A request may arrive in pieces. Its bytes stay where they are until it is complete, and the parser's state is in
  * 16 bytes of its connection (request.ts), so that no byte is examined twice, however small the pieces are.
  *
- * Only when the end is there, the words are made, for their addresses would not last. A request that arrives in one
- * piece, as most do, is read only once.
+ * The words are recorded only when the request is complete, because the buffer may move until then. A request that
+ * arrives in one piece, as most do, is read only once.
  *
  * A word that no command may have is not kept. So from there on the request is *skipped*: bytes before the offset may
- * be dropped, and at the end the client gets an error in place of a reply. The connection lives on. Everything that is
- * no request is a protocol error, after which the connection is closed, since nothing tells where the next one begins.
- * Limits, checks and their order are those of Redis 7.0. So is this: the two bytes at the end of a line or a word are
- * counted and not compared.
+ * be dropped, and at the end the client gets an error in place of a reply. The connection stays open. Everything that
+ * is no request is a protocol error, after which the connection is closed, because the start of the next request is
+ * unknown. Limits, checks and their order are those of Redis 7.0. So is this: the two bytes at the end of a line or a
+ * word are counted and not compared.
  */
 import { RespMsg } from './messages';
 import { splitInline } from './inline';
@@ -36,10 +36,10 @@ const DOLLAR: u32 = 36;
 const STAR: u32 = 42;
 
 /**
- * Makes the words of the request that begins at `p`. Returns the address after it, MORE if `end` comes first, or the
- * number of the message for a protocol error; RespMsg.BAD_MARK shows the byte at RQ_REST. `r` is the request under way.
+ * Splits the request that begins at `p`. Returns the address after it, MORE if `end` comes first, or the
+ * number of the message for a protocol error; RespMsg.BAD_MARK shows the byte at `r.rest`. `r` is the parser's state.
  *
- * A request without words is valid, and gets no reply. If RQ_SKIPPED is set after the end, the request was skipped.
+ * A request without words is valid, and gets no reply. If `r.skipped` is set after the end, the request was skipped.
  */
 export function splitRequest(r: PartialRequest, p: usize, end: usize): usize {
   clearWords();
@@ -53,7 +53,7 @@ export function splitRequest(r: PartialRequest, p: usize, end: usize): usize {
   return after <= LAST_MESSAGE || r.skipped != 0 ? after : splitAgain(r, p, after);
 }
 
-/** Makes the words of a request that is all there, but was not when it was examined first. */
+/** Splits a request again that arrived in pieces and is now complete. */
 function splitAgain(r: PartialRequest, p: usize, end: usize): usize {
   clearWords();
   return splitArray(r, p, end);
@@ -72,7 +72,7 @@ function splitArray(r: PartialRequest, p: usize, end: usize): usize {
 /** Adds the last `left` words of the request at `p`. They begin at `at`. */
 function splitWords(r: PartialRequest, p: usize, at: usize, end: usize, left: u32): usize {
   for (; left > 0; left--) {
-    const usual = end - at >= 6 ? usualLine(at) : 0;
+    const usual = end - at >= 6 ? shortLengthLine(at) : 0;
     let bytes = usual >> 8;
     if (usual != 0) at += usual & 0xff;
     else {
@@ -102,7 +102,7 @@ function splitWords(r: PartialRequest, p: usize, at: usize, end: usize, left: u3
  */
 // @ts-ignore: decorator
 @inline
-function usualLine(at: usize): u32 {
+function shortLengthLine(at: usize): u32 {
   const first = <u32>load<u8>(at, 1) - 48;
   if (load<u8>(at) != DOLLAR || first > 9) return 0;
   if (load<u8>(at, 2) == CR) return (first << 8) | 4;

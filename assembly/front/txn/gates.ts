@@ -1,15 +1,15 @@
 /**
- * Gates for contested keys. Of many clients that change one key in transactions and try again at once, hardly any
- * succeeds: each COMMIT makes all the others fail, and their attempts take the time of the one that could succeed. So a
- * client that has lost `LOSSES` times in a row waits with its next BEGIN or WATCH at the gate of the key, which admits
- * one after the other, in order of arrival.
+ * Gates: contention queues for hot keys. Of many clients that change one key in transactions and retry at once, hardly
+ * any succeeds: each COMMIT makes all the others fail, and their attempts take the time of the one that could succeed.
+ * So a client that has lost `LOSSES` conflicts in a row waits with its next BEGIN or WATCH at the gate of the key,
+ * which admits one after the other, in order of arrival.
  *
  * A key belongs to the gate that its hash chooses. `gate` of a connection holds the number (from 1) of the gate for
- * which it lost last | losses in a row << 8 | HAS_LOST, PASSES.
+ * which it lost last | losses in a row << 8 | HAS_LOST, BYPASSES.
  *
- * A gate is no lock: it delays only clients that have lost, each node has gates of its own, and COMMIT decides as ever.
- * An admitted client that goes on slowly or not at all delays the others for `IDLE_MS`, and never for longer than
- * `LONGEST_MS`.
+ * A gate is no lock: it delays only clients that have lost, each node has gates of its own, and COMMIT still checks for
+ * conflicts. An admitted client that is slow or stalls delays the others for `IDLE_MS`, and never for longer than
+ * `MAX_ADMITTED_MS`.
  *
  * Invariants: a connection that waits has Cause.GATE and is in the list of one gate, linked by `next`. The connection
  * that a gate has admitted has its number in `gate`.
@@ -38,14 +38,14 @@ const GATES: u32 = 64;
 const LOSSES: u32 = 3;
 const MAX_LOSSES: u32 = 63;
 const IDLE_MS: f64 = 100;
-const LONGEST_MS: f64 = 1_000;
-/** A BEGIN that has waited for longer goes on without being admitted. */
-const PATIENCE_MS: f64 = 1_000;
+const MAX_ADMITTED_MS: f64 = 1_000;
+/** A BEGIN that has waited for longer bypasses the gate. */
+const MAX_WAIT_MS: f64 = 1_000;
 
-/** The reply under way tells the connection of a loss. So it keeps the gate, to try again. */
+/** The pending reply reports a conflict. So the connection stays admitted for its retry. */
 const HAS_LOST: u32 = 0x4000;
-/** The connection has waited for long enough: its next BEGIN goes on. */
-const PASSES: u32 = 0x8000;
+/** The connection has waited for long enough: its next BEGIN bypasses the gate. */
+const BYPASSES: u32 = 0x8000;
 
 function gate(number: u32): Gate {
   return changetype<Gate>(OWN + F_GATES + (number - 1) * <u32>offsetof<Gate>());
@@ -55,8 +55,8 @@ function gate(number: u32): Gate {
 export function mustWait(c: Connection): bool {
   const mark: u32 = c.gate;
   if (((mark >> 8) & MAX_LOSSES) < LOSSES) return false;
-  if ((mark & PASSES) != 0) {
-    c.gate = <u16>(mark & ~PASSES);
+  if ((mark & BYPASSES) != 0) {
+    c.gate = <u16>(mark & ~BYPASSES);
     return false;
   }
   const g = gate(mark & 0xff);
@@ -134,22 +134,22 @@ export function gatesHold(): u32 {
   return front.admitted;
 }
 
-/** Goes on where an admitted client takes too long, or the first one has waited for too long. */
-export function lookAtGates(): void {
+/** Enforces the time limits of admitted and of waiting clients. */
+export function checkGates(): void {
   if (front.admitted == 0) return;
   const now = front.now;
   for (let number: u32 = 1; number <= GATES; number++) {
     const g = gate(number);
     if (g.admitted == 0) continue;
-    while (g.waiting != 0 && conn(g.waiting - 1).since < now - PATIENCE_MS) {
+    while (g.waiting != 0 && conn(g.waiting - 1).since < now - MAX_WAIT_MS) {
       const c = nextWaiting(g);
       if (c == null) break;
-      c.gate = <u16>(c.gate | PASSES);
+      c.gate = <u16>(c.gate | BYPASSES);
       connWake(c);
     }
     const since = g.since;
     const txn = conn(g.admitted - 1).txn;
     const used = txn == null ? since : max(since, txn.usedAt);
-    if (used < now - IDLE_MS || since < now - LONGEST_MS) admitNext(g);
+    if (used < now - IDLE_MS || since < now - MAX_ADMITTED_MS) admitNext(g);
   }
 }

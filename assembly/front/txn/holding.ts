@@ -30,7 +30,7 @@ export function releaseRevision(revision: u64): void {
   ownChannel().releasedRevisions = n + 1;
 }
 
-/** Gives up the revision that `mayHold` got: for later reads, it may be too old. */
+/** Releases the revision that `mayHold` obtained: for later reads, it may be too old. */
 export function releaseUnused(): void {
   ownChannel().unused += ownChannel().granted;
   ownChannel().granted = 0;

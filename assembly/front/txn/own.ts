@@ -34,7 +34,7 @@ function child(e: TxnKey, isLeft: bool): Link {
   return changetype<Link>(changetype<usize>(e) + (isLeft ? offsetof<TxnKey>('left') : offsetof<TxnKey>('right')));
 }
 
-/** Inserts write number `n` where all above it have higher hashes, and divides what was there by its key. */
+/** Inserts write number `n` where all above it have higher hashes, and splits the subtree there by its key. */
 function insert(txn: Transaction, n: u32): void {
   const e = entry(txn, n - 1);
   let link = changetype<Link>(changetype<usize>(txn) + offsetof<Transaction>('treeRoot'));

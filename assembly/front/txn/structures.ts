@@ -48,7 +48,7 @@ export class Transaction {
   lastInTree: u32;
 }
 
-/** What a transaction knows of one key. */
+/** A transaction's check and buffered write of one key. */
 @unmanaged
 export class TxnKey {
   hash: u32;

@@ -14,7 +14,7 @@ import { leaveGate } from './gates';
 import { equal, pad4 } from '../../memory/memory';
 import { Cmd, Msg } from '../messages';
 import { replyOver } from '../output';
-import { atomicInForce, constant, constantDone, deletionsOnly, refuseOldVersion, writeCause } from '../place';
+import { atomicInForce, replyWith, replyDone, deletionsOnly, refuseOldVersion, writeCause } from '../place';
 import { Err } from '../../apply/errors';
 import { formatInteger, isInteger, parseInteger } from '../../apply/operations/integer';
 import { putBytesAt, putDone, putElements, putError, putInteger, putNil, VALUES } from '../../apply/outcomes';
@@ -26,7 +26,7 @@ import {
 } from './txn';
 import { putWord, word, wordCount } from '../input/words';
 import { F_SCRATCH, OWN } from '../../layout';
-import { ownOutcome } from '../local-reply';
+import { localOutcome } from '../local-reply';
 import { TxnKey, Transaction } from './structures';
 import { Word } from '../input/word';
 
@@ -35,26 +35,26 @@ export function inTransaction(c: Connection): bool {
 }
 
 function answerError(c: Connection, error: u32): u32 {
-  putError(ownOutcome(), 0, error);
+  putError(localOutcome(), 0, error);
   return replyNow(c);
 }
 
 function answerInteger(c: Connection, n: i64): u32 {
-  putInteger(ownOutcome(), 0, n);
+  putInteger(localOutcome(), 0, n);
   return replyNow(c);
 }
 
 /** Answers a write: it was done, or its condition did not hold. */
-function answerWrite(c: Connection, does: bool): u32 {
-  if (does) putDone(ownOutcome(), 0);
-  else putNil(ownOutcome(), 0);
+function answerWrite(c: Connection, applies: bool): u32 {
+  if (applies) putDone(localOutcome(), 0);
+  else putNil(localOutcome(), 0);
   return replyNow(c);
 }
 
 /** Writes the value that the transaction sees as an outcome; nil for a collection. */
 function putValueOutcome(txn: Transaction, e: TxnKey): void {
-  if (seenLive(e) && !seenCollection(e)) putBytesAt(ownOutcome(), 0, seenValue(txn, e), seenLength(e));
-  else putNil(ownOutcome(), 0);
+  if (seenLive(e) && !seenCollection(e)) putBytesAt(localOutcome(), 0, seenValue(txn, e), seenLength(e));
+  else putNil(localOutcome(), 0);
 }
 
 /** Refuses a command as a whole, and removes the entries that it has created. */
@@ -86,7 +86,7 @@ export function txnGet(c: Connection, key: Word): u32 {
 }
 
 /**
- * Ends a command on one key. `depends`: its result depends on the old value. `does`: it writes `length` bytes from
+ * Ends a command on one key. `depends`: its result depends on the old value. `applies`: it writes `length` bytes from
  * `value`, with `expiry` and `ttl` as for `noteSet`. False when the transaction refuses the command; then the reply is
  * written.
  */
@@ -95,7 +95,7 @@ function finish(
   i: u32,
   kept: u32,
   depends: bool,
-  does: bool,
+  applies: bool,
   value: usize,
   length: u32,
   expiry: u32,
@@ -105,7 +105,7 @@ function finish(
   const e = entry(txn, i);
   let added = depends ? checkCost(e) : 0;
   let removed: u32 = 0;
-  if (does) {
+  if (applies) {
     added += 12 + pad4(e.keyBytes + length) + ttlBytes(expiry);
     removed = writeCost(e);
   }
@@ -113,12 +113,12 @@ function finish(
     refuse(c, txn, kept, Msg.TRANSACTION_TOO_LARGE);
     return false;
   }
-  if (does && !reserveValue(txn, i, length)) {
+  if (applies && !reserveValue(txn, i, length)) {
     refuse(c, txn, kept, Err.REQUESTS_FULL);
     return false;
   }
   if (depends) noteCheck(txn, i);
-  if (does) memory.copy(noteSet(txn, i, length, expiry, ttl), value, length);
+  if (applies) memory.copy(noteSet(txn, i, length, expiry, ttl), value, length);
   addBytes(txn, added, removed);
   return true;
 }
@@ -148,14 +148,14 @@ export function txnSet(c: Connection, flags: u32, ttl: u64, key: Word, value: Wo
   const e = entry(txn, i);
   if (old != null && seenCollection(e)) return wrongType(c, i, kept);
   const condition = flags & (OpFlag.NX | OpFlag.XX);
-  const does = old != null ? seesValue(txn, e, old) : condition == 0 || seenLive(e) == (condition == OpFlag.XX);
+  const applies = old != null ? seesValue(txn, e, old) : condition == 0 || seenLive(e) == (condition == OpFlag.XX);
   const keeps = (flags & OpFlag.KEEP) != 0;
   const depends = condition != 0 || old != null || keeps;
   const expiry = keeps ? keptExpiry(e) : flags & OpFlag.TTL;
-  if (!finish(c, i, kept, depends, does, value.start, value.length, expiry, keeps ? keptTtl(e) : ttl)) {
+  if (!finish(c, i, kept, depends, applies, value.start, value.length, expiry, keeps ? keptTtl(e) : ttl)) {
     return Cause.NONE;
   }
-  return answerWrite(c, does);
+  return answerWrite(c, applies);
 }
 
 export function txnCas(c: Connection, key: Word, expected: Word, value: Word): u32 {
@@ -165,11 +165,11 @@ export function txnCas(c: Connection, key: Word, expected: Word, value: Word): u
   if (i < 0) return refuse(c, txn, kept, Err.REQUESTS_FULL);
   const e = entry(txn, i);
   if (seenCollection(e)) return wrongType(c, i, kept);
-  const does = seesValue(txn, e, expected);
-  if (!finish(c, i, kept, true, does, value.start, value.length, keptExpiry(e), keptTtl(e))) {
+  const applies = seesValue(txn, e, expected);
+  if (!finish(c, i, kept, true, applies, value.start, value.length, keptExpiry(e), keptTtl(e))) {
     return Cause.NONE;
   }
-  return answerWrite(c, does);
+  return answerWrite(c, applies);
 }
 
 /** Deletes a key if it has the value `old`, a word; 0: in any case. */
@@ -180,14 +180,14 @@ export function txnDeleteIf(c: Connection, key: Word, old: Word | null): u32 {
   if (i < 0) return refuse(c, txn, kept, Err.REQUESTS_FULL);
   const e = entry(txn, i);
   if (old != null && seenCollection(e)) return wrongType(c, i, kept);
-  const does = old == null ? seenLive(e) : seesValue(txn, e, old);
-  const added = checkCost(e) + (does ? 12 + pad4(e.keyBytes) : 0);
-  const removed = does ? writeCost(e) : 0;
+  const applies = old == null ? seenLive(e) : seesValue(txn, e, old);
+  const added = checkCost(e) + (applies ? 12 + pad4(e.keyBytes) : 0);
+  const removed = applies ? writeCost(e) : 0;
   if (!staysWithinLimit(txn, added, removed)) return refuse(c, txn, kept, Msg.TRANSACTION_TOO_LARGE);
   noteCheck(txn, i);
-  if (does) noteDel(txn, i);
+  if (applies) noteDel(txn, i);
   addBytes(txn, added, removed);
-  return answerInteger(c, does ? 1 : 0);
+  return answerInteger(c, applies ? 1 : 0);
 }
 
 /** INCR. `ttl` is the time to live that the key gets if it is absent, in ms; 0: none. */
@@ -239,17 +239,17 @@ export function txnPersist(c: Connection, key: Word): u32 {
   const i = keyEntry(txn, key);
   if (i < 0) return refuse(c, txn, kept, Err.REQUESTS_FULL);
   const e = entry(txn, i);
-  const does = seenLive(e) && keptExpiry(e) != 0;
+  const applies = seenLive(e) && keptExpiry(e) != 0;
   if ((e.flags & HAS_WRITE) != 0) {
-    if (does) {
+    if (applies) {
       addBytes(txn, 0, ttlBytes(e.flags));
       e.flags &= ~(HAS_TTL | KEEPS);
     }
   } else {
-    const value = does ? seenValue(txn, e) : 0;
-    if (!finish(c, i, kept, true, does, value, does ? seenLength(e) : 0, keptType(e), 0)) return Cause.NONE;
+    const value = applies ? seenValue(txn, e) : 0;
+    if (!finish(c, i, kept, true, applies, value, applies ? seenLength(e) : 0, keptType(e), 0)) return Cause.NONE;
   }
-  return answerInteger(c, does ? 1 : 0);
+  return answerInteger(c, applies ? 1 : 0);
 }
 
 /** Whether a condition of a STEP on the deadline holds for a key that has `left` ms to live, -1 for ever. */
@@ -267,22 +267,23 @@ export function txnExpire(c: Connection, key: Word, ms: u64, condition: u32): u3
   const i = keyEntry(txn, key);
   if (i < 0) return refuse(c, txn, kept, Err.REQUESTS_FULL);
   const e = entry(txn, i);
-  const does = seenLive(e) && allowsLifetime(condition, seenTimeLeft(txn, e, true), ms);
-  if (does && ms == 0) {
+  const applies = seenLive(e) && allowsLifetime(condition, seenTimeLeft(txn, e, true), ms);
+  if (applies && ms == 0) {
     dropEntries(txn, kept);
     return txnDeleteIf(c, key, null);
   }
-  if (does && (e.flags & HAS_WRITE) != 0) {
+  if (applies && (e.flags & HAS_WRITE) != 0) {
     const removed = ttlBytes(e.flags);
     if (!staysWithinLimit(txn, TTL_BYTES, removed)) return refuse(c, txn, kept, Msg.TRANSACTION_TOO_LARGE);
     addBytes(txn, TTL_BYTES, removed);
     e.flags = (e.flags & ~KEEPS) | HAS_TTL;
     e.ttl = ms;
   } else {
-    const value = does ? seenValue(txn, e) : 0;
-    if (!finish(c, i, kept, true, does, value, does ? seenLength(e) : 0, HAS_TTL | keptType(e), ms)) return Cause.NONE;
+    const value = applies ? seenValue(txn, e) : 0;
+    if (!finish(c, i, kept, true, applies, value, applies ? seenLength(e) : 0, HAS_TTL | keptType(e), ms))
+      return Cause.NONE;
   }
-  return answerInteger(c, does ? 1 : 0);
+  return answerInteger(c, applies ? 1 : 0);
 }
 
 /** EXISTS, MGET, ENTRY and DEL, with all their keys. */
@@ -372,7 +373,7 @@ function readKeys(c: Connection, txn: Transaction, code: u32, entries: u32, n: u
 
 /** The outcome of ENTRY for one key. An own write has no revision yet, and shows 0. */
 function putEntryOutcome(txn: Transaction, e: TxnKey): void {
-  const element = ownOutcome();
+  const element = localOutcome();
   if (!seenLive(e)) return putNil(element, 0);
   putElements(element, 0, VALUES, 3, 0);
   putBytesAt(element, 0, seenValue(txn, e), seenLength(e));
@@ -400,9 +401,9 @@ export function txnCommit(c: Connection): u32 {
   } else if (!writes && sequenceBytes() == 0) {
     txnDrop(c);
     leaveGate(c);
-    return constantDone(c);
+    return replyDone(c);
   }
-  if (deletionsOnly() && !txnOnlyDeletes(txn)) return commitRefused(c, constant(c, Err.DISK_FULL));
+  if (deletionsOnly() && !txnOnlyDeletes(txn)) return commitRefused(c, replyWith(c, Err.DISK_FULL));
   const cause = writeCause(c);
   if (cause != Cause.NONE) return cause;
   const body = (isGuarded ? HEAD + pad4(word(2).length + 4 + word(3).length) : 0) + (writes ? txn.bytes : 0);

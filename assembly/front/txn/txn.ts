@@ -76,11 +76,11 @@ function link(txn: Transaction): void {
   if (last == null) front.oldestTxn = txn;
   else last.newer = txn;
   front.newestTxn = txn;
-  tellIdle();
+  publishIdleSince();
 }
 
-/** Tells the state half since when the least recently used transaction has been idle. */
-function tellIdle(): void {
+/** Publishes to the state half since when the least recently used transaction has been idle. */
+function publishIdleSince(): void {
   const first = front.oldestTxn;
   ownChannel().idleSince = first == null ? 0 : first.usedAt;
 }
@@ -92,7 +92,7 @@ function unlink(txn: Transaction): void {
   else older.newer = newer;
   if (newer == null) front.newestTxn = older;
   else newer.older = older;
-  tellIdle();
+  publishIdleSince();
 }
 
 /** Marks the transaction as used now. */
@@ -102,7 +102,7 @@ export function txnUsed(txn: Transaction): void {
     link(txn);
   } else {
     txn.usedAt = front.now;
-    tellIdle();
+    publishIdleSince();
   }
 }
 
@@ -128,17 +128,17 @@ export function rollBackIdle(since: f64): void {
 }
 
 /** Rolls back the transaction that has been idle for the longest time, to free memory. */
-export function txnBreak(): void {
+export function rollBackOldest(): void {
   const txn = front.oldestTxn;
   if (txn != null) rollBack(txn, Flag.BROKEN);
 }
 
-/** `why` is Flag.BROKEN if memory is short, and 0 if the transaction was idle for too long. */
-function rollBack(txn: Transaction, why: u32): void {
+/** `reason` is Flag.BROKEN if memory is short, and 0 if the transaction was idle for too long. */
+function rollBack(txn: Transaction, reason: u32): void {
   const c = conn(txn.slot);
   txnDrop(c);
   c.flags &= ~(Flag.BROKEN | Flag.REVOKED);
-  c.flags |= Flag.EXPIRED | why;
+  c.flags |= Flag.EXPIRED | reason;
 }
 
 /** Rolls back the transaction of a connection, if it has one, because its user's permissions have changed. */
@@ -167,12 +167,12 @@ function findEntry(txn: Transaction, hash: u32, key: usize, length: u32): i32 {
     return -1;
   }
   const mask = txn.indexMask;
-  let place = hash & mask;
+  let slot = hash & mask;
   while (true) {
-    const found = load<u32>(index + (place << 2));
+    const found = load<u32>(index + (slot << 2));
     if (found == 0) return -1;
     if (isKey(txn, entry(txn, found - 1), hash, key, length)) return found - 1;
-    place = (place + 1) & mask;
+    slot = (slot + 1) & mask;
   }
 }
 
@@ -219,15 +219,15 @@ function growEntries(txn: Transaction): bool {
 /** Creates an index with at least four places for each entry. */
 function growIndex(txn: Transaction): bool {
   const n = txn.entryCount;
-  let places: u32 = 64;
-  while (places < n * 4) places <<= 1;
-  if (places * 4 > LARGEST) return false;
-  const index = heapAllocate(places * 4);
+  let slots: u32 = 64;
+  while (slots < n * 4) slots <<= 1;
+  if (slots * 4 > LARGEST) return false;
+  const index = heapAllocate(slots * 4);
   if (index == 0) return false;
   if (txn.index != 0) heapFree(txn.index);
-  memory.fill(index, 0, places * 4);
+  memory.fill(index, 0, slots * 4);
   txn.index = index;
-  txn.indexMask = places - 1;
+  txn.indexMask = slots - 1;
   for (let i: u32 = 0; i < n; i++) indexPut(txn, entry(txn, i).hash, i);
   return true;
 }
@@ -235,9 +235,9 @@ function growIndex(txn: Transaction): bool {
 function indexPut(txn: Transaction, hash: u32, i: u32): void {
   const index: usize = txn.index;
   const mask = txn.indexMask;
-  let place = hash & mask;
-  while (load<u32>(index + (place << 2)) != 0) place = (place + 1) & mask;
-  store<u32>(index + (place << 2), i + 1);
+  let slot = hash & mask;
+  while (load<u32>(index + (slot << 2)) != 0) slot = (slot + 1) & mask;
+  store<u32>(index + (slot << 2), i + 1);
 }
 
 /**
@@ -252,9 +252,9 @@ export function dropEntries(txn: Transaction, kept: u32): void {
     const index: usize = txn.index;
     if (index != 0) {
       const mask = txn.indexMask;
-      let place = e.hash & mask;
-      while (load<u32>(index + (place << 2)) != n) place = (place + 1) & mask;
-      store<u32>(index + (place << 2), 0);
+      let slot = e.hash & mask;
+      while (load<u32>(index + (slot << 2)) != n) slot = (slot + 1) & mask;
+      store<u32>(index + (slot << 2), 0);
     }
     txn.entryCount = n - 1;
   }
@@ -315,7 +315,7 @@ export function reserveValue(txn: Transaction, i: u32, bytes: u32): bool {
   return true;
 }
 
-// ---- what a command sees and does
+// ---- reads and writes of a command
 
 /** Begins a command, so that `countOnce` is true once for each key. */
 export function commandBegin(txn: Transaction): void {
@@ -460,8 +460,7 @@ export function rangeSeed(txn: Transaction): u64 {
 
 /**
  * Notes that the transaction depends on the keys from `from` on and before `to` (of length 0: up to the last), and with
- * `revisions` on their values. They are `number` committed keys, whose hashes have this sum. Returns 0, or the error
- * for which it could not.
+ * `revisions` on their values. They are `number` committed keys, whose hashes have this sum. Returns 0, or an error.
  */
 export function noteRange(
   txn: Transaction,
