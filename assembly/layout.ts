@@ -101,7 +101,6 @@ export const F_LOOKUPS: usize = 0x00020000;
 export const F_LOOKUPS_SIZE: u32 = 0x00020000;
 export const F_WATCHERS: usize = 0x00040000;
 export const F_RELEASED: usize = 0x00080000;
-export const F_RELEASED_SIZE: u32 = 0x00080000;
 export const F_CONN: usize = 0x00100000;
 export const F_CONN_SIZE: u32 = 0x00800000;
 export const F_STAGING: usize = 0x00900000;

@@ -123,8 +123,8 @@ const OPERATIONS: u32 = 4;
 const TRAILING: u32 = 5;
 
 /** Only `run` returns these. */
-export const RUN_MALFORMED: u32 = 3;
-export const RUN_BUSY: u32 = 4;
+const RUN_MALFORMED: u32 = 3;
+const RUN_BUSY: u32 = 4;
 
 /**
  * Work units of a slice, about 2 ms on a slow machine. Validating an operation costs a sixteenth of a unit, judging a

@@ -55,18 +55,18 @@ class LoadState {
 const state = changetype<LoadState>(LOAD_STATE);
 
 /** Results of `loadChunk` and `loadEnd`. Their texts are in src/store/store.ts. */
-export const LOADED: u32 = 0;
-export const LOAD_CHUNK: u32 = 1;
-export const LOAD_NO_MEMORY: u32 = 2;
-export const LOAD_KEYS: u32 = 3;
-export const LOAD_LOGICAL: u32 = 4;
-export const LOAD_HASH: u32 = 5;
-export const LOAD_REVISION: u32 = 6;
-export const LOAD_LIMIT: u32 = 7;
+const LOADED: u32 = 0;
+const LOAD_CHUNK: u32 = 1;
+const LOAD_NO_MEMORY: u32 = 2;
+const LOAD_KEYS: u32 = 3;
+const LOAD_LOGICAL: u32 = 4;
+const LOAD_HASH: u32 = 5;
+const LOAD_REVISION: u32 = 6;
+const LOAD_LIMIT: u32 = 7;
 
 export const LOAD_WINDOW: u32 = 256;
 export const LOAD_ENTRY: u32 = 16;
-export const LOAD_ENTRY_AT: u32 = 8;
+const LOAD_ENTRY_AT: u32 = 8;
 
 /**
  * Empties the state. No entry may be staged, no snapshot may be in progress, and no client may hold a revision.

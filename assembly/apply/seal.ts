@@ -25,8 +25,7 @@ import { Channel, channelAt, fronts } from '../memory/fronts';
 import { addressOf, check, FAIL_SEQUENCE } from '../memory/memory';
 import { asList } from './requests';
 
-export const SL_FIRST: u32 = 0;
-export const SL_EMPTY: u32 = 8;
+const SL_EMPTY: u32 = 8;
 
 /** Bytes before the operations: space for the leader's header, and the payload's own. */
 export const HEADROOM: u32 = 64;

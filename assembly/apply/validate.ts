@@ -118,7 +118,7 @@ export const MALFORMED: u32 = 1;
 export const UNFINISHED: u32 = 2;
 
 /** Length of the longest value that INCR writes: the digits of a 64-bit integer and its sign. */
-export const INTEGER_BYTES: u32 = 20;
+const INTEGER_BYTES: u32 = 20;
 
 /** Begins with the `bytes` bytes of operations at `at`, by the rules of `version`. `reads` allows GET. */
 export function validateStart(at: u32, bytes: u32, version: u64, reads: bool): void {

@@ -27,7 +27,7 @@ import { EVENT_CLOSE, EVENT_HOLD, EVENT_UNHOLD, emit, outputIdle } from './outpu
 import { Transaction } from './txn/structures';
 import { PartialRequest } from './resp/request';
 
-export const SLOTS: u32 = 65535;
+const SLOTS: u32 = 65535;
 /** A Connection has 128 bytes. The host reads `flags` as the first word of each (src/store/wasm-front.ts). */
 export const CONN_SHIFT: u32 = 7;
 

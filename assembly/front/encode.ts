@@ -46,7 +46,7 @@ export function entryCanHold(bytes: u64): bool {
   return bytes <= MAX_OPERATIONS;
 }
 
-export function entryAt(): usize {
+function entryAt(): usize {
   return OWN + F_ENTRY + OPERATIONS + ownChannel().bytes;
 }
 

@@ -55,7 +55,7 @@ export const AS_PAGES = <u32>offsetof<Allocator>();
 export const CLASSES: u32 = 80;
 export const LISTS: u32 = 2 * CLASSES;
 export const LARGEST_BLOCK: u32 = 32768;
-export const LARGEST_RUN: u32 = 64 << 20;
+const LARGEST_RUN: u32 = 64 << 20;
 
 export const GUARD_BEFORE: u32 = 16;
 export const GUARD_AFTER: u32 = 4;

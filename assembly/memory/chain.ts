@@ -19,7 +19,7 @@ export class Chain {
 
 // @ts-ignore: decorator
 @inline
-export function asChain(at: usize): Chain {
+function asChain(at: usize): Chain {
   return changetype<Chain>(at);
 }
 
@@ -34,7 +34,7 @@ export class Block {
 
 // @ts-ignore: decorator
 @inline
-export function asBlock(at: usize): Block {
+function asBlock(at: usize): Block {
   return changetype<Block>(at);
 }
 
@@ -53,7 +53,7 @@ export function asStream(at: usize): Stream {
   return changetype<Stream>(at);
 }
 
-export const CHAIN_BYTES = <u32>offsetof<Chain>();
+const CHAIN_BYTES = <u32>offsetof<Chain>();
 
 export const BLOCK_HEADER = <u32>offsetof<Block>();
 /** Bytes after the end of a block's capacity that a writer may touch. */

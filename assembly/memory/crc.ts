@@ -12,7 +12,7 @@
  */
 import { CRC_BASE } from '../layout';
 
-export const CRC_TABLE: u32 = 1024;
+const CRC_TABLE: u32 = 1024;
 const POLYNOMIAL: u32 = 0x82f63b78;
 
 /** A fold leaves this many bytes: its longest distance, in whole vectors. */

@@ -55,8 +55,8 @@ export function ownChannel(): Channel {
 export const CH_RELEASED = offsetof<Channel>('releasedRevisions');
 
 /** Offset of the list: for each of MAX_FRONTS places, the u32 start of the front's region, 0: none. */
-export const FR_REGIONS = <u32>offsetof<Fronts>();
-export const MAX_FRONTS: u32 = 64;
+const FR_REGIONS = <u32>offsetof<Fronts>();
+const MAX_FRONTS: u32 = 64;
 
 const REGION_PAGES: u32 = FRONT_SIZE / PAGE_BYTES;
 

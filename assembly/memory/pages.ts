@@ -79,14 +79,14 @@ export const PAGE_BYTES: u32 = 65536;
 export const PAGE_ENTRY = <u32>offsetof<Page>();
 
 /** Offset of 17 lists of free runs, u32 each: list k holds those of 2^k to 2^(k+1)-1 pages. */
-export const PS_BINS = <u32>offsetof<Heap>();
+const PS_BINS = <u32>offsetof<Heap>();
 
 export const KIND_NONE: u8 = 0;
 export const KIND_BLOCKS: u8 = 1;
 export const KIND_RUN: u8 = 2;
-export const KIND_RUN_LAST: u8 = 3;
+const KIND_RUN_LAST: u8 = 3;
 export const KIND_FREE: u8 = 4;
-export const KIND_FREE_LAST: u8 = 5;
+const KIND_FREE_LAST: u8 = 5;
 export const KIND_FENCED: u8 = 6;
 export const KIND_FENCED_RUN: u8 = 7;
 export const KIND_HELD: u8 = 8;

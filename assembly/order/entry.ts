@@ -24,7 +24,7 @@ import { FAR, firstDifference, joinWords, offsetOf, wordOf } from './word';
 import { addressOf } from '../memory/memory';
 
 export const LOW: u32 = 255;
-export const HIGH: u32 = 0;
+const HIGH: u32 = 0;
 /** Offsets from the base on that are stored exactly. */
 export const EXACT: u32 = 254;
 

@@ -34,7 +34,7 @@ export class WaitingKey {
 
 // @ts-ignore: decorator
 @inline
-export function asWaiting(at: usize): WaitingKey {
+function asWaiting(at: usize): WaitingKey {
   return changetype<WaitingKey>(at);
 }
 

@@ -19,7 +19,7 @@ import { addressOf, none } from '../memory/memory';
 /** Where a step begins, and its direction: at the key or after it, upwards; at the key or before it, downwards. */
 export const FROM: u32 = 0;
 export const AFTER: u32 = 1;
-export const DOWN_FROM: u32 = 2;
+const DOWN_FROM: u32 = 2;
 export const BEFORE: u32 = 3;
 /** The length that stands for a key after all others. */
 export const LAST_KEY: u32 = u32.MAX_VALUE;

@@ -13,7 +13,7 @@ import { pin, publishedTime, unpin } from './version';
 import { addressOf, none } from '../memory/memory';
 
 export const ASKED_LISTING: u32 = 1;
-export const ASKED_TRANSACTION: u32 = 2;
+const ASKED_TRANSACTION: u32 = 2;
 
 /** Releases the revisions that fronts no longer hold, and pins the published one as often as they want. */
 export function serveHolders(): void {

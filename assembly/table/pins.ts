@@ -27,7 +27,7 @@ class PinsState {
 }
 const state = changetype<PinsState>(PINS_STATE);
 
-export const PIN_BYTES = <u32>offsetof<Pin>();
+const PIN_BYTES = <u32>offsetof<Pin>();
 
 const MAX_PLACES: u32 = PINS_SIZE / PIN_BYTES;
 /** Up to this many dead entries more than live ones are not worth a removal. */

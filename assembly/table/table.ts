@@ -60,7 +60,7 @@ export const HASH_BITS: u64 = 0xfffffff0f0000000;
 const NO_RECORD: u32 = 16;
 
 /** Size of the smallest table, log2 of its slots: one page. */
-export const MIN_LOG: u32 = 13;
+const MIN_LOG: u32 = 13;
 /**
  * A table of this size (log2) may get fuller than others: it has space for the smallest records in as many bytes as a
  * memory limit allows (3 GiB), and memory would not hold one of twice the size beside them.
@@ -290,7 +290,7 @@ function growAt(log: u32): u32 {
 }
 
 /** log2 of the slots that a new table for `keys` keys gets: it is at most half full, unless it is a large one. */
-export function sizeFor(keys: u32): u32 {
+function sizeFor(keys: u32): u32 {
   if (keys > (<u32>1) << (LARGE_LOG - 1) && keys <= LARGE_KEYS) return LARGE_LOG;
   return keys < 2 ? MIN_LOG : max(MIN_LOG, 33 - <u32>clz(keys - 1));
 }

@@ -40,12 +40,12 @@ class SessionState {
 }
 const state = changetype<SessionState>(SESSION_STATE);
 
-export const S_LOWEST: u32 = 0;
-export const S_ANSWERS: u32 = 8;
+const S_LOWEST: u32 = 0;
+const S_ANSWERS: u32 = 8;
 const HAS_OWNER: u64 = (<u64>1) << 63;
 export const A_ABOVE: u32 = 0;
-export const A_CODE: u32 = 1;
-export const A_DATA: u32 = 2;
+const A_CODE: u32 = 1;
+const A_DATA: u32 = 2;
 
 /** The key of the session's record: 's', the session's number. */
 const KEY = SESSION_STATE + <u32>offsetof<SessionState>();

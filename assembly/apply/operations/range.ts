@@ -26,7 +26,7 @@ const SOME: u32 = 1_024;
 
 export const RANGE_HOLDS: u32 = 0;
 export const RANGE_FAILS: u32 = 1;
-export const RANGE_GOES_ON: u32 = 2;
+const RANGE_GOES_ON: u32 = 2;
 
 export function isRange(at: u32): bool {
   return <u32>asOperation(at).code == Op.RANGE;

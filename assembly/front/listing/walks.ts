@@ -92,7 +92,7 @@ const PAGE_BYTES: u32 = 1 << 20;
 
 /** Why a slice ended: it reached its budget, the end of the range or the limit of the listing, or memory ran out. */
 export const UNFINISHED: u32 = 0;
-export const ENDED: u32 = 1;
+const ENDED: u32 = 1;
 export const STOPPED: u32 = 2;
 export const NO_SPACE: u32 = 3;
 /** All keys examined so far are merged, and the slice continues. */

@@ -57,7 +57,7 @@ export const EXEC: u32 = 2;
 /** The length of a value. */
 export const LENGTH: u32 = 3;
 /** A part of a value: data holds its first and last byte. */
-export const RANGE: u32 = 4;
+const RANGE: u32 = 4;
 /** The name of a type, from its number; `none` for -1. */
 export const TYPE_NAME: u32 = 5;
 /** A time to live in ms, shown in seconds. */
@@ -69,7 +69,7 @@ export const ARRAY: u32 = 8;
 /** How many of the next elements, times to live, are those of present keys. */
 export const PRESENT: u32 = 9;
 /** An error, unless the key is absent: data holds the outcome of the error. */
-export const REFUSAL: u32 = 10;
+const REFUSAL: u32 = 10;
 /** The error of DELEX for an unknown condition, or 0 if the key is absent. */
 export const BAD_CONDITION: u32 = 11;
 /** Added to a kind: the outcome is a list of one element. */

@@ -36,7 +36,7 @@ const LARGEST: u32 = (64 << 20) - 64;
 const FEW: u32 = 8;
 const SLACK: u32 = 16;
 
-export const HAS_CHECK: u32 = 1;
+const HAS_CHECK: u32 = 1;
 export const HAS_WRITE: u32 = 2;
 export const IS_DEL: u32 = 4;
 /** These bits equal the flags of a SET. */
