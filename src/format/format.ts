@@ -15,8 +15,10 @@ export function pad4(length: number): number {
 
 /** Bytes reserved for the leader's header before every payload. */
 export const HEADER_BYTES = 64;
+/** Bytes of an origin: identity (16), starts (4), nonce (4). */
+export const ORIGIN_BYTES = 24;
 /** Bytes of a data entry's payload before its operations: origin (24), sequence (8), commands (4), reserved (4). */
-export const ORIGIN_BYTES = 40;
+export const PAYLOAD_HEADER_BYTES = 40;
 
 /** Codes of operations. */
 export const Op = {

@@ -155,7 +155,7 @@ export function decodeConfig(payload: Uint8Array): { readonly key: string; reado
     const value = payload.subarray(at + 8 + keyLength, end);
     if (!isKnown(key, value.length)) return undefined;
     records.push({ key, value });
-    at = end + (-end & 3);
+    at = pad4(end);
   }
   return at === payload.length ? records : undefined;
 }

@@ -2,7 +2,7 @@
  * Decides whether an entry only checks keys, deletes data or manages sessions, from its encoded operations
  * (docs/formats.md, "Operation"). The node asks only while disks are full.
  */
-import { Effect, HEAD_BYTES, HEADER_BYTES, Op, OpFlag, ORIGIN_BYTES, pad4 } from '../format/format.js';
+import { Effect, HEAD_BYTES, HEADER_BYTES, Op, OpFlag, PAYLOAD_HEADER_BYTES, pad4 } from '../format/format.js';
 import { isRound, readRound } from './rounds.js';
 
 /** The effects of a STEP that only checks, and of one that deletes. Neither has a time. */
@@ -15,7 +15,7 @@ const deletions: ReadonlySet<number> = new Set([Op.del]);
 export function onlyDeletes(record: Uint8Array): boolean {
   if (isRound(record)) return readRound(record)?.onlyFrees === true;
   const view = new DataView(record.buffer, record.byteOffset, record.length);
-  return onlyAllowed(deletionsAndSessions, view, HEADER_BYTES + ORIGIN_BYTES, record.length);
+  return onlyAllowed(deletionsAndSessions, view, HEADER_BYTES + PAYLOAD_HEADER_BYTES, record.length);
 }
 
 /** Whether every operation from `from` to `end` has an `allowed` code or is a COMMIT that only deletes. */

@@ -1,14 +1,13 @@
 /** What both stores know of origins and their sequences (docs/formats.md, "System records"). */
 
-import { HEADER_BYTES } from '../format/format.js';
+import { HEADER_BYTES, ORIGIN_BYTES, PAYLOAD_HEADER_BYTES } from '../format/format.js';
 import type { Crc32c } from '../log/types.js';
 import { type Batch, MAX_RECORD_BYTES, type Origin, type SealedEntry } from './store.js';
 
 const STARTS_AT = 16;
 const NONCE_AT = 20;
-const ORIGIN_BYTES = 24;
 const COMMANDS_AT = HEADER_BYTES + 32;
-const OPERATIONS_AT = HEADER_BYTES + 40;
+const OPERATIONS_AT = HEADER_BYTES + PAYLOAD_HEADER_BYTES;
 
 /** An origin as entries hold it. */
 export function originBytes({ identity, starts, nonce }: Origin): Uint8Array {

@@ -6,7 +6,7 @@
  *
  * Invariant: `finish` returns only rounds that every store can stage and finds well-formed.
  */
-import { HEADER_BYTES, pad4 } from '../format/format.js';
+import { HEAD_BYTES, HEADER_BYTES, ORIGIN_BYTES, pad4 } from '../format/format.js';
 import type { Latin1Buffer } from '../format/latin1.js';
 import type { Crc32c } from '../log/types.js';
 import { PAGE_KEY_BYTES, trashEndKey, typeNames, type ValueType } from './collections.js';
@@ -54,9 +54,7 @@ const EFFECT_BYTES_AT = HEADER_BYTES + 12;
 const RESULT_BYTES_AT = HEADER_BYTES + 16;
 const ONLY_FREES_AT = HEADER_BYTES + 20;
 const BATCHES_AT = HEADER_BYTES + 24;
-const ORIGIN_BYTES = 24;
 const BATCH_BYTES = 32;
-const HEAD_BYTES = 12;
 const DEADLINE_BYTES = 8;
 const LENGTH_BYTES = 4;
 /** A splice begins with the lengths of the old value, and of its prefix and suffix that stay. */

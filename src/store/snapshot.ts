@@ -16,6 +16,7 @@
  * - A load begins only when no record is staged for `apply`. From then until the load has succeeded, the store applies
  *   no entry and answers no read.
  */
+import { pad4 } from '../format/format.js';
 
 /** The state of the store at the moment of the snapshot. */
 export interface SnapshotState {
@@ -105,8 +106,7 @@ export function wholeEntries(bytes: Uint8Array, length: number): number {
   while (at + SnapshotEntry.data <= length) {
     const key = keyLengthIn(view.getUint32(at + SnapshotEntry.keyLength, true));
     const value = view.getUint32(at + SnapshotEntry.valueLength, true);
-    // Bitwise rounding would overflow: these lengths are not validated yet.
-    const end = at + SnapshotEntry.data + 4 * Math.ceil((key + value) / 4);
+    const end = at + SnapshotEntry.data + pad4(key + value);
     if (end > length) break;
     at = end;
   }

@@ -61,7 +61,7 @@ describe('a structure', () => {
 test.each([
   ['HEADER', format.HEADER_BYTES],
   ['HEADROOM', format.HEADER_BYTES],
-  ['PAYLOAD_HEADER', format.ORIGIN_BYTES],
+  ['PAYLOAD_HEADER', format.PAYLOAD_HEADER_BYTES],
   ['HEAD', format.HEAD_BYTES],
   ['STEP_DATA', format.HEAD_BYTES],
   ['TTL_BYTES', format.TTL_BYTES],

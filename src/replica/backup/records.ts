@@ -1,5 +1,6 @@
 /** The records of a backup, without a store: for checking a backup, and for exporting its keys. */
 
+import { pad4 } from '../../format/format.js';
 import { HashSum, StateHasher } from '../../format/state-hash.js';
 import { getU32, getU64 } from '../../log/bytes.js';
 import { isUserKind } from '../../store/collections.js';
@@ -32,7 +33,7 @@ export function* recordsIn(chunk: Uint8Array): Generator<StoredRecord> {
       deadline: getU64(chunk, start + SnapshotEntry.deadline),
     };
     yield record;
-    start = record.at + 4 * Math.ceil((record.keyLength + record.valueLength) / 4);
+    start = record.at + pad4(record.keyLength + record.valueLength);
   }
 }
 

@@ -7,7 +7,7 @@
  * the operations of an entry are partly carried out.
  */
 
-import { HEAD_BYTES, HEADER_BYTES, ORIGIN_BYTES } from '../../format/format.js';
+import { HEAD_BYTES, HEADER_BYTES, PAYLOAD_HEADER_BYTES } from '../../format/format.js';
 import { HashSum, type StateHasher } from '../../format/state-hash.js';
 import { isUserKind, Kind, PAGE_KEY_BYTES } from '../collections.js';
 import {
@@ -244,11 +244,11 @@ export class Applier {
     const type = record[TYPE_AT];
     this.effectType = EntryType.noop;
     this.phase = Phase.judged;
-    if (type === EntryType.data && this.payloadEnd - this.payloadAt >= ORIGIN_BYTES) {
+    if (type === EntryType.data && this.payloadEnd - this.payloadAt >= PAYLOAD_HEADER_BYTES) {
       const { words } = view;
       const commands = words[(this.payloadAt + 32) >>> 2]! >>> 0;
       if (words[(this.payloadAt + 36) >>> 2] === 0) {
-        this.validation.start(this.payloadAt + ORIGIN_BYTES, this.payloadEnd, commands, this.version);
+        this.validation.start(this.payloadAt + PAYLOAD_HEADER_BYTES, this.payloadEnd, commands, this.version);
         this.effectType = EntryType.data;
         this.phase = Phase.judge;
         return;
@@ -311,7 +311,13 @@ export class Applier {
     const batch = { origin: record.subarray(HEADER_BYTES, sequenceAt), sequence: readU64(record, sequenceAt) };
     if (!this.admit([batch], true)) return false;
     const sink = this.ownSequence > 0 ? this.own.begin(this.ownSequence) : ignoreReplies;
-    this.operations.start(this.payloadAt + ORIGIN_BYTES, this.payloadEnd, readU64(record, WALL_AT), this.version, sink);
+    this.operations.start(
+      this.payloadAt + PAYLOAD_HEADER_BYTES,
+      this.payloadEnd,
+      readU64(record, WALL_AT),
+      this.version,
+      sink,
+    );
     return true;
   }
 

@@ -1,7 +1,7 @@
 /**
  * The open entry. Commands are encoded into it as they arrive, after the space for the leader's header and the origin.
  */
-import { HEAD_BYTES, HEADER_BYTES, Op, OpFlag, ORIGIN_BYTES, pad4 } from '../../../format/format.js';
+import { HEAD_BYTES, HEADER_BYTES, Op, OpFlag, PAYLOAD_HEADER_BYTES, pad4 } from '../../../format/format.js';
 import { allocate, type Latin1Buffer } from '../../../format/latin1.js';
 import { crc32c } from '../../crc32c.js';
 import { MAX_RECORD_BYTES, type Origin, type SealedEntry } from '../../store.js';
@@ -9,7 +9,7 @@ import { ttlBytes } from '../operations.js';
 import { ItemList } from './items.js';
 import { type Transaction, writeFlags } from './transaction.js';
 
-const OPERATIONS_AT = HEADER_BYTES + ORIGIN_BYTES;
+const OPERATIONS_AT = HEADER_BYTES + PAYLOAD_HEADER_BYTES;
 const FIRST_BYTES = 65_536;
 /** A larger buffer is released when its entry is sealed. */
 const KEPT_BYTES = 4_194_304;
