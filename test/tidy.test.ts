@@ -14,8 +14,9 @@ const sources = filesUnder('src', '.ts', '.tsx');
 const tools = filesUnder('tools', '.ts');
 const imports = sources.flatMap(importsOf);
 
-/** What each folder of src may use: itself, and these. */
+/** What each folder of src may use: itself, `assert`, and these. */
 const layers: Readonly<Record<string, readonly string[]>> = {
+  assert: [],
   env: [],
   format: [],
   protocol: [],
@@ -71,7 +72,7 @@ describe('imports', () => {
     const wrong = imports.filter(({ path, from, typeOnly }) => {
       if (!from.startsWith('.') || from === nodeVersion) return false;
       const [here, there] = [folderOf(path), folderOf(fileOf({ path, from, typeOnly }))];
-      const allowed = [here, ...(layers[here] ?? []), ...(typeOnly ? (seams[here] ?? []) : [])];
+      const allowed = [here, 'assert', ...(layers[here] ?? []), ...(typeOnly ? (seams[here] ?? []) : [])];
       return !allowed.includes(there);
     });
     expect(wrong).toEqual([]);

@@ -1,4 +1,5 @@
 /** The open log. log.ts explains the concept and the invariants. */
+import { assert, InvariantError } from '../assert/assert.js';
 import { Alarm } from '../env/alarm.js';
 import { DiskError } from '../env/env.js';
 import type { Entry, LogReader } from '../raft/types.js';
@@ -127,6 +128,7 @@ export class DiskLog implements LogReader {
     this.#durableSegment = end.place.segment;
     const { newest } = found.snapshots;
     this.#openedAfter = newest?.info.index ?? 0;
+    assert(this.#table.base <= this.#openedAfter, 'log: recovery left a gap after the snapshot');
     this.#snapshotEnd = this.#positionOf(this.#openedAfter);
     this.#snapshots = new Snapshots(options, this.#host(), newest);
     this.#freeSpace = this.#createSpace(newest?.info.size ?? 0);
@@ -161,10 +163,12 @@ export class DiskLog implements LogReader {
   saveVote(state: VoteState): void {
     const now = this.#votes.state;
     if (state.term < now.term || state.starts < now.starts) {
-      throw new Error(`log: term and starts never go back: ${JSON.stringify(now)} to ${JSON.stringify(state)}`);
+      throw new InvariantError(
+        `log: term and starts never go back: ${JSON.stringify(now)} to ${JSON.stringify(state)}`,
+      );
     }
     if (state.term === now.term && now.vote !== 0 && state.vote !== now.vote) {
-      throw new Error(`log: the vote of term ${now.term} went to ${now.vote} and cannot go to ${state.vote}`);
+      throw new InvariantError(`log: the vote of term ${now.term} went to ${now.vote} and cannot go to ${state.vote}`);
     }
     this.#synchronously(() => this.#votes.save(state, this.#founding !== undefined));
   }
@@ -226,7 +230,7 @@ export class DiskLog implements LogReader {
   }
 
   entries(from: number, to: number, maxBytes: number): Entry[] {
-    if (from > to) throw new Error(`log: no entries from ${from} to ${to}`);
+    if (from > to) throw new InvariantError(`log: no entries from ${from} to ${to}`);
     let last = from;
     let bytes = this.#table.length(from);
     while (last < to) {
@@ -237,13 +241,14 @@ export class DiskLog implements LogReader {
     const first = this.#files.cache.get(from);
     const entries: Entry[] = first === undefined ? [] : [first];
     while (from + entries.length <= last) this.#collect(entries, from + entries.length, last);
+    assert(entries.length === last - from + 1, 'log: read more entries than were asked for');
     return entries;
   }
 
   /** Appends entries in memory. An entry replaces all entries from its index on. The next `flush` writes them. */
   append(entries: readonly Entry[]): void {
     if (this.#closed) throw new Error('log: append to a closed log');
-    if (this.#replacing) throw new Error('log: append while a snapshot takes the place of the log');
+    assert(!this.#replacing, 'log: append while a snapshot takes the place of the log');
     for (let i = 0; i < entries.length; i++) this.#append(entries[i]!);
   }
 
@@ -251,10 +256,10 @@ export class DiskLog implements LogReader {
     const { index, term, bytes } = entry;
     if (!isRecordOf(bytes, index, term)) {
       const header = readHeader(bytes);
-      throw new Error(`log: entry ${index} of term ${term} says ${header.index} of ${header.term}`);
+      throw new InvariantError(`log: entry ${index} of term ${term} says ${header.index} of ${header.term}`);
     }
     const kept = this.#snapshots.newest;
-    if (kept && index <= kept.index) throw new Error(`log: entry ${index} is in the snapshot`);
+    if (kept && index <= kept.index) throw new InvariantError(`log: entry ${index} is in the snapshot`);
     this.#table.put(index, term, bytes.length);
     this.#files.cache.put(entry);
     this.#queue.add(index);
@@ -318,6 +323,8 @@ export class DiskLog implements LogReader {
     const last = dropped.at(-1);
     if (!last) return;
     this.#table.dropTo(this.#table.lastIn(last.segment));
+    assert(this.#table.base <= (this.snapshot?.index ?? 0), 'log: dropped entries that no snapshot holds');
+    assert(this.#table.base <= this.#queue.lastDurable, 'log: dropped entries that are not durable');
     cache.forget(this.#table.base);
     reader.forget(last.segment);
     this.#removal.add(dropped.map(({ path }) => path));
@@ -527,7 +534,9 @@ export class DiskLog implements LogReader {
       durable: (index) => this.#durable(index),
       replace: (info, prepare, commit) => this.#replace(info, prepare, commit),
       adopted: (info) => {
-        if (!this.#replacing) this.#snapshotEnd = this.#positionOf(info.index);
+        if (this.#replacing) return;
+        assert(info.index <= this.#queue.lastDurable, 'log: a snapshot is ahead of the durable entries');
+        this.#snapshotEnd = this.#positionOf(info.index);
       },
       expects: (bytes) => this.#freeSpace.expectFile(bytes),
       remove: (paths) => this.#removal.add(paths),
@@ -548,6 +557,7 @@ export class DiskLog implements LogReader {
     prepare: (begin: () => Promise<number>) => Promise<void>,
     commit: () => void,
   ): Promise<void> {
+    assert(!this.#replacing, 'log: two snapshots replace the log at once');
     let finished = (): void => {};
     this.#replacing = new Promise((resolve) => (finished = resolve));
     try {
@@ -587,6 +597,7 @@ export class DiskLog implements LogReader {
 
   /** Continues in the generation that begins at `end`, after the snapshot has replaced the log. */
   #switchGeneration({ index, term }: SnapshotInfo, end: LogEnd): void {
+    assert(this.snapshot?.index === index, 'log: a generation begins before its snapshot is published');
     const old = this.#files;
     old.writer.close();
     old.reader.close();

@@ -2,6 +2,7 @@
  * Terms, votes and roles: which leader a node follows, for which candidate it votes, and when it stands for election
  * itself (§5.1, §5.2, dissertation §9.6).
  */
+import { assert } from '../assert/assert.js';
 import { broken } from './invariant.js';
 import type { LogView } from './log-view.js';
 import type { Memberships } from './membership.js';
@@ -115,6 +116,7 @@ export class Election {
 
   /** Begins a pre-vote, or the actual election (figure 2, candidates). */
   #askForVotes(pre: boolean, transfer: boolean): void {
+    assert(this.role !== 'leader' && this.leader === 0, 'raft: a node campaigns while it knows a leader');
     this.role = 'candidate';
     const campaign = new Campaign(pre, transfer);
     this.#campaign = campaign;
@@ -146,6 +148,8 @@ export class Election {
   #lead(): void {
     if (this.vote !== this.#config.id)
       broken(`node ${this.#config.id} leads term ${this.term} but voted for ${this.vote}`);
+    assert(this.role === 'candidate', 'raft: a node leads without a campaign');
+    assert(!this.#host.abstaining(), 'raft: a node leads while it repairs its log');
     this.role = 'leader';
     this.#campaign = undefined;
     this.#timer.renew();
@@ -160,6 +164,7 @@ export class Election {
     const able = free && !this.#host.abstaining();
     const granted = able && this.#log.notNewerThan(request.lastIndex, request.lastTerm);
     if (granted && !pre) {
+      assert(term === this.term, 'raft: a vote is granted for another term');
       this.#setTermAndVote(this.term, from);
       this.#timer.renew();
     }
@@ -191,6 +196,7 @@ export class Election {
    * recorded vote for this leader makes sure that the node gives no second vote.
    */
   voteForLeader(): void {
+    assert(this.leader !== 0, 'raft: a repair ends without a leader');
     if (this.vote === 0) this.#setTermAndVote(this.term, this.leader);
   }
 }

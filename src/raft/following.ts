@@ -6,6 +6,7 @@
  * proves nothing: after the part that matches, it may hold entries of an earlier leader that the present one does not
  * have.
  */
+import { assert } from '../assert/assert.js';
 import { broken } from './invariant.js';
 import type { LogView } from './log-view.js';
 import type { AppendRequest } from './types.js';
@@ -80,6 +81,7 @@ export class Following {
   accept({ prevIndex, entries }: AppendRequest, commit: number): number {
     const last = prevIndex + entries.length;
     this.#log.merge(entries, Math.max(commit, this.verified));
+    assert(last <= this.#log.lastIndex, 'raft: a follower verified entries that its log lacks');
     this.verified = Math.max(this.verified, last);
     // Entries that are not on disk yet are acknowledged later, by `persisted`.
     if (this.durable >= last) this.#due = true;

@@ -1,18 +1,22 @@
+import { InvariantError } from '../assert/assert.js';
+
 /**
  * An invariant of Raft does not hold: because of a bug, a disk that lost confirmed writes, or two members with the same
  * id. The node must stop.
  */
-class InvariantError extends Error {
-  readonly code = 'raft-invariant';
+class RaftInvariantError extends InvariantError {
+  override readonly code = 'raft-invariant';
 }
 
 /**
  * The leader counts on entries that this node acknowledged, but its log does not have them. Its disk has lost them, or
  * the folder is an old copy.
  */
-export class ForgottenError extends InvariantError {}
+export class ForgottenError extends RaftInvariantError {}
 
-/** Throws an InvariantError. `text` says what is wrong and, where that helps, what would be right. */
+/**
+ * Stops the node with a message for its operator. `text` says what is wrong and, where that helps, what would be right.
+ */
 export function broken(text: string): never {
-  throw new InvariantError(`raft invariant: ${text}`);
+  throw new RaftInvariantError(`raft invariant: ${text}`);
 }

@@ -5,6 +5,7 @@
  * Messages are made when the host asks for them, not when something happens. So each follower gets at most one append
  * per loop iteration, with all that fits, and a heartbeat only if the append does not already say the same.
  */
+import { assert } from '../assert/assert.js';
 import { CatchUp } from './catch-up.js';
 import type { LogView } from './log-view.js';
 import type { Memberships } from './membership.js';
@@ -233,6 +234,7 @@ export class Leadership {
   /** Begins to transfer leadership to `to`. Returns false if `to` cannot take over. */
   transfer(to: NodeId): boolean {
     if (!this.#memberships.newest.membership.voters.includes(to) || this.#peers.get(to)?.repair !== 0) return false;
+    assert(this.#transfer === undefined, 'raft: two transfers of leadership at once');
     this.#transfer = new Transfer(to, this.#now);
     return true;
   }
@@ -331,6 +333,7 @@ export class Leadership {
     const prevIndex = peer.next - 1;
     const prevTerm = this.#log.term(prevIndex);
     const last = prevIndex + entries.length;
+    assert(entries.length === 0 || entries[entries.length - 1]!.index === last, 'raft: an append has a gap');
     peer.sent(last, bytes, this.#now);
     peer.commitSent = Math.max(peer.commitSent, Math.min(commit, last));
     out.push({

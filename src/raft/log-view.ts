@@ -17,6 +17,7 @@
  * Otherwise the sequence (5, term 2), (5, term 3), (5, term 2) could go wrong: a late completion of the first write
  * would vouch for the third entry, while a crash would leave the second one on disk.
  */
+import { assert } from '../assert/assert.js';
 import { broken } from './invariant.js';
 import type { Memberships } from './membership.js';
 import type { Entry, LogReader } from './types.js';
@@ -145,6 +146,7 @@ export class LogView {
 
   /** Drops all entries from `first` on. The host does the same when it receives the entry that replaces them. */
   #truncate(first: number): void {
+    assert(first >= this.firstIndex, 'raft: an entry of the snapshot is being replaced');
     const offset = this.#firstPending;
     if (first > offset) {
       this.#pending = this.#pending.slice(0, first - offset);
@@ -194,7 +196,11 @@ export class LogView {
       }
       return taken;
     }
+    const first = taken[0]!.index;
+    assert(first <= this.#log.lastIndex() + 1, "raft: pending entries leave a gap after the host's log");
+    assert(first > this.persisted, 'raft: an entry counts as persisted before the host has it');
     this.#handedOut = taken[taken.length - 1]!.index;
+    assert(this.#handedOut === first + taken.length - 1, 'raft: pending entries have a gap');
     this.#pending = [];
     return taken;
   }

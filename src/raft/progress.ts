@@ -12,6 +12,7 @@
  * Invariants: match < next. Match never falls within a term, because it counts what the follower has on disk. While
  * replicating, the entries in flight are those between match and next.
  */
+import { assert } from '../assert/assert.js';
 import type { CatchUp } from './catch-up.js';
 import type { LogView } from './log-view.js';
 import type { NodeId, PeerStatus } from './types.js';
@@ -121,7 +122,10 @@ export class Progress {
   }
 
   sent(last: number, bytes: number, now: number): void {
+    assert(this.state !== 'snapshot', 'raft: an append is sent to a follower that needs a snapshot');
+    assert(this.match < this.next, 'raft: an append repeats acknowledged entries');
     if (this.state === 'probing') {
+      assert(this.#probe === undefined, 'raft: two probes are in flight');
       this.#probe = { last, bytes, next: undefined };
       this.#waitingSince = now;
     } else {
@@ -172,6 +176,7 @@ export class Progress {
       this.#limitReached = false;
     }
     if (this.#oldest === undefined) this.#newest = undefined;
+    assert(this.#oldest !== undefined || this.inflightBytes === 0, 'raft: bytes are in flight without an append');
     if (this.next <= this.match) this.next = this.match + 1;
   }
 
@@ -227,6 +232,7 @@ export class Progress {
 
   /** Begins to probe again, with entry `next`. */
   #probeFrom(next: number): void {
+    assert(this.match < next, 'raft: a probe begins among acknowledged entries');
     this.state = 'probing';
     this.#probe = undefined;
     this.#oldest = undefined;

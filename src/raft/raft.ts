@@ -36,6 +36,7 @@
  * Caveat: a node that lost its disk must not return under the same id, because it has forgotten its votes and
  * acknowledgements.
  */
+import { assert } from '../assert/assert.js';
 import { Abstention } from './abstention.js';
 import { Election } from './election.js';
 import { checkEntries, Following } from './following.js';
@@ -211,6 +212,7 @@ export class Raft {
     if (!committed) return 'under-way';
     if (!isStep(newest.membership, membership)) return joint ? 'under-way' : 'not-a-step';
     this.#appendOwn(proposal, membership);
+    assert(this.#memberships.newest.index === this.#log.lastIndex, 'raft: a proposed membership is not the newest');
     leadership.reconfigure(this.#log.lastIndex);
     return this.#log.lastIndex;
   }
@@ -335,6 +337,7 @@ export class Raft {
   }
 
   #dispatch(message: Message): void {
+    assert(message.term === this.term || isPreVote(message), 'raft: a message of another term is being handled');
     switch (message.type) {
       case 'vote':
         this.#election.onVote(message);
@@ -400,13 +403,25 @@ export class Raft {
       !hard && !changed && !membershipChanged && reported.commit === this.#commit && leaveJoint === undefined;
     const length = entries.length + messages.length + reads.length + snapshots.length;
     if (idle && length === 0) return undefined;
-    if (this.#commit < reported.commit) broken(`commit fell from ${reported.commit} to ${this.#commit}`);
+    this.#checkBeforeReport();
     this.#report();
     if (messages.length > 0) this.#outbox = [];
     if (reads.length > 0) this.#reads = [];
     const hardState = hard ? { term: this.term, vote: this.vote } : undefined;
     const commit = this.#commit;
     return { hardState, entries, messages, commit, reads, snapshots, changed, membershipChanged, leaveJoint };
+  }
+
+  /** The host makes this state durable and sends messages that depend on it, so it is checked once more. */
+  #checkBeforeReport(): void {
+    const { term, vote, commit } = this.#reported;
+    const { lastIndex, persisted } = this.#log;
+    if (this.#commit < commit) broken(`commit fell from ${commit} to ${this.#commit}`);
+    assert(this.term >= term, 'raft: the term fell');
+    assert(this.term > term || vote === 0 || this.vote === vote, 'raft: the vote changed within its term');
+    assert(this.#commit <= lastIndex, 'raft: the commit index is beyond the log');
+    assert(persisted <= lastIndex, 'raft: the persisted index is beyond the log');
+    assert((this.#leadership !== undefined) === (this.role === 'leader'), 'raft: role and leadership disagree');
   }
 
   #report(): void {
@@ -525,6 +540,7 @@ export class Raft {
     const { lastIndex } = this.#log;
     if (commit > lastIndex)
       throw new ForgottenError(`raft invariant: commit ${commit} is beyond the last entry ${lastIndex}`);
+    assert(!this.#leadership || this.#log.term(commit) === this.term, 'raft: a leader counted an earlier term');
     this.#commit = commit;
     this.#memberships.settle(commit);
   }
@@ -533,11 +549,13 @@ export class Raft {
 
   /** This node has won an election. It begins its term with an entry of its own (§5.4.2, §8). */
   #lead(): void {
+    assert(this.#leadership === undefined, 'raft: the leadership of an earlier term has not ended');
     this.#leadership = new Leadership(this.#config, this.term, this.#memberships, this.#log);
     this.#appendOwn(undefined, undefined);
   }
 
   #appendOwn(proposal: Proposal | undefined, membership: Membership | undefined): void {
+    assert(this.#leadership !== undefined, 'raft: a node that does not lead makes an entry');
     const index = this.#log.lastIndex + 1;
     const bytes = this.#config.seal(index, this.term, proposal, membership);
     const entry = { index, term: this.term, bytes };
@@ -623,6 +641,7 @@ export class Raft {
   #answerReads(leadership: Leadership, out: Message[]): void {
     if (leadership.reads.current === 0) return;
     for (const { from, id, index } of leadership.reads.take(this.#memberships.quorum)) {
+      assert(index <= this.#commit, 'raft: a read index is beyond the commit index');
       this.#answerRead(from, id, index, out);
     }
   }

@@ -19,6 +19,7 @@
  *
  * `PendingReads` is the follower's side: its requests to the leader.
  */
+import { assert } from '../assert/assert.js';
 import type { Quorum } from './quorum.js';
 import type { Lease, NodeId } from './types.js';
 
@@ -89,6 +90,7 @@ export class ReadRounds {
   start(self: NodeId, beat: boolean): boolean {
     const wanted = this.#nextRound.length > 0 || (beat && this.#lease !== undefined);
     if (this.#inFlight || !wanted) return false;
+    assert(this.#thisRound.length === 0, 'raft: reads of the last round were never answered');
     this.#thisRound = this.#nextRound;
     this.#nextRound = [];
     this.#inFlight = true;

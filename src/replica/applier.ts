@@ -6,6 +6,7 @@
  * end of that snapshot; otherwise it cannot go on, and stops.
  */
 
+import { assert, InvariantError } from '../assert/assert.js';
 import type { Timer } from '../env/env.js';
 import { outOfMemory } from './health/memory.js';
 import type { Replica } from './replica.js';
@@ -57,11 +58,13 @@ export class Applier {
 
   #stage(commit: number): void {
     const { store, log, versions, snapshots, users } = this.#replica;
+    assert(store.applied === this.staged, 'applier: the store has applied other entries than it received');
+    assert(this.#records.length === 0, 'applier: applied entries were not reported');
     const entries = log.entries(this.staged + 1, commit, stageBytes);
     for (let i = 0; i < entries.length; i++) {
       const entry = entries[i]!;
       if (entry.index !== this.staged + 1)
-        throw new Error(`entry ${entry.index} came where ${this.staged + 1} was due`);
+        throw new InvariantError(`entry ${entry.index} came where ${this.staged + 1} was due`);
       if (!versions.admits(entry)) {
         if (!this.isBusy) versions.refuse(entry);
         return;
@@ -75,10 +78,12 @@ export class Applier {
       if (users.staged(entry)) break;
     }
     if (!this.isBusy) throw new Error(`the store has no space for entry ${this.staged + 1}`);
+    assert(this.staged <= (this.#replica.raft?.commit ?? 0), 'applier: the store received an uncommitted entry');
   }
 
   #applied(): void {
     const { options, store, versions, selfCheck, snapshots, capacity, users, application } = this.#replica;
+    assert(store.applied === this.staged, 'applier: the store is done, but not with the last entry that it received');
     options.observer?.applied(store);
     versions.applied();
     users.applied();
@@ -103,6 +108,8 @@ export class Applier {
   /** The store has loaded a snapshot. The entries after `index` come next. */
   loaded(index: number): void {
     const { options, store, versions, selfCheck, users, application } = this.#replica;
+    assert(!this.isBusy, 'applier: a snapshot was loaded while entries were being applied');
+    assert(store.applied === index, 'applier: the loaded state is not that of its snapshot');
     this.staged = index;
     versions.refresh();
     users.refresh();

@@ -26,6 +26,7 @@
  * otherwise all later ones would stay no-ops.
  */
 
+import { assert, InvariantError } from '../assert/assert.js';
 import { HEADER_BYTES } from '../format/format.js';
 import type { CommandOutcome, GiveUp, SealedEntry, Store } from '../store/store.js';
 import type { Meters } from './metrics/meters.js';
@@ -125,6 +126,8 @@ export class Outbox {
 
   /** Takes the entry with the next number, which the next `send` sends. `since`: when its first command arrived. */
   add({ sequence, record, payloadCrc }: SealedEntry, since: number, owner?: Owner): void {
+    const last = this.#undecided.at(-1);
+    assert(last === undefined || sequence === last.sequence + 1, 'outbox: own entries are numbered with a gap');
     if (owner) this.#owned++;
     this.#undecided.push({
       owner,
@@ -200,10 +203,12 @@ export class Outbox {
   decided(sequence: number): void {
     const first = this.#undecided.shift();
     if (first?.sequence !== sequence)
-      throw new Error(`own entries are decided in order: ${sequence} came before ${first?.sequence}`);
+      throw new InvariantError(`own entries are decided in order: ${sequence} came before ${first?.sequence}`);
     if (!first.givenUp) this.#meters.committed(first.since);
     if (this.#unsent > 0) this.#unsent--;
     if (first.owner) this.#owned--;
+    assert(this.#unsent <= this.#undecided.length, 'outbox: more entries count as sent than are undecided');
+    assert(this.#owned >= 0 && this.#owned <= this.#undecided.length, 'outbox: the entries with owners are miscounted');
     first.owner?.decided(first.outcome);
     this.#hasMoved = true;
     this.#nudgeAt = undefined;
@@ -249,7 +254,8 @@ export class Outbox {
   }
 
   #giveUp(entry: Undecided, why: GiveUp): void {
-    const { record, payloadCrc }: SealedEntry = this.#store.giveUp(entry.sequence, why, entry.mayHaveLeft);
+    const { sequence, record, payloadCrc } = this.#store.giveUp(entry.sequence, why, entry.mayHaveLeft);
+    assert(sequence === entry.sequence, 'outbox: an entry that is given up has lost its number');
     entry.record = record;
     entry.payloadCrc = payloadCrc;
     entry.headerUsed = false;

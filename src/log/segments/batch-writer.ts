@@ -8,10 +8,12 @@
  * place again, as often as necessary, and writes nothing else until all of them are durable. This leaves no gap, and
  * recovery cannot mistake another batch for this one.
  */
+import { assert } from '../../assert/assert.js';
 import type { DiskError } from '../../env/env.js';
 import type { Entry } from '../../raft/types.js';
 import type { Crc32c } from '../types.js';
 import { BATCH_HEADER_BYTES, batchBytes, writeBatchHeader } from './batch.js';
+import { SECTOR } from './sector.js';
 import { SEGMENT_HEADER_BYTES } from './segment.js';
 import type { OpenSegment, SegmentSupply } from './segment-supply.js';
 
@@ -53,6 +55,7 @@ export class BatchWriter {
     done(error);
   };
   readonly #wrote = (error?: DiskError): void => {
+    assert(this.#writing, 'log: a write has ended twice');
     this.#options.times.end();
     this.#writing = false;
     const full = error?.code === 'full' ? error : undefined;
@@ -104,7 +107,8 @@ export class BatchWriter {
 
   /** Writes `entries` (at least one) as one batch. `done` means that the batch is durable. Only one call at a time. */
   write(entries: readonly Entry[], done: (error?: DiskError) => void): void {
-    if (this.#done) throw new Error('log: two writes in flight');
+    assert(this.#done === undefined, 'log: two writes in flight');
+    assert(!this.#diskWasFull, 'log: a batch overtakes one that waits for disk space');
     this.#done = done;
     let length = 0;
     for (let i = 0; i < entries.length; i++) length += entries[i]!.bytes.length;
@@ -129,6 +133,7 @@ export class BatchWriter {
   }
 
   #moveTo(segment: OpenSegment): void {
+    assert(segment.place.segment === this.segment + 1, 'log: the numbers of the segments have a gap');
     this.#current.file.close();
     this.#current = segment;
     this.#offset = SEGMENT_HEADER_BYTES;
@@ -138,8 +143,10 @@ export class BatchWriter {
     const { place } = this.#current;
     const offset = this.#offset;
     const bytes = this.#stage(entries, length, place.segment, offset);
-    if (offset + bytes.length > this.#current.size) throw new Error('log: a batch does not fit in its segment');
+    assert(offset % SECTOR === 0, 'log: a batch does not begin at a sector');
+    assert(offset + bytes.length <= this.#current.size, 'log: a batch does not fit in its segment');
     const fields = { number: this.#number, length, count: entries.length, firstIndex: entries[0]!.index };
+    assert(entries[fields.count - 1]!.index === fields.firstIndex + fields.count - 1, 'log: a batch has a gap');
     writeBatchHeader(bytes, fields, place, offset, this.#options.crc32c);
     this.#number++;
     this.#offset += bytes.length;

@@ -20,6 +20,7 @@
  *
  * Invariants: a batch lies in one segment and begins at a sector; batch n + 1 is written only after batch n is durable.
  */
+import { assert } from '../../assert/assert.js';
 import { getU32, getU64, putU32, putU64 } from '../bytes.js';
 import { RECORD_HEADER_BYTES, verifyHeader } from '../record.js';
 import type { Crc32c } from '../types.js';
@@ -73,7 +74,7 @@ export function writeBatchHeader(
   offset: number,
   crc32c: Crc32c,
 ): void {
-  if (bytes.length !== batchBytes(fields.length)) throw new Error('log: the batch and its records differ in length');
+  assert(bytes.length === batchBytes(fields.length), 'log: the batch and its records differ in length');
   const seed = placeSeed(place, offset, crc32c);
   bytes.fill(0, 0, BATCH_HEADER_BYTES);
   bytes.fill(0, BATCH_HEADER_BYTES + fields.length);

@@ -1,4 +1,5 @@
 /** Keeps the newest entries in memory: a run without gaps that ends with the last entry of the log. */
+import { assert } from '../../assert/assert.js';
 import type { Entry } from '../../raft/types.js';
 
 export class EntryCache {
@@ -24,6 +25,7 @@ export class EntryCache {
     this.first = Math.min(this.first, index);
     this.#entries.set(index, entry);
     this.#bytes += bytes.length;
+    assert(this.#entries.size === index - this.first + 1, 'log: the cache has a gap, or a replaced entry');
   }
 
   /** Removes the entries up to and including `index`. */
@@ -34,6 +36,7 @@ export class EntryCache {
   /** Removes the oldest entries until at most `bytes` are left, but keeps all entries from index `pinned` on. */
   evict(bytes: number, pinned: number): void {
     while (this.#bytes > bytes && this.first < pinned && this.#remove(this.first)) this.first++;
+    assert(this.first <= pinned, 'log: the cache lacks an entry that is not durable');
   }
 
   /** Returns false if the cache does not have the entry. */

@@ -2,6 +2,7 @@
  * Reads old entries back from the segments. One read fetches neighbouring entries, and each entry is returned only
  * after its CRC was verified.
  */
+import { assert } from '../../assert/assert.js';
 import type { DiskFile } from '../../env/env.js';
 import type { Entry } from '../../raft/types.js';
 import { corrupt, type Folder, join } from '../files.js';
@@ -36,6 +37,7 @@ export class EntryReader {
    */
   read(from: number, to: number): Entry[] {
     const first = this.#table.location(from);
+    assert(first.segment !== 0, 'log: an entry is neither in the cache nor on disk');
     let last = from;
     let end = first.offset + first.length;
     while (last < to) {

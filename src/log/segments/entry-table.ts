@@ -2,6 +2,7 @@
  * Term, length and location on disk of every entry, without its bytes. A row takes 20 bytes in typed arrays. Row i
  * describes entry base + 1 + i. The base is the entry before the first one; only its term is known.
  */
+import { InvariantError } from '../../assert/assert.js';
 
 /** Where a record lies. Segment 0 means that the record is not on disk yet. */
 interface Location {
@@ -53,7 +54,7 @@ export class EntryTable {
    */
   put(index: number, term: number, length: number): void {
     const fault = this.fault(index, term);
-    if (fault) throw new Error(`log: ${fault}`);
+    if (fault) throw new InvariantError(`log: ${fault}`);
     const row = index - this.base - 1;
     if (row >= this.#terms.length) this.#resize(0, this.#terms.length * 2);
     this.#terms[row] = term;
@@ -121,7 +122,7 @@ export class EntryTable {
 
   #row(index: number): number {
     if (!(index > this.base && index <= this.last))
-      throw new Error(`log: no entry ${index}; it has ${this.base + 1} to ${this.last}`);
+      throw new InvariantError(`log: no entry ${index}; it has ${this.base + 1} to ${this.last}`);
     return index - this.base - 1;
   }
 

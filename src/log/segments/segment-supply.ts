@@ -5,6 +5,7 @@
  * for the spare gets a segment of its own size. That segment replaces the spare under the same number, which is safe
  * because nothing is ever written to a spare.
  */
+import { assert } from '../../assert/assert.js';
 import { diskFailure } from '../../env/disk-errors.js';
 import { DiskError, type DiskFile } from '../../env/env.js';
 import { type Folder, join } from '../files.js';
@@ -109,7 +110,7 @@ export class SegmentSupply {
    * spare is large enough, otherwise when a segment is ready.
    */
   take(length: number, taken: Taken): void {
-    if (this.#taker) throw new Error('log: two takers of one segment');
+    assert(this.#taker === undefined, 'log: two takers of one segment');
     const needed = SEGMENT_HEADER_BYTES + batchBytes(length);
     if (this.spareBytes >= needed) {
       this.#handOut(taken);

@@ -7,6 +7,7 @@
  * An entry may be replaced while it is in flight. The new one is unwritten, and everything from there on is written
  * again.
  */
+import { assert } from '../../assert/assert.js';
 import type { DiskError } from '../../env/env.js';
 import type { Entry } from '../../raft/types.js';
 import type { BatchWriter } from './batch-writer.js';
@@ -65,6 +66,7 @@ export class WriteQueue {
 
   /** The entry at `index` is a new one. */
   add(index: number): void {
+    assert(index === this.#host.table.last, 'log: a new entry is not the last one');
     this.#unwritten = Math.min(this.#unwritten, index);
     this.pendingBytes += this.#host.table.length(index);
   }
@@ -84,6 +86,7 @@ export class WriteQueue {
   /** Starts the next write if one was requested. The caller makes sure that no write is in flight. */
   #start(): void {
     if (!this.#flushRequested || this.#host.hasFailed()) return;
+    assert(this.#inFlight === undefined, 'log: a write begins before the last one has ended');
     const batch = this.#nextBatch();
     const last = batch[batch.length - 1]!;
     this.#inFlightFirst = batch[0]!.index;
@@ -102,7 +105,8 @@ export class WriteQueue {
   #nextBatch(): Entry[] {
     const { table, options } = this.#host;
     const { cache } = this.#files;
-    const first = cache.get(this.#unwritten)!;
+    const first = cache.get(this.#unwritten);
+    assert(first !== undefined, 'log: an unwritten entry is not in the cache');
     const batch = [first];
     let bytes = first.bytes.length;
     // On a small disk, segments are small; a batch should fit in one.
@@ -122,6 +126,7 @@ export class WriteQueue {
     this.#host.written(error);
     this.#start();
     if (!this.#host.hasFailed()) {
+      assert(this.pendingBytes >= 0, 'log: wrote more bytes than were appended');
       this.#isFirst = false;
       this.#files.cache.evict(this.#host.options.cacheBytes, this.#pinned);
       this.#host.persisted(last.index, last.term);
@@ -181,6 +186,7 @@ export class WriteQueue {
 
   /** A new generation begins, with the entry `first`. */
   restart(files: WriteFiles, first: number): void {
+    assert(this.#inFlight === undefined, 'log: a generation begins during a write');
     this.#files = files;
     this.#unwritten = first;
     this.pendingBytes = 0;

@@ -45,6 +45,7 @@
  * CRC32C of the host's bytes. So a block of another snapshot is never valid here, not even if both snapshots hold the
  * same state, whose records may be in another order. Every byte of the file is covered by a CRC.
  */
+import { assert } from '../../assert/assert.js';
 import { DiskError, type DiskFile } from '../../env/env.js';
 import { equalBytes, getHash, getU32, getU64, putHash, putU32, putU64 } from '../bytes.js';
 import { asLogError, corrupt, type Folder, write } from '../files.js';
@@ -344,7 +345,7 @@ export class SnapshotBody {
   }
 
   async #exclusively(work: () => Promise<void>): Promise<void> {
-    if (this.#busy) throw new Error('log: two writes to a snapshot at once');
+    assert(!this.#busy, 'log: two writes to a snapshot at once');
     this.#busy = true;
     await work();
     this.#busy = false;

@@ -18,6 +18,7 @@
  * - A full disk is not a failure. The unfinished snapshot is removed, except one that was received completely, and the
  *   host tries again.
  */
+import { assert, InvariantError } from '../../assert/assert.js';
 import { diskFailure } from '../../env/disk-errors.js';
 import type { Timers } from '../../env/env.js';
 import { DiskError } from '../../env/env.js';
@@ -176,10 +177,12 @@ export class Snapshots {
   }
 
   begin(info: NewSnapshot): SnapshotWriter {
-    if (this.#writer) throw new Error('log: two snapshots at once');
+    assert(this.#writer === undefined, 'log: two snapshots at once');
     if (!this.#host.holds(info.index, info.term) || info.index < 1)
-      throw new Error(`log: a snapshot ends with entry ${info.index} of term ${info.term}, which is not in the log`);
-    if (!this.#isNotOlder(info)) throw new Error(`log: there is a newer snapshot than ${info.index}`);
+      throw new InvariantError(
+        `log: a snapshot ends with entry ${info.index} of term ${info.term}, which is not in the log`,
+      );
+    if (!this.#isNotOlder(info)) throw new InvariantError(`log: there is a newer snapshot than ${info.index}`);
     const { disk, directory } = this.#options;
     const path = join(directory, snapshotName(this.#host.generation, info.index)) + TEMPORARY;
     const body = this.#attempt(() => {
@@ -328,7 +331,9 @@ export class Snapshots {
 
   async #finish(task: Task, path: string, info: NewSnapshot, trailer: SnapshotTrailer): Promise<void> {
     if (trailer.stateHash !== info.stateHash)
-      throw new Error(`log: the snapshot was announced with state hash ${info.stateHash}, not ${trailer.stateHash}`);
+      throw new InvariantError(
+        `log: the snapshot was announced with state hash ${info.stateHash}, not ${trailer.stateHash}`,
+      );
     await task.body.end(trailer);
     const whole = { ...info, size: task.body.size, count: trailer.count };
     await this.#publishBehindLog(task, path, whole);

@@ -7,6 +7,7 @@
  * the snapshot, and ends with the snapshot's last entry or later. If a crash interrupts the removal, any suffix of the
  * segments that recovery finds is a valid log.
  */
+import { assert } from '../../assert/assert.js';
 import { SEGMENT_HEADER_BYTES } from '../segments/segment.js';
 
 /** A place in the log. */
@@ -45,12 +46,14 @@ export class SegmentLedger {
 
   /** Adds a new segment. */
   open(segment: number, path: string, size: number): void {
+    assert(segment === this.rows.at(-1)!.segment + 1, 'log: the ledger misses a segment');
     this.rows.push({ segment, path, size, highest: 0, end: SEGMENT_HEADER_BYTES });
   }
 
   /** Notes that a record was written to the newest segment and ends at `end`. */
   note(index: number, end: number): void {
     const row = this.rows.at(-1)!;
+    assert(end > row.end, 'log: a record would overwrite another one');
     row.highest = Math.max(row.highest, index);
     row.end = end;
   }
@@ -82,6 +85,7 @@ export class SegmentLedger {
       // snapshot began keeps its first segment until then, because recovery expects it.
       if (row.highest > 0) count = i + 1;
     }
+    assert(count < this.rows.length, 'log: the last segment would be dropped');
     return this.rows.splice(0, count);
   }
 }
