@@ -5,6 +5,7 @@
  * Invariant: a run learns its results only when this node applies the round that has them.
  */
 
+import { assert } from '../assert/assert.js';
 import type { Message } from '../commands/keyspace.js';
 import { encodeFor } from '../commands/replies/line-reply.js';
 import { type Failure, Status } from '../commands/replies/reply.js';
@@ -93,6 +94,7 @@ export class Forwarder {
 
   #send(writer: BatchWriter, runs: readonly Waiting[]): void {
     const { store, outbox } = this.#executor.replica;
+    assert(this.#batches < maxBatches, 'forwarder: too many batches are undecided');
     const { origin, sequence } = store.sealBatch();
     const record = writer.finish({ origin, sequence });
     const { tasks } = writer;
@@ -112,6 +114,8 @@ export class Forwarder {
         this.#results.delete(sequence);
         this.#batches--;
         this.#tasks -= tasks;
+        assert(this.#batches >= 0, 'forwarder: a batch is decided twice');
+        assert(this.#batches > 0 || this.#tasks === 0, 'forwarder: tasks are undecided without a batch');
         if (!isGivenUp) this.#answer(runs, results);
         // Its clients have got UNKNOWN, but it has taken effect.
         else if (results)
@@ -138,7 +142,9 @@ export class Forwarder {
   applied(index: number): void {
     const { log } = this.#executor.replica;
     if (index < log.firstIndex() || this.#origin === undefined) return;
-    const { origins, results } = readRound(log.entries(index, index, 1)[0]!.bytes)!;
+    const round = readRound(log.entries(index, index, 1)[0]!.bytes);
+    assert(round !== undefined, 'forwarder: an entry that took effect as a round is none');
+    const { origins, results } = round;
     const texts = splitResults(results);
     origins.forEach(({ origin, sequence }, at) => {
       if (Buffer.compare(origin, this.#origin!) === 0) this.#results.set(sequence, texts[at] ?? '');

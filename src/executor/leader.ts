@@ -10,6 +10,7 @@
  * arrived; their origins send them again in the next one (outbox.ts).
  */
 
+import { assert } from '../assert/assert.js';
 import { hasTrash } from '../commands/collections/trash.js';
 import type { Proposal } from '../raft/types.js';
 import { ROUND_VERSION } from '../store/rounds.js';
@@ -92,6 +93,7 @@ export class Leader {
     }
     this.#takeInOrder((entry) => {
       if (isBatch(entry.record)) return false;
+      assert(!this.#hasLostTerm, 'round: an entry has waited beyond its term');
       this.#executor.replica.consensus.propose(entry);
       return true;
     });
@@ -115,6 +117,8 @@ export class Leader {
   #runRound(): void {
     const { cursors } = this.#executor;
     const { consensus, env, versions } = this.#executor.replica;
+    assert(this.#executor.replica.raft?.role === 'leader', 'round: a node that does not lead runs a round');
+    assert(this.#isApplied, 'round: the leader has not applied its whole log');
     const precheck = this.#precheck;
     this.#precheck = undefined;
     // No node sends a batch before it has applied this version.
@@ -128,6 +132,7 @@ export class Leader {
         round.add(record, record === precheck?.record ? precheck : undefined);
         return true;
       });
+      assert(this.#isApplied, 'round: the log has grown while the tasks ran');
       return round.finish();
     });
   }

@@ -11,6 +11,7 @@
  * - A round is never larger than a store can stage.
  */
 
+import { assert } from '../assert/assert.js';
 import { freeTrash } from '../commands/collections/trash.js';
 import { type Allowed, type Changes, Keyspace, type Surroundings } from '../commands/keyspace.js';
 import { encodeFor, lineReply } from '../commands/replies/line-reply.js';
@@ -61,6 +62,8 @@ export class Round {
   readonly #executor: Executor;
   readonly #keyspace: Keyspace;
   readonly #slice: Slice;
+  /** The last entry of the state that the tasks read. */
+  readonly #base: number;
   readonly #writer: RoundWriter;
   readonly #pages = new RoundPages();
   readonly #results = new ResultWriter();
@@ -81,6 +84,7 @@ export class Round {
     this.#keyspace = new Keyspace(store, surroundings);
     this.#slice = new Slice(executor.replica.env.clock);
     this.#writer = new RoundWriter(store.applied, store.crc32c);
+    this.#base = store.applied;
     this.#usedBytes = logicalBytes;
     this.#limitBytes = limitBytes;
   }
@@ -99,6 +103,7 @@ export class Round {
 
   /** Frees pages of dropped collections. Only before the first batch, whose requests may wipe them. */
   freeTrash(report: (error: Error) => void): void {
+    assert(this.#sequences.size === 0, 'round: trash is freed after a batch');
     const { store, freeSpace } = this.#executor.replica;
     const { deletionBytes } = freeSpace.accepted;
     const effects = freeTrash(store, Math.min(maxFreedPages, deletionBytes / 256), report);
@@ -113,6 +118,7 @@ export class Round {
     const { origin, sequence } = headOf(record);
     const name = originOf(record);
     if (sequence !== (this.#sequences.get(name) ?? store.sequenceOf(origin)) + 1) return;
+    assert(this.#writer.takesBatch, 'round: more batches than an entry can name');
     this.#sequences.set(name, sequence);
     this.#writer.origin(origin, sequence);
     const { kept } = scripts;
@@ -123,6 +129,7 @@ export class Round {
 
   /** The entry. Undefined: the round has done nothing, or a malformed batch has made it too large. */
   finish(): Proposal | undefined {
+    assert(this.#executor.replica.store.applied === this.#base, 'round: the state has changed while the tasks ran');
     this.#writer.extend(this.#pages.take());
     const results = this.#results.finish();
     const hasWorked = this.#sequences.size > 0 || this.#hasFreed;

@@ -4,6 +4,7 @@
  *
  * Invariant: nothing reaches the keyspace before `save`. A key has one open Collection at a time.
  */
+import { assert, InvariantError } from '../../assert/assert.js';
 import { addCost } from '../../lua/deferred-cost.js';
 import { type CollectionType, noPages, ValueType } from '../../store/collections.js';
 import { type Item, type Keyspace, wrongType } from '../keyspace.js';
@@ -44,7 +45,8 @@ export class Contents {
   }
 
   set meta(meta: string) {
-    if (meta.length > maxMetaBytes) throw new Error(`a head cannot hold ${meta.length} bytes beside its trees`);
+    if (meta.length > maxMetaBytes)
+      throw new InvariantError(`a head cannot hold ${meta.length} bytes beside its trees`);
     if (meta !== this.#meta) this.pages.isChanged = true;
     this.#meta = meta;
   }
@@ -52,6 +54,7 @@ export class Contents {
   /** Writes the changed pages, and returns the head. */
   flush(): string {
     const { main, side, meta } = this;
+    assert(this.pages.bytes > 0 || main.height + side.height === 0, 'collection: a root has children, but no pages');
     const head = this.pages.flush() + String.fromCharCode(main.height) + main.root;
     if (meta === '' && side.root === '') return head;
     return head + String.fromCharCode(endMark, meta.length) + meta + String.fromCharCode(side.height) + side.root;

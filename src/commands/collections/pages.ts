@@ -3,6 +3,7 @@
  *
  * Invariant: page 0 exists as long as any page of the id does, if need be empty. No other page is empty.
  */
+import { assert, InvariantError } from '../../assert/assert.js';
 import { addCost, read } from '../../lua/deferred-cost.js';
 import { ID_BYTES, noPages, PAGE_KEY_BYTES, pageKey, trashId } from '../../store/collections.js';
 import { logicalSize } from '../../store/store.js';
@@ -68,7 +69,7 @@ export class Pages {
 
   read(number: number): string {
     const page = this.#find(number);
-    if (!page) throw new Error(`page ${number} of a collection is missing`);
+    if (!page) throw new InvariantError(`page ${number} of a collection is missing`);
     return page;
   }
 
@@ -90,6 +91,7 @@ export class Pages {
 
   /** null frees the page. */
   write(number: number, page: string | null, oldLength: number): void {
+    assert(page !== '', 'collection: an empty page is written');
     const length = page?.length ?? 0;
     this.#changed ??= new Map();
     this.#changedBytes += length - (this.#changed.get(number)?.length ?? 0);
@@ -114,6 +116,7 @@ export class Pages {
   /** Hands the changes on, and returns the beginning of the head. */
   flush(): string {
     const changed = this.#changed;
+    assert(this.bytes >= 0, 'collection: more bytes were freed than its pages had');
     const hasPages = this.bytes > 0;
     if (changed && (hasPages || this.#id !== noPages)) {
       if (this.#id === noPages) this.#id = this.#newId();

@@ -8,7 +8,11 @@
  * - An entry of an inner page has the number of entries in the leaves below it. Its key is greater than all keys before
  *   that child, and not greater than any in it. The first entry of a page has an empty key instead.
  * - Each page, also that of a large key or value, has exactly one reference.
+ *
+ * A failed assertion ends the request, which then has no effects (run-request.ts). It does not stop the node: every
+ * member holds the same pages, so a damaged collection would stop one leader after the other.
  */
+import { assert, InvariantError } from '../../assert/assert.js';
 import { addCost } from '../../lua/deferred-cost.js';
 import {
   childAt,
@@ -100,6 +104,7 @@ export class Tree {
 
   /** `size`: if the caller knows it. */
   constructor(pages: Pages, root: string, height: number, size?: number) {
+    assert(root !== '' || height === 0, 'collection: an empty root has levels below it');
     this.#pages = pages;
     this.root = root;
     this.height = height;
@@ -261,7 +266,8 @@ export class Tree {
 
   /** The place of a rank in its leaf. The size of the tree gives the end of the last leaf. */
   #byRank(rank: number, maxRank: number): Place {
-    if (!(rank >= 0 && rank <= maxRank)) throw new Error(`a collection of ${this.size} entries has no rank ${rank}`);
+    if (!(rank >= 0 && rank <= maxRank))
+      throw new InvariantError(`a collection of ${this.size} entries has no rank ${rank}`);
     let parent: Place | undefined;
     let number = 0;
     let page = this.root;
@@ -284,6 +290,7 @@ export class Tree {
     let at = 0;
     if (isLast) at = rank === this.size ? page.length : entryBefore(page, page.length);
     else for (; left > 0; left--) at = entryEnd(page, at);
+    assert(at < page.length || rank === this.size, 'collection: a leaf has fewer entries than its count');
     addCost(8 + (at >> 6));
     return { parent, number, page, at };
   }
@@ -326,6 +333,7 @@ export class Tree {
     for (let place = leaf; place.parent; place = place.parent) {
       const { parent } = place;
       const count = countAt(parent.page, parent.at) + added;
+      assert(page === '' ? count === 0 : count > 0, 'collection: the count of a page disagrees with its entries');
       let above: string | undefined;
       if (page === '') above = this.#drop(place, parent);
       else if (page.length > maxPageBytes) above = this.#split(place, parent, page, count, leaf);
@@ -344,9 +352,12 @@ export class Tree {
   /** A root that is too large moves down into a page. An only child that has become small moves up. */
   #setRoot(root: string, shrinks: boolean): void {
     this.root = root;
+    assert(this.#size === undefined || (root === '') === (this.#size === 0), 'collection: size and root disagree');
     if (root === '') this.height = 0;
     if (root.length > maxRootBytes(this.height)) {
-      this.root = childEntry(emptyField, this.#pages.add(root), countOf(root, this.height === 0));
+      const count = countOf(root, this.height === 0);
+      assert(count === (this.#size ?? count), 'collection: the counts of the root disagree with the size');
+      this.root = childEntry(emptyField, this.#pages.add(root), count);
       this.height++;
     }
     while (shrinks && this.height > 0 && entryEnd(this.root, 0) === this.root.length) {
@@ -374,6 +385,7 @@ export class Tree {
     const pages = this.#pages;
     const isLeaf = place === leaf;
     const cut = cutOf(page, edgeOf(leaf));
+    assert(cut > 0 && cut < page.length, 'collection: a split leaves an empty page');
     const left = page.slice(0, cut);
     const right = isLeaf ? page.slice(cut) : withFirstKey(page.slice(cut), emptyField);
     const key = isLeaf
@@ -384,6 +396,7 @@ export class Tree {
     pages.write(place.number, keepsLeft ? left : right, place.page.length);
     const added = pages.add(keepsLeft ? right : left);
     const leftCount = countOf(left, isLeaf);
+    assert(leftCount + countOf(right, isLeaf) === count, 'collection: a split changes the number of entries');
     const entries =
       childEntry(keyField(above, at), keepsLeft ? place.number : added, leftCount) +
       childEntry(key, keepsLeft ? added : place.number, count - leftCount);
@@ -400,6 +413,7 @@ export class Tree {
       const [leftAt, rightAt, left, right] = otherAt < at ? [otherAt, at, other, page] : [at, otherAt, page, other];
       const merged = left + (isLeaf ? right : withFirstKey(right, keyField(above, rightAt)));
       if (merged.length > maxMergedBytes) continue;
+      assert(countOf(merged, isLeaf) - count === countAt(above, otherAt), 'collection: a merge changes the count');
       if (isLeaf) pages.freeKey(above, rightAt);
       pages.write(place.number, null, place.page.length);
       pages.write(number, merged, other.length);
