@@ -23,6 +23,12 @@ const copies = 2;
 /** The first seed, and the last one if nothing is found before. */
 const seeds = '2-100000';
 
+/** An assertion would catch many mutants first, and then they would show nothing about the checkers. */
+const withoutAssertions = {
+  name: 'no assertions',
+  edits: [{ file: 'src/assert/assert.ts', search: 'if (!condition) throw new InvariantError(message);', replace: '' }],
+};
+
 /** The options of tsconfig.json that matter for a single file. */
 const compilerOptions = {
   target: ts.ScriptTarget.ES2023,
@@ -87,6 +93,8 @@ async function tryMutant(copy, mutant, seconds) {
 async function worker(queue, seconds, rows) {
   const copy = copyTree('mutants');
   process.once('exit', () => rmSync(copy, { recursive: true, force: true }));
+  plant(copy, withoutAssertions);
+  compile(copy, withoutAssertions);
   for (let mutant = queue.shift(); mutant; mutant = queue.shift()) {
     const row = await tryMutant(copy, mutant, seconds);
     rows.push(row);

@@ -86,6 +86,14 @@ describe('a round', () => {
     expect(outcomes(roundWith(), ...batches)).toEqual([':1 later', ':2 later']);
   });
 
+  it('makes no entry if the state has changed under it', () => {
+    const store = emptyStore();
+    const round = roundWith({ store });
+    round.add(batchOf(1, incr));
+    withRounds(new Harness(store));
+    expect(() => round.finish()).toThrow('the state has changed while the tasks ran');
+  });
+
   it('takes back the one request that exceeds the memory limit, and counts what earlier ones have freed', () => {
     const large = lua("redis.call('incr', 'n') return redis.call('setrange', 'b', 600, 'x')");
     const run = runOf([

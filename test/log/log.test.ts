@@ -1,6 +1,8 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Log } from '../../src/log/log.js';
+import { EntryCache } from '../../src/log/segments/entry-cache.js';
+import { SegmentLedger } from '../../src/log/space/ledger.js';
 import { LogError } from '../../src/log/types.js';
 import { VOTE_FILES } from '../../src/log/vote.js';
 import type { Entry } from '../../src/raft/types.js';
@@ -546,5 +548,17 @@ describe('a data folder', () => {
       expect(disk.exists(SECOND_SEGMENT)).toBe(true);
       await log.close();
     }
+  });
+});
+
+describe('an assertion of the log fails', () => {
+  it('if the cache would have a gap', () => {
+    expect(() => new EntryCache(1).put(entry(3))).toThrow('the cache has a gap');
+  });
+
+  it('if a record would begin a segment out of order, or overwrite another record', () => {
+    const ledger = new SegmentLedger([{ segment: 1, path: FIRST_SEGMENT, size: 8192, highest: 1, end: 2000 }]);
+    expect(() => ledger.open(3, 'third', 8192)).toThrow('the ledger misses a segment');
+    expect(() => ledger.note(2, 1900)).toThrow('would overwrite another one');
   });
 });

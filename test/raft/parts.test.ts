@@ -114,6 +114,13 @@ describe('the log view', () => {
     );
   });
 
+  test('hands out no entry that already counts as persisted', () => {
+    const view = new LogView(new Memory(), 0, noMembers());
+    view.append(entry(1, 1));
+    view.persisted = 1;
+    expect(() => view.take()).toThrow('an entry counts as persisted before the host has it');
+  });
+
   test('refuses a gap, and a term that falls', () => {
     const view = new LogView(new Memory(), 0, noMembers());
     expect(() => view.append(entry(2, 1))).toThrow('entry 2 appended to a log that ends at 0');
@@ -248,6 +255,12 @@ describe('memberships', () => {
 });
 
 describe('the progress of a follower', () => {
+  test('fails an assertion if match has passed next', () => {
+    const peer = new Progress(2, 40);
+    peer.match = 40;
+    expect(() => peer.sent(45, 6, 0)).toThrow(expect.objectContaining({ code: 'invariant' }));
+  });
+
   test('keeps match below next, and what is in flight between them, whatever is sent, answered, refused and lost', () => {
     const host = new Memory();
     host.append(entriesOf(Array.from({ length: 60 }, (_, i) => 1 + Math.floor(i / 7))));

@@ -65,3 +65,11 @@ it('frees the versions of a released revision without another write', async () =
   expect(await reader.ask('ROLLBACK')).toBe('OK');
   await cluster.until(() => store.stats().usedBytes < usedBytes + 100_000, 1_000);
 });
+
+it('stops a node whose store says that it is done, but has not applied its entries', async () => {
+  const { cluster, client, store } = await started('idle store');
+  store.apply = () => 'done';
+  client.sendRaw(Buffer.from('SET key new\n'));
+  await cluster.until(() => cluster.node(1).failure !== undefined);
+  expect(cluster.node(1).failure).toContain('the store is done, but not with the last entry that it received');
+});

@@ -215,6 +215,13 @@ describe('the outbox', () => {
     expect(sequences()).toEqual([1]);
   });
 
+  it('throws if the store skips a number, after which all entries would stay no-ops', () => {
+    const { store, write } = setUp();
+    write(0);
+    store.sequence++;
+    expect(() => write(0)).toThrow('numbered with a gap');
+  });
+
   it('throws if outcomes come out of order', () => {
     const { outbox, write } = setUp();
     write(0);

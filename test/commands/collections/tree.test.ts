@@ -6,8 +6,10 @@ import { type Collection, open } from '../../../src/commands/collections/collect
 import type { Tree, TreeItem } from '../../../src/commands/collections/tree.js';
 import { Failure } from '../../../src/commands/replies/reply.js';
 import { seeded } from '../../../src/commands/scripts/seeded.js';
+import { type Program, runRequest } from '../../../src/executor/run-request.js';
+import { Budget } from '../../../src/lua/budget.js';
 import { ValueType } from '../../../src/store/collections.js';
-import { keyspaceOver, MapSource } from '../../support/keyspace.js';
+import { keyspaceOver, MapSource, scriptOf } from '../../support/keyspace.js';
 import { type Checked, check } from './tree-checker.js';
 
 /** One collection, which stays when it is empty. */
@@ -179,5 +181,30 @@ describe('the tree', () => {
     };
     assert.throws(fill, (error) => error instanceof Failure && error.text.startsWith('ERR too-large change'));
     expect(keyspace.usage.bytes).toBe(0);
+  });
+});
+
+describe('a failed assertion of the tree', () => {
+  /** A list in one leaf, whose count in the root is too small. */
+  function damaged(): MapSource {
+    const subject = new Subject();
+    subject.change(({ main }) => {
+      for (let i = 0; i < 100; i++) main.insertAt(i, textOf(i, 14));
+    });
+    const value = `${subject.head.slice(0, -4)}\x01\0\0\0`;
+    subject.source.records.set('key', { value, type: ValueType.list, deadline: 0, revision: 1 });
+    return subject.source;
+  }
+
+  it.each<[string, Program]>([
+    ['a command', ['lpop', 'key']],
+    ['an EXEC', { parts: ['set a 1', 'lpop key'].map((line) => line.split(' ')) }],
+    ['a script, despite pcall', scriptOf("redis.call('set', 'a', 1) pcall(redis.pcall, 'lpop', 'key') return 1")],
+  ])('ends %s with an error, and without effects', (_, program) => {
+    const outcome = runRequest({ program, permissions: 'all' }, keyspaceOver(damaged()), new Budget(1e6));
+    expect(outcome).toMatchObject({
+      reply: { text: 'ERR collection: the count of a page disagrees with its entries' },
+      changes: { effects: [], pages: [] },
+    });
   });
 });
